@@ -50,7 +50,7 @@ const varied = "*"
 // changing are fields that may have another value in the next version, on another machine or at another time.
 var changing = []string{
 	"level", "version", "detail", "eventID", "pid", "term", "partitions", "used_percent",
-	"journal_bytes", "message_memory_bytes", "message_memory_limit_bytes",
+	"journal_bytes", "message_memory_bytes", "message_memory_limit_bytes", "oldest_age_seconds", "done",
 }
 
 // TestWhatWasReleasedIsStillThereWithItsValues compares what commands print with the last release: a list stays a
