@@ -1,6 +1,7 @@
 package bugs
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -70,7 +71,7 @@ func FoundByTest(source, workDir string, bug *Bug) (found bool, err error) {
 		return false, err
 	}
 	command := exec.Command("go", "test", "-vet=off", "-overlay", overlay, "-run", "^"+bug.Test+"$",
-		"./"+path.Dir(bug.Hunks[0].File))
+		"./"+cmp.Or(bug.Package, path.Dir(bug.Hunks[0].File)))
 	command.Dir = source
 	text, err := command.CombinedOutput()
 	if err != nil && !strings.Contains(string(text), "--- FAIL: "+bug.Test) {

@@ -45,7 +45,7 @@ func (b *Bug) readHeader(header string) error {
 		case "Rule":
 			b.Rule = value
 		case "Test":
-			b.Test = value
+			b.Test, b.Package, _ = strings.Cut(value, " in ")
 		case "Also":
 			b.Also = strings.Split(value, ", ")
 		default:
