@@ -3,6 +3,7 @@ package slot
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"sync/atomic"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"chasqui/backend"
 	"chasqui/backend/queue"
 	"chasqui/node"
+	"chasqui/node/health"
 )
 
 // Mover transfers messages that are set aside to the queue that they move to.
@@ -92,7 +94,7 @@ func (r *mover) moveOn(ctx context.Context) time.Duration {
 		if rests {
 			return restingInterval
 		}
-		failed := false
+		failed, waits := false, ""
 		unknown := map[queue.Target]bool{} // each would be searched for again, while messages for other queues wait
 		maps.DeleteFunc(r.returned, func(_ queue.PartitionID, at time.Time) bool {
 			return node.Since(s.host.Clock, at) >= failedInterval
@@ -109,10 +111,12 @@ func (r *mover) moveOn(ctx context.Context) time.Duration {
 				if ctx.Err() == nil && !errors.Is(err, backend.ErrWithheld) {
 					s.host.Log.Warn("messages could not be moved to another queue; trying again later", "slot", s.number,
 						"partition", rest[0].Partition.String(), "target", rest[0].Target.Name, "error", err)
+					waits = fmt.Sprintf("messages cannot move to queue %s/%s: %v", rest[0].Target.Account, rest[0].Target.Name, err)
 				}
 			}
 			rest = rest[n:]
 		}
+		r.show(waits)
 		due := r.due(tasks)
 		failed = !r.step(ctx, due) || failed
 		switch {
@@ -126,6 +130,16 @@ func (r *mover) moveOn(ctx context.Context) time.Duration {
 		}
 	}
 	return idleInterval
+}
+
+// show tells operators why messages do not move, or with "" that they move.
+func (r *mover) show(waits string) {
+	subject := fmt.Sprint("slot ", r.slot.number)
+	if waits == "" {
+		r.slot.host.Problems.Clear(health.DeliveryWaits, subject)
+	} else {
+		r.slot.host.Problems.Note(health.DeliveryWaits, subject, waits)
+	}
 }
 
 // due returns the partitions whose move tasks are due for a step: new tasks, and those whose latest step was

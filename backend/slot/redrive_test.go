@@ -2,13 +2,16 @@ package slot
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"chasqui/backend"
 	"chasqui/backend/queue"
+	"chasqui/node/health"
 )
 
 // nowhere is a Mover whose targets do not exist.
@@ -41,5 +44,42 @@ func TestConsumersDoNotSpinWhenTheDeadLetterQueueIsGone(t *testing.T) {
 			}
 		}
 		require.InDelta(t, 10, receives, 2)
+	})
+}
+
+// closed is a Mover whose targets are unavailable until they open.
+type closed struct {
+	open  atomic.Bool
+	moved atomic.Int32
+}
+
+func (c *closed) Transfer(_ context.Context, messages []queue.PendingMove) (through uint64, returned bool, err error) {
+	if !c.open.Load() {
+		return 0, false, backend.ErrUnavailable
+	}
+	c.moved.Add(int32(len(messages)))
+	return messages[len(messages)-1].Moved.Number, false, nil
+}
+
+func TestAMoveThatWaitsIsAProblem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		target := new(closed)
+		s := startWith(t, target)
+		settings := &queue.Settings{Name: "dead", Version: 1, RetentionMs: time.Hour.Milliseconds()}
+		require.Equal(t, queue.OK, s.do(t, queue.Command{Kind: queue.KindConfigure, Settings: settings}).Code)
+		require.Equal(t, queue.OK, s.do(t, queue.Command{Kind: queue.KindSend, SettingsVersion: 1,
+			Sends: []queue.Send{{Body: []byte("a")}}}).Code)
+		require.Equal(t, queue.OK, s.do(t, queue.Command{Kind: queue.KindMoveTask, SettingsVersion: 1,
+			MoveTask: &queue.MoveTask{Operation: queue.TaskStart, ID: queue.TaskID{1},
+				Target: queue.Target{Account: "1", Name: "q"}}}).Code)
+		time.Sleep(time.Minute)
+		problems := s.host.Problems.Problems()
+		require.Len(t, problems, 1)
+		require.Equal(t, health.DeliveryWaits, problems[0].Code)
+		require.Equal(t, "messages cannot move to queue 1/q: backend unavailable", problems[0].Text)
+		target.open.Store(true)
+		time.Sleep(2 * failedInterval)
+		require.EqualValues(t, 1, target.moved.Load())
+		require.Empty(t, s.host.Problems.Problems())
 	})
 }

@@ -77,6 +77,14 @@ func (f *Attribute) Ours() bool { return f.Help != "" }
 // Lasts reports whether the attribute can be read again, and describes the queue.
 func (f *Attribute) Lasts() bool { return !f.secret && !f.deed }
 
+// Secret returns the field of an attribute that is a secret, or nil.
+func (f *Attribute) Secret(a *Attributes) *string {
+	if !f.secret {
+		return nil
+	}
+	return f.text(a)
+}
+
 // OfFIFO reports whether only FIFO queues have the attribute.
 func (f *Attribute) OfFIFO() bool { return f.fifoOnly || f.Name == attributeNameFifoQueue }
 

@@ -55,6 +55,11 @@ const (
 	TopicRefused Code = "topic-refused"
 	// TopicLost: messages of a topic are lost, because the subscriber did not take them.
 	TopicLost Code = "topic-lost"
+	// DeliveryWaits: messages of a topic, a push or a move wait, and not because of the application that is to get them.
+	// The subject is a subscription, a queue or a slot.
+	DeliveryWaits Code = "delivery-waits"
+	// SecretLost: a secret of a queue or a topic was encrypted with a keyring that is lost. The subject is the queue.
+	SecretLost Code = "secret-lost"
 	// KeyServiceFails: a key management service does not let a frontend use a key, or does not answer.
 	KeyServiceFails Code = "key-service-fails"
 	// KeyRefused: a host with a key that this host does not know wants to connect.
@@ -214,6 +219,10 @@ var kinds = map[Code]kind{
 		"(chasqui topic unsubscribe)."},
 	TopicLost: {severity: Warning, keep: lossKeep, remedy: "Remove the cause named above. Give the subscription a " +
 		"dead-letter queue (chasqui topic subscribe --dead-letter), or end it."},
+	// An election ends sooner.
+	DeliveryWaits: {severity: Warning, after: 5 * time.Second,
+		remedy: "Remove the cause named above. The messages are then delivered, unless their retention has ended."},
+	SecretLost: {severity: Warning, remedy: "Set the secret again, with the command named above."},
 	PolicyKeyUnknown: {severity: Warning,
 		remedy: "Correct the key, which may be misspelt, or remove the rule from the policy."},
 	HostDown: {severity: Warning, byOthers: true, remedy: "Start the host again. If it ends again, read its log."},
