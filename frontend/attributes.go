@@ -38,6 +38,8 @@ const (
 	consumersAttribute = ourPrefix + "Consumers"
 	// schedulesAttribute has the queue's schedules (peek.Schedule, in JSON). Who may receive messages can see it.
 	schedulesAttribute = ourPrefix + "Schedules"
+	// hasSecretAttribute says whether the queue has a secret for webhooks, which itself cannot be read.
+	hasSecretAttribute = webhookPrefix + "HasSecret"
 )
 
 // apiAttributeName returns the name that an attribute of the catalog has in the API.
@@ -104,6 +106,9 @@ var attributes = slices.Concat(
 		}},
 		{name: consumersAttribute, stats: true, named: true, show: func(v *view) string { return v.consumers }},
 		{name: schedulesAttribute, named: true, show: func(v *view) string { return v.schedules }},
+		{name: hasSecretAttribute, named: true, show: func(v *view) string {
+			return strconv.FormatBool(v.record.Attributes.WebhookSecret != "")
+		}},
 	},
 )
 

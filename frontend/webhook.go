@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -52,11 +53,10 @@ type posted struct {
 func (s *Server) servePost(w http.ResponseWriter, r *http.Request, to webhook.Address) {
 	r.URL, r.RequestURI = &url.URL{Path: "/"}, "/" // the path has the secret, which must not get into a log
 	header := w.Header()
-	switch r.Method {
-	case http.MethodGet, http.MethodHead: // many services ask so whether there is a server, before they use an address
+	if isProbe(r) {
 		return
-	case http.MethodPost:
-	default:
+	}
+	if r.Method != http.MethodPost {
 		header.Set("Allow", http.MethodPost)
 		w.WriteHeader(http.StatusMethodNotAllowed)
 		return
@@ -82,6 +82,19 @@ func (s *Server) servePost(w http.ResponseWriter, r *http.Request, to webhook.Ad
 	header["Content-Length"] = []string{strconv.Itoa(len(answer))}
 	w.WriteHeader(status)
 	s.write(w, answer)
+}
+
+// isProbe reports whether a request only asks if there is a server, as many services do before they use an address. A
+// request with a body is no probe: its sender would take 200 to mean that the body is stored.
+func isProbe(r *http.Request) bool {
+	if r.Method != http.MethodGet && r.Method != http.MethodHead {
+		return false
+	}
+	if r.ContentLength >= 0 {
+		return r.ContentLength == 0
+	}
+	_, err := io.ReadFull(r.Body, make([]byte, 1)) // a chunked body may be empty
+	return err == io.EOF
 }
 
 // post sends what was posted, and returns the answer when it is stored. It turns a panic into an error.
@@ -289,6 +302,9 @@ func (s *Server) latestSecret(ctx context.Context, account, name, text string) (
 		}
 		if len(present) == 0 { // then the new one is the first
 			return strings.Join(append(secrets[:i], secrets[i+1:]...), " "), nil
+		}
+		if i > 0 && secrets[0] == present[0] { // a repeat of the request must not end the secret that it has kept
+			return strings.Join(present, " "), nil
 		}
 		secrets[i] = present[0]
 	}

@@ -7,6 +7,7 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"fmt"
+	"io"
 	"log/slog"
 	"net/http"
 	"strings"
@@ -69,6 +70,20 @@ func TestAWebhookIsAMessage(t *testing.T) {
 	})
 }
 
+func TestOnlyAProbeWithoutABodyGets200(t *testing.T) {
+	s := newWorld(t).frontend(t)
+	url := s.create("q", "ChasquiWebhookSecret", webhookSecret)
+	const path = "/webhook/" + testAccount + "/q/" + webhookSecret
+	for _, method := range []string{http.MethodGet, http.MethodHead} {
+		for body, want := range map[string]int{"": http.StatusOK, "a": http.StatusMethodNotAllowed} {
+			require.Equal(t, want, s.ask(method, path, strings.NewReader(body)).status, "%s %q", method, body)
+			chunked := io.MultiReader(strings.NewReader(body))
+			require.Equal(t, want, s.ask(method, path, chunked).status, "%s %q in chunks", method, body)
+		}
+	}
+	require.Empty(t, s.receive(url))
+}
+
 func TestSecretsOfWebhooksAreReplacedWithoutAGap(t *testing.T) {
 	w := newWorld(t)
 	s, other := w.frontend(t), w.frontend(t)
@@ -91,6 +106,8 @@ func TestSecretsOfWebhooksAreReplacedWithoutAGap(t *testing.T) {
 	}
 	works(webhookSecret)
 	set(otherSecret + " *")
+	works(otherSecret, webhookSecret)
+	set(otherSecret + " *") // as an SDK repeats a request whose answer was lost
 	works(otherSecret, webhookSecret)
 	set("*")
 	works(otherSecret)

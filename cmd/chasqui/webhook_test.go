@@ -33,13 +33,27 @@ func TestWebhooks(t *testing.T) {
 	require.Regexp(t, `ChasquiWebhookFormat +s3\nChasquiWebhookHeaders +Date\n`, run("queue show orders"))
 	require.Regexp(t, `  a\n.*  c$`, run("msg receive orders -n 10 --delete"))
 
+	const stays = "the headers are set, and the address stays as it is"
+	for _, flags := range []string{"--headers A", "--headers A", "--format s3 --headers B", "--headers="} {
+		require.Equal(t, stays, run("queue webhook orders "+flags))
+	}
+	require.NotContains(t, run("queue show orders"), "ChasquiWebhookHeaders")
+	require.Equal(t, http.StatusOK, post(second, "still"))
+	require.Regexp(t, `  still$`, run("msg receive orders --delete"))
+	run("queue create fresh")
+	require.Equal(t, http.StatusOK, post(run("queue webhook fresh --headers A"), "a"), "the first call makes a secret")
+
 	address := "http://" + dev.Listen + "/webhook/000000000000/orders"
 	require.Regexp(t, "^"+address+"\nwhsec_.{44}$", run("queue webhook orders --format standard"))
+	require.Equal(t, address, run("queue webhook orders --headers A"))
 	require.Equal(t, address, run("queue webhook orders --format stripe"), "Stripe makes the secret")
 	require.Equal(t, address, run("queue webhook orders --secret 0123456789abcdef"))
 
 	run("topic create news")
 	run("topic subscribe news orders --raw")
-	require.Equal(t, http.StatusOK, post(run("topic webhook news"), "d"))
+	ofTopic := run("topic webhook news --headers A")
+	require.Equal(t, stays, run("topic webhook news --headers B"))
+	require.Equal(t, stays, run("topic webhook news --headers C"))
+	require.Equal(t, http.StatusOK, post(ofTopic, "d"))
 	require.Regexp(t, `  d$`, run("msg receive orders --delete"))
 }

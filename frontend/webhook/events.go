@@ -17,8 +17,8 @@ const amazonTime = "2006-01-02T15:04:05.000Z"
 
 type object = map[string]any
 
-// amazonEvents returns the bucket events of an S3 store in the form of Amazon's, or the body as it is if it has none.
-// RustFS and MinIO send an event like this, with other values than Amazon's S3:
+// amazonEvents returns the bucket events of an S3 store in the form of Amazon's, or the body as it is and false if it
+// has none. RustFS and MinIO send an event like this, with other values than Amazon's S3:
 //
 //	{"EventName": "s3:ObjectCreated:Put", "Key": "photos/a/b.jpg", "Records": [{
 //	  "eventName": "s3:ObjectCreated:Put",                 "ObjectCreated:Put"
@@ -27,16 +27,16 @@ type object = map[string]any
 //	  "eventTime": "2026-01-31T12:00:00.123456789Z",       "2026-01-31T12:00:00.123Z"
 //	  "s3": {"object": {"key": "a%2Fb.jpg", ..}, ..}, ..   "a/b.jpg"
 //	}]}
-func amazonEvents(body []byte, region string) []byte {
+func amazonEvents(body []byte, region string) (events []byte, found bool) {
 	var log struct{ Records []object }
 	if json.Unmarshal(body, &log) != nil || len(log.Records) == 0 {
-		return body
+		return body, false
 	}
 	for _, record := range log.Records {
 		name, named := record["eventName"].(string)
 		details, ok := record["s3"].(object)
 		if !named || !ok {
-			return body
+			return body, false
 		}
 		record["eventName"], record["eventSource"] = strings.TrimPrefix(name, "s3:"), "aws:s3"
 		if record["awsRegion"] == "" {
@@ -58,9 +58,9 @@ func amazonEvents(body []byte, region string) []byte {
 	}
 	events, err := json.Marshal(log)
 	if err != nil {
-		return body
+		return body, false
 	}
-	return events
+	return events, true
 }
 
 func useAmazonNames(part any) {

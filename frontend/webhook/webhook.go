@@ -4,10 +4,7 @@
 package webhook
 
 import (
-	"crypto/sha256"
 	"encoding/base64"
-	"encoding/hex"
-	"encoding/json"
 	"net/http"
 	"strings"
 	"unicode/utf8"
@@ -56,7 +53,7 @@ var describing = []string{"Content-Type", "Content-Encoding"}
 // for byte, unless the format says otherwise. region is the one that bucket events get if they have none.
 func Message(of *catalog.Attributes, header http.Header, body []byte, region string) protocol.OutgoingMessage {
 	if of.WebhookFormat == catalog.WebhookS3 {
-		body = amazonEvents(body, region)
+		body, _ = amazonEvents(body, region)
 	}
 	var m protocol.OutgoingMessage
 	names := strings.FieldsFunc(of.WebhookHeaders, func(c rune) bool { return c == ',' })
@@ -94,29 +91,4 @@ func containsFold(names []string, name string) bool {
 		}
 	}
 	return false
-}
-
-// Delivery returns the deduplication ID of a delivery, which it has in common with its repeats. It is "" if the sender
-// does not name its deliveries.
-func Delivery(of *catalog.Attributes, header http.Header, body []byte) string {
-	name := ""
-	for _, field := range []string{"Webhook-Id", "Svix-Id", "X-Github-Delivery", "Idempotency-Key"} {
-		if name == "" {
-			name = header.Get(field)
-		}
-	}
-	switch of.WebhookFormat {
-	case catalog.WebhookS3: // a sequencer and a time are in each event
-		name = string(body)
-	case catalog.WebhookStripe: // a repeat can have another body
-		var event struct{ ID string }
-		if json.Unmarshal(body, &event) == nil {
-			name = event.ID
-		}
-	}
-	if name == "" {
-		return ""
-	}
-	sum := sha256.Sum256([]byte(name))
-	return hex.EncodeToString(sum[:])
 }

@@ -1,7 +1,9 @@
 package webhook
 
 import (
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"net/http"
 	"os"
 	"testing"
@@ -96,6 +98,22 @@ func TestAddresses(t *testing.T) {
 	for _, path := range []string{"/", "/000000000000/webhook", "/000000000000/webhook/", "/webhook/000000000000"} {
 		_, ok := ParseAddress(path)
 		require.False(t, ok, path)
+	}
+}
+
+// TestARepeatHasTheIDThatReleasesGave holds what lets a frontend recognise a delivery that an earlier version has
+// stored.
+func TestARepeatHasTheIDThatReleasesGave(t *testing.T) {
+	const event = `{"Records":[{"eventName":"s3:a","s3":{}}]}`
+	for _, test := range []struct{ format, header, body, name string }{
+		{catalog.WebhookStandard, "webhook-id", "a", "k"},
+		{catalog.WebhookStandard, "svix-id", "a", "k"},
+		{catalog.WebhookBody, "Idempotency-Key", "a", "k"},
+		{catalog.WebhookStripe, "Idempotency-Key", `{"id":"evt_1"}`, "evt_1"},
+		{catalog.WebhookS3, "Idempotency-Key", event, event},
+	} {
+		got := Delivery(&catalog.Attributes{WebhookFormat: test.format}, headerOf(test.header, "k"), []byte(test.body))
+		require.Equal(t, fmt.Sprintf("%x", sha256.Sum256([]byte(test.name))), got, test)
 	}
 }
 

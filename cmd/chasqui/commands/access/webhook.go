@@ -14,31 +14,40 @@ import (
 
 // Webhook has what the commands share that make addresses for webhooks.
 type Webhook struct {
-	Format     string `help:"What is posted: any body, events of S3 stores (s3), or requests that are signed as Standard Webhooks, GitHub or Stripe do. Default: as before, or body." enum:",body,s3,standard,github,stripe" default:"" placeholder:"FORMAT"`
-	Headers    string `help:"Headers that become message attributes, with commas between them. Default: as before, or none." placeholder:"NAME,..."`
-	Secret     string `help:"Secret that the sender has made, as Stripe does. Prefer the variable, which no process list shows." env:"CHASQUI_WEBHOOK_SECRET"`
-	EndEarlier bool   `help:"Make no address. Only the latest secret stays valid."`
+	Format     string  `help:"What is posted: any body, events of S3 stores (s3), or requests that are signed as Standard Webhooks, GitHub or Stripe do. Default: as before, or body." enum:",body,s3,standard,github,stripe" default:"" placeholder:"FORMAT"`
+	Headers    *string `help:"Headers that become message attributes, with commas between them. Default: as before, or none." placeholder:"NAME,..."`
+	Secret     string  `help:"Secret that the sender has made, as Stripe does. Prefer the variable, which no process list shows." env:"CHASQUI_WEBHOOK_SECRET"`
+	EndEarlier bool    `help:"Make no address. Only the latest secret stays valid."`
 }
 
 // ExplainWebhook is what the help of these commands says about secrets.
 const ExplainWebhook = `The secret is shown once. It is the last part of the address, and can also come in a header instead, as Authorization: Bearer SECRET.
 Signed requests (standard, github, stripe) have no secret in them, so it is printed below the address.
-The secret before it stays valid, so that the sender can be changed without a gap. Then --end-earlier ends it, also after a leak.`
+The secret before it stays valid, so that the sender can be changed without a gap. Then --end-earlier ends it, also after a leak. A further new secret ends it too.
+With --headers, a secret that exists stays and no new one is made, unless the format changes.`
 
 // secretBytes is the size of new secrets.
 const secretBytes = 32
 
-// Make gives a queue or a topic another secret, and prints where the sender must post. url is that of a queue of this
-// name, and format the present one. set sets attributes without their prefix.
+// PresentWebhook is how a queue or a topic takes webhooks before a command changes it.
+type PresentWebhook struct {
+	Format    string
+	HasSecret bool
+}
+
+// Make gives a queue or a topic another secret, unless only headers are to change, and prints where the sender must
+// post. url is that of a queue of this name. set sets attributes without their prefix.
 func (w *Webhook) Make(
-	g *cli.Global, output, url, name, format string, set func(name, value string) error,
+	g *cli.Global, output, url, name string, present PresentWebhook, set func(name, value string) error,
 ) error {
-	format = cmp.Or(w.Format, format, catalog.WebhookBody)
-	for _, given := range [][2]string{{"Format", w.Format}, {"Headers", w.Headers}} {
-		if given[1] == "" {
-			continue
+	format := cmp.Or(w.Format, present.Format, catalog.WebhookBody)
+	if w.Headers != nil { // first, because only they can be refused
+		if err := set("Headers", *w.Headers); err != nil {
+			return err
 		}
-		if err := set(given[0], given[1]); err != nil {
+	}
+	if w.Format != "" {
+		if err := set("Format", w.Format); err != nil {
 			return err
 		}
 	}
@@ -53,7 +62,9 @@ func (w *Webhook) Make(
 		Secret  string `json:"secret,omitempty"`
 	}
 	secret := w.Secret
-	if secret == "" && format != catalog.WebhookStripe {
+	// A queue has two secrets at most, so each new one brings the end of the secret that the sender uses nearer.
+	keeps := secret == "" && w.Headers != nil && present.HasSecret && format == present.Format
+	if secret == "" && !keeps && format != catalog.WebhookStripe {
 		host, err := cli.OpenHost(g, "console", "")
 		if err != nil {
 			return err
@@ -76,11 +87,15 @@ func (w *Webhook) Make(
 		base, account = base[:at], base[at+1:]
 	}
 	to := webhook.Address{Account: account, Name: name}
-	if format == catalog.WebhookBody || format == catalog.WebhookS3 {
+	secretInAddress := format == catalog.WebhookBody || format == catalog.WebhookS3
+	if secretInAddress {
 		to.Secret, shown.Secret = secret, ""
 	}
 	shown.Address = base + to.String()
 	rows := [][]string{{shown.Address}}
+	if keeps && secretInAddress { // the whole address is not known here
+		rows = [][]string{{"the headers are set, and the address stays as it is"}}
+	}
 	if shown.Secret != "" {
 		rows = append(rows, []string{shown.Secret})
 	}

@@ -3,11 +3,17 @@
 package queues
 
 import (
+	"context"
+	"errors"
+
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
+	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
 )
+
+const webhookPrefix = ourPrefix + "Webhook"
 
 type webhookCommand struct {
 	Name           string `arg:"" help:"Name or URL of the queue." complete:"queue"`
@@ -23,6 +29,7 @@ Examples:
     chasqui queue webhook orders
     chasqui queue webhook photos --format s3                # for RustFS and MinIO
     chasqui queue webhook pushes --format github --headers X-GitHub-Event
+    chasqui queue webhook orders --headers Date,X-Kind      # the secret stays
     chasqui queue webhook orders --end-earlier
     chasqui queue set orders ChasquiWebhookSecret=          # no address any more`
 }
@@ -36,18 +43,32 @@ func (c *webhookCommand) Run(g *cli.Global, q *Command) error {
 	if err != nil {
 		return err
 	}
-	const prefix = ourPrefix + "Webhook"
-	present, err := connection.Attributes(ctx, url, prefix+"Format")
+	present, err := presentWebhook(ctx, connection, url)
 	if err != nil {
-		return err
+		return connection.Explain(access.QueueName(*url), err)
 	}
-	return c.Make(g, q.Output, *url, access.QueueName(*url), present[prefix+"Format"], func(name, value string) error {
+	return c.Make(g, q.Output, *url, access.QueueName(*url), present, func(name, value string) error {
 		_, err := connection.SetQueueAttributes(ctx, &sqs.SetQueueAttributesInput{
-			QueueUrl: url, Attributes: map[string]string{prefix + name: value},
+			QueueUrl: url, Attributes: map[string]string{webhookPrefix + name: value},
 		})
 		if err != nil {
 			return connection.Explain("change queue "+c.Name, err)
 		}
 		return nil
 	})
+}
+
+// presentWebhook asks how a queue takes webhooks.
+func presentWebhook(ctx context.Context, connection *access.Connection, url *string) (access.PresentWebhook, error) {
+	const format, hasSecret = webhookPrefix + "Format", webhookPrefix + "HasSecret"
+	question := &sqs.GetQueueAttributesInput{QueueUrl: url, AttributeNames: []types.QueueAttributeName{format, hasSecret}}
+	got, err := connection.GetQueueAttributes(ctx, question)
+	if unknown := new(types.InvalidAttributeName); errors.As(err, &unknown) { // frontends up to level 8 do not tell
+		question.AttributeNames = question.AttributeNames[:1]
+		got, err = connection.GetQueueAttributes(ctx, question)
+	}
+	if err != nil {
+		return access.PresentWebhook{}, err
+	}
+	return access.PresentWebhook{Format: got.Attributes[format], HasSecret: got.Attributes[hasSecret] == "true"}, nil
 }

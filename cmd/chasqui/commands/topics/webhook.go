@@ -40,7 +40,9 @@ func (c *webhookCommand) Run(g *cli.Global, t *Command) error {
 	}
 	const prefix = "ChasquiWebhook"
 	url := connection.URLInAccount(access.AccountInARN(arn), access.QueueName(arn))
-	return c.Make(g, t.Output, url, catalog.TopicRecord(access.QueueName(arn)), present.Attributes[prefix+"Format"],
+	format := present.Attributes[prefix+"Format"] // only topics with a secret show it
+	return c.Make(g, t.Output, url, catalog.TopicRecord(access.QueueName(arn)),
+		access.PresentWebhook{Format: format, HasSecret: format != ""},
 		func(name, value string) error {
 			name = prefix + name
 			_, err := connection.Topics.SetTopicAttributes(ctx, &sns.SetTopicAttributesInput{
