@@ -200,3 +200,43 @@ func TestEachMemberHasItsTurn(t *testing.T) {
 		require.ElementsMatch(t, members, asked)
 	}
 }
+
+// countedTopology counts how often a client has looked for a leader.
+type countedTopology struct {
+	*twoHosts
+	looks atomic.Int64
+}
+
+func (c *countedTopology) SlotMembers(uint16) []string   { c.looks.Add(1); return c.members }
+func (c *countedTopology) Refresh(context.Context) error { c.looks.Add(1); return nil }
+
+// TestALongPollThatEndsKeepsItsHost ends waits as frontends do: when another partition has a message, and when their
+// time is over.
+func TestALongPollThatEndsKeepsItsHost(t *testing.T) {
+	for _, id := range []queue.PartitionID{{Queue: 1}, {Queue: 1, Partition: queue.Leaderless}} {
+		synctest.Test(t, func(t *testing.T) {
+			hosts := &countedTopology{twoHosts: &twoHosts{members: []string{"a"}}}
+			host := nodetest.RealHost(t)
+			host.Network = hosts
+			hosts.serve(t, host, "a", map[rpc.Method]func(*rpc.Call){
+				MethodWait:  func(*rpc.Call) {},
+				MethodStats: func(call *rpc.Call) { call.Reply(EncodeStats(queue.Stats{}, false)) },
+			})
+			connections := rpc.NewClient(host, rpc.DefaultConfig())
+			t.Cleanup(connections.Close)
+			client := NewClient(host, connections, hosts)
+			_, err := client.Stats(t.Context(), slot0, id)
+			require.NoError(t, err)
+			hosts.looks.Store(0)
+			const wait = 20 * time.Second
+			for _, cancelAfter := range []time.Duration{time.Millisecond, wait / 2, 2 * wait, time.Millisecond} {
+				ctx, cancel := context.WithCancel(t.Context())
+				time.AfterFunc(cancelAfter, cancel)
+				found, err := client.Wait(ctx, slot0, id, 0, 1, wait)
+				require.NoError(t, err)
+				require.False(t, found)
+			}
+			require.Zero(t, hosts.looks.Load())
+		})
+	}
+}

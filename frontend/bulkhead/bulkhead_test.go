@@ -182,3 +182,22 @@ func TestRefusalsAndClientsThatLeaveDoNotOpenABreaker(t *testing.T) {
 		}
 	})
 }
+
+func TestRequestsWithLittleTimeLeftDoNotOpenABreaker(t *testing.T) {
+	for left, opens := range map[time.Duration]bool{0: false, slowAnswer / 100: false, slowAnswer: true} {
+		synctest.Test(t, func(t *testing.T) {
+			fake := &fakeSlots{dead: map[uint16]bool{1: true}, calls: map[uint16]int{}}
+			s := NewSlots(nodetest.RealHost(t), fake, fake)
+			ctx, cancel := context.WithTimeout(t.Context(), left)
+			defer cancel()
+			var wg sync.WaitGroup
+			for range breakerCalls {
+				wg.Go(func() { _, _ = s.Do(ctx, backend.Call{}, 1, &queue.Command{}) })
+			}
+			wg.Wait()
+			fake.set(func() { fake.dead[1] = false })
+			_, err := s.Do(t.Context(), backend.Call{}, 1, &queue.Command{})
+			require.Equal(t, opens, errors.Is(err, backend.ErrUnavailable), "with %v left: %v", left, err)
+		})
+	}
+}

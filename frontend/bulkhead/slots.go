@@ -214,7 +214,7 @@ func (s *Slots) count(own *slot, finishes bool) bool {
 func (p *passage) answered(err error) {
 	now := p.clock.Now()
 	took := now.Sub(p.began)
-	if p.verdict = judge(err, took); p.verdict == nil {
+	if p.verdict = judge(p.ctx, err, took); p.verdict == nil {
 		p.slot.answeredMs.Store(now.UnixMilli())
 	}
 	if !p.placed {
@@ -245,10 +245,12 @@ func (p *passage) leave() {
 }
 
 // judge says what a call means for the breaker. A refusal is an answer, and so a success.
-func judge(err error, took time.Duration) error {
+func judge(ctx context.Context, err error, took time.Duration) error {
 	switch {
 	case errors.Is(err, context.Canceled) && took < slowAnswer:
 		return errNoVerdict // the client has gone
+	case errors.Is(err, context.DeadlineExceeded) && ctx.Err() != nil && took < slowAnswer:
+		return errNoVerdict // the request has used up its time elsewhere, for example at another slot
 	case errors.Is(err, backend.ErrUnknownOutcome), errors.Is(err, context.DeadlineExceeded),
 		errors.Is(err, context.Canceled):
 		return errNoAnswer

@@ -100,7 +100,8 @@ func (l *Login) configuration(ctx context.Context) (*configuration, error) {
 	if age := now.Sub(l.read); age < readPause || l.err == nil && age < renewEvery {
 		return l.known, l.err
 	}
-	l.known, l.err = l.ask(ctx)
+	// All logins share the result, so a browser that leaves must not make it an error.
+	l.known, l.err = l.ask(context.WithoutCancel(ctx))
 	l.read = now
 	return l.known, l.err
 }

@@ -1,6 +1,7 @@
 package webtoken
 
 import (
+	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -275,4 +276,14 @@ func TestIssuersMustBeWhoTheySay(t *testing.T) {
 	}
 	_, err = parseKeys([]byte(`{"keys":[{"kty":"oct","k":"c2VjcmV0","kid":"a"}]}`))
 	require.ErrorContains(t, err, "no public key")
+}
+
+func TestABrowserThatLeavesDoesNotFailOtherLogins(t *testing.T) {
+	from, host := start(t), nodetest.RealHost(t)
+	login := NewLogin(host, NewClient(host.Network, trusting(t, from.Authority())), from.URL(), "console", nil)
+	gone, cancel := context.WithCancel(t.Context())
+	cancel()
+	_, _ = login.Begin(gone, &Attempt{}, "challenge")
+	_, err := login.Begin(t.Context(), &Attempt{}, "challenge")
+	require.NoError(t, err)
 }

@@ -15,6 +15,9 @@
 //
 // The request may arrive more than once, so it must be safe to repeat. If an attempt may have been carried out,
 // Search.Unknown is true from then on, however later attempts end.
+//
+// A failed attempt makes the group forget its leader, for all requests. An attempt that ends because its caller has
+// gone, or has no time left, is no failure of the host.
 package leader
 
 import (
@@ -40,6 +43,9 @@ const (
 	// hopsMax is how many hints are followed without a pause. There must be a limit because two hosts may each take the
 	// other for the leader.
 	hopsMax = 2
+	// unansweredMax is how long callers that gave up may have waited for a leader that answers no request. Without a
+	// limit, callers whose time ends before that of an attempt would never leave a dead host.
+	unansweredMax = 500 * time.Millisecond
 )
 
 // Group is what a client knows of a group. The exported fields must not change after the first Search. Its searches may
@@ -61,6 +67,10 @@ type Group struct {
 	leader string        // the address that led last; "" if not known
 	looks  bool          // a search makes short pauses
 	found  chan struct{} // closed when a leader is known again; nil if no search waits for that
+	// answers counts the answers. Since the latest, callers have waited for unanswered in all, the last one until gaveUp.
+	answers    uint64
+	unanswered time.Duration
+	gaveUp     time.Time
 }
 
 // Search returns a new search, for one request.
@@ -85,8 +95,13 @@ type Search struct {
 	Refused bool
 	// End, if it is not zero, is when the search ends although ctx has not, unless the outcome is unknown.
 	End time.Time
+	// Waits says that a healthy host may leave the request without an answer for any time, as it does a long poll.
+	Waits bool
 
 	group    *Group
+	ctx      context.Context // of the latest Next; nil before
+	began    time.Time       // of the latest attempt
+	answers  uint64          // Group.answers at that time
 	attempts int
 	hops     int           // hints followed without a pause
 	tired    bool          // there must be a pause before the next attempt
@@ -99,6 +114,7 @@ type Search struct {
 // Next chooses the host to ask next. It waits first, unless this is the first attempt or follows a hint. It returns
 // false if the request was refused, or if its time is over.
 func (s *Search) Next(ctx context.Context) bool {
+	s.ctx = ctx
 	if s.attempts > 0 && !s.End.IsZero() && !s.Unknown && !s.Refused && !s.group.Host.Clock.Now().Before(s.End) {
 		s.last = fmt.Errorf("%w: %w", context.DeadlineExceeded, s.last)
 		return false
@@ -120,8 +136,9 @@ func (s *Search) Next(ctx context.Context) bool {
 // Choose is like Next but never waits. It returns false if no member of the group is known.
 func (s *Search) Choose() bool {
 	s.group.mu.Lock()
-	s.Address = s.group.leader
+	s.Address, s.answers = s.group.leader, s.group.answers
 	s.group.mu.Unlock()
+	s.began = s.group.Host.Clock.Now()
 	if s.Address == "" {
 		s.Address = s.group.Candidate(s.attempts)
 	}
@@ -132,7 +149,7 @@ func (s *Search) Choose() bool {
 
 // rest refreshes what is known of the group, and waits.
 func (s *Search) rest(ctx context.Context) error {
-	if now := s.group.Host.Clock.Now(); s.group.Refresh != nil && now.Sub(s.refreshed) >= s.pause {
+	if now := s.group.Host.Clock.Now(); s.group.Refresh != nil && now.Sub(s.refreshed) >= s.pause && !s.callerGone() {
 		s.refreshed = now
 		refresh, cancel := context.WithTimeout(ctx, pauseMax)
 		s.group.Refresh(refresh)
@@ -188,7 +205,8 @@ func (g *Group) looked() {
 func (s *Search) Answered() {
 	s.group.mu.Lock()
 	defer s.group.mu.Unlock()
-	s.group.leader = s.Address
+	s.group.leader, s.group.unanswered = s.Address, 0
+	s.group.answers++
 	if s.group.found != nil {
 		close(s.group.found)
 		s.group.found = nil
@@ -217,8 +235,34 @@ func (s *Search) Failed(err error) (unknown bool) {
 		unknown = !errors.Is(err, rpc.ErrNotSent)
 	}
 	s.Unknown = s.Unknown || unknown
-	s.follow(leader)
+	if notLeader := remote != nil && remote.Code == rpc.CodeNotLeader; notLeader || !s.callerGone() || s.waitedInVain() {
+		s.follow(leader)
+	}
 	return unknown
+}
+
+// callerGone reports whether the caller has cancelled the request, or its time is over. Package rpc may end a call at
+// the deadline a moment before the context ends.
+func (s *Search) callerGone() bool {
+	if s.ctx == nil {
+		return false
+	}
+	deadline, ok := s.ctx.Deadline()
+	return s.ctx.Err() != nil || ok && !s.group.Host.Clock.Now().Before(deadline)
+}
+
+// waitedInVain notes how long a caller that has gone has waited, and reports whether the leader has now been without an
+// answer for unansweredMax. Time in which several callers waited counts once.
+func (s *Search) waitedInVain() bool {
+	g, now := s.group, s.group.Host.Clock.Now()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if s.Waits || s.answers != g.answers || s.Address != g.leader {
+		return false
+	}
+	g.unanswered += min(now.Sub(s.began), now.Sub(g.gaveUp))
+	g.gaveUp = now
+	return g.unanswered >= unansweredMax
 }
 
 // named returns the address in a hint ("hostID address"), or "" if there is none to follow.
@@ -241,7 +285,7 @@ func (s *Search) follow(leader string) {
 	s.group.mu.Lock()
 	defer s.group.mu.Unlock()
 	if s.group.leader == s.Address || s.group.leader == "" {
-		s.group.leader = leader
+		s.group.leader, s.group.unanswered = leader, 0
 	}
 }
 

@@ -160,3 +160,89 @@ func TestOneSearchFindsTheLeaderForAll(t *testing.T) {
 		require.Less(t, attempts.Load(), int64(1200))
 	})
 }
+
+// giveUp makes a request that no host answers, and that ends with ctx.
+func giveUp(ctx context.Context, s Search) {
+	for s.Next(ctx) {
+		<-ctx.Done()
+		s.Failed(fmt.Errorf("%w: %w", rpc.ErrUnknown, ctx.Err()))
+	}
+}
+
+// ledByC returns a group whose leader is known, and is not the first candidate.
+func ledByC(t *testing.T) *Group {
+	g := hosts(t)
+	s := g.Search()
+	require.Equal(t, "ac", ask(t.Context(), &s, map[string][]error{"a": {refusal(rpc.CodeNotLeader, "host-c c")}}))
+	g.Refresh = func(context.Context) { t.Error("a request without a caller has refreshed the group") }
+	return g
+}
+
+func TestACallerThatGivesUpIsNoFailureOfTheLeader(t *testing.T) {
+	const short = unansweredMax / 5
+	for name, test := range map[string]struct {
+		after           time.Duration
+		rounds, callers int
+		waits, answers  bool
+		next            string
+	}{
+		"before it was sent":              {rounds: 100, callers: 1, next: "c"},
+		"once":                            {after: short, rounds: 1, callers: 1, next: "c"},
+		"many at the same time":           {after: short, rounds: 1, callers: 100, next: "c"},
+		"long polls":                      {after: time.Minute, rounds: 3, callers: 1, waits: true, next: "c"},
+		"while others get answers":        {after: time.Minute, rounds: 3, callers: 1, answers: true, next: "c"},
+		"after a long time":               {after: unansweredMax, rounds: 1, callers: 1, next: "a"},
+		"again and again, with no answer": {after: short, rounds: 5, callers: 1, next: "a"},
+	} {
+		for _, how := range []string{"cancelled", "timed out"} {
+			t.Run(how+" "+name, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					g := ledByC(t)
+					for range test.rounds {
+						ctx, cancel := context.WithCancel(t.Context())
+						if how == "cancelled" {
+							time.AfterFunc(test.after, cancel)
+						} else {
+							defer cancel()
+							ctx, cancel = context.WithTimeout(ctx, test.after)
+						}
+						s := g.Search()
+						s.Waits = test.waits
+						var wg sync.WaitGroup
+						for range test.callers {
+							wg.Go(func() { giveUp(ctx, s) })
+						}
+						if synctest.Wait(); test.answers {
+							ask(t.Context(), &s, nil)
+						}
+						wg.Wait()
+						cancel()
+						time.Sleep(time.Minute) // time in which no caller waits does not count
+					}
+					s := g.Search()
+					require.Equal(t, test.next, ask(t.Context(), &s, nil))
+				})
+			})
+		}
+	}
+}
+
+// lateContext has a deadline that has come, but does not know it yet.
+type lateContext struct{ context.Context }
+
+func (lateContext) Deadline() (time.Time, bool) { return time.Now(), true }
+
+func TestOnlyAHintCountsAtTheDeadline(t *testing.T) {
+	for next, err := range map[string]error{
+		"c": fmt.Errorf("%w: %w", rpc.ErrUnknown, context.DeadlineExceeded), "b": refusal(rpc.CodeNotLeader, "host-b b"),
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			g := ledByC(t)
+			s := g.Search()
+			require.True(t, s.Next(lateContext{t.Context()}))
+			s.Failed(err)
+			s = g.Search()
+			require.Equal(t, next, ask(t.Context(), &s, nil))
+		})
+	}
+}
