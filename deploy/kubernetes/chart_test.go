@@ -9,6 +9,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/cli"
 	"github.com/stretchr/testify/require"
+	"helm.sh/helm/v3/pkg/chart"
 	"helm.sh/helm/v3/pkg/chart/loader"
 	"helm.sh/helm/v3/pkg/chartutil"
 	"helm.sh/helm/v3/pkg/engine"
@@ -29,17 +30,23 @@ type release struct {
 	budget   policyv1.PodDisruptionBudget
 }
 
-// render reads every object as Kubernetes does, and refuses names that Kubernetes does not know.
+// render returns what an installation of the chart makes.
 func render(t *testing.T, given values) (*release, error) {
 	t.Helper()
-	chart, err := loader.Load("chasqui")
+	c, err := loader.Load("chasqui")
 	require.NoError(t, err)
-	options := chartutil.ReleaseOptions{Name: "shop", Namespace: "default", IsInstall: true}
-	all, err := chartutil.ToRenderValues(chart, given, options, chartutil.DefaultCapabilities)
+	return renderChart(t, c, given, false)
+}
+
+// renderChart reads every object as Kubernetes does, and refuses names that Kubernetes does not know.
+func renderChart(t *testing.T, c *chart.Chart, given values, upgrade bool) (*release, error) {
+	t.Helper()
+	options := chartutil.ReleaseOptions{Name: "shop", Namespace: "default", IsInstall: !upgrade, IsUpgrade: upgrade}
+	all, err := chartutil.ToRenderValues(c, given, options, chartutil.DefaultCapabilities)
 	if err != nil {
 		return nil, err
 	}
-	files, err := engine.Render(chart, all)
+	files, err := engine.Render(c, all)
 	if err != nil {
 		return nil, err
 	}

@@ -1,7 +1,11 @@
 # What "chasqui host invite --found" prints. The first three pods found the cluster with it; later it is worth nothing.
 token: ""
 
+# Without a tag, the image has the version of this chart, also after an upgrade.
 image: chasqui
+
+# Let "helm upgrade" accept an image whose tag is another version than that of this chart.
+otherVersion: false
 
 # Pods, each with all roles. The first three found the cluster. More of them need an invitation each.
 replicas: 3

@@ -21,7 +21,8 @@ spec:
     spec:
       # The variables of other services are not for chasqui.
       enableServiceLinks: false
-      automountServiceAccountToken: {{ .Values.podRoles }}
+      {{- /* "helm upgrade --reuse-values" has only the values of the earlier chart, so each later value needs a default here. */}}
+      automountServiceAccountToken: {{ .Values.podRoles | default false }}
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -42,7 +43,7 @@ spec:
       {{- end }}
       containers:
         - name: chasqui
-          image: {{ .Values.image }}
+          image: {{ include "chasqui.image" . }}
           args:
             - serve
             - --config=/etc/chasqui/chasqui.yaml
