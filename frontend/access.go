@@ -82,6 +82,7 @@ func (s *Server) authorizeOnMessages(ctx context.Context, c *caller, request pro
 // authorizeSend returns an error if the caller may not send to a queue. With Config.CreateQueues a send creates a
 // missing queue, which the caller must be allowed to do as well.
 func (s *Server) authorizeSend(ctx context.Context, c *caller, request protocol.Request) error {
+	c.describeSchedule(request)
 	err := s.authorizeOnMessages(ctx, c, request)
 	if !s.config.CreateQueues || !errors.Is(err, metadata.ErrNoSuchQueue) {
 		return err
@@ -123,7 +124,7 @@ func (s *Server) authorizeTag(ctx context.Context, c *caller, request protocol.R
 
 func (s *Server) authorizeUntag(ctx context.Context, c *caller, request protocol.Request) error {
 	keys := request.(*protocol.UntagQueueRequest).TagKeys
-	c.tags = map[string][]string{"aws:tagkeys": keys}
+	c.conditions = map[string][]string{"aws:tagkeys": keys}
 	var settings []protocol.Pair
 	for _, key := range keys {
 		if f := catalog.TaggedSetting(key); f != nil {

@@ -2,6 +2,7 @@ package frontend
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -116,6 +117,7 @@ func (f *fixedIdentities) Organisation(account string) string { return "o-" + ac
 type signer struct {
 	*testServer
 	id, secret string
+	service    string // "" for SQS
 	at         time.Time
 	change     func(r *http.Request) // after the signature
 }
@@ -135,8 +137,8 @@ func (s signer) post(header http.Header, body []byte) reply {
 	if s.id != "" {
 		sum := sha256.Sum256(body)
 		credentials := aws.Credentials{AccessKeyID: s.id, SecretAccessKey: s.secret}
-		require.NoError(s.t, v4.NewSigner().SignHTTP(s.t.Context(), credentials, r, hex.EncodeToString(sum[:]), "sqs",
-			"eu-south-9", s.at))
+		require.NoError(s.t, v4.NewSigner().SignHTTP(s.t.Context(), credentials, r, hex.EncodeToString(sum[:]),
+			cmp.Or(s.service, "sqs"), "eu-south-9", s.at))
 		r.Header.Set("Content-Length", strconv.Itoa(len(body))) // as it arrives at a server
 	}
 	if s.change != nil {

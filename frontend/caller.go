@@ -22,10 +22,10 @@ import (
 type caller struct {
 	work
 	// principal is whom policies decide about, with the action. Both are set if the server is protected. Conditions also
-	// ask for the header of the request, and for the tags that it names.
-	principal auth.Principal
-	from      *http.Request
-	tags      map[string][]string
+	// ask for the header of the request, and for its parameters, which conditions has by their keys.
+	principal  auth.Principal
+	from       *http.Request
+	conditions map[string][]string
 	// permitted is the record for which authorize has decided, if the request is about messages.
 	permitted *catalog.Queue
 	// service is policy.SNS if the request is about topics, and ofTopics what their package knows of the caller. It is

@@ -148,18 +148,18 @@ func (s *Server) noteUnknownKeys(owner string, policies ...*policy.Policy) {
 func (s *Server) condition(c *caller, key string) []string {
 	value := ""
 	switch key {
-	case "aws:currenttime":
-		value = s.host.Clock.Now().UTC().Format(time.RFC3339)
-	case "aws:epochtime":
-		value = strconv.FormatInt(s.host.Clock.Now().Unix(), 10)
+	case "aws:currenttime", "aws:epochtime", "aws:requestedregion":
+		return s.commonCondition(key)
+	case "aws:multifactorauthpresent": // at AWS, access keys and sessions from tokens do not have the key
+		if session := c.principal.Session(); session != nil && session.User != "" {
+			value = "false"
+		}
 	case "aws:securetransport":
 		value = strconv.FormatBool(connectionOf(c.from).from().TLS)
 	case "aws:tokenissuetime":
 		if session := c.principal.Session(); session != nil {
 			value = session.Issued.UTC().Format(time.RFC3339)
 		}
-	case "aws:requestedregion":
-		value = s.config.Region
 	case "aws:referer":
 		value = c.from.Referer()
 	case "aws:useragent":
@@ -171,7 +171,7 @@ func (s *Server) condition(c *caller, key string) []string {
 	case "aws:principalorgid":
 		value = s.identities.Organisation(c.account)
 	default:
-		return c.tags[key]
+		return c.conditions[key]
 	}
 	if value == "" {
 		return nil
@@ -179,13 +179,43 @@ func (s *Server) condition(c *caller, key string) []string {
 	return []string{value}
 }
 
+// commonCondition returns the values of the keys that do not depend on the caller.
+func (s *Server) commonCondition(key string) []string {
+	switch key {
+	case "aws:currenttime":
+		return []string{s.host.Clock.Now().UTC().Format(time.RFC3339)}
+	case "aws:epochtime":
+		return []string{strconv.FormatInt(s.host.Clock.Now().Unix(), 10)}
+	case "aws:requestedregion":
+		return []string{s.config.Region}
+	}
+	return nil
+}
+
+// sendOfTopic returns the request by which a topic sends to a queue.
+func (s *Server) sendOfTopic(topic sns.ARN, to *catalog.Queue) *policy.Request {
+	request := policy.SendOfTopic(topic.String(), topic.Account, to.Account, to.Name)
+	request.QueueTags, request.Organisation = to.Tags, s.identities.Organisation(to.Account)
+	ofTopic := request.Context
+	request.Context = func(key string) []string {
+		if key != "aws:sourceorgid" {
+			return append(ofTopic(key), s.commonCondition(key)...)
+		}
+		if organisation := s.identities.Organisation(topic.Account); organisation != "" {
+			return []string{organisation}
+		}
+		return nil
+	}
+	return request
+}
+
 // describeTags adds the tags that a request sets to the values that conditions can test.
 func (c *caller) describeTags(tags []protocol.Pair) {
-	c.tags = map[string][]string{}
+	c.conditions = map[string][]string{}
 	for _, tag := range tags {
 		name := "aws:requesttag/" + strings.ToLower(tag.Name)
-		c.tags[name] = append(c.tags[name], tag.Value)
-		c.tags["aws:tagkeys"] = append(c.tags["aws:tagkeys"], tag.Name)
+		c.conditions[name] = append(c.conditions[name], tag.Value)
+		c.conditions["aws:tagkeys"] = append(c.conditions["aws:tagkeys"], tag.Name)
 	}
 }
 
@@ -212,19 +242,20 @@ func (p *policyCache) of(record *catalog.Queue) *policy.Policy {
 	if text == "" {
 		return nil
 	}
-	return p.loader(record.ID, text)()
+	return p.loader(record, text)()
 }
 
-func (p *policyCache) loader(queue uint64, text string) func() *policy.Policy {
+func (p *policyCache) loader(record *catalog.Queue, text string) func() *policy.Policy {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if cached, ok := p.known[queue]; ok && cached.text == text {
+	if cached, ok := p.known[record.ID]; ok && cached.text == text {
 		return cached.load
 	}
 	if len(p.known) >= policyCacheMax || p.known == nil {
 		p.known = make(map[uint64]cachedPolicy)
 	}
-	load := sync.OnceValue(func() *policy.Policy { return policy.Load(text, policy.OfQueue) })
-	p.known[queue] = cachedPolicy{text, load}
+	kind := policyKind(record.Name)
+	load := sync.OnceValue(func() *policy.Policy { return policy.Load(text, kind) })
+	p.known[record.ID] = cachedPolicy{text, load}
 	return load
 }

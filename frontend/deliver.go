@@ -177,7 +177,5 @@ func (s *Server) feedable(ctx context.Context, source sns.ARN, to queue.Target) 
 }
 
 func (s *Server) letsIn(record *catalog.Queue, source sns.ARN) bool {
-	request := policy.SendOfTopic(source.String(), source.Account, record.Account, record.Name)
-	request.QueueTags, request.Organisation = record.Tags, s.identities.Organisation(record.Account)
-	return policy.Decide(s.policies.of(record), nil, request).Allowed
+	return policy.Decide(s.policies.of(record), nil, s.sendOfTopic(source, record)).Allowed
 }

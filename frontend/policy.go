@@ -48,7 +48,7 @@ func (s *Server) CheckPolicy(ctx context.Context, account, name, text string) (s
 	if text == "" {
 		return text, nil
 	}
-	parsed, err := policy.Parse(text, policy.OfQueue)
+	parsed, err := policy.Parse(text, policyKind(name))
 	if s.identities == nil { // no policy counts, and each may be stored
 		if err != nil {
 			s.host.Log.Warn("with --auth on this policy of a queue would be refused", "queue", name, "error", err)
@@ -87,13 +87,30 @@ func (s *Server) CheckPolicy(ctx context.Context, account, name, text string) (s
 		}
 		return arn + "#" + uniqueIDs[user]
 	})
-	if parsed, err = policy.Parse(named, policy.OfQueue); err != nil {
+	if parsed, err = policy.Parse(named, policyKind(name)); err != nil {
 		return "", invalidAttributeValue("Policy", err.Error())
 	}
 	if p := parsed.WithoutID(); p != nil && uniqueIDs[catalog.IdentityID{Account: p.Account, User: p.User}] != "" {
 		return "", invalidAttributeValue("Policy", "Write "+p.ARN()+" without escaped characters.")
 	}
 	return named, nil
+}
+
+// policyKind returns the kind of the policy in the record with a name.
+func policyKind(record string) policy.Kind {
+	if topic, _ := catalog.ParseTopicRecord(record); topic != "" {
+		return policy.OfTopic
+	}
+	return policy.OfQueue
+}
+
+// PolicyRefusal returns why a protected server would refuse the stored policy of a queue or a topic as a new one, or
+// nil.
+func PolicyRefusal(record *catalog.Queue) error {
+	if record.Attributes.Policy == "" {
+		return nil
+	}
+	return policy.Check(record.Attributes.Policy, policyKind(record.Name))
 }
 
 // ShownPolicy returns a stored policy as clients see it. As at AWS, a user who is gone is shown by the unique ID.

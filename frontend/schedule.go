@@ -10,6 +10,7 @@ import (
 	"chasqui/backend/queue"
 	"chasqui/backend/timetable"
 	"chasqui/frontend/peek"
+	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
 	"chasqui/metadata/catalog"
 )
@@ -46,6 +47,27 @@ func ShownSchedule(rule string) string {
 	return name + "; " + expression + "; " + zone
 }
 
+// splitSchedule returns the parts of a scheduleAttribute.
+func splitSchedule(attribute *protocol.MessageAttribute) (name, expression, zone string) {
+	name, rest, _ := strings.Cut(string(attribute.Value), ";")
+	expression, zone, zoned := strings.Cut(rest, ";")
+	if !zoned {
+		zone = "UTC"
+	}
+	return strings.TrimSpace(name), strings.TrimSpace(expression), strings.TrimSpace(zone)
+}
+
+// describeSchedule adds the name of the schedule that a send sets to the values that conditions can test. So a policy
+// can forbid schedules, which outlive the caller's rights, and allow other sends. No batch sets a schedule.
+func (c *caller) describeSchedule(request protocol.Request) {
+	if q, ok := request.(*protocol.SendMessageRequest); ok {
+		if attribute := scheduledIn(&q.Message); attribute != nil {
+			name, _, _ := splitSchedule(attribute)
+			c.conditions = map[string][]string{policy.KeySchedule: {name}}
+		}
+	}
+}
+
 // schedule gives a message its schedule if it has one.
 func (s *Server) schedule(record *catalog.Queue, m *protocol.OutgoingMessage, send *queue.Send) error {
 	attribute := scheduledIn(m)
@@ -63,12 +85,7 @@ func (s *Server) schedule(record *catalog.Queue, m *protocol.OutgoingMessage, se
 	case m.DelaySeconds.Set:
 		return invalid("A message cannot have both a schedule and DelaySeconds.")
 	}
-	name, rest, _ := strings.Cut(string(attribute.Value), ";")
-	expression, zone, zoned := strings.Cut(rest, ";")
-	name, expression, zone = strings.TrimSpace(name), strings.TrimSpace(expression), strings.TrimSpace(zone)
-	if !zoned {
-		zone = "UTC"
-	}
+	name, expression, zone := splitSchedule(attribute)
 	if name == "" || len(name) > entryIDBytesMax || !onlyBytes(name, isWordByte) || len(expression) > idBytesMax {
 		return invalid("Give a name of up to 80 letters, digits, hyphens and underscores, a cron expression, and " +
 			"perhaps a time zone: nightly; 0 3 * * *; Europe/Berlin")

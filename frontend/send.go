@@ -41,6 +41,9 @@ func (s *Server) sendMessage(ctx context.Context, c *caller,
 		return nil, err
 	}
 	sent, err := s.partitionsFor(&c.work, record).Send(ctx, record, []queue.Send{send})
+	if send.Schedule != "" {
+		s.auditSchedule(ctx, c, record, send.Schedule, err)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -92,13 +92,18 @@ func (s *Server) begin(ctx context.Context, c *caller, wanted *sts.Session,
 	if err := s.identities.Renew(ctx); err != nil && s.identities.Fresh(true) != nil {
 		return nil, err
 	}
+	c.conditions = map[string][]string{policy.KeySessionName: {wanted.Name}}
 	request := &policy.Request{Service: policy.STS, Action: c.action, Account: wanted.Account,
-		Queue: catalog.RoleUser(wanted.Role), Context: func(key string) []string { return s.condition(c, key) }}
+		Queue: catalog.RoleUser(wanted.Role), Organisation: s.identities.Organisation(wanted.Account),
+		Context: func(key string) []string { return s.condition(c, key) }}
 	own, err := identify(request)
 	if err != nil {
 		return nil, err
 	}
 	role, trust := s.identities.Role(wanted.Account, wanted.Role)
+	if role != nil {
+		request.QueueTags = role.Tags
+	}
 	if role == nil || !policy.Trusts(trust, own, request) {
 		return nil, &sts.Error{Code: sts.AccessDenied, Message: "Not authorized to perform sts:" + c.action}
 	}

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 
+	"chasqui/backend/queue"
 	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/sns"
@@ -23,13 +24,35 @@ func topicOperation(name string) operation {
 	if !special {
 		authorize = (*Server).authorizeOnTopic
 	}
-	return operation{authorize, func(s *Server, ctx context.Context, c *caller,
+	described := func(s *Server, ctx context.Context, c *caller, request protocol.Request) error {
+		s.describeOnTopic(c, request)
+		return authorize(s, ctx, c, request)
+	}
+	return operation{described, func(s *Server, ctx context.Context, c *caller,
 		request protocol.Request) (protocol.Response, error) {
 		if q, ok := request.(*sns.SetTopicAttributesRequest); ok && strings.HasPrefix(q.AttributeName, webhookPrefix) {
 			return s.setTopicWebhook(ctx, c, q)
 		}
 		return s.Topics.Act(ctx, c.ofTopics, name, request)
 	}}
+}
+
+// describeOnTopic adds the parameters of a request to the values that conditions can test.
+func (s *Server) describeOnTopic(c *caller, request protocol.Request) {
+	switch q := request.(type) {
+	case *sns.CreateTopicRequest:
+		c.describeTags(q.Tags)
+	case *sns.TagResourceRequest:
+		c.describeTags(q.Tags)
+	case *sns.UntagResourceRequest:
+		c.conditions = map[string][]string{"aws:tagkeys": q.TagKeys}
+	case *sns.SubscribeRequest:
+		endpoint := q.Endpoint.Value
+		if to, ok := queue.ParseARN(endpoint); ok { // other spellings of the ARN must not get past a Deny
+			endpoint = s.queueARN(to.Account, to.Name)
+		}
+		c.conditions = map[string][]string{policy.KeyProtocol: {q.Protocol}, policy.KeyEndpoint: {endpoint}}
+	}
 }
 
 // topicCaller returns a caller as package topics knows him.

@@ -25,6 +25,24 @@ func (c *caller) actor(action string) *catalog.Actor {
 		RequestID: c.requestID, Action: action}
 }
 
+// scheduleEvent is the name of the event that creates or replaces a schedule.
+const scheduleEvent = "PutSchedule"
+
+// auditSchedule logs who has created or replaced a schedule, or may have if the outcome of the send is unknown. The
+// stored trail does not get the event: any sender could push all other events out of it.
+func (s *Server) auditSchedule(ctx context.Context, c *caller, queue *catalog.Queue, rule string, failure error) {
+	if failure != nil && apiErrorOf(failure) != errUnknownOutcome {
+		return
+	}
+	record := metadata.RecordOf(&catalog.Event{TimeMs: s.host.Clock.Now().UnixMilli(), Name: scheduleEvent,
+		Queue: queue.Name, IdentityID: catalog.IdentityID{Account: queue.Account}, Actor: *c.actor(scheduleEvent).Bounded(),
+		Changed: map[string]string{"schedule": ShownSchedule(rule)}})
+	if failure != nil {
+		record.ErrorCode = errUnknownOutcome.kind.jsonType
+	}
+	s.host.Log.Log(ctx, node.LevelAudit, "audit", "", record)
+}
+
 // address returns the IP address of the client, or "" if it is not known.
 func (c *caller) address() string { return addressOf(c.remote) }
 
@@ -116,7 +134,8 @@ func (r *refusals) next(now time.Time, key string, source netip.Prefix) (ok, oft
 func (s *Server) refuse(r *http.Request, c *caller, action *protocol.Action, known *apiError, err error) {
 	var unidentified *auth.Error
 	changes := action != nil && action.Priority == protocol.PriorityAdministration && !reads(action)
-	if !known.kind.sender || !changes && !errors.As(err, &unidentified) {
+	schedules := c.conditions[policy.KeySchedule] != nil
+	if !known.kind.sender || !changes && !schedules && !errors.As(err, &unidentified) {
 		return
 	}
 	now, guesses := s.host.Clock.Now(), netip.Prefix{}
@@ -137,6 +156,10 @@ func (s *Server) refuse(r *http.Request, c *caller, action *protocol.Action, kno
 	event := catalog.Event{TimeMs: now.UnixMilli(), Queue: c.changes, IdentityID: catalog.IdentityID{Account: c.owner}}
 	if action != nil {
 		event.Name = action.Name
+	}
+	if schedules {
+		event.Name = scheduleEvent
+		event.Account, event.Queue = c.queueNamed()
 	}
 	event.Actor = *c.actor(event.Name).Bounded()
 	if event.Actor.KeyID == "" && isKeyID(c.claimed) {

@@ -38,9 +38,12 @@ func (s *Server) assumeRoleWithWebIdentity(ctx context.Context, c *caller,
 	provider := policy.ProviderARN(wanted.Account, token.Provider)
 	answer, err := s.begin(ctx, c, &wanted, func(request *policy.Request) ([]*policy.Policy, error) {
 		request.Principal = policy.Principal{Provider: provider}
-		prefix := policy.ClaimKey(token.Provider, "")
+		c.conditions[policy.KeyProvider] = []string{provider}
+		if strings.HasSuffix(token.Issuer, "/") { // AWS keeps the slash
+			c.conditions[policy.KeyProvider] = []string{provider, provider + "/"}
+		}
 		request.Context = func(key string) []string {
-			if claim, ok := strings.CutPrefix(key, prefix); ok {
+			if claim := policy.ClaimIn(key, token.Provider); claim != "" {
 				return token.Condition(claim)
 			}
 			return s.condition(c, key)

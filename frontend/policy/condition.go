@@ -118,12 +118,14 @@ func (d *condition) holdsFor(c *context, values []string) bool {
 		}
 	}
 	matches := func(value string) bool {
-		if d.operator.compareAll != nil && len(value)*len(d.values) > quickBytes {
+		toQueue := d.key == KeyEndpoint && strings.HasPrefix(value, "arn:")
+		if d.operator.compareAll != nil && !toQueue && len(value)*len(d.values) > quickBytes {
 			return d.operator.compareAll(c, value, d.values) != d.operator.negated
 		}
 		found := matchesOne(d.values, func(given string) bool {
-			if d.key == sourceARN { // there is one region, and clients write theirs into ARNs
-				value = inRegion(value, regionOf(given))
+			// There is one region, and clients write theirs into ARNs.
+			if d.key == sourceARN || toQueue && strings.Count(given, ":") >= arnParts-1 {
+				return d.operator.compare(c, inRegion(value, regionOf(given)), given)
 			}
 			return d.operator.compare(c, value, given)
 		})
@@ -274,11 +276,12 @@ const (
 	principalTag = "aws:principaltag/"
 	resourceTag  = "aws:resourcetag/"
 	requestTag   = "aws:requesttag/"
+	roleTag      = "iam:resourcetag/"
 )
 
 func isTag(key string) bool {
 	return strings.HasPrefix(key, principalTag) || strings.HasPrefix(key, resourceTag) ||
-		strings.HasPrefix(key, requestTag)
+		strings.HasPrefix(key, requestTag) || strings.HasPrefix(key, roleTag)
 }
 
 // values returns the values of a key, or none if it is missing. The name must be in lower case.
@@ -318,7 +321,7 @@ func (c *context) values(key string) []string {
 		value = c.request.Organisation
 	case key == "aws:principalisawsservice":
 		value = strconv.FormatBool(p.Service != "")
-	case key == "aws:principalservicename":
+	case key == "aws:principalservicename", key == "aws:principalservicenameslist":
 		value = p.Service
 	case key == "aws:viaawsservice":
 		value = "false"
@@ -326,6 +329,8 @@ func (c *context) values(key string) []string {
 		return tagsNamed(p.Tags, key[len(principalTag):])
 	case strings.HasPrefix(key, resourceTag):
 		return tagsNamed(c.request.QueueTags, key[len(resourceTag):])
+	case strings.HasPrefix(key, roleTag) && c.request.Service == STS:
+		return tagsNamed(c.request.QueueTags, key[len(roleTag):])
 	case c.request.Context == nil:
 	default:
 		return c.request.Context(key)

@@ -61,7 +61,7 @@ type Request struct {
 	Account, Queue string
 	// Organisation is that of the queue's account, "" if it is in none.
 	Organisation string
-	// QueueTags are the tags of the queue.
+	// QueueTags are the tags of the queue, topic or role.
 	QueueTags map[string]string
 	// Context returns the values of a condition key, whose name is in lower case. It need not know keys that follow
 	// from the other fields, such as aws:PrincipalArn. For conditions, a key without a value is missing. It may be nil.
@@ -87,8 +87,11 @@ var ownerOnly = map[string]bool{
 // OwnerOnly reports whether no policy can give an action to another account.
 func OwnerOnly(action string) bool { return ownerOnly[action] }
 
-// SNS is the service of actions on topics.
-const SNS = "sns"
+// SNS is the service of actions on topics, and sqs that of actions on queues.
+const (
+	SNS = "sns"
+	sqs = "sqs"
+)
 
 // ofTopics are the actions on topics that a policy can give to another account.
 var ofTopics = map[string]bool{
@@ -105,7 +108,7 @@ func (r *Request) ownerOnly() bool {
 }
 
 // service returns the name of the service in ARNs and in actions.
-func (r *Request) service() string { return cmp.Or(r.Service, "sqs") }
+func (r *Request) service() string { return cmp.Or(r.Service, sqs) }
 
 // Decide decides about a request. queue is the queue's policy, or nil, and own are the policies of the user that
 // sends the request.

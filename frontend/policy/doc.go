@@ -12,5 +12,5 @@
 // an asterisk.
 //
 // Reading order: decide.go (the order of the rules), statement.go (one statement against one request), condition.go,
-// pattern.go (wildcards and variables), parse.go.
+// pattern.go (wildcards and variables), parse.go, keys.go (which condition keys there are).
 package policy

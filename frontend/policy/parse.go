@@ -21,6 +21,8 @@ const (
 	OfUser
 	// OfRole is the kind of a role's trust policy, which says who may have sessions of the role.
 	OfRole
+	// OfTopic is the kind of a topic's policy. It differs from OfQueue only in its condition keys.
+	OfTopic
 )
 
 const (
@@ -29,13 +31,23 @@ const (
 	nestingMax           = 10
 )
 
-// Parse reads a new policy. It returns an error if this package does not know everything in it.
+// Parse reads a new policy. It returns an error if this package does not know everything in it. Policy.Refusal has the
+// rules that stored policies may break.
 func Parse(text string, kind Kind) (*Policy, error) {
 	p, err := parse(text, kind)
 	if err != nil {
 		return nil, err
 	}
 	return p, nil
+}
+
+// Check returns why a text cannot be a new policy, or nil.
+func Check(text string, kind Kind) error {
+	p, err := Parse(text, kind)
+	if err != nil {
+		return err
+	}
+	return p.Refusal()
 }
 
 // Load reads a stored policy. If Parse would refuse a statement, it counts as unknown: an Allow then matches nobody,
@@ -76,7 +88,7 @@ func parse(text string, kind Kind) (*Policy, error) {
 	if !ok {
 		return nil, errors.New("a policy is a JSON object")
 	}
-	p := &Policy{}
+	p := &Policy{kind: kind}
 	var wrong error
 	fail := func(err error) {
 		if wrong == nil {
@@ -113,7 +125,7 @@ func parse(text string, kind Kind) (*Policy, error) {
 		}
 		p.statements = append(p.statements, s)
 	}
-	p.findUnknownKeys(kind)
+	p.findUnknownKeys()
 	return p, wrong
 }
 
@@ -179,10 +191,8 @@ func readStatement(value any, kind Kind, variables bool) (statement, error) {
 			}
 		}
 	}
-	for _, m := range elements {
-		if err := s.read(m, variables); err != nil {
-			return s, err
-		}
+	if err := s.readAll(elements, kind, variables); err != nil {
+		return s, err
 	}
 	hasPrincipal := seen["Principal"] || seen["NotPrincipal"]
 	switch {
@@ -206,6 +216,27 @@ func readStatement(value any, kind Kind, variables bool) (statement, error) {
 		return s, s.checkTrust()
 	}
 	return s, nil
+}
+
+// readAll reads the elements of a statement, the actions first. A user's policy from AWS often has statements about
+// other services. They match no request here, so their keys, operators and variables need not be known.
+func (s *statement) readAll(elements object, kind Kind, variables bool) error {
+	isAction := func(m member) bool { return m.name == "Action" || m.name == "NotAction" }
+	if at := slices.IndexFunc(elements, isAction); at >= 0 {
+		if err := s.read(elements[at], variables); err != nil {
+			return err
+		}
+	}
+	elsewhere := kind == OfUser && len(s.actions) > 0 && s.isElsewhere()
+	for _, m := range elements {
+		if _, isObject := m.value.(object); isAction(m) || elsewhere && m.name == "Condition" && isObject {
+			continue
+		}
+		if err := s.read(m, variables && !elsewhere); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // read reads one element of a statement.
@@ -307,7 +338,7 @@ func readPrincipals(value any) ([]principal, error) {
 			}
 		case "Federated":
 			for _, text := range texts {
-				principals = append(principals, principal{provider: text})
+				principals = append(principals, principal{provider: strings.TrimSuffix(text, "/")}) // see ClaimIn
 			}
 		case "CanonicalUser": // no caller of this service is one
 			principals = append(principals, principal{})

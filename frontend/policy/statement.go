@@ -7,6 +7,7 @@ import (
 
 // Policy is a parsed policy.
 type Policy struct {
+	kind       Kind
 	statements []statement
 	// variables says that ${...} is replaced by a value. That is so from version 2012-10-17 on.
 	variables bool
@@ -116,8 +117,7 @@ func (s *statement) matches(r *Request, c *context) bool {
 	if s.unknown {
 		return !s.allow
 	}
-	action := r.service() + ":" + strings.ToLower(r.Action)
-	if matchesOne(s.actions, func(pattern string) bool { return literal(pattern).match(action) }) == s.exceptActions {
+	if !s.covers(r.service() + ":" + strings.ToLower(r.Action)) {
 		return false
 	}
 	if len(s.resources) > 0 {
@@ -135,6 +135,11 @@ func (s *statement) matches(r *Request, c *context) bool {
 		}
 	}
 	return true
+}
+
+// covers reports whether the statement is about an action, which is in lower case and begins with its service.
+func (s *statement) covers(action string) bool {
+	return matchesOne(s.actions, func(pattern string) bool { return literal(pattern).match(action) }) != s.exceptActions
 }
 
 func matchesOne(patterns []string, match func(string) bool) bool {

@@ -21,8 +21,15 @@ func ProviderARN(account, name string) string {
 	return "arn:aws:iam::" + account + providerPrefix + name
 }
 
-// ClaimKey returns the condition key of a claim in the tokens of an issuer.
-func ClaimKey(name, claim string) string { return strings.ToLower(name) + ":" + claim }
+// ClaimIn returns the claim that a condition key names in the tokens of an issuer, or "". If the URL of an issuer ends
+// with a slash, AWS keeps the slash in its name: t.example/:sub. Here both spellings mean the same issuer.
+func ClaimIn(key, name string) string {
+	rest, ofIssuer := strings.CutPrefix(key, strings.ToLower(name))
+	if claim, ok := strings.CutPrefix(strings.TrimPrefix(rest, "/"), ":"); ofIssuer && ok {
+		return claim
+	}
+	return ""
+}
 
 // Trusts reports whether a caller may have a session of the role that the request names. trust is the role's trust
 // policy, and own are the policies of a user.
@@ -43,6 +50,21 @@ func Trusts(trust *Policy, own []*Policy, r *Request) bool {
 	return (byTrust.allowsCaller || byTrust.allowsAccount) && byOwn.allowsCaller
 }
 
+// isClaim reports whether a condition key of a statement is a claim of an issuer that the statement can be about.
+func (p *Policy) isClaim(s *statement, key string) bool {
+	principals := s.principals
+	if s.exempted || slices.ContainsFunc(principals, func(q principal) bool { return q.everybody }) {
+		principals = nil
+		for i := range p.statements {
+			principals = append(principals, p.statements[i].principals...)
+		}
+	}
+	return slices.ContainsFunc(principals, func(q principal) bool {
+		_, name, isIssuer := strings.Cut(q.provider, providerPrefix)
+		return isIssuer && ClaimIn(key, name) != ""
+	})
+}
+
 // checkTrust returns an error if a statement of a trust policy would let strangers in. Issuers such as GitHub give
 // tokens to everybody, so the statement must say whose it accepts.
 func (s *statement) checkTrust() error {
@@ -52,28 +74,58 @@ func (s *statement) checkTrust() error {
 		case p.provider != "" && (!ok || !isAccount(account) || name == "" || strings.Contains(name, "://")):
 			return fmt.Errorf("%q is no issuer: give one as %s", p.provider,
 				ProviderARN("111122223333", "token.actions.githubusercontent.com"))
-		case !s.allow:
-		case p.everybody:
+		case s.allow && p.everybody:
 			return errors.New("a trust policy must not allow everybody")
-		case p.provider != "" && !slices.ContainsFunc(s.conditions, func(c condition) bool { return c.limits(name) }):
+		}
+	}
+	return s.checkSubjects(projectForms)
+}
+
+// subjectForm is how the subjects of an issuer begin: with a prefix, the name of an owner, and the end of this name.
+// Others can have a name that begins like that of the owner, so a wildcard must stand behind the end. A variable can be
+// empty, so it counts as a wildcard where wildcards has a "$".
+type subjectForm struct{ prefix, end, wildcards string }
+
+var (
+	// projectForms are those of GitHub and GitLab. No stored policy breaks them.
+	projectForms = []subjectForm{{"repo:", "/", "*?"}, {"project_path:", "/", "*?"}}
+	// subjectForms hold for new policies.
+	subjectForms = []subjectForm{
+		{"repo:", "/", "*?$"}, {"project_path:", "/", "*?$"},
+		{"system:serviceaccount:", ":", "*?$"}, // Kubernetes, where the owner is a namespace
+		{"repository_owner:", ":", "*?$"},      // GitHub, with a template of the organisation
+		{"organization:", ":", "*?$"},          // HCP Terraform and Buildkite
+	}
+)
+
+// spans reports whether the pattern of a subject matches the subjects of more than one owner.
+func (f subjectForm) spans(subject string) bool {
+	fixed, _, _ := cutAny(subject, f.wildcards)
+	owner, ofForm := strings.CutPrefix(fixed, f.prefix)
+	return strings.ContainsAny(subject, "*?") &&
+		(strings.HasPrefix(f.prefix, fixed) || ofForm && !strings.Contains(owner, f.end))
+}
+
+// checkSubjects returns an error if an Allow for an issuer accepts the subjects of more owners than it names.
+func (s *statement) checkSubjects(forms []subjectForm) error {
+	for _, p := range s.principals {
+		_, name, isIssuer := strings.Cut(p.provider, providerPrefix)
+		limits := func(c condition) bool { return c.limits(name, forms) }
+		if s.allow && isIssuer && !slices.ContainsFunc(s.conditions, limits) {
 			return fmt.Errorf("a condition with StringEquals or StringLike must say which subjects are meant (%s), and a "+
-				"wildcard must not stand for whole owners or groups", name+":"+subjectClaim)
+				"wildcard must not stand for whole owners, groups or namespaces", name+":"+subjectClaim)
 		}
 	}
 	return nil
 }
 
-// limits reports whether a condition accepts only some subjects of an issuer. The subjects of GitHub and GitLab have
-// the owner of the project before the first slash, and others can have a name that begins like that of the owner.
-func (d *condition) limits(provider string) bool {
+// limits reports whether a condition accepts only some subjects of an issuer.
+func (d *condition) limits(provider string, forms []subjectForm) bool {
 	positive := d.operator == knownOperators["StringEquals"] || d.operator == knownOperators["StringLike"] ||
 		d.operator == knownOperators["StringEqualsIgnoreCase"]
-	return positive && !d.ifExists && d.set == noSet && d.key == ClaimKey(provider, subjectClaim) &&
+	return positive && !d.ifExists && d.set == noSet && ClaimIn(d.key, provider) == subjectClaim &&
 		!slices.ContainsFunc(d.values, func(subject string) bool {
-			fixed, _, wild := cutAny(subject, "*?")
-			ofProject := strings.HasPrefix(subject, "repo:") || strings.HasPrefix(subject, "project_path:")
-			everywhere := strings.HasPrefix("repo:", fixed) || strings.HasPrefix("project_path:", fixed) // also if it is ""
-			return subject == "" || wild && (everywhere || ofProject && !strings.Contains(fixed, "/"))
+			return subject == "" || slices.ContainsFunc(forms, func(f subjectForm) bool { return f.spans(subject) })
 		})
 }
 

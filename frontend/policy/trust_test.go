@@ -23,7 +23,7 @@ func TestARoleTrustsOnlyWhomItNames(t *testing.T) {
 	web := func(subject, provider string) Request {
 		return Request{Action: "AssumeRoleWithWebIdentity",
 			Principal: Principal{Provider: ProviderARN(trustAccount, provider)}, Context: func(key string) []string {
-				if key == ClaimKey(provider, "sub") {
+				if ClaimIn(key, provider) == "sub" {
 					return []string{subject}
 				}
 				return nil

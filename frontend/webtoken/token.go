@@ -66,6 +66,8 @@ func invalid(reason string) error { return &Error{Kind: Invalid, Reason: reason}
 type Token struct {
 	// Provider is the issuer's name in trust policies: its URL without https://, or "kubernetes".
 	Provider string
+	// Issuer is the issuer's URL.
+	Issuer string
 	// Subject is whose token it is.
 	Subject string
 	claims  map[string]any
@@ -73,9 +75,17 @@ type Token struct {
 
 // Condition returns the values of a claim for a trust policy, which does not tell capital letters from others. So it
 // has those of all claims with the name, but for the subject and the audience: only the true ones count.
+//
+// At AWS, aud has the claim azp if the token has it, and oaud has the claim aud. Here aud has both claims, because
+// stored policies compare it with the audience.
 func (t *Token) Condition(name string) (values []string) {
-	if name == "sub" || name == "aud" {
-		return t.Claim(name)
+	switch name {
+	case "sub":
+		return t.Claim("sub")
+	case "aud":
+		return append(t.Claim("aud"), t.Claim("azp")...)
+	case "oaud":
+		return t.Claim("aud")
 	}
 	for _, claim := range slices.Sorted(maps.Keys(t.claims)) {
 		if strings.EqualFold(claim, name) {
@@ -159,7 +169,7 @@ func (i *Issuers) Verify(ctx context.Context, text string) (*Token, error) {
 	if err := from.verify(ctx, signed, header.KeyID, header.Algorithm); err != nil {
 		return nil, err
 	}
-	token.Provider = from.source.Provider
+	token.Provider, token.Issuer = from.source.Provider, token.text("iss")
 	return token, nil
 }
 

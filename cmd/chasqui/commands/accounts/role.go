@@ -90,7 +90,7 @@ func (*roleCreateCommand) Help() string {
     github       repo:OWNER/REPOSITORY:ref:refs/heads/main
     gitlab       project_path:GROUP/PROJECT:ref_type:branch:ref:main
 
-A trust policy can also name users:
+A * can stand only behind the whole name of a namespace, an owner or a group. A trust policy can also name users:
 
     {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "sts:AssumeRole",
      "Principal": {"AWS": "arn:aws:iam::000000000000:user/alice"}}]}
@@ -103,8 +103,8 @@ Examples:
 
 // Run makes a role.
 func (c *roleCreateCommand) Run(g *cli.Global) error {
-	trust, err := c.policy(c.Account)
-	if err != nil {
+	trust, refusal, err := c.policy(c.Account)
+	if err = cmp.Or(err, refusal); err != nil {
 		return err
 	}
 	return c.create(g, &catalog.Identity{
@@ -113,32 +113,32 @@ func (c *roleCreateCommand) Run(g *cli.Global) error {
 	})
 }
 
-// policy returns the trust policy that the flags ask for.
-func (c *trustFlags) policy(account string) (string, error) {
+// policy returns the trust policy that the flags ask for. refusal is an error if only a role that has this policy
+// already may get it.
+func (c *trustFlags) policy(account string) (text string, refusal, err error) {
 	file, err := cli.DecodeText(c.TrustPolicy)
 	switch {
 	case err != nil:
-		return "", err
+		return "", nil, err
 	case len(file) == 0 && (c.Trust == "" || len(c.Subject) == 0):
-		return "", cli.Misused("give an issuer with --trust and --subject, or a file with --trust-policy")
+		return "", nil, cli.Misused("give an issuer with --trust and --subject, or a file with --trust-policy")
 	case len(file) > 0 && (c.Trust != "" || len(c.Subject) > 0):
-		return "", cli.Misused("--trust-policy takes the place of --trust and --subject")
+		return "", nil, cli.Misused("--trust-policy takes the place of --trust and --subject")
 	case len(file) == 0:
 		if file, err = trustPolicy(account, c.Trust, c.Subject); err != nil {
-			return "", err
+			return "", nil, err
 		}
 	}
 	parsed, err := policy.Parse(string(file), policy.OfRole)
 	if err != nil {
-		return "", fmt.Errorf("the trust policy cannot be used: %w", err)
+		return "", nil, fmt.Errorf("the trust policy cannot be used: %w", err)
 	}
-	if keys := parsed.UnknownKeys(); len(keys) > 0 {
-		return "", fmt.Errorf("the trust policy cannot be used: no request has the condition key %s",
-			strings.Join(keys, " or "))
+	if refusal = parsed.Refusal(); refusal != nil {
+		refusal = fmt.Errorf("the trust policy cannot be used: %w", refusal)
 	}
 	var compact bytes.Buffer
 	err = json.Compact(&compact, file)
-	return compact.String(), err
+	return compact.String(), refusal, err
 }
 
 // trustPolicy returns a policy that accepts the tokens of some subjects.
@@ -208,27 +208,33 @@ Examples:
 
 // Run changes a role.
 func (c *roleSetCommand) Run(g *cli.Global) error {
-	trust := ""
+	var trust string
+	var refusal error
 	if c.Trust != "" || len(c.Subject) > 0 || len(c.TrustPolicy) > 0 || c.MaxSession == 0 {
 		var err error
-		if trust, err = c.policy(c.Account); err != nil {
+		if trust, refusal, err = c.policy(c.Account); err != nil {
 			return err
 		}
 	}
-	return c.change(g, c.Name, "changed", func(i *catalog.Identity) {
+	return c.change(g, c.Name, "changed", func(i *catalog.Identity) error {
+		if refusal != nil && catalog.PolicyByNames(i.Trust.Policy) != trust { // scripts set the same policy again and again
+			return refusal
+		}
 		i.Trust.Policy = cmp.Or(trust, i.Trust.Policy)
 		i.Trust.MaxSessionMs = cmp.Or(c.MaxSession.Milliseconds(), i.Trust.MaxSessionMs)
+		return nil
 	})
 }
 
 // change changes a role, and says what was done.
-func (c *identityFlags) change(g *cli.Global, name identityName, done string, change func(*catalog.Identity)) error {
+func (c *identityFlags) change(g *cli.Global, name identityName, done string,
+	change func(*catalog.Identity) error) error {
 	id := catalog.IdentityID{Account: c.Account, User: catalog.RoleUser(string(name))}
 	return c.Administrate(g, func(ctx context.Context, admin *access.Admin) error {
 		role, err := changeIdentity(ctx, admin, id.String(), func(i *catalog.Identity) bool { return i.IdentityID == id },
 			func(i *catalog.Identity) (err error) {
 				before := i.Trust.Policy
-				if change(i); i.Trust.Policy != before {
+				if err = change(i); err == nil && i.Trust.Policy != before {
 					i.Trust.Policy, err = withUniqueIDs(ctx, admin, i.Trust.Policy)
 				}
 				return err
@@ -258,5 +264,8 @@ Example:
 
 // Run ends the sessions of a role.
 func (c *roleRevokeCommand) Run(g *cli.Global) error {
-	return c.change(g, c.Name, "revoked the sessions of", func(i *catalog.Identity) { i.Trust.Epoch++ })
+	return c.change(g, c.Name, "revoked the sessions of", func(i *catalog.Identity) error {
+		i.Trust.Epoch++
+		return nil
+	})
 }
