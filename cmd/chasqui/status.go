@@ -70,6 +70,10 @@ type report struct {
 	Cells []cellReport `json:"cells,omitempty"`
 	// Attention names queues that a person should look at. They make no host unhealthy.
 	Attention []attentionReport `json:"attention,omitempty"`
+	// Outdated names stored settings that would be refused today. They still work, and make no host unhealthy.
+	// OutdatedNote says why the list may be incomplete.
+	Outdated     []outdatedReport `json:"outdated,omitempty"`
+	OutdatedNote string           `json:"outdated_note,omitempty"`
 
 	// Served says how many requests of clients were carried out in the last seconds, and how many were not: of sends, and
 	// of receives.
@@ -183,7 +187,8 @@ func (c *statusCommand) look(g *cli.Global) (*report, error) {
 	c.askMetadata(service, cluster.Metadata(), r)
 	c.askHosts(host, client, r)
 	if r.Level > 0 && !c.Watch { // nobody reads that each second
-		c.askQueues(host, client, service, r)
+		questions := []func(){func() { c.askQueues(host, client, service, r) }, func() { c.askSettings(host, service, r) }}
+		host.Tasks.Each("ask-cluster", len(questions), func(i int) { questions[i]() })
 	}
 	r.judge()
 	return r, nil
@@ -396,7 +401,7 @@ func (r *report) print(w io.Writer, form string) error {
 		}
 		tables = strings.Join(lines, "\n")
 	}
-	text := tables + r.problems() + "\n" + r.verdict()
+	text := tables + r.outdated() + r.problems() + "\n" + r.verdict()
 	_, err := io.WriteString(w, coloured(cli.Painter(w), text))
 	return err
 }

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -40,21 +39,7 @@ type identityFlags struct {
 func allIdentities(ctx context.Context, a *access.Admin) ([]*catalog.Identity, error) {
 	ctx, cancel := context.WithTimeout(ctx, access.AdminTimeout)
 	defer cancel()
-	latest := map[catalog.IdentityID]*catalog.Identity{}
-	for after, more := uint64(0), true; more; {
-		var changed []*catalog.Identity
-		var err error
-		if changed, more, err = a.Client.IdentityChanges(ctx, after); err != nil {
-			return nil, err
-		}
-		for _, i := range changed {
-			after = i.Version
-			if latest[i.IdentityID] = i; i.DeletedMs != 0 {
-				delete(latest, i.IdentityID)
-			}
-		}
-	}
-	return slices.SortedFunc(maps.Values(latest), func(a, b *catalog.Identity) int { return a.Compare(b.IdentityID) }), nil
+	return access.Identities(ctx, a.Client)
 }
 
 // find returns the identity for which is returns true.

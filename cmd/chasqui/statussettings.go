@@ -1,0 +1,115 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"chasqui/cmd/chasqui/commands/access"
+	"chasqui/frontend"
+	"chasqui/frontend/policy"
+	"chasqui/metadata"
+	"chasqui/metadata/catalog"
+	"chasqui/node"
+	"chasqui/node/rpc"
+)
+
+// A new version may refuse a setting that an earlier version has stored. The stored setting still works, and comes back
+// from a backup. So status reads all records, and names such settings, whether clients use them or not.
+
+// outdatedShown is how many such settings are shown to people.
+const outdatedShown = 20
+
+// outdatedReport names a stored setting that would be refused today.
+type outdatedReport struct {
+	Account string `json:"account"`
+	// Subject is a kind and a name, such as "queue orders" or "role deploy".
+	Subject string `json:"subject"`
+	// Setting is an attribute of a queue or a topic, "trust policy", or "policy" and a name.
+	Setting string `json:"setting"`
+	Text    string `json:"text"`
+}
+
+// recordRule returns why an attribute in the record of a queue, a topic or a subscription would be refused, or nil.
+type recordRule struct {
+	attribute string
+	refusal   func(*catalog.Queue) error
+}
+
+// recordRules returns the rules that stored records may break. They see each record once, so a rule can remember
+// earlier records. protected says that the installation has accounts: without them, frontends take any policy.
+func recordRules(protected bool) []recordRule {
+	var rules []recordRule
+	if protected {
+		rules = append(rules, recordRule{"Policy", frontend.PolicyRefusal})
+	}
+	return rules
+}
+
+// askSettings looks for stored settings that would be refused today.
+func (c *statusCommand) askSettings(host node.Host, service *metadata.Client, r *report) {
+	ctx, cancel := context.WithTimeout(host.Tasks.Context(), c.Timeout)
+	defer cancel()
+	identities, err := access.Identities(ctx, service)
+	if err == nil {
+		for _, identity := range identities {
+			r.checkIdentity(identity)
+		}
+		rules := recordRules(len(identities) > 0)
+		err = access.EachRecord(ctx, service, func(record *catalog.Queue) { r.checkRecord(record, rules) })
+	}
+	switch {
+	case err == nil:
+	case ctx.Err() != nil:
+		r.OutdatedNote = fmt.Sprintf("Not all stored settings were checked within the --timeout of %v.", c.Timeout)
+	default:
+		r.OutdatedNote = "Not all stored settings were checked: " + rpc.Reason(err)
+	}
+}
+
+func (r *report) checkIdentity(i *catalog.Identity) {
+	subject := "user " + i.User
+	if i.Role() != "" {
+		subject = "role " + i.Role()
+		r.addOutdated(i.Account, subject, "trust policy", policy.Check(i.Trust.Policy, policy.OfRole))
+	}
+	for _, name := range slices.Sorted(maps.Keys(i.Policies)) {
+		r.addOutdated(i.Account, subject, "policy "+name, policy.Check(i.Policies[name], policy.OfUser))
+	}
+}
+
+func (r *report) checkRecord(record *catalog.Queue, rules []recordRule) {
+	subject := catalog.ShownName(record.Name)
+	if subject == record.Name {
+		subject = "queue " + subject
+	}
+	for _, rule := range rules {
+		r.addOutdated(record.Account, subject, rule.attribute, rule.refusal(record))
+	}
+}
+
+func (r *report) addOutdated(account, subject, setting string, refusal error) {
+	if refusal != nil {
+		r.Outdated = append(r.Outdated, outdatedReport{account, subject, setting, refusal.Error()})
+	}
+}
+
+// outdated returns the lines about such settings for people.
+func (r *report) outdated() string {
+	var text strings.Builder
+	if len(r.Outdated) > 0 {
+		text.WriteString("\nSTORED SETTINGS THAT WOULD BE REFUSED TODAY\n")
+	}
+	for _, one := range r.Outdated[:min(len(r.Outdated), outdatedShown)] {
+		fmt.Fprintf(&text, "%s of account %s, %s: %s\n", one.Subject, one.Account, one.Setting, one.Text)
+	}
+	if more := len(r.Outdated) - outdatedShown; more > 0 {
+		fmt.Fprintf(&text, "and %d more, which -o json shows\n", more)
+	}
+	if r.OutdatedNote != "" {
+		fmt.Fprintf(&text, "\n%s\n", r.OutdatedNote)
+	}
+	return text.String()
+}

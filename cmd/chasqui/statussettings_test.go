@@ -1,0 +1,78 @@
+package main
+
+import (
+	"context"
+	"io"
+	"path/filepath"
+	"strconv"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/commands/access"
+	"chasqui/metadata"
+	"chasqui/metadata/catalog"
+)
+
+// TestStatusNamesStoredSettingsThatAreRefusedToday stores policies as an earlier version did, and no client uses them.
+func TestStatusNamesStoredSettingsThatAreRefusedToday(t *testing.T) {
+	if !besideOthers(t) {
+		return
+	}
+	dev := devOf(t, "--slots=1", "--auth=on")
+	s := start(t, dev.Listen, dev.run)
+	run := func(command string) string { return runCommand(t, command+" --data "+dev.Data) }
+	const deny = `{"Statement":{"Effect":"Deny","Action":"*","Condition":{"Null":{"aws:FederatedProvider":"false"}},`
+	const everyPod = `{"Statement":[{"Action":"sts:AssumeRoleWithWebIdentity","Condition":{"StringLike":` +
+		`{"kubernetes:sub":["s*"]}},"Effect":"Allow","Principal":{"Federated":"arn:aws:iam::` + account +
+		`:oidc-provider/kubernetes"}}],"Version":"2012-10-17"}`
+	line, err := parse(t, "status", "--data", dev.Data)
+	require.NoError(t, err)
+	flags := access.AdminFlags{ClusterFlags: line.Status.ClusterFlags}
+	quiet := &cli.Global{Stderr: io.Discard}
+	require.NoError(t, flags.Administrate(quiet, func(ctx context.Context, a *access.Admin) error {
+		for i := range metadata.RecordsMax { // so that the last queue is in a second answer
+			_, err := a.Client.CreateQueue(ctx, metadata.CreateRequest{Account: account, Name: "a" + strconv.Itoa(i)})
+			require.NoError(t, err)
+		}
+		_, err := a.Client.CreateQueue(ctx, metadata.CreateRequest{Account: account, Name: "hello",
+			Given: []string{"Policy"}, Attributes: catalog.Attributes{Policy: deny + `"Principal":"*"}}`}})
+		require.NoError(t, err)
+		return a.Client.SetIdentity(ctx, &catalog.Identity{
+			IdentityID: catalog.IdentityID{Account: account, User: catalog.RoleUser("pods")}, UniqueID: "CHSR1",
+			Trust:    catalog.Trust{Policy: everyPod, MaxSessionMs: catalog.SessionMax.Milliseconds()},
+			Policies: map[string]string{"own": deny + `"Resource":"*"}}`}}, 0)
+	}))
+	named := func(data string) (settings []string) {
+		requireHealthy(t, data)
+		r, _ := status(t, "--data", data, "--timeout", patience.String())
+		require.Empty(t, r.OutdatedNote)
+		for _, one := range r.Outdated {
+			settings = append(settings, one.Subject+", "+one.Setting)
+		}
+		return settings
+	}
+	require.Equal(t, []string{"role pods, trust policy", "role pods, policy own", "queue hello, Policy"}, named(dev.Data))
+	require.Contains(t, run("status --timeout "+patience.String()),
+		"queue hello of account "+account+", Policy: no request has the condition key aws:federatedprovider\n")
+
+	const refused = "a wildcard must not stand for"
+	require.Contains(t, run("role create others --trust kubernetes --subject s*"), refused)
+	require.Contains(t, run("role set pods --trust kubernetes --subject system:*"), refused)
+	for _, change := range []string{"--max-session 2h", "--trust kubernetes --subject s*",
+		"--trust kubernetes --subject system:serviceaccount:shop:*"} {
+		require.Contains(t, run("role set pods "+change), "changed role pods")
+	}
+	require.Equal(t, []string{"role pods, policy own", "queue hello, Policy"}, named(dev.Data))
+
+	backup := filepath.Join(t.TempDir(), "backup")
+	require.NotContains(t, run("backup "+backup), "error")
+	s.stop()
+	other := devOf(t, "--slots=1", "--auth=on")
+	s = start(t, other.Listen, other.run)
+	require.NotContains(t, runCommand(t, "restore --early "+backup+" --data "+other.Data), "error")
+	require.Equal(t, []string{"queue hello, Policy"}, named(other.Data))
+	s.send("a")
+	s.stop()
+}
