@@ -1,0 +1,20 @@
+package real
+
+import (
+	"cmp"
+
+	"golang.org/x/sys/unix"
+)
+
+// statFree returns the bytes that a user other than root can still write.
+func statFree(fd int) (int64, error) {
+	var stat unix.Statfs_t
+	err := unix.Fstatfs(fd, &stat)
+	return availableBytes(&stat), err
+}
+
+// availableBytes counts in fragments, as statvfs does. Bsize is only the size that suits transfers best: 1 MiB with
+// virtiofs, where a fragment has 4 KiB.
+func availableBytes(stat *unix.Statfs_t) int64 {
+	return int64(stat.Bavail) * int64(cmp.Or(stat.Frsize, stat.Bsize))
+}

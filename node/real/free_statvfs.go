@@ -1,0 +1,12 @@
+//go:build netbsd || solaris
+
+package real
+
+import "golang.org/x/sys/unix"
+
+// statFree returns the bytes that a user other than root can still write.
+func statFree(fd int) (int64, error) {
+	var stat unix.Statvfs_t
+	err := unix.Fstatvfs(fd, &stat)
+	return int64(stat.Bavail) * int64(stat.Frsize), err
+}
