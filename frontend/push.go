@@ -102,8 +102,9 @@ func (s *Server) preparePush(ctx context.Context, account, name string, patch *c
 	if values.WebhookSecret, err = s.latestSecret(ctx, account, name, values.WebhookSecret); err != nil {
 		return err
 	}
-	for _, secret := range []*string{&values.PushSecret, &values.PushKey, &values.SourceKey, &values.WebhookSecret} {
-		if *secret == "" {
+	for _, f := range catalog.Settings() {
+		secret := f.Secret(values)
+		if secret == nil || *secret == "" {
 			continue
 		}
 		sealed, err := s.keys.SealQueueSecret(ctx, account, name, *secret)
@@ -120,7 +121,7 @@ func (s *Server) PushSecrets(ctx context.Context, record *catalog.Queue) (push.S
 	if record.Attributes.PushSecret == "" {
 		return nil, nil
 	}
-	text, err := s.keys.OpenQueueSecret(ctx, record.Account, record.Name, record.Attributes.PushSecret)
+	text, err := s.keys.OpenSetting(ctx, record, "PushSecret")
 	if err != nil {
 		return nil, fmt.Errorf("the secret of the queue cannot be decrypted: %w", err)
 	}

@@ -28,7 +28,7 @@ func (s *Server) SourceKey(ctx context.Context, record *catalog.Queue) (source.K
 	if record.Attributes.SourceKey == "" {
 		return source.Key{}, nil
 	}
-	text, err := s.keys.OpenQueueSecret(ctx, record.Account, record.Name, record.Attributes.SourceKey)
+	text, err := s.keys.OpenSetting(ctx, record, "SourceKey")
 	if err != nil {
 		return source.Key{}, fmt.Errorf("the access key for the source cannot be decrypted: %w", err)
 	}
@@ -39,7 +39,7 @@ func (s *Server) SourceKey(ctx context.Context, record *catalog.Queue) (source.K
 // Forward is that of push.API.
 func (s *Server) Forward(ctx context.Context, record *catalog.Queue, messages []protocol.ReceivedMessage,
 	through *push.Pusher) (taken []string, again bool, err error) {
-	text, err := s.keys.OpenQueueSecret(ctx, record.Account, record.Name, record.Attributes.PushKey)
+	text, err := s.keys.OpenSetting(ctx, record, "PushKey")
 	if err != nil {
 		return nil, true, fmt.Errorf("the access key for the queue elsewhere cannot be decrypted: %w", err)
 	}

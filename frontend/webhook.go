@@ -18,6 +18,7 @@ import (
 	"chasqui/frontend/auth"
 	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
+	"chasqui/frontend/seal"
 	"chasqui/frontend/sns"
 	"chasqui/frontend/topics"
 	"chasqui/frontend/webhook"
@@ -202,7 +203,7 @@ func (s *Server) checkSecret(ctx context.Context, p *webhook.Post, record *catal
 
 // webhookSecrets returns the secrets of a queue or topic, the latest first.
 func (s *Server) webhookSecrets(ctx context.Context, record *catalog.Queue) ([]string, error) {
-	text, err := s.keys.OpenQueueSecret(ctx, record.Account, record.Name, record.Attributes.WebhookSecret)
+	text, err := s.keys.OpenSetting(ctx, record, "WebhookSecret")
 	if err != nil {
 		return nil, fmt.Errorf("the secret of the queue cannot be decrypted: %w", err)
 	}
@@ -297,7 +298,11 @@ func (s *Server) latestSecret(ctx context.Context, account, name, text string) (
 			return "", err
 		}
 		present, err := s.webhookSecrets(ctx, record)
-		if err != nil {
+		switch lost := errors.Is(err, seal.ErrNotOpened); {
+		case lost && len(secrets) == 1:
+			return "", invalidAttributeValue(webhookPrefix+"Secret",
+				"The latest secret was lost with a keyring: give a new one.")
+		case err != nil && !lost:
 			return "", err
 		}
 		if len(present) == 0 { // then the new one is the first

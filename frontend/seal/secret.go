@@ -3,11 +3,14 @@ package seal
 import (
 	"context"
 	"encoding/base64"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"chasqui/metadata/catalog"
 	"chasqui/node"
+	"chasqui/node/health"
 	"chasqui/node/msgpack"
 	"chasqui/node/rpc"
 )
@@ -119,7 +122,8 @@ func (d *DataKeys) SealQueueSecret(ctx context.Context, account, queue, secret s
 	return queueSecretPrefix + base64.StdEncoding.EncodeToString(key.cipher.seal(append(sealed, secret...), about)), nil
 }
 
-// OpenQueueSecret returns the secret of a queue that SealQueueSecret has sealed. Errors: ErrUnavailable, ErrNotOpened.
+// OpenQueueSecret returns the secret of a queue that SealQueueSecret has sealed. Errors: ErrUnavailable, and
+// ErrNotOpened if the secret is lost: the account's data key has been replaced since.
 func (d *DataKeys) OpenQueueSecret(ctx context.Context, account, queue, text string) (string, error) {
 	encoded, isSealed := strings.CutPrefix(text, queueSecretPrefix)
 	if !isSealed {
@@ -129,8 +133,11 @@ func (d *DataKeys) OpenQueueSecret(ctx context.Context, account, queue, text str
 	if err != nil {
 		return "", err
 	}
+	if key == nil {
+		return "", fmt.Errorf("%w: this frontend has no keyring", ErrUnavailable)
+	}
 	sealed, err := base64.StdEncoding.DecodeString(encoded)
-	if err != nil || key == nil {
+	if err != nil {
 		return "", ErrNotOpened
 	}
 	secret, err := key.cipher.open(nil, sealed, aboutQueueSecret(account, queue))
@@ -139,6 +146,34 @@ func (d *DataKeys) OpenQueueSecret(ctx context.Context, account, queue, text str
 	}
 	return string(secret), nil
 }
+
+// OpenSetting is OpenQueueSecret for the attribute of a name, such as "PushSecret". If the secret is lost, the error
+// and a problem of the host say how to set it again.
+func (d *DataKeys) OpenSetting(ctx context.Context, record *catalog.Queue, name string) (string, error) {
+	settings := catalog.Settings()
+	f := settings[slices.IndexFunc(settings, func(f *catalog.Attribute) bool { return f.Name == name })]
+	secret, err := d.OpenQueueSecret(ctx, record.Account, record.Name, *f.Secret(&record.Attributes))
+	if !errors.Is(err, ErrNotOpened) {
+		return secret, err
+	}
+	sort, of := "queue", record.Name
+	if topic, _ := catalog.ParseTopicRecord(record.Name); topic != "" {
+		sort, of = "topic", topic
+	}
+	step := fmt.Sprintf("chasqui %s set %s -a %s=SECRET", sort, of, f.API())
+	if name == "WebhookSecret" {
+		step = fmt.Sprintf("chasqui %s webhook %s --secret SECRET", sort, of)
+	}
+	lost := lostError(fmt.Sprintf("the %s of %s %s of account %s is lost: %s", f.API(), sort, of, record.Account, step))
+	d.host.Problems.Note(health.SecretLost, record.Account+"/"+of, lost.Error())
+	return "", lost
+}
+
+// lostError is an ErrNotOpened that says what to do.
+type lostError string
+
+func (e lostError) Error() string { return string(e) }
+func (lostError) Unwrap() error   { return ErrNotOpened }
 
 func aboutQueueSecret(account, queue string) []byte {
 	return []byte("secret of a queue\n" + account + "\n" + queue)

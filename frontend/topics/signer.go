@@ -11,13 +11,15 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"chasqui/frontend/seal"
 	"chasqui/frontend/sns"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 )
 
 // Messages of topics are signed, so that HTTP servers can see who sends them. All frontends have the same key, which is
-// in a record of the catalog and outlives them. With a keyring, the key is encrypted there.
+// in a record of the catalog and outlives them. With a keyring, the key is encrypted there. If the keyring is
+// lost and renewed, the next signature makes another key. Subscribers find its certificate at another address.
 
 const (
 	// signerAccount and signerRecord name the record. No topic can have this name.
@@ -49,7 +51,7 @@ func (s *Service) sign(ctx context.Context, one *subscription, e *sns.Envelope, 
 	}
 	signer, err := s.findSigner(ctx, true)
 	if err != nil {
-		return err
+		return fmt.Errorf("find the key that signs messages: %w", err)
 	}
 	set, err := s.cachedSettings(ctx, one)
 	if err != nil {
@@ -77,14 +79,12 @@ func (s *Service) findSigner(ctx context.Context, signs bool) (*sns.Signer, erro
 	if known := s.signer.known.Load(); known != nil { // another request has found it
 		return known, nil
 	}
-	record, err := s.catalog.GetQueue(ctx, signerAccount, catalog.TopicRecord(signerRecord))
-	if errors.Is(err, metadata.ErrNoSuchQueue) && signs {
-		record, err = s.newSignerRecord(ctx)
+	record, text, err := s.storedKey(ctx)
+	if isMissing(err) && signs {
+		if err = s.storeNewKey(ctx, record); err == nil {
+			_, text, err = s.storedKey(ctx)
+		}
 	}
-	if err != nil {
-		return nil, err
-	}
-	text, err := s.Keys.OpenQueueSecret(ctx, signerAccount, signerRecord, record.Attributes.Topic)
 	if err != nil {
 		return nil, err
 	}
@@ -103,35 +103,57 @@ func (s *Service) findSigner(ctx context.Context, signs bool) (*sns.Signer, erro
 	return signer, err
 }
 
-// newSignerRecord stores a new key, or returns the record with the key that another frontend has made meanwhile.
-func (s *Service) newSignerRecord(ctx context.Context) (*catalog.Queue, error) {
+// storedKey returns the signing key in base64. It returns the record also if the key in it cannot be decrypted.
+func (s *Service) storedKey(ctx context.Context) (record *catalog.Queue, text string, err error) {
+	if record, err = s.catalog.GetQueue(ctx, signerAccount, catalog.TopicRecord(signerRecord)); err != nil {
+		return nil, "", err
+	}
+	text, err = s.Keys.OpenQueueSecret(ctx, signerAccount, signerRecord, record.Attributes.Topic)
+	return record, text, err
+}
+
+// isMissing reports whether an error of storedKey says that there is no key, or that the key is lost.
+func isMissing(err error) bool {
+	return errors.Is(err, metadata.ErrNoSuchQueue) || errors.Is(err, seal.ErrNotOpened)
+}
+
+// storeNewKey stores a new key, in place of a lost key unless lost is nil. If another frontend is faster, its key
+// stays.
+func (s *Service) storeNewKey(ctx context.Context, lost *catalog.Queue) error {
 	key, err := rsa.GenerateKey(s.host.Random, signerBits)
 	if err != nil {
-		return nil, err
+		return err
+	}
+	if err := s.Keys.Prepare(ctx, signerAccount); err != nil {
+		return err
 	}
 	text := base64.StdEncoding.EncodeToString(x509.MarshalPKCS1PrivateKey(key))
-	if err := s.Keys.Prepare(ctx, signerAccount); err != nil {
-		return nil, err
-	}
 	if text, err = s.Keys.SealQueueSecret(ctx, signerAccount, signerRecord, text); err != nil {
-		return nil, err
+		return err
 	}
-	record, err := s.catalog.CreateQueue(ctx, metadata.CreateRequest{
-		Account: signerAccount, Name: catalog.TopicRecord(signerRecord), Given: []string{"Topic"},
-		Attributes: catalog.Attributes{Topic: text},
-	})
+	name, given, attributes := catalog.TopicRecord(signerRecord), []string{"Topic"}, catalog.Attributes{Topic: text}
+	if lost == nil {
+		_, err = s.catalog.CreateQueue(ctx, metadata.CreateRequest{
+			Account: signerAccount, Name: name, Given: given, Attributes: attributes,
+		})
+	} else {
+		s.host.Log.Warn("the key that signs messages of topics was lost with a keyring, and is replaced")
+		_, err = s.catalog.SetAttributes(ctx, metadata.SetRequest{
+			Account: signerAccount, Name: name, Given: given, Attributes: attributes, IfVersion: lost.Version,
+		})
+	}
 	var exists *metadata.QueueExistsError
-	if errors.As(err, &exists) {
-		return s.catalog.GetQueue(ctx, signerAccount, catalog.TopicRecord(signerRecord))
+	if errors.As(err, &exists) || errors.Is(err, metadata.ErrConflict) {
+		return nil
 	}
-	return record, err
+	return err
 }
 
 // ServeCertificate lets everybody check signatures.
 func (s *Service) ServeCertificate(w http.ResponseWriter, r *http.Request) {
 	signer, err := s.findSigner(r.Context(), false)
 	switch {
-	case errors.Is(err, metadata.ErrNoSuchQueue):
+	case isMissing(err):
 		http.NotFound(w, r)
 	case err != nil:
 		http.Error(w, "The certificate is not available now. Try again.", http.StatusServiceUnavailable)

@@ -11,20 +11,27 @@ import (
 	"chasqui/node/nodetest"
 )
 
-// noRecords is a catalog in which nothing is found.
-type noRecords struct{ Catalog }
-
-func (noRecords) GetQueue(context.Context, string, string) (*catalog.Queue, error) {
-	return nil, metadata.ErrNoSuchQueue
+// oneRecord is a catalog with room for the signer.
+type oneRecord struct {
+	Catalog
+	record *catalog.Queue
 }
 
-func (noRecords) CreateQueue(_ context.Context, request metadata.CreateRequest) (*catalog.Queue, error) {
-	return &catalog.Queue{Attributes: request.Attributes}, nil
+func (c *oneRecord) GetQueue(context.Context, string, string) (*catalog.Queue, error) {
+	if c.record == nil {
+		return nil, metadata.ErrNoSuchQueue
+	}
+	return c.record, nil
+}
+
+func (c *oneRecord) CreateQueue(_ context.Context, request metadata.CreateRequest) (*catalog.Queue, error) {
+	c.record = &catalog.Queue{Attributes: request.Attributes}
+	return c.record, nil
 }
 
 // TestASignerIsAwaitedForALimitedTime has one request look for the signing key for ever.
 func TestASignerIsAwaitedForALimitedTime(t *testing.T) {
-	s := New(nodetest.RealHost(t), Config{}, nil, noRecords{}, nil, nil)
+	s := New(nodetest.RealHost(t), Config{}, nil, new(oneRecord), nil, nil)
 	s.signer.turn <- struct{}{}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()

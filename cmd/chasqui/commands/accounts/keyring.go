@@ -173,8 +173,9 @@ func rewrapAll(ctx context.Context, a *access.Admin, random node.Random, keyring
 		}
 		next := *i
 		var changed bool
-		if next.Secret, changed, err = keyring.ResealSecret(random, i); err != nil {
-			return fmt.Errorf("secret of %s: %w", i, err)
+		next.Secret, changed, err = keyring.ResealSecret(random, i)
+		if err != nil && !i.Disabled && !hasExpired(a, i) { // others may remain of a lost keyring
+			return fmt.Errorf("secret of %s: %w. If its keyring is lost: chasqui key delete %s", i, err, i.Key)
 		}
 		if changed {
 			if err := a.Client.SetIdentity(ctx, &next, i.Version); err != nil {
@@ -216,7 +217,7 @@ type keyringForgetCommand struct {
 // Help is shown by chasqui keyring forget --help.
 func (*keyringForgetCommand) Help() string {
 	return `Only the first key stays. "chasqui keyring add --help" has all steps. It also ends the sessions of roles that began before the
-rotation, so wait 12 hours after that: no session lasts longer.
+rotation, so wait 12 hours after that: no session lasts longer. Links to the web console from before end too.
 
 Example:
 
@@ -282,45 +283,6 @@ func (c *keyringRewrapCommand) Run(g *cli.Global) error {
 		_, err = fmt.Fprintf(g.Stdout, "data keys wrapped again: %d\n", wrapped)
 		return err
 	})
-}
-
-type keyringRenewCommand struct {
-	rewrapping `embed:""`
-	AcceptLoss bool `help:"Confirm that the messages in all queues are lost." required:""`
-}
-
-// Help is shown by chasqui keyring renew --help.
-func (*keyringRenewCommand) Help() string {
-	return `Do this only if there is no copy of the old keyring. First make another ("chasqui keyring create") and start all frontends
-with it. Messages from before can never be read again: purge all queues afterwards. Create all access keys again.
-
-Example:
-
-    chasqui keyring renew /etc/chasqui/keyring --accept-loss --metadata 10.0.0.1:9351 --control 10.0.0.4:9341,10.0.0.5:9341`
-}
-
-// Run replaces the data keys that the keyring does not open.
-func (c *keyringRenewCommand) Run(g *cli.Global) error {
-	renewed := 0
-	same := func(k *seal.Keyring) (*seal.Keyring, error) { return k, nil }
-	err := c.rewrap(g, seal.Seals, same, func(ctx context.Context, admin *access.Admin, random node.Random, keyring,
-		_ *seal.Keyring) error {
-		return eachDataKey(ctx, admin, true, func(record *catalog.DataKey) (bool, error) {
-			_, _, err := keyring.Rewrap(random, record)
-			if !errors.Is(err, seal.ErrNotOpened) {
-				return false, err
-			}
-			renewed++
-			record.ID, record.Wrapped = 0, keyring.Replace(random, record) // another key needs another id
-			return true, nil
-		})
-	})
-	if err != nil {
-		return err
-	}
-	_, err = fmt.Fprintf(g.Stdout, "accounts with a new data key: %d; now purge the queues that still have messages\n",
-		renewed)
-	return err
 }
 
 // passphraseFlag opens a copy of a keyring.
