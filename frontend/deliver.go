@@ -107,7 +107,10 @@ func (f forTopics) Deliver(
 	fates = make([]topics.Fate, len(messages))
 	for i := range failed {
 		at, _ := strconv.Atoi(failed[i].ID)
-		fates[at], reason = fateOf(&failed[i].Fault), "queue "+to.Name+" answers: "+failed[i].Fault.Message
+		fates[at], reason = f.fateOf(&failed[i].Fault), "queue "+to.Name+" answers: "+failed[i].Fault.Message
+	}
+	if err != nil && !slices.Contains(fates, topics.Never) { // operators need the cause, which clients do not learn
+		reason = "queue " + to.Name + ": " + err.Error()
 	}
 	return fates, reason
 }
@@ -146,17 +149,6 @@ func (s *Server) storeAs(
 	})
 }
 
-// fateOf returns what is to become of a message after an error.
-func fateOf(fault *protocol.Fault) topics.Fate {
-	switch {
-	case fault.Message == errUnknownOutcome.message:
-		return topics.Unsure
-	case !fault.Sender || fault.Code == kindThrottled.queryCode || fault.Code == kindOverLimit.queryCode:
-		return topics.Later
-	}
-	return topics.Never
-}
-
 // feedable returns the record of a queue if the queue's policy lets a topic send. Some programs set the policy after
 // they have subscribed, so a refusal needs the latest record.
 func (s *Server) feedable(ctx context.Context, source sns.ARN, to queue.Target) (*catalog.Queue, error) {
@@ -166,6 +158,13 @@ func (s *Server) feedable(ctx context.Context, source sns.ARN, to queue.Target) 
 	}
 	if s.letsIn(record, source) {
 		return record, nil
+	}
+	owner, err := s.identities.Find(ctx, to.Account, "")
+	if err != nil {
+		return nil, err
+	}
+	if owner != nil && owner.Organisation != s.identities.Organisation(to.Account) { // this frontend has just started
+		return nil, fmt.Errorf("%w: the organisation of the account is not known yet", metadata.ErrUnavailable)
 	}
 	if record, err = s.records.Renew(ctx, to.Account, to.Name); err != nil || s.letsIn(record, source) {
 		return record, err

@@ -26,7 +26,7 @@
 //	topics.go       who may use topics; package topics answers then
 //	sts.go          GetCallerIdentity, and AssumeRole, which gives out keys of roles
 //	webidentity.go  AssumeRoleWithWebIdentity, for programs that have a token and no key
-//	deliver.go      what topics send, which no client asks for
+//	deliver.go      what topics send, which no client asks for; fate.go says which errors are final
 //	receive.go      ReceiveMessage; receipt handles are in receipt.go
 //	delete.go       DeleteMessage and ChangeMessageVisibility, and their batches
 //	queues.go       CreateQueue, ListQueues, PurgeQueue and others; see also tags.go

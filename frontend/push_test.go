@@ -49,6 +49,7 @@ type application struct {
 	conns chan net.Conn
 	ended chan struct{}
 	end   func()
+	short *atomic.Bool
 }
 
 var (
@@ -59,6 +60,9 @@ var (
 func (a *application) Dial(_ context.Context, _ string, check func(netip.AddrPort) error) (net.Conn, error) {
 	if err := check(netip.MustParseAddrPort("10.0.0.1:80")); err != nil {
 		return nil, err
+	}
+	if a.short.Load() {
+		return nil, node.ErrShortage
 	}
 	here, there := net.Pipe()
 	select {
@@ -88,7 +92,7 @@ func (a *application) Addr() net.Addr { return new(net.TCPAddr) }
 // pushTo starts an application, and a pusher that reaches it.
 func (s *testServer) pushTo(w *world, handler http.HandlerFunc) *push.Pusher {
 	s.t.Helper()
-	a := &application{conns: make(chan net.Conn), ended: make(chan struct{})}
+	a := &application{conns: make(chan net.Conn), ended: make(chan struct{}), short: &w.short}
 	a.end = sync.OnceFunc(func() { close(a.ended) })
 	server := &http.Server{Handler: handler}
 	go func() { _ = server.Serve(a) }() // returns ErrServerClosed
@@ -221,7 +225,7 @@ func TestADeadApplicationCostsNoMessage(t *testing.T) {
 		targets, err := push.ParseTargets([]string{"10.0.0.0/8"})
 		require.NoError(t, err)
 		host := w.host
-		gone := &application{ended: make(chan struct{})}
+		gone := &application{ended: make(chan struct{}), short: &w.short}
 		close(gone.ended)
 		host.Outside = gone
 		config := push.Config{Targets: targets, Draining: func() bool { return false }}

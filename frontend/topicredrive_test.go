@@ -95,3 +95,18 @@ func TestDeadLettersReturnInOrder(t *testing.T) {
 		require.Equal(t, []string{"1", "2"}, bodies(c.receive(late)))
 	})
 }
+
+// TestWhatOnlyLooksLikeAnEnvelopeReturnsAsItIs has a dead letter that no topic would accept as a message.
+func TestWhatOnlyLooksLikeAnEnvelopeReturnsAsItIs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, c, topic := newTopic(t, "orders")
+		dead, text := c.create("dead"), `{"Type":"Notification","TopicArn":"`+topic+`"}`
+		url, _ := c.subscribeQueue(topic, "q", rawAndDeadLetter("dead")...)
+		c.pushTo(w, nil)
+		c.ok("SendMessage", document{"QueueUrl": dead, "MessageBody": text})
+		c.ok("StartMessageMoveTask", document{"SourceArn": arnOf("dead")})
+		require.NoError(t, w.move())
+		time.Sleep(time.Minute)
+		require.Equal(t, []string{text}, bodies(c.receive(url)))
+	})
+}

@@ -66,6 +66,8 @@ type world struct {
 
 	// mute makes the metadata service leave calls of Refresh without an answer.
 	mute atomic.Bool
+	// short makes pushers lack what they need for a new connection.
+	short atomic.Bool
 }
 
 var (

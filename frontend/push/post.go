@@ -41,6 +41,8 @@ type result struct {
 	gone bool
 	// again says that some messages were not taken, and are not at fault.
 	again bool
+	// unsent says that the server was not asked, because this frontend has failed.
+	unsent bool
 	// trouble says why the request was not served. It has nothing of the answer but the status.
 	trouble error
 }
@@ -148,9 +150,10 @@ func (q *queue) forward(ctx context.Context, record *catalog.Queue, messages []p
 	return r
 }
 
-// keep holds messages that a queue elsewhere may take soon, waits, and reports whether they can be sent again. If they
-// went back to their queue, the next receive would bring them nearer to the dead-letter queue. They would also come
-// behind the backlog, too late for a FIFO queue to recognise them. until is when other consumers get them.
+// keep holds messages that are not at fault, waits, and reports whether they can be sent again. If they went back to
+// their queue, the next receive would bring them nearer to the dead-letter queue. They would also come behind the
+// backlog, too late for a FIFO queue elsewhere to recognise them. until is when other consumers get them. A queue lets
+// no consumer hold a message for more than 12 hours.
 func (q *queue) keep(ctx context.Context, record *catalog.Queue, messages []protocol.ReceivedMessage,
 	wait time.Duration, until *time.Time) bool {
 	hold := wait + min(holdOf(record), max(recognisedWaitMax, 2*pushTime(record)))
@@ -176,14 +179,14 @@ func (q *queue) post(ctx context.Context, record *catalog.Queue, messages []prot
 	}
 	request, err := q.requestOf(ctx, record, messages)
 	if err != nil {
-		return result{outcome: failed, trouble: err}
+		return result{outcome: failed, unsent: true, trouble: err}
 	}
 	response, err := q.client.Do(request)
 	switch {
 	case err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded):
 		return result{outcome: crowded, trouble: fmt.Errorf("no answer within %d seconds", record.Attributes.PushSeconds())}
 	case err != nil:
-		return result{outcome: failed, trouble: withoutURL(err)}
+		return result{outcome: failed, unsent: IsOwn(err), trouble: withoutURL(err)}
 	}
 	defer response.Body.Close()
 	answer, err := io.ReadAll(io.LimitReader(response.Body, answerBytesMax+1))

@@ -57,6 +57,8 @@ type API interface {
 		request *protocol.ReceiveMessageRequest) (*protocol.ReceiveMessageResponse, error)
 	// Act carries out an action on messages for an account.
 	Act(ctx context.Context, account, action string, request protocol.Request) (protocol.Response, error)
+	// IsFinal reports whether an entry of a batch would fail again with this error.
+	IsFinal(fault *protocol.Fault) bool
 	// PushSecrets returns what signs the requests of a queue; none if it has no secret.
 	PushSecrets(ctx context.Context, queue *catalog.Queue) (Secrets, error)
 	// Forward gives messages to the queue elsewhere that the record of their queue names, and returns the IDs of those
@@ -81,7 +83,13 @@ type Topics interface {
 type Post func(ctx context.Context, header http.Header, body []byte) (status int, err error)
 
 // Fate says what is to become of a message: it is deleted, or given again after a time.
-type Fate struct{ Wait time.Duration }
+type Fate struct {
+	Wait time.Duration
+	// Cause says why the message waits. It is nil if the HTTP server of the subscription is at fault.
+	Cause error
+	// Unsent says that the HTTP server was not asked, so the attempt must not count.
+	Unsent bool
+}
 
 // ErrChanged means that a record is outdated: the messages may have to go to another address, or to none.
 var ErrChanged = errors.New("the queue was changed")
@@ -176,6 +184,7 @@ func (p *Pusher) follow(ctx context.Context) {
 				}
 			}
 		}
+		p.showWaiting(queues)
 		interval := roundInterval
 		if p.config.Targets.Any() && len(queues) <= fewQueues {
 			interval = soonInterval

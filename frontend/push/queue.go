@@ -43,6 +43,9 @@ type queue struct {
 	// goneMs is the ModifiedMs of the record with which the server has said that it wants no more messages, 0 if it has
 	// not.
 	goneMs int64
+	// cause is why messages wait, until causeUntil (waiting.go).
+	cause      error
+	causeUntil time.Time
 }
 
 // run receives messages and has them pushed, until ctx ends.
@@ -55,6 +58,9 @@ func (q *queue) run(ctx context.Context) {
 		}
 		outage.Note(q.host, errors.Join(err, q.lastTrouble()), "messages cannot be pushed", "messages are pushed again",
 			"account", q.key.Account, "queue", q.key.Name)
+		if !errors.Is(err, metadata.ErrNoSuchQueue) {
+			q.waits(err, 0)
+		}
 		if err != nil && node.Wait(ctx, q.host.Clock, pause) != nil {
 			return
 		}
@@ -88,6 +94,9 @@ func (q *queue) step(ctx context.Context) error {
 		return err
 	}
 	if err := q.api.Await(ctx, record, awaitTime); err != nil {
+		return err
+	}
+	if _, err := q.api.PushSecrets(ctx, record); err != nil { // before a receive counts
 		return err
 	}
 	rate := 0
@@ -166,7 +175,13 @@ func (q *queue) awaitFree(ctx context.Context, record *catalog.Queue) (int, erro
 		if err != nil {
 			q.begin()
 			q.end(failed, err, record)
-			return 0, err
+			if IsOwn(err) || record.Attributes.PushFormat == catalog.PushSQS {
+				q.mu.Lock()
+				_, next := q.pace.free(q.host.Clock.Now(), 1)
+				q.mu.Unlock()
+				q.waits(err, next)
+			}
+			return 0, node.Wait(ctx, q.host.Clock, pause)
 		}
 		return free, nil
 	case wait == 0:
@@ -256,7 +271,11 @@ func (q *queue) push(ctx context.Context, record *catalog.Queue, messages []prot
 	}
 	result, done, kept := q.attempt(ctx, record, messages)
 	end := q.host.Clock.Now().Add(recognisedHold - pushTime(record))
-	for wait := pause; result.again && q.host.Clock.Now().Add(wait).Before(end); wait = min(2*wait, recognisedWaitMax) {
+	for wait := pause; ; wait = min(2*wait, recognisedWaitMax) {
+		if soon := result.again && q.host.Clock.Now().Add(wait).Before(end); !soon && !result.unsent {
+			break
+		}
+		q.waits(result.trouble, wait)
 		q.outcomes.Of(result.outcome.String()).Add(1)
 		q.delete(ctx, done, until)
 		if done = nil; !q.keep(ctx, record, kept, wait, &until) {
@@ -277,6 +296,9 @@ func (q *queue) push(ctx context.Context, record *catalog.Queue, messages []prot
 		}
 		if isRecognised(record) {
 			waits[i] = min(waits[i], recognisedWaitMax)
+		}
+		if record.Attributes.PushFormat == catalog.PushSQS {
+			q.waits(result.trouble, waits[i])
 		}
 	}
 	q.putOff(ctx, kept, waits)
@@ -300,10 +322,19 @@ func (q *queue) attempt(ctx context.Context, record *catalog.Queue, messages []p
 // feed gives messages of a topic to its subscriber. After an error they come again at the end of their visibility
 // timeout.
 func (q *queue) feed(ctx context.Context, record *catalog.Queue, messages []protocol.ReceivedMessage, until time.Time) {
-	fates, err := q.topics.Feed(ctx, record, messages, func(ctx context.Context, header http.Header,
-		body []byte) (int, error) {
+	post := func(ctx context.Context, header http.Header, body []byte) (int, error) {
 		return q.postTopic(ctx, record, header, body)
-	})
+	}
+	fates, err := q.topics.Feed(ctx, record, messages, post)
+	// An HTTP server gets one message at a time, and its delivery policy counts the receives.
+	for wait := pause; len(fates) == 1 && fates[0].Unsent; wait = min(2*wait, recognisedWaitMax) {
+		q.waits(fates[0].Cause, wait)
+		if !q.keep(ctx, record, messages, wait, &until) {
+			break
+		}
+		fates, err = q.topics.Feed(ctx, record, messages, post)
+	}
+	q.waits(err, holdOf(record))
 	var taken, kept []protocol.ReceivedMessage
 	var waits []time.Duration
 	for i, fate := range fates {
@@ -311,6 +342,7 @@ func (q *queue) feed(ctx context.Context, record *catalog.Queue, messages []prot
 			taken = append(taken, messages[i])
 		} else {
 			kept, waits = append(kept, messages[i]), append(waits, fate.Wait)
+			q.waits(fate.Cause, fate.Wait)
 		}
 	}
 	result := served
@@ -339,7 +371,7 @@ func (q *queue) delete(ctx context.Context, messages []protocol.ReceivedMessage,
 			failed := response.(*protocol.DeleteMessageBatchResponse).Failed
 			request.Entries = slices.DeleteFunc(request.Entries, func(entry protocol.DeleteEntry) bool {
 				return !slices.ContainsFunc(failed, func(f protocol.FailedEntry) bool {
-					return f.ID == entry.ID && !f.Fault.Sender
+					return f.ID == entry.ID && !q.api.IsFinal(&f.Fault)
 				})
 			})
 		}

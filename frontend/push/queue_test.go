@@ -31,6 +31,8 @@ func (h *halfAway) Act(_ context.Context, _, _ string, request protocol.Request)
 	return response, nil
 }
 
+func (*halfAway) IsFinal(fault *protocol.Fault) bool { return fault.Sender }
+
 func TestMessagesThatCouldNotBeDeletedAreTriedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		host, api := nodetest.RealHost(t), new(halfAway)

@@ -199,7 +199,7 @@ func (s *Service) give(
 			if len(entries) > 0 {
 				flush(i)
 			}
-			fates[i] = Later
+			fates[i], reason = Later, err.Error()
 			continue
 		}
 		bytes := len(entry.Body) + protocol.AttributesSize(entry.Attributes)
@@ -272,11 +272,7 @@ func (s *Service) askToConfirm(ctx context.Context, one *subscription) error {
 			id: protocol.RandomID(s.host.Random).String(), at: sns.FormatTimestamp(s.host.Clock.Now()),
 			base: one.settings[subscriptionBase], kind: kind, token: one.token(),
 		}
-		fate, err := s.ask(ctx, one, m)
-		if fate.again() {
-			err = cmp.Or(err, metadata.ErrUnavailable)
-		}
-		return err
+		return s.ask(ctx, one, m)
 	}
 	m := &protocol.OutgoingMessage{Body: []byte(kind), Attributes: []protocol.MessageAttribute{
 		{Name: keptKind, DataType: "String", Value: []byte(kind)},
@@ -292,19 +288,28 @@ func (s *Service) askToConfirm(ctx context.Context, one *subscription) error {
 	return errs[0]
 }
 
-// ask sends a queue of another account what it needs to confirm a subscription.
-func (s *Service) ask(ctx context.Context, one *subscription, m *published) (Fate, error) {
+// ask sends a queue of another account what it needs to confirm a subscription. After an error it must be repeated.
+func (s *Service) ask(ctx context.Context, one *subscription, m *published) error {
 	envelope, err := s.confirmation(ctx, one, m)
 	if err != nil {
-		return Later, err
+		return err
 	}
 	asked := protocol.OutgoingMessage{ID: "0", Body: envelope.JSON(), DeduplicationID: protocol.Some(m.id)}
 	if strings.HasSuffix(one.queue().Name, fifoSuffix) {
 		asked.GroupID = protocol.Some(m.id)
 	}
-	fates, _ := s.frontend.Deliver(ctx, one.arn.OfTopic(), one.queue(), []protocol.OutgoingMessage{asked})
-	return fates[0], nil
+	fates, reason := s.frontend.Deliver(ctx, one.arn.OfTopic(), one.queue(), []protocol.OutgoingMessage{asked})
+	if fates[0].again() {
+		return unavailable(reason)
+	}
+	return nil
 }
+
+// unavailable is a metadata.ErrUnavailable with the words of its real cause.
+type unavailable string
+
+func (u unavailable) Error() string { return string(u) }
+func (unavailable) Unwrap() error   { return metadata.ErrUnavailable }
 
 // confirmation returns the envelope that askToConfirm has promised.
 func (s *Service) confirmation(ctx context.Context, one *subscription, m *published) (sns.Envelope, error) {
@@ -353,8 +358,7 @@ func (s *Service) Feed(
 		case held > 0 && fate != Done:
 			fates[places[i]].Wait = held
 		case fate.again() && !s.isOld(received):
-			// while its queue recognises a repeat
-			if fates[places[i]].Wait = push.Backoff(received, s.host.Random); record.FIFO {
+			if fates[places[i]] = s.later(received, errors.New(reason)); record.FIFO { // while its queue recognises a repeat
 				fates[places[i]].Wait = min(fates[places[i]].Wait, fifoWaitMax)
 			}
 		case fate != Done:
@@ -366,10 +370,24 @@ func (s *Service) Feed(
 	return fates, nil
 }
 
+// later returns the fate of a message that waits because chasqui or a key service has failed. The wait is a quarter of
+// the message's age at most, so that a short failure causes a short delay.
+func (s *Service) later(m *protocol.ReceivedMessage, cause error) push.Fate {
+	return push.Fate{Wait: min(push.Backoff(m, s.host.Random), max(time.Second, s.ageOf(m)/4)), Cause: cause}
+}
+
 // isOld reports whether the retention of a message ends soon.
 func (s *Service) isOld(m *protocol.ReceivedMessage) bool {
+	return s.ageOf(m) > (feedSeconds-oldSeconds)*time.Second
+}
+
+// ageOf returns how long a message has waited for its subscriber.
+func (s *Service) ageOf(m *protocol.ReceivedMessage) time.Duration {
 	ms, err := strconv.ParseInt(systemAttribute(m, "SentTimestamp"), 10, 64)
-	return err == nil && s.host.Clock.Now().Sub(time.UnixMilli(ms)) > (feedSeconds-oldSeconds)*time.Second
+	if err != nil {
+		return 0
+	}
+	return s.host.Clock.Now().Sub(time.UnixMilli(ms))
 }
 
 // fifoWaitMax is how long a message of a FIFO topic waits for the next attempt.
@@ -389,7 +407,7 @@ func (s *Service) bury(ctx context.Context, one *subscription, m *published, rea
 	fates, refusal := s.give(ctx, one, target, []*published{m})
 	switch {
 	case fates[0].again():
-		return push.Fate{Wait: buryAgain}
+		return push.Fate{Wait: buryAgain, Cause: errors.New("dead-letter " + refusal)}
 	case fates[0] == Never:
 		s.undelivered.note(one.arn.String(), "", reason+"; dead-letter "+refusal)
 	default:
@@ -433,14 +451,22 @@ func (s *Service) post(
 	ctx context.Context, one *subscription, m *published, received *protocol.ReceivedMessage, send push.Post,
 ) push.Fate {
 	if one.settings[subscriptionProtocol] == protocolSQS {
-		if fate, err := s.ask(ctx, one, m); err != nil || fate.again() {
-			return push.Fate{Wait: push.Backoff(received, s.host.Random)}
+		if err := s.ask(ctx, one, m); err != nil {
+			return s.later(received, err)
 		}
 		return push.Fate{}
 	}
+	unsent := func(cause error) push.Fate {
+		if m.kind == "" && s.isOld(received) {
+			return s.bury(ctx, one, m, cause.Error())
+		}
+		fate := s.later(received, cause)
+		fate.Unsent = true
+		return fate
+	}
 	delivery, err := s.deliveryPolicyOf(ctx, one)
 	if err != nil {
-		return push.Fate{Wait: push.Backoff(received, s.host.Random)}
+		return unsent(err)
 	}
 	var envelope sns.Envelope
 	if m.kind == "" {
@@ -449,7 +475,7 @@ func (s *Service) post(
 		envelope, err = s.confirmation(ctx, one, m)
 	}
 	if err != nil {
-		return push.Fate{Wait: push.Backoff(received, s.host.Random)}
+		return unsent(err)
 	}
 	header := http.Header{
 		"User-Agent": {"Amazon Simple Notification Service Agent"}, "Content-Type": {"text/plain; charset=UTF-8"},
@@ -476,6 +502,8 @@ func (s *Service) post(
 	switch {
 	case err == nil && status >= 200 && status < 300:
 		return push.Fate{}
+	case m.kind == "" && push.IsOwn(err): // the address of a subscription that is not confirmed may be forbidden for good
+		return unsent(err)
 	case !refused:
 		if wait, again := delivery.HealthyRetryPolicy.Wait(push.Receives(received)); again {
 			return push.Fate{Wait: max(wait, time.Millisecond)}

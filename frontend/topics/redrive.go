@@ -73,10 +73,14 @@ func (one *subscription) returned(received *protocol.ReceivedMessage) *published
 		envelope.TopicArn != one.arn.OfTopic().String() {
 		return m
 	}
-	m.id, m.at, m.content.Message = envelope.MessageId, envelope.Timestamp, []byte(envelope.Message)
+	content := &sns.Content{Message: []byte(envelope.Message)}
 	if envelope.Subject != "" {
-		m.content.Subject = protocol.Some(envelope.Subject)
+		content.Subject = protocol.Some(envelope.Subject)
 	}
+	if _, err := content.Check(sns.Limits{BytesMax: queueBytesMax}); err != nil { // it only looks like an envelope
+		return m
+	}
+	m.id, m.at, m.content = envelope.MessageId, envelope.Timestamp, content
 	for name, shown := range envelope.MessageAttributes {
 		value := []byte(shown.Value)
 		if strings.HasPrefix(shown.Type, "Binary") {

@@ -1,0 +1,496 @@
+package frontend
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"chasqui/backend"
+	"chasqui/backend/partitions"
+	"chasqui/backend/queue"
+	"chasqui/frontend/bulkhead"
+	"chasqui/frontend/protocol"
+	"chasqui/frontend/seal"
+	"chasqui/metadata"
+	"chasqui/metadata/catalog"
+	"chasqui/node"
+	"chasqui/node/health"
+	"chasqui/node/rpc"
+)
+
+// What an error does to a message.
+const (
+	// waits: the message is tried again, and chasqui status shows the cause.
+	waits = iota
+	// final: a message of a topic goes to the dead-letter queue of its subscription. A push, a source and a move task
+	// leave the message where it is.
+	final
+	// foreign: only other requests get the error.
+	foreign
+)
+
+// errorRow is an error, which is nil if it is foreign, and what it does to a message.
+type errorRow struct {
+	fate int
+	err  error
+}
+
+func ofKind(kind *errorKind) error { return &apiError{kind, "a text"} }
+
+// allErrors is the table of all errors of the API, and of the packages by which messages reach queues. The keys are
+// their names in the source.
+var allErrors = map[string]errorRow{
+	// The message is at fault.
+	"kindInvalidParameter":    {final, ofKind(kindInvalidParameter)},
+	"kindMissingParameter":    {final, ofKind(kindMissingParameter)},
+	"kindInvalidContents":     {final, errInvalidContents},
+	"kindBatchTooLong":        {final, batchTooLong(1)},
+	"kindUnsupported":         {final, errGroupSend},
+	"protocol.AttributeError": {final, &protocol.AttributeError{Reason: "a text"}},
+	// A push cannot delete the message any more.
+	"kindReceiptHandleInvalid": {final, receiptHandleInvalid("h")},
+	// docs/topics.md names these.
+	"kindQueueDoesNotExist":   {final, errQueueDoesNotExist},
+	"metadata.ErrNoSuchQueue": {final, metadata.ErrNoSuchQueue},
+	"kindAccessDenied":        {final, ofKind(kindAccessDenied)},
+
+	// Vault, OpenBao, AWS KMS and the keyring.
+	"seal.KMSError":          {waits, &seal.KMSError{Kind: seal.KeyAccessDenied, Reason: "permission denied"}},
+	"seal.ErrUnavailable":    {waits, seal.ErrUnavailable},
+	"seal.ErrNotOpened":      {waits, seal.ErrNotOpened},
+	"partitions.LockedError": {waits, &partitions.LockedError{DataKeys: []uint64{99}}},
+	"kindKeyNotFound":        {waits, ofKind(kindKeyNotFound)},
+	"kindKeyAccessDenied":    {waits, ofKind(kindKeyAccessDenied)},
+	"kindKeyDisabled":        {waits, ofKind(kindKeyDisabled)},
+	"kindKeyInvalidState":    {waits, ofKind(kindKeyInvalidState)},
+	"kindKeyInvalidUsage":    {waits, ofKind(kindKeyInvalidUsage)},
+
+	// Limits.
+	"kindThrottled":            {waits, errThrottled},
+	"kindOverLimit":            {waits, errOverLimit},
+	"backend.ErrThrottled":     {waits, backend.ErrThrottled},
+	"partitions.ErrOverloaded": {waits, partitions.ErrOverloaded},
+	"partitions.ErrOverLimit":  {waits, partitions.ErrOverLimit},
+	"metadata.ErrLimitReached": {waits, metadata.ErrLimitReached},
+	"bulkhead.ErrFull":         {waits, bulkhead.ErrFull},
+	"rpc.ErrOverloaded":        {waits, rpc.ErrOverloaded},
+	"node.ErrShortage":         {waits, node.ErrShortage},
+	"node.ErrDiskFull":         {waits, node.ErrDiskFull},
+
+	// Failures of hosts, and changes under way.
+	"kindUnavailable":            {waits, errNotDone},
+	"kindInternalFailure":        {waits, errInternal},
+	"backend.ErrUnavailable":     {waits, backend.ErrUnavailable},
+	"backend.ErrUnknownOutcome":  {waits, backend.ErrUnknownOutcome},
+	"backend.ErrNotFoundYet":     {waits, backend.ErrNotFoundYet},
+	"backend.ErrWithheld":        {waits, backend.ErrWithheld},
+	"partitions.ErrReplaced":     {waits, partitions.ErrReplaced}, // the next attempt finds out what has the name now
+	"partitions.ErrChanged":      {waits, partitions.ErrChanged},
+	"partitions.ErrPartly":       {waits, partitions.ErrPartly},
+	"metadata.ErrUnavailable":    {waits, metadata.ErrUnavailable},
+	"metadata.ErrUnknownOutcome": {waits, metadata.ErrUnknownOutcome},
+	"metadata.ErrConflict":       {waits, metadata.ErrConflict},
+	"metadata.ErrInvalidRequest": {waits, metadata.ErrInvalidRequest},
+	"metadata.ErrRefused":        {waits, metadata.ErrRefused},
+	"rpc.ErrNotSent":             {waits, rpc.ErrNotSent},
+	"rpc.ErrUnknown":             {waits, rpc.ErrUnknown},
+	"rpc.ErrClosed":              {waits, rpc.ErrClosed},
+	"rpc.ErrKeyRefused":          {waits, rpc.ErrKeyRefused},
+	"rpc.RemoteError":            {waits, &rpc.RemoteError{Code: rpc.CodeForbidden}},
+	"a deadline":                 {waits, context.DeadlineExceeded},
+	"a frontend that stops":      {waits, context.Canceled},
+	"an error without a name":    {waits, errors.New("a text")},
+
+	// These only wrap other errors, or make the caller read a record again.
+	"partitions.PartialError": {fate: foreign}, "push.ErrChanged": {fate: foreign},
+	// The form and the signature of a client's request.
+	"kindEmptyBatch": {fate: foreign}, "kindTooManyEntries": {fate: foreign}, "kindIDsNotDistinct": {fate: foreign},
+	"kindInvalidEntryID": {fate: foreign}, "kindUnknownKey": {fate: foreign}, "kindWrongSignature": {fate: foreign},
+	"kindMalformedSignature": {fate: foreign}, "kindExpiredKey": {fate: foreign}, "kindOldSignature": {fate: foreign},
+	"kindNoSignature": {fate: foreign}, "kindInvalidAction": {fate: foreign}, "kindUnknownOperation": {fate: foreign},
+	"kindSerialization": {fate: foreign}, "kindBodyTooLarge": {fate: foreign}, "kindRequestTimeout": {fate: foreign},
+	"kindWebhookThrottled": {fate: foreign}, "protocol.DecodeError": {fate: foreign},
+	// Changes of queues, tasks and schedules.
+	"kindQueueNameExists": {fate: foreign}, "kindQueueDeletedRecently": {fate: foreign},
+	"kindPurgeInProgress": {fate: foreign}, "kindInvalidAttributeName": {fate: foreign},
+	"kindInvalidAttributeValue": {fate: foreign}, "kindNoSuchResource": {fate: foreign},
+	"metadata.ErrQueueExists": {fate: foreign}, "metadata.QueueExistsError": {fate: foreign},
+	"metadata.ErrDeletedRecently": {fate: foreign}, "metadata.ErrPurgeInProgress": {fate: foreign},
+	"metadata.ErrInvalidAttribute": {fate: foreign}, "metadata.InvalidAttributeError": {fate: foreign},
+	"metadata.ErrTooManyTags": {fate: foreign}, "metadata.ErrProtected": {fate: foreign},
+	"metadata.ErrNotRestorable": {fate: foreign}, "metadata.ErrNameTaken": {fate: foreign},
+	"partitions.ErrTaskRunning": {fate: foreign}, "partitions.ErrNoSuchTask": {fate: foreign},
+	"partitions.ErrTaskEnded": {fate: foreign}, "partitions.ErrTooManySchedules": {fate: foreign},
+	// Users, backups, and the start of a host.
+	"metadata.ErrIdentityExists": {fate: foreign}, "metadata.ErrNoSuchIdentity": {fate: foreign},
+	"metadata.ErrInUse": {fate: foreign}, "metadata.ErrTooManyKeys": {fate: foreign},
+	"backend.ErrCaptureGone": {fate: foreign}, "metadata.ErrOutdated": {fate: foreign},
+	"node.ErrAddressInUse": {fate: foreign}, "node.ErrLocked": {fate: foreign}, "node.ErrDamaged": {fate: foreign},
+}
+
+// declared returns the names that a pattern finds in the product's files of a folder.
+func declared(t *testing.T, folder string, pattern *regexp.Regexp) (names []string) {
+	t.Helper()
+	files, err := filepath.Glob(filepath.Join(folder, "*.go"))
+	require.NoError(t, err)
+	require.NotEmpty(t, files, folder)
+	for _, file := range slices.DeleteFunc(files, func(file string) bool { return strings.HasSuffix(file, "_test.go") }) {
+		text, err := os.ReadFile(file)
+		require.NoError(t, err)
+		for _, found := range pattern.FindAllStringSubmatch(string(text), -1) {
+			names = append(names, strings.Join(found[1:], ""))
+		}
+	}
+	return names
+}
+
+func TestEveryErrorHasARow(t *testing.T) {
+	names := declared(t, ".", regexp.MustCompile(`(\w+) += &errorKind\{`))
+	exported := regexp.MustCompile(`(?m)^(?:var |\t)(Err[A-Z]\w*) += |^func \(\w* ?\*?([A-Z]\w*)\) Error\(\) string`)
+	for _, folder := range []string{
+		"protocol", "seal", "push", "bulkhead", "../backend", "../backend/partitions", "../metadata", "../node",
+		"../node/rpc",
+	} {
+		for _, name := range declared(t, folder, exported) {
+			names = append(names, filepath.Base(folder)+"."+name)
+		}
+	}
+	for _, name := range names {
+		_, ok := allErrors[name]
+		require.True(t, ok, "add %s to allErrors: does a message wait after it?", name)
+	}
+	for name := range allErrors {
+		require.True(t, slices.Contains(names, name) || strings.Contains(name, " "), "there is no error %s", name)
+	}
+}
+
+// shown returns the texts of the world's problems of a code, by their subjects.
+func (w *world) shown(code health.Code) map[string]string {
+	texts := map[string]string{}
+	for _, p := range w.host.Problems.Problems() {
+		if p.Code == code {
+			texts[p.Subject] = p.Text
+		}
+	}
+	return texts
+}
+
+// fail lets commands of some kinds fail at some queues.
+func (w *world) fail(t *testing.T, err error, kinds map[string]queue.Kind) {
+	t.Helper()
+	byID := map[uint64]queue.Kind{}
+	for name, kind := range kinds {
+		record, err := w.GetQueue(t.Context(), testAccount, name)
+		require.NoError(t, err)
+		byID[record.ID] = kind
+	}
+	w.setRefuse(func(_ uint16, command *queue.Command) error {
+		if kind, ok := byID[command.Partition.Queue]; ok && kind == command.Kind {
+			return err
+		}
+		return nil
+	})
+}
+
+// TestEachErrorDoesWhatItsRowSays lets each error last for a minute.
+func TestEachErrorDoesWhatItsRowSays(t *testing.T) {
+	for _, name := range slices.Sorted(maps.Keys(allErrors)) {
+		if row := allErrors[name]; row.fate != foreign {
+			t.Run(name, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) { failATopic(t, row, "") })
+				if testing.Short() {
+					return
+				}
+				synctest.Test(t, func(t *testing.T) { failATopic(t, row, fifoSuffix) })
+				synctest.Test(t, func(t *testing.T) { failAPushAndASource(t, row) })
+				synctest.Test(t, func(t *testing.T) { failAMoveTask(t, row) })
+			})
+		}
+	}
+}
+
+// failATopic has a subscriber fail, and the dead-letter queue of a subscriber that is deleted.
+func failATopic(t *testing.T, row errorRow, suffix string) {
+	var fifo, publish []string
+	if suffix != "" {
+		fifo, publish = []string{"FifoQueue", "true"}, []string{"MessageGroupId", "g", "MessageDeduplicationId", "d"}
+	}
+	w, c, topic := newTopic(t, "t"+suffix)
+	dead, last := c.create("dead"+suffix, fifo...), c.create("last"+suffix, fifo...)
+	url, first := c.subscribeQueue(topic, "q"+suffix, rawAndDeadLetter("dead"+suffix)...)
+	gone, second := c.subscribeQueue(topic, "gone"+suffix, rawAndDeadLetter("last"+suffix)...)
+	c.ok("DeleteQueue", document{"QueueUrl": gone})
+	w.fail(t, row.err, map[string]queue.Kind{"q" + suffix: queue.KindSend, "last" + suffix: queue.KindSend})
+	c.pushTo(w, nil)
+	c.topic("Publish", append(publish, "TopicArn", topic, "Message", "m")...)
+	time.Sleep(time.Minute)
+	waiting := slices.Collect(maps.Keys(w.shown(health.DeliveryWaits)))
+	w.setRefuse(nil)
+	time.Sleep(time.Minute)
+	got := [][]string{bodies(c.receive(url)), bodies(c.receive(dead)), bodies(c.receive(last))}
+	if row.fate == final {
+		require.Equal(t, [][]string{nil, {"m"}, nil}, got)
+		require.Empty(t, waiting)
+		require.Contains(t, w.shown(health.TopicLost), second)
+		return
+	}
+	require.Equal(t, [][]string{{"m"}, nil, {"m"}}, got)
+	require.ElementsMatch(t, []string{first, second}, waiting)
+	require.Empty(t, w.shown(health.DeliveryWaits))
+	require.Empty(t, w.shown(health.TopicLost))
+}
+
+// failAPushAndASource has a push fail to receive, another fail to delete, and a source fail to store.
+func failAPushAndASource(t *testing.T, row errorRow) {
+	w, old := newWorld(t), newOldService(t)
+	s := w.frontend(t, allowPush)
+	dead, here := s.create("dead"), s.create("here", fed("q")...)
+	old.ok("SendMessage", document{"QueueUrl": old.url, "MessageBody": "m"})
+	for _, name := range []string{"pushed", "served"} {
+		url := s.create(name, pushURLAttribute, "http://shop/orders", "RedrivePolicy", redriveTo("dead", 1),
+			"VisibilityTimeout", "300")
+		s.ok("SendMessage", document{"QueueUrl": url, "MessageBody": "m"})
+	}
+	failing := map[string]queue.Kind{"pushed": queue.KindReceive, "here": queue.KindFetch}
+	if row.fate == waits {
+		failing["served"] = queue.KindDelete
+	}
+	w.fail(t, row.err, failing)
+	var served atomic.Int32
+	s.pushTo(w, func(response http.ResponseWriter, r *http.Request) {
+		if r.Host == "shop" {
+			served.Add(1)
+		} else {
+			old.ServeHTTP(response, r)
+		}
+	})
+	time.Sleep(time.Minute)
+	if row.fate == waits {
+		require.Contains(t, w.shown(health.DeliveryWaits), testAccount+"/pushed")
+		require.Contains(t, w.shown(health.SourceFails), testAccount+"/here")
+	}
+	w.setRefuse(nil)
+	time.Sleep(6 * time.Minute)
+	require.EqualValues(t, 2, served.Load())
+	require.Empty(t, s.receive(dead))
+	require.Equal(t, map[string]int{"m": 1}, s.drain(here))
+	require.Empty(t, w.host.Problems.Problems())
+}
+
+// failAMoveTask has the target of a move task fail. TestAMoveThatWaitsIsAProblem in backend/slot looks at the problem.
+func failAMoveTask(t *testing.T, row errorRow) {
+	w := newWorld(t)
+	s := w.frontend(t)
+	dead := s.create("dead")
+	url := s.create("q", "RedrivePolicy", redriveTo("dead", 1))
+	s.ok("SendMessage", document{"QueueUrl": dead, "MessageBody": "m"})
+	s.ok("StartMessageMoveTask", document{"SourceArn": arnOf("dead"), "DestinationArn": arnOf("q")})
+	w.fail(t, row.err, map[string]queue.Kind{"q": queue.KindTransfer})
+	require.Error(t, errors.Join(w.move(), w.move()), "the first step only sets the message aside")
+	w.setRefuse(nil)
+	require.NoError(t, w.move())
+	require.Equal(t, []string{"m"}, bodies(s.receive(url)))
+	require.Empty(t, s.receive(dead))
+}
+
+// moody is a key management service that refuses while it has an error.
+type moody struct {
+	wrapping
+	err atomic.Pointer[error]
+}
+
+func (m *moody) Unwrap(ctx context.Context, record *catalog.DataKey) ([]byte, error) {
+	if err := m.err.Load(); err != nil {
+		return nil, *err
+	}
+	return m.wrapping.Unwrap(ctx, record)
+}
+
+// TestMessagesOfATopicWaitForAKeyService has the key of a subscriber and of its dead-letter queue fail for a short
+// time, in each way in which a service can refuse.
+func TestMessagesOfATopicWaitForAKeyService(t *testing.T) {
+	for kind := seal.KeyNotFound; kind <= seal.KeyInvalidUsage; kind++ {
+		synctest.Test(t, func(t *testing.T) {
+			w, c, topic := newTopic(t, "t.fifo", "ContentBasedDeduplication", "true")
+			service, refusal := new(moody), error(&seal.KMSError{Kind: kind, Reason: "the token has expired"})
+			service.err.Store(&refusal)
+			keys := seal.NewDataKeys(w.host, w, w.keyring, map[string]seal.KMS{"alias/k": service})
+			t.Cleanup(keys.Close)
+			c.Seal(keys)
+			url := c.create("q.fifo", "FifoQueue", "true", "KmsMasterKeyId", "alias/k")
+			c.create("dead.fifo", "FifoQueue", "true", "KmsMasterKeyId", "alias/k")
+			_, arn := c.subscribeQueue(topic, "q.fifo", rawAndDeadLetter("dead.fifo")...)
+			c.pushTo(w, nil)
+			for _, text := range []string{"1", "2", "3"} {
+				c.topic("Publish", "TopicArn", topic, "Message", text, "MessageGroupId", "g")
+				time.Sleep(6 * time.Second)
+			}
+			require.Contains(t, w.shown(health.DeliveryWaits)[arn], "queue q.fifo: key management service: the token has")
+			require.Contains(t, w.shown(health.KeyServiceFails), "alias/k")
+			service.err.Store(nil)
+			time.Sleep(6 * time.Second)
+			require.Equal(t, []string{"1", "2", "3"}, bodies(c.receive(url)), "a short failure causes a short delay")
+		})
+	}
+}
+
+// TestAFailureOfTheFrontendCostsAServerNoAttempt has a frontend that cannot connect for an hour. Then the server fails
+// as often as its delivery policy permits.
+func TestAFailureOfTheFrontendCostsAServerNoAttempt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, c, topic := newTopic(t, "orders")
+		got := c.subscribeServer(w, topic, answering(http.StatusServiceUnavailable))
+		w.short.Store(true)
+		c.topic("Publish", "TopicArn", topic, "Message", "m")
+		time.Sleep(time.Hour)
+		require.Len(t, w.host.Problems.Problems(), 1)
+		require.Len(t, w.shown(health.DeliveryWaits), 1)
+		w.short.Store(false)
+		time.Sleep(time.Hour)
+		require.Len(t, got(), 4)
+	})
+}
+
+// TestAFailureOfTheFrontendMakesNoDeadLetter has messages that are dead letters after one receive. The frontend cannot
+// connect for an hour, and then lacks the keyring for their secret.
+func TestAFailureOfTheFrontendMakesNoDeadLetter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		s := w.frontend(t, allowPush)
+		dead := s.create("dead")
+		secret := "whsec_" + strings.Repeat("a", 32)
+		url := s.create("q", pushURLAttribute, "http://shop/orders", pushSecretAttribute, secret,
+			"RedrivePolicy", redriveTo("dead", 1))
+		var served atomic.Int32
+		serve := func(http.ResponseWriter, *http.Request) { served.Add(1) }
+		sendAndWait := func() {
+			s.ok("SendMessage", document{"QueueUrl": url, "MessageBody": "m"})
+			time.Sleep(time.Hour)
+		}
+		pusher := s.pushTo(w, serve)
+		sendAndWait()
+		w.short.Store(true)
+		sendAndWait()
+		require.Contains(t, w.shown(health.DeliveryWaits)[testAccount+"/q"], node.ErrShortage.Error())
+		w.short.Store(false)
+		time.Sleep(2 * time.Minute)
+		require.EqualValues(t, 2, served.Load())
+
+		pusher.Close()
+		w.loseKeyring(t)
+		s = w.frontend(t, allowPush)
+		s.pushTo(w, serve)
+		sendAndWait()
+		require.Contains(t, w.shown(health.SecretLost)[testAccount+"/q"], "chasqui queue set q -a ChasquiPushSecret=")
+		s.ok("SetQueueAttributes", document{"QueueUrl": url, "Attributes": document{pushSecretAttribute: secret}})
+		time.Sleep(time.Minute)
+		require.EqualValues(t, 3, served.Load())
+		require.Empty(t, s.receive(dead))
+		require.Empty(t, w.host.Problems.Problems())
+	})
+}
+
+// loseKeyring gives later frontends another keyring, and the accounts new data keys.
+func (w *world) loseKeyring(t *testing.T) {
+	t.Helper()
+	var err error
+	w.keyring, err = seal.NewKeyring(w.host.Random)
+	require.NoError(t, err)
+	keys, _ := w.catalog.AllDataKeys("", "", 100)
+	for _, key := range keys {
+		next := *key
+		next.ID, next.Wrapped = 0, w.keyring.Replace(w.host.Random, key)
+		require.NoError(t, w.SetDataKey(t.Context(), &next, key.Version))
+	}
+}
+
+// TestALostSigningKeyIsReplacedOnce also has a frontend without a keyring, for which the key is not lost.
+func TestALostSigningKeyIsReplacedOnce(t *testing.T) {
+	w := newWorld(t)
+	c := topicClient{w.frontend(t)}
+	topic := c.topic("CreateTopic", "Name", "orders").get(t, "TopicArn")
+	url, _ := c.subscribeQueue(topic, "q")
+	certificate := func() string {
+		c := topicClient{w.frontend(t)}
+		c.topic("Publish", "TopicArn", topic, "Message", "m")
+		got := bodies(c.receive(url))
+		require.Len(t, got, 1)
+		path := regexp.MustCompile(`/SimpleNotificationService-[^"]+`).FindString(got[0])
+		require.Equal(t, http.StatusOK, w.frontend(t).ask(http.MethodGet, path, nil, "Authorization", "").status)
+		return path
+	}
+	first, keyring := certificate(), w.keyring
+	w.keyring = nil
+	topicClient{w.frontend(t)}.topic("Publish", "TopicArn", topic, "Message", "unsigned")
+	w.keyring = keyring
+	require.Equal(t, first, certificate())
+	w.loseKeyring(t)
+	second := certificate()
+	require.NotEqual(t, first, second)
+	require.Equal(t, second, certificate())
+}
+
+// TestAForwardingThatFailsIsAProblem names a queue elsewhere that does not exist.
+func TestAForwardingThatFailsIsAProblem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, old := newWorld(t), newOldService(t)
+		s := w.frontend(t, allowPush)
+		s.ok("SendMessage", document{"QueueUrl": s.create("q", forwarded("later")...), "MessageBody": "m"})
+		s.pushTo(w, old.ServeHTTP)
+		for range 60 {
+			time.Sleep(11 * time.Second)
+			require.Contains(t, w.shown(health.DeliveryWaits)[testAccount+"/q"], "does not exist")
+		}
+		there := old.create("later")
+		time.Sleep(time.Minute)
+		require.Equal(t, []string{"m"}, bodies(old.receive(there)))
+		require.Empty(t, w.host.Problems.Problems())
+	})
+}
+
+// starting are identities that know the organisation of an account only after they have been read.
+type starting struct {
+	Identities
+	read atomic.Bool
+}
+
+func (*starting) Find(context.Context, string, string) (*catalog.Identity, error) {
+	return &catalog.Identity{Organisation: "o-shop"}, nil
+}
+
+func (s *starting) Organisation(string) string {
+	if s.read.Load() {
+		return "o-shop"
+	}
+	return ""
+}
+
+func TestAPolicyDoesNotRefuseBecauseAFrontendHasJustStarted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, c, topic := newTopic(t, "t.fifo", "ContentBasedDeduplication", "true")
+		url, _ := c.subscribeQueue(topic, "q.fifo", rawDelivery...)
+		c.ok("SetQueueAttributes", document{"QueueUrl": url, "Attributes": document{"Policy": `{"Statement":{"Effect":"Allow",
+			"Principal":{"Service":"sns.amazonaws.com"},"Action":"sqs:SendMessage","Resource":"*",
+			"Condition":{"StringEquals":{"aws:ResourceOrgID":"o-shop"}}}}`}})
+		c.topic("Publish", "TopicArn", topic, "Message", "m", "MessageGroupId", "g")
+		other, identities := w.frontend(t), new(starting)
+		other.identities = identities
+		other.pushTo(w, nil)
+		time.Sleep(time.Minute)
+		identities.read.Store(true)
+		time.Sleep(time.Minute)
+		require.Equal(t, []string{"m"}, bodies(c.receive(url)))
+	})
+}
