@@ -5,5 +5,6 @@
 // memory all pass them. If two implementations differ, a case is missing here: add it first.
 //
 // [RealHost] is the machine the test runs on, with a temporary data folder. A disk that can lose power, fail, hang and
-// fill up on request is in package node/memdisk.
+// fill up on request is in package node/memdisk. [MemoryHost] has such a disk and a [MemoryNetwork], for tests in
+// virtual time.
 package nodetest

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/node"
+	"chasqui/node/memdisk"
 	"chasqui/node/real"
 )
 
@@ -61,6 +62,18 @@ func RealHostIn(t testing.TB, name, dataDir string) node.Host {
 		host.Tasks.Stop()
 		output.end()
 	})
+	return host
+}
+
+// MemoryHost returns a host for a test in virtual time (testing/synctest), and must be called inside the bubble. The
+// host is on the given network, and has an empty *memdisk.Disk. A host that restarts gets its old disk from the caller.
+// Log, Tasks and Fail are as with RealHost.
+func MemoryHost(t testing.TB, name string, network *MemoryNetwork) node.Host {
+	t.Helper()
+	host := RealHostIn(t, name, "")
+	host.Network, host.Outside, host.Addresses = network, memoryOutside{network}, everyAddress{}
+	host.Disk = memdisk.New()
+	host.OpenMax, host.MemoryMax = 0, 0
 	return host
 }
 
