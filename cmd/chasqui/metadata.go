@@ -194,6 +194,9 @@ func (c *metadataCommand) start(g *cli.Global, p *role) error {
 		catalog := all[0]
 		switch {
 		case catalog.Number != 0 && !catalog.Configuration.Votes(replicas.NameOf(catalog.HostID, catalog.Number)):
+			if service.StandsBy() {
+				return true, true, "gets its vote when a silent metadata host is back or removed"
+			}
 			return false, false, "joins the metadata hosts, and does not vote yet"
 		case catalog.Role == replicas.RoleRejoining:
 			return false, false, "rejoins, led by " + cmp.Or(catalog.Leader, "no host")

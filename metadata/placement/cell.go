@@ -261,7 +261,7 @@ func (c *Cell) Obstacle(h *Host) string {
 			}
 		}
 		if held == 0 {
-			return ""
+			return c.refills()
 		}
 		for _, m := range c.Plan() {
 			if m.Remove.HostID == h.ID && m.Waits != "" && m.Waits != waitsForOthers {
@@ -269,6 +269,22 @@ func (c *Cell) Obstacle(h *Host) string {
 			}
 		}
 		return fmt.Sprintf("%d replicas have still to move", held)
+	}
+	return ""
+}
+
+// refills names a slot that has too few replicas and is getting another one, or returns "". A dead replica leaves
+// before its successor votes, and the successor may die too. Operators stop other hosts when a removal has ended.
+func (c *Cell) refills() string {
+	moves := c.Plan()
+	for i := range c.Slots {
+		s := &c.Slots[i]
+		planned := slices.ContainsFunc(moves, func(m Move) bool {
+			return m.Slot == s.Number && (m.To != "" || m.Waits == waitsForOthers)
+		})
+		if len(s.Replicas) < c.Replicas && s.Leader() != nil && (s.Changing() || planned) {
+			return fmt.Sprintf("slot %d has %d of %d replicas", s.Number, len(s.Replicas), c.Replicas)
+		}
 	}
 	return ""
 }

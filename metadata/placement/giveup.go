@@ -68,7 +68,10 @@ func (c *Cell) GiveUp(hosts []string) (lost []Remnant, refusal string) {
 		latest := slices.MaxFunc(whole, func(a, b catalog.Replica) int {
 			return cmp.Compare(s.reported(a).Configuration.Index, s.reported(b).Configuration.Index)
 		})
-		if len(whole) > len(s.reported(latest).Configuration.Voters)/2 {
+		members := &s.reported(latest).Configuration
+		// A replica that was removed while its host was away does not know that it has no vote.
+		whole = slices.DeleteFunc(whole, func(r catalog.Replica) bool { return !members.Votes(nameOf(r)) })
+		if len(whole) > len(members.Voters)/2 {
 			return nil, fmt.Sprintf("slot %d is about to elect a leader: try again in a moment", s.Number)
 		}
 		keep := slices.MaxFunc(whole, func(a, b catalog.Replica) int {

@@ -37,6 +37,10 @@ func TestGiveUp(t *testing.T) {
 			c.Slots[0].Heard[0].Role, c.Slots[0].Add = replicas.RoleFollower, catalog.Replica{HostID: "h6", Number: 9}
 			c.Slots[0].Heard = append(c.Slots[0].Heard, replicas.Status{HostID: "h6", Number: 9, Role: replicas.RoleFollower})
 		}, "slot 0 is about to elect a leader"},
+		{"one is lost, and another has left the group and does not know it", []int{0}, []string{"h0"}, func(c *Cell) {
+			c.Slots[0].Heard[0].Role = replicas.RoleFollower
+			c.Slots[0].Heard[1].Configuration = replicas.Configuration{Index: 99, Voters: []replicas.MemberName{"h0", "h2"}}
+		}, "h2"},
 		{"nothing is left", []int{0, 1, 2}, []string{"h0", "h1", "h2"}, nil,
 			"no host that answers has a whole copy of slot 0"},
 		{"the last one has lost its disk", []int{0, 1}, []string{"h0", "h1"}, func(c *Cell) {

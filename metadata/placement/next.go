@@ -90,9 +90,14 @@ func (c *Cell) Next(s *Slot, move *Move) Step {
 		if waits := c.mayNotVote(s, leader); waits != "" {
 			return Step{Text: s.sentence(waits)}
 		}
+		if missed := c.Missed(s); len(missed) > 0 {
+			return c.makeWay(s, leader, missed)
+		}
 		return s.ask(leader, Promote, add, s.sentence(s.Add.HostID+" gets its vote"))
+	case len(members.Voters) <= len(s.Replicas) && s.Remove.HostID != s.Add.HostID:
+		// Another voter has made way. Without the old replica the slot would have too few, so that needs its own change.
+		return s.settle(members, s.sentence(s.Remove.HostID+" stays, because another replica is gone"))
 	default:
-		// A replica on a dead host goes only now: it might have come back with what another disk has lost meanwhile.
 		return s.leave(c, leader, remove, s.sentence(s.Remove.HostID+" leaves"))
 	}
 }
@@ -171,7 +176,8 @@ func (c *Cell) mayNotVote(s *Slot, leader *replicas.Status) string {
 	for _, r := range s.Replicas {
 		name := nameOf(r)
 		h, f := c.host(r.HostID), follower(leader, name)
-		if r == s.Remove || c.isLost(s, r) || !h.Alive || name == replicas.NameOf(leader.HostID, leader.Number) {
+		if r == s.Remove || c.isLost(s, r) || !h.Alive || !leader.Configuration.Votes(name) ||
+			name == replicas.NameOf(leader.HostID, leader.Number) {
 			continue
 		}
 		if f == nil || f.Match < leader.Configuration.Index || f.AgeMs > answersWithin.Milliseconds() {
@@ -179,6 +185,37 @@ func (c *Cell) mayNotVote(s *Slot, leader *replicas.Status) string {
 		}
 	}
 	return ""
+}
+
+// Missed returns the voters of a slot with a leader that are silent or lost, if a majority would need the vote of a new
+// replica because of them. Two of three voters are a majority, and two of four are not. If the new replica died then,
+// the slot would have no leader, and could not take the vote back.
+func (c *Cell) Missed(s *Slot) (missed []catalog.Replica) {
+	leader := s.Leader()
+	for _, r := range s.Replicas {
+		name := nameOf(r)
+		if leader.Configuration.Votes(name) &&
+			(c.isLost(s, r) || !c.host(r.HostID).Alive && !isCurrent(leader, name)) {
+			missed = append(missed, r)
+		}
+	}
+	if voters := len(leader.Configuration.Voters); voters-len(missed) > (voters+1)/2 {
+		return nil
+	}
+	return missed
+}
+
+// makeWay returns the step before a new replica can vote in a slot that misses voters. A voter that is not expected
+// back leaves. That loses nothing: the removal is committed only when most of the others have all entries before it.
+// The voter has stayed while the new replica copied, because it might have come back with what another disk has lost.
+func (c *Cell) makeWay(s *Slot, leader *replicas.Status, missed []catalog.Replica) Step {
+	for _, r := range missed {
+		if c.isLost(s, r) || c.isDead(r.HostID) || c.host(r.HostID).Decided.State == catalog.Leaving {
+			return s.leave(c, leader, nameOf(r), s.sentence(r.HostID+" is gone and leaves first"))
+		}
+	}
+	return Step{Text: s.sentence(fmt.Sprintf("%s votes when %s answers again, or is removed (chasqui host remove %[2]s)",
+		s.Add.HostID, missed[0].HostID))}
 }
 
 func (s *Slot) name() string { return cmp.Or(s.Name, fmt.Sprintf("slot %d", s.Number)) }

@@ -36,6 +36,12 @@ func TestNext(t *testing.T) {
 			}
 		}
 	}
+	away := func(host int, state catalog.State) func(c *Cell) {
+		return func(c *Cell) {
+			die(host)(c)
+			c.Hosts[host].Silent, c.Hosts[host].Decided.State = time.Minute, state
+		}
+	}
 	stall := func(since time.Duration, full bool) func(c *Cell) {
 		return func(c *Cell) {
 			c.Hosts[3].Full, c.Slots[0].Stalled, c.Slots[0].Close = full, since, 0
@@ -66,14 +72,32 @@ func TestNext(t *testing.T) {
 			change: func(c *Cell) {
 				c.Slots[0].Leader().Followers[0].AgeMs = 5000
 			}}, "promote h3#65536"},
+		{"the new one takes its place then, and the old one stays", state{voters: "h0 h1 " + added, leads: 1, made: true},
+			"settle h0 h1 h3"},
 		{"the old one leaves", state{voters: "h0 h1 h2 " + added, leads: 1, made: true}, "remove h0"},
 		{"the old one hands over first", state{voters: "h0 h1 h2 " + added, leads: 0, made: true}, "hand over h1"},
 		{"the catalog waits for the commit", state{voters: "h1 h2 " + added, leads: 1, made: true, uncommitted: true},
 			"wait: the other replicas must agree on who is a member"},
 		{"the catalog takes the members over", state{voters: "h1 h2 " + added, leads: 1, made: true}, "settle h1 h2 h3"},
 		{"a lost replica leaves first", state{voters: "h0 h1 h2", leads: 1, change: lose(0)}, "remove h0"},
-		{"a dead one stays until the new one votes", state{voters: "h0 h1 h2", learners: added, leads: 1, made: true,
-			change: die(0)}, "promote h3#65536"},
+		{"a dead one stays while the new one copies", state{voters: "h0 h1 h2", learners: added, leads: 1, made: true,
+			change: func(c *Cell) { die(0)(c); stall(0, false)(c) }}, "wait: h3 copies and lacks 1000 entries"},
+		{"a dead one leaves before the new one votes", state{voters: "h0 h1 h2", learners: added, leads: 1, made: true,
+			change: die(0)}, "remove h0"},
+		{"then the new one votes", state{voters: "h1 h2", learners: added, leads: 1, made: true, change: die(0)},
+			"promote h3#65536"},
+		{"a silent one that is being removed leaves first", state{voters: "h0 h1 h2", learners: added, leads: 1, made: true,
+			change: away(0, catalog.Leaving)}, "remove h0"},
+		{"a silent one that may return is waited for", state{voters: "h0 h1 h2", learners: added, leads: 1, made: true,
+			change: away(2, catalog.Serving)}, "wait: h3 votes when h2 answers again, or is removed (chasqui host remove h2)"},
+		{"a host that only its leader hears is not silent", state{voters: "h0 h1 h2", learners: added, leads: 1, made: true,
+			change: func(c *Cell) { c.Hosts[2].Alive = false }}, "promote h3#65536"},
+		{"another dead one leaves first too", state{voters: "h0 h1 h2", learners: added, leads: 1, made: true,
+			change: die(2)}, "remove h2"},
+		{"so does another lost one", state{voters: "h0 h1 h2", learners: added, leads: 1, made: true, change: lose(2)},
+			"remove h2"},
+		{"it is not waited for if it returns", state{voters: "h0 h1", learners: added, leads: 1, made: true},
+			"promote h3#65536"},
 		{"a new replica is given up with its disk", state{voters: "h0 h1 h2", learners: added, leads: 1, made: true,
 			change: lose(3)}, "remove h3#65536"},
 		{"a new replica is given up with its host", state{voters: "h0 h1 h2", learners: added, leads: 1, change: die(3)},
@@ -129,6 +153,18 @@ func TestNext(t *testing.T) {
 			require.Equal(t, test.want, showStep(c.Next(s, nil)))
 		})
 	}
+}
+
+// The replica of h2 has left, and its successor has died before it voted.
+func TestARemovalEndsWhenTheSlotsAreWhole(t *testing.T) {
+	c := cellOf("aaaa", []int{0, 1})
+	leaving := &c.Hosts[2]
+	leaving.Decided.State = catalog.Leaving
+	require.Equal(t, "slot 0 has 2 of 3 replicas", c.Obstacle(leaving))
+	c.Slots[0].Add = catalog.Replica{HostID: "h3", Number: 9}
+	require.Equal(t, "slot 0 has 2 of 3 replicas", c.Obstacle(leaving))
+	c.Slots[0].Add, c.Hosts[3].Alive = catalog.Replica{}, false
+	require.Empty(t, c.Obstacle(leaving), "no host can take a replica")
 }
 
 func showStep(s Step) string {
@@ -403,6 +439,15 @@ func (g *group) manage(t *testing.T) Step {
 		move = &moves[0]
 	}
 	step := c.Next(&c.Slots[0], move)
+	if step.Action == Promote {
+		after := c.Slots[0].Leader().Configuration
+		after.Voters = append(slices.Clone(after.Voters), step.Member)
+		survives := majority(&after, func(name replicas.MemberName) bool {
+			return name != step.Member && g.reach(name) != nil
+		})
+		require.True(t, survives || len(after.Voters) == 2, "the death of %s would stop the slot:\n%s", step.Member,
+			strings.Join(g.trace, "\n"))
+	}
 	if g.rng.IntN(5) == 0 {
 		g.late = append(g.late, step)
 	} else {

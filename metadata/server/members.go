@@ -32,6 +32,7 @@ func (s *Server) changeMembers(ctx context.Context) {
 		if !s.replica.IsLeader() || s.level() < catalog.MembersLevel || s.ring() != nil {
 			p = newPlacing(s)
 			s.memberStep.Store(nil)
+			s.standsBy.Store(s.waitsForVoter(ctx))
 			continue
 		}
 		step := p.memberStep(ctx)
@@ -74,9 +75,16 @@ func (p *placing) memberStep(ctx context.Context) placement.Step {
 	if len(keys) == 0 { // no host was ever invited or revoked
 		return placement.Step{}
 	}
-	group := s.replica.Status()
-	heard := []replicas.Status{group}
-	for _, f := range group.Followers {
+	cell, staying := catalogCell(keys, s.hearMembers(ctx, keys, s.replica.Status()))
+	cell.ReplaceAfter, cell.SettleTime = s.cfg.ReplaceAfter, s.cfg.SettleTime
+	p.note(cell, now)
+	return nextMember(cell, staying)
+}
+
+// hearMembers returns the replicas of the catalog on the hosts that answer, first that of the leader.
+func (s *Server) hearMembers(ctx context.Context, keys map[string]string, leader replicas.Status) []replicas.Status {
+	heard := []replicas.Status{leader}
+	for _, f := range leader.Followers {
 		if f.AgeMs <= heardWithin.Milliseconds() {
 			heard = append(heard, replicas.Status{HostID: f.ID, Number: f.Number})
 		}
@@ -89,23 +97,50 @@ func (p *placing) memberStep(ctx context.Context) placement.Step {
 			heard = append(heard, *its)
 		}
 	}
-	cell, staying := catalogCell(keys, heard)
-	cell.ReplaceAfter, cell.SettleTime = s.cfg.ReplaceAfter, s.cfg.SettleTime
-	p.note(cell, now)
-	return nextMember(cell, staying)
+	return heard
+}
+
+// StandsBy reports whether this host has joined the metadata hosts, and gets no vote before a silent one is back or
+// removed. It may be so for long, and the host can do nothing about it.
+func (s *Server) StandsBy() bool { return s.standsBy.Load() }
+
+// waitsForVoter asks the leader what StandsBy shall say.
+func (s *Server) waitsForVoter(ctx context.Context) bool {
+	own := s.replica.Status()
+	if own.Number == 0 || own.Configuration.Votes(replicas.NameOf(own.HostID, own.Number)) {
+		return false
+	}
+	keys := map[string]string{}
+	for _, pin := range s.network.MetadataPins() { // the catalog of this host may be empty
+		keys[pin.ID] = pin.Address
+	}
+	for _, id := range slices.Sorted(maps.Keys(keys)) {
+		if its := s.askMember(ctx, keys[id]); its != nil && its.Role == replicas.RoleLeader {
+			return missesVoter(catalogCell(keys, s.hearMembers(ctx, keys, *its)))
+		}
+	}
+	return false
+}
+
+// missesVoter reports whether a voter that shall stay keeps others from voting, in a cell that catalogCell has made.
+func missesVoter(cell *placement.Cell, staying []catalog.Replica) bool {
+	return slices.ContainsFunc(cell.Missed(&cell.Slots[0]), func(r catalog.Replica) bool {
+		return slices.Contains(staying, r)
+	})
 }
 
 // nextMember returns what to do next in a cell that catalogCell has made. One change is made at a time. A member that
 // has lost its key leaves before another one votes in its place. Otherwise all that are left would have to agree for a
 // moment. If fewer than MembersLeast would be left, it stays until the other one could vote, and is one again if it is
-// invited meanwhile.
+// invited meanwhile. A silent member with a key never leaves: only an operator knows whether it is lost.
 func nextMember(cell *placement.Cell, staying []catalog.Replica) placement.Step {
 	slot := &cell.Slots[0]
 	if len(staying) >= metadata.MembersLeast || slot.AddIsClose() && slot.Close >= cell.SettleTime {
 		slot.Replicas = staying
 	}
 	step := cell.Next(slot, nil)
-	if step.Text == "" && len(staying) < len(slot.Replicas) {
+	// Two voters are left if the new host has died between the two changes.
+	if step.Text == "" && (len(staying) < len(slot.Replicas) || len(slot.Replicas) == metadata.MembersLeast-1) {
 		step.Text = slot.Name + " has lost a metadata host: invite another one (chasqui host invite --help)"
 	}
 	return step
@@ -119,8 +154,8 @@ func catalogCell(keys map[string]string, heard []replicas.Status) (cell *placeme
 	for id := range keys {
 		hosts[id] = placement.Host{ID: id}
 	}
-	for _, name := range members.Voters {
-		hosts[name.HostID()] = placement.Host{ID: name.HostID()}
+	for _, name := range members.Voters { // a silent one is expected back, like a drained host
+		hosts[name.HostID()] = placement.Host{ID: name.HostID(), Decided: catalog.HostState{State: catalog.Drained}}
 	}
 	for _, r := range heard {
 		hosts[r.HostID] = placement.Host{ID: r.HostID, Alive: true}
@@ -138,7 +173,11 @@ func catalogCell(keys map[string]string, heard []replicas.Status) (cell *placeme
 	}
 	for _, r := range heard {
 		name := replicas.NameOf(r.HostID, r.Number)
-		if _, keyed := keys[r.HostID]; !keyed || r.Number == 0 || members.Votes(name) {
+		// A founding replica has the same name on every folder, so it joins again only with the log that it had. Its host
+		// was locked out, and then invited again.
+		forgot := r.Number == 0 && !members.Has(name) &&
+			(r.LastIndex <= 1 || r.Role == replicas.RoleRejoining || r.Role == replicas.RoleStarting)
+		if _, keyed := keys[r.HostID]; !keyed || forgot || members.Votes(name) {
 			continue
 		}
 		if members.Has(name) || slot.Add == (catalog.Replica{}) && len(members.Voters) < catalog.ReplicasMax {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -21,11 +22,15 @@ func TestMetadataHostsFollowTheKeys(t *testing.T) {
 		{"another one takes the place", "a b c", "a c d", "a c d#1", "add d#1, remove b, promote d#1", ""},
 		{"two more", "a b c", "a b c d e", "a b c d#1 e#1", "add d#1, promote d#1, add e#1, promote e#1", ""},
 		{"one of them has no key", "a b c", "a b c", "a b c d#1", "", ""},
-		{"one more while another is away", "a b c", "a b c d", "a c d#1", "add d#1, promote d#1", ""},
+		{"one more while another is away", "a b c", "a b c d", "a c d#1", "add d#1", "d votes when b answers again"},
+		{"one more while one of four is away", "a b c d#1", "a b c d e", "a c d#1 e#1", "add e#1, promote e#1", ""},
+		{"one more while two of five are away", "a b c d#1 e#1", "a b c d e f", "a b c f#1", "add f#1", "host remove d"},
+		{"the new host has died before it voted", "a c", "a c d", "a c", "", "has lost a metadata host"},
 		{"a disk is lost", "a b#1 c", "a b c", "a b#2 c", "add b#2, remove b#1, promote b#2", ""},
 		{"enough are left", "a b c d#1", "a b c", "a b c", "remove d#1", ""},
 		{"a host answers that the catalog does not know", "a b c d#1", "a b c", "a b c d#1", "", ""},
-		{"a founder whose old disk is back does not join again", "a c d#1", "a b c d", "a b c d#1", "", ""},
+		{"a founder without its log does not join again", "a c d#1", "a b c d", "a b c d#1", "", ""},
+		{"a founder with its log does", "a c d#1", "a b c d", "a b+log c d#1", "add b, promote b", ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			keys := map[string]string{}
@@ -40,8 +45,12 @@ func TestMetadataHostsFollowTheKeys(t *testing.T) {
 			for {
 				var heard []replicas.Status
 				for name := range strings.FieldsSeq(c.answer) {
+					name, hasLog := strings.CutSuffix(name, "+log")
 					r := replicas.MemberName(name)
-					heard = append(heard, replicas.Status{HostID: r.HostID(), Number: r.Number()})
+					heard = append(heard, replicas.Status{HostID: r.HostID(), Number: r.Number(), LastIndex: 1})
+					if hasLog {
+						heard[len(heard)-1].LastIndex = 100
+					}
 					if members.Has(r) && r != "a" {
 						heard[0].Followers = append(heard[0].Followers,
 							replicas.FollowerStatus{ID: r.HostID(), Number: r.Number(), Match: members.Index})
@@ -50,7 +59,12 @@ func TestMetadataHostsFollowTheKeys(t *testing.T) {
 				heard[0].Role, heard[0].Configuration = replicas.RoleLeader, members
 				cell, staying := catalogCell(keys, heard)
 				cell.Slots[0].Close = cell.SettleTime
+				for i := range cell.Hosts {
+					cell.Hosts[i].Silent = time.Hour
+				}
+				standsBy := missesVoter(cell, staying)
 				step := nextMember(cell, staying)
+				require.False(t, standsBy && step.Action == placement.Promote)
 				is := func(name replicas.MemberName) bool { return name == step.Member }
 				switch step.Action {
 				case placement.AddLearner:
@@ -62,6 +76,9 @@ func TestMetadataHostsFollowTheKeys(t *testing.T) {
 				default:
 					require.Equal(t, c.want, strings.Join(done, ", "))
 					require.Contains(t, step.Text, c.text)
+					if strings.Contains(step.Text, "votes when") {
+						require.True(t, standsBy, "the new host is ready meanwhile")
+					}
 					return
 				}
 				verb := map[placement.Action]string{placement.AddLearner: "add ", placement.Promote: "promote ",

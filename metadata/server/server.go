@@ -45,6 +45,7 @@ type Server struct {
 
 	steps      atomic.Pointer[[]placement.Step] // what slots do next, as the leader sees it; nil on other hosts
 	memberStep atomic.Pointer[placement.Step]   // the same for the catalog's own group
+	standsBy   atomic.Bool                      // see StandsBy
 
 	closeOnce sync.Once
 }
