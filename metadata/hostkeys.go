@@ -12,10 +12,13 @@ import (
 
 // Invite lets whoever has a token join the cluster, for a time up to catalog.InviteMax. Errors: ErrIdentityExists,
 // ErrInUse, ErrLimitReached, ErrInvalidRequest, ErrUnavailable, ErrUnknownOutcome.
-func (c *Client) Invite(ctx context.Context, token *secure.Token, valid time.Duration) error {
+//
+// The token replaces those of an open invitation, unless keeps has the Secret of that invitation
+// (catalog.RepeatLevel).
+func (c *Client) Invite(ctx context.Context, token *secure.Token, valid time.Duration, keeps ...[]byte) error {
 	return c.changeHosts(ctx, "invite "+token.ID, catalog.KindInviteHost, catalog.HostKey{
 		ID: token.ID, Role: token.Role, Address: token.Address, Secret: secure.HashSecret(token.Secret),
-		ExpiresMs: valid.Milliseconds(),
+		ExpiresMs: valid.Milliseconds(), Earlier: keeps,
 	})
 }
 
@@ -59,18 +62,26 @@ func (c *Client) Known(ctx context.Context, after uint64) (*secure.Known, error)
 type HostKeys struct {
 	Keys    []*catalog.HostKey
 	Revoked []string
+	// Former is what catalog.FormerHostKeys returns.
+	Former []*catalog.HostKey
 }
 
 // Fields implements msgpack.Record.
 func (h *HostKeys) Fields(f *msgpack.Fields) {
-	f.Begin(2)
+	later := f.Begin(2, len(h.Former) > 0)
 	msgpack.Pointers(f, &h.Keys, 2*catalog.HostKeysMax)
 	msgpack.Strings(f, &h.Revoked, catalog.HostKeysMax, catalog.HostIDBytesMax)
+	if later > 0 {
+		msgpack.Pointers(f, &h.Former, catalog.HostKeysMax)
+	}
 }
+
+// withFormer is the request for HostKeys with Former. Earlier programs send an empty one, and cannot read that field.
+const withFormer = "former"
 
 // HostKeys returns all keys of hosts and operators, and the open invitations. Error: ErrUnavailable.
 func (c *Client) HostKeys(ctx context.Context) (*HostKeys, error) {
-	keys, err := askFor[HostKeys](ctx, c, MethodListHosts, nil)
+	keys, err := askFor[HostKeys](ctx, c, MethodListHosts, []byte(withFormer))
 	if err != nil {
 		return nil, fmt.Errorf("list the keys of hosts: %w", err)
 	}

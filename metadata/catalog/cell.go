@@ -162,6 +162,7 @@ func (c *Catalog) changeCell(change *CellChange) *Result {
 	}
 	cells := slices.Clone(c.Cells())
 	at := slices.IndexFunc(cells, func(cell Cell) bool { return cell.ID == change.ID })
+	atOnce := change.Lost && change.To == CellRemoved && c.Level >= RepeatLevel // so a refusal changes nothing
 	switch {
 	case c.Level < CellLevel:
 		return refused(NotReady, "there can be more cells once all hosts run this version")
@@ -174,21 +175,19 @@ func (c *Catalog) changeCell(change *CellChange) *Result {
 	case cells[at].State != change.From:
 		return refused(Conflict, "%s is %s by now", change.ID, cells[at].State)
 	case change.From == CellRemoved || change.To == CellClosed && change.From != CellOpen || change.To == CellRemoved &&
-		change.From != CellEvacuating:
+		change.From != CellEvacuating && !atOnce:
 		return refused(BadCommand, "%s is %s, and cannot become %s from that", change.ID, change.From, change.To)
 	}
 	refusal := ""
-	switch change.To {
-	case CellEvacuating:
-		if !slices.ContainsFunc(cells, func(other Cell) bool { return other.ID != change.ID && other.takes() }) {
-			refusal = "no other cell can take its queues"
-		}
-	case CellRemoved:
-		if change.Lost {
-			refusal = c.loseCell(&cells[at])
-		} else {
-			refusal = c.StillHolds(&cells[at], change.Force)
-		}
+	switch {
+	case (change.To == CellEvacuating || atOnce) &&
+		!slices.ContainsFunc(cells, func(other Cell) bool { return other.ID != change.ID && other.takes() }):
+		refusal = "no other cell can take its queues"
+	case change.To != CellRemoved:
+	case change.Lost:
+		refusal = c.loseCell(cells, at)
+	default:
+		refusal = c.StillHolds(&cells[at], change.Force)
 	}
 	if refusal != "" {
 		return refused(InUse, "%s is still needed: %s", change.ID, refusal)

@@ -147,6 +147,8 @@ func (c *Command) Level() int {
 		return RingLevel
 	case c.Identity.Role() != "":
 		return RoleLevel
+	case len(c.HostKeys) > 0 && len(c.HostKeys[0].Earlier) > 0:
+		return RepeatLevel
 	case c.CellChange.grows():
 		return GrowLevel
 	case c.Kind == KindRegisterCell || c.Kind == KindChangeCell || c.Migration.To >= SlotsMax:

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,6 +17,9 @@ import (
 const (
 	// MembersLevel is the level from which on the keys say who the metadata hosts are (metadata/server/members.go).
 	MembersLevel = 8
+	// RepeatLevel is the level from which on the catalog has what commands about hosts need to be repeated: it remembers
+	// whose keys were revoked, an invitation can have several tokens, and a lost cell is removed in one step.
+	RepeatLevel = 9
 	// HostKeysMax is the largest number of keys and invitations, and of revoked keys. If more are revoked, the one that
 	// was revoked first is accepted again, should a file of pins still have it.
 	HostKeysMax = 4096
@@ -25,6 +29,8 @@ const (
 	// operatorsAccount is the account in whose audit trail changes of hosts are recorded.
 	operatorsAccount = "000000000000"
 	secretBytes      = 32
+	// earlierMax is how many earlier tokens of an invitation stay valid.
+	earlierMax = 7
 )
 
 // HostKey says whose a key is: that of a host or of an operator. Without a fingerprint it is an invitation to whoever
@@ -44,11 +50,20 @@ type HostKey struct {
 	// Certificate is the fingerprint of the key of the certificate with which the host has joined, if it did not have a
 	// token.
 	Certificate string
+	// Earlier are the hashes of earlier tokens that are as valid as the latest one. In a command it has the Secret of an
+	// open invitation whose tokens shall stay valid.
+	Earlier [][]byte
+}
+
+// Admits reports whether the hash of a secret is that of one of the invitation's tokens.
+func (k *HostKey) Admits(secret []byte) bool {
+	return bytes.Equal(k.Secret, secret) ||
+		slices.ContainsFunc(k.Earlier, func(earlier []byte) bool { return bytes.Equal(earlier, secret) })
 }
 
 // Fields implements msgpack.Record.
 func (k *HostKey) Fields(f *msgpack.Fields) {
-	f.Begin(9)
+	later := f.Begin(9, len(k.Earlier) > 0)
 	f.String(&k.ID, HostIDBytesMax)
 	f.String(&k.Role, HostIDBytesMax)
 	f.String(&k.Address, AddressBytesMax)
@@ -58,6 +73,9 @@ func (k *HostKey) Fields(f *msgpack.Fields) {
 	f.Int64(&k.ExpiresMs)
 	f.Uint64(&k.Version)
 	f.String(&k.Certificate, HostIDBytesMax)
+	if later > 0 {
+		msgpack.List(f, &k.Earlier, earlierMax, func(f *msgpack.Fields, secret *[]byte) { f.Bytes(secret, secretBytes) })
+	}
 }
 
 // validateHostKeys returns an error if the command is invalid in every state of the catalog.
@@ -81,14 +99,19 @@ func (c *Command) validateHostKeys() error {
 // revokedKey is a key that nobody accepts any more, whatever files of pins say. Immutable.
 type revokedKey struct {
 	number      uint64 // the version of the change
-	fingerprint string
+	fingerprint string // "" if an invitation was withdrawn
+	id, role    string // of its owner; "" before RepeatLevel, and if the catalog knew none
 }
 
 // Fields implements msgpack.Record.
 func (k *revokedKey) Fields(f *msgpack.Fields) {
-	f.Begin(2)
+	later := f.Begin(2, k.id != "", k.id != "")
 	f.Uint64(&k.number)
 	f.String(&k.fingerprint, HostIDBytesMax)
+	if later > 1 {
+		f.String(&k.id, HostIDBytesMax)
+		f.String(&k.role, HostIDBytesMax)
+	}
 }
 
 // hostKeys are the keys of hosts and operators. They are empty until somebody is invited or revoked; until then the
@@ -149,10 +172,24 @@ func (s *hostKeys) isRevoked(fingerprint string) (revoked bool) {
 // version of the latest change of who is accepted. It is 0 as long as nobody was invited or revoked.
 func (c *Catalog) HostKeys() (keys []*HostKey, revoked []string, version uint64) {
 	c.hostKeys.revoked.Ascend(func(k *revokedKey) bool {
-		revoked = append(revoked, k.fingerprint)
+		if k.fingerprint != "" {
+			revoked = append(revoked, k.fingerprint)
+		}
 		return true
 	})
 	return c.hostKeys.find(func(*HostKey) bool { return true }), revoked, c.hostKeys.version
+}
+
+// FormerHostKeys returns id, role and fingerprint of the keys that were revoked, and of the invitations that were
+// withdrawn, in the order in which that happened. It lacks those from before RepeatLevel.
+func (c *Catalog) FormerHostKeys() (keys []*HostKey) {
+	c.hostKeys.revoked.Ascend(func(k *revokedKey) bool {
+		if k.id != "" {
+			keys = append(keys, &HostKey{ID: k.id, Role: k.role, Fingerprint: k.fingerprint})
+		}
+		return true
+	})
+	return keys
 }
 
 // HostKeysVersion returns the version that HostKeys returns.
@@ -229,8 +266,14 @@ func (c *Catalog) inviteHost(next HostKey) *Result {
 			HostKeysMax)}
 	}
 	next.Version = c.nextKeysVersion()
+	kept := next.Earlier
+	next.Earlier = nil
 	for _, k := range replaced {
 		c.hostKeys.known.Delete(k)
+		if len(kept) > 0 && k.Admits(kept[0]) && c.nowMs < k.ExpiresMs && k.Role == next.Role && k.Address == next.Address {
+			all := append(slices.Clone(k.Earlier), k.Secret)
+			next.Earlier = all[max(0, len(all)-earlierMax):]
+		}
 	}
 	next.ExpiresMs += c.nowMs
 	c.hostKeys.add(&next)
@@ -245,7 +288,7 @@ func (c *Catalog) joinHost(host HostKey) *Result {
 	switch {
 	case c.hostKeys.isRevoked(host.Fingerprint):
 		return &Result{Code: KeyRevoked, Detail: fmt.Sprintf("the key %s was revoked", host.Fingerprint)}
-	case !ok || !bytes.Equal(invitation.Secret, host.Secret):
+	case !ok || !invitation.Admits(host.Secret):
 		return &Result{Code: NoSuchIdentity, Detail: fmt.Sprintf("there is no such invitation for %s", host.ID)}
 	case invitation.Fingerprint == host.Fingerprint:
 		return &Result{}
@@ -300,7 +343,7 @@ func (c *Catalog) certifyHost(host HostKey) *Result {
 	for _, k := range replaced {
 		c.hostKeys.known.Delete(k)
 		if k.Certificate != host.Certificate { // somebody may have a copy of it
-			c.hostKeys.revoke(&revokedKey{host.Version, k.Certificate})
+			c.hostKeys.revoke(&revokedKey{number: host.Version, fingerprint: k.Certificate})
 		}
 	}
 	c.hostKeys.add(&host)
@@ -321,9 +364,12 @@ func (c *Catalog) revokeHost(whom HostKey) *Result {
 	}
 	c.nextVersion() // also if only an invitation is withdrawn
 	for _, k := range append(found, &whom) {
+		if c.Level >= RepeatLevel && k != &whom && (k.Fingerprint == "" || !c.hostKeys.isRevoked(k.Fingerprint)) {
+			c.hostKeys.revoke(&revokedKey{c.nextKeysVersion(), k.Fingerprint, k.ID, k.Role})
+		}
 		for _, fingerprint := range []string{k.Fingerprint, k.Certificate} {
 			if fingerprint != "" && !c.hostKeys.isRevoked(fingerprint) {
-				c.hostKeys.revoke(&revokedKey{c.nextKeysVersion(), fingerprint})
+				c.hostKeys.revoke(&revokedKey{number: c.nextKeysVersion(), fingerprint: fingerprint})
 			}
 		}
 		c.hostKeys.known.Delete(k)

@@ -13,11 +13,12 @@ const LostCellLevel = 8
 const namedMax = 5
 
 // loseCell lets the queues of a cell that is lost begin anew in other cells, with their settings and without messages.
-// It changes nothing if it returns a reason.
+// It changes nothing if it returns a reason. cells is a copy of the catalog's, and the lost one is cells[at].
 //
 // They get new ids. With the old ones, a receipt handle could delete another message, and dead-letter queues could take
 // new messages for repeated ones. Partitions in other cells still have messages under the old id.
-func (c *Catalog) loseCell(cell *Cell) (refusal string) {
+func (c *Catalog) loseCell(cells []Cell, at int) (refusal string) {
+	cell := &cells[at]
 	var lost []*Queue
 	var torn []string
 	c.queues.Ascend(func(q *Queue) bool {
@@ -34,6 +35,7 @@ func (c *Catalog) loseCell(cell *Cell) (refusal string) {
 		return fmt.Sprintf("%d queues also have partitions in other cells. Receive the messages that are left there, and "+
 			"delete these queues: %s", len(torn), strings.Join(torn[:min(len(torn), namedMax)], ", "))
 	}
+	cell.State, c.cells = CellEvacuating, cells // so that its queues go to others
 	for _, m := range c.Migrations() {
 		if cell.Has(m.From) || cell.Has(m.To) {
 			c.settle(m.QueueID, false)

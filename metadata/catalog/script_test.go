@@ -87,7 +87,8 @@ type script struct {
 //	drop ACCOUNT[/USER[/KEY]]                    delete an identity
 //	datakey ACCOUNT[/KMS] WRAPPED [VERSION [ID]] make a data key, or replace the one of this version; show the account's
 //	invite ID ROLE ADDRESS SECRET MS BY [KNOWN=ROLE=ADDRESS=KEY]...
-//	                                             invite a host for MS milliseconds; the others are in a file of pins
+//	                                             invite a host for MS milliseconds; the others are in a file of pins.
+//	                                             SECRET+OPEN keeps the tokens of the invitation with the secret OPEN
 //	join ID SECRET KEY                           join with the secret of an invitation
 //	certify ID ADDRESS CERTIFICATE KEY           join with a certificate
 //	revoke ID|- [KEY]                            take all keys from a host, or a certain one; all three show the keys
@@ -385,8 +386,12 @@ func hostCommand(s *script, words []string) *catalog.Command {
 	switch words[0] {
 	case "invite":
 		command.Kind = catalog.KindInviteHost
-		host.Role, host.Address, host.Secret, host.ExpiresMs, host.By = words[2], words[3], secret(words[4]),
+		own, open, keeps := strings.Cut(words[4], "+")
+		host.Role, host.Address, host.Secret, host.ExpiresMs, host.By = words[2], words[3], secret(own),
 			s.number(words[5]), words[6]
+		if keeps {
+			host.Earlier = [][]byte{secret(open)}
+		}
 		for _, known := range words[7:] {
 			pin := strings.Split(known, "=")
 			command.HostKeys = append(command.HostKeys, catalog.HostKey{ID: pin[0], Role: pin[1], Address: pin[2],
@@ -434,6 +439,9 @@ func (s *script) hostKeys() (lines []string) {
 	for _, k := range keys {
 		lines = append(lines, fmt.Sprintf("%s %s %s key=%q by=%q until=%d", k.ID, k.Role, k.Address, k.Fingerprint,
 			k.By, k.ExpiresMs))
+	}
+	for _, k := range s.catalog.FormerHostKeys() {
+		lines = append(lines, fmt.Sprintf("formerly %s %s key=%q", k.ID, k.Role, k.Fingerprint))
 	}
 	return append(lines, fmt.Sprintf("revoked=%v version=%d", revoked, version))
 }

@@ -16,6 +16,7 @@ import (
 	"chasqui/node/health"
 	"chasqui/node/replicas"
 	"chasqui/node/rpc"
+	"chasqui/node/secure"
 )
 
 // The metadata hosts manage the first cell, and the managers of other cells report to them (report.go). Their leader
@@ -343,6 +344,7 @@ func (s *Server) cellProblems(now time.Time) (problems []health.Problem) {
 			problems = append(problems, health.Problem{Code: health.HostRefused, Subject: last.Manager, Text: text})
 		}
 	}
+	problems = append(problems, s.managerProblems()...)
 	cells := s.presentCells()
 	if !areSeveral(cells) {
 		return problems
@@ -362,6 +364,32 @@ func (s *Server) cellProblems(now time.Time) (problems []health.Problem) {
 				Code: health.CellsFull, Text: fmt.Sprintf("no open cell is used to less than %d %%", closePercent),
 			},
 		)
+	}
+	return problems
+}
+
+// managerProblems returns where the keys of hosts and the managers of cells disagree. A cell is not registered before
+// all of its managers run.
+func (s *Server) managerProblems() (problems []health.Problem) {
+	var keys []*catalog.HostKey
+	s.machine.read(func(c *catalog.Catalog) { keys, _, _ = c.HostKeys() })
+	cells := s.allCells()
+	for _, k := range keys {
+		at := slices.IndexFunc(cells, func(c catalog.Cell) bool {
+			return slices.ContainsFunc(c.Managers, func(m replicas.Member) bool { return m.ID == k.ID })
+		})
+		text := ""
+		switch {
+		case k.Fingerprint == "":
+		case at < 0 && k.Role == secure.ManagerRoles:
+			text = "it manages a new cell, which does not begin before its first three machines run"
+		case at >= 0 && cells[at].State != catalog.CellRemoved && !(rpc.Peer{Role: k.Role}).Has(secure.Manager):
+			text = fmt.Sprintf("its key is not that of a manager, so %s is silent while it leads: first run chasqui host "+
+				"revoke %s", cells[at].ID, k.ID)
+		}
+		if text != "" {
+			problems = append(problems, health.Problem{Code: health.CellIncomplete, Subject: k.ID, Text: text})
+		}
 	}
 	return problems
 }

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -36,12 +35,21 @@ func (s *Server) knownKeys(_ context.Context, body []byte) ([]byte, error) {
 }
 
 // listHosts answers operators who want to see all keys. Those that only the file of this host has come last.
-func (s *Server) listHosts(ctx context.Context, _ []byte) ([]byte, error) {
+func (s *Server) listHosts(ctx context.Context, request []byte) ([]byte, error) {
 	if err := s.barrier(ctx); err != nil {
 		return nil, err
 	}
 	var answer metadata.HostKeys
-	s.machine.read(func(c *catalog.Catalog) { answer.Keys, answer.Revoked, _ = c.HostKeys() })
+	s.machine.read(func(c *catalog.Catalog) {
+		if answer.Keys, answer.Revoked, _ = c.HostKeys(); len(request) > 0 {
+			answer.Former = c.FormerHostKeys()
+		}
+	})
+	for i, k := range answer.Keys {
+		shown := *k
+		shown.Earlier = nil // which the commands of earlier programs cannot read
+		answer.Keys[i] = &shown
+	}
 	for _, k := range s.given() {
 		if !slices.Contains(answer.Revoked, k.Fingerprint) && !slices.ContainsFunc(answer.Keys,
 			func(other *catalog.HostKey) bool {
@@ -122,7 +130,7 @@ func (s *Server) checkToken(a *secure.Applicant, host *catalog.HostKey) (refusal
 	invited := false
 	s.machine.read(func(c *catalog.Catalog) {
 		invitation, ok := c.Invitation(a.ID)
-		invited = ok && bytes.Equal(invitation.Secret, host.Secret)
+		invited = ok && invitation.Admits(host.Secret)
 	})
 	if invited {
 		return nil

@@ -8,6 +8,10 @@ import (
 	"time"
 
 	"chasqui/metadata"
+	"chasqui/metadata/catalog"
+	"chasqui/node/health"
+	"chasqui/node/msgpack"
+	"chasqui/node/replicas"
 	"chasqui/node/rpc"
 	"chasqui/node/secure"
 
@@ -75,5 +79,62 @@ func TestARemovedHostIsForgotten(t *testing.T) {
 		network.SetPins([]secure.Pin{pin(metadata.RoleBalancer, "balancer-1")})
 		require.NotContains(t, c.seen(), "host-down d.example")
 		require.Len(t, c.servers[0].status().Edge, 1)
+	})
+}
+
+// The command of an earlier program fails if an answer has fields that it does not know.
+func TestEarlierProgramsCanListTheKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		c.setLevel(catalog.RepeatLevel)
+		c.admit(c.servers[0])
+		client, ctx := c.client(), t.Context()
+		require.NoError(t, client.Revoke(ctx, "meta-1", ""))
+		first := &secure.Token{Peer: rpc.Peer{Role: secure.ManagerRoles, ID: "d"}, Address: "d:1", Secret: []byte("1")}
+		second := &secure.Token{Peer: first.Peer, Address: "d:1", Secret: []byte("2")}
+		require.NoError(t, client.Invite(ctx, first, time.Hour))
+		require.NoError(t, client.Invite(ctx, second, time.Hour, secure.HashSecret(first.Secret)))
+
+		body, err := c.Call(ctx, metaAddress(0), metadata.MethodListHosts, nil)
+		require.NoError(t, err)
+		var earlier metadata.HostKeys
+		require.NoError(t, msgpack.Decode(body, &earlier))
+		require.Empty(t, earlier.Former)
+		require.Equal(t, "d", earlier.Keys[0].ID)
+		require.Empty(t, earlier.Keys[0].Earlier)
+		keys, err := client.HostKeys(ctx)
+		require.NoError(t, err)
+		require.Equal(t, "meta-1", keys.Former[0].ID)
+
+		joined := c.servers[0].decideOn(ctx, secure.Applicant{Peer: first.Peer, Secret: first.Secret, Fingerprint: "D"})
+		require.Equal(t, secure.Admitted, joined.Verdict, joined.Reason)
+	})
+}
+
+func TestACellThatLacksAManagerIsAProblem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newInstallation(t)
+		leader := c.servers[0]
+		c.admit(leader)
+		for id, role := range map[string]string{"d": secure.ManagerRoles, "e": secure.AllRoles} {
+			token := &secure.Token{Peer: rpc.Peer{Role: role, ID: id}, Address: id + ":1", Secret: []byte(id)}
+			require.NoError(t, c.client().Invite(t.Context(), token, time.Hour))
+			joined := leader.decideOn(t.Context(), secure.Applicant{Peer: token.Peer, Secret: token.Secret, Fingerprint: id})
+			require.Equal(t, secure.Admitted, joined.Verdict, joined.Reason)
+		}
+		incomplete := func() (hosts []string) {
+			for _, p := range leader.look(time.Now()) {
+				if p.Code == health.CellIncomplete {
+					hosts = append(hosts, p.Subject)
+				}
+			}
+			return hosts
+		}
+		require.Equal(t, []string{"d"}, incomplete(), "its cell has not begun")
+		result, err := leader.propose(t.Context(), &catalog.Command{Kind: catalog.KindRegisterCell, Cell: catalog.Cell{
+			ID: "cell-2", Slots: 1, Managers: []replicas.Member{{ID: "d", Address: "d:1"}, {ID: "e", Address: "e:1"}}}})
+		require.NoError(t, err)
+		require.Equal(t, catalog.OK, result.Code, result.Detail)
+		require.Equal(t, []string{"e"}, incomplete(), "its key lacks the role")
 	})
 }

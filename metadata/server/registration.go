@@ -50,7 +50,8 @@ func (s *Server) standing(info *metadata.HeartbeatInfo) (known *catalog.Host, st
 	case known == nil || known.ReplacedBy(&info.Host):
 		return known, metadata.StandingPending, ""
 	case known.Incarnation != info.Host.Incarnation:
-		return known, metadata.StandingRefused, known.Refusal(info.Host.Incarnation)
+		return known, metadata.StandingRefused, known.Refusal(info.Host.Incarnation) +
+			". If the folder has the key of the host, in the files host-key*, leave these in it"
 	case latest == nil:
 		return known, metadata.StandingPending, ""
 	case latest.Boot == info.Boot:

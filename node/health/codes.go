@@ -111,6 +111,8 @@ const (
 	VIPUnheld Code = "vip-unheld"
 	// CellSilent: the managers of a cell do not answer the metadata hosts.
 	CellSilent Code = "cell-silent"
+	// CellIncomplete: a cell lacks a manager, because it has not joined, or has joined without this role.
+	CellIncomplete Code = "cell-incomplete"
 	// CellsFull: no cell has room for new queues.
 	CellsFull Code = "cells-full"
 	// CellForgotten: the managers of a cell have lost what they knew of it.
@@ -264,6 +266,9 @@ var kinds = map[Code]kind{
 	CellSilent: {severity: Critical, after: 5 * time.Second, byOthers: true,
 		remedy: "Bring back the managers of the cell, or the network to them. The cell serves meanwhile " +
 			"if its backend hosts run."},
+	// The machines of a new cell do not start at the same moment.
+	CellIncomplete: {severity: Warning, after: 5 * time.Second, byOthers: true,
+		remedy: "Run \"chasqui cell add\" again with the cell and its first three machines, and start them as it prints."},
 	CellsFull: {severity: Warning, byOthers: true,
 		remedy: "Add backend hosts to a cell, or another cell (chasqui manager --help)."},
 	CellForgotten: {severity: Critical, byOthers: true,

@@ -304,12 +304,15 @@ func (c *cellRemoveCommand) lose(ctx context.Context, g *cli.Global, admin *acce
 		return err
 	}
 	cell, err := cellIn(status, c.ID)
+	from := catalog.CellEvacuating
 	switch {
 	case err != nil:
 		return err
 	case cell.State == catalog.CellRemoved: // by an earlier attempt, which got no answer
 	case cell.ID == catalog.FirstCell || silence(status, cell, admin.Host.Clock.Now()) < lostAfter:
 		return fmt.Errorf("%s does not count as lost before its managers have been silent for %v", c.ID, lostAfter)
+	case status.Level >= catalog.RepeatLevel:
+		from = cell.State
 	case cell.State != catalog.CellEvacuating:
 		if err := decideOn(ctx, admin, c.ID, catalog.CellEvacuating, false); err != nil {
 			return err
@@ -319,8 +322,8 @@ func (c *cellRemoveCommand) lose(ctx context.Context, g *cli.Global, admin *acce
 		return cli.Unavailable("%s can be removed once the cluster has level %d. Repeat the command then; chasqui status "+
 			"says what the level waits for", c.ID, catalog.LostCellLevel)
 	}
-	if err := admin.Client.ChangeCell(ctx, catalog.CellChange{ID: c.ID, From: catalog.CellEvacuating,
-		To: catalog.CellRemoved, Lost: true}); err != nil {
+	change := catalog.CellChange{ID: c.ID, From: from, To: catalog.CellRemoved, Lost: true}
+	if err := admin.Client.ChangeCell(ctx, change); err != nil {
 		return err
 	}
 	return cli.Show(g.Stdout, c.Output, map[string]any{"cell": c.ID, "state": "removed", "lost": true}, nil,

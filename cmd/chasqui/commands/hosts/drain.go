@@ -15,9 +15,7 @@ import (
 	"chasqui/metadata/catalog"
 	"chasqui/node"
 	"chasqui/node/drain"
-	"chasqui/node/localcluster"
 	"chasqui/node/rpc"
-	"chasqui/node/secure"
 )
 
 // leavingFlags are what the commands have in common that take a host out of service.
@@ -75,7 +73,7 @@ func (c *undrainCommand) Run(g *cli.Global) error {
 		if err == nil && roles.backend {
 			err = roles.manager.SetHostState(ctx, c.ID, catalog.Serving)
 		}
-		if err == nil && roles.edge != nil {
+		if err == nil && roles.edge != nil && roles.edge.AgeMs < edgeGone.Milliseconds() { // or its next process serves
 			err = undrainEdge(ctx, admin, roles.edge)
 		}
 		if err != nil {
@@ -86,97 +84,22 @@ func (c *undrainCommand) Run(g *cli.Global) error {
 	})
 }
 
-type removeCommand struct {
-	leavingFlags `embed:""`
-}
-
-// Help is shown by chasqui host remove --help.
-func (*removeCommand) Help() string {
-	return `This is permanent. First all replicas move to other hosts, which takes some time. Clients do not notice. Then its key is
-revoked, and its process can be ended. A broken host can be removed too, without waiting until the cluster replaces it.
-
-A frontend or a balancer is drained, and then its key is revoked. If a metadata host is removed, the command ends when the others do
-without it: first invite another one.
-
-Example:
-
-    chasqui host remove backend-2`
-}
-
-// Run removes a host.
-func (c *removeCommand) Run(g *cli.Global) error {
-	return c.Administrate(g, func(ctx context.Context, admin *access.Admin) error {
-		roles, err := await(ctx, admin, g.Stderr, &c.leavingFlags, catalog.Leaving)
-		if err != nil {
-			return err
-		}
-		if err := revoke(ctx, admin, c.ID); err != nil {
-			return err
-		}
-		if roles.metadata {
-			if err := awaitSuccessor(ctx, admin, g.Stderr, &c.leavingFlags); err != nil {
-				return err
-			}
-		}
-		if roles.backend {
-			ctx, cancel := context.WithTimeout(ctx, access.AdminTimeout)
-			defer cancel()
-			if err := roles.manager.SetHostState(ctx, c.ID, catalog.Removed); err != nil {
-				return err
-			}
-		}
-		return cli.Show(g.Stdout, c.Output, map[string]any{"host": c.ID, "state": "removed"}, nil,
-			[][]string{{c.ID + " is removed; end its process"}})
-	})
-}
-
-// revoke locks a host out. Hosts of "chasqui up" have their keys in its folder, and hosts of a plain cluster have none.
-func revoke(ctx context.Context, admin *access.Admin, id string) error {
-	_, encrypted := admin.Host.Network.(*secure.Network)
-	if !encrypted || slices.ContainsFunc(admin.Processes, func(p localcluster.Process) bool { return p.ID == id }) {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, access.AdminTimeout)
-	defer cancel()
-	if err := admin.Client.Revoke(ctx, id, ""); err != nil && !errors.Is(err, metadata.ErrNoSuchIdentity) {
-		return err
-	}
-	return nil
-}
-
-// awaitSuccessor waits until enough metadata hosts vote without one whose key was revoked.
-func awaitSuccessor(ctx context.Context, admin *access.Admin, progress io.Writer, c *leavingFlags) error {
-	ctx, cancel := context.WithTimeout(ctx, c.Wait)
-	defer cancel()
-	for said := c.Output != "table"; ; {
-		if status, err := admin.Client.Status(ctx); err == nil && !status.IsMetadataHost(c.ID) &&
-			len(status.CatalogVoters()) >= metadata.MembersLeast {
-			return nil
-		}
-		if !said {
-			said = true
-			if _, err := fmt.Fprintf(progress, "%s: another metadata host takes its place\n", c.ID); err != nil {
-				return err
-			}
-		}
-		if node.Wait(ctx, admin.Host.Clock, access.LookEvery) != nil {
-			return cli.Unavailable("no metadata host has taken the place of %s yet; chasqui status says why", c.ID)
-		}
-	}
-}
-
 // hostRoles is what a host does. One that runs "chasqui serve" has all roles under one id.
 type hostRoles struct {
-	metadata, backend bool
-	answers           bool               // as a metadata host
-	otherMetadata     int                // metadata hosts that answer, and vote if this one answers
-	keepMetadata      error              // why no metadata host can leave, nil if one can
-	edge              *metadata.EdgeView // nil if it is neither frontend nor balancer
-	manages           string             // the further cell that it manages, or ""
-	needed            string             // a group of metadata hosts or managers that would stop without it, or ""
-	lastFrontend      bool               // clients would find no other
+	backend       bool
+	registered    bool               // as a backend host
+	votes         bool               // on the catalog
+	answers       bool               // as a metadata host
+	otherMetadata int                // metadata hosts that answer and stay, and vote if this one answers
+	keepMetadata  error              // why no metadata host can leave, nil if one can
+	edge          *metadata.EdgeView // nil if it is neither frontend nor balancer
+	manages       string             // the further cell that it manages, or ""
+	needed        string             // a group of metadata hosts or managers that would stop without it, or ""
+	lastFrontend  bool               // clients would find no other
 	// manager is a client of those that manage the backend host.
 	manager *metadata.Client
+	// managers has a client for each cell that answers.
+	managers []*metadata.Client
 }
 
 // rolesOf returns the roles of a host. One that nobody knows counts as a backend host, which the catalog then refuses.
@@ -187,21 +110,25 @@ func rolesOf(ctx context.Context, a *access.Admin, id string) (roles hostRoles, 
 	}
 	roles.needed, roles.lastFrontend = status.WithoutMajority(id), status.LastFrontend(id)
 	roles.answers = slices.ContainsFunc(status.Members, func(m metadata.MemberStatus) bool { return m.ID == id })
-	roles.metadata = roles.answers || status.IsMetadataHost(id)
+	// If no answer names the voters, any metadata host may be among them.
+	roles.votes = status.IsMetadataHost(id) || roles.answers && len(status.CatalogVoters()) == 0
 	roles.keepMetadata = metadataHostsChange(status)
 	for i := range status.Members {
 		m := &status.Members[i]
+		leaves := slices.ContainsFunc(status.Backends, func(b metadata.BackendStatus) bool {
+			return b.Host.ID == m.ID && b.State == catalog.Leaving
+		})
 		// A host that works must not lose its vote before another one can vote in its place.
-		if m.Reachable && m.ID != id && (status.VotesOnCatalog(m) || !roles.answers) {
+		if m.Reachable && m.ID != id && !leaves && (status.VotesOnCatalog(m) || !roles.answers) {
 			roles.otherMetadata++
 		}
 	}
 	if i := slices.IndexFunc(status.Edge, func(e metadata.EdgeView) bool { return e.ID == id }); i >= 0 {
 		roles.edge = &status.Edge[i]
 	}
-	isBackend := func(b metadata.BackendStatus) bool { return b.Host.ID == id }
-	roles.manager = a.Client
-	roles.backend = roles.edge == nil && !roles.metadata || slices.ContainsFunc(status.Backends, isBackend)
+	roles.manager, roles.managers = a.Client, []*metadata.Client{a.Client}
+	roles.registered = isRegistered(status, id)
+	roles.backend = roles.registered || roles.edge == nil && !roles.answers && !roles.votes
 	for i := range status.Cells {
 		cell := &status.Cells[i]
 		for _, m := range cell.Managers {
@@ -216,8 +143,9 @@ func rolesOf(ctx context.Context, a *access.Admin, id string) (roles hostRoles, 
 		if err != nil {
 			return roles, err
 		}
-		if isIn(its, id) {
-			roles.manager = a.Client.Managers(&cell.Cell)
+		manager := a.Client.Managers(&cell.Cell)
+		if roles.managers = append(roles.managers, manager); isIn(its, id) {
+			roles.manager = manager
 		}
 	}
 	obstacle, err := unknownStore(ctx, a, status, id)
@@ -229,7 +157,7 @@ func rolesOf(ctx context.Context, a *access.Admin, id string) (roles hostRoles, 
 
 // unknownStore says why it is not known at the moment what a host stores, or returns "".
 func unknownStore(ctx context.Context, a *access.Admin, status *metadata.Status, id string) (string, error) {
-	if slices.ContainsFunc(status.Backends, func(b metadata.BackendStatus) bool { return b.Host.ID == id }) ||
+	if isRegistered(status, id) ||
 		!slices.ContainsFunc(status.Cells, func(c metadata.CellStatus) bool {
 			return len(c.Managers) > 0 && len(c.Members) == 0
 		}) {
@@ -240,6 +168,11 @@ func unknownStore(ctx context.Context, a *access.Admin, status *metadata.Status,
 		return "", err
 	}
 	return "the managers of its cell do not answer, and only they know what it stores", nil
+}
+
+// isRegistered reports whether a host is a backend host.
+func isRegistered(status *metadata.Status, id string) bool {
+	return slices.ContainsFunc(status.Backends, func(b metadata.BackendStatus) bool { return b.Host.ID == id })
 }
 
 func isIn(topology *metadata.Topology, id string) bool {
@@ -258,29 +191,27 @@ func await(ctx context.Context, a *access.Admin, progress io.Writer, c *leavingF
 	if roles, err = rolesOf(asked, a, c.ID); err != nil {
 		return roles, err
 	}
-	if roles.metadata && state == catalog.Leaving {
-		if roles.keepMetadata != nil {
-			return roles, roles.keepMetadata
-		}
-		if roles.otherMetadata < metadata.MembersLeast {
-			return roles, cli.Unavailable("%s is a metadata host, and only %d others answer: first let another one join "+
-				"(chasqui host invite --help)", c.ID, roles.otherMetadata)
-		}
-		if !roles.answers { // the others must not wait for it any longer, while its replicas are made anew
-			if err := revoke(asked, a, c.ID); err != nil {
-				return roles, err
-			}
+	if state == catalog.Leaving {
+		if err := roles.mayLeave(a, c.ID); err != nil {
+			return roles, err
 		}
 	}
-	if roles.manages != "" && state == catalog.Leaving {
-		return roles, fmt.Errorf("%s manages %s, and the managers of a cell keep their names: replace a lost one by one "+
-			"with the same name, or evacuate the cell", c.ID, roles.manages)
-	}
-	if state == catalog.Drained && roles.needed != "" {
+	if roles.needed != "" {
 		return roles, cli.Unavailable("%s must not stop now: too few others follow the leader of %s", c.ID, roles.needed)
 	}
 	if roles.lastFrontend {
 		return roles, lastFrontend(c.ID)
+	}
+	if roles.backend { // the last check: the catalog refuses if too few hosts would be left
+		if err := roles.manager.SetHostState(asked, c.ID, state); err != nil {
+			return roles, err
+		}
+	}
+	// The other metadata hosts must not wait for a lost one while its replicas are made anew.
+	if state == catalog.Leaving && roles.votes && !roles.answers {
+		if err := revoke(ctx, a, c.ID); err != nil {
+			return roles, err
+		}
 	}
 	if roles.backend {
 		if err := awaitBackend(ctx, a, progress, roles.manager, c, state); err != nil {
@@ -292,12 +223,7 @@ func await(ctx context.Context, a *access.Admin, progress io.Writer, c *leavingF
 
 func awaitBackend(ctx context.Context, a *access.Admin, progress io.Writer, manager *metadata.Client, c *leavingFlags,
 	state catalog.State) error {
-	asked, cancel := context.WithTimeout(ctx, access.AdminTimeout)
-	defer cancel()
-	if err := manager.SetHostState(asked, c.ID, state); err != nil {
-		return err
-	}
-	ctx, cancel = context.WithTimeout(ctx, c.Wait)
+	ctx, cancel := context.WithTimeout(ctx, c.Wait)
 	defer cancel()
 	for obstacle := "no metadata host has answered yet"; ; {
 		status, err := manager.Status(ctx)
@@ -415,9 +341,9 @@ func drainEdge(ctx context.Context, a *access.Admin, progress io.Writer, host *m
 		late := node.Since(clock, began) >= drainMax
 		switch {
 		case len(state.Kept) > 0 && late:
-			return fmt.Errorf("%s still holds %s, and no other balancer can take it: start another one first, or stop this "+
-				"one and cut its clients off",
-				host.ID, strings.Join(state.Kept, " and "))
+			refusal := fmt.Errorf("%s still holds %s, and no other balancer can take it: start another one first, or stop "+
+				"this one and cut its clients off", host.ID, strings.Join(state.Kept, " and "))
+			return errors.Join(refusal, undrainEdge(ctx, a, host)) // only the balancer could find that out
 		case len(state.Kept) == 0 && state.Connections == 0:
 			return nil
 		case len(state.Kept) == 0 && late:

@@ -14,6 +14,7 @@ import (
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node/localcluster"
+	"chasqui/node/replicas"
 	"chasqui/node/rpc"
 	"chasqui/node/secure"
 )
@@ -35,7 +36,7 @@ type inviteCommand struct {
 	Role                string        `arg:"" optional:"" help:"metadata, backend, manager, frontend, tls, balancer or operator."`
 	Address             string        `arg:"" optional:"" help:"Address at which other hosts reach it for RPC. Operators have none." default:"-"`
 	Found               bool          `help:"Make the token with which the first three hosts found a cluster (chasqui serve). Nothing needs to run yet."`
-	Roles               string        `name:"role" help:"all: invite a host of chasqui serve. Its id is its name in the network. metadata+all: it also becomes a metadata host." enum:"all,metadata+all," default:"" placeholder:"all"`
+	Roles               string        `name:"role" help:"all: invite a host of chasqui serve. Its id is its name in the network, and it gets the roles of a lost host with this name. metadata+all: it also becomes a metadata host." enum:"all,metadata+all," default:"" placeholder:"all"`
 	Valid               time.Duration `help:"How long the token is valid, up to 24h." default:"1h"`
 	access.AdminCommand `embed:""`
 }
@@ -87,9 +88,9 @@ func (c *inviteCommand) Run(g *cli.Global) error {
 	})
 }
 
-// invite returns a token with which a host or an operator can join.
-func invite(ctx context.Context, admin *access.Admin, peer rpc.Peer, address string,
-	valid time.Duration) (string, error) {
+// invite returns a token with which a host or an operator can join. For keeps see metadata.Client.Invite.
+func invite(ctx context.Context, admin *access.Admin, peer rpc.Peer, address string, valid time.Duration,
+	keeps ...[]byte) (string, error) {
 	network, ok := admin.Host.Network.(*secure.Network)
 	if !ok {
 		return "", errors.New(
@@ -100,7 +101,7 @@ func invite(ctx context.Context, admin *access.Admin, peer rpc.Peer, address str
 	if err != nil {
 		return "", err
 	}
-	return token.String(), admin.Client.Invite(ctx, token, valid)
+	return token.String(), admin.Client.Invite(ctx, token, valid, keeps...)
 }
 
 // found prints a token that no cluster knows: the hosts that have it are the cluster.
@@ -121,7 +122,7 @@ func (c *inviteCommand) found(g *cli.Global) error {
 }
 
 // complete finds out what the command line does not say about a host that runs all roles. It listens on the same port
-// as the metadata hosts. If a lost metadata host had its name, or a manager its address, it becomes one too.
+// as the metadata hosts.
 func (c *inviteCommand) complete(ctx context.Context, admin *access.Admin) error {
 	if c.Roles == "" && c.Role != localcluster.Metadata {
 		return nil
@@ -134,7 +135,7 @@ func (c *inviteCommand) complete(ctx context.Context, admin *access.Admin) error
 	}
 	replaces := status.IsMetadataHost(c.ID)
 	if (c.Role == localcluster.Metadata || c.Roles == metadataToo) && !replaces {
-		if err := metadataHostsChange(status); err != nil {
+		if err := metadataHostJoins(status); err != nil {
 			return err
 		}
 	}
@@ -148,18 +149,57 @@ func (c *inviteCommand) complete(ctx context.Context, admin *access.Admin) error
 		}
 		c.Address = net.JoinHostPort(c.ID, port)
 	}
-	c.Role = secure.AllRoles
+	keys, err := admin.Client.HostKeys(ctx)
+	if err != nil {
+		return err
+	}
+	c.Role, err = c.rolesOfMachine(status, keys)
+	return err
+}
+
+// rolesOfMachine returns the roles of a machine of "chasqui serve". In place of a lost machine it gets the roles of
+// that one. A machine that "cell add" has invited stays a manager, although its cell is not registered yet.
+func (c *inviteCommand) rolesOfMachine(status *metadata.Status, keys *metadata.HostKeys) (string, error) {
 	for _, cell := range status.Cells {
-		for _, manager := range cell.Managers {
-			if manager.Address == c.Address {
-				c.Role = secure.ManagerRoles
-			}
+		manages := slices.ContainsFunc(cell.Managers, func(m replicas.Member) bool { return m.Address == c.Address })
+		switch {
+		case manages && c.Roles == metadataToo:
+			return "", fmt.Errorf("%s manages %s, so it cannot be a metadata host: invite it with --role all", c.ID, cell.ID)
+		case manages:
+			return secure.ManagerRoles, nil
 		}
 	}
-	if replaces || c.Roles == metadataToo {
-		c.Role = secure.FounderRoles
+	// If enough metadata hosts were left, the lost one has no vote any more. It is registered until it is removed.
+	wasMetadata := lastRole(keys.Former, c.ID) == secure.FounderRoles && isRegistered(status, c.ID) &&
+		metadataHostJoins(status) == nil
+	switch {
+	case c.Roles == metadataToo || status.IsMetadataHost(c.ID) || wasMetadata:
+		return secure.FounderRoles, nil
+	case slices.ContainsFunc(keys.Keys, func(k *catalog.HostKey) bool {
+		return k.ID == c.ID && k.Role == secure.ManagerRoles
+	}):
+		return secure.ManagerRoles, nil
 	}
-	return nil
+	return secure.AllRoles, nil
+}
+
+// lastRole returns the role of the last key that a host has in a list, or "". Invitations do not count.
+func lastRole(keys []*catalog.HostKey, id string) string {
+	for _, k := range slices.Backward(keys) {
+		if k.ID == id && k.Fingerprint != "" {
+			return k.Role
+		}
+	}
+	return ""
+}
+
+// metadataHostJoins returns an error if a further metadata host would never get a vote.
+func metadataHostJoins(status *metadata.Status) error {
+	if len(status.CatalogVoters()) >= catalog.ReplicasMax {
+		return fmt.Errorf("there are %d metadata hosts, the limit: first remove one (chasqui host remove)",
+			catalog.ReplicasMax)
+	}
+	return metadataHostsChange(status)
 }
 
 // metadataHostsChange returns an error if metadata hosts can neither join nor leave.
@@ -265,10 +305,29 @@ func (c *revokeCommand) Run(g *cli.Global) error {
 				"the file pins of the data folder, start the cluster again, and then revoke the old key (--key; chasqui host "+
 				"ls shows it)", c.ID)
 		}
-		if err := admin.Client.Revoke(ctx, c.ID, c.Key); err != nil {
-			return err
-		}
-		_, err := fmt.Fprintf(g.Stdout, "revoked %s%s\n", c.ID, c.Key)
-		return err
+		return c.revoke(ctx, g, admin)
 	})
+}
+
+// revoke revokes the keys, unless an earlier attempt has done so.
+func (c *revokeCommand) revoke(ctx context.Context, g *cli.Global, admin *access.Admin) error {
+	keys, err := admin.Client.HostKeys(ctx)
+	if err != nil {
+		return err
+	}
+	err = admin.Client.Revoke(ctx, c.ID, c.Key)
+	repeated := errors.Is(err, metadata.ErrNoSuchIdentity) &&
+		slices.ContainsFunc(keys.Former, func(k *catalog.HostKey) bool { return k.ID == c.ID })
+	if err != nil && !repeated {
+		return err
+	}
+	if _, err := fmt.Fprintf(g.Stdout, "revoked %s%s\n", c.ID, c.Key); err != nil {
+		return err
+	}
+	if lastRole(slices.Concat(keys.Former, keys.Keys), c.ID) != secure.FounderRoles {
+		return nil
+	}
+	_, err = fmt.Fprintf(g.Stderr,
+		"%s was a metadata host. To have as many as before: chasqui host invite %[1]s --role %s\n", c.ID, metadataToo)
+	return err
 }

@@ -79,7 +79,7 @@ func isKnown(status *metadata.Status, id string) bool {
 	isMember := func(m metadata.MemberStatus) bool { return m.ID == id }
 	manages := func(cell metadata.CellStatus) bool { return slices.ContainsFunc(cell.Members, isMember) }
 	return slices.ContainsFunc(status.Members, isMember) || slices.ContainsFunc(status.Cells, manages) ||
-		slices.ContainsFunc(status.Backends, func(b metadata.BackendStatus) bool { return b.Host.ID == id }) ||
+		isRegistered(status, id) ||
 		slices.ContainsFunc(status.Edge, func(e metadata.EdgeView) bool { return e.ID == id })
 }
 
@@ -111,11 +111,7 @@ func (c *giveUpCommand) Run(g *cli.Global) error {
 		return cli.Misused("--accept-loss %s: name the same hosts as before: %s", c.AcceptLoss, names)
 	}
 	return c.Ask(g, func(ctx context.Context, admin *access.Admin) error {
-		roles, err := rolesOf(ctx, admin, c.IDs[0])
-		if err != nil {
-			return err
-		}
-		answer, err := roles.manager.GiveUp(ctx, c.IDs, c.AcceptLoss != "")
+		manager, answer, err := c.ask(ctx, admin)
 		if err != nil {
 			return err
 		}
@@ -135,8 +131,30 @@ func (c *giveUpCommand) Run(g *cli.Global) error {
 			names); err != nil {
 			return err
 		}
-		return c.tellWhoIsNeeded(ctx, g, roles.manager)
+		return c.tellWhoIsNeeded(ctx, g, manager)
 	})
+}
+
+// ask asks the managers of the hosts' cell. If an earlier attempt has removed all hosts, no status says which cell that
+// is, and the other cells refuse.
+func (c *giveUpCommand) ask(ctx context.Context, admin *access.Admin) (manager *metadata.Client,
+	answer metadata.GiveUpAnswer, err error) {
+	var roles hostRoles
+	for _, id := range c.IDs {
+		if roles, err = rolesOf(ctx, admin, id); err != nil {
+			return nil, answer, err
+		}
+		if roles.registered {
+			roles.managers = []*metadata.Client{roles.manager}
+			break
+		}
+	}
+	for _, manager = range roles.managers {
+		if answer, err = manager.GiveUp(ctx, c.IDs, c.AcceptLoss != ""); err != nil || answer.Refusal == "" {
+			break
+		}
+	}
+	return manager, answer, err
 }
 
 // tellWhoIsNeeded names the hosts that are not locked out yet, because they have replicas of slots that work without

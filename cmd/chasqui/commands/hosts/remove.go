@@ -1,0 +1,153 @@
+package hosts
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/commands/access"
+	"chasqui/metadata"
+	"chasqui/metadata/catalog"
+	"chasqui/node"
+	"chasqui/node/localcluster"
+	"chasqui/node/rpc"
+	"chasqui/node/secure"
+)
+
+type removeCommand struct {
+	leavingFlags `embed:""`
+}
+
+// Help is shown by chasqui host remove --help.
+func (*removeCommand) Help() string {
+	return `This is permanent. First all replicas move to other hosts, which takes some time. Clients do not notice. Then its key is
+revoked, and its process can be ended. A broken host can be removed too, without waiting until the cluster replaces it.
+
+A frontend or a balancer is drained, and then its key is revoked. If a metadata host is removed, the command ends when the others do
+without it: first invite another one, and run the command on another machine than the removed one.
+
+Repeat the command if it was interrupted.
+
+Example:
+
+    chasqui host remove backend-2`
+}
+
+// Run removes a host.
+func (c *removeCommand) Run(g *cli.Global) error {
+	return c.Administrate(g, func(ctx context.Context, admin *access.Admin) error {
+		if err := c.remove(ctx, admin, g.Stderr); err != nil {
+			return err
+		}
+		return cli.Show(g.Stdout, c.Output, map[string]any{"host": c.ID, "state": "removed"}, nil,
+			[][]string{{c.ID + " is removed; end its process"}})
+	})
+}
+
+// remove takes the steps that are left. Each of them changes nothing if an earlier attempt has taken it.
+func (c *removeCommand) remove(ctx context.Context, admin *access.Admin, progress io.Writer) error {
+	roles, err := await(ctx, admin, progress, &c.leavingFlags, catalog.Leaving)
+	if errors.Is(err, metadata.ErrNoSuchIdentity) {
+		roles.backend = false
+		err = isOrWasHost(ctx, admin, roles.managers, c.ID)
+	}
+	if err != nil {
+		return err
+	}
+	if err := revoke(ctx, admin, c.ID); err != nil {
+		return err
+	}
+	if roles.votes {
+		if err := awaitSuccessor(ctx, admin, progress, &c.leavingFlags); err != nil {
+			return err
+		}
+	}
+	if !roles.backend {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, access.AdminTimeout)
+	defer cancel()
+	return roles.manager.SetHostState(ctx, c.ID, catalog.Removed)
+}
+
+// mayLeave returns why a host cannot be removed, or nil. It knows what the last steps would refuse, so that no replica
+// moves in vain.
+func (r *hostRoles) mayLeave(admin *access.Admin, id string) error {
+	var self rpc.Peer
+	if network, ok := admin.Host.Network.(*secure.Network); ok {
+		self, _ = network.Self() // a command without an accepted key has got no status
+	}
+	switch {
+	case r.votes && r.keepMetadata != nil:
+		return r.keepMetadata
+	case r.votes && r.otherMetadata < metadata.MembersLeast:
+		return cli.Unavailable("%s is a metadata host, and only %d others answer: first let another one join "+
+			"(chasqui host invite --help)", id, r.otherMetadata)
+	case r.manages != "":
+		return fmt.Errorf("%s manages %s, and the managers of a cell keep their names: replace a lost one by one "+
+			"with the same name, or evacuate the cell", id, r.manages)
+	case self.ID == id:
+		return fmt.Errorf("this command uses the key of %s, and would lock itself out: run it on another metadata host", id)
+	}
+	return nil
+}
+
+// isOrWasHost returns nil if a host that is in no status was removed before, or has been invited and has never
+// registered. Otherwise the name is wrong.
+func isOrWasHost(ctx context.Context, admin *access.Admin, managers []*metadata.Client, id string) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, access.AdminTimeout)
+	defer cancel()
+	for _, manager := range managers { // a catalog refuses that for a host with replicas
+		if err = manager.SetHostState(ctx, id, catalog.Removed); !errors.Is(err, metadata.ErrNoSuchIdentity) {
+			return err
+		}
+	}
+	keys, failure := admin.Client.HostKeys(ctx)
+	if failure != nil {
+		return failure
+	}
+	if slices.ContainsFunc(slices.Concat(keys.Keys, keys.Former), func(k *catalog.HostKey) bool {
+		return k.ID == id && k.Role != secure.Operator
+	}) {
+		return nil
+	}
+	return err
+}
+
+// revoke locks a host out. Hosts of "chasqui up" have their keys in its folder, and hosts of a plain cluster have none.
+func revoke(ctx context.Context, admin *access.Admin, id string) error {
+	_, encrypted := admin.Host.Network.(*secure.Network)
+	if !encrypted || slices.ContainsFunc(admin.Processes, func(p localcluster.Process) bool { return p.ID == id }) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, access.AdminTimeout)
+	defer cancel()
+	if err := admin.Client.Revoke(ctx, id, ""); err != nil && !errors.Is(err, metadata.ErrNoSuchIdentity) {
+		return err
+	}
+	return nil
+}
+
+// awaitSuccessor waits until enough metadata hosts vote without one whose key was revoked.
+func awaitSuccessor(ctx context.Context, admin *access.Admin, progress io.Writer, c *leavingFlags) error {
+	ctx, cancel := context.WithTimeout(ctx, c.Wait)
+	defer cancel()
+	for said := c.Output != "table"; ; {
+		if status, err := admin.Client.Status(ctx); err == nil && !status.IsMetadataHost(c.ID) &&
+			len(status.CatalogVoters()) >= metadata.MembersLeast {
+			return nil
+		}
+		if !said {
+			said = true
+			if _, err := fmt.Fprintf(progress, "%s: another metadata host takes its place\n", c.ID); err != nil {
+				return err
+			}
+		}
+		if node.Wait(ctx, admin.Host.Clock, access.LookEvery) != nil {
+			return cli.Unavailable("no metadata host has taken the place of %s yet; chasqui status says why", c.ID)
+		}
+	}
+}
