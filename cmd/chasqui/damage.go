@@ -26,7 +26,7 @@ const exitDamaged = 6
 // command line. All steps are one command, so that no supervisor starts the host on the empty folder in between. The
 // folder itself stays, because a disk may be mounted there, and so do the keys.
 func explainDamage(err error, data string, command []string) error {
-	if !errors.Is(err, node.ErrDamaged) {
+	if !errors.Is(err, node.ErrDamaged) && !errors.Is(err, errHasData) {
 		return err
 	}
 	command = slices.Clone(command)

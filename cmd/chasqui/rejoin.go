@@ -26,6 +26,9 @@ const rejoinName = "rejoin"
 // rejoinBytesMax bounds the file: the digits of a 64-bit number and a line end.
 const rejoinBytesMax = 20
 
+// errHasData refuses --rejoin. explainDamage adds the command that empties the folder.
+var errHasData = errors.New("--rejoin is for a host that lost its data")
+
 // rejoins returns when the data folder was made to replace a lost one, 0 if it was not. With --rejoin an empty folder
 // becomes such a one. A folder whose journal was taken away is refused, and so is one that is out of date unless its
 // loss is accepted. It must be called before the journal is opened, and may change the folder's incarnation. latest
@@ -58,8 +61,8 @@ func (f *replicaFlags) rejoins(p *process, latest func() int64) (ms int64, err e
 	}
 	for _, name := range []string{journalDir, snapshotsDir} {
 		if slices.Contains(names, name) {
-			return 0, cli.Misconfigured("--rejoin is for a host that lost its data, and the data folder holds %q: "+
-				"start without --rejoin, or move the folder away if it is damaged or the host was refused with it", name)
+			return 0, cli.Misconfigured("%w, and the data folder holds %q: start without --rejoin. Only if it is damaged, or "+
+				"the host was refused with it, move the folder away, but for its keys", errHasData, name)
 		}
 	}
 	return writeRejoin(p.host, latest())

@@ -40,6 +40,7 @@ func TestWhichFolderMayReplaceALostOne(t *testing.T) {
 			ms, err := test.flags.rejoins(p, noLatest)
 			if test.refuse != "" {
 				require.ErrorContains(t, err, test.refuse)
+				require.ErrorContains(t, explainDamage(err, "data", nil), "! -name 'host-key*'", "the keys stay in the folder")
 				_, err = readRejoin(disk)
 				require.ErrorIs(t, err, fs.ErrNotExist)
 				return

@@ -218,6 +218,11 @@ func (m *allRoles) identify() error {
 		m.id = m.token.ID
 	}
 	if m.id == "" {
+		if m.id, err = ownerOfKey(host); err != nil {
+			return fmt.Errorf("data folder %s: %w", m.Data, err)
+		}
+	}
+	if m.id == "" {
 		own := slices.DeleteFunc(slices.Clone(m.Hosts), func(name string) bool { return !isOwn(host, m.address(name)) })
 		if len(own) != 1 {
 			return cli.Misconfigured("%d of the hosts %s have an address of this machine: say with --self which one it is",
@@ -225,14 +230,22 @@ func (m *allRoles) identify() error {
 		}
 		m.id = own[0]
 	}
-	if m.place = slices.Index(m.Hosts, m.id); m.Cell == "" {
-		return nil
+	m.place = slices.Index(m.Hosts, m.id)
+	return m.findCell(host.Disk)
+}
+
+// ownerOfKey returns the name of the host whose key is in a data folder, or "". The key is all that is left in a folder
+// whose data was set aside.
+func ownerOfKey(host node.Host) (string, error) {
+	if _, err := secure.LoadKey(host, identity.KeyName); errors.Is(err, fs.ErrNotExist) {
+		return "", nil
 	}
-	if m.place >= 0 {
-		return cli.Misconfigured("--cell %s: %s is one of --hosts, which belong to the first cell", m.Cell, m.id)
+	network, err := secure.Resume(host, secure.Pin{})
+	if err != nil {
+		return "", err
 	}
-	m.cell, m.cellHosts, err = parseCell(m.Cell)
-	return err
+	self, _ := network.Self() // a key that is not known has no name
+	return self.ID, nil
 }
 
 // refuseLoopback returns an error if a flag has a name that leads to this machine alone. Debian writes such a line for
@@ -324,7 +337,13 @@ func (m *allRoles) prepare() error {
 	p := m.process
 	if m.place < 0 && len(p.network.MetadataHosts()) == 0 {
 		return cli.Misconfigured("%s is none of the first three hosts, so it must be invited: run \"chasqui host invite "+
-			"%[1]s --role all\" on one of them, and give the token with --join", m.id)
+			"%[1]s --role all\" on one of them, and give the token with --join. If it has lost its disk, first run "+
+			"\"chasqui host revoke %[1]s\" there", m.id)
+	}
+	// An invited host may take the place of one whose disk is lost. If it does not, it has forgotten nothing, and --rejoin
+	// changes nothing. Founders and managers find out which is the case, because they form groups.
+	if (!m.catalog || m.place < 0) && !m.manages() && !holdsJournal(p.host.Disk) {
+		m.Rejoin = true
 	}
 	if m.catalog && m.place >= 0 {
 		var hosts []secure.Pin

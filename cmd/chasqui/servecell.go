@@ -10,6 +10,7 @@ import (
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
+	"chasqui/node/secure"
 )
 
 // A machine of "chasqui serve" can belong to a further cell. The first three machines of the cell manage it.
@@ -24,6 +25,32 @@ func parseCell(text string) (id string, hosts []string, err error) {
 		return "", nil, fmt.Errorf("--cell %s: this is the cell of --hosts; choose another name", text)
 	}
 	return id, hosts, nil
+}
+
+// findCell finds out to which cell this host belongs. A new host refuses a token with other roles than --cell gives it,
+// before the token is used. The metadata hosts would not listen to a manager without this role.
+func (m *allRoles) findCell(disk node.Disk) (err error) {
+	if m.Cell != "" {
+		if m.place >= 0 {
+			return cli.Misconfigured("--cell %s: %s is one of --hosts, which belong to the first cell", m.Cell, m.id)
+		}
+		if m.cell, m.cellHosts, err = parseCell(m.Cell); err != nil {
+			return err
+		}
+	}
+	switch {
+	case m.token == nil || m.token.ID != m.id || holdsJournal(disk):
+	case m.manages() && m.token.Role != secure.ManagerRoles:
+		return cli.Misconfigured("%s manages %s, and the token is not for a manager: take the token that \"chasqui cell "+
+			"add %[2]s %s\" prints", m.id, m.cell, strings.Join(m.cellHosts, " "))
+	case !m.manages() && m.token.Role == secure.ManagerRoles:
+		return cli.Misconfigured("the token is for one of the first three machines of a cell: start %s with the --cell "+
+			"of the other two. If it is in no such cell, run \"chasqui host revoke %[1]s\", and invite it again", m.id)
+	case m.Cell != "" && m.token.Role == secure.FounderRoles:
+		return cli.Misconfigured("the token is for a metadata host, which belongs to the first cell: leave --cell out, or "+
+			"take a token of \"chasqui host invite %s --role all\"", m.id)
+	}
+	return nil
 }
 
 // managers returns the addresses of the hosts that manage this one's cell, none in the first cell.

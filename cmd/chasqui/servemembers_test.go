@@ -11,6 +11,14 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/commands/access"
+	"chasqui/node/identity"
+	"chasqui/node/memdisk"
+	"chasqui/node/nodetest"
+	"chasqui/node/rpc"
+	"chasqui/node/secure"
 )
 
 // untilMetadataHosts waits until exactly these hosts vote on the catalog, and all is well.
@@ -115,5 +123,128 @@ func TestAMetadataHostThatHasJoinedIsRepaired(t *testing.T) {
 	}
 	for _, name := range []string{c, d} {
 		s.await(name)
+	}
+}
+
+// founded returns three machines that are ready, and a function that adds a further one.
+func founded(t *testing.T) (s *served, join func(name, role string)) {
+	s = newServed(t)
+	token := "--join=" + strings.TrimSpace(runCommand(t, "host invite --found"))
+	first := []string{"127.0.0.1", "127.0.0.2", "127.0.0.3"}
+	for _, name := range first {
+		s.start(name, token, "--auth=off", "--allow-anyone")
+	}
+	for _, name := range first {
+		s.await(name)
+	}
+	return s, func(name, role string) {
+		s.start(name, "--join="+s.on(first[0], "host invite "+name+" --role "+role), "--auth=off", "--allow-anyone")
+		s.await(name)
+	}
+}
+
+// With votes for the lost machine and for its replacement, the two that are left would have two of four.
+func TestAReplacementThatDiesStopsNothing(t *testing.T) {
+	if !besideOthers(t) {
+		return
+	}
+	s, join := founded(t)
+	const a, b, c, d, e = "127.0.0.1", "127.0.0.2", "127.0.0.3", "127.0.0.4", "127.0.0.5"
+	s.kill(c)
+	join(d, "metadata+all")
+	require.Eventually(t, func() bool {
+		r, _ := status(t, "--data", s.data(a))
+		return strings.Contains(strings.Join(r.Placement, "\n"), "or is removed (chasqui host remove "+c+")")
+	}, patience, 200*time.Millisecond, "status says what the vote waits for")
+	s.kill(d)
+	client := s.system(a, [2]string{"any", "key"})
+	client.create()
+	client.send("one")
+
+	join(e, "metadata+all")
+	for _, name := range []string{d, c, d, c} {
+		require.Contains(t, s.on(a, "host remove "+name), name+" is removed")
+	}
+	s.untilMetadataHosts(a, a, b, e)
+	s.kill(b)
+	require.Equal(t, []string{"one"}, client.receive(1))
+}
+
+// The same commands as for a founder bring back a further machine, and one of five metadata hosts.
+func TestMachinesThatAreNoFoundersLoseTheirDisks(t *testing.T) {
+	if !besideOthers(t) {
+		return
+	}
+	s, join := founded(t)
+	const a, b, c, d, e, f = "127.0.0.1", "127.0.0.2", "127.0.0.3", "127.0.0.4", "127.0.0.5", "127.0.0.6"
+	join(d, "metadata+all")
+	join(e, "metadata+all")
+	join(f, "all")
+	lose := func(name string, voters int) {
+		s.kill(name)
+		require.NoError(t, os.RemoveAll(s.data(name)))
+		require.Contains(t, s.on(a, "host revoke "+name), "revoked "+name)
+		s.untilVoters(a, voters)
+		join(name, "all")
+	}
+	lose(f, 5)
+	lose(d, 4)
+	s.untilMetadataHosts(a, a, b, c, d, e)
+	s.untilVoters(a, 5)
+
+	// A founder gets another key, and keeps its disk.
+	s.kill(c)
+	s.on(a, "host revoke "+c)
+	s.untilVoters(a, 4)
+	join(c, "all")
+	s.untilVoters(a, 5)
+	s.untilMetadataHosts(a, a, b, c, d, e)
+}
+
+// untilVoters waits until so many hosts vote on the catalog.
+func (s *served) untilVoters(asked string, want int) {
+	s.t.Helper()
+	admin, err := access.Open(&cli.Global{}, &cli.ClusterFlags{Data: s.data(asked)})
+	require.NoError(s.t, err)
+	defer admin.Close()
+	require.Eventually(s.t, func() bool {
+		is, err := admin.Client.Status(s.t.Context())
+		return err == nil && len(is.CatalogVoters()) == want
+	}, patience, 200*time.Millisecond, "%d hosts vote", want)
+}
+
+// The command that sets damaged data aside leaves only the keys, and a further machine is none of --hosts.
+func TestAMachineKnowsItsNameByItsKey(t *testing.T) {
+	data := t.TempDir()
+	host := nodetest.RealHostIn(t, "d", data)
+	key, err := secure.MakeKey(host, identity.KeyName)
+	require.NoError(t, err)
+	own := secure.Pin{Peer: rpc.Peer{Role: secure.AllRoles, ID: "d"}, Address: "d:9350", Fingerprint: key.Fingerprint}
+	store := secure.Store{Disk: host.Disk, Name: identity.KeyName + identity.KnownSuffix}
+	require.NoError(t, store.Save(&secure.Known{Version: 1, Pins: []secure.Pin{own}}))
+	m := &allRoles{serveCommand: &serveCommand{Data: data, Hosts: []string{"127.0.0.1", "127.0.0.2", "127.0.0.3"},
+		Cluster: freeAddress(t), Listen: freeAddress(t)}, global: &cli.Global{}}
+	require.NoError(t, m.identify())
+	require.Equal(t, "d", m.id)
+}
+
+func TestANewMachineRefusesATokenForOtherRoles(t *testing.T) {
+	for _, c := range []struct{ role, cell, says string }{
+		{secure.AllRoles, "cell-2=d,e,f", `"chasqui cell add cell-2 d e f" prints`},
+		{secure.ManagerRoles, "", "start d with the --cell of the other two"},
+		{secure.FounderRoles, "cell-2=e,f,g", "leave --cell out"},
+		{secure.ManagerRoles, "cell-2=d,e,f", ""},
+		{secure.AllRoles, "cell-2=e,f,g", ""},
+	} {
+		m := &allRoles{serveCommand: &serveCommand{Cell: c.cell}, id: "d", place: -1,
+			token: &secure.Token{Peer: rpc.Peer{Role: c.role, ID: "d"}}}
+		disk := memdisk.New()
+		if err := m.findCell(disk); c.says == "" {
+			require.NoError(t, err)
+		} else {
+			require.ErrorContains(t, err, c.says)
+		}
+		require.NoError(t, disk.MakeDir(journalDir))
+		require.NoError(t, m.findCell(disk), "a machine that has served starts as before")
 	}
 }

@@ -162,7 +162,7 @@ func (f *KeyFlags) join(g *Global, host node.Host, store secure.Store, key *secu
 		return key, known, nil
 	}
 	if err != nil && ctx.Err() == nil { // a metadata host has declined
-		err = Misconfigured("%w", err)
+		err = Misconfigured("%w%s", err, anotherToken(token))
 	}
 	if err != nil {
 		return nil, nil, err
@@ -171,6 +171,23 @@ func (f *KeyFlags) join(g *Global, host node.Host, store secure.Store, key *secu
 		host.Log.Info("joined the cluster", "role", token.Role)
 	}
 	return key, joined, store.Save(joined)
+}
+
+// anotherToken says how the owner of a token that was declined gets another one.
+func anotherToken(token *secure.Token) string {
+	invite := fmt.Sprintf("chasqui host invite %s %s %s", token.ID, token.Role, token.Address)
+	switch {
+	case token.Certificate != nil:
+		return ""
+	case token.Role == secure.FounderRoles:
+		invite = fmt.Sprintf("chasqui host invite %s --role metadata+all", token.ID)
+	case token.Role == secure.AllRoles:
+		invite = fmt.Sprintf("chasqui host invite %s --role all", token.ID)
+	case token.Role == secure.ManagerRoles:
+		invite = "chasqui cell add, with the cell and its first three machines"
+	}
+	return fmt.Sprintf(".\nIf %s has lost its key, or has never joined, start it with another token from:\n\n"+
+		"  chasqui host revoke %[1]s\n  %s", token.ID, invite)
 }
 
 // isMember reports whether the key of this process is accepted for exactly the role, id and address of self, as far
