@@ -51,7 +51,7 @@ type naivePartition struct {
 	flow           appliedFlow
 	pacedUs        int64            // until when the deliveries take that flow.everyUs counts
 	fetched        map[string]int64 // until when messages of the queue's source are known
-	fetchedBefore  map[string]int64 // the same of earlier sources
+	fetchedBefore  map[string]int64 // the same of earlier sources, and of messages with copies
 	naiveSplits
 	naiveReading
 }

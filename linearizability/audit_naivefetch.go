@@ -21,18 +21,27 @@ const behindMs = 14*24*60*60*1000 + 15*60*1000
 type appliedFetch struct {
 	messages, freed []appliedMsg
 	sources         []string // of the messages: whose dead letters they are
+	copies          []string // of the messages: what identifies them at the source, "" if only their IDs do
 	deleted, asked  []string
+	gone            []string // IDs and copies of deleted messages that have copies
 }
 
 func (f *appliedFetch) read(r *appliedReader, entry []string) {
 	var m appliedMsg
 	switch entry[0] {
 	case "message":
-		var source string
-		if rest := r.first(entry[1:], "id", &m.id, "group", &m.group, "dedup", &m.dedup, "sentMs", &m.ms); len(rest) > 0 {
-			r.fields(rest, "source", &source)
+		var source, copied string
+		rest := r.first(entry[1:], "id", &m.id, "group", &m.group, "dedup", &m.dedup, "sentMs", &m.ms)
+		if len(rest) > 0 {
+			rest = r.first(rest, "source", &source)
 		}
-		f.messages, f.sources = append(f.messages, m), append(f.sources, source)
+		if len(rest) > 0 {
+			r.fields(rest, "copy", &copied)
+		}
+		f.messages, f.sources, f.copies = append(f.messages, m), append(f.sources, source), append(f.copies, copied)
+	case "gone":
+		r.fields(entry[1:], "id", &m.id)
+		f.gone = append(f.gone, m.id)
 	case "deleted":
 		r.fields(entry[1:], "id", &m.id)
 		f.deleted = append(f.deleted, m.id)
@@ -58,10 +67,13 @@ func (p *naivePartition) fetch(nowMs int64, c *appliedCommand) error {
 	}
 	known := func(id string) bool { return p.fetched[id] > nowMs }
 	had := func(id string) bool { return known(id) || p.fetchedBefore[id] > nowMs }
-	for _, id := range c.fetch.deleted {
+	for _, id := range slices.Concat(c.fetch.deleted, c.fetch.gone) {
 		if known(id) {
 			p.fetched[id] = min(p.fetched[id], nowMs+fetchedMs)
 		}
+	}
+	for _, id := range c.fetch.gone {
+		p.fetchedBefore[id] = min(p.fetchedBefore[id], nowMs+fetchedMs)
 	}
 	for _, freed := range c.fetch.freed {
 		for _, m := range p.messages {
@@ -72,9 +84,14 @@ func (p *naivePartition) fetch(nowMs int64, c *appliedCommand) error {
 		p.beDue(nowMs)
 	}
 	for i, m := range c.fetch.messages {
-		answer := c.out[i]
-		if answer.id != m.id || answer.duplicate != (known(m.id) || p.sentHere(m)) {
+		answer, copied := c.out[i], c.fetch.copies[i]
+		came := known(m.id) || had(copied)
+		if answer.id != m.id || answer.duplicate != (came || p.sentHere(m)) {
 			return fmt.Errorf("fetched message %s was answered with %s, stored before: %v", m.id, answer.id, answer.duplicate)
+		}
+		if repeat := p.waitingRepeat(m); !came && copied != "" && repeat != nil {
+			repeat.visibleMs = nowMs
+			p.beDue(nowMs)
 		}
 		if !answer.duplicate {
 			p.lastSeq++
@@ -89,6 +106,10 @@ func (p *naivePartition) fetch(nowMs int64, c *appliedCommand) error {
 					naiveSend{m.group, m.dedup, m.id, m.seq, min(m.ms, nowMs), true})
 				p.pass(nowMs)
 			}
+		}
+		if copied != "" && !known(m.id) {
+			p.fetchedBefore[m.id], p.fetchedBefore[copied] = nowMs+undeletedMs, nowMs+undeletedMs
+			continue
 		}
 		p.fetched[m.id] = nowMs + undeletedMs
 		delete(p.fetchedBefore, m.id)
@@ -111,10 +132,18 @@ func (p *naivePartition) sentHere(m appliedMsg) bool {
 	if !p.exact() || m.dedup == "" {
 		return false
 	}
-	near := func(ms int64) bool { return max(ms-m.ms, m.ms-ms) < naiveForgetMs }
-	accepted := func(a naiveSend) bool { return !a.fetched && p.same(&a, m) && near(a.atMs) }
-	waits := func(w *naiveMsg) bool {
-		return w.seq >= naiveApart && near(w.sentMs) && p.same(&naiveSend{group: w.group, dedup: w.dedup}, m)
-	}
-	return slices.ContainsFunc(p.accepted, accepted) || slices.ContainsFunc(p.messages, waits)
+	accepted := func(a naiveSend) bool { return !a.fetched && p.same(&a, m) && sentNear(m, a.atMs) }
+	return slices.ContainsFunc(p.accepted, accepted) || p.waitingRepeat(m) != nil
 }
+
+// waitingRepeat returns the same message as one of the source, if it was sent here and waits. Otherwise it returns nil.
+func (p *naivePartition) waitingRepeat(m appliedMsg) *naiveMsg {
+	for _, w := range p.messages {
+		if p.fifo && w.seq >= naiveApart && sentNear(m, w.sentMs) && w.group == m.group && w.dedup == m.dedup {
+			return w
+		}
+	}
+	return nil
+}
+
+func sentNear(m appliedMsg, ms int64) bool { return max(ms-m.ms, m.ms-ms) < naiveForgetMs }

@@ -159,6 +159,9 @@ func (l *Log) Note(atMs int64, c *queue.Command, result *queue.Result) {
 				add(Hidden, unknown, c.Changes[i].Seq, uint32(c.Changes[i].VisibilityMs/1000))
 			}
 		}
+		for _, move := range result.MovesStarted {
+			add(DeadLettered, unknown, move.Seq, uint32(move.Number))
+		}
 	case queue.KindTransfer:
 		for i := range c.Transfer.Messages {
 			// The number of the move tells a message that comes back from a transfer that is repeated.

@@ -31,6 +31,8 @@ type VisibilityChange struct {
 	// VisibilityMs is the new timeout, counted from now, from 0 to queue.VisibilityMsMax. 0 makes the message visible
 	// at once.
 	VisibilityMs int64
+	// Failed is that of queue.VisibilityChange.
+	Failed bool
 }
 
 // ChangeVisibility sets the visibility timeouts of messages. It returns a code for each change: queue.OK,
@@ -41,7 +43,7 @@ func (c *Client) ChangeVisibility(ctx context.Context, record *catalog.Queue,
 		func(command *queue.Command, i int) {
 			command.Kind = queue.KindVisibility
 			command.Changes = append(command.Changes, queue.VisibilityChange{Handle: changes[i].Handle.Handle,
-				VisibilityMs: changes[i].VisibilityMs})
+				VisibilityMs: changes[i].VisibilityMs, Failed: changes[i].Failed})
 		})
 }
 

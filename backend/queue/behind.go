@@ -62,13 +62,17 @@ func removeSeq[K comparable](from map[K][]uint64, key K, seq uint64) {
 	}
 }
 
-// free ends the wait of messages of a group, in their order.
-func (p *partition) free(f *Freed) {
+// free ends the wait of messages of a group, in their order. delayMs is the delay of their queue.
+func (p *partition) free(f *Freed, delayMs int64) {
 	for seqs := p.behind.groups[f.Group]; len(seqs) > 0 && seqs[0] <= f.Through; seqs = p.behind.groups[f.Group] {
-		m := p.mustGet(seqs[0])
-		p.unhide(m.timeKey(), m.content.group)
-		p.beDue(m)
+		p.freeOne(p.mustGet(seqs[0]), delayMs)
 	}
+}
+
+// freeOne ends the wait of a message. It stays delayed until delayMs after its send.
+func (p *partition) freeOne(m message, delayMs int64) {
+	p.unhide(m.timeKey(), m.content.group)
+	p.beDue(m, delayMs)
 }
 
 // freeMax bounds the messages that one command frees after the source has ended, because other commands wait meanwhile.
@@ -79,7 +83,7 @@ const freeMax = 1000
 func (p *partition) isFreeing() bool { return len(p.behind.groups) > 0 && !p.settings.hasSource() }
 
 // freeNext frees the next of them.
-func (p *partition) freeNext() {
+func (p *partition) freeNext(level int) {
 	if !p.isFreeing() {
 		return
 	}
@@ -89,28 +93,32 @@ func (p *partition) freeNext() {
 		return len(next) < freeMax
 	})
 	for _, m := range next {
-		p.unhide(m.timeKey(), m.content.group)
-		p.beDue(m)
+		p.freeOne(m, p.settings.DelayMs*int64(countOf(level >= CopyLevel)))
 	}
 }
 
 // repeats reports whether a message of the source was sent here too, because its producer moved here when the source
 // did not answer. The times of both sends count: a backlog arrives within minutes, and messages that were sent hours
 // apart may have the same deduplication ID.
+//
+// If the repeat waits here, it takes the place of the message, because the producer's next one may follow at the
+// source. Older messages that wait stay: they are of other producers, which may have older ones at the source too.
 func (p *partition) repeats(m *Fetched) bool {
 	if !p.settings.exact() || m.DedupID == "" {
 		return false
 	}
 	near := func(sentMs int64) bool { return max(sentMs-m.SentMs, m.SentMs-sentMs) < DedupMs }
 	for _, id := range []string{m.DedupID, m.EarlierDedupID} {
-		if slices.ContainsFunc(p.behind.ids[dedupKey{m.Group, id}], func(seq uint64) bool {
-			waits := p.mustGet(seq)
-			return near(waits.sentMs)
-		}) {
-			return true
+		for _, seq := range p.behind.ids[dedupKey{m.Group, id}] {
+			if waits := p.mustGet(seq); near(waits.sentMs) {
+				if m.hasCopy() {
+					p.freeOne(waits, 0)
+				}
+				return true
+			}
 		}
 		sent, ok := p.dedup.find(p.dedupKey(&m.Send, id))
-		if ok && near(sent.sentMs) && !p.fetched.has(sent.messageID) {
+		if ok && near(sent.sentMs) && !p.fetched.has(sent.messageID) && !(m.hasCopy() && p.fetched.had(sent.messageID)) {
 			return true
 		}
 	}

@@ -57,7 +57,7 @@ func (p *partition) adopt(settings Settings, level int) {
 	switch {
 	case before.hasSource() && !settings.hasSource():
 		p.fetched.end()
-		p.freeNext()
+		p.freeNext(level)
 	case settings.DelayMs != before.DelayMs && !settings.hasSource():
 		p.delayAnew(level)
 	}

@@ -15,7 +15,11 @@ import (
 // A queue can have a source: a queue of another service, such as Amazon SQS. A frontend fetches the source's messages,
 // stores them here with KindFetch, and only then deletes them there. The source may return a message again: the delete
 // may have failed, the frontend may have died before it, and standard queues of SQS sometimes return deleted messages.
-// So the partition remembers the IDs of fetched messages, and stores each once.
+// So the partition remembers the fetched messages, and stores each once.
+//
+// A MessageID does not identify a message: a dead-letter queue has one ID twice if two consumer groups have failed at
+// one message, and a message keeps its ID when it moves to another chasqui and back. So the frontend gives each message
+// a Copy, which is the same only if the source returns the same message again.
 //
 // The frontend says with a later command which messages the source has deleted. Until then a message can come again for
 // as long as the source keeps it, and afterwards only by accident.
@@ -27,6 +31,10 @@ import (
 
 // FetchLevel is the level from which on queues can have a source.
 const FetchLevel = 8
+
+// CopyLevel is the level from which on fetched messages have a Copy, and messages that have waited for a source get the
+// delay of their queue.
+const CopyLevel = 9
 
 const (
 	// FetchedMs is how long an ID is remembered after the source has deleted the message.
@@ -44,14 +52,18 @@ const (
 // Fetch brings messages of the queue's source. Result.Sent has an entry for each of the Messages, and then one for each
 // of the Asked. Duplicate means that the message was stored here before.
 type Fetch struct {
-	// Messages are to be stored, unless their MessageIDs are known.
+	// Messages are to be stored, unless they are known.
 	Messages []Fetched
-	// Deleted has the IDs of messages that the source has deleted.
+	// Deleted has the IDs of messages without a Copy that the source has deleted.
 	Deleted [][16]byte
 	// Asked has the IDs of messages that were found in the source's dead-letter queue.
 	Asked [][16]byte
 	// Freed says which messages of a FIFO queue need not wait any longer, before the Messages come; see behind.go.
 	Freed []Freed
+	// Gone has the IDs and the copies of other messages that the source has deleted.
+	Gone [][16]byte
+	// DelayMs is the queue's delay, which the Freed get. The settings lack it while the queue has a source.
+	DelayMs int64
 }
 
 // Fetched is a message of the queue's source.
@@ -62,11 +74,15 @@ type Fetched struct {
 	// SourceARN names the queue here whose dead letter it is, if the source is a dead-letter queue too. A task can move it
 	// back there.
 	SourceARN string
+	// Copy identifies the message at the source. It may be the MessageID, and is zero below CopyLevel.
+	Copy [16]byte
 }
 
-// Fields are messages, deleted, asked, freed.
+func (m *Fetched) hasCopy() bool { return m.Copy != [16]byte{} }
+
+// Fields are messages, deleted, asked, freed, and maybe gone and delay ms.
 func (f *Fetch) Fields(to *msgpack.Fields) {
-	to.Begin(4)
+	later := to.Begin(4, len(f.Gone) > 0, f.DelayMs != 0)
 	msgpack.Records(to, &f.Messages, BatchMax)
 	ids := func(to *msgpack.Fields, id *[16]byte) { to.Fixed(id[:]) }
 	msgpack.List(to, &f.Deleted, fetchDeletedMax, ids)
@@ -75,18 +91,35 @@ func (f *Fetch) Fields(to *msgpack.Fields) {
 		to.String(&r.Group, NameBytesMax)
 		to.Uint64(&r.Through)
 	})
+	if later > 0 {
+		msgpack.List(to, &f.Gone, fetchDeletedMax, ids)
+	}
+	if later > 1 {
+		to.Int64(&f.DelayMs)
+	}
 }
 
-// Fields are sent ms, the message as in a send, source ARN.
+// Fields are sent ms, the message as in a send, source ARN, and maybe copy.
 func (m *Fetched) Fields(f *msgpack.Fields) {
-	f.Begin(3)
+	later := f.Begin(3, m.hasCopy())
 	f.Int64(&m.SentMs)
 	f.Coded(&m.Send)
 	f.String(&m.SourceARN, NameBytesMax)
+	if later > 0 {
+		f.Fixed(m.Copy[:])
+	}
+}
+
+// level returns the lowest level of a slot that knows all fields.
+func (f *Fetch) level() int {
+	if len(f.Gone) > 0 || f.DelayMs != 0 || slices.ContainsFunc(f.Messages, func(m Fetched) bool { return m.hasCopy() }) {
+		return CopyLevel
+	}
+	return FetchLevel
 }
 
 func (f *Fetch) check() error {
-	if len(f.Messages)+len(f.Deleted)+len(f.Asked)+len(f.Freed) == 0 {
+	if len(f.Messages)+len(f.Deleted)+len(f.Asked)+len(f.Freed)+len(f.Gone) == 0 {
 		return errors.New("fetch of nothing")
 	}
 	for i := range f.Messages {
@@ -98,10 +131,11 @@ func (f *Fetch) check() error {
 			return fmt.Errorf("fetched message %d has a delay or a schedule", i)
 		}
 	}
-	return nil
+	return checkRange("delay", f.DelayMs, 0, DelayMsMax)
 }
 
-// fetch stores the messages that have not come before. They are visible at once.
+// fetch stores the messages that have not come before. They are visible at once, because they have had
+// the delay of the source.
 func (p *partition) fetch(f *Fetch) *Result {
 	lacksGroup := func(m Fetched) bool { return m.Group == "" }
 	if p.log != nil || p.settings.FIFO && slices.ContainsFunc(f.Messages, lacksGroup) {
@@ -109,19 +143,29 @@ func (p *partition) fetch(f *Fetch) *Result {
 	}
 	known := &p.fetched
 	for _, id := range f.Deleted {
+		if known.has(id) {
+			known.deleted(id, p.advancedMs)
+		}
+	}
+	for _, id := range f.Gone {
 		known.deleted(id, p.advancedMs)
 	}
-	if !known.makeRoom(len(f.Messages), p.advancedMs) {
+	room := len(f.Messages)
+	for i := range f.Messages {
+		m := &f.Messages[i]
+		room += countOf(m.hasCopy() && m.Copy != m.MessageID)
+	}
+	if !known.makeRoom(room, p.advancedMs) {
 		return &Result{Code: Overloaded}
 	}
 	for i := range f.Freed {
-		p.free(&f.Freed[i])
+		p.free(&f.Freed[i], f.DelayMs)
 	}
 	result := &Result{Sent: make([]Sent, 0, len(f.Messages)+len(f.Asked))}
 	for i := range f.Messages {
 		m := &f.Messages[i]
-		sent := Sent{MessageID: m.MessageID, Duplicate: known.has(m.MessageID) || p.repeats(m)}
-		known.remember(fetched{p.advancedMs + undeletedMs, m.MessageID, known.source})
+		sent := Sent{MessageID: m.MessageID, Duplicate: known.knows(m) || p.repeats(m)}
+		known.add(m, p.advancedMs+undeletedMs)
 		if !sent.Duplicate {
 			sent.Seq = p.storeFetched(m)
 		}
@@ -161,17 +205,33 @@ func compareFetched(a, b *fetched) int {
 	return cmp.Or(cmp.Compare(a.untilMs, b.untilMs), bytes.Compare(a.id[:], b.id[:]))
 }
 
-// fetchedTable has the IDs of fetched messages. The zero value is empty, because few queues have a source.
+// fetchedTable has the IDs and the copies of fetched messages. The zero value is empty, because few queues have a
+// source.
 //
-// A message can go to another service and come back, with its ID. So the IDs of an earlier source are no reason against
-// storing a message. They still answer questions about dead letters.
+// An ID is a reason against storing a message only if it has come without a Copy, and from the present source. The
+// others answer questions about dead letters, and stand here as those of an earlier source.
 type fetchedTable struct {
 	entries *sorted.Set[fetched]
 	ids     map[[16]byte]fetched
 	source  uint32
 }
 
-// has reports whether a message has come from the present source.
+// knows reports whether a message has come before.
+func (t *fetchedTable) knows(m *Fetched) bool {
+	return t.has(m.MessageID) || m.hasCopy() && t.had(m.Copy)
+}
+
+// add remembers a message until a time.
+func (t *fetchedTable) add(m *Fetched, untilMs int64) {
+	if !m.hasCopy() || t.has(m.MessageID) {
+		t.remember(fetched{untilMs, m.MessageID, t.source})
+		return
+	}
+	t.remember(fetched{untilMs, m.MessageID, t.source - 1})
+	t.remember(fetched{untilMs, m.Copy, t.source - 1})
+}
+
+// has reports whether a message without a Copy has come from the present source.
 func (t *fetchedTable) has(id [16]byte) bool {
 	one, ok := t.ids[id]
 	return ok && one.source == t.source
@@ -200,7 +260,7 @@ func (t *fetchedTable) remember(one fetched) {
 
 // deleted notes that the source has deleted a message.
 func (t *fetchedTable) deleted(id [16]byte, nowMs int64) {
-	if one := t.ids[id]; t.has(id) && one.untilMs > nowMs+FetchedMs {
+	if one := t.ids[id]; one.untilMs > nowMs+FetchedMs {
 		one.untilMs = nowMs + FetchedMs
 		t.remember(one)
 	}

@@ -1,7 +1,9 @@
 package queue
 
 import (
+	"cmp"
 	"encoding/binary"
+	"encoding/hex"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -13,6 +15,7 @@ type fetching struct {
 	state    *State
 	nowMs    int64
 	settings Settings
+	level    int // FetchLevel if it is 0
 }
 
 func newFetching(t require.TestingT, settings *Settings) *fetching {
@@ -31,7 +34,7 @@ func (f *fetching) configure(delayMs int64) {
 
 func (f *fetching) apply(c *Command) *Result {
 	c.Partition, c.SettingsVersion = PartitionID{Queue: 1}, f.settings.Version
-	f.state.Level = FetchLevel
+	f.state.Level = cmp.Or(f.level, FetchLevel)
 	result := f.state.Apply(f.nowMs, [][]byte{c.Encode()})[0].(*Result)
 	require.Equal(f.t, OK, result.Code)
 	f.state = restore(f.t, snapshotOf(f.t, f.state)) // what it remembers is in a snapshot
@@ -130,4 +133,42 @@ func TestFetchedMessagesAreRememberedWithinALimit(t *testing.T) {
 	require.True(t, table.makeRoom(1, 0))
 	require.False(t, table.has(id(5)), "the deleted one has made room")
 	require.Len(t, table.ids, FetchedMax-1)
+}
+
+func TestACopyIsRememberedUntilItIsGone(t *testing.T) {
+	f := newFetching(t, &Settings{DelayMs: BehindMs})
+	f.level = CopyLevel
+	stores := func(copied byte) bool {
+		m := Fetched{Send: Send{MessageID: [16]byte{1}, Body: []byte("m")}, Copy: [16]byte{copied}}
+		return !f.apply(&Command{Kind: KindFetch, Fetch: &Fetch{Messages: []Fetched{m}}}).Sent[0].Duplicate
+	}
+	require.Equal(t, []bool{true, true, false}, []bool{stores(2), stores(3), stores(2)})
+	f.configure(0)
+	f.configure(BehindMs)
+	f.apply(&Command{Kind: KindFetch, Fetch: &Fetch{Gone: [][16]byte{{1}, {2}}}})
+	f.nowMs += FetchedMs
+	require.Equal(t, []bool{true, false}, []bool{stores(2), stores(3)})
+}
+
+// TestFieldsForMovesNeedTheirLevel also pins their bytes.
+func TestFieldsForMovesNeedTheirLevel(t *testing.T) {
+	for want, c := range map[string]Command{
+		"0598000000000000159491940098c41000000000000000000000000000000000c0c0c0a0a0a000a0c41001000000000000000000000000000000909090": {
+			Kind: KindFetch, Fetch: &Fetch{Messages: []Fetched{{Copy: [16]byte{1}}}}},
+		"059800000000000015959090909091c41001000000000000000000000000000000": {
+			Kind: KindFetch, Fetch: &Fetch{Gone: [][16]byte{{1}}}},
+		"0598000000000000159690909091a167019002": {
+			Kind: KindFetch, Fetch: &Fetch{Freed: []Freed{{"g", 1}}, DelayMs: 2}},
+		"059800000000000003950100a09100c3": {
+			Kind: KindReceive, Receive: &Receive{Max: 1, Spares: true}},
+		"0598000000000000059194010100c3": {
+			Kind: KindVisibility, Changes: []VisibilityChange{{Handle: Handle{1, 1}, Failed: true}}},
+	} {
+		require.Equal(t, want, hex.EncodeToString(c.Encode()))
+		for level, code := range map[int]Code{FetchLevel: BadCommand, CopyLevel: NeedSettings} {
+			state := NewState()
+			state.Level = level
+			require.Equal(t, code, state.Apply(0, [][]byte{c.Encode()})[0].(*Result).Code, "%+v", c)
+		}
+	}
 }

@@ -24,8 +24,9 @@ func Waits(seq uint64) bool { return seq > BeforeLater && seq < Unopened }
 // later reports whether the message waits apart from the others.
 func (m *message) later() bool { return m.seq >= laterSeqs }
 
-// beDue makes a message that has waited apart, and is in no index any more, one of the others.
-func (p *partition) beDue(m message) {
+// beDue makes a message that has waited apart, and is in no index any more, one of the others. It is delayed until
+// delayMs after its send.
+func (p *partition) beDue(m message, delayMs int64) {
 	c := *m.content
 	c.origin = &origin{sentMs: m.toldSentMs()}
 	if at := scheduleOf(p.schedules, m.seq); at >= 0 {
@@ -36,6 +37,9 @@ func (p *partition) beDue(m message) {
 	p.lastSeq++
 	atMs := min(m.visibleAtMs, p.advancedMs) // it may be free earlier
 	due := &message{seq: p.lastSeq, sentMs: atMs, visibleAtMs: atMs, content: &c}
+	if delayMs > 0 {
+		due.visibleAtMs = max(atMs, m.sentMs+delayMs)
+	}
 	if p.settings.FIFO && p.line != nil { // which may have others of its group
 		p.grow(due)
 		return

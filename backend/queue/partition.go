@@ -194,7 +194,7 @@ func (p *partition) appear(at timeKey) {
 	p.unhide(at, m.content.group)
 	switch {
 	case m.later():
-		p.beDue(m)
+		p.beDue(m, 0)
 	case p.settings.FIFO:
 		p.refresh(p.groups[m.content.group])
 	default:

@@ -15,7 +15,7 @@ func (p *partition) receive(r *Receive) *Result {
 		return &Result{Code: OverLimit}
 	}
 	o := r.Opener()
-	taken, aside := p.deliverable(func() []message { return p.takeStandard(p.room(r), o) })
+	taken, aside := p.deliverable(r, func() []message { return p.takeStandard(p.room(r), o) })
 	result := p.deliver(taken, r.VisibilityMs)
 	result.MovesStarted, result.Locked = aside, o.Locked
 	return result
@@ -26,7 +26,7 @@ func (p *partition) receiveFIFO(r *Receive) *Result {
 	if result := p.repeatAttempt(r, o); result != nil {
 		return result
 	}
-	taken, aside := p.deliverable(func() []message { return p.takeFIFO(p.room(r), o) })
+	taken, aside := p.deliverable(r, func() []message { return p.takeFIFO(p.room(r), o) })
 	result := p.deliver(taken, r.VisibilityMs)
 	result.MovesStarted, result.Locked = aside, o.Locked
 	p.rememberAttempt(r, result)
@@ -205,7 +205,9 @@ func (h Handle) givenOut(m *message) bool { return h.Receive >= 1 && h.Receive <
 func (p *partition) changeVisibility(changes []VisibilityChange) *Result {
 	result := &Result{Codes: make([]Code, len(changes))}
 	for i := range changes {
-		result.Codes[i] = p.changeOne(&changes[i])
+		if result.Codes[i] = p.changeOne(&changes[i]); result.Codes[i] == OK && changes[i].Failed {
+			result.MovesStarted = append(result.MovesStarted, p.fail(p.mustGet(changes[i].Seq))...)
+		}
 	}
 	return result
 }

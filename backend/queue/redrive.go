@@ -31,6 +31,11 @@ import (
 // and the target is restored later. It then still has its copy, and the message is in both queues. That is better
 // than losing it.
 
+// SpareLevel is the level from which on a receiver can decide itself which messages have failed. A frontend that gives
+// messages to a queue elsewhere does so, because its own death, or an outage there, must not make a dead letter that
+// the next messages overtake. It receives with Receive.Spares, and sets VisibilityChange.Failed.
+const SpareLevel = 9
+
 // Redrive says when messages of a queue move to its dead-letter queue. With the zero value they never do.
 type Redrive struct {
 	// MaxReceives is how often a message is delivered before it moves, 1 to RedriveReceivesMax; 0 if it never moves.
@@ -72,21 +77,40 @@ type PendingMove struct {
 //
 // One receive sets aside OutgoingMax messages or a few more, because a queue full of them must not hold up the log.
 // It then delivers fewer messages than there are, as SQS may.
-func (p *partition) deliverable(take func() []message) (kept []message, aside []StartedMove) {
+func (p *partition) deliverable(r *Receive, take func() []message) (kept []message, aside []StartedMove) {
+	if r.Spares {
+		return take(), nil
+	}
 	for {
 		before := len(aside)
 		kept = slices.DeleteFunc(take(), func(m message) bool {
 			if !p.exhausted(&m) {
 				return false
 			}
-			p.setAside(m, p.lastMove+1, p.settings.Redrive.Target, p.settings.Redrive.SourceARN)
-			aside = append(aside, StartedMove{Number: p.lastMove, Seq: m.seq})
+			aside = append(aside, p.deadLetter(m))
 			return true
 		})
 		if len(aside) == before || len(aside) >= OutgoingMax {
 			return kept, aside
 		}
 	}
+}
+
+// deadLetter begins the move of a visible message to the dead-letter queue.
+func (p *partition) deadLetter(m message) StartedMove {
+	p.setAside(m, p.lastMove+1, p.settings.Redrive.Target, p.settings.Redrive.SourceARN)
+	return StartedMove{Number: p.lastMove, Seq: m.seq}
+}
+
+// fail moves a message to the dead-letter queue at once, if it was received too often.
+func (p *partition) fail(m message) []StartedMove {
+	if !p.exhausted(&m) {
+		return nil
+	}
+	visible := m
+	visible.visibleAtMs = p.advancedMs
+	p.change(m, visible)
+	return []StartedMove{p.deadLetter(visible)}
 }
 
 // exhausted reports whether one more receive of m would be too many.

@@ -107,13 +107,20 @@ func (t *appliedText) input(c *queue.Command) {
 		for i := range c.Fetch.Messages {
 			m := &c.Fetch.Messages[i]
 			fetched := []any{"", "message", "id", m.MessageID[:], "group", m.Group, "dedup", m.DedupID, "sentMs", m.SentMs}
-			if m.SourceARN != "" {
+			hasCopy := m.Copy != [16]byte{}
+			if m.SourceARN != "" || hasCopy {
 				fetched = append(fetched, "source", m.SourceARN)
+			}
+			if hasCopy {
+				fetched = append(fetched, "copy", m.Copy[:])
 			}
 			t.entry(fetched...)
 		}
 		for i := range c.Fetch.Deleted {
 			t.entry("", "deleted", "id", c.Fetch.Deleted[i][:])
+		}
+		for i := range c.Fetch.Gone {
+			t.entry("", "gone", "id", c.Fetch.Gone[i][:])
 		}
 		for i := range c.Fetch.Asked {
 			t.entry("", "asked", "id", c.Fetch.Asked[i][:])
