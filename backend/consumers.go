@@ -63,19 +63,34 @@ type Source struct {
 	// source is in use, or if that is not known.
 	LastArrivalMs, QuietSinceMs int64
 	Trouble                     string // why messages do not move, "" if they do
+	// The counts of a FIFO source include markers. From IdleSinceMs on no message came, and none is known to be there; it
+	// is 0 for other sources, and below catalog.MoveLevel.
+	IdleSinceMs int64
+	// Looked is the queue's attribute SourceLook, once the look has a result. Empty is that result.
+	Looked int64
+	Empty  bool
 }
 
 const troubleBytesMax = 512
 
 // Fields writes or reads the source.
 func (s *Source) Fields(f *msgpack.Fields) {
-	f.Begin(6)
+	later := f.Begin(6, s.IdleSinceMs != 0, s.Looked != 0, s.Empty)
 	f.Uint64(&s.Visible)
 	f.Uint64(&s.Delayed)
 	f.Uint64(&s.InFlight)
 	f.Int64(&s.LastArrivalMs)
 	f.Int64(&s.QuietSinceMs)
 	f.Cut(&s.Trouble, troubleBytesMax)
+	if later > 0 {
+		f.Int64(&s.IdleSinceMs)
+	}
+	if later > 1 {
+		f.Int64(&s.Looked)
+	}
+	if later > 2 {
+		f.Bool(&s.Empty)
+	}
 }
 
 // SendersLevel is the level from which on all hosts know Consumer.Sends.

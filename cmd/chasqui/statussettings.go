@@ -41,7 +41,7 @@ type recordRule struct {
 // recordRules returns the rules that stored records may break. They see each record once, so a rule can remember
 // earlier records. protected says that the installation has accounts: without them, frontends take any policy.
 func recordRules(protected bool) []recordRule {
-	var rules []recordRule
+	rules := []recordRule{{"ChasquiSourceUrl", catalog.SourceRefusals()}}
 	if protected {
 		rules = append(rules, recordRule{"Policy", frontend.PolicyRefusal})
 	}

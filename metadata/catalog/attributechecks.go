@@ -117,6 +117,8 @@ func (a *Attributes) checkPush() (name, reason string) {
 		return "PushSecret", "Requests to a queue are signed with the PushKey."
 	case !a.forwards() && a.PushKey != "":
 		return attributeNamePushKey, "Only a queue elsewhere takes it (PushFormat sqs)."
+	case !a.forwards() && a.PushRegion != "":
+		return "PushRegion", "Only a queue elsewhere takes it (PushFormat sqs)."
 	}
 	return "", ""
 }

@@ -128,6 +128,10 @@ type Attributes struct {
 	PushKey string
 	// WebhookSecret is that of services that post messages, a secret too. WebhookHeaders names headers of what they post.
 	WebhookSecret, WebhookFormat, WebhookHeaders string
+	// SourceRegion and PushRegion are those of the queues elsewhere, "" if their URLs name them.
+	SourceRegion, PushRegion string
+	// SourceLook is when it was last asked whether the source is empty without markers, in seconds since 1970, or "".
+	SourceLook string
 }
 
 // Attribute is a row of the table of attributes. What requests, files, commands, documents and tests must know of an
@@ -258,6 +262,12 @@ var attributes = withFields([]Attribute{
 		Help:   "[what such services send](webhooks.md#formats)"},
 	{Name: "WebhookHeaders", read: readHeaders, Form: headersForm, Examples: []string{"X-GitHub-Event", "A,B-2"},
 		level: SourceLevel, Help: "headers that become message attributes, up to seven"},
+	{Name: "SourceRegion", read: readRegion, Form: regionForm, Examples: []string{"eu-central-1"}, level: MoveLevel,
+		Help: "region of the queue at `SourceUrl`. Not set: the region in the URL's host, or us-east-1"},
+	{Name: "PushRegion", read: readRegion, Form: regionForm, Examples: []string{"eu-central-1"}, level: MoveLevel,
+		Help: "the same for a queue at `PushUrl`"},
+	{Name: "SourceLook", deed: true, Least: 1, Most: math.MaxInt, Form: "It is the time in seconds since 1970.",
+		level: MoveLevel, Help: "set to the present time by `chasqui move end`: markers pause, so the source can be empty"},
 })
 
 // exclusions are attributes that some queues cannot have. Hosts remember the answer to a request, and must have the

@@ -253,6 +253,7 @@ const (
 	rateMax     = 10_000
 	rateForm    = "Give 1 to 10000 messages a second, minute or hour, such as 14/s, 100/m or 3/h."
 	headersForm = "Give up to 7 names of headers with letters, digits and hyphens, and commas between them."
+	regionForm  = "Give the name of a region, such as eu-central-1."
 	placeForm   = "It is earliest, latest or a time such as 2026-01-31T12:00:00Z."
 )
 
@@ -260,6 +261,10 @@ func readPlace(text string) (string, bool) {
 	_, err := ParsePlace(text)
 	return text, err == nil && text != ""
 }
+
+var regionName = regexp.MustCompile("^[A-Za-z0-9_-]{0,64}$")
+
+func readRegion(text string) (string, bool) { return text, regionName.MatchString(text) }
 
 func readRate(text string) (string, bool) {
 	stored, _, ok := ParseRate(text)

@@ -96,12 +96,14 @@ func (c *Catalog) growQueue(wanted *Migration) *Result {
 		return refused(NotReady, "queues can get more partitions once all hosts run this version")
 	case int(wanted.Partition) >= len(q.Slots) || (c.Level < CellLevel || !q.Splits()) && !c.hasSlot(wanted.To):
 		return refused(BadCommand, "there is no partition %d of %s, or no slot %d", wanted.Partition, q.Name, wanted.To)
-	case !q.Grows():
+	case !q.mayHaveMore():
 		return refused(BadCommand, "%s keeps its %d partitions: it has as many as a queue can have, is a log or a consumer "+
 			"group, has no leader, has %s, or deduplicates over all message groups", q.Name, len(q.Slots),
 			strings.Join(q.Attributes.needingOne(true), " or "))
 	case c.migrations[q.ID] != nil:
 		return refused(Conflict, "partition %d of %s migrates", c.migrations[q.ID].Partition, q.Name)
+	case c.Level >= MoveLevel && !q.Grows():
+		return refused(BadCommand, "%s keeps its partitions while it has a source, because it delivers exactly once", q.Name)
 	}
 	next, slot := *q, wanted.To
 	if q.Splits() {
@@ -117,8 +119,12 @@ func (c *Catalog) growQueue(wanted *Migration) *Result {
 }
 
 // Grows reports whether the queue can get more partitions. Logs cannot, nor queues without a leader, or that
-// deduplicate over all message groups, or limit what all consumers get together.
-func (q *Queue) Grows() bool {
+// deduplicate over all message groups, or limit what all consumers get together, or deliver exactly once and have a
+// source.
+func (q *Queue) Grows() bool { return q.mayHaveMore() && !q.Attributes.fetchesOnce() }
+
+// mayHaveMore is Grows below MoveLevel.
+func (q *Queue) mayHaveMore() bool {
 	return q.LogID == 0 && q.HasLeader() && len(q.Attributes.needingOne(false)) == 0 && (!q.FIFO || q.DedupPerGroup) &&
 		len(q.Slots) < PartitionsMax
 }

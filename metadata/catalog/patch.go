@@ -43,13 +43,17 @@ func (p *Patch) applyTo(a Attributes) Attributes {
 			f.copy(&a, &p.Values)
 		}
 	}
-	// A user who names another queue elsewhere must have the key for it.
-	if a.SourceUrl != before.SourceUrl && !p.gives("SourceKey") {
-		a.SourceKey = ""
+	// A user who names another queue elsewhere must name its region, and have the key for it.
+	forget := func(changed bool, name string) {
+		if changed && !p.gives(name) {
+			*attributeNamed(name).text(&a) = ""
+		}
 	}
-	if a.PushUrl != before.PushUrl && !p.gives(attributeNamePushKey) {
-		a.PushKey = ""
-	}
+	forget(a.SourceUrl != before.SourceUrl && before.SourceUrl != "", "SourceRegion")
+	forget(a.SourceUrl != before.SourceUrl, "SourceLook")
+	forget(a.SourceUrl != before.SourceUrl || a.SourceRegion != before.SourceRegion, "SourceKey")
+	forget(a.PushUrl != before.PushUrl && before.PushUrl != "", "PushRegion")
+	forget(a.PushUrl != before.PushUrl || a.PushRegion != before.PushRegion, attributeNamePushKey)
 	kms, managed := p.gives("KmsMasterKeyId"), p.gives("SqsManagedSseEnabled")
 	if kms && !managed && a.KmsMasterKeyId != "" {
 		a.SqsManagedSseEnabled = false

@@ -12,7 +12,7 @@ const scopeLevel = 5
 // Declared returns the attributes with which a queue like this one can be created.
 func (q *Queue) Declared() Attributes {
 	a := q.Attributes
-	a.Partitions = len(q.Slots)
+	a.Partitions, a.SourceLook = len(q.Slots), ""
 	a.Policy = PolicyByNames(a.Policy) // the users may be others in another installation
 	if q.FIFO && a.Partitions > 1 {
 		a.DeduplicationScope = ScopeMessageGroup
@@ -51,6 +51,9 @@ func (c *Catalog) createQueue(command *Command) *Result {
 			Detail: "a FIFO queue with several partitions needs DeduplicationScope messageGroup"}
 	}
 	if refusal := c.checkDelay(0, &attributes); refusal != nil {
+		return refusal
+	}
+	if refusal := c.checkSource(&Queue{Account: command.Account}, &attributes); refusal != nil {
 		return refusal
 	}
 	if c.queues.Len() >= QueuesMax {
@@ -141,6 +144,9 @@ func (c *Catalog) setAttributes(command *Command) *Result {
 		return &Result{Code: InvalidAttribute, Attribute: name, Detail: reason}
 	}
 	if refusal := c.checkDelay(q.Attributes.DelaySeconds, &next.Attributes); refusal != nil {
+		return refusal
+	}
+	if refusal := c.checkSource(q, &next.Attributes); refusal != nil {
 		return refusal
 	}
 	if len(q.Tags) > 0 && c.Level >= FlowLevel {

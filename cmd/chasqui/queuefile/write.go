@@ -23,7 +23,7 @@ const accountVariable = "${AWS::AccountId}"
 
 // notSet begin the names of attributes that no declaration has: they are read only, or follow from the name of the
 // queue.
-var notSet = []string{"Approximate", "ChasquiSeek", "CreatedTimestamp", "FifoQueue",
+var notSet = []string{"Approximate", "ChasquiSeek", "ChasquiSourceLook", "CreatedTimestamp", "FifoQueue",
 	"LastModifiedTimestamp", "QueueArn"}
 
 // awsTag begins the keys of tags that only AWS can set, such as those of CloudFormation.

@@ -1,0 +1,75 @@
+package catalog
+
+import (
+	"errors"
+	"fmt"
+)
+
+// MoveLevel is the level from which on queues elsewhere can have a region, a FIFO source can be looked at without
+// markers, and checkSource applies.
+const MoveLevel = 9
+
+// checkSource returns the Result that refuses the next attributes of a queue because of its source, or nil. A source
+// that the queue had before stays.
+func (c *Catalog) checkSource(q *Queue, next *Attributes) *Result {
+	refuse := func(name, reason string) *Result {
+		return &Result{Code: InvalidAttribute, Attribute: name, Detail: reason}
+	}
+	before := &q.Attributes
+	switch {
+	case c.Level < MoveLevel:
+		return nil
+	case next.SourceUrl == "" && next.SourceLook != "":
+		return refuse("SourceLook", "the queue has no source")
+	case next.SourceUrl == "":
+		return nil
+	case next.FifoQueue && before.SourceUrl != "" && before.DelaySeconds != 0 && next.DelaySeconds != before.DelaySeconds:
+		return refuse("DelaySeconds", "the delayed messages of a FIFO queue cannot get another delay while it has a "+
+			"source: end the move first")
+	case next.sameSource(before):
+		return nil
+	case next.fetchesOnce() && max(next.Partitions, len(q.Slots)) > 1:
+		return refuse(attributeNameSourceURL, repeatsUnseen)
+	}
+	var refusal *Result
+	c.pushed.AscendGreaterOrEqual(&Queue{Account: q.Account}, func(other *Queue) bool {
+		if other.Account == q.Account && next.sameSource(&other.Attributes) {
+			refusal = refuse(attributeNameSourceURL, fmt.Sprintf(sharedSource, other.Name))
+		}
+		return refusal == nil && other.Account == q.Account
+	})
+	return refusal
+}
+
+// SourceRefusals returns a function that is given each stored queue, and says why its source would be refused today.
+func SourceRefusals() func(*Queue) error {
+	fetching := map[[3]string]string{}
+	return func(q *Queue) error {
+		a := &q.Attributes
+		source := [3]string{q.Account, a.SourceUrl, a.SourceRegion}
+		switch other, shared := fetching[source]; {
+		case a.SourceUrl == "":
+			return nil
+		case shared:
+			return fmt.Errorf(sharedSource, other)
+		}
+		if fetching[source] = q.Name; a.fetchesOnce() && len(q.Slots) > 1 {
+			return errors.New(repeatsUnseen)
+		}
+		return nil
+	}
+}
+
+const (
+	repeatsUnseen = "a queue that delivers exactly once needs a single partition to recognise a message that was sent " +
+		"to the source too"
+	sharedSource = "queue %s has the same source, and each would get only a part of the messages"
+)
+
+func (a *Attributes) sameSource(other *Attributes) bool {
+	return a.SourceUrl == other.SourceUrl && a.SourceRegion == other.SourceRegion
+}
+
+// fetchesOnce reports whether the queue deduplicates, and has a source. Fetched messages go to the first partition, and
+// a repeat of one goes to the partition of its deduplication ID.
+func (a *Attributes) fetchesOnce() bool { return a.SourceUrl != "" && a.Delivery == DeliverExactlyOnce }
