@@ -20,6 +20,7 @@ type handled struct {
 	id            string
 	receiptHandle string
 	visibilityMs  int64
+	failed        bool // see protocol.VisibilityEntry
 	handle        partitions.Handle
 	// err says why the entry is refused. It is nil if the entry was carried out.
 	err error
@@ -98,7 +99,7 @@ func (s *Server) changeMessageVisibilityBatch(ctx context.Context, c *caller,
 
 // visibilityEntry returns the entry. It sets its err if the timeout is out of range.
 func visibilityEntry(q *protocol.VisibilityEntry) handled {
-	entry := handled{id: q.ID, receiptHandle: q.ReceiptHandle}
+	entry := handled{id: q.ID, receiptHandle: q.ReceiptHandle, failed: q.Failed}
 	seconds := q.VisibilityTimeout.Value
 	if seconds < 0 || seconds > visibilitySecondsMax {
 		entry.err = invalidParameter(strconv.FormatInt(seconds, 10), "VisibilityTimeout", "Must be between 0 and 43200.")
@@ -169,7 +170,8 @@ func (s *Server) apply(
 	} else {
 		changes := make([]partitions.VisibilityChange, len(valid))
 		for i, entry := range valid {
-			changes[i] = partitions.VisibilityChange{Handle: entry.handle, VisibilityMs: entry.visibilityMs}
+			changes[i] = partitions.VisibilityChange{Handle: entry.handle, VisibilityMs: entry.visibilityMs,
+				Failed: entry.failed && s.Level() >= queue.SpareLevel}
 		}
 		codes, err = s.partitionsFor(&c.work, record).ChangeVisibility(ctx, record, changes)
 	}

@@ -2,8 +2,10 @@ package frontend
 
 import (
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -322,4 +324,52 @@ func TestWhatCannotBeForwarded(t *testing.T) {
 		require.Len(t, s.receive(url), 1)
 		require.True(t, old.empty(old.url))
 	})
+}
+
+// TestOnlyAMessageAtFaultBecomesADeadLetterWhileItIsForwarded gives each message one chance here. A frontend dies while
+// it forwards, and the other queue is out of order for a long time, and never takes one message.
+func TestOnlyAMessageAtFaultBecomesADeadLetterWhileItIsForwarded(t *testing.T) {
+	for _, refusal := range []string{"whole", "entry"} {
+		t.Run(refusal, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { forwardWithOneChance(t, refusal == "whole") })
+		})
+	}
+}
+
+func forwardWithOneChance(t *testing.T, refusesWhole bool) {
+	w, old := newWorld(t), newOldService(t)
+	s := w.frontend(t, allowPush)
+	there, dead := old.create("q.fifo", "FifoQueue", "true"), s.create("dead.fifo", "FifoQueue", "true")
+	here := s.create("q.fifo", forwarded("q.fifo", "FifoQueue", "true", "RedrivePolicy", redriveTo("dead.fifo", 1))...)
+	for _, body := range []string{"b1", "a1", "a-bad", "a3", "b2"} {
+		s.sendTo(here, body, body[:1])
+	}
+	dying := s.pushTo(w, func(response http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("X-Amz-Target") != "AmazonSQS.SendMessageBatch" || !pause(w, time.Minute) {
+			old.ServeHTTP(response, r)
+		}
+	})
+	time.Sleep(5 * time.Second)
+	require.Equal(t, "5", s.attribute(here, "ApproximateNumberOfMessagesNotVisible"))
+	dying.Close()
+	began := time.Now()
+	s.pushTo(w, func(response http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		bad, sends := strings.Contains(string(body), "a-bad"), strings.Contains(string(body), "Entries")
+		switch {
+		case sends && time.Since(began) < 20*time.Minute:
+			fmt.Fprint(response, `{"Failed":[{"Id":"0","Code":"KMS.ThrottlingException","SenderFault":true}]}`)
+		case bad && refusesWhole:
+			refuse(response, http.StatusBadRequest, "InvalidMessageContents")
+		default:
+			r.Body = io.NopCloser(strings.NewReader(strings.Replace(string(body), `"a-bad"`, `"\u0000"`, 1)))
+			r.ContentLength = -1
+			old.ServeHTTP(response, r)
+		}
+	})
+	time.Sleep(time.Hour)
+	require.Equal(t, []string{"a-bad"}, s.inOrder(dead))
+	got := old.inOrder(there)
+	slices.SortStableFunc(got, func(a, b string) int { return strings.Compare(a[:1], b[:1]) })
+	require.Equal(t, []string{"a1", "a3", "b1", "b2"}, got)
 }

@@ -29,6 +29,7 @@ func (s *Server) receiveMessage(ctx context.Context, c *caller,
 	if err != nil {
 		return nil, err
 	}
+	receive.Spares = q.Spares && s.Level() >= queue.SpareLevel
 	c.polls = wait > 0
 	if c.polls {
 		from := sourceIn(ctx)

@@ -1,9 +1,11 @@
 package frontend
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"path"
 
 	"chasqui/backend"
 	"chasqui/backend/partitions"
@@ -38,15 +40,15 @@ func (s *Server) SourceKey(ctx context.Context, record *catalog.Queue) (source.K
 
 // Forward is that of push.API.
 func (s *Server) Forward(ctx context.Context, record *catalog.Queue, messages []protocol.ReceivedMessage,
-	through *push.Pusher) (taken []string, again bool, err error) {
+	through *push.Pusher) (push.Forwarded, error) {
 	text, err := s.keys.OpenSetting(ctx, record, "PushKey")
 	if err != nil {
-		return nil, true, fmt.Errorf("the access key for the queue elsewhere cannot be decrypted: %w", err)
+		return push.Forwarded{Again: true}, fmt.Errorf("the access key for the queue elsewhere cannot be decrypted: %w", err)
 	}
 	key, _ := source.ParseKey(text) // it was checked when it was set
 	f := &source.Fetcher{Host: s.host, API: s, Queue: metadata.QueueKey{Account: record.Account, Name: record.Name},
 		Through: through}
-	return f.Forward(ctx, record.Attributes.PushUrl, key, messages)
+	return f.Forward(ctx, &record.Attributes, key, messages)
 }
 
 // Store is that of source.API. The rules for sends do not hold: what the source has taken must not be lost here.
@@ -57,9 +59,12 @@ func (s *Server) Store(
 	if err != nil {
 		return nil, err
 	}
-	fetch := &queue.Fetch{}
+	fetch, copies := &queue.Fetch{}, s.Level() >= queue.CopyLevel
 	for _, id := range deleted {
 		fetch.Deleted = append(fetch.Deleted, id)
+	}
+	if copies {
+		fetch.Gone, fetch.Deleted = fetch.Deleted, nil
 	}
 	refused = make([]bool, len(messages))
 	blocked := map[string]bool{} // groups of a FIFO queue with a message that is refused
@@ -67,11 +72,17 @@ func (s *Server) Store(
 		m := &messages[i]
 		if m.Through > 0 {
 			fetch.Freed = append(fetch.Freed, queue.Freed{Group: m.GroupID.Value, Through: m.Through})
+			if copies {
+				fetch.DelayMs = int64(record.Attributes.DelaySeconds) * 1000
+			}
 			continue
 		}
 		send := s.sendOf(&work{account: m.SenderID}, record, sealer, &m.OutgoingMessage, protocol.BodyDigest(m.Body))
 		send.MessageID, send.DelayMs = m.MessageID, 0
 		one := queue.Fetched{Send: send, SentMs: m.SentMs}
+		if copies {
+			one.Copy = m.Copy
+		}
 		if one.SourceARN, err = s.deadLetterOf(ctx, record, m.DeadLetterOf); err != nil {
 			return nil, err
 		}
@@ -81,13 +92,13 @@ func (s *Server) Store(
 			fetch.Messages = append(fetch.Messages, one)
 		}
 	}
-	if len(fetch.Messages)+len(fetch.Deleted)+len(fetch.Freed) == 0 {
+	if len(fetch.Messages)+len(deleted)+len(fetch.Freed) == 0 {
 		return refused, nil
 	}
 	_, err = s.storeAs(ctx, record, func(ctx context.Context, w *work) (protocol.Response, error) {
 		if len(messages) > 0 {
 			w.permit = func(newer *catalog.Queue) error {
-				if newer.Attributes.SourceUrl != record.Attributes.SourceUrl {
+				if !source.IsSame(newer, record) {
 					return push.ErrChanged
 				}
 				return nil
@@ -138,10 +149,10 @@ func (s *Server) Waiting(ctx context.Context, record *catalog.Queue, after uint6
 }
 
 // Stored is that of source.API.
-func (s *Server) Stored(ctx context.Context, record *catalog.Queue, ids []protocol.MessageID) ([]bool, error) {
-	fetch, stored := &queue.Fetch{}, make([]bool, len(ids))
-	for _, id := range ids {
-		fetch.Asked = append(fetch.Asked, id)
+func (s *Server) Stored(ctx context.Context, record *catalog.Queue, dead []source.Message) ([]bool, error) {
+	fetch, stored := &queue.Fetch{}, make([]bool, len(dead))
+	for i := range dead {
+		fetch.Asked = append(fetch.Asked, dead[i].MessageID)
 	}
 	for after := ""; ; {
 		names, next, err := s.catalog.ListSources(ctx, record.Account, record.Name, after, listedMax)
@@ -160,8 +171,10 @@ func (s *Server) Stored(ctx context.Context, record *catalog.Queue, ids []protoc
 			if err != nil {
 				return nil, err
 			}
+			// Another queue may have a message with the same ID: consumer groups of one log do.
+			fetches := path.Base(cmp.Or(from.Attributes.SourceUrl, name))
 			for i := range there {
-				stored[i] = stored[i] || there[i]
+				stored[i] = stored[i] || there[i] && dead[i].DeadLetterOf == fetches
 			}
 		}
 		if after = next; after == "" {
@@ -197,6 +210,9 @@ func (s *Server) Asked(action string, err error) {
 	s.numbers.sourceRequests.Of(action, outcome).Add(1)
 }
 
+// Level is that of source.API.
+func (s *Server) Level() int { return s.records.Level() }
+
 // sourceView is what people learn of a queue's source, as the frontend that fetches from there has told it last.
 type sourceView struct {
 	URL string `json:"url"`
@@ -210,6 +226,10 @@ type sourceView struct {
 	// QuietSinceMs is 0 unless the source has had no messages since then.
 	QuietSinceMs int64  `json:"quietSinceMs"`
 	Trouble      string `json:"trouble"`
+	// These are those of backend.Source.
+	IdleSinceMs int64 `json:"idleSinceMs,omitempty"`
+	Looked      int64 `json:"looked,omitempty"`
+	Empty       bool  `json:"empty,omitempty"`
 	// Senders are those who have sent messages to the source in the last hour, the busiest first.
 	Senders []senderToSource `json:"senders"`
 }
@@ -240,7 +260,8 @@ func (s *Server) describeSource(record *catalog.Queue, found []backend.Consumer)
 		case c.Key == "" && s.host.Clock.Now().UnixMilli()-c.LastMs < sourceKeepMs:
 			view = &sourceView{URL: record.Attributes.SourceUrl, Fetched: c.Received, PerSecond: perSecond,
 				LastArrivalMs: c.Source.LastArrivalMs, Visible: c.Source.Visible, Delayed: c.Source.Delayed,
-				InFlight: c.Source.InFlight, QuietSinceMs: c.Source.QuietSinceMs, Trouble: c.Source.Trouble}
+				InFlight: c.Source.InFlight, QuietSinceMs: c.Source.QuietSinceMs, Trouble: c.Source.Trouble,
+				IdleSinceMs: c.Source.IdleSinceMs, Looked: c.Source.Looked, Empty: c.Source.Empty}
 		}
 	}
 	if view != nil {

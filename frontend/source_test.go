@@ -213,7 +213,7 @@ func moveAMessage(t *testing.T, sealed bool) {
 			if fetch := w.commands[i].Fetch; fetch != nil && len(fetch.Messages) > 0 {
 				fetched = append(fetched, fetch.Messages[0].MessageID)
 			} else if fetch != nil {
-				deleted = append(deleted, fetch.Deleted...)
+				deleted = append(deleted, fetch.Gone...)
 			}
 		}
 		require.Len(t, fetched, 1)

@@ -71,7 +71,8 @@ func TestDecodeEveryAction(t *testing.T) {
 		"DeleteMessageBatch": {`{"QueueUrl":"u","Entries":[{"Id":"1","ReceiptHandle":"h"}]}`,
 			&DeleteMessageBatchRequest{"u", []DeleteEntry{{"1", "h"}}}},
 		"ChangeMessageVisibility": {`{"QueueUrl":"u","ReceiptHandle":"h","VisibilityTimeout":3}`,
-			&ChangeMessageVisibilityRequest{"u", VisibilityEntry{"", "h", Some[int64](3)}}},
+			&ChangeMessageVisibilityRequest{"u", VisibilityEntry{
+				ID: "", ReceiptHandle: "h", VisibilityTimeout: Some[int64](3)}}},
 		"ListDeadLetterSourceQueues": {`{"QueueUrl":"u","MaxResults":2,"NextToken":"t"}`,
 			&ListDeadLetterSourceQueuesRequest{"u", Some[int64](2), "t"}},
 		"AddPermission": {`{"QueueUrl":"u","Label":"l","AWSAccountIds":["a","b"],"Actions":["*"]}`,
@@ -82,7 +83,8 @@ func TestDecodeEveryAction(t *testing.T) {
 		"CancelMessageMoveTask": {`{"TaskHandle":"h"}`, &CancelMessageMoveTaskRequest{"h"}},
 		"ListMessageMoveTasks":  {`{"SourceArn":"s","MaxResults":3}`, &ListMessageMoveTasksRequest{"s", Some[int64](3)}},
 		"ChangeMessageVisibilityBatch": {`{"QueueUrl":"u","Entries":[{"Id":"1","ReceiptHandle":"h","VisibilityTimeout":-1}]}`,
-			&ChangeMessageVisibilityBatchRequest{"u", []VisibilityEntry{{"1", "h", Some[int64](-1)}}}},
+			&ChangeMessageVisibilityBatchRequest{"u", []VisibilityEntry{{
+				ID: "1", ReceiptHandle: "h", VisibilityTimeout: Some[int64](-1)}}}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			request, err := decode(t, name, test.body)

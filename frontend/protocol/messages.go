@@ -173,6 +173,9 @@ type ReceiveMessageRequest struct {
 	SystemAttributeNames  []string
 	MessageAttributeNames []string
 	AttemptID             Optional[string]
+	// Spares says that no message moves to the dead-letter queue. Only frontends that forward messages set it, and
+	// VisibilityEntry.Failed.
+	Spares bool
 }
 
 var receiveMessage = parameters[ReceiveMessageRequest]{
@@ -273,6 +276,8 @@ var deleteMessageBatch = parameters[DeleteMessageBatchRequest]{
 type VisibilityEntry struct {
 	ID, ReceiptHandle string
 	VisibilityTimeout Optional[int64]
+	// Failed says that the message moves to the dead-letter queue now, if it was received too often.
+	Failed bool
 }
 
 // ChangeMessageVisibilityRequest changes when one message becomes visible again.

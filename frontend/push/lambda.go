@@ -123,7 +123,8 @@ func split(messages []protocol.ReceivedMessage, failures []string) (done, kept [
 		if system(m, "SequenceNumber") != "" { // only FIFO queues have them
 			group = system(m, "MessageGroupId")
 		}
-		if slices.Contains(failures, m.MessageID.String()) || group != "" && blocked[group] {
+		failed := slices.Contains(failures, m.MessageID.String()) || slices.Contains(failures, m.ReceiptHandle)
+		if failed || group != "" && blocked[group] {
 			blocked[group] = true
 			kept = append(kept, *m)
 		} else {

@@ -33,8 +33,10 @@ const (
 // result is what has become of a request.
 type result struct {
 	outcome outcome
-	// failures are the ids of messages that are to be kept although the request was served.
+	// failures are the ids or receipt handles of messages that are to be kept although the request was served.
 	failures []string
+	// faulty has the receipt handles of messages that a queue elsewhere will never take.
+	faulty []string
 	// retryAfter is how long the server wants to be left alone; 0 if it does not say so.
 	retryAfter time.Duration
 	// gone says that the server wants no more messages.
@@ -133,16 +135,16 @@ func pushTime(record *catalog.Queue) time.Duration {
 
 // forward gives messages to a queue elsewhere.
 func (q *queue) forward(ctx context.Context, record *catalog.Queue, messages []protocol.ReceivedMessage) result {
-	taken, again, err := q.api.Forward(ctx, record, messages, q.Pusher)
-	r := result{outcome: served, again: again, trouble: err}
+	done, err := q.api.Forward(ctx, record, messages, q.Pusher)
+	r := result{outcome: served, again: done.Again, faulty: done.Failed, trouble: err}
 	for i := range messages {
-		if id := messages[i].MessageID.String(); !slices.Contains(taken, id) {
-			r.failures = append(r.failures, id)
+		if handle := messages[i].ReceiptHandle; !slices.Contains(done.Taken, handle) {
+			r.failures = append(r.failures, handle)
 		}
 	}
 	switch {
-	case len(taken) > 0:
-	case again:
+	case len(done.Taken) > 0:
+	case done.Again:
 		r.outcome = crowded
 	default:
 		r.outcome = failed

@@ -61,13 +61,20 @@ type API interface {
 	IsFinal(fault *protocol.Fault) bool
 	// PushSecrets returns what signs the requests of a queue; none if it has no secret.
 	PushSecrets(ctx context.Context, queue *catalog.Queue) (Secrets, error)
-	// Forward gives messages to the queue elsewhere that the record of their queue names, and returns the IDs of those
-	// that it took. Without messages it only asks whether there is such a queue. again says that some others are not at
-	// fault: the queue did not answer, has too much to do, or refuses whole requests.
+	// Forward gives messages to the queue elsewhere that the record of their queue names. Without messages it only asks
+	// whether there is such a queue.
 	Forward(ctx context.Context, queue *catalog.Queue, messages []protocol.ReceivedMessage,
-		through *Pusher) (taken []string, again bool, err error)
+		through *Pusher) (Forwarded, error)
 	// Fetch fetches the messages of a queue's source until ctx ends. Meanwhile the queue may have none.
 	Fetch(ctx context.Context, queue metadata.QueueKey, through *Pusher)
+}
+
+// Forwarded is what a queue elsewhere has done with messages.
+type Forwarded struct {
+	// Taken has the receipt handles of those that it has, and Failed of those that it refuses because they are at fault.
+	Taken, Failed []string
+	// Again says that some others are not at fault: the queue did not answer, has too much to do, or refuses all.
+	Again bool
 }
 
 // Topics gives messages of topics to subscribers. *topics.Service is one.

@@ -214,7 +214,7 @@ func (q *queue) reach(ctx context.Context, record *catalog.Queue) error {
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
 	if record.Attributes.PushFormat == catalog.PushSQS {
-		_, _, err := q.api.Forward(ctx, record, nil, q.Pusher)
+		_, err := q.api.Forward(ctx, record, nil, q.Pusher)
 		return err
 	}
 	conn, err := q.dial(ctx, hostPort(u))
@@ -251,6 +251,7 @@ func (q *queue) receive(ctx context.Context, record *catalog.Queue, most int) ([
 	request := &protocol.ReceiveMessageRequest{
 		QueueURL: q.url(), MaxNumberOfMessages: protocol.Some(int64(most)), WaitTimeSeconds: protocol.Some(int64(0)),
 		SystemAttributeNames: []string{"All"}, MessageAttributeNames: []string{"All"},
+		Spares: record.Attributes.PushFormat == catalog.PushSQS,
 	}
 	if isRecognised(record) {
 		request.VisibilityTimeout = protocol.Some(int64(holdOf(record) / time.Second))
@@ -301,7 +302,7 @@ func (q *queue) push(ctx context.Context, record *catalog.Queue, messages []prot
 			q.waits(result.trouble, waits[i])
 		}
 	}
-	q.putOff(ctx, kept, waits)
+	q.putOff(ctx, kept, waits, result.faulty...)
 	q.delete(ctx, done, until)
 }
 
@@ -383,8 +384,9 @@ func (q *queue) delete(ctx context.Context, messages []protocol.ReceivedMessage,
 }
 
 // putOff makes messages visible again after their waits. If it fails, they are visible when their visibility timeout
-// ends.
-func (q *queue) putOff(ctx context.Context, messages []protocol.ReceivedMessage, waits []time.Duration) (ok bool) {
+// ends. faulty has the receipt handles of messages that may move to the dead-letter queue.
+func (q *queue) putOff(ctx context.Context, messages []protocol.ReceivedMessage, waits []time.Duration,
+	faulty ...string) (ok bool) {
 	if len(messages) == 0 {
 		return true
 	}
@@ -393,6 +395,7 @@ func (q *queue) putOff(ctx context.Context, messages []protocol.ReceivedMessage,
 		request.Entries = append(request.Entries, protocol.VisibilityEntry{
 			ID: strconv.Itoa(i), ReceiptHandle: messages[i].ReceiptHandle,
 			VisibilityTimeout: protocol.Some(int64(waits[i] / time.Second)),
+			Failed:            slices.Contains(faulty, messages[i].ReceiptHandle),
 		})
 	}
 	response, err := q.api.Act(ctx, q.key.Account, "ChangeMessageVisibilityBatch", request)

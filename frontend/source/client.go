@@ -2,6 +2,7 @@ package source
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -12,7 +13,6 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -41,27 +41,18 @@ type client struct {
 	key      *auth.Key
 }
 
-// regionPattern matches the part of a host name that names an AWS region.
-var regionPattern = regexp.MustCompile(`^[a-z]{2,4}(-[a-z]+)+-[0-9]$`)
-
-// otherRegion is for services that name none. They take any.
-const otherRegion = "us-east-1"
-
-// newClient returns a client for the queue with a URL, which CheckURL has accepted.
-func (f *Fetcher) newClient(queue string, key Key) (*client, error) {
+// newClient returns a client for the queue with a URL, which CheckURL has accepted. region may be "". Some services
+// have queues of one name in several regions at one address, and choose by the signature.
+func (f *Fetcher) newClient(queue, region string, key Key) (*client, error) {
 	u, err := url.Parse(queue)
 	if err != nil {
 		return nil, errNoSQS
 	}
-	c := &client{Fetcher: f, queue: queue, endpoint: u.Scheme + "://" + u.Host + "/", region: otherRegion,
-		key: auth.NewKey(key.ID, key.Secret, "", "")}
-	for part := range strings.SplitSeq(u.Hostname(), ".") {
-		if regionPattern.MatchString(part) {
-			c.region = part
-		}
-	}
-	return c, nil
+	return &client{Fetcher: f, queue: queue, endpoint: u.Scheme + "://" + u.Host + "/",
+		region: cmp.Or(region, RegionIn(queue)), key: auth.NewKey(key.ID, key.Secret, "", "")}, nil
 }
+
+func (c *client) isFIFO() bool { return strings.HasSuffix(c.queue, ".fifo") }
 
 // free returns the memory of an answer.
 func (c *client) free(held int) { c.Through.Free(c.Queue.Account, held) }
@@ -72,6 +63,7 @@ type request struct {
 	MaxNumberOfMessages int      `json:",omitempty"`
 	WaitTimeSeconds     int      `json:",omitempty"`
 	VisibilityTimeout   int      `json:",omitempty"`
+	AttemptID           string   `json:"ReceiveRequestAttemptId,omitempty"`
 	AttributeNames      []string `json:",omitempty"`
 	// MessageAttributeNames asks for those that producers have chosen.
 	MessageAttributeNames []string `json:",omitempty"`
@@ -139,8 +131,10 @@ type Message struct {
 	protocol.OutgoingMessage
 	// MessageID is that at the source, or a hash of it if it is no UUID.
 	MessageID protocol.MessageID
-	SenderID  string
-	SentMs    int64
+	// Copy is the same only if the source returns the same message again (copy.go).
+	Copy     protocol.MessageID
+	SenderID string
+	SentMs   int64
 	// DeadLetterOf is the name of the queue there from which the message came to the source, if that is a dead-letter
 	// queue.
 	DeadLetterOf string
@@ -168,7 +162,8 @@ type received struct {
 }
 
 // receive waits for messages, and hides them from others for visibilityTimeout. held is their memory.
-func (c *client) receive(ctx context.Context) (messages []Message, held int, err error) {
+func (c *client) receive(ctx context.Context, attemptID string, wait time.Duration, there settings) (messages []Message,
+	held int, err error) {
 	// Without room for the answer the source would hide messages in vain.
 	if !c.Through.Hold(ctx, c.Queue.Account, unknownBytes) {
 		return nil, 0, errNoMemory
@@ -176,7 +171,7 @@ func (c *client) receive(ctx context.Context) (messages []Message, held int, err
 	c.free(unknownBytes)
 	var answer struct{ Messages []received }
 	held, err = c.ask(ctx, "ReceiveMessage", &request{
-		MaxNumberOfMessages: batchMax, WaitTimeSeconds: int(pollTime / time.Second),
+		MaxNumberOfMessages: batchMax, WaitTimeSeconds: int(wait / time.Second), AttemptID: attemptID,
 		VisibilityTimeout: int(visibilityTimeout / time.Second),
 		AttributeNames:    []string{"All"}, MessageAttributeNames: []string{"All"},
 	}, &answer)
@@ -185,7 +180,9 @@ func (c *client) receive(ctx context.Context) (messages []Message, held int, err
 			c.free(held)
 			return nil, 0, errNoSQS
 		}
-		messages = append(messages, answer.Messages[i].message())
+		m := answer.Messages[i].message()
+		m.Copy = c.copyOf(&answer.Messages[i], there)
+		messages = append(messages, m)
 	}
 	return messages, held, err
 }
@@ -228,8 +225,8 @@ func parseID(text string) protocol.MessageID {
 	return protocol.NewMessageID([16]byte(sum[:16]))
 }
 
-// delete deletes messages at the source, and returns the IDs of those that are gone.
-func (c *client) delete(ctx context.Context, messages []Message) (gone []protocol.MessageID, err error) {
+// delete deletes messages at the source, and returns those that are gone.
+func (c *client) delete(ctx context.Context, messages []Message) (gone []Message, err error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	entries := make([]entry, len(messages))
@@ -247,7 +244,7 @@ func (c *client) delete(ctx context.Context, messages []Message) (gone []protoco
 	c.free(held)
 	for _, done := range answer.Successful {
 		if i, err := strconv.Atoi(done.ID); err == nil && i >= 0 && i < len(messages) {
-			gone = append(gone, messages[i].MessageID)
+			gone = append(gone, messages[i])
 		}
 	}
 	if len(answer.Failed) > 0 {
@@ -256,29 +253,15 @@ func (c *client) delete(ctx context.Context, messages []Message) (gone []protoco
 	return gone, nil
 }
 
-// errChain means that the source has a source itself. If two queues were to fetch from each other, each would take the
-// messages of the other for ones that it has stored before, and delete them.
-var errChain = errors.New(`the source is a chasqui queue that has a source itself: set its ChasquiSourceUrl to "" first`)
-
-// count returns how many messages the source has, and errChain if it must not be used.
-func (c *client) count(ctx context.Context) (visible, delayed, inFlight uint64, err error) {
+// attributes returns the attributes of the queue.
+func (c *client) attributes(ctx context.Context) (settings, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	names := []string{"ApproximateNumberOfMessages", "ApproximateNumberOfMessagesDelayed",
-		"ApproximateNumberOfMessagesNotVisible"}
-	var answer struct{ Attributes map[string]string }
+	var answer struct{ Attributes settings }
 	held, err := c.ask(ctx, "GetQueueAttributes", &request{AttributeNames: []string{"All"}}, &answer)
 	if err != nil {
-		return 0, 0, 0, err
+		return nil, err
 	}
 	c.free(held)
-	if answer.Attributes["ChasquiSourceUrl"] != "" {
-		return 0, 0, 0, errChain
-	}
-	for i, to := range []*uint64{&visible, &delayed, &inFlight} {
-		if *to, err = strconv.ParseUint(answer.Attributes[names[i]], 10, 64); err != nil {
-			return 0, 0, 0, errNoSQS
-		}
-	}
-	return visible, delayed, inFlight, nil
+	return answer.Attributes, nil
 }

@@ -19,7 +19,7 @@ func TestRequestsAreSignedForTheRegionInTheURL(t *testing.T) {
 		"vpce-0a1b-abcdefgh-us-west-2a.sqs.us-west-2.vpce.amazonaws.com":   "us-west-2",
 		"localhost:9324":                                                   "us-east-1",
 	} {
-		c, err := new(Fetcher).newClient("https://"+host+"/111122223333/orders", Key{"AKIA", "secret"})
+		c, err := new(Fetcher).newClient("https://"+host+"/111122223333/orders", "", Key{"AKIA", "secret"})
 		require.NoError(t, err)
 		require.Equal(t, []string{region, "https://" + host + "/"}, []string{c.region, c.endpoint})
 	}

@@ -47,20 +47,22 @@ type API interface {
 	// SourceKey returns the access key for the source of a queue; the zero Key if it has none.
 	SourceKey(ctx context.Context, queue *catalog.Queue) (Key, error)
 	// Store stores messages of the queue's source, each once, although the source may return them again. deleted has IDs
-	// of messages that the source has deleted. refused says of each message whether it can never be stored. After an
-	// error Store can be repeated, unless that is push.ErrChanged: the queue has another source, or none.
+	// and copies of messages that the source has deleted. refused says of each message whether it can never be stored.
+	// After an error Store can be repeated, unless that is push.ErrChanged: the queue has another source, or none.
 	Store(ctx context.Context, queue *catalog.Queue, messages []Message, deleted []protocol.MessageID) (refused []bool,
 		err error)
 	// Waiting returns the next messages that wait until everything older of their group has come from the source. They are
 	// behind the one with a number, and in order.
 	Waiting(ctx context.Context, queue *catalog.Queue, after uint64) ([]queue.Freed, error)
-	// Stored says which messages were stored in a queue whose dead-letter queue this is.
-	Stored(ctx context.Context, queue *catalog.Queue, ids []protocol.MessageID) ([]bool, error)
+	// Stored says which dead letters were stored in the queue here that fetches from their DeadLetterOf.
+	Stored(ctx context.Context, queue *catalog.Queue, dead []Message) ([]bool, error)
 	// Tell keeps how the source is, for people. Arrived counts messages that a sender has sent to the source.
 	Tell(queue *catalog.Queue, state backend.Source)
 	Arrived(queue *catalog.Queue, sender string, messages int)
 	// Asked counts a request to a source.
 	Asked(action string, err error)
+	// Level returns that of the installation.
+	Level() int
 }
 
 // Fetcher fetches the messages of one queue's source.
@@ -77,7 +79,8 @@ func (f *Fetcher) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		record, err := f.Records.Queue(ctx, f.Queue.Account, f.Queue.Name)
 		if err == nil && record.Attributes.SourceUrl != "" {
-			(&source{Fetcher: f, record: record, ended: make(chan struct{}, 1), limit: 1}).run(ctx)
+			(&source{Fetcher: f, record: record, ended: make(chan struct{}, 1), limit: 1,
+				began: f.Host.Clock.Now()}).run(ctx)
 		}
 		_ = node.Wait(ctx, f.Host.Clock, pause) // the loop ends with ctx
 	}
@@ -88,9 +91,10 @@ type source struct {
 	*Fetcher
 	record  *catalog.Queue // the latest. Only run and what it leaves behind change it, and hold mu then
 	client  *client        // nil until there is a key
-	counted time.Time      // when count was called last
-	permits bool           // count has found that the source may be used
-	ended   chan struct{}  // has room for one: a receive has ended
+	began   time.Time
+	counted time.Time     // when count was called last
+	permits bool          // count has found that the source may be used
+	ended   chan struct{} // has room for one: a receive has ended
 	// valid ends when the queue has another source, or none.
 	valid context.Context
 
@@ -100,6 +104,8 @@ type source struct {
 	next        time.Time            // when the source may be asked again after a failure
 	stores      bool                 // the queue here has taken what it got last
 	deleted     []protocol.MessageID // what the queue here has not been told yet
+	attempts    []attempt            // receives to repeat
+	there       settings             // of the source, as count has found them
 	markers     markers
 	status
 }
@@ -109,7 +115,7 @@ func (s *source) run(ctx context.Context) {
 	valid, end := context.WithCancel(context.WithoutCancel(ctx))
 	s.valid = valid
 	for ctx.Err() == nil && s.isCurrent(ctx) {
-		if s.record.FIFO && s.permits {
+		if s.record.FIFO && s.permits && !s.looks(ctx) {
 			s.mark(ctx)
 		}
 		if !s.step(ctx) {
@@ -141,14 +147,19 @@ func (s *source) isCurrent(ctx context.Context) bool {
 	if err != nil {
 		return !errors.Is(err, metadata.ErrNoSuchQueue)
 	}
-	if latest.ID != s.record.ID || latest.Attributes.SourceUrl != s.record.Attributes.SourceUrl ||
-		latest.Attributes.SourceKey != s.record.Attributes.SourceKey {
+	if !IsSame(latest, s.record) || latest.Attributes.SourceKey != s.record.Attributes.SourceKey {
 		return false
 	}
 	s.mu.Lock()
 	s.record = latest
 	s.mu.Unlock()
 	return true
+}
+
+// IsSame reports whether two records are of one queue, and name one source.
+func IsSame(a, b *catalog.Queue) bool {
+	return a.ID == b.ID && a.Attributes.SourceUrl == b.Attributes.SourceUrl &&
+		a.Attributes.SourceRegion == b.Attributes.SourceRegion
 }
 
 // step lets a receive begin, and returns false if there may be none now.
@@ -158,12 +169,14 @@ func (s *source) step(ctx context.Context) (began bool) {
 	}
 	s.mu.Lock()
 	wait, stores, busy, limit := s.next.Sub(s.Host.Clock.Now()), s.stores, s.busy, s.limit
+	if s.record.FIFO && s.there.removes() {
+		limit = 1
+	}
 	s.mu.Unlock()
 	if wait > 0 {
 		return false
 	}
 	if !s.permits || node.Since(s.Host.Clock, s.counted) >= countInterval {
-		s.counted = s.Host.Clock.Now()
 		err := s.count(ctx)
 		if s.permits = err == nil || s.permits && !errors.Is(err, errChain); !s.permits {
 			s.putOff()
@@ -210,7 +223,7 @@ func (s *source) open(ctx context.Context) error {
 		err = errors.New("set ChasquiSourceKey: without an access key for the source no message moves")
 	}
 	if err == nil {
-		s.client, err = s.newClient(s.record.Attributes.SourceUrl, key)
+		s.client, err = s.newClient(s.record.Attributes.SourceUrl, s.record.Attributes.SourceRegion, key)
 	}
 	s.note(opening, err)
 	return err
@@ -264,42 +277,62 @@ func (s *source) fetch(ctx context.Context, record *catalog.Queue) (t trend, err
 	waiting, stop := context.WithTimeout(bounded, receiveTimeout)
 	defer stop()
 	defer context.AfterFunc(s.valid, stop)()
-	messages, held, err := s.client.receive(waiting)
+	s.mu.Lock()
+	there := s.there
+	s.mu.Unlock()
+	attempt, wait := s.nextAttempt()
+	messages, held, err := s.client.receive(waiting, attempt.id, wait, there)
 	s.note(receiving, err)
 	if err != nil {
+		attempt.over = began.Add(pollTime + askTimeout)
+		s.repeat(attempt)
 		return alone, err
 	}
 	defer s.client.free(held)
 	quick := node.Since(s.Host.Clock, began) < pause
 	if len(messages) == 0 {
+		if began.Before(attempt.over) {
+			s.repeat(attempt)
+		}
 		if quick { // some services do not wait for messages
 			_ = node.Wait(ctx, s.Host.Clock, pause) // this frontend may stop
 		}
 		return alone, s.tell(ctx, record)
 	}
-	if t = fewer; quick && len(messages) >= batchMax/2 { // more requests would only make a slow source slower
+	recognise(record, messages)
+	// More requests would only make a slow source slower, and spread the markers over more answers.
+	if t = fewer; quick && (len(messages) == batchMax || len(messages) >= batchMax/2 && !messages[0].isMarker()) {
 		t = more
 	}
-	recognise(record, messages)
 	s.arrive(record, messages)
-	var done []Message
-	for left := messages; len(left) > 0 && err == nil; {
-		n := inTurn(left)
-		var stored []Message
-		stored, err = s.store(bounded, record, left[:n])
-		if errors.Is(err, push.ErrChanged) { // the source has ended, and its markers are of no use
-			stored = slices.DeleteFunc(left, func(m Message) bool { return m.Through == 0 })
-		}
-		if record.FIFO && len(stored) < n {
-			n = len(left) // what comes behind a message that is not stored must wait
-		}
-		done, left = append(done, stored...), left[n:]
-	}
+	done, err := s.storeInTurn(bounded, record, messages)
 	if len(done) > 0 {
 		err = cmp.Or(err, s.delete(ctx, done))
+	} else if err != nil {
+		s.repeat(attempt)
 	}
 	s.returned(done)
 	return t, err
+}
+
+// storeInTurn stores the messages of an answer, and returns those that the source may delete. On a FIFO queue, what
+// comes behind a message that cannot be stored must wait. Other groups go on.
+func (s *source) storeInTurn(ctx context.Context, record *catalog.Queue, left []Message) (done []Message, err error) {
+	for len(left) > 0 && err == nil {
+		next := left[:inTurn(left)]
+		var stored []Message
+		stored, err = s.store(ctx, record, next)
+		if errors.Is(err, push.ErrChanged) { // the source has ended, and its markers are of no use
+			return append(done, slices.DeleteFunc(left, func(m Message) bool { return m.Through == 0 })...), err
+		}
+		done, left = append(done, stored...), left[len(next):]
+		for i := range next {
+			if m := &next[i]; record.FIFO && !slices.ContainsFunc(stored, func(o Message) bool { return o.handle == m.handle }) {
+				left = slices.DeleteFunc(left, func(later Message) bool { return later.GroupID == m.GroupID })
+			}
+		}
+	}
+	return done, err
 }
 
 // store stores messages here, and tries that again until ctx ends. It returns those that the source may delete.
@@ -340,7 +373,7 @@ func (s *source) sift(ctx context.Context, record *catalog.Queue, messages []Mes
 	}
 	var stored []bool
 	if len(dead) > 0 {
-		if stored, err = s.API.Stored(ctx, record, idsOf(dead)); err != nil {
+		if stored, err = s.API.Stored(ctx, record, dead); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -356,14 +389,6 @@ func (s *source) sift(ctx context.Context, record *catalog.Queue, messages []Mes
 		}
 	}
 	return fresh, needless, nil
-}
-
-func idsOf(messages []Message) []protocol.MessageID {
-	ids := make([]protocol.MessageID, len(messages))
-	for i := range messages {
-		ids[i] = messages[i].MessageID
-	}
-	return ids
 }
 
 // put gives messages to the queue here, and tells it what the source has deleted.
@@ -411,6 +436,10 @@ func (s *source) delete(ctx context.Context, messages []Message) error {
 		err = nil
 	}
 	s.note(deleting, err)
-	s.forget(gone)
+	for i := range gone {
+		if m := &gone[i]; !m.isMarker() {
+			s.forget(slices.Compact([]protocol.MessageID{m.MessageID, m.Copy}))
+		}
+	}
 	return err
 }

@@ -28,8 +28,13 @@ const (
 	markerBody      = "A chasqui that fetches the messages of this queue has put this marker here. It can be deleted."
 	// markInterval is the time between two looks at messages that wait.
 	markInterval = 100 * time.Millisecond
-	// markAgain is when a marker is sent again that has not returned. The wait doubles up to markAgainMax, because a
-	// backlog may be in front of it.
+	// requestTime is what each request for markers takes of the pace: their send, their receive and their delete. The next
+	// markers wait for that, but no longer than markWaitMax. So they cost ten requests a second, and more only if more
+	// than 30 groups get messages in a second.
+	requestTime = 100 * time.Millisecond
+	markWaitMax = time.Second
+	// markAgain is when a marker is sent again that has not returned, beside the source's delay. The wait doubles up to
+	// markAgainMax, because a backlog may be in front of it.
 	markAgain    = time.Minute
 	markAgainMax = time.Hour
 	// groupsMax bounds the groups that are remembered. Messages of others wait until some of these are done.
@@ -42,9 +47,11 @@ type markers struct {
 	groups map[string]*marked
 	due    []string // groups that need a marker, in turn
 	looked time.Time
-	// out is how many groups have a marker at the source, and most the largest such number since the source was last asked
-	// how many messages it has. The answer can be a minute old.
-	out, most int
+	// out is how many groups have a marker at the source, and back when the latest marker has returned.
+	out  int
+	back time.Time
+	// paced is until when the requests so far last.
+	paced time.Time
 	// After a failure no marker is sent until next. The wait grows with each failure.
 	next time.Time
 	wait time.Duration
@@ -53,7 +60,7 @@ type markers struct {
 // These errors stand for the refusal of a marker, because receives need other rights.
 var (
 	errMayNotMark = errors.New("messages that are sent here wait: the access key lacks the right sqs:SendMessage, " +
-		"which the source of a FIFO queue needs")
+		"which the source of a FIFO queue needs, or the policy of the source denies it")
 	errMayNotSeal = errors.New("messages that are sent here wait: the access key lacks the right kms:GenerateDataKey " +
 		"for the KMS key of the source, which a FIFO queue needs")
 )
@@ -63,7 +70,25 @@ type marked struct {
 	sent  uint64 // what the latest marker was sent for, 0 if none is under way
 	again time.Time
 	wait  time.Duration
+	// dueSince is when the group was added to those that are due, and zero if it is not among them.
+	dueSince time.Time
 }
+
+// need adds a group to those that are due, unless it is among them.
+func (m *markers) need(group string, now time.Time) {
+	if g := m.groups[group]; g != nil && g.dueSince.IsZero() {
+		g.dueSince, m.due = now, append(m.due, group)
+	}
+}
+
+// pace counts requests.
+func (m *markers) pace(requests int, now time.Time) {
+	ahead := max(0, m.paced.Sub(now)) + time.Duration(requests)*requestTime
+	m.paced = now.Add(min(ahead, markWaitMax))
+}
+
+// isMarker reports whether a message is a marker, for any queue.
+func (m *Message) isMarker() bool { return m.Through > 0 || m.strayed }
 
 // markerOf returns what the markers for a queue begin with. Another queue that gets its name later has other ones.
 func markerOf(record *catalog.Queue) string {
@@ -105,7 +130,7 @@ func (s *source) mark(ctx context.Context) {
 	s.mu.Lock()
 	after, full := max(s.markers.after, queue.BeforeLater), len(s.markers.groups) >= groupsMax
 	now := s.Host.Clock.Now()
-	rests := now.Before(s.markers.next) || now.Before(s.next)
+	rests, there := now.Before(s.markers.next) || now.Before(s.next), s.there
 	s.mu.Unlock()
 	if rests {
 		return
@@ -116,6 +141,10 @@ func (s *source) mark(ctx context.Context) {
 			return // the next look shows them
 		}
 		s.wait(waiting)
+	}
+	if why := NoMarkers(there); why != "" && s.markersDue() {
+		s.note(marking, errors.New("messages that are sent here wait until the move ends, because of the source: "+why))
+		return
 	}
 	for {
 		groups, batch := s.nextMarkers()
@@ -134,7 +163,7 @@ func (s *source) mark(ctx context.Context) {
 		s.note(marking, err)
 		s.markers.rest(s.Host.Clock.Now(), err)
 		for i, group := range groups {
-			if refused == nil || refused[batch[i].ID] {
+			if refused == nil || refused[batch[i].ID] != nil {
 				s.markLater(group)
 			}
 		}
@@ -161,16 +190,26 @@ func (s *source) wait(waiting []queue.Freed) {
 	}
 	for _, m := range waiting {
 		s.markers.after = m.Through
-		if g := s.markers.groups[m.Group]; g != nil {
-			g.last = m.Through
-			continue
+		g := s.markers.groups[m.Group]
+		if g == nil {
+			g = &marked{wait: markAgain}
+			s.markers.groups[m.Group] = g
 		}
-		s.markers.groups[m.Group] = &marked{last: m.Through, wait: markAgain}
-		s.markers.due = append(s.markers.due, m.Group)
+		// One marker at a time keeps them from piling up behind a backlog. But a message must not wait for two delays.
+		if g.last = m.Through; g.sent == 0 || s.there.delay() > 0 {
+			s.markers.need(m.Group, s.Host.Clock.Now())
+		}
 	}
 }
 
-// nextMarkers returns the next markers to send, and their groups.
+// markersDue reports whether a group needs a marker.
+func (s *source) markersDue() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.markers.due) > 0
+}
+
+// nextMarkers returns the markers to send now, and their groups.
 func (s *source) nextMarkers() (groups []string, batch []outgoing) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -179,28 +218,35 @@ func (s *source) nextMarkers() (groups []string, batch []outgoing) {
 		s.markers.looked = now
 		for _, group := range slices.Sorted(maps.Keys(s.markers.groups)) {
 			if g := s.markers.groups[group]; g.sent > 0 && !now.Before(g.again) {
-				s.markers.due = append(s.markers.due, group)
+				g.wait = min(2*g.wait, markAgainMax)
+				s.markers.need(group, now)
 			}
 		}
 	}
 	for len(batch) < batchMax && len(s.markers.due) > 0 {
 		group := s.markers.due[0]
-		s.markers.due = s.markers.due[1:]
 		g := s.markers.groups[group]
-		if g == nil || slices.Contains(groups, group) {
+		isDue := g != nil && !g.dueSince.IsZero()
+		if isDue && len(batch) == 0 && now.Before(s.markers.paced) && now.Sub(g.dueSince) < markWaitMax {
+			break
+		}
+		if s.markers.due = s.markers.due[1:]; !isDue {
 			continue
 		}
 		if g.sent == 0 {
 			s.markers.out++
 		}
-		g.sent, g.again, g.wait = g.last, now.Add(g.wait), min(2*g.wait, markAgainMax)
+		g.sent, g.again, g.dueSince = g.last, now.Add(s.there.delay()+g.wait), time.Time{}
 		groups = append(groups, group)
 		batch = append(batch, outgoing{ID: strconv.Itoa(len(batch)), MessageBody: markerBody, MessageGroupID: group,
 			MessageDeduplicationID: protocol.RandomID(s.Host.Random).String(),
 			MessageAttributes: map[string]value{markerAttribute: {DataType: "String",
 				StringValue: markerOf(s.record) + strconv.FormatUint(g.last, 10)}}})
 	}
-	s.markers.most = max(s.markers.most, s.markers.out)
+	if len(batch) > 0 {
+		s.markers.pace(1, now)
+		s.told.QuietSinceMs = 0
+	}
 	return groups, batch
 }
 
@@ -208,18 +254,22 @@ func (s *source) nextMarkers() (groups []string, batch []outgoing) {
 func (s *source) markLater(group string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if g := s.markers.groups[group]; g != nil {
-		g.wait = markAgain
-		s.markers.due = append(s.markers.due, group)
-	}
+	s.markers.need(group, s.Host.Clock.Now())
 }
 
-// returned notes that markers have come back, and that the messages before them wait no longer.
+// returned notes that markers have come back in one answer, and that the messages before them wait no longer.
 func (s *source) returned(messages []Message) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	now := s.Host.Clock.Now()
+	if len(messages) > 0 && !slices.ContainsFunc(messages, func(m Message) bool { return !m.isMarker() }) {
+		s.markers.pace(2, now)
+	}
 	for i := range messages {
 		m := &messages[i]
+		if m.isMarker() {
+			s.markers.back = now
+		}
 		g := s.markers.groups[m.GroupID.Value]
 		if m.Through == 0 || g == nil || m.Through < g.sent {
 			continue
@@ -232,7 +282,7 @@ func (s *source) returned(messages []Message) {
 			continue
 		}
 		g.sent, g.wait = 0, markAgain
-		s.markers.due = append(s.markers.due, m.GroupID.Value)
+		s.markers.need(m.GroupID.Value, now)
 	}
 }
 

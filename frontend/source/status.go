@@ -1,6 +1,7 @@
 package source
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -22,22 +23,21 @@ const (
 	storing
 	refusing
 	deleting
+	sharing
 	counting
 	marking
 	parts
 )
 
-// lapse is how long a failure to store or to delete certain messages counts. They come again within that time if they
-// are still at the source.
+// lapse is how long a trouble with certain messages counts. They come again within that time if they are still at the
+// source.
 const lapse = 2 * visibilityTimeout
-
-// fewMarkers is how many markers do not hide a message that a consumer at the source keeps, maybe for hours. It looks
-// like one of them in the source's counts. But markers come and go, so the source is quiet only once it had nothing at
-// all. If there are more markers, some may be there all the time.
-const fewMarkers = 4
 
 var errRefused = errors.New("some messages stay at the source, because they are too large for a queue here, or " +
 	"arrived damaged: receive them there")
+
+var errShared = errors.New("another queue fetches from the source too, so each gets only a part of the messages, and " +
+	"their order is lost: end one of the moves")
 
 // status is what people learn of a source. source.mu guards it.
 type status struct {
@@ -46,6 +46,7 @@ type status struct {
 	noted    [parts]time.Time
 	outage   node.Outage
 	told     backend.Source
+	look     look
 }
 
 // note says how a part of the work went.
@@ -66,7 +67,8 @@ func (s *source) show() {
 	}
 	var trouble error
 	for p, err := range s.troubles {
-		if (p == int(refusing) || p == int(deleting)) && node.Since(s.Host.Clock, s.noted[p]) > lapse {
+		if slices.Contains([]part{refusing, deleting, sharing}, part(p)) &&
+			node.Since(s.Host.Clock, s.noted[p]) > lapse {
 			err = nil
 		}
 		if trouble == nil {
@@ -89,8 +91,11 @@ func (s *source) show() {
 func (s *source) arrive(record *catalog.Queue, messages []Message) {
 	senders := map[string]int{}
 	for i := range messages {
-		if messages[i].Through == 0 && !messages[i].strayed {
-			senders[messages[i].SenderID]++
+		switch m := &messages[i]; {
+		case !m.isMarker():
+			senders[m.SenderID]++
+		case m.strayed && m.DeadLetterOf == "" && m.SentMs > s.began.UnixMilli():
+			s.note(sharing, errShared)
 		}
 	}
 	if len(senders) == 0 {
@@ -101,29 +106,42 @@ func (s *source) arrive(record *catalog.Queue, messages []Message) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.told.LastArrivalMs, s.told.QuietSinceMs = s.Host.Clock.Now().UnixMilli(), 0
+	s.told.LastArrivalMs = s.Host.Clock.Now().UnixMilli()
+	s.inUse()
+	s.endLook()
 	s.show()
 }
 
-// count asks the source how many messages it has.
+// inUse notes that the source has or has had a message that is no marker, or that this is not known. s.mu is held.
+func (s *source) inUse() {
+	if s.told.QuietSinceMs = 0; s.record.FIFO && s.API.Level() >= catalog.MoveLevel {
+		s.told.IdleSinceMs = s.Host.Clock.Now().UnixMilli()
+	}
+}
+
+// count asks the source how many messages it has, and what its settings are.
 func (s *source) count(ctx context.Context) error {
-	visible, delayed, inFlight, err := s.client.count(ctx)
+	s.counted = s.Host.Clock.Now()
+	there, err := s.client.attributes(ctx)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.troubles[counting] = err
-	mayBeMarkers := s.troubles[marking] == nil && visible+inFlight <= uint64(s.markers.most) &&
-		delayed <= uint64(s.markers.out)
-	if mayBeMarkers && (s.told.QuietSinceMs != 0 || s.markers.most > fewMarkers) {
-		visible, delayed, inFlight = 0, 0, 0
+	if s.told.Visible, s.told.Delayed, s.told.InFlight = 0, 0, 0; err == nil {
+		s.there = there
+		s.told.Visible, s.told.Delayed, s.told.InFlight, err = there.counts()
 	}
-	s.markers.most = s.markers.out
-	s.told.Visible, s.told.Delayed, s.told.InFlight = visible, delayed, inFlight
+	s.troubles[counting] = cmp.Or(err, there.paused())
+	zero := err == nil && s.told.Visible+s.told.Delayed+s.told.InFlight == 0
+	mayBeMarkers := s.markers.out > 0 || node.Since(s.Host.Clock, s.markers.back) < 2*countInterval
+	if err != nil || !zero && !mayBeMarkers || s.told.IdleSinceMs == 0 && s.told.QuietSinceMs == 0 {
+		s.inUse()
+	}
 	switch {
-	case err != nil || visible+delayed+inFlight > 0:
+	case !zero || s.markers.out > 0:
 		s.told.QuietSinceMs = 0
 	case s.told.QuietSinceMs == 0:
 		s.told.QuietSinceMs = s.Host.Clock.Now().UnixMilli()
 	}
+	s.looked(zero)
 	s.show()
 	return err
 }

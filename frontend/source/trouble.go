@@ -46,10 +46,19 @@ func refusalOf(response *http.Response, body []byte, now time.Time) *refusal {
 	code, _, _ := strings.Cut(response.Header.Get("x-amzn-query-error"), ";")
 	r := &refusal{status: response.StatusCode, code: named.Type[strings.LastIndexByte(named.Type, '#')+1:]}
 	r.code = cmp.Or(r.code, code)
+	r.final = isOfMessage(r.code) || r.status == http.StatusRequestEntityTooLarge
 	if date, err := http.ParseTime(response.Header.Get("Date")); err == nil {
 		r.skew = now.Sub(date)
 	}
 	return r
+}
+
+// isOfMessage reports whether an error says that a message is at fault. SQS calls more errors the sender's fault, such
+// as those of rights, of rates and of its key service. These wait, and so do unknown errors.
+func isOfMessage(code string) bool {
+	code = strings.TrimSuffix(strings.TrimPrefix(code, "AWS.SimpleQueueService."), "Exception")
+	return slices.Contains([]string{"InvalidMessageContents", "InvalidParameterValue", "MissingParameter",
+		"InvalidAttributeName", "InvalidAttributeValue", "BatchRequestTooLong", "MessageTooLong"}, code)
 }
 
 const tryAgain = ", and is asked again later"
@@ -63,13 +72,14 @@ var causes = []struct {
 	{[]string{"AccessDenied", "AccessDeniedException"},
 		"the access key lacks a right: it needs sqs:ReceiveMessage, sqs:DeleteMessage and sqs:GetQueueAttributes"},
 	{[]string{"QueueDoesNotExist", "AWS.SimpleQueueService.NonExistentQueue", "QueueDeletedRecently"},
-		`the source does not exist: correct ChasquiSourceUrl, or set it to "" if the source was deleted`},
+		`the source does not exist: correct ChasquiSourceUrl or ChasquiSourceRegion, or set the URL to "" if the ` +
+			"source was deleted"},
 	{[]string{"UnrecognizedClientException", "InvalidClientTokenId", "InvalidAccessKeyId", "MissingAuthenticationToken"},
 		"the access key is not known there, or was disabled: set another ChasquiSourceKey"},
 	{[]string{"ExpiredToken", "ExpiredTokenException"}, "the access key has expired: set another ChasquiSourceKey"},
 	{[]string{"InvalidSignatureException", "SignatureDoesNotMatch", "IncompleteSignatureException", "InvalidAddress"},
 		"the source refuses the signature: correct the secret in ChasquiSourceKey, and name the region in " +
-			"ChasquiSourceUrl as Amazon does (sqs.REGION.amazonaws.com)"},
+			"ChasquiSourceRegion"},
 	{[]string{"OverLimit"},
 		"the source has as many messages in flight as it can (120,000 at Amazon): other consumers must delete theirs, or " +
 			"their visibility timeout must end"},
@@ -94,6 +104,8 @@ func (r *refusal) Error() string {
 		return cause.text
 	}
 	switch {
+	case r.final:
+		return "the source refuses some messages, because of their size or their content"
 	case r.status == http.StatusTooManyRequests || r.status >= 500:
 		return fmt.Sprintf("the source is out of order or has too much to do (status %d)%s", r.status, tryAgain)
 	case r.status == 0:

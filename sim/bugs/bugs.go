@@ -38,8 +38,8 @@ type Bug struct {
 	Also []string
 	// Scenario is the name of the scenario of package sim that shows it, if drawn ones seldom do.
 	Scenario string
-	// Test is the name of the test that finds it instead of the simulator, which would need too many seeds. Such a bug has no
-	// Rule.
+	// Test is the name of the test that finds it instead of the simulator, which would need too many seeds. Such a bug
+	// has no Rule.
 	Test string
 	// Package is the folder of the Test: that of the first hunk, unless the header says "Test: NAME in FOLDER".
 	Package string
