@@ -55,6 +55,9 @@ func (m *movingQueues) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		answer["QueueUrl"] = "http://" + r.Host + "/1/" + name
 	case action == "ListDeadLetterSourceQueues" && name == "dead":
 		answer["queueUrls"] = []string{"http://" + r.Host + "/1/done"}
+	case request.Attributes["ChasquiSourceLook"] != "":
+		m.sources[name] = regexp.MustCompile(`"looked":\d+`).ReplaceAllString(source,
+			`"looked":`+request.Attributes["ChasquiSourceLook"])
 	case action == "SetQueueAttributes" && request.Attributes["ChasquiSourceUrl"] == "":
 		m.sources[name] = ""
 	case action == "GetQueueAttributes" && source != "":
@@ -108,6 +111,25 @@ func TestTheEndOfAMove(t *testing.T) {
 	} {
 		require.Equal(t, code, codeOf(run(strings.Fields(command), io.Discard, io.Discard, nil)), command)
 	}
+}
+
+// The counts of an old FIFO queue include markers, so its move ends only after a look without them.
+func TestTheEndOfAMoveWithMarkers(t *testing.T) {
+	source := func(idle time.Duration, more string) string {
+		return fmt.Sprintf(`{"url":"u","inFlight":3,"looked":0,"idleSinceMs":%d%s}`, time.Now().Add(-idle).UnixMilli(), more)
+	}
+	server := httptest.NewServer(&movingQueues{sources: map[string]string{
+		"empty.fifo": source(time.Hour, `,"empty":true`), "held.fifo": source(time.Hour, ""),
+		"used.fifo": source(time.Minute, `,"empty":true`), "denied.fifo": source(time.Hour, `,"empty":true,"trouble":"denied"`),
+	}})
+	defer server.Close()
+	t.Setenv("CHASQUI_ENDPOINT", server.URL)
+	shown := runCommand(t, "move")
+	require.Regexp(t, `held.fifo .* if the old queue has only markers`, shown)
+	require.Regexp(t, `denied.fifo .* Until then: denied`, shown)
+	require.Regexp(t, `^ended +empty.fifo\ngoes on +held.fifo +the old queue has messages that are no markers.*\n`+
+		`goes on +used.fifo +the old queue has messages or markers.*\nended +denied.fifo\n`,
+		runCommand(t, "move end empty.fifo held.fifo used.fifo denied.fifo"))
 }
 
 // linkingQueues is a service that notes when a queue begins to fetch messages before another one knows its dead-letter
@@ -258,21 +280,11 @@ func TestQueuesMoveWhileTheyAreUsed(t *testing.T) {
 	}
 
 	// The way back.
-	does("move end orders -c new --force")
-	root, err := os.ReadFile(filepath.Join(old.Data, "root-key"))
-	require.NoError(t, err)
-	may := keyIn(string(root))
-	toOld := func(queue string) string {
-		return " -c new ChasquiPushFormat=sqs ChasquiPushKey=" + may[0] + ":" + may[1] + " ChasquiPushUrl=http://" +
-			old.Listen + "/000000000000/" + queue
-	}
-	does("queue set orders" + toOld("orders"))
-	// The last long poll of the move may hide what comes to the old orders, for two minutes.
-	does("queue create returns -c old")
-	does("queue create returns" + toOld("returns"))
-	does("msg send returns -c new back")
+	does("msg send orders -c new back")
+	require.Regexp(t, `^goes back +orders +1 messages are left here`,
+		does("move back orders --to old -c new --key-file="+key))
 	require.Eventually(t, func() bool {
-		return strings.Contains(does("msg receive returns -c old --wait 20s --delete"), "back")
+		return strings.Contains(does("msg receive orders -c old --wait 20s --delete"), "back")
 	}, patience, time.Millisecond)
 	require.Contains(t, runCommand(t, start+" --prefix=orders"), "refused  orders ")
 }

@@ -2,7 +2,14 @@
 
 package queues
 
-import "chasqui/cmd/chasqui/commands/access"
+import (
+	"context"
+	"time"
+
+	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/commands/access"
+	"chasqui/frontend/source"
+)
 
 // MoveCommand are the commands that lead through a move of queues from another service while programs use them.
 type MoveCommand struct {
@@ -11,6 +18,7 @@ type MoveCommand struct {
 	Status moveStatusCommand `cmd:"" default:"1" help:"Show how far queues are, and who still sends to the old ones."`
 	Start  moveStartCommand  `cmd:"" help:"Take over the queues of another service, and fetch their messages from now on."`
 	End    moveEndCommand    `cmd:"" help:"Fetch no more messages for queues whose old queue is no longer used."`
+	Back   moveBackCommand   `cmd:"" help:"Give the messages of queues back to the old service, from now on."`
 }
 
 // Help is shown by chasqui move --help.
@@ -24,8 +32,47 @@ Examples:
 
     chasqui move start --from old --key-file fetch-key
     chasqui move
-    chasqui move end orders invoices`
+    chasqui move end orders invoices
+    chasqui move back orders --to old --key-file fetch-key`
 }
 
 // The attributes of a queue whose messages are fetched from another one.
-const sourceAttribute, sourceKeyAttribute = ourPrefix + "SourceUrl", ourPrefix + "SourceKey"
+const (
+	sourceAttribute, sourceKeyAttribute  = ourPrefix + "SourceUrl", ourPrefix + "SourceKey"
+	sourceRegionAttribute, lookAttribute = ourPrefix + "SourceRegion", ourPrefix + "SourceLook"
+)
+
+// storedKey returns the access key for the old service that is stored with the queues. The one of the context may have
+// more rights than chasqui needs, so it must be named.
+func storedKey(g *cli.Global, old *access.Service, file, rights string) (id, secret string, err error) {
+	if file == "" && old.AccessKey != access.AnyKey {
+		return "", "", cli.Misused("--key-file is missing: chasqui stores a key, with which it moves the messages. Make "+
+			"one that has only the rights to %s", rights)
+	}
+	if file == "" { // the service takes any
+		return access.AnyKey, access.AnyKey, nil
+	}
+	key, err := access.ReadKey(g, file)
+	if err != nil {
+		return "", "", err
+	}
+	return key.ID, key.Secret, nil
+}
+
+// withRegion adds the region of the old service as an attribute, unless the URL of its queue implies it.
+func withRegion(attributes map[string]string, name string, old *access.Service, url string) map[string]string {
+	if old.Region != source.RegionIn(url) {
+		attributes[name] = old.Region
+	}
+	return attributes
+}
+
+// sleep waits for a time, unless ctx ends.
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}

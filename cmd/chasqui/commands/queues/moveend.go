@@ -7,11 +7,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-
-	"github.com/aws/aws-sdk-go-v2/service/sqs"
+	"strconv"
+	"time"
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
+	"chasqui/frontend/source"
 	"chasqui/node"
 )
 
@@ -25,6 +26,9 @@ type moveEndCommand struct {
 func (*moveEndCommand) Help() string {
 	return `A move ends when the old queue has had no arrivals, and no visible, delayed or in-flight messages, for five minutes. Otherwise the
 command says what is missing, and ends the other moves. "chasqui move start" resumes a move that ended too early.
+
+The old queue of a FIFO queue has markers while producers send here. The command lets the markers pause, and ends the move when it
+sees the old queue empty. Messages that are sent here wait meanwhile: up to 90 seconds, beside the delay of the old queue.
 
 Examples:
 
@@ -70,7 +74,7 @@ func (c *moveEndCommand) Run(g *cli.Global, m *MoveCommand) error {
 		node.NewTasks(ctx).Each("end moves", changesAtOnce, func(first int) {
 			for i := first; i < len(names); i += changesAtOnce {
 				if !moves[i].Ended {
-					moves[i] = c.end(ctx, connection, names[i])
+					moves[i] = endMove(ctx, connection, names[i], c.Force)
 				}
 			}
 		})
@@ -103,23 +107,57 @@ func (c *moveEndCommand) Run(g *cli.Global, m *MoveCommand) error {
 	return err
 }
 
-// end ends the move of a queue, or says why it goes on. If the queue has no source, its move has ended before.
-func (c *moveEndCommand) end(ctx context.Context, connection *access.Connection, name string) endedMove {
+// endMove ends the move of a queue, or says why it goes on. If the queue has no source, its move has ended before.
+func endMove(ctx context.Context, connection *access.Connection, name string, force bool) endedMove {
 	url, err := connection.QueueMeant(ctx, name)
 	if err != nil {
 		return endedMove{Name: name, err: err}
 	}
 	q, err := lookAtMove(ctx, connection, *url)
 	switch {
-	case err != nil || q.Source.URL == "":
-	case !q.MayEnd && !c.Force:
+	case err != nil || q.Source.URL == "" || force:
+	case !q.MayEnd:
 		err = errors.New(q.Obstacle)
-	default:
-		none := map[string]string{sourceAttribute: "", sourceKeyAttribute: ""}
-		if _, err = connection.SetQueueAttributes(ctx, &sqs.SetQueueAttributesInput{QueueUrl: url, Attributes: none}); err !=
-			nil {
-			err = connection.Explain("change queue "+q.Name, err)
-		}
+	case q.Source.needsLook(q.now):
+		err = awaitEmpty(ctx, connection, &q)
+	}
+	if err == nil && q.Source.URL != "" {
+		err = change(ctx, connection, q.URL, map[string]string{sourceAttribute: "", sourceKeyAttribute: ""})
 	}
 	return endedMove{Name: q.Name, Ended: err == nil, err: err}
+}
+
+// change sets attributes of a queue.
+func change(ctx context.Context, c *access.Connection, url string, attributes map[string]string) error {
+	return setAttributes(ctx, c, &appliedQueue{Name: access.QueueName(url), url: &url}, attributes)
+}
+
+// lookAnswerTime is how long a frontend may need to begin a look, and to tell its result.
+const lookAnswerTime = time.Minute
+
+// awaitEmpty lets the markers of a FIFO queue pause, and returns an error unless its source is empty then.
+func awaitEmpty(ctx context.Context, c *access.Connection, q *movingQueue) error {
+	asked := max(q.now.Unix(), q.Source.Looked+1)
+	if err := change(ctx, c, q.URL, map[string]string{lookAttribute: strconv.FormatInt(asked, 10)}); err != nil {
+		return err
+	}
+	for {
+		latest, err := lookAtMove(ctx, c, q.URL)
+		switch s := &latest.Source; {
+		case err != nil:
+			return err
+		case s.URL != q.Source.URL || s.Looked > asked:
+			return errors.New("another command has changed the move meanwhile")
+		case s.Looked == asked && s.Empty:
+			return nil
+		case s.Looked == asked:
+			return errors.New(cmp.Or(s.Trouble, "the old queue has messages that are no markers: a producer sends there, "+
+				"or a consumer there holds them until their visibility timeout ends"))
+		case latest.now.Sub(q.now) > source.LookTimeMax+lookAnswerTime:
+			return errors.New("no frontend has looked at the old queue: see chasqui status")
+		}
+		if err := sleep(ctx, time.Second); err != nil {
+			return err
+		}
+	}
 }

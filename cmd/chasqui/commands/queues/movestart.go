@@ -3,14 +3,19 @@
 package queues
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
+
+	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/cmd/chasqui/queuefile"
+	"chasqui/frontend/source"
 )
 
 type moveStartCommand struct {
@@ -25,7 +30,8 @@ func (*moveStartCommand) Help() string {
 	return `Missing queues are created with the attributes, policies, tags and dead-letter queues of the old ones. Queues that are here already
 keep their settings. To replace the stored key, repeat the command with another --key-file.
 
-FIFO queues are created too, but without --fifo their messages are not fetched. Exit code 8 means that there are such queues.
+FIFO queues are created too, but without --fifo their messages are not fetched. A policy is not copied if it would deny
+the requests of all programs here. Exit code 8 means that there are such queues.
 
 Examples:
 
@@ -43,30 +49,44 @@ func (c *moveStartCommand) Run(g *cli.Global, m *MoveCommand) error {
 		return cli.Misused("--from %s: %s is also the service that is to get the queues: name another with -c", c.From,
 			old.Endpoint)
 	}
-	key, err := c.key(g, old)
+	id, secret, err := storedKey(g, old, c.KeyFile, "ReceiveMessage, DeleteMessage and GetQueueAttributes")
 	if err != nil {
 		return err
 	}
 	ctx, release := cli.UntilSignal()
 	defer release()
-	there := old.Connect(0)
-	exported, err := readQueues(ctx, g, there, c.Prefix)
-	if err == nil {
-		err = exported.warn(g)
-	}
+	exported, err := readQueues(ctx, g, old.Connect(0), c.Prefix)
 	if err != nil {
 		return err
 	}
 	if len(exported.exported) == 0 {
-		return cli.NotFound("%s has no queues whose names begin with %q", old.Endpoint, c.Prefix)
+		return errors.Join(exported.warn(g), cli.NotFound("%s has no queues whose names begin with %q", old.Endpoint,
+			c.Prefix))
 	}
 	file, err := queuefile.Join([]*queuefile.File{{Queues: exported.exported}})
 	if err != nil {
 		return err
 	}
 	here := m.Connect(0)
-	queues, err := c.takeOver(ctx, there, here, file.Queues, key)
+	queues, err := c.takeOver(ctx, old, here, file.Queues, id+":"+secret)
 	if err != nil {
+		return err
+	}
+	var withoutPolicy []string
+	for i := range queues {
+		q := &queues[i]
+		warnings, lacks := q.checkPolicy(strings.HasPrefix(m.Endpoint, "https:"))
+		if lacks {
+			withoutPolicy = append(withoutPolicy, q.Name)
+		}
+		if len(q.fetches) > 0 {
+			warnings = append(warnings, risksOf(&file.Queues[i])...)
+		}
+		for _, text := range warnings {
+			exported.warnings[text] = append(exported.warnings[text], q.Name)
+		}
+	}
+	if err := exported.warn(g); err != nil {
 		return err
 	}
 	carryOut(ctx, here, queues)
@@ -79,6 +99,10 @@ func (c *moveStartCommand) Run(g *cli.Global, m *MoveCommand) error {
 	if err == nil && exported.refused != nil {
 		err = cli.Incomplete("queues or tags are missing, because %s refused to show them", old.Endpoint)
 	}
+	if err == nil && len(withoutPolicy) > 0 {
+		err = cli.Incomplete("messages move, but these queues lack their policy: %s. Correct it, and set it with "+
+			"chasqui queue set", someOf(withoutPolicy))
+	}
 	if fifo := ordered(queues); len(fifo) > 0 && !c.FIFO && ctx.Err() == nil {
 		err = errors.Join(err, cli.Incomplete("messages of FIFO queues are fetched only with --fifo: %s. Stop their "+
 			"consumers at the old service first, so that the order holds", someOf(fifo)))
@@ -86,33 +110,37 @@ func (c *moveStartCommand) Run(g *cli.Global, m *MoveCommand) error {
 	return err
 }
 
-// key returns the access key that is stored with the queues. The one of the context may have more rights than chasqui
-// needs, so it must be named.
-func (c *moveStartCommand) key(g *cli.Global, old *access.Service) (string, error) {
-	if c.KeyFile == "" && old.AccessKey != access.AnyKey {
-		return "", cli.Misused("--key-file is missing: chasqui stores a key, with which it fetches the messages. Make one " +
-			"that has only the rights to ReceiveMessage, DeleteMessage and GetQueueAttributes")
+const (
+	// receivesLeast is the least maxReceiveCount of an old queue that a failure or two do not use up.
+	receivesLeast = 3
+	// retentionLeast is the least retention of an old queue, in seconds, in which a message can be fetched twice.
+	retentionLeast = 300
+)
+
+// risksOf returns warnings about an old queue that may lose a message if a frontend dies while it fetches.
+func risksOf(old *queuefile.Queue) (warnings []string) {
+	if dead := old.DeadLetter; dead != nil && dead.Name != "" && dead.MaxReceives < receivesLeast {
+		warnings = append(warnings, fmt.Sprintf("maxReceiveCount is below %d at the old service, and each fetch counts "+
+			"there. If a frontend dies, a message may become a dead letter, and later ones overtake it. Raise it there",
+			receivesLeast))
 	}
-	if c.KeyFile == "" { // the service takes any
-		return access.AnyKey + ":" + access.AnyKey, nil
+	if seconds, err := strconv.Atoi(old.Attributes["MessageRetentionPeriod"]); err == nil && seconds < retentionLeast {
+		warnings = append(warnings, fmt.Sprintf("MessageRetentionPeriod is below %d seconds at the old service. If a "+
+			"frontend dies, a message may expire before it is fetched again. Raise it there", retentionLeast))
 	}
-	key, err := access.ReadKey(g, c.KeyFile)
-	if err != nil {
-		return "", err
-	}
-	return key.ID + ":" + key.Secret, nil
+	return warnings
 }
 
 // takeOver compares queues of another service with those that are here, and gives each a source. What is wrong with one
 // stands in its Error, and does not stop the others.
-func (c *moveStartCommand) takeOver(ctx context.Context, there, here *access.Connection, old []queuefile.Queue,
-	key string) ([]appliedQueue, error) {
-	queues, names := make([]appliedQueue, len(old)), make([]string, len(old))
+func (c *moveStartCommand) takeOver(ctx context.Context, from *access.Service, here *access.Connection,
+	old []queuefile.Queue, key string) ([]appliedQueue, error) {
+	there, queues, names := from.Connect(0), make([]appliedQueue, len(old)), make([]string, len(old))
 	for i := range old {
 		names[i] = old[i].Name
 	}
 	err := access.ForEach(ctx, names, func(ctx context.Context, i int) (err error) {
-		queues[i], err = c.takeOne(ctx, there, here, &old[i], key)
+		queues[i], err = c.takeOne(ctx, from, there, here, &old[i], key)
 		if cli.ExitCode(err, 0) == cli.ExitUnavailable || errors.Is(err, context.Canceled) {
 			return err
 		}
@@ -124,11 +152,15 @@ func (c *moveStartCommand) takeOver(ctx context.Context, there, here *access.Con
 	return queues, err
 }
 
-func (c *moveStartCommand) takeOne(ctx context.Context, there, here *access.Connection, old *queuefile.Queue,
-	key string) (q appliedQueue, err error) {
+func (c *moveStartCommand) takeOne(ctx context.Context, from *access.Service, there, here *access.Connection,
+	old *queuefile.Queue, key string) (q appliedQueue, err error) {
 	q.Name = old.Name
-	delete(old.Attributes, sourceAttribute) // that of another chasqui
+	delete(old.Attributes, sourceAttribute) // those of another chasqui
+	delete(old.Attributes, sourceRegionAttribute)
 	moves := old.Source == "" && (c.FIFO || !strings.HasSuffix(old.Name, fifoEnd))
+	if why := source.NoMarkers(old.Attributes); moves && why != "" && strings.HasSuffix(old.Name, fifoEnd) {
+		return q, errors.New("the order cannot be kept, because of the old queue: " + why)
+	}
 	if moves {
 		if old.Attributes[sourceAttribute], err = there.SourceURL(ctx, old.Name); err != nil {
 			return q, err
@@ -143,16 +175,37 @@ func (c *moveStartCommand) takeOne(ctx context.Context, there, here *access.Conn
 		return q, err
 	}
 	if moves {
-		q.fetches = map[string]string{sourceKeyAttribute: key}
-		if url, ok := q.left.Attributes[sourceAttribute]; ok {
+		url := old.Attributes[sourceAttribute]
+		q.fetches = withRegion(map[string]string{sourceKeyAttribute: key}, sourceRegionAttribute, from, url)
+		if _, isNew := q.left.Attributes[sourceAttribute]; isNew {
 			q.fetches[sourceAttribute] = url
 			delete(q.left.Attributes, sourceAttribute)
+		}
+		if err := q.checkRegion(ctx, here, url, from.Region); err != nil {
+			return q, err
 		}
 		if q.State == stateSame { // no command can see whether the queue has this key
 			q.State, q.Changes = stateChange, []queuefile.Difference{{What: sourceKeyAttribute, To: "as given"}}
 		}
 	}
 	return q, nil
+}
+
+// checkRegion returns an error if the queue fetches from a URL in another region. A region that is left from an earlier
+// source is replaced.
+func (q *appliedQueue) checkRegion(ctx context.Context, here *access.Connection, url, region string) error {
+	if q.url == nil {
+		return nil
+	}
+	has, err := here.Attributes(ctx, q.url, types.QueueAttributeNameAll)
+	switch stored := cmp.Or(has[sourceRegionAttribute], source.RegionIn(url)); {
+	case err != nil || stored == region:
+		return err
+	case has[sourceAttribute] != "":
+		return fmt.Errorf("it has another source, %s in the region %s: end that move first", url, stored)
+	}
+	q.fetches[sourceRegionAttribute] = region
+	return nil
 }
 
 // delayPolicies lets a queue be created without its policies, which follow: they may name accounts and users that are

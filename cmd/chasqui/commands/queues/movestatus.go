@@ -55,6 +55,8 @@ type movingQueue struct {
 	// MayEnd says that nothing has used the old queue for the quietPeriod. Otherwise Obstacle says what is missing.
 	MayEnd   bool   `json:"may_end"`
 	Obstacle string `json:"obstacle,omitempty"`
+
+	now time.Time // at the service
 }
 
 // queueSource is what chasqui tells of a queue's source, in the attribute ChasquiConsumers.
@@ -69,6 +71,10 @@ type queueSource struct {
 	QuietSinceMs  int64          `json:"quietSinceMs"`
 	Trouble       string         `json:"trouble"`
 	Senders       []sourceSender `json:"senders"`
+	// These are for the source of a FIFO queue, whose counts include markers (frontend/source/look.go).
+	IdleSinceMs int64 `json:"idleSinceMs,omitempty"`
+	Looked      int64 `json:"looked,omitempty"`
+	Empty       bool  `json:"empty,omitempty"`
 }
 
 type sourceSender struct {
@@ -140,8 +146,8 @@ func lookAtMove(ctx context.Context, c *access.Connection, url string) (q moving
 			return q, fmt.Errorf("read the source of queue %s: %w", q.Name, err)
 		}
 	}
-	now, _ := middleware.GetServerTime(got.ResultMetadata) // the clock by which the source is quiet
-	q.Obstacle = q.Source.obstacle(now)
+	q.now, _ = middleware.GetServerTime(got.ResultMetadata) // the clock by which the source is quiet
+	q.Obstacle = q.Source.obstacle(q.now)
 	if q.Source.URL = got.Attributes[sourceAttribute]; q.Source.URL != "" && q.Obstacle == "" {
 		q.Obstacle, err = deadLettersMayCome(ctx, c, &url)
 	}
@@ -170,21 +176,46 @@ func deadLettersMayCome(ctx context.Context, c *access.Connection, url *string) 
 
 // obstacle says why the move should not end yet. It is "" if it may.
 func (s *queueSource) obstacle(now time.Time) string {
-	quiet := now.Sub(time.UnixMilli(s.QuietSinceMs)).Truncate(time.Second)
+	since := cmp.Or(s.IdleSinceMs, s.QuietSinceMs)
+	quiet := now.Sub(time.UnixMilli(since)).Truncate(time.Second)
 	switch {
 	case s.URL == "":
 		return "not known yet: look again in a minute"
+	case s.needsLook(now):
 	case s.Trouble != "":
 		return s.Trouble
-	case s.Visible+s.InFlight+s.Delayed > 0:
+	case s.Visible+s.InFlight+s.Delayed > 0 && s.IdleSinceMs == 0:
 		return "the old queue has messages"
-	case s.QuietSinceMs == 0:
+	case s.Visible+s.InFlight+s.Delayed > 0:
+		return fmt.Sprintf("the old queue has messages or markers, and must be unused for %s",
+			cli.ShortDuration(quietPeriod))
+	case since == 0:
 		return "messages arrive"
 	case quiet < quietPeriod:
 		return fmt.Sprintf("unused for %s, which must be %s", cli.ShortDuration(max(0, quiet)),
 			cli.ShortDuration(quietPeriod))
 	}
 	return ""
+}
+
+// needsLook reports whether no message has come for the quietPeriod, but the source has had markers meanwhile, or
+// refuses them.
+func (s *queueSource) needsLook(now time.Time) bool {
+	isOld := func(ms int64) bool { return ms != 0 && now.Sub(time.UnixMilli(ms)) >= quietPeriod }
+	return isOld(s.IdleSinceMs) && (!isOld(s.QuietSinceMs) || s.Trouble != "")
+}
+
+// mayEnd says in words whether the move may end.
+func (q *movingQueue) mayEnd() string {
+	switch {
+	case q.Obstacle != "":
+		return q.Obstacle
+	case !q.Source.needsLook(q.now):
+		return "yes"
+	case q.Source.Trouble != "":
+		return "if the old queue is empty. Until then: " + q.Source.Trouble
+	}
+	return "if the old queue has only markers, which move end checks"
 }
 
 // moveTables returns the lines of a table of queues, and of one of those who send to the old ones.
@@ -198,7 +229,7 @@ func moveTables(w io.Writer, queues []movingQueue) []string {
 		q := &queues[i]
 		s := &q.Source
 		rows = append(rows, []string{q.Name, strconv.Itoa(s.Visible), strconv.Itoa(s.InFlight), strconv.Itoa(s.Delayed),
-			strconv.FormatUint(s.Fetched, 10), perSecond(s.PerSecond), cmp.Or(q.Obstacle, "yes")})
+			strconv.FormatUint(s.Fetched, 10), perSecond(s.PerSecond), q.mayEnd()})
 		for _, from := range s.Senders {
 			senders = append(senders, []string{cli.Printable(from.SenderID), q.Name, perSecond(from.PerSecond),
 				cli.TimeFor(w, time.UnixMilli(from.LastMs))})

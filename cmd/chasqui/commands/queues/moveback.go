@@ -1,0 +1,278 @@
+//go:build !wasip1
+
+package queues
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws/middleware"
+	"github.com/aws/aws-sdk-go-v2/service/sqs"
+	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
+
+	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/commands/access"
+	"chasqui/metadata/catalog"
+	"chasqui/node"
+)
+
+// A FIFO queue here may have messages that were fetched from the old one. If their producer still sends there, they are
+// older than what the old queue has, and must not be sent behind that. So they go back only if no producer uses the old
+// queue. Otherwise consumers take them here first. Each step follows from what the queues show, so the command can be
+// interrupted and repeated.
+
+type moveBackCommand struct {
+	Queue   []string `arg:"" help:"Names or URLs of the queues." complete:"queue"`
+	To      string   `help:"Context of the old service." required:"" placeholder:"CONTEXT" complete:"context"`
+	KeyFile string   `help:"File with the access key that chasqui stores, to send the messages. It needs the rights to SendMessage and GetQueueAttributes." type:"path" placeholder:"FILE"`
+	FIFO    bool     `name:"fifo" help:"Give the messages of FIFO queues back too. Their consumers must have stopped here, or the order is lost."`
+	Force   bool     `help:"Give messages of FIFO queues back although they may lose their order."`
+}
+
+// Help is shown by chasqui move back --help.
+func (*moveBackCommand) Help() string {
+	return `The command ends the move, and lets each queue give its messages to the old queue of its name, also those that it gets later.
+Then consumers change their endpoint, and then the producers.
+
+A FIFO queue goes back in steps. Run the command while its consumers still work here, and do what it says. Exit code 8 means that a
+step is left.
+
+Examples:
+
+    chasqui move back orders invoices --to old --key-file fetch-key
+    chasqui move back payments.fifo --to old --key-file fetch-key --fifo`
+}
+
+const (
+	// lastPollTime is how long after the end of a move its last long poll may still take messages at the old queue.
+	lastPollTime = 25 * time.Second
+	// ageMargin covers the rounding of ages and times to seconds, and clocks that differ.
+	ageMargin = 5 * time.Second
+)
+
+// returningQueue is a queue that was to go back.
+type returningQueue struct {
+	Name string `json:"name"`
+	// Forwards says that the queue gives its messages to the old one. Left is how many it still has.
+	Forwards bool   `json:"forwards"`
+	Left     int    `json:"left"`
+	Error    string `json:"error,omitempty"`
+	err      error
+
+	url, oldURL string
+	unused      bool // this command has found that no producer uses the old queue
+}
+
+// wayBack is one run of the command.
+type wayBack struct {
+	*moveBackCommand
+	old *access.Service
+	// there has the key of the context, and stored the one that chasqui gets.
+	here, there, stored *access.Connection
+	key                 string
+}
+
+// Run lets queues give their messages back.
+func (c *moveBackCommand) Run(g *cli.Global, m *MoveCommand) error {
+	old, err := m.Other(g, c.To)
+	if err != nil {
+		return err
+	}
+	if old.Endpoint == m.Endpoint {
+		return cli.Misused("--to %s: %s is also the service that has the queues: name another with -c", c.To, old.Endpoint)
+	}
+	keyed := *old
+	if keyed.AccessKey, keyed.SecretKey, err = storedKey(g, old, c.KeyFile, "SendMessage and GetQueueAttributes"); err !=
+		nil {
+		return err
+	}
+	ctx, release := cli.UntilSignal()
+	defer release()
+	w := &wayBack{moveBackCommand: c, old: old, here: m.Connect(0), there: old.Connect(0), stored: keyed.Connect(0),
+		key: keyed.AccessKey + ":" + keyed.SecretKey}
+	queues := make([]returningQueue, len(c.Queue))
+	for i, name := range c.Queue {
+		queues[i].Name = name
+	}
+	for _, step := range []func(context.Context, *returningQueue) error{w.check, w.endFetch, w.forward} {
+		node.NewTasks(ctx).Each("move back", changesAtOnce, func(first int) {
+			for i := first; i < len(queues); i += changesAtOnce {
+				if q := &queues[i]; q.err == nil {
+					q.err = step(ctx, q)
+				}
+			}
+		})
+	}
+	return showWayBack(g, m.Output, queues)
+}
+
+func showWayBack(g *cli.Global, form string, queues []returningQueue) error {
+	var rows [][]string
+	var first error
+	left := 0
+	for i := range queues {
+		q := &queues[i]
+		if q.Forwards = q.err == nil; !q.Forwards {
+			first, left, q.Error = cmp.Or(first, q.err), left+1, q.err.Error()
+			rows = append(rows, []string{"stays", q.Name, q.Error})
+			continue
+		}
+		next := "Change the endpoint of consumers, and then of producers"
+		if strings.HasSuffix(q.Name, fifoEnd) {
+			next = "Start consumers at the old service. Stop each producer, and start it there when no message is left here"
+		}
+		rows = append(rows, []string{"goes back", q.Name, fmt.Sprintf("%d messages are left here. %s", q.Left, next)})
+	}
+	err := cli.Show(g.Stdout, form, map[string]any{"queues": queues}, nil, rows)
+	if err == nil && left > 0 {
+		err = fmt.Errorf("%d of %d queues do not go back yet. The first: %w", left, len(queues), first)
+	}
+	return err
+}
+
+// shown is what a service shows of a queue.
+type shown struct {
+	attributes map[string]string
+	// unchanged is the time since the last change of an attribute.
+	unchanged time.Duration
+}
+
+func show(ctx context.Context, c *access.Connection, url string, more ...types.QueueAttributeName) (shown, error) {
+	got, err := c.GetQueueAttributes(ctx, &sqs.GetQueueAttributesInput{QueueUrl: &url,
+		AttributeNames: append(more, types.QueueAttributeNameAll)})
+	if err != nil {
+		return shown{}, c.Explain(access.QueueName(url), err)
+	}
+	s := shown{attributes: got.Attributes}
+	now, _ := middleware.GetServerTime(got.ResultMetadata)
+	s.unchanged = now.Sub(time.Unix(int64(s.number("LastModifiedTimestamp")), 0))
+	return s, nil
+}
+
+// number returns an attribute, or 0 if the queue does not have it.
+func (s shown) number(name string) int {
+	n, _ := strconv.Atoi(s.attributes[name])
+	return n
+}
+
+func (s shown) visible() int  { return s.number("ApproximateNumberOfMessages") }
+func (s shown) delayed() int  { return s.number("ApproximateNumberOfMessagesDelayed") }
+func (s shown) inFlight() int { return s.number("ApproximateNumberOfMessagesNotVisible") }
+func (s shown) all() int      { return s.visible() + s.delayed() + s.inFlight() }
+
+const pushAttribute, ageOfOldestAttribute = ourPrefix + "PushUrl", ourPrefix + "AgeOfOldestMessage"
+
+// both returns what the queue here and the old one show.
+func (w *wayBack) both(ctx context.Context, q *returningQueue) (here, old shown, err error) {
+	if here, err = show(ctx, w.here, q.url, ageOfOldestAttribute); err != nil {
+		return here, old, err
+	}
+	if old, err = show(ctx, w.stored, q.oldURL); err != nil {
+		err = fmt.Errorf("at the old service, with the key to store: %w", err)
+	}
+	return here, old, err
+}
+
+// check finds both queues, and returns an error if messages could not go back. It changes nothing.
+func (w *wayBack) check(ctx context.Context, q *returningQueue) error {
+	url, err := w.here.QueueMeant(ctx, q.Name)
+	if err != nil {
+		return err
+	}
+	q.url, q.Name = *url, access.QueueName(*url)
+	if q.oldURL, err = w.there.SourceURL(ctx, q.Name); err != nil {
+		return fmt.Errorf("at the old service: %w", err)
+	}
+	here, old, err := w.both(ctx, q)
+	pushed := catalog.Attributes{VisibilityTimeout: here.number("VisibilityTimeout")}
+	denied := denials(old.attributes[policyAttribute], access.AccountInARN(old.attributes["QueueArn"]), q.Name, true)
+	switch a := here.attributes; {
+	case err != nil:
+		return err
+	case a[pushAttribute] != "" && a[pushAttribute] != q.oldURL:
+		return fmt.Errorf(`it pushes its messages elsewhere: set its %s to "" first`, pushAttribute)
+	case a[ourPrefix+"Paused"] == "true":
+		return errors.New("it is paused, so no message would leave it: chasqui queue resume")
+	case a[ourPrefix+"Delivery"] == catalog.DeliverAtMostOnce:
+		return errors.New("it delivers at most once, so each send that fails would lose a message: let consumers empty it")
+	case pushed.PushSeconds() < 1:
+		return errors.New("its VisibilityTimeout is too short for a send to the old queue: set it to 30 seconds")
+	case old.attributes[sourceAttribute] != "" || old.attributes[ourPrefix+"PushFormat"] == catalog.PushSQS &&
+		old.attributes[pushAttribute] != "":
+		return errors.New("the old queue fetches or forwards messages itself: end that first")
+	case slices.ContainsFunc(denied, func(d denial) bool { return d.sends && d.everyone }):
+		return errors.New("the policy of the old queue denies all sends: remove this Deny first")
+	}
+	return nil
+}
+
+// endFetch ends the move here, if it goes on.
+func (w *wayBack) endFetch(ctx context.Context, q *returningQueue) error {
+	here, old, err := w.both(ctx, q)
+	if err != nil || here.attributes[sourceAttribute] == "" {
+		return err
+	}
+	if strings.HasSuffix(q.Name, fifoEnd) && !w.Force {
+		if q.unused = endMove(ctx, w.here, q.url, false).Ended; q.unused {
+			return nil
+		}
+		// The end frees the messages that wait here, and those of a producer that has come here may be at the old queue.
+		if here.delayed() > 0 && old.visible()+old.delayed() > 0 || old.visible() > 0 && !w.FIFO {
+			return cli.Incomplete("the old queue has messages that may be older than those that are sent here. Repeat the " +
+				"command when they are fetched: chasqui move shows how far that is")
+		}
+	}
+	return endMove(ctx, w.here, q.url, true).err
+}
+
+// forward lets the queue give its messages to the old one, unless they would lose their order.
+func (w *wayBack) forward(ctx context.Context, q *returningQueue) error {
+	here, old, err := w.both(ctx, q)
+	begun := here.attributes[pushAttribute] != ""
+	if err == nil && !begun && here.unchanged < lastPollTime {
+		if err = sleep(ctx, lastPollTime-max(0, here.unchanged)); err == nil {
+			here, old, err = w.both(ctx, q)
+		}
+	}
+	if err == nil && !begun && strings.HasSuffix(q.Name, fifoEnd) {
+		err = w.checkOrder(q, here, old)
+	}
+	if err != nil {
+		return err
+	}
+	q.Left = here.all()
+	return change(ctx, w.here, q.url, withRegion(map[string]string{pushAttribute: q.oldURL,
+		ourPrefix + "PushFormat": catalog.PushSQS, ourPrefix + "PushKey": w.key, ourPrefix + "PushSecret": ""},
+		ourPrefix+"PushRegion", w.old, q.oldURL))
+}
+
+// checkOrder returns the step that is left before a FIFO queue without a source can give its messages back.
+//
+// The end of the move has changed an attribute. So no message that has come since the last change was fetched. And no
+// consumer has used the old queue since, so it has all that was sent there.
+func (w *wayBack) checkOrder(q *returningQueue, here, old shown) error {
+	noneFetched := here.all() == 0 ||
+		time.Duration(here.number(ageOfOldestAttribute))*time.Second+ageMargin <= here.unchanged
+	switch {
+	case w.Force:
+		return nil
+	case !noneFetched && old.all() > 0:
+		return cli.Incomplete("messages here may be older than those at the old queue. Let the consumers here take " +
+			"them, and repeat the command")
+	case !noneFetched && !q.unused && here.unchanged < quietPeriod:
+		return cli.Incomplete("messages here would come too late if a producer still sends to the old queue. Let the "+
+			"consumers here take them, or repeat the command in %s", cli.ShortDuration(quietPeriod-here.unchanged))
+	case !w.FIFO:
+		return cli.Incomplete("stop its consumers here, and repeat the command with --fifo")
+	case here.inFlight() > 0:
+		return cli.Incomplete("consumers here hold %d messages. Stop them, and repeat the command when these messages "+
+			"are deleted or visible", here.inFlight())
+	}
+	return nil
+}

@@ -1,0 +1,96 @@
+//go:build !wasip1
+
+package queues
+
+import (
+	"encoding/json"
+	"regexp"
+	"slices"
+	"strconv"
+
+	"chasqui/cmd/chasqui/queuefile"
+	"chasqui/frontend/policy"
+)
+
+// A Deny in the policy of an old queue may be right there, and stop all programs here: it closes the old queue at the
+// end of a move, or admits only a network of AWS. Such a policy is not copied. To leave out only the Deny could open
+// the queue to all whom the rest allows.
+
+const policyAttribute = "Policy"
+
+// ofAWS matches condition keys that no request here has, or has only after a step of the operator.
+var ofAWS = regexp.MustCompile(`(?i)"aws:(SourceVpc|Vpc|Ec2Instance|(Principal|Resource)Org|SecureTransport)\w*"`)
+
+// denial is a statement that denies an ordinary program of the queue's account to send, receive or delete.
+type denial struct {
+	sends    bool   // it denies sends
+	everyone bool   // it has no exceptions
+	key      string // a condition key that ofAWS matches, "" if it has none
+}
+
+// denials returns those of a queue's policy. secure says that programs use TLS.
+func denials(text, account, queue string, secure bool) (found []denial) {
+	var document struct {
+		Version   json.RawMessage `json:",omitempty"`
+		Statement json.RawMessage
+	}
+	if json.Unmarshal([]byte(text), &document) != nil {
+		return nil // there is none, or the service will refuse it
+	}
+	var statements []json.RawMessage
+	if json.Unmarshal(document.Statement, &statements) != nil {
+		statements = []json.RawMessage{document.Statement}
+	}
+	own := []*policy.Policy{policy.Load(`{"Statement":{"Effect":"Allow","Action":"*","Resource":"*"}}`, policy.OfUser)}
+	for _, document.Statement = range statements {
+		one, err := json.Marshal(document)
+		var parts struct{ Condition, NotPrincipal json.RawMessage }
+		if err != nil || json.Unmarshal(document.Statement, &parts) != nil {
+			continue
+		}
+		denies := func(action string) bool {
+			return !policy.Decide(policy.Load(string(one), policy.OfQueue), own, &policy.Request{
+				Principal: policy.Principal{Account: account, User: "any-program"}, Action: action, Account: account,
+				Queue: queue, Context: func(key string) []string {
+					return map[string][]string{"aws:securetransport": {strconv.FormatBool(secure)}}[key]
+				}}).Allowed
+		}
+		if slices.ContainsFunc([]string{"SendMessage", "ReceiveMessage", "DeleteMessage"}, denies) {
+			found = append(found, denial{sends: denies("SendMessage"), key: ofAWS.FindString(string(parts.Condition)),
+				everyone: parts.Condition == nil && parts.NotPrincipal == nil})
+		}
+	}
+	return found
+}
+
+// checkPolicy keeps a policy from being copied that would stop the programs here. lacks says that the queue needs one
+// all the same.
+func (q *appliedQueue) checkPolicy(secure bool) (warnings []string, lacks bool) {
+	const account, notCopied = "000000000000", "the policy is not copied, because "
+	var why, doubt string
+	for _, d := range denials(q.policies.InAccount(account).Attributes[policyAttribute], account, q.Name, secure) {
+		switch {
+		case d.key != "":
+			why, lacks = notCopied+"its Deny with "+d.key+" would meet the requests of all programs here", true
+		case lacks:
+		case d.sends && q.url != nil:
+			why = notCopied + "it denies sends, and the queue here may be in use. If it needs one, set it with queue set"
+		case d.everyone:
+			why, lacks = notCopied+"its Deny would meet the requests of all programs here", true
+		default:
+			doubt = "the policy denies requests of all but some callers. Check that it names the programs here"
+		}
+	}
+	if why == "" && doubt == "" {
+		return nil, false
+	}
+	if why == "" {
+		return []string{doubt}, false
+	}
+	delete(q.policies.Attributes, policyAttribute)
+	q.Changes = slices.DeleteFunc(q.Changes, func(d queuefile.Difference) bool { return d.What == policyAttribute })
+	if q.State == stateChange && len(q.Changes)+len(q.fetches) == 0 {
+		q.State = stateSame
+	}
+	return []string{why}, lacks
+}
