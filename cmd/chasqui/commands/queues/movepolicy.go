@@ -65,10 +65,13 @@ func denials(text, account, queue string, secure bool) (found []denial) {
 
 // checkPolicy keeps a policy from being copied that would stop the programs here. lacks says that the queue needs one
 // all the same.
-func (q *appliedQueue) checkPolicy(secure bool) (warnings []string, lacks bool) {
+func (q *appliedQueue) checkPolicy(old *queuefile.Queue, secure bool) (warnings []string, lacks bool) {
 	const account, notCopied = "000000000000", "the policy is not copied, because "
+	if q.policies.Attributes[policyAttribute] == "" {
+		return nil, false
+	}
 	var why, doubt string
-	for _, d := range denials(q.policies.InAccount(account).Attributes[policyAttribute], account, q.Name, secure) {
+	for _, d := range denials(old.InAccount(account).Attributes[policyAttribute], account, q.Name, secure) {
 		switch {
 		case d.key != "":
 			why, lacks = notCopied+"its Deny with "+d.key+" would meet the requests of all programs here", true

@@ -75,7 +75,7 @@ func (c *moveStartCommand) Run(g *cli.Global, m *MoveCommand) error {
 	var withoutPolicy []string
 	for i := range queues {
 		q := &queues[i]
-		warnings, lacks := q.checkPolicy(strings.HasPrefix(m.Endpoint, "https:"))
+		warnings, lacks := q.checkPolicy(&file.Queues[i], strings.HasPrefix(m.Endpoint, "https:"))
 		if lacks {
 			withoutPolicy = append(withoutPolicy, q.Name)
 		}
