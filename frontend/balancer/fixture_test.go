@@ -7,28 +7,52 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"net/netip"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"chasqui/frontend/proxyheader"
 	"chasqui/node"
-	"chasqui/node/real"
+	"chasqui/node/nodetest"
 )
 
 const patience = time.Minute // the longest wait for events that should take milliseconds
 
+// newHost returns a host on a network of its own, for a test in virtual time.
 func newHost(t *testing.T) node.Host {
 	t.Helper()
-	host, err := real.New(real.Options{Name: t.Name(), LogOutput: io.Discard})
+	return nodetest.MemoryHost(t, "host", new(nodetest.MemoryNetwork))
+}
+
+// startHTTP starts an HTTP server on listener, with TLS if encrypted is true.
+func startHTTP(t *testing.T, listener net.Listener, handler http.Handler, encrypted bool) *httptest.Server {
+	server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: handler}}
+	if encrypted {
+		server.StartTLS()
+	} else {
+		server.Start()
+	}
+	t.Cleanup(func() {
+		server.CloseClientConnections()
+		server.Close()
+	})
+	return server
+}
+
+// listen listens on a free port.
+func listen(t *testing.T, host node.Host) net.Listener {
+	t.Helper()
+	listener, err := host.Network.Listen("127.0.0.1:0")
 	require.NoError(t, err)
-	t.Cleanup(host.Tasks.Stop)
-	return host
+	return listener
 }
 
 // fakeFrontend answers health checks. On other connections it sends back every line, with its name and a colon before
@@ -47,9 +71,7 @@ type fakeFrontend struct {
 
 func startFrontend(t *testing.T, host node.Host, name string) *fakeFrontend {
 	t.Helper()
-	listener, err := host.Network.Listen("127.0.0.1:0")
-	require.NoError(t, err)
-	f := &fakeFrontend{name: name, host: host, listener: listener}
+	f := &fakeFrontend{name: name, host: host, listener: listen(t, host)}
 	f.run(t)
 	return f
 }
@@ -187,16 +209,27 @@ func decision(v view) step {
 func startServing(t *testing.T, host node.Host, cfg Config, healthy int) *Balancer {
 	t.Helper()
 	b := start(t, host, cfg, nil)
-	eventually(t, "the balancer serves", func() bool {
-		n, _ := b.Counts()
-		return addressOf(b) != nil && n == healthy
-	})
+	eventually(t, "the balancer serves", serves(b, healthy))
 	return b
 }
 
+func serves(b *Balancer, healthy int) func() bool {
+	return func() bool {
+		n, _ := b.Counts()
+		return addressOf(b) != nil && n == healthy
+	}
+}
+
+// eventually lets virtual time pass until condition holds. It asks only while all other goroutines wait.
 func eventually(t *testing.T, what string, condition func() bool) {
 	t.Helper()
-	require.Eventually(t, condition, patience, time.Millisecond, what)
+	for began := time.Now(); ; time.Sleep(time.Millisecond) {
+		synctest.Wait()
+		if condition() {
+			return
+		}
+		require.Less(t, time.Since(began), patience, what)
+	}
 }
 
 // client is a connection through a balancer.

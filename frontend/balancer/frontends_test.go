@@ -55,7 +55,7 @@ func TestFrontendsComeAndGo(t *testing.T) {
 		b, err := newBalancer(newHost(t), cfg, nil)
 		require.NoError(t, err)
 		defer b.host.Tasks.Stop()
-		b.host.Tasks.Go("follow", b.follow) // without a VIP: time would stand still while somebody waits for clients
+		b.host.Tasks.Go("follow", b.follow)
 		after := func(d time.Duration, known map[string]time.Duration, err error, want ...string) {
 			t.Helper()
 			directory.answers(known, err)
@@ -105,54 +105,62 @@ func TestFrontendsSurviveAMetadataOutage(t *testing.T) {
 }
 
 func TestAHealthyFrontendIsNotForgotten(t *testing.T) {
-	host := newHost(t)
-	f := startFrontend(t, host, "a")
-	b := startServing(t, host, testConfig(f), 1)
-	b.update(map[string]time.Duration{f.address(): time.Hour}, nil, time.Second)
-	require.Equal(t, 1, b.FrontendCount())
-	b.update(map[string]time.Duration{}, silences(map[string]time.Duration{f.address(): LockedOut}), time.Second)
-	require.Zero(t, b.FrontendCount())
+	synctest.Test(t, func(t *testing.T) {
+		host := newHost(t)
+		f := startFrontend(t, host, "a")
+		b := startServing(t, host, testConfig(f), 1)
+		b.update(map[string]time.Duration{f.address(): time.Hour}, nil, time.Second)
+		require.Equal(t, 1, b.FrontendCount())
+		b.update(map[string]time.Duration{}, silences(map[string]time.Duration{f.address(): LockedOut}), time.Second)
+		require.Zero(t, b.FrontendCount())
+	})
 }
 
 // The directory names a frontend that is locked out for some minutes.
 func TestALockedOutFrontendIsForgottenOnce(t *testing.T) {
-	cfg, host := testConfig(), newHost(t)
-	cfg.Frontends = []string{"one:1"}
-	var log bytes.Buffer
-	host.Log = slog.New(slog.NewTextHandler(&log, nil))
-	b, err := newBalancer(host, cfg, nil)
-	require.NoError(t, err)
-	for range 3 {
-		b.update(map[string]time.Duration{}, silences(map[string]time.Duration{"one:1": LockedOut}), time.Second)
-		require.Zero(t, b.FrontendCount())
-	}
-	require.Equal(t, 1, strings.Count(log.String(), "frontend is forgotten"))
+	synctest.Test(t, func(t *testing.T) {
+		cfg, host := testConfig(), newHost(t)
+		cfg.Frontends = []string{"one:1"}
+		var log bytes.Buffer
+		host.Log = slog.New(slog.NewTextHandler(&log, nil))
+		b, err := newBalancer(host, cfg, nil)
+		require.NoError(t, err)
+		for range 3 {
+			b.update(map[string]time.Duration{}, silences(map[string]time.Duration{"one:1": LockedOut}), time.Second)
+			require.Zero(t, b.FrontendCount())
+		}
+		require.Equal(t, 1, strings.Count(log.String(), "frontend is forgotten"))
+	})
 }
 
 func TestClientsOfAFrontendThatIsForgottenGoToAnother(t *testing.T) {
-	host := newHost(t)
-	a, other := startFrontend(t, host, "a"), startFrontend(t, host, "b")
-	b := startServing(t, host, testConfig(a), 1)
-	c := connect(t, host, b)
-	c.send("x")
-	require.Equal(t, "a:x", c.receive())
-	b.addFrontend(other.address())
-	eventually(t, "the new frontend is checked", func() bool { n, _ := b.Counts(); return n == 2 })
-	b.pool.remove(a.address())
-	c.requireClosed()
-	c = connect(t, host, b)
-	c.send("x")
-	require.Equal(t, "b:x", c.receive())
-	require.Equal(t, 1, b.FrontendCount())
+	synctest.Test(t, func(t *testing.T) {
+		host := newHost(t)
+		a, other := startFrontend(t, host, "a"), startFrontend(t, host, "b")
+		b := startServing(t, host, testConfig(a), 1)
+		c := connect(t, host, b)
+		c.send("x")
+		require.Equal(t, "a:x", c.receive())
+		b.addFrontend(other.address())
+		eventually(t, "the new frontend is checked", func() bool { n, _ := b.Counts(); return n == 2 })
+		b.pool.remove(a.address())
+		c.requireClosed()
+		c = connect(t, host, b)
+		c.send("x")
+		require.Equal(t, "b:x", c.receive())
+		require.Equal(t, 1, b.FrontendCount())
+	})
 }
 
 func TestAFrontendCanBeRemovedDuringItsCheck(t *testing.T) {
-	cfg := testConfig()
-	cfg.Frontends = []string{"one:1"}
-	b, err := newBalancer(newHost(t), cfg, nil)
-	require.NoError(t, err)
-	one := b.pool.upstreams[0]
-	b.pool.remove(one.address)
-	b.report(one, nil)
-	require.Zero(t, b.pool.size())
+	synctest.Test(t, func(t *testing.T) {
+		cfg := testConfig()
+		cfg.Frontends = []string{"one:1"}
+		b, err := newBalancer(newHost(t), cfg, nil)
+		require.NoError(t, err)
+		one := b.pool.upstreams[0]
+		b.pool.remove(one.address)
+		b.report(one, nil)
+		require.Zero(t, b.pool.size())
+	})
 }

@@ -10,9 +10,11 @@ import (
 	"os/exec"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"chasqui/node/nodetest"
 	"chasqui/node/real"
 )
 
@@ -35,7 +37,8 @@ func TestLimitedBalancer(t *testing.T) {
 	require.NoError(t, err)
 	cfg := testConfig()
 	cfg.Frontends = []string{frontend}
-	b := startServing(t, host, cfg, 1)
+	b := start(t, host, cfg, nil)
+	require.Eventually(t, serves(b, 1), patience, time.Millisecond)
 	fmt.Println(addressOf(b), b.ConnectionsMax())
 	_, err = io.Copy(io.Discard, os.Stdin)
 	require.NoError(t, err)
@@ -61,9 +64,10 @@ func startLimited(t *testing.T, frontend *fakeFrontend) (address string, connect
 	return address, connectionsMax
 }
 
-// A balancer that has as many connections as it can serve refuses more. The others are not disturbed.
+// A balancer that has as many connections as it can serve refuses more. The others are not disturbed. The
+// kernel sets the limit, so this test has a real process, real TCP and real time.
 func TestMoreConnectionsThanDescriptors(t *testing.T) {
-	host := newHost(t)
+	host := nodetest.RealHost(t)
 	frontend := startFrontend(t, host, "one")
 	address, connectionsMax := startLimited(t, frontend)
 	require.Greater(t, connectionsMax, openFilesOfChild/4, "a connection takes two descriptors")
@@ -89,12 +93,13 @@ func TestMoreConnectionsThanDescriptors(t *testing.T) {
 	requireRefusal(t, dial(t, host, address))
 
 	require.NoError(t, served[0].conn.Close())
-	eventually(t, "there is room again", func() bool {
+	require.Eventually(t, func() bool {
 		c := dial(t, host, address)
 		c.send("z")
 		line, err := c.in.ReadString('\n')
 		return err == nil && line == "one:z\n"
-	})
+	}, patience, time.Millisecond, "there is room again")
+	requireAnswerAfterLast(t, served[1])
 }
 
 // requireRefusal sends a request and requires the answer that the service is busy.

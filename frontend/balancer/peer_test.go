@@ -3,6 +3,7 @@ package balancer
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -41,23 +42,25 @@ func (p process) stop() {
 }
 
 func TestAPairOverTheNetwork(t *testing.T) {
-	host := newHost(t)
-	primaryConfig, secondaryConfig := pairConfigs(t, host)
-	a, b := freeAddress(t, host), freeAddress(t, host)
-	primary := startProcess(t, host, primaryConfig, a, b)
-	eventually(t, "the primary holds", holds(primary.balancer))
-	secondary := startProcess(t, host, secondaryConfig, b, a)
-	eventually(t, "they hear each other", func() bool {
-		return only(secondary.balancer).view().condition == peerAnswers && only(primary.balancer).view().condition ==
-			peerAnswers
-	})
-	require.False(t, holding(secondary.balancer))
-	primary.stop()
-	eventually(t, "the secondary takes over", holds(secondary.balancer))
+	synctest.Test(t, func(t *testing.T) {
+		host := newHost(t)
+		primaryConfig, secondaryConfig := pairConfigs(t, host)
+		a, b := freeAddress(t, host), freeAddress(t, host)
+		primary := startProcess(t, host, primaryConfig, a, b)
+		eventually(t, "the primary holds", holds(primary.balancer))
+		secondary := startProcess(t, host, secondaryConfig, b, a)
+		eventually(t, "they hear each other", func() bool {
+			return only(secondary.balancer).view().condition == peerAnswers && only(primary.balancer).view().condition ==
+				peerAnswers
+		})
+		require.False(t, holding(secondary.balancer))
+		primary.stop()
+		eventually(t, "the secondary takes over", holds(secondary.balancer))
 
-	returned := startProcess(t, host, primaryConfig, a, b)
-	eventually(t, "the primary hears of the holder", func() bool { return only(returned.balancer).view().peer.Holding })
-	require.False(t, holding(returned.balancer))
+		returned := startProcess(t, host, primaryConfig, a, b)
+		eventually(t, "the primary hears of the holder", func() bool { return only(returned.balancer).view().peer.Holding })
+		require.False(t, holding(returned.balancer))
+	})
 }
 
 func TestStatesOnTheWire(t *testing.T) {

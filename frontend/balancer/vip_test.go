@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -41,11 +42,10 @@ func (l *link) Ping(_ context.Context, self State) (State, error) {
 	return state, nil
 }
 
-// freeAddress returns an address on which nobody listens. In theory another process may take it before it is used.
+// freeAddress returns an address on which nobody listens.
 func freeAddress(t *testing.T, host node.Host) string {
 	t.Helper()
-	listener, err := host.Network.Listen("127.0.0.1:0")
-	require.NoError(t, err)
+	listener := listen(t, host)
 	defer listener.Close()
 	return listener.Addr().String()
 }
@@ -63,106 +63,114 @@ func pairConfigs(t *testing.T, host node.Host) (primary, secondary Config) {
 func holds(b *Balancer) func() bool { return func() bool { return holding(b) } }
 
 func TestTheSecondaryTakesOverAndKeepsTheVIP(t *testing.T) {
-	host := newHost(t)
-	primaryConfig, secondaryConfig := pairConfigs(t, host)
-	primaryConfig.PingInterval, secondaryConfig.PingInterval = DefaultConfig().PingInterval, DefaultConfig().PingInterval
-	var toPrimary, toSecondary link
+	synctest.Test(t, func(t *testing.T) {
+		host := newHost(t)
+		primaryConfig, secondaryConfig := pairConfigs(t, host)
+		primaryConfig.PingInterval, secondaryConfig.PingInterval = DefaultConfig().PingInterval, DefaultConfig().PingInterval
+		var toPrimary, toSecondary link
 
-	secondary, err := newBalancer(host, secondaryConfig, &toPrimary)
-	require.NoError(t, err)
-	toSecondary.peer.Store(secondary)
-	primary, err := newBalancer(host, primaryConfig, &toSecondary)
-	require.NoError(t, err)
-	toPrimary.peer.Store(primary)
-	primary.Start()
-	defer primary.Stop()
-	eventually(t, "the primary takes the free VIP", holds(primary))
-	secondary.Start()
-	defer secondary.Stop()
-	eventually(t, "the secondary knows it", func() bool { return only(secondary).view().peer.Holding })
+		secondary, err := newBalancer(host, secondaryConfig, &toPrimary)
+		require.NoError(t, err)
+		toSecondary.peer.Store(secondary)
+		primary, err := newBalancer(host, primaryConfig, &toSecondary)
+		require.NoError(t, err)
+		toPrimary.peer.Store(primary)
+		primary.Start()
+		defer primary.Stop()
+		eventually(t, "the primary takes the free VIP", holds(primary))
+		secondary.Start()
+		defer secondary.Stop()
+		eventually(t, "the secondary knows it", func() bool { return only(secondary).view().peer.Holding })
 
-	// The primary dies: it no longer answers, and the system closes its listener.
-	toPrimary.peer.Store(nil)
-	toSecondary.cut.Store(true)
-	primary.Stop()
-	toPrimary.missed.Store(0)
-	eventually(t, "the secondary takes over", holds(secondary))
-	require.LessOrEqual(t, int(toPrimary.missed.Load()), secondaryConfig.SilentAfter, "pings until then")
-	eventually(t, "its frontend is checked", func() bool { n, _ := secondary.Counts(); return n == 1 })
-	c := connect(t, host, secondary)
-	c.send("hello")
-	require.Equal(t, "one:hello", c.receive())
+		// The primary dies: it no longer answers, and the system closes its listener.
+		toPrimary.peer.Store(nil)
+		toSecondary.cut.Store(true)
+		primary.Stop()
+		toPrimary.missed.Store(0)
+		eventually(t, "the secondary takes over", holds(secondary))
+		require.LessOrEqual(t, int(toPrimary.missed.Load()), secondaryConfig.SilentAfter, "pings until then")
+		eventually(t, "its frontend is checked", func() bool { n, _ := secondary.Counts(); return n == 1 })
+		c := connect(t, host, secondary)
+		c.send("hello")
+		require.Equal(t, "one:hello", c.receive())
 
-	// The primary returns. It learns that the secondary holds the VIP, and stands by.
-	var fromReturned link
-	fromReturned.peer.Store(secondary)
-	returned, err := newBalancer(host, primaryConfig, &fromReturned)
-	require.NoError(t, err)
-	toPrimary.peer.Store(returned)
-	returned.Start()
-	defer returned.Stop()
-	eventually(t, "they hear each other", func() bool {
-		return only(returned).view().condition == peerAnswers && only(secondary).view().condition == peerAnswers
+		// The primary returns. It learns that the secondary holds the VIP, and stands by.
+		var fromReturned link
+		fromReturned.peer.Store(secondary)
+		returned, err := newBalancer(host, primaryConfig, &fromReturned)
+		require.NoError(t, err)
+		toPrimary.peer.Store(returned)
+		returned.Start()
+		defer returned.Stop()
+		eventually(t, "they hear each other", func() bool {
+			return only(returned).view().condition == peerAnswers && only(secondary).view().condition == peerAnswers
+		})
+		require.Equal(t, stay, decision(only(returned).view()))
+		require.Equal(t, stay, decision(only(secondary).view()))
+		require.False(t, holding(returned))
+		c.send("no interruption")
+		require.Equal(t, "one:no interruption", c.receive())
 	})
-	require.Equal(t, stay, decision(only(returned).view()))
-	require.Equal(t, stay, decision(only(secondary).view()))
-	require.False(t, holding(returned))
-	c.send("no interruption")
-	require.Equal(t, "one:no interruption", c.receive())
 }
 
 // The pings are rare, so the secondary can only have been told.
 func TestABalancerThatStopsHandsTheVIPOver(t *testing.T) {
-	host := newHost(t)
-	primaryConfig, secondaryConfig := pairConfigs(t, host)
-	var toPrimary, toSecondary link
-	primary, err := newBalancer(host, primaryConfig, &toSecondary)
-	require.NoError(t, err)
-	toPrimary.peer.Store(primary)
-	secondaryConfig.PingInterval = time.Hour
-	secondary, err := newBalancer(host, secondaryConfig, &toPrimary)
-	require.NoError(t, err)
-	toSecondary.peer.Store(secondary)
-	primary.Start()
-	defer primary.Stop()
-	eventually(t, "the primary takes the free VIP", holds(primary))
-	secondary.Start()
-	defer secondary.Stop()
-	eventually(t, "the secondary knows it", func() bool { return only(secondary).view().peer.Holding })
+	synctest.Test(t, func(t *testing.T) {
+		host := newHost(t)
+		primaryConfig, secondaryConfig := pairConfigs(t, host)
+		var toPrimary, toSecondary link
+		primary, err := newBalancer(host, primaryConfig, &toSecondary)
+		require.NoError(t, err)
+		toPrimary.peer.Store(primary)
+		secondaryConfig.PingInterval = time.Hour
+		secondary, err := newBalancer(host, secondaryConfig, &toPrimary)
+		require.NoError(t, err)
+		toSecondary.peer.Store(secondary)
+		primary.Start()
+		defer primary.Stop()
+		eventually(t, "the primary takes the free VIP", holds(primary))
+		secondary.Start()
+		defer secondary.Stop()
+		eventually(t, "the secondary knows it", func() bool { return only(secondary).view().peer.Holding })
 
-	primary.Stop()
-	eventually(t, "the secondary takes over", holds(secondary))
+		primary.Stop()
+		eventually(t, "the secondary takes over", holds(secondary))
+	})
 }
 
 func TestASilentPeerThatStillListensKeepsTheVIP(t *testing.T) {
-	host := newHost(t)
-	primaryConfig, secondaryConfig := pairConfigs(t, host)
-	primary := start(t, host, primaryConfig, nil)
-	eventually(t, "the primary holds", holds(primary))
+	synctest.Test(t, func(t *testing.T) {
+		host := newHost(t)
+		primaryConfig, secondaryConfig := pairConfigs(t, host)
+		primary := start(t, host, primaryConfig, nil)
+		eventually(t, "the primary holds", holds(primary))
 
-	var toPrimary link
-	toPrimary.cut.Store(true)
-	secondary := start(t, host, secondaryConfig, &toPrimary)
-	eventually(t, "the secondary tries in vain", func() bool {
-		v := only(secondary)
-		v.mu.Lock()
-		defer v.mu.Unlock()
-		return errors.Is(v.claimError, node.ErrAddressInUse)
+		var toPrimary link
+		toPrimary.cut.Store(true)
+		secondary := start(t, host, secondaryConfig, &toPrimary)
+		eventually(t, "the secondary tries in vain", func() bool {
+			v := only(secondary)
+			v.mu.Lock()
+			defer v.mu.Unlock()
+			return errors.Is(v.claimError, node.ErrAddressInUse)
+		})
+		require.False(t, holding(secondary))
+		primary.Stop()
+		eventually(t, "and gets the VIP once it is free", holds(secondary))
 	})
-	require.False(t, holding(secondary))
-	primary.Stop()
-	eventually(t, "and gets the VIP once it is free", holds(secondary))
 }
 
 func TestTheSecondaryTakesAVIPItsPrimaryLeavesFree(t *testing.T) {
-	host := newHost(t)
-	primaryConfig, secondaryConfig := pairConfigs(t, host)
-	var toPrimary link
-	primary, err := newBalancer(host, primaryConfig, nil) // answers, but is not started and so never claims
-	require.NoError(t, err)
-	toPrimary.peer.Store(primary)
-	secondary := start(t, host, secondaryConfig, &toPrimary)
-	eventually(t, "the secondary claims after its wait", holds(secondary))
+	synctest.Test(t, func(t *testing.T) {
+		host := newHost(t)
+		primaryConfig, secondaryConfig := pairConfigs(t, host)
+		var toPrimary link
+		primary, err := newBalancer(host, primaryConfig, nil) // answers, but is not started and so never claims
+		require.NoError(t, err)
+		toPrimary.peer.Store(primary)
+		secondary := start(t, host, secondaryConfig, &toPrimary)
+		eventually(t, "the secondary claims after its wait", holds(secondary))
+	})
 }
 
 // On two machines both balancers may hold the VIP while they do not hear each other. As soon as a message gets
@@ -177,39 +185,44 @@ func TestAVIPHeldTwiceIsReleasedByTheSecondary(t *testing.T) {
 		{"only the secondary's questions arrive", false, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			host := newHost(t)
-			primaryConfig, secondaryConfig := pairConfigs(t, host)
-			primaryConfig.VIP.Address, secondaryConfig.VIP.Address = "127.0.0.1:0", "127.0.0.1:0" // two machines
-			var toPrimary, toSecondary link
-			toPrimary.cut.Store(true)
-			toSecondary.cut.Store(true)
-			machine := &countingAddresses{Addresses: host.Addresses}
-			host.Addresses = machine
-			primary := start(t, host, primaryConfig, &toSecondary)
-			host.Addresses = machine.Addresses
-			secondary := start(t, host, secondaryConfig, &toPrimary)
-			toPrimary.peer.Store(primary)
-			toSecondary.peer.Store(secondary)
-			eventually(t, "both hold", func() bool { return holding(primary) && holding(secondary) })
-			eventually(t, "the address is announced", func() bool { return machine.announced.Load() == announceTimes })
-			eventually(t, "its frontend is checked", func() bool { n, _ := primary.Counts(); return n == 1 })
-			user := connect(t, host, primary)
-			user.send("before")
-			require.Equal(t, "one:before", user.receive())
+			synctest.Test(t, func(t *testing.T) {
+				host := newHost(t)
+				primaryConfig, secondaryConfig := pairConfigs(t, host)
+				primaryConfig.VIP.Address, secondaryConfig.VIP.Address = "127.0.0.1:0", "127.0.0.1:0" // two machines
+				// Their rounds do not fall together. A secondary that releases the address while it answers a ping says that
+				// it does not hold the address, and the primary then has no reason to announce itself again.
+				secondaryConfig.PingInterval += time.Microsecond
+				var toPrimary, toSecondary link
+				toPrimary.cut.Store(true)
+				toSecondary.cut.Store(true)
+				machine := &countingAddresses{Addresses: host.Addresses}
+				host.Addresses = machine
+				primary := start(t, host, primaryConfig, &toSecondary)
+				host.Addresses = machine.Addresses
+				secondary := start(t, host, secondaryConfig, &toPrimary)
+				toPrimary.peer.Store(primary)
+				toSecondary.peer.Store(secondary)
+				eventually(t, "both hold", func() bool { return holding(primary) && holding(secondary) })
+				eventually(t, "the address is announced", func() bool { return machine.announced.Load() == announceTimes })
+				eventually(t, "its frontend is checked", func() bool { n, _ := primary.Counts(); return n == 1 })
+				user := connect(t, host, primary)
+				user.send("before")
+				require.Equal(t, "one:before", user.receive())
 
-			toSecondary.cut.Store(!c.healPrimaryToSecondary)
-			toPrimary.cut.Store(!c.healBackwards)
-			eventually(t, "the secondary releases", func() bool { return !holding(secondary) })
-			require.True(t, holding(primary))
-			eventually(t, "the primary announces itself again", func() bool {
-				return machine.announced.Load() == 2*announceTimes
+				toSecondary.cut.Store(!c.healPrimaryToSecondary)
+				toPrimary.cut.Store(!c.healBackwards)
+				eventually(t, "the secondary releases", func() bool { return !holding(secondary) })
+				require.True(t, holding(primary))
+				eventually(t, "the primary announces itself again", func() bool {
+					return machine.announced.Load() == 2*announceTimes
+				})
+				require.True(t, holding(primary))
+				user.send("after")
+				require.Equal(t, "one:after", user.receive())
+				again := connect(t, host, primary)
+				again.send("hello")
+				require.Equal(t, "one:hello", again.receive())
 			})
-			require.True(t, holding(primary))
-			user.send("after")
-			require.Equal(t, "one:after", user.receive())
-			again := connect(t, host, primary)
-			again.send("hello")
-			require.Equal(t, "one:hello", again.receive())
 		})
 	}
 }
@@ -222,99 +235,107 @@ func (f peerFunc) Ping(_ context.Context, self State) (State, error) { return f(
 // Clients follow whoever announced the address last. If that was the peer, and it falls silent, they must hear of the
 // one that is left.
 func TestAVIPIsAnnouncedAgainWhenItsOtherHolderFallsSilent(t *testing.T) {
-	host := newHost(t)
-	config, _ := pairConfigs(t, host)
-	config.VIP.Address = "127.0.0.1:0"
-	machine := &countingAddresses{Addresses: host.Addresses}
-	host.Addresses = machine
-	var heard atomic.Bool
-	primary := start(t, host, config, peerFunc(func(State) (State, error) {
-		if heard.Load() {
-			return State{ID: "balancer-2", Priority: Secondary, Holding: true}, nil
-		}
-		return State{}, errors.New("no answer")
-	}))
-	eventually(t, "the address is announced", func() bool { return machine.announced.Load() == announceTimes })
-	heard.Store(true)
-	eventually(t, "the peer is heard", func() bool {
-		v := primary.vips[config.VIP.Name]
-		v.mu.Lock()
-		defer v.mu.Unlock()
-		return v.contested
+	synctest.Test(t, func(t *testing.T) {
+		host := newHost(t)
+		config, _ := pairConfigs(t, host)
+		config.VIP.Address = "127.0.0.1:0"
+		machine := &countingAddresses{Addresses: host.Addresses}
+		host.Addresses = machine
+		var heard atomic.Bool
+		primary := start(t, host, config, peerFunc(func(State) (State, error) {
+			if heard.Load() {
+				return State{ID: "balancer-2", Priority: Secondary, Holding: true}, nil
+			}
+			return State{}, errors.New("no answer")
+		}))
+		eventually(t, "the address is announced", func() bool { return machine.announced.Load() == announceTimes })
+		heard.Store(true)
+		eventually(t, "the peer is heard", func() bool {
+			v := primary.vips[config.VIP.Name]
+			v.mu.Lock()
+			defer v.mu.Unlock()
+			return v.contested
+		})
+		require.EqualValues(t, announceTimes, machine.announced.Load(),
+			"both hold the address, and each announcement breaks connections")
+		heard.Store(false)
+		eventually(t, "the address is announced again", func() bool { return machine.announced.Load() == 2*announceTimes })
 	})
-	require.EqualValues(t, announceTimes, machine.announced.Load(),
-		"both hold the address, and each announcement breaks connections")
-	heard.Store(false)
-	eventually(t, "the address is announced again", func() bool { return machine.announced.Load() == 2*announceTimes })
 }
 
 // A balancer that hears no other host is cut off itself. It must not attract clients, because it would not receive
 // their requests.
 func TestABalancerThatHearsNoHostDoesNotTakeTheVIP(t *testing.T) {
-	host := newHost(t)
-	frontend := startFrontend(t, host, "one")
-	cfg := testConfig(frontend)
-	cfg.CheckTimeout = 50 * time.Millisecond
-	var toPeer link
-	toPeer.cut.Store(true)
-	b := start(t, host, cfg, &toPeer)
-	eventually(t, "it hears a frontend and takes over from its silent peer", holds(b))
+	synctest.Test(t, func(t *testing.T) {
+		host := newHost(t)
+		frontend := startFrontend(t, host, "one")
+		cfg := testConfig(frontend)
+		cfg.CheckTimeout = 50 * time.Millisecond
+		var toPeer link
+		toPeer.cut.Store(true)
+		b := start(t, host, cfg, &toPeer)
+		eventually(t, "it hears a frontend and takes over from its silent peer", holds(b))
 
-	frontend.close()
-	eventually(t, "it hears nobody and lets go", func() bool { return !holding(b) })
-	missed := func() int { return missedBy(only(b)) }
-	before := missed()
-	eventually(t, "it has missed its peer for long", func() bool {
-		require.False(t, holding(b))
-		return missed() >= before+20
+		frontend.close()
+		eventually(t, "it hears nobody and lets go", func() bool { return !holding(b) })
+		missed := func() int { return missedBy(only(b)) }
+		before := missed()
+		eventually(t, "it has missed its peer for long", func() bool {
+			require.False(t, holding(b))
+			return missed() >= before+20
+		})
+
+		listener, err := host.Network.Listen(frontend.address())
+		require.NoError(t, err)
+		back := &fakeFrontend{name: "back", host: host, listener: listener}
+		back.sick.Store(true) // unhealthy, but it answers
+		back.run(t)
+		eventually(t, "it hears a frontend again", holds(b))
 	})
-
-	listener, err := host.Network.Listen(frontend.address())
-	require.NoError(t, err)
-	back := &fakeFrontend{name: "back", host: host, listener: listener}
-	back.sick.Store(true) // unhealthy, but it answers
-	back.run(t)
-	eventually(t, "it hears a frontend again", holds(b))
 }
 
 // The key of a balancer is revoked while its process goes on. Its peer does not hear it any more, and takes the virtual
 // IP.
 func TestABalancerThatIsLockedOutLeavesTheVIPToOthers(t *testing.T) {
-	host := newHost(t)
-	var toPeer link
-	toPeer.cut.Store(true)
-	b := start(t, host, testConfig(startFrontend(t, host, "one")), &toPeer)
-	eventually(t, "it takes over from its silent peer", holds(b))
-	toPeer.refuses.Store(true)
-	eventually(t, "it lets go", func() bool { return !holding(b) })
-	before := missedBy(only(b))
-	eventually(t, "it was refused for long", func() bool {
-		require.False(t, holding(b))
-		return missedBy(only(b)) >= before+20
+	synctest.Test(t, func(t *testing.T) {
+		host := newHost(t)
+		var toPeer link
+		toPeer.cut.Store(true)
+		b := start(t, host, testConfig(startFrontend(t, host, "one")), &toPeer)
+		eventually(t, "it takes over from its silent peer", holds(b))
+		toPeer.refuses.Store(true)
+		eventually(t, "it lets go", func() bool { return !holding(b) })
+		before := missedBy(only(b))
+		eventually(t, "it was refused for long", func() bool {
+			require.False(t, holding(b))
+			return missedBy(only(b)) >= before+20
+		})
+		toPeer.refuses.Store(false)
+		eventually(t, "it takes over from its silent peer again", holds(b))
 	})
-	toPeer.refuses.Store(false)
-	eventually(t, "it takes over from its silent peer again", holds(b))
 }
 
 // If a standby loses its peer and all frontends at the same moment, it was cut off itself. It must not claim the VIP
 // even once.
 func TestABalancerThatLosesAllHostsAtOnceDoesNotTakeTheVIP(t *testing.T) {
-	host := newHost(t)
-	frontend := startFrontend(t, host, "one")
-	cfg := testConfig(frontend)
-	cfg.ID, cfg.VIP.Priority, cfg.CheckTimeout = "balancer-2", Secondary, patience // one answer stays valid for long
-	peer := holder{holding: State{ID: "balancer-1", Priority: Primary, Holding: true}}
-	b := start(t, host, cfg, &peer)
-	eventually(t, "it hears both", func() bool {
-		n, _ := b.Counts()
-		return n == 1 && only(b).view().condition == peerAnswers
-	})
-	frontend.close()
-	eventually(t, "it hears no frontend", func() bool { n, _ := b.Counts(); return n == 0 })
-	peer.silent.Store(true)
-	eventually(t, "it has missed its peer for long", func() bool {
-		require.False(t, holding(b))
-		return missedBy(only(b)) > 10*cfg.SilentAfter
+	synctest.Test(t, func(t *testing.T) {
+		host := newHost(t)
+		frontend := startFrontend(t, host, "one")
+		cfg := testConfig(frontend)
+		cfg.ID, cfg.VIP.Priority, cfg.CheckTimeout = "balancer-2", Secondary, patience // one answer stays valid for long
+		peer := holder{holding: State{ID: "balancer-1", Priority: Primary, Holding: true}}
+		b := start(t, host, cfg, &peer)
+		eventually(t, "it hears both", func() bool {
+			n, _ := b.Counts()
+			return n == 1 && only(b).view().condition == peerAnswers
+		})
+		frontend.close()
+		eventually(t, "it hears no frontend", func() bool { n, _ := b.Counts(); return n == 0 })
+		peer.silent.Store(true)
+		eventually(t, "it has missed its peer for long", func() bool {
+			require.False(t, holding(b))
+			return missedBy(only(b)) > 10*cfg.SilentAfter
+		})
 	})
 }
 
@@ -338,18 +359,20 @@ func (a *countingAddresses) Announce(netip.Addr) error {
 }
 
 func TestABalancerThatCannotKeepTheAddressReleasesIt(t *testing.T) {
-	host := newHost(t)
-	machine := &countingAddresses{Addresses: host.Addresses}
-	host.Addresses = machine
-	b := startServing(t, host, testConfig(startFrontend(t, host, "one")), 1)
-	user := connect(t, host, b)
-	user.send("x")
-	require.Equal(t, "one:x", user.receive())
-	machine.lost.Store(true)
-	user.requireClosed()
-	eventually(t, "it has let go", func() bool { return !holding(b) })
-	machine.lost.Store(false)
-	eventually(t, "it has the address again", holds(b))
+	synctest.Test(t, func(t *testing.T) {
+		host := newHost(t)
+		machine := &countingAddresses{Addresses: host.Addresses}
+		host.Addresses = machine
+		b := startServing(t, host, testConfig(startFrontend(t, host, "one")), 1)
+		user := connect(t, host, b)
+		user.send("x")
+		require.Equal(t, "one:x", user.receive())
+		machine.lost.Store(true)
+		user.requireClosed()
+		eventually(t, "it has let go", func() bool { return !holding(b) })
+		machine.lost.Store(false)
+		eventually(t, "it has the address again", holds(b))
+	})
 }
 
 // missedBy returns how many pings in a row have had no answer.
@@ -383,24 +406,26 @@ func (c *leapingClock) Now() time.Time { return c.Clock.Now().Add(c.ahead) }
 // A balancer that was paused has not heard any host in the meantime. That does not mean that it is cut off, so it
 // keeps the VIP and its connections.
 func TestAPausedBalancerKeepsTheVIP(t *testing.T) {
-	host := newHost(t)
-	clock := &leapingClock{Clock: host.Clock}
-	host.Clock = clock
-	cfg := DefaultConfig()
-	cfg.ID, cfg.VIP, cfg.Frontends = "balancer-1", VIP{Address: "127.0.0.1:0", Priority: Primary}, []string{"127.0.0.1:1"}
-	b, err := newBalancer(host, cfg, &link{}) // it is not started: the test looks for it
-	require.NoError(t, err)
-	only(b).condition = peerSilent
-	only(b).view()
-	b.frontendAsked = clock.Now()
-	clock.ahead += time.Minute
-	require.True(t, only(b).view().paused)
-	for range 10 {
-		clock.ahead += time.Second
+	synctest.Test(t, func(t *testing.T) {
+		host := newHost(t)
+		clock := &leapingClock{Clock: host.Clock}
+		host.Clock = clock
+		cfg := DefaultConfig()
+		cfg.ID, cfg.VIP, cfg.Frontends = "balancer-1", VIP{Address: "127.0.0.1:0", Priority: Primary}, []string{"127.0.0.1:1"}
+		b, err := newBalancer(host, cfg, &link{}) // it is not started: the test looks for it
+		require.NoError(t, err)
+		only(b).condition = peerSilent
 		only(b).view()
-	}
-	seen := only(b).view()
-	require.True(t, seen.deaf && !seen.paused, "it has run for 10 seconds and heard no host")
+		b.frontendAsked = clock.Now()
+		clock.ahead += time.Minute
+		require.True(t, only(b).view().paused)
+		for range 10 {
+			clock.ahead += time.Second
+			only(b).view()
+		}
+		seen := only(b).view()
+		require.True(t, seen.deaf && !seen.paused, "it has run for 10 seconds and heard no host")
+	})
 }
 
 func TestConfigValidate(t *testing.T) {

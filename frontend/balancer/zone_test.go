@@ -4,6 +4,7 @@ import (
 	"net"
 	"net/netip"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -32,27 +33,29 @@ func TestFrontendsOfTheOwnZoneArePreferred(t *testing.T) {
 			chosen: []string{here, alsoHere}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			cfg := testConfig()
-			cfg.Zone, cfg.Frontends, cfg.UnhealthyAfter = "z1", []string{here, alsoHere, there}, 1
-			host := newHost(t)
-			p, clients := newPool(host.Log, cfg), places.New(host.Clock, 10)
-			for _, u := range p.upstreams {
-				p.report(u, nil)
-				p.note(u.address, zones[u.address], c.loads[u.address])
-			}
-			for _, u := range p.upstreams {
-				for _, address := range c.unhealthy {
-					if u.address == address {
-						p.report(u, errUnwell)
+			synctest.Test(t, func(t *testing.T) {
+				cfg := testConfig()
+				cfg.Zone, cfg.Frontends, cfg.UnhealthyAfter = "z1", []string{here, alsoHere, there}, 1
+				host := newHost(t)
+				p, clients := newPool(host.Log, cfg), places.New(host.Clock, 10)
+				for _, u := range p.upstreams {
+					p.report(u, nil)
+					p.note(u.address, zones[u.address], c.loads[u.address])
+				}
+				for _, u := range p.upstreams {
+					for _, address := range c.unhealthy {
+						if u.address == address {
+							p.report(u, errUnwell)
+						}
 					}
 				}
-			}
-			var chosen []string
-			for range c.chosen {
-				client, _ := net.Pipe()
-				chosen = append(chosen, p.acquire(p.open(client, clients.Take(netip.Prefix{}, nil), nil), nil).address)
-			}
-			require.Equal(t, c.chosen, chosen)
+				var chosen []string
+				for range c.chosen {
+					client, _ := net.Pipe()
+					chosen = append(chosen, p.acquire(p.open(client, clients.Take(netip.Prefix{}, nil), nil), nil).address)
+				}
+				require.Equal(t, c.chosen, chosen)
+			})
 		})
 	}
 }
