@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -64,66 +65,72 @@ var redrive = queue.Redrive{MaxReceives: 2, Target: queue.Target{Account: "1", N
 	SourceARN: "arn:aws:sqs:us-east-1:1:q"}
 
 func TestAMessageThatWasReceivedTooOftenMovesOnce(t *testing.T) {
-	c := newCluster(t, 3)
-	c.dead.failures = 1
-	c.configureWith(redrive)
-	c.send("host-0", "a", "b")
-	c.send("host-2", "c")
-	for range 2 * 3 { // from any host, and nobody deletes
-		c.receive("host-1", time.Millisecond)
-	}
-	nobody := func() bool {
-		result, err := c.try("host-1", queue.Command{Kind: queue.KindReceive, Receive: &queue.Receive{Max: 10,
-			VisibilityMs: 1}})
-		require.NoError(t, err)
-		require.Empty(t, result.Messages, "each was received twice")
-		return slices.Equal([]string{"a", "b", "c"}, c.dead.has()) && slices.Equal([]int{0, 0, 0}, c.counts())
-	}
-	require.Eventually(t, nobody, patience, 5*time.Millisecond)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		c.dead.failures = 1
+		c.configureWith(redrive)
+		c.send("host-0", "a", "b")
+		c.send("host-2", "c")
+		for range 2 * 3 { // from any host, and nobody deletes
+			c.receive("host-1", time.Millisecond)
+		}
+		nobody := func() bool {
+			result, err := c.try("host-1", queue.Command{Kind: queue.KindReceive, Receive: &queue.Receive{Max: 10,
+				VisibilityMs: 1}})
+			require.NoError(t, err)
+			require.Empty(t, result.Messages, "each was received twice")
+			return slices.Equal([]string{"a", "b", "c"}, c.dead.has()) && slices.Equal([]int{0, 0, 0}, c.counts())
+		}
+		eventually(t, nobody)
+	})
 }
 
 func TestConsumersGetBackWhatHasNoDeadLetterQueue(t *testing.T) {
-	c := newCluster(t, 1)
-	c.dead.missing = true
-	c.configureWith(redrive)
-	c.send("host-0", "a")
-	for range 2 {
-		c.receive("host-0", time.Millisecond)
-	}
-	body, _ := c.receive("host-0", time.Millisecond) // after the first try to move it
-	require.Equal(t, "a", body)
-	require.Empty(t, c.dead.has())
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		c.dead.missing = true
+		c.configureWith(redrive)
+		c.send("host-0", "a")
+		for range 2 {
+			c.receive("host-0", time.Millisecond)
+		}
+		body, _ := c.receive("host-0", time.Millisecond) // after the first try to move it
+		require.Equal(t, "a", body)
+		require.Empty(t, c.dead.has())
+	})
 }
 
 func TestADeadLetterQueueThatIsAwayStopsNobodyElse(t *testing.T) {
-	c := newCluster(t, 1)
-	c.dead.away = "dead"
-	c.configureWith(redrive)
-	c.send("host-0", "bad")
-	for range 2 {
-		c.receive("host-0", time.Millisecond)
-	}
-	nobody := func() {
-		require.Empty(t,
-			c.do("host-0", queue.Command{Kind: queue.KindReceive, Receive: &queue.Receive{Max: 1, VisibilityMs: 1}}).Messages)
-	}
-	refused := func(times int) {
-		require.Eventually(t, func() bool {
-			nobody() // the message moves when a receive meets it for the third time
-			c.dead.mu.Lock()
-			defer c.dead.mu.Unlock()
-			return c.dead.refused >= times
-		}, patience, 5*time.Millisecond)
-	}
-	refused(1)
-	c.send("host-0", "good")
-	body, _ := c.receive("host-0", time.Minute)
-	require.Equal(t, "good", body)
-	// it stays hidden for longer than hiddenFor, because transferAgain is between two tries
-	refused(2 + int(hiddenFor/transferAgain))
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		c.dead.away = "dead"
+		c.configureWith(redrive)
+		c.send("host-0", "bad")
+		for range 2 {
+			c.receive("host-0", time.Millisecond)
+		}
+		nobody := func() {
+			require.Empty(t,
+				c.do("host-0", queue.Command{Kind: queue.KindReceive, Receive: &queue.Receive{Max: 1, VisibilityMs: 1}}).Messages)
+		}
+		refused := func(times int) {
+			eventually(t, func() bool {
+				nobody() // the message moves when a receive meets it for the third time
+				c.dead.mu.Lock()
+				defer c.dead.mu.Unlock()
+				return c.dead.refused >= times
+			})
+		}
+		refused(1)
+		c.send("host-0", "good")
+		body, _ := c.receive("host-0", time.Minute)
+		require.Equal(t, "good", body)
+		// it stays hidden for longer than hiddenFor, because transferAgain is between two tries
+		refused(2 + int(hiddenFor/transferAgain))
 
-	c.dead.mu.Lock()
-	c.dead.away = ""
-	c.dead.mu.Unlock()
-	require.Eventually(t, func() bool { return slices.Equal([]string{"bad"}, c.dead.has()) }, patience, time.Millisecond)
+		c.dead.mu.Lock()
+		c.dead.away = ""
+		c.dead.mu.Unlock()
+		eventually(t, func() bool { return slices.Equal([]string{"bad"}, c.dead.has()) })
+	})
 }

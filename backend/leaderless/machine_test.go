@@ -5,12 +5,12 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"chasqui/backend/queue"
-	"chasqui/node/nodetest"
 )
 
 const testQueue = 7
@@ -287,28 +287,30 @@ func memberOfThree(now time.Time) *Member {
 
 // A host that was away for weeks does not know yet which boots have ended long ago, and must not bring them back.
 func TestAHostThatWasAwayForWeeksAsksFirst(t *testing.T) {
-	now := time.Now()
-	old := now.Add(-20 * 24 * time.Hour).UnixMilli()
-	m := memberOfThree(now)
-	m.machine.apply(1, &operation{kind: kindBegin, host: "b", beganMs: old}, nil)
-	m.roster.hear(&beat{from: "b", status: map[string]status{"b": {1, true}},
-		rows: map[string]row{"b": {at: 1, seen: vector{2: 5}}}}, now)
-	require.True(t, m.mayBeForgotten(m.peers["c"], 1, now))
-	m.machine.apply(2, &operation{kind: kindBegin, host: "b", beganMs: old + 1}, nil)
-	require.True(t, m.mayBeForgotten(m.peers["c"], 1, now), "the next boot began long ago")
-	m.machine.origins[2], m.machine.ended = origin{"b", now.UnixMilli()}, nil
-	require.False(t, m.mayBeForgotten(m.peers["c"], 1, now), "it has ended just now")
+	synctest.Test(t, func(t *testing.T) {
+		now := time.Now()
+		old := now.Add(-20 * 24 * time.Hour).UnixMilli()
+		m := memberOfThree(now)
+		m.machine.apply(1, &operation{kind: kindBegin, host: "b", beganMs: old}, nil)
+		m.roster.hear(&beat{from: "b", status: map[string]status{"b": {1, true}},
+			rows: map[string]row{"b": {at: 1, seen: vector{2: 5}}}}, now)
+		require.True(t, m.mayBeForgotten(m.peers["c"], 1, now))
+		m.machine.apply(2, &operation{kind: kindBegin, host: "b", beganMs: old + 1}, nil)
+		require.True(t, m.mayBeForgotten(m.peers["c"], 1, now), "the next boot began long ago")
+		m.machine.origins[2], m.machine.ended = origin{"b", now.UnixMilli()}, nil
+		require.False(t, m.mayBeForgotten(m.peers["c"], 1, now), "it has ended just now")
 
-	m.machine.origins[2], m.machine.ended = origin{"b", old + 1}, nil
-	m.peers["c"].seen = vector{1: 1}
-	m.machine.seen[1] = 2
-	require.False(t, m.mayBeForgotten(m.peers["c"], 1, now), "it has not forgotten the boot")
-	m.peers["c"].seen = vector{}
-	m.host = nodetest.RealHost(t)
-	m.roster.hear(&beat{from: "c"}, m.host.Clock.Now())
-	_, method, ok := m.next(m.peers["c"])
-	require.True(t, ok)
-	require.Equal(t, MethodState, method, "an empty disk gets all")
+		m.machine.origins[2], m.machine.ended = origin{"b", old + 1}, nil
+		m.peers["c"].seen = vector{1: 1}
+		m.machine.seen[1] = 2
+		require.False(t, m.mayBeForgotten(m.peers["c"], 1, now), "it has not forgotten the boot")
+		m.peers["c"].seen = vector{}
+		m.host = newHost(t)
+		m.roster.hear(&beat{from: "c"}, m.host.Clock.Now())
+		_, method, ok := m.next(m.peers["c"])
+		require.True(t, ok)
+		require.Equal(t, MethodState, method, "an empty disk gets all")
+	})
 }
 
 func TestAMessageIsNotHiddenForAYear(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -23,14 +24,14 @@ import (
 	"chasqui/node/wal"
 )
 
-const patience = 30 * time.Second // TestTestsFindTheirBugs of sim/bugs waits so long for each planted bug
-
-// cluster has the members of a slot, each with its own disk and connections.
+// cluster has the members of a slot, each with its own disk and connections. It runs in virtual time.
 type cluster struct {
 	t         *testing.T
 	partition uint16
 	disks     map[string]*memdisk.Disk
 	dead      deadLetters
+	network   nodetest.MemoryNetwork
+	delays    delays
 
 	mu        sync.Mutex // guards the fields below
 	running   map[string]*running
@@ -79,8 +80,8 @@ func (c *cluster) setFull(name string) {
 }
 
 func (c *cluster) start(name string) {
-	host := nodetest.RealHost(c.t)
-	host.Disk = c.disks[name]
+	host := nodetest.MemoryHost(c.t, name, &c.network)
+	host.Disk, host.Network = c.disks[name], slowNetwork{host.Network, &c.delays}
 	cfg := wal.DefaultConfig()
 	cfg.SegmentBytes = 256 << 10
 	journal, err := wal.Open(host, "journal", cfg)
@@ -143,10 +144,10 @@ func (c *cluster) do(name string, command queue.Command) *queue.Result {
 	c.t.Helper()
 	var result *queue.Result
 	var err error
-	require.Eventually(c.t, func() bool { // the host may have to catch up first
+	eventually(c.t, func() bool { // the host may have to catch up first
 		result, err = c.try(name, command)
 		return !refused(err)
-	}, patience, time.Millisecond)
+	})
 	require.NoError(c.t, err)
 	return result
 }
@@ -172,10 +173,10 @@ func (c *cluster) send(name string, bodies ...string) {
 	c.t.Helper()
 	for _, body := range bodies {
 		var result *queue.Result
-		require.Eventually(c.t, func() bool { // the host may not have heard of the settings yet
+		eventually(c.t, func() bool { // the host may not have heard of the settings yet
 			result = c.do(name, queue.Command{Kind: queue.KindSend, Sends: []queue.Send{{Body: []byte(body)}}})
 			return result.Code != queue.NeedSettings
-		}, patience, time.Millisecond)
+		})
 		require.Equal(c.t, queue.OK, result.Code)
 	}
 }
@@ -189,7 +190,7 @@ func refused(err error) bool {
 // receive receives from a host until a message comes, and returns it.
 func (c *cluster) receive(name string, visibility time.Duration) (body string, handle queue.Handle) {
 	c.t.Helper()
-	require.Eventually(c.t, func() bool {
+	eventually(c.t, func() bool {
 		result, err := c.try(name, queue.Command{Kind: queue.KindReceive, Receive: &queue.Receive{Max: 1,
 			VisibilityMs: visibility.Milliseconds()}})
 		if err != nil || len(result.Messages) == 0 {
@@ -197,7 +198,7 @@ func (c *cluster) receive(name string, visibility time.Duration) (body string, h
 		}
 		body, handle = string(result.Messages[0].Body), result.Messages[0].Handle()
 		return true
-	}, patience, 5*time.Millisecond)
+	})
 	return body, handle
 }
 
@@ -217,315 +218,338 @@ func (c *cluster) counts() (counts []int) {
 }
 
 func TestAnyHostTakesEverything(t *testing.T) {
-	c := newCluster(t, 3)
-	c.configure()
-	c.send("host-0", "a")
-	c.send("host-1", "b")
-	c.send("host-2", "c")
-	require.Eventually(t, func() bool { return slices.Equal([]int{3, 3, 3}, c.counts()) }, patience, time.Millisecond)
-	got := map[string]bool{}
-	for _, name := range []string{"host-2", "host-2", "host-2"} { // it asks the others for theirs
-		body, handle := c.receive(name, time.Minute)
-		got[body] = true
-		c.remove("host-1", handle)
-	}
-	require.Len(t, got, 3)
-	require.Eventually(t, func() bool { return slices.Equal([]int{0, 0, 0}, c.counts()) }, patience, time.Millisecond)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		c.configure()
+		c.send("host-0", "a")
+		c.send("host-1", "b")
+		c.send("host-2", "c")
+		eventually(t, func() bool { return slices.Equal([]int{3, 3, 3}, c.counts()) })
+		got := map[string]bool{}
+		for _, name := range []string{"host-2", "host-2", "host-2"} { // it asks the others for theirs
+			body, handle := c.receive(name, time.Minute)
+			got[body] = true
+			c.remove("host-1", handle)
+		}
+		require.Len(t, got, 3)
+		eventually(t, func() bool { return slices.Equal([]int{0, 0, 0}, c.counts()) })
+	})
 }
 
 func TestAThirdHostBringsWhatTwoCannot(t *testing.T) {
-	c := newCluster(t, 3)
-	c.configure()
-	c.mu.Lock()
-	c.cut = [2]string{"host-0", "host-1"}
-	c.mu.Unlock()
-	c.send("host-0", "a")
-	c.send("host-1", "b")
-	require.Eventually(t, func() bool { return slices.Equal([]int{2, 2, 2}, c.counts()) }, patience, time.Millisecond)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		c.configure()
+		c.mu.Lock()
+		c.cut = [2]string{"host-0", "host-1"}
+		c.mu.Unlock()
+		c.send("host-0", "a")
+		c.send("host-1", "b")
+		eventually(t, func() bool { return slices.Equal([]int{2, 2, 2}, c.counts()) })
+	})
 }
 
 func TestAHostThatIsAwayMissesNothing(t *testing.T) {
-	c := newCluster(t, 3)
-	c.configure()
-	c.send("host-0", "a", "b")
-	c.stop("host-0")
-	for range 2 { // others hand out what it has accepted
-		_, handle := c.receive("host-1", time.Minute)
-		c.remove("host-2", handle)
-	}
-	c.send("host-2", "c")
-	c.start("host-0")
-	require.Eventually(t, func() bool { return slices.Equal([]int{1, 1, 1}, c.counts()) }, patience, time.Millisecond)
-	body, _ := c.receive("host-0", time.Minute)
-	require.Equal(t, "c", body)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		c.configure()
+		c.send("host-0", "a", "b")
+		c.stop("host-0")
+		for range 2 { // others hand out what it has accepted
+			_, handle := c.receive("host-1", time.Minute)
+			c.remove("host-2", handle)
+		}
+		c.send("host-2", "c")
+		c.start("host-0")
+		eventually(t, func() bool { return slices.Equal([]int{1, 1, 1}, c.counts()) })
+		body, _ := c.receive("host-0", time.Minute)
+		require.Equal(t, "c", body)
+	})
 }
 
 func TestALostDiskIsFilledAgain(t *testing.T) {
-	c := newCluster(t, 3)
-	c.configure()
-	for i := range 30 {
-		c.send("host-1", fmt.Sprint(i))
-	}
-	require.Eventually(t, func() bool { return slices.Equal([]int{30, 30, 30}, c.counts()) }, patience, time.Millisecond)
-	require.Eventually(t, func() bool { // all have forgotten their logs, so the host gets the whole state
-		m := c.running["host-2"].member
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		return len(m.machine.recent) == 0
-	}, patience, time.Millisecond)
-	c.stop("host-0")
-	c.disks["host-0"] = memdisk.New()
-	c.start("host-0")
-	require.Eventually(t, func() bool { // it never says that the queue is empty
-		result, err := c.try("host-0", queue.Command{Kind: queue.KindReceive, Receive: &queue.Receive{Max: 1}})
-		require.True(t, refused(err) || err == nil && len(result.Messages) == 1, "%v: %+v", err, result)
-		return err == nil
-	}, patience, time.Millisecond)
-	require.Eventually(t, c.running["host-0"].member.Ready, patience, time.Millisecond)
-	c.stop("host-1")
-	c.stop("host-2")
-	c.stop("host-0")
-	c.start("host-0") // the state is on its disk now
-	require.Eventually(t, func() bool {
-		stats, _ := c.running["host-0"].member.Stats(testQueue)
-		return stats.Visible == 30
-	}, patience, time.Millisecond)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		c.configure()
+		for i := range 30 {
+			c.send("host-1", fmt.Sprint(i))
+		}
+		eventually(t, func() bool { return slices.Equal([]int{30, 30, 30}, c.counts()) })
+		eventually(t, func() bool { // all have forgotten their logs, so the host gets the whole state
+			m := c.running["host-2"].member
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			return len(m.machine.recent) == 0
+		})
+		c.stop("host-0")
+		c.disks["host-0"] = memdisk.New()
+		c.start("host-0")
+		eventually(t, func() bool { // it never says that the queue is empty
+			result, err := c.try("host-0", queue.Command{Kind: queue.KindReceive, Receive: &queue.Receive{Max: 1}})
+			require.True(t, refused(err) || err == nil && len(result.Messages) == 1, "%v: %+v", err, result)
+			return err == nil
+		})
+		eventually(t, c.running["host-0"].member.Ready)
+		c.stop("host-1")
+		c.stop("host-2")
+		c.stop("host-0")
+		c.start("host-0") // the state is on its disk now
+		eventually(t, func() bool {
+			stats, _ := c.running["host-0"].member.Stats(testQueue)
+			return stats.Visible == 30
+		})
+	})
 }
 
 func TestASendNeedsTwoHosts(t *testing.T) {
-	c := newCluster(t, 3)
-	c.configure()
-	c.stop("host-1")
-	c.stop("host-2")
-	require.Eventually(t, func() bool {
-		_, err := c.try("host-0", queue.Command{Kind: queue.KindSend, Sends: []queue.Send{{Body: []byte("x")}}})
-		return refused(err)
-	}, patience, 10*time.Millisecond)
-	result := c.do("host-0", queue.Command{Kind: queue.KindPurge})
-	require.Equal(t, queue.OK, result.Code, "what makes room is carried out by those that are there")
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		c.configure()
+		c.stop("host-1")
+		c.stop("host-2")
+		eventually(t, func() bool {
+			_, err := c.try("host-0", queue.Command{Kind: queue.KindSend, Sends: []queue.Send{{Body: []byte("x")}}})
+			return refused(err)
+		})
+		result := c.do("host-0", queue.Command{Kind: queue.KindPurge})
+		require.Equal(t, queue.OK, result.Code, "what makes room is carried out by those that are there")
+	})
 }
 
 func TestAFullDiskPromisesNothing(t *testing.T) {
-	c := newCluster(t, 3)
-	c.configure()
-	c.stop("host-1")
-	c.disks["host-2"].SetCapacity(1)
-	large := queue.Command{Kind: queue.KindSend, Sends: []queue.Send{{Body: make([]byte, 60<<10)}}}
-	sent := 0
-	for ; sent < 30; sent++ { // the journal has some segments already
-		if _, err := c.try("host-0", large); err != nil {
-			break
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		c.configure()
+		c.stop("host-1")
+		c.disks["host-2"].SetCapacity(1)
+		large := queue.Command{Kind: queue.KindSend, Sends: []queue.Send{{Body: make([]byte, 60<<10)}}}
+		sent := 0
+		for ; sent < 30; sent++ { // the journal has some segments already
+			if _, err := c.try("host-0", large); err != nil {
+				break
+			}
 		}
-	}
-	require.Less(t, sent, 30, "only one host has it")
-	c.disks["host-2"].SetCapacity(1 << 30)
-	c.send("host-0", "x")
-	c.stop("host-0")
-	require.Eventually(t, func() bool {
-		stats, _ := c.running["host-2"].member.Stats(testQueue)
-		return stats.Visible >= sent+1
-	}, patience, time.Millisecond)
+		require.Less(t, sent, 30, "only one host has it")
+		c.disks["host-2"].SetCapacity(1 << 30)
+		c.send("host-0", "x")
+		c.stop("host-0")
+		eventually(t, func() bool {
+			stats, _ := c.running["host-2"].member.Stats(testQueue)
+			return stats.Visible >= sent+1
+		})
+	})
 }
 
 func TestALongPollEndsWithAMessage(t *testing.T) {
-	c := newCluster(t, 3)
-	c.configure()
-	found := make(chan bool)
-	m := c.running["host-2"].member
-	go func() { found <- m.Wait(t.Context(), testQueue, 1, 1) }()
-	c.send("host-0", "a")
-	require.True(t, <-found)
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
-	defer cancel()
-	c.receive("host-0", time.Minute)
-	require.Eventually(t, func() bool {
-		stats, _ := m.Stats(testQueue)
-		return stats.InFlight == 1
-	}, patience, time.Millisecond)
-	require.False(t, m.Wait(ctx, testQueue, 1, 1))
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		c.configure()
+		found := make(chan bool)
+		m := c.running["host-2"].member
+		go func() { found <- m.Wait(t.Context(), testQueue, 1, 1) }()
+		c.send("host-0", "a")
+		require.True(t, <-found)
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
+		defer cancel()
+		c.receive("host-0", time.Minute)
+		eventually(t, func() bool {
+			stats, _ := m.Stats(testQueue)
+			return stats.InFlight == 1
+		})
+		require.False(t, m.Wait(ctx, testQueue, 1, 1))
+	})
 }
 
 func TestADeleteIsKnownWhereTheMessageIsHandedOut(t *testing.T) {
-	c := newCluster(t, 3)
-	c.configure()
-	for i := range 100 {
-		c.send("host-0", fmt.Sprint(i))
-		body, handle := c.receive("host-0", 0) // and it is visible again at once
-		require.Equal(t, fmt.Sprint(i), body)
-		c.remove("host-1", handle)
-		result := c.do("host-0", queue.Command{Kind: queue.KindReceive, Receive: &queue.Receive{Max: 1}})
-		require.Empty(t, result.Messages)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		c.configure()
+		for i := range 100 {
+			c.send("host-0", fmt.Sprint(i))
+			body, handle := c.receive("host-0", 0) // and it is visible again at once
+			require.Equal(t, fmt.Sprint(i), body)
+			c.remove("host-1", handle)
+			result := c.do("host-0", queue.Command{Kind: queue.KindReceive, Receive: &queue.Receive{Max: 1}})
+			require.Empty(t, result.Messages)
+		}
+	})
 }
 
 // TestWhatAnAsynchronousQueueLoses destroys the disk of a host under load, 20 times. What it had accepted is lost only
 // as far as it was on no other disk. With -v the test shows how much that is.
 func TestWhatAnAsynchronousQueueLoses(t *testing.T) {
-	c := newCluster(t, 3)
-	c.partition = queue.Asynchronous
-	c.configure()
-	accepted, lost, unshipped := 0, 0, 0
-	for range 20 {
-		m := c.running["host-0"].member
-		ctx, cancel := context.WithCancel(t.Context())
-		pace := time.NewTicker(400 * time.Microsecond) // 2,500 messages a second
-		var mu sync.Mutex                              // guards sent
-		sent := map[uint64]bool{}
-		var producers sync.WaitGroup
-		for range 8 {
-			producers.Go(func() {
-				for {
-					select {
-					case <-pace.C:
-					case <-ctx.Done():
-						return
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		c.partition = queue.Asynchronous
+		c.configure()
+		accepted, lost, unshipped := 0, 0, 0
+		for range 20 {
+			m := c.running["host-0"].member
+			ctx, cancel := context.WithCancel(t.Context())
+			pace := time.NewTicker(400 * time.Microsecond) // 2,500 messages a second
+			var mu sync.Mutex                              // guards sent
+			sent := map[uint64]bool{}
+			var producers sync.WaitGroup
+			for range 8 {
+				producers.Go(func() {
+					for {
+						select {
+						case <-pace.C:
+						case <-ctx.Done():
+							return
+						}
+						command := &queue.Command{Kind: queue.KindSend, Partition: queue.PartitionID{Queue: testQueue,
+							Partition: c.partition}, SettingsVersion: 1,
+							Sends: []queue.Send{{Body: make([]byte, 1000)}}}
+						if result, err := m.Do(ctx, command, false); err == nil && result.Code == queue.OK {
+							mu.Lock()
+							sent[result.Sent[0].Seq] = true
+							mu.Unlock()
+						}
 					}
-					command := &queue.Command{Kind: queue.KindSend, Partition: queue.PartitionID{Queue: testQueue,
-						Partition: c.partition}, SettingsVersion: 1,
-						Sends: []queue.Send{{Body: make([]byte, 1000)}}}
-					if result, err := m.Do(ctx, command, false); err == nil && result.Code == queue.OK {
-						mu.Lock()
-						sent[result.Sent[0].Seq] = true
-						mu.Unlock()
+				})
+			}
+			eventually(t, func() bool { mu.Lock(); defer mu.Unlock(); return len(sent) >= 500 })
+			most, _ := m.Unshipped()
+			unshipped = max(unshipped, most)
+			c.stop("host-0")
+			cancel()
+			producers.Wait()
+			pace.Stop()
+			c.disks["host-0"] = memdisk.New()
+			c.start("host-0")
+			eventually(t, func() bool { counts := c.counts(); return counts[0] == counts[1] && counts[1] == counts[2] })
+			missing := len(sent)
+			for after := uint64(0); ; {
+				found := c.running["host-1"].member.Peek(testQueue, after, queue.PeekMax)
+				if len(found) == 0 {
+					break
+				}
+				for i := range found {
+					if after = found[i].Seq; sent[after] {
+						missing--
 					}
 				}
-			})
-		}
-		require.Eventually(t, func() bool { mu.Lock(); defer mu.Unlock(); return len(sent) >= 500 }, patience,
-			time.Millisecond)
-		most, _ := m.Unshipped()
-		unshipped = max(unshipped, most)
-		c.stop("host-0")
-		cancel()
-		producers.Wait()
-		pace.Stop()
-		c.disks["host-0"] = memdisk.New()
-		c.start("host-0")
-		require.Eventually(t, func() bool { counts := c.counts(); return counts[0] == counts[1] && counts[1] == counts[2] },
-			patience, time.Millisecond)
-		missing := len(sent)
-		for after := uint64(0); ; {
-			found := c.running["host-1"].member.Peek(testQueue, after, queue.PeekMax)
-			if len(found) == 0 {
-				break
 			}
-			for i := range found {
-				if after = found[i].Seq; sent[after] {
-					missing--
-				}
-			}
+			accepted, lost = accepted+len(sent), lost+missing
+			c.do("host-1", queue.Command{Kind: queue.KindPurge})
 		}
-		accepted, lost = accepted+len(sent), lost+missing
-		c.do("host-1", queue.Command{Kind: queue.KindPurge})
-	}
-	t.Logf("%d of %d accepted messages were lost with 20 disks; up to %d were on no other disk at a time", lost,
-		accepted, unshipped)
-	require.Less(t, lost, accepted/2)
+		t.Logf("%d of %d accepted messages were lost with 20 disks; up to %d were on no other disk at a time", lost,
+			accepted, unshipped)
+		require.Less(t, lost, accepted/2)
+	})
 }
 
 // The messages that an operator looks at come over the network, with the handles that delete them.
 func TestAnOperatorCanDeleteAMessage(t *testing.T) {
-	c := newCluster(t, 3)
-	c.configure()
-	c.send("host-0", "a", "b")
-	var seen backend.PeekAnswer
-	answer := backend.PeekAnswer{Found: c.running["host-0"].member.Peek(testQueue, 0, queue.PeekMax)}
-	require.NoError(t, msgpack.Decode(msgpack.Encode(&answer), &seen))
-	c.remove("host-1", seen.Found[0].ToDelete)
-	require.Eventually(t, func() bool { return slices.Equal([]int{1, 1, 1}, c.counts()) }, patience, time.Millisecond)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		c.configure()
+		c.send("host-0", "a", "b")
+		var seen backend.PeekAnswer
+		answer := backend.PeekAnswer{Found: c.running["host-0"].member.Peek(testQueue, 0, queue.PeekMax)}
+		require.NoError(t, msgpack.Decode(msgpack.Encode(&answer), &seen))
+		c.remove("host-1", seen.Found[0].ToDelete)
+		eventually(t, func() bool { return slices.Equal([]int{1, 1, 1}, c.counts()) })
+	})
 }
 
 func TestABacklogOutlastsARestartOfAll(t *testing.T) {
-	c := newCluster(t, 3)
-	c.configure()
-	for i := range 500 { // many snapshots, each larger than an entry of the log can be
-		c.do("host-0", queue.Command{Kind: queue.KindSend, Sends: []queue.Send{{Body: make([]byte, 2000)}}})
-		if i%2 == 0 {
-			_, handle := c.receive("host-0", time.Minute)
-			c.remove("host-1", handle)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		c.configure()
+		for i := range 500 { // many snapshots, each larger than an entry of the log can be
+			c.do("host-0", queue.Command{Kind: queue.KindSend, Sends: []queue.Send{{Body: make([]byte, 2000)}}})
+			if i%2 == 0 {
+				_, handle := c.receive("host-0", time.Minute)
+				c.remove("host-1", handle)
+			}
 		}
-	}
-	for _, name := range c.names() {
-		c.stop(name)
-	}
-	for _, name := range c.names() {
-		c.start(name)
-	}
-	require.Eventually(t, func() bool { return slices.Equal([]int{250, 250, 250}, c.counts()) }, patience,
-		time.Millisecond)
+		for _, name := range c.names() {
+			c.stop(name)
+		}
+		for _, name := range c.names() {
+			c.start(name)
+		}
+		eventually(t, func() bool { return slices.Equal([]int{250, 250, 250}, c.counts()) })
+	})
 }
 
 func TestAHostMayLeaveWhileMessagesCome(t *testing.T) {
-	c := newCluster(t, 3)
-	c.configure()
-	m := c.running["host-0"].member
-	require.Eventually(t, func() bool { // something is always on its way
-		for range 20 {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		c.configure()
+		m := c.running["host-0"].member
+		eventually(t, func() bool { // something is always on its way
+			for range 20 {
+				c.send("host-2", "x")
+			}
+			return m.MayLeave("host-2")
+		})
+		c.stop("host-1")
+		for range 10 {
 			c.send("host-2", "x")
 		}
-		return m.MayLeave("host-2")
-	}, patience, time.Microsecond)
-	c.stop("host-1")
-	for range 10 {
-		c.send("host-2", "x")
-	}
-	require.Eventually(t, func() bool { return !m.MayLeave("host-2") }, patience, time.Millisecond, "host-1 lacks some")
+		eventually(t, func() bool { return !m.MayLeave("host-2") }) // host-1 lacks some
+	})
 }
 
 // A consumer asks the same host again and again. What others have accepted must not wait until there is nothing more
 // here.
 func TestOldMessagesOfOtherHostsComeFirst(t *testing.T) {
-	c := newCluster(t, 3)
-	c.configure()
-	old := func(body string) { // host-1 has accepted it a while ago
-		m := c.running["host-1"].member
-		m.mu.Lock()
-		sentMs := m.ms(m.host.Clock.Now()) - 2*fairAfterMs
-		m.do(&operation{kind: kindSend, queue: testQueue, message: message{sentMs: sentMs, hold: hold{visibleAtMs: sentMs},
-			send: &queue.Send{Body: []byte(body)}}})
-		m.mu.Unlock()
-	}
-	everywhere := func(count int) {
-		require.Eventually(t, func() bool { return slices.Equal(c.counts(), []int{count, count, count}) }, patience,
-			time.Millisecond)
-	}
-	c.send("host-1", "first")
-	_, handle := c.receive("host-1", time.Hour)
-	c.remove("host-1", handle)
-	require.Eventually(t, func() bool { // both hand out what they have accepted, and host-0 knows it
-		m := c.running["host-0"].member
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		return m.roster.handsOut && m.goal.reached && m.roster.serves("host-1", m.host.Clock.Now())
-	}, patience, time.Millisecond)
-	c.send("host-0", "new", "newer")
-	old("old")
-	everywhere(3)
-	body, _ := c.receive("host-0", time.Hour)
-	require.Equal(t, "old", body)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		c.configure()
+		old := func(body string) { // host-1 has accepted it a while ago
+			m := c.running["host-1"].member
+			m.mu.Lock()
+			sentMs := m.ms(m.host.Clock.Now()) - 2*fairAfterMs
+			m.do(&operation{kind: kindSend, queue: testQueue, message: message{sentMs: sentMs, hold: hold{visibleAtMs: sentMs},
+				send: &queue.Send{Body: []byte(body)}}})
+			m.mu.Unlock()
+		}
+		everywhere := func(count int) {
+			eventually(t, func() bool { return slices.Equal(c.counts(), []int{count, count, count}) })
+		}
+		c.send("host-1", "first")
+		_, handle := c.receive("host-1", time.Hour)
+		c.remove("host-1", handle)
+		eventually(t, func() bool { // both hand out what they have accepted, and host-0 knows it
+			m := c.running["host-0"].member
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			return m.roster.handsOut && m.goal.reached && m.roster.serves("host-1", m.host.Clock.Now())
+		})
+		c.send("host-0", "new", "newer")
+		old("old")
+		everywhere(3)
+		body, _ := c.receive("host-0", time.Hour)
+		require.Equal(t, "old", body)
 
-	old("hidden")
-	everywhere(4)
-	c.stop("host-1") // host-0 does not know that yet
-	result, err := c.try("host-0", queue.Command{Kind: queue.KindReceive, Receive: &queue.Receive{Max: 1,
-		VisibilityMs: 1000}})
-	require.NoError(t, err)
-	require.Len(t, result.Messages, 1, "a host that does not answer keeps no messages of others from their consumers")
-	require.Equal(t, "new", string(result.Messages[0].Body))
+		old("hidden")
+		everywhere(4)
+		c.stop("host-1") // host-0 does not know that yet
+		result, err := c.try("host-0", queue.Command{Kind: queue.KindReceive, Receive: &queue.Receive{Max: 1,
+			VisibilityMs: 1000}})
+		require.NoError(t, err)
+		require.Len(t, result.Messages, 1, "a host that does not answer keeps no messages of others from their consumers")
+		require.Equal(t, "new", string(result.Messages[0].Body))
+	})
 }
 
 // A dead host is only replaced after this one has left. So the messages that the dead host lacks must not keep it here.
 func TestAHostMayLeaveThoughAnotherIsDead(t *testing.T) {
-	c := newCluster(t, 4)
-	c.configure()
-	c.stop("host-1")
-	c.send("host-2", "a", "b")
-	require.Eventually(t, func() bool { return c.running["host-0"].member.MayLeave("host-2") }, patience, time.Millisecond,
-		"host-0 and host-3 have all")
-	for _, name := range []string{"host-0", "host-2", "host-3"} {
-		c.running[name].member.SetMembers([]string{"host-0", "host-1", "host-3"})
-	}
-	require.Eventually(t, c.running["host-2"].member.Left, patience, time.Millisecond)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 4)
+		c.configure()
+		c.stop("host-1")
+		c.send("host-2", "a", "b")
+		eventually(t, func() bool { return c.running["host-0"].member.MayLeave("host-2") }) // host-0 and host-3 have all
+		for _, name := range []string{"host-0", "host-2", "host-3"} {
+			c.running[name].member.SetMembers([]string{"host-0", "host-1", "host-3"})
+		}
+		eventually(t, c.running["host-2"].member.Left)
+	})
 }
 
 func TestAnExpiredMessageIsNotDelivered(t *testing.T) {
@@ -574,21 +598,23 @@ func TestAHostThatHadNothingIsAskedLast(t *testing.T) {
 
 // Each message comes to all hosts, so those that have memory must not fill the one that has none.
 func TestNoHostTakesMessagesForAFullOne(t *testing.T) {
-	c := newCluster(t, 3)
-	c.configure()
-	c.send("host-0", "a")
-	send := queue.Command{Kind: queue.KindSend, Sends: []queue.Send{{Body: []byte("b")}}}
-	c.setFull("host-2")
-	require.Eventually(t, func() bool {
-		_, err := c.try("host-0", send)
-		var refusal *rpc.RemoteError
-		return errors.As(err, &refusal) && refusal.Code == rpc.CodeOverloaded &&
-			strings.Contains(refusal.Message, "host-2")
-	}, patience, time.Millisecond)
-	c.receive("host-0", time.Minute) // consumers make room
-	c.setFull("")
-	require.Eventually(t, func() bool {
-		result, err := c.try("host-0", send)
-		return err == nil && result.Code == queue.OK
-	}, patience, time.Millisecond)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		c.configure()
+		c.send("host-0", "a")
+		send := queue.Command{Kind: queue.KindSend, Sends: []queue.Send{{Body: []byte("b")}}}
+		c.setFull("host-2")
+		eventually(t, func() bool {
+			_, err := c.try("host-0", send)
+			var refusal *rpc.RemoteError
+			return errors.As(err, &refusal) && refusal.Code == rpc.CodeOverloaded &&
+				strings.Contains(refusal.Message, "host-2")
+		})
+		c.receive("host-0", time.Minute) // consumers make room
+		c.setFull("")
+		eventually(t, func() bool {
+			result, err := c.try("host-0", send)
+			return err == nil && result.Code == queue.OK
+		})
+	})
 }

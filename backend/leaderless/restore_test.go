@@ -2,56 +2,58 @@ package leaderless
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
 	"chasqui/backend/queue"
-	"chasqui/node/nodetest"
 	"chasqui/node/wal"
 )
 
 // Two logs lack operations, each another one, and one of them lacks the end of a snapshot.
 func TestALogIsRestoredFromTwo(t *testing.T) {
-	journal, err := wal.Open(nodetest.RealHost(t), "journal", wal.DefaultConfig())
-	require.NoError(t, err)
-	defer func() { require.NoError(t, journal.Close()) }()
-	whole := &testHost{machine: newMachine(), boot: 1}
-	whole.do(&operation{kind: kindBegin, host: "a"})
-	var sent []Dot
-	for range 6 {
-		sent = append(sent, whole.do(&operation{kind: kindSend, message: message{send: &queue.Send{Body: []byte("x")}}}))
-	}
-	whole.do(&operation{kind: kindRemove, target: sent[1]})
+	synctest.Test(t, func(t *testing.T) {
+		journal, err := wal.Open(newHost(t), "journal", wal.DefaultConfig())
+		require.NoError(t, err)
+		defer func() { require.NoError(t, journal.Close()) }()
+		whole := &testHost{machine: newMachine(), boot: 1}
+		whole.do(&operation{kind: kindBegin, host: "a"})
+		var sent []Dot
+		for range 6 {
+			sent = append(sent, whole.do(&operation{kind: kindSend, message: message{send: &queue.Send{Body: []byte("x")}}}))
+		}
+		whole.do(&operation{kind: kindRemove, target: sent[1]})
 
-	add := func(log *wal.Group) func(kind uint8, data []byte) error {
-		return func(kind uint8, data []byte) error {
-			return log.Append([]wal.Entry{{Index: log.LastIndex() + 1, Kind: kind, Data: data}})
-		}
-	}
-	logs := []*wal.Group{journal.Group(1), journal.Group(2)}
-	for i, log := range logs {
-		if i == 0 {
-			part, last := encodeEntry(whole.snapshot(), 0)
-			require.False(t, last)
-			require.NoError(t, add(log)(entryPart, part))
-		}
-		for n, data := range whole.recent[1].operations {
-			if n != 3+2*i {
-				operation := entriesOf([]encoded{{dotOf(1, uint64(n+1)), data}}, partBytes)
-				require.NoError(t, add(log)(entryOperations, operation[0].Data))
+		add := func(log *wal.Group) func(kind uint8, data []byte) error {
+			return func(kind uint8, data []byte) error {
+				return log.Append([]wal.Entry{{Index: log.LastIndex() + 1, Kind: kind, Data: data}})
 			}
 		}
-	}
-	for i, want := range []*wal.Group{journal.Group(3), journal.Group(4)} {
-		require.NoError(t, Restore(logs[:i+1], add(want)))
-		m := &Member{machine: newMachine()}
-		m.Log = want
-		require.NoError(t, m.recover())
-		if i == 0 {
-			require.Equal(t, vector{1: 3}, m.machine.seen, "what is behind a gap cannot be believed")
-			continue
+		logs := []*wal.Group{journal.Group(1), journal.Group(2)}
+		for i, log := range logs {
+			if i == 0 {
+				part, last := encodeEntry(whole.snapshot(), 0)
+				require.False(t, last)
+				require.NoError(t, add(log)(entryPart, part))
+			}
+			for n, data := range whole.recent[1].operations {
+				if n != 3+2*i {
+					operation := entriesOf([]encoded{{dotOf(1, uint64(n+1)), data}}, partBytes)
+					require.NoError(t, add(log)(entryOperations, operation[0].Data))
+				}
+			}
 		}
-		require.Equal(t, whole.machine.seen, m.machine.seen)
-		require.Equal(t, whole.queue(testQueue).all(), m.machine.queue(testQueue).all())
-	}
+		for i, want := range []*wal.Group{journal.Group(3), journal.Group(4)} {
+			require.NoError(t, Restore(logs[:i+1], add(want)))
+			m := &Member{machine: newMachine()}
+			m.Log = want
+			require.NoError(t, m.recover())
+			if i == 0 {
+				require.Equal(t, vector{1: 3}, m.machine.seen, "what is behind a gap cannot be believed")
+				continue
+			}
+			require.Equal(t, whole.machine.seen, m.machine.seen)
+			require.Equal(t, whole.queue(testQueue).all(), m.machine.queue(testQueue).all())
+		}
+	})
 }

@@ -7,11 +7,10 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"chasqui/node/nodetest"
 )
 
 // crowd is a random history of hosts that hand out messages, all of which are everywhere from the beginning: with cuts,
@@ -299,20 +298,22 @@ func TestAHostThatRunsForWeeksShipsItsOperations(t *testing.T) {
 
 // All hosts remember each boot for weeks.
 func TestAHostThatEndsAgainAndAgainBeginsFewBoots(t *testing.T) {
-	now := time.Now()
-	m := &Member{Config: Config{Self: "a"}, host: nodetest.RealHost(t), roster: newRoster("a", now), machine: newMachine(),
-		booted: make(chan struct{}), store: make(chan struct{}, 1)}
-	for i := range bootsMax {
-		m.machine.apply(Boot(i+1), &operation{kind: kindBegin, host: "a",
-			beganMs: now.Add(-time.Duration(i) * time.Second).UnixMilli()}, nil)
-	}
-	m.roster.members = []string{"a", "b"}
-	m.roster.hear(&beat{from: "b", status: map[string]status{"b": {1, true}}}, now)
-	m.start(now)
-	require.Zero(t, m.boot)
-	m.look(now)
-	require.False(t, m.roster.status["a"].caughtUp, "others hand out what it had accepted")
-	require.Error(t, m.serves(false), "clients must not wait for it")
-	m.start(now.Add(silentAfter))
-	require.NotZero(t, m.boot, "nobody else serves any more")
+	synctest.Test(t, func(t *testing.T) {
+		now := time.Now()
+		m := &Member{Config: Config{Self: "a"}, host: newHost(t), roster: newRoster("a", now), machine: newMachine(),
+			booted: make(chan struct{}), store: make(chan struct{}, 1)}
+		for i := range bootsMax {
+			m.machine.apply(Boot(i+1), &operation{kind: kindBegin, host: "a",
+				beganMs: now.Add(-time.Duration(i) * time.Second).UnixMilli()}, nil)
+		}
+		m.roster.members = []string{"a", "b"}
+		m.roster.hear(&beat{from: "b", status: map[string]status{"b": {1, true}}}, now)
+		m.start(now)
+		require.Zero(t, m.boot)
+		m.look(now)
+		require.False(t, m.roster.status["a"].caughtUp, "others hand out what it had accepted")
+		require.Error(t, m.serves(false), "clients must not wait for it")
+		m.start(now.Add(silentAfter))
+		require.NotZero(t, m.boot, "nobody else serves any more")
+	})
 }
