@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -10,6 +11,7 @@ import (
 	"chasqui/backend"
 	"chasqui/backend/queue"
 	"chasqui/node/health"
+	"chasqui/node/nodetest"
 	"chasqui/node/rpc"
 )
 
@@ -108,23 +110,27 @@ func TestALongPollEndsEmpty(t *testing.T) {
 	require.Eventually(t, func() bool { return w.server.slots[slot0].Waiting() == 0 }, patience, time.Millisecond)
 }
 
+// The slot wakes the next waiter if the first one is slow. In virtual time a busy machine cannot make it slow.
 func TestOneMessageWakesOneOfMany(t *testing.T) {
-	w := newWorld(t)
-	w.configure(1, false)
-	first, second := w.poll(), w.poll()
-	w.send(queue.Send{Body: []byte("one")})
-	select {
-	case r := <-first:
-		require.Len(t, r.Messages, 1)
-	case <-second:
-		t.Fatal("the later waiter was woken first")
-	case <-time.After(patience / 4):
-		t.Fatal("nobody was woken")
-	}
-	// On a busy machine the second poll may have been woken too. It finds nothing and will wait again.
-	require.Eventually(t, func() bool { return w.server.slots[slot0].Waiting() == 1 }, patience, time.Millisecond)
-	w.send(queue.Send{Body: []byte("two")})
-	require.Len(t, (<-second).Messages, 1)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorldOn(t, nodetest.MemoryHost(t, "host", new(nodetest.MemoryNetwork)), 4<<20, stateBytesMax)
+		w.configure(1, false)
+		first, second := w.poll(), w.poll()
+		w.send(queue.Send{Body: []byte("one")})
+		select {
+		case r := <-first:
+			require.Len(t, r.Messages, 1)
+		case <-second:
+			t.Fatal("the later waiter was woken first")
+		case <-time.After(patience / 4):
+			t.Fatal("nobody was woken")
+		}
+		synctest.Wait()
+		require.Equal(t, 1, w.server.slots[slot0].Waiting())
+		require.Empty(t, second)
+		w.send(queue.Send{Body: []byte("two")})
+		require.Len(t, (<-second).Messages, 1)
+	})
 }
 
 // TestAnotherWaiterIsWokenIfTheFirstDies lets the woken waiter vanish without a receive.
