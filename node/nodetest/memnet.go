@@ -55,6 +55,23 @@ func (n *MemoryNetwork) Listen(address string) (net.Listener, error) {
 
 // Dial connects to address. It returns before the listener accepts the connection.
 func (n *MemoryNetwork) Dial(ctx context.Context, address string) (net.Conn, error) {
+	return n.dial(ctx, net.IPv4(127, 0, 0, 1), address)
+}
+
+// From returns the same network for a host whose connections come from ip, and not from 127.0.0.1.
+func (n *MemoryNetwork) From(ip net.IP) node.Network { return networkFrom{n, ip} }
+
+type networkFrom struct {
+	*MemoryNetwork
+	ip net.IP
+}
+
+// Dial connects to address.
+func (n networkFrom) Dial(ctx context.Context, address string) (net.Conn, error) {
+	return n.dial(ctx, n.ip, address)
+}
+
+func (n *MemoryNetwork) dial(ctx context.Context, source net.IP, address string) (net.Conn, error) {
 	to, err := parseAddress(address)
 	if err = cmp.Or(err, ctx.Err()); err != nil {
 		return nil, err
@@ -67,7 +84,7 @@ func (n *MemoryNetwork) Dial(ctx context.Context, address string) (net.Conn, err
 	}
 	var from net.Addr = &net.UnixAddr{Net: "unix", Name: "@"}
 	if to.Network() == "tcp" {
-		from = n.pickPort(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+		from = n.pickPort(&net.TCPAddr{IP: source})
 	}
 	near, far := newMemoryConns(from, to)
 	l.waiting <- far
