@@ -49,7 +49,7 @@ type Groups struct {
 	levelMu sync.Mutex // held while the level is written
 	level   int        // the greatest that the data folder has noted; 0 before that was read
 
-	changing sync.Mutex // held while a replica is started or deleted, which takes the disk some time
+	changing longLock // held while a replica is started or deleted, which takes the disk some time
 
 	mu       sync.Mutex                   // guards the fields below
 	replicas map[uint32]*Replica          // by MemberName.NumberIn

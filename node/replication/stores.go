@@ -36,7 +36,7 @@ type logStore struct {
 
 	// changing is held while the log is changed, so that the log does not grow between DeleteRange's look at it and the
 	// removal.
-	changing sync.Mutex
+	changing longLock
 	// the disk was full while several entries were stored. Some may be in the log, and raft does not know of them. Guarded
 	// by changing.
 	torn bool

@@ -1,0 +1,70 @@
+package replication
+
+import "sync"
+
+// longLock is a sync.RWMutex for holders that wait for other hosts, the disk or a timer. Callers get it in the order in
+// which they came. The clock of testing/synctest stands still while a goroutine waits for a sync.RWMutex, so the
+// holder's timer would never fire. It goes on while a goroutine waits for a longLock. The zero value is unlocked.
+type longLock struct {
+	mu      sync.Mutex // guards the fields below
+	changed sync.Cond
+	tickets uint64 // how many callers have come
+	turn    uint64 // the ticket of the writer that holds the lock, or of the next caller
+	readers int
+}
+
+// Lock waits until all earlier callers have let go.
+func (l *longLock) Lock() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.awaitTurn()
+	for l.readers > 0 {
+		l.changed.Wait()
+	}
+}
+
+// Unlock ends what Lock began.
+func (l *longLock) Unlock() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.passTurn()
+}
+
+// RLock waits until all earlier writers have let go.
+func (l *longLock) RLock() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.awaitTurn()
+	l.readers++
+	l.passTurn()
+}
+
+// RUnlock ends what RLock began.
+func (l *longLock) RUnlock() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.readers == 0 {
+		panic("replication: RUnlock of a lock that has no reader")
+	}
+	l.readers--
+	l.changed.Broadcast()
+}
+
+func (l *longLock) awaitTurn() {
+	if l.changed.L == nil {
+		l.changed.L = &l.mu
+	}
+	ticket := l.tickets
+	l.tickets++
+	for l.turn != ticket {
+		l.changed.Wait()
+	}
+}
+
+func (l *longLock) passTurn() {
+	if l.turn == l.tickets {
+		panic("replication: Unlock of a lock that is not held")
+	}
+	l.turn++
+	l.changed.Broadcast()
+}
