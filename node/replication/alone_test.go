@@ -2,52 +2,53 @@ package replication
 
 import (
 	"testing"
-
-	"chasqui/node/nodetest"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 )
 
 // Two of three hosts are gone for ever. The group goes on with the state of the third, and applies nothing twice.
 func TestAGroupGoesOnWithOneCopy(t *testing.T) {
-	c := newTestCluster(t, 3, testConfig())
-	leader := c.leader(t)
-	kept, other := c.others(leader)
-	propose(t, leader, "a", "b")
-	eventually(t, "all have it", func() bool { return len(kept.machine.list()) == 2 && len(other.machine.list()) == 2 })
-	index := kept.replica.Configuration().Index
-	require.ErrorIs(t, kept.replica.GoOnAlone(t.Context(), index), ErrChanged, "the others answer")
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, testConfig())
+		leader := c.leader(t)
+		kept, other := c.others(leader)
+		propose(t, leader, "a", "b")
+		eventually(t, "all have it", func() bool { return len(kept.machine.list()) == 2 && len(other.machine.list()) == 2 })
+		index := kept.replica.Configuration().Index
+		require.ErrorIs(t, kept.replica.GoOnAlone(t.Context(), index), ErrChanged, "the others answer")
 
-	leader.stop()
-	other.stop()
-	require.ErrorIs(t, kept.replica.GoOnAlone(t.Context(), index+1), ErrChanged, "that was meant for other members")
-	eventually(t, "it goes on", func() bool { return kept.replica.GoOnAlone(t.Context(), index) == nil })
-	eventually(t, "it leads", kept.replica.IsLeader)
-	propose(t, kept, "c")
-	want := []string{"a", "b", "c"}
-	require.Equal(t, want, kept.machine.list())
+		leader.stop()
+		other.stop()
+		require.ErrorIs(t, kept.replica.GoOnAlone(t.Context(), index+1), ErrChanged, "that was meant for other members")
+		eventually(t, "it goes on", func() bool { return kept.replica.GoOnAlone(t.Context(), index) == nil })
+		eventually(t, "it leads", kept.replica.IsLeader)
+		propose(t, kept, "c")
+		want := []string{"a", "b", "c"}
+		require.Equal(t, want, kept.machine.list())
 
-	kept.stop()
-	kept.start()
-	eventually(t, "it leads after a restart", kept.replica.IsLeader)
-	eventually(t, "it still has everything", func() bool { return len(kept.machine.list()) == len(want) })
-	kept.stop()
+		kept.stop()
+		kept.start()
+		eventually(t, "it leads after a restart", kept.replica.IsLeader)
+		eventually(t, "it still has everything", func() bool { return len(kept.machine.list()) == len(want) })
+		kept.stop()
 
-	stopped, err := OpenStopped(nodetest.RealHostIn(t, kept.id, kept.dir), "journal", "snapshots")
-	require.NoError(t, err)
-	require.Equal(t, []uint32{c.cfg.GroupID}, stopped.Numbers())
-	var read logMachine
-	reached, err := stopped.Read(c.cfg.GroupID, &read)
-	require.NoError(t, err)
-	require.Equal(t, want, read.list())
-	require.Greater(t, reached.Index, index)
-	require.NoError(t, stopped.Close())
+		stopped, err := OpenStopped(hostOn(t, kept.disk), "journal", "snapshots")
+		require.NoError(t, err)
+		require.Equal(t, []uint32{c.cfg.GroupID}, stopped.Numbers())
+		var read logMachine
+		reached, err := stopped.Read(c.cfg.GroupID, &read)
+		require.NoError(t, err)
+		require.Equal(t, want, read.list())
+		require.Greater(t, reached.Index, index)
+		require.NoError(t, stopped.Close())
+	})
 }
 
 // The last entries of the group are no operations, so a snapshot ends before them or with them.
 func TestAGroupGoesOnWithOneCopyWhateverItsLastEntryIs(t *testing.T) {
-	tests := map[string]func(c *testCluster, leader *testHost) (kept, lost *testHost){
-		"an election": func(c *testCluster, leader *testHost) (kept, lost *testHost) {
+	tests := map[string]func(t *testing.T, c *testCluster, leader *testHost) (kept, lost *testHost){
+		"an election": func(t *testing.T, c *testCluster, leader *testHost) (kept, lost *testHost) {
 			kept, lost = c.others(leader)
 			before := leader.replica.Status().LastIndex
 			leader.stop()
@@ -56,7 +57,7 @@ func TestAGroupGoesOnWithOneCopyWhateverItsLastEntryIs(t *testing.T) {
 			})
 			return kept, lost
 		},
-		"a change of members": func(c *testCluster, leader *testHost) (kept, lost *testHost) {
+		"a change of members": func(t *testing.T, c *testCluster, leader *testHost) (kept, lost *testHost) {
 			kept, lost = c.others(leader)
 			require.NoError(t, leader.replica.AddLearner(t.Context(), "host-9#70000", 0))
 			last := leader.replica.Status().LastIndex
@@ -66,12 +67,12 @@ func TestAGroupGoesOnWithOneCopyWhateverItsLastEntryIs(t *testing.T) {
 		},
 	}
 	for name, end := range tests {
-		t.Run(name, func(t *testing.T) {
+		runVirtual(t, name, func(t *testing.T) {
 			c := newChangingCluster(t, 3)
 			leader := c.leader(t)
 			propose(t, leader, "a", "b")
 			c.requireEqualStates(t, []string{"a", "b"})
-			kept, lost := end(c, leader)
+			kept, lost := end(t, c, leader)
 			lost.stop()
 			eventually(t, "it goes on", func() bool {
 				return kept.replica.GoOnAlone(t.Context(), kept.replica.Configuration().Index) == nil
@@ -86,17 +87,19 @@ func TestAGroupGoesOnWithOneCopyWhateverItsLastEntryIs(t *testing.T) {
 // After an election there is nothing that the newest snapshot lacks. The same state must not be written again and
 // again.
 func TestAnElectionIsNoReasonForASnapshot(t *testing.T) {
-	cfg := testConfig()
-	cfg.SnapshotEntries = 1
-	c := newTestCluster(t, 1, cfg)
-	host := c.hosts[0]
-	propose(t, c.leader(t), "a")
-	eventually(t, "a snapshot", func() bool { return !host.replica.snapshotDue() })
-	host.stop()
-	host.start()
-	eventually(t, "it leads", func() bool {
-		s := host.replica.Status()
-		return s.AppliedIndex == s.LastIndex && s.AppliedIndex > s.SnapshotIndex
+	synctest.Test(t, func(t *testing.T) {
+		cfg := testConfig()
+		cfg.SnapshotEntries = 1
+		c := newTestCluster(t, 1, cfg)
+		host := c.hosts[0]
+		propose(t, c.leader(t), "a")
+		eventually(t, "a snapshot", func() bool { return !host.replica.snapshotDue() })
+		host.stop()
+		host.start()
+		eventually(t, "it leads", func() bool {
+			s := host.replica.Status()
+			return s.AppliedIndex == s.LastIndex && s.AppliedIndex > s.SnapshotIndex
+		})
+		require.False(t, host.replica.snapshotDue())
 	})
-	require.False(t, host.replica.snapshotDue())
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -33,35 +34,37 @@ type changingCluster struct {
 // Members change all the time, while hosts crash, are cut off, and lose their disks for good. No acknowledged operation
 // is lost, and in the end the group has a leader.
 func TestNothingIsLostWhileMembersChange(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
-	c := &changingCluster{testCluster: newChangingCluster(t, 3), t: t, random: rand.New(rand.NewPCG(seed, 1))}
-	for end := time.Now().Add(12 * time.Second); time.Now().Before(end); {
-		time.Sleep(time.Duration(c.random.IntN(30)) * time.Millisecond)
-		c.disturb()
-		if leader := c.whoLeads(); leader != nil {
-			c.propose(leader)
-			c.manage(leader)
+	synctest.Test(t, func(t *testing.T) {
+		seed := rand.Uint64()
+		t.Logf("seed %d", seed)
+		c := &changingCluster{testCluster: newChangingCluster(t, 3), t: t, random: rand.New(rand.NewPCG(seed, 1))}
+		for end := time.Now().Add(12 * time.Second); time.Now().Before(end); {
+			time.Sleep(time.Duration(c.random.IntN(30)) * time.Millisecond)
+			c.disturb()
+			if leader := c.whoLeads(); leader != nil {
+				c.propose(leader)
+				c.manage(leader)
+			}
 		}
-	}
-	c.heal()
-	eventually(t, "the last change ends", func() bool {
-		if leader := c.whoLeads(); leader != nil && c.joins != nil {
-			c.manage(leader)
+		c.heal()
+		eventually(t, "the last change ends", func() bool {
+			if leader := c.whoLeads(); leader != nil && c.joins != nil {
+				c.manage(leader)
+			}
+			return c.joins == nil
+		})
+		leader := c.leader(t)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		t.Logf("%d changes, %d operations, %d acknowledged", c.changes, c.proposed, len(c.acknowledged))
+		state := leader.machine.list()
+		for _, operation := range c.acknowledged {
+			require.Contains(t, state, operation)
 		}
-		return c.joins == nil
+		require.NotEmpty(t, c.acknowledged)
+		require.Positive(t, c.changes)
+		c.requireEqualStates(t, state)
 	})
-	leader := c.leader(t)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	t.Logf("%d changes, %d operations, %d acknowledged", c.changes, c.proposed, len(c.acknowledged))
-	state := leader.machine.list()
-	for _, operation := range c.acknowledged {
-		require.Contains(t, state, operation)
-	}
-	require.NotEmpty(t, c.acknowledged)
-	require.Positive(t, c.changes)
-	c.requireEqualStates(t, state)
 }
 
 // whoLeads returns a host that believes that it leads, or nil.

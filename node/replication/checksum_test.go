@@ -5,7 +5,7 @@ import (
 	"hash/crc32"
 	"strings"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
@@ -52,35 +52,37 @@ func TestAKnownChecksumIsNotComputedAgain(t *testing.T) {
 
 // TestEveryHostKnowsTheChecksums proposes operations of all sizes and looks at what the hosts' logs hold.
 func TestEveryHostKnowsTheChecksums(t *testing.T) {
-	cfg := testConfig()
-	cfg.HeartbeatTimeout = time.Second // no other leader comes on a busy machine
-	c := newTestCluster(t, 3, cfg)
-	leader := c.leader(t)
-	var want []string
-	for n := range 10 {
-		operation := strings.Repeat("x", 1<<(2*n))
-		_, err := leader.propose(operation)
-		require.NoError(t, err)
-		want = append(want, operation)
-		c.requireEqualStates(t, want) // so that each entry is sent alone
-	}
-	for _, h := range c.hosts {
-		known := 0
-		for index := uint64(1); index <= h.replica.logs.last(); index++ {
-			var entry raft.Log
-			require.NoError(t, h.replica.logs.GetLog(index, &entry))
-			if sum := checksumOf(&entry); sum != 0 {
-				known++
-				require.Equal(t, crc32.Checksum(entry.Data, castagnoli), sum, "%s, entry %d", h.id, index)
-			}
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, testConfig())
+		leader := c.leader(t)
+		var want []string
+		for n := range 10 {
+			operation := strings.Repeat("x", 1<<(2*n))
+			_, err := leader.propose(operation)
+			require.NoError(t, err)
+			want = append(want, operation)
+			c.requireEqualStates(t, want) // so that each entry is sent alone
 		}
-		// The first may arrive together with the entry that a leader begins with.
-		require.GreaterOrEqual(t, known, len(want)-1, "%s: the operations' entries have checksums", h.id)
-	}
+		for _, h := range c.hosts {
+			known := 0
+			for index := uint64(1); index <= h.replica.logs.last(); index++ {
+				var entry raft.Log
+				require.NoError(t, h.replica.logs.GetLog(index, &entry))
+				if sum := checksumOf(&entry); sum != 0 {
+					known++
+					require.Equal(t, crc32.Checksum(entry.Data, castagnoli), sum, "%s, entry %d", h.id, index)
+				}
+			}
+			// The first may arrive together with the entry that a leader begins with.
+			require.GreaterOrEqual(t, known, len(want)-1, "%s: the operations' entries have checksums", h.id)
+		}
+	})
 }
 
 func TestAStoreTakesNoOtherExtension(t *testing.T) {
-	h := newTestCluster(t, 1, testConfig()).hosts[0]
-	err := h.replica.logs.StoreLogs([]*raft.Log{{Index: 100, Extensions: []byte("five!")}})
-	require.ErrorContains(t, err, "extension of 5 bytes")
+	synctest.Test(t, func(t *testing.T) {
+		h := newTestCluster(t, 1, testConfig()).hosts[0]
+		err := h.replica.logs.StoreLogs([]*raft.Log{{Index: 100, Extensions: []byte("five!")}})
+		require.ErrorContains(t, err, "extension of 5 bytes")
+	})
 }

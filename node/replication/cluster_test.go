@@ -12,12 +12,14 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"chasqui/node"
 	"chasqui/node/level"
+	"chasqui/node/memdisk"
 	"chasqui/node/nodetest"
 	"chasqui/node/rpc"
 	"chasqui/node/wal"
@@ -25,6 +27,23 @@ import (
 
 // patience bounds the wait for something that must happen soon. Only a test that fails waits for so long.
 const patience = time.Minute
+
+// runVirtual is t.Run in virtual time. Every test that starts a replica runs in virtual time, on a network and disks in
+// memory. If such a test hangs, a goroutine waits for a sync.Mutex whose holder waits for time to pass: see longLock.
+func runVirtual(t *testing.T, name string, test func(t *testing.T)) {
+	t.Helper()
+	t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
+}
+
+// hostOn returns a host that has a disk, and a network to itself.
+func hostOn(t *testing.T, disk node.Disk) node.Host {
+	host := nodetest.MemoryHost(t, "host", new(nodetest.MemoryNetwork))
+	host.Disk = disk
+	return host
+}
+
+// emptyHost is hostOn with an empty disk.
+func emptyHost(t *testing.T) node.Host { return hostOn(t, memdisk.New()) }
 
 // logMachine is a state machine that keeps every operation in order; the result is its position.
 type logMachine struct {
@@ -36,10 +55,13 @@ type logMachine struct {
 	restored   int   // times
 	// restores takes this long for each MiB.
 	restores time.Duration
-	fault    string // an operation that it cannot apply
+	fault    string   // an operation that it cannot apply
+	held     longLock // Apply waits while a test holds it
 }
 
 func (m *logMachine) Apply(now int64, operations [][]byte) []any {
+	m.held.RLock()
+	defer m.held.RUnlock()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if now < m.lastNow {
@@ -120,6 +142,21 @@ func (s logSnapshot) Release() {}
 
 func (s logSnapshot) Store() error { return nil }
 
+// latency is how long bytes take from one host to another. Without it every operation would end in the instant in which
+// it began, and no fault would meet an operation on its way.
+const latency = 100 * time.Microsecond
+
+// slowConn is a connection with latency.
+type slowConn struct{ net.Conn }
+
+func (c slowConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if n > 0 {
+		time.Sleep(latency)
+	}
+	return n, err
+}
+
 // cutNetwork is a host's network that can be cut off: then nothing gets in or out.
 type cutNetwork struct {
 	node.Network
@@ -158,7 +195,7 @@ func (n *cutNetwork) Dial(ctx context.Context, address string) (net.Conn, error)
 	if err != nil {
 		return nil, err
 	}
-	return c, n.admit(c)
+	return slowConn{c}, n.admit(c)
 }
 
 func (n *cutNetwork) Listen(address string) (net.Listener, error) {
@@ -178,7 +215,7 @@ func (l cutListener) Accept() (net.Conn, error) {
 			return nil, err
 		}
 		if l.network.admit(c) == nil {
-			return c, nil
+			return slowConn{c}, nil
 		}
 	}
 }
@@ -187,8 +224,7 @@ func (l cutListener) Accept() (net.Conn, error) {
 type testHost struct {
 	t       *testing.T
 	id      string
-	dir     string
-	disk    node.Disk // instead of dir
+	disk    node.Disk
 	cluster *testCluster
 	address atomic.Value // string
 	network *cutNetwork
@@ -214,8 +250,8 @@ type testHost struct {
 }
 
 type testCluster struct {
-	cfg   Config
-	pipes *pipes // instead of the machine's network
+	cfg     Config
+	network nodetest.MemoryNetwork
 
 	mu    sync.Mutex // guards hosts while some run
 	hosts []*testHost
@@ -250,7 +286,7 @@ func newTestCluster(t *testing.T, size int, cfg Config) *testCluster {
 func layTestCluster(t *testing.T, size int, cfg Config) *testCluster {
 	c := &testCluster{cfg: cfg, made: size}
 	for i := range size {
-		h := &testHost{t: t, id: fmt.Sprintf("host-%d", i), dir: t.TempDir(), cluster: c}
+		h := &testHost{t: t, id: fmt.Sprintf("host-%d", i), disk: memdisk.New(), cluster: c}
 		h.address.Store("")
 		c.hosts = append(c.hosts, h)
 		c.cfg.Members = append(c.cfg.Members, Member{ID: h.id})
@@ -260,15 +296,10 @@ func layTestCluster(t *testing.T, size int, cfg Config) *testCluster {
 
 func (h *testHost) start() {
 	h.t.Helper()
-	host := nodetest.RealHostIn(h.t, h.id, h.dir)
-	if h.disk != nil {
-		host.Disk = h.disk
-	}
+	host := nodetest.MemoryHost(h.t, h.id, &h.cluster.network)
+	host.Disk = h.disk
 	if h.fail != nil {
 		host.Fail = h.fail
-	}
-	if h.cluster.pipes != nil {
-		host.Network = h.cluster.pipes
 	}
 	h.network = &cutNetwork{Network: host.Network, conns: make(map[net.Conn]bool)}
 	host.Network = h.network
@@ -329,10 +360,14 @@ func (h *testHost) stop() {
 	h.tasks.Stop()
 }
 
-// eventually polls on a condition that other goroutines bring about.
+// eventually lets virtual time pass until a condition holds. It looks only when all other goroutines wait, so what it
+// sees does not depend on which of them the machine runs first.
 func eventually(t *testing.T, what string, condition func() bool) {
 	t.Helper()
-	require.Eventually(t, condition, patience, 2*time.Millisecond, what)
+	require.Eventually(t, func() bool {
+		synctest.Wait()
+		return condition()
+	}, patience, 2*time.Millisecond, what)
 }
 
 func (c *testCluster) leader(t *testing.T) *testHost {

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -57,84 +58,92 @@ func (seen digestsSeen) requireEqual(t *testing.T) {
 }
 
 func TestReplicasHaveEqualDigests(t *testing.T) {
-	cfg := testConfig()
-	cfg.DigestInterval = 40 * time.Millisecond
-	cfg.SnapshotBytes, cfg.TrailingBytes = 32<<10, 4<<10
-	c := newTestCluster(t, 3, cfg)
-	leader := c.leader(t)
-	var behind *testHost
-	for _, h := range c.hosts {
-		if h != leader {
-			behind = h
+	synctest.Test(t, func(t *testing.T) {
+		cfg := testConfig()
+		cfg.DigestInterval = 40 * time.Millisecond
+		cfg.SnapshotBytes, cfg.TrailingBytes = 32<<10, 4<<10
+		c := newTestCluster(t, 3, cfg)
+		leader := c.leader(t)
+		var behind *testHost
+		for _, h := range c.hosts {
+			if h != leader {
+				behind = h
+			}
 		}
-	}
-	random := rand.New(rand.NewPCG(1, 2))
-	seen := digestsSeen{}
-	load := func(operations int) {
-		for range operations {
-			_, err := c.leader(t).propose(strings.Repeat(fmt.Sprint(random.Uint64()), 1+random.IntN(40)))
-			require.NoError(t, err)
+		random := rand.New(rand.NewPCG(1, 2))
+		seen := digestsSeen{}
+		load := func(operations int) {
+			for range operations {
+				_, err := c.leader(t).propose(strings.Repeat(fmt.Sprint(random.Uint64()), 1+random.IntN(40)))
+				require.NoError(t, err)
+				seen.look(c)
+			}
+		}
+		load(50)
+		behind.stop()
+		needs := leader.replica.Status().LastIndex + 1
+		load(200)
+		eventually(t, "the log that the stopped host needs is gone", func() bool {
+			load(1)
+			return leader.replica.group.FirstIndex() > needs
+		})
+		behind.start()
+		from := leader.replica.Status().LastIndex
+		eventually(t, "a digest of all three at one index", func() bool {
 			seen.look(c)
+			return seen.all(c, from)
+		})
+		require.Positive(t, behind.replica.Status().SnapshotIndex, "the third was restored from a snapshot")
+		load(20)
+		seen.requireEqual(t)
+		require.NotEmpty(t, named(t, &behind.lines, "state digest"))
+		for _, line := range named(t, &behind.lines, "state digest") {
+			require.Equal(t, "test", line["group"])
+			if digest, ok := seen[uint64(line["index"].(float64))][leader.id]; ok {
+				require.Equal(t, digest.String(), line["digest"])
+			}
 		}
-	}
-	load(50)
-	behind.stop()
-	load(200)
-	eventually(t, "the log that the stopped host needs is gone", func() bool {
-		return leader.replica.group.FirstIndex() > 100
 	})
-	behind.start()
-	from := leader.replica.Status().LastIndex
-	eventually(t, "a digest of all three at one index", func() bool {
-		seen.look(c)
-		return seen.all(c, from)
-	})
-	require.Positive(t, behind.replica.Status().SnapshotIndex, "the third was restored from a snapshot")
-	load(20)
-	seen.requireEqual(t)
-	require.NotEmpty(t, named(t, &behind.lines, "state digest"))
-	for _, line := range named(t, &behind.lines, "state digest") {
-		require.Equal(t, "test", line["group"])
-		if digest, ok := seen[uint64(line["index"].(float64))][leader.id]; ok {
-			require.Equal(t, digest.String(), line["digest"])
-		}
-	}
 }
 
 func TestAReplicaThatDiffersIsReported(t *testing.T) {
-	cfg := testConfig()
-	cfg.DigestInterval = 30 * time.Millisecond
-	c := newTestCluster(t, 3, cfg)
-	_, err := c.leader(t).propose("the same everywhere")
-	require.NoError(t, err)
-	c.requireEqualStates(t, []string{"the same everywhere"})
-	odd := c.hosts[2]
-	odd.machine.mu.Lock()
-	odd.machine.operations[0] = "not the same here"
-	odd.machine.mu.Unlock()
-	report := ""
-	eventually(t, "the replicas are seen to differ", func() bool {
-		var statuses []Status
-		for _, h := range c.hosts {
-			statuses = append(statuses, h.replica.Status())
-		}
-		report = replicas.Disagreement(statuses)
-		return report != "" && strings.Count(report, "host-") == 3
+	synctest.Test(t, func(t *testing.T) {
+		cfg := testConfig()
+		cfg.DigestInterval = 4 * cfg.CommitTimeout // or the followers would always be a digest behind their leader
+		c := newTestCluster(t, 3, cfg)
+		_, err := c.leader(t).propose("the same everywhere")
+		require.NoError(t, err)
+		c.requireEqualStates(t, []string{"the same everywhere"})
+		odd := c.hosts[2]
+		odd.machine.mu.Lock()
+		odd.machine.operations[0] = "not the same here"
+		odd.machine.mu.Unlock()
+		report := ""
+		eventually(t, "the replicas are seen to differ", func() bool {
+			var statuses []Status
+			for _, h := range c.hosts {
+				statuses = append(statuses, h.replica.Status())
+			}
+			report = replicas.Disagreement(statuses)
+			return report != "" && strings.Count(report, "host-") == 3
+		})
+		require.Regexp(t, `^replicas differ at index \d+: host-0 ([0-9a-f]{16}), host-1 ([0-9a-f]{16}), host-2 [0-9a-f]{16}$`,
+			report)
+		digests := strings.Fields(strings.ReplaceAll(report[strings.Index(report, ":"):], ",", ""))
+		require.Equal(t, digests[2], digests[4], "the two that agree")
+		require.NotEqual(t, digests[2], digests[6])
 	})
-	require.Regexp(t, `^replicas differ at index \d+: host-0 ([0-9a-f]{16}), host-1 ([0-9a-f]{16}), host-2 [0-9a-f]{16}$`,
-		report)
-	digests := strings.Fields(strings.ReplaceAll(report[strings.Index(report, ":"):], ",", ""))
-	require.Equal(t, digests[2], digests[4], "the two that agree")
-	require.NotEqual(t, digests[2], digests[6])
 }
 
 func TestNoDigestsWithoutAnInterval(t *testing.T) {
-	cfg := testConfig()
-	cfg.DigestInterval = 0
-	c := newTestCluster(t, 1, cfg)
-	leader := c.leader(t)
-	require.False(t, leader.replica.digests.due())
-	require.Zero(t, leader.replica.Status().Digest)
+	synctest.Test(t, func(t *testing.T) {
+		cfg := testConfig()
+		cfg.DigestInterval = 0
+		c := newTestCluster(t, 1, cfg)
+		leader := c.leader(t)
+		require.False(t, leader.replica.digests.due())
+		require.Zero(t, leader.replica.Status().Digest)
+	})
 }
 
 // slowSnapshot is written only when the test allows it.
@@ -160,43 +169,45 @@ func (s slowSnapshot) Store() error { return nil }
 // TestADigestIsLeftOutWhileAnotherIsHashed delays one digest and asks for a second. Later ones succeed, fail, or come
 // too late.
 func TestADigestIsLeftOutWhileAnotherIsHashed(t *testing.T) {
-	c := newTestCluster(t, 1, testConfig())
-	d := c.leader(t).replica.digests
-	first := slowSnapshot{write: make(chan struct{}), released: make(chan struct{})}
-	of := func(s Snapshot) func() (fsmSnapshot, error) {
-		return func() (fsmSnapshot, error) { return fsmSnapshot{snapshot: s, last: 3}, nil }
-	}
-	d.take(10, of(first))
-	d.take(11, func() (fsmSnapshot, error) {
-		t.Error("a second state was captured")
-		return fsmSnapshot{}, nil
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 1, testConfig())
+		d := c.leader(t).replica.digests
+		first := slowSnapshot{write: make(chan struct{}), released: make(chan struct{})}
+		of := func(s Snapshot) func() (fsmSnapshot, error) {
+			return func() (fsmSnapshot, error) { return fsmSnapshot{snapshot: s, last: 3}, nil }
+		}
+		d.take(10, of(first))
+		d.take(11, func() (fsmSnapshot, error) {
+			t.Error("a second state was captured")
+			return fsmSnapshot{}, nil
+		})
+		require.Zero(t, d.last())
+		close(first.write)
+		<-first.released
+		require.Equal(t, uint64(10), d.last().Index)
+
+		failing := slowSnapshot{write: first.write, released: make(chan struct{}), err: errors.New("broken")}
+		d.take(12, of(failing))
+		<-failing.released
+		require.Equal(t, uint64(10), d.last().Index, "a digest that failed does not count")
+		d.take(13, func() (fsmSnapshot, error) { return fsmSnapshot{}, errors.New("no state") })
+		third := slowSnapshot{write: first.write, released: make(chan struct{})}
+		d.take(14, of(third))
+		<-third.released
+		require.Equal(t, uint64(14), d.last().Index)
+		want, err := fsmSnapshot{snapshot: slowSnapshot{write: first.write}, last: 3}.digest(context.Background())
+		require.NoError(t, err)
+		require.Equal(t, want, d.last().Hash)
+		other, err := fsmSnapshot{snapshot: slowSnapshot{write: first.write}, last: 4}.digest(context.Background())
+		require.NoError(t, err)
+		require.NotEqual(t, want, other, "the replicated time is part of the state")
+
+		c.hosts[0].stop()
+		late := slowSnapshot{write: first.write, released: make(chan struct{})}
+		d.take(15, of(late))
+		<-late.released
+		require.Equal(t, uint64(14), d.last().Index)
 	})
-	require.Zero(t, d.last())
-	close(first.write)
-	<-first.released
-	require.Equal(t, uint64(10), d.last().Index)
-
-	failing := slowSnapshot{write: first.write, released: make(chan struct{}), err: errors.New("broken")}
-	d.take(12, of(failing))
-	<-failing.released
-	require.Equal(t, uint64(10), d.last().Index, "a digest that failed does not count")
-	d.take(13, func() (fsmSnapshot, error) { return fsmSnapshot{}, errors.New("no state") })
-	third := slowSnapshot{write: first.write, released: make(chan struct{})}
-	d.take(14, of(third))
-	<-third.released
-	require.Equal(t, uint64(14), d.last().Index)
-	want, err := fsmSnapshot{snapshot: slowSnapshot{write: first.write}, last: 3}.digest(context.Background())
-	require.NoError(t, err)
-	require.Equal(t, want, d.last().Hash)
-	other, err := fsmSnapshot{snapshot: slowSnapshot{write: first.write}, last: 4}.digest(context.Background())
-	require.NoError(t, err)
-	require.NotEqual(t, want, other, "the replicated time is part of the state")
-
-	c.hosts[0].stop()
-	late := slowSnapshot{write: first.write, released: make(chan struct{})}
-	d.take(15, of(late))
-	<-late.released
-	require.Equal(t, uint64(14), d.last().Index)
 }
 
 func TestHashingEndsWithItsContext(t *testing.T) {

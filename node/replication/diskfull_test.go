@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
 	"chasqui/node"
 	"chasqui/node/memdisk"
-	"chasqui/node/nodetest"
 	"chasqui/node/rpc"
 	"chasqui/node/wal"
 )
@@ -35,8 +35,7 @@ func startAlone(t *testing.T, disk node.Disk, segmentBytes int64, cfg Config, ma
 	stop func(),
 ) {
 	t.Helper()
-	host := nodetest.RealHost(t)
-	host.Disk = disk
+	host := hostOn(t, disk)
 	journalConfig := wal.DefaultConfig()
 	journalConfig.SegmentBytes = segmentBytes
 	journal, err := wal.Open(host, "journal", journalConfig)
@@ -59,56 +58,58 @@ func startAlone(t *testing.T, disk node.Disk, segmentBytes int64, cfg Config, ma
 // host need not end, and the replica goes on by itself as soon as there is room. All acknowledged operations are there,
 // even after a power cut.
 func TestAFullDiskLosesNothing(t *testing.T) {
-	disk := memdisk.New()
-	disk.SetCapacity(4*smallSegment + smallSegment/2)
-	replica, machine, stop := replicaOn(t, disk)
-	var acknowledged, unknown []string
-	submit := func() error {
-		body := fmt.Sprintf("%d %s", len(acknowledged)+len(unknown), strings.Repeat("x", bulk))
-		answer := make(chan error, 1)
-		replica.Submit(Operation{Data: []byte(body), Done: func(_ any, err error) { answer <- err }})
-		err := <-answer
-		switch {
-		case err == nil:
-			acknowledged = append(acknowledged, body)
-		case errors.Is(err, ErrUnknownOutcome):
-			unknown = append(unknown, body)
+	synctest.Test(t, func(t *testing.T) {
+		disk := memdisk.New()
+		disk.SetCapacity(4*smallSegment + smallSegment/2)
+		replica, machine, stop := replicaOn(t, disk)
+		var acknowledged, unknown []string
+		submit := func() error {
+			body := fmt.Sprintf("%d %s", len(acknowledged)+len(unknown), strings.Repeat("x", bulk))
+			answer := make(chan error, 1)
+			replica.Submit(Operation{Data: []byte(body), Done: func(_ any, err error) { answer <- err }})
+			err := <-answer
+			switch {
+			case err == nil:
+				acknowledged = append(acknowledged, body)
+			case errors.Is(err, ErrUnknownOutcome):
+				unknown = append(unknown, body)
+			}
+			return err
 		}
-		return err
-	}
-	var err error
-	for err == nil {
-		err = submit()
-	}
-	disk.SetCapacity(1 << 30) // before raft has to write that it campaigns again
-	require.ErrorIs(t, err, ErrNotLeader)
-	require.ErrorIs(t, err, node.ErrDiskFull)
-	require.Empty(t, unknown)
-	full := len(acknowledged)
-	require.Greater(t, full, smallSegment/bulk, "more than a segment was written")
+		var err error
+		for err == nil {
+			err = submit()
+		}
+		disk.SetCapacity(1 << 30) // before raft has to write that it campaigns again
+		require.ErrorIs(t, err, ErrNotLeader)
+		require.ErrorIs(t, err, node.ErrDiskFull)
+		require.Empty(t, unknown)
+		full := len(acknowledged)
+		require.Greater(t, full, smallSegment/bulk, "more than a segment was written")
 
-	eventually(t, "work goes on with room", func() bool { return submit() == nil })
-	for range 2 * smallSegment / bulk {
-		require.NoError(t, submit())
-	}
-	requireAll := func(m *logMachine) {
-		t.Helper()
-		have := map[string]bool{}
-		for _, operation := range m.list() {
-			require.False(t, have[operation], "applied twice")
-			have[operation] = true
+		eventually(t, "work goes on with room", func() bool { return submit() == nil })
+		for range 2 * smallSegment / bulk {
+			require.NoError(t, submit())
 		}
-		for i, operation := range acknowledged {
-			require.True(t, have[operation], "operation %d of %d is gone; the disk was full after %d", i,
-				len(acknowledged), full)
+		requireAll := func(m *logMachine) {
+			t.Helper()
+			have := map[string]bool{}
+			for _, operation := range m.list() {
+				require.False(t, have[operation], "applied twice")
+				have[operation] = true
+			}
+			for i, operation := range acknowledged {
+				require.True(t, have[operation], "operation %d of %d is gone; the disk was full after %d", i,
+					len(acknowledged), full)
+			}
+			require.LessOrEqual(t, len(have), len(acknowledged)+len(unknown))
 		}
-		require.LessOrEqual(t, len(have), len(acknowledged)+len(unknown))
-	}
-	requireAll(machine)
-	after := disk.CrashLosingEverythingUnsynced()
-	stop()
+		requireAll(machine)
+		after := disk.CrashLosingEverythingUnsynced()
+		stop()
 
-	replica, machine, stop = replicaOn(t, after)
-	defer stop()
-	requireAll(machine)
+		replica, machine, stop = replicaOn(t, after)
+		defer stop()
+		requireAll(machine)
+	})
 }

@@ -7,12 +7,12 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
 	"chasqui/node/memdisk"
-	"chasqui/node/nodetest"
 )
 
 // heldDisk is a disk whose syncs of the journal can be held back.
@@ -58,7 +58,7 @@ func (d *heldDisk) hold(held bool) {
 func TestNothingCommitsBeforeItIsDurableOnAMajority(t *testing.T) {
 	for name, holdLeader := range map[string]bool{"the leader's disk is held": true,
 		"the followers' disks are held": false} {
-		t.Run(name, func(t *testing.T) {
+		runVirtual(t, name, func(t *testing.T) {
 			c := layTestCluster(t, 3, testConfig())
 			for _, h := range c.hosts {
 				h.disk = newHeldDisk()
@@ -126,69 +126,71 @@ func votersFor(gated bool) *members {
 // TestEntriesAreReadBeforeTheyAreDurable delays the disk below a gated store. raft sees the entries that it has stored,
 // and the journal does not yet. A removal waits until the entries are durable.
 func TestEntriesAreReadBeforeTheyAreDurable(t *testing.T) {
-	disk := newHeldDisk()
-	host := nodetest.RealHost(t)
-	host.Disk = disk
-	s := &logStore{group: openGroup(t, host), oldestSnapshot: func() uint64 { return 0 }, members: votersFor(true)}
-	require.Nil(t, s.newest())
-	disk.hold(true)
-	defer disk.hold(false)
-	require.NoError(t, s.StoreLogs(entries(1, 3)))
-	require.NoError(t, s.StoreLogs(entries(4, 5)))
-	first, err := s.FirstIndex()
-	require.NoError(t, err)
-	require.Equal(t, []uint64{1, 5}, []uint64{first, s.last()})
-	require.Zero(t, s.group.LastIndex())
-	for index := uint64(1); index <= 5; index++ {
-		var log raft.Log
-		require.NoError(t, s.GetLog(index, &log))
-		require.Equal(t, []byte{byte(index)}, log.Data)
-	}
-	require.ErrorIs(t, s.GetLog(6, &raft.Log{}), raft.ErrLogNotFound)
-	require.False(t, s.newest().Durable())
+	synctest.Test(t, func(t *testing.T) {
+		disk := newHeldDisk()
+		host := hostOn(t, disk)
+		s := &logStore{group: openGroup(t, host), oldestSnapshot: func() uint64 { return 0 }, members: votersFor(true)}
+		require.Nil(t, s.newest())
+		disk.hold(true)
+		defer disk.hold(false)
+		require.NoError(t, s.StoreLogs(entries(1, 3)))
+		require.NoError(t, s.StoreLogs(entries(4, 5)))
+		first, err := s.FirstIndex()
+		require.NoError(t, err)
+		require.Equal(t, []uint64{1, 5}, []uint64{first, s.last()})
+		require.Zero(t, s.group.LastIndex())
+		for index := uint64(1); index <= 5; index++ {
+			var log raft.Log
+			require.NoError(t, s.GetLog(index, &log))
+			require.Equal(t, []byte{byte(index)}, log.Data)
+		}
+		require.ErrorIs(t, s.GetLog(6, &raft.Log{}), raft.ErrLogNotFound)
+		require.False(t, s.newest().Durable())
 
-	removed := make(chan error, 1)
-	go func() { removed <- s.DeleteRange(4, 5) }()
-	eventually(t, "the sync", func() bool {
-		disk.mu.Lock()
-		defer disk.mu.Unlock()
-		return disk.waiting > 0
+		removed := make(chan error, 1)
+		go func() { removed <- s.DeleteRange(4, 5) }()
+		eventually(t, "the sync", func() bool {
+			disk.mu.Lock()
+			defer disk.mu.Unlock()
+			return disk.waiting > 0
+		})
+		disk.hold(false)
+		require.NoError(t, <-removed)
+		require.Equal(t, uint64(3), s.last())
+		require.NoError(t, s.StoreLogs(entries(4, 6)))
+		require.NoError(t, s.flush())
+		require.Equal(t, uint64(6), s.group.LastIndex())
+		require.NoError(t, s.StoreLogs(entries(7, 7)))
+		require.Len(t, s.pending, 1, "what is durable is left to the journal")
 	})
-	disk.hold(false)
-	require.NoError(t, <-removed)
-	require.Equal(t, uint64(3), s.last())
-	require.NoError(t, s.StoreLogs(entries(4, 6)))
-	require.NoError(t, s.flush())
-	require.Equal(t, uint64(6), s.group.LastIndex())
-	require.NoError(t, s.StoreLogs(entries(7, 7)))
-	require.Len(t, s.pending, 1, "what is durable is left to the journal")
 }
 
 // TestCompactionKeepsEntriesThatAreNotDurable compacts all entries in the journal while another is on its way to the
 // disk.
 func TestCompactionKeepsEntriesThatAreNotDurable(t *testing.T) {
-	disk := newHeldDisk()
-	host := nodetest.RealHost(t)
-	host.Disk = disk
-	s := &logStore{group: openGroup(t, host), oldestSnapshot: func() uint64 { return 3 }, members: votersFor(true)}
-	require.NoError(t, s.StoreLogs(entries(1, 3)))
-	require.NoError(t, s.flush())
-	disk.hold(true)
-	defer disk.hold(false)
-	require.NoError(t, s.StoreLogs(entries(4, 4)))
-	compacted := make(chan error, 1)
-	go func() { compacted <- s.DeleteRange(1, 3) }()
-	eventually(t, "the sync", func() bool {
-		disk.mu.Lock()
-		defer disk.mu.Unlock()
-		return disk.waiting > 0
+	synctest.Test(t, func(t *testing.T) {
+		disk := newHeldDisk()
+		host := hostOn(t, disk)
+		s := &logStore{group: openGroup(t, host), oldestSnapshot: func() uint64 { return 3 }, members: votersFor(true)}
+		require.NoError(t, s.StoreLogs(entries(1, 3)))
+		require.NoError(t, s.flush())
+		disk.hold(true)
+		defer disk.hold(false)
+		require.NoError(t, s.StoreLogs(entries(4, 4)))
+		compacted := make(chan error, 1)
+		go func() { compacted <- s.DeleteRange(1, 3) }()
+		eventually(t, "the sync", func() bool {
+			disk.mu.Lock()
+			defer disk.mu.Unlock()
+			return disk.waiting > 0
+		})
+		disk.hold(false)
+		require.NoError(t, <-compacted)
+		require.NoError(t, s.flush())
+		require.NoError(t, s.GetLog(4, &raft.Log{}))
+		require.Equal(t, uint64(4), s.group.FirstIndex())
+		require.Equal(t, uint64(4), s.group.LastIndex())
 	})
-	disk.hold(false)
-	require.NoError(t, <-compacted)
-	require.NoError(t, s.flush())
-	require.NoError(t, s.GetLog(4, &raft.Log{}))
-	require.Equal(t, uint64(4), s.group.FirstIndex())
-	require.Equal(t, uint64(4), s.group.LastIndex())
 }
 
 // TestCompactionKeepsEntriesAppendedMeanwhile compacts up to the last entry again and again while others are
@@ -196,8 +198,7 @@ func TestCompactionKeepsEntriesThatAreNotDurable(t *testing.T) {
 func TestCompactionKeepsEntriesAppendedMeanwhile(t *testing.T) {
 	for _, gated := range []bool{false, true} {
 		t.Run(fmt.Sprint("gated ", gated), func(t *testing.T) {
-			host := nodetest.RealHost(t)
-			host.Disk = memdisk.New()
+			host := emptyHost(t)
 			var compacted atomic.Uint64 // up to here entries may be gone
 			s := &logStore{group: openGroup(t, host), oldestSnapshot: compacted.Load, members: votersFor(gated)}
 			const last = 3000

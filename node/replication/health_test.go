@@ -4,6 +4,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -24,34 +25,34 @@ func (h *testHost) problem(code health.Code) string {
 }
 
 func TestTheLeaderReportsAMissingReplica(t *testing.T) {
-	c := newTestCluster(t, 3, testConfig())
-	leader := c.leader(t)
-	away, other := c.others(leader)
-	away.stop()
-	eventually(t, "the leader reports it", func() bool {
-		if now := c.leader(t); now != leader { // on a busy machine another one may have been elected
-			leader, other = now, leader
-		}
-		return leader.problem(health.ReplicaMissing) != ""
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, testConfig())
+		leader := c.leader(t)
+		away, other := c.others(leader)
+		away.stop()
+		eventually(t, "the leader reports it", func() bool { return leader.problem(health.ReplicaMissing) != "" })
+		require.Equal(t, "2 of 3 replicas work: "+away.id+" does not answer the leader",
+			leader.problem(health.ReplicaMissing))
+		eventually(t, "the follower does not", func() bool { return other.problem(health.ReplicaMissing) == "" })
+		away.start()
+		eventually(t, "it is back", func() bool { return c.leader(t).problem(health.ReplicaMissing) == "" })
 	})
-	require.Equal(t, "2 of 3 replicas work: "+away.id+" does not answer the leader", leader.problem(health.ReplicaMissing))
-	eventually(t, "the follower does not", func() bool { return other.problem(health.ReplicaMissing) == "" })
-	away.start()
-	eventually(t, "it is back", func() bool { return c.leader(t).problem(health.ReplicaMissing) == "" })
 }
 
 // A host goes on after a replica has moved away from it, and then has no problems with that replica.
 func TestAClosedReplicaHasNoProblems(t *testing.T) {
-	cfg := testConfig()
-	cfg.CheckInterval = time.Hour // no check ends the problems
-	h := newTestCluster(t, 1, cfg).hosts[0]
-	problems := h.node.host.Problems
-	h.replica.remember(catchesUp)
-	h.replica.reportSnapshot(io.ErrShortWrite)
-	problems.Set(health.ReplicaMissing, cfg.Name, "as watchFollowers does")
-	require.Len(t, problems.Problems(), 3)
-	h.replica.Close()
-	require.Empty(t, problems.Problems())
+	synctest.Test(t, func(t *testing.T) {
+		cfg := testConfig()
+		cfg.CheckInterval = time.Hour // no check ends the problems
+		h := newTestCluster(t, 1, cfg).hosts[0]
+		problems := h.node.host.Problems
+		h.replica.remember(catchesUp)
+		h.replica.reportSnapshot(io.ErrShortWrite)
+		problems.Set(health.ReplicaMissing, cfg.Name, "as watchFollowers does")
+		require.Len(t, problems.Problems(), 3)
+		h.replica.Close()
+		require.Empty(t, problems.Problems())
+	})
 }
 
 func TestSilentAndStuckFollowersAreFound(t *testing.T) {
@@ -80,25 +81,27 @@ func TestSilentAndStuckFollowersAreFound(t *testing.T) {
 
 // TestASnapshotThatFailsIsReported takes the room for snapshots away, and gives it back.
 func TestASnapshotThatFailsIsReported(t *testing.T) {
-	disk := memdisk.New()
-	cfg := testConfig()
-	cfg.SnapshotEntries = 1
-	c := layTestCluster(t, 1, cfg)
-	host := c.hosts[0]
-	host.disk = disk
-	host.start()
-	c.leader(t)
-	eventually(t, "the first snapshot", func() bool { return host.replica.Status().SnapshotIndex > 0 })
-	disk.SetFault(func(op memdisk.Op) error {
-		if op.Kind == memdisk.OpWrite && strings.HasSuffix(op.Name, temporarySuffix) {
-			return node.ErrDiskFull
-		}
-		return nil
+	synctest.Test(t, func(t *testing.T) {
+		disk := memdisk.New()
+		cfg := testConfig()
+		cfg.SnapshotEntries = 1
+		c := layTestCluster(t, 1, cfg)
+		host := c.hosts[0]
+		host.disk = disk
+		host.start()
+		c.leader(t)
+		eventually(t, "the first snapshot", func() bool { return host.replica.Status().SnapshotIndex > 0 })
+		disk.SetFault(func(op memdisk.Op) error {
+			if op.Kind == memdisk.OpWrite && strings.HasSuffix(op.Name, temporarySuffix) {
+				return node.ErrDiskFull
+			}
+			return nil
+		})
+		propose(t, host, "a", "b")
+		eventually(t, "the host reports it", func() bool { return host.problem(health.SnapshotFails) != "" })
+		require.True(t, strings.HasPrefix(host.problem(health.SnapshotFails), "the state cannot be written to the disk: "),
+			host.problem(health.SnapshotFails))
+		disk.SetFault(nil)
+		eventually(t, "the next snapshot", func() bool { return host.problem(health.SnapshotFails) == "" })
 	})
-	propose(t, host, "a", "b")
-	eventually(t, "the host reports it", func() bool { return host.problem(health.SnapshotFails) != "" })
-	require.True(t, strings.HasPrefix(host.problem(health.SnapshotFails), "the state cannot be written to the disk: "),
-		host.problem(health.SnapshotFails))
-	disk.SetFault(nil)
-	eventually(t, "the next snapshot", func() bool { return host.problem(health.SnapshotFails) == "" })
 }

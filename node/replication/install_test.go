@@ -1,50 +1,15 @@
 package replication
 
 import (
-	"context"
 	"fmt"
-	"net"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
-
-	"chasqui/node"
-	"chasqui/node/memdisk"
-	"chasqui/node/nodetest"
 )
-
-// pipes is a network within the process, for tests in virtual time.
-type pipes struct {
-	node.Network
-
-	mu        sync.Mutex // guards listeners
-	listeners []*nodetest.PipeListener
-}
-
-func (p *pipes) Listen(string) (net.Listener, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	l := nodetest.NewPipeListener(fmt.Sprint("pipe ", len(p.listeners)))
-	p.listeners = append(p.listeners, l)
-	return l, nil
-}
-
-func (p *pipes) Dial(ctx context.Context, address string) (net.Conn, error) {
-	p.mu.Lock()
-	listeners := p.listeners
-	p.mu.Unlock()
-	for _, l := range listeners {
-		if l.Addr().String() == address {
-			return l.Dial(ctx, address)
-		}
-	}
-	return nil, net.ErrClosed
-}
 
 // A follower restores its leader's snapshot for far longer than any call may take. It is sent the snapshot once, or
 // its leader gives up, sends the snapshot again, and hears that it is restored.
@@ -59,7 +24,6 @@ func TestAFollowerTakesItsTimeForASnapshot(t *testing.T) {
 				propose(t, leader, "later")
 				c.requireEqualStates(t, append(want, "later"))
 				require.Equal(t, 1, follower.machine.restored)
-				c.stop()
 			})
 		})
 	}
@@ -67,28 +31,22 @@ func TestAFollowerTakesItsTimeForASnapshot(t *testing.T) {
 
 func TestALeaderStopsWhileAFollowerRestoresASnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, leader, follower, _ := newSlowFollower(t, snapshotLastTimeout/2)
+		_, leader, follower, _ := newSlowFollower(t, snapshotLastTimeout/2)
 		arrived := func() bool { return follower.replica.snapshots.latestIndex() > 0 }
 		eventually(t, "the follower has the snapshot", arrived)
 		began := time.Now()
 		leader.stop()
 		require.Less(t, time.Since(began), 5*snapshotAskInterval)
-		c.stop()
 	})
 }
 
-// newSlowFollower returns a cluster in virtual time, and what its leader has. The follower needs a snapshot, and
+// newSlowFollower returns a cluster, and what its leader has. The follower needs a snapshot, and
 // restores takes long for each operation in it.
 func newSlowFollower(t *testing.T, restores time.Duration) (c *testCluster, leader, follower *testHost, want []string) {
 	cfg := testConfig()
 	cfg.HeartbeatTimeout, cfg.CommitTimeout, cfg.CheckInterval = 2*time.Second, time.Second, time.Second
 	cfg.SnapshotBytes, cfg.TrailingBytes = 64<<10, 0
-	c = layTestCluster(t, 3, cfg)
-	c.pipes = &pipes{}
-	for _, h := range c.hosts {
-		h.disk = memdisk.New()
-		h.start()
-	}
+	c = newTestCluster(t, 3, cfg)
 	leader = c.leader(t)
 	follower, _ = c.others(leader)
 	follower.stop()
@@ -102,36 +60,32 @@ func newSlowFollower(t *testing.T, restores time.Duration) (c *testCluster, lead
 	return c, leader, follower, want
 }
 
-func (c *testCluster) stop() {
-	for _, h := range c.hosts {
-		h.stop()
-	}
-}
-
 // The answer to a snapshot got lost. The sender hears at once that the replica has it, unless the sender is of a
 // program that would not understand.
 func TestASnapshotThatIsRestoredIsNotInstalledAgain(t *testing.T) {
-	h := layTestCluster(t, 1, changingConfig()).add(t)
-	for i, c := range []struct {
-		flags       byte
-		index, term uint64
-		restored    int
-	}{
-		{flags: chunkAsks, index: 100, term: 1, restored: 1},
-		{flags: chunkAsks, index: 100, term: 1, restored: 1},
-		{index: 100, term: 1, restored: 2},
-		{flags: chunkAsks, index: 101, term: 1, restored: 3},
-		{flags: chunkAsks, index: 101, term: 2, restored: 4},
-	} {
-		content := make([]byte, 8) // the time; there are no operations
-		answer := sendChunk(t, h, uint64(i), c.flags|chunkFirst|chunkLast, &raft.InstallSnapshotRequest{
-			Term: 2, LastLogIndex: c.index, LastLogTerm: c.term, Size: int64(len(content)),
-		}, content)
-		d := decoder{b: answer}
-		d.header()
-		require.Equal(t, uint64(2), d.u64())
-		require.Equal(t, byte(1), d.u8(), "it has the snapshot")
-		require.NoError(t, d.end())
-		require.Equal(t, c.restored, h.machine.restored, "%+v", c)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		h := layTestCluster(t, 1, changingConfig()).add(t)
+		for i, c := range []struct {
+			flags       byte
+			index, term uint64
+			restored    int
+		}{
+			{flags: chunkAsks, index: 100, term: 1, restored: 1},
+			{flags: chunkAsks, index: 100, term: 1, restored: 1},
+			{index: 100, term: 1, restored: 2},
+			{flags: chunkAsks, index: 101, term: 1, restored: 3},
+			{flags: chunkAsks, index: 101, term: 2, restored: 4},
+		} {
+			content := make([]byte, 8) // the time; there are no operations
+			answer := sendChunk(t, h, uint64(i), c.flags|chunkFirst|chunkLast, &raft.InstallSnapshotRequest{
+				Term: 2, LastLogIndex: c.index, LastLogTerm: c.term, Size: int64(len(content)),
+			}, content)
+			d := decoder{b: answer}
+			d.header()
+			require.Equal(t, uint64(2), d.u64())
+			require.Equal(t, byte(1), d.u8(), "it has the snapshot")
+			require.NoError(t, d.end())
+			require.Equal(t, c.restored, h.machine.restored, "%+v", c)
+		}
+	})
 }

@@ -3,10 +3,10 @@ package replication
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
-	"chasqui/node/nodetest"
 	"chasqui/node/wal"
 )
 
@@ -61,62 +61,66 @@ func TestLogsAreJoinedByIndexAndTerm(t *testing.T) {
 
 // What is left of a copy is read in any case, even if another copy has later entries and a gap before them.
 func TestACopyIsReadAsFarAsItReaches(t *testing.T) {
-	stopped := func(first, term uint64) Copy { // with two entries
-		host := nodetest.RealHost(t)
-		journal, err := wal.Open(host, "journal", wal.DefaultConfig())
-		require.NoError(t, err)
-		for index := first; index < first+2; index++ {
-			data := appendOperation(appendEntryHeader(nil, 1, 1), fmt.Append(nil, index))
-			require.NoError(t, journal.Group(7).Append([]wal.Entry{{Index: index, Term: term, Data: data}}))
+	synctest.Test(t, func(t *testing.T) {
+		stopped := func(first, term uint64) Copy { // with two entries
+			host := emptyHost(t)
+			journal, err := wal.Open(host, "journal", wal.DefaultConfig())
+			require.NoError(t, err)
+			for index := first; index < first+2; index++ {
+				data := appendOperation(appendEntryHeader(nil, 1, 1), fmt.Append(nil, index))
+				require.NoError(t, journal.Group(7).Append([]wal.Entry{{Index: index, Term: term, Data: data}}))
+			}
+			require.NoError(t, journal.Close())
+			s, err := OpenStopped(host, "journal", "snapshots")
+			require.NoError(t, err)
+			t.Cleanup(func() { require.NoError(t, s.Close()) })
+			return Copy{s, 7}
 		}
-		require.NoError(t, journal.Close())
-		s, err := OpenStopped(host, "journal", "snapshots")
+		var machine logMachine
+		reached, err := stopped(1, 1).Read(7, &machine, stopped(4, 2))
 		require.NoError(t, err)
-		t.Cleanup(func() { require.NoError(t, s.Close()) })
-		return Copy{s, 7}
-	}
-	var machine logMachine
-	reached, err := stopped(1, 1).Read(7, &machine, stopped(4, 2))
-	require.NoError(t, err)
-	require.Equal(t, []string{"1", "2"}, machine.list())
-	require.Equal(t, Reached{Index: 2, NowMs: 1, Last: 5}, reached)
+		require.Equal(t, []string{"1", "2"}, machine.list())
+		require.Equal(t, Reached{Index: 2, NowMs: 1, Last: 5}, reached)
+	})
 }
 
 // Two journals are damaged, each in another place. Together they have every entry.
 func TestDamagedCopiesAreReadTogether(t *testing.T) {
-	c := newTestCluster(t, 3, testConfig())
-	leader := c.leader(t)
-	var want []string
-	for i := range 100 {
-		want = append(want, fmt.Sprintf("operation %03d", i))
-		propose(t, leader, want[i])
-	}
-	c.requireEqualStates(t, want)
-	var copies []Copy
-	for i, h := range c.hosts {
-		h.stop()
-		if i == 2 {
-			continue // its disk is lost
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, testConfig())
+		leader := c.leader(t)
+		var want []string
+		for i := range 100 {
+			want = append(want, fmt.Sprintf("operation %03d", i))
+			propose(t, leader, want[i])
 		}
-		lost := 40 + 20*i
-		h.damageEntry(want[lost], 1)
-		stopped, err := OpenStopped(nodetest.RealHostIn(t, h.id, h.dir), "journal", "snapshots")
-		require.NoError(t, err)
-		require.Error(t, stopped.Damage)
-		var alone logMachine
-		_, err = stopped.Read(c.cfg.GroupID, &alone)
-		require.NoError(t, err)
-		require.Equal(t, want[:lost], alone.list())
-		copies = append(copies, Copy{stopped, c.cfg.GroupID})
-	}
-	for i, one := range copies {
-		var together logMachine
-		reached, err := one.Read(one.Number, &together, copies[1-i])
-		require.NoError(t, err)
-		require.Equal(t, want, together.list())
-		require.Equal(t, reached.Last, reached.Index)
-	}
-	for _, one := range copies {
-		require.NoError(t, one.Close())
-	}
+		c.requireEqualStates(t, want)
+		var copies []Copy
+		for i, h := range c.hosts {
+			h.stop()
+			if i == 2 {
+				continue // its disk is lost
+			}
+			lost := 40 + 20*i
+			h.damageEntry(want[lost], 1)
+			stopped, err := OpenStopped(hostOn(t, h.disk), "journal", "snapshots")
+			require.NoError(t, err)
+			require.Error(t, stopped.Damage)
+			var alone logMachine
+			_, err = stopped.Read(c.cfg.GroupID, &alone)
+			require.NoError(t, err)
+			require.Equal(t, want[:lost], alone.list())
+			copies = append(copies, Copy{stopped, c.cfg.GroupID})
+		}
+		for i, one := range copies {
+			var together logMachine
+			reached, err := one.Read(one.Number, &together, copies[1-i])
+			require.NoError(t, err)
+			require.Equal(t, want, together.list())
+			require.Equal(t, reached.Last, reached.Index)
+		}
+		for _, one := range copies {
+			require.NoError(t, one.Close())
+		}
+	})
 }

@@ -14,12 +14,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/node"
-	"chasqui/node/nodetest"
 )
 
 func TestRaftTakesNewsForErrors(t *testing.T) {
 	var log bytes.Buffer
-	host := nodetest.RealHost(t)
+	host := emptyHost(t)
 	host.Log = slog.New(slog.NewTextHandler(&log, nil))
 	logger := newLogger(host, "slot-1")
 	logger.Error("failed to heartbeat to", "peer", "b-2")

@@ -3,6 +3,7 @@ package replication
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -14,38 +15,34 @@ import (
 // A follower comes back with the disk that it had some acknowledged operations ago. Its vote could elect a host that
 // lacks them too, so it must not go on.
 func TestAFollowerWithAnOldDiskEndsItself(t *testing.T) {
-	cfg := testConfig()
-	cfg.HeartbeatTimeout = time.Second // no other leader comes on a busy machine
-	c := layTestCluster(t, 3, cfg)
-	for _, h := range c.hosts {
-		h.disk = memdisk.New()
-		h.start()
-	}
-	leader := c.leader(t)
-	follower := c.hosts[(indexOf(c, leader)+1)%3]
-	_, err := leader.propose("kept")
-	require.NoError(t, err)
-	eventually(t, "the follower has it", func() bool { return len(follower.machine.list()) == 1 })
-	old := follower.disk.(*memdisk.Disk).CrashKeepingEverything()
-	for range 3 {
-		_, err := leader.propose("forgotten")
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, testConfig())
+		leader := c.leader(t)
+		follower := c.hosts[(indexOf(c, leader)+1)%3]
+		_, err := leader.propose("kept")
 		require.NoError(t, err)
-	}
-	eventually(t, "the follower has them", func() bool { return len(follower.machine.list()) == 4 })
+		eventually(t, "the follower has it", func() bool { return len(follower.machine.list()) == 1 })
+		old := follower.disk.(*memdisk.Disk).CrashKeepingEverything()
+		for range 3 {
+			_, err := leader.propose("forgotten")
+			require.NoError(t, err)
+		}
+		eventually(t, "the follower has them", func() bool { return len(follower.machine.list()) == 4 })
 
-	follower.stop()
-	ended := make(chan error, 100)
-	follower.disk, follower.fail = old, func(err error) { ended <- err }
-	follower.start()
-	select {
-	case err := <-ended:
-		require.ErrorContains(t, err, "has acknowledged entry")
-	case <-time.After(patience):
-		t.Fatal("the follower goes on")
-	}
-	reason, err := old.Contents("retired")
-	require.NoError(t, err)
-	require.Contains(t, string(reason), "has acknowledged entry")
+		follower.stop()
+		ended := make(chan error, 100)
+		follower.disk, follower.fail = old, func(err error) { ended <- err }
+		follower.start()
+		select {
+		case err := <-ended:
+			require.ErrorContains(t, err, "has acknowledged entry")
+		case <-time.After(patience):
+			t.Fatal("the follower goes on")
+		}
+		reason, err := old.Contents("retired")
+		require.NoError(t, err)
+		require.Contains(t, string(reason), "has acknowledged entry")
+	})
 }
 
 func indexOf(c *testCluster, host *testHost) int {
@@ -61,39 +58,41 @@ func indexOf(c *testCluster, host *testHost) int {
 // before it must not commit it, whatever the leader has committed meanwhile (raft paper, figure 2, AppendEntries rule
 // 5).
 func TestAStaleEntryIsNotCommitted(t *testing.T) {
-	cfg := testConfig()
-	cfg.Supports.Oldest = 1 // nobody raises the level of this group
-	c := layTestCluster(t, 3, cfg)
-	h := c.hosts[0]
-	h.start()
-	send := func(from string, request *raft.AppendEntriesRequest) raft.AppendEntriesResponse {
-		t.Helper()
-		request.RPCHeader = raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(from), Addr: []byte(from)}
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
-		defer cancel()
-		body, err := h.client.Call(ctx, h.address.Load().(string), MethodAppend,
-			joinParts(encodeAppendRequest(c.cfg.GroupID, request, 0)))
-		require.NoError(t, err)
-		body, _, err = cutClock(body)
-		require.NoError(t, err)
-		var response raft.AppendEntriesResponse
-		_, err = decodeAppendResponse(body, &response)
-		require.NoError(t, err)
-		require.True(t, response.Success)
-		return response
-	}
-	stale := &raft.Log{Index: 2, Term: 1000, Type: raft.LogCommand, Data: appendOperation(appendEntryHeader(nil, 1, 1),
-		[]byte("stale"))}
-	send("host-1", &raft.AppendEntriesRequest{Term: 1000, PrevLogEntry: 1, PrevLogTerm: 1, Entries: []*raft.Log{stale}})
-	send("host-2", &raft.AppendEntriesRequest{Term: 1001, PrevLogEntry: 1, PrevLogTerm: 1, LeaderCommitIndex: 2})
-	require.EqualValues(t, 1, h.replica.Status().CommitIndex)
+	synctest.Test(t, func(t *testing.T) {
+		cfg := testConfig()
+		cfg.Supports.Oldest = 1 // nobody raises the level of this group
+		c := layTestCluster(t, 3, cfg)
+		h := c.hosts[0]
+		h.start()
+		send := func(from string, request *raft.AppendEntriesRequest) raft.AppendEntriesResponse {
+			t.Helper()
+			request.RPCHeader = raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(from), Addr: []byte(from)}
+			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			defer cancel()
+			body, err := h.client.Call(ctx, h.address.Load().(string), MethodAppend,
+				joinParts(encodeAppendRequest(c.cfg.GroupID, request, 0)))
+			require.NoError(t, err)
+			body, _, err = cutClock(body)
+			require.NoError(t, err)
+			var response raft.AppendEntriesResponse
+			_, err = decodeAppendResponse(body, &response)
+			require.NoError(t, err)
+			require.True(t, response.Success)
+			return response
+		}
+		stale := &raft.Log{Index: 2, Term: 1000, Type: raft.LogCommand, Data: appendOperation(appendEntryHeader(nil, 1, 1),
+			[]byte("stale"))}
+		send("host-1", &raft.AppendEntriesRequest{Term: 1000, PrevLogEntry: 1, PrevLogTerm: 1, Entries: []*raft.Log{stale}})
+		send("host-2", &raft.AppendEntriesRequest{Term: 1001, PrevLogEntry: 1, PrevLogTerm: 1, LeaderCommitIndex: 2})
+		require.EqualValues(t, 1, h.replica.Status().CommitIndex)
 
-	next := &raft.Log{Index: 2, Term: 1001, Type: raft.LogCommand, Data: appendOperation(appendEntryHeader(nil, 1, 1),
-		[]byte("next"))}
-	send("host-2", &raft.AppendEntriesRequest{Term: 1001, PrevLogEntry: 1, PrevLogTerm: 1, LeaderCommitIndex: 2,
-		Entries: []*raft.Log{next}})
-	eventually(t, "the leader's entry is applied", func() bool { return len(h.machine.list()) == 1 })
-	require.Equal(t, []string{"next"}, h.machine.list())
+		next := &raft.Log{Index: 2, Term: 1001, Type: raft.LogCommand, Data: appendOperation(appendEntryHeader(nil, 1, 1),
+			[]byte("next"))}
+		send("host-2", &raft.AppendEntriesRequest{Term: 1001, PrevLogEntry: 1, PrevLogTerm: 1, LeaderCommitIndex: 2,
+			Entries: []*raft.Log{next}})
+		eventually(t, "the leader's entry is applied", func() bool { return len(h.machine.list()) == 1 })
+		require.Equal(t, []string{"next"}, h.machine.list())
+	})
 }
 
 // oldCopyCluster commits "kept" on all hosts and then "acknowledged" on two of them while the third is away, stops all,
@@ -102,12 +101,7 @@ func oldCopyCluster(t *testing.T) (leader, old, away *testHost) {
 	t.Helper()
 	cfg := testConfig()
 	cfg.AsksMembers = true
-	cfg.HeartbeatTimeout = time.Second // no other leader comes on a busy machine
-	c := layTestCluster(t, 3, cfg)
-	for _, h := range c.hosts {
-		h.disk = memdisk.New()
-		h.start()
-	}
+	c := newTestCluster(t, 3, cfg)
 	leader = c.leader(t)
 	old, away = c.others(leader)
 	propose(t, leader, "kept")
@@ -128,93 +122,94 @@ func oldCopyCluster(t *testing.T) (leader, old, away *testHost) {
 // Two hosts lack an acknowledged operation, one of them because its data folder is an old copy. They are a majority,
 // and must not elect one another if the third was there to be asked.
 func TestAnOldCopyElectsNoHostThatLacksTheSameEntries(t *testing.T) {
-	leader, old, away := oldCopyCluster(t)
-	leader.start()
-	old.start()
-	away.start()
-	eventually(t, "all have started", func() bool {
-		return leader.replica.current() != nil && old.replica.current() != nil && away.replica.current() != nil
+	synctest.Test(t, func(t *testing.T) {
+		leader, old, away := oldCopyCluster(t)
+		leader.start()
+		old.start()
+		away.start()
+		eventually(t, "all have started", func() bool {
+			return leader.replica.current() != nil && old.replica.current() != nil && away.replica.current() != nil
+		})
+		leader.network.set(true)
+		deadline := time.Now().Add(campaigns)
+		for time.Now().Before(deadline) {
+			require.False(t, old.replica.IsLeader() || away.replica.IsLeader(), "they lack what was acknowledged")
+			time.Sleep(time.Millisecond)
+		}
+		leader.network.set(false)
+		leader.cluster.requireEqualStates(t, []string{"kept", "acknowledged"})
 	})
-	leader.network.set(true)
-	deadline := time.Now().Add(campaigns)
-	for time.Now().Before(deadline) {
-		require.False(t, old.replica.IsLeader() || away.replica.IsLeader(), "they lack what was acknowledged")
-		time.Sleep(time.Millisecond)
-	}
-	leader.network.set(false)
-	leader.cluster.requireEqualStates(t, []string{"kept", "acknowledged"})
 }
 
 // If the third host was not there to be asked, the two go on without the operation. When the third returns, it must not
 // drop the operation silently.
 func TestCommittedEntriesAreNotDropped(t *testing.T) {
-	leader, old, away := oldCopyCluster(t)
-	old.start()
-	away.start()
-	eventually(t, "the two elect one of them", func() bool { return old.replica.IsLeader() || away.replica.IsLeader() })
-	ended := make(chan error, 100)
-	leader.fail = func(err error) { ended <- err }
-	leader.start()
-	select {
-	case err := <-ended:
-		require.ErrorContains(t, err, "lacks committed entries")
-	case <-time.After(patience):
-		t.Fatal("the host goes on")
-	}
-	reason, err := leader.disk.(*memdisk.Disk).Contents("retired")
-	require.NoError(t, err)
-	require.Contains(t, string(reason), "lacks committed entries")
-	require.Empty(t, leader.machine.list(), "it applies nothing of the others' log")
+	synctest.Test(t, func(t *testing.T) {
+		leader, old, away := oldCopyCluster(t)
+		old.start()
+		away.start()
+		eventually(t, "the two elect one of them", func() bool { return old.replica.IsLeader() || away.replica.IsLeader() })
+		ended := make(chan error, 100)
+		leader.fail = func(err error) { ended <- err }
+		leader.start()
+		select {
+		case err := <-ended:
+			require.ErrorContains(t, err, "lacks committed entries")
+		case <-time.After(patience):
+			t.Fatal("the host goes on")
+		}
+		reason, err := leader.disk.(*memdisk.Disk).Contents("retired")
+		require.NoError(t, err)
+		require.Contains(t, string(reason), "lacks committed entries")
+		require.Empty(t, leader.machine.list(), "it applies nothing of the others' log")
+	})
 }
 
 // Two hosts with empty disks must not form a group anew while the third, which may have everything, is away.
 func TestAGroupIsFoundedByAllMembers(t *testing.T) {
-	cfg := testConfig()
-	cfg.AsksMembers, cfg.FoundedByAll = true, true
-	c := layTestCluster(t, 3, cfg)
-	for _, h := range c.hosts {
-		h.disk = memdisk.New()
-	}
-	c.hosts[1].start()
-	c.hosts[2].start()
-	for _, h := range c.hosts[1:] {
-		eventually(t, "it says that it waits", func() bool {
-			return len(named(t, &h.lines, "this replica waits for other members before it takes part")) > 0
-		})
-		require.Nil(t, h.replica.current(), "it has not taken part")
-	}
-	c.hosts[0].start()
-	propose(t, c.leader(t), "a")
+	synctest.Test(t, func(t *testing.T) {
+		cfg := testConfig()
+		cfg.AsksMembers, cfg.FoundedByAll = true, true
+		c := layTestCluster(t, 3, cfg)
+		c.hosts[1].start()
+		c.hosts[2].start()
+		for _, h := range c.hosts[1:] {
+			eventually(t, "it says that it waits", func() bool {
+				return len(named(t, &h.lines, "this replica waits for other members before it takes part")) > 0
+			})
+			require.Nil(t, h.replica.current(), "it has not taken part")
+		}
+		c.hosts[0].start()
+		propose(t, c.leader(t), "a")
 
-	c.hosts[0].stop()
-	c.hosts[1].stop()
-	c.hosts[1].start()
-	propose(t, c.leader(t), "b") // later, a majority is enough
+		c.hosts[0].stop()
+		c.hosts[1].stop()
+		c.hosts[1].start()
+		propose(t, c.leader(t), "b") // later, a majority is enough
+	})
 }
 
 // A second process on a copy of a folder does not take part while the first one runs.
 func TestASecondProcessOnACopyEnds(t *testing.T) {
-	cfg := testConfig()
-	cfg.AsksMembers = true
-	c := layTestCluster(t, 3, cfg)
-	for _, h := range c.hosts {
-		h.disk = memdisk.New()
-		h.start()
-	}
-	propose(t, c.leader(t), "a")
-	original := c.hosts[1]
-	ended := make(chan error, 100)
-	twin := &testHost{t: t, id: original.id, disk: original.disk.(*memdisk.Disk).CrashKeepingEverything(), cluster: c,
-		fail: func(err error) {
-			ended <- err
-		}}
-	twin.start()
-	select {
-	case err := <-ended:
-		require.ErrorIs(t, err, ErrTwin)
-	case <-time.After(patience):
-		t.Fatal("both run")
-	}
-	require.Nil(t, twin.replica.current(), "it has not taken part")
-	propose(t, c.leader(t), "b")
+	synctest.Test(t, func(t *testing.T) {
+		cfg := testConfig()
+		cfg.AsksMembers = true
+		c := newTestCluster(t, 3, cfg)
+		propose(t, c.leader(t), "a")
+		original := c.hosts[1]
+		ended := make(chan error, 100)
+		twin := &testHost{t: t, id: original.id, disk: original.disk.(*memdisk.Disk).CrashKeepingEverything(), cluster: c,
+			fail: func(err error) {
+				ended <- err
+			}}
+		twin.start()
+		select {
+		case err := <-ended:
+			require.ErrorIs(t, err, ErrTwin)
+		case <-time.After(patience):
+			t.Fatal("both run")
+		}
+		require.Nil(t, twin.replica.current(), "it has not taken part")
+		propose(t, c.leader(t), "b")
+	})
 }

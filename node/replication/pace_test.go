@@ -7,14 +7,12 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
-
-	"chasqui/node/nodetest"
 )
 
 // TestSnapshotsArePaced writes a snapshot in virtual time, in which the disk itself takes no time.
 func TestSnapshotsArePaced(t *testing.T) {
-	host := nodetest.RealHost(t)
 	synctest.Test(t, func(t *testing.T) {
+		host := emptyHost(t)
 		s, err := openSnapshotStore(host, "snapshots", &pace{clock: host.Clock})
 		require.NoError(t, err)
 		write := func(bytes int) time.Duration {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/common/expfmt"
@@ -33,32 +34,34 @@ func TestAFollowerIsReadyWhenItLacksNothing(t *testing.T) {
 }
 
 func TestAReplicaIsReadyOnceItHasWhatWasCommitted(t *testing.T) {
-	c := newTestCluster(t, 3, testConfig())
-	_, err := c.leader(t).propose("a")
-	require.NoError(t, err)
-	for _, h := range c.hosts {
-		eventually(t, h.id+" is ready", func() bool { return h.node.NotReady() == 0 })
-	}
-	for _, h := range c.hosts {
-		h.stop()
-	}
-	c.hosts[2].start()
-	require.Equal(t, 1, c.hosts[2].node.NotReady(), "nobody can tell it what was committed")
-	c.hosts[1].start()
-	for _, h := range c.hosts[1:] {
-		eventually(t, h.id+" is ready again", h.replica.Ready)
-		eventually(t, h.id+" has the entry", func() bool { return slices.Equal(h.machine.list(), []string{"a"}) })
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, testConfig())
+		_, err := c.leader(t).propose("a")
+		require.NoError(t, err)
+		for _, h := range c.hosts {
+			eventually(t, h.id+" is ready", func() bool { return h.node.NotReady() == 0 })
+		}
+		for _, h := range c.hosts {
+			h.stop()
+		}
+		c.hosts[2].start()
+		require.Equal(t, 1, c.hosts[2].node.NotReady(), "nobody can tell it what was committed")
+		c.hosts[1].start()
+		for _, h := range c.hosts[1:] {
+			eventually(t, h.id+" is ready again", h.replica.Ready)
+			eventually(t, h.id+" has the entry", func() bool { return slices.Equal(h.machine.list(), []string{"a"}) })
+		}
 
-	page := metrics.NewPage()
-	c.leader(t).node.Metrics(page)
-	var text bytes.Buffer
-	_, err = page.WriteTo(&text)
-	require.NoError(t, err)
-	parser := expfmt.NewTextParser(model.LegacyValidation)
-	shown, err := parser.TextToMetricFamilies(&text)
-	require.NoError(t, err)
-	require.Equal(t, 1.0, shown["chasqui_raft_is_leader"].Metric[0].GetGauge().GetValue())
-	require.Len(t, shown["chasqui_raft_follower_lag_entries"].Metric, 2)
-	require.Positive(t, shown["chasqui_commit_duration_seconds"].Metric[0].GetHistogram().GetSampleCount())
+		page := metrics.NewPage()
+		c.leader(t).node.Metrics(page)
+		var text bytes.Buffer
+		_, err = page.WriteTo(&text)
+		require.NoError(t, err)
+		parser := expfmt.NewTextParser(model.LegacyValidation)
+		shown, err := parser.TextToMetricFamilies(&text)
+		require.NoError(t, err)
+		require.Equal(t, 1.0, shown["chasqui_raft_is_leader"].Metric[0].GetGauge().GetValue())
+		require.Len(t, shown["chasqui_raft_follower_lag_entries"].Metric, 2)
+		require.Positive(t, shown["chasqui_commit_duration_seconds"].Metric[0].GetHistogram().GetSampleCount())
+	})
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -13,7 +14,6 @@ import (
 	"chasqui/node"
 	"chasqui/node/health"
 	"chasqui/node/memdisk"
-	"chasqui/node/nodetest"
 	"chasqui/node/replicas"
 	"chasqui/node/wal"
 )
@@ -22,7 +22,7 @@ import (
 func (h *testHost) wipe() {
 	h.t.Helper()
 	h.stop()
-	h.dir, h.rejoin = h.t.TempDir(), true
+	h.disk, h.rejoin = memdisk.New(), true
 }
 
 // campaigns is long enough for several attempts to be elected.
@@ -54,95 +54,102 @@ func propose(t *testing.T, h *testHost, operations ...string) {
 }
 
 func TestAHostThatLostItsDiskRejoinsAndVotes(t *testing.T) {
-	c := newTestCluster(t, 3, testConfig())
-	leader := c.leader(t)
-	wiped, other := c.others(leader)
-	propose(t, leader, "a", "b")
-	wiped.wipe()
-	propose(t, leader, "c")
-	term := leader.replica.Status().Term
-	wiped.start()
-	require.Equal(t, replicas.RoleRejoining, wiped.replica.Status().Role)
-	eventually(t, "the wiped host has caught up", wiped.member)
-	eventually(t, "it says so", func() bool { return wiped.problem(health.Rejoining) == "" })
-	require.Equal(t, term, leader.replica.Status().Term, "nobody had to campaign")
-	c.requireEqualStates(t, []string{"a", "b", "c"})
-	other.stop()
-	propose(t, c.leader(t), "d")
-	require.Equal(t, []string{"a", "b", "c", "d"}, c.leader(t).machine.list())
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, testConfig())
+		leader := c.leader(t)
+		wiped, other := c.others(leader)
+		propose(t, leader, "a", "b")
+		wiped.wipe()
+		propose(t, leader, "c")
+		term := leader.replica.Status().Term
+		wiped.start()
+		require.Equal(t, replicas.RoleRejoining, wiped.replica.Status().Role)
+		eventually(t, "the wiped host has caught up", wiped.member)
+		eventually(t, "it says so", func() bool { return wiped.problem(health.Rejoining) == "" })
+		require.Equal(t, term, leader.replica.Status().Term, "nobody had to campaign")
+		c.requireEqualStates(t, []string{"a", "b", "c"})
+		other.stop()
+		propose(t, c.leader(t), "d")
+		require.Equal(t, []string{"a", "b", "c", "d"}, c.leader(t).machine.list())
 
-	// After a restart it is an ordinary member.
-	wiped.rejoin = false
-	wiped.stop()
-	wiped.start()
-	require.True(t, wiped.member())
-	propose(t, c.leader(t), "e")
-	c.requireEqualStates(t, []string{"a", "b", "c", "d", "e"})
+		// After a restart it is an ordinary member.
+		wiped.rejoin = false
+		wiped.stop()
+		wiped.start()
+		require.True(t, wiped.member())
+		propose(t, c.leader(t), "e")
+		c.requireEqualStates(t, []string{"a", "b", "c", "d", "e"})
+	})
 }
 
 func TestAHostRejoinsBySnapshot(t *testing.T) {
-	c := newTestCluster(t, 3, testConfig())
-	leader := c.leader(t)
-	wiped, _ := c.others(leader)
-	var want []string
-	leader.replica.cfg.TrailingBytes = 0
-	for _, operation := range []string{"a", "b", "c", "d"} {
-		propose(t, leader, operation)
-		want = append(want, operation)
-		require.NoError(t, leader.replica.Snapshot())
-	}
-	require.NotEqual(t, uint64(1), leader.replica.group.FirstIndex(), "the log alone is not enough")
-	wiped.wipe()
-	wiped.start()
-	eventually(t, "the wiped host has caught up", wiped.member)
-	c.requireEqualStates(t, want)
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, testConfig())
+		leader := c.leader(t)
+		wiped, _ := c.others(leader)
+		var want []string
+		leader.replica.cfg.TrailingBytes = 0
+		for _, operation := range []string{"a", "b", "c", "d"} {
+			propose(t, leader, operation)
+			want = append(want, operation)
+			require.NoError(t, leader.replica.Snapshot())
+		}
+		require.NotEqual(t, uint64(1), leader.replica.group.FirstIndex(), "the log alone is not enough")
+		wiped.wipe()
+		wiped.start()
+		eventually(t, "the wiped host has caught up", wiped.member)
+		c.requireEqualStates(t, want)
+	})
 }
 
 // The counterexample of rejoin.go: a stale leader and a host that has forgotten must not commit over an acknowledged
 // entry.
 func TestAHostThatForgotDoesNotHelpAStaleLeader(t *testing.T) {
-	c := newTestCluster(t, 3, testConfig())
-	stale := c.leader(t)
-	propose(t, stale, "before")
-	c.requireEqualStates(t, []string{"before"})
-	stale.network.set(true)
-	a, b := c.others(stale)
-	var leader, wiped *testHost
-	eventually(t, "another leader", func() bool {
-		switch {
-		case a.replica.IsLeader():
-			leader, wiped = a, b
-		case b.replica.IsLeader():
-			leader, wiped = b, a
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, testConfig())
+		stale := c.leader(t)
+		propose(t, stale, "before")
+		c.requireEqualStates(t, []string{"before"})
+		stale.network.set(true)
+		a, b := c.others(stale)
+		var leader, wiped *testHost
+		eventually(t, "another leader", func() bool {
+			switch {
+			case a.replica.IsLeader():
+				leader, wiped = a, b
+			case b.replica.IsLeader():
+				leader, wiped = b, a
+			}
+			return leader != nil
+		})
+		propose(t, leader, "acknowledged")
+		wiped.wipe()
+		leader.stop()
+		stale.network.set(false)
+		wiped.start()
+
+		// The two are a majority, but nothing they do may be committed.
+		committed := stale.replica.Status().CommitIndex
+		deadline := time.Now().Add(campaigns)
+		for time.Now().Before(deadline) {
+			ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
+			_, err := stale.replica.Propose(ctx, []byte("over it"))
+			cancel()
+			require.Error(t, err)
+			require.Equal(t, committed, stale.replica.Status().CommitIndex)
+			require.Equal(t, replicas.RoleRejoining, wiped.replica.Status().Role, "one of two answers is not enough")
+			require.Zero(t, wiped.replica.group.LastIndex())
+			time.Sleep(time.Millisecond) // a refusal takes no time
 		}
-		return leader != nil
+
+		leader.start()
+		eventually(t, "the wiped host has caught up", wiped.member)
+		propose(t, c.leader(t), "after")
+		for _, h := range c.hosts {
+			eventually(t, "all operations", func() bool { return len(h.machine.list()) >= 3 })
+			require.Equal(t, []string{"before", "acknowledged"}, h.machine.list()[:2], h.id)
+		}
 	})
-	propose(t, leader, "acknowledged")
-	wiped.wipe()
-	leader.stop()
-	stale.network.set(false)
-	wiped.start()
-
-	// The two are a majority, but nothing they do may be committed.
-	committed := stale.replica.Status().CommitIndex
-	deadline := time.Now().Add(campaigns)
-	for time.Now().Before(deadline) {
-		ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
-		_, err := stale.replica.Propose(ctx, []byte("over it"))
-		cancel()
-		require.Error(t, err)
-		require.Equal(t, committed, stale.replica.Status().CommitIndex)
-		require.Equal(t, replicas.RoleRejoining, wiped.replica.Status().Role, "one of two answers is not enough")
-		require.Zero(t, wiped.replica.group.LastIndex())
-	}
-
-	leader.start()
-	eventually(t, "the wiped host has caught up", wiped.member)
-	propose(t, c.leader(t), "after")
-	for _, h := range c.hosts {
-		eventually(t, "all operations", func() bool { return len(h.machine.list()) >= 3 })
-		require.Equal(t, []string{"before", "acknowledged"}, h.machine.list()[:2], h.id)
-	}
 }
 
 // After a crash at any moment the replica goes on rejoining because of the mark, even if its configuration does not ask
@@ -157,7 +164,7 @@ func TestARejoinGoesOnAfterACrash(t *testing.T) {
 			return errors.Join(r.storeMark(mark), r.resume(mark))
 		}},
 	} {
-		t.Run(test.name, func(t *testing.T) {
+		runVirtual(t, test.name, func(t *testing.T) {
 			c := newTestCluster(t, 3, testConfig())
 			leader := c.leader(t)
 			wiped, other := c.others(leader)
@@ -197,41 +204,47 @@ func TestARejoinGoesOnAfterACrash(t *testing.T) {
 
 // Without a leader's answer the replica begins in a term above all that it heard of.
 func TestAHostRejoinsAGroupOfFiveWithOneMissing(t *testing.T) {
-	c := newTestCluster(t, 5, testConfig())
-	leader := c.leader(t)
-	propose(t, leader, "a")
-	c.requireEqualStates(t, []string{"a"})
-	var down, wiped *testHost
-	for _, h := range c.hosts {
-		if h != leader {
-			down, wiped = wiped, h
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 5, testConfig())
+		leader := c.leader(t)
+		propose(t, leader, "a")
+		c.requireEqualStates(t, []string{"a"})
+		var down, wiped *testHost
+		for _, h := range c.hosts {
+			if h != leader {
+				down, wiped = wiped, h
+			}
 		}
-	}
-	term := leader.replica.Status().Term
-	down.stop()
-	wiped.wipe()
-	wiped.start()
-	eventually(t, "the wiped host has caught up", wiped.member)
-	require.Greater(t, wiped.replica.Status().Term, term)
-	propose(t, c.leader(t), "b")
-	down.start()
-	c.requireEqualStates(t, []string{"a", "b"})
+		term := leader.replica.Status().Term
+		down.stop()
+		wiped.wipe()
+		wiped.start()
+		eventually(t, "the wiped host has caught up", wiped.member)
+		require.Greater(t, wiped.replica.Status().Term, term)
+		propose(t, c.leader(t), "b")
+		down.start()
+		c.requireEqualStates(t, []string{"a", "b"})
+	})
 }
 
 func TestAGroupIsFormedIfNoMemberKnowsIt(t *testing.T) {
-	c := wipedCluster(t, testConfig())
-	propose(t, c.leader(t), "first")
-	c.requireEqualStates(t, []string{"first"})
+	synctest.Test(t, func(t *testing.T) {
+		c := wipedCluster(t, testConfig())
+		propose(t, c.leader(t), "first")
+		c.requireEqualStates(t, []string{"first"})
+	})
 }
 
 // It had data once, and others remember what that was.
 func TestAGroupIsNotFormedAnew(t *testing.T) {
-	cfg := testConfig()
-	cfg.NeverAnew = true
-	c := wipedCluster(t, cfg)
-	require.Never(t, func() bool {
-		return slices.ContainsFunc(c.hosts, func(h *testHost) bool { return h.replica.IsLeader() })
-	}, 2*time.Second, 10*time.Millisecond)
+	synctest.Test(t, func(t *testing.T) {
+		cfg := testConfig()
+		cfg.NeverAnew = true
+		c := wipedCluster(t, cfg)
+		require.Never(t, func() bool {
+			return slices.ContainsFunc(c.hosts, func(h *testHost) bool { return h.replica.IsLeader() })
+		}, 2*time.Second, 10*time.Millisecond)
+	})
 }
 
 // The problem names who has lost data, if it lasts.
@@ -259,7 +272,7 @@ func TestAGroupThatStandsStillSaysWhatIsLost(t *testing.T) {
 func wipedCluster(t *testing.T, cfg Config) *testCluster {
 	c := &testCluster{cfg: cfg}
 	for _, id := range []string{"host-0", "host-1", "host-2"} {
-		h := &testHost{t: t, id: id, dir: t.TempDir(), cluster: c, rejoin: true}
+		h := &testHost{t: t, id: id, disk: memdisk.New(), cluster: c, rejoin: true}
 		h.address.Store("")
 		c.hosts = append(c.hosts, h)
 		c.cfg.Members = append(c.cfg.Members, Member{ID: id})
@@ -271,35 +284,36 @@ func wipedCluster(t *testing.T, cfg Config) *testCluster {
 }
 
 func TestOnlyAHostWithoutDataMayRejoin(t *testing.T) {
-	start := func(disk node.Disk, members []Member, rejoin bool) (holds bool, err error) {
-		host := nodetest.RealHostIn(t, "host-0", t.TempDir())
-		host.Disk = disk
-		journalConfig := wal.DefaultConfig()
-		journalConfig.SegmentBytes, journalConfig.WriteDeadline = 1<<20, patience
-		journal, err := wal.Open(host, "journal", journalConfig)
+	synctest.Test(t, func(t *testing.T) {
+		start := func(disk node.Disk, members []Member, rejoin bool) (holds bool, err error) {
+			host := hostOn(t, disk)
+			journalConfig := wal.DefaultConfig()
+			journalConfig.SegmentBytes, journalConfig.WriteDeadline = 1<<20, patience
+			journal, err := wal.Open(host, "journal", journalConfig)
+			require.NoError(t, err)
+			defer func() { require.NoError(t, journal.Close()) }()
+			n := newNodeWithoutNetwork(host, journal)
+			defer n.Close()
+			cfg := testConfig()
+			cfg.HostID, cfg.Members, cfg.Rejoin = "host-0", members, rejoin
+			_, err = n.Start(cfg, &logMachine{})
+			holds, holdsErr := n.Holds(cfg.GroupID)
+			require.NoError(t, holdsErr)
+			return holds, err
+		}
+		three := []Member{{ID: "host-0"}, {ID: "host-1"}, {ID: "host-2"}}
+		disk := memdisk.New()
+		holds, err := start(disk, three, true)
 		require.NoError(t, err)
-		defer func() { require.NoError(t, journal.Close()) }()
-		n := newNodeWithoutNetwork(host, journal)
-		defer n.Close()
-		cfg := testConfig()
-		cfg.HostID, cfg.Members, cfg.Rejoin = "host-0", members, rejoin
-		_, err = n.Start(cfg, &logMachine{})
-		holds, holdsErr := n.Holds(cfg.GroupID)
-		require.NoError(t, holdsErr)
-		return holds, err
-	}
-	three := []Member{{ID: "host-0"}, {ID: "host-1"}, {ID: "host-2"}}
-	disk := memdisk.New()
-	holds, err := start(disk, three, true)
-	require.NoError(t, err)
-	require.False(t, holds, "it only asks")
-	holds, err = start(disk, three, false)
-	require.NoError(t, err)
-	require.True(t, holds)
-	_, err = start(disk, three, true)
-	require.ErrorIs(t, err, ErrMayNotRejoin)
-	_, err = start(memdisk.New(), three[:1], true)
-	require.ErrorIs(t, err, ErrMayNotRejoin)
+		require.False(t, holds, "it only asks")
+		holds, err = start(disk, three, false)
+		require.NoError(t, err)
+		require.True(t, holds)
+		_, err = start(disk, three, true)
+		require.ErrorIs(t, err, ErrMayNotRejoin)
+		_, err = start(memdisk.New(), three[:1], true)
+		require.ErrorIs(t, err, ErrMayNotRejoin)
+	})
 }
 
 func TestJudgeAnswers(t *testing.T) {
@@ -342,38 +356,38 @@ func TestJudgeAnswers(t *testing.T) {
 
 // A term without the mark would look like a replica that remembers everything.
 func TestTheMarkIsStoredBeforeTheTerm(t *testing.T) {
-	disk := memdisk.New()
-	host := nodetest.RealHostIn(t, "host-0", t.TempDir())
-	host.Disk = disk
-	journalConfig := wal.DefaultConfig()
-	journalConfig.SegmentBytes, journalConfig.WriteDeadline = 1<<20, patience
-	journal, err := wal.Open(host, "journal", journalConfig)
-	require.NoError(t, err)
-	defer func() { require.NoError(t, journal.Close()) }()
-	n := newNodeWithoutNetwork(host, journal)
-	defer n.Close()
-	cfg := testConfig()
-	cfg.HostID, cfg.Members, cfg.Rejoin = "host-0", []Member{{ID: "host-0"}, {ID: "host-1"}, {ID: "host-2"}}, true
-	r, err := n.Start(cfg, &logMachine{})
-	require.NoError(t, err)
-	broken := errors.New("injected")
-	disk.SetFault(func(op memdisk.Op) error {
-		if strings.Contains(op.Name, "group-7") {
-			return broken
-		}
-		return nil
+	synctest.Test(t, func(t *testing.T) {
+		disk := memdisk.New()
+		host := hostOn(t, disk)
+		journalConfig := wal.DefaultConfig()
+		journalConfig.SegmentBytes, journalConfig.WriteDeadline = 1<<20, patience
+		journal, err := wal.Open(host, "journal", journalConfig)
+		require.NoError(t, err)
+		defer func() { require.NoError(t, journal.Close()) }()
+		n := newNodeWithoutNetwork(host, journal)
+		defer n.Close()
+		cfg := testConfig()
+		cfg.HostID, cfg.Members, cfg.Rejoin = "host-0", []Member{{ID: "host-0"}, {ID: "host-1"}, {ID: "host-2"}}, true
+		r, err := n.Start(cfg, &logMachine{})
+		require.NoError(t, err)
+		broken := errors.New("injected")
+		disk.SetFault(func(op memdisk.Op) error {
+			if strings.Contains(op.Name, "group-7") {
+				return broken
+			}
+			return nil
+		})
+		require.ErrorIs(t, r.begin(rejoinMark{heardTerm: 5, index: 9}, false), broken)
+		require.Zero(t, r.group.HardState().Term)
+		disk.SetFault(nil)
+		require.NoError(t, r.begin(rejoinMark{heardTerm: 5, index: 9}, false))
+		require.Equal(t, wal.HardState{Term: 5, VoteTerm: 5, VotedFor: []byte("host-0")}, r.group.HardState())
 	})
-	require.ErrorIs(t, r.begin(rejoinMark{heardTerm: 5, index: 9}, false), broken)
-	require.Zero(t, r.group.HardState().Term)
-	disk.SetFault(nil)
-	require.NoError(t, r.begin(rejoinMark{heardTerm: 5, index: 9}, false))
-	require.Equal(t, wal.HardState{Term: 5, VoteTerm: 5, VotedFor: []byte("host-0")}, r.group.HardState())
 }
 
 func TestTheMarkIsDurableAndDamageToItIsFound(t *testing.T) {
 	disk := memdisk.New()
-	host := nodetest.RealHostIn(t, "host-0", t.TempDir())
-	host.Disk = disk
+	host := hostOn(t, disk)
 	snapshots, err := openSnapshotStore(host, "snapshots/group-7", &pace{clock: host.Clock})
 	require.NoError(t, err)
 	r := &Replica{groups: &Groups{host: host}, snapshots: snapshots}

@@ -3,14 +3,15 @@ package replication
 import (
 	"bytes"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
-	"chasqui/node/nodetest"
+	"chasqui/node"
+	"chasqui/node/memdisk"
 	"chasqui/node/replicas"
 	"chasqui/node/wal"
 )
@@ -18,11 +19,13 @@ import (
 // damageEntry overwrites so many bytes of the log entry with an operation, on the disk of a host that does not run.
 func (h *testHost) damageEntry(operation string, length int) {
 	h.t.Helper()
-	files, err := filepath.Glob(filepath.Join(h.dir, "journal", "seg-*"))
-	require.NoError(h.t, err)
+	disk := h.disk.(*memdisk.Disk)
 	damaged := 0
-	for _, file := range files {
-		content, err := os.ReadFile(file)
+	for _, file := range disk.Files() {
+		if !strings.HasPrefix(file.Name, "journal/seg-") {
+			continue
+		}
+		content, err := disk.Contents(file.Name)
 		require.NoError(h.t, err)
 		at := bytes.Index(content, []byte(operation))
 		if at < 0 {
@@ -35,7 +38,7 @@ func (h *testHost) damageEntry(operation string, length int) {
 		for i := range length {
 			content[at+i] ^= 0xff
 		}
-		require.NoError(h.t, os.WriteFile(file, content, 0o600))
+		require.NoError(h.t, disk.Corrupt(file.Name, int64(at), content[at:at+length]))
 	}
 	require.Equal(h.t, 1, damaged)
 }
@@ -44,11 +47,11 @@ func (h *testHost) damageEntry(operation string, length int) {
 const wholeFrame = 4096
 
 // repair makes a new data folder for a host that does not run, from its own and those of others.
-func (h *testHost) repair(acceptLoss bool, others ...*testHost) (dir string, replica Repaired) {
+func (h *testHost) repair(acceptLoss bool, others ...*testHost) (disk node.Disk, replica Repaired) {
 	h.t.Helper()
 	r := Repair{AcceptLoss: acceptLoss}
 	for i, from := range append([]*testHost{h}, others...) {
-		stopped, err := OpenStopped(nodetest.RealHostIn(h.t, from.id, from.dir), "journal", "snapshots")
+		stopped, err := OpenStopped(hostOn(h.t, from.disk), "journal", "snapshots")
 		require.NoError(h.t, err)
 		defer stopped.Close()
 		if remains := (Remains{Stopped: stopped, HostID: from.id}); i == 0 {
@@ -57,11 +60,11 @@ func (h *testHost) repair(acceptLoss bool, others ...*testHost) (dir string, rep
 			r.Others = append(r.Others, remains)
 		}
 	}
-	dir = h.t.TempDir()
+	disk = memdisk.New()
 	all := r.Plan()
-	require.NoError(h.t, r.Write(nodetest.RealHostIn(h.t, h.id, dir), "journal", "snapshots", all))
+	require.NoError(h.t, r.Write(hostOn(h.t, disk), "journal", "snapshots", all))
 	require.Len(h.t, all, 1)
-	return dir, all[0]
+	return disk, all[0]
 }
 
 // damagedPair returns a cluster whose three hosts have stopped. One of them was away while the others acknowledged the
@@ -87,38 +90,40 @@ func damagedPair(t *testing.T) (c *testCluster, a, b, away *testHost, want []str
 
 // Two of three journals are damaged, in places that the third host never had. No acknowledged operation may be lost.
 func TestAHostIsRepairedFromTwoDamagedJournals(t *testing.T) {
-	c, a, b, away, want := damagedPair(t)
-	a.damageEntry(want[60], 1)
-	b.damageEntry(want[80], wholeFrame)
-	for _, h := range []*testHost{a, b} {
-		_, err := wal.Open(nodetest.RealHostIn(t, h.id, h.dir), "journal", wal.DefaultConfig())
-		require.ErrorContains(t, err, "journal corrupted")
-	}
-	_, replica := a.repair(false, away)
-	require.ErrorContains(t, replica.Left, "is in none of the folders")
+	synctest.Test(t, func(t *testing.T) {
+		c, a, b, away, want := damagedPair(t)
+		a.damageEntry(want[60], 1)
+		b.damageEntry(want[80], wholeFrame)
+		for _, h := range []*testHost{a, b} {
+			_, err := wal.Open(hostOn(t, h.disk), "journal", wal.DefaultConfig())
+			require.ErrorContains(t, err, "journal corrupted")
+		}
+		_, replica := a.repair(false, away)
+		require.ErrorContains(t, replica.Left, "is in none of the folders")
 
-	a.dir, replica = a.repair(false, b)
-	require.NoError(t, replica.Left)
-	away.start()
-	a.start()
-	propose(t, c.leader(t), "later")
-	want = append(want, "later")
-	c.requireEqualStates(t, want)
-	b.wipe() // and now it can learn from the others
-	b.start()
-	eventually(t, "the other damaged host has caught up", b.member)
-	c.requireEqualStates(t, want)
+		a.disk, replica = a.repair(false, b)
+		require.NoError(t, replica.Left)
+		away.start()
+		a.start()
+		propose(t, c.leader(t), "later")
+		want = append(want, "later")
+		c.requireEqualStates(t, want)
+		b.wipe() // and now it can learn from the others
+		b.start()
+		eventually(t, "the other damaged host has caught up", b.member)
+		c.requireEqualStates(t, want)
+	})
 }
 
 // The damaged host and one of the others have joined the group later. Groups of slots and of the catalog number such
 // replicas differently.
 func TestAReplicaThatHasJoinedIsRepaired(t *testing.T) {
 	for _, number := range []uint32{firstAdded, replicas.AddedToCatalog(5)} {
-		t.Run(fmt.Sprint(number), func(t *testing.T) {
+		runVirtual(t, fmt.Sprint(number), func(t *testing.T) {
 			c := newTestCluster(t, 3, changingConfig())
 			joined := make([]*testHost, 2)
 			for i := range joined {
-				joined[i] = &testHost{t: t, id: fmt.Sprintf("host-%d", c.made), dir: t.TempDir(), cluster: c,
+				joined[i] = &testHost{t: t, id: fmt.Sprintf("host-%d", c.made), disk: memdisk.New(), cluster: c,
 					number: number + uint32(i)}
 				joined[i].address.Store("")
 				c.mu.Lock()
@@ -147,105 +152,113 @@ func TestAReplicaThatHasJoinedIsRepaired(t *testing.T) {
 
 // One host stopped early, so the other has removed the log that would follow its snapshot.
 func TestAHostIsRepairedWithTheSnapshotOfAnother(t *testing.T) {
-	cfg := testConfig()
-	cfg.SnapshotEntries, cfg.TrailingBytes = 20, 0
-	c := newTestCluster(t, 3, cfg)
-	a := c.leader(t)
-	var want []string
-	run := func(operations int) {
-		for range operations {
-			want = append(want, fmt.Sprintf("operation %03d", len(want)))
-			propose(t, c.leader(t), want[len(want)-1])
+	synctest.Test(t, func(t *testing.T) {
+		cfg := testConfig()
+		cfg.SnapshotEntries, cfg.TrailingBytes = 20, 0
+		c := newTestCluster(t, 3, cfg)
+		a := c.leader(t)
+		var want []string
+		run := func(operations int) {
+			for range operations {
+				want = append(want, fmt.Sprintf("operation %03d", len(want)))
+				propose(t, c.leader(t), want[len(want)-1])
+			}
+			c.requireEqualStates(t, want)
 		}
-		c.requireEqualStates(t, want)
-	}
-	run(10)
-	a.stop()
-	b, third := c.others(a)
-	run(100)
-	eventually(t, "the log behind the first host's is gone, and so is what the next snapshot would remove", func() bool {
-		return b.replica.group.FirstIndex() > 50 && !b.replica.snapshotDue()
-	})
-	run(3)
-	for b.replica.snapshotDue() || b.replica.fsm.changed.Load() < b.replica.snapshots.NewestIndex()+6 {
-		run(1) // a snapshot has the entry that is to be damaged, or is about to have it
-	}
-	b.stop()
-	third.stop()
-	a.damageEntry(want[5], 1)
-	b.damageEntry(want[len(want)-2], 1)
+		run(10)
+		a.stop()
+		b, third := c.others(a)
+		run(100)
+		eventually(t, "the log behind the first host's is gone, and so is what the next snapshot would remove", func() bool {
+			return b.replica.group.FirstIndex() > 50 && !b.replica.snapshotDue()
+		})
+		run(3)
+		for b.replica.snapshotDue() || b.replica.fsm.changed.Load() < b.replica.snapshots.NewestIndex()+6 {
+			run(1) // a snapshot has the entry that is to be damaged, or is about to have it
+		}
+		b.stop()
+		third.stop()
+		a.damageEntry(want[5], 1)
+		b.damageEntry(want[len(want)-2], 1)
 
-	_, replica := a.repair(false, b)
-	require.ErrorContains(t, replica.Left, "is in none of the folders")
-	require.True(t, replica.Stuck)
-	require.Equal(t, []string{third.id}, replica.Unseen)
-	a.dir, replica = a.repair(false, b, third)
-	require.NoError(t, replica.Left)
-	a.start()
-	third.start()
-	run(1)
+		_, replica := a.repair(false, b)
+		require.ErrorContains(t, replica.Left, "is in none of the folders")
+		require.True(t, replica.Stuck)
+		require.Equal(t, []string{third.id}, replica.Unseen)
+		a.disk, replica = a.repair(false, b, third)
+		require.NoError(t, replica.Left)
+		a.start()
+		third.start()
+		run(1)
+	})
 }
 
 // If the ends of two logs are damaged, later entries may have been acknowledged than anybody knows of.
 func TestARepairKnowsWhatItCannotKnow(t *testing.T) {
-	c, a, b, away, want := damagedPair(t)
-	last := want[len(want)-1]
-	a.damageEntry(last, wholeFrame)
-	_, replica := a.repair(false, b)
-	require.ErrorIs(t, replica.Left, ErrMayLack, "who knows what the third host has acknowledged together with a?")
-	require.False(t, replica.Stuck, "the other two can go on")
-	require.Equal(t, []string{away.id}, replica.Unseen)
-	_, replica = a.repair(false, b, away)
-	require.NoError(t, replica.Left)
+	synctest.Test(t, func(t *testing.T) {
+		c, a, b, away, want := damagedPair(t)
+		last := want[len(want)-1]
+		a.damageEntry(last, wholeFrame)
+		_, replica := a.repair(false, b)
+		require.ErrorIs(t, replica.Left, ErrMayLack, "who knows what the third host has acknowledged together with a?")
+		require.False(t, replica.Stuck, "the other two can go on")
+		require.Equal(t, []string{away.id}, replica.Unseen)
+		_, replica = a.repair(false, b, away)
+		require.NoError(t, replica.Left)
 
-	b.damageEntry(last, wholeFrame)
-	_, replica = b.repair(false, a)
-	require.ErrorIs(t, replica.Left, ErrMayLack)
-	require.True(t, replica.Stuck, "one host is no majority")
-	_, replica = b.repair(false, a, away)
-	require.ErrorIs(t, replica.Left, ErrMayLack)
-	require.Empty(t, replica.Unseen)
-	b.dir, replica = b.repair(true, a, away)
-	require.NoError(t, replica.Left)
-	b.start()
-	away.start()
-	c.leader(t)
-	c.requireEqualStates(t, want[:len(want)-1])
+		b.damageEntry(last, wholeFrame)
+		_, replica = b.repair(false, a)
+		require.ErrorIs(t, replica.Left, ErrMayLack)
+		require.True(t, replica.Stuck, "one host is no majority")
+		_, replica = b.repair(false, a, away)
+		require.ErrorIs(t, replica.Left, ErrMayLack)
+		require.Empty(t, replica.Unseen)
+		b.disk, replica = b.repair(true, a, away)
+		require.NoError(t, replica.Left)
+		b.start()
+		away.start()
+		c.leader(t)
+		c.requireEqualStates(t, want[:len(want)-1])
+	})
 }
 
 // An entry is lost in all folders. What was before it is not.
 func TestAnAcceptedLossEndsTheLog(t *testing.T) {
-	c, a, b, away, want := damagedPair(t)
-	a.damageEntry(want[60], 1)
-	b.damageEntry(want[60], wholeFrame)
-	_, replica := a.repair(false, b, away)
-	require.ErrorContains(t, replica.Left, "is in none of the folders")
-	require.True(t, replica.Stuck)
-	a.dir, replica = a.repair(true, b, away)
-	require.NoError(t, replica.Left)
-	a.start()
-	away.start()
-	c.leader(t)
-	c.requireEqualStates(t, want[:60])
+	synctest.Test(t, func(t *testing.T) {
+		c, a, b, away, want := damagedPair(t)
+		a.damageEntry(want[60], 1)
+		b.damageEntry(want[60], wholeFrame)
+		_, replica := a.repair(false, b, away)
+		require.ErrorContains(t, replica.Left, "is in none of the folders")
+		require.True(t, replica.Stuck)
+		a.disk, replica = a.repair(true, b, away)
+		require.NoError(t, replica.Left)
+		a.start()
+		away.start()
+		c.leader(t)
+		c.requireEqualStates(t, want[:60])
+	})
 }
 
 // A host that was repaired may have forgotten votes, so it begins in a term of which nobody has heard.
 func TestARepairedHostHasVotedForNobodyElse(t *testing.T) {
-	_, a, b, _, want := damagedPair(t)
-	a.damageEntry(want[70], 1)
-	b.damageEntry(want[99], 1) // its last one: what a has fits the checksum that is left of it
-	known := uint64(0)
-	for _, h := range []*testHost{a, b} {
-		stopped, err := OpenStopped(nodetest.RealHostIn(t, h.id, h.dir), "journal", "snapshots")
-		require.NoError(t, err)
-		known = max(known, stopped.journal.Group(7).HardState().Term)
-		require.NoError(t, stopped.Close())
-	}
-	dir, replica := a.repair(false, b)
-	require.NoError(t, replica.Left)
-	a.dir = dir
-	a.start()
-	state := a.replica.group.HardState()
-	require.GreaterOrEqual(t, state.VoteTerm, known+repairedJump)
-	require.Equal(t, a.id, string(state.VotedFor))
+	synctest.Test(t, func(t *testing.T) {
+		_, a, b, _, want := damagedPair(t)
+		a.damageEntry(want[70], 1)
+		b.damageEntry(want[99], 1) // its last one: what a has fits the checksum that is left of it
+		known := uint64(0)
+		for _, h := range []*testHost{a, b} {
+			stopped, err := OpenStopped(hostOn(t, h.disk), "journal", "snapshots")
+			require.NoError(t, err)
+			known = max(known, stopped.journal.Group(7).HardState().Term)
+			require.NoError(t, stopped.Close())
+		}
+		disk, replica := a.repair(false, b)
+		require.NoError(t, replica.Left)
+		a.disk = disk
+		a.start()
+		state := a.replica.group.HardState()
+		require.GreaterOrEqual(t, state.VoteTerm, known+repairedJump)
+		require.Equal(t, a.id, string(state.VotedFor))
+	})
 }

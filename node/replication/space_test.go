@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -68,27 +69,29 @@ func TestFullDisksOfAMajorityKeepAGroupFromGrowing(t *testing.T) {
 
 // TestALeaderWithAFullDiskLetsAnotherLead fills one disk of three.
 func TestALeaderWithAFullDiskLetsAnotherLead(t *testing.T) {
-	c := layTestCluster(t, 3, testConfig())
-	disks := map[*testHost]*memdisk.Disk{}
-	for _, h := range c.hosts {
-		disks[h] = memdisk.New()
-		h.disk = disks[h]
-		h.start()
-	}
-	leader := c.leader(t)
-	propose(t, leader, "before")
-	disks[leader].SetCapacity(disks[leader].Used())
-	eventually(t, "another host leads, and may grow", func() bool {
-		next := c.leader(t)
-		return next != leader && next.replica.MayGrow() == nil
+	synctest.Test(t, func(t *testing.T) {
+		c := layTestCluster(t, 3, testConfig())
+		disks := map[*testHost]*memdisk.Disk{}
+		for _, h := range c.hosts {
+			disks[h] = memdisk.New()
+			h.disk = disks[h]
+			h.start()
+		}
+		leader := c.leader(t)
+		propose(t, leader, "before")
+		disks[leader].SetCapacity(disks[leader].Used())
+		eventually(t, "another host leads, and may grow", func() bool {
+			next := c.leader(t)
+			return next != leader && next.replica.MayGrow() == nil
+		})
+		propose(t, c.leader(t), "after")
+		c.requireEqualStates(t, []string{"before", "after"})
 	})
-	propose(t, c.leader(t), "after")
-	c.requireEqualStates(t, []string{"before", "after"})
 }
 
 // An operator reads first what clients get.
 func TestAFullDiskIsReportedByWhatItDoes(t *testing.T) {
-	s := space{groups: &Groups{host: nodetest.RealHost(t)}}
+	s := space{groups: &Groups{host: emptyHost(t)}}
 	for level, begins := range map[SpaceLevel]string{SpaceLow: "3 MiB are free", SpaceFull: "sends are refused: 3 MiB"} {
 		s.report(SpaceFine, Space{Level: level, Free: 3 << 20})
 		found := s.groups.host.Problems.Problems()
@@ -99,53 +102,53 @@ func TestAFullDiskIsReportedByWhatItDoes(t *testing.T) {
 
 // TestHostsStartAndElectWithoutRoom fills all disks to the last byte, and restarts all hosts again and again.
 func TestHostsStartAndElectWithoutRoom(t *testing.T) {
-	c := layTestCluster(t, 3, testConfig())
-	for _, h := range c.hosts {
-		h.disk = memdisk.New()
-		h.start()
-	}
-	want := []string{strings.Repeat("x", 1<<20)}
-	propose(t, c.leader(t), want...)
-	c.requireEqualStates(t, want) // so all have noted the level of the group
-	for _, h := range c.hosts {
-		disk := h.disk.(*memdisk.Disk)
-		disk.SetCapacity(disk.Used())
-	}
-	for round := range 5 {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, testConfig())
+		want := []string{strings.Repeat("x", 1<<20)}
+		propose(t, c.leader(t), want...)
+		c.requireEqualStates(t, want) // so all have noted the level of the group
 		for _, h := range c.hosts {
-			h.stop()
+			disk := h.disk.(*memdisk.Disk)
+			disk.SetCapacity(disk.Used())
 		}
-		for _, h := range c.hosts {
-			h.start()
+		for round := range 5 {
+			for _, h := range c.hosts {
+				h.stop()
+			}
+			for _, h := range c.hosts {
+				h.start()
+			}
+			var leader *testHost
+			eventually(t, "the leader knows that there is no room", func() bool {
+				leader = c.leader(t)
+				return leader.replica.MayGrow() != nil
+			})
+			require.Equal(t, SpaceFull, leader.node.Space().Level)
+			require.True(t, slices.ContainsFunc(leader.node.host.Problems.Problems(), func(p health.Problem) bool {
+				return p.Code == health.DiskFull
+			}))
+			want = append(want, fmt.Sprint("small ", round))
+			propose(t, leader, want[len(want)-1])
 		}
-		var leader *testHost
-		eventually(t, "the leader knows that there is no room", func() bool {
-			leader = c.leader(t) // on a busy machine another one may have been elected
-			return leader.replica.MayGrow() != nil
-		})
-		require.Equal(t, SpaceFull, leader.node.Space().Level)
-		require.True(t, slices.ContainsFunc(leader.node.host.Problems.Problems(), func(p health.Problem) bool {
-			return p.Code == health.DiskFull
-		}))
-		want = append(want, fmt.Sprint("small ", round))
-		propose(t, leader, want[len(want)-1])
-	}
-	c.requireEqualStates(t, want)
+		c.requireEqualStates(t, want)
+	})
 }
 
 // TestASnapshotIsNotRepeatedForAGainThatNeverComes has a state that is much larger than it says.
 func TestASnapshotIsNotRepeatedForAGainThatNeverComes(t *testing.T) {
-	cfg := singleConfig()
-	cfg.TrailingBytes = 0
-	cfg.StateBytes = func() int64 { return 0 }
-	replica, stop := startAlone(t, memdisk.New(), wal.DefaultConfig().SegmentBytes, cfg, &logMachine{})
-	defer stop()
-	for !replica.gains() {
-		_, err := replica.Propose(t.Context(), make([]byte, 1<<20))
-		require.NoError(t, err)
-	}
-	require.NoError(t, replica.Snapshot())
-	require.False(t, replica.gains())
+	synctest.Test(t, func(t *testing.T) {
+		cfg := singleConfig()
+		cfg.TrailingBytes = 0
+		cfg.StateBytes = func() int64 { return 0 }
+		replica, stop := startAlone(t, memdisk.New(), wal.DefaultConfig().SegmentBytes, cfg, &logMachine{})
+		defer stop()
+		for !replica.gains() {
+			_, err := replica.Propose(t.Context(), make([]byte, 1<<20))
+			require.NoError(t, err)
+		}
+		require.NoError(t, replica.Snapshot())
+		require.False(t, replica.gains())
+	})
 }
 
 // forgetfulMachine keeps the last operations alone, at least one, so its state stays small whatever the log holds.
@@ -164,132 +167,144 @@ func (m *forgetfulMachine) Apply(now int64, operations [][]byte) []any {
 
 // TestSnapshotsForRoomFreeSegments has a small disk and a small state. To free a segment takes one snapshot.
 func TestSnapshotsForRoomFreeSegments(t *testing.T) {
-	const segment, segments = 16 << 20, 6
-	disk := memdisk.New()
-	cfg := singleConfig()
-	cfg.CheckInterval = time.Hour // this test looks instead
-	replica, stop := startAlone(t, disk, segment, cfg, &forgetfulMachine{})
-	defer stop()
-	disk.SetCapacity(disk.Used() + 2*spaceSegments*segment) // little, and enough for more segments
-	require.NoError(t, replica.groups.space.measure())
-	require.True(t, replica.saves())
-	taken := 0
-	for range segments * segment >> 20 {
-		_, err := replica.Propose(t.Context(), make([]byte, 1<<20))
-		require.NoError(t, err)
-		replica.save()
-		if replica.snapshotDue() {
-			taken++
-			require.NoError(t, replica.Snapshot())
+	synctest.Test(t, func(t *testing.T) {
+		const segment, segments = 16 << 20, 6
+		disk := memdisk.New()
+		cfg := singleConfig()
+		cfg.CheckInterval = time.Hour // this test looks instead
+		replica, stop := startAlone(t, disk, segment, cfg, &forgetfulMachine{})
+		defer stop()
+		disk.SetCapacity(disk.Used() + 2*spaceSegments*segment) // little, and enough for more segments
+		require.NoError(t, replica.groups.space.measure())
+		require.True(t, replica.saves())
+		taken := 0
+		for range segments * segment >> 20 {
+			_, err := replica.Propose(t.Context(), make([]byte, 1<<20))
+			require.NoError(t, err)
+			replica.save()
+			if replica.snapshotDue() {
+				taken++
+				require.NoError(t, replica.Snapshot())
+			}
 		}
-	}
-	require.InDelta(t, segments, taken, 1)
-	require.LessOrEqual(t, replica.groups.journal.Stats().Segments, 2)
+		require.InDelta(t, segments, taken, 1)
+		require.LessOrEqual(t, replica.groups.journal.Stats().Segments, 2)
+	})
 }
 
 // TestSmallSnapshotsGoIntoTheReserve writes many times what the journal holds, while other programs have taken the rest
 // of the disk. The snapshots after which segments are freed go into the reserve.
 func TestSmallSnapshotsGoIntoTheReserve(t *testing.T) {
-	disk := memdisk.New()
-	replica, stop := startAlone(t, disk, smallSegment, singleConfig(), &forgetfulMachine{})
-	defer stop()
-	eventually(t, "the reserve", func() bool { _, err := disk.Contents("snapshots/" + reserveName); return err == nil })
-	disk.SetCapacity(disk.Used())
-	for i := range 20 * smallSegment / bulk {
-		eventually(t, "a place in the log", func() bool {
-			_, err := replica.Propose(t.Context(), fmt.Appendf(nil, "%d %s", i, strings.Repeat("x", bulk)))
-			return err == nil
-		})
-	}
+	synctest.Test(t, func(t *testing.T) {
+		disk := memdisk.New()
+		replica, stop := startAlone(t, disk, smallSegment, singleConfig(), &forgetfulMachine{})
+		defer stop()
+		eventually(t, "the reserve", func() bool { _, err := disk.Contents("snapshots/" + reserveName); return err == nil })
+		disk.SetCapacity(disk.Used())
+		for i := range 20 * smallSegment / bulk {
+			eventually(t, "a place in the log", func() bool {
+				_, err := replica.Propose(t.Context(), fmt.Appendf(nil, "%d %s", i, strings.Repeat("x", bulk)))
+				return err == nil
+			})
+		}
+	})
 }
 
 // TestAFullDiskIsNoEnd has a new host, whose segments are still growing, and another program that takes each byte that
 // the host gives up. The host writes many times what its journal holds, with snapshots larger than the least reserve,
 // and starts again and again.
 func TestAFullDiskIsNoEnd(t *testing.T) {
-	const segment, operation, state = 16 << 20, 256 << 10, 40
-	disk := memdisk.New()
-	start := func() (replica *Replica, stop func()) {
-		cfg := singleConfig()
-		cfg.StateBytes = func() int64 { return state * operation }
-		return startAlone(t, disk, segment, cfg, &forgetfulMachine{keeps: state})
-	}
-	replica, stop := start()
-	eventually(t, "the reserve", func() bool {
-		file, err := disk.Contents("snapshots/" + reserveName)
-		return err == nil && len(file) > 2*state*operation
-	})
-	capacity := disk.Used()
-	for range 4 {
-		for range 3 * segment / operation {
-			capacity = min(capacity, disk.Used()+200_000)
-			disk.SetCapacity(capacity)
-			eventually(t, "a place in the log", func() bool {
-				_, err := replica.Propose(t.Context(), make([]byte, operation))
-				return err == nil
-			})
+	synctest.Test(t, func(t *testing.T) {
+		const segment, operation, state = 16 << 20, 256 << 10, 40
+		disk := memdisk.New()
+		start := func() (replica *Replica, stop func()) {
+			cfg := singleConfig()
+			cfg.StateBytes = func() int64 { return state * operation }
+			return startAlone(t, disk, segment, cfg, &forgetfulMachine{keeps: state})
+		}
+		replica, stop := start()
+		eventually(t, "the reserve", func() bool {
+			file, err := disk.Contents("snapshots/" + reserveName)
+			return err == nil && len(file) > 2*state*operation
+		})
+		capacity := disk.Used()
+		for range 4 {
+			for range 3 * segment / operation {
+				capacity = min(capacity, disk.Used()+200_000)
+				disk.SetCapacity(capacity)
+				eventually(t, "a place in the log", func() bool {
+					_, err := replica.Propose(t.Context(), make([]byte, operation))
+					return err == nil
+				})
+			}
+			stop()
+			disk = disk.CrashLosingEverythingUnsynced()
+			replica, stop = start()
 		}
 		stop()
-		disk = disk.CrashLosingEverythingUnsynced()
-		replica, stop = start()
-	}
-	stop()
+	})
 }
 
 // TestAHostStartsWithAFullJournal has a journal in which not even a term has room, as earlier versions left it on a
 // full disk.
 func TestAHostStartsWithAFullJournal(t *testing.T) {
-	disk := memdisk.New()
-	host := nodetest.RealHost(t)
-	host.Disk = disk
-	cfg := wal.DefaultConfig()
-	cfg.SegmentBytes = 16 << 20
-	start := func() (stop func()) {
-		_, stop = startAlone(t, disk, cfg.SegmentBytes, singleConfig(), &forgetfulMachine{})
-		return stop
-	}
-	stop := start()
-	eventually(t, "the file that gives room on a full disk", func() bool {
-		_, err := disk.Contents("snapshots/reserve")
-		return err == nil
-	})
-	stop()
-	journal, err := wal.Open(host, "journal", cfg)
-	require.NoError(t, err)
-	disk.SetCapacity(disk.Used())
-	log := journal.Group(replicas.FirstBeside)
-	for size := 1 << 20; size > 0; size /= 2 {
-		for err = nil; err == nil; {
-			err = log.Append([]wal.Entry{{Index: log.LastIndex() + 1, Data: make([]byte, size)}})
+	synctest.Test(t, func(t *testing.T) {
+		disk := memdisk.New()
+		host := hostOn(t, disk)
+		cfg := wal.DefaultConfig()
+		cfg.SegmentBytes = 16 << 20
+		start := func() (stop func()) {
+			_, stop = startAlone(t, disk, cfg.SegmentBytes, singleConfig(), &forgetfulMachine{})
+			return stop
 		}
-	}
-	for err = nil; err == nil; {
-		err = log.SetHardState(wal.HardState{Term: log.HardState().Term + 1})
-	}
-	require.ErrorIs(t, err, node.ErrDiskFull)
-	require.NoError(t, journal.Close())
-	start()()
+		stop := start()
+		eventually(t, "the file that gives room on a full disk", func() bool {
+			_, err := disk.Contents("snapshots/reserve")
+			return err == nil
+		})
+		stop()
+		journal, err := wal.Open(host, "journal", cfg)
+		require.NoError(t, err)
+		disk.SetCapacity(disk.Used())
+		log := journal.Group(replicas.FirstBeside)
+		for size := 1 << 20; size > 0; size /= 2 {
+			for err = nil; err == nil; {
+				err = log.Append([]wal.Entry{{Index: log.LastIndex() + 1, Data: make([]byte, size)}})
+			}
+		}
+		for err = nil; err == nil; {
+			err = log.SetHardState(wal.HardState{Term: log.HardState().Term + 1})
+		}
+		require.ErrorIs(t, err, node.ErrDiskFull)
+		require.NoError(t, journal.Close())
+		start()()
+	})
 }
 
 func TestOtherSnapshotsNeedRoomToo(t *testing.T) {
-	c := layTestCluster(t, 1, testConfig())
-	h := c.hosts[0]
-	h.disk = memdisk.New()
-	h.start()
-	require.NoError(t, h.node.space.measure())
-	require.Equal(t, SpaceFine, h.node.Space().Level)
-	h.node.CountBeside(func() int64 { return h.node.Space().Free })
-	require.NoError(t, h.node.space.measure())
-	require.Equal(t, SpaceFull, h.node.Space().Level)
+	synctest.Test(t, func(t *testing.T) {
+		c := layTestCluster(t, 1, testConfig())
+		h := c.hosts[0]
+		h.start()
+		require.NoError(t, h.node.space.measure())
+		require.Equal(t, SpaceFine, h.node.Space().Level)
+		h.node.CountBeside(func() int64 { return h.node.Space().Free })
+		require.NoError(t, h.node.space.measure())
+		require.Equal(t, SpaceFull, h.node.Space().Level)
+	})
 }
 
-// Writes to files without a name succeed, so only a look at the folder shows that it was deleted.
+// Writes to files without a name succeed, so only a look at the folder shows that it was deleted. The kernel
+// does that, so the disk is real.
 func TestAHostDoesNotOutliveItsFolder(t *testing.T) {
-	c := layTestCluster(t, 1, testConfig())
-	h, ended := c.hosts[0], make(chan error, 100)
-	h.fail = func(err error) { ended <- err }
-	h.start()
-	propose(t, c.leader(t), "kept")
-	require.NoError(t, os.RemoveAll(h.dir))
-	require.ErrorIs(t, <-ended, fs.ErrNotExist)
+	synctest.Test(t, func(t *testing.T) {
+		c := layTestCluster(t, 1, testConfig())
+		h, ended := c.hosts[0], make(chan error, 100)
+		dir := t.TempDir()
+		h.disk, h.fail = nodetest.RealHostIn(t, h.id, dir).Disk, func(err error) { ended <- err }
+		h.start()
+		propose(t, c.leader(t), "kept")
+		require.NoError(t, os.RemoveAll(dir))
+		require.ErrorIs(t, <-ended, fs.ErrNotExist)
+	})
 }

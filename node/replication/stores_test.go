@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
@@ -38,41 +39,44 @@ func entries(from, to uint64) []*raft.Log {
 }
 
 func TestAVoteIsOneRecord(t *testing.T) {
-	group := openGroup(t, nodetest.RealHost(t))
-	s := &stableStore{group: group}
-	_, err := s.GetUint64([]byte(keyCurrentTerm))
-	require.EqualError(t, err, "not found", "raft compares the text")
-	require.NoError(t, s.SetUint64([]byte(keyCurrentTerm), 4))
-	require.NoError(t, s.SetUint64([]byte(keyLastVoteTerm), 4))
-	require.Equal(t, wal.HardState{Term: 4}, group.HardState(), "half a vote is not on disk")
-	require.NoError(t, s.Set([]byte(keyLastVoteCand), []byte("host-1")))
-	require.Equal(t, wal.HardState{Term: 4, VoteTerm: 4, VotedFor: []byte("host-1")}, group.HardState())
-	require.Error(t, s.SetUint64([]byte("other"), 1))
-	require.Error(t, s.Set([]byte("other"), nil))
+	synctest.Test(t, func(t *testing.T) {
+		group := openGroup(t, emptyHost(t))
+		s := &stableStore{group: group}
+		_, err := s.GetUint64([]byte(keyCurrentTerm))
+		require.EqualError(t, err, "not found", "raft compares the text")
+		require.NoError(t, s.SetUint64([]byte(keyCurrentTerm), 4))
+		require.NoError(t, s.SetUint64([]byte(keyLastVoteTerm), 4))
+		require.Equal(t, wal.HardState{Term: 4}, group.HardState(), "half a vote is not on disk")
+		require.NoError(t, s.Set([]byte(keyLastVoteCand), []byte("host-1")))
+		require.Equal(t, wal.HardState{Term: 4, VoteTerm: 4, VotedFor: []byte("host-1")}, group.HardState())
+		require.Error(t, s.SetUint64([]byte("other"), 1))
+		require.Error(t, s.Set([]byte("other"), nil))
+	})
 }
 
 // TestATermThatFindsNoRoomEndsTheHost fills the disk. Terms are stored as long as there is room for them. Then the host
 // ends and says what the operator must do, before raft panics.
 func TestATermThatFindsNoRoomEndsTheHost(t *testing.T) {
-	disk := memdisk.New()
-	host := nodetest.RealHost(t)
-	host.Disk = disk
-	disk.SetCapacity(3 * smallSegment)
-	group := openGroup(t, host)
-	var ended error
-	s := &stableStore{group: group, fail: func(err error) { ended = err }}
-	var err error
-	for index := uint64(1); err == nil; index++ {
-		err = group.Append([]wal.Entry{{Index: index, Data: make([]byte, bulk)}})
-	}
-	require.ErrorIs(t, err, node.ErrDiskFull)
-	require.NoError(t, s.SetUint64([]byte(keyCurrentTerm), 1))
-	require.NoError(t, ended)
-	for term := uint64(2); ended == nil; term++ {
-		err = s.SetUint64([]byte(keyCurrentTerm), term)
-	}
-	require.ErrorIs(t, err, node.ErrDiskFull)
-	require.ErrorContains(t, ended, "make room")
+	synctest.Test(t, func(t *testing.T) {
+		disk := memdisk.New()
+		host := hostOn(t, disk)
+		disk.SetCapacity(3 * smallSegment)
+		group := openGroup(t, host)
+		var ended error
+		s := &stableStore{group: group, fail: func(err error) { ended = err }}
+		var err error
+		for index := uint64(1); err == nil; index++ {
+			err = group.Append([]wal.Entry{{Index: index, Data: make([]byte, bulk)}})
+		}
+		require.ErrorIs(t, err, node.ErrDiskFull)
+		require.NoError(t, s.SetUint64([]byte(keyCurrentTerm), 1))
+		require.NoError(t, ended)
+		for term := uint64(2); ended == nil; term++ {
+			err = s.SetUint64([]byte(keyCurrentTerm), term)
+		}
+		require.ErrorIs(t, err, node.ErrDiskFull)
+		require.ErrorContains(t, ended, "make room")
+	})
 }
 
 func TestDeleteRange(t *testing.T) {
@@ -90,8 +94,8 @@ func TestDeleteRange(t *testing.T) {
 		{name: "nothing", lo: 11, hi: 20, wantFirst: 1, wantLast: 10},
 		{name: "a hole", lo: 3, hi: 5, wantFirst: 1, wantLast: 10, wantErr: true},
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			s := &logStore{group: openGroup(t, nodetest.RealHost(t)), oldestSnapshot: func() uint64 { return c.oldest },
+		runVirtual(t, c.name, func(t *testing.T) {
+			s := &logStore{group: openGroup(t, emptyHost(t)), oldestSnapshot: func() uint64 { return c.oldest },
 				members: votersFor(i%2 > 0)}
 			require.NoError(t, s.StoreLogs(entries(1, 10)))
 			if c.hi < 10 {
@@ -112,8 +116,7 @@ func TestDeleteRange(t *testing.T) {
 // memorySnapshots returns an empty store on a disk in memory, and its host.
 func memorySnapshots(t *testing.T) (node.Host, *snapshotStore) {
 	t.Helper()
-	host := nodetest.RealHost(t)
-	host.Disk = memdisk.New()
+	host := emptyHost(t)
 	s, err := openSnapshotStore(host, "snapshots", &pace{clock: host.Clock})
 	require.NoError(t, err)
 	return host, s
@@ -209,8 +212,7 @@ func noise(n int) []byte {
 // pieces of several sizes. Chunks end with their block, so the sizes of the pieces do not change the bytes of the file.
 func TestTheSizesOfWritesDoNotChangeASnapshotFile(t *testing.T) {
 	disk := memdisk.New()
-	host := nodetest.RealHost(t)
-	host.Disk = disk
+	host := hostOn(t, disk)
 	s, err := openSnapshotStore(host, "snapshots", &pace{clock: &nodetest.HastyClock{Clock: host.Clock}})
 	require.NoError(t, err)
 	var written []memdisk.Op
@@ -379,8 +381,7 @@ func TestASnapshotThatTheDiskChangedDoesNotExist(t *testing.T) {
 	}
 	for _, at := range places {
 		disk := memdisk.New()
-		host := nodetest.RealHost(t)
-		host.Disk = forgetfulDisk{Disk: disk, at: at}
+		host := hostOn(t, forgetfulDisk{Disk: disk, at: at})
 		s, err := openSnapshotStore(host, "snapshots", &pace{clock: &nodetest.HastyClock{Clock: host.Clock}})
 		require.NoError(t, err)
 		sink, err := s.Create(1, 7, 2, raft.Configuration{Servers: []raft.Server{{ID: "a", Address: "a"}}}, 1, nil)
@@ -418,7 +419,7 @@ func TestADamagedSnapshotIsNoticed(t *testing.T) {
 		{name: "chunk", offset: func(size int64) int64 { return size / 2 }, listed: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			host := nodetest.RealHost(t)
+			host := emptyHost(t)
 			s, err := openSnapshotStore(host, "snapshots", &pace{clock: host.Clock})
 			require.NoError(t, err)
 			older := writeSnapshot(t, s, 5, []byte("the older one"))
@@ -469,8 +470,7 @@ func TestASnapshotThatWasJustMadeStays(t *testing.T) {
 
 func TestAnUnfinishedSnapshotIsRemoved(t *testing.T) {
 	disk := memdisk.New()
-	host := nodetest.RealHost(t)
-	host.Disk = disk
+	host := hostOn(t, disk)
 	s, err := openSnapshotStore(host, "snapshots", &pace{clock: host.Clock})
 	require.NoError(t, err)
 	_, err = s.Create(1, 3, 1, raft.Configuration{}, 1, nil)
@@ -484,8 +484,7 @@ func TestAnUnfinishedSnapshotIsRemoved(t *testing.T) {
 
 func TestASnapshotThatCannotBeSyncedDoesNotExist(t *testing.T) {
 	disk := memdisk.New()
-	host := nodetest.RealHost(t)
-	host.Disk = disk
+	host := hostOn(t, disk)
 	s, err := openSnapshotStore(host, "snapshots", &pace{clock: host.Clock})
 	require.NoError(t, err)
 	sink, err := s.Create(1, 3, 1, raft.Configuration{}, 1, nil)

@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
 	"chasqui/node"
 	"chasqui/node/memdisk"
-	"chasqui/node/nodetest"
 	"chasqui/node/wal"
 )
 
@@ -43,7 +43,8 @@ func TestAReplicaStartsWithAllItsDataOrNotAtAll(t *testing.T) {
 		}
 	}
 	whole := memdisk.New()
-	all := compactedReplica(t, whole)
+	var all []string
+	synctest.Test(t, func(t *testing.T) { all = compactedReplica(t, whole) })
 	for _, test := range []struct {
 		name    string
 		harm    func(t *testing.T, f files)
@@ -87,14 +88,13 @@ func TestAReplicaStartsWithAllItsDataOrNotAtAll(t *testing.T) {
 		},
 			says: []string{"snapshots/group-7", "checksum"}},
 	} {
-		t.Run(test.name, func(t *testing.T) {
+		runVirtual(t, test.name, func(t *testing.T) {
 			disk, want := whole.CrashKeepingEverything(), all
 			names, err := disk.List("snapshots/group-7")
 			require.NoError(t, err)
 			require.Len(t, names, 2)
 			f := files{disk, "snapshots/group-7/" + names[0], "snapshots/group-7/" + names[1]}
-			host := nodetest.RealHost(t)
-			host.Disk = disk
+			host := hostOn(t, disk)
 			journal, err := wal.Open(host, "journal", wal.DefaultConfig())
 			require.NoError(t, err)
 			defer func() { require.NoError(t, journal.Close()) }()
@@ -167,11 +167,13 @@ func compactedReplica(t *testing.T, disk node.Disk) []string {
 // TestAnInterruptedFormationIsCompleted starts with the first term on disk but without the configuration, which a crash
 // can leave.
 func TestAnInterruptedFormationIsCompleted(t *testing.T) {
-	host := nodetest.RealHost(t)
-	journal, err := wal.Open(host, "journal", wal.DefaultConfig())
-	require.NoError(t, err)
-	require.NoError(t, journal.Group(7).SetHardState(wal.HardState{Term: 1}))
-	require.NoError(t, journal.Close())
-	_, stop := startAlone(t, host.Disk, wal.DefaultConfig().SegmentBytes, singleConfig(), &logMachine{})
-	stop()
+	synctest.Test(t, func(t *testing.T) {
+		host := emptyHost(t)
+		journal, err := wal.Open(host, "journal", wal.DefaultConfig())
+		require.NoError(t, err)
+		require.NoError(t, journal.Group(7).SetHardState(wal.HardState{Term: 1}))
+		require.NoError(t, journal.Close())
+		_, stop := startAlone(t, host.Disk, wal.DefaultConfig().SegmentBytes, singleConfig(), &logMachine{})
+		stop()
+	})
 }
