@@ -39,7 +39,7 @@ const (
 	// schedulesAttribute has the queue's schedules (peek.Schedule, in JSON). Who may receive messages can see it.
 	schedulesAttribute = ourPrefix + "Schedules"
 	// hasSecretAttribute says whether the queue has a secret for webhooks, which itself cannot be read.
-	hasSecretAttribute = webhookPrefix + "HasSecret"
+	hasSecretAttribute = ourPrefix + "WebhookHasSecret"
 )
 
 // apiAttributeName returns the name that an attribute of the catalog has in the API.
