@@ -18,7 +18,7 @@ race: export CGO_ENABLED = 1
 chaos-build: export CGO_ENABLED = $(if $(RACE),1,0)
 
 .DEFAULT_GOAL := help
-.PHONY: help build run quick test test-all fmt lint wasm race old-client failpoints check bench compare growth sim-build sim bugs docs tour bench-sim chaos-build chaos judge boards integrations consumers install module release packages release-check lessons playground queues kinds peers bin/bench bin/sim
+.PHONY: help build run quick test test-all shortened fmt lint wasm mac race old-client failpoints check bench compare growth sim-build sim bugs docs tour bench-sim chaos-build chaos judge boards integrations consumers install module release packages release-check lessons playground queues kinds peers bin/bench bin/sim
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -48,9 +48,13 @@ test: ## test every package, and a cluster of processes that loses a host: some 
 
 test-all: ## run what "make test" leaves out or shortens: simulations, planted bugs, and clusters that lose much more
 	@# Clusters of processes mostly wait. So four go on at a time, and the simulator beside them has what they leave.
-	@packages=$$(git grep --untracked -l 'testing.Short()' -- '*_test.go' | sed 's|^|chasqui/|; s|/[^/]*$$||' | sort -ru); \
+	@packages=$$($(MAKE) -s shortened); \
 	{ nice -n 19 go test -vet=off -timeout $(TIMEOUT) $$(echo "$$packages" | grep -vx chasqui/chaos) & \
 	go test -vet=off -timeout $(TIMEOUT) -count=1 -parallel 4 ./chaos; wait; } $(COUNTED)
+
+# The packages with tests that -short leaves out or shortens.
+shortened:
+	@git grep --untracked -l 'testing.Short()' -- '*_test.go' | sed 's|^|chasqui/|; s|/[^/]*$$||' | sort -ru
 
 fmt: ## format all Go files
 	gofmt -w .
@@ -65,6 +69,9 @@ lint: ## gofmt, go vet, staticcheck, and actionlint for the workflows
 wasm: ## build and vet for wasip1, the form in which a simulator runs the product
 	GOOS=wasip1 GOARCH=wasm go build -o /dev/null ./cmd/chasqui
 	GOOS=wasip1 GOARCH=wasm go vet ./cmd/chasqui ./cmd/playground
+
+mac: ## vet for macOS, where no test runs
+	GOOS=darwin GOARCH=arm64 go vet ./cmd/chasqui ./node/real/...
 
 race: ## run the tests of the parts with the race detector
 	go test -race -timeout $(TIMEOUT) $(RACED)

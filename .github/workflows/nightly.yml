@@ -1,4 +1,4 @@
-# Simulates new seeds for three hours every night, and keeps those that fail.
+# Every night: all that the gate leaves out, and three hours of new seeds. Keeps what fails.
 name: nightly
 on:
   schedule:
@@ -7,6 +7,25 @@ on:
 permissions:
   contents: read
 jobs:
+  long:
+    runs-on: ubuntu-latest
+    timeout-minutes: 240
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # releases are built from the history
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: go.mod
+      - run: sudo env "PATH=$PATH" .ci/long # as root, because it installs what it tries
+      - uses: actions/upload-artifact@v6
+        if: failure()
+        with:
+          name: failures
+          path: |
+            sim-failures
+            chaos-runs
+          if-no-files-found: ignore
   simulate:
     runs-on: ubuntu-latest
     timeout-minutes: 240

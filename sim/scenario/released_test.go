@@ -78,3 +78,22 @@ func TestReleasedVersionsHaveMoreRoom(t *testing.T) {
 		}
 	}
 }
+
+// TestTheSeedsOfTheGateMixVersions fails if a change of the draws leaves the gate without such seeds.
+func TestTheSeedsOfTheGateMixVersions(t *testing.T) {
+	gate, err := os.ReadFile("../../.ci/run")
+	require.NoError(t, err)
+	found := regexp.MustCompile(`--first 1 --seeds (\d+)`).FindStringSubmatch(string(gate))
+	seeds, err := strconv.ParseUint(found[1], 10, 64)
+	require.NoError(t, err)
+	var versions []string
+	for seed := range seeds {
+		versions = append(versions, Draw(seed+1).Versions)
+	}
+	require.Contains(t, versions, VersionNext)
+	require.True(t, slices.ContainsFunc(versions, func(v string) bool {
+		_, released := ReleaseOf(v)
+		return released
+	}), "no seed has a release: %q", versions)
+	t.Logf("%q", versions)
+}
