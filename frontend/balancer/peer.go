@@ -52,10 +52,11 @@ func (b *Balancer) HandlePing(peer State) (self State, ok bool) {
 	v.mu.Lock()
 	known := v.peerID == "" || v.peerID == peer.ID
 	v.mu.Unlock()
+	own := v.state() // before this balancer can release the address: the peer must learn that both have held it
 	if known {
 		v.heard(peer)
 	}
-	return v.state(), true
+	return own, true
 }
 
 // Register makes server answer the peer's pings.

@@ -189,9 +189,6 @@ func TestAVIPHeldTwiceIsReleasedByTheSecondary(t *testing.T) {
 				host := newHost(t)
 				primaryConfig, secondaryConfig := pairConfigs(t, host)
 				primaryConfig.VIP.Address, secondaryConfig.VIP.Address = "127.0.0.1:0", "127.0.0.1:0" // two machines
-				// Their rounds do not fall together. A secondary that releases the address while it answers a ping says that
-				// it does not hold the address, and the primary then has no reason to announce itself again.
-				secondaryConfig.PingInterval += time.Microsecond
 				var toPrimary, toSecondary link
 				toPrimary.cut.Store(true)
 				toSecondary.cut.Store(true)
