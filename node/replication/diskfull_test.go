@@ -21,6 +21,15 @@ const (
 	bulk = 32 << 10
 )
 
+// smallDisk returns a disk with room for a few small segments. It has the file of the level already: on a new disk the
+// journal and the reserve may take all room first, and then the host ends.
+func smallDisk(t *testing.T) *memdisk.Disk {
+	disk := memdisk.New()
+	require.NoError(t, (&Groups{host: node.Host{Disk: disk}}).noteLevel(2))
+	disk.SetCapacity(4*smallSegment + smallSegment/2)
+	return disk
+}
+
 // replicaOn is startAlone with small segments.
 func replicaOn(t *testing.T, disk node.Disk) (replica *Replica, machine *logMachine, stop func()) {
 	t.Helper()
@@ -59,8 +68,7 @@ func startAlone(t *testing.T, disk node.Disk, segmentBytes int64, cfg Config, ma
 // even after a power cut.
 func TestAFullDiskLosesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		disk := memdisk.New()
-		disk.SetCapacity(4*smallSegment + smallSegment/2)
+		disk := smallDisk(t)
 		replica, machine, stop := replicaOn(t, disk)
 		var acknowledged, unknown []string
 		submit := func() error {

@@ -19,8 +19,7 @@ import (
 // there is room.
 func TestAGroupGoesOnAfterAPartOfItsEntriesWasStored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		disk := memdisk.New()
-		disk.SetCapacity(4*smallSegment + smallSegment/2)
+		disk := smallDisk(t)
 		replica, machine, stop := replicaOn(t, disk)
 		defer stop()
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
