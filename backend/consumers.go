@@ -64,7 +64,7 @@ type Source struct {
 	LastArrivalMs, QuietSinceMs int64
 	Trouble                     string // why messages do not move, "" if they do
 	// The counts of a FIFO source include markers. From IdleSinceMs on no message came, and none is known to be there; it
-	// is 0 for other sources, and below catalog.MoveLevel.
+	// is 0 below catalog.MoveLevel.
 	IdleSinceMs int64
 	// Looked is the queue's attribute SourceLook, once the look has a result. Empty is that result.
 	Looked int64

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -225,6 +226,55 @@ func TestALookEndsByItself(t *testing.T) {
 	})
 }
 
+// TestALookFindsWhatHasComeSinceTheLastCount has a standard queue whose source delays a message.
+func TestALookFindsWhatHasComeSinceTheLastCount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, old := newWorld(t), newOldService(t)
+		s := w.frontend(t, allowPush)
+		here := s.create("q", fed("q")...)
+		s.pushTo(w, old.ServeHTTP)
+		for _, empty := range []bool{true, false} {
+			time.Sleep(6*time.Minute + 10*time.Second)
+			if !empty {
+				old.ok("SendMessage", document{"QueueUrl": old.url, "MessageBody": "a", "DelaySeconds": 90})
+			}
+			asked := time.Now().Unix()
+			s.set(here, "ChasquiSourceLook", fmt.Sprint(asked))
+			time.Sleep(15 * time.Second)
+			require.Equal(t, []any{asked, empty}, []any{s.sourceOf(here).Looked, s.sourceOf(here).Empty})
+		}
+	})
+}
+
+// TestAQueueWithoutItsKeyLeavesNothingHidden removes the key while producers send to both queues, as "chasqui move
+// back" does. The source gives each message one chance.
+func TestAQueueWithoutItsKeyLeavesNothingHidden(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newFIFOMove(t)
+		dead := m.old.create("dead.fifo", "FifoQueue", "true")
+		m.old.set(m.there, "RedrivePolicy", redriveTo("dead.fifo", 1))
+		m.old.faults = func(_ string, response http.ResponseWriter, serve func() *httptest.ResponseRecorder) bool {
+			answer := serve()
+			time.Sleep(300 * time.Millisecond)
+			fmt.Fprint(response, answer.Body)
+			return true
+		}
+		var sent []string
+		for i := range 100 {
+			if sent = append(sent, fmt.Sprint("old-", i)); i == 50 {
+				m.set(m.here, sourceKeyAttribute, "")
+			}
+			m.old.sendTo(m.there, sent[i], "0")
+			m.produce(time.Millisecond, 100*time.Millisecond, 1)
+		}
+		time.Sleep(source.StopTime)
+		require.Equal(t, source.ErrNoKey.Error(), m.sourceOf(m.here).Trouble)
+		got := slices.DeleteFunc(m.inOrder(m.here), func(body string) bool { return !strings.HasPrefix(body, "old-") })
+		require.Equal(t, sent, append(got, m.old.inOrder(m.there)...), "and no marker")
+		require.True(t, m.old.empty(dead))
+	})
+}
+
 // TestMarkersArePaced holds what docs/moving.md says of their price, and that the messages keep up.
 func TestMarkersArePaced(t *testing.T) {
 	for _, test := range []struct{ perSecond, groups, requests int }{
@@ -375,6 +425,8 @@ func TestASourceFeedsOneQueue(t *testing.T) {
 			"queue q.fifo has the same source")
 		delete(same, "FifoQueue")
 		change := document{"QueueUrl": m.create("b.fifo", "FifoQueue", "true"), "Attributes": same}
+		require.Contains(t, m.fails("SetQueueAttributes", change), "queue q.fifo has the same source")
+		same[sourceURLAttribute], same["ChasquiSourceRegion"] = "http://old/"+testAccount+"/q.fifo", "us-east-1"
 		require.Contains(t, m.fails("SetQueueAttributes", change), "queue q.fifo has the same source")
 		same["ChasquiSourceRegion"] = "eu-west-1"
 		m.ok("SetQueueAttributes", change)

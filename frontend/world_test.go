@@ -10,6 +10,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -61,7 +62,7 @@ type world struct {
 	cooldown int64
 	// lost has parts of backlogs that no host has whole.
 	lost map[queue.PartitionID][]backend.LostRun
-	// consumers are those that a frontend has reported last.
+	// consumers are those that a frontend has reported last of each queue.
 	consumers []backend.Consumer
 
 	// mute makes the metadata service leave calls of Refresh without an answer.
@@ -362,7 +363,9 @@ func (w *world) List(_ context.Context, slot uint16, query *queue.Query) (*backe
 func (w *world) NoteConsumers(_ context.Context, report *backend.ConsumersReport) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.consumers = report.Found
+	w.consumers = append(slices.DeleteFunc(w.consumers, func(old backend.Consumer) bool {
+		return slices.ContainsFunc(report.Found, func(c backend.Consumer) bool { return c.Queue == old.Queue })
+	}), report.Found...)
 	return nil
 }
 
@@ -375,10 +378,11 @@ func (w *world) Past(context.Context, *backend.PastQuestion) (*backend.Past, err
 	return &backend.Past{}, nil
 }
 
-func (w *world) Consumers(context.Context, uint16, uint64) ([]backend.Consumer, error) {
+func (w *world) Consumers(_ context.Context, _ uint16, id uint64) ([]backend.Consumer, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.consumers, nil
+	other := func(c backend.Consumer) bool { return id != 0 && c.Queue != id }
+	return slices.DeleteFunc(slices.Clone(w.consumers), other), nil
 }
 
 func (w *world) Peek(_ context.Context, slot uint16, id queue.PartitionID, after uint64,

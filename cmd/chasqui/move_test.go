@@ -116,14 +116,17 @@ func TestTheEndOfAMove(t *testing.T) {
 // The counts of an old FIFO queue include markers, so its move ends only after a look without them.
 func TestTheEndOfAMoveWithMarkers(t *testing.T) {
 	source := func(idle time.Duration, more string) string {
-		return fmt.Sprintf(`{"url":"u","inFlight":3,"looked":0,"idleSinceMs":%d%s}`, time.Now().Add(-idle).UnixMilli(), more)
+		return fmt.Sprintf(`{"url":"u.fifo","inFlight":3,"looked":0,"idleSinceMs":%d%s}`,
+			time.Now().Add(-idle).UnixMilli(), more)
 	}
 	server := httptest.NewServer(&movingQueues{sources: map[string]string{
 		"empty.fifo": source(time.Hour, `,"empty":true`), "held.fifo": source(time.Hour, ""),
 		"used.fifo": source(time.Minute, `,"empty":true`), "denied.fifo": source(time.Hour, `,"empty":true,"trouble":"denied"`),
+		"late": `{"url":"u","looked":0,"idleSinceMs":1,"quietSinceMs":1}`,
 	}})
 	defer server.Close()
 	t.Setenv("CHASQUI_ENDPOINT", server.URL)
+	require.Contains(t, runCommand(t, "move end late"), "goes on  late  the old queue has messages")
 	shown := runCommand(t, "move")
 	require.Regexp(t, `held.fifo .* if the old queue has only markers`, shown)
 	require.Regexp(t, `denied.fifo .* Until then: denied`, shown)

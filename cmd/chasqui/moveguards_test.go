@@ -69,11 +69,15 @@ func TestAMoveCopiesNoPolicyThatStopsAllPrograms(t *testing.T) {
 		code   int
 	}{
 		{policy: denyingPolicy("PurgeQueue", ""), copied: true},
-		{policy: denyingPolicy("PurgeQueue", ""), isHere: true, copied: true},
+		{policy: denyingPolicy("PurgeQueue", ""), isHere: true, said: "it has a Deny", code: cli.ExitIncomplete},
 		{policy: denyingPolicy("*", `,"Condition":{"StringEquals":{"aws:sourceVpce":"vpce-1"}}`), copied: true},
 		{policy: denyingPolicy("SendMessage", exceptFetcher), copied: true, said: "all but some callers"},
-		{policy: denyingPolicy("SendMessage", exceptFetcher), isHere: true, said: "it denies sends"},
-		{policy: denyingPolicy("SendMessage", ""), isHere: true, said: "it denies sends"},
+		{policy: denyingPolicy("SendMessage", exceptFetcher), isHere: true, said: "it has a Deny"},
+		{policy: denyingPolicy("SendMessage", ""), isHere: true, said: "it has a Deny"},
+		{policy: denyingPolicy("ReceiveMessage", exceptFetcher), isHere: true, said: "it has a Deny",
+			code: cli.ExitIncomplete},
+		{policy: denyingPolicy("GetQueueUrl", `,"Condition":{"DateGreaterThan":{"aws:CurrentTime":"2020-01-01T00:00:00Z"}}`),
+			said: `"aws:CurrentTime"`, code: cli.ExitIncomplete},
 		{policy: denyingPolicy("SendMessage", ""), said: "all programs here", code: cli.ExitIncomplete},
 		{policy: denyingPolicy("*", `,"Condition":{"StringNotEquals":{"aws:sourceVpce":"vpce-1"}}`),
 			said: `"aws:sourceVpce"`, code: cli.ExitIncomplete},
@@ -118,6 +122,10 @@ func TestAMoveKeepsTheRegionOfItsContext(t *testing.T) {
 	said, code := s.run("move back q --to old")
 	require.Zero(t, code, said)
 	require.Equal(t, "eu-west-1", s.here.made["q"]["ChasquiPushRegion"])
+	runCommand(t, "context add default "+strings.TrimSuffix(s.oldURL, "/1/q"))
+	said, code = s.run("move back q --to default")
+	require.Zero(t, code, said)
+	require.Empty(t, s.here.made["q"]["ChasquiPushRegion"])
 }
 
 // TestTheWayBackKeepsTheOrder has a FIFO queue at each step of its way back.
@@ -143,9 +151,11 @@ func TestTheWayBackKeepsTheOrder(t *testing.T) {
 		{said: "repeat the command with --fifo"},
 		{flags: "--fifo", here: attributes{inFlight: "1", age: "1"}, said: "consumers here hold 1 messages"},
 		{flags: "--fifo", here: attributes{source: "u"}},
-		{flags: "--fifo", here: attributes{source: "u", delayed: "1"}, old: attributes{visible: "9"},
-			said: "when they are fetched", stillMoves: true},
-		{here: attributes{source: "u"}, old: attributes{visible: "9"}, said: "when they are fetched", stillMoves: true},
+		{flags: "--fifo", here: attributes{source: "u", delayed: "1"}, old: attributes{inFlight: "2"}},
+		{flags: "--fifo", here: attributes{source: "u", visible: "1", age: "1"}, old: attributes{inFlight: "2"},
+			said: "may be older than those at the old queue", stillMoves: true},
+		{here: attributes{source: "u", delayed: "1"}, said: "repeat the command with --fifo", stillMoves: true},
+		{flags: "--force", old: attributes{"ChasquiLog": "log"}, said: "consumer group"},
 		{flags: "--force", here: attributes{source: "u", "ChasquiPaused": "true"}, said: "paused", stillMoves: true},
 		{flags: "--force", here: attributes{source: "u", "ChasquiDelivery": "atMostOnce"}, said: "at most once",
 			stillMoves: true},

@@ -22,22 +22,6 @@ func CheckURL(text string) string {
 	return ""
 }
 
-// regionPattern matches the part of a host name that names an AWS region.
-var regionPattern = regexp.MustCompile(`^[a-z]{2,4}(-[a-z]+)+-[0-9]$`)
-
-// RegionIn returns the region for which requests to a queue's URL are signed if no other is given.
-func RegionIn(queue string) string {
-	region := "us-east-1"
-	if u, err := url.Parse(queue); err == nil {
-		for part := range strings.SplitSeq(u.Hostname(), ".") {
-			if regionPattern.MatchString(part) {
-				region = part
-			}
-		}
-	}
-	return region
-}
-
 // Key is an access key of the source.
 type Key struct{ ID, Secret string }
 

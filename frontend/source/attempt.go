@@ -27,10 +27,10 @@ func (s *source) nextAttempt() (attempt, time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.attempts) == 0 {
-		return attempt{id: protocol.RandomID(s.Host.Random).String()}, pollTime
+		s.attempts = append(s.attempts, attempt{id: protocol.RandomID(s.Host.Random).String()})
 	}
 	first := s.attempts[0]
-	if s.attempts = s.attempts[1:]; len(s.attempts) > 0 {
+	if s.attempts = s.attempts[1:]; len(s.attempts) > 0 || s.over {
 		return first, pause
 	}
 	return first, pollTime

@@ -20,6 +20,7 @@ import (
 
 	"chasqui/frontend/auth"
 	"chasqui/frontend/protocol"
+	"chasqui/metadata/catalog"
 )
 
 const (
@@ -49,7 +50,7 @@ func (f *Fetcher) newClient(queue, region string, key Key) (*client, error) {
 		return nil, errNoSQS
 	}
 	return &client{Fetcher: f, queue: queue, endpoint: u.Scheme + "://" + u.Host + "/",
-		region: cmp.Or(region, RegionIn(queue)), key: auth.NewKey(key.ID, key.Secret, "", "")}, nil
+		region: cmp.Or(region, catalog.RegionIn(queue)), key: auth.NewKey(key.ID, key.Secret, "", "")}, nil
 }
 
 func (c *client) isFIFO() bool { return strings.HasSuffix(c.queue, ".fifo") }

@@ -115,7 +115,7 @@ func (s *source) run(ctx context.Context) {
 	valid, end := context.WithCancel(context.WithoutCancel(ctx))
 	s.valid = valid
 	for ctx.Err() == nil && s.isCurrent(ctx) {
-		if s.record.FIFO && s.permits && !s.looks(ctx) {
+		if s.permits && !s.looks(ctx) && s.record.FIFO {
 			s.mark(ctx)
 		}
 		if !s.step(ctx) {
@@ -124,8 +124,9 @@ func (s *source) run(ctx context.Context) {
 	}
 	s.leave()
 	s.Through.Go("end of a source", func(ctx context.Context) {
-		// Another frontend may fetch from here now. Then the answers to receives under way are still of use.
-		for s.waits() && s.isCurrent(ctx) && node.Wait(ctx, s.Host.Clock, pause) == nil {
+		// Another frontend may fetch from here now, or the queue may have another key or none. Then the answers to receives
+		// under way are still of use. If these were cut off, their messages would be hidden, and nearer to a dead letter.
+		for s.waits() && s.stays(ctx) && node.Wait(ctx, s.Host.Clock, pause) == nil {
 		}
 		s.collect(ctx)
 		end()
@@ -154,6 +155,12 @@ func (s *source) isCurrent(ctx context.Context) bool {
 	s.record = latest
 	s.mu.Unlock()
 	return true
+}
+
+// stays reports whether the queue still has this source, with any key.
+func (s *source) stays(ctx context.Context) bool {
+	latest, err := s.Records.Queue(ctx, s.Queue.Account, s.Queue.Name)
+	return err == nil && IsSame(latest, s.record) || err != nil && !errors.Is(err, metadata.ErrNoSuchQueue)
 }
 
 // IsSame reports whether two records are of one queue, and name one source.
@@ -216,11 +223,18 @@ func (s *source) await(ctx context.Context) {
 	}
 }
 
+// ErrNoKey is the trouble of a queue that has a source, and no key for it. StopTime after its key was removed, the last
+// receive has ended, and the markers are collected.
+var ErrNoKey = errors.New("set ChasquiSourceKey: without an access key for the source no message moves")
+
+// StopTime is explained at ErrNoKey.
+const StopTime = pollTime + askTimeout + 5*pause
+
 // open makes the client.
 func (s *source) open(ctx context.Context) error {
 	key, err := s.API.SourceKey(ctx, s.record)
 	if err == nil && key == (Key{}) {
-		err = errors.New("set ChasquiSourceKey: without an access key for the source no message moves")
+		err = ErrNoKey
 	}
 	if err == nil {
 		s.client, err = s.newClient(s.record.Attributes.SourceUrl, s.record.Attributes.SourceRegion, key)

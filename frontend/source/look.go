@@ -8,10 +8,11 @@ import (
 	"chasqui/node"
 )
 
-// While producers send to a FIFO queue here, its source always has some markers. The source's counts cannot tell these
-// from a message that is delayed there, or that a consumer holds. So before a move ends, "chasqui move end" asks for a
-// look: it sets the attribute SourceLook to the present time. Then no marker is sent, and the counts must become 0.
-// Messages that are sent here wait meanwhile. A look ends by itself, also if the command was interrupted.
+// A source is asked for its counts once a minute, and while producers send to a FIFO queue here, its source always has
+// some markers. The counts cannot tell these from a message that is delayed there, or that a consumer holds. So before
+// a move ends, "chasqui move end" asks for a look: it sets the attribute SourceLook to the present time. Then no marker
+// is sent, and new counts must be 0. Messages that are sent to a FIFO queue here wait meanwhile. A look ends by itself,
+// also if the command was interrupted.
 
 const (
 	// LookTime bounds a look, beside the source's delay. The counts of Amazon SQS can be a minute old.

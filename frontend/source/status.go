@@ -114,7 +114,7 @@ func (s *source) arrive(record *catalog.Queue, messages []Message) {
 
 // inUse notes that the source has or has had a message that is no marker, or that this is not known. s.mu is held.
 func (s *source) inUse() {
-	if s.told.QuietSinceMs = 0; s.record.FIFO && s.API.Level() >= catalog.MoveLevel {
+	if s.told.QuietSinceMs = 0; s.API.Level() >= catalog.MoveLevel {
 		s.told.IdleSinceMs = s.Host.Clock.Now().UnixMilli()
 	}
 }
@@ -141,7 +141,9 @@ func (s *source) count(ctx context.Context) error {
 	case s.told.QuietSinceMs == 0:
 		s.told.QuietSinceMs = s.Host.Clock.Now().UnixMilli()
 	}
-	s.looked(zero)
+	if s.looked(zero); err == nil && !zero && !mayBeMarkers {
+		s.endLook()
+	}
 	s.show()
 	return err
 }

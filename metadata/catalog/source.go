@@ -1,8 +1,12 @@
 package catalog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"net/url"
+	"regexp"
+	"strings"
 )
 
 // MoveLevel is the level from which on queues elsewhere can have a region, a FIFO source can be looked at without
@@ -46,7 +50,7 @@ func SourceRefusals() func(*Queue) error {
 	fetching := map[[3]string]string{}
 	return func(q *Queue) error {
 		a := &q.Attributes
-		source := [3]string{q.Account, a.SourceUrl, a.SourceRegion}
+		source := [3]string{q.Account, a.sourceURL(), a.sourceRegion()}
 		switch other, shared := fetching[source]; {
 		case a.SourceUrl == "":
 			return nil
@@ -67,7 +71,26 @@ const (
 )
 
 func (a *Attributes) sameSource(other *Attributes) bool {
-	return a.SourceUrl == other.SourceUrl && a.SourceRegion == other.SourceRegion
+	return a.sourceURL() == other.sourceURL() && a.sourceRegion() == other.sourceRegion()
+}
+
+func (a *Attributes) sourceURL() string    { return strings.TrimRight(a.SourceUrl, "/") }
+func (a *Attributes) sourceRegion() string { return cmp.Or(a.SourceRegion, RegionIn(a.SourceUrl)) }
+
+// regionPattern matches the part of a host name that names an AWS region.
+var regionPattern = regexp.MustCompile(`^[a-z]{2,4}(-[a-z]+)+-[0-9]$`)
+
+// RegionIn returns the region for which requests to a queue's URL are signed if no other is given.
+func RegionIn(queue string) string {
+	region := "us-east-1"
+	if u, err := url.Parse(queue); err == nil {
+		for part := range strings.SplitSeq(u.Hostname(), ".") {
+			if regionPattern.MatchString(part) {
+				region = part
+			}
+		}
+	}
+	return region
 }
 
 // fetchesOnce reports whether the queue deduplicates, and has a source. Fetched messages go to the first partition, and

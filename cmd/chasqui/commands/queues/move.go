@@ -8,7 +8,7 @@ import (
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
-	"chasqui/frontend/source"
+	"chasqui/metadata/catalog"
 )
 
 // MoveCommand are the commands that lead through a move of queues from another service while programs use them.
@@ -61,7 +61,7 @@ func storedKey(g *cli.Global, old *access.Service, file, rights string) (id, sec
 
 // withRegion adds the region of the old service as an attribute, unless the URL of its queue implies it.
 func withRegion(attributes map[string]string, name string, old *access.Service, url string) map[string]string {
-	if old.Region != source.RegionIn(url) {
+	if old.Region != catalog.RegionIn(url) {
 		attributes[name] = old.Region
 	}
 	return attributes

@@ -18,14 +18,18 @@ import (
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
+	"chasqui/frontend/source"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
 )
 
-// A FIFO queue here may have messages that were fetched from the old one. If their producer still sends there, they are
-// older than what the old queue has, and must not be sent behind that. So they go back only if no producer uses the old
-// queue. Otherwise consumers take them here first. Each step follows from what the queues show, so the command can be
-// interrupted and repeated.
+// The way back first removes the key of the source. Then nothing more is fetched, and what is sent to a FIFO queue here
+// waits. It may be newer than messages at the old queue, so it must go behind these.
+//
+// The messages that were fetched may be older than those at the old queue, if their producer still sends there. So they
+// go back only if no producer uses the old queue. Otherwise consumers take them here first.
+//
+// Each step follows from what the queues show, so the command can be interrupted and repeated.
 
 type moveBackCommand struct {
 	Queue   []string `arg:"" help:"Names or URLs of the queues." complete:"queue"`
@@ -41,7 +45,7 @@ func (*moveBackCommand) Help() string {
 Then consumers change their endpoint, and then the producers.
 
 A FIFO queue goes back in steps. Run the command while its consumers still work here, and do what it says. Exit code 8 means that a
-step is left.
+step is left. Messages that are sent here wait until the last step. "chasqui move start" resumes the move before that.
 
 Examples:
 
@@ -49,12 +53,8 @@ Examples:
     chasqui move back payments.fifo --to old --key-file fetch-key --fifo`
 }
 
-const (
-	// lastPollTime is how long after the end of a move its last long poll may still take messages at the old queue.
-	lastPollTime = 25 * time.Second
-	// ageMargin covers the rounding of ages and times to seconds, and clocks that differ.
-	ageMargin = 5 * time.Second
-)
+// ageMargin covers the rounding of ages and times to seconds, and clocks that differ.
+const ageMargin = 5 * time.Second
 
 // returningQueue is a queue that was to go back.
 type returningQueue struct {
@@ -100,7 +100,7 @@ func (c *moveBackCommand) Run(g *cli.Global, m *MoveCommand) error {
 	for i, name := range c.Queue {
 		queues[i].Name = name
 	}
-	for _, step := range []func(context.Context, *returningQueue) error{w.check, w.endFetch, w.forward} {
+	for _, step := range []func(context.Context, *returningQueue) error{w.check, w.stopFetch, w.forward} {
 		node.NewTasks(ctx).Each("move back", changesAtOnce, func(first int) {
 			for i := first; i < len(queues); i += changesAtOnce {
 				if q := &queues[i]; q.err == nil {
@@ -206,37 +206,32 @@ func (w *wayBack) check(ctx context.Context, q *returningQueue) error {
 	case old.attributes[sourceAttribute] != "" || old.attributes[ourPrefix+"PushFormat"] == catalog.PushSQS &&
 		old.attributes[pushAttribute] != "":
 		return errors.New("the old queue fetches or forwards messages itself: end that first")
+	case old.attributes[logAttribute] != "":
+		return errors.New("the old queue is a consumer group, which gets messages from its log alone")
 	case slices.ContainsFunc(denied, func(d denial) bool { return d.sends && d.everyone }):
 		return errors.New("the policy of the old queue denies all sends: remove this Deny first")
 	}
 	return nil
 }
 
-// endFetch ends the move here, if it goes on.
-func (w *wayBack) endFetch(ctx context.Context, q *returningQueue) error {
-	here, old, err := w.both(ctx, q)
-	if err != nil || here.attributes[sourceAttribute] == "" {
+// stopFetch lets the queue fetch no more messages. A FIFO move that may end does so, and takes its markers along.
+func (w *wayBack) stopFetch(ctx context.Context, q *returningQueue) error {
+	move, err := lookAtMove(ctx, w.here, q.url)
+	if err != nil || move.Source.URL == "" || move.Source.Trouble == source.ErrNoKey.Error() {
 		return err
 	}
-	if strings.HasSuffix(q.Name, fifoEnd) && !w.Force {
-		if q.unused = endMove(ctx, w.here, q.url, false).Ended; q.unused {
-			return nil
-		}
-		// The end frees the messages that wait here, and those of a producer that has come here may be at the old queue.
-		if here.delayed() > 0 && old.visible()+old.delayed() > 0 || old.visible() > 0 && !w.FIFO {
-			return cli.Incomplete("the old queue has messages that may be older than those that are sent here. Repeat the " +
-				"command when they are fetched: chasqui move shows how far that is")
-		}
+	if q.unused = strings.HasSuffix(q.Name, fifoEnd) && endMove(ctx, w.here, q.url, false).Ended; q.unused {
+		return nil
 	}
-	return endMove(ctx, w.here, q.url, true).err
+	return change(ctx, w.here, q.url, map[string]string{sourceKeyAttribute: ""})
 }
 
 // forward lets the queue give its messages to the old one, unless they would lose their order.
 func (w *wayBack) forward(ctx context.Context, q *returningQueue) error {
 	here, old, err := w.both(ctx, q)
 	begun := here.attributes[pushAttribute] != ""
-	if err == nil && !begun && here.unchanged < lastPollTime {
-		if err = sleep(ctx, lastPollTime-max(0, here.unchanged)); err == nil {
+	if err == nil && !begun && here.unchanged < source.StopTime {
+		if err = sleep(ctx, source.StopTime-max(0, here.unchanged)); err == nil {
 			here, old, err = w.both(ctx, q)
 		}
 	}
@@ -247,17 +242,21 @@ func (w *wayBack) forward(ctx context.Context, q *returningQueue) error {
 		return err
 	}
 	q.Left = here.all()
-	return change(ctx, w.here, q.url, withRegion(map[string]string{pushAttribute: q.oldURL,
-		ourPrefix + "PushFormat": catalog.PushSQS, ourPrefix + "PushKey": w.key, ourPrefix + "PushSecret": ""},
-		ourPrefix+"PushRegion", w.old, q.oldURL))
+	const regionAttribute = ourPrefix + "PushRegion"
+	forwards := map[string]string{sourceAttribute: "", sourceKeyAttribute: "", pushAttribute: q.oldURL,
+		ourPrefix + "PushFormat": catalog.PushSQS, ourPrefix + "PushKey": w.key, ourPrefix + "PushSecret": ""}
+	if here.attributes[regionAttribute] != "" {
+		forwards[regionAttribute] = ""
+	}
+	return change(ctx, w.here, q.url, withRegion(forwards, regionAttribute, w.old, q.oldURL))
 }
 
-// checkOrder returns the step that is left before a FIFO queue without a source can give its messages back.
+// checkOrder returns the step that is left before a FIFO queue that fetches no more can give its messages back.
 //
-// The end of the move has changed an attribute. So no message that has come since the last change was fetched. And no
-// consumer has used the old queue since, so it has all that was sent there.
+// A fetched message is never delayed. If the move has ended, no message was fetched since the last change of an
+// attribute. And no consumer has used the old queue since then, so it has all that was sent there.
 func (w *wayBack) checkOrder(q *returningQueue, here, old shown) error {
-	noneFetched := here.all() == 0 ||
+	noneFetched := here.visible()+here.inFlight() == 0 || here.attributes[sourceAttribute] == "" &&
 		time.Duration(here.number(ageOfOldestAttribute))*time.Second+ageMargin <= here.unchanged
 	switch {
 	case w.Force:

@@ -36,6 +36,9 @@ Examples:
     chasqui move end --prefix team-a-`
 }
 
+// endsAtOnce is how many moves end at a time. Each waits some seconds for its look, and makes two changes.
+const endsAtOnce = 3 * changesAtOnce
+
 // endedMove is a queue whose move was to end.
 type endedMove struct {
 	Name  string `json:"name"`
@@ -71,8 +74,8 @@ func (c *moveEndCommand) Run(g *cli.Global, m *MoveCommand) error {
 	}
 	for ended, before := 0, -1; ended > before; { // a dead-letter queue waits for the queues that name it
 		before = ended
-		node.NewTasks(ctx).Each("end moves", changesAtOnce, func(first int) {
-			for i := first; i < len(names); i += changesAtOnce {
+		node.NewTasks(ctx).Each("end moves", endsAtOnce, func(first int) {
+			for i := first; i < len(names); i += endsAtOnce {
 				if !moves[i].Ended {
 					moves[i] = endMove(ctx, connection, names[i], c.Force)
 				}
@@ -118,7 +121,7 @@ func endMove(ctx context.Context, connection *access.Connection, name string, fo
 	case err != nil || q.Source.URL == "" || force:
 	case !q.MayEnd:
 		err = errors.New(q.Obstacle)
-	case q.Source.needsLook(q.now):
+	case q.Source.IdleSinceMs != 0:
 		err = awaitEmpty(ctx, connection, &q)
 	}
 	if err == nil && q.Source.URL != "" {
@@ -135,7 +138,7 @@ func change(ctx context.Context, c *access.Connection, url string, attributes ma
 // lookAnswerTime is how long a frontend may need to begin a look, and to tell its result.
 const lookAnswerTime = time.Minute
 
-// awaitEmpty lets the markers of a FIFO queue pause, and returns an error unless its source is empty then.
+// awaitEmpty has a frontend look at the source of a queue, and returns an error unless that is empty.
 func awaitEmpty(ctx context.Context, c *access.Connection, q *movingQueue) error {
 	asked := max(q.now.Unix(), q.Source.Looked+1)
 	if err := change(ctx, c, q.URL, map[string]string{lookAttribute: strconv.FormatInt(asked, 10)}); err != nil {
@@ -151,8 +154,8 @@ func awaitEmpty(ctx context.Context, c *access.Connection, q *movingQueue) error
 		case s.Looked == asked && s.Empty:
 			return nil
 		case s.Looked == asked:
-			return errors.New(cmp.Or(s.Trouble, "the old queue has messages that are no markers: a producer sends there, "+
-				"or a consumer there holds them until their visibility timeout ends"))
+			return errors.New(cmp.Or(s.Trouble, "the old queue has messages that are no markers: a producer has sent them, "+
+				"and they may be delayed, or held by a consumer there"))
 		case latest.now.Sub(q.now) > source.LookTimeMax+lookAnswerTime:
 			return errors.New("no frontend has looked at the old queue: see chasqui status")
 		}

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"time"
 
 	"chasqui/cmd/chasqui/queuefile"
 	"chasqui/frontend/policy"
@@ -18,14 +19,20 @@ import (
 
 const policyAttribute = "Policy"
 
-// ofAWS matches condition keys that no request here has, or has only after a step of the operator.
-var ofAWS = regexp.MustCompile(`(?i)"aws:(SourceVpc|Vpc|Ec2Instance|(Principal|Resource)Org|SecureTransport)\w*"`)
+// ofAWS matches condition keys that no request here has, or has only after a step of the operator, or that
+// all requests share.
+var ofAWS = regexp.MustCompile(`(?i)"aws:(SourceVpc|Vpc|Ec2Instance|(Principal|Resource)Org|SecureTransport|\w+Time)\w*"`)
 
-// denial is a statement that denies an ordinary program of the queue's account to send, receive or delete.
+// ofPrograms are the actions of producers and consumers.
+var ofPrograms = []string{"SendMessage", "ReceiveMessage", "DeleteMessage", "ChangeMessageVisibility", "GetQueueUrl",
+	"GetQueueAttributes"}
+
+// denial is a statement that denies something.
 type denial struct {
-	sends    bool   // it denies sends
-	everyone bool   // it has no exceptions
-	key      string // a condition key that ofAWS matches, "" if it has none
+	// stops says that it denies one of ofPrograms to any program of the queue's account, and sends that this is a send.
+	stops, sends bool
+	everyone     bool   // it has no exceptions
+	key          string // a condition key that ofAWS matches, "" if it has none
 }
 
 // denials returns those of a queue's policy. secure says that programs use TLS.
@@ -41,24 +48,27 @@ func denials(text, account, queue string, secure bool) (found []denial) {
 	if json.Unmarshal(document.Statement, &statements) != nil {
 		statements = []json.RawMessage{document.Statement}
 	}
+	now := time.Now()
 	own := []*policy.Policy{policy.Load(`{"Statement":{"Effect":"Allow","Action":"*","Resource":"*"}}`, policy.OfUser)}
 	for _, document.Statement = range statements {
 		one, err := json.Marshal(document)
-		var parts struct{ Condition, NotPrincipal json.RawMessage }
-		if err != nil || json.Unmarshal(document.Statement, &parts) != nil {
+		var parts struct {
+			Effect                  string
+			Condition, NotPrincipal json.RawMessage
+		}
+		if err != nil || json.Unmarshal(document.Statement, &parts) != nil || parts.Effect != "Deny" {
 			continue
 		}
 		denies := func(action string) bool {
 			return !policy.Decide(policy.Load(string(one), policy.OfQueue), own, &policy.Request{
 				Principal: policy.Principal{Account: account, User: "any-program"}, Action: action, Account: account,
 				Queue: queue, Context: func(key string) []string {
-					return map[string][]string{"aws:securetransport": {strconv.FormatBool(secure)}}[key]
+					return map[string][]string{"aws:securetransport": {strconv.FormatBool(secure)},
+						"aws:currenttime": {now.UTC().Format(time.RFC3339)}, "aws:epochtime": {strconv.FormatInt(now.Unix(), 10)}}[key]
 				}}).Allowed
 		}
-		if slices.ContainsFunc([]string{"SendMessage", "ReceiveMessage", "DeleteMessage"}, denies) {
-			found = append(found, denial{sends: denies("SendMessage"), key: ofAWS.FindString(string(parts.Condition)),
-				everyone: parts.Condition == nil && parts.NotPrincipal == nil})
-		}
+		found = append(found, denial{stops: slices.ContainsFunc(ofPrograms, denies), sends: denies("SendMessage"),
+			key: ofAWS.FindString(string(parts.Condition)), everyone: parts.Condition == nil && parts.NotPrincipal == nil})
 	}
 	return found
 }
@@ -73,11 +83,12 @@ func (q *appliedQueue) checkPolicy(old *queuefile.Queue, secure bool) (warnings 
 	var why, doubt string
 	for _, d := range denials(old.InAccount(account).Attributes[policyAttribute], account, q.Name, secure) {
 		switch {
-		case d.key != "":
+		case d.stops && d.key != "":
 			why, lacks = notCopied+"its Deny with "+d.key+" would meet the requests of all programs here", true
 		case lacks:
-		case d.sends && q.url != nil:
-			why = notCopied + "it denies sends, and the queue here may be in use. If it needs one, set it with queue set"
+		case q.url != nil: // a Deny of sends is what closes an old queue
+			why, lacks = notCopied+"it has a Deny, and the queue here may be in use", !d.sends
+		case !d.stops:
 		case d.everyone:
 			why, lacks = notCopied+"its Deny would meet the requests of all programs here", true
 		default:

@@ -16,6 +16,7 @@ import (
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/cmd/chasqui/queuefile"
 	"chasqui/frontend/source"
+	"chasqui/metadata/catalog"
 )
 
 type moveStartCommand struct {
@@ -181,7 +182,7 @@ func (c *moveStartCommand) takeOne(ctx context.Context, from *access.Service, th
 			q.fetches[sourceAttribute] = url
 			delete(q.left.Attributes, sourceAttribute)
 		}
-		if err := q.checkRegion(ctx, here, url, from.Region); err != nil {
+		if err := q.checkWay(ctx, here, url, from.Region); err != nil {
 			return q, err
 		}
 		if q.State == stateSame { // no command can see whether the queue has this key
@@ -191,14 +192,16 @@ func (c *moveStartCommand) takeOne(ctx context.Context, from *access.Service, th
 	return q, nil
 }
 
-// checkRegion returns an error if the queue fetches from a URL in another region. A region that is left from an earlier
-// source is replaced.
-func (q *appliedQueue) checkRegion(ctx context.Context, here *access.Connection, url, region string) error {
+// checkWay returns an error if the queue is on its way back, or fetches from a URL in another region. A region that is
+// left from an earlier source is replaced.
+func (q *appliedQueue) checkWay(ctx context.Context, here *access.Connection, url, region string) error {
 	if q.url == nil {
 		return nil
 	}
 	has, err := here.Attributes(ctx, q.url, types.QueueAttributeNameAll)
-	switch stored := cmp.Or(has[sourceRegionAttribute], source.RegionIn(url)); {
+	switch stored := cmp.Or(has[sourceRegionAttribute], catalog.RegionIn(url)); {
+	case has[pushAttribute] != "" && has[ourPrefix+"PushFormat"] == catalog.PushSQS:
+		return fmt.Errorf(`it gives its messages to a queue elsewhere: set its %s to "" first`, pushAttribute)
 	case err != nil || stored == region:
 		return err
 	case has[sourceAttribute] != "":

@@ -71,7 +71,7 @@ type queueSource struct {
 	QuietSinceMs  int64          `json:"quietSinceMs"`
 	Trouble       string         `json:"trouble"`
 	Senders       []sourceSender `json:"senders"`
-	// These are for the source of a FIFO queue, whose counts include markers (frontend/source/look.go).
+	// frontend/source/look.go explains these. A service that cannot look has no IdleSinceMs.
 	IdleSinceMs int64 `json:"idleSinceMs,omitempty"`
 	Looked      int64 `json:"looked,omitempty"`
 	Empty       bool  `json:"empty,omitempty"`
@@ -181,10 +181,10 @@ func (s *queueSource) obstacle(now time.Time) string {
 	switch {
 	case s.URL == "":
 		return "not known yet: look again in a minute"
-	case s.needsLook(now):
+	case s.onlyMarkers(now):
 	case s.Trouble != "":
 		return s.Trouble
-	case s.Visible+s.InFlight+s.Delayed > 0 && s.IdleSinceMs == 0:
+	case s.Visible+s.InFlight+s.Delayed > 0 && (s.IdleSinceMs == 0 || !s.hasMarkers()):
 		return "the old queue has messages"
 	case s.Visible+s.InFlight+s.Delayed > 0:
 		return fmt.Sprintf("the old queue has messages or markers, and must be unused for %s",
@@ -198,11 +198,13 @@ func (s *queueSource) obstacle(now time.Time) string {
 	return ""
 }
 
-// needsLook reports whether no message has come for the quietPeriod, but the source has had markers meanwhile, or
+func (s *queueSource) hasMarkers() bool { return strings.HasSuffix(s.URL, fifoEnd) }
+
+// onlyMarkers reports whether no message has come for the quietPeriod, but the source has had markers meanwhile, or
 // refuses them.
-func (s *queueSource) needsLook(now time.Time) bool {
+func (s *queueSource) onlyMarkers(now time.Time) bool {
 	isOld := func(ms int64) bool { return ms != 0 && now.Sub(time.UnixMilli(ms)) >= quietPeriod }
-	return isOld(s.IdleSinceMs) && (!isOld(s.QuietSinceMs) || s.Trouble != "")
+	return s.hasMarkers() && isOld(s.IdleSinceMs) && (!isOld(s.QuietSinceMs) || s.Trouble != "")
 }
 
 // mayEnd says in words whether the move may end.
@@ -210,7 +212,7 @@ func (q *movingQueue) mayEnd() string {
 	switch {
 	case q.Obstacle != "":
 		return q.Obstacle
-	case !q.Source.needsLook(q.now):
+	case !q.Source.onlyMarkers(q.now):
 		return "yes"
 	case q.Source.Trouble != "":
 		return "if the old queue is empty. Until then: " + q.Source.Trouble
