@@ -18,23 +18,14 @@ import (
 // scheduleAttribute makes a message one that the queue sends again and again (package backend/timetable). Its value is
 // the name of the schedule, a cron expression, and perhaps a time zone: "nightly; 0 3 * * *; Europe/Berlin". Consumers
 // do not see it, so they can send the message on.
-const scheduleAttribute = ourPrefix + "Schedule"
+const scheduleAttribute = protocol.ScheduleAttribute
 
 // scheduledIn returns the attribute of a message that has a schedule, or nil.
 func scheduledIn(m *protocol.OutgoingMessage) *protocol.MessageAttribute {
-	if at := slices.IndexFunc(m.Attributes, isSchedule); at >= 0 {
+	if at := slices.IndexFunc(m.Attributes, protocol.IsSchedule); at >= 0 {
 		return &m.Attributes[at]
 	}
 	return nil
-}
-
-func isSchedule(a protocol.MessageAttribute) bool { return a.Name == scheduleAttribute }
-
-func withoutSchedule(attributes []protocol.MessageAttribute) []protocol.MessageAttribute {
-	if !slices.ContainsFunc(attributes, isSchedule) {
-		return attributes
-	}
-	return slices.DeleteFunc(slices.Clone(attributes), isSchedule)
 }
 
 // ShownSchedule returns the attribute of a message with a queue.Send.Schedule, "" if there is none.

@@ -185,7 +185,7 @@ func (s *Server) sendOf(w *work, record *catalog.Queue, sealer *seal.Sealer, m *
 		send.DelayMs = m.DelaySeconds.Value * 1000
 	}
 	content := seal.Message{
-		Body: m.Body, BodyDigest: digest, Attributes: protocol.EncodeAttributes(withoutSchedule(m.Attributes)),
+		Body: m.Body, BodyDigest: digest, Attributes: protocol.EncodeAttributes(protocol.WithoutSchedule(m.Attributes)),
 		SystemAttributes: protocol.EncodeAttributes(system), DeduplicationID: deduplicationOf(record, m),
 	}
 	if sealer != nil {

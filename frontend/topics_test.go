@@ -673,3 +673,38 @@ func TestAPasswordIsForTheServerOnly(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []push.Fate{{}}, fates)
 }
+
+// TestATopicDeliversAMessageWithoutItsSchedule has subscribers that take the message at once, and later.
+func TestATopicDeliversAMessageWithoutItsSchedule(t *testing.T) {
+	for _, suffix := range []string{"", ".fifo"} {
+		synctest.Test(t, func(t *testing.T) {
+			w, c, topic := newTopic(t, "orders"+suffix)
+			c.pushTo(w, nil)
+			near, _ := c.subscribeQueue(topic, "near"+suffix, rawDelivery...)
+			far, _ := c.subscribeQueue(topic, "far"+suffix, rawDelivery...)
+			wrapped, _ := c.subscribeQueue(topic, "wrapped"+suffix)
+			w.cutOff(t, "far"+suffix, 1)
+			publish := []string{"TopicArn", topic, "Message", "m"}
+			for entry, name := range map[string]string{"1": scheduleAttribute, "2": "colour"} {
+				entry = "MessageAttributes.entry." + entry
+				publish = append(publish, entry+".Name", name, entry+".Value.DataType", "String",
+					entry+".Value.StringValue", "often; @every 1s")
+			}
+			if suffix != "" {
+				publish = append(publish, "MessageGroupId", "g", "MessageDeduplicationId", "d")
+			}
+			c.topic("Publish", publish...)
+			w.setRefuse(nil)
+			time.Sleep(time.Minute)
+			for _, url := range []string{near, far, wrapped} {
+				got := c.receive(url, "MessageAttributeNames", []string{"All"})
+				require.Len(t, got, 1, url)
+				text, err := json.Marshal(got)
+				require.NoError(t, err)
+				require.Contains(t, string(text), "colour", url)
+				require.NotContains(t, string(text), scheduleAttribute, url)
+			}
+			require.Empty(t, w.host.Problems.Problems())
+		})
+	}
+}

@@ -54,6 +54,20 @@ func AttributesSize(attributes []MessageAttribute) int {
 	return size
 }
 
+// ScheduleAttribute is the message attribute with which a SendMessage sets a schedule. No consumer gets it.
+const ScheduleAttribute = "ChasquiSchedule"
+
+// IsSchedule reports whether an attribute is the ScheduleAttribute.
+func IsSchedule(a MessageAttribute) bool { return a.Name == ScheduleAttribute }
+
+// WithoutSchedule returns all attributes but the ScheduleAttribute. It does not change its argument.
+func WithoutSchedule(attributes []MessageAttribute) []MessageAttribute {
+	if !slices.ContainsFunc(attributes, IsSchedule) {
+		return attributes
+	}
+	return slices.DeleteFunc(slices.Clone(attributes), IsSchedule)
+}
+
 // AttributeError says which rule a message attribute breaks.
 type AttributeError struct {
 	// Reason is a sentence for the client.

@@ -235,7 +235,8 @@ func (s *Service) wrapped(
 	}
 	entry.SystemAttributes = protocol.TraceAttributes(m.trace)
 	if one.isRaw() {
-		entry.Body, entry.Attributes = m.Text(protocolSQS), m.Attributes
+		// A topic sets no schedule, and a queue would refuse the message for good.
+		entry.Body, entry.Attributes = m.Text(protocolSQS), protocol.WithoutSchedule(m.Attributes)
 		valid := protocol.ValidText(entry.Body) && protocol.CheckAttributes(entry.Attributes) == nil
 		if valid || one.queue() == to {
 			return entry, nil
@@ -251,6 +252,7 @@ func (s *Service) wrapped(
 func (s *Service) envelope(ctx context.Context, one *subscription, m *published) (sns.Envelope, error) {
 	m.once.Do(func() {
 		m.signed = m.Notification(one.settings[subscriptionProtocol])
+		delete(m.signed.MessageAttributes, protocol.ScheduleAttribute) // a message that was stored has lost it too
 		m.signed.MessageId, m.signed.TopicArn, m.signed.Timestamp = m.id, one.arn.OfTopic().String(), m.at
 		if m.signed.SequenceNumber = m.sequence; m.sequence == "" {
 			m.err = s.sign(ctx, one, &m.signed, m.base)
