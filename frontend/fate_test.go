@@ -22,6 +22,7 @@ import (
 	"chasqui/backend/queue"
 	"chasqui/frontend/bulkhead"
 	"chasqui/frontend/protocol"
+	"chasqui/frontend/push"
 	"chasqui/frontend/seal"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
@@ -360,6 +361,41 @@ func TestAFailureOfTheFrontendCostsAServerNoAttempt(t *testing.T) {
 		w.short.Store(false)
 		time.Sleep(time.Hour)
 		require.Len(t, got(), 4)
+	})
+}
+
+// TestMessagesWaitVisiblyIfNoFrontendMayPush has a push, an HTTP subscription and a source, and for an hour only a
+// frontend without --push-allow.
+func TestMessagesWaitVisiblyIfNoFrontendMayPush(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, c, topic := newTopic(t, "orders")
+		c.subscribeQueue(topic, "served")
+		c.topic("Subscribe", "TopicArn", topic, "Protocol", "http", "Endpoint", "http://shop/topic")
+		c.create("dead")
+		url := c.create("q", pushURLAttribute, "http://shop/orders", "RedrivePolicy", redriveTo("dead", 1))
+		c.ok("SendMessage", document{"QueueUrl": url, "MessageBody": "m"})
+		here := c.create("here", fed("old")...)
+		idle := push.New(w.host, push.Config{Region: testRegion, Draining: func() bool { return false }},
+			w, c.records, c.testServer, c.Topics)
+		t.Cleanup(idle.Close)
+		time.Sleep(time.Hour)
+		shown := w.shown(health.DeliveryWaits)
+		require.Len(t, shown, 3)
+		require.Contains(t, shown, testAccount+"/q")
+		require.Contains(t, shown, testAccount+"/here")
+		for _, text := range shown {
+			require.Contains(t, text, "need a frontend with --push-allow")
+		}
+
+		idle.Close()
+		c.ok("DeleteQueue", document{"QueueUrl": here})
+		got := make(chan string, 2)
+		c.pushTo(w, func(_ http.ResponseWriter, r *http.Request) {
+			got <- r.Header.Get("X-Aws-Sqsd-Receive-Count") + r.Header.Get("X-Amz-Sns-Message-Type")
+		})
+		require.ElementsMatch(t, []string{"1", "SubscriptionConfirmation"}, []string{<-got, <-got})
+		time.Sleep(time.Minute)
+		require.Empty(t, w.shown(health.DeliveryWaits))
 	})
 }
 

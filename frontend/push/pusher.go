@@ -169,9 +169,10 @@ func (p *Pusher) Metrics(page *metrics.Page) { page.AddCounters("chasqui_pushes_
 // ends. While the metadata service does not answer, everything stays as it is.
 func (p *Pusher) follow(ctx context.Context) {
 	queues := map[metadata.QueueKey]*queue{}
+	var stranded []metadata.QueueKey
 	var outage node.Outage
 	for {
-		own, err := p.share(ctx)
+		own, unserved, err := p.share(ctx)
 		if ctx.Err() != nil {
 			return
 		}
@@ -179,6 +180,7 @@ func (p *Pusher) follow(ctx context.Context) {
 			"it is known again which queues to push")
 		p.works.Store(err == nil) // if not, others take over that know more
 		if err == nil {
+			stranded = unserved
 			for key, q := range queues {
 				if !own[key] {
 					q.stop()
@@ -191,7 +193,7 @@ func (p *Pusher) follow(ctx context.Context) {
 				}
 			}
 		}
-		p.showWaiting(queues)
+		p.showWaiting(queues, stranded)
 		interval := roundInterval
 		if p.config.Targets.Any() && len(queues) <= fewQueues {
 			interval = soonInterval
@@ -229,21 +231,24 @@ func (p *Pusher) Hold(ctx context.Context, account string, bytes int) bool {
 func (p *Pusher) Free(account string, bytes int) { p.memory.give(account, bytes) }
 
 // share returns the queues that fall to this frontend. It also tells the guard which hosts there are.
-func (p *Pusher) share(ctx context.Context) (map[metadata.QueueKey]bool, error) {
+//
+// If no frontend may push, stranded has the queues that this frontend must report. It does not receive their messages,
+// because a receive counts.
+func (p *Pusher) share(ctx context.Context) (own map[metadata.QueueKey]bool, stranded []metadata.QueueKey, err error) {
 	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
 	defer cancel()
 	topology, err := p.catalog.Topology(ctx)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	p.guard.learn(p.addresses(ctx, topology))
 	queues, err := p.catalog.ListPushed(ctx)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	own := map[metadata.QueueKey]bool{}
+	own = map[metadata.QueueKey]bool{}
 	if p.config.Draining() {
-		return own, nil
+		return own, nil, nil
 	}
 	all, pushing := []string{p.host.Name}, []string{}
 	if p.config.Targets.Any() {
@@ -266,8 +271,11 @@ func (p *Pusher) share(ctx context.Context) (map[metadata.QueueKey]bool, error) 
 		if chosen(frontends, key) == p.host.Name {
 			own[key] = true
 		}
+		if len(frontends) == 0 && chosen(all, key) == p.host.Name {
+			stranded = append(stranded, key)
+		}
 	}
-	return own, nil
+	return own, stranded, nil
 }
 
 // isFeed reports whether a queue has messages of a topic for another queue. Every frontend gives them to it, whatever

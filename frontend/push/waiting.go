@@ -50,19 +50,27 @@ func (q *queue) waiting() error {
 	return q.cause
 }
 
-// showWaiting tells operators whose messages wait, and why.
-func (p *Pusher) showWaiting(queues map[metadata.QueueKey]*queue) {
+// errNoPusher is why the messages of stranded queues wait.
+var errNoPusher = errors.New("pushes, HTTP subscriptions and sources need a frontend with --push-allow, and none works")
+
+// subjectOf returns the name by which operators know a queue or a subscription.
+func (p *Pusher) subjectOf(key metadata.QueueKey) string {
+	if topic, id := catalog.ParseTopicRecord(key.Name); topic != "" {
+		return "arn:aws:sns:" + p.config.Region + ":" + key.Account + ":" + topic + ":" + id
+	}
+	return key.Account + "/" + key.Name
+}
+
+// showWaiting tells operators whose messages wait, and why. No frontend serves the stranded queues.
+func (p *Pusher) showWaiting(queues map[metadata.QueueKey]*queue, stranded []metadata.QueueKey) {
 	causes := map[string]error{}
 	for key, q := range queues {
-		cause := q.waiting()
-		if cause == nil {
-			continue
+		if cause := q.waiting(); cause != nil {
+			causes[p.subjectOf(key)] = cause
 		}
-		if topic, id := catalog.ParseTopicRecord(key.Name); topic != "" {
-			causes["arn:aws:sns:"+p.config.Region+":"+key.Account+":"+topic+":"+id] = cause
-		} else {
-			causes[key.Account+"/"+key.Name] = cause
-		}
+	}
+	for _, key := range stranded {
+		causes[p.subjectOf(key)] = errNoPusher
 	}
 	for i, subject := range slices.Sorted(maps.Keys(causes)) {
 		text := "messages wait: " + causes[subject].Error()
