@@ -56,4 +56,18 @@ func TestWebhooks(t *testing.T) {
 	require.Equal(t, stays, run("topic webhook news --headers C"))
 	require.Equal(t, http.StatusOK, post(ofTopic, "d"))
 	require.Regexp(t, `  d$`, run("msg receive orders --delete"))
+
+	// A refused command changes nothing. A new secret would end the earlier of the two that are valid.
+	for kind, name := range map[string]string{"queue": "fresh", "topic": "news"} {
+		command := kind + " webhook " + name
+		earlier := run(command)
+		run(command)
+		for _, flags := range []string{
+			"--format standard --headers Changed --secret x", "--format standard --headers a_b", "--headers a_b --end-earlier",
+		} {
+			require.Contains(t, run(command+" "+flags), "error: ")
+			require.Equal(t, http.StatusOK, post(earlier, "e"), "%s %s", command, flags)
+			require.NotContains(t, run(kind+" show "+name), "Changed")
+		}
+	}
 }

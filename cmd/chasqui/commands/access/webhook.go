@@ -5,6 +5,7 @@ package access
 import (
 	"cmp"
 	"encoding/base64"
+	"fmt"
 	"strings"
 
 	"chasqui/cmd/chasqui/cli"
@@ -35,24 +36,42 @@ type PresentWebhook struct {
 	HasSecret bool
 }
 
-// Make gives a queue or a topic another secret, unless only headers are to change, and prints where the sender must
-// post. url is that of a queue of this name. set sets attributes without their prefix.
-func (w *Webhook) Make(
-	g *cli.Global, output, url, name string, present PresentWebhook, set func(name, value string) error,
-) error {
-	format := cmp.Or(w.Format, present.Format, catalog.WebhookBody)
-	if w.Headers != nil { // first, because only they can be refused
-		if err := set("Headers", *w.Headers); err != nil {
-			return err
+// WebhookChange is a new value of an attribute, whose name is without the prefix of attributes about webhooks.
+type WebhookChange struct{ Name, Value string }
+
+// change sets a secret, unless it is "", and what the flags name. A refused command must change nothing, and a topic
+// takes one attribute in a request. So the headers are checked here, and the secret comes first: only the service knows
+// whether it can be stored.
+func (w *Webhook) change(secret string, set func([]WebhookChange) error) error {
+	var changes []WebhookChange
+	if secret != "" {
+		changes = append(changes, WebhookChange{"Secret", secret})
+	}
+	if w.Headers != nil {
+		for _, f := range catalog.Settings() {
+			if f.Name == "WebhookHeaders" && !f.Set(new(catalog.Attributes), *w.Headers) {
+				return fmt.Errorf("--headers %s: %s", *w.Headers, f.Form)
+			}
 		}
+		changes = append(changes, WebhookChange{"Headers", *w.Headers})
 	}
 	if w.Format != "" {
-		if err := set("Format", w.Format); err != nil {
-			return err
-		}
+		changes = append(changes, WebhookChange{"Format", w.Format})
 	}
+	if len(changes) == 0 {
+		return nil
+	}
+	return set(changes)
+}
+
+// Make gives a queue or a topic another secret, unless only headers are to change, and prints where the sender must
+// post. url is that of a queue of this name. set makes all changes at once, or in their order until one fails.
+func (w *Webhook) Make(
+	g *cli.Global, output, url, name string, present PresentWebhook, set func([]WebhookChange) error,
+) error {
+	format := cmp.Or(w.Format, present.Format, catalog.WebhookBody)
 	if w.EndEarlier {
-		if err := set("Secret", webhook.Latest); err != nil {
+		if err := w.change(webhook.Latest, set); err != nil {
 			return err
 		}
 		return cli.Show(g.Stdout, output, map[string]any{}, nil, [][]string{{"only the latest secret is valid"}})
@@ -77,10 +96,12 @@ func (w *Webhook) Make(
 		}
 		shown.Secret = secret
 	}
+	secrets := ""
 	if secret != "" {
-		if err := set("Secret", secret+" "+webhook.Latest); err != nil {
-			return err
-		}
+		secrets = secret + " " + webhook.Latest
+	}
+	if err := w.change(secrets, set); err != nil {
+		return err
 	}
 	base, account := strings.TrimSuffix(url, "/"+QueueName(url)), ""
 	if at := strings.LastIndex(base, "/"); at >= 0 {

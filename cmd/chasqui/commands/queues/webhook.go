@@ -47,10 +47,12 @@ func (c *webhookCommand) Run(g *cli.Global, q *Command) error {
 	if err != nil {
 		return connection.Explain(access.QueueName(*url), err)
 	}
-	return c.Make(g, q.Output, *url, access.QueueName(*url), present, func(name, value string) error {
-		_, err := connection.SetQueueAttributes(ctx, &sqs.SetQueueAttributesInput{
-			QueueUrl: url, Attributes: map[string]string{webhookPrefix + name: value},
-		})
+	return c.Make(g, q.Output, *url, access.QueueName(*url), present, func(changes []access.WebhookChange) error {
+		attributes := map[string]string{}
+		for _, change := range changes {
+			attributes[webhookPrefix+change.Name] = change.Value
+		}
+		_, err := connection.SetQueueAttributes(ctx, &sqs.SetQueueAttributesInput{QueueUrl: url, Attributes: attributes})
 		if err != nil {
 			return connection.Explain("change queue "+c.Name, err)
 		}

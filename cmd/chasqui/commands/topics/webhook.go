@@ -43,13 +43,15 @@ func (c *webhookCommand) Run(g *cli.Global, t *Command) error {
 	format := present.Attributes[prefix+"Format"] // only topics with a secret show it
 	return c.Make(g, t.Output, url, catalog.TopicRecord(access.QueueName(arn)),
 		access.PresentWebhook{Format: format, HasSecret: format != ""},
-		func(name, value string) error {
-			name = prefix + name
-			_, err := connection.Topics.SetTopicAttributes(ctx, &sns.SetTopicAttributesInput{
-				TopicArn: &arn, AttributeName: &name, AttributeValue: &value,
-			})
-			if err != nil {
-				return connection.Explain("change topic "+c.Name, err)
+		func(changes []access.WebhookChange) error {
+			for _, change := range changes {
+				name := prefix + change.Name
+				_, err := connection.Topics.SetTopicAttributes(ctx, &sns.SetTopicAttributesInput{
+					TopicArn: &arn, AttributeName: &name, AttributeValue: &change.Value,
+				})
+				if err != nil {
+					return connection.Explain("change topic "+c.Name, err)
+				}
 			}
 			return nil
 		})
