@@ -171,6 +171,36 @@ func TestConditionKeysOfSubscribe(t *testing.T) {
 		"Policy": `{"Statement":` + fmt.Sprintf(statement, "Deny", "sns:Protocol", "http") + `}`}}), "key sns:protocol")
 }
 
+func TestADenyMeetsAnEndpointAsGivenAndInTheLocalRegion(t *testing.T) {
+	identities, root, ann, _ := protected(t, newWorld(t))
+	status, answer := root.onTopic("CreateTopic", "Name", "news")
+	require.Equal(t, http.StatusOK, status, answer)
+	on := func(operator, pattern string) string { return `"` + operator + `":{"sns:Endpoint":"` + pattern + `"}` }
+	only := func(condition string) string {
+		return statements(t, policy.OfUser,
+			`{"Effect":"Allow","Action":"sns:Subscribe","Resource":"*","Condition":{`+condition+`}}`)
+	}
+	const local, given = "arn:aws:sqs:" + testRegion + ":*", "arn:aws:sqs:eu-west-1:*"
+	for own, want := range map[string]int{
+		allBut(t, on("StringLike", given)):                                       http.StatusForbidden,
+		allBut(t, on("ForAllValues:StringLike", given)):                          http.StatusForbidden,
+		allBut(t, on("StringLike", "arn:aws:sqs:eu-*")):                          http.StatusForbidden,
+		allBut(t, on("StringLike", "*:eu-west-1:*")):                             http.StatusForbidden,
+		allBut(t, on("StringLike", "*:sqs:eu-west-1:${aws:PrincipalAccount}:*")): http.StatusForbidden,
+		allBut(t, on("StringLike", local)):                                       http.StatusForbidden,
+		allBut(t, on("StringLike", "arn:aws:sqs:ap-*")):                          http.StatusOK,
+		allBut(t, on("StringNotLike", local)):                                    http.StatusOK,
+		only(on("StringLike", local)):                                            http.StatusOK,
+		only(on("StringNotLike", given)):                                         http.StatusForbidden,
+		only(on("StringLike", "*:eu-*")):                                         http.StatusForbidden,
+	} {
+		identities.set(func() { identities.policies[testAccount+"/ann"] = policy.Load(own, policy.OfUser) })
+		status, answer := ann.onTopic("Subscribe", "TopicArn", "arn:aws:sns:"+testRegion+":"+testAccount+":news",
+			"Protocol", "sqs", "Endpoint", "arn:aws:sqs:eu-west-1:"+testAccount+":q2")
+		require.Equal(t, want, status, "%s: %s", own, answer)
+	}
+}
+
 func TestConditionKeysOfTheTagsOfATopic(t *testing.T) {
 	identities, _, ann, _ := protected(t, newWorld(t))
 	const topic = "arn:aws:sns:" + testRegion + ":" + testAccount + ":news"

@@ -47,11 +47,11 @@ func (s *Server) describeOnTopic(c *caller, request protocol.Request) {
 	case *sns.UntagResourceRequest:
 		c.conditions = map[string][]string{"aws:tagkeys": q.TagKeys}
 	case *sns.SubscribeRequest:
-		endpoint := q.Endpoint.Value
-		if to, ok := queue.ParseARN(endpoint); ok { // other spellings of the ARN must not get past a Deny
-			endpoint = s.queueARN(to.Account, to.Name)
+		endpoints := []string{q.Endpoint.Value}
+		if to, ok := queue.ParseARN(q.Endpoint.Value); ok { // other spellings of the ARN must not get past a Deny
+			endpoints = []string{s.queueARN(to.Account, to.Name), q.Endpoint.Value}
 		}
-		c.conditions = map[string][]string{policy.KeyProtocol: {q.Protocol}, policy.KeyEndpoint: {endpoint}}
+		c.conditions = map[string][]string{policy.KeyProtocol: {q.Protocol}, policy.KeyEndpoint: endpoints}
 	}
 }
 

@@ -88,9 +88,15 @@ func parseOperator(name string) (c condition, ok bool) {
 // A queue or a request can have several tags whose names differ only in upper and lower case, and conditions do not see
 // the difference. Then the condition of an Allow must be met by each value, and that of a Deny by any. Otherwise a
 // second tag could hide the one that matters.
+//
+// The same holds for the two spellings of a queue in KeyEndpoint. The caller can write anything as the region of the
+// second, so a match of this spelling counts only where it takes a right away.
 func (d *condition) holds(c *context, allow bool) bool {
 	values := c.values(d.key)
-	if len(values) < 2 || !isTag(d.key) {
+	if d.key == KeyEndpoint && len(values) > 1 && (d.operator == nil || d.operator.negated != allow) {
+		values = values[:1]
+	}
+	if len(values) < 2 || !isTag(d.key) && d.key != KeyEndpoint {
 		return d.holdsFor(c, values)
 	}
 	for _, value := range values {
@@ -125,7 +131,8 @@ func (d *condition) holdsFor(c *context, values []string) bool {
 		found := matchesOne(d.values, func(given string) bool {
 			// There is one region, and clients write theirs into ARNs.
 			if d.key == sourceARN || toQueue && strings.Count(given, ":") >= arnParts-1 {
-				return d.operator.compare(c, inRegion(value, regionOf(given)), given)
+				return d.operator.compare(c, inRegion(value, regionOf(given)), given) ||
+					toQueue && d.operator.compare(c, value, given) // the colons may be those of variables
 			}
 			return d.operator.compare(c, value, given)
 		})

@@ -34,7 +34,8 @@ var elsewhereKeys = []string{
 const (
 	// KeySchedule has the name of the schedule that a SendMessage creates or replaces. AWS has no such key.
 	KeySchedule = "sqs:chasquischedule"
-	// KeyEndpoint and KeyProtocol have the parameters of a Subscribe.
+	// KeyEndpoint and KeyProtocol have the parameters of a Subscribe. A queue has two values: its ARN in the local
+	// region, and its ARN as the caller gave it.
 	KeyEndpoint = "sns:endpoint"
 	KeyProtocol = "sns:protocol"
 	// KeySessionName has the name of the session that a caller asks for.
