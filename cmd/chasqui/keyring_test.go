@@ -69,6 +69,7 @@ func TestAKeyringThatIsPutBackIsNoticed(t *testing.T) {
 		problems := host.Problems.Problems()
 		require.Len(t, problems, 1)
 		require.Equal(t, health.MessagesLocked, problems[0].Code)
+		require.Regexp(t, "keyring renew.*schedules.*queue purge", problems[0].Code.Remedy())
 		require.Contains(t, problems[0].Text, "the keyring "+filepath.Join(data, keyringFile)+" is missing")
 		require.Contains(t, problems[0].Text, "or start c, which may have it")
 

@@ -225,6 +225,7 @@ func TestEverySecretOutlivesChangesOfTheKeyring(t *testing.T) {
 	s = start(t, dev.Listen, dev.run)
 	require.Contains(t, runCommand(t, renew), "missing flags: --accept-loss")
 	said := k.run(renew + " --accept-loss")
+	require.Regexp(t, `(?s)schedule create.*queue purge`, said, "an old schedule would block a purged queue again")
 	restart() // instead of waiting until the frontend looks for the new data key
 	for _, row := range allSecrets {
 		if row.named == "" {

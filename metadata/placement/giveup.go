@@ -32,7 +32,7 @@ func (c *Cell) GiveUp(hosts []string) (lost []Remnant, refusal string) {
 		case h == nil:
 			return nil, fmt.Sprintf("no backend host is called %s", id)
 		case h.Alive || c.isHeard(id):
-			return nil, fmt.Sprintf("%s answers: a host that runs is removed without loss by chasqui host remove %s", id, id)
+			return nil, c.refuseRunning(id)
 		case h.Silent < silentBefore:
 			return nil, fmt.Sprintf("%s has been silent for %v only: try again in %v", id,
 				h.Silent.Round(time.Second), silentBefore)
@@ -84,6 +84,20 @@ func (c *Cell) GiveUp(hosts []string) (lost []Remnant, refusal string) {
 			strings.Join(hosts, " and "))
 	}
 	return lost, ""
+}
+
+// refuseRunning says what to do about a host that answers. A host on a new disk cannot be removed from a slot without a
+// leader, and gets no copy of it either.
+func (c *Cell) refuseRunning(id string) string {
+	for i := range c.Slots {
+		s := &c.Slots[i]
+		lacks := func(r catalog.Replica) bool { return r.HostID == id && !s.isWhole(r) }
+		if s.Leader() == nil && slices.ContainsFunc(s.Placed(), lacks) {
+			return fmt.Sprintf("%s answers, but has no whole copy of slot %d, which has no leader. If hosts run on new, "+
+				"empty disks, stop these hosts, wait %v, and repeat this command", id, s.Number, silentBefore)
+		}
+	}
+	return fmt.Sprintf("%s answers: a host that runs is removed without loss by chasqui host remove %s", id, id)
 }
 
 // isWhole reports whether a replica has all that it ever acknowledged. One that still copies, or that has lost its

@@ -21,7 +21,13 @@ func TestGiveUp(t *testing.T) {
 		want   string // the host whose copy is kept, or a part of the refusal
 	}{
 		{"a majority is lost", []int{0, 1}, []string{"h0", "h1"}, nil, "h2"},
-		{"a host that answers", []int{0}, []string{"h0", "h1"}, nil, "h1 answers"},
+		{"a host that answers", []int{0}, []string{"h0", "h1"}, nil, "h1 answers: a host that runs is removed"},
+		{"two hosts run on new disks", nil, []string{"h0", "h1"}, func(c *Cell) {
+			c.Slots[0].Heard[0].Role, c.Slots[0].Heard[1].Role = replicas.RoleRejoining, replicas.RoleRejoining
+		}, "stop these hosts"},
+		{"two hosts on new disks run no replica", nil, []string{"h0", "h1"}, func(c *Cell) {
+			c.Slots[0].Heard = c.Slots[0].Heard[2:]
+		}, "stop these hosts"},
 		{"a host that is unknown", []int{0}, []string{"h0", "h9"}, nil, "no backend host is called h9"},
 		{"one host", []int{0}, []string{"h0"}, nil, "every slot can continue without h0"},
 		{"one host, and another is away", []int{0, 1}, []string{"h0"}, nil, "slot 0 needs only h1 to continue without loss"},

@@ -202,7 +202,8 @@ var kinds = map[Code]kind{
 	MetadataUnreachable: {severity: Critical, after: 5 * time.Second,
 		remedy: "Check that the metadata hosts run and that this host reaches them."},
 	MessagesLocked: {severity: Critical, remedy: "Start all frontends with the keyring (--keyring) with which the " +
-		"messages were encrypted. " +
+		"messages were encrypted. If this keyring is lost, follow \"chasqui keyring renew --help\": make the " +
+		"schedules again, and then purge the queue (chasqui queue purge). " +
 		"If the text names another cause, remove it."},
 	MessagesMissing: {severity: Critical, remedy: "Bring back the hosts that are down, or start those again that the " +
 		"text names: they may have the messages. If that does not help, \"chasqui queue give-up\" shows what is " +
@@ -240,6 +241,7 @@ var kinds = map[Code]kind{
 		remedy: "Stop the process. Start the host on its own data folder. " + lostDisk},
 	NoLeader: {severity: Critical, byOthers: true,
 		remedy: "Bring back the hosts that are down: most replicas of a group must run and reach each other. " +
+			"If most of a slot's hosts run on new, empty disks, stop these hosts and see \"chasqui host give-up --help\". " +
 			"If their data is damaged, see docs/disaster.md before you empty a folder."},
 	ReplicaMissing: {severity: Critical, byOthers: true,
 		remedy: "Bring back the missing host, or wait if it is copying its data. " + lostDisk},

@@ -35,8 +35,9 @@ Example:
 }
 
 // afterRenewal has the steps for what no list of the catalog shows.
-const afterRenewal = `messages from before block their queues: chasqui queue purge QUEUE
-schedules have lost their messages: make each again with chasqui schedule create
+const afterRenewal = `schedules have lost their messages, and would block their queues again:
+  first make each again (chasqui schedule create), or end it (chasqui schedule rm)
+messages from before block their queues: then run chasqui queue purge QUEUE
 sessions of roles have ended: programs must assume their roles again
 links to the web console have ended: chasqui console prints a new link
 topics sign with a new key: subscribers find its certificate at SigningCertURL
