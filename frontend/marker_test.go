@@ -250,7 +250,7 @@ func TestALookFindsWhatHasComeSinceTheLastCount(t *testing.T) {
 // back" does. The source gives each message one chance.
 func TestAQueueWithoutItsKeyLeavesNothingHidden(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := newFIFOMove(t)
+		m := newFIFOMove(t, "DelaySeconds", "3")
 		dead := m.old.create("dead.fifo", "FifoQueue", "true")
 		m.old.set(m.there, "RedrivePolicy", redriveTo("dead.fifo", 1))
 		m.old.faults = func(_ string, response http.ResponseWriter, serve func() *httptest.ResponseRecorder) bool {

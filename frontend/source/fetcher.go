@@ -223,8 +223,8 @@ func (s *source) await(ctx context.Context) {
 	}
 }
 
-// ErrNoKey is the trouble of a queue that has a source, and no key for it. StopTime after its key was removed, the last
-// receive has ended, and the markers are collected.
+// ErrNoKey is the trouble of a queue that has a source, and no key for it. StopTime and the source's delay after its
+// key was removed, the last receive has ended, and the markers are collected.
 var ErrNoKey = errors.New("set ChasquiSourceKey: without an access key for the source no message moves")
 
 // StopTime is explained at ErrNoKey.

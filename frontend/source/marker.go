@@ -286,10 +286,18 @@ func (s *source) returned(messages []Message) {
 	}
 }
 
-// collect fetches the markers that are at the source when it has ended. Otherwise consumers there would get them. Each
-// receive hides other messages there for a time, so the first that brings no marker is the last.
+// collectTime is how long markers may need to come back, beside the source's delay.
+const collectTime = 5 * time.Second
+
+// collect fetches the markers that are at the source when it has ended, or has lost its key. Otherwise consumers there
+// would get them. After the end each receive hides other messages there for a time, so the first that brings no marker
+// is the last.
 func (s *source) collect(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	s.mu.Lock()
+	delay := s.there.delay()
+	s.mu.Unlock()
+	until := s.Host.Clock.Now().Add(delay + collectTime)
+	ctx, cancel := context.WithTimeout(ctx, delay+askTimeout)
 	defer cancel()
 	for left := s.markersOut(); left > 0 && !s.isCurrent(ctx); left = s.markersOut() {
 		if s.waits() { // which may bring them
@@ -298,7 +306,8 @@ func (s *source) collect(ctx context.Context) {
 			}
 			continue
 		}
-		if _, _ = s.fetch(ctx, s.record); s.markersOut() >= left {
+		_, err := s.fetch(ctx, s.record)
+		if s.markersOut() >= left && (err != nil || !s.stays(ctx) || s.Host.Clock.Now().After(until)) {
 			return
 		}
 	}

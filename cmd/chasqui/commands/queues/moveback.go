@@ -42,7 +42,7 @@ type moveBackCommand struct {
 // Help is shown by chasqui move back --help.
 func (*moveBackCommand) Help() string {
 	return `The command ends the move, and lets each queue give its messages to the old queue of its name, also those that it gets later.
-Then consumers change their endpoint, and then the producers.
+That takes 40 seconds, and for a FIFO queue the delay of the old one. Then consumers change their endpoint, and then the producers.
 
 A FIFO queue goes back in steps. Run the command while its consumers still work here, and do what it says. Exit code 8 means that a
 step is left. Messages that are sent here wait until the last step. "chasqui move start" resumes the move before that.
@@ -230,8 +230,12 @@ func (w *wayBack) stopFetch(ctx context.Context, q *returningQueue) error {
 func (w *wayBack) forward(ctx context.Context, q *returningQueue) error {
 	here, old, err := w.both(ctx, q)
 	begun := here.attributes[pushAttribute] != ""
-	if err == nil && !begun && here.unchanged < source.StopTime {
-		if err = sleep(ctx, source.StopTime-max(0, here.unchanged)); err == nil {
+	stops := source.StopTime
+	if strings.HasSuffix(q.Name, fifoEnd) && here.attributes[sourceAttribute] != "" {
+		stops += time.Duration(old.number("DelaySeconds")) * time.Second
+	}
+	if err == nil && !begun && here.unchanged < stops {
+		if err = sleep(ctx, stops-max(0, here.unchanged)); err == nil {
 			here, old, err = w.both(ctx, q)
 		}
 	}
