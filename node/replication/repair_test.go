@@ -169,9 +169,11 @@ func TestAHostIsRepairedWithTheSnapshotOfAnother(t *testing.T) {
 		a.stop()
 		b, third := c.others(a)
 		run(100)
-		eventually(t, "the log behind the first host's is gone, and so is what the next snapshot would remove", func() bool {
-			return b.replica.group.FirstIndex() > 50 && !b.replica.snapshotDue()
+		eventually(t, "the log behind the first host's is gone", func() bool {
+			run(1) // the log is kept back to the older of two snapshots, and only operations bring another
+			return b.replica.group.FirstIndex() > 50
 		})
+		eventually(t, "so is what the next snapshot would remove", func() bool { return !b.replica.snapshotDue() })
 		run(3)
 		for b.replica.snapshotDue() || b.replica.fsm.changed.Load() < b.replica.snapshots.NewestIndex()+6 {
 			run(1) // a snapshot has the entry that is to be damaged, or is about to have it
