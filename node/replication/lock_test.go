@@ -28,8 +28,8 @@ func TestALongLockServesItsCallersInOrderWhileTimeGoesOn(t *testing.T) {
 			synctest.Wait()
 		}
 		l.Lock()
-		l.Unlock()
 		require.Equal(t, []int{0, 0, 1, 2, 2, 3, 4, 5}, got)
+		l.Unlock()
 		require.Panics(t, l.Unlock)
 		require.Panics(t, l.RUnlock)
 	})
