@@ -105,6 +105,7 @@ func TestSecretsOfWebhooksAreReplacedWithoutAGap(t *testing.T) {
 		}
 	}
 	works(webhookSecret)
+	require.Equal(t, "true", s.attribute(url, "ChasquiWebhookHasSecret"))
 	set(otherSecret + " *")
 	works(otherSecret, webhookSecret)
 	set(otherSecret + " *") // as an SDK repeats a request whose answer was lost

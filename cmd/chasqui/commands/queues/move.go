@@ -3,9 +3,6 @@
 package queues
 
 import (
-	"context"
-	"time"
-
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/metadata/catalog"
@@ -65,14 +62,4 @@ func withRegion(attributes map[string]string, name string, old *access.Service, 
 		attributes[name] = old.Region
 	}
 	return attributes
-}
-
-// sleep waits for a time, unless ctx ends.
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

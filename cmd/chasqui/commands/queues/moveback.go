@@ -72,7 +72,8 @@ type returningQueue struct {
 // wayBack is one run of the command.
 type wayBack struct {
 	*moveBackCommand
-	old *access.Service
+	clock node.Clock
+	old   *access.Service
 	// there has the key of the context, and stored the one that chasqui gets.
 	here, there, stored *access.Connection
 	key                 string
@@ -94,8 +95,13 @@ func (c *moveBackCommand) Run(g *cli.Global, m *MoveCommand) error {
 	}
 	ctx, release := cli.UntilSignal()
 	defer release()
+	host, err := cli.OpenHost(g, "console", "")
+	if err != nil {
+		return err
+	}
+	defer host.Tasks.Stop()
 	w := &wayBack{moveBackCommand: c, old: old, here: m.Connect(0), there: old.Connect(0), stored: keyed.Connect(0),
-		key: keyed.AccessKey + ":" + keyed.SecretKey}
+		key: keyed.AccessKey + ":" + keyed.SecretKey, clock: host.Clock}
 	queues := make([]returningQueue, len(c.Queue))
 	for i, name := range c.Queue {
 		queues[i].Name = name
@@ -191,7 +197,8 @@ func (w *wayBack) check(ctx context.Context, q *returningQueue) error {
 	}
 	here, old, err := w.both(ctx, q)
 	pushed := catalog.Attributes{VisibilityTimeout: here.number("VisibilityTimeout")}
-	denied := denials(old.attributes[policyAttribute], access.AccountInARN(old.attributes["QueueArn"]), q.Name, true)
+	denied := denials(old.attributes[policyAttribute], access.AccountInARN(old.attributes["QueueArn"]), q.Name, true,
+		w.clock.Now())
 	switch a := here.attributes; {
 	case err != nil:
 		return err
@@ -220,7 +227,7 @@ func (w *wayBack) stopFetch(ctx context.Context, q *returningQueue) error {
 	if err != nil || move.Source.URL == "" || move.Source.Trouble == source.ErrNoKey.Error() {
 		return err
 	}
-	if q.unused = strings.HasSuffix(q.Name, fifoEnd) && endMove(ctx, w.here, q.url, false).Ended; q.unused {
+	if q.unused = strings.HasSuffix(q.Name, fifoEnd) && endMove(ctx, w.clock, w.here, q.url, false).Ended; q.unused {
 		return nil
 	}
 	return change(ctx, w.here, q.url, map[string]string{sourceKeyAttribute: ""})
@@ -235,7 +242,7 @@ func (w *wayBack) forward(ctx context.Context, q *returningQueue) error {
 		stops += time.Duration(old.number("DelaySeconds")) * time.Second
 	}
 	if err == nil && !begun && here.unchanged < stops {
-		if err = sleep(ctx, stops-max(0, here.unchanged)); err == nil {
+		if err = node.Wait(ctx, w.clock, stops-max(0, here.unchanged)); err == nil {
 			here, old, err = w.both(ctx, q)
 		}
 	}

@@ -54,6 +54,11 @@ func (c *moveEndCommand) Run(g *cli.Global, m *MoveCommand) error {
 	}
 	ctx, release := cli.UntilSignal()
 	defer release()
+	host, err := cli.OpenHost(g, "console", "")
+	if err != nil {
+		return err
+	}
+	defer host.Tasks.Stop()
 	connection, names := m.Connect(0), c.Queue
 	if c.Prefix != nil {
 		urls, err := connection.Queues(ctx, *c.Prefix)
@@ -77,7 +82,7 @@ func (c *moveEndCommand) Run(g *cli.Global, m *MoveCommand) error {
 		node.NewTasks(ctx).Each("end moves", endsAtOnce, func(first int) {
 			for i := first; i < len(names); i += endsAtOnce {
 				if !moves[i].Ended {
-					moves[i] = endMove(ctx, connection, names[i], c.Force)
+					moves[i] = endMove(ctx, host.Clock, connection, names[i], c.Force)
 				}
 			}
 		})
@@ -103,7 +108,7 @@ func (c *moveEndCommand) Run(g *cli.Global, m *MoveCommand) error {
 	if len(rows) == 0 {
 		rows = [][]string{{"no queue has a source"}}
 	}
-	err := cli.Show(g.Stdout, m.Output, map[string]any{"queues": moves}, nil, rows)
+	err = cli.Show(g.Stdout, m.Output, map[string]any{"queues": moves}, nil, rows)
 	if err == nil && left > 0 {
 		err = fmt.Errorf("%d of %d moves did not end. The first: %w", left, len(moves), first)
 	}
@@ -111,7 +116,7 @@ func (c *moveEndCommand) Run(g *cli.Global, m *MoveCommand) error {
 }
 
 // endMove ends the move of a queue, or says why it goes on. If the queue has no source, its move has ended before.
-func endMove(ctx context.Context, connection *access.Connection, name string, force bool) endedMove {
+func endMove(ctx context.Context, clock node.Clock, connection *access.Connection, name string, force bool) endedMove {
 	url, err := connection.QueueMeant(ctx, name)
 	if err != nil {
 		return endedMove{Name: name, err: err}
@@ -122,7 +127,7 @@ func endMove(ctx context.Context, connection *access.Connection, name string, fo
 	case !q.MayEnd:
 		err = errors.New(q.Obstacle)
 	case q.Source.IdleSinceMs != 0:
-		err = awaitEmpty(ctx, connection, &q)
+		err = awaitEmpty(ctx, clock, connection, &q)
 	}
 	if err == nil && q.Source.URL != "" {
 		err = change(ctx, connection, q.URL, map[string]string{sourceAttribute: "", sourceKeyAttribute: ""})
@@ -139,7 +144,7 @@ func change(ctx context.Context, c *access.Connection, url string, attributes ma
 const lookAnswerTime = time.Minute
 
 // awaitEmpty has a frontend look at the source of a queue, and returns an error unless that is empty.
-func awaitEmpty(ctx context.Context, c *access.Connection, q *movingQueue) error {
+func awaitEmpty(ctx context.Context, clock node.Clock, c *access.Connection, q *movingQueue) error {
 	asked := max(q.now.Unix(), q.Source.Looked+1)
 	if err := change(ctx, c, q.URL, map[string]string{lookAttribute: strconv.FormatInt(asked, 10)}); err != nil {
 		return err
@@ -159,7 +164,7 @@ func awaitEmpty(ctx context.Context, c *access.Connection, q *movingQueue) error
 		case latest.now.Sub(q.now) > source.LookTimeMax+lookAnswerTime:
 			return errors.New("no frontend has looked at the old queue: see chasqui status")
 		}
-		if err := sleep(ctx, time.Second); err != nil {
+		if err := node.Wait(ctx, clock, time.Second); err != nil {
 			return err
 		}
 	}

@@ -36,7 +36,7 @@ type denial struct {
 }
 
 // denials returns those of a queue's policy. secure says that programs use TLS.
-func denials(text, account, queue string, secure bool) (found []denial) {
+func denials(text, account, queue string, secure bool, now time.Time) (found []denial) {
 	var document struct {
 		Version   json.RawMessage `json:",omitempty"`
 		Statement json.RawMessage
@@ -48,7 +48,6 @@ func denials(text, account, queue string, secure bool) (found []denial) {
 	if json.Unmarshal(document.Statement, &statements) != nil {
 		statements = []json.RawMessage{document.Statement}
 	}
-	now := time.Now()
 	own := []*policy.Policy{policy.Load(`{"Statement":{"Effect":"Allow","Action":"*","Resource":"*"}}`, policy.OfUser)}
 	for _, document.Statement = range statements {
 		one, err := json.Marshal(document)
@@ -75,13 +74,13 @@ func denials(text, account, queue string, secure bool) (found []denial) {
 
 // checkPolicy keeps a policy from being copied that would stop the programs here. lacks says that the queue needs one
 // all the same.
-func (q *appliedQueue) checkPolicy(old *queuefile.Queue, secure bool) (warnings []string, lacks bool) {
+func (q *appliedQueue) checkPolicy(old *queuefile.Queue, secure bool, now time.Time) (warnings []string, lacks bool) {
 	const account, notCopied = "000000000000", "the policy is not copied, because "
 	if q.policies.Attributes[policyAttribute] == "" {
 		return nil, false
 	}
 	var why, doubt string
-	for _, d := range denials(old.InAccount(account).Attributes[policyAttribute], account, q.Name, secure) {
+	for _, d := range denials(old.InAccount(account).Attributes[policyAttribute], account, q.Name, secure, now) {
 		switch {
 		case d.stops && d.key != "":
 			why, lacks = notCopied+"its Deny with "+d.key+" would meet the requests of all programs here", true

@@ -56,6 +56,11 @@ func (c *moveStartCommand) Run(g *cli.Global, m *MoveCommand) error {
 	}
 	ctx, release := cli.UntilSignal()
 	defer release()
+	host, err := cli.OpenHost(g, "console", "")
+	if err != nil {
+		return err
+	}
+	defer host.Tasks.Stop()
 	exported, err := readQueues(ctx, g, old.Connect(0), c.Prefix)
 	if err != nil {
 		return err
@@ -76,7 +81,7 @@ func (c *moveStartCommand) Run(g *cli.Global, m *MoveCommand) error {
 	var withoutPolicy []string
 	for i := range queues {
 		q := &queues[i]
-		warnings, lacks := q.checkPolicy(&file.Queues[i], strings.HasPrefix(m.Endpoint, "https:"))
+		warnings, lacks := q.checkPolicy(&file.Queues[i], strings.HasPrefix(m.Endpoint, "https:"), host.Clock.Now())
 		if lacks {
 			withoutPolicy = append(withoutPolicy, q.Name)
 		}
