@@ -70,8 +70,9 @@ wasm: ## build and vet for wasip1, the form in which a simulator runs the produc
 	GOOS=wasip1 GOARCH=wasm go build -o /dev/null ./cmd/chasqui
 	GOOS=wasip1 GOARCH=wasm go vet ./cmd/chasqui ./cmd/playground
 
-mac: ## vet for macOS, where no test runs
-	GOOS=darwin GOARCH=arm64 go vet ./cmd/chasqui ./node/real/...
+mac: ## build for macOS, where no test runs, and vet what differs there
+	GOOS=darwin GOARCH=arm64 go build -o /dev/null ./cmd/chasqui
+	GOOS=darwin GOARCH=arm64 go vet ./node/real/...
 
 race: ## run the tests of the parts with the race detector
 	go test -race -timeout $(TIMEOUT) $(RACED)
