@@ -41,10 +41,13 @@ func TestTheReadmeAndTheTutorialAreTrue(t *testing.T) {
 		terminal := n.opensTerminal(t)
 		terminal.types("chasqui context add old http://" + old + "; chasqui context add new http://$CHASQUI_LISTEN")
 		terminal.types("chasqui queue create -c old orders && chasqui msg send -c old orders 'a message that moves'")
+		id := regexp.MustCompile(`[0-9a-f]{8}-[0-9a-f-]{27}`).FindString(terminal.types("chasqui msg peek -c old orders"))
+		require.NotEmpty(t, id)
 		n.followPage(t, "../docs/moving.md")
 		n.starts(t, "chasqui dev --push-allow 127.0.0.1/32") // in the place of the last one that the page starts
-		eventually(t, "the message is here", func() bool {
-			return strings.Contains(terminal.types("chasqui msg receive orders --wait 20s --delete"), "a message that moves")
+		eventually(t, "the message was here, and is back with another ID", func() bool {
+			shown := terminal.types("chasqui msg peek -c old orders")
+			return strings.Contains(shown, "a message that moves") && !strings.Contains(shown, id)
 		})
 	})
 	t.Run("topics", func(t *testing.T) {
