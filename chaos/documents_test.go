@@ -43,10 +43,22 @@ func TestTheReadmeAndTheTutorialAreTrue(t *testing.T) {
 		terminal.types("chasqui queue create -c old orders && chasqui msg send -c old orders 'a message that moves'")
 		id := regexp.MustCompile(`[0-9a-f]{8}-[0-9a-f-]{27}`).FindString(terminal.types("chasqui msg peek -c old orders"))
 		require.NotEmpty(t, id)
+		// The way back ends the fetching at once, so the newcomer first waits for the message.
+		moved := false
+		n.before = func(command string) {
+			if strings.HasPrefix(command, "chasqui move back ") {
+				terminal.awaits("chasqui msg peek -c new orders", func(shown string) bool {
+					return strings.Contains(shown, "a message that moves") && strings.Contains(shown, id)
+				})
+				moved = true
+			}
+		}
 		n.followPage(t, "../docs/moving.md")
-		n.starts(t, "chasqui dev --push-allow 127.0.0.1/32") // in the place of the last one that the page starts
-		eventually(t, "the message was here, and is back with another ID", func() bool {
-			shown := terminal.types("chasqui msg peek -c old orders")
+		n.before = nil
+		require.True(t, moved, "the page shows the way back")
+		n.starts(t, "chasqui dev --push-allow 127.0.0.1/32")                        // in the place of the last one that the page starts
+		// The message is back, with another ID.
+		terminal.awaits("chasqui msg peek -c old orders", func(shown string) bool {
 			return strings.Contains(shown, "a message that moves") && !strings.Contains(shown, id)
 		})
 	})
@@ -106,7 +118,8 @@ type newcomer struct {
 	address string // of the system, in the place of the one that pages have
 	server  string // address of an HTTP server that takes all messages, in the place of 10.1.0.7:8080
 	env     []string
-	stop    func() // ends the system that runs; nil before the first one
+	stop    func()               // ends the system that runs; nil before the first one
+	before  func(command string) // is called before each command of a page, unless it is nil
 }
 
 // mayType returns an error if commands would reach another system than the newcomer's.
@@ -245,6 +258,9 @@ func (n *newcomer) followPage(t *testing.T, page string) {
 			here := strings.NewReplacer("127.0.0.1:9324", n.address, "10.1.0.7:8080", n.server)
 			for _, lines := range typed.FindAllString(block, -1) {
 				command := here.Replace(strings.TrimSpace(lines))
+				if n.before != nil {
+					n.before(command)
+				}
 				switch begins := func(with string) bool { return strings.HasPrefix(command, with) }; {
 				case begins("make run"):
 					n.starts(t, "chasqui dev")
@@ -350,5 +366,19 @@ func (l *terminal) types(command string) string {
 			require.Equal(l.t, "0\n", status, "%s\n%s", command, &printed)
 			return printed.String()
 		}
+	}
+}
+
+// awaits repeats a command until it prints what is wanted.
+func (l *terminal) awaits(command string, wanted func(printed string) bool) {
+	l.t.Helper()
+	again := time.NewTicker(200 * time.Millisecond)
+	defer again.Stop()
+	for began := time.Now(); ; <-again.C {
+		printed := l.types(command)
+		if wanted(printed) {
+			return
+		}
+		require.Less(l.t, time.Since(began), patience, "%s\n%s", command, printed)
 	}
 }
