@@ -11,6 +11,7 @@ import (
 	"chasqui/chaos/procs"
 	"chasqui/node/level"
 	"chasqui/sim/bugs"
+	"chasqui/sim/scenario"
 )
 
 // TestAnUpgradeHostByHost does what docs/upgrading.md says: it replaces the program, and restarts one host after the
@@ -21,42 +22,23 @@ func TestAnUpgradeHostByHost(t *testing.T) {
 	folder := t.TempDir()
 	next, running := filepath.Join(folder, "next"), filepath.Join(folder, "chasqui")
 	require.NoError(t, bugs.BuildNative("..", t.TempDir(), next, bugs.NextVersion))
-	install := func(program string) {
-		t.Helper()
-		text, err := os.ReadFile(program)
-		require.NoError(t, err)
-		require.NoError(t, os.WriteFile(running+".new", text, 0o755))
-		require.NoError(t, os.Rename(running+".new", running)) // processes under way keep the file that they have
-	}
+	install := func(program string) { replaceProgram(t, running, program) }
 	install(binary)
 	c := startClusterOf(t, running, "--raise-after=20s")
-	healthy := func() bool {
-		status, err := c.Status(t.Context())
-		return err == nil && status.Healthy
-	}
+	healthy := func() bool { return isHealthy(t, c) }
 	eventually(t, "the cluster is whole", healthy)
 	clients := startTraffic(t, c, 1)
 
-	restart := func(id string) {
-		t.Helper()
-		before, err := c.File()
-		require.NoError(t, err)
-		require.NoError(t, c.End(id))
-		eventually(t, id+" is back, and the cluster whole", func() bool {
-			now, err := c.File()
-			return err == nil && now.Find(id).PID != 0 && now.Find(id).PID != before.Find(id).PID && healthy()
-		})
-	}
 	install(next)
 	file, err := c.File()
 	require.NoError(t, err)
 	for i, p := range file.Processes {
-		restart(p.ID)
+		restartHost(t, c, p.ID)
 		if i == len(file.Processes)/2 {
 			install(binary)
-			restart(p.ID)
+			restartHost(t, c, p.ID)
 			install(next)
-			restart(p.ID)
+			restartHost(t, c, p.ID)
 		}
 	}
 	eventually(t, "the level rises", func() bool {
@@ -76,4 +58,63 @@ func TestAnUpgradeHostByHost(t *testing.T) {
 	require.NoError(t, c.Stop()) // nothing else starts a process again that was refused
 	startClusterWith(t, procs.Options{Binary: running, Dir: c.Dir, Listen: c.Endpoint})
 	eventually(t, "the next version is let in again", healthy)
+}
+
+// TestReleasesAreUpgradedHostByHost does the same from each release that can work in one cluster with this version.
+// TestWhatReleasesStoredOpens has the upgrade with all hosts stopped.
+func TestReleasesAreUpgradedHostByHost(t *testing.T) {
+	t.Parallel()
+	for _, release := range scenario.Releases() {
+		if release.Level < level.Supported().Oldest {
+			continue
+		}
+		t.Run(release.Name(), func(t *testing.T) {
+			t.Parallel()
+			running := filepath.Join(t.TempDir(), "chasqui")
+			require.NoError(t, bugs.BuildRelease("..", t.TempDir(), running, release.Commit))
+			c := startClusterOf(t, running, "--raise-after=5s")
+			eventually(t, "the cluster is whole", func() bool { return isHealthy(t, c) })
+			clients := startTraffic(t, c, 1)
+			clients.wait(t, 20)
+
+			replaceProgram(t, running, binary)
+			file, err := c.File()
+			require.NoError(t, err)
+			for _, p := range file.Processes {
+				restartHost(t, c, p.ID)
+			}
+			eventually(t, "the level rises", func() bool {
+				status, err := c.Status(t.Context())
+				return err == nil && status.Level == level.Newest
+			})
+			clients.wait(t, 20)
+			clients.finish(t)
+		})
+	}
+}
+
+// replaceProgram puts a program in the place of a file. Processes under way keep the file that they have.
+func replaceProgram(t *testing.T, file, program string) {
+	t.Helper()
+	text, err := os.ReadFile(program)
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(file+".new", text, 0o755))
+	require.NoError(t, os.Rename(file+".new", file))
+}
+
+func isHealthy(t *testing.T, c *procs.Cluster) bool {
+	status, err := c.Status(t.Context())
+	return err == nil && status.Healthy
+}
+
+// restartHost ends a host in order, and waits until it is back.
+func restartHost(t *testing.T, c *procs.Cluster, id string) {
+	t.Helper()
+	before, err := c.File()
+	require.NoError(t, err)
+	require.NoError(t, c.End(id))
+	eventually(t, id+" is back, and the cluster whole", func() bool {
+		now, err := c.File()
+		return err == nil && now.Find(id).PID != 0 && now.Find(id).PID != before.Find(id).PID && isHealthy(t, c)
+	})
 }
