@@ -75,7 +75,7 @@ mac: ## build for macOS, where no test runs, and vet what differs there
 	GOOS=darwin GOARCH=arm64 go vet ./node/real/...
 
 race: ## run the tests of the parts with the race detector
-	go test -race -timeout $(TIMEOUT) $(RACED)
+	go test -race -timeout $(TIMEOUT) $(TESTFLAGS) $(RACED)
 
 # PYTHON must have a botocore older than 1.31.81, such as Debian's package python3-botocore.
 PYTHON ?= /usr/bin/python3

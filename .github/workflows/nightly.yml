@@ -23,6 +23,7 @@ jobs:
         with:
           name: failures
           path: |
+            bin/long
             sim-failures
             chaos-runs
           if-no-files-found: ignore
