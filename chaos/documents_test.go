@@ -56,7 +56,7 @@ func TestTheReadmeAndTheTutorialAreTrue(t *testing.T) {
 		n.followPage(t, "../docs/moving.md")
 		n.before = nil
 		require.True(t, moved, "the page shows the way back")
-		n.starts(t, "chasqui dev --push-allow 127.0.0.1/32")                        // in the place of the last one that the page starts
+		n.starts(t, "chasqui dev --push-allow 127.0.0.1/32") // in the place of the last one that the page starts
 		// The message is back, with another ID.
 		terminal.awaits("chasqui msg peek -c old orders", func(shown string) bool {
 			return strings.Contains(shown, "a message that moves") && !strings.Contains(shown, id)
