@@ -550,6 +550,9 @@ func (m *allRoles) tell(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := m.awaitCell(ctx); err != nil {
+		return err
+	}
 	contexts, err := m.global.OpenContexts(true)
 	if err == nil {
 		err = contexts.Save(cli.LocalContext, m.localContext(m.endpoint(), m.authority, p.admin.address(), m.Data))

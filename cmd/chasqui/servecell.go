@@ -84,6 +84,19 @@ func (m *allRoles) startManager(ctx context.Context) error {
 	return manager.start(m.global, m.process.as(managerHost))
 }
 
+// awaitCell returns once this host's cell is founded. Until then a further cell takes no queues, and cannot grow.
+func (m *allRoles) awaitCell(ctx context.Context) error {
+	for m.cell != "" {
+		if founded, err := m.cellIsFounded(ctx); founded || err != nil {
+			return err
+		}
+		if err := node.Wait(ctx, m.process.host.Clock, readyPause); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // cellIsFounded reports whether backend hosts of this host's cell have slots. Then all its managers have voted.
 func (m *allRoles) cellIsFounded(ctx context.Context) (bool, error) {
 	p := m.process
@@ -91,7 +104,7 @@ func (m *allRoles) cellIsFounded(ctx context.Context) (bool, error) {
 	var outage node.Outage
 	for {
 		cells, err := client.Cells(ctx)
-		outage.Note(p.host, err, "the manager waits for a metadata host", "a metadata host answers")
+		outage.Note(p.host, err, "the host waits for a metadata host to describe its cell", "a metadata host answers")
 		if err == nil {
 			return slices.ContainsFunc(cells, func(c catalog.Cell) bool { return c.ID == m.cell && c.Founded }), nil
 		}

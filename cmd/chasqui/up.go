@@ -20,6 +20,7 @@ import (
 	"chasqui/frontend/proxyheader"
 	"chasqui/frontend/seal"
 	"chasqui/metadata"
+	"chasqui/metadata/catalog"
 	"chasqui/node"
 	"chasqui/node/localcluster"
 	"chasqui/node/real/supervisor"
@@ -344,7 +345,7 @@ func awaitSlots(ctx context.Context, host node.Host, file *localcluster.File) bo
 		probeCtx, cancel := context.WithTimeout(ctx, probeTimeout)
 		topology, err := service.Topology(probeCtx)
 		cancel()
-		if err == nil && allLed(topology.Slots) && max(1, len(topology.Cells)) == file.CellCount() {
+		if err == nil && allServe(topology, file.CellCount()) {
 			return true
 		}
 		if node.Wait(ctx, host.Clock, probePause) != nil {
@@ -353,13 +354,12 @@ func awaitSlots(ctx context.Context, host node.Host, file *localcluster.File) bo
 	}
 }
 
-func allLed(slots []metadata.SlotAssignment) bool {
-	for _, slot := range slots {
-		if slot.Leader == "" {
-			return false
-		}
-	}
-	return len(slots) > 0
+// allServe reports whether a number of cells can take queues. A topology has no slots of a cell that is not founded.
+func allServe(topology *metadata.Topology, cells int) bool {
+	isNew := func(cell metadata.CellView) bool { return !cell.Founded && cell.State != catalog.CellRemoved }
+	isLeaderless := func(slot metadata.SlotAssignment) bool { return slot.Leader == "" }
+	return max(1, len(topology.Cells)) == cells && !slices.ContainsFunc(topology.Cells, isNew) &&
+		len(topology.Slots) > 0 && !slices.ContainsFunc(topology.Slots, isLeaderless)
 }
 
 // awaitEndpoint returns true once a health check of address succeeds (balancer.Probe), false if ctx ends first. logs is
