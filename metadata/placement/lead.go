@@ -3,6 +3,7 @@ package placement
 import (
 	"cmp"
 	"fmt"
+	"maps"
 
 	"chasqui/metadata/catalog"
 	"chasqui/node/replicas"
@@ -67,7 +68,38 @@ func (c *Cell) HandOvers() (steps []Step) {
 			}
 		}
 	}
+	if len(steps) == 0 {
+		return c.passOn(leads)
+	}
 	return steps
+}
+
+// passOn evens out hosts that have no slot in common. If A leads 3 slots, B 2 and C 1, then B hands over to C, and A
+// can hand over to B next time. It returns the last step of the shortest such chain, so each step shortens the chain.
+func (c *Cell) passOn(leads map[string]int) []Step {
+	onChain := map[string]bool{} // a host that leads one slot more can hand over to these, directly or through others
+	for {
+		longer := maps.Clone(onChain)
+		for i := range c.Slots {
+			s := &c.Slots[i]
+			leader := s.Leader()
+			for _, name := range leader.Configuration.Voters {
+				from, to := leader.HostID, name.HostID()
+				switch more := leads[from] - leads[to]; {
+				case s.Changing() || from == to || !c.mayLead(leader, name):
+				case more > 0 && onChain[from]:
+					return []Step{s.ask(leader, HandOver, name,
+						fmt.Sprintf("%s takes the lead of slot %d, so that %s can relieve another host", to, s.Number, from))}
+				case more > 0 || more == 0 && onChain[from]:
+					longer[to] = true
+				}
+			}
+		}
+		if len(longer) == len(onChain) {
+			return nil
+		}
+		onChain = longer
+	}
 }
 
 // mayStop returns what speaks against stopping a host for a while, or "" if nothing does. Each of its slots must have a

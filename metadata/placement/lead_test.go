@@ -77,3 +77,18 @@ func TestHandOvers(t *testing.T) {
 		})
 	}
 }
+
+// h0 leads two slots and h3 none. They have no slot in common, and the others lead one each.
+func TestLeadershipsArePassedOnThroughOtherHosts(t *testing.T) {
+	slots := [][]int{{0, 1}, {0, 1}, {1, 2}, {2, 3}} // the first host leads
+	for _, want := range []string{"3 hand over h3", "2 hand over h2", "0 hand over h1", ""} {
+		c := cellOf("aaaa", slots...)
+		c.Even = true
+		got := ""
+		for _, s := range c.HandOvers() {
+			got += string('0'+rune(s.Slot)) + " " + showStep(s)
+			slots[s.Slot] = []int{slots[s.Slot][1], slots[s.Slot][0]}
+		}
+		require.Equal(t, want, got)
+	}
+}
