@@ -265,9 +265,7 @@ func (c *commands) loadBugged(source string, bug bugs.Bug) (program *loaded, sto
 		}
 	}()
 	bugged := *c
-	if bugged.Cache == "" {
-		bugged.Cache = filepath.Join(work, "sim-cache") // such a program is run once
-	}
+	bugged.passingCache = filepath.Join(work, "sim-cache") // such a program is run once
 	bugged.Program = filepath.Join(work, programName)
 	if err := bugs.Build(source, work, bugged.Program, bug.Name); err != nil {
 		return nil, nil, err

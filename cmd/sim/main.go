@@ -18,6 +18,8 @@ import (
 type commands struct {
 	Program string `help:"The product's binary for wasip1; chasqui.wasm beside this program if left out." placeholder:"FILE" type:"path"`
 	Cache   string `help:"Folder that keeps compiled programs between runs; sim-cache beside the program if left out." placeholder:"DIR" type:"path"`
+	// passingCache keeps the compiled Program, and no other version, unless there is a Cache.
+	passingCache string
 
 	Lesson  lessonCommand  `cmd:"" help:"Show what goes wrong in distributed systems, one failure at a time."`
 	Run     runCommand     `cmd:"" help:"Run a batch of seeds, each twice, and keep what fails."`

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -51,11 +52,11 @@ func (c *commands) load() (program *loaded, stop func(), err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	program, stopIt, err := compile(path, c.Cache)
+	program, stopIt, err := compile(path, cmp.Or(c.Cache, c.passingCache))
 	if err != nil {
 		return nil, nil, err
 	}
-	others := &otherVersions{compiled: map[string]*wasi.Program{}}
+	others := &otherVersions{cache: c.Cache, compiled: map[string]*wasi.Program{}}
 	program.Other = others.program
 	return program, func() { others.stop(); stopIt() }, nil
 }
@@ -90,6 +91,8 @@ func compile(path, cache string) (program *loaded, stop func(), err error) {
 
 // otherVersions are the programs of other versions. Each is compiled when it is first asked for.
 type otherVersions struct {
+	cache string // see compile
+
 	mu       sync.Mutex // guards the fields below
 	compiled map[string]*wasi.Program
 	stops    []func()
@@ -110,7 +113,7 @@ func (o *otherVersions) program(version string) *wasi.Program {
 	if err == nil {
 		var program *loaded
 		var stop func()
-		if program, stop, err = compile(path, ""); err == nil {
+		if program, stop, err = compile(path, o.cache); err == nil {
 			o.compiled[version], o.stops = program.Program, append(o.stops, stop)
 		}
 	}

@@ -18,6 +18,7 @@ import (
 )
 
 type runCommand struct {
+	Chosen   []uint64      `arg:"" optional:"" name:"seed" help:"Run these seeds, however long it takes, instead of those from --first on."`
 	First    uint64        `help:"First seed; the others follow it." default:"1"`
 	Scenario string        `help:"Run this scenario (see: sim explain) with the seeds, instead of what they draw." placeholder:"NAME"`
 	Seeds    int           `help:"Number of seeds; as many as the time allows if 0." default:"0"`
@@ -38,12 +39,19 @@ config.json and replay.sh.
 Examples:
 
     sim run --seeds 20
+    sim run 7 20 76
     sim run --for 8h --first 1000000 --once
     sim run --seeds 1 --first 7 -o json`
 }
 
 // Run runs a batch.
 func (c *runCommand) Run(cli *commands) error {
+	if len(c.Chosen) > 0 {
+		if c.Seeds != 0 || c.First != 1 {
+			return &exitError{exitUsage, "name seeds, or give --first and --seeds, but not both"}
+		}
+		c.First, c.Seeds, c.For = c.Chosen[0], len(c.Chosen), 0
+	}
 	if c.Seeds == 0 && c.For == 0 {
 		return &exitError{exitUsage, "give --seeds or --for: a batch needs an end"}
 	}
@@ -61,11 +69,15 @@ func (c *runCommand) Run(cli *commands) error {
 	var broken error
 	var failures []string
 	batch := sim.Batch{First: c.First, Seeds: c.Seeds, For: c.For, Workers: c.Workers, Once: c.Once,
-		StopAt: c.StopAt, Stuck: stuck}
+		StopAt: c.StopAt, Stuck: stuck, Draw: scenario.Draw}
 	if c.Scenario != "" {
 		if batch.Draw, err = scenario.NamedDraw(c.Scenario); err != nil {
 			return &exitError{exitUsage, err.Error()}
 		}
+	}
+	if len(c.Chosen) > 0 {
+		draw := batch.Draw
+		batch.First, batch.Draw = 0, func(place uint64) *scenario.Scenario { return draw(c.Chosen[place]) }
 	}
 	summary := batch.Run(program.Program, func(seed uint64, result *outcome.Result, err error) {
 		if err == nil {
