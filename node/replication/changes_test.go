@@ -35,7 +35,10 @@ type changingCluster struct {
 // is lost, and in the end the group has a leader.
 func TestNothingIsLostWhileMembersChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		seed := rand.Uint64()
+		seed := uint64(1)
+		if !testing.Short() {
+			seed = rand.Uint64()
+		}
 		t.Logf("seed %d", seed)
 		c := &changingCluster{testCluster: newChangingCluster(t, 3), t: t, random: rand.New(rand.NewPCG(seed, 1))}
 		for end := time.Now().Add(12 * time.Second); time.Now().Before(end); {

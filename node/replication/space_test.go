@@ -230,6 +230,9 @@ func TestAFullDiskIsNoEnd(t *testing.T) {
 		capacity := disk.Used()
 		for range 4 {
 			for range 3 * segment / operation {
+				// A snapshot's room passes to the reserve in two calls, which take no time. No host can keep another
+				// program from the room between them.
+				synctest.Wait()
 				capacity = min(capacity, disk.Used()+200_000)
 				disk.SetCapacity(capacity)
 				eventually(t, "a place in the log", func() bool {
