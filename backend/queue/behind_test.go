@@ -133,6 +133,7 @@ func TestMessagesAreFreeInPortions(t *testing.T) {
 	require.True(t, ok && next == 0, "the leader goes on")
 	require.GreaterOrEqual(t, m.send("a9999").Seq, uint64(laterSeqs), "it waits behind the others")
 	m.apply(&Command{Kind: KindExpire})
+	m.keepsState = testing.Short() // a snapshot after each of 2,000 commands takes 20 s
 	came := m.consume()
 	require.Len(t, came, 2*freeMax+BatchMax+1)
 	require.True(t, slices.IsSorted(came))

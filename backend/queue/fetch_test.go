@@ -16,6 +16,8 @@ type fetching struct {
 	nowMs    int64
 	settings Settings
 	level    int // FetchLevel if it is 0
+	// keepsState leaves out the snapshot after each command.
+	keepsState bool
 }
 
 func newFetching(t require.TestingT, settings *Settings) *fetching {
@@ -37,7 +39,9 @@ func (f *fetching) apply(c *Command) *Result {
 	f.state.Level = cmp.Or(f.level, FetchLevel)
 	result := f.state.Apply(f.nowMs, [][]byte{c.Encode()})[0].(*Result)
 	require.Equal(f.t, OK, result.Code)
-	f.state = restore(f.t, snapshotOf(f.t, f.state)) // what it remembers is in a snapshot
+	if !f.keepsState {
+		f.state = restore(f.t, snapshotOf(f.t, f.state)) // what it remembers is in a snapshot
+	}
 	return result
 }
 

@@ -157,7 +157,7 @@ func startRole(t *testing.T, args ...string) (log string) {
 // A cluster grows from one metadata host and an operator: everybody else joins with a token, and can be locked out
 // again.
 func TestHostsJoinAndAreLockedOut(t *testing.T) {
-	if !besideOthers(t) {
+	if !drillBesideOthers(t) {
 		return
 	}
 	t.Setenv("CHASQUI_CONTEXTS", t.TempDir())

@@ -201,6 +201,9 @@ func TestAMoveLinksQueuesBeforeItFetches(t *testing.T) {
 
 // TestQueuesMoveWhileTheyAreUsed has a second chasqui in the place of Amazon, and a key that may only fetch.
 func TestQueuesMoveWhileTheyAreUsed(t *testing.T) {
+	if !drillBesideOthers(t) {
+		return
+	}
 	folder := t.TempDir()
 	file := func(name, text string) string {
 		require.NoError(t, os.WriteFile(filepath.Join(folder, name), []byte(text), 0o600))

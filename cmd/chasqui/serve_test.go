@@ -219,7 +219,7 @@ func TestThreeMachinesAreServedByTheSameCommand(t *testing.T) {
 // TestACellOfMachinesIsAdded starts the commands that "cell add" prints, and replaces a machine that has lost its disk.
 // Then it reads the messages of another one that is gone.
 func TestACellOfMachinesIsAdded(t *testing.T) {
-	if !besideOthers(t) {
+	if !drillBesideOthers(t) {
 		return
 	}
 	s := newServed(t)
@@ -246,6 +246,7 @@ func TestACellOfMachinesIsAdded(t *testing.T) {
 	for _, name := range []string{d, e, f} {
 		s.await(name)
 	}
+	require.Contains(t, s.on(first[0], "cell grow cell-2 --slots 3"), "cell-2 has 3 slots", "ready means founded")
 	alive := func() float64 {
 		var cells []map[string]any
 		require.NoError(t, json.Unmarshal([]byte(s.on(first[0], "cell ls -o json")), &cells))

@@ -38,7 +38,7 @@ func (s *served) untilMetadataHosts(asked string, want ...string) {
 // A machine of the first three is gone, with its disk, its name and its address. Another one takes its place, and then
 // the others can lose any one machine again. No flag of theirs changes. In the end there are five metadata hosts.
 func TestTheFirstMachinesAreReplaced(t *testing.T) {
-	if !besideOthers(t) {
+	if !drillBesideOthers(t) {
 		return
 	}
 	s := newServed(t)
@@ -95,7 +95,7 @@ func TestTheFirstMachinesAreReplaced(t *testing.T) {
 // A metadata host that joined later gets a repaired data folder while another one is gone. The repaired host has the
 // replica that it had before, so the two that are left agree again.
 func TestAMetadataHostThatHasJoinedIsRepaired(t *testing.T) {
-	if !besideOthers(t) {
+	if !drillBesideOthers(t) {
 		return
 	}
 	s := newServed(t)
@@ -145,7 +145,7 @@ func founded(t *testing.T) (s *served, join func(name, role string)) {
 
 // With votes for the lost machine and for its replacement, the two that are left would have two of four.
 func TestAReplacementThatDiesStopsNothing(t *testing.T) {
-	if !besideOthers(t) {
+	if !drillBesideOthers(t) {
 		return
 	}
 	s, join := founded(t)
@@ -172,7 +172,7 @@ func TestAReplacementThatDiesStopsNothing(t *testing.T) {
 
 // The same commands as for a founder bring back a further machine, and one of five metadata hosts.
 func TestMachinesThatAreNoFoundersLoseTheirDisks(t *testing.T) {
-	if !besideOthers(t) {
+	if !drillBesideOthers(t) {
 		return
 	}
 	s, join := founded(t)

@@ -61,11 +61,21 @@ func besideOthers(t *testing.T) bool {
 		return true
 	}
 	t.Parallel()
-	alone := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v")
+	alone := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v",
+		fmt.Sprint("-test.short=", testing.Short()))
 	alone.Env = append(os.Environ(), aloneVariable+"="+t.Name())
 	said, err := alone.CombinedOutput()
 	require.NoError(t, err, "%s", said)
 	return false
+}
+
+// drillBesideOthers is besideOthers for a test in which several machines fail and recover. -short leaves it out.
+func drillBesideOthers(t *testing.T) bool {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("a drill of many processes, which takes up to a minute")
+	}
+	return besideOthers(t)
 }
 
 // withContexts runs the tests with a folder for contexts that is not the user's.
@@ -99,10 +109,19 @@ func start(t *testing.T, address string, run func(ctx context.Context, g *cli.Gl
 	ctx, cancel := context.WithCancel(context.Background())
 	s := &system{t: t, address: address, stdout: new(nodetest.Output), stderr: new(nodetest.Output), cancel: cancel,
 		ended: make(chan error, 1), taken: map[string]string{}}
+	over := make(chan struct{})
 	go func() {
+		defer close(over)
 		s.ended <- run(ctx, &cli.Global{Stdout: s.stdout, Stderr: s.stderr, Contexts: os.Getenv("CHASQUI_CONTEXTS")})
 	}()
-	t.Cleanup(func() { s.cancel() })
+	t.Cleanup(func() { // the processes must have ended before their folder is removed, also if the test has failed
+		cancel()
+		select {
+		case <-over:
+		case <-time.After(patience):
+			t.Errorf("does not stop\n%s", s.stderr)
+		}
+	})
 	require.Eventually(t, func() bool {
 		select {
 		case err := <-s.ended:

@@ -26,6 +26,9 @@ func TestAVirtualIPMovesBetweenMachines(t *testing.T) {
 		testVirtualIP(t)
 		return
 	}
+	if testing.Short() {
+		t.Skip("measures how soon the address moves, which depends on the speed of the machine")
+	}
 	if _, err := exec.LookPath("ip"); err != nil || os.Getuid() != 0 {
 		t.Skip("making network namespaces needs root and the program ip (iproute2)")
 	}

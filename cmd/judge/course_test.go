@@ -28,7 +28,9 @@ func TestTheCourseCanBeSolved(t *testing.T) {
 		solution, err := filepath.Abs("../../examples/queue/solutions/" + level + ".patch")
 		require.NoError(t, err)
 		run("git", "-C", bin, "apply", solution)
-		run("go", "build", "-o", filepath.Join(bin, level), source)
+		if !testing.Short() {
+			run("go", "build", "-o", filepath.Join(bin, level), source)
+		}
 	}
 	python, err := filepath.Abs("../../examples/queue/server.py")
 	require.NoError(t, err)

@@ -119,6 +119,14 @@ func (d fragile) SyncDir(dir string) error {
 	return d.Disk.SyncDir(dir)
 }
 
+// manyRounds is how long a test shows that founders keep waiting. Each round takes real time for its TLS handshakes.
+func manyRounds() time.Duration {
+	if testing.Short() {
+		return 24 * foundingPause
+	}
+	return time.Minute
+}
+
 // founders are three hosts that found a cluster, in virtual time.
 type founders struct {
 	t       *testing.T
@@ -240,9 +248,9 @@ func TestHostsWaitForTheLastOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFounders(t)
 		require.NoError(t, f.start(1, "secret", 0))
-		time.Sleep(time.Minute)
+		time.Sleep(manyRounds())
 		require.NoError(t, f.start(0, "secret", 0))
-		time.Sleep(time.Minute)
+		time.Sleep(manyRounds())
 		require.Equal(t, "c (nobody listens)", f.hosts[0].founding.Obstacles())
 		require.Empty(t, f.hosts[0].ended)
 		require.NoError(t, f.start(2, "secret", 0))
@@ -267,7 +275,7 @@ func TestFoundingSurvivesACrashAtEveryStep(t *testing.T) {
 				}
 				err := f.start(victim, "secret", at)
 				if err == nil {
-					time.Sleep(10 * time.Second)
+					time.Sleep(manyRounds() / 6)
 					err = <-f.hosts[victim].ended
 				}
 				if crashed = err != nil; crashed {
@@ -294,12 +302,12 @@ func TestALostDisk(t *testing.T) {
 		require.NoError(t, f.start(0, "secret", 0))
 		require.NoError(t, f.start(1, "secret", 0))
 		require.NoError(t, f.start(2, "secret", beforeItConfirms+1))
-		time.Sleep(time.Minute)
+		time.Sleep(manyRounds())
 		require.ErrorIs(t, <-f.hosts[2].ended, errCrashed)
 		f.stop(2)
 		f.disks[2] = memdisk.New()
 		require.NoError(t, f.start(2, "secret", 0))
-		time.Sleep(time.Minute)
+		time.Sleep(manyRounds())
 		for _, h := range f.hosts {
 			require.Empty(t, h.ended, "no host has founded the cluster")
 			require.Contains(t, h.founding.Obstacles(), "a data folder was emptied")
@@ -316,7 +324,7 @@ func TestALostDisk(t *testing.T) {
 		f.stop(1)
 		f.disks[1] = memdisk.New()
 		require.NoError(t, f.start(1, "secret", 0))
-		time.Sleep(time.Minute)
+		time.Sleep(manyRounds())
 		require.Empty(t, f.hosts[1].ended)
 		require.Contains(t, f.hosts[1].founding.Obstacles(),
 			"it belongs to a cluster that does not know the key of this host")
@@ -330,13 +338,13 @@ func TestTheTokenIsNeededUntilTheClusterIsFounded(t *testing.T) {
 		require.NoError(t, f.start(0, "secret", 0))
 		require.NoError(t, f.start(1, "secret", 0))
 		require.NoError(t, f.start(2, "secret", beforeItConfirms+1))
-		time.Sleep(time.Minute)
+		time.Sleep(manyRounds())
 		require.ErrorIs(t, <-f.hosts[2].ended, errCrashed)
 		f.stop(0)
 		f.stop(2)
 		require.NoError(t, f.start(0, "", 0))
 		require.NoError(t, f.start(2, "secret", 0))
-		time.Sleep(time.Minute)
+		time.Sleep(manyRounds())
 		require.Contains(t, f.hosts[0].founding.Obstacles(), "c (it waits for the token of this host")
 		require.Contains(t, f.hosts[2].founding.Obstacles(), "a (it was started with another token, or without one)")
 		f.stop(0)
@@ -357,7 +365,7 @@ func TestAHostThatHasForgottenTheFoundingIsRefused(t *testing.T) {
 		f.stop(2)
 		require.NoError(t, f.disks[2].Remove(foundersName))
 		require.NoError(t, f.start(2, "secret", 0))
-		time.Sleep(time.Minute)
+		time.Sleep(manyRounds())
 		require.ErrorIs(t, <-f.hosts[2].ended, ErrForgotten)
 	})
 }
@@ -380,7 +388,7 @@ func TestStrangersDoNotFoundTheCluster(t *testing.T) {
 			require.NoError(t, err)
 			return a
 		}
-		time.Sleep(time.Minute)
+		time.Sleep(manyRounds())
 		require.Equal(t, "c (it was started with another token, or without one)", f.hosts[0].founding.Obstacles())
 		require.Equal(t, "a", ask("secret").ID)
 		require.Empty(t, ask("another").ID)
@@ -404,7 +412,7 @@ func TestFoundersMustAgreeOnTheirList(t *testing.T) {
 		require.NoError(t, f.start(1, "secret", 0))
 		slices.Reverse(f.pins[:2])
 		require.NoError(t, f.start(2, "secret", 0))
-		time.Sleep(time.Minute)
+		time.Sleep(manyRounds())
 		require.Contains(t, f.hosts[0].founding.Obstacles(),
 			"c (it was started with the hosts b:9350,a:9350,c:9350, and this one with a:9350,b:9350,c:9350")
 		slices.Reverse(f.pins[:2])
