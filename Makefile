@@ -38,12 +38,14 @@ quick: ## run the fast tests, in less than a minute
 COUNTED = 2>&1 | { ok=0; all=$$(echo "$$packages" | wc -l); while IFS= read -r line; do \
 	case "$$line" in "ok  "*|"?   "*) ok=$$((ok + 1)); line="$$line	$$ok of $$all";; esac; printf '%s\n' "$$line"; done; [ $$ok = $$all ]; }
 
+# Property tests draw the same cases each time here, and new ones in "make test-all".
+test: export RAPID_SEED ?= 1
 test: ## test every package, and a cluster of processes that loses a host: some minutes the first time, then less
-	@# The two packages that wait longest go on beside the others, which have what they leave. Then comes the cluster by
+	@# The package that waits longest goes on beside the others, which have what it leaves. Then comes the cluster by
 	@# itself, because its test measures how soon it is back; never from the cache, which does not see the binary.
 	@packages=$$(go list ./...); { nice go test -short -vet=off -timeout $(TIMEOUT) -parallel 4 \
-	$$(echo "$$packages" | grep -vx -e chasqui/chaos -e chasqui/cmd/chasqui -e chasqui/node/replication) & \
-	go test -short -vet=off -timeout $(TIMEOUT) -parallel 4 ./cmd/chasqui ./node/replication; wait; \
+	$$(echo "$$packages" | grep -vx -e chasqui/chaos -e chasqui/cmd/chasqui) & \
+	go test -short -vet=off -timeout $(TIMEOUT) -parallel 4 ./cmd/chasqui; wait; \
 	go test -short -vet=off -timeout $(TIMEOUT) -count=1 -run TestKillsLoseNothing ./chaos; } $(COUNTED)
 
 test-all: ## run what "make test" leaves out or shortens: simulations, planted bugs, and clusters that lose much more
@@ -52,9 +54,9 @@ test-all: ## run what "make test" leaves out or shortens: simulations, planted b
 	{ nice -n 19 go test -vet=off -timeout $(TIMEOUT) $$(echo "$$packages" | grep -vx chasqui/chaos) & \
 	go test -vet=off -timeout $(TIMEOUT) -count=1 -parallel 4 ./chaos; wait; } $(COUNTED)
 
-# The packages with tests that -short leaves out or shortens.
+# The packages with tests that -short leaves out or shortens, or to which "make test" gives a fixed seed.
 shortened:
-	@git grep --untracked -l 'testing.Short()' -- '*_test.go' | sed 's|^|chasqui/|; s|/[^/]*$$||' | sort -ru
+	@git grep --untracked -lF -e 'testing.Short()' -e 'nodetest.Browser(' -e 'rapid.Check(' -- '*_test.go' | sed 's|^|chasqui/|; s|/[^/]*$$||' | sort -ru
 
 fmt: ## format all Go files
 	gofmt -w .
@@ -70,9 +72,9 @@ wasm: ## build and vet for wasip1, the form in which a simulator runs the produc
 	GOOS=wasip1 GOARCH=wasm go build -o /dev/null ./cmd/chasqui
 	GOOS=wasip1 GOARCH=wasm go vet ./cmd/chasqui ./cmd/playground
 
-mac: ## build for macOS, where no test runs, and vet what differs there
+mac: ## build for macOS, where no test runs, and vet the product and its tests for it
 	GOOS=darwin GOARCH=arm64 go build -o /dev/null ./cmd/chasqui
-	GOOS=darwin GOARCH=arm64 go vet ./node/real/...
+	GOOS=darwin GOARCH=arm64 go vet ./cmd/chasqui/... $(RACED)
 
 race: ## run the tests of the parts with the race detector
 	go test -race -timeout $(TIMEOUT) $(TESTFLAGS) $(RACED)

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -79,21 +80,29 @@ func TestReleasedVersionsHaveMoreRoom(t *testing.T) {
 	}
 }
 
-// TestTheSeedsOfTheGateMixVersions fails if a change of the draws leaves the gate without such seeds.
+// TestTheSeedsOfTheGateMixVersions fails if a new release, or a change of the draws, leaves a version out of the gate.
 func TestTheSeedsOfTheGateMixVersions(t *testing.T) {
 	gate, err := os.ReadFile("../../.ci/run")
 	require.NoError(t, err)
-	found := regexp.MustCompile(`--first 1 --seeds (\d+)`).FindStringSubmatch(string(gate))
-	seeds, err := strconv.ParseUint(found[1], 10, 64)
-	require.NoError(t, err)
+	found := regexp.MustCompile(`(?m)^seeds=\(([\d ]+)\)`).FindStringSubmatch(string(gate))
+	require.NotNil(t, found, "the gate has no list of seeds")
 	var versions []string
-	for seed := range seeds {
-		versions = append(versions, Draw(seed+1).Versions)
+	for _, word := range strings.Fields(found[1]) {
+		seed, err := strconv.ParseUint(word, 10, 64)
+		require.NoError(t, err)
+		versions = append(versions, Draw(seed).Versions)
 	}
-	require.Contains(t, versions, VersionNext)
-	require.True(t, slices.ContainsFunc(versions, func(v string) bool {
-		_, released := ReleaseOf(v)
-		return released
-	}), "no seed has a release: %q", versions)
-	t.Logf("%q", versions)
+	wanted := []string{"", VersionNext}
+	for _, release := range Releases() {
+		wanted = append(wanted, release.Name())
+	}
+	for _, version := range wanted {
+		if !slices.Contains(versions, version) {
+			seed := uint64(1)
+			for Draw(seed).Versions != version {
+				seed++
+			}
+			t.Errorf("no seed of the gate has the version %q: seed %d would", version, seed)
+		}
+	}
 }
