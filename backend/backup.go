@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 const (
 	MethodCapture     rpc.Method = 75
 	MethodReadCapture rpc.Method = 76
+	MethodListCapture rpc.Method = 79
 )
 
 var (
@@ -23,6 +25,8 @@ var (
 	CaptureRPC = Method[CaptureQuestion, Nothing]{MethodCapture, attemptTimeout}
 	// ReadCaptureRPC asks for a part of what was captured. Only the host that has captured the slot answers.
 	ReadCaptureRPC = Method[ReadCaptureQuestion, CapturePart]{MethodReadCapture, readCaptureTimeout}
+	// ListCaptureRPC asks that host which partitions it has captured.
+	ListCaptureRPC = Method[ListCaptureQuestion, CaptureList]{MethodListCapture, readCaptureTimeout}
 )
 
 // ErrWithheld means that a message cannot move to another queue before a backup has captured the slots.
@@ -87,16 +91,54 @@ func (p *CapturePart) Fields(f *msgpack.Fields) { f.Coded(&p.Saved) }
 // the slot have said that they do not have the capture (ErrCaptureGone). After any error the backup must begin anew.
 func (c *Client) ReadCapture(ctx context.Context, slot uint16, backup uint64, id queue.PartitionID,
 	from queue.SavedFrom) (*queue.Saved, error) {
-	body, err := c.askForCapture(ctx, slot, msgpack.Encode(&ReadCaptureQuestion{slot, backup, id, from}))
+	body, err := c.askForCapture(ctx, slot, MethodReadCapture, &ReadCaptureQuestion{slot, backup, id, from})
 	part, err := answerOf[CapturePart](MethodReadCapture, body, err)
 	return &part.Saved, err
 }
 
-// askForCapture sends a MethodReadCapture request to the hosts of a slot until one answers.
-func (c *Client) askForCapture(ctx context.Context, slot uint16, body []byte) ([]byte, error) {
-	search, without := c.slot(slot).anyone.Search(), map[string]bool{}
+// ListCaptureQuestion asks for the contents of a capture behind the first ones.
+type ListCaptureQuestion struct {
+	Slot   uint16
+	Backup uint64
+	Skip   int
+}
+
+// Fields writes or reads the question.
+func (q *ListCaptureQuestion) Fields(f *msgpack.Fields) {
+	f.Begin(3)
+	slotField(f, &q.Slot)
+	f.Uint64(&q.Backup)
+	msgpack.Number(f, &q.Skip, math.MaxInt32)
+}
+
+// CaptureListMax is the length of each CaptureList but the last.
+const CaptureListMax = 1000
+
+// CaptureList has some contents of a capture.
+type CaptureList []queue.Content
+
+// Fields writes or reads the list.
+func (l *CaptureList) Fields(f *msgpack.Fields) {
+	msgpack.Records(f, (*[]queue.Content)(l), CaptureListMax)
+}
+
+// ListCapture returns the partitions that Capture has captured. Its errors are those of ReadCapture.
+func (c *Client) ListCapture(ctx context.Context, slot uint16, backup uint64) (all []queue.Content, err error) {
+	for {
+		body, err := c.askForCapture(ctx, slot, MethodListCapture, &ListCaptureQuestion{slot, backup, len(all)})
+		list, err := answerOf[CaptureList](MethodListCapture, body, err)
+		if all = append(all, *list...); err != nil || len(*list) < CaptureListMax {
+			return all, err
+		}
+	}
+}
+
+// askForCapture asks the hosts of a slot until the one with the capture answers.
+func (c *Client) askForCapture(ctx context.Context, slot uint16, method rpc.Method,
+	question msgpack.Record) ([]byte, error) {
+	search, without, body := c.slot(slot).anyone.Search(), map[string]bool{}, msgpack.Encode(question)
 	for search.Next(ctx) {
-		answer, err := c.rpc.CallWithin(ctx, ReadCaptureRPC.timeout, search.Address, MethodReadCapture, body)
+		answer, err := c.rpc.CallWithin(ctx, readCaptureTimeout, search.Address, method, body)
 		if err == nil {
 			search.Answered()
 			return answer, nil

@@ -382,6 +382,9 @@ func accessDenied(who auth.Principal, action, arn, reason string) error {
 
 // notDone returns the error for a certain refusal. It has the reason if a limit was reached.
 func notDone(err error) *apiError {
+	if errors.Is(err, partitions.ErrRestoring) {
+		return &apiError{kindUnavailable, "The request was not carried out: a backup is being restored. Try again later."}
+	}
 	var remote *rpc.RemoteError
 	if errors.As(err, &remote) && remote.Code == rpc.CodeOverloaded {
 		return &apiError{kindUnavailable, "The request was not carried out: " + remote.Message + ". Try again later."}

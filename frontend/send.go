@@ -184,6 +184,7 @@ func (s *Server) sendOf(w *work, record *catalog.Queue, sealer *seal.Sealer, m *
 	if m.DelaySeconds.Set && !record.FIFO {
 		send.DelayMs = m.DelaySeconds.Value * 1000
 	}
+	copy(send.MessageID[:], m.IDPrefix)
 	content := seal.Message{
 		Body: m.Body, BodyDigest: digest, Attributes: protocol.EncodeAttributes(protocol.WithoutSchedule(m.Attributes)),
 		SystemAttributes: protocol.EncodeAttributes(system), DeduplicationID: deduplicationOf(record, m),

@@ -56,6 +56,8 @@ const (
 	// MethodSubscriptions carries the record of a topic's subscription after which a list begins
 	// (catalog.SubscriptionRecord), and answers a RecordsAnswer. Leader only.
 	MethodSubscriptions rpc.Method = 43
+	// MethodBackups carries nothing and answers a catalog.Backups. Leader only.
+	MethodBackups rpc.Method = 44
 	// MethodAdminister is MethodChange for the commands that only operators may propose; see ChangeMethod.
 	MethodAdminister rpc.Method = 112
 )
@@ -67,7 +69,8 @@ func ChangeMethod(c *catalog.Command) rpc.Method {
 	switch c.Kind {
 	case catalog.KindSetIdentity, catalog.KindDeleteIdentity, catalog.KindInviteHost, catalog.KindRevokeHost,
 		catalog.KindSetVIPs, catalog.KindSetHostState,
-		catalog.KindBeginMigration, catalog.KindGrowQueue, catalog.KindChangeCell:
+		catalog.KindBeginMigration, catalog.KindGrowQueue, catalog.KindChangeCell,
+		catalog.KindNoteBackup, catalog.KindBringQueue, catalog.KindOpenQueue:
 		return MethodAdminister
 	case catalog.KindSetDataKey:
 		if c.IfVersion != 0 || c.DataKey.ID != 0 {

@@ -48,38 +48,32 @@ const (
 	logKeepsMax = 365 * 24 * time.Hour
 )
 
-// prolong gives a log a longer retention if much of it would end while it is restored, because the backup is old. It
-// reports whether it has.
-func (r *restoring) prolong(a *catalog.Attributes) bool {
-	age, keeps := r.Host.Clock.Now().Sub(r.done.Manifest.Captured), time.Duration(a.LogSeconds())*time.Second
-	if age <= keeps/logParts {
-		return false
+// prolong gives a log a longer retention if much of it would end while it is restored, because the backup is old.
+func (r *restoring) prolong(a *catalog.Attributes) {
+	age, keeps := r.Host.Clock.Now().Sub(r.backup.Captured), time.Duration(a.LogSeconds())*time.Second
+	if age > keeps/logParts {
+		a.RetentionPeriod = int(min(keeps+age, logKeepsMax) / time.Second)
 	}
-	a.RetentionPeriod = int(min(keeps+age, logKeepsMax) / time.Second)
-	return true
 }
 
-// restoreLogs brings back all logs, with their consumer groups.
+// restoreLogs brings back all logs, with their consumer groups. It comes before what these had taken from the logs.
 func (r *restoring) restoreLogs(ctx context.Context) error {
-	logs := r.done.Manifest.Logs
-	lanes := make([]lane, len(logs))
-	err := r.eachFile(ctx, "restore a log", len(logs), func(ctx context.Context, i int) error {
-		return r.restoreLog(ctx, &lanes[i], &logs[i])
-	})
-	for i := range lanes {
-		r.done.Messages += lanes[i].messages
-	}
-	if err != nil {
+	logs := r.backup.Logs
+	if err := r.some(ctx, "restore a log", len(logs), func(ctx context.Context, i int) error {
+		return r.restoreLog(ctx, &logs[i])
+	}); err != nil {
 		return err
 	}
-	for _, id := range slices.Sorted(maps.Keys(r.queues)) {
-		if !r.queues[id].IsGroup() {
+	r.spreadFaults()
+	for _, q := range r.backup.queues {
+		group := r.usable(q)
+		if group == nil || !q.IsGroup() || r.filled[q.ID] {
 			continue
 		}
-		// A partition that nobody had told of the group begins where the group was created to begin.
-		if err := r.persist(ctx, r.queues[id].Name, func(ctx context.Context) error {
-			return r.Partitions.Configure(ctx, r.present[id])
-		}); err != nil {
+		// A partition that had not heard of the group begins where the group was created to begin.
+		if err := r.fail(q, r.persist(ctx, patience, func(ctx context.Context) error {
+			return r.Partitions.Configure(ctx, group)
+		})); err != nil {
 			return err
 		}
 	}
@@ -88,22 +82,22 @@ func (r *restoring) restoreLogs(ctx context.Context) error {
 
 // restoreLog brings back one partition of a log, and makes each group when its place has come. What an earlier attempt
 // has done is not done again.
-func (r *restoring) restoreLog(ctx context.Context, l *lane, file *Log) error {
-	log := r.queues[file.Queue]
-	if log == nil {
-		return fmt.Errorf("read a log: queue %d is not in the backup", file.Queue)
+func (r *restoring) restoreLog(ctx context.Context, file *Log) error {
+	log := r.backup.byID[file.Queue]
+	if r.usable(log) == nil || r.backup.damaged[file.Name] != nil {
+		return nil
 	}
-	l.restoring, l.origin = r, queue.LogOrigin(r.done.Manifest.ID, file.Partition)
+	l := &lane{restoring: r, origin: queue.LogOrigin(r.backup.ID, file.Partition)}
 	passed, waiting := uint64(0), []Reader(nil)
 	for _, reader := range file.Readers {
-		q := r.queues[reader.Queue]
+		q := r.backup.byID[reader.Queue]
 		if q != nil && r.empties(q) {
 			reader.Passed = math.MaxUint64
 		}
 		switch {
 		case q == log:
 			passed = reader.Passed
-		case q != nil: // otherwise it is deleted
+		case q != nil && !r.filled[q.ID]: // without a record it is deleted
 			waiting = append(waiting, reader)
 		}
 	}
@@ -115,29 +109,33 @@ func (r *restoring) restoreLog(ctx context.Context, l *lane, file *Log) error {
 			if err := l.flush(ctx); err != nil {
 				return err
 			}
-			group := r.present[waiting[0].Queue]
-			if err := r.persist(ctx, group.Name, func(ctx context.Context) error {
-				return r.Partitions.BeginAtEnd(ctx, group, int(file.Partition))
-			}); err != nil {
-				return err
+			q := r.backup.byID[waiting[0].Queue]
+			if group := r.usable(q); group != nil {
+				if err := r.fail(q, r.persist(ctx, patience, func(ctx context.Context) error {
+					return r.Partitions.BeginAtEnd(ctx, group, int(file.Partition))
+				})); err != nil {
+					return err
+				}
 			}
 		}
 		return nil
 	}
-	if err := file.each(ctx, r.store, func(record []byte) error {
-		saved, err := readMessage(record)
-		if err == nil {
-			err = begin(l.number)
-		}
-		if err != nil {
+	if err := file.each(ctx, r.backup.store, func(record []byte) error {
+		if err := begin(l.number); err != nil {
 			return err
 		}
+		saved, err := l.next(record)
+		if saved == nil || r.usable(log) == nil {
+			return err
+		}
+		if r.counted.Add(1); r.filled[log.ID] {
+			return nil
+		}
 		saved.Moved.Receives = 0
-		if l.number < passed {
+		if l.number <= passed {
 			saved.Moved.Receives = 1
 		}
-		l.number++
-		return l.move(ctx, log, saved.Moved)
+		return l.move(ctx, l.origin, log, saved.Moved)
 	}); err != nil {
 		return err
 	}

@@ -13,9 +13,9 @@ import (
 const (
 	// manifestName is the file that makes a folder a backup.
 	manifestName = "manifest.json"
-	// format is the version of the files that are written. Those of the first version, which are read too, have neither
-	// logs nor queues without a leader.
-	format = 2
+	// format is the version of the files that are written. The earlier ones are read too: the second has no identities
+	// and no signature, and the first has neither logs nor queues without a leader.
+	format = 3
 	// manifestBytesMax bounds the manifest.
 	manifestBytesMax = 1 << 30
 )
@@ -33,14 +33,17 @@ type Manifest struct {
 	Ready    time.Time `json:"ready"`
 	Queues   int       `json:"queues"`
 	Messages int64     `json:"messages"`
-	// LeftOut are the queues that an earlier version could not back up, as account/name.
+	// LeftOut are the queues that could not be backed up, as account/name: by an earlier version, or because they
+	// were being restored.
 	LeftOut []string `json:"left_out,omitempty"`
-	// Catalog has the queues and data keys. Slots have the messages, and Logs those that stay in logs.
+	// Catalog has the records. Slots have the messages, and Logs those that stay in logs.
 	Catalog File   `json:"catalog"`
 	Slots   []File `json:"slots"`
 	Logs    []Log  `json:"logs,omitempty"`
 	// Arrived says of partitions with messages on their way to other queues up to which move these have arrived there.
 	Arrived []Arrived `json:"arrived,omitempty"`
+	// Signature authenticates all other fields, and so all files; see keys.go. It is "" without a keyring.
+	Signature string `json:"signature,omitempty"`
 }
 
 // File is a file of the backup.
@@ -57,6 +60,13 @@ type Log struct {
 	Partition uint16 `json:"partition"`
 	// Readers are the consumer groups, and the log's own queue.
 	Readers []Reader `json:"readers"`
+}
+
+// slot returns the number of the slot whose messages a file has. ok is false if it is another file.
+func (f *File) slot() (slot uint16, ok bool) {
+	var id uint64
+	_, err := fmt.Sscanf(f.Name, "%x-slot-%d", &id, &slot)
+	return slot, err == nil
 }
 
 // Reader says how many messages of the file a queue has passed.

@@ -80,52 +80,46 @@ func (w *fileWriter) close(err error) error {
 // errDamaged means that a file is not what the manifest says.
 var errDamaged = errors.New("it is damaged or incomplete")
 
-// verify reads a file and compares it with the manifest.
-func (f *File) verify(ctx context.Context, store Store) error {
-	from, err := store.Open(ctx, f.Name)
-	if err != nil {
-		return fmt.Errorf("read %s: %w", f.Name, err)
-	}
-	defer from.Close()
-	sum := sha256.New()
-	n, err := io.CopyBuffer(sum, from, make([]byte, fileBuffer))
-	if err == nil && (n != f.Bytes || hex.EncodeToString(sum.Sum(nil)) != f.SHA256) {
-		err = errDamaged
-	}
-	if err != nil {
-		return fmt.Errorf("read %s: %w", f.Name, err)
-	}
-	return nil
-}
-
 // recordBytesMax is more than any record has.
 const recordBytesMax = 8 << 20
 
-// each calls use with every record of a file, until it returns an error.
+// each calls use with every record of a file, until it returns an error. Only at its end is it known whether the file
+// is that of the manifest.
 func (f *File) each(ctx context.Context, store Store, use func(record []byte) error) error {
 	from, err := store.Open(ctx, f.Name)
 	if err != nil {
 		return fmt.Errorf("read %s: %w", f.Name, err)
 	}
 	defer from.Close()
-	buffer := bufio.NewReaderSize(from, fileBuffer)
-	for {
-		length, err := binary.ReadUvarint(buffer)
-		if errors.Is(err, io.EOF) {
+	sum := sha256.New()
+	buffer := bufio.NewReaderSize(io.TeeReader(io.LimitReader(from, f.Bytes+1), sum), fileBuffer)
+	for ctx.Err() == nil {
+		record, err := readRecord(buffer)
+		if err == io.EOF && hex.EncodeToString(sum.Sum(nil)) == f.SHA256 {
 			return nil
 		}
-		if err == nil && length > recordBytesMax {
+		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 			err = errDamaged
 		}
 		if err != nil {
-			return fmt.Errorf("read %s: %w", f.Name, err)
-		}
-		record := make([]byte, length)
-		if _, err := io.ReadFull(buffer, record); err != nil {
 			return fmt.Errorf("read %s: %w", f.Name, err)
 		}
 		if err := use(record); err != nil {
 			return err
 		}
 	}
+	return context.Cause(ctx)
+}
+
+func readRecord(from *bufio.Reader) ([]byte, error) {
+	length, err := binary.ReadUvarint(from)
+	if length > recordBytesMax {
+		err = errDamaged
+	}
+	if err != nil {
+		return nil, err
+	}
+	record := make([]byte, length)
+	_, err = io.ReadFull(from, record)
+	return record, err
 }

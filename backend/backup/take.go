@@ -6,33 +6,16 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"slices"
 	"sync"
 	"time"
 
 	"chasqui/backend"
-	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
-	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
-	"chasqui/node/msgpack"
 )
-
-// Installation is what a backup is made of, or restored into.
-type Installation struct {
-	Host    node.Host
-	Catalog *metadata.Client
-	Slots   *backend.Client
-	// Partitions moves messages into restored queues.
-	Partitions *partitions.Client
-	// Opens returns an error if the frontends cannot open a data key.
-	Opens func(ctx context.Context, key *catalog.DataKey) error
-	// Say tells the operator what goes on, and Count how many messages are done, and of how many if that is not 0. Both
-	// may be called concurrently.
-	Say   func(text string)
-	Count func(messages, of int64)
-}
 
 const (
 	// stepTimeout bounds one step in all slots.
@@ -49,50 +32,15 @@ const (
 	deduplicated = queue.DedupMs*time.Millisecond + time.Minute
 )
 
-// check returns an error if the installation cannot be backed up or restored, and otherwise the shards that have its
-// queues: 0 alone if there are none.
-func (in *Installation) check(ctx context.Context) (shards []int, err error) {
-	topology, err := in.Catalog.Topology(ctx)
-	switch {
-	case err != nil:
-		return nil, err
-	case topology.Level == 0:
-		return nil, fmt.Errorf("%w: they have just started", metadata.ErrUnavailable)
-	case topology.Level < queue.LogBackupLevel:
-		return nil, errors.New("not all hosts have run this version for ten minutes; chasqui status shows their versions")
-	case len(topology.ShardVersions) == 0:
-		return []int{0}, nil
-	}
-	for i := range topology.ShardVersions {
-		shards = append(shards, i+1)
-	}
-	return shards, nil
+// Taken is a backup that was made.
+type Taken struct {
+	*Manifest
+	// Lacks says what is missing in it, or not as it should be. It is nil if the backup is complete.
+	Lacks error `json:"-"`
 }
 
-// eachQueue calls use with the queues of all accounts, until it returns an error.
-func (in *Installation) eachQueue(ctx context.Context, shards []int, use func(*catalog.Queue) error) error {
-	for _, shard := range shards {
-		var last metadata.QueueKey
-		for more := true; more; {
-			var queues []*catalog.Queue
-			var err error
-			if queues, more, err = in.Catalog.Records(ctx, shard, last); err != nil {
-				return err
-			}
-			for _, q := range queues {
-				if err := use(q); err != nil {
-					return err
-				}
-				last = metadata.QueueKey{Account: q.Account, Name: q.Name}
-			}
-		}
-	}
-	return nil
-}
-
-// Take makes a backup in an unused store. If a host dies that has captured a slot, or a partition goes to another slot
-// at the wrong moment, it begins anew.
-func (in *Installation) Take(ctx context.Context, store Store) (*Manifest, error) {
+// Take makes a backup in an unused store. If a host dies that has captured a slot, it begins anew.
+func (in *Installation) Take(ctx context.Context, store Store) (*Taken, error) {
 	shards, err := in.check(ctx)
 	if err != nil {
 		return nil, err
@@ -102,7 +50,10 @@ func (in *Installation) Take(ctx context.Context, store Store) (*Manifest, error
 			aside: map[queue.PartitionID]bool{}}
 		err := t.run(ctx)
 		if err == nil {
-			return &t.manifest, nil
+			if t.lacks == nil {
+				t.lacks = in.noteMade(ctx, &t.manifest)
+			}
+			return &Taken{&t.manifest, t.lacks}, nil
 		}
 		t.discard(ctx)
 		if attempt == attemptsMax || ctx.Err() != nil || errors.Is(err, errStore) {
@@ -118,12 +69,16 @@ func (in *Installation) Take(ctx context.Context, store Store) (*Manifest, error
 // taking is one attempt at a backup.
 type taking struct {
 	*Installation
+	records
 	store    Store
 	shards   []int
 	id       uint64
+	key      key
 	manifest Manifest
+	lacks    error
 	names    []string // of the files that were begun
-	queues   []*catalog.Queue
+	// parts has the partitions to save by their slots.
+	parts map[uint16][]queue.PartitionID
 
 	mu sync.Mutex // guards the fields below, and manifest.Messages, manifest.Ready and manifest.Logs
 	// arrived has the latest move that has arrived from each partition, and aside those from which messages are on their
@@ -137,6 +92,7 @@ var errStore = errors.New("the backup cannot be stored")
 
 func (t *taking) run(ctx context.Context) error {
 	t.id = t.Host.Random.Uint64()>>1 | 1
+	t.askForKey(ctx)
 	t.manifest = Manifest{Format: format, ID: t.id, Began: t.Host.Clock.Now().UTC()}
 	slots, err := t.capture(ctx)
 	if err != nil {
@@ -144,11 +100,10 @@ func (t *taking) run(ctx context.Context) error {
 	}
 	t.manifest.Captured = t.Host.Clock.Now().UTC()
 	t.manifest.Ready = t.manifest.Captured
-	if err := t.saveCatalog(ctx); err != nil {
-		return err
-	}
-	if err := t.saveSlots(ctx, slots); err != nil {
-		return err
+	for _, step := range []func(context.Context, []uint16) error{t.readCatalog, t.locate, t.saveCatalog, t.saveSlots} {
+		if err := step(ctx, slots); err != nil {
+			return err
+		}
 	}
 	for id := range t.aside {
 		if number := t.arrived[id]; number > 0 {
@@ -161,29 +116,36 @@ func (t *taking) run(ctx context.Context) error {
 	slices.SortFunc(t.manifest.Logs, func(a, b Log) int {
 		return cmp.Or(cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Partition, b.Partition))
 	})
+	if t.manifest.Signature, err = t.key.sign(t.manifest); err != nil {
+		return err
+	}
 	if err := t.manifest.write(ctx, t.store); err != nil {
 		return fmt.Errorf("%w: %w", errStore, err)
 	}
 	return nil
 }
 
-// capture has all slots withhold moves, then captures them, and lets moves go on. Then it reads the queues. A partition
-// must have been in its slot all the time.
-func (t *taking) capture(ctx context.Context) ([]uint16, error) {
-	before := map[int]uint64{} // the versions of the catalog's shards
-	for _, shard := range t.shards {
-		found, err := t.Catalog.Whereabouts(ctx, "", "", uint64(shard)<<queue.ShardBits)
-		if err != nil {
-			return nil, err
+// askForKey gets the key of the backup. If all frontends are away, a backup without it is better than none.
+func (t *taking) askForKey(ctx context.Context) {
+	if err := t.persist(ctx, stepTimeout, func(ctx context.Context) error {
+		keys, err := t.Keys(ctx, t.id)
+		if len(keys) > 0 {
+			t.key = keys[0]
 		}
-		before[shard] = found.AsOf
+		return err
+	}); err != nil {
+		t.lacks = fmt.Errorf("the backup is not signed, so it cannot be restored with --take-over, and addresses and "+
+			"passwords of subscribers are readable in it: %w", err)
 	}
+}
+
+// capture has all slots withhold, then captures them, and lets them go on.
+func (t *taking) capture(ctx context.Context) ([]uint16, error) {
 	slots, err := t.Catalog.Slots(ctx)
 	if err != nil {
 		return nil, err
 	}
-	// With many slots, one after the other would take too long.
-	// those that do not hear it go on soon
+	// A slot that does not hear this goes on after withholdFor.
 	defer t.Host.Tasks.Each("let moves go on", len(slots), func(i int) { _ = t.withhold(ctx, slots[i], 0) })
 	if err := t.each(ctx, "withhold moves", len(slots), func(ctx context.Context, i int) error {
 		return t.withhold(ctx, slots[i], withholdFor)
@@ -197,42 +159,18 @@ func (t *taking) capture(ctx context.Context) ([]uint16, error) {
 	}); err != nil {
 		return nil, err
 	}
-	return slots, t.eachQueue(ctx, t.shards, func(q *catalog.Queue) error {
-		t.queues = append(t.queues, q)
-		return hasMoved(q, before[queue.ShardOf(q.ID)], slots)
-	})
-}
-
-// hasMoved returns an error if messages of a queue may be in none of the slots that were captured, or in two. before is
-// the version of the catalog at which the backup began.
-func hasMoved(q *catalog.Queue, before uint64, captured []uint16) error {
-	if q.Placed > before {
-		return fmt.Errorf("a partition of queue %s has gone to another slot meanwhile", q.Name)
+	now, err := t.Catalog.Slots(ctx)
+	if err == nil && !slices.Equal(now, slots) { // messages may have gone to a new one before the others withheld
+		err = errors.New("the installation has got other slots meanwhile")
 	}
-	for _, slot := range q.Slots {
-		if !slices.Contains(captured, slot) { // other queues may have moved messages there before they were captured
-			return fmt.Errorf("queue %s is in slot %d, which is new", q.Name, slot)
-		}
-	}
-	return nil
-}
-
-// each calls do with 0 to n-1 at the same time. The first error ends the others, and is returned.
-func (in *Installation) each(ctx context.Context, name string, n int, do func(ctx context.Context, i int) error) error {
-	ctx, fail := context.WithCancelCause(ctx)
-	defer fail(nil)
-	in.Host.Tasks.Each(name, n, func(i int) {
-		if err := do(ctx, i); err != nil {
-			fail(err)
-		}
-	})
-	return context.Cause(ctx)
+	return slots, err
 }
 
 func (t *taking) withhold(ctx context.Context, slot uint16, d time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	command := &queue.Command{Kind: queue.KindWithhold, Withhold: &queue.Withhold{Backup: t.id, ForMs: d.Milliseconds()}}
+	command := &queue.Command{Kind: queue.KindWithhold,
+		Withhold: &queue.Withhold{Backup: t.id, ForMs: d.Milliseconds(), All: true}}
 	result, err := t.Slots.Do(ctx, backend.Call{}, slot, command)
 	if err == nil && result.Code != queue.OK {
 		err = fmt.Errorf("slot %d does not withhold moves: %v", slot, result.Code)
@@ -240,178 +178,59 @@ func (t *taking) withhold(ctx context.Context, slot uint16, d time.Duration) err
 	return err
 }
 
-// saveCatalog writes all queues and data keys.
-func (t *taking) saveCatalog(ctx context.Context) error {
-	var keys []*catalog.DataKey
-	for more := true; more; {
-		last := &catalog.DataKey{}
-		if len(keys) > 0 {
-			last = keys[len(keys)-1]
-		}
-		var following []*catalog.DataKey
-		var err error
-		if following, more, err = t.Catalog.AllDataKeys(ctx, last.Account, last.KMS); err != nil {
-			return err
-		}
-		keys = append(keys, following...)
-	}
-	t.manifest.Queues = len(t.queues)
-	file, err := t.write(ctx, "queues", func(w *fileWriter) error {
-		for _, key := range keys {
-			if err := w.add(msgpack.Encode(&catalogRecord{key: key})); err != nil {
-				return err
-			}
-		}
-		for _, q := range t.queues {
-			saved := *q
-			saved.ReceiptKey = [32]byte{} // a restored queue has another one
-			if err := w.add(msgpack.Encode(&catalogRecord{queue: &saved})); err != nil {
-				return err
-			}
-			if deduplicates(q) {
-				t.manifest.Ready = t.manifest.Captured.Add(deduplicated)
-			}
-		}
-		return nil
-	})
-	t.manifest.Catalog = file
-	return err
-}
-
-// deduplicates reports whether a queue remembers deduplication IDs.
-func deduplicates(q *catalog.Queue) bool {
-	return q.FIFO || q.Attributes.Delivery == catalog.DeliverExactlyOnce
-}
-
-// write writes a file. Errors of the store wrap errStore.
-func (t *taking) write(ctx context.Context, name string, content func(*fileWriter) error) (File, error) {
-	name = fmt.Sprintf("%016x-%s", t.id, name)
-	t.mu.Lock()
-	t.names = append(t.names, name)
-	t.mu.Unlock()
-	w, err := create(ctx, t.store, name)
-	if err != nil {
-		return File{}, fmt.Errorf("%w: %w", errStore, err)
-	}
-	if err := content(w); err != nil {
-		return File{}, errors.Join(err, w.close(err))
-	}
-	if err := w.close(nil); err != nil {
-		return File{}, fmt.Errorf("%w: %w", errStore, err)
-	}
-	return w.File, nil
-}
-
-// saveSlots writes the messages of all slots, each to a file.
-func (t *taking) saveSlots(ctx context.Context, slots []uint16) error {
-	t.manifest.Slots = make([]File, len(slots))
-	places := make(chan struct{}, filesAtOnce)
-	return t.each(ctx, "back up a slot", len(slots), func(ctx context.Context, i int) (err error) {
-		if err := t.awaitPlace(ctx, places, slots[i]); err != nil {
-			return err
-		}
-		defer func() { <-places }()
-		t.manifest.Slots[i], err = t.write(ctx, fmt.Sprintf("slot-%d", slots[i]), func(w *fileWriter) error {
-			return t.saveSlot(ctx, w, slots[i])
-		})
-		return err
-	})
-}
-
-// awaitPlace waits until a slot can be read. Meanwhile it asks for nothing now and then, because hosts forget captures
-// that nobody reads.
-func (t *taking) awaitPlace(ctx context.Context, places chan struct{}, slot uint16) error {
-	for {
-		timer := t.Host.Clock.NewTimer(backend.CaptureKeep / 4)
-		select {
-		case places <- struct{}{}:
-			timer.Stop()
+// readCatalog reads the records. Each comes after those that name it: messages, then queues, then data keys and
+// identities. So what is named is there, unless it was deleted.
+func (t *taking) readCatalog(ctx context.Context, _ []uint16) error {
+	if err := t.eachQueue(ctx, t.shards, func(q *catalog.Queue) error {
+		if q.Restoring {
+			t.manifest.LeftOut = append(t.manifest.LeftOut, shown(q))
 			return nil
-		case <-ctx.Done():
-			timer.Stop()
-			return context.Cause(ctx)
-		case <-timer.C():
 		}
-		for _, partition := range []uint16{0, queue.Leaderless} {
-			if _, err := t.readCapture(ctx, slot, queue.PartitionID{Partition: partition}, queue.SavedFrom{}); err != nil {
-				return err
-			}
-		}
+		t.queues = append(t.queues, q)
+		t.Count("queues read", int64(len(t.queues)), 0)
+		return nil
+	}); err != nil {
+		return err
 	}
+	if left := t.manifest.LeftOut; len(left) > 0 {
+		t.lacks = errors.Join(t.lacks, fmt.Errorf("%d queues are not in the backup, because their restoration has not "+
+			"ended, for example %s", len(left), left[0]))
+	}
+	t.index()
+	t.queues = slices.DeleteFunc(t.queues, t.isOrphan)
+	t.index()
+	if err := t.readKeys(ctx); err != nil {
+		return err
+	}
+	return t.readIdentities(ctx)
 }
 
-func (t *taking) saveSlot(ctx context.Context, w *fileWriter, slot uint16) error {
-	for _, q := range t.queues {
-		for partition, in := range q.Slots {
-			if in != slot {
-				continue
-			}
-			id := partitions.IDOf(q, partition)
-			if q.IsLog() {
-				if err := t.saveLog(ctx, slot, id); err != nil {
-					return err
-				}
-			}
-			if err := t.savePartition(ctx, w, slot, id, func(*queue.Saved) {}); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-// silenceMax is how long a backup waits for the host that has captured a slot. It may be cut off for a while. If it is
-// lost, the backup begins anew.
-const silenceMax = time.Minute
-
-// savePartition writes the messages of a partition. It calls look with each part before.
-func (t *taking) savePartition(ctx context.Context, w *fileWriter, slot uint16, id queue.PartitionID,
-	look func(*queue.Saved)) error {
-	for next := (&queue.SavedFrom{}); next != nil; {
-		part, err := t.readCapture(ctx, slot, id, *next)
-		if err != nil {
+func (t *taking) readKeys(ctx context.Context) error {
+	for last := (&catalog.DataKey{}); ; last = t.keys[len(t.keys)-1] {
+		following, more, err := t.Catalog.AllDataKeys(ctx, last.Account, last.KMS)
+		if t.keys = append(t.keys, following...); err != nil || !more {
 			return err
 		}
-		look(part)
-		t.note(part)
-		for i := range part.Messages {
-			record := msgpack.NewWriter()
-			part.Messages[i].EncodeTo(record)
-			if err := w.add(record.Finish()); err != nil {
-				return fmt.Errorf("%w: %w", errStore, err)
+	}
+}
+
+// readIdentities follows the changes to their end, so it gets the identities of one moment.
+func (t *taking) readIdentities(ctx context.Context) error {
+	all := map[catalog.IdentityID]*catalog.Identity{}
+	for after, more := uint64(0), true; more; {
+		var changed []*catalog.Identity
+		var err error
+		if changed, more, err = t.Catalog.IdentityChanges(ctx, after); err != nil {
+			return err
+		}
+		for _, i := range changed {
+			if after, all[i.IdentityID] = i.Version, i; i.DeletedMs != 0 {
+				delete(all, i.IdentityID)
 			}
 		}
-		next = part.Next
 	}
+	t.identities = slices.SortedFunc(maps.Values(all), func(a, b *catalog.Identity) int { return a.Compare(b.IdentityID) })
 	return nil
-}
-
-func (t *taking) readCapture(ctx context.Context, slot uint16, id queue.PartitionID,
-	from queue.SavedFrom) (*queue.Saved, error) {
-	ctx, cancel := context.WithTimeout(ctx, silenceMax)
-	defer cancel()
-	return t.Slots.ReadCapture(ctx, slot, t.id, id, from)
-}
-
-// note takes in what the manifest says of a part.
-func (t *taking) note(part *queue.Saved) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for origin, number := range part.Arrivals {
-		t.arrived[origin] = max(t.arrived[origin], number)
-	}
-	t.manifest.Messages += int64(len(part.Messages))
-	t.Count(t.manifest.Messages, 0)
-	for i := range part.Messages {
-		m := &part.Messages[i]
-		if m.Moved.Number > 0 {
-			t.aside[m.Partition] = true
-		}
-		visible := t.manifest.Captured.Add(time.Duration(m.Moved.DelayMs) * time.Millisecond)
-		if m.Moved.DelayMs <= queue.DelayMsMax && visible.After(t.manifest.Ready) {
-			t.manifest.Ready = visible
-		}
-	}
 }
 
 // discard removes what an attempt has written, also if the operator has interrupted it.

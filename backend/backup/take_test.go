@@ -33,8 +33,8 @@ func TestAnInterruptedBackupIsRemoved(t *testing.T) {
 	disk := memdisk.New()
 	folder := NewFolder(disk, "monday")
 	said := ""
-	attempt := &taking{Installation: &Installation{Say: func(text string) { said += text }}, store: patientStore{folder},
-		names: []string{"a", "never-made", "stays"}}
+	attempt := &taking{Installation: &Installation{Reporter: Reporter{Say: func(text string) { said += text }}},
+		store: patientStore{folder}, names: []string{"a", "never-made", "stays"}}
 	for _, name := range []string{"a", "stays", manifestName} {
 		file, err := folder.Create(t.Context(), name)
 		require.NoError(t, err)
@@ -94,26 +94,48 @@ func TestABackupFailsIfSlotsAreAway(t *testing.T) {
 	require.ErrorIs(t, err, context.DeadlineExceeded)
 }
 
-// A cell may get more slots while a backup runs.
-func TestABackupBeginsAnewIfAQueueIsInANewSlot(t *testing.T) {
-	q := &catalog.Queue{Name: "orders", Slots: []uint16{0, 2}, Placed: 5}
-	require.NoError(t, hasMoved(q, 5, []uint16{0, 1, 2}))
-	require.ErrorContains(t, hasMoved(q, 5, []uint16{0, 1}), "in slot 2, which is new")
-	require.ErrorContains(t, hasMoved(q, 4, []uint16{0, 1, 2}), "has gone to another slot")
+// The catalog says nothing about where a partition was when its slot was captured.
+func TestTheNewestCopyOfAPartitionIsSaved(t *testing.T) {
+	const log, group = 1, 2
+	type parts = map[uint16][]queue.PartitionID
+	unit := func(migration uint64, empty bool) []queue.Content {
+		return []queue.Content{
+			{Partition: queue.PartitionID{Queue: log}, Unit: log, Migration: migration, Empty: empty},
+			{Partition: queue.PartitionID{Queue: group}, Unit: log, Migration: migration, Empty: empty},
+		}
+	}
+	both := []queue.PartitionID{{Queue: log}, {Queue: group}}
+	for name, c := range map[string]struct {
+		contents [][]queue.Content
+		want     parts
+	}{
+		"it has left":          {[][]queue.Content{unit(7, false), unit(0, false), nil}, parts{1: both}},
+		"it has stayed":        {[][]queue.Content{unit(0, false), unit(7, false), nil}, parts{0: both}},
+		"it is on its way":     {[][]queue.Content{nil, nil, unit(7, false)}, parts{2: both}},
+		"it leaves again":      {[][]queue.Content{unit(7, false), unit(9, false), nil}, parts{1: both}},
+		"it was emptied there": {[][]queue.Content{unit(7, false), unit(0, true), nil}, parts{}},
+	} {
+		attempt := &taking{records: records{queues: []*catalog.Queue{
+			{ID: log, Name: "log", Slots: []uint16{0}}, {ID: group, Name: "group", Slots: []uint16{0}},
+		}}}
+		attempt.index()
+		attempt.choose([]uint16{0, 1, 2}, c.contents)
+		require.Equal(t, c.want, attempt.parts, name)
+	}
 }
 
 // A restoration waits for no delay. What is left of each delay goes on in the queue.
 func TestDelaysGoOn(t *testing.T) {
 	host := nodetest.RealHost(t)
 	now := host.Clock.Now()
-	r := &restoring{Installation: &Installation{Host: host}, done: Restored{Manifest: &Manifest{
-		Captured: now.Add(-time.Minute), Ready: now.Add(14 * time.Minute), // as it is with a delay of 15 minutes
-	}}}
 	ordinary := &catalog.Queue{Name: "orders"}
-	require.NoError(t, r.wait(t.Context(), []*catalog.Queue{ordinary}))
+	r := &restoring{Installation: &Installation{Host: host}, backup: &Backup{Manifest: &Manifest{
+		Captured: now.Add(-time.Minute), Ready: now.Add(14 * time.Minute), // as it is with a delay of 15 minutes
+	}, records: records{queues: []*catalog.Queue{ordinary}}}}
+	require.NoError(t, r.wait(t.Context()))
 	l := lane{restoring: r}
 	for _, delayMs := range []int64{15 * 60_000, 1000, 0} {
-		require.NoError(t, l.move(t.Context(), ordinary, queue.Moved{Send: queue.Send{DelayMs: delayMs}}))
+		require.NoError(t, l.move(t.Context(), l.origin, ordinary, queue.Moved{Send: queue.Send{DelayMs: delayMs}}))
 	}
 	require.InDelta(t, 14*60_000, l.waiting[0].Moved.DelayMs, 10_000)
 	require.Zero(t, l.waiting[1].Moved.DelayMs)

@@ -73,6 +73,10 @@ var (
 	ErrOverloaded = errors.New("slot is overloaded")
 	// ErrOverLimit means that a receive found too many messages in flight.
 	ErrOverLimit = errors.New("too many messages are in flight")
+	// ErrRestoring means that the queue comes from a backup, and lacks messages yet. It is a backend.ErrUnavailable.
+	ErrRestoring = fmt.Errorf("%w: the queue is being restored from a backup", backend.ErrUnavailable)
+	// ErrInvalid means that a partition refuses a command as invalid.
+	ErrInvalid = errors.New("partition refuses the command as invalid")
 	// ErrTooManySchedules means that a queue has as many schedules as it can.
 	ErrTooManySchedules = errors.New("the queue has too many schedules")
 )
@@ -112,6 +116,8 @@ type Client struct {
 	// Locked, if it is not nil, is called when a receive has passed over messages that receive.Keys cannot open, also if
 	// it brings others. It must not block, and must be set before the first call.
 	Locked func(record *catalog.Queue, dataKeys []uint64)
+	// Restores lets the Client use queues that are being restored. It must be set before the first call.
+	Restores bool
 	// sends and receives count requests, to spread them over the partitions of a queue. There are two counters
 	// because a program that sends after each receive would otherwise always reach the same partition.
 	sends, receives *atomic.Uint64
@@ -200,13 +206,14 @@ func unchanged(command *queue.Command, record, newer *catalog.Queue) error {
 	return nil
 }
 
-// errInvalid means that a partition refuses a command as invalid.
-var errInvalid = errors.New("partition refuses the command as invalid")
-
 // attempt sends a command to the slot in which a partition is, as the queue's record says.
 func (c *Client) attempt(
 	ctx context.Context, record *catalog.Queue, partition int, template *queue.Command,
 ) (*queue.Result, error) {
+	if record.Restoring && !c.Restores && template.Kind != queue.KindDrop {
+		c.records.Invalidate(record.Account, record.Name, record.Version+1) // the next request may find it open
+		return nil, ErrRestoring
+	}
 	command := *template
 	command.Partition = IDOf(record, partition)
 	command.SettingsVersion = record.Version
@@ -225,7 +232,7 @@ func (c *Client) attempt(
 	case queue.Overloaded:
 		return nil, ErrOverloaded
 	case queue.BadCommand:
-		return nil, fmt.Errorf("%v on partition %v: %w", command.Kind, command.Partition, errInvalid)
+		return nil, fmt.Errorf("%v on partition %v: %w", command.Kind, command.Partition, ErrInvalid)
 	}
 	return result, nil
 }

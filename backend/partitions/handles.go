@@ -3,8 +3,10 @@ package partitions
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"sync/atomic"
 
+	"chasqui/backend"
 	"chasqui/backend/queue"
 	"chasqui/metadata/catalog"
 )
@@ -66,6 +68,9 @@ func (c *Client) onMessages(ctx context.Context, record *catalog.Queue, n int, p
 		result, err := c.reach(ctx, record, partition, &command)
 		if err != nil {
 			return err
+		}
+		if result.Code == queue.Withheld {
+			return fmt.Errorf("%w: %w", backend.ErrUnavailable, backend.ErrWithheld)
 		}
 		if c.caller.HeldMs != nil {
 			atomic.AddInt64(c.caller.HeldMs, result.HeldMs)

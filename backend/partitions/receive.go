@@ -155,7 +155,7 @@ func (c *Client) repeat(
 	for partition := range record.Slots {
 		result, err := c.leavingTime(ctx, true).receiveFrom(ctx, record, partition, command, true)
 		switch {
-		case didNothing(ctx, err), errors.Is(err, errInvalid):
+		case didNothing(ctx, err), errors.Is(err, ErrInvalid):
 			// In the second case the slot has an earlier level, and cannot tell.
 		case err != nil:
 			return 0, nil, err

@@ -26,7 +26,7 @@ func SettingsOf(record *catalog.Queue) *queue.Settings {
 		Flow:          flowOf(&record.Attributes),
 	}
 	switch {
-	case record.Attributes.SourceUrl != "":
+	case record.Attributes.SourceUrl != "", record.Parked.SourceUrl != "":
 		settings.DelayMs = queue.BehindMs
 	case record.FIFO:
 		settings.DelayMs = DelayMs(record)

@@ -52,7 +52,7 @@ func (c *Capture) Runs() Runs { return c.snapshot.Runs() }
 // Saved is a part of a partition as a backup gets it.
 type Saved struct {
 	// Messages are in the order in which consumers get those of a message group. If one is set aside, Moved.Number is that
-	// of its move to Target. DelayMs is how long it is still delayed.
+	// of its move to Target. DelayMs is how long it is still delayed, or BehindMs if it waits for a FIFO source.
 	Messages []PendingMove
 	// Next is where the next part begins, nil if there is none.
 	Next *SavedFrom
@@ -106,9 +106,14 @@ func (c *Capture) Read(id PartitionID, from SavedFrom, records func(*Run) ([]byt
 			return false
 		}
 		from.At = int64(m.seq)
-		if !reader.expired(&m, reader.advancedMs) {
-			part.Messages = append(part.Messages, p.save(&m, reader.advancedMs))
+		if reader.expired(&m, reader.advancedMs) {
+			return true
 		}
+		saved := p.save(&m, reader.advancedMs)
+		if p.settings.FIFO && m.later() && c.snapshot.withheld.all {
+			saved.Moved.DelayMs = BehindMs
+		}
+		part.Messages = append(part.Messages, saved)
 		return true
 	})
 	if part.Next == nil && len(p.lines()) > 0 && !behind {
@@ -236,7 +241,7 @@ func (p *partitionState) save(m *message, nowMs int64) PendingMove {
 	if m.content.origin != nil {
 		saved.Moved.SourceARN = m.content.origin.sourceARN
 	}
-	if m.receives == 0 && !(p.settings.FIFO && m.later()) { // what waits for a source does not wait for it in a copy
+	if m.receives == 0 && !(p.settings.FIFO && m.later()) {
 		saved.Moved.DelayMs = max(0, m.visibleAtMs-nowMs)
 	}
 	if at := scheduleOf(p.schedules, m.seq); at >= 0 {

@@ -64,6 +64,8 @@ type Fetch struct {
 	Gone [][16]byte
 	// DelayMs is the queue's delay, which the Freed get. The settings lack it while the queue has a source.
 	DelayMs int64
+	// Known has IDs and copies that the queue remembered when a backup was made; see Content.Fetched.
+	Known [][16]byte
 }
 
 // Fetched is a message of the queue's source.
@@ -80,9 +82,9 @@ type Fetched struct {
 
 func (m *Fetched) hasCopy() bool { return m.Copy != [16]byte{} }
 
-// Fields are messages, deleted, asked, freed, and maybe gone and delay ms.
+// Fields are messages, deleted, asked, freed, and maybe gone, delay ms and known.
 func (f *Fetch) Fields(to *msgpack.Fields) {
-	later := to.Begin(4, len(f.Gone) > 0, f.DelayMs != 0)
+	later := to.Begin(4, len(f.Gone) > 0, f.DelayMs != 0, len(f.Known) > 0)
 	msgpack.Records(to, &f.Messages, BatchMax)
 	ids := func(to *msgpack.Fields, id *[16]byte) { to.Fixed(id[:]) }
 	msgpack.List(to, &f.Deleted, fetchDeletedMax, ids)
@@ -96,6 +98,9 @@ func (f *Fetch) Fields(to *msgpack.Fields) {
 	}
 	if later > 1 {
 		to.Int64(&f.DelayMs)
+	}
+	if later > 2 {
+		msgpack.List(to, &f.Known, fetchDeletedMax, ids)
 	}
 }
 
@@ -112,14 +117,15 @@ func (m *Fetched) Fields(f *msgpack.Fields) {
 
 // level returns the lowest level of a slot that knows all fields.
 func (f *Fetch) level() int {
-	if len(f.Gone) > 0 || f.DelayMs != 0 || slices.ContainsFunc(f.Messages, func(m Fetched) bool { return m.hasCopy() }) {
+	if len(f.Gone)+len(f.Known) > 0 || f.DelayMs != 0 ||
+		slices.ContainsFunc(f.Messages, func(m Fetched) bool { return m.hasCopy() }) {
 		return CopyLevel
 	}
 	return FetchLevel
 }
 
 func (f *Fetch) check() error {
-	if len(f.Messages)+len(f.Deleted)+len(f.Asked)+len(f.Freed)+len(f.Gone) == 0 {
+	if len(f.Messages)+len(f.Deleted)+len(f.Asked)+len(f.Freed)+len(f.Gone)+len(f.Known) == 0 {
 		return errors.New("fetch of nothing")
 	}
 	for i := range f.Messages {
@@ -150,13 +156,16 @@ func (p *partition) fetch(f *Fetch) *Result {
 	for _, id := range f.Gone {
 		known.deleted(id, p.advancedMs)
 	}
-	room := len(f.Messages)
+	room := len(f.Messages) + len(f.Known)
 	for i := range f.Messages {
 		m := &f.Messages[i]
 		room += countOf(m.hasCopy() && m.Copy != m.MessageID)
 	}
 	if !known.makeRoom(room, p.advancedMs) {
 		return &Result{Code: Overloaded}
+	}
+	for _, id := range f.Known {
+		known.remember(fetched{p.advancedMs + undeletedMs, id, known.source - 1})
 	}
 	for i := range f.Freed {
 		p.free(&f.Freed[i], f.DelayMs)
@@ -297,6 +306,18 @@ func (t *fetchedTable) nextMs() (int64, bool) {
 	}
 	first, ok := t.entries.Min()
 	return first.untilMs, ok
+}
+
+// undeleted returns the IDs and copies of the messages that the source may return again.
+func (t *fetchedTable) undeleted(nowMs int64) (ids [][16]byte) {
+	if t.entries == nil {
+		return nil
+	}
+	t.entries.AscendGreaterOrEqual(fetched{untilMs: nowMs + FetchedMs + 1}, func(one fetched) bool {
+		ids = append(ids, one.id)
+		return true
+	})
+	return ids
 }
 
 // capture returns the entries for a snapshot. They do not change any more.

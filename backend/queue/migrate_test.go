@@ -286,7 +286,7 @@ func (w *walk) step() {
 		restored := NewState()
 		restored.Stored = true
 		require.NoError(w, restored.Restore(bytes.NewReader(snapshotOf(w, w.slots[slot]))))
-		restored.Level = migrateLevel
+		restored.Level = w.slots[slot].Level
 		require.Equal(w, w.slots[slot].Digest(), restored.Digest())
 		w.slots[slot] = restored
 	default:

@@ -2,14 +2,6 @@ package queue
 
 import "slices"
 
-// withholds reports whether a command has to wait until a backup has captured the slot.
-func (m *State) withholds(c *Command) bool {
-	return m.Withholds() && (c.Kind == KindTransfer || c.Kind == KindSettle)
-}
-
-// Withholds reports whether moves rest.
-func (m *State) Withholds() bool { return m.withheld.backup != 0 }
-
 // refuses returns why the partition does not execute a command from a client that knows other settings, or OK.
 func (p *partition) refuses(c *Command) Code {
 	switch {

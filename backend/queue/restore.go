@@ -195,8 +195,8 @@ func (l *restoring) record(data []byte) error {
 			r.Fail("far runs without a partition")
 		}
 	case recordWithheld:
-		expect(2)
-		l.machine.withheld = withheld{backup: r.Uint64(), untilMs: r.Int64()}
+		expect(2, 3)
+		l.machine.withheld = withheld{backup: r.Uint64(), untilMs: r.Int64(), all: values > 3 && r.Bool()}
 	default:
 		r.Fail("unknown kind %d", kind)
 	}

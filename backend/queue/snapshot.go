@@ -49,7 +49,7 @@ import (
 //	  lapsed    messages that expired unread, when the latest did; only if there are any, from level 8 on
 //	  schedule  seq of its message, rule, the time of the latest copy if the next one is not known, else 0
 //	  reading   offset in the log, skip ms, missed, version of the latest seek; only if the partition reads a log
-//	withheld    backup, until ms; none if no moves rest
+//	withheld    backup, until ms, maybe all; none if no moves rest
 //	floor       version of the catalog; if that has shards, followed by the number of the shard; none if the version is 0
 //	migrant     queue, partition, migration, state, since ms; its partitions are above if it has any
 //	  part      a part of what arrives

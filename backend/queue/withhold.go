@@ -1,20 +1,37 @@
 package queue
 
-import "chasqui/node/msgpack"
+import (
+	"crypto/sha256"
+	"strings"
 
-// A backup captures the slots at different moments. If messages moved between queues meanwhile (redrive.go), one could
-// be in two captures, or in none. So before the first capture, all slots withhold moves:
+	"chasqui/node/msgpack"
+)
+
+// A backup captures the slots at different moments, while messages travel between them. Every such journey has two
+// steps: the destination stores the message, and then the origin removes it. If both steps came after the capture of
+// the destination and before that of the origin, the message would be in no capture. So one rule holds from before the
+// first capture until after the last: no origin removes what it has handed on.
 //
 //	slot 1    withholds ------- captured ------------- goes on
 //	slot 2         withholds -------------- captured - goes on
-//	                           ^ here no message is transferred, and no move settled
 //
-// What was transferred before is in the capture of its target, and the move is still in that of its origin, or settled
-// in both. The slot refuses to be captured after its time is over, or if another backup has taken the place of this
-// one.
+// A message can then be in two captures, and the backup keeps one of them:
+//
+//	journey                             what waits              what shows that both are one message
+//	to or from a dead-letter queue      transfer and settle     the number of its move (redrive.go)
+//	from a subscription to its queue    delete                  the beginning of its id (HandedID)
+//	with a partition that migrates      freeze and leave        the id of the partition (Content)
+//	from a source                       nothing                 the ids that the queue remembers (fetch.go)
+//
+// A source is in no backup, and returns a message until it is deleted there.
+//
+// The slot refuses to be captured after its time is over, or if another backup has taken the place of this one.
 
 // WithholdLevel is the level from which on slots withhold moves.
 const WithholdLevel = 5
+
+// WithholdAllLevel is the level from which on slots can withhold the other journeys too.
+const WithholdAllLevel = 9
 
 // WithholdMsMax bounds how long a slot withholds moves if nobody ends that.
 const WithholdMsMax = 60 * 1000
@@ -25,37 +42,74 @@ type Withhold struct {
 	Backup uint64
 	// ForMs is for how long moves rest, at most WithholdMsMax. 0 ends it, if they rest for this backup.
 	ForMs int64
+	// All says that subscriptions and migrations wait too. Programs from before WithholdAllLevel do not set it.
+	All bool
 }
 
 // withheld says for which backup moves rest, and until when. It is zero if none rest.
 type withheld struct {
 	backup  uint64
 	untilMs int64
+	all     bool
 }
 
 func (m *State) withhold(c *Withhold) *Result {
 	switch {
 	case c.ForMs > 0:
-		m.withheld = withheld{c.Backup, m.nowMs + c.ForMs}
+		m.withheld = withheld{c.Backup, m.nowMs + c.ForMs, c.All}
 	case m.withheld.backup == c.Backup:
 		m.withheld = withheld{}
 	}
 	return &Result{}
 }
 
+// Withholds reports whether moves rest.
+func (m *State) Withholds() bool { return m.withheld.backup != 0 }
+
+// withholds reports whether a command has to wait until a backup has captured the slots.
+func (m *State) withholds(c *Command) bool {
+	if !m.Withholds() {
+		return false
+	}
+	switch c.Kind {
+	case KindDelete:
+		p := m.partitions[c.Partition]
+		return m.withheld.all && p != nil && strings.HasPrefix(p.settings.Name, topicSign)
+	case KindMigrate:
+		return m.withheld.all && (c.Migrate.Step == Freeze || c.Migrate.Step == Leave)
+	case KindBring: // a partition that comes back takes the place of the copy that it has left here
+		away := m.migrants[c.Partition]
+		return m.withheld.all && away != nil && away.migration < c.Bring.Migration
+	}
+	return c.Kind == KindTransfer || c.Kind == KindSettle
+}
+
+// Handed is the beginning of a message's id. The rest is random.
+type Handed [11]byte
+
+// HandedID returns the beginning of the id that a message of a subscription gets in the subscriber's queue.
+func HandedID(subscription string, message [16]byte) Handed {
+	sum := sha256.Sum256(append(message[:], subscription...))
+	sum[6], sum[8] = sum[6]&0x0f|0x40, sum[8]&0x3f|0x80 // as in all UUIDs of version 4
+	return Handed(sum[:])
+}
+
 func (w *withheld) hash() uint64 {
 	if w.backup == 0 {
 		return 0
 	}
-	return mix(w.backup, uint64(w.untilMs))
+	return mix(w.backup, uint64(w.untilMs)) + uint64(countOf(w.all))
 }
 
 func (w *withheld) write(out *chunkWriter) {
 	if w.backup == 0 {
 		return
 	}
-	out.encode(recordWithheld, 2, func(record *msgpack.Writer) {
+	out.encode(recordWithheld, 2+countOf(w.all), func(record *msgpack.Writer) {
 		record.Uint64(w.backup)
 		record.Int64(w.untilMs)
+		if w.all {
+			record.Bool(true)
+		}
 	})
 }

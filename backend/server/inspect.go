@@ -127,3 +127,16 @@ func (s *Server) readCapture(call *rpc.Call, q *backend.ReadCaptureQuestion) (*b
 	}
 	return &backend.CapturePart{Saved: *part}, nil
 }
+
+func (s *Server) listCapture(_ *rpc.Call, q *backend.ListCaptureQuestion) (*backend.CaptureList, error) {
+	target, err := s.slot(q.Slot)
+	if err != nil {
+		return nil, err
+	}
+	all, ok := target.ListCapture(q.Backup)
+	if !ok { // another host of the slot may have it
+		return nil, &rpc.RemoteError{Code: rpc.CodeNotLeader}
+	}
+	list := backend.CaptureList(all[min(q.Skip, len(all)):min(q.Skip+backend.CaptureListMax, len(all))])
+	return &list, nil
+}

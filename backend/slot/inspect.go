@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"chasqui/backend"
@@ -197,6 +198,8 @@ type capture struct {
 	backup uint64
 	state  *queue.Capture
 	usedAt time.Time
+	// contents is state.Contents. It takes long with many partitions, so it is made without the lock of the slot.
+	contents func() []queue.Content
 }
 
 // Capture captures the slot for a backup, up to date with everything acknowledged before the call. It takes the place
@@ -211,7 +214,8 @@ func (s *Slot) Capture(ctx context.Context, backup uint64) error {
 	if state == nil {
 		return ErrNotCaptured
 	}
-	s.captured = &capture{backup: backup, state: state, usedAt: s.host.Clock.Now()}
+	s.captured = &capture{backup: backup, state: state, usedAt: s.host.Clock.Now(),
+		contents: sync.OnceValue(state.Contents)}
 	return nil
 }
 
@@ -219,14 +223,10 @@ func (s *Slot) Capture(ctx context.Context, backup uint64) error {
 // capture.
 func (s *Slot) ReadCapture(ctx context.Context, backup uint64, id queue.PartitionID,
 	from queue.SavedFrom) (part *queue.Saved, ok bool, err error) {
-	s.mu.Lock()
-	captured := s.captured
-	if captured == nil || captured.backup != backup {
-		s.mu.Unlock()
+	captured := s.useCapture(backup)
+	if captured == nil {
 		return nil, false, nil
 	}
-	captured.usedAt = s.host.Clock.Now()
-	s.mu.Unlock()
 	part, err = captured.state.Read(id, from, func(run *queue.Run) ([]byte, error) {
 		records, err := s.recordsOf(run)
 		if err != nil {
@@ -235,6 +235,26 @@ func (s *Slot) ReadCapture(ctx context.Context, backup uint64, id queue.Partitio
 		return records, err
 	})
 	return part, true, err
+}
+
+// ListCapture returns the partitions that a backup has captured. ok is false if this host does not have the capture.
+func (s *Slot) ListCapture(backup uint64) (contents []queue.Content, ok bool) {
+	captured := s.useCapture(backup)
+	if captured == nil {
+		return nil, false
+	}
+	return captured.contents(), true
+}
+
+// useCapture returns the capture of a backup, or nil, and keeps it for longer.
+func (s *Slot) useCapture(backup uint64) *capture {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.captured == nil || s.captured.backup != backup {
+		return nil
+	}
+	s.captured.usedAt = s.host.Clock.Now()
+	return s.captured
 }
 
 // forgetCapture frees the memory of a capture that nobody reads any more.

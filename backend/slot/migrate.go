@@ -151,11 +151,10 @@ func (s *Slot) export(ctx context.Context, d *departure) (stood time.Duration, e
 	if err := s.checkRest(d); err != nil {
 		return 0, err
 	}
-	from := s.host.Clock.Now()
-	if code, err := s.propose(ctx, d.Partition, queue.Migrate{Step: queue.Freeze, Migration: d.Number}); err != nil ||
-		code != queue.OK {
-		return 0, cmp.Or(err, fmt.Errorf("the partition cannot stop: %v", code))
+	if err := s.freeze(ctx, d); err != nil {
+		return 0, err
 	}
+	from := s.host.Clock.Now()
 	frozen, cancel := context.WithTimeout(ctx, frozenMax)
 	defer cancel()
 	err = s.bringRest(frozen, d, brought)
@@ -176,6 +175,19 @@ func (s *Slot) export(ctx context.Context, d *departure) (stood time.Duration, e
 		}
 	}
 	return node.Since(s.host.Clock, from), nil
+}
+
+// freeze takes a partition out of service, as soon as no backup captures the slots.
+func (s *Slot) freeze(ctx context.Context, d *departure) error {
+	for {
+		code, err := s.propose(ctx, d.Partition, queue.Migrate{Step: queue.Freeze, Migration: d.Number})
+		if err != nil || code == queue.OK {
+			return err
+		}
+		if code != queue.Withheld || node.Wait(ctx, s.host.Clock, bringPause) != nil {
+			return fmt.Errorf("the partition cannot stop: %v", code)
+		}
+	}
 }
 
 // checkRest returns an error if a partition has too much that can travel only while it stands still.
@@ -342,6 +354,7 @@ func (s *Slot) bring(ctx context.Context, d *departure, b queue.Bring) error {
 		switch {
 		case err == nil && result.Code == queue.OK:
 			return nil
+		case err == nil && result.Code == queue.Withheld && node.Wait(ctx, s.host.Clock, bringPause) == nil:
 		case err == nil:
 			return fmt.Errorf("slot %d does not take the partition: %v", d.To, result.Code)
 		case !errors.Is(err, backend.ErrUnavailable) || node.Wait(ctx, s.host.Clock, bringPause) != nil:

@@ -148,9 +148,9 @@ func TestABackupGoesFromShardsToCellsAndBack(t *testing.T) {
 	require.NoError(t, os.WriteFile(filepath.Join(again.Data, keyringFile), keyring, 0o600))
 	s = start(t, again.Listen, again.run)
 	t.Setenv("CHASQUI_ENDPOINT", "http://"+again.Listen)
-	require.Contains(t, runCommand(t, "restore "+second+" --early --data "+again.Data),
-		"the backup has logs, for example log")
-	require.Contains(t, runCommand(t, "restore "+first+" --early --data "+again.Data), "32 messages are in 4 queues")
+	restored := runCommand(t, "restore "+second+" --early --data "+again.Data)
+	require.Contains(t, restored, "/log: an installation with shards (--shards) has no logs")
+	require.Contains(t, restored, "32 messages are in 4 queues")
 	for _, queue := range queues {
 		require.Equal(t, 8+1, lines(queue), queue)
 	}

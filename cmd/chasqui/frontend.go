@@ -115,6 +115,7 @@ func (c *frontendCommand) start(g *cli.Global, p *role, keyring *seal.Keyring) (
 		return "", fmt.Errorf("metadata cache: %w", err)
 	}
 	p.atStop(cache.Close)
+	seal.ServeBackups(p.server, keyring)
 	var known *identities.Set
 	var limits *rates.Rates // nil if the frontend knows no accounts
 	if keyring != nil {

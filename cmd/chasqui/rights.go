@@ -41,6 +41,7 @@ var methods = map[rpc.Method]struct{ name, role string }{
 	metadata.MethodIdentityChanges: {"metadata_identity_changes", metadataHost},
 	metadata.MethodEvents:          {"metadata_events", metadataHost},
 	metadata.MethodDataKeys:        {"metadata_data_keys", metadataHost},
+	metadata.MethodBackups:         {"metadata_backups", metadataHost},
 	metadata.MethodKnownKeys:       {"metadata_known_keys", metadataHost},
 	metadata.MethodListHosts:       {"metadata_list_hosts", metadataHost},
 	metadata.MethodGiveUp:          {"metadata_give_up", metadataHost},
@@ -72,6 +73,7 @@ var methods = map[rpc.Method]struct{ name, role string }{
 	backend.MethodRefresh:     {"backend_refresh", backendHost},
 	backend.MethodCapture:     {"backend_capture", backendHost},
 	backend.MethodReadCapture: {"backend_read_capture", backendHost},
+	backend.MethodListCapture: {"backend_list_capture", backendHost},
 	backend.MethodLost:        {"backend_lost", backendHost},
 	backend.MethodGiveUp:      {"backend_give_up", backendHost},
 
@@ -87,6 +89,7 @@ var methods = map[rpc.Method]struct{ name, role string }{
 	seal.Method:         {"keyring_renew", frontendHost},
 	seal.MethodHolds:    {"keyring_holds", frontendHost},
 	seal.MethodRewrap:   {"keyring_rewrap", frontendHost},
+	seal.MethodBackup:   {"keyring_backup", frontendHost},
 	seal.MethodShare:    {"keyring_share", frontendHost},
 	peek.Method:         {"frontend_peek", frontendHost},
 }
@@ -142,6 +145,7 @@ var callers = map[rpc.Method][]string{
 	metadata.MethodListDeleted:     {frontendHost, operator},
 	metadata.MethodListPushed:      {frontendHost},
 	metadata.MethodRecords:         {operator},
+	metadata.MethodBackups:         {operator},
 	metadata.MethodSubscriptions:   {frontendHost, operator},
 	metadata.MethodIdentityChanges: {frontendHost, operator},
 	metadata.MethodEvents:          {frontendHost, operator}, // for the web console
@@ -175,6 +179,7 @@ var callers = map[rpc.Method][]string{
 	backend.MethodRefresh:     {metadataHost},
 	backend.MethodCapture:     {operator}, // for backups
 	backend.MethodReadCapture: {operator},
+	backend.MethodListCapture: {operator},
 	backend.MethodLost:        {frontendHost, operator}, // frontends open what can still be read
 	backend.MethodGiveUp:      {operator},
 
@@ -192,6 +197,7 @@ var callers = map[rpc.Method][]string{
 	seal.Method:         {operator},
 	seal.MethodHolds:    {operator},
 	seal.MethodRewrap:   {operator},
+	seal.MethodBackup:   {operator},
 	seal.MethodShare:    {everyRole},
 }
 

@@ -16,5 +16,6 @@
 //	kms.go       key management services, and what is done after one of their keys was rotated. transit.go speaks to
 //	             HashiCorp Vault and OpenBao
 //	session.go   temporary keys of roles, which nothing stores
+//	backup.go    keys that sign a backup
 //	secret.go    secrets of access keys and queues. Commands that create access keys have no keyring and ask a frontend
 package seal

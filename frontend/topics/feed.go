@@ -66,6 +66,7 @@ func (m *published) stored(fifo, perGroup bool) *protocol.OutgoingMessage {
 		}
 	} else {
 		add(keptID, m.id) // a log gives messages their ids
+		kept.IDPrefix = m.storedID[:]
 	}
 	return kept
 }
@@ -98,7 +99,7 @@ func (one *subscription) restored(received *protocol.ReceivedMessage) (m *publis
 	if m.Message, err = m.content.Check(sns.Limits{BytesMax: queueBytesMax}); err != nil {
 		return nil, err
 	}
-	m.Attributes = attributes
+	m.Attributes, m.storedID = attributes, received.MessageID
 	m.GroupID = systemAttribute(received, "MessageGroupId")
 	m.DeduplicationID = systemAttribute(received, "MessageDeduplicationId")
 	m.sequence = systemAttribute(received, "SequenceNumber")
@@ -224,7 +225,8 @@ func (s *Service) give(
 func (s *Service) wrapped(
 	ctx context.Context, one *subscription, to queue.Target, m *published,
 ) (protocol.OutgoingMessage, error) {
-	entry := protocol.OutgoingMessage{DeduplicationID: protocol.Some(m.id)}
+	handed := queue.HandedID(one.record.Name, m.storedID)
+	entry := protocol.OutgoingMessage{DeduplicationID: protocol.Some(m.id), IDPrefix: handed[:]}
 	fifo := strings.HasSuffix(to.Name, fifoSuffix)
 	if m.GroupID != "" && m.sequence == "" { // a standard queue gets no group from a FIFO topic
 		entry.GroupID = protocol.Some(m.GroupID)

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/sns"
@@ -19,6 +20,8 @@ type published struct {
 	*sns.Message
 	// id is the message's id, at the time when it was published, and sequence its number, if the topic is FIFO.
 	id, at, sequence string
+	// storedID is the id that it has, or would have, in the queue of a subscription.
+	storedID protocol.MessageID
 	// base is the scheme and host of this service for the links in the message, and trace the publisher's place in a
 	// trace.
 	base, trace string
@@ -116,8 +119,9 @@ func (t *topic) checkEnvelope(m *published) error {
 }
 
 func (s *Service) newPublished(c *Caller, content *sns.Content, message *sns.Message) *published {
+	id := protocol.RandomID(s.host.Random)
 	return &published{
-		content: content, Message: message, id: protocol.RandomID(s.host.Random).String(),
+		content: content, Message: message, id: id.String(), storedID: id,
 		at: sns.FormatTimestamp(s.host.Clock.Now()), base: c.Base, trace: c.Trace,
 	}
 }
@@ -131,6 +135,9 @@ const feedsAtOnce = 64
 //
 // A FIFO topic is a log, which its subscriptions read in the same order.
 func (s *Service) spread(ctx context.Context, c *Caller, t *topic, messages []*published) []error {
+	if t.record.Restoring { // it may lack subscriptions
+		return slices.Repeat([]error{partitions.ErrRestoring}, len(messages))
+	}
 	if t.record.FIFO {
 		return s.enter(ctx, c, t, messages)
 	}

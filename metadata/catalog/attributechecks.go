@@ -20,16 +20,6 @@ func (a *Attributes) PushSeconds() int {
 	return min(pushTimeoutUsual, a.VisibilityTimeout-pushMargin)
 }
 
-// StopPush gives the attributes about push their defaults.
-func (a *Attributes) StopPush() {
-	usual := DefaultAttributes(a.FifoQueue)
-	for i := range attributes {
-		if strings.HasPrefix(attributes[i].Name, "Push") {
-			attributes[i].copy(a, &usual)
-		}
-	}
-}
-
 // check checks the rules that involve several attributes. It returns the name of an attribute that breaks a rule, and
 // the reason, or "" if there is none.
 func (a *Attributes) check() (name, reason string) {

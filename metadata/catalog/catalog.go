@@ -51,6 +51,7 @@ type Catalog struct {
 	dataKeys   *btree.BTreeG[*DataKey] // by account and KMS key
 	hostKeys   hostKeys
 	vips       VIPs
+	backups    Backups
 
 	hosts          *btree.BTreeG[*Host]      // by id
 	processes      *btree.BTreeG[*Process]   // the latest of each registered data folder, by host id

@@ -61,13 +61,18 @@ const (
 	// removed.
 	KindRegisterCell Kind = 28
 	KindChangeCell   Kind = 29
+	// KindNoteBackup notes that a backup was made, or how far its restoration is. KindBringQueue is KindCreateQueue for a
+	// queue of a backup, and KindOpenQueue is KindSetAttributes that also lets clients use the queue.
+	KindNoteBackup Kind = 30
+	KindBringQueue Kind = 31
+	KindOpenQueue  Kind = 32
 )
 
 // Command is one change of the catalog. Only the fields that Kind needs are set. The others are zero.
 type Command struct {
 	RequestID RequestID
 	Kind      Kind
-	// Account and Name name the queue (kinds 1 to 4 and 7).
+	// Account and Name name the queue (kinds 1 to 4, 7, 31 and 32).
 	Account, Name string
 	// Patch has the given attributes. CreateQueue applies them to the defaults, and SetAttributes to the present
 	// ones.
@@ -121,6 +126,9 @@ type Command struct {
 	Cell Cell
 	// CellChange is what is decided about a cell (ChangeCell).
 	CellChange CellChange
+	// Note is what NoteBackup notes, and Brought what the queue of BringQueue has besides attributes and tags.
+	Note    BackupNote
+	Brought Brought
 }
 
 const (
@@ -141,6 +149,8 @@ func (c *Command) Level() int {
 		}
 	}
 	switch {
+	case c.Kind >= KindNoteBackup:
+		return max(level, BackupLevel)
 	case level > 0:
 		return level
 	case c.Ring != nil:
@@ -163,7 +173,8 @@ func (c *Command) Level() int {
 // else.
 func (c *Command) Queue() (account, name string, ok bool) {
 	switch c.Kind {
-	case KindCreateQueue, KindSetAttributes, KindDeleteQueue, KindMarkPurged, KindRestoreQueue:
+	case KindCreateQueue, KindSetAttributes, KindDeleteQueue, KindMarkPurged, KindRestoreQueue, KindBringQueue,
+		KindOpenQueue:
 		return c.Account, c.Name, true
 	case KindBeginMigration, KindGrowQueue:
 		return c.Migration.Account, c.Migration.Name, true
@@ -213,7 +224,7 @@ func (c *Command) validateQueue() error {
 		return fmt.Errorf("%d tags to remove, at most %d", len(c.RemoveTags), TagsMax)
 	case c.CooldownMs < 0 || c.CooldownMs > TombstoneKeep.Milliseconds():
 		return fmt.Errorf("cool-down of %d ms, must be 0 to %d", c.CooldownMs, TombstoneKeep.Milliseconds())
-	case c.IfVersion != 0 && c.Kind != KindSetAttributes && c.Kind != KindMarkPurged:
+	case c.IfVersion != 0 && c.Kind != KindSetAttributes && c.Kind != KindMarkPurged && c.Kind != KindOpenQueue:
 		return fmt.Errorf("command kind %d depends on version %d, which only a change of attributes and a purge can",
 			c.Kind, c.IfVersion)
 	}
@@ -306,7 +317,7 @@ func (c *Command) Fields(f *msgpack.Fields) {
 	f.Record(&c.Patch)
 	texts(f, &c.Tags, TagsMax, tagKeyBytesMax, tagValueBytesMax)
 	msgpack.Strings(f, &c.RemoveTags, TagsMax, tagKeyBytesMax)
-	f.When(c.Kind == KindCreateQueue, (*receiptKey)(&c.ReceiptKey))
+	f.When(c.Kind == KindCreateQueue || c.Kind == KindBringQueue, (*receiptKey)(&c.ReceiptKey))
 	f.Int64(&c.CooldownMs)
 	f.When(c.Kind == KindRegisterHost, &c.Host)
 	f.Record(&c.Assignment)

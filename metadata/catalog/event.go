@@ -124,6 +124,8 @@ func (c *Catalog) eventOf(command *Command, before *Identity) *Event {
 		e.describeHostKey(command)
 	case KindSetVIPs:
 		e.describeVIPs(command)
+	case KindNoteBackup:
+		e.describeBackup(&command.Note)
 	case KindSetHostState:
 		e.Account = operatorsAccount
 		e.Name = map[State]string{Serving: "UndrainHost", Drained: "DrainHost", Leaving: "RemoveHost",
@@ -151,8 +153,10 @@ func (c *Catalog) eventOf(command *Command, before *Identity) *Event {
 
 func (e *Event) describeQueue(command *Command) {
 	switch command.Kind {
-	case KindCreateQueue:
+	case KindCreateQueue, KindBringQueue:
 		e.Name = "CreateQueue"
+	case KindOpenQueue:
+		e.Name = "OpenRestoredQueue"
 	case KindSetAttributes:
 		e.Name = "SetQueueAttributes"
 		if e.Actor.Action != "" {

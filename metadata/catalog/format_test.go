@@ -140,6 +140,13 @@ func sampleCommands() []struct {
 		{"grow-cell", catalog.Command{Kind: catalog.KindChangeCell, RequestID: catalog.RequestID{21},
 			CellChange: catalog.CellChange{ID: catalog.FirstCell, Slots: 4}}},
 		{"end-migration", catalog.Command{Kind: catalog.KindEndMigration, Migration: catalog.Migration{ID: 300, Done: true}}},
+		{"note-backup", catalog.Command{Kind: catalog.KindNoteBackup, Note: catalog.BackupNote{
+			Step: catalog.IdentitiesRestored, Backup: 7, AgeMs: 1000, From: 1, Filled: []byte{5},
+			Identities: []*catalog.Identity{{IdentityID: catalog.IdentityID{Account: "111122223333"}}}}}},
+		{"bring-queue", catalog.Command{Kind: catalog.KindBringQueue, Account: "111122223333", Name: "brought",
+			ReceiptKey: key, Brought: catalog.Brought{CreatedMs: 1, ModifiedMs: 2, DedupPerGroup: true,
+				Parked: catalog.Addresses{PushUrl: "https://a", SourceUrl: "https://b"}}}},
+		{"open-queue", catalog.Command{Kind: catalog.KindOpenQueue, Account: "111122223333", Name: "brought", IfVersion: 9}},
 	}
 }
 

@@ -101,6 +101,19 @@ var kinds = map[Kind]kind{
 		field: func(f *msgpack.Fields, c *Command) { f.Record(&c.CellChange) },
 		apply: func(s *Catalog, c *Command) *Result { return s.changeCell(&c.CellChange) },
 	},
+	KindNoteBackup: {
+		field:    func(f *msgpack.Fields, c *Command) { f.Record(&c.Note) },
+		validate: func(c *Command) error { return c.Note.validate() },
+		apply:    func(s *Catalog, c *Command) *Result { return s.noteBackup(&c.Note) },
+	},
+	KindBringQueue: {
+		field:    func(f *msgpack.Fields, c *Command) { f.Record(&c.Brought) },
+		validate: (*Command).validateQueue, apply: (*Catalog).createQueue,
+	},
+	KindOpenQueue: {
+		field:    func(f *msgpack.Fields, _ *Command) { f.Nil() },
+		validate: (*Command).validateQueue, apply: (*Catalog).setAttributes,
+	},
 }
 
 func identityField(f *msgpack.Fields, c *Command)  { f.Record(&c.Identity) }

@@ -126,7 +126,7 @@ func (q *Queue) Grows() bool { return q.mayHaveMore() && !q.Attributes.fetchesOn
 // mayHaveMore is Grows below MoveLevel.
 func (q *Queue) mayHaveMore() bool {
 	return q.LogID == 0 && q.HasLeader() && len(q.Attributes.needingOne(false)) == 0 && (!q.FIFO || q.DedupPerGroup) &&
-		len(q.Slots) < PartitionsMax
+		len(q.Slots) < PartitionsMax && !q.Restoring && q.Parked.SourceUrl == ""
 }
 
 // Splits reports whether a new partition of the queue has to be split from another one, because the queue chooses

@@ -59,6 +59,12 @@ type Queue struct {
 	Grown []uint16
 	// AsOf is the version that the catalog had when the record was read for a frontend. Other records have 0.
 	AsOf uint64
+	// BroughtMs is when the queue came from a backup, or 0. Restoring says that it lacks messages yet, so clients cannot
+	// use it.
+	BroughtMs int64
+	Restoring bool
+	// Parked has the addresses that a queue from a backup had, until they are set again; see backup.go.
+	Parked Addresses
 }
 
 // IsLog reports whether the queue is a log.
@@ -70,7 +76,8 @@ func (q *Queue) IsGroup() bool { return q.LogID != 0 && q.LogID != q.ID }
 // Fields implements msgpack.Record.
 func (q *Queue) Fields(f *msgpack.Fields) {
 	placed := q.Placed|q.AsOf != 0 || len(q.Grown) > 0
-	later := f.Begin(13, true, q.LogID != 0, placed, placed, placed)
+	brought := q.BroughtMs != 0 || q.Restoring || q.Parked != Addresses{}
+	later := f.Begin(13, true, q.LogID != 0, placed, placed, placed, brought, brought, brought)
 	f.Uint64(&q.ID)
 	f.String(&q.Account, AccountBytesMax)
 	f.String(&q.Name, NameBytesMax)
@@ -96,6 +103,11 @@ func (q *Queue) Fields(f *msgpack.Fields) {
 		msgpack.List(f, &q.Grown, PartitionsMax, func(f *msgpack.Fields, partition *uint16) {
 			msgpack.Number(f, partition, PartitionsMax-1)
 		})
+	}
+	if later > 5 {
+		f.Int64(&q.BroughtMs)
+		f.Bool(&q.Restoring)
+		f.Record(&q.Parked)
 	}
 }
 

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 )
@@ -45,15 +46,8 @@ func (c *Catalog) createQueue(command *Command) *Result {
 	if name, reason := attributes.check(); name != "" {
 		return &Result{Code: InvalidAttribute, Attribute: name, Detail: reason}
 	}
-	if c.Level >= scopeLevel && fifo && attributes.Partitions > 1 && attributes.DeduplicationScope != ScopeMessageGroup &&
-		attributes.Log == "" {
-		return &Result{Code: InvalidAttribute, Attribute: attributeNamePartition,
-			Detail: "a FIFO queue with several partitions needs DeduplicationScope messageGroup"}
-	}
-	if refusal := c.checkDelay(0, &attributes); refusal != nil {
-		return refusal
-	}
-	if refusal := c.checkSource(&Queue{Account: command.Account}, &attributes); refusal != nil {
+	brought := command.Kind == KindBringQueue
+	if refusal := c.checkNewQueue(command.Account, &attributes); refusal != nil && !brought {
 		return refusal
 	}
 	if c.queues.Len() >= QueuesMax {
@@ -98,6 +92,9 @@ func (c *Catalog) createQueue(command *Command) *Result {
 		DedupPerGroup: attributes.DeduplicationScope == ScopeMessageGroup,
 		ReceiptKey:    command.ReceiptKey,
 	}
+	if brought {
+		command.Brought.applyTo(q)
+	}
 	switch {
 	case log != nil:
 		q.Slots, q.LogID, q.Placed = log.Slots, log.ID, log.Placed
@@ -111,6 +108,16 @@ func (c *Catalog) createQueue(command *Command) *Result {
 	c.count(q, 1)
 	c.touchTopic(q)
 	return &Result{Queue: q}
+}
+
+// checkNewQueue returns the Result that refuses attributes which only queues of earlier versions can have, or nil.
+func (c *Catalog) checkNewQueue(account string, a *Attributes) *Result {
+	if c.Level >= scopeLevel && a.FifoQueue && a.Partitions > 1 && a.DeduplicationScope != ScopeMessageGroup &&
+		a.Log == "" {
+		return &Result{Code: InvalidAttribute, Attribute: attributeNamePartition,
+			Detail: "a FIFO queue with several partitions needs DeduplicationScope messageGroup"}
+	}
+	return cmp.Or(c.checkDelay(0, a), c.checkSource(&Queue{Account: account}, a))
 }
 
 // setAttributes changes the given attributes and tags, and leaves the others as they are.
@@ -135,6 +142,7 @@ func (c *Catalog) setAttributes(command *Command) *Result {
 		return &Result{Code: InvalidAttribute, Attribute: patch.firstFifoOnly(),
 			Detail: "it can be specified only for a FIFO queue"}
 	}
+	q = q.unparked(patch)
 	next := *q
 	next.Attributes = patch.applyTo(q.Attributes)
 	if name, reason := next.Attributes.check(); name != "" {
@@ -155,7 +163,9 @@ func (c *Catalog) setAttributes(command *Command) *Result {
 	if next.Tags = changedTags(next.Tags, command); len(next.Tags) > TagsMax {
 		return &Result{Code: TooManyTags}
 	}
-	if len(patch.Given) > 0 {
+	if command.Kind == KindOpenQueue {
+		next.Restoring = false
+	} else if len(patch.Given) > 0 {
 		next.ModifiedMs = c.nowMs
 	}
 	next.Version = c.nextVersion()

@@ -29,7 +29,8 @@ import (
 //	         of the latest replica that was added, what was decided about hosts, cells if there are several or one has
 //	         grown, queues by account and name, tombstones by when they are forgotten, identities and their deletions
 //	         by version, data keys by account and KMS key, requests by age, events by number, the number up to which
-//	         they were logged, keys of hosts by id, revoked keys by when they were revoked, virtual IPs, migrations
+//	         they were logged, keys of hosts by id, revoked keys by when they were revoked, virtual IPs, migrations,
+//	         backups
 //	end:     [number of frames before it]
 //
 // The checksum covers all bytes before it. The last character of the magic word is the version of the format. Version
@@ -59,6 +60,7 @@ const (
 	frameCell       = 26
 	frameRing       = 27
 	frameAddedSlot  = 28 // has not changed since
+	frameBackups    = 29
 	frameEnd        = 255
 
 	frameHeadBytes   = 5
@@ -157,6 +159,9 @@ func (s *Snapshot) WriteTo(w io.Writer) (int64, error) {
 	}
 	for _, m := range c.Migrations() {
 		f.frame(frameMigration, m)
+	}
+	if c.backups.LatestMs != 0 || c.backups.Restored != 0 {
+		f.frame(frameBackups, &c.backups)
 	}
 	f.frame(frameEnd, (*frameCount)(&f.frames))
 	f.write(binary.LittleEndian.AppendUint32(nil, f.crc.Sum32()))
@@ -323,6 +328,8 @@ func (c *Catalog) readRecord(kind byte, record []byte) error {
 		return readInto(record, new(revokedKey), c.hostKeys.revoke)
 	case frameVIPs:
 		return msgpack.Decode(record, &c.vips)
+	case frameBackups:
+		return msgpack.Decode(record, &c.backups)
 	case frameMigration:
 		return readInto(record, new(Migration), func(m *Migration) { c.migrations[m.QueueID] = m })
 	case frameLogged:

@@ -49,6 +49,7 @@ func (cs *catalogService) leaderHandlers() map[rpc.Method]handler {
 		metadata.MethodRecords:         answers(cs.records),
 		metadata.MethodSubscriptions:   answers(cs.subscriptions),
 		metadata.MethodEvents:          answers(cs.events),
+		metadata.MethodBackups:         cs.backups,
 		metadata.MethodTopology:        cs.server.answerTopology,
 		metadata.MethodIdentityChanges: answers(cs.server.identityChanges),
 		metadata.MethodListHosts:       cs.server.listHosts,

@@ -114,7 +114,8 @@ func (cs *catalogService) change(ctx context.Context, command *catalog.Command) 
 		name, err := cs.server.queueInShards(asked, command.DataKey.Account, true)
 		cancel()
 		command.DataKey.AfterQueues = name != "" || err != nil // a shard that does not answer may have some
-	case catalog.KindSetAttributes, catalog.KindRestoreQueue, catalog.KindSetIdentity, catalog.KindSetVIPs:
+	case catalog.KindSetAttributes, catalog.KindRestoreQueue, catalog.KindSetIdentity, catalog.KindSetVIPs,
+		catalog.KindNoteBackup, catalog.KindBringQueue, catalog.KindOpenQueue:
 		command.CooldownMs = 0
 	case catalog.KindSetHostState, catalog.KindBeginMigration, catalog.KindChangeCell: // the catalog decides
 	case catalog.KindGrowQueue:
@@ -242,6 +243,16 @@ func (cs *catalogService) records(
 		return nil, err
 	}
 	return &answer, nil
+}
+
+// backups is for the root, also if the queues are in shards.
+func (cs *catalogService) backups(ctx context.Context, _ []byte) ([]byte, error) {
+	if err := cs.barrier(ctx); err != nil {
+		return nil, err
+	}
+	var backups catalog.Backups
+	cs.machine.read(func(c *catalog.Catalog) { backups = c.Backups() })
+	return msgpack.Encode(&backups), nil
 }
 
 // subscriptionsAtOnce bounds the subscriptions of one answer. Each can have a large filter policy.

@@ -51,9 +51,11 @@ type Progress struct {
 	host node.Host
 	verb string
 
-	mu   sync.Mutex // guards live and pace
+	mu   sync.Mutex // guards verb and the fields below
 	live *Live
 	pace *Pace
+	// shown is when ShowStep has last drawn its line, and logged when it has last printed one for a log.
+	shown, logged time.Time
 }
 
 // NewProgress returns the progress of work that begins now. verb says what was done with a number of things. The caller
@@ -63,7 +65,8 @@ func NewProgress(g *Global, verb string) (*Progress, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Progress{host: host, verb: verb, live: NewLive(g.Stderr), pace: NewPace(host.Clock.Now())}, nil
+	now := host.Clock.Now()
+	return &Progress{host: host, verb: verb, live: NewLive(g.Stderr), pace: NewPace(now), logged: now}, nil
 }
 
 // Stop gives back what NewProgress has taken.
@@ -80,9 +83,38 @@ func (p *Progress) Clear() error {
 func (p *Progress) Show(done, total int) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	return p.live.ShowOnTerminal(p.line(done, total))
+}
+
+func (p *Progress) line(done, total int) string {
 	of := ""
 	if total > 0 {
 		of = fmt.Sprintf(" of about %d", total)
 	}
-	return p.live.ShowOnTerminal(fmt.Sprintf("%s %d%s%s", p.verb, done, of, p.pace.Text(p.host.Clock.Now(), done, total)))
+	return fmt.Sprintf("%s %d%s%s", p.verb, done, of, p.pace.Text(p.host.Clock.Now(), done, total))
+}
+
+// drawInterval is the least time between two lines of ShowStep on a terminal, and logInterval that elsewhere.
+const (
+	drawInterval = 100 * time.Millisecond
+	logInterval  = 10 * time.Second
+)
+
+// ShowStep is Show for work that has several steps, and often runs without a terminal. It may be called very often.
+func (p *Progress) ShowStep(step string, done, total int) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now := p.host.Clock.Now()
+	if step != p.verb {
+		p.verb, p.pace = step, NewPace(now)
+	}
+	if now.Sub(p.shown) < drawInterval {
+		return nil
+	}
+	line := p.line(done, total)
+	if p.shown = now; now.Sub(p.logged) < logInterval {
+		return p.live.ShowOnTerminal(line)
+	}
+	p.logged = now
+	return p.live.Show(line)
 }

@@ -1,0 +1,146 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"chasqui/backend"
+	"chasqui/backend/partitions"
+	"chasqui/metadata"
+	"chasqui/metadata/catalog"
+	"chasqui/node"
+)
+
+// Reporter tells the operator what goes on. Its functions may be called concurrently.
+type Reporter struct {
+	// Say prints a sentence.
+	Say func(text string)
+	// Count says how many things a step has done, and of how many if that is not 0. step is such as "messages saved".
+	Count func(step string, done, of int64)
+}
+
+// Installation is what a backup is made of, or restored into.
+type Installation struct {
+	Reporter
+	Host    node.Host
+	Catalog *metadata.Client
+	Slots   *backend.Client
+	// Partitions moves messages into restored queues.
+	Partitions *partitions.Client
+	// Keys returns the keys that the frontends have for a backup, none if they have no keyring.
+	Keys func(ctx context.Context, backup uint64) ([][]byte, error)
+	// Opens returns an error if the frontends cannot open a data key.
+	Opens func(ctx context.Context, key *catalog.DataKey) error
+}
+
+// check returns an error if the installation cannot be backed up or restored, and otherwise the shards that have its
+// queues: 0 alone if there are none.
+func (in *Installation) check(ctx context.Context) (shards []int, err error) {
+	topology, err := in.Catalog.Topology(ctx)
+	switch {
+	case err != nil:
+		return nil, err
+	case topology.Level == 0:
+		return nil, fmt.Errorf("%w: they have just started", metadata.ErrUnavailable)
+	case topology.Level < catalog.BackupLevel:
+		return nil, errors.New("not all hosts have run this version for ten minutes, as chasqui status shows. Until " +
+			"then, use the program of the earlier version")
+	case len(topology.ShardVersions) == 0:
+		return []int{0}, nil
+	}
+	for i := range topology.ShardVersions {
+		shards = append(shards, i+1)
+	}
+	return shards, nil
+}
+
+// eachQueue calls use with the queues of all accounts, until it returns an error.
+func (in *Installation) eachQueue(ctx context.Context, shards []int, use func(*catalog.Queue) error) error {
+	for _, shard := range shards {
+		var last metadata.QueueKey
+		for more := true; more; {
+			var queues []*catalog.Queue
+			var err error
+			if queues, more, err = in.Catalog.Records(ctx, shard, last); err != nil {
+				return err
+			}
+			for _, q := range queues {
+				if err := use(q); err != nil {
+					return err
+				}
+				last = metadata.QueueKey{Account: q.Account, Name: q.Name}
+			}
+		}
+	}
+	return nil
+}
+
+// each calls do with 0 to n-1 at the same time. The first error ends the others, and is returned.
+func (in *Installation) each(ctx context.Context, name string, n int, do func(ctx context.Context, i int) error) error {
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	in.Host.Tasks.Each(name, n, func(i int) {
+		if err := do(ctx, i); err != nil {
+			fail(err)
+		}
+	})
+	return context.Cause(ctx)
+}
+
+// some is each for many, of which it does no more than filesAtOnce at the same time.
+func (in *Installation) some(ctx context.Context, name string, n int, do func(ctx context.Context, i int) error) error {
+	var next atomic.Int64
+	return in.each(ctx, name, min(n, filesAtOnce), func(ctx context.Context, _ int) error {
+		for i := int(next.Add(1) - 1); i < n && ctx.Err() == nil; i = int(next.Add(1) - 1) {
+			if err := do(ctx, i); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+const (
+	// patience is how long a step is tried again that fails because hosts are away.
+	patience = 5 * time.Minute
+	// tryTimeout bounds one try, and tryPause is the time between two.
+	tryTimeout = 10 * time.Second
+	tryPause   = 500 * time.Millisecond
+)
+
+// isRefusal reports whether another try would end with the same error.
+func isRefusal(err error) bool {
+	for _, refusal := range []error{
+		errDeleted, partitions.ErrReplaced, partitions.ErrInvalid, metadata.ErrNoSuchQueue, metadata.ErrQueueExists,
+		metadata.ErrInvalidAttribute, metadata.ErrInvalidRequest, metadata.ErrLimitReached, metadata.ErrConflict,
+	} {
+		if errors.Is(err, refusal) {
+			return true
+		}
+	}
+	return false
+}
+
+// persist calls try until it succeeds, is refused, or a time has passed.
+func (in *Installation) persist(ctx context.Context, most time.Duration, try func(ctx context.Context) error) error {
+	for until := in.Host.Clock.Now().Add(most); ; {
+		limited, cancel := context.WithTimeout(ctx, min(most, tryTimeout))
+		err := try(limited)
+		cancel()
+		if err == nil || isRefusal(err) || in.Host.Clock.Now().After(until) ||
+			node.Wait(ctx, in.Host.Clock, tryPause) != nil {
+			return err
+		}
+	}
+}
+
+// noteMade lets status and metrics know how old the latest backup is.
+func (in *Installation) noteMade(ctx context.Context, m *Manifest) error {
+	return in.persist(ctx, silenceMax, func(ctx context.Context) error {
+		return in.Catalog.NoteBackup(ctx, catalog.BackupNote{Step: catalog.BackupMade, Backup: m.ID,
+			AgeMs: max(0, node.Since(in.Host.Clock, m.Began).Milliseconds())})
+	})
+}

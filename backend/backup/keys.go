@@ -1,0 +1,56 @@
+package backup
+
+import (
+	"crypto/aes"
+	"crypto/cipher"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+)
+
+// key belongs to one backup, and comes from the keyring (frontend/seal, backup.go). It signs the manifest, which has
+// the hashes of all files, and encrypts records with secrets. It is nil if there is no keyring.
+type key []byte
+
+// ErrNotAuthentic means that no key of the keyring has signed the manifest.
+var ErrNotAuthentic = errors.New("the keyring has not signed this backup. Either the backup was changed, or it needs " +
+	"the keyring that was in use when it was made (chasqui keyring import)")
+
+func (k key) derive(purpose string, text []byte) []byte {
+	mac := hmac.New(sha256.New, k)
+	mac.Write([]byte(purpose + "\n"))
+	mac.Write(text)
+	return mac.Sum(nil)
+}
+
+// sign returns the signature of a manifest.
+func (k key) sign(m Manifest) (string, error) {
+	if k == nil {
+		return "", nil
+	}
+	m.Signature = ""
+	text, err := json.Marshal(m)
+	return hex.EncodeToString(k.derive("manifest", text)), err
+}
+
+// signer returns the key that has signed a manifest.
+func signer(keys [][]byte, m *Manifest) (key, error) {
+	for _, k := range keys {
+		signature, err := key(k).sign(*m)
+		if err != nil || hmac.Equal([]byte(signature), []byte(m.Signature)) {
+			return k, err
+		}
+	}
+	return nil, ErrNotAuthentic
+}
+
+// cipher returns AES-GCM. The nonce of a record is the id of its queue, which a backup has once.
+func (k key) cipher() (cipher.AEAD, error) {
+	block, err := aes.NewCipher(k.derive("records", nil))
+	if err != nil {
+		return nil, err
+	}
+	return cipher.NewGCM(block)
+}

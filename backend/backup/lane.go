@@ -1,0 +1,216 @@
+package backup
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"chasqui/backend/queue"
+	"chasqui/metadata/catalog"
+)
+
+// restoreSlots moves the messages of all files into their queues.
+func (r *restoring) restoreSlots(ctx context.Context) error {
+	files, leaderless := r.backup.Slots, r.leaderlessOrigin()
+	return r.some(ctx, "restore a slot", len(files), func(ctx context.Context, i int) error {
+		if r.backup.damaged[files[i].Name] != nil {
+			return nil
+		}
+		l := &lane{restoring: r, origin: queue.BackupOrigin(r.backup.ID, uint16(i)), inSlot: map[uint16]uint64{},
+			leaderless: queue.BackupOrigin(leaderless, uint16(i)), undelivered: queue.BackupOrigin(r.backup.ID^1, uint16(i))}
+		if err := files[i].each(ctx, r.backup.store, func(record []byte) error { return l.add(ctx, record) }); err != nil {
+			return err
+		}
+		return l.flush(ctx)
+	})
+}
+
+// leaderlessOrigin returns the origin of messages for queues without a leader. Their numbers leave none out, so a run
+// that fills other such queues than the run before needs another origin.
+func (r *restoring) leaderlessOrigin() uint64 {
+	origin := r.backup.ID
+	for _, q := range r.backup.queues {
+		if !q.HasLeader() && (r.filled[q.ID] || r.usable(q) == nil) {
+			origin = origin*1099511628211 + q.ID
+		}
+	}
+	return origin
+}
+
+// restoreFetched tells queues which messages their sources may return again.
+func (r *restoring) restoreFetched(ctx context.Context) error {
+	for _, c := range r.backup.fetched {
+		q := r.backup.byID[c.Partition.Queue]
+		if present := r.usable(q); present != nil && !r.filled[q.ID] {
+			if err := r.fail(q, r.persist(ctx, patience, func(ctx context.Context) error {
+				_, err := r.Partitions.Fetch(ctx, present, &queue.Fetch{Known: c.Fetched})
+				return err
+			})); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// once reports whether a queue delivers at most once, or is the subscription of such a queue.
+func (r *restoring) once(q *catalog.Queue) bool {
+	if subscriber := r.backup.subscriber(q); subscriber != nil {
+		q = subscriber
+	}
+	return q.Attributes.Delivery == catalog.DeliverAtMostOnce
+}
+
+// empties reports whether the messages of a queue are left out, because consumers may have got them since the backup.
+func (r *restoring) empties(q *catalog.Queue) bool { return r.once(q) && !r.choices.AtMostOnce }
+
+// lane moves the messages of one file, in their order.
+type lane struct {
+	*restoring
+	// A partition stores no message of an origin behind one with a higher number. So messages that may come in different
+	// runs have different origins: undelivered is for those that a queue which delivers at most once always gets.
+	origin, undelivered, leaderless queue.PartitionID
+
+	number  uint64              // of the latest message
+	inSlot  map[uint16]uint64   // how many messages have gone to queues without a leader, by the slots of these
+	waiting []queue.PendingMove // at most queue.BatchMax, all for one queue and of one origin
+}
+
+// add takes a message of the file of a slot.
+func (l *lane) add(ctx context.Context, record []byte) error {
+	saved, err := l.next(record)
+	if saved == nil {
+		return err
+	}
+	from := l.backup.byID[saved.Partition.Queue]
+	to := l.targetOf(from, saved)
+	if to == nil {
+		return nil
+	}
+	moved, origin := saved.Moved, l.origin
+	due := l.dueOf(&moved)
+	switch {
+	case !l.once(to):
+	case moved.Schedule != "":
+		if origin = l.undelivered; !due.After(l.Host.Clock.Now()) { // the lost installation may have served this time
+			moved.DelayMs = queue.LongDelayMsMax
+		}
+	case moved.DelayMs > 0 && due.UnixMilli() > l.before.RestoredMs && !waitsForSource(to, &moved):
+		origin = l.undelivered
+	case !l.choices.AtMostOnce:
+		return nil
+	}
+	l.counted.Add(1)
+	if l.filled[to.ID] && l.filled[from.ID] && (!l.once(to) || origin == l.undelivered) {
+		return nil
+	}
+	if moved.SourceARN != "" || !to.HasLeader() { // its retention counts from this time
+		moved.SentMs = l.Host.Clock.Now().UnixMilli()
+	}
+	return l.move(ctx, origin, to, moved)
+}
+
+// next returns the message of a record. It returns nil for a copy of one that its subscription still has: the
+// subscription gives it to the queue again, in the order of its group.
+func (l *lane) next(record []byte) (*queue.PendingMove, error) {
+	saved, err := readMessage(record)
+	if err != nil {
+		return nil, err
+	}
+	l.number++
+	l.Count("messages restored", l.passed.Add(1), l.backup.Messages)
+	if from := l.backup.handed[queue.Handed(saved.Moved.MessageID[:])]; from != nil && !l.empties(from) &&
+		!l.backup.isOrphan(from) {
+		return nil, nil
+	}
+	return saved, nil
+}
+
+// targetOf returns the queue, as the backup has it, that gets a message in this run, or nil if none does. What was on
+// its way to another queue goes there, unless it had arrived.
+func (l *lane) targetOf(from *catalog.Queue, saved *queue.PendingMove) *catalog.Queue {
+	to := from
+	if saved.Moved.Number > 0 {
+		if saved.Moved.Number <= l.arrived[saved.Partition] {
+			return nil
+		}
+		if target := l.backup.byName[saved.Target]; target != nil && target.HasLeader() &&
+			(!target.FIFO || saved.Moved.Group != "") {
+			to = target
+		}
+	}
+	if l.usable(to) == nil {
+		return nil
+	}
+	return to
+}
+
+// dueOf returns when the delay of a message ends.
+func (l *lane) dueOf(moved *queue.Moved) time.Time {
+	return l.backup.Captured.Add(time.Duration(moved.DelayMs) * time.Millisecond)
+}
+
+func waitsForSource(to *catalog.Queue, moved *queue.Moved) bool {
+	return to.FIFO && moved.DelayMs == queue.BehindMs
+}
+
+// move moves the message that has the latest number to a queue. It transfers those before if this one does not fit to
+// them.
+func (l *lane) move(ctx context.Context, origin queue.PartitionID, to *catalog.Queue, moved queue.Moved) error {
+	if !to.HasLeader() {
+		origin = l.leaderless
+	}
+	if w := l.waiting; len(w) == queue.BatchMax || len(w) > 0 && (w[0].Target != nameOf(to) || w[0].Partition != origin) {
+		if err := l.flush(ctx); err != nil {
+			return err
+		}
+	}
+	m := queue.PendingMove{Partition: origin, Target: nameOf(to), Moved: moved}
+	m.Moved.Number = l.number
+	// The slot finds the next time of a schedule that has the longest delay.
+	if (moved.Schedule == "" || moved.DelayMs != queue.LongDelayMsMax) && !waitsForSource(to, &moved) {
+		m.Moved.DelayMs = max(0, l.dueOf(&moved).Sub(l.Host.Clock.Now()).Milliseconds())
+	}
+	if !to.HasLeader() { // the hosts of a slot know them by numbers that leave none out
+		present := l.usable(to)
+		if present == nil {
+			return nil
+		}
+		l.inSlot[present.Slots[0]]++
+		m.Moved.Number = l.inSlot[present.Slots[0]]
+	}
+	l.waiting = append(l.waiting, m)
+	return nil
+}
+
+// flush transfers the messages that wait.
+func (l *lane) flush(ctx context.Context) error {
+	for len(l.waiting) > 0 {
+		var through uint64
+		err := l.persist(ctx, patience, func(ctx context.Context) (err error) {
+			var returned bool
+			if through, returned, err = l.Partitions.Transfer(ctx, l.waiting); returned {
+				return errDeleted
+			}
+			return err
+		})
+		if err != nil {
+			return l.giveUp(err)
+		}
+		l.waiting = slices.DeleteFunc(l.waiting, func(m queue.PendingMove) bool { return m.Moved.Number <= through })
+	}
+	return nil
+}
+
+// giveUp drops the messages that wait, because their queue has failed.
+func (l *lane) giveUp(err error) error {
+	to := l.backup.byName[l.waiting[0].Target]
+	if !to.HasLeader() {
+		l.mu.Lock()
+		l.inSlot[l.present[to.ID].Slots[0]] -= uint64(len(l.waiting))
+		l.mu.Unlock()
+	}
+	l.counted.Add(-int64(len(l.waiting)))
+	l.waiting = l.waiting[:0]
+	return l.fail(to, err)
+}

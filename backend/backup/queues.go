@@ -1,0 +1,263 @@
+package backup
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+
+	"chasqui/backend/partitions"
+	"chasqui/metadata"
+	"chasqui/metadata/catalog"
+)
+
+var (
+	// errDeleted means that an operator has deleted a queue during its restoration.
+	errDeleted = errors.New("it was deleted meanwhile")
+	errTaken   = fmt.Errorf("%w: delete the queue that has its name here", metadata.ErrQueueExists)
+	errSharded = errors.New("an installation with shards (--shards) has no logs and no FIFO topics")
+)
+
+// orDeleted returns errDeleted for all errors that mean it.
+func orDeleted(err error) error {
+	if errors.Is(err, partitions.ErrReplaced) || errors.Is(err, metadata.ErrNoSuchQueue) {
+		return errDeleted
+	}
+	return err
+}
+
+// markBytes is how many bytes of a queue's key for receipts say from which backup the queue comes. The others are
+// enough for a secret.
+const markBytes = 8
+
+// mark returns a key for receipts with the mark of a backup in place of its last bytes. The mark depends on the others,
+// so only a reader who knows the key and the backup can see it. It is stored together with the queue, before any
+// message is.
+func mark(key [32]byte, backup uint64) [32]byte {
+	secret := key[:len(key)-markBytes]
+	sum := sha256.Sum256(binary.BigEndian.AppendUint64(slices.Clone(secret), backup))
+	copy(key[len(secret):], sum[:])
+	return key
+}
+
+func isMarked(q *catalog.Queue, backup uint64) bool {
+	return mark(q.ReceiptKey, backup) == q.ReceiptKey
+}
+
+// eachOf calls do with the queues of the backup, some at a time, and first with those of the lowest rank. Ranks are 0
+// to 2.
+func (r *restoring) eachOf(ctx context.Context, step string, rank func(*catalog.Queue) int,
+	do func(context.Context, *catalog.Queue) error) error {
+	var ranks [3][]*catalog.Queue
+	for _, q := range r.backup.queues {
+		ranks[rank(q)] = append(ranks[rank(q)], q)
+	}
+	var done atomic.Int64
+	for _, queues := range ranks {
+		if err := r.some(ctx, step, len(queues), func(ctx context.Context, i int) error {
+			defer func() { r.Count(step, done.Add(1), int64(len(r.backup.queues))) }()
+			return r.fail(queues[i], do(ctx, queues[i]))
+		}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// bringAll makes the data keys and the queues.
+func (r *restoring) bringAll(ctx context.Context) error {
+	// Accounts that had queues before their first data key have messages that are not sealed. The catalog must see that
+	// here too.
+	foreign := map[string]error{}
+	for _, key := range r.backup.keys {
+		if err := r.bringKey(ctx, key, !key.AfterQueues, foreign); err != nil {
+			return err
+		}
+	}
+	if err := r.eachOf(ctx, "queues created", func(q *catalog.Queue) int {
+		if _, needs := r.backup.parent(q); needs {
+			return 1
+		}
+		return 0
+	}, func(ctx context.Context, q *catalog.Queue) error { return r.bring(ctx, q, foreign[q.Account]) }); err != nil {
+		return err
+	}
+	for _, key := range r.backup.keys {
+		if key.AfterQueues {
+			if err := r.bringKey(ctx, key, true, foreign); err != nil {
+				return err
+			}
+		}
+	}
+	for _, q := range r.backup.queues {
+		if foreign[q.Account] != nil && !r.filled[q.ID] {
+			r.faults[q.ID] = foreign[q.Account]
+		}
+	}
+	r.spreadFaults()
+	return nil
+}
+
+// bringKey stores a data key under its id, if store is set. It adds the account to foreign if that has another key.
+func (r *restoring) bringKey(ctx context.Context, key *catalog.DataKey, store bool, foreign map[string]error) error {
+	return r.persist(ctx, patience, func(ctx context.Context) error {
+		if store {
+			if err := r.Catalog.SetDataKey(ctx, key, 0); err != nil {
+				return err
+			}
+		}
+		there, err := r.Catalog.DataKeys(ctx, key.Account)
+		for _, known := range there {
+			// A key of an earlier run may have been wrapped anew since.
+			if known.KMS == key.KMS && (known.ID != key.ID || !r.choices.Again && !slices.Equal(known.Wrapped, key.Wrapped)) {
+				foreign[key.Account] = fmt.Errorf("account %s has its own data key here: use a new installation", key.Account)
+			}
+		}
+		return err
+	})
+}
+
+// bring creates a queue as it was, with another key for receipts, unless an earlier run has. fault is why its account
+// can have none.
+func (r *restoring) bring(ctx context.Context, q *catalog.Queue, fault error) error {
+	parent, needs := r.backup.parent(q)
+	r.mu.Lock()
+	switch {
+	case r.present[q.ID] != nil || r.filled[q.ID] || r.faults[q.ID] == errOrphan:
+		r.mu.Unlock()
+		return nil
+	case r.taken[q.ID]:
+		fault = errTaken
+	case r.sharded && q.LogID != 0:
+		fault = errSharded
+	case fault == nil && needs && r.present[parent.ID] == nil:
+		fault = fmt.Errorf("%s is not there", shown(parent))
+	}
+	if fault != nil {
+		r.faults[q.ID] = fault
+	}
+	if r.mu.Unlock(); fault != nil {
+		return nil
+	}
+	like := *q
+	if q.IsLog() {
+		r.prolong(&like.Attributes)
+	}
+	if _, err := r.Host.Random.Read(like.ReceiptKey[:]); err != nil {
+		return fmt.Errorf("make a key for receipts: %w", err)
+	}
+	like.ReceiptKey = mark(like.ReceiptKey, r.backup.ID)
+	return r.persist(ctx, patience, func(ctx context.Context) error {
+		made, err := r.Catalog.BringQueue(ctx, &like)
+		if errors.Is(err, metadata.ErrQueueExists) { // an answer may have been lost, and the addresses are parked
+			made, err = r.Catalog.GetQueue(ctx, q.Account, q.Name)
+		}
+		if err == nil && !isMarked(made, r.backup.ID) {
+			err = errTaken
+		}
+		if err == nil {
+			r.keep(q, made)
+		}
+		return err
+	})
+}
+
+// keep notes the present record of a queue.
+func (r *restoring) keep(q, present *catalog.Queue) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.present[q.ID] = present
+}
+
+// openAll lets clients use the queues that are whole. Each opens after those that it gives messages to.
+func (r *restoring) openAll(ctx context.Context) error {
+	err := r.eachOf(ctx, "queues opened", func(q *catalog.Queue) int {
+		switch topic, id := catalog.ParseTopicRecord(q.Name); {
+		case id != "":
+			return 1
+		case topic != "":
+			return 2
+		}
+		return 0
+	}, r.open)
+	for _, q := range r.backup.queues {
+		if present := r.usable(q); present != nil {
+			r.describe(q, present)
+		}
+	}
+	return err
+}
+
+// open opens a queue, or gives an open one what an earlier run has held back.
+func (r *restoring) open(ctx context.Context, q *catalog.Queue) error {
+	present := r.usable(q)
+	if present == nil {
+		return nil
+	}
+	return r.persist(ctx, patience, func(ctx context.Context) error {
+		for {
+			patch := r.opening(q, present)
+			if !present.Restoring && len(patch.Given) == 0 {
+				r.keep(q, present)
+				return nil
+			}
+			next, err := r.Catalog.OpenQueue(ctx, present, patch)
+			if errors.Is(err, metadata.ErrConflict) {
+				next, err = r.Catalog.GetQueue(ctx, q.Account, q.Name)
+			}
+			if err != nil {
+				return err
+			}
+			if next.ID != present.ID {
+				return errDeleted
+			}
+			present = next
+		}
+	})
+}
+
+// opening returns the attributes that a queue gets when it opens. A copy must not act on the world, so it only feeds
+// its own queues. An address that an operator has set or removed is not parked any more, and stays as it is.
+func (r *restoring) opening(q, present *catalog.Queue) (patch catalog.Patch) {
+	a, pushes := &q.Attributes, r.choices.TakeOver
+	if isFeed(q) {
+		subscriber := r.backup.subscriber(q)
+		pushes = subscriber == nil || r.filled[subscriber.ID] || r.usable(subscriber) != nil
+	}
+	if pushes && a.PushUrl != "" && present.Parked.PushUrl == a.PushUrl {
+		patch.Given, patch.Values.PushUrl = append(patch.Given, "PushUrl"), a.PushUrl
+	}
+	if r.choices.TakeOver && a.SourceUrl != "" && present.Parked.SourceUrl == a.SourceUrl {
+		patch.Given, patch.Values.SourceUrl = append(patch.Given, "SourceUrl"), a.SourceUrl
+	}
+	// A policy names its users by unique IDs too, which the users of a copy do not have.
+	from, to := catalog.PolicyByNames(a.Policy), a.Policy
+	if !r.choices.TakeOver {
+		from, to = to, from
+	}
+	if from != to && present.Attributes.Policy == from && (present.Restoring || r.choices.TakeOver) {
+		patch.Given, patch.Values.Policy = append(patch.Given, "Policy"), to
+	}
+	return patch
+}
+
+// describe notes in what an open queue differs from that of the backup.
+func (r *restoring) describe(q, present *catalog.Queue) {
+	d, name := &r.done, shown(q)
+	d.Queues++
+	add := func(list *[]string, name string, applies bool) {
+		if applies {
+			*list = append(*list, name)
+		}
+	}
+	topic, _ := catalog.ParseTopicRecord(q.Name)
+	add(&d.Unpushed, name, present.Parked.PushUrl != "" && topic == "")
+	add(&d.Unfed, present.Parked.PushUrl+" (topic "+topic+")", present.Parked.PushUrl != "" && catalog.ToHTTP(q.Name))
+	add(&d.Unfetched, name, present.Parked.SourceUrl != "")
+	add(&d.Ended, name, r.empties(q) && q.LogID != 0 && topic == "")
+	add(&d.Emptied, name, r.empties(q) && q.LogID == 0 && topic == "")
+	add(&d.Prolonged, name, !r.filled[q.ID] && present.Attributes.RetentionPeriod > q.Attributes.RetentionPeriod)
+}

@@ -1,0 +1,212 @@
+package commands
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"chasqui/backend/backup"
+	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/commands/access"
+	"chasqui/frontend/seal"
+	"chasqui/metadata/catalog"
+)
+
+type restoreCommand struct {
+	From string `arg:"" help:"Folder of the backup, or s3://BUCKET/PREFIX." placeholder:"FOLDER"`
+
+	TakeOver   bool `help:"Replace a lost cluster: access keys work again, and queues push and fetch as before."`
+	Again      bool `help:"Continue an interrupted or incomplete restoration."`
+	Early      bool `help:"Do not wait until deduplication from before the backup ends. A repeat may be stored twice."`
+	AtMostOnce bool `help:"Also restore messages of at-most-once queues, which may have been delivered since the backup."`
+	AcceptLoss bool `help:"Open queues without the messages of damaged files."`
+
+	Check      bool   `help:"Only read the backup, without a cluster, and say what it has and needs."`
+	SignedWith string `help:"Keyring with which --check verifies the signature." type:"path" placeholder:"FILE"`
+
+	access.FrontendFlags `embed:""`
+	access.AdminCommand  `embed:""`
+}
+
+// Help is shown by chasqui restore --help.
+func (*restoreCommand) Help() string {
+	return `The installation must have no queues. Its hosts and slots may differ from those of the backup. Its frontends
+need the old keyring. Clients get 503 from a queue until the restoration ends. Messages that consumers had received
+and not deleted come again, and so do messages that were deleted after the backup.
+
+Without --take-over the result is a copy: it has no users and access keys, and queues neither push nor fetch until
+you set their ChasquiPushUrl or ChasquiSourceUrl again.
+
+If some queues cannot be restored, the others are, and the command names the causes. Repeat it with --again.
+
+Examples:
+
+    chasqui restore /mnt/backups/2026-12-21 --check
+    chasqui restore /mnt/backups/2026-12-21 --take-over --data ./cluster
+    chasqui restore s3://backups/chasqui/2026-12-21 --metadata 10.0.0.1:9351`
+}
+
+// Validate is called with the command line.
+func (c *restoreCommand) Validate() error {
+	switch {
+	case c.Check && (c.Again || c.Early || c.AtMostOnce || c.AcceptLoss):
+		return errors.New("--check restores nothing, so it takes no --again, --early, --at-most-once or --accept-loss")
+	case !c.Check && c.SignedWith != "":
+		return errors.New("--signed-with is for --check: a restoration uses the keyring of the frontends")
+	}
+	return nil
+}
+
+// Run restores a backup.
+func (c *restoreCommand) Run(g *cli.Global) error {
+	if c.Check {
+		return c.check(g)
+	}
+	return c.Administrate(g, func(ctx context.Context, admin *access.Admin) error {
+		store, err := openStore(ctx, g, c.From, false)
+		if err != nil {
+			return err
+		}
+		return install(admin, g, c.Control, func(in *backup.Installation, clear func()) error {
+			done, err := in.Restore(ctx, store, backup.Choices{TakeOver: c.TakeOver, Again: c.Again, Early: c.Early,
+				AtMostOnce: c.AtMostOnce, AcceptLoss: c.AcceptLoss})
+			if clear(); err != nil {
+				return err
+			}
+			return c.show(g, done)
+		})
+	})
+}
+
+func (c *restoreCommand) show(g *cli.Global, done *backup.Restored) error {
+	say := func(queues []string, text string) {
+		for _, name := range queues {
+			fmt.Fprintf(g.Stderr, "%s %s\n", name, text)
+		}
+	}
+	say(done.Emptied, "is empty except for later times, because it delivers at most once; --again --at-most-once "+
+		"restores its other messages")
+	say(done.Ended, "begins behind all messages of its log, because it delivers at most once; chasqui log seek takes "+
+		"it back")
+	say(done.Prolonged, "keeps its messages for longer than before, because the backup is old; set its "+
+		"ChasquiRetentionPeriod when the oldest may go")
+	say(done.Unpushed, "does not push its messages any more; give it its ChasquiPushUrl again when you want that")
+	say(done.Unfetched, "has no source any more; give it its ChasquiSourceUrl again when you want that. FIFO messages "+
+		"that waited for the source wait until you set that attribute, to its address or to nothing")
+	say(done.Unfed, "gets no messages any more; subscribe it again when you want that")
+	if done.Identities > 0 {
+		fmt.Fprintf(g.Stderr, "%d accounts, users, roles and access keys are as they were at %s. Keys that were revoked "+
+			"since then are valid again: revoke them now. No earlier session of a role works\n", done.Identities,
+			done.Manifest.Began.Format(time.RFC3339))
+	}
+	text := fmt.Sprintf("%d messages are in %d queues", done.Messages, done.Queues)
+	if err := cli.Show(g.Stdout, c.Output, map[string]any{
+		"messages": done.Messages, "queues": done.Queues, "identities": done.Identities, "failures": done.Failures,
+		"emptied": done.Emptied, "unpushed": done.Unpushed, "unfed": done.Unfed, "ended": done.Ended,
+		"prolonged": done.Prolonged, "unfetched": done.Unfetched,
+	}, nil, [][]string{{text}}); err != nil || len(done.Failures) == 0 {
+		return err
+	}
+	sayFailures(g, done.Failures)
+	return cli.Incomplete("%d parts of the backup are not restored whole. Repeat the command with --again when the "+
+		"cause is gone. If a file stays damaged, add --accept-loss", len(done.Failures))
+}
+
+func sayFailures(g *cli.Global, failures []backup.Failure) {
+	for _, f := range failures {
+		fmt.Fprintf(g.Stderr, "%s: %s\n", f.Name, strings.ReplaceAll(f.Cause, "\n", "; "))
+	}
+}
+
+// checked is what restore --check says.
+type checked struct {
+	*backup.Summary
+	Began      time.Time `json:"began"`
+	Signed     bool      `json:"signed"`
+	Authentic  bool      `json:"authentic"`
+	Restorable bool      `json:"restorable"`
+}
+
+// check reads a backup without a cluster.
+func (c *restoreCommand) check(g *cli.Global) error {
+	ctx, release := cli.UntilSignal()
+	defer release()
+	store, err := openStore(ctx, g, c.From, false)
+	if err != nil {
+		return err
+	}
+	var keys func(context.Context, uint64) ([][]byte, error)
+	opens := func(*catalog.DataKey) error { return nil }
+	if c.SignedWith != "" {
+		disk, err := cli.ReadFolder(g, filepath.Dir(c.SignedWith))
+		if err != nil {
+			return err
+		}
+		keyring, err := seal.Load(disk, filepath.Base(c.SignedWith))
+		if err != nil {
+			return err
+		}
+		keys = func(_ context.Context, id uint64) ([][]byte, error) { return keyring.BackupKeys(id), nil }
+		opens = keyring.CheckDataKey
+	}
+	var found checked
+	if err := report(g, func(report backup.Reporter, _ func()) error {
+		b, err := backup.Open(ctx, store, report, keys)
+		if err == nil {
+			found = checked{Began: b.Began, Signed: b.Signature != "", Authentic: b.Authentic}
+			found.Summary, err = b.Summary(opens)
+		}
+		return err
+	}); err != nil {
+		return err
+	}
+	found.Restorable = len(found.Failures) == 0
+	if err := cli.Show(g.Stdout, c.Output, found, nil, found.rows()); err != nil {
+		return err
+	}
+	sayFailures(g, found.Failures)
+	switch {
+	case c.TakeOver && !found.Signed && found.Keyring:
+		return errors.New("the backup is not signed, so it cannot be restored with --take-over")
+	case !found.Restorable:
+		return cli.Incomplete("%d parts of the backup cannot be restored whole", len(found.Failures))
+	}
+	return nil
+}
+
+func (c *checked) rows() [][]string {
+	signature, verdict := "none, so --take-over refuses it where there is a keyring", "all of it can be restored"
+	if c.Authentic {
+		signature = "valid"
+	} else if c.Signed {
+		signature = "not verified: give the keyring with --signed-with"
+	}
+	if !c.Restorable {
+		verdict = "only a part can be restored"
+	}
+	rows := [][]string{
+		{"made", c.Began.Format(time.RFC3339)},
+		{"has", fmt.Sprintf("%d messages, %d queues, %d topics, %d subscriptions", c.Messages, c.Queues, c.Topics,
+			c.Subscriptions)},
+		{"", fmt.Sprintf("%d accounts, %d users, %d roles, %d access keys", c.Accounts, c.Users, c.Roles, c.AccessKeys)},
+		{"signature", signature},
+	}
+	need := func(format string, values ...string) {
+		for _, value := range values {
+			rows = append(rows, []string{"needs", fmt.Sprintf(format, value)})
+		}
+	}
+	if c.Keyring {
+		need("%s", "the keyring that was in use then")
+	}
+	need("--kms %s=...", c.KMS...)
+	need("--issuer %s", c.Issuers...)
+	need("--push-allow for %s", c.Servers...)
+	if c.Logs {
+		need("%s", "no --shards, because it has logs or FIFO topics")
+	}
+	return append(rows, []string{"result", verdict})
+}

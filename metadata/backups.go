@@ -1,0 +1,47 @@
+package metadata
+
+import (
+	"context"
+	"fmt"
+
+	"chasqui/metadata/catalog"
+)
+
+// Backups returns what the catalog remembers of backups. The read is linearizable. Error: ErrUnavailable.
+func (c *Client) Backups(ctx context.Context) (*catalog.Backups, error) {
+	answer, err := askFor[catalog.Backups](ctx, c, MethodBackups, nil)
+	if err != nil {
+		return nil, fmt.Errorf("ask for backups: %w", err)
+	}
+	return answer, nil
+}
+
+// NoteBackup notes a step of a backup or of its restoration. It can be repeated. Errors: ErrConflict, ErrLimitReached,
+// ErrInvalidRequest, ErrUnavailable, ErrUnknownOutcome.
+func (c *Client) NoteBackup(ctx context.Context, note catalog.BackupNote) error {
+	if err := c.propose(ctx, &catalog.Command{Kind: catalog.KindNoteBackup, Note: note}); err != nil {
+		return fmt.Errorf("note the backup in the catalog: %w", err)
+	}
+	return nil
+}
+
+// BringQueue creates a queue like that of a record from a backup. Clients cannot use it before OpenQueue. The errors
+// are those of CreateQueue.
+func (c *Client) BringQueue(ctx context.Context, saved *catalog.Queue) (*catalog.Queue, error) {
+	a := saved.Attributes
+	a.Partitions, a.SourceLook = len(saved.Slots), ""
+	return c.change(ctx, "create", &catalog.Command{
+		Kind: catalog.KindBringQueue, Account: saved.Account, Name: saved.Name, Tags: saved.Tags,
+		Patch: catalog.Patch{Given: a.Given(), Values: a}, ReceiptKey: saved.ReceiptKey,
+		Brought: catalog.Brought{CreatedMs: saved.CreatedMs, ModifiedMs: saved.ModifiedMs,
+			DedupPerGroup: saved.DedupPerGroup, Parked: saved.Parked},
+	})
+}
+
+// OpenQueue lets clients use a queue that BringQueue has made, and sets some attributes. The errors are those of
+// SetAttributes, with ErrConflict if the record is outdated.
+func (c *Client) OpenQueue(ctx context.Context, record *catalog.Queue, patch catalog.Patch) (*catalog.Queue, error) {
+	return c.change(ctx, "open", &catalog.Command{
+		Kind: catalog.KindOpenQueue, Account: record.Account, Name: record.Name, Patch: patch, IfVersion: record.Version,
+	})
+}

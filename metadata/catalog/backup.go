@@ -1,0 +1,216 @@
+package catalog
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"chasqui/node/msgpack"
+)
+
+// A queue comes back from a backup (package backend/backup) in three steps:
+//
+//	KindBringQueue    the record is there, with Restoring. Its addresses are parked, so nothing is pushed or fetched
+//	                  the partitions get the messages
+//	KindOpenQueue     clients can use the queue. The command may set the addresses
+//
+// An address that stays parked can be set later. The queue then changes as if it had had the parked one, so it keeps
+// the access key for this address, and forgets the key if it gets another address.
+
+// BackupLevel is the level from which on the catalog knows of backups.
+const BackupLevel = 9
+
+// Addresses are the attributes by which a queue acts outside of the installation.
+type Addresses struct{ PushUrl, SourceUrl string }
+
+// Fields implements msgpack.Record.
+func (a *Addresses) Fields(f *msgpack.Fields) {
+	f.Begin(2)
+	f.String(&a.PushUrl, attributeTextBytesMax)
+	f.String(&a.SourceUrl, attributeTextBytesMax)
+}
+
+// Brought has the fields of a Queue that KindBringQueue takes from a backup.
+type Brought struct {
+	CreatedMs, ModifiedMs int64
+	DedupPerGroup         bool
+	Parked                Addresses
+}
+
+// Fields implements msgpack.Record.
+func (b *Brought) Fields(f *msgpack.Fields) {
+	f.Begin(4)
+	f.Int64(&b.CreatedMs)
+	f.Int64(&b.ModifiedMs)
+	f.Bool(&b.DedupPerGroup)
+	f.Record(&b.Parked)
+}
+
+func (b *Brought) applyTo(q *Queue) {
+	a := &q.Attributes
+	q.BroughtMs, q.Restoring = q.CreatedMs, true
+	q.CreatedMs, q.ModifiedMs, q.DedupPerGroup = b.CreatedMs, b.ModifiedMs, b.DedupPerGroup
+	q.Parked = Addresses{cmp.Or(a.PushUrl, b.Parked.PushUrl), cmp.Or(a.SourceUrl, b.Parked.SourceUrl)}
+	a.PushUrl, a.SourceUrl = "", ""
+}
+
+// unparked returns the record with the parked addresses that a patch replaces.
+func (q *Queue) unparked(patch *Patch) *Queue {
+	next := *q
+	if q.Parked.PushUrl != "" && patch.gives(attributeNamePushURL) {
+		next.Attributes.PushUrl, next.Parked.PushUrl = q.Parked.PushUrl, ""
+	}
+	if q.Parked.SourceUrl != "" && patch.gives(attributeNameSourceURL) {
+		next.Attributes.SourceUrl, next.Parked.SourceUrl = q.Parked.SourceUrl, ""
+	}
+	return &next
+}
+
+// Backups is what the catalog remembers of backups.
+type Backups struct {
+	// LatestMs is when the latest complete backup began, in replicated time. It is 0 if there is none.
+	LatestMs int64
+	// Restored is the id of the backup that was restored here, or 0, and RestoredMs when that began.
+	Restored   uint64
+	RestoredMs int64
+	// Identities is how many of its identities have come back. None comes back twice, so what was revoked since stays so.
+	Identities int
+	// Filled has a bit for each of its queues, which is set when the queue has got all its messages.
+	Filled []byte
+}
+
+// filledBytesMax is room for the queues of all shards.
+const filledBytesMax = 512 << 10
+
+// Fields implements msgpack.Record.
+func (b *Backups) Fields(f *msgpack.Fields) {
+	f.Begin(5)
+	f.Int64(&b.LatestMs)
+	f.Uint64(&b.Restored)
+	f.Int64(&b.RestoredMs)
+	msgpack.Number(f, &b.Identities, math.MaxInt32)
+	f.Bytes(&b.Filled, filledBytesMax)
+}
+
+// Backups returns what the catalog remembers of backups. It must not be changed.
+func (c *Catalog) Backups() Backups { return c.backups }
+
+// BackupStep says what has happened to a backup. The numbers are part of the command format.
+type BackupStep uint8
+
+// The steps.
+const (
+	BackupMade BackupStep = iota + 1
+	RestoreBegun
+	IdentitiesRestored
+	QueuesFilled
+)
+
+// NotedIdentitiesMax bounds BackupNote.Identities.
+const NotedIdentitiesMax = 64
+
+// BackupNote is a step of a backup, or of its restoration.
+type BackupNote struct {
+	Step   BackupStep
+	Backup uint64
+	// AgeMs is how long ago the backup began (BackupMade).
+	AgeMs int64
+	// Identities are those of the backup behind the first From, with owners before what belongs to them.
+	From       int
+	Identities []*Identity
+	// Filled takes the place of Backups.Filled.
+	Filled []byte
+}
+
+// Fields implements msgpack.Record.
+func (n *BackupNote) Fields(f *msgpack.Fields) {
+	f.Begin(6)
+	msgpack.Number(f, &n.Step, uint64(QueuesFilled))
+	f.Uint64(&n.Backup)
+	f.Int64(&n.AgeMs)
+	msgpack.Number(f, &n.From, math.MaxInt32)
+	msgpack.Pointers(f, &n.Identities, NotedIdentitiesMax)
+	f.Bytes(&n.Filled, filledBytesMax)
+}
+
+func (n *BackupNote) validate() error {
+	if n.Step < BackupMade || n.Backup == 0 || n.AgeMs < 0 || len(n.Filled) > filledBytesMax ||
+		len(n.Identities) > NotedIdentitiesMax {
+		return fmt.Errorf("step %d of backup %d, which is %d ms old, with %d identities and %d queues", n.Step, n.Backup,
+			n.AgeMs, len(n.Identities), 8*len(n.Filled))
+	}
+	for _, i := range n.Identities {
+		if err := i.IdentityID.validate(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *Catalog) noteBackup(n *BackupNote) *Result {
+	b := &c.backups
+	switch {
+	case n.Step == BackupMade:
+		b.LatestMs = max(b.LatestMs, c.nowMs-n.AgeMs)
+	case n.Step == RestoreBegun:
+		if b.Restored != n.Backup {
+			b.Identities = 0
+		}
+		b.Restored, b.RestoredMs, b.Filled = n.Backup, c.nowMs, nil
+	case b.Restored != n.Backup || n.Step == IdentitiesRestored && n.From > b.Identities:
+		return refused(Conflict, "another restoration has begun")
+	case n.Step == QueuesFilled:
+		b.Filled = n.Filled
+	default:
+		if c.identities.changes.Len()+len(n.Identities) > 2*IdentitiesMax {
+			return refused(LimitReached, "the catalog has too many accounts, users and keys")
+		}
+		for _, i := range n.Identities[min(b.Identities-n.From, len(n.Identities)):] {
+			c.restoreIdentity(*i)
+			b.Identities++
+		}
+	}
+	c.nextVersion()
+	return &Result{}
+}
+
+// restoreIdentity stores an identity of a backup in place of the one with its name. The limit of active keys does not
+// apply, because the operator's key from the first start counts too. What is disabled here stays so, and keys of a user
+// who is not here, or that another user has, stay away.
+func (c *Catalog) restoreIdentity(next Identity) {
+	known, exists := c.Identity(next.IdentityID)
+	_, owned := c.Identity(next.owner())
+	switch {
+	case exists:
+		next.Disabled = next.Disabled || known.Disabled
+		c.identities.remove(known)
+	case !owned && next.IdentityID != next.owner(), next.Key != "" && c.identities.byKey.Has(&next):
+		return
+	}
+	if next.Role() != "" {
+		// Sessions may have been revoked after the backup, and begun again. But not once in each millisecond since 1970.
+		next.Trust.Epoch = max(next.Trust.Epoch+1, uint64(c.nowMs))
+	}
+	next.Version, next.DeletedMs = c.nextVersion(), 0
+	c.identities.add(&next)
+}
+
+func (e *Event) describeBackup(n *BackupNote) {
+	e.Account = operatorsAccount
+	e.Name = [...]string{BackupMade: "CreateBackup", RestoreBegun: "RestoreBackup",
+		IdentitiesRestored: "RestoreIdentities", QueuesFilled: "RestoreMessages"}[n.Step]
+	e.set("backup", strconv.FormatUint(n.Backup, 10))
+	for i, some := range slices.Collect(slices.Chunk(n.Identities, identitiesInAValue)) {
+		names := make([]string, len(some))
+		for i := range some {
+			names[i] = some[i].String()
+		}
+		e.set("identities."+strconv.Itoa(i+1), strings.Join(names, ", "))
+	}
+}
+
+// identitiesInAValue is how many names of identities fit in changedBytesMax.
+const identitiesInAValue = 7

@@ -1,0 +1,71 @@
+package catalog
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// restoredCatalog returns a function that applies a command to a catalog which comes from a snapshot each time.
+func restoredCatalog(t *testing.T) (*Catalog, func(*Command) *Result) {
+	c := New()
+	apply := func(command *Command) *Result {
+		var snapshot bytes.Buffer
+		_, err := c.Snapshot().WriteTo(&snapshot)
+		require.NoError(t, err)
+		require.NoError(t, c.Restore(&snapshot))
+		c.Level, command.Actor = BackupLevel, &Actor{}
+		return c.Apply(1_700_000_000_000, [][]byte{command.Encode()})[0].(*Result)
+	}
+	apply(&Command{Kind: KindRegisterHost, Host: Host{ID: "h", Incarnation: 1, Address: "h:1"}})
+	apply(&Command{Kind: KindAssignSlots, Assignment: Assignment{{"h"}}})
+	return c, apply
+}
+
+func TestAParkedAddressKeepsItsKeyForItselfAlone(t *testing.T) {
+	for address, key := range map[string]string{"http://old/1/q": "sealed", "http://thief/1/q": "", "": ""} {
+		c, apply := restoredCatalog(t)
+		q := apply(&Command{Kind: KindBringQueue, Account: "1", Name: "q", Brought: Brought{CreatedMs: 5}, Patch: Patch{
+			Given: []string{"SourceUrl", "SourceKey"}, Values: Attributes{SourceUrl: "http://old/1/q", SourceKey: "sealed"},
+		}}).Queue
+		require.True(t, q.Restoring)
+		q = apply(&Command{Kind: KindOpenQueue, Account: "1", Name: "q", IfVersion: q.Version}).Queue
+		require.False(t, q.Restoring)
+		require.EqualValues(t, 5, q.CreatedMs)
+		pushed, _ := c.ListPushed("", "", 1)
+		require.Empty(t, pushed)
+		q = apply(&Command{Kind: KindSetAttributes, Account: "1", Name: "q",
+			Patch: Patch{Given: []string{"SourceUrl"}, Values: Attributes{SourceUrl: address}}}).Queue
+		require.Equal(t, key, q.Attributes.SourceKey, address)
+		require.Zero(t, q.Parked)
+	}
+}
+
+func TestIdentitiesComeBackOnce(t *testing.T) {
+	const account = "111122223333"
+	c, apply := restoredCatalog(t)
+	key := func(id string) *Identity {
+		return &Identity{IdentityID: IdentityID{Account: account, Key: id}, Secret: []byte("sealed")}
+	}
+	role := &Identity{IdentityID: IdentityID{Account: account, User: RoleUser("r")}, Trust: Trust{Epoch: 3}}
+	saved := []*Identity{{IdentityID: IdentityID{Account: account}, Name: "shop"}, key("A"), key("B"), role}
+	note := func(step BackupStep, from, to int) Code {
+		return apply(&Command{Kind: KindNoteBackup,
+			Note: BackupNote{Step: step, Backup: 7, From: from, Identities: saved[from:to]}}).Code
+	}
+	apply(&Command{Kind: KindSetIdentity, Identity: Identity{IdentityID: saved[0].IdentityID}})
+	require.Equal(t, OK, apply(&Command{Kind: KindSetIdentity, Identity: *key("FIRST")}).Code)
+	require.Equal(t, Conflict, note(IdentitiesRestored, 0, 2), "no restoration has begun")
+	require.Equal(t, []Code{OK, OK}, []Code{note(RestoreBegun, 0, 0), note(IdentitiesRestored, 0, 2)})
+	require.Equal(t, OK, apply(&Command{Kind: KindDeleteIdentity, Identity: *key("A")}).Code)
+	require.Equal(t, []Code{OK, OK}, []Code{note(RestoreBegun, 0, 0), note(IdentitiesRestored, 0, 4)})
+	for id, want := range map[string]bool{"FIRST": true, "A": false, "B": true} {
+		_, there := c.Identity(key(id).IdentityID)
+		require.Equal(t, want, there, id)
+	}
+	owner, _ := c.Identity(saved[0].IdentityID)
+	require.Equal(t, "shop", owner.Name)
+	restored, _ := c.Identity(role.IdentityID)
+	require.Greater(t, restored.Trust.Epoch, role.Trust.Epoch+1_000_000, "sessions may have been revoked since")
+}
