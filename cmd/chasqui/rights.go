@@ -226,7 +226,8 @@ func (g guard) Allows(peer rpc.Peer, m rpc.Method) bool {
 			if len(g.managers) == 0 {
 				return peer.Has(metadataHost)
 			}
-			return peer.Has(managerHost) && slices.ContainsFunc(g.network.Addresses(peer), func(address string) bool {
+			manager := rpc.Peer{Role: managerHost, ID: peer.ID} // a machine of "serve" has more roles
+			return peer.Has(managerHost) && slices.ContainsFunc(g.network.Addresses(manager), func(address string) bool {
 				return slices.Contains(g.managers, address)
 			})
 		case everyRole:
