@@ -40,6 +40,8 @@ type Status struct {
 	// Cells are the cells, if there are several. A metadata host describes Backends and Slots of the first one, and
 	// Client.Status adds the others.
 	Cells []CellStatus
+	// BackupMs is when the latest complete backup began, in ms since 1970. It is 0 if there is none.
+	BackupMs int64
 }
 
 // BackendsMax is the largest number of Status.Backends. It has room for all registered hosts, and for twice as many
@@ -167,7 +169,7 @@ func (s *Status) TopicProblem(arn string) string {
 
 // Fields implements msgpack.Record.
 func (s *Status) Fields(f *msgpack.Fields) {
-	later := f.Begin(12, len(s.Cells) > 0)
+	later := f.Begin(12, len(s.Cells) > 0, s.BackupMs != 0)
 	f.String(&s.AnsweredBy, catalog.HostIDBytesMax)
 	f.Int(&s.ExpectBackends)
 	f.Int(&s.Queues)
@@ -183,6 +185,9 @@ func (s *Status) Fields(f *msgpack.Fields) {
 	f.Record(&s.Problems)
 	if later > 0 {
 		msgpack.Records(f, &s.Cells, catalog.CellsMax)
+	}
+	if later > 1 {
+		f.Int64(&s.BackupMs)
 	}
 }
 

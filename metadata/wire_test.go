@@ -75,6 +75,7 @@ func TestRecords(t *testing.T) {
 		{&topology.Edge[0].EdgeInfo, new(EdgeInfo)},
 		{&EdgeAnswer{Leads: true, Frontends: 2, Shares: Demands{{Account: "1", Amount: 0.5}}}, new(EdgeAnswer)},
 		{&status, new(Status)},
+		{&Status{AnsweredBy: "m", BackupMs: 5}, new(Status)},
 		{&catalog.Host{ID: "a", Incarnation: 1, Address: "b", Zone: "c"}, new(catalog.Host)},
 		{&catalog.Host{ID: "a", Incarnation: 1, Address: "b", Zone: "c", RejoinMs: 5}, new(catalog.Host)},
 	} {

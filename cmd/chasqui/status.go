@@ -64,6 +64,8 @@ type report struct {
 	// the way.
 	Level     int    `json:"level"`
 	LevelNote string `json:"level_note,omitempty"`
+	// Backup is the latest complete one, if there is any. Its age makes no host unhealthy.
+	Backup *backupReport `json:"backup,omitempty"`
 	// Placement says what moves between hosts, and what stands in the way.
 	Placement []string `json:"placement,omitempty"`
 	// Cells are there if there are several.
@@ -125,6 +127,11 @@ type metadataReport struct {
 	LastIndex    uint64 `json:"last_index"`
 	CommitIndex  uint64 `json:"commit_index"`
 	AppliedIndex uint64 `json:"applied_index"`
+}
+
+type backupReport struct {
+	Began      time.Time `json:"began"`
+	AgeSeconds int64     `json:"age_seconds"`
 }
 
 type cellReport struct {
@@ -211,6 +218,10 @@ func (c *statusCommand) askMetadata(service *metadata.Client, addresses []string
 	}
 	r.status, r.Served = *status, status.Served()
 	r.Queues, r.Level, r.LevelNote = status.Queues, status.Level, status.LevelNote
+	if status.BackupMs != 0 {
+		began := time.UnixMilli(status.BackupMs).UTC()
+		r.Backup = &backupReport{Began: began, AgeSeconds: int64(max(0, r.findings.Now.Sub(began)/time.Second))}
+	}
 	r.addMembers(status.Members)
 	r.addSlots(status.Slots)
 	r.Placement = status.Placement
@@ -406,7 +417,7 @@ func (r *report) print(w io.Writer, form string) error {
 	return err
 }
 
-// verdict says in a line or two how the cluster is.
+// verdict says in a few lines how the cluster is.
 func (r *report) verdict() string {
 	level := "level unknown"
 	if r.Level > 0 {
@@ -416,6 +427,13 @@ func (r *report) verdict() string {
 		healthy(r.Healthy))
 	if r.LevelNote != "" {
 		text += r.LevelNote + "\n"
+	}
+	if r.Backup != nil {
+		age := time.Duration(r.Backup.AgeSeconds) * time.Second
+		if age >= time.Hour {
+			age = age.Truncate(time.Minute)
+		}
+		text += "the last good backup began " + cli.ShortDuration(age) + " ago\n"
 	}
 	return text
 }

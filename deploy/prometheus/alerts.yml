@@ -114,6 +114,13 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "{{ $value }} versions of chasqui run together for an hour."}
 
+      # For daily backups. Before the first one there is no series. A host that is cut off may not know of the latest.
+      - alert: BackupOld
+        expr: min by (installation) (chasqui_backup_age_seconds) > 36 * 3600
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "The last good backup of {{ $labels.installation }} began {{ $value | humanizeDuration }} ago."}
+
   - name: chasqui-clients
     rules:
       - alert: Faults

@@ -239,6 +239,18 @@ tests:
         expr: *firing
         exp_samples: [{labels: '{alertname="VersionsDiffer",severity="warning"}', value: 1}]
 
+  - name: a backup comes late, and one metadata host does not hear of it
+    interval: 1m
+    input_series:
+      - {series: 'chasqui_backup_age_seconds{installation="shop",host="metadata-1"}', values: '129330+60x14 600+60x5'}
+      - {series: 'chasqui_backup_age_seconds{installation="shop",host="metadata-2"}', values: '129330+60x20'}
+    promql_expr_test:
+      - {eval_time: 9m, expr: *firing}
+      - eval_time: 11m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="BackupOld",severity="warning"}', value: 1}]
+      - {eval_time: 16m, expr: *firing}
+
   - name: 0.5 % of the requests fail, then 5 %
     interval: 10s
     input_series:

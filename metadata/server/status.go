@@ -24,6 +24,7 @@ func (s *Server) status() *metadata.Status {
 		Edge:           s.edgeMembers(now),
 		VIPs:           v.vips,
 		Problems:       s.problems.Problems(),
+		BackupMs:       v.backupMs,
 	}
 	fresh := s.fresh(&v, now)
 	for slot, its := range v.own() {
