@@ -72,8 +72,9 @@ func TestOneCommandBringsBackEverything(t *testing.T) {
 	}
 	d.locked(func() { d.lost = true })
 	checked := d.on(0, "", "restore", backup, "--check", "--signed-with", keyring)
-	require.Contains(t, checked, "--issuer "+d.issuer.URL())
-	require.Contains(t, checked, strings.TrimPrefix(d.server.URL, "http://"))
+	for _, flag := range []string{"issuer " + d.issuer.URL(), "issuer kubernetes", "push-allow for " + d.server.URL} {
+		require.Contains(t, checked, "--"+flag)
+	}
 
 	token := strings.TrimSpace(d.on(0, "", "host", "invite", "--found"))
 	d.start(d.Names[0], "--join", token, "--keyring", keyring)
@@ -131,8 +132,8 @@ type drill struct {
 
 	mu   sync.Mutex // guards the fields below
 	lost bool       // the first cluster is gone
-	// sent has the bodies that were acknowledged to each sender, and finished those that a receiver has finished, behind
-	// its name.
+	// sent has the bodies that were acknowledged to each sender. finished has those that receivers have finished, each
+	// behind the name of its receiver.
 	sent     map[string][]string
 	finished map[string]bool
 	failure  map[string]error // the latest of each program
@@ -151,7 +152,8 @@ func startDrill(t *testing.T) *drill {
 	t.Cleanup(d.server.Close)
 
 	started, err := procs.StartMachines(procs.MachinesOptions{Binary: binary, Dir: t.TempDir(), Logs: d.logs,
-		Flags: []string{"--slots=2", "--push-allow=127.0.0.1/32", "--issuer=" + d.issuer.URL(), "--issuer-ca=" + authority}})
+		Flags: []string{"--slots=2", "--push-allow=127.0.0.1/32", "--issuer=" + d.issuer.URL(),
+			"--issuer-ca=" + authority}})
 	if errors.Is(err, syscall.EADDRNOTAVAIL) {
 		t.Skipf("this machine has only one loopback address: %v", err)
 	}
@@ -205,6 +207,7 @@ func (d *drill) configure() {
 			base64.StdEncoding.EncodeToString([]byte(pushSecret)),
 		"topic create orders", "topic subscribe orders billing --raw", "topic subscribe orders alarms --raw",
 		"user create shop", "user create clerk", "role create till --trust " + d.issuer.URL() + " --subject till",
+		"role create pods --trust kubernetes --subject system:serviceaccount:shop:orders",
 	} {
 		d.on(0, "", strings.Fields(line)...)
 	}

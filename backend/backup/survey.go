@@ -193,6 +193,14 @@ type Summary struct {
 // trusted finds the issuers in the trust policy of a role.
 var trusted = regexp.MustCompile(`:oidc-provider\\?/([^"]+)"`)
 
+// issuerOf returns the value of --issuer for a provider, as the JSON of a trust policy has it.
+func issuerOf(provider string) string {
+	if provider == "kubernetes" {
+		return provider
+	}
+	return "https://" + strings.ReplaceAll(provider, `\/`, "/")
+}
+
 // Summary returns what is in the backup. opens returns an error if a data key cannot be decrypted.
 func (b *Backup) Summary(opens func(*catalog.DataKey) error) (*Summary, error) {
 	s, faults := &Summary{Messages: b.Messages, Keyring: b.Signature != ""}, b.faults()
@@ -226,7 +234,7 @@ func (b *Backup) Summary(opens func(*catalog.DataKey) error) (*Summary, error) {
 			s.Accounts++
 		}
 		for _, found := range trusted.FindAllStringSubmatch(i.Trust.Policy, -1) {
-			s.Issuers = append(s.Issuers, "https://"+strings.ReplaceAll(found[1], `\/`, "/"))
+			s.Issuers = append(s.Issuers, issuerOf(found[1]))
 		}
 	}
 	for _, list := range []*[]string{&s.KMS, &s.Issuers, &s.Servers} {
