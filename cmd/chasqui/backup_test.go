@@ -13,6 +13,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/backend/backup"
+	"chasqui/cmd/chasqui/cli"
+	"chasqui/frontend/seal"
+	"chasqui/node/nodetest"
 )
 
 // A backup of one process is restored into a cluster of several hosts with another number of slots.
@@ -101,6 +104,73 @@ func TestADamagedBackupIsRefused(t *testing.T) {
 	require.NoError(t, os.Remove(filepath.Join(folder, "manifest.json")))
 	require.Contains(t, runCommand(t, "restore "+folder+" --data "+command.Data), "one that was interrupted")
 	s.stop()
+}
+
+func TestABackupIsCheckedWithoutACluster(t *testing.T) {
+	command := devOf(t, "--push-allow=127.0.0.1/32")
+	s := start(t, command.Listen, command.run)
+	t.Setenv("CHASQUI_ENDPOINT", "http://"+command.Listen)
+	server := "http://" + freeAddress(t)
+	for _, line := range []string{
+		"queue create orders -a KmsMasterKeyId=alias/orders", "msg send orders --lines << a b c", "topic create news",
+		"topic subscribe news orders", "queue create alarms -a ChasquiPushUrl=" + server + "/hidden",
+	} {
+		require.NotContains(t, runCommand(t, line), "error")
+	}
+	folder := filepath.Join(t.TempDir(), "monday")
+	require.Contains(t, runCommand(t, "backup "+folder+" --data "+command.Data), "3 messages")
+	s.stop()
+	t.Setenv("CHASQUI_ENDPOINT", "")
+	t.Setenv("CHASQUI_CONTEXTS", t.TempDir())
+	check := func(code int, more ...string) string {
+		t.Helper()
+		var said strings.Builder
+		err := run(append([]string{"restore", folder, "--check"}, more...), &said, &said, nil)
+		if code == 0 {
+			require.NoError(t, err, said.String())
+			return said.String()
+		}
+		require.Error(t, err, said.String())
+		require.Equal(t, code, cli.ExitCode(err, cli.ExitFailed), "%v", err)
+		return said.String() + err.Error()
+	}
+	signed := "--signed-with=" + filepath.Join(command.Data, keyringFile)
+
+	said := check(0)
+	for _, want := range []string{
+		"3 messages, 2 queues, 1 topics, 1 subscriptions", "not verified", "the keyring that was in use",
+		"--kms alias/orders=", "--push-allow for " + server + "\n", "all of it can be restored",
+	} {
+		require.Contains(t, said, want)
+	}
+	var found struct {
+		backup.Summary
+		Signed, Authentic, Restorable bool
+	}
+	require.NoError(t, json.Unmarshal([]byte(check(0, signed, "--take-over", "-o", "json")), &found))
+	require.Equal(t, backup.Summary{Queues: 2, Topics: 1, Subscriptions: 1, Messages: 3, Keyring: true,
+		KMS: []string{"alias/orders"}, Issuers: []string{}, Servers: []string{server}, Failures: []backup.Failure{}},
+		found.Summary)
+	require.True(t, found.Signed && found.Authentic && found.Restorable)
+
+	host := nodetest.RealHost(t)
+	foreign, err := seal.NewKeyring(host.Random)
+	require.NoError(t, err)
+	elsewhere := t.TempDir()
+	require.NoError(t, foreign.Save(nodetest.RealHostIn(t, "elsewhere", elsewhere).Disk, keyringFile))
+	require.Contains(t, check(cli.ExitFailed, "--signed-with="+filepath.Join(elsewhere, keyringFile)), "has not signed")
+	require.Contains(t, runCommand(t, "restore "+folder+" --signed-with=keyring"), "--signed-with is for --check")
+
+	slots, err := filepath.Glob(filepath.Join(folder, "*-slot-*"))
+	require.NoError(t, err)
+	for _, file := range slots {
+		require.NoError(t, os.WriteFile(file, []byte("x"), 0o600))
+	}
+	said = check(cli.ExitIncomplete, signed)
+	require.Contains(t, said, "only a part can be restored")
+	require.Regexp(t, "/orders: read .*-slot-.*damaged", said)
+	require.NoError(t, os.Remove(filepath.Join(folder, "manifest.json")))
+	require.Contains(t, check(cli.ExitFailed), "one that was interrupted")
 }
 
 // The queues of a backup may come from shards, and go to several cells, and the other way round.

@@ -96,6 +96,17 @@ func AttributeNames() (names []string) {
 	return names
 }
 
+// AllAttributeNames returns the names of all attributes that clients can set.
+func AllAttributeNames() (ofTopics, ofSubscriptions []string) {
+	for _, a := range topicAttributes {
+		ofTopics = append(ofTopics, a.name)
+	}
+	for _, a := range subscriptionAttributes {
+		ofSubscriptions = append(ofSubscriptions, a.name)
+	}
+	return ofTopics, ofSubscriptions
+}
+
 // feedbackAttributes are those about logs of deliveries.
 func feedbackAttributes() (all []topicAttribute) {
 	for _, service := range []string{"HTTP", "Firehose", "Lambda", "Application", "SQS"} {
