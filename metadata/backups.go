@@ -29,12 +29,12 @@ func (c *Client) NoteBackup(ctx context.Context, note catalog.BackupNote) error 
 // are those of CreateQueue.
 func (c *Client) BringQueue(ctx context.Context, saved *catalog.Queue) (*catalog.Queue, error) {
 	a := saved.Attributes
-	a.Partitions, a.SourceLook = len(saved.Slots), ""
+	a.SourceLook = ""
 	return c.change(ctx, "create", &catalog.Command{
 		Kind: catalog.KindBringQueue, Account: saved.Account, Name: saved.Name, Tags: saved.Tags,
 		Patch: catalog.Patch{Given: a.Given(), Values: a}, ReceiptKey: saved.ReceiptKey,
 		Brought: catalog.Brought{CreatedMs: saved.CreatedMs, ModifiedMs: saved.ModifiedMs,
-			DedupPerGroup: saved.DedupPerGroup, Parked: saved.Parked},
+			DedupPerGroup: saved.DedupPerGroup, Parked: saved.Parked, Grown: saved.Grown},
 	})
 }
 

@@ -124,7 +124,8 @@ func draw(c *cluster, random *rand.Rand) *drawn {
 		d.sqs("TagQueue", name, document{"Tags": texts{"team": fmt.Sprint(random.IntN(100))}})
 		d.drawMessages(name)
 	}
-	d.grow("parts.fifo")
+	d.grow("parts", uint16(random.IntN(5)))
+	d.grow("parts.fifo", uint16(random.IntN(2)))
 	d.block("blocked", "blocked.fifo")
 	for _, topic := range drawnTopics {
 		d.publish(topic, d.bodies(topic, 3+random.IntN(5))...)
@@ -136,14 +137,6 @@ func draw(c *cluster, random *rand.Rand) *drawn {
 
 func (d *drawn) note(name string, attributes []string) {
 	d.given[name], d.queues = pairs(attributes...), append(d.queues, name)
-}
-
-// grow splits a partition of a queue.
-func (d *drawn) grow(name string) {
-	q := d.record(name)
-	partition := d.random.IntN(len(q.Slots))
-	require.NoError(d.t, d.catalog.Grow(d.soon(), account, name, uint16(partition), (q.Slots[partition]+1)%uint16(d.slots)))
-	d.await(name+" has grown", func() bool { return len(d.record(name).Slots) > len(q.Slots) })
 }
 
 // bodies returns texts in two message groups.

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"testing"
@@ -12,6 +13,8 @@ import (
 
 	"chasqui/backend"
 	"chasqui/metadata"
+	"chasqui/metadata/catalog"
+	"chasqui/node/msgpack"
 	"chasqui/node/rpc"
 )
 
@@ -23,6 +26,45 @@ func (c *cluster) migrate(name string, slot uint16) {
 		c.await(name+" has migrated", func() bool { return c.record(name).Slots[0] == slot })
 		time.Sleep(3 * time.Second) // until the slots know that
 	}
+}
+
+// grow gives a queue another partition, and splits it from a given one if the queue needs that.
+func (c *cluster) grow(name string, partition uint16) {
+	c.t.Helper()
+	require.NoError(c.t, c.catalog.Grow(c.soon(), account, name, partition, 0))
+}
+
+// Programs create their queues at each start, with the number of partitions that these had at first.
+func TestAQueueThatHasGrownIsTheSameQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lost := newCluster(t, 1, 2).withRoot()
+		queues := map[string][]string{
+			"orders":      {"ChasquiPartitions", "1"},
+			"orders.fifo": {"ChasquiPartitions", "1", "DeduplicationScope", "messageGroup"},
+		}
+		var bodies []string
+		for i := range 8 * openMax {
+			bodies = append(bodies, fmt.Sprintf("g%d:%03d", i%16, i))
+		}
+		for name, attributes := range queues {
+			lost.create(name, attributes...)
+			for _, partition := range []uint16{0, 1, 0} {
+				lost.grow(name, partition)
+			}
+			lost.send(name, bodies[:len(bodies)-16]...)
+			lost.migrate(name, 1-lost.record(name).Slots[0])
+		}
+		store, c := lost.lose()
+		require.Empty(t, c.restore(store, takeOver))
+		for name, attributes := range queues {
+			c.create(name, attributes...)
+			require.Len(t, c.record(name).Slots, 4)
+			c.send(name, bodies[len(bodies)-16:]...)
+			c.migrate(name, 1-c.record(name).Slots[0])
+		}
+		require.ElementsMatch(t, bodies, c.collect("orders", len(bodies)))
+		requireInOrder(t, bodies, c.collect("orders.fifo", len(bodies)))
+	})
 }
 
 // A topic feeds its queue during the backup, and a consumer deletes. Either the queue or the subscription is captured
@@ -121,18 +163,46 @@ func (c *cluster) consumeOne(name string) string {
 	return got[0].Body
 }
 
-// beforeRecords calls a function before each page of the catalog is read.
-type beforeRecords struct {
+// atRecords changes how a page of the catalog is read.
+type atRecords struct {
 	metadata.Caller
-	do func()
+	read func(usual func() ([]byte, error)) ([]byte, error)
 }
 
 // Call asks a metadata host.
-func (b beforeRecords) Call(ctx context.Context, address string, m rpc.Method, body []byte) ([]byte, error) {
+func (a atRecords) Call(ctx context.Context, address string, m rpc.Method, body []byte) ([]byte, error) {
+	usual := func() ([]byte, error) { return a.Caller.Call(ctx, address, m, body) }
 	if m == metadata.MethodRecords {
-		b.do()
+		return a.read(usual)
 	}
-	return b.Caller.Call(ctx, address, m, body)
+	return usual()
+}
+
+// takeReading makes a backup that reads the pages of the catalog with a function.
+func (c *cluster) takeReading(read func(usual func() ([]byte, error)) ([]byte, error)) Store {
+	in := c.installation()
+	in.Catalog = metadata.NewClient(in.Host, atRecords{c.client(in.Host), read}, metadata.At(metadataAt))
+	return c.take(in)
+}
+
+func TestATopicThatIsMadeBetweenTwoPagesIsLeftOutWhole(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lost := newCluster(t, 1, 1).withRoot()
+		lost.feed("news", "orders")
+		store := lost.takeReading(func(usual func() ([]byte, error)) ([]byte, error) {
+			var page metadata.RecordsAnswer
+			answer, err := usual()
+			require.NoError(t, err)
+			require.NoError(t, msgpack.Decode(answer, &page))
+			page.Queues = slices.DeleteFunc(page.Queues, func(q *catalog.Queue) bool {
+				return q.Name == catalog.TopicRecord("news") // its place was on a page that had been read
+			})
+			return msgpack.Encode(&page), nil
+		})
+		c := lost.another(1, 1)
+		require.Empty(t, c.restore(store, takeOver))
+		require.Len(t, c.records(), 1)
+	})
 }
 
 func TestAQueueThatMigratesAfterItsCaptureIsSaved(t *testing.T) {
@@ -140,11 +210,11 @@ func TestAQueueThatMigratesAfterItsCaptureIsSaved(t *testing.T) {
 		lost := newCluster(t, 1, 2).withRoot()
 		lost.create("orders.fifo")
 		lost.send("orders.fifo", numbered(3*openMax)...)
-		in, to := lost.installation(), 1-lost.record("orders.fifo").Slots[0]
-		in.Catalog = metadata.NewClient(in.Host, beforeRecords{lost.client(in.Host), func() {
+		to := 1 - lost.record("orders.fifo").Slots[0]
+		store := lost.takeReading(func(usual func() ([]byte, error)) ([]byte, error) {
 			lost.migrate("orders.fifo", to)
-		}}, metadata.At(metadataAt))
-		store := lost.take(in)
+			return usual()
+		})
 		require.Equal(t, []uint16{to}, lost.record("orders.fifo").Slots)
 
 		c := lost.another(1, 1)

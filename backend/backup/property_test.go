@@ -243,10 +243,10 @@ func (p *twins) askForSettings(c *cluster, answers document) {
 	}
 	for _, q := range c.records() { // which has the secrets too
 		a := q.Attributes
-		if a.SourceLook, a.Partitions = "", len(q.Slots); p.isCopy {
+		if a.SourceLook = ""; p.isCopy {
 			a.Policy = catalog.PolicyByNames(a.Policy)
 		}
-		answers["record of "+q.Name] = []any{a, q.Tags, q.CreatedMs, q.DedupPerGroup, q.Parked, q.Restoring}
+		answers["record of "+q.Name] = []any{a, q.Tags, q.CreatedMs, q.DedupPerGroup, len(q.Slots), q.Parked, q.Restoring}
 	}
 	if !p.isCopy {
 		answers["identities"] = c.identities()

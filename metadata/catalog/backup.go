@@ -38,21 +38,50 @@ type Brought struct {
 	CreatedMs, ModifiedMs int64
 	DedupPerGroup         bool
 	Parked                Addresses
+	Grown                 []uint16
 }
 
 // Fields implements msgpack.Record.
 func (b *Brought) Fields(f *msgpack.Fields) {
-	f.Begin(4)
+	later := f.Begin(4, len(b.Grown) > 0)
 	f.Int64(&b.CreatedMs)
 	f.Int64(&b.ModifiedMs)
 	f.Bool(&b.DedupPerGroup)
 	f.Record(&b.Parked)
+	if later > 0 {
+		msgpack.List(f, &b.Grown, PartitionsMax, func(f *msgpack.Fields, partition *uint16) {
+			msgpack.Number(f, partition, PartitionsMax-1)
+		})
+	}
+}
+
+// fits reports whether a queue with these attributes can have grown like this.
+func (b *Brought) fits(a *Attributes) bool {
+	for i, of := range b.Grown {
+		if int(of) >= a.Partitions+i || a.Partitions+i >= PartitionsMax || a.logged() || a.leaderless() {
+			return false
+		}
+	}
+	return true
+}
+
+// placeGrown chooses the slots of a new queue. Only one from a backup has grown. It keeps its attribute Partitions,
+// which programs repeat in CreateQueue. A partition that is split from another one begins in the slot of that one.
+func (c *Catalog) placeGrown(q *Queue) []uint16 {
+	if !q.Splits() {
+		return c.placeQueue(q.Attributes.Partitions + len(q.Grown))
+	}
+	slots := c.placeQueue(q.Attributes.Partitions)
+	for _, of := range q.Grown {
+		slots = append(slots, slots[of])
+	}
+	return slots
 }
 
 func (b *Brought) applyTo(q *Queue) {
 	a := &q.Attributes
 	q.BroughtMs, q.Restoring = q.CreatedMs, true
-	q.CreatedMs, q.ModifiedMs, q.DedupPerGroup = b.CreatedMs, b.ModifiedMs, b.DedupPerGroup
+	q.CreatedMs, q.ModifiedMs, q.DedupPerGroup, q.Grown = b.CreatedMs, b.ModifiedMs, b.DedupPerGroup, b.Grown
 	q.Parked = Addresses{cmp.Or(a.PushUrl, b.Parked.PushUrl), cmp.Or(a.SourceUrl, b.Parked.SourceUrl)}
 	a.PushUrl, a.SourceUrl = "", ""
 }

@@ -69,3 +69,11 @@ func TestIdentitiesComeBackOnce(t *testing.T) {
 	restored, _ := c.Identity(role.IdentityID)
 	require.Greater(t, restored.Trust.Epoch, role.Trust.Epoch+1_000_000, "sessions may have been revoked since")
 }
+
+func TestOnlyPartitionsThatAreThereHaveBeenSplit(t *testing.T) {
+	for want, grown := range map[Code][]uint16{OK: {0, 1}, InvalidAttribute: {0, 2}} {
+		_, apply := restoredCatalog(t)
+		require.Equal(t, want, apply(&Command{Kind: KindBringQueue, Account: "1", Name: "q", Brought: Brought{Grown: grown},
+			Patch: Patch{Given: []string{"Delivery"}, Values: Attributes{Delivery: DeliverExactlyOnce}}}).Code)
+	}
+}

@@ -50,6 +50,9 @@ func (c *Catalog) createQueue(command *Command) *Result {
 	if refusal := c.checkNewQueue(command.Account, &attributes); refusal != nil && !brought {
 		return refusal
 	}
+	if !command.Brought.fits(&attributes) {
+		return &Result{Code: InvalidAttribute, Attribute: attributeNamePartition, Detail: "the queue cannot have grown so"}
+	}
 	if c.queues.Len() >= QueuesMax {
 		return &Result{Code: LimitReached, Detail: fmt.Sprintf("the catalog holds %d queues, its limit", QueuesMax)}
 	}
@@ -102,7 +105,7 @@ func (c *Catalog) createQueue(command *Command) *Result {
 		q.LogID = q.ID
 	}
 	if q.Slots == nil {
-		q.Slots = c.placeQueue(attributes.Partitions)
+		q.Slots = c.placeGrown(q)
 	}
 	c.putQueue(q)
 	c.count(q, 1)
