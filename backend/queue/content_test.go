@@ -113,3 +113,13 @@ func TestABackupKeepsWhatAQueueKnowsOfItsSource(t *testing.T) {
 	}
 	require.Equal(t, []string{"1", "2", "last"}, bodies)
 }
+
+// The source of a copy is never asked, and that of another queue may be gone.
+func TestAMessageThatWaitsForItsSourceInVainBecomesReceivable(t *testing.T) {
+	m, apply := backedUp(t, Settings{Name: "q.fifo", FIFO: true, DelayMs: BehindMs})
+	apply(Command{Kind: KindSend, Sends: []Send{{Body: []byte("a"), Group: "g", DedupID: "d", DelayMs: BehindMs}}})
+	const dueMs = 1000 + BehindMs
+	require.False(t, m.Receivable(walked, dueMs-1))
+	require.True(t, m.Receivable(walked, dueMs))
+	require.False(t, m.Receivable(walked, dueMs+RetentionMsMax))
+}

@@ -285,12 +285,22 @@ func (l *lookAhead) anyGroupOpen() bool {
 		return !open
 	})
 	for i := 0; i < len(l.appeared) && !open; i++ {
-		open = l.groupOpen(l.p.groupOf(l.appeared[i].seq))
+		open = l.opens(l.appeared[i])
 	}
 	for i := 0; i < len(l.expired) && !open; i++ {
 		open = l.groupOpen(l.p.groups[l.expired[i].content.group])
 	}
 	return open
+}
+
+// opens reports whether the group of a message that appears is open. A message that has waited for a source in vain is
+// in no group yet, and joins the end of one.
+func (l *lookAhead) opens(at timeKey) bool {
+	g := l.p.groupOf(at.seq)
+	if at.seq >= laterSeqs && (g == nil || g.seqs[len(g.seqs)-1] < l.firstSeq) {
+		return at.visibleAtMs+l.p.settings.RetentionMs > l.nowMs
+	}
+	return l.groupOpen(g)
 }
 
 // groupOpen reports whether the first of g's messages that has not expired is visible.
