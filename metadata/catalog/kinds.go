@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"errors"
 	"fmt"
 
 	"chasqui/node/msgpack"
@@ -111,9 +112,15 @@ var kinds = map[Kind]kind{
 		validate: (*Command).validateQueue, apply: (*Catalog).createQueue,
 	},
 	KindOpenQueue: {
-		field:    func(f *msgpack.Fields, _ *Command) { f.Nil() },
+		field:    noField,
 		validate: (*Command).validateQueue, apply: (*Catalog).setAttributes,
 	},
+}
+
+func noField(f *msgpack.Fields, _ *Command) {
+	if !f.Nil() {
+		f.Fail(errors.New("command has a field where its kind has none"))
+	}
 }
 
 func identityField(f *msgpack.Fields, c *Command)  { f.Record(&c.Identity) }
