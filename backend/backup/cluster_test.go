@@ -98,7 +98,9 @@ func (c *cluster) start() {
 	listener, err := c.network.Listen(outsideHost + ":80")
 	require.NoError(c.t, err)
 	server := &http.Server{Handler: &c.outside}
-	operator.Tasks.Go("outside", func(context.Context) { assert.ErrorIs(c.t, server.Serve(listener), http.ErrServerClosed) })
+	operator.Tasks.Go("outside", func(context.Context) {
+		assert.ErrorIs(c.t, server.Serve(listener), http.ErrServerClosed)
+	})
 	c.atStop(func() { assert.NoError(c.t, server.Close()) })
 	time.Sleep(2 * time.Second) // for the elections
 	c.startFrontend()
@@ -285,7 +287,8 @@ type hinderedSlots struct {
 }
 
 // Do carries out a command.
-func (s hinderedSlots) Do(ctx context.Context, call backend.Call, slot uint16, c *queue.Command) (*queue.Result, error) {
+func (s hinderedSlots) Do(ctx context.Context, call backend.Call, slot uint16,
+	c *queue.Command) (*queue.Result, error) {
 	if before := s.cluster.beforeSend.Load(); before != nil && c.Kind == queue.KindSend {
 		if err := (*before)(ctx, c.Partition.Queue); err != nil {
 			return nil, err

@@ -79,6 +79,15 @@ func TestOnlySubscriptionsKeepWhatIsDeletedDuringABackup(t *testing.T) {
 	}
 }
 
+func TestNoPartitionFreezesDuringABackup(t *testing.T) {
+	_, apply := backedUp(t, Settings{Name: "orders"})
+	freeze := Command{Kind: KindMigrate, Migrate: &Migrate{Step: Freeze, Migration: 5}}
+	apply(withholdAll)
+	require.Equal(t, Withheld, apply(freeze).Code)
+	apply(Command{Kind: KindWithhold, Withhold: &Withhold{Backup: 7}})
+	require.Equal(t, OK, apply(freeze).Code)
+}
+
 // After a restoration, what waited for the source waits on, and what the source returns again is not stored again.
 func TestABackupKeepsWhatAQueueKnowsOfItsSource(t *testing.T) {
 	settings := Settings{Name: "q.fifo", FIFO: true, DelayMs: BehindMs}
