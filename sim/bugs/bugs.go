@@ -127,6 +127,10 @@ func Named(name string) (Bug, error) {
 	if err != nil {
 		return Bug{}, err
 	}
+	return among(all, name)
+}
+
+func among(all []Bug, name string) (Bug, error) {
 	names := make([]string, len(all))
 	for i, bug := range all {
 		if bug.Name == name {

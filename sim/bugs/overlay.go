@@ -37,8 +37,12 @@ func Overlay(moduleDir, workDir string, names ...string) (overlayJSON string, er
 		return "", fmt.Errorf("find the folder to work in: %w", err)
 	}
 	o := overlay{moduleDir: moduleDir, workDir: workDir, Replace: map[string]string{}}
+	all, err := All()
+	if err != nil {
+		return "", err
+	}
 	for _, name := range names {
-		bug, err := Named(name)
+		bug, err := among(all, name)
 		if err != nil {
 			return "", err
 		}
