@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"io"
 	"net"
 	"net/http"
 	"os"
@@ -64,13 +65,18 @@ func (c *cluster) testMinIO(t *testing.T) {
 		if err != nil {
 			return false
 		}
-		require.NoError(t, answer.Body.Close())
+		defer answer.Body.Close()
+		if said, _ := io.ReadAll(answer.Body); answer.StatusCode != http.StatusOK {
+			t.Logf("PUT %s: %s: %s", path, answer.Status, said)
+		}
 		return answer.StatusCode == http.StatusOK
 	}
 	require.Eventually(t, func() bool { return put("/photos", "") }, patience, 100*time.Millisecond)
-	require.True(t, put("/photos?notification=", `<NotificationConfiguration><QueueConfiguration>
+	const notification = `<NotificationConfiguration><QueueConfiguration>
 		<Queue>arn:minio:sqs::PHOTOS:webhook</Queue><Event>s3:ObjectCreated:*</Event>
-		</QueueConfiguration></NotificationConfiguration>`))
+		</QueueConfiguration></NotificationConfiguration>`
+	// MinIO makes buckets before it has set up its webhooks.
+	require.Eventually(t, func() bool { return put("/photos?notification=", notification) }, patience, time.Second)
 	set := func(policy string) {
 		chasqui("queue", "set", "photos", "-a", "Policy="+policy)
 	}
