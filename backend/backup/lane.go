@@ -100,7 +100,7 @@ func (l *lane) add(ctx context.Context, record []byte) error {
 	case !l.choices.AtMostOnce:
 		return nil
 	}
-	l.counted.Add(1)
+	l.count(to)
 	if l.filled[to.ID] && l.filled[from.ID] && (!l.once(to) || origin == l.undelivered) {
 		return nil
 	}
@@ -108,6 +108,14 @@ func (l *lane) add(ctx context.Context, record []byte) error {
 		moved.SentMs = l.Host.Clock.Now().UnixMilli()
 	}
 	return l.move(ctx, origin, to, moved)
+}
+
+// count counts a message that is in a queue, or goes there now.
+func (r *restoring) count(q *catalog.Queue) {
+	r.counted.Add(1)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.holding[q.ID] = true
 }
 
 // next returns the message of a record. It returns nil for a copy of one that its subscription still has: the

@@ -128,7 +128,7 @@ func (r *restoring) restoreLog(ctx context.Context, file *Log) error {
 		if saved == nil || r.usable(log) == nil {
 			return err
 		}
-		if r.counted.Add(1); r.filled[log.ID] {
+		if r.count(log); r.filled[log.ID] {
 			return nil
 		}
 		saved.Moved.Receives = 0

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -111,7 +112,7 @@ func ReadManifest(ctx context.Context, store Store) (*Manifest, error) {
 	text, err := io.ReadAll(io.LimitReader(from, manifestBytesMax))
 	m := &Manifest{}
 	if err == nil {
-		err = json.Unmarshal(text, m)
+		err = json.Unmarshal(bytes.TrimPrefix(text, []byte("\ufeff")), m)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", manifestName, err)

@@ -12,6 +12,7 @@ import (
 	"chasqui/backend/partitions"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
+	"chasqui/node"
 )
 
 var (
@@ -113,7 +114,8 @@ func (r *restoring) bringKey(ctx context.Context, key *catalog.DataKey, store bo
 		for _, known := range there {
 			// A key of an earlier run may have been wrapped anew since.
 			if known.KMS == key.KMS && (known.ID != key.ID || !r.choices.Again && !slices.Equal(known.Wrapped, key.Wrapped)) {
-				foreign[key.Account] = fmt.Errorf("account %s has its own data key here: use a new installation", key.Account)
+				foreign[key.Account] = fmt.Errorf("account %s has had messages here, and so has another data key: start a "+
+					"new installation with empty folders", key.Account)
 			}
 		}
 		return err
@@ -174,6 +176,12 @@ func (r *restoring) keep(q, present *catalog.Queue) {
 
 // openAll lets clients use the queues that are whole. Each opens after those that it gives messages to.
 func (r *restoring) openAll(ctx context.Context) error {
+	// A queue whose policy names an organisation would refuse its topic until the frontends know the accounts.
+	if left := r.settled.Sub(r.Host.Clock.Now()); left > 0 {
+		if err := node.Wait(ctx, r.Host.Clock, left); err != nil {
+			return err
+		}
+	}
 	err := r.eachOf(ctx, "queues opened", func(q *catalog.Queue) int {
 		switch topic, id := catalog.ParseTopicRecord(q.Name); {
 		case id != "":
@@ -201,8 +209,10 @@ func (r *restoring) open(ctx context.Context, q *catalog.Queue) error {
 		for {
 			patch := r.opening(q, present)
 			if !present.Restoring && len(patch.Given) == 0 {
-				r.keep(q, present)
-				return nil
+				if r.keep(q, present); !r.holding[q.ID] {
+					return nil
+				}
+				return r.Partitions.Configure(ctx, present) // so that its retention begins
 			}
 			next, err := r.Catalog.OpenQueue(ctx, present, patch)
 			if errors.Is(err, metadata.ErrConflict) {
@@ -257,7 +267,7 @@ func (r *restoring) describe(q, present *catalog.Queue) {
 	add(&d.Unpushed, name, present.Parked.PushUrl != "" && topic == "")
 	add(&d.Unfed, present.Parked.PushUrl+" (topic "+topic+")", present.Parked.PushUrl != "" && catalog.ToHTTP(q.Name))
 	add(&d.Unfetched, name, present.Parked.SourceUrl != "")
-	add(&d.Ended, name, r.empties(q) && q.LogID != 0 && topic == "")
-	add(&d.Emptied, name, r.empties(q) && q.LogID == 0 && topic == "")
+	add(&d.Ended, name, q.LogID != 0 && topic == "" && r.once(q) && r.filled[q.ID] == r.choices.AtMostOnce)
+	add(&d.Emptied, name, q.LogID == 0 && topic == "" && r.empties(q) && !r.filled[q.ID])
 	add(&d.Prolonged, name, !r.filled[q.ID] && present.Attributes.RetentionPeriod > q.Attributes.RetentionPeriod)
 }

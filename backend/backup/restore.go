@@ -50,8 +50,9 @@ type Restored struct {
 	Ended, Prolonged []string
 	// Queues is how many queues are open, and Identities how many identities this run has brought back.
 	Queues, Identities int
-	// Failures are the queues that are not whole, or not there.
+	// Failures are the queues that are not whole, or not there. Damaged says that some files cannot be read.
 	Failures []Failure
+	Damaged  bool
 }
 
 // Restore restores a backup into an empty installation. A queue that fails stops no other.
@@ -61,14 +62,15 @@ func (in *Installation) Restore(ctx context.Context, store Store, choices Choice
 		return nil, err
 	}
 	for _, step := range []func(context.Context) error{
-		r.begin, r.bringAll, r.restoreIdentities, r.restoreLogs, r.restoreSlots, r.restoreFetched, r.noteFilled, r.wait,
-		r.openAll,
+		r.wait, r.begin, r.bringAll, r.restoreIdentities, r.restoreLogs, r.restoreSlots, r.restoreFetched, r.noteFilled,
+		r.openAll, r.end,
 	} {
 		if err := step(ctx); err != nil {
-			return nil, fmt.Errorf("%w; restore the backup again with --again to continue", err)
+			return nil, fmt.Errorf("%w; to continue, repeat the command and add --again", err)
 		}
 	}
 	maps.Copy(r.locked, r.faults)
+	r.done.Damaged = len(r.backup.damaged) > 0
 	r.done.Manifest, r.done.Messages, r.done.Failures = r.backup.Manifest, r.counted.Load(), r.backup.failures(r.locked)
 	for _, name := range r.backup.LeftOut {
 		r.done.Failures = append(r.done.Failures, Failure{name, leftOut})
@@ -87,6 +89,8 @@ type restoring struct {
 	before *catalog.Backups
 	// filled are the queues that earlier runs have given all their messages, and taken those whose names others have.
 	filled, taken map[uint64]bool
+	// accepted are those that open without the messages of damaged files.
+	accepted map[uint64]bool
 	// locked are queues that open although they lack messages, or cannot decrypt some.
 	locked  map[uint64]error
 	arrived map[queue.PartitionID]uint64
@@ -97,6 +101,7 @@ type restoring struct {
 
 	mu      sync.Mutex                // guards the fields below
 	present map[uint64]*catalog.Queue // as this installation has them
+	holding map[uint64]bool           // which have messages of the backup
 	faults  map[uint64]error          // why a queue does not open
 }
 
@@ -121,6 +126,9 @@ func (r *restoring) prepare(ctx context.Context, store Store) error {
 	if r.before, err = r.Catalog.Backups(ctx); err != nil {
 		return err
 	}
+	if r.choices.Again && r.before.Restored == manifest.ID && r.before.Identities > 0 {
+		r.choices.TakeOver = true // which has begun
+	}
 	present, err := r.checkQueues(ctx, shards, manifest.ID)
 	if err != nil {
 		return err
@@ -138,6 +146,7 @@ func (r *restoring) prepare(ctx context.Context, store Store) error {
 	}
 	r.faults, r.arrived = r.backup.faults(), map[queue.PartitionID]uint64{}
 	r.present, r.filled, r.taken = map[uint64]*catalog.Queue{}, map[uint64]bool{}, map[uint64]bool{}
+	r.accepted, r.holding = map[uint64]bool{}, map[uint64]bool{}
 	for _, q := range r.backup.queues {
 		if here := present[nameOf(q)]; here != nil && isMarked(here, r.backup.ID) {
 			r.present[q.ID] = here
@@ -193,7 +202,7 @@ func (r *restoring) begin(ctx context.Context) (err error) {
 			delete(r.faults, q.ID)
 		}
 		if fault := r.faults[q.ID]; r.choices.AcceptLoss && fault != nil && fault != errOrphan {
-			r.locked[q.ID] = fault
+			r.locked[q.ID], r.accepted[q.ID] = fault, true
 			delete(r.faults, q.ID)
 		}
 	}
@@ -205,7 +214,7 @@ func (r *restoring) noteFilled(ctx context.Context) error {
 	r.spreadFaults()
 	filled := make([]byte, (len(r.backup.queues)+7)/8)
 	for i, q := range r.backup.queues {
-		if fault := r.faults[q.ID]; r.filled[q.ID] || fault == nil || fault == errDeleted {
+		if fault := r.faults[q.ID]; r.filled[q.ID] || fault == nil && !r.accepted[q.ID] || fault == errDeleted {
 			filled[i/8] |= 1 << (i % 8)
 		}
 	}
@@ -218,6 +227,11 @@ const identityLag = 2 * time.Second
 // restoreIdentities brings back those that no earlier run has. From then on programs get 503 instead of 403.
 func (r *restoring) restoreIdentities(ctx context.Context) error {
 	all := r.backup.identities
+	if r.choices.TakeOver && len(all) > 0 {
+		r.Say(fmt.Sprintf("%d accounts, users, roles and access keys are as they were at %s. Keys that were revoked since "+
+			"then are valid again: revoke them now. No earlier session of a role works", len(all),
+			r.backup.Began.Format(time.RFC3339)))
+	}
 	for from := r.before.Identities; r.choices.TakeOver && from < len(all); {
 		to := min(from+catalog.NotedIdentitiesMax, len(all))
 		// Keys come together with their user. Otherwise another user of this name could get them after an interruption.
@@ -235,27 +249,32 @@ func (r *restoring) restoreIdentities(ctx context.Context) error {
 		r.settled = r.Host.Clock.Now().Add(identityLag)
 		r.Count("identities restored", int64(to), int64(len(all)))
 	}
-	if r.choices.TakeOver && len(r.backup.LeftOut) == 0 {
+	if r.choices.TakeOver && len(r.backup.LeftOut)+len(r.backup.damaged) == 0 {
 		return r.noteMade(ctx, r.backup.Manifest)
 	}
 	return nil
 }
 
 // wait waits until no queue would recognise a repeat of a send from before the backup, because the restored ones do not
-// either. It also waits for the identities: a queue whose policy names an organisation would refuse its topic.
+// either.
 func (r *restoring) wait(ctx context.Context) error {
-	now := r.Host.Clock.Now()
-	left := r.backup.Captured.Add(deduplicated).Sub(now)
+	left := r.backup.Captured.Add(deduplicated).Sub(r.Host.Clock.Now())
 	if left <= 0 || r.choices.Early || !slices.ContainsFunc(r.backup.queues, deduplicates) {
-		left = 0
-	} else {
-		r.Say(fmt.Sprintf("waiting for %v, until deduplication from before the backup has ended (--early does not wait)",
-			left.Round(time.Second)))
-	}
-	if left = max(left, r.settled.Sub(now)); left <= 0 {
 		return nil
 	}
+	r.Say(fmt.Sprintf("waiting for %v, until deduplication from before the backup has ended (--early does not wait)",
+		left.Round(time.Second)))
 	return node.Wait(ctx, r.Host.Clock, left)
+}
+
+// end tells status that the restoration has ended, unless a queue stays closed.
+func (r *restoring) end(ctx context.Context) error {
+	for id, q := range r.present {
+		if q.Restoring && r.faults[id] != errDeleted {
+			return nil
+		}
+	}
+	return r.note(ctx, catalog.BackupNote{Step: catalog.RestoreEnded})
 }
 
 // fail notes why a queue does not open, if an error is about this queue alone. It returns other errors.
@@ -283,7 +302,7 @@ func (r *restoring) usable(q *catalog.Queue) *catalog.Queue {
 }
 
 // spreadFaults keeps queues closed that need others. A log gets its messages together with its consumer groups, and a
-// topic without one of its subscriptions would lose what is published.
+// topic whose subscription is closed or missing would lose what is published.
 func (r *restoring) spreadFaults() {
 	spread := func(from, to *catalog.Queue) {
 		fault := r.faults[from.ID]
@@ -292,7 +311,7 @@ func (r *restoring) spreadFaults() {
 		}
 	}
 	for _, q := range r.backup.queues {
-		if parent, _ := r.backup.parent(q); parent != nil && (q.IsGroup() || r.present[q.ID] == nil) {
+		if parent, _ := r.backup.parent(q); parent != nil {
 			spread(q, parent)
 		}
 	}

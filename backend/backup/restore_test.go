@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/metadata/catalog"
+	"chasqui/node/health"
 	"chasqui/node/memdisk"
 )
 
@@ -112,6 +113,9 @@ func TestADamagedFileStopsOnlyItsQueues(t *testing.T) {
 					require.Equal(t, failed, c.restore(damaged(t, store, slot), Choices{Again: true, AcceptLoss: true}))
 					require.Empty(t, c.drain("hit"))
 					require.Len(t, c.drain("both"), 10)
+					require.Empty(t, c.restore(store, Choices{Again: true}), "a good file is found after all")
+					require.Len(t, c.drain("hit"), 20)
+					require.Len(t, c.drain("both"), 10)
 				} else {
 					require.Empty(t, c.restore(store, takeOverAgain))
 					require.ElementsMatch(t, numbered(20), bodiesOf(c.drain("hit")))
@@ -121,6 +125,56 @@ func TestADamagedFileStopsOnlyItsQueues(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAClosedQueueLosesNothingAndIsNoSecret(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lost := newCluster(t, 1, 1).withRoot()
+		kinds := map[string][]string{
+			"plain": nil, "log": {"ChasquiRetention", "log"}, "leaderless": {"ChasquiReplication", "leaderless"},
+		}
+		for name, attributes := range kinds {
+			lost.create(name, append(attributes, "MessageRetentionPeriod", "60")...)
+			lost.send(name, numbered(3)...)
+		}
+		store, c := lost.lose()
+		unfinished := func() bool {
+			status, err := c.installation().Catalog.Status(c.soon())
+			require.NoError(t, err)
+			return slices.ContainsFunc(status.Problems, func(p health.Problem) bool {
+				return p.Code == health.RestoreUnfinished
+			})
+		}
+		ctx, interrupt := context.WithCancel(t.Context())
+		in := c.installation()
+		in.Count = func(step string, _, _ int64) {
+			if step == "messages restored" {
+				time.AfterFunc(identityLag/2, interrupt)
+			}
+		}
+		_, err := in.Restore(ctx, store, takeOver)
+		require.ErrorContains(t, err, "add --again")
+		time.Sleep(3 * time.Minute)
+		require.True(t, unfinished())
+		require.Empty(t, c.restore(store, takeOverAgain))
+		require.False(t, unfinished())
+		for name := range kinds {
+			require.Len(t, c.drain(name), 3, name)
+		}
+	})
+}
+
+func TestATopicStaysClosedWithItsSubscription(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lost := newCluster(t, 1, 1).withRoot()
+		lost.createTopic("news")
+		lost.feed("news", "reader")
+		store, c := lost.lose()
+		require.Contains(t, strings.Join(c.restore(damaged(t, store, 0), takeOver), "\n"), "/topic news: it waits for")
+		require.Empty(t, c.restore(store, takeOverAgain))
+		c.publish("news", "a")
+		require.Len(t, c.drain("reader"), 1)
+	})
 }
 
 // withGuest makes a user with a key, and a role that trusts the user.

@@ -208,6 +208,7 @@ func (b *Backup) Summary(opens func(*catalog.DataKey) error) (*Summary, error) {
 		switch topic, id := catalog.ParseTopicRecord(q.Name); {
 		case id != "":
 			s.Subscriptions++
+		case strings.HasPrefix(topic, "."): // no topic can have such a name, and the record has the key that signs messages
 		case topic != "":
 			s.Topics++
 		default:

@@ -13,7 +13,7 @@ func SettingsOf(record *catalog.Queue) *queue.Settings {
 	settings := &queue.Settings{
 		Version:       record.Version,
 		FIFO:          record.FIFO,
-		RetentionMs:   int64(record.Attributes.MessageRetentionPeriod) * 1000,
+		RetentionMs:   record.KeepsMs(record.Attributes.MessageRetentionPeriod, queue.RetentionMsMax),
 		DedupPerGroup: record.DedupPerGroup,
 		Delivery:      deliveryOf(record),
 		Redrive:       redriveOf(record),
@@ -49,7 +49,7 @@ func logOf(record *catalog.Queue) queue.LogSettings {
 	startMs, _ := catalog.ParsePlace(record.Attributes.Start) // the catalog has checked it
 	log := queue.LogSettings{Queue: record.LogID, StartMs: startMs}
 	if record.IsLog() {
-		log.RetentionMs = int64(record.Attributes.LogSeconds()) * 1000
+		log.RetentionMs = record.KeepsMs(record.Attributes.LogSeconds(), queue.LogRetentionMsMax)
 		if bytes := record.Attributes.LogBytes(); bytes > 0 {
 			log.RetentionBytes = max(1, bytes/int64(len(record.Slots)))
 		}

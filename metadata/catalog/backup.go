@@ -86,6 +86,22 @@ func (b *Brought) applyTo(q *Queue) {
 	a.PushUrl, a.SourceUrl = "", ""
 }
 
+// closedParts says which part of its retention a queue may lose while it is restored.
+const closedParts = 64
+
+// KeepsMs returns how long partitions keep messages for a retention of some seconds, but at most mostMs. The time in
+// which a queue is Restoring does not count, because no consumer can get its messages.
+func (q *Queue) KeepsMs(seconds int, mostMs int64) int64 {
+	ms := int64(seconds) * 1000
+	switch {
+	case q.Restoring:
+		return mostMs
+	case q.ClosedMs > ms/closedParts:
+		return min(ms+q.ClosedMs, mostMs)
+	}
+	return ms
+}
+
 // unparked returns the record with the parked addresses that a patch replaces.
 func (q *Queue) unparked(patch *Patch) *Queue {
 	next := *q
@@ -109,6 +125,8 @@ type Backups struct {
 	Identities int
 	// Filled has a bit for each of its queues, which is set when the queue has got all its messages.
 	Filled []byte
+	// Unfinished says that queues of this backup may be closed.
+	Unfinished bool
 }
 
 // filledBytesMax is room for the queues of all shards.
@@ -116,12 +134,13 @@ const filledBytesMax = 512 << 10
 
 // Fields implements msgpack.Record.
 func (b *Backups) Fields(f *msgpack.Fields) {
-	f.Begin(5)
+	f.Begin(6)
 	f.Int64(&b.LatestMs)
 	f.Uint64(&b.Restored)
 	f.Int64(&b.RestoredMs)
 	msgpack.Number(f, &b.Identities, math.MaxInt32)
 	f.Bytes(&b.Filled, filledBytesMax)
+	f.Bool(&b.Unfinished)
 }
 
 // Backups returns what the catalog remembers of backups. It must not be changed.
@@ -136,6 +155,7 @@ const (
 	RestoreBegun
 	IdentitiesRestored
 	QueuesFilled
+	RestoreEnded
 )
 
 // NotedIdentitiesMax bounds BackupNote.Identities.
@@ -157,7 +177,7 @@ type BackupNote struct {
 // Fields implements msgpack.Record.
 func (n *BackupNote) Fields(f *msgpack.Fields) {
 	f.Begin(6)
-	msgpack.Number(f, &n.Step, uint64(QueuesFilled))
+	msgpack.Number(f, &n.Step, uint64(RestoreEnded))
 	f.Uint64(&n.Backup)
 	f.Int64(&n.AgeMs)
 	msgpack.Number(f, &n.From, math.MaxInt32)
@@ -188,11 +208,13 @@ func (c *Catalog) noteBackup(n *BackupNote) *Result {
 		if b.Restored != n.Backup {
 			b.Identities = 0
 		}
-		b.Restored, b.RestoredMs, b.Filled = n.Backup, c.nowMs, nil
+		b.Restored, b.RestoredMs, b.Filled, b.Unfinished = n.Backup, c.nowMs, nil, true
 	case b.Restored != n.Backup || n.Step == IdentitiesRestored && n.From > b.Identities:
 		return refused(Conflict, "another restoration has begun")
 	case n.Step == QueuesFilled:
 		b.Filled = n.Filled
+	case n.Step == RestoreEnded:
+		b.Unfinished = false
 	default:
 		if c.identities.changes.Len()+len(n.Identities) > 2*IdentitiesMax {
 			return refused(LimitReached, "the catalog has too many accounts, users and keys")
@@ -230,7 +252,7 @@ func (c *Catalog) restoreIdentity(next Identity) {
 func (e *Event) describeBackup(n *BackupNote) {
 	e.Account = operatorsAccount
 	e.Name = [...]string{BackupMade: "CreateBackup", RestoreBegun: "RestoreBackup",
-		IdentitiesRestored: "RestoreIdentities", QueuesFilled: "RestoreMessages"}[n.Step]
+		IdentitiesRestored: "RestoreIdentities", QueuesFilled: "RestoreMessages", RestoreEnded: "EndRestore"}[n.Step]
 	e.set("backup", strconv.FormatUint(n.Backup, 10))
 	for i, some := range slices.Collect(slices.Chunk(n.Identities, identitiesInAValue)) {
 		names := make([]string, len(some))

@@ -63,6 +63,8 @@ type Queue struct {
 	// use it.
 	BroughtMs int64
 	Restoring bool
+	// ClosedMs is how long it was Restoring. Its retention is longer by this time until it is set again.
+	ClosedMs int64
 	// Parked has the addresses that a queue from a backup had, until they are set again; see backup.go.
 	Parked Addresses
 }
@@ -77,7 +79,7 @@ func (q *Queue) IsGroup() bool { return q.LogID != 0 && q.LogID != q.ID }
 func (q *Queue) Fields(f *msgpack.Fields) {
 	placed := q.Placed|q.AsOf != 0 || len(q.Grown) > 0
 	brought := q.BroughtMs != 0 || q.Restoring || q.Parked != Addresses{}
-	later := f.Begin(13, true, q.LogID != 0, placed, placed, placed, brought, brought, brought)
+	later := f.Begin(13, true, q.LogID != 0, placed, placed, placed, brought, brought, brought, brought)
 	f.Uint64(&q.ID)
 	f.String(&q.Account, AccountBytesMax)
 	f.String(&q.Name, NameBytesMax)
@@ -107,6 +109,7 @@ func (q *Queue) Fields(f *msgpack.Fields) {
 	if later > 5 {
 		f.Int64(&q.BroughtMs)
 		f.Bool(&q.Restoring)
+		f.Int64(&q.ClosedMs)
 		f.Record(&q.Parked)
 	}
 }

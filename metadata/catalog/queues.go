@@ -166,9 +166,12 @@ func (c *Catalog) setAttributes(command *Command) *Result {
 	if next.Tags = changedTags(next.Tags, command); len(next.Tags) > TagsMax {
 		return &Result{Code: TooManyTags}
 	}
-	if command.Kind == KindOpenQueue {
-		next.Restoring = false
-	} else if len(patch.Given) > 0 {
+	if patch.gives(attributeNameRetention) || patch.gives("RetentionPeriod") {
+		next.ClosedMs = 0
+	}
+	if command.Kind == KindOpenQueue && q.Restoring {
+		next.Restoring, next.ClosedMs = false, c.nowMs-q.BroughtMs
+	} else if command.Kind != KindOpenQueue && len(patch.Given) > 0 {
 		next.ModifiedMs = c.nowMs
 	}
 	next.Version = c.nextVersion()

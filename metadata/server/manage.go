@@ -131,7 +131,7 @@ type view struct {
 	load      []int
 	queues    int
 	vips      catalog.VIPs
-	backupMs  int64 // when the latest backup began, or 0
+	backups   catalog.Backups
 }
 
 // own returns the slots of this cell.
@@ -148,7 +148,7 @@ func (v *view) own() iter.Seq2[int, *catalog.Slot] {
 func (s *Server) view() (v view) {
 	s.machine.read(func(c *catalog.Catalog) {
 		v = view{version: c.ClusterVersion(), latest: c.LastVersion(), hosts: c.Hosts(), slots: c.Slots(), load: c.SlotLoad(),
-			queues: c.QueuesForClients(), vips: c.VIPs(), backupMs: c.Backups().LatestMs}
+			queues: c.QueuesForClients(), vips: c.VIPs(), backups: c.Backups()}
 		if cells := c.Cells(); s.cfg.Cell == "" && len(cells) > 0 && cells[0].State == catalog.CellRemoved {
 			v.removed, v.hosts, v.slots = true, nil, nil
 		}

@@ -52,8 +52,8 @@ func (s *Server) Metrics(page *metrics.Page) {
 		group := fmt.Sprintf("slot-%d", slot)
 		page.Add("chasqui_state_mismatch_total", float64(s.mismatches.of(group)), group)
 	}
-	if v.backupMs != 0 {
-		page.Add("chasqui_backup_age_seconds", float64(max(0, now.UnixMilli()-v.backupMs))/1000)
+	if v.backups.LatestMs != 0 {
+		page.Add("chasqui_backup_age_seconds", float64(max(0, now.UnixMilli()-v.backups.LatestMs))/1000)
 	}
 	for _, cell := range s.cellStatus(now) {
 		page.Add("chasqui_cell_used_ratio", float64(cell.Use.Percent)/100, cell.ID)

@@ -18,6 +18,10 @@ func (s *Server) look(now time.Time) []health.Problem {
 	v := s.view()
 	problems := slices.Concat(s.catalogProblems(), s.hostProblems(&v, now), s.vipProblems(v.vips.List, now),
 		s.cellProblems(now), s.shardProblems(now))
+	if v.backups.Unfinished {
+		problems = append(problems, health.Problem{Code: health.RestoreUnfinished,
+			Text: "the restoration of a backup has not ended, so clients cannot use some or all of its queues"})
+	}
 	if v.removed {
 		return problems
 	}

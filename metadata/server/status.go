@@ -24,7 +24,7 @@ func (s *Server) status() *metadata.Status {
 		Edge:           s.edgeMembers(now),
 		VIPs:           v.vips,
 		Problems:       s.problems.Problems(),
-		BackupMs:       v.backupMs,
+		BackupMs:       v.backups.LatestMs,
 	}
 	fresh := s.fresh(&v, now)
 	for slot, its := range v.own() {

@@ -103,6 +103,8 @@ const (
 	StateMismatch Code = "state-mismatch"
 	// GroupStopped: a group of replicas cannot apply an entry of its log, so nothing that it keeps can be used.
 	GroupStopped Code = "group-stopped"
+	// RestoreUnfinished: queues of a backup are closed, because its restoration runs, was interrupted, or has failed.
+	RestoreUnfinished Code = "restore-unfinished"
 	// SlotsUnassigned: fewer backend hosts have registered than the cluster needs to begin.
 	SlotsUnassigned Code = "slots-unassigned"
 	// NoFrontend: a balancer has no frontend to send clients to.
@@ -225,6 +227,8 @@ var kinds = map[Code]kind{
 	// An election ends sooner.
 	DeliveryWaits: {severity: Warning, after: 5 * time.Second,
 		remedy: "Remove the cause named above. The messages are then delivered, unless their retention has ended."},
+	RestoreUnfinished: {severity: Warning, byOthers: true,
+		remedy: "Wait for chasqui restore. If it has ended, repeat it with --again: it names the queues and the causes."},
 	SecretLost: {severity: Warning, remedy: "Set the secret again, with the command named above."},
 	PolicyKeyUnknown: {severity: Warning,
 		remedy: "Correct the key, which may be misspelt, or remove the rule from the policy."},

@@ -96,12 +96,7 @@ func (c *restoreCommand) show(g *cli.Global, done *backup.Restored) error {
 	say(done.Unpushed, "does not push its messages any more; give it its ChasquiPushUrl again when you want that")
 	say(done.Unfetched, "has no source any more; give it its ChasquiSourceUrl again when you want that. FIFO messages "+
 		"that waited for the source wait until you set that attribute, to its address or to nothing")
-	say(done.Unfed, "gets no messages any more; subscribe it again when you want that")
-	if done.Identities > 0 {
-		fmt.Fprintf(g.Stderr, "%d accounts, users, roles and access keys are as they were at %s. Keys that were revoked "+
-			"since then are valid again: revoke them now. No earlier session of a role works\n", done.Identities,
-			done.Manifest.Began.Format(time.RFC3339))
-	}
+	say(done.Unfed, "gets no messages any more; they wait until you subscribe it again")
 	text := fmt.Sprintf("%d messages are in %d queues", done.Messages, done.Queues)
 	if err := cli.Show(g.Stdout, c.Output, map[string]any{
 		"messages": done.Messages, "queues": done.Queues, "identities": done.Identities, "failures": done.Failures,
@@ -111,8 +106,11 @@ func (c *restoreCommand) show(g *cli.Global, done *backup.Restored) error {
 		return err
 	}
 	sayFailures(g, done.Failures)
-	return cli.Incomplete("%d parts of the backup are not restored whole. Repeat the command with --again when the "+
-		"cause is gone. If a file stays damaged, add --accept-loss", len(done.Failures))
+	advice := "If a cause can be removed, repeat the command afterwards and add --again"
+	if done.Damaged && !c.AcceptLoss {
+		advice += ". If a file stays damaged, add --accept-loss too"
+	}
+	return cli.Incomplete("%d parts of the backup are not restored whole. %s", len(done.Failures), advice)
 }
 
 func sayFailures(g *cli.Global, failures []backup.Failure) {
