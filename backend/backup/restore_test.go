@@ -169,11 +169,12 @@ func TestATopicStaysClosedWithItsSubscription(t *testing.T) {
 		lost := newCluster(t, 1, 1).withRoot()
 		lost.createTopic("news")
 		lost.feed("news", "reader")
+		lost.publish("news", "before")
 		store, c := lost.lose()
 		require.Contains(t, strings.Join(c.restore(damaged(t, store, 0), takeOver), "\n"), "/topic news: it waits for")
 		require.Empty(t, c.restore(store, takeOverAgain))
-		c.publish("news", "a")
-		require.Len(t, c.drain("reader"), 1)
+		c.publish("news", "after")
+		require.Len(t, c.drain("reader"), 2)
 	})
 }
 
