@@ -99,6 +99,8 @@ var allErrors = map[string]errorRow{
 	"backend.ErrWithheld":        {waits, backend.ErrWithheld},
 	"partitions.ErrReplaced":     {waits, partitions.ErrReplaced}, // the next attempt finds out what has the name now
 	"partitions.ErrChanged":      {waits, partitions.ErrChanged},
+	"partitions.ErrRestoring":    {waits, partitions.ErrRestoring},
+	"partitions.ErrInvalid":      {waits, partitions.ErrInvalid},
 	"partitions.ErrPartly":       {waits, partitions.ErrPartly},
 	"metadata.ErrUnavailable":    {waits, metadata.ErrUnavailable},
 	"metadata.ErrUnknownOutcome": {waits, metadata.ErrUnknownOutcome},

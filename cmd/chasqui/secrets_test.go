@@ -105,7 +105,8 @@ var allSecrets = []secretRow{
 
 // unkept are functions that encrypt nothing which a change of the keyring could break.
 var unkept = []string{"keyring.go seal", "secret.go Serve" /* for SealSecret */, "sessions.go Begin", /* SealSession */
-	"send.go sealInto" /* Seal */, "rotate.go Copy" /* a passphrase decrypts it */}
+	"send.go sealInto" /* Seal */, "rotate.go Copy", /* a passphrase decrypts it */
+	"backup.go BackupKeys" /* a backup is restored with the keyring of its time */}
 
 func replaceWith(secret string) func(*keeping, string) {
 	return func(k *keeping, step string) { k.run(strings.Replace(step, "SECRET", secret, 1)) }

@@ -5,6 +5,7 @@ package main
 import (
 	"context"
 	"io"
+	"os"
 	"path/filepath"
 	"strconv"
 	"testing"
@@ -72,6 +73,9 @@ func TestStatusNamesStoredSettingsThatAreRefusedToday(t *testing.T) {
 	require.NotContains(t, run("backup "+backup), "error")
 	s.stop()
 	other := devOf(t, "--slots=1", "--auth=on")
+	keyring, err := os.ReadFile(filepath.Join(dev.Data, keyringFile))
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(filepath.Join(other.Data, keyringFile), keyring, 0o600))
 	s = start(t, other.Listen, other.run)
 	require.NotContains(t, runCommand(t, "restore --early "+backup+" --data "+other.Data), "error")
 	require.Equal(t, []string{"queue hello, Policy"}, named(other.Data))
