@@ -456,28 +456,30 @@ func (w *world) loseKeyring(t *testing.T) {
 
 // TestALostSigningKeyIsReplacedOnce also has a frontend without a keyring, for which the key is not lost.
 func TestALostSigningKeyIsReplacedOnce(t *testing.T) {
-	w := newWorld(t)
-	c := topicClient{w.frontend(t)}
-	topic := c.topic("CreateTopic", "Name", "orders").get(t, "TopicArn")
-	url, _ := c.subscribeQueue(topic, "q")
-	certificate := func() string {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
 		c := topicClient{w.frontend(t)}
-		c.topic("Publish", "TopicArn", topic, "Message", "m")
-		got := bodies(c.receive(url))
-		require.Len(t, got, 1)
-		path := regexp.MustCompile(`/SimpleNotificationService-[^"]+`).FindString(got[0])
-		require.Equal(t, http.StatusOK, w.frontend(t).ask(http.MethodGet, path, nil, "Authorization", "").status)
-		return path
-	}
-	first, keyring := certificate(), w.keyring
-	w.keyring = nil
-	topicClient{w.frontend(t)}.topic("Publish", "TopicArn", topic, "Message", "unsigned")
-	w.keyring = keyring
-	require.Equal(t, first, certificate())
-	w.loseKeyring(t)
-	second := certificate()
-	require.NotEqual(t, first, second)
-	require.Equal(t, second, certificate())
+		topic := c.topic("CreateTopic", "Name", "orders").get(t, "TopicArn")
+		url, _ := c.subscribeQueue(topic, "q")
+		certificate := func() string {
+			c := topicClient{w.frontend(t)}
+			c.topic("Publish", "TopicArn", topic, "Message", "m")
+			got := bodies(c.receive(url))
+			require.Len(t, got, 1)
+			path := regexp.MustCompile(`/SimpleNotificationService-[^"]+`).FindString(got[0])
+			require.Equal(t, http.StatusOK, w.frontend(t).ask(http.MethodGet, path, nil, "Authorization", "").status)
+			return path
+		}
+		first, keyring := certificate(), w.keyring
+		w.keyring = nil
+		topicClient{w.frontend(t)}.topic("Publish", "TopicArn", topic, "Message", "unsigned")
+		w.keyring = keyring
+		require.Equal(t, first, certificate())
+		w.loseKeyring(t)
+		second := certificate()
+		require.NotEqual(t, first, second)
+		require.Equal(t, second, certificate())
+	})
 }
 
 // TestAForwardingThatFailsIsAProblem names a queue elsewhere that does not exist.

@@ -46,32 +46,36 @@ func TestDeadLettersReturnToTheirSubscriber(t *testing.T) {
 
 // TestADeadLetterQueueOfSeveralSubscriptionsNeedsADestination names the wrong and the right one.
 func TestADeadLetterQueueOfSeveralSubscriptionsNeedsADestination(t *testing.T) {
-	_, c, topic := newTopic(t, "orders")
-	c.create("dead")
-	redrive := withAttributes("RedrivePolicy", `{"deadLetterTargetArn":"`+arnOf("dead")+`"}`)
-	_, billing := c.subscribeQueue(topic, "billing", redrive...)
-	c.subscribeQueue(topic, "mail", redrive...)
-	_, other := c.subscribeQueue(topic, "search")
-	require.Contains(
-		t, c.fails("StartMessageMoveTask", document{"SourceArn": arnOf("dead")}), "Name one as DestinationArn",
-	)
-	require.Contains(t, c.fails("StartMessageMoveTask", document{
-		"SourceArn": arnOf("dead"), "DestinationArn": other,
-	}), "doesn't exist")
-	c.ok("StartMessageMoveTask", document{"SourceArn": arnOf("dead"), "DestinationArn": billing})
-	tasks := c.ok("ListMessageMoveTasks", document{"SourceArn": arnOf("dead")})["Results"].([]any)
-	require.Equal(t, billing, tasks[0].(document)["DestinationArn"])
+	synctest.Test(t, func(t *testing.T) {
+		_, c, topic := newTopic(t, "orders")
+		c.create("dead")
+		redrive := withAttributes("RedrivePolicy", `{"deadLetterTargetArn":"`+arnOf("dead")+`"}`)
+		_, billing := c.subscribeQueue(topic, "billing", redrive...)
+		c.subscribeQueue(topic, "mail", redrive...)
+		_, other := c.subscribeQueue(topic, "search")
+		require.Contains(
+			t, c.fails("StartMessageMoveTask", document{"SourceArn": arnOf("dead")}), "Name one as DestinationArn",
+		)
+		require.Contains(t, c.fails("StartMessageMoveTask", document{
+			"SourceArn": arnOf("dead"), "DestinationArn": other,
+		}), "doesn't exist")
+		c.ok("StartMessageMoveTask", document{"SourceArn": arnOf("dead"), "DestinationArn": billing})
+		tasks := c.ok("ListMessageMoveTasks", document{"SourceArn": arnOf("dead")})["Results"].([]any)
+		require.Equal(t, billing, tasks[0].(document)["DestinationArn"])
+	})
 }
 
 // A task would end at once on a log, and fail on a queue without a leader.
 func TestDeadLettersOfALogDoNotReturn(t *testing.T) {
-	_, c, topic := newTopic(t, "orders")
-	c.create("log", "ChasquiRetention", "log")
-	c.create("free", "ChasquiReplication", "leaderless")
-	for _, name := range []string{"log", "free"} {
-		c.subscribeQueue(topic, "of-"+name, rawAndDeadLetter(name)...)
-		require.Contains(t, c.fails("StartMessageMoveTask", document{"SourceArn": arnOf(name)}), "Receive them")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		_, c, topic := newTopic(t, "orders")
+		c.create("log", "ChasquiRetention", "log")
+		c.create("free", "ChasquiReplication", "leaderless")
+		for _, name := range []string{"log", "free"} {
+			c.subscribeQueue(topic, "of-"+name, rawAndDeadLetter(name)...)
+			require.Contains(t, c.fails("StartMessageMoveTask", document{"SourceArn": arnOf(name)}), "Receive them")
+		}
+	})
 }
 
 // TestDeadLettersReturnInOrder has the queue of a FIFO topic come into being after its messages.

@@ -93,42 +93,44 @@ func (c topicClient) subscribeQueue(topic, name string, parameters ...string) (u
 }
 
 func TestATopicFeedsItsQueues(t *testing.T) {
-	w, c, topic := newTopic(t, "orders")
-	require.Equal(t, "arn:aws:sns:us-west-2:"+testAccount+":orders", topic)
-	billing, _ := c.subscribeQueue(topic, "billing")
-	raw, _ := c.subscribeQueue(topic, "raw", rawDelivery...)
-	large, _ := c.subscribeQueue(topic, "large", withAttributes("FilterPolicy", `{"cups":[{"numeric":[">",5]}]}`)...)
+	synctest.Test(t, func(t *testing.T) {
+		w, c, topic := newTopic(t, "orders")
+		require.Equal(t, "arn:aws:sns:us-west-2:"+testAccount+":orders", topic)
+		billing, _ := c.subscribeQueue(topic, "billing")
+		raw, _ := c.subscribeQueue(topic, "raw", rawDelivery...)
+		large, _ := c.subscribeQueue(topic, "large", withAttributes("FilterPolicy", `{"cups":[{"numeric":[">",5]}]}`)...)
 
-	other := topicClient{w.frontend(t, withoutSignatures)}
-	id := other.topic("Publish", "TopicArn", topic, "Message", "two", "Subject", "an order",
-		"MessageAttributes.entry.1.Name", "cups",
-		"MessageAttributes.entry.1.Value.DataType", "Number", "MessageAttributes.entry.1.Value.StringValue", "2").
-		get(t, "MessageId")
-	got := c.receive(billing)
-	require.Len(t, got, 1)
-	var envelope sns.Envelope
-	require.NoError(t, json.Unmarshal([]byte(got[0]["Body"].(string)), &envelope))
-	require.Equal(t, "Notification", envelope.Type)
-	require.Equal(t, id, envelope.MessageId)
-	require.Equal(t, topic, envelope.TopicArn)
-	require.Equal(t, "two", envelope.Message)
-	require.Equal(t, "an order", envelope.Subject)
-	require.Equal(t, map[string]sns.ShownAttribute{"cups": {Type: "Number", Value: "2"}}, envelope.MessageAttributes)
-	got = c.receive(raw, "MessageAttributeNames", []string{"All"})
-	require.Equal(t, []string{"two"}, bodies(got))
-	require.Contains(t, got[0]["MessageAttributes"], "cups")
-	require.Empty(t, c.receive(large))
+		other := topicClient{w.frontend(t, withoutSignatures)}
+		id := other.topic("Publish", "TopicArn", topic, "Message", "two", "Subject", "an order",
+			"MessageAttributes.entry.1.Name", "cups",
+			"MessageAttributes.entry.1.Value.DataType", "Number", "MessageAttributes.entry.1.Value.StringValue", "2").
+			get(t, "MessageId")
+		got := c.receive(billing)
+		require.Len(t, got, 1)
+		var envelope sns.Envelope
+		require.NoError(t, json.Unmarshal([]byte(got[0]["Body"].(string)), &envelope))
+		require.Equal(t, "Notification", envelope.Type)
+		require.Equal(t, id, envelope.MessageId)
+		require.Equal(t, topic, envelope.TopicArn)
+		require.Equal(t, "two", envelope.Message)
+		require.Equal(t, "an order", envelope.Subject)
+		require.Equal(t, map[string]sns.ShownAttribute{"cups": {Type: "Number", Value: "2"}}, envelope.MessageAttributes)
+		got = c.receive(raw, "MessageAttributeNames", []string{"All"})
+		require.Equal(t, []string{"two"}, bodies(got))
+		require.Contains(t, got[0]["MessageAttributes"], "cups")
+		require.Empty(t, c.receive(large))
 
-	require.Equal(t, []string{topic}, c.topic("ListTopics").all("Topics", "member", "TopicArn"))
-	require.Len(
-		t, c.topic("ListSubscriptionsByTopic", "TopicArn", topic).all("Subscriptions", "member", "SubscriptionArn"), 3,
-	)
-	require.Len(t, c.ok("ListQueues", document{})["QueueUrls"], 3, "clients see no queues of topics")
-	c.topic("DeleteTopic", "TopicArn", topic)
-	require.Equal(
-		t, "Not Found NotFound: Topic does not exist", c.refusesTopic("Publish", "TopicArn", topic, "Message", "m"),
-	)
-	require.Empty(t, c.topic("ListSubscriptions").all("Subscriptions", "member"))
+		require.Equal(t, []string{topic}, c.topic("ListTopics").all("Topics", "member", "TopicArn"))
+		require.Len(
+			t, c.topic("ListSubscriptionsByTopic", "TopicArn", topic).all("Subscriptions", "member", "SubscriptionArn"), 3,
+		)
+		require.Len(t, c.ok("ListQueues", document{})["QueueUrls"], 3, "clients see no queues of topics")
+		c.topic("DeleteTopic", "TopicArn", topic)
+		require.Equal(
+			t, "Not Found NotFound: Topic does not exist", c.refusesTopic("Publish", "TopicArn", topic, "Message", "m"),
+		)
+		require.Empty(t, c.topic("ListSubscriptions").all("Subscriptions", "member"))
+	})
 }
 
 func (w *world) setRefuse(refuse func(slot uint16, command *queue.Command) error) {
@@ -374,37 +376,39 @@ func TestAPageHasAHundredTopics(t *testing.T) {
 }
 
 func TestMessagesAreSigned(t *testing.T) {
-	w := newWorld(t)
-	c := topicClient{w.frontend(t)}
-	topic := c.topic("CreateTopic", "Name", "orders").get(t, "TopicArn")
-	billing, _ := c.subscribeQueue(topic, "billing")
-	for _, version := range []string{"1", "2"} {
-		c.topic("SetTopicAttributes", "TopicArn", topic, "AttributeName", "SignatureVersion", "AttributeValue", version)
-		other := topicClient{w.frontend(t)}
-		other.topic("Publish", "TopicArn", topic, "Message", "m", "Subject", "s")
-		var envelope sns.Envelope
-		require.NoError(t, json.Unmarshal([]byte(c.receive(billing)[0]["Body"].(string)), &envelope))
-		require.Equal(t, version, envelope.SignatureVersion)
-		address, err := url.Parse(envelope.SigningCertURL)
-		require.NoError(t, err)
-		answer := c.ask(http.MethodGet, address.Path, nil, "Authorization", "")
-		block, _ := pem.Decode(answer.body)
-		certificate, err := x509.ParseCertificate(block.Bytes)
-		require.NoError(t, err)
-		text := "Message\nm\nMessageId\n" + envelope.MessageId + "\nSubject\ns\nTimestamp\n" + envelope.Timestamp +
-			"\nTopicArn\n" + topic +
-			"\nType\nNotification\n"
-		signature, err := base64.StdEncoding.DecodeString(envelope.Signature)
-		require.NoError(t, err)
-		hash, kind := sha1.Sum([]byte(text)), crypto.SHA1
-		digest := hash[:]
-		if version == "2" {
-			hash := sha256.Sum256([]byte(text))
-			digest, kind = hash[:], crypto.SHA256
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		c := topicClient{w.frontend(t)}
+		topic := c.topic("CreateTopic", "Name", "orders").get(t, "TopicArn")
+		billing, _ := c.subscribeQueue(topic, "billing")
+		for _, version := range []string{"1", "2"} {
+			c.topic("SetTopicAttributes", "TopicArn", topic, "AttributeName", "SignatureVersion", "AttributeValue", version)
+			other := topicClient{w.frontend(t)}
+			other.topic("Publish", "TopicArn", topic, "Message", "m", "Subject", "s")
+			var envelope sns.Envelope
+			require.NoError(t, json.Unmarshal([]byte(c.receive(billing)[0]["Body"].(string)), &envelope))
+			require.Equal(t, version, envelope.SignatureVersion)
+			address, err := url.Parse(envelope.SigningCertURL)
+			require.NoError(t, err)
+			answer := c.ask(http.MethodGet, address.Path, nil, "Authorization", "")
+			block, _ := pem.Decode(answer.body)
+			certificate, err := x509.ParseCertificate(block.Bytes)
+			require.NoError(t, err)
+			text := "Message\nm\nMessageId\n" + envelope.MessageId + "\nSubject\ns\nTimestamp\n" + envelope.Timestamp +
+				"\nTopicArn\n" + topic +
+				"\nType\nNotification\n"
+			signature, err := base64.StdEncoding.DecodeString(envelope.Signature)
+			require.NoError(t, err)
+			hash, kind := sha1.Sum([]byte(text)), crypto.SHA1
+			digest := hash[:]
+			if version == "2" {
+				hash := sha256.Sum256([]byte(text))
+				digest, kind = hash[:], crypto.SHA256
+			}
+			require.NoError(t, rsa.VerifyPKCS1v15(certificate.PublicKey.(*rsa.PublicKey), kind, digest, signature))
 		}
-		require.NoError(t, rsa.VerifyPKCS1v15(certificate.PublicKey.(*rsa.PublicKey), kind, digest, signature))
-	}
-	require.Empty(t, c.topic("ListTopics").all("Topics", "member", "TopicArn")[1:], "the key is no topic")
+		require.Empty(t, c.topic("ListTopics").all("Topics", "member", "TopicArn")[1:], "the key is no topic")
+	})
 }
 
 func TestAQueueDecidesWhoSends(t *testing.T) {
@@ -477,64 +481,72 @@ func TestAQueueOfAnotherAccountConfirmsItsSubscription(t *testing.T) {
 
 // A consumer group takes no messages but those of its log, so all others would be lost.
 func TestNoTopicFeedsAConsumerGroup(t *testing.T) {
-	_, c, topic := newTopic(t, "orders")
-	c.create("sales", "ChasquiRetention", "log")
-	c.create("group", "ChasquiLog", "sales")
-	subscribe := []string{"TopicArn", topic, "Protocol", "sqs", "Endpoint"}
-	const reason = "Queue group is a consumer group"
-	require.Contains(t, c.refusesTopic("Subscribe", append(subscribe, arnOf("group"))...), reason)
-	require.Contains(t, c.refusesTopic("Subscribe", append(rawAndDeadLetter("group"), append(subscribe,
-		arnOf("billing"))...)...), reason)
-	_, billing := c.subscribeQueue(topic, "billing")
-	require.Contains(t, c.refusesTopic("SetSubscriptionAttributes", "SubscriptionArn", billing, "AttributeName",
-		"RedrivePolicy", "AttributeValue", `{"deadLetterTargetArn":"`+arnOf("group")+`"}`), reason)
+	synctest.Test(t, func(t *testing.T) {
+		_, c, topic := newTopic(t, "orders")
+		c.create("sales", "ChasquiRetention", "log")
+		c.create("group", "ChasquiLog", "sales")
+		subscribe := []string{"TopicArn", topic, "Protocol", "sqs", "Endpoint"}
+		const reason = "Queue group is a consumer group"
+		require.Contains(t, c.refusesTopic("Subscribe", append(subscribe, arnOf("group"))...), reason)
+		require.Contains(t, c.refusesTopic("Subscribe", append(rawAndDeadLetter("group"), append(subscribe,
+			arnOf("billing"))...)...), reason)
+		_, billing := c.subscribeQueue(topic, "billing")
+		require.Contains(t, c.refusesTopic("SetSubscriptionAttributes", "SubscriptionArn", billing, "AttributeName",
+			"RedrivePolicy", "AttributeValue", `{"deadLetterTargetArn":"`+arnOf("group")+`"}`), reason)
+	})
 }
 
 func TestAnEndpointHasOneSubscription(t *testing.T) {
-	w, c, topic := newTopic(t, "orders")
-	c.create("billing")
-	var both sync.WaitGroup
-	for i := range 8 {
-		both.Go(func() {
-			other := topicClient{w.frontend(t, withoutSignatures)}
-			for _, name := range []string{"billing", fmt.Sprint("q", i)} {
-				other.topic("Subscribe", "TopicArn", topic, "Protocol", "sqs", "Endpoint", arnOf(name))
-			}
-		})
-	}
-	both.Wait()
-	require.Len(
-		t, c.topic("ListSubscriptionsByTopic", "TopicArn", topic).all("Subscriptions", "member", "SubscriptionArn"), 9,
-	)
-	require.Empty(
-		t, c.ok("ListQueues", document{"QueueNamePrefix": "~"})["QueueUrls"], "clients see no queues of topics",
-	)
+	synctest.Test(t, func(t *testing.T) {
+		w, c, topic := newTopic(t, "orders")
+		c.create("billing")
+		var both sync.WaitGroup
+		for i := range 8 {
+			both.Go(func() {
+				other := topicClient{w.frontend(t, withoutSignatures)}
+				for _, name := range []string{"billing", fmt.Sprint("q", i)} {
+					other.topic("Subscribe", "TopicArn", topic, "Protocol", "sqs", "Endpoint", arnOf(name))
+				}
+			})
+		}
+		both.Wait()
+		require.Len(
+			t, c.topic("ListSubscriptionsByTopic", "TopicArn", topic).all("Subscriptions", "member", "SubscriptionArn"), 9,
+		)
+		require.Empty(
+			t, c.ok("ListQueues", document{"QueueNamePrefix": "~"})["QueueUrls"], "clients see no queues of topics",
+		)
+	})
 }
 
 // TestAFilterFitsItsScope changes what a filter is about. A filter that does not fit would end the topic for all.
 func TestAFilterFitsItsScope(t *testing.T) {
-	_, c, topic := newTopic(t, "orders")
-	_, subscription := c.subscribeQueue(topic, "billing",
-		withAttributes("FilterPolicyScope", "MessageBody", "FilterPolicy", `{"cup":{"size":[1]}}`)...)
-	change := []string{
-		"SubscriptionArn", subscription, "AttributeName", "FilterPolicyScope", "AttributeValue", "MessageAttributes",
-	}
-	require.Contains(t, c.refusesTopic("SetSubscriptionAttributes", change...), "does not support nested filter policy")
-	c.topic("Publish", "TopicArn", topic, "Message", "m")
-	c.topic(
-		"SetSubscriptionAttributes", "SubscriptionArn", subscription, "AttributeName", "FilterPolicy", "AttributeValue",
-		`{"cup":[1]}`,
-	)
-	c.topic("SetSubscriptionAttributes", change...)
+	synctest.Test(t, func(t *testing.T) {
+		_, c, topic := newTopic(t, "orders")
+		_, subscription := c.subscribeQueue(topic, "billing",
+			withAttributes("FilterPolicyScope", "MessageBody", "FilterPolicy", `{"cup":{"size":[1]}}`)...)
+		change := []string{
+			"SubscriptionArn", subscription, "AttributeName", "FilterPolicyScope", "AttributeValue", "MessageAttributes",
+		}
+		require.Contains(t, c.refusesTopic("SetSubscriptionAttributes", change...), "does not support nested filter policy")
+		c.topic("Publish", "TopicArn", topic, "Message", "m")
+		c.topic(
+			"SetSubscriptionAttributes", "SubscriptionArn", subscription, "AttributeName", "FilterPolicy", "AttributeValue",
+			`{"cup":[1]}`,
+		)
+		c.topic("SetSubscriptionAttributes", change...)
+	})
 }
 
 func TestTheDeadLetterQueueOfASubscriptionHasNoCount(t *testing.T) {
-	_, c, topic := newTopic(t, "orders")
-	_, subscription := c.subscribeQueue(topic, "billing")
-	refusal := c.refusesTopic("SetSubscriptionAttributes", "SubscriptionArn", subscription,
-		"AttributeName", "RedrivePolicy", "AttributeValue", redriveTo("dead", 5))
-	require.Equal(t, "Bad Request InvalidParameter: Invalid parameter: RedrivePolicy: invalid JSON. Attribute "+
-		"maxReceiveCount is unknown.", refusal, "as AWS answers")
+	synctest.Test(t, func(t *testing.T) {
+		_, c, topic := newTopic(t, "orders")
+		_, subscription := c.subscribeQueue(topic, "billing")
+		refusal := c.refusesTopic("SetSubscriptionAttributes", "SubscriptionArn", subscription,
+			"AttributeName", "RedrivePolicy", "AttributeValue", redriveTo("dead", 5))
+		require.Equal(t, "Bad Request InvalidParameter: Invalid parameter: RedrivePolicy: invalid JSON. Attribute "+
+			"maxReceiveCount is unknown.", refusal, "as AWS answers")
+	})
 }
 
 // TestAFIFOTopicKeepsTheOrderOfLargeMessages has a queue refuse every second request, while its messages do not fit
@@ -587,32 +599,34 @@ func TestADeadLetterQueueKeepsTheOrderOfAFIFOTopic(t *testing.T) {
 // TestAPublishThatFailsMayHaveReachedOthers cuts off a queue and what waits for it. Its neighbour has the message, so
 // the answer must not say that nothing was done.
 func TestAPublishThatFailsMayHaveReachedOthers(t *testing.T) {
-	w, c, topic := newTopic(t, "orders")
-	near, _ := c.subscribeQueue(topic, "near")
-	c.subscribeQueue(topic, "far")
-	record, err := w.GetQueue(t.Context(), testAccount, "near")
-	require.NoError(t, err)
-	w.setRefuse(func(_ uint16, command *queue.Command) error {
-		if command.Partition.Queue != record.ID {
-			return backend.ErrUnavailable
-		}
-		return nil
+	synctest.Test(t, func(t *testing.T) {
+		w, c, topic := newTopic(t, "orders")
+		near, _ := c.subscribeQueue(topic, "near")
+		c.subscribeQueue(topic, "far")
+		record, err := w.GetQueue(t.Context(), testAccount, "near")
+		require.NoError(t, err)
+		w.setRefuse(func(_ uint16, command *queue.Command) error {
+			if command.Partition.Queue != record.ID {
+				return backend.ErrUnavailable
+			}
+			return nil
+		})
+		require.Equal(
+			t, "Service Unavailable ServiceUnavailable: "+errUnknownOutcome.message,
+			c.refusesTopic("Publish", "TopicArn", topic, "Message", "m"),
+		)
+		w.setRefuse(func(uint16, *queue.Command) error {
+			full := &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "the disk is full"}
+			return fmt.Errorf("%w: %w", backend.ErrUnavailable, full)
+		})
+		require.Equal(
+			t, "Service Unavailable ServiceUnavailable: The request was not carried out: the disk is full. "+
+				"Try again later.",
+			c.refusesTopic("Publish", "TopicArn", topic, "Message", "for no subscriber"),
+		)
+		w.setRefuse(nil)
+		require.Len(t, c.receive(near), 1)
 	})
-	require.Equal(
-		t, "Service Unavailable ServiceUnavailable: "+errUnknownOutcome.message,
-		c.refusesTopic("Publish", "TopicArn", topic, "Message", "m"),
-	)
-	w.setRefuse(func(uint16, *queue.Command) error {
-		full := &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "the disk is full"}
-		return fmt.Errorf("%w: %w", backend.ErrUnavailable, full)
-	})
-	require.Equal(
-		t, "Service Unavailable ServiceUnavailable: The request was not carried out: the disk is full. "+
-			"Try again later.",
-		c.refusesTopic("Publish", "TopicArn", topic, "Message", "for no subscriber"),
-	)
-	w.setRefuse(nil)
-	require.Len(t, c.receive(near), 1)
 }
 
 // TestMessageGroupsOfATopicDeduplicateForThemselves publishes a text to two message groups, and again to the first,
@@ -647,31 +661,33 @@ func TestMessageGroupsOfATopicDeduplicateForThemselves(t *testing.T) {
 // TestAPasswordIsForTheServerOnly subscribes an HTTPS server with a user and a password, and looks at the request and
 // at what is shown.
 func TestAPasswordIsForTheServerOnly(t *testing.T) {
-	w, c, topic := newTopic(t, "orders")
-	subscribe := []string{"TopicArn", topic, "Protocol", "https", "ReturnSubscriptionArn", "true", "Endpoint"}
-	arn := c.topic("Subscribe", append(subscribe, "https://anna:p%40ss@shop/orders?a=b@c")...).get(t, "SubscriptionArn")
-	require.Equal(t, arn, c.topic("Subscribe", append(subscribe, "https://anna:new@shop/orders?a=b@c")...).
-		get(t, "SubscriptionArn"), "it has another password now")
-	const shown = "https://anna:****@shop/orders?a=b@c"
-	listed := c.topic("ListSubscriptionsByTopic", "TopicArn", topic)
-	require.Equal(t, shown, listed.get(t, "Subscriptions", "member", "Endpoint"))
-	answer, _ := c.askTopic("GetSubscriptionAttributes", "SubscriptionArn", arn)
-	require.Contains(t, string(answer.body), shown)
-	require.NotContains(t, string(answer.body), "new")
+	synctest.Test(t, func(t *testing.T) {
+		w, c, topic := newTopic(t, "orders")
+		subscribe := []string{"TopicArn", topic, "Protocol", "https", "ReturnSubscriptionArn", "true", "Endpoint"}
+		arn := c.topic("Subscribe", append(subscribe, "https://anna:p%40ss@shop/orders?a=b@c")...).get(t, "SubscriptionArn")
+		require.Equal(t, arn, c.topic("Subscribe", append(subscribe, "https://anna:new@shop/orders?a=b@c")...).
+			get(t, "SubscriptionArn"), "it has another password now")
+		const shown = "https://anna:****@shop/orders?a=b@c"
+		listed := c.topic("ListSubscriptionsByTopic", "TopicArn", topic)
+		require.Equal(t, shown, listed.get(t, "Subscriptions", "member", "Endpoint"))
+		answer, _ := c.askTopic("GetSubscriptionAttributes", "SubscriptionArn", arn)
+		require.Contains(t, string(answer.body), shown)
+		require.NotContains(t, string(answer.body), "new")
 
-	subscriptions, err := w.Subscriptions(t.Context(), testAccount, "orders")
-	require.NoError(t, err)
-	require.Equal(t, shown, subscriptions[0].Attributes.PushUrl)
-	asked := protocol.ReceivedMessage{Body: []byte("m"), Attributes: []protocol.MessageAttribute{
-		{Name: "~Type", DataType: "String", Value: []byte("SubscriptionConfirmation")},
-	}}
-	post := func(_ context.Context, header http.Header, _ []byte) (int, error) {
-		require.Equal(t, "Basic "+base64.StdEncoding.EncodeToString([]byte("anna:new")), header.Get("Authorization"))
-		return http.StatusOK, nil
-	}
-	fates, err := c.Topics.Feed(t.Context(), subscriptions[0], []protocol.ReceivedMessage{asked}, post)
-	require.NoError(t, err)
-	require.Equal(t, []push.Fate{{}}, fates)
+		subscriptions, err := w.Subscriptions(t.Context(), testAccount, "orders")
+		require.NoError(t, err)
+		require.Equal(t, shown, subscriptions[0].Attributes.PushUrl)
+		asked := protocol.ReceivedMessage{Body: []byte("m"), Attributes: []protocol.MessageAttribute{
+			{Name: "~Type", DataType: "String", Value: []byte("SubscriptionConfirmation")},
+		}}
+		post := func(_ context.Context, header http.Header, _ []byte) (int, error) {
+			require.Equal(t, "Basic "+base64.StdEncoding.EncodeToString([]byte("anna:new")), header.Get("Authorization"))
+			return http.StatusOK, nil
+		}
+		fates, err := c.Topics.Feed(t.Context(), subscriptions[0], []protocol.ReceivedMessage{asked}, post)
+		require.NoError(t, err)
+		require.Equal(t, []push.Fate{{}}, fates)
+	})
 }
 
 // TestATopicDeliversAMessageWithoutItsSchedule has subscribers that take the message at once, and later.

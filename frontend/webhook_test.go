@@ -129,23 +129,25 @@ func TestSecretsOfWebhooksAreReplacedWithoutAGap(t *testing.T) {
 
 // TestASettingOfWebhooksHoldsAtEveryFrontend has a frontend that has cached the queue and the topic before.
 func TestASettingOfWebhooksHoldsAtEveryFrontend(t *testing.T) {
-	w := newWorld(t)
-	s, other := topicClient{w.frontend(t, allowPush)}, w.frontend(t)
-	topic := s.topic("CreateTopic", "Name", "news").get(t, "TopicArn")
-	fed, _ := s.subscribeQueue(topic, "fed", rawDelivery...)
-	url := s.create("q", "ChasquiWebhookSecret", webhookSecret)
-	s.topic("SetTopicAttributes", "TopicArn", topic, "AttributeName", "ChasquiWebhookSecret", "AttributeValue",
-		webhookSecret)
-	const event = `{"Records":[{"eventName":"s3:a","s3":{}}]}`
-	const amazons = `{"Records":[{"eventName":"a","eventSource":"aws:s3","s3":{}}]}`
-	for _, want := range []string{event, amazons} {
-		for name, queue := range map[string]string{"q": url, "~news": fed} {
-			require.Equal(t, http.StatusOK, other.posts(name+"/"+webhookSecret, event).status)
-			require.Equal(t, []string{want}, bodies(s.receive(queue)), name)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		s, other := topicClient{w.frontend(t, allowPush)}, w.frontend(t)
+		topic := s.topic("CreateTopic", "Name", "news").get(t, "TopicArn")
+		fed, _ := s.subscribeQueue(topic, "fed", rawDelivery...)
+		url := s.create("q", "ChasquiWebhookSecret", webhookSecret)
+		s.topic("SetTopicAttributes", "TopicArn", topic, "AttributeName", "ChasquiWebhookSecret", "AttributeValue",
+			webhookSecret)
+		const event = `{"Records":[{"eventName":"s3:a","s3":{}}]}`
+		const amazons = `{"Records":[{"eventName":"a","eventSource":"aws:s3","s3":{}}]}`
+		for _, want := range []string{event, amazons} {
+			for name, queue := range map[string]string{"q": url, "~news": fed} {
+				require.Equal(t, http.StatusOK, other.posts(name+"/"+webhookSecret, event).status)
+				require.Equal(t, []string{want}, bodies(s.receive(queue)), name)
+			}
+			s.ok("SetQueueAttributes", document{"QueueUrl": url, "Attributes": document{"ChasquiWebhookFormat": "s3"}})
+			s.topic("SetTopicAttributes", "TopicArn", topic, "AttributeName", "ChasquiWebhookFormat", "AttributeValue", "s3")
 		}
-		s.ok("SetQueueAttributes", document{"QueueUrl": url, "Attributes": document{"ChasquiWebhookFormat": "s3"}})
-		s.topic("SetTopicAttributes", "TopicArn", topic, "AttributeName", "ChasquiWebhookFormat", "AttributeValue", "s3")
-	}
+	})
 }
 
 // TestAWebhookHasNoMoreRightsThanItsQueue has a frontend that has cached the queue before its secret was taken away.
