@@ -29,8 +29,10 @@ func TestTheReadmeAndTheTutorialAreTrue(t *testing.T) {
 	t.Parallel()
 	n := arrive(t)
 	t.Run("README", func(t *testing.T) {
-		n.starts(t, "chasqui dev")
-		n.followPage(t, "../README.md")
+		configured := n.env // README must work without any settings for AWS
+		defer func() { n.env = configured }()
+		n.env = slices.Concat(n.env, []string{"AWS_CONFIG_FILE=" + os.DevNull, "AWS_SHARED_CREDENTIALS_FILE=" + os.DevNull})
+		n.followPage(t, "../README.md") // which must start a system before its first example
 	})
 	t.Run("queues", func(t *testing.T) { n.followPage(t, "../docs/queues.md") })
 	t.Run("moving", func(t *testing.T) {
@@ -198,8 +200,10 @@ var (
 	steps = regexp.MustCompile("(?m)^    \\$ (.*)\n((?:    [^$].*\n)*)")
 	// program finds the program that a command runs.
 	program = regexp.MustCompile(`python3 examples/python/(\w+)\.py`)
-	// typed finds what is typed at once in a block of a page: a line, or a loop.
-	typed = regexp.MustCompile(`(?ms)^    (?:for [^\n]* do$.*?^    done$|[^\n]*$)`)
+	// typed finds what is typed at once in a block of a page: a line with its continuations, or a loop.
+	typed = regexp.MustCompile(`(?ms)^    (?:for [^\n]* do$.*?^    done$|(?:[^\n]*\\\n)*[^\n]*$)`)
+	// fenced finds programs and outputs in a page, which are not typed.
+	fenced = regexp.MustCompile("(?ms)^```.*?^```$")
 )
 
 // followTutorial types the commands of a page, and compares what comes back. Three dots stand for anything. If the page
@@ -236,6 +240,7 @@ func (n *newcomer) followPage(t *testing.T, page string) {
 	} {
 		require.NoError(t, os.WriteFile(filepath.Join(n.dir, name), []byte(content), 0o600))
 	}
+	text = fenced.ReplaceAll(text, nil)
 	for _, block := range regexp.MustCompile(`(?m)(?:^    .*\n)+`).FindAllString(string(text), -1) {
 		first, _, _ := strings.Cut(strings.TrimSpace(block), "  ")
 		t.Run(strings.TrimSpace(first), func(t *testing.T) {

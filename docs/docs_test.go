@@ -132,6 +132,13 @@ func TestTheCourseBuildsItsPrograms(t *testing.T) {
 	}
 }
 
+// TestPagesShowExamplesAsTheyAre compares the code that pages quote with its files.
+func TestPagesShowExamplesAsTheyAre(t *testing.T) {
+	require.Contains(t, read(t, "docs/exam.md"), "```python\n"+read(t, "examples/exam/test_shipping.py")+"```\n")
+	variables := regexp.MustCompile(`- \{name: AWS_.*\n`).FindAllString(read(t, "examples/pod.yaml"), -1)
+	require.Contains(t, read(t, "docs/roles.md"), "```yaml\n"+strings.Join(variables, "")+"```\n")
+}
+
 // namesIn returns the contents of code spans, and the qualified names in drawings.
 func namesIn(text string) []string {
 	var names []string

@@ -1,4 +1,4 @@
-# A pod that sends a message without an access key: docs/roles.md says how it gets its rights.
+# A pod that sends a message over TLS, without an access key. docs/roles.md creates its role and the ConfigMap queues-ca.
 apiVersion: v1
 kind: ServiceAccount
 metadata: {name: orders, namespace: shop}
@@ -13,16 +13,20 @@ spec:
     - name: orders
       image: amazon/aws-cli
       command: [sh, -c]
-      args: ['aws sqs send-message --queue-url http://queues.default:9324/000000000000/orders --message-body hello']
+      args: ['aws --endpoint-url $AWS_ENDPOINT_URL_SQS sqs send-message --queue-url $AWS_ENDPOINT_URL_SQS/000000000000/orders --message-body hello']
       env:
-        - {name: AWS_ENDPOINT_URL_SQS, value: 'http://queues.default:9324'}
-        - {name: AWS_ENDPOINT_URL_STS, value: 'http://queues.default:9324'}
+        - {name: AWS_ENDPOINT_URL_SQS, value: 'https://queues.default:9324'}
+        - {name: AWS_ENDPOINT_URL_STS, value: 'https://queues.default:9324'}
+        - {name: AWS_CA_BUNDLE, value: /etc/queues/ca.pem}
         - {name: AWS_ROLE_ARN, value: 'arn:aws:iam::000000000000:role/orders'}
         - {name: AWS_WEB_IDENTITY_TOKEN_FILE, value: /var/run/secrets/sts/token}
         - {name: AWS_REGION, value: us-east-1}
       volumeMounts:
         - {name: token, mountPath: /var/run/secrets/sts, readOnly: true}
+        - {name: ca, mountPath: /etc/queues, readOnly: true}
   volumes:
     - name: token
       projected:
         sources: [{serviceAccountToken: {audience: sts.amazonaws.com, path: token}}]
+    - name: ca
+      configMap: {name: queues-ca}
