@@ -28,7 +28,7 @@ type apiFlags struct {
 	AllowAnyone   bool     `help:"Allow --auth off on an address that other machines reach. They can then read, send and delete everything."`
 	Account       string   `help:"Account, 12 digits, of callers whose access key is not an account number." default:"000000000000"`
 	Region        string   `help:"Region of all queues; requests may be signed for any." default:"us-east-1"`
-	PublicURL     string   `help:"Beginning of queue URLs, such as https://sqs.example.org. Default: the address that a request was sent to." placeholder:"URL"`
+	PublicURL     string   `help:"Base of queue URLs, such as https://sqs.example.org. Default: the address that a request was sent to." placeholder:"URL"`
 	AllowOrigin   []string `help:"Origins of web pages that may use the service; others are refused." placeholder:"URL"`
 	AllowHost     []string `help:"Host names for requests, besides addresses, localhost and that of --public-url; * is any. Default: any, but none for dev and up on a loopback address." placeholder:"NAME"`
 	NoDeleteQueue bool     `help:"Refuse DeleteQueue: only operators delete queues (chasqui queue delete --admin)."`
@@ -45,9 +45,9 @@ type apiFlags struct {
 	TopicSignatures string `help:"Scheme and host at which subscribers find the certificate of topics; off: messages have no signatures. Default: the address that a message was published to." placeholder:"URL|off"`
 
 	issuerFlags   `embed:""`
-	PlainSessions bool `help:"Give out the temporary keys of roles over plain HTTP too."`
+	PlainSessions bool `help:"Hand out the temporary keys of roles over plain HTTP too."`
 
-	BehindHTTPProxy bool `name:"behind-http-proxy" help:"An HTTP proxy sends all requests, so policies and limits do not know the addresses of clients."`
+	BehindHTTPProxy bool `name:"behind-http-proxy" help:"All requests come through an HTTP proxy. Policies and limits then see no client addresses, and temporary keys are handed out over plain HTTP, as with --plain-sessions."`
 }
 
 // configure puts the flags into a frontend's configuration.
@@ -235,12 +235,12 @@ func isLoopback(listen string) bool {
 // catalogFlags are the times that the metadata hosts keep: flags of metadata, and of dev, up and serve for the metadata
 // hosts they run.
 type catalogFlags struct {
-	Cooldown      time.Duration `help:"Time a deleted queue's name cannot be used, and a purged queue cannot be purged." default:"60s"`
-	RestoreWindow time.Duration `help:"Time a deleted queue can be restored; its messages take room for an hour longer. 0s: deletions are final." default:"24h"`
-	ReplaceAfter  time.Duration `help:"Silence of a backend host after which others permanently take over its replicas." default:"5m"`
-	RaiseAfter    time.Duration `help:"Time for which all hosts must have run a new version before its level rises. Until then you can go back." default:"10m"`
+	Cooldown      time.Duration `help:"How long until a deleted queue's name can be reused, or a purged queue can be purged again." default:"60s"`
+	RestoreWindow time.Duration `help:"How long a deleted queue can be restored; its messages use space for an hour longer. 0s: deletions are final." default:"24h"`
+	ReplaceAfter  time.Duration `help:"How long a backend host may be unreachable before others permanently take over its replicas." default:"5m"`
+	RaiseAfter    time.Duration `help:"How long all hosts must run a new version before the level rises. Until then you can roll back." default:"10m"`
 	Shards        int           `help:"Shards of the queues' records, each on three metadata hosts; 0: every metadata host keeps all. Fixed when the cluster is made." default:"0"`
-	PassOn        bool          `help:"Metadata hosts pass requests on to the one that can answer, so other hosts need to reach only one."`
+	PassOn        bool          `help:"Metadata hosts forward requests to the host that can answer, so other hosts need to reach only one."`
 	FoundLevel    int           `help:"Level of a new cluster, for tests of upgrades." hidden:""`
 	MigrateEvery  time.Duration `help:"Interval of random migrations of partitions, for tests." hidden:""`
 	HoldLevel     bool          `help:"Keep the level, so that you can return to the earlier version at any time."`

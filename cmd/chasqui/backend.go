@@ -26,10 +26,10 @@ type backendCommand struct {
 	Advertise    string        `help:"Address at which other hosts reach --listen, if different." placeholder:"HOST:PORT"`
 	Metadata     []cli.Address `help:"RPC addresses of the metadata hosts. Default: those that the host knows by their keys." placeholder:"HOST:PORT"`
 	Managers     []cli.Address `help:"RPC addresses of the managers of this host's cell; none in the first cell." placeholder:"HOST:PORT"`
-	Data         string        `help:"Data folder of this host alone." required:"" type:"path" placeholder:"DIR"`
+	Data         string        `help:"Data folder. Each host needs its own." required:"" type:"path" placeholder:"DIR"`
 	Zone         string        `help:"Data center of this host." default:"local"`
 	MaxMemory    *int64        `help:"MiB for messages; 0: no limit. Long backlogs go to the disk when half is used, and sends are refused when all is. Default: half of the machine's or container's memory beyond 768 MiB, 8192 at most."`
-	ApplyLog     bool          `help:"Log every command that this host applies, without bodies, for audits. Some hundred bytes each."`
+	ApplyLog     bool          `help:"Log every command that this host applies, without bodies, for audits. A few hundred bytes each."`
 	backlogFlags `embed:""`
 	replicaFlags `embed:""`
 	cli.KeyFlags `embed:""`
@@ -47,8 +47,8 @@ func (*backendCommand) Help() string {
 
 If its data is lost or damaged, end its process, move the rest of the data folder away, and start the host with --rejoin.
 It then copies its data from the other hosts before it votes again. Until then "chasqui status" shows it as rejoining, and
-the loss of another host stops the slots that they share. The clock of the host must not be behind the moment at which the
-lost folder was made. Without --rejoin an emptied folder is refused, because its host no longer knows its votes and
+the loss of another host stops the slots that they share. The host's clock must not be earlier than the time at which the
+lost folder was created. Without --rejoin an emptied folder is refused, because its host no longer knows its votes and
 messages. Never start a host on a copy of a folder.
 
 Example:

@@ -17,7 +17,7 @@ import (
 
 type balancerCommand struct {
 	ID             string        `help:"Name of this host, unique in the cluster. It never changes." required:"" placeholder:"balancer-1"`
-	VIP            string        `help:"Only address for clients, on which its holder listens. Default: the virtual IPs of chasqui vip." placeholder:"HOST:PORT"`
+	VIP            string        `help:"Fixed virtual IP for clients. The balancer that holds it listens on it. Default: the virtual IPs of chasqui vip." placeholder:"HOST:PORT"`
 	Control        string        `help:"Address for other balancers and for host status." default:"127.0.0.1:9330"`
 	Peer           string        `help:"Control address of the other balancer that has this --vip. Default: none." placeholder:"HOST:PORT"`
 	Data           string        `help:"Folder for the list of frontends and virtual IPs, to start while no metadata host answers." placeholder:"DIR" type:"path"`
@@ -31,8 +31,8 @@ type balancerCommand struct {
 	CheckTimeout   time.Duration `help:"Time a frontend has to answer a health check." default:"500ms"`
 	PingInterval   time.Duration `help:"Time between two health checks of the peer." default:"200ms"`
 	PingTimeout    time.Duration `help:"Time the peer has to answer." default:"300ms"`
-	IdleTimeout    time.Duration `help:"Time after which a connection without traffic ends." default:"20m"`
-	MaxConnections int           `help:"Client connections at a time. Default: as many as the limit on open files allows."`
+	IdleTimeout    time.Duration `help:"Close connections that are idle for this long." default:"20m"`
+	MaxConnections int           `help:"Maximum number of client connections. Default: as many as the limit on open files allows."`
 	proxyFlags     `embed:""`
 	cli.KeyFlags   `embed:""`
 	adminFlags     `embed:""`

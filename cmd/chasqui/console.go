@@ -99,7 +99,7 @@ func consoleLink(host node.Host, admin string, keyring *seal.Keyring, protected,
 type consoleCommands struct {
 	Console consoleCommand `cmd:"" help:"Print a link to the web console that logs you in."`
 	Export  exportCommand  `cmd:"" help:"Disaster recovery: write the messages of a stopped host to files."`
-	Exam    examCommand    `cmd:"" help:"Run tests while their queues show rare behaviour that SQS permits."`
+	Exam    examCommand    `cmd:"" help:"Test consumers against duplicates and other rare behaviour of SQS."`
 }
 
 type consoleCommand struct {

@@ -23,31 +23,31 @@ import (
 )
 
 type examCommand struct {
-	Queue      []string      `help:"Queue whose messages meet surprises. May be repeated." required:"" placeholder:"NAME"`
-	Seed       uint64        `help:"Chooses the messages. The same seed chooses the same ones." default:"1"`
-	Only       string        `help:"Have these surprises alone, such as copy:7,failed-entry:9." placeholder:"STEPS"`
-	Trace      string        `help:"File with what chasqui msg trace -o json has printed: have the same deliveries." placeholder:"FILE" type:"path"`
-	For        time.Duration `help:"If the tests pass, go on for so long with rare surprises that follow from what the consumers do." placeholder:"DURATION"`
-	Tried      string        `help:"File with what --for has tried, so that the next exam goes on there." placeholder:"FILE" type:"path"`
-	Shorten    time.Duration `help:"If the tests fail, run them again for so long to find out which surprises matter. 0 does not." default:"10m"`
-	Parallel   int           `help:"Runs of the tests side by side after the first one. They must not share databases or files." default:"1" placeholder:"N"`
-	Reset      string        `help:"Command for the shell before each run, which gives databases and mocks their first state." placeholder:"COMMAND"`
-	JUnit      string        `name:"junit" help:"File for the report in the form that CI servers read." placeholder:"FILE" type:"path"`
+	Queue      []string      `help:"Queue in which to cause surprises, such as duplicates. May be repeated." required:"" placeholder:"NAME"`
+	Seed       uint64        `help:"Selects the affected messages. The same seed selects the same messages." default:"1"`
+	Only       string        `help:"Cause only these surprises, such as copy:7,failed-entry:9." placeholder:"STEPS"`
+	Trace      string        `help:"Replay the deliveries in this file, which chasqui msg trace -o json has printed." placeholder:"FILE" type:"path"`
+	For        time.Duration `help:"If the tests pass, keep testing for this long, with rare surprises that suit the consumers' behaviour." placeholder:"DURATION"`
+	Tried      string        `help:"Save the progress of --for in this file; the next run resumes." placeholder:"FILE" type:"path"`
+	Shorten    time.Duration `help:"If the tests fail, rerun them for up to this long to find out which surprises matter. 0 turns this off." default:"10m"`
+	Parallel   int           `help:"Number of parallel test runs after the first run. They must not share databases or files." default:"1" placeholder:"N"`
+	Reset      string        `help:"Shell command that resets databases and mocks before each run." placeholder:"COMMAND"`
+	JUnit      string        `name:"junit" help:"Write a JUnit XML report to this file, for CI servers." placeholder:"FILE" type:"path"`
 	Stay       bool          `help:"Keep the system and its console after the tests, until Ctrl-C."`
 	queueFlags `embed:""`
-	Tests      []string `arg:"" help:"Command that runs the tests, after two hyphens."`
+	Tests      []string `arg:"" help:"Test command, after --."`
 }
 
 // Help is shown by chasqui exam --help.
 func (*examCommand) Help() string {
 	return `Starts a system like "chasqui dev" in an empty folder, and runs the tests with its address and an access key in the variables that the
-AWS SDKs read. Some messages meet what Amazon SQS permits: second copies, another order, lost answers, two seconds of
-503, and failed batch entries. The report shows what happened to each message, and which mistakes are proven.
+AWS SDKs read. It then causes surprises that Amazon SQS permits: duplicates, reordering, lost responses, two seconds of
+503, and failed batch entries. The report shows what happened to each message, and which bugs are proven.
 
-If the tests fail, they run again with fewer surprises, until each one left is needed. The report has this shortest story, and
-the command that repeats it. If the tests pass, --for 10m goes on with rare surprises that follow from what the consumers do.
+If the tests fail, they are rerun with fewer surprises, until only those that cause the failure remain. The report shows this minimal
+case, and the command that reproduces it. If the tests pass, --for 10m keeps testing with rare surprises that suit the consumers' behaviour.
 
---only names surprises and the numbers of messages. Several for one message are possible:
+--only names surprises and the numbers of messages. A message can have several:
 
     copy:7             comes again while a consumer has it; copy:7+2s after two seconds
     again:7+2s         comes again two seconds after its delete
@@ -59,8 +59,8 @@ the command that repeats it. If the tests pass, --for 10m goes on with rare surp
     refused-receive:7  all tries of a receive after it fail
     empty-receive:7    a receive after it that does not wait finds nothing
 
-Each run has an empty system, and a variable CHASQUI_EXAM_RUN of its own that tests can use in names. --reset has a command that
-gives databases and mocks their first state.
+Each run gets an empty system, and a unique value in CHASQUI_EXAM_RUN that tests can use in names. Use --reset to reset
+databases and mocks before each run.
 
 The exit code is that of the tests, or 1 if they pass and a mistake is proven or --for has found one, or 3 if no consumer has used
 a queue.

@@ -36,10 +36,10 @@ import (
 type exportCommand struct {
 	Folder           string   `arg:"" help:"Data folder of a backend host, or of a host of chasqui serve. The host must not run." type:"path"`
 	To               string   `arg:"" help:"Folder for the files. It must be empty, and is made if it does not exist." type:"path"`
-	Also             []string `help:"Data folder of another host that does not run. Each message is written once. May be repeated." type:"path" placeholder:"DIR"`
+	Also             []string `help:"Data folder of another stopped host. Each message is written once. May be repeated." type:"path" placeholder:"DIR"`
 	Keyring          string   `help:"Keyring of the frontends, which decrypts the messages. Default: the one in the data folder." type:"path" placeholder:"FILE"`
-	Catalog          []string `help:"Data folder of a metadata host that does not run, or a copy of one, however old. It is needed if no metadata host answers. May be repeated: with --shards, not every metadata host has all queues." type:"path" placeholder:"DIR"`
-	Output           string   `help:"Form of the output: table or json." short:"o" enum:"table,json" default:"table"`
+	Catalog          []string `help:"Data folder of a stopped metadata host, or a copy of one, however old. It is needed if no metadata host answers. May be repeated: with --shards, not every metadata host has all queues." type:"path" placeholder:"DIR"`
+	Output           string   `help:"Output format: table or json." short:"o" enum:"table,json" default:"table"`
 	cli.ClusterFlags `embed:""`
 }
 
@@ -53,8 +53,8 @@ The messages are encrypted. Their decryption needs the keyring and the catalog o
 
 If the catalog is read from a folder, each account also has a file queues.yaml, from which chasqui queue apply makes the queues.
 
-The file of a log has all messages that it keeps, and says of each which consumer groups have passed it (read_by). The file of a consumer group has those
-that the group had taken from the log and not deleted. To let the group billing continue where it was, first send what it had passed, and skip that:
+The file of a log has all retained messages, each with the consumer groups that have read it (read_by). The file of a consumer group has the messages
+that the group had taken from the log and not deleted. To let the group billing continue where it was, first send the messages that it had read, and skip them:
 
     jq -c 'select(.read_by | index("billing"))' sales.jsonl | chasqui msg send sales --exported
     chasqui log seek billing --to latest

@@ -23,7 +23,7 @@ import (
 // server marks those that run a part of a system; settings.go says what that means for their flags.
 type commandLine struct {
 	cli.Global
-	HelpAll helpAll `help:"Show also what few need, and the flags for the address of the service, the access key and this program's log."`
+	HelpAll helpAll `help:"Show advanced flags and commands."`
 
 	Dev      devCommand      `cmd:"" server:"" help:"Run a whole system in one process, for development."`
 	Up       upCommand       `cmd:"" server:"" help:"Run a cluster of separate processes on this machine."`
@@ -31,14 +31,14 @@ type commandLine struct {
 	Status   statusCommand   `cmd:"" help:"Show the health of a cluster, with its hosts and slots."`
 	Balancer balancerCommand `cmd:"" server:"" help:"Run a balancer: a TCP proxy that holds the virtual IP."`
 	Frontend frontendCommand `cmd:"" server:"" help:"Run a frontend: the HTTP server that speaks the SQS API."`
-	TLS      tlsCommand      `cmd:"" name:"tls" server:"" help:"Run a proxy that ends TLS in front of a frontend."`
+	TLS      tlsCommand      `cmd:"" name:"tls" server:"" help:"Run a proxy that terminates TLS in front of a frontend."`
 	Metadata metadataCommand `cmd:"" server:"" help:"Run a metadata host: a replica of the catalog of queues."`
-	Manager  managerCommand  `cmd:"" server:"" help:"Run a manager of a further cell: its backend hosts get their slots from it."`
+	Manager  managerCommand  `cmd:"" server:"" help:"Run a manager of an additional cell: it assigns slots to the cell's backend hosts."`
 	Backend  backendCommand  `cmd:"" server:"" help:"Run a backend host: replicas of slots, which store the messages."`
 	Host     hostCommand     `cmd:"" help:"Manage the hosts of a cluster and their keys."`
 	Repair   repairCommand   `cmd:"" help:"Disaster recovery: make a new data folder for a host whose journal is damaged."`
 	Keyring  keyringCommand  `cmd:"" help:"Manage the keyring of a cluster's frontends."`
-	Settings configCommand   `cmd:"" name:"config" help:"Check the settings of this program's processes."`
+	Settings configCommand   `cmd:"" name:"config" help:"Check configuration files and variables."`
 	Man      manCommand      `cmd:"" help:"Print the manual page."`
 	Version  versionCommand  `cmd:"" help:"Print the version."`
 

@@ -243,10 +243,9 @@ Arguments:
 
 Flags:
   -h, --help              Show context-sensitive help.
-      --help-all          Show also what few need, and the flags for the address of the service,
-                          the access key and this program's log.
+      --help-all          Show advanced flags and commands.
 
-  -o, --output="table"    Form of the output: table or json ($CHASQUI_OUTPUT).
+  -o, --output="table"    Output format: table or json ($CHASQUI_OUTPUT).
 `, help("msg delete --help"))
 	require.Contains(t, help("msg delete --help-all"), "--endpoint=URL")
 	require.Contains(t, help("backend --help"), "--log-level")

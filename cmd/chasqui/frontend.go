@@ -37,8 +37,8 @@ type frontendCommand struct {
 	Zone           string        `help:"Data center of this host." placeholder:"ZONE"`
 	Metadata       []cli.Address `help:"RPC addresses of the metadata hosts. Default: those that the host knows by their keys." placeholder:"HOST:PORT"`
 	Keyring        string        `help:"File with the keys that decrypt messages and secrets; see chasqui keyring --help." placeholder:"FILE" type:"path"`
-	RequestTimeout time.Duration `help:"Time to answer a request; a long poll adds its wait." default:"5s"`
-	DrainWait      time.Duration `help:"Wait between failing health checks and stopping, for balancers to notice." default:"0s"`
+	RequestTimeout time.Duration `help:"Time limit for a request; a long poll adds its wait time." default:"5s"`
+	DrainWait      time.Duration `help:"How long to fail health checks before stopping, so that balancers notice." default:"0s"`
 	Endpoint       string        `help:"URL for clients that the web console shows. Default: --public-url or the first address of --listen." placeholder:"URL"`
 	Console        string        `help:"Address of the web console for browsers that open the URL for clients. Default: that at --admin." placeholder:"URL"`
 	apiFlags       `embed:""`

@@ -13,7 +13,7 @@ const description = `A distributed message queue that speaks the Amazon SQS API.
 Start with: chasqui dev
 
 Exit codes: 0 done, 1 failed, 2 wrong command line, 3 not found, 4 the service is not available, 7 messages may have been sent
-or not. A host that ends itself has 5 if it may be started again, 6 if its data is damaged,
+or not. A host exits with 5 if it can be restarted, 6 if its data is damaged,
 and 78 if its settings are wrong, or its data folder belongs to another host.`
 
 var helpOptions = kong.HelpOptions{Compact: true, NoExpandSubcommands: true, ValueFormatter: helpWithVariables}

@@ -18,16 +18,16 @@ import (
 
 // issuerFlags name the issuers of tokens that programs exchange for sessions of roles.
 type issuerFlags struct {
-	Issuer         []string          `help:"URLs of issuers of web identity tokens, with which programs get sessions of roles; kubernetes is the cluster of this pod." placeholder:"URL|kubernetes"`
+	Issuer         []string          `help:"URLs of issuers whose web identity tokens programs can exchange for role sessions; kubernetes means this pod's cluster." placeholder:"URL|kubernetes"`
 	IssuerKeys     map[string]string `help:"Issuers whose keys are in a file, a JSON Web Key Set, and not fetched." mapsep:"," type:":path" placeholder:"URL=FILE"`
-	IssuerCA       string            `name:"issuer-ca" help:"PEM file with certificates that issuers may show, besides trusted ones." type:"path" placeholder:"FILE"`
-	IssuerAudience string            `help:"Audience for which the tokens must be made." default:"sts.amazonaws.com"`
+	IssuerCA       string            `name:"issuer-ca" help:"PEM file with additional certificates to trust for issuers." type:"path" placeholder:"FILE"`
+	IssuerAudience string            `help:"Audience that tokens must have." default:"sts.amazonaws.com"`
 
 	LoginIssuer    string   `help:"URL of an OpenID issuer at which operators can log in to the web console." placeholder:"URL"`
-	LoginClient    string   `help:"Name that the console has at this issuer (client id)." placeholder:"ID"`
-	LoginSecret    string   `help:"File with the secret that belongs to it. It is read for each login." type:"path" placeholder:"FILE"`
-	LoginOperators []string `help:"Claims of which an operator must have one, such as groups=admins." placeholder:"CLAIM=VALUE"`
-	LoginViewers   []string `help:"Claims of those who see what operators see, and change nothing." placeholder:"CLAIM=VALUE"`
+	LoginClient    string   `help:"Client ID of the console at this issuer." placeholder:"ID"`
+	LoginSecret    string   `help:"File with the client secret. It is read for each login." type:"path" placeholder:"FILE"`
+	LoginOperators []string `help:"Claims that make a user an operator (any one is enough), such as groups=admins." placeholder:"CLAIM=VALUE"`
+	LoginViewers   []string `help:"Claims that give a user read-only access to what operators see." placeholder:"CLAIM=VALUE"`
 }
 
 // check returns an error if the flags cannot be used.

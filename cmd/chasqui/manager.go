@@ -15,11 +15,11 @@ type managerCommand struct {
 	Listen         string            `help:"Address for RPC. Default: this host's address in --members." placeholder:"HOST:PORT"`
 	Members        map[string]string `help:"All managers of the cell, this one included, with their RPC addresses." required:"" mapsep:"," placeholder:"ID=HOST:PORT"`
 	Metadata       []cli.Address     `help:"RPC addresses of the metadata hosts. Default: those that the host knows by their keys." placeholder:"HOST:PORT"`
-	Data           string            `help:"Data folder of this host alone." required:"" type:"path" placeholder:"DIR"`
+	Data           string            `help:"Data folder. Each host needs its own." required:"" type:"path" placeholder:"DIR"`
 	ExpectBackends int               `help:"Backend hosts that must have registered before slots are assigned to them." default:"3"`
-	Slots          int               `help:"Slots: raft groups that share the queues. After the first start, chasqui cell grow adds some." default:"8"`
+	Slots          int               `help:"Slots: raft groups that share the queues. After the first start, add more with chasqui cell grow." default:"8"`
 	Replicas       int               `help:"Hosts that hold each slot." default:"3"`
-	ReplaceAfter   time.Duration     `help:"Silence of a backend host after which others permanently take over its replicas." default:"5m"`
+	ReplaceAfter   time.Duration     `help:"How long a backend host may be unreachable before others permanently take over its replicas." default:"5m"`
 	replicaFlags   `embed:""`
 	cli.KeyFlags   `embed:""`
 	adminFlags     `embed:""`

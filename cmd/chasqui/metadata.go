@@ -28,9 +28,9 @@ type metadataCommand struct {
 	ID             string            `help:"Name of this host, one of the members." required:"" placeholder:"metadata-1"`
 	Listen         string            `help:"Address for RPC. Default: this host's address in --members." placeholder:"HOST:PORT"`
 	Members        map[string]string `help:"The first metadata hosts, with their RPC addresses. One that joins them later is not among them, and needs a token instead." mapsep:"," placeholder:"ID=HOST:PORT"`
-	Data           string            `help:"Data folder of this host alone." required:"" type:"path" placeholder:"DIR"`
+	Data           string            `help:"Data folder. Each host needs its own." required:"" type:"path" placeholder:"DIR"`
 	ExpectBackends int               `help:"Backend hosts that must have registered before slots are assigned to them." default:"3"`
-	Slots          int               `help:"Slots: raft groups that share the queues. After the first start, chasqui cell grow adds some." default:"8"`
+	Slots          int               `help:"Slots: raft groups that share the queues. After the first start, add more with chasqui cell grow." default:"8"`
 	Replicas       int               `help:"Hosts that hold each slot." default:"3"`
 	MemberZones    map[string]string `help:"Data centers of the metadata hosts, over which --shards are spread." mapsep:"," placeholder:"ID=ZONE"`
 	Authority      map[string]string `help:"PEM file with an authority of your own. Its certificates, which name hosts as spiffe://DOMAIN/ROLE/ID, replace tokens." mapsep:"none" placeholder:"DOMAIN=FILE"`
@@ -46,8 +46,8 @@ type metadataCommand struct {
 
 // Help is shown by chasqui metadata --help.
 func (*metadataCommand) Help() string {
-	return `Metadata hosts keep the catalog of queues. There are three or five, whose data raft keeps equal. Give all of them the same
-numbers about the cluster, such as --slots. One that joins later needs a token instead of --members (chasqui host invite).
+	return `Metadata hosts keep the catalog of queues. Run three or five: raft replicates their data. Give all of them the same
+cluster settings, such as --slots. A host that joins later needs a token instead of --members (chasqui host invite).
 
 If a data folder is lost or damaged, start the host with --rejoin on an empty folder. Never omit --rejoin in this case: the host would
 vote without knowledge of its earlier votes, which can lose queues.

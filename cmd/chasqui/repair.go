@@ -21,16 +21,16 @@ import (
 type repairCommand struct {
 	Folder     string   `arg:"" help:"Data folder with the damaged journal, or the folder damaged-... into which it was moved. The host must not run." type:"path"`
 	To         string   `arg:"" help:"New data folder of the same host. It must have no data, and is made if it does not exist." type:"path"`
-	Also       []string `help:"Data folder of another host that does not run, or a copy that was made after the damaged host ended. May be repeated." type:"path" placeholder:"DIR"`
+	Also       []string `help:"Data folder of another stopped host, or a copy that was made after the damaged host stopped. May be repeated." type:"path" placeholder:"DIR"`
 	AcceptLoss bool     `help:"Restore replicas even if other hosts may have acknowledged later entries together with this one. This may lose messages."`
-	Output     string   `help:"Form of the output: table or json." short:"o" enum:"table,json" default:"table"`
+	Output     string   `help:"Output format: table or json." short:"o" enum:"table,json" default:"table"`
 }
 
 // Help is shown by chasqui repair --help.
 func (*repairCommand) Help() string {
 	return `If the journal of one host is damaged, this command is not needed: the host copies everything from the others (--rejoin).
 But if most hosts of a slot, or of the catalog, have damaged journals, they cannot learn from each other. Each log entry
-may still be whole on one of them. This command puts the entries together in a new data folder for one host. When that
+may still be intact on one of them. This command merges the intact entries into a new data folder for one host. When that
 host runs, the others can rejoin.
 
 It changes nothing in the folders that it reads. A replica is restored if no entry is missing, and if the folders of most

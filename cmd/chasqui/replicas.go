@@ -23,7 +23,7 @@ const (
 
 // replicaFlags are the flags that metadata hosts and backend hosts have in common.
 type replicaFlags struct {
-	Heartbeat      time.Duration `help:"Silence of a leader after which others campaign." default:"500ms"`
+	Heartbeat      time.Duration `help:"How long a leader may be silent before an election starts." default:"500ms"`
 	DigestInterval time.Duration `help:"Time between comparisons of the replicas' states; 0 for none." default:"10m"`
 	Rejoin         bool          `help:"Start on an empty data folder after the old one was lost. End the old process first."`
 	SegmentBytes   int64         `help:"Size of one journal segment, a multiple of 4096." default:"67108864"`
@@ -38,7 +38,7 @@ type backlogFlags struct {
 	OpenMessages int `help:"Messages of each partition that may wait in memory. Further ones wait on the disk; from 65536 on, only if all messages fill 256 MiB, or an eighth of --max-memory." default:"65536"`
 	RunMessages  int `help:"Messages of a backlog that are stored together." default:"512" hidden:""`
 	// OpenAhead is slot.Backlog.Ahead.
-	OpenAhead time.Duration `help:"How long before delayed messages are due they come back from the disk." default:"1m" hidden:""`
+	OpenAhead time.Duration `help:"Load delayed messages from the disk this long before they are due." default:"1m" hidden:""`
 }
 
 // Validate is called with the command line.

@@ -29,19 +29,19 @@ import (
 const founders = hosts.Founders
 
 type serveCommand struct {
-	Data      string   `help:"Data folder of this host alone." required:"" type:"path" placeholder:"DIR"`
+	Data      string   `help:"Data folder. Each host needs its own." required:"" type:"path" placeholder:"DIR"`
 	Hosts     []string `help:"Names of the first three hosts in the network, in the same order on all hosts. They never change." required:"" placeholder:"A,B,C"`
 	Join      string   `help:"Token of chasqui host invite. Only the first start needs it." placeholder:"TOKEN"`
 	Keyring   string   `help:"Keyring of an earlier cluster, to restore its backup here. Only the first of --hosts reads it, when the cluster is founded." type:"path" placeholder:"FILE"`
-	Self      string   `help:"Name of this host, if its addresses do not tell which of --hosts it is." placeholder:"NAME"`
+	Self      string   `help:"Name of this host in --hosts, if it cannot be detected from its addresses." placeholder:"NAME"`
 	Cell      string   `help:"Further cell to which this host belongs, and its first three hosts. chasqui cell add prints it." placeholder:"CELL=D,E,F"`
 	Zone      string   `help:"Data center of this host." default:"local"`
-	Listen    string   `help:"Address for clients. A port alone is on the address by which this host reaches the others." default:":9324"`
+	Listen    string   `help:"Address for clients. With only a port, the address by which this host reaches the others is used." default:":9324"`
 	Cluster   string   `help:"Address for the other hosts, for all roles. The port must be the same on all hosts." default:":9350"`
-	Slots     int      `help:"Slots: raft groups that share the queues. After the first start, chasqui cell grow adds some." default:"8"`
+	Slots     int      `help:"Slots: raft groups that share the queues. After the first start, add more with chasqui cell grow." default:"8"`
 	MaxMemory *int64   `help:"MiB for messages; 0: no limit. Long backlogs go to the disk when half is used, and sends are refused when all is. Default: half of the machine's or container's memory beyond 768 MiB, 8192 at most."`
 	ApplyLog  bool     `help:"See chasqui backend." hidden:""`
-	ClientCA  string   `name:"client-ca" help:"PEM file with authorities. Clients must also show a certificate of one of them." type:"path" placeholder:"FILE"`
+	ClientCA  string   `name:"client-ca" help:"PEM file with certificate authorities. Clients must present a certificate from one of them." type:"path" placeholder:"FILE"`
 
 	apiFlags         `embed:""`
 	certificateFlags `embed:""`
@@ -54,8 +54,8 @@ type serveCommand struct {
 
 // Help is shown by chasqui serve --help.
 func (*serveCommand) Help() string {
-	return `Start the same command on three machines. They wait for each other, and then are a cluster. Each has all roles: metadata,
-backend, frontend and balancer. All three are needed this once; later any one may be missing.
+	return `Start the same command on three machines. They wait for each other, and then form a cluster. Each has all roles: metadata,
+backend, frontend and balancer. The first start needs all three; later any one may be down.
 
 Example:
 
@@ -72,7 +72,7 @@ If the disk of b.example is lost, lock its old key out and invite it again. Then
     chasqui host revoke b.example
     chasqui host invite b.example --role all
 
-If its name is lost too, d.example takes its place:
+If the replacement has another name, here d.example:
 
     chasqui host invite d.example --role metadata+all
     chasqui host remove b.example`

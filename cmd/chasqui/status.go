@@ -31,8 +31,8 @@ const exitUnhealthy exitCode = 1
 type statusCommand struct {
 	cli.ClusterFlags `embed:""`
 	Watch            bool          `help:"Refresh the output until Ctrl-C, on a terminal." short:"w"`
-	Output           string        `help:"Form of the output: table or json." short:"o" enum:"table,json" default:"table"`
-	Timeout          time.Duration `group:"connection" help:"Time a host has to answer." default:"2s"`
+	Output           string        `help:"Output format: table or json." short:"o" enum:"table,json" default:"table"`
+	Timeout          time.Duration `group:"connection" help:"How long to wait for each host." default:"2s"`
 }
 
 // Help is shown by chasqui status --help.

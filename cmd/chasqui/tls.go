@@ -90,7 +90,7 @@ type tlsCommand struct {
 	Listen           []string `help:"Addresses that clients or balancers connect to." default:"127.0.0.1:9443" placeholder:"HOST:PORT"`
 	Frontend         string   `help:"Unix socket on which the frontend of this host listens." required:"" placeholder:"unix:FILE"`
 	Control          string   `help:"Address for host status." default:"127.0.0.1:0"`
-	ClientCA         string   `name:"client-ca" help:"PEM file with authorities. Clients must also show a certificate of one of them." type:"path" placeholder:"FILE"`
+	ClientCA         string   `name:"client-ca" help:"PEM file with certificate authorities. Clients must present a certificate from one of them." type:"path" placeholder:"FILE"`
 	certificateFlags `embed:""`
 	proxyFlags       `embed:""`
 	cli.KeyFlags     `embed:""`
@@ -99,8 +99,8 @@ type tlsCommand struct {
 
 // Help is shown by chasqui tls --help.
 func (*tlsCommand) Help() string {
-	return `Run one on the host of each frontend. It ends TLS and hands the connections over to the frontend by a Unix socket. A new
-certificate is noticed within 30 seconds, or at once after SIGHUP. No connection ends because of it.
+	return `Run one on the host of each frontend. It terminates TLS and passes the connections to the frontend over a Unix socket. A new
+certificate is noticed within 30 seconds, or at once after SIGHUP. Open connections are not affected.
 
 Example, a frontend and its proxy. The balancers are at 10.0.0.1 and 10.0.0.2, and are started with --tls:
 

@@ -45,11 +45,11 @@ type upCommand struct {
 	Frontends int    `help:"Frontends." default:"2"`
 	Metadata  int    `help:"Metadata hosts; 3 survive the loss of 1. Fixed when the cluster is made." default:"3"`
 	Backends  int    `help:"Backend hosts; each slot is on 3 of them." default:"3"`
-	Slots     int    `help:"Slots: raft groups that share the queues. After the first start, chasqui cell grow adds some." default:"8"`
+	Slots     int    `help:"Slots: raft groups that share the queues. After the first start, add more with chasqui cell grow." default:"8"`
 	Cells     int    `help:"Cells, each with --backends backend hosts, --slots slots, and --metadata managers. Default: 1, or as before."`
 	Zones     int    `help:"Data centers for the hosts of each role. Default: 1, or as before."`
 	MaxMemory *int64 `help:"MiB for the messages of each backend host; see backend --help."`
-	NoRestart bool   `help:"Do not restart a process that ends, for experiments."`
+	NoRestart bool   `help:"Do not restart a process that exits, for experiments."`
 
 	PlainCluster bool `help:"Let the processes talk to one another without TLS, for experiments."`
 
@@ -62,8 +62,8 @@ type upCommand struct {
 
 // Help is shown by chasqui up --help.
 func (*upCommand) Help() string {
-	return `The processes run until Ctrl-C. A dead one is started again after a second, unless its data or settings
-must be fixed first. The output then says why. If no host of a role is left, all end. Ports and process ids are
+	return `The processes run until Ctrl-C. A process that dies is restarted after a second, unless its data or settings
+must be fixed first. The output then says why. If no host of a role is left, the cluster stops. Ports and process ids are
 in DATA/cluster.json, logs in DATA/logs. The same --data brings the same cluster back.
 
 Examples:

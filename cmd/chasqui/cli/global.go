@@ -22,10 +22,10 @@ type Global struct {
 	Config       string         `group:"general" help:"YAML file with flags: at the top level, or below the command's name." placeholder:"FILE" type:"path"`
 	LogLevel     slog.Level     `group:"general" help:"Lowest level that is logged: debug, info, warn or error." default:"info"`
 	LogFormat    node.LogFormat `group:"general" help:"Format of the log: text or json." enum:"text,json" default:"text"`
-	Context      string         `group:"general" help:"Context, which says where the service is and with which key to use it. Default: the current one. See chasqui context --help." short:"c" placeholder:"NAME" complete:"context"`
+	Context      string         `group:"general" help:"Context to use: a service's address and access key. Default: the current one. See chasqui context --help." short:"c" placeholder:"NAME" complete:"context"`
 	Contexts     string         `group:"general" help:"Folder of the contexts. Default: one in your configuration folder." placeholder:"DIR" type:"path"`
 	LocalAddress string         `group:"general" help:"Source IP address of connections to other hosts, on a machine with several. Default: chosen by the system." placeholder:"IP"`
-	Pprof        string         `hidden:"" env:"CHASQUI_PPROF" help:"Address for Go's profiles alone; see --admin."`
+	Pprof        string         `hidden:"" env:"CHASQUI_PPROF" help:"Address that serves only Go's profiles; see --admin."`
 
 	Stdin          io.Reader `kong:"-"`
 	Stdout, Stderr io.Writer `kong:"-"`

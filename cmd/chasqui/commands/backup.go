@@ -33,7 +33,7 @@ its own folder. Without its manifest.json it is not complete.
 The keyring encrypts messages and secrets, and signs the backup. It is not in the backup: keep a copy elsewhere
 (chasqui keyring export).
 
-For S3, the credentials come from where the AWS command line has them. AWS_ENDPOINT_URL_S3 names another service
+For S3, credentials come from the same places as for the AWS command line. AWS_ENDPOINT_URL_S3 names another service
 with the same API.
 
 Examples:

@@ -15,9 +15,9 @@ import (
 type Commands struct {
 	Queue    queues.Command             `cmd:"" help:"Manage queues."`
 	Msg      messages.Command           `cmd:"" help:"Send, receive, look at, delete and move messages."`
-	Topic    topics.Command             `cmd:"" help:"Give messages to several queues: manage topics, and publish."`
+	Topic    topics.Command             `cmd:"" help:"Manage topics, which deliver each message to several queues."`
 	DLQ      messages.DeadLetterCommand `cmd:"" name:"dlq" help:"List dead-letter queues, and redrive their messages."`
-	Schedule messages.ScheduleCommand   `cmd:"" help:"Send messages again and again, like cron."`
+	Schedule messages.ScheduleCommand   `cmd:"" help:"Send messages on a schedule, like cron."`
 
 	Move  queues.MoveCommand    `cmd:"" help:"Move queues from Amazon SQS, or another service, while programs use them."`
 	Log   queues.LogCommand     `cmd:"" help:"Move consumer groups of a log backward or forward."`
@@ -35,5 +35,5 @@ type Commands struct {
 
 	accounts.Commands `embed:""`
 
-	Completion completionCommand `cmd:"" help:"Print a script that completes command lines with the Tab key."`
+	Completion completionCommand `cmd:"" help:"Print a shell script for Tab completion."`
 }

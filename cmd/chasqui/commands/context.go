@@ -27,10 +27,10 @@ type contextCommand struct {
 
 // Help is shown by chasqui context --help.
 func (*contextCommand) Help() string {
-	return `A context says where a service is and with which access key to use it. "chasqui dev" and "chasqui up" write the context
+	return `A context stores the address of a service and the access key for it. "chasqui dev" and "chasqui up" write the context
 "local" at each start, which is the current one until you choose another. So commands on the same machine find the
-cluster and its key automatically. Use -c to choose another context for one command. Flags win over variables such as
-AWS_ACCESS_KEY_ID, those over the current context, and -c over variables too.
+cluster and its key automatically. Use -c to choose another context for one command. The order of precedence is: flags,
+the context of -c, variables such as AWS_ACCESS_KEY_ID, the current context.
 
 Examples:
 
@@ -42,7 +42,7 @@ Examples:
 }
 
 type contextListCommand struct {
-	Output string `help:"Form of the output: table or json." short:"o" enum:"table,json" default:"table"`
+	Output string `help:"Output format: table or json." short:"o" enum:"table,json" default:"table"`
 }
 
 // Help is shown by chasqui context ls --help.
@@ -126,7 +126,7 @@ type contextAddCommand struct {
 	Endpoint string        `arg:"" help:"URL of the SQS service."`
 	Region   string        `group:"connection" help:"Region to sign for." default:"us-east-1"`
 	KeyFile  string        `help:"File with the access key, as \"chasqui key create --file\" writes it; not needed for a service that takes any key." type:"path" placeholder:"FILE"`
-	CA       string        `name:"ca" group:"connection" help:"PEM file with certificates that the service may show, besides trusted ones." type:"path" placeholder:"FILE"`
+	CA       string        `name:"ca" group:"connection" help:"PEM file with additional certificates to trust for the service." type:"path" placeholder:"FILE"`
 	Data     string        `group:"connection" help:"Data folder of a cluster on this machine (chasqui dev, chasqui up). Default: that of the context." type:"path" placeholder:"DIR"`
 	Metadata []cli.Address `group:"connection" help:"RPC addresses of the metadata hosts. Default: those that --host-key knows." placeholder:"HOST:PORT"`
 

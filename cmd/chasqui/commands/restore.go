@@ -19,12 +19,12 @@ type restoreCommand struct {
 	From string `arg:"" help:"Folder of the backup, or s3://BUCKET/PREFIX." placeholder:"FOLDER"`
 
 	TakeOver   bool `help:"Replace a lost cluster: access keys work again, and queues push and fetch as before."`
-	Again      bool `help:"Continue an interrupted or incomplete restoration."`
-	Early      bool `help:"Do not wait until deduplication from before the backup ends. A repeat may be stored twice."`
+	Again      bool `help:"Continue an interrupted or incomplete restore. A take-over that has begun continues without --take-over being given again."`
+	Early      bool `help:"Do not wait for the backup's deduplication window to end. A retried send may be stored twice."`
 	AtMostOnce bool `help:"Also restore messages of at-most-once queues, which may have been delivered since the backup."`
 	AcceptLoss bool `help:"Open queues without the messages of damaged files."`
 
-	Check      bool   `help:"Only read the backup, without a cluster, and say what it has and needs."`
+	Check      bool   `help:"Only read the backup, without a cluster, and show what it contains and needs."`
 	SignedWith string `help:"Keyring with which --check verifies the signature." type:"path" placeholder:"FILE"`
 
 	access.FrontendFlags `embed:""`
@@ -34,7 +34,7 @@ type restoreCommand struct {
 // Help is shown by chasqui restore --help.
 func (*restoreCommand) Help() string {
 	return `The installation must have no queues. Its hosts and slots may differ from those of the backup. Its frontends
-need the old keyring. Clients get 503 from a queue until the restoration ends. Messages that consumers had received
+need the old keyring. Clients get 503 from a queue until the restore has finished. Messages that consumers had received
 and not deleted come again, and so do messages that were deleted after the backup.
 
 Without --take-over the result is a copy: it has no users and access keys, and queues neither push nor fetch until

@@ -74,7 +74,7 @@ export const load = (path) => ask(base + path, {}, silent);
 export function act(action, request, { account = '', confirm = '', headers = {} } = {}) {
   return ask(`${base}${action}${account && `?${new URLSearchParams({ account })}`}`, {
     method: 'POST', body: typeof request === 'string' ? request : JSON.stringify(request), headers: { ...headers, 'Content-Type': 'application/json', 'Chasqui-Console': '1', ...(confirm && { 'Chasqui-Confirm': confirm }) },
-  }, 'No answer came, so it may have been done or not. Check before you try again.');
+  }, 'There was no response, so the action may or may not have been carried out. Check before you try again.');
 }
 
 // ask returns the answer to a request. unanswered is what to say if there is none.

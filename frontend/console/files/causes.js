@@ -117,7 +117,7 @@ function grouped(messages, field) {
 function common(queue, { common: { dead, waiting, apart, traits }, more }, replace) {
   const others = `${many(waiting, 'message')} that ${waiting === 1 ? 'waits' : 'wait'} in ${queue.sources.join(', ')}`;
   const of = more ? `the latest ${count(dead)}` : count(dead);
-  let intro = apart ? `This sets them apart from the ${others}:` : waiting ? `They look like the ${others}, so the cause may be the consumer, or what it calls.` : 'No new message waits that they could be compared with.';
+  let intro = apart ? `This sets them apart from the ${others}:` : waiting ? `They look like the ${others}, so the cause may be the consumer, or what it calls.` : 'There are no waiting messages to compare them with.';
   if (!apart) intro += traits.length ? ' They have this in common:' : ' They share no value.';
   return html`<section><h2>What they have in common</h2><p>${intro}</p>
     <ul class="list traits">${each(traits, told, (t) => html`<li><b>${told(t)}</b><span>${t.dead === dead ? `all ${of}` : `${count(t.dead)} of ${of}`}${waiting ? `; ${t.waiting ? count(t.waiting) : 'none'} of those that wait` : ''}</span>
@@ -131,7 +131,7 @@ function outcome(account, sent) {
   const which = sent.count > all ? `the ${all} that this page follows` : count(all);
   const so = dead ? html`<b class="wrong">${one ? `It died again at ${moment(deadAt)}.` : `${count(dead)} of ${which} died again, the first at ${moment(deadAt)}.`}</b>`
     : deleted === all ? (one ? 'A consumer has processed it.' : `Consumers have processed ${sent.count > all ? which : 'them'}.`)
-      : one ? 'No consumer is done with it yet.' : `${count(deleted)} of ${which} are processed so far.`;
+      : one ? 'No consumer has finished it yet.' : `${count(deleted)} of ${which} are processed so far.`;
   return html`<p class="outcome" role="status">${one ? html`<a href=${`/console/queues/${account}/${sent.to}/${sent.ids[0]}`}>1 message</a>` : many(sent.count, 'message')} sent back to ${sent.to} at ${moment(sent.at)}${sent.change ? ` with ${sent.change}` : ''}. ${so}</p>`;
 }
 
@@ -171,7 +171,7 @@ function change(queue, trait, { common: { dead }, more }, done) {
       } finally {
         done(sent);
       }
-      return sent.count ? `${many(sent.count, 'message')} sent back.` : 'No such message is left here that no consumer is working on.';
+      return sent.count ? `${many(sent.count, 'message')} sent back.` : 'No matching messages are left, except those that consumers are working on.';
     },
   });
 }

@@ -51,7 +51,7 @@ export function messagePage(view, account, name, partition, seq) {
             : html`<button disabled=${!ready || message.locked} @click=${() => sendMessage(queue, whole)}>Send again, edited…</button>`}
           <button disabled=${!ready || message.locked} @click=${() => copy(command(queue, whole))}>Copy as aws command</button>
           <button disabled=${!ready || gone} @click=${() => remove(queue, message)}>Delete…</button></span></div>
-        <p>${gone ? left(message) : state(message)}${message.locked ? ' This frontend lacks the key that opens it.' : ''}</p>
+        <p>${gone ? left(message) : state(message)}${message.locked ? ' This frontend does not have the key to decrypt it.' : ''}</p>
         ${ready ? html`<section><div class="head"><h2>Body</h2><span class="soft">${size(message.size)}</span><span class="choice" role="group" aria-label="Form of the body">${each(forms, (f) => f, (f) => html`<button aria-pressed=${String(f === form)} @click=${() => { form = f; view.draw(); }}>${f}</button>`)}</span></div>
           <pre class="content" tabindex="0">${show(form)}</pre></section>` : ''}
         <div class="columns">${life(account, name, elsewhere?.length >= message.life.length ? elsewhere : message.life)}${ready ? attributes(whole) : ''}</div>`;
@@ -72,11 +72,11 @@ function left({ life: events }) {
 
 function state({ state: is, visibleAt, receives, sent, now, schedule }) {
   const before = `Sent ${lasting(now - sent)} ago, ${receives ? `received ${many(receives, 'time')}` : 'not received yet'}. `;
-  if (is === 'inFlight') return `${before}A consumer works on it. If it is not deleted, others get it in ${lasting(visibleAt - now)}.`;
+  if (is === 'inFlight') return `${before}A consumer is working on it. If it is not deleted, others get it in ${lasting(visibleAt - now)}.`;
   if (is === 'moving') return `${before}It is on its way to another queue.`;
-  if (schedule) return `It is sent again and again, next in ${lasting(visibleAt - now)}: ${schedule}`;
+  if (schedule) return `It is sent on a schedule, next in ${lasting(visibleAt - now)}: ${schedule}`;
   if (is === 'delayed') return `${before}It can be received in ${lasting(visibleAt - now)}.`;
-  return `${before}It waits to be received.`;
+  return `${before}It is waiting to be received.`;
 }
 
 function place(account, at) {
@@ -86,11 +86,11 @@ function place(account, at) {
 // lifePage tells the life of a message of which only the id is known. It may be gone, or in another queue.
 export function lifePage(view, account, name, id) {
   return {
-    title: `The life of a message in ${name}`,
+    title: `History of a message in ${name}`,
     resource: () => `life?${new URLSearchParams({ account, name, id })}`,
     draw(found) {
       return html`<p class="up"><a href=${`/console/queues/${account}/${name}`}>${name}</a></p><h1>Message</h1><p><code>${id}</code>${place(account, found?.at)}</p>
-        ${found && !found.life.length ? html`<p>The hosts remember nothing of such a message in ${name}. They keep the latest 100,000 events of each slot.</p>` : ''}${life(account, name, found?.life)}`;
+        ${found && !found.life.length ? html`<p>The hosts have no record of this message in ${name}. They keep the latest 100,000 events of each slot.</p>` : ''}${life(account, name, found?.life)}`;
     },
   };
 }
@@ -128,7 +128,7 @@ function indented(json) {
 }
 
 function display(body, form) {
-  if (form === 'JSON') return isJSON(body) ? indented(body) : `It is no JSON. As text:\n\n${body}`;
+  if (form === 'JSON') return isJSON(body) ? indented(body) : `This is not JSON. As text:\n\n${body}`;
   if (form === 'Text') return body;
   const all = new TextEncoder().encode(body), bytes = all.slice(0, 65536), lines = [];
   for (let at = 0; at < bytes.length; at += 16) {

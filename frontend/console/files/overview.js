@@ -22,7 +22,7 @@ export function overviewPage(view) {
         <dl class="tiles">
           ${tile('Waiting', count(totals.visible), pace({ ...totals, ...rates }))}
           ${tile('In flight', count(totals.inFlight), 'received, not deleted yet')}
-          ${tile('Delayed', count(totals.delayed), 'not to be received yet')}
+          ${tile('Delayed', count(totals.delayed), 'not visible yet')}
           ${data.served ? tile('Served', served(data.served[0]), `of the sends, and ${served(data.served[1])} of the receives`) : ''}
           ${tile('Sent', rates.measured ? `${rate(rates.sent)}/s` : '…', rates.measured ? `received ${rate(rates.received)}/s` : measuring)}
         </dl>
@@ -83,7 +83,7 @@ export function pace({ visible, inFlight, sent, deleted, oldest, measured }) {
   if (readByGroups({ visible, oldest })) return 'read by its groups';
   if (visible === 0) return 'nothing to do';
   if (!measured) return measuring;
-  if (!sent && !deleted) return inFlight ? 'nothing was done in the last seconds' : 'no consumer works on them';
+  if (!sent && !deleted) return inFlight ? 'nothing was done in the last seconds' : 'no consumer is working on them';
   if (less > 0.05 * Math.max(1, sent)) return `empty in about ${lasting((visible / less) * 1000)}`;
   if (-less > 0.05 * Math.max(1, sent)) return `${rate(-less)}/s more than are done`;
   return 'about as many sent as done';

@@ -24,7 +24,7 @@ export function queuePage(view, account, name) {
         <dl class="tiles">
           ${tile('Waiting', count(queue.visible), pace(queue))}
           ${tile('In flight', count(queue.inFlight), queue.groups ? `${many(queue.groups, 'message group')} ${queue.groups === 1 ? 'waits' : 'wait'} for them` : 'received, not deleted yet')}
-          ${tile('Delayed', count(queue.delayed), 'not to be received yet')}
+          ${tile('Delayed', count(queue.delayed), 'not visible yet')}
           ${tile('Oldest', queue.oldest ? lasting(queue.now - queue.oldest) : readByGroups(queue) ? '–' : 'none', queue.oldest ? `sent ${moment(queue.oldest)}` : readByGroups(queue) ? 'its groups read it' : '')}
         </dl>
         ${past(history, view.look)}
@@ -83,7 +83,7 @@ function waitingGroups({ account, name, busy, now }) {
 function busyTenants({ busy }) {
   return html`<section><h2>Busiest tenants</h2><table class="groups"><thead><tr><th>Message group</th><th>Waiting</th><th>In flight</th><th>Share of time</th></tr></thead>
     <tbody>${each(busy, (g) => g.name, (g) => html`<tr><td class="group">${g.name}</td><td>${count(g.waiting)}</td><td>${count(g.inFlight)}</td>
-      <td><meter max="1" .value=${g.share} aria-label="Part of the time"></meter> ${Math.round(100 * g.share)} %${g.noisy ? html`<small>Quieter ones are served first.</small>` : ''}</td></tr>`)}</tbody></table></section>`;
+      <td><meter max="1" .value=${g.share} aria-label="Share of processing time"></meter> ${Math.round(100 * g.share)} %${g.noisy ? html`<small>Quieter ones are served first.</small>` : ''}</td></tr>`)}</tbody></table></section>`;
 }
 
 function kind(queue) {

@@ -18,7 +18,7 @@ export function createQueue(view) {
       <fieldset><legend>Order</legend>
         <label><input type="radio" name="order" value="" checked> Standard: many consumers at once, order only roughly kept</label>
         <label><input type="radio" name="order" value="fifo"> FIFO: strict order within each message group, no duplicates</label></fieldset>
-      ${field('dead', 'Dead-letter queue', { hint: 'Optional. Messages that were received too often move there. It is created if there is none of the name.' })}
+      ${field('dead', 'Dead-letter queue', { hint: 'Optional. Messages that were received too often move there. It is created if it does not exist.' })}
       ${field('receives', 'Receives until then', { type: 'number', min: 1, max: 1000, value: 5 })}`,
     async run({ name, order, dead, receives }) {
       const given = name.trim(), full = order && !given.endsWith('.fifo') ? `${given}.fifo` : given;
@@ -148,7 +148,7 @@ export function editQueue(view, queue) {
     title: `Settings of ${queue.name}`, submit: 'Save',
     fields: () => html`<p class="soft">Write times such as 30s, 5m, 12h or 4d.</p>${each(settings, ([name]) => name, ([name, words]) => field(name, words, { value: span(queue.attributes[name]), required: true, hint: queue.limits && `At most ${span(queue.limits[name])}.` }))}
       ${field(largest, 'Largest message, bytes', { type: 'number', min: 1024, max: queue.limits?.[largest], value: queue.attributes[largest], required: true })}
-      ${field('dead', 'Dead-letter queue', { value: before, hint: 'Leave it empty for none. It is created if there is none of the name.' })}
+      ${field('dead', 'Dead-letter queue', { value: before, hint: 'Leave it empty for none. It is created if it does not exist.' })}
       ${field('receives', 'Receives until a message goes there', { type: 'number', min: 1, max: 1000, value: policy.maxReceiveCount ?? 5 })}`,
     async run(values) {
       const dead = values.dead.trim(), Attributes = Object.fromEntries([...settings.map(([name]) => [name, secondsIn(values[name])]), [largest, values[largest]]].filter(([name, value]) => value !== queue.attributes[name]));

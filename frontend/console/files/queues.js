@@ -54,7 +54,7 @@ export function queuesPage(view) {
           <td class="graph">${spark(q.spark)}</td></tr>`)}</tbody></table>`
       : html`<p class="soft">${filter ? `No ${used ? 'queue with messages' : 'queue'} has “${filter}” in its name or a tag.` : used ? 'All queues are empty.' : 'There are no queues yet.'}</p>`}
       ${data.more ? html`<p class="soft">These are the first ${count(data.rows.length)}. ${data.rows.length < data.most ? html`<button @click=${() => { most = Math.min(data.most, 4 * most); view.look(); }}>Show more</button> or filter` : 'Filter'} by name or tag.</p>` : ''}
-      ${data.partly ? html`<p class="soft">There are very many queues, and not all of them were searched.</p>` : ''}
+      ${data.partly ? html`<p class="soft">There are too many queues to search them all.</p>` : ''}
       ${data.deleted.length ? html`<section><h2>Deleted, can be restored</h2><ul class="list">${each(data.deleted, (q) => q.id, (q) => html`<li><b>${q.name}</b>
         <span>deleted ${moment(q.deleted)}, ${lasting(q.until - data.now)} left</span><button @click=${() => restore(q).catch((error) => say(error.message))}>Restore</button></li>`)}</ul></section>` : ''}`;
   }

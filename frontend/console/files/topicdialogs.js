@@ -28,7 +28,7 @@ export function createTopic(view) {
 
 export function subscribe(topic) {
   openForm({
-    title: `Who shall get the messages of ${topic.name}?`, submit: 'Subscribe', wide: true,
+    title: `Add a subscriber to ${topic.name}`, submit: 'Subscribe', wide: true,
     fields: () => html`${field('endpoint', 'Queue, or the URL of an HTTP server', { required: true, autofocus: true, hint: 'The policy of the queue will let the topic send. A server must confirm with the link that it gets.' })}
       <p><label><input type="checkbox" name="raw"> Raw: without the JSON object of SNS around each message</label></p>
       ${field('filter', 'Filter', { placeholder: '{"country":["DE","FR"]}', hint: 'Optional. Only messages that match it are delivered.' })}
@@ -53,7 +53,7 @@ export function subscribe(topic) {
 export function addDeadLetters(topic, { arn }, subscriber) {
   const end = topic.name.endsWith('.fifo') ? '.fifo' : '';
   openForm({
-    title: `Keep what ${subscriber} does not take?`, submit: 'Keep it',
+    title: `Keep the messages that ${subscriber} rejects?`, submit: 'Keep it',
     fields: () => field('name', 'Queue', { required: true, autofocus: true, value: `${topic.name.slice(0, topic.name.length - end.length).slice(0, 60)}-undelivered${end}`, hint: 'It is created if it does not exist. Messages that were lost before do not come back.' }),
     async run({ name }) {
       const queue = name.trim();
@@ -64,7 +64,7 @@ export function addDeadLetters(topic, { arn }, subscriber) {
       await ask('SetSubscriptionAttributes', {
         SubscriptionArn: arn, AttributeName: 'RedrivePolicy', AttributeValue: JSON.stringify({ deadLetterTargetArn: await letSend(topic, queue) }),
       }, topic);
-      return `${queue} gets what ${subscriber} does not take.`;
+      return `${queue} gets the messages that ${subscriber} rejects.`;
     },
   });
 }
@@ -104,7 +104,7 @@ export function publish(topic, fifo) {
 export function unsubscribe(topic, { arn, waiting }, name) {
   openForm({
     title: `End the subscription of ${name}?`, submit: 'End it', danger: true,
-    fields: () => html`<p>${waiting ? 'Messages that are not delivered yet are deleted. ' : ''}A queue keeps what it has.</p>`,
+    fields: () => html`<p>${waiting ? 'Messages that are not delivered yet are deleted. ' : ''}A queue keeps its messages.</p>`,
     async run() {
       await ask('Unsubscribe', { SubscriptionArn: arn }, topic);
       return `${name} gets no more messages of ${topic.name}.`;
@@ -115,7 +115,7 @@ export function unsubscribe(topic, { arn, waiting }, name) {
 export function deleteTopic(view, topic) {
   openForm({
     title: `Delete ${topic.name}?`, submit: 'Delete the topic', danger: true, ready: ({ confirm }) => confirm === topic.name,
-    fields: () => html`<p>Its subscriptions end. Queues keep what they have. <b>This cannot be undone.</b></p>${confirmed(topic.name)}`,
+    fields: () => html`<p>Its subscriptions end. Queues keep their messages. <b>This cannot be undone.</b></p>${confirmed(topic.name)}`,
     async run({ confirm }) {
       await ask('DeleteTopic', { TopicArn: topic.arn }, { ...topic, confirm });
       return () => view.go('/console/topics');

@@ -17,13 +17,13 @@ export function topicsPage(view) {
     leave: () => clearTimeout(later),
     draw(data) {
       return html`<div class="head"><h1>Topics</h1>
-          <input type="search" aria-label="Filter by the beginning of the name" placeholder="Name begins with  ( / )" .value=${filter} @input=${type} spellcheck="false" autocomplete="off">
+          <input type="search" aria-label="Filter by name prefix" placeholder="Name begins with  ( / )" .value=${filter} @input=${type} spellcheck="false" autocomplete="off">
           <button class="main" @click=${() => createTopic(view)}>Create a topic</button></div>${ofAccount(view)}
         ${!data ? '' : data.rows.length ? html`<table class="queues"><thead><tr><th class="name">Topic</th><th class="wide">Subscriptions</th><th>Published</th><th>Not delivered yet</th></tr></thead>
           <tbody>${each(data.rows, (t) => t.name, (t) => html`<tr><td class="name"><a href=${`/console/topics/${t.account}/${t.name}`}>${t.name}</a>${t.problem ? html`<small class="wrong">${t.problem}</small>` : ''}</td>
             <td class=${t.subscriptions ? 'wide' : 'wide zero'}>${count(t.subscriptions)}</td><td class=${t.published ? '' : 'zero'}>${rate(t.published)}/s</td><td class=${t.waiting ? '' : 'zero'}>${count(t.waiting)}</td></tr>`)}</tbody></table>
           ${data.more ? html`<p class="soft">These are the first ${count(data.rows.length)}. Filter by name.</p>` : ''}`
-        : html`<p>${filter ? `No topic has a name that begins with “${filter}”.` : 'There are no topics yet. A topic gives each message to several queues.'}</p>`}`;
+        : html`<p>${filter ? `No topic has a name that begins with “${filter}”.` : 'There are no topics yet. A topic delivers each message to several queues.'}</p>`}`;
     },
   };
 }
@@ -52,10 +52,10 @@ function subscribers(topic) {
   return html`<ul class="cards">${each(topic.subscriptions, (s) => s.arn, (s) => html`<li>
     <div class="head"><h2>${s.protocol === 'sqs' ? html`<a href=${`/console/queues/${s.endpoint.split(':').slice(-2).join('/')}`}>${nameOf(s.endpoint)}</a>` : s.endpoint}</h2>
       <button disabled=${s.pending} @click=${() => unsubscribe(topic, s, nameOf(s.endpoint))}>End…</button></div>
-    <p class="wrong">${s.problem}</p>${s.deadLetter || s.pending ? '' : html`<p>${s.problem ? 'What it does not take is lost.' : ''} <button @click=${() => addDeadLetters(topic, s, nameOf(s.endpoint))}>Add a dead-letter queue…</button></p>`}
+    <p class="wrong">${s.problem}</p>${s.deadLetter || s.pending ? '' : html`<p>${s.problem ? 'Messages that it rejects are lost.' : ''} <button @click=${() => addDeadLetters(topic, s, nameOf(s.endpoint))}>Add a dead-letter queue…</button></p>`}
     <p>${s.pending ? 'Has not confirmed yet. Then it gets ' : 'Gets '}${s.filter ? html`messages whose ${s.ofBody ? 'body matches' : 'attributes match'} <code>${s.filter}</code>` : 'all messages'}${s.raw ? ', raw' : ''}.
       ${s.waiting ? html`<b>${many(s.waiting, 'message')}</b> ${s.waiting === 1 ? 'waits' : 'wait'} to be delivered, for ${lasting(topic.now - s.oldest)}.` : ''}
-      <span class="soft">${s.deadLetter && `What it refuses goes to ${nameOf(s.deadLetter)}.`}</span></p></li>`)}</ul>
+      <span class="soft">${s.deadLetter && `Messages that it rejects go to ${nameOf(s.deadLetter)}.`}</span></p></li>`)}</ul>
     ${topic.more ? html`<p class="soft">These are the first ${count(topic.subscriptions.length)}.</p>` : ''}`;
 }
 

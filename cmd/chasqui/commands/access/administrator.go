@@ -26,7 +26,7 @@ type AdminFlags struct {
 // AdminCommand has the flags of a command that asks the metadata hosts alone.
 type AdminCommand struct {
 	AdminFlags `embed:""`
-	Output     string `help:"Form of the output: table or json." short:"o" enum:"table,json" default:"table"`
+	Output     string `help:"Output format: table or json." short:"o" enum:"table,json" default:"table"`
 }
 
 // AdminTimeout bounds an administrator's command: it may meet a cluster in the middle of an election.

@@ -24,11 +24,11 @@ type Service struct {
 	Endpoint     string        `group:"connection" help:"URL of the SQS service, of any kind. Default: that of the context." env:"CHASQUI_ENDPOINT,AWS_ENDPOINT_URL_SQS,AWS_ENDPOINT_URL" placeholder:"URL"`
 	Region       string        `group:"connection" help:"Region to sign for. Default: that of the context, or us-east-1." env:"CHASQUI_REGION,AWS_REGION,AWS_DEFAULT_REGION"`
 	AccessKey    string        `group:"connection" help:"Access key id. Default: that of the context." env:"CHASQUI_ACCESS_KEY,AWS_ACCESS_KEY_ID"`
-	SecretKey    string        `group:"connection" help:"Secret access key. Prefer the variable, which no process list shows." env:"CHASQUI_SECRET_KEY,AWS_SECRET_ACCESS_KEY"`
+	SecretKey    string        `group:"connection" help:"Secret access key. Prefer the variable: flags are visible in process lists." env:"CHASQUI_SECRET_KEY,AWS_SECRET_ACCESS_KEY"`
 	SessionToken string        `group:"connection" help:"Session token, of temporary credentials." env:"CHASQUI_SESSION_TOKEN,AWS_SESSION_TOKEN"`
-	CA           string        `name:"ca" group:"connection" help:"PEM file with certificates that the service may show, besides trusted ones." env:"CHASQUI_CA,AWS_CA_BUNDLE" type:"path" placeholder:"FILE"`
-	Timeout      time.Duration `group:"connection" help:"Time that the service has to answer a request." default:"10s"`
-	Output       string        `help:"Form of the output: table or json." short:"o" enum:"table,json" default:"table"`
+	CA           string        `name:"ca" group:"connection" help:"PEM file with additional certificates to trust for the service." env:"CHASQUI_CA,AWS_CA_BUNDLE" type:"path" placeholder:"FILE"`
+	Timeout      time.Duration `group:"connection" help:"How long to wait for each response." default:"10s"`
+	Output       string        `help:"Output format: table or json." short:"o" enum:"table,json" default:"table"`
 
 	Transport *http.Transport          `kong:"-"` // nil before trust
 	use       func(*cli.Context) error // replaces the context, after AfterApply

@@ -17,14 +17,14 @@ import (
 type Webhook struct {
 	Format     string  `help:"What is posted: any body, events of S3 stores (s3), or requests that are signed as Standard Webhooks, GitHub or Stripe do. Default: as before, or body." enum:",body,s3,standard,github,stripe" default:"" placeholder:"FORMAT"`
 	Headers    *string `help:"Headers that become message attributes, with commas between them. Default: as before, or none." placeholder:"NAME,..."`
-	Secret     string  `help:"Secret that the sender has made, as Stripe does. Prefer the variable, which no process list shows." env:"CHASQUI_WEBHOOK_SECRET"`
-	EndEarlier bool    `help:"Make no address. Only the latest secret stays valid."`
+	Secret     string  `help:"Secret that the sender has generated, as Stripe does. Prefer the variable: flags are visible in process lists." env:"CHASQUI_WEBHOOK_SECRET"`
+	EndEarlier bool    `help:"Revoke the previous secret, and create no new one."`
 }
 
 // ExplainWebhook is what the help of these commands says about secrets.
 const ExplainWebhook = `The secret is shown once. It is the last part of the address, and can also come in a header instead, as Authorization: Bearer SECRET.
 Signed requests (standard, github, stripe) have no secret in them, so it is printed below the address.
-The secret before it stays valid, so that the sender can be changed without a gap. Then --end-earlier ends it, also after a leak. A further new secret ends it too.
+The previous secret stays valid, so that you can update the sender without downtime. Revoke it with --end-earlier afterwards, or at once after a leak. The next new secret also revokes it.
 With --headers, a secret that exists stays and no new one is made, unless the format changes.`
 
 // secretBytes is the size of new secrets.

@@ -22,7 +22,7 @@ import (
 type Commands struct {
 	Account accountCommand `cmd:"" help:"Manage accounts."`
 	User    userCommand    `cmd:"" help:"Manage users."`
-	Role    roleCommand    `cmd:"" help:"Manage roles, which programs without a stored key have."`
+	Role    roleCommand    `cmd:"" help:"Manage roles, which give programs temporary keys."`
 	Key     keyCommand     `cmd:"" help:"Manage access keys."`
 	Policy  policyCommand  `cmd:"" help:"Manage the policies of users and roles."`
 	Audit   auditCommand   `cmd:"" help:"Show who has changed queues, users, keys and policies."`
@@ -194,7 +194,7 @@ type identityChangeCommand struct {
 // Help is shown by chasqui key disable --help, and others.
 func (*identityChangeCommand) Help() string {
 	return `A disabled account, user, role or key has no rights. The users, roles and keys of a disabled account, the keys of a disabled user, and
-the sessions of a disabled role have none either. Sessions end too if the user who began them is disabled, but not with the key alone: then
+the sessions of a disabled role have none either. Disabling a user also ends the sessions that the user began. Disabling only the key does not:
 use chasqui role revoke. Changes reach all frontends within about a second. Before you delete an account or a user, delete everything that belongs to it.
 
 Examples:

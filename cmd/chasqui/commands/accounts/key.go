@@ -93,8 +93,8 @@ func sealSecret(ctx context.Context, f *access.FrontendFlags, admin *access.Admi
 type keyCreateCommand struct {
 	User                 string        `arg:"" optional:"" help:"Name of the user that the key is for."`
 	Root                 bool          `help:"Make a key for the root of the account."`
-	TTL                  time.Duration `name:"ttl" help:"Time after which the key expires. Default: never. Such keys do not count among the two." placeholder:"DURATION"`
-	File                 string        `help:"New file to write the key to, for this user alone." type:"path" placeholder:"FILE"`
+	TTL                  time.Duration `name:"ttl" help:"Time after which the key expires. Default: never. Expiring keys do not count towards the limit of two active keys." placeholder:"DURATION"`
+	File                 string        `help:"New file to write the key to. Only you can read it." type:"path" placeholder:"FILE"`
 	identityFlags        `embed:""`
 	access.FrontendFlags `embed:""`
 }
@@ -205,7 +205,7 @@ func (c *keyCreateCommand) create(ctx context.Context, g *cli.Global, admin *acc
 type keyRotateCommand struct {
 	Name                 identityName  `arg:"" help:"Id of the key to replace."`
 	Grace                time.Duration `help:"How long the old key remains valid." default:"24h" placeholder:"DURATION"`
-	File                 string        `help:"File to write the new key to, for this user alone: a new file, or the file of the old key." type:"path" placeholder:"FILE"`
+	File                 string        `help:"File to write the new key to: a new file, or the file of the old key. Only you can read it." type:"path" placeholder:"FILE"`
 	identityFlags        `embed:""`
 	access.FrontendFlags `embed:""`
 }

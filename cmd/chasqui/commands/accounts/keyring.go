@@ -63,7 +63,7 @@ Example:
     chasqui keyring rotate /etc/chasqui/keyring    # it takes over
     chasqui keyring forget /etc/chasqui/keyring    # the old one is removed
 
-Backups from before need the old key: keep a copy of the old file with them.`
+Earlier backups need the old key: keep a copy of the old file with them.`
 }
 
 // Run adds a key.

@@ -30,7 +30,7 @@ type roleCommand struct {
 
 // Help is shown by chasqui role --help.
 func (*roleCommand) Help() string {
-	return `A role is for programs without a stored access key. It gives whomever its trust policy names a temporary key, for a session. Like a
+	return `A role is for programs without a stored access key. Anyone named in its trust policy can get a temporary key, for one session. Like a
 user, it may do what its policies allow, and what the policies of queues allow it.
 
 Examples:
@@ -70,8 +70,8 @@ var providers = map[string]string{"github": "token.actions.githubusercontent.com
 // trustFlags say whom a role trusts.
 type trustFlags struct {
 	Trust       string   `help:"Issuer of the tokens that the role accepts: kubernetes, github, gitlab, or its URL." placeholder:"ISSUER"`
-	Subject     []string `help:"Whose tokens these are; * stands for any text. May be given several times." sep:"none" placeholder:"SUBJECT"`
-	TrustPolicy []byte   `help:"File with a trust policy as for AWS IAM, in place of both." type:"filecontent" placeholder:"FILE"`
+	Subject     []string `help:"Token subject that the role accepts; * is a wildcard. May be given several times." sep:"none" placeholder:"SUBJECT"`
+	TrustPolicy []byte   `help:"File with a trust policy as for AWS IAM, instead of --trust and --subject." type:"filecontent" placeholder:"FILE"`
 }
 
 type roleCreateCommand struct {
@@ -84,13 +84,13 @@ type roleCreateCommand struct {
 
 // Help is shown by chasqui role create --help.
 func (*roleCreateCommand) Help() string {
-	return `Issuers give tokens to strangers too, so say whose tokens the role accepts. Their subjects have these forms:
+	return `An issuer gives tokens to all its users, so specify which subjects the role accepts. Subjects have these forms:
 
     kubernetes   system:serviceaccount:NAMESPACE:NAME
     github       repo:OWNER/REPOSITORY:ref:refs/heads/main
     gitlab       project_path:GROUP/PROJECT:ref_type:branch:ref:main
 
-A * can stand only behind the whole name of a namespace, an owner or a group. A trust policy can also name users:
+A * is allowed only after the full name of a namespace, an owner or a group. A trust policy can also name users:
 
     {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "sts:AssumeRole",
      "Principal": {"AWS": "arn:aws:iam::000000000000:user/alice"}}]}
@@ -198,7 +198,7 @@ type roleSetCommand struct {
 
 // Help is shown by chasqui role set --help.
 func (*roleSetCommand) Help() string {
-	return `Sessions that have begun go on. To end them, revoke them afterwards.
+	return `Existing sessions stay valid. To end them, revoke them afterwards.
 
 Examples:
 
@@ -254,7 +254,7 @@ type roleRevokeCommand struct {
 // Help is shown by chasqui role revoke --help.
 func (*roleRevokeCommand) Help() string {
 	return `All frontends refuse the sessions after about a second. Programs that use an AWS SDK ask for another session only when the old one
-would have ended, so restart those that are to go on. Whoever the role still trusts can have another session at once: to prevent that,
+would have ended, so restart the programs that should keep working. Anyone the role still trusts can get a new session immediately: to prevent that,
 disable the role, or change whom it trusts.
 
 Example:

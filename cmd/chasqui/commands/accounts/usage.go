@@ -27,7 +27,7 @@ type usageCommand struct {
 	Payer            string `help:"Only the usage of this account." placeholder:"ACCOUNT"`
 	Cell             string `help:"Only the usage of this cell, for example before it is removed." placeholder:"CELL"`
 	Now              bool   `help:"Include the current hour so far."`
-	Output           string `help:"Form of the output: json, with an object on each line, or csv." short:"o" enum:"json,csv" default:"json"`
+	Output           string `help:"Output format: json, with an object on each line, or csv." short:"o" enum:"json,csv" default:"json"`
 	cli.ClusterFlags `embed:""`
 }
 

@@ -19,7 +19,7 @@ import (
 type CellCommand struct {
 	Ls       cellListCommand     `cmd:"" help:"List the cells, how much of them is used, and what they hold."`
 	Grow     cellGrowCommand     `cmd:"" help:"Give a cell more slots, so that it can use more backend hosts."`
-	Add      cellAddCommand      `cmd:"" help:"Print the commands that start a further cell on three machines of chasqui serve."`
+	Add      cellAddCommand      `cmd:"" help:"Print the commands that start another cell on three machines of chasqui serve."`
 	Evacuate cellEvacuateCommand `cmd:"" help:"Migrate all partitions to other cells, and wait for the end."`
 	Open     cellOpenCommand     `cmd:"" help:"End the evacuation of a cell, or accept new queues in a closed one again."`
 	Remove   cellRemoveCommand   `cmd:"" help:"Remove an evacuated cell."`
@@ -42,7 +42,7 @@ type cellListCommand struct {
 
 // Help is shown by chasqui cell ls --help.
 func (*cellListCommand) Help() string {
-	return `USED is that of the most used resource: the memory, disk or processors of one host, or the time that disks need to write.
+	return `USED shows the busiest resource: the memory, disk or processors of one host, or the time that disks need to write.
 
 Example:
 

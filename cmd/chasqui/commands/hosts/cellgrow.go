@@ -14,7 +14,7 @@ import (
 
 type cellGrowCommand struct {
 	ID                  string        `arg:"" help:"Name of the cell. The only one is cell-1."`
-	Slots               uint16        `help:"How many slots the cell shall have, 64 at most. It never gets fewer." required:"" placeholder:"24"`
+	Slots               uint16        `help:"New total number of slots, 64 at most. Slots cannot be removed." required:"" placeholder:"24"`
 	Wait                time.Duration `help:"How long to wait until queues can use the new slots. The cell makes them in the background afterwards. Repeat the command to wait again." default:"5m"`
 	access.AdminCommand `embed:""`
 }

@@ -26,8 +26,8 @@ func (*removeCommand) Help() string {
 	return `This is permanent. First all replicas move to other hosts, which takes some time. Clients do not notice. Then its key is
 revoked, and its process can be ended. A broken host can be removed too, without waiting until the cluster replaces it.
 
-A frontend or a balancer is drained, and then its key is revoked. If a metadata host is removed, the command ends when the others do
-without it: first invite another one, and run the command on another machine than the removed one.
+A frontend or a balancer is drained, and then its key is revoked. If a metadata host is removed, the command returns when the others no longer
+need it: first invite another one, and run the command on another machine than the removed one.
 
 Repeat the command if it was interrupted.
 

@@ -21,14 +21,14 @@ import (
 
 type cancelCommand struct {
 	Queue                string   `arg:"" help:"Name or URL of the queue." complete:"queue"`
-	ID                   []string `arg:"" help:"Message IDs, as their sender got them."`
+	ID                   []string `arg:"" help:"Message IDs, as returned to the sender."`
 	cli.ClusterFlags     `embed:""`
 	access.FrontendFlags `embed:""`
 }
 
 // Help is shown by chasqui msg cancel --help.
 func (*cancelCommand) Help() string {
-	return `A message can be taken back until its delay is over. Exit code 3 means that some are not among the delayed messages of the queue: they
+	return `A message can be cancelled until its delay is over. Exit code 3 means that some are not among the delayed messages of the queue: they
 are due, or were never there. A frontend finds the messages, so on another machine than the cluster's, name one with --control.
 
 Example:

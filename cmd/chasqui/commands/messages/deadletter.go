@@ -33,8 +33,8 @@ type DeadLetterCommand struct {
 
 // Help is shown by chasqui dlq --help.
 func (*DeadLetterCommand) Help() string {
-	return `A queue is given by its name, or by its URL. The commands work with any service that speaks SQS; without --endpoint they
-ask the one of "chasqui dev" on this machine.
+	return `Specify a queue by its name or its URL. The commands work with any service that speaks SQS; without --endpoint they
+ask "chasqui dev" on this machine.
 
 Examples:
 
@@ -46,7 +46,7 @@ Examples:
 }
 
 type deadLetterListCommand struct {
-	Prefix string `arg:"" optional:"" help:"Beginning of the names of the queues, not of their dead-letter queues."`
+	Prefix string `arg:"" optional:"" help:"Name prefix of the source queues, not of their dead-letter queues."`
 }
 
 // Help is shown by chasqui dlq ls --help.
@@ -133,7 +133,7 @@ func deadLetterOf(ctx context.Context, c *access.Connection, url *string) (*dead
 type deadLetterRedriveCommand struct {
 	Queue  string `arg:"" help:"Name or URL of the dead-letter queue." complete:"dead-letter queue"`
 	To     string `help:"Name or URL of the queue to move the messages to, or ARN of a subscription of a topic. Default: each goes back where it came from." placeholder:"QUEUE" complete:"queue"`
-	Rate   int32  `help:"Most messages per second, 1 to 500. Default: chosen by the service." placeholder:"N"`
+	Rate   int32  `help:"Maximum messages per second, 1 to 500. Default: chosen by the service." placeholder:"N"`
 	Detach bool   `help:"Start the move and do not wait for its end."`
 
 	changeFlags          `embed:""`
@@ -146,7 +146,7 @@ func (*deadLetterRedriveCommand) Help() string {
 	return `The service moves the messages; this command starts the move and shows its progress. Ctrl-C ends only the command, not the move.
 
 With --where, --without, --set or -n the command receives the messages itself, sends copies and deletes them. If the cluster is known, it then waits until
-consumers are done with the last 20, and says when some of them died again. Try one message first:
+consumers are done with the last 20, and reports any that fail again. Try one message first:
 
     chasqui dlq redrive orders-dead --where currency=CHF --set currency=EUR -n 1
     chasqui dlq redrive orders-dead --where currency=CHF --set currency=EUR

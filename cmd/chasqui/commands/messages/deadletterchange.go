@@ -31,7 +31,7 @@ type changeFlags struct {
 	Where   string `help:"Move only messages with this field, as chasqui dlq show prints it." placeholder:"NAME=VALUE"`
 	Without string `help:"Move only messages without this field." placeholder:"NAME"`
 	Set     string `help:"Give this field another value, or add it." placeholder:"NAME=VALUE"`
-	Count   *int   `help:"Move at most so many messages, to try it." short:"n"`
+	Count   *int   `help:"Move at most this many messages, as a trial." short:"n"`
 }
 
 func (f *changeFlags) given() bool {

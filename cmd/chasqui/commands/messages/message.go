@@ -37,14 +37,14 @@ type Command struct {
 	Peek    peekCommand    `cmd:"" help:"Show messages without receiving them."`
 	Tail    tailCommand    `cmd:"" help:"Show new messages as they arrive, without receiving them."`
 	Delete  deleteCommand  `cmd:"" help:"Delete received messages."`
-	Cancel  cancelCommand  `cmd:"" help:"Take back messages that are still delayed."`
+	Cancel  cancelCommand  `cmd:"" help:"Cancel messages that are still delayed."`
 	Move    moveCommand    `cmd:"" help:"Move messages to another queue."`
 	Trace   traceCommand   `cmd:"" help:"Show the history of a message."`
 }
 
 // Help is shown by chasqui msg --help.
 func (*Command) Help() string {
-	return `A queue is given by its name, or by its URL. The commands work with any service that speaks SQS; without --endpoint they
+	return `Specify a queue by its name or its URL. The commands work with any service that speaks SQS; without --endpoint they
 ask "chasqui dev" on this machine.
 
 Examples:
@@ -96,10 +96,10 @@ type sendCommand struct {
 	Lines     bool              `help:"Send each line of the standard input as a message, and print how many were stored."`
 	Exported  bool              `help:"Send each line of the standard input as the message that chasqui export has written there, with its attributes and message group."`
 	Quiet     bool              `help:"Print the number of stored messages, not their IDs." short:"q"`
-	Attribute map[string]string `help:"Message attribute; may be given several times. NAME:Number=VALUE is a number, and others are texts." mapsep:"none" placeholder:"NAME=VALUE"`
-	Group     string            `help:"Message group. A FIFO queue needs one; on another it is a tenant, see SQS about fair queues." placeholder:"ID"`
+	Attribute map[string]string `help:"Message attribute; may be given several times. NAME:Number=VALUE is a number, and others are strings." mapsep:"none" placeholder:"NAME=VALUE"`
+	Group     string            `help:"Message group. A FIFO queue needs one; on a standard queue it names a tenant, as in SQS's fair queues." placeholder:"ID"`
 	DedupID   string            `help:"Deduplication id, of a single message." placeholder:"ID"`
-	Parallel  int               `help:"Requests at a time. Those of one message group stay in order; other messages need not." default:"1"`
+	Parallel  int               `help:"Number of concurrent requests. Messages of one group stay in order; others may not." default:"1"`
 	Delay     *time.Duration    `help:"Time before the messages can be received, instead of the queue's; whole seconds, at least 1s. More than 15m needs a queue with ChasquiMaximumDelay."`
 }
 

@@ -24,10 +24,10 @@ import (
 type moveCommand struct {
 	From  string `arg:"" help:"Name or URL of the queue to take messages from." complete:"queue"`
 	To    string `arg:"" help:"Name or URL of the queue to send them to." complete:"queue"`
-	Count *int   `help:"Most messages to move. Default: as many as the queue shows." short:"n" env:"CHASQUI_COUNT"`
+	Count *int   `help:"Maximum number of messages to move. Default: as many as the queue shows." short:"n" env:"CHASQUI_COUNT"`
 	Group string `help:"Message group of messages that have none, for a FIFO queue." placeholder:"ID"`
 
-	Parallel int `help:"Batches at a time. On a FIFO queue the messages of a group stay in order all the same." default:"1"`
+	Parallel int `help:"Number of concurrent batches. On a FIFO queue the messages of a group still stay in order." default:"1"`
 }
 
 // Help is shown by chasqui msg move --help.

@@ -22,8 +22,8 @@ import (
 type peekCommand struct {
 	Queue                string `arg:"" help:"Name or URL of the queue." complete:"queue"`
 	Count                int    `help:"Messages to show, up to 1000." short:"n" env:"CHASQUI_COUNT" default:"10"`
-	Grep                 string `help:"Show only messages with this text in their body or an attribute, or with this JSON field: NAME=VALUE. Capitals do not matter in a text." placeholder:"TEXT"`
-	Read                 int    `help:"Messages that --grep reads at most." default:"100000" placeholder:"N"`
+	Grep                 string `help:"Show only messages with this text in their body or an attribute, or with this JSON field: NAME=VALUE. Text search ignores case." placeholder:"TEXT"`
+	Read                 int    `help:"Maximum number of messages that --grep searches." default:"100000" placeholder:"N"`
 	cli.ClusterFlags     `embed:""`
 	access.FrontendFlags `embed:""`
 }

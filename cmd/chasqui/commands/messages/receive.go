@@ -25,9 +25,9 @@ import (
 
 type receiveCommand struct {
 	Queue      string         `arg:"" help:"Name or URL of the queue." complete:"queue"`
-	Count      int            `help:"Messages to receive at most." short:"n" env:"CHASQUI_COUNT" default:"1"`
+	Count      int            `help:"Maximum number of messages to receive." short:"n" env:"CHASQUI_COUNT" default:"1"`
 	Wait       time.Duration  `help:"Time to wait for the first message, up to 20s; whole seconds." env:"CHASQUI_WAIT"`
-	Visibility *time.Duration `help:"Time to hide messages, if not the queue's; whole seconds." env:"CHASQUI_VISIBILITY"`
+	Visibility *time.Duration `help:"Visibility timeout, instead of the queue's; whole seconds." env:"CHASQUI_VISIBILITY"`
 	Delete     bool           `help:"Delete the messages after they were printed."`
 }
 

@@ -23,15 +23,15 @@ import (
 type ScheduleCommand struct {
 	access.Service `embed:""`
 
-	Create scheduleCreateCommand `cmd:"" help:"Send a message again and again."`
+	Create scheduleCreateCommand `cmd:"" help:"Create a schedule, which sends a message at regular times."`
 	Ls     scheduleListCommand   `cmd:"" name:"ls" help:"List the schedules of a queue."`
-	Rm     scheduleRemoveCommand `cmd:"" name:"rm" help:"End a schedule."`
+	Rm     scheduleRemoveCommand `cmd:"" name:"rm" help:"Delete a schedule."`
 }
 
 // Help is shown by chasqui schedule --help.
 func (*ScheduleCommand) Help() string {
-	return `A queue can send a message to itself at certain times, like cron. It does so once for each time, also if hosts fail then. If the cluster
-cannot work for longer, one message stands for all times that have passed.
+	return `A queue can send a message to itself at certain times, like cron. It sends one message for each run, even if hosts fail then. After a
+longer outage, it sends one catch-up message for all missed runs.
 
 Examples:
 
@@ -49,7 +49,7 @@ const (
 )
 
 type scheduleCreateCommand struct {
-	Name  string `arg:"" help:"Name of the schedule. An earlier one of the name ends."`
+	Name  string `arg:"" help:"Name of the schedule. It replaces an existing schedule of this name."`
 	Body  string `arg:"" help:"Body of the messages."`
 	Cron  string `help:"When messages are sent: minute, hour, day of the month, month and day of the week." required:"" placeholder:"'0 3 * * *'"`
 	Zone  string `help:"Time zone that the times are in." default:"UTC" placeholder:"Europe/Berlin"`
@@ -58,7 +58,7 @@ type scheduleCreateCommand struct {
 
 // Help is shown by chasqui schedule create --help.
 func (*scheduleCreateCommand) Help() string {
-	return `When clocks change, a time that comes twice counts once, and one that is left out is made up for an hour later.
+	return `When daylight saving time begins or ends, a time that occurs twice runs once, and a skipped time runs an hour later.
 
 Programs can do the same with SendMessage and the message attribute ChasquiSchedule: "nightly; 0 3 * * *; Europe/Berlin". The queue needs
 ChasquiMaximumDelay, which this command sets to a year if it is missing.

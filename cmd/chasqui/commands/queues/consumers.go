@@ -32,7 +32,7 @@ type pauseCommand struct {
 
 // Help is shown by chasqui queue pause --help.
 func (*pauseCommand) Help() string {
-	return `Consumers get no messages until "queue resume", also after a restart. Producers go on, and messages that consumers have can be
+	return `Consumers get no messages until "queue resume", also after a restart. Producers can still send, and messages in flight can be
 deleted. Messages still expire: the command says when the first one does.
 
 Examples:
@@ -93,7 +93,7 @@ type resumeCommand struct {
 
 // Help is shown by chasqui queue resume --help.
 func (*resumeCommand) Help() string {
-	return `Consumers get messages again, those that wait first.
+	return `Consumers get messages again, starting with the backlog.
 
 Example:
 

@@ -49,7 +49,7 @@ type deleteCommand struct {
 func (*deleteCommand) Help() string {
 	return `Without --admin this is the DeleteQueue of the SQS API. With --admin the command asks the metadata hosts, and needs access to
 their addresses. The queue can be restored for a day, or as long as --restore-window of the metadata hosts says, but not
-with --final. Its messages take room for an hour longer.
+with --final. Its messages use space for an hour longer.
 
 Examples:
 

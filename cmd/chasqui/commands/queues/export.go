@@ -24,7 +24,7 @@ import (
 )
 
 type exportCommand struct {
-	Prefix string `arg:"" optional:"" help:"Beginning of the names. The dead-letter queues of these queues are exported too."`
+	Prefix string `arg:"" optional:"" help:"Name prefix. The dead-letter queues of these queues are exported too."`
 }
 
 // Help is shown by chasqui queue export --help.

@@ -12,17 +12,17 @@ import (
 type MoveCommand struct {
 	access.Service `embed:""`
 
-	Status moveStatusCommand `cmd:"" default:"1" help:"Show how far queues are, and who still sends to the old ones."`
+	Status moveStatusCommand `cmd:"" default:"1" help:"Show the progress of moves, and who still sends to the old queues."`
 	Start  moveStartCommand  `cmd:"" help:"Take over the queues of another service, and fetch their messages from now on."`
-	End    moveEndCommand    `cmd:"" help:"Fetch no more messages for queues whose old queue is no longer used."`
-	Back   moveBackCommand   `cmd:"" help:"Give the messages of queues back to the old service, from now on."`
+	End    moveEndCommand    `cmd:"" help:"Stop fetching from old queues that are no longer used."`
+	Back   moveBackCommand   `cmd:"" help:"Move queues back: forward their messages to the old service."`
 }
 
 // Help is shown by chasqui move --help.
 func (*MoveCommand) Help() string {
 	return `Queues move from Amazon SQS, or another service that speaks SQS, while programs use them: chasqui fetches the messages of the old
-queues. So consumers change their endpoint first, and then each producer when its team likes. Each command can be repeated, and
-interrupted at any time. Without a command, "chasqui move" shows how far the queues are.
+queues. So switch the consumers first, and then switch producers at any time. Each command can be repeated, and
+interrupted at any time. Without a command, "chasqui move" shows the progress.
 To move messages from one queue to another of the same service, use "chasqui msg move".
 
 Examples:

@@ -35,13 +35,13 @@ type moveBackCommand struct {
 	Queue   []string `arg:"" help:"Names or URLs of the queues." complete:"queue"`
 	To      string   `help:"Context of the old service." required:"" placeholder:"CONTEXT" complete:"context"`
 	KeyFile string   `help:"File with the access key that chasqui stores, to send the messages. It needs the rights to SendMessage and GetQueueAttributes." type:"path" placeholder:"FILE"`
-	FIFO    bool     `name:"fifo" help:"Give the messages of FIFO queues back too. Their consumers must have stopped here, or the order is lost."`
-	Force   bool     `help:"Give messages of FIFO queues back although they may lose their order."`
+	FIFO    bool     `name:"fifo" help:"Move the messages of FIFO queues back too. Their consumers must have stopped here, or the order is lost."`
+	Force   bool     `help:"Move messages of FIFO queues back even if they may lose their order."`
 }
 
 // Help is shown by chasqui move back --help.
 func (*moveBackCommand) Help() string {
-	return `The command ends the move, and lets each queue give its messages to the old queue of its name, also those that it gets later.
+	return `The command ends the move, and makes each queue forward its messages, including later ones, to the old queue of the same name.
 That takes 40 seconds, and for a FIFO queue the delay of the old one. Then consumers change their endpoint, and then the producers.
 
 A FIFO queue goes back in steps. Run the command while its consumers still work here, and do what it says. Exit code 8 means that a

@@ -18,8 +18,8 @@ import (
 
 type moveEndCommand struct {
 	Queue  []string `arg:"" optional:"" help:"Names or URLs of the queues." complete:"queue"`
-	Prefix *string  `help:"End the moves of all queues whose names begin so." placeholder:"PREFIX"`
-	Force  bool     `help:"End a move though the old queue is in use. Messages that are there stay there."`
+	Prefix *string  `help:"End the moves of all queues with this name prefix." placeholder:"PREFIX"`
+	Force  bool     `help:"End a move even if the old queue is in use. Messages in the old queue stay there."`
 }
 
 // Help is shown by chasqui move end --help.
@@ -27,8 +27,8 @@ func (*moveEndCommand) Help() string {
 	return `A move ends when the old queue has had no arrivals, and no visible, delayed or in-flight messages, for five minutes. Otherwise the
 command says what is missing, and ends the other moves. "chasqui move start" resumes a move that ended too early.
 
-The old queue of a FIFO queue has markers while producers send here. The command lets the markers pause, and ends the move when it
-sees the old queue empty. Messages that are sent here wait meanwhile: up to 90 seconds, beside the delay of the old queue.
+To keep the order of a FIFO queue, chasqui passes small messages (markers) through the old queue. This command pauses the markers, and
+ends the move when the old queue is empty. Meanwhile new messages wait: up to 90 seconds, plus the delay of the old queue.
 
 Examples:
 

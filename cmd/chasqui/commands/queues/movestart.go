@@ -20,7 +20,7 @@ import (
 )
 
 type moveStartCommand struct {
-	Prefix  string `help:"Take over only queues whose names begin so, and their dead-letter queues." placeholder:"PREFIX"`
+	Prefix  string `help:"Take over only queues with this name prefix, and their dead-letter queues." placeholder:"PREFIX"`
 	From    string `help:"Context of the service that has the queues now." required:"" placeholder:"CONTEXT" complete:"context"`
 	KeyFile string `help:"File with the access key that chasqui stores, to fetch the messages. It needs the rights to ReceiveMessage, DeleteMessage and GetQueueAttributes, for FIFO queues also to SendMessage, and should have no others." type:"path" placeholder:"FILE"`
 	FIFO    bool   `name:"fifo" help:"Fetch the messages of FIFO queues too. Their consumers must have stopped at the old service, or the order is lost."`

@@ -23,14 +23,14 @@ import (
 )
 
 type moveStatusCommand struct {
-	Prefix string `help:"Show only queues whose names begin so." placeholder:"PREFIX"`
+	Prefix string `help:"Show only queues with this name prefix." placeholder:"PREFIX"`
 	Watch  bool   `help:"Refresh the output until Ctrl-C, on a terminal." short:"w"`
 }
 
 // Help is shown by chasqui move status --help.
 func (*moveStatusCommand) Help() string {
 	return `VISIBLE, IN FLIGHT and DELAYED are messages that the old queue still has. FETCHED is how many came in the last hour, and PER SECOND
-how fast they come. Below stand those who sent them, as the old service names them: in AWS a user has an ID that begins with AIDA, and
+how fast they come. The senders are listed below, by their IDs at the old service: in AWS a user has an ID that begins with AIDA, and
 a role one that begins with AROA, followed by the name of the session.
 
 Examples:

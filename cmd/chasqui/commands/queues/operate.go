@@ -14,7 +14,7 @@ import (
 )
 
 type migrateCommand struct {
-	Name              string        `arg:"" help:"Name of the queue. The consumer groups of a log go with it."`
+	Name              string        `arg:"" help:"Name of the queue. A log's consumer groups move with it."`
 	Partition         uint16        `help:"Number of the partition, from 0." default:"0"`
 	To                uint16        `help:"Number of the new slot. chasqui status shows all slots." required:"" placeholder:"SLOT"`
 	Wait              time.Duration `help:"How long to wait for the move. It continues in the background afterwards." default:"10m"`
@@ -80,7 +80,7 @@ type growCommand struct {
 // Help is shown by chasqui queue grow --help.
 func (*growCommand) Help() string {
 	return `One partition of a queue can do several thousand requests a second. The cluster adds partitions to busy queues automatically. Use this command
-before an expected load. A queue never gets fewer. The message groups of a FIFO queue are divided, and each keeps its order. That needs
+before an expected load. Partitions cannot be removed. The message groups of a FIFO queue are divided, and each keeps its order. That needs
 DeduplicationScope=messageGroup.
 
 Examples:
@@ -116,7 +116,7 @@ type deletedLine struct {
 
 type restoreCommand struct {
 	Name              string `arg:"" help:"Name of the queue."`
-	ID                uint64 `help:"Id of the queue, if several of the name were deleted. Default: the one deleted last. chasqui queue ls --deleted shows them." placeholder:"ID"`
+	ID                uint64 `help:"Id of the queue, if several with this name were deleted. Default: the one deleted last. chasqui queue ls --deleted shows them." placeholder:"ID"`
 	access.AdminFlags `embed:""`
 }
 

@@ -31,9 +31,9 @@ type Command struct {
 	Create  createCommand  `cmd:"" help:"Create a queue."`
 	Show    showCommand    `cmd:"" help:"Show a queue's attributes and tags."`
 	Set     setCommand     `cmd:"" help:"Change a queue's attributes and tags."`
-	Pause   pauseCommand   `cmd:"" help:"Give consumers of a queue no messages."`
-	Resume  resumeCommand  `cmd:"" help:"End the pause of a queue."`
-	Webhook webhookCommand `cmd:"" help:"Make an address where other services post messages to a queue."`
+	Pause   pauseCommand   `cmd:"" help:"Pause delivery to a queue's consumers."`
+	Resume  resumeCommand  `cmd:"" help:"Resume delivery from a paused queue."`
+	Webhook webhookCommand `cmd:"" help:"Create a webhook URL that posts messages to a queue."`
 	Apply   applyCommand   `cmd:"" help:"Create and change queues as a file declares them."`
 	Export  exportCommand  `cmd:"" help:"Print existing queues as a file for queue apply."`
 	Purge   purgeCommand   `cmd:"" help:"Permanently delete all messages of a queue."`
@@ -46,7 +46,7 @@ type Command struct {
 
 // Help is shown by chasqui queue --help.
 func (*Command) Help() string {
-	return `A queue is given by its name, or by its URL. The commands work with any service that speaks SQS; without --endpoint they
+	return `Specify a queue by its name or its URL. The commands work with any service that speaks SQS; without --endpoint they
 ask "chasqui dev" on this machine. Commands for administrators (restore, delete --admin, ls --deleted) ask
 the metadata hosts instead, which are given by --metadata, or by --data for a cluster on this machine.
 
@@ -74,7 +74,7 @@ type queueLine struct {
 }
 
 type listCommand struct {
-	Prefix            string `arg:"" optional:"" help:"Beginning of the names."`
+	Prefix            string `arg:"" optional:"" help:"Name prefix."`
 	Counts            bool   `help:"Count each queue's messages." env:"CHASQUI_COUNTS"`
 	Deleted           bool   `help:"List deleted queues that can be restored, for administrators." env:"CHASQUI_DELETED"`
 	access.AdminFlags `embed:""`
@@ -178,7 +178,7 @@ type createCommand struct {
 
 // Help is shown by chasqui queue create --help.
 func (*createCommand) Help() string {
-	return `A name that ends in .fifo makes a FIFO queue. Attributes that SQS does not have, those with * fixed at creation:
+	return `A name that ends in .fifo makes a FIFO queue. Attributes that SQS does not have, where * means fixed at creation:
 
 ` + queuefile.Help() + `
 Examples:
@@ -344,7 +344,7 @@ func (c *setCommand) Run(g *cli.Global, q *Command) error {
 
 type purgeCommand struct {
 	Name string `arg:"" help:"Name or URL of the queue." complete:"queue"`
-	Yes  bool   `help:"Delete the messages without a question."`
+	Yes  bool   `help:"Do not ask for confirmation."`
 }
 
 // Help is shown by chasqui queue purge --help.

@@ -4,6 +4,6 @@ package queues
 
 // Command has only the command about queues that the SQS API has no action for.
 type Command struct {
-	Output  string         `help:"Form of the output: table or json." short:"o" enum:"table,json" default:"table"`
+	Output  string         `help:"Output format: table or json." short:"o" enum:"table,json" default:"table"`
 	Restore restoreCommand `cmd:"" help:"Restore a deleted queue with its messages."`
 }

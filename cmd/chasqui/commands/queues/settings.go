@@ -23,7 +23,7 @@ type queueSettings struct {
 	Setting     []string          `arg:"" optional:"" help:"The same as --attribute: NAME=VALUE." complete:"attribute"`
 	Attribute   map[string]string `help:"Attribute of the queue, as in the SQS API; may be given several times. Times may have a unit: VisibilityTimeout=5m." short:"a" mapsep:"none" placeholder:"NAME=VALUE" complete:"attribute"`
 	Tag         map[string]string `help:"Tag of the queue; may be given several times." mapsep:"none" placeholder:"KEY=VALUE"`
-	DLQ         string            `name:"dlq" help:"Dead-letter queue, which gets the messages that were received too often. It is created if there is none of the name." placeholder:"QUEUE" complete:"queue"`
+	DLQ         string            `name:"dlq" help:"Dead-letter queue, which gets the messages that were received too often. It is created if it does not exist." placeholder:"QUEUE" complete:"queue"`
 	MaxReceives int               `help:"How often a message may be received before it goes to the dead-letter queue. Default: 5 times." placeholder:"N"`
 }
 

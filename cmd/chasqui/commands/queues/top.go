@@ -22,11 +22,11 @@ import (
 )
 
 type TopCommand struct {
-	Prefix            string `arg:"" optional:"" help:"Beginning of the names." complete:"queue"`
+	Prefix            string `arg:"" optional:"" help:"Name prefix." complete:"queue"`
 	By                string `help:"Order of the queues: rate (messages sent and received in a second), depth (visible messages) or age (of the oldest one)." enum:"rate,depth,age" default:"rate"`
 	Count             int    `help:"Queues to show, up to 1000. Default: as many as fit on the terminal." short:"n" placeholder:"N"`
-	Once              bool   `help:"Show one table, and end. This is the default if the output is not a terminal."`
-	Output            string `help:"Form of the output: table or json." short:"o" enum:"table,json" default:"table"`
+	Once              bool   `help:"Print the table once, and exit. This is the default if the output is not a terminal."`
+	Output            string `help:"Output format: table or json." short:"o" enum:"table,json" default:"table"`
 	access.AdminFlags `embed:""`
 }
 

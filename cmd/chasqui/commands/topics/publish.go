@@ -19,7 +19,7 @@ type publishCommand struct {
 	Topic     string            `arg:"" help:"Name or ARN of the topic." complete:"topic"`
 	Message   []string          `arg:"" optional:"" help:"Messages. Default: one message with the whole standard input."`
 	Subject   string            `help:"Subject of the messages." placeholder:"TEXT"`
-	Attribute map[string]string `help:"Message attribute; may be given several times. NAME:Number=VALUE is a number, and others are texts." mapsep:"none" placeholder:"NAME=VALUE"`
+	Attribute map[string]string `help:"Message attribute; may be given several times. NAME:Number=VALUE is a number, and others are strings." mapsep:"none" placeholder:"NAME=VALUE"`
 	Group     string            `help:"Message group, which a FIFO topic needs." placeholder:"ID"`
 	DedupID   string            `help:"Deduplication id, of a single message." placeholder:"ID"`
 }

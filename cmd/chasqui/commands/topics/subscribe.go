@@ -41,7 +41,7 @@ type subscribeCommand struct {
 	Raw        bool   `help:"Deliver messages as they were published, without the JSON object around them."`
 	Filter     string `help:"Deliver only messages whose attributes match this filter policy, or the one in this file." placeholder:"JSON|FILE"`
 	FilterBody string `help:"Deliver only messages whose body, a JSON object, matches this filter policy, or the one in this file." placeholder:"JSON|FILE"`
-	DeadLetter string `help:"Queue for messages that cannot be delivered. It is created if there is none of the name." placeholder:"QUEUE" complete:"queue"`
+	DeadLetter string `help:"Queue for messages that cannot be delivered. It is created if it does not exist." placeholder:"QUEUE" complete:"queue"`
 }
 
 // Help is shown by chasqui topic subscribe --help.
@@ -411,7 +411,7 @@ type unsubscribeCommand struct {
 
 // Help is shown by chasqui topic unsubscribe --help.
 func (*unsubscribeCommand) Help() string {
-	return `Messages that the subscriber has not got yet are deleted. A queue keeps what it has, and its policy.
+	return `Messages that are not delivered yet are deleted. A subscribed queue keeps its messages and its policy.
 
 Examples:
 

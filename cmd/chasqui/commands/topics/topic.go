@@ -31,16 +31,16 @@ type Command struct {
 	Create      createCommand      `cmd:"" help:"Create a topic."`
 	Ls          listCommand        `cmd:"" help:"List topics."`
 	Show        showCommand        `cmd:"" help:"Show a topic with its subscriptions."`
-	Subscribe   subscribeCommand   `cmd:"" help:"Give a queue or an HTTP server the messages of a topic."`
+	Subscribe   subscribeCommand   `cmd:"" help:"Subscribe a queue or an HTTP server to a topic."`
 	Unsubscribe unsubscribeCommand `cmd:"" help:"End a subscription."`
 	Publish     publishCommand     `cmd:"" help:"Publish messages to a topic."`
-	Webhook     webhookCommand     `cmd:"" help:"Make an address where other services post messages to a topic."`
+	Webhook     webhookCommand     `cmd:"" help:"Create a webhook URL that posts messages to a topic."`
 	Delete      deleteCommand      `cmd:"" help:"Delete a topic with its subscriptions."`
 }
 
 // Help is shown by chasqui topic --help.
 func (*Command) Help() string {
-	return `A topic gives each message to all its subscribers. It is given by its name, or by its ARN. The commands work with AWS, and with any
+	return `A topic delivers each message to all its subscribers. Specify a topic by its name or its ARN. The commands work with AWS, and with any
 service that has SNS and SQS at one address; without --endpoint they ask "chasqui dev" on this machine.
 
 Examples:
@@ -224,7 +224,7 @@ type deleteCommand struct {
 
 // Help is shown by chasqui topic delete --help.
 func (*deleteCommand) Help() string {
-	return `Messages that no subscriber has got yet are deleted too. The queues stay, with what they have got.
+	return `Undelivered messages are deleted too. Subscribed queues keep their messages.
 
 Example:
 
@@ -247,14 +247,14 @@ func (c *deleteCommand) Run(g *cli.Global, t *Command) error {
 }
 
 type listCommand struct {
-	Prefix            string `arg:"" optional:"" help:"Beginning of the names."`
+	Prefix            string `arg:"" optional:"" help:"Name prefix."`
 	Counts            bool   `help:"Show how many messages a second were published in the last minute."`
 	access.AdminFlags `embed:""`
 }
 
 // Help is shown by chasqui topic ls --help.
 func (*listCommand) Help() string {
-	return `--counts needs a cluster that the context, --data or --metadata names. Only frontends count what is published, and a restart begins anew.
+	return `--counts needs a cluster that the context, --data or --metadata names. Only frontends count what is published, and a restart resets the count.
 
 Examples:
 
