@@ -24,7 +24,7 @@ type records struct {
 	byName map[queue.Target]*catalog.Queue
 }
 
-// index makes byID and byName. A queue that was deleted and made again between two pages is there once.
+// index makes byID and byName.
 func (r *records) index() {
 	r.byID, r.byName = map[uint64]*catalog.Queue{}, map[queue.Target]*catalog.Queue{}
 	for _, q := range r.queues {

@@ -104,6 +104,10 @@ func (r *restoring) bringAll(ctx context.Context) error {
 
 // bringKey stores a data key under its id, if store is set. It adds the account to foreign if that has another key.
 func (r *restoring) bringKey(ctx context.Context, key *catalog.DataKey, store bool, foreign map[string]error) error {
+	// A key of an earlier run may have been wrapped anew since. A key of this installation may have the same id.
+	continued := r.choices.Again && slices.ContainsFunc(r.backup.queues, func(q *catalog.Queue) bool {
+		return q.Account == key.Account && r.present[q.ID] != nil
+	})
 	return r.persist(ctx, patience, func(ctx context.Context) error {
 		if store {
 			if err := r.Catalog.SetDataKey(ctx, key, 0); err != nil {
@@ -112,8 +116,7 @@ func (r *restoring) bringKey(ctx context.Context, key *catalog.DataKey, store bo
 		}
 		there, err := r.Catalog.DataKeys(ctx, key.Account)
 		for _, known := range there {
-			// A key of an earlier run may have been wrapped anew since.
-			if known.KMS == key.KMS && (known.ID != key.ID || !r.choices.Again && !slices.Equal(known.Wrapped, key.Wrapped)) {
+			if known.KMS == key.KMS && (known.ID != key.ID || !continued && !slices.Equal(known.Wrapped, key.Wrapped)) {
 				foreign[key.Account] = fmt.Errorf("account %s has had messages here, and so has another data key: start a "+
 					"new installation with empty folders", key.Account)
 			}

@@ -326,6 +326,28 @@ func TestARetiredKeyConcernsOnlyItsMessages(t *testing.T) {
 	}
 }
 
+func TestAnotherDataKeyStaysRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lost := newCluster(t, 1, 2).withRoot()
+		lost.create("orders")
+		lost.send("orders", "a")
+		saved, err := lost.catalog.DataKeys(lost.soon(), account)
+		require.NoError(t, err)
+		store, c := lost.lose()
+		c.withRoot().create("trial")
+		c.send("trial", "b")
+		c.sqs("DeleteQueue", "trial", nil)
+		own, err := c.catalog.DataKeys(c.soon(), account)
+		require.NoError(t, err)
+		require.Equal(t, saved[0].ID, own[0].ID, "two new clusters number their keys alike")
+		for _, choices := range []Choices{{}, {Again: true}} {
+			failed := c.restore(store, choices)
+			require.Len(t, failed, 1)
+			require.Contains(t, failed[0], "another data key")
+		}
+	})
+}
+
 // withSource returns a cluster whose queue has a source, and the cluster of the source.
 func withSource(t *testing.T, name string) (here, there *cluster) {
 	here, there = newCluster(t, 1, 1).withRoot(), newCluster(t, 1, 1).withRoot()
