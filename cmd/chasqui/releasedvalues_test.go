@@ -51,6 +51,7 @@ const varied = "*"
 var changing = []string{
 	"level", "version", "detail", "eventID", "pid", "term", "partitions", "used_percent",
 	"journal_bytes", "message_memory_bytes", "message_memory_limit_bytes", "oldest_age_seconds", "done",
+	"consumers", // a frontend reports them every few seconds
 }
 
 // TestWhatWasReleasedIsStillThereWithItsValues compares what commands print with the last release: a list stays a
