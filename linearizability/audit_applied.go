@@ -17,8 +17,9 @@ type Applied struct {
 	Commands string
 }
 
-// fieldNames finds the names of the fields in the text of commands.
-var fieldNames = regexp.MustCompile(`\w+=`)
+// fieldNames finds what earlier versions leave out of the text of commands: the names of fields, and that a receive has
+// passed over locked messages.
+var fieldNames = regexp.MustCompile(`\w+=|\+?\blocked\b`)
 
 // Same reports whether two replicas have applied the same entry with the same results.
 func (a *Applied) Same(b *Applied) bool {
@@ -54,6 +55,7 @@ type appliedCommand struct {
 	folded  []uint64       // fold, unfold: the messages
 	givenUp uint64         // give-up: how many messages
 	opened  []int          // receive, load: the messages of the log from the first to before the second were opened
+	locked  bool           // receive: it has passed over messages that the receiver cannot decrypt
 }
 
 // appliedSettings are those of a queue.
@@ -81,6 +83,7 @@ type appliedReceive struct {
 	max        int
 	visibility int64
 	attempt    string
+	spares     bool // no message moves, however often it was received
 	removes    bool // what it delivered, as the naive queue says
 }
 
@@ -165,6 +168,7 @@ type appliedMsg struct {
 	seq, receive     uint64
 	ms               int64 // a delay or a visibility timeout
 	duplicate        bool
+	failed           bool // the receiver says that the message is at fault
 	code             string
 	schedule         string // its name, and in the next line its rule
 }

@@ -61,6 +61,7 @@ type naiveMsg struct {
 	sentMs     int64
 	visibleMs  int64
 	receivedMs int64
+	delayedMs  int64        // until when the queue's delay lasts, if it has waited for a source
 	move       uint64       // the number of its move, if it is set aside
 	byTask     bool         // its move is a task's
 	came       appliedMoved // from a queue whose dead-letter queue this is, if it has a source
@@ -278,7 +279,8 @@ func (s *naiveSlot) execute(c *appliedCommand) error {
 	case "delete":
 		return p.each(c, func(m *naiveMsg, handle appliedMsg) string { return p.remove(p.timeMs, m, handle) })
 	case "visibility":
-		return p.each(c, func(m *naiveMsg, handle appliedMsg) string { return p.hide(p.timeMs, m, handle) })
+		return cmp.Or(p.each(c, func(m *naiveMsg, handle appliedMsg) string { return p.hide(p.timeMs, m, handle) }),
+			s.setFailedAside(p, c))
 	case "transfer":
 		return p.transfer(p.timeMs, c)
 	case "fetch":

@@ -49,7 +49,7 @@ func (f *appliedFetch) read(r *appliedReader, entry []string) {
 		r.fields(entry[1:], "id", &m.id)
 		f.asked = append(f.asked, m.id)
 	case "freed":
-		r.fields(entry[1:], "group", &m.group, "through", &m.seq)
+		r.fields(r.further(r.first(entry[1:], "group", &m.group, "through", &m.seq), "delayMs", &m.ms))
 		f.freed = append(f.freed, m)
 	default:
 		r.fail("a fetch has %q", entry)
@@ -78,7 +78,7 @@ func (p *naivePartition) fetch(nowMs int64, c *appliedCommand) error {
 	for _, freed := range c.fetch.freed {
 		for _, m := range p.messages {
 			if m.seq >= naiveApart && m.seq <= freed.seq && m.group == freed.group {
-				m.visibleMs = nowMs
+				m.visibleMs, m.delayedMs = nowMs, m.sentMs+freed.ms
 			}
 		}
 		p.beDue(nowMs)

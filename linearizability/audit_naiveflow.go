@@ -49,7 +49,7 @@ func (p *naivePartition) beDue(nowMs int64) {
 		m = p.serve(m)
 		p.lastSeq++
 		m.seq, m.sentMs, m.came.sentMs = p.lastSeq, m.visibleMs, m.sentMs
-		m.folded = p.fifo && p.anyFolded()
+		m.visibleMs, m.folded = max(m.visibleMs, m.delayedMs), p.fifo && p.anyFolded()
 		p.messages = append(p.messages, m)
 	}
 }

@@ -118,6 +118,9 @@ func (s *naiveSlot) receive(p *naivePartition, c *appliedCommand) error {
 	if done, err := p.receiveAgain(nowMs, c); done {
 		return err
 	}
+	if c.receive.spares && len(c.asides) > 0 {
+		return fmt.Errorf("message %d was set aside by a receive that spares messages", c.asides[0].seq)
+	}
 	for _, aside := range c.asides {
 		if err := s.setAside(p, c.partition, aside); err != nil {
 			return err
@@ -127,7 +130,7 @@ func (s *naiveSlot) receive(p *naivePartition, c *appliedCommand) error {
 		return fmt.Errorf("%d messages, %d were asked for", len(c.out), c.receive.max)
 	}
 	if offered := p.offered(nowMs); len(c.out) == 0 && len(offered) > 0 && len(c.asides) < naiveAsidesMax &&
-		!p.mayBeEmpty(nowMs) {
+		!p.mayBeEmpty(nowMs) && !c.locked {
 		return fmt.Errorf("no message, though %s (%d) is visible", offered[0].id, offered[0].seq)
 	}
 	for _, got := range c.out {
@@ -137,7 +140,7 @@ func (s *naiveSlot) receive(p *naivePartition, c *appliedCommand) error {
 			return fmt.Errorf("got %s (%d), which is not there", got.id, got.seq)
 		case m.folded:
 			return fmt.Errorf("got %s (%d), which is folded", got.id, got.seq)
-		case m.move > 0 || p.exhausted(m):
+		case m.move > 0 || p.exhausted(m) && !c.receive.spares:
 			return fmt.Errorf("got %s (%d), which must move after %d receives and had %d", got.id, got.seq,
 				p.maxReceives, m.receive)
 		case m.visibleMs > nowMs:
@@ -153,7 +156,7 @@ func (s *naiveSlot) receive(p *naivePartition, c *appliedCommand) error {
 	if err := p.checkFlow(nowMs, c.out); err != nil {
 		return err
 	}
-	if first, later := p.passedOver(nowMs, c.out); first != nil {
+	if first, later := p.passedOver(nowMs, c.out); first != nil && !c.locked {
 		return fmt.Errorf("got %s (%d) before %s (%d), whose turn it was", later.id, later.seq, first.id, first.seq)
 	}
 	for i, got := range c.out {

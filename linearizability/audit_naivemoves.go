@@ -91,6 +91,10 @@ func (s *naiveSlot) setAside(p *naivePartition, partition string, aside appliedA
 	case !p.exhausted(m):
 		return fmt.Errorf("%s (%d) was set aside after %d receives, must be %d", m.id, m.seq, m.receive, p.maxReceives)
 	}
+	return s.moveAside(p, partition, m, aside)
+}
+
+func (s *naiveSlot) moveAside(p *naivePartition, partition string, m *naiveMsg, aside appliedAside) error {
 	m.move, p.lastMove = aside.number, aside.number
 	// A message that moves for the second time, or has waited apart, is as old as when it was sent first.
 	expected := appliedMoved{
@@ -98,6 +102,29 @@ func (s *naiveSlot) setAside(p *naivePartition, partition string, aside appliedA
 		receives: m.came.receives + m.receive,
 	}
 	return s.compare(partition, expected, true)
+}
+
+// setFailedAside begins the moves of messages that a receiver calls failed, if they were received too often.
+func (s *naiveSlot) setFailedAside(p *naivePartition, c *appliedCommand) error {
+	asides := c.asides
+	for i, handle := range c.handles {
+		m := p.find(handle.seq)
+		if !handle.failed || i >= len(c.codes) || c.codes[i] != "ok" || m == nil || !p.exhausted(m) {
+			continue
+		}
+		if len(asides) == 0 || asides[0].seq != m.seq {
+			return fmt.Errorf("%s (%d) has failed after %d receives, and was not set aside", m.id, m.seq, m.receive)
+		}
+		m.visibleMs = p.timeMs
+		if err := s.moveAside(p, c.partition, m, asides[0]); err != nil {
+			return err
+		}
+		asides = asides[1:]
+	}
+	if len(asides) > 0 {
+		return fmt.Errorf("message %d was set aside, and has not failed", asides[0].seq)
+	}
+	return nil
 }
 
 // free returns the message of a move that begins, if a receive might take it.

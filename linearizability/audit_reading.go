@@ -71,7 +71,7 @@ func (c *appliedCommand) readInput(r *appliedReader, entries [][]string) {
 		for _, entry := range entries {
 			var m appliedMsg
 			if entry = r.first(entry, "seq", &m.seq, "receive", &m.receive); c.kind == "visibility" {
-				entry = r.first(entry, "visibilityMs", &m.ms)
+				entry = r.further(r.first(entry, "visibilityMs", &m.ms), "failed", &m.failed)
 			}
 			r.fields(entry)
 			c.handles = append(c.handles, m)
@@ -95,7 +95,8 @@ func (c *appliedCommand) readInput(r *appliedReader, entries [][]string) {
 	case "configure", "drop":
 		c.readSettings(r, only)
 	case "receive":
-		r.fields(only, "max", &c.receive.max, "visibilityMs", &c.receive.visibility, "attempt", &c.receive.attempt)
+		rest := r.first(only, "max", &c.receive.max, "visibilityMs", &c.receive.visibility, "attempt", &c.receive.attempt)
+		r.fields(r.further(rest, "spares", &c.receive.spares))
 	case "transfer":
 		r.fields(only, "origin", &c.transfer.origin)
 		c.transfer.origin = strings.Replace(c.transfer.origin, ".", "/", 1)
@@ -183,6 +184,9 @@ func (c *appliedCommand) readOutput(r *appliedReader, entry []string) {
 		r.fields(entry[1:], "move", &aside.number, "seq", &aside.seq)
 		c.asides = append(c.asides, aside)
 		return
+	case "locked":
+		c.locked = true
+		return
 	case "opened":
 		c.opened = make([]int, 2)
 		r.fields(entry[1:], "from", &c.opened[0], "to", &c.opened[1])
@@ -226,6 +230,14 @@ func (r *appliedReader) fields(entry []string, fields ...any) {
 	if rest := r.first(entry, fields...); len(rest) > 0 {
 		r.fail("%d fields more than expected: %q", len(rest), entry)
 	}
+}
+
+// further is first for a field that most entries lack.
+func (r *appliedReader) further(entry []string, name string, to any) (rest []string) {
+	if len(entry) == 0 {
+		return nil
+	}
+	return r.first(entry, name, to)
 }
 
 // first reads the first fields of an entry, and returns the others.

@@ -392,6 +392,25 @@ func TestNaiveQueueKnowsMoves(t *testing.T) {
 	})
 }
 
+// TestNaiveQueueKnowsWhatForwardersAndKeysDo has a receiver without the key of a message, and a receiver that decides
+// itself what has failed.
+func TestNaiveQueueKnowsWhatForwardersAndKeysDo(t *testing.T) {
+	requireAudited(t, []string{
+		0: "1 configure/7/0/0/0/0/0/1:0:1000000:0:at-least-once:1:0/ok/;send/7/0/0/0/0/1/aa:::0/ok/aa:1:0:ok",
+		1: "2 receive/7/0/0/0/0/1/1:0:/ok/locked",
+		2: "3 receive/7/0/0/0/0/1/1:0::1/ok/aa:1:1;receive/7/0/0/0/0/1/1:10::1/ok/aa:1:2",
+		3: "4 visibility/7/0/0/0/0/1/1:2:5/ok/ok;visibility/7/0/0/0/0/1/1:2:5:1/ok/ok+aside:1:1",
+	}, map[string]struct {
+		index    int
+		commands string
+	}{
+		"nothing is locked":     {1, "receive/7/0/0/0/0/1/1:0:/ok/"},
+		"not spared":            {2, "receive/7/0/0/0/0/1/1:0::1/ok/aa:1:1;receive/7/0/0/0/0/1/1:10::1/ok/aside:1:1"},
+		"has not failed":        {3, "visibility/7/0/0/0/0/1/1:2:5/ok/ok+aside:1:1"},
+		"has failed, and stays": {3, "visibility/7/0/0/0/0/1/1:2:5:1/ok/ok"},
+	})
+}
+
 func TestNaiveQueueKnowsFetches(t *testing.T) {
 	const first = "configure/7/0/0/0/0/0/1:0:1000000:0:at-least-once:0:0/ok/"
 	requireAudited(t, []string{
@@ -433,6 +452,7 @@ func TestNaiveQueueKnowsMessagesBehindASource(t *testing.T) {
 		"the one behind the marker is free too": {3, "receive/8/0/0/0/0/1/10:10:/ok/aa:4:1+bb:5:1"},
 		"waits for a source that has ended": {4,
 			"configure/8/0/0/0/0/0/2:1:1000000:0:exactly-once:0:0/ok/;receive/8/0/0/0/0/2/10:10:/ok/"},
+		"the queue's delay is ignored":     {2, fmt.Sprintf(strings.Replace(second, "%d", "%d:100", 1), apart+1)},
 		"stored although it was sent here": {2, "fetch/8/0/0/0/0/1/message:ee:g:d2:1/ok/ee:4:0:ok"},
 	})
 }
@@ -588,6 +608,8 @@ func TestReplicasOfTwoVersionsSayTheSame(t *testing.T) {
 		require.Equal(t, same, reflect.DeepEqual(want, got), text)
 	}
 	require.False(t, named.Same(&Applied{Commands: named.Commands, AtMs: 1}))
+	passed := Applied{Commands: "receive/7/0/0/0/0/1/9:0:/ok/aa:1:1+locked"}
+	require.True(t, passed.Same(&Applied{Commands: strings.TrimSuffix(passed.Commands, "+locked")}))
 	_, err := parseCommands(strings.Replace(named.Commands, "receive=", "received=", 1))
 	require.ErrorContains(t, err, `field "receive" is called received`)
 }

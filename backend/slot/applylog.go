@@ -79,6 +79,7 @@ func (t *appliedText) input(c *queue.Command) {
 		}
 	case queue.KindReceive:
 		t.entry("max", int64(c.Receive.Max), "visibilityMs", c.Receive.VisibilityMs, "attempt", c.Receive.AttemptID)
+		t.further(c.Receive.Spares, "spares", true)
 	case queue.KindDelete:
 		for _, handle := range c.Deletes {
 			t.entry("seq", handle.Seq, "receive", handle.Receive)
@@ -86,6 +87,7 @@ func (t *appliedText) input(c *queue.Command) {
 	case queue.KindVisibility:
 		for _, change := range c.Changes {
 			t.entry("seq", change.Handle.Seq, "receive", change.Handle.Receive, "visibilityMs", change.VisibilityMs)
+			t.further(change.Failed, "failed", true)
 		}
 	case queue.KindTransfer:
 		t.entry("origin", fmt.Sprintf("%d.%d", c.Transfer.Origin.Queue, c.Transfer.Origin.Partition))
@@ -127,6 +129,7 @@ func (t *appliedText) input(c *queue.Command) {
 		}
 		for _, freed := range c.Fetch.Freed {
 			t.entry("", "freed", "group", freed.Group, "through", freed.Through)
+			t.further(c.Fetch.DelayMs != 0, "delayMs", c.Fetch.DelayMs)
 		}
 	case queue.KindSettle:
 		t.entry("through", c.Settle.Through, "returned", c.Settle.Returned)
@@ -203,6 +206,9 @@ func (t *appliedText) output(r *queue.Result) {
 	if r.Opened != nil {
 		t.entry("", "opened", "from", r.Opened.From, "to", r.Opened.To)
 	}
+	if len(r.Locked) > 0 {
+		t.entry("", "locked")
+	}
 }
 
 // entry adds an entry with fields.
@@ -211,6 +217,14 @@ func (t *appliedText) entry(fields ...any) {
 		*t = append(*t, '+')
 	}
 	t.fields(':', fields...)
+}
+
+// further adds a field to the last entry, if it has one.
+func (t *appliedText) further(has bool, name string, value any) {
+	if has {
+		*t = append(*t, ':')
+		t.fields(':', name, value)
+	}
 }
 
 // fields writes names and values by turns. A value without a name says itself what it is.
