@@ -13,8 +13,9 @@ import (
 	"chasqui/sim/workload"
 )
 
-// keyringName is the file with the keyring of protected frontends.
-const keyringName = "keyring"
+// keyringName is the file with the keyring of protected frontends, and keyTokenName that with their token for the key
+// service.
+const keyringName, keyTokenName = "keyring", "vault-token"
 
 // keyring returns the file that all protected frontends share.
 func (r *run) keyring() []byte {
@@ -35,6 +36,7 @@ func (r *run) otherFiles(p scenario.Host) map[string][]byte {
 	maps.Copy(files, r.hostFiles(p))
 	if p.Role == scenario.RoleFrontend && r.scenario.Topology.Protected {
 		files[keyringName], files[issuerName] = r.keyring(), r.issuerKeys()
+		files[keyTokenName] = []byte(workload.KeyToken + "\n")
 	}
 	return files
 }

@@ -2,19 +2,20 @@ package sim
 
 import (
 	"fmt"
-	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"chasqui/linearizability"
+	"chasqui/sim/outcome"
 	"chasqui/sim/scenario"
 	"chasqui/sim/workload"
 	"chasqui/sim/world"
 )
 
 // In some runs an operator makes backups while faults happen. At the end of the run all machines get empty disks, and
-// the last backup is restored on them. Then everything is received and compared with what the clients of the first
-// cluster know.
+// the last backup is restored on them. Then the queues of the history are emptied and compared with what the clients
+// of the first cluster know. The network goes on, as after a take-over, and the ledger judges it as before.
 
 // ruleBackup: a message that was acknowledged before a backup began, and not deleted before it ended, is there once
 // after the restoration. One that was deleted before is not there, and none is there twice.
@@ -35,13 +36,15 @@ const (
 type savedBackup struct {
 	name         string
 	began, ended int64
+	// signed is false if no frontend has answered. Such a backup cannot take over.
+	signed bool
 }
 
 // backupOperator returns the console of the operator who makes backups. It is the last one but for that of the access
 // key.
 func (r *run) backupOperator() *console {
 	at := len(r.consoles) - 1
-	if t := &r.scenario.Topology; t.Protected || t.VIPs > 0 {
+	if t := &r.scenario.Topology; t.Protected || t.Secured || t.VIPs > 0 {
 		at--
 	}
 	return r.consoles[at]
@@ -58,7 +61,7 @@ func (r *run) makeBackups(env workload.Env) {
 			next := savedBackup{name: fmt.Sprintf("backup-%d", n), began: int64(env.Now())}
 			end := r.backupOperator().Run(env, []string{"backup", next.name}, backupPatience)
 			if end.Exited && (end.Code == exitStopped || end.Code == exitIncomplete) {
-				next.ended = int64(env.Now())
+				next.ended, next.signed = int64(env.Now()), !strings.Contains(end.Said, "not signed")
 				r.saved = &next
 			}
 		}
@@ -68,7 +71,7 @@ func (r *run) makeBackups(env workload.Env) {
 
 // judgeBackup restores the last backup on empty disks, and looks what is there.
 func (r *run) judgeBackup() error {
-	if r.scenario.BackupEvery == 0 || !r.work.Drained() || len(r.active) > 0 {
+	if r.scenario.BackupEvery == 0 || !r.work.Drained() {
 		return nil
 	}
 	r.checked[ruleBackup]++
@@ -80,43 +83,70 @@ func (r *run) judgeBackup() error {
 		return nil
 	}
 	r.moment(nil, "operator", "all machines get empty disks, and "+r.saved.name+" is restored")
+	r.judgeAnswers(outcome.RuleAnswer, outcome.RuleSchedule)
+	r.verifyJournals()
 	r.restored = true
+	for len(r.active) > 0 { // the new machines have none of the faults that have stayed
+		r.lift(r.active[0])
+	}
+	takesOver := r.saved.signed && len(r.scenario.Workload.Whole().Nodes) > 0
+	if takesOver {
+		r.work.Rewind(time.Duration(r.saved.began), time.Duration(r.saved.ended))
+	}
 	for _, m := range r.servers() {
 		m.host.Crash(world.CrashPower)
 		if m.disk != nil {
 			r.wipe(m)
 		}
-		m.rejoin = false
+		m.rejoin, m.removing, m.presence = false, false, present
+		if m.plan.Spare {
+			m.presence = spare
+		}
 		r.bootSoon(m, 0)
 	}
-	var found map[string]map[string]int
-	key := r.makeKey(r.operator)
-	r.operator.Go("restoration", func() { found = r.restore(key) })
-	if err := r.world.Run(r.world.Now()+restoredTime, func() bool { return found != nil }); err != nil {
+	var found map[string]int
+	said, key := "", r.makeKey(r.operator)
+	r.operator.Go("restoration", func() {
+		r.restore(takesOver, &said)
+		if takesOver {
+			r.work.Resume(key)
+		}
+		found = r.collect(key)
+	})
+	done := func() bool { return found != nil && (!takesOver || r.work.Arrived()) }
+	if err := r.world.Run(r.world.Now()+restoredTime, done); err != nil {
 		return err
 	}
-	if found == nil {
-		r.violate(ruleBackup, fmt.Sprintf("the backup could not be restored and read within %v", restoredTime))
+	switch missing := r.work.Outstanding(); {
+	case found == nil:
+		r.violate(ruleBackup, fmt.Sprintf("the backup could not be restored and read within %v: %s", restoredTime, said))
 		return nil
+	case !done():
+		r.violate(ruleBackup, fmt.Sprintf("the network is not drained %v after the restoration began, and %d messages "+
+			"have not arrived: %+v", restoredTime, len(missing), missing[:min(len(missing), 5)]))
 	}
-	r.compareBackup(r.recorder.History(), found[""], r.custody)
-	logged := r.work.Logged()
-	for _, group := range slices.Sorted(maps.Keys(logged)) {
-		r.compareBackup(logged[group], found[group], func(string) bool { return true })
-	}
-	return nil
+	r.compareBackup(r.recorder.History(), found)
+	err := r.world.Run(r.world.Now()+settleTime, nil) // for copies that must not be there
+	r.judgeAnswers(ruleBackup, ruleBackup)
+	return err
 }
 
-// restore restores the backup, and counts the messages that come, by their ids. Consumer groups have the same messages,
-// so each has counts of its own. The others are under the empty name.
-func (r *run) restore(key func() *workload.Key) map[string]map[string]int {
-	command := []string{"restore", r.saved.name, "--early", "--control=" + rpcs(&r.scenario.Topology,
-		scenario.RoleFrontend)}
-	for r.backupOperator().Run(r.operator, command, 0).Code != exitStopped {
+// restore restores the backup. said gets the last words of each attempt.
+func (r *run) restore(takesOver bool, said *string) {
+	command := []string{"restore", r.saved.name, "--early", fmt.Sprintf("--take-over=%t", takesOver),
+		"--control=" + rpcs(&r.scenario.Topology, scenario.RoleFrontend)}
+	for ; ; command = append(command[:5:5], "--again") {
+		end := r.backupOperator().Run(r.operator, command, 0)
+		if *said = lastLine(end.Said); end.Code == exitStopped {
+			return
+		}
 		r.operator.Sleep(restorePause)
-		command = append(command[:4:4], "--again")
 	}
-	found, names := map[string]map[string]int{"": {}}, []string(nil)
+}
+
+// collect counts the messages that come from the queues of the history, by their ids.
+func (r *run) collect(key func() *workload.Key) map[string]int {
+	found, names := map[string]int{}, []string(nil)
 	for i := range r.scenario.Workload.Queues {
 		switch q := &r.scenario.Workload.Queues[i]; {
 		case !r.custody(q.Name):
@@ -126,36 +156,31 @@ func (r *run) restore(key func() *workload.Key) map[string]map[string]int {
 			names = append(names, q.Name)
 		}
 	}
-	groups := slices.Sorted(maps.Keys(r.work.Logged()))
-	for _, name := range append(names, groups...) {
-		counts := found[""]
-		if slices.Contains(groups, name) {
-			counts = map[string]int{}
-			found[name] = counts
-		}
-		var signs *workload.Key
-		for key != nil && signs == nil {
-			r.operator.Sleep(keyRetry)
-			signs = key()
-		}
+	var signs *workload.Key
+	for key != nil && signs == nil {
+		r.operator.Sleep(keyRetry)
+		signs = key()
+	}
+	for _, name := range names {
 		for done := false; !done; {
 			var ids []string
 			ids, done = workload.Collect(r.operator, endpoint, signs, name)
 			for _, id := range ids {
-				counts[id]++
+				found[id]++
 			}
 		}
 	}
 	return found
 }
 
-// custody reports whether a queue and all to which its messages move keep what they have until it is deleted.
+// custody reports whether a queue and all to which its messages move keep what they have until it is deleted. A
+// backup does not have a deleted queue that an administrator restores later.
 func (r *run) custody(name string) bool {
 	queues := r.scenario.Workload.Described()
 	seen := []string{name}
 	for i := 0; i < len(seen); i++ {
 		q := queues[seen[i]]
-		if q.Undrained || q.Leaderless && !r.scenario.KeepsLeaderless(seen[i]) || q.Delivery ==
+		if q.Undrained || q.Restored || q.Leaderless && !r.scenario.KeepsLeaderless(seen[i]) || q.Delivery ==
 			linearizability.DeliveredAtMostOnce {
 			return false
 		}
@@ -168,9 +193,8 @@ func (r *run) custody(name string) bool {
 	return true
 }
 
-// compareBackup compares the messages that were restored with the clients' history of those queues that compares.
-func (r *run) compareBackup(history []linearizability.Operation, found map[string]int,
-	compares func(queue string) bool) {
+// compareBackup compares the messages that were restored with the clients' history.
+func (r *run) compareBackup(history []linearizability.Operation, found map[string]int) {
 	queues := r.scenario.Workload.Described()
 	deleted := map[string]int64{} // when a delete that may have had an effect began
 	gone := map[string]int64{}    // when one was acknowledged
@@ -194,7 +218,7 @@ func (r *run) compareBackup(history []linearizability.Operation, found map[strin
 	}
 	for i := range history {
 		op := &history[i]
-		if op.Kind != linearizability.Send || op.Outcome != linearizability.OK || !compares(op.Queue) {
+		if op.Kind != linearizability.Send || op.Outcome != linearizability.OK || !r.custody(op.Queue) {
 			continue
 		}
 		strict := !queues[op.Queue].Leaderless // around a host that dies, the others may come back, or have two consumers

@@ -7,9 +7,8 @@
 // lets native clients produce and consume while faults happen, heals a core of the cluster, waits for every
 // acknowledged message to drain, and returns an [outcome.Result] with the verdict, the history, the story and the hash.
 //
-// Clients send and receive, make schedules, move messages, restore deleted queues, read logs, publish to topics, get
-// messages pushed, and send to another service, from which the cluster fetches the messages. The run notes separately
-// who must get which message from a log, a topic or a schedule, and in which order.
+// Some queues are in the history, which package linearizability judges. The others are a network of queues and topics
+// with every way in and out, and a ledger knows where their messages must arrive (sim/workload).
 //
 // Reading order: sim/scenario (what a run is), run.go (a run from beginning to end), commandline.go (how hosts'
 // programs are started), cluster.go (who restarts what), faults.go (how faults are carried out), console.go (what

@@ -3,6 +3,7 @@ package sim
 import (
 	"chasqui/sim/outcome"
 	"chasqui/sim/scenario"
+	"chasqui/sim/workload"
 )
 
 // judge completes the result once the world has stopped.
@@ -16,15 +17,16 @@ func (r *run) judge() {
 	for _, m := range r.members {
 		res.Hosts = append(res.Hosts, m.plan.Name)
 	}
-	for _, text := range r.work.Violations() {
-		r.violate(outcome.RuleAnswer, text)
+	if !r.restored { // otherwise that was done before
+		r.judgeAnswers(outcome.RuleAnswer, outcome.RuleSchedule)
+		r.verifyJournals()
 	}
 	r.checked[outcome.RuleAnswer] = res.Stats.Requests
-	for _, text := range r.work.Misscheduled() {
-		r.violate(outcome.RuleSchedule, text)
+	for _, e := range r.scenario.Workload.Whole().Edges {
+		if e.Kind == workload.ScheduleEdge {
+			r.checked[outcome.RuleSchedule]++
+		}
 	}
-	r.checked[outcome.RuleSchedule] = len(r.scenario.Workload.Scheduled)
-	r.verifyJournals()
 	r.result.JudgeHistory(r.scenario.HistoryOptions(r.scenario.ClockBound(), r.work.Drained()), r.checked)
 	r.auditApplied()
 	r.judgeTrail()
@@ -34,6 +36,21 @@ func (r *run) judge() {
 		r.checked[rule] += number
 	}
 	res.Count(r.injected, r.happened, r.checked)
+}
+
+// judgeAnswers reports what the clients have found wrong since the last call, under a rule for answers and a rule for
+// schedules.
+func (r *run) judgeAnswers(answers, schedules string) {
+	report := func(rule string, texts []string) {
+		for _, text := range texts {
+			if !r.reported[text] {
+				r.violate(rule, text)
+			}
+			r.reported[text] = true
+		}
+	}
+	report(answers, r.work.Violations())
+	report(schedules, r.work.Misscheduled())
 }
 
 // diskProbes are the disks' counters that show that a fault had an effect.

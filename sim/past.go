@@ -33,12 +33,10 @@ type remembered struct {
 	witnesses int
 }
 
-// judgePast compares the messages that were sent. Clocks of hosts that differ a lot take commands for old ones, and
-// only the workload's own producers have a history.
+// judgePast compares the messages that were sent. Clocks of hosts that differ a lot take commands for old ones. The
+// history does not say how many messages a network stores.
 func (r *run) judgePast() {
-	plan := &r.scenario.Workload
-	others := len(plan.Pushed) + len(plan.Arriving) + len(plan.Logged) + len(plan.Topics) + len(plan.Scheduled)
-	if !r.work.Drained() || r.scenario.Versions != "" || others > 0 || r.scenario.ClockBound() > pastSlack {
+	if !r.work.Drained() || r.scenario.Versions != "" || r.scenario.ClockBound() > pastSlack {
 		return
 	}
 	slots, until := map[uint16]*remembered{}, r.rememberedUntil()
@@ -54,7 +52,7 @@ func (r *run) judgePast() {
 	}
 	least, most := r.sends(r.scenario.FaultyPhase+pastSlack, until-pastSlack) // recall permits a gap of pastSlack
 	r.checked[rulePast]++
-	if said > most {
+	if said > most && len(r.scenario.Workload.Whole().Nodes) == 0 {
 		r.violate(
 			rulePast,
 			fmt.Sprintf("the hosts remember that %d messages were sent, and clients have tried to send %d", said, most),

@@ -11,6 +11,7 @@ import (
 	"chasqui/sim/outcome"
 	"chasqui/sim/scenario"
 	"chasqui/sim/wasi"
+	"chasqui/sim/workload"
 	"chasqui/sim/world"
 )
 
@@ -104,6 +105,10 @@ func (r *run) boot(m *member) {
 	}
 	for _, application := range r.scenario.Topology.Of(scenario.RoleApplication) {
 		env = append(env, "CHASQUI_PUSH_ALLOW="+application.IP+"/32") // the previous version may not know the flag
+		if r.scenario.Workload.Network.NeedsKey() {
+			env = append(env, "CHASQUI_KMS="+workload.KeyName+"=http://"+application.IP+workload.KeyPath,
+				"CHASQUI_KMS_TOKEN=/data/"+keyTokenName)
+		}
 	}
 	if t := &r.scenario.Topology; t.OpenMessages > 0 { // the previous version may not know the flags
 		env = append(

@@ -29,6 +29,7 @@ const (
 	// issuerName is the file with the issuer's public key on the frontends.
 	issuerName    = "issuer-keys"
 	sessionTarget = "arn:aws:iam::000000000000:role/"
+	stsVersion    = "2011-06-15"
 	// sessionUses is how often a session is used before the next one begins, and sessionPause the time between.
 	sessionUses  = 5
 	sessionPause = 300 * time.Millisecond
@@ -105,6 +106,11 @@ func (r *run) useSessions(env workload.Env) {
 			env.Sleep(sessionPause)
 			continue
 		}
+		said, err := workload.CallSTS(env, fmt.Sprintf("identity-%d", number), endpoint, key,
+			url.Values{"Action": {"GetCallerIdentity"}, "Version": {stsVersion}})
+		if err == nil && !strings.Contains(string(said), ":assumed-role/"+r.role+"/run<") {
+			r.violate(outcome.RuleAnswer, fmt.Sprintf("a session of role %s is told that it is %s", r.role, said))
+		}
 		for use := 0; use < sessionUses && !r.healed; use++ {
 			if r.stateOf(env, key) == sessionRefused {
 				r.violate(outcome.RuleAnswer, "a session of a role is refused although nobody has ended it")
@@ -120,7 +126,7 @@ func (r *run) beginSession(env workload.Env, number int) (*workload.Key, error) 
 	if err != nil {
 		return nil, err
 	}
-	form := url.Values{"Action": {"AssumeRoleWithWebIdentity"}, "Version": {"2011-06-15"},
+	form := url.Values{"Action": {"AssumeRoleWithWebIdentity"}, "Version": {stsVersion},
 		"RoleArn": {sessionTarget + r.role}, "RoleSessionName": {"run"}, "WebIdentityToken": {token}}
 	status, body, err := workload.Post(env, fmt.Sprintf("session-%d", number), endpoint, form.Encode())
 	if err != nil {

@@ -76,14 +76,8 @@ func (r *run) readTrail() error {
 		return nil
 	}
 	made, unknown := 0, []string{""} // to the history
-	for i := range r.scenario.Workload.Logged {
-		unknown = append(unknown, r.scenario.Workload.Logged[i].Names()...)
-	}
-	for i := range r.scenario.Workload.Topics {
-		unknown = append(unknown, r.scenario.Workload.Topics[i].Names()...)
-	}
-	for i := range r.scenario.Workload.Scheduled {
-		unknown = append(unknown, r.scenario.Workload.Scheduled[i].Queue)
+	for _, node := range r.scenario.Workload.Whole().Nodes {
+		unknown = append(unknown, node.Name)
 	}
 	for _, e := range events {
 		if e.EventName == "CreateAccessKey" && r.key != nil && e.RequestParameters.AccessKeyID == r.key().ID &&

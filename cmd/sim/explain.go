@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -13,6 +14,8 @@ import (
 type explainCommand struct {
 	Folder string `arg:"" optional:"" help:"The folder of a kept failure; without it, the scenarios and the kinds of faults are listed." type:"path"`
 	Seed   uint64 `help:"Print the scenario that this seed draws, as JSON, without running it."`
+	Seeds  int    `help:"List the pairs of features, and of a feature and a fault, that a batch of so many seeds does not meet."`
+	First  uint64 `default:"1" help:"First seed of that batch."`
 }
 
 // Help is shown by sim explain --help.
@@ -21,6 +24,7 @@ func (*explainCommand) Help() string {
 
     sim explain                          the scenarios that have names, and the faults that seeds are made of
     sim explain --seed 7 > scenario.json the scenario of a seed, to change by hand and replay
+    sim explain --seeds 300              what the seeds 1 to 300 do not try together
     sim explain sim-failures/seed-7      the story of a failure`
 }
 
@@ -29,6 +33,13 @@ func (c *explainCommand) Run() error {
 	switch {
 	case c.Seed != 0:
 		return scenario.Draw(c.Seed).Write(os.Stdout)
+	case c.Seeds > 0:
+		table := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
+		fmt.Fprintln(table, "FEATURE\tNOT WITH\tWHY")
+		for _, p := range scenario.Unmet(c.First, c.Seeds) {
+			fmt.Fprintf(table, "%s\t%s\t%s\n", p.Feature, p.Other, cmp.Or(p.Apart, "other seeds have it"))
+		}
+		return table.Flush()
 	case c.Folder == "":
 		table := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
 		fmt.Fprintln(table, "SCENARIO\t")

@@ -1,7 +1,6 @@
 package scenario
 
 import (
-	"fmt"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -18,6 +17,7 @@ const (
 	firstFault               = 3 * time.Second
 	recoveryTime             = 60 * time.Second
 	sourceTime               = 60 * time.Second // for so long a frontend leaves a source alone that has failed often
+	pushTime                 = 60 * time.Second // for so long a push may wait that has failed often
 	flowTime                 = 60 * time.Second // a limited rate gives a slow consumer one message at a time
 	segmentBytes             = 1 << 20
 	shortTransferChance      = 0.2
@@ -25,10 +25,7 @@ const (
 	yieldsChance             = 0.3
 	protectedChance          = 0.5
 	vipsChance               = 0.3
-	arrivingChance           = 0.3
-	pushChance               = 0.7 // of the seeds that can have it
-	logChance                = 0.5 // of the same ones
-	topicChance              = 0.3 // of the seeds without an earlier version, which has no topics
+	networkChance            = 0.85
 	securedChance            = 0.1 // a handshake takes a simulated host 100 times as long as a real one
 	mixedChance              = 0.25
 	releaseChance            = 0.02
@@ -38,7 +35,7 @@ const (
 	slotsChance              = 0.2
 	shardsChance             = 0.4 // of the seeds with one cell
 	passOnChance             = 0.4
-	backupsChance            = 0.7 // of the seeds that can have them
+	backupsChance            = 0.25
 	cellFaultsMax            = 4
 	backlogChance            = 0.6
 	// In a part of the seeds the data centers are in different cities.
@@ -77,6 +74,7 @@ func Draw(seed uint64) *Scenario {
 	s.FaultyPhase = d.between(faultyMin, faultyMax).Round(time.Millisecond)
 	d.faults()
 	if s.Topology.Together {
+		d.work()
 		return s // nobody administers it, for only its founders have keys
 	}
 	if workload.DrawAdministrators(&s.Workload, world.Stream(seed, "draw/administrators")) {
@@ -96,32 +94,8 @@ func Draw(seed uint64) *Scenario {
 	d.random = world.Stream(seed, "draw/metadata")
 	d.metadata()
 	s.Topology.Consoles = s.consoles()
-	// its queue is not in the history, which operators compare
-	if push := world.Stream(seed, "draw/push"); s.Topology.Consoles == 0 && push.Float64() < pushChance {
-		s.Workload.Pushed = []workload.Pushed{{
-			Queue: "pushed", Lambda: push.IntN(2) == 0, EveryMs: 50 + push.IntN(500), Refused: push.Float64() / 5,
-			Silent: push.Float64() / 10,
-		}}
-		s.Topology.Applications = 1
-	}
-	// for the same reason
-	if logs := world.Stream(seed, "draw/logs"); (s.Topology.Consoles == 0 || s.BackupEvery > 0) &&
-		logs.Float64() < logChance {
-		l := workload.Logged{Queue: "log", EveryMs: 50 + logs.IntN(300), Groups: 1 + logs.IntN(3), Seek: logs.Float64() / 20,
-			BodyBytesMax: 100 + logs.IntN(10_000)}
-		if l.FIFO = logs.IntN(2) == 0; l.FIFO {
-			l.Queue = "log.fifo"
-		}
-		if s.BackupEvery > 0 { // a group that has gone back gets again what it had deleted
-			l.Seek = 0
-		}
-		s.Workload.Logged = []workload.Logged{l}
-	}
 	d.random = world.Stream(seed, "draw/versions")
 	d.versions()
-	if s.Versions == "" {
-		workload.DrawLimits(&s.Workload, world.Stream(seed, "draw/limits"))
-	}
 	d.random = world.Stream(seed, "draw/rotten-backlog")
 	d.rottenBacklog()
 	if migrations := world.Stream(seed, "draw/migrations"); migrations.Float64() < migrateChance {
@@ -129,34 +103,8 @@ func Draw(seed uint64) *Scenario {
 	}
 	d.random = world.Stream(seed, "draw/shards")
 	d.shards()
-	if !slices.Contains(s.Kinds(), CellRemoved) { // queues without a leader stay in their cell
-		workload.DrawLeaderless(&s.Workload, world.Stream(seed, "draw/leaderless"), requestsPerSecondDefault, s.disksStay())
-	}
-	_, released := ReleaseOf(s.Versions) // it may not know the following
-	if topics := world.Stream(seed, "draw/topics"); !released && topics.Float64() < topicChance {
-		s.Workload.Topics = []workload.Topic{drawTopic(topics, s.Topology.Shards == 0)}
-	}
-	if !released {
-		workload.DrawFlow(&s.Workload, world.Stream(seed, "draw/flow"))
-		if slices.ContainsFunc(s.Workload.Keepers, func(k workload.Keeper) bool { return k.Flow }) {
-			s.Recovery += flowTime
-		}
-		workload.DrawScheduled(&s.Workload, world.Stream(seed, "draw/scheduled"))
-		if workload.DrawSource(&s.Workload, world.Stream(seed, "draw/source")) {
-			s.Recovery += sourceTime
-		}
-		workload.DrawWebhooks(&s.Workload, world.Stream(seed, "draw/webhooks"))
-		// its queue is not in the history either
-		if arriving := world.Stream(seed, "draw/arriving"); s.Topology.Consoles == 0 && arriving.Float64() < arrivingChance {
-			s.Workload.Arriving = []workload.Arriving{{
-				Queue: "arriving.fifo", EveryMs: 50 + arriving.IntN(200), ChangeMs: 2000 + arriving.IntN(6000),
-				Source: workload.Source{Refused: arriving.Float64() / 10, Slow: arriving.Float64() / 5,
-					Silent: arriving.Float64() / 10, Empty: arriving.Float64() / 2},
-			}}
-			s.Recovery += sourceTime
-		}
-		s.Topology.Applications = s.applications()
-	}
+	d.work()
+	_, released := ReleaseOf(s.Versions)
 	for i := range s.Faults {
 		switch f := &s.Faults[i]; {
 		case !released || f.Kind != FullDisk:
@@ -169,26 +117,34 @@ func Draw(seed uint64) *Scenario {
 	return s
 }
 
-// drawTopic makes a topic that feeds up to four queues. FIFO topics are logs, which there are not with shards.
-func drawTopic(random *rand.Rand, logs bool) workload.Topic {
-	topic, fifo := workload.Topic{Name: "topic", EveryMs: 50 + random.IntN(400)}, logs && random.IntN(2) == 0
-	if fifo {
-		topic.Name += ".fifo"
+// work gives the workload all else that the cluster can do. Most seeds get a network of queues and topics.
+func (d *drawer) work() {
+	plan, seed := &d.Workload, d.Seed
+	if d.Versions == "" {
+		workload.DrawLimits(plan, world.Stream(seed, "draw/limits"))
 	}
-	for i := range 1 + random.IntN(4) {
-		queue := workload.Subscriber{Queue: fmt.Sprintf("fed-%d", i), Raw: random.IntN(2) == 0, Filtered: random.IntN(3) == 0,
-			OfBody: random.IntN(2) == 0}
-		if fifo && random.IntN(3) > 0 {
-			queue.Queue += ".fifo"
-		} else if random.IntN(2) == 0 {
-			queue.Leaves = random.Float64() / 10
-		}
-		if random.IntN(4) == 0 {
-			queue.DeletedMs, queue.DeadLetter = 5000+random.IntN(15_000), "dead-"+queue.Queue
-		}
-		topic.Queues = append(topic.Queues, queue)
+	if !slices.Contains(d.Kinds(), CellRemoved) { // queues without a leader stay in their cell
+		workload.DrawLeaderless(plan, world.Stream(seed, "draw/leaderless"), requestsPerSecondDefault, d.disksStay())
 	}
-	return topic
+	_, released := ReleaseOf(d.Versions) // it may not know the following
+	if !released {
+		workload.DrawFlow(plan, world.Stream(seed, "draw/flow"))
+		if slices.ContainsFunc(plan.Keepers, func(k workload.Keeper) bool { return k.Flow }) {
+			d.Recovery += flowTime
+		}
+		if workload.DrawSource(plan, world.Stream(seed, "draw/source")) {
+			d.Recovery += sourceTime
+		}
+		workload.DrawWebhooks(plan, world.Stream(seed, "draw/webhooks"))
+	}
+	if random := world.Stream(seed, "draw/queues"); random.Float64() < networkChance {
+		plan.Network = workload.DrawNetwork(random,
+			workload.Offers{Logs: d.Topology.Shards == 0, Keys: d.Topology.Protected, All: !released})
+	}
+	if d.Workload.Network.NeedsApplication() {
+		d.Recovery += pushTime
+	}
+	d.Topology.Applications = d.applications()
 }
 
 // drawRelease makes a scenario that begins with a release. It has only what the first one knows.
@@ -284,7 +240,7 @@ func (d *drawer) shards() {
 	if d.random.Float64() >= shardsChance {
 		return
 	}
-	d.Topology.Shards, d.Workload.Logged = 1+d.random.IntN(4), nil
+	d.Topology.Shards = 1 + d.random.IntN(4)
 	d.Topology.Metadata = []int{3, 3, 5}[d.random.IntN(3)]
 	for i := range d.Faults {
 		for _, names := range [][]string{d.Faults[i].On, d.Faults[i].And} {
@@ -295,13 +251,9 @@ func (d *drawer) shards() {
 	}
 }
 
-// backups lets an operator make backups in a part of the seeds that can have them. Then the cluster must be whole in
-// the end, because the last backup is restored on its hosts.
+// backups lets an operator make backups in a part of the seeds.
 func (d *drawer) backups() {
-	stays := func(f Fault) bool { return f.Stays }
-	if d.random.Float64() < backupsChance && !slices.Contains(d.Kinds(), CellRemoved) && !d.Topology.Secured &&
-		len(d.Workload.Administrators) == 0 && !d.MovesHosts() &&
-		!slices.ContainsFunc(d.Faults, stays) {
+	if d.random.Float64() < backupsChance {
 		d.BackupEvery = time.Duration(2+d.random.IntN(5)) * time.Second
 	}
 }

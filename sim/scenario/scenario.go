@@ -112,6 +112,9 @@ func (s *Scenario) Validate() error {
 			"use the name of a queue that is to be restored",
 			s.Topology.CooldownSeconds)
 	}
+	if s.Workload.Network.NeedsKey() && !s.Topology.Protected {
+		return errors.New("scenario: a node of the network has a key, and that needs topology.protected")
+	}
 	if s.FaultyPhase <= 0 || s.FaultyPhase > PhaseMax || s.Recovery <= 0 || s.Recovery > PhaseMax {
 		return fmt.Errorf("scenario: phases of %v and %v: up to %v each are possible", s.FaultyPhase, s.Recovery, PhaseMax)
 	}

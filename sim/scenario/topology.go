@@ -144,7 +144,7 @@ func (t *Topology) Hosts() []Host {
 	}
 	if t.Together {
 		groups = []group{{role: RoleServe, count: t.Metadata}, {role: RoleClient, count: t.Clients},
-			{role: RoleConsole, count: t.Consoles}}
+			{role: RoleConsole, count: t.Consoles}, {role: RoleApplication, count: t.Applications}}
 	}
 	for cell := 1; cell < t.Cells; cell++ {
 		from := cellBackends * (cell - 1)

@@ -8,11 +8,24 @@
 // Administrators do what the SQS API has no action for: they restore deleted queues, with the product's own command on
 // a [Console].
 //
-// Its parts, each a file: env.go (the machine that clients run on), plan.go and draw.go (what they are to do), http.go
-// (one connection), client.go (retries, and what is known of a request's effect), body.go (bodies that show damage),
-// wire.go (SQS's JSON), thread.go and messages.go (actions, each recorded), producer.go, consumer.go, keeper.go,
-// mover.go, administrator.go, webhook.go, pushed.go, logged.go and topics.go (the behaviours), ledger.go (what the
-// queues owe), run.go (phases and results).
+// A plan also has a [Network]: queues and topics that hand messages on to one another, and to servers outside. No
+// client sees those steps, so the network is not in the history. The ledger judges where its messages arrive.
+//
+// Its parts, each a file:
+//
+//	env.go, run.go                 the machine that clients run on; phases and results
+//	plan.go, draw.go               what the clients of the history are to do
+//	network.go, drawnetwork.go     the same for the network; shorthands.go has short forms
+//	ledger.go, emptiness.go        where each message must arrive; when nothing else is left
+//	http.go, client.go, wire.go    one connection; retries, and what is known of a request's effect; SQS's JSON
+//	body.go, content.go            bodies that show damage, and the filters that look into them
+//	thread.go, messages.go         actions of the history, each recorded
+//	producer.go, consumer.go, keeper.go, mover.go, administrator.go    the users of the history
+//	owner.go, topics.go, wayin.go, webhook.go, schedule.go, wayout.go  the users of the network
+//	application.go, source.go, elsewhere.go, keyservice.go             the servers that the service calls
+//
+// A new way in or out is a kind of edge. It needs a row in ends (network.go), the attributes that make it (owner.go),
+// its client or server, and a line in drawnetwork.go. If it promises less than its queue, the ledger's routes say so.
 //
 // It is plain blocking code: no goroutines, channels or clocks of its own. In the simulator its threads are coroutines
 // of which one runs at a time, so a run is determined by the seed; against a real cluster the same code runs on

@@ -2,6 +2,7 @@ package workload
 
 import (
 	"bufio"
+	"cmp"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -34,8 +35,8 @@ type connection struct {
 	endpoint string       // name, which is also the Host of requests
 	key      *Key         // that signs requests; nil if they only look signed
 	signer   *sign.Signer // made with the first request
-	// topics says that the next request is for SNS, which has another form.
-	topics bool
+	// form is the service of the next request if that is a form, as for SNS and STS.
+	form string
 	// webhook is the next request, if it has no signature and only says what to post and where.
 	webhook *webhook
 
@@ -141,7 +142,7 @@ const (
 // appendHeader appends the header of a request, as an SDK writes it.
 func (c *connection) appendHeader(b []byte, e exchange) []byte {
 	if c.webhook != nil {
-		return c.webhook.appendHeader(b, c.endpoint, e)
+		return c.webhook.appendHeader(b, c.endpoint, e, c.env.Time())
 	}
 	now := c.env.Time().UTC()
 	b = append(b, "POST / HTTP/1.1\r\nHost: "...)
@@ -166,7 +167,7 @@ func (c *connection) appendHeader(b []byte, e exchange) []byte {
 		b = append(b, "\r\nX-Amz-Security-Token: "...)
 		b = append(b, c.key.Token...)
 	}
-	if !c.topics {
+	if c.form == "" {
 		b = append(b, "\r\nX-Amz-Target: "+targetPrefix...)
 		b = append(b, e.action...)
 	}
@@ -176,19 +177,14 @@ func (c *connection) appendHeader(b []byte, e exchange) []byte {
 const targetPrefix = "AmazonSQS."
 
 func (c *connection) contentType() string {
-	if c.topics {
+	if c.form != "" {
 		return "application/x-www-form-urlencoded; charset=utf-8"
 	}
 	return "application/x-amz-json-1.0"
 }
 
 // service is the name of the service in signatures.
-func (c *connection) service() string {
-	if c.topics {
-		return "sns"
-	}
-	return "sqs"
-}
+func (c *connection) service() string { return cmp.Or(c.form, "sqs") }
 
 // attempt is what an SDK says of a try.
 func (e *exchange) attempt() string { return fmt.Sprintf("attempt=%d; max=%d", e.try, triesMax) }
@@ -199,7 +195,7 @@ func (c *connection) appendForm(b []byte, now time.Time) []byte {
 	b = now.AppendFormat(b, "20060102")
 	b = append(b, "/"+region+"/"+c.service()+"/aws4_request, SignedHeaders=amz-sdk-invocation-id;amz-sdk-request;"+
 		"content-length;content-type;host;x-amz-date"...)
-	if !c.topics {
+	if c.form == "" {
 		b = append(b, ";x-amz-target"...)
 	}
 	b = append(b, ", Signature="...)

@@ -1,19 +1,15 @@
 package workload
 
 import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
 	"time"
-
-	"chasqui/linearizability"
 )
 
-// emptyPolls is how many long polls in a row must find a queue empty, at a time when nothing in it can be invisible.
-const emptyPolls = 3
-
-// unsettledSlack is how long after a client gave up, or was answered, the service may still begin to carry out a
-// request or may differ from the client in measuring a timeout.
-const unsettledSlack = 5 * time.Second
-
-// Missing is a message whose send was acknowledged and which nobody has received.
+// Missing is a message whose send was acknowledged and which has not arrived where it must.
 type Missing struct {
 	Queue     string `json:"queue"`
 	MessageID string `json:"message"`
@@ -21,146 +17,342 @@ type Missing struct {
 	Operation int    `json:"operation"` // id of the send in the history
 }
 
-// ledger is what a queue owes its users.
+// ledger knows where each acknowledged message must arrive, how often, and in which order. The mutex of its Run guards
+// it, and its nodes and edges.
 //
-// The rule for "drained" is exact in both directions. Nothing acknowledged is missing when every acknowledged message
-// id, or the token sent under it, has been received. (A send that was told to be a duplicate is acknowledged with the
-// id of the first one, whose token is another.) And nothing else is left in the queue when long polls come back empty
-// after the last moment until which any message that we know of, or any that a request without an answer may have left
-// behind, can be in flight or delayed.
+// A message of the history must be received. The rules for histories judge all the rest.
+//
+// A message of the network is owed to every way out that it can reach, or else to that edge's dead-letter queue. It
+// may arrive nowhere else. It arrives once if each step on its route stores it once, and in the order of its producer
+// if there is one route with FIFO nodes alone. A change of an edge, such as a purge or a new filter, releases all
+// messages before it from these rules, as far as they go along this edge.
 type ledger struct {
-	exempt    bool                // nothing is missing, whatever was acknowledged
-	missing   map[string]Missing  // acknowledged and not received, by message id
-	byToken   map[string]string   // the message ids of missing, by token
-	gotIDs    map[string]struct{} // received, by message id
-	gotTokens map[string]struct{} // received, by token
-	held      map[string]hold     // received and not known to be deleted, by message id
-	// coming are messages that may have moved away from another queue to this one, and until when they may be on their
-	// way.
-	coming map[string]arriving
-	// quietFrom is when nothing without an entry in held can be invisible any more.
-	quietFrom time.Duration
-	// empties counts long polls that began since then and found nothing.
-	empties int
-	// deliveries counts messages that came, and again those of them that had come before.
-	deliveries, again int
+	nodes []*node
+	edges []*edge
+	// messages are those of the network, and owed those of both kinds that have not arrived, by token.
+	messages, owed map[string]*message
+	// received has the tokens and ids that consumers of the history have got, and tokens those that were acknowledged
+	// with an id. A send that is a duplicate is acknowledged with the id of the first one.
+	received map[string]bool
+	tokens   map[string][]string
 }
 
-// arriving is a message that may come from another queue.
-type arriving struct {
-	handle string // of its last receive there
-	until  time.Duration
+// never is a time after all others.
+const never = time.Duration(math.MaxInt64)
+
+// node is a Node while the run goes on.
+type node struct {
+	*Node
+	in, out []*edge // in has the edges whose dead-letter queue it is, too
+	url     string  // of a queue
+	// madeAt is when it was last made, with all its subscriptions. It is never before, and after its deletion.
+	madeAt  time.Duration
+	deleted bool
 }
 
-// moveSlack is how long after a message could have been received once more it may take to come to its dead-letter
-// queue, or after a task's end to where that moved it: transfers that fail are repeated, and must find new leaders.
-// Those are there when the queues are drained.
-const (
-	moveSlack        = 20 * time.Second
-	moveSlackDrained = 10 * time.Second
-)
-
-// hold is the latest receive of a message.
-type hold struct {
-	handle string
-	until  time.Duration // when it is visible again at the latest
+// edge is an Edge while the run goes on.
+type edge struct {
+	*Edge
+	number         int
+	from, to, dead *node
+	// since is when its last change ended, and never during a change. Only later messages are judged on this edge.
+	since time.Duration
+	// touchedAt is when it was last made, changed or sought. An earlier backup has it in another state.
+	touchedAt time.Duration
+	filter    string
+	// newest has the greatest number that has come out here, for each stream of messages with an order.
+	newest map[stream]int
+	// subscription is its ARN, and confirmation the token that the application has last got for it.
+	subscription, confirmation string
+	// stored has when the queue elsewhere has stored each deduplication id.
+	stored map[string]time.Duration
+	ticks  ticks
 }
 
-func newLedger(exempt bool) *ledger {
-	return &ledger{
-		exempt: exempt, missing: make(map[string]Missing), byToken: make(map[string]string),
-		gotIDs: make(map[string]struct{}), gotTokens: make(map[string]struct{}), held: make(map[string]hold),
-		coming: make(map[string]arriving),
+// stream is messages that one producer sends one after the other, in one message group.
+type stream struct {
+	way   *edge
+	index int
+}
+
+// message is what the ledger knows of a message.
+type message struct {
+	Missing
+	stream
+	number int
+	// offeredAt is when its first send began. keptAt is from when on the cluster alone has it, or never.
+	offeredAt, keptAt time.Duration
+	// acknowledged says that it is owed, and repeated that it may have been sent twice.
+	acknowledged, repeated bool
+	passages               map[*edge]*passage
+}
+
+// passage is what has become of the copies of a message at one way out.
+type passage struct {
+	seen, refused bool
+	ids           []string
+	firsts        int // receives that were the first ones of a copy
+	takenAt       []time.Duration
+	// deletedAt is when a delete was acknowledged that certainly had an effect, or never.
+	deletedAt time.Duration
+	// gone says that a backup began after this delete, and has been restored.
+	gone bool
+}
+
+func newLedger(network *Network) *ledger {
+	l := &ledger{messages: map[string]*message{}, owed: map[string]*message{}, received: map[string]bool{},
+		tokens: map[string][]string{}}
+	named := map[string]*node{}
+	for i := range network.Nodes {
+		n := &node{Node: &network.Nodes[i], madeAt: never}
+		l.nodes, named[n.Name] = append(l.nodes, n), n
+	}
+	for i := range network.Edges {
+		given := &network.Edges[i]
+		e := &edge{Edge: given, number: i, from: named[given.From], to: named[given.To], dead: named[given.DeadLetter],
+			since: -1, touchedAt: never, filter: given.Filter, newest: map[stream]int{}, stored: map[string]time.Duration{}}
+		if e.Kind == SubscriptionEdge {
+			e.since = never
+		}
+		if l.edges = append(l.edges, e); e.from != nil {
+			e.from.out = append(e.from.out, e)
+		}
+		for _, n := range []*node{e.to, e.dead} {
+			if n != nil {
+				n.in = append(n.in, e)
+			}
+		}
+	}
+	return l
+}
+
+// sent notes an acknowledged send of the history.
+func (l *ledger) sent(m Missing) {
+	if !l.received[m.Token] && !l.received[m.MessageID] {
+		l.owed[m.Token] = &message{Missing: m}
+		l.tokens[m.MessageID] = append(l.tokens[m.MessageID], m.Token)
 	}
 }
 
-// acknowledged notes a send. The message can be received from the given time on, or has been already.
-func (l *ledger) acknowledged(m Missing, visible time.Duration) {
-	_, gotID := l.gotIDs[m.MessageID]
-	_, gotToken := l.gotTokens[m.Token]
-	if _, known := l.missing[m.MessageID]; !known && !gotID && !gotToken && !l.exempt {
-		l.missing[m.MessageID] = m
-		l.byToken[m.Token] = m.MessageID
+// turnedUp notes that a consumer of the history has got a message.
+func (l *ledger) turnedUp(token, id string) {
+	l.received[token], l.received[id] = true, true
+	for _, token := range append(l.tokens[id], token) {
+		if m := l.owed[token]; m != nil && m.way == nil {
+			delete(l.owed, token)
+		}
 	}
-	l.quiet(visible)
+	delete(l.tokens, id)
 }
 
-// unsettled notes something of which only the service knows whether it happened, and after which a message may be
-// invisible until the given time.
-func (l *ledger) unsettled(until time.Duration) { l.quiet(until + unsettledSlack) }
-
-func (l *ledger) quiet(from time.Duration) {
-	l.quietFrom = max(l.quietFrom, from)
-	l.empties = 0
+// offer notes a message that is about to enter the network.
+func (l *ledger) offer(token string, of stream, number int, now time.Duration) *message {
+	m := &message{Missing: Missing{Token: token}, stream: of, number: number, offeredAt: now, keptAt: never,
+		passages: map[*edge]*passage{}}
+	l.messages[token] = m
+	return m
 }
 
-// received notes a message that came.
-func (l *ledger) received(m *linearizability.Message, until time.Duration) {
-	l.deliveries++
-	if _, known := l.gotIDs[m.MessageID]; known {
-		l.again++
-	}
-	l.turnedUp(m)
-	delete(l.coming, m.MessageID)
-	l.held[m.MessageID] = hold{handle: m.Handle, until: until}
-	l.empties = 0
+// acknowledge notes that a message must arrive.
+func (l *ledger) acknowledge(m *message, id string, keptAt time.Duration) {
+	m.acknowledged, m.MessageID, m.keptAt = true, id, keptAt
+	l.review(m)
 }
 
-// turnedUp notes a message that came, here or from a queue that it moved to.
-func (l *ledger) turnedUp(m *linearizability.Message) {
-	l.gotIDs[m.MessageID] = struct{}{}
-	l.gotTokens[m.Body] = struct{}{}
-	l.found(m.MessageID)
-	l.found(l.byToken[m.Body])
-}
-
-// mayCome notes a message that moves here, by the given time, when it is not deleted by its holder.
-func (l *ledger) mayCome(m *linearizability.Message, until time.Duration) {
-	l.coming[m.MessageID] = arriving{handle: m.Handle, until: until}
-	l.empties = 0
-}
-
-// stays notes that a message was deleted and does not come.
-func (l *ledger) stays(messageID, handle string) {
-	if l.coming[messageID].handle == handle {
-		delete(l.coming, messageID)
+// review works out whether a message is owed.
+func (l *ledger) review(m *message) {
+	if at := m.lacks(m.way.to, map[*edge]int{}); at != nil && m.acknowledged {
+		m.Queue, l.owed[m.Token] = at.From, m
+	} else {
+		delete(l.owed, m.Token)
 	}
 }
 
-// found takes a message off the missing ones. An unknown id changes nothing.
-func (l *ledger) found(messageID string) {
-	delete(l.byToken, l.missing[messageID].Token)
-	delete(l.missing, messageID)
-}
-
-// changed notes a visibility timeout that was set, or may have been.
-func (l *ledger) changed(messageID string, until time.Duration) {
-	if h, ok := l.held[messageID]; ok {
-		l.held[messageID] = hold{handle: h.handle, until: max(h.until, until)}
-	}
-	l.empties = 0
-}
-
-// deleted notes a delete. With the handle of an earlier receive it need not have had an effect.
-func (l *ledger) deleted(messageID, handle string) {
-	if l.held[messageID].handle == handle {
-		delete(l.held, messageID)
+func (l *ledger) reviewAll() {
+	for _, m := range l.messages {
+		l.review(m)
 	}
 }
 
-// empty notes a long poll that began at the given time and found nothing, or not even the queue.
-func (l *ledger) empty(began time.Duration) {
-	quiet := l.quietFrom
-	for _, h := range l.held {
-		quiet = max(quiet, h.until)
+// judges reports whether the message has met the edge as it is now.
+func (e *edge) judges(m *message) bool { return m.offeredAt > e.since }
+
+// stops reports whether the edge certainly does not let a message pass.
+func (e *edge) stops(m *message) bool { return e.judges(m) && !passes(e.filter, m.Token) }
+
+// mayBury reports whether a message may go to the dead-letter queue of the edge. Consumers and the application can lose
+// any number of attempts. Between queues, only a refusal counts.
+func (e *edge) mayBury(m *message) bool {
+	switch {
+	case e.dead == nil:
+		return false
+	case e.Kind == ForwardEdge:
+		return m.at(e).refused
 	}
-	for _, c := range l.coming {
-		quiet = max(quiet, c.until)
+	return e.to == nil || e.to.deleted
+}
+
+// at returns the passage of a message at a way out.
+func (m *message) at(e *edge) *passage {
+	if m.passages[e] == nil {
+		m.passages[e] = &passage{deletedAt: never}
 	}
-	if began > quiet {
-		l.empties++
+	return m.passages[e]
+}
+
+// lacks returns a way out behind a node that must still take the message, or nil. Several routes can lead to one way
+// out, and each needs a copy of its own: spent counts the copies that other routes have used.
+func (m *message) lacks(n *node, spent map[*edge]int) *edge {
+	for _, e := range n.out {
+		lacking := e
+		switch {
+		case !e.judges(m) || e.stops(m), e.to != nil && e.to.deleted && e.dead == nil:
+			continue
+		case e.to != nil:
+			lacking = m.lacks(e.to, spent)
+		case spent[e] < len(m.at(e).takenAt):
+			spent[e]++
+			continue
+		}
+		if lacking != nil && (!e.mayBury(m) || m.lacks(e.dead, spent) != nil) {
+			return lacking
+		}
+	}
+	return nil
+}
+
+// route says what is promised to a message on one way from its entry to an edge.
+type route struct{ once, ordered, wrapped bool }
+
+// routes returns the routes on which a message can get from a node to a way out.
+func (m *message) routes(n *node, before route, exit *edge) (found []route) {
+	for _, e := range n.out {
+		if e.stops(m) {
+			continue
+		}
+		r := route{before.once && e.judges(m), before.ordered && e.judges(m), before.wrapped}
+		if e.Kind == SubscriptionEdge {
+			r.wrapped = !e.Raw
+		}
+		if e.mayBury(m) { // a topic repeats what it gives, and a group that goes back buries a message again
+			once := r.once && e.Kind != SubscriptionEdge && e.Change == 0
+			found = append(found, m.routes(e.dead, route{once: once, wrapped: r.wrapped}, exit)...)
+		}
+		switch {
+		case e.Kind == SubscriptionEdge && e.to != nil:
+			r.once, r.ordered = r.once && e.to.deduplicates(), r.ordered && e.to.fifo()
+		case e.Kind == ForwardEdge:
+			r.once = r.once && n.fifo()
+		case e.Kind == PushEdge && e.dead != nil: // a request can arrive after its message was given up
+			r.ordered = false
+		}
+		if e.to != nil {
+			found = append(found, m.routes(e.to, r, exit)...)
+		} else if e == exit {
+			found = append(found, r)
+		}
+	}
+	return found
+}
+
+// arrival is a message that has come to a way out.
+type arrival struct {
+	token, id string
+	// wrapped says that it is in the envelope of a topic, and first that no receive had it before.
+	wrapped, first bool
+}
+
+// see notes an arrival, and returns what is wrong with it, or "".
+func (l *ledger) see(e *edge, a arrival) (wrong string) {
+	m := l.messages[a.token]
+	if m == nil {
+		return a.token + " came, which no producer has sent"
+	}
+	entry, p := m.way.to, m.at(e)
+	once := m.way.Kind != ScheduleEdge && (entry.deduplicates() || !m.repeated)
+	routes := m.routes(entry, route{once: once, ordered: entry.fifo()}, e)
+	once = !slices.ContainsFunc(routes, func(r route) bool { return !r.once })
+	if !slices.Contains(p.ids, a.id) {
+		p.ids = append(p.ids, a.id)
+	}
+	if a.first {
+		p.firsts++
+	}
+	switch copies := max(len(p.ids), p.firsts); {
+	case len(routes) == 0:
+		wrong = fmt.Sprintf("%s came from %s, and nothing leads it from there to here", a.token, entry.Name)
+	case !slices.ContainsFunc(routes, func(r route) bool { return r.wrapped == a.wrapped }):
+		wrong = fmt.Sprintf("%s came in the wrong form: in an envelope is %t", a.token, a.wrapped)
+	case once && copies > len(routes):
+		wrong = fmt.Sprintf("%s came %d times from %s, as %v, and may come %d times", a.token, copies, entry.Name, p.ids,
+			len(routes))
+	case once && len(routes) == 1 && p.gone:
+		wrong = a.token + " was deleted before the backup began, and came again after the restoration"
+	case len(routes) > 1 || !routes[0].ordered || p.seen:
+	case m.number < e.newest[m.stream]:
+		wrong = fmt.Sprintf("%s came after message %d of its producer and message group", a.token, e.newest[m.stream])
+	default:
+		e.newest[m.stream] = m.number
+	}
+	p.seen, p.deletedAt = true, never
+	return wrong
+}
+
+// take notes that a way out has accepted a message that it has seen.
+func (l *ledger) take(e *edge, token string, now time.Duration) {
+	if m := l.messages[token]; m != nil {
+		m.at(e).takenAt = append(m.at(e).takenAt, now)
+		l.review(m)
 	}
 }
 
-// drained reports whether nothing is left in the queue.
-func (l *ledger) drained() bool { return len(l.missing) == 0 && l.empties >= emptyPolls }
+// unsettle notes that a change of some edges begins, and settle that it has ended.
+func (l *ledger) unsettle(edges ...*edge) { l.settle(never, edges...) }
+
+func (l *ledger) settle(now time.Duration, edges ...*edge) {
+	for _, e := range edges {
+		e.since, e.touchedAt = now, now
+	}
+	l.reviewAll()
+}
+
+// sought notes that a consumer group has gone back to the oldest message, and must get all messages again.
+func (l *ledger) sought(e *edge, now time.Duration) {
+	for _, m := range l.messages {
+		delete(m.passages, e)
+	}
+	clear(e.newest)
+	e.touchedAt = now
+	l.reviewAll()
+}
+
+// rewind notes that the cluster is replaced by a backup, which was made between two times. What the cluster had before
+// the backup began must arrive from now on, unless it had arrived when the backup ended.
+func (l *ledger) rewind(began, ended time.Duration) {
+	for _, e := range l.edges {
+		if e.touchedAt >= began {
+			e.since = never
+		}
+		clear(e.newest)
+		clear(e.stored)
+		e.ticks = ticks{}
+	}
+	for _, m := range l.messages {
+		if m.keptAt >= began {
+			m.offeredAt = -1 // before every edge, so none judges it
+		}
+		for _, p := range m.passages {
+			taken := slices.DeleteFunc(p.takenAt, func(at time.Duration) bool { return at > ended })
+			*p = passage{refused: p.refused, takenAt: taken, gone: p.deletedAt < began, deletedAt: never}
+		}
+	}
+	l.reviewAll()
+}
+
+// sorted returns messages in the order of their sends.
+func sorted(messages map[string]*message) []*message {
+	return slices.SortedFunc(maps.Values(messages), func(a, b *message) int {
+		return cmp.Or(cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.offeredAt, b.offeredAt),
+			cmp.Compare(a.Token, b.Token))
+	})
+}

@@ -1,104 +1,154 @@
 package workload
 
 import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
 	"testing"
 	"time"
-
-	"chasqui/linearizability"
 
 	"github.com/stretchr/testify/require"
 )
 
-func TestLedger(t *testing.T) {
-	const s = time.Second
-	acknowledge := func(id, token string) func(*ledger) {
-		return func(l *ledger) { l.acknowledged(Missing{MessageID: id, Token: token}, 0) }
-	}
-	receive := func(id, token, handle string, until time.Duration) func(*ledger) {
-		return func(l *ledger) {
-			l.received(&linearizability.Message{MessageID: id, Body: token, Handle: handle}, until)
-		}
-	}
-	polls := func(began ...time.Duration) func(*ledger) {
-		return func(l *ledger) {
-			for _, at := range began {
-				l.empty(at)
-			}
-		}
-	}
-	coming := func(id, handle string, until time.Duration) func(*ledger) {
-		return func(l *ledger) { l.mayCome(&linearizability.Message{MessageID: id, Handle: handle}, until) }
-	}
-	elsewhere := func(id, token string) func(*ledger) {
-		return func(l *ledger) { l.turnedUp(&linearizability.Message{MessageID: id, Body: token}) }
-	}
-	deleted := func(id, handle string) func(*ledger) { return func(l *ledger) { l.deleted(id, handle) } }
+func TestAMessageOfTheHistoryIsOwedUntilItIsReceived(t *testing.T) {
 	for name, test := range map[string]struct {
-		steps   []func(*ledger)
-		missing int
-		drained bool
+		steps string // s or r, a token and an id
+		owed  int
 	}{
-		"nothing happened":  {nil, 0, false},
-		"three empty polls": {[]func(*ledger){polls(1*s, 2*s, 3*s)}, 0, true},
-		"two empty polls":   {[]func(*ledger){polls(1*s, 2*s)}, 0, false},
-		"sent":              {[]func(*ledger){acknowledge("1", "a"), polls(1*s, 2*s, 3*s)}, 1, false},
-		"sent and received": {[]func(*ledger){acknowledge("1", "a"), receive("1", "a", "h", s),
-			deleted("1", "h"), polls(1*s, 2*s, 3*s)}, 0, true},
-		"received before acknowledged": {[]func(*ledger){receive("1", "a", "h", s), deleted("1", "h"),
-			acknowledge("1", "a"), polls(1*s, 2*s, 3*s)}, 0, true},
-		"a duplicate of what was received": {[]func(*ledger){receive("1", "a", "h", s), deleted("1", "h"),
-			acknowledge("1", "b"), polls(1*s, 2*s, 3*s)}, 0, true},
-		"a duplicate of what is missing": {[]func(*ledger){acknowledge("1", "a"), acknowledge("1", "b"),
-			receive("1", "a", "h", 0), polls(1*s, 2*s, 3*s)}, 0, true},
-		"the copy of a retried send": {[]func(*ledger){acknowledge("2", "a"), receive("1", "a", "h", 0),
-			polls(1*s, 2*s, 3*s)}, 0, true},
-		"another message": {[]func(*ledger){acknowledge("1", "a"), receive("2", "b", "h", 0),
-			polls(1*s, 2*s, 3*s)}, 1, false},
-		"received and held":    {[]func(*ledger){receive("1", "a", "h", 5*s), polls(1*s, 2*s, 3*s)}, 0, false},
-		"held until the polls": {[]func(*ledger){receive("1", "a", "h", 5*s), polls(6*s, 7*s, 8*s)}, 0, true},
-		"deleted with an old handle": {[]func(*ledger){receive("1", "a", "g", 2*s), receive("1", "a", "h", 5*s),
-			deleted("1", "g"), polls(3*s, 4*s, 5*s)}, 0, false},
-		"held longer": {[]func(*ledger){receive("1", "a", "h", 1*s), func(l *ledger) {
-			l.changed("1", 9*s)
-		}, polls(3*s, 4*s, 5*s)}, 0, false},
-		"it may still move here": {[]func(*ledger){coming("1", "h", 9*s), polls(2*s, 3*s, 4*s)}, 0, false},
-		"it would have come":     {[]func(*ledger){coming("1", "h", 1*s), polls(2*s, 3*s, 4*s)}, 0, true},
-		"it came": {[]func(*ledger){coming("1", "g", 9*s), receive("1", "a", "h", 2*s),
-			polls(3*s, 4*s, 5*s)}, 0, true},
-		"it was deleted in the source": {[]func(*ledger){coming("1", "h", 9*s), func(l *ledger) { l.stays("1", "h") },
-			polls(2*s, 3*s, 4*s)}, 0, true},
-		"deleted there with an old handle": {[]func(*ledger){coming("1", "h", 9*s), func(l *ledger) { l.stays("1", "g") },
-			polls(2*s, 3*s, 4*s)}, 0, false},
-		"found where it moved to": {[]func(*ledger){acknowledge("1", "a"), elsewhere("1", "a"),
-			polls(1*s, 2*s, 3*s)}, 0, true},
-		"found elsewhere, acknowledged later": {[]func(*ledger){elsewhere("1", "a"), acknowledge("1", "a"),
-			polls(1*s, 2*s, 3*s)}, 0, true},
-		"an unanswered receive": {[]func(*ledger){func(l *ledger) { l.unsettled(1 * s) }, polls(4*s, 5*s, 6*s)},
-			0, false},
-		"an unanswered receive, long ago": {[]func(*ledger){func(l *ledger) { l.unsettled(1 * s) }, polls(7*s, 8*s, 9*s)},
-			0, true},
-		"a message between the polls": {[]func(*ledger){polls(1*s, 2*s), receive("1", "a", "h", 0), polls(3 * s)}, 0,
-			false},
+		"sent":                             {"sa1", 1},
+		"sent and received":                {"sa1 ra1", 0},
+		"received before acknowledged":     {"ra1 sa1", 0},
+		"a duplicate of what was received": {"ra1 sb1", 0},
+		"a duplicate of what is missing":   {"sa1 sb1 ra1", 0},
+		"the copy of a retried send":       {"sa2 ra1", 0},
+		"another message":                  {"sa1 rb2", 1},
 	} {
-		t.Run(name, func(t *testing.T) {
-			l := newLedger(false)
-			for _, step := range test.steps {
-				step(l)
+		l := newLedger(&Network{})
+		for step := range strings.FieldsSeq(test.steps) {
+			if token, id := step[1:2], step[2:]; step[0] == 's' {
+				l.sent(Missing{Token: token, MessageID: id})
+			} else {
+				l.turnedUp(token, id)
 			}
-			require.Len(t, l.missing, test.missing)
-			require.Len(t, l.byToken, test.missing)
-			require.Equal(t, test.drained, l.drained())
-		})
+		}
+		require.Len(t, l.owed, test.owed, name)
 	}
 }
 
-func TestLedgerOfAnExemptQueue(t *testing.T) {
-	l := newLedger(true)
-	l.acknowledged(Missing{MessageID: "1", Token: "a"}, 0)
-	require.Empty(t, l.missing)
-	require.False(t, l.drained())
-	for range emptyPolls {
-		l.empty(time.Second)
+// shop has two routes from a FIFO topic to one dead-letter queue, and one to a standard queue with a filter.
+func shop() *Network {
+	return &Network{
+		Nodes: []Node{{Name: "t.fifo", Kind: TopicNode}, {Name: "a.fifo", Kind: QueueNode}, {Name: "b.fifo", Kind: QueueNode},
+			{Name: "dead.fifo", Kind: QueueNode}, {Name: "c", Kind: QueueNode}},
+		Edges: []Edge{
+			{Kind: SendEdge, To: "t.fifo", EveryMs: 1},
+			{Kind: ConsumeEdge, From: "a.fifo", DeadLetter: "dead.fifo", MaxReceives: 1},
+			{Kind: ForwardEdge, From: "b.fifo", DeadLetter: "dead.fifo", MaxReceives: 1},
+			{Kind: ConsumeEdge, From: "c"},
+			{Kind: ConsumeEdge, From: "dead.fifo"},
+			{Kind: SubscriptionEdge, From: "t.fifo", To: "a.fifo", Raw: true},
+			{Kind: SubscriptionEdge, From: "t.fifo", To: "b.fifo", Raw: true},
+			{Kind: SubscriptionEdge, From: "t.fifo", To: "c", Raw: true, Filter: markedByAttribute},
+		},
 	}
-	require.True(t, l.drained())
+}
+
+// TestTheLedgerJudgesANetwork plays scripts in the shop, a step each second. "send 1" is acknowledged, and "1+" is
+// marked. "a 1 x" says that the way out of a takes message 1 with the id x.
+func TestTheLedgerJudgesANetwork(t *testing.T) {
+	require.NoError(t, shop().validate())
+	for script, want := range map[string]string{
+		"send 1":                              "owed at a.fifo",
+		"send 1, a 1 x":                       "owed at b.fifo",
+		"send 1, a 1 x, b 1 y":                "",
+		"send 1+, a 1+ x, b 1+ y":             "owed at c",
+		"send 1+, a 1+ x, b 1+ y, c 1+ z":     "",
+		"a 1 x":                               "no producer has sent",
+		"send 1, c 1 x":                       "nothing leads it",
+		"send 1, wrapped 1":                   "wrong form",
+		"send 1, a 1 x, a 1 x, b 1 y":         "",
+		"send 1, a 1 x, a 1 y":                "came 2 times",
+		"send 1, first 1, first 1":            "came 2 times",
+		"send 1+, c 1+ x, c 1+ y":             "owed at a.fifo", // a standard queue can get two copies
+		"send 1, send 2, a 2 y, a 1 x":        "came after message 2",
+		"send 1, send 2, a 1 x, a 2 y, a 1 x": "owed at b.fifo",
+
+		"send 1, b 1 y, dead 1 x":                          "",
+		"send 1, dead 1 x, dead 1 y":                       "came 2 times", // the queue elsewhere has refused nothing
+		"send 1, refuse 1, dead 1 x":                       "owed at b.fifo",
+		"send 1, refuse 1, dead 1 x, dead 1 y":             "",
+		"send 1, send 2, dead 2 y, dead 1 x, b 1 x, b 2 y": "",
+
+		"send 1, change, b 1 y":                "",
+		"send 1, change, send 2, b 1 y, b 2 z": "owed at a.fifo",
+
+		"send 1, backup, a 1 x, b 1 y, restore":               "owed at a.fifo",
+		"send 1, backup, a 1 x, b 1 y, restore, a 1 z, b 1 y": "",
+		"send 1, a 1 x, b 1 y, backup, restore":               "",
+		"backup, send 1, restore":                             "",
+		"send 1, a 1 x, delete 1, backup, restore, a 1 x":     "deleted before the backup began",
+		"send 1, b 1 y, backup, change, restore":              "",
+		"send 1, a 1 x, b 1 y, seek":                          "owed at a.fifo",
+	} {
+		l := newLedger(shop())
+		exits := map[string]*edge{"a": l.edges[1], "b": l.edges[2], "c": l.edges[3], "dead": l.edges[4]}
+		l.settle(0, l.edges...)
+		wrong, backupAt := "", time.Duration(0)
+		for i, step := range strings.Split(script, ", ") {
+			words, now := append(strings.Fields(step), "", ""), time.Duration(i+1)*time.Second
+			switch token := words[1]; words[0] {
+			case "send":
+				l.acknowledge(l.offer(token, stream{way: l.edges[0]}, int(token[0]-'0'), now), "", now)
+			case "wrapped", "first":
+				wrong += l.see(exits["a"], arrival{token: token, wrapped: words[0] == "wrapped", first: true})
+			case "refuse":
+				l.messages[token].at(exits["b"]).refused = true
+			case "delete":
+				l.messages[token].at(exits["a"]).deletedAt = now
+			case "change":
+				l.settle(now, l.edges[5])
+			case "seek":
+				l.sought(exits["a"], now)
+			case "backup":
+				backupAt = now
+			case "restore":
+				l.rewind(backupAt, backupAt)
+			default:
+				wrong += l.see(exits[words[0]], arrival{token: token, id: words[2]})
+				l.take(exits[words[0]], token, now)
+			}
+		}
+		if owed := sorted(l.owed); wrong == "" && len(owed) > 0 {
+			wrong = "owed at " + owed[0].Queue
+		}
+		require.Contains(t, wrong, want, script)
+		require.Equal(t, want == "", wrong == "", "%s: %s", script, wrong)
+	}
+}
+
+// TestEachWayInMeetsEachWayOut looks at the queues of drawn networks.
+func TestEachWayInMeetsEachWayOut(t *testing.T) {
+	met := map[string]bool{}
+	for seed := range uint64(2000) {
+		network := DrawNetwork(rand.New(rand.NewPCG(seed, 0)), Offers{Logs: seed%4 > 0, Keys: true, All: seed%8 > 0})
+		require.NoError(t, network.validate(), "seed %d", seed)
+		for _, n := range newLedger(&network).nodes {
+			for _, in := range n.in {
+				for _, out := range n.out {
+					kind := string(in.Kind)
+					if in.dead == n {
+						kind = "dead letters of " + kind
+					}
+					if out.Kind != SubscriptionEdge && out.Kind != GroupEdge {
+						met[fmt.Sprint(kind, ", ", out.Kind, ", ", n.fifo(), ", ", out.dead != nil)] = true
+					}
+				}
+			}
+		}
+	}
+	const waysIn, waysOut = 10, 3
+	// A schedule needs a standard queue, and a queue that forwards has no source.
+	require.Len(t, met, waysIn*waysOut*4-waysOut*2-4, strings.Join(slices.Sorted(maps.Keys(met)), "\n"))
 }

@@ -3,8 +3,6 @@ package workload
 import (
 	"crypto/md5"
 	"encoding/hex"
-	"encoding/json"
-	"fmt"
 	"maps"
 	"strconv"
 	"strings"
@@ -92,10 +90,12 @@ func (t *thread) sent(o open, i int, r *reply, m *outgoing, e entry) {
 		}
 	})
 	visible := t.env.Now() + seconds(t.delaySeconds(m))
-	t.run.note(t.queue.Name, func(l *ledger) {
+	t.run.note(t.queue.Name, func(l *emptiness) {
 		if e.outcome == linearizability.OK {
-			l.acknowledged(Missing{Queue: t.queue.Name, MessageID: e.sent.MessageID, Token: m.token, Operation: o.ids[i]},
-				visible)
+			l.quiet(visible)
+		}
+		if e.outcome == linearizability.OK && !t.queue.Exempt && !t.queue.once() { // these are lost with an answer
+			t.run.ledger.sent(Missing{Queue: t.queue.Name, MessageID: e.sent.MessageID, Token: m.token, Operation: o.ids[i]})
 		}
 		if e.outcome == linearizability.Unknown || r.doubtful {
 			l.unsettled(visible)
@@ -129,7 +129,7 @@ func (t *thread) receive(most, waitSeconds, visibilitySeconds int) ([]received, 
 	// A try without an answer may have received messages, which are in flight with nobody to delete them.
 	unanswered := func() {
 		until := t.env.Now() + seconds(visibilitySeconds)
-		t.run.note(t.queue.Name, func(l *ledger) { l.unsettled(until) })
+		t.run.note(t.queue.Name, func(l *emptiness) { l.unsettled(until) })
 	}
 	t.client.doubts = unanswered
 	r := t.call("ReceiveMessage", request, seconds(waitSeconds), &answer)
@@ -144,9 +144,10 @@ func (t *thread) receive(most, waitSeconds, visibilitySeconds int) ([]received, 
 		until = t.env.Now()
 	}
 	t.run.moved(t.queue, messages, until, r.outcome == linearizability.Unknown || r.doubtful)
-	t.run.note(t.queue.Name, func(l *ledger) {
+	t.run.note(t.queue.Name, func(l *emptiness) {
 		for i := range messages {
 			l.received(&messages[i], until)
+			t.run.ledger.turnedUp(messages[i].Body, messages[i].MessageID)
 		}
 		switch {
 		case r.outcome == linearizability.Unknown || r.doubtful:
@@ -166,16 +167,6 @@ func (t *thread) messagesOf(r *reply, answer *receiveAnswer) (messages []lineari
 	}
 	for i := range answer.Messages {
 		m := &answer.Messages[i]
-		number := func(name string) int64 {
-			if t.run.options.Lacks.Attributes {
-				return 0
-			}
-			value, err := strconv.ParseInt(m.Attributes[name], 10, 64)
-			if err != nil {
-				t.violation("message %s came with %s %q", m.MessageID, name, m.Attributes[name])
-			}
-			return value
-		}
 		token, whole := tokenOf(m.Body)
 		if !whole {
 			token = m.Body
@@ -183,7 +174,7 @@ func (t *thread) messagesOf(r *reply, answer *receiveAnswer) (messages []lineari
 		messages = append(messages, linearizability.Message{
 			MessageID: m.MessageID, Body: token, Handle: m.ReceiptHandle,
 			Group: m.Attributes["MessageGroupId"], SequenceNumber: m.Attributes["SequenceNumber"],
-			ReceiveCount: int(number("ApproximateReceiveCount")), SentMs: number("SentTimestamp"),
+			ReceiveCount: int(t.number(m, "ApproximateReceiveCount")), SentMs: t.number(m, "SentTimestamp"),
 			DamagedBody: !whole || m.BodyDigest != digest(m.Body) || m.AttributesDigest != marksDigest(token) ||
 				!maps.Equal(m.MessageAttributes, marks(token)),
 			Source: strings.TrimPrefix(m.Attributes["DeadLetterQueueSourceArn"], t.run.options.ARNs),
@@ -191,6 +182,18 @@ func (t *thread) messagesOf(r *reply, answer *receiveAnswer) (messages []lineari
 		list = append(list, received{messageID: m.MessageID, handle: m.ReceiptHandle, token: token})
 	}
 	return messages, list
+}
+
+// number returns a system attribute of a message.
+func (t *thread) number(m *receivedMessage, name string) int64 {
+	if t.run.options.Lacks.Attributes {
+		return 0
+	}
+	value, err := strconv.ParseInt(m.Attributes[name], 10, 64)
+	if err != nil {
+		t.violation("message %s came with %s %q", m.MessageID, name, m.Attributes[name])
+	}
+	return value
 }
 
 // delete deletes one message, or several as a batch.
@@ -207,11 +210,7 @@ func (t *thread) stray(m received) {
 		return
 	}
 	url := strings.TrimSuffix(t.url, t.queue.Name) + other.Name
-	body, err := json.Marshal(handleRequest{QueueURL: url, ReceiptHandle: m.handle})
-	if err != nil {
-		panic(fmt.Sprintf("a request cannot be written: %v", err)) // it consists of strings
-	}
-	r := t.client.call("DeleteMessage", body, 0)
+	r := t.client.call("DeleteMessage", encode(handleRequest{QueueURL: url, ReceiptHandle: m.handle}), 0)
 	t.run.requests(&r)
 	if r.outcome == linearizability.OK {
 		t.violation("a handle of this queue deletes in queue %s", other.Name)
@@ -258,7 +257,7 @@ func (t *thread) handle(kind linearizability.Kind, action string, list []receive
 		t.end(o, i, &r, e.outcome, e.code, nil)
 	}
 	now := t.env.Now()
-	t.run.note(t.queue.Name, func(l *ledger) {
+	t.run.note(t.queue.Name, func(l *emptiness) {
 		for i, e := range entries {
 			switch {
 			case visibility != nil && e.outcome != linearizability.Failed:
@@ -269,7 +268,7 @@ func (t *thread) handle(kind linearizability.Kind, action string, list []receive
 		}
 	})
 	if visibility == nil && t.queue.DeadLetter != "" {
-		t.run.note(t.queue.DeadLetter, func(l *ledger) {
+		t.run.note(t.queue.DeadLetter, func(l *emptiness) {
 			for i, e := range entries {
 				if e.outcome == linearizability.OK {
 					l.stays(list[i].messageID, list[i].handle)

@@ -62,7 +62,7 @@ func (m *mover) end(t *thread) bool {
 		slack = moveSlackDrained
 	}
 	for _, target := range append(t.run.options.Plan.targets(m.Mover), m.Queue) {
-		t.run.note(target, func(l *ledger) { l.quiet(t.env.Now() + slack) })
+		t.run.note(target, func(l *emptiness) { l.quiet(t.env.Now() + slack) })
 	}
 	return true
 }

@@ -20,7 +20,9 @@ type Plan struct {
 	Movers    []Mover    `json:"movers,omitempty"`
 	// Administrators need a console each (Options.Console).
 	Administrators []Administrator `json:"administrators,omitempty"`
-	// Pushed queues need an application (Options.Application), and so do sources.
+	// Network has the queues that are not in the history, and the topics. The fields after it are short forms of
+	// networks. Some edges need an application (Options.Application).
+	Network   Network     `json:"network,omitzero"`
 	Pushed    []Pushed    `json:"pushed,omitempty"`
 	Arriving  []Arriving  `json:"arriving,omitempty"`
 	Logged    []Logged    `json:"logged,omitempty"`
@@ -313,32 +315,7 @@ func (p *Plan) Validate() error {
 			return fmt.Errorf("administrator %d: %w", i, err)
 		}
 	}
-	for i := range p.Pushed {
-		if err := p.Pushed[i].validate(); err != nil {
-			return err
-		}
-	}
-	for i := range p.Arriving {
-		if err := p.Arriving[i].validate(); err != nil {
-			return err
-		}
-	}
-	for i := range p.Logged {
-		if err := p.Logged[i].validate(); err != nil {
-			return err
-		}
-	}
-	for i := range p.Topics {
-		if err := p.Topics[i].validate(); err != nil {
-			return err
-		}
-	}
-	for i := range p.Scheduled {
-		if err := p.Scheduled[i].validate(); err != nil {
-			return err
-		}
-	}
-	return nil
+	return p.validateNetwork()
 }
 
 // queue returns a queue of the plan, nil if there is none of that name.
@@ -478,27 +455,6 @@ func (p *Plan) targets(m *Mover) []string {
 		return []string{m.Target}
 	}
 	return p.sources(m.Queue)
-}
-
-// origins returns the names of the queues that messages of a queue may have been sent to, itself included.
-func (p *Plan) origins(name string) []string {
-	found := []string{name}
-	add := func(name string) {
-		if !slices.Contains(found, name) {
-			found = append(found, name)
-		}
-	}
-	for i := 0; i < len(found); i++ {
-		for _, source := range p.sources(found[i]) {
-			add(source)
-		}
-		for k := range p.Movers {
-			if slices.Contains(p.targets(&p.Movers[k]), found[i]) {
-				add(p.Movers[k].Queue)
-			}
-		}
-	}
-	return found
 }
 
 // Described returns what the rules for histories must know of the queues.

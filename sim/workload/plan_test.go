@@ -134,17 +134,17 @@ func TestPlansThatCannotBe(t *testing.T) {
 		"administrator 0: a share is 2, must be 0 to 1": func(p *Plan) {
 			p.Administrators = []Administrator{{Queue: "q", EveryMs: 1, AwayMs: 1, Again: 2}}
 		},
-		`pushed queue "p" gets a message every 0 ms`: func(p *Plan) { p.Pushed = []Pushed{{Queue: "p"}} },
-		`log "l" gets a message of up to 0 bytes every 5 ms`: func(p *Plan) {
-			p.Logged = []Logged{{Queue: "l", EveryMs: 5, Groups: 1}}
+		`send from "" to "p": a message cannot come every 0 ms`: func(p *Plan) { p.Pushed = []Pushed{{Queue: "p"}} },
+		`log "l" has 0 groups`: func(p *Plan) {
+			p.Logged = []Logged{{Queue: "l", EveryMs: 5}}
 		},
-		`topic "t" gets a message every 5 ms and feeds 0 queues`: func(p *Plan) {
+		`topic "t" feeds no queue`: func(p *Plan) {
 			p.Topics = []Topic{{Name: "t", EveryMs: 5}}
 		},
-		`queue "s" has a schedule for every 1 s`: func(p *Plan) {
+		`schedule from "" to "s": a message cannot come every 1000 ms`: func(p *Plan) {
 			p.Scheduled = []Scheduled{{Queue: "s", EverySeconds: 1}}
 		},
-		"pushed queue p: shares add up to 1.5": func(p *Plan) {
+		`push from "p" to "": shares add up to 1.5`: func(p *Plan) {
 			p.Pushed = []Pushed{{Queue: "p", EveryMs: 1, Refused: 1, Silent: 0.5}}
 		},
 		"producer 0: 0 message groups, must be at least 1": func(p *Plan) {
@@ -155,7 +155,18 @@ func TestPlansThatCannotBe(t *testing.T) {
 			*p = fifoPlan()
 			p.Producers[0].Delay = 0.1
 		},
-		`topic t cannot feed queue "q.fifo" in this way`: func(p *Plan) {
+		"queue q is in the history and in the network": func(p *Plan) { p.Pushed = []Pushed{{Queue: "q", EveryMs: 1}} },
+		`queue "a": it has 0 ways out`: func(p *Plan) {
+			p.Network.Nodes = []Node{{Name: "a", Kind: QueueNode}}
+		},
+		`queue "a": its messages would go round`: func(p *Plan) {
+			p.Network = Network{Nodes: []Node{{Name: "a", Kind: QueueNode}, {Name: "b", Kind: QueueNode}},
+				Edges: []Edge{{Kind: ConsumeEdge, From: "a", DeadLetter: "b"}, {Kind: ConsumeEdge, From: "b", DeadLetter: "a"}}}
+		},
+		`group from "p" to "p": no such edge`: func(p *Plan) {
+			p.Network.Edges = []Edge{{Kind: GroupEdge, From: "p", To: "p"}}
+		},
+		"a standard topic cannot feed a FIFO queue": func(p *Plan) {
 			p.Topics = []Topic{{Name: "t", EveryMs: 5, Queues: []Subscriber{{Queue: "q.fifo"}}}}
 		},
 	} {
@@ -189,8 +200,6 @@ func movingPlan() Plan {
 // TestDeadLettersMove runs a plan with a dead-letter queue and tasks, and wants each of what it is there for to happen.
 func TestDeadLettersMove(t *testing.T) {
 	plan := movingPlan()
-	require.Equal(t, []string{"q", "dead"}, plan.origins("q"))
-	require.Equal(t, []string{"dead", "q"}, plan.origins("dead"))
 	plan.Producers[0].Marked = 0.5
 	h := rehearse(t, 1, plan, 0.02)
 	h.settled(t)

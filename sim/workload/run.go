@@ -32,10 +32,10 @@ type Options struct {
 	Endpoint string
 	// Console returns the console of the plan's i-th administrator. It may be nil if the plan has none.
 	Console func(administrator int) Console
-	// Application starts a server that has serve called for each connection, and returns its address. It may be nil if the
-	// plan has no pushed queue, and no source.
+	// Application starts a server that has serve called for each connection, and returns its address. It may be nil
+	// unless Plan.NeedsApplication.
 	Application func(serve func(net.Conn)) (address string, err error)
-	// Outside returns the host of that server. It may be nil if the plan has no source.
+	// Outside returns the host of that server. It may be nil if Application is.
 	Outside func() Env
 	// Key returns the access key that signs all requests, or nil if there is none yet: the threads wait for it. If Key is
 	// nil, requests only have the form of signed ones.
@@ -71,7 +71,10 @@ type Lacks struct {
 type Run struct {
 	options  Options
 	recorder Recorder
+	network  *Network
+	address  string             // of the application
 	sources  map[string]*source // by queue
+	senders  []*sender
 
 	mu        sync.Mutex // guards the fields below; nothing blocks while it is held
 	now       phase
@@ -84,22 +87,15 @@ type Run struct {
 	// deleted any more by administrators.
 	creating   map[string]int
 	kept       bool
-	ledgers    map[string]*ledger
-	origins    map[string][]string // by queue: those that its messages may have been sent to
-	counts     map[Count]int       // with Number 0
+	ledger     *ledger
+	queues     map[string]*emptiness // of the history
+	counts     map[Count]int         // with Number 0
 	byAction   map[string]Requests
 	total      Stats
 	violations []string
-	// acknowledged are the messages that the application or a consumer group of a log must get, owed those of them that it
-	// must still get, and taken those that it has, all by token.
-	acknowledged, owed map[string]Missing
-	taken              map[string]bool
-	logged             map[string][]linearizability.Operation // by consumer group
-	// fed has the queues that topics feed now, each with the number that subscribes had when it began.
-	fed        map[string]int
-	subscribes int
-	// misscheduled has a text for each schedule that has broken a rule.
-	misscheduled []string
+	started    int // threads so far
+	// restored says that the cluster was replaced by a backup, and arrived that the network has drained once more.
+	restored, arrived bool
 }
 
 // violationsMax bounds the violations that are kept; a service that violates often is judged by the first ones.
@@ -116,63 +112,22 @@ func Start(options Options) (*Run, error) {
 	if len(options.Plan.Administrators) > 0 && options.Console == nil {
 		return nil, errors.New("the plan has administrators, and there are no consoles for them")
 	}
-	r := &Run{options: options, recorder: options.Recorder, ledgers: make(map[string]*ledger),
-		origins: make(map[string][]string), counts: make(map[Count]int), byAction: make(map[string]Requests),
-		creating: make(map[string]int), acknowledged: make(map[string]Missing), owed: make(map[string]Missing),
-		taken: make(map[string]bool), logged: make(map[string][]linearizability.Operation), fed: make(map[string]int),
-		sources: make(map[string]*source)}
-	r.options.ARNs = cmp.Or(r.options.ARNs, arn(""))
+	r := &Run{options: options, recorder: options.Recorder, network: options.Plan.Whole(),
+		queues: make(map[string]*emptiness), counts: make(map[Count]int), byAction: make(map[string]Requests),
+		creating: make(map[string]int), sources: make(map[string]*source)}
+	r.options.ARNs, r.ledger = cmp.Or(r.options.ARNs, arn("")), newLedger(r.network)
 	plan := &r.options.Plan
 	for i := range plan.Queues {
-		q := &plan.Queues[i]
-		// What a queue delivers at most once is lost with an answer.
-		r.ledgers[q.Name] = newLedger(q.Exempt || q.once())
-		r.origins[q.Name] = plan.origins(q.Name)
+		r.queues[plan.Queues[i].Name] = newEmptiness()
 	}
-	address := ""
-	if plan.NeedsApplication() {
-		if options.Application == nil {
-			return nil, errors.New("the plan has pushed queues or sources, and there is no application")
-		}
-		a := &application{run: r, random: options.Env(0).Random("workload/application")}
-		var err error
-		if address, err = options.Application(a.serve); err != nil {
-			return nil, fmt.Errorf("start the application: %w", err)
-		}
+	if err := r.startApplication(); err != nil {
+		return nil, err
 	}
-	for i := range plan.Producers {
-		if p := &plan.Producers[i]; p.Source != nil {
-			s := r.newSource(p.Source, p.Queue, address)
-			if r.sources[p.Queue] = s; p.Source.MaxReceives > 0 {
-				dead := plan.queue(p.Queue).DeadLetter
-				s.dead = r.newSource(p.Source, dead, address)
-				s.dead.origin, r.sources[dead] = arn(p.Queue), s.dead
-			}
-		}
-	}
-	for i := range plan.Arriving {
-		a := &plan.Arriving[i]
-		r.sources[a.Queue] = r.newSource(&a.Source, a.Queue, address)
-	}
-	r.producers = len(plan.Producers) + len(plan.Pushed) + len(plan.Arriving) + len(plan.Logged) + len(plan.Topics) +
-		len(plan.Scheduled)
-	r.movers = len(plan.Movers)
-	for i := range plan.Logged {
-		r.threads += 1 + plan.Logged[i].Groups
-	}
-	for i := range plan.Topics {
-		r.threads += 1 + len(plan.Topics[i].Queues)
-	}
-	r.threads += 2*len(plan.Arriving) + len(plan.Pushed) + len(plan.Scheduled) + len(plan.Producers) +
-		len(plan.Consumers) + len(plan.Keepers) + len(plan.Movers) + len(plan.Administrators)
 	for _, queue := range plan.users() {
 		r.creating[queue]++
 	}
-	next := 0
-	start := func(name, queue string, loop func(t *thread)) {
-		r.start(next%options.Hosts, name, plan.queue(queue), loop)
-		next++
-	}
+	r.producers, r.movers = len(plan.Producers), len(plan.Movers)
+	start := func(name, queue string, loop func(t *thread)) { r.start(name, plan.queue(queue), loop) }
 	for i := range plan.Producers {
 		p := producer{Producer: &plan.Producers[i]}
 		start(ProducerName(i), p.Queue, func(t *thread) {
@@ -193,7 +148,7 @@ func Start(options Options) (*Run, error) {
 			k.alone = k.alone && (i == j || plan.Keepers[j].Queue != k.Queue)
 		}
 		if k.Limits || k.Pause > 0 {
-			r.producers++ // it sends messages, or keeps consumers from them
+			r.begins(&r.producers) // it sends messages, or keeps consumers from them
 		}
 		start(fmt.Sprintf("keeper-%d", i), k.Queue, func(t *thread) {
 			if k.Limits || k.Pause > 0 {
@@ -217,71 +172,40 @@ func Start(options Options) (*Run, error) {
 			a.run(t)
 		})
 	}
-	for i := range plan.Pushed {
-		p := &plan.Pushed[i]
-		// The name has Canary in it, as those of all producers.
-		r.start(next%options.Hosts, ProducerName(len(plan.Producers)+i), &Queue{Name: p.Queue}, func(t *thread) {
-			defer r.ended(&r.producers)
-			p.run(t, address)
-		})
-		next++
-	}
-	for i := range plan.Arriving {
-		a := &plan.Arriving[i]
-		r.start(next%options.Hosts, "arriving-"+a.Queue, &Queue{Name: a.Queue}, func(t *thread) {
-			defer r.ended(&r.producers)
-			a.produce(t)
-		})
-		next++
-		r.start(next%options.Hosts, "reader-"+a.Queue, &Queue{Name: a.Queue}, func(t *thread) {
-			t.drains = true
-			a.consume(t)
-		})
-		next++
-	}
-	for i := range plan.Logged {
-		l := &plan.Logged[i]
-		r.start(next%options.Hosts, ProducerName(len(plan.Producers)+len(plan.Pushed)+i), &Queue{Name: l.Queue},
-			func(t *thread) {
-				defer r.ended(&r.producers)
-				l.produce(t)
-			})
-		next++
-		for group := range l.Groups {
-			r.start(next%options.Hosts, "reader-"+l.group(group), &Queue{Name: l.group(group)}, func(t *thread) {
-				t.drains = true
-				l.consume(t)
-			})
-			next++
-		}
-	}
-	for i := range plan.Topics {
-		p, number := &plan.Topics[i], len(plan.Producers)+len(plan.Pushed)+len(plan.Logged)+i
-		r.start(next%options.Hosts, ProducerName(number), &Queue{Name: p.Name}, func(t *thread) {
-			defer r.ended(&r.producers)
-			t.drains = true
-			p.publish(t)
-		})
-		next++
-		for i := range p.Queues {
-			one := &p.Queues[i]
-			r.start(next%options.Hosts, "fed-"+one.Queue, &Queue{Name: one.Queue, Exempt: one.DeletedMs > 0}, func(t *thread) {
-				t.drains = true
-				p.consume(t, one)
-			})
-			next++
-		}
-	}
-	for i := range plan.Scheduled {
-		s := &plan.Scheduled[i]
-		r.start(next%options.Hosts, "scheduled-"+s.Queue, &Queue{Name: s.Queue}, func(t *thread) {
-			defer r.ended(&r.producers)
-			t.drains = true
-			s.run(t)
-		})
-		next++
-	}
+	r.startNetwork()
 	return r, nil
+}
+
+// startApplication starts the server that the service calls, with the sources.
+func (r *Run) startApplication() (err error) {
+	plan := &r.options.Plan
+	if !plan.NeedsApplication() {
+		return nil
+	}
+	if r.options.Application == nil {
+		return errors.New("the plan has pushed queues or sources, and there is no application")
+	}
+	a := &application{run: r, random: r.options.Env(0).Random("workload/application"),
+		keysAway: map[string]time.Duration{}}
+	if r.address, err = r.options.Application(a.serve); err != nil {
+		return fmt.Errorf("start the application: %w", err)
+	}
+	for i := range plan.Producers {
+		if p := &plan.Producers[i]; p.Source != nil {
+			s := r.newSource(p.Source, p.Queue)
+			if r.sources[p.Queue] = s; p.Source.MaxReceives > 0 {
+				dead := plan.queue(p.Queue).DeadLetter
+				s.dead = r.newSource(p.Source, dead)
+				s.dead.origin, r.sources[dead] = arn(p.Queue), s.dead
+			}
+		}
+	}
+	for _, e := range r.ledger.edges {
+		if e.Source != nil {
+			r.sources[e.To] = r.newSource(e.Source, e.To)
+		}
+	}
+	return nil
 }
 
 // ProducerName is what histories call the plan's i-th producer.
@@ -294,8 +218,10 @@ const startSpread = 200 * time.Millisecond
 const keyPause = 50 * time.Millisecond
 
 // start starts one thread.
-func (r *Run) start(host int, name string, queue *Queue, loop func(t *thread)) {
-	env := r.options.Env(host)
+func (r *Run) start(name string, queue *Queue, loop func(t *thread)) {
+	env := r.options.Env(r.started % r.options.Hosts)
+	r.started++
+	r.begins(&r.threads)
 	random := env.Random("workload/" + name)
 	t := &thread{run: r, env: env, random: random, name: name, queue: queue,
 		client: newClient(env, random, r.options.Endpoint)}
@@ -361,8 +287,12 @@ func (r *Run) Drained() bool {
 
 // settle ends the run if the queues are drained.
 func (r *Run) settle() {
-	if r.now != producing && r.producers == 0 && r.movers == 0 && len(r.undrained()) == 0 {
-		r.now, r.done = over, true
+	if r.now != producing && r.producers == 0 && r.movers == 0 && len(r.ledger.owed) == 0 &&
+		(r.restored || len(r.undrained()) == 0) {
+		r.arrived, r.done = r.restored, true
+		if !r.restored { // otherwise the consumers go on, for copies that must not be there
+			r.now = over
+		}
 	}
 }
 
@@ -372,7 +302,7 @@ func (r *Run) Empty() bool {
 	defer r.mu.Unlock()
 	return r.now != producing && r.producers == 0 && r.movers == 0 &&
 		!slices.ContainsFunc(
-			slices.Collect(maps.Values(r.ledgers)), func(l *ledger) bool { return l.empties < emptyPolls },
+			slices.Collect(maps.Values(r.queues)), func(l *emptiness) bool { return !l.drained() },
 		)
 }
 
@@ -383,23 +313,21 @@ func (r *Run) Running() int {
 	return r.threads
 }
 
-// Outstanding returns the messages that were acknowledged and that nobody has received, in the order of their sends,
-// without those of exempt queues.
+// Outstanding returns the messages that were acknowledged and have not arrived, in the order of their sends, without
+// those of exempt queues. Then come those that are still at a source.
 func (r *Run) Outstanding() []Missing {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	var list []Missing
-	for i := range r.options.Plan.Queues {
-		for _, m := range r.ledgers[r.options.Plan.Queues[i].Name].missing {
-			list = append(list, m)
-		}
+	return r.outstanding()
+}
+
+func (r *Run) outstanding() (list []Missing) {
+	for _, m := range sorted(r.ledger.owed) {
+		list = append(list, m.Missing)
 	}
-	for _, m := range r.owed {
-		list = append(list, m)
+	for _, queue := range slices.Sorted(maps.Keys(r.sources)) {
+		list = append(list, r.sources[queue].left()...)
 	}
-	slices.SortFunc(list, func(a, b Missing) int {
-		return cmp.Or(cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.Token, b.Token))
-	})
 	return list
 }
 
@@ -416,16 +344,16 @@ func (r *Run) Undrained() []string {
 
 func (r *Run) undrained() []string {
 	var names []string
-	for i := range r.options.Plan.Queues {
-		if q := &r.options.Plan.Queues[i]; !r.ledgers[q.Name].drained() {
-			names = append(names, q.Name)
+	for name, q := range r.queues {
+		if !q.drained() {
+			names = append(names, name)
 		}
 	}
-	owed := map[string]bool{}
-	for _, m := range r.owed {
-		owed[m.Queue] = true
+	for _, m := range r.outstanding() {
+		names = append(names, m.Queue)
 	}
-	return append(names, slices.Sorted(maps.Keys(owed))...)
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // Violations returns the answers so far that no correct service gives, whatever else happened: malformed ones, those
@@ -476,7 +404,7 @@ func (r *Run) Stats() Stats {
 	slices.SortFunc(s.Operations, func(a, b Count) int {
 		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Outcome, b.Outcome))
 	})
-	for _, l := range r.ledgers {
+	for _, l := range r.queues {
 		s.Deliveries += l.deliveries
 		s.Again += l.again
 	}
@@ -488,6 +416,13 @@ func (r *Run) phase() phase {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.now
+}
+
+// begins counts threads up.
+func (r *Run) begins(threads *int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	*threads++
 }
 
 // ended counts down threads.
@@ -505,29 +440,28 @@ func (r *Run) newBatch() int {
 	return r.batches
 }
 
-// note changes a queue's ledger.
-func (r *Run) note(queue string, f func(l *ledger)) {
+// with lets f use the ledger, its nodes and its edges.
+func (r *Run) with(f func(l *ledger)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	f(r.ledgers[queue])
+	f(r.ledger)
 	r.settle()
 }
 
-// moved changes the ledgers of other queues after a receive from one: messages that came here are not missing there,
-// and those that were received as often as they may be move on. inDoubt says that some may have been received without
-// us being told.
+// note changes what is known of a queue of the history.
+func (r *Run) note(queue string, f func(l *emptiness)) {
+	r.with(func(*ledger) { f(r.queues[queue]) })
+}
+
+// moved notes after a receive that messages move on which were received as often as they may be. inDoubt says that some
+// may have been received without us being told.
 func (r *Run) moved(q *Queue, messages []linearizability.Message, until time.Duration, inDoubt bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, origin := range r.origins[q.Name][1:] {
-		for i := range messages {
-			r.ledgers[origin].turnedUp(&messages[i])
-		}
-	}
 	if q.DeadLetter == "" {
 		return
 	}
-	target, by := r.ledgers[q.DeadLetter], until+r.moveSlack()
+	target, by := r.queues[q.DeadLetter], until+r.moveSlack()
 	for i := range messages {
 		if messages[i].ReceiveCount >= q.MaxReceives {
 			target.mayCome(&messages[i], by)

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/url"
 	"strconv"
 	"time"
 
@@ -38,7 +39,7 @@ func (c *connection) sign(e exchange, now time.Time) string {
 	if c.key.Token != "" {
 		headers = append(headers, [2]string{"x-amz-security-token", c.key.Token})
 	}
-	if !c.topics {
+	if c.form == "" {
 		headers = append(headers, [2]string{"x-amz-target", targetPrefix + e.action})
 	}
 	if c.signer == nil {
@@ -76,13 +77,24 @@ var ErrUnknown = errors.New("no answer says whether it was carried out")
 // Call carries out an action on a connection of its own, as an SDK does, and returns the answer. name is that of its
 // random numbers. wait is how long the service may let it wait on purpose.
 func Call(env Env, name, endpoint string, key *Key, action string, request any, wait time.Duration) ([]byte, error) {
-	c := newClient(env, env.Random(name), endpoint)
-	c.key = key
-	defer c.close()
 	body, err := json.Marshal(request)
 	if err != nil {
 		return nil, fmt.Errorf("encode a request: %w", err)
 	}
+	return newClient(env, env.Random(name), endpoint).once(key, action, body, wait)
+}
+
+// CallSTS is Call for an action of STS.
+func CallSTS(env Env, name, endpoint string, key *Key, form url.Values) ([]byte, error) {
+	c := newClient(env, env.Random(name), endpoint)
+	c.form = "sts"
+	return c.once(key, form.Get("Action"), []byte(form.Encode()), 0)
+}
+
+// once makes the only request of a client.
+func (c *client) once(key *Key, action string, body []byte, wait time.Duration) ([]byte, error) {
+	c.key = key
+	defer c.close()
 	r := c.call(action, body, wait)
 	switch {
 	case r.outcome == linearizability.OK:

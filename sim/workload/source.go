@@ -1,11 +1,9 @@
 package workload
 
 import (
-	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
-	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -53,10 +51,10 @@ const (
 	sourceCounts = time.Minute
 )
 
-// NeedsApplication reports whether the plan has pushed queues or sources.
+// NeedsApplication reports whether the service calls a server: to push, to fetch, or to use a key.
 func (p *Plan) NeedsApplication() bool {
 	fetched := func(p Producer) bool { return p.Source != nil }
-	return len(p.Pushed)+len(p.Arriving) > 0 || slices.ContainsFunc(p.Producers, fetched)
+	return p.Whole().NeedsApplication() || slices.ContainsFunc(p.Producers, fetched)
 }
 
 // fetches reports whether the queue can have a source.
@@ -76,6 +74,10 @@ func (s *Source) validate(p *Producer, plan *Plan) error {
 	})) {
 		return fmt.Errorf("the source of queue %s cannot have a dead-letter queue", p.Queue)
 	}
+	return s.shares()
+}
+
+func (s *Source) shares() error {
 	return shares(s.Refused, s.Slow, s.Silent, s.Empty, s.Repeated, s.Forgotten)
 }
 
@@ -99,7 +101,8 @@ type sourced struct {
 	outgoing
 	// marks are the message attributes of a marker, which a frontend has sent.
 	marks       map[string]attributeValue
-	sender      *thread // nil if the message is not in the history
+	sender      *thread  // nil if the message is not in the history
+	message     *message // nil if it is not one of the network
 	operation   open
 	id          string
 	sentMs      int64
@@ -113,9 +116,9 @@ type sourced struct {
 }
 
 // newSource returns the source of a queue.
-func (r *Run) newSource(given *Source, queue, address string) *source {
+func (r *Run) newSource(given *Source, queue string) *source {
 	return &source{Source: given, fifo: strings.HasSuffix(queue, fifoSuffix), run: r,
-		random: r.options.Env(0).Random("workload/source/" + queue), url: "http://" + address + "/" + account + "/" + queue}
+		random: r.options.Env(0).Random("workload/source/" + queue), url: "http://" + r.address + "/" + account + "/" + queue}
 }
 
 // attributes are what the queue here needs to fetch the messages.
@@ -126,17 +129,20 @@ func (s *source) attributes() map[string]string {
 // send adds messages of a producer, and notes them in the history.
 func (s *source) send(t *thread, messages []outgoing) {
 	for _, m := range messages {
-		added := s.add(t, m)
+		added := s.store(t.env, m)
 		added.sender = t
 		added.operation = t.begin(linearizability.Operation{Kind: linearizability.Send, Body: m.token, Group: m.group})
 	}
 }
 
-// add adds a message, which the run must see deleted.
-func (s *source) add(t *thread, m outgoing) *sourced {
-	added := s.store(t.env, m)
-	s.run.owe(Missing{Queue: s.url, MessageID: added.id, Token: m.token})
-	return added
+// left returns the messages of producers that are still there. The source must be empty in the end.
+func (s *source) left() (messages []Missing) {
+	for _, m := range s.messages {
+		if !m.deleted && m.in == s && m.marks == nil {
+			messages = append(messages, Missing{Queue: s.url, MessageID: m.id, Token: m.token})
+		}
+	}
+	return messages
 }
 
 func (s *source) store(env Env, m outgoing) *sourced {
@@ -178,7 +184,7 @@ func (s *source) answer(env Env, header http.Header, ask *sourceRequest) (status
 		env.Sleep(time.Duration(s.random.ExpFloat64() * float64(sourceLate)))
 	}
 	switch action := strings.TrimPrefix(header.Get("X-Amz-Target"), targetPrefix); {
-	case !strings.HasPrefix(header.Get("Authorization"), "AWS4-HMAC-SHA256 Credential="+sourceKeyID+"/"):
+	case !hasSourceKey(header):
 		answer = refusal{"InvalidClientTokenId"}
 	case action == "ReceiveMessage" && ask.MaxNumberOfMessages <= batchMost && ask.WaitTimeSeconds <= 20:
 		answer = s.receive(env, ask)
@@ -204,6 +210,10 @@ func (s *source) answer(env Env, header http.Header, ask *sourceRequest) (status
 		}
 	}
 	return http.StatusOK, answer
+}
+
+func hasSourceKey(header http.Header) bool {
+	return strings.HasPrefix(header.Get("Authorization"), "AWS4-HMAC-SHA256 Credential="+sourceKeyID+"/")
 }
 
 // refusal is the answer to a request that is not carried out.
@@ -310,12 +320,12 @@ func (s *source) delete(now time.Duration, entries []sourceEntry) any {
 			m.sender.sent(m.operation, 0, &reply{}, &m.outgoing, entry{outcome: linearizability.OK, sent: sentAnswer{
 				MessageID: m.id, BodyDigest: digest(m.body), AttributesDigest: marksDigest(m.token)}})
 		}
-		if !s.fails(s.Forgotten) && m.in == s {
-			m.deleted = true
-			if m.marks == nil {
-				s.run.take(m.token)
+		m.deleted = m.deleted || !s.fails(s.Forgotten) && m.in == s
+		s.run.with(func(*ledger) {
+			if m.message != nil {
+				m.message.keptAt = min(m.message.keptAt, now)
 			}
-		}
+		})
 		answer.Successful = append(answer.Successful, sentAnswer{ID: e.ID})
 	}
 	return answer
@@ -338,24 +348,4 @@ func (s *source) count(now time.Duration) attributesAnswer {
 			"ApproximateNumberOfMessagesNotVisible": strconv.Itoa(inFlight), "ApproximateNumberOfMessagesDelayed": "0"}
 	}
 	return attributesAnswer{s.counts}
-}
-
-// askSource gives a request to the source that it names.
-func (a *application) askSource(env Env, header http.Header, body []byte) (status int, answer []byte) {
-	var ask sourceRequest
-	if err := json.Unmarshal(body, &ask); err != nil {
-		a.run.violation(fmt.Sprintf("a source got a request that cannot be read: %v", err))
-		return http.StatusBadRequest, nil
-	}
-	s := a.run.sources[path.Base(ask.QueueURL)]
-	if s == nil || s.url != ask.QueueURL {
-		a.run.violation(fmt.Sprintf("a frontend fetches from %q, and there is no such queue", ask.QueueURL))
-		return http.StatusBadRequest, nil
-	}
-	status, result := s.answer(env, header, &ask)
-	answer, err := json.Marshal(result)
-	if err != nil {
-		panic(err) // it consists of strings
-	}
-	return status, answer
 }

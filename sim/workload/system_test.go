@@ -15,7 +15,7 @@ import (
 	"chasqui/frontend"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
-	"chasqui/node"
+	seam "chasqui/node"
 	"chasqui/node/level"
 
 	"github.com/stretchr/testify/require"
@@ -40,8 +40,8 @@ var (
 	_ frontend.Catalog   = (*system)(nil)
 	_ frontend.Records   = (*system)(nil)
 	_ partitions.Backend = (*system)(nil)
-	_ node.Random        = (*system)(nil)
-	_ node.Clock         = (*system)(nil)
+	_ seam.Random        = (*system)(nil)
+	_ seam.Clock         = (*system)(nil)
 )
 
 func newSystem(t testing.TB, seed uint64, now func() time.Time, sleep func(time.Duration)) *system {
@@ -57,8 +57,8 @@ func newSystem(t testing.TB, seed uint64, now func() time.Time, sleep func(time.
 		_, err := s.change(&command)
 		require.NoError(t, err)
 	}
-	host := node.Host{Name: "frontend", Clock: s, Random: s, Log: slog.New(slog.DiscardHandler),
-		Tasks: node.NewTasks(context.Background())}
+	host := seam.Host{Name: "frontend", Clock: s, Random: s, Log: slog.New(slog.DiscardHandler),
+		Tasks: seam.NewTasks(context.Background())}
 	var err error
 	s.Server, err = frontend.NewServer(host, frontend.DefaultConfig(), s, s, s)
 	require.NoError(t, err)
@@ -72,13 +72,13 @@ func newSystem(t testing.TB, seed uint64, now func() time.Time, sleep func(time.
 func (s *system) Now() time.Time { return s.now() }
 
 // NewTimer returns a timer that never fires: what the frontend does at times, such as reports, is not needed here.
-func (s *system) NewTimer(time.Duration) node.Timer { return never{} }
+func (s *system) NewTimer(time.Duration) seam.Timer { return stillTimer{} }
 
-type never struct{}
+type stillTimer struct{}
 
-func (never) C() <-chan time.Time      { return nil }
-func (never) Stop() bool               { return true }
-func (never) Reset(time.Duration) bool { return true }
+func (stillTimer) C() <-chan time.Time      { return nil }
+func (stillTimer) Stop() bool               { return true }
+func (stillTimer) Reset(time.Duration) bool { return true }
 
 func (s *system) Read(p []byte) (int, error) {
 	for i := range p {

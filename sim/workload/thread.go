@@ -12,8 +12,7 @@ import (
 	"chasqui/linearizability"
 )
 
-// thread is one producer, consumer, keeper, mover or administrator: it does one thing at a time, on one queue, and
-// records it.
+// thread is one user, such as a producer or a consumer. It does one thing at a time, on one queue or topic.
 type thread struct {
 	run    *Run
 	env    Env
@@ -26,6 +25,8 @@ type thread struct {
 	mortal bool
 	// drains says that the thread goes on while the queues are drained.
 	drains bool
+	// wary says that a request of insist may still arrive, although the thread has gone on.
+	wary bool
 }
 
 // open are operations that have begun: one, or the entries of a batch.
@@ -68,11 +69,7 @@ func (t *thread) end(o open, i int, r *reply, outcome linearizability.Outcome, c
 // call makes a request and decodes its answer. An answer of success that is not what the action answers leaves the
 // outcome unknown, and is a violation. answer is nil for actions without one.
 func (t *thread) call(action string, request any, wait time.Duration, answer any) reply {
-	body, err := json.Marshal(request)
-	if err != nil {
-		panic(fmt.Sprintf("a request of %s cannot be written: %v", action, err)) // it consists of strings and numbers
-	}
-	r := t.ask(action, body, wait)
+	r := t.ask(action, encode(request), wait)
 	if answer != nil {
 		t.read(action, &r, answer)
 	}
@@ -135,22 +132,6 @@ func (t *thread) create() bool {
 	return url != ""
 }
 
-// make makes the thread's queue, which is not in the history, trying until it is there or the run moves on.
-func (t *thread) make(attributes map[string]string) {
-	if t.queue.FIFO() {
-		attributes["FifoQueue"] = "true"
-	}
-	request := createRequest{QueueName: t.queue.Name, Attributes: attributes}
-	for t.working() && t.url == "" {
-		var answer createAnswer
-		if r := t.call("CreateQueue", request, 0, &answer); r.outcome == linearizability.OK {
-			t.url = answer.QueueURL
-		} else {
-			t.env.Sleep(t.jitter(createPause))
-		}
-	}
-}
-
 // createDeadLetter makes the dead-letter queue that the thread's queue names, which must be there first.
 func (t *thread) createDeadLetter() bool {
 	return t.queue.DeadLetter == "" || t.createOne(t.run.options.Plan.queue(t.queue.DeadLetter)) != ""
@@ -166,7 +147,7 @@ func (t *thread) createOne(q *Queue) (url string) {
 		maps.Copy(attributes, source.attributes())
 	}
 	if t.run.options.Plan.posted(q.Name) {
-		maps.Copy(attributes, webhookAttributes)
+		maps.Copy(attributes, webhookAttributes(""))
 	}
 	o := t.begin(linearizability.Operation{Kind: linearizability.CreateQueue, Queue: q.Name, Attributes: attributes})
 	var answer createAnswer

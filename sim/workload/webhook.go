@@ -1,22 +1,43 @@
 package workload
 
 import (
+	"cmp"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/base64"
 	"fmt"
+	"net/http"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"chasqui/linearizability"
 )
 
-// webhook is a request to an address for webhooks, whose answer is that of SendMessage. queue is the account and name
-// of the queue, and mark the value of the message attribute, if there is one.
-type webhook struct{ queue, mark string }
+// webhook is a request to an address for webhooks, whose answer is that of SendMessage.
+type webhook struct {
+	// target is the account and the name of the queue or topic.
+	target, format string
+	// token and number name the delivery. Without a number it has no name.
+	token  string
+	number int
+}
 
-const webhookSecret = "0123456789abcdef"
+// webhookFormats are the values of ChasquiWebhookFormat.
+var webhookFormats = []string{"body", "s3", "standard", "github", "stripe"}
 
-// webhookAttributes are those of queues that get webhooks. The message attribute comes from a header of its name.
-var webhookAttributes = map[string]string{
-	"ChasquiWebhookSecret": webhookSecret, "ChasquiWebhookHeaders": markAttribute,
+// standardSecret has the form of Standard Webhooks, and standardKey is what it stands for. Other formats use its text.
+const (
+	standardKey    = "0123456789abcdef01234567"
+	standardSecret = "whsec_MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3"
+)
+
+// webhookAttributes are those of queues and topics that get webhooks. The message attribute comes from a header of its
+// name.
+func webhookAttributes(format string) map[string]string {
+	return map[string]string{"ChasquiWebhookSecret": standardSecret, "ChasquiWebhookHeaders": markAttribute,
+		"ChasquiWebhookFormat": cmp.Or(format, "body")}
 }
 
 // posted reports whether a queue gets webhooks.
@@ -24,31 +45,81 @@ func (p *Plan) posted(queue string) bool {
 	return slices.ContainsFunc(p.Producers, func(p Producer) bool { return p.Posts && p.Queue == queue })
 }
 
-func (w *webhook) appendHeader(b []byte, endpoint string, e exchange) []byte {
-	secret := webhookSecret
-	if e.forged {
-		secret = "a-guess"
+// stripeID returns the id in the body of a webhook: that of an event, or of a customer with many deliveries.
+func stripeID(number int, token string) string {
+	if number%2 == 0 {
+		return "evt_" + token
 	}
-	b = fmt.Appendf(b, "POST /webhook/%s HTTP/1.1\r\nHost: %s\r\nAuthorization: Bearer %s\r\nContent-Length: %d\r\n",
-		w.queue, endpoint, secret, len(e.body))
-	if w.mark != "" {
-		b = fmt.Appendf(b, markAttribute+": %s\r\n", w.mark)
+	return "cus_1"
+}
+
+func mac(secret string, parts ...string) []byte {
+	h := hmac.New(sha256.New, []byte(secret))
+	h.Write([]byte(strings.Join(parts, ".")))
+	return h.Sum(nil)
+}
+
+func standardSignature(key, id, seconds string, body []byte) string {
+	return "v1," + base64.StdEncoding.EncodeToString(mac(key, id, seconds, string(body)))
+}
+
+// signedByStandard reports whether a request is signed with standardSecret.
+func signedByStandard(h http.Header, body []byte) bool {
+	want := standardSignature(standardKey, h.Get("Webhook-Id"), h.Get("Webhook-Timestamp"), body)
+	return h.Get("Webhook-Signature") == want
+}
+
+// appendHeader appends the header of a request, as the service of the format writes it.
+func (w *webhook) appendHeader(b []byte, endpoint string, e exchange, now time.Time) []byte {
+	secret, key, seconds := standardSecret, standardKey, strconv.FormatInt(now.Unix(), 10)
+	if e.forged {
+		secret, key = "a-guess", "a-guess"
+	}
+	b = fmt.Appendf(b, "POST /webhook/%s HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n", w.target, endpoint, len(e.body))
+	add := func(name, format string, values ...any) { b = fmt.Appendf(b, name+": "+format+"\r\n", values...) }
+	named := w.number == 0
+	switch w.format {
+	case "standard":
+		add("Webhook-Id", "%s", w.token)
+		add("Webhook-Timestamp", "%s", seconds)
+		add("Webhook-Signature", "%s", standardSignature(key, w.token, seconds, e.body))
+		named = true
+	case "github": // each app gets another body for one event
+		add("X-GitHub-Delivery", "event-%d", w.number/2)
+		add("X-Hub-Signature-256", "sha256=%x", mac(secret, string(e.body)))
+		named = true
+	case "stripe":
+		add("Stripe-Signature", "t=%s,v1=%x", seconds, mac(secret, seconds, string(e.body)))
+		named = strings.HasPrefix(stripeID(w.number, w.token), "evt_")
+	default:
+		add("Authorization", "Bearer %s", secret)
+	}
+	if !named {
+		add("Idempotency-Key", "%s", w.token)
+	}
+	if marks(w.token) != nil {
+		add(markAttribute, "%s", w.token)
 	}
 	return append(b, "\r\n"...)
 }
 
-// post sends a message as a webhook.
+// post sends a message of the history as a webhook.
 func (t *thread) post(m *outgoing) {
 	o := t.begin(linearizability.Operation{Kind: linearizability.Send, Body: m.token, DelaySeconds: t.delaySeconds(m)})
-	_, address, _ := strings.Cut(t.url, "://")
-	_, queue, _ := strings.Cut(address, "/")
-	t.client.webhook = &webhook{queue: queue}
-	if len(marks(m.token)) > 0 {
-		t.client.webhook.mark = m.token
-	}
-	r := t.ask("SendMessage", []byte(m.body), 0)
-	t.client.webhook = nil
 	var sent sentAnswer
-	t.read("SendMessage", &r, &sent)
+	r := t.postTo(&node{Node: &Node{Name: t.queue.Name}}, &webhook{}, m, &sent)
 	t.sent(o, 0, &r, m, entry{outcome: r.outcome, code: r.code, sent: sent})
+}
+
+// postTo posts a message to a queue or a topic.
+func (t *thread) postTo(n *node, w *webhook, m *outgoing, answer *sentAnswer) reply {
+	action := "SendMessage" // as which the service counts it
+	if w.target, w.token = account+"/"+n.Name, m.token; n.Kind == TopicNode {
+		action, w.target = "Publish", account+"/~"+n.Name
+	}
+	t.client.webhook = w
+	r := t.ask(action, []byte(m.body), 0)
+	t.client.webhook = nil
+	t.read(action, &r, answer)
+	return r
 }

@@ -1,0 +1,102 @@
+package scenario
+
+import (
+	"maps"
+	"slices"
+	"strings"
+)
+
+// Features names what a scenario has besides faults, in order of names.
+func (s *Scenario) Features() []string {
+	t, names := &s.Topology, s.Workload.Features()
+	_, released := ReleaseOf(s.Versions)
+	for name, has := range map[string]bool{
+		"access-keys": t.Protected, "host-keys": t.Secured, "serve": t.Together, "virtual-ips": t.VIPs > 0,
+		"cells": t.Cells > 1, "shards": t.Shards > 0, "migrations": t.MigrateEvery > 0, "backlog": t.OpenMessages > 0,
+		"backups": s.BackupEvery > 0, "next-version": s.Versions == VersionNext, "release": released,
+	} {
+		if has {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// Pair is two features, or a feature and a kind of fault.
+type Pair struct {
+	Feature, Other string
+	// Apart says why no seed draws the pair. It is empty if some seeds do.
+	Apart string
+}
+
+// pairSeeds is so many seeds that they draw every feature and every kind of fault.
+const pairSeeds = 1000
+
+// Unmet returns the pairs that no seed of a batch draws, in order of names.
+func Unmet(first uint64, seeds int) (unmet []Pair) {
+	features, faults, met := map[string]bool{}, map[string]bool{}, map[[2]string]bool{}
+	for seed := range uint64(pairSeeds) {
+		s := Draw(seed)
+		for _, name := range s.Features() {
+			features[name] = true
+		}
+		for _, kind := range s.Kinds() {
+			faults[string(kind)] = true
+		}
+	}
+	for i := range uint64(seeds) {
+		s := Draw(first + i)
+		has := s.Features()
+		others := slices.Clone(has)
+		for _, kind := range s.Kinds() {
+			others = append(others, string(kind))
+		}
+		for _, feature := range has {
+			for _, other := range others {
+				met[[2]string{feature, other}] = true
+			}
+		}
+	}
+	names := slices.Sorted(maps.Keys(features))
+	for i, feature := range names {
+		for _, other := range slices.Concat(names[i+1:], slices.Sorted(maps.Keys(faults))) {
+			if !met[[2]string{feature, other}] {
+				unmet = append(unmet, Pair{feature, other, whyApart(feature, other)})
+			}
+		}
+	}
+	return unmet
+}
+
+// apart has the pairs that no seed draws: a word of some together with a word of others.
+var apart = []struct {
+	some, others, why string
+}{
+	{"shards", "cells fifo-topic group seek cell-removed slots-added", "the product refuses them together"},
+	{"leaderless", "cell-removed", "a queue without a leader stays in its cell, so the product refuses the removal"},
+	{"release", "backups backlog-rot deleted-subscriber deleted-topic fifo-topic forward http-subscriber key-service " +
+		"long-delays pause receive-rate retry-delays schedule source subscription webhook",
+		"releases lack it, or have known bugs in it"},
+	{"release", "next-version", "a run has two versions at most"},
+
+	{"next-version release", "metadata-replaced old-disk slots-added", unable},
+	{"next-version", "backups backlog-rot", unable},
+	{"backups", "exchange metadata-replaced", unable},
+	{"shards", "metadata-replaced", unable},
+	{"serve", "access-keys backups cells host-keys key-service migrations next-version release restored-queues shards " +
+		"virtual-ips backlog-rot bit-rot cell-removed exchange host-added host-drained host-removed metadata-replaced " +
+		"misdirected-write no-peer old-disk slots-added stale-vip wipe", unable},
+}
+
+const unable = "the simulator cannot run them together"
+
+func whyApart(a, b string) string {
+	for _, row := range apart {
+		some, others := strings.Fields(row.some), strings.Fields(row.others)
+		if slices.Contains(some, a) && slices.Contains(others, b) || slices.Contains(some, b) && slices.Contains(others, a) {
+			return row.why
+		}
+	}
+	return ""
+}

@@ -1,0 +1,30 @@
+package scenario
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// TestSeedsMeetEveryPair fails if a draw keeps two things apart without a reason, or if a reason is out of date.
+func TestSeedsMeetEveryPair(t *testing.T) {
+	if testing.Short() {
+		t.Skip("draws 10,000 seeds")
+	}
+	unmet := Unmet(1, 10_000)
+	for _, p := range unmet {
+		require.NotEmpty(t, p.Apart, "no seed has %s together with %s", p.Feature, p.Other)
+	}
+	for _, row := range apart {
+		for a := range strings.FieldsSeq(row.some) {
+			for b := range strings.FieldsSeq(row.others) {
+				require.True(t, slices.ContainsFunc(unmet, func(p Pair) bool {
+					return p.Feature == a && p.Other == b || p.Feature == b && p.Other == a
+				}), "seeds have %s together with %s", a, b)
+			}
+		}
+	}
+	require.Contains(t, Unmet(1, 1), Pair{Feature: "backups", Other: "cells"}, "one seed does not meet much")
+}

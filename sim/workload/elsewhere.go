@@ -1,0 +1,76 @@
+package workload
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"path"
+	"strings"
+	"time"
+)
+
+// deduplicationTime is how long a FIFO queue of SQS recognises a repeat.
+const deduplicationTime = 5 * time.Minute
+
+// askElsewhere gives a request of the SQS API to the queue that it names: a source, or the end of a ForwardEdge.
+func (a *application) askElsewhere(env Env, header http.Header, body []byte) (status int, answer any) {
+	var ask sourceRequest
+	if err := json.Unmarshal(body, &ask); err != nil {
+		return a.wrong(env, "a request for a queue that cannot be read: %v", err)
+	}
+	if s := a.run.sources[path.Base(ask.QueueURL)]; s != nil && s.url == ask.QueueURL {
+		return s.answer(env, header, &ask)
+	}
+	e, action := a.run.edgeAt(ask.QueueURL), strings.TrimPrefix(header.Get("X-Amz-Target"), targetPrefix)
+	switch {
+	case e == nil || e.Kind != ForwardEdge || !hasSourceKey(header):
+		return a.wrong(env, "a request for %q, and its key has no such queue", ask.QueueURL)
+	case a.fails(e.Refused / 2): // none of these is the fault of a message
+		return []int{503, 400, 403, 400}[e.number%4], refusal{[]string{"ServiceUnavailable", "ThrottlingException",
+			"AccessDenied", "KmsDisabled"}[e.number%4]}
+	case action == "GetQueueAttributes":
+		return http.StatusOK, attributesAnswer{map[string]string{"VisibilityTimeout": "30"}}
+	case action != "SendMessageBatch" || len(ask.Entries) == 0 || len(ask.Entries) > batchMost:
+		return a.wrong(env, "%s with %d entries for %s", action, len(ask.Entries), ask.QueueURL)
+	}
+	var result batchAnswer
+	for _, m := range ask.Entries {
+		if fifo := e.from.fifo(); fifo && m.MessageGroupID == "" || fifo != (m.MessageDeduplicationID != "") {
+			return a.wrong(env, "a message for %s with group %q and deduplication id %q", ask.QueueURL, m.MessageGroupID,
+				m.MessageDeduplicationID)
+		}
+		if code, senderFault := a.store(env, e, &m.sendFields); code != "" {
+			result.Failed = append(result.Failed, failedAnswer{ID: m.ID, Code: code, SenderFault: senderFault})
+		} else {
+			result.Successful = append(result.Successful, sentAnswer{ID: m.ID})
+		}
+	}
+	if a.fails(e.Silent) {
+		return 0, nil
+	}
+	return http.StatusOK, result
+}
+
+// store stores a forwarded message, or returns the code of an error.
+func (a *application) store(env Env, e *edge, m *sendFields) (code string, senderFault bool) {
+	at, known := e.stored[m.MessageDeduplicationID]
+	if known && env.Now()-at < deduplicationTime {
+		return "", false
+	}
+	// Two attempts with one deduplication id are one message, also if the first one is refused.
+	d := delivery{id: m.MessageDeduplicationID, body: m.MessageBody, attributes: m.MessageAttributes}
+	if d.id == "" {
+		d.id = fmt.Sprintf("%016x", a.random.Uint64())
+	}
+	switch _, taken, poison := a.run.deliver(e, d, env.Now(), a.random, true); {
+	case poison:
+		return "InvalidMessageContents", true
+	case !taken && a.random.IntN(2) == 0:
+		return "KmsThrottled", true
+	case !taken:
+		return "InternalError", false
+	case e.from.fifo():
+		e.stored[d.id] = env.Now()
+	}
+	return "", false
+}

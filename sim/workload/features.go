@@ -1,0 +1,47 @@
+package workload
+
+import "slices"
+
+// Features names what a plan does besides sending to and receiving from standard queues, in order of names.
+func (p *Plan) Features() (names []string) {
+	add := func(name string, has bool) {
+		if has {
+			names = append(names, name)
+		}
+	}
+	for i := range p.Queues {
+		q := &p.Queues[i]
+		add("fifo", q.FIFO())
+		add("dead-letters", q.DeadLetter != "")
+		add("at-most-once", q.once())
+		add("exactly-once", q.exact() && !q.FIFO())
+		add("leaderless", q.Leaderless)
+		add("long-delays", q.LongDelays)
+		add("retry-delays", q.RetrySeconds > 0)
+	}
+	for _, producer := range p.Producers {
+		add(string(SourceEdge), producer.Source != nil)
+		add(string(WebhookEdge), producer.Posts)
+	}
+	for _, k := range p.Keepers {
+		add("purge", k.Purge > 0)
+		add("pause", k.Pause > 0)
+		add("receive-rate", k.Flow)
+	}
+	add("move-tasks", len(p.Movers) > 0)
+	add("restored-queues", len(p.Administrators) > 0)
+	network := p.Whole()
+	for _, n := range network.Nodes {
+		add("fifo-topic", n.Kind == TopicNode && n.fifo())
+		add("deleted-topic", n.Kind == TopicNode && n.Clear > 0)
+		add("deleted-subscriber", n.DeletedMs > 0)
+		add("key-service", n.Key)
+	}
+	for _, e := range network.Edges {
+		add(string(e.Kind), e.Kind != SendEdge && e.Kind != ConsumeEdge)
+		add("http-subscriber", e.Kind == SubscriptionEdge && e.To == "")
+		add("seek", e.Kind == ConsumeEdge && e.Change > 0)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}

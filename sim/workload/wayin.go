@@ -1,0 +1,149 @@
+package workload
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+	"time"
+
+	"chasqui/linearizability"
+)
+
+const (
+	// senderGroups is the number of message groups of a sender. A batch has one message of each.
+	senderGroups = 3
+	// senderMarked is the share of marked messages, and senderBatched the share of requests that are batches.
+	senderMarked  = 0.5
+	senderBatched = 0.2
+	// movingProducers stand behind a source. Two share a message group, and change to the queue here at different times.
+	movingProducers, movingGroups = 4, 2
+)
+
+// sender brings messages into the network along one edge. It sends a message again until it is acknowledged, and only
+// then the next one.
+type sender struct {
+	*edge
+	name string
+	sent int
+}
+
+// run ends with a message that is acknowledged after the end of all faults.
+func (s *sender) run(t *thread) {
+	if !t.await(s.to) {
+		return
+	}
+	if s.Kind == ScheduleEdge {
+		t.awaitTicks(s.edge)
+		return
+	}
+	for t.working() {
+		last := t.run.phase() != producing
+		if s.send(t); last {
+			return
+		}
+		t.env.Sleep(t.exponential(time.Duration(s.EveryMs) * time.Millisecond))
+	}
+}
+
+// offered is a message on its way into the network.
+type offered struct {
+	outgoing
+	*message
+}
+
+// next makes the next message.
+func (s *sender) next(t *thread) offered {
+	s.sent++
+	o := offered{outgoing: outgoing{token: fmt.Sprintf("%s/%d", s.name, s.sent)}}
+	if t.chance(senderMarked) {
+		o.token += markedSuffix
+	}
+	of, group, id := stream{s.edge, s.sent % senderGroups}, s.sent%senderGroups, ""
+	switch s.Kind {
+	case SourceEdge:
+		of.index, group = s.sent%movingProducers, s.sent%movingGroups
+	case WebhookEdge: // all webhooks are one message group
+		of.index, id = 0, stripeID(s.sent, o.token)
+	}
+	o.body = newContent(t, o.token, id, s.BodyBytesMax)
+	if s.to.fifo() {
+		o.group = "group-" + strconv.Itoa(group)
+	}
+	if s.to.deduplicates() {
+		o.dedupID, o.explicit = "id-"+o.token, true
+	}
+	t.run.with(func(l *ledger) { o.message = l.offer(o.token, of, s.sent, t.env.Now()) })
+	return o
+}
+
+// send makes one request.
+func (s *sender) send(t *thread) {
+	messages := []offered{s.next(t)}
+	if m := messages[0]; s.Kind == SourceEdge && t.env.Now() < time.Duration((1+m.index)*s.ChangeMs)*time.Millisecond {
+		added := t.run.sources[s.To].store(t.env, m.outgoing)
+		added.message = m.message
+		t.run.with(func(l *ledger) { l.acknowledge(m.message, added.id, never) })
+		return
+	}
+	for batched := s.Kind == SendEdge && t.chance(senderBatched); batched && len(messages) < senderGroups; {
+		messages = append(messages, s.next(t))
+	}
+	repeated := func() {
+		t.run.with(func(*ledger) {
+			for _, m := range messages {
+				m.repeated = true
+			}
+		})
+	}
+	t.client.doubts = repeated
+	defer func() { t.client.doubts = nil }()
+	var ids []string
+	if !t.insist(func() (r reply) {
+		if ids, r = s.request(t, messages); r.outcome == linearizability.OK && len(ids) < len(messages) {
+			r.outcome = linearizability.Unknown // some entries have failed
+		}
+		if r.outcome == linearizability.Unknown {
+			repeated()
+		}
+		return r
+	}) {
+		return
+	}
+	t.run.with(func(l *ledger) {
+		for i, m := range messages {
+			l.acknowledge(m.message, ids[i], t.env.Now())
+		}
+	})
+}
+
+// request sends messages, and returns the ids of those that are acknowledged.
+func (s *sender) request(t *thread, messages []offered) (ids []string, r reply) {
+	var answer batchAnswer
+	switch {
+	case s.Kind == WebhookEdge:
+		answer.Successful = make([]sentAnswer, 1)
+		r = t.postTo(s.to, &webhook{format: s.Format, number: messages[0].number}, &messages[0].outgoing,
+			&answer.Successful[0])
+	case s.to.Kind == TopicNode:
+		answer.Successful, r = t.publish(s.to, messages)
+	case len(messages) == 1:
+		answer.Successful = make([]sentAnswer, 1)
+		r = t.call("SendMessage", sendRequest{QueueURL: t.url, sendFields: messages[0].fields()}, 0, &answer.Successful[0])
+	default:
+		request := batchRequest[sendRequest]{QueueURL: t.url}
+		for i := range messages {
+			request.Entries = append(request.Entries, sendRequest{ID: entryID(i), sendFields: messages[i].fields()})
+		}
+		r = t.call("SendMessageBatch", request, 0, &answer)
+	}
+	if r.outcome != linearizability.OK {
+		return nil, r
+	}
+	for _, sent := range answer.Successful {
+		if sent.MessageID == "" || s.Kind != WebhookEdge && s.to.fifo() && sent.SequenceNumber == "" {
+			t.violation("the send of %s was answered without a message id or sequence number", messages[0].token)
+		}
+		ids = append(ids, cmp.Or(sent.MessageID, "none"))
+	}
+	return ids, r
+}

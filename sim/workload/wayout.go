@@ -1,0 +1,162 @@
+package workload
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"chasqui/linearizability"
+)
+
+const (
+	// nodeVisibilitySeconds is short, so that messages without an answer come again within the run.
+	nodeVisibilitySeconds = 8
+	// heldSurely is how long after its receive began a message is still in flight, however wrong a clock is.
+	heldSurely = 2 * time.Second
+	// readerThink is the mean time that a consumer takes for the messages of one receive.
+	readerThink = 100 * time.Millisecond
+)
+
+// delivery is a message as a way out gets it.
+type delivery struct {
+	id, body   string
+	attributes map[string]attributeValue
+	// first says that it was not received before, and sentMs is its SentTimestamp. Only consumers know them.
+	first  bool
+	sentMs int64
+}
+
+// deliver has the ledger judge a message that has come to a way out, and decides whether the way out takes it. A
+// refused message is either poison, or may be taken the next time. The token is empty if the message is damaged.
+func (r *Run) deliver(e *edge, d delivery, now time.Duration, random *rand.Rand, mayTake bool) (token string,
+	taken, poison bool) {
+	token, wrapped, err := unpack(d.body, d.attributes)
+	if err != nil {
+		r.violation(fmt.Sprintf("%v %s from %s: %v", now, e.Kind, e.From, err))
+		return "", true, false
+	}
+	if taken = mayTake; r.phase() == producing {
+		poison = poisonous(token, e.Poison)
+		taken = taken && !poison && random.Float64() >= e.Refused
+	}
+	wrong := ""
+	r.with(func(l *ledger) {
+		wrong = l.see(e, arrival{token: token, id: d.id, wrapped: wrapped, first: d.first})
+		m := l.messages[token]
+		switch {
+		case m == nil:
+			return
+		case m.way.Kind != ScheduleEdge:
+		case e.Kind != ConsumeEdge || e.from != m.way.to:
+			m.way.ticks.inRow++
+		case d.first:
+			m.way.tick(time.Duration(d.sentMs) * time.Millisecond)
+		}
+		if m.at(e).refused = m.at(e).refused || poison; taken {
+			l.take(e, token, now)
+		}
+	})
+	if wrong != "" {
+		r.violation(fmt.Sprintf("%v %s from %s: %s", now, e.Kind, e.From, wrong))
+	}
+	return token, taken, poison
+}
+
+// consume is the consumer of an edge.
+func (t *thread) consume(e *edge) {
+	if !t.await(e.from) {
+		return
+	}
+	for deleted := false; t.working() && !deleted; t.run.with(func(*ledger) { deleted = e.from.deleted }) {
+		t.consumeOnce(e)
+		if t.run.phase() == producing && t.chance(e.Change) {
+			t.seek(e)
+		}
+	}
+}
+
+// consumeOnce receives, deletes what it takes, and hands the other messages back or leaves them.
+func (t *thread) consumeOnce(e *edge) {
+	var answer receiveAnswer
+	began := t.env.Now()
+	r := t.call("ReceiveMessage", receiveRequest{QueueURL: t.url, MaxNumberOfMessages: batchMost,
+		WaitTimeSeconds: drainWaitSeconds, MessageSystemAttributeNames: []string{"All"},
+		MessageAttributeNames: []string{"All"}}, seconds(drainWaitSeconds), &answer)
+	if r.outcome != linearizability.OK {
+		t.env.Sleep(t.jitter(idlePause))
+		return
+	}
+	done, back := batchRequest[handleRequest]{QueueURL: t.url}, batchRequest[handleRequest]{QueueURL: t.url}
+	var tokens []string
+	for i := range answer.Messages {
+		m := &answer.Messages[i]
+		token, taken, _ := t.run.deliver(e, delivery{id: m.MessageID, body: m.Body, attributes: m.MessageAttributes,
+			first: t.number(m, "ApproximateReceiveCount") == 1, sentMs: t.number(m, "SentTimestamp")},
+			t.env.Now(), t.random, true)
+		if taken {
+			done.Entries = append(done.Entries, handleRequest{ID: entryID(len(tokens)), ReceiptHandle: m.ReceiptHandle})
+			tokens = append(tokens, token)
+		} else if t.chance(poisonReleased) {
+			back.Entries = append(back.Entries, handleRequest{ID: entryID(i), ReceiptHandle: m.ReceiptHandle,
+				VisibilityTimeout: new(0)})
+		}
+	}
+	if len(tokens) > 0 {
+		var deleted batchAnswer
+		r = t.call("DeleteMessageBatch", done, 0, &deleted)
+		entries := t.entries("delete", &r, &deleted, len(tokens))
+		t.run.with(func(l *ledger) {
+			for i, token := range tokens {
+				if m := l.messages[token]; m != nil && entries[i].outcome == linearizability.OK &&
+					t.env.Now() < began+heldSurely {
+					m.at(e).deletedAt = t.env.Now()
+				}
+			}
+		})
+	}
+	if len(back.Entries) > 0 {
+		t.call("ChangeMessageVisibilityBatch", back, 0, nil)
+	}
+	if len(answer.Messages) > 0 && t.run.phase() == producing {
+		t.env.Sleep(t.exponential(readerThink))
+	}
+}
+
+// seek has a consumer group go back to the oldest message.
+func (t *thread) seek(e *edge) {
+	request := setAttributesRequest{QueueURL: t.url, Attributes: map[string]string{"ChasquiSeek": "earliest"}}
+	t.run.with(func(*ledger) { e.touchedAt = never })
+	if t.insistAlone(func() reply { return t.call("SetQueueAttributes", request, 0, nil) }) {
+		t.run.with(func(l *ledger) { l.sought(e, t.env.Now()) })
+	}
+}
+
+// Logged returns what was done with the messages of each consumer group: operations with a Kind, a MessageID or
+// Messages, Call, Return and an Outcome. A message is sent to a group when it is sent to the log.
+func (r *Run) Logged() map[string][]linearizability.Operation {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	logged := map[string][]linearizability.Operation{}
+	for _, m := range sorted(r.ledger.messages) {
+		for _, group := range m.way.to.out {
+			if group.Kind != GroupEdge || !m.acknowledged {
+				continue
+			}
+			add := func(op linearizability.Operation, call, at time.Duration) {
+				op.Queue, op.Outcome, op.Call, op.Return = group.To, linearizability.OK, int64(call), int64(at)
+				logged[group.To] = append(logged[group.To], op)
+			}
+			add(linearizability.Operation{Kind: linearizability.Send, MessageID: m.MessageID}, m.offeredAt, m.keptAt)
+			p := m.at(group.to.out[0])
+			for _, at := range p.takenAt {
+				got := []linearizability.Message{{MessageID: m.MessageID}}
+				add(linearizability.Operation{Kind: linearizability.Receive, Messages: got}, at, at)
+			}
+			if p.deletedAt != never {
+				add(linearizability.Operation{Kind: linearizability.Delete, MessageID: m.MessageID},
+					p.takenAt[len(p.takenAt)-1], p.deletedAt)
+			}
+		}
+	}
+	return logged
+}
