@@ -182,8 +182,37 @@ func (k *shrinker) faults() error {
 	return nil
 }
 
-// workload takes away queues with their threads, then single threads.
+// network takes away the whole network, or else single nodes with their edges.
+func (k *shrinker) network() error {
+	if _, err := k.keep(func(s *scenario.Scenario) { s.Workload.Network = workload.Network{} }); err != nil {
+		return err
+	}
+	for _, node := range slices.Backward(k.best.Scenario.Workload.Network.Nodes) {
+		if _, err := k.keep(func(s *scenario.Scenario) {
+			n := &s.Workload.Network
+			n.Nodes = slices.DeleteFunc(slices.Clone(n.Nodes), func(other workload.Node) bool { return other == node })
+			n.Edges = slices.DeleteFunc(slices.Clone(n.Edges), func(e workload.Edge) bool {
+				return e.From == node.Name || e.To == node.Name
+			})
+			for i := range n.Edges {
+				if e := &n.Edges[i]; e.DeadLetter == node.Name {
+					e.DeadLetter, e.MaxReceives, e.Poison = "", 0, 0
+				}
+			}
+		}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// workload takes away the network, queues with their threads, and then single threads.
 func (k *shrinker) workload() error {
+	if len(k.best.Scenario.Workload.Network.Nodes) > 0 {
+		if err := k.network(); err != nil {
+			return err
+		}
+	}
 	for i := len(k.best.Scenario.Workload.Queues) - 1; i >= 0; i-- {
 		_, err := k.keep(func(s *scenario.Scenario) {
 			w, name := &s.Workload, s.Workload.Queues[i].Name

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -9,6 +10,7 @@ import (
 
 	"chasqui/sim/outcome"
 	"chasqui/sim/scenario"
+	"chasqui/sim/workload"
 )
 
 // TestShrinkingKeepsWhatMatters shrinks a scenario whose failure needs two of its faults and one of its queues.
@@ -19,6 +21,8 @@ func TestShrinkingKeepsWhatMatters(t *testing.T) {
 		s.Faults = append(s.Faults, scenario.Fault{At: time.Duration(i) * time.Second, Kind: scenario.Lag,
 			On: []string{"backend-1"}, Arg: int64(i + 1)})
 	}
+	two := workload.Plan{Pushed: []workload.Pushed{{Queue: "a", EveryMs: 1}, {Queue: "b", EveryMs: 1}}}
+	s.Workload.Network, s.Topology.Applications = *two.Whole(), 1
 	needs := func(s *scenario.Scenario) bool {
 		found := 0
 		for _, f := range s.Faults {
@@ -26,7 +30,8 @@ func TestShrinkingKeepsWhatMatters(t *testing.T) {
 				found++
 			}
 		}
-		return found == 2 && s.Workload.Queues[len(s.Workload.Queues)-1].Name == "payments.fifo"
+		return found == 2 && s.Workload.Queues[len(s.Workload.Queues)-1].Name == "payments.fifo" &&
+			slices.ContainsFunc(s.Workload.Network.Nodes, func(n workload.Node) bool { return n.Name == "a" })
 	}
 	runs := 0
 	tried := map[string]bool{}
@@ -47,6 +52,8 @@ func TestShrinkingKeepsWhatMatters(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, best.Scenario.Faults, 2)
 	require.Len(t, best.Scenario.Workload.Queues, 1)
+	require.Len(t, best.Scenario.Workload.Network.Nodes, 1)
+	require.Len(t, best.Scenario.Workload.Network.Edges, 2)
 	require.Empty(t, best.Scenario.Workload.Producers)
 	require.Len(t, best.Scenario.Workload.Consumers, 1, "a queue that nobody consumes is not valid")
 	require.Equal(t, 31*time.Second, best.Scenario.FaultyPhase, "a second after the last fault")

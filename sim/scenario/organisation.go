@@ -2,7 +2,10 @@ package scenario
 
 import (
 	"fmt"
+	"slices"
 	"time"
+
+	"chasqui/sim/workload"
 )
 
 // Organisation says how a cluster is organised, if it is not as the scenario says. So the same faults can be compared.
@@ -17,6 +20,9 @@ type Organisation struct {
 func (o *Organisation) Apply(s *Scenario) {
 	if o.Shards > 0 {
 		s.Topology.Shards, s.Workload.Logged = o.Shards, nil // with shards there are no logs yet
+		if has := s.Features(); slices.Contains(has, "group") || slices.Contains(has, "fifo-topic") {
+			s.Workload.Network = workload.Network{}
+		}
 	}
 	s.Topology.PassOn = s.Topology.PassOn || o.PassOn
 	if o.Cells > 1 {
