@@ -10,6 +10,7 @@ import (
 	"chasqui/sim/disk"
 	"chasqui/sim/outcome"
 	"chasqui/sim/scenario"
+	"chasqui/sim/selfcheck"
 	"chasqui/sim/wasi"
 	"chasqui/sim/workload"
 	"chasqui/sim/world"
@@ -122,6 +123,9 @@ func (r *run) boot(m *member) {
 	}
 	if r.scenario.Yields {
 		env = append(env, bugs.YieldsVariable+"=1")
+	}
+	if !r.scenario.Live { // people wait for the playground, and its runs must repeat themselves outside of it
+		env = append(env, selfcheck.Variable+"=1")
 	}
 	if failpoints := r.scenario.Failpoints[m.plan.Name]; failpoints != "" && !r.healed {
 		r.injected[scenario.Failpoint]++
@@ -247,7 +251,26 @@ func (r *run) output(m *member, p []byte) {
 		if i < 0 {
 			return
 		}
-		r.observe(m, string(m.line[:i]))
+		if line := string(m.line[:i]); !r.selfChecked(m, line) {
+			r.observe(m, line)
+		}
 		m.line = m.line[i+1:]
 	}
+}
+
+// ruleIndexes: the indexes and counts of a state machine are those that follow from its data.
+const ruleIndexes = "indexes-true"
+
+// selfChecked reports whether a line tells of a host's checks of itself, and judges it. The rule also holds in a
+// cluster that was restored from a backup.
+func (r *run) selfChecked(m *member, line string) bool {
+	checks, breach := selfcheck.Read(line)
+	if checks == 0 {
+		return false
+	}
+	r.checked[ruleIndexes] += checks
+	if breach != "" {
+		r.result.Violate(r.world.Now(), ruleIndexes, m.plan.Name+" has checked itself: "+excerpt(breach))
+	}
+	return true
 }

@@ -126,7 +126,7 @@ func TestTheSameSeedGivesTheSameRun(t *testing.T) {
 	for _, rule := range []string{
 		"one-leader-per-term", "equal-state", "journal-verifies", "impossible-answer", outcome.RuleDrains,
 		outcome.RuleSendsAgain, string(linearizability.Lost), string(linearizability.FIFOOrder),
-		string(linearizability.Invented),
+		string(linearizability.Invented), ruleIndexes,
 	} {
 		require.True(t, slices.ContainsFunc(first.Checked, func(c outcome.RuleCount) bool {
 			return c.Rule == rule && c.Number > 0
@@ -208,7 +208,7 @@ func TestNondeterminismIsCaught(t *testing.T) {
 func TestTheBinaryDoesNotDependOnItsFolder(t *testing.T) {
 	product(t)
 	elsewhere := t.TempDir()
-	for _, folder := range []string{"backend", "cmd", "frontend", "metadata", "node"} {
+	for _, folder := range []string{"backend", "cmd", "frontend", "metadata", "node", "sim/selfcheck"} {
 		require.NoError(t, os.CopyFS(filepath.Join(elsewhere, folder), os.DirFS(filepath.Join("..", folder))))
 	}
 	for _, name := range []string{"go.mod", "go.sum"} {

@@ -212,11 +212,8 @@ func (x *trial) check(settled bool) {
 		}
 	}
 	for _, h := range x.hosts {
-		bytes := int64(0)
-		for _, m := range h.queue(testQueue).all() {
-			bytes += m.bytes()
-		}
-		require.Equal(x.t, bytes, h.bytes)
+		_, err := h.checkIndexes()
+		require.NoError(x.t, err)
 	}
 	for _, h := range x.hosts[1:] {
 		if settled {

@@ -286,3 +286,19 @@ func TestADroppedMigrantUsesNoEntryMemory(t *testing.T) {
 	require.Len(t, r.machine.migrants[log].partitions, 1)
 	require.Zero(t, r.machine.Totals().Unused)
 }
+
+func TestAPartitionThatMigratesKeepsItsEntriesUntilItHasLeft(t *testing.T) {
+	m, id := NewState(), PartitionID{Queue: 1}
+	m.Level = migrateLevel
+	for _, c := range []Command{
+		{Kind: KindConfigure, Settings: &Settings{Name: "q", Version: 1, RetentionMs: RetentionMsMax}},
+		{Kind: KindSend, SettingsVersion: 1, Sends: []Send{{Body: make([]byte, 4*borrowBytesMin)}}},
+		{Kind: KindMigrate, Migrate: &Migrate{Step: Freeze, Migration: 2}},
+		{Kind: KindMigrate, Migrate: &Migrate{Step: Leave, Migration: 2, State: Frozen}},
+	} {
+		c.Partition = id
+		require.Equal(t, OK, m.Apply(1000, [][]byte{c.Encode()})[0].(*Result).Code, c.Kind)
+		checkIndexes(t, m)
+		require.Equal(t, c.Kind == KindSend || len(m.migrants) > 0, m.memory.unused > 0, c.Kind)
+	}
+}

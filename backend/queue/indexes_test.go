@@ -1,59 +1,42 @@
 package queue
 
 import (
-	"chasqui/backend/queue/sorted"
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
 
-	"github.com/stretchr/testify/require"
+	"chasqui/sim/selfcheck"
 )
 
-// checkIndexes compares every partition's indexes and counts with those that follow from its messages.
-func checkIndexes(t require.TestingT, m *State) {
-	for id, p := range m.partitions {
-		want := newPartition(id, p.settings, p.advancedMs, &entryMemories{})
-		want.turnsFromMs = p.turnsFromMs
-		p.messages.Ascend(func(m message) bool {
-			want.lastSeq = m.seq
-			want.add(&m)
-			return true
-		})
-		require.Equal(t, entries(want.ready), entries(p.ready), "ready of %v", id)
-		require.Equal(t, entries(want.hidden), entries(p.hidden), "hidden of %v", id)
-		require.Equal(t, entries(want.aged), entries(p.aged), "aged of %v", id)
-		require.Equal(t, []int{want.shares.inFlight, want.delayed, want.fresh, want.unread, int(want.bytes)},
-			[]int{p.shares.inFlight, p.delayed, p.fresh, p.unread, int(p.bytes)},
-			"in flight, delayed, fresh, unread, bytes of %v", id)
-		require.Equal(t, want.digest, p.digest)
-		require.Len(t, p.groups, len(want.groups))
-		for name, g := range want.groups {
-			require.Contains(t, p.groups, name)
-			require.Equal(t, *g, *p.groups[name])
+// Simulated hosts run this file too (package sim/selfcheck), so it uses nothing of other tests.
+
+const (
+	// partitionWork is the work of checking an empty partition, in which that of a message is 1.
+	partitionWork = 10
+	// keysPerWork is the number of deduplication IDs and kept results that take as long as a message.
+	keysPerWork = 16
+)
+
+// checkIndexes compares the indexes and counts with those that follow from the messages. It is called between entries.
+func (m *State) checkIndexes() (work int, err error) {
+	keys, usedOf := 0, map[*extent]int{}
+	partitions := slices.Collect(maps.Values(m.partitions))
+	for _, away := range m.migrants { // their messages still use the memory of entries
+		partitions = append(partitions, away.partitions...)
+	}
+	for _, p := range partitions {
+		messages := selfcheck.List(p.messages.Ascend)
+		_, noted := m.moving[p.id]
+		moving := m.partitions[p.id] != nil && (p.moves.Len() > 0 || p.runningTask() != nil)
+		if err := cmp.Or(
+			p.checkIndexes(messages), p.checkMoves(messages), p.checkKeys(), p.checkExtents(messages, usedOf),
+			selfcheck.Same("noted as moving", noted, moving),
+		); err != nil {
+			return 0, fmt.Errorf("partition %v: %w", p.id, err)
 		}
-		require.Equal(t, len(want.behind.groups), len(p.behind.groups))
-		for name, seqs := range want.behind.groups {
-			require.Equal(t, seqs, p.behind.groups[name], "messages behind the source")
-		}
-		require.Equal(t, listed(want.tenants), listed(p.tenants), "tenants of %v", id)
-		checkLoads(t, want, p)
-		aside := 0
-		p.messages.Ascend(func(m message) bool {
-			if m.move != 0 {
-				aside++
-				mv, ok := p.moves.Get(move{number: m.move})
-				require.True(t, ok)
-				require.Equal(t, m.seq, mv.seq)
-			}
-			return true
-		})
-		require.Equal(t, aside, p.moves.Len())
-		_, noted := m.moving[id]
-		require.Equal(t, aside > 0 || p.runningTask() != nil, noted)
-		require.Len(t, p.dedup.seqs, p.dedup.entries.Len())
-		require.Len(t, p.attempts.times, p.attempts.entries.Len())
-		keys := int64(0)
-		for key := range p.dedup.seqs {
-			keys += key.size()
-		}
-		require.Equal(t, keys, p.dedup.bytes)
+		work, keys = work+partitionWork+len(messages), keys+len(p.dedup.seqs)
 	}
 	for id, open := range m.sessions {
 		taken := int64(0)
@@ -61,78 +44,157 @@ func checkIndexes(t require.TestingT, m *State) {
 			taken += kept.takenBytes()
 			return true
 		})
-		require.Equal(t, taken, open.takenBytes, "session %d", id)
+		if err := selfcheck.Same("bytes of kept messages", open.takenBytes, taken); err != nil {
+			return 0, fmt.Errorf("session %d: %w", id, err)
+		}
+		keys += 1 + open.kept.Len()
 	}
-	checkRegions(t, m)
+	return work + keys/keysPerWork, m.memory.checkUse(usedOf)
 }
 
-// checkRegions compares the counts of used bytes in the entries' memory with what the messages use, and checks the
-// bound of unused bytes.
-func checkRegions(t require.TestingT, m *State) {
-	require.Nil(t, m.memory.open)
-	usedOf, unused, used := map[*extent]int{}, int64(0), int64(0)
-	for id, p := range m.partitions {
-		p.messages.Ascend(func(m message) bool {
-			e := m.content.extent
-			if e == nil {
-				return true
-			}
-			require.Same(t, p, e.partition)
-			require.NotNil(t, e.entry, "message %d of %v keeps the memory of an entry that was let go", m.seq, id)
-			require.LessOrEqual(t, e.first, m.seq)
-			require.GreaterOrEqual(t, e.last, m.seq)
-			usedOf[e] += m.content.size()
-			return true
-		})
-		for _, e := range entries(p.extents) {
-			require.NotZero(t, usedOf[e], "an extent of %v without messages", id)
+// checkIndexes builds the indexes anew, as Restore does, and compares them.
+func (p *partition) checkIndexes(messages []message) error {
+	want := newPartition(p.id, p.settings, p.advancedMs, &entryMemories{})
+	want.turnsFromMs = p.turnsFromMs
+	for i := range messages {
+		want.lastSeq = messages[i].seq
+		want.add(&messages[i])
+	}
+	return cmp.Or(
+		selfcheck.SameList("ready", selfcheck.List(p.ready.Ascend), selfcheck.List(want.ready.Ascend)),
+		selfcheck.SameList("hidden", selfcheck.List(p.hidden.Ascend), selfcheck.List(want.hidden.Ascend)),
+		selfcheck.SameList("aged", selfcheck.List(p.aged.Ascend), selfcheck.List(want.aged.Ascend)),
+		selfcheck.Same("messages in flight", p.shares.inFlight, want.shares.inFlight),
+		selfcheck.Same("delayed messages", p.delayed, want.delayed),
+		selfcheck.Same("fresh messages", p.fresh, want.fresh),
+		selfcheck.Same("unread messages", p.unread, want.unread),
+		selfcheck.Same("bytes", p.bytes, want.bytes),
+		selfcheck.Same("digest", p.digest, want.digest),
+		checkGroups("message groups", p.groups, want.groups, func(got, want *messageGroup) error {
+			return cmp.Or(selfcheck.Same("name", got.name, want.name), selfcheck.SameList("messages", got.seqs, want.seqs),
+				selfcheck.Same("listed", got.listed, want.listed), selfcheck.Same("listed at", got.listedAt, want.listedAt))
+		}),
+		checkGroups("groups behind the source", p.behind.groups, want.behind.groups, func(got, want []uint64) error {
+			return selfcheck.SameList("messages", got, want)
+		}),
+		checkGroups("tenants", p.tenants, want.tenants, func(got, want *tenant) error {
+			return cmp.Or(selfcheck.Same("listed at", got.listedAt, want.listedAt),
+				selfcheck.SameList("ready", selfcheck.List(got.ready.Ascend), selfcheck.List(want.ready.Ascend)))
+		}),
+		p.checkLoads(want),
+	)
+}
+
+// checkGroups compares two indexes by message group.
+func checkGroups[T any](what string, got, want map[string]T, compare func(got, want T) error) error {
+	for name, wanted := range want {
+		found, ok := got[name]
+		if !ok {
+			return fmt.Errorf("%s: %q is missing", what, name)
+		}
+		if err := compare(found, wanted); err != nil {
+			return fmt.Errorf("%s: %q: %w", what, name, err)
 		}
 	}
-	usedOfRegion := map[*entryMemory]int{}
-	for e, bytes := range usedOf {
-		require.Equal(t, bytes, e.used)
-		require.True(t, e.partition.extents.Has(e))
-		require.Contains(t, e.entry.extents, e)
-		usedOfRegion[e.entry] += bytes
-	}
-	for r, bytes := range usedOfRegion {
-		require.Equal(t, bytes, r.used)
-		require.GreaterOrEqual(t, r.used*2, r.bytes, "less than half of an entry's memory is used")
-		used, unused = used+int64(r.used), unused+int64(r.bytes-r.used)
-	}
-	require.Equal(t, unused, m.memory.unused)
-	require.LessOrEqual(t, unused, used)
-}
-
-// listed returns the visible messages of each tenant, and the place of the tenant in partition.ready.
-func listed(tenants map[string]*tenant) map[string][]timeKey {
-	all := map[string][]timeKey{}
-	for group, t := range tenants {
-		all[group] = append(entries(t.ready), t.listedAt)
-	}
-	return all
+	return selfcheck.Same(what, len(got), len(want))
 }
 
 // checkLoads compares the loads with those that follow from the messages. A load may remain from messages that were
 // in flight.
-func checkLoads(t require.TestingT, want, p *partition) {
-	p.shares.loads.Ascend(func(l tenantLoad) bool {
+func (p *partition) checkLoads(want *partition) error {
+	for _, l := range selfcheck.List(p.shares.loads.Ascend) {
 		counted, ok := want.shares.loads.Get(l)
-		require.Equal(t, counted.inFlight, l.inFlight, "load of %q of %v", l.group, p.id)
-		require.True(t, ok || p.tenants[l.group] != nil, "load of %q of %v", l.group, p.id)
-		return true
-	})
-	want.shares.loads.Ascend(func(l tenantLoad) bool {
-		require.True(t, p.shares.loads.Has(l), "load of %q of %v", l.group, p.id)
-		return true
-	})
+		if counted.inFlight != l.inFlight {
+			return fmt.Errorf("load of %q: %d messages in flight, want %d", l.group, l.inFlight, counted.inFlight)
+		}
+		if !ok && p.tenants[l.group] == nil {
+			return fmt.Errorf("tenant %q has a load and no messages", l.group)
+		}
+	}
+	for _, l := range selfcheck.List(want.shares.loads.Ascend) {
+		if !p.shares.loads.Has(l) {
+			return fmt.Errorf("tenant %q has messages in flight and no load", l.group)
+		}
+	}
+	return nil
 }
 
-func entries[T any](set *sorted.Set[T]) []T {
-	all := []T{}
-	set.Ascend(func(entry T) bool {
-		all = append(all, entry)
-		return true
-	})
-	return all
+// checkMoves compares the moves with the messages that are set aside.
+func (p *partition) checkMoves(messages []message) error {
+	aside := 0
+	for _, m := range messages {
+		if m.move == 0 {
+			continue
+		}
+		aside++
+		if found, ok := p.moves.Get(move{number: m.move}); !ok || found.seq != m.seq {
+			return fmt.Errorf("message %d is set aside for move %d, which is missing or of another message", m.seq, m.move)
+		}
+	}
+	return selfcheck.Same("moves", p.moves.Len(), aside)
+}
+
+// checkKeys compares the tables of deduplication IDs and of attempts with their indexes.
+func (p *partition) checkKeys() error {
+	bytes := int64(0)
+	for key := range p.dedup.seqs {
+		bytes += key.size()
+	}
+	return cmp.Or(
+		selfcheck.Same("deduplication IDs in the index", len(p.dedup.seqs), p.dedup.entries.Len()),
+		selfcheck.Same("bytes of deduplication IDs", p.dedup.bytes, bytes),
+		selfcheck.Same("attempts in the index", len(p.attempts.times), p.attempts.entries.Len()),
+	)
+}
+
+// checkExtents compares the extents with the messages in them, and adds the bytes of these messages to usedOf.
+func (p *partition) checkExtents(messages []message, usedOf map[*extent]int) error {
+	for _, m := range messages {
+		switch e := m.content.extent; {
+		case e == nil:
+		case e.entry == nil:
+			return fmt.Errorf("message %d keeps the memory of an entry that was let go", m.seq)
+		case e.partition != p || m.seq < e.first || m.seq > e.last:
+			return fmt.Errorf("message %d is in the extent of messages %d to %d of %v", m.seq, e.first, e.last,
+				e.partition.id)
+		default:
+			usedOf[e] += m.content.size()
+		}
+	}
+	for _, e := range selfcheck.List(p.extents.Ascend) {
+		if usedOf[e] == 0 {
+			return fmt.Errorf("the extent from %d to %d has no messages", e.first, e.last)
+		}
+	}
+	return nil
+}
+
+// checkUse compares the counts of used bytes in the entries' memory with what the messages use, and checks the bound of
+// unused bytes.
+func (y *entryMemories) checkUse(usedOf map[*extent]int) error {
+	if y.open != nil {
+		return errors.New("an entry has not ended")
+	}
+	usedOfEntry := map[*entryMemory]int{}
+	for e, bytes := range usedOf {
+		if err := cmp.Or(
+			selfcheck.Same("used bytes", e.used, bytes),
+			selfcheck.Same("known to its partition", e.partition.extents.Has(e), true),
+			selfcheck.Same("known to its entry", slices.Contains(e.entry.extents, e), true),
+		); err != nil {
+			return fmt.Errorf("partition %v: the extent from %d to %d: %w", e.partition.id, e.first, e.last, err)
+		}
+		usedOfEntry[e.entry] += bytes
+	}
+	unused := int64(0)
+	for r, bytes := range usedOfEntry {
+		if err := selfcheck.Same("used bytes of an entry", r.used, bytes); err != nil {
+			return err
+		}
+		if r.used*2 < r.bytes {
+			return fmt.Errorf("messages of %d bytes keep an entry of %d bytes in memory", r.used, r.bytes)
+		}
+		unused += int64(r.bytes - r.used)
+	}
+	return selfcheck.Same("unused bytes of entries", y.unused, unused)
 }

@@ -432,3 +432,8 @@ func restore(t require.TestingT, snapshot []byte) *State {
 	m.Level = laterLevel
 	return m
 }
+
+func checkIndexes(t require.TestingT, m *State) {
+	_, err := m.checkIndexes()
+	require.NoError(t, err)
+}

@@ -27,6 +27,7 @@ type commands struct {
 	Shrink  shrinkCommand  `cmd:"" help:"Find the smallest scenario that breaks the same rule."`
 	Build   buildCommand   `cmd:"" help:"Build the product's binary for the simulator."`
 	Bugs    bugsCommand    `cmd:"" help:"Plant known bugs in the product and show that they are found."`
+	Reach   reachCommand   `cmd:"" help:"Show which code of the product drawn seeds run."`
 	Explain explainCommand `cmd:"" help:"Tell the story of a kept failure, or what faults there are."`
 	Bench   benchCommand   `cmd:"" help:"Measure how fast the simulator is."`
 	Growth  growthCommand  `cmd:"" help:"Measure whether more backend hosts take more messages."`

@@ -28,6 +28,10 @@ type runCommand struct {
 	StopAt   int           `help:"End after that many failures; 0 for never." default:"0"`
 	Keep     string        `help:"Folder for what fails." default:"sim-failures"`
 	Output   string        `help:"Form of the output." enum:"text,json" default:"text" short:"o"`
+
+	// replay returns the command that repeats a seed. judged, if not nil, is called after each seed that has a verdict.
+	replay func(seed uint64) string
+	judged func(seed uint64) error
 }
 
 // Help is shown by sim run --help.
@@ -60,6 +64,12 @@ func (c *runCommand) Run(cli *commands) error {
 		return err
 	}
 	defer stop()
+	c.replay = func(seed uint64) string { return replayOf(c.Scenario, seed) }
+	return c.batch(program)
+}
+
+// batch runs the seeds with a program, and prints what they show.
+func (c *runCommand) batch(program *loaded) (err error) {
 	out := json.NewEncoder(os.Stdout)
 	if c.Output == "text" {
 		fmt.Printf("program %s, seeds from %d, %d workers%s\n", program.hash, c.First, c.Workers,
@@ -83,6 +93,9 @@ func (c *runCommand) Run(cli *commands) error {
 		if err == nil {
 			err = c.show(out, result)
 		}
+		if err == nil && c.judged != nil {
+			err = c.judged(seed)
+		}
 		if err != nil {
 			broken = fmt.Errorf("seed %d: %w", seed, err)
 			fmt.Fprintf(os.Stderr, "sim: %v\n", broken)
@@ -91,7 +104,7 @@ func (c *runCommand) Run(cli *commands) error {
 		code = max(code, exitOf(result.Verdict()))
 		if result.Verdict() != outcome.Pass {
 			failures = append(failures, fmt.Sprintf("seed %d: %s: %s: %s",
-				seed, result.Verdict(), strings.Join(result.Rules(), ", "), replayOf(c.Scenario, seed)))
+				seed, result.Verdict(), strings.Join(result.Rules(), ", "), c.replay(seed)))
 		}
 	})
 	if c.Output == "json" {
@@ -118,7 +131,7 @@ func (c *runCommand) Run(cli *commands) error {
 
 // show prints a seed's line and keeps what a failure leaves.
 func (c *runCommand) show(out *json.Encoder, result *outcome.Result) error {
-	replay := replayOf(c.Scenario, result.Scenario.Seed)
+	replay := c.replay(result.Scenario.Seed)
 	folder := ""
 	if result.Verdict() != outcome.Pass {
 		folder = filepath.Join(c.Keep, fmt.Sprintf("seed-%d", result.Scenario.Seed))

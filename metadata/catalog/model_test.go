@@ -243,6 +243,8 @@ func drawCommand(t *rapid.T, account string) *catalog.Command {
 
 // compare compares everything that can be read.
 func compare(t *rapid.T, m *model, c *catalog.Catalog, account string) {
+	_, err := c.CheckIndexes()
+	require.NoError(t, err)
 	require.Equal(t, len(m.queues), c.QueueCount())
 	load := make([]int, len(c.SlotLoad()))
 	for name, want := range m.queues {

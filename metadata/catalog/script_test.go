@@ -499,6 +499,8 @@ func describeIdentity(i *catalog.Identity) string {
 
 func (s *script) apply(command *catalog.Command) []string {
 	result := s.catalog.Apply(s.now, [][]byte{command.Encode()})[0].(*catalog.Result)
+	_, err := s.catalog.CheckIndexes()
+	require.NoError(s.t, err)
 	line := result.Code.String()
 	if result.Attribute != "" {
 		line += " attribute=" + result.Attribute

@@ -9,12 +9,16 @@ import (
 )
 
 // Aids are patches that every program for the simulator is built with. They do nothing unless the environment of the
-// program asks for it: Yields needs YieldsVariable, and Failpoints needs GO_FAILPOINTS.
+// program asks for it: Yields needs YieldsVariable, Failpoints GO_FAILPOINTS, and SelfChecks selfcheck.Variable.
 const (
 	Yields         = "raft-yields"
 	YieldsVariable = "RAFT_YIELDS"
 	Failpoints     = "failpoints"
+	SelfChecks     = "self-checks"
 )
+
+// Aids returns the names of the aids.
+func Aids() []string { return []string{Yields, Failpoints, SelfChecks} }
 
 // NextVersion is a patch that makes the next version of the program: with one level more (package node/level), and a
 // result that depends on it.
@@ -28,6 +32,8 @@ type Bug struct {
 	Description string
 	// Hunks are the changes that make it.
 	Hunks []Hunk
+	// Compiles are files of tests that become part of their packages, so that the Hunks can call them.
+	Compiles []string
 	// Needs are the kinds of faults (package sim names them) of which one must be on for the bug to show; empty if it
 	// shows without any. A patch may name a group of kinds: see faultGroups.
 	Needs []string

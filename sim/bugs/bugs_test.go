@@ -39,6 +39,7 @@ var otherRules = []string{
 	"backed-up-once",                        // sim/backups.go
 	"replicas-placed", "stopped-host-leads", // sim/hosts.go
 	"earlier-refused",                         // sim/versions.go
+	"indexes-true",                            // sim/program.go
 	"canary",                                  // sim/canary.go
 	"stolen-key", "used-token", "revoked-key", // sim/keys.go
 }
@@ -59,7 +60,7 @@ func TestTheCatalogue(t *testing.T) {
 	for _, bug := range catalogue(t) {
 		require.Regexp(t, regexp.MustCompile(`^[a-z]+(-[a-z]+)*$`), bug.Name)
 		require.Regexp(t, `\.$`, bug.Description, bug.Name)
-		require.Equal(t, slices.Contains([]string{Yields, Failpoints, NextVersion}, bug.Name), bug.Aid(),
+		require.Equal(t, slices.Contains(append(Aids(), NextVersion), bug.Name), bug.Aid(),
 			"%s: only the aids have no rule", bug.Name)
 		for _, rule := range append(slices.Clone(bug.Also), bug.Rule) {
 			require.True(t, bug.Aid() || bug.Test != "" || slices.Contains(rules, rule), "%s: there is no rule %q",
@@ -94,7 +95,7 @@ func TestTheCatalogueCoversTheProduct(t *testing.T) {
 // TestEveryBugFits plants each bug as Build does, together with the aids, and reads the changed files.
 func TestEveryBugFits(t *testing.T) {
 	for _, bug := range catalogue(t) {
-		names := []string{Yields, Failpoints}
+		names := Aids()
 		if !slices.Contains(names, bug.Name) {
 			names = append(names, bug.Name)
 		}
@@ -102,10 +103,14 @@ func TestEveryBugFits(t *testing.T) {
 		if _, err := Overlay(moduleDir, work, names...); !assert.NoError(t, err) {
 			continue // whoever changed a file wants to hear of all the patches that it broke
 		}
-		changed, err := filepath.Glob(filepath.Join(work, "*.go"))
-		require.NoError(t, err)
-		require.NotEmpty(t, changed)
-		for _, file := range changed {
+		var changed []string
+		for _, hunk := range bug.Hunks {
+			copies, err := filepath.Glob(filepath.Join(work, "*-"+path.Base(hunk.File)))
+			require.NoError(t, err)
+			require.NotEmpty(t, copies)
+			changed = append(changed, copies...)
+		}
+		for _, file := range slices.Compact(changed) {
 			_, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.SkipObjectResolution)
 			require.NoError(t, err, bug.Name)
 		}

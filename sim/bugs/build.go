@@ -13,11 +13,11 @@ import (
 // ForSimulator is the environment in which the go command builds for the simulator.
 var ForSimulator = []string{"GOOS=wasip1", "GOARCH=wasm"}
 
-// Build builds the product for the simulator, that is for wasip1, with Yields and with Failpoints, and with bugs
-// planted: source is its folder, workDir one for what Overlay writes, out the file to make. The errors are those of
-// Overlay, and what the compiler says.
+// Build builds the product for the simulator, that is for wasip1, with the Aids and with bugs planted: source is its
+// folder, workDir one for what Overlay writes, out the file to make. The errors are those of Overlay, and what the
+// compiler says.
 func Build(source, workDir, out string, names ...string) error {
-	return build(source, workDir, out, ForSimulator, append([]string{Yields, Failpoints}, names...))
+	return build(source, workDir, out, ForSimulator, append(Aids(), names...))
 }
 
 // BuildNative builds the product for this machine, with bugs planted: Build says the rest.
@@ -62,6 +62,25 @@ func Compile(source, out string, environment []string, flags ...string) error {
 		return fmt.Errorf("build the product: %w\n%s", err, text)
 	}
 	return nil
+}
+
+// Sources returns the files of Go that the program for the simulator has from the product's folder, as they are called
+// there. source is that folder's absolute path.
+func Sources(source string) (files []string, err error) {
+	const format = `{{if .Module}}{{$d := .Dir}}{{range .GoFiles}}{{$d}}/{{.}}
+{{end}}{{end}}`
+	list := exec.Command("go", "list", "-deps", "-f", format, "./cmd/chasqui")
+	list.Dir, list.Env = source, append(os.Environ(), ForSimulator...)
+	listed, err := list.Output()
+	if err != nil {
+		return nil, fmt.Errorf("list the files of the product: %w", err)
+	}
+	for path := range strings.Lines(string(listed)) {
+		if file, ok := strings.CutPrefix(strings.TrimSpace(path), source+"/"); ok {
+			files = append(files, file)
+		}
+	}
+	return files, nil
 }
 
 // FoundByTest reports whether the Test of a bug fails if the bug is planted. Other errors are those of Overlay.

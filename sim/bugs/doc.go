@@ -47,7 +47,7 @@
 //
 // [Build] changes copies of the files, and gives them to the compiler with go build's -overlay. The product's own files
 // stay as they are. Patches can also change hashicorp/raft: the paths of its files begin with
-// github.com/hashicorp/raft/.
+// github.com/hashicorp/raft/. With the field Compiles, a patch adds files of tests to the program.
 //
 // The package applies the patches itself, in some thirty lines. To call git apply would need git and a copy of the
 // source, and git takes the nearest place if a hunk fits in several. The patches are embedded in the program, so that

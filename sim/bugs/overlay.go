@@ -51,6 +51,13 @@ func Overlay(moduleDir, workDir string, names ...string) (overlayJSON string, er
 				return "", fmt.Errorf("bug %s: %w", name, err)
 			}
 		}
+		for _, file := range bug.Compiles {
+			test := filepath.Join(moduleDir, filepath.FromSlash(file))
+			if _, err := os.Stat(test); err != nil {
+				return "", fmt.Errorf("bug %s: %w", name, err)
+			}
+			o.Replace[strings.TrimSuffix(test, "_test.go")+"_of_tests.go"] = test
+		}
 	}
 	return o.write()
 }

@@ -48,8 +48,10 @@ func (b *Bug) readHeader(header string) error {
 			b.Test, b.Package, _ = strings.Cut(value, " in ")
 		case "Also":
 			b.Also = strings.Split(value, ", ")
+		case "Compiles":
+			b.Compiles = strings.Split(value, ", ")
 		default:
-			return fmt.Errorf("the header has the field %q, want Needs one of, Scenario, Rule, Also or Test", key)
+			return fmt.Errorf("the header has the field %q, want Needs one of, Scenario, Rule, Also, Test or Compiles", key)
 		}
 	}
 	switch {

@@ -29,6 +29,12 @@ func TestAPatchIsRead(t *testing.T) {
 	require.Equal(t, want, got, "as git writes it")
 }
 
+func TestAPatchCanCompileFilesOfTests(t *testing.T) {
+	got, err := parse("a", "No bug.\n\nCompiles: a/a_test.go, b/b_test.go\nRule: none\n\n"+diff)
+	require.NoError(t, err)
+	require.Equal(t, []string{"a/a_test.go", "b/b_test.go"}, got.Compiles)
+}
+
 func TestAMalformedPatchIsRefused(t *testing.T) {
 	for _, c := range []struct{ patch, complaint string }{
 		{header, "no diff"},

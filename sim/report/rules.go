@@ -80,6 +80,7 @@ var ruleWords = map[string]string{
 	"old-folder-refused": "A backend with a data folder that another has replaced must not serve.",
 	"stops-in-order":     "A process that is asked to stop must end in order and in time.",
 	"journal-verifies":   "A journal on a disk that nothing was done to must be readable to its end.",
+	"indexes-true":       "The indexes and counts of a host must be those that follow from its data.",
 	"one-vip-holder":     "Two balancers that can see each other must not both hold the virtual IP.",
 	"vip-held":           "Somebody must hold each virtual IP as long as a balancer is there.",
 	"own-zone": "A balancer must send clients to a frontend of its own zone if that is well and " +

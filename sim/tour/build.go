@@ -60,21 +60,10 @@ func Build(source, work, out string) error {
 }
 
 // sources returns the files that are recorded, as they are called in the source's folder.
-func sources(source string) (files []string, err error) {
-	const format = `{{if .Module}}{{$d := .Dir}}{{range .GoFiles}}{{$d}}/{{.}}
-{{end}}{{end}}`
-	list := exec.Command("go", "list", "-deps", "-f", format, "./cmd/chasqui")
-	list.Dir, list.Env = source, append(os.Environ(), bugs.ForSimulator...)
-	listed, err := list.Output()
-	if err != nil {
-		return nil, fmt.Errorf("list the files of the product: %w", err)
-	}
-	for path := range strings.Lines(string(listed)) {
-		file, ok := strings.CutPrefix(strings.TrimSpace(path), source+"/")
+func sources(source string) ([]string, error) {
+	files, err := bugs.Sources(source)
+	return slices.DeleteFunc(files, func(file string) bool {
 		isIn := func(folder string) bool { return strings.HasPrefix(file, folder) }
-		if ok && slices.ContainsFunc(counted, isIn) && !slices.ContainsFunc(uncounted, isIn) {
-			files = append(files, file)
-		}
-	}
-	return files, nil
+		return !slices.ContainsFunc(counted, isIn) || slices.ContainsFunc(uncounted, isIn)
+	}), err
 }

@@ -51,6 +51,9 @@ func (e *Engine) Close(ctx context.Context) error {
 type Program struct {
 	// Other, if not nil, returns the program of another version by its name, or nil if there is none.
 	Other func(version string) *Program
+	// Ended, if not nil, is called with the memory of each instance that has ended or was killed, before the memory is
+	// freed. It may not keep the memory. Instances that run side by side call it at the same time.
+	Ended func(memory []byte)
 
 	engine   *Engine
 	compiled wazero.CompiledModule

@@ -35,6 +35,7 @@ const (
 // Instance is a program on a simulated host. It is not safe for concurrent use: one goroutine at a time may call its
 // methods.
 type Instance struct {
+	program   *Program
 	machine   Machine
 	args, env [][]byte
 	module    api.Module
@@ -70,7 +71,7 @@ var unwind = sys.NewExitError(ExitKilled)
 // Start makes an instance whose first Resume begins with the program's first instruction. It fails if there is no
 // memory for it, or if the program imports what this package does not offer.
 func (p *Program) Start(machine Machine, opts Options) (*Instance, error) {
-	i := &Instance{machine: machine, args: cStrings(opts.Args), env: cStrings(opts.Env)}
+	i := &Instance{program: p, machine: machine, args: cStrings(opts.Args), env: cStrings(opts.Env)}
 	pages := min(opts.MemoryLimitPages, maximumMemoryPages)
 	pages = cmp.Or(pages, defaultMemoryPages)
 	allocator := &memoryAllocator{limitBytes: uint64(pages) * pageBytes}
@@ -141,6 +142,10 @@ func (i *Instance) end(err error) {
 		return
 	}
 	i.ended = true
+	if i.program.Ended != nil {
+		memory, _ := i.memory.Read(0, i.memory.Size()) // the whole memory is never out of range
+		i.program.Ended(memory)
+	}
 	if closing := i.module.Close(context.Background()); closing != nil {
 		err = errors.Join(err, closing)
 	}

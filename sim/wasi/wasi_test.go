@@ -1,6 +1,7 @@
 package wasi_test
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io/fs"
@@ -203,6 +204,25 @@ func TestKill(t *testing.T) {
 			require.Equal(t, at, m.calls, "nothing runs after that call")
 		}
 	})
+}
+
+func TestTheMemoryOfEachEndIsShownOnce(t *testing.T) {
+	ends, program := 0, *guest
+	program.Ended = func(memory []byte) {
+		ends++
+		require.True(t, bytes.Contains(memory, []byte("an argument of this run")))
+	}
+	for n, act := range []string{"hello", "panic", "timers", "clocks"} { // the last two are killed
+		m := newMachine(1)
+		if act == "clocks" {
+			m.killAt = 1000
+		}
+		i, err := program.Start(m, wasi.Options{Args: []string{"guest", act, "an argument of this run"}})
+		require.NoError(t, err)
+		i.Resume()
+		i.Kill()
+		require.Equal(t, n+1, ends, act)
+	}
 }
 
 // TestDefectsOfTheMachineComeOut: a panic of the machine is the simulator's, not the program's.

@@ -1,0 +1,96 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"chasqui/sim/reach"
+)
+
+// reachName is the program that marks what it runs, beside this program.
+const reachName = "chasqui-reach.wasm"
+
+type reachCommand struct {
+	First   uint64 `help:"First seed; the others follow it." default:"1"`
+	Seeds   int    `help:"Number of seeds. With --add it may be 0." default:"50"`
+	Add     bool   `help:"Add to the profile of earlier runs. The product must not have changed since."`
+	Workers int    `help:"Seeds that run side by side." default:"2"`
+	Out     string `help:"Folder for the profile and the page." default:"bin/reach"`
+	Keep    string `help:"Folder for what fails." default:"sim-failures"`
+	Source  string `help:"The product's source." default:"." type:"path"`
+}
+
+// Help is shown by sim reach --help.
+func (*reachCommand) Help() string {
+	return `Builds a copy of the product that marks the code that it runs. Then it runs drawn seeds, once each, and judges
+them as "sim run" does. It prints how much of each package has run, and the functions that seeds should enter and did
+not. "make reach" does it.
+
+Examples:
+
+    sim reach --seeds 100
+    sim reach --first 101 --seeds 200 --add`
+}
+
+// Run measures what seeds run.
+func (c *reachCommand) Run(cli *commands) error {
+	switch {
+	case c.Seeds < 0 || c.Seeds == 0 && !c.Add:
+		return &exitError{exitUsage, "give --seeds, from 1 on"}
+	case cli.Program != "":
+		return &exitError{exitUsage, "reach builds its own program: give --source instead of --program"}
+	}
+	wasm, err := beside(reachName)
+	if err != nil {
+		return err
+	}
+	profile, err := c.build(wasm)
+	if err != nil {
+		return err
+	}
+	file := filepath.Join(c.Out, "profile.json")
+	if c.Add {
+		if err := profile.Load(file); err != nil {
+			return &exitError{exitUsage, fmt.Sprintf("%v: begin anew without --add", err)}
+		}
+	}
+	if err := os.MkdirAll(c.Out, 0o755); err != nil {
+		return err
+	}
+	var verdict error
+	if c.Seeds > 0 {
+		marked := *cli
+		marked.Program = wasm
+		program, stop, err := marked.load()
+		if err != nil {
+			return err
+		}
+		defer stop()
+		program.Ended = profile.Collect
+		run := runCommand{First: c.First, Seeds: c.Seeds, Workers: c.Workers, Once: true, Keep: c.Keep, Output: "text"}
+		run.replay = func(seed uint64) string { // a seed belongs to one binary
+			return fmt.Sprintf("bin/sim --program %s replay --seed %d", quote(wasm), seed)
+		}
+		run.judged = func(seed uint64) error { profile.AddSeed(seed); return profile.Save(file) }
+		verdict = run.batch(program)
+		fmt.Println()
+	}
+	if err := errors.Join(profile.Report(os.Stdout), profile.Write(c.Out)); err != nil {
+		return err
+	}
+	fmt.Printf("\nOpen %s in a browser: code that did not run is red. %s has the functions of all packages.\n",
+		filepath.Join(c.Out, reach.PageFile), filepath.Join(c.Out, reach.FunctionsFile))
+	return verdict
+}
+
+func (c *reachCommand) build(wasm string) (*reach.Profile, error) {
+	work, err := os.MkdirTemp("", "chasqui-reach-")
+	if err != nil {
+		return nil, fmt.Errorf("make a folder to build in: %w", err)
+	}
+	fmt.Fprintln(os.Stderr, "building a program that marks what it runs ...")
+	profile, err := reach.Build(c.Source, work, wasm)
+	return profile, errors.Join(err, os.RemoveAll(work))
+}

@@ -1,0 +1,75 @@
+package catalog
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/google/btree"
+
+	"chasqui/sim/selfcheck"
+)
+
+// Simulated hosts run this file too (package sim/selfcheck), so it uses nothing of other tests.
+
+// CheckIndexes compares the indexes and counts with those that follow from the records. It is exported for the tests of
+// package catalog_test.
+func (c *Catalog) CheckIndexes() (work int, err error) {
+	work = c.queues.Len() + c.tombstones.Len() + c.requests.byAge.Len() + c.identities.changes.Len()
+	if err := cmp.Or(
+		c.checkCounts(), c.requests.checkIndexes(), c.identities.checkIndexes(),
+		checkIndex("queues that are pushed or fetched", c.pushed, c.queues, func(q *Queue) bool {
+			return q.Attributes.PushUrl != "" || q.Attributes.SourceUrl != ""
+		}),
+		checkIndex("deleted queues by name", c.deleted, c.tombstones, func(*Tombstone) bool { return true }),
+	); err != nil {
+		return 0, fmt.Errorf("catalog: %w", err)
+	}
+	return work, nil
+}
+
+// checkCounts counts the queues anew, as Restore does.
+func (c *Catalog) checkCounts() error {
+	want := &Catalog{slotLoad: make([]int, len(c.slotLoad)), groups: map[uint64][]string{}}
+	for _, q := range selfcheck.List(c.queues.Ascend) {
+		want.count(q, 1)
+	}
+	if !maps.EqualFunc(c.groups, want.groups, slices.Equal) {
+		return fmt.Errorf("consumer groups: %v, want %v", c.groups, want.groups)
+	}
+	return cmp.Or(
+		selfcheck.SameList("partitions of slots", c.slotLoad, want.slotLoad),
+		selfcheck.Same("records of topics", c.ofTopics, want.ofTopics),
+	)
+}
+
+func (m *remembered) checkIndexes() error {
+	bytes := 0
+	for _, r := range selfcheck.List(m.byAge.Ascend) {
+		bytes += r.result.size()
+	}
+	return cmp.Or(
+		checkIndex("results by request id", m.byID, m.byAge, func(*request) bool { return true }),
+		selfcheck.Same("bytes of results", m.bytes, bytes),
+	)
+}
+
+func (s *identities) checkIndexes() error {
+	return cmp.Or(
+		checkIndex("identities", s.byID, s.changes, func(i *Identity) bool { return i.DeletedMs == 0 }),
+		checkIndex("keys", s.byKey, s.changes, func(i *Identity) bool { return i.DeletedMs == 0 && i.Key != "" }),
+		checkIndex("deleted identities", s.deleted, s.changes, func(i *Identity) bool { return i.DeletedMs != 0 }),
+	)
+}
+
+// checkIndex checks that an index has exactly the records that belong in it, each in its latest version.
+func checkIndex[T any](what string, index, records *btree.BTreeG[*T], belongs func(*T) bool) error {
+	want := slices.DeleteFunc(selfcheck.List(records.Ascend), func(record *T) bool { return !belongs(record) })
+	for i, record := range want {
+		if found, _ := index.Get(record); found != record {
+			return fmt.Errorf("%s: record %d of %d is missing or outdated", what, i+1, len(want))
+		}
+	}
+	return selfcheck.Same(what, index.Len(), len(want))
+}
