@@ -144,6 +144,7 @@ func TestManyRemindersAtOnceDoNotFillTheMemory(t *testing.T) {
 		s := startFull(t, nil, func() bool { return used.Load() > most })
 		s.remind(t, messages, delay, 0)
 		measure := func() {
+			synctest.Wait() // the slot looks at the same instant, and must not look twice between two measures
 			s.Measure()
 			used.Store(s.StateBytes())
 			require.Less(t, used.Load(), int64(3*most))
