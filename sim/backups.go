@@ -30,6 +30,8 @@ const (
 	// restorePause is the time between two attempts at a restoration, and restoredTime how long all of it may take.
 	restorePause = 2 * time.Second
 	restoredTime = 5 * time.Minute
+	// delayMost is the longest delay that producers draw. Delays go on after a restoration.
+	delayMost = 8 * time.Second
 )
 
 // savedBackup is a backup, and when it was made.
@@ -144,7 +146,8 @@ func (r *run) restore(takesOver bool, said *string) {
 	}
 }
 
-// collect counts the messages that come from the queues of the history, by their ids.
+// collect counts the messages that come from the queues of the history, by their ids. The backup may have a queue
+// as it was during a pause.
 func (r *run) collect(key func() *workload.Key) map[string]int {
 	found, names := map[string]int{}, []string(nil)
 	for i := range r.scenario.Workload.Queues {
@@ -161,7 +164,14 @@ func (r *run) collect(key func() *workload.Key) map[string]int {
 		r.operator.Sleep(keyRetry)
 		signs = key()
 	}
+	r.operator.Sleep(delayMost)
 	for _, name := range names {
+		pauses := func(k workload.Keeper) bool { return k.Queue == name && k.Pause > 0 }
+		resume := map[string]any{"QueueUrl": "/000000000000/" + name, "Attributes": map[string]any{"ChasquiPaused": "false"}}
+		for paused := slices.ContainsFunc(r.scenario.Workload.Keepers, pauses); paused; r.operator.Sleep(keyRetry) {
+			_, err := workload.Call(r.operator, "resume/"+name, endpoint, signs, "SetQueueAttributes", resume, 0)
+			paused = err != nil
+		}
 		for done := false; !done; {
 			var ids []string
 			ids, done = workload.Collect(r.operator, endpoint, signs, name)
