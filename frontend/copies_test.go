@@ -25,7 +25,7 @@ func TestAMoveThatBeginsAgainStoresNothingTwice(t *testing.T) {
 		t.Run(fmt.Sprintf("%+v", test), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w, old := newWorld(t), newOldService(t)
-				w.agreed = test.level
+				w.agreed.Store(int64(test.level))
 				s := w.frontend(t, allowPush)
 				var deletes atomic.Bool
 				handler := func(response http.ResponseWriter, r *http.Request) {
@@ -48,7 +48,7 @@ func TestAMoveThatBeginsAgainStoresNothingTwice(t *testing.T) {
 				time.Sleep(30 * time.Second)
 				pusher.Close()
 				time.Sleep(30 * time.Second)
-				w.agreed = 0
+				w.agreed.Store(0)
 				deletes.Store(true)
 				s.ok("SetQueueAttributes", document{"QueueUrl": here, "Attributes": documentOf(fed("q"))})
 				s.pushTo(w, handler)

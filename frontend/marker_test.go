@@ -253,6 +253,7 @@ func TestAQueueWithoutItsKeyLeavesNothingHidden(t *testing.T) {
 		m := newFIFOMove(t, "DelaySeconds", "3")
 		dead := m.old.create("dead.fifo", "FifoQueue", "true")
 		m.old.set(m.there, "RedrivePolicy", redriveTo("dead.fifo", 1))
+		synctest.Wait() // the frontend is fetching already
 		m.old.faults = func(_ string, response http.ResponseWriter, serve func() *httptest.ResponseRecorder) bool {
 			answer := serve()
 			time.Sleep(300 * time.Millisecond)

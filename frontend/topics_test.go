@@ -314,11 +314,11 @@ func TestStrangersEndNoSubscription(t *testing.T) {
 		}
 		for _, earlier := range []bool{false, true} {
 			if earlier {
-				w.agreed = catalog.SecretLevel - 1
+				w.agreed.Store(catalog.SecretLevel - 1)
 			}
 			c.topic("Subscribe", "TopicArn", topic, "Protocol", "http", "Endpoint", fmt.Sprintf("http://shop/%t", earlier))
 			require.Equal(t, http.StatusOK, click(last().SubscribeURL))
-			w.agreed = 0
+			w.agreed.Store(0)
 			ends := link()
 			guess, _, guessable := strings.Cut(ends, "&Token=")
 			require.Equal(t, earlier, guessable)

@@ -54,7 +54,7 @@ type world struct {
 	// keyring seals the messages of all frontends, unless it is nil when they start.
 	keyring *seal.Keyring
 	// agreed is the level of the installation, 0 for the newest.
-	agreed int
+	agreed atomic.Int64
 	// unreachable makes the metadata service fail.
 	unreachable bool
 	unknown     bool // no topology has come yet
@@ -474,7 +474,7 @@ func (r *records) Invalidate(account, name string, olderThan uint64) {
 	}
 }
 
-func (r *records) Level() int { return cmp.Or(r.world.agreed, level.Newest) }
+func (r *records) Level() int { return cmp.Or(int(r.world.agreed.Load()), level.Newest) }
 
 func (r *records) Slots() []uint16 {
 	if r.world.unknown {
