@@ -15,6 +15,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -549,25 +550,27 @@ func TestANewUserDoesNotInheritTheRightsOfAnOldOne(t *testing.T) {
 // TestARevokedRightEndsALongPoll takes the right to receive away while a receive waits on another frontend. The
 // receive must not get messages that arrive afterwards.
 func TestARevokedRightEndsALongPoll(t *testing.T) {
-	w := newWorld(t)
-	_, root, _, _ := protected(t, w)
-	_, _, _, foreign := protected(t, w)
-	root.may("CreateQueue", document{"QueueName": "q"})
-	url := "http://sqs.test/" + testAccount + "/q"
-	set := func(text string) {
-		root.may("SetQueueAttributes", document{"QueueUrl": url, "Attributes": document{"Policy": text}})
-	}
-	set(`{"Version":"2012-10-17","Statement":{"Effect":"Allow","Principal":{"AWS":"` + foreignAccount +
-		`"},"Action":"sqs:ReceiveMessage"}}`)
-	answered := make(chan reply, 1)
-	go func() { answered <- foreign.do("ReceiveMessage", document{"QueueUrl": url, "WaitTimeSeconds": 20}) }()
-	require.Eventually(t, func() bool { return foreign.admission.longPolls.Load() == 1 }, 5*time.Second, time.Millisecond)
-	set("")
-	root.may("SendMessage", document{"QueueUrl": url, "MessageBody": "secret"})
-	answer := <-answered
-	require.Equal(t, http.StatusForbidden, answer.status, "%s", answer.body)
-	message := root.do("ReceiveMessage", document{"QueueUrl": url, "MessageSystemAttributeNames": []string{"All"}})
-	require.Contains(t, string(message.body), `"ApproximateReceiveCount":"1"`, "nobody has received it before")
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		_, root, _, _ := protected(t, w)
+		_, _, _, foreign := protected(t, w)
+		root.may("CreateQueue", document{"QueueName": "q"})
+		url := "http://sqs.test/" + testAccount + "/q"
+		set := func(text string) {
+			root.may("SetQueueAttributes", document{"QueueUrl": url, "Attributes": document{"Policy": text}})
+		}
+		set(`{"Version":"2012-10-17","Statement":{"Effect":"Allow","Principal":{"AWS":"` + foreignAccount +
+			`"},"Action":"sqs:ReceiveMessage"}}`)
+		answered := make(chan reply, 1)
+		go func() { answered <- foreign.do("ReceiveMessage", document{"QueueUrl": url, "WaitTimeSeconds": 20}) }()
+		synctest.Wait() // its first receive has found nothing
+		set("")
+		root.may("SendMessage", document{"QueueUrl": url, "MessageBody": "secret"})
+		answer := <-answered
+		require.Equal(t, http.StatusForbidden, answer.status, "%s", answer.body)
+		message := root.do("ReceiveMessage", document{"QueueUrl": url, "MessageSystemAttributeNames": []string{"All"}})
+		require.Contains(t, string(message.body), `"ApproximateReceiveCount":"1"`, "nobody has received it before")
+	})
 }
 
 // A frontend that has an old queue in its cache must not let those who could use it into a new one of the same name.
@@ -591,20 +594,22 @@ func TestRightsEndWithTheQueue(t *testing.T) {
 }
 
 func TestADisabledKeyEndsALongPoll(t *testing.T) {
-	identities, root, ann, _ := protected(t, newWorld(t))
-	root.may("CreateQueue", document{"QueueName": "q"})
-	url := "http://sqs.test/" + testAccount + "/q"
-	second := root
-	second.id, second.secret = "ROOT-2", ann.secret
-	identities.set(func() { identities.keys["ROOT-2"] = auth.NewKey("ROOT-2", ann.secret, testAccount, "") })
-	answered := make(chan reply, 1)
-	go func() { answered <- second.do("ReceiveMessage", document{"QueueUrl": url, "WaitTimeSeconds": 20}) }()
-	require.Eventually(t, func() bool { return root.admission.longPolls.Load() == 1 }, 5*time.Second, time.Millisecond)
-	identities.set(func() { delete(identities.keys, "ROOT-2") })
-	root.may("SendMessage", document{"QueueUrl": url, "MessageBody": "secret"})
-	answer := <-answered
-	require.Equal(t, http.StatusForbidden, answer.status, "%s", answer.body)
-	require.Contains(t, string(root.do("ReceiveMessage", document{"QueueUrl": url}).body), "secret")
+	synctest.Test(t, func(t *testing.T) {
+		identities, root, ann, _ := protected(t, newWorld(t))
+		root.may("CreateQueue", document{"QueueName": "q"})
+		url := "http://sqs.test/" + testAccount + "/q"
+		second := root
+		second.id, second.secret = "ROOT-2", ann.secret
+		identities.set(func() { identities.keys["ROOT-2"] = auth.NewKey("ROOT-2", ann.secret, testAccount, "") })
+		answered := make(chan reply, 1)
+		go func() { answered <- second.do("ReceiveMessage", document{"QueueUrl": url, "WaitTimeSeconds": 20}) }()
+		synctest.Wait() // its first receive has found nothing
+		identities.set(func() { delete(identities.keys, "ROOT-2") })
+		root.may("SendMessage", document{"QueueUrl": url, "MessageBody": "secret"})
+		answer := <-answered
+		require.Equal(t, http.StatusForbidden, answer.status, "%s", answer.body)
+		require.Contains(t, string(root.do("ReceiveMessage", document{"QueueUrl": url}).body), "secret")
+	})
 }
 
 // TestTagsDecide has a user that may do everything, except what the tags of queues and requests forbid.
