@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -18,9 +19,13 @@ import (
 // refusal is certain and says that the disk is full. When consumers delete messages, their room on the disk becomes
 // free.
 func TestAFullDiskIsEmptiedByConsumers(t *testing.T) {
+	synctest.Test(t, fillAndEmpty)
+}
+
+func fillAndEmpty(t *testing.T) {
 	disk := memdisk.New()
 	disk.SetCapacity(40 << 20)
-	host := nodetest.RealHost(t)
+	host := nodetest.MemoryHost(t, "host", new(nodetest.MemoryNetwork))
 	host.Disk = disk
 	w := newWorldOn(t, host, 1<<20, 0)
 	w.configure(1, false)

@@ -69,7 +69,7 @@ func NewGroups(host node.Host, server *rpc.Server, client *rpc.Client, journal *
 		snapshotting: make(chan struct{}, 1), tasks: host.Tasks.Group(),
 	}
 	n.space.groups = n
-	journal.BorrowFrom(n.reserve.lend)
+	journal.BorrowFrom(n.space.lend)
 	n.tasks.Go("room on the disk", n.space.watch)
 	n.tasks.Go("note what is committed", n.noteCommitted)
 	n.tasks.Go("finish deletions", n.finishDeletions)

@@ -123,7 +123,7 @@ func (r *Replica) Snapshot() error {
 	if err := r.configure(running, func(conf *raft.ReloadableConfig) { conf.TrailingLogs = trailing }); err != nil {
 		return fmt.Errorf("set trailing log of %s: %w", r.cfg.Name, err)
 	}
-	began := r.groups.host.Clock.Now()
+	began, noteExcess := r.groups.host.Clock.Now(), r.expectSnapshot()
 	switch err := running.Snapshot().Error(); {
 	case err == nil:
 		r.numbers.snapshots.AddTime(node.Since(r.groups.host.Clock, began))
@@ -131,7 +131,7 @@ func (r *Replica) Snapshot() error {
 	case !errors.Is(err, raft.ErrNothingNewToSnapshot) && !strings.HasPrefix(err.Error(), snapshotLater):
 		return fmt.Errorf("snapshot of %s: %w", r.cfg.Name, err)
 	}
-	r.noteExcess()
+	noteExcess()
 	return nil
 }
 

@@ -136,7 +136,7 @@ func (r *reserve) create(name string) (node.File, error) {
 	return r.disk.Open(name)
 }
 
-// lend is a wal.Lender.
+// lend makes the file shorter until n bytes of the disk are free, and calls take, which fills them.
 func (r *reserve) lend(n int64, take func() error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

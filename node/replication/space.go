@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -126,10 +127,11 @@ func (s *space) measure() error {
 	snapshot, growth := int64(0), int64(0) // growth is by how much the next snapshots will be larger than those before
 	for _, r := range replicas {
 		bytes := r.stateBytes()
+		r.measured.Store(bytes)
 		snapshot = max(snapshot, bytes)
 		growth += max(0, bytes-r.snapshots.NewestSize())
 	}
-	snapshot += snapshot/8 + spaceSlack
+	snapshot = roomFor(snapshot)
 	reserved, err := s.groups.reserve.adapt(snapshot + growth)
 	if err != nil {
 		return fmt.Errorf("keep room for the next snapshot: %w", err)
@@ -167,6 +169,28 @@ func (s *space) measure() error {
 		r.decideGrowth(now.Level)
 	}
 	return nil
+}
+
+// roomFor returns the room that a snapshot may need, for a state of about this many bytes.
+func roomFor(state int64) int64 { return state + state/8 + spaceSlack }
+
+// lend is a wal.Lender. The journal does not get the room of a snapshot that is due and fits, because only that
+// snapshot can free a segment. If none is due, the journal gets all: a host that has just started must store a term
+// and an entry before it has a state to write.
+func (s *space) lend(n int64, take func() error) error {
+	free, err := s.groups.host.Disk.Free()
+	if err != nil {
+		return err
+	}
+	room := free + s.groups.reserve.size()
+	for _, r := range s.groups.all() {
+		// The journal's writer waits, so this must not wait for the state machine.
+		state := cmp.Or(r.measured.Load(), r.snapshots.NewestSize())
+		if state < room && roomFor(state) > room-n && r.snapshotDue() && !r.fsm.halted.Load() {
+			return fmt.Errorf("%w: a snapshot of %s needs the reserve", node.ErrDiskFull, r.cfg.Name)
+		}
+	}
+	return s.groups.reserve.lend(n, take)
 }
 
 // levelOf returns the level of a disk. A level ends with a quarter more room than it began with, so that it does not
@@ -236,10 +260,16 @@ type excess struct {
 // excessAge is how long an excess counts. The state may be another by then.
 const excessAge = 5 * time.Minute
 
-// noteExcess compares the newest snapshot with what was expected.
-func (r *Replica) noteExcess() {
-	if r.cfg.StateBytes != nil {
-		r.excess.Store(&excess{bytes: max(0, r.snapshots.NewestSize()-r.cfg.StateBytes()), at: r.groups.host.Clock.Now()})
+// expectSnapshot is called before a snapshot. It returns a function that compares the snapshot with what was expected.
+// The state may grow before it is captured, and shrink while it is written, so the larger estimate counts.
+func (r *Replica) expectSnapshot() (noteExcess func()) {
+	if r.cfg.StateBytes == nil {
+		return func() {}
+	}
+	before := r.cfg.StateBytes()
+	return func() {
+		bytes := r.snapshots.NewestSize() - max(before, r.cfg.StateBytes())
+		r.excess.Store(&excess{bytes: max(0, bytes), at: r.groups.host.Clock.Now()})
 	}
 }
 

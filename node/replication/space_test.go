@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -151,6 +152,34 @@ func TestASnapshotIsNotRepeatedForAGainThatNeverComes(t *testing.T) {
 	})
 }
 
+// shrinkingMachine says that its state is gone as soon as a snapshot has captured it.
+type shrinkingMachine struct {
+	logMachine
+	bytes atomic.Int64
+}
+
+func (m *shrinkingMachine) Snapshot() (Snapshot, error) {
+	defer m.bytes.Store(0)
+	return m.logMachine.Snapshot()
+}
+
+// Consumers empty a queue while its snapshot is written. The next snapshot is small, and gives the room back.
+func TestWhatIsDeletedDuringASnapshotIsAGain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		machine, cfg := &shrinkingMachine{}, singleConfig()
+		cfg.StateBytes = machine.bytes.Load
+		replica, stop := startAlone(t, memdisk.New(), wal.DefaultConfig().SegmentBytes, cfg, machine)
+		defer stop()
+		for range 2 * gainMin >> 20 {
+			_, err := replica.Propose(t.Context(), make([]byte, 1<<20))
+			require.NoError(t, err)
+			machine.bytes.Add(1 << 20)
+		}
+		require.NoError(t, replica.Snapshot())
+		require.True(t, replica.gains())
+	})
+}
+
 // forgetfulMachine keeps the last operations alone, at least one, so its state stays small whatever the log holds.
 type forgetfulMachine struct {
 	logMachine
@@ -245,6 +274,33 @@ func TestAFullDiskIsNoEnd(t *testing.T) {
 			replica, stop = start()
 		}
 		stop()
+	})
+}
+
+// The journal borrows from the reserve on a full disk. If it took all, no snapshot would ever free a segment.
+func TestTheJournalLeavesRoomForASnapshotThatIsDue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const operation, state = 256 << 10, 40
+		disk, cfg := memdisk.New(), singleConfig()
+		cfg.CheckInterval = time.Hour // this test takes the snapshot
+		cfg.StateBytes = func() int64 { return state * operation }
+		replica, stop := startAlone(t, disk, 16<<20, cfg, &forgetfulMachine{keeps: state})
+		defer stop()
+		for range state {
+			_, err := replica.Propose(t.Context(), make([]byte, operation))
+			require.NoError(t, err)
+		}
+		require.NoError(t, replica.groups.space.measure())
+		reserved := replica.groups.reserve.size()
+		disk.SetCapacity(disk.Used())
+		log := replica.groups.journal.Group(replicas.FirstBeside)
+		var err error
+		for err == nil {
+			err = log.Append([]wal.Entry{{Index: log.LastIndex() + 1, Data: make([]byte, operation)}})
+		}
+		require.ErrorIs(t, err, node.ErrDiskFull)
+		require.Less(t, replica.groups.reserve.size(), reserved, "the journal gets what the snapshot does not need")
+		require.NoError(t, replica.Snapshot())
 	})
 }
 

@@ -231,7 +231,7 @@ func (j *Journal) Save(bytes int64) { j.keepFree.Store(bytes) }
 // A Lender makes room for n bytes on a full disk, calls take, which fills it, and returns its error.
 type Lender func(n int64, take func() error) error
 
-// BorrowFrom sets who lends the journal room when it cannot store even a term.
+// BorrowFrom sets who lends the journal room when it needs another segment on a full disk.
 func (j *Journal) BorrowFrom(lender Lender) { j.lender.Store(&lender) }
 
 // Tight reports whether the disk has no room for another segment, and the current one is nearly full. What can wait
