@@ -39,17 +39,17 @@ func encode(value any) []byte {
 
 // envelope is the JSON object in which a topic gives a message.
 type envelope struct {
-	Type, Message, Token string
-	MessageAttributes    map[string]struct{ Type, Value string }
+	Type, TopicArn, Message, Token string
+	MessageAttributes              map[string]struct{ Type, Value string }
 }
 
-// unpack returns the token of a message of the network, and whether it came in an envelope. It is an error if the
-// message is not as it was sent.
-func unpack(body string, attributes map[string]attributeValue) (token string, wrapped bool, err error) {
+// unpack returns the token of a message of the network. If the message came in an envelope, it also returns the ARN of
+// the topic. It is an error if the message is not as it was sent.
+func unpack(body string, attributes map[string]attributeValue) (token, topic string, err error) {
 	var around envelope
-	if wrapped = json.Unmarshal([]byte(body), &around) == nil && around.Type == "Notification"; wrapped {
-		if len(attributes) > 0 {
-			return "", true, fmt.Errorf("an envelope came with attributes %v", attributes)
+	if json.Unmarshal([]byte(body), &around) == nil && around.Type == "Notification" {
+		if topic = around.TopicArn; topic == "" || len(attributes) > 0 {
+			return "", "", fmt.Errorf("an envelope came from topic %q, with attributes %v", topic, attributes)
 		}
 		body, attributes = around.Message, map[string]attributeValue{}
 		for name, value := range around.MessageAttributes {
@@ -60,9 +60,9 @@ func unpack(body string, attributes map[string]attributeValue) (token string, wr
 	err = json.Unmarshal([]byte(body), &c)
 	token, whole := tokenOf(c.Text)
 	if err != nil || !whole || !maps.Equal(attributes, marks(token)) {
-		return "", wrapped, fmt.Errorf("a message came that was not sent: %.200q with attributes %v", body, attributes)
+		return "", "", fmt.Errorf("a message came that was not sent: %.200q with attributes %v", body, attributes)
 	}
-	return token, wrapped, nil
+	return token, topic, nil
 }
 
 const (

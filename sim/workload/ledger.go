@@ -258,8 +258,8 @@ func (m *message) routes(n *node, before route, exit *edge) (found []route) {
 // arrival is a message that has come to a way out.
 type arrival struct {
 	token, id string
-	// wrapped says that it is in the envelope of a topic, and first that no receive had it before.
-	wrapped, first bool
+	topic     string // the ARN on its envelope, or "" if it has none
+	first     bool   // no receive had it before
 }
 
 // see notes an arrival, and returns what is wrong with it, or "".
@@ -281,8 +281,10 @@ func (l *ledger) see(e *edge, a arrival) (wrong string) {
 	switch copies := max(len(p.ids), p.firsts); {
 	case len(routes) == 0:
 		wrong = fmt.Sprintf("%s came from %s, and nothing leads it from there to here", a.token, entry.Name)
-	case !slices.ContainsFunc(routes, func(r route) bool { return r.wrapped == a.wrapped }):
-		wrong = fmt.Sprintf("%s came in the wrong form: in an envelope is %t", a.token, a.wrapped)
+	case !slices.ContainsFunc(routes, func(r route) bool { return r.wrapped == (a.topic != "") }):
+		wrong = fmt.Sprintf("%s came in the wrong form: in an envelope is %t", a.token, a.topic != "")
+	case a.topic != "" && a.topic != topicARN(entry.Name): // no edge leads from a node to a topic
+		wrong = fmt.Sprintf("%s came from %s in an envelope of %s", a.token, entry.Name, a.topic)
 	case once && copies > len(routes):
 		wrong = fmt.Sprintf("%s came %d times from %s, as %v, and may come %d times", a.token, copies, entry.Name, p.ids,
 			len(routes))

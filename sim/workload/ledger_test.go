@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -68,6 +69,8 @@ func TestTheLedgerJudgesANetwork(t *testing.T) {
 		"a 1 x":                               "no producer has sent",
 		"send 1, c 1 x":                       "nothing leads it",
 		"send 1, wrapped 1":                   "wrong form",
+		"unraw, send 1, wrapped 1":            "owed at a.fifo",
+		"unraw, send 1, wrapped 1 other":      "in an envelope of",
 		"send 1, a 1 x, a 1 x, b 1 y":         "",
 		"send 1, a 1 x, a 1 y":                "came 2 times",
 		"send 1, first 1, first 1":            "came 2 times",
@@ -101,8 +104,12 @@ func TestTheLedgerJudgesANetwork(t *testing.T) {
 			switch token := words[1]; words[0] {
 			case "send":
 				l.acknowledge(l.offer(token, stream{way: l.edges[0]}, int(token[0]-'0'), now), "", now)
-			case "wrapped", "first":
-				wrong += l.see(exits["a"], arrival{token: token, wrapped: words[0] == "wrapped", first: true})
+			case "first":
+				wrong += l.see(exits["a"], arrival{token: token, first: true})
+			case "wrapped":
+				wrong += l.see(exits["a"], arrival{token: token, topic: topicARN(cmp.Or(words[2], l.nodes[0].Name))})
+			case "unraw":
+				l.edges[5].Raw = false
 			case "refuse":
 				l.messages[token].at(exits["b"]).refused = true
 			case "delete":

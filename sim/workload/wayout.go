@@ -30,7 +30,7 @@ type delivery struct {
 // refused message is either poison, or may be taken the next time. The token is empty if the message is damaged.
 func (r *Run) deliver(e *edge, d delivery, now time.Duration, random *rand.Rand, mayTake bool) (token string,
 	taken, poison bool) {
-	token, wrapped, err := unpack(d.body, d.attributes)
+	token, topic, err := unpack(d.body, d.attributes)
 	if err != nil {
 		r.violation(fmt.Sprintf("%v %s from %s: %v", now, e.Kind, e.From, err))
 		return "", true, false
@@ -41,7 +41,7 @@ func (r *Run) deliver(e *edge, d delivery, now time.Duration, random *rand.Rand,
 	}
 	wrong := ""
 	r.with(func(l *ledger) {
-		wrong = l.see(e, arrival{token: token, id: d.id, wrapped: wrapped, first: d.first})
+		wrong = l.see(e, arrival{token: token, id: d.id, topic: topic, first: d.first})
 		m := l.messages[token]
 		switch {
 		case m == nil:
