@@ -538,6 +538,14 @@ func TestAFilterFitsItsScope(t *testing.T) {
 	})
 }
 
+func TestATopicWithADataProtectionPolicyIsRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, c, _ := newTopic(t, "orders")
+		refusal := c.refusesTopic("CreateTopic", "Name", "cards", "DataProtectionPolicy", `{"Name":"no-card-numbers"}`)
+		require.Contains(t, refusal, "InvalidParameter: Invalid parameter: DataProtectionPolicy")
+	})
+}
+
 func TestTheDeadLetterQueueOfASubscriptionHasNoCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, c, topic := newTopic(t, "orders")

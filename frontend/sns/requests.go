@@ -9,6 +9,8 @@ type CreateTopicRequest struct {
 	Name       string
 	Attributes []protocol.Pair
 	Tags       []protocol.Pair
+	// DataProtectionPolicy is read so that it can be refused.
+	DataProtectionPolicy protocol.Optional[string]
 }
 
 // TopicRequest names a topic, for DeleteTopic and GetTopicAttributes.

@@ -45,7 +45,7 @@ func TestRequestsOfTheSDKAreRead(t *testing.T) {
 		require.NoError(t, err)
 		for parameter, value := range values {
 			switch {
-			case parameter == "Action", parameter == "Version", parameter == "DataProtectionPolicy":
+			case parameter == "Action", parameter == "Version":
 			case parameter == "AuthenticateOnUnsubscribe": // a text for the SDK, and never another one than true or false
 			case strings.HasSuffix(parameter, "BinaryValue"):
 				require.Contains(t, read, "blob")

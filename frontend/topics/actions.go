@@ -61,6 +61,9 @@ func (s *Service) createTopic(ctx context.Context, c *Caller, q *sns.CreateTopic
 	if err := sns.CheckTopicName(q.Name, fifo); err != nil {
 		return nil, err
 	}
+	if q.DataProtectionPolicy.Value != "" {
+		return nil, sns.Invalid("DataProtectionPolicy: chasqui does not mask or block sensitive data")
+	}
 	arn := sns.ARN{Region: s.config.Region, Account: c.Account, Topic: q.Name}
 	given, err := s.changesOf(topicAttributes, fifo, nil, q.Attributes)
 	if err != nil {
