@@ -77,7 +77,9 @@ mac: ## build for macOS, where no test runs, and vet the product and its tests f
 	GOOS=darwin GOARCH=arm64 go vet ./cmd/chasqui/... $(RACED)
 
 race: ## run the tests of the parts with the race detector
-	go test -race -timeout $(TIMEOUT) $(TESTFLAGS) $(RACED)
+	go test -race -timeout $(TIMEOUT) $(TESTFLAGS) $$(go list $(RACED) | grep -vx chasqui/backend/queue)
+	@# A race needs two goroutines. The state machine starts none, and of its tests only this one does.
+	go test -race $(TESTFLAGS) -run TestASnapshotDoesNotChangeWhileItIsWritten ./backend/queue
 
 # PYTHON must have a botocore older than 1.31.81, such as Debian's package python3-botocore.
 PYTHON ?= /usr/bin/python3
