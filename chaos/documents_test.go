@@ -257,7 +257,7 @@ func (n *newcomer) followPage(t *testing.T, page string) {
 				n.needs(t, "pytest", "AWS_DEFAULT_REGION=any pytest --collect-only examples/python")
 			}
 			if strings.Contains(block, "npm test ") {
-				n.needs(t, "jest", "npx --yes jest --version")
+				n.needs(t, "jest", "jest --version")
 			}
 			terminal, printed := n.opensTerminal(t), ""
 			here := strings.NewReplacer("127.0.0.1:9324", n.address, "10.1.0.7:8080", n.server)
