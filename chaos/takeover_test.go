@@ -81,9 +81,7 @@ func TestOneCommandBringsBackEverything(t *testing.T) {
 	for _, name := range d.Names[1:] {
 		d.start(name, "--join", token)
 	}
-	for _, name := range d.Names {
-		d.untilReady(name)
-	}
+	d.awaitCommands()
 	d.on(2, "", "restore", backup, "--take-over")
 
 	requireAllWorks := func() {
@@ -167,7 +165,18 @@ func startDrill(t *testing.T) *drill {
 			}
 		}
 	})
+	d.awaitCommands()
 	return d
+}
+
+// awaitCommands waits until commands on each machine find the cluster. A machine serves clients a moment before it has
+// written its context.
+func (d *drill) awaitCommands() {
+	for i, name := range d.Names {
+		d.untilReady(name)
+		finds := func() bool { return d.commandOn(i, "account", "ls").Run() == nil }
+		require.Eventually(d.t, finds, time.Minute, 100*time.Millisecond, name)
+	}
 }
 
 func (d *drill) locked(do func()) {
