@@ -100,6 +100,14 @@ func (b *Balancer) Stop() {
 // tellPeers tells the other balancers that this one has let go of the virtual IPs, so that they need not find out by
 // themselves.
 func (b *Balancer) tellPeers(vips map[string]*vip) {
+	for _, v := range vips { // before the first ping, because several addresses can have the same peer
+		v.mu.Lock()
+		peer, remote := v.peer.(remotePeer)
+		v.mu.Unlock()
+		if remote {
+			peer.dialAtOnce()
+		}
+	}
 	var told sync.WaitGroup
 	for _, v := range vips {
 		told.Add(1)

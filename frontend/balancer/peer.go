@@ -95,6 +95,13 @@ type remotePeer struct {
 // NewPeer returns the peer whose RPC server listens on address.
 func NewPeer(client *rpc.Client, address string) Peer { return remotePeer{client, address} }
 
+// dialAtOnce ends the pause after failed dials, which lasts for a while after the peer is back.
+func (p remotePeer) dialAtOnce() {
+	if _, connected := p.client.Supports(p.address); !connected {
+		p.client.Drop(p.address)
+	}
+}
+
 // Ping implements Peer over the network.
 func (p remotePeer) Ping(ctx context.Context, self State) (State, error) {
 	body, err := p.client.Call(ctx, p.address, MethodPing, msgpack.Encode(&self))

@@ -2,8 +2,10 @@ package balancer
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -60,6 +62,29 @@ func TestAPairOverTheNetwork(t *testing.T) {
 		returned := startProcess(t, host, primaryConfig, a, b)
 		eventually(t, "the primary hears of the holder", func() bool { return only(returned.balancer).view().peer.Holding })
 		require.False(t, holding(returned.balancer))
+	})
+}
+
+// In an upgrade the second balancer stops just after the first is back, while it still pauses between its dials.
+func TestABalancerThatStopsTellsAPeerThatHasJustReturned(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		host := newHost(t)
+		primaryConfig, secondaryConfig := pairConfigs(t, host)
+		a, b := freeAddress(t, host), freeAddress(t, host)
+		secondary := startProcess(t, host, secondaryConfig, b, a)
+		eventually(t, "the secondary holds", holds(secondary.balancer))
+		time.Sleep(5 * time.Second)
+		for failed := false; !failed; { // until a dial has just failed
+			time.Sleep(time.Millisecond)
+			_, err := secondary.client.Call(t.Context(), a, MethodPing, nil)
+			failed = !strings.Contains(err.Error(), "waiting before the next dial")
+		}
+		primary := startProcess(t, host, primaryConfig, a, b)
+		synctest.Wait()
+		require.True(t, only(primary.balancer).view().peer.Holding)
+		secondary.stop()
+		synctest.Wait()
+		require.True(t, holding(primary.balancer))
 	})
 }
 
