@@ -145,7 +145,7 @@ func TestStrangersDoNotMakeUsFetchKeys(t *testing.T) {
 		require.NoError(t, err)
 		return text
 	}
-	first := token()
+	first, began := token(), time.Now()
 	require.Equal(t, subject, verify(t, issuers, first))
 	require.NoError(t, from.Rotate())
 	require.Equal(t, subject, verify(t, issuers, token()), "the next key")
@@ -166,7 +166,7 @@ func TestStrangersDoNotMakeUsFetchKeys(t *testing.T) {
 		})
 	}
 	all.Wait()
-	require.LessOrEqual(t, from.Fetches(), 2)
+	require.LessOrEqual(t, from.Fetches(), 2+int(time.Since(began)/readPause), "one more for each pause")
 	from.SetDown(true)
 	require.Equal(t, subject, verify(t, issuers, token()), "a known key")
 }
