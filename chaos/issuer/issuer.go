@@ -32,6 +32,7 @@ type Issuer struct {
 	down    bool
 	clients map[string]Client
 	codes   map[string]grant
+	infos   map[string]map[string]any // by access token
 }
 
 // Start starts an issuer on a local port.
@@ -110,12 +111,16 @@ func (i *Issuer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.URL.Path == "/token":
 		i.exchange(w, r)
 		return
+	case r.URL.Path == "/userinfo":
+		i.userInfo(w, r)
+		return
 	case r.Method != http.MethodGet:
 		http.Error(w, "Only GET is possible.", http.StatusMethodNotAllowed)
 		return
 	case r.URL.Path == "/.well-known/openid-configuration":
 		answer = map[string]any{"issuer": i.URL(), "jwks_uri": i.URL() + "/keys",
 			"authorization_endpoint": i.URL() + "/authorize", "token_endpoint": i.URL() + "/token",
+			"userinfo_endpoint": i.URL() + "/userinfo",
 			"response_types_supported": []string{
 				"id_token"}, "subject_types_supported": []string{"public"},
 			"id_token_signing_alg_values_supported": []string{"RS256"}}

@@ -24,7 +24,7 @@ func TestProcessesOfUpHaveItsFlags(t *testing.T) {
 		"--issuer=kubernetes,https://a.b", "--issuer-keys=https://b.c=/b,https://c.d=/c", "--issuer-ca=/ca",
 		"--issuer-audience=shop", "--plain-sessions", "--login-issuer=https://d.e",
 		"--login-client=console", "--login-secret=/secret", "--login-operators=groups=admins,role=x",
-		"--login-viewers=groups=staff",
+		"--login-viewers=groups=staff", "--login-scopes=email,groups",
 		"--push-allow=10.0.0.0/8,public", "--topic-signatures=off", "--cooldown=5s", "--restore-window=3m",
 		"--replace-after=7m", "--raise-after=1h", "--hold-level", "--found-level=1", "--migrate-every=1s",
 		"--shards=3", "--pass-on")

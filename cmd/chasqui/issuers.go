@@ -26,6 +26,7 @@ type issuerFlags struct {
 	LoginIssuer    string   `help:"URL of an OpenID issuer at which operators can log in to the web console." placeholder:"URL"`
 	LoginClient    string   `help:"Client ID of the console at this issuer." placeholder:"ID"`
 	LoginSecret    string   `help:"File with the client secret. It is read for each login." type:"path" placeholder:"FILE"`
+	LoginScopes    []string `help:"Scopes to ask the issuer for besides openid, such as email,profile,groups. Default: email,profile." placeholder:"SCOPE"`
 	LoginOperators []string `help:"Claims that make a user an operator (any one is enough), such as groups=admins." placeholder:"CLAIM=VALUE"`
 	LoginViewers   []string `help:"Claims that give a user read-only access to what operators see." placeholder:"CLAIM=VALUE"`
 }
@@ -58,7 +59,7 @@ func (f *issuerFlags) check() error {
 
 func (f *issuerFlags) checkLogin() error {
 	given := f.LoginIssuer != "" || f.LoginClient != "" || f.LoginSecret != "" ||
-		len(f.LoginOperators)+len(f.LoginViewers) > 0
+		len(f.LoginOperators)+len(f.LoginViewers)+len(f.LoginScopes) > 0
 	switch {
 	case !given:
 		return nil
@@ -94,7 +95,7 @@ func (f *issuerFlags) login(g *cli.Global, host node.Host) (*webtoken.Login, err
 		return nil, cli.Misconfigured("--login-secret: %w", err)
 	}
 	client := webtoken.NewClient(host.Network, trusted)
-	return webtoken.NewLogin(host, client, f.LoginIssuer, f.LoginClient, secret), nil
+	return webtoken.NewLogin(host, client, f.LoginIssuer, f.LoginClient, secret, f.LoginScopes...), nil
 }
 
 // trusted returns the authorities whose certificates issuers may show.

@@ -16,6 +16,7 @@ func TestIssuersThatCannotBe(t *testing.T) {
 		{"--issuer-keys names it too", []string{"--issuer=https://a.b", "--issuer-keys=https://a.b=/keys"}},
 		{"there is no URL in --issuer", []string{"--issuer=kubernetes", "--issuer-ca=/ca"}},
 		{"belong together", []string{"--login-issuer=https://a.b"}},
+		{"belong together", []string{"--login-scopes=groups"}},
 		{"give a claim and its value", []string{"--login-issuer=https://a.b", "--login-client=c", "--login-secret=/s",
 			"--login-operators=admins"}},
 		{"must not be empty", []string{"--issuer-audience="}},

@@ -17,9 +17,9 @@ const (
 )
 
 // attempt is a login that was refused. It has nothing that somebody typed, because that may be a secret in the wrong
-// place: key is an access key that exists, or "".
+// place: key is an access key that exists, or "". person is whom an issuer has named, or "".
 type attempt struct {
-	address, key, account, reason string
+	address, key, person, account, reason string
 
 	number, times int
 	at            time.Time // of the latest one
@@ -39,8 +39,8 @@ func (a *attempts) note(next attempt, now time.Time) (first bool) {
 	a.number++
 	next.number, next.times, next.at = a.number, 1, now
 	if i := slices.IndexFunc(a.list, func(old attempt) bool {
-		return old.address == next.address && old.key == next.key && old.reason == next.reason &&
-			now.Sub(old.at) < attemptsKeep
+		return old.address == next.address && old.key == next.key && old.person == next.person &&
+			old.reason == next.reason && now.Sub(old.at) < attemptsKeep
 	}); i >= 0 {
 		next.times += a.list[i].times
 		a.list = slices.Delete(a.list, i, i+1)
@@ -61,7 +61,7 @@ func (a *attempts) events(account string, all bool) []eventView {
 			continue
 		}
 		view := eventView{ID: "login-" + strconv.Itoa(one.number), Kind: "login", At: one.at.UnixMilli(),
-			What: "Login refused", On: "this console", Who: one.key, From: one.address, Detail: one.reason}
+			What: "Login refused", On: "this console", Who: one.key + one.person, From: one.address, Detail: one.reason}
 		if one.times > 1 {
 			view.What = fmt.Sprintf("Login refused %d times", one.times)
 		}

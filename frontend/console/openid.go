@@ -96,19 +96,18 @@ func (c *Console) endLogin(w http.ResponseWriter, r *http.Request) {
 		SameSite: http.SameSiteLaxMode})
 	now := c.host.Clock.Now()
 	attempt := c.attemptOf(r, secret)
-	if !c.madeCookie(secret, now) || !hmac.Equal([]byte(query.Get("state")), []byte(attempt.State)) ||
-		query.Get("code") == "" {
+	if !c.madeCookie(secret, now) || !hmac.Equal([]byte(query.Get("state")), []byte(attempt.State)) {
 		c.refuseAtIssuer(w, r, &webtoken.Error{Reason: "This login was not begun here, or took too long. Begin again."})
 		return
 	}
-	token, err := c.config.Login.Issuer.End(r.Context(), attempt, query.Get("code"))
+	token, err := c.config.Login.Issuer.End(r.Context(), attempt, query)
 	if err != nil {
 		c.refuseAtIssuer(w, r, err)
 		return
 	}
 	operates := hasOne(token, c.config.Login.Operators)
 	if !operates && !hasOne(token, c.config.Login.Viewers) {
-		c.refuseAtIssuer(w, r, &webtoken.Error{Reason: "This account has no right to the console."})
+		c.refusePerson(w, r, token)
 		return
 	}
 	made := now.Add(linkUsable - LinkValid) // the browser follows the link at once
@@ -144,19 +143,45 @@ func operatorOf(token *webtoken.Token) string {
 	return strings.ToValidUTF8(name, "")
 }
 
+// refusePerson answers somebody whom the issuer knows, and who has no right. Each such login is logged: the line shows
+// whether a change at the issuer has helped, and Login.End bounds how many there are.
+func (c *Console) refusePerson(w http.ResponseWriter, r *http.Request, token *webtoken.Token) {
+	one := attempt{reason: "This account has no right to the console.", address: addressOf(r), person: operatorOf(token)}
+	c.attempts.note(one, c.host.Clock.Now())
+	var whys []string
+	for _, claim := range slices.Concat(c.config.Login.Operators, c.config.Login.Viewers) {
+		name, value, _ := strings.Cut(claim, "=")
+		why := "the claim " + name + " has another value"
+		if values := token.Claim(name); len(values) == 0 {
+			why = "the issuer has sent no claim " + name + ": see --login-scopes"
+		} else if slices.Contains(values, value) {
+			why = "the issuer has not verified the address"
+		}
+		if !slices.Contains(whys, why) {
+			whys = append(whys, why)
+		}
+	}
+	if token.Incomplete != nil {
+		whys = append(whys, "the issuer's UserInfo cannot be read: "+token.Incomplete.Error())
+	}
+	c.host.Log.Warn("refused a login at the console", "address", one.address, "person", one.person,
+		"claims", strings.Join(token.Names(), ","), "reason", strings.Join(whys, "; "))
+	http.Error(w, one.reason+" The log of this frontend says why.", http.StatusUnauthorized)
+}
+
 // refuseAtIssuer says on a page of its own why a login failed. A browser that comes from an issuer runs no script of
 // ours.
 func (c *Console) refuseAtIssuer(w http.ResponseWriter, r *http.Request, err error) {
-	reason, status := "The login failed.", http.StatusServiceUnavailable
+	one, status := attempt{reason: "The login failed.", address: addressOf(r)}, http.StatusServiceUnavailable
 	var refused *webtoken.Error
 	if errors.As(err, &refused) {
-		if reason = refused.Reason; refused.Kind != webtoken.Unavailable {
+		one.reason, one.person = refused.Reason, refused.Subject[:min(len(refused.Subject), nameBytesMax)]
+		if refused.Kind != webtoken.Unavailable {
 			status = http.StatusUnauthorized
 		}
 	}
-	one := attempt{reason: reason, address: addressOf(r)}
 	if c.attempts.note(one, c.host.Clock.Now()) {
-		c.host.Log.Warn("refused a login at the console", "address", one.address, "error", err)
+		c.host.Log.Warn("refused a login at the console", "address", one.address, "person", one.person, "error", err)
 	}
-	http.Error(w, reason, status)
+	http.Error(w, one.reason, status)
 }

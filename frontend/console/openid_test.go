@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -15,6 +16,7 @@ import (
 
 	"chasqui/chaos/issuer"
 	"chasqui/frontend/webtoken"
+	"chasqui/node/nodetest"
 )
 
 // companyLogin is a console whose operators log in at an issuer, and a client for the issuer's pages.
@@ -27,7 +29,7 @@ type companyLogin struct {
 
 const registeredBack = "http://localhost:9325" + callbackPath
 
-func newCompanyLogin(t *testing.T) *companyLogin {
+func newCompanyLogin(t *testing.T, scopes ...string) *companyLogin {
 	t.Helper()
 	from, err := issuer.Start()
 	require.NoError(t, err)
@@ -36,7 +38,8 @@ func newCompanyLogin(t *testing.T) *companyLogin {
 	require.True(t, trusted.AppendCertsFromPEM(from.Authority()))
 	host := testHost(t)
 	client := webtoken.NewClient(host.Network, trusted)
-	login := webtoken.NewLogin(host, client, from.URL(), "console", func() (string, error) { return "secret\n", nil })
+	login := webtoken.NewLogin(host, client, from.URL(), "console", func() (string, error) { return "secret\n", nil },
+		scopes...)
 	c := newConsole(t, newFake(time.Now), Config{Secrets: [][]byte{[]byte("of links")},
 		Login: &Login{Issuer: login, Secret: []byte("of logins"),
 			Operators: []string{"groups=admins", "email=boss@example.org"},
@@ -183,6 +186,41 @@ func TestWhoCannotLogInAtACompany(t *testing.T) {
 	l = newCompanyLogin(t)
 	l.issuer.SetDown(true)
 	require.Equal(t, http.StatusServiceUnavailable, l.back("http://localhost:9325"+loginPath, nil).Code)
+}
+
+func TestClaimsComeFromUserInfoAndRefusalsSayWhy(t *testing.T) {
+	type claims = map[string]any
+	l, log := newCompanyLogin(t, "email", "groups"), new(nodetest.Output)
+	l.console.host.Log = slog.New(slog.NewTextHandler(log, nil))
+	verified := claims{"email": "ann@example.org", "email_verified": true}
+	for _, test := range []struct {
+		secret      string
+		token, info claims
+		page, line  string
+	}{
+		{"secret", nil, claims{"groups": "admins"}, "", ""},
+		{"secret", nil, claims{"email": "boss@example.org", "email_verified": true}, "", ""},
+		{"secret", claims{"groups": "admins"}, claims{"sub": "another"}, "", ""},
+		{"secret", nil, verified, "no right",
+			`person="ann@example.org \(account-1\)" claims=aud,email,.* reason="the issuer has sent no claim groups`},
+		{"secret", nil, claims{"groups": "admins", "sub": "another"}, "no right", "about another subject"},
+		{"secret", claims{"email": "boss@example.org"}, verified, "no right", "not verified"},
+		{"secret", claims{"email_verified": true}, claims{"email": "boss@example.org"}, "no right", "not verified"},
+		{"changed", nil, claims{}, "invalid_client", "invalid_client"},
+		{"secret", nil, nil, `invalid_scope: Unrecognized scope(s) ["groups"]`, "invalid_scope"},
+	} {
+		client := issuer.Client{Secret: test.secret, Back: registeredBack, Claims: test.token}
+		if test.info != nil {
+			client.Scoped = map[string]claims{"groups": test.info}
+		}
+		l.issuer.Register("console", client)
+		before := len(log.String())
+		to, cookie := l.begin()
+		w := l.back(l.atIssuer(to), cookie)
+		require.Equal(t, test.page == "", w.Code == http.StatusFound, "%v: %s", test, w.Body)
+		require.Contains(t, w.Body.String(), test.page)
+		require.Regexp(t, test.line, log.String()[before:])
+	}
 }
 
 // TestWhatBrowsersSeeIsNoLink: the cookie of a login has the form of a login link.

@@ -1,12 +1,14 @@
 package webtoken
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -22,6 +24,7 @@ type Login struct {
 	issuers *Issuers
 	client  *Client
 	issuer  string
+	scope   string
 	secret  func() (string, error)
 	places  chan struct{}
 	// exchanges bounds how often codes are exchanged. Anybody can come with a wrong one, and issuers lock programs that
@@ -43,10 +46,19 @@ const (
 	exchangesBurst     = 20
 )
 
-// NewLogin returns the login at an issuer, where this program is known as id with a secret.
-func NewLogin(host node.Host, client *Client, issuer, id string, secret func() (string, error)) *Login {
+// NewLogin returns the login at an issuer, where this program is known as id with a secret. It asks for the scope
+// openid and for the given scopes, or for email and profile if there are none.
+func NewLogin(host node.Host, client *Client, issuer, id string, secret func() (string, error),
+	scopes ...string) *Login {
+	if scopes = strings.Fields(strings.Join(scopes, " ")); len(scopes) == 0 {
+		scopes = []string{"email", "profile"}
+	}
+	if !slices.Contains(scopes, "openid") {
+		scopes = slices.Insert(scopes, 0, "openid")
+	}
 	return &Login{issuers: New(host, id, []Source{client.FromURL(issuer)}), client: client, issuer: issuer, secret: secret,
-		places: make(chan struct{}, loginsMax), exchanges: rate.NewLimiter(exchangesPerSecond, exchangesBurst)}
+		scope: strings.Join(scopes, " "), places: make(chan struct{}, loginsMax),
+		exchanges: rate.NewLimiter(exchangesPerSecond, exchangesBurst)}
 }
 
 // Attempt is one login. State, Nonce and Verifier are secrets of the browser, and different in each.
@@ -74,7 +86,7 @@ func (l *Login) Begin(ctx context.Context, a *Attempt, challenge string) (string
 	}
 	query := at.Query()
 	for name, value := range map[string]string{"response_type": "code", "client_id": l.issuers.audience,
-		"redirect_uri": a.Back, "scope": "openid email profile", "state": a.State, "nonce": a.Nonce,
+		"redirect_uri": a.Back, "scope": l.scope, "state": a.State, "nonce": a.Nonce,
 		"code_challenge": challenge, "code_challenge_method": "S256"} {
 		query.Set(name, value)
 	}
@@ -119,8 +131,8 @@ func (l *Login) ask(ctx context.Context) (*configuration, error) {
 	return known, nil
 }
 
-// End exchanges the code with which the browser has come back, and returns who logged in. Errors are *Error.
-func (l *Login) End(ctx context.Context, a *Attempt, code string) (*Token, error) {
+// End returns who logged in. back are the parameters with which the browser has come back. Errors are *Error.
+func (l *Login) End(ctx context.Context, a *Attempt, back url.Values) (*Token, error) {
 	leave, err := l.enter()
 	if err != nil {
 		return nil, err
@@ -133,30 +145,74 @@ func (l *Login) End(ctx context.Context, a *Attempt, code string) (*Token, error
 	if !l.exchanges.AllowN(l.issuers.host.Clock.Now(), 1) {
 		return nil, &Error{Kind: Unavailable, Reason: "Too many people log in at the same time. Try again."}
 	}
-	text, err := l.exchange(ctx, known.Token, a, code)
+	if back.Get("code") == "" {
+		return nil, invalid("The issuer has refused the login." +
+			issuerSays(back.Get("error"), back.Get("error_description")))
+	}
+	given, err := l.exchange(ctx, known.Token, a, back.Get("code"))
 	if err != nil {
 		return nil, err
 	}
-	token, err := l.issuers.Verify(ctx, text)
+	token, err := l.issuers.Verify(ctx, given.ID)
 	switch {
 	case err != nil:
 		return nil, err
 	case token.text("nonce") != a.Nonce:
-		return nil, invalid("The token is for another login.")
+		return nil, token.refused(invalid("The token is for another login."))
 	case len(token.Claim("aud")) > 1 && token.text("azp") != l.issuers.audience:
-		return nil, invalid("The token was made for another program.")
+		return nil, token.refused(invalid("The token was made for another program."))
+	}
+	if known.UserInfo != "" && given.Access != "" { // the token alone may be enough, so a failure ends no login
+		token.Incomplete = l.addUserInfo(ctx, token, known.UserInfo, given.Access)
 	}
 	return token, nil
 }
 
-// exchange returns the ID token for a code.
-func (l *Login) exchange(ctx context.Context, address string, a *Attempt, code string) (string, error) {
+// addUserInfo adds the claims that a token lacks.
+func (l *Login) addUserInfo(ctx context.Context, token *Token, address, access string) error {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	answer, err := l.client.get(ctx, address, access)
+	if err != nil {
+		return err
+	}
+	var info Token
+	decoder := json.NewDecoder(bytes.NewReader(answer))
+	decoder.UseNumber()
+	if decoder.Decode(&info.claims) != nil {
+		return errors.New("the UserInfo is not JSON: the issuer must neither sign nor encrypt it")
+	}
+	if info.text("sub") != token.Subject {
+		return errors.New("the UserInfo is about another subject")
+	}
+	// One address must not count as verified because another one is.
+	if token.claims["email"] == nil {
+		delete(token.claims, "email_verified")
+	} else if token.text("email") != info.text("email") {
+		delete(info.claims, "email_verified")
+	}
+	for name, value := range info.claims {
+		if token.claims[name] == nil {
+			token.claims[name] = value
+		}
+	}
+	return nil
+}
+
+// tokens are what an issuer gives for a code.
+type tokens struct {
+	ID     string `json:"id_token"`
+	Access string `json:"access_token"`
+}
+
+// exchange returns the tokens for a code.
+func (l *Login) exchange(ctx context.Context, address string, a *Attempt, code string) (*tokens, error) {
 	secret, err := l.secret()
 	if err != nil {
-		return "", &Error{Kind: Unavailable, Reason: "The secret for logins cannot be read.", Cause: err}
+		return nil, &Error{Kind: Unavailable, Reason: "The secret for logins cannot be read.", Cause: err}
 	}
 	if !strings.HasPrefix(address, "https://") {
-		return "", &Error{Kind: Unavailable, Reason: "The issuer gives no tokens over https."}
+		return nil, &Error{Kind: Unavailable, Reason: "The issuer gives no tokens over https."}
 	}
 	form := url.Values{"grant_type": {"authorization_code"}, "code": {code}, "redirect_uri": {a.Back},
 		"code_verifier": {a.Verifier}}
@@ -164,23 +220,22 @@ func (l *Login) exchange(ctx context.Context, address string, a *Attempt, code s
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, address, strings.NewReader(form.Encode()))
 	if err != nil {
-		return "", &Error{Kind: Unavailable, Reason: "The issuer cannot be asked.", Cause: err}
+		return nil, &Error{Kind: Unavailable, Reason: "The issuer cannot be asked.", Cause: err}
 	}
 	request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	request.SetBasicAuth(url.QueryEscape(l.issuers.audience), url.QueryEscape(strings.TrimSpace(secret)))
 	answer, err := l.client.do(request)
-	var refused statusError
+	var refused *statusError
 	switch {
-	case errors.As(err, &refused) && refused < http.StatusInternalServerError:
-		return "", &Error{Kind: Invalid, Reason: "The issuer does not accept this login. Begin again.", Cause: err}
+	case errors.As(err, &refused) && refused.status < http.StatusInternalServerError:
+		return nil, &Error{Kind: Invalid, Reason: "The issuer does not accept this login. Begin again." + refused.said,
+			Cause: err}
 	case err != nil:
-		return "", &Error{Kind: Unavailable, Reason: "The issuer does not answer.", Cause: err}
+		return nil, &Error{Kind: Unavailable, Reason: "The issuer does not answer.", Cause: err}
 	}
-	var tokens struct {
-		ID string `json:"id_token"`
+	given := new(tokens)
+	if err := json.Unmarshal(answer, given); err != nil || given.ID == "" {
+		return nil, &Error{Kind: Unavailable, Reason: "The issuer does not say who logged in."}
 	}
-	if err := json.Unmarshal(answer, &tokens); err != nil || tokens.ID == "" {
-		return "", &Error{Kind: Unavailable, Reason: "The issuer does not say who logged in."}
-	}
-	return tokens.ID, nil
+	return given, nil
 }

@@ -110,6 +110,8 @@ type configuration struct {
 	// Authorization and Token are where people log in, and where the outcome is.
 	Authorization string `json:"authorization_endpoint"`
 	Token         string `json:"token_endpoint"`
+	// UserInfo is where the claims are that an issuer leaves out of its tokens. It may be "".
+	UserInfo string `json:"userinfo_endpoint"`
 }
 
 func (c *Client) configuration(ctx context.Context, base, token string) (*configuration, error) {
@@ -139,11 +141,39 @@ func (c *Client) get(ctx context.Context, address, token string) ([]byte, error)
 }
 
 // statusError is an HTTP status other than 200.
-type statusError int
+type statusError struct {
+	status int
+	// said is the issuer's own error, or "".
+	said string
+}
+
+func statusOf(status int, body []byte) *statusError {
+	var answer struct {
+		Code        string `json:"error"`
+		Description string `json:"error_description"`
+	}
+	_ = json.Unmarshal(body, &answer) // an answer in another form has only its status
+	return &statusError{status, issuerSays(answer.Code, answer.Description)}
+}
+
+// issuerSays words an error of OAuth 2.0 (RFC 6749), or returns "" if it has no code.
+func issuerSays(code, description string) string {
+	if code == "" {
+		return ""
+	}
+	if description != "" {
+		code += ": " + description
+	}
+	return fmt.Sprintf(" The issuer says: %.300s", strings.Join(strings.Fields(code), " "))
+}
 
 // Error returns the status in words.
-func (s statusError) Error() string {
-	return fmt.Sprintf("the answer is %d %s", int(s), http.StatusText(int(s)))
+func (s *statusError) Error() string {
+	text := fmt.Sprintf("the answer is %d %s", s.status, http.StatusText(s.status))
+	if s.said != "" {
+		text += "." + s.said
+	}
+	return text
 }
 
 // do sends a request, and returns the body of the answer.
@@ -158,7 +188,7 @@ func (c *Client) do(request *http.Request) ([]byte, error) {
 	case err != nil:
 		return nil, fmt.Errorf("read the answer of %s: %w", request.URL, err)
 	case response.StatusCode != http.StatusOK:
-		return nil, fmt.Errorf("%s: %w", request.URL, statusError(response.StatusCode))
+		return nil, fmt.Errorf("%s: %w", request.URL, statusOf(response.StatusCode, text))
 	case len(text) > answerBytesMax:
 		return nil, fmt.Errorf("the answer of %s has more than %d bytes", request.URL, answerBytesMax)
 	}

@@ -3,8 +3,10 @@ package webtoken
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -47,6 +49,8 @@ type Error struct {
 	Reason string
 	// Cause is for operators. It may be nil.
 	Cause error
+	// Issuer and Subject are what the token claims, if it could be read. Its signature may be wrong.
+	Issuer, Subject string
 }
 
 // Error returns the reason and the cause.
@@ -70,8 +74,13 @@ type Token struct {
 	Issuer string
 	// Subject is whose token it is.
 	Subject string
-	claims  map[string]any
+	// Incomplete says why a login lacks the claims of the issuer's UserInfo, or is nil.
+	Incomplete error
+	claims     map[string]any
 }
+
+// Names returns the names of the claims, in their order.
+func (t *Token) Names() []string { return slices.Sorted(maps.Keys(t.claims)) }
 
 // Condition returns the values of a claim for a trust policy, which does not tell capital letters from others. So it
 // has those of all claims with the name, but for the subject and the audience: only the true ones count.
@@ -87,7 +96,7 @@ func (t *Token) Condition(name string) (values []string) {
 	case "oaud":
 		return t.Claim("aud")
 	}
-	for _, claim := range slices.Sorted(maps.Keys(t.claims)) {
+	for _, claim := range t.Names() {
 		if strings.EqualFold(claim, name) {
 			values = append(values, t.Claim(claim)...)
 		}
@@ -155,22 +164,41 @@ func (i *Issuers) Verify(ctx context.Context, text string) (*Token, error) {
 	if decoder.Decode(&token.claims) != nil {
 		return nil, invalid("The token is not a JWT with claims.")
 	}
+	if err := i.verify(ctx, signed, token); err != nil {
+		return nil, token.refused(err)
+	}
+	return token, nil
+}
+
+// refused adds to an error whose token it is about.
+func (t *Token) refused(err error) error {
+	known, ok := errors.AsType[*Error](err)
+	if !ok {
+		return err
+	}
+	named := *known
+	named.Issuer, named.Subject = t.text("iss"), t.text("sub")
+	return &named
+}
+
+// verify checks a token that could be read, and completes it.
+func (i *Issuers) verify(ctx context.Context, signed *jose.JSONWebSignature, token *Token) error {
 	header := signed.Signatures[0].Protected
 	if _, critical := header.ExtraHeaders["crit"]; critical {
-		return nil, invalid("The token has extensions that are not supported.")
+		return invalid("The token has extensions that are not supported.")
 	}
 	if err := i.check(token); err != nil {
-		return nil, err
+		return err
 	}
 	from, err := i.issuerOf(ctx, token.text("iss"))
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if err := from.verify(ctx, signed, header.KeyID, header.Algorithm); err != nil {
-		return nil, err
+		return err
 	}
 	token.Provider, token.Issuer = from.source.Provider, token.text("iss")
-	return token, nil
+	return nil
 }
 
 func (t *Token) text(claim string) string {
@@ -200,7 +228,8 @@ const urlShownMax = 255
 func (i *Issuers) check(t *Token) error {
 	now := i.host.Clock.Now().UTC()
 	if !slices.Contains(t.Claim("aud"), i.audience) {
-		return invalid("Incorrect token audience")
+		return &Error{Kind: Invalid, Reason: "Incorrect token audience",
+			Cause: fmt.Errorf("it is for %.200q, not for %q", strings.Join(t.Claim("aud"), " "), i.audience)}
 	}
 	if t.Subject = t.text("sub"); t.Subject == "" {
 		return invalid("The token has no subject.")
@@ -213,7 +242,10 @@ func (i *Issuers) check(t *Token) error {
 		return &Error{Kind: Expired, Reason: fmt.Sprintf("Token expired: current date/time %d must be before the "+
 			"expiration date/time %d", now.Unix(), expires.Unix())}
 	}
-	if from, ok := t.time("nbf"); ok && from.After(now.Add(skewMax)) {
+	switch from, ok := t.time("nbf"); {
+	case !ok && t.claims["nbf"] != nil:
+		return invalid("The token's nbf is not a time in seconds.")
+	case from.After(now.Add(skewMax)):
 		return invalid("The token is not yet valid.")
 	}
 	switch issued, ok := t.time("iat"); {
@@ -229,9 +261,12 @@ func (i *Issuers) check(t *Token) error {
 
 // time reads a claim that is a number of seconds since 1970.
 func (t *Token) time(claim string) (time.Time, bool) {
-	number, _ := t.claims[claim].(json.Number)
+	number, ok := t.claims[claim].(json.Number)
+	if !ok && claim == "nbf" { // it is optional, so an issuer does not notice that it writes a string
+		number = json.Number(t.text(claim))
+	}
 	seconds, err := number.Float64()
-	if err != nil || seconds < 0 || seconds > 1<<40 {
+	if err != nil || math.IsNaN(seconds) || seconds < 0 || seconds > 1<<40 {
 		return time.Time{}, false
 	}
 	return time.Unix(int64(seconds), 0), true
