@@ -18,6 +18,7 @@ import (
 func (s *Server) perform(ctx context.Context, c *caller, action *protocol.Action,
 	request protocol.Request) (protocol.Response, error) {
 	c.asked, c.url, c.name = true, action.QueueURL(request), action.QueueName(request)
+	c.sender, c.role = s.userID(c.principal), c.principal.Role()
 	return s.admit(ctx, &c.work, c.queueNamed, action, func(ctx context.Context) (protocol.Response, error) {
 		if action.Priority == protocol.PriorityAdministration {
 			c.owner, c.changes = c.queueNamed()

@@ -25,7 +25,7 @@ func (s *Server) bill(c *caller, action string, request protocol.Request, respon
 	if c.operator != "" || c.service == sts.Service || s.records.Level() < queue.BillLevel {
 		return
 	}
-	asked := queue.Asked{Payer: c.account, Action: action, Requests: 1}
+	asked := queue.Asked{Payer: s.payerOf(&c.work), Action: action, Requests: 1}
 	if c.service == policy.SNS {
 		asked.Account, asked.Name, asked.Requests = ofTopic(c, request)
 	} else {
@@ -42,6 +42,14 @@ func (s *Server) bill(c *caller, action string, request protocol.Request, respon
 		asked.Payer = asked.Account
 	}
 	s.bills.Add(asked)
+}
+
+// payerOf returns the account that pays for a request, with the caller's role if slots count roles apart.
+func (s *Server) payerOf(w *work) string {
+	if w.role == "" || s.records.Level() < queue.RolePayerLevel {
+		return w.account
+	}
+	return queue.RolePayer(w.account, w.role)
 }
 
 // ofTopic returns the topic that a request of SNS is about, and how many requests it is billed for.

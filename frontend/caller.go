@@ -58,6 +58,8 @@ type caller struct {
 	claimed string
 	// changes is the queue that the request would change, and owner the account of this queue.
 	changes, owner string
+	// logged are attributes for the line in the log that says whether the caller got a session of a role.
+	logged []any
 	// unanswered says that the client must get no answer, although there is one (examined.go).
 	unanswered bool
 	// invocation is what all attempts of one call of an SDK have in common, "" if the client is none.
@@ -71,6 +73,8 @@ type caller struct {
 type work struct {
 	// account is the number of the account that pays, and that sends the messages.
 	account string
+	// sender is the SenderId of the messages, "" if that is the account. role is the role of a caller with a session.
+	sender, role string
 	// action is the name of what policies permit, and permit asks them again when the queue has a newer record. They are
 	// not set if no policy applies.
 	action string

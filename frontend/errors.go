@@ -71,6 +71,7 @@ var (
 	kindRequestTimeout   = &errorKind{"RequestTimeout", "RequestTimeout", 408, true}
 	kindThrottled        = &errorKind{"RequestThrottled", "RequestThrottled", 403, true}
 	kindWebhookThrottled = &errorKind{"RequestThrottled", "RequestThrottled", 429, true}
+	kindWrongMethod      = &errorKind{"MethodNotAllowed", "MethodNotAllowed", http.StatusMethodNotAllowed, true}
 	kindUnavailable      = &errorKind{"ServiceUnavailable", "ServiceUnavailable", 503, false}
 	kindInternalFailure  = &errorKind{"InternalFailure", "InternalFailure", 500, false}
 )

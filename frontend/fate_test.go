@@ -125,6 +125,7 @@ var allErrors = map[string]errorRow{
 	"kindNoSignature": {fate: foreign}, "kindInvalidAction": {fate: foreign}, "kindUnknownOperation": {fate: foreign},
 	"kindSerialization": {fate: foreign}, "kindBodyTooLarge": {fate: foreign}, "kindRequestTimeout": {fate: foreign},
 	"kindWebhookThrottled": {fate: foreign}, "protocol.DecodeError": {fate: foreign},
+	"kindWrongMethod": {fate: foreign},
 	// Changes of queues, tasks and schedules.
 	"kindQueueNameExists": {fate: foreign}, "kindQueueDeletedRecently": {fate: foreign},
 	"kindPurgeInProgress": {fate: foreign}, "kindInvalidAttributeName": {fate: foreign},

@@ -36,7 +36,7 @@ func (s *Server) partitionsFor(w *work, record *catalog.Queue) *partitions.Clien
 	caller := partitions.Caller{Call: backend.Call{Request: w.request, PerSecond: s.partitionRate(record),
 		LongPoll: w.polls}, HeldMs: &w.heldMs, Permit: w.permit}
 	if w.action != "" {
-		caller.Payer = w.account
+		caller.Payer = s.payerOf(w)
 	}
 	return s.partitions.For(caller, s.lookupsFor(w, record.Account).records)
 }

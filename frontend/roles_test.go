@@ -1,8 +1,10 @@
 package frontend
 
 import (
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -10,15 +12,19 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
+	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
 	awssts "github.com/aws/aws-sdk-go-v2/service/sts"
+	ststypes "github.com/aws/aws-sdk-go-v2/service/sts/types"
 	"github.com/aws/smithy-go"
 	"github.com/stretchr/testify/require"
 
+	"chasqui/backend/queue"
 	"chasqui/chaos/sdk"
 	"chasqui/frontend/identities"
 	"chasqui/frontend/seal"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
+	"chasqui/node/nodetest"
 )
 
 // endedCodes are the codes for sessions that have ended.
@@ -187,8 +193,13 @@ func TestWhoGetsNoSession(t *testing.T) {
 			func(q *awssts.AssumeRoleInput) { q.Policy = aws.String("") }},
 		{"a bad policy", "ANN", "MalformedPolicyDocument", "Effect",
 			func(q *awssts.AssumeRoleInput) { q.Policy = aws.String(`{"Statement":{}}`) }},
-		{"an external ID", "ANN", "ValidationError", "only DurationSeconds and Policy",
-			func(q *awssts.AssumeRoleInput) { q.ExternalId = aws.String("x1") }},
+		{"an external ID", "ANN", "ValidationError", "at 'externalId'",
+			func(q *awssts.AssumeRoleInput) { q.ExternalId = aws.String("x 1") }},
+		{"tags", "ANN", "ValidationError", "role-skip-session-tagging", func(q *awssts.AssumeRoleInput) {
+			q.Tags = []ststypes.Tag{{Key: aws.String("GitHub"), Value: aws.String("Actions")}}
+		}},
+		{"a source", "ANN", "ValidationError", "has SourceIdentity",
+			func(q *awssts.AssumeRoleInput) { q.SourceIdentity = aws.String("ann") }},
 	} {
 		request := good
 		if test.change != nil {
@@ -211,6 +222,69 @@ func TestWhoGetsNoSession(t *testing.T) {
 	}
 	_, err = stsClient(endpoint, *session.AccessKeyId, "secret", *session.SessionToken).GetCallerIdentity(t.Context(), nil)
 	require.Equal(t, "SignatureDoesNotMatch", codeOf(t, err))
+}
+
+func TestARoleDemandsAnExternalIDAndLimitsItsSessions(t *testing.T) {
+	w, log := newRoleWorld(t), new(nodetest.Output)
+	w.host.Log = slog.New(slog.NewTextHandler(log, nil))
+	w.setRole(func(i *catalog.Identity) {
+		i.Trust.Policy = strings.TrimSuffix(i.Trust.Policy, "}}") +
+			`,"Condition":{"StringEquals":{"sts:ExternalId":"a:right/one"}}}}`
+		i.Trust.MaxSessionMs = (30 * time.Minute).Milliseconds()
+	})
+	_, endpoint := w.protect()
+	client, right := stsClient(endpoint, "ANN", "secret", ""), aws.String("a:right/one")
+	for reason, request := range map[string]awssts.AssumeRoleInput{
+		`tested sts:externalid \(not in the request\)"`: {},
+		`allows it; .* sts:externalid"`:                 {ExternalId: aws.String("a:wrong/one")},
+		`asks for 1h0m0s, .* is 30m0s`:                  {ExternalId: right, DurationSeconds: aws.Int32(3600)},
+		`Session tags`:                                  {TransitiveTagKeys: []string{"a"}},
+	} {
+		request.RoleArn, request.RoleSessionName = aws.String(roleARN), aws.String("pod-1")
+		_, err := client.AssumeRole(t.Context(), &request)
+		require.Error(t, err)
+		require.Regexp(t, `msg=refused .*user/ann .* role=.*deploy.* session=pod-1 reason=.*`+reason, log.String())
+	}
+	before := time.Now().Truncate(time.Second)
+	key, err := client.AssumeRole(t.Context(),
+		&awssts.AssumeRoleInput{RoleArn: aws.String(roleARN), RoleSessionName: aws.String("pod-1"), ExternalId: right})
+	require.NoError(t, err)
+	require.WithinRange(t, key.Credentials.Expiration.Add(-30*time.Minute), before, time.Now())
+	require.NotContains(t, log.String(), "/one")
+}
+
+func TestMessagesAndUsageNameWhoHasSent(t *testing.T) {
+	w := newRoleWorld(t)
+	w.set("ann", "", func(i *catalog.Identity) {
+		i.Policies = map[string]string{"all": `{"Statement":{"Effect":"Allow","Action":"sqs:*","Resource":"*"}}`}
+	})
+	s, endpoint := w.protect()
+	root, role := sdk.Client(endpoint, [2]string{"ROOT", "secret"}), queuesOf(endpoint, assume(t, endpoint, ""))
+	made, err := role.CreateQueue(t.Context(), &sqs.CreateQueueInput{QueueName: aws.String("q")})
+	require.NoError(t, err)
+	for want, client := range map[string]*sqs.Client{testAccount: root, "role/deploy:pod-1": role,
+		"ann": sdk.Client(endpoint, [2]string{"ANN", "secret"})} {
+		_, err := client.SendMessage(t.Context(), &sqs.SendMessageInput{QueueUrl: made.QueueUrl, MessageBody: &want})
+		require.NoError(t, err)
+		got, err := root.ReceiveMessage(t.Context(), &sqs.ReceiveMessageInput{QueueUrl: made.QueueUrl, WaitTimeSeconds: 20,
+			VisibilityTimeout: 3600, MessageSystemAttributeNames: []types.MessageSystemAttributeName{"SenderId"}})
+		require.NoError(t, err)
+		require.Equal(t, want, got.Messages[0].Attributes["SenderId"])
+	}
+	require.NoError(t, s.Shutdown(t.Context()))
+	require.Contains(t, w.billed(t), testAccount+"/deploy "+testAccount+"/q CreateQueue 1")
+	sent := map[string]uint64{}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, slot := range w.slots {
+		encoded, _ := slot.UsageNow()
+		records, err := queue.DecodeUsage(encoded)
+		require.NoError(t, err)
+		for _, r := range records {
+			sent[r.Payer] += r.Sent
+		}
+	}
+	require.Equal(t, map[string]uint64{testAccount: 2, testAccount + "/deploy": 1}, sent)
 }
 
 // TestARevokedSessionIsRefused also tries a long poll that waits at another frontend.

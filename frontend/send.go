@@ -176,7 +176,7 @@ func (s *Server) sendOf(w *work, record *catalog.Queue, sealer *seal.Sealer, m *
 	}
 	send := queue.Send{
 		MessageID: protocol.RandomID(s.host.Random),
-		SenderID:  w.account,
+		SenderID:  cmp.Or(w.sender, w.account),
 		Group:     m.GroupID.Value,
 		DelayMs:   partitions.DelayMs(record),
 		SizeBytes: uint32(messageSize(m)),

@@ -3,10 +3,14 @@ package frontend
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strings"
+	"time"
 
+	"chasqui/frontend/auth"
 	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/sts"
@@ -51,19 +55,33 @@ func authorizeSigned(_ *Server, _ context.Context, c *caller, _ protocol.Request
 
 // getCallerIdentity answers GetCallerIdentity. If no access keys are checked, the caller is the root of its account.
 func (s *Server) getCallerIdentity(_ context.Context, c *caller, _ *sts.CallerRequest) (protocol.Response, error) {
-	answer := &sts.CallerResponse{Account: c.account, UserId: c.account,
-		Arn: cmp.Or(c.principal.ARN(), "arn:aws:iam::"+c.account+":root")}
-	if session := c.principal.Session(); session != nil {
-		answer.UserId = session.RoleID + ":" + session.Name
-	} else if user := c.principal.User(); user != "" {
-		answer.UserId = s.identities.UniqueID(c.account, user)
+	return &sts.CallerResponse{Account: c.account, UserId: cmp.Or(s.userID(c.principal), c.account),
+		Arn: cmp.Or(c.principal.ARN(), "arn:aws:iam::"+c.account+":root")}, nil
+}
+
+// userID returns the unique ID of a user, or that of a role with the name of the session. It is "" for all others.
+func (s *Server) userID(p auth.Principal) string {
+	if session := p.Session(); session != nil {
+		return session.RoleID + ":" + session.Name
 	}
-	return answer, nil
+	if p.User() == "" || s.identities == nil {
+		return ""
+	}
+	return s.identities.UniqueID(p.Account(), p.User())
+}
+
+// noteWanted makes the log name the role that a caller asks for.
+func (c *caller) noteWanted(wanted *sts.Session) {
+	if wanted.Role != "" {
+		role := catalog.IdentityID{Account: wanted.Account, User: catalog.RoleUser(shortened(wanted.Role))}
+		c.logged = []any{"role", role.String(), "session", wanted.Name}
+	}
 }
 
 // assumeRole answers AssumeRole, by which a user gets a session of a role that trusts the user.
 func (s *Server) assumeRole(ctx context.Context, c *caller, q *sts.SessionRequest) (protocol.Response, error) {
 	wanted, err := q.Session()
+	c.noteWanted(&wanted)
 	switch {
 	case err != nil:
 		return nil, err
@@ -93,6 +111,9 @@ func (s *Server) begin(ctx context.Context, c *caller, wanted *sts.Session,
 		return nil, err
 	}
 	c.conditions = map[string][]string{policy.KeySessionName: {wanted.Name}}
+	if wanted.ExternalID != "" {
+		c.conditions[policy.KeyExternalID] = []string{wanted.ExternalID}
+	}
 	request := &policy.Request{Service: policy.STS, Action: c.action, Account: wanted.Account,
 		Queue: catalog.RoleUser(wanted.Role), Organisation: s.identities.Organisation(wanted.Account),
 		Context: func(key string) []string { return s.condition(c, key) }}
@@ -101,26 +122,53 @@ func (s *Server) begin(ctx context.Context, c *caller, wanted *sts.Session,
 		return nil, err
 	}
 	role, trust := s.identities.Role(wanted.Account, wanted.Role)
-	if role != nil {
-		request.QueueTags = role.Tags
+	denied := &sts.Error{Code: sts.AccessDenied, Message: "Not authorized to perform sts:" + c.action}
+	if role == nil {
+		return nil, explain(denied, "there is no such role, or it is disabled")
 	}
-	if role == nil || !policy.Trusts(trust, own, request) {
-		return nil, &sts.Error{Code: sts.AccessDenied, Message: "Not authorized to perform sts:" + c.action}
+	request.QueueTags = role.Tags
+	if !policy.Trusts(trust, own, request) {
+		return nil, explain(denied, whyDistrusted(trust, own, *request))
 	}
-	if wanted.Length.Milliseconds() > role.Trust.MaxSessionMs {
-		return nil, errTooLong
+	longest := time.Duration(role.Trust.MaxSessionMs) * time.Millisecond
+	if wanted.Asked && wanted.Length > longest {
+		return nil, explain(errTooLong, fmt.Sprintf("the client asks for %s, and the role's --max-session is %s",
+			wanted.Length, longest))
 	}
+	wanted.Length = min(wanted.Length, longest)
 	if err := checkSessionPolicy(wanted.Policy); err != nil {
 		return nil, err
 	}
 	key := s.identities.Begin(role, c.principal, wanted.Name, wanted.Policy, wanted.Length)
-	s.host.Log.Log(ctx, node.LevelAudit, "session", "role", role.IdentityID.String(), "session", wanted.Name,
+	s.host.Log.Log(ctx, node.LevelAudit, "session", append(c.logged,
 		"by", cmp.Or(request.Principal.ARN(), request.Principal.Provider), "key", key.ID, "until", key.End,
-		"address", c.address())
+		"address", c.address())...)
 	answer := responseOf(wanted, role.UniqueID)
 	answer.Credentials = sts.Credentials{AccessKeyId: key.ID, SecretAccessKey: key.Secret, SessionToken: key.Token,
 		Expiration: key.End}
 	return answer, nil
+}
+
+// whyDistrusted says why a role does not trust a caller, and which keys its conditions have tested. It has no values:
+// an ExternalId is often kept secret.
+func whyDistrusted(trust *policy.Policy, own []*policy.Policy, request policy.Request) string {
+	var tested []string
+	valuesOf := request.Context
+	request.Context = func(key string) []string {
+		values := valuesOf(key)
+		if len(values) == 0 {
+			key += " (not in the request)"
+		}
+		if !slices.Contains(tested, key) {
+			tested = append(tested, key)
+		}
+		return values
+	}
+	reason := policy.Distrust(trust, own, &request)
+	if len(tested) > 0 {
+		reason += "; conditions have tested " + strings.Join(tested, ", ")
+	}
+	return reason
 }
 
 func checkSessionPolicy(text string) error {

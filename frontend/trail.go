@@ -5,12 +5,14 @@ import (
 	"errors"
 	"net/http"
 	"net/netip"
+	"strings"
 	"sync"
 	"time"
 
 	"chasqui/frontend/auth"
 	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
+	"chasqui/frontend/sts"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
@@ -129,13 +131,50 @@ func (r *refusals) next(now time.Time, key string, source netip.Prefix) (ok, oft
 	return true, false, unlogged
 }
 
-// refuse logs a refused change, and every request whose sender could not be identified. It does not log the text of the
-// error, which may quote the request. It returns after a pause if such requests come too often from one address.
+// explained is an error with a reason for the log. The client does not learn the reason.
+type explained struct {
+	error
+	reason string
+}
+
+// Unwrap returns the error that the client gets.
+func (e *explained) Unwrap() error { return e.error }
+
+// explain gives an error a reason, unless it has one. The reason must not quote a secret or a message body.
+func explain(err error, reason string) error {
+	if _, has := errors.AsType[*explained](err); has {
+		return err
+	}
+	return &explained{err, reason}
+}
+
+// reasonOf returns what the log may say about an error, or "".
+func reasonOf(err error) string {
+	if known, ok := errors.AsType[*explained](err); ok {
+		return known.reason
+	}
+	if known, ok := errors.AsType[*sts.Error](err); ok {
+		return known.Message
+	}
+	return ""
+}
+
+// shownBytesMax bounds a text in the log that a client has a say in.
+const shownBytesMax = 512
+
+func shortened(text string) string {
+	return strings.ToValidUTF8(text[:min(len(text), shownBytesMax)], "")
+}
+
+// refuse logs a refused change or webhook, and every request whose sender could not be identified. It does not log the
+// text of the error, which may quote the request, but only a reason. It returns after a pause if unidentified requests
+// come too often from one address.
 func (s *Server) refuse(r *http.Request, c *caller, action *protocol.Action, known *apiError, err error) {
 	var unidentified *auth.Error
 	changes := action != nil && action.Priority == protocol.PriorityAdministration && !reads(action)
 	schedules := c.conditions[policy.KeySchedule] != nil
-	if !known.kind.sender || !changes && !schedules && !errors.As(err, &unidentified) {
+	reason := reasonOf(err)
+	if !known.kind.sender || !changes && !schedules && reason == "" && !errors.As(err, &unidentified) {
 		return
 	}
 	now, guesses := s.host.Clock.Now(), netip.Prefix{}
@@ -170,7 +209,14 @@ func (s *Server) refuse(r *http.Request, c *caller, action *protocol.Action, kno
 	if c.service == policy.SNS {
 		record.EventSource = metadata.TopicEventSource
 	}
-	s.host.Log.Log(context.Background(), node.LevelAudit, "refused", "", record)
+	if c.service == sts.Service {
+		record.EventSource = sts.EventSource
+	}
+	attributes := append([]any{"", record}, c.logged...)
+	if reason != "" {
+		attributes = append(attributes, "reason", shortened(reason))
+	}
+	s.host.Log.Log(context.Background(), node.LevelAudit, "refused", attributes...)
 	// its text shows what should have been signed, and hashes in place of what may be secret
 	if known.kind == kindWrongSignature {
 		s.host.Log.Debug("refused a signature", "request_id", c.requestID, "reason", known.message)

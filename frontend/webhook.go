@@ -42,6 +42,8 @@ var errWebhookRefused = errors.Join(
 	&auth.Error{Kind: auth.WrongSignature},
 )
 
+var errWebhookMethod = &apiError{kindWrongMethod, "Only a POST is stored."}
+
 var errWebhookChanged = errors.New("the queue takes webhooks in another way now")
 
 // posted is a webhook whose sender has shown that he knows the secret in a version of the record.
@@ -52,15 +54,14 @@ type posted struct {
 
 // servePost answers a request to an address for webhooks.
 func (s *Server) servePost(w http.ResponseWriter, r *http.Request, to webhook.Address) {
+	probe := isProbe(r)
 	r.URL, r.RequestURI = &url.URL{Path: "/"}, "/" // the path has the secret, which must not get into a log
 	header := w.Header()
-	if isProbe(r) {
+	if probe {
 		return
 	}
 	if r.Method != http.MethodPost {
 		header.Set("Allow", http.MethodPost)
-		w.WriteHeader(http.StatusMethodNotAllowed)
-		return
 	}
 	id := protocol.RandomID(s.host.Random)
 	c := s.callerOf(r)
@@ -72,7 +73,7 @@ func (s *Server) servePost(w http.ResponseWriter, r *http.Request, to webhook.Ad
 	var known *apiError
 	if err != nil {
 		known = failureOf(action, err)
-		s.refuse(r, &c, action, known, err)
+		s.refuse(r, &c, action, known, explain(err, known.message))
 		fault := failureOfWebhook(known).fault()
 		status = fault.Status
 		writeErrorHeaders(header, protocol.JSON{}, &fault)
@@ -86,9 +87,10 @@ func (s *Server) servePost(w http.ResponseWriter, r *http.Request, to webhook.Ad
 }
 
 // isProbe reports whether a request only asks if there is a server, as many services do before they use an address. A
-// request with a body is no probe: its sender would take 200 to mean that the body is stored.
+// request with a body, or with an event in its address, is no probe: its sender would take 200 to mean that the event
+// is stored.
 func isProbe(r *http.Request) bool {
-	if r.Method != http.MethodGet && r.Method != http.MethodHead {
+	if r.Method != http.MethodGet && r.Method != http.MethodHead || r.URL.Query().Has(webhook.PayloadField) {
 		return false
 	}
 	if r.ContentLength >= 0 {
@@ -108,7 +110,13 @@ func (s *Server) post(c *caller, r *http.Request, to webhook.Address) (action *p
 	}
 	p := &webhook.Post{Address: to, Header: r.Header, At: s.host.Clock.Now(),
 		Body: sync.OnceValues(func() ([]byte, error) { return s.readBody(r) })}
-	record, err := s.admitPost(r.Context(), p)
+	if isTarget(to) && !p.NameMayBeSecret() {
+		c.owner, c.changes = to.Account, to.Name
+	}
+	if r.Method != http.MethodPost {
+		return action, nil, errWebhookMethod
+	}
+	record, err := s.admitPost(r.Context(), c, p)
 	if err != nil {
 		return action, nil, err
 	}
@@ -120,12 +128,15 @@ func (s *Server) post(c *caller, r *http.Request, to webhook.Address) (action *p
 		return action, nil, errOverloaded
 	}
 	c.bytes, c.began, c.claimed = len(body), s.host.Clock.Now(), webhookKey
+	if answer := webhook.Challenge(record.Attributes.WebhookFormat, body); answer != nil {
+		return action, answer, nil
+	}
 	for {
 		attempt := *c
 		attempt.posted = &posted{p, record}
 		action, answer, err = s.sendPosted(r.Context(), &attempt, body)
 		if errors.Is(err, errWebhookChanged) {
-			if record, err = s.admitPost(r.Context(), p); err == nil {
+			if record, err = s.admitPost(r.Context(), c, p); err == nil {
 				continue
 			}
 		}
@@ -159,24 +170,30 @@ func (s *Server) sendPosted(ctx context.Context, c *caller, body []byte) (action
 	return action, answer, err
 }
 
+// isTarget reports whether an address can be that of a queue or a topic.
+func isTarget(to webhook.Address) bool {
+	topic, subscription := catalog.ParseTopicRecord(to.Name)
+	return isAccount(to.Account) && validQueueName(cmp.Or(topic, to.Name)) && subscription == ""
+}
+
 // admitPost returns the record of the queue or topic to which a webhook is addressed, if its sender knows the secret.
 // Before it refuses, it asks for the latest record.
-func (s *Server) admitPost(ctx context.Context, p *webhook.Post) (*catalog.Queue, error) {
+func (s *Server) admitPost(ctx context.Context, c *caller, p *webhook.Post) (*catalog.Queue, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.config.RequestTimeout)
 	defer cancel()
-	topic, subscription := catalog.ParseTopicRecord(p.Name)
-	if !isAccount(p.Account) || !validQueueName(cmp.Or(topic, p.Name)) || subscription != "" {
-		return nil, errWebhookRefused
+	if !isTarget(p.Address) {
+		return nil, explain(errWebhookRefused, "the address is not "+webhook.Path+"ACCOUNT/NAME")
 	}
 	stranger := &work{action: "SendMessage"}
 	for {
 		record, err := s.lookupsFor(stranger, p.Account).records.Queue(ctx, p.Account, p.Name)
 		if errors.Is(err, metadata.ErrNoSuchQueue) {
-			return nil, errWebhookRefused
+			return nil, explain(errWebhookRefused, "there is no such queue or topic")
 		}
 		if err != nil {
 			return nil, fmt.Errorf("look up queue %s: %w", p.Name, err)
 		}
+		c.owner, c.changes = p.Account, p.Name
 		if !stranger.renewed {
 			stranger.judgedBy = record
 		}
@@ -195,10 +212,11 @@ func (s *Server) checkSecret(ctx context.Context, p *webhook.Post, record *catal
 	if err != nil {
 		return err
 	}
-	if ok, err := p.Proves(record.Attributes.WebhookFormat, secrets); ok || err != nil {
+	reason, err := p.Check(record.Attributes.WebhookFormat, secrets)
+	if reason == "" {
 		return err
 	}
-	return errWebhookRefused
+	return explain(errWebhookRefused, reason)
 }
 
 // webhookSecrets returns the secrets of a queue or topic, the latest first.

@@ -21,6 +21,7 @@ import (
 	"chasqui/backend/queue"
 	"chasqui/frontend/policy"
 	"chasqui/frontend/rates"
+	"chasqui/node/nodetest"
 )
 
 const webhookSecret, otherSecret = "0123456789abcdef", "fedcba9876543210"
@@ -81,7 +82,47 @@ func TestOnlyAProbeWithoutABodyGets200(t *testing.T) {
 			require.Equal(t, want, s.ask(method, path, chunked).status, "%s %q in chunks", method, body)
 		}
 	}
+	require.Equal(t, http.StatusMethodNotAllowed, s.ask(http.MethodGet, path+"?payload=a", nil).status, "as Gitea can")
 	require.Empty(t, s.receive(url))
+}
+
+func TestAChallengeOfSlackIsAnsweredAndNotStored(t *testing.T) {
+	s := newWorld(t).frontend(t)
+	url := s.create("q", "ChasquiWebhookSecret", webhookSecret)
+	const challenge = `{"token":"a","challenge":"3eZb","type":"url_verification"}`
+	const event = `{"challenge":"url_verification","type":"event_callback"}`
+	require.Equal(t, http.StatusForbidden, s.posts("q/"+otherSecret, challenge).status)
+	answer := s.posts("q/"+webhookSecret, challenge)
+	require.Equal(t, http.StatusOK, answer.status)
+	require.JSONEq(t, `{"challenge":"3eZb"}`, string(answer.body))
+	require.Equal(t, http.StatusOK, s.posts("q/"+webhookSecret+"/", event).status)
+	require.Equal(t, []string{event}, bodies(s.receive(url)))
+}
+
+func TestTheLogSaysWhyAWebhookIsRefused(t *testing.T) {
+	w, log := newWorld(t), new(nodetest.Output)
+	w.host.Log = slog.New(slog.NewTextHandler(log, nil))
+	s := w.frontend(t)
+	s.create("q", "ChasquiWebhookSecret", webhookSecret)
+	s.create("signed-by-github", "ChasquiWebhookSecret", webhookSecret, "ChasquiWebhookFormat", "github")
+	s.create("plain")
+	for _, test := range []struct{ path, body, line string }{
+		{"q/" + otherSecret, "a", `queueName=q .*reason="the secret is wrong"`},
+		{"q/" + webhookSecret, "", `queueName=q .*reason=.*MessageBody`},
+		{"signed-by-github", "a", `queueName=signed-by-github .*reason="the request has no sha256= signature`},
+		{"plain/" + webhookSecret, "a", `queueName=plain .*reason=.*has no secret`},
+		{"~news/" + webhookSecret, "a", `topicName=news .*reason="there is no such`},
+		{webhookSecret, "a", `reason="there is no such`},
+		{"a.b", "a", `reason="the address is not`},
+	} {
+		before := len(log.String())
+		s.posts(test.path, test.body)
+		require.Regexp(t, "msg=refused .*"+test.line, log.String()[before:])
+	}
+	s.ask(http.MethodPut, "/webhook/"+testAccount+"/q/"+webhookSecret, nil)
+	require.Regexp(t, `queueName=q .*reason="Only a POST`, log.String())
+	require.NotContains(t, log.String(), webhookSecret)
+	require.NotContains(t, log.String(), otherSecret)
 }
 
 func TestSecretsOfWebhooksAreReplacedWithoutAGap(t *testing.T) {

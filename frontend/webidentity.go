@@ -21,6 +21,7 @@ func (s *Server) Believe(issuers *webtoken.Issuers) { s.issuers = issuers }
 func (s *Server) assumeRoleWithWebIdentity(ctx context.Context, c *caller,
 	q *sts.WebRequest) (protocol.Response, error) {
 	wanted, err := q.Session()
+	c.noteWanted(&wanted)
 	if err != nil {
 		return nil, err
 	}
@@ -33,8 +34,9 @@ func (s *Server) assumeRoleWithWebIdentity(ctx context.Context, c *caller,
 	}
 	token, err := s.issuers.Verify(ctx, q.WebIdentityToken.Value)
 	if err != nil {
-		return nil, refusedToken(err)
+		return nil, refusedToken(c, err)
 	}
+	c.logged = append(c.logged, "issuer", token.Issuer, "subject", shortened(token.Subject))
 	provider := policy.ProviderARN(wanted.Account, token.Provider)
 	answer, err := s.begin(ctx, c, &wanted, func(request *policy.Request) ([]*policy.Policy, error) {
 		request.Principal = policy.Principal{Provider: provider}
@@ -59,7 +61,7 @@ func (s *Server) assumeRoleWithWebIdentity(ctx context.Context, c *caller,
 }
 
 // refusedToken words why a web identity token is refused.
-func refusedToken(err error) error {
+func refusedToken(c *caller, err error) error {
 	var refused *webtoken.Error
 	if !errors.As(err, &refused) {
 		return err
@@ -67,5 +69,9 @@ func refusedToken(err error) error {
 	code := map[webtoken.Kind]string{webtoken.Expired: sts.ExpiredTokenException,
 		webtoken.Unavailable: sts.IDPCommunicationError}[refused.Kind]
 	code = cmp.Or(code, sts.InvalidIdentityToken)
-	return &sts.Error{Code: code, Message: refused.Reason}
+	if refused.Subject != "" { // anybody can write it into a token
+		c.logged = append(c.logged, "claimed_issuer", shortened(refused.Issuer), "claimed_subject",
+			shortened(refused.Subject))
+	}
+	return explain(&sts.Error{Code: code, Message: refused.Reason}, refused.Error())
 }

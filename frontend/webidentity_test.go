@@ -2,6 +2,7 @@ package frontend
 
 import (
 	"crypto/x509"
+	"log/slog"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -21,6 +22,7 @@ import (
 	"chasqui/frontend/policy"
 	"chasqui/frontend/webtoken"
 	"chasqui/metadata/catalog"
+	"chasqui/node/nodetest"
 )
 
 const podSubject = "system:serviceaccount:shop:orders"
@@ -83,7 +85,8 @@ func TestAPodSendsWithoutAKey(t *testing.T) {
 }
 
 func TestWhichTokensGetARole(t *testing.T) {
-	w := newRoleWorld(t)
+	w, log := newRoleWorld(t), new(nodetest.Output)
+	w.host.Log = slog.New(slog.NewTextHandler(log, nil))
 	from, endpoint := newIssuer(t, w)
 	_, without := w.protect()
 	_, open := newSDK(t)
@@ -122,6 +125,15 @@ func TestWhichTokensGetARole(t *testing.T) {
 		require.ErrorContains(t, err, test.reason, test.name)
 		require.Equal(t, test.code, codeOf(t, err), test.name)
 	}
+	for _, line := range []string{
+		`msg=session role=.*deploy.* subject=` + podSubject + ` `,
+		`msg=refused .* role=.*deploy.* subject=` + podSubject + `x reason="no statement .*:sub`,
+		`msg=refused .* claimed_subject=` + podSubject + ` reason=.*Token expired`,
+		`msg=refused .* claimed_subject=` + podSubject + ` reason=.*it is for .*x.*, not for .*sts.amazonaws.com`,
+	} {
+		require.Regexp(t, line, log.String())
+	}
+	require.NotContains(t, log.String(), good[:strings.IndexByte(good, '.')], "a token is a secret")
 	_, err = exchange(without, good)
 	require.Equal(t, "InvalidIdentityToken", codeOf(t, err))
 

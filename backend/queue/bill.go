@@ -33,7 +33,7 @@ type Bill struct{ Asked []Asked }
 type Asked struct {
 	// Account and Name are those of the queue, or of the record of the topic. Name is empty if the request was about none.
 	Account, Name string
-	// Payer is the account that pays. It may be OtherPayers.
+	// Payer is the account that pays. It may be OtherPayers or a RolePayer.
 	Payer, Action string
 	Requests      uint64
 }

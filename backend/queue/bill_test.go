@@ -2,6 +2,7 @@ package queue
 
 import (
 	"fmt"
+	"strconv"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -62,4 +63,19 @@ func TestTheCountsOfAnHourHaveABound(t *testing.T) {
 		sum += records[i].Requests
 	}
 	require.EqualValues(t, 2*askedMax+1, sum)
+}
+
+func TestRolesPushNoAccountIntoTheOthers(t *testing.T) {
+	p := &partition{}
+	p.settings.Account = "own"
+	for i := range rolesMax {
+		role := RolePayer("own", strconv.Itoa(i))
+		require.Equal(t, role, p.payer(role).account)
+	}
+	require.Empty(t, p.payer(RolePayer("own", "late")).account)
+	for i := range payersMax - 1 {
+		require.Equal(t, strconv.Itoa(i), p.payer(RolePayer(strconv.Itoa(i), "late")).account)
+	}
+	require.Equal(t, OtherPayers, p.payer(RolePayer("late", "late")).account)
+	require.Len(t, p.payers, payersMax+rolesMax+1)
 }

@@ -1,6 +1,9 @@
 package queue
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // Counters are totals of what was done with a partition's messages. They only grow. They are replicated like the
 // messages, so a new leader goes on with them. A repeated command is answered by its session and not executed again, so
@@ -47,7 +50,7 @@ func (c *Counters) values() [countersValues]*uint64 {
 
 // payer has what one account has to pay for in a partition.
 type payer struct {
-	// account is empty for the queue's own account.
+	// account is empty for the queue's own account. It may be a RolePayer.
 	account string
 	// total is for all time, and hour since the last full hour.
 	total, hour Counters
@@ -58,6 +61,22 @@ const (
 	OtherPayers = "others"
 	payersMax   = 100
 )
+
+// From RolePayerLevel on, a payer may name a role of its account. A partition counts at most rolesMax roles apart, and
+// further roles with their accounts. So roles never push an account into OtherPayers.
+const (
+	RolePayerLevel = 9
+	rolesMax       = 100
+)
+
+// RolePayer returns the payer for the sessions of a role.
+func RolePayer(account, role string) string { return account + "/" + role }
+
+// SplitPayer returns the account of a payer, and its role or "".
+func SplitPayer(payer string) (account, role string) {
+	account, role, _ = strings.Cut(payer, "/")
+	return account, role
+}
 
 // count counts an executed command. Before it the partition had so many messages.
 func (p *partition) count(c *Command, result *Result, messages int) {
@@ -113,7 +132,20 @@ func (p *partition) count(c *Command, result *Result, messages int) {
 func (p *partition) payer(account string) *payer {
 	named := func(payer payer) bool { return payer.account == account }
 	at := slices.IndexFunc(p.payers, named)
-	if at < 0 && len(p.payers) >= payersMax && account != "" {
+	if at >= 0 {
+		return &p.payers[at]
+	}
+	roles := 0
+	for i := range p.payers {
+		_, role := SplitPayer(p.payers[i].account)
+		roles += countOf(role != "")
+	}
+	switch owner, role := SplitPayer(account); {
+	case role != "" && roles >= rolesMax && owner == p.settings.Account:
+		return p.payer("")
+	case role != "" && roles >= rolesMax:
+		return p.payer(owner)
+	case role == "" && len(p.payers)-roles >= payersMax && account != "":
 		account = OtherPayers
 		at = slices.IndexFunc(p.payers, named)
 	}

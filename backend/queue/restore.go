@@ -441,8 +441,8 @@ func (l *restoring) readPayer(r *msgpack.Reader) {
 	case r.Err() != nil:
 	case l.partition == nil:
 		r.Fail("payer without a partition")
-	case len(l.partition.payers) > payersMax+1:
-		r.Fail("more than %d payers", payersMax)
+	case len(l.partition.payers) > payersMax+rolesMax+1:
+		r.Fail("more than %d payers", payersMax+rolesMax)
 	default:
 		l.partition.payers = append(l.partition.payers, payer)
 	}

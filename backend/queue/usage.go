@@ -37,7 +37,7 @@ type UsageRecord struct {
 	Partition PartitionID
 	// Account and Name are those of the queue. They are empty if the partition has not learned them yet.
 	Account, Name string
-	// Payer is the account that pays. It may be OtherPayers.
+	// Payer is the account that pays. It may be OtherPayers or a RolePayer.
 	Payer string
 	Counters
 	// Action is what was asked for, and Requests how often, if frontends have counted that. Then there is neither a

@@ -36,10 +36,18 @@ func (k *Key) Session() *Session { return k.principal.session }
 // Session returns the session of a role in which the principal acts, or nil.
 func (p Principal) Session() *Session { return p.session }
 
+// Role returns the name of the role in whose session the principal acts, or "".
+func (p Principal) Role() string {
+	if p.session == nil {
+		return ""
+	}
+	return strings.TrimPrefix(p.user, "role/")
+}
+
 // SessionName returns the names of the role and the session, or "" if the principal has none.
 func (p Principal) SessionName() string {
 	if p.session == nil {
 		return ""
 	}
-	return strings.TrimPrefix(p.user, "role/") + "/" + p.session.Name
+	return p.Role() + "/" + p.session.Name
 }

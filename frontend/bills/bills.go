@@ -55,6 +55,7 @@ func (c *Counts) Add(asked queue.Asked) {
 	if _, known := c.asked[asked]; !known {
 		if len(c.asked) >= countsMax {
 			asked.Account, asked.Name = "", ""
+			asked.Payer, _ = queue.SplitPayer(asked.Payer)
 		}
 		if len(c.asked) >= 2*countsMax {
 			asked.Payer = queue.OtherPayers

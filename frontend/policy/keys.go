@@ -40,6 +40,8 @@ const (
 	KeyProtocol = "sns:protocol"
 	// KeySessionName has the name of the session that a caller asks for.
 	KeySessionName = "sts:rolesessionname"
+	// KeyExternalID has the ExternalId of an AssumeRole.
+	KeyExternalID = "sts:externalid"
 	// KeyProvider has the ARN of the issuer whose token a caller shows. Only trust policies see it: a session does not
 	// remember its issuer.
 	KeyProvider = "aws:federatedprovider"
@@ -107,7 +109,7 @@ func (s *statement) knows(key string, kind Kind) bool {
 	case service == SNS: // a Deny of sns:Receive alone would not stop deliveries
 		return (key == KeyEndpoint || key == KeyProtocol) && decides(OfTopic, SNS) && (s.allow || s.covers("sns:subscribe"))
 	case service == STS:
-		return key == KeySessionName && decides(OfRole, STS)
+		return (key == KeySessionName || key == KeyExternalID && s.covers("sts:assumerole")) && decides(OfRole, STS)
 	case strings.HasPrefix(key, roleTag) && decides(OfRole, STS):
 		return true
 	}

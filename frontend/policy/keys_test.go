@@ -24,9 +24,9 @@ func TestWhichPoliciesMayHaveAKey(t *testing.T) {
 		"sqs:ChasquiSchedule": {OfQueue, OfUser}, "sns:Endpoint": {OfTopic, OfUser}, "sns:Protocol": {OfTopic, OfUser},
 		"sts:RoleSessionName": {OfRole, OfUser}, "iam:ResourceTag/a": {OfRole, OfUser}, "aws:FederatedProvider": {OfRole},
 		"t.example:sub": {OfRole}, "T.example/:sub": {OfRole}, "t.example:oaud": {OfRole}, "t.example:a:b": {OfRole},
-		"kms:ViaService": {OfUser},
+		"kms:ViaService": {OfUser}, "sts:ExternalId": {OfRole, OfUser},
 
-		"sts:ExternalId": nil, "sts:SourceIdentity": nil, "sts:TransitiveTagKeys": nil, "sts:RoleAuthorizedByIdp": nil,
+		"sts:SourceIdentity": nil, "sts:TransitiveTagKeys": nil, "sts:RoleAuthorizedByIdp": nil,
 		"saml:sub": nil, "accounts.google.com:sub": nil, "aws:SourceOrgPaths": nil, "aws:PrincipalOrgPaths": nil,
 		"aws:ResourceOrgPaths": nil, "sts:RoleSesionName": nil, "sns:Protocoll": nil, "sqs:Schedule": nil,
 		"asw:SourceIp": nil, "SourceIp": nil, "aws:ResourceTag/": nil, "iam:ResourceTag/": nil, "t.example:": nil,
@@ -96,12 +96,13 @@ func TestAWildcardStandsBehindTheNameOfAnOwner(t *testing.T) {
 		"s*", "system:*", "system:service?ccount:shop:orders", "system:serviceaccount:*", "system:serviceaccount:*:orders",
 		"system:serviceaccount:shop*", "system:serviceaccount:sho?:orders", "system:serviceaccount:${aws:username,''}*",
 		"${aws:username,''}*", "repo:${aws:PrincipalTag/a,''}*", "repository_owner:*", "organization:acme*",
+		"repo:*@1/*", "repo:acme*@1/*", "repo:acm?@*",
 	} {
 		require.ErrorContains(t, Check(trustOf(subject, ""), OfRole), "a wildcard must not stand for", subject)
 	}
 	for _, subject := range []string{
 		"s", "system:serviceaccount:shop:orders", "system:serviceaccount:shop:*", "system:serviceaccount:shop:job-?",
-		"repo:acme/*", "organization:acme:*", "shop-*",
+		"repo:acme/*", "organization:acme:*", "shop-*", "repo:acme@1/*", "repo:acme@*/shop@*:ref:refs/heads/main",
 	} {
 		require.NoError(t, Check(trustOf(subject, ""), OfRole), subject)
 	}
@@ -109,7 +110,7 @@ func TestAWildcardStandsBehindTheNameOfAnOwner(t *testing.T) {
 
 func TestAStoredTrustPolicyThatIsRefusedTodayStillWorks(t *testing.T) {
 	stored := trustOf("system:serviceaccount:*",
-		`,{"Effect":"Deny","Action":"*","Principal":"*","Condition":{"StringEquals":{"sts:ExternalId":"x"}}}`)
+		`,{"Effect":"Deny","Action":"*","Principal":"*","Condition":{"StringEquals":{"sts:SourceIdentity":"x"}}}`)
 	require.Error(t, Check(stored, OfRole))
 	require.True(t, Trusts(Load(stored, OfRole), nil, &Request{
 		Service: STS, Action: "AssumeRoleWithWebIdentity", Account: trustAccount, Queue: "role/deploy",

@@ -36,18 +36,25 @@ func ClaimIn(key, name string) string {
 //
 // The trust policy must always allow it. If it names only the user's account, or that is not the role's account, the
 // user's own policies must allow it as well.
-func Trusts(trust *Policy, own []*Policy, r *Request) bool {
+func Trusts(trust *Policy, own []*Policy, r *Request) bool { return Distrust(trust, own, r) == "" }
+
+// Distrust returns why Trusts is false, or "".
+func Distrust(trust *Policy, own []*Policy, r *Request) string {
 	byTrust, byOwn := trust.evaluate(r, true), verdict{}
 	for _, p := range own {
 		byOwn = byOwn.and(p.evaluate(r, false))
 	}
 	switch {
-	case byTrust.denied || byOwn.denied:
-		return false
-	case byTrust.allowsCaller && (r.Principal.Provider != "" || r.Principal.Account == r.Account):
-		return true
+	case byTrust.denied:
+		return "the trust policy denies it"
+	case byOwn.denied:
+		return "a policy of the user denies it"
+	case !byTrust.allowsCaller && !byTrust.allowsAccount:
+		return "no statement of the trust policy allows it"
+	case byOwn.allowsCaller, byTrust.allowsCaller && (r.Principal.Provider != "" || r.Principal.Account == r.Account):
+		return ""
 	}
-	return (byTrust.allowsCaller || byTrust.allowsAccount) && byOwn.allowsCaller
+	return "the trust policy allows it, but no policy of the user does"
 }
 
 // isClaim reports whether a condition key of a statement is a claim of an issuer that the statement can be about.
@@ -81,17 +88,19 @@ func (s *statement) checkTrust() error {
 	return s.checkSubjects(projectForms)
 }
 
-// subjectForm is how the subjects of an issuer begin: with a prefix, the name of an owner, and the end of this name.
-// Others can have a name that begins like that of the owner, so a wildcard must stand behind the end. A variable can be
-// empty, so it counts as a wildcard where wildcards has a "$".
-type subjectForm struct{ prefix, end, wildcards string }
+// subjectForm is how the subjects of an issuer begin: with a prefix, the name of an owner, and one of the signs that
+// end this name. Others can have a name that begins like that of the owner, so a wildcard must stand behind the end. A
+// variable can be empty, so it counts as a wildcard where wildcards has a "$".
+//
+// GitHub has two forms: repo:OWNER/NAME:.. and repo:OWNER@ID/NAME@ID:..
+type subjectForm struct{ prefix, ends, wildcards string }
 
 var (
 	// projectForms are those of GitHub and GitLab. No stored policy breaks them.
-	projectForms = []subjectForm{{"repo:", "/", "*?"}, {"project_path:", "/", "*?"}}
+	projectForms = []subjectForm{{"repo:", "/@", "*?"}, {"project_path:", "/", "*?"}}
 	// subjectForms hold for new policies.
 	subjectForms = []subjectForm{
-		{"repo:", "/", "*?$"}, {"project_path:", "/", "*?$"},
+		{"repo:", "/@", "*?$"}, {"project_path:", "/", "*?$"},
 		{"system:serviceaccount:", ":", "*?$"}, // Kubernetes, where the owner is a namespace
 		{"repository_owner:", ":", "*?$"},      // GitHub, with a template of the organisation
 		{"organization:", ":", "*?$"},          // HCP Terraform and Buildkite
@@ -103,7 +112,7 @@ func (f subjectForm) spans(subject string) bool {
 	fixed, _, _ := cutAny(subject, f.wildcards)
 	owner, ofForm := strings.CutPrefix(fixed, f.prefix)
 	return strings.ContainsAny(subject, "*?") &&
-		(strings.HasPrefix(f.prefix, fixed) || ofForm && !strings.Contains(owner, f.end))
+		(strings.HasPrefix(f.prefix, fixed) || ofForm && !strings.ContainsAny(owner, f.ends))
 }
 
 // checkSubjects returns an error if an Allow for an issuer accepts the subjects of more owners than it names.

@@ -31,12 +31,16 @@ const (
 	arnBytesMin, arnBytesMax     = 20, 2048
 	nameBytesMin, nameBytesMax   = 2, 64
 	tokenBytesMin, tokenBytesMax = 4, 20_000
+	externalMin, externalMax     = 2, 1224
 	policyBytesMax               = 2048
 	secondsMin, secondsMax       = 900, 43_200
 	secondsDefault               = 3600
 )
 
-var sessionName = regexp.MustCompile(`^[\w+=,.@-]*$`)
+var (
+	sessionName = regexp.MustCompile(`^[\w+=,.@-]*$`)
+	externalID  = regexp.MustCompile(`^[\w+=,.@:/-]*$`)
+)
 
 // invalid says which rule a parameter breaks.
 func invalid(value, parameter, rule string) *Error {
@@ -56,6 +60,18 @@ func checkLength(text protocol.Optional[string], parameter string, least, most i
 			fmt.Sprintf("have length less than or equal to %d", most))
 	}
 	return nil
+}
+
+// checkExternalID does not repeat the value, because errors get into the log.
+func checkExternalID(text protocol.Optional[string]) error {
+	if !text.Set {
+		return nil
+	}
+	if err := checkLength(text, "externalId", externalMin, externalMax); err != nil || externalID.MatchString(text.Value) {
+		return err
+	}
+	return invalid("of "+strconv.Itoa(len(text.Value))+" bytes", "externalId",
+		`satisfy regular expression pattern: [\w+=,.@:\/-]*`)
 }
 
 // parseSeconds reads the length of a session.

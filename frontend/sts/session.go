@@ -1,20 +1,21 @@
 package sts
 
 import (
+	"cmp"
 	"time"
 
 	"chasqui/frontend/protocol"
 )
 
-// SessionRequest asks for a session of a role. The fields behind Policy are refused: a session without what they ask
-// for could have more rights than the client wants.
+// SessionRequest asks for a session of a role. The fields behind ExternalId are refused: a session without what they
+// ask for could have more rights than the client wants.
 type SessionRequest struct {
-	RoleArn, RoleSessionName, DurationSeconds, Policy protocol.Optional[string]
+	RoleArn, RoleSessionName, DurationSeconds, Policy, ExternalId protocol.Optional[string]
 
-	PolicyArns                                                      []struct{ Arn protocol.Optional[string] }
-	Tags                                                            []struct{ Key protocol.Optional[string] }
-	TransitiveTagKeys                                               []string
-	ExternalId, SerialNumber, TokenCode, SourceIdentity, ProviderId protocol.Optional[string]
+	PolicyArns                                          []struct{ Arn protocol.Optional[string] }
+	Tags                                                []struct{ Key protocol.Optional[string] }
+	TransitiveTagKeys                                   []string
+	SerialNumber, TokenCode, SourceIdentity, ProviderId protocol.Optional[string]
 }
 
 // WebRequest asks for a session with a token in place of a signature.
@@ -28,24 +29,28 @@ func (q *WebRequest) Session() (Session, error) {
 	if err := checkLength(q.WebIdentityToken, "webIdentityToken", tokenBytesMin, tokenBytesMax); err != nil {
 		return Session{}, err
 	}
-	return q.SessionRequest.Session()
+	s, err := q.SessionRequest.Session()
+	if err == nil && q.ExternalId.Set {
+		err = &Error{ValidationError, "Only AssumeRole has the parameter ExternalId."}
+	}
+	return s, err
 }
 
 // Session is a valid request for a session.
 type Session struct {
 	// Account and Role name the role, and Name is the name of the session.
 	Account, Role, Name string
-	Length              time.Duration
+	// Length is what the client asks for if Asked is set, and otherwise the usual length.
+	Length time.Duration
+	Asked  bool
+	// ExternalID is a text that a trust policy may demand, or "".
+	ExternalID string
 	// Policy limits the rights of the role, unless it is empty.
 	Policy string
 }
 
-// Session checks the request. Errors are *Error.
+// Session checks the request. Errors are *Error. Then the result has what was found valid before.
 func (q *SessionRequest) Session() (s Session, err error) {
-	if len(q.PolicyArns) > 0 || len(q.Tags) > 0 || len(q.TransitiveTagKeys) > 0 || q.ExternalId.Set ||
-		q.SerialNumber.Set || q.TokenCode.Set || q.SourceIdentity.Set || q.ProviderId.Set {
-		return s, &Error{ValidationError, "Of the optional parameters only DurationSeconds and Policy are supported here."}
-	}
 	if err := checkLength(q.RoleArn, "roleArn", arnBytesMin, arnBytesMax); err != nil {
 		return s, err
 	}
@@ -63,7 +68,11 @@ func (q *SessionRequest) Session() (s Session, err error) {
 	if err != nil {
 		return s, err
 	}
-	s.Length = time.Duration(seconds) * time.Second
+	s.Length, s.Asked = time.Duration(seconds)*time.Second, q.DurationSeconds.Set
+	if err := cmp.Or(q.checkSupported(), checkExternalID(q.ExternalId)); err != nil {
+		return s, err
+	}
+	s.ExternalID = q.ExternalId.Value
 	if q.Policy.Set && q.Policy.Value == "" { // it would limit nothing
 		return s, checkLength(q.Policy, "policy", 1, policyBytesMax)
 	}
@@ -71,6 +80,28 @@ func (q *SessionRequest) Session() (s Session, err error) {
 		return s, &Error{PackedPolicyTooLarge, "The policy has more than 2048 characters."}
 	}
 	return s, nil
+}
+
+// checkSupported names a parameter that is refused.
+func (q *SessionRequest) checkSupported() error {
+	var name string
+	switch {
+	case len(q.Tags) > 0 || len(q.TransitiveTagKeys) > 0:
+		return &Error{ValidationError, "Session tags are not supported here. In the GitHub action " +
+			"configure-aws-credentials, set role-skip-session-tagging: true."}
+	case len(q.PolicyArns) > 0:
+		name = "PolicyArns"
+	case q.SerialNumber.Set || q.TokenCode.Set:
+		name = "SerialNumber or TokenCode"
+	case q.SourceIdentity.Set:
+		name = "SourceIdentity"
+	case q.ProviderId.Set:
+		name = "ProviderId"
+	default:
+		return nil
+	}
+	return &Error{ValidationError, "The request has " + name + ". Of the optional parameters only DurationSeconds, " +
+		"Policy and ExternalId are supported here."}
 }
 
 // SessionResponse has the key of a new session.

@@ -7,6 +7,8 @@ import "chasqui/frontend/protocol"
 const (
 	// Service is the name for which requests are signed.
 	Service = "sts"
+	// EventSource names the service in the audit trail.
+	EventSource = "sts.amazonaws.com"
 	// Version is that of the API, which requests name in the parameter Version.
 	Version = "2011-06-15"
 	// Namespace is that of answers (protocol.XML).

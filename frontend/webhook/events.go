@@ -1,6 +1,7 @@
 package webhook
 
 import (
+	"cmp"
 	"encoding/json"
 	"strings"
 	"time"
@@ -10,6 +11,17 @@ import (
 var amazonNames = map[string]string{
 	"principal_id": "principalId", "configuration_id": "configurationId", "owner_identity": "ownerIdentity",
 	"etag": "eTag", "version_id": "versionId", "content_type": "contentType", "user_metadata": "userMetadata",
+}
+
+// amazonEventNames are events that MinIO names in another way. At Amazon, ObjectCreated always means new content, so
+// changes of a retention or a legal hold get names like those of tags.
+var amazonEventNames = map[string]string{
+	"ObjectCreated:PutTagging":            "ObjectTagging:Put",
+	"ObjectCreated:DeleteTagging":         "ObjectTagging:Delete",
+	"ObjectCreated:PutRetention":          "ObjectRetention:Put",
+	"ObjectCreated:PutLegalHold":          "ObjectLegalHold:Put",
+	"ObjectTransition:Complete":           "LifecycleTransition",
+	"LifecycleDelMarkerExpiration:Delete": "LifecycleExpiration:Delete",
 }
 
 // amazonTime is the form of Amazon's times.
@@ -38,7 +50,9 @@ func amazonEvents(body []byte, region string) (events []byte, found bool) {
 		if !named || !ok {
 			return body, false
 		}
-		record["eventName"], record["eventSource"] = strings.TrimPrefix(name, "s3:"), "aws:s3"
+		name = strings.TrimPrefix(name, "s3:")
+		name = cmp.Or(amazonEventNames[name], name)
+		record["eventName"], record["eventSource"] = name, "aws:s3"
 		if record["awsRegion"] == "" {
 			record["awsRegion"] = region
 		}
@@ -54,6 +68,9 @@ func amazonEvents(body []byte, region string) (events []byte, found bool) {
 		useAmazonNames(bucket["ownerIdentity"])
 		if key, ok := stored["key"].(string); ok { // a slash is the only sign that Amazon does not encode, and they do
 			stored["key"] = strings.ReplaceAll(key, "%2F", "/")
+		}
+		if stored != nil && stored["size"] == nil && strings.HasPrefix(name, "ObjectCreated:") { // they omit a 0
+			stored["size"] = 0
 		}
 	}
 	events, err := json.Marshal(log)

@@ -4,8 +4,11 @@
 package webhook
 
 import (
+	"bytes"
 	"encoding/base64"
+	"encoding/json"
 	"net/http"
+	"net/url"
 	"strings"
 	"unicode/utf8"
 
@@ -36,7 +39,31 @@ func ParseAddress(path string) (a Address, ok bool) {
 
 // String returns the path of the address.
 func (a Address) String() string {
-	return strings.TrimSuffix(Path+a.Account+"/"+a.Name+"/"+a.Secret, "/")
+	path := Path + a.Account + "/" + a.Name
+	if a.Secret != "" {
+		path += "/" + a.Secret
+	}
+	return (&url.URL{Path: path}).EscapedPath()
+}
+
+// PayloadField has the event if GitHub or Gitea send a form, or Gitea sends a GET.
+const PayloadField = "payload"
+
+// Challenge returns the answer to a body by which Slack tests an address, or nil if the body is a message.
+//
+//	{"token": "..", "challenge": "3eZb", "type": "url_verification"}      {"challenge":"3eZb"}
+func Challenge(format string, body []byte) []byte {
+	const kind = "url_verification"
+	var test object
+	if signatures[format] != nil || !bytes.Contains(body, []byte(kind)) || json.Unmarshal(body, &test) != nil {
+		return nil
+	}
+	challenge, ok := test["challenge"].(string)
+	if !ok || test["type"] != kind {
+		return nil
+	}
+	answer, _ := json.Marshal(object{"challenge": challenge}) // a text always has a JSON form
+	return answer
 }
 
 const (

@@ -1,10 +1,14 @@
 package webhook
 
 import (
+	"bytes"
+	"crypto/hmac"
 	"crypto/sha256"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"os"
 	"testing"
 	"time"
@@ -66,23 +70,109 @@ func TestOnlyTheSenderWithTheSecretPosts(t *testing.T) {
 			post := Post{Header: test.header, At: at.Add(test.late),
 				Body: func() ([]byte, error) { return []byte(test.body), nil }}
 			for _, secrets := range [][]string{{test.secret}, {"0123456789abcdef", test.secret}} {
-				got, err := post.Proves(test.format, secrets)
+				reason, err := post.Check(test.format, secrets)
 				require.NoError(t, err)
-				require.Equal(t, test.want, got)
+				require.Equal(t, test.want, reason == "", reason)
 			}
-			got, err := post.Proves(test.format, nil)
+			reason, err := post.Check(test.format, nil)
 			require.NoError(t, err)
-			require.False(t, got, "without a secret there is no address")
+			require.NotEmpty(t, reason, "without a secret there is no address")
 		})
+	}
+}
+
+func mac(key, text string) []byte {
+	h := hmac.New(sha256.New, []byte(key))
+	h.Write([]byte(text))
+	return h.Sum(nil)
+}
+
+// check returns why a request at the second 1000 is refused.
+func check(t *testing.T, format, secret, inAddress, body string, header ...string) string {
+	t.Helper()
+	post := Post{Address: Address{Secret: inAddress}, Header: headerOf(header...), At: time.Unix(1000, 0),
+		Body: func() ([]byte, error) { return []byte(body), nil }}
+	reason, err := post.Check(format, []string{secret})
+	require.NoError(t, err)
+	return reason
+}
+
+func TestEverySecretOfStandardWebhooksMatches(t *testing.T) {
+	signedWith := func(key string) []string {
+		return []string{"webhook-id", "a", "webhook-timestamp", "1000",
+			"webhook-signature", "v1," + base64.StdEncoding.EncodeToString(mac(key, "a.1000.b"))}
+	}
+	for _, size := range []int{16, 18, 32, 75} {
+		key := bytes.Repeat([]byte{0xfb}, size)
+		for _, encoding := range []*base64.Encoding{base64.StdEncoding, base64.RawStdEncoding, base64.URLEncoding} {
+			for _, prefix := range []string{"whsec_", ""} {
+				secret := prefix + encoding.EncodeToString(key)
+				require.Empty(t, check(t, catalog.WebhookStandard, secret, "", "b", signedWith(string(key))...), secret)
+				require.Empty(t, check(t, catalog.WebhookStandard, secret, "", "b", signedWith(secret)...), secret)
+			}
+		}
+	}
+	require.NotEmpty(t, check(t, catalog.WebhookStandard, "whsec_==========", "", "b", signedWith("")...))
+}
+
+func TestHowSendersShowTheSecretAndWhyTheyAreRefused(t *testing.T) {
+	const secret, event = "0123456789abcdef", `{"a": "b&c;d"}`
+	const body, github, standard = catalog.WebhookBody, catalog.WebhookGitHub, catalog.WebhookStandard
+	basic := func(pair string) string { return "Basic " + base64.StdEncoding.EncodeToString([]byte(pair)) }
+	hub := func(text string) string { return fmt.Sprintf("sha256=%x", mac(secret, text)) }
+	form := url.Values{"payload": {event}}.Encode()
+	for name, test := range map[string]struct{ format, address, body, header, value, reason string }{
+		"a slash at the end":    {body, secret + "/", "", "", "", ""},
+		"GitLab":                {body, "", "", "X-Gitlab-Token", secret, ""},
+		"a password":            {body, "", "", "Authorization", basic("ann:" + secret), ""},
+		"a user alone":          {body, "", "", "Authorization", basic(secret + ":"), ""},
+		"the login of a proxy":  {body, secret, "", "Authorization", basic("ann:x"), ""},
+		"Bitbucket":             {github, "", event, "X-Hub-Signature", hub(event), ""},
+		"a form of Gitea":       {github, "", form, "X-Hub-Signature-256", hub(event), ""},
+		"a form of GitHub":      {github, "", form, "X-Hub-Signature-256", hub(form), ""},
+		"a further field":       {github, "", form + "&a=b", "X-Hub-Signature-256", hub(event), wrongSignature},
+		"a payload in two":      {github, "", "payload=a&b", "X-Hub-Signature-256", hub("a&b"), wrongSignature},
+		"another password":      {body, "", "", "Authorization", basic("ann:x"), "the secret is wrong"},
+		"SHA-1":                 {github, "", "", "X-Hub-Signature", "sha1=00", "has no sha256= signature"},
+		"GitLab as GitHub":      {github, "", "", "X-Gitlab-Token", secret, "but a secret for --format body"},
+		"GitHub without format": {body, "", "", "X-Hub-Signature-256", hub(""), "but a signature for --format github"},
+		"no time":               {standard, "", "", "webhook-signature", "v1,a", "has no time"},
+		"late":                  {catalog.WebhookStripe, "", "", "Stripe-Signature", "t=400,v1=00", "is 10m0s from"},
+	} {
+		reason := check(t, test.format, secret, test.address, test.body, test.header, test.value)
+		require.Equal(t, test.reason == "", reason == "", "%s: %s", name, reason)
+		require.Contains(t, reason, test.reason, name)
+	}
+}
+
+func TestAnAddressKeepsTheSignsOfItsSecret(t *testing.T) {
+	want := Address{"000000000000", "~news", "a?b#c%d/"}
+	parsed, err := url.Parse(want.String())
+	require.NoError(t, err)
+	got, _ := ParseAddress(parsed.Path)
+	require.Equal(t, want, got)
+}
+
+func TestOnlyNewContentIsObjectCreatedAndHasASize(t *testing.T) {
+	const event = `{"Records":[{"eventName":%q,"eventSource":"aws:s3","s3":{"object":{%s}}}]}`
+	for name, want := range map[string][]any{
+		"s3:ObjectCreated:Put":           {"ObjectCreated:Put", `"size":0`},
+		"s3:ObjectCreated:PutTagging":    {"ObjectTagging:Put", ""},
+		"s3:ObjectCreated:DeleteTagging": {"ObjectTagging:Delete", ""},
+		"s3:ObjectCreated:PutRetention":  {"ObjectRetention:Put", ""},
+		"s3:ObjectRemoved:Delete":        {"ObjectRemoved:Delete", ""},
+	} {
+		got, _ := amazonEvents(fmt.Appendf(nil, event, name, ""), "")
+		require.JSONEq(t, fmt.Sprintf(event, want...), string(got))
 	}
 }
 
 func TestTheBodyOfAStrangerIsNotRead(t *testing.T) {
 	post := Post{Header: http.Header{}, Address: Address{Secret: "guess"},
 		Body: func() ([]byte, error) { return nil, errors.New("it was read") }}
-	got, err := post.Proves(catalog.WebhookBody, []string{"0123456789abcdef"})
+	reason, err := post.Check(catalog.WebhookBody, []string{"0123456789abcdef"})
 	require.NoError(t, err)
-	require.False(t, got)
+	require.NotEmpty(t, reason)
 }
 
 func TestAddresses(t *testing.T) {

@@ -88,6 +88,7 @@ func (*roleCreateCommand) Help() string {
 
     kubernetes   system:serviceaccount:NAMESPACE:NAME
     github       repo:OWNER/REPOSITORY:ref:refs/heads/main
+                 repo:OWNER@ID/REPOSITORY@ID:ref:refs/heads/main, if made or renamed since July 2026
     gitlab       project_path:GROUP/PROJECT:ref_type:branch:ref:main
 
 A * is allowed only after the full name of a namespace, an owner or a group. A trust policy can also name users:

@@ -36,6 +36,7 @@ func (*usageCommand) Help() string {
 	return `There is a record for each account, queue, action and hour in which something was done. Requests are counted as SQS bills
 them: one for each request, and one more for each further 64 KiB of its messages. The account of the caller pays, also for
 queues of other accounts. For anonymous callers the queue's account pays. Refused requests are not counted.
+The sessions of a role have records of their own, which name the role. Beyond 100 roles in a queue, only the account is named.
 
 The hosts count SendMessage, ReceiveMessage, DeleteMessage and ChangeMessageVisibility where they store the messages, so these are
 exact also after failures. Frontends count EmptyReceive (a ReceiveMessage without a message), and requests about queues and topics.
@@ -63,6 +64,8 @@ type usageLine struct {
 	// Messages and Bytes are 0 for actions that send and bring no messages.
 	Messages uint64 `json:"messages"`
 	Bytes    uint64 `json:"bytes"`
+	// Role is the role of the account whose sessions have sent the requests.
+	Role string `json:"role,omitempty"`
 }
 
 // usageKey is what a record is about. The partitions of a queue have one together. action is set if frontends have
@@ -129,7 +132,7 @@ func (c *usageCommand) read(ctx context.Context, admin *access.Admin,
 				defer mu.Unlock()
 				for j := range records {
 					r := &records[j]
-					if c.Payer != "" && c.Payer != r.Payer {
+					if account, _ := queue.SplitPayer(r.Payer); c.Payer != "" && c.Payer != account {
 						continue
 					}
 					key := usageKey{hour: hour, queue: int64(r.Partition.Queue), payer: r.Payer, account: r.Account, name: r.Name,
@@ -163,10 +166,11 @@ func (c *usageCommand) show(w io.Writer, used map[usageKey]*usage) error {
 	if c.Output == "csv" {
 		// The writer keeps an error for Flush.
 		_ = table.Write([]string{"hour", "account", "queue_account", "queue", "queue_id", "action", "requests",
-			"messages", "bytes"})
+			"messages", "bytes", "role"})
 	}
 	for _, key := range keys {
 		n := used[key]
+		account, role := queue.SplitPayer(key.payer)
 		for _, action := range []struct {
 			name                      string
 			requests, messages, bytes uint64
@@ -181,19 +185,15 @@ func (c *usageCommand) show(w io.Writer, used map[usageKey]*usage) error {
 				continue
 			}
 			line := usageLine{
-				Hour: time.Unix(key.hour*3600, 0).UTC(), Account: key.payer, QueueAccount: key.account,
+				Hour: time.Unix(key.hour*3600, 0).UTC(), Account: account, QueueAccount: key.account,
 				Queue: catalog.ShownName(key.name), QueueID: uint64(key.queue), Action: action.name, Requests: action.requests,
-				Messages: action.messages, Bytes: action.bytes,
+				Messages: action.messages, Bytes: action.bytes, Role: role,
 			}
 			if c.Output == "csv" {
-				name := line.Queue
-				if strings.HasPrefix(name, "-") {
-					name = "'" + name // a spreadsheet would take -2-3 for a formula
-				}
-				_ = table.Write([]string{line.Hour.Format(time.RFC3339), line.Account, line.QueueAccount, name,
+				_ = table.Write([]string{line.Hour.Format(time.RFC3339), line.Account, line.QueueAccount, asText(line.Queue),
 					strconv.FormatUint(line.QueueID, 10),
 					line.Action, strconv.FormatUint(line.Requests, 10), strconv.FormatUint(line.Messages, 10),
-					strconv.FormatUint(line.Bytes, 10)})
+					strconv.FormatUint(line.Bytes, 10), asText(role)})
 			} else if err := cli.WriteJSON(w, line, ""); err != nil {
 				return err
 			}
@@ -201,4 +201,12 @@ func (c *usageCommand) show(w io.Writer, used map[usageKey]*usage) error {
 	}
 	table.Flush()
 	return table.Error()
+}
+
+// asText keeps a spreadsheet from taking a name such as -2-3 for a formula.
+func asText(name string) string {
+	if strings.IndexAny(name, "-+=@") == 0 {
+		return "'" + name
+	}
+	return name
 }
