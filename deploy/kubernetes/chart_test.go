@@ -79,7 +79,7 @@ func TestKubernetesKnowsAllThatTheChartSays(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r, err := render(t, given)
 			require.NoError(t, err)
-			require.Len(t, r.services, 2)
+			require.Len(t, r.services, 3)
 			require.Len(t, r.settings.StringData, int(*r.hosts.Spec.Replicas))
 			labels := r.hosts.Spec.Template.Labels
 			require.Equal(t, labels, r.hosts.Spec.Selector.MatchLabels)
@@ -102,6 +102,26 @@ func TestPodsGetCredentials(t *testing.T) {
 	pod := r.hosts.Spec.Template.Spec
 	require.Equal(t, "backups", pod.ServiceAccountName)
 	require.Equal(t, "s3", pod.Containers[0].EnvFrom[0].SecretRef.Name)
+}
+
+func TestPodsGetTheFilesThatSettingsName(t *testing.T) {
+	r, err := render(t, values{"token": "T", "files": "login"})
+	require.NoError(t, err)
+	pod := r.hosts.Spec.Template.Spec
+	volume := pod.Volumes[len(pod.Volumes)-1]
+	require.Equal(t, "login", volume.Secret.SecretName)
+	require.Contains(t, pod.Containers[0].VolumeMounts,
+		corev1.VolumeMount{Name: volume.Name, MountPath: "/etc/chasqui/files", ReadOnly: true})
+}
+
+func TestABrowserStaysWithThePodThatKnowsItsLogin(t *testing.T) {
+	r, err := render(t, values{"token": "T"})
+	require.NoError(t, err)
+	affinities := map[string]corev1.ServiceAffinity{}
+	for _, service := range r.services {
+		affinities[service.Name] = service.Spec.SessionAffinity
+	}
+	require.Equal(t, corev1.ServiceAffinityClientIP, affinities["shop-console"])
 }
 
 // TestPodsOfOthersGetRoles: the frontends ask the API server, for which they need the token of their own pod.

@@ -32,6 +32,9 @@ certificate: ""
 # Secret with the keyring (file keyring) of an earlier cluster, whose backup you will restore. Only a new installation reads it.
 keyring: ""
 
+# Secret with files that settings name. The pods have them in /etc/chasqui/files, such as {login-secret: /etc/chasqui/files/login-secret}.
+files: ""
+
 # Secret with variables for the pods, such as AWS_REGION, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY for backups in S3.
 environment: ""
 

@@ -102,6 +102,9 @@ spec:
             {{- if .Values.keyring }}
             - {name: keyring, mountPath: /etc/chasqui/keyring, readOnly: true}
             {{- end }}
+            {{- if .Values.files }}
+            - {name: files, mountPath: /etc/chasqui/files, readOnly: true}
+            {{- end }}
       volumes:
         - name: settings
           secret: {secretName: {{ .Release.Name }}, defaultMode: 0440}
@@ -111,6 +114,10 @@ spec:
         {{- end }}
         {{- with .Values.keyring }}
         - name: keyring
+          secret: {secretName: {{ . }}, defaultMode: 0440}
+        {{- end }}
+        {{- with .Values.files }}
+        - name: files
           secret: {secretName: {{ . }}, defaultMode: 0440}
         {{- end }}
   volumeClaimTemplates:
