@@ -38,8 +38,7 @@ var exceptions = map[exception]string{
 	{"node/tasks.go", "go statement"}: "Tasks is the place where goroutines start",
 	{"cmd/chasqui/console.go", "os.Stat"}: "the pages lie beside the program, and a simulated one has " +
 		"none",
-	{"cmd/chasqui/console.go", "os.DirFS"}:   "as above",
-	{"cmd/chasqui/queues.go", "os.ReadFile"}: "kong has read the same file in the same way",
+	{"cmd/chasqui/console.go", "os.DirFS"}: "as above",
 	{"cmd/chasqui/cli/signals_unix.go",
 		"time.AfterFunc"}: "signals come from the real machine, and simulated ones have a file of their own",
 }

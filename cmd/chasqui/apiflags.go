@@ -83,11 +83,13 @@ func (f *apiFlags) services(g *cli.Global, network node.Network) (map[string]sea
 	services := map[string]seal.KMS{}
 	token := func() (string, error) { return "", nil }
 	if f.KmsToken != "" {
-		disk, err := cli.OpenFolder(g, filepath.Dir(f.KmsToken))
-		if err != nil {
+		if _, err := cli.ReadFolder(g, filepath.Dir(f.KmsToken)); err != nil { // an agent may write the file later
 			return nil, fmt.Errorf("--kms-token %s: %w", f.KmsToken, err)
 		}
-		token = func() (string, error) { return seal.ReadToken(disk, filepath.Base(f.KmsToken)) }
+		token = func() (string, error) {
+			text, err := cli.ReadFile(g, f.KmsToken)
+			return string(text), err
+		}
 	}
 	for name, key := range f.Kms {
 		service, err := newKMS(network, key, token)

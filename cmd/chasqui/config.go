@@ -54,11 +54,10 @@ Examples:
 func (c *configCheckCommand) Run(g *cli.Global, ctx *kong.Context) error {
 	said := "no mistake found"
 	if path := cmp.Or(c.File, g.Config); path != "" {
-		loaded, err := ctx.LoadConfig(path)
-		if err != nil {
+		file := &configFile{global: g}
+		if err := file.load(path); err != nil {
 			return cli.Misused("%s: %w", path, err)
 		}
-		file := loaded.(*configFile) // see newParser
 		found := file.mistakes(ctx.Model)
 		if len(found) == 0 {
 			var missing []string

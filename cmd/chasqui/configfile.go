@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"os"
 	"reflect"
@@ -23,25 +22,27 @@ const configBytesMax = 1 << 20
 // counts. Kong asks resolvers after it has read the environment and lets them win, so this one keeps silent about flags
 // whose variable is set.
 type configFile struct {
-	path    *string        // the value of --config, set by the time of the first Resolve
+	global  *cli.Global    // has the value of --config by the time of the first Resolve
 	content map[string]any // nil until the file is loaded
 }
 
 var _ kong.Resolver = (*configFile)(nil)
 
 // load reads a configuration file.
-func (c *configFile) load(r io.Reader) (kong.Resolver, error) {
-	text, err := io.ReadAll(io.LimitReader(r, configBytesMax+1))
+func (c *configFile) load(path string) error {
+	text, err := cli.ReadFile(c.global, kong.ExpandPath(path))
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if len(text) > configBytesMax {
-		return nil, fmt.Errorf("the file has more than %d bytes", configBytesMax)
+		return fmt.Errorf("the file has more than %d bytes", configBytesMax)
 	}
-	if c.content, err = cli.ReadYAML(text); err != nil {
-		return nil, fmt.Errorf("YAML: %w", err)
+	content, err := cli.ReadYAML(text, "account", "*/account", "topics/*/subscriptions", "*/topics/*/subscriptions")
+	if err != nil {
+		return fmt.Errorf("YAML: %w", err)
 	}
-	return c, nil
+	c.content = content
+	return nil
 }
 
 // mistakes returns an error for each name in the file that no flag has, or only one that a file cannot give, and for
@@ -132,11 +133,11 @@ func (c *configFile) Validate(*kong.Application) error { return nil }
 
 // open reads the file, if there is one. Every name in it must be right, also below the names of other commands.
 func (c *configFile) open(ctx *kong.Context) error {
-	path := configPath(ctx, *c.path)
+	path := configPath(ctx, c.global.Config)
 	if path == "" || c.content != nil {
 		return nil
 	}
-	_, err := ctx.LoadConfig(path)
+	err := c.load(path)
 	if err != nil {
 		err = fmt.Errorf("--config: %w", err)
 	}
@@ -146,7 +147,7 @@ func (c *configFile) open(ctx *kong.Context) error {
 	if err == nil {
 		return nil
 	}
-	if other := notOfFlags(path); other != nil {
+	if other := notOfFlags(c.global, path); other != nil {
 		return fmt.Errorf("--config: %w", other)
 	}
 	return err

@@ -127,7 +127,7 @@ func (c *examCommand) chosen(g *cli.Global) (*exam.Exam, error) {
 		}
 		return exam.Only(steps, c.Queue), nil
 	case c.Trace != "":
-		traces, err := os.ReadFile(c.Trace)
+		traces, err := cli.ReadText(g, c.Trace)
 		if err != nil {
 			return nil, cli.Misused("--trace: %w", err)
 		}

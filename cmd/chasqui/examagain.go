@@ -18,6 +18,7 @@ import (
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/frontend/exam"
 	"chasqui/frontend/exam/search"
+	"chasqui/node/textfile"
 )
 
 const (
@@ -141,11 +142,12 @@ func (x *examination) readTried() error {
 	if x.Tried == "" {
 		return nil
 	}
-	text, err := os.ReadFile(x.Tried)
+	saved, err := os.ReadFile(x.Tried)
 	if errors.Is(err, fs.ErrNotExist) {
-		text = []byte(search.TriedHead)
-		err = os.WriteFile(x.Tried, text, 0o666)
+		saved = []byte(search.TriedHead)
+		err = os.WriteFile(x.Tried, saved, 0o666)
 	}
+	text := textfile.Decode(saved)
 	if err != nil {
 		return cli.Misused("--tried: %w", err)
 	}
@@ -153,8 +155,8 @@ func (x *examination) readTried() error {
 	if x.tried, whole, err = search.ReadTried(string(text), x.Queue); err != nil {
 		return cli.Misused("--tried %s: %w. Correct the line, or begin anew with another file", x.Tried, err)
 	}
-	if whole < len(text) { // the next line must not continue half of one
-		if err := os.Truncate(x.Tried, int64(whole)); err != nil {
+	if string(saved) != string(text[:whole]) { // the next line is UTF-8, and must not continue half of one
+		if err := os.WriteFile(x.Tried, text[:whole], 0o666); err != nil {
 			return cli.Misused("--tried: %w", err)
 		}
 	}

@@ -130,7 +130,7 @@ func withCode(err error) error {
 
 // newParser returns a parser that fills line in.
 func newParser(line *commandLine, exit func(int)) (*kong.Kong, error) {
-	file := &configFile{path: &line.Config}
+	file := &configFile{global: &line.Global}
 	parser, err := kong.New(line,
 		kong.Name("chasqui"),
 		kong.Description(description),
@@ -146,7 +146,6 @@ func newParser(line *commandLine, exit func(int)) (*kong.Kong, error) {
 		}),
 		kong.ValueFormatter(helpWithVariables),
 		cli.Durations(),
-		kong.Configuration(file.load),
 		kong.WithBeforeResolve(file.open),
 		kong.Resolvers(file),
 		kong.Writers(line.Stdout, line.Stderr),

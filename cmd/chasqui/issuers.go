@@ -143,8 +143,12 @@ func (f *issuerFlags) open(g *cli.Global, host node.Host) (*webtoken.Issuers, er
 	}
 	for _, url := range slices.Sorted(maps.Keys(f.IssuerKeys)) {
 		file := f.IssuerKeys[url]
-		if _, err := cli.ReadFile(g, file); err != nil {
-			return nil, cli.Misconfigured("--issuer-keys: %w", err)
+		set, err := cli.ReadFile(g, file)
+		if err == nil {
+			err = webtoken.CheckKeys(set)
+		}
+		if err != nil {
+			return nil, cli.Misconfigured("--issuer-keys %s: %w", file, err)
 		}
 		sources = append(sources, webtoken.FromFile(url, func() ([]byte, error) { return cli.ReadFile(g, file) }))
 	}

@@ -19,14 +19,13 @@ const keyringFile = identity.KeyringName
 
 // loadKeyring reads the keyring of a frontend.
 func loadKeyring(g *cli.Global, file string) (*seal.Keyring, error) {
-	disk, err := cli.ReadFolder(g, filepath.Dir(file))
-	if err != nil {
-		return nil, cli.Misconfigured("--keyring %s: %w", file, err)
-	}
-	keyring, err := seal.Load(disk, filepath.Base(file))
+	keyring, err := accounts.ReadKeyring(g, file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, cli.Misconfigured("--keyring %s: there is no such file; copy it from another frontend, or make the "+
 			"first one with \"chasqui keyring create\": %w", file, err)
+	}
+	if errors.Is(err, fs.ErrPermission) {
+		return nil, cli.Misconfigured("--keyring: %w", err)
 	}
 	return keyring, err
 }

@@ -116,7 +116,7 @@ func TestAKeyringIsExportedToTheStandardOutput(t *testing.T) {
 	require.NoError(t, os.WriteFile(in("passphrase"), []byte("correct horse"), 0o600))
 	content := runCommand(t, "keyring export "+in("keyring")+" - --passphrase="+in("passphrase"))
 	require.NoError(t, os.WriteFile(in("copy"), []byte(content), 0o600))
-	runCommand(t, "keyring import "+in("copy")+" "+in("imported")+" --passphrase="+in("passphrase"))
+	runCommand(t, "keyring import "+in("copy")+" "+in("imported")+" --passphrase="+savedOnWindows(t, "correct horse"))
 	made, err := os.ReadFile(in("keyring"))
 	require.NoError(t, err)
 	imported, err := os.ReadFile(in("imported"))

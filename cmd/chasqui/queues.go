@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"net"
-	"os"
 	"time"
 
 	"github.com/alecthomas/kong"
@@ -68,8 +67,8 @@ func (d *declaredTopics) Decode(ctx *kong.DecodeContext) error {
 }
 
 // notOfFlags returns an error if a file has no flags, but is one of an emulator.
-func notOfFlags(path string) error {
-	text, err := os.ReadFile(path)
+func notOfFlags(g *cli.Global, path string) error {
+	text, err := cli.ReadFile(g, path)
 	if err != nil {
 		return nil // which the caller tells
 	}

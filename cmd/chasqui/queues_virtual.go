@@ -13,7 +13,7 @@ import (
 // queueFlags are none: the simulator's clients create the queues.
 type queueFlags struct{}
 
-func notOfFlags(string) error { return nil }
+func notOfFlags(*cli.Global, string) error { return nil }
 
 func (*queueFlags) readQueues(*cli.Global) error { return nil }
 

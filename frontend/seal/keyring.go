@@ -12,6 +12,7 @@ import (
 
 	"chasqui/node"
 	"chasqui/node/identity"
+	"chasqui/node/textfile"
 )
 
 const (
@@ -83,24 +84,19 @@ func (k *Keyring) text() string {
 
 // Load reads the file of a keyring. The error is fs.ErrNotExist if there is none.
 func Load(disk node.Disk, name string) (*Keyring, error) {
-	text, err := readFile(disk, name)
+	content, err := identity.ReadFile(disk, name, fileBytesMax)
 	if err == nil {
 		var k *Keyring
-		if k, err = parse(text); err == nil {
+		if k, err = Parse(string(textfile.Decode(content))); err == nil {
 			return k, nil
 		}
 	}
 	return nil, fmt.Errorf("read keyring %s: %w", name, err)
 }
 
-func readFile(disk node.Disk, name string) (string, error) {
-	content, err := identity.ReadFile(disk, name, fileBytesMax)
-	return string(content), err
-}
-
-// parse reads the text of a file. Its errors never contain a key.
-func parse(text string) (*Keyring, error) {
-	lines := slices.Collect(strings.Lines(text))
+// Parse reads the text of a file. Its errors never contain a key.
+func Parse(text string) (*Keyring, error) {
+	lines := slices.Collect(strings.Lines(strings.TrimSpace(text)))
 	if len(lines) < 2 || strings.TrimSpace(lines[0]) != fileHead {
 		return nil, fmt.Errorf("it does not begin with %q and a key", fileHead)
 	}

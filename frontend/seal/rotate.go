@@ -156,15 +156,11 @@ func (k *Keyring) Copy(random node.Random, passphrase string) ([]byte, error) {
 	return []byte(copyHead + "\n" + base64.StdEncoding.EncodeToString(append(salt, sealed...)) + "\n"), nil
 }
 
-// LoadCopy reads a file with what Copy returned.
-func LoadCopy(disk node.Disk, name, passphrase string) (*Keyring, error) {
-	content, err := readFile(disk, name)
-	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", name, err)
-	}
-	head, rest, _ := strings.Cut(content, "\n")
+// OpenCopy reads what Copy returned. name is that of its file.
+func OpenCopy(name, content, passphrase string) (*Keyring, error) {
+	head, rest, _ := strings.Cut(strings.TrimSpace(content), "\n")
 	data, err := base64.StdEncoding.DecodeString(strings.TrimSpace(rest))
-	if head != copyHead || err != nil || len(data) < saltBytes {
+	if strings.TrimSpace(head) != copyHead || err != nil || len(data) < saltBytes {
 		return nil, fmt.Errorf("%s is no copy that chasqui keyring export has made", name)
 	}
 	cipher, err := cipherOf(passphrase, data[:saltBytes])
@@ -175,7 +171,7 @@ func LoadCopy(disk node.Disk, name, passphrase string) (*Keyring, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the passphrase does not open %s, or the file is damaged", name)
 	}
-	return parse(string(text))
+	return Parse(string(text))
 }
 
 func cipherOf(passphrase string, salt []byte) (*xaes, error) {

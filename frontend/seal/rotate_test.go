@@ -1,6 +1,7 @@
 package seal
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -62,23 +63,20 @@ func TestACopyNeedsItsPassphrase(t *testing.T) {
 	k := newKeyringFor(t, host)
 	content, err := k.Copy(host.Random, "correct horse")
 	require.NoError(t, err)
-	require.NoError(t, identity.WriteFile(host.Disk, "copy", content))
-	text, err := readFile(host.Disk, "copy")
-	require.NoError(t, err)
+	text := string(content)
 	require.NotContains(t, text, k.text()[len(fileHead)+1:])
-	loaded, err := LoadCopy(host.Disk, "copy", "correct horse")
+	loaded, err := OpenCopy("copy", strings.ReplaceAll(text, "\n", "\r\n"), "correct horse")
 	require.NoError(t, err)
 	require.Equal(t, k, loaded)
-	_, err = LoadCopy(host.Disk, "copy", "battery staple")
+	_, err = OpenCopy("copy", text, "battery staple")
 	require.ErrorContains(t, err, "does not open")
-	require.NoError(t, k.Save(host.Disk, "keyring"))
-	_, err = LoadCopy(host.Disk, "keyring", "correct horse")
+	_, err = OpenCopy("keyring", k.text(), "correct horse")
 	require.ErrorContains(t, err, "no copy")
 }
 
 func TestAFileThatIsTooLongIsRefusedWhole(t *testing.T) {
 	host := nodetest.RealHostIn(t, "frontend", t.TempDir())
-	require.NoError(t, identity.WriteFile(host.Disk, "token", make([]byte, fileBytesMax+1)))
-	_, err := ReadToken(host.Disk, "token")
+	require.NoError(t, identity.WriteFile(host.Disk, "keyring", make([]byte, fileBytesMax+1)))
+	_, err := Load(host.Disk, "keyring")
 	require.ErrorContains(t, err, "more than")
 }

@@ -117,15 +117,15 @@ func TestParseShowsNoKeys(t *testing.T) {
 		"":                                "does not begin with",
 		fileHead + "\n":                   "does not begin with",
 		"chasqui keyring 2\n" + key:       "does not begin with",
-		fileHead + "\n" + key + "\n\n":    "line 3 is no key",
+		fileHead + "\n" + key + "\nx\n":   "line 3 is no key",
 		fileHead + "\n" + key[:40] + "\n": "line 2 is no key",
 		fileHead + strings.Repeat("\n"+key, keysMax+1): "17 keys, at most 16",
 	} {
-		_, err := parse(text)
+		_, err := Parse(text)
 		require.ErrorContains(t, err, want)
 		require.NotContains(t, err.Error(), "c2Vj")
 	}
-	_, err := parse(fileHead + "\n" + key)
+	_, err := Parse(fileHead + "\n" + key)
 	require.NoError(t, err)
 }
 

@@ -85,7 +85,7 @@ func Fetch(ctx context.Context, client caller, address string) (*Keyring, error)
 	if err != nil {
 		return nil, fmt.Errorf("fetch the keyring from %s: %w", address, err)
 	}
-	return parse(string(text))
+	return Parse(string(text))
 }
 
 // caller is the part of an RPC client that Ask uses.

@@ -121,6 +121,3 @@ func (t *Transit) refusal(status int, text []byte) error {
 		return fmt.Errorf("%w: %s", ErrUnavailable, reason)
 	}
 }
-
-// ReadToken reads a file with the token of a key management service.
-func ReadToken(disk node.Disk, name string) (string, error) { return readFile(disk, name) }

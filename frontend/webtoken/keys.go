@@ -200,6 +200,12 @@ func (i *issuer) find(id, algorithm string) *jose.JSONWebKey {
 	return &i.keys[at]
 }
 
+// CheckKeys returns an error if a text is no JSON Web Key Set with a key that can sign tokens.
+func CheckKeys(text []byte) error {
+	_, err := parseKeys(text)
+	return err
+}
+
 // parseKeys reads a JSON Web Key Set. It leaves out keys that cannot sign tokens for us.
 func parseKeys(text []byte) (keys []jose.JSONWebKey, err error) {
 	var set struct {

@@ -13,6 +13,7 @@ import (
 
 	"chasqui/node"
 	"chasqui/node/identity"
+	"chasqui/node/textfile"
 )
 
 const (
@@ -54,7 +55,7 @@ func LoadKey(host node.Host, name string) (*Key, error) {
 	if err != nil {
 		return nil, err
 	}
-	block, _ := pem.Decode(content)
+	block, _ := pem.Decode(textfile.Decode(content))
 	if block == nil || block.Type != keyBlock {
 		return nil, fmt.Errorf("%s holds no key: a PEM block %q is expected", name, keyBlock)
 	}

@@ -11,6 +11,7 @@ import (
 	"chasqui/node"
 	"chasqui/node/identity"
 	"chasqui/node/rpc"
+	"chasqui/node/textfile"
 )
 
 // The roles of hosts are named as the commands that run them. Operator is the role of people and their programs.
@@ -91,7 +92,7 @@ func FormatPins(pins []Pin) []byte {
 func ParsePins(content []byte) ([]Pin, error) {
 	var pins []Pin
 	number := 0
-	for line := range strings.Lines(string(content)) {
+	for line := range strings.Lines(string(textfile.Decode(content))) {
 		number++
 		line, _, _ = strings.Cut(line, "#")
 		fields := strings.Fields(line)

@@ -54,8 +54,8 @@ func ProcessorTime() time.Duration { return real.ProcessorTime() }
 // Manager returns how to tell the service manager about this process, nil if there is none that wants to know.
 func Manager() (tell func(lines string) error) { return real.Manager() }
 
-// ReadFile returns the content of a file that the user has named. It may be outside of all data folders.
-func ReadFile(_ *Global, path string) ([]byte, error) { return real.ReadFile(path, fileBytesMax) }
+// readFile returns the content of a file that the user has named. It may be outside of all data folders.
+func readFile(_ *Global, path string) ([]byte, error) { return real.ReadFile(path, fileBytesMax) }
 
 func newHost(g *Global, o real.Options) (node.Host, error) {
 	o.LocalAddress, o.LogLevel, o.LogFormat, o.LogOutput = g.LocalAddress, g.LogLevel, g.LogFormat, g.Stderr

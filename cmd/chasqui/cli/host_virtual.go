@@ -74,13 +74,13 @@ func (f folder) SyncDir(dir string) error              { return f.disk.SyncDir(f
 func (f folder) Free() (int64, error)                  { return f.disk.Free() }
 func (f folder) Lock(name string) (io.Closer, error)   { return f.disk.Lock(f.in(name)) }
 
-// ReadFile returns the content of a file on the simulated machine's disk.
-func ReadFile(g *Global, path string) ([]byte, error) {
+// readFile returns the content of a file on the simulated machine's disk.
+func readFile(g *Global, path string) ([]byte, error) {
 	disk, err := OpenFolder(g, filepath.Dir(path))
 	if err != nil {
 		return nil, err
 	}
-	return identity.ReadFile(disk, filepath.Base(path), contextBytesMax)
+	return identity.ReadFile(disk, filepath.Base(path), fileBytesMax)
 }
 
 // ProcessorTime is 0: simulated machines do not count it.

@@ -1,59 +1,37 @@
 package cli
 
 import (
-	"bufio"
 	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"unicode/utf8"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
+	"github.com/go-json-experiment/json/jsontext"
+
+	"chasqui/node/textfile"
 )
-
-// Text reads text as people save it, and returns it as UTF-8 without a byte-order mark. Windows saves UTF-16 with such
-// a mark, and some programs without. Text waits for the first byte, and later for no more than its caller does.
-func Text(r io.Reader) io.Reader {
-	text := bufio.NewReader(r)
-	first, _ := text.Peek(1) // an error comes back with the next read
-
-	// No text has a zero, so two such bytes are one character of UTF-16.
-	if two, _ := text.Peek(min(2, text.Buffered())); len(two) == 2 && (two[0] == 0) != (two[1] == 0) {
-		order := unicode.LittleEndian
-		if two[0] == 0 {
-			order = unicode.BigEndian
-		}
-		return transform.NewReader(text, unicode.UTF16(order, unicode.IgnoreBOM).NewDecoder())
-	}
-	switch {
-	case bytes.Equal(first, []byte{0xEF}):
-		if mark, _ := text.Peek(3); string(mark) == "\uFEFF" {
-			_, _ = text.Discard(len(mark)) // which it has
-		}
-	case bytes.Equal(first, []byte{0xFE}), bytes.Equal(first, []byte{0xFF}): // neither begins UTF-8
-		if mark, _ := text.Peek(2); bytes.Equal(mark, []byte{0xFE, 0xFF}) || bytes.Equal(mark, []byte{0xFF, 0xFE}) {
-			return transform.NewReader(text, unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewDecoder())
-		}
-	}
-	return text
-}
 
 // ErrNotUTF8 means that a text is in another encoding. What is stored would be garbled.
 var ErrNotUTF8 = errors.New("this is not valid UTF-8: save the text as UTF-8, or convert it, for example with " +
 	"iconv -f WINDOWS-1252 -t UTF-8")
 
-// DecodeText is Text for the content of a file. The error names the line.
+// DecodeText returns the content of a file as UTF-8. The error names the line.
 func DecodeText(content []byte) ([]byte, error) {
-	text, err := io.ReadAll(Text(bytes.NewReader(content)))
-	if err != nil || utf8.Valid(text) {
-		return text, err
+	text := textfile.Decode(content)
+	if utf8.Valid(text) {
+		return text, nil
 	}
 	valid := 0
 	for c, size := utf8.DecodeRune(text); c != utf8.RuneError || size > 1; c, size = utf8.DecodeRune(text[valid:]) {
 		valid += size
 	}
-	return nil, fmt.Errorf("line %d: %w", 1+bytes.Count(text[:valid], []byte("\n")), ErrNotUTF8)
+	return nil, fmt.Errorf("line %d: %w", lineAt(text, valid), ErrNotUTF8)
+}
+
+// lineAt returns the number of the line that has a byte.
+func lineAt(text []byte, offset int) int {
+	return 1 + bytes.Count(text[:min(offset, len(text))], []byte("\n"))
 }
 
 // StandardInput is what names it in the place of a file.
@@ -62,15 +40,57 @@ const StandardInput = "-"
 // fileBytesMax bounds the files that a user names. The largest declare the queues of an account.
 const fileBytesMax = 64 << 20
 
-// ReadText returns the text in a file that the user has named, or in the standard input.
-func ReadText(g *Global, path string) (text []byte, err error) {
+// ReadFile returns the text in a file that the user has named, for PEM and other formats whose values are ASCII. Their
+// comments may have any encoding.
+func ReadFile(g *Global, path string) ([]byte, error) {
+	content, err := readFile(g, path)
+	return textfile.Decode(content), err
+}
+
+// ReadBytes returns the content of a file that the user has named, or of the standard input.
+func ReadBytes(g *Global, path string) ([]byte, error) {
 	if path != StandardInput {
-		text, err = ReadFile(g, path)
-	} else if text, err = io.ReadAll(io.LimitReader(g.Stdin, fileBytesMax+1)); len(text) > fileBytesMax {
-		err = fmt.Errorf("there are more than %d bytes", fileBytesMax)
+		return readFile(g, path)
 	}
+	content, err := io.ReadAll(io.LimitReader(g.Stdin, fileBytesMax+1))
+	if len(content) > fileBytesMax {
+		return nil, fmt.Errorf("there are more than %d bytes", fileBytesMax)
+	}
+	return content, err
+}
+
+// ReadText is ReadBytes for text that is stored or compared, and so must not be garbled.
+func ReadText(g *Global, path string) ([]byte, error) {
+	content, err := ReadBytes(g, path)
 	if err != nil {
 		return nil, err
 	}
-	return DecodeText(text)
+	return DecodeText(content)
+}
+
+// ReadJSON is ReadText for a file that has one JSON document. Package json would silently drop a second document, and
+// one of two members with the same name. Errors begin with what, such as the name of a flag.
+func ReadJSON(g *Global, what, path string) ([]byte, error) {
+	content, err := ReadBytes(g, path)
+	if err != nil {
+		return nil, Misused("%s %s: %w", what, path, err)
+	}
+	text, err := DecodeText(content)
+	if err != nil {
+		return nil, fmt.Errorf("%s %s: %w", what, path, err)
+	}
+	if len(bytes.TrimSpace(text)) == 0 {
+		return nil, Misused("%s %s: the file is empty", what, path)
+	}
+	decoder := jsontext.NewDecoder(bytes.NewReader(text))
+	_, err = decoder.ReadValue()
+	if wrong := (*jsontext.SyntacticError)(nil); errors.As(err, &wrong) {
+		err = fmt.Errorf("line %d: this is no valid JSON: %w", lineAt(text, int(wrong.ByteOffset)), wrong.Err)
+	} else if rest := bytes.TrimLeft(text[decoder.InputOffset():], " \t\r\n"); err == nil && len(rest) > 0 {
+		err = fmt.Errorf("line %d: more follows after the JSON document", lineAt(text, len(text)-len(rest)))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s %s: %w", what, path, err)
+	}
+	return text, nil
 }

@@ -3,9 +3,12 @@ package cli
 import (
 	"bytes"
 	"io"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"chasqui/node/textfile"
 )
 
 // A file gives the same text, however it was saved.
@@ -40,7 +43,7 @@ func TestTextIsNotHeldBack(t *testing.T) {
 	read, write := io.Pipe()
 	got := make(chan string, 1)
 	go func() {
-		text := Text(read)
+		text := textfile.Reader(read)
 		buffer := make([]byte, 10)
 		for {
 			n, err := text.Read(buffer)
@@ -61,4 +64,45 @@ func TestTextIsNotHeldBack(t *testing.T) {
 func TestATabInYAMLIsNamed(t *testing.T) {
 	_, err := ReadYAML([]byte("queues:\n  a:\n\tdelay: 5s\n"))
 	require.ErrorContains(t, err, "line 3 begins with a tab")
+}
+
+func TestYAMLMeansWhatIsWritten(t *testing.T) {
+	type names = map[string]any
+	for text, want := range map[string]names{
+		"# nothing\n":                           {},
+		"a: [2026-01-02, 2026-01-02 10:00:00]":  {"a": []any{"2026-01-02", "2026-01-02 10:00:00"}},
+		"---\n---\na: 1\n---\n# end\n":          {"a": 1},
+		"a: {Account: 000000000001, n: 1}":      {"a": names{"Account": "000000000001", "n": 1}},
+		"a: &x {n: 1}\nb: {<<: *x}":             {"a": names{"n": 1}, "b": names{"n": 1}},
+		"{\n\t\"a\": \"\\/\\ud83d\\ude00\"\n}":  {"a": "/😀"},
+		`{"a": [1, 1.5, true, null, "1", {}]}`:  {"a": []any{1, 1.5, true, nil, "1", names{}}},
+		`{"<<": "060", "a": {"account": 1234}}`: {"<<": "060", "a": names{"account": "1234"}},
+	} {
+		content, err := ReadYAML([]byte(text), "*/account")
+		require.NoError(t, err, text)
+		require.Equal(t, want, content, text)
+	}
+	for text, says := range map[string]string{
+		"a: 1\n---\nb: 2\n":                "line 2: a second YAML document",
+		"a: !Ref b":                        "line 1: the YAML tag !Ref",
+		"a:\n  b:\n\u00a0\u00a0delay: 5\n": "line 3 is indented with U+00A0",
+		"- a\n":                            "line 1: write names",
+		"a: 060":                           "begins with a zero",
+		"{\"a\": 1,\n\"a\": 2}":            `line 2: mapping key "a" already defined`,
+	} {
+		_, err := ReadYAML([]byte(text))
+		require.ErrorContains(t, err, says, text)
+	}
+}
+
+func TestNoPartOfAJSONFileIsDropped(t *testing.T) {
+	for text, says := range map[string]string{
+		"\uFEFF \r\n":           "--file -: the file is empty",
+		"{}\n\n{}":              "line 3: more follows",
+		"{\"a\": 1,\n\"a\": 2}": "line 2: this is no valid JSON: duplicate",
+		"{\"a\":\n":             "this is no valid JSON",
+	} {
+		_, err := ReadJSON(&Global{Stdin: strings.NewReader(text)}, "--file", StandardInput)
+		require.ErrorContains(t, err, says, text)
+	}
 }

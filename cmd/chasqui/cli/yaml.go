@@ -2,32 +2,93 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
+	"path"
 	"regexp"
+	"slices"
+	"strings"
+	"unicode"
 
 	"gopkg.in/yaml.v3"
 )
 
-// ReadYAML reads a file of names and values. Names are texts as they are written, also 2024. A number that begins with
-// a zero is an error: YAML 1.1 takes 060 for 48, and an account would lose its zeros.
-func ReadYAML(text []byte) (map[string]any, error) {
+// ReadYAML reads a file of names and values, in YAML or JSON. Names and dates are texts as they are written, also 2024.
+// So are the values at the places in texts, which are patterns in lower case such as "*/account". Any other number that
+// begins with a zero is an error: YAML 1.1 takes 060 for 48. With an error comes as much as could be read.
+func ReadYAML(text []byte, texts ...string) (map[string]any, error) {
 	text, err := DecodeText(text)
 	if err != nil {
 		return nil, err
 	}
-	var document yaml.Node
-	if err := yaml.Unmarshal(text, &document); err != nil {
-		if tab := tabIndent.FindIndex(text); tab != nil {
-			return nil, fmt.Errorf("line %d begins with a tab, and YAML wants blanks there: %w",
-				1+bytes.Count(text[:tab[0]], []byte("\n")), err)
-		}
-		return nil, err
-	}
-	if err := checkYAML(&document); err != nil {
-		return nil, err
-	}
 	content := map[string]any{}
-	return content, document.Decode(&content)
+	root, err := parseYAML(text)
+	if root == nil {
+		return content, err
+	}
+	if root.Kind != yaml.MappingNode {
+		return content, fmt.Errorf("line %d: write names with their values, as in name: value", root.Line)
+	}
+	err = cmp.Or(err, checkYAML(root, "", texts))
+	return content, cmp.Or(err, root.Decode(&content))
+}
+
+// parseYAML returns the only document of a text, nil if all are empty.
+func parseYAML(text []byte) (root *yaml.Node, err error) {
+	if json.Valid(text) && bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) { // which may have \/, and YAML may not
+		r := jsonReader{Decoder: json.NewDecoder(bytes.NewReader(text)), text: text, line: 1}
+		r.UseNumber()
+		return r.node(), nil
+	}
+	for decoder := yaml.NewDecoder(bytes.NewReader(text)); ; {
+		var document yaml.Node
+		switch err := decoder.Decode(&document); {
+		case errors.Is(err, io.EOF):
+			return root, nil
+		case err != nil:
+			if tab := tabIndent.FindIndex(text); tab != nil {
+				err = fmt.Errorf("line %d begins with a tab, and YAML wants blanks there: %w", lineAt(text, tab[0]), err)
+			}
+			return nil, err
+		case len(document.Content) == 0 || document.Content[0].ShortTag() == "!!null":
+		case root != nil:
+			return root, fmt.Errorf("line %d: a second YAML document begins here: join the documents into one", document.Line)
+		default:
+			root = document.Content[0]
+		}
+	}
+}
+
+// jsonReader reads valid JSON as the nodes of YAML.
+type jsonReader struct {
+	*json.Decoder
+	text          []byte
+	line, counted int // the line at an offset
+}
+
+func (r *jsonReader) node() *yaml.Node {
+	token, _ := r.Token() // the text is valid
+	offset := int(r.InputOffset())
+	r.line, r.counted = r.line+bytes.Count(r.text[r.counted:offset], []byte("\n")), offset
+	n := &yaml.Node{Kind: yaml.ScalarNode, Line: r.line, Value: "null"}
+	switch token := token.(type) {
+	case string:
+		n.Value, n.Style = token, yaml.DoubleQuotedStyle
+	case bool, json.Number:
+		n.Value = fmt.Sprint(token)
+	case json.Delim:
+		if n.Kind, n.Value = yaml.SequenceNode, ""; token == '{' {
+			n.Kind = yaml.MappingNode
+		}
+		for r.More() {
+			n.Content = append(n.Content, r.node())
+		}
+		_, _ = r.Token() // the closing bracket
+	}
+	return n
 }
 
 // tabIndent is a tab before the first other character of a line.
@@ -35,19 +96,36 @@ var tabIndent = regexp.MustCompile(`(?m)^ *\t`)
 
 var leadingZero = regexp.MustCompile(`^[-+]?0[0-9_]`)
 
-// checkYAML looks for such numbers in a part of a document, and makes its names texts.
-func checkYAML(n *yaml.Node) error {
-	if tag := n.ShortTag(); (tag == "!!int" || tag == "!!float") && leadingZero.MatchString(n.Value) {
-		return fmt.Errorf("line %d: %s begins with a zero: remove the zero, or quote the text", n.Line, n.Value)
+// checkYAML looks for what would be misread in the part of a document at a place, and marks its texts.
+func checkYAML(n *yaml.Node, place string, texts []string) (err error) {
+	isText := func(pattern string) bool {
+		matches, _ := path.Match(pattern, place) // patterns are constants
+		return matches
 	}
+	switch tag := n.ShortTag(); {
+	case n.Kind == yaml.AliasNode: // its anchor has been checked
+	case strings.HasPrefix(tag, "!") && !strings.HasPrefix(tag, "!!"):
+		err = fmt.Errorf("line %d: the YAML tag %s has no meaning here: write the value itself, or quote the text",
+			n.Line, tag)
+	case tag == "!!timestamp":
+		n.Tag = "!!str"
+	case tag != "!!int" && tag != "!!float" && tag != "!!bool":
+	case slices.ContainsFunc(texts, isText):
+		n.Tag = "!!str"
+	case leadingZero.MatchString(n.Value):
+		err = fmt.Errorf("line %d: %s begins with a zero: remove the zero, or quote the text", n.Line, n.Value)
+	}
+	below := place
 	for i, part := range n.Content {
 		if isName := n.Kind == yaml.MappingNode && i%2 == 0; isName && part.Kind == yaml.ScalarNode &&
 			part.ShortTag() != "!!merge" {
-			part.Tag = "!!str"
+			part.Tag, below = "!!str", path.Join(place, strings.ToLower(part.Value))
+			if part.Style == 0 && strings.IndexFunc(part.Value, unicode.IsSpace) == 0 { // as copied from a web page
+				err = cmp.Or(err, fmt.Errorf("line %d is indented with %U, and YAML wants blanks there", part.Line,
+					[]rune(part.Value)[0]))
+			}
 		}
-		if err := checkYAML(part); err != nil {
-			return err
-		}
+		err = cmp.Or(err, checkYAML(part, below, texts))
 	}
-	return nil
+	return err
 }

@@ -61,7 +61,7 @@ func (c *completionCommand) Run(g *cli.Global, selected *kong.Context) error {
 	for _, found := range u.complete(g, selected.Kong) {
 		// Bash puts the word into the command line as it is. A service could else name a queue so that the shell runs the
 		// name.
-		if !plainWord.MatchString(found.text) || !strings.HasPrefix(found.text, u.last) {
+		if found.text == "" || access.ShellWord(found.text) != found.text || !strings.HasPrefix(found.text, u.last) {
 			continue
 		}
 		line := u.before + found.text
@@ -175,9 +175,6 @@ func childOf(n *kong.Node, name string) *kong.Node {
 // candidate is a word that may come next.
 type candidate struct{ text, help string }
 
-// fileTypes are the types of values that are names of files.
-var fileTypes = []string{"path", "filecontent"}
-
 // filesOnly tells the script of a shell to complete the name of a file, which shells do best.
 const filesOnly = ":files"
 
@@ -186,7 +183,7 @@ func (u *unfinished) complete(g *cli.Global, parser *kong.Kong) (found []candida
 	switch {
 	case u.value != nil && u.value.Enum != "":
 		return candidates(u.value.EnumSlice())
-	case u.value != nil && (slices.Contains(fileTypes, u.value.Tag.Type) || u.value.Tag.Get("complete") == "file"):
+	case u.value != nil && (u.value.Tag.Type == "path" || u.value.Tag.Get("complete") == "file"):
 		u.before, u.last = "", ""
 		return candidates([]string{filesOnly})
 	case u.value != nil:

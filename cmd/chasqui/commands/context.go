@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"regexp"
 	"strings"
 
 	"chasqui/cmd/chasqui/cli"
@@ -125,7 +124,7 @@ type contextAddCommand struct {
 	Name     string        `arg:"" help:"Name of the context."`
 	Endpoint string        `arg:"" help:"URL of the SQS service."`
 	Region   string        `group:"connection" help:"Region to sign for." default:"us-east-1"`
-	KeyFile  string        `help:"File with the access key, as \"chasqui key create --file\" writes it; not needed for a service that takes any key." type:"path" placeholder:"FILE"`
+	KeyFile  string        `help:"File with the access key: from \"chasqui key create\", ~/.aws/credentials, or the CSV of AWS; not needed for a service that takes any key." type:"path" placeholder:"FILE"`
 	CA       string        `name:"ca" group:"connection" help:"PEM file with additional certificates to trust for the service." type:"path" placeholder:"FILE"`
 	Data     string        `group:"connection" help:"Data folder of a cluster on this machine (chasqui dev, chasqui up). Default: that of the context." type:"path" placeholder:"DIR"`
 	Metadata []cli.Address `group:"connection" help:"RPC addresses of the metadata hosts. Default: those that --host-key knows." placeholder:"HOST:PORT"`
@@ -216,12 +215,14 @@ type contextEnvCommand struct {
 	Role      string `help:"Print the variables of a program that has this role and no access key." placeholder:"ROLE"`
 	Account   string `group:"connection" help:"Account of the role." default:"000000000000"`
 	TokenFile string `help:"File in which the program has its web identity token." default:"/var/run/secrets/sts/token" placeholder:"FILE"`
+	CA        string `name:"ca" group:"connection" help:"PEM file with the authority of the service's certificate. Default: that of the context." type:"path" placeholder:"FILE"`
 }
 
 // variables returns those by which an SDK has the role.
 func (c *contextEnvCommand) variables(endpoint string) string {
-	return "export AWS_ENDPOINT_URL_STS=" + shellWord(endpoint) + "\nexport AWS_ROLE_ARN=" +
-		shellWord("arn:aws:iam::"+c.Account+":role/"+c.Role) + " AWS_WEB_IDENTITY_TOKEN_FILE=" + shellWord(c.TokenFile) +
+	return "export AWS_ENDPOINT_URL_STS=" + access.ShellWord(endpoint) + "\nexport AWS_ROLE_ARN=" +
+		access.ShellWord("arn:aws:iam::"+c.Account+":role/"+c.Role) +
+		" AWS_WEB_IDENTITY_TOKEN_FILE=" + access.ShellWord(c.TokenFile) +
 		"\nexport AWS_ACCESS_KEY_ID= AWS_SECRET_ACCESS_KEY= AWS_SESSION_TOKEN= " + strings.Join(access.OwnEndpoint, " ")
 }
 
@@ -258,24 +259,14 @@ func (c *contextEnvCommand) Run(g *cli.Global) error {
 	if c.Role != "" {
 		credentials = c.variables(endpoint)
 	}
-	authority := ""
-	if context.CAFile != "" {
-		authority = "export AWS_CA_BUNDLE=" + shellWord(context.CAFile) + "\n"
+	authority, err := c.trust(g, context.CAFile)
+	if err != nil {
+		return err
 	}
-	region := shellWord(cmp.Or(context.Region, access.DefaultRegion))
+	region := access.ShellWord(cmp.Or(context.Region, access.DefaultRegion))
 	_, err = fmt.Fprintf(g.Stdout,
 		"export AWS_ENDPOINT_URL_SQS=%s\nexport AWS_ENDPOINT_URL_SNS=%s\nexport AWS_REGION=%s AWS_DEFAULT_REGION=%s\n%s%s\n",
-		shellWord(endpoint), shellWord(access.EndpointOfTopics(endpoint)), region, region, authority, credentials)
+		access.ShellWord(endpoint), access.ShellWord(access.EndpointOfTopics(endpoint)), region, region, authority,
+		credentials)
 	return err
-}
-
-// plainWord is a text that a shell takes as it is.
-var plainWord = regexp.MustCompile(`^[A-Za-z0-9_@%+=:,./-]+$`)
-
-// shellWord returns a text so that a shell takes it for one word.
-func shellWord(text string) string {
-	if plainWord.MatchString(text) {
-		return text
-	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }

@@ -4,14 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"strings"
 	"time"
 
 	"chasqui/backend/backup"
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
-	"chasqui/frontend/seal"
+	"chasqui/cmd/chasqui/commands/accounts"
 	"chasqui/metadata/catalog"
 )
 
@@ -139,11 +138,7 @@ func (c *restoreCommand) check(g *cli.Global) error {
 	var keys func(context.Context, uint64) ([][]byte, error)
 	opens := func(*catalog.DataKey) error { return nil }
 	if c.SignedWith != "" {
-		disk, err := cli.ReadFolder(g, filepath.Dir(c.SignedWith))
-		if err != nil {
-			return err
-		}
-		keyring, err := seal.Load(disk, filepath.Base(c.SignedWith))
+		keyring, err := accounts.ReadKeyring(g, c.SignedWith)
 		if err != nil {
 			return err
 		}

@@ -61,7 +61,7 @@ func AsConfig(path string, text []byte) error {
 
 // formOf returns in words what a file is if it has not our form, and "" otherwise.
 func formOf(path string, text []byte) string {
-	end := filepath.Ext(path)
+	end := strings.ToLower(filepath.Ext(path))
 	switch {
 	case end == ".tf" || terraformForm.Match(text):
 		return formTerraform
@@ -73,8 +73,8 @@ func formOf(path string, text []byte) string {
 		return formTemplate
 	}
 	var content map[string]any
-	if json.Unmarshal(text, &content) != nil { // JSON may have tabs, and YAML may not
-		content, _ = cli.ReadYAML(text)
+	if json.Unmarshal(text, &content) != nil {
+		content, _ = cli.ReadYAML(text) // the reader of the form tells the mistakes
 	}
 	_, isList := content[TopicSection].([]any)
 	switch {

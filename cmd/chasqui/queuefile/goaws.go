@@ -45,7 +45,7 @@ func isGoAWS(content map[string]any) bool {
 
 // readGoAWS reads queues and topics. GoAWS accepts what SQS does not, so that is a warning.
 func readGoAWS(path string, text []byte) (*File, error) {
-	content, err := cli.ReadYAML(text)
+	content, err := cli.ReadYAML(text, "*/accountid", "*/*/name", "*/topics/subscriptions/queuename")
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}

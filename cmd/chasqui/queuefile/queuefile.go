@@ -54,9 +54,14 @@ func Read(path string, text []byte, source hocon.Source) (*File, error) {
 	case formScript, formTerraform, formTemplate:
 		return nil, errForm(path, form)
 	}
-	content, err := cli.ReadYAML(text)
+	content, err := cli.ReadYAML(text, "topics/*/subscriptions")
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	for _, name := range slices.Sorted(maps.Keys(content)) { // others may be flags: the file can be that of --config
+		if meant := strings.ToLower(strings.TrimSpace(name)); meant != name && (meant == Section || meant == TopicSection) {
+			return nil, fmt.Errorf("%s: write %q, not %q", path, meant, name)
+		}
 	}
 	queues, someQueues := content[Section]
 	topics, someTopics := content[TopicSection]

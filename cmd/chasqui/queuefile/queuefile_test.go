@@ -381,3 +381,21 @@ func TestFilesOfLocalStackSayWhatToDoInstead(t *testing.T) {
 	require.ErrorContains(t, AsConfig("mq", []byte("queues {\n}")), "give it with --queues")
 	require.NoError(t, AsConfig("flags.yaml", []byte("slots: 5\ntopics: {news: }")))
 }
+
+func TestNamesAndDatesStayAsTheyAreWritten(t *testing.T) {
+	file, err := read("q.yaml", "topics:\n  a: {subscriptions: {q: {filter: {day: [2026-01-02], n: [5]}}}}\n"+
+		"  b: {subscriptions: [1_000]}\n")
+	require.NoError(t, err)
+	require.JSONEq(t, `{"day": ["2026-01-02"], "n": [5]}`, file.Topics[0].Subscriptions[0].Filter)
+	require.Equal(t, "1_000", file.Topics[1].Subscriptions[0].Subscriber)
+
+	for _, account := range []string{"100010001000", "000000000001"} {
+		file, err = read("goaws.yaml", "Local:\n  AccountId: "+account+"\n  Queues:\n    - Name: 007\n")
+		require.NoError(t, err)
+		require.Equal(t, "007", file.Queues[0].Name)
+		require.Contains(t, file.Warnings[0], "--account "+account)
+	}
+
+	_, err = read("q.yaml", "queues: {a: {}}\nTopics: {b: {}}\n")
+	require.ErrorContains(t, err, `write "topics", not "Topics"`)
+}

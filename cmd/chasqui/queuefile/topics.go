@@ -70,6 +70,8 @@ func declaredTopic(name string, value any) (*Topic, error) {
 	for _, key := range slices.Sorted(maps.Keys(settings)) {
 		var err error
 		switch key {
+		case "":
+			err = errors.New("a setting has no name")
 		case "tags":
 			topic.Tags, err = tags(settings[key])
 		case "subscriptions":

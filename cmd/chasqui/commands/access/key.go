@@ -1,16 +1,9 @@
 package access
 
 import (
-	"errors"
-	"fmt"
-	"io/fs"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"time"
-
-	"chasqui/cmd/chasqui/cli"
-	"chasqui/node/identity"
 )
 
 // KeyFileBytesMax bounds a file with an access key.
@@ -23,17 +16,19 @@ type Key struct {
 	Account string     `json:"account"`
 	User    string     `json:"user,omitempty"`
 	Expires *time.Time `json:"expires,omitempty"`
+	// Token is the session token of a temporary key.
+	Token string `json:"-"`
 }
 
 // Lines returns the key in the form in which files have it, and a shell takes it.
 func (k *Key) Lines() string {
-	return "export AWS_ACCESS_KEY_ID=" + k.ID + "\nexport AWS_SECRET_ACCESS_KEY=" + k.Secret
+	return "export AWS_ACCESS_KEY_ID=" + ShellWord(k.ID) + "\nexport AWS_SECRET_ACCESS_KEY=" + ShellWord(k.Secret)
 }
 
 // ShellLines are Lines for the shell of a user, which may have variables that turn SDKs to another service, or give
 // them half of another key. Each line is an export, because scripts make arguments of env of them.
 func (k *Key) ShellLines() string {
-	return k.Lines() + "\nexport AWS_SESSION_TOKEN= " + strings.Join(OwnEndpoint, " ")
+	return k.Lines() + "\nexport AWS_SESSION_TOKEN=" + ShellWord(k.Token) + " " + strings.Join(OwnEndpoint, " ")
 }
 
 // OtherKeys are variables by which an SDK takes another key than that of AWS_ACCESS_KEY_ID, or half of another.
@@ -45,35 +40,13 @@ var OwnEndpoint = []string{
 	"AWS_IGNORE_CONFIGURED_ENDPOINT_URLS=false", "AWS_USE_FIPS_ENDPOINT=false", "AWS_USE_DUALSTACK_ENDPOINT=false",
 }
 
-// keyLine is a line of a file with an access key. Nothing in a key means anything to a shell, which may be given the
-// line.
-var keyLine = regexp.MustCompile(`(?m)^export (AWS_ACCESS_KEY_ID|AWS_SECRET_ACCESS_KEY)=([A-Za-z0-9/+=_.-]+)\r?$`)
+// plainWord is a text that a shell takes as it is.
+var plainWord = regexp.MustCompile(`^[A-Za-z0-9_@%+=:,./-]+$`)
 
-// ReadKey reads a file that has the Lines of a key.
-func ReadKey(g *cli.Global, file string) (*Key, error) {
-	disk, err := cli.OpenFolder(g, filepath.Dir(file))
-	if err != nil {
-		return nil, fmt.Errorf("read the access key: %w", err)
+// ShellWord returns a text so that a shell takes it for one word.
+func ShellWord(text string) string {
+	if text == "" || plainWord.MatchString(text) {
+		return text
 	}
-	text, err := identity.ReadFile(disk, filepath.Base(file), KeyFileBytesMax)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("there is no access key in %s: make the first one with \"chasqui key create --root\", or "+
-			"copy the file from the machine where that was done: %w",
-			file, err)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("read the access key %s: %w", file, err)
-	}
-	if text, err = cli.DecodeText(text); err != nil {
-		return nil, fmt.Errorf("read the access key %s: %w", file, err)
-	}
-	found := map[string]string{}
-	for _, line := range keyLine.FindAllSubmatch(text, -1) {
-		found[string(line[1])] = string(line[2])
-	}
-	key := &Key{ID: found["AWS_ACCESS_KEY_ID"], Secret: found["AWS_SECRET_ACCESS_KEY"]}
-	if key.ID == "" || key.Secret == "" {
-		return nil, fmt.Errorf("%s has no access key: \"chasqui key create --file\" writes such files", file)
-	}
-	return key, nil
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }

@@ -107,7 +107,7 @@ func (s *Service) complete(g *cli.Global, context *cli.Context) error {
 			if err != nil {
 				return err
 			}
-			s.AccessKey, s.SecretKey, s.SessionToken = key.ID, key.Secret, "" // a token belongs to another key
+			s.AccessKey, s.SecretKey, s.SessionToken = key.ID, key.Secret, key.Token // any other token is of another key
 		}
 	}
 	s.Region, s.AccessKey, s.SecretKey = cmp.Or(s.Region, DefaultRegion), cmp.Or(s.AccessKey, AnyKey),

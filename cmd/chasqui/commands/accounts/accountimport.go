@@ -14,7 +14,7 @@ import (
 )
 
 type accountImportCommand struct {
-	File                 []byte `help:"File with the accounts; - is the standard input." short:"f" type:"filecontent" placeholder:"FILE"`
+	File                 string `help:"File with the accounts; - is the standard input." short:"f" type:"path" placeholder:"FILE"`
 	identityFlags        `embed:""`
 	access.FrontendFlags `embed:""`
 }
@@ -121,10 +121,10 @@ func readImport(text []byte) ([]*catalog.Identity, error) {
 
 // Run takes over accounts from a file.
 func (c *accountImportCommand) Run(g *cli.Global) error {
-	if len(c.File) == 0 {
+	if c.File == "" {
 		return cli.Misused("no accounts: give a file that has them with -f FILE")
 	}
-	file, err := cli.DecodeText(c.File)
+	file, err := cli.ReadJSON(g, "--file", c.File)
 	if err != nil {
 		return err
 	}

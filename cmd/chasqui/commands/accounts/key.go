@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 	"chasqui/metadata/catalog"
 	"chasqui/node"
 	"chasqui/node/identity"
+	"chasqui/node/textfile"
 )
 
 const (
@@ -169,11 +171,13 @@ func (c *keyCreateCommand) create(ctx context.Context, g *cli.Global, admin *acc
 		}
 		disk = host.Disk
 		content, err := identity.ReadFile(disk, name, access.KeyFileBytesMax)
+		// A file of another form, such as ~/.aws/credentials, may have more than this key.
+		own := slices.Contains(strings.Fields(string(textfile.Decode(content))), "AWS_ACCESS_KEY_ID="+old)
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
 		case err != nil:
 			return nil, err
-		case old == "" || !strings.Contains(string(content), "="+old+"\n"):
+		case old == "" || !own:
 			return nil, fmt.Errorf("%s exists already: give another name with --file", c.File)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"chasqui/metadata/catalog"
 	"chasqui/node"
 	"chasqui/node/identity"
+	"chasqui/node/textfile"
 )
 
 // KeyringCommands are the commands that change or copy a keyring.
@@ -29,6 +30,18 @@ type KeyringCommands struct {
 // keyringFile is the file of a keyring.
 type keyringFile struct {
 	File string `arg:"" help:"File of the keyring." type:"path"`
+}
+
+// ReadKeyring reads the keyring in a file that the user has named. The error is fs.ErrNotExist if there is none.
+func ReadKeyring(g *cli.Global, file string) (keyring *seal.Keyring, err error) {
+	text, err := cli.ReadFile(g, file)
+	if err == nil {
+		keyring, err = seal.Parse(string(text))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read keyring %s: %w", file, err)
+	}
+	return keyring, nil
 }
 
 // change loads the keyring, has it changed, and writes it back.
@@ -287,15 +300,19 @@ func (c *keyringRewrapCommand) Run(g *cli.Global) error {
 
 // passphraseFlag opens a copy of a keyring.
 type passphraseFlag struct {
-	Passphrase []byte `help:"File with the passphrase; - is the standard input." type:"filecontent" required:"" placeholder:"FILE"`
+	Passphrase string `help:"File with the passphrase; - is the standard input." type:"path" required:"" placeholder:"FILE"`
 }
 
-func (p *passphraseFlag) text() (string, error) {
-	text := strings.TrimRight(string(p.Passphrase), "\r\n")
-	if text == "" {
-		return "", errors.New("--passphrase: the file is empty")
+// text returns the passphrase, and the same as the bytes of the file have it, which earlier versions used.
+func (p *passphraseFlag) text(g *cli.Global) (text, saved string, err error) {
+	content, err := cli.ReadBytes(g, p.Passphrase)
+	if err != nil {
+		return "", "", cli.Misused("--passphrase: %w", err)
 	}
-	return text, nil
+	if text = strings.TrimRight(string(textfile.Decode(content)), "\r\n"); text == "" {
+		return "", "", errors.New("--passphrase: the file is empty")
+	}
+	return text, strings.TrimRight(string(content), "\r\n"), nil
 }
 
 type keyringExportCommand struct {
@@ -315,15 +332,11 @@ Example:
 
 // Run writes a copy.
 func (c *keyringExportCommand) Run(g *cli.Global) error {
-	passphrase, err := c.text()
+	passphrase, _, err := c.text(g)
 	if err != nil {
 		return err
 	}
-	disk, err := cli.OpenFolder(g, filepath.Dir(c.File))
-	if err != nil {
-		return err
-	}
-	keyring, err := seal.Load(disk, filepath.Base(c.File))
+	keyring, err := ReadKeyring(g, c.File)
 	if err != nil {
 		return err
 	}
@@ -361,15 +374,21 @@ func (*keyringImportCommand) Help() string {
 
 // Run makes a keyring from a copy.
 func (c *keyringImportCommand) Run(g *cli.Global) error {
-	passphrase, err := c.text()
+	passphrase, saved, err := c.text(g)
 	if err != nil {
 		return err
 	}
-	disk, err := cli.OpenFolder(g, filepath.Dir(c.Copy))
-	if err != nil {
-		return err
+	if c.Copy == cli.StandardInput && c.Passphrase == cli.StandardInput {
+		return cli.Misused("the copy and the passphrase cannot both come from the standard input")
 	}
-	keyring, err := seal.LoadCopy(disk, filepath.Base(c.Copy), passphrase)
+	content, err := cli.ReadText(g, c.Copy)
+	if err != nil {
+		return fmt.Errorf("read %s: %w", c.Copy, err)
+	}
+	keyring, err := seal.OpenCopy(c.Copy, string(content), passphrase)
+	if err != nil && saved != passphrase {
+		keyring, err = seal.OpenCopy(c.Copy, string(content), saved)
+	}
 	if err != nil {
 		return err
 	}

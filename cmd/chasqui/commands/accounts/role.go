@@ -71,7 +71,7 @@ var providers = map[string]string{"github": "token.actions.githubusercontent.com
 type trustFlags struct {
 	Trust       string   `help:"Issuer of the tokens that the role accepts: kubernetes, github, gitlab, or its URL." placeholder:"ISSUER"`
 	Subject     []string `help:"Token subject that the role accepts; * is a wildcard. May be given several times." sep:"none" placeholder:"SUBJECT"`
-	TrustPolicy []byte   `help:"File with a trust policy as for AWS IAM, instead of --trust and --subject." type:"filecontent" placeholder:"FILE"`
+	TrustPolicy string   `help:"File with a trust policy as for AWS IAM, instead of --trust and --subject." type:"path" placeholder:"FILE"`
 }
 
 type roleCreateCommand struct {
@@ -104,7 +104,7 @@ Examples:
 
 // Run makes a role.
 func (c *roleCreateCommand) Run(g *cli.Global) error {
-	trust, refusal, err := c.policy(c.Account)
+	trust, refusal, err := c.policy(g, c.Account)
 	if err = cmp.Or(err, refusal); err != nil {
 		return err
 	}
@@ -116,19 +116,20 @@ func (c *roleCreateCommand) Run(g *cli.Global) error {
 
 // policy returns the trust policy that the flags ask for. refusal is an error if only a role that has this policy
 // already may get it.
-func (c *trustFlags) policy(account string) (text string, refusal, err error) {
-	file, err := cli.DecodeText(c.TrustPolicy)
+func (c *trustFlags) policy(g *cli.Global, account string) (text string, refusal, err error) {
+	var file []byte
 	switch {
-	case err != nil:
+	case c.TrustPolicy == "" && (c.Trust == "" || len(c.Subject) == 0):
+		err = cli.Misused("give an issuer with --trust and --subject, or a file with --trust-policy")
+	case c.TrustPolicy == "":
+		file, err = trustPolicy(account, c.Trust, c.Subject)
+	case c.Trust != "" || len(c.Subject) > 0:
+		err = cli.Misused("--trust-policy takes the place of --trust and --subject")
+	default:
+		file, err = cli.ReadJSON(g, "--trust-policy", c.TrustPolicy)
+	}
+	if err != nil {
 		return "", nil, err
-	case len(file) == 0 && (c.Trust == "" || len(c.Subject) == 0):
-		return "", nil, cli.Misused("give an issuer with --trust and --subject, or a file with --trust-policy")
-	case len(file) > 0 && (c.Trust != "" || len(c.Subject) > 0):
-		return "", nil, cli.Misused("--trust-policy takes the place of --trust and --subject")
-	case len(file) == 0:
-		if file, err = trustPolicy(account, c.Trust, c.Subject); err != nil {
-			return "", nil, err
-		}
 	}
 	parsed, err := policy.Parse(string(file), policy.OfRole)
 	if err != nil {
@@ -211,9 +212,9 @@ Examples:
 func (c *roleSetCommand) Run(g *cli.Global) error {
 	var trust string
 	var refusal error
-	if c.Trust != "" || len(c.Subject) > 0 || len(c.TrustPolicy) > 0 || c.MaxSession == 0 {
+	if c.Trust != "" || len(c.Subject) > 0 || c.TrustPolicy != "" || c.MaxSession == 0 {
 		var err error
-		if trust, refusal, err = c.policy(c.Account); err != nil {
+		if trust, refusal, err = c.policy(g, c.Account); err != nil {
 			return err
 		}
 	}

@@ -104,7 +104,7 @@ Examples:
 type policyAttachCommand struct {
 	User          identityName `arg:"" help:"Name of the user, or role/ and that of a role."`
 	Name          identityName `arg:"" help:"Name of the policy, unique for the user."`
-	File          []byte       `help:"File with the policy; - is the standard input." short:"f" type:"filecontent" placeholder:"FILE"`
+	File          string       `help:"File with the policy; - is the standard input." short:"f" type:"path" placeholder:"FILE"`
 	identityFlags `embed:""`
 }
 
@@ -120,10 +120,10 @@ Examples:
 
 // Run gives a user a policy.
 func (c *policyAttachCommand) Run(g *cli.Global) error {
-	if len(c.File) == 0 {
+	if c.File == "" {
 		return cli.Misused("no policy: give a file that has one with -f FILE")
 	}
-	file, err := cli.DecodeText(c.File)
+	file, err := cli.ReadJSON(g, "--file", c.File)
 	if err != nil {
 		return err
 	}

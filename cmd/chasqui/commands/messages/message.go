@@ -26,6 +26,7 @@ import (
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/frontend/peek"
 	"chasqui/node"
+	"chasqui/node/textfile"
 )
 
 // Command are the commands about messages. All but trace go through the SQS API.
@@ -291,7 +292,7 @@ func readLines(ctx context.Context, stdin io.Reader) <-chan input {
 				return false
 			}
 		}
-		lines := bufio.NewScanner(cli.Text(stdin))
+		lines := bufio.NewScanner(textfile.Reader(stdin))
 		lines.Buffer(nil, lineBytesMax)
 		for number := 1; lines.Scan(); number++ {
 			if line := lines.Text(); line != "" && !give(input{number: number, body: line}) {

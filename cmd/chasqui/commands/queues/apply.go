@@ -81,7 +81,7 @@ func Read(g *cli.Global, paths ...string) (*queuefile.File, error) {
 		if err != nil {
 			return nil, fmt.Errorf("read the declared queues in %s: %w", path, err)
 		}
-		read := func(path string) ([]byte, error) { return cli.ReadFile(g, path) }
+		read := func(path string) ([]byte, error) { return cli.ReadText(g, path) }
 		if files[i], err = queuefile.Read(path, text, hocon.Source{ReadFile: read, LookupEnv: os.LookupEnv}); err != nil {
 			return nil, err
 		}
@@ -109,7 +109,7 @@ func Apply(ctx context.Context, g *cli.Global, local *cli.Context,
 		if err != nil {
 			return err
 		}
-		s.AccessKey, s.SecretKey = key.ID, key.Secret
+		s.AccessKey, s.SecretKey, s.SessionToken = key.ID, key.Secret, key.Token
 	}
 	if err := s.Trust(g, local.CAFile); err != nil {
 		return err

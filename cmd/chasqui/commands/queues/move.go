@@ -53,6 +53,10 @@ func storedKey(g *cli.Global, old *access.Service, file, rights string) (id, sec
 	if err != nil {
 		return "", "", err
 	}
+	if key.Token != "" {
+		return "", "", cli.Misused("--key-file %s has a session token: a temporary key would end during the move. Make a "+
+			"lasting one that has only the rights to %s", file, rights)
+	}
 	return key.ID, key.Secret, nil
 }
 

@@ -91,15 +91,13 @@ func readFilter(g *cli.Global, given string) (string, error) {
 	if given == "" || strings.Contains(given, "{") {
 		return strings.TrimPrefix(given, "\ufeff"), nil // from a shell that has read a file
 	}
-	text, err := cli.ReadText(g, given)
-	var compact bytes.Buffer
-	if err == nil {
-		err = json.Compact(&compact, text)
-	}
+	text, err := cli.ReadJSON(g, "read the filter in", given)
 	if err != nil {
-		return "", fmt.Errorf("read the filter in %s: %w", given, err)
+		return "", cli.Failed(err)
 	}
-	return compact.String(), nil
+	var compact bytes.Buffer
+	err = json.Compact(&compact, text)
+	return compact.String(), err
 }
 
 // SubscribeAs subscribes a queue or an HTTP server, or changes its subscription. It provides what a queue needs for
