@@ -19,7 +19,7 @@ import (
 
 type auditCommand struct {
 	Queue               string `help:"Only changes of this queue, or of what is listed as \"topic orders\"." placeholder:"NAME"`
-	By                  string `help:"Only changes by this user, access key or operator, or by sessions of role/NAME; root is the account's root." placeholder:"NAME"`
+	By                  string `help:"Only changes by this user, access key, operator or email address, or by sessions of role/NAME; root is the account's root." placeholder:"NAME"`
 	Since               moment `help:"Only changes since this time, or in this last period." placeholder:"TIME"`
 	Until               moment `help:"Only changes before then." placeholder:"TIME"`
 	access.AdminCommand `embed:""`
@@ -126,8 +126,14 @@ func events(ctx context.Context, a *access.Admin, account string) (all []*catalo
 
 // isBy reports whether a name is that of the actor. Everybody has the name "".
 func isBy(a *catalog.Actor, name string) bool {
-	user, _, _ := strings.Cut(a.Operator, "@")
-	return name == "" || name == a.KeyID || name == a.ARN || name == a.Operator || name == user ||
+	// An operator has up to three names, as in "alice@example.org (subject) (console of frontend-1)".
+	for part := range strings.SplitSeq(a.Operator, " (") {
+		part = strings.TrimRight(part, ")")
+		if user, _, address := strings.Cut(part, "@"); name == user || address && strings.EqualFold(name, part) {
+			return true
+		}
+	}
+	return name == "" || name == a.KeyID || name == a.ARN || name == a.Operator ||
 		name == nameIn(a.ARN) || strings.HasPrefix(nameIn(a.ARN), name+"/")
 }
 
