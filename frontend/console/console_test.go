@@ -232,6 +232,10 @@ func TestUsersSeeWhatPoliciesAllow(t *testing.T) {
 	f.permits = func(action, queue string) bool { return action == "GetQueueAttributes" && queue == "orders" }
 	c.sessions.add("bob", &session{principal: owner, ends: time.Now().Add(time.Hour)})
 	b := &browser{t: t, console: c, cookie: &http.Cookie{Name: cookieName, Value: "bob"}}
+	for i := range listMax + 1 { // which sort first, and are not bob's
+		name := fmt.Sprint("a", i)
+		f.queues[name] = &fakeQueue{record: &catalog.Queue{ID: uint64(5000 + i), Account: fakeAccount, Name: name}}
+	}
 	var list struct{ Rows []queueView }
 	require.NoError(t, json.Unmarshal(b.get("queues").Body.Bytes(), &list))
 	require.Len(t, list.Rows, 1)

@@ -17,7 +17,7 @@ import (
 // anyUser is the right of resources that look for themselves what a user may see.
 const anyUser = "*"
 
-// lookedAtMax is about how many names of queues are compared with what a user filters by.
+// lookedAtMax is about how many names of queues are compared with a user's filter and rights.
 const lookedAtMax = 20 * metadata.ListLimitMax
 
 var errNotForUsers = &refusal{http.StatusForbidden, "NotAllowed",
@@ -61,32 +61,29 @@ func (c *Console) queuesOfUsers(q *question) (any, error) {
 		return c.queues(q)
 	}
 	account, filter := q.session.principal.Account(), q.text("filter")
-	var names []string
+	var records []*catalog.Queue
 	more := true
-	for after, looked := "", 0; len(names) < listMax && looked < lookedAtMax; looked += metadata.ListLimitMax {
-		page, next, err := c.Cluster.ListQueues(q.r.Context(), account, "", after, metadata.ListLimitMax)
+	for after, looked := "", 0; more && len(records) < listMax && looked < lookedAtMax; looked += metadata.ListLimitMax {
+		names, next, err := c.Cluster.ListQueues(q.r.Context(), account, "", after, metadata.ListLimitMax)
 		if err != nil {
 			return nil, err
 		}
-		names = append(names, slices.DeleteFunc(page, func(name string) bool { return !strings.Contains(name, filter) })...)
-		if after, more = next, next != ""; !more {
-			break
+		names = slices.DeleteFunc(names, func(name string) bool { return !strings.Contains(name, filter) })
+		page, err := c.recordsOf(q.r.Context(), account, names)
+		if err != nil {
+			return nil, err
 		}
-	}
-	records, err := c.recordsOf(q.r.Context(), account, names[:min(len(names), listMax)])
-	if err != nil {
-		return nil, err
-	}
-	records = slices.DeleteFunc(records, func(r *catalog.Queue) bool {
-		refused := c.permits(q, "GetQueueAttributes", r)
-		if unlessRefused(q, refused) != nil {
-			err = refused // the policies are not known now
+		for _, record := range page {
+			if refused := c.permits(q, "GetQueueAttributes", record); refused == nil {
+				records = append(records, record)
+			} else if unlessRefused(q, refused) != nil {
+				return nil, refused // the policies are not known now
+			}
 		}
-		return refused != nil
-	})
-	if err != nil {
-		return nil, err
+		after, more = next, next != ""
 	}
+	partly := more && len(records) < listMax
+	records, more = records[:min(len(records), listMax)], more && !partly || len(records) > listMax
 	rows, ids, used := []queueView{}, []uint64{}, map[uint64]queueView{}
 	for _, record := range records {
 		ids = append(ids, record.ID)
@@ -109,6 +106,6 @@ func (c *Console) queuesOfUsers(q *question) (any, error) {
 			rows = append(rows, row)
 		}
 	}
-	return map[string]any{"now": q.now.UnixMilli(), "rows": rows, "more": more || len(names) > listMax, "partly": false,
+	return map[string]any{"now": q.now.UnixMilli(), "rows": rows, "more": more, "partly": partly,
 		"most": listMax, "deleted": []deletedView{}}, nil
 }

@@ -52,7 +52,7 @@ export function queuesPage(view) {
           <td class="oldest">${q.oldest ? lasting(data.now - q.oldest) : readByGroups(q) ? html`<small>read by its groups</small>` : ''}</td>
           ${each(['sent', 'received'], (key) => key, (key) => html`<td class=${zero(key, q)}>${q.measured ? `${rate(q[key])}/s` : '…'}</td>`)}
           <td class="graph">${spark(q.spark)}</td></tr>`)}</tbody></table>`
-      : html`<p class="soft">${filter ? `No ${used ? 'queue with messages' : 'queue'} has “${filter}” in its name or a tag.` : used ? 'All queues are empty.' : 'There are no queues yet.'}</p>`}
+      : html`<p class="soft">${filter ? `No ${used ? 'queue with messages' : 'queue'} has “${filter}” in its name or a tag.` : data.partly ? '' : used ? 'All queues are empty.' : 'There are no queues yet.'}</p>`}
       ${data.more ? html`<p class="soft">These are the first ${count(data.rows.length)}. ${data.rows.length < data.most ? html`<button @click=${() => { most = Math.min(data.most, 4 * most); view.look(); }}>Show more</button> or filter` : 'Filter'} by name or tag.</p>` : ''}
       ${data.partly ? html`<p class="soft">There are too many queues to search them all.</p>` : ''}
       ${data.deleted.length ? html`<section><h2>Deleted, can be restored</h2><ul class="list">${each(data.deleted, (q) => q.id, (q) => html`<li><b>${q.name}</b>
