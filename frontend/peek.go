@@ -139,6 +139,15 @@ func (s *Server) PeekFor(ctx context.Context, by rpc.Peer, request *peek.Request
 			after[partition] = queue.Latest
 		}
 	}
+	if request.Backlog {
+		if !record.HasLeader() { // all its messages are in memory
+			return nil, nil
+		}
+		after = map[int]uint64{}
+		for partition := range record.Slots {
+			after[partition] = max(request.After[partition], queue.InLine)
+		}
+	}
 	found, err := s.Peek(ctx, record, after, most)
 	if err != nil || len(found) == 0 {
 		return nil, err
@@ -149,6 +158,9 @@ func (s *Server) PeekFor(ctx context.Context, by rpc.Peer, request *peek.Request
 		m := &found[i]
 		if request.Latest {
 			m.Body, m.Attributes, m.Message.Attributes = nil, nil, nil
+		}
+		if request.Backlog {
+			m.ReceiptHandle = ""
 		}
 		if size += len(m.Body) + len(m.Message.Attributes); i > 0 && size > peekBytesMax {
 			break

@@ -103,9 +103,34 @@ func (p *foldedPair) requireSameMessages() {
 				found = append(found, waiting...)
 				return nil
 			}))
+		p.requireLineIsShown(id, all)
 		slices.SortFunc(found, func(a, b Peeked) int { return cmp.Compare(a.Seq, b.Seq) })
 		require.Equal(p, encodePeeked(all), encodePeeked(found))
 	}
+}
+
+// requireLineIsShown pages through all messages as an operator does.
+func (p *foldedPair) requireLineIsShown(id PartitionID, all []Peeked) {
+	var want, shown []uint64
+	for i := range all {
+		want = append(want, all[i].Seq)
+	}
+	for _, after := range []uint64{0, InLine} {
+		for read := (*Run)(nil); ; {
+			page, missing := p.folding.PeekStored(id, after, 2, p.nowMs, read)
+			if read = missing; read != nil {
+				read.Records = p.disk[read.ID]
+				continue
+			}
+			if len(page) == 0 {
+				break
+			}
+			for i := range page {
+				after, shown = page[i].Seq, append(shown, page[i].ToDelete.Seq)
+			}
+		}
+	}
+	require.ElementsMatch(p, want, shown)
 }
 
 func encodePeeked(found []Peeked) (encoded [][]byte) {

@@ -48,6 +48,11 @@ const (
 // (later.go).
 const OnlyArrived = 1 << 63
 
+// InLine is a bit in a sequence number after which Peek finds only the messages of a long backlog that wait in runs
+// (line.go). The numbers that Peek gives to these have the bit too, and their handles are not meant to be used. Hosts
+// of earlier versions find nothing after such a number.
+const InLine = 1 << 62
+
 // Latest stands for a sequence number after which Peek finds only the latest message.
 const Latest = math.MaxUint64
 
@@ -82,11 +87,55 @@ func (m *State) PeekStored(id PartitionID, after uint64, limit int, nowMs int64,
 		found = append(found, one)
 		return true
 	}
-	missing = p.peek(after, nowMs, read, add)
+	if after != Latest && after&InLine != 0 {
+		missing = p.peekRuns(after, nowMs, read, add)
+	} else {
+		missing = p.peek(after, nowMs, read, add)
+	}
 	if len(found) > 0 {
 		missing = nil
 	}
 	return found, missing
+}
+
+// peekRuns is peek for the messages of the line.
+func (p *partition) peekRuns(after uint64, nowMs int64, read *Run,
+	add func(m *message, handle Handle) bool) (missing *Run) {
+	if p.line == nil {
+		return nil
+	}
+	seqAt := func(place int64, at int) uint64 { // places may be below 0
+		return InLine | uint64(farPlaces+place)<<foldedBits | uint64(at)
+	}
+	next, end := after+1, int64(0)
+	if read != nil { // those before it had nothing
+		next = max(next, seqAt(read.Place, 0))
+	}
+	p.line.ascend(func(r run) bool {
+		if r.number == 0 { // it grows, and will get this place
+			r.place = end
+		}
+		if end = r.place + 1; seqAt(r.place, r.messages-1) < next {
+			return true
+		}
+		of := r.of(p.id)
+		if of.Records == nil && read != nil && read.ID == of.ID {
+			of.Records = read.Records
+		}
+		if of.Records == nil {
+			missing = &of
+			return false
+		}
+		stored, err := p.decode(of.Records)
+		for i, m := range stored {
+			handle, expired := Handle{m.seq, AnyReceive}, p.foldedExpired(p.line, &m, nowMs)
+			if m.seq = seqAt(r.place, i); m.seq >= next && !expired && !add(&m, handle) {
+				return false
+			}
+		}
+		return err == nil
+	})
+	return missing
 }
 
 func (m *message) state(nowMs int64) MessageState {

@@ -26,6 +26,8 @@ type Request struct {
 	Most int `json:"most"`
 	// Latest asks for the latest message of each partition instead, without its body and attributes.
 	Latest bool `json:"latest,omitempty"`
+	// Backlog asks instead for the messages of a long backlog that wait on the disks. They have no receipt handles.
+	Backlog bool `json:"backlog,omitempty"`
 	// Run asks instead for what can still be read of this run of a Partition's backlog, which no host has whole. All of
 	// that comes in one answer. Frontends below queue.GiveUpLevel do not know these fields.
 	Run       uint64 `json:"run,omitempty"`

@@ -74,6 +74,10 @@ func (c *peekCommand) Run(g *cli.Global, selected *kong.Context, m *Command) err
 			}
 		}
 		found, err := ask(ctx, g, request)
+		if err == nil && len(found) == 0 && c.Grep == "" {
+			explainNothing(g.Stderr, connection.Total(ctx, *url), "none was found. They have just arrived or gone, or "+
+				"they are on the disks of hosts whose version cannot show them")
+		}
 		if !errors.Is(err, access.ErrNoFrontend) {
 			return errors.Join(showPeeked(g.Stdout, m.Output, found), err)
 		}
@@ -96,6 +100,9 @@ func (c *peekCommand) Run(g *cli.Global, selected *kong.Context, m *Command) err
 	if err != nil {
 		return err
 	}
+	if len(messages) == 0 {
+		explainNothing(g.Stderr, connection.Total(ctx, *url), "a receive got none. They may be in flight or delayed")
+	}
 	lines, header, rows := describe(messages, false)
 	return showMessageTable(g.Stdout, m.Output, map[string]any{"messages": lines}, header, rows)
 }
@@ -114,7 +121,20 @@ func (c *peekCommand) ask(ctx context.Context, g *cli.Global, request *peek.Requ
 		return nil, err
 	}
 	defer admin.Close()
-	return lookAt(ctx, admin, &c.FrontendFlags, request)
+	found, err := lookAt(ctx, admin, &c.FrontendFlags, request)
+	if err != nil {
+		return found, err
+	}
+	request.Backlog = true
+	stored, err := lookAt(ctx, admin, &c.FrontendFlags, request)
+	return append(found, stored...), err
+}
+
+// explainNothing says why a peek has found no message, if the queue has some.
+func explainNothing(w io.Writer, total int, why string) {
+	if total > 0 {
+		fmt.Fprintf(w, "chasqui: warning: the queue has about %d messages, but %s\n", total, why)
+	}
 }
 
 // lookAt has a frontend show as many messages as were asked for, if there are so many.
@@ -152,9 +172,10 @@ func (c *peekCommand) search(ctx context.Context, g *cli.Global, request *peek.R
 		if err != nil {
 			return found, errors.Join(progress.Clear(), err)
 		}
-		if len(page) == 0 {
+		if len(page) == 0 && request.Backlog {
 			break
 		}
+		request.Backlog = request.Backlog || len(page) == 0
 		for i := range page {
 			read++
 			if !page[i].Locked && filter.Match(fieldsOf(&page[i])) {
@@ -170,7 +191,7 @@ func (c *peekCommand) search(ctx context.Context, g *cli.Global, request *peek.R
 	if err := progress.Clear(); err != nil || read >= total {
 		return found, err
 	}
-	more := "the others are only on disks, because the backlog is long"
+	more := "the others have gone, or are on the disks of hosts whose version cannot show them"
 	if read == c.Read {
 		more = "--read N reads more"
 	}
