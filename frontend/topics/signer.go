@@ -24,7 +24,7 @@ import (
 const (
 	// signerAccount and signerRecord name the record. No topic can have this name.
 	signerAccount = "000000000000"
-	signerRecord  = ".signer"
+	signerRecord  = catalog.SignerTopic
 	signerBits    = 2048
 	// CertificatePath begins the path of the certificate.
 	CertificatePath = "/SimpleNotificationService-"

@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/google/btree"
 )
@@ -181,6 +182,13 @@ func (c *Catalog) deleteIdentity(id IdentityID) *Result {
 	})
 	if queues, _ := c.List(id.Account, "", "", 1); id == (IdentityID{Account: id.Account}) && len(queues) > 0 {
 		belongs = "queue " + queues[0].Name
+	}
+	if id == (IdentityID{Account: id.Account}) && belongs == "" && c.Level >= ownedTopicsLevel {
+		records, _ := c.List(id.Account, TopicRecord(""), "", 2)
+		at := slices.IndexFunc(records, func(q *Queue) bool { return q.Name != TopicRecord(SignerTopic) })
+		if at >= 0 {
+			belongs = ShownName(records[at].Name)
+		}
 	}
 	if belongs != "" {
 		return &Result{Code: InUse, Detail: fmt.Sprintf("%s still has %s: delete what belongs to it first", id, belongs)}

@@ -22,10 +22,14 @@ const (
 	// SecretLevel is the level from which on the ids of new subscriptions are random. So the catalog must see that an
 	// endpoint has only one.
 	SecretLevel = 8
+	// ownedTopicsLevel is the level from which on an account with topics cannot be deleted.
+	ownedTopicsLevel = 9
 	// topicTextBytesMax bounds the attribute Topic. Most of it is a filter policy, which may have 256 KiB.
 	topicTextBytesMax = 640 << 10
 
 	topicSign = "~"
+	// SignerTopic names the record with the key that signs notifications. No client can make or delete such a topic.
+	SignerTopic = ".signer"
 )
 
 // TopicRecord returns the name of a topic's record.

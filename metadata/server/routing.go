@@ -186,3 +186,23 @@ func (s *Server) queueInShards(ctx context.Context, account string, restorable b
 	}
 	return deleted[0].Name, nil
 }
+
+// topicInShards returns a topic that an account has in any shard, as people call it, or "".
+func (s *Server) topicInShards(ctx context.Context, account string) (string, error) {
+	ring := s.ring()
+	if ring == nil {
+		return "", nil
+	}
+	request := msgpack.Encode(&metadata.ListRequest{Account: account, Prefix: catalog.TopicRecord(""), Limit: 2})
+	body, err := s.askAll(ctx, len(ring.Shards), metadata.MethodListQueues, request)
+	var found metadata.ListAnswer
+	if err == nil {
+		err = msgpack.Decode(body, &found)
+	}
+	for _, name := range found.Names {
+		if name != catalog.TopicRecord(catalog.SignerTopic) {
+			return catalog.ShownName(name), err
+		}
+	}
+	return "", err
+}

@@ -95,11 +95,16 @@ func (cs *catalogService) change(ctx context.Context, command *catalog.Command) 
 				return earlier, err
 			}
 			name, err := cs.server.queueInShards(ctx, id.Account, false)
+			if name != "" {
+				name = "queue " + name
+			} else if err == nil {
+				name, err = cs.server.topicInShards(ctx, id.Account)
+			}
 			if err != nil {
 				return nil, err
 			}
 			if name != "" {
-				detail := fmt.Sprintf("account %s still has queue %s: delete what belongs to it first", id.Account, name)
+				detail := fmt.Sprintf("account %s still has %s: delete what belongs to it first", id.Account, name)
 				return msgpack.Encode(&catalog.Result{Code: catalog.InUse, Detail: detail}), nil
 			}
 		}

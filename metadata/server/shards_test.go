@@ -137,6 +137,13 @@ func TestQueuesInShards(t *testing.T) {
 			require.True(t, slices.ContainsFunc(status.Members, func(m metadata.MemberStatus) bool {
 				return len(m.Shards) == 4
 			}))
+
+			press := catalog.IdentityID{Account: "777788889999"}
+			require.NoError(t, client.SetIdentity(ctx, &catalog.Identity{IdentityID: press}, 0))
+			_, err = client.CreateQueue(ctx, metadata.CreateRequest{Account: press.Account, Name: catalog.TopicRecord("news"),
+				Given: []string{"Topic"}, Attributes: catalog.Attributes{Topic: "{}"}})
+			require.NoError(t, err)
+			require.ErrorContains(t, client.DeleteIdentity(ctx, press), "still has topic news")
 		})
 	}
 }
