@@ -92,7 +92,7 @@ func (p *CapturePart) Fields(f *msgpack.Fields) { f.Coded(&p.Saved) }
 func (c *Client) ReadCapture(ctx context.Context, slot uint16, backup uint64, id queue.PartitionID,
 	from queue.SavedFrom) (*queue.Saved, error) {
 	body, err := c.askForCapture(ctx, slot, MethodReadCapture, &ReadCaptureQuestion{slot, backup, id, from})
-	part, err := answerOf[CapturePart](MethodReadCapture, body, err)
+	part, err := answerOf[CapturePart](c.rpc, MethodReadCapture, body, err)
 	return &part.Saved, err
 }
 
@@ -126,7 +126,7 @@ func (l *CaptureList) Fields(f *msgpack.Fields) {
 func (c *Client) ListCapture(ctx context.Context, slot uint16, backup uint64) (all []queue.Content, err error) {
 	for {
 		body, err := c.askForCapture(ctx, slot, MethodListCapture, &ListCaptureQuestion{slot, backup, len(all)})
-		list, err := answerOf[CaptureList](MethodListCapture, body, err)
+		list, err := answerOf[CaptureList](c.rpc, MethodListCapture, body, err)
 		if all = append(all, *list...); err != nil || len(*list) < CaptureListMax {
 			return all, err
 		}

@@ -31,7 +31,7 @@ func ask[Q, A any, PQ msgpack.RecordOf[Q], PA msgpack.RecordOf[A]](
 	ctx context.Context, c *Client, m Method[Q, A], slot uint16, id queue.PartitionID, question PQ,
 ) (*A, error) {
 	body, err := c.call(ctx, slot, id, m.Number, msgpack.Encode(question), m.timeout)
-	return answerOf[A, PA](m.Number, body, err)
+	return answerOf[A, PA](c.rpc, m.Number, body, err)
 }
 
 // askAt asks one host.
@@ -39,17 +39,17 @@ func askAt[Q, A any, PQ msgpack.RecordOf[Q], PA msgpack.RecordOf[A]](
 	ctx context.Context, client *rpc.Client, address string, m Method[Q, A], question PQ,
 ) (*A, error) {
 	body, err := client.Call(ctx, address, m.Number, msgpack.Encode(question))
-	return answerOf[A, PA](m.Number, body, err)
+	return answerOf[A, PA](client, m.Number, body, err)
 }
 
-// answerOf reads an answer. err is that of the call.
-func answerOf[A any, PA msgpack.RecordOf[A]](method rpc.Method, body []byte, err error) (*A, error) {
+// answerOf reads an answer to a client. err is that of the call.
+func answerOf[A any, PA msgpack.RecordOf[A]](client any, method rpc.Method, body []byte, err error) (*A, error) {
 	answer := new(A)
 	if err != nil {
 		return answer, err
 	}
 	if err := msgpack.Decode(body, PA(answer)); err != nil {
-		return new(A), fmt.Errorf("decoding an answer to method %d: %w", method, err)
+		return new(A), fmt.Errorf("decoding an answer to method %d: %w", method, rpc.Unreadable(client, err))
 	}
 	return answer, nil
 }

@@ -151,7 +151,7 @@ func DecodeLoadRequest(b []byte) (slot uint16, err error) {
 // AskLoad asks the host at address, which should lead the slot, how busy that is.
 func AskLoad(ctx context.Context, client *rpc.Client, address string, slot uint16) (Load, error) {
 	body, err := client.Call(ctx, address, MethodLoad, encodeLoadRequest(slot))
-	load, err := answerOf[Load](MethodLoad, body, err)
+	load, err := answerOf[Load](client, MethodLoad, body, err)
 	return *load, err
 }
 

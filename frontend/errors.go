@@ -386,6 +386,9 @@ func notDone(err error) *apiError {
 	if errors.Is(err, partitions.ErrRestoring) {
 		return &apiError{kindUnavailable, "The request was not carried out: a backup is being restored. Try again later."}
 	}
+	if waits := (*metadata.LevelError)(nil); errors.As(err, &waits) {
+		return &apiError{kindUnavailable, "The request was not carried out: " + waits.Error() + "."}
+	}
 	var remote *rpc.RemoteError
 	if errors.As(err, &remote) && remote.Code == rpc.CodeOverloaded {
 		return &apiError{kindUnavailable, "The request was not carried out: " + remote.Message + ". Try again later."}

@@ -28,6 +28,10 @@ func TestDeadLettersReturnToTheirSubscriber(t *testing.T) {
 			time.Sleep(time.Minute)
 			require.Equal(t, "1", c.attribute(dead, "ApproximateNumberOfMessages"))
 
+			w.agreed.Store(7)
+			require.Contains(t, c.fails("StartMessageMoveTask", move), "must run a version of level 8")
+			w.agreed.Store(0)
+
 			status.Store(http.StatusOK)
 			c.ok("StartMessageMoveTask", move)
 			require.NoError(t, w.move())

@@ -39,6 +39,10 @@ func (c *Client) askAny(ctx context.Context, method rpc.Method, body []byte) ([]
 	return c.ask(ctx, group, method, body, changes(method))
 }
 
+// levelPatience is how long a change waits for its level. That of a new cluster rises at once, and after an upgrade it
+// takes minutes.
+const levelPatience = 2 * time.Second
+
 // ask sends a request to the leader of a group. changes says whether the request may change something.
 func (c *Client) ask(ctx context.Context, group *leader.Group, method rpc.Method, body []byte,
 	changes bool) ([]byte, error) {
@@ -48,7 +52,8 @@ func (c *Client) ask(ctx context.Context, group *leader.Group, method rpc.Method
 		ctx = limited
 	}
 	search := group.Search()
-	late := "" // who has not answered in time
+	late := ""            // who has not answered in time
+	var waiting time.Time // since when the change is refused for its level
 	for search.Next(ctx) {
 		bound := c.attemptFor
 		if search.Address == late { // it may only be slow
@@ -63,6 +68,13 @@ func (c *Client) ask(ctx context.Context, group *leader.Group, method rpc.Method
 			return answer, nil
 		}
 		search.Failed(fmt.Errorf("%s: %w", search.Address, err))
+		if needed := levelIn(err); needed != nil && !search.Unknown {
+			if now := c.host.Clock.Now(); waiting.IsZero() {
+				waiting = now
+			} else if now.Sub(waiting) >= levelPatience {
+				return nil, needed
+			}
+		}
 	}
 	outcome := ErrUnavailable
 	switch {

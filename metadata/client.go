@@ -209,7 +209,7 @@ func (c *Client) unreadable(method rpc.Method, err error) error {
 	if changes(method) {
 		outcome = ErrUnknownOutcome
 	}
-	return fmt.Errorf("%w: read the answer: %w", outcome, err)
+	return fmt.Errorf("%w: read the answer: %w", outcome, rpc.Unreadable(c.caller, err))
 }
 
 // ListQueues returns, in order, the names of up to limit (1 to ListLimitMax) queues of an account that begin with

@@ -2,6 +2,7 @@ package metadata
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -98,4 +99,41 @@ func TestASlowLeaderIsWaitedForTheSecondTime(t *testing.T) {
 		_, err := client.ask(ctx, client.group, MethodGetQueue, nil, false)
 		require.NoError(t, err)
 	})
+}
+
+// answering is a metadata service of a level that always gives the same answer.
+type answering struct {
+	level int
+	err   error
+}
+
+func (a answering) NewestLevel() int { return a.level }
+
+func (a answering) Call(context.Context, string, rpc.Method, []byte) ([]byte, error) {
+	return []byte("of another form"), a.err
+}
+
+func TestAProgramThatIsTooOldSaysSo(t *testing.T) {
+	for level, tooOld := range map[int]bool{1: false, 200: true} {
+		client := NewClient(nodetest.RealHost(t), answering{level: level}, At("a"))
+		_, ofStatus := client.Status(t.Context())
+		_, ofQueue := client.GetQueue(t.Context(), "1", "q")
+		for _, err := range []error{ofStatus, ofQueue} {
+			require.Equal(t, tooOld, errors.Is(err, rpc.ErrTooOld), err)
+			require.Equal(t, !tooOld, errors.Is(err, msgpack.ErrMalformed), err)
+		}
+	}
+}
+
+func TestAChangeThatWaitsForALevelSaysSo(t *testing.T) {
+	for _, text := range []string{"all hosts must run a version of level 9 first", (&LevelError{9}).Error()} {
+		synctest.Test(t, func(t *testing.T) {
+			hosts, began := answering{err: &rpc.RemoteError{Code: rpc.CodeUnavailable, Message: text}}, time.Now()
+			err := NewClient(nodetest.RealHost(t), hosts, At("a")).SetIdentity(t.Context(),
+				&catalog.Identity{IdentityID: catalog.IdentityID{Account: "111122223333"}}, 0)
+			require.ErrorIs(t, err, ErrUnavailable)
+			require.ErrorContains(t, err, "level 9 first, and the cluster must have risen")
+			require.Less(t, time.Since(began), 2*levelPatience)
+		})
+	}
 }

@@ -2,6 +2,7 @@ package metadata
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -65,7 +66,7 @@ func (c *Client) statusOf(ctx context.Context, address string) (*Status, error) 
 	}
 	status := new(Status)
 	if err := msgpack.Decode(body, status); err != nil {
-		return nil, fmt.Errorf("read the status: %w", err)
+		return nil, fmt.Errorf("read the status: %w", rpc.Unreadable(c.caller, err))
 	}
 	if len(status.Members) != 1 {
 		return nil, fmt.Errorf("read the status: it describes %d metadata hosts, 1 expected", len(status.Members))
@@ -90,7 +91,8 @@ func mergeStatus(addresses []string, answers []*Status, failures []error) (*Stat
 		}
 	}
 	if best == nil {
-		return nil, fmt.Errorf("get status: %w: %w", ErrUnavailable, failures[0])
+		at := slices.IndexFunc(failures, func(err error) bool { return errors.Is(err, rpc.ErrTooOld) })
+		return nil, fmt.Errorf("get status: %w: %w", ErrUnavailable, failures[max(0, at)])
 	}
 	merged := *best
 	merged.Members = members

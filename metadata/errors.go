@@ -3,8 +3,10 @@ package metadata
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"chasqui/metadata/catalog"
+	"chasqui/node/rpc"
 )
 
 // Errors of Client and Cache. Test with errors.Is. After any of them except ErrUnknownOutcome nothing was changed.
@@ -77,6 +79,36 @@ func (e *InvalidAttributeError) Error() string {
 
 // Is makes errors.Is(err, ErrInvalidAttribute) hold.
 func (e *InvalidAttributeError) Is(target error) bool { return target == ErrInvalidAttribute }
+
+// LevelError means that something needs a higher level (package level) than the cluster has. errors.Is reports it as
+// ErrUnavailable.
+type LevelError struct{ Level int }
+
+// levelRefusal begins the refusal of metadata hosts of all versions.
+const levelRefusal = "all hosts must run a version of level "
+
+// Error names the level, and the next step.
+func (e *LevelError) Error() string {
+	return fmt.Sprintf("%s%d first, and the cluster must have risen to this level: chasqui status says what the level "+
+		"waits for", levelRefusal, e.Level)
+}
+
+// Is makes errors.Is(err, ErrUnavailable) hold.
+func (e *LevelError) Is(target error) bool { return target == ErrUnavailable }
+
+// levelIn returns the LevelError that the refusal of a metadata host stands for, or nil.
+func levelIn(err error) *LevelError {
+	var refusal *rpc.RemoteError
+	if !errors.As(err, &refusal) || refusal.Code != rpc.CodeUnavailable {
+		return nil
+	}
+	_, number, _ := strings.Cut(refusal.Message, levelRefusal)
+	needed := &LevelError{}
+	if _, err := fmt.Sscan(number, &needed.Level); err != nil {
+		return nil
+	}
+	return needed
+}
 
 // detailedError is an error of some kind. Its text is a sentence of the catalog, which says all.
 type detailedError struct {

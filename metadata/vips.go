@@ -68,7 +68,7 @@ func AskForVIPs(ctx context.Context, caller Caller, address string) (*catalog.VI
 	}
 	list := new(catalog.VIPs)
 	if err := msgpack.Decode(body, list); err != nil {
-		return nil, fmt.Errorf("read the virtual IPs that %s knows: %w", address, err)
+		return nil, fmt.Errorf("read the virtual IPs that %s knows: %w", address, rpc.Unreadable(caller, err))
 	}
 	return list, nil
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -191,7 +192,9 @@ func (c *statusCommand) look(g *cli.Global) (*report, error) {
 	r.findings = health.Findings{Now: host.Clock.Now(), HostCalled: r.hostCalled}
 	service := metadata.NewClient(host, client, cluster.Metadata)
 	cluster.AskWhoIsKnown(service.Known)
-	c.askMetadata(service, cluster.Metadata(), r)
+	if err := c.askMetadata(service, cluster.Metadata(), r); err != nil {
+		return nil, err
+	}
 	c.askHosts(host, client, r)
 	if r.Level > 0 && !c.Watch { // nobody reads that each second
 		questions := []func(){func() { c.askQueues(host, client, service, r) }, func() { c.askSettings(host, service, r) }}
@@ -201,11 +204,15 @@ func (c *statusCommand) look(g *cli.Global) (*report, error) {
 	return r, nil
 }
 
-// askMetadata fills in what the metadata hosts know. With --metadata the hosts come from there too.
-func (c *statusCommand) askMetadata(service *metadata.Client, addresses []string, r *report) {
+// askMetadata fills in what the metadata hosts know. With --metadata the hosts come from there too. The error says
+// that this program cannot judge the cluster.
+func (c *statusCommand) askMetadata(service *metadata.Client, addresses []string, r *report) error {
 	ctx, cancel := context.WithTimeout(context.Background(), c.Timeout)
 	defer cancel()
 	status, err := service.Status(ctx)
+	if errors.Is(err, rpc.ErrTooOld) {
+		return cli.Failed(err)
+	}
 	if err != nil {
 		r.findings.Add("", []health.Problem{{Code: health.MetadataUnreachable, Text: "no metadata host answers: " +
 			rpc.Reason(err), Age: health.UnknownAge}})
@@ -214,7 +221,7 @@ func (c *statusCommand) askMetadata(service *metadata.Client, addresses []string
 				r.Hosts = append(r.Hosts, hostReport{Role: localcluster.Metadata, Address: address, RPC: address})
 			}
 		}
-		return
+		return nil
 	}
 	r.status, r.Served = *status, status.Served()
 	r.Queues, r.Level, r.LevelNote = status.Queues, status.Level, status.LevelNote
@@ -237,6 +244,7 @@ func (c *statusCommand) askMetadata(service *metadata.Client, addresses []string
 				Used: cell.Use.Percent, MostUsed: cell.Use.What})
 		}
 	}
+	return nil
 }
 
 func (r *report) addHosts(status *metadata.Status) {
@@ -419,11 +427,11 @@ func (r *report) print(w io.Writer, form string) error {
 
 // verdict says in a few lines how the cluster is.
 func (r *report) verdict() string {
-	level := "level unknown"
+	queues, level := "queues unknown", "level unknown"
 	if r.Level > 0 {
-		level = fmt.Sprintf("level %d", r.Level)
+		queues, level = fmt.Sprintf("%d queues", r.Queues), fmt.Sprintf("level %d", r.Level)
 	}
-	text := fmt.Sprintf("%s\n%d queues; %s; %s; the cluster is %s\n", r.Verdict, r.Queues, r.versions(), level,
+	text := fmt.Sprintf("%s\n%s; %s; %s; the cluster is %s\n", r.Verdict, queues, r.versions(), level,
 		healthy(r.Healthy))
 	if r.LevelNote != "" {
 		text += r.LevelNote + "\n"

@@ -11,6 +11,7 @@ import (
 	"chasqui/backend/queue"
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/sns"
+	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 )
 
@@ -22,9 +23,15 @@ const returnLevel = 8
 
 // BuriedIn returns the records of the subscriptions that have a queue as their dead-letter queue.
 func (s *Service) BuriedIn(ctx context.Context, deadLetter *catalog.Queue) (found []*catalog.Queue, err error) {
-	if s.records.Level() < returnLevel {
-		return nil, nil
+	found, err = s.buriedIn(ctx, deadLetter)
+	if len(found) > 0 && s.records.Level() < returnLevel {
+		return nil, &protocol.AttributeError{Reason: "Messages cannot return to a subscription yet: " +
+			(&metadata.LevelError{Level: returnLevel}).Error() + "."}
 	}
+	return found, err
+}
+
+func (s *Service) buriedIn(ctx context.Context, deadLetter *catalog.Queue) (found []*catalog.Queue, err error) {
 	topic := ""
 	for after := ""; ; {
 		names, next, err := s.catalog.ListQueues(

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
 	"chasqui/node/replicas"
@@ -59,8 +60,7 @@ func (g *group) propose(ctx context.Context, command *catalog.Command) (*catalog
 		}
 	}
 	if g.level() < needed {
-		return &catalog.Result{Code: catalog.NotReady, Detail: fmt.Sprintf("all hosts must run a version of level %d first",
-			needed)}, nil
+		return &catalog.Result{Code: catalog.NotReady, Detail: (&metadata.LevelError{Level: needed}).Error()}, nil
 	}
 	answer, err := g.replica.Propose(ctx, command.Encode())
 	if err != nil {

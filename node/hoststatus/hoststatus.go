@@ -95,7 +95,7 @@ func Ask(ctx context.Context, client caller, address string) (Status, error) {
 	}
 	var status Status
 	if err := msgpack.Decode(body, &status); err != nil {
-		return Status{}, fmt.Errorf("host status of %s: %w", address, err)
+		return Status{}, fmt.Errorf("host status of %s: %w", address, rpc.Unreadable(client, err))
 	}
 	return status, nil
 }

@@ -28,6 +28,8 @@ var (
 	ErrClosed = errors.New("closed")
 	// ErrKeyRefused means that a host answers, but does not accept the key of this one. Networks with keys return it.
 	ErrKeyRefused = errors.New("does not accept the key of this host")
+	// ErrTooOld means that a host runs a later version, which this program does not understand.
+	ErrTooOld = errors.New("this program is too old for the cluster")
 )
 
 // Reasons to end a connection. They are seen in logs and behind ErrNotSent and ErrUnknown.

@@ -180,6 +180,7 @@ func TestReadHello(t *testing.T) {
 		{"tls", "\x16\x03\x01\x02\x00\x01\x00\x01", errForeignPeer, "is TLS"},
 		{"the next version", "chqRP2\x01" + string(rune(level.Newest+1)), nil, ""},
 		{"the version after the next", "chqRP2\x01" + string(rune(level.Newest+2)), errVersion, "theirs supports levels"},
+		{"a much later version", "chqRP2\x00" + string(rune(level.Newest+1)), ErrTooOld, "Use the version"},
 		{"cut off", "chq", io.ErrUnexpectedEOF, "3 of 8 bytes"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

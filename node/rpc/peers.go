@@ -3,7 +3,9 @@ package rpc
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math"
+	"slices"
 	"time"
 
 	"chasqui/node/level"
@@ -32,6 +34,30 @@ func (c *Client) Supports(address string) (supports level.Range, ok bool) {
 	conn.mu.Lock()
 	defer conn.mu.Unlock()
 	return conn.theirs, conn.open && !conn.closed
+}
+
+// NewestLevel returns the highest level that a connected program supports, 0 without connections.
+func (c *Client) NewestLevel() (newest int) {
+	c.mu.Lock()
+	addresses := slices.Sorted(maps.Keys(c.peers))
+	c.mu.Unlock()
+	for _, address := range addresses {
+		supports, _ := c.Supports(address)
+		newest = max(newest, supports.Newest)
+	}
+	return newest
+}
+
+const useTheirs = "Use the version of chasqui that the hosts run"
+
+// Unreadable returns why an answer to a client could not be decoded: ErrTooOld if the client talks to a later version,
+// and else err.
+func Unreadable(client any, err error) error {
+	if c, ok := client.(interface{ NewestLevel() int }); ok && c.NewestLevel() > level.Newest {
+		return fmt.Errorf("%w: it has level %d, and cannot read the answer of a host of level %d. %s", ErrTooOld,
+			level.Newest, c.NewestLevel(), useTheirs)
+	}
+	return err
 }
 
 // Heard returns a number that changes whenever something comes from address. It is 0 while there is no connection.
