@@ -18,7 +18,7 @@ race: export CGO_ENABLED = 1
 chaos-build: export CGO_ENABLED = $(if $(RACE),1,0)
 
 .DEFAULT_GOAL := help
-.PHONY: help build run quick test test-all shortened fmt lint wasm mac race old-client failpoints check bench compare growth sim-build sim bugs reach docs tour bench-sim chaos-build chaos judge boards integrations consumers install module release packages release-check lessons playground queues kinds peers bin/bench bin/sim
+.PHONY: help build run quick test test-all shortened fmt lint wasm mac race old-client failpoints check bench compare growth sim-build sim bugs reach choices docs tour bench-sim chaos-build chaos judge boards integrations consumers install module release packages release-check lessons playground queues kinds peers bin/bench bin/sim
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -122,6 +122,11 @@ bugs: sim-build ## plant known bugs in the product and show that the simulator f
 SEEDS ?= 50
 reach: sim-build ## show which code drawn seeds run, and mark the rest in bin/reach/index.html: SEEDS=300; ADD=1 FIRST=301 adds more
 	bin/sim reach --first $(FIRST) --seeds $(SEEDS) $(if $(ADD),--add)
+
+choices: bin/sim ## measure the choices of docs/design-interview.md in the simulator: ONLY="backend order" for some
+	bin/sim choices $(ONLY)
+	@[ -n "$(ONLY)" ] || go test -run - -bench 'DecodeSend|Verify/kept|Decide|Seal|Bill|Handshake' \
+		./frontend/protocol ./frontend/auth ./frontend/policy ./frontend/seal ./frontend/bills ./frontend/tlsproxy
 
 playground: bin/sim ## make bin/playground: a page in which people break a cluster in their browser, and the lessons
 	GOOS=wasip1 GOARCH=wasm go build -trimpath -ldflags=-s -o bin/playground.wasm ./cmd/playground

@@ -13,7 +13,7 @@ func (r *run) judge() {
 	res.Hash, res.Events, res.Records, res.Difference = trace.Hash(), trace.Count(), trace.Records(), trace.Difference()
 	res.VirtualTime = r.world.Now()
 	res.Stats = r.work.Stats()
-	res.History = r.recorder.History()
+	res.History, res.Network = r.recorder.History(), r.work.Passed()
 	for _, m := range r.members {
 		res.Hosts = append(res.Hosts, m.plan.Name)
 	}

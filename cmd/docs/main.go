@@ -19,13 +19,15 @@ import (
 
 const lessonsFolder = "lessons"
 
+var playground = entry{"Playground", "playground/playground.html"}
+
 // made are folders of pages that other targets of the Makefile have written. Those that are there become folders of the
 // documents.
 var made = []struct {
 	folder string
 	first  entry
 }{
-	{"bin/playground", entry{"Playground", "playground/playground.html"}},
+	{"bin/playground", playground},
 	{"bin/tour", entry{"Code", "tour/index.html"}},
 }
 

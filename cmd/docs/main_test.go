@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/chromedp/chromedp"
 	"github.com/stretchr/testify/require"
@@ -41,7 +42,12 @@ func TestAllPagesAreThere(t *testing.T) {
 		}
 		return all
 	}
+	require.Contains(t, pages["docs/design-interview.html"], `<a href="#in-cluster-manager"><rect`)
+	require.Contains(t, pages["docs/design-interview.html"], `<a href="../lessons/lesson-14/index.html">`)
 	for name, content := range pages {
+		if path.Ext(name) == ".svg" { // its links are those of the page that it is in
+			continue
+		}
 		for _, address := range addresses.FindAllStringSubmatch(content, -1) {
 			if strings.Contains(address[1], "://") || strings.HasPrefix(address[1], "data:") {
 				continue
@@ -63,6 +69,19 @@ func TestAllPagesAreThere(t *testing.T) {
 		for _, document := range documents {
 			require.Contains(t, pages, pageOf(filepath.ToSlash(document)), "no link leads to %s", document)
 		}
+	}
+}
+
+func TestAnExperimentLeadsIntoThePlayground(t *testing.T) {
+	source := fstest.MapFS{"docs/a.md": {Data: []byte("[Experiment 6](b.md)")}, "docs/b.md": {}}
+	for link, menu := range map[string][]entry{
+		"../docs/b.html": nil, "../playground/playground.html?experiment=6": {playground},
+	} {
+		s := site{source: source, out: t.TempDir(), pages: map[string]bool{}, menu: menu}
+		require.NoError(t, s.write("docs/a.md"))
+		page, err := os.ReadFile(filepath.Join(s.out, "docs", "a.html"))
+		require.NoError(t, err)
+		require.Contains(t, string(page), `<a href="`+link+`">Experiment 6`)
 	}
 }
 

@@ -42,7 +42,8 @@ type entry struct{ Title, File string }
 var menu = []entry{
 	{"Start", "README.md"}, {"Tutorial", "docs/tutorial/README.md"}, {"Queues", "docs/queues.md"},
 	{"Topics", "docs/topics.md"}, {"Operate", "docs/cluster.md"},
-	{"Design", "DESIGN.md"}, {"Lessons", lessonsFolder + "/index.html"}, {"Course", "docs/course.md"},
+	{"Design", "DESIGN.md"}, {"Interview", "docs/design-interview.md"},
+	{"Lessons", lessonsFolder + "/index.html"}, {"Course", "docs/course.md"},
 	{"Limits", "docs/limits.md"},
 }
 
@@ -157,6 +158,10 @@ func (s *site) document(name string, content []byte) error {
 		var destination *[]byte
 		switch n := n.(type) {
 		case *ast.Link:
+			if page := s.shownBy(n, content); page != "" {
+				n.Destination = []byte(relative(pageOf(name), page))
+				return ast.WalkContinue, nil
+			}
 			destination = &n.Destination
 		case *ast.Image:
 			destination = &n.Destination
@@ -184,7 +189,11 @@ func (s *site) document(name string, content []byte) error {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	s.index(pageOf(name), title(content, name), body.String())
-	if err := s.fill(pageOf(name), title(content, name), body.String()); err != nil {
+	whole, err := s.withPictures(name, body.String())
+	if err != nil {
+		return err
+	}
+	if err := s.fill(pageOf(name), title(content, name), whole); err != nil {
 		return err
 	}
 	for _, target := range linked {

@@ -192,7 +192,7 @@ func (c *bugsCommand) hunt(cli *commands, bug bugs.Bug) (*hunted, error) {
 	if bug.Test != "" {
 		return c.test(bug)
 	}
-	program, stop, err := cli.loadBugged(c.Source, bug)
+	program, stop, err := cli.loadBugged(c.Source, bug.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -250,11 +250,11 @@ func (c *commands) loadWith(bug string) (program *loaded, stop func(), err error
 	if err != nil {
 		return nil, nil, &exitError{exitUsage, err.Error()}
 	}
-	return c.loadBugged(".", planted)
+	return c.loadBugged(".", planted.Name)
 }
 
-// loadBugged builds the product with a bug and loads it.
-func (c *commands) loadBugged(source string, bug bugs.Bug) (program *loaded, stop func(), err error) {
+// loadBugged builds the product with some patches of package bugs, and loads it.
+func (c *commands) loadBugged(source string, names ...string) (program *loaded, stop func(), err error) {
 	work, err := os.MkdirTemp("", "chasqui-bugs-")
 	if err != nil {
 		return nil, nil, fmt.Errorf("make a folder to build in: %w", err)
@@ -267,7 +267,7 @@ func (c *commands) loadBugged(source string, bug bugs.Bug) (program *loaded, sto
 	bugged := *c
 	bugged.passingCache = filepath.Join(work, "sim-cache") // such a program is run once
 	bugged.Program = filepath.Join(work, programName)
-	if err := bugs.Build(source, work, bugged.Program, bug.Name); err != nil {
+	if err := bugs.Build(source, work, bugged.Program, names...); err != nil {
 		return nil, nil, err
 	}
 	return bugged.load()

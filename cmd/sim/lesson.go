@@ -13,7 +13,6 @@ import (
 	"text/tabwriter"
 
 	"chasqui/sim"
-	"chasqui/sim/bugs"
 	"chasqui/sim/lessons"
 	"chasqui/sim/outcome"
 	"chasqui/sim/report"
@@ -154,11 +153,7 @@ func (c *lessonCommand) load(cli *commands, lesson *lessons.Lesson) (program *lo
 	if lesson.Bug == "" {
 		return cli.load()
 	}
-	bug, err := bugs.Named(lesson.Bug)
-	if err != nil {
-		return nil, nil, err
-	}
-	return cli.loadBugged(c.Source, bug)
+	return cli.loadBugged(c.Source, lesson.Bug)
 }
 
 // count says how many seeds show what a lesson says. It should be nine of ten, so that small changes of the program do

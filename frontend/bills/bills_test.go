@@ -106,3 +106,10 @@ func TestCountsHaveABound(t *testing.T) {
 	require.Len(t, counts.asked, 2*countsMax+1)
 	require.EqualValues(t, countsMax, counts.asked[queue.Asked{Payer: queue.OtherPayers, Action: "GetQueueUrl"}])
 }
+
+func BenchmarkBill(b *testing.B) {
+	counts := New(nodetest.RealHost(b), &slots{asked: map[queue.Asked]uint64{}}, numbers)
+	for b.Loop() {
+		counts.Add(queue.Asked{Payer: "111122223333", Name: "orders", Action: "GetQueueUrl", Requests: 1})
+	}
+}

@@ -256,6 +256,18 @@ func worstPolicy() string {
 	return `{"Version":"2012-10-17","Statement":[` + strings.Join(statements, ",") + `]}`
 }
 
+// BenchmarkDecide has the usual policy, which lets another account send.
+func BenchmarkDecide(b *testing.B) {
+	p, err := Parse(`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"`+foreign+
+		`"},"Action":"sqs:SendMessage","Resource":"arn:aws:sqs:*:`+own+`:orders"}]}`, OfQueue)
+	require.NoError(b, err)
+	r := Request{Principal: Principal{Account: foreign}, Action: "SendMessage", Account: own, Queue: "orders"}
+	require.NotEqual(b, Decide(nil, nil, &r), Decide(p, nil, &r))
+	for b.Loop() {
+		Decide(p, nil, &r)
+	}
+}
+
 func BenchmarkWorstPolicy(b *testing.B) {
 	p, err := Parse(worstPolicy(), OfQueue)
 	require.NoError(b, err)

@@ -47,17 +47,17 @@ func (f *files) put(path string, content []byte) {
 
 // world is a proxy with a frontend that answers each line with the line and with what it knows of the client.
 type world struct {
-	t       *testing.T
+	t       testing.TB
 	host    node.Host
 	files   *files
 	proxy   *Proxy
 	address string
 }
 
-func newWorld(t *testing.T, config Config) *world { return newWorldOf(t, config, 0) }
+func newWorld(t testing.TB, config Config) *world { return newWorldOf(t, config, 0) }
 
 // newWorldOf returns a world in which the proxy may open only so many files; 0 is no limit.
-func newWorldOf(t *testing.T, config Config, openMax int) *world {
+func newWorldOf(t testing.TB, config Config, openMax int) *world {
 	t.Helper()
 	w := &world{t: t, host: nodetest.RealHost(t), files: &files{content: map[string][]byte{}}}
 	w.host.OpenMax = openMax
@@ -336,4 +336,14 @@ func FuzzCertificate(f *testing.F) {
 		go func() { _ = tls.Server(there, c.current.Load().checks).Handshake() }()
 		require.NoError(t, tls.Client(here, anyCertificate).Handshake())
 	})
+}
+
+// BenchmarkHandshake measures both ends of a new connection.
+func BenchmarkHandshake(b *testing.B) {
+	w := newWorld(b, Config{})
+	for b.Loop() {
+		client, err := w.connect(nil, anyCertificate)
+		require.NoError(b, err)
+		require.NoError(b, client.Close())
+	}
 }

@@ -24,6 +24,14 @@ func Aids() []string { return []string{Yields, Failpoints, SelfChecks} }
 // result that depends on it.
 const NextVersion = "next-version"
 
+// Variants of the product show what its defences are good for (package sim/choices). They break no promise.
+const (
+	WithoutCache      = "without-cache"
+	WithoutRateLimits = "without-rate-limits"
+	WithoutBulkheads  = "without-bulkheads"
+	SmallFrontends    = "small-frontends"
+)
+
 // Bug is one wrong version of the product.
 type Bug struct {
 	// Name is the name of the patch without its ending: lower-case words with hyphens.
@@ -83,7 +91,7 @@ var faultGroups = map[string][]string{
 	"restarts": restarts, "power-cuts": powerCuts, "separations": separations, "lost-answers": lostAnswers,
 }
 
-// Aid reports whether b is no bug, but makes bugs easier to meet.
+// Aid reports whether b is no bug: it makes bugs easier to meet, or is a variant of the product.
 func (b *Bug) Aid() bool { return b.Rule == "" && b.Test == "" }
 
 // Part is the part of the product that the bug is in, by the folder of the first file that it changes.

@@ -57,11 +57,11 @@ func TestTheCatalogue(t *testing.T) {
 		linearizability.TrailRules()) {
 		rules = append(rules, string(rule))
 	}
+	noBugs := append(Aids(), NextVersion, WithoutCache, WithoutRateLimits, WithoutBulkheads, SmallFrontends)
 	for _, bug := range catalogue(t) {
 		require.Regexp(t, regexp.MustCompile(`^[a-z]+(-[a-z]+)*$`), bug.Name)
 		require.Regexp(t, `\.$`, bug.Description, bug.Name)
-		require.Equal(t, slices.Contains(append(Aids(), NextVersion), bug.Name), bug.Aid(),
-			"%s: only the aids have no rule", bug.Name)
+		require.Equal(t, slices.Contains(noBugs, bug.Name), bug.Aid(), "%s: only aids and variants have no rule", bug.Name)
 		for _, rule := range append(slices.Clone(bug.Also), bug.Rule) {
 			require.True(t, bug.Aid() || bug.Test != "" || slices.Contains(rules, rule), "%s: there is no rule %q",
 				bug.Name, rule)

@@ -73,6 +73,8 @@ type Result struct {
 	// Checked counts how often each rule had something to judge.
 	Checked []RuleCount
 	History []linearizability.Operation
+	// Network is what was done with the messages of the network (workload.Run.Passed).
+	Network []linearizability.Operation
 	// Copies is what became of messages on the backend hosts, if the simulator could see it.
 	Copies []Copy
 	// Calls are the system calls of all frontends in each second of a simulated run.

@@ -3,6 +3,7 @@ package workload
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"chasqui/linearizability"
@@ -131,31 +132,42 @@ func (t *thread) seek(e *edge) {
 	}
 }
 
-// Logged returns what was done with the messages of each consumer group: operations with a Kind, a MessageID or
-// Messages, Call, Return and an Outcome. A message is sent to a group when it is sent to the log.
-func (r *Run) Logged() map[string][]linearizability.Operation {
+// Passed returns what was done with the acknowledged messages of the network, as operations with a Kind, a Queue, a
+// message, Call, Return and an Outcome. A message counts as sent to each queue or topic from which it can leave.
+func (r *Run) Passed() (passed []linearizability.Operation) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	logged := map[string][]linearizability.Operation{}
 	for _, m := range sorted(r.ledger.messages) {
-		for _, group := range m.way.to.out {
-			if group.Kind != GroupEdge || !m.acknowledged {
+		for _, exit := range r.ledger.edges {
+			if exit.to != nil || !m.acknowledged || len(m.routes(m.way.to, route{}, exit)) == 0 {
 				continue
 			}
 			add := func(op linearizability.Operation, call, at time.Duration) {
-				op.Queue, op.Outcome, op.Call, op.Return = group.To, linearizability.OK, int64(call), int64(at)
-				logged[group.To] = append(logged[group.To], op)
+				op.Queue, op.Outcome, op.Call, op.Return = exit.From, linearizability.OK, int64(call), int64(at)
+				passed = append(passed, op)
 			}
-			add(linearizability.Operation{Kind: linearizability.Send, MessageID: m.MessageID}, m.offeredAt, m.keptAt)
-			p := m.at(group.to.out[0])
+			add(linearizability.Operation{Kind: linearizability.Send, MessageID: m.MessageID, Body: m.Token}, m.offeredAt,
+				m.keptAt)
+			p := m.at(exit)
 			for _, at := range p.takenAt {
-				got := []linearizability.Message{{MessageID: m.MessageID}}
+				got := []linearizability.Message{{MessageID: m.MessageID, Body: m.Token}}
 				add(linearizability.Operation{Kind: linearizability.Receive, Messages: got}, at, at)
 			}
-			if p.deletedAt != never {
+			if p.deletedAt != never && len(p.takenAt) > 0 {
 				add(linearizability.Operation{Kind: linearizability.Delete, MessageID: m.MessageID},
 					p.takenAt[len(p.takenAt)-1], p.deletedAt)
 			}
+		}
+	}
+	return passed
+}
+
+// Logged returns the part of Passed that is about consumer groups, by group.
+func (r *Run) Logged() map[string][]linearizability.Operation {
+	logged := map[string][]linearizability.Operation{}
+	for _, op := range r.Passed() {
+		if slices.ContainsFunc(r.network.Edges, func(e Edge) bool { return e.Kind == GroupEdge && e.To == op.Queue }) {
+			logged[op.Queue] = append(logged[op.Queue], op)
 		}
 	}
 	return logged

@@ -1,0 +1,284 @@
+package choices
+
+import (
+	"slices"
+	"time"
+
+	"chasqui/linearizability"
+	"chasqui/sim/bugs"
+	"chasqui/sim/scenario"
+	"chasqui/sim/workload"
+)
+
+// noRecovery ends a run with its load.
+const noRecovery time.Duration = 1
+
+// work is the load of each queue of an experiment.
+type work struct {
+	producers, consumers int
+	producer             workload.Producer
+	consumer             workload.Consumer
+}
+
+// steady has producers that send one message at a time, and a consumer that keeps up.
+func steady(producers int, rate float64) work {
+	return work{producers, 1, workload.Producer{Rate: rate}, workload.Consumer{Max: 10, WaitSeconds: 5, ThinkMs: 20}}
+}
+
+// on adds queues with this work to a plan.
+func (w work) on(plan *workload.Plan, queues ...workload.Queue) {
+	for _, q := range queues {
+		q.VisibilitySeconds = 2
+		w.producer.Queue, w.consumer.Queue, w.producer.BatchMax = q.Name, q.Name, max(1, w.producer.BatchMax)
+		w.producer.BodyBytesMin, w.producer.BodyBytesMax = 100, 100
+		plan.Queues = append(plan.Queues, q)
+		plan.Producers = append(plan.Producers, slices.Repeat([]workload.Producer{w.producer}, w.producers)...)
+		plan.Consumers = append(plan.Consumers, slices.Repeat([]workload.Consumer{w.consumer}, w.consumers)...)
+	}
+}
+
+// only makes these queues all the work of a scenario.
+func (w work) only(s *scenario.Scenario, queues ...workload.Queue) {
+	s.Workload = workload.Plan{}
+	w.on(&s.Workload, queues...)
+}
+
+func organised(o scenario.Organisation) func(*scenario.Scenario) { return o.Apply }
+
+var (
+	orders  = workload.Queue{Name: "orders"}
+	waiting = disturbed("producers that wait for over "+noticed.String(), sends, faulty, noticed)
+)
+
+// all are the choices. In holds, f[side][figure] is a cell of the table.
+var all = []Choice{
+	{
+		Name:    "balancers",
+		Setting: "24 producers each send 2 messages a second. The balancer that holds the first virtual IP loses power.",
+		faults:  "8s reset client-1 client-2\n12s power balancer-1 for 8s", // clients choose anew when all are held
+		load:    func(s *scenario.Scenario) { steady(24, 2).only(s, orders) },
+		sides: []side{{title: "one pair"}, {title: "four virtual IPs", change: func(s *scenario.Scenario) {
+			s.Topology.VIPs, s.Topology.Balancers, s.Topology.Consoles = 4, 4, 1
+		}}},
+		figures: []figure{takes("median send", sends, calm, 0.5), waiting,
+			takes("longest send", sends, faulty, 1)},
+		Finding: "With several virtual IPs, fewer clients notice a dead balancer. Their wait is not shorter.",
+		holds:   func(f [][]float64) bool { return f[1][1] < f[0][1]*0.6 && f[1][2] > f[0][2]/2 },
+	},
+	{
+		Name:    "cache",
+		Setting: "Four producers each send 5 messages a second. All metadata hosts lose power for 8 seconds.",
+		faults:  "10s power metadata-1 metadata-2 metadata-3 for 8s",
+		load:    func(s *scenario.Scenario) { steady(4, 5).only(s, orders) },
+		sides:   []side{{title: "with the cache"}, {title: "without", planted: []string{bugs.WithoutCache}}},
+		figures: []figure{takes("median send", sends, calm, 0.5), perSecond("sends before", sends, calm),
+			perSecond("sends during the fault", sends, faulty)},
+		Finding: "The cache makes a send faster, and keeps queues available without the metadata service.",
+		holds:   func(f [][]float64) bool { return f[0][0] < f[1][0] && f[0][2] > f[0][1]*0.8 && f[1][2] == 0 },
+	},
+	{
+		Name: "rate-limit",
+		Setting: "64 producers flood one queue with batches, and one producer sends 4 messages a second to another. The " +
+			"backend hosts are 200 times slower than real ones, so that a small flood keeps them busy.",
+		faults: "0s slow-cpu backend-1 backend-2 backend-3 for ever by 200",
+		load: func(s *scenario.Scenario) {
+			steady(1, 4).only(s, orders)
+			flood := steady(64, 1000)
+			flood.producer.BatchMax, flood.consumer.ThinkMs = 10, int(time.Hour.Milliseconds())
+			flood.on(&s.Workload, workload.Queue{Name: "flood"})
+			s.Topology.Slots, s.Topology.Protected, s.Topology.QueueRate, s.Topology.Consoles = 1, true, 20, 1
+			s.FaultyPhase, s.Recovery = 24*time.Second, noRecovery
+		},
+		sides: []side{{title: "20 sends a second for each queue"},
+			{title: "without a limit", planted: []string{bugs.WithoutRateLimits}}},
+		figures: []figure{ofQueue("flood", perSecond("messages of the flood", sends, flooded)),
+			ofQueue(orders.Name, takes("median send of its neighbour", sends, flooded, 0.5))},
+		Finding: "The limit refuses the flood, and so its neighbour is served sooner.",
+		holds:   func(f [][]float64) bool { return f[0][0] < f[1][0]/2 && f[0][1] < f[1][1]*0.8 },
+	},
+	{
+		Name: "bulkheads",
+		Setting: "Two queues in different slots each have 40 producers, which each send a message a second. The only " +
+			"frontend cannot reach the leader of one slot for 8 seconds. It has room for 32 requests, and not for 8,192.",
+		faults: "10s cut leader:slot-0 from frontend-1 for 8s",
+		load: func(s *scenario.Scenario) {
+			steady(40, 1).only(s, orders, workload.Queue{Name: "invoices"})
+			s.Topology.Frontends = 1
+		},
+		sides: []side{{title: "with bulkheads and breakers", planted: []string{bugs.SmallFrontends}},
+			{title: "without", planted: []string{bugs.SmallFrontends, bugs.WithoutBulkheads}}},
+		figures: []figure{ofBestQueue(perSecond("sends to the other queue before", sends, calm)),
+			ofBestQueue(perSecond("during the fault", sends, faulty))},
+		Finding: "Without bulkheads, requests for the unreachable slot fill the frontend, and the healthy slot suffers too.",
+		holds:   func(f [][]float64) bool { return f[0][1] > f[0][0]*0.7 && f[1][1] < f[0][1]/2 },
+	},
+	{
+		Name: "deduplication",
+		Setting: "Eight producers repeat each send whose answer they miss. Their connections break five " +
+			"times. Later the only frontend is killed three times. The backend hosts are 100 ms away.",
+		faults: "0s lag frontend-1 from backend-1 backend-2 backend-3 for 24s by 100\n" +
+			"7s reset client-1 client-2 for 4s by 4\n14s kill frontend-1\n18s kill frontend-1\n22s kill frontend-1",
+		load: func(s *scenario.Scenario) {
+			w := steady(8, 5)
+			w.consumers, w.consumer.BatchDelete = 3, true
+			w.only(s, workload.Queue{Name: "orders", Delivery: linearizability.DeliveredExactlyOnce})
+			s.Topology.Frontends = 1
+		},
+		sides: []side{{title: "no IDs", change: func(s *scenario.Scenario) { s.Workload.Queues[0].Delivery = "" }},
+			{title: "IDs in a cache of the frontend", planted: []string{"request-ids-in-a-cache"}},
+			{title: "IDs in the replicated log"}},
+		figures: []figure{messages("acknowledged", running, acknowledged),
+			messages("stored twice after broken connections", between(started, 12*time.Second), storedTwice),
+			messages("after the frontend's death", between(12*time.Second, time.Minute), storedTwice)},
+		Finding: "A cache of request IDs removes duplicates only as long as its frontend lives.",
+		holds:   func(f [][]float64) bool { return f[0][1] > 0 && f[1][1] == 0 && f[1][2] > 0 && f[2][1]+f[2][2] == 0 },
+	},
+	{
+		Name: "metadata",
+		Setting: "Twelve clients read and change the settings of a queue each, while others send. For 8 seconds the " +
+			"frontends cannot reach the metadata host that leads, which the other hosts can.",
+		faults: "like metadata-host-missed\n10s cut leader:catalog from frontend-1 frontend-2 for 8s",
+		sides: []side{{title: "everything on each host"},
+			{title: "shards that frontends know", change: organised(scenario.Organisation{Shards: 4})},
+			{title: "shards, and any host forwards", change: organised(scenario.Organisation{Shards: 4, PassOn: true})}},
+		figures: []figure{takes("median request", settings, calm, 0.5),
+			disturbed("clients that wait for over 4 s", settings, faulty, 4*time.Second),
+			perSecond("sends before", sends, calm), perSecond("during the fault", sends, faulty)},
+		Finding: "Shards limit a fault to some queues, and forwarding gets around it. Messages flow in each case.",
+		holds: func(f [][]float64) bool {
+			flows := !slices.ContainsFunc(f, func(row []float64) bool { return row[3] < row[2]*0.6 })
+			return f[0][1] > f[1][1] && f[1][1] > f[2][1] && flows
+		},
+	},
+	{
+		Name: "backend",
+		Setting: "Each queue has twelve producers, which each send 2 messages a second. The backend host that leads loses " +
+			"power for 6 seconds.",
+		faults: "10s power leader:slot-0 for 6s",
+		load: func(s *scenario.Scenario) {
+			steady(12, 2).only(s, orders, workload.Queue{Name: "sensors", Leaderless: true})
+			s.Topology.Slots, s.Topology.Frontends = 1, 6 // without a leader, each frontend stays with one backend host
+		},
+		sides: []side{{title: "a leader", queue: "orders"}, {title: "independent hosts", queue: "sensors"}},
+		figures: []figure{takes("median send", sends, calm, 0.5), waiting,
+			takes("longest send", sends, faulty, 1), reaches("longest way to a consumer", running, 1),
+			messages("lost", running, lost)},
+		Finding: "Without a leader, fewer producers wait when a host dies. Messages on that host still wait. Neither side " +
+			"loses one.",
+		holds: func(f [][]float64) bool {
+			return f[1][1] < f[0][1] && f[1][3] > float64(noticed.Milliseconds()) && f[0][4]+f[1][4] == 0
+		},
+	},
+	{
+		Name: "replication",
+		Setting: "Each queue has twelve producers, which each send a message a second. A packet between backend hosts " +
+			"takes 5 ms. One host is cut off from the other two, and three seconds later it loses its disk.",
+		faults: "0s lag backend-1 backend-2 backend-3 from backend-1 backend-2 backend-3 for 20s by 5\n" +
+			"13s wipe backend-1 for 2s\n10s cut backend-1 from backend-2 backend-3 for 4s",
+		load: func(s *scenario.Scenario) {
+			// The delay keeps consumers from taking the messages before the disk is lost.
+			steady(12, 1).only(s, workload.Queue{Name: "orders", DelaySeconds: 4},
+				workload.Queue{Name: "clicks", DelaySeconds: 4, Leaderless: true, Asynchronous: true, Exempt: true})
+			s.Topology.Slots, s.Topology.Frontends = 1, 6
+		},
+		sides: []side{{title: "synchronous", queue: "orders"}, {title: "asynchronous", queue: "clicks"}},
+		figures: []figure{takes("median send", sends, calm, 0.5), messages("acknowledged", running, acknowledged),
+			messages("of these lost", running, lost)},
+		Finding: "Asynchronous replication saves the round trip to a second host, and loses acknowledged messages.",
+		holds:   func(f [][]float64) bool { return f[1][0] < f[0][0]/2 && f[0][2] == 0 && f[1][2] > 0 },
+	},
+	{
+		Name: "clusters",
+		Setting: "Producers send to six queues. All backend hosts and metadata hosts of the first cluster lose power for " +
+			"10 seconds.",
+		faults: "like cluster-away\n20s power backend-1 backend-2 backend-3 metadata-1 metadata-2 metadata-3 for 10s",
+		sides: []side{{title: "one cluster"},
+			{title: "two clusters", change: organised(scenario.Organisation{Cells: 2})}},
+		figures: []figure{perSecond("sends before", sends, calm), perSecond("during the fault", sends, faulty),
+			messages("lost", running, lost)},
+		Finding: "The second cluster keeps a part of the work going.",
+		holds:   func(f [][]float64) bool { return f[0][1] == 0 && f[1][1] > 0 && f[0][2]+f[1][2] == 0 },
+	},
+	{
+		Name: "deletion",
+		Setting: "A consumer receives and deletes 100 messages, while their leader loses power. Then the consumer finds a " +
+			"bug in its own code, and wants them again.",
+		faults: "10s power leader:slot-0 for 3s",
+		load:   func(s *scenario.Scenario) { steady(1, 1).only(s, orders); s.Topology.Slots = 1 },
+		guest:  replay,
+		sides:  []side{{title: "visibility timeouts", queue: "queue"}, {title: "offsets in a log", queue: "group"}},
+		figures: []figure{reaches("median way to a consumer", calm, 0.5), messages("lost", running, lost),
+			messages("received again", running, deliveredAgain)},
+		Finding: "Only the log can be read again.",
+		holds:   func(f [][]float64) bool { return f[0][1]+f[1][1]+f[0][2] == 0 && f[1][2] == replayed },
+	},
+	{
+		Name: "delivery",
+		Setting: "Each queue has six producers, which repeat a send whose answer they miss. Frontends are killed four " +
+			"times, and consumers crash at one message in fifty. The backend hosts are 100 ms away.",
+		faults: "0s lag frontend-1 frontend-2 from backend-1 backend-2 backend-3 for 20s by 100\n" +
+			"8s kill frontend-1\n11s kill frontend-2\n14s kill frontend-1\n17s kill frontend-2",
+		load: func(s *scenario.Scenario) {
+			w := steady(6, 4)
+			w.consumers, w.consumer.BatchDelete, w.consumer.Forget = 2, true, 0.02
+			w.only(s, workload.Queue{Name: "at-most", Delivery: linearizability.DeliveredAtMostOnce},
+				workload.Queue{Name: "at-least"},
+				workload.Queue{Name: "exactly", Delivery: linearizability.DeliveredExactlyOnce})
+		},
+		sides: []side{{title: "at most once", queue: "at-most"}, {title: "at least once", queue: "at-least"},
+			{title: "exactly once", queue: "exactly"}},
+		figures: []figure{messages("acknowledged", running, acknowledged), messages("never processed", running, unfinished),
+			messages("stored twice", running, storedTwice), messages("delivered again", running, deliveredAgain)},
+		Finding: "At most once loses work, and at least once stores duplicates. Exactly once does neither, but it still " +
+			"delivers a message again after its consumer has crashed.",
+		holds: func(f [][]float64) bool {
+			return f[0][1] > 0 && f[0][3] == 0 && f[1][1] == 0 && f[1][2] > 0 && f[2][1]+f[2][2] == 0 && f[2][3] > 0
+		},
+	},
+	{
+		Name:    "push",
+		Setting: "Each queue gets 2 messages a second. The only frontend is killed, and started again.",
+		faults:  "16s kill frontend-1",
+		load: func(s *scenario.Scenario) {
+			w := steady(1, 2)
+			w.only(s, workload.Queue{Name: "long"})
+			w.consumer.WaitSeconds = 0
+			w.on(&s.Workload, workload.Queue{Name: "short"})
+			s.Workload.Pushed = []workload.Pushed{{Queue: "pushed", EveryMs: 500}}
+			s.Topology.Frontends, s.Topology.Applications = 1, 1
+		},
+		sides: []side{{title: "pull, every 200 ms", queue: "short"}, {title: "pull, with long polls", queue: "long"},
+			{title: "push", queue: "pushed"}},
+		figures: []figure{reaches("median way to a consumer", calm, 0.5), emptyReceives("empty answers", calm),
+			reaches("longest way", running, 1)},
+		Finding: "A long poll is as fast as a push. Short polls are slow, and most of them bring nothing.",
+		holds: func(f [][]float64) bool {
+			return f[1][0] < f[2][0]*1.5 && f[0][0] > 5*f[1][0] && f[0][1] > 2 && f[1][1] < 0.5
+		},
+	},
+	{
+		Name: "order",
+		Setting: "Each queue gets 30 messages a second, and has eight consumers. A consumer needs 200 ms for a message, " +
+			"and crashes at one in fifty. The message then comes again after 2 seconds.",
+		load: func(s *scenario.Scenario) {
+			w := work{1, 8, workload.Producer{Rate: 30}, workload.Consumer{Max: 1, WaitSeconds: 5, ThinkMs: 200, Forget: 0.02}}
+			w.only(s, orders)
+			w.producer.Groups = 1
+			w.on(&s.Workload, workload.Queue{Name: "one.fifo"})
+			w.producer.Groups = 20
+			w.on(&s.Workload, workload.Queue{Name: "many.fifo"})
+		},
+		sides: []side{{title: "no order", queue: "orders"}, {title: "one order for all", queue: "one.fifo"},
+			{title: "20 groups, and half of all messages in one", queue: "many.fifo"}},
+		figures: []figure{perSecond("processed", deletes, between(started, 20*time.Second)),
+			overtaken("overtaken by a later message", between(started, 20*time.Second))},
+		Finding: "One order keeps one consumer busy, however many there are. More groups give the speed back, except to " +
+			"a busy group.",
+		holds: func(f [][]float64) bool {
+			return f[1][0] < 6 && f[2][0] > 2*f[1][0] && f[0][0] > f[2][0] && f[0][1] > 0 && f[1][1]+f[2][1] == 0
+		},
+	},
+}
+
+// flooded is when slow hosts have started, and all clients of the choice "rate-limit" have their access key.
+var flooded = between(14*time.Second, 24*time.Second)

@@ -1,0 +1,234 @@
+package choices
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"chasqui/linearizability"
+	"chasqui/sim/outcome"
+)
+
+// sample is what clients did in a run.
+type sample struct {
+	result     *outcome.Result
+	operations []linearizability.Operation
+}
+
+// figure is a column of a Table. It is NaN if nothing could be measured.
+type figure struct {
+	title, unit string
+	of          func(*sample) float64
+}
+
+// only returns the part of the sample that is about one queue, or all for "".
+func (s *sample) only(queue string) *sample {
+	other := func(o linearizability.Operation) bool { return queue != "" && o.Queue != queue }
+	return &sample{s.result, slices.DeleteFunc(slices.Clone(s.operations), other)}
+}
+
+// span is a part of a run. An operation is in the span in which it began.
+type span func(*sample) (from, to time.Duration)
+
+// started is when a cluster has elected its leaders, and has made its queues.
+const started = 6 * time.Second
+
+func between(from, to time.Duration) span {
+	return func(*sample) (time.Duration, time.Duration) { return from, to }
+}
+
+var (
+	always = between(0, math.MaxInt64)
+	// running is all but the start of the cluster.
+	running = between(started, math.MaxInt64)
+)
+
+// calm is the time before the last fault, and faulty the time of that fault.
+func calm(s *sample) (from, to time.Duration) {
+	to, _ = faulty(s)
+	return started, to
+}
+
+func faulty(s *sample) (from, to time.Duration) {
+	last := s.result.Scenario.Faults[len(s.result.Scenario.Faults)-1]
+	return last.At, last.At + last.For
+}
+
+// kinds of operations.
+type kinds []linearizability.Kind
+
+var (
+	sends    = kinds{linearizability.Send}
+	receives = kinds{linearizability.Receive}
+	deletes  = kinds{linearizability.Delete}
+	settings = kinds{linearizability.GetAttributes, linearizability.SetAttributes}
+)
+
+// in returns the operations of these kinds in a span.
+func (k kinds) in(s *sample, when span) (found []*linearizability.Operation) {
+	from, to := when(s)
+	for i := range s.operations {
+		if o := &s.operations[i]; slices.Contains(k, o.Kind) && o.Call >= int64(from) && o.Call < int64(to) {
+			found = append(found, o)
+		}
+	}
+	return found
+}
+
+// answered returns those that also succeeded within the span.
+func (k kinds) answered(s *sample, when span) []*linearizability.Operation {
+	_, to := when(s)
+	return slices.DeleteFunc(k.in(s, when), func(o *linearizability.Operation) bool {
+		return o.Outcome != linearizability.OK || o.Return > int64(to)
+	})
+}
+
+// quantile returns a time in milliseconds: 0.5 is the median, and 1 the longest.
+func quantile(nanoseconds []int64, q float64) float64 {
+	if len(nanoseconds) == 0 {
+		return math.NaN()
+	}
+	slices.Sort(nanoseconds)
+	return float64(nanoseconds[int(q*float64(len(nanoseconds)-1))]) / float64(time.Millisecond)
+}
+
+// takes is how long clients wait for an operation, with all its retries.
+func takes(title string, k kinds, when span, q float64) figure {
+	return figure{title, "ms", func(s *sample) float64 {
+		var times []int64
+		for _, o := range k.in(s, when) {
+			times = append(times, o.Return-o.Call)
+		}
+		return quantile(times, q)
+	}}
+}
+
+// perSecond is the rate of operations that succeed.
+func perSecond(title string, k kinds, when span) figure {
+	return figure{title, "/s", func(s *sample) float64 {
+		from, to := when(s)
+		return float64(len(k.answered(s, when))) / (to - from).Seconds()
+	}}
+}
+
+// noticed is a wait that a client's user would notice.
+const noticed = 400 * time.Millisecond
+
+// disturbed is the share of the clients that have waited for an operation, or have seen one fail.
+func disturbed(title string, k kinds, when span, patience time.Duration) figure {
+	return figure{title, "%", func(s *sample) float64 {
+		clients, hit := map[string]bool{}, map[string]bool{}
+		for _, o := range k.in(s, when) {
+			if clients[o.Client] = true; o.Outcome != linearizability.OK || o.Return-o.Call > int64(patience) {
+				hit[o.Client] = true
+			}
+		}
+		return 100 * float64(len(hit)) / float64(len(clients))
+	}}
+}
+
+// journey is what became of an acknowledged message.
+type journey struct {
+	send *linearizability.Operation
+	// ids has the id of each copy that a consumer got, and arrivals the time of each delivery.
+	ids      []string
+	arrivals []int64
+	// finished is when a consumer first tried to delete it, or 0.
+	finished int64
+}
+
+// journeys follows the messages that were sent in a span, in the order of their sends.
+func (s *sample) journeys(when span) (all []*journey) {
+	byBody, byID := map[string]*journey{}, map[string]*journey{}
+	for _, o := range sends.in(s, when) {
+		if o.Outcome == linearizability.OK {
+			byBody[o.Body] = &journey{send: o}
+			all = append(all, byBody[o.Body])
+		}
+	}
+	for _, o := range receives.in(s, always) {
+		for _, m := range o.Messages {
+			if j := byBody[m.Body]; j != nil {
+				if j.arrivals, byID[m.MessageID] = append(j.arrivals, o.Return), j; !slices.Contains(j.ids, m.MessageID) {
+					j.ids = append(j.ids, m.MessageID)
+				}
+			}
+		}
+	}
+	for _, o := range deletes.in(s, always) {
+		if j := byID[o.MessageID]; j != nil && j.finished == 0 {
+			j.finished = o.Call
+		}
+	}
+	return all
+}
+
+// messages counts the acknowledged messages of which something is true.
+func messages(title string, when span, is func(*journey) bool) figure {
+	return figure{title, "", func(s *sample) (n float64) {
+		for _, j := range s.journeys(when) {
+			if is(j) {
+				n++
+			}
+		}
+		return n
+	}}
+}
+
+func acknowledged(*journey) bool     { return true }
+func lost(j *journey) bool           { return len(j.arrivals) == 0 }
+func unfinished(j *journey) bool     { return j.finished == 0 }
+func storedTwice(j *journey) bool    { return len(j.ids) > 1 }
+func deliveredAgain(j *journey) bool { return len(j.arrivals) > len(j.ids) }
+
+// reaches is the time from the beginning of a send until a consumer has the message.
+func reaches(title string, when span, q float64) figure {
+	return figure{title, "ms", func(s *sample) float64 {
+		var times []int64
+		for _, j := range s.journeys(when) {
+			if !lost(j) {
+				times = append(times, slices.Min(j.arrivals)-j.send.Call)
+			}
+		}
+		return quantile(times, q)
+	}}
+}
+
+// overtaken is the share of messages that were finished after a later message of their message group.
+func overtaken(title string, when span) figure {
+	return figure{title, "%", func(s *sample) float64 {
+		all, late, first := s.journeys(when), 0, map[string]int64{}
+		for _, j := range slices.Backward(slices.DeleteFunc(slices.Clone(all), unfinished)) {
+			if at, later := first[j.send.Group]; later && at < j.finished {
+				late++
+			} else {
+				first[j.send.Group] = j.finished
+			}
+		}
+		return 100 * float64(late) / float64(len(all))
+	}}
+}
+
+// emptyReceives is the rate of receives that bring no message.
+func emptyReceives(title string, when span) figure {
+	return figure{title, "/s", func(s *sample) float64 {
+		from, to := when(s)
+		full := func(o *linearizability.Operation) bool { return len(o.Messages) > 0 }
+		return float64(len(slices.DeleteFunc(receives.in(s, when), full))) / (to - from).Seconds()
+	}}
+}
+
+// ofQueue limits a figure to one queue.
+func ofQueue(queue string, f figure) figure {
+	return figure{f.title, f.unit, func(s *sample) float64 { return f.of(s.only(queue)) }}
+}
+
+// ofBestQueue is the greatest figure of any queue of the plan.
+func ofBestQueue(f figure) figure {
+	return figure{f.title, f.unit, func(s *sample) (best float64) {
+		for _, q := range s.result.Scenario.Workload.Queues {
+			best = max(best, f.of(s.only(q.Name)))
+		}
+		return best
+	}}
+}
