@@ -244,7 +244,7 @@ var attributes = withFields([]Attribute{
 		Help: "delay before a failed message is delivered again. It doubles with each failure"},
 	{Name: "MaximumRetryDelay", Least: 1, Most: visibilitySecondsMax, Unit: Seconds, usual: 3600, needsLeader: true,
 		level: FlowLevel,
-		Help: "upper limit of the retry delay"},
+		Help:  "upper limit of the retry delay"},
 	{Name: "ReceiveRate", read: readRate, Form: rateForm, Examples: []string{"14/s", "100/m", "3/h"},
 		needsLeader: true, needsOne: true, level: FlowLevel,
 		Help: "maximum rate of deliveries to all consumers together. Needs one partition. Not set: no limit"},
