@@ -145,18 +145,15 @@ func TestAnSDKMeetsEachStep(t *testing.T) {
 			require.Equal(t, "a", *sent.Failed[0].Id)
 		}
 		idle = 0
-		var entries []types.DeleteMessageBatchRequestEntry
-		for i, m := range answer.Messages {
+		for _, m := range answer.Messages {
 			came[*m.Body]++
 			_, _ = client.ChangeMessageVisibility(t.Context(), &sqs.ChangeMessageVisibilityInput{
 				QueueUrl: queue, ReceiptHandle: m.ReceiptHandle, VisibilityTimeout: 20,
 			}, tries)
-			entries = append(
-				entries,
-				types.DeleteMessageBatchRequestEntry{Id: aws.String(strconv.Itoa(i)), ReceiptHandle: m.ReceiptHandle},
-			)
+			// Each has a batch of its own. The retry for a neighbour would also delete the message whose entry has failed.
+			_, _ = client.DeleteMessageBatch(t.Context(), &sqs.DeleteMessageBatchInput{QueueUrl: queue,
+				Entries: []types.DeleteMessageBatchRequestEntry{{Id: aws.String("a"), ReceiptHandle: m.ReceiptHandle}}}, tries)
 		}
-		_, _ = client.DeleteMessageBatch(t.Context(), &sqs.DeleteMessageBatchInput{QueueUrl: queue, Entries: entries}, tries)
 	}
 	met := e.Meetings()
 	require.Empty(t, met.Missed, "%v", met.Told)
