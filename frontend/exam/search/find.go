@@ -95,7 +95,7 @@ func (s *Search) Find() (*Found, error) {
 				if err != nil {
 					return err
 				}
-				if f.Story = story; len(story.Steps) == 0 && story.Without.Failed > 0 {
+				if f.Story = story; len(story.Steps) == 0 && story.Without.mostly() {
 					return nil
 				}
 				if len(story.Steps) > 0 && (story.Proven || story.Unfinished) {

@@ -30,6 +30,7 @@ type Run struct {
 	Faults []string // the rules that the consumers have broken
 	exam.Meetings
 	Habits []exam.Habits
+	Doubts []string // what the consumers did that may be right or wrong
 	Said   []string // the last lines of the tests
 	Took   time.Duration
 }
@@ -64,6 +65,7 @@ func Shorten(found *Run, tests Tests) (*Story, error) {
 	if over {
 		err = nil
 	}
+	s.acquit()
 	s.story.Steps, s.story.Last, s.story.Unfinished = s.best, found, over
 	if best := s.of(s.best); best.last != nil {
 		s.story.Last = best.last
@@ -99,8 +101,7 @@ func (s *shortener) shorten() error {
 	}
 	for alone := s.of(nil); alone.Failed > 0; {
 		if alone.Runs >= withoutRuns {
-			if 2*alone.Failed > alone.Runs {
-				s.best, s.story.Without = nil, alone.Tally
+			if alone.mostly() {
 				return nil
 			}
 			break
@@ -146,6 +147,21 @@ func (s *shortener) shorten() error {
 		}
 	}
 	return nil
+}
+
+// acquit takes the blame from steps without which the tests fail too, however the search has ended.
+func (s *shortener) acquit() {
+	for i := 0; i < len(s.best); i++ {
+		if rest := slices.Delete(slices.Clone(s.best), i, i+1); s.of(rest).mostly() {
+			s.best, s.story.Proven, i = rest, false, -1
+		}
+	}
+	switch alone := s.of(nil); {
+	case alone.mostly() || alone.Failed > 0 && !s.story.Proven:
+		s.best, s.story = nil, Story{Without: alone.Tally}
+	case s.confirmed != "" && s.confirmed != exam.StepsText(s.best): // the counts are those of other steps
+		s.story = Story{With: s.of(s.best).Tally}
+	}
 }
 
 // same reports whether a run has failed in the way of the first one.

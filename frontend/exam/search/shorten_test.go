@@ -129,3 +129,22 @@ func TestAnErrorOfTheTestsEndsTheSearch(t *testing.T) {
 	})
 	require.ErrorIs(t, err, broken)
 }
+
+// TestNoStepIsBlamedForTestsThatFailWithoutIt has tests that pass once, and then always fail.
+func TestNoStepIsBlamedForTestsThatFailWithoutIt(t *testing.T) {
+	steps, err := exam.ParseSteps("copy:1,outage:2", []string{"orders"})
+	require.NoError(t, err)
+	for runsMax := 5; runsMax < 40; runsMax++ {
+		runs := 0
+		story, err := Shorten(&Run{Failed: true, Meetings: exam.Meetings{Steps: steps}},
+			func(steps []exam.Step, _ ...[]exam.Step) (*Run, error) {
+				if runs++; runs > runsMax {
+					return nil, ErrOver
+				}
+				return &Run{Failed: runs > 1, Meetings: exam.Meetings{Steps: steps}}, nil
+			})
+		require.NoError(t, err)
+		require.Empty(t, story.Steps, "after %d runs", runsMax)
+		require.Positive(t, story.Without.Failed)
+	}
+}

@@ -15,6 +15,9 @@ func (t *Tally) add(failed bool) {
 	}
 }
 
+// mostly reports whether more runs have failed than passed.
+func (t Tally) mostly() bool { return 2*t.Failed > t.Runs }
+
 func sum(tallies []Tally) (all Tally) {
 	for _, t := range tallies {
 		all.Failed, all.Runs = all.Failed+t.Failed, all.Runs+t.Runs
