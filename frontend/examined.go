@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"chasqui/backend/partitions"
@@ -39,18 +41,34 @@ func examined(action string, act method) method {
 			return x.send(q, q.Entries)
 		case *protocol.ReceiveMessageRequest:
 			return x.receive(ctx, q)
+		case *protocol.GetQueueAttributesRequest:
+			return x.attributes(q)
 		case *protocol.DeleteMessageRequest:
+			original(&q.Entry.ReceiptHandle)
 			return x.delete(ctx, q)
 		case *protocol.DeleteMessageBatchRequest:
+			for i := range q.Entries {
+				original(&q.Entries[i].ReceiptHandle)
+			}
 			return x.deleteBatch(ctx, q)
 		case *protocol.ChangeMessageVisibilityRequest:
+			original(&q.Entry.ReceiptHandle)
 			return x.extend(ctx, q, []protocol.VisibilityEntry{q.Entry})
 		case *protocol.ChangeMessageVisibilityBatchRequest:
+			for i := range q.Entries {
+				original(&q.Entries[i].ReceiptHandle)
+			}
 			return x.extend(ctx, q, q.Entries)
 		}
 		return act(s, ctx, c, request)
 	}
 }
+
+// doubleMark ends the receipt handle of the second copy of a message in one answer.
+const doubleMark = "Double00"
+
+// original turns the receipt handle of such a copy into the one that the queue knows.
+func original(handle *string) { *handle = strings.TrimSuffix(*handle, doubleMark) }
 
 // examinee is a request about messages of a queue under examination.
 type examinee struct {
@@ -149,6 +167,61 @@ func (x *examinee) plan(request protocol.Request, messages []protocol.OutgoingMe
 	return plan
 }
 
+// attributes counts the messages that the exam holds back as visible, so that no test takes the queue for empty.
+func (x *examinee) attributes(q *protocol.GetQueueAttributesRequest) (protocol.Response, error) {
+	const visible, delayed = "ApproximateNumberOfMessages", "ApproximateNumberOfMessagesDelayed"
+	held := x.s.exam.Held(x.call())
+	if held == 0 {
+		return x.next(q)
+	}
+	asked := *q
+	extra := slices.Contains(q.AttributeNames, visible) && !slices.Contains(q.AttributeNames, delayed) &&
+		!slices.Contains(q.AttributeNames, "All")
+	if extra {
+		asked.AttributeNames = append(slices.Clone(q.AttributeNames), delayed)
+	}
+	response, err := x.next(&asked)
+	answer, ok := response.(*protocol.AttributesResponse)
+	if err != nil || !ok {
+		return response, err
+	}
+	for _, name := range []string{delayed, visible} {
+		at := slices.IndexFunc(answer.Attributes, func(p protocol.Pair) bool { return p.Name == name })
+		if at < 0 {
+			continue
+		}
+		count, err := strconv.Atoi(answer.Attributes[at].Value)
+		if err != nil {
+			return nil, fmt.Errorf("read %s for the exam: %w", name, err)
+		}
+		if name == delayed {
+			held = min(held, count)
+			count -= held
+		} else {
+			count += held
+		}
+		answer.Attributes[at].Value = strconv.Itoa(count)
+	}
+	answer.Attributes = slices.DeleteFunc(answer.Attributes, func(p protocol.Pair) bool {
+		return extra && p.Name == delayed
+	})
+	return answer, nil
+}
+
+// take carries out a receive. One that waits does not end without messages because the exam holds some back.
+func (x *examinee) take(q protocol.ReceiveMessageRequest, waits bool) (protocol.Response, error) {
+	if most := &q.MaxNumberOfMessages; most.Value <= receivedMax { // more are refused
+		most.Value = x.s.exam.Room(x.call(), most.Value)
+	}
+	response, err := x.next(&q)
+	if answer, ok := response.(*protocol.ReceiveMessageResponse); err != nil || !ok || len(answer.Messages) > 0 ||
+		!waits || x.s.exam.Held(x.call()) == 0 {
+		return response, err
+	}
+	q.WaitTimeSeconds = protocol.Some[int64](1)
+	return x.next(&q)
+}
+
 func (x *examinee) receive(ctx context.Context, q *protocol.ReceiveMessageRequest) (protocol.Response, error) {
 	if x.s.exam.Refuses(x.call(), nil) {
 		return nil, errNotDone
@@ -160,7 +233,7 @@ func (x *examinee) receive(ctx context.Context, q *protocol.ReceiveMessageReques
 	if x.s.exam.Empties(x.call(), waits == 0) {
 		return new(protocol.ReceiveMessageResponse), nil
 	}
-	response, err := x.next(q)
+	response, err := x.take(*q, waits > 0)
 	answer, ok := response.(*protocol.ReceiveMessageResponse)
 	if err != nil || !ok || len(answer.Messages) == 0 {
 		return response, err
@@ -183,6 +256,14 @@ func (x *examinee) receive(ctx context.Context, q *protocol.ReceiveMessageReques
 	}
 	lost, visible := x.s.exam.Received(x.call(), time.Duration(seconds)*time.Second, received)
 	x.c.unanswered = lost
+	for i := range received {
+		if !lost && int64(len(answer.Messages)) < q.MaxNumberOfMessages.Value &&
+			x.s.exam.Doubles(x.call(), received[i].Handle) {
+			second := answer.Messages[i]
+			second.ReceiptHandle += doubleMark
+			answer.Messages = append(answer.Messages, second)
+		}
+	}
 	again := make([]partitions.VisibilityChange, len(visible))
 	for i, shown := range visible {
 		again[i] = partitions.VisibilityChange{Handle: handles[shown.Index], VisibilityMs: shown.After.Milliseconds()}

@@ -42,7 +42,7 @@ type examCommand struct {
 func (*examCommand) Help() string {
 	return `Starts a system like "chasqui dev" in an empty folder, and runs the tests with its address and an access key in the variables that the
 AWS SDKs read. It then causes surprises that Amazon SQS permits: duplicates, reordering, lost responses, two seconds of
-503, and failed batch entries. The report shows what happened to each message, and which bugs are proven.
+503, and failed batch entries. It prints which bugs are proven, and names a file with what happened to each message.
 
 If the tests fail, they are rerun with fewer surprises, until only those that cause the failure remain. The report shows this minimal
 case, and the command that reproduces it. If the tests pass, --for 10m keeps testing with rare surprises that suit the consumers' behaviour.
@@ -50,6 +50,7 @@ case, and the command that reproduces it. If the tests pass, --for 10m keeps tes
 --only names surprises and the numbers of messages. A message can have several:
 
     copy:7             comes again while a consumer has it; copy:7+2s after two seconds
+    double:7           is twice in the answer to one receive
     again:7+2s         comes again two seconds after its delete
     overtaken:7        comes after later messages
     lost-receive:7     the answer gets lost; also lost-delete and lost-send
@@ -155,6 +156,9 @@ type examination struct {
 	told  strings.Builder // what its report has of the other runs
 	took  time.Duration   // the first run of the tests
 	tried []search.Tried  // by earlier exams
+
+	details *os.File // has the whole report, if a queue was used
+	doubt   string   // the first one of the later runs
 }
 
 // within starts an empty system whose clients are examined, for as long as use takes.
@@ -203,11 +207,20 @@ func (x *examination) examine(ctx context.Context, examined *exam.Exam, local *c
 	failed := runTests(tests)
 	x.took = time.Since(began)
 	report := examined.Report()
-	text := exam.Text(report)
-	if failed != nil && len(report.Queues) > 0 && !report.Failed() {
-		text += "\nThe tests have failed. If they found work done twice or not at all, see above what helps.\n"
+	first := runOf(examined, failed != nil)
+	text := exam.Summary(report)
+	if len(report.Queues) > 0 {
+		if x.details, err = os.CreateTemp("", "chasqui-exam-*.txt"); err != nil {
+			return fmt.Errorf("make a file for the report: %w", err)
+		}
+		defer func() { _ = x.details.Close() }()
+		x.record(exam.Text(report))
+		text += "\nWhat happened to each message, and in each run, is in " + x.details.Name() + "\n"
 	}
-	for _, missed := range examined.Meetings().Missed {
+	if failed != nil && len(first.Steps) > 0 && !x.shortens(first) {
+		text += tellUnshortened(first)
+	}
+	for _, missed := range first.Missed {
 		text += "\n" + missed + "\n"
 	}
 	if _, err := io.WriteString(x.g.Stdout, text); err != nil {
@@ -216,7 +229,7 @@ func (x *examination) examine(ctx context.Context, examined *exam.Exam, local *c
 	if err := x.writeJUnit(report); err != nil {
 		return err
 	}
-	broken, err := x.goOn(ctx, runOf(examined, failed != nil), examined)
+	broken, err := x.goOn(ctx, first, examined)
 	if err != nil {
 		return err
 	}

@@ -59,7 +59,7 @@ func TestAnExamEndsWithTheCodeOfTheTestsOrOfAFault(t *testing.T) {
 			program.Env = append(
 				os.Environ(), programVariable+"=1", "CHASQUI_ENDPOINT="+elsewhere.URL, "CHASQUI_CONTEXT=elsewhere",
 				"NO_PROXY=inside", "AWS_USE_FIPS_ENDPOINT=true", "AWS_USE_DUALSTACK_ENDPOINT=true",
-				"AWS_IGNORE_CONFIGURED_ENDPOINT_URLS=true", "AWS_PROFILE=elsewhere",
+				"AWS_IGNORE_CONFIGURED_ENDPOINT_URLS=true", "AWS_PROFILE=elsewhere", "TMPDIR="+t.TempDir(),
 			)
 			said, _ := program.CombinedOutput()
 			require.Equal(t, c.code, program.ProcessState.ExitCode(), "%s", said)
@@ -96,7 +96,7 @@ func findsTheStory(t *testing.T, messages int, flags ...string) (folder string) 
 	flags = append([]string{"exam", "--queue", "orders", "--junit", "exam.xml", "--reset",
 		"echo $CHASQUI_EXAM_RUN >> runs"}, flags...)
 	program := exec.Command(os.Args[0], append(flags, "--", "sh", "-c", tests)...)
-	program.Dir, program.Env = folder, append(os.Environ(), programVariable+"=1")
+	program.Dir, program.Env = folder, append(os.Environ(), programVariable+"=1", "TMPDIR="+folder)
 	said, _ := program.CombinedOutput()
 	require.Equal(t, 1, program.ProcessState.ExitCode(), "%s", said)
 	// Which one is found depends on the machine: each brings a message again whose work is done.
@@ -104,6 +104,14 @@ func findsTheStory(t *testing.T, messages int, flags ...string) (folder string) 
 	require.Contains(t, string(said), "It failed in 5 of 5 runs, and in 0 of 3 runs without it.")
 	repeats := regexp.MustCompile(`--only [\w-]+:\d+ -- sh -c`)
 	require.Regexp(t, repeats, string(said))
+	named := regexp.MustCompile(`in each run, is in (.*)`).FindSubmatch(said)
+	require.NotNil(t, named, "%s", said)
+	details, err := os.ReadFile(string(named[1]))
+	require.NoError(t, err)
+	for _, detail := range []string{"What they met", " s  no surprise"} {
+		require.Contains(t, string(details), detail)
+		require.NotContains(t, string(said), detail)
+	}
 	runs, err := os.ReadFile(filepath.Join(folder, "runs"))
 	require.NoError(t, err)
 	names := strings.Fields(string(runs))

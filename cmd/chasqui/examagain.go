@@ -34,6 +34,9 @@ const (
 func runOf(examined *exam.Exam, failed bool) *search.Run {
 	r := &search.Run{Failed: failed, Meetings: examined.Meetings(), Habits: examined.Habits()}
 	for _, q := range examined.Report().Queues {
+		if q.Doubt != "" {
+			r.Doubts = append(r.Doubts, q.Name+": "+q.Doubt)
+		}
 		for _, v := range q.Rules {
 			if len(v.Faults) > 0 {
 				r.Faults = append(r.Faults, q.Name+": "+v.Rule.String())
@@ -52,7 +55,7 @@ func (x *examination) goOn(ctx context.Context, first *search.Run, examined *exa
 	switch {
 	case ctx.Err() != nil || x.Only != "":
 		return false, nil
-	case first.Broken() && len(first.Steps) > 0 && x.Shorten > 0:
+	case x.shortens(first):
 		story, err := x.shorten(ctx, first)
 		if err != nil {
 			return false, err
@@ -69,15 +72,36 @@ func (x *examination) goOn(ctx context.Context, first *search.Run, examined *exa
 			x.say(x.tell(found.Story), true)
 		}
 		x.say(tellTried(found), broken)
+		if !broken {
+			x.say(x.doubt, false)
+		}
 	default:
 		return false, nil
 	}
 	return broken, x.writeJUnit(examined.Report())
 }
 
-// say prints a text, and adds it to the report at the web console. broken says that a story breaks the consumers.
+// shortens reports whether the tests run again to find out which surprises of the first run matter.
+func (x *examination) shortens(first *search.Run) bool {
+	return x.Only == "" && first.Broken() && len(first.Steps) > 0 && x.Shorten > 0
+}
+
+// record adds a text to the file with the whole report, or prints it if that fails.
+func (x *examination) record(text string) {
+	if _, err := x.details.WriteString(text); err != nil {
+		fmt.Fprint(x.g.Stdout, text)
+	}
+}
+
+// say prints a text, and adds it to the report. broken says that a story breaks the consumers.
 func (x *examination) say(text string, broken bool) {
 	fmt.Fprint(x.g.Stdout, text)
+	x.note(text, broken)
+}
+
+// note adds a text to the report, in its file and at the web console.
+func (x *examination) note(text string, broken bool) {
+	x.record(text)
 	x.told.WriteString(text)
 	x.first.Tell(x.told.String(), broken)
 }
@@ -109,7 +133,11 @@ func (x *examination) until(ctx context.Context, most time.Duration) search.Test
 		} else if run.Broken() {
 			result = "fault proven"
 		}
-		x.say(fmt.Sprintf("  %-12s  %5.1f s  %s\n", result, run.Took.Seconds(), cli.Cut(what, stepsWidth)), false)
+		if x.doubt == "" && len(run.Doubts) > 0 {
+			x.doubt = fmt.Sprintf("\nTo check, in %s\n  %s\n", run.Doubts[0], x.command(run.Steps))
+		}
+		fmt.Fprint(x.g.Stdout, ".")
+		x.note(fmt.Sprintf("  %-12s  %5.1f s  %s\n", result, run.Took.Seconds(), cli.Cut(what, stepsWidth)), false)
 		return run, nil
 	}
 }
@@ -282,7 +310,7 @@ func (x *examination) tell(s *search.Story) string {
 	default:
 		fmt.Fprintf(&b, "\nThis may break the consumers, but it is not proven:\n\n%s\n", story(s.Last))
 	}
-	if s.With.Failed > 0 {
+	if s.With.Failed > 0 && s.Without.Runs > 0 {
 		it := "it"
 		if len(s.Steps) > 1 {
 			it = "one of these surprises"
@@ -295,15 +323,27 @@ func (x *examination) tell(s *search.Story) string {
 	if len(s.Last.Said) > 0 {
 		fmt.Fprintf(&b, "\nThe tests said:\n  %s\n", strings.Join(s.Last.Said, "\n  "))
 	}
+	fmt.Fprintf(&b, "%s\n%s:\n  %s\n", remedies(s.Steps), repeats, x.command(s.Steps))
+	return b.String()
+}
+
+// tellUnshortened tells a failed run of which it is not known whether its surprises matter.
+func tellUnshortened(r *search.Run) string {
+	return "\nThe tests have failed, and have not run without the surprises. This happened:\n\n" + story(r) +
+		remedies(r.Steps)
+}
+
+// remedies says what helps against some surprises.
+func remedies(steps []exam.Step) string {
+	var b strings.Builder
 	b.WriteString("\nWhat helps:\n")
 	var helped []exam.Surprise
-	for _, step := range s.Steps {
+	for _, step := range steps {
 		if !slices.Contains(helped, step.Surprise) {
 			helped = append(helped, step.Surprise)
 			fmt.Fprintf(&b, "  %s\n", step.Surprise.Remedy())
 		}
 	}
-	fmt.Fprintf(&b, "\n%s:\n  %s\n", repeats, x.command(s.Steps))
 	return b.String()
 }
 
@@ -313,7 +353,11 @@ func story(r *search.Run) string {
 	if !r.Failed {
 		end = "a fault is proven"
 	}
-	return "  " + strings.Join(r.Told, ",\n  ") + ", and " + end + ".\n"
+	told := r.Told
+	if more := len(told) - labelsMax; more > 1 {
+		told = append(told[:labelsMax:labelsMax], fmt.Sprintf("%d more surprises happened", more))
+	}
+	return "  " + strings.Join(told, ",\n  ") + ", and " + end + ".\n"
 }
 
 // command returns the line that runs the tests with these steps.

@@ -46,6 +46,7 @@ const (
 	deleteLost
 	nextFails
 	sendFailed
+	doubled
 	refused
 )
 
@@ -84,6 +85,7 @@ func (e *event) text() string {
 		"it is deleted, but the answer to the consumer gets lost",
 		"a receive after it gets no messages",
 		"it is not sent, in a batch that is answered 200",
+		"it is twice in the answer",
 	}[e.what-sendLost]
 }
 

@@ -122,6 +122,7 @@ type subject struct {
 	met                 []meeting
 	failing             map[string]Surprise // what happens to all tries of a call, by its invocation
 	next                []string            // handles of messages with a surprise for the next receive
+	held                []time.Time         // when the messages were sent that others overtake
 	habits              Habits
 }
 
@@ -224,6 +225,7 @@ func (e *Exam) Sent(c Call, messages []Sent) (lost bool) {
 			bodyIdentity: m.BodyIdentity,
 		}})
 		if m.Delay > 0 {
+			s.held = append(s.held, c.At)
 			s.met = append(s.met, meeting{Step{Surprise: Overtaken, Message: m.Sending.Number}, m.ID})
 			s.events = append(s.events, event{at: c.At, what: overtaken, message: m.ID, request: c.Request})
 		}
@@ -303,6 +305,60 @@ func (e *Exam) Empties(c Call, short bool) bool {
 	}
 	s.habits.PollsShortly = true
 	return s.fails(c, EmptyReceive, nil)
+}
+
+// Room returns how many messages a receive may take that asks for so many. A place stays free for a Double.
+func (e *Exam) Room(c Call, asked int64) int64 {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	s := e.subjectOf(c.Queue)
+	if s == nil || asked < 2 {
+		return asked
+	}
+	s.habits.ReceivesBatches = true
+	due := int64(0)
+	for _, step := range e.only {
+		met := func(m meeting) bool { return m.step == step }
+		if step.Surprise == Double && step.isFor(s) && s.Promise == Standard && !slices.ContainsFunc(s.met, met) {
+			due++
+		}
+	}
+	return asked - min(due, asked/2)
+}
+
+// Doubles reports whether a message that was just received must be in the answer once more. The answer has room.
+func (e *Exam) Doubles(c Call, handle string) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	s := e.subjectOf(c.Queue)
+	if s == nil {
+		return false
+	}
+	message := s.deliveries[handle].message
+	if life := s.lives[message]; life == nil || !life.awaits(Double) {
+		return false
+	}
+	s.meet(message, Double, false)
+	s.note(c, doubled, handle)
+	return true
+}
+
+// Held returns how many messages wait so that others overtake them. The queue has them as delayed, but no client has
+// asked for that: at SQS they would count as visible.
+func (e *Exam) Held(c Call) (held int) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	at := slices.IndexFunc(e.subjects, func(s *subject) bool { return s.ID == c.Queue.ID })
+	if at < 0 {
+		return 0
+	}
+	s := e.subjects[at]
+	for _, sent := range s.held {
+		if c.At.Before(sent.Add(overtakenFor)) {
+			held++
+		}
+	}
+	return held
 }
 
 // Shown is a message that must be made visible after some time.

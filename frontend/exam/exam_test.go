@@ -245,3 +245,33 @@ func TestMessagesOfTheSameRequestsHaveOneStory(t *testing.T) {
 	}
 	require.Equal(t, []uint64{2, 7, 8}, told)
 }
+
+func TestAConsumerThatGoesOnAfterAFailedDeleteIsDoubted(t *testing.T) {
+	for _, goesOn := range []bool{true, false} {
+		s := open(t, 7, Queue{ID: 1, Name: "orders.fifo", Promise: FIFO})
+		s.exam = Only([]Step{{Surprise: RefusedDelete, Message: 1}}, []string{"orders.fifo"})
+		s.exam.Sent(s.call(), []Sent{{ID: "1", Number: 1, Group: "g"}, {ID: "2", Number: 2, Group: "g"}})
+		s.receive(1, 2)
+		s.delete(false, 1)
+		if !goesOn {
+			s.delete(false, 1)
+		}
+		s.delete(false, 2)
+		report := s.exam.Report()
+		require.Equal(t, goesOn, report.Queues[0].Doubt != "")
+		require.False(t, report.Failed())
+		require.Equal(t, []uint64{1}, s.exam.Habits()[0].Followed)
+	}
+}
+
+func TestTheSummaryLeavesOutTheMessages(t *testing.T) {
+	s := open(t, 7, Queue{ID: 1, Name: "orders"})
+	s.send()
+	s.work(1)
+	require.Equal(t, `
+The consumers of orders: no fault is proven (seed 7)
+
+  They met: second copy, lost answer to a receive, two seconds of 503, changed order.
+  Not examined: failed batch entry.
+`, Summary(s.exam.Report()))
+}

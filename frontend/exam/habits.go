@@ -16,6 +16,9 @@ type Habits struct {
 	DeletesBatches, Extends, PollsShortly bool
 	SendsBatches                          bool // after the first receive
 	RepeatsBodies                         bool // messages with equal bodies were sent
+	ReceivesBatches                       bool // asks for more than one message at a time
+	// Followed are the numbers of messages that came in one answer with a later one of their group, on a FIFO queue.
+	Followed []uint64
 	// Work is the time between the receive of a message and its delete, for one message in two.
 	Work time.Duration
 }
@@ -33,6 +36,8 @@ func (h *Habits) Possible() (all []Surprise) {
 			needs = h.PollsShortly
 		case FailedSend:
 			needs = h.SendsBatches
+		case Double:
+			needs = h.ReceivesBatches
 		case LostSend:
 			needs = h.Promise == FIFO || !h.RepeatsBodies
 		}
@@ -75,6 +80,7 @@ func (e *Exam) Habits() (all []Habits) {
 			slices.Sort(works)
 			h.Work = works[len(works)/2]
 		}
+		h.Followed = s.followed()
 		all = append(all, h)
 	}
 	return all
@@ -147,6 +153,7 @@ func (s *subject) why(step Step) string {
 		RefusedReceive:   "The consumer has not received again.",
 		RefusedExtension: "The consumer did not extend the visibility timeout.",
 		FailedSend:       "The message was not sent in a batch after the first receive.",
+		Double:           "The consumer had no room for a second copy in its receive.",
 	}[step.Surprise]
 }
 
@@ -190,6 +197,8 @@ func (s *subject) tellStep(step Step, message string, earlier int) string {
 		}
 		return fmt.Sprintf("%s was delivered %s %s later, while a consumer still had it", name, times,
 			plain(again.at.Sub(surprise.at)))
+	case Double:
+		return name + " was twice in the answer to one receive"
 	case LostReceive:
 		return name + " was received, but the answer to the consumer got lost"
 	case LostSend:
@@ -221,7 +230,7 @@ func (s *subject) tellStep(step Step, message string, earlier int) string {
 var whats = [...]what{
 	Copy: copied, LostReceive: receiveLost, LostSend: sendLost, Outage: outageBegan, FailedEntry: entryFailed,
 	Overtaken: overtaken, Again: kept, EmptyReceive: nextFails, LostDelete: deleteLost, RefusedReceive: nextFails,
-	RefusedDelete: refused, RefusedExtension: refused, FailedSend: sendFailed,
+	RefusedDelete: refused, RefusedExtension: refused, FailedSend: sendFailed, Double: doubled,
 }
 
 // plain returns a time as people say it.

@@ -29,7 +29,8 @@ type QueueReport struct {
 	Name      string
 	Rules     []Verdict
 	Surprises []Outcome
-	// Notes are what may be right or wrong.
+	// Notes are what may be right or wrong. Doubt is the one among them that is worth telling of any run.
+	Doubt   string
 	Notes   []string
 	Stories []Story
 	// Ordinary are the numbers of messages that were received once and deleted. Their stories are left out, and so are
@@ -134,6 +135,9 @@ func (s *subject) report(e *Exam) QueueReport {
 		r.Surprises = append(r.Surprises, s.outcome(e, kind))
 	}
 	s.tell(&r, faults)
+	if r.Doubt = s.wentOn(); r.Doubt != "" {
+		r.Notes = append(r.Notes, r.Doubt)
+	}
 	if !s.refusesUntil.IsZero() && s.asked.Before(s.refusesUntil) {
 		r.Notes = append(
 			r.Notes,

@@ -52,6 +52,9 @@ const (
 	// FailedSend refuses one entry of a batch of sends (APIReference/API_SendMessageBatch.html). It spares what is sent
 	// before the first receive, because that mostly comes from the tests themselves.
 	FailedSend
+	// Double puts a message twice into the answer to one receive, with two receipt handles
+	// (SQSDeveloperGuide/standard-queues-at-least-once-delivery.html).
+	Double
 )
 
 // kind is what is to say of a surprise.
@@ -94,11 +97,14 @@ var kinds = [...]kind{
 		"Do the work before the delete, and keep it if the delete fails: the message may be gone."},
 	RefusedReceive: {"refused-receive", "receive that fails for good", anyQueue, continues},
 	RefusedDelete: {"refused-delete", "delete that fails for good", anyQueue,
-		"Keep the work if the delete fails, and expect the message again."},
+		"Keep the work if the delete fails, and expect the message again. On a FIFO queue, leave the rest of its " +
+			"group alone."},
 	RefusedExtension: {"refused-extension", "extension that fails for good", anyQueue,
 		"Try to extend the visibility timeout again, well before it ends."},
 	FailedSend: {"failed-send", "failed entry of a batch of sends", anyQueue,
 		"Send the entries again that the answer names under Failed."},
+	Double: {"double", "two copies in one answer", standard,
+		"Expect equal MessageIds in one answer: do the work once, and number the entries of a batch by their position."},
 }
 
 // Name returns the name of the surprise in a step.

@@ -2,14 +2,20 @@ package exam
 
 import (
 	"fmt"
+	"math"
 	"strings"
 )
 
 // Text returns the report for people.
-func Text(r *Report) string {
+func Text(r *Report) string { return text(r, (*QueueReport).write) }
+
+// Summary returns the verdicts of the report, in a few lines for each queue however many messages it had.
+func Summary(r *Report) string { return text(r, (*QueueReport).summarise) }
+
+func text(r *Report, write func(q *QueueReport, b *strings.Builder, plan string)) string {
 	var b strings.Builder
 	for i := range r.Queues {
-		r.Queues[i].write(&b, r.Plan)
+		write(&r.Queues[i], &b, r.Plan)
 	}
 	for _, name := range r.Unused {
 		fmt.Fprintf(&b, "\nNo consumer has asked for messages of a queue %s, so nothing was examined there.\n", name)
@@ -22,7 +28,8 @@ func Text(r *Report) string {
 	return b.String()
 }
 
-func (q *QueueReport) write(b *strings.Builder, plan string) {
+// writeVerdict tells the verdict, with so many faults of each rule at most.
+func (q *QueueReport) writeVerdict(b *strings.Builder, plan string, most int) {
 	verdict, faults := "no fault is proven", 0
 	if q.Abandoned {
 		verdict = "they have deleted no message that they received"
@@ -37,13 +44,38 @@ func (q *QueueReport) write(b *strings.Builder, plan string) {
 	}
 	fmt.Fprintf(b, "\nThe consumers of %s: %s (%s)\n", q.Name, verdict, plan)
 	for _, v := range q.Rules {
-		for _, text := range v.Faults {
+		for _, text := range v.Faults[:min(most, len(v.Faults))] {
 			fmt.Fprintf(b, "\n  FAULT. %s\n", text)
 		}
 		if len(v.Faults) > 0 {
 			fmt.Fprintf(b, "  What helps: %s\n", v.Rule.Remedy())
 		}
 	}
+}
+
+func (q *QueueReport) summarise(b *strings.Builder, plan string) {
+	q.writeVerdict(b, plan, 1)
+	var met, missed, lines []string
+	for _, o := range q.Surprises {
+		if len(o.Messages) > 0 {
+			met = append(met, o.Surprise.String())
+		} else {
+			missed = append(missed, o.Surprise.String())
+		}
+	}
+	if len(met) > 0 {
+		lines = append(lines, "They met: "+strings.Join(met, ", ")+".")
+	}
+	if len(missed) > 0 {
+		lines = append(lines, "Not examined: "+strings.Join(missed, ", ")+".")
+	}
+	if lines = append(lines, q.Notes...); len(lines) > 0 {
+		fmt.Fprintf(b, "\n  %s\n", strings.Join(lines, "\n  "))
+	}
+}
+
+func (q *QueueReport) write(b *strings.Builder, plan string) {
+	q.writeVerdict(b, plan, math.MaxInt)
 	b.WriteString("\n  What they met, and what helps:\n")
 	for _, o := range q.Surprises {
 		if len(o.Messages) == 0 {

@@ -51,7 +51,7 @@ func label(steps []exam.Step) string {
 // cost says how long a surprise takes: 1 is next to nothing, and 5 is seconds, in which an SDK tries again and again.
 func cost(step exam.Step, h *exam.Habits) int {
 	switch step.Surprise {
-	case exam.Copy, exam.Again, exam.Overtaken, exam.EmptyReceive, exam.FailedSend:
+	case exam.Copy, exam.Double, exam.Again, exam.Overtaken, exam.EmptyReceive, exam.FailedSend:
 		return 1
 	case exam.FailedEntry:
 		if h.Promise == exam.Standard {
@@ -154,6 +154,10 @@ func (d *drawing) add(c *combination) bool {
 	if len(free) == 0 || c.cost() > d.left && len(d.steps) > 0 {
 		return false
 	}
+	if slices.ContainsFunc(c.steps, failsDelete) { // It matters most if the consumer has more of the group to do.
+		at := max(0, slices.IndexFunc(free, func(i int) bool { return slices.Contains(c.Followed, uint64(i)+1) }))
+		free[0], free[at] = free[at], free[0]
+	}
 	for _, step := range c.steps {
 		step.Message = uint64(free[0]) + 1
 		if step.After > 0 {
@@ -163,6 +167,10 @@ func (d *drawing) add(c *combination) bool {
 	}
 	d.free[c.Queue], d.left = free[1:], d.left-c.cost()
 	return true
+}
+
+func failsDelete(s exam.Step) bool {
+	return s.Surprise == exam.RefusedDelete || s.Surprise == exam.FailedEntry
 }
 
 // moment chooses when a message comes again: during the first work on it, or some time after its delete.

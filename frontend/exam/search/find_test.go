@@ -125,3 +125,13 @@ func TestWhatWasNotTriedIsSaid(t *testing.T) {
 	require.Contains(t, found.Left, "copy with refused-delete")
 	require.Equal(t, 4, found.Runs)
 }
+
+func TestADeleteFailsWhereMoreOfTheGroupFollows(t *testing.T) {
+	all := combinations(exam.Habits{Promise: exam.FIFO, Messages: 20, Followed: []uint64{3, 11}})
+	all = slices.DeleteFunc(all, func(c combination) bool { return c.label != "refused-delete" })
+	for runs := range 10 {
+		steps := draw(all, nil, runs)
+		require.Len(t, steps, 2)
+		require.ElementsMatch(t, []uint64{3, 11}, []uint64{steps[0].Message, steps[1].Message})
+	}
+}
