@@ -40,7 +40,7 @@ func emulators() []emulator {
 			[]string{"moved-altered"},
 			[]string{ // A late delete is acknowledged, done or not. In a dead-letter queue numbers are those of its sources.
 				"message-id", "expired-handle-deletes", "deleted-returns-fifo", "empty-long-poll", "fifo-order", "sequence",
-				"sequence-order",
+				"sequence-order", "porcupine-fifo",
 			},
 		},
 		{
