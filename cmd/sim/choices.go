@@ -14,14 +14,15 @@ import (
 
 type choicesCommand struct {
 	Names []string `arg:"" optional:"" help:"Choices to measure; all if left out."`
+	Seed  uint64   `help:"Another seed than 1, to see how much the figures depend on chance."`
 	Keep  string   `help:"Folder for the story, the picture and the history of each run." placeholder:"DIR"`
 	Write bool     `help:"Also put the tables into docs/design-interview.md."`
 }
 
 // Help is shown by sim choices --help.
 func (*choicesCommand) Help() string {
-	return `Each side of a choice gets the same load and the same fault. Times are virtual, so the figures are the same on
-every machine. It fails if they do not show the finding below their table.
+	return `Each side of a choice gets the same load and the same fault. Times are virtual, so one seed and one version
+give the same figures on every machine. The command fails if they do not show the finding below their table.
 
 A choice takes some seconds. A side that needs a changed program takes another minute, and needs the source in this
 folder. The choices are: ` + strings.Join(choices.Names(), ", ") + `.
@@ -46,6 +47,7 @@ func (c *choicesCommand) Run(cli *commands) error {
 	var untrue []string
 	for i := range chosen {
 		choice := &chosen[i]
+		choice.Seed = c.Seed
 		fmt.Printf("## %s\n\n", choice.Name)
 		table, err := c.measure(cli, choice, product)
 		if err != nil {

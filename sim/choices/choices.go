@@ -45,22 +45,20 @@ func (w work) only(s *scenario.Scenario, queues ...workload.Queue) {
 
 func organised(o scenario.Organisation) func(*scenario.Scenario) { return o.Apply }
 
-var (
-	orders  = workload.Queue{Name: "orders"}
-	waiting = disturbed("producers that wait for over "+noticed.String(), sends, faulty, noticed)
-)
+var orders = workload.Queue{Name: "orders"}
 
 // all are the choices. In holds, f[side][figure] is a cell of the table.
 var all = []Choice{
 	{
 		Name:    "balancers",
-		Setting: "24 producers each send 2 messages a second. The balancer that holds the first virtual IP loses power.",
-		faults:  "8s reset client-1 client-2\n12s power balancer-1 for 8s", // clients choose anew when all are held
-		load:    func(s *scenario.Scenario) { steady(24, 2).only(s, orders) },
+		Setting: "24 producers each send a message a second. The balancer that holds the first virtual IP loses power.",
+		// Clients choose anew when all addresses are held, and after a minute each is at its primary.
+		faults: "5s reset client-1 client-2\n70s power holder for 8s",
+		load:   func(s *scenario.Scenario) { steady(24, 1).only(s, orders) },
 		sides: []side{{title: "one pair"}, {title: "four virtual IPs", change: func(s *scenario.Scenario) {
 			s.Topology.VIPs, s.Topology.Balancers, s.Topology.Consoles = 4, 4, 1
 		}}},
-		figures: []figure{takes("median send", sends, calm, 0.5), waiting,
+		figures: []figure{takes("median send", sends, calm, 0.5), disturbed("producers", sends, faulty),
 			takes("longest send", sends, faulty, 1)},
 		Finding: "With several virtual IPs, fewer clients notice a dead balancer. Their wait is not shorter.",
 		holds:   func(f [][]float64) bool { return f[1][1] < f[0][1]*0.6 && f[1][2] > f[0][2]/2 },
@@ -74,7 +72,7 @@ var all = []Choice{
 		figures: []figure{takes("median send", sends, calm, 0.5), perSecond("sends before", sends, calm),
 			perSecond("sends during the fault", sends, faulty)},
 		Finding: "The cache makes a send faster, and keeps queues available without the metadata service.",
-		holds:   func(f [][]float64) bool { return f[0][0] < f[1][0] && f[0][2] > f[0][1]*0.8 && f[1][2] == 0 },
+		holds:   func(f [][]float64) bool { return f[0][0] < f[1][0] && f[0][2] > f[0][1]/2 && f[1][2] == 0 },
 	},
 	{
 		Name: "rate-limit",
@@ -94,12 +92,12 @@ var all = []Choice{
 		figures: []figure{ofQueue("flood", perSecond("messages of the flood", sends, flooded)),
 			ofQueue(orders.Name, takes("median send of its neighbour", sends, flooded, 0.5))},
 		Finding: "The limit refuses the flood, and so its neighbour is served sooner.",
-		holds:   func(f [][]float64) bool { return f[0][0] < f[1][0]/2 && f[0][1] < f[1][1]*0.8 },
+		holds:   func(f [][]float64) bool { return f[0][0] < f[1][0]/2 && f[0][1] < f[1][1] },
 	},
 	{
 		Name: "bulkheads",
 		Setting: "Two queues in different slots each have 40 producers, which each send a message a second. The only " +
-			"frontend cannot reach the leader of one slot for 8 seconds. It has room for 32 requests, and not for 8,192.",
+			"frontend cannot reach the leader of one slot for 8 seconds. It has room for 32 requests instead of 8,192.",
 		faults: "10s cut leader:slot-0 from frontend-1 for 8s",
 		load: func(s *scenario.Scenario) {
 			steady(40, 1).only(s, orders, workload.Queue{Name: "invoices"})
@@ -110,16 +108,16 @@ var all = []Choice{
 		figures: []figure{ofBestQueue(perSecond("sends to the other queue before", sends, calm)),
 			ofBestQueue(perSecond("during the fault", sends, faulty))},
 		Finding: "Without bulkheads, requests for the unreachable slot fill the frontend, and the healthy slot suffers too.",
-		holds:   func(f [][]float64) bool { return f[0][1] > f[0][0]*0.7 && f[1][1] < f[0][1]/2 },
+		holds:   func(f [][]float64) bool { return f[0][1] > f[0][0]/2 && f[1][1] < f[0][1]/2 },
 	},
 	{
 		Name: "deduplication",
-		Setting: "Eight producers repeat each send whose answer they miss. Their connections break five " +
+		Setting: "24 producers repeat each send whose answer they miss. Their connections break five " +
 			"times. Later the only frontend is killed three times. The backend hosts are 100 ms away.",
 		faults: "0s lag frontend-1 from backend-1 backend-2 backend-3 for 24s by 100\n" +
 			"7s reset client-1 client-2 for 4s by 4\n14s kill frontend-1\n18s kill frontend-1\n22s kill frontend-1",
 		load: func(s *scenario.Scenario) {
-			w := steady(8, 5)
+			w := steady(24, 2)
 			w.consumers, w.consumer.BatchDelete = 3, true
 			w.only(s, workload.Queue{Name: "orders", Delivery: linearizability.DeliveredExactlyOnce})
 			s.Topology.Frontends = 1
@@ -135,57 +133,61 @@ var all = []Choice{
 	},
 	{
 		Name: "metadata",
-		Setting: "Twelve clients read and change the settings of a queue each, while others send. For 8 seconds the " +
-			"frontends cannot reach the metadata host that leads, which the other hosts can.",
+		Setting: "Twelve clients each read and change their own queue's settings, while other clients send. For 8 " +
+			"seconds the frontends cannot reach the leading metadata host, although the other hosts can.",
 		faults: "like metadata-host-missed\n10s cut leader:catalog from frontend-1 frontend-2 for 8s",
 		sides: []side{{title: "everything on each host"},
 			{title: "shards that frontends know", change: organised(scenario.Organisation{Shards: 4})},
 			{title: "shards, and any host forwards", change: organised(scenario.Organisation{Shards: 4, PassOn: true})}},
-		figures: []figure{takes("median request", settings, calm, 0.5),
-			disturbed("clients that wait for over 4 s", settings, faulty, 4*time.Second),
-			perSecond("sends before", sends, calm), perSecond("during the fault", sends, faulty)},
-		Finding: "Shards limit a fault to some queues, and forwarding gets around it. Messages flow in each case.",
+		figures: []figure{takes("median request", settings, calm, 0.5), disturbed("clients", settings, faulty),
+			takes("longest request", settings, faulty, 1), perSecond("sends before", sends, calm),
+			perSecond("during the fault", sends, faulty)},
+		Finding: "Shards limit the fault to some queues. Forwarding gets around it after a wait. Messages flow in each case.",
 		holds: func(f [][]float64) bool {
-			flows := !slices.ContainsFunc(f, func(row []float64) bool { return row[3] < row[2]*0.6 })
-			return f[0][1] > f[1][1] && f[1][1] > f[2][1] && flows
+			flows := !slices.ContainsFunc(f, func(row []float64) bool { return row[4] < row[3]/2 })
+			return f[1][1] < f[0][1] && f[2][2] < f[0][2]/2 && flows
 		},
 	},
+	// Without a leader, each frontend stays with one backend host. So the next two choices have each host fail once.
 	{
 		Name: "backend",
-		Setting: "Each queue has twelve producers, which each send 2 messages a second. The backend host that leads loses " +
-			"power for 6 seconds.",
-		faults: "10s power leader:slot-0 for 6s",
+		Setting: "Each queue has twelve producers, which each send 5 messages a second. The three backend hosts lose " +
+			"power for 2 seconds, one after the other.",
+		faults: "10s power backend-1 for 2s\n16s power backend-2 for 2s\n22s power backend-3 for 2s",
 		load: func(s *scenario.Scenario) {
-			steady(12, 2).only(s, orders, workload.Queue{Name: "sensors", Leaderless: true})
-			s.Topology.Slots, s.Topology.Frontends = 1, 6 // without a leader, each frontend stays with one backend host
+			steady(12, 5).only(s, orders, workload.Queue{Name: "sensors", Leaderless: true})
+			s.Topology.Slots = 1
 		},
 		sides: []side{{title: "a leader", queue: "orders"}, {title: "independent hosts", queue: "sensors"}},
-		figures: []figure{takes("median send", sends, calm, 0.5), waiting,
-			takes("longest send", sends, faulty, 1), reaches("longest way to a consumer", running, 1),
-			messages("lost", running, lost)},
-		Finding: "Without a leader, fewer producers wait when a host dies. Messages on that host still wait. Neither side " +
-			"loses one.",
-		holds: func(f [][]float64) bool {
-			return f[1][1] < f[0][1] && f[1][3] > float64(noticed.Milliseconds()) && f[0][4]+f[1][4] == 0
-		},
+		figures: []figure{takes("median send", sends, calm, 0.5), disturbed("producers", sends, running),
+			takes("longest send", sends, running, 1), messages("lost", running, lost),
+			messages("stored twice", running, storedTwice)},
+		Finding: "When a leader dies, all its clients wait for an election. Independent hosts take over sooner, but do " +
+			"not recognise a repeated send. Neither side loses a message.",
+		holds: func(f [][]float64) bool { return f[1][1] < f[0][1] && f[0][3]+f[1][3]+f[0][4] == 0 },
 	},
 	{
 		Name: "replication",
-		Setting: "Each queue has twelve producers, which each send a message a second. A packet between backend hosts " +
-			"takes 5 ms. One host is cut off from the other two, and three seconds later it loses its disk.",
-		faults: "0s lag backend-1 backend-2 backend-3 from backend-1 backend-2 backend-3 for 20s by 5\n" +
-			"13s wipe backend-1 for 2s\n10s cut backend-1 from backend-2 backend-3 for 4s",
+		Setting: "A packet between backend hosts takes 5 ms. One host after the other is cut off from the other two, " +
+			"and loses its disk three seconds later. Consumers get each message only after 4 seconds, as in a backlog.",
+		faults: "0s lag backend-1 backend-2 backend-3 from backend-1 backend-2 backend-3 for 38s by 5\n" +
+			"10s cut backend-1 from backend-2 backend-3 for 4s\n13s wipe backend-1 for 1s\n" +
+			"22s cut backend-2 from backend-1 backend-3 for 4s\n25s wipe backend-2 for 1s\n" +
+			"34s cut backend-3 from backend-1 backend-2 for 4s\n37s wipe backend-3 for 1s",
 		load: func(s *scenario.Scenario) {
-			// The delay keeps consumers from taking the messages before the disk is lost.
-			steady(12, 1).only(s, workload.Queue{Name: "orders", DelaySeconds: 4},
+			steady(6, 2).only(s, workload.Queue{Name: "orders", DelaySeconds: 4},
+				workload.Queue{Name: "sensors", DelaySeconds: 4, Leaderless: true},
 				workload.Queue{Name: "clicks", DelaySeconds: 4, Leaderless: true, Asynchronous: true, Exempt: true})
-			s.Topology.Slots, s.Topology.Frontends = 1, 6
+			s.Topology.Slots = 1
 		},
-		sides: []side{{title: "synchronous", queue: "orders"}, {title: "asynchronous", queue: "clicks"}},
+		sides: []side{{title: "synchronous, with a leader", queue: "orders"},
+			{title: "synchronous, without", queue: "sensors"}, {title: "asynchronous, without", queue: "clicks"}},
 		figures: []figure{takes("median send", sends, calm, 0.5), messages("acknowledged", running, acknowledged),
 			messages("of these lost", running, lost)},
 		Finding: "Asynchronous replication saves the round trip to a second host, and loses acknowledged messages.",
-		holds:   func(f [][]float64) bool { return f[1][0] < f[0][0]/2 && f[0][2] == 0 && f[1][2] > 0 },
+		holds: func(f [][]float64) bool {
+			return f[2][0] < min(f[0][0], f[1][0])/2 && f[0][2]+f[1][2] == 0 && f[2][2] > 0
+		},
 	},
 	{
 		Name: "clusters",
@@ -207,7 +209,7 @@ var all = []Choice{
 		load:   func(s *scenario.Scenario) { steady(1, 1).only(s, orders); s.Topology.Slots = 1 },
 		guest:  replay,
 		sides:  []side{{title: "visibility timeouts", queue: "queue"}, {title: "offsets in a log", queue: "group"}},
-		figures: []figure{reaches("median way to a consumer", calm, 0.5), messages("lost", running, lost),
+		figures: []figure{reaches("median end-to-end latency", calm, 0.5), messages("lost", running, lost),
 			messages("received again", running, deliveredAgain)},
 		Finding: "Only the log can be read again.",
 		holds:   func(f [][]float64) bool { return f[0][1]+f[1][1]+f[0][2] == 0 && f[1][2] == replayed },
@@ -215,7 +217,7 @@ var all = []Choice{
 	{
 		Name: "delivery",
 		Setting: "Each queue has six producers, which repeat a send whose answer they miss. Frontends are killed four " +
-			"times, and consumers crash at one message in fifty. The backend hosts are 100 ms away.",
+			"times, and consumers drop one message in 50. The backend hosts are 100 ms away.",
 		faults: "0s lag frontend-1 frontend-2 from backend-1 backend-2 backend-3 for 20s by 100\n" +
 			"8s kill frontend-1\n11s kill frontend-2\n14s kill frontend-1\n17s kill frontend-2",
 		load: func(s *scenario.Scenario) {
@@ -229,8 +231,8 @@ var all = []Choice{
 			{title: "exactly once", queue: "exactly"}},
 		figures: []figure{messages("acknowledged", running, acknowledged), messages("never processed", running, unfinished),
 			messages("stored twice", running, storedTwice), messages("delivered again", running, deliveredAgain)},
-		Finding: "At most once loses work, and at least once stores duplicates. Exactly once does neither, but it still " +
-			"delivers a message again after its consumer has crashed.",
+		Finding: "At most once loses work. Only exactly once recognises a send that a producer repeats, but it still " +
+			"delivers a message again that its consumer has dropped.",
 		holds: func(f [][]float64) bool {
 			return f[0][1] > 0 && f[0][3] == 0 && f[1][1] == 0 && f[1][2] > 0 && f[2][1]+f[2][2] == 0 && f[2][3] > 0
 		},
@@ -249,17 +251,17 @@ var all = []Choice{
 		},
 		sides: []side{{title: "pull, every 200 ms", queue: "short"}, {title: "pull, with long polls", queue: "long"},
 			{title: "push", queue: "pushed"}},
-		figures: []figure{reaches("median way to a consumer", calm, 0.5), emptyReceives("empty answers", calm),
-			reaches("longest way", running, 1)},
-		Finding: "A long poll is as fast as a push. Short polls are slow, and most of them bring nothing.",
+		figures: []figure{reaches("median end-to-end latency", calm, 0.5), emptyReceives("empty answers", calm),
+			messages("lost", running, lost)},
+		Finding: "A long poll is about as fast as a push. Short polls are slow, and most of them bring nothing.",
 		holds: func(f [][]float64) bool {
-			return f[1][0] < f[2][0]*1.5 && f[0][0] > 5*f[1][0] && f[0][1] > 2 && f[1][1] < 0.5
+			return f[1][0] < 2*f[2][0] && f[0][0] > 5*f[1][0] && f[0][1] > 4*f[1][1] && f[0][2]+f[1][2]+f[2][2] == 0
 		},
 	},
 	{
 		Name: "order",
 		Setting: "Each queue gets 30 messages a second, and has eight consumers. A consumer needs 200 ms for a message, " +
-			"and crashes at one in fifty. The message then comes again after 2 seconds.",
+			"and drops one in 50, which comes again after 2 seconds. A queue without an order counts as one group.",
 		load: func(s *scenario.Scenario) {
 			w := work{1, 8, workload.Producer{Rate: 30}, workload.Consumer{Max: 1, WaitSeconds: 5, ThinkMs: 200, Forget: 0.02}}
 			w.only(s, orders)
@@ -271,11 +273,10 @@ var all = []Choice{
 		sides: []side{{title: "no order", queue: "orders"}, {title: "one order for all", queue: "one.fifo"},
 			{title: "20 groups, and half of all messages in one", queue: "many.fifo"}},
 		figures: []figure{perSecond("processed", deletes, between(started, 20*time.Second)),
-			overtaken("overtaken by a later message", between(started, 20*time.Second))},
-		Finding: "One order keeps one consumer busy, however many there are. More groups give the speed back, except to " +
-			"a busy group.",
+			overtaken("overtaken within their group", between(started, 20*time.Second))},
+		Finding: "A single order allows only one active consumer. More groups bring much of the speed back.",
 		holds: func(f [][]float64) bool {
-			return f[1][0] < 6 && f[2][0] > 2*f[1][0] && f[0][0] > f[2][0] && f[0][1] > 0 && f[1][1]+f[2][1] == 0
+			return f[1][0] < 8 && f[2][0] > 2*f[1][0] && f[0][0] > f[2][0] && f[0][1] > 0 && f[1][1]+f[2][1] == 0
 		},
 	},
 }

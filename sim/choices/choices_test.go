@@ -130,7 +130,7 @@ func TestFiguresAreReadFromAHistory(t *testing.T) {
 		want float64
 	}{
 		{takes("median", sends, calm, 0.5), 101}, {takes("longest", sends, faulty, 1), 901},
-		{perSecond("rate", sends, calm), 0.75}, {disturbed("waiting", sends, running, noticed), 50},
+		{perSecond("rate", sends, calm), 0.75}, {disturbed("waiting", sends, running), 50},
 		{messages("lost", running, lost), 1}, {messages("unfinished", running, unfinished), 2},
 		{messages("twice", running, storedTwice), 1}, {messages("again", running, deliveredAgain), 1},
 		{reaches("way", running, 1), 6000}, {overtaken("overtaken", running), 25},

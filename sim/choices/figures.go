@@ -7,6 +7,7 @@ import (
 
 	"chasqui/linearizability"
 	"chasqui/sim/outcome"
+	"chasqui/sim/scenario"
 )
 
 // sample is what clients did in a run.
@@ -43,15 +44,16 @@ var (
 	running = between(started, math.MaxInt64)
 )
 
-// calm is the time before the last fault, and faulty the time of that fault.
+// calm is the time before the first fault that begins in a running cluster, and faulty the time of that fault.
 func calm(s *sample) (from, to time.Duration) {
 	to, _ = faulty(s)
 	return started, to
 }
 
 func faulty(s *sample) (from, to time.Duration) {
-	last := s.result.Scenario.Faults[len(s.result.Scenario.Faults)-1]
-	return last.At, last.At + last.For
+	faults := s.result.Scenario.Faults
+	first := faults[slices.IndexFunc(faults, func(f scenario.Fault) bool { return f.At > started })]
+	return first.At, first.At + first.For
 }
 
 // kinds of operations.
@@ -115,11 +117,11 @@ func perSecond(title string, k kinds, when span) figure {
 const noticed = 400 * time.Millisecond
 
 // disturbed is the share of the clients that have waited for an operation, or have seen one fail.
-func disturbed(title string, k kinds, when span, patience time.Duration) figure {
-	return figure{title, "%", func(s *sample) float64 {
+func disturbed(who string, k kinds, when span) figure {
+	return figure{who + " that wait over 0.4 s", "%", func(s *sample) float64 {
 		clients, hit := map[string]bool{}, map[string]bool{}
 		for _, o := range k.in(s, when) {
-			if clients[o.Client] = true; o.Outcome != linearizability.OK || o.Return-o.Call > int64(patience) {
+			if clients[o.Client] = true; o.Outcome != linearizability.OK || o.Return-o.Call > int64(noticed) {
 				hit[o.Client] = true
 			}
 		}

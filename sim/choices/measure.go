@@ -5,6 +5,7 @@
 package choices
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -19,6 +20,8 @@ import (
 // Choice is a decision of the design, and an experiment that shows what it costs.
 type Choice struct {
 	Name string
+	// Seed decides all that is left to chance. 0 is the seed of the page.
+	Seed uint64
 	// Setting describes the load and the fault. Finding says what the figures show, and holds checks that.
 	Setting, Finding string
 	holds            func(sides [][]float64) bool
@@ -71,7 +74,7 @@ func (c *Choice) scenarioOf(one *side) (*scenario.Scenario, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.Name = c.Name
+	s.Name, s.Seed = c.Name, cmp.Or(c.Seed, s.Seed)
 	for _, change := range []func(*scenario.Scenario){c.load, one.change} {
 		if change != nil {
 			change(s)
@@ -139,11 +142,12 @@ func (c *Choice) run(one *side, programs Programs) (*sample, error) {
 }
 
 // keptPromises returns an error if a run has broken a rule. A run that ends with its load cannot drain, and is a storm.
-// The requests of a guest are missing from all that the rules count.
+// The rules that count requests know nothing of those of a guest.
 func (c *Choice) keptPromises(result *outcome.Result) error {
 	for _, v := range result.Violations {
 		overloaded := result.Scenario.Recovery == noRecovery && (v.Rule == outcome.RuleDrains || v.Rule == outcome.RuleStorm)
-		if !overloaded && (c.guest == nil || v.Rule == outcome.RuleExit) {
+		miscounted := c.guest != nil && slices.Contains([]string{outcome.RuleMetrics, "past-true", "miscounted"}, v.Rule)
+		if !overloaded && !miscounted {
 			return fmt.Errorf("%s: %s", v.Rule, v.Text)
 		}
 	}
