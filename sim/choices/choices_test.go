@@ -84,7 +84,7 @@ func TestWhatThePageNamesExists(t *testing.T) {
 		if found[0] != "" {
 			receiver = `\(\w+ \*?` + found[0] + `\) `
 		}
-		declared := regexp.MustCompile(`(?m)^func ` + receiver + found[1] + `\(`)
+		declared := regexp.MustCompile(`(?m)^func ` + receiver + found[1] + `[(\[]`)
 		require.True(t, declared.MatchString(read(t, found[2])), "there is no %v", found)
 	})
 	each(`bin/sim replay ([\w-]+)`, 8, func(found []string) {
