@@ -107,6 +107,8 @@ var allErrors = map[string]errorRow{
 	"metadata.ErrConflict":       {waits, metadata.ErrConflict},
 	"metadata.ErrInvalidRequest": {waits, metadata.ErrInvalidRequest},
 	"metadata.ErrRefused":        {waits, metadata.ErrRefused},
+	"metadata.LevelError":        {waits, &metadata.LevelError{Level: 99}},
+	"rpc.ErrTooOld":              {waits, rpc.ErrTooOld},
 	"rpc.ErrNotSent":             {waits, rpc.ErrNotSent},
 	"rpc.ErrUnknown":             {waits, rpc.ErrUnknown},
 	"rpc.ErrClosed":              {waits, rpc.ErrClosed},
