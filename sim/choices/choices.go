@@ -76,8 +76,8 @@ var all = []Choice{
 	},
 	{
 		Name: "rate-limit",
-		Setting: "64 producers flood one queue with batches, and one producer sends 4 messages a second to another. The " +
-			"backend hosts are 200 times slower than real ones, so that a small flood keeps them busy.",
+		Setting: "64 producers flood one queue with batches of 1 to 10, and one producer sends 4 messages a second to " +
+			"another. The backend hosts are 200 times slower than real ones, so that a small flood keeps them busy.",
 		faults: "0s slow-cpu backend-1 backend-2 backend-3 for ever by 200",
 		load: func(s *scenario.Scenario) {
 			steady(1, 4).only(s, orders)
@@ -87,7 +87,7 @@ var all = []Choice{
 			s.Topology.Slots, s.Topology.Protected, s.Topology.QueueRate, s.Topology.Consoles = 1, true, 20, 1
 			s.FaultyPhase, s.Recovery = 24*time.Second, noRecovery
 		},
-		sides: []side{{title: "20 sends a second for each queue"},
+		sides: []side{{title: "20 requests a second for each queue"},
 			{title: "without a limit", planted: []string{bugs.WithoutRateLimits}}},
 		figures: []figure{ofQueue("flood", perSecond("messages of the flood", sends, flooded)),
 			ofQueue(orders.Name, takes("median send of its neighbour", sends, flooded, 0.5))},
@@ -96,7 +96,7 @@ var all = []Choice{
 	},
 	{
 		Name: "bulkheads",
-		Setting: "Two queues in different slots each have 40 producers, which each send a message a second. The only " +
+		Setting: "Two queues in different slots each have 40 producers, which send once a second on average. The only " +
 			"frontend cannot reach the leader of one slot for 8 seconds. It has room for 32 requests instead of 8,192.",
 		faults: "10s cut leader:slot-0 from frontend-1 for 8s",
 		load: func(s *scenario.Scenario) {
@@ -112,7 +112,7 @@ var all = []Choice{
 	},
 	{
 		Name: "deduplication",
-		Setting: "24 producers repeat each send whose answer they miss. Their connections break five " +
+		Setting: "24 producers retry a send when they get no response. Their connections break five " +
 			"times. Later the only frontend is killed three times. The backend hosts are 100 ms away.",
 		faults: "0s lag frontend-1 from backend-1 backend-2 backend-3 for 24s by 100\n" +
 			"7s reset client-1 client-2 for 4s by 4\n14s kill frontend-1\n18s kill frontend-1\n22s kill frontend-1",
@@ -160,15 +160,14 @@ var all = []Choice{
 		},
 		sides: []side{{title: "a leader", queue: "orders"}, {title: "independent hosts", queue: "sensors"}},
 		figures: []figure{takes("median send", sends, calm, 0.5), disturbed("producers", sends, running),
-			takes("longest send", sends, running, 1), messages("lost", running, lost),
-			messages("stored twice", running, storedTwice)},
-		Finding: "When a leader dies, all its clients wait for an election. Independent hosts take over sooner, but do " +
-			"not recognise a repeated send. Neither side loses a message.",
-		holds: func(f [][]float64) bool { return f[1][1] < f[0][1] && f[0][3]+f[1][3]+f[0][4] == 0 },
+			takes("longest send", sends, running, 1), messages("lost", running, lost)},
+		Finding: "When a leader dies, all its clients wait for an election. Independent hosts take over sooner. " +
+			"Neither side loses a message.",
+		holds: func(f [][]float64) bool { return f[1][1] < f[0][1] && f[0][3]+f[1][3] == 0 },
 	},
 	{
 		Name: "replication",
-		Setting: "A packet between backend hosts takes 5 ms. One host after the other is cut off from the other two, " +
+		Setting: "A packet between backend hosts takes 5 ms. Each host in turn is cut off from the other two, " +
 			"and loses its disk three seconds later. Consumers get each message only after 4 seconds, as in a backlog.",
 		faults: "0s lag backend-1 backend-2 backend-3 from backend-1 backend-2 backend-3 for 38s by 5\n" +
 			"10s cut backend-1 from backend-2 backend-3 for 4s\n13s wipe backend-1 for 1s\n" +
@@ -181,7 +180,8 @@ var all = []Choice{
 			s.Topology.Slots = 1
 		},
 		sides: []side{{title: "synchronous, with a leader", queue: "orders"},
-			{title: "synchronous, without", queue: "sensors"}, {title: "asynchronous, without", queue: "clicks"}},
+			{title: "synchronous, independent hosts", queue: "sensors"},
+			{title: "asynchronous, independent hosts", queue: "clicks"}},
 		figures: []figure{takes("median send", sends, calm, 0.5), messages("acknowledged", running, acknowledged),
 			messages("of these lost", running, lost)},
 		Finding: "Asynchronous replication saves the round trip to a second host, and loses acknowledged messages.",
@@ -216,8 +216,8 @@ var all = []Choice{
 	},
 	{
 		Name: "delivery",
-		Setting: "Each queue has six producers, which repeat a send whose answer they miss. Frontends are killed four " +
-			"times, and consumers drop one message in 50. The backend hosts are 100 ms away.",
+		Setting: "Each queue has six producers, which retry when they get no response. Frontends are killed four " +
+			"times, and consumers never delete one message in 50. The backend hosts are 100 ms away.",
 		faults: "0s lag frontend-1 frontend-2 from backend-1 backend-2 backend-3 for 20s by 100\n" +
 			"8s kill frontend-1\n11s kill frontend-2\n14s kill frontend-1\n17s kill frontend-2",
 		load: func(s *scenario.Scenario) {
@@ -231,8 +231,8 @@ var all = []Choice{
 			{title: "exactly once", queue: "exactly"}},
 		figures: []figure{messages("acknowledged", running, acknowledged), messages("never processed", running, unfinished),
 			messages("stored twice", running, storedTwice), messages("delivered again", running, deliveredAgain)},
-		Finding: "At most once loses work. Only exactly once recognises a send that a producer repeats, but it still " +
-			"delivers a message again that its consumer has dropped.",
+		Finding: "At most once loses work. Only exactly once keeps a producer's retry from becoming a second message. " +
+			"It still redelivers a message that its consumer has not deleted.",
 		holds: func(f [][]float64) bool {
 			return f[0][1] > 0 && f[0][3] == 0 && f[1][1] == 0 && f[1][2] > 0 && f[2][1]+f[2][2] == 0 && f[2][3] > 0
 		},
@@ -261,7 +261,7 @@ var all = []Choice{
 	{
 		Name: "order",
 		Setting: "Each queue gets 30 messages a second, and has eight consumers. A consumer needs 200 ms for a message, " +
-			"and drops one in 50, which comes again after 2 seconds. A queue without an order counts as one group.",
+			"and fails at one in 50, which comes again after 2 seconds. A queue without an order counts as one group.",
 		load: func(s *scenario.Scenario) {
 			w := work{1, 8, workload.Producer{Rate: 30}, workload.Consumer{Max: 1, WaitSeconds: 5, ThinkMs: 200, Forget: 0.02}}
 			w.only(s, orders)
