@@ -87,7 +87,7 @@ func (c *cluster) client() *metadata.Client {
 // Call calls the host at address, unless the network fails.
 func (c *cluster) Call(ctx context.Context, address string, m rpc.Method, body []byte) ([]byte, error) {
 	c.mu.Lock()
-	down, above := c.down[address], c.above
+	down, above, servers := c.down[address], c.above, c.servers
 	c.calls = append(c.calls, fmt.Sprintf("%s %d", address, m))
 	c.mu.Unlock()
 	if down {
@@ -96,7 +96,7 @@ func (c *cluster) Call(ctx context.Context, address string, m rpc.Method, body [
 	if to, ok := strings.CutPrefix(address, aboveAddress); ok && above != nil {
 		return above.Call(ctx, to, m, body)
 	}
-	for i, s := range c.servers {
+	for i, s := range servers {
 		if metaAddress(i) != address {
 			continue
 		}
