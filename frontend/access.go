@@ -12,7 +12,7 @@ import (
 	"chasqui/frontend/identities"
 	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/sns"
+	"chasqui/frontend/services/sns"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 )

@@ -14,7 +14,7 @@ import (
 	"chasqui/backend"
 	"chasqui/backend/queue"
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/push"
+	"chasqui/frontend/services/push"
 )
 
 // TestWhichRequestsAreLogged sends the same requests with every setting of the access log.

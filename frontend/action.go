@@ -8,7 +8,7 @@ import (
 	"chasqui/backend/partitions"
 	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/sts"
+	"chasqui/frontend/services/sts"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 )

@@ -7,8 +7,8 @@ import (
 
 	"chasqui/backend/queue"
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/push"
-	"chasqui/frontend/source"
+	"chasqui/frontend/services/push"
+	"chasqui/frontend/services/source"
 	"chasqui/metadata/catalog"
 )
 

@@ -4,8 +4,8 @@ import (
 	"chasqui/backend/queue"
 	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/sns"
-	"chasqui/frontend/sts"
+	"chasqui/frontend/services/sns"
+	"chasqui/frontend/services/sts"
 	"chasqui/metadata/catalog"
 )
 

@@ -11,7 +11,7 @@ import (
 	"chasqui/backend/queue"
 	"chasqui/frontend/auth"
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/topics"
+	"chasqui/frontend/services/topics"
 	"chasqui/frontend/tracing"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"

@@ -20,8 +20,8 @@ import (
 	"chasqui/chaos/issuer"
 	"chasqui/chaos/sdk"
 	"chasqui/frontend/policy"
-	"chasqui/frontend/sns"
-	"chasqui/frontend/webtoken"
+	"chasqui/frontend/services/sns"
+	"chasqui/frontend/services/webtoken"
 	"chasqui/metadata/catalog"
 	"chasqui/node/nodetest"
 )

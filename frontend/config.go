@@ -8,7 +8,7 @@ import (
 
 	"chasqui/frontend/places"
 	"chasqui/frontend/proxyheader"
-	"chasqui/frontend/topics"
+	"chasqui/frontend/services/topics"
 )
 
 // Config is the configuration of a Server. The zero value is not valid: start from DefaultConfig.
@@ -45,7 +45,7 @@ type Config struct {
 	NoDeleteQueue bool
 	// FIFOQuota makes FIFO queues accept no more requests in a second than in SQS.
 	FIFOQuota bool
-	// Push says that the messages of queues can be pushed (package frontend/push). Otherwise no queue can ask for that.
+	// Push says that the messages of queues can be pushed (package push). Otherwise no queue can ask for that.
 	Push bool
 	// CreateQueues lets a send create its queue, with default settings, if the caller has no queue of this name.
 	CreateQueues bool

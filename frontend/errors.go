@@ -12,8 +12,8 @@ import (
 	"chasqui/frontend/auth"
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/seal"
-	"chasqui/frontend/sns"
-	"chasqui/frontend/sts"
+	"chasqui/frontend/services/sns"
+	"chasqui/frontend/services/sts"
 	"chasqui/metadata"
 	"chasqui/node/rpc"
 )

@@ -11,8 +11,8 @@ import (
 
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
-	"chasqui/frontend/exam"
 	"chasqui/frontend/protocol"
+	"chasqui/frontend/services/exam"
 	"chasqui/metadata/catalog"
 )
 

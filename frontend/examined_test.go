@@ -10,7 +10,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
 	"github.com/stretchr/testify/require"
 
-	"chasqui/frontend/exam"
+	"chasqui/frontend/services/exam"
 	"chasqui/metadata/catalog"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/topics"
+	"chasqui/frontend/services/topics"
 )
 
 // finalKinds are the errors after which chasqui does not try a message again: the faults of the message itself, and

@@ -22,8 +22,8 @@ import (
 	"chasqui/backend/queue"
 	"chasqui/frontend/bulkhead"
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/push"
 	"chasqui/frontend/seal"
+	"chasqui/frontend/services/push"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
@@ -166,8 +166,8 @@ func TestEveryErrorHasARow(t *testing.T) {
 	names := declared(t, ".", regexp.MustCompile(`(\w+) += &errorKind\{`))
 	exported := regexp.MustCompile(`(?m)^(?:var |\t)(Err[A-Z]\w*) += |^func \(\w* ?\*?([A-Z]\w*)\) Error\(\) string`)
 	for _, folder := range []string{
-		"protocol", "seal", "push", "bulkhead", "../backend", "../backend/partitions", "../metadata", "../node",
-		"../node/rpc",
+		"protocol", "seal", "services/push", "bulkhead", "../backend", "../backend/partitions", "../metadata",
+		"../node", "../node/rpc",
 	} {
 		for _, name := range declared(t, folder, exported) {
 			names = append(names, filepath.Base(folder)+"."+name)

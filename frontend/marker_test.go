@@ -17,7 +17,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"chasqui/frontend/source"
+	"chasqui/frontend/services/source"
 )
 
 // TestAFIFOQueueKeepsItsOrderWhileItMoves has producers that change from the old service to this one while their

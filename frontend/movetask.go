@@ -11,7 +11,7 @@ import (
 	"chasqui/backend/queue"
 	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/sns"
+	"chasqui/frontend/services/sns"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 )

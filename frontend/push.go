@@ -10,7 +10,7 @@ import (
 
 	"chasqui/backend/queue"
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/push"
+	"chasqui/frontend/services/push"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
 )

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"chasqui/frontend/policy"
-	"chasqui/frontend/push"
+	"chasqui/frontend/services/push"
 	"chasqui/metadata"
 	"chasqui/node"
 	"chasqui/node/health"

@@ -12,8 +12,8 @@ import (
 	"chasqui/backend/queue"
 	"chasqui/frontend/consumers"
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/push"
-	"chasqui/frontend/source"
+	"chasqui/frontend/services/push"
+	"chasqui/frontend/services/source"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 )

@@ -13,7 +13,7 @@ import (
 	"chasqui/frontend/auth"
 	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/sts"
+	"chasqui/frontend/services/sts"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
 )

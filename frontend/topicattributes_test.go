@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/frontend/seal"
-	"chasqui/frontend/sns"
+	"chasqui/frontend/services/sns"
 )
 
 // withAttributes returns parameters that set attributes, given as name and value.

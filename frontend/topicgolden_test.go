@@ -24,7 +24,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"chasqui/frontend/sns"
+	"chasqui/frontend/services/sns"
 )
 
 // recordedCall is a line of a recording of Amazon SNS. testdata/sns/README.md describes it.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"chasqui/frontend/sns"
+	"chasqui/frontend/services/sns"
 )
 
 // TestDeadLettersReturnToTheirSubscriber has a server refuse a message, and then want it after all.

@@ -9,9 +9,9 @@ import (
 	"chasqui/backend/queue"
 	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/sns"
-	"chasqui/frontend/sts"
-	"chasqui/frontend/topics"
+	"chasqui/frontend/services/sns"
+	"chasqui/frontend/services/sts"
+	"chasqui/frontend/services/topics"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 )

@@ -12,7 +12,7 @@ import (
 	"chasqui/frontend/auth"
 	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/sts"
+	"chasqui/frontend/services/sts"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"

@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"chasqui/frontend/sns"
+	"chasqui/frontend/services/sns"
 	"chasqui/node/health"
 	"chasqui/node/metrics"
 )

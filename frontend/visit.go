@@ -8,7 +8,7 @@ import (
 	"chasqui/frontend/auth"
 	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/sns"
+	"chasqui/frontend/services/sns"
 	"chasqui/metadata/catalog"
 )
 

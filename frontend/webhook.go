@@ -19,9 +19,9 @@ import (
 	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/seal"
-	"chasqui/frontend/sns"
-	"chasqui/frontend/topics"
-	"chasqui/frontend/webhook"
+	"chasqui/frontend/services/sns"
+	"chasqui/frontend/services/topics"
+	"chasqui/frontend/services/webhook"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 )

@@ -8,8 +8,8 @@ import (
 
 	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/sts"
-	"chasqui/frontend/webtoken"
+	"chasqui/frontend/services/sts"
+	"chasqui/frontend/services/webtoken"
 )
 
 // Believe makes the server exchange the tokens of issuers for sessions of roles. It must be called before the first

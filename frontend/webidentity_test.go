@@ -20,7 +20,7 @@ import (
 	"chasqui/chaos/issuer"
 	"chasqui/chaos/sdk"
 	"chasqui/frontend/policy"
-	"chasqui/frontend/webtoken"
+	"chasqui/frontend/services/webtoken"
 	"chasqui/metadata/catalog"
 	"chasqui/node/nodetest"
 )

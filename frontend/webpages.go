@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/sns"
+	"chasqui/frontend/services/sns"
 	"chasqui/metadata/catalog"
 )
 

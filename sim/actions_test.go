@@ -39,8 +39,8 @@ func TestEveryActionHasACaller(t *testing.T) {
 		least          int
 	}{
 		{"../frontend/protocol/action.go", strings.Replace(read("workload/*.go"), sns, "", 1), 23},
-		{"../frontend/sns/action.go", sns, 19},
-		{"../frontend/sts/sts.go", read("sessions.go"), 3},
+		{"../frontend/services/sns/action.go", sns, 19},
+		{"../frontend/services/sts/sts.go", read("sessions.go"), 3},
 	} {
 		actions := row.FindAllStringSubmatch(read(api.table), -1)
 		require.GreaterOrEqual(t, len(actions), api.least, "the table in %s has another form", api.table)

@@ -15,7 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"chasqui/frontend/push"
+	"chasqui/frontend/services/push"
 	"chasqui/metadata/catalog"
 	"chasqui/node/nodetest"
 	"chasqui/sim/sign"

@@ -13,7 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"chasqui/frontend/topics"
+	"chasqui/frontend/services/topics"
 	"chasqui/metadata/catalog"
 )
 

@@ -18,8 +18,8 @@ import (
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/queuefile"
-	"chasqui/frontend/exam"
-	"chasqui/frontend/exam/search"
+	"chasqui/frontend/services/exam"
+	"chasqui/frontend/services/exam/search"
 )
 
 type examCommand struct {

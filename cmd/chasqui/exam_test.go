@@ -23,8 +23,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/cmd/chasqui/cli"
-	"chasqui/frontend/exam"
-	"chasqui/frontend/exam/search"
+	"chasqui/frontend/services/exam"
+	"chasqui/frontend/services/exam/search"
 )
 
 // examinedVariable is set for the tests that sit an exam.

@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"chasqui/cmd/chasqui/cli"
-	"chasqui/frontend/exam"
-	"chasqui/frontend/exam/search"
+	"chasqui/frontend/services/exam"
+	"chasqui/frontend/services/exam/search"
 	"chasqui/node/textfile"
 )
 

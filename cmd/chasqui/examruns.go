@@ -7,8 +7,8 @@ import (
 	"slices"
 	"sync"
 
-	"chasqui/frontend/exam"
-	"chasqui/frontend/exam/search"
+	"chasqui/frontend/services/exam"
+	"chasqui/frontend/services/exam/search"
 )
 
 // parallelMax bounds the runs side by side. Each has a system of its own.

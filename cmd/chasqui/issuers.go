@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"chasqui/cmd/chasqui/cli"
-	"chasqui/frontend/webtoken"
+	"chasqui/frontend/services/webtoken"
 	"chasqui/node"
 )
 

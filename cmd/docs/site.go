@@ -21,7 +21,7 @@ import (
 	"github.com/yuin/goldmark/renderer/html"
 	"github.com/yuin/goldmark/text"
 
-	"chasqui/frontend/console/page"
+	"chasqui/frontend/services/console/page"
 )
 
 //go:embed page.html

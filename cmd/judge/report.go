@@ -10,7 +10,7 @@ import (
 	"time"
 	"unicode"
 
-	"chasqui/frontend/exam/junit"
+	"chasqui/frontend/services/exam/junit"
 	"chasqui/linearizability"
 	"chasqui/sim/outcome"
 	"chasqui/sim/report"

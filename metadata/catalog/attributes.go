@@ -41,7 +41,7 @@ const (
 	ReplicateAsynchronous = "asynchronous"
 )
 
-// Values of PushFormat. Package frontend/push says what each of them means.
+// Values of PushFormat. Package frontend/services/push says what each of them means.
 const (
 	PushBody   = "body"
 	PushLambda = "lambda"
@@ -49,7 +49,7 @@ const (
 	PushTopic  = "topic"
 )
 
-// Values of WebhookFormat. Package frontend/webhook says what each of them means.
+// Values of WebhookFormat. Package frontend/services/webhook says what each of them means.
 const (
 	WebhookBody     = "body"
 	WebhookS3       = "s3"

@@ -287,7 +287,7 @@ func ParseRate(text string) (stored string, every time.Duration, ok bool) {
 	return fmt.Sprintf("%d/%s", messages, unit), each * time.Microsecond, true
 }
 
-// webhookHeadersMax leaves room for the message attributes that describe a body (package frontend/webhook).
+// webhookHeadersMax leaves room for the message attributes that describe a body (package webhook).
 const webhookHeadersMax = 7
 
 var headerName = regexp.MustCompile("^[A-Za-z0-9-]{1,100}$")

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"chasqui/frontend/console/page"
+	"chasqui/frontend/services/console/page"
 	"chasqui/sim/bugs"
 	"chasqui/sim/report"
 )

@@ -18,7 +18,7 @@ import (
 	"slices"
 	"strings"
 
-	"chasqui/frontend/console/page"
+	"chasqui/frontend/services/console/page"
 	"chasqui/sim/wasi/tighten"
 )
 

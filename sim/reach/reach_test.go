@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	sampleName = "frontend/push/sample.go"
+	sampleName = "frontend/services/push/sample.go"
 	sample     = `package main
 
 import (
@@ -42,7 +42,7 @@ func main() {
 	os.Stdout.Write(unsafe.Slice((*byte)(unsafe.Pointer(&VARIABLE)), unsafe.Sizeof(VARIABLE)))
 }
 `
-	sampleExcuses = "# A comment.\n\nA reason.\nTest: TestIt in frontend\n\tfrontend/push: excused box.used\n"
+	sampleExcuses = "# A comment.\n\nA reason.\nTest: TestIt in frontend\n\tfrontend/services/push: excused box.used\n"
 )
 
 func write(t *testing.T, folder, name, text string) string {
@@ -96,7 +96,7 @@ func TestTheBlocksOfAllProgramsAddUp(t *testing.T) {
 	p.AddSeed(7)
 	text := report(t, p)
 	for _, want := range []string{
-		"frontend/push 57.1 % 4 of 7 2 1 node/unlinked 0.0 % 0 of 3 0 0 the product 40.0 % 4 of 10 2 1",
+		"frontend/services/push 57.1 % 4 of 7 2 1 node/unlinked 0.0 % 0 of 3 0 0 the product 40.0 % 4 of 10 2 1",
 		"REASON push 57.1 % 4 of 7 2 1 together, in 1 seeds 57.1 % 4 of 7 2 1",
 		"are not in " + ExcusesFile + ": " + sampleName + ": forgotten Functions",
 		"should leave " + ExcusesFile + ": " + sampleName + ": box.used PACKAGE",

@@ -25,10 +25,10 @@ var vital = []part{
 	{"backend", []string{"backend"}},
 	{"metadata", []string{"metadata"}},
 	{"node/{replication,wal,rpc,secure}", []string{"node/replication", "node/wal", "node/rpc", "node/secure"}},
-	{"topics", []string{"frontend/topics"}},
-	{"push", []string{"frontend/push"}},
-	{"sources", []string{"frontend/source"}},
-	{"webhooks", []string{"frontend/webhook"}},
+	{"topics", []string{"frontend/services/topics"}},
+	{"push", []string{"frontend/services/push"}},
+	{"sources", []string{"frontend/services/source"}},
+	{"webhooks", []string{"frontend/services/webhook"}},
 	{"encryption", []string{"frontend/seal"}},
 }
 

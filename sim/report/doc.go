@@ -19,5 +19,6 @@
 // page.go turns all of it into data for the page, whose style and program are in the folder page: model.js (the data),
 // view.js (where things lie), draw.js (the frame), hosts.js and operations.js (the lanes), overview.js (the whole run
 // in small), story.js (the steps, and what plays them), panel.js (words beside the timeline), main.js (pointer and
-// keys), in that order. What the page shares with the web console and the lessons is in package frontend/console/page.
+// keys), in that order. What the page shares with the web console and the lessons is in package
+// frontend/services/console/page.
 package report

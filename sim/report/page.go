@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"chasqui/frontend/console/page"
+	"chasqui/frontend/services/console/page"
 	"chasqui/linearizability"
 )
 

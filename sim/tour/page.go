@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"chasqui/frontend/console/page"
+	"chasqui/frontend/services/console/page"
 )
 
 //go:embed tour.html

@@ -20,7 +20,7 @@ import (
 	"chasqui/cmd/chasqui/commands/queues"
 	"chasqui/cmd/chasqui/commands/topics"
 	"chasqui/cmd/chasqui/queuefile"
-	service "chasqui/frontend/topics"
+	service "chasqui/frontend/services/topics"
 )
 
 // Each shell has a script that asks this command, with the words of an unfinished command line, what may come next.

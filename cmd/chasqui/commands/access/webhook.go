@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"chasqui/cmd/chasqui/cli"
-	"chasqui/frontend/webhook"
+	"chasqui/frontend/services/webhook"
 	"chasqui/metadata/catalog"
 )
 

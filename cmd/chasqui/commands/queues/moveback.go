@@ -18,7 +18,7 @@ import (
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
-	"chasqui/frontend/source"
+	"chasqui/frontend/services/source"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
 )

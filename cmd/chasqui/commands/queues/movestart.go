@@ -15,7 +15,7 @@ import (
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/cmd/chasqui/queuefile"
-	"chasqui/frontend/source"
+	"chasqui/frontend/services/source"
 	"chasqui/metadata/catalog"
 )
 

@@ -1,0 +1,16 @@
+// Package console is the web console: pages on which operators and customers see what an installation does, and act on
+// it.
+//
+// A Console is an http.Handler for the paths below /console/. Its pages are the files in the folder files, plain ES
+// modules without a build step. Each page shows one resource of the API below /console/api/. The same function answers
+// a resource once as JSON, or again each second as server-sent events, for as long as somebody looks. Nobody is asked
+// otherwise.
+//
+// The console has no way of its own to change anything. Its actions are those of the SQS API, and go the same way as
+// those of any client (frontend.Server.Visit), with the same rights, limits and audit trail.
+//
+// Reading order: console.go (requests), login.go and link.go (who may come in), live.go (resources), then a file for
+// each page: overview.go with tally.go, queues.go, messages.go, deadletters.go, installation.go, activity.go with
+// attempts.go. series.go remembers what graphs show. Package page has what the simulator's report
+// shares with these pages.
+package console

@@ -1,0 +1,254 @@
+package topics
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"chasqui/frontend/policy"
+	"chasqui/frontend/protocol"
+	"chasqui/frontend/services/filter"
+	"chasqui/frontend/services/sns"
+)
+
+// topicAttribute is an attribute that clients can set on a topic or a subscription. All others are refused.
+type topicAttribute struct {
+	name string
+	// effect is what docs/topics.md says of the attribute. It is "" if the attribute is only stored and shown, for
+	// programs that set it at AWS.
+	effect string
+	// parse returns a value as it is stored. of are the settings that the topic or the subscription has by then. An
+	// error is what AWS says behind "Invalid parameter: ".
+	parse func(value string, fifo bool, of settings) (string, error)
+}
+
+// errInvalidValue is the error of a value for which AWS has no text of its own.
+var errInvalidValue = errors.New("invalid value")
+
+// topicAttributes are the attributes of topics. FifoTopic can only be set when a topic is made.
+var topicAttributes = append([]topicAttribute{
+	{name: topicFIFO, effect: "makes a [FIFO topic](#fifo-topics), and cannot be changed",
+		parse: func(value string, _ bool, _ settings) (string, error) {
+			return "", unless(value == isTrue || strings.EqualFold(value, "false")) // the record says it
+		}},
+	{name: topicDisplayName, parse: func(value string, _ bool, _ settings) (string, error) {
+		return value, unless(utf8.RuneCountInString(value) <= displayNameMax)
+	}},
+	{name: policyOfTopic, effect: "who may use the topic", parse: func(value string, _ bool, _ settings) (string, error) {
+		if value == "" {
+			return "", nil
+		}
+		compact, err := policy.Compact(value)
+		return compact, unless(err == nil)
+	}},
+	{name: deliveryPolicy, effect: "when [HTTP servers](#http-servers) get a message again, and how many a second",
+		parse: func(value string, _ bool, _ settings) (string, error) {
+			if value == "" {
+				return "", nil
+			}
+			parsed, err := sns.ParseTopicDeliveryPolicy(value)
+			if err != nil {
+				return "", err
+			}
+			return parsed.String(), nil
+		}},
+	{name: topicSignature, effect: "`2` [signs](#signatures) messages with SHA-256 instead of SHA-1",
+		parse: func(value string, _ bool, _ settings) (string, error) {
+			return value, unless(value == "" || value == "1" || value == "2")
+		}},
+	{name: topicSizeMax, effect: "how many bytes a message may have: 1024 to 1048576, by default 262144",
+		parse: func(value string, _ bool, _ settings) (string, error) {
+			n := wholeNumber(value)
+			return value, unless(value == "" || n >= 1024 && n <= queueBytesMax)
+		}},
+	{name: topicDeduplicates, effect: "`true` makes the `MessageDeduplicationId` of a FIFO message from its text",
+		parse: func(value string, fifo bool, _ settings) (string, error) {
+			value = strings.ToLower(value)
+			return unlessDefault(value, "false"), unless(fifo && (value == isTrue || value == "false"))
+		}},
+	{name: topicScope, effect: "`MessageGroup` lets each message group of a FIFO topic deduplicate for itself",
+		parse: func(value string, fifo bool, _ settings) (string, error) {
+			return value, unless(fifo && (value == "Topic" || value == scopeGroup))
+		}},
+	{name: topicKey, effect: "the key that encrypts messages while they wait", parse: shortText},
+	{name: "TracingConfig", parse: func(value string, _ bool, _ settings) (string, error) {
+		return value, unless(value == "PassThrough" || value == "Active")
+	}},
+}, feedbackAttributes()...)
+
+const (
+	displayNameMax = 100
+	textBytesMax   = 2048 // of the id, alias or ARN of a KMS key, and of others
+)
+
+// AttributeNames returns the names of the attributes that a new topic can be given and that have an effect. Its name
+// decides whether it is a FIFO topic.
+func AttributeNames() (names []string) {
+	for _, a := range topicAttributes {
+		if a.effect != "" && a.name != topicFIFO {
+			names = append(names, a.name)
+		}
+	}
+	return names
+}
+
+// AllAttributeNames returns the names of all attributes that clients can set.
+func AllAttributeNames() (ofTopics, ofSubscriptions []string) {
+	for _, a := range topicAttributes {
+		ofTopics = append(ofTopics, a.name)
+	}
+	for _, a := range subscriptionAttributes {
+		ofSubscriptions = append(ofSubscriptions, a.name)
+	}
+	return ofTopics, ofSubscriptions
+}
+
+// feedbackAttributes are those about logs of deliveries.
+func feedbackAttributes() (all []topicAttribute) {
+	for _, service := range []string{"HTTP", "Firehose", "Lambda", "Application", "SQS"} {
+		for _, what := range []string{"SuccessFeedbackRoleArn", "SuccessFeedbackSampleRate", "FailureFeedbackRoleArn"} {
+			all = append(all, topicAttribute{name: service + what, parse: shortText})
+		}
+	}
+	return all
+}
+
+func shortText(value string, _ bool, _ settings) (string, error) {
+	return value, unless(len(value) <= textBytesMax)
+}
+
+func unless(valid bool) error {
+	if valid {
+		return nil
+	}
+	return errInvalidValue
+}
+
+// subscriptionAttributes are the attributes of subscriptions. The first one says what the second may be.
+var subscriptionAttributes = []topicAttribute{
+	{name: subscriptionScope, effect: "`MessageBody` applies the filter to the body of a message",
+		parse: func(value string, _ bool, of settings) (string, error) {
+			if value != scopeBody && value != scopeAttribute {
+				return "", errors.New(
+					subscriptionScope + ": Invalid value [" + value + "]. Please use either MessageBody or " +
+						"MessageAttributes",
+				)
+			}
+			if text := of[subscriptionFilter]; text != "" { // which can be nested only if it is about bodies
+				if _, err := filter.Parse(text, filterScope(settings{subscriptionScope: value})); err != nil {
+					return "", err
+				}
+			}
+			return unlessDefault(value, scopeAttribute), nil
+		}},
+	{name: subscriptionFilter, effect: "which messages the subscriber gets: a [filter](#filters)",
+		parse: func(value string, _ bool, of settings) (string, error) {
+			if value == "" || value == "{}" {
+				return "", nil
+			}
+			_, err := filter.Parse(value, filterScope(of))
+			return value, err
+		}},
+	{name: subscriptionRaw, effect: "`true` delivers a message as it was published",
+		parse: func(value string, _ bool, _ settings) (string, error) {
+			raw := strings.ToLower(value)
+			if raw != isTrue && raw != "false" {
+				return "", errors.New(subscriptionRaw + ": Invalid value [" + value + "]. Must be true or false.")
+			}
+			return unlessDefault(raw, "false"), nil
+		}},
+	{name: subscriptionDeadLetter, effect: "the [dead-letter queue](#when-a-subscriber-gets-nothing)",
+		parse: func(value string, fifo bool, of settings) (string, error) {
+			target, err := deadLetterOf(value)
+			if err == nil {
+				err = checkMembers(value)
+			}
+			if err != nil {
+				return "", err
+			}
+			toFIFO := fifo && strings.HasSuffix(of[subscriptionEndpoint], fifoSuffix)
+			if toFIFO && !strings.HasSuffix(target.Name, fifoSuffix) {
+				//lint:ignore ST1005 these are the words of AWS
+				return "", errors.New("RedrivePolicy: must use a FIFO queue as DLQ for a FIFO Subscription to a FIFO Topic.")
+			}
+			return value, nil
+		}},
+	{name: deliveryPolicy, effect: "the topic's `DeliveryPolicy`, for this HTTP server alone",
+		parse: func(value string, _ bool, of settings) (string, error) {
+			switch {
+			case value == "":
+				return "", nil
+			case of[subscriptionProtocol] == protocolSQS:
+				return "", errors.New("DeliveryPolicy: can only be set for HTTP subscriptions")
+			}
+			parsed, err := sns.ParseDeliveryPolicy(value, of[subscriptionRaw] == isTrue)
+			if err != nil {
+				return "", err
+			}
+			return parsed.String(), nil
+		}},
+}
+
+// checkMembers returns an error if a RedrivePolicy of a subscription has what only that of a queue has.
+func checkMembers(policy string) error {
+	members := map[string]json.RawMessage{}
+	if err := json.Unmarshal([]byte(policy), &members); err != nil {
+		return err
+	}
+	delete(members, "deadLetterTargetArn")
+	for _, name := range slices.Sorted(maps.Keys(members)) {
+		return errors.New("RedrivePolicy: invalid JSON. Attribute " + name + " is unknown.")
+	}
+	return nil
+}
+
+// unlessDefault returns how a value is stored: a default is not.
+func unlessDefault(value, usual string) string {
+	if value == usual {
+		return ""
+	}
+	return value
+}
+
+// changesOf checks the attributes in a request, and returns them as they are stored. present are the settings that the
+// topic or the subscription has before. An error is what AWS says behind "Invalid parameter: ".
+func (s *Service) changesOf(
+	table []topicAttribute, fifo bool, present settings, attributes []protocol.Pair,
+) (settings, error) {
+	place := func(name string) int {
+		return slices.IndexFunc(table, func(row topicAttribute) bool { return row.name == name })
+	}
+	slices.SortStableFunc(attributes, func(a, b protocol.Pair) int { return cmp.Compare(place(a.Name), place(b.Name)) })
+	changes, of := settings{}, settings{}
+	maps.Copy(of, present)
+	for _, a := range attributes {
+		at := place(a.Name)
+		if at < 0 {
+			return nil, errors.New("AttributeName")
+		}
+		value, err := table[at].parse(a.Value, fifo, of)
+		if errors.Is(err, errInvalidValue) {
+			err = errors.New("Attributes Reason: " + a.Name + ": Invalid value [" + a.Value + "].")
+		}
+		if err != nil {
+			return nil, err
+		}
+		changes[a.Name], of[a.Name] = value, value
+	}
+	if set := changes[deliveryPolicy]; set != "" && s.records.Level() < asSentLevel {
+		changes[deliveryPolicy] = sns.WholePolicy(set)
+	}
+	return changes, nil
+}
+
+// asSentLevel is the level from which on a DeliveryPolicy is stored as it was sent. Before, it has all members.
+const asSentLevel = 8
+
+// sameSetting reports whether a stored setting of a topic or a subscription is equal to a given one.
+func sameSetting(name, stored, given string) bool {
+	return stored == given || name == deliveryPolicy && sns.WholePolicy(stored) == sns.WholePolicy(given)
+}

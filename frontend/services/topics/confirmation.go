@@ -1,0 +1,138 @@
+package topics
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"crypto/subtle"
+	"encoding/hex"
+	"errors"
+	"strings"
+	"time"
+
+	"chasqui/frontend/protocol"
+	"chasqui/frontend/services/sns"
+	"chasqui/metadata"
+	"chasqui/metadata/catalog"
+)
+
+// isLate reports whether the endpoint has not confirmed a subscription in time.
+func (s *Service) isLate(set settings) bool {
+	until, err := time.Parse(time.RFC3339, set[subscriptionUntil])
+	return err == nil && s.host.Clock.Now().After(until)
+}
+
+// awaitConfirmation lets a subscription wait for its endpoint.
+func (s *Service) awaitConfirmation(set settings) {
+	var secret [32]byte
+	// A Host's Random never fails.
+	_, _ = s.host.Random.Read(secret[:])
+	set[subscriptionPending], set[subscriptionToken] = isTrue, hex.EncodeToString(secret[:])
+	set[subscriptionUntil] = s.host.Clock.Now().Add(tokenLife).UTC().Format(time.RFC3339)
+}
+
+// token returns what confirms a subscription. It names the subscription, because nothing else in the request must.
+func (one *subscription) token() string {
+	return hex.EncodeToString(
+		[]byte(one.arn.Account+":"+one.arn.Topic+":"+one.arn.Subscription+":"),
+	) + one.settings[subscriptionToken]
+}
+
+// confirmSubscription answers ConfirmSubscription. It may be repeated.
+func (s *Service) confirmSubscription(
+	ctx context.Context, c *Caller, q *sns.ConfirmSubscriptionRequest,
+) (protocol.Response, error) {
+	if arn, err := sns.ParseTopicARN("Topic", q.TopicArn.Value); err != nil || arn.Region != s.config.Region {
+		return nil, sns.Invalid("Topic")
+	}
+	arn, secret, ok := s.readSubscriptionToken(q.Token)
+	if !ok {
+		return nil, sns.Invalid("Token")
+	}
+	err := s.changeSettings(ctx, arn, func(present settings) error {
+		if s.isLate(present) || subtle.ConstantTimeCompare([]byte(secret), []byte(present[subscriptionToken])) == 0 {
+			return sns.Invalid("Token")
+		}
+		delete(present, subscriptionPending)
+		delete(present, subscriptionEnded)
+		delete(present, subscriptionUntil)
+		if q.AuthenticateOnUnsubscribe && c.Signed {
+			present[subscriptionProven] = isTrue
+		}
+		return nil
+	})
+	if errors.Is(err, errNoSubscription) {
+		err = sns.Invalid("Token")
+	}
+	return &sns.SubscriptionResponse{SubscriptionArn: arn.String()}, err
+}
+
+// readSubscriptionToken returns the subscription and the secret in a token.
+func (s *Service) readSubscriptionToken(token string) (arn sns.ARN, secret string, ok bool) {
+	const secretDigits = 64
+	if len(token) <= secretDigits {
+		return arn, "", false
+	}
+	named, err := hex.DecodeString(token[:len(token)-secretDigits])
+	parts := strings.Split(string(named), ":")
+	if err != nil || len(parts) != 4 || parts[2] == "" {
+		return arn, "", false
+	}
+	arn = sns.ARN{Region: s.config.Region, Account: parts[0], Topic: parts[1], Subscription: parts[2]}
+	return arn, token[len(token)-secretDigits:], true
+}
+
+// secret returns what the link that ends a subscription has besides the id, if others can guess the id.
+func (one *subscription) secret() string {
+	if !catalog.Guessable(one.arn.Subscription) {
+		return ""
+	}
+	mac := hmac.New(sha256.New, one.record.ReceiptKey[:])
+	mac.Write([]byte("Unsubscribe"))
+	return hex.EncodeToString(mac.Sum(nil)[:16])
+}
+
+// unsubscribeURL returns the link that ends a subscription.
+func (one *subscription) unsubscribeURL(base string) string {
+	link := sns.UnsubscribeURL(base, one.arn)
+	if secret := one.secret(); secret != "" {
+		link += "&Token=" + secret
+	}
+	return link
+}
+
+// sendLink sends the endpoint of a subscription a link with the secret. A link without it may be from an earlier
+// message, or from a stranger who has guessed the id. Another message follows after tokenLife at the earliest.
+func (s *Service) sendLink(ctx context.Context, c *Caller, one *subscription) error {
+	now := s.host.Clock.Now()
+	if last, err := time.Parse(time.RFC3339, one.settings[subscriptionAsked]); err == nil && now.Sub(last) < tokenLife {
+		return nil
+	}
+	err := s.changeSettings(ctx, one.arn, func(present settings) error {
+		present[subscriptionAsked] = now.UTC().Format(time.RFC3339)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	t, err := s.presentTopic(ctx, c)
+	if err != nil {
+		return err
+	}
+	if one, err = s.subscriptionNamed(ctx, c, one.arn); err != nil {
+		return err
+	}
+	text := "To end the subscription " + one.arn.String() + ", open " + one.unsubscribeURL(c.Base)
+	content := &sns.Content{Message: []byte(text)}
+	if t.record.FIFO {
+		content.MessageGroupId, content.MessageDeduplicationId = protocol.Some("unsubscribe"), protocol.Some(c.RequestID)
+	}
+	message, err := content.Check(t.limits())
+	if err != nil {
+		return err
+	}
+	if failed, _ := s.feed(ctx, t, one, []*published{s.newPublished(c, content, message)}); len(failed) > 0 {
+		return metadata.ErrUnknownOutcome
+	}
+	return nil
+}

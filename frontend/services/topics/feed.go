@@ -1,0 +1,524 @@
+package topics
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"errors"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"chasqui/backend/partitions"
+	"chasqui/backend/queue"
+	"chasqui/frontend/protocol"
+	"chasqui/frontend/services/filter"
+	"chasqui/frontend/services/push"
+	"chasqui/frontend/services/sns"
+	"chasqui/metadata"
+	"chasqui/metadata/catalog"
+)
+
+// In the queue of a subscription a message has its original text and attributes, and what the envelope needs as further
+// attributes. No attribute of a message can have their names.
+const (
+	keptKind      = "~Type"
+	keptID        = "~MessageId"
+	keptTime      = "~Timestamp"
+	keptSubject   = "~Subject"
+	keptStructure = "~MessageStructure"
+	keptBase      = "~Base"
+	keptToken     = "~Token"
+)
+
+// Values of keptKind besides "", which is a notification.
+const (
+	kindConfirm     = "SubscriptionConfirmation"
+	kindUnsubscribe = "UnsubscribeConfirmation"
+)
+
+// stored returns the message as it is stored in the log of a FIFO topic, or for a subscription of another topic.
+// perGroup says that each message group of the topic deduplicates for itself.
+func (m *published) stored(fifo, perGroup bool) *protocol.OutgoingMessage {
+	kept := &protocol.OutgoingMessage{
+		Body: m.content.Message, Attributes: slices.Clone(m.Attributes), SystemAttributes: protocol.TraceAttributes(m.trace),
+	}
+	add := func(name, value string) {
+		if value != "" {
+			kept.Attributes = append(
+				kept.Attributes, protocol.MessageAttribute{Name: name, DataType: "String", Value: []byte(value)},
+			)
+		}
+	}
+	add(keptTime, m.at)
+	add(keptSubject, m.content.Subject.Value)
+	add(keptStructure, m.content.MessageStructure.Value)
+	add(keptBase, m.base)
+	if m.GroupID != "" {
+		kept.GroupID = protocol.Some(m.GroupID)
+	}
+	if fifo {
+		kept.DeduplicationID = protocol.Some(m.DeduplicationID)
+		if perGroup {
+			kept.Once = m.GroupID
+		}
+	} else {
+		add(keptID, m.id) // a log gives messages their ids
+		kept.IDPrefix = m.storedID[:]
+	}
+	return kept
+}
+
+// restored returns what was stored for a subscription.
+func (one *subscription) restored(received *protocol.ReceivedMessage) (m *published, err error) {
+	m = &published{
+		content: &sns.Content{Message: received.Body},
+		id:      received.MessageID.String(),
+		trace:   systemAttribute(received, protocol.TraceAttribute),
+	}
+	kept := map[string]string{}
+	var attributes []protocol.MessageAttribute
+	for _, a := range received.Attributes {
+		if strings.HasPrefix(a.Name, "~") {
+			kept[a.Name] = string(a.Value)
+		} else {
+			attributes = append(attributes, a)
+		}
+	}
+	optional := func(value string) protocol.Optional[string] {
+		return protocol.Optional[string]{Value: value, Set: value != ""}
+	}
+	m.content.Subject, m.content.MessageStructure = optional(kept[keptSubject]), optional(kept[keptStructure])
+	m.id, m.at, m.base = cmp.Or(kept[keptID], m.id), kept[keptTime], kept[keptBase]
+	if m.at == "" {
+		m = one.returned(received)
+		attributes = m.Attributes
+	}
+	if m.Message, err = m.content.Check(sns.Limits{BytesMax: queueBytesMax}); err != nil {
+		return nil, err
+	}
+	m.Attributes, m.storedID = attributes, received.MessageID
+	m.GroupID = systemAttribute(received, "MessageGroupId")
+	m.DeduplicationID = systemAttribute(received, "MessageDeduplicationId")
+	m.sequence = systemAttribute(received, "SequenceNumber")
+	m.kind, m.token = kept[keptKind], kept[keptToken]
+	return m, nil
+}
+
+func systemAttribute(m *protocol.ReceivedMessage, name string) string {
+	i := slices.IndexFunc(m.SystemAttributes, func(p protocol.Pair) bool { return p.Name == name })
+	if i < 0 {
+		return ""
+	}
+	return m.SystemAttributes[i].Value
+}
+
+// wants reports whether the subscription's filter lets a message pass.
+func (one *subscription) wants(m *published) bool {
+	switch {
+	case one.filter == nil:
+		return true
+	case filterScope(one.settings) == filter.MessageBody:
+		return one.filter.MatchesBody(m.Text(one.settings[subscriptionProtocol]))
+	}
+	attributes := make([]filter.Attribute, len(m.Attributes))
+	for i, a := range m.Attributes {
+		attributes[i] = filter.Attribute{Name: a.Name, DataType: a.DataType, Value: string(a.Value)}
+	}
+	return one.filter.MatchesAttributes(attributes)
+}
+
+// feedTimeout is how long a publisher waits for a queue. Then the message is stored for the subscription, and given to
+// the queue later.
+const feedTimeout = time.Second
+
+// feed gives messages to a subscription, and returns those that could not even be stored for it, and why.
+func (s *Service) feed(
+	ctx context.Context, t *topic, one *subscription, messages []*published,
+) (failed []*published, err error) {
+	left := messages
+	if one.settings[subscriptionProtocol] == protocolSQS {
+		quick, cancel := context.WithTimeout(ctx, feedTimeout)
+		defer cancel()
+		left = nil
+		fates, reason := s.give(quick, one, one.queue(), messages)
+		for i, fate := range fates {
+			if fate.again() || fate == Never && one.settings[subscriptionDeadLetter] != "" {
+				left = append(left, messages[i])
+			} else if fate == Never {
+				s.undelivered.note(one.arn.String(), "", reason)
+			}
+		}
+	}
+	if len(left) == 0 {
+		return nil, nil
+	}
+	_, errs := t.store(ctx, s.frontend, one.record, left)
+	for i, m := range left {
+		if errs[i] == nil || errors.Is(errs[i], metadata.ErrUnknownOutcome) {
+			m.reached.Store(true)
+		}
+		if errs[i] != nil && !errors.Is(errs[i], partitions.ErrReplaced) { // then the subscription has ended meanwhile
+			failed, err = append(failed, m), errs[i]
+		}
+	}
+	if err != nil {
+		s.host.Log.Warn(
+			"messages of a topic cannot be stored for a subscription", "subscription", one.arn.String(), "error", err,
+		)
+	}
+	return failed, err
+}
+
+// give sends messages to a queue: that of a subscription, or its dead-letter queue. reason says why the queue did not
+// take the last one that it did not take.
+func (s *Service) give(
+	ctx context.Context, one *subscription, to queue.Target, messages []*published,
+) (fates []Fate, reason string) {
+	fates = make([]Fate, len(messages))
+	var entries []protocol.OutgoingMessage
+	size := 0
+	flush := func(through int) {
+		given, why := s.frontend.Deliver(ctx, one.arn.OfTopic(), to, entries)
+		for i, fate := range given {
+			place := through - len(entries) + i
+			fates[place] = fate
+			if fate == Done || fate == Unsure {
+				messages[place].reached.Store(true)
+			}
+		}
+		reason = cmp.Or(why, reason)
+		entries, size = nil, 0
+	}
+	fifo := strings.HasSuffix(to.Name, fifoSuffix)
+	for i, m := range messages {
+		entry, err := s.wrapped(ctx, one, to, m)
+		if err != nil {
+			s.host.Log.Warn("a message of a topic cannot be signed now", "subscription", one.arn.String(), "error", err)
+			if len(entries) > 0 {
+				flush(i)
+			}
+			fates[i], reason = Later, err.Error()
+			continue
+		}
+		bytes := len(entry.Body) + protocol.AttributesSize(entry.Attributes)
+		if len(entries) > 0 && size+bytes > queueBytesMax {
+			flush(i)
+		}
+		size += bytes
+		if fifo && slices.ContainsFunc(fates[:i], Fate.again) { // the order of a group: what follows must wait too
+			fates[i] = Later
+			continue
+		}
+		entry.ID = strconv.Itoa(len(entries))
+		entries = append(entries, entry)
+	}
+	if len(entries) > 0 {
+		flush(len(messages))
+	}
+	return fates, reason
+}
+
+// wrapped returns a message as a queue gets it.
+func (s *Service) wrapped(
+	ctx context.Context, one *subscription, to queue.Target, m *published,
+) (protocol.OutgoingMessage, error) {
+	handed := queue.HandedID(one.record.Name, m.storedID)
+	entry := protocol.OutgoingMessage{DeduplicationID: protocol.Some(m.id), IDPrefix: handed[:]}
+	fifo := strings.HasSuffix(to.Name, fifoSuffix)
+	if m.GroupID != "" && m.sequence == "" { // a standard queue gets no group from a FIFO topic
+		entry.GroupID = protocol.Some(m.GroupID)
+	}
+	if fifo { // perhaps the dead-letter queue of a standard topic, which gives no IDs
+		entry.GroupID = protocol.Some(cmp.Or(m.GroupID, m.id))
+		entry.DeduplicationID, entry.Once = protocol.Some(cmp.Or(m.DeduplicationID, m.id)), m.sequence
+	}
+	entry.SystemAttributes = protocol.TraceAttributes(m.trace)
+	if one.isRaw() {
+		// A topic sets no schedule, and a queue would refuse the message for good.
+		entry.Body, entry.Attributes = m.Text(protocolSQS), protocol.WithoutSchedule(m.Attributes)
+		valid := protocol.ValidText(entry.Body) && protocol.CheckAttributes(entry.Attributes) == nil
+		if valid || one.queue() == to {
+			return entry, nil
+		}
+		entry.Attributes = nil // no queue takes it like this, so the dead-letter queue gets the JSON object
+	}
+	envelope, err := s.envelope(ctx, one, m)
+	entry.Body = envelope.JSON()
+	return entry, err
+}
+
+// envelope returns the JSON object that a subscriber gets. All subscriptions of queues have the same signature.
+func (s *Service) envelope(ctx context.Context, one *subscription, m *published) (sns.Envelope, error) {
+	m.once.Do(func() {
+		m.signed = m.Notification(one.settings[subscriptionProtocol])
+		delete(m.signed.MessageAttributes, protocol.ScheduleAttribute) // a message that was stored has lost it too
+		m.signed.MessageId, m.signed.TopicArn, m.signed.Timestamp = m.id, one.arn.OfTopic().String(), m.at
+		if m.signed.SequenceNumber = m.sequence; m.sequence == "" {
+			m.err = s.sign(ctx, one, &m.signed, m.base)
+		}
+	})
+	envelope := m.signed
+	envelope.UnsubscribeURL = one.unsubscribeURL(m.base)
+	return envelope, m.err
+}
+
+// askToConfirm sends an endpoint what it needs to confirm a subscription, or to subscribe again.
+func (s *Service) askToConfirm(ctx context.Context, one *subscription) error {
+	kind := kindConfirm
+	if one.settings[subscriptionEnded] != "" {
+		kind = kindUnsubscribe
+	}
+	if one.record.FIFO { // its messages come from the log of the topic, and its endpoint is a queue
+		m := &published{
+			id: protocol.RandomID(s.host.Random).String(), at: sns.FormatTimestamp(s.host.Clock.Now()),
+			base: one.settings[subscriptionBase], kind: kind, token: one.token(),
+		}
+		return s.ask(ctx, one, m)
+	}
+	m := &protocol.OutgoingMessage{Body: []byte(kind), Attributes: []protocol.MessageAttribute{
+		{Name: keptKind, DataType: "String", Value: []byte(kind)},
+		{Name: keptTime, DataType: "String", Value: []byte(sns.FormatTimestamp(s.host.Clock.Now()))},
+		{Name: keptBase, DataType: "String", Value: []byte(one.settings[subscriptionBase])},
+		{Name: keptToken, DataType: "String", Value: []byte(one.token())},
+	}}
+	record, err := s.records.Queue(ctx, one.record.Account, one.record.Name) // it may just have been changed
+	if err != nil {
+		return err
+	}
+	_, errs := s.frontend.Store(ctx, record, "", []*protocol.OutgoingMessage{m})
+	return errs[0]
+}
+
+// ask sends a queue of another account what it needs to confirm a subscription. After an error it must be repeated.
+func (s *Service) ask(ctx context.Context, one *subscription, m *published) error {
+	envelope, err := s.confirmation(ctx, one, m)
+	if err != nil {
+		return err
+	}
+	asked := protocol.OutgoingMessage{ID: "0", Body: envelope.JSON(), DeduplicationID: protocol.Some(m.id)}
+	if strings.HasSuffix(one.queue().Name, fifoSuffix) {
+		asked.GroupID = protocol.Some(m.id)
+	}
+	fates, reason := s.frontend.Deliver(ctx, one.arn.OfTopic(), one.queue(), []protocol.OutgoingMessage{asked})
+	if fates[0].again() {
+		return unavailable(reason)
+	}
+	return nil
+}
+
+// unavailable is a metadata.ErrUnavailable with the words of its real cause.
+type unavailable string
+
+func (u unavailable) Error() string { return string(u) }
+func (unavailable) Unwrap() error   { return metadata.ErrUnavailable }
+
+// confirmation returns the envelope that askToConfirm has promised.
+func (s *Service) confirmation(ctx context.Context, one *subscription, m *published) (sns.Envelope, error) {
+	envelope := sns.SubscriptionConfirmation(m.base, one.arn.OfTopic(), m.token)
+	if m.kind == kindUnsubscribe {
+		envelope = sns.UnsubscribeConfirmation(m.base, one.arn, m.token)
+	}
+	envelope.MessageId, envelope.Timestamp = m.id, m.at
+	return envelope, s.sign(ctx, one, &envelope, m.base)
+}
+
+// Feed gives messages from the queue of a subscription to the subscriber, and says what is to become of each. post
+// sends one to an HTTP server, and returns the status of the answer.
+func (s *Service) Feed(
+	ctx context.Context, record *catalog.Queue, messages []protocol.ReceivedMessage, post push.Post,
+) ([]push.Fate, error) {
+	one, err := s.subscriptionOf(record)
+	if err != nil {
+		return nil, err
+	}
+	if s.isLate(one.settings) {
+		return nil, s.deleteRecord(ctx, record.Account, record.Name)
+	}
+	fates := make([]push.Fate, len(messages))
+	var batch []*published
+	var places []int
+	for i := range messages {
+		m, err := one.restored(&messages[i])
+		switch {
+		case err != nil:
+			return nil, err
+		case m.kind == "" && one.isPending():
+		case m.kind == "" && record.FIFO && !m.returned && !one.wants(m): // the messages of a log are not chosen before
+		case m.kind == "" && one.settings[subscriptionProtocol] == protocolSQS:
+			batch, places = append(batch, m), append(places, i)
+		default:
+			fates[i] = s.post(ctx, one, m, &messages[i], post)
+		}
+	}
+	// held is how long a message of a FIFO topic waits for its dead-letter queue, and what follows waits with it.
+	held := time.Duration(0)
+	given, reason := s.give(ctx, one, one.queue(), batch)
+	for i, fate := range given {
+		received := &messages[places[i]]
+		switch {
+		case held > 0 && fate != Done:
+			fates[places[i]].Wait = held
+		case fate.again() && !s.isOld(received):
+			if fates[places[i]] = s.later(received, errors.New(reason)); record.FIFO { // while its queue recognises a repeat
+				fates[places[i]].Wait = min(fates[places[i]].Wait, fifoWaitMax)
+			}
+		case fate != Done:
+			if fates[places[i]] = s.bury(ctx, one, batch[i], reason); record.FIFO {
+				held = fates[places[i]].Wait
+			}
+		}
+	}
+	return fates, nil
+}
+
+// later returns the fate of a message that waits because chasqui or a key service has failed. The wait is a quarter of
+// the message's age at most, so that a short failure causes a short delay.
+func (s *Service) later(m *protocol.ReceivedMessage, cause error) push.Fate {
+	return push.Fate{Wait: min(push.Backoff(m, s.host.Random), max(time.Second, s.ageOf(m)/4)), Cause: cause}
+}
+
+// isOld reports whether the retention of a message ends soon.
+func (s *Service) isOld(m *protocol.ReceivedMessage) bool {
+	return s.ageOf(m) > (feedSeconds-oldSeconds)*time.Second
+}
+
+// ageOf returns how long a message has waited for its subscriber.
+func (s *Service) ageOf(m *protocol.ReceivedMessage) time.Duration {
+	ms, err := strconv.ParseInt(systemAttribute(m, "SentTimestamp"), 10, 64)
+	if err != nil {
+		return 0
+	}
+	return s.host.Clock.Now().Sub(time.UnixMilli(ms))
+}
+
+// fifoWaitMax is how long a message of a FIFO topic waits for the next attempt.
+const fifoWaitMax = time.Minute
+
+// oldSeconds is how long before the end of its retention a message goes to the dead-letter queue.
+const oldSeconds = 60 * 60
+
+// bury gives a message to the dead-letter queue of a subscription. Without one the message is lost. reason says why the
+// subscriber does not get it.
+func (s *Service) bury(ctx context.Context, one *subscription, m *published, reason string) push.Fate {
+	target, err := deadLetterOf(one.settings[subscriptionDeadLetter])
+	if err != nil {
+		s.undelivered.note(one.arn.String(), "", reason)
+		return push.Fate{}
+	}
+	fates, refusal := s.give(ctx, one, target, []*published{m})
+	switch {
+	case fates[0].again():
+		return push.Fate{Wait: buryAgain, Cause: errors.New("dead-letter " + refusal)}
+	case fates[0] == Never:
+		s.undelivered.note(one.arn.String(), "", reason+"; dead-letter "+refusal)
+	default:
+		s.undelivered.note(one.arn.String(), target.Name, reason)
+	}
+	return push.Fate{}
+}
+
+// buryAgain is when a dead-letter queue that does not answer is tried again.
+const buryAgain = 10 * time.Second
+
+// deliveryPolicyOf is deliveryPolicy for a message. It does without the metadata service if the topic is cached,
+// because each attempt counts.
+func (s *Service) deliveryPolicyOf(ctx context.Context, one *subscription) (*sns.DeliveryPolicy, error) {
+	set, err := s.cachedSettings(ctx, one)
+	if err != nil {
+		return nil, err
+	}
+	return one.deliveryPolicy(&topic{settings: set})
+}
+
+// FeedRate returns how many messages a second the delivery policy of a subscription lets an HTTP server get, 0 for any
+// number.
+func (s *Service) FeedRate(ctx context.Context, record *catalog.Queue) (int, error) {
+	if !catalog.ToHTTP(record.Name) {
+		return 0, nil
+	}
+	one, err := s.subscriptionOf(record)
+	if err != nil {
+		return 0, err
+	}
+	delivery, err := s.deliveryPolicyOf(ctx, one)
+	if err != nil || delivery.ThrottlePolicy == nil {
+		return 0, err
+	}
+	return delivery.ThrottlePolicy.MaxReceivesPerSecond, nil
+}
+
+// post sends a message to an HTTP server, or a confirmation to any endpoint.
+func (s *Service) post(
+	ctx context.Context, one *subscription, m *published, received *protocol.ReceivedMessage, send push.Post,
+) push.Fate {
+	if one.settings[subscriptionProtocol] == protocolSQS {
+		if err := s.ask(ctx, one, m); err != nil {
+			return s.later(received, err)
+		}
+		return push.Fate{}
+	}
+	unsent := func(cause error) push.Fate {
+		if m.kind == "" && s.isOld(received) {
+			return s.bury(ctx, one, m, cause.Error())
+		}
+		fate := s.later(received, cause)
+		fate.Unsent = true
+		return fate
+	}
+	delivery, err := s.deliveryPolicyOf(ctx, one)
+	if err != nil {
+		return unsent(err)
+	}
+	var envelope sns.Envelope
+	if m.kind == "" {
+		envelope, err = s.envelope(ctx, one, m)
+	} else {
+		envelope, err = s.confirmation(ctx, one, m)
+	}
+	if err != nil {
+		return unsent(err)
+	}
+	header := http.Header{
+		"User-Agent": {"Amazon Simple Notification Service Agent"}, "Content-Type": {"text/plain; charset=UTF-8"},
+		"Accept-Encoding": {"gzip,deflate"}, "Connection": {"Keep-Alive"},
+		"X-Amz-Sns-Message-Type": {envelope.Type}, "X-Amz-Sns-Message-Id": {m.id},
+		"X-Amz-Sns-Topic-Arn": {one.arn.OfTopic().String()},
+	}
+	if login := one.settings[subscriptionLogin]; login != "" {
+		header.Set("Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(login)))
+	}
+	body := envelope.JSON()
+	if m.kind != kindConfirm {
+		header.Set("X-Amz-Sns-Subscription-Arn", one.arn.String())
+	}
+	if m.kind == "" {
+		header.Set("Content-Type", delivery.RequestPolicy.HeaderContentType)
+		if one.isRaw() {
+			header.Set("X-Amz-Sns-Rawdelivery", isTrue)
+			body = m.Text(one.settings[subscriptionProtocol])
+		}
+	}
+	status, err := send(ctx, header, body)
+	refused := status >= 300 && status < 500 && status != http.StatusTooManyRequests
+	switch {
+	case err == nil && status >= 200 && status < 300:
+		return push.Fate{}
+	case m.kind == "" && push.IsOwn(err): // the address of a subscription that is not confirmed may be forbidden for good
+		return unsent(err)
+	case !refused:
+		if wait, again := delivery.HealthyRetryPolicy.Wait(push.Receives(received)); again {
+			return push.Fate{Wait: max(wait, time.Millisecond)}
+		}
+	}
+	if m.kind != "" {
+		return push.Fate{}
+	}
+	reason := serverOf(one.settings[subscriptionEndpoint]) + " answers " + strconv.Itoa(status)
+	if err != nil {
+		reason = serverOf(one.settings[subscriptionEndpoint]) + " cannot be reached: " + err.Error()
+	}
+	return s.bury(ctx, one, m, reason)
+}

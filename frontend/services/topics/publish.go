@@ -1,0 +1,231 @@
+package topics
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"chasqui/backend/partitions"
+	"chasqui/backend/queue"
+	"chasqui/frontend/protocol"
+	"chasqui/frontend/services/sns"
+	"chasqui/metadata"
+	"chasqui/metadata/catalog"
+)
+
+// published is a message of a topic.
+type published struct {
+	content *sns.Content
+	*sns.Message
+	// id is the message's id, at the time when it was published, and sequence its number, if the topic is FIFO.
+	id, at, sequence string
+	// storedID is the id that it has, or would have, in the queue of a subscription.
+	storedID protocol.MessageID
+	// base is the scheme and host of this service for the links in the message, and trace the publisher's place in a
+	// trace.
+	base, trace string
+	// kind is what this is instead of a message (askToConfirm), and token confirms the subscription then.
+	kind, token string
+	// returned says that the message has come back from the dead-letter queue of its subscription.
+	returned bool
+	// reached says that a subscriber may have the message, or may get it later.
+	reached atomic.Bool
+
+	once   sync.Once // makes signed
+	signed sns.Envelope
+	err    error
+}
+
+// publish answers Publish.
+func (s *Service) publish(ctx context.Context, c *Caller, q *sns.PublishRequest) (protocol.Response, error) {
+	t, err := s.presentTopic(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	message, err := q.Check(t.limits())
+	if err != nil {
+		return nil, err
+	}
+	m := s.newPublished(c, &q.Content, message)
+	if err := t.checkEnvelope(m); err != nil {
+		return nil, err
+	}
+	if errs := s.spread(ctx, c, t, []*published{m}); errs[0] != nil {
+		return nil, errs[0]
+	}
+	c.Published(t.record, 1)
+	return &sns.PublishResponse{MessageId: m.id, SequenceNumber: m.sequence}, nil
+}
+
+// publishBatch answers PublishBatch.
+func (s *Service) publishBatch(ctx context.Context, c *Caller, q *sns.PublishBatchRequest) (protocol.Response, error) {
+	t, err := s.presentTopic(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	checked, err := q.Check(t.limits())
+	if err != nil {
+		return nil, err
+	}
+	messages := make([]*published, len(checked))
+	for i := range checked {
+		messages[i] = s.newPublished(c, &q.PublishBatchRequestEntries[i].Content, checked[i])
+		if err := t.checkEnvelope(messages[i]); err != nil {
+			return nil, err
+		}
+	}
+	response := new(sns.PublishBatchResponse)
+	for i, err := range s.spread(ctx, c, t, messages) {
+		id, m := q.PublishBatchRequestEntries[i].Id, messages[i]
+		if err == nil {
+			response.Successful = append(
+				response.Successful, sns.PublishedEntry{Id: id, MessageId: m.id, SequenceNumber: m.sequence},
+			)
+			continue
+		}
+		fault := s.frontend.Fault(err)
+		response.Failed = append(
+			response.Failed,
+			sns.FailedEntry{Id: id, Code: fault.Code, Message: fault.Message, SenderFault: fault.Sender},
+		)
+	}
+	c.Published(t.record, len(response.Successful))
+	return response, nil
+}
+
+const (
+	// envelopeBytes is room for what an envelope has besides the content of the message.
+	envelopeBytes = 2 << 10
+	// escapedBytes is how long a byte of the content can be in JSON.
+	escapedBytes = 6
+)
+
+// checkEnvelope returns an error if a message is too large for a queue that gets it in an envelope.
+func (t *topic) checkEnvelope(m *published) error {
+	if (len(m.content.Message)+protocol.AttributesSize(m.Attributes))*escapedBytes+envelopeBytes <= queueBytesMax {
+		return nil
+	}
+	envelope := m.Notification(protocolSQS)
+	if len(envelope.JSON())+envelopeBytes <= queueBytesMax {
+		return nil
+	}
+	for _, one := range t.subscriptions {
+		if one.settings[subscriptionProtocol] == protocolSQS && !one.isRaw() && !one.isPending() && one.wants(m) {
+			return sns.Invalid("Message too long")
+		}
+	}
+	return nil
+}
+
+func (s *Service) newPublished(c *Caller, content *sns.Content, message *sns.Message) *published {
+	id := protocol.RandomID(s.host.Random)
+	return &published{
+		content: content, Message: message, id: id.String(), storedID: id,
+		at: sns.FormatTimestamp(s.host.Clock.Now()), base: c.Base, trace: c.Trace,
+	}
+}
+
+// feedsAtOnce bounds how many subscriptions of a topic get a message at the same time.
+const feedsAtOnce = 64
+
+// spread gives messages to all subscriptions of a topic, and returns an error for each that not all of them certainly
+// get. It returns when each message is stored in each queue, or will be given to its subscriber later. If other
+// subscribers may have a message, the error says that the outcome is unknown.
+//
+// A FIFO topic is a log, which its subscriptions read in the same order.
+func (s *Service) spread(ctx context.Context, c *Caller, t *topic, messages []*published) []error {
+	if t.record.Restoring { // it may lack subscriptions
+		return slices.Repeat([]error{partitions.ErrRestoring}, len(messages))
+	}
+	if t.record.FIFO {
+		return s.enter(ctx, c, t, messages)
+	}
+	errs := make([]error, len(messages))
+	if err := s.checkKey(ctx, t.arn.Account, t.settings[topicKey]); err != nil { // else some would get their messages
+		return slices.Repeat([]error{err}, len(messages))
+	}
+	var mu sync.Mutex // guards errs
+	places := make(chan struct{}, feedsAtOnce)
+	var feeds sync.WaitGroup
+	stopping := false
+	for i, one := range t.subscriptions {
+		chosen := one.choose(messages)
+		if len(chosen) == 0 {
+			continue
+		}
+		feed := func() {
+			failed, err := s.feed(ctx, t, one, chosen)
+			mu.Lock()
+			defer mu.Unlock()
+			for i, m := range messages {
+				if slices.Contains(failed, m) {
+					errs[i] = err
+				}
+			}
+		}
+		if i == len(t.subscriptions)-1 { // the last one needs no task
+			feed()
+			break
+		}
+		places <- struct{}{}
+		feeds.Add(1)
+		started := s.host.Tasks.Go("feed subscription", func(context.Context) { // the request's context ends with the server
+			defer feeds.Done()
+			defer func() { <-places }()
+			feed()
+		})
+		if !started { // this frontend stops
+			feeds.Done()
+			stopping = true
+			break
+		}
+	}
+	feeds.Wait()
+	for i, m := range messages {
+		if stopping || errs[i] != nil && m.reached.Load() {
+			errs[i] = metadata.ErrUnknownOutcome
+		}
+	}
+	return errs
+}
+
+// choose returns the messages that a subscription wants.
+func (one *subscription) choose(messages []*published) (chosen []*published) {
+	if one.isPending() {
+		return nil
+	}
+	for _, m := range messages {
+		if one.wants(m) {
+			chosen = append(chosen, m)
+		}
+	}
+	return chosen
+}
+
+// enter puts messages into the log of a FIFO topic. A repeated message gets the id and the number of the first.
+func (s *Service) enter(ctx context.Context, c *Caller, t *topic, messages []*published) []error {
+	sent, errs := t.store(ctx, c, t.record, messages)
+	for i := range sent {
+		messages[i].id = protocol.MessageID(sent[i].MessageID).String()
+		messages[i].sequence = protocol.SequenceText(sent[i].Seq)
+	}
+	return errs
+}
+
+// store puts messages into the queue of a topic or of one of its subscriptions, from which the pusher takes them.
+func (t *topic) store(
+	ctx context.Context, in Frontend, record *catalog.Queue, messages []*published,
+) ([]queue.Sent, []error) {
+	stored := make([]*protocol.OutgoingMessage, len(messages))
+	for i, m := range messages {
+		stored[i] = m.stored(record.FIFO, t.settings[topicScope] == scopeGroup)
+	}
+	return in.Store(ctx, record, t.settings[topicKey], stored)
+}
+
+// checkKey returns an error if nothing can be encrypted with a key of a KMS.
+func (s *Service) checkKey(ctx context.Context, account, key string) error {
+	_, err := s.Keys.Sealer(ctx, &catalog.Queue{Account: account, Attributes: catalog.Attributes{KmsMasterKeyId: key}})
+	return err
+}

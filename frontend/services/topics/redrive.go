@@ -1,0 +1,100 @@
+package topics
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"slices"
+	"strings"
+	"time"
+
+	"chasqui/backend/queue"
+	"chasqui/frontend/protocol"
+	"chasqui/frontend/services/sns"
+	"chasqui/metadata"
+	"chasqui/metadata/catalog"
+)
+
+// Messages in the dead-letter queue of a subscription can go to the subscriber again. A move task takes them to the
+// queue of the subscription, where the pusher finds them as the dead-letter queue had them.
+
+// returnLevel is the level from which on all pushers know such messages.
+const returnLevel = 8
+
+// BuriedIn returns the records of the subscriptions that have a queue as their dead-letter queue.
+func (s *Service) BuriedIn(ctx context.Context, deadLetter *catalog.Queue) (found []*catalog.Queue, err error) {
+	found, err = s.buriedIn(ctx, deadLetter)
+	if len(found) > 0 && s.records.Level() < returnLevel {
+		return nil, &protocol.AttributeError{Reason: "Messages cannot return to a subscription yet: " +
+			(&metadata.LevelError{Level: returnLevel}).Error() + "."}
+	}
+	return found, err
+}
+
+func (s *Service) buriedIn(ctx context.Context, deadLetter *catalog.Queue) (found []*catalog.Queue, err error) {
+	topic := ""
+	for after := ""; ; {
+		names, next, err := s.catalog.ListQueues(
+			ctx, deadLetter.Account, catalog.SubscriptionRecord("", ""), after, listedTopicsMax,
+		)
+		if err != nil {
+			return nil, err
+		}
+		for _, name := range names { // those of a topic are together
+			of, _ := catalog.ParseTopicRecord(name)
+			if of == topic {
+				continue
+			}
+			topic = of
+			records, err := s.catalog.Subscriptions(ctx, deadLetter.Account, topic)
+			if err != nil {
+				return nil, err
+			}
+			for _, record := range records {
+				one, err := s.subscriptionOf(record)
+				if err != nil {
+					return nil, err
+				}
+				target, err := deadLetterOf(one.settings[subscriptionDeadLetter])
+				if err == nil && target == (queue.Target{Account: deadLetter.Account, Name: deadLetter.Name}) {
+					found = append(found, record)
+				}
+			}
+		}
+		if after = next; after == "" {
+			return found, nil
+		}
+	}
+}
+
+// returned returns a message that has come back from the dead-letter queue, where it was raw or in an envelope.
+func (one *subscription) returned(received *protocol.ReceivedMessage) *published {
+	m := &published{
+		content: &sns.Content{Message: received.Body}, Message: &sns.Message{Attributes: received.Attributes},
+		id: received.MessageID.String(), base: one.settings[subscriptionBase], returned: true,
+	}
+	sentMs := wholeNumber(systemAttribute(received, "SentTimestamp"))
+	m.at = sns.FormatTimestamp(time.UnixMilli(int64(sentMs)))
+	var envelope sns.Envelope
+	if json.Unmarshal(received.Body, &envelope) != nil || envelope.Type != "Notification" ||
+		envelope.TopicArn != one.arn.OfTopic().String() {
+		return m
+	}
+	content := &sns.Content{Message: []byte(envelope.Message)}
+	if envelope.Subject != "" {
+		content.Subject = protocol.Some(envelope.Subject)
+	}
+	if _, err := content.Check(sns.Limits{BytesMax: queueBytesMax}); err != nil { // it only looks like an envelope
+		return m
+	}
+	m.id, m.at, m.content = envelope.MessageId, envelope.Timestamp, content
+	for name, shown := range envelope.MessageAttributes {
+		value := []byte(shown.Value)
+		if strings.HasPrefix(shown.Type, "Binary") {
+			value, _ = base64.StdEncoding.DecodeString(shown.Value) // Notification has encoded it
+		}
+		m.Attributes = append(m.Attributes, protocol.MessageAttribute{Name: name, DataType: shown.Type, Value: value})
+	}
+	slices.SortFunc(m.Attributes, func(a, b protocol.MessageAttribute) int { return strings.Compare(a.Name, b.Name) })
+	return m
+}

@@ -1,0 +1,139 @@
+package topics
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"errors"
+	"maps"
+
+	"chasqui/frontend/protocol"
+	"chasqui/frontend/services/sns"
+	"chasqui/metadata/catalog"
+)
+
+// listSubscriptionsByTopic answers ListSubscriptionsByTopic.
+func (s *Service) listSubscriptionsByTopic(
+	ctx context.Context, c *Caller, q *sns.ListByTopicRequest,
+) (protocol.Response, error) {
+	if _, err := c.Latest(ctx, c.Of.Account, catalog.TopicRecord(c.Of.Topic)); err != nil {
+		return nil, topicError(err)
+	}
+	return s.subscriptionPage(ctx, c, c.Of.Account, catalog.SubscriptionRecord(c.Of.Topic, ""), q.NextToken.Value)
+}
+
+// listSubscriptions answers ListSubscriptions.
+func (s *Service) listSubscriptions(ctx context.Context, c *Caller, q *sns.ListRequest) (protocol.Response, error) {
+	return s.subscriptionPage(ctx, c, c.Account, catalog.SubscriptionRecord("", ""), q.NextToken.Value)
+}
+
+// subscriptionPage returns a page of the subscriptions whose records begin with a prefix.
+func (s *Service) subscriptionPage(
+	ctx context.Context, c *Caller, account, prefix, token string,
+) (protocol.Response, error) {
+	after, err := readToken(token)
+	if err != nil {
+		return nil, err
+	}
+	names, next, err := s.catalog.ListQueues(ctx, account, prefix, after, listedTopicsMax)
+	if err != nil {
+		return nil, err
+	}
+	response := &sns.ListSubscriptionsResponse{NextToken: base64.StdEncoding.EncodeToString([]byte(next))}
+	for _, name := range names {
+		topic, id := catalog.ParseTopicRecord(name)
+		one, err := s.subscriptionNamed(
+			ctx, c, sns.ARN{Region: s.config.Region, Account: account, Topic: topic, Subscription: id},
+		)
+		if errors.Is(err, errNoSubscription) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		shown := sns.Subscription{
+			Endpoint: one.settings[subscriptionEndpoint], Owner: one.settings[subscriptionOwner],
+			Protocol: one.settings[subscriptionProtocol], SubscriptionArn: one.arn.String(),
+			TopicArn: one.arn.OfTopic().String(),
+		}
+		if one.isPending() {
+			shown.SubscriptionArn = subscriptionPending
+		}
+		response.Subscriptions = append(response.Subscriptions, shown)
+	}
+	return response, nil
+}
+
+// getSubscriptionAttributes answers GetSubscriptionAttributes.
+func (s *Service) getSubscriptionAttributes(
+	ctx context.Context, c *Caller, q *sns.SubscriptionRequest,
+) (protocol.Response, error) {
+	one, err := s.subscriptionNamed(ctx, c, c.Of)
+	if err != nil {
+		return nil, err
+	}
+	shown := maps.Clone(one.settings)
+	for _, name := range []string{
+		subscriptionToken, subscriptionUntil, subscriptionBase, subscriptionAsked, subscriptionLogin,
+	} {
+		delete(shown, name)
+	}
+	if delete(shown, subscriptionScope); shown[subscriptionFilter] != "" {
+		shown[subscriptionScope] = cmp.Or(one.settings[subscriptionScope], scopeAttribute)
+	}
+	for _, name := range []string{subscriptionRaw, subscriptionPending, subscriptionProven} {
+		shown[name] = cmp.Or(shown[name], "false")
+	}
+	shown["SubscriptionArn"], shown["TopicArn"] = one.arn.String(), one.arn.OfTopic().String()
+	if one.settings[subscriptionProtocol] != protocolSQS {
+		t, err := s.presentTopic(ctx, c)
+		if err != nil {
+			return nil, err
+		}
+		effective, err := one.deliveryPolicy(t)
+		if err != nil {
+			return nil, err
+		}
+		shown["EffectiveDeliveryPolicy"] = effective.String()
+	}
+	return &sns.AttributesResponse{Attributes: shown.pairs()}, nil
+}
+
+// deliveryPolicy returns what applies to an HTTP subscription.
+func (one *subscription) deliveryPolicy(t *topic) (*sns.DeliveryPolicy, error) {
+	ofTopic, err := t.deliveryPolicy()
+	if err != nil || one.settings[deliveryPolicy] == "" {
+		return sns.Effective(ofTopic, nil), err
+	}
+	own, err := sns.ParseDeliveryPolicy(one.settings[deliveryPolicy], one.isRaw())
+	if err != nil {
+		return nil, err
+	}
+	return sns.Effective(ofTopic, own), nil
+}
+
+// setSubscriptionAttributes answers SetSubscriptionAttributes. Without a value it removes the dead-letter queue.
+func (s *Service) setSubscriptionAttributes(
+	ctx context.Context, c *Caller, q *sns.SetSubscriptionAttributesRequest,
+) (protocol.Response, error) {
+	t, err := s.presentTopic(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	return protocol.Empty{}, s.changeSettings(ctx, c.Of, func(present settings) error {
+		if !q.AttributeValue.Set && q.AttributeName == subscriptionDeadLetter {
+			delete(present, q.AttributeName)
+			return nil
+		}
+		changes, err := s.changesOf(
+			subscriptionAttributes, t.record.FIFO, present,
+			[]protocol.Pair{{Name: q.AttributeName, Value: q.AttributeValue.Value}},
+		)
+		if err != nil {
+			return sns.Invalid(err.Error())
+		}
+		maps.Copy(present, changes)
+		deadLetter, _ := deadLetterOf(changes[subscriptionDeadLetter])
+		return s.checkTaker(ctx, t, deadLetter)
+	})
+}

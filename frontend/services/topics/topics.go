@@ -1,0 +1,250 @@
+package topics
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"sync"
+
+	"chasqui/backend/partitions"
+	"chasqui/backend/queue"
+	"chasqui/frontend/protocol"
+	"chasqui/frontend/seal"
+	"chasqui/frontend/services/filter"
+	"chasqui/frontend/services/sns"
+	"chasqui/metadata"
+	"chasqui/metadata/catalog"
+	"chasqui/node"
+)
+
+// Config says how a Service works.
+type Config struct {
+	// Region is that of all topics, in their ARNs.
+	Region string
+	// Push says that HTTP servers can subscribe.
+	Push bool
+	// Signatures is NoSignatures, or the scheme and host in the address of the certificate with which subscribers check
+	// messages. Empty stands for the host that the publisher has used.
+	Signatures string
+}
+
+// Service answers the actions of SNS, and gives messages to subscribers. Its methods may be called concurrently.
+type Service struct {
+	host       node.Host
+	config     Config
+	frontend   Frontend
+	catalog    Catalog
+	records    Records
+	partitions *partitions.Client
+	// Keys encrypts messages, and the key that signs them. It is nil if that is not wanted, and must be set before the
+	// first request.
+	Keys *seal.DataKeys
+
+	known       knownTopics
+	signer      topicSigner
+	undelivered *undelivered
+}
+
+// New returns a Service, whose tasks are those of the host.
+func New(host node.Host, config Config, frontend Frontend, catalog Catalog, records Records,
+	partitions *partitions.Client) *Service {
+	return &Service{
+		host: host, config: config, frontend: frontend, catalog: catalog, records: records, partitions: partitions,
+		signer: topicSigner{turn: make(chan struct{}, 1)}, undelivered: newUndelivered(host),
+	}
+}
+
+// Names of settings that are attributes in the API, too.
+const (
+	topicDisplayName       = "DisplayName"
+	topicDeduplicates      = "ContentBasedDeduplication"
+	topicFIFO              = "FifoTopic"
+	topicScope             = "FifoThroughputScope"
+	topicKey               = "KmsMasterKeyId"
+	topicSignature         = "SignatureVersion"
+	topicSizeMax           = "MaximumMessageSize"
+	deliveryPolicy         = "DeliveryPolicy"
+	policyOfTopic          = "Policy"
+	subscriptionProtocol   = "Protocol"
+	subscriptionEndpoint   = "Endpoint"
+	subscriptionFilter     = "FilterPolicy"
+	subscriptionScope      = "FilterPolicyScope"
+	subscriptionRaw        = "RawMessageDelivery"
+	subscriptionDeadLetter = "RedrivePolicy"
+	subscriptionPending    = "PendingConfirmation"
+)
+
+// settings are what a topic or a subscription has, by names.
+type settings map[string]string
+
+func settingsOf(record *catalog.Queue) (settings, error) {
+	var found settings
+	if err := json.Unmarshal([]byte(record.Attributes.Topic), &found); err != nil {
+		return nil, fmt.Errorf("the settings of %s cannot be read: %w", record.Name, err)
+	}
+	return found, nil
+}
+
+// cachedSettings returns the settings of a subscription's topic, without the metadata service if the topic is cached.
+func (s *Service) cachedSettings(ctx context.Context, one *subscription) (settings, error) {
+	record, err := s.records.Queue(ctx, one.arn.Account, catalog.TopicRecord(one.arn.Topic))
+	if err != nil {
+		return nil, err
+	}
+	return settingsOf(record)
+}
+
+// text returns the settings as they are stored. Equal settings have equal texts.
+func (s settings) text() (string, error) {
+	set := maps.Clone(s)
+	maps.DeleteFunc(set, func(_, value string) bool { return value == "" })
+	return protocol.PlainJSON(set)
+}
+
+// topic is a topic with its subscriptions, as they were at one version of its record. It does not change.
+type topic struct {
+	record *catalog.Queue
+	arn    sns.ARN
+	settings
+	subscriptions []*subscription
+}
+
+// subscription is one subscription of a topic. It does not change.
+type subscription struct {
+	record *catalog.Queue
+	arn    sns.ARN
+	settings
+	filter *filter.Policy // nil if it gets all messages
+}
+
+func (s *subscription) isPending() bool { return s.settings[subscriptionPending] == isTrue }
+func (s *subscription) isRaw() bool     { return s.settings[subscriptionRaw] == isTrue }
+
+// queue returns the queue that gets the messages. Subscribe has checked its ARN.
+func (s *subscription) queue() queue.Target {
+	to, _ := queue.ParseARN(s.settings[subscriptionEndpoint])
+	return to
+}
+
+const (
+	fifoSuffix = ".fifo"
+	// isTrue is the value of settings that are switched on.
+	isTrue = "true"
+	// scopeGroup is the value of topicScope with which each message group deduplicates for itself.
+	scopeGroup = "MessageGroup"
+	// queueBytesMax bounds the messages that a queue takes in one request.
+	queueBytesMax = 1 << 20
+)
+
+// limits returns what the topic says about messages.
+func (t *topic) limits() sns.Limits {
+	return sns.Limits{
+		FIFO: t.record.FIFO, ContentBasedDeduplication: t.settings[topicDeduplicates] == isTrue,
+		BytesMax: cmp.Or(wholeNumber(t.settings[topicSizeMax]), sns.MessageBytesDefault),
+	}
+}
+
+// Deduplicates reports whether a record is that of a topic that tells its messages apart by their text.
+func Deduplicates(record *catalog.Queue) bool {
+	found, err := settingsOf(record)
+	return err == nil && found[topicDeduplicates] == isTrue
+}
+
+// knownTopicsMax bounds the topics that a frontend has in memory with their subscriptions.
+const knownTopicsMax = 10_000
+
+// knownTopics keeps topics, so that a message need not wait for a list of subscriptions. It is safe for concurrent use.
+type knownTopics struct {
+	mu  sync.Mutex // guards all
+	all map[metadata.QueueKey]*topic
+}
+
+func (k *knownTopics) get(key metadata.QueueKey, version uint64) (*topic, bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	t, ok := k.all[key]
+	return t, ok && t.record.Version == version
+}
+
+func (k *knownTopics) put(key metadata.QueueKey, t *topic) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.all == nil || len(k.all) >= knownTopicsMax {
+		k.all = map[metadata.QueueKey]*topic{}
+	}
+	k.all[key] = t
+}
+
+var errNoTopic = &sns.Error{Code: sns.NotFound, Message: "Topic does not exist"}
+
+// presentTopic returns the topic of a request with all subscriptions that were answered before the call. Any change of
+// them gives the topic's record another version, so it usually asks the catalog for this record only, and concurrent
+// calls share the question.
+func (s *Service) presentTopic(ctx context.Context, c *Caller) (*topic, error) {
+	key := metadata.QueueKey{Account: c.Of.Account, Name: catalog.TopicRecord(c.Of.Topic)}
+	record, err := c.Topic, error(nil)
+	if c.Topic = nil; record == nil {
+		record, err = c.Latest(ctx, key.Account, key.Name)
+	}
+	if err != nil {
+		return nil, topicError(err)
+	}
+	if known, ok := s.known.get(key, record.Version); ok {
+		return known, nil
+	}
+	t := &topic{record: record, arn: s.ARN(record)}
+	if t.settings, err = settingsOf(record); err != nil {
+		return nil, err
+	}
+	subscriptions, err := s.catalog.Subscriptions(ctx, c.Of.Account, c.Of.Topic)
+	if err != nil {
+		return nil, err
+	}
+	for _, record := range subscriptions {
+		subscription, err := s.subscriptionOf(record)
+		if err != nil {
+			return nil, err
+		}
+		t.subscriptions = append(t.subscriptions, subscription)
+	}
+	s.known.put(key, t)
+	return t, nil
+}
+
+// topicError says that a topic is missing in the words of SNS.
+func topicError(err error) error {
+	if errors.Is(err, metadata.ErrNoSuchQueue) {
+		return errNoTopic
+	}
+	return err
+}
+
+func (s *Service) subscriptionOf(record *catalog.Queue) (*subscription, error) {
+	found, err := settingsOf(record)
+	if err != nil {
+		return nil, err
+	}
+	one := &subscription{record: record, arn: s.ARN(record), settings: found}
+	if text := found[subscriptionFilter]; text != "" {
+		if one.filter, err = filter.Parse(text, filterScope(found)); err != nil {
+			return nil, fmt.Errorf("the filter of %s cannot be read: %w", one.arn, err)
+		}
+	}
+	return one, nil
+}
+
+func filterScope(s settings) filter.Scope {
+	if s[subscriptionScope] == scopeBody {
+		return filter.MessageBody
+	}
+	return filter.MessageAttributes
+}
+
+// ARN returns the ARN of a topic, or of a subscription.
+func (s *Service) ARN(record *catalog.Queue) sns.ARN {
+	name, id := catalog.ParseTopicRecord(record.Name)
+	return sns.ARN{Region: s.config.Region, Account: record.Account, Topic: name, Subscription: id}
+}
