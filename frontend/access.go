@@ -25,6 +25,8 @@ type Identities interface {
 	Continues(p auth.Principal) error
 	// Session returns the access key of a session that can be used now, given by its id and token, or an *auth.Error.
 	Session(id, token string) (*auth.Key, error)
+	// Holder returns the name of the owner of an access key, also if the key cannot be used, or "" if there is none.
+	Holder(id, token string) string
 	// Role returns the record of a role and its trust policy, or nil if the role is gone or disabled.
 	Role(account, name string) (*catalog.Identity, *policy.Policy)
 	// Begin gives out a key for a session of a role that a user begins, or an anonymous caller with a web identity token.

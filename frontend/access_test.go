@@ -78,6 +78,13 @@ func (f *fixedIdentities) Key(id string) (*auth.Key, error) {
 	return f.keys[id], nil
 }
 
+func (f *fixedIdentities) Holder(id, _ string) string {
+	if key, err := f.Key(id); err == nil {
+		return key.Holder()
+	}
+	return ""
+}
+
 func (f *fixedIdentities) Continues(p auth.Principal) error {
 	_, err := f.Key(p.KeyID())
 	return err

@@ -1,6 +1,7 @@
 package frontend
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -62,8 +63,9 @@ func (s *Server) done(ctx context.Context, c *caller, action *protocol.Action, k
 	outcome := outcomeOf(ctx, known)
 	s.numbers.count(c, action, outcome, known, err, bytes, took)
 	if of, ok := usageOf(action); ok && (known == nil || outcome == "unavailable" || outcome == "fault") {
-		s.served.note(of, c.queueNamed, err)
+		s.served.note(of, c.targetNamed, err)
 	}
+	s.noteClient(c, action, cmp.Or(known, c.rejected), err)
 	s.logRequest(ctx, &c.work, c.queueNamed, action, known, err, took)
 }
 

@@ -64,6 +64,8 @@ type caller struct {
 	unanswered bool
 	// invocation is what all attempts of one call of an SDK have in common, "" if the client is none.
 	invocation string
+	// proven names a caller without an access key who has proven something else, such as a token.
+	proven string
 	// bytes is the size of the request's body.
 	bytes int
 }
@@ -92,6 +94,8 @@ type work struct {
 	polls bool
 	// partial is why some entries of a batch were not carried out, although others were.
 	partial error
+	// rejected is why an entry of a batch of sends did not pass its checks, nil if all did.
+	rejected *apiError
 	// trace is the place in a trace from which the request comes, which travels with a sent message.
 	trace string
 	// traced is what the tracer will be told, nil without one.

@@ -68,6 +68,7 @@ var allErrors = map[string]errorRow{
 	"kindAccessDenied":        {final, ofKind(kindAccessDenied)},
 
 	// Vault, OpenBao, AWS KMS and the keyring.
+	"push.ApplicationError":  {waits, &push.ApplicationError{Reason: "status 500"}},
 	"seal.KMSError":          {waits, &seal.KMSError{Kind: seal.KeyAccessDenied, Reason: "permission denied"}},
 	"seal.ErrUnavailable":    {waits, seal.ErrUnavailable},
 	"seal.ErrNotOpened":      {waits, seal.ErrNotOpened},

@@ -92,13 +92,19 @@ func (a *application) Addr() net.Addr { return new(net.TCPAddr) }
 // pushTo starts an application, and a pusher that reaches it.
 func (s *testServer) pushTo(w *world, handler http.HandlerFunc) *push.Pusher {
 	s.t.Helper()
+	targets, err := push.ParseTargets([]string{"10.0.0.0/8"})
+	require.NoError(s.t, err)
+	return s.pushWithin(w, targets, handler)
+}
+
+// pushWithin is pushTo with a pusher that may reach only some addresses.
+func (s *testServer) pushWithin(w *world, targets push.Targets, handler http.HandlerFunc) *push.Pusher {
+	s.t.Helper()
 	a := &application{conns: make(chan net.Conn), ended: make(chan struct{}), short: &w.short}
 	a.end = sync.OnceFunc(func() { close(a.ended) })
 	server := &http.Server{Handler: handler}
 	go func() { _ = server.Serve(a) }() // returns ErrServerClosed
 	s.t.Cleanup(func() { require.NoError(s.t, server.Close()) })
-	targets, err := push.ParseTargets([]string{"10.0.0.0/8"})
-	require.NoError(s.t, err)
 	host := w.host
 	host.Outside = a
 	pusher := push.New(host, push.Config{Region: testRegion, Targets: targets, Draining: func() bool { return false }},

@@ -97,8 +97,8 @@ func (s *Server) storeBatch(ctx context.Context, w *work, record *catalog.Queue,
 			if errors.Is(unsure, partitions.ErrChanged) {
 				return nil, unsure
 			}
-			err = cmp.Or(unsure, err)
-			response.Failed = append(response.Failed, protocol.FailedEntry{ID: m.ID, Fault: apiErrorOf(err).fault()})
+			w.rejected = apiErrorOf(cmp.Or(unsure, err))
+			response.Failed = append(response.Failed, protocol.FailedEntry{ID: m.ID, Fault: w.rejected.fault()})
 			continue
 		}
 		digest := protocol.BodyDigest(m.Body)

@@ -94,7 +94,7 @@ func (s *clientsServed) note(of metadata.Usage, named queueNamer, failure error)
 	defer s.mu.Unlock()
 	key, now := failing{of, name}, s.host.Clock.Now()
 	known := s.queues[key]
-	if known == nil && len(s.queues) >= failingQueuesMax {
+	if known == nil && (failure == nil || len(s.queues) >= failingQueuesMax) { // "All" must hold for all other queues
 		key.name = ""
 		known = s.queues[key]
 	}

@@ -93,3 +93,24 @@ func TestFailuresOfUnusedQueuesAreForgotten(t *testing.T) {
 		}, nil)
 	})
 }
+
+// Requests that name no queue share one problem, which must not say that all requests fail while others work.
+func TestFailuresWithoutAQueueAreNotAllFailures(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, c, topic := newTopic(t, "events")
+		url := c.create("q")
+		repeat(3*time.Second, func() {
+			c.served.note(metadata.Sends, func() (string, string) { return "", "" }, metadata.ErrUnavailable)
+			c.ok("SendMessage", document{"QueueUrl": url, "MessageBody": "a"})
+			c.ok("SendMessage", document{"QueueUrl": url, "MessageBody": "b"})
+		})
+		require.Equal(t, map[string]string{"": "Some sends fail: the metadata hosts do not answer."},
+			w.shown(health.SendsFail))
+
+		w.mu.Lock()
+		w.unreachable = true
+		w.mu.Unlock()
+		repeat(3*time.Second, func() { c.askTopic("Publish", "TopicArn", topic, "Message", "m") })
+		require.Contains(t, w.shown(health.SendsFail)[testAccount+"/events"], "All sends fail")
+	})
+}

@@ -89,6 +89,7 @@ type Server struct {
 	logged    logged
 	numbers   numbers
 	served    *clientsServed
+	refused   *refusedClients
 	tracer    tracing.Tracer              // nil if nobody traces requests
 	exam      *exam.Exam                  // nil but for "chasqui exam"
 	pages     map[string]http.HandlerFunc // besides SQS, by their paths
@@ -113,7 +114,7 @@ func NewServer(host node.Host, config Config, catalog Catalog, records Records,
 		tasks:  host.Tasks.Group(),
 		conns:  places.New(host.Clock, config.MaxConnections),
 		logged: newLogged(),
-		served: newClientsServed(host),
+		served: newClientsServed(host), refused: newRefusedClients(host),
 		admission: admission{
 			problems: host.Problems, maxInFlight: int64(config.MaxInFlight), maxLongPolls: int64(config.MaxLongPolls),
 			maxBusy:  int64(config.busyMax()),

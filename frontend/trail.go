@@ -77,6 +77,14 @@ func (c *caller) queueNamed() (account, name string) {
 	return account, name
 }
 
+// targetNamed is queueNamed, but it names a topic too.
+func (c *caller) targetNamed() (account, name string) {
+	if c.ofTopics == nil || !validQueueName(c.ofTopics.Of.Topic) {
+		return c.queueNamed()
+	}
+	return c.ofTopics.Of.Account, c.ofTopics.Of.Topic
+}
+
 // isKeyID reports whether a text has the form of an access key's id. Anything else in its place could be long, or a
 // secret.
 func isKeyID(text string) bool {

@@ -37,6 +37,7 @@ func (s *Server) assumeRoleWithWebIdentity(ctx context.Context, c *caller,
 		return nil, refusedToken(c, err)
 	}
 	c.logged = append(c.logged, "issuer", token.Issuer, "subject", shortened(token.Subject))
+	c.proven = wanted.Account + "/token/" + token.Subject
 	provider := policy.ProviderARN(wanted.Account, token.Provider)
 	answer, err := s.begin(ctx, c, &wanted, func(request *policy.Request) ([]*policy.Policy, error) {
 		request.Principal = policy.Principal{Provider: provider}

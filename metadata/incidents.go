@@ -5,66 +5,59 @@ import (
 	"slices"
 	"strings"
 
+	"chasqui/metadata/catalog"
 	"chasqui/node/health"
 )
 
-// Incidents returns the findings in order of harm. A silent host and what follows from it are one finding.
+// Incidents returns the findings in order of harm. The finding of a silent host says what follows from it, in the place
+// of the findings about its missing replicas.
 func (s *Status) Incidents(findings health.Findings) health.Findings {
 	findings.List = slices.Clone(findings.List)
-	var effects []health.Finding
-	lacksLeader := func(f health.Finding) bool { return f.Code == health.NoLeader }
-	served := !slices.ContainsFunc(findings.List, func(f health.Finding) bool {
-		return lacksLeader(f) || f.Code.FeltByClients() || f.Code == health.MetadataUnreachable
-	})
-	take := func(follows func(f *health.Finding) bool) (places []string) {
-		findings.List = slices.DeleteFunc(findings.List, func(f health.Finding) bool {
-			if !follows(&f) {
-				return false
-			}
-			effects, places = append(effects, f), append(places, f.Subject)
-			return true
-		})
-		slices.Sort(places)
-		return slices.Compact(places)
+	var leaderless []string
+	served := true
+	for _, f := range findings.List {
+		if f.Code == health.NoLeader {
+			leaderless = append(leaderless, f.Subject)
+		}
+		served = served && leaderless == nil && !f.Code.FeltByClients() && !f.Code.OfClient() &&
+			f.Code != health.MetadataUnreachable
 	}
-	nothingWorks := false // because of the silent hosts that have replicas
-	for i := 0; i < len(findings.List); i++ {
-		down := findings.List[i]
+	slices.Sort(leaderless)
+	leaderless = slices.Compact(leaderless)
+	explained := map[health.Finding]bool{}
+	for i := range findings.List {
+		down := &findings.List[i]
 		if down.Code != health.HostDown || down.Host == "" {
 			continue
 		}
-		effects = nil
-		leaderless := take(func(f *health.Finding) bool { return lacksLeader(*f) })
-		short := take(func(f *health.Finding) bool {
-			return f.Code == health.ReplicaMissing && strings.Contains(f.Text+" ", " "+down.Host+" ")
-		})
+		var short []string
+		for _, f := range findings.List {
+			if f.Code == health.ReplicaMissing && strings.Contains(f.Text+" ", " "+down.Host+" ") {
+				explained[f], short, down.Severity = true, append(short, f.Subject), health.Critical
+			}
+		}
+		waiting := s.groupsOn(down.Host, leaderless)
 		down.Text += "."
-		nothingWorks = nothingWorks || s.allSlots(leaderless)
 		switch {
 		case !s.hasFrontend(findings.List):
 			down.Text += " No client is served, because no frontend answers."
 			down.Severity = health.Critical
 		case served:
 			down.Text += " Clients are served."
-		case s.allSlots(leaderless), nothingWorks && s.hasReplicas(down.Host):
+		case len(waiting) > 0 && s.allSlots(leaderless):
 			down.Text += " No queue works, because no slot has a leader."
 			down.Severity = health.Critical
-		case len(leaderless) > 0:
-			down.Text += " " + groupsInWords(leaderless, "has no leader", "have no leader") + ": what needs them waits."
+		case len(waiting) > 0:
+			down.Text += " " + groupsInWords(waiting, "has no leader", "have no leader") + ": what needs them waits."
+			down.Severity = health.Critical
 		}
-		if len(short) > 0 {
-			down.Text += " " + groupsInWords(short, "lacks a replica", "lack a replica") + "."
+		if slices.Sort(short); len(short) > 0 {
+			down.Text += " " + groupsInWords(slices.Compact(short), "lacks a replica", "lack a replica") + "."
 		}
-		for _, f := range effects {
-			down.Severity = min(down.Severity, f.Severity) // "critical" comes before "warning" in the alphabet
-		}
-		i = slices.IndexFunc(findings.List, func(f health.Finding) bool {
-			return f.Code == health.HostDown && f.Host == down.Host
-		})
-		findings.List[i] = down
 	}
+	findings.List = slices.DeleteFunc(findings.List, func(f health.Finding) bool { return explained[f] })
 	findings.Sort()
-	isCause := func(f health.Finding) bool { return !f.Code.FeltByClients() && !f.Code.Past() }
+	isCause := func(f health.Finding) bool { return !f.Code.FeltByClients() && f.Code.Unhealthy() }
 	caused := slices.ContainsFunc(findings.List, isCause)
 	for i := range findings.List {
 		f := &findings.List[i]
@@ -108,11 +101,40 @@ func (s *Status) hasFrontend(findings []health.Finding) bool {
 	return !known
 }
 
-// hasReplicas reports whether a host has replicas of slots.
-func (s *Status) hasReplicas(host string) bool {
-	return slices.ContainsFunc(s.Slots, func(slot SlotStatus) bool {
-		return slices.ContainsFunc(slot.Replicas, func(r ReplicaStatus) bool { return r.HostID == host })
+// groupsOn leaves those out of some groups that are known to have no replica on a host.
+func (s *Status) groupsOn(host string, groups []string) []string {
+	return slices.DeleteFunc(slices.Clone(groups), func(group string) bool {
+		if !isSlot(group) {
+			return !slices.ContainsFunc(s.Members, func(m MemberStatus) bool { return m.ID == host || m.ID == "" })
+		}
+		return slices.ContainsFunc(s.Slots, func(slot SlotStatus) bool {
+			return group == fmt.Sprintf("slot-%d", slot.Slot) && len(slot.Replicas) > 0 &&
+				!slices.ContainsFunc(slot.Replicas, func(r ReplicaStatus) bool { return r.HostID == host })
+		})
 	})
+}
+
+// Advise corrects the advice about silent hosts that must not be started again.
+func (s *Status) Advise(findings *health.Findings) {
+	remedies := map[string]string{}
+	for _, f := range findings.List {
+		if f.Code == health.HostRevoked {
+			remedies[f.Host] = f.Remedy
+		}
+	}
+	for i := range s.Backends {
+		switch b := &s.Backends[i]; b.State {
+		case catalog.Leaving:
+			remedies[b.Host.ID] = "Wait: the host is being removed, and other hosts take over its replicas."
+		case catalog.Removed:
+			remedies[b.Host.ID] = "Nothing: the host was removed, and its data folder is not accepted again."
+		}
+	}
+	for i, f := range findings.List {
+		if remedy := remedies[f.Host]; remedy != "" && f.Code == health.HostDown {
+			findings.List[i].Remedy = remedy
+		}
+	}
 }
 
 // allSlots reports whether groups have all slots that there are.

@@ -159,7 +159,7 @@ func (s *Status) TopicProblem(arn string) string {
 		for _, p := range s.Edge[i].Problems {
 			known := strings.HasPrefix(p.Subject, arn) ||
 				len(p.Subject) == health.SubjectMax && strings.HasPrefix(arn, p.Subject)
-			if known && (p.Code == health.TopicLost || p.Code == health.TopicRefused || p.Code == health.DeliveryWaits) {
+			if known && (p.Code.Past() || p.Code == health.DeliveryWaits || p.Code == health.DeliveryFails) {
 				return p.Text
 			}
 		}

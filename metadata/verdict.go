@@ -33,12 +33,12 @@ func (s *Status) Served() (total Served) {
 const edgeSilentAfter = 5 * EdgeInterval
 
 // Judge returns what an operator must know first: that clients get errors, then that queues do no work, then problems
-// of hosts, then lost messages, then all else.
+// of hosts, then notices, then lost messages, then all else.
 // worst is about the queue in the greatest trouble, without a Text if all work, and queues is how many need attention.
 func (s *Status) Judge(findings *health.Findings, served Served, worst Verdict, queues int) Verdict {
 	var leaderless []string
 	var stopped *time.Time // when the last slot lost its leader
-	var felt, others, past Verdict
+	var felt, others, noticed, past Verdict
 	groups := 0
 	incidents := s.Incidents(*findings)
 	for _, g := range incidents.Groups() {
@@ -47,6 +47,10 @@ func (s *Status) Judge(findings *health.Findings, served Served, worst Verdict, 
 			felt.add(&g)
 		case g.Code.Past():
 			past.add(&g)
+		case g.Severity == health.Notice:
+			if noticed.Text = cmp.Or(noticed.Text, g.Code.Headline()); noticed.Text == g.Code.Headline() {
+				noticed.add(&g)
+			}
 		default:
 			others.add(&g)
 			groups++
@@ -65,6 +69,9 @@ func (s *Status) Judge(findings *health.Findings, served Served, worst Verdict, 
 	case s.allSlots(leaderless):
 		return Verdict{Text: "No queue works", Severity: health.Critical, Since: cmp.Or(stopped, felt.Since, others.Since)}
 	case felt.Severity == "":
+		if groups == 0 && worst.Text == "" && noticed.Text != "" {
+			return noticed
+		}
 		if groups == 0 && worst.Text == "" && past.Severity != "" { // which is worse than a queue that is paused
 			past.Text = "Subscribers did not get messages"
 			return past
@@ -84,7 +91,7 @@ func (s *Status) Judge(findings *health.Findings, served Served, worst Verdict, 
 
 // add notes a problem: how bad it is, and since when.
 func (v *Verdict) add(g *health.Group) {
-	if v.Severity != health.Critical {
+	if g.Severity.Compare(v.Severity) < 0 {
 		v.Severity = g.Severity
 	}
 	if g.Since != nil && (v.Since == nil || g.Since.Before(*v.Since)) {

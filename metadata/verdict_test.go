@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"chasqui/metadata/catalog"
 	"chasqui/node/health"
 )
 
@@ -35,6 +36,10 @@ func TestTheWorstIsTheVerdict(t *testing.T) {
 			severity: health.Warning},
 		{problems: problems(health.TopicLost), worst: worst, queues: 1, want: worst.Text, severity: health.Warning},
 		{problems: problems(health.TopicLost, health.DiskLow), want: "One problem", severity: health.Warning},
+		{problems: problems(health.ClientDenied), queues: 1, want: "Clients are refused", severity: health.Notice},
+		{problems: problems(health.TopicLost, health.DeliveryFails), want: "Messages are not delivered",
+			severity: health.Notice},
+		{problems: problems(health.ClientDenied, health.DiskLow), want: "One problem", severity: health.Warning},
 		{problems: problems(health.DiskLow, health.DiskFull), queues: 1, want: "2 problems", severity: health.Critical},
 		{problems: problems(health.DiskFull), worst: worst, queues: 1, want: worst.Text, severity: health.Warning},
 		{problems: problems(health.NoLeader), want: "One problem", severity: health.Critical},
@@ -106,4 +111,27 @@ func TestProblemsNameTheAccountIfThereAreSeveral(t *testing.T) {
 	require.Equal(t, "orders", findings.Groups()[0].Places)
 	findings.Add("f", []health.Problem{{Code: health.SendsFail, Subject: "2/orders"}})
 	require.Equal(t, "1/orders, 2/orders", findings.Groups()[0].Places)
+}
+
+// The time of a loss is in its text. A time that counts on would say that messages are still being lost.
+func TestALossHasNoDuration(t *testing.T) {
+	findings := &health.Findings{Now: time.Now(), HostCalled: func(string) string { return "" }}
+	findings.Add("f", []health.Problem{{Code: health.TopicLost, Subject: "arn", Age: time.Hour}})
+	require.Nil(t, new(Status).Judge(findings, Served{}, Verdict{}, 0).Since)
+	require.Nil(t, findings.Groups()[0].Since)
+}
+
+func TestAHostThatMustNotReturnIsNotToBeStarted(t *testing.T) {
+	status := &Status{Backends: []BackendStatus{{Host: catalog.Host{ID: "leaving"}, State: catalog.Leaving},
+		{Host: catalog.Host{ID: "removed"}, State: catalog.Removed}}}
+	findings := &health.Findings{HostCalled: func(name string) string { return name }}
+	for _, id := range []string{"crashed", "leaving", "removed", "revoked"} {
+		findings.Add("", []health.Problem{{Code: health.HostDown, Subject: id, Text: "silent"}})
+	}
+	findings.Add("", []health.Problem{{Code: health.HostRevoked, Subject: "revoked"}})
+	status.Advise(findings)
+	for _, g := range findings.Groups() {
+		require.Equal(t, g.Places == "crashed", g.Remedy == health.HostDown.Remedy(), g.Places)
+	}
+	require.Len(t, findings.Groups(), 5)
 }

@@ -95,6 +95,13 @@ func (r *run) makeKey(env workload.Env) func() *workload.Key {
 // revokedTime is how long a disabled key may still be accepted.
 const revokedTime = 10 * time.Second
 
+// useDisabledKey goes on using the key for revokedTime, as a program does that has not heard of its end.
+func (r *run) useDisabledKey() {
+	for end := r.operator.Now() + revokedTime; r.operator.Now() < end; r.operator.Sleep(keyRetry) {
+		workload.Accepts(r.operator, endpoint, r.key())
+	}
+}
+
 // revokeKey ends the sessions of the role, and disables the access key of the clients when they are done. It looks
 // whether the service still takes them.
 func (r *run) revokeKey() error {
@@ -107,14 +114,15 @@ func (r *run) revokeKey() error {
 		for r.consoles[len(r.consoles)-1].Run(r.operator, []string{"key", "disable", r.key().ID}, 0).Code != exitStopped {
 			r.operator.Sleep(keyRetry)
 		}
-		r.operator.Sleep(revokedTime)
+		r.useDisabledKey()
 		if workload.Accepts(r.operator, endpoint, r.key()) {
 			r.violate(outcome.RuleAnswer,
 				fmt.Sprintf("a request with an access key was carried out %v after the key had been disabled", revokedTime))
 		}
+		r.judgeRefusedKey()
 		looked = true
 	})
-	return r.world.Run(r.world.Now()+2*revokedTime+trailTime, func() bool { return looked })
+	return r.world.Run(r.world.Now()+(2+statusTries)*revokedTime+trailTime, func() bool { return looked })
 }
 
 // clientAddresses returns where requests come from. The policies of all queues refuse others, which only protected

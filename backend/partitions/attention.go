@@ -21,6 +21,26 @@ type Observed interface {
 		most int) (first []QueueStats, total queue.Sum, err error)
 	Past(ctx context.Context, question *backend.PastQuestion) (*backend.Past, error)
 	Work(ctx context.Context, slots []uint16) (map[uint64]backend.QueueWork, error)
+	MostReceived(ctx context.Context, account, name string) (queue.Message, error)
+}
+
+// oldestLooked is how many of the oldest messages MostReceived looks at.
+const oldestLooked = 4
+
+// MostReceived returns the one of a queue's oldest messages that was received most often, without its content.
+func (c *Client) MostReceived(ctx context.Context, account, name string) (most queue.Message, err error) {
+	record, err := c.records.Queue(ctx, account, name)
+	if err != nil {
+		return most, err
+	}
+	oldest, err := c.Peek(ctx, record, nil, oldestLooked)
+	for i := range oldest {
+		if m := &oldest[i].Message; m.Receive > most.Receive {
+			most = queue.Message{MessageID: m.MessageID, Receive: m.Receive, Group: m.Group,
+				FirstReceiveMs: m.FirstReceiveMs}
+		}
+	}
+	return most, err
 }
 
 // Past returns how busy queues were.
@@ -78,6 +98,9 @@ const (
 	// deadMin is the least number of dead letters, and deadShareMin their least part of what was received, that a person
 	// should know of.
 	deadMin, deadShareMin = 5, 0.01
+	// stuckReceives and stuckAfter say how often, and for how long, a message must have come back until a person should
+	// know.
+	stuckReceives, stuckAfter = 5, 10 * time.Second
 	// expiresBefore is the part of its retention that the oldest message has left when a person should know, and
 	// expiredShown how long the loss of unread messages is told.
 	expiresBefore, expiredShown = 0.25, 24 * time.Hour
@@ -204,6 +227,7 @@ func (c *Course) concern(nowMs int64) (Concern, bool) {
 	}
 	perSecond := float64(c.Growth) / max(seconds, 1)
 	alone := min(age, time.Duration(nowMs-c.HeardMs)*time.Millisecond) // without a consumer
+	stuck := c.Stuck.Receive >= stuckReceives && nowMs-c.Stuck.FirstReceiveMs >= stuckAfter.Milliseconds()
 	switch {
 	case c.Paused && c.Visible == 0:
 		return Concern{After: " is paused", rank: rankIdle}, true
@@ -219,6 +243,9 @@ func (c *Course) concern(nowMs int64) (Concern, bool) {
 		return Concern{
 			After: ": its " + consumer + " stopped", When: " at ", Since: c.HeardMs, Rest: rest, rank: rankUseless,
 		}, true
+	case stuck && c.FIFO:
+		return c.stuck(fmt.Sprintf(": group %q waits for message %s", c.Stuck.Group,
+			queue.RequestID(c.Stuck.MessageID)), rankUseless), true
 	case c.fails() && (c.Received > 0 || c.Visible > 0):
 		return Concern{After: ": every message fails", When: " since ", Since: c.FailsFromMs, Rest: rest, rank: rankUseless},
 			true
@@ -235,8 +262,16 @@ func (c *Course) concern(nowMs int64) (Concern, bool) {
 	case c.DeadLetters >= deadMin && float64(c.DeadLetters) >= deadShareMin*float64(c.Receives) && !c.Recovered:
 		share := 100 * float64(c.DeadLetters) / float64(max(c.Receives, c.DeadLetters))
 		return Concern{After: fmt.Sprintf(": %.0f %% of receives end in dead letters", share), rank: rankFails}, true
+	case stuck:
+		return c.stuck(fmt.Sprintf(": consumers fail at message %s", queue.RequestID(c.Stuck.MessageID)), rankFails), true
 	}
 	return Concern{}, false
+}
+
+// stuck returns the concern about a message that comes back again and again.
+func (c *Course) stuck(what string, rank int) Concern {
+	return Concern{After: what, When: " since ", Since: c.Stuck.FirstReceiveMs, rank: rank,
+		Rest: fmt.Sprintf(" (received %d times: delete it, or let a dead-letter queue take it)", c.Stuck.Receive)}
 }
 
 // waiting says how many messages wait.

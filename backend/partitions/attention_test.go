@@ -146,11 +146,47 @@ func clock(ms int64) string { return time.UnixMilli(ms).Format(time.TimeOnly) }
 type observed struct {
 	changes  func(asked *backend.PastQuestion, step int) queue.Change
 	consumer backend.QueueWork
+	oldest   queue.Message
 	nowMs    int64 // of the hosts, which know nothing of later steps; 0 if it is that of the question
 }
 
 func (observed) TopQueues(context.Context, []uint16, Selection, queue.Column, int) ([]QueueStats, queue.Sum, error) {
 	return nil, queue.Sum{}, nil
+}
+
+func (o observed) MostReceived(context.Context, string, string) (queue.Message, error) {
+	return o.oldest, nil
+}
+
+// Other messages are consumed, so the numbers of the queue do not show that one comes back again and again.
+func TestAMessageThatComesBackIsNamed(t *testing.T) {
+	const now = int64(1_000_000_000_000)
+	const id, since = "ab000000-0000-0000-0000-000000000000", now - 600_000
+	rest := " since " + clock(since) + " (received 23 times: delete it, or let a dead-letter queue take it)"
+	for _, c := range []struct {
+		fifo     bool
+		receives uint32
+		want     string
+	}{
+		{true, 23, `q: group "g" waits for message ` + id + rest},
+		{false, 23, "q: consumers fail at message " + id + rest},
+		{true, stuckReceives - 1, ""},
+	} {
+		from := observed{consumer: backend.QueueWork{Known: 1, LastMs: now},
+			oldest: queue.Message{MessageID: [16]byte{0xab}, Group: "g", Receive: c.receives, FirstReceiveMs: since},
+			changes: func(*backend.PastQuestion, int) queue.Change {
+				return queue.Change{Sent: 10, Received: 11, Deleted: 10}
+			}}
+		stats := queue.Stats{InFlight: 1, OldestSentMs: since}
+		courses, err := Courses(t.Context(), from, nil, now, []QueueStats{{ID: 7, Name: "q", FIFO: c.fifo, Stats: stats}})
+		require.NoError(t, err)
+		concerns, said := Concerns(now, courses), ""
+		for i := range concerns {
+			said += concerns[i].String()
+		}
+		require.Equal(t, c.want, said)
+		require.Equal(t, c.fifo && c.want != "", Worst(concerns).Text != "", "only a blocked group is the headline")
+	}
 }
 
 func (o observed) Work(context.Context, []uint16) (map[uint64]backend.QueueWork, error) {

@@ -18,7 +18,7 @@ type Course struct {
 	// that is less than about courseStep.
 	AheadMs int64
 	// HasDeadLetters says that it is a dead-letter queue, in which messages always age.
-	HasDeadLetters, Paused bool
+	HasDeadLetters, Paused, FIFO bool
 
 	// Missed counts the messages that expired unread, and ExpiredMs is when the latest did. RetentionMs is how long a
 	// message is kept, 0 if that is not known.
@@ -45,6 +45,10 @@ type Course struct {
 	// messages were received since the last one that more dead letters would be there if the cause were.
 	DeadLetters, Receives uint64
 	Recovered             bool
+	// Stuck is an old message that was received often. It is looked for only if messages come back.
+	Stuck queue.Message
+	// returned counts the Receives that have not ended in a delete or a dead letter.
+	returned int
 	failure
 }
 
@@ -61,6 +65,8 @@ const (
 	// how many queues.
 	failureStep, failureSteps = 2 * time.Minute, 720
 	failuresMax               = 50
+	// stuckMax is in how many queues a stuck message is looked for. The first queues have the oldest messages.
+	stuckMax = 10
 )
 
 // Courses returns how each of some queues has done lately. Without an answer of hosts that remember the past, nothing
@@ -81,7 +87,7 @@ func Courses(ctx context.Context, from Observed, slots []uint16, nowMs int64, fo
 	work, _ := from.Work(ctx, slots) // without it, the time of the latest receives must do
 	var courses []Course
 	var failing []uint64 // for longer than that
-	at := map[uint64]int{}
+	at, peeks := map[uint64]int{}, 0
 	for i := range found {
 		q := &found[i]
 		c := Course{Account: q.Account, Name: q.Name, Visible: q.Visible, InFlight: q.InFlight, OldestSentMs: q.OldestSentMs,
@@ -91,8 +97,12 @@ func Courses(ctx context.Context, from Observed, slots []uint16, nowMs int64, fo
 		if of == nil {
 			of = &backend.PastQueue{}
 		}
-		c.HasDeadLetters, c.Paused = of.HasDeadLetters, of.Paused
+		c.HasDeadLetters, c.Paused, c.FIFO = of.HasDeadLetters, of.Paused, q.FIFO
 		c.watch(known.Watched, of.Changes, question)
+		if c.mayBeStuck(nowMs) && peeks < stuckMax {
+			peeks++
+			c.Stuck, _ = from.MostReceived(ctx, q.Account, q.Name) // without it, the queue is judged by its numbers
+		}
 		longer := c.FailsFromMs < question.FromMs+rateSteps*courseStep.Milliseconds()
 		if c.fails() && c.done == 0 && longer && len(failing) < failuresMax {
 			failing = append(failing, q.ID)
@@ -113,6 +123,13 @@ func Courses(ctx context.Context, from Observed, slots []uint16, nowMs int64, fo
 		}
 	}
 	return courses, err
+}
+
+// mayBeStuck reports whether a message may come back again and again. With a long visibility timeout it does not do so
+// in the watched time, but it holds up a FIFO queue.
+func (c *Course) mayBeStuck(nowMs int64) bool {
+	old := c.FIFO && c.InFlight > 0 && nowMs-c.OldestSentMs >= idleAfter.Milliseconds()
+	return c.Name != "" && !c.HasDeadLetters && c.Visible+c.InFlight > 0 && (c.returned > c.InFlight || old)
 }
 
 // pastUntil asks for steps of which the last one has not ended.
@@ -141,6 +158,7 @@ func (c *Course) watch(watched []time.Duration, changes []queue.Change, asked *b
 			c.Sent, c.Received, c.Deleted = c.Sent+change.Sent, c.Received+change.Received, c.Deleted+change.Deleted
 		}
 		c.DeadLetters, c.Receives = c.DeadLetters+change.DeadLetters, c.Receives+change.Received
+		c.returned += int(change.Received) - int(change.Deleted) - int(change.DeadLetters)
 		if c.DeadLetters > 0 {
 			sinceDead += change.Received
 		}

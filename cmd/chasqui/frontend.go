@@ -22,6 +22,7 @@ import (
 	"chasqui/frontend/services/exam"
 	"chasqui/frontend/services/push"
 	"chasqui/metadata"
+	"chasqui/metadata/catalog"
 	"chasqui/node"
 	"chasqui/node/drain"
 )
@@ -209,6 +210,7 @@ func (c *frontendCommand) start(g *cli.Global, p *role, keyring *seal.Keyring) (
 		return true, fmt.Sprintf("knows %d slots", len(cache.Slots()))
 	})
 	vitals := vitalsOf(nil)
+	p.host.Problems.ShowNoticesIf(func() bool { return cache.Level() >= catalog.MoveLevel })
 	announcer := metadata.NewAnnouncer(p.host, p.client, hosts, func() metadata.EdgeInfo {
 		served := metadata.Served{}
 		if cache.Level() >= metadata.ServedLevel {

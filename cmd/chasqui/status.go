@@ -38,8 +38,8 @@ type statusCommand struct {
 
 // Help is shown by chasqui status --help.
 func (*statusCommand) Help() string {
-	return `Shows each problem, how long it has lasted, and what to do. The exit code is 0 without problems, and 1 otherwise. With -o json each
-problem has a code for scripts and alerts.
+	return `Shows each problem, how long it has lasted, and what to do. The exit code is 1 if the cluster is unhealthy.
+Notices about clients and subscribers do not change it. With -o json each problem has a code for scripts and alerts.
 
 Examples:
 
@@ -51,7 +51,7 @@ Examples:
 
 // report is what status shows.
 type report struct {
-	// Healthy is true if there are no problems.
+	// Healthy is true if there are no problems but notices and lost messages.
 	Healthy bool `json:"healthy"`
 	// Verdict is what an operator must know first, in a few words.
 	Verdict  string           `json:"verdict"`

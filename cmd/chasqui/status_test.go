@@ -232,3 +232,19 @@ func TestAllIsWellOnlyIfTheQueuesAreKnown(t *testing.T) {
 	r.judge()
 	require.Equal(t, "All is well", r.Verdict)
 }
+
+// Upgrades wait for the exit code, and no upgrade cures a client.
+func TestANoticeReplacesAllIsWellAndMakesNothingUnhealthy(t *testing.T) {
+	denied := hoststatus.Problems{{Code: health.ClientDenied, Subject: "1/user/ann", Text: "refused"}}
+	r := testReport(metadata.Status{}, map[string]hoststatus.Status{"frontend-1": {Healthy: true, Problems: denied}})
+	require.Contains(t, r.problems(), "NOTICE client-denied: 1/user/ann, since ")
+	require.Contains(t, r.Verdict, "Clients are refused since ")
+	require.True(t, r.Healthy)
+	require.True(t, r.Hosts[1].Healthy)
+}
+
+// docs/disaster.md says to look for the code.
+func TestASilentHostDoesNotHideASlotWithoutALeader(t *testing.T) {
+	status := metadata.Status{Problems: hoststatus.Problems{{Code: health.NoLeader, Subject: "slot-3"}}}
+	require.Contains(t, testReport(status, nil, "backend-1").problems(), "CRITICAL no-leader: slot-3")
+}

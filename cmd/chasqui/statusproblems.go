@@ -22,8 +22,10 @@ func (r *report) hostCalled(name string) string {
 	return r.owners[name]
 }
 
-// judge sorts the problems and draws the conclusion: the cluster is healthy if it has none, but for those of the past.
+// judge sorts the problems and draws the conclusion: the cluster is healthy if it has only notices and problems of
+// the past.
 func (r *report) judge() {
+	r.status.Advise(&r.findings)
 	r.findings.Sort()
 	found := r.findings.List
 	founding := func(p health.Finding) bool { return p.Code == health.Founding }
@@ -32,7 +34,7 @@ func (r *report) judge() {
 	}
 	for i := range r.Hosts {
 		h := &r.Hosts[i]
-		at := slices.IndexFunc(found, func(p health.Finding) bool { return p.Host == h.ID && !p.Code.Past() })
+		at := slices.IndexFunc(found, func(p health.Finding) bool { return p.Host == h.ID && p.Code.Unhealthy() })
 		if h.Healthy && at >= 0 {
 			h.Healthy, h.Detail = false, fmt.Sprintf("%s; %s", found[at].Code, h.Detail)
 		}
@@ -44,7 +46,7 @@ func (r *report) judge() {
 	r.findings.List = found
 	r.Verdict = r.headline()
 	r.Problems = append([]health.Finding{}, found...) // not nil, so that its JSON form is a list
-	r.Healthy = !slices.ContainsFunc(found, func(p health.Finding) bool { return !p.Code.Past() })
+	r.Healthy = !slices.ContainsFunc(found, func(p health.Finding) bool { return p.Code.Unhealthy() })
 }
 
 // headline says what the console says first.

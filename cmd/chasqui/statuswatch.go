@@ -45,7 +45,8 @@ func coloured(paint func(cli.Colour, string) string, text string) string {
 		switch {
 		case strings.HasPrefix(line, strings.ToUpper(string(health.Critical))), strings.Contains(line, healthy(false)):
 			lines[i] = paint(cli.Red, line)
-		case strings.HasPrefix(line, strings.ToUpper(string(health.Warning))):
+		case strings.HasPrefix(line, strings.ToUpper(string(health.Warning))),
+			strings.HasPrefix(line, strings.ToUpper(string(health.Notice))):
 			lines[i] = paint(cli.Yellow, line)
 		case strings.HasSuffix(line, "the cluster is "+healthy(true)):
 			lines[i] = paint(cli.Green, line)

@@ -45,6 +45,9 @@ func (k *Key) Account() string { return k.principal.account }
 // User returns the user that the key belongs to, as Principal.User does.
 func (k *Key) User() string { return k.principal.user }
 
+// Holder returns the Name of the key's owner.
+func (k *Key) Holder() string { return k.principal.Name() }
+
 // Owner returns the owner of the key if secret is the key's. It is for clients that cannot sign. The error is an
 // *Error.
 func (k *Key) Owner(secret string) (Principal, error) {

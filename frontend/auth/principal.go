@@ -50,3 +50,15 @@ func (p Principal) String() string {
 	}
 	return p.ARN()
 }
+
+// Name returns the principal as operators know it: ACCOUNT/root, ACCOUNT/user/NAME or ACCOUNT/role/NAME.
+func (p Principal) Name() string {
+	switch {
+	case p.Root():
+		return p.account + "/root"
+	case p.session != nil:
+		return p.account + "/role/" + p.Role()
+	default:
+		return p.account + "/user/" + p.user
+	}
+}

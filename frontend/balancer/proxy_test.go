@@ -236,6 +236,20 @@ func TestAFrontendWithOtherSettingsIsNotDown(t *testing.T) {
 	}
 }
 
+// The kernel accepts connections for a frozen process, so the TLS handshake is what times out.
+func TestAFrozenFrontendIsDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		host, cfg := newHost(t), testConfig()
+		cfg.Frontends, cfg.TLS = []string{listen(t, host).Addr().String()}, true
+		start(t, host, cfg, nil)
+		eventually(t, "it is reported", func() bool {
+			return slices.ContainsFunc(host.Problems.Problems(), func(p health.Problem) bool {
+				return p.Code == health.HostDown && p.Text == "it fails its health checks: no answer in time"
+			})
+		})
+	})
+}
+
 func TestADrainingFrontendKeepsItsConnectionsAndGetsNoNewOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		host := newHost(t)

@@ -137,6 +137,22 @@ func (s *Set) Key(id string) (*auth.Key, error) {
 	return k.key, nil
 }
 
+// Holder returns the name of the owner of an access key, also of a disabled or expired one, or "" if there is no such
+// key. token is that of a session, or "".
+func (s *Set) Holder(id, token string) string {
+	if token != "" {
+		if key, _ := s.Session(id, token); key != nil { // also if the session has ended
+			return key.Holder()
+		}
+	}
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if k := s.keys[id]; k != nil {
+		return auth.NewKey(id, "", k.Account, k.User).Holder()
+	}
+	return ""
+}
+
 // User returns the policies and tags of a user or a role. ok is false if the user or its account is gone or disabled.
 func (s *Set) User(account, name string) (policies []*policy.Policy, tags map[string]string, ok bool) {
 	s.mu.RLock()

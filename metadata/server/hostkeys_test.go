@@ -79,6 +79,10 @@ func TestARemovedHostIsForgotten(t *testing.T) {
 		network.SetPins([]secure.Pin{pin(metadata.RoleBalancer, "balancer-1")})
 		require.NotContains(t, c.seen(), "host-down d.example")
 		require.Len(t, c.servers[0].status().Edge, 1)
+
+		require.Contains(t, c.seen(), "host-revoked backend-1", "a host with data stays in the cluster")
+		network.SetPins([]secure.Pin{pin(secure.BackendHost, "backend-1")})
+		require.NotContains(t, c.seen(), "host-revoked backend-1")
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"chasqui/node/health"
+	"chasqui/node/secure"
 )
 
 // catalogName is the name of the metadata hosts' own raft group in logs and problems.
@@ -61,7 +62,11 @@ func (s *Server) catalogProblems() (problems []health.Problem) {
 	}
 	for _, member := range group.Followers {
 		if silent := time.Duration(member.AgeMs) * time.Millisecond; silent >= s.cfg.DeadAfter {
-			problems = append(problems, hostDown(member.ID, silent))
+			role := secure.MetadataHost
+			if s.cfg.Cell != "" {
+				role = secure.Manager
+			}
+			problems = append(problems, s.silentHost(member.ID, role, silent)...)
 		}
 	}
 	return problems
@@ -75,7 +80,7 @@ func (s *Server) hostProblems(v *view, now time.Time) (problems []health.Problem
 			heard = last.at
 		}
 		if silent := now.Sub(heard); silent >= s.cfg.DeadAfter {
-			problems = append(problems, hostDown(h.ID, silent))
+			problems = append(problems, s.silentHost(h.ID, secure.BackendHost, silent)...)
 		}
 	}
 	for _, f := range s.edgeMembers(now) {
@@ -97,4 +102,15 @@ func (s *Server) hostProblems(v *view, now time.Time) (problems []health.Problem
 
 func hostDown(id string, silent time.Duration) health.Problem {
 	return health.Problem{Code: health.HostDown, Subject: id, Text: "it does not answer the other hosts", Age: silent}
+}
+
+// silentHost returns the problems of a silent host that keeps data. Unlike a frontend, it stays in the cluster when its
+// key is revoked.
+func (s *Server) silentHost(id, role string, silent time.Duration) []health.Problem {
+	problems := []health.Problem{hostDown(id, silent)}
+	if s.isLockedOut(id, role) {
+		problems = append(problems, health.Problem{Code: health.HostRevoked, Subject: id,
+			Text: "its key was revoked, and it is still one of the " + role + " hosts", Age: silent})
+	}
+	return problems
 }

@@ -2,6 +2,7 @@ package health
 
 import (
 	"cmp"
+	"slices"
 	"time"
 )
 
@@ -55,9 +56,6 @@ const (
 	TopicRefused Code = "topic-refused"
 	// TopicLost: messages of a topic are lost, because the subscriber did not take them.
 	TopicLost Code = "topic-lost"
-	// DeliveryWaits: messages of a topic, a push or a move wait, and not because of the application that is to get them.
-	// The subject is a subscription, a queue or a slot.
-	DeliveryWaits Code = "delivery-waits"
 	// SecretLost: a secret of a queue or a topic was encrypted with a keyring that is lost. The subject is the queue.
 	SecretLost Code = "secret-lost"
 	// KeyServiceFails: a key management service does not let a frontend use a key, or does not answer.
@@ -78,11 +76,35 @@ const (
 	VIPNotTaken Code = "vip-not-taken"
 )
 
+// Notices: problems of clients, subscribers and other partners. No host is at fault.
+const (
+	// ClientDenied: policies refuse a client again and again. The subject of this and the next three codes begins with
+	// the client's account.
+	ClientDenied Code = "client-denied"
+	// ClientKeyRefused: requests with an existing access key are refused again and again, because of the key or the
+	// signature.
+	ClientKeyRefused Code = "client-key-refused"
+	// ClientThrottled: a client reaches a limit again and again.
+	ClientThrottled Code = "client-throttled"
+	// ClientRefused: a client makes the same mistake again and again.
+	ClientRefused Code = "client-refused"
+	// DeliveryWaits: messages of a topic, a push or a move wait, and not because of the application that is to get
+	// them. The subject is a subscription, a queue or a slot.
+	DeliveryWaits Code = "delivery-waits"
+	// DeliveryFails: an application does not take the messages that it gets by HTTP. The subject is a subscription or a
+	// queue.
+	DeliveryFails Code = "delivery-fails"
+	// IssuerUnreadable: the keys of an issuer of tokens cannot be read. The subject is the issuer.
+	IssuerUnreadable Code = "issuer-unreadable"
+)
+
 // Problems of a host or a group of replicas that other hosts see. The subject names that host or group, whichever host
 // reports the problem.
 const (
 	// HostDown: a host does not answer.
 	HostDown Code = "host-down"
+	// HostRevoked: the key of a host was revoked, and the host still belongs to the cluster.
+	HostRevoked Code = "host-revoked"
 	// NotReady: a host runs and cannot do its work yet, or no longer.
 	NotReady Code = "not-ready"
 	// HostRefused: a host is not let in, because its data folder is not the one that the others know, or is out of
@@ -129,7 +151,15 @@ const (
 	Critical Severity = "critical"
 	// Warning: the service works, but somebody should act before it does not.
 	Warning Severity = "warning"
+	// Notice: the hosts are well, but a client or a message does not get on. Upgrades do not wait for a notice.
+	Notice Severity = "notice"
 )
+
+// Compare orders severities, the worst first. The empty one comes last.
+func (s Severity) Compare(other Severity) int {
+	fromMildest := []Severity{Notice, Warning, Critical}
+	return cmp.Compare(slices.Index(fromMildest, other), slices.Index(fromMildest, s))
+}
 
 // noteKeep is how long a problem counts as present after it was last noted. For messages that are lost or set aside it
 // is lossKeep, because people must hear of them later too.
@@ -153,6 +183,12 @@ const feltKeep = 30 * time.Second
 
 const feltRemedy = "Read the logs of the frontends."
 
+// Headlines of notices.
+const (
+	clientsRefused = "Clients are refused"
+	notDelivered   = "Messages are not delivered"
+)
+
 // kind is what all problems of one code have in common.
 type kind struct {
 	severity Severity
@@ -164,6 +200,8 @@ type kind struct {
 	felt bool
 	// keep is how long the problem stays after it was last noted, noteKeep if it is 0.
 	keep time.Duration
+	// headline is the verdict if a notice of this code is the worst problem.
+	headline string
 	// remedy tells an operator what to do.
 	remedy string
 }
@@ -218,21 +256,40 @@ var kinds = map[Code]kind{
 			"or to \"\" to end the pushes. Messages wait in the queue."},
 	// One failure alone ends by itself.
 	SourceFails: {severity: Warning, after: 10 * time.Second,
-		remedy: "Do what the text says. Messages wait at the source, and move as soon as the cause is gone. To end the " +
-			"move, set the queue's ChasquiSourceUrl to \"\"."},
+		remedy: "Check the source and the queue's ChasquiSource attributes (chasqui queue show). Messages wait at " +
+			"the source, and move when the cause is gone. To end the move, set ChasquiSourceUrl to \"\"."},
 	TopicRefused: {severity: Warning, keep: lossKeep, remedy: "Remove the cause named above, or end the subscription " +
 		"(chasqui topic unsubscribe)."},
 	TopicLost: {severity: Warning, keep: lossKeep, remedy: "Remove the cause named above. Give the subscription a " +
 		"dead-letter queue (chasqui topic subscribe --dead-letter), or end it."},
 	// An election ends sooner.
-	DeliveryWaits: {severity: Warning, after: 5 * time.Second,
+	DeliveryWaits: {severity: Notice, after: 5 * time.Second, headline: notDelivered,
 		remedy: "Remove the cause named above. The messages are then delivered, unless their retention has ended."},
+	DeliveryFails: {severity: Notice, after: 5 * time.Second, headline: notDelivered,
+		remedy: "Read the log of the application. Messages are tried again until their attempts or their retention " +
+			"end, and only a dead-letter queue keeps them after that."},
+	ClientDenied: {severity: Notice, headline: clientsRefused,
+		remedy: "Give the client the right in its own policy or in that of the queue (chasqui user --help), or stop " +
+			"the client."},
+	ClientKeyRefused: {severity: Notice, headline: clientsRefused,
+		remedy: "Give the client a valid key (chasqui key create), and check its clock. If the client is not yours, " +
+			"it knows only the ID of the key, and gets nothing."},
+	ClientThrottled: {severity: Notice, headline: clientsRefused,
+		remedy: "Raise the limit (chasqui account set --help), or let the client ask for less."},
+	ClientRefused: {severity: Notice, headline: clientsRefused,
+		remedy: "Correct the client's request, or create the queue or topic that it names. The client has the whole " +
+			"text of the error."},
+	IssuerUnreadable: {severity: Notice, headline: "Tokens of an issuer cannot be checked",
+		remedy: "Check that frontends reach the issuer, and trust its certificate (--issuer-ca). Keys that were read " +
+			"before stay in use for a day. The next attempt follows within a minute."},
 	RestoreUnfinished: {severity: Warning, byOthers: true,
 		remedy: "Wait for chasqui restore. If it has ended, repeat it with --again: it names the queues and the causes."},
 	SecretLost: {severity: Warning, remedy: "Set the secret again, with the command named above."},
 	PolicyKeyUnknown: {severity: Warning,
 		remedy: "Correct the key, which may be misspelt, or remove the rule from the policy."},
 	HostDown: {severity: Warning, byOthers: true, remedy: "Start the host again. If it ends again, read its log."},
+	HostRevoked: {severity: Warning, byOthers: true, remedy: "Do not start the host: no other host accepts its key. " +
+		"Remove it (chasqui host remove), or invite it again (chasqui host invite)."},
 	NotReady: {severity: Warning, byOthers: true,
 		remedy: "Wait if it has just started; otherwise look at the other problems and at its log."},
 	// A host that has just joined may meet one that has not heard of it yet.
@@ -300,9 +357,17 @@ func (c Code) Severity() Severity {
 // Keep returns how long problems of the code stay after they were last noted.
 func (c Code) Keep() time.Duration { return cmp.Or(kinds[c].keep, noteKeep) }
 
-// Past reports whether problems of the code say what has happened to messages, and not how a host is. They make no host
-// unhealthy.
+// Past reports whether problems of the code say what has happened to messages, and not what happens now.
 func (c Code) Past() bool { return kinds[c].keep == lossKeep }
+
+// Unhealthy reports whether problems of the code make the cluster unhealthy.
+func (c Code) Unhealthy() bool { return c.Severity() != Notice && !c.Past() }
+
+// Headline returns what a notice of the code means, in a few words. It is "" for other codes.
+func (c Code) Headline() string { return kinds[c].headline }
+
+// OfClient reports whether problems of the code say that a client is refused.
+func (c Code) OfClient() bool { return kinds[c].headline == clientsRefused }
 
 // ByOthers reports whether problems of the code are those of their subject, and not of the host that reports them.
 func (c Code) ByOthers() bool { return kinds[c].byOthers }

@@ -40,7 +40,7 @@ func (f *Findings) Add(reporter string, problems []Problem) {
 	for _, p := range problems {
 		found := Finding{Code: p.Code, Severity: p.Code.Severity(), Host: reporter, Subject: p.Subject, Text: p.Text,
 			Remedy: p.Code.Remedy()}
-		if p.Code.FeltByClients() {
+		if p.Code.FeltByClients() || found.Severity == Notice {
 			found.Host = "" // several frontends may report it
 		}
 		if p.Code.ByOthers() {
@@ -77,7 +77,7 @@ func (f *Findings) Sort() {
 		return 1
 	}
 	slices.SortStableFunc(f.List, func(a, b Finding) int {
-		return cmp.Or(cmp.Compare(a.Severity, b.Severity), cmp.Compare(felt(a.Code), felt(b.Code)),
+		return cmp.Or(a.Severity.Compare(b.Severity), cmp.Compare(felt(a.Code), felt(b.Code)),
 			cmp.Compare(a.Code, b.Code), cmp.Compare(a.Host, b.Host), cmp.Compare(a.Subject, b.Subject))
 	})
 }
@@ -88,7 +88,7 @@ const placesShown = 3
 // Group is what people read about one problem that several slots or hosts may have.
 type Group struct {
 	Finding
-	// Places says where the problem is. Since is when it began at the first of them.
+	// Places says where the problem is. Since is when it began at the first of them, and nil if it is over.
 	Places string
 }
 
@@ -104,7 +104,7 @@ func (f *Findings) Groups() []Group {
 	for i := 0; i < len(f.List); {
 		g := Group{Finding: f.List[i]}
 		var places []string
-		for ; i < len(f.List) && f.List[i].Code == g.Code && f.List[i].Text == g.Text; i++ {
+		for ; i < len(f.List) && f.List[i].saysTheSame(&g.Finding); i++ {
 			places = append(places, f.List[i].place(len(accounts) > 1))
 			if since := f.List[i].Since; since != nil && (g.Since == nil || since.Before(*g.Since)) {
 				g.Since = since
@@ -113,10 +113,17 @@ func (f *Findings) Groups() []Group {
 		if more := len(places) - placesShown; more > 0 {
 			places = append(places[:placesShown], fmt.Sprintf("%d more", more))
 		}
+		if g.Code.Past() { // its text says when it happened
+			g.Since = nil
+		}
 		g.Places = strings.Join(places, ", ")
 		groups = append(groups, g)
 	}
 	return groups
+}
+
+func (f *Finding) saysTheSame(other *Finding) bool {
+	return f.Code == other.Code && f.Text == other.Text && f.Remedy == other.Remedy
 }
 
 // place says where the problem is. Queues of several accounts may have one name.

@@ -15,8 +15,10 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
+	"unicode"
 )
 
 // Limits of a list, and so of every message that carries one.
@@ -45,8 +47,10 @@ type Problem struct {
 type List struct {
 	now func() time.Time
 
-	mu      sync.Mutex // guards present
+	mu      sync.Mutex // guards the fields below
 	present map[key]*entry
+	// withNotices reports whether Problems returns notices. It is nil if it always does.
+	withNotices func() bool
 }
 
 // key tells problems apart: there is one of each code and subject.
@@ -58,8 +62,9 @@ type key struct {
 type entry struct {
 	text  string
 	since time.Time
-	// noted is when the problem was noted last; zero if it was set.
+	// noted is when the problem was noted last; zero if it was set. keep is how long it stays after that.
 	noted time.Time
+	keep  time.Duration
 }
 
 // NewList returns an empty list that takes the time from now.
@@ -78,7 +83,10 @@ func (l *List) Set(code Code, subject, text string) {
 }
 
 // Note says that a problem has just shown itself. It ends by itself some time after the last Note, or with Clear.
-func (l *List) Note(code Code, subject, text string) {
+func (l *List) Note(code Code, subject, text string) { l.NoteFor(code.Keep(), code, subject, text) }
+
+// NoteFor is Note for a problem that stays for another time than its code says.
+func (l *List) NoteFor(keep time.Duration, code Code, subject, text string) {
 	if l == nil {
 		return
 	}
@@ -86,7 +94,16 @@ func (l *List) Note(code Code, subject, text string) {
 	defer l.mu.Unlock()
 	now := l.now()
 	l.forget(now)
-	l.add(code, subject, text, now).noted = now
+	e := l.add(code, subject, text, now)
+	e.noted, e.keep = now, keep
+}
+
+// ShowNoticesIf makes Problems leave out notices while known returns false. A program that does not know a code takes
+// it for critical, so a notice would stop an upgrade. known must not block.
+func (l *List) ShowNoticesIf(known func() bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.withNotices = known
 }
 
 // nearPercent is the used part of a limit at which operators are warned.
@@ -148,7 +165,7 @@ func (l *List) add(code Code, subject, text string, since time.Time) *entry {
 // forget removes the problems that have not been noted for a while. l.mu is held.
 func (l *List) forget(now time.Time) {
 	for k, e := range l.present {
-		if !e.noted.IsZero() && now.Sub(e.noted) > k.code.Keep() {
+		if !e.noted.IsZero() && now.Sub(e.noted) > e.keep {
 			delete(l.present, k)
 		}
 	}
@@ -165,6 +182,9 @@ func (l *List) Problems() []Problem {
 	l.forget(now)
 	var problems []Problem
 	for k, e := range l.present {
+		if k.code.Severity() == Notice && l.withNotices != nil && !l.withNotices() {
+			continue
+		}
 		lasted := now.Sub(e.since)
 		if !e.noted.IsZero() {
 			lasted = e.noted.Sub(e.since)
@@ -178,9 +198,17 @@ func (l *List) Problems() []Problem {
 }
 
 func compare(a, b Problem) int {
-	// "critical" comes before "warning" in the alphabet too.
-	return cmp.Or(cmp.Compare(a.Code.Severity(), b.Code.Severity()), cmp.Compare(a.Code, b.Code),
+	return cmp.Or(a.Code.Severity().Compare(b.Code.Severity()), cmp.Compare(a.Code, b.Code),
 		cmp.Compare(a.Subject, b.Subject))
 }
 
-func cut(text string, most int) string { return text[:min(len(text), most)] }
+// cut returns a text as a problem has it. It may quote a client or a partner, and must not control a terminal.
+func cut(text string, most int) string {
+	text = strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) {
+			return ' '
+		}
+		return r
+	}, text)
+	return strings.ToValidUTF8(text[:min(len(text), most)], "")
+}

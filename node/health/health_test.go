@@ -122,9 +122,20 @@ func TestANilListStaysEmpty(t *testing.T) {
 
 func TestEveryKindIsComplete(t *testing.T) {
 	for code, k := range kinds {
-		require.Contains(t, []Severity{Critical, Warning}, k.severity, code)
+		require.Contains(t, []Severity{Critical, Warning, Notice}, k.severity, code)
 		require.NotEmpty(t, k.remedy, code)
+		require.Equal(t, k.severity == Notice, k.headline != "", code)
 		require.Equal(t, strings.ToLower(string(code)), string(code))
 	}
 	require.Equal(t, Critical, Code("of-a-later-version").Severity())
+}
+
+func TestNoticesWaitUntilAllProgramsKnowThem(t *testing.T) {
+	l, known := newTestList(), false
+	l.ShowNoticesIf(func() bool { return known })
+	l.Set(ClientDenied, "", "a \x1b[2Jclient")
+	l.Set(DiskLow, "", "")
+	require.Len(t, l.Problems(), 1)
+	known = true
+	require.Equal(t, []Problem{{Code: DiskLow}, {Code: ClientDenied, Text: "a  [2Jclient"}}, l.Problems())
 }

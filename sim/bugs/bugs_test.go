@@ -35,6 +35,7 @@ var otherRules = []string{
 	"one-vip-holder", "vip-held", "own-zone", "drained-gets-nothing", // sim/balancing.go
 	"miscounted",                            // sim/usage.go
 	"consumers-true",                        // sim/consumers.go
+	"status-true",                           // sim/status.go
 	"past-true",                             // sim/past.go
 	"backed-up-once",                        // sim/backups.go
 	"replicas-placed", "stopped-host-leads", // sim/hosts.go

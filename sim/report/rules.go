@@ -70,6 +70,7 @@ var ruleWords = map[string]string{
 	"unexpected-exit":     "A program must not end itself unless its disk gave it a reason.",
 	"metrics-true":        "The metrics of the hosts must say what clients have seen.",
 	"valid-refused":       "A valid request must be carried out.",
+	"status-true":         "The status must say so while clients fail or messages stand still, and not afterwards.",
 	"consumers-true":      "The consumers that the service shows must have done what clients did.",
 	"past-true":           "What hosts remember of their queues must be what clients did.",
 	"impossible-answer":   "An answer must be one that a correct service can give.",

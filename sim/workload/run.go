@@ -93,6 +93,7 @@ type Run struct {
 	byAction   map[string]Requests
 	total      Stats
 	violations []string
+	troubles   troubles
 	started    int // threads so far
 	// restored says that the cluster was replaced by a backup, and arrived that the network has drained once more.
 	restored, arrived bool

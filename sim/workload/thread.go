@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
@@ -91,6 +92,10 @@ func (t *thread) read(action string, r *reply, answer any) {
 func (t *thread) ask(action string, body []byte, wait time.Duration) reply {
 	r := t.client.call(action, body, wait)
 	t.run.requests(&r)
+	if t.client.webhook == nil && (strings.HasPrefix(action, "SendMessage") || action == "ReceiveMessage") {
+		answered := r.outcome != linearizability.OK && bytes.Contains(r.body, []byte(r.code))
+		t.run.noteAttempt("requests of "+t.name, t.env.Now(), answered, clientGapMax)
+	}
 	if r.outcome == linearizability.OK && t.client.forge(action, body, wait) {
 		t.violation("%s was carried out for somebody who does not know the secret of the access key", action)
 	}

@@ -40,6 +40,9 @@ func (r *Run) deliver(e *edge, d delivery, now time.Duration, random *rand.Rand,
 		poison = poisonous(token, e.Poison)
 		taken = taken && !poison && random.Float64() >= e.Refused
 	}
+	if e.Kind != ConsumeEdge {
+		r.noteAttempt(fmt.Sprintf("deliveries of %s from %s by edge %d", token, e.From, e.number), now, !taken, never)
+	}
 	wrong := ""
 	r.with(func(l *ledger) {
 		wrong = l.see(e, arrival{token: token, id: d.id, topic: topic, first: d.first})

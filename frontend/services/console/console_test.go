@@ -745,11 +745,11 @@ func TestOneIncidentIsOneProblem(t *testing.T) {
 			"critical backend-1: it does not answer the other hosts. Clients are served. 2 slots lack a replica."},
 		{[]health.Problem{lacks("slot-1"), silent, {Code: health.NoLeader, Subject: "slot-2"}},
 			"critical backend-1: it does not answer the other hosts. " +
-				"1 slot has no leader: what needs them waits. 1 slot lacks a replica."},
+				"1 slot has no leader: what needs them waits. 1 slot lacks a replica.\ncritical slot-2: "},
 		{[]health.Problem{silent, {Code: health.NoLeader, Subject: "slot-1"}, {Code: health.NoLeader, Subject: "slot-2"},
 			{Code: health.HostDown, Subject: "backend-3", Text: silent.Text, Age: time.Minute}},
 			"critical backend-1, backend-3: it does not answer the other hosts. " +
-				"No queue works, because no slot has a leader."},
+				"No queue works, because no slot has a leader.\ncritical slot-1, slot-2: "},
 		{[]health.Problem{lacks("slot-1"), full}, "critical backend-2: no room\ncritical slot-1: " + lacks("").Text},
 	} {
 		findings := health.Findings{Now: now, HostCalled: func(name string) string {
@@ -767,6 +767,22 @@ func TestOneIncidentIsOneProblem(t *testing.T) {
 		}
 		require.Equal(t, c.want, strings.Join(got, "\n"))
 	}
+}
+
+// A customer sees the notices about its own programs. Only the root of an account sees those of other users.
+func TestCustomersSeeTheirOwnNotices(t *testing.T) {
+	all := []health.Finding{{Code: health.DiskFull, Severity: health.Critical, Subject: "1/orders"}}
+	for _, subject := range []string{"1/user/ann SendMessage q", "1/user/anna SendMessage q", "2/root SendMessage q"} {
+		all = append(all, health.Finding{Code: health.ClientDenied, Severity: health.Notice, Subject: subject})
+	}
+	all = append(all, health.Finding{Code: health.DeliveryWaits, Severity: health.Notice,
+		Subject: "arn:aws:sns:r:1:t:s", Text: "backend-1 is away"})
+	waits := health.Finding{Code: health.DeliveryWaits, Severity: health.Notice, Subject: all[4].Subject,
+		Text: "messages wait", Remedy: "The operators of the service see the cause."}
+	ann, err := auth.NewKey("ANN", "secret", "1", "ann").Owner("secret")
+	require.NoError(t, err)
+	require.Equal(t, []health.Finding{all[1], waits}, feltBy(ann, all))
+	require.Equal(t, []health.Finding{all[1], all[2], waits}, feltBy(auth.Owner("1"), all))
 }
 
 // The page of the playground may run WebAssembly, and the pages of the console may not.

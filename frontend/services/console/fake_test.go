@@ -194,6 +194,11 @@ func (f *fake) Permit(_ *http.Request, _ *frontend.Visitor, action string, recor
 // Served implements API.
 func (f *fake) Served() metadata.Served { return metadata.Served{{Done: 1}} }
 
+// MostReceived implements Queues.
+func (f *fake) MostReceived(context.Context, string, string) (queue.Message, error) {
+	return queue.Message{}, nil
+}
+
 // TopQueues implements Queues.
 func (f *fake) TopQueues(_ context.Context, _ []uint16, s partitions.Selection, by queue.Column,
 	most int) (found []partitions.QueueStats, total queue.Sum, err error) {

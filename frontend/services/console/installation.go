@@ -194,7 +194,7 @@ func (h hostView) judge(problems []health.Problem) hostView {
 	h.State = hostWell
 	var texts []string
 	for _, p := range problems {
-		if p.Code.ByOthers() || p.Code.Past() || p.Code.FeltByClients() {
+		if p.Code.ByOthers() || !p.Code.Unhealthy() || p.Code.FeltByClients() {
 			continue
 		}
 		h.State = hostTroubled

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"chasqui/backend/partitions"
+	"chasqui/frontend/auth"
 	"chasqui/metadata"
 	"chasqui/node/health"
 )
@@ -20,8 +21,9 @@ type problemView struct {
 	Places   string          `json:"places"`
 	Text     string          `json:"text"`
 	Remedy   string          `json:"remedy"`
-	Felt     bool            `json:"felt"`  // by clients, who get errors
-	Since    int64           `json:"since"` // 0 if nobody knows
+	Felt     bool            `json:"felt"`    // by clients, who get errors
+	Refused  bool            `json:"refused"` // clients, by their own fault
+	Since    int64           `json:"since"`   // 0 if nobody knows
 }
 
 type totalsView struct {
@@ -63,7 +65,7 @@ func (c *Console) overview(q *question) (any, error) {
 			view.Installation = c.watcher.see(status, q.now)
 		}
 	} else {
-		findings.List = feltBy(q.session.principal.Account(), findings.List)
+		findings.List = feltBy(q.session.principal, findings.List)
 		served = metadata.Served{} // which is of all accounts
 	}
 	view.numbers, err = c.tallies.latest(c, q)
@@ -103,6 +105,7 @@ func (c *Console) health(q *question) (*metadata.Status, metadata.Served, *healt
 	findings := &health.Findings{Now: q.now, HostCalled: func(name string) string { return hostCalled(status, name) }}
 	if err == nil {
 		status.Report(findings)
+		status.Advise(findings)
 		return status, status.Served(), findings, nil
 	}
 	own := slices.DeleteFunc(c.host.Problems.Problems(), func(p health.Problem) bool { return !p.Code.FeltByClients() })
@@ -111,16 +114,25 @@ func (c *Console) health(q *question) (*metadata.Status, metadata.Served, *healt
 	return status, c.API.Served(), findings, nil
 }
 
-// feltBy returns what a customer may know of problems: that the service does not do what it should with its queues. The
-// causes are of no use to customers, and may name hosts.
-func feltBy(account string, all []health.Finding) (felt []health.Finding) {
+// feltBy returns what a customer may know of problems: that the service does not do what it should with the account's
+// queues, and that its own programs fail. The causes in the service are of no use to customers, and may name hosts.
+func feltBy(customer auth.Principal, all []health.Finding) (felt []health.Finding) {
+	account := customer.Account()
 	for _, f := range all {
-		if f.Code.FeltByClients() && (f.Subject == "" || strings.HasPrefix(f.Subject, account+"/")) {
+		own := strings.HasPrefix(f.Subject, account+"/") || strings.Contains(f.Subject, ":"+account+":")
+		switch {
+		case f.Code.FeltByClients() && (f.Subject == "" || own):
 			f.Text, _, _ = strings.Cut(f.Text, ":")
 			f.Text += ". The fault is in the service, and not in your programs."
 			f.Remedy = "Clients may repeat their requests. The operators of the service see the cause."
-			felt = append(felt, f)
+		case !own:
+			continue
+		case f.Code == health.DeliveryWaits || f.Code == health.DeliveryFails && !customer.Root():
+			f.Text, f.Remedy = "messages wait", "The operators of the service see the cause."
+		case f.Severity != health.Notice, !customer.Root() && !strings.HasPrefix(f.Subject, customer.Name()+" "):
+			continue
 		}
+		felt = append(felt, f)
 	}
 	return felt
 }
@@ -145,7 +157,7 @@ func problemsOf(findings health.Findings) []problemView {
 	list := []problemView{}
 	for _, g := range findings.Groups() {
 		list = append(list, problemView{g.Code, g.Severity, g.Places, g.Text, g.Remedy, g.Code.FeltByClients(),
-			millis(g.Since)})
+			g.Code.OfClient(), millis(g.Since)})
 	}
 	return list
 }

@@ -92,8 +92,10 @@ type Post func(ctx context.Context, header http.Header, body []byte) (status int
 // Fate says what is to become of a message: it is deleted, or given again after a time.
 type Fate struct {
 	Wait time.Duration
-	// Cause says why the message waits. It is nil if the HTTP server of the subscription is at fault.
+	// Cause says why the message waits. It is an *ApplicationError if the HTTP server of the subscription is at fault.
+	// If the message is deleted, Lasts says how long the cause holds all the same, unless the subscription changes.
 	Cause error
+	Lasts time.Duration
 	// Unsent says that the HTTP server was not asked, so the attempt must not count.
 	Unsent bool
 }

@@ -1,6 +1,7 @@
 package push
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -43,9 +44,10 @@ type queue struct {
 	// goneMs is the ModifiedMs of the record with which the server has said that it wants no more messages, 0 if it has
 	// not.
 	goneMs int64
-	// cause is why messages wait, until causeUntil (waiting.go).
+	// cause is why messages wait, until causeUntil (waiting.go). version is that of the record.
 	cause      error
 	causeUntil time.Time
+	version    uint64
 }
 
 // run receives messages and has them pushed, until ctx ends.
@@ -81,6 +83,7 @@ func (q *queue) step(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	q.follows(record)
 	if record.Attributes.PushUrl == "" { // push was switched off, and the next round ends this loop
 		return node.Wait(ctx, q.host.Clock, pause)
 	}
@@ -175,12 +178,10 @@ func (q *queue) awaitFree(ctx context.Context, record *catalog.Queue) (int, erro
 		if err != nil {
 			q.begin()
 			q.end(failed, err, record)
-			if IsOwn(err) || record.Attributes.PushFormat == catalog.PushSQS {
-				q.mu.Lock()
-				_, next := q.pace.free(q.host.Clock.Now(), 1)
-				q.mu.Unlock()
-				q.waits(err, next)
-			}
+			q.mu.Lock()
+			_, next := q.pace.free(q.host.Clock.Now(), 1)
+			q.mu.Unlock()
+			q.waits(blame(record, nil, err), next)
 			return 0, node.Wait(ctx, q.host.Clock, pause)
 		}
 		return free, nil
@@ -298,8 +299,11 @@ func (q *queue) push(ctx context.Context, record *catalog.Queue, messages []prot
 		if isRecognised(record) {
 			waits[i] = min(waits[i], recognisedWaitMax)
 		}
-		if record.Attributes.PushFormat == catalog.PushSQS {
+		switch {
+		case result.unsent:
 			q.waits(result.trouble, waits[i])
+		case !result.gone:
+			q.waits(blame(record, &kept[i], result.trouble), waits[i])
 		}
 	}
 	q.putOff(ctx, kept, waits, result.faulty...)
@@ -343,8 +347,8 @@ func (q *queue) feed(ctx context.Context, record *catalog.Queue, messages []prot
 			taken = append(taken, messages[i])
 		} else {
 			kept, waits = append(kept, messages[i]), append(waits, fate.Wait)
-			q.waits(fate.Cause, fate.Wait)
 		}
+		q.waits(fate.Cause, cmp.Or(fate.Wait, fate.Lasts))
 	}
 	result := served
 	if err != nil || len(kept) > 0 {

@@ -4,13 +4,16 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"net/url"
 	"slices"
 	"time"
 
+	"chasqui/frontend/protocol"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
 	"chasqui/node/health"
+	"chasqui/node/rpc"
 )
 
 // shownMax bounds the queues whose waiting messages are problems by themselves, because a host has a limit of problems.
@@ -26,26 +29,61 @@ func IsOwn(err error) bool {
 	return errors.Is(err, errForbidden) || errors.Is(err, node.ErrShortage) || errors.Is(err, context.Canceled)
 }
 
-// waits notes why messages wait until their next attempt, unless cause is nil. The application that is to get them is
-// not at fault.
+// ApplicationError says why an application has not taken a message that it got by HTTP, or did not answer.
+type ApplicationError struct{ Reason string }
+
+// Error returns the reason.
+func (e *ApplicationError) Error() string { return e.Reason }
+
+// blame returns why a push has failed, as operators see it. m is nil if no message was sent. The path of the URL may be
+// a secret.
+func blame(record *catalog.Queue, m *protocol.ReceivedMessage, trouble error) error {
+	if IsOwn(trouble) || record.Attributes.PushFormat == catalog.PushSQS {
+		return trouble
+	}
+	reason := "its server"
+	if u, err := url.Parse(record.Attributes.PushUrl); err == nil {
+		reason = u.Scheme + "://" + u.Host
+	}
+	switch {
+	case m == nil:
+		reason += " cannot be reached: " + rpc.Reason(trouble)
+	case trouble == nil:
+		reason += " reports that message " + m.MessageID.String() + " has failed"
+	default:
+		reason += " does not take message " + m.MessageID.String() + ": " + rpc.Reason(trouble)
+	}
+	return &ApplicationError{reason}
+}
+
+// waits notes why messages wait until their next attempt, unless cause is nil. Of several causes, the one that holds
+// its message longest is shown.
 func (q *queue) waits(cause error, next time.Duration) {
 	if cause == nil {
 		return
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.cause = cause
-	if until := q.host.Clock.Now().Add(next + roundInterval); until.After(q.causeUntil) {
-		q.causeUntil = until
+	if until := q.host.Clock.Now().Add(next + roundInterval); !until.Before(q.causeUntil) {
+		q.cause, q.causeUntil = cause, until
 	}
 }
 
-// waiting returns why messages wait, or nil.
+// follows notes the queue's present record. A changed record may have ended the cause for which messages wait.
+func (q *queue) follows(record *catalog.Queue) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.version != record.Version {
+		q.version, q.causeUntil = record.Version, time.Time{}
+	}
+}
+
+// waiting returns why messages wait, or nil. An attempt under way has not ended the cause yet.
 func (q *queue) waiting() error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.host.Clock.Now().After(q.causeUntil) {
-		return nil
+	if q.host.Clock.Now().After(q.causeUntil) && (q.trouble == nil || q.pace.busy == 0) {
+		q.cause = nil
 	}
 	return q.cause
 }
@@ -73,11 +111,14 @@ func (p *Pusher) showWaiting(queues map[metadata.QueueKey]*queue, stranded []met
 		causes[p.subjectOf(key)] = errNoPusher
 	}
 	for i, subject := range slices.Sorted(maps.Keys(causes)) {
-		text := "messages wait: " + causes[subject].Error()
+		code, text := health.DeliveryWaits, "messages wait: "+causes[subject].Error()
+		if failed, ok := errors.AsType[*ApplicationError](causes[subject]); ok {
+			code, text = health.DeliveryFails, failed.Reason
+		}
 		if i == shownMax {
-			p.host.Problems.Note(health.DeliveryWaits, furtherShown, text)
+			p.host.Problems.Note(code, furtherShown, text)
 			return
 		}
-		p.host.Problems.Note(health.DeliveryWaits, subject, text)
+		p.host.Problems.Note(code, subject, text)
 	}
 }

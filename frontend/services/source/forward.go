@@ -133,6 +133,7 @@ func (c *client) forward(ctx context.Context, left []protocol.ReceivedMessage, f
 				result.Taken = append(result.Taken, handle)
 				continue
 			case why.final:
+				why.message = next[i].MessageID.String()
 				result.Failed = append(result.Failed, handle)
 			default:
 				result.Again = true

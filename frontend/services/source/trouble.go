@@ -22,7 +22,9 @@ type refusal struct {
 	// skew is how much this host's clock is ahead of the source's.
 	skew time.Duration
 	// final says that a message is at fault, and not the source.
-	final bool
+	// message is the ID of that message, if it is known.
+	final   bool
+	message string
 }
 
 // errNoSQS means that something else answers.
@@ -104,6 +106,12 @@ func (r *refusal) Error() string {
 		return cause.text
 	}
 	switch {
+	case r.final && r.message != "":
+		said := fmt.Sprintf("status %d", r.status)
+		if isOfMessage(r.code) {
+			said = r.code
+		}
+		return "the source refuses message " + r.message + " because of its size or its content (" + said + ")"
 	case r.final:
 		return "the source refuses some messages, because of their size or their content"
 	case r.status == http.StatusTooManyRequests || r.status >= 500:

@@ -502,23 +502,32 @@ func (s *Service) post(
 		}
 	}
 	status, err := send(ctx, header, body)
-	refused := status >= 300 && status < 500 && status != http.StatusTooManyRequests
-	switch {
-	case err == nil && status >= 200 && status < 300:
-		return push.Fate{}
-	case m.kind == "" && push.IsOwn(err): // the address of a subscription that is not confirmed may be forbidden for good
-		return unsent(err)
-	case !refused:
-		if wait, again := delivery.HealthyRetryPolicy.Wait(push.Receives(received)); again {
-			return push.Fate{Wait: max(wait, time.Millisecond)}
-		}
-	}
-	if m.kind != "" {
+	if err == nil && status >= 200 && status < 300 {
 		return push.Fate{}
 	}
 	reason := serverOf(one.settings[subscriptionEndpoint]) + " answers " + strconv.Itoa(status)
 	if err != nil {
 		reason = serverOf(one.settings[subscriptionEndpoint]) + " cannot be reached: " + err.Error()
+	}
+	what := "message " + m.id
+	if m.kind != "" {
+		what = "the request to confirm"
+	}
+	cause := &push.ApplicationError{Reason: what + " is not delivered: " + reason}
+	refused := status >= 300 && status < 500 && status != http.StatusTooManyRequests
+	wait, again := delivery.HealthyRetryPolicy.Wait(push.Receives(received))
+	switch {
+	case m.kind == "" && push.IsOwn(err):
+		return unsent(err)
+	case m.kind == kindConfirm && push.IsOwn(err): // until the address is allowed, or the subscription ends
+		return s.later(received, errors.New(cause.Reason))
+	case again && !refused:
+		return push.Fate{Wait: max(wait, time.Millisecond), Cause: cause}
+	case m.kind == kindConfirm && one.isPending():
+		cause.Reason += ". Subscribe again to repeat the request"
+		return push.Fate{Cause: cause, Lasts: s.timeToConfirm(one.settings)}
+	case m.kind != "":
+		return push.Fate{}
 	}
 	return s.bury(ctx, one, m, reason)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"chasqui/node"
+	"chasqui/node/health"
 )
 
 const (
@@ -90,6 +91,9 @@ func (i *issuer) begin() {
 		}
 		if err != nil {
 			i.host.Log.Warn("the keys of an issuer of tokens cannot be read", "issuer", i.source.Provider, "error", err)
+			i.host.Problems.Set(health.IssuerUnreadable, i.source.Provider, "its keys cannot be read: "+err.Error())
+		} else {
+			i.host.Problems.Clear(health.IssuerUnreadable, i.source.Provider)
 		}
 		i.mu.Lock()
 		defer i.mu.Unlock()

@@ -10,11 +10,13 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"io"
 	"maps"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -23,6 +25,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	fake "chasqui/chaos/issuer"
+	"chasqui/node/health"
 	"chasqui/node/nodetest"
 )
 
@@ -141,15 +144,24 @@ func TestOnlyTokensOfTheIssuerAreValid(t *testing.T) {
 // TestStrangersDoNotMakeUsFetchKeys invents the names of keys.
 func TestStrangersDoNotMakeUsFetchKeys(t *testing.T) {
 	from := start(t)
-	issuers := believe(t, from)
+	synctest.Test(t, func(t *testing.T) { inventKeys(t, from) })
+}
+
+func inventKeys(t *testing.T, from *fake.Issuer) {
+	var reads atomic.Int32
+	issuers := New(nodetest.RealHost(t), "sts.amazonaws.com", []Source{FromFile(from.URL(), func() ([]byte, error) {
+		if reads.Add(1) > 2 {
+			return nil, io.ErrUnexpectedEOF
+		}
+		return json.Marshal(from.Keys())
+	})})
 	token := func() string {
 		t.Helper()
 		text, err := from.Token(subject)
 		require.NoError(t, err)
 		return text
 	}
-	first, began := token(), time.Now()
-	require.Equal(t, subject, verify(t, issuers, first))
+	require.Equal(t, subject, verify(t, issuers, token()))
 	require.NoError(t, from.Rotate())
 	require.Equal(t, subject, verify(t, issuers, token()), "the next key")
 	foreign, err := rsa.GenerateKey(rand.Reader, 2048)
@@ -169,8 +181,9 @@ func TestStrangersDoNotMakeUsFetchKeys(t *testing.T) {
 		})
 	}
 	all.Wait()
-	require.LessOrEqual(t, from.Fetches(), 2+int(time.Since(began)/readPause), "one more for each pause")
-	from.SetDown(true)
+	require.EqualValues(t, 2, reads.Load())
+	time.Sleep(renewEvery + time.Second)
+	require.Greater(t, reads.Load(), int32(2), "the issuer is down now")
 	require.Equal(t, subject, verify(t, issuers, token()), "a known key")
 }
 
@@ -181,6 +194,25 @@ func TestAnIssuerThatDoesNotAnswer(t *testing.T) {
 	text, err := from.Token(subject)
 	require.NoError(t, err)
 	require.Contains(t, verify(t, issuers, text), "2 The issuer's keys cannot be read.")
+}
+
+func TestKeysThatCannotBeReadAreAProblem(t *testing.T) {
+	from := start(t)
+	synctest.Test(t, func(t *testing.T) {
+		host, works := nodetest.RealHost(t), new(atomic.Bool)
+		New(host, "sts.amazonaws.com", []Source{FromFile(from.URL(), func() ([]byte, error) {
+			if !works.Load() {
+				return nil, io.ErrUnexpectedEOF
+			}
+			return json.Marshal(from.Keys())
+		})})
+		synctest.Wait()
+		require.Equal(t, []health.Problem{{Code: health.IssuerUnreadable, Subject: providerOf(from.URL()),
+			Text: "its keys cannot be read: unexpected EOF"}}, host.Problems.Problems())
+		works.Store(true)
+		time.Sleep(retryAfter + time.Second)
+		require.Empty(t, host.Problems.Problems())
+	})
 }
 
 // TestKeysInAFile also replaces them.

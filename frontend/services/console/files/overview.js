@@ -23,7 +23,7 @@ export function overviewPage(view) {
           ${tile('Waiting', count(totals.visible), pace({ ...totals, ...rates }))}
           ${tile('In flight', count(totals.inFlight), 'received, not deleted yet')}
           ${tile('Delayed', count(totals.delayed), 'not visible yet')}
-          ${data.served ? tile('Served', served(data.served[0]), `of the sends, and ${served(data.served[1])} of the receives`) : ''}
+          ${data.served ? servedTile(data) : ''}
           ${tile('Sent', rates.measured ? `${rate(rates.sent)}/s` : '…', rates.measured ? `received ${rate(rates.received)}/s` : measuring)}
         </dl>
         ${past(history, view.look)}
@@ -65,6 +65,12 @@ function health({ problems, now, concerns = [], installation }) {
 function place(places) {
   const [, account, topic] = places.match(/arn:aws:sns:[^:]*:(\d+):([^:]+):/) ?? [];
   return topic ? html`<a href=${`/console/topics/${account}/${topic}`}>${topic}</a>` : places;
+}
+
+// servedTile says what clients get. The shares leave out refused requests, so they would mislead while there are some.
+function servedTile({ served: [sends, receives], problems }) {
+  if (problems.some((p) => p.refused) && !sends.failed && !receives.failed) return tile('Served', 'not all', 'clients are refused');
+  return tile('Served', served(sends), `of the sends, and ${served(receives)} of the receives`);
 }
 
 // served says the share of requests that were carried out.

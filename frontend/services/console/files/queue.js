@@ -87,7 +87,7 @@ function busyTenants({ busy }) {
 }
 
 function kind(queue) {
-  const delivery = { atMostOnce: 'A receive removes the message.', exactlyOnce: 'No message is delivered twice.', atLeastOnce: 'A message is delivered until it is deleted.' }[queue.attributes.ChasquiDelivery] ?? '';
+  const delivery = { atMostOnce: 'A receive removes the message.', exactlyOnce: 'A repeated send is stored once, and a deleted message never comes again.', atLeastOnce: 'A message is delivered until it is deleted.' }[queue.attributes.ChasquiDelivery] ?? '';
   const sources = queue.sources.length ? `Dead letters of ${queue.sources.join(', ')} come here.` : '';
   const log = queue.attributes.ChasquiLog ? `Consumer group of the log ${queue.attributes.ChasquiLog}.`
     : isLog(queue.attributes) ? 'Log: its messages stay, and consumer groups get all of them. The figures here are those of consumers of the log itself.' : '';
