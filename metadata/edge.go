@@ -60,6 +60,8 @@ type EdgeInfo struct {
 	Demands Demands
 	// Served says what clients got from a frontend in the last seconds. Frontends tell it from ServedLevel on.
 	Served Served
+	// Logouts are those at web consoles that a frontend knows of. Frontends tell them from LogoutsLevel on.
+	Logouts Logins
 }
 
 // ServedLevel is the level from which on metadata hosts read EdgeInfo.Served.
@@ -74,6 +76,8 @@ type EdgeAnswer struct {
 	Frontends int
 	// Shares has the part of its limit, from 0 to 1, that each account of the Demands gets at this frontend.
 	Shares Demands
+	// Logouts are those that all frontends have told.
+	Logouts Logins
 }
 
 // DemandsMax is the largest number of accounts in a heartbeat.
@@ -100,7 +104,7 @@ type EdgeViews []EdgeView
 
 // Fields implements msgpack.Record.
 func (e *EdgeInfo) Fields(f *msgpack.Fields) {
-	later := f.Begin(13, e.Pushes, e.Served != Served{})
+	later := f.Begin(13, e.Pushes, e.Served != Served{}, len(e.Logouts) > 0)
 	f.String(&e.Role, roleBytesMax)
 	f.String(&e.ID, catalog.HostIDBytesMax)
 	f.String(&e.Address, catalog.AddressBytesMax)
@@ -120,14 +124,20 @@ func (e *EdgeInfo) Fields(f *msgpack.Fields) {
 	if later > 1 {
 		f.Record(&e.Served)
 	}
+	if later > 2 {
+		f.Record(&e.Logouts)
+	}
 }
 
 // Fields implements msgpack.Record.
 func (a *EdgeAnswer) Fields(f *msgpack.Fields) {
-	f.Begin(3)
+	later := f.Begin(3, len(a.Logouts) > 0)
 	f.Bool(&a.Leads)
 	msgpack.Number(f, &a.Frontends, EdgeMax)
 	f.Record(&a.Shares)
+	if later > 0 {
+		f.Record(&a.Logouts)
+	}
 }
 
 // amountParts is how many parts of 1 an amount is written in.

@@ -56,6 +56,8 @@ func TestRecords(t *testing.T) {
 		{&ListAnswer{Names: []string{"a", "b"}, More: true}, new(ListAnswer)},
 		{&PushedAnswer{Queues: []QueueKey{{Account: "1", Name: "q"}}, More: true}, new(PushedAnswer)},
 		{&EdgeInfo{Role: RoleFrontend, ID: "f", Pushes: true}, new(EdgeInfo)},
+		{&EdgeInfo{Role: RoleFrontend, ID: "f", Logouts: Logins{1, 1 << 63}}, new(EdgeInfo)},
+		{&EdgeAnswer{Leads: true, Logouts: Logins{1}}, new(EdgeAnswer)},
 		{&DeletedAnswer{{ID: 1, Name: "q", Deleted: time.UnixMilli(2), Until: time.UnixMilli(3)}}, new(DeletedAnswer)},
 		{&ChangesRequest{After: 7}, new(ChangesRequest)},
 		{&ChangesAnswer{Changed: []*catalog.Identity{{IdentityID: catalog.IdentityID{Account: "1", Key: "k"}, Version: 5,

@@ -28,7 +28,8 @@ import (
 
 // serveConsole adds the web console to the pages for those who run the system.
 func (c *frontendCommand) serveConsole(g *cli.Global, p *role, server *frontend.Server, client *metadata.Client,
-	cache *metadata.Cache, slots *backend.Client, keyring *seal.Keyring, known *identities.Set) error {
+	cache *metadata.Cache, slots *backend.Client, keyring *seal.Keyring, known *identities.Set,
+	logouts *metadata.Logouts) error {
 	login, err := c.issuerFlags.login(g, p.host)
 	if err != nil {
 		return err
@@ -54,7 +55,7 @@ func (c *frontendCommand) serveConsole(g *cli.Global, p *role, server *frontend.
 	queues := partitions.NewClient(p.host, cache, slots)
 	p.atStop(queues.Close)
 	sources := console.Sources{API: server, Cluster: client, Records: cache, Queues: queues,
-		Messages: server, Lives: slots}
+		Messages: server, Lives: slots, Logouts: logouts}
 	if known != nil {
 		sources.Keys = known
 	}

@@ -18,7 +18,7 @@ type consoleCommands struct{}
 
 func (*frontendCommand) serveConsole(
 	*cli.Global, *role, *frontend.Server, *metadata.Client, *metadata.Cache, *backend.Client, *seal.Keyring,
-	*identities.Set,
+	*identities.Set, *metadata.Logouts,
 ) error {
 	return nil
 }

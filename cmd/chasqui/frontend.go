@@ -189,7 +189,8 @@ func (c *frontendCommand) start(g *cli.Global, p *role, keyring *seal.Keyring) (
 		p.run("frontend-server", func() error { return server.Serve(listener) })
 	}
 	c.Endpoint = cmp.Or(c.Endpoint, c.endpoint(address, false))
-	if err := c.serveConsole(g, p, server, client, cache, backends, keyring, known); err != nil {
+	logouts := new(metadata.Logouts)
+	if err := c.serveConsole(g, p, server, client, cache, backends, keyring, known, logouts); err != nil {
 		return "", err
 	}
 	p.ready = func(ctx context.Context) (bool, string) {
@@ -216,13 +217,20 @@ func (c *frontendCommand) start(g *cli.Global, p *role, keyring *seal.Keyring) (
 		if cache.Level() >= metadata.ServedLevel {
 			served = server.Served()
 		}
+		var ended metadata.Logins
+		if cache.Level() >= metadata.LogoutsLevel {
+			ended = logouts.Latest(p.host.Clock.Now())
+		}
 		return metadata.EdgeInfo{
 			Role: metadata.RoleFrontend, ID: p.host.Name, Address: c.advertised(address), Control: p.control, Zone: c.Zone,
 			Connections: server.Connections(), Draining: server.Draining(), Pushes: pushes(), PID: os.Getpid(),
 			StartedMs: p.started.UnixMilli(), Problems: p.host.Problems.Problems(), Demands: limits.Demands(), Vitals: vitals(),
-			Served: served,
+			Served: served, Logouts: ended,
 		}
-	}, limits.Take, p.fail)
+	}, func(answer *metadata.EdgeAnswer) {
+		limits.Take(answer)
+		logouts.Add(answer.Logouts...)
+	}, p.fail)
 	p.atStop(announcer.Close)
 	// first, because the parts above may wait for answers of slots without a leader
 	p.atStop(func() { server.Drain(true) })

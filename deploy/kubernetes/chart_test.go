@@ -4,6 +4,7 @@ package kubernetes
 
 import (
 	"maps"
+	"os"
 	"strings"
 	"testing"
 
@@ -114,14 +115,29 @@ func TestPodsGetTheFilesThatSettingsName(t *testing.T) {
 		corev1.VolumeMount{Name: volume.Name, MountPath: "/etc/chasqui/files", ReadOnly: true})
 }
 
-func TestABrowserStaysWithThePodThatKnowsItsLogin(t *testing.T) {
-	r, err := render(t, values{"token": "T"})
+// The Pod Security Standard "restricted" demands these settings, and no others that are absent by default.
+func TestPodsAreRestricted(t *testing.T) {
+	r, err := render(t, values{"token": "T", "files": "f", "certificate": "c", "keyring": "k"})
 	require.NoError(t, err)
-	affinities := map[string]corev1.ServiceAffinity{}
-	for _, service := range r.services {
-		affinities[service.Name] = service.Spec.SessionAffinity
+	text, err := os.ReadFile("../../examples/pod.yaml")
+	require.NoError(t, err)
+	_, second, _ := strings.Cut(string(text), "\n---\n")
+	var example corev1.Pod
+	require.NoError(t, yaml.UnmarshalStrict([]byte(second), &example))
+	for _, pod := range []corev1.PodSpec{r.hosts.Spec.Template.Spec, example.Spec} {
+		require.True(t, *pod.SecurityContext.RunAsNonRoot)
+		require.NotZero(t, *pod.SecurityContext.RunAsUser)
+		require.Equal(t, corev1.SeccompProfileTypeRuntimeDefault, pod.SecurityContext.SeccompProfile.Type)
+		for _, c := range pod.Containers {
+			require.False(t, *c.SecurityContext.AllowPrivilegeEscalation)
+			require.Equal(t, &corev1.Capabilities{Drop: []corev1.Capability{"ALL"}}, c.SecurityContext.Capabilities)
+		}
+		for _, v := range pod.Volumes {
+			require.True(t, v.Secret != nil || v.ConfigMap != nil || v.Projected != nil, v.Name)
+		}
 	}
-	require.Equal(t, corev1.ServiceAffinityClientIP, affinities["shop-console"])
+	require.Contains(t, example.Spec.Containers[0].Env, corev1.EnvVar{Name: "AWS_DEFAULT_REGION", Value: "us-east-1"},
+		"boto3 does not read AWS_REGION")
 }
 
 // TestPodsOfOthersGetRoles: the frontends ask the API server, for which they need the token of their own pod.

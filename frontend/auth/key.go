@@ -57,6 +57,9 @@ func (k *Key) Owner(secret string) (Principal, error) {
 	return k.principal, nil
 }
 
+// Proven returns the owner of the key. It is for a caller that has other proof that the sender has signed with the key.
+func (k *Key) Proven() Principal { return k.principal }
+
 // Verify returns the sender of a request if the owner of the key signed the request with this body. key must be the
 // one that the claim names, or nil if that does not exist. If the claim has no KeyID, the sender is anonymous and key
 // is ignored. Errors are of type *Error.

@@ -19,6 +19,8 @@ import (
 type edge struct {
 	mu    sync.Mutex // guards heard
 	heard map[edgeKey]heardEdge
+	// logouts are those that frontends have told. They are no part of the views.
+	logouts metadata.Logouts
 }
 
 // edgeKey identifies a frontend or a balancer. One machine can be both, under one id.
@@ -39,6 +41,10 @@ func (f *edge) hear(info metadata.EdgeInfo, now time.Time) bool {
 	if _, known := f.heard[key]; !known && len(f.heard) >= metadata.EdgeMax {
 		return false
 	}
+	if info.Role == metadata.RoleFrontend {
+		f.logouts.Add(info.Logouts...)
+	}
+	info.Logouts = nil
 	f.heard[key] = heardEdge{info, now}
 	return true
 }
@@ -137,7 +143,7 @@ func (s *Server) answerFrontend(info *metadata.EdgeInfo) *metadata.EdgeAnswer {
 		return &metadata.EdgeAnswer{}
 	}
 	count, total := s.edge.demand(now.Add(-s.cfg.DeadAfter))
-	answer := &metadata.EdgeAnswer{Leads: true, Frontends: count}
+	answer := &metadata.EdgeAnswer{Leads: true, Frontends: count, Logouts: s.edge.logouts.Latest(now)}
 	s.machine.read(func(c *catalog.Catalog) {
 		for _, own := range info.Demands {
 			account, ok := c.Identity(catalog.IdentityID{Account: own.Account})

@@ -136,3 +136,18 @@ func TestOnlyALeaderThatKnowsAllFrontendsDividesLimits(t *testing.T) {
 		require.Equal(t, 0.85, c.tell(0, info).Shares[0].Amount, "170 of 200")
 	})
 }
+
+func TestEachFrontendLearnsOfALogoutUntilItsLoginWouldEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		defer c.servers[0].Close()
+		time.Sleep(time.Minute)
+		ended := metadata.Logins{metadata.NewLogin(time.Now().Add(time.Minute), 7)}
+		c.tell(0, metadata.EdgeInfo{Role: metadata.RoleFrontend, ID: "a", Logouts: ended})
+		require.Empty(t, c.servers[0].topology().Edge[0].Logouts)
+		c.tell(0, metadata.EdgeInfo{Role: metadata.RoleFrontend, ID: "a"}) // after a restart
+		require.Equal(t, ended, c.tell(0, metadata.EdgeInfo{Role: metadata.RoleFrontend, ID: "b"}).Logouts)
+		time.Sleep(time.Minute + time.Second)
+		require.Empty(t, c.tell(0, metadata.EdgeInfo{Role: metadata.RoleFrontend, ID: "b"}).Logouts)
+	})
+}

@@ -34,7 +34,7 @@ type Config struct {
 	// Open lets everybody in without a login. It is for a system that only this machine reaches, and that asks nobody for
 	// keys. Requests are then served only under a name that nobody can register, or any web page could use the console.
 	Open bool
-	// Secrets authenticate login links (see Link). The first one signs. Without any there are no links.
+	// Secrets authenticate login links (see Link) and cookies. The first one signs. Without any there are no links.
 	Secrets [][]byte
 	// Login is where operators can log in besides, or nil. It needs Secrets.
 	Login *Login
@@ -93,6 +93,8 @@ type Sources struct {
 	Lives    Lives
 	// Keys is nil if nobody can log in with an access key.
 	Keys Keys
+	// Logouts has those of other frontends too. It is nil if there are no others.
+	Logouts *metadata.Logouts
 	// Exam returns the report of the exam that consumers sit. It is nil but for "chasqui exam".
 	Exam func() string
 }
@@ -104,7 +106,8 @@ type Console struct {
 	Sources
 	files    fs.FS
 	mux      *http.ServeMux
-	sessions sessions
+	tickets  [][]byte // their secrets
+	looked   looked
 	looks    looks
 	labels   labels
 	memory   memory
@@ -131,7 +134,10 @@ func New(host node.Host, config Config, sources Sources) (*Console, error) {
 		return nil, err
 	}
 	c := &Console{host: host, config: config, Sources: sources, files: files, mux: http.NewServeMux(),
-		streams: make(chan struct{}, streamsMax)}
+		tickets: ticketSecrets(&config, host.Random), streams: make(chan struct{}, streamsMax)}
+	if c.Logouts == nil {
+		c.Logouts = new(metadata.Logouts)
+	}
 	c.mux.HandleFunc("GET "+Path, c.servePage)
 	c.mux.Handle("GET "+Path+"page/", http.StripPrefix(Path+"page", http.FileServerFS(page.Files)))
 	if config.Playground != nil {

@@ -230,8 +230,7 @@ func TestUsersSeeWhatPoliciesAllow(t *testing.T) {
 	owner, err := c.Keys.(keys)["USER"].Owner("s")
 	require.NoError(t, err)
 	f.permits = func(action, queue string) bool { return action == "GetQueueAttributes" && queue == "orders" }
-	c.sessions.add("bob", &session{principal: owner, ends: time.Now().Add(time.Hour)})
-	b := &browser{t: t, console: c, cookie: &http.Cookie{Name: cookieName, Value: "bob"}}
+	b := &browser{t: t, console: c, cookie: &http.Cookie{Name: cookieName, Value: c.cookieOf(&session{principal: owner})}}
 	for i := range listMax + 1 { // which sort first, and are not bob's
 		name := fmt.Sprint("a", i)
 		f.queues[name] = &fakeQueue{record: &catalog.Queue{ID: uint64(5000 + i), Account: fakeAccount, Name: name}}
@@ -299,23 +298,48 @@ func TestMessagesAreSavedAsAFile(t *testing.T) {
 	owner, err := auth.NewKey("USER", "s", fakeAccount, "bob").Owner("s")
 	require.NoError(t, err)
 	b.console.config.Open, b.console.Keys = false, keys{"USER": auth.NewKey("USER", "s", fakeAccount, "bob")}
-	b.console.sessions.add("bob", &session{principal: owner, ends: time.Now().Add(time.Hour)})
-	b.cookie = &http.Cookie{Name: cookieName, Value: "bob"}
+	b.cookie = &http.Cookie{Name: cookieName, Value: b.console.cookieOf(&session{principal: owner})}
 	require.Equal(t, http.StatusForbidden, b.get("file?name=orders").Code)
 }
 
-func TestAKeyEndsOnlyItsOwnSessions(t *testing.T) {
-	var all sessions
-	now := time.Now()
-	all.add("operator", &session{operator: "carol", ends: now.Add(time.Minute)})
-	owner, err := auth.NewKey("KEY", "s", fakeAccount, "").Owner("s")
-	require.NoError(t, err)
-	for i := range sessionsMax {
-		all.add(fmt.Sprint(i), &session{principal: owner, ends: now.Add(time.Hour + time.Duration(i))})
+func TestALoginHoldsAtEveryFrontend(t *testing.T) {
+	secret := []byte("secret")
+	known := keys{"USER": auth.NewKey("USER", "s", fakeAccount, "bob")}
+	at := func(config Config) *Console {
+		c := newConsole(t, newFake(time.Now), config)
+		c.Keys = known
+		return c
 	}
-	require.NotNil(t, all.find("operator", now))
-	require.Nil(t, all.find("0", now), "the oldest of the key")
-	require.NotNil(t, all.find(fmt.Sprint(sessionsMax-1), now))
+	first, second := at(Config{Secrets: [][]byte{secret}}), at(Config{Secrets: [][]byte{[]byte("newer"), secret}})
+	me := func(c *Console, cookie string) int {
+		return (&browser{t, c, &http.Cookie{Name: cookieName, Value: cookie}}).get("me").Code
+	}
+	_, token, _ := strings.Cut(Link(secret, "", "alice", true, time.Now()), "#login=")
+	b := &browser{t: t, console: first}
+	require.Equal(t, http.StatusOK, b.send(newPost("login", `{"token":"`+token+`"}`)).Code)
+	cookie := b.cookie.Value
+	b.console = second
+	require.Contains(t, b.get("me").Body.String(), "alice")
+	require.Contains(t, b.send(newPost("SendMessage", `{}`)).Body.String(), "ReadOnly")
+	require.Equal(t, http.StatusUnauthorized, b.send(newPost("login", `{"token":"`+cookie+`"}`)).Code, "it is no link")
+	require.Equal(t, http.StatusUnauthorized, me(first, token), "a link is no cookie")
+	require.Equal(t, http.StatusUnauthorized, me(first, "A"+cookie[1:]))
+	require.Equal(t, http.StatusUnauthorized, me(at(Config{Secrets: [][]byte{[]byte("other")}}), cookie))
+	require.Equal(t, http.StatusUnauthorized,
+		me(at(Config{Secrets: [][]byte{secret}, Login: &Login{Operators: []string{"groups=fewer"}}}), cookie))
+	ticket, ok := first.ticketOf(&http.Request{Header: http.Header{"Cookie": {cookieName + "=" + cookie}}})
+	require.True(t, ok)
+	require.True(t, first.Logouts.Ended(ticket.Login, time.Now().Add(sessionKeep)))
+
+	customer := first.cookieOf(&session{principal: known["USER"].Proven()})
+	require.Equal(t, http.StatusOK, b.send(newPost("logout", "{}")).Code)
+	first.Logouts.Add(second.Logouts.Latest(time.Now())...) // as heartbeats do
+	require.Equal(t, http.StatusUnauthorized, me(first, cookie))
+	require.Equal(t, http.StatusOK, me(second, customer))
+	known["USER"] = auth.NewKey("USER", "s", fakeAccount, "")
+	require.Equal(t, http.StatusUnauthorized, me(second, customer), "the key is somebody else's now")
+	delete(known, "USER")
+	require.Equal(t, http.StatusUnauthorized, me(second, customer))
 }
 
 func TestAReadOnlyLinkChangesNothing(t *testing.T) {

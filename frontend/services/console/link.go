@@ -4,6 +4,7 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/base64"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -25,8 +26,7 @@ func Link(secret []byte, base, operator string, readOnly bool, now time.Time) st
 	if readOnly {
 		text += readOnlyMark
 	}
-	return strings.TrimSuffix(base, "/") + Path + "#login=" + text + "." +
-		base64.RawURLEncoding.EncodeToString(authenticate(secret, text))
+	return strings.TrimSuffix(base, "/") + Path + "#login=" + signed(secret, text)
 }
 
 const readOnlyMark = ".read-only"
@@ -37,26 +37,29 @@ func authenticate(secret []byte, text string) []byte {
 	return mac.Sum(nil)
 }
 
+// signed returns a text with its HMAC behind a dot.
+func signed(secret []byte, text string) string {
+	return text + "." + base64.RawURLEncoding.EncodeToString(authenticate(secret, text))
+}
+
+// verified returns the text of a token. ok is false unless one of the secrets has signed it.
+func verified(secrets [][]byte, token string) (text string, ok bool) {
+	text = token[:max(0, strings.LastIndexByte(token, '.'))]
+	return text, slices.ContainsFunc(secrets, func(secret []byte) bool {
+		return hmac.Equal([]byte(token), []byte(signed(secret, text)))
+	})
+}
+
 // readToken returns the operator that a token is for, and whether it is read-only. ok is false if the token is
 // forged or has ended.
 func readToken(secrets [][]byte, token string, now time.Time) (operator string, readOnly, ok bool) {
-	end := strings.LastIndexByte(token, '.')
-	if end < 0 {
+	text, ok := verified(secrets, token)
+	if !ok {
 		return "", false, false
 	}
-	mac, err := base64.RawURLEncoding.DecodeString(token[end+1:])
-	if err != nil {
-		return "", false, false
-	}
-	for _, secret := range secrets {
-		if !hmac.Equal(mac, authenticate(secret, token[:end])) {
-			continue
-		}
-		text, readOnly := strings.CutSuffix(token[:end], readOnlyMark)
-		name, until, _ := strings.Cut(text, ".")
-		seconds, err := strconv.ParseInt(until, 10, 64)
-		decoded, err2 := base64.RawURLEncoding.DecodeString(name)
-		return string(decoded), readOnly, err == nil && err2 == nil && now.Unix() < seconds
-	}
-	return "", false, false
+	text, readOnly = strings.CutSuffix(text, readOnlyMark)
+	name, until, _ := strings.Cut(text, ".")
+	seconds, err := strconv.ParseInt(until, 10, 64)
+	decoded, err2 := base64.RawURLEncoding.DecodeString(name)
+	return string(decoded), readOnly, err == nil && err2 == nil && now.Unix() < seconds
 }

@@ -5,21 +5,17 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"chasqui/frontend"
 	"chasqui/frontend/auth"
 	"chasqui/metadata"
+	"chasqui/node"
 )
 
 const (
-	// sessionsMax bounds the people who are logged in. One more ends the oldest session.
-	sessionsMax = 1000
-	// sessionsOfKeyMax bounds those with one access key, so that a key cannot end the sessions of others.
-	sessionsOfKeyMax = 50
 	// sessionKeep is how long a login lasts.
 	sessionKeep = 12 * time.Hour
 	cookieName  = "chasqui-console"
@@ -27,68 +23,65 @@ const (
 
 // session is somebody who is logged in.
 type session struct {
+	login metadata.Login
 	// operator names an operator. principal is anybody else, by the access key that signed the login.
 	operator  string
 	principal auth.Principal
 	readOnly  bool // an operator who can change nothing
-	ends      time.Time
-	// looked is the queue whose messages were last looked at.
-	looked atomic.Pointer[string]
 }
 
 // runs reports whether the session is one of those who run the installation. They see everything.
 func (s *session) runs() bool { return s.principal.Anonymous() }
 
-// sessions are in memory only: a restart of the process ends them all. They are safe for concurrent use.
-type sessions struct {
-	mu    sync.Mutex // guards byKey
-	byKey map[[sha256.Size]byte]*session
+// ticket is a session as the browser keeps it, so that it holds at every frontend. The cookie is
+//
+//	base64url(the ticket in JSON) "." base64url(HMAC-SHA256 of all before)
+type ticket struct {
+	Login    metadata.Login `json:"login"`
+	Operator string         `json:"operator,omitempty"`
+	ReadOnly bool           `json:"readOnly,omitempty"`
+	// Key is an access key, and Owner its ARN: a key that is deleted can be imported for somebody else.
+	Key   string `json:"key,omitempty"`
+	Owner string `json:"owner,omitempty"`
 }
 
-// add begins a session. Its key is the hash of the cookie's value, so the time of a lookup tells nothing about other
-// cookies.
-func (s *sessions) add(value string, begun *session) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.byKey == nil {
-		s.byKey = map[[sha256.Size]byte]*session{}
+// ticketSecrets returns the secrets that authenticate tickets. The first one signs. They differ from those of links, so
+// that a cookie cannot begin a new session. Rights that are taken from a claim must not live on in tickets, so the
+// secrets depend on the claims.
+func ticketSecrets(config *Config, random node.Random) (secrets [][]byte) {
+	purpose := "tickets\n"
+	if l := config.Login; l != nil {
+		purpose += fmt.Sprintf("%q %q", l.Operators, l.Viewers)
 	}
-	key, same := begun.principal.KeyID(), 0
-	var oldest, oldestOfKey [sha256.Size]byte
-	for at, other := range s.byKey {
-		if first := s.byKey[oldest]; first == nil || other.ends.Before(first.ends) {
-			oldest = at
-		}
-		if key == "" || other.principal.KeyID() != key {
-			continue
-		}
-		same++
-		if first := s.byKey[oldestOfKey]; first == nil || other.ends.Before(first.ends) {
-			oldestOfKey = at
-		}
+	for _, secret := range config.Secrets {
+		secrets = append(secrets, authenticate(secret, purpose))
 	}
-	if same >= sessionsOfKeyMax {
-		delete(s.byKey, oldestOfKey)
-	} else if len(s.byKey) >= sessionsMax {
-		delete(s.byKey, oldest)
+	if len(secrets) == 0 {
+		secrets = [][]byte{make([]byte, sha256.Size)}
+		_, _ = random.Read(secrets[0]) // which never fails
 	}
-	s.byKey[sha256.Sum256([]byte(value))] = begun
+	return secrets
 }
 
-func (s *sessions) find(value string, now time.Time) *session {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	found := s.byKey[sha256.Sum256([]byte(value))]
-	if found == nil || !now.Before(found.ends) {
-		return nil
-	}
-	return found
+// cookieOf begins a session, and returns the value of its cookie.
+func (c *Console) cookieOf(s *session) string {
+	login := metadata.NewLogin(c.host.Clock.Now().Add(sessionKeep), uint32(c.host.Random.Uint64()))
+	plain, _ := json.Marshal(ticket{login, s.operator, s.readOnly, s.principal.KeyID(), s.principal.ARN()}) // never fails
+	return signed(c.tickets[0], base64.RawURLEncoding.EncodeToString(plain))
 }
 
-func (s *sessions) end(value string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.byKey, sha256.Sum256([]byte(value)))
+// ticketOf returns the ticket of a request. ok is false if it has none, or one that is forged or has ended.
+func (c *Console) ticketOf(r *http.Request) (t ticket, ok bool) {
+	cookie, err := r.Cookie(cookieName)
+	if err != nil {
+		return t, false
+	}
+	text, ok := verified(c.tickets, cookie.Value)
+	plain, err := base64.RawURLEncoding.DecodeString(text)
+	if !ok || err != nil || json.Unmarshal(plain, &t) != nil {
+		return t, false
+	}
+	return t, !c.Logouts.Ended(t.Login, c.host.Clock.Now())
 }
 
 // sessionOf returns who sends a request. The error says how to log in.
@@ -96,10 +89,8 @@ func (c *Console) sessionOf(r *http.Request) (*session, error) {
 	if c.config.Open {
 		return &session{}, nil
 	}
-	if cookie, err := r.Cookie(cookieName); err == nil {
-		if s := c.sessions.find(cookie.Value, c.host.Clock.Now()); s != nil {
-			return s, c.stillValid(s)
-		}
+	if t, ok := c.ticketOf(r); ok {
+		return c.resume(&t)
 	}
 	code := "NotLoggedIn"
 	if c.config.Login != nil {
@@ -110,16 +101,24 @@ func (c *Console) sessionOf(r *http.Request) (*session, error) {
 	}
 }
 
-// stillValid returns an error if the access key of a session was disabled or deleted.
-func (c *Console) stillValid(s *session) error {
-	if s.runs() {
-		return nil
+// resume returns the session of a ticket, or an error if its access key or the owner of that was disabled or deleted.
+func (c *Console) resume(t *ticket) (*session, error) {
+	s := &session{login: t.Login, operator: t.Operator, readOnly: t.ReadOnly}
+	if t.Operator != "" {
+		return s, nil
 	}
-	if _, err := c.Keys.Key(s.principal.KeyID()); err != nil {
-		return &refusal{http.StatusUnauthorized, "NotLoggedIn",
-			"The access key that you logged in with is not valid any more."}
+	if c.Keys != nil {
+		key, err := c.Keys.Key(t.Key)
+		if errors.Is(err, metadata.ErrUnavailable) {
+			return nil, err
+		}
+		if err == nil && key.Proven().ARN() == t.Owner {
+			s.principal = key.Proven()
+			return s, nil
+		}
 	}
-	return nil
+	return nil, &refusal{http.StatusUnauthorized, "NotLoggedIn",
+		"The access key that you logged in with is not valid any more."}
 }
 
 // visitor returns how the API knows somebody. Those who run the installation can act in any account.
@@ -138,7 +137,7 @@ func (c *Console) visitor(s *session, account string) *frontend.Visitor {
 // login begins a session for somebody with a token, or with a request that is signed with an access key.
 func (c *Console) login(w http.ResponseWriter, r *http.Request, body []byte) {
 	now := c.host.Clock.Now()
-	begun := &session{ends: now.Add(sessionKeep)}
+	begun := new(session)
 	var request struct{ Token string }
 	if err := json.Unmarshal(body, &request); err != nil {
 		c.refuse(w, &refusal{http.StatusBadRequest, "BadRequest", "The request is not JSON."})
@@ -166,13 +165,9 @@ func (c *Console) login(w http.ResponseWriter, r *http.Request, body []byte) {
 		}
 		begun.principal = principal
 	}
-	var random [32]byte
-	_, _ = c.host.Random.Read(random[:]) // which never fails
-	value := base64.RawURLEncoding.EncodeToString(random[:])
-	c.sessions.add(value, begun)
 	http.SetCookie(w, &http.Cookie{
-		Name: cookieName, Value: value, Path: Path, MaxAge: int(sessionKeep.Seconds()), HttpOnly: true,
-		SameSite: http.SameSiteStrictMode, Secure: r.Header.Get("X-Forwarded-Proto") == "https",
+		Name: cookieName, Value: c.cookieOf(begun), Path: Path, MaxAge: int(sessionKeep.Seconds()), HttpOnly: true,
+		SameSite: http.SameSiteStrictMode, Secure: isSecure(r),
 	})
 	c.host.Log.Info(
 		"a login at the console", "operator", begun.operator, "key", begun.principal.KeyID(), "address", r.RemoteAddr,
@@ -219,8 +214,8 @@ func aboutKey(err error) string {
 }
 
 func (c *Console) logout(w http.ResponseWriter, r *http.Request) {
-	if cookie, err := r.Cookie(cookieName); err == nil {
-		c.sessions.end(cookie.Value)
+	if t, ok := c.ticketOf(r); ok {
+		c.Logouts.Add(t.Login)
 	}
 	http.SetCookie(w, &http.Cookie{Name: cookieName, Path: Path, MaxAge: -1, HttpOnly: true,
 		SameSite: http.SameSiteStrictMode})

@@ -7,12 +7,14 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"unicode/utf8"
 
 	"chasqui/backend/history"
 	"chasqui/backend/queue"
 	"chasqui/frontend"
 	"chasqui/frontend/protocol"
+	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 )
 
@@ -127,11 +129,33 @@ func (c *Console) noteLook(q *question, record *catalog.Queue) {
 	if c.config.Open || !q.session.runs() {
 		return
 	}
-	name := record.Account + "/" + record.Name
-	if before := q.session.looked.Swap(&name); before == nil || *before != name {
+	if c.looked.turns(q.session.login, record.ID) {
 		c.host.Log.Info("an operator looks at messages", "operator", q.session.operator, "account", record.Account, "queue",
 			record.Name, "address", q.r.RemoteAddr)
 	}
+}
+
+// lookedMax bounds the logins whose latest queue is remembered.
+const lookedMax = 1000
+
+// looked has the queue whose messages each login has last looked at. It is safe for concurrent use.
+type looked struct {
+	mu     sync.Mutex // guards queues
+	queues map[metadata.Login]uint64
+}
+
+// turns notes a look, and reports whether the one before was at another queue.
+func (l *looked) turns(login metadata.Login, queueID uint64) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if before, known := l.queues[login]; known && before == queueID {
+		return false
+	}
+	if l.queues == nil || len(l.queues) >= lookedMax {
+		l.queues = map[metadata.Login]uint64{}
+	}
+	l.queues[login] = queueID
+	return true
 }
 
 // preview returns the beginning of a body.

@@ -72,7 +72,7 @@ func (c *Console) beginLogin(w http.ResponseWriter, r *http.Request) {
 	_, _ = c.host.Random.Read(random[:]) // which never fails
 	cookie := base64.RawURLEncoding.EncodeToString(random[:]) + "." +
 		strconv.FormatInt(c.host.Clock.Now().Add(attemptValid).Unix(), 10)
-	cookie += "." + base64.RawURLEncoding.EncodeToString(authenticate(c.config.Login.Secret, cookie))
+	cookie = signed(c.config.Login.Secret, cookie)
 	attempt := c.attemptOf(r, cookie)
 	challenge := sha256.Sum256([]byte(attempt.Verifier))
 	to, err := c.config.Login.Issuer.Begin(r.Context(), attempt, base64.RawURLEncoding.EncodeToString(challenge[:]))

@@ -93,6 +93,7 @@ func TestOperatorsLogInAtTheirCompany(t *testing.T) {
 	require.True(t, cookie.HttpOnly)
 	require.Equal(t, http.SameSiteLaxMode, cookie.SameSite)
 	to = l.atIssuer(to)
+	l.console = newConsole(t, newFake(time.Now), l.console.config) // the browser comes back to another frontend
 	w := l.back(to, cookie)
 	require.Equal(t, http.StatusFound, w.Code, "%s", w.Body)
 	for path, text := range map[string]string{"the address": to, "the link": w.Header().Get("Location")} {

@@ -23,16 +23,13 @@ spec:
   ports:
     - {name: cluster, port: 9350}
 ---
-# For the web console. Only the pod that has accepted a login knows it, so a client stays with its pod as long as a login lasts.
+# For the web console.
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ .Release.Name }}-console
   labels: {app.kubernetes.io/name: chasqui, app.kubernetes.io/instance: {{ .Release.Name }}}
 spec:
-  sessionAffinity: ClientIP
-  sessionAffinityConfig:
-    clientIP: {timeoutSeconds: 43200}
   selector: {app.kubernetes.io/name: chasqui, app.kubernetes.io/instance: {{ .Release.Name }}}
   ports:
     - {name: console, port: 9325, targetPort: admin}
