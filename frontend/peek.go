@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -26,7 +27,7 @@ type Peeked struct {
 	// Attributes are those of the producer, and System those that a receive would bring.
 	Attributes []protocol.MessageAttribute
 	System     []protocol.Pair
-	// ReceiptHandle deletes the message, unless a consumer works on it.
+	// ReceiptHandle deletes the message, unless a consumer works on it. Messages of a backlog on the disks have none.
 	ReceiptHandle string
 	// Locked says that this frontend cannot open the message. It then has neither a body nor attributes.
 	Locked bool
@@ -40,6 +41,17 @@ func (s *Server) Peek(ctx context.Context, record *catalog.Queue, after map[int]
 		return nil, err
 	}
 	return s.readable(ctx, record, found)
+}
+
+// ToBacklog moves the places for Peek on to the messages that wait on the disks, because the backlog is long. It reports
+// whether a place has changed. A queue without a leader has all messages in memory.
+func ToBacklog(record *catalog.Queue, after map[int]uint64) (moved bool) {
+	for partition := range record.Slots {
+		if record.HasLeader() && !queue.IsInLine(after[partition]) {
+			after[partition], moved = queue.InLine, true
+		}
+	}
+	return moved
 }
 
 // PeekOne returns one message without receiving it. ok is false if it is gone.
@@ -67,7 +79,9 @@ func (s *Server) readable(ctx context.Context, record *catalog.Queue, found []pa
 	for i := range found {
 		p := &messages[i]
 		p.Peeked = found[i]
-		p.ReceiptHandle = receipts.handle(partitions.Handle{Partition: p.Partition, Handle: p.ToDelete})
+		if !queue.IsInLine(p.Seq) {
+			p.ReceiptHandle = receipts.handle(partitions.Handle{Partition: p.Partition, Handle: p.ToDelete})
+		}
 		if opener != nil && !opener.Accepts(p.DataKey) {
 			p.Locked = true
 		} else if _, ok := s.open(opener, record, &p.Message); !ok {
@@ -140,13 +154,12 @@ func (s *Server) PeekFor(ctx context.Context, by rpc.Peer, request *peek.Request
 		}
 	}
 	if request.Backlog {
-		if !record.HasLeader() { // all its messages are in memory
+		if !record.HasLeader() {
 			return nil, nil
 		}
 		after = map[int]uint64{}
-		for partition := range record.Slots {
-			after[partition] = max(request.After[partition], queue.InLine)
-		}
+		maps.Copy(after, request.After)
+		ToBacklog(record, after)
 	}
 	found, err := s.Peek(ctx, record, after, most)
 	if err != nil || len(found) == 0 {
@@ -158,9 +171,6 @@ func (s *Server) PeekFor(ctx context.Context, by rpc.Peer, request *peek.Request
 		m := &found[i]
 		if request.Latest {
 			m.Body, m.Attributes, m.Message.Attributes = nil, nil, nil
-		}
-		if request.Backlog {
-			m.ReceiptHandle = ""
 		}
 		if size += len(m.Body) + len(m.Message.Attributes); i > 0 && size > peekBytesMax {
 			break

@@ -206,15 +206,8 @@ func (p *partition) peekFar(after uint64, read *Run, add func(m *message, handle
 		if foldedSeq(r.place, r.messages-1) < next {
 			return true
 		}
-		of := r.of(p.id)
-		if of.Records == nil && read != nil && read.ID == of.ID {
-			of.Records = read.Records
-		}
-		if of.Records == nil {
-			missing = &of
-			return false
-		}
-		stored, err := p.decode(of.Records)
+		var stored []message
+		stored, missing = p.peekRun(&r, read)
 		for i := range stored {
 			m := stored[i]
 			handle := Handle{Seq: m.seq, Receive: inRun | uint32(r.number)}
@@ -223,7 +216,7 @@ func (p *partition) peekFar(after uint64, read *Run, add func(m *message, handle
 				break
 			}
 		}
-		return more && err == nil
+		return more && stored != nil
 	})
 	return missing
 }

@@ -53,6 +53,9 @@ const OnlyArrived = 1 << 63
 // of earlier versions find nothing after such a number.
 const InLine = 1 << 62
 
+// IsInLine reports whether a sequence number has the bit InLine.
+func IsInLine(seq uint64) bool { return seq != Latest && seq&InLine != 0 }
+
 // Latest stands for a sequence number after which Peek finds only the latest message.
 const Latest = math.MaxUint64
 
@@ -87,7 +90,7 @@ func (m *State) PeekStored(id PartitionID, after uint64, limit int, nowMs int64,
 		found = append(found, one)
 		return true
 	}
-	if after != Latest && after&InLine != 0 {
+	if IsInLine(after) {
 		missing = p.peekRuns(after, nowMs, read, add)
 	} else {
 		missing = p.peek(after, nowMs, read, add)
@@ -118,24 +121,34 @@ func (p *partition) peekRuns(after uint64, nowMs int64, read *Run,
 		if end = r.place + 1; seqAt(r.place, r.messages-1) < next {
 			return true
 		}
-		of := r.of(p.id)
-		if of.Records == nil && read != nil && read.ID == of.ID {
-			of.Records = read.Records
-		}
-		if of.Records == nil {
-			missing = &of
-			return false
-		}
-		stored, err := p.decode(of.Records)
+		var stored []message
+		stored, missing = p.peekRun(&r, read)
 		for i, m := range stored {
 			handle, expired := Handle{m.seq, AnyReceive}, p.foldedExpired(p.line, &m, nowMs)
 			if m.seq = seqAt(r.place, i); m.seq >= next && !expired && !add(&m, handle) {
 				return false
 			}
 		}
-		return err == nil
+		return stored != nil
 	})
 	return missing
+}
+
+// peekRun returns the messages of a run that is in memory or the one that was read, and none if they cannot be decoded.
+// Any other run is missing.
+func (p *partition) peekRun(r *run, read *Run) (stored []message, missing *Run) {
+	of := r.of(p.id)
+	if of.Records == nil && read != nil && read.ID == of.ID {
+		of.Records = read.Records
+	}
+	if of.Records == nil {
+		return nil, &of
+	}
+	stored, err := p.decode(of.Records)
+	if err != nil {
+		return nil, nil
+	}
+	return stored, nil
 }
 
 func (m *message) state(nowMs int64) MessageState {

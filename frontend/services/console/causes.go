@@ -49,9 +49,12 @@ func (c *Console) latest(q *question, record *catalog.Queue) (found []frontend.P
 	for i := range last {
 		ends[last[i].Partition] = last[i].Seq
 	}
-	first, err := c.Messages.Peek(q.r.Context(), record, nil, sampledMessages)
+	first, err := c.peekAll(q.r.Context(), record, map[int]uint64{}, sampledMessages)
 	if err != nil {
 		return nil, false, err
+	}
+	if len(first) > 0 && queue.IsInLine(first[0].Seq) {
+		return first, len(first) == sampledMessages, nil
 	}
 	seen := map[int]uint64{}
 	for i := range first {
@@ -100,7 +103,7 @@ func (c *Console) causes(q *question) (any, error) {
 	}
 	var waiting [][]fields.Field
 	for _, source := range records {
-		others, err := c.Messages.Peek(q.r.Context(), source, nil, sampledMessages)
+		others, err := c.peekAll(q.r.Context(), source, map[int]uint64{}, sampledMessages)
 		if err != nil {
 			return nil, err
 		}

@@ -302,6 +302,34 @@ func TestMessagesAreSavedAsAFile(t *testing.T) {
 	require.Equal(t, http.StatusForbidden, b.get("file?name=orders").Code)
 }
 
+func TestPagesGoOnWithTheBacklogOnTheDisks(t *testing.T) {
+	for _, open := range []int{0, 3} {
+		f := newFake(time.Now)
+		f.queues["orders"].messages = f.queues["orders"].messages[:7]
+		for i := open; i < 7; i++ {
+			f.queues["orders"].messages[i].Seq |= queue.InLine
+		}
+		b := &browser{t: t, console: newConsole(t, f, Config{Open: true})}
+		for _, resource := range []string{"messages", "found"} {
+			var all []messageView
+			for after, more := "", true; more; more = after != "" {
+				var page struct {
+					Messages []messageView
+					Next     string
+				}
+				require.NoError(t, json.Unmarshal(b.get(resource+"?name=orders&most=2&after="+after).Body.Bytes(), &page))
+				all, after = append(all, page.Messages...), page.Next
+			}
+			require.Len(t, all, 7, resource)
+			last := "message?name=orders&partition=0&seq=" + all[6].Seq
+			require.Contains(t, b.get(last).Body.String(), `"gone":false`)
+			require.Contains(t, b.get(last+"&id="+all[5].ID).Body.String(), `"gone":true`)
+		}
+		require.Equal(t, 7, strings.Count(b.get("file?name=orders").Body.String(), "\n"))
+		require.Contains(t, b.get("causes?name=orders").Body.String(), "70010")
+	}
+}
+
 func TestALoginHoldsAtEveryFrontend(t *testing.T) {
 	secret := []byte("secret")
 	known := keys{"USER": auth.NewKey("USER", "s", fakeAccount, "bob")}

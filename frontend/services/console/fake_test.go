@@ -342,7 +342,7 @@ func (f *fake) Peek(_ context.Context, record *catalog.Queue, after map[int]uint
 		return all[len(all)-1:], nil
 	}
 	for _, m := range f.queues[record.Name].messages {
-		if m.Seq > after[0] && len(list) < most {
+		if m.Seq > after[0] && queue.IsInLine(m.Seq) == queue.IsInLine(after[0]) && len(list) < most {
 			list = append(list, m)
 		}
 	}

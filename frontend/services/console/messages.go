@@ -105,7 +105,7 @@ func (c *Console) messages(q *question) (any, error) {
 	if err != nil || most < 1 || most > listedMax {
 		most = listedMax
 	}
-	found, err := c.Messages.Peek(q.r.Context(), record, after, most)
+	found, err := c.peekAll(q.r.Context(), record, after, most)
 	if err != nil {
 		return nil, err
 	}
@@ -121,6 +121,17 @@ func (c *Console) messages(q *question) (any, error) {
 		next = writePlaces(after)
 	}
 	return map[string]any{"now": q.now.UnixMilli(), "messages": list, "next": next}, nil
+}
+
+// peekAll is Messages.Peek that goes on with the backlog on the disks after the last other message. It then changes
+// after.
+func (c *Console) peekAll(ctx context.Context, record *catalog.Queue, after map[int]uint64,
+	most int) ([]frontend.Peeked, error) {
+	found, err := c.Messages.Peek(ctx, record, after, most)
+	if err == nil && len(found) == 0 && frontend.ToBacklog(record, after) {
+		return c.Messages.Peek(ctx, record, after, most)
+	}
+	return found, err
 }
 
 // noteLook logs whose messages an operator looks at, once for each queue that he turns to. Others see only what is
@@ -233,6 +244,9 @@ func (c *Console) message(q *question) (any, error) {
 		found, ok, err := c.Messages.PeekOne(q.r.Context(), record, partition, seq)
 		if err != nil {
 			return view, err
+		}
+		if id, err := messageIDIn(q.text("id")); err == nil && id != found.MessageID {
+			ok = false // a place in the backlog is used again
 		}
 		if ok {
 			c.noteLook(q, record)

@@ -57,7 +57,7 @@ func (c *Console) found(q *question) (any, error) {
 	c.noteLook(q, record)
 	list, read := []messageView{}, 0
 	for len(list) < foundMax && read < searchedMax && node.Since(c.host.Clock, q.now) < searchPatience {
-		some, err := c.Messages.Peek(q.r.Context(), record, after, sampledMessages)
+		some, err := c.peekAll(q.r.Context(), record, after, sampledMessages)
 		if err != nil {
 			return nil, err
 		}

@@ -39,11 +39,19 @@ export function progress(queue) {
   return html`<p class="soft">${{ COMPLETED: 'Sent back', CANCELLED: 'Cancelled after', FAILED: 'Failed after' }[t.status] ?? t.status} ${many(t.moved, 'message')}${t.failure ? `: ${t.failure}` : ''}.</p>`;
 }
 
+export const onDisks = 'A message of a long backlog waits on the disks, and cannot be deleted or sent back by itself until consumers come near it.';
+
+function handleOf(message) {
+  if (!message.handle) throw new Error(onDisks);
+  return message.handle;
+}
+
 // moveBack sends a copy of a message to another queue, then deletes the message here, and returns the id of the copy. The copy has the same
 // deduplication id if it is tried again.
 export async function moveBack(queue, target, message) {
+  const ReceiptHandle = handleOf(message);
   const { MessageId } = await act('SendMessage', copyOf(target, message, `back-${message.id}`), queue);
-  await act('DeleteMessage', { QueueUrl: queue.url, ReceiptHandle: message.handle }, queue);
+  await act('DeleteMessage', { QueueUrl: queue.url, ReceiptHandle }, queue);
   return MessageId;
 }
 
@@ -83,7 +91,7 @@ export function remove(queue, messages, done) {
     fields: () => html`<p>This cannot be undone.</p>`,
     async run(_, report) {
       try {
-        for (; gone < messages.length && report(`${gone} of ${messages.length}`); gone++) await act('DeleteMessage', { QueueUrl: queue.url, ReceiptHandle: messages[gone].handle }, queue);
+        for (; gone < messages.length && report(`${gone} of ${messages.length}`); gone++) await act('DeleteMessage', { QueueUrl: queue.url, ReceiptHandle: handleOf(messages[gone]) }, queue);
       } catch (error) {
         throw new Error(`${gone} of ${messages.length} are deleted. ${error.message}`);
       } finally {

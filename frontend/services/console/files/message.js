@@ -5,7 +5,7 @@ import { load, act } from './api.js';
 import { copyOf, sendMessage } from './queuedialogs.js';
 import { pairsOf } from './pairs.js';
 import { openForm, say } from './dialog.js';
-import { sendBack } from './deadletters.js';
+import { onDisks, sendBack } from './deadletters.js';
 
 const forms = ['JSON', 'Text', 'Hex'];
 const told = /^Approximate|^SentTimestamp/; // attributes that the first sentence tells in words
@@ -40,17 +40,17 @@ export function messagePage(view, account, name, partition, seq) {
       if (!message) return html`${up}<h1>Message</h1>`;
       const gone = message.gone;
       if (!gone) last = message;
-      else if (!last) return html`${up}<h1>Message</h1><p>It is no longer in the queue: a consumer has deleted it, or it went to the dead-letter queue, or its retention ended.</p>`;
+      else if (!last) return html`${up}<h1>Message</h1><p>It is no longer at this place: a consumer has deleted it, it went to the dead-letter queue, its retention ended, or it has moved in a long backlog.</p>`;
       else message = { ...last, life: message.life.length ? message.life : last.life };
       if (!whole && !asking) complete();
       if (message.life.length !== known) follow(message);
       const ready = whole && queue && !whole.gone;
       if (ready && !form) form = isJSON(whole.body) ? 'JSON' : 'Text';
       return html`${up}<div class="head"><h1>Message</h1><span class="buttons">
-          ${queue?.sources.length && !gone ? html`<button disabled=${!ready || message.locked} @click=${() => sendBack(queue, [whole], () => {})}>Send back, edited…</button>`
+          ${queue?.sources.length && !gone && message.handle ? html`<button disabled=${!ready || message.locked} @click=${() => sendBack(queue, [whole], () => {})}>Send back, edited…</button>`
             : html`<button disabled=${!ready || message.locked} @click=${() => sendMessage(queue, whole)}>Send again, edited…</button>`}
           <button disabled=${!ready || message.locked} @click=${() => copy(command(queue, whole))}>Copy as aws command</button>
-          <button disabled=${!ready || gone} @click=${() => remove(queue, message)}>Delete…</button></span></div>
+          <button disabled=${!ready || gone || !message.handle} @click=${() => remove(queue, message)}>Delete…</button></span></div>
         <p>${gone ? left(message) : state(message)}${message.locked ? ' This frontend does not have the key to decrypt it.' : ''}</p>
         ${ready ? html`<section><div class="head"><h2>Body</h2><span class="soft">${size(message.size)}</span><span class="choice" role="group" aria-label="Form of the body">${each(forms, (f) => f, (f) => html`<button aria-pressed=${String(f === form)} @click=${() => { form = f; view.draw(); }}>${f}</button>`)}</span></div>
           <pre class="content" tabindex="0">${show(form)}</pre></section>` : ''}
@@ -65,18 +65,19 @@ function attributes({ attributes: own, system }) {
 }
 
 // left says what became of a message while somebody reads it.
-function left({ life: events }) {
+function left({ life: events, handle }) {
+  if (!handle) return 'It has just left the backlog on the disks, and is shown as it was.';
   const end = events?.at(-1);
   return end ? `It has just left the queue, and is shown as it was. ${moment(end.at)}: ${end.text}.` : 'It has just left the queue, and is shown as it was.';
 }
 
-function state({ state: is, visibleAt, receives, sent, now, schedule }) {
+function state({ state: is, visibleAt, receives, sent, now, schedule, handle }) {
   const before = `Sent ${lasting(now - sent)} ago, ${receives ? `received ${many(receives, 'time')}` : 'not received yet'}. `;
   if (is === 'inFlight') return `${before}A consumer is working on it. If it is not deleted, others get it in ${lasting(visibleAt - now)}.`;
   if (is === 'moving') return `${before}It is on its way to another queue.`;
   if (schedule) return `It is sent on a schedule, next in ${lasting(visibleAt - now)}: ${schedule}`;
   if (is === 'delayed') return `${before}It can be received in ${lasting(visibleAt - now)}.`;
-  return `${before}It is waiting to be received.`;
+  return `${before}It is waiting to be received.${handle ? '' : ` ${onDisks}`}`;
 }
 
 function place(account, at) {

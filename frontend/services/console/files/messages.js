@@ -29,7 +29,10 @@ export function messageList(view, account, name) {
     asking = false;
     view.draw();
   };
-  const add = (answer) => { found = { ...found, ...answer, messages: [...found.messages, ...answer.messages], read: found.read + (answer.read ?? 0) }; };
+  const add = (answer) => { // a message comes twice if it goes to the disks meanwhile
+    const messages = new Map([...found.messages, ...answer.messages].map((m) => [m.id, m]));
+    found = { ...found, ...answer, messages: [...messages.values()], read: found.read + (answer.read ?? 0) };
+  };
   const look = (after = '') => ask(async (current) => {
     const answer = await load(`messages?${address}&after=${after}&most=${after ? 50 : 10}`);
     if (!current()) return;
@@ -79,6 +82,6 @@ export function messageList(view, account, name) {
   function progress(all) {
     const { messages, read, next, searched } = found;
     return html`<p role="status">${asking ? html`<progress max=${all || 1} .value=${read} aria-label="Messages read"></progress> ` : ''}${many(messages.length, 'message')} ${searched}; ${count(read)} of about ${count(Math.max(all, read))} read.
-      ${asking ? html`<button @click=${stop}>Stop</button>` : next ? html`<button @click=${() => search(next)}>Read on</button>` : read < 0.9 * all ? 'The others are only on disks, because the backlog is long.' : ''}</p>`;
+      ${asking ? html`<button @click=${stop}>Stop</button>` : next ? html`<button @click=${() => search(next)}>Read on</button>` : read < 0.9 * all ? 'The others have gone, or are on the disks of hosts whose version cannot show them.' : ''}</p>`;
   }
 }
