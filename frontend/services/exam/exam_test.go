@@ -246,21 +246,31 @@ func TestMessagesOfTheSameRequestsHaveOneStory(t *testing.T) {
 	require.Equal(t, []uint64{2, 7, 8}, told)
 }
 
-func TestAConsumerThatGoesOnAfterAFailedDeleteIsDoubted(t *testing.T) {
-	for _, goesOn := range []bool{true, false} {
+func TestAConsumerMustNotGoOnAfterAFailedDelete(t *testing.T) {
+	for name, c := range map[string]struct {
+		deletes, again []int // the first two deletes of message 1 fail
+		fault, doubt   bool
+	}{
+		"it goes on":                    {deletes: []int{1, 1, 2}, again: []int{1}, fault: true},
+		"it goes on, and the tests end": {deletes: []int{1, 1, 2}, doubt: true},
+		"it stops":                      {deletes: []int{1, 1}, again: []int{1, 2}},
+		"it tries until it succeeds":    {deletes: []int{1, 1, 1, 2}},
+		"it tries again later":          {deletes: []int{1, 1, 2, 1}},
+		"it deletes both at once":       {deletes: []int{1, 2, 1}, again: []int{1}},
+	} {
 		s := open(t, 7, Queue{ID: 1, Name: "orders.fifo", Promise: FIFO})
-		s.exam = Only([]Step{{Surprise: RefusedDelete, Message: 1}}, []string{"orders.fifo"})
+		refused := Step{Surprise: RefusedDelete, Message: 1}
+		s.exam = Only([]Step{refused, refused}, []string{"orders.fifo"})
 		s.exam.Sent(s.call(), []Sent{{ID: "1", Number: 1, Group: "g"}, {ID: "2", Number: 2, Group: "g"}})
 		s.receive(1, 2)
-		s.delete(false, 1)
-		if !goesOn {
-			s.delete(false, 1)
+		for _, number := range c.deletes {
+			s.delete(false, number)
 		}
-		s.delete(false, 2)
+		require.Equal(t, []uint64{1}, s.exam.Habits()[0].Followed, name)
+		s.receive(c.again...)
 		report := s.exam.Report()
-		require.Equal(t, goesOn, report.Queues[0].Doubt != "")
-		require.False(t, report.Failed())
-		require.Equal(t, []uint64{1}, s.exam.Habits()[0].Followed)
+		require.Equal(t, c.doubt, report.Queues[0].Doubt != "", name)
+		require.Equal(t, c.fault, report.Failed(), name)
 	}
 }
 

@@ -1,6 +1,7 @@
 package exam
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 )
@@ -42,30 +43,48 @@ func (s *subject) followed() (all []uint64) {
 	return all
 }
 
-// wentOn tells of a consumer that knew that a delete had failed, and went on with the group. That proves no fault: it
-// may recognise the message when it comes again.
-func (s *subject) wentOn() string {
-	runs, done, failed := s.runs(), map[delivery]bool{}, map[run]*event{}
+// wentOn finds consumers that gave up a delete, and then began to delete a later message of the same answer and group.
+// That is a fault once the earlier message has come again, and a doubt before: the delete may yet be repeated. Deletes
+// that were under way together prove nothing, because the consumer did not know of the failure.
+func (s *subject) wentOn() (faults []fault, doubt string) {
+	runs := s.runs()
+	first, last := map[delivery]int{}, map[delivery]int{} // the events of their deletes
+	done, cameLast := map[delivery]bool{}, map[string]int{}
 	for i := range s.events {
-		if e := &s.events[i]; e.what == deleted {
-			done[delivery{e.message, e.receive}] = true
+		e := &s.events[i]
+		d := delivery{e.message, e.receive}
+		switch {
+		case e.what == received:
+			cameLast[e.message] = i
+		case e.what == deleted, e.what == entryFailed, e.what == refused && strings.HasPrefix(e.action, "Delete"):
+			first[d], last[d], done[d] = cmp.Or(first[d], i), i, done[d] || e.what == deleted
 		}
 	}
+	givenUp := map[run]*event{}
 	for i := range s.events {
 		e := &s.events[i]
 		d := delivery{e.message, e.receive}
 		r, known := runs[d]
-		switch before := failed[r]; {
+		switch before := givenUp[r]; {
 		case !known:
-		case (e.what == refused || e.what == entryFailed) && strings.HasPrefix(e.action, "Delete") && !done[d]:
-			failed[r] = e
-		case e.what == deleted && before != nil && before.request != e.request:
-			if first, later := s.lives[before.message].number, s.lives[e.message].number; first < later {
-				return fmt.Sprintf("The delete of message %d failed, and the consumer went on with message %d of the "+
-					"same group. So the earlier one comes again after the later one. That is right only if the "+
-					"consumer recognises work that is done. Do the tests check the order?", first, later)
+		case before == nil && i > 0 && i == last[d] && !done[d]:
+			givenUp[r] = e
+		case before != nil && i == first[d] && done[d] && before.request != e.request:
+			earlier, later := s.lives[before.message].number, s.lives[e.message].number
+			if later < earlier {
+				continue
+			}
+			delete(givenUp, r)
+			text := fmt.Sprintf("The delete of message %d failed, and the consumer went on with message %d of the same "+
+				"group.", earlier, later)
+			if cameLast[before.message] > last[d] {
+				faults = append(faults, fault{InOrder, e.message, text + " The earlier one came again after the later " +
+					"one was done."})
+			} else if doubt == "" {
+				doubt = text + " The earlier one would come again after the later one, but the tests ended before. Do " +
+					"they wait until the queue is empty?"
 			}
 		}
 	}
-	return ""
+	return faults, doubt
 }

@@ -112,7 +112,8 @@ func (e *Exam) Report() *Report {
 
 func (s *subject) report(e *Exam) QueueReport {
 	r := QueueReport{Name: s.Name}
-	faults := faultsOf(s.Promise, s.events)
+	faults, doubt := s.wentOn()
+	faults = append(faultsOf(s.Promise, s.events), faults...)
 	for _, rule := range rulesOf(s.Promise) {
 		v := Verdict{Rule: rule}
 		for _, f := range faults {
@@ -135,7 +136,7 @@ func (s *subject) report(e *Exam) QueueReport {
 		r.Surprises = append(r.Surprises, s.outcome(e, kind))
 	}
 	s.tell(&r, faults)
-	if r.Doubt = s.wentOn(); r.Doubt != "" {
+	if r.Doubt = doubt; r.Doubt != "" {
 		r.Notes = append(r.Notes, r.Doubt)
 	}
 	if !s.refusesUntil.IsZero() && s.asked.Before(s.refusesUntil) {

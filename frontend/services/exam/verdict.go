@@ -34,7 +34,8 @@ func (r Rule) Remedy() string {
 	return [...]string{
 		"Give the queue a visibility timeout that is longer than the work, or extend it with ChangeMessageVisibility " +
 			"during the work.",
-		"If the work on a message fails, leave the rest of its group alone too: the messages come again, in order.",
+		"If the work on a message or its delete fails, leave the rest of its group alone too: the messages come " +
+			"again, in order.",
 		"Choose the MessageDeduplicationId before the first try, and repeat the send with the same one.",
 	}[r]
 }
