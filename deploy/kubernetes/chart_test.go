@@ -146,6 +146,12 @@ func TestPodsOfOthersGetRoles(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, *r.hosts.Spec.Template.Spec.AutomountServiceAccountToken)
 	require.YAMLEq(t, "serve: {join: T, max-memory: 2048, issuer: [kubernetes]}", r.settings.StringData["shop-0"])
+	for _, others := range []any{"https://a", []any{"https://a"}, []any{"https://a", "kubernetes"}} {
+		r, err = render(t, values{"token": "T", "podRoles": true, "settings": values{"issuer": others}})
+		require.NoError(t, err)
+		require.YAMLEq(t, "serve: {join: T, max-memory: 2048, issuer: ['https://a', kubernetes]}",
+			r.settings.StringData["shop-0"])
+	}
 	r, err = render(t, values{"token": "T"})
 	require.NoError(t, err)
 	require.False(t, *r.hosts.Spec.Template.Spec.AutomountServiceAccountToken)

@@ -11,8 +11,11 @@ stringData:
   {{- /* Each pod checks that clients accept the certificate. They know the Service, and not the pod. */}}
   {{- $defaults = dict "public-url" (printf "https://%s.%s:%v" .Release.Name .Release.Namespace .Values.service.port) }}
 {{- end }}
+{{- $given := deepCopy (.Values.settings | default dict) }}
 {{- if .Values.podRoles }}
-  {{- $_ := set $defaults "issuer" (list "kubernetes") }}
+  {{- /* The settings may name other issuers, as a list or with commas. */}}
+  {{- $others := $given.issuer | default list | join "," | splitList "," | compact }}
+  {{- $_ := set $given "issuer" (append $others "kubernetes" | uniq) }}
 {{- end }}
 {{- range $i := until (int .Values.replicas) }}
   {{- $pod := printf "%s-%d" $.Release.Name $i }}
@@ -22,5 +25,5 @@ stringData:
   {{- end }}
   {{ $pod }}: |
     {{- $settings := dict "join" (default $founding $token) "max-memory" $.Values.maxMemory }}
-    {{- toYaml (dict "serve" (merge $settings $.Values.settings $defaults)) | nindent 4 }}
+    {{- toYaml (dict "serve" (merge $settings $given $defaults)) | nindent 4 }}
 {{- end }}
