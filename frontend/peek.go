@@ -43,8 +43,8 @@ func (s *Server) Peek(ctx context.Context, record *catalog.Queue, after map[int]
 	return s.readable(ctx, record, found)
 }
 
-// ToBacklog moves the places for Peek on to the messages that wait on the disks, because the backlog is long. It reports
-// whether a place has changed. A queue without a leader has all messages in memory.
+// ToBacklog moves the places for Peek on to the messages that wait on the disks, because the backlog is long. It
+// reports whether a place has changed. A queue without a leader has all messages in memory.
 func ToBacklog(record *catalog.Queue, after map[int]uint64) (moved bool) {
 	for partition := range record.Slots {
 		if record.HasLeader() && !queue.IsInLine(after[partition]) {
