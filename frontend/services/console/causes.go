@@ -35,7 +35,7 @@ type sampledView struct {
 }
 
 // latest returns the latest messages of a queue, and whether there are more. Those of a long night ago say little of
-// the present trouble.
+// the present trouble. But if all wait on the disks, it returns the oldest.
 func (c *Console) latest(q *question, record *catalog.Queue) (found []frontend.Peeked, more bool, err error) {
 	ends := map[int]uint64{}
 	for partition := range record.Slots {
@@ -49,16 +49,17 @@ func (c *Console) latest(q *question, record *catalog.Queue) (found []frontend.P
 	for i := range last {
 		ends[last[i].Partition] = last[i].Seq
 	}
-	first, err := c.peekAll(q.r.Context(), record, map[int]uint64{}, sampledMessages)
+	seen := map[int]uint64{}
+	first, err := c.peekAll(q.r.Context(), record, seen, sampledMessages)
 	if err != nil {
 		return nil, false, err
 	}
-	if len(first) > 0 && queue.IsInLine(first[0].Seq) {
-		return first, len(first) == sampledMessages, nil
-	}
-	seen := map[int]uint64{}
 	for i := range first {
 		seen[first[i].Partition] = first[i].Seq
+	}
+	if len(first) > 0 && queue.IsInLine(first[0].Seq) {
+		next, err := c.Messages.Peek(q.r.Context(), record, seen, 1)
+		return first, len(next) > 0, err
 	}
 	if maps.Equal(seen, ends) {
 		return first, false, nil

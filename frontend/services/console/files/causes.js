@@ -73,7 +73,7 @@ export function deadLetterPage(view, account, name) {
         ${sample && messages.length > 1 ? common(queue, sample, (trait) => change(queue, trait, sample, back)) : ''}
         ${messages.length ? html`<section><h2>Messages</h2><p><label>Group them by <select @change=${(event) => { by = event.target.value; view.draw(); }}>
             ${each(['', ...names(messages)], (f) => f, (f) => html`<option value=${f} .selected=${f === by}>${f ? called(f) : 'nothing'}</option>`)}</select></label>
-            ${sample.more ? html` <span class="soft">These are the latest ${count(messages.length)}.</span>` : ''}</p>
+            ${sample.more ? html` <span class="soft">These are ${which(messages)} ${count(messages.length)}.</span>` : ''}</p>
           ${each(groups, ([value]) => value, ([value, members]) => html`<div class="cause">
               <input type="checkbox" aria-label=${`Select all with ${value}`} .checked=${members.every((m) => chosen.has(m.id))} @change=${(event) => choose(members, event.target.checked)}>
             <details open=${groups.length < 4}><summary><b>${value}</b> <span class="soft">${many(members.length, 'message')}</span></summary>
@@ -96,6 +96,9 @@ function valuesOf({ fields }) {
 
 const namesMax = 200; // of what messages can be grouped by
 
+// which says what part of a queue a sample is. Of a backlog on the disks it is the beginning.
+const which = (messages) => (messages[0]?.handle ? 'the latest' : 'the oldest');
+
 // names are those of the fields that more than one message has.
 function names(messages) {
   const seen = new Map();
@@ -114,9 +117,9 @@ function grouped(messages, field) {
 }
 
 // common says what sets the messages apart from those that wait, or else what all of them share.
-function common(queue, { common: { dead, waiting, apart, traits }, more }, replace) {
+function common(queue, { common: { dead, waiting, apart, traits }, more, messages }, replace) {
   const others = `${many(waiting, 'message')} that ${waiting === 1 ? 'waits' : 'wait'} in ${queue.sources.join(', ')}`;
-  const of = more ? `the latest ${count(dead)}` : count(dead);
+  const of = more ? `${which(messages)} ${count(dead)}` : count(dead);
   let intro = apart ? `This sets them apart from the ${others}:` : waiting ? `They look like the ${others}, so the cause may be the consumer, or what it calls.` : 'There are no waiting messages to compare them with.';
   if (!apart) intro += traits.length ? ' They have this in common:' : ' They share no value.';
   return html`<section><h2>What they have in common</h2><p>${intro}</p>
@@ -139,10 +142,10 @@ const atOnce = 5; // messages that are sent back: browsers have six connections 
 let latest = ''; // value that somebody has given, for the others after a first one
 
 // change gives the messages with a trait another value, and sends them back.
-function change(queue, trait, { common: { dead }, more }, done) {
+function change(queue, trait, { common: { dead }, more, messages: sampled }, done) {
   openForm({
     title: trait.missing ? `Add ${called(trait.name)}` : `Another value for ${called(trait.name)}`, submit: 'Send back',
-    fields: () => html`<p>${count(trait.dead)} of ${more ? 'the latest ' : ''}${many(dead, 'message')} have ${told(trait)}.</p>
+    fields: () => html`<p>${count(trait.dead)} of ${more ? `${which(sampled)} ` : ''}${many(dead, 'message')} have ${told(trait)}.</p>
       <p><label>New value <input name="value" required autofocus .value=${latest} spellcheck="false" autocomplete="off"></label></p>
       <p><label>Send to <input name="to" required .value=${queue.sources[0] ?? ''} spellcheck="false" autocomplete="off"></label></p>
       <fieldset><legend>How many</legend><label><input type="radio" name="most" value="one" checked> One, to see whether a consumer processes it</label>
