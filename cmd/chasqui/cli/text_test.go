@@ -76,6 +76,7 @@ func TestYAMLMeansWhatIsWritten(t *testing.T) {
 		"a: &x {n: 1}\nb: {<<: *x}":             {"a": names{"n": 1}, "b": names{"n": 1}},
 		"{\n\t\"a\": \"\\/\\ud83d\\ude00\"\n}":  {"a": "/😀"},
 		`{"a": [1, 1.5, true, null, "1", {}]}`:  {"a": []any{1, 1.5, true, nil, "1", names{}}},
+		"a: [1.10, -0.001, 2e3, 0.0]":           {"a": []any{1.1, -0.001, 2e3, 0.0}},
 		`{"<<": "060", "a": {"account": 1234}}`: {"<<": "060", "a": names{"account": "1234"}},
 	} {
 		content, err := ReadYAML([]byte(text), "*/account")
@@ -87,6 +88,8 @@ func TestYAMLMeansWhatIsWritten(t *testing.T) {
 		"a: !Ref b":                        "line 1: the YAML tag !Ref",
 		"a:\n  b:\n\u00a0\u00a0delay: 5\n": "line 3 is indented with U+00A0",
 		"- a\n":                            "line 1: write names",
+		"a: 12345678901234567890123":       "too many digits",
+		`{"a": 0.12345678901234567891}`:    "too many digits",
 		"a: 060":                           "begins with a zero",
 		"{\"a\": 1,\n\"a\": 2}":            `line 2: mapping key "a" already defined`,
 	} {

@@ -10,6 +10,7 @@ import (
 	"path"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode"
 
@@ -96,6 +97,16 @@ var tabIndent = regexp.MustCompile(`(?m)^ *\t`)
 
 var leadingZero = regexp.MustCompile(`^[-+]?0[0-9_]`)
 
+// isRounded reports whether a number has digits that a float64 loses.
+func isRounded(number string) bool {
+	digits := func(number string) string {
+		mantissa, _, _ := strings.Cut(strings.ToLower(number), "e")
+		return strings.Trim(strings.ReplaceAll(mantissa, ".", ""), "+-0")
+	}
+	read, err := strconv.ParseFloat(number, 64)
+	return err == nil && digits(number) != digits(strconv.FormatFloat(read, 'e', -1, 64))
+}
+
 // checkYAML looks for what would be misread in the part of a document at a place, and marks its texts.
 func checkYAML(n *yaml.Node, place string, texts []string) (err error) {
 	isText := func(pattern string) bool {
@@ -114,6 +125,8 @@ func checkYAML(n *yaml.Node, place string, texts []string) (err error) {
 		n.Tag = "!!str"
 	case leadingZero.MatchString(n.Value):
 		err = fmt.Errorf("line %d: %s begins with a zero: remove the zero, or quote the text", n.Line, n.Value)
+	case tag == "!!float" && isRounded(n.Value):
+		err = fmt.Errorf("line %d: %s has too many digits for a number: shorten it, or quote the text", n.Line, n.Value)
 	}
 	below := place
 	for i, part := range n.Content {

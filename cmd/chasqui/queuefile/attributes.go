@@ -116,7 +116,7 @@ func (a attribute) read(value any) (string, error) {
 		}
 		return strconv.Itoa(n), err
 	case !isText:
-		return "", fmt.Errorf("this is a text: put %v into quotes", value)
+		return "", errors.New("this is a text: put it into quotes")
 	}
 	return text, nil
 }

@@ -174,7 +174,7 @@ func tags(value any) (map[string]string, error) {
 			return nil, fmt.Errorf("%s: %w", key, errNoValue)
 		}
 		if !isText {
-			return nil, fmt.Errorf("%s: the value of a tag is a text: put %v into quotes", key, value)
+			return nil, fmt.Errorf("%s: the value of a tag is a text: put it into quotes", key)
 		}
 		read[key] = text
 	}
