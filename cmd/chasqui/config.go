@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -93,17 +95,36 @@ func (c *configFile) tryCommands(app *kong.Application, path string) (found []er
 			continue
 		}
 		parser, err := newParser(&commandLine{Global: cli.Global{Stdout: io.Discard, Stderr: io.Discard}}, func(int) {})
+		var parsed *kong.Context
 		if err == nil {
-			_, err = parser.Parse([]string{command.Name, "--config=" + path})
+			parsed, err = parser.Parse([]string{command.Name, "--config=" + path})
 		}
 		if err != nil {
 			found = append(found, err)
+			continue
+		}
+		for _, file := range issuerKeyFiles(parsed) {
+			if err := checkIssuerKeys(c.global, file); errors.Is(err, fs.ErrNotExist) { // it may be for another machine
+				missing = append(missing, fmt.Sprintf("chasqui %s also needs the file %s", command.Name, file))
+			} else if err != nil {
+				found = append(found, fmt.Errorf("%s: --issuer-keys %s: %w", command.Name, file, err))
+			}
 		}
 	}
 	if sections == 0 { // the same settings can be for any command
 		missing = append(missing, "each setting was checked alone: put those of a command such as serve below its name")
 	}
 	return found, missing
+}
+
+// issuerKeyFiles returns the files of --issuer-keys.
+func issuerKeyFiles(parsed *kong.Context) []string {
+	for _, flag := range parsed.Flags() {
+		if files, ok := flag.Target.Interface().(map[string]string); ok && flag.Name == "issuer-keys" {
+			return slices.Sorted(maps.Values(files))
+		}
+	}
+	return nil
 }
 
 // unusedVariables returns an error for each variable that has the name of a flag of a command, if the flag does not

@@ -58,6 +58,11 @@ func TestFilesThatWereSavedOnWindows(t *testing.T) {
 	issuers := issuerFlags{IssuerKeys: map[string]string{"https://a": savedOnWindows(t, `{"keys": []}`)}}
 	_, err = issuers.open(g, nodetest.RealHost(t))
 	require.ErrorContains(t, err, "has no public key")
+	for file, says := range map[string]string{issuers.IssuerKeys["https://a"]: "has no public key",
+		"/absent.json": "also needs the file /absent.json"} {
+		config := savedOnWindows(t, "dev:\n  auth: on\n  issuer-keys: {'https://a': '"+file+"'}")
+		require.Contains(t, runCommand(t, "config check "+config), says)
+	}
 
 	examined := examCommand{Trace: savedOnWindows(t, "[]")}
 	_, err = examined.chosen(g)

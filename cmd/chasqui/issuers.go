@@ -143,16 +143,21 @@ func (f *issuerFlags) open(g *cli.Global, host node.Host) (*webtoken.Issuers, er
 	}
 	for _, url := range slices.Sorted(maps.Keys(f.IssuerKeys)) {
 		file := f.IssuerKeys[url]
-		set, err := cli.ReadFile(g, file)
-		if err == nil {
-			err = webtoken.CheckKeys(set)
-		}
-		if err != nil {
+		if err := checkIssuerKeys(g, file); err != nil {
 			return nil, cli.Misconfigured("--issuer-keys %s: %w", file, err)
 		}
 		sources = append(sources, webtoken.FromFile(url, func() ([]byte, error) { return cli.ReadFile(g, file) }))
 	}
 	return webtoken.New(host, f.IssuerAudience, sources), nil
+}
+
+// checkIssuerKeys returns an error unless a file has a key that can verify tokens.
+func checkIssuerKeys(g *cli.Global, file string) error {
+	set, err := cli.ReadFile(g, file)
+	if err != nil {
+		return err
+	}
+	return webtoken.CheckKeys(set)
 }
 
 // addCertificates adds the certificates in a file.
