@@ -49,7 +49,7 @@ type Consumer struct {
 	// Lately is what it did in the last minute or so.
 	Lately Work
 	// Sends says that it is no consumer, but a program that sends: what counts as received is what it has sent. Only
-	// frontends of SendersLevel report them.
+	// frontends of feature.SenderReports report them.
 	Sends bool
 	// Source is set if it sends to the queue's source, with Key as its SenderId there. The one without a Key stands for
 	// all of them, and has how the source is.
@@ -64,7 +64,7 @@ type Source struct {
 	LastArrivalMs, QuietSinceMs int64
 	Trouble                     string // why messages do not move, "" if they do
 	// The counts of a FIFO source include markers. From IdleSinceMs on no message came, and none is known to be there; it
-	// is 0 below catalog.MoveLevel.
+	// is 0 below feature.SourceOptions.
 	IdleSinceMs int64
 	// Looked is the queue's attribute SourceLook, once the look has a result. Empty is that result.
 	Looked int64
@@ -92,9 +92,6 @@ func (s *Source) Fields(f *msgpack.Fields) {
 		f.Bool(&s.Empty)
 	}
 }
-
-// SendersLevel is the level from which on all hosts know Consumer.Sends.
-const SendersLevel = 8
 
 // Work is what consumers did in some time.
 type Work struct {

@@ -7,6 +7,7 @@ import (
 	"chasqui/frontend/services/sns"
 	"chasqui/frontend/services/sts"
 	"chasqui/metadata/catalog"
+	"chasqui/node/level/feature"
 )
 
 // emptyReceive is the action of receives without messages on a bill.
@@ -22,7 +23,7 @@ var countedBySlots = map[string]bool{
 // bill counts a request that was carried out, unless slots do that. What operators and the service itself ask for costs
 // nothing.
 func (s *Server) bill(c *caller, action string, request protocol.Request, response protocol.Response) {
-	if c.operator != "" || c.service == sts.Service || s.records.Level() < queue.BillLevel {
+	if c.operator != "" || c.service == sts.Service || s.records.Level() < feature.Billing {
 		return
 	}
 	asked := queue.Asked{Payer: s.payerOf(&c.work), Action: action, Requests: 1}
@@ -46,7 +47,7 @@ func (s *Server) bill(c *caller, action string, request protocol.Request, respon
 
 // payerOf returns the account that pays for a request, with the caller's role if slots count roles apart.
 func (s *Server) payerOf(w *work) string {
-	if w.role == "" || s.records.Level() < queue.RolePayerLevel {
+	if w.role == "" || s.records.Level() < feature.RolePayers {
 		return w.account
 	}
 	return queue.RolePayer(w.account, w.role)

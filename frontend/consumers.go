@@ -7,15 +7,12 @@ import (
 	"net"
 	"time"
 
-	"chasqui/backend"
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
 	"chasqui/frontend/consumers"
 	"chasqui/metadata/catalog"
+	"chasqui/node/level/feature"
 )
-
-// consumersLevel is the level from which on slots keep what frontends know of consumers.
-const consumersLevel = 7
 
 // keyBytesMax bounds what is kept of the id of an access key. Without signatures it can be any text.
 const keyBytesMax = 128
@@ -28,7 +25,7 @@ func (s *Server) consumerOf(c *caller, record *catalog.Queue) *consumers.Consume
 
 // countSent counts messages that a caller has sent to a queue.
 func (s *Server) countSent(c *caller, record *catalog.Queue, messages int) {
-	if messages == 0 || s.records.Level() < backend.SendersLevel {
+	if messages == 0 || s.records.Level() < feature.SenderReports {
 		return
 	}
 	if sender := s.programOf(c, record, true); sender != nil {
@@ -98,7 +95,7 @@ type consumerView struct {
 
 // describeConsumers returns a consumersView in JSON.
 func (s *Server) describeConsumers(ctx context.Context, record *catalog.Queue, stats *queue.Stats) (string, error) {
-	if s.records.Level() < consumersLevel {
+	if s.records.Level() < feature.ConsumerReports {
 		return "", nil
 	}
 	found, err := s.partitions.Consumers(ctx, record)

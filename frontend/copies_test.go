@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"chasqui/backend/queue"
+	"chasqui/node/level/feature"
 )
 
 // TestAMoveThatBeginsAgainStoresNothingTwice ends a move by force while its deletes fail. The source is a chasqui, or
@@ -21,7 +21,7 @@ func TestAMoveThatBeginsAgainStoresNothingTwice(t *testing.T) {
 	for _, test := range []struct {
 		opaque, ends bool
 		level        int
-	}{{ends: true}, {opaque: true, ends: true}, {level: queue.FetchLevel}, {opaque: true, level: queue.FetchLevel}} {
+	}{{ends: true}, {opaque: true, ends: true}, {level: feature.Sources}, {opaque: true, level: feature.Sources}} {
 		t.Run(fmt.Sprintf("%+v", test), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w, old := newWorld(t), newOldService(t)

@@ -12,6 +12,7 @@ import (
 	"chasqui/backend/queue"
 	"chasqui/frontend/protocol"
 	"chasqui/metadata/catalog"
+	"chasqui/node/level/feature"
 )
 
 // handled is one entry of a request that names messages by their receipt handles.
@@ -171,7 +172,7 @@ func (s *Server) apply(
 		changes := make([]partitions.VisibilityChange, len(valid))
 		for i, entry := range valid {
 			changes[i] = partitions.VisibilityChange{Handle: entry.handle, VisibilityMs: entry.visibilityMs,
-				Failed: entry.failed && s.Level() >= queue.SpareLevel}
+				Failed: entry.failed && s.Level() >= feature.ExplicitFailures}
 		}
 		codes, err = s.partitionsFor(&c.work, record).ChangeVisibility(ctx, record, changes)
 	}

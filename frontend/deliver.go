@@ -18,6 +18,7 @@ import (
 	"chasqui/frontend/services/topics"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
+	"chasqui/node/level/feature"
 	"chasqui/node/meter"
 )
 
@@ -61,7 +62,7 @@ func (f forTopics) Store(
 	if err == nil {
 		sends := make([]queue.Send, len(messages))
 		for i, m := range messages {
-			if f.records.Level() < onceLevel {
+			if f.records.Level() < feature.TopicDedup {
 				m.Once = ""
 			}
 			sends[i] = f.sendOf(w, record, sealer, m, protocol.BodyDigest(m.Body))

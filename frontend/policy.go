@@ -13,6 +13,7 @@ import (
 	"chasqui/frontend/protocol"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
+	"chasqui/node/level/feature"
 )
 
 // Limits of the attributes that are JSON documents.
@@ -78,7 +79,7 @@ func (s *Server) CheckPolicy(ctx context.Context, account, name, text string) (s
 		}
 		uniqueIDs[found.IdentityID] = found.UniqueID
 	}
-	if s.records.Level() < catalog.UniqueLevel {
+	if s.records.Level() < feature.PolicyUserIDs {
 		return text, nil
 	}
 	named := catalog.ReplaceUsers(text, func(user catalog.IdentityID, arn, _ string) string {

@@ -12,6 +12,7 @@ import (
 	"chasqui/frontend/auth"
 	"chasqui/frontend/protocol"
 	"chasqui/metadata/catalog"
+	"chasqui/node/level/feature"
 )
 
 // queueMetricsPath is where customers scrape the series of their queues.
@@ -76,7 +77,7 @@ func (s *Server) queueMetrics(r *http.Request, c *caller, nowMs int64) (*bytes.B
 		return nil, err // a part would look as if the other queues were gone
 	}
 	work := map[uint64]backend.QueueWork{}
-	if s.records.Level() >= consumersLevel {
+	if s.records.Level() >= feature.ConsumerReports {
 		if work, err = s.partitions.Work(ctx, s.records.Slots()); err != nil {
 			return nil, err
 		}

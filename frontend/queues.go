@@ -63,7 +63,7 @@ func (s *Server) createQueue(ctx context.Context, c *caller,
 	record, err := s.catalog.CreateQueue(ctx, request)
 	var exists *metadata.QueueExistsError
 	if errors.As(err, &exists) && exists.Attribute == "Policy" && byNames != request.Attributes.Policy {
-		request.Attributes.Policy = byNames // the queue may be from before catalog.UniqueLevel
+		request.Attributes.Policy = byNames // the queue may be from before feature.PolicyUserIDs
 		record, err = s.catalog.CreateQueue(ctx, request)
 	}
 	if err != nil {

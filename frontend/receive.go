@@ -16,6 +16,7 @@ import (
 	"chasqui/frontend/seal"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
+	"chasqui/node/level/feature"
 )
 
 // receiveMessage answers ReceiveMessage.
@@ -29,7 +30,7 @@ func (s *Server) receiveMessage(ctx context.Context, c *caller,
 	if err != nil {
 		return nil, err
 	}
-	receive.Spares = q.Spares && s.Level() >= queue.SpareLevel
+	receive.Spares = q.Spares && s.Level() >= feature.ExplicitFailures
 	c.polls = wait > 0
 	if c.polls {
 		from := sourceIn(ctx)

@@ -13,6 +13,7 @@ import (
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/seal"
 	"chasqui/metadata/catalog"
+	"chasqui/node/level/feature"
 )
 
 // sendMessage answers SendMessage: it checks the message, and returns when a partition has stored it.
@@ -198,18 +199,14 @@ func (s *Server) sendOf(w *work, record *catalog.Queue, sealer *seal.Sealer, m *
 	}
 	send.Body, send.Attributes, send.SystemAttributes, send.DedupID = content.Body, content.Attributes,
 		content.SystemAttributes, content.DeduplicationID
-	if m.Once != "" && s.records.Level() >= onceLevel {
+	if m.Once != "" && s.records.Level() >= feature.TopicDedup {
 		send.DedupID += onceSign + m.Once
 	}
 	return send
 }
 
-// onceLevel is the level from which on a deduplication ID that is not encrypted can have the Once of its message behind
-// onceSign, which no ID has, and from which on the message groups of a topic can deduplicate for themselves.
-const (
-	onceLevel = 8
-	onceSign  = "\n"
-)
+// onceSign separates a deduplication ID from the Once of its message. No ID contains it.
+const onceSign = "\n"
 
 // withoutOnce returns a stored deduplication ID as the producer gave it.
 func withoutOnce(id string) string {

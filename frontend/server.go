@@ -24,6 +24,7 @@ import (
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
+	"chasqui/node/level/feature"
 )
 
 // Catalog is the part of the metadata service that actions on queues use. Every frontend sees a change at once.
@@ -127,7 +128,7 @@ func NewServer(host node.Host, config Config, catalog Catalog, records Records,
 	within.Tasks = s.tasks
 	ofTopics := topics.Config{Region: config.Region, Push: config.Push, Signatures: config.TopicSignatures}
 	s.Topics = topics.New(within, ofTopics, forTopics{Server: s}, s.catalog, s.records, s.partitions)
-	s.consumers = consumers.New(within, backend, func() bool { return s.records.Level() >= consumersLevel })
+	s.consumers = consumers.New(within, backend, func() bool { return s.records.Level() >= feature.ConsumerReports })
 	s.bills = bills.New(within, backend, records.Slots)
 	s.conns.BytesMax = config.MaxHeldBytes
 	s.answers.New = func() any { return new(answerBuffer) }

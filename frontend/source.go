@@ -16,6 +16,7 @@ import (
 	"chasqui/frontend/services/source"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
+	"chasqui/node/level/feature"
 )
 
 var _ source.API = (*Server)(nil)
@@ -59,7 +60,7 @@ func (s *Server) Store(
 	if err != nil {
 		return nil, err
 	}
-	fetch, copies := &queue.Fetch{}, s.Level() >= queue.CopyLevel
+	fetch, copies := &queue.Fetch{}, s.Level() >= feature.SourceCopies
 	for _, id := range deleted {
 		fetch.Deleted = append(fetch.Deleted, id)
 	}

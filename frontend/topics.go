@@ -14,6 +14,7 @@ import (
 	"chasqui/frontend/services/topics"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
+	"chasqui/node/level/feature"
 )
 
 // Package topics answers the actions of SNS. This file says who may carry them out, and words errors for SNS.
@@ -164,5 +165,5 @@ func serviceOf(r *http.Request, form *protocol.Form) string {
 
 // doubtsLinks reports whether a link without the secret only makes the service send the endpoint a whole one.
 func (s *Server) doubtsLinks() bool {
-	return s.identities != nil && s.records.Level() >= catalog.SecretLevel
+	return s.identities != nil && s.records.Level() >= feature.RandomSubscriptionIDs
 }

@@ -34,6 +34,7 @@ import (
 	"chasqui/frontend/services/topics"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
+	"chasqui/node/level/feature"
 	"chasqui/node/rpc"
 )
 
@@ -314,7 +315,7 @@ func TestStrangersEndNoSubscription(t *testing.T) {
 		}
 		for _, earlier := range []bool{false, true} {
 			if earlier {
-				w.agreed.Store(catalog.SecretLevel - 1)
+				w.agreed.Store(feature.RandomSubscriptionIDs - 1)
 			}
 			c.topic("Subscribe", "TopicArn", topic, "Protocol", "http", "Endpoint", fmt.Sprintf("http://shop/%t", earlier))
 			require.Equal(t, http.StatusOK, click(last().SubscribeURL))

@@ -58,14 +58,11 @@ type EdgeInfo struct {
 	Vitals   hoststatus.Vitals
 	// Demands are the units per second (see meter.Cost) that accounts with a limit ask of the frontend.
 	Demands Demands
-	// Served says what clients got from a frontend in the last seconds. Frontends tell it from ServedLevel on.
+	// Served says what clients got from a frontend in the last seconds. Frontends tell it from feature.ServedReports on.
 	Served Served
 	// Logouts are those at web consoles that a frontend knows of. Frontends tell them from LogoutsLevel on.
 	Logouts Logins
 }
-
-// ServedLevel is the level from which on metadata hosts read EdgeInfo.Served.
-const ServedLevel = 8
 
 // EdgeAnswer is a metadata host's answer to such a heartbeat.
 type EdgeAnswer struct {

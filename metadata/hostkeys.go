@@ -14,7 +14,7 @@ import (
 // ErrInUse, ErrLimitReached, ErrInvalidRequest, ErrUnavailable, ErrUnknownOutcome.
 //
 // The token replaces those of an open invitation, unless keeps has the Secret of that invitation
-// (catalog.RepeatLevel).
+// (feature.IdempotentHostCommands).
 func (c *Client) Invite(ctx context.Context, token *secure.Token, valid time.Duration, keeps ...[]byte) error {
 	return c.changeHosts(ctx, "invite "+token.ID, catalog.KindInviteHost, catalog.HostKey{
 		ID: token.ID, Role: token.Role, Address: token.Address, Secret: secure.HashSecret(token.Secret),

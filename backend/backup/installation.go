@@ -12,6 +12,7 @@ import (
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
+	"chasqui/node/level/feature"
 )
 
 // Reporter tells the operator what goes on. Its functions may be called concurrently.
@@ -45,7 +46,7 @@ func (in *Installation) check(ctx context.Context) (shards []int, err error) {
 		return nil, err
 	case topology.Level == 0:
 		return nil, fmt.Errorf("%w: they have just started", metadata.ErrUnavailable)
-	case topology.Level < catalog.BackupLevel:
+	case topology.Level < feature.CatalogBackups:
 		return nil, errors.New("not all hosts have run this version for ten minutes, as chasqui status shows. Until " +
 			"then, use the program of the earlier version")
 	case len(topology.ShardVersions) == 0:

@@ -32,16 +32,10 @@ type Config struct {
 	// Mover moves messages to dead-letter queues. Default nil: they stay.
 	Mover Mover
 	// Full reports whether this host has no memory for more messages. No other host takes any then, because each
-	// message comes here too. It must be false below FullLevel. Default nil: never.
+	// message comes here too. It must be false below feature.HostFull. Default nil: never.
 	Full func() bool
 	replication.Beside
 }
-
-// FullLevel is the level from which on hosts tell one another that they are full.
-const FullLevel = 6
-
-// RetentionLevel is the level from which on others read the retention in the statistics of queues.
-const RetentionLevel = 8
 
 // Member is this host's part of the leaderless queues of one slot. Its exported methods may be called concurrently.
 type Member struct {

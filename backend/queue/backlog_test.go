@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"chasqui/node/level/feature"
 )
 
 // Messages of a tenant, and those that consumers have given back, stay in memory. Those on the disk must not wait for
@@ -28,7 +30,7 @@ func TestFoldedMessagesDoNotWaitForOthers(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newLimitTest(t, false)
-			l.machine.Level = migrateLevel
+			l.machine.Level = feature.Migration
 			fill(l)
 			for range 50 {
 				l.apply(2000, Command{Kind: KindSend, Sends: []Send{{}}})
@@ -53,7 +55,7 @@ func TestFoldingAndUnfoldingDoNotUndoEachOther(t *testing.T) {
 	for _, size := range []int{100, 100 << 10, 1 << 20} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			l := newLimitTest(t, false)
-			l.machine.Level = migrateLevel
+			l.machine.Level = feature.Migration
 			for range 40 {
 				l.apply(1, Command{Kind: KindSend, Sends: []Send{{Body: make([]byte, size)}}})
 			}
@@ -73,7 +75,7 @@ func TestFoldingAndUnfoldingDoNotUndoEachOther(t *testing.T) {
 func TestConsumersSearchForOtherGroups(t *testing.T) {
 	id := PartitionID{Queue: 1}
 	l := newLimitTest(t, true)
-	l.machine.Level = migrateLevel
+	l.machine.Level = feature.Migration
 	for i := range 60 {
 		l.apply(1, Command{Kind: KindSend, Sends: []Send{{Group: fmt.Sprint(i / 30), DedupID: fmt.Sprint(i)}}})
 	}
@@ -89,7 +91,7 @@ func TestConsumersSearchForOtherGroups(t *testing.T) {
 // A run that consumers get to before it is stored needs no place on the disk.
 func TestARunIsHeldUntilItOpensOrIsStored(t *testing.T) {
 	l := newLimitTest(t, false)
-	l.machine.Level, l.machine.Stored = migrateLevel, true
+	l.machine.Level, l.machine.Stored = feature.Migration, true
 	for range 20 {
 		l.apply(1, Command{Kind: KindSend, Sends: []Send{{Body: []byte("m")}}})
 	}

@@ -1,6 +1,10 @@
 package queue
 
-import "slices"
+import (
+	"slices"
+
+	"chasqui/node/level/feature"
+)
 
 // While a FIFO queue has a source (fetch.go), producers may already send here, and their earlier messages are still at
 // the source. So each message that is sent here is behind the source: it waits until everything older of its message
@@ -93,7 +97,7 @@ func (p *partition) freeNext(level int) {
 		return len(next) < freeMax
 	})
 	for _, m := range next {
-		p.freeOne(m, p.settings.DelayMs*int64(countOf(level >= CopyLevel)))
+		p.freeOne(m, p.settings.DelayMs*int64(countOf(level >= feature.SourceCopies)))
 	}
 }
 

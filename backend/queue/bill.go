@@ -16,9 +16,6 @@ import (
 // repeated command, so that it counts once. The slot adds the counts of an hour up, and writes them to its usage log
 // when the hour is over (usage.go).
 
-// BillLevel is the level from which on slots take such counts.
-const BillLevel = 8
-
 const (
 	// BillMax is the largest number of counts in one command.
 	BillMax = 1000

@@ -6,11 +6,13 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"chasqui/node/level/feature"
 )
 
 func TestARepeatedBillCountsOnce(t *testing.T) {
 	m := NewState()
-	m.Level = BillLevel
+	m.Level = feature.Billing
 	empty := Asked{Account: "1", Name: "orders", Payer: "2", Action: "EmptyReceive", Requests: 70}
 	lists := Asked{Account: "1", Payer: "1", Action: "ListQueues", Requests: 2}
 	bill := Command{Kind: KindBill, Session: 9, Seq: 1, LowWater: 1, Bill: &Bill{Asked: []Asked{lists, empty}}}
@@ -49,7 +51,7 @@ func TestARepeatedBillCountsOnce(t *testing.T) {
 
 func TestTheCountsOfAnHourHaveABound(t *testing.T) {
 	m := NewState()
-	m.Level = BillLevel
+	m.Level = feature.Billing
 	for i := range 2*askedMax + 1 {
 		asked := Asked{Name: fmt.Sprint(i % (askedMax + 1)), Payer: "1", Action: "GetQueueUrl", Requests: 1}
 		require.Equal(t, OK, m.ApplyCommand(hourMs, &Command{Kind: KindBill, Bill: &Bill{Asked: []Asked{asked}}}).Code)

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -138,7 +139,7 @@ func (p *partitionState) readLine(reader *partition, part *Saved, at int64,
 		if reader.foldedExpired(in, m, reader.advancedMs) {
 			continue
 		}
-		if p.settings.FIFO && p.settings.delays(m, loggedDelayLevel) {
+		if p.settings.FIFO && p.settings.delays(m, feature.LogMessageDelay) {
 			m.visibleAtMs = m.sentMs + p.settings.DelayMs
 		}
 		part.Messages = append(part.Messages, p.save(m, reader.advancedMs))

@@ -8,6 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	"chasqui/node/level/feature"
 )
 
 // backupRun makes a backup while messages move from one state to another.
@@ -68,7 +70,7 @@ func (b *backupRun) step(t *rapid.T) {
 		m := rapid.SampledFrom([]*State{b.source, b.target}).Draw(t, "folds")
 		b.on(m, Command{Kind: KindFold, Fold: &Fold{Most: 2}})
 		b.source, b.target = restore(b.t, snapshotOf(b.t, b.source)), restore(b.t, snapshotOf(b.t, b.target))
-		b.source.Level, b.target.Level = WithholdLevel, WithholdLevel
+		b.source.Level, b.target.Level = feature.WithholdMoves, feature.WithholdMoves
 	}
 }
 
@@ -77,7 +79,7 @@ func (b *backupRun) step(t *rapid.T) {
 func TestABackupHasEachMessageOnce(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		b := &backupRun{redriveRun: newRedriveRun(t, rapid.Bool().Draw(t, "fifo"), 1), deleted: map[string]bool{}}
-		b.source.Level, b.target.Level = WithholdLevel, WithholdLevel
+		b.source.Level, b.target.Level = feature.WithholdMoves, feature.WithholdMoves
 		steps := func(most int) {
 			for range rapid.IntRange(most/2, most).Draw(t, "steps") {
 				b.step(t)
@@ -156,9 +158,9 @@ func TestMovesRestForOneBackup(t *testing.T) {
 	apply := func(nowMs int64, w Withhold) Code {
 		return m.ApplyCommand(nowMs, &Command{Kind: KindWithhold, Withhold: &w}).Code
 	}
-	m.Level = WithholdLevel - 1
+	m.Level = feature.WithholdMoves - 1
 	require.Equal(t, BadCommand, apply(1000, Withhold{Backup: 1, ForMs: 100}), "earlier programs do not know it")
-	m.Level = WithholdLevel
+	m.Level = feature.WithholdMoves
 	require.Nil(t, m.Capture(0))
 	require.Equal(t, OK, apply(1000, Withhold{Backup: 1, ForMs: 100}))
 	require.NotNil(t, m.Capture(1))
@@ -182,7 +184,7 @@ func TestMovesRestForOneBackup(t *testing.T) {
 // What a backup reads of a queue is in order, however it is stored, and with all that consumers are told.
 func TestACaptureIsReadInOrder(t *testing.T) {
 	r := newRedriveRun(t, true, 0)
-	r.source.Level, r.source.Stored = WithholdLevel, true
+	r.source.Level, r.source.Stored = feature.WithholdMoves, true
 	for i := range 40 {
 		r.send([]string{"a", "b"}[i%2])
 	}
@@ -234,7 +236,7 @@ func must(s *Saved, err error) *Saved {
 // A delay that is not over goes into the backup, and what has expired does not.
 func TestACaptureKnowsTime(t *testing.T) {
 	r := newRedriveRun(t, false, 0)
-	r.source.Level = WithholdLevel
+	r.source.Level = feature.WithholdMoves
 	r.send("")
 	r.nowMs += RetentionMsMax
 	r.source.Apply(r.nowMs, [][]byte{(&Command{Kind: KindWithhold, Withhold: &Withhold{Backup: 7, ForMs: 9000}}).Encode()})
@@ -263,7 +265,7 @@ func TestMessagesFromABackup(t *testing.T) {
 // captured.
 func TestASettlementWaitsForTheCapture(t *testing.T) {
 	r := newRedriveRun(t, false, 1)
-	r.source.Level, r.target.Level = WithholdLevel, WithholdLevel
+	r.source.Level, r.target.Level = feature.WithholdMoves, feature.WithholdMoves
 	r.send("")
 	r.receive(r.source, 1, 0)
 	require.Empty(t, r.receive(r.source, 1, 0), "it is set aside")
@@ -285,12 +287,12 @@ func TestALogReturnsFromABackup(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := logTest{T: t, state: NewState(), fifo: rapid.Bool().Draw(t, "fifo"), disk: map[RunID][]byte{}, nowMs: 1_000_000,
 			next: map[uint64]int{1: 0}}
-		l.state.Level, l.state.Stored = LogBackupLevel, rapid.Bool().Draw(t, "disk")
+		l.state.Level, l.state.Stored = feature.LogRestore, rapid.Bool().Draw(t, "disk")
 		l.configure(1, LogEnd)
 		for range rapid.IntRange(1, 40).Draw(t, "steps") {
 			l.nowMs += rapid.SampledFrom([]int64{0, 1, 500, 20_000}).Draw(t, "pass ms")
 			l.step()
-			l.state.Level = LogBackupLevel // some steps make another state
+			l.state.Level = feature.LogRestore // some steps make another state
 		}
 		l.state.ApplyCommand(l.nowMs, &Command{Kind: KindWithhold, Withhold: &Withhold{Backup: 7, ForMs: 1000}})
 		c, disk := l.state.Capture(7), l.disk
@@ -299,7 +301,7 @@ func TestALogReturnsFromABackup(t *testing.T) {
 		require.Len(t, saved.Messages, l.sent)
 
 		l.state, l.disk, l.nowMs = NewState(), map[RunID][]byte{}, l.nowMs+RetentionMsMax
-		l.state.Level = LogBackupLevel
+		l.state.Level = feature.LogRestore
 		l.configure(1, LogEnd)
 		transfer := func(id uint64, m Moved) {
 			for range rapid.IntRange(1, 2).Draw(t, "times") {
@@ -348,7 +350,7 @@ func TestALogReturnsFromABackup(t *testing.T) {
 // in backups.
 func TestABackupKnowsWhereAReaderWent(t *testing.T) {
 	m, log, group := NewState(), PartitionID{Queue: 1}, PartitionID{Queue: 2}
-	m.Level = LogBackupLevel
+	m.Level = feature.LogRestore
 	apply := func(nowMs int64, id PartitionID, c Command) Code {
 		c.Partition, c.SettingsVersion = id, 1
 		return m.ApplyCommand(nowMs, &c).Code
@@ -369,6 +371,6 @@ func TestABackupKnowsWhereAReaderWent(t *testing.T) {
 	back := Command{Kind: KindTransfer, Transfer: &Transfer{Origin: LogOrigin(7, 0),
 		Messages: []Moved{{Number: 1, SentMs: 5}}}}
 	require.Equal(t, BadCommand, apply(2000, group, back), "only a log takes back what it had")
-	m.Level = LogBackupLevel - 1
+	m.Level = feature.LogRestore - 1
 	require.Equal(t, BadCommand, apply(2000, log, back))
 }

@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"chasqui/node/level/feature"
 )
 
 func TestChangesAreThoseSinceTheLastCall(t *testing.T) {
@@ -73,7 +75,7 @@ func TestChangesAreThoseSinceTheLastCall(t *testing.T) {
 func TestChangesMigrateWithTheirPartition(t *testing.T) {
 	const nowMs = int64(1_000_000)
 	id, from, to := PartitionID{Queue: 7}, NewState(), NewState()
-	from.Level, to.Level = migrateLevel, migrateLevel
+	from.Level, to.Level = feature.Migration, feature.Migration
 	send := func(m *State) {
 		t.Helper()
 		result := m.ApplyCommand(

@@ -1,5 +1,7 @@
 package queue
 
+import "chasqui/node/level/feature"
+
 // configure gives partition id its settings, creating it if it does not exist.
 func (m *State) configure(id PartitionID, settings Settings) *Result {
 	p := m.partitions[id]
@@ -64,13 +66,10 @@ func (p *partition) adopt(settings Settings, level int) {
 
 }
 
-// loggedDelayLevel is the level from which on a message of a log keeps the delay that it was sent with.
-const loggedDelayLevel = 8
-
 // delays reports whether a delayed message waits for the delay that its FIFO queue has now. Others keep a delay of
 // their own.
 func (s *Settings) delays(m *message, level int) bool {
-	return !s.hasSource() && (m.content.logged == nil || level < loggedDelayLevel)
+	return !s.hasSource() && (m.content.logged == nil || level < feature.LogMessageDelay)
 }
 
 // delayAnew gives the delayed messages of a FIFO queue the queue's delay, counted from their send. Those that have

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"chasqui/node/level/feature"
 )
 
 // Three slots are captured at different moments, while a partition migrates between them. The newest copy in the
@@ -15,7 +17,7 @@ func TestABackupFindsAPartitionThatMigrates(t *testing.T) {
 	for seed := range uint64(walks) {
 		w := newWalk(t, seed)
 		for _, s := range w.slots {
-			s.Level = WithholdAllLevel
+			s.Level = feature.WithholdAll
 		}
 		steps := func(most int) {
 			for range w.random.IntN(most) {
@@ -54,7 +56,7 @@ func TestABackupFindsAPartitionThatMigrates(t *testing.T) {
 // backedUp returns a slot with one partition, and a function that carries out a command on it.
 func backedUp(t *testing.T, settings Settings) (*State, func(Command) *Result) {
 	m := NewState()
-	m.Level = WithholdAllLevel
+	m.Level = feature.WithholdAll
 	apply := func(c Command) *Result {
 		c.Partition, c.SettingsVersion = walked, 1
 		return m.Apply(1000, [][]byte{c.Encode()})[0].(*Result)

@@ -62,12 +62,9 @@ const (
 	payersMax   = 100
 )
 
-// From RolePayerLevel on, a payer may name a role of its account. A partition counts at most rolesMax roles apart, and
-// further roles with their accounts. So roles never push an account into OtherPayers.
-const (
-	RolePayerLevel = 9
-	rolesMax       = 100
-)
+// From feature.RolePayers on, a payer may name a role of its account. A partition counts at most rolesMax roles apart,
+// and further roles with their accounts. So roles never push an account into OtherPayers.
+const rolesMax = 100
 
 // RolePayer returns the payer for the sessions of a role.
 func RolePayer(account, role string) string { return account + "/" + role }

@@ -96,9 +96,6 @@ func (t *dedupTable) add(entry dedupEntry) {
 // Attempt IDs protect users against lost answers between them and chasqui. Sessions (session.go) do the same between
 // frontends and backends.
 
-// repeatLevel is the level from which on a receive can ask only for a repeat.
-const repeatLevel = 6
-
 // attempt is one receive with an attempt ID that delivered something.
 type attempt struct {
 	id string

@@ -5,12 +5,14 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"chasqui/node/level/feature"
 )
 
 // farState returns a state that stores runs. It has folded so many messages, each due an hour after the one before it.
 func farState(t *testing.T, messages int) (state *State, disk map[RunID][]byte) {
 	state, disk = NewState(), map[RunID][]byte{}
-	state.Level, state.Stored = laterLevel, true
+	state.Level, state.Stored = feature.LongDelays, true
 	settings := Settings{Name: "q", Version: 1, RetentionMs: hourMs, Flow: Flow{DelayMs: LongDelayMsMax}}
 	commands := []Command{{Kind: KindConfigure, Settings: &settings}}
 	for n := range messages {

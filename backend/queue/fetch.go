@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"chasqui/backend/queue/sorted"
+	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -28,13 +29,6 @@ import (
 // delete the source never got, ends there too. So before the frontend stores a message of a dead-letter queue, it asks
 // the partition of the queue from which the message came whether that has it. The answer holds, because a frontend
 // gives up a fetch long before the source lets anybody else have the messages.
-
-// FetchLevel is the level from which on queues can have a source.
-const FetchLevel = 8
-
-// CopyLevel is the level from which on fetched messages have a Copy, and messages that have waited for a source get the
-// delay of their queue.
-const CopyLevel = 9
 
 const (
 	// FetchedMs is how long an ID is remembered after the source has deleted the message.
@@ -76,7 +70,7 @@ type Fetched struct {
 	// SourceARN names the queue here whose dead letter it is, if the source is a dead-letter queue too. A task can move it
 	// back there.
 	SourceARN string
-	// Copy identifies the message at the source. It may be the MessageID, and is zero below CopyLevel.
+	// Copy identifies the message at the source. It may be the MessageID, and is zero below feature.SourceCopies.
 	Copy [16]byte
 }
 
@@ -119,9 +113,9 @@ func (m *Fetched) Fields(f *msgpack.Fields) {
 func (f *Fetch) level() int {
 	if len(f.Gone)+len(f.Known) > 0 || f.DelayMs != 0 ||
 		slices.ContainsFunc(f.Messages, func(m Fetched) bool { return m.hasCopy() }) {
-		return CopyLevel
+		return feature.SourceCopies
 	}
-	return FetchLevel
+	return feature.Sources
 }
 
 func (f *Fetch) check() error {

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"chasqui/node/level/feature"
 )
 
 // fetching is a queue with a source, at a time.
@@ -15,7 +17,7 @@ type fetching struct {
 	state    *State
 	nowMs    int64
 	settings Settings
-	level    int // FetchLevel if it is 0
+	level    int // feature.Sources if it is 0
 	// keepsState leaves out the snapshot after each command.
 	keepsState bool
 }
@@ -36,7 +38,7 @@ func (f *fetching) configure(delayMs int64) {
 
 func (f *fetching) apply(c *Command) *Result {
 	c.Partition, c.SettingsVersion = PartitionID{Queue: 1}, f.settings.Version
-	f.state.Level = cmp.Or(f.level, FetchLevel)
+	f.state.Level = cmp.Or(f.level, feature.Sources)
 	result := f.state.Apply(f.nowMs, [][]byte{c.Encode()})[0].(*Result)
 	require.Equal(f.t, OK, result.Code)
 	if !f.keepsState {
@@ -141,7 +143,7 @@ func TestFetchedMessagesAreRememberedWithinALimit(t *testing.T) {
 
 func TestACopyIsRememberedUntilItIsGone(t *testing.T) {
 	f := newFetching(t, &Settings{DelayMs: BehindMs})
-	f.level = CopyLevel
+	f.level = feature.SourceCopies
 	stores := func(copied byte) bool {
 		m := Fetched{Send: Send{MessageID: [16]byte{1}, Body: []byte("m")}, Copy: [16]byte{copied}}
 		return !f.apply(&Command{Kind: KindFetch, Fetch: &Fetch{Messages: []Fetched{m}}}).Sent[0].Duplicate
@@ -169,7 +171,7 @@ func TestFieldsForMovesNeedTheirLevel(t *testing.T) {
 			Kind: KindVisibility, Changes: []VisibilityChange{{Handle: Handle{1, 1}, Failed: true}}},
 	} {
 		require.Equal(t, want, hex.EncodeToString(c.Encode()))
-		for level, code := range map[int]Code{FetchLevel: BadCommand, CopyLevel: NeedSettings} {
+		for level, code := range map[int]Code{feature.Sources: BadCommand, feature.SourceCopies: NeedSettings} {
 			state := NewState()
 			state.Level = level
 			require.Equal(t, code, state.Apply(0, [][]byte{c.Encode()})[0].(*Result).Code, "%+v", c)

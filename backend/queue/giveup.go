@@ -14,9 +14,6 @@ import (
 // The state cannot know what is on the disks. The leader proposes the command only when all members of the slot have
 // said that they have nothing better (backend/slot/giveup.go).
 
-// GiveUpLevel is the level from which on runs can be given up, and hosts ask each other what is left of one.
-const GiveUpLevel = 6
-
 // GiveUp is a command to go on without a run. Run is its number, and Sum that of its records. If the partition has
 // no such run any more, nothing happens.
 type GiveUp struct{ Run, Sum uint64 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"chasqui/node/level/feature"
 )
 
 // foldedInThrees returns a partition with nine messages in three runs, and those runs in order.
@@ -23,7 +25,7 @@ func foldedInThrees(t *testing.T, level int) (l *limitTest, runs []Run) {
 }
 
 func TestARunIsGivenUp(t *testing.T) {
-	l, runs := foldedInThrees(t, GiveUpLevel)
+	l, runs := foldedInThrees(t, feature.GiveUpRuns)
 	giveUp := func(run, sum uint64) *Result {
 		return l.apply(10, Command{Kind: KindGiveUp, GiveUp: &GiveUp{Run: run, Sum: sum}})
 	}
@@ -36,7 +38,7 @@ func TestARunIsGivenUp(t *testing.T) {
 
 	restored := NewState()
 	require.NoError(t, restored.Restore(bytes.NewReader(snapshotOf(t, l.machine))))
-	restored.Level = GiveUpLevel
+	restored.Level = feature.GiveUpRuns
 	require.Equal(t, l.machine.Digest(), restored.Digest())
 
 	for _, run := range []Run{runs[0], runs[2]} {
@@ -52,13 +54,13 @@ func TestARunIsGivenUp(t *testing.T) {
 
 // Earlier programs do not know the command. None may be in the log before all hosts know it.
 func TestNoRunIsGivenUpBelowTheLevel(t *testing.T) {
-	l, runs := foldedInThrees(t, GiveUpLevel-1)
+	l, runs := foldedInThrees(t, feature.GiveUpRuns-1)
 	giveUp := Command{Kind: KindGiveUp, GiveUp: &GiveUp{Run: runs[0].ID.Number, Sum: runs[0].Sum}}
 	require.Equal(t, &Result{Code: BadCommand}, l.apply(10, giveUp))
 }
 
 func TestMessagesOfADamagedRunAreRead(t *testing.T) {
-	l, runs := foldedInThrees(t, GiveUpLevel)
+	l, runs := foldedInThrees(t, feature.GiveUpRuns)
 	run := runs[0]
 	salvage, ok := l.machine.Salvage(run.ID.Partition)
 	require.True(t, ok)

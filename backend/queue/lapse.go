@@ -1,6 +1,9 @@
 package queue
 
-import "chasqui/node/msgpack"
+import (
+	"chasqui/node/level/feature"
+	"chasqui/node/msgpack"
+)
 
 // lapsed is what has left a partition although no consumer had received it, because its retention ended. Readers of a
 // log have reading.missed instead.
@@ -10,12 +13,9 @@ type lapsed struct {
 	lapsedMs int64
 }
 
-// lapsedLevel is the level from which on snapshots and lists have it.
-const lapsedLevel = 8
-
-// SetLevel changes the Level. What replicas counted before lapsedLevel may differ, so they forget it there.
+// SetLevel changes the Level. What replicas counted before feature.ExpiryCounts may differ, so they forget it there.
 func (m *State) SetLevel(level int) {
-	if m.Level < lapsedLevel && level >= lapsedLevel {
+	if m.Level < feature.ExpiryCounts && level >= feature.ExpiryCounts {
 		for _, p := range m.partitions {
 			p.lapsed = lapsed{}
 		}
@@ -39,7 +39,7 @@ func (p *partition) lapse(messages int) {
 func (m *message) unread() bool { return m.receives == 0 && m.move == 0 }
 
 func (l *lapsed) write(out *chunkWriter) {
-	if l.lapses > 0 && out.level >= lapsedLevel {
+	if l.lapses > 0 && out.level >= feature.ExpiryCounts {
 		out.encode(recordLapsed, 2, func(w *msgpack.Writer) {
 			w.Uint64(l.lapses)
 			w.Int64(l.lapsedMs)

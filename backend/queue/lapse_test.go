@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"chasqui/node/level/feature"
 )
 
 // Messages that expire unread leave a trace: in the counts at once, and in snapshots.
@@ -35,8 +37,8 @@ func TestUnreadMessagesAreCountedWhenTheyExpire(t *testing.T) {
 		nowMs += 70_000
 		apply(Command{Kind: KindExpire})
 		require.Zero(t, stats(nowMs).RetentionMs, "hosts of an earlier level do not know it")
-		for level, missed := range []uint64{lapsedLevel - 1: 0, lapsedLevel: 3} {
-			if level < lapsedLevel-1 {
+		for level, missed := range []uint64{feature.ExpiryCounts - 1: 0, feature.ExpiryCounts: 3} {
+			if level < feature.ExpiryCounts-1 {
 				continue
 			}
 			m.Level = level
@@ -74,7 +76,7 @@ func TestReplicasAgreeOnUnreadMessagesWhenTheLevelRises(t *testing.T) {
 		return m
 	}
 	running, id := NewState(), PartitionID{Queue: 7}
-	running.SetLevel(lapsedLevel - 1)
+	running.SetLevel(feature.ExpiryCounts - 1)
 	apply := func(m *State, nowMs int64, c Command) {
 		c.Partition, c.SettingsVersion = id, 1
 		require.Equal(t, OK, m.ApplyCommand(nowMs, &c).Code)
@@ -83,13 +85,13 @@ func TestReplicasAgreeOnUnreadMessagesWhenTheLevelRises(t *testing.T) {
 		Partitions: 1, RetentionMs: 60_000}})
 	apply(running, 1000, Command{Kind: KindSend, Sends: []Send{{}, {}}})
 	apply(running, 70_000, Command{Kind: KindExpire})
-	restarted := restored(stored(running), lapsedLevel-1)
+	restarted := restored(stored(running), feature.ExpiryCounts-1)
 	for _, m := range []*State{running, restarted} {
-		m.SetLevel(lapsedLevel)
+		m.SetLevel(feature.ExpiryCounts)
 	}
 	require.Equal(t, stored(running), stored(restarted))
 	apply(running, 70_000, Command{Kind: KindSend, Sends: []Send{{}}})
 	apply(running, 140_000, Command{Kind: KindExpire})
-	again, _ := restored(stored(running), lapsedLevel).Stats(id, 140_000)
+	again, _ := restored(stored(running), feature.ExpiryCounts).Stats(id, 140_000)
 	require.EqualValues(t, 1, again.Missed, "a restart at this level forgets nothing")
 }

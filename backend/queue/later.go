@@ -5,9 +5,6 @@ package queue
 // depends on them. When a message is due, it becomes a new message with the next number. Its retention begins then, and
 // consumers are told when it was sent. Until then it may be on the disk (far.go).
 
-// laterLevel is the level from which on there are long delays.
-const laterLevel = 7
-
 // LongDelayMsMax bounds Flow.DelayMs: ten years.
 const LongDelayMsMax = 3653 * 24 * 60 * 60 * 1000
 

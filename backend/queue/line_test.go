@@ -8,10 +8,11 @@ import (
 	"slices"
 	"testing"
 
-	"chasqui/node/msgpack"
-
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	"chasqui/node/level/feature"
+	"chasqui/node/msgpack"
 )
 
 // foldedPair are two states that get the same commands. One of them also folds and unfolds, and perhaps its runs are on
@@ -28,7 +29,8 @@ type foldedPair struct {
 func TestFoldsChangeNoResult(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		p := foldedPair{T: t, plain: NewState(), folding: NewState(), disk: map[RunID][]byte{}, nowMs: 1_000_000}
-		p.plain.Level, p.folding.Level, p.folding.Stored = laterLevel, laterLevel, rapid.Bool().Draw(t, "disk")
+		p.plain.Level, p.folding.Level = feature.LongDelays, feature.LongDelays
+		p.folding.Stored = rapid.Bool().Draw(t, "disk")
 		for range rapid.IntRange(1, 150).Draw(t, "steps") {
 			passMs := rapid.SampledFrom([]int64{0, 1, 300, 1000, 30_000, 90_000}).Draw(t, "pass ms")
 			p.openDue(p.nowMs + passMs)
@@ -86,7 +88,7 @@ func (p *foldedPair) step(c Command) {
 		restored := NewState()
 		restored.Stored = p.folding.Stored
 		require.NoError(p, restored.Restore(bytes.NewReader(snapshotOf(p, p.folding))))
-		restored.Level = laterLevel
+		restored.Level = feature.LongDelays
 		require.Equal(p, snapshotOf(p, p.folding), snapshotOf(p, restored))
 		p.folding = restored
 	}
@@ -176,7 +178,7 @@ func (p *foldedPair) unfoldAll() {
 // A folded state takes some commands late, or twice, or with other bytes.
 func TestAnUnfoldOpensOnlyTheFirstRun(t *testing.T) {
 	l := newLimitTest(t, false)
-	l.machine.Level = migrateLevel
+	l.machine.Level = feature.Migration
 	for i := range 9 {
 		l.apply(1, Command{Kind: KindSend, Sends: []Send{{Body: []byte(fmt.Sprint(i))}}})
 	}
@@ -212,7 +214,7 @@ func TestAnUnfoldOpensOnlyTheFirstRun(t *testing.T) {
 // folded, message 2 would be delivered before it.
 func TestAMessageStaysOpenBeforeALaterOneOfItsGroup(t *testing.T) {
 	l := newLimitTest(t, true)
-	l.machine.Level = migrateLevel
+	l.machine.Level = feature.Migration
 	p := l.machine.partitions[PartitionID{Queue: 1}]
 	for i, group := range []string{"g", "g", "other", "g"} {
 		p.lastSeq++
@@ -226,7 +228,7 @@ func TestAMessageStaysOpenBeforeALaterOneOfItsGroup(t *testing.T) {
 // New messages go behind the records that a snapshot shares with the line.
 func TestASnapshotKeepsTheRunThatGrows(t *testing.T) {
 	l := newLimitTest(t, false)
-	l.machine.Level = migrateLevel
+	l.machine.Level = feature.Migration
 	send := Command{Kind: KindSend, Sends: []Send{{Body: []byte("m")}, {Body: []byte("n")}}}
 	l.apply(1, send)
 	l.apply(1, Command{Kind: KindFold, Fold: &Fold{Most: 100}})
@@ -248,7 +250,7 @@ func TestASnapshotKeepsTheRunThatGrows(t *testing.T) {
 // A backlog of small messages takes a fraction of the memory when it is folded, and runs stay within their size.
 func TestRunsAreBounded(t *testing.T) {
 	l := newLimitTest(t, true)
-	l.machine.Level = migrateLevel
+	l.machine.Level = feature.Migration
 	for i := range 4000 {
 		l.apply(1, Command{Kind: KindSend, Sends: []Send{{Body: make([]byte, 300), Group: fmt.Sprint(i % 9),
 			DedupID: fmt.Sprint(i)}}})

@@ -7,6 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	"chasqui/node/level/feature"
 )
 
 // logTest is a log with some groups, and what each reader must get next.
@@ -26,7 +28,7 @@ func TestReadersGetEverything(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := logTest{T: t, state: NewState(), fifo: rapid.Bool().Draw(t, "fifo"), disk: map[RunID][]byte{}, nowMs: 1_000_000,
 			next: map[uint64]int{1: 0}}
-		l.state.Level, l.state.Stored = migrateLevel, rapid.Bool().Draw(t, "disk")
+		l.state.Level, l.state.Stored = feature.Migration, rapid.Bool().Draw(t, "disk")
 		l.configure(1, LogEnd)
 		for range rapid.IntRange(1, 60).Draw(t, "steps") {
 			l.nowMs += rapid.SampledFrom([]int64{0, 1, 500, 20_000}).Draw(t, "pass ms")
@@ -103,14 +105,14 @@ func (l *logTest) step() {
 		l.apply(id, Command{Kind: KindFold, Fold: &Fold{Most: 5}})
 	case "migrate":
 		to := NewState()
-		to.Level, to.Stored = migrateLevel, l.state.Stored
+		to.Level, to.Stored = feature.Migration, l.state.Stored
 		migrateAll(l, l.state, to, PartitionID{Queue: 1}, l.nowMs, l.disk)
 		l.state = to
 	case "restore":
 		restored := NewState()
 		restored.Stored = l.state.Stored
 		require.NoError(l, restored.Restore(bytes.NewReader(snapshotOf(l, l.state))))
-		restored.Level = migrateLevel
+		restored.Level = feature.Migration
 		require.Equal(l, l.state.Digest(), restored.Digest())
 		require.Equal(l, snapshotOf(l, l.state), snapshotOf(l, restored))
 		l.state = restored
@@ -177,7 +179,7 @@ func TestMessagesThatFailDoNotStopAReader(t *testing.T) {
 	for _, fifo := range []bool{false, true} {
 		rapid.Check(t, func(t *rapid.T) {
 			l := logTest{T: t, state: NewState(), fifo: fifo, disk: map[RunID][]byte{}, nowMs: 1_000_000}
-			l.state.Level = migrateLevel
+			l.state.Level = feature.Migration
 			l.configure(1, LogEnd)
 			l.configure(2, 0)
 			failing, messages := rapid.IntRange(1, 12).Draw(t, "failing"), 2*openAhead
@@ -212,7 +214,7 @@ func TestMessagesThatFailDoNotStopAReader(t *testing.T) {
 // A new group has not missed what the log removed before.
 func TestANewReaderHasMissedNothing(t *testing.T) {
 	state := NewState()
-	state.Level = migrateLevel
+	state.Level = feature.Migration
 	settings := Settings{Version: 1, Name: "q", RetentionMs: 1000, Log: LogSettings{Queue: 1, StartMs: LogEnd,
 		RetentionMs: 1000}}
 	send := func(nowMs int64) {
@@ -234,7 +236,7 @@ func TestANewReaderHasMissedNothing(t *testing.T) {
 // Messages of a FIFO log are delayed as they were sent, although some wait in a run, and the group gets another delay.
 func TestAMessageOfALogKeepsItsDelay(t *testing.T) {
 	state, nowMs, version := NewState(), int64(1000), uint64(0)
-	state.Level = loggedDelayLevel
+	state.Level = feature.LogMessageDelay
 	apply := func(id uint64, c Command) *Result {
 		t.Helper()
 		c.Partition, c.SettingsVersion = PartitionID{Queue: id}, version

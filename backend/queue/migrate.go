@@ -37,9 +37,6 @@ import (
 //   - Leave names the migration that it ends, and the state of the migrant. From then on the slot makes no partition
 //     with settings that were read before (Settings.AsOf), and takes nothing of a migration that began before.
 
-// migrateLevel is the level from which on partitions may migrate.
-const migrateLevel = 4
-
 // MigrationStep says what a Migrate command does. The numbers are part of the journal format.
 type MigrationStep uint8
 

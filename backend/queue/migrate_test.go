@@ -9,6 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	"chasqui/node/level/feature"
 )
 
 // walk is a random walk through migrations of one partition between three slots. The states are real. The catalog, the
@@ -68,7 +70,7 @@ func newWalk(t *testing.T, seed uint64) *walk {
 		version: 1, settings: 1}
 	for i := range w.slots {
 		w.slots[i] = NewState()
-		w.slots[i].Level, w.slots[i].Stored = migrateLevel, true
+		w.slots[i].Level, w.slots[i].Stored = feature.Migration, true
 	}
 	for i := range w.clients {
 		w.clients[i].session = uint64(i+1) << 32
@@ -401,10 +403,10 @@ func migrateAll(t require.TestingT, from, to *State, unit PartitionID, nowMs int
 func TestMigrationsChangeNoResult(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		stays, slots, at := NewState(), [2]*State{NewState(), NewState()}, map[PartitionID]int{}
-		stays.Level = migrateLevel
+		stays.Level = feature.Migration
 		stored := rapid.Bool().Draw(t, "disk")
 		for _, s := range slots {
-			s.Level, s.Stored = migrateLevel, stored
+			s.Level, s.Stored = feature.Migration, stored
 		}
 		disk, nowMs := map[RunID][]byte{}, int64(1_000_000)
 		for range rapid.IntRange(1, 150).Draw(t, "steps") {
@@ -441,7 +443,7 @@ func TestMigrationsChangeNoResult(t *testing.T) {
 func TestShardsCountVersionsByThemselves(t *testing.T) {
 	busy, quiet := PartitionID{Queue: 1<<ShardBits | 1}, PartitionID{Queue: 2<<ShardBits | 1}
 	m := NewState()
-	m.Level = migrateLevel
+	m.Level = feature.Migration
 	m.floors.raise(busy, 1000) // a partition has left
 	snapshot, err := m.Snapshot()
 	require.NoError(t, err)

@@ -31,10 +31,9 @@ import (
 // and the target is restored later. It then still has its copy, and the message is in both queues. That is better
 // than losing it.
 
-// SpareLevel is the level from which on a receiver can decide itself which messages have failed. A frontend that gives
-// messages to a queue elsewhere does so, because its own death, or an outage there, must not make a dead letter that
-// the next messages overtake. It receives with Receive.Spares, and sets VisibilityChange.Failed.
-const SpareLevel = 9
+// A receiver can decide itself which messages have failed (feature.ExplicitFailures). A frontend that gives messages to
+// a queue elsewhere does so, because its own death, or an outage there, must not make a dead letter that the next
+// messages overtake. It receives with Receive.Spares, and sets VisibilityChange.Failed.
 
 // Redrive says when messages of a queue move to its dead-letter queue. With the zero value they never do.
 type Redrive struct {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -185,7 +186,7 @@ func (l *restoring) record(data []byte) error {
 			break
 		}
 		l.partition.lapsed = lapsed{lapses: r.Uint64(), lapsedMs: r.Int64()}
-		l.machine.Level = lapsedLevel // at least, so SetLevel keeps it
+		l.machine.Level = feature.ExpiryCounts // at least, so SetLevel keeps it
 	case recordSchedule:
 		expect(3)
 		l.readSchedule(&r)

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"chasqui/node/level/feature"
 )
 
 var update = flag.Bool("update", false, "rewrite the results in testdata/*.txt and the golden bytes")
@@ -63,7 +65,7 @@ func newScript(t *testing.T) *script {
 	s := &script{
 		t: t, kept: NewState(), restored: NewState(), partition: PartitionID{Queue: 1}, version: 1,
 	}
-	s.kept.Level, s.restored.Level = laterLevel, laterLevel
+	s.kept.Level, s.restored.Level = feature.LongDelays, feature.LongDelays
 	return s
 }
 
@@ -429,7 +431,7 @@ func snapshotOf(t require.TestingT, m *State) []byte {
 func restore(t require.TestingT, snapshot []byte) *State {
 	m := NewState()
 	require.NoError(t, m.Restore(bytes.NewReader(snapshot)))
-	m.Level = laterLevel
+	m.Level = feature.LongDelays
 	return m
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"chasqui/backend/queue/sorted"
+	"chasqui/node/level/feature"
 )
 
 // A client that gets no answer does not know whether its command was applied, so it sends the command again. The
@@ -169,9 +170,6 @@ func (m *State) remember(c *Command, result *Result) keptResult {
 // partition has gone to another slot. The clock there may be ahead.
 const stillHiddenMs = 5000
 
-// orderLevel is the level from which on a repeated receive keeps the order of a FIFO group.
-const orderLevel = 6
-
 // repeat returns a kept result once more. It leaves out messages that have been deleted, received by another consumer
 // or set aside since, and those behind a message of their FIFO group that another consumer has received.
 func (m *State) repeat(kept *keptResult) *Result {
@@ -192,7 +190,7 @@ func (m *State) repeat(kept *keptResult) *Result {
 		case !ok || message.move != 0 || slices.Contains(locked, message.content.group):
 		case message.receives == handle.Receive && message.visibleAtMs >= hiddenMs:
 			result.Messages = append(result.Messages, message.delivery())
-		case p.settings.FIFO && m.Level >= orderLevel:
+		case p.settings.FIFO && m.Level >= feature.OrderedRepeat:
 			locked = append(locked, message.content.group)
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -405,7 +406,7 @@ func TestASnapshotDoesNotChangeWhileItIsWritten(t *testing.T) {
 func TestReplicasStayEqual(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		kept, restored := NewState(), NewState()
-		kept.Level, restored.Level = FetchLevel, FetchLevel
+		kept.Level, restored.Level = feature.Sources, feature.Sources
 		nowMs, seq := int64(0), uint64(10)
 		for range rapid.IntRange(1, 120).Draw(t, "steps") {
 			nowMs += rapid.SampledFrom([]int64{0, 1, 1000, 30_000, -500, SessionIdleMs / 2, TombstoneMs / 3}).Draw(t, "pass ms")

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -249,12 +250,12 @@ func (m *State) describe(p *partition, nowMs int64) PartitionStats {
 		ID: p.id, Account: s.Account, Name: s.Name, Partitions: s.Partitions, FIFO: s.FIFO, Counters: p.counters(),
 		LastMs: p.advancedMs,
 	}
-	if m.Level >= lapsedLevel {
+	if m.Level >= feature.ExpiryCounts {
 		described.RetentionMs, described.ExpiredMs = s.RetentionMs, p.lapsedMs
 	}
 	described.Stats, _ = m.Stats(p.id, nowMs)
 	switch {
-	case m.Level < lapsedLevel:
+	case m.Level < feature.ExpiryCounts:
 		described.Missed = 0
 	case p.log == nil && described.Missed > p.lapses: // no command has removed the messages yet
 		described.ExpiredMs = nowMs

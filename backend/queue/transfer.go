@@ -29,9 +29,6 @@ func LogOrigin(backup uint64, partition uint16) PartitionID {
 // fromBackup is a bit that the ids of queues do not have.
 const fromBackup = 1 << 63
 
-// LogBackupLevel is the level from which on logs take back messages from a backup.
-const LogBackupLevel = 6
-
 // FromBackup reports whether BackupOrigin has made the id.
 func (id PartitionID) FromBackup() bool { return id.Queue&fromBackup != 0 }
 
@@ -153,9 +150,6 @@ func (p *partition) forgetArrivals() {
 		}
 	}
 }
-
-// silentLevel is the level from which on a new origin takes the place of the one that has been silent longest.
-const silentLevel = 5
 
 // makeRoom forgets the origin that has been silent longest, if there is no room for this one. Should a message of the
 // forgotten one be on its way for the second time, it arrives twice.

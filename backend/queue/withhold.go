@@ -27,12 +27,6 @@ import (
 //
 // The slot refuses to be captured after its time is over, or if another backup has taken the place of this one.
 
-// WithholdLevel is the level from which on slots withhold moves.
-const WithholdLevel = 5
-
-// WithholdAllLevel is the level from which on slots can withhold the other journeys too.
-const WithholdAllLevel = 9
-
 // WithholdMsMax bounds how long a slot withholds moves if nobody ends that.
 const WithholdMsMax = 60 * 1000
 
@@ -42,7 +36,7 @@ type Withhold struct {
 	Backup uint64
 	// ForMs is for how long moves rest, at most WithholdMsMax. 0 ends it, if they rest for this backup.
 	ForMs int64
-	// All says that subscriptions and migrations wait too. Programs from before WithholdAllLevel do not set it.
+	// All says that subscriptions and migrations wait too. Programs from before feature.WithholdAll do not set it.
 	All bool
 }
 

@@ -11,6 +11,7 @@ import (
 	"chasqui/backend/leaderless"
 	"chasqui/backend/queue"
 	"chasqui/node/health"
+	"chasqui/node/level/feature"
 	"chasqui/node/replicas"
 	"chasqui/node/replication"
 	"chasqui/node/rpc"
@@ -110,7 +111,7 @@ func (s *Server) member(slot uint16, ifPlaced bool) (*leaderless.Member, error) 
 	}
 	member, err := leaderless.Start(s.host, leaderless.Config{
 		Self: s.group.HostID, Slot: slot, RecentBytes: s.recentBytes(), Mover: s.carrier,
-		Full:   func() bool { return s.Level() >= leaderless.FullLevel && s.full() },
+		Full:   func() bool { return s.Level() >= feature.HostFull && s.full() },
 		Beside: s.replicas.Beside(replicas.FirstBeside | uint32(slot)),
 	})
 	if err != nil {
@@ -331,7 +332,7 @@ func (s *Server) listSlot(ctx context.Context, number uint16, query *queue.Query
 	if member := s.allMembers()[number]; member != nil {
 		own := member.List()
 		for i := range own {
-			if s.Level() < leaderless.RetentionLevel {
+			if s.Level() < feature.LeaderlessRetention {
 				own[i].RetentionMs = 0
 			}
 		}

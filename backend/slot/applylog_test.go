@@ -8,9 +8,10 @@ import (
 	"strings"
 	"testing"
 
-	"chasqui/backend/queue"
-
 	"github.com/stretchr/testify/require"
+
+	"chasqui/backend/queue"
+	"chasqui/node/level/feature"
 )
 
 // TestApplyLogSaysWhatWasDone pins the lines for each kind of command, without the names of fields: hosts of level 5
@@ -103,7 +104,7 @@ func TestApplyLogSaysWhatWasDone(t *testing.T) {
 		apply(9, 1604, queue.Command{Kind: queue.KindMoveTask, MoveTask: &queue.MoveTask{Operation: queue.TaskStep}}))
 	require.Empty(t, apply(9, 1005), "an entry without commands says nothing")
 
-	partition.Partition, machine.Level = 4, queue.GiveUpLevel
+	partition.Partition, machine.Level = 4, feature.GiveUpRuns
 	settings = &queue.Settings{Name: "q", Version: 1, RetentionMs: 60_000}
 	apply(10, 1700, queue.Command{Kind: queue.KindConfigure, Settings: settings},
 		queue.Command{Kind: queue.KindSend, SettingsVersion: 1, Sends: []queue.Send{{}, {}}},

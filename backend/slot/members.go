@@ -22,7 +22,7 @@ import (
 //	[queue, partition, place]         index of the newest snapshot, [[queue, partition, number, size, sum, place], ...]
 //	[queue, partition, number, sum]   the records, or nil if the state of the replica does not name the run
 //	[queue, partition, number, sum,   why the replica may yet have all of the run, "" if it has not; what it can read of
-//	 true]                            the records, which may be wrong. Only from queue.GiveUpLevel on; see remains.go
+//	 true]                            the records, which may be wrong. Only from feature.GiveUpRuns on; see remains.go
 //
 // The first asks which runs the state has behind a place, at most runsListedMax. A place means nothing to another
 // replica.

@@ -11,6 +11,7 @@ import (
 
 	"chasqui/backend/queue"
 	"chasqui/backend/shelf"
+	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 	"chasqui/node/replicas"
 )
@@ -43,7 +44,7 @@ func (*remains) Unwrap() error { return shelf.ErrMissing }
 func (s *Slot) combines() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.machine.Level >= queue.GiveUpLevel
+	return s.machine.Level >= feature.GiveUpRuns
 }
 
 // remnant is what one member has left of a run.

@@ -17,6 +17,7 @@ import (
 	"chasqui/metadata/catalog"
 	"chasqui/node"
 	"chasqui/node/identity"
+	"chasqui/node/level/feature"
 	"chasqui/node/replicas"
 )
 
@@ -162,7 +163,7 @@ func (c *backendCommand) start(p *role) (*server.Server, error) {
 		service.CheckMemory()
 		vitals := vitals()
 		vitals.MemoryBytes, vitals.MemoryMax = service.Memory()
-		if service.Level() >= catalog.CellLevel { // earlier versions do not know it
+		if service.Level() >= feature.Cells { // earlier versions do not know it
 			vitals.Busy = busy.percent()
 		}
 		return metadata.HeartbeatInfo{

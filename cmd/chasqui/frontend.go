@@ -22,9 +22,9 @@ import (
 	"chasqui/frontend/services/exam"
 	"chasqui/frontend/services/push"
 	"chasqui/metadata"
-	"chasqui/metadata/catalog"
 	"chasqui/node"
 	"chasqui/node/drain"
+	"chasqui/node/level/feature"
 )
 
 // shutdownTimeout bounds the wait for requests under way when a frontend stops.
@@ -211,10 +211,10 @@ func (c *frontendCommand) start(g *cli.Global, p *role, keyring *seal.Keyring) (
 		return true, fmt.Sprintf("knows %d slots", len(cache.Slots()))
 	})
 	vitals := vitalsOf(nil)
-	p.host.Problems.ShowNoticesIf(func() bool { return cache.Level() >= catalog.MoveLevel })
+	p.host.Problems.ShowNoticesIf(func() bool { return cache.Level() >= feature.HealthNotices })
 	announcer := metadata.NewAnnouncer(p.host, p.client, hosts, func() metadata.EdgeInfo {
 		served := metadata.Served{}
-		if cache.Level() >= metadata.ServedLevel {
+		if cache.Level() >= feature.ServedReports {
 			served = server.Served()
 		}
 		var ended metadata.Logins

@@ -29,7 +29,7 @@ type Request struct {
 	// Backlog asks instead for the messages of a long backlog that wait on the disks. They have no receipt handles.
 	Backlog bool `json:"backlog,omitempty"`
 	// Run asks instead for what can still be read of this run of a Partition's backlog, which no host has whole. All of
-	// that comes in one answer. Frontends below queue.GiveUpLevel do not know these fields.
+	// that comes in one answer. Frontends below feature.GiveUpRuns do not know these fields.
 	Run       uint64 `json:"run,omitempty"`
 	Partition int    `json:"partition,omitempty"`
 }

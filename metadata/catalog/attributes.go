@@ -4,7 +4,11 @@ package catalog
 // errors, files of queues, help, the console, property tests and simulated runs read the row, and
 // "go test ./cmd/chasqui/queuefile -update" writes it into docs/queues.md.
 
-import "math"
+import (
+	"math"
+
+	"chasqui/node/level/feature"
+)
 
 // Values of DeduplicationScope and FifoThroughputLimit.
 const (
@@ -57,12 +61,6 @@ const (
 	WebhookGitHub   = "github"
 	WebhookStripe   = "stripe"
 )
-
-// FlowLevel is the level from which on queues can hold messages back from consumers. Package backend/queue says how.
-const FlowLevel = 7
-
-// SourceLevel is the level from which on queues can have a source, and addresses for webhooks.
-const SourceLevel = 8
 
 // PartitionsMax is the largest number of partitions of one queue.
 const PartitionsMax = 64
@@ -233,45 +231,47 @@ var attributes = withFields([]Attribute{
 	{Name: "Seek", deed: true, read: readPlace, Form: placeForm, Examples: places,
 		Help: "moves the consumer group to this position in its log, as `chasqui log seek` does"},
 	{Name: attributeNameReplication, usual: ReplicateLeader, Fixed: fixed,
-		Values: []string{ReplicateLeader, ReplicateLeaderless, ReplicateAsynchronous}, level: CellLevel,
+		Values: []string{ReplicateLeader, ReplicateLeaderless, ReplicateAsynchronous}, level: feature.ReplicationModes,
 		Help: "the [replication mode](replication-modes.md)"},
-	{Name: attributeNameTopic, secret: true, bytesMax: topicTextBytesMax, level: TopicLevel},
+	{Name: attributeNameTopic, secret: true, bytesMax: topicTextBytesMax, level: feature.Topics},
 
-	{Name: "Paused", needsLeader: true, level: FlowLevel,
+	{Name: "Paused", needsLeader: true, level: feature.FlowControl,
 		Help: "[stops deliveries](#limit-the-rate-of-consumers) but still accepts sends, like `chasqui queue " +
 			"pause`"},
-	{Name: "RetryDelay", Most: visibilitySecondsMax, Unit: Seconds, needsLeader: true, level: FlowLevel,
+	{Name: "RetryDelay", Most: visibilitySecondsMax, Unit: Seconds, needsLeader: true, level: feature.FlowControl,
 		Help: "delay before a failed message is delivered again. It doubles with each failure"},
 	{Name: "MaximumRetryDelay", Least: 1, Most: visibilitySecondsMax, Unit: Seconds, usual: 3600, needsLeader: true,
-		level: FlowLevel,
+		level: feature.FlowControl,
 		Help:  "upper limit of the retry delay"},
 	{Name: "ReceiveRate", read: readRate, Form: rateForm, Examples: []string{"14/s", "100/m", "3/h"},
-		needsLeader: true, needsOne: true, level: FlowLevel,
+		needsLeader: true, needsOne: true, level: feature.FlowControl,
 		Help: "maximum rate of deliveries to all consumers together. Needs one partition. Not set: no limit"},
-	{Name: "GroupConcurrency", Most: 120_000, needsLeader: true, needsOne: true, level: FlowLevel,
+	{Name: "GroupConcurrency", Most: 120_000, needsLeader: true, needsOne: true, level: feature.FlowControl,
 		Help: "maximum number of messages in flight for each message group. Needs one partition. 0: no limit"},
-	{Name: "MaximumDelay", Most: 3653 * daySeconds, Unit: Seconds, needsLeader: true, level: FlowLevel,
+	{Name: "MaximumDelay", Most: 3653 * daySeconds, Unit: Seconds, needsLeader: true, level: feature.FlowControl,
 		Help: "the [longest delay](#long-delays-and-schedules) that a producer may give a message. 0: 15 minutes"},
-	{Name: attributeNameSourceURL, level: SourceLevel,
+	{Name: attributeNameSourceURL, level: feature.Sources,
 		Help: "[queue elsewhere](moving.md) whose messages move here, if the operator allows its address (`--push-allow`)"},
-	{Name: "SourceKey", secret: true, level: SourceLevel,
+	{Name: "SourceKey", secret: true, level: feature.Sources,
 		Help: "write only: access key for the queue at `SourceUrl`, as `ACCESSKEYID:SECRET`. No message moves " +
 			"without it"},
-	{Name: attributeNamePushKey, secret: true, level: SourceLevel,
+	{Name: attributeNamePushKey, secret: true, level: feature.Sources,
 		Help: "write only: access key for the queue at `PushUrl`, as `ACCESSKEYID:SECRET`"},
-	{Name: "WebhookSecret", secret: true, level: SourceLevel,
+	{Name: "WebhookSecret", secret: true, level: feature.Webhooks,
 		Help: "write only: the secret with which services [post webhooks](webhooks.md)"},
-	{Name: "WebhookFormat", usual: WebhookBody, level: SourceLevel,
+	{Name: "WebhookFormat", usual: WebhookBody, level: feature.Webhooks,
 		Values: []string{WebhookBody, WebhookS3, WebhookStandard, WebhookGitHub, WebhookStripe},
 		Help:   "the [format of webhooks](webhooks.md#formats), and how they are signed"},
 	{Name: "WebhookHeaders", read: readHeaders, Form: headersForm, Examples: []string{"X-GitHub-Event", "A,B-2"},
-		level: SourceLevel, Help: "headers that become message attributes, up to seven"},
-	{Name: "SourceRegion", read: readRegion, Form: regionForm, Examples: []string{"eu-central-1"}, level: MoveLevel,
-		Help: "region of the queue at `SourceUrl`. Not set: the region in the URL's host, or us-east-1"},
-	{Name: "PushRegion", read: readRegion, Form: regionForm, Examples: []string{"eu-central-1"}, level: MoveLevel,
-		Help: "region of the queue at `PushUrl`. Not set: the region in the URL's host, or us-east-1"},
+		level: feature.Webhooks, Help: "headers that become message attributes, up to seven"},
+	{Name: "SourceRegion", read: readRegion, Form: regionForm, Examples: []string{"eu-central-1"},
+		level: feature.SourceOptions,
+		Help:  "region of the queue at `SourceUrl`. Not set: the region in the URL's host, or us-east-1"},
+	{Name: "PushRegion", read: readRegion, Form: regionForm, Examples: []string{"eu-central-1"},
+		level: feature.SourceOptions,
+		Help:  "region of the queue at `PushUrl`. Not set: the region in the URL's host, or us-east-1"},
 	{Name: "SourceLook", deed: true, Least: 1, Most: math.MaxInt, Form: "It is the time in seconds since 1970.",
-		level: MoveLevel,
+		level: feature.SourceOptions,
 		Help: "`chasqui move end` sets it to the current time. This pauses markers, so that the source can " +
 			"become empty"},
 })

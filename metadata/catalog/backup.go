@@ -20,9 +20,6 @@ import (
 // An address that stays parked can be set later. The queue then changes as if it had had the parked one, so it keeps
 // the access key for this address, and forgets the key if it gets another address.
 
-// BackupLevel is the level from which on the catalog knows of backups.
-const BackupLevel = 9
-
 // Addresses are the attributes by which a queue acts outside of the installation.
 type Addresses struct{ PushUrl, SourceUrl string }
 

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 	"chasqui/node/replicas"
 )
@@ -22,8 +23,6 @@ const (
 	CellsMax = 16
 	// SlotNumbersMax is how many numbers all slots of all cells can have.
 	SlotNumbersMax = CellsMax * SlotsMax
-	// CellLevel is the level from which on there can be several cells.
-	CellLevel = 5
 	// FirstCell is the id of the cell that the metadata hosts manage.
 	FirstCell = "cell-1"
 )
@@ -123,7 +122,7 @@ func (c *Catalog) registerCell(wanted *Cell) *Result {
 	at := slices.IndexFunc(cells, func(cell Cell) bool { return cell.ID == wanted.ID })
 	sameManagers := func(a, b replicas.Member) bool { return a.ID == b.ID }
 	switch {
-	case c.Level < CellLevel:
+	case c.Level < feature.Cells:
 		return refused(NotReady, "there can be more cells once all hosts run this version")
 	case len(cells) == 0:
 		return refused(NotReady, "the first cell has no slots yet")
@@ -162,12 +161,13 @@ func (c *Catalog) changeCell(change *CellChange) *Result {
 	}
 	cells := slices.Clone(c.Cells())
 	at := slices.IndexFunc(cells, func(cell Cell) bool { return cell.ID == change.ID })
-	atOnce := change.Lost && change.To == CellRemoved && c.Level >= RepeatLevel // so a refusal changes nothing
+	// In one step, so that a refusal changes nothing.
+	atOnce := change.Lost && change.To == CellRemoved && c.Level >= feature.IdempotentHostCommands
 	switch {
-	case c.Level < CellLevel:
+	case c.Level < feature.Cells:
 		return refused(NotReady, "there can be more cells once all hosts run this version")
-	case change.Lost && c.Level < LostCellLevel:
-		return refused(NotReady, "a lost cell can be removed from level %d on", LostCellLevel)
+	case change.Lost && c.Level < feature.LostCells:
+		return refused(NotReady, "a lost cell can be removed from level %d on", feature.LostCells)
 	case at < 0:
 		return refused(NoSuchIdentity, "no cell is called %s", change.ID)
 	case cells[at].State == change.To:

@@ -3,6 +3,8 @@ package catalog
 import (
 	"fmt"
 	"slices"
+
+	"chasqui/node/level/feature"
 )
 
 // A cell is founded with slots whose numbers follow one another. It can get more later. Their numbers come behind all
@@ -11,9 +13,6 @@ import (
 // An operator decides how many slots a cell shall have, and the catalog of the metadata hosts gives it the numbers. Its
 // manager then lets backend hosts form the groups (AssignSlots), once for each number. Partitions go to a new slot only
 // after it has had a leader.
-
-// GrowLevel is the level from which on cells can get more slots.
-const GrowLevel = 8
 
 // Has reports whether a slot belongs to the cell.
 func (c *Cell) Has(slot uint16) bool {
@@ -50,7 +49,7 @@ func (c *Catalog) growCell(change *CellChange) *Result {
 	cell := &cells[at]
 	have := cell.Slots + uint16(len(cell.Added))
 	switch {
-	case c.Level < GrowLevel:
+	case c.Level < feature.CellGrowth:
 		return refused(NotReady, "a cell can get more slots once all hosts run this version")
 	case c.ring != nil:
 		return refused(BadCommand, "an installation whose queues are in shards (--shards) gets no more slots")
@@ -81,7 +80,7 @@ func (c *Catalog) addsSlots(assignment Assignment) bool {
 			return false
 		}
 	}
-	return c.Level >= GrowLevel && len(c.slots) > 0
+	return c.Level >= feature.CellGrowth && len(c.slots) > 0
 }
 
 // addSlots makes the slots of an assignment beside those that there are. Each replica belongs to the data folder that

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 
+	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -150,21 +151,21 @@ func (c *Command) Level() int {
 	}
 	switch {
 	case c.Kind >= KindNoteBackup:
-		return max(level, BackupLevel)
+		return max(level, feature.CatalogBackups)
 	case level > 0:
 		return level
 	case c.Ring != nil:
-		return RingLevel
+		return feature.Shards
 	case c.Identity.Role() != "":
-		return RoleLevel
+		return feature.Roles
 	case len(c.HostKeys) > 0 && len(c.HostKeys[0].Earlier) > 0:
-		return RepeatLevel
+		return feature.IdempotentHostCommands
 	case c.CellChange.grows():
-		return GrowLevel
+		return feature.CellGrowth
 	case c.Kind == KindRegisterCell || c.Kind == KindChangeCell || c.Migration.To >= SlotsMax:
-		return CellLevel
+		return feature.Cells
 	case c.Kind == KindBeginMigration || c.Kind == KindEndMigration || c.Kind == KindGrowQueue:
-		return MigrateLevel
+		return feature.Migration
 	}
 	return 1
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/btree"
 
+	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -19,8 +20,6 @@ const (
 	KMSNameBytesMax = 256
 	// WrappedBytesMax bounds a data key as it is stored.
 	WrappedBytesMax = 1 << 10
-	// restoreLevel is the level from which on data keys come from backups.
-	restoreLevel = 5
 )
 
 // DataKey is a key that frontends seal an account's messages with. It is stored wrapped, and nothing here can unwrap
@@ -113,7 +112,7 @@ func (c *Catalog) setDataKey(command *Command) *Result {
 		return &Result{Code: LimitReached, Detail: fmt.Sprintf("the catalog holds up to %d data keys, and %d of each account",
 			DataKeysMax, AccountDataKeysMax)}
 	}
-	restored := !exists && next.ID != 0 && c.Level >= restoreLevel
+	restored := !exists && next.ID != 0 && c.Level >= feature.RestoredDataKeys
 	if restored {
 		c.lastVersion = max(c.lastVersion, next.ID) // so that no other key gets the id
 	}

@@ -8,11 +8,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"chasqui/metadata/catalog"
+	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 	"chasqui/node/replicas"
-
-	"github.com/stretchr/testify/require"
 )
 
 // sampleCommands has one command of each kind, with every field of it set.
@@ -224,7 +225,7 @@ func sampleLogs(t *testing.T) *catalog.Catalog {
 // migrates.
 func sampleMigrations(t *testing.T) *catalog.Catalog {
 	c := sampleCatalog(t)
-	c.Level = catalog.MigrateLevel
+	c.Level = feature.Migration
 	applied(t, applied(t, c, "grow-queue"), "begin-migration")
 	applyOne(t, c, catalog.Command{Kind: catalog.KindEndMigration,
 		Migration: catalog.Migration{ID: c.Migrations()[0].ID, Done: true}})
@@ -236,7 +237,7 @@ func sampleMigrations(t *testing.T) *catalog.Catalog {
 // sampleGrown has a cell that has got two slots, one of which has had a leader.
 func sampleGrown(t *testing.T) *catalog.Catalog {
 	c := sampleCatalog(t)
-	c.Level = catalog.GrowLevel
+	c.Level = feature.CellGrowth
 	applied(t, c, "grow-cell")
 	applyOne(t, c, catalog.Command{Kind: catalog.KindAssignSlots, Assignment: catalog.Assignment{nil, nil, {"backend-1"},
 		{"backend-1"}}})

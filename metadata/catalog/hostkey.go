@@ -10,16 +10,12 @@ import (
 
 	"github.com/google/btree"
 
+	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
 // Limits of the keys of hosts.
 const (
-	// MembersLevel is the level from which on the keys say who the metadata hosts are (metadata/server/members.go).
-	MembersLevel = 8
-	// RepeatLevel is the level from which on the catalog has what commands about hosts need to be repeated: it remembers
-	// whose keys were revoked, an invitation can have several tokens, and a lost cell is removed in one step.
-	RepeatLevel = 9
 	// HostKeysMax is the largest number of keys and invitations, and of revoked keys. If more are revoked, the one that
 	// was revoked first is accepted again, should a file of pins still have it.
 	HostKeysMax = 4096
@@ -100,7 +96,7 @@ func (c *Command) validateHostKeys() error {
 type revokedKey struct {
 	number      uint64 // the version of the change
 	fingerprint string // "" if an invitation was withdrawn
-	id, role    string // of its owner; "" before RepeatLevel, and if the catalog knew none
+	id, role    string // of its owner; "" before feature.IdempotentHostCommands, and if the catalog knew none
 }
 
 // Fields implements msgpack.Record.
@@ -181,7 +177,7 @@ func (c *Catalog) HostKeys() (keys []*HostKey, revoked []string, version uint64)
 }
 
 // FormerHostKeys returns id, role and fingerprint of the keys that were revoked, and of the invitations that were
-// withdrawn, in the order in which that happened. It lacks those from before RepeatLevel.
+// withdrawn, in the order in which that happened. It lacks those from before feature.IdempotentHostCommands.
 func (c *Catalog) FormerHostKeys() (keys []*HostKey) {
 	c.hostKeys.revoked.Ascend(func(k *revokedKey) bool {
 		if k.id != "" {
@@ -364,7 +360,8 @@ func (c *Catalog) revokeHost(whom HostKey) *Result {
 	}
 	c.nextVersion() // also if only an invitation is withdrawn
 	for _, k := range append(found, &whom) {
-		if c.Level >= RepeatLevel && k != &whom && (k.Fingerprint == "" || !c.hostKeys.isRevoked(k.Fingerprint)) {
+		if c.Level >= feature.IdempotentHostCommands && k != &whom &&
+			(k.Fingerprint == "" || !c.hostKeys.isRevoked(k.Fingerprint)) {
 			c.hostKeys.revoke(&revokedKey{c.nextKeysVersion(), k.Fingerprint, k.ID, k.Role})
 		}
 		for _, fingerprint := range []string{k.Fingerprint, k.Certificate} {

@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/google/btree"
+
+	"chasqui/node/level/feature"
 )
 
 // identities holds the accounts, users and keys. changes has all records in the order of their versions, and the
@@ -183,7 +185,7 @@ func (c *Catalog) deleteIdentity(id IdentityID) *Result {
 	if queues, _ := c.List(id.Account, "", "", 1); id == (IdentityID{Account: id.Account}) && len(queues) > 0 {
 		belongs = "queue " + queues[0].Name
 	}
-	if id == (IdentityID{Account: id.Account}) && belongs == "" && c.Level >= ownedTopicsLevel {
+	if id == (IdentityID{Account: id.Account}) && belongs == "" && c.Level >= feature.TopicsKeepAccount {
 		records, _ := c.List(id.Account, TopicRecord(""), "", 2)
 		at := slices.IndexFunc(records, func(q *Queue) bool { return q.Name != TopicRecord(SignerTopic) })
 		if at >= 0 {

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"chasqui/node/level/feature"
 )
 
 // A log is a queue that keeps its messages after they were deleted (package backend/queue, log.go). Its consumer groups
@@ -107,12 +109,9 @@ func (c *Catalog) logOf(account string, patch *Patch, group *Attributes) (*Queue
 	return log, nil
 }
 
-// delayLevel is the level from which on a consumer group cannot get a delay.
-const delayLevel = 8
-
 // checkDelay returns the Result that refuses a new delay of a consumer group: only the delay of its log has an effect.
 func (c *Catalog) checkDelay(before int, next *Attributes) *Result {
-	if c.Level < delayLevel || !next.group() || next.DelaySeconds == before || next.DelaySeconds == 0 {
+	if c.Level < feature.NoGroupDelay || !next.group() || next.DelaySeconds == before || next.DelaySeconds == 0 {
 		return nil
 	}
 	return &Result{Code: InvalidAttribute, Attribute: "DelaySeconds", Detail: "set it on the log, which delays the " +

@@ -6,9 +6,6 @@ import (
 	"strings"
 )
 
-// LostCellLevel is the level from which on a cell can be removed whose machines are lost (CellChange.Lost).
-const LostCellLevel = 8
-
 // namedMax is how many queues a refusal names.
 const namedMax = 5
 

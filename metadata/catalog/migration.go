@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -15,9 +16,6 @@ import (
 
 // MigrationsMax is the largest number of partitions that migrate at the same time.
 const MigrationsMax = 64
-
-// MigrateLevel is the level from which on partitions may migrate.
-const MigrateLevel = 4
 
 // Migration is a partition that goes to another slot. Records are immutable.
 type Migration struct {
@@ -60,7 +58,7 @@ func (c *Catalog) beginMigration(wanted *Migration) *Result {
 	switch {
 	case !ok:
 		return &Result{Code: NoSuchQueue}
-	case c.Level < MigrateLevel:
+	case c.Level < feature.Migration:
 		return refused(NotReady, "partitions can migrate once all hosts run this version")
 	case q.IsGroup():
 		return refused(BadCommand, "%s is a consumer group and follows its log, %s", q.Name, q.Attributes.Log)
@@ -92,9 +90,9 @@ func (c *Catalog) growQueue(wanted *Migration) *Result {
 	switch {
 	case !ok:
 		return &Result{Code: NoSuchQueue}
-	case c.Level < MigrateLevel:
+	case c.Level < feature.Migration:
 		return refused(NotReady, "queues can get more partitions once all hosts run this version")
-	case int(wanted.Partition) >= len(q.Slots) || (c.Level < CellLevel || !q.Splits()) && !c.hasSlot(wanted.To):
+	case int(wanted.Partition) >= len(q.Slots) || (c.Level < feature.Cells || !q.Splits()) && !c.hasSlot(wanted.To):
 		return refused(BadCommand, "there is no partition %d of %s, or no slot %d", wanted.Partition, q.Name, wanted.To)
 	case !q.mayHaveMore():
 		return refused(BadCommand, "%s keeps its %d partitions: it has as many as a queue can have, is a log or a consumer "+
@@ -102,7 +100,7 @@ func (c *Catalog) growQueue(wanted *Migration) *Result {
 			strings.Join(q.Attributes.needingOne(true), " or "))
 	case c.migrations[q.ID] != nil:
 		return refused(Conflict, "partition %d of %s migrates", c.migrations[q.ID].Partition, q.Name)
-	case c.Level >= MoveLevel && !q.Grows():
+	case c.Level >= feature.SourceOptions && !q.Grows():
 		return refused(BadCommand, "%s keeps its partitions while it has a source, because it delivers exactly once", q.Name)
 	}
 	next, slot := *q, wanted.To
@@ -123,7 +121,7 @@ func (c *Catalog) growQueue(wanted *Migration) *Result {
 // source.
 func (q *Queue) Grows() bool { return q.mayHaveMore() && !q.Attributes.fetchesOnce() }
 
-// mayHaveMore is Grows below MoveLevel.
+// mayHaveMore is Grows below feature.SourceOptions.
 func (q *Queue) mayHaveMore() bool {
 	return q.LogID == 0 && q.HasLeader() && len(q.Attributes.needingOne(false)) == 0 && (!q.FIFO || q.DedupPerGroup) &&
 		len(q.Slots) < PartitionsMax && !q.Restoring && q.Parked.SourceUrl == ""

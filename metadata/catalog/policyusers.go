@@ -10,10 +10,7 @@ import (
 //
 //	{"AWS":"arn:aws:iam::123456789012:user/ann#CHSU5VJ2..."}
 //
-// A policy that was stored below UniqueLevel has only the names.
-
-// UniqueLevel is the level from which on all frontends understand the IDs.
-const UniqueLevel = 6
+// A policy that was stored below feature.PolicyUserIDs has only the names.
 
 // These expressions find users and roles in compact JSON, in which some programs write / as \/.
 var (

@@ -4,11 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-)
 
-// scopeLevel is the level from which on a new FIFO queue with several partitions must deduplicate within its message
-// groups: each partition remembers only its own messages.
-const scopeLevel = 5
+	"chasqui/node/level/feature"
+)
 
 // Declared returns the attributes with which a queue like this one can be created.
 func (q *Queue) Declared() Attributes {
@@ -115,8 +113,8 @@ func (c *Catalog) createQueue(command *Command) *Result {
 
 // checkNewQueue returns the Result that refuses attributes which only queues of earlier versions can have, or nil.
 func (c *Catalog) checkNewQueue(account string, a *Attributes) *Result {
-	if c.Level >= scopeLevel && a.FifoQueue && a.Partitions > 1 && a.DeduplicationScope != ScopeMessageGroup &&
-		a.Log == "" {
+	if c.Level >= feature.GroupScopeRequired && a.FifoQueue && a.Partitions > 1 &&
+		a.DeduplicationScope != ScopeMessageGroup && a.Log == "" {
 		return &Result{Code: InvalidAttribute, Attribute: attributeNamePartition,
 			Detail: "a FIFO queue with several partitions needs DeduplicationScope messageGroup"}
 	}
@@ -160,7 +158,7 @@ func (c *Catalog) setAttributes(command *Command) *Result {
 	if refusal := c.checkSource(q, &next.Attributes); refusal != nil {
 		return refusal
 	}
-	if len(q.Tags) > 0 && c.Level >= FlowLevel {
+	if len(q.Tags) > 0 && c.Level >= feature.AttributeTags {
 		next.Tags = patch.retag(q.Tags, &next.Attributes)
 	}
 	if next.Tags = changedTags(next.Tags, command); len(next.Tags) > TagsMax {

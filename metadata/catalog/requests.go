@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/google/btree"
+
+	"chasqui/node/level/feature"
 )
 
 const (
@@ -15,10 +17,9 @@ const (
 	// RequestsMax bounds the remembered results. If there are more, the oldest are forgotten early. That happens at
 	// 80 changes a second for ten minutes. A retry that comes minutes late may then take effect a second time.
 	RequestsMax = 50_000
-	// requestBytesMax bounds their size in the same way, from requestBytesLevel on. If every change is one of a queue with
-	// the longest tags, that is some hundred results.
-	requestBytesMax   = 64 << 20
-	requestBytesLevel = 5
+	// requestBytesMax bounds their size in the same way, from feature.RequestBytesLimit on. If every change is one of a
+	// queue with the longest tags, that is some hundred results.
+	requestBytesMax = 64 << 20
 )
 
 // remembered holds the results of commands by request id, and forgets the oldest first.
@@ -62,7 +63,7 @@ func (m *remembered) remember(nowMs int64, id RequestID, result *Result, level i
 	}
 	m.last++
 	m.add(&request{id: id, number: m.last, appliedMs: nowMs, result: result})
-	for m.byAge.Len() > RequestsMax || level >= requestBytesLevel && m.bytes > requestBytesMax {
+	for m.byAge.Len() > RequestsMax || level >= feature.RequestBytesLimit && m.bytes > requestBytesMax {
 		m.forgetOldest()
 	}
 }

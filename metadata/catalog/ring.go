@@ -23,8 +23,6 @@ import (
 // versions of two shards.
 
 const (
-	// RingLevel is the level from which on there can be shards.
-	RingLevel = 5
 	// ShardsMax is the largest number of shards. They count from 1, because 0 is the root.
 	ShardsMax = 64
 	// ShardBits is how many bits a queue's id has behind the number of its shard.

@@ -5,10 +5,11 @@ import (
 	"fmt"
 	"testing"
 
-	"chasqui/metadata/catalog"
-	"chasqui/node/replicas"
-
 	"github.com/stretchr/testify/require"
+
+	"chasqui/metadata/catalog"
+	"chasqui/node/level/feature"
+	"chasqui/node/replicas"
 )
 
 func metadataHosts(count int) (hosts []replicas.Member, zones map[string]string) {
@@ -59,7 +60,7 @@ func TestShardsAreInAllDataCentersAndEachHostLeadsItsPart(t *testing.T) {
 // sampleShards is a root with a ring.
 func sampleShards(t *testing.T) *catalog.Catalog {
 	c := catalog.New()
-	c.Level = catalog.RingLevel
+	c.Level = feature.Shards
 	return applied(t, applied(t, c, "register-host"), "assign-shards")
 }
 
@@ -74,14 +75,14 @@ func TestTheRootHasNoQueuesOnceThereAreShards(t *testing.T) {
 	other := catalog.Command{Kind: catalog.KindAssignSlots, Assignment: catalog.Assignment{{"backend-1"}, {"backend-1"}}}
 	require.Equal(t, catalog.AlreadyAssigned, c.Apply(1, [][]byte{other.Encode()})[0].(*catalog.Result).Code,
 		"shards are there for ever")
-	c.Level = catalog.GrowLevel
+	c.Level = feature.CellGrowth
 	grow := catalog.Command{Kind: catalog.KindChangeCell, CellChange: catalog.CellChange{ID: catalog.FirstCell, Slots: 4}}
 	require.Contains(t, c.Apply(1, [][]byte{grow.Encode()})[0].(*catalog.Result).Detail, "gets no more slots")
 }
 
 func TestAShardNumbersItsQueuesAndKeepsThatInSnapshots(t *testing.T) {
 	c := catalog.NewShard(3, 2)
-	c.Level = catalog.RingLevel
+	c.Level = feature.Shards
 	create := func(name string) *catalog.Queue {
 		command := catalog.Command{Kind: catalog.KindCreateQueue, Account: "111122223333", Name: name,
 			Actor: &catalog.Actor{}}
@@ -98,7 +99,7 @@ func TestAShardNumbersItsQueuesAndKeepsThatInSnapshots(t *testing.T) {
 	require.NoError(t, err)
 	c = c.Emptied()
 	require.NoError(t, c.Restore(&snapshot))
-	c.Level = catalog.RingLevel
+	c.Level = feature.Shards
 	second := create("b")
 	require.Equal(t, first.ID+1, second.ID)
 	require.Equal(t, []uint16{0}, second.Slots)

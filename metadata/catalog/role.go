@@ -9,10 +9,6 @@ import (
 // A role is the record of a user whose name begins with role/, which no other user has. It has no access keys. Programs
 // and people whom its trust policy names get sessions of it, which frontends give out and nothing stores.
 
-// RoleLevel is the level from which on there can be roles. Earlier frontends would take a Deny that names a role for
-// one that names everybody.
-const RoleLevel = 8
-
 const rolePrefix = "role/"
 
 // The longest session that a role can allow has one of these lengths, as at AWS.

@@ -7,11 +7,9 @@ import (
 	"net/url"
 	"regexp"
 	"strings"
-)
 
-// MoveLevel is the level from which on queues elsewhere can have a region, a FIFO source can be looked at without
-// markers, and checkSource applies.
-const MoveLevel = 9
+	"chasqui/node/level/feature"
+)
 
 // checkSource returns the Result that refuses the next attributes of a queue because of its source, or nil. A source
 // that the queue had before stays.
@@ -21,7 +19,7 @@ func (c *Catalog) checkSource(q *Queue, next *Attributes) *Result {
 	}
 	before := &q.Attributes
 	switch {
-	case c.Level < MoveLevel:
+	case c.Level < feature.SourceOptions:
 		return nil
 	case next.SourceUrl == "" && next.SourceLook != "":
 		return refuse("SourceLook", "the queue has no source")

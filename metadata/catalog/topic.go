@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"chasqui/node/level/feature"
 )
 
 // A topic is the record of a queue, and so is each of its subscriptions. Their names begin with a sign that no queue's
@@ -17,13 +19,6 @@ import (
 // all subscriptions.
 
 const (
-	// TopicLevel is the level from which on there can be topics.
-	TopicLevel = 7
-	// SecretLevel is the level from which on the ids of new subscriptions are random. So the catalog must see that an
-	// endpoint has only one.
-	SecretLevel = 8
-	// ownedTopicsLevel is the level from which on an account with topics cannot be deleted.
-	ownedTopicsLevel = 9
 	// topicTextBytesMax bounds the attribute Topic. Most of it is a filter policy, which may have 256 KiB.
 	topicTextBytesMax = 640 << 10
 
@@ -44,23 +39,23 @@ func SubscriptionRecord(topic, id string) string {
 	return topicSign + topicSign + topic + topicSign + id
 }
 
-// The versions of UUIDs (RFC 9562) that subscriptions have as ids. Before SecretLevel the id was a hash, which others
-// can guess.
+// The versions of UUIDs (RFC 9562) that subscriptions have as ids. Before feature.RandomSubscriptionIDs the id was a
+// hash, which others can guess.
 const (
 	randomID = 4
 	hashedID = 8
 )
 
 // SubscriptionID returns the id of a new subscription, which is a UUID of random bytes, or of a hash before
-// SecretLevel. http says that an HTTP server gets the messages, and not a queue. Frontends must see that in the name,
-// because --push-allow can differ between them: then the last digit is odd.
+// feature.RandomSubscriptionIDs. http says that an HTTP server gets the messages, and not a queue. Frontends must see
+// that in the name, because --push-allow can differ between them: then the last digit is odd.
 func SubscriptionID(id [16]byte, level int, http bool) string {
 	id[15] &^= 1
 	if http {
 		id[15] |= 1
 	}
 	version := byte(randomID)
-	if level < SecretLevel {
+	if level < feature.RandomSubscriptionIDs {
 		version = hashedID
 	}
 	id[6], id[8] = id[6]&0x0f|version<<4, id[8]&0x3f|0x80
@@ -127,7 +122,7 @@ func (c *Catalog) checkTopic(command *Command) *Result {
 		return &Result{Code: NoSuchQueue}
 	}
 	endpoint := command.Patch.Values.PushUrl
-	if c.Level < SecretLevel || endpoint == "" {
+	if c.Level < feature.RandomSubscriptionIDs || endpoint == "" {
 		return nil
 	}
 	others, _ := c.List(command.Account, SubscriptionRecord(topic, ""), "", QueuesMax)

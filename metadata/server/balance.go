@@ -10,6 +10,7 @@ import (
 	"chasqui/metadata/catalog"
 	"chasqui/metadata/placement"
 	"chasqui/node"
+	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -35,7 +36,7 @@ func (s *Server) balance(ctx context.Context) {
 	tried := map[place]time.Time{}
 	for node.WaitRound(ctx, s.host.Clock, balanceInterval) == nil {
 		maps.DeleteFunc(tried, func(_ place, at time.Time) bool { return node.Since(s.host.Clock, at) >= triedFor })
-		if !s.replica.IsLeader() || s.level() < catalog.MigrateLevel || s.migrates() {
+		if !s.replica.IsLeader() || s.level() < feature.Migration || s.migrates() {
 			since = time.Time{}
 			continue
 		}

@@ -12,6 +12,7 @@ import (
 	"chasqui/metadata/catalog"
 	"chasqui/node/health"
 	"chasqui/node/hoststatus"
+	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 	"chasqui/node/replicas"
 	"chasqui/node/rpc"
@@ -21,7 +22,7 @@ import (
 func newInstallation(t *testing.T) *cluster {
 	root := newCluster(t, 2, nil)
 	root.ready()
-	root.setLevel(catalog.CellLevel)
+	root.setLevel(feature.Cells)
 	return root
 }
 
@@ -31,7 +32,7 @@ func newCell(t *testing.T, root *cluster) *cluster {
 		cfg.Cell, cfg.Slots = "cell-2", 3
 		cfg.Installation = metadata.At(aboveAddress+metaAddress(0), aboveAddress+metaAddress(1))
 	})
-	cell.setLevel(catalog.CellLevel)
+	cell.setLevel(feature.Cells)
 	cell.set(func() { cell.above = root })
 	return cell
 }
@@ -49,15 +50,15 @@ func beatFor(cell *cluster, d time.Duration) {
 // sendFrom sends the heartbeat of one of the three backend hosts, which leads one of the slots from 8 on.
 func sendFrom(cell *cluster, i int, vitals hoststatus.Vitals) {
 	h := backendHost(5 + i)
-	vitals.Level = catalog.CellLevel + 1
+	vitals.Level = feature.Cells + 1
 	leads := replicas.Status{Group: uint32(8 + i), HostID: h.ID, Role: replicas.RoleLeader, Leader: h.ID, Term: 3,
-		Level: catalog.CellLevel}
+		Level: feature.Cells}
 	cell.send(metadata.HeartbeatInfo{Host: h, Groups: []replicas.Status{leads}, Vitals: vitals})
 }
 
 // leadFirst has a backend host report that it leads all slots of the first cell.
 func leadFirst(root *cluster) {
-	info := metadata.HeartbeatInfo{Host: backendHost(0), Vitals: hoststatus.Vitals{Level: catalog.CellLevel}}
+	info := metadata.HeartbeatInfo{Host: backendHost(0), Vitals: hoststatus.Vitals{Level: feature.Cells}}
 	for slot := range DefaultConfig().Slots {
 		info.Groups = append(info.Groups, replicas.Status{Group: uint32(slot), HostID: info.Host.ID,
 			Role: replicas.RoleLeader, Leader: info.Host.ID, Term: 1})
@@ -127,7 +128,7 @@ func TestAnOldAnswerFoundsNoCell(t *testing.T) {
 		require.NotNil(t, ask(0))
 		time.Sleep(time.Second)
 		require.False(t, ask(0).Founded, "its slots do not have the level of the installation yet")
-		report.Level = catalog.CellLevel
+		report.Level = feature.Cells
 		require.NotNil(t, ask(0))
 		time.Sleep(time.Second)
 		report.Cell.Founded = false // the managers have lost everything
@@ -204,13 +205,13 @@ func TestCellsCloseAndOpenAgain(t *testing.T) {
 		time.Sleep(silentAfter + 2*time.Second)
 		require.Equal(t, catalog.CellClosed, state(), "nobody knows how it is")
 		require.Equal(t, health.CellSilent, leader.cellProblems(time.Now())[0].Code)
-		_, obstacles := leader.cellsSupport(catalog.CellLevel, time.Now())
+		_, obstacles := leader.cellsSupport(feature.Cells, time.Now())
 		require.Contains(t, obstacles, "no answer from cell-2")
 
 		leader.decide(t.Context(), &catalog.Command{Kind: catalog.KindChangeCell, CellChange: catalog.CellChange{
 			ID: "cell-2", From: catalog.CellClosed, To: catalog.CellEvacuating}}, "a cell is given up")
 		require.Equal(t, catalog.CellEvacuating, state())
-		_, obstacles = leader.cellsSupport(catalog.CellLevel, time.Now())
+		_, obstacles = leader.cellsSupport(feature.Cells, time.Now())
 		require.Empty(t, obstacles, "a lost cell does not keep the level from rising")
 	})
 }

@@ -7,6 +7,7 @@ import (
 
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
+	"chasqui/node/level/feature"
 )
 
 // A cell gets more slots in three steps, each of which the catalog takes once. An operator's command gives the cell
@@ -19,7 +20,7 @@ func (s *Server) newSlots(v *view) (numbers []uint16) {
 	if s.cfg.Cell == "" {
 		cell = cellCalled(s.presentCells(), catalog.FirstCell)
 	}
-	if cell == nil || len(v.slots) == 0 || s.level() < catalog.GrowLevel {
+	if cell == nil || len(v.slots) == 0 || s.level() < feature.CellGrowth {
 		return nil
 	}
 	for _, slot := range cell.Added {

@@ -11,6 +11,7 @@ import (
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node/hoststatus"
+	"chasqui/node/level/feature"
 	"chasqui/node/replicas"
 )
 
@@ -23,7 +24,7 @@ func TestACellGetsMoreSlotsThatUseNewHosts(t *testing.T) {
 		grow := func(slots uint16) error {
 			return b.cluster.client().ChangeCell(t.Context(), catalog.CellChange{ID: catalog.FirstCell, Slots: slots})
 		}
-		b.cluster.setLevel(catalog.GrowLevel)
+		b.cluster.setLevel(feature.CellGrowth)
 
 		b.hosts = []int{0, 1}
 		b.run(10 * time.Second)
@@ -52,8 +53,8 @@ func TestAFurtherCellGetsMoreSlots(t *testing.T) {
 		root := newInstallation(t)
 		cell := newCell(t, root)
 		beatFor(cell, registerAgain+5*time.Second)
-		root.setLevel(catalog.GrowLevel)
-		cell.setLevel(catalog.GrowLevel)
+		root.setLevel(feature.CellGrowth)
+		cell.setLevel(feature.CellGrowth)
 		for _, change := range []catalog.CellChange{{ID: catalog.FirstCell, Slots: 10}, {ID: "cell-2", Slots: 5}} {
 			require.NoError(t, root.client().ChangeCell(t.Context(), change))
 		}
@@ -68,7 +69,7 @@ func TestAFurtherCellGetsMoreSlots(t *testing.T) {
 
 		for range 10 {
 			h := backendHost(5)
-			info := metadata.HeartbeatInfo{Host: h, Vitals: hoststatus.Vitals{Level: catalog.GrowLevel}}
+			info := metadata.HeartbeatInfo{Host: h, Vitals: hoststatus.Vitals{Level: feature.CellGrowth}}
 			for _, slot := range own {
 				info.Groups = append(info.Groups, replicas.Status{Group: uint32(slot), HostID: h.ID, Role: replicas.RoleLeader,
 					Leader: h.ID, Term: 4})

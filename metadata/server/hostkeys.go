@@ -8,6 +8,7 @@ import (
 
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
+	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 	"chasqui/node/rpc"
 	"chasqui/node/secure"
@@ -167,7 +168,7 @@ func (s *Server) completeHostKeys(ctx context.Context, command *catalog.Command)
 	peer, _ := ctx.Value(peerKey{}).(rpc.Peer)
 	subject := &command.HostKeys[0]
 	subject.By = peer.ID
-	given, fixed := s.given(), s.level() < catalog.MembersLevel
+	given, fixed := s.given(), s.level() < feature.MetadataMembers
 	for _, k := range given {
 		if fixed && command.Kind == catalog.KindRevokeHost && k.Role == secure.MetadataHost &&
 			(k.ID == subject.ID || k.Fingerprint == subject.Fingerprint) {

@@ -7,15 +7,16 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node/health"
+	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 	"chasqui/node/replicas"
 	"chasqui/node/rpc"
 	"chasqui/node/secure"
-
-	"github.com/stretchr/testify/require"
 )
 
 // admit gives a host the network of a cluster that all metadata hosts have founded.
@@ -90,7 +91,7 @@ func TestARemovedHostIsForgotten(t *testing.T) {
 func TestEarlierProgramsCanListTheKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
-		c.setLevel(catalog.RepeatLevel)
+		c.setLevel(feature.IdempotentHostCommands)
 		c.admit(c.servers[0])
 		client, ctx := c.client(), t.Context()
 		require.NoError(t, client.Revoke(ctx, "meta-1", ""))

@@ -11,6 +11,7 @@ import (
 	"chasqui/metadata/catalog"
 	"chasqui/metadata/placement"
 	"chasqui/node"
+	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 	"chasqui/node/replicas"
 	"chasqui/node/rpc"
@@ -29,7 +30,7 @@ const membersInterval = time.Second
 func (s *Server) changeMembers(ctx context.Context) {
 	p := newPlacing(s)
 	for node.WaitRound(ctx, s.host.Clock, membersInterval) == nil {
-		if !s.replica.IsLeader() || s.level() < catalog.MembersLevel || s.ring() != nil {
+		if !s.replica.IsLeader() || s.level() < feature.MetadataMembers || s.ring() != nil {
 			p = newPlacing(s)
 			s.memberStep.Store(nil)
 			s.standsBy.Store(s.waitsForVoter(ctx))

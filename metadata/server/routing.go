@@ -7,6 +7,7 @@ import (
 
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
+	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 	"chasqui/node/rpc"
 	"chasqui/node/secure"
@@ -73,7 +74,7 @@ func (s *Server) wherever(method rpc.Method) handler {
 }
 
 // passesOn reports whether clients may send every request to any metadata host. All hosts must know how to pass it on.
-func (s *Server) passesOn() bool { return s.cfg.PassOn && s.level() >= catalog.RingLevel }
+func (s *Server) passesOn() bool { return s.cfg.PassOn && s.level() >= feature.Shards }
 
 // answerOrPassOn answers a request that belongs to a shard, or lets another host do that. Without PassOn, clients find
 // the leader of the root themselves.

@@ -13,6 +13,7 @@ import (
 	"chasqui/metadata/placement"
 	"chasqui/node"
 	"chasqui/node/health"
+	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 	"chasqui/node/replication"
 	"chasqui/node/rpc"
@@ -77,7 +78,7 @@ func New(host node.Host, server *rpc.Server, caller metadata.Caller, replicas *r
 	group.Level = func() int { return int(machine.risesTo.Load()) }
 	group.Begins = func() int {
 		if cfg.Cell != "" { // its level follows that of the installation
-			return catalog.CellLevel
+			return feature.Cells
 		}
 		if cfg.HoldLevel {
 			return cmp.Or(cfg.FoundLevel, group.Supports.Newest-1)

@@ -7,6 +7,7 @@ import (
 
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
+	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 	"chasqui/node/rpc"
 )
@@ -158,7 +159,7 @@ func (cs *catalogService) getQueue(ctx context.Context, key *metadata.QueueKey) 
 	err := cs.read(ctx, func(c *catalog.Catalog) {
 		if q, ok := c.Queue(key.Account, key.Name); ok {
 			read := *q
-			if c.Level >= catalog.MigrateLevel {
+			if c.Level >= feature.Migration {
 				read.AsOf = c.LastVersion()
 			}
 			result = &catalog.Result{Queue: &read}

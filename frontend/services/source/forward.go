@@ -11,6 +11,7 @@ import (
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/services/push"
 	"chasqui/metadata/catalog"
+	"chasqui/node/level/feature"
 )
 
 // A queue can also give its messages to a queue elsewhere. Package push does that, and this file only speaks to the
@@ -165,7 +166,7 @@ func nextBatch(left []protocol.ReceivedMessage, most int, ordered bool) (next, l
 // deduplicationID returns one that is the same each time that a message is sent. Frontends of earlier levels would
 // repeat it with another one if it had the position.
 func (c *client) deduplicationID(m *protocol.ReceivedMessage, fromFIFO bool) string {
-	if c.API.Level() < catalog.MoveLevel {
+	if c.API.Level() < feature.SourceOptions {
 		return m.MessageID.String()
 	}
 	return m.MessageID.String() + "-" + positionOf(m.ReceiptHandle, fromFIFO)

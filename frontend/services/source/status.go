@@ -12,6 +12,7 @@ import (
 	"chasqui/metadata/catalog"
 	"chasqui/node"
 	"chasqui/node/health"
+	"chasqui/node/level/feature"
 )
 
 // part is a part of the work that can fail for a reason of its own.
@@ -114,7 +115,7 @@ func (s *source) arrive(record *catalog.Queue, messages []Message) {
 
 // inUse notes that the source has or has had a message that is no marker, or that this is not known. s.mu is held.
 func (s *source) inUse() {
-	if s.told.QuietSinceMs = 0; s.API.Level() >= catalog.MoveLevel {
+	if s.told.QuietSinceMs = 0; s.API.Level() >= feature.SourceOptions {
 		s.told.IdleSinceMs = s.Host.Clock.Now().UnixMilli()
 	}
 }

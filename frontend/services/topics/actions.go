@@ -15,6 +15,7 @@ import (
 	"chasqui/frontend/services/sns"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
+	"chasqui/node/level/feature"
 )
 
 // Act carries out an action for a caller who may do it.
@@ -54,7 +55,7 @@ const changesMax = 5
 
 // createTopic answers CreateTopic. A topic that exists stays as it is. Then all that the request gives must be equal.
 func (s *Service) createTopic(ctx context.Context, c *Caller, q *sns.CreateTopicRequest) (protocol.Response, error) {
-	if s.records.Level() < catalog.TopicLevel {
+	if s.records.Level() < feature.Topics {
 		return nil, errNoTopicsYet
 	}
 	fifo := slices.Contains(q.Attributes, protocol.Pair{Name: topicFIFO, Value: isTrue})

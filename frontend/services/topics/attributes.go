@@ -13,6 +13,7 @@ import (
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/services/filter"
 	"chasqui/frontend/services/sns"
+	"chasqui/node/level/feature"
 )
 
 // topicAttribute is an attribute that clients can set on a topic or a subscription. All others are refused.
@@ -239,14 +240,11 @@ func (s *Service) changesOf(
 		}
 		changes[a.Name], of[a.Name] = value, value
 	}
-	if set := changes[deliveryPolicy]; set != "" && s.records.Level() < asSentLevel {
+	if set := changes[deliveryPolicy]; set != "" && s.records.Level() < feature.VerbatimDeliveryPolicy {
 		changes[deliveryPolicy] = sns.WholePolicy(set)
 	}
 	return changes, nil
 }
-
-// asSentLevel is the level from which on a DeliveryPolicy is stored as it was sent. Before, it has all members.
-const asSentLevel = 8
 
 // sameSetting reports whether a stored setting of a topic or a subscription is equal to a given one.
 func sameSetting(name, stored, given string) bool {

@@ -13,20 +13,18 @@ import (
 	"chasqui/frontend/services/sns"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
+	"chasqui/node/level/feature"
 )
 
 // Messages in the dead-letter queue of a subscription can go to the subscriber again. A move task takes them to the
 // queue of the subscription, where the pusher finds them as the dead-letter queue had them.
 
-// returnLevel is the level from which on all pushers know such messages.
-const returnLevel = 8
-
 // BuriedIn returns the records of the subscriptions that have a queue as their dead-letter queue.
 func (s *Service) BuriedIn(ctx context.Context, deadLetter *catalog.Queue) (found []*catalog.Queue, err error) {
 	found, err = s.buriedIn(ctx, deadLetter)
-	if len(found) > 0 && s.records.Level() < returnLevel {
+	if len(found) > 0 && s.records.Level() < feature.SubscriptionRedrive {
 		return nil, &protocol.AttributeError{Reason: "Messages cannot return to a subscription yet: " +
-			(&metadata.LevelError{Level: returnLevel}).Error() + "."}
+			(&metadata.LevelError{Level: feature.SubscriptionRedrive}).Error() + "."}
 	}
 	return found, err
 }

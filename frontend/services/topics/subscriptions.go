@@ -20,6 +20,7 @@ import (
 	"chasqui/frontend/services/sns"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
+	"chasqui/node/level/feature"
 )
 
 // Settings of subscriptions that are no attributes.
@@ -192,7 +193,7 @@ func (s *Service) checkEndpoint(t *topic, q *sns.SubscribeRequest) (owner string
 		return target.Account, nil
 	case protocolHTTP, protocolHTTPS:
 		endpoint := q.Endpoint.Value
-		if s.records.Level() >= loginLevel {
+		if s.records.Level() >= feature.EndpointPasswords {
 			endpoint = userInfo.ReplaceAllString(endpoint, "$1")
 		}
 		reason := push.CheckURL(endpoint)
@@ -213,10 +214,7 @@ func (s *Service) checkEndpoint(t *topic, q *sns.SubscribeRequest) (owner string
 	return "", sns.Invalid("Amazon SNS does not support this protocol string: " + q.Protocol)
 }
 
-// loginLevel is the level from which on an HTTPS server can have a user and a password, which userInfo finds in its
-// URL.
-const loginLevel = 8
-
+// userInfo finds the user and the password in the URL of an HTTPS server.
 var userInfo = regexp.MustCompile(`^((?i)https://)([^/?#@]*)@`)
 
 // withoutPassword returns an endpoint as AWS shows it, and what was behind the asterisks, with the user.
@@ -295,8 +293,8 @@ func feedAttributes(endpoint string) catalog.Attributes {
 }
 
 // newSubscription stores a subscription. Its id is random, because it is the secret in the link that ends the
-// subscription. Before catalog.SecretLevel it comes from the topic and the endpoint, so that two attempts make one
-// subscription.
+// subscription. Before feature.RandomSubscriptionIDs it comes from the topic and the endpoint, so that two attempts
+// make one subscription.
 func (s *Service) newSubscription(ctx context.Context, t *topic, set settings) (*catalog.Queue, error) {
 	text, err := set.text()
 	if err != nil {
@@ -305,7 +303,7 @@ func (s *Service) newSubscription(ctx context.Context, t *topic, set settings) (
 	endpoint, http := set[subscriptionEndpoint], set[subscriptionProtocol] != protocolSQS
 	level := s.records.Level()
 	bits := [16]byte(protocol.RandomID(s.host.Random))
-	if level < catalog.SecretLevel {
+	if level < feature.RandomSubscriptionIDs {
 		hash := sha256.Sum256(binary.BigEndian.AppendUint64([]byte(endpoint+"\n"), t.record.ID))
 		bits = [16]byte(hash[:])
 	}

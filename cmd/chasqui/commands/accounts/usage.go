@@ -20,6 +20,7 @@ import (
 	"chasqui/cmd/chasqui/commands/hosts"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
+	"chasqui/node/level/feature"
 )
 
 type usageCommand struct {
@@ -104,9 +105,9 @@ func (c *usageCommand) Run(g *cli.Global) error {
 	if len(used) == 0 && c.Month == "" && !c.Now {
 		fmt.Fprintln(g.Stderr, "Nothing was used in the hours that are over; --now shows the current one too.")
 	}
-	if topology, err := admin.Client.Topology(ctx); err == nil && topology.Level > 0 && topology.Level < queue.BillLevel {
+	if topology, err := admin.Client.Topology(ctx); err == nil && topology.Level > 0 && topology.Level < feature.Billing {
 		fmt.Fprintf(g.Stderr, "Only requests about messages are counted. For the others, %v.\n",
-			&metadata.LevelError{Level: queue.BillLevel})
+			&metadata.LevelError{Level: feature.Billing})
 	}
 	return c.show(g.Stdout, used)
 }

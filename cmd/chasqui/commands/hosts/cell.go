@@ -13,6 +13,7 @@ import (
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
+	"chasqui/node/level/feature"
 )
 
 // CellCommand are the commands about cells.
@@ -311,16 +312,16 @@ func (c *cellRemoveCommand) lose(ctx context.Context, g *cli.Global, admin *acce
 	case cell.State == catalog.CellRemoved: // by an earlier attempt, which got no answer
 	case cell.ID == catalog.FirstCell || silence(status, cell, admin.Host.Clock.Now()) < lostAfter:
 		return fmt.Errorf("%s does not count as lost before its managers have been silent for %v", c.ID, lostAfter)
-	case status.Level >= catalog.RepeatLevel:
+	case status.Level >= feature.IdempotentHostCommands:
 		from = cell.State
 	case cell.State != catalog.CellEvacuating:
 		if err := decideOn(ctx, admin, c.ID, catalog.CellEvacuating, false); err != nil {
 			return err
 		}
 	}
-	if status.Level < catalog.LostCellLevel {
+	if status.Level < feature.LostCells {
 		return cli.Unavailable("%s can be removed once the cluster has level %d. Repeat the command then; chasqui status "+
-			"says what the level waits for", c.ID, catalog.LostCellLevel)
+			"says what the level waits for", c.ID, feature.LostCells)
 	}
 	change := catalog.CellChange{ID: c.ID, From: from, To: catalog.CellRemoved, Lost: true}
 	if err := admin.Client.ChangeCell(ctx, change); err != nil {

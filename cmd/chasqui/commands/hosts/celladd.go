@@ -15,6 +15,7 @@ import (
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
+	"chasqui/node/level/feature"
 	"chasqui/node/replicas"
 	"chasqui/node/rpc"
 	"chasqui/node/secure"
@@ -110,7 +111,7 @@ func (c *cellAddCommand) add(ctx context.Context, admin *access.Admin, notes io.
 		case at < 0:
 		case keys.Keys[at].Fingerprint != "":
 			line.Joined = true
-		case status.Level >= catalog.RepeatLevel: // the token of an earlier attempt may be on its way, or lost
+		case status.Level >= feature.IdempotentHostCommands: // the token of an earlier attempt may be on its way, or lost
 			keeps = append(keeps, keys.Keys[at].Secret)
 		default:
 			if _, err := fmt.Fprintf(notes, "the earlier token of %s is no longer valid\n", name); err != nil {

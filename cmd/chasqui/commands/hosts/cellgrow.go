@@ -10,6 +10,7 @@ import (
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
+	"chasqui/node/level/feature"
 )
 
 type cellGrowCommand struct {
@@ -38,9 +39,9 @@ func (c *cellGrowCommand) Run(g *cli.Global) error {
 		if err != nil {
 			return err
 		}
-		if status.Level < catalog.GrowLevel {
+		if status.Level < feature.CellGrowth {
 			return cli.Unavailable("cells can get more slots from level %d on, and the installation has level %d: "+
-				"chasqui status says what it waits for", catalog.GrowLevel, status.Level)
+				"chasqui status says what it waits for", feature.CellGrowth, status.Level)
 		}
 		if _, err := findCell(asked, admin, c.ID); err != nil {
 			return err

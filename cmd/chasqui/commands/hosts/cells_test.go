@@ -14,6 +14,7 @@ import (
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
+	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 	"chasqui/node/nodetest"
 	"chasqui/node/replicas"
@@ -38,7 +39,7 @@ func (c *cluster) Call(_ context.Context, address string, m rpc.Method, _ []byte
 		return nil, fmt.Errorf("%w: connection refused", rpc.ErrNotSent)
 	}
 	member := metadata.MemberStatus{ID: address, StartedMs: c.started.UnixMilli()}
-	status := metadata.Status{AnsweredBy: address, Level: catalog.LostCellLevel, Members: []metadata.MemberStatus{member}}
+	status := metadata.Status{AnsweredBy: address, Level: feature.LostCells, Members: []metadata.MemberStatus{member}}
 	var topology metadata.Topology
 	for _, id := range stored {
 		topology.Hosts = append(topology.Hosts, metadata.HostView{ID: id})

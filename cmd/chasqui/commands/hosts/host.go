@@ -13,6 +13,7 @@ import (
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
+	"chasqui/node/level/feature"
 	"chasqui/node/localcluster"
 	"chasqui/node/replicas"
 	"chasqui/node/rpc"
@@ -204,10 +205,10 @@ func metadataHostJoins(status *metadata.Status) error {
 
 // metadataHostsChange returns an error if metadata hosts can neither join nor leave.
 func metadataHostsChange(status *metadata.Status) error {
-	if status.Level < catalog.MembersLevel {
+	if status.Level < feature.MetadataMembers {
 		return cli.Unavailable("metadata hosts can join and leave from level %d on, and the installation has level %d. "+
 			"The next level does not wait for a lost host whose key was revoked (chasqui host revoke)",
-			catalog.MembersLevel, status.Level)
+			feature.MetadataMembers, status.Level)
 	}
 	if slices.ContainsFunc(status.Members, func(m metadata.MemberStatus) bool { return len(m.Shards) > 0 }) {
 		return errors.New("the metadata hosts of a cluster with --shards keep their names: replace a lost one by one with " +

@@ -17,6 +17,7 @@ import (
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
+	"chasqui/node/level/feature"
 	"chasqui/node/memdisk"
 	"chasqui/node/msgpack"
 	"chasqui/node/nodetest"
@@ -43,7 +44,7 @@ type machines struct {
 
 func newMachines(t *testing.T, voters ...string) *machines {
 	m := &machines{t: t, catalog: catalog.New(), voters: voters, lost: []string{"l"}}
-	m.catalog.Level = catalog.RepeatLevel
+	m.catalog.Level = feature.IdempotentHostCommands
 	for _, id := range append(slices.Clone(voters), "e") {
 		role := secure.FounderRoles
 		if id == "e" {
@@ -396,11 +397,11 @@ func TestAnInvitedMachineKeepsItsRoles(t *testing.T) {
 	}
 }
 
-// Below catalog.RepeatLevel nothing else keeps the number of metadata hosts.
+// Below feature.IdempotentHostCommands nothing else keeps the number of metadata hosts.
 func TestRevokeSaysHowAMetadataHostReturns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := after(t, "a b c d f")
-		m.catalog.Level = catalog.RepeatLevel - 1
+		m.catalog.Level = feature.IdempotentHostCommands - 1
 		var said strings.Builder
 		for _, id := range []string{"d", "e"} {
 			require.NoError(t, (&revokeCommand{ID: id}).revoke(t.Context(), &cli.Global{Stdout: io.Discard, Stderr: &said},

@@ -22,6 +22,7 @@ import (
 	"chasqui/frontend/peek"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
+	"chasqui/node/level/feature"
 )
 
 type giveUpCommand struct {
@@ -79,7 +80,7 @@ func (c *giveUpCommand) Run(g *cli.Global, q *Command) error {
 		if err != nil {
 			return err
 		}
-		if topology.Level < queue.GiveUpLevel {
+		if topology.Level < feature.GiveUpRuns {
 			return cli.Unavailable("lost messages can be looked at when all hosts have run this version for ten " +
 				"minutes; chasqui status shows their versions")
 		}

@@ -1,0 +1,135 @@
+// Package feature is the table of all changes that need a level (package level), in the order of their levels. Each
+// constant is the lowest level at which its change is in force:
+//
+//	if m.Level >= feature.LongDelays {
+//
+// Levels are stored, so the value of a constant never changes after a release. The table is apart from package level
+// because state machines import it, and they must not know the level of the program.
+package feature
+
+// Level 4.
+const (
+	// Migration lets partitions move between slots, and queues get more partitions.
+	Migration = 4
+)
+
+// Level 5.
+const (
+	// Cells allows several cells.
+	Cells = 5
+	// Shards splits the catalog into shards.
+	Shards = 5
+	// ReplicationModes allows queues without a leader.
+	ReplicationModes = 5
+	// WithholdMoves lets slots pause moves between queues during a backup.
+	WithholdMoves = 5
+	// RestoredDataKeys lets data keys come from a backup.
+	RestoredDataKeys = 5
+	// OriginEviction lets a new origin of moved messages replace the origin that has been idle longest.
+	OriginEviction = 5
+	// GroupScopeRequired makes a new FIFO queue with several partitions deduplicate within its message groups: each
+	// partition remembers only its own messages.
+	GroupScopeRequired = 5
+	// RequestBytesLimit bounds the size of the results that the catalog remembers.
+	RequestBytesLimit = 5
+)
+
+// Level 6.
+const (
+	// HostFull lets the hosts of leaderless queues tell one another that they are full.
+	HostFull = 6
+	// GiveUpRuns lets a slot remove an unreadable run, and hosts ask each other what is left of it.
+	GiveUpRuns = 6
+	// RepeatOnlyReceive lets a receive ask only for the repeat of an earlier attempt.
+	RepeatOnlyReceive = 6
+	// OrderedRepeat makes a repeated receive keep the order of a FIFO group.
+	OrderedRepeat = 6
+	// MoveTaskSkips makes a move task skip messages that came from no other queue. Before, it fails at the first.
+	MoveTaskSkips = 6
+	// LogRestore lets logs accept messages from a backup.
+	LogRestore = 6
+	// PolicyUserIDs stores the unique IDs of users in policies.
+	PolicyUserIDs = 6
+)
+
+// Level 7.
+const (
+	// LongDelays allows delays of more than 15 minutes, and schedules.
+	LongDelays = 7
+	// FlowControl lets queues hold messages back from consumers (queue.Flow).
+	FlowControl = 7
+	// AttributeTags updates a tag that stands for an attribute when the attribute changes.
+	AttributeTags = 7
+	// HeldTime adds Result.HeldMs to the answer to a delete.
+	HeldTime = 7
+	// ConsumerReports makes slots keep what frontends know of consumers.
+	ConsumerReports = 7
+	// Topics allows topics and subscriptions.
+	Topics = 7
+)
+
+// Level 8.
+const (
+	// Sources lets a queue fetch messages from a queue elsewhere, or forward messages to one with an access key.
+	Sources = 8
+	// Webhooks gives queues addresses for webhooks.
+	Webhooks = 8
+	// Roles allows roles. Earlier frontends would apply a Deny that names a role to everybody.
+	Roles = 8
+	// Billing lets slots accept the requests that frontends have counted.
+	Billing = 8
+	// SenderReports adds Consumer.Sends to the reports of frontends.
+	SenderReports = 8
+	// ServedReports adds EdgeInfo.Served to what frontends tell metadata hosts.
+	ServedReports = 8
+	// LeaderlessRetention adds the retention to the statistics of leaderless queues.
+	LeaderlessRetention = 8
+	// ExpiryCounts adds the number of expired messages to snapshots and lists.
+	ExpiryCounts = 8
+	// LogMessageDelay makes a message of a log keep the delay that it was sent with.
+	LogMessageDelay = 8
+	// NoGroupDelay refuses a new delay for a consumer group.
+	NoGroupDelay = 8
+	// TopicDedup lets an unencrypted deduplication ID carry the Once of its message, and the message groups of a topic
+	// deduplicate for themselves.
+	TopicDedup = 8
+	// RandomSubscriptionIDs makes the IDs of new subscriptions random. So the catalog must check that an endpoint has only
+	// one subscription.
+	RandomSubscriptionIDs = 8
+	// VerbatimDeliveryPolicy stores a DeliveryPolicy as it was sent. Before, it is stored with all members.
+	VerbatimDeliveryPolicy = 8
+	// SubscriptionRedrive lets dead letters return to their subscription.
+	SubscriptionRedrive = 8
+	// EndpointPasswords allows a user and a password in the URL of an HTTPS subscriber.
+	EndpointPasswords = 8
+	// CellGrowth lets cells get more slots.
+	CellGrowth = 8
+	// LostCells allows the removal of a cell whose machines are lost (CellChange.Lost).
+	LostCells = 8
+	// MetadataMembers makes the host keys say who the metadata hosts are (metadata/server/members.go).
+	MetadataMembers = 8
+)
+
+// Level 9.
+const (
+	// RolePayers lets a payer name a role of its account.
+	RolePayers = 9
+	// SourceCopies gives fetched messages a Copy, and messages that have waited for a source the delay of their queue.
+	SourceCopies = 9
+	// SourceOptions gives queues elsewhere a region, lets a FIFO source be read without markers, and refuses the settings
+	// that do not work with a source (Catalog.checkSource).
+	SourceOptions = 9
+	// ExplicitFailures lets a receiver decide which messages have failed (Receive.Spares, VisibilityChange.Failed).
+	ExplicitFailures = 9
+	// WithholdAll lets slots also pause subscriptions and migrations during a backup.
+	WithholdAll = 9
+	// CatalogBackups makes the catalog record backups and restorations.
+	CatalogBackups = 9
+	// IdempotentHostCommands makes commands about hosts safe to repeat: the catalog remembers whose keys were revoked, an
+	// invitation can have several tokens, and a lost cell is removed in one step.
+	IdempotentHostCommands = 9
+	// HealthNotices lets frontends report notices among their problems (package health).
+	HealthNotices = 9
+	// TopicsKeepAccount refuses the deletion of an account that has topics.
+	TopicsKeepAccount = 9
+)
