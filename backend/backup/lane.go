@@ -159,7 +159,7 @@ func (l *lane) dueOf(moved *queue.Moved) time.Time {
 }
 
 func waitsForSource(to *catalog.Queue, moved *queue.Moved) bool {
-	return to.FIFO && moved.DelayMs == queue.BehindMs
+	return to.FIFO && moved.DelayMs == queue.SourceWaitMs
 }
 
 // move moves the message that has the latest number to a queue. It transfers those before if this one does not fit to

@@ -24,11 +24,10 @@ func SettingsOf(record *catalog.Queue) *queue.Settings {
 		AsOf:          record.AsOf,
 		Grown:         record.Grown,
 		Flow:          flowOf(&record.Attributes),
+		HasSource:     record.Attributes.SourceUrl != "" || record.Parked.SourceUrl != "",
+		OfTopic:       catalog.BelongsToTopic(record.Name),
 	}
-	switch {
-	case record.Attributes.SourceUrl != "", record.Parked.SourceUrl != "":
-		settings.DelayMs = queue.BehindMs
-	case record.FIFO:
+	if record.FIFO && !settings.HasSource {
 		settings.DelayMs = DelayMs(record)
 	}
 	if record.LogID != 0 {
@@ -40,7 +39,7 @@ func SettingsOf(record *catalog.Queue) *queue.Settings {
 // DelayMs returns the delay of messages that do not have their own.
 func DelayMs(record *catalog.Queue) int64 {
 	if record.FIFO && record.Attributes.SourceUrl != "" {
-		return queue.BehindMs
+		return queue.SourceWaitMs
 	}
 	return int64(record.Attributes.DelaySeconds) * 1000
 }

@@ -20,11 +20,9 @@ import (
 // Messages that wait are like those with long delays (later.go): they stand apart, and get their numbers and their
 // retention when they are free. The settings that end the source free them all.
 
-// BehindMs is the Settings.DelayMs of a queue that has a source, and the delay of each message that is sent to a FIFO
-// queue meanwhile. After that time the source has nothing older any more.
-const BehindMs = RetentionMsMax + DelayMsMax
-
-func (s *Settings) hasSource() bool { return s.DelayMs == BehindMs }
+// SourceWaitMs is the delay of each message that is sent to a FIFO queue with a source. A marker usually ends the delay
+// early. After the whole delay the source has nothing older any more.
+const SourceWaitMs = RetentionMsMax + DelayMsMax
 
 // Freed are messages that a marker has proved to be next.
 type Freed struct {
@@ -84,7 +82,7 @@ func (p *partition) freeOne(m message, delayMs int64) {
 const freeMax = 1000
 
 // isFreeing reports whether there are messages that waited for a source which has ended.
-func (p *partition) isFreeing() bool { return len(p.behind.groups) > 0 && !p.settings.hasSource() }
+func (p *partition) isFreeing() bool { return len(p.behind.groups) > 0 && !p.settings.HasSource }
 
 // freeNext frees the next of them.
 func (p *partition) freeNext(level int) {

@@ -13,11 +13,14 @@ import (
 type moving struct{ *fetching }
 
 func newMoving(t require.TestingT) moving {
-	return moving{newFetching(t, &Settings{FIFO: true, Delivery: ExactlyOnce, DelayMs: BehindMs})}
+	return moving{newFetching(t, &Settings{FIFO: true, Delivery: ExactlyOnce, HasSource: true})}
 }
 
 func (m moving) named(name string) Send {
 	s := Send{Body: []byte(name), Group: name[:1], DedupID: name, DelayMs: m.settings.DelayMs}
+	if m.settings.HasSource {
+		s.DelayMs = SourceWaitMs
+	}
 	copy(s.MessageID[:], name)
 	return s
 }
@@ -97,7 +100,7 @@ func TestTheScopeOfDeduplicationChangesWhileMessagesWait(t *testing.T) {
 	m := newMoving(t)
 	scope := func(perGroup bool) {
 		m.settings.DedupPerGroup = perGroup
-		m.configure(BehindMs)
+		m.setSource()
 	}
 	scope(true)
 	for _, group := range []string{"a", "b"} {

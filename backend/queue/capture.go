@@ -53,7 +53,7 @@ func (c *Capture) Runs() Runs { return c.snapshot.Runs() }
 // Saved is a part of a partition as a backup gets it.
 type Saved struct {
 	// Messages are in the order in which consumers get those of a message group. If one is set aside, Moved.Number is that
-	// of its move to Target. DelayMs is how long it is still delayed, or BehindMs if it waits for a FIFO source.
+	// of its move to Target. DelayMs is how long it is still delayed, or SourceWaitMs if it waits for a FIFO source.
 	Messages []PendingMove
 	// Next is where the next part begins, nil if there is none.
 	Next *SavedFrom
@@ -112,7 +112,7 @@ func (c *Capture) Read(id PartitionID, from SavedFrom, records func(*Run) ([]byt
 		}
 		saved := p.save(&m, reader.advancedMs)
 		if p.settings.FIFO && m.later() && c.snapshot.withheld.all {
-			saved.Moved.DelayMs = BehindMs
+			saved.Moved.DelayMs = SourceWaitMs
 		}
 		part.Messages = append(part.Messages, saved)
 		return true

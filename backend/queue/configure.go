@@ -27,6 +27,7 @@ func (m *State) configure(id PartitionID, settings Settings) *Result {
 	case settings.Version == p.settings.Version:
 		if p.settings.Name == "" {
 			p.settings.Account, p.settings.Name, p.settings.Partitions = settings.Account, settings.Name, settings.Partitions
+			p.settings.OfTopic = settings.OfTopic
 		}
 		return &Result{}
 	case settings.FIFO != p.settings.FIFO || settings.Log.Queue != p.settings.Log.Queue:
@@ -57,19 +58,18 @@ func (p *partition) adopt(settings Settings, level int) {
 	p.flowChanged(&before.Flow)
 	p.expireMessages()
 	switch {
-	case before.hasSource() && !settings.hasSource():
+	case before.HasSource && !settings.HasSource:
 		p.fetched.end()
 		p.freeNext(level)
-	case settings.DelayMs != before.DelayMs && !settings.hasSource():
+	case settings.DelayMs != before.DelayMs && !settings.HasSource:
 		p.delayAnew(level)
 	}
-
 }
 
 // delays reports whether a delayed message waits for the delay that its FIFO queue has now. Others keep a delay of
 // their own.
 func (s *Settings) delays(m *message, level int) bool {
-	return !s.hasSource() && (m.content.logged == nil || level < feature.LogMessageDelay)
+	return !s.HasSource && (m.content.logged == nil || level < feature.LogMessageDelay)
 }
 
 // delayAnew gives the delayed messages of a FIFO queue the queue's delay, counted from their send. Those that have

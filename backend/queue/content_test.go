@@ -92,13 +92,13 @@ func TestNoPartitionFreezesDuringABackup(t *testing.T) {
 
 // After a restoration, what waited for the source waits on, and what the source returns again is not stored again.
 func TestABackupKeepsWhatAQueueKnowsOfItsSource(t *testing.T) {
-	settings := Settings{Name: "q.fifo", FIFO: true, DelayMs: BehindMs}
+	settings := Settings{Name: "q.fifo", FIFO: true, HasSource: true}
 	fetch := func(n int) Command {
 		return Command{Kind: KindFetch, Fetch: &Fetch{Messages: []Fetched{{Copy: [16]byte{1, byte(n)},
 			Send: Send{MessageID: [16]byte{2, byte(n)}, Body: fmt.Append(nil, n), Group: "g"}}}}}
 	}
 	lost, apply := backedUp(t, settings)
-	apply(Command{Kind: KindSend, Sends: []Send{{Body: []byte("last"), Group: "g", DedupID: "d", DelayMs: BehindMs}}})
+	apply(Command{Kind: KindSend, Sends: []Send{{Body: []byte("last"), Group: "g", DedupID: "d", DelayMs: SourceWaitMs}}})
 	apply(fetch(1))
 	apply(withholdAll)
 	capture := lost.Capture(7)
@@ -127,9 +127,9 @@ func TestABackupKeepsWhatAQueueKnowsOfItsSource(t *testing.T) {
 
 // The source of a copy is never asked, and that of another queue may be gone.
 func TestAMessageThatWaitsForItsSourceInVainBecomesReceivable(t *testing.T) {
-	m, apply := backedUp(t, Settings{Name: "q.fifo", FIFO: true, DelayMs: BehindMs})
-	apply(Command{Kind: KindSend, Sends: []Send{{Body: []byte("a"), Group: "g", DedupID: "d", DelayMs: BehindMs}}})
-	const dueMs = 1000 + BehindMs
+	m, apply := backedUp(t, Settings{Name: "q.fifo", FIFO: true, HasSource: true})
+	apply(Command{Kind: KindSend, Sends: []Send{{Body: []byte("a"), Group: "g", DedupID: "d", DelayMs: SourceWaitMs}}})
+	const dueMs = 1000 + SourceWaitMs
 	require.False(t, m.Receivable(walked, dueMs-1))
 	require.True(t, m.Receivable(walked, dueMs))
 	require.False(t, m.Receivable(walked, dueMs+RetentionMsMax))

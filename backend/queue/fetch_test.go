@@ -25,13 +25,23 @@ type fetching struct {
 func newFetching(t require.TestingT, settings *Settings) *fetching {
 	f := &fetching{t: t, state: NewState(), settings: *settings}
 	f.settings.Name, f.settings.RetentionMs = "q", RetentionMsMax
-	f.configure(f.settings.DelayMs)
+	f.sendSettings()
 	return f
 }
 
+// configure ends the source, and gives the queue a delay.
 func (f *fetching) configure(delayMs int64) {
+	f.settings.HasSource, f.settings.DelayMs = false, delayMs
+	f.sendSettings()
+}
+
+func (f *fetching) setSource() {
+	f.settings.HasSource, f.settings.DelayMs = true, 0
+	f.sendSettings()
+}
+
+func (f *fetching) sendSettings() {
 	f.settings.Version++
-	f.settings.DelayMs = delayMs
 	settings := f.settings
 	f.apply(&Command{Kind: KindConfigure, Settings: &settings})
 }
@@ -116,10 +126,10 @@ func TestAFetchAsksForMessagesOfADeadLetterQueue(t *testing.T) {
 // TestAMessageThatComesBackIsStored has a message go to another service after the queue's source has ended, and return
 // from there when that is the source again.
 func TestAMessageThatComesBackIsStored(t *testing.T) {
-	f := newFetching(t, &Settings{DelayMs: BehindMs})
+	f := newFetching(t, &Settings{HasSource: true})
 	require.Equal(t, 2, f.fetch(1, 2))
 	f.configure(0)
-	f.configure(BehindMs)
+	f.setSource()
 	require.Equal(t, 1, f.fetch(1, 1))
 	asked := f.apply(&Command{Kind: KindFetch, Fetch: &Fetch{Asked: [][16]byte{{2}, {3}}}}).Sent
 	require.Equal(t, []bool{true, false}, []bool{asked[0].Duplicate, asked[1].Duplicate})
@@ -142,7 +152,7 @@ func TestFetchedMessagesAreRememberedWithinALimit(t *testing.T) {
 }
 
 func TestACopyIsRememberedUntilItIsGone(t *testing.T) {
-	f := newFetching(t, &Settings{DelayMs: BehindMs})
+	f := newFetching(t, &Settings{HasSource: true})
 	f.level = feature.SourceCopies
 	stores := func(copied byte) bool {
 		m := Fetched{Send: Send{MessageID: [16]byte{1}, Body: []byte("m")}, Copy: [16]byte{copied}}
@@ -150,7 +160,7 @@ func TestACopyIsRememberedUntilItIsGone(t *testing.T) {
 	}
 	require.Equal(t, []bool{true, true, false}, []bool{stores(2), stores(3), stores(2)})
 	f.configure(0)
-	f.configure(BehindMs)
+	f.setSource()
 	f.apply(&Command{Kind: KindFetch, Fetch: &Fetch{Gone: [][16]byte{{1}, {2}}}})
 	f.nowMs += FetchedMs
 	require.Equal(t, []bool{true, false}, []bool{stores(2), stores(3)})

@@ -192,10 +192,8 @@ func (l *messageLog) expire(s *LogSettings, nowMs int64) {
 	}
 }
 
-// topicSign begins the names of topics. The log of a topic is only for its readers.
-const topicSign = "~"
-
-// trim removes the runs at the front of a topic's log that all consumer groups have opened.
+// trim removes the runs at the front of a topic's log that all consumer groups have opened. Only its
+// subscriptions read the log of a topic.
 func (m *State) trim(l *messageLog) {
 	opened := l.end()
 	for _, id := range l.readers {

@@ -27,9 +27,9 @@ func (p *partition) ownsLog() bool { return p.log != nil && p.log.id == p.id }
 func (p *partition) store(s *Send, c *content) Sent {
 	delayMs, longestMs := s.DelayMs, max(DelayMsMax, p.settings.Flow.DelayMs)
 	if p.settings.FIFO {
-		longestMs = BehindMs
+		longestMs = SourceWaitMs
 		if len(p.behind.groups[s.Group]) > 0 {
-			delayMs = BehindMs
+			delayMs = SourceWaitMs
 		}
 	}
 	if s.DelayMs > longestMs && s.Schedule == "" {
@@ -52,7 +52,7 @@ func (p *partition) store(s *Send, c *content) Sent {
 func (p *partition) newMessage(c *content, delayMs int64) message {
 	p.lastSeq++
 	m := message{seq: p.lastSeq, sentMs: p.advancedMs, visibleAtMs: p.advancedMs + delayMs, content: c}
-	if delayMs > 0 && p.settings.Flow.DelayMs > 0 || delayMs == BehindMs {
+	if delayMs > 0 && p.settings.Flow.DelayMs > 0 || delayMs == SourceWaitMs {
 		m.seq |= laterSeqs
 	}
 	return m

@@ -445,11 +445,15 @@ func drawCommand(t *rapid.T) Command {
 	case KindConfigure:
 		c.Settings = drawSettings(t, &c, c.SettingsVersion)
 		if c.Settings.FIFO {
-			c.Settings.DelayMs = rapid.SampledFrom([]int64{0, 500, 5000, BehindMs}).Draw(t, "delay")
+			if c.Settings.HasSource = rapid.IntRange(0, 3).Draw(t, "source") == 3; c.Settings.HasSource {
+				c.Settings.DelayMs = 0
+			} else {
+				c.Settings.DelayMs = rapid.SampledFrom([]int64{0, 500, 5000}).Draw(t, "delay")
+			}
 		}
 	case KindSend:
 		c.Sends = []Send{{Body: []byte("x"), Group: name("group"), DedupID: name("dedup"), SenderID: name("sender")},
-			{DelayMs: rapid.SampledFrom([]int64{700, BehindMs}).Draw(t, "delay"), Group: "d", DedupID: name("dedup")}}
+			{DelayMs: rapid.SampledFrom([]int64{700, SourceWaitMs}).Draw(t, "delay"), Group: "d", DedupID: name("dedup")}}
 	case KindReceive:
 		c.Receive = &Receive{Max: 3, VisibilityMs: rapid.Int64Range(0, 3000).Draw(t, "visibility"),
 			AttemptID: name("attempt")}

@@ -94,8 +94,7 @@ func (q *Query) selects(account, name string) bool {
 // HiddenFrom reports whether a queue belongs to a topic (metadata/catalog/topic.go), and people who look for names with
 // this prefix do not mean it.
 func HiddenFrom(name, prefix string) bool {
-	const sign = "~"
-	return strings.HasPrefix(name, sign) && !strings.HasPrefix(prefix, sign)
+	return isTopicName(name) && !isTopicName(prefix)
 }
 
 // Include adds partitions to a list that are not in a State. It returns the list, and whether there are more than it

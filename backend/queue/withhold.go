@@ -2,7 +2,6 @@ package queue
 
 import (
 	"crypto/sha256"
-	"strings"
 
 	"chasqui/node/msgpack"
 )
@@ -68,7 +67,7 @@ func (m *State) withholds(c *Command) bool {
 	switch c.Kind {
 	case KindDelete:
 		p := m.partitions[c.Partition]
-		return m.withheld.all && p != nil && strings.HasPrefix(p.settings.Name, topicSign)
+		return m.withheld.all && p != nil && p.settings.OfTopic
 	case KindMigrate:
 		return m.withheld.all && (c.Migrate.Step == Freeze || c.Migrate.Step == Leave)
 	case KindBring: // a partition that comes back takes the place of the copy that it has left here

@@ -165,7 +165,7 @@ func settingsFields(s *queue.Settings) []any {
 	fields := []any{
 		"version", s.Version, "fifo", s.FIFO, "retentionMs", s.RetentionMs, "dedupPerGroup", s.DedupPerGroup,
 		"delivery", s.Delivery,
-		"maxReceives", s.Redrive.MaxReceives, "delayMs", s.DelayMs,
+		"maxReceives", s.Redrive.MaxReceives, "delayMs", s.EncodedDelayMs(),
 	}
 	if s.Log.Queue != 0 {
 		fields = append(fields, "log", s.Log.Queue, "startMs", s.Log.StartMs, "logRetentionMs", s.Log.RetentionMs)

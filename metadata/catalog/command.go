@@ -219,7 +219,7 @@ func (c *Command) validateQueue() error {
 	switch {
 	case c.Account == "" || len(c.Account) > AccountBytesMax:
 		return fmt.Errorf("account of %d bytes, must have 1 to %d", len(c.Account), AccountBytesMax)
-	case c.Name == "" || len(c.Name) > NameBytesMax || len(c.Name) > queueNameMax && !hidden(c.Name, ""):
+	case c.Name == "" || len(c.Name) > NameBytesMax || len(c.Name) > queueNameMax && !BelongsToTopic(c.Name):
 		return fmt.Errorf("queue name of %d bytes, must have 1 to %d", len(c.Name), queueNameMax)
 	case len(c.RemoveTags) > TagsMax:
 		return fmt.Errorf("%d tags to remove, at most %d", len(c.RemoveTags), TagsMax)

@@ -182,7 +182,7 @@ func (e *Event) describeQueue(command *Command) {
 	default:
 		e.Name = fmt.Sprintf("change of kind %d", command.Kind)
 	}
-	if hidden(command.Name, "") && e.Actor.Action != "" {
+	if BelongsToTopic(command.Name) && e.Actor.Action != "" {
 		e.Name = e.Actor.Action // the records of topics are those of queues
 	}
 	for i := range attributes {

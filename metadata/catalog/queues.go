@@ -36,7 +36,7 @@ func (c *Catalog) createQueue(command *Command) *Result {
 		return refusal
 	}
 	if t := c.lastDeleted(command.Account, command.Name); t != nil && c.nowMs < t.DeletedMs+command.CooldownMs &&
-		!hidden(command.Name, "") {
+		!BelongsToTopic(command.Name) {
 		return &Result{Code: DeletedRecently}
 	}
 	fifo := command.Patch.gives(attributeNameFifoQueue) && command.Patch.Values.FifoQueue

@@ -74,6 +74,9 @@ func ToHTTP(record string) bool {
 	return id != "" && strings.ContainsRune("13579bdf", rune(id[len(id)-1]))
 }
 
+// BelongsToTopic reports whether a record is a topic or a subscription.
+func BelongsToTopic(record string) bool { return strings.HasPrefix(record, topicSign) }
+
 // ParseTopicRecord returns the topic and the subscription to which a record belongs. The topic is "" if it is a queue,
 // and the id if it is the topic itself.
 func ParseTopicRecord(record string) (topic, id string) {
@@ -102,7 +105,7 @@ func ShownName(record string) string {
 
 // hidden reports whether a record belongs to a topic, and a list of names with this prefix leaves it out.
 func hidden(record, prefix string) bool {
-	return strings.HasPrefix(record, topicSign) && !strings.HasPrefix(prefix, topicSign)
+	return BelongsToTopic(record) && !BelongsToTopic(prefix)
 }
 
 // checkTopic returns a Result that refuses a new record, or nil.
