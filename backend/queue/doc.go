@@ -23,13 +23,13 @@
 // due in the partition by then happens before the command. Receiving is a write, because it sets a deadline and a
 // count.
 //
-// Reading order: command.go and result.go (what goes in and out), state.go (Apply), session.go (why a retried command
-// is answered and not executed again), refuse.go (when a partition executes no command), partition.go (a partition, and
-// what time does to it), tiers.go (where it has its messages), index.go (in which order they come; package sorted has
-// the data structure). Then there are files for the commands: configure.go, drop.go, delivery.go (how often a queue
-// delivers), send.go, receive.go (also deletes and visibility timeouts), dedup.go (what repeated sends and receives
-// get), group.go (the FIFO rule), fair.go (how message groups change the order of a standard queue). line.go keeps a
-// long backlog in little memory.
+// Reading order: command.go and result.go (what goes in and out), kinds.go (the table of commands), state.go (Apply),
+// session.go (why a retried command is answered and not executed again), refuse.go (when a partition executes no
+// command), partition.go (a partition, and what time does to it), tiers.go (where it has its messages), index.go (in
+// which order they come; package sorted has the data structure). Then there are files for the commands: configure.go,
+// drop.go, delivery.go (how often a queue delivers), send.go, receive.go (also deletes and visibility timeouts),
+// dedup.go (what repeated sends and receives get), group.go (the FIFO rule), fair.go (how message groups change the
+// order of a standard queue). line.go keeps a long backlog in little memory.
 //
 // migrate.go and arrive.go let a partition go to another slot, and grow.go gives a queue more partitions.
 //

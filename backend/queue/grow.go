@@ -92,7 +92,8 @@ func (m *State) splitFor(c *Command) bool {
 	}
 	told := *c
 	told.Partition.Partition = of
-	m.execute(&told)
+	m.configureOrDrop(&told)
+	m.trackWork(told.Partition)
 	return m.partitions[c.Partition] != nil
 }
 

@@ -175,6 +175,14 @@ func (p *partition) closeRun(r run, first bool) {
 // foldLookMax bounds the messages that one fold looks at, because commands wait meanwhile.
 const foldLookMax = 8 * RunMessagesMax
 
+// executeFold is the effect of KindFold.
+func (*State) executeFold(p *partition, c *Command) *Result {
+	if c.Fold.DueMs > 0 {
+		return p.foldFar(c.Fold.Most, c.Fold.DueMs)
+	}
+	return p.fold(c.Fold.Most)
+}
+
 // fold makes a run of the newest open messages, at most so many, and puts it before the line. The result names them.
 func (p *partition) fold(most int) *Result {
 	if p.line != nil && p.line.growing.messages > 0 {

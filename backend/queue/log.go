@@ -322,6 +322,18 @@ func (m *State) part(p *partition) {
 	}
 }
 
+// executeSeek is the effect of KindSeek. A seek that arrives after a newer one changes nothing.
+func (p *partition) executeSeek(c *Command) *Result {
+	if p.log == nil {
+		return &Result{Code: BadCommand}
+	}
+	if c.Seek.Version >= p.sought {
+		p.sought = c.Seek.Version
+		p.seek(c.Seek.ToMs)
+	}
+	return &Result{}
+}
+
 // seek takes all messages out of the reader, and goes to another place in the log.
 func (p *partition) seek(toMs int64) {
 	p.purge()

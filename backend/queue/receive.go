@@ -5,6 +5,17 @@ import (
 	"slices"
 )
 
+// executeReceive is the effect of KindReceive.
+func (p *partition) executeReceive(c *Command) *Result {
+	if p.settings.Flow.Paused {
+		return &Result{}
+	}
+	opened := p.refill(c.Receive.Max)
+	result := p.receive(c.Receive)
+	result.Opened = opened
+	return result
+}
+
 // receive delivers up to r.Max visible messages and puts them in flight for r.VisibilityMs. It is no error if there
 // are none.
 func (p *partition) receive(r *Receive) *Result {

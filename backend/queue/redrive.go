@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+
+	"chasqui/node/level/feature"
 )
 
 // A message that would be received more often than its queue allows moves to another queue, the dead-letter queue.
@@ -157,6 +159,15 @@ type Settle struct {
 	// Returned says that nothing was transferred because the target queue does not exist. The messages are then given
 	// back.
 	Returned bool
+}
+
+// executeSettle is the effect of KindSettle.
+func (m *State) executeSettle(p *partition, c *Command) *Result {
+	p.settle(c.Settle)
+	if !c.Earlier {
+		p.completeTask(m.Level >= feature.MoveTaskSkips)
+	}
+	return &Result{}
 }
 
 func (p *partition) settle(s *Settle) {

@@ -2,6 +2,14 @@ package queue
 
 import "strings"
 
+// executeSend is the effect of KindSend. A consumer group gets messages only through its log.
+func (p *partition) executeSend(c *Command) *Result {
+	if p.log != nil && !p.ownsLog() {
+		return &Result{Code: BadCommand}
+	}
+	return p.send(c.Sends)
+}
+
 // send stores the messages in order. The result has one entry per message.
 func (p *partition) send(sends []Send) *Result {
 	result := newSendResult(len(sends))

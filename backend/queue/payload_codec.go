@@ -1,0 +1,137 @@
+package queue
+
+import (
+	"math"
+
+	"chasqui/node/msgpack"
+)
+
+// This file has the formats of the payloads in the table of kinds.go. Golden bytes pin them.
+
+// dropField writes or reads the payload of a deletion, which is nil if the queue never comes back.
+func dropField(f *msgpack.Fields, c *Command) {
+	switch {
+	case !f.Reads() && c.SoftDelete == nil:
+		f.Nil()
+	case f.Reads() && f.Nil():
+	default:
+		if f.Reads() {
+			c.SoftDelete = &SoftDelete{}
+		}
+		f.Begin(2)
+		f.Record(&c.SoftDelete.Settings)
+		f.Int64(&c.SoftDelete.KeepMs)
+	}
+}
+
+func (id *PartitionID) fields(f *msgpack.Fields) {
+	f.Uint64(&id.Queue)
+	msgpack.Number(f, &id.Partition, math.MaxUint16)
+}
+
+func (t *Target) fields(f *msgpack.Fields) {
+	f.String(&t.Account, NameBytesMax)
+	f.String(&t.Name, NameBytesMax)
+}
+
+// Fields are origin, messages.
+func (t *Transfer) Fields(f *msgpack.Fields) {
+	f.Begin(3)
+	t.Origin.fields(f)
+	msgpack.Records(f, &t.Messages, BatchMax)
+}
+
+// Fields are number, sent ms, receives, source ARN, the message as in a send.
+func (m *Moved) Fields(f *msgpack.Fields) {
+	f.Begin(5)
+	f.Uint64(&m.Number)
+	f.Int64(&m.SentMs)
+	msgpack.Number(f, &m.Receives, math.MaxUint32)
+	f.String(&m.SourceARN, NameBytesMax)
+	f.Coded(&m.Send)
+}
+
+func (m *Moved) encode(w *msgpack.Writer) { w.Value(m) }
+func (m *Moved) decode(r *msgpack.Reader) { r.Value(m) }
+
+func (s *Settle) Fields(f *msgpack.Fields) {
+	f.Begin(2)
+	f.Uint64(&s.Through)
+	f.Bool(&s.Returned)
+}
+
+func (t *MoveTask) Fields(f *msgpack.Fields) {
+	f.Begin(5)
+	msgpack.Number(f, &t.Operation, math.MaxUint8)
+	f.Fixed(t.ID[:])
+	t.Target.fields(f)
+	msgpack.Number(f, &t.RateMilli, math.MaxUint32)
+}
+
+func (o *Fold) Fields(f *msgpack.Fields) {
+	later := f.Begin(1, o.DueMs > 0)
+	if msgpack.Number(f, &o.Most, RunMessagesMax); later > 0 {
+		f.Int64(&o.DueMs)
+	}
+}
+
+func (u *Unfold) Fields(f *msgpack.Fields) {
+	f.Begin(2)
+	f.Uint64(&u.Run)
+	f.Shared(&u.Records, recordBytesMax)
+}
+
+func (s *Seek) Fields(f *msgpack.Fields) {
+	f.Begin(2)
+	f.Int64(&s.ToMs)
+	f.Uint64(&s.Version)
+}
+
+func (l *Load) Fields(f *msgpack.Fields) {
+	f.Begin(3)
+	f.Int64(&l.Offset)
+	f.Uint64(&l.Run)
+	f.Shared(&l.Records, recordBytesMax)
+}
+
+func (s *Migrate) Fields(f *msgpack.Fields) {
+	f.Begin(4)
+	msgpack.Number(f, &s.Step, math.MaxUint8)
+	f.Uint64(&s.Migration)
+	f.Uint64(&s.AsOf)
+	msgpack.Number(f, &s.State, math.MaxUint8)
+}
+
+// Fields are migration, the run's queue, partition, number and sum, part, parts, sum, data.
+func (b *Bring) Fields(f *msgpack.Fields) {
+	f.Begin(9)
+	f.Uint64(&b.Migration)
+	b.Run.ID.Partition.fields(f)
+	f.Uint64(&b.Run.ID.Number)
+	f.Uint64(&b.Run.Sum)
+	msgpack.Number(f, &b.Part, math.MaxUint32)
+	msgpack.Number(f, &b.Parts, math.MaxUint32)
+	f.Uint64(&b.Sum)
+	f.Shared(&b.Data, recordBytesMax)
+}
+
+func (w *Withhold) Fields(f *msgpack.Fields) {
+	later := f.Begin(2, w.All)
+	f.Uint64(&w.Backup)
+	if f.Int64(&w.ForMs); later > 0 {
+		f.Bool(&w.All)
+	}
+}
+
+func (g *GiveUp) Fields(f *msgpack.Fields) {
+	f.Begin(2)
+	f.Uint64(&g.Run)
+	f.Uint64(&g.Sum)
+}
+
+func (n *NextTime) Fields(f *msgpack.Fields) {
+	f.Begin(3)
+	f.Uint64(&n.Seq)
+	f.Int64(&n.AfterMs)
+	f.Int64(&n.NextMs)
+}
