@@ -308,6 +308,21 @@ func TestHealth(t *testing.T) {
 	})
 }
 
+func TestAFrontendAsksAgainAfterASlowFirstQuestion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		s := w.frontend(t)
+		w.unknown = true
+		w.mute.Store(true)
+		ready, _ := s.Ready(t.Context())
+		require.False(t, ready)
+		w.mute.Store(false)
+		ready, detail := s.Ready(t.Context())
+		require.True(t, ready)
+		require.Equal(t, "ok", detail)
+	})
+}
+
 func TestConfigValidate(t *testing.T) {
 	for name, spoil := range map[string]func(*Config){
 		"account":       func(c *Config) { c.DefaultAccount = "12345678901x" },

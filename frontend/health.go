@@ -36,6 +36,13 @@ func (p *probe) look(now time.Time) (due, reached bool, err error) {
 	return due, p.reached, p.err
 }
 
+// latest is look for a caller that will not ask the service.
+func (p *probe) latest() (reached bool, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.reached, p.err
+}
+
 func (p *probe) note(err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -70,7 +77,7 @@ func (s *Server) metadataReached(ctx context.Context) (reached bool, err error) 
 		}
 	default:
 		ask(ctx)
-		_, reached, err = s.probe.look(s.host.Clock.Now())
+		reached, err = s.probe.latest()
 	}
 	return reached, err
 }
