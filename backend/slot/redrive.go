@@ -142,6 +142,23 @@ func (r *mover) show(waits string) {
 	}
 }
 
+// noticeLevel is the level from which on all programs know notices. Earlier ones take them for critical.
+const noticeLevel = 9
+
+// showMissing tells operators that a message has come back, if its dead-letter queue does not exist. All queues share
+// one subject, because a host has a limit of problems.
+func (r *mover) showMissing(move *queue.PendingMove) {
+	s := r.slot
+	s.mu.Lock()
+	known := s.machine.Level >= noticeLevel
+	s.mu.Unlock()
+	if source, isDead := queue.ParseARN(move.Moved.SourceARN); isDead && known {
+		s.host.Problems.Note(health.DeliveryWaits, "dead letters", fmt.Sprintf("messages of %s/%s wait, because its "+
+			"dead-letter queue %s does not exist: create it, or change the RedrivePolicy", source.Account, source.Name,
+			move.Target.Name))
+	}
+}
+
 // due returns the partitions whose move tasks are due for a step: new tasks, and those whose latest step was
 // stepInterval ago.
 func (r *mover) due(tasks []queue.PartitionID) (due []queue.PartitionID) {
@@ -182,6 +199,7 @@ func (r *mover) carry(ctx context.Context, messages []queue.PendingMove) error {
 	}
 	if returned {
 		r.returned[messages[0].Partition] = r.slot.host.Clock.Now()
+		r.showMissing(&messages[0])
 	}
 	settle := queue.Command{Partition: messages[0].Partition, Kind: queue.KindSettle,
 		Settle: &queue.Settle{Through: through, Returned: returned}}

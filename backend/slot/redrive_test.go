@@ -26,7 +26,9 @@ func TestConsumersDoNotSpinWhenTheDeadLetterQueueIsGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startWith(t, nowhere{})
 		settings := &queue.Settings{Name: "q", Version: 1, RetentionMs: time.Hour.Milliseconds(),
-			Redrive: queue.Redrive{Target: queue.Target{Account: "1", Name: "dead"}, MaxReceives: 1}}
+			Redrive: queue.Redrive{Target: queue.Target{Account: "1", Name: "dead"}, MaxReceives: 1,
+				SourceARN: "arn:aws:sqs:us-east-1:1:q"}}
+		(*machine)(s).SetLevel(noticeLevel)
 		require.Equal(t, queue.OK, s.do(t, queue.Command{Kind: queue.KindConfigure, Settings: settings}).Code)
 		require.Equal(t, queue.OK, s.do(t, queue.Command{Kind: queue.KindSend, SettingsVersion: 1,
 			Sends: []queue.Send{{Body: []byte("a")}}}).Code)
@@ -44,6 +46,11 @@ func TestConsumersDoNotSpinWhenTheDeadLetterQueueIsGone(t *testing.T) {
 			}
 		}
 		require.InDelta(t, 10, receives, 2)
+		problems := s.host.Problems.Problems()
+		require.Len(t, problems, 1)
+		require.Contains(t, problems[0].Text, "messages of 1/q wait, because its dead-letter queue dead does not exist")
+		time.Sleep(time.Minute)
+		require.Empty(t, s.host.Problems.Problems())
 	})
 }
 
