@@ -6,6 +6,7 @@ package topics
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -215,6 +216,27 @@ func (c *showCommand) countWaiting(ctx context.Context, g *cli.Global, topic *De
 			}
 		}
 		one.Waiting = &waiting
+	}
+	for _, q := range found {
+		_, id := catalog.ParseTopicRecord(q.Name)
+		if problem := status.TopicProblem(topic.ARN + ":" + id); id != "" && problem != "" {
+			if record, err := admin.Client.GetQueue(ctx, q.Account, q.Name); err == nil {
+				topic.explainPending(record, problem)
+			}
+		}
+	}
+}
+
+// explainPending says why the subscriber of a record has not confirmed. The API hides the ARN of such a subscription.
+func (d *Description) explainPending(record *catalog.Queue, problem string) {
+	var settings struct{ Endpoint string }
+	if json.Unmarshal([]byte(record.Attributes.Topic), &settings) != nil {
+		return
+	}
+	for i := range d.Subscriptions {
+		if one := &d.Subscriptions[i]; one.Pending && one.Subscriber == settings.Endpoint {
+			one.Problem = problem
+		}
 	}
 }
 
