@@ -70,6 +70,17 @@ func TestAPushThatFailsHasANotice(t *testing.T) {
 	}
 }
 
+func TestTheNoticeOfAPushLastsThroughTheRetryDelay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		s := w.frontend(t, allowPush)
+		url := s.create("q", pushURLAttribute, "http://shop/", "ChasquiRetryDelay", "60")
+		s.ok("SendMessage", document{"QueueUrl": url, "MessageBody": "a"})
+		s.pushTo(w, func(response http.ResponseWriter, _ *http.Request) { response.WriteHeader(500) })
+		requireNotice(t, w, "delivery-fails "+testAccount+"/q")
+	})
+}
+
 func TestAForwardThatFailsHasANotice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, old := newWorld(t), newOldService(t)

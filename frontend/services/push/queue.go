@@ -303,7 +303,7 @@ func (q *queue) push(ctx context.Context, record *catalog.Queue, messages []prot
 		case result.unsent:
 			q.waits(result.trouble, waits[i])
 		case !result.gone:
-			q.waits(blame(record, &kept[i], result.trouble), waits[i])
+			q.waits(blame(record, &kept[i], result.trouble), max(waits[i], retryDelay(record, &kept[i])))
 		}
 	}
 	q.putOff(ctx, kept, waits, result.faulty...)

@@ -56,6 +56,12 @@ func blame(record *catalog.Queue, m *protocol.ReceivedMessage, trouble error) er
 	return &ApplicationError{reason}
 }
 
+// retryDelay returns how long the queue itself holds a message back that has just failed.
+func retryDelay(record *catalog.Queue, m *protocol.ReceivedMessage) time.Duration {
+	first, most := int64(record.Attributes.RetryDelay), int64(record.Attributes.MaximumRetryDelay)
+	return time.Duration(min(first<<min(max(Receives(m)-1, 0), 32), max(first, most))) * time.Second
+}
+
 // waits notes why messages wait until their next attempt, unless cause is nil. Of several causes, the one that holds
 // its message longest is shown.
 func (q *queue) waits(cause error, next time.Duration) {
