@@ -54,6 +54,10 @@ type caller struct {
 	// url and name are what the request says of its queue, as in protocol.Action. asked says that it has been read.
 	url, name string
 	asked     bool
+	// misread is the action of a request whose parameters could not be read.
+	misread *protocol.Action
+	// wantedRole is the name of the role of which the caller wants a session.
+	wantedRole string
 	// claimed is the id of the access key in the header of the request. Anybody can write it there.
 	claimed string
 	// changes is the queue that the request would change, and owner the account of this queue.
@@ -94,7 +98,7 @@ type work struct {
 	polls bool
 	// partial is why some entries of a batch were not carried out, although others were.
 	partial error
-	// rejected is why an entry of a batch of sends did not pass its checks, nil if all did.
+	// rejected is why an entry of a batch did not pass its checks, nil if all did.
 	rejected *apiError
 	// trace is the place in a trace from which the request comes, which travels with a sent message.
 	trace string

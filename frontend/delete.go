@@ -126,7 +126,8 @@ func (s *Server) applyToBatch(ctx context.Context, c *caller, action string, kin
 	result := new(protocol.BatchResult)
 	for i := range entries {
 		if err := entries[i].err; err != nil {
-			result.Failed = append(result.Failed, protocol.FailedEntry{ID: entries[i].id, Fault: apiErrorOf(err).fault()})
+			c.rejected = apiErrorOf(err)
+			result.Failed = append(result.Failed, protocol.FailedEntry{ID: entries[i].id, Fault: c.rejected.fault()})
 		} else {
 			result.Successful = append(result.Successful, entries[i].id)
 		}

@@ -13,6 +13,7 @@ import (
 
 	"chasqui/frontend/auth"
 	"chasqui/frontend/protocol"
+	"chasqui/frontend/services/sns"
 	"chasqui/node"
 	"chasqui/node/health"
 )
@@ -60,9 +61,15 @@ type streak struct {
 	subject     string
 	count       int
 	first, last time.Time
+	// pause is the time without refusals that ended at resumed. The quick retries of an SDK do not shorten it.
+	pause   time.Duration
+	resumed time.Time
 	// served says that some of these requests were carried out meanwhile.
 	served bool
 }
+
+// keep returns how long the notice stays after the last refusal.
+func (s *streak) keep() time.Duration { return min(max(2*s.pause, refusedKeepMin), refusedKeepMax) }
 
 // refusedClients finds the clients that are refused again and again. It is safe for concurrent use.
 type refusedClients struct {
@@ -92,18 +99,22 @@ func (s *Server) noteClient(c *caller, action *protocol.Action, known *apiError,
 		s.noteKey(c, unidentified)
 		return
 	}
-	if action == nil || !c.asked || s.identities != nil && c.principal.Anonymous() && c.proven == "" {
+	if !c.asked {
+		action = c.misread
+	}
+	if action == nil || s.identities != nil && c.principal.Anonymous() && c.proven == "" {
 		return
 	}
 	who := clientID{account: c.account, user: cmp.Or(c.proven, c.principal.User())}
 	_, target := c.targetNamed()
-	what := requestKind{strings.TrimSuffix(action.Name, "Batch"), target}
+	what := requestKind{strings.TrimSuffix(action.Name, "Batch"), cmp.Or(c.wantedRole, target)}
 	if known == nil {
 		s.refused.serve(who, what)
 		s.refused.serve(clientID{claimed: c.principal.KeyID()}, requestKind{})
 		return
 	}
-	r := refusal{code: health.ClientRefused, client: c.proven, reason: reasonForOperators(known), after: refusedFor}
+	r := refusal{code: health.ClientRefused, client: c.proven, reason: reasonForOperators(what, known),
+		after: refusedFor}
 	switch {
 	case r.client != "":
 	case c.principal.KeyID() != "":
@@ -151,16 +162,19 @@ func (s *Server) noteKey(c *caller, err *auth.Error) {
 }
 
 // reasonForOperators returns an error without the values of the request that its text may quote.
-func reasonForOperators(known *apiError) string {
+func reasonForOperators(what requestKind, known *apiError) string {
 	quotesNothing := []*errorKind{kindAccessDenied, kindQueueDoesNotExist, kindThrottled, kindOverLimit,
-		kindMissingParameter, kindBatchTooLong, kindInvalidContents, kindTooManyEntries, kindQueueNameExists}
-	if slices.Contains(quotesNothing, known.kind) || known == errNoDeduplication || known == errNeedsDeduplication {
-		return known.kind.queryCode + ": " + known.message
+		kindMissingParameter, kindBatchTooLong, kindInvalidContents, kindTooManyEntries, kindQueueNameExists,
+		kindSerialization, kindQueueDeletedRecently, kindPurgeInProgress, kindEmptyBatch, kindInvalidEntryID}
+	code := known.kind.queryCode
+	if slices.Contains(quotesNothing, known.kind) || known == errNoDeduplication || known == errNeedsDeduplication ||
+		known == errGroupSend || what.action == "Publish" && (code == sns.NotFound || code == sns.InvalidParameter) {
+		return code + ": " + known.message
 	}
 	if _, reason, ok := cutLast(known.message, "Reason: "); ok {
-		return known.kind.queryCode + ": " + reason
+		return code + ": " + reason
 	}
-	return known.kind.queryCode
+	return code
 }
 
 // serve notes a request that was carried out. It ends the notice if no such request was refused lately.
@@ -170,7 +184,7 @@ func (r *refusedClients) serve(who clientID, what requestKind) {
 	now := r.host.Clock.Now()
 	r.sweep(now)
 	r.drop(who, func(s *streak) bool {
-		if s.requestKind != what {
+		if s.action != what.action || s.target != "" && s.target != what.target {
 			return false
 		}
 		if s.served = true; now.Sub(s.last) < worksAfter {
@@ -192,7 +206,12 @@ func (r *refusedClients) refuse(who clientID, what requestKind, why refusal) {
 	if s == nil {
 		return
 	}
-	keep := min(max(2*now.Sub(s.last), refusedKeepMin), refusedKeepMax)
+	if pause := now.Sub(s.last); pause >= refusedFor {
+		s.pause, s.resumed = pause, now
+	} else if now.Sub(s.resumed) >= refusedFor {
+		s.pause = 0
+	}
+	keep := s.keep()
 	s.count, s.last = s.count+1, now
 	if s.count < refusedTimes || now.Sub(s.first) < why.after {
 		return
@@ -221,7 +240,15 @@ func (r *refusedClients) streakOf(who clientID, what requestKind, why refusal, n
 		return slices.IndexFunc(streaks, func(s *streak) bool { return s.requestKind == what && s.code == why.code })
 	}
 	if find() < 0 && len(streaks) >= refusedKindsMax {
-		what = requestKind{}
+		over := slices.IndexFunc(streaks, func(s *streak) bool { return now.Sub(s.last) > s.keep() })
+		switch {
+		case over >= 0:
+			streaks = slices.Delete(streaks, over, over+1)
+		case why.after == missingFor: // programs ask for each new queue before they create it
+			return nil
+		default:
+			what = requestKind{}
+		}
 	}
 	if at := find(); at >= 0 {
 		return streaks[at]

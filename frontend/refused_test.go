@@ -52,6 +52,21 @@ func TestAClientThatIsRefusedAgainAndAgainIsNamed(t *testing.T) {
 			"Message must be shorter": func(root, _ signer) {
 			root.may("SendMessageBatch", document{"QueueUrl": url, "Entries": entries})
 		},
+		"root DeleteMessage q: DeleteMessage requests are refused: ReceiptHandleIsInvalid": func(root, _ signer) {
+			root.may("DeleteMessageBatch",
+				document{"QueueUrl": url, "Entries": []document{{"Id": "1", "ReceiptHandle": "private"}}})
+		},
+		"root SendMessage: SendMessage requests are refused: MalformedInput: STRING_VALUE": func(root, _ signer) {
+			root.do("SendMessage", document{"QueueUrl": url, "MessageBody": "a", "DelaySeconds": "private"})
+		},
+		"user/ann AssumeRole ops: AssumeRole requests are refused": func(_, ann signer) {
+			ann.service = policy.STS
+			ann.post(http.Header{"Content-Type": {"application/x-www-form-urlencoded"}}, []byte("Action=AssumeRole&"+
+				"Version=2011-06-15&RoleSessionName=job&RoleArn=arn:aws:iam::"+testAccount+":role/ops"))
+		},
+		"root Publish gone: Publish requests are refused: NotFound: Topic does not exist": func(root, _ signer) {
+			root.onTopic("Publish", "TopicArn", "arn:aws:sns:us-east-1:"+testAccount+":gone", "Message", "private")
+		},
 		"client-refused 123456789012/root DeleteMessage q: DeleteMessage requests are refused: ReceiptHandleIs" +
 			"Invalid": func(root, _ signer) { root.do("DeleteMessage", document{"QueueUrl": url, "ReceiptHandle": "private"}) },
 	} {
@@ -95,6 +110,38 @@ func TestANoticeAboutAClientEndsWithItsCause(t *testing.T) {
 		require.Contains(t, noticesOf(t, w), "with key ANN: Some requests are refused")
 		repeat(worksAfter, func() { ann.may("SendMessage", send) })
 		require.Empty(t, noticesOf(t, w))
+	})
+}
+
+func TestANoticeStaysBetweenTheRunsOfAJobThatRetries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		_, _, ann, _ := protected(t, w)
+		send := func() { ann.mayNot("SendMessage", document{"QueueUrl": "/" + testAccount + "/q", "MessageBody": "a"}) }
+		for range 2 {
+			repeat(2*time.Second, send)
+			time.Sleep(time.Minute)
+		}
+		require.Contains(t, noticesOf(t, w), "user/ann SendMessage q")
+		repeat(2*refusedFor, send)
+		time.Sleep(refusedKeepMin)
+		require.Empty(t, noticesOf(t, w), "a busy client has stopped")
+	})
+}
+
+func TestQuestionsForNewQueuesCauseNoNoticeAndHideNone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		_, root, _, _ := protected(t, w)
+		jobs := 0
+		repeat(missingFor+2*refusedKindsMax*time.Second, func() {
+			jobs++
+			root.do("GetQueueUrl", document{"QueueName": fmt.Sprint("job", jobs)})
+			require.Empty(t, noticesOf(t, w))
+		})
+		time.Sleep(refusedKeepMin)
+		repeat(refusedFor, func() { root.do("ReceiveMessage", document{"QueueUrl": "/" + testAccount + "/gone"}) })
+		require.Contains(t, noticesOf(t, w), "root ReceiveMessage gone")
 	})
 }
 

@@ -74,7 +74,7 @@ func (s *Server) userID(p auth.Principal) string {
 func (c *caller) noteWanted(wanted *sts.Session) {
 	if wanted.Role != "" {
 		role := catalog.IdentityID{Account: wanted.Account, User: catalog.RoleUser(shortened(wanted.Role))}
-		c.logged = []any{"role", role.String(), "session", wanted.Name}
+		c.logged, c.wantedRole = []any{"role", role.String(), "session", wanted.Name}, shortened(wanted.Role)
 	}
 }
 

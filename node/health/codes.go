@@ -269,8 +269,8 @@ var kinds = map[Code]kind{
 		remedy: "Read the log of the application. Messages are tried again until their attempts or their retention " +
 			"end, and only a dead-letter queue keeps them after that."},
 	ClientDenied: {severity: Notice, headline: clientsRefused,
-		remedy: "Give the client the right in its own policy or in that of the queue (chasqui user --help), or stop " +
-			"the client."},
+		remedy: "Give the client the right in its own policy (chasqui policy attach), in that of the queue or topic, " +
+			"or in the trust policy of the role (chasqui role set). Or stop the client."},
 	ClientKeyRefused: {severity: Notice, headline: clientsRefused,
 		remedy: "Give the client a valid key (chasqui key create), and check its clock. If the client is not yours, " +
 			"it knows only the ID of the key, and gets nothing."},
