@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chasqui/backend/partitions"
+	"chasqui/frontend/apierror"
 	"chasqui/frontend/auth"
 	"chasqui/frontend/identities"
 	"chasqui/frontend/policy"
@@ -195,8 +196,8 @@ func (s *Server) authorizeSearch(ctx context.Context, c *caller, request protoco
 		return err
 	}
 	err = s.permit(c, record)
-	var refusal *apiError
-	if errors.As(err, &refusal) && refusal.kind == kindAccessDenied && account != c.account {
+	var refusal *apierror.Error
+	if errors.As(err, &refusal) && refusal.Kind == apierror.AccessDenied && account != c.account {
 		return errQueueDoesNotExist // do not reveal the queues of others
 	}
 	return err
@@ -284,7 +285,7 @@ func (s *Server) authorizeReturns(ctx context.Context, c *caller, account string
 			}
 		})
 		if !started {
-			errs[i] = errNotDone
+			errs[i] = apierror.ErrNotDone
 			done <- struct{}{}
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"chasqui/backend"
+	"chasqui/frontend/apierror"
 	"chasqui/frontend/auth"
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/tracing"
@@ -52,7 +53,8 @@ func newLogged() logged {
 
 // done notes what became of a request whose answer has so many bytes. known is how the client was told of err. Both are
 // nil if the request was carried out, or some entries of a batch.
-func (s *Server) done(ctx context.Context, c *caller, action *protocol.Action, known *apiError, err error, bytes int) {
+func (s *Server) done(ctx context.Context, c *caller, action *protocol.Action, known *apierror.Error, err error,
+	bytes int) {
 	if err == nil && c.partial != nil {
 		err, known = c.partial, apiErrorOf(c.partial)
 	}
@@ -70,7 +72,8 @@ func (s *Server) done(ctx context.Context, c *caller, action *protocol.Action, k
 }
 
 // logRequest logs what became of a request, if that is wanted.
-func (s *Server) logRequest(ctx context.Context, w *work, named queueNamer, action *protocol.Action, known *apiError,
+func (s *Server) logRequest(ctx context.Context, w *work, named queueNamer, action *protocol.Action,
+	known *apierror.Error,
 	err error, took time.Duration) {
 	level := slog.LevelInfo
 	switch {
@@ -78,11 +81,11 @@ func (s *Server) logRequest(ctx context.Context, w *work, named queueNamer, acti
 		if s.config.AccessLog != LogAll && (s.config.AccessLog != LogSlow || took < slowAfter) {
 			return
 		}
-	case known.kind == kindInternalFailure:
+	case known.Kind == apierror.InternalFailure:
 		level = slog.LevelError
 	case !s.logsError(known, err):
 		return
-	case !known.kind.sender:
+	case !known.Kind.Sender:
 		level = slog.LevelWarn
 	}
 	attributes := []any{"request_id", w.requestID, "account", w.account}
@@ -103,8 +106,8 @@ func (s *Server) logRequest(ctx context.Context, w *work, named queueNamer, acti
 		attributes = append(attributes, "trace_id", at.TraceID())
 	}
 	if known != nil {
-		attributes = append(attributes, "status", known.kind.status, "error", known.kind.jsonType)
-		if !known.kind.sender { // the text of other errors may quote the request
+		attributes = append(attributes, "status", known.Kind.Status, "error", known.Kind.Type)
+		if !known.Kind.Sender { // the text of other errors may quote the request
 			attributes = append(attributes, "cause", err)
 		}
 	}
@@ -116,14 +119,14 @@ func (s *Server) logRequest(ctx context.Context, w *work, named queueNamer, acti
 }
 
 // logsError reports whether a request is logged that was not carried out. If its sender is not known, refuse logs it.
-func (s *Server) logsError(known *apiError, err error) bool {
+func (s *Server) logsError(known *apierror.Error, err error) bool {
 	var unidentified *auth.Error
 	switch {
 	case s.config.AccessLog == LogAll:
 		return true
 	case s.config.AccessLog == LogOff || errors.As(err, &unidentified):
 		return false
-	case known.kind.sender:
+	case known.Kind.Sender:
 		return s.logged.mistakes.AllowN(s.host.Clock.Now(), 1)
 	}
 	return s.logged.failures.AllowN(s.host.Clock.Now(), 1)
@@ -143,7 +146,7 @@ type numbers struct {
 const noAction = "none"
 
 // count counts a request; see Server.done. took is 0 if the request was refused before its body had come.
-func (n *numbers) count(c *caller, action *protocol.Action, outcome string, known *apiError, err error, bytes int,
+func (n *numbers) count(c *caller, action *protocol.Action, outcome string, known *apierror.Error, err error, bytes int,
 	took time.Duration) {
 	name := noAction
 	if action != nil {
@@ -158,30 +161,30 @@ func (n *numbers) count(c *caller, action *protocol.Action, outcome string, know
 	if known == nil {
 		return
 	}
-	n.errors.Of(known.kind.jsonType).Add(1)
+	n.errors.Of(known.Kind.Type).Add(1)
 	var unsigned *auth.Error
 	switch {
 	case errors.As(err, &unsigned):
 		n.authFailures.Of(strings.ReplaceAll(string(unsigned.Kind), " ", "_")).Add(1)
-	case known.kind == kindAccessDenied:
+	case known.Kind == apierror.AccessDenied:
 		n.authFailures.Of("denied").Add(1)
 	case errors.Is(err, backend.ErrThrottled):
 		n.rateLimited.Of("queue").Add(1)
-	case known.kind == kindThrottled:
+	case known.Kind == apierror.Throttled:
 		n.rateLimited.Of("account").Add(1)
 	}
 }
 
 // outcomeOf says in a word what became of a request: whose fault it is, if it was not carried out.
-func outcomeOf(ctx context.Context, known *apiError) string {
+func outcomeOf(ctx context.Context, known *apierror.Error) string {
 	switch {
 	case known == nil:
 		return "ok"
-	case known.kind == kindThrottled:
+	case known.Kind == apierror.Throttled:
 		return "throttled"
-	case known.kind.sender || errors.Is(ctx.Err(), context.Canceled): // the client has not waited for its answer
+	case known.Kind.Sender || errors.Is(ctx.Err(), context.Canceled): // the client has not waited for its answer
 		return "client"
-	case known.kind == kindUnavailable:
+	case known.Kind == apierror.Unavailable:
 		return "unavailable"
 	default:
 		return "fault"

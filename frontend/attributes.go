@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"chasqui/backend/queue"
+	"chasqui/frontend/apierror"
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/services/push"
 	"chasqui/frontend/services/source"
@@ -167,7 +168,7 @@ const keyPeriodUsual = "300"
 
 func parsePushURL(a *catalog.Attributes, text string) error {
 	if reason := push.CheckURL(text); text != "" && reason != "" {
-		return invalidAttributeValue(pushURLAttribute, reason)
+		return apierror.InvalidAttribute(pushURLAttribute, reason)
 	}
 	a.PushUrl = text
 	return nil
@@ -176,7 +177,7 @@ func parsePushURL(a *catalog.Attributes, text string) error {
 func parseSourceURL(a *catalog.Attributes, text string) error {
 	text = strings.TrimSpace(text)
 	if reason := source.CheckURL(text); text != "" && reason != "" {
-		return invalidAttributeValue(sourceURLAttribute, reason)
+		return apierror.InvalidAttribute(sourceURLAttribute, reason)
 	}
 	a.SourceUrl = text
 	return nil
@@ -189,7 +190,7 @@ func parseKey(to *string, attribute, text string) error {
 	}
 	key, reason := source.ParseKey(text)
 	if reason != "" {
-		return invalidAttributeValue(attribute, reason)
+		return apierror.InvalidAttribute(attribute, reason)
 	}
 	*to = key.String()
 	return nil
@@ -198,7 +199,7 @@ func parseKey(to *string, attribute, text string) error {
 // parsePushSecret checks a secret. preparePush seals it before it is stored.
 func parsePushSecret(a *catalog.Attributes, text string) error {
 	if _, err := push.ParseSecrets(text); err != nil {
-		return invalidAttributeValue(pushSecretAttribute,
+		return apierror.InvalidAttribute(pushSecretAttribute,
 			"Give whsec_ and 24 to 64 random bytes in base64. To replace a secret, give the "+
 				"new one, a space and the old one first, and later the new one alone.")
 	}
@@ -208,7 +209,7 @@ func parsePushSecret(a *catalog.Attributes, text string) error {
 
 func parseFifoQueue(a *catalog.Attributes, text string) error {
 	if !strings.EqualFold(text, "true") {
-		return invalidAttributeValue("FifoQueue", "Modifying queue type is not supported.")
+		return apierror.InvalidAttribute("FifoQueue", "Modifying queue type is not supported.")
 	}
 	a.FifoQueue = true
 	return nil
@@ -284,7 +285,7 @@ func parseAttributes(pairs []protocol.Pair, fifo bool) (catalog.Patch, error) {
 				return patch, err
 			}
 		} else if !f.Set(&patch.Values, pair.Value) {
-			return patch, invalidAttributeValue(row.name, f.Form)
+			return patch, apierror.InvalidAttribute(row.name, f.Form)
 		}
 		patch.Given = append(patch.Given, f.Name)
 	}
@@ -298,7 +299,7 @@ func parseAttributes(pairs []protocol.Pair, fifo bool) (catalog.Patch, error) {
 func parseChanges(pairs []protocol.Pair, fifo bool) (catalog.Patch, error) {
 	for _, pair := range pairs {
 		if pair.Name == partitionsAttribute {
-			return catalog.Patch{}, invalidAttributeValue(pair.Name, "The number of partitions is fixed at creation.")
+			return catalog.Patch{}, apierror.InvalidAttribute(pair.Name, "The number of partitions is fixed at creation.")
 		}
 	}
 	return parseAttributes(pairs, fifo)

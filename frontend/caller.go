@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chasqui/backend/queue"
+	"chasqui/frontend/apierror"
 	"chasqui/frontend/auth"
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/services/topics"
@@ -99,7 +100,7 @@ type work struct {
 	// partial is why some entries of a batch were not carried out, although others were.
 	partial error
 	// rejected is why an entry of a batch did not pass its checks, nil if all did.
-	rejected *apiError
+	rejected *apierror.Error
 	// trace is the place in a trace from which the request comes, which travels with a sent message.
 	trace string
 	// traced is what the tracer will be told, nil without one.

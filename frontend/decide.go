@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"chasqui/frontend/apierror"
 	"chasqui/frontend/auth"
 	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
@@ -43,9 +44,9 @@ func (s *Server) permitStill(c *caller, record *catalog.Queue) error {
 // moment ago.
 func refusedByIdentities(err error) bool {
 	var unsigned *auth.Error
-	var refusal *apiError
-	return errors.As(err, &unsigned) && unsigned.Kind == auth.UnknownKey || errors.As(err, &refusal) && refusal.kind ==
-		kindAccessDenied
+	var refusal *apierror.Error
+	return errors.As(err, &unsigned) && unsigned.Kind == auth.UnknownKey || errors.As(err, &refusal) && refusal.Kind ==
+		apierror.AccessDenied
 }
 
 // decide returns an error if the policies do not let the caller carry out an action on a queue. Before it refuses,

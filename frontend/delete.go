@@ -127,7 +127,7 @@ func (s *Server) applyToBatch(ctx context.Context, c *caller, action string, kin
 	for i := range entries {
 		if err := entries[i].err; err != nil {
 			c.rejected = apiErrorOf(err)
-			result.Failed = append(result.Failed, protocol.FailedEntry{ID: entries[i].id, Fault: c.rejected.fault()})
+			result.Failed = append(result.Failed, protocol.FailedEntry{ID: entries[i].id, Fault: c.rejected.Fault()})
 		} else {
 			result.Successful = append(result.Successful, entries[i].id)
 		}

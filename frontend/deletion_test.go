@@ -282,7 +282,7 @@ func TestGuardedDeletionInTheQueryProtocol(t *testing.T) {
 		"Attribute.1.Value", "true",
 		"Attribute.2.Name", "ChasquiDelivery", "Attribute.2.Value", "atMostOnce")
 	path := "/" + testAccount + "/q"
-	require.Equal(t, "Forbidden AccessDenied: "+errNoDeleteQueue.message, guarded.refuses(path, "DeleteQueue"))
+	require.Equal(t, "Forbidden AccessDenied: "+errNoDeleteQueue.Message, guarded.refuses(path, "DeleteQueue"))
 	require.Contains(t, s.refuses(path, "DeleteQueue"), "Forbidden AccessDenied: The queue is protected against deletion.")
 	ours := s.did(path, "GetQueueAttributes", "AttributeName.1", "ChasquiDeletionProtection", "AttributeName.2",
 		"ChasquiDelivery")

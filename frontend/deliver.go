@@ -10,6 +10,7 @@ import (
 
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
+	"chasqui/frontend/apierror"
 	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/rates"
@@ -73,7 +74,7 @@ func (f forTopics) Store(
 		sent, errs = nil, slices.Repeat([]error{err}, len(messages))
 	}
 	for i := range errs {
-		if errs[i] != nil && apiErrorOf(errs[i]) == errUnknownOutcome {
+		if errs[i] != nil && apiErrorOf(errs[i]) == apierror.ErrUnknownOutcome {
 			errs[i] = fmt.Errorf("%w: %w", metadata.ErrUnknownOutcome, errs[i])
 		}
 	}
@@ -81,7 +82,7 @@ func (f forTopics) Store(
 }
 
 // Fault is that of topics.Frontend.
-func (f forTopics) Fault(err error) protocol.Fault { return failureOfTopic(apiErrorOf(err)).fault() }
+func (f forTopics) Fault(err error) protocol.Fault { return failureOfTopic(apiErrorOf(err)).Fault() }
 
 // Deliver is below the rights of clients. The queue's rules and limits are those of every send.
 func (f forTopics) Deliver(
@@ -102,7 +103,7 @@ func (f forTopics) Deliver(
 	}
 	for i := range messages {
 		if err != nil {
-			failed = append(failed, protocol.FailedEntry{ID: messages[i].ID, Fault: apiErrorOf(err).fault()})
+			failed = append(failed, protocol.FailedEntry{ID: messages[i].ID, Fault: apiErrorOf(err).Fault()})
 		}
 	}
 	fates = make([]topics.Fate, len(messages))
@@ -170,10 +171,8 @@ func (s *Server) feedable(ctx context.Context, source sns.ARN, to queue.Target) 
 	if record, err = s.records.Renew(ctx, to.Account, to.Name); err != nil || s.letsIn(record, source) {
 		return record, err
 	}
-	return nil, &apiError{
-		kindAccessDenied,
-		"its policy does not let " + source.String() + " send (Principal " + policy.ServiceOfTopics + ")",
-	}
+	return nil, apierror.New(apierror.AccessDenied,
+		"its policy does not let "+source.String()+" send (Principal "+policy.ServiceOfTopics+")")
 }
 
 func (s *Server) letsIn(record *catalog.Queue, source sns.ARN) bool {

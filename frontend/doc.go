@@ -34,7 +34,7 @@
 //	permission.go   AddPermission, RemovePermission
 //	movetask.go     StartMessageMoveTask, CancelMessageMoveTask, ListMessageMoveTasks
 //
-// errors.go has the SQS code and HTTP status of every error.
+// errors.go turns every error into one of the API. Package apierror has their codes and HTTP statuses.
 //
 // If a send is answered 200, the message is on the disks of a majority of its slot's hosts. If the outcome is
 // unknown, or the work could not be done in time, the answer is 503 and never 400 or 200. Clients repeat a request

@@ -14,6 +14,7 @@ import (
 
 	"chasqui/backend"
 	"chasqui/backend/partitions"
+	"chasqui/frontend/apierror"
 	"chasqui/frontend/protocol"
 	"chasqui/metadata"
 	"chasqui/node/rpc"
@@ -21,13 +22,15 @@ import (
 
 // TestStatusOfErrors compares the error catalogue with the data that the AWS SDK was generated from.
 func TestStatusOfErrors(t *testing.T) {
-	kinds := map[string]*errorKind{}
-	for _, kind := range []*errorKind{
-		kindQueueDoesNotExist, kindQueueNameExists, kindQueueDeletedRecently, kindPurgeInProgress, kindInvalidAttributeName,
-		kindInvalidAttributeValue, kindReceiptHandleInvalid, kindOverLimit, kindEmptyBatch, kindTooManyEntries,
-		kindIDsNotDistinct, kindInvalidEntryID, kindUnsupported, kindNoSuchResource,
+	kinds := map[string]*apierror.Kind{}
+	for _, kind := range []*apierror.Kind{
+		apierror.QueueDoesNotExist, apierror.QueueNameExists, apierror.QueueDeletedRecently, apierror.PurgeInProgress,
+		apierror.InvalidAttributeName,
+		apierror.InvalidAttributeValue, apierror.ReceiptHandleInvalid, apierror.OverLimit, apierror.EmptyBatch,
+		apierror.TooManyEntries,
+		apierror.IDsNotDistinct, apierror.InvalidEntryID, apierror.Unsupported, apierror.NoSuchResource,
 	} {
-		kinds[kind.jsonType] = kind
+		kinds[kind.Type] = kind
 	}
 	// Errors that this service never answers.
 	unused := map[string]bool{"InvalidAddress": true, "InvalidSecurity": true, "InvalidIdFormat": true,
@@ -46,7 +49,7 @@ func TestStatusOfErrors(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, file.Close())
 		require.NotNil(t, kinds[name], name)
-		require.Equal(t, strings.TrimSpace(first), strconv.Itoa(kinds[name].status), name)
+		require.Equal(t, strings.TrimSpace(first), strconv.Itoa(kinds[name].Status), name)
 	}
 }
 
@@ -68,7 +71,7 @@ func TestCertainRefusalsSaySo(t *testing.T) {
 		{"no answer, then a limit", fmt.Errorf("%w: slot 1: %w", backend.ErrUnknownOutcome, full), open, certain},
 		{"no metadata leader in time", fmt.Errorf("%w: %w", metadata.ErrUnavailable, timeout), certain, certain},
 		{"no answer of the metadata service", fmt.Errorf("%w: %w", metadata.ErrUnknownOutcome, timeout), open, certain},
-		{"the queue changes too fast", fmt.Errorf("queue q: %w", errNotDone), certain, certain},
+		{"the queue changes too fast", fmt.Errorf("queue q: %w", apierror.ErrNotDone), certain, certain},
 		{"one partition of several", partitions.Partly(backend.ErrUnavailable), open, certain},
 		{"the queue was deleted when a part was done", partitions.Partly(partitions.ErrReplaced), open, certain},
 		{"a deadline somewhere", timeout, open, certain},
@@ -79,8 +82,8 @@ func TestCertainRefusalsSaySo(t *testing.T) {
 			"ListQueues": c.reads} {
 			known, _ := protocol.ActionNamed(action)
 			got := failureOf(known, c.err)
-			require.Equal(t, kindUnavailable, got.kind, c.name)
-			require.Contains(t, got.message, want, "%s: %s", action, c.name)
+			require.Equal(t, apierror.Unavailable, got.Kind, c.name)
+			require.Contains(t, got.Message, want, "%s: %s", action, c.name)
 		}
 	}
 }

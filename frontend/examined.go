@@ -11,6 +11,7 @@ import (
 
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
+	"chasqui/frontend/apierror"
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/services/exam"
 	"chasqui/metadata/catalog"
@@ -114,7 +115,7 @@ func (x *examinee) send(request protocol.Request, messages []protocol.OutgoingMe
 				rest.Entries = append(rest.Entries, messages[i])
 				continue
 			}
-			failed = append(failed, protocol.FailedEntry{ID: messages[i].ID, Fault: errInternal.fault()})
+			failed = append(failed, protocol.FailedEntry{ID: messages[i].ID, Fault: apierror.ErrInternal.Fault()})
 		}
 		if request = rest; len(rest.Entries) == 0 && len(failed) > 0 {
 			return &protocol.SendMessageBatchResponse{Failed: failed}, nil
@@ -224,7 +225,7 @@ func (x *examinee) take(q protocol.ReceiveMessageRequest, waits bool) (protocol.
 
 func (x *examinee) receive(ctx context.Context, q *protocol.ReceiveMessageRequest) (protocol.Response, error) {
 	if x.s.exam.Refuses(x.call(), nil) {
-		return nil, errNotDone
+		return nil, apierror.ErrNotDone
 	}
 	waits := int64(x.record.Attributes.ReceiveMessageWaitTimeSeconds)
 	if q.WaitTimeSeconds.Set {
@@ -291,7 +292,7 @@ func (x *examinee) show(ctx context.Context, changes []partitions.VisibilityChan
 func (x *examinee) delete(ctx context.Context, q *protocol.DeleteMessageRequest) (protocol.Response, error) {
 	handles := []string{q.Entry.ReceiptHandle}
 	if x.s.exam.Refuses(x.call(), handles) {
-		return nil, cmp.Or(x.showNamed(ctx, handles, nil), error(errNotDone))
+		return nil, cmp.Or(x.showNamed(ctx, handles, nil), error(apierror.ErrNotDone))
 	}
 	if fates, after := x.s.exam.Deletes(x.call(), false, handles); fates[0] == exam.Keep {
 		return protocol.Empty{}, x.showNamed(ctx, handles, after)
@@ -316,7 +317,7 @@ func (x *examinee) deleteBatch(ctx context.Context, q *protocol.DeleteMessageBat
 		handles[i] = q.Entries[i].ReceiptHandle
 	}
 	if x.s.exam.Refuses(x.call(), handles) {
-		return nil, cmp.Or(x.showNamed(ctx, handles, nil), error(errNotDone))
+		return nil, cmp.Or(x.showNamed(ctx, handles, nil), error(apierror.ErrNotDone))
 	}
 	answer := new(protocol.DeleteMessageBatchResponse)
 	rest := &protocol.DeleteMessageBatchRequest{QueueURL: q.QueueURL}
@@ -332,7 +333,7 @@ func (x *examinee) deleteBatch(ctx context.Context, q *protocol.DeleteMessageBat
 		case exam.Keep:
 			answer.Successful = append(answer.Successful, entry.ID)
 		case exam.Fail:
-			answer.Failed = append(answer.Failed, protocol.FailedEntry{ID: entry.ID, Fault: errInternal.fault()})
+			answer.Failed = append(answer.Failed, protocol.FailedEntry{ID: entry.ID, Fault: apierror.ErrInternal.Fault()})
 		}
 		again, after = append(again, entry.ReceiptHandle), append(after, times[i])
 	}
@@ -390,7 +391,7 @@ func (x *examinee) extend(
 		handles[i] = entries[i].ReceiptHandle
 	}
 	if x.s.exam.Refuses(x.call(), handles) {
-		return nil, errNotDone
+		return nil, apierror.ErrNotDone
 	}
 	response, err := x.next(request)
 	var copies []string
@@ -413,7 +414,7 @@ func (x *examinee) extend(
 }
 
 // refusedHandle reports whether a request failed because of what it says. Other errors prove nothing about the client.
-func refusedHandle(err error) bool { return apiErrorOf(err).kind.sender }
+func refusedHandle(err error) bool { return apiErrorOf(err).Kind.Sender }
 
 // refusedEntry is refusedHandle for an entry of a batch.
 func refusedEntry(failed []protocol.FailedEntry, id string) bool {

@@ -20,6 +20,7 @@ import (
 	"chasqui/backend"
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
+	"chasqui/frontend/apierror"
 	"chasqui/frontend/bulkhead"
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/seal"
@@ -48,40 +49,40 @@ type errorRow struct {
 	err  error
 }
 
-func ofKind(kind *errorKind) error { return &apiError{kind, "a text"} }
+func ofKind(kind *apierror.Kind) error { return apierror.New(kind, "a text") }
 
 // allErrors is the table of all errors of the API, and of the packages by which messages reach queues. The keys are
 // their names in the source.
 var allErrors = map[string]errorRow{
 	// The message is at fault.
-	"kindInvalidParameter":    {final, ofKind(kindInvalidParameter)},
-	"kindMissingParameter":    {final, ofKind(kindMissingParameter)},
-	"kindInvalidContents":     {final, errInvalidContents},
-	"kindBatchTooLong":        {final, batchTooLong(1)},
-	"kindUnsupported":         {final, errGroupSend},
-	"protocol.AttributeError": {final, &protocol.AttributeError{Reason: "a text"}},
+	"apierror.InvalidParameter": {final, ofKind(apierror.InvalidParameter)},
+	"apierror.MissingParameter": {final, ofKind(apierror.MissingParameter)},
+	"apierror.InvalidContents":  {final, errInvalidContents},
+	"apierror.BatchTooLong":     {final, batchTooLong(1)},
+	"apierror.Unsupported":      {final, errGroupSend},
+	"protocol.AttributeError":   {final, &protocol.AttributeError{Reason: "a text"}},
 	// A push cannot delete the message any more.
-	"kindReceiptHandleInvalid": {final, receiptHandleInvalid("h")},
+	"apierror.ReceiptHandleInvalid": {final, receiptHandleInvalid("h")},
 	// docs/topics.md names these.
-	"kindQueueDoesNotExist":   {final, errQueueDoesNotExist},
-	"metadata.ErrNoSuchQueue": {final, metadata.ErrNoSuchQueue},
-	"kindAccessDenied":        {final, ofKind(kindAccessDenied)},
+	"apierror.QueueDoesNotExist": {final, errQueueDoesNotExist},
+	"metadata.ErrNoSuchQueue":    {final, metadata.ErrNoSuchQueue},
+	"apierror.AccessDenied":      {final, ofKind(apierror.AccessDenied)},
 
 	// Vault, OpenBao, AWS KMS and the keyring.
-	"push.ApplicationError":  {waits, &push.ApplicationError{Reason: "status 500"}},
-	"seal.KMSError":          {waits, &seal.KMSError{Kind: seal.KeyAccessDenied, Reason: "permission denied"}},
-	"seal.ErrUnavailable":    {waits, seal.ErrUnavailable},
-	"seal.ErrNotOpened":      {waits, seal.ErrNotOpened},
-	"partitions.LockedError": {waits, &partitions.LockedError{DataKeys: []uint64{99}}},
-	"kindKeyNotFound":        {waits, ofKind(kindKeyNotFound)},
-	"kindKeyAccessDenied":    {waits, ofKind(kindKeyAccessDenied)},
-	"kindKeyDisabled":        {waits, ofKind(kindKeyDisabled)},
-	"kindKeyInvalidState":    {waits, ofKind(kindKeyInvalidState)},
-	"kindKeyInvalidUsage":    {waits, ofKind(kindKeyInvalidUsage)},
+	"push.ApplicationError":    {waits, &push.ApplicationError{Reason: "status 500"}},
+	"seal.KMSError":            {waits, &seal.KMSError{Kind: seal.KeyAccessDenied, Reason: "permission denied"}},
+	"seal.ErrUnavailable":      {waits, seal.ErrUnavailable},
+	"seal.ErrNotOpened":        {waits, seal.ErrNotOpened},
+	"partitions.LockedError":   {waits, &partitions.LockedError{DataKeys: []uint64{99}}},
+	"apierror.KeyNotFound":     {waits, ofKind(apierror.KeyNotFound)},
+	"apierror.KeyAccessDenied": {waits, ofKind(apierror.KeyAccessDenied)},
+	"apierror.KeyDisabled":     {waits, ofKind(apierror.KeyDisabled)},
+	"apierror.KeyInvalidState": {waits, ofKind(apierror.KeyInvalidState)},
+	"apierror.KeyInvalidUsage": {waits, ofKind(apierror.KeyInvalidUsage)},
 
 	// Limits.
-	"kindThrottled":            {waits, errThrottled},
-	"kindOverLimit":            {waits, errOverLimit},
+	"apierror.Throttled":       {waits, errThrottled},
+	"apierror.OverLimit":       {waits, errOverLimit},
 	"backend.ErrThrottled":     {waits, backend.ErrThrottled},
 	"partitions.ErrOverloaded": {waits, partitions.ErrOverloaded},
 	"partitions.ErrOverLimit":  {waits, partitions.ErrOverLimit},
@@ -92,8 +93,8 @@ var allErrors = map[string]errorRow{
 	"node.ErrDiskFull":         {waits, node.ErrDiskFull},
 
 	// Failures of hosts, and changes under way.
-	"kindUnavailable":            {waits, errNotDone},
-	"kindInternalFailure":        {waits, errInternal},
+	"apierror.Unavailable":       {waits, apierror.ErrNotDone},
+	"apierror.InternalFailure":   {waits, apierror.ErrInternal},
 	"backend.ErrUnavailable":     {waits, backend.ErrUnavailable},
 	"backend.ErrUnknownOutcome":  {waits, backend.ErrUnknownOutcome},
 	"backend.ErrNotFoundYet":     {waits, backend.ErrNotFoundYet},
@@ -122,17 +123,22 @@ var allErrors = map[string]errorRow{
 	// These only wrap other errors, or make the caller read a record again.
 	"partitions.PartialError": {fate: foreign}, "push.ErrChanged": {fate: foreign},
 	// The form and the signature of a client's request.
-	"kindEmptyBatch": {fate: foreign}, "kindTooManyEntries": {fate: foreign}, "kindIDsNotDistinct": {fate: foreign},
-	"kindInvalidEntryID": {fate: foreign}, "kindUnknownKey": {fate: foreign}, "kindWrongSignature": {fate: foreign},
-	"kindMalformedSignature": {fate: foreign}, "kindExpiredKey": {fate: foreign}, "kindOldSignature": {fate: foreign},
-	"kindNoSignature": {fate: foreign}, "kindInvalidAction": {fate: foreign}, "kindUnknownOperation": {fate: foreign},
-	"kindSerialization": {fate: foreign}, "kindBodyTooLarge": {fate: foreign}, "kindRequestTimeout": {fate: foreign},
-	"kindWebhookThrottled": {fate: foreign}, "protocol.DecodeError": {fate: foreign},
-	"kindWrongMethod": {fate: foreign},
+	"apierror.EmptyBatch": {fate: foreign}, "apierror.TooManyEntries": {fate: foreign},
+	"apierror.IDsNotDistinct": {fate: foreign},
+	"apierror.InvalidEntryID": {fate: foreign}, "apierror.UnknownKey": {fate: foreign},
+	"apierror.WrongSignature":     {fate: foreign},
+	"apierror.MalformedSignature": {fate: foreign}, "apierror.ExpiredKey": {fate: foreign},
+	"apierror.OldSignature": {fate: foreign},
+	"apierror.NoSignature":  {fate: foreign}, "apierror.InvalidAction": {fate: foreign},
+	"apierror.UnknownOperation": {fate: foreign},
+	"apierror.Serialization":    {fate: foreign}, "apierror.BodyTooLarge": {fate: foreign},
+	"apierror.RequestTimeout":  {fate: foreign},
+	"apierror.TooManyRequests": {fate: foreign}, "protocol.DecodeError": {fate: foreign},
+	"apierror.WrongMethod": {fate: foreign},
 	// Changes of queues, tasks and schedules.
-	"kindQueueNameExists": {fate: foreign}, "kindQueueDeletedRecently": {fate: foreign},
-	"kindPurgeInProgress": {fate: foreign}, "kindInvalidAttributeName": {fate: foreign},
-	"kindInvalidAttributeValue": {fate: foreign}, "kindNoSuchResource": {fate: foreign},
+	"apierror.QueueNameExists": {fate: foreign}, "apierror.QueueDeletedRecently": {fate: foreign},
+	"apierror.PurgeInProgress": {fate: foreign}, "apierror.InvalidAttributeName": {fate: foreign},
+	"apierror.InvalidAttributeValue": {fate: foreign}, "apierror.NoSuchResource": {fate: foreign},
 	"metadata.ErrQueueExists": {fate: foreign}, "metadata.QueueExistsError": {fate: foreign},
 	"metadata.ErrDeletedRecently": {fate: foreign}, "metadata.ErrPurgeInProgress": {fate: foreign},
 	"metadata.ErrInvalidAttribute": {fate: foreign}, "metadata.InvalidAttributeError": {fate: foreign},
@@ -164,7 +170,10 @@ func declared(t *testing.T, folder string, pattern *regexp.Regexp) (names []stri
 }
 
 func TestEveryErrorHasARow(t *testing.T) {
-	names := declared(t, ".", regexp.MustCompile(`(\w+) += &errorKind\{`))
+	var names []string
+	for _, kind := range declared(t, "apierror", regexp.MustCompile(`(\w+) += &Kind\{`)) {
+		names = append(names, "apierror."+kind)
+	}
 	exported := regexp.MustCompile(`(?m)^(?:var |\t)(Err[A-Z]\w*) += |^func \(\w* ?\*?([A-Z]\w*)\) Error\(\) string`)
 	for _, folder := range []string{
 		"protocol", "seal", "services/push", "bulkhead", "../backend", "../backend/partitions", "../metadata",

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"chasqui/backend/partitions"
+	"chasqui/frontend/apierror"
 	"chasqui/frontend/protocol"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
@@ -16,14 +17,15 @@ import (
 // Logs and their consumer groups (package backend/queue, log.go).
 
 var (
-	errGroupSend = &apiError{kindUnsupported, "The queue is a consumer group: send to its log (" +
-		logAttribute + ")."}
-	errSeekAtCreation = invalidAttributeValue(seekAttribute, "A new consumer group begins where "+startAttribute+" says.")
+	errGroupSend = apierror.New(apierror.Unsupported, "The queue is a consumer group: send to its log ("+
+		logAttribute+").")
+	errSeekAtCreation = apierror.InvalidAttribute(seekAttribute,
+		"A new consumer group begins where "+startAttribute+" says.")
 )
 
 func parseLogName(a *catalog.Attributes, text string) error {
 	if !validQueueName(text) {
-		return invalidAttributeValue(logAttribute, "It is the name of a log in the same account.")
+		return apierror.InvalidAttribute(logAttribute, "It is the name of a log in the same account.")
 	}
 	a.Log = text
 	return nil

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"chasqui/backend/queue"
+	"chasqui/frontend/apierror"
 	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/services/sns"
@@ -98,11 +99,11 @@ func (s *Server) startMessageMoveTask(ctx context.Context, c *caller,
 func (s *Server) queueByARN(ctx context.Context, c *caller, arn, parameter string) (*catalog.Queue, error) {
 	target, ok := queue.ParseARN(arn)
 	if !ok || target.Account != c.account || !validQueueName(target.Name) {
-		return nil, noSuchResource(parameter)
+		return nil, apierror.MissingResource(parameter)
 	}
 	record, err := s.catalog.GetQueue(ctx, target.Account, target.Name)
 	if errors.Is(err, metadata.ErrNoSuchQueue) {
-		return nil, noSuchResource(parameter)
+		return nil, apierror.MissingResource(parameter)
 	}
 	return record, err
 }
@@ -154,7 +155,7 @@ func (s *Server) subscriptionTarget(
 	default:
 		i := slices.IndexFunc(found, func(one *catalog.Queue) bool { return s.Topics.ARN(one) == arn })
 		if i < 0 {
-			return nil, noSuchResource("DestinationArn")
+			return nil, apierror.MissingResource("DestinationArn")
 		}
 		target = found[i]
 	}
@@ -276,14 +277,9 @@ func parseTaskHandle(text string) (id queue.TaskID, sourceARN string, ok bool) {
 
 // Errors of move tasks.
 var (
-	errTaskRunning = &apiError{kindInvalidParameter,
-		"There is already a task running. Only one active task is allowed for " +
-			"a source queue arn at a given time."}
-	errNoSuchTask = &apiError{kindNoSuchResource, "Task does not exist."}
-	errTaskEnded  = &apiError{kindInvalidParameter, "Only active tasks can be cancelled."}
+	errTaskRunning = apierror.New(apierror.InvalidParameter,
+		"There is already a task running. Only one active task is allowed for "+
+			"a source queue arn at a given time.")
+	errNoSuchTask = apierror.New(apierror.NoSuchResource, "Task does not exist.")
+	errTaskEnded  = apierror.New(apierror.InvalidParameter, "Only active tasks can be cancelled.")
 )
-
-func noSuchResource(parameter string) error {
-	return &apiError{kindNoSuchResource, "The resource that you specified for the " + parameter +
-		" parameter doesn't exist."}
-}

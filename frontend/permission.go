@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"chasqui/frontend/apierror"
 	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
 	"chasqui/metadata"
@@ -123,7 +124,7 @@ func (s *Server) changePolicy(ctx context.Context, c *caller, queueURL string,
 		}
 		document, err := policy.ReadDocument(record.Attributes.Policy)
 		if err != nil {
-			return nil, invalidAttributeValue("Policy", "")
+			return nil, apierror.InvalidAttribute("Policy", "")
 		}
 		if err := change(s.queueARN(account, name), document); err != nil {
 			return nil, err
@@ -143,10 +144,10 @@ func (s *Server) changePolicy(ctx context.Context, c *caller, queueURL string,
 			return response, err
 		}
 	}
-	return nil, errNotDone // every attempt met a newer policy
+	return nil, apierror.ErrNotDone // every attempt met a newer policy
 }
 
 func tooManyActions(count int) error {
-	return &apiError{kindOverLimit, strconv.Itoa(count) + " Actions were found, maximum allowed is " +
-		strconv.Itoa(permissionActionsMax) + "."}
+	return apierror.New(apierror.OverLimit, strconv.Itoa(count)+" Actions were found, maximum allowed is "+
+		strconv.Itoa(permissionActionsMax)+".")
 }

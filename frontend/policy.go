@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"chasqui/backend/queue"
+	"chasqui/frontend/apierror"
 	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
 	"chasqui/metadata"
@@ -30,10 +31,10 @@ func parsePolicy(a *catalog.Attributes, text string) (err error) {
 	}
 	var over policy.LimitError
 	if errors.As(err, &over) {
-		return &apiError{kindOverLimit, over.Error()}
+		return apierror.New(apierror.OverLimit, over.Error())
 	}
 	if err != nil {
-		return invalidAttributeValue("Policy", "")
+		return apierror.InvalidAttribute("Policy", "")
 	}
 	return nil
 }
@@ -57,7 +58,7 @@ func (s *Server) CheckPolicy(ctx context.Context, account, name, text string) (s
 		return text, nil
 	}
 	if err != nil {
-		return "", invalidAttributeValue("Policy", err.Error())
+		return "", apierror.InvalidAttribute("Policy", err.Error())
 	}
 	if unknown := parsed.UnknownKeys(); len(unknown) > 0 {
 		record, err := s.catalog.GetQueue(ctx, account, name)
@@ -65,7 +66,7 @@ func (s *Server) CheckPolicy(ctx context.Context, account, name, text string) (s
 			return "", err
 		}
 		if err != nil || s.ShownPolicy(record.Attributes.Policy) != text {
-			return "", invalidAttributeValue("Policy", "No request has the condition key "+strings.Join(unknown, " or ")+".")
+			return "", apierror.InvalidAttribute("Policy", "No request has the condition key "+strings.Join(unknown, " or ")+".")
 		}
 	}
 	uniqueIDs := map[catalog.IdentityID]string{}
@@ -75,7 +76,7 @@ func (s *Server) CheckPolicy(ctx context.Context, account, name, text string) (s
 			return "", err
 		}
 		if found == nil || p.UniqueID != "" {
-			return "", invalidAttributeValue("Policy", "There is no "+p.ARN()+".")
+			return "", apierror.InvalidAttribute("Policy", "There is no "+p.ARN()+".")
 		}
 		uniqueIDs[found.IdentityID] = found.UniqueID
 	}
@@ -89,10 +90,10 @@ func (s *Server) CheckPolicy(ctx context.Context, account, name, text string) (s
 		return arn + "#" + uniqueIDs[user]
 	})
 	if parsed, err = policy.Parse(named, policyKind(name)); err != nil {
-		return "", invalidAttributeValue("Policy", err.Error())
+		return "", apierror.InvalidAttribute("Policy", err.Error())
 	}
 	if p := parsed.WithoutID(); p != nil && uniqueIDs[catalog.IdentityID{Account: p.Account, User: p.User}] != "" {
-		return "", invalidAttributeValue("Policy", "Write "+p.ARN()+" without escaped characters.")
+		return "", apierror.InvalidAttribute("Policy", "Write "+p.ARN()+" without escaped characters.")
 	}
 	return named, nil
 }

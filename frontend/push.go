@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chasqui/backend/queue"
+	"chasqui/frontend/apierror"
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/services/push"
 	"chasqui/metadata/catalog"
@@ -57,7 +58,7 @@ func (s *Server) unasked(ctx context.Context, w *work, named queueNamer, action 
 	id := protocol.RandomID(s.host.Random)
 	w.requestID, w.request, w.began = id.String(), queue.RequestID(id), s.host.Clock.Now()
 	defer func() {
-		var known *apiError
+		var known *apierror.Error
 		if err != nil && !errors.Is(err, push.ErrChanged) { // then it is tried again at once
 			known = failureOf(action, err)
 		}
@@ -93,7 +94,7 @@ func (s *Server) preparePush(ctx context.Context, account, name string, patch *c
 		{pushURLAttribute, patch.Values.PushUrl}, {sourceURLAttribute, patch.Values.SourceUrl},
 	} {
 		if address.url != "" && !s.config.Push {
-			return invalidAttributeValue(address.attribute,
+			return apierror.InvalidAttribute(address.attribute,
 				"Push is switched off here. The operator allows it with --push-allow.")
 		}
 	}

@@ -37,7 +37,7 @@ func (s *Server) serveQueueMetrics(w http.ResponseWriter, r *http.Request) {
 	}
 	known := failureOf(nil, err)
 	s.refuse(r, &c, nil, known, err)
-	fault := known.fault()
+	fault := known.Fault()
 	if errors.As(err, new(*auth.Error)) {
 		w.Header().Set("WWW-Authenticate", `Basic realm="id and secret of an access key"`)
 		fault.Status = http.StatusUnauthorized

@@ -11,6 +11,7 @@ import (
 
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
+	"chasqui/frontend/apierror"
 	"chasqui/frontend/protocol"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
@@ -257,7 +258,7 @@ func (s *Server) purgeQueue(ctx context.Context, c *caller, q *protocol.PurgeQue
 	if errors.Is(err, partitions.ErrReplaced) {
 		// The catalog has the queue as purged, but perhaps only some partitions are. If the queue is restored, the
 		// others have their messages again.
-		return nil, errUnknownOutcome
+		return nil, apierror.ErrUnknownOutcome
 	}
 	if err != nil {
 		s.withdrawPurge(ctx, record)
@@ -394,7 +395,7 @@ func renamed(err error) error {
 	case errors.As(err, &exists):
 		return queueNameExists(apiAttributeName(exists.Attribute))
 	case errors.As(err, &invalid):
-		return invalidAttributeValue(apiAttributeName(invalid.Attribute), invalid.Reason)
+		return apierror.InvalidAttribute(apiAttributeName(invalid.Attribute), invalid.Reason)
 	}
 	return err
 }

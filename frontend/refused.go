@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chasqui/frontend/apierror"
 	"chasqui/frontend/auth"
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/services/sns"
@@ -88,8 +89,8 @@ func newRefusedClients(host node.Host) *refusedClients {
 }
 
 // noteClient notes what a client got. known is nil if its request was carried out.
-func (s *Server) noteClient(c *caller, action *protocol.Action, known *apiError, err error) {
-	if known == nil && s.refused.tracked.Load() == 0 || known != nil && !known.kind.sender || c.operator != "" {
+func (s *Server) noteClient(c *caller, action *protocol.Action, known *apierror.Error, err error) {
+	if known == nil && s.refused.tracked.Load() == 0 || known != nil && !known.Kind.Sender || c.operator != "" {
 		return
 	}
 	if err != nil {
@@ -123,9 +124,9 @@ func (s *Server) noteClient(c *caller, action *protocol.Action, known *apiError,
 		r.client = c.account + "/client"
 	}
 	switch {
-	case known.kind == kindAccessDenied:
+	case known.Kind == apierror.AccessDenied:
 		r.code = health.ClientDenied
-	case known.kind == kindThrottled || known.kind == kindOverLimit:
+	case known.Kind == apierror.Throttled || known.Kind == apierror.OverLimit:
 		r.code = health.ClientThrottled
 	case reads(action):
 		r.after = missingFor
@@ -162,16 +163,19 @@ func (s *Server) noteKey(c *caller, err *auth.Error) {
 }
 
 // reasonForOperators returns an error without the values of the request that its text may quote.
-func reasonForOperators(what requestKind, known *apiError) string {
-	quotesNothing := []*errorKind{kindAccessDenied, kindQueueDoesNotExist, kindThrottled, kindOverLimit,
-		kindMissingParameter, kindBatchTooLong, kindInvalidContents, kindTooManyEntries, kindQueueNameExists,
-		kindSerialization, kindQueueDeletedRecently, kindPurgeInProgress, kindEmptyBatch, kindInvalidEntryID}
-	code := known.kind.queryCode
-	if slices.Contains(quotesNothing, known.kind) || known == errNoDeduplication || known == errNeedsDeduplication ||
-		known == errGroupSend || what.action == "Publish" && (code == sns.NotFound || code == sns.InvalidParameter) {
-		return code + ": " + known.message
+func reasonForOperators(what requestKind, known *apierror.Error) string {
+	quotesNothing := []*apierror.Kind{
+		apierror.AccessDenied, apierror.QueueDoesNotExist, apierror.Throttled, apierror.OverLimit,
+		apierror.MissingParameter, apierror.BatchTooLong, apierror.InvalidContents, apierror.TooManyEntries,
+		apierror.QueueNameExists, apierror.Serialization, apierror.QueueDeletedRecently, apierror.PurgeInProgress,
+		apierror.EmptyBatch, apierror.InvalidEntryID,
 	}
-	if _, reason, ok := cutLast(known.message, "Reason: "); ok {
+	code := known.Kind.Code
+	if slices.Contains(quotesNothing, known.Kind) || known == errNoDeduplication || known == errNeedsDeduplication ||
+		known == errGroupSend || what.action == "Publish" && (code == sns.NotFound || code == sns.InvalidParameter) {
+		return code + ": " + known.Message
+	}
+	if _, reason, ok := cutLast(known.Message, "Reason: "); ok {
 		return code + ": " + reason
 	}
 	return code

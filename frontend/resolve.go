@@ -9,6 +9,7 @@ import (
 
 	"chasqui/backend"
 	"chasqui/backend/partitions"
+	"chasqui/frontend/apierror"
 	"chasqui/frontend/bulkhead"
 	"chasqui/frontend/seal"
 	"chasqui/frontend/services/push"
@@ -71,9 +72,9 @@ func (s *Server) cachedQueue(ctx context.Context, c *caller) (*catalog.Queue, er
 // Requests for one queue share the question, and those that ask it at a time are limited like other requests that need
 // the metadata service. So refused clients cannot flood it.
 func (s *Server) reconsider(ctx context.Context, w *work, refusal error) error {
-	var rule *apiError // errors of partitions have other types, and partitions refuse outdated records themselves
+	var rule *apierror.Error // errors of partitions have other types, and partitions refuse outdated records themselves
 	var key *seal.KMSError
-	refused := errors.As(refusal, &rule) && rule.kind.sender || errors.As(refusal, &key)
+	refused := errors.As(refusal, &rule) && rule.Kind.Sender || errors.As(refusal, &key)
 	if refused && w.unsure != nil {
 		return w.unsure
 	}

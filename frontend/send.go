@@ -10,6 +10,7 @@ import (
 
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
+	"chasqui/frontend/apierror"
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/seal"
 	"chasqui/metadata/catalog"
@@ -99,7 +100,7 @@ func (s *Server) storeBatch(ctx context.Context, w *work, record *catalog.Queue,
 				return nil, unsure
 			}
 			w.rejected = apiErrorOf(cmp.Or(unsure, err))
-			response.Failed = append(response.Failed, protocol.FailedEntry{ID: m.ID, Fault: w.rejected.fault()})
+			response.Failed = append(response.Failed, protocol.FailedEntry{ID: m.ID, Fault: w.rejected.Fault()})
 			continue
 		}
 		digest := protocol.BodyDigest(m.Body)
@@ -117,7 +118,7 @@ func (s *Server) storeBatch(ctx context.Context, w *work, record *catalog.Queue,
 	response.Successful = make([]protocol.SentMessage, 0, len(sent))
 	for i := range sent {
 		if failed[i] != nil {
-			fault := apiErrorOf(failed[i]).fault()
+			fault := apiErrorOf(failed[i]).Fault()
 			response.Failed = append(response.Failed, protocol.FailedEntry{ID: messages[i].ID, Fault: fault})
 			continue
 		}
@@ -158,7 +159,7 @@ func checkSendBatch(record *catalog.Queue, entries []protocol.OutgoingMessage) e
 	for i := range entries {
 		if !entries[i].GroupID.Set {
 			// SQS calls this an invalid parameter in a batch, and a missing one otherwise.
-			return invalidParameterText(missingParameter("MessageGroupId").(*apiError).message)
+			return invalidParameterText(missingParameter("MessageGroupId").(*apierror.Error).Message)
 		}
 		if !entries[i].DeduplicationID.Set && !record.Attributes.ContentBasedDeduplication {
 			return errNoDeduplication

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chasqui/frontend/apierror"
 	"chasqui/frontend/protocol"
 	"chasqui/metadata"
 	"chasqui/node"
@@ -154,7 +155,7 @@ func causeOf(failure error) string {
 		return "a frontend has no key for the messages"
 	case errors.Is(failure, metadata.ErrUnavailable):
 		return "the metadata hosts do not answer"
-	case known.kind == kindUnavailable:
+	case known.Kind == apierror.Unavailable:
 		return "the hosts of the messages do not answer"
 	default:
 		return "an internal error, which the log of a frontend describes"

@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
 	"time"
 
+	"chasqui/frontend/apierror"
 	"chasqui/frontend/auth"
 	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
@@ -27,7 +27,7 @@ var identityOperations = map[string]operation{
 }
 
 var (
-	errNoSignature = &apiError{kindNoSignature, "Request is missing Authentication Token"}
+	errNoSignature = apierror.New(apierror.NoSignature, "Request is missing Authentication Token")
 	errRootAssumes = &sts.Error{Code: sts.AccessDenied, Message: "Roles may not be assumed by root accounts."}
 	errRoleAssumes = &sts.Error{Code: sts.AccessDenied, Message: "A session of a role cannot assume another role."}
 	errTooLong     = &sts.Error{Code: sts.ValidationError,
@@ -35,14 +35,6 @@ var (
 	errRolesNeedTLS = &sts.Error{Code: sts.AccessDenied, Message: "The answer would have a secret, and that may " +
 		"only go by TLS: use https, or start chasqui with --plain-sessions."}
 )
-
-func errorOfRole(err *sts.Error) *apiError {
-	kind := &errorKind{err.Code, err.Code, http.StatusBadRequest, true}
-	if err.Code == sts.AccessDenied {
-		kind = kindAccessDenied
-	}
-	return &apiError{kind, err.Message}
-}
 
 // authorizeSigned lets everybody do an action who has signed the request. No policy is asked about GetCallerIdentity,
 // as at AWS, and assumeRole decides itself.
@@ -73,8 +65,8 @@ func (s *Server) userID(p auth.Principal) string {
 // noteWanted makes the log name the role that a caller asks for.
 func (c *caller) noteWanted(wanted *sts.Session) {
 	if wanted.Role != "" {
-		role := catalog.IdentityID{Account: wanted.Account, User: catalog.RoleUser(shortened(wanted.Role))}
-		c.logged, c.wantedRole = []any{"role", role.String(), "session", wanted.Name}, shortened(wanted.Role)
+		role := catalog.IdentityID{Account: wanted.Account, User: catalog.RoleUser(apierror.Shorten(wanted.Role))}
+		c.logged, c.wantedRole = []any{"role", role.String(), "session", wanted.Name}, apierror.Shorten(wanted.Role)
 	}
 }
 
@@ -124,15 +116,15 @@ func (s *Server) begin(ctx context.Context, c *caller, wanted *sts.Session,
 	role, trust := s.identities.Role(wanted.Account, wanted.Role)
 	denied := &sts.Error{Code: sts.AccessDenied, Message: "Not authorized to perform sts:" + c.action}
 	if role == nil {
-		return nil, explain(denied, "there is no such role, or it is disabled")
+		return nil, apierror.Explain(denied, "there is no such role, or it is disabled")
 	}
 	request.QueueTags = role.Tags
 	if !policy.Trusts(trust, own, request) {
-		return nil, explain(denied, whyDistrusted(trust, own, *request))
+		return nil, apierror.Explain(denied, whyDistrusted(trust, own, *request))
 	}
 	longest := time.Duration(role.Trust.MaxSessionMs) * time.Millisecond
 	if wanted.Asked && wanted.Length > longest {
-		return nil, explain(errTooLong, fmt.Sprintf("the client asks for %s, and the role's --max-session is %s",
+		return nil, apierror.Explain(errTooLong, fmt.Sprintf("the client asks for %s, and the role's --max-session is %s",
 			wanted.Length, longest))
 	}
 	wanted.Length = min(wanted.Length, longest)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"chasqui/backend/queue"
+	"chasqui/frontend/apierror"
 	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/services/sns"
@@ -123,24 +124,20 @@ func (s *Server) authorizeUnsubscribe(ctx context.Context, c *caller, request pr
 }
 
 // failureOfTopic returns the error that a client of SNS gets, where both services have the same error with other names.
-func failureOfTopic(known *apiError) *apiError {
-	code, ok := map[*errorKind]string{
-		kindAccessDenied: sns.AuthorizationError, kindThrottled: sns.Throttled, kindQueueDoesNotExist: sns.NotFound,
-		kindInvalidParameter: sns.InvalidParameter, kindMissingParameter: sns.InvalidParameter,
-		kindInvalidAttributeValue: sns.InvalidParameter, kindOverLimit: sns.TopicLimitExceeded,
-		kindInternalFailure: sns.InternalError, kindKeyNotFound: sns.KMSNotFound,
-		kindKeyAccessDenied: sns.KMSAccessDenied, kindKeyDisabled: sns.KMSDisabled,
-		kindKeyInvalidState: sns.KMSInvalidState, kindKeyInvalidUsage: sns.KMSInvalidState,
-	}[known.kind]
+func failureOfTopic(known *apierror.Error) *apierror.Error {
+	code, ok := map[*apierror.Kind]string{
+		apierror.AccessDenied: sns.AuthorizationError, apierror.Throttled: sns.Throttled,
+		apierror.QueueDoesNotExist: sns.NotFound,
+		apierror.InvalidParameter:  sns.InvalidParameter, apierror.MissingParameter: sns.InvalidParameter,
+		apierror.InvalidAttributeValue: sns.InvalidParameter, apierror.OverLimit: sns.TopicLimitExceeded,
+		apierror.InternalFailure: sns.InternalError, apierror.KeyNotFound: sns.KMSNotFound,
+		apierror.KeyAccessDenied: sns.KMSAccessDenied, apierror.KeyDisabled: sns.KMSDisabled,
+		apierror.KeyInvalidState: sns.KMSInvalidState, apierror.KeyInvalidUsage: sns.KMSInvalidState,
+	}[known.Kind]
 	if !ok {
 		return known
 	}
-	return errorOfTopic(&sns.Error{Code: code, Message: known.message})
-}
-
-func errorOfTopic(err *sns.Error) *apiError {
-	fault := err.Fault()
-	return &apiError{&errorKind{fault.Type, fault.Code, fault.Status, fault.Sender}, fault.Message}
+	return (&sns.Error{Code: code, Message: known.Message}).APIError()
 }
 
 // namespaces are those of the answers of services that share the port with SQS.

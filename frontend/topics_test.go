@@ -28,6 +28,7 @@ import (
 
 	"chasqui/backend"
 	"chasqui/backend/queue"
+	"chasqui/frontend/apierror"
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/services/push"
 	"chasqui/frontend/services/sns"
@@ -621,7 +622,7 @@ func TestAPublishThatFailsMayHaveReachedOthers(t *testing.T) {
 			return nil
 		})
 		require.Equal(
-			t, "Service Unavailable ServiceUnavailable: "+errUnknownOutcome.message,
+			t, "Service Unavailable ServiceUnavailable: "+apierror.ErrUnknownOutcome.Message,
 			c.refusesTopic("Publish", "TopicArn", topic, "Message", "m"),
 		)
 		w.setRefuse(func(uint16, *queue.Command) error {

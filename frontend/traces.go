@@ -47,7 +47,7 @@ func (s *Server) endTrace(w *work, named queueNamer, action *protocol.Action, re
 	_, t.Queue = named()
 	if err != nil {
 		known := failureOf(action, err)
-		t.Error, t.Fault = known.kind.jsonType, !known.kind.sender
+		t.Error, t.Fault = known.Kind.Type, !known.Kind.Sender
 	}
 	s.tracer.Request(t)
 }

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"net/http"
 	"net/netip"
-	"strings"
 	"sync"
 	"time"
 
+	"chasqui/frontend/apierror"
 	"chasqui/frontend/auth"
 	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
@@ -33,14 +33,14 @@ const scheduleEvent = "PutSchedule"
 // auditSchedule logs who has created or replaced a schedule, or may have if the outcome of the send is unknown. The
 // stored trail does not get the event: any sender could push all other events out of it.
 func (s *Server) auditSchedule(ctx context.Context, c *caller, queue *catalog.Queue, rule string, failure error) {
-	if failure != nil && apiErrorOf(failure) != errUnknownOutcome {
+	if failure != nil && apiErrorOf(failure) != apierror.ErrUnknownOutcome {
 		return
 	}
 	record := metadata.RecordOf(&catalog.Event{TimeMs: s.host.Clock.Now().UnixMilli(), Name: scheduleEvent,
 		Queue: queue.Name, IdentityID: catalog.IdentityID{Account: queue.Account}, Actor: *c.actor(scheduleEvent).Bounded(),
 		Changed: map[string]string{"schedule": ShownSchedule(rule)}})
 	if failure != nil {
-		record.ErrorCode = errUnknownOutcome.kind.jsonType
+		record.ErrorCode = apierror.ErrUnknownOutcome.Kind.Type
 	}
 	s.host.Log.Log(ctx, node.LevelAudit, "audit", "", record)
 }
@@ -139,50 +139,15 @@ func (r *refusals) next(now time.Time, key string, source netip.Prefix) (ok, oft
 	return true, false, unlogged
 }
 
-// explained is an error with a reason for the log. The client does not learn the reason.
-type explained struct {
-	error
-	reason string
-}
-
-// Unwrap returns the error that the client gets.
-func (e *explained) Unwrap() error { return e.error }
-
-// explain gives an error a reason, unless it has one. The reason must not quote a secret or a message body.
-func explain(err error, reason string) error {
-	if _, has := errors.AsType[*explained](err); has {
-		return err
-	}
-	return &explained{err, reason}
-}
-
-// reasonOf returns what the log may say about an error, or "".
-func reasonOf(err error) string {
-	if known, ok := errors.AsType[*explained](err); ok {
-		return known.reason
-	}
-	if known, ok := errors.AsType[*sts.Error](err); ok {
-		return known.Message
-	}
-	return ""
-}
-
-// shownBytesMax bounds a text in the log that a client has a say in.
-const shownBytesMax = 512
-
-func shortened(text string) string {
-	return strings.ToValidUTF8(text[:min(len(text), shownBytesMax)], "")
-}
-
 // refuse logs a refused change or webhook, and every request whose sender could not be identified. It does not log the
 // text of the error, which may quote the request, but only a reason. It returns after a pause if unidentified requests
 // come too often from one address.
-func (s *Server) refuse(r *http.Request, c *caller, action *protocol.Action, known *apiError, err error) {
+func (s *Server) refuse(r *http.Request, c *caller, action *protocol.Action, known *apierror.Error, err error) {
 	var unidentified *auth.Error
 	changes := action != nil && action.Priority == protocol.PriorityAdministration && !reads(action)
 	schedules := c.conditions[policy.KeySchedule] != nil
-	reason := reasonOf(err)
-	if !known.kind.sender || !changes && !schedules && reason == "" && !errors.As(err, &unidentified) {
+	reason := apierror.Reason(err)
+	if !known.Kind.Sender || !changes && !schedules && reason == "" && !errors.As(err, &unidentified) {
 		return
 	}
 	now, guesses := s.host.Clock.Now(), netip.Prefix{}
@@ -213,7 +178,7 @@ func (s *Server) refuse(r *http.Request, c *caller, action *protocol.Action, kno
 		event.Actor.KeyID = c.claimed
 	}
 	record := metadata.RecordOf(&event)
-	record.EventSource, record.ErrorCode = metadata.QueueEventSource, known.kind.jsonType
+	record.EventSource, record.ErrorCode = metadata.QueueEventSource, known.Kind.Type
 	if c.service == policy.SNS {
 		record.EventSource = metadata.TopicEventSource
 	}
@@ -222,11 +187,11 @@ func (s *Server) refuse(r *http.Request, c *caller, action *protocol.Action, kno
 	}
 	attributes := append([]any{"", record}, c.logged...)
 	if reason != "" {
-		attributes = append(attributes, "reason", shortened(reason))
+		attributes = append(attributes, "reason", apierror.Shorten(reason))
 	}
 	s.host.Log.Log(context.Background(), node.LevelAudit, "refused", attributes...)
 	// its text shows what should have been signed, and hashes in place of what may be secret
-	if known.kind == kindWrongSignature {
-		s.host.Log.Debug("refused a signature", "request_id", c.requestID, "reason", known.message)
+	if known.Kind == apierror.WrongSignature {
+		s.host.Log.Debug("refused a signature", "request_id", c.requestID, "reason", known.Message)
 	}
 }

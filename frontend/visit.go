@@ -52,7 +52,7 @@ func (s *Server) Visit(r *http.Request, v *Visitor, name string, body []byte) (s
 	if c.service == policy.SNS {
 		known = failureOfTopic(known)
 	}
-	fault := known.fault()
+	fault := known.Fault()
 	answer = protocol.JSON{}.AppendFault(nil, &fault, c.requestID)
 	s.done(r.Context(), c, action, known, err, len(answer))
 	return fault.Status, answer

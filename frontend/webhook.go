@@ -15,6 +15,7 @@ import (
 
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
+	"chasqui/frontend/apierror"
 	"chasqui/frontend/auth"
 	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
@@ -38,11 +39,11 @@ const webhookKey = "webhook"
 
 // errWebhookRefused does not say whether there is such a queue. What it wraps makes it count as a wrong signature.
 var errWebhookRefused = errors.Join(
-	&apiError{kindAccessDenied, "There is no such address for webhooks, or its secret or signature is wrong."},
+	apierror.New(apierror.AccessDenied, "There is no such address for webhooks, or its secret or signature is wrong."),
 	&auth.Error{Kind: auth.WrongSignature},
 )
 
-var errWebhookMethod = &apiError{kindWrongMethod, "Only a POST is stored."}
+var errWebhookMethod = apierror.New(apierror.WrongMethod, "Only a POST is stored.")
 
 var errWebhookChanged = errors.New("the queue takes webhooks in another way now")
 
@@ -70,11 +71,11 @@ func (s *Server) servePost(w http.ResponseWriter, r *http.Request, to webhook.Ad
 	header["Content-Type"] = []string{"application/json"}
 	action, answer, err := s.post(&c, r, to)
 	status := http.StatusOK
-	var known *apiError
+	var known *apierror.Error
 	if err != nil {
 		known = failureOf(action, err)
-		s.refuse(r, &c, action, known, explain(err, known.message))
-		fault := failureOfWebhook(known).fault()
+		s.refuse(r, &c, action, known, apierror.Explain(err, known.Message))
+		fault := failureOfWebhook(known).Fault()
 		status = fault.Status
 		writeErrorHeaders(header, protocol.JSON{}, &fault)
 		answer = protocol.JSON{}.AppendFault(nil, &fault, c.requestID)
@@ -182,13 +183,13 @@ func (s *Server) admitPost(ctx context.Context, c *caller, p *webhook.Post) (*ca
 	ctx, cancel := context.WithTimeout(ctx, s.config.RequestTimeout)
 	defer cancel()
 	if !isTarget(p.Address) {
-		return nil, explain(errWebhookRefused, "the address is not "+webhook.Path+"ACCOUNT/NAME")
+		return nil, apierror.Explain(errWebhookRefused, "the address is not "+webhook.Path+"ACCOUNT/NAME")
 	}
 	stranger := &work{action: "SendMessage"}
 	for {
 		record, err := s.lookupsFor(stranger, p.Account).records.Queue(ctx, p.Account, p.Name)
 		if errors.Is(err, metadata.ErrNoSuchQueue) {
-			return nil, explain(errWebhookRefused, "there is no such queue or topic")
+			return nil, apierror.Explain(errWebhookRefused, "there is no such queue or topic")
 		}
 		if err != nil {
 			return nil, fmt.Errorf("look up queue %s: %w", p.Name, err)
@@ -216,7 +217,7 @@ func (s *Server) checkSecret(ctx context.Context, p *webhook.Post, record *catal
 	if reason == "" {
 		return err
 	}
-	return explain(errWebhookRefused, reason)
+	return apierror.Explain(errWebhookRefused, reason)
 }
 
 // webhookSecrets returns the secrets of a queue or topic, the latest first.
@@ -268,7 +269,7 @@ func (s *Server) messageOf(c *caller, body []byte) protocol.OutgoingMessage {
 func parseWebhookSecret(a *catalog.Attributes, text string) error {
 	secrets, err := webhook.ParseSecrets(text)
 	if err != nil {
-		return invalidAttributeValue(webhookPrefix+"Secret",
+		return apierror.InvalidAttribute(webhookPrefix+"Secret",
 			"Give 16 to 128 letters, digits and signs. To replace a secret, give the new one, a space and "+
 				webhook.Latest+", which stands for the latest one, and later "+webhook.Latest+" alone.")
 	}
@@ -318,7 +319,7 @@ func (s *Server) latestSecret(ctx context.Context, account, name, text string) (
 		present, err := s.webhookSecrets(ctx, record)
 		switch lost := errors.Is(err, seal.ErrNotOpened); {
 		case lost && len(secrets) == 1:
-			return "", invalidAttributeValue(webhookPrefix+"Secret",
+			return "", apierror.InvalidAttribute(webhookPrefix+"Secret",
 				"The latest secret was lost with a keyring: give a new one.")
 		case err != nil && !lost:
 			return "", err

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"strings"
 
+	"chasqui/frontend/apierror"
 	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/services/sts"
@@ -36,7 +37,7 @@ func (s *Server) assumeRoleWithWebIdentity(ctx context.Context, c *caller,
 	if err != nil {
 		return nil, refusedToken(c, err)
 	}
-	c.logged = append(c.logged, "issuer", token.Issuer, "subject", shortened(token.Subject))
+	c.logged = append(c.logged, "issuer", token.Issuer, "subject", apierror.Shorten(token.Subject))
 	c.proven = wanted.Account + "/token/" + token.Subject
 	provider := policy.ProviderARN(wanted.Account, token.Provider)
 	answer, err := s.begin(ctx, c, &wanted, func(request *policy.Request) ([]*policy.Policy, error) {
@@ -71,8 +72,8 @@ func refusedToken(c *caller, err error) error {
 		webtoken.Unavailable: sts.IDPCommunicationError}[refused.Kind]
 	code = cmp.Or(code, sts.InvalidIdentityToken)
 	if refused.Subject != "" { // anybody can write it into a token
-		c.logged = append(c.logged, "claimed_issuer", shortened(refused.Issuer), "claimed_subject",
-			shortened(refused.Subject))
+		c.logged = append(c.logged, "claimed_issuer", apierror.Shorten(refused.Issuer), "claimed_subject",
+			apierror.Shorten(refused.Subject))
 	}
-	return explain(&sts.Error{Code: code, Message: refused.Reason}, refused.Error())
+	return apierror.Explain(&sts.Error{Code: code, Message: refused.Reason}, refused.Error())
 }

@@ -3,6 +3,7 @@ package sns
 import (
 	"net/http"
 
+	"chasqui/frontend/apierror"
 	"chasqui/frontend/protocol"
 )
 
@@ -58,6 +59,13 @@ func (e *Error) Fault() protocol.Fault {
 	return protocol.Fault{
 		Type: e.Code, Code: e.Code, Message: e.Message, Sender: status < http.StatusInternalServerError, Status: status,
 	}
+}
+
+// APIError implements apierror.Convertible.
+func (e *Error) APIError() *apierror.Error {
+	fault := e.Fault()
+	kind := &apierror.Kind{Type: fault.Type, Code: fault.Code, Status: fault.Status, Sender: fault.Sender}
+	return apierror.New(kind, fault.Message)
 }
 
 // Invalid returns the most frequent error. AWS begins most of its texts in this way.

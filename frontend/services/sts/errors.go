@@ -2,10 +2,12 @@ package sts
 
 import (
 	"fmt"
+	"net/http"
 	"regexp"
 	"strconv"
 	"strings"
 
+	"chasqui/frontend/apierror"
 	"chasqui/frontend/protocol"
 )
 
@@ -14,6 +16,18 @@ type Error struct{ Code, Message string }
 
 // Error returns the code and the message.
 func (e *Error) Error() string { return e.Code + ": " + e.Message }
+
+// APIError implements apierror.Convertible.
+func (e *Error) APIError() *apierror.Error {
+	if e.Code == AccessDenied {
+		return apierror.New(apierror.AccessDenied, e.Message)
+	}
+	kind := &apierror.Kind{Type: e.Code, Code: e.Code, Status: http.StatusBadRequest, Sender: true}
+	return apierror.New(kind, e.Message)
+}
+
+// LogReason implements apierror.Explained. No message quotes a secret.
+func (e *Error) LogReason() string { return e.Message }
 
 // The codes of errors. All but AccessDenied have the HTTP status 400.
 const (
