@@ -5,15 +5,12 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
 	"chasqui/backend/partitions"
 	"chasqui/frontend/apierror"
 	"chasqui/frontend/auth"
-	"chasqui/frontend/identities"
 	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/services/sns"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 )
@@ -28,11 +25,6 @@ type Identities interface {
 	Session(id, token string) (*auth.Key, error)
 	// Holder returns the name of the owner of an access key, also if the key cannot be used, or "" if there is none.
 	Holder(id, token string) string
-	// Role returns the record of a role and its trust policy, or nil if the role is gone or disabled.
-	Role(account, name string) (*catalog.Identity, *policy.Policy)
-	// Begin gives out a key for a session of a role that a user begins, or an anonymous caller with a web identity token.
-	// limits is a policy that limits the rights of the role, or "".
-	Begin(role *catalog.Identity, by auth.Principal, name, limits string, length time.Duration) *identities.SessionKey
 	// User returns the policies and tags of a user or a role. ok is false if that is gone or disabled.
 	User(account, name string) (policies []*policy.Policy, tags map[string]string, ok bool)
 	// Organisation returns the organisation of an account, or "".
@@ -155,7 +147,7 @@ func (s *Server) authorizeSet(ctx context.Context, c *caller, request protocol.R
 	if err := s.permitSeek(ctx, c, record, attributes); err != nil {
 		return err
 	}
-	if err := s.permitPush(c, record, attributes); err != nil {
+	if err := s.permitServices(c, record, attributes); err != nil {
 		return err
 	}
 	return s.permit(c, record)
@@ -176,7 +168,7 @@ func (s *Server) authorizeCreate(ctx context.Context, c *caller, request protoco
 		err = s.permitLog(ctx, c, attributes)
 	}
 	if err == nil {
-		err = s.permitPush(c, &catalog.Queue{Account: c.account, Name: q.QueueName}, attributes)
+		err = s.permitServices(c, &catalog.Queue{Account: c.account, Name: q.QueueName}, attributes)
 	}
 	return err
 }
@@ -243,8 +235,8 @@ func (s *Server) authorizeMove(ctx context.Context, c *caller, request protocol.
 			return err
 		}
 	}
-	if _, err := sns.ParseSubscriptionARN(q.DestinationARN); err == nil {
-		return nil // subscriptionTarget decides
+	if s.services.isMoveTarget(q.DestinationARN) {
+		return nil // its service decides
 	}
 	if q.DestinationARN != "" {
 		target, err := s.queueByARN(ctx, c, q.DestinationARN, "DestinationArn")

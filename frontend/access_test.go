@@ -34,7 +34,7 @@ const foreignAccount = "444455556666"
 
 // fixedIdentities are Identities that a test sets.
 type fixedIdentities struct {
-	Identities // there are no roles
+	Identities // there are no sessions
 
 	mu       sync.Mutex // guards the fields below
 	keys     map[string]*auth.Key
@@ -173,7 +173,11 @@ func (s signer) mayNot(action string, request document) string {
 // protected returns a protected frontend, with an account's root, its user ann, and another account's root.
 func protected(t *testing.T, w *world) (identities *fixedIdentities, root, ann, foreign signer) {
 	t.Helper()
-	s := w.frontend(t)
+	return protect(w, w.frontend(t))
+}
+
+// protect is like protected, for a frontend that has been started.
+func protect(w *world, s *testServer) (identities *fixedIdentities, root, ann, foreign signer) {
 	identities = &fixedIdentities{keys: map[string]*auth.Key{
 		"ROOT": auth.NewKey("ROOT", "secret-1", testAccount, ""), "ANN": auth.NewKey("ANN", "secret-2", testAccount, "ann"),
 		"FOREIGN": auth.NewKey("FOREIGN", "secret-3", foreignAccount, ""),

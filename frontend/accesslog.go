@@ -137,9 +137,6 @@ type numbers struct {
 	requests, errors, rateLimited, authFailures metrics.By[atomic.Uint64]
 	durations                                   metrics.By[metrics.Histogram]
 	bytesIn, bytesOut                           atomic.Uint64
-	// fetched counts messages of sources, and sourceRequests what was asked there.
-	fetched        atomic.Uint64
-	sourceRequests metrics.By[atomic.Uint64]
 }
 
 // noAction is the label of requests that name no action of the API.
@@ -206,7 +203,4 @@ func (s *Server) Metrics(page *metrics.Page) {
 	s.changing.Metrics(page, "metadata-changes")
 	page.AddCounters("chasqui_rate_limited_total", &n.rateLimited)
 	page.AddCounters("chasqui_auth_failures_total", &n.authFailures)
-	page.Add("chasqui_fetched_messages_total", float64(n.fetched.Load()))
-	page.AddCounters("chasqui_source_requests_total", &n.sourceRequests)
-	s.Topics.Metrics(page)
 }

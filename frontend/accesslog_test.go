@@ -13,8 +13,8 @@ import (
 
 	"chasqui/backend"
 	"chasqui/backend/queue"
+	"chasqui/frontend/extension"
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/services/push"
 )
 
 // TestWhichRequestsAreLogged sends the same requests with every setting of the access log.
@@ -77,7 +77,7 @@ func TestABrokenClientCannotFillTheLog(t *testing.T) {
 	})
 }
 
-// TestAChangedQueueIsNoError has the pusher receive with an outdated record. It looks again at once.
+// TestAChangedQueueIsNoError has a worker receive with an outdated record. It looks again at once.
 func TestAChangedQueueIsNoError(t *testing.T) {
 	w := newWorld(t)
 	var log bytes.Buffer
@@ -88,7 +88,7 @@ func TestAChangedQueueIsNoError(t *testing.T) {
 	require.NoError(t, err)
 	outdated := *record
 	outdated.Attributes.DelaySeconds++
-	_, err = s.Receive(t.Context(), &outdated, &protocol.ReceiveMessageRequest{QueueURL: "/" + testAccount + "/q"})
-	require.ErrorIs(t, err, push.ErrChanged)
+	_, err = s.ForServices().Queues("a worker").Receive(t.Context(), &outdated, &protocol.ReceiveMessageRequest{})
+	require.ErrorIs(t, err, extension.ErrChanged)
 	require.Empty(t, log.String())
 }

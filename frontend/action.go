@@ -6,9 +6,7 @@ import (
 	"errors"
 
 	"chasqui/backend/partitions"
-	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/services/sts"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 )
@@ -18,26 +16,21 @@ import (
 func (s *Server) perform(ctx context.Context, c *caller, action *protocol.Action,
 	request protocol.Request) (protocol.Response, error) {
 	c.asked, c.url, c.name = true, action.QueueURL(request), action.QueueName(request)
-	c.sender, c.role = s.userID(c.principal), c.principal.Role()
+	s.setSender(c)
 	return s.admit(ctx, &c.work, c.queueNamed, action, func(ctx context.Context) (protocol.Response, error) {
 		if action.Priority == protocol.PriorityAdministration {
 			c.owner, c.changes = c.queueNamed()
 			ctx = metadata.WithActor(ctx, c.actor(action.Name))
 		}
-		op := operations[action.Name]
-		switch c.service {
-		case policy.SNS:
-			var err error
-			if c.ofTopics, err = s.topicCaller(c, request); err != nil {
-				return nil, err
-			}
-			op = topicOperation(action.Name)
-		case sts.Service:
-			op = identityOperations[action.Name]
-		}
-		if (s.identities != nil || c.posted != nil) && c.operator == "" {
+		if (s.identities != nil || c.recheck != nil) && c.operator == "" {
 			c.action = action.Name
 			c.permit = func(newer *catalog.Queue) error { return s.permitStill(c, newer) }
+		}
+		op, err := s.operationOf(c, action, request)
+		if err != nil {
+			return nil, err
+		}
+		if c.action != "" {
 			if err := op.authorize(s, ctx, c, request); err != nil {
 				return nil, err
 			}
@@ -45,15 +38,12 @@ func (s *Server) perform(ctx context.Context, c *caller, action *protocol.Action
 		if err := s.throttle(ctx, c, action); err != nil {
 			return nil, err
 		}
-		if s.exam != nil && c.service == "" {
-			op.act = examined(action.Name, op.act)
-		}
 		response, err := op.act(s, ctx, c, request)
 		if err != nil {
 			response, err = s.performAgain(ctx, c, op, request, err)
 		}
 		if err == nil {
-			s.bill(c, action.Name, request, response)
+			s.bill(c, action.Name, response)
 		}
 		return response, err
 	})
@@ -89,7 +79,7 @@ func (s *Server) admit(ctx context.Context, w *work, named queueNamer, action *p
 func (s *Server) performAgain(ctx context.Context, c *caller, op operation, request protocol.Request,
 	failed error) (response protocol.Response, err error) {
 	failed = cmp.Or(s.reconsider(ctx, &c.work, failed), failed)
-	if !errors.Is(failed, partitions.ErrReplaced) && !errors.Is(failed, partitions.ErrChanged) {
+	if !isOutdated(failed) {
 		return nil, failed
 	}
 	c.permitted, c.judgedBy, c.renewed = nil, nil, true
@@ -105,6 +95,11 @@ func (s *Server) performAgain(ctx context.Context, c *caller, op operation, requ
 	return response, err
 }
 
+// isOutdated reports whether a request has failed because the record of its queue is outdated.
+func isOutdated(err error) bool {
+	return errors.Is(err, partitions.ErrReplaced) || errors.Is(err, partitions.ErrChanged)
+}
+
 // operation is what the server does for the requests of one action.
 type operation struct {
 	// authorize returns an error if the caller may not carry out the request. It is called if the server is protected.
@@ -115,7 +110,7 @@ type operation struct {
 // method answers requests.
 type method func(s *Server, ctx context.Context, c *caller, request protocol.Request) (protocol.Response, error)
 
-// operations has a row for each action of the API.
+// operations has a row for each action of SQS.
 var operations = map[string]operation{
 	"SendMessage":             {(*Server).authorizeSend, protocol.Typed((*Server).sendMessage)},
 	"SendMessageBatch":        {(*Server).authorizeSend, protocol.Typed((*Server).sendMessageBatch)},

@@ -7,9 +7,8 @@ import (
 
 	"chasqui/backend/queue"
 	"chasqui/frontend/apierror"
+	"chasqui/frontend/extension"
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/services/push"
-	"chasqui/frontend/services/source"
 	"chasqui/metadata/catalog"
 )
 
@@ -22,11 +21,6 @@ const (
 	partitionsAttribute = ourPrefix + "Partitions"
 	protectionAttribute = ourPrefix + "DeletionProtection"
 	deliveryAttribute   = ourPrefix + "Delivery"
-	pushURLAttribute    = ourPrefix + "PushUrl"
-	pushSecretAttribute = ourPrefix + "PushSecret"
-	pushKeyAttribute    = ourPrefix + "PushKey"
-	sourceURLAttribute  = ourPrefix + "SourceUrl"
-	sourceKeyAttribute  = ourPrefix + "SourceKey"
 	logAttribute        = ourPrefix + "Log"
 	startAttribute      = ourPrefix + "Start"
 	seekAttribute       = ourPrefix + "Seek"
@@ -39,8 +33,6 @@ const (
 	consumersAttribute = ourPrefix + "Consumers"
 	// schedulesAttribute has the queue's schedules (peek.Schedule, in JSON). Who may receive messages can see it.
 	schedulesAttribute = ourPrefix + "Schedules"
-	// hasSecretAttribute says whether the queue has a secret for webhooks, which itself cannot be read.
-	hasSecretAttribute = ourPrefix + "WebhookHasSecret"
 )
 
 // apiAttributeName returns the name that an attribute of the catalog has in the API.
@@ -107,9 +99,6 @@ var attributes = slices.Concat(
 		}},
 		{name: consumersAttribute, stats: true, named: true, show: func(v *view) string { return v.consumers }},
 		{name: schedulesAttribute, named: true, show: func(v *view) string { return v.schedules }},
-		{name: hasSecretAttribute, named: true, show: func(v *view) string {
-			return strconv.FormatBool(v.record.Attributes.WebhookSecret != "")
-		}},
 	},
 )
 
@@ -117,15 +106,14 @@ var attributes = slices.Concat(
 var listedFirst = []string{"DelaySeconds", "MessageRetentionPeriod", "MaximumMessageSize", "VisibilityTimeout"}
 
 // parsers read attributes whose rules the catalog does not know.
-var parsers = map[string]func(a *catalog.Attributes, text string) error{
+var parsers = map[string]extension.Parser{
 	"Policy": parsePolicy, "RedrivePolicy": parseRedrivePolicy, "RedriveAllowPolicy": parseRedriveAllowPolicy,
-	"FifoQueue": parseFifoQueue, "Log": parseLogName, "PushUrl": parsePushURL,
-	"PushSecret": parsePushSecret, "SourceUrl": parseSourceURL, "WebhookSecret": parseWebhookSecret,
-	"SourceKey": func(a *catalog.Attributes, text string) error {
-		return parseKey(&a.SourceKey, sourceKeyAttribute, text)
-	},
-	"PushKey": func(a *catalog.Attributes, text string) error { return parseKey(&a.PushKey, pushKeyAttribute, text) },
+	"FifoQueue": parseFifoQueue, "Log": parseLogName,
 }
+
+// needService has the settings that are refused unless a service has registered a parser, because nothing else would
+// give them a meaning.
+var needService = []string{"PushUrl", "PushSecret", "PushKey", "SourceUrl", "SourceKey", "WebhookSecret"}
 
 // settable makes the rows of the attributes that clients can set: those of SQS or ours.
 func settable(ours bool) (rows []attribute) {
@@ -165,47 +153,6 @@ func (v *view) isDefault(row *attribute) bool {
 
 // keyPeriodUsual is the default of KmsDataKeyReusePeriodSeconds. AWS does not show it.
 const keyPeriodUsual = "300"
-
-func parsePushURL(a *catalog.Attributes, text string) error {
-	if reason := push.CheckURL(text); text != "" && reason != "" {
-		return apierror.InvalidAttribute(pushURLAttribute, reason)
-	}
-	a.PushUrl = text
-	return nil
-}
-
-func parseSourceURL(a *catalog.Attributes, text string) error {
-	text = strings.TrimSpace(text)
-	if reason := source.CheckURL(text); text != "" && reason != "" {
-		return apierror.InvalidAttribute(sourceURLAttribute, reason)
-	}
-	a.SourceUrl = text
-	return nil
-}
-
-// parseKey checks the access key for a queue elsewhere. preparePush seals it before it is stored.
-func parseKey(to *string, attribute, text string) error {
-	if text == "" { // takes the key away
-		return nil
-	}
-	key, reason := source.ParseKey(text)
-	if reason != "" {
-		return apierror.InvalidAttribute(attribute, reason)
-	}
-	*to = key.String()
-	return nil
-}
-
-// parsePushSecret checks a secret. preparePush seals it before it is stored.
-func parsePushSecret(a *catalog.Attributes, text string) error {
-	if _, err := push.ParseSecrets(text); err != nil {
-		return apierror.InvalidAttribute(pushSecretAttribute,
-			"Give whsec_ and 24 to 64 random bytes in base64. To replace a secret, give the "+
-				"new one, a space and the old one first, and later the new one alone.")
-	}
-	a.PushSecret = strings.Join(strings.Fields(text), " ") // so that the same secrets always give the same text
-	return nil
-}
 
 func parseFifoQueue(a *catalog.Attributes, text string) error {
 	if !strings.EqualFold(text, "true") {
@@ -266,7 +213,7 @@ func Declared(record *catalog.Queue) map[string]string {
 }
 
 // parseAttributes checks the attributes of a new queue and returns what they set.
-func parseAttributes(pairs []protocol.Pair, fifo bool) (catalog.Patch, error) {
+func (s *Server) parseAttributes(pairs []protocol.Pair, fifo bool) (catalog.Patch, error) {
 	var patch catalog.Patch
 	for _, pair := range pairs {
 		row := attributeNamed(pair.Name)
@@ -280,10 +227,12 @@ func parseAttributes(pairs []protocol.Pair, fifo bool) (catalog.Patch, error) {
 			}
 			return patch, fifoOnlyAttribute(f.Name)
 		}
-		if parse := parsers[f.Name]; parse != nil {
+		if parse := s.services.parsers[f.Name]; parse != nil {
 			if err := parse(&patch.Values, pair.Value); err != nil {
 				return patch, err
 			}
+		} else if slices.Contains(needService, f.Name) {
+			return patch, unknownAttribute(pair.Name)
 		} else if !f.Set(&patch.Values, pair.Value) {
 			return patch, apierror.InvalidAttribute(row.name, f.Form)
 		}
@@ -296,11 +245,11 @@ func parseAttributes(pairs []protocol.Pair, fifo bool) (catalog.Patch, error) {
 }
 
 // parseChanges checks new attributes of an existing queue and returns what they set.
-func parseChanges(pairs []protocol.Pair, fifo bool) (catalog.Patch, error) {
+func (s *Server) parseChanges(pairs []protocol.Pair, fifo bool) (catalog.Patch, error) {
 	for _, pair := range pairs {
 		if pair.Name == partitionsAttribute {
 			return catalog.Patch{}, apierror.InvalidAttribute(pair.Name, "The number of partitions is fixed at creation.")
 		}
 	}
-	return parseAttributes(pairs, fifo)
+	return s.parseAttributes(pairs, fifo)
 }

@@ -20,6 +20,7 @@ import (
 	"chasqui/frontend/auth"
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/seal"
+	"chasqui/frontend/services"
 	"chasqui/metadata/catalog"
 )
 
@@ -200,6 +201,7 @@ func benchmarkSend(b *testing.B, r *http.Request, text string) {
 	defer keys.Close()
 	s.Seal(keys)
 	s.Protect(&fixedIdentities{keys: map[string]*auth.Key{"ROOT": auth.NewKey("ROOT", "secret", testAccount, "")}})
+	services.Install(s.ForServices(), services.Config{}, w)
 	if record.Attributes.WebhookSecret, err = keys.SealQueueSecret(b.Context(), testAccount, "q", webhookSecret); err !=
 		nil {
 		b.Fatal(err)

@@ -2,11 +2,7 @@ package frontend
 
 import (
 	"chasqui/backend/queue"
-	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/services/sns"
-	"chasqui/frontend/services/sts"
-	"chasqui/metadata/catalog"
 	"chasqui/node/level/feature"
 )
 
@@ -20,23 +16,24 @@ var countedBySlots = map[string]bool{
 	"DeleteMessageBatch": true, "ChangeMessageVisibility": true, "ChangeMessageVisibilityBatch": true,
 }
 
-// bill counts a request that was carried out, unless slots do that. What operators and the service itself ask for costs
-// nothing.
-func (s *Server) bill(c *caller, action string, request protocol.Request, response protocol.Response) {
-	if c.operator != "" || c.service == sts.Service || s.records.Level() < feature.Billing {
+// bill counts a request that was carried out, unless slots do that. What operators ask for costs nothing.
+func (s *Server) bill(c *caller, action string, response protocol.Response) {
+	if c.operator != "" || s.records.Level() < feature.Billing {
 		return
 	}
 	asked := queue.Asked{Payer: s.payerOf(&c.work), Action: action, Requests: 1}
-	if c.service == policy.SNS {
-		asked.Account, asked.Name, asked.Requests = ofTopic(c, request)
-	} else {
-		received, receives := response.(*protocol.ReceiveMessageResponse)
-		switch {
-		case receives && len(received.Messages) == 0:
-			asked.Action = emptyReceive
-		case countedBySlots[action]:
+	received, receives := response.(*protocol.ReceiveMessageResponse)
+	switch {
+	case c.operation != nil:
+		if asked.Account, asked.Name, asked.Requests = c.operation.Usage(); asked.Requests == 0 {
 			return
 		}
+	case receives && len(received.Messages) == 0:
+		asked.Action = emptyReceive
+		asked.Account, asked.Name = c.queueNamed()
+	case countedBySlots[action]:
+		return
+	default:
 		asked.Account, asked.Name = c.queueNamed()
 	}
 	if c.action == "" || asked.Payer == "" { // as for messages
@@ -51,26 +48,4 @@ func (s *Server) payerOf(w *work) string {
 		return w.account
 	}
 	return queue.RolePayer(w.account, w.role)
-}
-
-// ofTopic returns the topic that a request of SNS is about, and how many requests it is billed for.
-func ofTopic(c *caller, request protocol.Request) (account, record string, requests uint64) {
-	account, topic, bytes := c.ofTopics.Of.Account, c.ofTopics.Of.Topic, 0
-	switch q := request.(type) {
-	case *sns.CreateTopicRequest:
-		topic = q.Name
-	case *sns.PublishRequest:
-		bytes = q.Size()
-	case *sns.PublishBatchRequest:
-		for i := range q.PublishBatchRequestEntries {
-			bytes += q.PublishBatchRequestEntries[i].Size()
-		}
-	}
-	if topic != "" {
-		record = catalog.TopicRecord(topic)
-	}
-	if account == "" {
-		account = c.account
-	}
-	return account, record, queue.BilledRequests(uint64(bytes))
 }

@@ -31,7 +31,7 @@ func (w *world) billed(t *testing.T) (lines []string) {
 
 func TestEachRequestIsBilled(t *testing.T) {
 	w := newWorld(t)
-	s := w.frontend(t)
+	s := w.withServices(t)
 	url := s.create("q")
 	for range 3 {
 		s.ok("ReceiveMessage", document{"QueueUrl": url})

@@ -11,15 +11,15 @@ import (
 	"chasqui/backend/queue"
 	"chasqui/frontend/apierror"
 	"chasqui/frontend/auth"
+	"chasqui/frontend/extension"
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/services/topics"
 	"chasqui/frontend/tracing"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 )
 
-// caller says who sends a request, and by which address it came. Nothing is authenticated: the access key is
-// believed.
+// caller says who sends a request, and by which address it came. A protected server has verified the signature
+// before it sets principal. Any other server takes the access key for an account number, and checks nothing.
 type caller struct {
 	work
 	// principal is whom policies decide about, with the action. Both are set if the server is protected. Conditions also
@@ -29,18 +29,17 @@ type caller struct {
 	conditions map[string][]string
 	// permitted is the record for which authorize has decided, if the request is about messages.
 	permitted *catalog.Queue
-	// service is policy.SNS if the request is about topics, and ofTopics what their package knows of the caller. It is
-	// sts.Service if the request is about who the caller is, and "" for SQS.
-	service  string
-	ofTopics *topics.Caller
+	// api is nil for SQS. Otherwise it is the API of a service, which answers the request by operation (extensions.go).
+	api       *extension.API
+	operation extension.Operation
 	// only is a record of the queue that the request is about, whatever queue has its name by now. nil stands for any
 	// queue.
 	only *catalog.Queue
 	// operator names an operator at the web console. No policy applies to operators.
 	operator string
-
-	// posted is the webhook that the request is, nil for all others.
-	posted *posted
+	// recheck is nil unless a service has authenticated the caller by a secret of the queue. It returns an error if
+	// that does not hold for a record.
+	recheck func(record *catalog.Queue) error
 
 	// base is the scheme and host that queue URLs begin with.
 	base string
@@ -57,15 +56,13 @@ type caller struct {
 	asked     bool
 	// misread is the action of a request whose parameters could not be read.
 	misread *protocol.Action
-	// wantedRole is the name of the role of which the caller wants a session.
-	wantedRole string
 	// claimed is the id of the access key in the header of the request. Anybody can write it there.
 	claimed string
 	// changes is the queue that the request would change, and owner the account of this queue.
 	changes, owner string
-	// logged are attributes for the line in the log that says whether the caller got a session of a role.
+	// logged are more attributes for the line in the log that says why the request was refused.
 	logged []any
-	// unanswered says that the client must get no answer, although there is one (examined.go).
+	// unanswered says that the client must get no answer, although there is one.
 	unanswered bool
 	// invocation is what all attempts of one call of an SDK have in common, "" if the client is none.
 	invocation string
@@ -75,8 +72,8 @@ type caller struct {
 	bytes int
 }
 
-// work is what is left of a request once it is known that it may be carried out. The service has some of its own, which
-// no client asks for, such as to store a message of a topic in a queue.
+// work is what is left of a request once it is known that it may be carried out. Workers have such work too, which no
+// client asks for (background.go).
 type work struct {
 	// account is the number of the account that pays, and that sends the messages.
 	account string
@@ -196,7 +193,7 @@ func (s *Server) keyOf(claim *auth.Claim) (*auth.Key, error) {
 func (s *Server) identify(c *caller, r *http.Request, claim *auth.Claim, key *auth.Key, body []byte) error {
 	c.bytes, c.began = len(body), s.host.Clock.Now()
 	if claim != nil {
-		if err := claim.For(cmp.Or(c.service, "sqs")); err != nil {
+		if err := claim.For(c.apiName()); err != nil {
 			return err
 		}
 		principal, err := claim.Verify(key, sha256.Sum256(body))
@@ -209,6 +206,20 @@ func (s *Server) identify(c *caller, r *http.Request, claim *auth.Claim, key *au
 		return errOverloaded
 	}
 	return nil
+}
+
+// setSender sets who the caller is in messages and on bills.
+func (s *Server) setSender(c *caller) { c.sender, c.role = s.userID(c.principal), c.principal.Role() }
+
+// userID returns the unique ID of a user, or that of a role with the name of the session. It is "" for all others.
+func (s *Server) userID(p auth.Principal) string {
+	if session := p.Session(); session != nil {
+		return session.RoleID + ":" + session.Name
+	}
+	if p.User() == "" || s.identities == nil {
+		return ""
+	}
+	return s.identities.UniqueID(p.Account(), p.User())
 }
 
 // changeID returns the id by which the catalog recognises a change of a queue that an SDK asks for again, through
@@ -288,7 +299,7 @@ func (c *caller) resolve(queueURL string) (account, name string, err error) {
 			account = c.account
 		}
 	}
-	if !validQueueName(name) && c.operator != pusherName || !isAccount(account) { // the pusher knows the queues of topics
+	if !validQueueName(name) || !isAccount(account) {
 		return "", "", errQueueDoesNotExist
 	}
 	return account, name, nil

@@ -93,9 +93,8 @@ func TestConditionKeysOfATokenOfAnIssuerWithASlash(t *testing.T) {
 	from, err := issuer.Start()
 	require.NoError(t, err)
 	t.Cleanup(from.Close)
-	s, endpoint := w.protect()
-	s.Believe(webtoken.New(w.host, "sts.amazonaws.com", []webtoken.Source{
-		webtoken.FromFile("https://t.example/", func() ([]byte, error) { return json.Marshal(from.Keys()) })}))
+	_, endpoint := w.protect(withIssuers(webtoken.New(w.host, "sts.amazonaws.com", []webtoken.Source{
+		webtoken.FromFile("https://t.example/", func() ([]byte, error) { return json.Marshal(from.Keys()) })})))
 	claims := from.Claims(podSubject)
 	claims["iss"], claims["azp"] = "https://t.example/", "shop"
 	token, err := from.Signed(claims)
@@ -142,7 +141,7 @@ func (s signer) onTopic(action string, parameters ...string) (status int, answer
 }
 
 func TestConditionKeysOfSubscribe(t *testing.T) {
-	_, root, _, foreign := protected(t, newWorld(t))
+	_, root, _, foreign := protectedWithServices(t, newWorld(t))
 	const topic = "arn:aws:sns:" + testRegion + ":" + testAccount + ":news"
 	arn := func(region, name string) string { return "arn:aws:sqs:" + region + ":" + foreignAccount + ":" + name }
 	statement := `{"Effect":"%s","Principal":{"AWS":"*"},"Action":["sns:Subscribe","sns:Receive"],"Resource":"` + topic +
@@ -172,7 +171,7 @@ func TestConditionKeysOfSubscribe(t *testing.T) {
 }
 
 func TestADenyMeetsAnEndpointAsGivenAndInTheLocalRegion(t *testing.T) {
-	identities, root, ann, _ := protected(t, newWorld(t))
+	identities, root, ann, _ := protectedWithServices(t, newWorld(t))
 	status, answer := root.onTopic("CreateTopic", "Name", "news")
 	require.Equal(t, http.StatusOK, status, answer)
 	on := func(operator, pattern string) string { return `"` + operator + `":{"sns:Endpoint":"` + pattern + `"}` }
@@ -202,7 +201,7 @@ func TestADenyMeetsAnEndpointAsGivenAndInTheLocalRegion(t *testing.T) {
 }
 
 func TestConditionKeysOfTheTagsOfATopic(t *testing.T) {
-	identities, _, ann, _ := protected(t, newWorld(t))
+	identities, _, ann, _ := protectedWithServices(t, newWorld(t))
 	const topic = "arn:aws:sns:" + testRegion + ":" + testAccount + ":news"
 	for _, test := range []struct {
 		condition, action string
@@ -225,7 +224,7 @@ func TestConditionKeysOfTheTagsOfATopic(t *testing.T) {
 }
 
 func TestConditionKeysOfTheSendOfATopic(t *testing.T) {
-	_, root, _, _ := protected(t, newWorld(t))
+	_, root, _, _ := protectedWithServices(t, newWorld(t))
 	topic := sns.ARN{Region: testRegion, Account: foreignAccount, Topic: "news"}
 	for condition, denied := range map[string]bool{
 		`"DateGreaterThan":{"aws:CurrentTime":"1999-01-01"}`:                               true,
@@ -240,7 +239,7 @@ func TestConditionKeysOfTheSendOfATopic(t *testing.T) {
 		to := &catalog.Queue{Account: testAccount, Name: "q", Attributes: catalog.Attributes{
 			Policy: statements(t, policy.OfQueue, `{"Effect":"Allow","Principal":"*","Action":"*"}`,
 				`{"Effect":"Deny","Principal":"*","Action":"*","Condition":{`+condition+`}}`)}}
-		require.Equal(t, !denied, root.letsIn(to, topic), condition)
+		require.Equal(t, !denied, root.installed.Topics.PolicyAllows(to, topic), condition)
 	}
 }
 

@@ -8,7 +8,6 @@ import (
 
 	"chasqui/frontend/places"
 	"chasqui/frontend/proxyheader"
-	"chasqui/frontend/services/topics"
 )
 
 // Config is the configuration of a Server. The zero value is not valid: start from DefaultConfig.
@@ -20,10 +19,6 @@ type Config struct {
 	// PublicURL is the scheme, host and port with which queue URLs begin, for example "https://sqs.example.org". If
 	// it is empty, they begin with the address that the request was sent to.
 	PublicURL string
-
-	// ConsoleURL is the address of the web console. A browser that opens the address of the service is led there. If it is
-	// empty, the browser gets the error of the API.
-	ConsoleURL string
 
 	// TrustedProxies are the addresses of balancers and other proxies that begin each connection with a PROXY header. They
 	// must, and nobody else may.
@@ -45,13 +40,8 @@ type Config struct {
 	NoDeleteQueue bool
 	// FIFOQuota makes FIFO queues accept no more requests in a second than in SQS.
 	FIFOQuota bool
-	// Push says that the messages of queues can be pushed (package push). Otherwise no queue can ask for that.
-	Push bool
 	// CreateQueues lets a send create its queue, with default settings, if the caller has no queue of this name.
 	CreateQueues bool
-
-	// PlainSessions says that the keys of sessions may go over connections without TLS.
-	PlainSessions bool
 
 	// RequestTimeout bounds the time from the end of a request's body to its answer. A long poll may take longer by
 	// its wait.
@@ -71,9 +61,6 @@ type Config struct {
 	// so are those of addresses that have more than others. Then all but small requests are refused with 503.
 	MaxHeldBytes int64
 
-	// TopicSignatures is topics.NoSignatures, or the scheme and host in the address of the certificate with which
-	// subscribers check messages of topics. Empty stands for the host that the publisher has used.
-	TopicSignatures string
 	// MaxInFlight bounds the requests that are answered at one time, not counting long polls that wait. More requests
 	// are refused with 503. When the limit is near, sends and administration are refused first. While many long polls
 	// wait, it is lower, so that a quarter of the connections is always idle.
@@ -138,13 +125,8 @@ func (c *Config) Validate() error {
 	if !validRegion(c.Region) {
 		return fmt.Errorf("region %q: give a name of letters, digits and hyphens, such as us-east-1", c.Region)
 	}
-	if err := validateBase("public URL", c.PublicURL); err != nil {
+	if err := ValidateBaseURL("public URL", c.PublicURL); err != nil {
 		return err
-	}
-	if c.TopicSignatures != topics.NoSignatures {
-		if err := validateBase("URL of topic signatures", c.TopicSignatures); err != nil {
-			return err
-		}
 	}
 	for _, origin := range c.AllowOrigins {
 		if err := validateOrigin(origin); err != nil {
@@ -176,8 +158,8 @@ func (c *Config) Validate() error {
 	return nil
 }
 
-// validateBase returns an error if a setting is given and is no beginning of URLs of this service.
-func validateBase(name, text string) error {
+// ValidateBaseURL returns an error if a setting is given and is no beginning of URLs of this service.
+func ValidateBaseURL(name, text string) error {
 	u, err := url.Parse(text)
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)

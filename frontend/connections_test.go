@@ -33,7 +33,11 @@ func serve(t *testing.T, adjust ...func(*Config)) *served {
 
 func (w *world) serve(t *testing.T, adjust ...func(*Config)) *served {
 	t.Helper()
-	s := &served{testServer: w.frontend(t, adjust...), incoming: make(chan net.Conn), closed: make(chan struct{})}
+	return w.listen(w.frontend(t, adjust...))
+}
+
+func (w *world) listen(frontend *testServer) *served {
+	s := &served{testServer: frontend, incoming: make(chan net.Conn), closed: make(chan struct{})}
 	w.host.Tasks.Go("serve", func(context.Context) { _ = s.Serve(s) })
 	return s
 }

@@ -14,9 +14,6 @@ import (
 	"chasqui/node/level/feature"
 )
 
-// keyBytesMax bounds what is kept of the id of an access key. Without signatures it can be any text.
-const keyBytesMax = 128
-
 // consumerOf returns what counts the messages that a caller receives and deletes, or nil if the caller is nobody who
 // consumes. Nearly always the connection has it from the request before, so that no lock is needed.
 func (s *Server) consumerOf(c *caller, record *catalog.Queue) *consumers.Consumer {
@@ -36,10 +33,7 @@ func (s *Server) countSent(c *caller, record *catalog.Queue, messages int) {
 func (s *Server) programOf(c *caller, record *catalog.Queue, sends bool) *consumers.Consumer {
 	slot := record.Slots[0]
 	key := cmp.Or(c.principal.SessionName(), c.claimed) // a program has another key in each session
-	id := consumers.ID{Queue: record.ID, Key: key[:min(len(key), keyBytesMax)], Sends: sends}
-	if c.operator == pusherName {
-		return s.consumers.Find(id, slot, "chasqui, which pushes the messages")
-	}
+	id := consumers.ID{Queue: record.ID, Key: key[:min(len(key), consumers.KeyBytesMax)], Sends: sends}
 	conn := connectionOf(c.from)
 	if conn == nil { // somebody at the console
 		return nil
@@ -62,7 +56,7 @@ type consumersView struct {
 	Summary   string         `json:"summary"`
 	Consumers []consumerView `json:"consumers"`
 	Senders   []senderView   `json:"senders,omitempty"`
-	Source    *sourceView    `json:"source,omitempty"`
+	Source    any            `json:"source,omitempty"`
 }
 
 // programView is what consumers and senders have in common.
@@ -110,7 +104,7 @@ func (s *Server) describeConsumers(ctx context.Context, record *catalog.Queue, s
 		course = courses[0]
 	}
 	shown := consumersView{Summary: partitions.Need(found, &course), Consumers: []consumerView{},
-		Source: s.describeSource(record, found)}
+		Source: s.services.describeSource(record, found)}
 	for i := range found {
 		c := &found[i]
 		if c.Source != nil {

@@ -26,7 +26,7 @@ func TestAMoveThatBeginsAgainStoresNothingTwice(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w, old := newWorld(t), newOldService(t)
 				w.agreed.Store(int64(test.level))
-				s := w.frontend(t, allowPush)
+				s := w.withServices(t, allowPush)
 				var deletes atomic.Bool
 				handler := func(response http.ResponseWriter, r *http.Request) {
 					if r.Header.Get("X-Amz-Target") == "AmazonSQS.DeleteMessageBatch" && !deletes.Load() {
@@ -107,7 +107,7 @@ func TestTwoMessagesWithOneIDBothMove(t *testing.T) {
 			t.Run(fmt.Sprint("dead", suffix, " forwards ", forwards), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					w, old := newWorld(t), newOldService(t)
-					s := w.frontend(t, allowPush)
+					s := w.withServices(t, allowPush)
 					s.pushTo(w, old.ServeHTTP)
 					from, to := old.testServer, s
 					if forwards {
@@ -133,7 +133,7 @@ func TestTwoMessagesWithOneIDBothMove(t *testing.T) {
 func TestADeadLetterIsNotTakenForTheMessageOfAnotherGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, old := newWorld(t), newOldService(t)
-		s := w.frontend(t, allowPush)
+		s := w.withServices(t, allowPush)
 		old.failTwice("")
 		old.create("ship", logAttribute, "events", startAttribute, "earliest")
 		dead := s.create("dead")
@@ -151,7 +151,7 @@ func TestADeadLetterIsNotTakenForTheMessageOfAnotherGroup(t *testing.T) {
 func TestAMessageThatComesBackIsStoredAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		worlds := [2]*world{newWorld(t), newWorld(t)}
-		sides := [2]*testServer{worlds[0].frontend(t, allowPush), worlds[1].frontend(t, allowPush)}
+		sides := [2]*testServer{worlds[0].withServices(t, allowPush), worlds[1].withServices(t, allowPush)}
 		var url string
 		for i, side := range sides {
 			url = side.create("q")
@@ -173,7 +173,7 @@ func TestAMessageThatComesBackIsStoredAgain(t *testing.T) {
 func TestTheRegionChoosesTheQueueElsewhere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		s, regions := w.frontend(t, allowPush), map[string]*oldService{}
+		s, regions := w.withServices(t, allowPush), map[string]*oldService{}
 		for _, name := range []string{"us-east-1", "eu-west-1"} {
 			regions[name] = newOldService(t)
 			regions[name].ok("SendMessage", document{"QueueUrl": regions[name].url, "MessageBody": name})

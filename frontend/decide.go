@@ -11,15 +11,16 @@ import (
 	"chasqui/frontend/auth"
 	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/services/sns"
 	"chasqui/metadata/catalog"
 	"chasqui/node/health"
 )
 
 // permit returns an error if the caller may not carry out its action on a queue.
 func (s *Server) permit(c *caller, record *catalog.Queue) error {
-	if err := s.permitPosted(c, record); err != nil {
-		return err
+	if c.recheck != nil {
+		if err := c.recheck(record); err != nil {
+			return err
+		}
 	}
 	return s.decide(c, c.action, record)
 }
@@ -52,7 +53,7 @@ func refusedByIdentities(err error) bool {
 // decide returns an error if the policies do not let the caller carry out an action on a queue. Before it refuses,
 // it looks up the latest users and policies.
 func (s *Server) decide(c *caller, action string, record *catalog.Queue) error {
-	if s.identities == nil { // then only the secret of a webhook counts
+	if s.identities == nil { // then only caller.recheck counts
 		return nil
 	}
 	err := s.decideAtOnce(c, action, record)
@@ -67,10 +68,7 @@ func (s *Server) decide(c *caller, action string, record *catalog.Queue) error {
 
 // decideAtOnce is decide with the users and policies that are known.
 func (s *Server) decideAtOnce(c *caller, action string, record *catalog.Queue) error {
-	known, ok := protocol.ActionNamed(action)
-	if c.service == policy.SNS {
-		known, ok = sns.ActionNamed(action)
-	}
+	known, ok := c.actionNamed(action)
 	if err := s.identities.Fresh(ok && known.Priority != protocol.PriorityAdministration); err != nil {
 		return err
 	}
@@ -98,16 +96,16 @@ func (s *Server) decideAtOnce(c *caller, action string, record *catalog.Queue) e
 	if ofQueue != nil {
 		s.noteUnknownKeys(s.queueARN(record.Account, record.Name), ofQueue)
 	}
-	if c.service == policy.SNS {
-		request.Service = policy.SNS
-		request.Queue, _ = catalog.ParseTopicRecord(record.Name)
+	if c.api != nil {
+		request.Service, request.Queue = c.api.Name, c.api.ResourceName(record)
 	}
 	decision := policy.Decide(ofQueue, ofUser, request)
 	switch {
 	case decision.Allowed:
 		return nil
-	case c.service == policy.SNS:
-		return accessDenied(c.principal, "SNS:"+request.Action, s.Topics.ARN(record).OfTopic().String(), decision.Reason)
+	case c.api != nil:
+		return accessDenied(c.principal, strings.ToUpper(c.api.Name)+":"+request.Action, c.api.ResourceARN(record),
+			decision.Reason)
 	}
 	return accessDenied(c.principal, "sqs:"+strings.ToLower(request.Action), s.queueARN(record.Account, record.Name),
 		decision.Reason)
@@ -191,23 +189,6 @@ func (s *Server) commonCondition(key string) []string {
 		return []string{s.config.Region}
 	}
 	return nil
-}
-
-// sendOfTopic returns the request by which a topic sends to a queue.
-func (s *Server) sendOfTopic(topic sns.ARN, to *catalog.Queue) *policy.Request {
-	request := policy.SendOfTopic(topic.String(), topic.Account, to.Account, to.Name)
-	request.QueueTags, request.Organisation = to.Tags, s.identities.Organisation(to.Account)
-	ofTopic := request.Context
-	request.Context = func(key string) []string {
-		if key != "aws:sourceorgid" {
-			return append(ofTopic(key), s.commonCondition(key)...)
-		}
-		if organisation := s.identities.Organisation(topic.Account); organisation != "" {
-			return []string{organisation}
-		}
-		return nil
-	}
-	return request
 }
 
 // describeTags adds the tags that a request sets to the values that conditions can test.

@@ -10,6 +10,7 @@ import (
 
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
+	"chasqui/frontend/consumers"
 	"chasqui/frontend/protocol"
 	"chasqui/metadata/catalog"
 	"chasqui/node/level/feature"
@@ -56,7 +57,8 @@ func (s *Server) applyToMessage(ctx context.Context, c *caller, kind queue.Kind,
 		return nil, err
 	}
 	entries := []handled{entry}
-	if err := s.apply(ctx, c, record, kind, entries); err != nil {
+	consumerOf := func() *consumers.Consumer { return s.consumerOf(c, record) }
+	if err := s.apply(ctx, &c.work, record, kind, entries, consumerOf); err != nil {
 		return nil, err
 	}
 	if err := entries[0].err; err != nil {
@@ -68,34 +70,43 @@ func (s *Server) applyToMessage(ctx context.Context, c *caller, kind queue.Kind,
 // deleteMessageBatch answers DeleteMessageBatch.
 func (s *Server) deleteMessageBatch(ctx context.Context, c *caller,
 	q *protocol.DeleteMessageBatchRequest) (protocol.Response, error) {
-	entries := make([]handled, len(q.Entries))
-	for i := range q.Entries {
-		entries[i] = handled{id: q.Entries[i].ID, receiptHandle: q.Entries[i].ReceiptHandle}
-	}
-	result, err := s.applyToBatch(ctx, c, "DeleteMessageBatch", queue.KindDelete, entries)
+	result, err := s.applyToBatch(ctx, c, "DeleteMessageBatch", queue.KindDelete, deleteEntries(q.Entries))
 	if err != nil {
 		return nil, err
 	}
 	return &protocol.DeleteMessageBatchResponse{BatchResult: *result}, nil
 }
 
+func deleteEntries(given []protocol.DeleteEntry) []handled {
+	entries := make([]handled, len(given))
+	for i := range given {
+		entries[i] = handled{id: given[i].ID, receiptHandle: given[i].ReceiptHandle}
+	}
+	return entries
+}
+
 // changeMessageVisibilityBatch answers ChangeMessageVisibilityBatch.
 func (s *Server) changeMessageVisibilityBatch(ctx context.Context, c *caller,
 	q *protocol.ChangeMessageVisibilityBatchRequest) (protocol.Response, error) {
-	entries := make([]handled, len(q.Entries))
-	for i := range q.Entries {
-		entries[i] = visibilityEntry(&q.Entries[i])
-		if !q.Entries[i].VisibilityTimeout.Set {
+	result, err := s.applyToBatch(ctx, c, "ChangeMessageVisibilityBatch", queue.KindVisibility,
+		visibilityEntries(q.Entries))
+	if err != nil {
+		return nil, err
+	}
+	return &protocol.ChangeMessageVisibilityBatchResponse{BatchResult: *result}, nil
+}
+
+func visibilityEntries(given []protocol.VisibilityEntry) []handled {
+	entries := make([]handled, len(given))
+	for i := range given {
+		entries[i] = visibilityEntry(&given[i])
+		if !given[i].VisibilityTimeout.Set {
 			// Real clients have sent such entries, because their SDK left out a timeout of 0.
 			entries[i].err = missingParameter("ChangeMessageVisibilityBatchRequestEntry." + strconv.Itoa(i+1) +
 				".VisibilityTimeout")
 		}
 	}
-	result, err := s.applyToBatch(ctx, c, "ChangeMessageVisibilityBatch", queue.KindVisibility, entries)
-	if err != nil {
-		return nil, err
-	}
-	return &protocol.ChangeMessageVisibilityBatchResponse{BatchResult: *result}, nil
+	return entries
 }
 
 // visibilityEntry returns the entry. It sets its err if the timeout is out of range.
@@ -117,17 +128,24 @@ func (s *Server) applyToBatch(ctx context.Context, c *caller, action string, kin
 	if err != nil {
 		return nil, err
 	}
+	consumerOf := func() *consumers.Consumer { return s.consumerOf(c, record) }
+	return s.applyBatch(ctx, &c.work, record, action, kind, entries, consumerOf)
+}
+
+// applyBatch is apply for the entries of a batch.
+func (s *Server) applyBatch(ctx context.Context, w *work, record *catalog.Queue, action string, kind queue.Kind,
+	entries []handled, consumerOf func() *consumers.Consumer) (*protocol.BatchResult, error) {
 	if err := checkEntryIDs(action, len(entries), func(i int) string { return entries[i].id }); err != nil {
 		return nil, err
 	}
-	if err := s.apply(ctx, c, record, kind, entries); err != nil {
+	if err := s.apply(ctx, w, record, kind, entries, consumerOf); err != nil {
 		return nil, err
 	}
 	result := new(protocol.BatchResult)
 	for i := range entries {
 		if err := entries[i].err; err != nil {
-			c.rejected = apiErrorOf(err)
-			result.Failed = append(result.Failed, protocol.FailedEntry{ID: entries[i].id, Fault: c.rejected.Fault()})
+			w.rejected = apiErrorOf(err)
+			result.Failed = append(result.Failed, protocol.FailedEntry{ID: entries[i].id, Fault: w.rejected.Fault()})
 		} else {
 			result.Successful = append(result.Successful, entries[i].id)
 		}
@@ -137,17 +155,16 @@ func (s *Server) applyToBatch(ctx context.Context, c *caller, action string, kin
 
 // apply deletes the messages of all entries without an error, or changes their visibility. It sets the errors of
 // entries that are not carried out. If apply itself returns an error, that may be so for all entries. It is safe to
-// repeat them.
-func (s *Server) apply(
-	ctx context.Context, c *caller, record *catalog.Queue, kind queue.Kind, entries []handled,
-) error {
+// repeat them. consumerOf returns what counts deleted messages, or nil.
+func (s *Server) apply(ctx context.Context, w *work, record *catalog.Queue, kind queue.Kind, entries []handled,
+	consumerOf func() *consumers.Consumer) error {
 	receipts := receiptsOf(record)
 	valid := make([]*handled, 0, len(entries))
 	for i := range entries {
 		entry := &entries[i]
 		if entry.err == nil {
 			entry.handle, entry.err = receipts.parse(entry.receiptHandle)
-			unsure := s.reconsider(ctx, &c.work, entry.err)
+			unsure := s.reconsider(ctx, w, entry.err)
 			if errors.Is(unsure, partitions.ErrChanged) {
 				return unsure
 			}
@@ -160,7 +177,7 @@ func (s *Server) apply(
 	if len(valid) == 0 {
 		return nil
 	}
-	c.judgedBy = nil // the partitions judge
+	w.judgedBy = nil // the partitions judge
 	var codes []queue.Code
 	var err error
 	if kind == queue.KindDelete {
@@ -168,25 +185,25 @@ func (s *Server) apply(
 		for i, entry := range valid {
 			handles[i] = entry.handle
 		}
-		codes, err = s.partitionsFor(&c.work, record).Delete(ctx, record, handles)
+		codes, err = s.partitionsFor(w, record).Delete(ctx, record, handles)
 	} else {
 		changes := make([]partitions.VisibilityChange, len(valid))
 		for i, entry := range valid {
 			changes[i] = partitions.VisibilityChange{Handle: entry.handle, VisibilityMs: entry.visibilityMs,
-				Failed: entry.failed && s.Level() >= feature.ExplicitFailures}
+				Failed: entry.failed && s.records.Level() >= feature.ExplicitFailures}
 		}
-		codes, err = s.partitionsFor(&c.work, record).ChangeVisibility(ctx, record, changes)
+		codes, err = s.partitionsFor(w, record).ChangeVisibility(ctx, record, changes)
 	}
-	failed, err := c.failedEntries(len(codes), err)
+	failed, err := w.failedEntries(len(codes), err)
 	if err != nil {
 		return err
 	}
 	for i, entry := range valid {
 		entry.err = cmp.Or(failed[i], entryError(entry, codes[i]))
 	}
-	if consumer := s.consumerOf(c, record); consumer != nil && kind == queue.KindDelete {
+	if consumer := consumerOf(); consumer != nil && kind == queue.KindDelete {
 		refused := func(entry *handled) bool { return entry.err != nil }
-		consumer.Delete(len(slices.DeleteFunc(valid, refused)), c.heldMs, c.began)
+		consumer.Delete(len(slices.DeleteFunc(valid, refused)), w.heldMs, w.began)
 	}
 	return nil
 }

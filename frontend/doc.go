@@ -18,21 +18,25 @@
 //	access.go       says which rights an action needs; decide.go asks the policies
 //	trail.go        says who asks for a change, logs refused changes, and slows down those who guess
 //	resolve.go      finds the record of the queue; package partitions reaches the messages
-//	examined.go     lets happen to some messages what SQS permits, with package exam
 //
 // Then each group of actions has its files:
 //
 //	send.go         SendMessage, SendMessageBatch; their rules are in validate.go
-//	topics.go       who may use topics; package topics answers then
-//	sts.go          GetCallerIdentity, and AssumeRole, which gives out keys of roles
-//	webidentity.go  AssumeRoleWithWebIdentity, for programs that have a token and no key
-//	deliver.go      what topics send, which no client asks for; fate.go says which errors are final
 //	receive.go      ReceiveMessage; receipt handles are in receipt.go
 //	delete.go       DeleteMessage and ChangeMessageVisibility, and their batches
 //	queues.go       CreateQueue, ListQueues, PurgeQueue and others; see also tags.go
 //	attributes.go   the attributes of queues; policy.go has those that are JSON
 //	permission.go   AddPermission, RemovePermission
 //	movetask.go     StartMessageMoveTask, CancelMessageMoveTask, ListMessageMoveTasks
+//
+// Topics, webhooks and the other services (frontend/services) are built on the queues. This package imports none of
+// them, and a reader of SQS can skip the files that connect them:
+//
+//	extensions.go    has what services have registered (package extension)
+//	servicecalls.go  has what they can ask the server
+//	endpoint.go      answers requests in the format of a service
+//	background.go    gives workers their way to queues
+//	visit.go         carries out actions for a user of the web console
 //
 // errors.go turns every error into one of the API. Package apierror has their codes and HTTP statuses.
 //

@@ -155,14 +155,6 @@ func invalidAction(name string) error {
 	return apierror.New(apierror.InvalidAction, "The action "+name+" is not valid for this endpoint.")
 }
 
-// failureOfWebhook returns the error that the sender of a webhook gets. Such senders take 403 for final.
-func failureOfWebhook(known *apierror.Error) *apierror.Error {
-	if known.Kind == apierror.Throttled {
-		return apierror.New(apierror.TooManyRequests, known.Message)
-	}
-	return known
-}
-
 // apiErrorOf turns any error into one of the API. If the service could not carry out the request, that is
 // ServiceUnavailable, after which clients repeat the request. The message says whether the request may have taken
 // effect.

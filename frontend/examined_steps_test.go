@@ -19,7 +19,7 @@ func underExam(t *testing.T, only string, messages int) (*sqs.Client, *string, *
 	steps, err := exam.ParseSteps(only, []string{name})
 	require.NoError(t, err)
 	e := exam.Only(steps, []string{name})
-	client, _ := newSDK(t, func(s *Server) { s.ExamineBy(e) })
+	client, _ := newSDK(t, examinedBy(e))
 	created, err := client.CreateQueue(t.Context(), &sqs.CreateQueueInput{QueueName: &name})
 	require.NoError(t, err)
 	for range messages {

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/frontend/services/exam"
+	"chasqui/frontend/services/exam/intercept"
 	"chasqui/metadata/catalog"
 )
 
@@ -29,7 +30,7 @@ func TestAnExamKeepsThePromisesOfTheQueue(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			e := exam.New(7, []string{name})
-			client, _ := newSDK(t, func(s *Server) { s.ExamineBy(e) })
+			client, _ := newSDK(t, examinedBy(e))
 			patient := func(o *sqs.Options) { o.RetryMaxAttempts = 20 }
 			create := func(name string, attributes map[string]string) *string {
 				if own["FifoQueue"] != "" {
@@ -114,7 +115,7 @@ func TestAnSDKMeetsEachStep(t *testing.T) {
 		"failed-send:14", []string{name})
 	require.NoError(t, err)
 	e := exam.Only(steps, []string{name})
-	client, _ := newSDK(t, func(s *Server) { s.ExamineBy(e) })
+	client, _ := newSDK(t, examinedBy(e))
 	tries := func(o *sqs.Options) { o.RetryMaxAttempts = 3 } // the default of most SDKs
 	created, err := client.CreateQueue(t.Context(), &sqs.CreateQueueInput{QueueName: &name})
 	require.NoError(t, err)
@@ -163,4 +164,12 @@ func TestAnSDKMeetsEachStep(t *testing.T) {
 		require.Greater(t, came[strconv.Itoa(n)], 1, "message %d", n+1)
 	}
 	require.Equal(t, 1, came["4"], "it was deleted")
+}
+
+// examinedBy gives a frontend an exam, and no other service.
+func examinedBy(e *exam.Exam) func(*Server) {
+	return func(s *Server) {
+		f := s.ForServices()
+		f.Register(intercept.Extension(f, e))
+	}
 }

@@ -121,7 +121,8 @@ var allErrors = map[string]errorRow{
 	"an error without a name":    {waits, errors.New("a text")},
 
 	// These only wrap other errors, or make the caller read a record again.
-	"partitions.PartialError": {fate: foreign}, "push.ErrChanged": {fate: foreign},
+	"partitions.PartialError": {fate: foreign}, "extension.ErrChanged": {fate: foreign},
+	"extension.ErrNoDeadLetterQueue": {fate: foreign},
 	// The form and the signature of a client's request.
 	"apierror.EmptyBatch": {fate: foreign}, "apierror.TooManyEntries": {fate: foreign},
 	"apierror.IDsNotDistinct": {fate: foreign},
@@ -176,7 +177,7 @@ func TestEveryErrorHasARow(t *testing.T) {
 	}
 	exported := regexp.MustCompile(`(?m)^(?:var |\t)(Err[A-Z]\w*) += |^func \(\w* ?\*?([A-Z]\w*)\) Error\(\) string`)
 	for _, folder := range []string{
-		"protocol", "seal", "services/push", "bulkhead", "../backend", "../backend/partitions", "../metadata",
+		"protocol", "seal", "extension", "services/push", "bulkhead", "../backend", "../backend/partitions", "../metadata",
 		"../node", "../node/rpc",
 	} {
 		for _, name := range declared(t, folder, exported) {
@@ -271,7 +272,7 @@ func failATopic(t *testing.T, row errorRow, suffix string) {
 // failAPushAndASource has a push fail to receive, another fail to delete, and a source fail to store.
 func failAPushAndASource(t *testing.T, row errorRow) {
 	w, old := newWorld(t), newOldService(t)
-	s := w.frontend(t, allowPush)
+	s := w.withServices(t, allowPush)
 	dead, here := s.create("dead"), s.create("here", fed("q")...)
 	old.ok("SendMessage", document{"QueueUrl": old.url, "MessageBody": "m"})
 	for _, name := range []string{"pushed", "served"} {
@@ -308,7 +309,7 @@ func failAPushAndASource(t *testing.T, row errorRow) {
 // failAMoveTask has the target of a move task fail. TestAMoveThatWaitsIsAProblem in backend/slot looks at the problem.
 func failAMoveTask(t *testing.T, row errorRow) {
 	w := newWorld(t)
-	s := w.frontend(t)
+	s := w.withServices(t)
 	dead := s.create("dead")
 	url := s.create("q", "RedrivePolicy", redriveTo("dead", 1))
 	s.ok("SendMessage", document{"QueueUrl": dead, "MessageBody": "m"})
@@ -390,8 +391,8 @@ func TestMessagesWaitVisiblyIfNoFrontendMayPush(t *testing.T) {
 		url := c.create("q", pushURLAttribute, "http://shop/orders", "RedrivePolicy", redriveTo("dead", 1))
 		c.ok("SendMessage", document{"QueueUrl": url, "MessageBody": "m"})
 		here := c.create("here", fed("old")...)
-		idle := push.New(w.host, push.Config{Region: testRegion, Draining: func() bool { return false }},
-			w, c.records, c.testServer, c.Topics)
+		idle := c.installed.StartWorkers(w.host, push.Config{Region: testRegion, Draining: func() bool { return false }}, w,
+			c.records)
 		t.Cleanup(idle.Close)
 		time.Sleep(time.Hour)
 		shown := w.shown(health.DeliveryWaits)
@@ -419,7 +420,7 @@ func TestMessagesWaitVisiblyIfNoFrontendMayPush(t *testing.T) {
 func TestAFailureOfTheFrontendMakesNoDeadLetter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		s := w.frontend(t, allowPush)
+		s := w.withServices(t, allowPush)
 		dead := s.create("dead")
 		secret := "whsec_" + strings.Repeat("a", 32)
 		url := s.create("q", pushURLAttribute, "http://shop/orders", pushSecretAttribute, secret,
@@ -441,7 +442,7 @@ func TestAFailureOfTheFrontendMakesNoDeadLetter(t *testing.T) {
 
 		pusher.Close()
 		w.loseKeyring(t)
-		s = w.frontend(t, allowPush)
+		s = w.withServices(t, allowPush)
 		s.pushTo(w, serve)
 		sendAndWait()
 		require.Contains(t, w.shown(health.SecretLost)[testAccount+"/q"], "chasqui queue set q -a ChasquiPushSecret=")
@@ -471,21 +472,21 @@ func (w *world) loseKeyring(t *testing.T) {
 func TestALostSigningKeyIsReplacedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		c := topicClient{w.frontend(t)}
+		c := topicClient{w.withServices(t)}
 		topic := c.topic("CreateTopic", "Name", "orders").get(t, "TopicArn")
 		url, _ := c.subscribeQueue(topic, "q")
 		certificate := func() string {
-			c := topicClient{w.frontend(t)}
+			c := topicClient{w.withServices(t)}
 			c.topic("Publish", "TopicArn", topic, "Message", "m")
 			got := bodies(c.receive(url))
 			require.Len(t, got, 1)
 			path := regexp.MustCompile(`/SimpleNotificationService-[^"]+`).FindString(got[0])
-			require.Equal(t, http.StatusOK, w.frontend(t).ask(http.MethodGet, path, nil, "Authorization", "").status)
+			require.Equal(t, http.StatusOK, w.withServices(t).ask(http.MethodGet, path, nil, "Authorization", "").status)
 			return path
 		}
 		first, keyring := certificate(), w.keyring
 		w.keyring = nil
-		topicClient{w.frontend(t)}.topic("Publish", "TopicArn", topic, "Message", "unsigned")
+		topicClient{w.withServices(t)}.topic("Publish", "TopicArn", topic, "Message", "unsigned")
 		w.keyring = keyring
 		require.Equal(t, first, certificate())
 		w.loseKeyring(t)
@@ -499,7 +500,7 @@ func TestALostSigningKeyIsReplacedOnce(t *testing.T) {
 func TestAForwardingThatFailsIsAProblem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, old := newWorld(t), newOldService(t)
-		s := w.frontend(t, allowPush)
+		s := w.withServices(t, allowPush)
 		s.ok("SendMessage", document{"QueueUrl": s.create("q", forwarded("later")...), "MessageBody": "m"})
 		s.pushTo(w, old.ServeHTTP)
 		for range 60 {
@@ -538,7 +539,7 @@ func TestAPolicyDoesNotRefuseBecauseAFrontendHasJustStarted(t *testing.T) {
 			"Principal":{"Service":"sns.amazonaws.com"},"Action":"sqs:SendMessage","Resource":"*",
 			"Condition":{"StringEquals":{"aws:ResourceOrgID":"o-shop"}}}}`}})
 		c.topic("Publish", "TopicArn", topic, "Message", "m", "MessageGroupId", "g")
-		other, identities := w.frontend(t), new(starting)
+		other, identities := w.withServices(t), new(starting)
 		other.identities = identities
 		other.pushTo(w, nil)
 		time.Sleep(time.Minute)

@@ -28,7 +28,7 @@ func forwarded(name string, more ...string) []string {
 func TestForwardedMessagesArriveAsTheyWere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		s, old := w.frontend(t, allowPush), newOldService(t)
+		s, old := w.withServices(t, allowPush), newOldService(t)
 		s.pushTo(w, old.ServeHTTP)
 		const root = "Root=1-5759e988-bd862e3fe1be46a994272793"
 		attributes := document{
@@ -60,7 +60,7 @@ func TestNoForwardedMessageIsLost(t *testing.T) {
 func forwardDespiteFaults(t *testing.T, suffix string) {
 	const messages = 60
 	w := newWorld(t)
-	s, old := w.frontend(t, allowPush), newOldService(t)
+	s, old := w.withServices(t, allowPush), newOldService(t)
 	dice := diceOf(1, 2)
 	fifo := []string{}
 	if suffix != "" {
@@ -126,7 +126,7 @@ func TestAFIFOQueueElsewhereRecognisesWhatComesAgain(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t)
-				s, old := w.frontend(t, allowPush), newOldService(t)
+				s, old := w.withServices(t, allowPush), newOldService(t)
 				there := old.create("q.fifo", "FifoQueue", "true")
 				var sends atomic.Int64
 				old.faults = func(action string, response http.ResponseWriter, serve func() *httptest.ResponseRecorder) bool {
@@ -175,7 +175,7 @@ func TestABacklogBringsNoForwardedMessageTwice(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t)
-				s, old := w.frontend(t, allowPush), newOldService(t)
+				s, old := w.withServices(t, allowPush), newOldService(t)
 				there := old.create("q.fifo", "FifoQueue", "true")
 				var sends atomic.Int64
 				old.faults = func(action string, response http.ResponseWriter, serve func() *httptest.ResponseRecorder) bool {
@@ -225,7 +225,7 @@ func TestAQueueElsewhereThatRefusesMakesNoDeadLetters(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t)
-				s, old := w.frontend(t, allowPush), newOldService(t)
+				s, old := w.withServices(t, allowPush), newOldService(t)
 				there := old.create("q.fifo", "FifoQueue", "true")
 				began := time.Now()
 				old.faults = func(action string, response http.ResponseWriter, _ func() *httptest.ResponseRecorder) bool {
@@ -253,7 +253,7 @@ func TestAQueueThatDeliversOnceIsForwarded(t *testing.T) {
 		t.Run("to "+delivery, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t)
-				s, old := w.frontend(t, allowPush), newOldService(t)
+				s, old := w.withServices(t, allowPush), newOldService(t)
 				var lost atomic.Bool
 				old.faults = func(action string, response http.ResponseWriter, serve func() *httptest.ResponseRecorder) bool {
 					if action != "SendMessageBatch" || lost.Swap(true) {
@@ -280,7 +280,7 @@ func TestAQueueThatDeliversOnceIsForwarded(t *testing.T) {
 func TestNothingIsForwardedWithoutAKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		s, old := w.frontend(t, allowPush), newOldService(t)
+		s, old := w.withServices(t, allowPush), newOldService(t)
 		s.pushTo(w, old.ServeHTTP)
 		url := s.create("q", forwarded("q")...)
 		s.ok("SendMessage", document{"QueueUrl": url, "MessageBody": "a"})
@@ -299,7 +299,7 @@ func TestNothingIsForwardedWithoutAKey(t *testing.T) {
 func TestWhatCannotBeForwarded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		s, old := w.frontend(t, allowPush), newOldService(t)
+		s, old := w.withServices(t, allowPush), newOldService(t)
 		s.pushTo(w, old.ServeHTTP)
 		for want, attributes := range map[string][]string{
 			"only with an access key": {pushURLAttribute, "http://old/1/q", "ChasquiPushFormat", "sqs"},
@@ -315,7 +315,6 @@ func TestWhatCannotBeForwarded(t *testing.T) {
 			require.Contains(t, s.fails("CreateQueue", document{"QueueName": "refused", "Attributes": set}), want)
 		}
 		// Messages would go round endlessly.
-		old.config.Push = true
 		old.ok("SetQueueAttributes", document{"QueueUrl": old.url, "Attributes": document{pushURLAttribute: "http://here/1/q",
 			"ChasquiPushFormat": "sqs", pushKeyAttribute: "AKIA:secret"}})
 		url := s.create("q", forwarded("q")...)
@@ -338,7 +337,7 @@ func TestOnlyAMessageAtFaultBecomesADeadLetterWhileItIsForwarded(t *testing.T) {
 
 func forwardWithOneChance(t *testing.T, refusesWhole bool) {
 	w, old := newWorld(t), newOldService(t)
-	s := w.frontend(t, allowPush)
+	s := w.withServices(t, allowPush)
 	there, dead := old.create("q.fifo", "FifoQueue", "true"), s.create("dead.fifo", "FifoQueue", "true")
 	here := s.create("q.fifo", forwarded("q.fifo", "FifoQueue", "true", "RedrivePolicy", redriveTo("dead.fifo", 1))...)
 	for _, body := range []string{"b1", "a1", "a-bad", "a3", "b2"} {

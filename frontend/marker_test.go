@@ -44,7 +44,7 @@ func diceOf(seed1, seed2 uint64) func(n int) int {
 func moveInOrder(t *testing.T, dice func(n int) int) {
 	const groups, messages = 5, 40
 	w, old := newWorld(t), newOldService(t)
-	s := w.frontend(t, allowPush)
+	s := w.withServices(t, allowPush)
 	fifo := []string{"FifoQueue", "true"}
 	old.url = old.create("q.fifo", fifo...)
 	old.faults = func(_ string, response http.ResponseWriter, serve func() *httptest.ResponseRecorder) bool {
@@ -119,7 +119,7 @@ type fifoMove struct {
 // newFIFOMove gives both queues the attributes.
 func newFIFOMove(t *testing.T, attributes ...string) *fifoMove {
 	w := newWorld(t)
-	m := &fifoMove{testServer: w.frontend(t, allowPush), old: newOldService(t)}
+	m := &fifoMove{testServer: w.withServices(t, allowPush), old: newOldService(t)}
 	attributes = append(attributes, "FifoQueue", "true")
 	m.there, m.here = m.old.create("q.fifo", attributes...), m.create("q.fifo", fed("q.fifo", attributes...)...)
 	var counts [2]string // the older ones first
@@ -230,7 +230,7 @@ func TestALookEndsByItself(t *testing.T) {
 func TestALookFindsWhatHasComeSinceTheLastCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, old := newWorld(t), newOldService(t)
-		s := w.frontend(t, allowPush)
+		s := w.withServices(t, allowPush)
 		here := s.create("q", fed("q")...)
 		s.pushTo(w, old.ServeHTTP)
 		for _, empty := range []bool{true, false} {
@@ -312,7 +312,7 @@ func (s *testServer) inOrder(url string) (got []string) {
 func TestARepeatKeepsItsPlace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, old := newWorld(t), newOldService(t)
-		s := w.frontend(t, allowPush)
+		s := w.withServices(t, allowPush)
 		there, here := old.create("q.fifo", "FifoQueue", "true"), s.create("q.fifo", fed("q.fifo", "FifoQueue", "true")...)
 		for _, body := range []string{"a1", "a2", "other-1"} {
 			old.sendTo(there, body, "g")
@@ -332,7 +332,7 @@ func TestARepeatKeepsItsPlace(t *testing.T) {
 func TestASourceThatDeliversAtMostOnceKeepsItsOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, old, dice := newWorld(t), newOldService(t), diceOf(1, 2)
-		s := w.frontend(t, allowPush)
+		s := w.withServices(t, allowPush)
 		there := old.create("q.fifo", "FifoQueue", "true", deliveryAttribute, "atMostOnce")
 		here := s.create("q.fifo", fed("q.fifo", "FifoQueue", "true")...)
 		var sent []string
@@ -359,7 +359,7 @@ func TestALostAnswerMakesNoDeadLetter(t *testing.T) {
 		t.Run(fmt.Sprint("late ", late), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w, old := newWorld(t), newOldService(t)
-				s := w.frontend(t, allowPush)
+				s := w.withServices(t, allowPush)
 				dead := old.create("dead.fifo", "FifoQueue", "true")
 				there := old.create("q.fifo", "FifoQueue", "true", "RedrivePolicy", redriveTo("dead.fifo", 1))
 				here := s.create("q.fifo", fed("q.fifo", "FifoQueue", "true")...)
@@ -400,7 +400,7 @@ func TestALostAnswerMakesNoDeadLetter(t *testing.T) {
 func TestAMessageThatCannotBeStoredStopsOnlyItsGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, old := newWorld(t), newOldService(t)
-		s := w.frontend(t, allowPush)
+		s := w.withServices(t, allowPush)
 		there, here := old.create("q.fifo", "FifoQueue", "true"), s.create("q.fifo", fed("q.fifo", "FifoQueue", "true")...)
 		for _, body := range []string{"a1", "a-large", "a3", "b1", "c1"} {
 			old.sendTo(there, body, body[:1])
@@ -434,7 +434,7 @@ func TestASourceFeedsOneQueue(t *testing.T) {
 
 		time.Sleep(time.Second)
 		w := newWorld(t)
-		other := w.frontend(t, allowPush)
+		other := w.withServices(t, allowPush)
 		url := other.create("q.fifo", fed("q.fifo", "FifoQueue", "true")...)
 		other.pushTo(w, func(response http.ResponseWriter, r *http.Request) {
 			if r.Header.Get("X-Amz-Target") != "AmazonSQS.ReceiveMessage" || !pause(w, time.Minute) {
@@ -460,7 +460,7 @@ func TestASourceThatTakesNoMarkersIsLeftAlone(t *testing.T) {
 
 func markInVain(t *testing.T, kind, right string) {
 	w, old := newWorld(t), newOldService(t)
-	s := w.frontend(t, allowPush)
+	s := w.withServices(t, allowPush)
 	old.create("q.fifo", "FifoQueue", "true")
 	var asked atomic.Int32
 	var may atomic.Bool
@@ -487,7 +487,7 @@ func markInVain(t *testing.T, kind, right string) {
 
 // TestTheSourceOfAFIFOQueueIsOne checks which queues can have each other as source.
 func TestTheSourceOfAFIFOQueueIsOne(t *testing.T) {
-	s := newWorld(t).frontend(t, allowPush)
+	s := newWorld(t).withServices(t, allowPush)
 	for want, attributes := range map[string]document{
 		"must both be FIFO queues": {"FifoQueue": "true", sourceURLAttribute: "http://old/1/q"},
 		"one partition": {"FifoQueue": "true", sourceURLAttribute: "http://old/1/q.fifo", partitionsAttribute: "2",

@@ -146,7 +146,7 @@ func (m *attributeMove) create(s *testServer, attributes document) *moveSide {
 // begin makes both queues, and reports whether they are accepted.
 func (m *attributeMove) begin(here, there document) bool {
 	w := newWorld(m.t)
-	s, old := w.frontend(m.t, allowPush), newWorld(m.t).frontend(m.t, allowPush)
+	s, old := w.withServices(m.t, allowPush), newWorld(m.t).withServices(m.t, allowPush)
 	if m.forwards {
 		maps.Copy(here, documentOf(forwarded("q"+m.suffix)))
 	} else {
@@ -244,7 +244,7 @@ func (m *attributeMove) judge() {
 
 // TestWhatAQueueWithASourceCannotBe checks the refusals that depend on what the queue was before.
 func TestWhatAQueueWithASourceCannotBe(t *testing.T) {
-	s := newWorld(t).frontend(t, allowPush)
+	s := newWorld(t).withServices(t, allowPush)
 	require.Contains(t, s.fails("CreateQueue", document{"QueueName": "q", "Attributes": documentOf(fed("q",
 		deliveryAttribute, catalog.DeliverExactlyOnce, partitionsAttribute, "2"))}), "needs a single partition")
 	url := s.create("q.fifo", fed("q.fifo", "FifoQueue", "true")...)
@@ -261,7 +261,7 @@ func TestWhatAQueueWithASourceCannotBe(t *testing.T) {
 // TestTheEndOfAMoveShortensNoDelay has a message that waits for the source.
 func TestTheEndOfAMoveShortensNoDelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newWorld(t).frontend(t, allowPush)
+		s := newWorld(t).withServices(t, allowPush)
 		url := s.create("q.fifo", fed("q.fifo", "FifoQueue", "true", "DelaySeconds", "60")...)
 		s.sendTo(url, "a", "g")
 		time.Sleep(20 * time.Second)

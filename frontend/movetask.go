@@ -1,6 +1,7 @@
 package frontend
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/hex"
@@ -10,9 +11,8 @@ import (
 
 	"chasqui/backend/queue"
 	"chasqui/frontend/apierror"
-	"chasqui/frontend/policy"
+	"chasqui/frontend/extension"
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/services/sns"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 )
@@ -58,14 +58,17 @@ func (s *Server) startMessageMoveTask(ctx context.Context, c *caller,
 	if err != nil {
 		return nil, err
 	}
-	var subscriber *catalog.Queue
-	if _, err := sns.ParseSubscriptionARN(q.DestinationARN); err == nil || len(sources) == 0 {
-		if subscriber, err = s.subscriptionTarget(ctx, c, source, q.DestinationARN); err != nil {
+	var ofService *catalog.Queue // the target, if it is no queue
+	if s.services.isMoveTarget(q.DestinationARN) || len(sources) == 0 {
+		if s.services.moveTargets == nil {
+			return nil, extension.ErrNoDeadLetterQueue
+		}
+		if ofService, err = s.services.moveTargets.Target(ctx, s.describe(c), source, q.DestinationARN); err != nil {
 			return nil, err
 		}
 	}
 	switch {
-	case len(sources) == 0 || subscriber != nil:
+	case len(sources) == 0 || ofService != nil:
 	case q.DestinationARN == "" && len(sources) == 1 && sources[0] == source.Name:
 		return nil, invalidParameterText("The queue is its own dead-letter queue, so its messages come from no other. Name " +
 			"a DestinationArn.")
@@ -79,8 +82,8 @@ func (s *Server) startMessageMoveTask(ctx context.Context, c *caller,
 			"a DestinationArn.")
 	}
 	var target queue.Target
-	if subscriber != nil {
-		target = queue.Target{Account: subscriber.Account, Name: subscriber.Name}
+	if ofService != nil {
+		target = queue.Target{Account: ofService.Account, Name: ofService.Name}
 	} else if target, err = s.moveTarget(ctx, c, source, q.DestinationARN); err != nil {
 		return nil, err
 	}
@@ -129,50 +132,6 @@ func (s *Server) moveTarget(ctx context.Context, c *caller, source *catalog.Queu
 		return queue.Target{}, invalidParameterText("Source queue and destination queue must be of the same type.")
 	}
 	return queue.Target{Account: record.Account, Name: record.Name}, nil
-}
-
-// subscriptionTarget returns the subscription to which the messages of a dead-letter queue return, or nil if the
-// request names a queue. Without a destination there must be only one subscription with this dead-letter queue.
-func (s *Server) subscriptionTarget(
-	ctx context.Context, c *caller, source *catalog.Queue, destination string,
-) (*catalog.Queue, error) {
-	found, err := s.Topics.BuriedIn(ctx, source)
-	if err != nil {
-		return nil, err
-	}
-	arn, notSubscription := sns.ParseSubscriptionARN(destination)
-	var target *catalog.Queue
-	switch {
-	case len(found) == 0:
-		return nil, invalidParameterText("Source queue must be configured as a Dead Letter Queue.")
-	case destination == "" && len(found) > 1:
-		return nil, invalidParameterText("The messages come from several subscriptions. Name one as DestinationArn, " +
-			"such as " + s.Topics.ARN(found[0]).String() + ".")
-	case destination == "":
-		target = found[0]
-	case notSubscription != nil:
-		return nil, nil
-	default:
-		i := slices.IndexFunc(found, func(one *catalog.Queue) bool { return s.Topics.ARN(one) == arn })
-		if i < 0 {
-			return nil, apierror.MissingResource("DestinationArn")
-		}
-		target = found[i]
-	}
-	if target.FIFO != source.FIFO {
-		return nil, invalidParameterText("Source queue and destination queue must be of the same type.")
-	}
-	if s.identities == nil || c.operator != "" {
-		return target, nil
-	}
-	name, _ := catalog.ParseTopicRecord(target.Name)
-	topic, err := s.records.Queue(ctx, target.Account, catalog.TopicRecord(name))
-	if err != nil {
-		return nil, err
-	}
-	publisher := *c
-	publisher.service = policy.SNS
-	return target, s.decide(&publisher, "Publish", topic)
 }
 
 // cancelMessageMoveTask answers CancelMessageMoveTask.
@@ -224,9 +183,8 @@ func (s *Server) listMessageMoveTasks(ctx context.Context, c *caller,
 		}
 		if t.Target != (queue.Target{}) {
 			shown.DestinationARN = s.queueARN(t.Target.Account, t.Target.Name)
-			if _, subscription := catalog.ParseTopicRecord(t.Target.Name); subscription != "" {
-				record := &catalog.Queue{Account: t.Target.Account, Name: t.Target.Name}
-				shown.DestinationARN = s.Topics.ARN(record).String()
+			if targets := s.services.moveTargets; targets != nil {
+				shown.DestinationARN = cmp.Or(targets.TargetARN(t.Target), shown.DestinationARN)
 			}
 		}
 		if t.RateMilli > 0 {

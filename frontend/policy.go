@@ -24,7 +24,7 @@ const (
 	sourceQueuesMax = 10
 )
 
-// parsePolicy checks the form of a policy. Server.CheckPolicy checks what it says.
+// parsePolicy checks the form of a policy. Server.checkPolicy checks what it says.
 func parsePolicy(a *catalog.Attributes, text string) (err error) {
 	if a.Policy = ""; text != "" {
 		a.Policy, err = policy.Compact(text)
@@ -39,14 +39,14 @@ func parsePolicy(a *catalog.Attributes, text string) (err error) {
 	return nil
 }
 
-// CheckPolicy returns the new policy of a queue as it is stored, with the unique IDs of users. It returns an error if
+// checkPolicy returns the new policy of a queue as it is stored, with the unique IDs of users. It returns an error if
 // a protected server would not understand the policy, which could lock everybody out, or if the policy names a user or
 // an account that does not exist. A server that is not protected stores any policy, because programs written for AWS
 // set them.
 //
 // A condition key that no request has is refused too, unless the queue has this very policy already: an earlier version
 // took it, and programs set it again and again.
-func (s *Server) CheckPolicy(ctx context.Context, account, name, text string) (string, error) {
+func (s *Server) checkPolicy(ctx context.Context, account, name, text string) (string, error) {
 	if text == "" {
 		return text, nil
 	}
@@ -65,7 +65,7 @@ func (s *Server) CheckPolicy(ctx context.Context, account, name, text string) (s
 		if err != nil && !errors.Is(err, metadata.ErrNoSuchQueue) {
 			return "", err
 		}
-		if err != nil || s.ShownPolicy(record.Attributes.Policy) != text {
+		if err != nil || s.shownPolicy(record.Attributes.Policy) != text {
 			return "", apierror.InvalidAttribute("Policy", "No request has the condition key "+strings.Join(unknown, " or ")+".")
 		}
 	}
@@ -115,8 +115,8 @@ func PolicyRefusal(record *catalog.Queue) error {
 	return policy.Check(record.Attributes.Policy, policyKind(record.Name))
 }
 
-// ShownPolicy returns a stored policy as clients see it. As at AWS, a user who is gone is shown by the unique ID.
-func (s *Server) ShownPolicy(text string) string {
+// shownPolicy returns a stored policy as clients see it. As at AWS, a user who is gone is shown by the unique ID.
+func (s *Server) shownPolicy(text string) string {
 	return catalog.ReplaceUsers(text, func(user catalog.IdentityID, arn, uniqueID string) string {
 		if uniqueID == "" || s.identities == nil || s.identities.UniqueID(user.Account, user.User) == uniqueID {
 			return arn

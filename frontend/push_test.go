@@ -107,13 +107,13 @@ func (s *testServer) pushWithin(w *world, targets push.Targets, handler http.Han
 	s.t.Cleanup(func() { require.NoError(s.t, server.Close()) })
 	host := w.host
 	host.Outside = a
-	pusher := push.New(host, push.Config{Region: testRegion, Targets: targets, Draining: func() bool { return false }},
-		w, s.records, s, s.Topics)
+	pusher := s.installed.StartWorkers(host,
+		push.Config{Region: testRegion, Targets: targets, Draining: func() bool { return false }}, w, s.records)
 	s.t.Cleanup(pusher.Close)
 	return pusher
 }
 
-func allowPush(c *Config) { c.Push = true }
+func allowPush(c *setup) { c.services.Push = true }
 
 // TestEveryPushedMessageIsServedOrSetAside pushes to an application that refuses, is silent or has too much to do, and
 // always fails with some messages.
@@ -130,7 +130,7 @@ func TestEveryPushedMessageIsServedOrSetAside(t *testing.T) {
 func pushToAFlakyApplication(t *testing.T, format, suffix string) {
 	const messages = 40
 	w := newWorld(t)
-	s := w.frontend(t, allowPush)
+	s := w.withServices(t, allowPush)
 	fifo := []string{"FifoQueue", "true", "ContentBasedDeduplication", "true"}
 	if suffix == "" {
 		fifo = nil
@@ -224,7 +224,7 @@ func pushToAFlakyApplication(t *testing.T, format, suffix string) {
 func TestADeadApplicationCostsNoMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		s := w.frontend(t, allowPush)
+		s := w.withServices(t, allowPush)
 		s.create("dead")
 		url := s.create("q", "RedrivePolicy", redriveTo("dead", 1), "ChasquiPushUrl", "http://shop/")
 		s.ok("SendMessage", document{"QueueUrl": url, "MessageBody": "patient"})
@@ -235,7 +235,7 @@ func TestADeadApplicationCostsNoMessage(t *testing.T) {
 		close(gone.ended)
 		host.Outside = gone
 		config := push.Config{Targets: targets, Draining: func() bool { return false }}
-		pusher := push.New(host, config, w, s.records, s, s.Topics)
+		pusher := s.installed.StartWorkers(host, config, w, s.records)
 		time.Sleep(24 * time.Hour)
 		pusher.Close()
 		received := make(chan string, 1)
@@ -251,7 +251,7 @@ func TestPushThatEndsCostsNoMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const messages = 50
 		w := newWorld(t)
-		s := w.frontend(t, allowPush)
+		s := w.withServices(t, allowPush)
 		url := s.create("q", "ChasquiPushUrl", "http://shop/")
 		var served atomic.Int32
 		s.pushTo(w, func(http.ResponseWriter, *http.Request) { served.Add(1) })
@@ -283,7 +283,7 @@ func TestPushThatEndsCostsNoMessage(t *testing.T) {
 func TestPushBeginsSoon(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		s := w.frontend(t, allowPush)
+		s := w.withServices(t, allowPush)
 		pushed := make(chan time.Time, 1)
 		s.pushTo(w, func(http.ResponseWriter, *http.Request) { pushed <- time.Now() })
 		url := s.create("q")
@@ -301,7 +301,7 @@ func TestPushFollowsTheQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.cooldown = 0
-		s, other := w.frontend(t, allowPush), w.frontend(t, allowPush)
+		s, other := w.withServices(t, allowPush), w.withServices(t, allowPush)
 		url := s.create("q", "ChasquiPushUrl", "http://shop/old")
 		pushed := make(chan string, 10)
 		s.pushTo(w, func(_ http.ResponseWriter, r *http.Request) { pushed <- r.URL.Path })
@@ -323,7 +323,7 @@ func TestPushFollowsTheQueue(t *testing.T) {
 func TestAServerThatIsGoneGetsNoMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		s := w.frontend(t, allowPush)
+		s := w.withServices(t, allowPush)
 		s.create("dead")
 		url := s.create("q", "RedrivePolicy", redriveTo("dead", 2), "ChasquiPushUrl", "http://shop/")
 		var asked, status atomic.Int32
@@ -351,7 +351,7 @@ func TestAServerThatIsGoneGetsNoMessages(t *testing.T) {
 func TestPushedRequestsAreSigned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		s := w.frontend(t, allowPush)
+		s := w.withServices(t, allowPush)
 		const secret = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"
 		url := s.create("q", "ChasquiPushUrl", "https://shop/", "ChasquiPushSecret", secret)
 		require.Equal(t, url, s.create("q", "ChasquiPushUrl", "https://shop/", "ChasquiPushSecret", secret), "the same queue")
@@ -362,17 +362,17 @@ func TestPushedRequestsAreSigned(t *testing.T) {
 		record, err := w.GetQueue(t.Context(), testAccount, "q")
 		require.NoError(t, err)
 		require.False(t, strings.Contains(record.Attributes.PushSecret, secret), "it is sealed")
-		secrets, err := w.frontend(t).PushSecrets(t.Context(), record)
+		opened, err := w.frontend(t).keys.OpenSetting(t.Context(), record, "PushSecret")
 		require.NoError(t, err)
-		require.Len(t, secrets, 1)
+		require.Equal(t, secret, opened)
 	})
 }
 
 func TestPushAttributes(t *testing.T) {
 	w := newWorld(t)
-	require.Contains(t, w.frontend(t).fails("CreateQueue",
+	require.Contains(t, w.withServices(t).fails("CreateQueue",
 		document{"QueueName": "q", "Attributes": document{"ChasquiPushUrl": "http://shop/"}}), "Push is switched off here")
-	s := w.frontend(t, allowPush)
+	s := w.withServices(t, allowPush)
 	url := s.create("q", "ChasquiPushUrl", "http://shop/")
 	for _, test := range []struct{ name, value, want string }{
 		{pushURLAttribute, "ftp://shop/", "Give the address of a server"},
@@ -394,8 +394,7 @@ func TestPushAttributes(t *testing.T) {
 
 // TestWhoeverSetsAnAddressMayReceive checks that nobody gets messages by a push that he could not receive himself.
 func TestWhoeverSetsAnAddressMayReceive(t *testing.T) {
-	identities, root, ann, _ := protected(t, newWorld(t))
-	root.config.Push = true
+	identities, root, ann, _ := protectedWithServices(t, newWorld(t), allowPush)
 	root.may("CreateQueue", document{"QueueName": "q"})
 	change := document{"QueueUrl": "http://sqs.test/" + testAccount + "/q",
 		"Attributes": document{pushURLAttribute: "http://shop/"}}

@@ -35,12 +35,12 @@ func (s *Server) createQueue(ctx context.Context, c *caller,
 	if err != nil {
 		return nil, err
 	}
-	patch, err := parseAttributes(attributes, fifo)
+	patch, err := s.parseAttributes(attributes, fifo)
 	if err != nil {
 		return nil, err
 	}
 	byNames := patch.Values.Policy
-	if patch.Values.Policy, err = s.CheckPolicy(ctx, c.account, q.QueueName, byNames); err != nil {
+	if patch.Values.Policy, err = s.checkPolicy(ctx, c.account, q.QueueName, byNames); err != nil {
 		return nil, err
 	}
 	if err := s.checkRedriveTarget(ctx, c, q.QueueName, fifo, &patch); err != nil {
@@ -56,7 +56,7 @@ func (s *Server) createQueue(ctx context.Context, c *caller,
 	if err := s.keys.Prepare(ctx, c.account); err != nil {
 		return nil, err
 	}
-	if err := s.preparePush(ctx, c.account, q.QueueName, &patch); err != nil {
+	if err := s.prepareAttributes(ctx, c.account, q.QueueName, &patch); err != nil {
 		return nil, err
 	}
 	request := metadata.CreateRequest{Account: c.account, Name: q.QueueName, Attributes: patch.Values,
@@ -290,12 +290,12 @@ func (s *Server) getQueueAttributes(ctx context.Context, c *caller,
 		return nil, err
 	}
 	for _, asked := range q.AttributeNames {
-		if !isAttributeName(asked) {
+		if !isAttributeName(asked) && !s.services.computes(asked) {
 			return nil, unknownAttribute(asked)
 		}
 	}
 	shown := *record
-	shown.Attributes.Policy = s.ShownPolicy(record.Attributes.Policy)
+	shown.Attributes.Policy = s.shownPolicy(record.Attributes.Policy)
 	v := view{record: &shown, arn: s.queueARN(record.Account, record.Name), nowMs: s.host.Clock.Now().UnixMilli()}
 	if slices.ContainsFunc(q.AttributeNames, needsStats) {
 		if v.stats, err = s.partitionsFor(&c.work, record).Stats(ctx, record); err != nil {
@@ -318,7 +318,8 @@ func (s *Server) getQueueAttributes(ctx context.Context, c *caller,
 			return nil, err
 		}
 	}
-	return &protocol.AttributesResponse{Attributes: v.show(q.AttributeNames)}, nil
+	pairs := s.services.appendComputed(v.show(q.AttributeNames), record, q.AttributeNames)
+	return &protocol.AttributesResponse{Attributes: pairs}, nil
 }
 
 // setQueueAttributes answers SetQueueAttributes. Every partition is told before the answer. So no frontend can use
@@ -348,16 +349,16 @@ func (s *Server) patchOf(
 	ctx context.Context, c *caller, account, name string, attributes []protocol.Pair,
 ) (patch catalog.Patch, err error) {
 	fifo := strings.HasSuffix(name, fifoSuffix)
-	if patch, err = parseChanges(attributes, fifo); err != nil {
+	if patch, err = s.parseChanges(attributes, fifo); err != nil {
 		return patch, s.unlessMissing(ctx, c, err)
 	}
-	if patch.Values.Policy, err = s.CheckPolicy(ctx, account, name, patch.Values.Policy); err != nil {
+	if patch.Values.Policy, err = s.checkPolicy(ctx, account, name, patch.Values.Policy); err != nil {
 		return patch, err
 	}
 	if err := s.checkRedriveTarget(ctx, c, name, fifo, &patch); err != nil {
 		return patch, err
 	}
-	return patch, s.preparePush(ctx, account, name, &patch)
+	return patch, s.prepareAttributes(ctx, account, name, &patch)
 }
 
 // unlessMissing returns wrong, the error of a request, unless the queue does not exist. That error takes precedence.

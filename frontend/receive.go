@@ -12,6 +12,7 @@ import (
 
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
+	"chasqui/frontend/consumers"
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/seal"
 	"chasqui/metadata/catalog"
@@ -26,37 +27,44 @@ func (s *Server) receiveMessage(ctx context.Context, c *caller,
 	if err != nil {
 		return nil, err
 	}
+	response, err := s.receiveFrom(ctx, &c.work, record, q, func() *consumers.Consumer { return s.consumerOf(c, record) })
+	if c.waited > 0 {
+		c.only = record
+	}
+	return response, err
+}
+
+// receiveFrom takes messages of a queue. consumerOf returns what counts them, or nil.
+func (s *Server) receiveFrom(ctx context.Context, w *work, record *catalog.Queue, q *protocol.ReceiveMessageRequest,
+	consumerOf func() *consumers.Consumer) (protocol.Response, error) {
 	receive, wait, err := receiveOf(record, q)
 	if err != nil {
 		return nil, err
 	}
-	receive.Spares = q.Spares && s.Level() >= feature.ExplicitFailures
-	c.polls = wait > 0
-	if c.polls {
+	receive.Spares = q.Spares && s.records.Level() >= feature.ExplicitFailures
+	w.polls = wait > 0
+	if w.polls {
 		from := sourceIn(ctx)
-		if !s.admission.park(from, c.account) {
+		if !s.admission.park(from, w.account) {
 			return nil, errOverloaded
 		}
-		defer s.admission.unpark(from, c.account)
+		defer s.admission.unpark(from, w.account)
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait+s.config.RequestTimeout)
 	defer cancel()
-	opener, partition, found, err := s.take(ctx, c, record, receive, wait)
-	if c.waited > 0 {
-		c.only = record
-	}
+	opener, partition, found, err := s.take(ctx, w, record, receive, wait)
 	if err != nil {
 		return nil, err
 	}
-	if consumer := s.consumerOf(c, record); consumer != nil {
-		consumer.Receive(len(found), c.waited > 0 || len(found) == 0, c.began.Add(c.waited))
+	if consumer := consumerOf(); consumer != nil {
+		consumer.Receive(len(found), w.waited > 0 || len(found) == 0, w.began.Add(w.waited))
 	}
 	messages, err := s.deliver(record, q, opener, partition, found)
 	if err != nil {
 		return nil, err
 	}
-	if c.traced != nil {
-		s.traceReceived(c, found)
+	if w.traced != nil {
+		s.traceReceived(w, found)
 	}
 	return &protocol.ReceiveMessageResponse{Messages: messages}, nil
 }
@@ -100,11 +108,11 @@ const (
 //
 // The partitions deliver, count and remove only such messages. If there are no others, take gets their data keys first.
 // The caller then learns of a key that cannot be had. If there are, the keys are fetched for later receives.
-func (s *Server) take(ctx context.Context, c *caller, record *catalog.Queue, receive *queue.Receive,
+func (s *Server) take(ctx context.Context, w *work, record *catalog.Queue, receive *queue.Receive,
 	wait time.Duration) (opener *seal.Opener, partition int, found []queue.Message, err error) {
-	reached := s.partitionsFor(&c.work, record)
+	reached := s.partitionsFor(w, record)
 	if s.keys == nil {
-		partition, found, err = reached.Receive(ctx, record, receive, wait, &c.waited)
+		partition, found, err = reached.Receive(ctx, record, receive, wait, &w.waited)
 		return nil, partition, found, err
 	}
 	began, left := s.host.Clock.Now(), wait
@@ -113,7 +121,7 @@ func (s *Server) take(ctx context.Context, c *caller, record *catalog.Queue, rec
 			return nil, 0, nil, err
 		}
 		receive.Keys = opener.DataKeys()
-		partition, found, err = reached.Receive(ctx, record, receive, left, &c.waited)
+		partition, found, err = reached.Receive(ctx, record, receive, left, &w.waited)
 		var locked *partitions.LockedError
 		if !errors.As(err, &locked) {
 			return opener, partition, found, err
@@ -131,10 +139,10 @@ func (s *Server) take(ctx context.Context, c *caller, record *catalog.Queue, rec
 			if err := node.Wait(ctx, s.host.Clock, pause); err != nil {
 				return nil, 0, nil, err
 			}
-			c.waited += pause
+			w.waited += pause
 		}
-		if c.permit != nil { // the caller may have lost its rights meanwhile
-			if err := c.permit(record); err != nil {
+		if w.permit != nil { // the caller may have lost its rights meanwhile
+			if err := w.permit(record); err != nil {
 				return nil, 0, nil, err
 			}
 		}

@@ -13,8 +13,8 @@ import (
 
 	"chasqui/frontend/apierror"
 	"chasqui/frontend/auth"
+	"chasqui/frontend/extension"
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/services/sns"
 	"chasqui/node"
 	"chasqui/node/health"
 )
@@ -43,7 +43,7 @@ const (
 // clientID tells clients apart. A client that is not identified has only the key that it claims.
 type clientID struct{ account, user, claimed string }
 
-// requestKind is an action on a queue or a topic. The zero value stands for any request.
+// requestKind is an action on a target, such as a queue. The zero value stands for any request.
 type requestKind struct{ action, target string }
 
 // refusal describes one refused request.
@@ -94,7 +94,7 @@ func (s *Server) noteClient(c *caller, action *protocol.Action, known *apierror.
 		return
 	}
 	if err != nil {
-		known = apiErrorOf(err) // in the words of SQS, also for a topic
+		known = apiErrorOf(err) // in the words of SQS, also for another API
 	}
 	if unidentified, ok := errors.AsType[*auth.Error](err); ok && s.identities != nil {
 		s.noteKey(c, unidentified)
@@ -108,19 +108,19 @@ func (s *Server) noteClient(c *caller, action *protocol.Action, known *apierror.
 	}
 	who := clientID{account: c.account, user: cmp.Or(c.proven, c.principal.User())}
 	_, target := c.targetNamed()
-	what := requestKind{strings.TrimSuffix(action.Name, "Batch"), cmp.Or(c.wantedRole, target)}
+	what := requestKind{strings.TrimSuffix(action.Name, "Batch"), target}
 	if known == nil {
 		s.refused.serve(who, what)
 		s.refused.serve(clientID{claimed: c.principal.KeyID()}, requestKind{})
 		return
 	}
-	r := refusal{code: health.ClientRefused, client: c.proven, reason: reasonForOperators(what, known),
+	r := refusal{code: health.ClientRefused, client: c.proven, reason: reasonForOperators(c.api, what, known),
 		after: refusedFor}
 	switch {
 	case r.client != "":
 	case c.principal.KeyID() != "":
 		r.client = c.principal.Name()
-	default: // a webhook, or a client of a server without keys
+	default: // a client with the secret of a queue, or one of a server without keys
 		r.client = c.account + "/client"
 	}
 	switch {
@@ -163,7 +163,7 @@ func (s *Server) noteKey(c *caller, err *auth.Error) {
 }
 
 // reasonForOperators returns an error without the values of the request that its text may quote.
-func reasonForOperators(what requestKind, known *apierror.Error) string {
+func reasonForOperators(api *extension.API, what requestKind, known *apierror.Error) string {
 	quotesNothing := []*apierror.Kind{
 		apierror.AccessDenied, apierror.QueueDoesNotExist, apierror.Throttled, apierror.OverLimit,
 		apierror.MissingParameter, apierror.BatchTooLong, apierror.InvalidContents, apierror.TooManyEntries,
@@ -172,7 +172,7 @@ func reasonForOperators(what requestKind, known *apierror.Error) string {
 	}
 	code := known.Kind.Code
 	if slices.Contains(quotesNothing, known.Kind) || known == errNoDeduplication || known == errNeedsDeduplication ||
-		known == errGroupSend || what.action == "Publish" && (code == sns.NotFound || code == sns.InvalidParameter) {
+		known == errGroupSend || api != nil && api.QuotesNothing != nil && api.QuotesNothing(what.action, code) {
 		return code + ": " + known.Message
 	}
 	if _, reason, ok := cutLast(known.Message, "Reason: "); ok {

@@ -72,7 +72,7 @@ func TestAClientThatIsRefusedAgainAndAgainIsNamed(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t)
-			_, root, ann, _ := protected(t, w)
+			_, root, ann, _ := protectedWithServices(t, w)
 			root.may("CreateQueue", document{"QueueName": "q", "Attributes": document{"MaximumMessageSize": "1024"}})
 			repeat(refusedFor-time.Second, func() { request(root, ann) })
 			require.Empty(t, noticesOf(t, w), "a mistake that is corrected soon")

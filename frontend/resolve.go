@@ -12,7 +12,6 @@ import (
 	"chasqui/frontend/apierror"
 	"chasqui/frontend/bulkhead"
 	"chasqui/frontend/seal"
-	"chasqui/frontend/services/push"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
@@ -48,19 +47,21 @@ func (s *Server) cachedQueue(ctx context.Context, c *caller) (*catalog.Queue, er
 	if err != nil {
 		return nil, err
 	}
-	record, err := s.lookupsFor(&c.work, account).records.Queue(ctx, account, name)
+	record, err := s.cachedRecord(ctx, &c.work, account, name)
+	if err == nil && c.only != nil && c.only.ID != record.ID {
+		return nil, fmt.Errorf("queue %s has been replaced: %w", name, metadata.ErrNoSuchQueue)
+	}
+	return record, err
+}
+
+// cachedRecord returns the record of a queue, which may come from the cache, and notes that it judges the work.
+func (s *Server) cachedRecord(ctx context.Context, w *work, account, name string) (*catalog.Queue, error) {
+	record, err := s.lookupsFor(w, account).records.Queue(ctx, account, name)
 	if err != nil {
 		return nil, fmt.Errorf("look up queue %s: %w", name, err)
 	}
-	switch {
-	case c.only == nil:
-	case c.operator == pusherName && (c.only.ID != record.ID || c.only.Attributes != record.Attributes):
-		return nil, push.ErrChanged
-	case c.only.ID != record.ID:
-		return nil, fmt.Errorf("queue %s has been replaced: %w", name, metadata.ErrNoSuchQueue)
-	}
-	if !c.renewed {
-		c.judgedBy = record
+	if !w.renewed {
+		w.judgedBy = record
 	}
 	return record, nil
 }
@@ -135,8 +136,8 @@ const (
 	foreignPlaces = 8
 	// changePlaces is for changes of queues.
 	changePlaces = 32
-	// publishPlaces is for the records of topics. Each message needs one, and those for a topic share the question.
-	publishPlaces = 1000
+	// renewPlaces is for the latest versions of cached records. Requests for one record share the question.
+	renewPlaces = 1000
 )
 
 // lookups finds queues, for requests that wait for the metadata service in the same places.
@@ -148,7 +149,7 @@ type lookups struct {
 
 // lookUpBy gives requests their places. Changes of queues have the same for all clients.
 func (s *Server) lookUpBy(host node.Host, catalog Catalog, records Records) {
-	s.changing, s.publishing = bulkhead.NewPool(host.Clock, changePlaces), bulkhead.NewPool(host.Clock, publishPlaces)
+	s.changing, s.renewing = bulkhead.NewPool(host.Clock, changePlaces), bulkhead.NewPool(host.Clock, renewPlaces)
 	with := func(places int) lookups {
 		waiting := bulkhead.NewPool(host.Clock, places)
 		return lookups{waiting, &boundedCatalog{catalog, waiting, s.changing, host.Random}, &boundedRecords{records, waiting}}

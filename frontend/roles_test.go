@@ -3,7 +3,6 @@ package frontend
 import (
 	"log/slog"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -80,17 +79,17 @@ func (w *roleWorld) setRole(change func(i *catalog.Identity)) {
 }
 
 // protect returns a frontend that knows the identities of the world, and its URL.
-func (w *roleWorld) protect(adjust ...func(*Config)) (s *testServer, endpoint string) {
+func (w *roleWorld) protect(adjust ...func(*setup)) (s *testServer, endpoint string) {
 	s = w.protected(adjust...)
 	return s, listenOn(w.t, s.Server)
 }
 
 // protected returns such a frontend without a URL.
-func (w *roleWorld) protected(adjust ...func(*Config)) *testServer {
-	s := w.frontend(w.t, adjust...)
+func (w *roleWorld) protected(adjust ...func(*setup)) *testServer {
 	known := identities.New(w.host, w, w.keyring)
 	w.t.Cleanup(known.Close)
 	require.NoError(w.t, known.Renew(w.t.Context())) // otherwise the first requests may come too early, and get a 503
+	s := w.withServices(w.t, append(adjust, func(c *setup) { c.services.STS.Roles = known })...)
 	s.Protect(known)
 	return s
 }
@@ -330,7 +329,7 @@ func TestARevokedSessionIsRefused(t *testing.T) {
 				_, err = queuesOf(at, key).ListQueues(t.Context(), nil)
 				require.Contains(t, endedCodes, codeOf(t, err))
 			}
-			sender := w.frontend(t) // without keys
+			sender := w.withServices(t) // without keys
 			sent := sender.send("SendMessage", `{"QueueUrl":"`+*made.QueueUrl+`","MessageBody":"secret"}`)
 			require.Equal(t, http.StatusOK, sent.status, "%s", sent.body)
 			require.Contains(t, endedCodes, codeOf(t, <-polled))
@@ -353,19 +352,6 @@ func TestASessionOutlivesTheKeyOfTheKeyring(t *testing.T) {
 		_, err := queuesOf(endpoint, key).ListQueues(t.Context(), nil)
 		require.NoError(t, err)
 	}
-}
-
-func TestSecretsOfSessionsNeedTLS(t *testing.T) {
-	w := newRoleWorld(t)
-	s, _ := w.protect()
-	plain, _ := w.protect(func(c *Config) { c.PlainSessions = true })
-	from := func(s *testServer, address string) bool {
-		return s.keepsSecrets(&caller{remote: address, from: httptest.NewRequest(http.MethodPost, "/", nil)})
-	}
-	require.True(t, from(s, "127.0.0.1:1"))
-	require.False(t, from(s, "10.0.0.1:1"))
-	require.False(t, from(s, ""))
-	require.True(t, from(plain, "10.0.0.1:1"))
 }
 
 // TestARoleDoesNotTrustANamesake replaces the user whom a role trusts by another one of this name.
@@ -393,9 +379,9 @@ func TestARevokedSessionEndsBesideALockedMessage(t *testing.T) {
 	queues := queuesOf(endpoint, assume(t, endpoint, ""))
 	made, err := queues.CreateQueue(t.Context(), &sqs.CreateQueueInput{QueueName: aws.String("q")})
 	require.NoError(t, err)
-	sender, keyring := w.frontend(t), w.keyring
+	sender, keyring := w.withServices(t), w.keyring
 	w.keyring = nil
-	forger := w.frontend(t)
+	forger := w.withServices(t)
 	w.keyring = keyring
 	send := func(s *testServer, text string) {
 		t.Helper()

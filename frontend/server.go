@@ -17,9 +17,6 @@ import (
 	"chasqui/frontend/places"
 	"chasqui/frontend/rates"
 	"chasqui/frontend/seal"
-	"chasqui/frontend/services/exam"
-	"chasqui/frontend/services/topics"
-	"chasqui/frontend/services/webtoken"
 	"chasqui/frontend/tracing"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
@@ -29,7 +26,14 @@ import (
 
 // Catalog is the part of the metadata service that actions on queues use. Every frontend sees a change at once.
 type Catalog interface {
-	topics.Catalog
+	CreateQueue(ctx context.Context, request metadata.CreateRequest) (*catalog.Queue, error)
+	GetQueue(ctx context.Context, account, name string) (*catalog.Queue, error)
+	SetAttributes(ctx context.Context, request metadata.SetRequest) (*catalog.Queue, error)
+	// Delete returns the last record of the queue. The caller must drop its partitions.
+	Delete(ctx context.Context, request metadata.DeleteRequest) (*catalog.Queue, error)
+	// ListQueues returns up to limit names that follow after, in order. next is the value of after for the next page,
+	// or "" at the end.
+	ListQueues(ctx context.Context, account, prefix, after string, limit int) (names []string, next string, err error)
 	// ListSources is like ListQueues, but returns only the queues of the account whose dead-letter queue is
 	// deadLetter.
 	ListSources(ctx context.Context, account, deadLetter, after string, limit int) (names []string, next string, err error)
@@ -41,7 +45,10 @@ type Catalog interface {
 // Records is the cache of queue records that message actions use.
 type Records interface {
 	partitions.Records
-	topics.Records
+	// Store puts a record into the cache that has just come from the Catalog.
+	Store(record *catalog.Queue)
+	// Level returns the level of the installation (package level), 0 until it is known.
+	Level() int
 	// Cached returns a record if that needs no answer of the metadata service.
 	Cached(account, name string) (record *catalog.Queue, ok bool)
 	// Refresh loads the topology from the metadata service. An error means that the service cannot be reached.
@@ -65,6 +72,8 @@ type Server struct {
 	lookups
 	foreign  lookups
 	changing *bulkhead.Pool
+	// renewing has the places of requests that wait for the latest version of a cached record.
+	renewing *bulkhead.Pool
 	// partitions reaches the partitions of queues, which have the messages.
 	partitions *partitions.Client
 	consumers  *consumers.Table
@@ -73,15 +82,12 @@ type Server struct {
 	// identities are nil while everybody is served.
 	identities Identities
 	policies   policyCache
-	issuers    *webtoken.Issuers // nil if no web identity tokens are accepted
-	// publishing has the places of requests that wait for the record of a topic.
-	publishing *bulkhead.Pool
-	// Topics answers the actions of SNS.
-	Topics   *topics.Service
-	rates    *rates.Rates // nil while accounts have no limits
-	refusals refusals
+	rates      *rates.Rates // nil while accounts have no limits
+	refusals   refusals
 	// keys seal and open messages. They are nil if messages are not sealed.
 	keys *seal.DataKeys
+	// services has what is built on the queues (extensions.go).
+	services registry
 
 	tasks     *node.Tasks
 	http      *http.Server
@@ -92,7 +98,6 @@ type Server struct {
 	served    *clientsServed
 	refused   *refusedClients
 	tracer    tracing.Tracer              // nil if nobody traces requests
-	exam      *exam.Exam                  // nil but for "chasqui exam"
 	pages     map[string]http.HandlerFunc // besides SQS, by their paths
 	probe     probe
 	scrapes   atomic.Int64 // of queues, that are being answered
@@ -110,12 +115,14 @@ func NewServer(host node.Host, config Config, catalog Catalog, records Records,
 	}
 	config.fit(host.OpenMax)
 	s := &Server{
-		host:   host,
-		config: config,
-		tasks:  host.Tasks.Group(),
-		conns:  places.New(host.Clock, config.MaxConnections),
-		logged: newLogged(),
-		served: newClientsServed(host), refused: newRefusedClients(host),
+		host:     host,
+		config:   config,
+		tasks:    host.Tasks.Group(),
+		conns:    places.New(host.Clock, config.MaxConnections),
+		logged:   newLogged(),
+		served:   newClientsServed(host),
+		refused:  newRefusedClients(host),
+		services: newRegistry(),
 		admission: admission{
 			problems: host.Problems, maxInFlight: int64(config.MaxInFlight), maxLongPolls: int64(config.MaxLongPolls),
 			maxBusy:  int64(config.busyMax()),
@@ -126,8 +133,6 @@ func NewServer(host node.Host, config Config, catalog Catalog, records Records,
 	s.partitions = partitions.NewClient(host, s.records, backend)
 	within := host
 	within.Tasks = s.tasks
-	ofTopics := topics.Config{Region: config.Region, Push: config.Push, Signatures: config.TopicSignatures}
-	s.Topics = topics.New(within, ofTopics, forTopics{Server: s}, s.catalog, s.records, s.partitions)
 	s.consumers = consumers.New(within, backend, func() bool { return s.records.Level() >= feature.ConsumerReports })
 	s.bills = bills.New(within, backend, records.Slots)
 	s.conns.BytesMax = config.MaxHeldBytes
@@ -151,7 +156,7 @@ func NewServer(host node.Host, config Config, catalog Catalog, records Records,
 // it messages are stored as they are, and those that are sealed cannot be received. It must be called before the first
 // request.
 func (s *Server) Seal(keys *seal.DataKeys) {
-	s.keys, s.Topics.Keys = keys, keys
+	s.keys = keys
 	s.partitions.Locked = keys.UnlockSoon
 }
 

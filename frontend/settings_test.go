@@ -18,7 +18,7 @@ import (
 // given, which is left out then. The queue has all others. Once nothing holds messages back, it delivers those of
 // producers, webhooks and topics.
 func TestAnySettingsWorkOrAreRefused(t *testing.T) {
-	s, queues := topicClient{newWorld(t).frontend(t)}, 0
+	s, queues := topicClient{newWorld(t).withServices(t)}, 0
 	rapid.Check(t, func(t *rapid.T) {
 		queues++
 		url, fifo, among := fmt.Sprintf("q%d", queues), rapid.Bool().Draw(t, "fifo"), rapid.IntRange(0, 9).Draw(t, "among")

@@ -18,6 +18,7 @@ import (
 	"chasqui/backend"
 	"chasqui/backend/queue"
 	"chasqui/frontend/policy"
+	"chasqui/frontend/services/source"
 	"chasqui/node/health"
 
 	"github.com/stretchr/testify/require"
@@ -26,9 +27,9 @@ import (
 func TestSourceAttributes(t *testing.T) {
 	const url, key = "https://sqs.eu-central-1.amazonaws.com/111122223333/orders", "AKIAIOSFODNN7EXAMPLE:wJalrXUtnFEMI/K7"
 	w := newWorld(t)
-	require.Contains(t, w.frontend(t).fails("CreateQueue",
+	require.Contains(t, w.withServices(t).fails("CreateQueue",
 		document{"QueueName": "q", "Attributes": document{sourceURLAttribute: url}}), "Push is switched off here")
-	s := w.frontend(t, allowPush)
+	s := w.withServices(t, allowPush)
 	here := s.create("q", sourceURLAttribute, " "+url+"\n", sourceKeyAttribute, key+"\r\n")
 	require.Equal(t, here, s.create("q", "ChasquiSourceUrl", url, "ChasquiSourceKey", key), "the same queue")
 	require.Equal(t, url, s.attribute(here, sourceURLAttribute))
@@ -56,7 +57,7 @@ func TestSourceAttributes(t *testing.T) {
 // tag shows one.
 func TestAKeyIsForOneQueueElsewhere(t *testing.T) {
 	w := newWorld(t)
-	s := w.frontend(t, allowPush)
+	s := w.withServices(t, allowPush)
 	url := s.create("q", fed("q")...)
 	same := "http://old/" + testAccount + "/q"
 	for _, kept := range []document{{"VisibilityTimeout": "60"}, {sourceURLAttribute: same}} {
@@ -81,8 +82,7 @@ func TestAKeyIsForOneQueueElsewhere(t *testing.T) {
 
 // TestWhoeverSetsASourceMaySend checks that no user brings messages into a queue that he could not send himself.
 func TestWhoeverSetsASourceMaySend(t *testing.T) {
-	identities, root, ann, _ := protected(t, newWorld(t))
-	root.config.Push = true
+	identities, root, ann, _ := protectedWithServices(t, newWorld(t), allowPush)
 	root.may("CreateQueue", document{"QueueName": "q"})
 	change := document{"QueueUrl": "http://sqs.test/" + testAccount + "/q",
 		"Attributes": document{sourceURLAttribute: "http://old/1/q"}}
@@ -108,7 +108,7 @@ type oldService struct {
 }
 
 func newOldService(t *testing.T) *oldService {
-	a := &oldService{testServer: newWorld(t).frontend(t)}
+	a := &oldService{testServer: newWorld(t).withServices(t, allowPush)}
 	a.url = a.create("q")
 	return a
 }
@@ -161,8 +161,8 @@ func (s *testServer) drain(url string) map[string]int {
 }
 
 // sourceOf returns what people learn of a queue's source.
-func (s *testServer) sourceOf(url string) *sourceView {
-	var view consumersView
+func (s *testServer) sourceOf(url string) *source.View {
+	var view struct{ Source *source.View }
 	require.NoError(s.t, json.Unmarshal([]byte(s.attribute(url, consumersAttribute).(string)), &view))
 	return view.Source
 }
@@ -179,7 +179,7 @@ func moveAMessage(t *testing.T, sealed bool) {
 		if !sealed {
 			w.keyring = nil
 		}
-		s := w.frontend(t, allowPush)
+		s := w.withServices(t, allowPush)
 		old := newOldService(t)
 		s.pushTo(w, old.ServeHTTP)
 		here := s.create("q", fed("q")...)
@@ -225,7 +225,7 @@ func moveAMessage(t *testing.T, sealed bool) {
 func TestLargeMessagesOfASourceAreStoredApart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, old := newWorld(t), newOldService(t)
-		s := w.frontend(t, allowPush)
+		s := w.withServices(t, allowPush)
 		for range 5 {
 			old.ok("SendMessage", document{"QueueUrl": old.url, "MessageBody": strings.Repeat("x", 400<<10)})
 		}
@@ -249,7 +249,7 @@ func TestLargeMessagesOfASourceAreStoredApart(t *testing.T) {
 func TestWhatCannotBeStoredStaysAtTheSource(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, old := newWorld(t), newOldService(t)
-		s := w.frontend(t, allowPush)
+		s := w.withServices(t, allowPush)
 		old.faults = func(action string, response http.ResponseWriter, _ func() *httptest.ResponseRecorder) bool {
 			switch action {
 			case "ReceiveMessage":
@@ -285,7 +285,7 @@ func TestWhatCannotBeStoredStaysAtTheSource(t *testing.T) {
 func TestASourceThatDoesNotWaitGetsFewRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, old := newWorld(t), newOldService(t)
-		s := w.frontend(t, allowPush)
+		s := w.withServices(t, allowPush)
 		var asked atomic.Int32
 		old.faults = func(action string, response http.ResponseWriter, _ func() *httptest.ResponseRecorder) bool {
 			if action != "ReceiveMessage" {
@@ -308,7 +308,7 @@ func TestASourceThatDoesNotWaitGetsFewRequests(t *testing.T) {
 func TestASlowSourceIsNotMadeSlower(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, old := newWorld(t), newOldService(t)
-		s := w.frontend(t, allowPush)
+		s := w.withServices(t, allowPush)
 		var now, most atomic.Int32
 		old.faults = func(action string, _ http.ResponseWriter, _ func() *httptest.ResponseRecorder) bool {
 			if action == "ReceiveMessage" {
@@ -335,7 +335,7 @@ func TestASlowSourceIsNotMadeSlower(t *testing.T) {
 func TestQueuesNeverFeedEachOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, there := newWorld(t), newWorld(t)
-		s, old := w.frontend(t, allowPush), there.frontend(t, allowPush)
+		s, old := w.withServices(t, allowPush), there.withServices(t, allowPush)
 		here := s.create("q", fed("q")...)
 		url := old.create("q")
 		s.pushTo(w, old.ServeHTTP)
@@ -370,7 +370,7 @@ func TestEveryMessageOfASourceArrivesOnce(t *testing.T) {
 func moveWithFaults(t *testing.T, random *rand.Rand) {
 	const messages = 400
 	w, old := newWorld(t), newOldService(t)
-	frontends := []*testServer{w.frontend(t, allowPush), w.frontend(t, allowPush)}
+	frontends := []*testServer{w.withServices(t, allowPush), w.withServices(t, allowPush)}
 	here := frontends[0].create("q", fed("q")...)
 	var mu sync.Mutex // guards the fields below
 	calm, full := false, false
@@ -438,7 +438,7 @@ func moveWithFaults(t *testing.T, random *rand.Rand) {
 func TestNothingIsReceivedThatCannotBeStored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, old := newWorld(t), newOldService(t)
-		s := w.frontend(t, allowPush)
+		s := w.withServices(t, allowPush)
 		var away atomic.Bool
 		w.refuse = func(_ uint16, command *queue.Command) error {
 			if command.Kind == queue.KindFetch && away.Load() {
@@ -496,7 +496,7 @@ func TestASourceThatRefusesIsAProblem(t *testing.T) {
 		t.Run(test.kind+test.only+test.date, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w, old := newWorld(t), newOldService(t)
-				s := w.frontend(t, allowPush)
+				s := w.withServices(t, allowPush)
 				var broken atomic.Bool
 				var asked atomic.Int32
 				old.faults = func(action string, response http.ResponseWriter, _ func() *httptest.ResponseRecorder) bool {
@@ -546,7 +546,7 @@ func TestASourceThatRefusesIsAProblem(t *testing.T) {
 func TestADeadLetterQueueOfASourceBringsNothingTwice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, old := newWorld(t), newOldService(t)
-		s := w.frontend(t, allowPush)
+		s := w.withServices(t, allowPush)
 		oldDead := old.create("dead")
 		old.ok("SetQueueAttributes", document{"QueueUrl": old.url,
 			"Attributes": document{"RedrivePolicy": redriveTo("dead", 1)}})
@@ -577,7 +577,7 @@ func TestADeadLetterQueueOfASourceBringsNothingTwice(t *testing.T) {
 func TestNoMarkerIsADeadLetter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, old := newWorld(t), newOldService(t)
-		s := w.frontend(t, allowPush)
+		s := w.withServices(t, allowPush)
 		fifo := func(more ...string) []string { return append(more, "FifoQueue", "true") }
 		oldDead := old.create("dead.fifo", fifo()...)
 		oldQueue := old.create("q.fifo", fifo("RedrivePolicy", redriveTo("dead.fifo", 1))...)
@@ -605,7 +605,7 @@ func TestNoMarkerIsADeadLetter(t *testing.T) {
 func TestPeopleSeeWhoUsesASource(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, old := newWorld(t), newOldService(t)
-		s := w.frontend(t, allowPush)
+		s := w.withServices(t, allowPush)
 		here := s.create("q", sourceURLAttribute, "http://old/"+testAccount+"/q")
 		s.pushTo(w, old.ServeHTTP)
 		old.ok("SendMessage", document{"QueueUrl": old.url, "MessageBody": "a"})

@@ -37,9 +37,9 @@ func stsClient(endpoint string, id, secret, token string) *awssts.Client {
 }
 
 func TestCallersLearnWhoTheyAre(t *testing.T) {
-	_, root, _, _ := protected(t, newWorld(t))
+	_, root, _, _ := protectedWithServices(t, newWorld(t))
 	endpoint := listenOn(t, root.Server)
-	_, open := newSDK(t)
+	open := listenOn(t, newWorld(t).withServices(t).Server)
 	for _, test := range []struct{ endpoint, id, secret, arn, userID string }{
 		{endpoint, "ROOT", "secret-1", "arn:aws:iam::" + testAccount + ":root", testAccount},
 		{endpoint, "ANN", "secret-2", "arn:aws:iam::" + testAccount + ":user/ann", "CHSU1"},

@@ -82,7 +82,7 @@ func TestAnHTTPServerGetsNoMoreMessagesThanItWants(t *testing.T) {
 
 func TestStoredMessagesHaveTheKeyOfTheirTopic(t *testing.T) {
 	w := newWorld(t)
-	c := topicClient{w.frontend(t, withoutSignatures)}
+	c := topicClient{w.withServices(t, withoutSignatures)}
 	services := map[string]seal.KMS{"alias/shop": wrapping{}, "alias/broken": refusing{}}
 	keys := seal.NewDataKeys(w.host, w, w.keyring, services)
 	t.Cleanup(keys.Close)

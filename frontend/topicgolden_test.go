@@ -91,7 +91,7 @@ type post struct {
 func replayCase(t *testing.T, calls []recordedCall) {
 	w := newWorld(t)
 	r := &replayer{
-		topicClient: topicClient{w.frontend(t, allowPush, func(c *Config) { c.Region = recordedRegion })},
+		topicClient: topicClient{w.withServices(t, allowPush, func(c *setup) { c.Region = recordedRegion })},
 		bound:       map[string]string{"<endpoint>": "http://sqs.test"},
 	}
 	r.pushTo(w, r.serve)

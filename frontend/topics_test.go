@@ -15,6 +15,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"slices"
 	"strconv"
@@ -102,7 +103,7 @@ func TestATopicFeedsItsQueues(t *testing.T) {
 		raw, _ := c.subscribeQueue(topic, "raw", rawDelivery...)
 		large, _ := c.subscribeQueue(topic, "large", withAttributes("FilterPolicy", `{"cups":[{"numeric":[">",5]}]}`)...)
 
-		other := topicClient{w.frontend(t, withoutSignatures)}
+		other := topicClient{w.withServices(t, withoutSignatures)}
 		id := other.topic("Publish", "TopicArn", topic, "Message", "two", "Subject", "an order",
 			"MessageAttributes.entry.1.Name", "cups",
 			"MessageAttributes.entry.1.Value.DataType", "Number", "MessageAttributes.entry.1.Value.StringValue", "2").
@@ -161,7 +162,7 @@ func (w *world) cutOff(t *testing.T, name string, every int) {
 func newTopic(t *testing.T, name string, attributes ...string) (w *world, c topicClient, arn string) {
 	t.Helper()
 	w = newWorld(t)
-	c = topicClient{w.frontend(t, allowPush, withoutSignatures)}
+	c = topicClient{w.withServices(t, allowPush, withoutSignatures)}
 	if strings.HasSuffix(name, fifoSuffix) {
 		attributes = append(attributes, "FifoTopic", "true")
 	}
@@ -174,7 +175,7 @@ func rawAndDeadLetter(name string) []string {
 	return withAttributes("RawMessageDelivery", "true", "RedrivePolicy", `{"deadLetterTargetArn":"`+arnOf(name)+`"}`)
 }
 
-func withoutSignatures(c *Config) { c.TopicSignatures = topics.NoSignatures }
+func withoutSignatures(c *setup) { c.services.TopicSignatures = topics.NoSignatures }
 
 // TestAQueueThatIsAwayGetsItsMessagesLater cuts off a queue. Others get their messages at once, and the publisher
 // notices nothing.
@@ -303,7 +304,7 @@ func TestStrangersEndNoSubscription(t *testing.T) {
 		click := func(link string) int {
 			address, err := url.Parse(link)
 			require.NoError(t, err)
-			s := topicClient{w.frontend(t, allowPush, withoutSignatures)}
+			s := topicClient{w.withServices(t, allowPush, withoutSignatures)}
 			s.identities = nobody{}
 			return s.ask(http.MethodGet, address.RequestURI(), nil, "Authorization", "", "Sec-Fetch-Site", "cross-site").status
 		}
@@ -354,25 +355,29 @@ func attributeOf(result *element, name string) string {
 // TestAPageHasAHundredTopics lists those of the account to which the signing key belongs, too.
 func TestAPageHasAHundredTopics(t *testing.T) {
 	w := newWorld(t)
-	s := w.frontend(t)
+	s := w.withServices(t)
 	const account = "000000000000"
 	_, err := w.CreateQueue(t.Context(), metadata.CreateRequest{
 		Account: account, Name: catalog.TopicRecord(".signer"), Given: []string{"Topic"},
 		Attributes: catalog.Attributes{Topic: "key"},
 	})
 	require.NoError(t, err)
-	c, err := s.topicCaller(&caller{work: work{account: account}}, nil)
-	require.NoError(t, err)
-	for i := range 101 {
-		_, err := s.Topics.Act(t.Context(), c, "CreateTopic", &sns.CreateTopicRequest{Name: fmt.Sprintf("t%03d", i)})
+	act := func(action string, request protocol.Request) protocol.Response {
+		op, err := s.installed.Topics.API().Begin(s.describe(&caller{work: work{account: account},
+			from: httptest.NewRequest(http.MethodPost, "/", nil)}), action, request)
 		require.NoError(t, err)
+		response, err := op.Do(t.Context())
+		require.NoError(t, err)
+		return response
+	}
+	for i := range 101 {
+		act("CreateTopic", &sns.CreateTopicRequest{Name: fmt.Sprintf("t%03d", i)})
 	}
 	token := ""
 	for _, want := range []int{100, 1} {
-		page, err := s.Topics.Act(t.Context(), c, "ListTopics", &sns.ListRequest{NextToken: protocol.Some(token)})
-		require.NoError(t, err)
-		require.Len(t, page.(*sns.ListTopicsResponse).Topics, want)
-		token = page.(*sns.ListTopicsResponse).NextToken
+		page := act("ListTopics", &sns.ListRequest{NextToken: protocol.Some(token)}).(*sns.ListTopicsResponse)
+		require.Len(t, page.Topics, want)
+		token = page.NextToken
 	}
 	require.Empty(t, token)
 }
@@ -380,12 +385,12 @@ func TestAPageHasAHundredTopics(t *testing.T) {
 func TestMessagesAreSigned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		c := topicClient{w.frontend(t)}
+		c := topicClient{w.withServices(t)}
 		topic := c.topic("CreateTopic", "Name", "orders").get(t, "TopicArn")
 		billing, _ := c.subscribeQueue(topic, "billing")
 		for _, version := range []string{"1", "2"} {
 			c.topic("SetTopicAttributes", "TopicArn", topic, "AttributeName", "SignatureVersion", "AttributeValue", version)
-			other := topicClient{w.frontend(t)}
+			other := topicClient{w.withServices(t)}
 			other.topic("Publish", "TopicArn", topic, "Message", "m", "Subject", "s")
 			var envelope sns.Envelope
 			require.NoError(t, json.Unmarshal([]byte(c.receive(billing)[0]["Body"].(string)), &envelope))
@@ -418,13 +423,13 @@ func TestAQueueDecidesWhoSends(t *testing.T) {
 		attributes := catalog.Attributes{Policy: policy}
 		return &catalog.Queue{ID: uint64(len(policy)), Account: testAccount, Name: "q", Attributes: attributes}
 	}
-	s := newWorld(t).frontend(t)
+	s := newWorld(t).withServices(t)
 	s.identities = nobody{}
 	topic := sns.ARN{Region: testRegion, Account: testAccount, Topic: "orders"}
 	allow := `{"Statement":{"Effect":"Allow","Principal":{"Service":"sns.amazonaws.com"},"Action":"sqs:SendMessage","Condition":{"ArnEquals":{"aws:SourceArn":"%s"}}}}`
-	require.False(t, s.letsIn(record(""), topic), "a subscription gives no right")
-	require.True(t, s.letsIn(record(fmt.Sprintf(allow, topic)), topic))
-	require.False(t, s.letsIn(record(fmt.Sprintf(allow, topic.String()+"2")), topic))
+	require.False(t, s.installed.Topics.PolicyAllows(record(""), topic), "a subscription gives no right")
+	require.True(t, s.installed.Topics.PolicyAllows(record(fmt.Sprintf(allow, topic)), topic))
+	require.False(t, s.installed.Topics.PolicyAllows(record(fmt.Sprintf(allow, topic.String()+"2")), topic))
 }
 
 // nobody is an installation without organisations.
@@ -505,7 +510,7 @@ func TestAnEndpointHasOneSubscription(t *testing.T) {
 		var both sync.WaitGroup
 		for i := range 8 {
 			both.Go(func() {
-				other := topicClient{w.frontend(t, withoutSignatures)}
+				other := topicClient{w.withServices(t, withoutSignatures)}
 				for _, name := range []string{"billing", fmt.Sprint("q", i)} {
 					other.topic("Subscribe", "TopicArn", topic, "Protocol", "sqs", "Endpoint", arnOf(name))
 				}
@@ -694,7 +699,7 @@ func TestAPasswordIsForTheServerOnly(t *testing.T) {
 			require.Equal(t, "Basic "+base64.StdEncoding.EncodeToString([]byte("anna:new")), header.Get("Authorization"))
 			return http.StatusOK, nil
 		}
-		fates, err := c.Topics.Feed(t.Context(), subscriptions[0], []protocol.ReceivedMessage{asked}, post)
+		fates, err := c.installed.Topics.Feed(t.Context(), subscriptions[0], []protocol.ReceivedMessage{asked}, post)
 		require.NoError(t, err)
 		require.Equal(t, []push.Fate{{}}, fates)
 	})

@@ -53,7 +53,7 @@ func (s *Server) endTrace(w *work, named queueNamer, action *protocol.Action, re
 }
 
 // traceReceived notes the messages that a request has received, after they were opened.
-func (s *Server) traceReceived(c *caller, found []queue.Message) {
+func (s *Server) traceReceived(w *work, found []queue.Message) {
 	for i := range found {
 		m := &found[i]
 		t := tracing.Message{ID: protocol.MessageID(m.MessageID).String(), SentAt: time.UnixMilli(m.SentMs),
@@ -68,6 +68,6 @@ func (s *Server) traceReceived(c *caller, found []queue.Message) {
 				t.Sender = tracing.ParseAmazon(string(system[j].Value))
 			}
 		}
-		c.traced.Messages = append(c.traced.Messages, t)
+		w.traced.Messages = append(w.traced.Messages, t)
 	}
 }

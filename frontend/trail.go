@@ -12,7 +12,6 @@ import (
 	"chasqui/frontend/auth"
 	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/services/sts"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
@@ -77,12 +76,14 @@ func (c *caller) queueNamed() (account, name string) {
 	return account, name
 }
 
-// targetNamed is queueNamed, but it names a topic too.
+// targetNamed is queueNamed, but it also names what a request to the API of a service is about.
 func (c *caller) targetNamed() (account, name string) {
-	if c.ofTopics == nil || !validQueueName(c.ofTopics.Of.Topic) {
-		return c.queueNamed()
+	if c.operation != nil {
+		if account, name = c.operation.Target(); name != "" {
+			return account, name
+		}
 	}
-	return c.ofTopics.Of.Account, c.ofTopics.Of.Topic
+	return c.queueNamed()
 }
 
 // isKeyID reports whether a text has the form of an access key's id. Anything else in its place could be long, or a
@@ -139,9 +140,9 @@ func (r *refusals) next(now time.Time, key string, source netip.Prefix) (ok, oft
 	return true, false, unlogged
 }
 
-// refuse logs a refused change or webhook, and every request whose sender could not be identified. It does not log the
-// text of the error, which may quote the request, but only a reason. It returns after a pause if unidentified requests
-// come too often from one address.
+// refuse logs a refused change, every error with a reason for the log, and every request whose sender could not be
+// identified. It does not log the text of the error, which may quote the request, but only a reason. It returns after a
+// pause if unidentified requests come too often from one address.
 func (s *Server) refuse(r *http.Request, c *caller, action *protocol.Action, known *apierror.Error, err error) {
 	var unidentified *auth.Error
 	changes := action != nil && action.Priority == protocol.PriorityAdministration && !reads(action)
@@ -179,11 +180,8 @@ func (s *Server) refuse(r *http.Request, c *caller, action *protocol.Action, kno
 	}
 	record := metadata.RecordOf(&event)
 	record.EventSource, record.ErrorCode = metadata.QueueEventSource, known.Kind.Type
-	if c.service == policy.SNS {
-		record.EventSource = metadata.TopicEventSource
-	}
-	if c.service == sts.Service {
-		record.EventSource = sts.EventSource
+	if c.api != nil {
+		record.EventSource = c.api.EventSource
 	}
 	attributes := append([]any{"", record}, c.logged...)
 	if reason != "" {

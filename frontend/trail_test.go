@@ -64,7 +64,7 @@ func TestRefusalsAreLogged(t *testing.T) {
 	w := newWorld(t)
 	var log bytes.Buffer // all requests come from this goroutine
 	w.host.Log = slog.New(slog.NewTextHandler(&log, nil))
-	_, root, ann, _ := protected(t, w)
+	_, root, ann, _ := protectedWithServices(t, w)
 	url := "http://sqs.test/" + testAccount + "/q"
 	root.may("CreateQueue", document{"QueueName": "q"})
 	ann.mayNot("SendMessage", document{"QueueUrl": url, "MessageBody": "hidden"})

@@ -97,7 +97,7 @@ func TestLostMessagesAreAProblemForADay(t *testing.T) {
 		require.Contains(t, problems[0].Text, ": http")
 		var shown strings.Builder
 		page := metrics.NewPage()
-		c.Topics.Metrics(page)
+		c.installed.Topics.Metrics(page)
 		_, err := page.WriteTo(&shown)
 		require.NoError(t, err)
 		require.Contains(t, shown.String(), `chasqui_topic_undelivered_total{outcome="lost"} 3`)

@@ -6,9 +6,7 @@ import (
 
 	"chasqui/backend/queue"
 	"chasqui/frontend/auth"
-	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/services/sns"
 	"chasqui/metadata/catalog"
 )
 
@@ -25,8 +23,8 @@ type Visitor struct {
 }
 
 // Visit carries out an action for a visitor. r is the visitor's request to the console, and body the one for the API:
-// in AWS JSON 1.0, or as a form if only SNS has the action. Visit returns an HTTP status and the body of the answer, in
-// JSON.
+// in AWS JSON 1.0, or as a form if only the API of a service has the action. Visit returns an HTTP status and the body
+// of the answer, in JSON.
 //
 // From here on it is the way of every other request: the same rights, limits and audit trail.
 func (s *Server) Visit(r *http.Request, v *Visitor, name string, body []byte) (status int, answer []byte) {
@@ -38,7 +36,7 @@ func (s *Server) Visit(r *http.Request, v *Visitor, name string, body []byte) (s
 		principal: v.Principal, operator: v.Operator, base: v.Base, from: r, remote: r.RemoteAddr, bytes: len(body),
 	}
 	action, response, err := s.visit(r, c, name, body)
-	if err == nil && c.service == policy.SNS {
+	if err == nil && c.api != nil {
 		answer, err = json.Marshal(response)
 	} else if err == nil {
 		answer = protocol.JSON{}.AppendResponse(nil, action, response, c.requestID)
@@ -49,9 +47,7 @@ func (s *Server) Visit(r *http.Request, v *Visitor, name string, body []byte) (s
 	}
 	known := failureOf(action, err)
 	s.refuse(r, c, action, known, err)
-	if c.service == policy.SNS {
-		known = failureOfTopic(known)
-	}
+	known = c.translate(known)
 	fault := known.Fault()
 	answer = protocol.JSON{}.AppendFault(nil, &fault, c.requestID)
 	s.done(r.Context(), c, action, known, err, len(answer))
@@ -76,11 +72,10 @@ func (s *Server) visit(r *http.Request, c *caller, name string,
 	action, ok := protocol.ActionNamed(name)
 	if ok {
 		request, err = protocol.JSON{}.Decode(action, body)
-	} else if action, ok = sns.ActionNamed(name); ok {
-		c.service = policy.SNS
+	} else if c.api, action = s.services.actionForVisitors(name); action != nil {
 		var form *protocol.Form
 		if form, err = protocol.ParseForm(body); err == nil {
-			request, err = sns.Decode(action, form)
+			request, err = c.api.Decode(action, form)
 		}
 	} else {
 		err = invalidAction(name)

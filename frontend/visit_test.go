@@ -12,7 +12,7 @@ import (
 
 func TestVisitorsOfTheConsole(t *testing.T) {
 	w := newWorld(t)
-	_, root, _, _ := protected(t, w)
+	_, root, _, _ := protectedWithServices(t, w)
 	root.may("CreateQueue", document{"QueueName": "q"})
 	queueURL := "http://sqs.test/" + testAccount + "/q"
 	visit := func(v *Visitor, action string, request document) (int, string) {
@@ -60,7 +60,7 @@ func TestVisitorsOfTheConsole(t *testing.T) {
 
 func TestABrowserIsLedToTheConsole(t *testing.T) {
 	const console = "http://127.0.0.1:9325/console/"
-	s := newWorld(t).frontend(t, func(c *Config) { c.ConsoleURL = console })
+	s := newWorld(t).withServices(t, func(c *setup) { c.services.ConsoleURL = console })
 	get := func(path string, header ...string) reply { return s.ask(http.MethodGet, path, http.NoBody, header...) }
 	answer := get("/", "Accept", "text/html,application/xhtml+xml", "Sec-Fetch-Site", "cross-site")
 	require.Equal(t, http.StatusSeeOther, answer.status)

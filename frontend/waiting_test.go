@@ -50,7 +50,7 @@ func TestAPushThatFailsHasANotice(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t)
-				s := w.frontend(t, allowPush)
+				s := w.withServices(t, allowPush)
 				url := s.create("q", pushURLAttribute, "http://shop/private", "ChasquiPushFormat", c.format)
 				id := s.ok("SendMessage", document{"QueueUrl": url, "MessageBody": "a"})["MessageId"].(string)
 				var works atomic.Bool
@@ -73,7 +73,7 @@ func TestAPushThatFailsHasANotice(t *testing.T) {
 func TestTheNoticeOfAPushLastsThroughTheRetryDelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		s := w.frontend(t, allowPush)
+		s := w.withServices(t, allowPush)
 		url := s.create("q", pushURLAttribute, "http://shop/", "ChasquiRetryDelay", "60")
 		s.ok("SendMessage", document{"QueueUrl": url, "MessageBody": "a"})
 		s.pushTo(w, func(response http.ResponseWriter, _ *http.Request) { response.WriteHeader(500) })
@@ -84,7 +84,7 @@ func TestTheNoticeOfAPushLastsThroughTheRetryDelay(t *testing.T) {
 func TestAForwardThatFailsHasANotice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, old := newWorld(t), newOldService(t)
-		s := w.frontend(t, allowPush)
+		s := w.withServices(t, allowPush)
 		here := s.create("q", forwarded("later")...)
 		id := s.ok("SendMessage", document{"QueueUrl": here, "MessageBody": strings.Repeat("a", 2000)})["MessageId"]
 		s.pushTo(w, old.ServeHTTP)

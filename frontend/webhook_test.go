@@ -38,8 +38,8 @@ func TestAWebhookIsAMessage(t *testing.T) {
 		w := newWorld(t)
 		var log bytes.Buffer
 		w.host.Log = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
-		s := w.frontend(t, func(c *Config) { c.AccessLog, c.AllowHosts = LogAll, []string{"only.test"} })
-		consumer := w.frontend(t)
+		s := w.withServices(t, func(c *setup) { c.AccessLog, c.AllowHosts = LogAll, []string{"only.test"} })
+		consumer := w.withServices(t)
 		url := consumer.create("q", "ChasquiWebhookSecret", webhookSecret, "ChasquiWebhookHeaders", "X-GitHub-Event, X-None")
 		const body = "Action=SendMessage&QueueUrl=other\r\n {\"a\": \"ü\"} "
 		answer := s.posts("q/"+webhookSecret, body, "X-GitHub-Event", "push", "Origin", "https://page.test",
@@ -72,7 +72,7 @@ func TestAWebhookIsAMessage(t *testing.T) {
 }
 
 func TestOnlyAProbeWithoutABodyGets200(t *testing.T) {
-	s := newWorld(t).frontend(t)
+	s := newWorld(t).withServices(t)
 	url := s.create("q", "ChasquiWebhookSecret", webhookSecret)
 	const path = "/webhook/" + testAccount + "/q/" + webhookSecret
 	for _, method := range []string{http.MethodGet, http.MethodHead} {
@@ -87,7 +87,7 @@ func TestOnlyAProbeWithoutABodyGets200(t *testing.T) {
 }
 
 func TestAChallengeOfSlackIsAnsweredAndNotStored(t *testing.T) {
-	s := newWorld(t).frontend(t)
+	s := newWorld(t).withServices(t)
 	url := s.create("q", "ChasquiWebhookSecret", webhookSecret)
 	const challenge = `{"token":"a","challenge":"3eZb","type":"url_verification"}`
 	const event = `{"challenge":"url_verification","type":"event_callback"}`
@@ -102,7 +102,7 @@ func TestAChallengeOfSlackIsAnsweredAndNotStored(t *testing.T) {
 func TestTheLogSaysWhyAWebhookIsRefused(t *testing.T) {
 	w, log := newWorld(t), new(nodetest.Output)
 	w.host.Log = slog.New(slog.NewTextHandler(log, nil))
-	s := w.frontend(t)
+	s := w.withServices(t)
 	s.create("q", "ChasquiWebhookSecret", webhookSecret)
 	s.create("signed-by-github", "ChasquiWebhookSecret", webhookSecret, "ChasquiWebhookFormat", "github")
 	s.create("plain")
@@ -127,7 +127,7 @@ func TestTheLogSaysWhyAWebhookIsRefused(t *testing.T) {
 
 func TestSecretsOfWebhooksAreReplacedWithoutAGap(t *testing.T) {
 	w := newWorld(t)
-	s, other := w.frontend(t), w.frontend(t)
+	s, other := w.withServices(t), w.withServices(t)
 	url := s.create("q", "ChasquiWebhookSecret", webhookSecret)
 	set := func(secret string) {
 		t.Helper()
@@ -172,7 +172,7 @@ func TestSecretsOfWebhooksAreReplacedWithoutAGap(t *testing.T) {
 func TestASettingOfWebhooksHoldsAtEveryFrontend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		s, other := topicClient{w.frontend(t, allowPush)}, w.frontend(t)
+		s, other := topicClient{w.withServices(t, allowPush)}, w.withServices(t)
 		topic := s.topic("CreateTopic", "Name", "news").get(t, "TopicArn")
 		fed, _ := s.subscribeQueue(topic, "fed", rawDelivery...)
 		url := s.create("q", "ChasquiWebhookSecret", webhookSecret)
@@ -194,10 +194,10 @@ func TestASettingOfWebhooksHoldsAtEveryFrontend(t *testing.T) {
 // TestAWebhookHasNoMoreRightsThanItsQueue has a frontend that has cached the queue before its secret was taken away.
 func TestAWebhookHasNoMoreRightsThanItsQueue(t *testing.T) {
 	w := newWorld(t)
-	identities, root, ann, _ := protected(t, w)
+	identities, root, ann, _ := protectedWithServices(t, w)
 	url := "http://sqs.test/" + testAccount + "/q"
 	root.may("CreateQueue", document{"QueueName": "q", "Attributes": document{"ChasquiWebhookSecret": webhookSecret}})
-	other := w.frontend(t)
+	other := w.withServices(t)
 	other.Protect(identities)
 	require.Equal(t, http.StatusOK, other.posts("q/"+webhookSecret, "a").status)
 	change := func(name, value string) {
@@ -224,7 +224,7 @@ func TestAWebhookHasNoMoreRightsThanItsQueue(t *testing.T) {
 
 func TestRepeatedDeliveriesAreOneMessage(t *testing.T) {
 	w := newWorld(t)
-	s := w.frontend(t)
+	s := w.withServices(t)
 	signed := func(body string) []string {
 		mac := hmac.New(sha256.New, []byte(webhookSecret))
 		mac.Write([]byte(body))
@@ -252,7 +252,7 @@ func TestRepeatedDeliveriesAreOneMessage(t *testing.T) {
 
 func TestBodiesThatSQSDoesNotAllowLoseNothing(t *testing.T) {
 	w := newWorld(t)
-	s := w.frontend(t)
+	s := w.withServices(t)
 	url := s.create("q", "ChasquiWebhookSecret", webhookSecret, "ChasquiWebhookHeaders", "content-type,X-Name")
 	for _, body := range []string{"\x1f\x8b\x08\x00", "caf\xe9", "a\x00b", "\ufffe"} {
 		answer := s.posts("q/"+webhookSecret, body, "Content-Encoding", "gzip", "Content-Type", "application/json",
@@ -278,7 +278,7 @@ func TestBodiesThatSQSDoesNotAllowLoseNothing(t *testing.T) {
 func TestATopicTakesWebhooks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		s := topicClient{w.frontend(t, allowPush)}
+		s := topicClient{w.withServices(t, allowPush)}
 		s.pushTo(w, nil)
 		for _, suffix := range []string{"", ".fifo"} {
 			given := []string{"Name", "news" + suffix}
@@ -306,7 +306,7 @@ func TestATopicTakesWebhooks(t *testing.T) {
 func TestAWebhookIsToldToComeLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		s := w.frontend(t)
+		s := w.withServices(t)
 		s.create("q", "ChasquiWebhookSecret", webhookSecret)
 		s.LimitBy(rates.New(w.host.Clock, fixedLimits{testAccount: {Rate: 2}}))
 		for range 100 {
@@ -320,7 +320,9 @@ func TestAWebhookIsToldToComeLater(t *testing.T) {
 // TestGuessesOfSecretsWait guesses the secret of a queue. That is no quicker than to guess an access key.
 func TestGuessesOfSecretsWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		client, began := serve(t).dial("10.0.0.1"), time.Now()
+		t.Cleanup(func() { time.Sleep(time.Second) }) // as in serve
+		w := newWorld(t)
+		client, began := w.listen(w.withServices(t)).dial("10.0.0.1"), time.Now()
 		const guess = "POST /webhook/" + testAccount + "/q/guess HTTP/1.1\r\nHost: sqs.test\r\nContent-Length: 1\r\n\r\na"
 		for range failuresMax {
 			require.Equal(t, http.StatusForbidden, client.ask(guess))

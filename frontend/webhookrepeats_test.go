@@ -90,7 +90,7 @@ func TestAPostIsDroppedOnlyAsARepeat(t *testing.T) {
 			catalog.WebhookGitHub, catalog.WebhookStripe} {
 			t.Run(target.name+" "+format, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					s := topicClient{newWorld(t).frontend(t, allowPush)}
+					s := topicClient{newWorld(t).withServices(t, allowPush)}
 					settings := []string{"ChasquiWebhookSecret", webhookSecret, "ChasquiWebhookFormat", format}
 					if name, ok := strings.CutPrefix(target.name, "~"); ok {
 						arn := s.topic("CreateTopic", append([]string{"Name", name}, withAttributes(target.attributes...)...)...).

@@ -40,12 +40,16 @@ func newIssuer(t *testing.T, w *roleWorld) (from *issuer.Issuer, endpoint string
 			`"Condition":{"StringEquals":{"` + name + `:sub":"` + podSubject + `","` + name + `:aud":"sts.amazonaws.com"}}}}`
 		i.Policies = map[string]string{"send": `{"Statement":{"Effect":"Allow","Action":"sqs:*","Resource":"*:orders"}}`}
 	})
-	s, endpoint := w.protect()
 	trusted := x509.NewCertPool()
 	require.True(t, trusted.AppendCertsFromPEM(from.Authority()))
 	client := webtoken.NewClient(w.host.Network, trusted)
-	s.Believe(webtoken.New(w.host, "sts.amazonaws.com", []webtoken.Source{client.FromURL(from.URL())}))
+	_, endpoint = w.protect(withIssuers(webtoken.New(w.host, "sts.amazonaws.com",
+		[]webtoken.Source{client.FromURL(from.URL())})))
 	return from, endpoint
+}
+
+func withIssuers(issuers *webtoken.Issuers) func(*setup) {
+	return func(c *setup) { c.services.STS.Issuers = issuers }
 }
 
 // counted counts the requests of a client.
@@ -89,7 +93,7 @@ func TestWhichTokensGetARole(t *testing.T) {
 	w.host.Log = slog.New(slog.NewTextHandler(log, nil))
 	from, endpoint := newIssuer(t, w)
 	_, without := w.protect()
-	_, open := newSDK(t)
+	open := listenOn(t, newWorld(t).withServices(t).Server)
 	sign := func(change func(claims map[string]any)) string {
 		t.Helper()
 		claims := from.Claims(podSubject)

@@ -7,10 +7,6 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-
-	"chasqui/frontend/protocol"
-	"chasqui/frontend/services/sns"
-	"chasqui/metadata/catalog"
 )
 
 // A browser sends the requests of any web page to any address that its machine reaches, also to localhost, and by GET
@@ -27,17 +23,6 @@ const (
 	pageReads    = "x-amzn-RequestId, x-amzn-query-error, Date, Retry-After, x-amz-retry-after"
 	preflightAge = "7200" // seconds; no browser remembers the answer for longer
 )
-
-// leadToConsole sends a browser to the web console if it opens the address of the service, also by a link on a foreign
-// page. It returns false for all other requests.
-func (s *Server) leadToConsole(w http.ResponseWriter, r *http.Request) bool {
-	if s.config.ConsoleURL == "" || r.Method != http.MethodGet || r.URL.Path != "/" || r.URL.RawQuery != "" ||
-		!strings.Contains(r.Header.Get("Accept"), "text/html") {
-		return false
-	}
-	http.Redirect(w, r, s.config.ConsoleURL, http.StatusSeeOther)
-	return true
-}
 
 // admitPage refuses the requests of foreign web pages. For a listed page it sets the header that lets the page read
 // the answer.
@@ -63,23 +48,6 @@ func (s *Server) admitPage(header http.Header, r *http.Request) error {
 		return foreignOrigin(origin)
 	}
 	return nil
-}
-
-// opensLink reports whether a request opens a link of a topic's message: mail and chat are web pages too. Such a link
-// has a secret, which other pages do not know, or does no harm.
-func (s *Server) opensLink(r *http.Request) bool {
-	form, err := protocol.ParseForm([]byte(r.URL.RawQuery))
-	if err != nil || r.Method != http.MethodGet {
-		return false
-	}
-	switch form.Text("Action") {
-	case "ConfirmSubscription":
-		return true
-	case "Unsubscribe":
-		arn, err := sns.ParseSubscriptionARN(form.Text("SubscriptionArn"))
-		return err == nil && (!catalog.Guessable(arn.Subscription) || form.Text("Token") != "" || s.doubtsLinks())
-	}
-	return false
 }
 
 // answerPreflight answers a browser that asks whether a page may send a request. It returns false if r is no such

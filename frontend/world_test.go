@@ -21,6 +21,7 @@ import (
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
 	"chasqui/frontend/seal"
+	"chasqui/frontend/services"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
@@ -504,7 +505,7 @@ func (r *records) Refresh(ctx context.Context) error {
 	return nil
 }
 
-// frontend starts a frontend of the world, with its own cache.
+// frontend starts a frontend of the world, with its own cache. It has no services.
 func (w *world) frontend(t testing.TB, adjust ...func(*Config)) *testServer {
 	t.Helper()
 	config := DefaultConfig()
@@ -527,6 +528,8 @@ func (w *world) frontend(t testing.TB, adjust ...func(*Config)) *testServer {
 type testServer struct {
 	*Server
 	t testing.TB
+	// installed is nil unless the frontend has services.
+	installed *services.Set
 }
 
 // reply is an answer.

@@ -23,7 +23,9 @@ import (
 	"chasqui/frontend/identities"
 	"chasqui/frontend/rates"
 	"chasqui/frontend/seal"
+	"chasqui/frontend/services"
 	"chasqui/frontend/services/push"
+	"chasqui/frontend/services/sts"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/metadata/placement"
@@ -255,15 +257,15 @@ func (c *cluster) startFrontend() {
 	records, cache, slots := c.reach(host, client, client)
 	known := identities.New(host, records, c.keyring)
 	c.atStop(known.Close)
-	config := frontend.DefaultConfig()
-	config.Push, config.PlainSessions = true, true
-	api, err := frontend.NewServer(host, config, records, cache, hinderedSlots{slots, c})
+	api, err := frontend.NewServer(host, frontend.DefaultConfig(), records, cache, hinderedSlots{slots, c})
 	require.NoError(c.t, err)
 	keys := seal.NewDataKeys(host, records, c.keyring, map[string]seal.KMS{kmsKey: &c.kms})
 	c.atStop(keys.Close)
 	c.atStop(api.Close)
 	api.Seal(keys)
 	api.Protect(known)
+	installed := services.Install(api.ForServices(),
+		services.Config{Push: true, STS: sts.Config{Roles: known, PlainSessions: true}}, records)
 	limits := rates.New(host.Clock, known)
 	api.LimitBy(limits)
 	keys.Serve(server)
@@ -271,8 +273,8 @@ func (c *cluster) startFrontend() {
 	c.serve(host, server)
 	targets, err := push.ParseTargets([]string{outsideHost + "/32"})
 	require.NoError(c.t, err)
-	c.atStop(push.New(host, push.Config{Region: region, Targets: targets, Draining: api.Draining}, records, cache, api,
-		api.Topics).Close)
+	c.atStop(installed.StartWorkers(host, push.Config{Region: region, Targets: targets, Draining: api.Draining},
+		records, cache).Close)
 	c.atStop(metadata.NewAnnouncer(host, client, metadata.At(metadataAt), func() metadata.EdgeInfo {
 		return metadata.EdgeInfo{Role: metadata.RoleFrontend, ID: frontendAt, Address: frontendAt, Control: frontendAt,
 			Pushes: true, Demands: limits.Demands(), Vitals: hoststatus.Vitals{Level: level.Newest}}

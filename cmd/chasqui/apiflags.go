@@ -15,7 +15,10 @@ import (
 	"chasqui/cmd/chasqui/commands/accounts"
 	"chasqui/frontend"
 	"chasqui/frontend/seal"
+	"chasqui/frontend/services"
 	"chasqui/frontend/services/push"
+	"chasqui/frontend/services/sts"
+	"chasqui/frontend/services/topics"
 	"chasqui/metadata/catalog"
 	"chasqui/metadata/server"
 	"chasqui/node"
@@ -54,10 +57,16 @@ type apiFlags struct {
 func (f *apiFlags) configure(cfg *frontend.Config) {
 	cfg.DefaultAccount, cfg.Region, cfg.PublicURL = f.Account, f.Region, f.PublicURL
 	cfg.AllowOrigins, cfg.AllowHosts, cfg.BehindHTTPProxy = f.AllowOrigin, f.AllowHost, f.BehindHTTPProxy
-	cfg.PlainSessions = f.PlainSessions
 	cfg.AccessLog = frontend.AccessLog(f.AccessLog)
-	cfg.Push, cfg.TopicSignatures = len(f.PushAllow) > 0, f.TopicSignatures
 	cfg.NoDeleteQueue, cfg.CreateQueues, cfg.FIFOQuota = f.NoDeleteQueue, f.CreateQueues, f.FifoQuota
+}
+
+// servicesConfig returns what the flags say about the services of a frontend.
+func (f *apiFlags) servicesConfig() services.Config {
+	return services.Config{
+		Push: len(f.PushAllow) > 0, TopicSignatures: f.TopicSignatures,
+		STS: sts.Config{PlainSessions: f.PlainSessions || f.BehindHTTPProxy},
+	}
 }
 
 // Validate is called with the command line. "up" would notice only by frontends that do not start.
@@ -75,7 +84,10 @@ func (f *apiFlags) Validate() error {
 	if err := f.issuerFlags.check(); err != nil {
 		return err
 	}
-	return cfg.Validate()
+	if err := cfg.Validate(); err != nil || f.TopicSignatures == topics.NoSignatures {
+		return err
+	}
+	return frontend.ValidateBaseURL("URL of topic signatures", f.TopicSignatures)
 }
 
 // services returns the keys of key management services by their names.

@@ -19,6 +19,7 @@ import (
 	"chasqui/frontend/peek"
 	"chasqui/frontend/rates"
 	"chasqui/frontend/seal"
+	"chasqui/frontend/services"
 	"chasqui/frontend/services/exam"
 	"chasqui/frontend/services/push"
 	"chasqui/metadata"
@@ -109,7 +110,6 @@ func (c *frontendCommand) start(g *cli.Global, p *role, keyring *seal.Keyring) (
 	if hosts == nil {
 		return "", errNoMetadata
 	}
-	cfg.ConsoleURL = cmp.Or(c.Console, consoleURL(p.admin.address()))
 	client := metadata.NewClient(p.host, p.client, hosts)
 	cache, err := metadata.NewCache(p.host, client, metadata.DefaultCacheConfig())
 	if err != nil {
@@ -135,11 +135,11 @@ func (c *frontendCommand) start(g *cli.Global, p *role, keyring *seal.Keyring) (
 		return "", err
 	}
 	slots.Share(server.Room)
-	services, err := c.services(g, p.host.Network)
+	keyServices, err := c.services(g, p.host.Network)
 	if err != nil {
 		return "", err
 	}
-	keys := seal.NewDataKeys(p.host, client, keyring, services)
+	keys := seal.NewDataKeys(p.host, client, keyring, keyServices)
 	p.atStop(keys.Close)
 	keys.Serve(p.server)
 	server.Seal(keys)
@@ -148,7 +148,6 @@ func (c *frontendCommand) start(g *cli.Global, p *role, keyring *seal.Keyring) (
 	}
 	peek.Serve(p.server, server.PeekFor)
 	server.LimitBy(limits)
-	server.ExamineBy(c.exam)
 	if c.Auth == "on" {
 		if known == nil {
 			return "", cli.Misconfigured("--auth on: give the --keyring that opens the secrets of access keys " +
@@ -163,7 +162,10 @@ func (c *frontendCommand) start(g *cli.Global, p *role, keyring *seal.Keyring) (
 	if issuers != nil && c.Auth != "on" {
 		return "", cli.Misconfigured("--issuer: without --auth on nobody needs a token")
 	}
-	server.Believe(issuers)
+	ofServices := c.servicesConfig()
+	ofServices.STS.Roles, ofServices.STS.Issuers, ofServices.Exam = known, issuers, c.exam
+	ofServices.ConsoleURL = cmp.Or(c.Console, consoleURL(p.admin.address()))
+	installed := services.Install(server.ForServices(), ofServices, client)
 	if c.complete != nil {
 		queues := partitions.NewClient(p.host, cache, backends)
 		p.atStop(queues.Close)
@@ -173,7 +175,7 @@ func (c *frontendCommand) start(g *cli.Global, p *role, keyring *seal.Keyring) (
 		return "", err
 	}
 	p.atStop(func() { c.shutdown(p, server) })
-	pushes, err := c.startPush(p, client, cache, server, hosts)
+	pushes, err := c.startPush(p, client, cache, server, installed, hosts)
 	if err != nil {
 		return "", err
 	}
@@ -203,7 +205,7 @@ func (c *frontendCommand) start(g *cli.Global, p *role, keyring *seal.Keyring) (
 		server.Drain(draining)
 		return drain.State{Connections: server.Connections()}
 	}
-	p.shows(server.Metrics, slots.Metrics, cache.Metrics)
+	p.shows(server.Metrics, installed.Metrics, slots.Metrics, cache.Metrics)
 	p.serve(address, func(ctx context.Context) (bool, string) {
 		if err := cache.Refresh(ctx); err != nil {
 			return false, err.Error()
@@ -241,7 +243,8 @@ func (c *frontendCommand) start(g *cli.Global, p *role, keyring *seal.Keyring) (
 // startPush has the frontend give the messages of topics to their queues, and push messages to HTTP servers, if the
 // operator allows some addresses. pushes reports whether the latter works.
 func (c *frontendCommand) startPush(
-	p *role, client *metadata.Client, cache *metadata.Cache, server *frontend.Server, hosts metadata.Hosts,
+	p *role, client *metadata.Client, cache *metadata.Cache, server *frontend.Server, installed *services.Set,
+	hosts metadata.Hosts,
 ) (pushes func() bool, err error) {
 	targets, err := push.ParseTargets(c.PushAllow)
 	if err != nil {
@@ -249,7 +252,7 @@ func (c *frontendCommand) startPush(
 	}
 	cfg := push.Config{Region: c.Region, Targets: targets, Hosts: append([]string{p.admin.address()}, hosts()...),
 		Draining: server.Draining}
-	pusher := push.New(p.host, cfg, client, cache, server, server.Topics)
+	pusher := installed.StartWorkers(p.host, cfg, client, cache)
 	p.atStop(pusher.Close)
 	p.shows(pusher.Metrics)
 	return func() bool { return targets.Any() && pusher.Works() }, nil

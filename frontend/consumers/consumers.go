@@ -28,6 +28,8 @@ const (
 	keep = time.Hour
 	// lately is about the time of backend.Consumer.Lately. It is half of that at least.
 	lately = time.Minute
+	// KeyBytesMax bounds ID.Key. Without signatures the id of an access key can be any text.
+	KeyBytesMax = 128
 	// clientBytesMax bounds what is kept of a program's description of itself.
 	clientBytesMax = 200
 )

@@ -1,6 +1,7 @@
 package bugs
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -73,6 +74,28 @@ func TestTheCatalogue(t *testing.T) {
 	}
 	_, err := Named("none")
 	require.ErrorContains(t, err, "handle-not-fenced")
+}
+
+// TestTheCatalogueNamesTestsThatExist matters because "go test -run" passes if no test has the name.
+func TestTheCatalogueNamesTestsThatExist(t *testing.T) {
+	sources := map[string]string{} // of the tests, by folder
+	for _, bug := range catalogue(t) {
+		if bug.Test == "" {
+			continue
+		}
+		folder := cmp.Or(bug.Package, path.Dir(bug.Hunks[0].File))
+		if sources[folder] == "" {
+			files, err := filepath.Glob(filepath.Join(moduleDir, folder, "*_test.go"))
+			require.NoError(t, err)
+			for _, file := range files {
+				text, err := os.ReadFile(file)
+				require.NoError(t, err)
+				sources[folder] += string(text)
+			}
+		}
+		assert.True(t, strings.Contains(sources[folder], "\nfunc "+bug.Test+"("), "%s: %s has no %s", bug.Name, folder,
+			bug.Test)
+	}
 }
 
 // TestTheCatalogueCoversTheProduct counts bugs: there are enough, and some in every part of the product.

@@ -162,10 +162,6 @@ func (s *system) ListQueues(context.Context, string, string, string, int) ([]str
 	return nil, "", errors.New("not used")
 }
 
-func (s *system) Subscriptions(context.Context, string, string) ([]*catalog.Queue, error) {
-	return nil, errors.New("not used")
-}
-
 func (s *system) ListSources(_ context.Context, account, deadLetter, after string,
 	limit int) ([]string, string, error) {
 	s.mu.Lock()

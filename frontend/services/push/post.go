@@ -135,7 +135,7 @@ func pushTime(record *catalog.Queue) time.Duration {
 
 // forward gives messages to a queue elsewhere.
 func (q *queue) forward(ctx context.Context, record *catalog.Queue, messages []protocol.ReceivedMessage) result {
-	done, err := q.api.Forward(ctx, record, messages, q.Pusher)
+	done, err := q.remote.Forward(ctx, record, messages, &q.Egress)
 	r := result{outcome: served, again: done.Again, faulty: done.Failed, trouble: err}
 	for i := range messages {
 		if handle := messages[i].ReceiptHandle; !slices.Contains(done.Taken, handle) {
@@ -248,7 +248,7 @@ func (q *queue) requestOf(ctx context.Context, record *catalog.Queue,
 	}
 	request.Header = content.header
 	request.Header.Set("User-Agent", userAgent)
-	secrets, err := q.api.PushSecrets(ctx, record)
+	secrets, err := q.secretsOf(ctx, record)
 	if err != nil || len(secrets) == 0 {
 		return request, err
 	}

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chasqui/frontend/extension"
 	"chasqui/frontend/protocol"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
@@ -47,26 +48,14 @@ type Config struct {
 	Draining func() bool
 }
 
-// API is what a Pusher does with the messages of queues, by the way of every other consumer. *frontend.Server is one.
-type API interface {
-	// Await returns when a receive from a queue is worth trying, or when the time is over.
-	Await(ctx context.Context, queue *catalog.Queue, wait time.Duration) error
-	// Receive takes messages of a queue, unless the queue was changed or replaced after its record was read. Then the
-	// error is ErrChanged.
-	Receive(ctx context.Context, queue *catalog.Queue,
-		request *protocol.ReceiveMessageRequest) (*protocol.ReceiveMessageResponse, error)
-	// Act carries out an action on messages for an account.
-	Act(ctx context.Context, account, action string, request protocol.Request) (protocol.Response, error)
-	// IsFinal reports whether an entry of a batch would fail again with this error.
-	IsFinal(fault *protocol.Fault) bool
-	// PushSecrets returns what signs the requests of a queue; none if it has no secret.
-	PushSecrets(ctx context.Context, queue *catalog.Queue) (Secrets, error)
+// Remote exchanges messages with queues elsewhere. *source.Service implements it.
+type Remote interface {
 	// Forward gives messages to the queue elsewhere that the record of their queue names. Without messages it only asks
 	// whether there is such a queue.
 	Forward(ctx context.Context, queue *catalog.Queue, messages []protocol.ReceivedMessage,
-		through *Pusher) (Forwarded, error)
+		through *Egress) (Forwarded, error)
 	// Fetch fetches the messages of a queue's source until ctx ends. Meanwhile the queue may have none.
-	Fetch(ctx context.Context, queue metadata.QueueKey, through *Pusher)
+	Fetch(ctx context.Context, queue metadata.QueueKey, through *Egress)
 }
 
 // Forwarded is what a queue elsewhere has done with messages.
@@ -100,9 +89,6 @@ type Fate struct {
 	Unsent bool
 }
 
-// ErrChanged means that a record is outdated: the messages may have to go to another address, or to none.
-var ErrChanged = errors.New("the queue was changed")
-
 // Catalog says which queues and hosts there are. *metadata.Client is one.
 type Catalog interface {
 	ListPushed(ctx context.Context) ([]metadata.QueueKey, error)
@@ -121,19 +107,20 @@ var (
 
 // Pusher pushes the messages of the queues that fall to one frontend, and has those of their sources fetched.
 type Pusher struct {
-	host    node.Host
-	config  Config
-	catalog Catalog
-	records Records
-	api     API
-	topics  Topics
-	guard   guard
-	client  *http.Client
-	memory  *memory
-	works   atomic.Bool // it knows which queues to push
-	// loops has the tasks that find messages, and requests those that push them.
-	loops, requests *node.Tasks
-	outcomes        metrics.By[atomic.Uint64]
+	host     node.Host
+	config   Config
+	catalog  Catalog
+	records  Records
+	frontend *extension.Frontend
+	queues   extension.Queues
+	remote   Remote
+	topics   Topics
+	guard    guard
+	Egress
+	works atomic.Bool // it knows which queues to push
+	// loops has the tasks that find messages.
+	loops    *node.Tasks
+	outcomes metrics.By[atomic.Uint64]
 
 	// names has the IP addresses of hosts that have names, as they were looked up last. Only follow uses it.
 	names  map[string][]netip.AddrPort
@@ -141,11 +128,13 @@ type Pusher struct {
 }
 
 // New returns a Pusher that works until Close.
-func New(host node.Host, config Config, catalog Catalog, records Records, api API, topics Topics) *Pusher {
+func New(host node.Host, config Config, catalog Catalog, records Records, f *extension.Frontend, topics Topics,
+	remote Remote) *Pusher {
 	p := &Pusher{
-		host: host.With("part", "push"), config: config, catalog: catalog, records: records, api: api, topics: topics,
-		guard: guard{targets: config.Targets}, names: map[string][]netip.AddrPort{}, memory: newMemory(),
-		loops: host.Tasks.Group(), requests: host.Tasks.Group(),
+		host: host.With("part", "push"), config: config, catalog: catalog, records: records,
+		frontend: f, queues: f.Queues("chasqui, which pushes the messages"), topics: topics, remote: remote,
+		guard: guard{targets: config.Targets}, names: map[string][]netip.AddrPort{},
+		loops: host.Tasks.Group(), Egress: Egress{memory: newMemory(), requests: host.Tasks.Group()},
 	}
 	p.client = newClient(p.dial)
 	p.loops.Go("push queues", p.follow)
@@ -211,26 +200,10 @@ func (p *Pusher) start(ctx context.Context, key metadata.QueueKey) *queue {
 	ctx, q.stop = context.WithCancel(ctx)
 	p.loops.Go("push "+key.Name, func(context.Context) { q.run(ctx) })
 	if topic, _ := catalog.ParseTopicRecord(key.Name); topic == "" {
-		p.loops.Go("fetch "+key.Name, func(context.Context) { p.api.Fetch(ctx, key, p) })
+		p.loops.Go("fetch "+key.Name, func(context.Context) { p.remote.Fetch(ctx, key, &p.Egress) })
 	}
 	return q
 }
-
-// Client returns the client that reaches only what the operator allows.
-func (p *Pusher) Client() *http.Client { return p.client }
-
-// Go starts a request whose messages Close waits for. It returns false if this frontend stops.
-func (p *Pusher) Go(name string, request func(ctx context.Context)) bool {
-	return p.requests.Go(name, request)
-}
-
-// Hold waits until there is room for messages of an account, and takes it until Free. It returns false if ctx ends.
-func (p *Pusher) Hold(ctx context.Context, account string, bytes int) bool {
-	return p.memory.take(ctx, account, bytes, 1) > 0
-}
-
-// Free returns room.
-func (p *Pusher) Free(account string, bytes int) { p.memory.give(account, bytes) }
 
 // share returns the queues that fall to this frontend. It also tells the guard which hosts there are.
 //

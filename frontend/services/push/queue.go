@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"chasqui/frontend/extension"
 	"chasqui/frontend/protocol"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
@@ -96,10 +97,10 @@ func (q *queue) step(ctx context.Context) error {
 	if err != nil || most == 0 {
 		return err
 	}
-	if err := q.api.Await(ctx, record, awaitTime); err != nil {
+	if err := q.frontend.Partitions.Await(ctx, record, awaitTime); err != nil {
 		return err
 	}
-	if _, err := q.api.PushSecrets(ctx, record); err != nil { // before a receive counts
+	if _, err := q.secretsOf(ctx, record); err != nil { // before a receive counts
 		return err
 	}
 	rate := 0
@@ -127,7 +128,7 @@ func (q *queue) step(ctx context.Context) error {
 	until := q.host.Clock.Now().Add(holdOf(record))
 	messages, err := q.receive(ctx, record, most)
 	q.memory.give(q.key.Account, most*size-sizeOf(messages))
-	if errors.Is(err, ErrChanged) {
+	if errors.Is(err, extension.ErrChanged) {
 		return nil // the next step has the new record
 	}
 	if err != nil {
@@ -215,7 +216,7 @@ func (q *queue) reach(ctx context.Context, record *catalog.Queue) error {
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
 	if record.Attributes.PushFormat == catalog.PushSQS {
-		_, err := q.api.Forward(ctx, record, nil, q.Pusher)
+		_, err := q.remote.Forward(ctx, record, nil, &q.Egress)
 		return err
 	}
 	conn, err := q.dial(ctx, hostPort(u))
@@ -244,24 +245,17 @@ func (q *queue) end(o outcome, trouble error, record *catalog.Queue) {
 	}
 }
 
-// url is the queue's URL without a host, which the API takes too.
-func (q *queue) url() string { return "/" + q.key.Account + "/" + q.key.Name }
-
 // receive takes up to most messages. There may be none.
 func (q *queue) receive(ctx context.Context, record *catalog.Queue, most int) ([]protocol.ReceivedMessage, error) {
 	request := &protocol.ReceiveMessageRequest{
-		QueueURL: q.url(), MaxNumberOfMessages: protocol.Some(int64(most)), WaitTimeSeconds: protocol.Some(int64(0)),
+		MaxNumberOfMessages: protocol.Some(int64(most)), WaitTimeSeconds: protocol.Some(int64(0)),
 		SystemAttributeNames: []string{"All"}, MessageAttributeNames: []string{"All"},
 		Spares: record.Attributes.PushFormat == catalog.PushSQS,
 	}
 	if isRecognised(record) {
 		request.VisibilityTimeout = protocol.Some(int64(holdOf(record) / time.Second))
 	}
-	response, err := q.api.Receive(ctx, record, request)
-	if err != nil {
-		return nil, err
-	}
-	return response.Messages, nil
+	return q.queues.Receive(ctx, record, request)
 }
 
 // push sends messages in one request. Then it deletes those that are done, and puts the others off.
@@ -365,22 +359,21 @@ func (q *queue) delete(ctx context.Context, messages []protocol.ReceivedMessage,
 	if len(messages) == 0 {
 		return
 	}
-	request := &protocol.DeleteMessageBatchRequest{QueueURL: q.url()}
+	var entries []protocol.DeleteEntry
 	for i := range messages {
-		request.Entries = append(request.Entries, protocol.DeleteEntry{ID: strconv.Itoa(i),
+		entries = append(entries, protocol.DeleteEntry{ID: strconv.Itoa(i),
 			ReceiptHandle: messages[i].ReceiptHandle})
 	}
 	for {
-		response, err := q.api.Act(ctx, q.key.Account, "DeleteMessageBatch", request)
+		failed, err := q.queues.Delete(ctx, q.key, entries)
 		if err == nil {
-			failed := response.(*protocol.DeleteMessageBatchResponse).Failed
-			request.Entries = slices.DeleteFunc(request.Entries, func(entry protocol.DeleteEntry) bool {
+			entries = slices.DeleteFunc(entries, func(entry protocol.DeleteEntry) bool {
 				return !slices.ContainsFunc(failed, func(f protocol.FailedEntry) bool {
-					return f.ID == entry.ID && !q.api.IsFinal(&f.Fault)
+					return f.ID == entry.ID && !extension.IsFinal(&f.Fault)
 				})
 			})
 		}
-		if len(request.Entries) == 0 || errors.Is(err, metadata.ErrNoSuchQueue) ||
+		if len(entries) == 0 || errors.Is(err, metadata.ErrNoSuchQueue) ||
 			q.host.Clock.Now().After(until) || node.Wait(ctx, q.host.Clock, pause) != nil {
 			return
 		}
@@ -394,21 +387,21 @@ func (q *queue) putOff(ctx context.Context, messages []protocol.ReceivedMessage,
 	if len(messages) == 0 {
 		return true
 	}
-	request := &protocol.ChangeMessageVisibilityBatchRequest{QueueURL: q.url()}
+	var entries []protocol.VisibilityEntry
 	for i := range messages {
-		request.Entries = append(request.Entries, protocol.VisibilityEntry{
+		entries = append(entries, protocol.VisibilityEntry{
 			ID: strconv.Itoa(i), ReceiptHandle: messages[i].ReceiptHandle,
 			VisibilityTimeout: protocol.Some(int64(waits[i] / time.Second)),
 			Failed:            slices.Contains(faulty, messages[i].ReceiptHandle),
 		})
 	}
-	response, err := q.api.Act(ctx, q.key.Account, "ChangeMessageVisibilityBatch", request)
+	failed, err := q.queues.ChangeVisibility(ctx, q.key, entries)
 	if err != nil {
 		q.host.Log.Debug("messages that could not be pushed come again at the end of their visibility timeout", "queue",
 			q.key.Name, "error", err)
 		return false
 	}
-	return len(response.(*protocol.ChangeMessageVisibilityBatchResponse).Failed) == 0
+	return len(failed) == 0
 }
 
 // sizeOf returns the memory that messages take.

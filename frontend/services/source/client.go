@@ -78,7 +78,7 @@ type entry struct {
 
 // ask sends a request, and reads the answer. Without an error the caller must free the memory that is held for it.
 func (c *client) ask(ctx context.Context, action string, ask *request, answer any) (held int, err error) {
-	defer func() { c.API.Asked(action, err) }()
+	defer func() { c.service.asked(action, err) }()
 	ask.QueueURL = c.queue
 	body, err := json.Marshal(ask)
 	if err != nil {

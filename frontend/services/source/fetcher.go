@@ -8,8 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"chasqui/backend"
-	"chasqui/backend/queue"
+	"chasqui/frontend/extension"
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/services/push"
 	"chasqui/metadata"
@@ -42,36 +41,13 @@ const (
 	deletedMax = 10_000
 )
 
-// API is what a Fetcher does with the queues here. *frontend.Server is one.
-type API interface {
-	// SourceKey returns the access key for the source of a queue; the zero Key if it has none.
-	SourceKey(ctx context.Context, queue *catalog.Queue) (Key, error)
-	// Store stores messages of the queue's source, each once, although the source may return them again. deleted has IDs
-	// and copies of messages that the source has deleted. refused says of each message whether it can never be stored.
-	// After an error Store can be repeated, unless that is push.ErrChanged: the queue has another source, or none.
-	Store(ctx context.Context, queue *catalog.Queue, messages []Message, deleted []protocol.MessageID) (refused []bool,
-		err error)
-	// Waiting returns the next messages that wait until everything older of their group has come from the source. They are
-	// behind the one with a number, and in order.
-	Waiting(ctx context.Context, queue *catalog.Queue, after uint64) ([]queue.Freed, error)
-	// Stored says which dead letters were stored in the queue here that fetches from their DeadLetterOf.
-	Stored(ctx context.Context, queue *catalog.Queue, dead []Message) ([]bool, error)
-	// Tell keeps how the source is, for people. Arrived counts messages that a sender has sent to the source.
-	Tell(queue *catalog.Queue, state backend.Source)
-	Arrived(queue *catalog.Queue, sender string, messages int)
-	// Asked counts a request to a source.
-	Asked(action string, err error)
-	// Level returns that of the installation.
-	Level() int
-}
-
 // Fetcher fetches the messages of one queue's source.
 type Fetcher struct {
 	Host    node.Host
 	Records push.Records
-	API     API
+	service *Service
 	Queue   metadata.QueueKey
-	Through *push.Pusher
+	Through *push.Egress
 }
 
 // Run fetches messages until ctx ends. Meanwhile the queue may have no source, or another one.
@@ -232,7 +208,7 @@ const StopTime = pollTime + askTimeout + 5*pause
 
 // open makes the client.
 func (s *source) open(ctx context.Context) error {
-	key, err := s.API.SourceKey(ctx, s.record)
+	key, err := s.service.keyOf(ctx, s.record)
 	if err == nil && key == (Key{}) {
 		err = ErrNoKey
 	}
@@ -336,7 +312,7 @@ func (s *source) storeInTurn(ctx context.Context, record *catalog.Queue, left []
 		next := left[:inTurn(left)]
 		var stored []Message
 		stored, err = s.store(ctx, record, next)
-		if errors.Is(err, push.ErrChanged) { // the source has ended, and its markers are of no use
+		if errors.Is(err, extension.ErrChanged) { // the source has ended, and its markers are of no use
 			return append(done, slices.DeleteFunc(left, func(m Message) bool { return m.Through == 0 })...), err
 		}
 		done, left = append(done, stored...), left[len(next):]
@@ -369,7 +345,7 @@ func (s *source) store(ctx context.Context, record *catalog.Queue, messages []Me
 			}
 			return done, nil
 		}
-		if errors.Is(err, push.ErrChanged) || node.Wait(ctx, s.Host.Clock, pause) != nil {
+		if errors.Is(err, extension.ErrChanged) || node.Wait(ctx, s.Host.Clock, pause) != nil {
 			return nil, err
 		}
 	}
@@ -387,7 +363,7 @@ func (s *source) sift(ctx context.Context, record *catalog.Queue, messages []Mes
 	}
 	var stored []bool
 	if len(dead) > 0 {
-		if stored, err = s.API.Stored(ctx, record, dead); err != nil {
+		if stored, err = s.service.stored(ctx, record, dead); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -415,7 +391,7 @@ func (s *source) put(ctx context.Context, record *catalog.Queue, messages []Mess
 	if len(messages)+n == 0 {
 		told = make([]protocol.MessageID, 1) // which no message has
 	}
-	if refused, err = s.API.Store(ctx, record, messages, told); err != nil {
+	if refused, err = s.service.store(ctx, record, messages, told); err != nil {
 		s.forget(told)
 	}
 	return refused, err

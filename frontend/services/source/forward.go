@@ -166,7 +166,7 @@ func nextBatch(left []protocol.ReceivedMessage, most int, ordered bool) (next, l
 // deduplicationID returns one that is the same each time that a message is sent. Frontends of earlier levels would
 // repeat it with another one if it had the position.
 func (c *client) deduplicationID(m *protocol.ReceivedMessage, fromFIFO bool) string {
-	if c.API.Level() < feature.SourceOptions {
+	if c.service.level() < feature.SourceOptions {
 		return m.MessageID.String()
 	}
 	return m.MessageID.String() + "-" + positionOf(m.ReceiptHandle, fromFIFO)

@@ -138,7 +138,7 @@ func (s *source) mark(ctx context.Context) {
 		return
 	}
 	if !full {
-		waiting, err := s.API.Waiting(ctx, s.record, after)
+		waiting, err := s.service.waiting(ctx, s.record, after)
 		if err != nil {
 			return // the next look shows them
 		}

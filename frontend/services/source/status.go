@@ -85,7 +85,7 @@ func (s *source) show() {
 	}
 	s.outage.Note(s.Host, trouble, "messages of a source do not move", "messages of a source move again", "account",
 		s.Queue.Account, "queue", s.Queue.Name)
-	s.API.Tell(s.record, s.told)
+	s.service.tell(s.record, s.told)
 }
 
 // arrive notes that messages have come.
@@ -103,7 +103,7 @@ func (s *source) arrive(record *catalog.Queue, messages []Message) {
 		return
 	}
 	for _, sender := range slices.Sorted(maps.Keys(senders)) {
-		s.API.Arrived(record, sender, senders[sender])
+		s.service.arrived(record, sender, senders[sender])
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -115,7 +115,7 @@ func (s *source) arrive(record *catalog.Queue, messages []Message) {
 
 // inUse notes that the source has or has had a message that is no marker, or that this is not known. s.mu is held.
 func (s *source) inUse() {
-	if s.told.QuietSinceMs = 0; s.API.Level() >= feature.SourceOptions {
+	if s.told.QuietSinceMs = 0; s.service.level() >= feature.SourceOptions {
 		s.told.IdleSinceMs = s.Host.Clock.Now().UnixMilli()
 	}
 }

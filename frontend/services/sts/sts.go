@@ -1,5 +1,6 @@
-// Package sts has the form of the requests and answers of AWS STS, which tells callers who they are, and
-// gives them sessions of roles. Package frontend carries out the actions.
+// Package sts is the part of AWS STS that chasqui has. It tells callers who they are, and gives them sessions of roles.
+// [Handler] carries out the actions (handler.go, webidentity.go). The other files have the form of requests and
+// answers.
 package sts
 
 import "chasqui/frontend/protocol"

@@ -18,13 +18,6 @@ import (
 	"chasqui/node/level/feature"
 )
 
-// Act carries out an action for a caller who may do it.
-func (s *Service) Act(
-	ctx context.Context, c *Caller, action string, request protocol.Request,
-) (protocol.Response, error) {
-	return actions[action](s, ctx, c, request)
-}
-
 // actions has a row for each action of SNS.
 var actions = map[string]func(*Service, context.Context, *Caller, protocol.Request) (protocol.Response, error){
 	"CreateTopic":         protocol.Typed((*Service).createTopic),
@@ -65,7 +58,7 @@ func (s *Service) createTopic(ctx context.Context, c *Caller, q *sns.CreateTopic
 	if q.DataProtectionPolicy.Value != "" {
 		return nil, sns.Invalid("DataProtectionPolicy: chasqui does not mask or block sensitive data")
 	}
-	arn := sns.ARN{Region: s.config.Region, Account: c.Account, Topic: q.Name}
+	arn := sns.ARN{Region: s.frontend.Region, Account: c.Account, Topic: q.Name}
 	given, err := s.changesOf(topicAttributes, fifo, nil, q.Attributes)
 	if err != nil {
 		return nil, sns.Invalid(err.Error())
@@ -92,13 +85,13 @@ var errNoTopicsYet = &protocol.AttributeError{Unsupported: true, Reason: "Topics
 func (s *Service) newTopic(
 	ctx context.Context, c *Caller, arn sns.ARN, fifo bool, given settings, tags map[string]string,
 ) (*catalog.Queue, error) {
-	if err := s.Keys.Prepare(ctx, c.Account); err != nil {
+	if err := s.frontend.Keys().Prepare(ctx, c.Account); err != nil {
 		return nil, err
 	}
 	if err := s.checkKey(ctx, c.Account, given[topicKey]); err != nil {
 		return nil, err
 	}
-	policy, err := s.frontend.CheckPolicy(ctx, c.Account, catalog.TopicRecord(arn.Topic), given[policyOfTopic])
+	policy, err := s.frontend.Policies.Check(ctx, c.Account, catalog.TopicRecord(arn.Topic), given[policyOfTopic])
 	if err != nil {
 		return nil, err
 	}
@@ -128,7 +121,7 @@ func (s *Service) sameTopic(record *catalog.Queue, given settings, tags map[stri
 	if err != nil {
 		return err
 	}
-	stored[policyOfTopic] = s.frontend.ShownPolicy(record.Attributes.Policy)
+	stored[policyOfTopic] = s.frontend.Policies.Show(record.Attributes.Policy)
 	for name, value := range given {
 		if !sameSetting(name, stored[name], value) {
 			return sns.Invalid("Attributes Reason: Topic already exists with different attributes")
@@ -151,7 +144,7 @@ func wholeNumber(text string) int {
 // deleteTopic answers DeleteTopic. The subscriptions go first, so an attempt that fails can be repeated.
 func (s *Service) deleteTopic(ctx context.Context, c *Caller, q *sns.TopicRequest) (protocol.Response, error) {
 	for range changesMax {
-		subscriptions, err := s.catalog.Subscriptions(ctx, c.Of.Account, c.Of.Topic)
+		subscriptions, err := s.subscriptions.Subscriptions(ctx, c.Of.Account, c.Of.Topic)
 		if err != nil {
 			return nil, err
 		}
@@ -204,7 +197,7 @@ func (s *Service) getTopicAttributes(ctx context.Context, c *Caller, q *sns.Topi
 		"SubscriptionsConfirmed":  strconv.Itoa(len(t.subscriptions) - pending),
 		"SubscriptionsPending":    strconv.Itoa(pending),
 		topicDisplayName:          t.settings[topicDisplayName],
-		policyOfTopic:             cmp.Or(s.frontend.ShownPolicy(t.record.Attributes.Policy), sns.DefaultPolicy(t.arn)),
+		policyOfTopic:             cmp.Or(s.frontend.Policies.Show(t.record.Attributes.Policy), sns.DefaultPolicy(t.arn)),
 		"EffectiveDeliveryPolicy": sns.EffectiveForTopic(own).String(),
 	})
 	if of := &t.record.Attributes; of.WebhookSecret != "" {
@@ -273,7 +266,7 @@ func (s *Service) changeSettings(ctx context.Context, arn sns.ARN, change func(p
 		if err != nil {
 			return err
 		}
-		before := s.frontend.ShownPolicy(record.Attributes.Policy)
+		before := s.frontend.Policies.Show(record.Attributes.Policy)
 		present[policyOfTopic] = before
 		if err := change(present); err != nil {
 			return err
@@ -283,7 +276,7 @@ func (s *Service) changeSettings(ctx context.Context, arn sns.ARN, change func(p
 		}
 		if present[policyOfTopic] != before {
 			request.Given = append(request.Given, "Policy")
-			request.Attributes.Policy, err = s.frontend.CheckPolicy(ctx, record.Account, name, present[policyOfTopic])
+			request.Attributes.Policy, err = s.frontend.Policies.Check(ctx, record.Account, name, present[policyOfTopic])
 			if err != nil {
 				return err
 			}
@@ -336,7 +329,7 @@ func (s *Service) listTopics(ctx context.Context, c *Caller, q *sns.ListRequest)
 		last = name
 		response.Topics = append(
 			response.Topics,
-			sns.Topic{TopicArn: sns.ARN{Region: s.config.Region, Account: c.Account, Topic: topic}.String()},
+			sns.Topic{TopicArn: sns.ARN{Region: s.frontend.Region, Account: c.Account, Topic: topic}.String()},
 		)
 	}
 	return response, nil

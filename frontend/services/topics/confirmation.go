@@ -48,7 +48,7 @@ func (one *subscription) token() string {
 func (s *Service) confirmSubscription(
 	ctx context.Context, c *Caller, q *sns.ConfirmSubscriptionRequest,
 ) (protocol.Response, error) {
-	if arn, err := sns.ParseTopicARN("Topic", q.TopicArn.Value); err != nil || arn.Region != s.config.Region {
+	if arn, err := sns.ParseTopicARN("Topic", q.TopicArn.Value); err != nil || arn.Region != s.frontend.Region {
 		return nil, sns.Invalid("Topic")
 	}
 	arn, secret, ok := s.readSubscriptionToken(q.Token)
@@ -84,7 +84,7 @@ func (s *Service) readSubscriptionToken(token string) (arn sns.ARN, secret strin
 	if err != nil || len(parts) != 4 || parts[2] == "" {
 		return arn, "", false
 	}
-	arn = sns.ARN{Region: s.config.Region, Account: parts[0], Topic: parts[1], Subscription: parts[2]}
+	arn = sns.ARN{Region: s.frontend.Region, Account: parts[0], Topic: parts[1], Subscription: parts[2]}
 	return arn, token[len(token)-secretDigits:], true
 }
 

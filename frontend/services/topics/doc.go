@@ -2,10 +2,9 @@
 // subscriptions: queues, and HTTP servers. Topics and subscriptions are records in the catalog (metadata/catalog,
 // topic.go). Their settings have the names of SNS.
 //
-// [Service] answers requests that package frontend has read, and that their sender may make. [Frontend] is what it uses
-// in return:
+// [Service] answers requests that the frontend has read, and reaches queues through package extension:
 //
-//	frontend.go           what topics and the frontend know of each other
+//	api.go                registers the API, and says who may carry out its actions
 //	actions.go            creates, shows and changes topics
 //	subscriptions.go      creates and ends subscriptions
 //	confirmation.go       asks endpoints whether they want to subscribe
@@ -13,6 +12,7 @@
 //	attributes.go         the attributes that can be set on both
 //	publish.go            answers Publish and PublishBatch
 //	feed.go               gives messages to subscriptions, at once and again later
+//	deliver.go            stores them in the queue of a subscriber, if its policy allows that
 //	redrive.go            gives subscribers what has come back from a dead-letter queue
 //	signer.go             signs messages
 //	undelivered.go        tells operators what did not reach a subscriber

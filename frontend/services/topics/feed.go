@@ -155,7 +155,7 @@ func (s *Service) feed(
 	if len(left) == 0 {
 		return nil, nil
 	}
-	_, errs := t.store(ctx, s.frontend, one.record, left)
+	_, errs := t.store(ctx, s.queues, one.record, left)
 	for i, m := range left {
 		if errs[i] == nil || errors.Is(errs[i], metadata.ErrUnknownOutcome) {
 			m.reached.Store(true)
@@ -181,7 +181,7 @@ func (s *Service) give(
 	var entries []protocol.OutgoingMessage
 	size := 0
 	flush := func(through int) {
-		given, why := s.frontend.Deliver(ctx, one.arn.OfTopic(), to, entries)
+		given, why := s.deliver(ctx, one.arn.OfTopic(), to, entries)
 		for i, fate := range given {
 			place := through - len(entries) + i
 			fates[place] = fate
@@ -288,7 +288,7 @@ func (s *Service) askToConfirm(ctx context.Context, one *subscription) error {
 	if err != nil {
 		return err
 	}
-	_, errs := s.frontend.Store(ctx, record, "", []*protocol.OutgoingMessage{m})
+	_, errs := s.queues.Append(ctx, record, "", []*protocol.OutgoingMessage{m})
 	return errs[0]
 }
 
@@ -302,7 +302,7 @@ func (s *Service) ask(ctx context.Context, one *subscription, m *published) erro
 	if strings.HasSuffix(one.queue().Name, fifoSuffix) {
 		asked.GroupID = protocol.Some(m.id)
 	}
-	fates, reason := s.frontend.Deliver(ctx, one.arn.OfTopic(), one.queue(), []protocol.OutgoingMessage{asked})
+	fates, reason := s.deliver(ctx, one.arn.OfTopic(), one.queue(), []protocol.OutgoingMessage{asked})
 	if fates[0].again() {
 		return unavailable(reason)
 	}

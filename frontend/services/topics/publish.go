@@ -8,6 +8,7 @@ import (
 
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
+	"chasqui/frontend/extension"
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/services/sns"
 	"chasqui/metadata"
@@ -54,7 +55,7 @@ func (s *Service) publish(ctx context.Context, c *Caller, q *sns.PublishRequest)
 	if errs := s.spread(ctx, c, t, []*published{m}); errs[0] != nil {
 		return nil, errs[0]
 	}
-	c.Published(t.record, 1)
+	c.CountSent(t.record, 1)
 	return &sns.PublishResponse{MessageId: m.id, SequenceNumber: m.sequence}, nil
 }
 
@@ -84,13 +85,13 @@ func (s *Service) publishBatch(ctx context.Context, c *Caller, q *sns.PublishBat
 			)
 			continue
 		}
-		fault := s.frontend.Fault(err)
+		fault := translate(s.frontend.Rules.ErrorOf(err)).Fault()
 		response.Failed = append(
 			response.Failed,
 			sns.FailedEntry{Id: id, Code: fault.Code, Message: fault.Message, SenderFault: fault.Sender},
 		)
 	}
-	c.Published(t.record, len(response.Successful))
+	c.CountSent(t.record, len(response.Successful))
 	return response, nil
 }
 
@@ -215,17 +216,18 @@ func (s *Service) enter(ctx context.Context, c *Caller, t *topic, messages []*pu
 
 // store puts messages into the queue of a topic or of one of its subscriptions, from which the pusher takes them.
 func (t *topic) store(
-	ctx context.Context, in Frontend, record *catalog.Queue, messages []*published,
+	ctx context.Context, in extension.Appender, record *catalog.Queue, messages []*published,
 ) ([]queue.Sent, []error) {
 	stored := make([]*protocol.OutgoingMessage, len(messages))
 	for i, m := range messages {
 		stored[i] = m.stored(record.FIFO, t.settings[topicScope] == scopeGroup)
 	}
-	return in.Store(ctx, record, t.settings[topicKey], stored)
+	return in.Append(ctx, record, t.settings[topicKey], stored)
 }
 
 // checkKey returns an error if nothing can be encrypted with a key of a KMS.
 func (s *Service) checkKey(ctx context.Context, account, key string) error {
-	_, err := s.Keys.Sealer(ctx, &catalog.Queue{Account: account, Attributes: catalog.Attributes{KmsMasterKeyId: key}})
+	_, err := s.frontend.Keys().Sealer(ctx,
+		&catalog.Queue{Account: account, Attributes: catalog.Attributes{KmsMasterKeyId: key}})
 	return err
 }

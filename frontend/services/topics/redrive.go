@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"chasqui/backend/queue"
+	"chasqui/frontend/apierror"
+	"chasqui/frontend/extension"
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/services/sns"
 	"chasqui/metadata"
@@ -19,8 +21,62 @@ import (
 // Messages in the dead-letter queue of a subscription can go to the subscriber again. A move task takes them to the
 // queue of the subscription, where the pusher finds them as the dead-letter queue had them.
 
-// BuriedIn returns the records of the subscriptions that have a queue as their dead-letter queue.
-func (s *Service) BuriedIn(ctx context.Context, deadLetter *catalog.Queue) (found []*catalog.Queue, err error) {
+// moveTargets implements extension.MoveTargets. The targets are subscriptions.
+type moveTargets struct{ *Service }
+
+func (moveTargets) IsTarget(arn string) bool {
+	_, err := sns.ParseSubscriptionARN(arn)
+	return err == nil
+}
+
+func (s moveTargets) TargetARN(target queue.Target) string {
+	if arn := s.ARN(&catalog.Queue{Account: target.Account, Name: target.Name}); arn.Subscription != "" {
+		return arn.String()
+	}
+	return ""
+}
+
+// Target needs no destination if only one subscription has this dead-letter queue.
+func (s moveTargets) Target(ctx context.Context, c *extension.Caller, deadLetter *catalog.Queue,
+	destination string) (*catalog.Queue, error) {
+	found, err := s.returnable(ctx, deadLetter)
+	if err != nil {
+		return nil, err
+	}
+	arn, notSubscription := sns.ParseSubscriptionARN(destination)
+	var target *catalog.Queue
+	switch {
+	case len(found) == 0:
+		return nil, extension.ErrNoDeadLetterQueue
+	case destination == "" && len(found) > 1:
+		return nil, apierror.New(apierror.InvalidParameter, "The messages come from several subscriptions. Name one as "+
+			"DestinationArn, such as "+s.ARN(found[0]).String()+".")
+	case destination == "":
+		target = found[0]
+	case notSubscription != nil:
+		return nil, nil
+	default:
+		i := slices.IndexFunc(found, func(one *catalog.Queue) bool { return s.ARN(one) == arn })
+		if i < 0 {
+			return nil, apierror.MissingResource("DestinationArn")
+		}
+		target = found[i]
+	}
+	if target.FIFO != deadLetter.FIFO {
+		return nil, apierror.New(apierror.InvalidParameter, "Source queue and destination queue must be of the same type.")
+	}
+	if c.Action == "" {
+		return target, nil
+	}
+	topic, err := s.records.Queue(ctx, target.Account, catalog.TopicRecord(s.ARN(target).Topic))
+	if err != nil {
+		return nil, err
+	}
+	return target, c.Authorize(s.api, "Publish", topic)
+}
+
+// returnable returns the records of the subscriptions that have a queue as their dead-letter queue.
+func (s *Service) returnable(ctx context.Context, deadLetter *catalog.Queue) (found []*catalog.Queue, err error) {
 	found, err = s.buriedIn(ctx, deadLetter)
 	if len(found) > 0 && s.records.Level() < feature.SubscriptionRedrive {
 		return nil, &protocol.AttributeError{Reason: "Messages cannot return to a subscription yet: " +
@@ -44,7 +100,7 @@ func (s *Service) buriedIn(ctx context.Context, deadLetter *catalog.Queue) (foun
 				continue
 			}
 			topic = of
-			records, err := s.catalog.Subscriptions(ctx, deadLetter.Account, topic)
+			records, err := s.subscriptions.Subscriptions(ctx, deadLetter.Account, topic)
 			if err != nil {
 				return nil, err
 			}

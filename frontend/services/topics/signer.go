@@ -108,7 +108,7 @@ func (s *Service) storedKey(ctx context.Context) (record *catalog.Queue, text st
 	if record, err = s.catalog.GetQueue(ctx, signerAccount, catalog.TopicRecord(signerRecord)); err != nil {
 		return nil, "", err
 	}
-	text, err = s.Keys.OpenQueueSecret(ctx, signerAccount, signerRecord, record.Attributes.Topic)
+	text, err = s.frontend.Keys().OpenQueueSecret(ctx, signerAccount, signerRecord, record.Attributes.Topic)
 	return record, text, err
 }
 
@@ -124,11 +124,11 @@ func (s *Service) storeNewKey(ctx context.Context, lost *catalog.Queue) error {
 	if err != nil {
 		return err
 	}
-	if err := s.Keys.Prepare(ctx, signerAccount); err != nil {
+	if err := s.frontend.Keys().Prepare(ctx, signerAccount); err != nil {
 		return err
 	}
 	text := base64.StdEncoding.EncodeToString(x509.MarshalPKCS1PrivateKey(key))
-	if text, err = s.Keys.SealQueueSecret(ctx, signerAccount, signerRecord, text); err != nil {
+	if text, err = s.frontend.Keys().SealQueueSecret(ctx, signerAccount, signerRecord, text); err != nil {
 		return err
 	}
 	name, given, attributes := catalog.TopicRecord(signerRecord), []string{"Topic"}, catalog.Attributes{Topic: text}
@@ -149,8 +149,17 @@ func (s *Service) storeNewKey(ctx context.Context, lost *catalog.Queue) error {
 	return err
 }
 
-// ServeCertificate lets everybody check signatures.
-func (s *Service) ServeCertificate(w http.ResponseWriter, r *http.Request) {
+// routeCertificate implements extension.Route.
+func (s *Service) routeCertificate(w http.ResponseWriter, r *http.Request) bool {
+	if !strings.HasPrefix(r.URL.Path, CertificatePath) || r.Method != http.MethodGet {
+		return false
+	}
+	s.serveCertificate(w, r)
+	return true
+}
+
+// serveCertificate lets everybody check signatures.
+func (s *Service) serveCertificate(w http.ResponseWriter, r *http.Request) {
 	signer, err := s.findSigner(r.Context(), false)
 	switch {
 	case isMissing(err):

@@ -6,6 +6,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"chasqui/frontend/extension"
+	"chasqui/frontend/seal"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node/nodetest"
@@ -13,7 +15,7 @@ import (
 
 // oneRecord is a catalog with room for the signer.
 type oneRecord struct {
-	Catalog
+	extension.Catalog
 	record *catalog.Queue
 }
 
@@ -31,7 +33,10 @@ func (c *oneRecord) CreateQueue(_ context.Context, request metadata.CreateReques
 
 // TestASignerIsAwaitedForALimitedTime has one request look for the signing key for ever.
 func TestASignerIsAwaitedForALimitedTime(t *testing.T) {
-	s := New(nodetest.RealHost(t), Config{}, nil, new(oneRecord), nil, nil)
+	s := New(&extension.Frontend{
+		Host: nodetest.RealHost(t), Catalog: new(oneRecord),
+		Queues: func(string) extension.Queues { return nil }, Keys: func() *seal.DataKeys { return nil },
+	}, Config{}, nil)
 	s.signer.turn <- struct{}{}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()

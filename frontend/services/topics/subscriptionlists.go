@@ -43,7 +43,7 @@ func (s *Service) subscriptionPage(
 	for _, name := range names {
 		topic, id := catalog.ParseTopicRecord(name)
 		one, err := s.subscriptionNamed(
-			ctx, c, sns.ARN{Region: s.config.Region, Account: account, Topic: topic, Subscription: id},
+			ctx, c, sns.ARN{Region: s.frontend.Region, Account: account, Topic: topic, Subscription: id},
 		)
 		if errors.Is(err, errNoSubscription) {
 			continue

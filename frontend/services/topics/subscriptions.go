@@ -347,9 +347,9 @@ func (s *Service) subscriptionNamed(ctx context.Context, c *Caller, arn sns.ARN)
 	return one, err
 }
 
-// OwnerOf returns the account that has subscribed, and whether it has proven that. Both are zero if there is no such
+// ownerOf returns the account that has subscribed, and whether it has proven that. Both are zero if there is no such
 // subscription.
-func (s *Service) OwnerOf(ctx context.Context, c *Caller) (account string, proven bool, err error) {
+func (s *Service) ownerOf(ctx context.Context, c *Caller) (account string, proven bool, err error) {
 	one, err := s.subscriptionNamed(ctx, c, c.Of)
 	if errors.Is(err, errNoSubscription) {
 		return "", false, nil

@@ -11,8 +11,8 @@ import (
 
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
+	"chasqui/frontend/extension"
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/seal"
 	"chasqui/frontend/services/filter"
 	"chasqui/frontend/services/sns"
 	"chasqui/metadata"
@@ -22,8 +22,6 @@ import (
 
 // Config says how a Service works.
 type Config struct {
-	// Region is that of all topics, in their ARNs.
-	Region string
 	// Push says that HTTP servers can subscribe.
 	Push bool
 	// Signatures is NoSignatures, or the scheme and host in the address of the certificate with which subscribers check
@@ -31,30 +29,40 @@ type Config struct {
 	Signatures string
 }
 
+// Subscriptions is the part of the metadata service that only topics use. *metadata.Client implements it.
+type Subscriptions interface {
+	// Subscriptions returns the records of all subscriptions of a topic.
+	Subscriptions(ctx context.Context, account, topic string) ([]*catalog.Queue, error)
+}
+
 // Service answers the actions of SNS, and gives messages to subscribers. Its methods may be called concurrently.
 type Service struct {
+	config   Config
+	api      *extension.API
+	frontend *extension.Frontend
+	// These are those of the frontend.
 	host       node.Host
-	config     Config
-	frontend   Frontend
-	catalog    Catalog
-	records    Records
+	catalog    extension.Catalog
+	records    extension.Records
 	partitions *partitions.Client
-	// Keys encrypts messages, and the key that signs them. It is nil if that is not wanted, and must be set before the
-	// first request.
-	Keys *seal.DataKeys
+	queues     extension.Queues
+
+	subscriptions Subscriptions
 
 	known       knownTopics
 	signer      topicSigner
 	undelivered *undelivered
 }
 
-// New returns a Service, whose tasks are those of the host.
-func New(host node.Host, config Config, frontend Frontend, catalog Catalog, records Records,
-	partitions *partitions.Client) *Service {
-	return &Service{
-		host: host, config: config, frontend: frontend, catalog: catalog, records: records, partitions: partitions,
-		signer: topicSigner{turn: make(chan struct{}, 1)}, undelivered: newUndelivered(host),
+// New returns a Service, whose tasks are those of the frontend.
+func New(f *extension.Frontend, config Config, subscriptions Subscriptions) *Service {
+	s := &Service{
+		config: config, frontend: f, host: f.Host, catalog: f.Catalog, records: f.Records, partitions: f.Partitions,
+		queues: f.Queues("chasqui, which delivers the messages of topics"), subscriptions: subscriptions,
+		signer: topicSigner{turn: make(chan struct{}, 1)}, undelivered: newUndelivered(f.Host),
 	}
+	s.api = s.newAPI()
+	return s
 }
 
 // Names of settings that are attributes in the API, too.
@@ -199,7 +207,7 @@ func (s *Service) presentTopic(ctx context.Context, c *Caller) (*topic, error) {
 	if t.settings, err = settingsOf(record); err != nil {
 		return nil, err
 	}
-	subscriptions, err := s.catalog.Subscriptions(ctx, c.Of.Account, c.Of.Topic)
+	subscriptions, err := s.subscriptions.Subscriptions(ctx, c.Of.Account, c.Of.Topic)
 	if err != nil {
 		return nil, err
 	}
@@ -246,5 +254,5 @@ func filterScope(s settings) filter.Scope {
 // ARN returns the ARN of a topic, or of a subscription.
 func (s *Service) ARN(record *catalog.Queue) sns.ARN {
 	name, id := catalog.ParseTopicRecord(record.Name)
-	return sns.ARN{Region: s.config.Region, Account: record.Account, Topic: name, Subscription: id}
+	return sns.ARN{Region: s.frontend.Region, Account: record.Account, Topic: name, Subscription: id}
 }

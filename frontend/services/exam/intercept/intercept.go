@@ -1,9 +1,12 @@
-package frontend
+// Package intercept connects an exam to a frontend. It tells the exam of each request to a queue under examination, and
+// carries out what the exam decides.
+package intercept
 
 import (
 	"cmp"
 	"context"
 	"fmt"
+	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,29 +15,39 @@ import (
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
 	"chasqui/frontend/apierror"
+	"chasqui/frontend/extension"
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/services/exam"
 	"chasqui/metadata/catalog"
 )
 
-// ExamineBy puts the clients of some queues to the test. It must be called before Serve. Only "chasqui exam" does so.
-func (s *Server) ExamineBy(e *exam.Exam) { s.exam = e }
+// receivedMax is the most messages that a receive may ask for.
+const receivedMax = 10
+
+// Extension returns what puts the clients of some queues to the test.
+func Extension(f *extension.Frontend, e *exam.Exam) extension.Service {
+	return extension.Service{
+		Middleware: examined(f, e),
+		EditErrorHeader: func(header http.Header) { // SQS does not promise to say when to try again.
+			delete(header, "Retry-After")
+			delete(header, "x-amz-retry-after")
+		},
+	}
+}
 
 // examined returns how to answer a request while there is an exam: the way of every other request, but for what the
 // exam decides. Operators at the web console are not examined.
-func examined(action string, act method) method {
-	return func(s *Server, ctx context.Context, c *caller, request protocol.Request) (protocol.Response, error) {
-		if _, name := c.queueNamed(); c.operator != "" || !s.exam.Examines(name) {
-			return act(s, ctx, c, request)
+func examined(f *extension.Frontend, e *exam.Exam) extension.Middleware {
+	return func(ctx context.Context, c *extension.Caller, action string, request protocol.Request,
+		next func(protocol.Request) (protocol.Response, error)) (protocol.Response, error) {
+		if c.Operator != "" || !e.Examines(c.QueueName()) {
+			return next(request)
 		}
-		record, err := s.cachedQueue(ctx, c)
+		record, err := c.Queue(ctx)
 		if err != nil {
-			return act(s, ctx, c, request) // which gives the right error, or creates the queue
+			return next(request) // which gives the right error, or creates the queue
 		}
-		x := examinee{s: s, c: c, action: action, record: record,
-			next: func(request protocol.Request) (protocol.Response, error) {
-				return act(s, ctx, c, request)
-			}}
+		x := examinee{frontend: f, exam: e, c: c, action: action, record: record, next: next}
 		switch q := request.(type) {
 		case *protocol.SendMessageRequest:
 			return x.send(q, []protocol.OutgoingMessage{q.Message})
@@ -61,7 +74,7 @@ func examined(action string, act method) method {
 			}
 			return x.extend(ctx, q, q.Entries)
 		}
-		return act(s, ctx, c, request)
+		return next(request)
 	}
 }
 
@@ -73,11 +86,12 @@ func original(handle *string) { *handle = strings.TrimSuffix(*handle, doubleMark
 
 // examinee is a request about messages of a queue under examination.
 type examinee struct {
-	s      *Server
-	c      *caller
-	action string // its name
-	record *catalog.Queue
-	next   func(request protocol.Request) (protocol.Response, error) // carries a request out
+	frontend *extension.Frontend
+	exam     *exam.Exam
+	c        *extension.Caller
+	action   string // its name
+	record   *catalog.Queue
+	next     func(request protocol.Request) (protocol.Response, error) // carries a request out
 }
 
 // call describes the request as of now.
@@ -92,7 +106,7 @@ func (x *examinee) call() exam.Call {
 		q.Promise = exam.OneAtATime
 	}
 	return exam.Call{
-		Queue: q, At: x.s.host.Clock.Now(), Action: x.action, Request: x.c.requestID, Invocation: x.c.invocation,
+		Queue: q, At: x.frontend.Host.Clock.Now(), Action: x.action, Request: x.c.RequestID, Invocation: x.c.Invocation,
 	}
 }
 
@@ -138,14 +152,14 @@ func (x *examinee) send(request protocol.Request, messages []protocol.OutgoingMe
 		at := slices.IndexFunc(messages, func(m protocol.OutgoingMessage) bool { return m.ID == a.ID })
 		m := &messages[at]
 		sent[i] = exam.Sent{
-			ID: a.MessageID.String(), Group: m.GroupID.Value, Deduplication: deduplicationOf(x.record, m),
+			ID: a.MessageID.String(), Group: m.GroupID.Value, Deduplication: x.frontend.Rules.DeduplicationID(x.record, m),
 			Body: m.Body, BodyIdentity: string(a.BodyDigest[:]), Sending: plan[at],
 		}
 		if a.SequenceNumber.Set {
 			sent[i].Number = x.number(partitions.GroupPartition(x.record, m.GroupID.Value), a.SequenceNumber.Value)
 		}
 	}
-	x.c.unanswered = x.s.exam.Sent(x.call(), sent)
+	x.c.DropAnswer(x.exam.Sent(x.call(), sent))
 	return response, nil
 }
 
@@ -156,7 +170,7 @@ func (x *examinee) plan(request protocol.Request, messages []protocol.OutgoingMe
 		bodies[i] = messages[i].Body
 	}
 	_, batch := request.(*protocol.SendMessageBatchRequest)
-	plan := x.s.exam.Sends(x.call(), batch, bodies)
+	plan := x.exam.Sends(x.call(), batch, bodies)
 	for i := range plan {
 		m := &messages[i]
 		if m.DelaySeconds.Value != 0 || !m.DelaySeconds.Set && x.record.Attributes.DelaySeconds != 0 {
@@ -171,7 +185,7 @@ func (x *examinee) plan(request protocol.Request, messages []protocol.OutgoingMe
 // attributes counts the messages that the exam holds back as visible, so that no test takes the queue for empty.
 func (x *examinee) attributes(q *protocol.GetQueueAttributesRequest) (protocol.Response, error) {
 	const visible, delayed = "ApproximateNumberOfMessages", "ApproximateNumberOfMessagesDelayed"
-	held := x.s.exam.Held(x.call())
+	held := x.exam.Held(x.call())
 	if held == 0 {
 		return x.next(q)
 	}
@@ -212,11 +226,11 @@ func (x *examinee) attributes(q *protocol.GetQueueAttributesRequest) (protocol.R
 // take carries out a receive. One that waits does not end without messages because the exam holds some back.
 func (x *examinee) take(q protocol.ReceiveMessageRequest, waits bool) (protocol.Response, error) {
 	if most := &q.MaxNumberOfMessages; most.Value <= receivedMax { // more are refused
-		most.Value = x.s.exam.Room(x.call(), most.Value)
+		most.Value = x.exam.Room(x.call(), most.Value)
 	}
 	response, err := x.next(&q)
 	if answer, ok := response.(*protocol.ReceiveMessageResponse); err != nil || !ok || len(answer.Messages) > 0 ||
-		!waits || x.s.exam.Held(x.call()) == 0 {
+		!waits || x.exam.Held(x.call()) == 0 {
 		return response, err
 	}
 	q.WaitTimeSeconds = protocol.Some[int64](1)
@@ -224,14 +238,14 @@ func (x *examinee) take(q protocol.ReceiveMessageRequest, waits bool) (protocol.
 }
 
 func (x *examinee) receive(ctx context.Context, q *protocol.ReceiveMessageRequest) (protocol.Response, error) {
-	if x.s.exam.Refuses(x.call(), nil) {
+	if x.exam.Refuses(x.call(), nil) {
 		return nil, apierror.ErrNotDone
 	}
 	waits := int64(x.record.Attributes.ReceiveMessageWaitTimeSeconds)
 	if q.WaitTimeSeconds.Set {
 		waits = q.WaitTimeSeconds.Value
 	}
-	if x.s.exam.Empties(x.call(), waits == 0) {
+	if x.exam.Empties(x.call(), waits == 0) {
 		return new(protocol.ReceiveMessageResponse), nil
 	}
 	response, err := x.take(*q, waits > 0)
@@ -239,11 +253,11 @@ func (x *examinee) receive(ctx context.Context, q *protocol.ReceiveMessageReques
 	if err != nil || !ok || len(answer.Messages) == 0 {
 		return response, err
 	}
-	receipts, handles := receiptsOf(x.record), make([]partitions.Handle, len(answer.Messages))
+	handles := make([]partitions.Handle, len(answer.Messages))
 	received := make([]exam.Received, len(answer.Messages))
 	for i := range answer.Messages {
 		m := &answer.Messages[i]
-		if handles[i], err = receipts.parse(m.ReceiptHandle); err != nil {
+		if handles[i], err = x.frontend.Rules.ParseReceipt(x.record, m.ReceiptHandle); err != nil {
 			return nil, fmt.Errorf("read a receipt handle for the exam: %w", err)
 		}
 		received[i] = exam.Received{
@@ -255,11 +269,11 @@ func (x *examinee) receive(ctx context.Context, q *protocol.ReceiveMessageReques
 	if q.VisibilityTimeout.Set {
 		seconds = q.VisibilityTimeout.Value
 	}
-	lost, visible := x.s.exam.Received(x.call(), time.Duration(seconds)*time.Second, received)
-	x.c.unanswered = lost
+	lost, visible := x.exam.Received(x.call(), time.Duration(seconds)*time.Second, received)
+	x.c.DropAnswer(lost)
 	for i := range received {
 		if !lost && int64(len(answer.Messages)) < q.MaxNumberOfMessages.Value &&
-			x.s.exam.Doubles(x.call(), received[i].Handle) {
+			x.exam.Doubles(x.call(), received[i].Handle) {
 			second := answer.Messages[i]
 			second.ReceiptHandle += doubleMark
 			answer.Messages = append(answer.Messages, second)
@@ -277,9 +291,9 @@ func (x *examinee) show(ctx context.Context, changes []partitions.VisibilityChan
 	if len(changes) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, x.s.config.RequestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, x.frontend.RequestTimeout)
 	defer cancel()
-	codes, err := x.s.partitionsFor(&x.c.work, x.record).ChangeVisibility(ctx, x.record, changes)
+	codes, err := x.c.Partitions(x.record).ChangeVisibility(ctx, x.record, changes)
 	if err != nil {
 		return fmt.Errorf("make messages visible for the exam: %w", err)
 	}
@@ -291,39 +305,40 @@ func (x *examinee) show(ctx context.Context, changes []partitions.VisibilityChan
 
 func (x *examinee) delete(ctx context.Context, q *protocol.DeleteMessageRequest) (protocol.Response, error) {
 	handles := []string{q.Entry.ReceiptHandle}
-	if x.s.exam.Refuses(x.call(), handles) {
+	if x.exam.Refuses(x.call(), handles) {
 		return nil, cmp.Or(x.showNamed(ctx, handles, nil), error(apierror.ErrNotDone))
 	}
-	if fates, after := x.s.exam.Deletes(x.call(), false, handles); fates[0] == exam.Keep {
+	if fates, after := x.exam.Deletes(x.call(), false, handles); fates[0] == exam.Keep {
 		return protocol.Empty{}, x.showNamed(ctx, handles, after)
 	}
 	response, err := x.next(q)
-	if err == nil || refusedHandle(err) {
-		x.s.exam.Deleted(x.call(), q.Entry.ReceiptHandle, err == nil)
+	if err == nil || x.refusedHandle(err) {
+		x.exam.Deleted(x.call(), q.Entry.ReceiptHandle, err == nil)
 	}
 	if err == nil {
-		x.c.unanswered = x.s.exam.Loses(x.call(), handles)
+		x.c.DropAnswer(x.exam.Loses(x.call(), handles))
 	}
 	return response, err
 }
 
 func (x *examinee) deleteBatch(ctx context.Context, q *protocol.DeleteMessageBatchRequest) (protocol.Response, error) {
-	if err := checkEntryIDs("DeleteMessageBatch", len(q.Entries), func(i int) string { return q.Entries[i].ID }); err !=
-		nil {
+	err := x.frontend.Rules.CheckEntryIDs("DeleteMessageBatch", len(q.Entries),
+		func(i int) string { return q.Entries[i].ID })
+	if err != nil {
 		return nil, err
 	}
 	handles := make([]string, len(q.Entries))
 	for i := range q.Entries {
 		handles[i] = q.Entries[i].ReceiptHandle
 	}
-	if x.s.exam.Refuses(x.call(), handles) {
+	if x.exam.Refuses(x.call(), handles) {
 		return nil, cmp.Or(x.showNamed(ctx, handles, nil), error(apierror.ErrNotDone))
 	}
 	answer := new(protocol.DeleteMessageBatchResponse)
 	rest := &protocol.DeleteMessageBatchRequest{QueueURL: q.QueueURL}
 	var again, gone []string
 	var after []time.Duration
-	fates, times := x.s.exam.Deletes(x.call(), true, handles)
+	fates, times := x.exam.Deletes(x.call(), true, handles)
 	for i, fate := range fates {
 		entry := q.Entries[i]
 		switch fate {
@@ -350,13 +365,13 @@ func (x *examinee) deleteBatch(ctx context.Context, q *protocol.DeleteMessageBat
 	}
 	for _, entry := range rest.Entries {
 		if success := slices.Contains(done.Successful, entry.ID); success || refusedEntry(done.Failed, entry.ID) {
-			x.s.exam.Deleted(x.call(), entry.ReceiptHandle, success)
+			x.exam.Deleted(x.call(), entry.ReceiptHandle, success)
 			if success {
 				gone = append(gone, entry.ReceiptHandle)
 			}
 		}
 	}
-	x.c.unanswered = x.s.exam.Loses(x.call(), gone)
+	x.c.DropAnswer(x.exam.Loses(x.call(), gone))
 	answer.Successful, answer.Failed = append(
 		answer.Successful, done.Successful...,
 	), append(answer.Failed, done.Failed...)
@@ -369,10 +384,9 @@ func (x *examinee) showNamed(ctx context.Context, handles []string, after []time
 	if x.call().Queue.Promise != exam.Standard {
 		return nil
 	}
-	receipts := receiptsOf(x.record)
 	var parsed []partitions.VisibilityChange
 	for i, text := range handles {
-		if handle, err := receipts.parse(text); err == nil { // Any other text names no message.
+		if handle, err := x.frontend.Rules.ParseReceipt(x.record, text); err == nil { // Any other text names no message.
 			change := partitions.VisibilityChange{Handle: handle}
 			if after != nil {
 				change.VisibilityMs = after[i].Milliseconds()
@@ -390,23 +404,23 @@ func (x *examinee) extend(
 	for i := range entries {
 		handles[i] = entries[i].ReceiptHandle
 	}
-	if x.s.exam.Refuses(x.call(), handles) {
+	if x.exam.Refuses(x.call(), handles) {
 		return nil, apierror.ErrNotDone
 	}
 	response, err := x.next(request)
 	var copies []string
 	var times []time.Duration
 	for _, entry := range entries {
-		done, refused := err == nil, err != nil && refusedHandle(err)
+		done, refused := err == nil, err != nil && x.refusedHandle(err)
 		if batch, ok := response.(*protocol.ChangeMessageVisibilityBatchResponse); ok {
 			done, refused = slices.Contains(batch.Successful, entry.ID), refusedEntry(batch.Failed, entry.ID)
 		}
 		if done || refused {
-			x.s.exam.Extended(
+			x.exam.Extended(
 				x.call(), entry.ReceiptHandle, time.Duration(entry.VisibilityTimeout.Value)*time.Second, done,
 			)
 		}
-		if after, due := x.s.exam.Copies(x.call(), entry.ReceiptHandle); done && due {
+		if after, due := x.exam.Copies(x.call(), entry.ReceiptHandle); done && due {
 			copies, times = append(copies, entry.ReceiptHandle), append(times, after)
 		}
 	}
@@ -414,7 +428,7 @@ func (x *examinee) extend(
 }
 
 // refusedHandle reports whether a request failed because of what it says. Other errors prove nothing about the client.
-func refusedHandle(err error) bool { return apiErrorOf(err).Kind.Sender }
+func (x *examinee) refusedHandle(err error) bool { return x.frontend.Rules.ErrorOf(err).Kind.Sender }
 
 // refusedEntry is refusedHandle for an entry of a batch.
 func refusedEntry(failed []protocol.FailedEntry, id string) bool {

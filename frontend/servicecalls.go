@@ -1,0 +1,147 @@
+package frontend
+
+import (
+	"context"
+
+	"chasqui/backend/partitions"
+	"chasqui/backend/queue"
+	"chasqui/frontend/apierror"
+	"chasqui/frontend/extension"
+	"chasqui/frontend/policy"
+	"chasqui/frontend/protocol"
+	"chasqui/metadata"
+	"chasqui/metadata/catalog"
+)
+
+// This file has what services can ask the server: it implements Call, Policies and Rules of package extension, whose
+// comments describe the methods.
+
+// describe returns a caller as services see it.
+func (s *Server) describe(c *caller) *extension.Caller {
+	call := &serviceCall{s: s, c: c}
+	call.described = extension.Caller{
+		Call: call, Account: c.account, Principal: c.principal, UserID: c.sender, ClaimedKey: c.claimed,
+		Operator: c.operator, Action: c.action, Address: c.address(), TLS: connectionOf(c.from).from().TLS, Base: c.base,
+		RequestID: c.requestID, Trace: c.trace, Invocation: c.invocation,
+	}
+	return &call.described
+}
+
+// serviceCall implements extension.Call.
+type serviceCall struct {
+	s         *Server
+	c         *caller
+	described extension.Caller
+}
+
+func (x *serviceCall) Permit(record *catalog.Queue) error { return x.s.permit(x.c, record) }
+
+func (x *serviceCall) Authorize(api *extension.API, action string, record *catalog.Queue) error {
+	c := x.c
+	if api != c.api {
+		other := *c
+		other.api, c = api, &other
+	}
+	return x.s.decide(c, action, record)
+}
+
+func (x *serviceCall) SetConditions(values map[string][]string) { x.c.conditions = values }
+func (x *serviceCall) SetTagConditions(tags []protocol.Pair)    { x.c.describeTags(tags) }
+func (x *serviceCall) Condition(key string) []string            { return x.s.condition(x.c, key) }
+func (x *serviceCall) SetResource(account, name string)         { x.c.owner, x.c.changes = account, name }
+func (x *serviceCall) SetLogAttributes(attributes []any)        { x.c.logged = attributes }
+func (x *serviceCall) SetClientName(name string)                { x.c.proven = name }
+func (x *serviceCall) DropAnswer(drop bool)                     { x.c.unanswered = drop }
+
+func (x *serviceCall) QueueName() string {
+	_, name := x.c.queueNamed()
+	return name
+}
+
+func (x *serviceCall) Queue(ctx context.Context) (*catalog.Queue, error) {
+	return x.s.cachedQueue(ctx, x.c)
+}
+
+func (x *serviceCall) Lookup(ctx context.Context, account, name string) (*catalog.Queue, error) {
+	return x.s.lookupsFor(&x.c.work, account).catalog.GetQueue(ctx, account, name)
+}
+
+// Renew gives cached records places of their own, because strangers can ask for any name.
+func (x *serviceCall) Renew(ctx context.Context, account, name string) (*catalog.Queue, error) {
+	s, places := x.s, x.s.renewing
+	if _, known := s.records.Cached(account, name); !known {
+		places = s.lookupsFor(&x.c.work, account).waiting
+	}
+	return within(ctx, places, func() (*catalog.Queue, error) { return s.records.Renew(ctx, account, name) })
+}
+
+func (x *serviceCall) Partitions(record *catalog.Queue) *partitions.Client {
+	return x.s.partitionsFor(&x.c.work, record)
+}
+
+func (x *serviceCall) Append(ctx context.Context, record *catalog.Queue, key string,
+	messages []*protocol.OutgoingMessage) ([]queue.Sent, []error) {
+	return x.s.appendTo(ctx, &x.c.work, record, key, messages)
+}
+
+func (x *serviceCall) CountSent(record *catalog.Queue, messages int) {
+	if sender := x.s.consumerOf(x.c, record); sender != nil && messages > 0 {
+		sender.Send(messages, x.c.began)
+	}
+}
+
+// servicePolicies implements extension.Policies.
+type servicePolicies struct{ s *Server }
+
+func (p servicePolicies) Accounts() extension.Accounts { return p.s.identities }
+func (p servicePolicies) OfRecord(record *catalog.Queue) *policy.Policy {
+	return p.s.policies.of(record)
+}
+func (p servicePolicies) Condition(key string) []string { return p.s.commonCondition(key) }
+func (p servicePolicies) Show(text string) string       { return p.s.shownPolicy(text) }
+
+func (p servicePolicies) OfUser(user *policy.Principal) ([]*policy.Policy, error) {
+	return p.s.userPolicies(user)
+}
+
+func (p servicePolicies) Check(ctx context.Context, account, name, text string) (string, error) {
+	return p.s.checkPolicy(ctx, account, name, text)
+}
+
+// serviceRules implements extension.Rules.
+type serviceRules struct{ s *Server }
+
+func (serviceRules) ErrorOf(err error) *apierror.Error      { return apiErrorOf(err) }
+func (serviceRules) IsAccount(text string) bool             { return isAccount(text) }
+func (serviceRules) IsQueueName(text string) bool           { return validQueueName(text) }
+func (r serviceRules) QueueARN(account, name string) string { return r.s.queueARN(account, name) }
+
+func (serviceRules) CheckEntryIDs(action string, n int, id func(i int) string) error {
+	return checkEntryIDs(action, n, id)
+}
+
+func (serviceRules) DeduplicationID(record *catalog.Queue, m *protocol.OutgoingMessage) string {
+	return deduplicationOf(record, m)
+}
+
+func (serviceRules) ParseReceipt(record *catalog.Queue, text string) (partitions.Handle, error) {
+	receipts := receiptsOf(record)
+	return receipts.parse(text)
+}
+
+func (r serviceRules) SetAttributes(ctx context.Context, record *catalog.Queue, attributes []protocol.Pair) error {
+	patch, err := r.s.parseChanges(attributes, record.FIFO)
+	if err != nil {
+		return err
+	}
+	if err := r.s.prepareAttributes(ctx, record.Account, record.Name, &patch); err != nil {
+		return err
+	}
+	record, err = r.s.catalog.SetAttributes(ctx, metadata.SetRequest{Account: record.Account, Name: record.Name,
+		Attributes: patch.Values, Given: patch.Given})
+	if err != nil {
+		return renamed(err)
+	}
+	r.s.records.Store(record)
+	return nil
+}

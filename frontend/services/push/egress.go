@@ -1,0 +1,32 @@
+package push
+
+import (
+	"context"
+	"net/http"
+
+	"chasqui/node"
+)
+
+// Egress is the way of a frontend's requests to servers outside the cluster. Pushes and sources share its rules for
+// addresses, and its memory. The methods may be called concurrently.
+type Egress struct {
+	client   *http.Client
+	memory   *memory
+	requests *node.Tasks
+}
+
+// Client returns the client that reaches only what the operator allows.
+func (e *Egress) Client() *http.Client { return e.client }
+
+// Go starts a request whose messages Pusher.Close waits for. It returns false if this frontend stops.
+func (e *Egress) Go(name string, request func(ctx context.Context)) bool {
+	return e.requests.Go(name, request)
+}
+
+// Hold waits until there is room for messages of an account, and takes it until Free. It returns false if ctx ends.
+func (e *Egress) Hold(ctx context.Context, account string, bytes int) bool {
+	return e.memory.take(ctx, account, bytes, 1) > 0
+}
+
+// Free returns room.
+func (e *Egress) Free(account string, bytes int) { e.memory.give(account, bytes) }

@@ -1,0 +1,97 @@
+// Package services installs what is built on the message queue. Each service is a package below this one, and meets
+// the frontend only through package extension:
+//
+//	topics    the API of SNS; sns has the form of its requests, and filter its filter policies
+//	push      sends the messages of queues to HTTP servers, and runs the workers of topics and sources
+//	source    fetches messages from queues elsewhere, and forwards messages there
+//	webhook   stores what other programs post
+//	sts       gives out sessions of roles; webtoken checks the tokens of issuers
+//	exam      tests consumers with what SQS is allowed to do
+//	console   the web console, which has its own address and calls the frontend like a client
+package services
+
+import (
+	"net/http"
+	"strings"
+
+	"chasqui/frontend/extension"
+	"chasqui/frontend/services/exam"
+	"chasqui/frontend/services/exam/intercept"
+	"chasqui/frontend/services/push"
+	"chasqui/frontend/services/source"
+	"chasqui/frontend/services/sts"
+	"chasqui/frontend/services/topics"
+	"chasqui/frontend/services/webhook"
+	"chasqui/node"
+	"chasqui/node/metrics"
+)
+
+// Config says how the services work.
+type Config struct {
+	// Push says that frontends may connect to servers outside. Otherwise no queue can be pushed or have a source, and no
+	// HTTP server can subscribe to a topic.
+	Push bool
+	// TopicSignatures is topics.Config.Signatures.
+	TopicSignatures string
+	// STS says who gets sessions of roles.
+	STS sts.Config
+	// Exam is nil but for "chasqui exam".
+	Exam *exam.Exam
+	// ConsoleURL is the address of the web console. A browser that opens the address of the API is led there. If it is
+	// empty, the browser gets the error of the API.
+	ConsoleURL string
+}
+
+// Set has the services of one frontend.
+type Set struct {
+	Topics   *topics.Service
+	sources  *source.Service
+	frontend *extension.Frontend
+}
+
+// Install adds all services to a frontend that has not had a request yet.
+func Install(f *extension.Frontend, config Config, subscriptions topics.Subscriptions) *Set {
+	s := &Set{
+		Topics:   topics.New(f, topics.Config{Push: config.Push, Signatures: config.TopicSignatures}, subscriptions),
+		sources:  source.New(f, config.Push),
+		frontend: f,
+	}
+	// The order decides which API gets a request that fits both, and which of two errors a client sees.
+	f.Register(sts.New(f, config.STS).Extension())
+	f.Register(s.Topics.Extension())
+	f.Register(push.Extension(config.Push))
+	f.Register(s.sources.Extension())
+	f.Register(webhook.New(f, s.Topics).Extension())
+	if config.ConsoleURL != "" {
+		f.Register(extension.Service{PublicRoute: redirectBrowsers(config.ConsoleURL)})
+	}
+	if config.Exam != nil {
+		f.Register(intercept.Extension(f, config.Exam))
+	}
+	return s
+}
+
+// StartWorkers begins to push messages, to fetch them from sources, and to give those of topics to subscribers. The
+// work ends when the Pusher is closed.
+func (s *Set) StartWorkers(host node.Host, config push.Config, catalog push.Catalog,
+	records push.Records) *push.Pusher {
+	return push.New(host, config, catalog, records, s.frontend, s.Topics, s.sources)
+}
+
+// Metrics adds the numbers of the services to a page.
+func (s *Set) Metrics(page *metrics.Page) {
+	s.sources.Metrics(page)
+	s.Topics.Metrics(page)
+}
+
+// redirectBrowsers sends a browser to another URL if it opens the address of the API, also by a link on a foreign page.
+func redirectBrowsers(to string) extension.Route {
+	return func(w http.ResponseWriter, r *http.Request) bool {
+		if r.Method != http.MethodGet || r.URL.Path != "/" || r.URL.RawQuery != "" ||
+			!strings.Contains(r.Header.Get("Accept"), "text/html") {
+			return false
+		}
+		http.Redirect(w, r, to, http.StatusSeeOther)
+		return true
+	}
+}

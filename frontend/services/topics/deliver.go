@@ -1,0 +1,121 @@
+package topics
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"chasqui/backend/queue"
+	"chasqui/frontend/apierror"
+	"chasqui/frontend/extension"
+	"chasqui/frontend/policy"
+	"chasqui/frontend/protocol"
+	"chasqui/frontend/services/sns"
+	"chasqui/metadata"
+	"chasqui/metadata/catalog"
+)
+
+// Fate is what has become of a message that was given to a subscriber.
+type Fate int
+
+const (
+	Done   Fate = iota // the subscriber has it
+	Later              // it must be given again
+	Unsure             // it must be given again, though the subscriber may have it
+	Never              // the subscriber refuses it
+)
+
+// again reports whether a message must be given again.
+func (f Fate) again() bool { return f == Later || f == Unsure }
+
+// fateOf returns what is to become of a message of a topic after an error.
+func fateOf(fault *protocol.Fault) Fate {
+	switch {
+	case fault.Message == apierror.ErrUnknownOutcome.Message:
+		return Unsure
+	case extension.IsFinal(fault):
+		return Never
+	}
+	return Later
+}
+
+// deliver stores messages of a topic in a queue, if the queue's policy lets the topic send. The queue's rules and
+// limits are those of every send, and its account pays. Only a queue that deduplicates gets the deduplication IDs.
+// reason says why the queue did not take the last message that it did not take.
+func (s *Service) deliver(
+	ctx context.Context, source sns.ARN, to queue.Target, messages []protocol.OutgoingMessage,
+) (fates []Fate, reason string) {
+	var failed []protocol.FailedEntry
+	record, err := s.feedable(ctx, source, to)
+	if err == nil {
+		if !record.FIFO && record.Attributes.Delivery != catalog.DeliverExactlyOnce {
+			for i := range messages {
+				messages[i].DeduplicationID = protocol.Optional[string]{}
+			}
+		}
+		failed, err = s.queues.Send(ctx, record, messages)
+	}
+	for i := range messages {
+		if err != nil {
+			failed = append(failed, protocol.FailedEntry{ID: messages[i].ID, Fault: s.frontend.Rules.ErrorOf(err).Fault()})
+		}
+	}
+	fates = make([]Fate, len(messages))
+	for i := range failed {
+		at, _ := strconv.Atoi(failed[i].ID)
+		fates[at], reason = fateOf(&failed[i].Fault), "queue "+to.Name+" answers: "+failed[i].Fault.Message
+	}
+	if err != nil && !slices.Contains(fates, Never) { // operators need the cause, which clients do not learn
+		reason = "queue " + to.Name + ": " + err.Error()
+	}
+	return fates, reason
+}
+
+// feedable returns the record of a queue if the queue's policy lets a topic send. Some programs set the policy after
+// they have subscribed, so a refusal needs the latest record.
+func (s *Service) feedable(ctx context.Context, source sns.ARN, to queue.Target) (*catalog.Queue, error) {
+	record, err := s.records.Queue(ctx, to.Account, to.Name)
+	accounts := s.frontend.Policies.Accounts()
+	if err != nil || accounts == nil {
+		return record, err
+	}
+	if s.PolicyAllows(record, source) {
+		return record, nil
+	}
+	owner, err := accounts.Find(ctx, to.Account, "")
+	if err != nil {
+		return nil, err
+	}
+	if owner != nil && owner.Organisation != accounts.Organisation(to.Account) { // this frontend has just started
+		return nil, fmt.Errorf("%w: the organisation of the account is not known yet", metadata.ErrUnavailable)
+	}
+	if record, err = s.records.Renew(ctx, to.Account, to.Name); err != nil || s.PolicyAllows(record, source) {
+		return record, err
+	}
+	return nil, apierror.New(apierror.AccessDenied,
+		"its policy does not let "+source.String()+" send (Principal "+policy.ServiceOfTopics+")")
+}
+
+// PolicyAllows reports whether the policy of a queue lets a topic send. The frontend must check signatures.
+func (s *Service) PolicyAllows(record *catalog.Queue, source sns.ARN) bool {
+	return policy.Decide(s.frontend.Policies.OfRecord(record), nil, s.sendOfTopic(source, record)).Allowed
+}
+
+// sendOfTopic returns the request by which a topic sends to a queue.
+func (s *Service) sendOfTopic(topic sns.ARN, to *catalog.Queue) *policy.Request {
+	accounts := s.frontend.Policies.Accounts()
+	request := policy.SendOfTopic(topic.String(), topic.Account, to.Account, to.Name)
+	request.QueueTags, request.Organisation = to.Tags, accounts.Organisation(to.Account)
+	ofTopic := request.Context
+	request.Context = func(key string) []string {
+		if key != "aws:sourceorgid" {
+			return append(ofTopic(key), s.frontend.Policies.Condition(key)...)
+		}
+		if organisation := accounts.Organisation(topic.Account); organisation != "" {
+			return []string{organisation}
+		}
+		return nil
+	}
+	return request
+}

@@ -1,0 +1,226 @@
+package webhook
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"net/url"
+	"sync"
+
+	"chasqui/frontend/apierror"
+	"chasqui/frontend/auth"
+	"chasqui/frontend/extension"
+	"chasqui/frontend/protocol"
+	"chasqui/frontend/services/sns"
+	"chasqui/frontend/services/topics"
+	"chasqui/metadata/catalog"
+)
+
+// Services that can only send a POST send messages to an address for webhooks. Until they have shown that they know its
+// secret, they are strangers, with the limits of anonymous callers. From then on it is the way of every SendMessage or
+// Publish, for the account of the queue or topic.
+
+// senderKey stands where an access key would, for people who look at the senders of a queue.
+const senderKey = "webhook"
+
+// errRefused does not say whether there is such a queue. What it wraps makes it count as a wrong signature.
+var errRefused = errors.Join(
+	apierror.New(apierror.AccessDenied, "There is no such address for webhooks, or its secret or signature is wrong."),
+	&auth.Error{Kind: auth.WrongSignature},
+)
+
+var errMethod = apierror.New(apierror.WrongMethod, "Only a POST is stored.")
+
+var errChanged = errors.New("the queue takes webhooks in another way now")
+
+// Service stores what is posted to the addresses of queues and topics. Its methods may be called concurrently.
+type Service struct {
+	frontend *extension.Frontend
+	topics   *topics.Service
+}
+
+// New returns a Service.
+func New(f *extension.Frontend, topics *topics.Service) *Service { return &Service{f, topics} }
+
+// Extension returns what webhooks add to a frontend.
+func (s *Service) Extension() extension.Service {
+	// Foreign web pages do not know the secret, so any host name will do.
+	return extension.Service{PublicRoute: s.route, Attributes: s.attributes()}
+}
+
+// route answers a request to an address for webhooks.
+func (s *Service) route(w http.ResponseWriter, r *http.Request) bool {
+	to, ok := ParseAddress(r.URL.Path)
+	if !ok {
+		return false
+	}
+	probe := isProbe(r)
+	r.URL, r.RequestURI = &url.URL{Path: "/"}, "/" // the path has the secret, which must not get into a log
+	if probe {
+		return true
+	}
+	if r.Method != http.MethodPost {
+		w.Header().Set("Allow", http.MethodPost)
+	}
+	s.frontend.Serve(w, r, extension.Endpoint{
+		Answer:    func(x extension.Exchange) ([]byte, error) { return s.answer(x, r, to) },
+		Translate: translate,
+	})
+	return true
+}
+
+// translate returns the error that the sender of a webhook gets. Such senders take 403 for final.
+func translate(known *apierror.Error) *apierror.Error {
+	if known.Kind == apierror.Throttled {
+		return apierror.New(apierror.TooManyRequests, known.Message)
+	}
+	return known
+}
+
+// isProbe reports whether a request only asks if there is a server, as many services do before they use an address. A
+// request with a body, or with an event in its address, is no probe: its sender would take 200 to mean that the event
+// is stored.
+func isProbe(r *http.Request) bool {
+	if r.Method != http.MethodGet && r.Method != http.MethodHead || r.URL.Query().Has(PayloadField) {
+		return false
+	}
+	if r.ContentLength >= 0 {
+		return r.ContentLength == 0
+	}
+	_, err := io.ReadFull(r.Body, make([]byte, 1)) // a chunked body may be empty
+	return err == io.EOF
+}
+
+// answer sends what was posted, and returns the answer when it is stored.
+func (s *Service) answer(x extension.Exchange, r *http.Request, to Address) ([]byte, error) {
+	action, _ := protocol.ActionNamed("SendMessage")
+	if err := x.Admit(action); err != nil {
+		return nil, err
+	}
+	p := &Post{Address: to, Header: r.Header, At: s.frontend.Host.Clock.Now(), Body: sync.OnceValues(x.ReadBody)}
+	if s.isTarget(to) && !p.NameMayBeSecret() {
+		x.SetResource(to.Account, to.Name)
+	}
+	if r.Method != http.MethodPost {
+		return nil, errMethod
+	}
+	record, err := s.authenticate(x, p)
+	if err != nil {
+		return nil, err
+	}
+	body, err := p.Body()
+	if err != nil {
+		return nil, err
+	}
+	if err := x.Accept(senderKey, len(body)); err != nil {
+		return nil, err
+	}
+	if answer := Challenge(record.Attributes.WebhookFormat, body); answer != nil {
+		return answer, nil
+	}
+	for {
+		answer, err := s.send(r.Context(), x, p, record, body)
+		if !errors.Is(err, errChanged) {
+			return answer, err
+		}
+		if record, err = s.authenticate(x, p); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// send sends a webhook for the account of the queue or topic whose record has accepted it.
+func (s *Service) send(ctx context.Context, x extension.Exchange, p *Post, record *catalog.Queue,
+	body []byte) ([]byte, error) {
+	message := s.messageOf(p, record, body, x.RequestID())
+	recheck := func(newer *catalog.Queue) error { return s.recheck(ctx, p, record, newer) }
+	if topic, _ := catalog.ParseTopicRecord(record.Name); topic == "" {
+		action, _ := protocol.ActionNamed("SendMessage")
+		request := &protocol.SendMessageRequest{QueueURL: "/" + record.Account + "/" + record.Name, Message: message}
+		response, err := x.Perform(ctx, record.Account, recheck, nil, action, request)
+		if err != nil {
+			return nil, err
+		}
+		return protocol.JSON{}.AppendResponse(nil, action, response, x.RequestID()), nil
+	}
+	action, _ := sns.ActionNamed("Publish")
+	request := sns.Publish(s.topics.ARN(record), &message)
+	response, err := x.Perform(ctx, record.Account, recheck, s.topics.API(), action, request)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(response)
+}
+
+// isTarget reports whether an address can be that of a queue or a topic.
+func (s *Service) isTarget(to Address) bool {
+	topic, subscription := catalog.ParseTopicRecord(to.Name)
+	rules := s.frontend.Rules
+	return rules.IsAccount(to.Account) && rules.IsQueueName(cmp.Or(topic, to.Name)) && subscription == ""
+}
+
+// authenticate returns the record of the queue or topic to which a webhook is addressed, if its sender knows the
+// secret.
+func (s *Service) authenticate(x extension.Exchange, p *Post) (*catalog.Queue, error) {
+	if !s.isTarget(p.Address) {
+		return nil, apierror.Explain(errRefused, "the address is not "+Path+"ACCOUNT/NAME")
+	}
+	return x.Authenticate(p.Account, p.Name, func(ctx context.Context, record *catalog.Queue) error {
+		if record == nil {
+			return apierror.Explain(errRefused, "there is no such queue or topic")
+		}
+		x.SetResource(p.Account, p.Name)
+		return s.checkSecret(ctx, p, record)
+	})
+}
+
+// checkSecret returns an error unless the sender of a webhook knows a secret of the queue or topic.
+func (s *Service) checkSecret(ctx context.Context, p *Post, record *catalog.Queue) error {
+	secrets, err := s.secretsOf(ctx, record)
+	if err != nil {
+		return err
+	}
+	reason, err := p.Check(record.Attributes.WebhookFormat, secrets)
+	if reason == "" {
+		return err
+	}
+	return apierror.Explain(errRefused, reason)
+}
+
+// recheck returns an error if the secret of a webhook has been taken away since a record accepted it, and
+// errChanged if its message was made by old settings.
+func (s *Service) recheck(ctx context.Context, p *Post, accepted, record *catalog.Queue) error {
+	if record.ID == accepted.ID && record.Version == accepted.Version {
+		return nil
+	}
+	if err := s.checkSecret(ctx, p, record); err != nil {
+		return err
+	}
+	of, was := &record.Attributes, &accepted.Attributes
+	if of.WebhookFormat != was.WebhookFormat || of.WebhookHeaders != was.WebhookHeaders {
+		return errChanged
+	}
+	return nil
+}
+
+// messageOf returns the message that a webhook becomes. A repeated delivery must have the same deduplication ID. If
+// the sender does not name its deliveries, only the owner knows whether equal bodies are one delivery, and says so with
+// ContentBasedDeduplication.
+func (s *Service) messageOf(p *Post, record *catalog.Queue, body []byte, requestID string) protocol.OutgoingMessage {
+	of := &record.Attributes
+	message := Message(of, p.Header, body, s.frontend.Region)
+	if record.FIFO {
+		message.GroupID = protocol.Some(Group)
+	}
+	if record.FIFO || of.Delivery == catalog.DeliverExactlyOnce {
+		id := Delivery(of, p.Header, body)
+		if id == "" && !of.ContentBasedDeduplication && !topics.Deduplicates(record) {
+			id = requestID
+		}
+		message.DeduplicationID = protocol.Optional[string]{Value: id, Set: id != ""}
+	}
+	return message
+}
