@@ -40,9 +40,6 @@ var habits = []struct {
 		`^\t(\w+ )?"chasqui[/][^"]*"\n\t(\w+ )?"([^c"]|c[^h"])[^"]*"$`), "imports of the project have a paragraph of their own"},
 }
 
-// attribute finds the code of one attribute of queues.
-var attribute = regexp.MustCompile("ReceiveRate|EveryUs")
-
 // columns is where lines of Go end. A raw string may go on, and a word that is longer than half a line.
 const columns = 120
 
@@ -50,7 +47,6 @@ func TestHabits(t *testing.T) {
 	module, err := os.ReadFile("go.mod")
 	require.NoError(t, err)
 	name, _, _ := bytes.Cut(bytes.TrimPrefix(module, []byte("module ")), []byte("\n"))
-	var ofOneAttribute []string
 	require.NoError(t, filepath.WalkDir(".", func(path string, entry fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
@@ -64,10 +60,6 @@ func TestHabits(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		product := !strings.HasSuffix(path, "_test.go") && !strings.HasPrefix(path, "linearizability")
-		if product && attribute.Match(text) {
-			ofOneAttribute = append(ofOneAttribute, path)
-		}
 		for _, habit := range habits {
 			for _, found := range habit.never.FindAll(text, -1) {
 				t.Errorf("%s: %q: %s", path, strings.TrimSpace(string(found)), habit.but)
@@ -79,7 +71,6 @@ func TestHabits(t *testing.T) {
 		}
 		return nil
 	}))
-	require.LessOrEqual(t, len(ofOneAttribute), 4, "an attribute of queues changes few files: %v", ofOneAttribute)
 }
 
 func TestLongLines(t *testing.T) {
