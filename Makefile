@@ -79,6 +79,7 @@ mac: ## build for macOS, where no test runs, and vet the product and its tests f
 race: ## run the tests of the parts with the race detector
 	go test -race -timeout $(TIMEOUT) $(TESTFLAGS) $$(go list $(RACED) | grep -vx chasqui/backend/queue)
 	@# A race needs two goroutines. The state machine starts none, and of its tests only this one does.
+	@[ "$$(cat backend/queue/*.go | grep -cE '^\s*go |\.Go\(')" = 1 ] || { echo "backend/queue has a new goroutine" >&2; exit 1; }
 	go test -race $(TESTFLAGS) -run TestASnapshotDoesNotChangeWhileItIsWritten ./backend/queue
 
 # PYTHON must have a botocore older than 1.31.81, such as Debian's package python3-botocore.

@@ -93,7 +93,7 @@ func Draw(seed uint64) *Scenario {
 	d.slots()
 	d.random = world.Stream(seed, "draw/metadata")
 	d.metadata()
-	s.Topology.Consoles = s.consoles()
+	s.Topology.Consoles = max(1, s.consoles()) // an operator looks at the status
 	d.random = world.Stream(seed, "draw/versions")
 	d.versions()
 	d.random = world.Stream(seed, "draw/rotten-backlog")
