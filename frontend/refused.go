@@ -128,6 +128,8 @@ func (s *Server) noteClient(c *caller, action *protocol.Action, known *apierror.
 		r.code = health.ClientDenied
 	case known.Kind == apierror.Throttled || known.Kind == apierror.OverLimit:
 		r.code = health.ClientThrottled
+	case strings.HasPrefix(known.Kind.Code, "KMS."): // no fault of the client, and a problem of its own
+		return
 	case reads(action):
 		r.after = missingFor
 	}

@@ -30,6 +30,12 @@ const podSubject = "system:serviceaccount:shop:orders"
 // newIssuer returns an issuer whose token for podSubject gets the role, and a frontend that believes it.
 func newIssuer(t *testing.T, w *roleWorld) (from *issuer.Issuer, endpoint string) {
 	t.Helper()
+	from, _, endpoint = newIssuerAndServer(t, w)
+	return from, endpoint
+}
+
+func newIssuerAndServer(t *testing.T, w *roleWorld) (from *issuer.Issuer, s *testServer, endpoint string) {
+	t.Helper()
 	from, err := issuer.Start()
 	require.NoError(t, err)
 	t.Cleanup(from.Close)
@@ -43,9 +49,9 @@ func newIssuer(t *testing.T, w *roleWorld) (from *issuer.Issuer, endpoint string
 	trusted := x509.NewCertPool()
 	require.True(t, trusted.AppendCertsFromPEM(from.Authority()))
 	client := webtoken.NewClient(w.host.Network, trusted)
-	_, endpoint = w.protect(withIssuers(webtoken.New(w.host, "sts.amazonaws.com",
+	s, endpoint = w.protect(withIssuers(webtoken.New(w.host, "sts.amazonaws.com",
 		[]webtoken.Source{client.FromURL(from.URL())})))
-	return from, endpoint
+	return from, s, endpoint
 }
 
 func withIssuers(issuers *webtoken.Issuers) func(*setup) {
@@ -171,5 +177,25 @@ func TestADenyByAClaimWithACapitalLetter(t *testing.T) {
 		} else {
 			require.Equal(t, code, codeOf(t, err))
 		}
+	}
+}
+
+// Only a token of the issuer, for a role that exists, counts towards a notice.
+func TestWhichRefusedTokensAreOfClients(t *testing.T) {
+	from, s, endpoint := newIssuerAndServer(t, newRoleWorld(t))
+	client := awssts.New(awssts.Options{BaseEndpoint: &endpoint, Region: "us-east-1", RetryMaxAttempts: 1})
+	claims := from.Claims(podSubject)
+	claims["exp"] = 1
+	expired, err := from.Signed(claims)
+	require.NoError(t, err)
+	forged := expired[:strings.LastIndexByte(expired, '.')] + ".AAAA"
+	for _, c := range []struct {
+		role, token string
+		clients     int32
+	}{{roleARN, forged, 0}, {roleARN + "x", expired, 0}, {roleARN, expired, 1}} {
+		_, err := client.AssumeRoleWithWebIdentity(t.Context(), &awssts.AssumeRoleWithWebIdentityInput{
+			RoleArn: &c.role, RoleSessionName: aws.String("pod-1"), WebIdentityToken: &c.token})
+		require.Equal(t, "ExpiredTokenException", codeOf(t, err))
+		require.Equal(t, c.clients, s.refused.tracked.Load())
 	}
 }

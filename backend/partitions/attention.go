@@ -271,7 +271,7 @@ func (c *Course) concern(nowMs int64) (Concern, bool) {
 // stuck returns the concern about a message that comes back again and again.
 func (c *Course) stuck(what string, rank int) Concern {
 	return Concern{After: what, When: " since ", Since: c.Stuck.FirstReceiveMs, rank: rank,
-		Rest: fmt.Sprintf(" (received %d times: delete it, or let a dead-letter queue take it)", c.Stuck.Receive)}
+		Rest: fmt.Sprintf(" (received %d times: delete it in the console, or set a dead-letter queue)", c.Stuck.Receive)}
 }
 
 // waiting says how many messages wait.

@@ -162,7 +162,7 @@ func (o observed) MostReceived(context.Context, string, string) (queue.Message, 
 func TestAMessageThatComesBackIsNamed(t *testing.T) {
 	const now = int64(1_000_000_000_000)
 	const id, since = "ab000000-0000-0000-0000-000000000000", now - 600_000
-	rest := " since " + clock(since) + " (received 23 times: delete it, or let a dead-letter queue take it)"
+	rest := " since " + clock(since) + " (received 23 times: delete it in the console, or set a dead-letter queue)"
 	for _, c := range []struct {
 		fifo     bool
 		receives uint32

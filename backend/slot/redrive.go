@@ -12,6 +12,7 @@ import (
 	"chasqui/backend/queue"
 	"chasqui/node"
 	"chasqui/node/health"
+	"chasqui/node/level/feature"
 )
 
 // Mover transfers messages that are set aside to the queue that they move to.
@@ -138,24 +139,38 @@ func (r *mover) show(waits string) {
 	if waits == "" {
 		r.slot.host.Problems.Clear(health.DeliveryWaits, subject)
 	} else {
-		r.slot.host.Problems.Note(health.DeliveryWaits, subject, waits)
+		r.notice(health.DeliveryWaits.Keep(), subject, waits)
 	}
 }
 
-// noticeLevel is the level from which on all programs know notices. Earlier ones take them for critical.
-const noticeLevel = 9
+// The problem of a move task that has failed stays for failedTaskShown, or until the host sees another task begin.
+const (
+	failedTask      = "move task"
+	failedTaskShown = time.Hour
+)
 
-// showMissing tells operators that a message has come back, if its dead-letter queue does not exist. All queues share
-// one subject, because a host has a limit of problems.
+// showMissing tells operators that a message has come back, because its target does not exist. All queues share two
+// subjects, because a host has a limit of problems.
 func (r *mover) showMissing(move *queue.PendingMove) {
+	source, isDead := queue.ParseARN(move.Moved.SourceARN)
+	if !isDead {
+		r.notice(failedTaskShown, failedTask, fmt.Sprintf("a move task has failed, because its destination %s/%s does "+
+			"not exist: start the task again with another one (chasqui dlq redrive --to)", move.Target.Account,
+			move.Target.Name))
+		return
+	}
+	r.notice(health.DeliveryWaits.Keep(), "dead letters", fmt.Sprintf("messages of %s/%s wait, because its dead-letter "+
+		"queue %s does not exist: create it, or change the RedrivePolicy", source.Account, source.Name, move.Target.Name))
+}
+
+// notice notes why messages wait, as soon as all programs know notices.
+func (r *mover) notice(keep time.Duration, subject, text string) {
 	s := r.slot
 	s.mu.Lock()
-	known := s.machine.Level >= noticeLevel
+	known := s.machine.Level >= feature.HealthNotices
 	s.mu.Unlock()
-	if source, isDead := queue.ParseARN(move.Moved.SourceARN); isDead && known {
-		s.host.Problems.Note(health.DeliveryWaits, "dead letters", fmt.Sprintf("messages of %s/%s wait, because its "+
-			"dead-letter queue %s does not exist: create it, or change the RedrivePolicy", source.Account, source.Name,
-			move.Target.Name))
+	if known {
+		s.host.Problems.NoteFor(keep, health.DeliveryWaits, subject, text)
 	}
 }
 
@@ -165,6 +180,9 @@ func (r *mover) due(tasks []queue.PartitionID) (due []queue.PartitionID) {
 	now, stepped := r.slot.host.Clock.Now(), map[queue.PartitionID]time.Time{}
 	for _, id := range tasks {
 		at, known := r.stepped[id]
+		if !known {
+			r.slot.host.Problems.Clear(health.DeliveryWaits, failedTask)
+		}
 		if !known || now.Sub(at) >= stepInterval {
 			due, at = append(due, id), now
 		}

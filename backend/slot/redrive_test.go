@@ -12,6 +12,7 @@ import (
 	"chasqui/backend"
 	"chasqui/backend/queue"
 	"chasqui/node/health"
+	"chasqui/node/level/feature"
 )
 
 // nowhere is a Mover whose targets do not exist.
@@ -28,7 +29,7 @@ func TestConsumersDoNotSpinWhenTheDeadLetterQueueIsGone(t *testing.T) {
 		settings := &queue.Settings{Name: "q", Version: 1, RetentionMs: time.Hour.Milliseconds(),
 			Redrive: queue.Redrive{Target: queue.Target{Account: "1", Name: "dead"}, MaxReceives: 1,
 				SourceARN: "arn:aws:sqs:us-east-1:1:q"}}
-		(*machine)(s).SetLevel(noticeLevel)
+		(*machine)(s).SetLevel(feature.HealthNotices)
 		require.Equal(t, queue.OK, s.do(t, queue.Command{Kind: queue.KindConfigure, Settings: settings}).Code)
 		require.Equal(t, queue.OK, s.do(t, queue.Command{Kind: queue.KindSend, SettingsVersion: 1,
 			Sends: []queue.Send{{Body: []byte("a")}}}).Code)
@@ -72,6 +73,7 @@ func TestAMoveThatWaitsIsAProblem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		target := new(closed)
 		s := startWith(t, target)
+		(*machine)(s).SetLevel(feature.HealthNotices)
 		settings := &queue.Settings{Name: "dead", Version: 1, RetentionMs: time.Hour.Milliseconds()}
 		require.Equal(t, queue.OK, s.do(t, queue.Command{Kind: queue.KindConfigure, Settings: settings}).Code)
 		require.Equal(t, queue.OK, s.do(t, queue.Command{Kind: queue.KindSend, SettingsVersion: 1,
@@ -87,6 +89,30 @@ func TestAMoveThatWaitsIsAProblem(t *testing.T) {
 		target.open.Store(true)
 		time.Sleep(2 * failedInterval)
 		require.EqualValues(t, 1, target.moved.Load())
+		require.Empty(t, s.host.Problems.Problems())
+	})
+}
+
+func TestAMoveTaskThatHasFailedIsAProblemUntilTheNextOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startWith(t, nowhere{})
+		(*machine)(s).SetLevel(feature.HealthNotices)
+		settings := &queue.Settings{Name: "dead", Version: 1, RetentionMs: time.Hour.Milliseconds()}
+		require.Equal(t, queue.OK, s.do(t, queue.Command{Kind: queue.KindConfigure, Settings: settings}).Code)
+		require.Equal(t, queue.OK, s.do(t, queue.Command{Kind: queue.KindSend, SettingsVersion: 1,
+			Sends: []queue.Send{{Body: []byte("a")}}}).Code)
+		start := func(id byte, rateMilli uint32) {
+			require.Equal(t, queue.OK, s.do(t, queue.Command{Kind: queue.KindMoveTask, SettingsVersion: 1,
+				MoveTask: &queue.MoveTask{Operation: queue.TaskStart, ID: queue.TaskID{id}, RateMilli: rateMilli,
+					Target: queue.Target{Account: "1", Name: "gone"}}}).Code)
+		}
+		start(1, 0)
+		time.Sleep(10 * time.Minute)
+		problems := s.host.Problems.Problems()
+		require.Len(t, problems, 1)
+		require.Contains(t, problems[0].Text, "a move task has failed, because its destination 1/gone does not exist")
+		start(2, 1)
+		time.Sleep(2 * time.Second)
 		require.Empty(t, s.host.Problems.Problems())
 	})
 }

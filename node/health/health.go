@@ -186,7 +186,7 @@ func (l *List) Problems() []Problem {
 			continue
 		}
 		lasted := now.Sub(e.since)
-		if !e.noted.IsZero() {
+		if !e.noted.IsZero() && e.keep <= k.code.Keep() { // one that is noted for longer goes on meanwhile
 			lasted = e.noted.Sub(e.since)
 		}
 		if lasted >= kinds[k.code].after {

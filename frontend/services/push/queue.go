@@ -45,10 +45,10 @@ type queue struct {
 	// goneMs is the ModifiedMs of the record with which the server has said that it wants no more messages, 0 if it has
 	// not.
 	goneMs int64
-	// cause is why messages wait, until causeUntil (waiting.go). version is that of the record.
+	// cause is why messages wait, until causeUntil and while they go to causeAt (waiting.go).
 	cause      error
 	causeUntil time.Time
-	version    uint64
+	causeAt    destination
 }
 
 // run receives messages and has them pushed, until ctx ends.

@@ -75,13 +75,24 @@ func (q *queue) waits(cause error, next time.Duration) {
 	}
 }
 
-// follows notes the queue's present record. A changed record may have ended the cause for which messages wait.
+// follows notes the queue's present record. Another address or key, or a change of a subscription, may have ended the
+// cause for which messages wait.
 func (q *queue) follows(record *catalog.Queue) {
+	to := destination{url: record.Attributes.PushUrl, key: record.Attributes.PushKey}
+	if record.Attributes.PushFormat == catalog.PushTopic {
+		to.version = record.Version
+	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.version != record.Version {
-		q.version, q.causeUntil = record.Version, time.Time{}
+	if q.causeAt != to {
+		q.causeAt, q.causeUntil = to, time.Time{}
 	}
+}
+
+// destination says where the messages of a queue go. version is that of a subscription.
+type destination struct {
+	url, key string
+	version  uint64
 }
 
 // waiting returns why messages wait, or nil. An attempt under way has not ended the cause yet.

@@ -29,11 +29,16 @@ func (h *Handler) assumeRoleWithWebIdentity(ctx context.Context, c *caller,
 			Message: "No OpenIDConnect provider found in your account: chasqui was started without --issuer."}
 	}
 	token, err := h.config.Issuers.Verify(ctx, q.WebIdentityToken.Value)
+	// Anybody has a token of a public issuer. So it counts as a client's only for a role that exists, under that name.
+	if refused, ok := errors.AsType[*webtoken.Error](err); err == nil || ok && refused.Signed {
+		if role, _ := h.config.Roles.Role(wanted.Account, wanted.Role); role != nil {
+			c.SetClientName(wanted.Account + "/role/" + wanted.Role + " by a token")
+		}
+	}
 	if err != nil {
 		return nil, refusedToken(c, err)
 	}
 	c.log("issuer", token.Issuer, "subject", apierror.Shorten(token.Subject))
-	c.SetClientName(wanted.Account + "/token/" + token.Subject)
 	provider := policy.ProviderARN(wanted.Account, token.Provider)
 	answer, err := h.begin(ctx, c, &wanted, func(request *policy.Request) ([]*policy.Policy, error) {
 		request.Principal = policy.Principal{Provider: provider}

@@ -16,12 +16,6 @@ import (
 	"chasqui/metadata/catalog"
 )
 
-// timeToConfirm returns how much time the endpoint has left to confirm a subscription.
-func (s *Service) timeToConfirm(set settings) time.Duration {
-	until, _ := time.Parse(time.RFC3339, set[subscriptionUntil]) // without one, no time is left
-	return max(0, until.Sub(s.host.Clock.Now()))
-}
-
 // isLate reports whether the endpoint has not confirmed a subscription in time.
 func (s *Service) isLate(set settings) bool {
 	until, err := time.Parse(time.RFC3339, set[subscriptionUntil])

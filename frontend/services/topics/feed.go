@@ -420,6 +420,10 @@ func (s *Service) bury(ctx context.Context, one *subscription, m *published, rea
 	return push.Fate{}
 }
 
+// unconfirmedShown is how long operators are told that a server has refused the request to confirm. The subscription
+// stays for two days, and nobody can end it.
+const unconfirmedShown = time.Hour
+
 // buryAgain is when a dead-letter queue that does not answer is tried again.
 const buryAgain = 10 * time.Second
 
@@ -525,7 +529,7 @@ func (s *Service) post(
 		return push.Fate{Wait: max(wait, time.Millisecond), Cause: cause}
 	case m.kind == kindConfirm && one.isPending():
 		cause.Reason += ". Subscribe again to repeat the request"
-		return push.Fate{Cause: cause, Lasts: s.timeToConfirm(one.settings)}
+		return push.Fate{Cause: cause, Lasts: unconfirmedShown}
 	case m.kind != "":
 		return push.Fate{}
 	}

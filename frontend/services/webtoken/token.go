@@ -51,6 +51,8 @@ type Error struct {
 	Cause error
 	// Issuer and Subject are what the token claims, if it could be read. Its signature may be wrong.
 	Issuer, Subject string
+	// Signed says that an accepted issuer has made the token, so its owner is no stranger.
+	Signed bool
 }
 
 // Error returns the reason and the cause.
@@ -187,14 +189,15 @@ func (i *Issuers) verify(ctx context.Context, signed *jose.JSONWebSignature, tok
 	if _, critical := header.ExtraHeaders["crit"]; critical {
 		return invalid("The token has extensions that are not supported.")
 	}
-	if err := i.check(token); err != nil {
-		return err
-	}
 	from, err := i.issuerOf(ctx, token.text("iss"))
-	if err != nil {
-		return err
+	if err == nil {
+		err = from.verify(ctx, signed, header.KeyID, header.Algorithm)
 	}
-	if err := from.verify(ctx, signed, header.KeyID, header.Algorithm); err != nil {
+	if wrong, ok := errors.AsType[*Error](i.check(token)); ok {
+		wrong.Signed = err == nil
+		return wrong
+	}
+	if err != nil {
 		return err
 	}
 	token.Provider, token.Issuer = from.source.Provider, token.text("iss")
