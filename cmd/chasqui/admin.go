@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chasqui/cmd/chasqui/cli"
 	"chasqui/node"
 	"chasqui/node/metrics"
 )
@@ -58,7 +59,7 @@ func openAdmin(host node.Host, address, flag string, roles int) (a *admin, stop 
 	if address == "" {
 		return nil, func() {}, nil
 	}
-	listener, err := listen(host, address, flag)
+	listener, err := cli.Listen(host, address, flag)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -16,6 +16,7 @@ import (
 	"chasqui/backend"
 	"chasqui/backend/partitions"
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/commands/accounts"
 	"chasqui/frontend"
 	"chasqui/frontend/identities"
 	"chasqui/frontend/seal"
@@ -132,7 +133,7 @@ func (c *consoleCommand) Run(g *cli.Global) error {
 	}
 	file, admin := cmp.Or(c.Keyring, filepath.Join(system.Data, keyringFile)),
 		cmp.Or(string(c.Admin), system.Admin, adminAddress)
-	keyring, err := loadKeyring(g, file)
+	keyring, err := accounts.LoadKeyring(g, file)
 	if errors.Is(err, fs.ErrNotExist) && c.Keyring == "" {
 		return fmt.Errorf("no system was started on this machine that has a keyring: name one with --keyring: %w", err)
 	}

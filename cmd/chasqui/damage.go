@@ -18,10 +18,6 @@ import (
 	"chasqui/node/secure"
 )
 
-// exitDamaged is the exit code of a process whose data is damaged or missing. Starting it again does not help before
-// somebody has done what its last words say.
-const exitDamaged = 6
-
 // explainDamage adds to an error about damaged data how the host gets it back from the others. command is the process's
 // command line. All steps are one command, so that no supervisor starts the host on the empty folder in between. The
 // folder itself stays, because a disk may be mounted there, and so do the keys.
@@ -34,7 +30,7 @@ func explainDamage(err error, data string, command []string) error {
 		command = append(command, "--rejoin")
 	}
 	for i := range command {
-		command[i] = quote(command[i])
+		command[i] = cli.Quote(command[i])
 	}
 	data = strings.TrimRight(data, "/")
 	stay := ""
@@ -48,7 +44,7 @@ func explainDamage(err error, data string, command []string) error {
 		"their data\" in docs/disaster.md: chasqui repair puts together what is left.\nTo set its data aside and copy "+
 		"everything from the other hosts, run this as the user that the host runs as:\n\n  to=%[2]s/%[3]s$(date "+
 		"+%%Y%%m%%d-%%H%%M%%S) && mkdir \"$to\" && find %[2]s -mindepth 1 -maxdepth 1%[4]s -exec mv {} \"$to\" \\; && %[5]s",
-		err, quote(data), identity.DamagedPrefix, stay, strings.Join(command, " "))
+		err, cli.Quote(data), identity.DamagedPrefix, stay, strings.Join(command, " "))
 }
 
 // unfit gives the error of a server the code for wrong settings if it says that the data folder is not for this host,
@@ -106,15 +102,4 @@ func lastWords(disk node.Disk, log string) (words string, err error) {
 		}
 	}
 	return strings.Join(lines[after:], "\n"), err
-}
-
-// quote returns an argument as a shell takes it.
-func quote(argument string) string {
-	plain := func(r rune) bool {
-		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("-_=,.:/@%+", r)
-	}
-	if argument != "" && !strings.ContainsFunc(argument, func(r rune) bool { return !plain(r) }) {
-		return argument
-	}
-	return "'" + strings.ReplaceAll(argument, "'", `'\''`) + "'"
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/datadir"
 	"chasqui/node"
 	"chasqui/node/identity"
 	"chasqui/node/level"
@@ -66,10 +67,10 @@ func TestADataFolderThatIsRefusedStaysAsItWas(t *testing.T) {
 		{name: "of another host", owner: "backend-2", code: 78, says: `belongs to backend "backend-2"`},
 		{name: "of a later version", owner: "backend-1", prepare: later, code: 78, says: "start a newer version"},
 		{name: "with files of another program", prepare: makes("letters"), code: 78, says: `holds "letters"`},
-		{name: "without its identity", prepare: makes(journalDir), code: 6, says: "damaged"},
-		{name: "without its journal", owner: "backend-1", prepare: makes(snapshotsDir), code: 6, says: "damaged"},
+		{name: "without its identity", prepare: makes(datadir.Journal), code: 6, says: "damaged"},
+		{name: "without its journal", owner: "backend-1", prepare: makes(datadir.Snapshots), code: 6, says: "damaged"},
 		{name: "retired", owner: "backend-1", prepare: retired, code: 6, says: "an old copy"},
-		{name: "in use, to rejoin", owner: "backend-1", prepare: makes(journalDir), flags: " --rejoin",
+		{name: "in use, to rejoin", owner: "backend-1", prepare: makes(datadir.Journal), flags: " --rejoin",
 			code: 78, says: "start without --rejoin"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -116,13 +117,13 @@ func TestUpShowsWhyAHostIsNotStartedAgain(t *testing.T) {
 	folder, err := identity.Claim(host, "cluster", "up", 0)
 	require.NoError(t, err)
 	require.NoError(t, folder.Close())
-	require.NoError(t, host.Disk.MakeDir("backend-1/"+journalDir))
+	require.NoError(t, host.Disk.MakeDir("backend-1/"+datadir.Journal))
 
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	screen := &nodetest.Output{}
 	err = command.run(ctx, &cli.Global{Stdout: io.Discard, Stderr: screen})
-	require.ErrorIs(t, err, exitCode(exitDamaged), "no backend host is left")
+	require.ErrorIs(t, err, exitCode(cli.ExitDamaged), "no backend host is left")
 	require.Contains(t, screen.String(), "--rejoin\n", "the command that helps")
 	require.Contains(t, screen.String(), "backend-1 is not started again, because that does not help:\n"+
 		"chasqui: data folder "+command.Data+"/backend-1: data is damaged or missing")

@@ -377,7 +377,7 @@ func (x *examination) command(steps []exam.Step) string {
 	add("--only", exam.StepsText(steps))
 	words = append(append(words, "--"), x.Tests...)
 	for i, word := range words {
-		words[i] = quote(word)
+		words[i] = cli.Quote(word)
 	}
 	return strings.Join(words, " ")
 }

@@ -22,6 +22,7 @@ import (
 	"chasqui/backend/server"
 	"chasqui/backend/slot"
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/datadir"
 	"chasqui/cmd/chasqui/queuefile"
 	"chasqui/frontend"
 	"chasqui/frontend/peek"
@@ -121,11 +122,11 @@ type placedReplica struct {
 }
 
 // open opens the data folder of a host that does not run, and notes what is wrong with it.
-func (e *export) open(g *cli.Global, folder string) (*stoppedHost, error) {
-	host, err := openStopped(g, folder)
-	if err == nil && host.replicas.Damage != nil {
+func (e *export) open(g *cli.Global, folder string) (*datadir.Stopped, error) {
+	host, err := datadir.OpenStopped(g, folder)
+	if err == nil && host.Replicas.Damage != nil {
 		e.damaged = append(e.damaged, fmt.Sprintf("the journal in %s is damaged, so the latest changes may be missing: %s",
-			folder, strings.ReplaceAll(host.replicas.Damage.Error(), "\n", "; ")))
+			folder, strings.ReplaceAll(host.Replicas.Damage.Error(), "\n", "; ")))
 	}
 	return host, err
 }
@@ -136,13 +137,13 @@ func (c *exportCommand) Run(g *cli.Global) error {
 		openers: map[string]*seal.Opener{}, files: map[string]*exported{}, written: map[writtenMessage]bool{},
 		numbers: map[queue.Target]uint32{}, slots: map[queue.PartitionID]int{}, placed: map[placedReplica]uint16{},
 	}
-	var hosts []*stoppedHost
+	var hosts []*datadir.Stopped
 	for _, folder := range append([]string{c.Folder}, c.Also...) {
 		host, err := e.open(g, folder)
 		if err != nil {
 			return err
 		}
-		defer host.close()
+		defer host.Close()
 		hosts = append(hosts, host)
 	}
 	to, err := cli.OpenHost(g, "export", c.To)
@@ -233,18 +234,18 @@ func (e *export) declare() error {
 
 // replica is one copy of a slot.
 type replica struct {
-	*stoppedHost
+	*datadir.Stopped
 	number uint32
 }
 
 // slotCopies returns the copies of each slot. Only the catalog knows to which slot a replica belongs that was added
 // later. If it does not know one any more, because another took its place, the replica's number has copies of its own.
 // Those come last, and the one with the latest entry first: if two are of one slot, it has the most.
-func (e *export) slotCopies(hosts []*stoppedHost) (slots [][]replica) {
+func (e *export) slotCopies(hosts []*datadir.Stopped) (slots [][]replica) {
 	known, others := map[uint16][]replica{}, map[uint32][]replica{}
 	for _, host := range hosts {
 		owner, _ := identity.Owner(host.Disk) // without an owner its replicas are among the others
-		for _, number := range host.replicas.Numbers() {
+		for _, number := range host.Replicas.Numbers() {
 			if slot, ok := e.placed[placedReplica{owner.ID, number}]; ok {
 				known[slot] = append(known[slot], replica{host, number})
 			} else if server.IsSlot(number) {
@@ -264,7 +265,7 @@ func (e *export) slotCopies(hosts []*stoppedHost) (slots [][]replica) {
 // latestOf returns the term and the index of the last entry that any of some copies has.
 func latestOf(copies []replica) (latest [2]uint64) {
 	for _, one := range copies {
-		if its := one.replicas.Latest(one.number); slices.Compare(its[:], latest[:]) > 0 {
+		if its := one.Replicas.Latest(one.number); slices.Compare(its[:], latest[:]) > 0 {
 			latest = its
 		}
 	}
@@ -273,7 +274,7 @@ func latestOf(copies []replica) (latest [2]uint64) {
 
 // readAll writes the messages of all slots. Partitions that were on their way to another slot come last, because that
 // slot may have them too.
-func (e *export) readAll(ctx context.Context, hosts []*stoppedHost) error {
+func (e *export) readAll(ctx context.Context, hosts []*datadir.Stopped) error {
 	var moving []*slot.Stopped
 	for i, copies := range e.slotCopies(hosts) {
 		found, err := e.readSlot(ctx, i+1, copies)
@@ -303,14 +304,14 @@ func (e *export) readAll(ctx context.Context, hosts []*stoppedHost) error {
 // others may have what it lacks.
 func (e *export) readSlot(ctx context.Context, slotNumber int, copies []replica) (moving []*slot.Stopped, err error) {
 	slices.SortStableFunc(copies, func(a, b replica) int {
-		latestA, latestB := a.replicas.Latest(a.number), b.replicas.Latest(b.number)
+		latestA, latestB := a.Replicas.Latest(a.number), b.Replicas.Latest(b.number)
 		return slices.Compare(latestB[:], latestA[:])
 	})
 	var damaged []string
 	last := uint64(0)
 	for _, one := range copies {
-		last = max(last, one.replicas.Latest(one.number)[1])
-		read, err := slot.ReadStopped(one.Host, one.replicas, one.number, othersOf(copies, one)...)
+		last = max(last, one.Replicas.Latest(one.number)[1])
+		read, err := slot.ReadStopped(one.Host, one.Replicas, one.number, othersOf(copies, one)...)
 		if err != nil {
 			damaged = append(damaged, err.Error())
 			continue
@@ -343,12 +344,12 @@ func (e *export) readSlot(ctx context.Context, slotNumber int, copies []replica)
 
 // othersOf returns the other copies of a slot if any journal is damaged.
 func othersOf(copies []replica, one replica) (others []replication.Copy) {
-	if !slices.ContainsFunc(copies, func(r replica) bool { return r.replicas.Damage != nil }) {
+	if !slices.ContainsFunc(copies, func(r replica) bool { return r.Replicas.Damage != nil }) {
 		return nil
 	}
 	for _, other := range copies {
 		if other != one {
-			others = append(others, replication.Copy{Stopped: other.replicas, Number: other.number})
+			others = append(others, replication.Copy{Stopped: other.Replicas, Number: other.number})
 		}
 	}
 	return others
@@ -391,10 +392,10 @@ func (e *export) readPartitions(ctx context.Context, read *slot.Stopped, slotNum
 }
 
 // readLeaderless writes the messages of queues without a leader. All hosts together know which of them were deleted.
-func (e *export) readLeaderless(ctx context.Context, hosts []*stoppedHost) error {
+func (e *export) readLeaderless(ctx context.Context, hosts []*datadir.Stopped) error {
 	logs := map[uint32][]*wal.Group{} // by slot
 	for _, host := range hosts {
-		for number, log := range host.replicas.Beside() {
+		for number, log := range host.Replicas.Beside() {
 			logs[number] = append(logs[number], log)
 		}
 	}

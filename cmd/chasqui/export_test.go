@@ -19,6 +19,7 @@ import (
 
 	backend "chasqui/backend/server"
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/datadir"
 	"chasqui/node/identity"
 	"chasqui/node/memdisk"
 	"chasqui/node/nodetest"
@@ -104,7 +105,7 @@ func TestTheDiskOfAStoppedHostIsExported(t *testing.T) {
 	damage := func(from, to int) (damaged string) { // in blocks before the last one
 		damaged = filepath.Join(t.TempDir(), "damaged")
 		require.NoError(t, os.CopyFS(damaged, os.DirFS(backend)))
-		segment := filepath.Join(damaged, journalDir, "seg-000001.wal")
+		segment := filepath.Join(damaged, datadir.Journal, "seg-000001.wal")
 		require.NoError(t, os.Chmod(segment, 0o600))
 		content, err := os.ReadFile(segment)
 		require.NoError(t, err)
@@ -191,12 +192,12 @@ func TestAnIncompleteExportFails(t *testing.T) {
 }
 
 // stoppedHostWith returns a host that does not run. It has a replica with so many log entries.
-func stoppedHostWith(t *testing.T, id string, number uint32, entries int) *stoppedHost {
+func stoppedHostWith(t *testing.T, id string, number uint32, entries int) *datadir.Stopped {
 	host := nodetest.RealHost(t)
 	host.Disk = memdisk.New()
 	folder, err := identity.Claim(host, backendHost, id, 0)
 	require.NoError(t, err)
-	journal, err := wal.Open(host, journalDir, wal.DefaultConfig())
+	journal, err := wal.Open(host, datadir.Journal, wal.DefaultConfig())
 	require.NoError(t, err)
 	for i := range entries {
 		require.NoError(t,
@@ -204,17 +205,17 @@ func stoppedHostWith(t *testing.T, id string, number uint32, entries int) *stopp
 	}
 	require.NoError(t, journal.Close())
 	require.NoError(t, folder.Close())
-	replicas, err := replication.OpenStopped(host, journalDir, snapshotsDir)
+	replicas, err := replication.OpenStopped(host, datadir.Journal, datadir.Snapshots)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, replicas.Close()) })
-	return &stoppedHost{host, replicas}
+	return &datadir.Stopped{Host: host, Replicas: replicas}
 }
 
 // A replica that was added later has a number that does not tell its slot. The copy that lacks the latest messages must
 // not be taken for the whole slot.
 func TestTheCopyWithTheLatestMessagesComesFirst(t *testing.T) {
 	founding, added := backend.NumberOf(2, 0), backend.NumberOf(2, 77)
-	hosts := []*stoppedHost{stoppedHostWith(t, "a", founding, 9), stoppedHostWith(t, "b", added, 4)}
+	hosts := []*datadir.Stopped{stoppedHostWith(t, "a", founding, 9), stoppedHostWith(t, "b", added, 4)}
 	numbers := func(e *export) (numbers [][]uint32) {
 		for _, copies := range e.slotCopies(hosts) {
 			var of []uint32

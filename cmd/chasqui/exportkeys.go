@@ -13,6 +13,8 @@ import (
 	"chasqui/backend/queue"
 	backend "chasqui/backend/server"
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/commands/accounts"
+	"chasqui/cmd/chasqui/datadir"
 	"chasqui/frontend/seal"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
@@ -24,13 +26,13 @@ import (
 
 // findKeys finds what opens the messages, the keyring and the data keys of the catalog, and what the catalog knows of
 // replicas.
-func (c *exportCommand) findKeys(ctx context.Context, g *cli.Global, hosts []*stoppedHost,
+func (c *exportCommand) findKeys(ctx context.Context, g *cli.Global, hosts []*datadir.Stopped,
 	e *export) (release func(), err error) {
 	file := c.Keyring
 	if file == "" {
 		file = filepath.Join(c.Folder, keyringFile)
 	}
-	keyring, err := loadKeyring(g, file)
+	keyring, err := accounts.LoadKeyring(g, file)
 	if err != nil && (c.Keyring != "" || !errors.Is(err, fs.ErrNotExist)) {
 		return nil, err
 	}
@@ -74,7 +76,7 @@ func (c *exportCommand) findKeys(ctx context.Context, g *cli.Global, hosts []*st
 
 // readCatalog returns the latest catalog in the folders, nil if there is none. It also finds what the catalog knows of
 // queues.
-func (c *exportCommand) readCatalog(g *cli.Global, hosts []*stoppedHost, e *export) (*catalog.Catalog, error) {
+func (c *exportCommand) readCatalog(g *cli.Global, hosts []*datadir.Stopped, e *export) (*catalog.Catalog, error) {
 	if len(c.Catalog) > 0 {
 		hosts = nil
 	}
@@ -86,7 +88,7 @@ func (c *exportCommand) readCatalog(g *cli.Global, hosts []*stoppedHost, e *expo
 		if err != nil {
 			return nil, fmt.Errorf("--catalog: %w", err)
 		}
-		defer host.close()
+		defer host.Close()
 		hosts = append(hosts, host)
 	}
 	latest, failed := latestCatalog(hosts, func(stopped *replication.Stopped) (*catalog.Catalog, replication.Reached,
@@ -123,11 +125,11 @@ func (e *export) place(known *catalog.Catalog) {
 
 // latestCatalog returns the latest of the catalogs that hosts have, nil if there is none. failed has what cannot be
 // read.
-func latestCatalog(hosts []*stoppedHost, read func(*replication.Stopped) (*catalog.Catalog, replication.Reached,
+func latestCatalog(hosts []*datadir.Stopped, read func(*replication.Stopped) (*catalog.Catalog, replication.Reached,
 	error)) (latest *catalog.Catalog, failed error) {
 	index := uint64(0)
 	for _, host := range hosts {
-		found, reached, err := read(host.replicas)
+		found, reached, err := read(host.Replicas)
 		if err != nil {
 			failed = errors.Join(failed, fmt.Errorf("read the catalog: %w", err))
 		} else if reached.Index > index {
@@ -138,7 +140,7 @@ func latestCatalog(hosts []*stoppedHost, read func(*replication.Stopped) (*catal
 }
 
 // readShards finds the queues that are in shards. Not every metadata host has every shard.
-func (e *export) readShards(hosts []*stoppedHost, ring *catalog.Ring, slots int) {
+func (e *export) readShards(hosts []*datadir.Stopped, ring *catalog.Ring, slots int) {
 	for i, members := range ring.Shards {
 		latest, failed := latestCatalog(hosts,
 			func(stopped *replication.Stopped) (*catalog.Catalog, replication.Reached, error) {

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/commands/accounts"
 	"chasqui/node/nodetest"
 	"chasqui/node/secure"
 )
@@ -46,7 +47,7 @@ func TestFilesThatWereSavedOnWindows(t *testing.T) {
 	require.Contains(t, runCommand(t, "role set a --max-session 2h --trust-policy "+savedOnWindows(t, "")+contexts),
 		"the file is empty")
 
-	_, err := loadKeyring(g, savedOnWindows(t, "chasqui keyring 1\n"+strings.Repeat("A", 43)+"=\n"))
+	_, err := accounts.LoadKeyring(g, savedOnWindows(t, "chasqui keyring 1\n"+strings.Repeat("A", 43)+"=\n"))
 	require.NoError(t, err)
 	pins, err := os.ReadFile(savedOnWindows(t, "alice operator - SHA256:"+strings.Repeat("A", 43)))
 	require.NoError(t, err)

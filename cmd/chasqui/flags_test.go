@@ -303,7 +303,7 @@ func TestExitCodes(t *testing.T) {
 		}
 	}
 	require.Equal(t, 4, codeOf(withCode(fmt.Errorf("restore: %w", metadata.ErrUnavailable))))
-	require.Equal(t, exitDamaged, codeOf(fmt.Errorf("journal: %w", node.ErrDamaged)))
+	require.Equal(t, cli.ExitDamaged, codeOf(fmt.Errorf("journal: %w", node.ErrDamaged)))
 	require.Equal(t, 1, codeOf(fmt.Errorf("start: %w", metadata.ErrUnavailable)), "a host that finds nobody")
 }
 

@@ -13,6 +13,7 @@ import (
 	"chasqui/backend"
 	"chasqui/backend/partitions"
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/commands/accounts"
 	"chasqui/frontend"
 	"chasqui/frontend/bulkhead"
 	"chasqui/frontend/identities"
@@ -87,7 +88,7 @@ func (c *frontendCommand) Run(g *cli.Global) error {
 	defer p.stop()
 	var keyring *seal.Keyring
 	if c.Keyring != "" {
-		if keyring, err = loadKeyring(g, c.Keyring); err != nil {
+		if keyring, err = accounts.LoadKeyring(g, c.Keyring); err != nil {
 			return err
 		}
 	}
@@ -180,7 +181,7 @@ func (c *frontendCommand) start(g *cli.Global, p *role, keyring *seal.Keyring) (
 		return "", err
 	}
 	for _, at := range c.Listen {
-		listener, err := listen(p.host, at, "--listen")
+		listener, err := cli.Listen(p.host, at, "--listen")
 		if err != nil {
 			return "", err
 		}

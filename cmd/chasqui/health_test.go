@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/datadir"
 	"chasqui/node/health"
 )
 
@@ -68,7 +69,7 @@ func TestStatusTellsWhatIsWrong(t *testing.T) {
 	require.NoError(t, err)
 	requireHealthy(t, command.Data)
 
-	snapshots := filepath.Join(command.Data, "backend-2", snapshotsDir, "group-1")
+	snapshots := filepath.Join(command.Data, "backend-2", datadir.Snapshots, "group-1")
 	require.NoError(t, os.Rename(snapshots, snapshots+"-away"))
 	for range 10 {
 		s.send("x")

@@ -16,6 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"chasqui/cmd/chasqui/datadir"
 	"chasqui/node"
 	"chasqui/node/health"
 	"chasqui/node/localcluster"
@@ -28,15 +29,15 @@ import (
 func TestALostKeyringIsNotReplaced(t *testing.T) {
 	data := t.TempDir()
 	host := nodetest.RealHostIn(t, "up", data)
-	first, err := provideKeyring(host, nil, data)
+	first, err := datadir.ProvideKeyring(host, nil, data)
 	require.NoError(t, err)
-	again, err := provideKeyring(host, &localcluster.File{Keyring: true}, data)
+	again, err := datadir.ProvideKeyring(host, &localcluster.File{Keyring: true}, data)
 	require.NoError(t, err)
 	require.Equal(t, first, again)
 	require.NoError(t, os.Remove(filepath.Join(data, keyringFile)))
-	_, err = provideKeyring(host, &localcluster.File{Keyring: true}, data)
+	_, err = datadir.ProvideKeyring(host, &localcluster.File{Keyring: true}, data)
 	require.ErrorContains(t, err, "put it back")
-	_, err = provideKeyring(host, &localcluster.File{}, data)
+	_, err = datadir.ProvideKeyring(host, &localcluster.File{}, data)
 	require.NoError(t, err, "a cluster of an earlier version had none")
 }
 
@@ -77,7 +78,7 @@ func TestAKeyringThatIsPutBackIsNoticed(t *testing.T) {
 		time.Sleep(keyringPause)
 		require.Empty(t, found)
 		require.NoError(t, os.Remove(filepath.Join(data, keyringFile)))
-		_, err = makeKeyring(host, keyringFile)
+		_, err = datadir.MakeKeyring(host, keyringFile)
 		require.NoError(t, err)
 		time.Sleep(keyringPause)
 		require.NoError(t, <-found)

@@ -17,6 +17,7 @@ import (
 
 	"chasqui/backend/queue"
 	"chasqui/backend/shelf"
+	"chasqui/cmd/chasqui/datadir"
 	"chasqui/node/health"
 	"chasqui/node/real"
 )
@@ -36,7 +37,7 @@ func storedRuns(t *testing.T, data string, hosts int) map[uint64][]storedCopy {
 		dir := filepath.Join(data, fmt.Sprintf("backend-%d", host+1))
 		opened, err := real.New(real.Options{Name: "test", DataDir: dir, ReadOnly: true})
 		require.NoError(t, err)
-		files, err := filepath.Glob(filepath.Join(dir, snapshotsDir, "*", "*.runs"))
+		files, err := filepath.Glob(filepath.Join(dir, datadir.Snapshots, "*", "*.runs"))
 		require.NoError(t, err)
 		for _, file := range files {
 			name, err := filepath.Rel(dir, file)
@@ -66,7 +67,7 @@ func storedRuns(t *testing.T, data string, hosts int) map[uint64][]storedCopy {
 // snapshotsSince returns how many replicas of slots have a snapshot that was written after a time.
 func snapshotsSince(t *testing.T, data string, since time.Time) (replicas int) {
 	t.Helper()
-	folders, err := filepath.Glob(filepath.Join(data, "backend-*", snapshotsDir, "group-*"))
+	folders, err := filepath.Glob(filepath.Join(data, "backend-*", datadir.Snapshots, "group-*"))
 	require.NoError(t, err)
 	for _, folder := range folders {
 		files, err := os.ReadDir(folder)

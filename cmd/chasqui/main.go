@@ -23,11 +23,11 @@ import (
 	"chasqui/node"
 )
 
-// exitCode is an error that has been reported already and only sets the exit code.
-type exitCode int
+// exitCode is the error of a command that has reported its failure already.
+type exitCode = cli.Reported
 
-// Error names the code.
-func (c exitCode) Error() string { return fmt.Sprintf("exit code %d", int(c)) }
+// exitDamaged has the name under which testdata/released.txt records the code.
+const exitDamaged = cli.ExitDamaged
 
 // gcPercent lets the heap grow to three times what is in use before it is collected: the processes make much
 // short-lived garbage and keep little, and collecting it at every doubling costs a fifth of the throughput. Five times

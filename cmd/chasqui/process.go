@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net"
 	"slices"
 	"strings"
@@ -14,11 +13,11 @@ import (
 	"time"
 
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/datadir"
 	"chasqui/metadata"
 	"chasqui/node"
 	"chasqui/node/drain"
 	"chasqui/node/identity"
-	"chasqui/node/localcluster"
 	"chasqui/node/metrics"
 	"chasqui/node/replication"
 	"chasqui/node/rpc"
@@ -91,7 +90,7 @@ func openProcess(g *cli.Global, o processOptions) (*process, error) {
 	host = p.host
 	p.atStop(host.Tasks.Stop)
 	if o.data != "" {
-		if p.folder, err = claimFolder(host, o.role, o.id, o.data, o.spaceBytes); err != nil {
+		if p.folder, err = datadir.Claim(host, o.role, o.id, o.data, o.spaceBytes); err != nil {
 			p.stop()
 			return nil, err
 		}
@@ -128,7 +127,7 @@ func (p *process) openRPC(g *cli.Global, o processOptions) error {
 	if p.network != nil {
 		inside.Network, config.JoinWrites = p.network, true
 	}
-	if p.rpcAt, err = listen(inside, o.listen, o.listenFlag); err != nil {
+	if p.rpcAt, err = cli.Listen(inside, o.listen, o.listenFlag); err != nil {
 		return err
 	}
 	if p.control = cmp.Or(o.address, o.listen); strings.HasSuffix(p.control, ":0") {
@@ -207,62 +206,6 @@ func (p *process) closeServer() {
 	if err := p.rpcAt.Close(); err != nil && !errors.Is(err, net.ErrClosed) {
 		p.host.Log.Warn("closing the RPC listener", "error", err)
 	}
-}
-
-// claimFolder takes a data folder and explains what is wrong with it if it cannot be taken.
-func claimFolder(host node.Host, role, id, data string, spaceBytes int64) (*identity.Folder, error) {
-	folder, err := identity.Claim(host, role, id, spaceBytes)
-	var foreign *identity.ForeignError
-	switch {
-	case err == nil:
-		return folder, nil
-	case errors.As(err, &foreign):
-		return nil, fmt.Errorf("%s: %w; choose another folder with --data", data, err)
-	case errors.Is(err, node.ErrLocked):
-		if system, err := localcluster.Load(host.Disk); err == nil && system.SupervisorPID != 0 {
-			return nil, fmt.Errorf("%s: %w: process %d runs a system on it, at %s. Use that, stop it, or choose another "+
-				"folder with --data",
-				data, node.ErrLocked, system.SupervisorPID, system.Listen)
-		}
-		return nil, fmt.Errorf("data folder %s is in use by another process; stop that, or choose another folder "+
-			"with --data: %w", data, err)
-	case errors.Is(err, fs.ErrPermission):
-		return nil, fmt.Errorf("data folder %s is not writable: %w", data, err)
-	case errors.Is(err, identity.ErrNoIdentity) && holdsJournal(host.Disk):
-		err = fmt.Errorf("%w: %w", node.ErrDamaged, err)
-	}
-	return nil, fmt.Errorf("data folder %s: %w", data, err)
-}
-
-// holdsJournal reports whether the data folder is one of a host that stored something.
-func holdsJournal(disk node.Disk) bool {
-	names, err := disk.List(".")
-	return err == nil && slices.Contains(names, journalDir)
-}
-
-// listen listens on address, which came from the given flag.
-func listen(host node.Host, address, flag string) (net.Listener, error) {
-	listener, err := host.Network.Listen(address)
-	if errors.Is(err, node.ErrAddressInUse) {
-		return nil, fmt.Errorf("%s is in use by another process; stop that, or choose another address with %s: %w",
-			address, flag, err)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("listen on %s (%s): %w", address, flag, err)
-	}
-	return listener, nil
-}
-
-// tryListen returns an error if an address cannot be listened on, which came from the given flag.
-func tryListen(host node.Host, address, flag string) error {
-	listener, err := listen(host, address, flag)
-	if err != nil {
-		return err
-	}
-	if err := listener.Close(); err != nil {
-		return fmt.Errorf("try %s: %w", address, err)
-	}
-	return nil
 }
 
 // shows adds sources of numbers for /metrics.

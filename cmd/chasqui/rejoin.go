@@ -4,27 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/datadir"
 	"chasqui/metadata"
 	"chasqui/node"
-	"chasqui/node/identity"
 )
-
-// rejoinName is a file in the data folder of a host that replaces one whose data is lost. It is there before anything
-// else but the folder's identity, and stays for ever: every raft group of which such a folder holds nothing is one of
-// which the host has forgotten something. Its content is when it was made, in ms since 1970, as decimal digits. It is
-// later than that of the folder that it replaces, also if the clock was put back in between.
-const rejoinName = "rejoin"
-
-// rejoinBytesMax bounds the file: the digits of a 64-bit number and a line end.
-const rejoinBytesMax = 20
 
 // errHasData refuses --rejoin. explainDamage adds the command that empties the folder.
 var errHasData = errors.New("--rejoin is for a host that lost its data")
@@ -44,7 +32,7 @@ func (f *replicaFlags) rejoins(p *process, latest func() int64) (ms int64, err e
 	if reason != "" {
 		return 0, fmt.Errorf("%w: %s", node.ErrDamaged, reason)
 	}
-	ms, err = readRejoin(p.host.Disk)
+	ms, err = datadir.ReadRejoin(p.host.Disk)
 	if err == nil || !errors.Is(err, fs.ErrNotExist) {
 		return ms, err
 	}
@@ -52,20 +40,20 @@ func (f *replicaFlags) rejoins(p *process, latest func() int64) (ms int64, err e
 	if err != nil {
 		return 0, fmt.Errorf("list the data folder: %w", err)
 	}
-	if slices.Contains(names, snapshotsDir) && !slices.Contains(names, journalDir) {
+	if slices.Contains(names, datadir.Snapshots) && !slices.Contains(names, datadir.Journal) {
 		return 0, fmt.Errorf("%w: the data folder holds %q but no %q, in which this host's promises were",
-			node.ErrDamaged, snapshotsDir, journalDir)
+			node.ErrDamaged, datadir.Snapshots, datadir.Journal)
 	}
 	if !f.Rejoin {
 		return 0, nil
 	}
-	for _, name := range []string{journalDir, snapshotsDir} {
+	for _, name := range []string{datadir.Journal, datadir.Snapshots} {
 		if slices.Contains(names, name) {
 			return 0, cli.Misconfigured("%w, and the data folder holds %q: start without --rejoin. Only if it is damaged, or "+
 				"the host was refused with it, move the folder away, but for its keys", errHasData, name)
 		}
 	}
-	return writeRejoin(p.host, latest())
+	return datadir.WriteRejoin(p.host, latest())
 }
 
 // acceptLoss makes the data folder another one in the eyes of the cluster, if --accept-loss names it. The other hosts
@@ -77,7 +65,7 @@ func (f *replicaFlags) acceptLoss(p *process, latest func() int64) error {
 	}
 	p.host.Log.Warn("continuing with a data folder that lacks what this host had acknowledged",
 		"incarnation", f.AcceptLoss)
-	if _, err := writeRejoin(p.host, latest()); err != nil {
+	if _, err := datadir.WriteRejoin(p.host, latest()); err != nil {
 		return err
 	}
 	return p.folder.Renew()
@@ -113,32 +101,4 @@ func (p *process) latestFolder(id string, managers metadata.Hosts) int64 {
 			return 0
 		}
 	}
-}
-
-// writeRejoin notes durably that the data folder replaces another one from now on, whose number was latest.
-func writeRejoin(host node.Host, latest int64) (ms int64, err error) {
-	ms = max(host.Clock.Now().UnixMilli(), latest+1)
-	if err := identity.WriteFile(host.Disk, rejoinName, fmt.Appendf(nil, "%d\n", ms)); err != nil {
-		return 0, fmt.Errorf("write %s: %w", rejoinName, err)
-	}
-	return ms, nil
-}
-
-// readRejoin returns the number in the file; fs.ErrNotExist if there is none.
-func readRejoin(disk node.Disk) (ms int64, err error) {
-	file, err := disk.Open(rejoinName)
-	if err != nil {
-		return 0, fmt.Errorf("open %s: %w", rejoinName, err)
-	}
-	defer func() { err = errors.Join(err, file.Close()) }()
-	content := make([]byte, rejoinBytesMax)
-	n, err := file.ReadAt(content, 0)
-	if err != nil && !errors.Is(err, io.EOF) {
-		return 0, fmt.Errorf("read %s: %w", rejoinName, err)
-	}
-	ms, err = strconv.ParseInt(strings.TrimSpace(string(content[:n])), 10, 64)
-	if err != nil || ms <= 0 {
-		return 0, fmt.Errorf("%w: the file %s holds %q, want a time in ms", node.ErrDamaged, rejoinName, content[:n])
-	}
-	return ms, nil
 }

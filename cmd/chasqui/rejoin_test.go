@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"chasqui/cmd/chasqui/datadir"
 	"chasqui/node/identity"
 	"chasqui/node/memdisk"
 	"chasqui/node/nodetest"
@@ -25,11 +26,11 @@ func TestWhichFolderMayReplaceALostOne(t *testing.T) {
 	}{
 		{"empty", nil, plain, "", false},
 		{"empty, to rejoin", nil, rejoin, "", true},
-		{"used", []string{journalDir, snapshotsDir}, plain, "", false},
-		{"used, to rejoin", []string{journalDir, snapshotsDir}, rejoin, "move the folder away", false},
-		{"journal alone, to rejoin", []string{journalDir}, rejoin, "move the folder away", false},
-		{"journal gone", []string{snapshotsDir}, plain, "data is damaged or missing", false},
-		{"journal gone, to rejoin", []string{snapshotsDir}, rejoin, "data is damaged or missing", false},
+		{"used", []string{datadir.Journal, datadir.Snapshots}, plain, "", false},
+		{"used, to rejoin", []string{datadir.Journal, datadir.Snapshots}, rejoin, "move the folder away", false},
+		{"journal alone, to rejoin", []string{datadir.Journal}, rejoin, "move the folder away", false},
+		{"journal gone", []string{datadir.Snapshots}, plain, "data is damaged or missing", false},
+		{"journal gone, to rejoin", []string{datadir.Snapshots}, rejoin, "data is damaged or missing", false},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			disk := memdisk.New()
@@ -41,7 +42,7 @@ func TestWhichFolderMayReplaceALostOne(t *testing.T) {
 			if test.refuse != "" {
 				require.ErrorContains(t, err, test.refuse)
 				require.ErrorContains(t, explainDamage(err, "data", nil), "! -name 'host-key*'", "the keys stay in the folder")
-				_, err = readRejoin(disk)
+				_, err = datadir.ReadRejoin(disk)
 				require.ErrorIs(t, err, fs.ErrNotExist)
 				return
 			}
@@ -52,7 +53,7 @@ func TestWhichFolderMayReplaceALostOne(t *testing.T) {
 			}
 			// It stays so for ever, with the flag or without it, after a crash and with data.
 			p.host.Disk = disk.CrashLosingEverythingUnsynced()
-			require.NoError(t, p.host.Disk.MakeDir(journalDir))
+			require.NoError(t, p.host.Disk.MakeDir(datadir.Journal))
 			for _, flags := range []*replicaFlags{plain, rejoin} {
 				again, err := flags.rejoins(p, noLatest)
 				require.NoError(t, err)
@@ -65,7 +66,7 @@ func TestWhichFolderMayReplaceALostOne(t *testing.T) {
 func TestADamagedRejoinFileIsRefused(t *testing.T) {
 	p := processOn(t, memdisk.New())
 	for _, content := range []string{"", "0\n", "-5\n", "soon\n", "99999999999999999999\n"} {
-		require.NoError(t, identity.WriteFile(p.host.Disk, rejoinName, []byte(content)))
+		require.NoError(t, identity.WriteFile(p.host.Disk, datadir.RejoinFile, []byte(content)))
 		_, err := (&replicaFlags{}).rejoins(p, noLatest)
 		require.ErrorContains(t, err, "damaged", content)
 	}
@@ -85,7 +86,7 @@ func processOn(t *testing.T, disk *memdisk.Disk) *process {
 func TestAFolderThatIsOutOfDateStaysSo(t *testing.T) {
 	disk := memdisk.New()
 	p := processOn(t, disk)
-	require.NoError(t, disk.MakeDir(journalDir))
+	require.NoError(t, disk.MakeDir(datadir.Journal))
 	require.NoError(t, identity.Retire(disk, "an old copy"))
 	number, err := p.folder.Number()
 	require.NoError(t, err)

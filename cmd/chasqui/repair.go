@@ -11,6 +11,7 @@ import (
 	"chasqui/backend/leaderless"
 	"chasqui/backend/server"
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/datadir"
 	"chasqui/node"
 	"chasqui/node/identity"
 	"chasqui/node/localcluster"
@@ -67,12 +68,12 @@ func (c *repairCommand) Run(g *cli.Global) error {
 		if slices.ContainsFunc(hosts, func(other replication.Remains) bool { return other.HostID == owner.ID }) {
 			return cli.Misused("%s is another data folder of %s: name one folder of each host", folder, owner.ID)
 		}
-		host, err := openStopped(g, folder)
+		host, err := datadir.OpenStopped(g, folder)
 		if err != nil {
 			return err
 		}
-		defer host.close()
-		hosts = append(hosts, replication.Remains{Stopped: host.replicas, HostID: owner.ID, Forgot: retired != ""})
+		defer host.Close()
+		hosts = append(hosts, replication.Remains{Stopped: host.Replicas, HostID: owner.ID, Forgot: retired != ""})
 	}
 	repair := &replication.Repair{
 		Damaged: hosts[0], Others: hosts[1:], AcceptLoss: c.AcceptLoss, Beside: leaderless.Restore,
@@ -142,7 +143,7 @@ func (c *repairCommand) make(
 	if _, err := identity.Owner(to.Disk); !errors.Is(err, fs.ErrNotExist) {
 		return errors.Join(cli.Misused("%s has data already: name an empty folder", c.To), err)
 	}
-	folder, err := claimFolder(to, owner.Role, owner.ID, c.To, spaceReserve)
+	folder, err := datadir.Claim(to, owner.Role, owner.ID, c.To, datadir.ReserveBytes)
 	if err != nil {
 		return err
 	}
@@ -150,7 +151,7 @@ func (c *repairCommand) make(
 	if err := identity.Retire(to.Disk, unfinished); err != nil {
 		return err
 	}
-	if err := repair.Write(to, journalDir, snapshotsDir, planned); err != nil {
+	if err := repair.Write(to, datadir.Journal, datadir.Snapshots, planned); err != nil {
 		return fmt.Errorf("%s is unfinished, so delete it before another attempt: %w", c.To, err)
 	}
 	level, err := identity.NotedLevel(damaged)
@@ -163,11 +164,11 @@ func (c *repairCommand) make(
 	if err != nil {
 		return err
 	}
-	latest, err := readRejoin(damaged)
+	latest, err := datadir.ReadRejoin(damaged)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if _, err := writeRejoin(to, latest); err != nil {
+	if _, err := datadir.WriteRejoin(to, latest); err != nil {
 		return err
 	}
 	return folder.Renew()
@@ -186,7 +187,7 @@ func copyOthers(from, to node.Disk) error {
 	}
 	for _, name := range names {
 		_, noFolder := from.List(name)
-		if noFolder == nil || identity.TellsOwner(name) || name == rejoinName || slices.Contains(known, name) ||
+		if noFolder == nil || identity.TellsOwner(name) || name == datadir.RejoinFile || slices.Contains(known, name) ||
 			strings.HasSuffix(name, localcluster.SocketEnd) { // of a process that has ended
 			continue
 		}

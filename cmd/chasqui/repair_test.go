@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/datadir"
 	"chasqui/node"
 	"chasqui/node/identity"
 	"chasqui/node/localcluster"
@@ -22,7 +23,7 @@ import (
 // withJournal returns the data folder of a host that has stored nothing yet.
 func withJournal(t *testing.T, id string) string {
 	data, _ := claimed(t, "backend", id)
-	journal, err := wal.Open(nodetest.RealHostIn(t, id, data), journalDir, wal.DefaultConfig())
+	journal, err := wal.Open(nodetest.RealHostIn(t, id, data), datadir.Journal, wal.DefaultConfig())
 	require.NoError(t, err)
 	require.NoError(t, journal.Close())
 	return data
@@ -58,7 +59,7 @@ func TestARepairMakesAFolderOfTheSameHost(t *testing.T) {
 	reason, err := folder.Retired()
 	require.NoError(t, err)
 	require.Empty(t, reason)
-	ms, err := readRejoin(made.Disk)
+	ms, err := datadir.ReadRejoin(made.Disk)
 	require.NoError(t, err)
 	require.Positive(t, ms)
 	key, err := identity.ReadFile(made.Disk, identity.KeyName, 10)

@@ -7,18 +7,11 @@ import (
 
 	"chasqui/backend/server"
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/datadir"
 	"chasqui/node/hoststatus"
 	"chasqui/node/level"
 	"chasqui/node/replication"
 	"chasqui/node/wal"
-)
-
-const (
-	// journalDir and snapshotsDir are folders in a replica host's data folder.
-	journalDir   = "journal"
-	snapshotsDir = "snapshots"
-	// spaceReserve is what a host needs on top of its first journal segments: identity, snapshots, room to begin.
-	spaceReserve = 16 << 20
 )
 
 // replicaFlags are the flags that metadata hosts and backend hosts have in common.
@@ -91,10 +84,10 @@ func (f *replicaFlags) journalConfig() wal.Config {
 	return cfg
 }
 
-// spaceBytes is the room that a host needs to start: the segment being written, the spares, and spaceReserve.
+// spaceBytes is the room that a host needs to start: the segment being written, the spares, and datadir.ReserveBytes.
 func (f *replicaFlags) spaceBytes() int64 {
 	cfg := f.journalConfig()
-	return int64(1+cfg.SpareSegments)*cfg.SegmentBytes + spaceReserve
+	return int64(1+cfg.SpareSegments)*cfg.SegmentBytes + datadir.ReserveBytes
 }
 
 // group returns the replication settings that the flags change.
@@ -117,12 +110,12 @@ func openReplicas(
 	if err := cfg.Validate(); err != nil {
 		return nil, cli.Misconfigured("%w", err)
 	}
-	journal, err := wal.Open(p.host, journalDir, cfg)
+	journal, err := wal.Open(p.host, datadir.Journal, cfg)
 	if err != nil {
 		return nil, fmt.Errorf("open the journal: %w", err)
 	}
 	p.atStop(func() { p.close("journal", journal.Close) })
-	earliest, err := replication.HasEarliest(p.host, journal, snapshotsDir)
+	earliest, err := replication.HasEarliest(p.host, journal, datadir.Snapshots)
 	if err == nil && earliest {
 		err = p.folder.Shut()
 	}
@@ -132,7 +125,7 @@ func openReplicas(
 	if err != nil {
 		return nil, err
 	}
-	p.replicas = replication.NewGroups(p.host, p.server, p.client, journal, snapshotsDir, resolve)
+	p.replicas = replication.NewGroups(p.host, p.server, p.client, journal, datadir.Snapshots, resolve)
 	p.atStop(p.replicas.Close)
 	p.shows(journal.Metrics, p.replicas.Metrics)
 	return p.replicas, nil

@@ -15,7 +15,9 @@ import (
 	"time"
 
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/commands/accounts"
 	"chasqui/cmd/chasqui/commands/hosts"
+	"chasqui/cmd/chasqui/datadir"
 	"chasqui/frontend/seal"
 	"chasqui/node"
 	"chasqui/node/health"
@@ -342,7 +344,7 @@ func (m *allRoles) prepare() error {
 	}
 	// An invited host may take the place of one whose disk is lost. If it does not, it has forgotten nothing, and --rejoin
 	// changes nothing. Founders and managers find out which is the case, because they form groups.
-	if (!m.catalog || m.place < 0) && !m.manages() && !holdsJournal(p.host.Disk) {
+	if (!m.catalog || m.place < 0) && !m.manages() && !datadir.HoldsJournal(p.host.Disk) {
 		m.Rejoin = true
 	}
 	if m.catalog && m.place >= 0 {
@@ -472,10 +474,10 @@ func (m *allRoles) found(ctx context.Context) error {
 // firstKeyring stores the keyring of the cluster, which is a new one if none was given.
 func (m *allRoles) firstKeyring() error {
 	if m.Keyring == "" {
-		_, err := makeKeyring(m.process.host, keyringFile)
+		_, err := datadir.MakeKeyring(m.process.host, keyringFile)
 		return err
 	}
-	keyring, err := loadKeyring(m.global, m.Keyring)
+	keyring, err := accounts.LoadKeyring(m.global, m.Keyring)
 	if err != nil {
 		return err
 	}
@@ -531,9 +533,10 @@ func (m *allRoles) fetchKeyring(ctx context.Context) (*seal.Keyring, error) {
 		}
 	}
 	if len(silent) > 0 {
-		return nil, fmt.Errorf("%s; or start %s, which may have it", missingKeyring(m.Data), strings.Join(silent, " and "))
+		return nil, fmt.Errorf("%s; or start %s, which may have it", datadir.MissingKeyring(m.Data),
+			strings.Join(silent, " and "))
 	}
-	return nil, errors.New(missingKeyring(m.Data))
+	return nil, errors.New(datadir.MissingKeyring(m.Data))
 }
 
 // readyPause is the time between two looks whether all roles are well.
@@ -563,11 +566,12 @@ func (m *allRoles) tell(ctx context.Context) error {
 	next := ""
 	if m.Auth == "on" && m.founds {
 		next += "Make the first access key on one of the first three hosts: " + os.Args[0] + " key create --root --data " +
-			quote(m.Data) + "\n"
+			cli.Quote(m.Data) + "\n"
 	}
 	// the link of that command logs somebody in, so it must not be in the log of a service
 	if admin := p.admin.address(); admin != "" {
-		next += "Look at it in a browser: " + os.Args[0] + " console --keyring " + quote(filepath.Join(m.Data, keyringFile)) +
+		next += "Look at it in a browser: " + os.Args[0] + " console --keyring " +
+			cli.Quote(filepath.Join(m.Data, keyringFile)) +
 			" --admin " + admin + "\n"
 	}
 	_, err = fmt.Fprintf(m.global.Stdout, "chasqui is ready at %s\n%s", m.endpoint(), next)

@@ -21,6 +21,7 @@ import (
 
 	"chasqui/chaos/procs"
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/datadir"
 	"chasqui/node/health"
 	"chasqui/node/nodetest"
 )
@@ -206,7 +207,7 @@ func TestThreeMachinesAreServedByTheSameCommand(t *testing.T) {
 	require.ErrorContains(t, err, "most metadata hosts would then be locked out")
 	s.start(c, "--join="+s.on(a, "host invite "+c+" --role all"))
 	s.await(c)
-	require.FileExists(t, filepath.Join(s.data(c), rejoinName), "it gave no vote before it had caught up")
+	require.FileExists(t, filepath.Join(s.data(c), datadir.RejoinFile), "it gave no vote before it had caught up")
 	require.Equal(t, []string{"five"}, s.system(c, key).receive(1))
 	require.Eventually(t, func() bool {
 		r, _ := status(t, "--data", s.data(a))
@@ -264,7 +265,7 @@ func TestACellOfMachinesIsAdded(t *testing.T) {
 	again[len(again)-1] = s.on(first[0], "host invite "+e+" --role all")
 	s.start(e, again...)
 	s.await(e)
-	require.FileExists(t, filepath.Join(s.data(e), rejoinName), "its manager gave no vote before it had caught up")
+	require.FileExists(t, filepath.Join(s.data(e), datadir.RejoinFile), "its manager gave no vote before it had caught up")
 	require.Eventually(t, func() bool {
 		r, _ := status(t, "--data", s.data(first[0]))
 		return r.Healthy && len(r.Hosts) == 6 && alive() == 3

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/datadir"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
@@ -39,7 +40,7 @@ func (m *allRoles) findCell(disk node.Disk) (err error) {
 		}
 	}
 	switch {
-	case m.token == nil || m.token.ID != m.id || holdsJournal(disk):
+	case m.token == nil || m.token.ID != m.id || datadir.HoldsJournal(disk):
 	case m.manages() && m.token.Role != secure.ManagerRoles:
 		return cli.Misconfigured("%s manages %s, and the token is not for a manager: take the token that \"chasqui cell "+
 			"add %[2]s %s\" prints", m.id, m.cell, strings.Join(m.cellHosts, " "))
@@ -65,7 +66,7 @@ func (m *allRoles) manages() bool { return slices.Contains(m.cellHosts, m.id) }
 
 // startManager starts the role that only the first three machines of a further cell have.
 func (m *allRoles) startManager(ctx context.Context) error {
-	if !holdsJournal(m.process.host.Disk) && !m.Rejoin {
+	if !datadir.HoldsJournal(m.process.host.Disk) && !m.Rejoin {
 		founded, err := m.cellIsFounded(ctx)
 		if err != nil {
 			return err

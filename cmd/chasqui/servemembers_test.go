@@ -14,6 +14,7 @@ import (
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
+	"chasqui/cmd/chasqui/datadir"
 	"chasqui/node/identity"
 	"chasqui/node/memdisk"
 	"chasqui/node/nodetest"
@@ -244,7 +245,7 @@ func TestANewMachineRefusesATokenForOtherRoles(t *testing.T) {
 		} else {
 			require.ErrorContains(t, err, c.says)
 		}
-		require.NoError(t, disk.MakeDir(journalDir))
+		require.NoError(t, disk.MakeDir(datadir.Journal))
 		require.NoError(t, m.findCell(disk), "a machine that has served starts as before")
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/datadir"
 	"chasqui/node"
 	"chasqui/node/identity"
 	"chasqui/node/memdisk"
@@ -115,7 +116,7 @@ func TestADataFolderOfSomebodyElse(t *testing.T) {
 	require.ErrorContains(t, err, "thesis.txt")
 	require.NotErrorIs(t, err, node.ErrDamaged, "nobody should be told to move a folder away that is not ours")
 
-	require.NoError(t, os.Mkdir(filepath.Join(data, journalDir), 0o700))
+	require.NoError(t, os.Mkdir(filepath.Join(data, datadir.Journal), 0o700))
 	require.ErrorIs(t, refused(t, roleOn("backend", "b-1", data, "127.0.0.1:0")...), node.ErrDamaged)
 }
 
@@ -123,7 +124,7 @@ func TestQuote(t *testing.T) {
 	for argument, quoted := range map[string]string{
 		"--data=/var/lib/a-1": "--data=/var/lib/a-1", "": "''", "a b": "'a b'", "it's": `'it'\''s'`, "$HOME": "'$HOME'",
 	} {
-		require.Equal(t, quoted, quote(argument))
+		require.Equal(t, quoted, cli.Quote(argument))
 	}
 }
 
@@ -148,7 +149,7 @@ func TestADataFolderThatCannotBeWrittenTo(t *testing.T) {
 		})
 		host := nodetest.RealHost(t)
 		host.Disk = disk
-		_, err := claimFolder(host, "backend", "b", "/data", 0)
+		_, err := datadir.Claim(host, "backend", "b", "/data", 0)
 		require.ErrorIs(t, err, fs.ErrPermission)
 		require.ErrorContains(t, err, "data folder /data is not writable")
 	})
@@ -169,11 +170,11 @@ func TestADiskWithoutRoom(t *testing.T) {
 	host := nodetest.RealHost(t)
 	host.Disk = disk
 	disk.SetCapacity(needs - 1)
-	_, err = claimFolder(host, "backend", "b", "/data", needs)
+	_, err = datadir.Claim(host, "backend", "b", "/data", needs)
 	require.ErrorIs(t, err, node.ErrDiskFull)
 	require.ErrorContains(t, err, "data folder /data")
 	disk.SetCapacity(needs)
-	folder, err := claimFolder(host, "backend", "b", "/data", needs)
+	folder, err := datadir.Claim(host, "backend", "b", "/data", needs)
 	require.NoError(t, err)
 	require.NoError(t, folder.Close())
 
@@ -197,7 +198,7 @@ func TestADamagedJournal(t *testing.T) {
 			host := nodetest.RealHostIn(t, "b", data)
 			folder, err := identity.Claim(host, role, "b", 0)
 			require.NoError(t, err)
-			journal, err := wal.Open(host, journalDir, wal.DefaultConfig())
+			journal, err := wal.Open(host, datadir.Journal, wal.DefaultConfig())
 			require.NoError(t, err)
 			for index := range uint64(10) {
 				require.NoError(t,
@@ -206,7 +207,7 @@ func TestADamagedJournal(t *testing.T) {
 			require.NoError(t, journal.Close())
 			require.NoError(t, folder.Close())
 
-			segments, err := filepath.Glob(filepath.Join(data, journalDir, "*[0-9]*"))
+			segments, err := filepath.Glob(filepath.Join(data, datadir.Journal, "*[0-9]*"))
 			require.NoError(t, err)
 			require.NotEmpty(t, segments)
 			content, err := os.ReadFile(segments[0])
@@ -219,7 +220,7 @@ func TestADamagedJournal(t *testing.T) {
 			require.ErrorAs(t, refusal, &corruption)
 			require.ErrorContains(t, refusal, filepath.Base(segments[0]))
 			require.ErrorContains(t, refusal, "nothing was cut")
-			require.ErrorContains(t, refusal, " && "+quote(os.Args[0]))
+			require.ErrorContains(t, refusal, " && "+cli.Quote(os.Args[0]))
 			require.ErrorContains(t, refusal, " --rejoin")
 			after, err := os.ReadFile(segments[0])
 			require.NoError(t, err)
@@ -231,13 +232,14 @@ func TestADamagedJournal(t *testing.T) {
 				require.NoError(t, os.WriteFile(filepath.Join(data, name), []byte("key"), 0o600))
 			}
 			_, printed, _ := strings.Cut(refusal.Error(), "\n\n")
-			command, _, _ := strings.Cut(printed, " && "+quote(os.Args[0]))
+			command, _, _ := strings.Cut(printed, " && "+cli.Quote(os.Args[0]))
 			output, err := exec.Command("sh", "-c", command).CombinedOutput()
 			require.NoError(t, err, "%s: %s", command, output)
 			left, err := os.ReadDir(data)
 			require.NoError(t, err)
 			require.Len(t, left, 1+len(keys), "%v", left)
-			moved, err := filepath.Glob(filepath.Join(data, identity.DamagedPrefix+"*", journalDir, filepath.Base(segments[0])))
+			moved, err := filepath.Glob(filepath.Join(data, identity.DamagedPrefix+"*", datadir.Journal,
+				filepath.Base(segments[0])))
 			require.NoError(t, err)
 			require.Len(t, moved, 1)
 			folder, err = identity.Claim(host, role, "b", 0)

@@ -50,7 +50,7 @@ func forTests(
 	start := func() error {
 		system := *settings
 		if system.Listen == "" {
-			free, err := listen(host, "127.0.0.1:0", "--listen")
+			free, err := cli.Listen(host, "127.0.0.1:0", "--listen")
 			if err != nil {
 				return err
 			}

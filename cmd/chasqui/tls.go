@@ -165,7 +165,7 @@ func (c *tlsCommand) start(g *cli.Global, p *role) (proxy *tlsproxy.Proxy, addre
 	}
 	p.atStop(proxy.Close)
 	for _, at := range c.Listen {
-		listener, err := listen(p.host, at, "--listen")
+		listener, err := cli.Listen(p.host, at, "--listen")
 		if err != nil {
 			return nil, "", err
 		}

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/datadir"
 	"chasqui/frontend/balancer"
 	"chasqui/frontend/proxyheader"
 	"chasqui/frontend/seal"
@@ -114,7 +115,7 @@ func (c *upCommand) run(ctx context.Context, g *cli.Global) (err error) {
 		return err
 	}
 	defer host.Tasks.Stop()
-	folder, err := claimFolder(host, "cluster", "up", c.Data, 0)
+	folder, err := datadir.Claim(host, "cluster", "up", c.Data, 0)
 	if err != nil {
 		return err
 	}
@@ -184,15 +185,15 @@ func (c *upCommand) plan(host node.Host) (*localcluster.File, error) {
 	if err != nil {
 		return nil, cli.Misconfigured("%w", err)
 	}
-	if err := tryListen(host, c.Listen, "--listen"); err != nil {
+	if err := cli.TryListen(host, c.Listen, "--listen"); err != nil {
 		return nil, err
 	}
 	if admin := file.Of(localcluster.Frontend)[0].Admin; admin != "" {
-		if err := tryListen(host, admin, "--admin"); err != nil {
+		if err := cli.TryListen(host, admin, "--admin"); err != nil {
 			return nil, err
 		}
 	}
-	if _, err := provideKeyring(host, previous, c.Data); err != nil {
+	if _, err := datadir.ProvideKeyring(host, previous, c.Data); err != nil {
 		return nil, err
 	}
 	file.Keyring = true
@@ -250,7 +251,7 @@ func (c *upCommand) startAll(g *cli.Global, file *localcluster.File, children *s
 		}
 		child := supervisor.Child{Name: p.ID, Path: executable, Args: args, LogFile: p.Log, NoRestart: c.NoRestart}
 		if !c.NoRestart { // the others go on in an experiment
-			child.Final = []int{exitDamaged, cli.ExitMisconfigured}
+			child.Final = []int{cli.ExitDamaged, cli.ExitMisconfigured}
 		}
 		if err := children.Start(child); err != nil {
 			return err

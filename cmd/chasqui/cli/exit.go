@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// The exit codes of commands, for scripts. Hosts have two more: see package main.
+// The exit codes of commands, for scripts. The last two are for hosts.
 const (
 	ExitFailed      = 1
 	ExitMisused     = 2 // the command line cannot be carried out as it is
@@ -14,10 +14,19 @@ const (
 	ExitUnknown     = 7 // messages may have been sent or deleted, or not: the answer was lost
 	ExitIncomplete  = 8 // it was done, but for what the command names
 
+	// ExitDamaged means that the data of a host is damaged or missing. Another start does not help before somebody has
+	// done what its last message says.
+	ExitDamaged = 6
 	// ExitMisconfigured is EX_CONFIG of sysexits.h: the settings of a server are wrong, so another start does not help. It
 	// is not ExitMisused, because a program in Go also ends with 2 after a panic, and then another start does help.
 	ExitMisconfigured = 78
 )
+
+// Reported is an error that has been reported already and only sets the exit code.
+type Reported int
+
+// Error names the code.
+func (c Reported) Error() string { return fmt.Sprintf("exit code %d", int(c)) }
 
 // exitError is an error with an exit code of its own.
 type exitError struct {

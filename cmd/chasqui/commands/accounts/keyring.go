@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"strings"
 
@@ -398,4 +399,17 @@ func (c *keyringImportCommand) Run(g *cli.Global) error {
 	}
 	defer host.Tasks.Stop()
 	return keyring.SaveNew(host.Disk, filepath.Base(c.File))
+}
+
+// LoadKeyring reads the keyring of a frontend.
+func LoadKeyring(g *cli.Global, file string) (*seal.Keyring, error) {
+	keyring, err := ReadKeyring(g, file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, cli.Misconfigured("--keyring %s: there is no such file; copy it from another frontend, or make the "+
+			"first one with \"chasqui keyring create\": %w", file, err)
+	}
+	if errors.Is(err, fs.ErrPermission) {
+		return nil, cli.Misconfigured("--keyring: %w", err)
+	}
+	return keyring, err
 }

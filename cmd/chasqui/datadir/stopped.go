@@ -1,4 +1,4 @@
-package main
+package datadir
 
 import (
 	"errors"
@@ -10,14 +10,14 @@ import (
 	"chasqui/node/replication"
 )
 
-// stoppedHost is the data folder of a host that does not run.
-type stoppedHost struct {
+// Stopped is the data folder of a host that does not run.
+type Stopped struct {
 	node.Host
-	replicas *replication.Stopped
+	Replicas *replication.Stopped
 }
 
-// openStopped opens the data folder of a host that does not run, for reading only. Its journal may be damaged.
-func openStopped(g *cli.Global, folder string) (*stoppedHost, error) {
+// OpenStopped opens the data folder of a host that does not run, for reading only. Its journal may be damaged.
+func OpenStopped(g *cli.Global, folder string) (*Stopped, error) {
 	host, err := cli.OpenHost(g, "console", "")
 	if err != nil {
 		return nil, err
@@ -25,7 +25,7 @@ func openStopped(g *cli.Global, folder string) (*stoppedHost, error) {
 	if host.Disk, err = cli.ReadFolder(g, folder); err != nil {
 		return nil, cli.NotFound("%w", err)
 	}
-	replicas, err := replication.OpenStopped(host, journalDir, snapshotsDir)
+	replicas, err := replication.OpenStopped(host, Journal, Snapshots)
 	if errors.Is(err, node.ErrLocked) {
 		return nil, fmt.Errorf("the host of %s runs: stop it first: %w", folder, err)
 	}
@@ -35,10 +35,11 @@ func openStopped(g *cli.Global, folder string) (*stoppedHost, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &stoppedHost{host, replicas}, nil
+	return &Stopped{host, replicas}, nil
 }
 
-func (h *stoppedHost) close() {
-	_ = h.replicas.Close() // nothing was written
+// Close releases the folder.
+func (h *Stopped) Close() {
+	_ = h.Replicas.Close() // nothing was written
 	h.Tasks.Stop()
 }

@@ -1,0 +1,34 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"net"
+
+	"chasqui/node"
+)
+
+// Listen listens on address, which came from the given flag.
+func Listen(host node.Host, address, flag string) (net.Listener, error) {
+	listener, err := host.Network.Listen(address)
+	if errors.Is(err, node.ErrAddressInUse) {
+		return nil, fmt.Errorf("%s is in use by another process; stop that, or choose another address with %s: %w",
+			address, flag, err)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("listen on %s (%s): %w", address, flag, err)
+	}
+	return listener, nil
+}
+
+// TryListen returns an error if an address cannot be listened on, which came from the given flag.
+func TryListen(host node.Host, address, flag string) error {
+	listener, err := Listen(host, address, flag)
+	if err != nil {
+		return err
+	}
+	if err := listener.Close(); err != nil {
+		return fmt.Errorf("try %s: %w", address, err)
+	}
+	return nil
+}

@@ -1,0 +1,54 @@
+// Package datadir knows the layout of data folders, for servers and for the commands that work on stopped hosts. It
+// claims a folder, opens that of a stopped host ([OpenStopped]), and keeps the files for a rejoin and for the keyring.
+// Its errors tell the operator what to do.
+package datadir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+
+	"chasqui/node"
+	"chasqui/node/identity"
+	"chasqui/node/localcluster"
+)
+
+const (
+	// Journal and Snapshots are folders in the data folder of a host with replicas.
+	Journal   = "journal"
+	Snapshots = "snapshots"
+	// ReserveBytes is what a host needs on top of its first journal segments: identity, snapshots, room to begin.
+	ReserveBytes = 16 << 20
+)
+
+// Claim takes a data folder and explains what is wrong with it if it cannot be taken.
+func Claim(host node.Host, role, id, data string, spaceBytes int64) (*identity.Folder, error) {
+	folder, err := identity.Claim(host, role, id, spaceBytes)
+	var foreign *identity.ForeignError
+	switch {
+	case err == nil:
+		return folder, nil
+	case errors.As(err, &foreign):
+		return nil, fmt.Errorf("%s: %w; choose another folder with --data", data, err)
+	case errors.Is(err, node.ErrLocked):
+		if system, err := localcluster.Load(host.Disk); err == nil && system.SupervisorPID != 0 {
+			return nil, fmt.Errorf("%s: %w: process %d runs a system on it, at %s. Use that, stop it, or choose another "+
+				"folder with --data",
+				data, node.ErrLocked, system.SupervisorPID, system.Listen)
+		}
+		return nil, fmt.Errorf("data folder %s is in use by another process; stop that, or choose another folder "+
+			"with --data: %w", data, err)
+	case errors.Is(err, fs.ErrPermission):
+		return nil, fmt.Errorf("data folder %s is not writable: %w", data, err)
+	case errors.Is(err, identity.ErrNoIdentity) && HoldsJournal(host.Disk):
+		err = fmt.Errorf("%w: %w", node.ErrDamaged, err)
+	}
+	return nil, fmt.Errorf("data folder %s: %w", data, err)
+}
+
+// HoldsJournal reports whether the data folder is one of a host that stored something.
+func HoldsJournal(disk node.Disk) bool {
+	names, err := disk.List(".")
+	return err == nil && slices.Contains(names, Journal)
+}
