@@ -17,6 +17,7 @@ import (
 	"chasqui/backend/partitions"
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/accounts"
+	"chasqui/cmd/chasqui/export"
 	"chasqui/frontend"
 	"chasqui/frontend/identities"
 	"chasqui/frontend/seal"
@@ -100,7 +101,7 @@ func consoleLink(host node.Host, admin string, keyring *seal.Keyring, protected,
 // consoleCommands are the commands that a simulated machine lacks.
 type consoleCommands struct {
 	Console consoleCommand `cmd:"" help:"Print a link to the web console that logs you in."`
-	Export  exportCommand  `cmd:"" help:"Disaster recovery: write the messages of a stopped host to files."`
+	Export  export.Command `cmd:"" help:"Disaster recovery: write the messages of a stopped host to files."`
 	Exam    examCommand    `cmd:"" help:"Test consumers against duplicates and other rare behaviour of SQS."`
 }
 

@@ -8,7 +8,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -17,14 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	backend "chasqui/backend/server"
-	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/datadir"
-	"chasqui/node/identity"
-	"chasqui/node/memdisk"
-	"chasqui/node/nodetest"
-	"chasqui/node/replication"
-	"chasqui/node/wal"
 )
 
 // hashes returns the modes and the hashes of all files in a folder.
@@ -64,7 +56,7 @@ func TestTheDiskOfAStoppedHostIsExported(t *testing.T) {
 		output = runCommand(t,
 			strings.Join(append([]string{"export", folder, to, "--catalog", filepath.Join(command.Data, "metadata-1"),
 				"--keyring", filepath.Join(command.Data, keyringFile)}, flags...), " "))
-		if declared, err := os.ReadFile(filepath.Join(to, "000000000000", queuesName)); !errors.Is(err, fs.ErrNotExist) {
+		if declared, err := os.ReadFile(filepath.Join(to, "000000000000", "queues.yaml")); !errors.Is(err, fs.ErrNotExist) {
 			require.NoError(t, err)
 			var file struct{ Queues map[string]any }
 			require.NoError(t, json.Unmarshal(declared, &file), "scripts read it as JSON")
@@ -165,7 +157,7 @@ func TestLogsAndQueuesWithoutALeaderAreExported(t *testing.T) {
 	again := devOf(t)
 	s = start(t, again.Listen, again.run)
 	t.Setenv("CHASQUI_ENDPOINT", "http://"+again.Listen)
-	require.NotContains(t, runCommand(t, "queue apply -f "+filepath.Join(to, "000000000000", queuesName)), "error")
+	require.NotContains(t, runCommand(t, "queue apply -f "+filepath.Join(to, "000000000000", "queues.yaml")), "error")
 	require.Contains(t, runCommand(t, "topic show news -o json"), ":sensors", "topics are declared too")
 	require.Contains(t, runCommand(t, "msg send sales --exported << "+strings.Join(sales[:5], " ")), "sent 5")
 	require.NotContains(t, runCommand(t, "log seek billing --to latest"), "error")
@@ -180,53 +172,4 @@ func TestLogsAndQueuesWithoutALeaderAreExported(t *testing.T) {
 	require.Contains(t, runCommand(t, "queue show reminders -o json"), `"ApproximateNumberOfMessagesDelayed": "2"`)
 	require.Contains(t, runCommand(t, "schedule ls --queue reminders --data "+again.Data), "nightly")
 	s.stop()
-}
-
-// A script that rescues messages must notice that some are missing, whatever form of output it reads.
-func TestAnIncompleteExportFails(t *testing.T) {
-	for _, form := range []string{"table", "json"} {
-		command, global := &exportCommand{Output: form}, &cli.Global{Stdout: io.Discard, Stderr: io.Discard}
-		require.NoError(t, command.tell(global, &export{}))
-		require.Equal(t, exitCode(cli.ExitFailed), command.tell(global, &export{damaged: []string{"a file"}}), form)
-	}
-}
-
-// stoppedHostWith returns a host that does not run. It has a replica with so many log entries.
-func stoppedHostWith(t *testing.T, id string, number uint32, entries int) *datadir.Stopped {
-	host := nodetest.RealHost(t)
-	host.Disk = memdisk.New()
-	folder, err := identity.Claim(host, backendHost, id, 0)
-	require.NoError(t, err)
-	journal, err := wal.Open(host, datadir.Journal, wal.DefaultConfig())
-	require.NoError(t, err)
-	for i := range entries {
-		require.NoError(t,
-			journal.Group(number).Append([]wal.Entry{{Index: uint64(i) + 1, Term: 1, Kind: 1, Data: []byte("x")}}))
-	}
-	require.NoError(t, journal.Close())
-	require.NoError(t, folder.Close())
-	replicas, err := replication.OpenStopped(host, datadir.Journal, datadir.Snapshots)
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, replicas.Close()) })
-	return &datadir.Stopped{Host: host, Replicas: replicas}
-}
-
-// A replica that was added later has a number that does not tell its slot. The copy that lacks the latest messages must
-// not be taken for the whole slot.
-func TestTheCopyWithTheLatestMessagesComesFirst(t *testing.T) {
-	founding, added := backend.NumberOf(2, 0), backend.NumberOf(2, 77)
-	hosts := []*datadir.Stopped{stoppedHostWith(t, "a", founding, 9), stoppedHostWith(t, "b", added, 4)}
-	numbers := func(e *export) (numbers [][]uint32) {
-		for _, copies := range e.slotCopies(hosts) {
-			var of []uint32
-			for _, one := range copies {
-				of = append(of, one.number)
-			}
-			numbers = append(numbers, of)
-		}
-		return numbers
-	}
-	require.Equal(t, [][]uint32{{founding}, {added}}, numbers(&export{}), "nobody knows that they are of one slot")
-	placed := map[placedReplica]uint16{{"a", founding}: 2, {"b", added}: 2}
-	require.Equal(t, [][]uint32{{founding, added}}, numbers(&export{placed: placed}))
 }

@@ -15,12 +15,13 @@ import (
 	"chasqui/backend"
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands"
+	"chasqui/cmd/chasqui/repair"
 	"chasqui/metadata"
 	"chasqui/node/rpc"
 )
 
-// commandLine is the command line. Each field with the tag cmd is a command, defined in the file of its name. The tag
-// server marks those that run a part of a system; settings.go says what that means for their flags.
+// commandLine is the command line. Each field with the tag cmd is a command, defined in the file or the package of its
+// name. The tag server marks those that run a part of a system; settings.go says what that means for their flags.
 type commandLine struct {
 	cli.Global
 	HelpAll helpAll `help:"Show advanced flags and commands."`
@@ -36,7 +37,7 @@ type commandLine struct {
 	Manager  managerCommand  `cmd:"" server:"" help:"Run a manager of an additional cell: it assigns slots to the cell's backend hosts."`
 	Backend  backendCommand  `cmd:"" server:"" help:"Run a backend host: replicas of slots, which store the messages."`
 	Host     hostCommand     `cmd:"" help:"Manage the hosts of a cluster and their keys."`
-	Repair   repairCommand   `cmd:"" help:"Disaster recovery: make a new data folder for a host whose journal is damaged."`
+	Repair   repair.Command  `cmd:"" help:"Disaster recovery: make a new data folder for a host whose journal is damaged."`
 	Keyring  keyringCommand  `cmd:"" help:"Manage the keyring of a cluster's frontends."`
 	Settings configCommand   `cmd:"" name:"config" help:"Check configuration files and variables."`
 	Man      manCommand      `cmd:"" help:"Print the manual page."`

@@ -41,7 +41,8 @@ func readSource(t *testing.T, folders ...string) *source {
 		}
 		return loaded
 	}
-	s.commands, s.others = load(".", "./commands/...", "./cli", "../../node/real", "../../node/health"), load(folders...)
+	s.commands = load(".", "./commands/...", "./export", "./repair", "./cli", "../../node/real", "../../node/health")
+	s.others = load(folders...)
 	for _, p := range s.commands {
 		for _, file := range p.Syntax {
 			for _, declared := range file.Decls {

@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package repair
 
 import (
 	"io"
@@ -22,8 +22,12 @@ import (
 
 // withJournal returns the data folder of a host that has stored nothing yet.
 func withJournal(t *testing.T, id string) string {
-	data, _ := claimed(t, "backend", id)
-	journal, err := wal.Open(nodetest.RealHostIn(t, id, data), datadir.Journal, wal.DefaultConfig())
+	data := t.TempDir()
+	host := nodetest.RealHostIn(t, id, data)
+	folder, err := identity.Claim(host, "backend", id, 0)
+	require.NoError(t, err)
+	require.NoError(t, folder.Close())
+	journal, err := wal.Open(host, datadir.Journal, wal.DefaultConfig())
 	require.NoError(t, err)
 	require.NoError(t, journal.Close())
 	return data
@@ -37,18 +41,19 @@ func TestARepairMakesAFolderOfTheSameHost(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, socket.Close())
 	require.FileExists(t, strings.TrimPrefix(address, node.LocalPrefix))
-	repair := func(words ...string) error {
-		return run(append([]string{"repair"}, words...), io.Discard, io.Discard, nil)
+	repair := func(folder, to string, also ...string) error {
+		c := &Command{Folder: folder, To: to, Also: also, Output: "table"}
+		return c.Run(&cli.Global{Stdout: io.Discard, Stderr: io.Discard})
 	}
 	to := filepath.Join(t.TempDir(), "new")
 	err = repair(damaged, other)
 	require.ErrorContains(t, err, "has data already")
-	require.Equal(t, cli.ExitMisused, codeOf(err))
-	err = repair(damaged, to, "--also", other, "--also", damaged)
+	require.Equal(t, cli.ExitMisused, cli.ExitCode(err, 0))
+	err = repair(damaged, to, other, damaged)
 	require.ErrorContains(t, err, "another data folder of backend-1")
 	require.NoDirExists(t, to)
 
-	require.NoError(t, repair(damaged, to, "--also", other))
+	require.NoError(t, repair(damaged, to, other))
 	made := nodetest.RealHostIn(t, "backend-1", to)
 	before, err := identity.Owner(nodetest.RealHostIn(t, "test", damaged).Disk)
 	require.NoError(t, err)
@@ -88,7 +93,7 @@ func TestARepairIsRefusedBeforeItLosesReplicas(t *testing.T) {
 		{planned: []replication.Repaired{whole, nowhere}, refused: true, says: "all their hosts are named. --accept-loss"},
 		{planned: []replication.Repaired{whole, nowhere}, acceptLoss: true, says: "other hosts may not have them"},
 	} {
-		refused, err := (&repairCommand{AcceptLoss: c.acceptLoss}).judge(c.planned)
+		refused, err := (&Command{AcceptLoss: c.acceptLoss}).judge(c.planned)
 		require.Equal(t, c.refused, refused, c.says)
 		if c.says == "" {
 			require.NoError(t, err)

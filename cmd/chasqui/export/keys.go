@@ -1,6 +1,4 @@
-//go:build !wasip1
-
-package main
+package export
 
 import (
 	"context"
@@ -20,17 +18,18 @@ import (
 	"chasqui/metadata/catalog"
 	"chasqui/metadata/server"
 	"chasqui/node"
+	"chasqui/node/identity"
 	"chasqui/node/replication"
 	"chasqui/node/rpc"
 )
 
 // findKeys finds what opens the messages, the keyring and the data keys of the catalog, and what the catalog knows of
 // replicas.
-func (c *exportCommand) findKeys(ctx context.Context, g *cli.Global, hosts []*datadir.Stopped,
-	e *export) (release func(), err error) {
+func (c *Command) findKeys(ctx context.Context, g *cli.Global, hosts []*datadir.Stopped,
+	e *exporter) (release func(), err error) {
 	file := c.Keyring
 	if file == "" {
-		file = filepath.Join(c.Folder, keyringFile)
+		file = filepath.Join(c.Folder, identity.KeyringName)
 	}
 	keyring, err := accounts.LoadKeyring(g, file)
 	if err != nil && (c.Keyring != "" || !errors.Is(err, fs.ErrNotExist)) {
@@ -76,7 +75,7 @@ func (c *exportCommand) findKeys(ctx context.Context, g *cli.Global, hosts []*da
 
 // readCatalog returns the latest catalog in the folders, nil if there is none. It also finds what the catalog knows of
 // queues.
-func (c *exportCommand) readCatalog(g *cli.Global, hosts []*datadir.Stopped, e *export) (*catalog.Catalog, error) {
+func (c *Command) readCatalog(g *cli.Global, hosts []*datadir.Stopped, e *exporter) (*catalog.Catalog, error) {
 	if len(c.Catalog) > 0 {
 		hosts = nil
 	}
@@ -115,7 +114,7 @@ func (c *exportCommand) readCatalog(g *cli.Global, hosts []*datadir.Stopped, e *
 }
 
 // place notes in which slots the replicas are that a catalog knows.
-func (e *export) place(known *catalog.Catalog) {
+func (e *exporter) place(known *catalog.Catalog) {
 	for slot, s := range known.Slots() {
 		for _, r := range s.Placed() {
 			e.placed[placedReplica{r.HostID, backend.NumberOf(uint16(slot), r.Number)}] = uint16(slot)
@@ -140,7 +139,7 @@ func latestCatalog(hosts []*datadir.Stopped, read func(*replication.Stopped) (*c
 }
 
 // readShards finds the queues that are in shards. Not every metadata host has every shard.
-func (e *export) readShards(hosts []*datadir.Stopped, ring *catalog.Ring, slots int) {
+func (e *exporter) readShards(hosts []*datadir.Stopped, ring *catalog.Ring, slots int) {
 	for i, members := range ring.Shards {
 		latest, failed := latestCatalog(hosts,
 			func(stopped *replication.Stopped) (*catalog.Catalog, replication.Reached, error) {
@@ -178,7 +177,7 @@ var errNoDataKey = errors.New("the catalog has no data key")
 func (foundKeys) SetDataKey(context.Context, *catalog.DataKey, uint64) error { return errNoDataKey }
 
 // opener returns what opens a message, nil if it is not sealed.
-func (e *export) opener(ctx context.Context, its *queue.Settings, m *queue.Peeked) (*seal.Opener, error) {
+func (e *exporter) opener(ctx context.Context, its *queue.Settings, m *queue.Peeked) (*seal.Opener, error) {
 	if m.DataKey == 0 || e.openers[its.Account] != nil {
 		return e.openers[its.Account], nil
 	}

@@ -1,4 +1,6 @@
-package main
+// Package repair is chasqui repair: it makes a new data folder for a host whose journal is damaged, from what is intact
+// on several stopped hosts. replication.Repair merges the journals.
+package repair
 
 import (
 	"errors"
@@ -19,7 +21,8 @@ import (
 	"chasqui/node/replication"
 )
 
-type repairCommand struct {
+// Command is chasqui repair.
+type Command struct {
 	Folder     string   `arg:"" help:"Data folder with the damaged journal, or the folder damaged-... into which it was moved. The host must not run." type:"path"`
 	To         string   `arg:"" help:"New data folder of the same host. It must have no data, and is made if it does not exist." type:"path"`
 	Also       []string `help:"Data folder of another stopped host, or a copy that was made after the damaged host stopped. May be repeated." type:"path" placeholder:"DIR"`
@@ -28,7 +31,7 @@ type repairCommand struct {
 }
 
 // Help is shown by chasqui repair --help.
-func (*repairCommand) Help() string {
+func (*Command) Help() string {
 	return `If the journal of one host is damaged, this command is not needed: the host copies everything from the others (--rejoin).
 But if most hosts of a slot, or of the catalog, have damaged journals, they cannot learn from each other. Each log entry
 may still be intact on one of them. This command merges the intact entries into a new data folder for one host. When that
@@ -50,7 +53,7 @@ Example: the journals of backend-1 and backend-2 are damaged, and neither of the
 const unfinished = "chasqui repair has not ended here: delete this folder, and repeat the command"
 
 // Run makes the new data folder.
-func (c *repairCommand) Run(g *cli.Global) error {
+func (c *Command) Run(g *cli.Global) error {
 	var hosts []replication.Remains
 	for _, folder := range append([]string{c.Folder}, c.Also...) {
 		disk, err := cli.ReadFolder(g, folder)
@@ -100,7 +103,7 @@ func (c *repairCommand) Run(g *cli.Global) error {
 
 // judge returns an error if replicas are left out. The repair is refused if the host could not rejoin them, or if
 // nothing is left: the next steps would then destroy what other folders still have.
-func (c *repairCommand) judge(planned []replication.Repaired) (refused bool, err error) {
+func (c *Command) judge(planned []replication.Repaired) (refused bool, err error) {
 	left, stuck, unseen := 0, 0, map[bool][]string{} // by Stuck: others need no folders of more hosts
 	for _, p := range planned {
 		if p.Left != nil {
@@ -133,7 +136,7 @@ func (c *repairCommand) judge(planned []replication.Repaired) (refused bool, err
 }
 
 // make makes the new data folder. Its last step lets hosts start there.
-func (c *repairCommand) make(
+func (c *Command) make(
 	to node.Host, damaged node.Disk, repair *replication.Repair, planned []replication.Repaired,
 ) (err error) {
 	owner, err := identity.Owner(damaged)
@@ -207,7 +210,7 @@ type repairedReplica struct {
 }
 
 // tell says what was restored.
-func (c *repairCommand) tell(g *cli.Global, repaired []replication.Repaired) error {
+func (c *Command) tell(g *cli.Global, repaired []replication.Repaired) error {
 	lines, rows := []repairedReplica{}, [][]string(nil)
 	for _, r := range repaired {
 		line := repairedReplica{Replica: replicaName(r.Number), Entry: r.Last}

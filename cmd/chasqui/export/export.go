@@ -1,0 +1,234 @@
+package export
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"chasqui/backend/queue"
+	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/datadir"
+	"chasqui/cmd/chasqui/queuefile"
+	"chasqui/frontend"
+	"chasqui/frontend/peek"
+	"chasqui/frontend/seal"
+	"chasqui/metadata/catalog"
+	"chasqui/node"
+)
+
+// queuesName is the file that declares the queues of an account.
+const queuesName = "queues.yaml"
+
+// exported says what a file has.
+type exported struct {
+	Account  string `json:"account"`
+	Queue    string `json:"queue"`
+	Messages int    `json:"messages"`
+	// Sealed is how many messages could not be opened. They are not in the file.
+	Sealed int `json:"sealed"`
+	// UpTo is the time up to which all copies are complete that the messages are from, and Entry the last log entry of the
+	// earliest.
+	UpTo time.Time `json:"up_to"`
+	// Entry is 0 for a queue without a leader.
+	Entry uint64 `json:"last_entry"`
+	File  string `json:"file,omitempty"`
+	// LeftOut is always empty. Earlier versions said here why a queue had no file.
+	LeftOut string `json:"left_out,omitempty"`
+}
+
+// exporter is one run of the command.
+type exporter struct {
+	host    node.Host // whose disk is the folder for the files
+	shown   *cli.Progress
+	keys    *seal.DataKeys
+	sealed  bool                      // there is no keyring
+	openers map[string]*seal.Opener   // by account
+	catalog *catalog.Catalog          // nil if it was not read from a folder
+	queues  []*catalog.Queue          // of that catalog, also those in shards
+	placed  map[placedReplica]uint16  // the slots of the replicas that the hosts should have
+	files   map[string]*exported      // by name
+	written map[writtenMessage]bool   // the messages that were read
+	numbers map[queue.Target]uint32   // of queues
+	slots   map[queue.PartitionID]int // in which of the slots a partition was found
+	damaged []string                  // what is damaged or missing
+}
+
+// writtenMessage names a message that was read. queue is the number of the queue in exporter.numbers from which it
+// came, if it is in a dead-letter queue. So a message that was on its way there is written once, and one that several
+// consumer groups have is written for each.
+type writtenMessage struct {
+	queue uint32
+	id    [16]byte
+}
+
+// placedReplica is a replica as the catalog knows it.
+type placedReplica struct {
+	host   string
+	number uint32
+}
+
+// open opens the data folder of a host that does not run, and notes what is wrong with it.
+func (e *exporter) open(g *cli.Global, folder string) (*datadir.Stopped, error) {
+	host, err := datadir.OpenStopped(g, folder)
+	if err == nil && host.Replicas.Damage != nil {
+		e.damaged = append(e.damaged, fmt.Sprintf("the journal in %s is damaged, so the latest changes may be missing: %s",
+			folder, strings.ReplaceAll(host.Replicas.Damage.Error(), "\n", "; ")))
+	}
+	return host, err
+}
+
+// declare writes the files that declare the queues and topics of each account, as far as the catalog was read from
+// folders.
+func (e *exporter) declare() error {
+	type account struct {
+		queues []queuefile.Queue
+		topics []queuefile.Topic
+	}
+	accounts := map[string]*account{}
+	for _, q := range e.queues { // a topic comes before its subscriptions
+		its := accounts[q.Account]
+		if its == nil {
+			its = new(account)
+			accounts[q.Account] = its
+		}
+		topic, subscription := catalog.ParseTopicRecord(q.Name)
+		if topic == "" {
+			declared, _ := queuefile.Describe(q.Name, q.Account, frontend.Declared(q), q.Tags)
+			its.queues = append(its.queues, declared)
+			continue
+		}
+		var set map[string]string
+		if json.Unmarshal([]byte(q.Attributes.Topic), &set) != nil {
+			continue // the key that signs messages
+		}
+		at := slices.IndexFunc(its.topics, func(t queuefile.Topic) bool { return t.Name == topic })
+		switch {
+		case subscription == "":
+			declared := queuefile.Topic{Name: topic, Attributes: map[string]string{}, Tags: q.Tags}
+			for name, value := range set {
+				declared.Describe(name, value, q.Account)
+			}
+			if policy := frontend.Declared(q)["Policy"]; policy != "" {
+				declared.Describe("Policy", policy, q.Account)
+			}
+			its.topics = append(its.topics, declared)
+		case at >= 0:
+			its.topics[at].Subscriptions = append(its.topics[at].Subscriptions, queuefile.DescribeSubscription(set, q.Account))
+		}
+	}
+	for account, its := range accounts {
+		text, err := json.MarshalIndent(queuefile.Content(its.queues, its.topics), "", "  ") // which is YAML too
+		if err == nil {
+			err = e.write(path.Join(account, queuesName), text)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// file returns what is said of a queue's file. upTo and entry say how far the copy is complete from which messages will
+// be added.
+func (e *exporter) file(its *queue.Settings, upTo time.Time, entry uint64) *exported {
+	name := path.Join(its.Account, its.Name+".jsonl")
+	file := e.files[name]
+	if file == nil {
+		file = &exported{Account: its.Account, Queue: its.Name, UpTo: upTo, Entry: entry}
+		e.files[name] = file
+	}
+	if upTo.Before(file.UpTo) {
+		file.UpTo, file.Entry = upTo, entry
+	}
+	return file
+}
+
+// numberOf returns the number of a queue, or of the one from which a message has come.
+func (e *exporter) numberOf(its *queue.Settings, sourceARN string) uint32 {
+	from, ok := queue.ParseARN(sourceARN)
+	if !ok {
+		from = queue.Target{Account: its.Account, Name: its.Name}
+	}
+	if e.numbers[from] == 0 {
+		e.numbers[from] = uint32(len(e.numbers)) + 1
+	}
+	return e.numbers[from]
+}
+
+// exportedMessage is a line of a file.
+type exportedMessage struct {
+	peek.Message
+	// ReadBy are the consumer groups that have passed a message of a log.
+	ReadBy []string `json:"read_by,omitempty"`
+}
+
+// add adds messages to the file of their queue. readBy returns ReadBy of one of them. It is nil if they are not from a
+// log.
+func (e *exporter) add(ctx context.Context, file *exported, its *queue.Settings, found []queue.Peeked,
+	readBy func(i int) []string) error {
+	var lines bytes.Buffer
+	for i := range found {
+		known := writtenMessage{e.numberOf(its, found[i].SourceARN), found[i].MessageID}
+		if e.written[known] {
+			continue
+		}
+		e.written[known] = true
+		opener, err := e.opener(ctx, its, &found[i])
+		if err != nil {
+			return err
+		}
+		message := exportedMessage{Message: frontend.Stored(found[i], opener)}
+		if message.Locked {
+			file.Sealed++
+			continue
+		}
+		file.Messages++
+		if readBy != nil {
+			message.ReadBy = readBy(i)
+		}
+		if err := json.NewEncoder(&lines).Encode(&message); err != nil {
+			return err
+		}
+	}
+	if lines.Len() == 0 {
+		return nil
+	}
+	if err := e.shown.Show(len(e.written), 0); err != nil {
+		return err
+	}
+	file.File = path.Join(file.Account, file.Queue+".jsonl")
+	return e.write(file.File, lines.Bytes())
+}
+
+// write adds to a file, which it makes if there is none.
+func (e *exporter) write(name string, text []byte) (err error) {
+	disk := e.host.Disk
+	if err := disk.MakeDir(path.Dir(name)); err != nil {
+		return err
+	}
+	file, err := disk.Open(name)
+	if errors.Is(err, fs.ErrNotExist) {
+		if file, err = disk.Create(name); err == nil {
+			defer func() { err = errors.Join(err, disk.SyncDir(path.Dir(name)), disk.SyncDir(".")) }()
+		}
+	}
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, file.Close()) }()
+	size, err := file.Size()
+	if err != nil {
+		return err
+	}
+	if _, err := file.WriteAt(text, size); err != nil {
+		return err
+	}
+	return file.Sync()
+}
