@@ -26,9 +26,7 @@ import (
 // are clients of the product.
 var open = []string{
 	"node/real", "node/virtual", "node/nodetest", "sim", "cmd/sim", "cmd/docs", "cmd/judge", "chaos", "examples",
-	// run the tests of users
-	"cmd/chasqui/exam.go", "cmd/chasqui/exam_unix.go", "cmd/chasqui/exam_other.go", "cmd/chasqui/examagain.go",
-	"cmd/chasqui/examruns.go", "cmd/chasqui/tests.go",
+	"cmd/chasqui/examiner", "cmd/chasqui/testrun", // run the tests of users
 	"cmd/chasqui/cores.go", // looks after the scheduler of a real process
 }
 

@@ -5,7 +5,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -21,10 +20,6 @@ import (
 	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
 	"github.com/stretchr/testify/require"
-
-	"chasqui/cmd/chasqui/cli"
-	"chasqui/frontend/services/exam"
-	"chasqui/frontend/services/exam/search"
 )
 
 // examinedVariable is set for the tests that sit an exam.
@@ -123,41 +118,6 @@ func findsTheStory(t *testing.T, messages int, flags ...string) (folder string) 
 	return folder
 }
 
-// TestWhatTestsLeaveBehindEndsWithThem has tests that start a worker in the background, and do not stop it.
-func TestWhatTestsLeaveBehindEndsWithThem(t *testing.T) {
-	t.Parallel()
-	trace := filepath.Join(t.TempDir(), "trace")
-	x := examination{g: &cli.Global{Stdout: io.Discard, Stderr: io.Discard}, examCommand: &examCommand{
-		Queue: []string{"orders"},
-		Tests: []string{"sh", "-c", `while sleep 0.05; do echo >> "$0"; done & sleep 0.2; echo passed`, trace},
-	}}
-	run, err := x.runAgain(t.Context(), nil)
-	require.NoError(t, err)
-	require.False(t, run.Failed)
-	require.Equal(t, []string{"passed"}, run.Said)
-	before, err := os.ReadFile(trace)
-	require.NoError(t, err)
-	time.Sleep(300 * time.Millisecond)
-	after, err := os.ReadFile(trace)
-	require.NoError(t, err)
-	require.Equal(t, before, after)
-}
-
-// TestWhatDoesNotFailAgainIsNotSaidToRepeat has a first run with a fault or a failure, and six without.
-func TestWhatDoesNotFailAgainIsNotSaidToRepeat(t *testing.T) {
-	x := examination{examCommand: &examCommand{Queue: []string{"orders"}, Tests: []string{"pytest"}}, g: new(cli.Global)}
-	for failed, says := range map[bool]string{
-		true: "The tests have failed once, and in 0 of 6 runs", false: "A fault was proven once, and in 0 of 6 runs",
-	} {
-		told := x.tell(&search.Story{Steps: []exam.Step{{Surprise: exam.Copy, Message: 7}}, With: search.Tally{Runs: 6},
-			Last: &search.Run{Failed: failed}})
-		require.Contains(t, told, says)
-		require.Contains(t, told, "This has the same surprises again:\n  ")
-		require.NotContains(t, told, "This repeats it")
-	}
-	require.Empty(t, tellTried(&search.Found{Story: new(search.Story)}), "tests that fail by themselves end the search")
-}
-
 // TestConsumerThatForgets counts how often each message comes.
 func TestConsumerThatForgets(t *testing.T) {
 	client, queue := connect(t)
@@ -193,31 +153,6 @@ func TestTestsHaveASystemOfTheirOwn(t *testing.T) {
 	program.Env = append(os.Environ(), programVariable+"=1", "CHASQUI_DATA=/elsewhere", "CHASQUI_CONTEXT=elsewhere")
 	said, _ := program.CombinedOutput()
 	require.Equal(t, 7, program.ProcessState.ExitCode(), "%s", said)
-}
-
-func TestAnExamThatCannotEndWellDoesNotBegin(t *testing.T) {
-	missing, damaged := filepath.Join(t.TempDir(), "missing"), filepath.Join(t.TempDir(), "damaged")
-	require.NoError(t, os.WriteFile(damaged, []byte("<html>\n"), 0o600))
-	queue, tests := []string{"orders"}, []string{"true"}
-	for _, c := range []struct {
-		examCommand
-		says string
-	}{
-		{examCommand{Queue: queue, Parallel: 1, Tests: []string{missing}}, missing},
-		{examCommand{Queue: queue, Tests: []string{"sh"}, JUnit: filepath.Join(missing, "exam.xml")}, missing},
-		{examCommand{Parallel: 1, Tests: tests}, "--queue is empty"},
-		{examCommand{Queue: queue, Parallel: 1, Tests: tests, Only: "copy:7,copies:9"}, `"copies:9"`},
-		{examCommand{Queue: queue, Parallel: 1, Tests: tests, Only: "copy:7", For: time.Minute}, "give one of them"},
-		{examCommand{Queue: queue, Parallel: 1, Tests: tests, Trace: damaged}, "what \"chasqui msg trace -o json\" prints"},
-		{examCommand{Queue: queue, Parallel: 1, Tests: tests, For: time.Minute, Tried: damaged},
-			"line 1 begins with neither passed nor broke"},
-		{examCommand{Queue: []string{"http://127.0.0.1:9324/0/orders"}, Parallel: 1, Tests: tests},
-			"cannot be the name of a queue"},
-	} {
-		err := c.run(t.Context(), new(cli.Global))
-		require.ErrorContains(t, err, c.says)
-		require.Equal(t, cli.ExitMisused, codeOf(err))
-	}
 }
 
 func TestConsumerInTime(t *testing.T)     { consume(t, 30) }

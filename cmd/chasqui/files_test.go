@@ -20,6 +20,7 @@ import (
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/accounts"
+	"chasqui/cmd/chasqui/examiner"
 	"chasqui/node/nodetest"
 	"chasqui/node/secure"
 )
@@ -65,8 +66,8 @@ func TestFilesThatWereSavedOnWindows(t *testing.T) {
 		require.Contains(t, runCommand(t, "config check "+config), says)
 	}
 
-	examined := examCommand{Trace: savedOnWindows(t, "[]")}
-	_, err = examined.chosen(g)
+	flags := examiner.Flags{Queue: []string{"orders"}, Parallel: 1, Trace: savedOnWindows(t, "[]"), Tests: os.Args[:1]}
+	err = examiner.Run(t.Context(), g, &examiner.Config{Flags: flags})
 	require.ErrorContains(t, err, "no event of a message")
 }
 

@@ -1,15 +1,15 @@
 //go:build unix
 
-package main
+package testrun
 
 import (
 	"os/exec"
 	"syscall"
 )
 
-// alone gives a command a process group of its own, all of which ends with the command's context, or when end is called
-// after the command. Programs that run tests leave those behind otherwise, and they go on to use queues.
-func alone(command *exec.Cmd) (end func()) {
+// Isolate gives a command a process group of its own, all of which ends with the command's context, or when end is
+// called after the command. Programs that run tests leave those behind otherwise, and they go on to use queues.
+func Isolate(command *exec.Cmd) (end func()) {
 	command.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	command.Cancel = func() error { return syscall.Kill(-command.Process.Pid, syscall.SIGKILL) }
 	return func() {

@@ -1,4 +1,6 @@
-package main
+// Package testrun runs the tests of a user against a temporary system, for chasqui dev and chasqui exam. [WithSystem]
+// starts the system, and [Command] points the tests to it.
+package testrun
 
 import (
 	"bytes"
@@ -27,10 +29,18 @@ const (
 	startTries = 5
 )
 
-// forTests runs a system for as long as use takes. contexts is the folder with the way to it. If the settings have no
-// folder for data or no address, they get an empty folder and a free port.
-func forTests(
-	ctx context.Context, g *cli.Global, settings *devCommand, use func(local *cli.Context, contexts string) error,
+// System is a system for tests that has not started.
+type System struct {
+	// Listen is the address for clients, and Data the data folder. The defaults are a free port and a new folder.
+	Listen, Data string
+	// Run runs the system until ctx ends, and calls ready as soon as clients can use it. It is called again if it fails
+	// because the free port was taken meanwhile.
+	Run func(ctx context.Context, g *cli.Global, listen, data string, ready func(local *cli.Context)) error
+}
+
+// WithSystem runs a system for as long as use takes. contexts is the folder with the context of the system.
+func WithSystem(
+	ctx context.Context, g *cli.Global, system System, use func(local *cli.Context, contexts string) error,
 ) (err error) {
 	folder, err := os.MkdirTemp("", "chasqui-tests-")
 	if err != nil {
@@ -48,20 +58,20 @@ func forTests(
 	inside.Stderr, inside.LogLevel, inside.LogFormat = withoutAudit{g.Stderr}, slog.LevelError, node.LogText
 	running, stop := context.WithCancel(context.Background())
 	start := func() error {
-		system := *settings
-		if system.Listen == "" {
+		listen, data := system.Listen, cmp.Or(system.Data, filepath.Join(folder, "data"))
+		if listen == "" {
 			free, err := cli.Listen(host, "127.0.0.1:0", "--listen")
 			if err != nil {
 				return err
 			}
-			system.Listen = free.Addr().String()
+			listen = free.Addr().String()
 			if err := free.Close(); err != nil {
 				return fmt.Errorf("free a port: %w", err)
 			}
 		}
-		system.Data = cmp.Or(system.Data, filepath.Join(folder, "data"))
-		system.ready = func(local *cli.Context) { ready <- local }
-		host.Tasks.Go("system", func(context.Context) { ended <- system.run(running, &inside) })
+		host.Tasks.Go("system", func(context.Context) {
+			ended <- system.Run(running, &inside, listen, data, func(local *cli.Context) { ready <- local })
+		})
 		return nil
 	}
 	if err := start(); err != nil {
@@ -77,9 +87,9 @@ func forTests(
 		case local := <-ready:
 			return use(local, inside.Contexts)
 		case <-ctx.Done():
-			return exitCode(cli.ExitFailed)
+			return cli.Reported(cli.ExitFailed)
 		case err := <-ended:
-			if settings.Listen == "" && errors.Is(err, node.ErrAddressInUse) && try < startTries {
+			if system.Listen == "" && errors.Is(err, node.ErrAddressInUse) && try < startTries {
 				if err = start(); err == nil {
 					continue
 				}
@@ -90,8 +100,8 @@ func forTests(
 	}
 }
 
-// checkTests refuses a command that cannot be run.
-func checkTests(command []string) error {
+// Check refuses a command that cannot be run.
+func Check(command []string) error {
 	if _, err := exec.LookPath(command[0]); err != nil {
 		return cli.Misused("there is no program %s to run the tests with: %w", command[0], err)
 	}
@@ -107,13 +117,8 @@ var misleading = []string{
 	"CHASQUI_CONFIG", "CHASQUI_CONTEXT", "CHASQUI_DATA", "CHASQUI_METADATA", "CHASQUI_HOST_KEY",
 }
 
-// test runs tests with the address of a system, and returns their exit code if that is not 0.
-func test(ctx context.Context, g *cli.Global, command []string, local *cli.Context, contexts string) error {
-	return runTests(testCommand(ctx, g, command, local, contexts))
-}
-
-// testCommand returns the command that runs tests with the address of a system.
-func testCommand(
+// Command returns the command that runs tests with the address of a system.
+func Command(
 	ctx context.Context, g *cli.Global, command []string, local *cli.Context, contexts string,
 ) *exec.Cmd {
 	tests := exec.CommandContext(ctx, command[0], command[1:]...)
@@ -141,13 +146,13 @@ func testCommand(
 	return tests
 }
 
-// runTests returns the exit code of tests if that is not 0.
-func runTests(tests *exec.Cmd) error {
+// Run runs tests, and returns their exit code if that is not 0.
+func Run(tests *exec.Cmd) error {
 	err := tests.Run()
 	var ended *exec.ExitError
 	switch {
 	case errors.As(err, &ended) && ended.ExitCode() > 0:
-		return exitCode(ended.ExitCode())
+		return cli.Reported(ended.ExitCode())
 	case err != nil:
 		return fmt.Errorf("run the tests: %w", err)
 	}
