@@ -3,9 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
-	"io"
 	"net"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -14,7 +12,6 @@ import (
 	"chasqui/node"
 	"chasqui/node/identity"
 	"chasqui/node/level"
-	"chasqui/node/localcluster"
 	"chasqui/node/secure"
 )
 
@@ -60,46 +57,4 @@ func unfit(err error) error {
 		return cli.Misconfigured("%w", err)
 	}
 	return err
-}
-
-// checkHosts returns an error if this program is the wrong version for the data of a host of a local system, before
-// anything changes in its folder. system is nil if it is new.
-func checkHosts(host node.Host, data string, system *localcluster.File) error {
-	if system == nil {
-		return nil
-	}
-	for _, p := range system.Processes {
-		var unsupported level.Unsupported // a host reports other errors itself
-		if err := identity.CheckLevel(host.Disk, p.ID); errors.As(err, &unsupported) {
-			return fmt.Errorf("data folder %s: %w", filepath.Join(data, p.ID), err)
-		}
-	}
-	return nil
-}
-
-// lastWordsMax bounds how much of a log's end is searched for them.
-const lastWordsMax = 8 << 10
-
-// lastWords returns what a process that ended itself wrote after the last record of its log, or that record if
-// nothing follows it.
-func lastWords(disk node.Disk, log string) (words string, err error) {
-	file, err := disk.Open(log)
-	if err != nil {
-		return "", err
-	}
-	defer func() { err = errors.Join(err, file.Close()) }()
-	size, err := file.Size()
-	if err != nil {
-		return "", err
-	}
-	begin := max(0, size-lastWordsMax)
-	end, err := io.ReadAll(io.NewSectionReader(file, begin, size-begin))
-	lines := strings.Split(strings.TrimSpace(string(end)), "\n")
-	after := 0
-	for i, line := range lines {
-		if strings.HasPrefix(line, "time=") || strings.HasPrefix(line, "{") { // a record as text or as JSON
-			after = min(i+1, len(lines)-1)
-		}
-	}
-	return strings.Join(lines[after:], "\n"), err
 }
