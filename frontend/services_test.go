@@ -18,7 +18,6 @@ const (
 	pushKeyAttribute    = "ChasquiPushKey"
 	sourceURLAttribute  = "ChasquiSourceUrl"
 	sourceKeyAttribute  = "ChasquiSourceKey"
-	hasSecretAttribute  = "ChasquiWebhookHasSecret"
 )
 
 // setup is the configuration of a frontend and its services.
