@@ -60,7 +60,7 @@ type EdgeInfo struct {
 	Demands Demands
 	// Served says what clients got from a frontend in the last seconds. Frontends tell it from feature.ServedReports on.
 	Served Served
-	// Logouts are those at web consoles that a frontend knows of. Frontends tell them from LogoutsLevel on.
+	// Logouts are those at web consoles that a frontend knows of. Frontends tell them from feature.Logouts on.
 	Logouts Logins
 }
 

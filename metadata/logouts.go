@@ -13,8 +13,6 @@ import (
 // Nothing is stored: a logout is known as long as one frontend or metadata host runs.
 
 const (
-	// LogoutsLevel is the level from which on metadata hosts read EdgeInfo.Logouts.
-	LogoutsLevel = 9
 	// loginsMax bounds the logouts in a heartbeat, and logoutsKeptMax those that a frontend remembers. The logins that
 	// would last longest are kept.
 	loginsMax      = 500

@@ -221,7 +221,7 @@ func (c *frontendCommand) start(g *cli.Global, p *role, keyring *seal.Keyring) (
 			served = server.Served()
 		}
 		var ended metadata.Logins
-		if cache.Level() >= metadata.LogoutsLevel {
+		if cache.Level() >= feature.Logouts {
 			ended = logouts.Latest(p.host.Clock.Now())
 		}
 		return metadata.EdgeInfo{

@@ -130,6 +130,8 @@ const (
 	IdempotentHostCommands = 9
 	// HealthNotices lets frontends report notices among their problems (package health).
 	HealthNotices = 9
+	// Logouts: heartbeats of frontends carry the logouts at web consoles.
+	Logouts = 9
 	// TopicsKeepAccount refuses the deletion of an account that has topics.
 	TopicsKeepAccount = 9
 )

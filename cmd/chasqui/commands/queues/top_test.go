@@ -21,6 +21,10 @@ type fakeQueues struct {
 	by    queue.Column
 }
 
+func (*fakeQueues) MostReceived(context.Context, string, string) (queue.Message, error) {
+	return queue.Message{}, nil
+}
+
 func (f *fakeQueues) TopQueues(_ context.Context, _ []uint16, _ partitions.Selection, by queue.Column,
 	_ int) ([]partitions.QueueStats, queue.Sum, error) {
 	f.by = by
