@@ -161,7 +161,7 @@ func (l *ledger) acknowledge(m *message, id string, keptAt time.Duration) {
 
 // review works out whether a message is owed.
 func (l *ledger) review(m *message) {
-	if at := m.lacks(m.way.to, map[*edge]int{}); at != nil && m.acknowledged {
+	if at := m.lacks(m.way.to, tally{map[*edge]int{}, map[*node]*edge{}}); at != nil && m.acknowledged {
 		m.Queue, l.owed[m.Token] = at.From, m
 	} else {
 		delete(l.owed, m.Token)
@@ -200,21 +200,39 @@ func (m *message) at(e *edge) *passage {
 	return m.passages[e]
 }
 
-// lacks returns a way out behind a node that must still take the message, or nil. Several routes can lead to one way
-// out, and each needs a copy of its own: spent counts the copies that other routes have used.
-func (m *message) lacks(n *node, spent map[*edge]int) *edge {
+// tally is what lacks has found so far. Several routes can lead to one way out, and each needs a copy of its own: spent
+// counts the copies that other routes have used. given has the result for each queue that deduplicates.
+type tally struct {
+	spent map[*edge]int
+	given map[*node]*edge
+}
+
+// lacksBehind is lacks for a node to which an edge gives the message. All subscriptions give it the same deduplication
+// ID, so a queue that deduplicates stores one copy for them together.
+func (m *message) lacksBehind(e *edge, n *node, t tally) *edge {
+	if e.Kind != SubscriptionEdge || !n.deduplicates() {
+		return m.lacks(n, t)
+	}
+	if _, known := t.given[n]; !known {
+		t.given[n] = m.lacks(n, t)
+	}
+	return t.given[n]
+}
+
+// lacks returns a way out behind a node that must still take the message, or nil.
+func (m *message) lacks(n *node, t tally) *edge {
 	for _, e := range n.out {
 		lacking := e
 		switch {
 		case !e.judges(m) || e.stops(m), e.to != nil && e.to.deleted && e.dead == nil:
 			continue
 		case e.to != nil:
-			lacking = m.lacks(e.to, spent)
-		case spent[e] < len(m.at(e).takenAt):
-			spent[e]++
+			lacking = m.lacksBehind(e, e.to, t)
+		case t.spent[e] < len(m.at(e).takenAt):
+			t.spent[e]++
 			continue
 		}
-		if lacking != nil && (!e.mayBury(m) || m.lacks(e.dead, spent) != nil) {
+		if lacking != nil && (!e.mayBury(m) || m.lacksBehind(e, e.dead, t) != nil) {
 			return lacking
 		}
 	}

@@ -159,3 +159,21 @@ func TestEachWayInMeetsEachWayOut(t *testing.T) {
 	// A schedule needs a standard queue, and a queue that forwards has no source.
 	require.Len(t, met, waysIn*waysOut*4-waysOut*2-4, strings.Join(slices.Sorted(maps.Keys(met)), "\n"))
 }
+
+// A queue is a subscriber, and also the dead-letter queue of another subscription, whose queue is deleted.
+func TestOnlyAQueueThatDeduplicatesJoinsTwoCopiesOfATopic(t *testing.T) {
+	for _, exact := range []bool{false, true} {
+		l := newLedger(&Network{
+			Nodes: []Node{{Name: "t", Kind: TopicNode}, {Name: "a", Kind: QueueNode, Exact: exact},
+				{Name: "b", Kind: QueueNode}},
+			Edges: []Edge{{Kind: SendEdge, To: "t"}, {Kind: ConsumeEdge, From: "a"}, {Kind: ConsumeEdge, From: "b"},
+				{Kind: SubscriptionEdge, From: "t", To: "a"}, {Kind: SubscriptionEdge, From: "t", To: "b", DeadLetter: "a"}},
+		})
+		l.nodes[2].deleted = true
+		l.settle(0, l.edges...)
+		l.acknowledge(l.offer("1", stream{way: l.edges[0]}, 1, time.Second), "", time.Second)
+		require.Len(t, l.owed, 1)
+		l.take(l.edges[1], "1", 2*time.Second)
+		require.Equal(t, exact, len(l.owed) == 0)
+	}
+}
