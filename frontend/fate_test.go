@@ -69,7 +69,7 @@ var allErrors = map[string]errorRow{
 	"apierror.AccessDenied":      {final, ofKind(apierror.AccessDenied)},
 
 	// Vault, OpenBao, AWS KMS and the keyring.
-	"push.ApplicationError":    {waits, &push.ApplicationError{Reason: "status 500"}},
+	"push.ApplicationError":    {fate: foreign},
 	"seal.KMSError":            {waits, &seal.KMSError{Kind: seal.KeyAccessDenied, Reason: "permission denied"}},
 	"seal.ErrUnavailable":      {waits, seal.ErrUnavailable},
 	"seal.ErrNotOpened":        {waits, seal.ErrNotOpened},

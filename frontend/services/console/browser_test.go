@@ -511,7 +511,8 @@ func topicFeedsQueue(p *tab) {
 	p.fake.felt = health.Problem{Code: health.TopicLost, Subject: "arn:aws:sns:us-east-1:000000000000:events:id-1",
 		Text: "lost messages: 2"}
 	p.fake.mu.Unlock()
-	p.open("", hasText+"('Subscribers did not get messages') && "+hasText+"('lost messages: 2. Since')")
+	p.open("", hasText+"('Subscribers did not get messages') && "+hasText+"('lost messages: 2') && !"+hasText+
+		"('lost messages: 2. Since')")
 	enter("events")
 	enter("Add a dead-letter queue…")
 	p.until("document.activeElement.name === 'name'")
