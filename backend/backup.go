@@ -22,15 +22,15 @@ const (
 
 var (
 	// CaptureRPC has the leader capture its state. It answers only while the slot withholds moves for the backup.
-	CaptureRPC = Method[CaptureQuestion, Nothing]{MethodCapture, attemptTimeout}
+	CaptureRPC = Method[CaptureRequest, EmptyResponse]{MethodCapture, attemptTimeout}
 	// ReadCaptureRPC asks for a part of what was captured. Only the host that has captured the slot answers.
-	ReadCaptureRPC = Method[ReadCaptureQuestion, CapturePart]{MethodReadCapture, readCaptureTimeout}
+	ReadCaptureRPC = Method[ReadCaptureRequest, CapturePart]{MethodReadCapture, readCaptureTimeout}
 	// ListCaptureRPC asks that host which partitions it has captured.
-	ListCaptureRPC = Method[ListCaptureQuestion, CaptureList]{MethodListCapture, readCaptureTimeout}
+	ListCaptureRPC = Method[ListCaptureRequest, CaptureList]{MethodListCapture, readCaptureTimeout}
 )
 
-// ErrWithheld means that a message cannot move to another queue before a backup has captured the slots.
-var ErrWithheld = errors.New("moves to other queues rest for a backup")
+// ErrMovesPaused means that a message cannot move to another queue before a backup has captured the slots.
+var ErrMovesPaused = errors.New("moves to other queues rest for a backup")
 
 // CaptureKeep is how long a host keeps a capture that nobody reads. Before a backup reads the first messages, it writes
 // what may be a million queues.
@@ -44,14 +44,14 @@ var ErrCaptureGone = errors.New("the captured messages are gone, because the hos
 // host.
 const readCaptureTimeout = 10 * time.Second
 
-// CaptureQuestion names a backup.
-type CaptureQuestion struct {
+// CaptureRequest names a backup.
+type CaptureRequest struct {
 	Slot   uint16
 	Backup uint64
 }
 
 // Fields writes or reads the question.
-func (q *CaptureQuestion) Fields(f *msgpack.Fields) {
+func (q *CaptureRequest) Fields(f *msgpack.Fields) {
 	f.Begin(2)
 	slotField(f, &q.Slot)
 	f.Uint64(&q.Backup)
@@ -59,52 +59,52 @@ func (q *CaptureQuestion) Fields(f *msgpack.Fields) {
 
 // Capture has the leader of a slot capture its state for a backup. After any error the backup must begin anew.
 func (c *Client) Capture(ctx context.Context, slot uint16, backup uint64) error {
-	_, err := ask(ctx, c, CaptureRPC, slot, queue.PartitionID{}, &CaptureQuestion{slot, backup})
+	_, err := callMethod(ctx, c, CaptureRPC, slot, queue.PartitionID{}, &CaptureRequest{slot, backup})
 	return err
 }
 
-// ReadCaptureQuestion asks for the part of a partition from a place on.
-type ReadCaptureQuestion struct {
+// ReadCaptureRequest asks for the part of a partition from a place on.
+type ReadCaptureRequest struct {
 	Slot      uint16
 	Backup    uint64
 	Partition queue.PartitionID
-	From      queue.SavedFrom
+	From      queue.CaptureCursor
 }
 
 // Fields writes or reads the question.
-func (q *ReadCaptureQuestion) Fields(f *msgpack.Fields) {
+func (q *ReadCaptureRequest) Fields(f *msgpack.Fields) {
 	f.Begin(6)
 	slotField(f, &q.Slot)
 	f.Uint64(&q.Backup)
 	partitionFields(f, &q.Partition)
-	f.Bool(&q.From.Line)
+	f.Bool(&q.From.Spilled)
 	f.Int64(&q.From.At)
 }
 
 // CapturePart is a part of a partition.
-type CapturePart struct{ queue.Saved }
+type CapturePart struct{ queue.CapturedPart }
 
 // Fields writes or reads the part.
-func (p *CapturePart) Fields(f *msgpack.Fields) { f.Coded(&p.Saved) }
+func (p *CapturePart) Fields(f *msgpack.Fields) { f.Coded(&p.CapturedPart) }
 
 // ReadCapture returns a part of a partition as Capture has captured it. It asks until ctx ends, or until all hosts of
 // the slot have said that they do not have the capture (ErrCaptureGone). After any error the backup must begin anew.
 func (c *Client) ReadCapture(ctx context.Context, slot uint16, backup uint64, id queue.PartitionID,
-	from queue.SavedFrom) (*queue.Saved, error) {
-	body, err := c.askForCapture(ctx, slot, MethodReadCapture, &ReadCaptureQuestion{slot, backup, id, from})
-	part, err := answerOf[CapturePart](c.rpc, MethodReadCapture, body, err)
-	return &part.Saved, err
+	from queue.CaptureCursor) (*queue.CapturedPart, error) {
+	body, err := c.callCaptureHost(ctx, slot, MethodReadCapture, &ReadCaptureRequest{slot, backup, id, from})
+	part, err := decodeResponse[CapturePart](c.rpc, MethodReadCapture, body, err)
+	return &part.CapturedPart, err
 }
 
-// ListCaptureQuestion asks for the contents of a capture behind the first ones.
-type ListCaptureQuestion struct {
+// ListCaptureRequest asks for the contents of a capture behind the first ones.
+type ListCaptureRequest struct {
 	Slot   uint16
 	Backup uint64
 	Skip   int
 }
 
 // Fields writes or reads the question.
-func (q *ListCaptureQuestion) Fields(f *msgpack.Fields) {
+func (q *ListCaptureRequest) Fields(f *msgpack.Fields) {
 	f.Begin(3)
 	slotField(f, &q.Slot)
 	f.Uint64(&q.Backup)
@@ -115,28 +115,30 @@ func (q *ListCaptureQuestion) Fields(f *msgpack.Fields) {
 const CaptureListMax = 1000
 
 // CaptureList has some contents of a capture.
-type CaptureList []queue.Content
+type CaptureList []queue.CapturedPartition
 
 // Fields writes or reads the list.
 func (l *CaptureList) Fields(f *msgpack.Fields) {
-	msgpack.Records(f, (*[]queue.Content)(l), CaptureListMax)
+	msgpack.Records(f, (*[]queue.CapturedPartition)(l), CaptureListMax)
 }
 
 // ListCapture returns the partitions that Capture has captured. Its errors are those of ReadCapture.
-func (c *Client) ListCapture(ctx context.Context, slot uint16, backup uint64) (all []queue.Content, err error) {
+func (c *Client) ListCapture(
+	ctx context.Context, slot uint16, backup uint64,
+) (all []queue.CapturedPartition, err error) {
 	for {
-		body, err := c.askForCapture(ctx, slot, MethodListCapture, &ListCaptureQuestion{slot, backup, len(all)})
-		list, err := answerOf[CaptureList](c.rpc, MethodListCapture, body, err)
+		body, err := c.callCaptureHost(ctx, slot, MethodListCapture, &ListCaptureRequest{slot, backup, len(all)})
+		list, err := decodeResponse[CaptureList](c.rpc, MethodListCapture, body, err)
 		if all = append(all, *list...); err != nil || len(*list) < CaptureListMax {
 			return all, err
 		}
 	}
 }
 
-// askForCapture asks the hosts of a slot until the one with the capture answers.
-func (c *Client) askForCapture(ctx context.Context, slot uint16, method rpc.Method,
+// callCaptureHost asks the hosts of a slot until the one with the capture answers.
+func (c *Client) callCaptureHost(ctx context.Context, slot uint16, method rpc.Method,
 	question msgpack.Record) ([]byte, error) {
-	search, without, body := c.slot(slot).anyone.Search(), map[string]bool{}, msgpack.Encode(question)
+	search, without, body := c.slot(slot).leaderless.Search(), map[string]bool{}, msgpack.Encode(question)
 	for search.Next(ctx) {
 		answer, err := c.rpc.CallWithin(ctx, readCaptureTimeout, search.Address, method, body)
 		if err == nil {
@@ -153,5 +155,5 @@ func (c *Client) askForCapture(ctx context.Context, slot uint16, method rpc.Meth
 			return nil, fmt.Errorf("slot %d: %w", slot, ErrCaptureGone)
 		}
 	}
-	return nil, outcome(slot, false, search.Err())
+	return nil, outcomeError(slot, false, search.Err())
 }

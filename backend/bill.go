@@ -21,7 +21,7 @@ const (
 func (c *Client) Bill(ctx context.Context, slot uint16, bill *queue.Bill) error {
 	ctx, cancel := context.WithTimeout(ctx, billTimeout)
 	defer cancel()
-	call := Call{SearchEnd: c.host.Clock.Now().Add(billSearch)}
+	call := Call{LeaderDeadline: c.host.Clock.Now().Add(billSearch)}
 	result, err := c.Do(ctx, call, slot, &queue.Command{Kind: queue.KindBill, Bill: bill})
 	if err == nil && result.Code != queue.OK {
 		err = fmt.Errorf("%w: slot %d answers %v", ErrUnavailable, slot, result.Code)

@@ -32,8 +32,8 @@ const consumerBytesMax = 256
 
 // The same methods with their questions and answers.
 var (
-	NoteConsumersRPC = Method[ConsumersReport, Nothing]{MethodNoteConsumers, attemptTimeout}
-	ConsumersRPC     = Method[ConsumersQuestion, Consumers]{MethodConsumers, attemptTimeout}
+	NoteConsumersRPC = Method[ConsumersReport, EmptyResponse]{MethodNoteConsumers, attemptTimeout}
+	ConsumersRPC     = Method[ConsumersRequest, Consumers]{MethodConsumers, attemptTimeout}
 )
 
 // Consumer is a program that receives the messages of a queue, as one frontend knows it.
@@ -200,14 +200,14 @@ func (r *ConsumersReport) Fields(f *msgpack.Fields) {
 	msgpack.Records(f, &r.Found, ConsumersMax)
 }
 
-// ConsumersQuestion asks for the consumers of a queue, or of all queues of the slot if Queue is 0.
-type ConsumersQuestion struct {
+// ConsumersRequest asks for the consumers of a queue, or of all queues of the slot if Queue is 0.
+type ConsumersRequest struct {
 	Slot  uint16
 	Queue uint64
 }
 
 // Fields writes or reads the question.
-func (q *ConsumersQuestion) Fields(f *msgpack.Fields) {
+func (q *ConsumersRequest) Fields(f *msgpack.Fields) {
 	f.Begin(2)
 	slotField(f, &q.Slot)
 	f.Uint64(&q.Queue)
@@ -223,13 +223,13 @@ func (c *Consumers) Fields(f *msgpack.Fields) {
 
 // NoteConsumers tells the leader of a slot what a frontend knows of consumers.
 func (c *Client) NoteConsumers(ctx context.Context, report *ConsumersReport) error {
-	_, err := ask(ctx, c, NoteConsumersRPC, report.Slot, queue.PartitionID{}, report)
+	_, err := callMethod(ctx, c, NoteConsumersRPC, report.Slot, queue.PartitionID{}, report)
 	return err
 }
 
 // Consumers returns what frontends know of the consumers of a queue whose first partition is in a slot; see
-// ConsumersQuestion. A consumer that uses several frontends is there several times.
+// ConsumersRequest. A consumer that uses several frontends is there several times.
 func (c *Client) Consumers(ctx context.Context, slot uint16, queueID uint64) ([]Consumer, error) {
-	answer, err := ask(ctx, c, ConsumersRPC, slot, queue.PartitionID{}, &ConsumersQuestion{slot, queueID})
+	answer, err := callMethod(ctx, c, ConsumersRPC, slot, queue.PartitionID{}, &ConsumersRequest{slot, queueID})
 	return answer.Found, err
 }

@@ -21,20 +21,20 @@ const (
 
 // The same methods with their questions and answers.
 var (
-	ListRPC   = Method[ListQuestion, Listed]{MethodList, attemptTimeout}
-	PeekRPC   = Method[PeekQuestion, PeekAnswer]{MethodPeek, attemptTimeout}
-	UsageRPC  = Method[UsageQuestion, UsageAnswer]{MethodUsage, attemptTimeout}
-	GroupsRPC = Method[GroupsQuestion, GroupsAnswer]{MethodGroups, attemptTimeout}
+	ListRPC   = Method[ListRequest, ListResponse]{MethodList, attemptTimeout}
+	PeekRPC   = Method[PeekRequest, PeekResponse]{MethodPeek, attemptTimeout}
+	UsageRPC  = Method[UsageRequest, UsageResponse]{MethodUsage, attemptTimeout}
+	GroupsRPC = Method[GroupsRequest, GroupsResponse]{MethodGroups, attemptTimeout}
 )
 
-// ListQuestion asks for statistics of a slot's partitions.
-type ListQuestion struct {
+// ListRequest asks for statistics of a slot's partitions.
+type ListRequest struct {
 	Slot  uint16
 	Query queue.Query
 }
 
 // Fields writes or reads the question.
-func (q *ListQuestion) Fields(f *msgpack.Fields) {
+func (q *ListRequest) Fields(f *msgpack.Fields) {
 	f.Begin(8)
 	slotField(f, &q.Slot)
 	f.String(&q.Query.Account, queue.NameBytesMax)
@@ -48,8 +48,8 @@ func (q *ListQuestion) Fields(f *msgpack.Fields) {
 	}
 }
 
-// Listed is the answer to a queue.Query.
-type Listed struct {
+// ListResponse is the answer to a queue.Query.
+type ListResponse struct {
 	Found []queue.PartitionStats
 	// More says that there are more partitions than the query wants.
 	More bool
@@ -58,7 +58,7 @@ type Listed struct {
 }
 
 // Fields writes or reads the answer.
-func (l *Listed) Fields(f *msgpack.Fields) {
+func (l *ListResponse) Fields(f *msgpack.Fields) {
 	f.Bool(&l.More)
 	f.Coded(&l.Sum)
 	msgpack.List(f, &l.Found, queue.PageMax, func(f *msgpack.Fields, s *queue.PartitionStats) { f.Coded(s) })
@@ -66,12 +66,12 @@ func (l *Listed) Fields(f *msgpack.Fields) {
 
 // List returns statistics of a slot's partitions. To get all of them, list them by their ids, and go on after the last
 // one.
-func (c *Client) List(ctx context.Context, slot uint16, query *queue.Query) (*Listed, error) {
-	return ask(ctx, c, ListRPC, slot, queue.PartitionID{}, &ListQuestion{slot, *query})
+func (c *Client) List(ctx context.Context, slot uint16, query *queue.Query) (*ListResponse, error) {
+	return callMethod(ctx, c, ListRPC, slot, queue.PartitionID{}, &ListRequest{slot, *query})
 }
 
-// PeekQuestion asks for messages of a partition with sequence numbers above After, at most Most.
-type PeekQuestion struct {
+// PeekRequest asks for messages of a partition with sequence numbers above After, at most Most.
+type PeekRequest struct {
 	Slot      uint16
 	Partition queue.PartitionID
 	After     uint64
@@ -79,7 +79,7 @@ type PeekQuestion struct {
 }
 
 // Fields writes or reads the question.
-func (q *PeekQuestion) Fields(f *msgpack.Fields) {
+func (q *PeekRequest) Fields(f *msgpack.Fields) {
 	f.Begin(5)
 	slotField(f, &q.Slot)
 	partitionFields(f, &q.Partition)
@@ -87,11 +87,11 @@ func (q *PeekQuestion) Fields(f *msgpack.Fields) {
 	msgpack.Number(f, &q.Most, queue.PeekMax)
 }
 
-// PeekAnswer has the messages that were found. Those that are read share memory with the body.
-type PeekAnswer struct{ Found []queue.Peeked }
+// PeekResponse has the messages that were found. Those that are read share memory with the body.
+type PeekResponse struct{ Found []queue.Peeked }
 
 // Fields writes or reads the answer.
-func (a *PeekAnswer) Fields(f *msgpack.Fields) {
+func (a *PeekResponse) Fields(f *msgpack.Fields) {
 	msgpack.Rest(f, &a.Found, func(f *msgpack.Fields, p *queue.Peeked) { f.Coded(p) })
 }
 
@@ -99,33 +99,33 @@ func (a *PeekAnswer) Fields(f *msgpack.Fields) {
 // numbers above after, the oldest first. It changes nothing, and the handles of these messages delete nothing.
 func (c *Client) Peek(ctx context.Context, slot uint16, id queue.PartitionID, after uint64,
 	most int) ([]queue.Peeked, error) {
-	answer, err := ask(ctx, c, PeekRPC, slot, id, &PeekQuestion{slot, id, after, most})
+	answer, err := callMethod(ctx, c, PeekRPC, slot, id, &PeekRequest{slot, id, after, most})
 	return answer.Found, err
 }
 
-// GroupsQuestion asks for message groups of a partition, at most Most.
-type GroupsQuestion struct {
+// GroupsRequest asks for message groups of a partition, at most Most.
+type GroupsRequest struct {
 	Slot      uint16
 	Partition queue.PartitionID
 	Most      int
 }
 
 // Fields writes or reads the question.
-func (q *GroupsQuestion) Fields(f *msgpack.Fields) {
+func (q *GroupsRequest) Fields(f *msgpack.Fields) {
 	f.Begin(4)
 	slotField(f, &q.Slot)
 	partitionFields(f, &q.Partition)
 	msgpack.Number(f, &q.Most, queue.GroupsMax)
 }
 
-// GroupsAnswer has message groups, and the time that consumers have spent on all messages.
-type GroupsAnswer struct {
+// GroupsResponse has message groups, and the time that consumers have spent on all messages.
+type GroupsResponse struct {
 	SpentMs int64
 	Found   []queue.GroupStats
 }
 
 // Fields writes or reads the answer.
-func (a *GroupsAnswer) Fields(f *msgpack.Fields) {
+func (a *GroupsResponse) Fields(f *msgpack.Fields) {
 	f.Int64(&a.SpentMs)
 	msgpack.Rest(f, &a.Found, func(f *msgpack.Fields, g *queue.GroupStats) { f.Record(g) })
 }
@@ -134,13 +134,13 @@ func (a *GroupsAnswer) Fields(f *msgpack.Fields) {
 // have spent on all of its messages; see queue.State.Groups.
 func (c *Client) Groups(ctx context.Context, slot uint16, id queue.PartitionID,
 	most int) (found []queue.GroupStats, spentMs int64, err error) {
-	answer, err := ask(ctx, c, GroupsRPC, slot, id, &GroupsQuestion{slot, id, most})
+	answer, err := callMethod(ctx, c, GroupsRPC, slot, id, &GroupsRequest{slot, id, most})
 	return answer.Found, answer.SpentMs, err
 }
 
-// UsageQuestion asks for the records of an hour since 1970 without the first chunks, or else of the next hour that has
+// UsageRequest asks for the records of an hour since 1970 without the first chunks, or else of the next hour that has
 // some. If no hour has, the answer has those of the current hour so far, if Now is true.
-type UsageQuestion struct {
+type UsageRequest struct {
 	Slot uint16
 	Hour int64
 	Skip int // chunks
@@ -148,7 +148,7 @@ type UsageQuestion struct {
 }
 
 // Fields writes or reads the question.
-func (q *UsageQuestion) Fields(f *msgpack.Fields) {
+func (q *UsageRequest) Fields(f *msgpack.Fields) {
 	f.Begin(4)
 	slotField(f, &q.Slot)
 	f.Int64(&q.Hour)
@@ -156,15 +156,15 @@ func (q *UsageQuestion) Fields(f *msgpack.Fields) {
 	f.Bool(&q.Now)
 }
 
-// UsageAnswer has records of an hour, as queue.DecodeUsage reads them. Found says that the hour is over.
-type UsageAnswer struct {
+// UsageResponse has records of an hour, as queue.DecodeUsage reads them. Found says that the hour is over.
+type UsageResponse struct {
 	Found   bool
 	Hour    int64
 	Records []byte
 }
 
 // Fields writes or reads the answer.
-func (a *UsageAnswer) Fields(f *msgpack.Fields) {
+func (a *UsageResponse) Fields(f *msgpack.Fields) {
 	f.Bool(&a.Found)
 	f.Int64(&a.Hour)
 	f.Bytes(&a.Records, math.MaxInt)
@@ -175,7 +175,7 @@ func (a *UsageAnswer) Fields(f *msgpack.Fields) {
 func (c *Client) Usage(ctx context.Context, slot uint16, from, to int64, now bool,
 	add func(hour int64, records []queue.UsageRecord)) error {
 	for hour, skip := from, 0; ; skip++ {
-		answer, err := ask(ctx, c, UsageRPC, slot, queue.PartitionID{}, &UsageQuestion{slot, hour, skip, now})
+		answer, err := callMethod(ctx, c, UsageRPC, slot, queue.PartitionID{}, &UsageRequest{slot, hour, skip, now})
 		if err != nil {
 			return err
 		}

@@ -19,29 +19,29 @@ const (
 
 var (
 	// LostRPC asks for one run with its messages, or with run 0 for all lost runs without messages.
-	LostRPC = Method[LostQuestion, LostAnswer]{MethodLost, lostTimeout}
+	LostRPC = Method[LostRequest, LostResponse]{MethodLost, lostTimeout}
 	// GiveUpRPC lets the partition go on without a run.
-	GiveUpRPC = Method[LostQuestion, GiveUpAnswer]{MethodGiveUp, lostTimeout}
+	GiveUpRPC = Method[LostRequest, GiveUpResponse]{MethodGiveUp, lostTimeout}
 )
 
-// LostQuestion names a run of a partition.
-type LostQuestion struct {
+// LostRequest names a run of a partition.
+type LostRequest struct {
 	Slot      uint16
 	Partition queue.PartitionID
-	Run       uint64
+	Segment   uint64
 }
 
 // Fields writes or reads the question.
-func (q *LostQuestion) Fields(f *msgpack.Fields) {
+func (q *LostRequest) Fields(f *msgpack.Fields) {
 	f.Begin(4)
 	slotField(f, &q.Slot)
 	partitionFields(f, &q.Partition)
-	f.Uint64(&q.Run)
+	f.Uint64(&q.Segment)
 }
 
-// LostRun is a part of a backlog that no host of its slot has whole.
-type LostRun struct {
-	Run uint64
+// LostSegment is a part of a backlog that no host of its slot has whole.
+type LostSegment struct {
+	Segment uint64
 	// Messages is how many messages the run has. Each was sent from OldestMs to NewestMs, in milliseconds since 1970.
 	// Readable is how many of them can still be read.
 	Messages           int
@@ -63,15 +63,15 @@ const (
 )
 
 // Fields writes or reads the run.
-func (l *LostRun) Fields(f *msgpack.Fields) {
+func (l *LostSegment) Fields(f *msgpack.Fields) {
 	f.Begin(7)
-	f.Uint64(&l.Run)
-	msgpack.Number(f, &l.Messages, queue.RunMessagesMax)
+	f.Uint64(&l.Segment)
+	msgpack.Number(f, &l.Messages, queue.SegmentMessagesMax)
 	f.Int64(&l.OldestMs)
 	f.Int64(&l.NewestMs)
-	msgpack.Number(f, &l.Readable, queue.RunMessagesMax)
+	msgpack.Number(f, &l.Readable, queue.SegmentMessagesMax)
 	msgpack.List(f, &l.Hopes, hopesMax, func(f *msgpack.Fields, hope *string) { f.Cut(hope, hopeBytesMax) })
-	found := PeekAnswer{l.Found}
+	found := PeekResponse{l.Found}
 	body := msgpack.Encode(&found)
 	if f.Bytes(&body, math.MaxInt); f.Reads() && f.Err() == nil {
 		f.Fail(msgpack.Decode(body, &found))
@@ -79,29 +79,29 @@ func (l *LostRun) Fields(f *msgpack.Fields) {
 	}
 }
 
-// LostAnswer has lost runs.
-type LostAnswer struct{ Runs []LostRun }
+// LostResponse has lost runs.
+type LostResponse struct{ Runs []LostSegment }
 
 // Fields writes or reads the answer.
-func (a *LostAnswer) Fields(f *msgpack.Fields) { msgpack.Records(f, &a.Runs, LostMax) }
+func (a *LostResponse) Fields(f *msgpack.Fields) { msgpack.Records(f, &a.Runs, LostMax) }
 
 // Lost returns the first runs of a partition that no host has whole, at most LostMax. With a run it returns only that
 // one, and its messages.
-func (c *Client) Lost(ctx context.Context, slot uint16, id queue.PartitionID, run uint64) ([]LostRun, error) {
-	answer, err := ask(ctx, c, LostRPC, slot, id, &LostQuestion{slot, id, run})
+func (c *Client) Lost(ctx context.Context, slot uint16, id queue.PartitionID, segment uint64) ([]LostSegment, error) {
+	answer, err := callMethod(ctx, c, LostRPC, slot, id, &LostRequest{slot, id, segment})
 	return answer.Runs, err
 }
 
-// GiveUpAnswer says how many messages were given up, or why that is refused.
-type GiveUpAnswer struct {
+// GiveUpResponse says how many messages were given up, or why that is refused.
+type GiveUpResponse struct {
 	Messages int
 	Refusal  string
 }
 
 // Fields writes or reads the answer.
-func (a *GiveUpAnswer) Fields(f *msgpack.Fields) {
+func (a *GiveUpResponse) Fields(f *msgpack.Fields) {
 	f.Begin(2)
-	msgpack.Number(f, &a.Messages, queue.RunMessagesMax)
+	msgpack.Number(f, &a.Messages, queue.SegmentMessagesMax)
 	f.Cut(&a.Refusal, hopeBytesMax)
 }
 
@@ -109,8 +109,8 @@ func (a *GiveUpAnswer) Fields(f *msgpack.Fields) {
 // That is 0 if the run is not in the partition any more, or was found again. refusal says why the run cannot be given
 // up, "" if it was.
 func (c *Client) GiveUp(
-	ctx context.Context, slot uint16, id queue.PartitionID, run uint64,
+	ctx context.Context, slot uint16, id queue.PartitionID, segment uint64,
 ) (messages int, refusal string, err error) {
-	answer, err := ask(ctx, c, GiveUpRPC, slot, id, &LostQuestion{slot, id, run})
+	answer, err := callMethod(ctx, c, GiveUpRPC, slot, id, &LostRequest{slot, id, segment})
 	return answer.Messages, answer.Refusal, err
 }

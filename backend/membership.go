@@ -21,8 +21,8 @@ const (
 	Promote
 	Remove
 	HandOver
-	// GoOnAlone makes a replica the only member, because most of the others are lost. Its host need not lead.
-	GoOnAlone
+	// ForceSingleMember makes a replica the only member, because most of the others are lost. Its host need not lead.
+	ForceSingleMember
 )
 
 // Membership asks for a change of a slot's members.
@@ -54,7 +54,7 @@ func DecodeMembership(b []byte) (Membership, error) {
 		Slot: binary.LittleEndian.Uint16(b), Action: MemberAction(b[2]), Index: binary.LittleEndian.Uint64(b[3:]),
 		Member: replicas.MemberName(b[membershipBytes:]),
 	}
-	if m.Action < AddLearner || m.Action > GoOnAlone {
+	if m.Action < AddLearner || m.Action > ForceSingleMember {
 		return Membership{}, fmt.Errorf("unknown change of members %d", m.Action)
 	}
 	return m, nil

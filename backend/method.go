@@ -19,31 +19,31 @@ type Method[Question, Answer any] struct {
 	timeout time.Duration
 }
 
-// Nothing is the answer of a method that has only errors to tell.
-type Nothing struct{}
+// EmptyResponse is the answer of a method that has only errors to tell.
+type EmptyResponse struct{}
 
 // Fields does nothing.
-func (*Nothing) Fields(*msgpack.Fields) {}
+func (*EmptyResponse) Fields(*msgpack.Fields) {}
 
-// ask asks who answers for a partition, until a host answers. The zero id stands for the slot's leader. The answer is
-// never nil.
-func ask[Q, A any, PQ msgpack.RecordOf[Q], PA msgpack.RecordOf[A]](
+// callMethod asks who answers for a partition, until a host answers. The zero id stands for the slot's leader. The
+// answer is never nil.
+func callMethod[Q, A any, PQ msgpack.RecordOf[Q], PA msgpack.RecordOf[A]](
 	ctx context.Context, c *Client, m Method[Q, A], slot uint16, id queue.PartitionID, question PQ,
 ) (*A, error) {
 	body, err := c.call(ctx, slot, id, m.Number, msgpack.Encode(question), m.timeout)
-	return answerOf[A, PA](c.rpc, m.Number, body, err)
+	return decodeResponse[A, PA](c.rpc, m.Number, body, err)
 }
 
-// askAt asks one host.
-func askAt[Q, A any, PQ msgpack.RecordOf[Q], PA msgpack.RecordOf[A]](
+// callMethodAt asks one host.
+func callMethodAt[Q, A any, PQ msgpack.RecordOf[Q], PA msgpack.RecordOf[A]](
 	ctx context.Context, client *rpc.Client, address string, m Method[Q, A], question PQ,
 ) (*A, error) {
 	body, err := client.Call(ctx, address, m.Number, msgpack.Encode(question))
-	return answerOf[A, PA](client, m.Number, body, err)
+	return decodeResponse[A, PA](client, m.Number, body, err)
 }
 
-// answerOf reads an answer to a client. err is that of the call.
-func answerOf[A any, PA msgpack.RecordOf[A]](client any, method rpc.Method, body []byte, err error) (*A, error) {
+// decodeResponse reads an answer to a client. err is that of the call.
+func decodeResponse[A any, PA msgpack.RecordOf[A]](client any, method rpc.Method, body []byte, err error) (*A, error) {
 	answer := new(A)
 	if err != nil {
 		return answer, err

@@ -22,7 +22,7 @@ var (
 	// MigrateRPC lets a partition go. The answer comes after a second, or when the migration ends here.
 	MigrateRPC = Method[Migration, Progress]{Number: MethodMigrate}
 	// RefreshRPC tells a partition its latest settings. The question has no number and no target.
-	RefreshRPC = Method[Migration, Refreshed]{Number: MethodRefresh}
+	RefreshRPC = Method[Migration, RefreshResponse]{Number: MethodRefresh}
 )
 
 // Migration asks the leader of a slot to let a partition go to another slot (backend/queue/migrate.go).
@@ -78,16 +78,16 @@ func (p *Progress) Fields(f *msgpack.Fields) {
 // Migrate asks the host at address, which should lead the slot, to let a partition go. After an error it may do so or
 // not, and may be asked again.
 func Migrate(ctx context.Context, client *rpc.Client, address string, m Migration) (Progress, error) {
-	progress, err := askAt(ctx, client, address, MigrateRPC, &m)
+	progress, err := callMethodAt(ctx, client, address, MigrateRPC, &m)
 	return *progress, err
 }
 
-// Whereabouts is what the catalog says about a partition at one moment.
-type Whereabouts struct {
+// Location is what the catalog says about a partition at one moment.
+type Location struct {
 	// Slot is where the partition is. Tell is the command that tells it the latest settings, or that its queue is deleted.
 	// It is nil if the queue never comes back.
-	Slot uint16
-	Tell *queue.Command
+	Slot      uint16
+	Configure *queue.Command
 	// Migrates is true if a partition of the queue migrates.
 	Migrates bool
 	// AsOf is the version of the catalog.
@@ -148,23 +148,23 @@ func DecodeLoadRequest(b []byte) (slot uint16, err error) {
 	return binary.LittleEndian.Uint16(b), nil
 }
 
-// AskLoad asks the host at address, which should lead the slot, how busy that is.
-func AskLoad(ctx context.Context, client *rpc.Client, address string, slot uint16) (Load, error) {
+// GetLoad asks the host at address, which should lead the slot, how busy that is.
+func GetLoad(ctx context.Context, client *rpc.Client, address string, slot uint16) (Load, error) {
 	body, err := client.Call(ctx, address, MethodLoad, encodeLoadRequest(slot))
-	load, err := answerOf[Load](client, MethodLoad, body, err)
+	load, err := decodeResponse[Load](client, MethodLoad, body, err)
 	return *load, err
 }
 
-// Refreshed says whether a partition can be split at once after it has got its settings.
-type Refreshed struct{ Splittable bool }
+// RefreshResponse says whether a partition can be split at once after it has got its settings.
+type RefreshResponse struct{ Splittable bool }
 
 // Fields writes or reads the answer.
-func (r *Refreshed) Fields(f *msgpack.Fields) { f.Bool(&r.Splittable) }
+func (r *RefreshResponse) Fields(f *msgpack.Fields) { f.Bool(&r.Splittable) }
 
 // Refresh asks the host at address, which should lead the slot, to tell a partition the latest settings of its queue.
 // If these ask for a split, that happens now. Refresh reports whether the partition can be split at once after that. It
 // may be repeated after an error.
 func Refresh(ctx context.Context, client *rpc.Client, address string, m Migration) (splittable bool, err error) {
-	answer, err := askAt(ctx, client, address, RefreshRPC, &m)
+	answer, err := callMethodAt(ctx, client, address, RefreshRPC, &m)
 	return answer.Splittable, err
 }

@@ -18,16 +18,16 @@ import (
 const MethodPast rpc.Method = 69
 
 // PastRPC is the same with its question and answer.
-var PastRPC = Method[PastQuestion, PastAnswer]{MethodPast, attemptTimeout}
+var PastRPC = Method[PastRequest, PastResponse]{MethodPast, attemptTimeout}
 
 // pastTimeout bounds the wait for a host. What a silent one remembers, others know too.
 const pastTimeout = time.Second
 
-// PastStepsMax is the largest number of steps of a PastQuestion.
+// PastStepsMax is the largest number of steps of a PastRequest.
 const PastStepsMax = 1000
 
-// PastQuestion asks for what has changed in each of some equal steps of time.
-type PastQuestion struct {
+// PastRequest asks for what has changed in each of some equal steps of time.
+type PastRequest struct {
 	// Slots are those of the queues.
 	Slots []uint16
 	// Queues are the ids of the queues, at most queue.PageMax. Without any, the answer has the sums over all queues of
@@ -41,7 +41,7 @@ type PastQuestion struct {
 }
 
 // Fields writes or reads the question.
-func (q *PastQuestion) Fields(f *msgpack.Fields) {
+func (q *PastRequest) Fields(f *msgpack.Fields) {
 	f.Begin(6)
 	msgpack.List(f, &q.Slots, math.MaxUint16+1, slotField)
 	msgpack.List(f, &q.Queues, queue.PageMax, (*msgpack.Fields).Uint64)
@@ -54,8 +54,8 @@ func (q *PastQuestion) Fields(f *msgpack.Fields) {
 	}
 }
 
-// PastAnswer is what a host knows.
-type PastAnswer struct {
+// PastResponse is what a host knows.
+type PastResponse struct {
 	Host  string
 	Parts []PastPart
 }
@@ -80,7 +80,7 @@ type PastQueue struct {
 }
 
 // Fields writes or reads the answer.
-func (a *PastAnswer) Fields(f *msgpack.Fields) {
+func (a *PastResponse) Fields(f *msgpack.Fields) {
 	f.Begin(2)
 	f.Cut(&a.Host, queue.NameBytesMax)
 	msgpack.List(f, &a.Parts, math.MaxUint16+1, func(f *msgpack.Fields, p *PastPart) {
@@ -129,7 +129,7 @@ type Past struct {
 // Past asks all hosts of some slots how busy queues were. Of each step it takes the answer of the host that has watched
 // for longest, so that nothing is missing because one host was down. The error is that of a slot of which no host
 // answers.
-func (c *Client) Past(ctx context.Context, question *PastQuestion) (*Past, error) {
+func (c *Client) Past(ctx context.Context, question *PastRequest) (*Past, error) {
 	asked := *question
 	// a slot may have several partitions of a queue
 	asked.Slots = slices.Compact(slices.Sorted(slices.Values(question.Slots)))
@@ -145,11 +145,11 @@ func (c *Client) Past(ctx context.Context, question *PastQuestion) (*Past, error
 	}
 	slices.Sort(addresses)
 	addresses = slices.Compact(addresses)
-	answers, failed := make([]*PastAnswer, len(addresses)), make([]error, len(addresses))
+	answers, failed := make([]*PastResponse, len(addresses)), make([]error, len(addresses))
 	c.host.Tasks.Each("ask for the past", len(addresses), func(i int) {
 		ctx, cancel := context.WithTimeout(ctx, pastTimeout)
 		defer cancel()
-		answers[i], failed[i] = askAt(ctx, c.rpc, addresses[i], PastRPC, question)
+		answers[i], failed[i] = callMethodAt(ctx, c.rpc, addresses[i], PastRPC, question)
 	})
 	past := &Past{Watched: make([]time.Duration, question.Steps), Queues: map[uint64]*PastQueue{},
 		Away: map[string][]bool{}}

@@ -35,7 +35,7 @@ func TestThePastIsWhatTheHostsRememberTogether(t *testing.T) {
 		}
 		return d
 	}
-	answers := []*PastAnswer{
+	answers := []*PastResponse{
 		{Host: "was-down", Parts: []PastPart{{Slot: 3, Watched: watched(6, 0, 0, 6, 6),
 			Queues: []PastQueue{{Queue: 7, Changes: sent(5, 0, 0, 5, 5)}}}}},
 		{Host: "was-cut-off", Parts: []PastPart{{Slot: 3, Watched: watched(6, 6, 0, 6, 6),
@@ -47,8 +47,8 @@ func TestThePastIsWhatTheHostsRememberTogether(t *testing.T) {
 	for _, answer := range answers {
 		server := rpc.NewServer(host, rpc.DefaultConfig())
 		t.Cleanup(server.Close)
-		Handle(server, PastRPC, func(_ *rpc.Call, q *PastQuestion) (*PastAnswer, error) {
-			require.Equal(t, &PastQuestion{Slots: []uint16{3}, Queues: []uint64{7}, FromMs: 1000, Step: time.Minute, Steps: 5},
+		Handle(server, PastRPC, func(_ *rpc.Call, q *PastRequest) (*PastResponse, error) {
+			require.Equal(t, &PastRequest{Slots: []uint16{3}, Queues: []uint64{7}, FromMs: 1000, Step: time.Minute, Steps: 5},
 				q)
 			return answer, nil
 		})
@@ -59,7 +59,7 @@ func TestThePastIsWhatTheHostsRememberTogether(t *testing.T) {
 	}
 	client := rpc.NewClient(host, rpc.DefaultConfig())
 	t.Cleanup(client.Close)
-	question := &PastQuestion{Slots: []uint16{3}, Queues: []uint64{7}, FromMs: 1000, Step: time.Minute, Steps: 5}
+	question := &PastRequest{Slots: []uint16{3}, Queues: []uint64{7}, FromMs: 1000, Step: time.Minute, Steps: 5}
 	past, err := NewClient(host, client, addresses).Past(t.Context(), question)
 	require.NoError(t, err)
 	no, yes := []bool{false, false, false, false, false}, true

@@ -114,7 +114,7 @@ func DecodeStatsRequest(b []byte) (slot uint16, id queue.PartitionID, err error)
 
 // EncodeStats returns the answer to a MethodStats request. found says whether the slot has the partition.
 func EncodeStats(s queue.Stats, found bool) []byte {
-	b := make([]byte, 1, statsAnswerBytes)
+	b := make([]byte, 1, statsResponseBytes)
 	if found {
 		b[0] = 1
 	}
@@ -128,7 +128,7 @@ func EncodeStats(s queue.Stats, found bool) []byte {
 }
 
 func decodeStats(b []byte) (s queue.Stats, found bool, err error) {
-	if len(b) != statsAnswerBytes && len(b) != statsAnswerBytes+8 {
+	if len(b) != statsResponseBytes && len(b) != statsResponseBytes+8 {
 		return queue.Stats{}, false, errMessage
 	}
 	field := func(i int) int64 { return int64(binary.LittleEndian.Uint64(b[1+8*i:])) }
@@ -136,7 +136,7 @@ func decodeStats(b []byte) (s queue.Stats, found bool, err error) {
 		Bytes: field(4)}
 	found = b[0] == 1
 	switch {
-	case len(b) == statsAnswerBytes:
+	case len(b) == statsResponseBytes:
 	case found:
 		s.Missed = uint64(field(5))
 	default:

@@ -32,17 +32,17 @@ const (
 	partitionBytes     = 8 + 2
 	waitBytes          = 2 + partitionBytes + 8 + 1
 	statsRequestBytes  = 2 + partitionBytes
-	statsAnswerBytes   = 1 + 5*8
+	statsResponseBytes = 1 + 5*8
 	historyBytes       = statsRequestBytes + 16
 )
 
 var errMessage = errors.New("message has a wrong length")
 
-// repeatedFlag is set in the kind's byte of a command that an earlier attempt may have carried out. Such a command
+// retryFlag is set in the kind's byte of a command that an earlier attempt may have carried out. Such a command
 // must go through the log, which finds the answer of the earlier attempt. A repeated receive must not be answered
 // from the state alone: the messages that the first attempt took are in flight there, so the partition may look
 // empty.
-const repeatedFlag = 0x80
+const retryFlag = 0x80
 
 // limitedFlag is set in the kind's byte of a command that ends with a Limit.
 const limitedFlag = 0x40
@@ -53,7 +53,7 @@ const leaderlessFlag = 0x20
 
 // kindOf returns the kind of the command in an execute request.
 func kindOf(b []byte) queue.Kind {
-	return queue.Kind(b[2] &^ (repeatedFlag | limitedFlag | leaderlessFlag))
+	return queue.Kind(b[2] &^ (retryFlag | limitedFlag | leaderlessFlag))
 }
 
 // Limit says how many commands of one kind a partition accepts in a second. Large ones count more; see meter.Cost.
@@ -74,8 +74,8 @@ func (l *Limit) Append(b []byte) []byte {
 type Execute struct {
 	Slot uint16
 	Kind queue.Kind
-	// Repeated says that an earlier attempt may have carried out the command.
-	Repeated bool
+	// Retry says that an earlier attempt may have carried out the command.
+	Retry bool
 	// Leaderless says that the queue has no leader.
 	Leaderless bool
 	// Limit is nil if the queue has none.
@@ -97,14 +97,14 @@ func (e *Execute) Decode() (*queue.Command, error) {
 	return e.decoded, nil
 }
 
-// RepeatedExecute returns an execute request with repeatedFlag set. It changes a copy, because the request itself may
+// MarkRetry returns an execute request with retryFlag set. It changes a copy, because the request itself may
 // still be on its way to a host.
-func RepeatedExecute(b []byte) []byte {
-	if b[2]&repeatedFlag != 0 {
+func MarkRetry(b []byte) []byte {
+	if b[2]&retryFlag != 0 {
 		return b
 	}
 	b = slices.Clone(b)
-	b[2] |= repeatedFlag
+	b[2] |= retryFlag
 	return b
 }
 
@@ -127,7 +127,7 @@ func DecodeExecute(b []byte) (e Execute, err error) {
 		return e, errMessage
 	}
 	e = Execute{
-		Slot: binary.LittleEndian.Uint16(b), Kind: kindOf(b), Repeated: b[2]&repeatedFlag != 0,
+		Slot: binary.LittleEndian.Uint16(b), Kind: kindOf(b), Retry: b[2]&retryFlag != 0,
 		Leaderless: b[2]&leaderlessFlag != 0, Command: b[executeHeaderBytes:],
 	}
 	if b[2]&limitedFlag == 0 {

@@ -89,7 +89,7 @@ func (s *Server) performAgain(ctx context.Context, c *caller, op operation, requ
 	if err == nil {
 		response, err = op.act(s, ctx, c, request)
 	}
-	if err != nil && errors.Is(failed, partitions.ErrPartly) {
+	if err != nil && errors.Is(failed, partitions.ErrPartial) {
 		return nil, failed // "no such queue" would say that nothing was done
 	}
 	return response, err

@@ -132,7 +132,7 @@ func (q *workerQueues) consume(ctx context.Context, key metadata.QueueKey, actio
 		}
 		w.judgedBy, w.renewed = nil, true
 		response, err := attempt()
-		if err != nil && errors.Is(failed, partitions.ErrPartly) {
+		if err != nil && errors.Is(failed, partitions.ErrPartial) {
 			return nil, failed // "no such queue" would say that nothing was done
 		}
 		return response, err

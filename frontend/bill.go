@@ -21,7 +21,7 @@ func (s *Server) bill(c *caller, action string, response protocol.Response) {
 	if c.operator != "" || s.records.Level() < feature.Billing {
 		return
 	}
-	asked := queue.Asked{Payer: s.payerOf(&c.work), Action: action, Requests: 1}
+	asked := queue.RequestCount{Payer: s.payerOf(&c.work), Action: action, Requests: 1}
 	received, receives := response.(*protocol.ReceiveMessageResponse)
 	switch {
 	case c.operation != nil:

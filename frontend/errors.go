@@ -167,9 +167,9 @@ func apiErrorOf(err error) *apierror.Error {
 	var invalid *metadata.InvalidAttributeError
 	var unsigned *auth.Error
 	var key *seal.KMSError
-	var locked *partitions.LockedError
+	var locked *partitions.MissingKeysError
 	switch {
-	case errors.Is(err, partitions.ErrPartly):
+	case errors.Is(err, partitions.ErrPartial):
 		return apierror.ErrUnknownOutcome
 	case errors.As(err, &known):
 		return known

@@ -82,7 +82,7 @@ func (s *Server) seek(ctx context.Context, c *caller, record *catalog.Queue, cha
 		return err
 	}
 	if err := s.partitionsFor(&c.work, record).Seek(ctx, record, to); err != nil {
-		return partitions.Partly(err)
+		return partitions.WrapPartial(err)
 	}
 	return nil
 }

@@ -44,7 +44,7 @@ func TestWhatIsLeftOfARunIsShown(t *testing.T) {
 	w := newWorld(t)
 	s := w.frontend(t)
 	s.create("orders")
-	w.lost = map[queue.PartitionID][]backend.LostRun{{Queue: 1}: {{Run: 7, Found: []queue.Peeked{
+	w.lost = map[queue.PartitionID][]backend.LostSegment{{Queue: 1}: {{Segment: 7, Found: []queue.Peeked{
 		{Message: queue.Message{Seq: 3, Body: []byte("whole")}},
 		{Message: queue.Message{Seq: 4, Body: []byte("damaged"), Attributes: []byte("x")}},
 	}}}}

@@ -148,7 +148,7 @@ func TestAChangeWaitsForAPartitionThatMigrates(t *testing.T) {
 	w.refuse = func(_ uint16, c *queue.Command) error {
 		if c.Kind == queue.KindConfigure {
 			if told++; told == 2 {
-				migrate(queue.Thaw)
+				migrate(queue.Unfreeze)
 			}
 		}
 		return nil

@@ -47,8 +47,8 @@ func (s *Server) Peek(ctx context.Context, record *catalog.Queue, after map[int]
 // reports whether a place has changed. A queue without a leader has all messages in memory.
 func ToBacklog(record *catalog.Queue, after map[int]uint64) (moved bool) {
 	for partition := range record.Slots {
-		if record.HasLeader() && !queue.IsInLine(after[partition]) {
-			after[partition], moved = queue.InLine, true
+		if record.HasLeader() && !queue.IsSpilled(after[partition]) {
+			after[partition], moved = queue.SpilledBit, true
 		}
 	}
 	return moved
@@ -79,7 +79,7 @@ func (s *Server) readable(ctx context.Context, record *catalog.Queue, found []pa
 	for i := range found {
 		p := &messages[i]
 		p.Peeked = found[i]
-		if !queue.IsInLine(p.Seq) {
+		if !queue.IsSpilled(p.Seq) {
 			p.ReceiptHandle = receipts.handle(partitions.Handle{Partition: p.Partition, Handle: p.ToDelete})
 		}
 		if opener != nil && !opener.Accepts(p.DataKey) {

@@ -77,7 +77,7 @@ func TestAnOperatorSeesABacklogThatIsNotOpen(t *testing.T) {
 	w.mu.Lock()
 	for range 2 {
 		w.slots[record.Slots[0]].ApplyCommand(w.nowMs(),
-			&queue.Command{Partition: partitions.IDOf(record, 0), Kind: queue.KindFold, Fold: &queue.Fold{Most: 2}})
+			&queue.Command{Partition: partitions.IDOf(record, 0), Kind: queue.KindSpill, Spill: &queue.Spill{MaxMessages: 2}})
 	}
 	w.mu.Unlock()
 	request := &peek.Request{Account: testAccount, Queue: "q", Most: 1, Backlog: true}

@@ -230,7 +230,7 @@ func (s *Server) deleteQueue(ctx context.Context, c *caller,
 		return nil, err
 	}
 	if err := s.partitionsFor(&c.work, record).Drop(ctx, record); err != nil {
-		return nil, partitions.Partly(err)
+		return nil, partitions.WrapPartial(err)
 	}
 	return protocol.Empty{}, nil
 }
@@ -262,7 +262,7 @@ func (s *Server) purgeQueue(ctx context.Context, c *caller, q *protocol.PurgeQue
 	}
 	if err != nil {
 		s.withdrawPurge(ctx, record)
-		return nil, partitions.Partly(err)
+		return nil, partitions.WrapPartial(err)
 	}
 	return protocol.Empty{}, nil
 }
@@ -380,7 +380,7 @@ func (s *Server) change(ctx context.Context, c *caller, request metadata.SetRequ
 	}
 	s.records.Store(record)
 	if err := s.partitionsFor(&c.work, record).Configure(ctx, record); err != nil {
-		return nil, partitions.Partly(err)
+		return nil, partitions.WrapPartial(err)
 	}
 	if err := s.seek(ctx, c, record, &request); err != nil {
 		return nil, err

@@ -41,7 +41,7 @@ func (s *Server) receiveFrom(ctx context.Context, w *work, record *catalog.Queue
 	if err != nil {
 		return nil, err
 	}
-	receive.Spares = q.Spares && s.records.Level() >= feature.ExplicitFailures
+	receive.NoRedrive = q.Spares && s.records.Level() >= feature.ExplicitFailures
 	w.polls = wait > 0
 	if w.polls {
 		from := sourceIn(ctx)
@@ -122,7 +122,7 @@ func (s *Server) take(ctx context.Context, w *work, record *catalog.Queue, recei
 		}
 		receive.Keys = opener.DataKeys()
 		partition, found, err = reached.Receive(ctx, record, receive, left, &w.waited)
-		var locked *partitions.LockedError
+		var locked *partitions.MissingKeysError
 		if !errors.As(err, &locked) {
 			return opener, partition, found, err
 		}

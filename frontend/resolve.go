@@ -34,7 +34,7 @@ func (s *Server) queueOf(ctx context.Context, c *caller) (*catalog.Queue, error)
 // partitionsFor returns what reaches the partitions of a queue for a request.
 func (s *Server) partitionsFor(w *work, record *catalog.Queue) *partitions.Client {
 	caller := partitions.Caller{Call: backend.Call{Request: w.request, PerSecond: s.partitionRate(record),
-		LongPoll: w.polls}, HeldMs: &w.heldMs, Permit: w.permit}
+		LongPoll: w.polls}, HeldMs: &w.heldMs, Authorize: w.permit}
 	if w.action != "" {
 		caller.Payer = s.payerOf(w)
 	}

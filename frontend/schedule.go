@@ -95,7 +95,7 @@ func (s *Server) schedule(record *catalog.Queue, m *protocol.OutgoingMessage, se
 func (s *Server) describeSchedules(ctx context.Context, record *catalog.Queue) (string, error) {
 	schedules, size, after := []peek.Schedule{}, 0, map[int]uint64{}
 	for partition := range record.Slots {
-		after[partition] = queue.BeforeLater
+		after[partition] = queue.BeforeDeferred
 	}
 	for {
 		found, err := s.Peek(ctx, record, after, queue.PeekMax)
@@ -125,7 +125,7 @@ func (s *Server) describeSchedules(ctx context.Context, record *catalog.Queue) (
 			schedules = append(schedules, schedule)
 		}
 		for partition, seq := range after {
-			if seq >= queue.Folded { // no message on the disk has a schedule
+			if seq >= queue.DelayedSegmentBits { // no message on the disk has a schedule
 				after[partition] |= queue.OnlyArrived
 			}
 		}

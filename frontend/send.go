@@ -194,7 +194,7 @@ func (s *Server) sendOf(w *work, record *catalog.Queue, sealer *seal.Sealer, m *
 	if sealer != nil {
 		sealInto(&send, sealer, &content)
 		if m.Once != "" {
-			send.DedupID, send.EarlierDedupID = sealer.DeduplicationID(content.DeduplicationID + onceSign + m.Once)
+			send.DedupID, send.PlaintextDedupID = sealer.DeduplicationID(content.DeduplicationID + onceSign + m.Once)
 		}
 		return send
 	}
@@ -228,7 +228,7 @@ func deduplicationOf(record *catalog.Queue, m *protocol.OutgoingMessage) string 
 func sealInto(send *queue.Send, sealer *seal.Sealer, m *seal.Message) {
 	send.DataKey, send.Body = sealer.DataKey(), sealer.Seal(m)
 	if m.DeduplicationID != "" {
-		send.DedupID, send.EarlierDedupID = sealer.DeduplicationID(m.DeduplicationID)
+		send.DedupID, send.PlaintextDedupID = sealer.DeduplicationID(m.DeduplicationID)
 	}
 }
 

@@ -157,7 +157,7 @@ func NewServer(host node.Host, config Config, catalog Catalog, records Records,
 // request.
 func (s *Server) Seal(keys *seal.DataKeys) {
 	s.keys = keys
-	s.partitions.Locked = keys.UnlockSoon
+	s.partitions.OnMissingKeys = keys.UnlockSoon
 }
 
 // Serve answers requests on the listener until Shutdown or Close is called, and then returns nil. It closes the
@@ -187,7 +187,7 @@ func (s *Server) Connections() int { return s.conns.Open() }
 // are answered at once, without messages. The caller must call Close afterwards.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.draining.Store(true)
-	s.partitions.Hurry()
+	s.partitions.StopWaiting()
 	if err := s.http.Shutdown(ctx); err != nil {
 		return fmt.Errorf("wait for requests to end: %w", err)
 	}

@@ -62,7 +62,7 @@ type world struct {
 	// cooldown is the time in ms before a deleted queue's name is free.
 	cooldown int64
 	// lost has parts of backlogs that no host has whole.
-	lost map[queue.PartitionID][]backend.LostRun
+	lost map[queue.PartitionID][]backend.LostSegment
 	// consumers are those that a frontend has reported last of each queue.
 	consumers []backend.Consumer
 
@@ -287,8 +287,8 @@ func (w *world) move() error {
 		if err != nil {
 			return err
 		}
-		settle := &queue.Command{Kind: queue.KindSettle, Partition: outgoing[0].Partition,
-			Settle: &queue.Settle{Through: through, Returned: returned}}
+		settle := &queue.Command{Kind: queue.KindFinishMoves, Partition: outgoing[0].Partition,
+			FinishMoves: &queue.FinishMoves{Through: through, Cancelled: returned}}
 		if _, err := w.execute(slot, settle); err != nil {
 			return err
 		}
@@ -298,7 +298,7 @@ func (w *world) move() error {
 
 func (w *world) Do(ctx context.Context, call backend.Call, slot uint16, command *queue.Command) (*queue.Result, error) {
 	if w.headless != nil && w.headless(command) {
-		end := call.SearchEnd
+		end := call.LeaderDeadline
 		if end.IsZero() {
 			end, _ = ctx.Deadline()
 		}
@@ -349,7 +349,7 @@ func (w *world) Stats(_ context.Context, slot uint16, id queue.PartitionID) (que
 	return stats, nil
 }
 
-func (w *world) List(_ context.Context, slot uint16, query *queue.Query) (*backend.Listed, error) {
+func (w *world) List(_ context.Context, slot uint16, query *queue.Query) (*backend.ListResponse, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	list := w.slots[slot].List(query)
@@ -358,7 +358,7 @@ func (w *world) List(_ context.Context, slot uint16, query *queue.Query) (*backe
 		continue
 	}
 	found, more, sum := list.Found()
-	return &backend.Listed{Found: found, More: more, Sum: sum}, nil
+	return &backend.ListResponse{Found: found, More: more, Sum: sum}, nil
 }
 
 func (w *world) NoteConsumers(_ context.Context, report *backend.ConsumersReport) error {
@@ -375,7 +375,7 @@ func (w *world) Bill(ctx context.Context, slot uint16, bill *queue.Bill) error {
 	return err
 }
 
-func (w *world) Past(context.Context, *backend.PastQuestion) (*backend.Past, error) {
+func (w *world) Past(context.Context, *backend.PastRequest) (*backend.Past, error) {
 	return &backend.Past{}, nil
 }
 
@@ -399,9 +399,9 @@ func (w *world) Peek(_ context.Context, slot uint16, id queue.PartitionID, after
 
 func (w *world) Lost(
 	_ context.Context, _ uint16, id queue.PartitionID, run uint64,
-) (found []backend.LostRun, err error) {
+) (found []backend.LostSegment, err error) {
 	for _, lost := range w.lost[id] {
-		if lost.Run == run {
+		if lost.Segment == run {
 			found = append(found, lost)
 		}
 	}

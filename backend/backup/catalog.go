@@ -16,9 +16,9 @@ import (
 type records struct {
 	queues     []*catalog.Queue
 	keys       []*catalog.DataKey
-	identities []*catalog.Identity // owners before what belongs to them
-	fetched    []queue.Content     // with Fetched
-	onlyPublic bool                // the queues were read without their key
+	identities []*catalog.Identity       // owners before what belongs to them
+	fetched    []queue.CapturedPartition // with Fetched
+	onlyPublic bool                      // the queues were read without their key
 
 	byID   map[uint64]*catalog.Queue
 	byName map[queue.Target]*catalog.Queue
@@ -76,7 +76,7 @@ type catalogRecord struct {
 	queue     *catalog.Queue
 	key       *catalog.DataKey
 	identity  *catalog.Identity
-	fetched   *queue.Content
+	fetched   *queue.CapturedPartition
 	encrypted []byte
 }
 

@@ -223,13 +223,13 @@ func (c *cluster) startBackend(address string) {
 	server, client := rpc.NewServer(host, rpc.DefaultConfig()), c.client(host)
 	config, groups := backendserver.DefaultConfig(), c.groups(host, server, client)
 	config.Replication.HostID, config.Replication.BatchBytesMax, config.Incarnation = address, segmentBytes/4, 1
-	config.Backlog.OpenMax, config.Backlog.RunMessages, config.Backlog.FileBytes = openMax, openMax/2, segmentBytes
+	config.Backlog.ResidentMax, config.Backlog.SegmentMessages, config.Backlog.FileBytes = openMax, openMax/2, segmentBytes
 	service := backendserver.New(host, server, groups, config)
 	c.atStop(service.Close)
 	records, cache, slots := c.reach(host, client, client)
 	mover := partitions.NewClient(host, cache, slots)
 	c.atStop(mover.Close)
-	service.MoveWith(mover, &partitions.Migrator{Catalog: records, Backend: slots})
+	service.SetMovers(mover, &partitions.Migrator{Catalog: records, Backend: slots})
 	boot := c.boots
 	registrar := metadata.NewRegistrar(host, client, metadata.At(metadataAt), func() metadata.HeartbeatInfo {
 		return metadata.HeartbeatInfo{Host: catalog.Host{ID: address, Address: address, Zone: "local", Incarnation: 1},
@@ -242,8 +242,8 @@ func (c *cluster) startBackend(address string) {
 		}
 		assert.NoError(c.t, service.Ensure(placed))
 	}, func(topology *metadata.Topology) {
-		service.LearnVersion(topology.Latest, topology.Latest != metadata.LatestUnknown)
-		service.LearnLevel(topology.Level)
+		service.ObserveVersion(topology.Latest, topology.Latest != metadata.LatestUnknown)
+		service.ObserveLevel(topology.Level)
 	})
 	c.serve(host, server)
 	heartbeats := host.Tasks.Group()
@@ -338,7 +338,7 @@ func (c *cluster) installation(far ...string) *Installation {
 	records, cache, slots := c.reach(host, client, client)
 	mover := partitions.NewClient(host, cache, slots)
 	c.atStop(mover.Close)
-	mover.Restores = true
+	mover.AllowRestoring = true
 	return &Installation{Reporter: quiet, Host: host, Catalog: records, Slots: slots, Partitions: mover,
 		Keys: func(ctx context.Context, id uint64) ([][]byte, error) {
 			return seal.AskBackupKeys(ctx, client, []string{frontendAt}, id)

@@ -2,7 +2,7 @@
 // empty one.
 //
 // [Installation.Take] makes a backup. No slot removes a message that it has handed on until all slots are captured
-// (backend/queue/withhold.go), so each message is in the backup. [Installation.Restore] creates the queues anew, and
+// (backend/queue/pausemoves.go), so each message is in the backup. [Installation.Restore] creates the queues anew, and
 // moves the messages into them as the slots do with dead letters. Each file is an origin, and the place of a message in
 // it is the number of its move. So nothing is stored twice if a restoration is repeated. A queue opens for clients when
 // it has all its messages (metadata/catalog/backup.go).

@@ -127,7 +127,7 @@ func (l *lane) next(record []byte) (*queue.PendingMove, error) {
 	}
 	l.number++
 	l.Count("messages restored", l.passed.Add(1), l.backup.Messages)
-	if from := l.backup.handed[queue.Handed(saved.Moved.MessageID[:])]; from != nil && !l.empties(from) &&
+	if from := l.backup.handed[queue.ForwardedPrefix(saved.Moved.MessageID[:])]; from != nil && !l.empties(from) &&
 		!l.backup.isOrphan(from) {
 		return nil, nil
 	}

@@ -27,7 +27,7 @@ import (
 func (t *taking) saveLog(ctx context.Context, slot uint16, id queue.PartitionID) error {
 	log := Log{Queue: id.Queue, Partition: id.Partition}
 	file, err := t.write(ctx, fmt.Sprintf("log-%d-%d", id.Queue, id.Partition), func(w *fileWriter) error {
-		return t.savePartition(ctx, w, slot, queue.LogPart(id), func(part *queue.Saved) {
+		return t.savePartition(ctx, w, slot, queue.LogPart(id), func(part *queue.CapturedPart) {
 			for _, reader := range slices.SortedFunc(maps.Keys(part.Arrivals), queue.PartitionID.Compare) {
 				log.Readers = append(log.Readers, Reader{Queue: reader.Queue, Passed: part.Arrivals[reader]})
 			}

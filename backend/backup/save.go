@@ -20,7 +20,7 @@ const silenceMax = time.Minute
 
 // locate asks the captures which partitions they have.
 func (t *taking) locate(ctx context.Context, slots []uint16) error {
-	contents := make([][]queue.Content, len(slots))
+	contents := make([][]queue.CapturedPartition, len(slots))
 	if err := t.some(ctx, "list a capture", len(slots), func(ctx context.Context, i int) (err error) {
 		ctx, cancel := context.WithTimeout(ctx, silenceMax)
 		defer cancel()
@@ -35,16 +35,16 @@ func (t *taking) locate(ctx context.Context, slots []uint16) error {
 
 // choose decides from which slot each partition is saved, and writes that into the record of its queue. A partition
 // that migrates is in several captures.
-func (t *taking) choose(slots []uint16, contents [][]queue.Content) {
+func (t *taking) choose(slots []uint16, contents [][]queue.CapturedPartition) {
 	type place struct {
 		slot uint16
-		*queue.Content
+		*queue.CapturedPartition
 	}
 	newest := map[queue.PartitionID]place{}
 	for i, slot := range slots {
 		for j := range contents[i] {
 			c := &contents[i][j]
-			if other, ok := newest[c.Partition]; c.Unit == c.Partition.Queue && (!ok || c.Newer(other.Content)) {
+			if other, ok := newest[c.Partition]; c.Unit == c.Partition.Queue && (!ok || c.Newer(other.CapturedPartition)) {
 				newest[c.Partition] = place{slot, c}
 			}
 		}
@@ -142,7 +142,7 @@ func (t *taking) awaitPlace(ctx context.Context, places chan struct{}, slot uint
 		case <-timer.C():
 		}
 		for _, partition := range []uint16{0, queue.Leaderless} {
-			if _, err := t.readCapture(ctx, slot, queue.PartitionID{Partition: partition}, queue.SavedFrom{}); err != nil {
+			if _, err := t.readCapture(ctx, slot, queue.PartitionID{Partition: partition}, queue.CaptureCursor{}); err != nil {
 				return err
 			}
 		}
@@ -156,7 +156,7 @@ func (t *taking) saveSlot(ctx context.Context, w *fileWriter, slot uint16) error
 				return err
 			}
 		}
-		if err := t.savePartition(ctx, w, slot, id, func(*queue.Saved) {}); err != nil {
+		if err := t.savePartition(ctx, w, slot, id, func(*queue.CapturedPart) {}); err != nil {
 			return err
 		}
 	}
@@ -165,8 +165,8 @@ func (t *taking) saveSlot(ctx context.Context, w *fileWriter, slot uint16) error
 
 // savePartition writes the messages of a partition. It calls look with each part before.
 func (t *taking) savePartition(ctx context.Context, w *fileWriter, slot uint16, id queue.PartitionID,
-	look func(*queue.Saved)) error {
-	for next := (&queue.SavedFrom{}); next != nil; {
+	look func(*queue.CapturedPart)) error {
+	for next := (&queue.CaptureCursor{}); next != nil; {
 		part, err := t.readCapture(ctx, slot, id, *next)
 		if err != nil {
 			return err
@@ -186,14 +186,14 @@ func (t *taking) savePartition(ctx context.Context, w *fileWriter, slot uint16, 
 }
 
 func (t *taking) readCapture(ctx context.Context, slot uint16, id queue.PartitionID,
-	from queue.SavedFrom) (*queue.Saved, error) {
+	from queue.CaptureCursor) (*queue.CapturedPart, error) {
 	ctx, cancel := context.WithTimeout(ctx, silenceMax)
 	defer cancel()
 	return t.Slots.ReadCapture(ctx, slot, t.id, id, from)
 }
 
 // note takes in what the manifest says of a part.
-func (t *taking) note(part *queue.Saved) {
+func (t *taking) note(part *queue.CapturedPart) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for origin, number := range part.Arrivals {

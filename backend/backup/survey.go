@@ -27,7 +27,7 @@ type Backup struct {
 	// sealedWith has the ids of the queues with messages that a data key encrypts, by the id of the key.
 	sealedWith map[uint64]map[uint64]bool
 	// handed has the subscriptions that may have given a message to their queue without deleting it yet.
-	handed map[queue.Handed]*catalog.Queue
+	handed map[queue.ForwardedPrefix]*catalog.Queue
 }
 
 // Open reads all files of a backup. It returns an error only if nothing can be restored. keys returns the keys that may
@@ -39,7 +39,7 @@ func Open(ctx context.Context, store Store, report Reporter,
 		return nil, err
 	}
 	b := &Backup{Manifest: m, store: store, damaged: map[string]error{}, sealedWith: map[uint64]map[uint64]bool{},
-		handed: map[queue.Handed]*catalog.Queue{}}
+		handed: map[queue.ForwardedPrefix]*catalog.Queue{}}
 	var k key
 	if keys != nil && m.Signature != "" {
 		known, err := keys(ctx, m.ID)
@@ -75,7 +75,7 @@ func Open(ctx context.Context, store Store, report Reporter,
 
 // survey reads a file with messages, and calls count for each.
 func (b *Backup) survey(ctx context.Context, file *File, count func()) error {
-	handed, uses := map[queue.Handed]*catalog.Queue{}, map[[2]uint64]bool{}
+	handed, uses := map[queue.ForwardedPrefix]*catalog.Queue{}, map[[2]uint64]bool{}
 	err := file.each(ctx, b.store, func(record []byte) error {
 		saved, err := readMessage(record)
 		if err != nil || b.byID[saved.Partition.Queue] == nil {
@@ -84,7 +84,7 @@ func (b *Backup) survey(ctx context.Context, file *File, count func()) error {
 		q, m := b.byID[saved.Partition.Queue], &saved.Moved
 		uses[[2]uint64{m.DataKey, q.ID}] = true
 		if _, id := catalog.ParseTopicRecord(q.Name); id != "" && m.Receives > 0 {
-			handed[queue.HandedID(q.Name, m.MessageID)] = q
+			handed[queue.ForwardedIDPrefix(q.Name, m.MessageID)] = q
 		}
 		count()
 		return nil

@@ -97,7 +97,7 @@ func TestAMessageInAQueueAndItsSubscriptionComesBackOnce(t *testing.T) {
 		copy(m.Moved.MessageID[:], id)
 		return m
 	}
-	first, second := queue.HandedID(feed.Name, [16]byte{1}), queue.HandedID(feed.Name, [16]byte{2})
+	first, second := queue.ForwardedIDPrefix(feed.Name, [16]byte{1}), queue.ForwardedIDPrefix(feed.Name, [16]byte{2})
 	b, err := Open(t.Context(), written(t, nil, []*catalog.Queue{orders, &topic, &feed}, []queue.PendingMove{
 		message(orders, "1", first[:]), message(orders, "2", second[:]), message(&feed, "2", []byte{2}),
 	}, func(*Manifest) {}), quiet, nil)

@@ -169,8 +169,8 @@ func (t *taking) capture(ctx context.Context) ([]uint16, error) {
 func (t *taking) withhold(ctx context.Context, slot uint16, d time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	command := &queue.Command{Kind: queue.KindWithhold,
-		Withhold: &queue.Withhold{Backup: t.id, ForMs: d.Milliseconds(), All: true}}
+	command := &queue.Command{Kind: queue.KindPauseMoves,
+		PauseMoves: &queue.PauseMoves{Backup: t.id, ForMs: d.Milliseconds(), All: true}}
 	result, err := t.Slots.Do(ctx, backend.Call{}, slot, command)
 	if err == nil && result.Code != queue.OK {
 		err = fmt.Errorf("slot %d does not withhold moves: %v", slot, result.Code)

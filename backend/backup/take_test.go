@@ -98,22 +98,22 @@ func TestABackupFailsIfSlotsAreAway(t *testing.T) {
 func TestTheNewestCopyOfAPartitionIsSaved(t *testing.T) {
 	const log, group = 1, 2
 	type parts = map[uint16][]queue.PartitionID
-	unit := func(migration uint64, empty bool) []queue.Content {
-		return []queue.Content{
+	unit := func(migration uint64, empty bool) []queue.CapturedPartition {
+		return []queue.CapturedPartition{
 			{Partition: queue.PartitionID{Queue: log}, Unit: log, Migration: migration, Empty: empty},
 			{Partition: queue.PartitionID{Queue: group}, Unit: log, Migration: migration, Empty: empty},
 		}
 	}
 	both := []queue.PartitionID{{Queue: log}, {Queue: group}}
 	for name, c := range map[string]struct {
-		contents [][]queue.Content
+		contents [][]queue.CapturedPartition
 		want     parts
 	}{
-		"it has left":          {[][]queue.Content{unit(7, false), unit(0, false), nil}, parts{1: both}},
-		"it has stayed":        {[][]queue.Content{unit(0, false), unit(7, false), nil}, parts{0: both}},
-		"it is on its way":     {[][]queue.Content{nil, nil, unit(7, false)}, parts{2: both}},
-		"it leaves again":      {[][]queue.Content{unit(7, false), unit(9, false), nil}, parts{1: both}},
-		"it was emptied there": {[][]queue.Content{unit(7, false), unit(0, true), nil}, parts{}},
+		"it has left":          {[][]queue.CapturedPartition{unit(7, false), unit(0, false), nil}, parts{1: both}},
+		"it has stayed":        {[][]queue.CapturedPartition{unit(0, false), unit(7, false), nil}, parts{0: both}},
+		"it is on its way":     {[][]queue.CapturedPartition{nil, nil, unit(7, false)}, parts{2: both}},
+		"it leaves again":      {[][]queue.CapturedPartition{unit(7, false), unit(9, false), nil}, parts{1: both}},
+		"it was emptied there": {[][]queue.CapturedPartition{unit(7, false), unit(0, true), nil}, parts{}},
 	} {
 		attempt := &taking{records: records{queues: []*catalog.Queue{
 			{ID: log, Name: "log", Slots: []uint16{0}}, {ID: group, Name: "group", Slots: []uint16{0}},

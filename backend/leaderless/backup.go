@@ -103,7 +103,9 @@ func (m *Member) captureFrom(backup uint64, goal vector) bool {
 }
 
 // ReadCapture returns a part of a queue as the backup captured it. ok is false if this host does not have the capture.
-func (m *Member) ReadCapture(backup uint64, id queue.PartitionID, from queue.SavedFrom) (part *queue.Saved, ok bool) {
+func (m *Member) ReadCapture(
+	backup uint64, id queue.PartitionID, from queue.CaptureCursor,
+) (part *queue.CapturedPart, ok bool) {
 	m.mu.Lock()
 	c := m.backups.captured
 	if c == nil || c.backup != backup {
@@ -112,7 +114,7 @@ func (m *Member) ReadCapture(backup uint64, id queue.PartitionID, from queue.Sav
 	}
 	c.usedAt = m.host.Clock.Now()
 	m.mu.Unlock()
-	part = &queue.Saved{}
+	part = &queue.CapturedPart{}
 	messages := c.queues[id.Queue]
 	if messages == nil {
 		return part, true

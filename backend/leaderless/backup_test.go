@@ -24,7 +24,7 @@ func (c *cluster) capture(name string) []queue.Moved {
 		return m.Capture(ctx, 7) == nil
 	})
 	var saved []queue.Moved
-	for next := (&queue.SavedFrom{}); next != nil; {
+	for next := (&queue.CaptureCursor{}); next != nil; {
 		part, ok := m.ReadCapture(7, queue.PartitionID{Queue: testQueue, Partition: c.partition}, *next)
 		require.True(c.t, ok)
 		for i := range part.Messages {
@@ -50,7 +50,7 @@ func TestMessagesReturnFromABackupOnce(t *testing.T) {
 		received, _ := c.receive("host-1", time.Minute)
 		saved := c.capture("host-2")
 		require.Len(t, saved, 29)
-		_, ok := c.running["host-2"].member.ReadCapture(8, queue.PartitionID{}, queue.SavedFrom{})
+		_, ok := c.running["host-2"].member.ReadCapture(8, queue.PartitionID{}, queue.CaptureCursor{})
 		require.False(t, ok, "that is another backup")
 
 		c = newCluster(t, 3)

@@ -97,7 +97,7 @@ func (m *Member) receiveHere(t *task, failed error) (*queue.Result, error) {
 	if failed != nil && len(here.result.Messages) == 0 && !m.goal.reached {
 		return nil, failed
 	}
-	here.result.Locked = append(here.result.Locked, t.result.Locked...)
+	here.result.MissingKeys = append(here.result.MissingKeys, t.result.MissingKeys...)
 	return here.result, nil
 }
 
@@ -108,7 +108,7 @@ func (m *Member) awaitBoot(ctx context.Context, forwarded bool) error {
 		return nil
 	default:
 	}
-	if err := m.Serves(); err != nil && !forwarded {
+	if err := m.CheckServing(); err != nil && !forwarded {
 		return err
 	}
 	select {
@@ -311,7 +311,7 @@ func (m *Member) receive(t *task, q *contents, now time.Time, forwarded bool) er
 		return nil
 	}
 	wanted := t.command.Receive
-	opener := wanted.Opener()
+	opener := wanted.Filter()
 	elsewhere := map[string]int{}
 	var taken, exhausted []message
 	if clock, ok := m.roster.clock(now); ok && m.roster.handsOut {
@@ -334,12 +334,12 @@ func (m *Member) receive(t *task, q *contents, now time.Time, forwarded bool) er
 			continue
 		}
 		q.visible[b].Ascend(func(p place) bool {
-			if len(taken) == wanted.Max || opener.Tired() {
+			if len(taken) == wanted.Max || opener.ScanLimitReached() {
 				return false
 			}
 			stored, _ := q.get(p.dot)
 			switch {
-			case !opener.Opens(stored.send.DataKey):
+			case !opener.CanDecrypt(stored.send.DataKey):
 			case m.exhausted(q, &stored, now):
 				exhausted = append(exhausted, stored)
 			default:
@@ -352,7 +352,7 @@ func (m *Member) receive(t *task, q *contents, now time.Time, forwarded bool) er
 	for _, stored := range taken {
 		t.result.Messages = append(t.result.Messages, m.handOut(q, stored, t.command, now))
 	}
-	t.result.Locked = opener.Locked
+	t.result.MissingKeys = opener.MissingKeys
 	if len(taken) > 0 {
 		return nil
 	}
@@ -422,7 +422,7 @@ func (m *Member) remove(t *task, q *contents, now time.Time) {
 	t.result.Codes = make([]queue.Code, len(t.command.Deletes))
 	for i, handle := range t.command.Deletes {
 		d := Dot(handle.Seq)
-		if stored, _ := q.get(d); handle.Receive == queue.AnyReceive && stored.receives > 0 &&
+		if stored, _ := q.get(d); handle.Receive == queue.AnyReceipt && stored.receives > 0 &&
 			stored.visibleAtMs > m.ms(now) {
 			t.result.Codes[i] = queue.HandleExpired // a consumer works on it
 			continue

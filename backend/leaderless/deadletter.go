@@ -138,7 +138,7 @@ func (m *Member) transferAll(ctx context.Context) {
 				return
 			}
 			failed[batch[0].Target] = true // others go on
-			if errors.Is(err, backend.ErrWithheld) {
+			if errors.Is(err, backend.ErrMovesPaused) {
 				continue
 			}
 			m.host.Log.Warn("messages could not be moved to a dead-letter queue; trying again later", "slot", m.Slot, "target",

@@ -36,7 +36,7 @@ func (m *Member) beat() {
 			m.Client.GoWithin(m.tasks.Context(), silentAfter, address, MethodBeat, rpc.Part{Data: body, Immutable: true},
 				func(answer []byte, err error) {
 					if err == nil {
-						_, err = m.Hear(answer)
+						_, err = m.HandleHeartbeat(answer)
 					}
 					if err != nil {
 						m.host.Log.Debug("a host of a leaderless queue does not answer", "host", name, "error", err)
@@ -60,8 +60,9 @@ func (m *Member) says(now time.Time) *beat {
 	return b
 }
 
-// Hear takes in the beat of another host, the body of a MethodBeat request or answer, and returns the answer to it.
-func (m *Member) Hear(body []byte) (answer []byte, err error) {
+// HandleHeartbeat takes in the beat of another host, the body of a MethodBeat request or answer, and returns the answer
+// to it.
+func (m *Member) HandleHeartbeat(body []byte) (answer []byte, err error) {
 	said, err := decodeBeat(body)
 	if err != nil {
 		return nil, err

@@ -223,9 +223,9 @@ func (m *Member) Ready() bool {
 	return m.goal.reached
 }
 
-// Serves returns an error if clients should ask another host. This one may have lost its disk, and would say that
+// CheckServing returns an error if clients should ask another host. This one may have lost its disk, and would say that
 // queues are empty.
-func (m *Member) Serves() error {
+func (m *Member) CheckServing() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.serves(false)

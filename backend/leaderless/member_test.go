@@ -97,7 +97,8 @@ func (c *cluster) start(name string) {
 		},
 	})
 	require.NoError(c.t, err)
-	for method, answer := range map[rpc.Method]func([]byte) ([]byte, error){MethodBeat: m.Hear, MethodShip: m.Ship,
+	for method, answer := range map[rpc.Method]func([]byte) ([]byte, error){MethodBeat: m.HandleHeartbeat,
+		MethodShip:  m.Ship,
 		MethodState: m.State} {
 		server.Handle(method, func(call *rpc.Call) {
 			if body, err := answer(call.Body()); err != nil {
@@ -446,8 +447,8 @@ func TestAnOperatorCanDeleteAMessage(t *testing.T) {
 		c := newCluster(t, 3)
 		c.configure()
 		c.send("host-0", "a", "b")
-		var seen backend.PeekAnswer
-		answer := backend.PeekAnswer{Found: c.running["host-0"].member.Peek(testQueue, 0, queue.PeekMax)}
+		var seen backend.PeekResponse
+		answer := backend.PeekResponse{Found: c.running["host-0"].member.Peek(testQueue, 0, queue.PeekMax)}
 		require.NoError(t, msgpack.Decode(msgpack.Encode(&answer), &seen))
 		c.remove("host-1", seen.Found[0].ToDelete)
 		eventually(t, func() bool { return slices.Equal([]int{1, 1, 1}, c.counts()) })

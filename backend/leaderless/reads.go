@@ -141,7 +141,7 @@ func (q *contents) peek(after Dot, most int, nowMs int64) (found []queue.Peeked,
 			state = queue.StateInFlight
 		}
 		found = append(found, queue.Peeked{
-			Message: stored.delivery(), ToDelete: queue.Handle{Seq: uint64(stored.dot), Receive: queue.AnyReceive}, State: state,
+			Message: stored.delivery(), ToDelete: queue.Handle{Seq: uint64(stored.dot), Receive: queue.AnyReceipt}, State: state,
 			VisibleAtMs: stored.visibleAtMs,
 		})
 		return true

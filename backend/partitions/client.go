@@ -38,7 +38,7 @@ type Backend interface {
 	// Stats counts a partition's messages.
 	Stats(ctx context.Context, slot uint16, partition queue.PartitionID) (queue.Stats, error)
 	// List returns statistics of a slot's partitions.
-	List(ctx context.Context, slot uint16, query *queue.Query) (*backend.Listed, error)
+	List(ctx context.Context, slot uint16, query *queue.Query) (*backend.ListResponse, error)
 	// Peek returns messages with sequence numbers above after, without receiving them.
 	Peek(ctx context.Context, slot uint16, partition queue.PartitionID, after uint64, most int) ([]queue.Peeked, error)
 	// Groups returns the message groups of a partition that wait or are busy, and the time that was spent on all messages.
@@ -52,10 +52,10 @@ type Backend interface {
 	// may be added.
 	Bill(ctx context.Context, slot uint16, bill *queue.Bill) error
 	// Past returns how busy queues were.
-	Past(ctx context.Context, question *backend.PastQuestion) (*backend.Past, error)
+	Past(ctx context.Context, question *backend.PastRequest) (*backend.Past, error)
 	// Lost returns the runs of a partition that no host has whole, or only one run, with the messages that can still be
 	// read.
-	Lost(ctx context.Context, slot uint16, partition queue.PartitionID, run uint64) ([]backend.LostRun, error)
+	Lost(ctx context.Context, slot uint16, partition queue.PartitionID, segment uint64) ([]backend.LostSegment, error)
 }
 
 // Errors of a Client, besides those of Records and Backend. Test with errors.Is.
@@ -66,9 +66,9 @@ var (
 	// ErrChanged means that the queue has other attributes than the record. Nothing was done. Records.Queue has the
 	// newer record, by which the caller must judge the request again.
 	ErrChanged = errors.New("queue was changed")
-	// ErrPartly is in the chain of an error that came after some partitions had carried out the request. Repeating
+	// ErrPartial is in the chain of an error that came after some partitions had carried out the request. Repeating
 	// the request may complete it.
-	ErrPartly = errors.New("a part of the request was done before")
+	ErrPartial = errors.New("a part of the request was done before")
 	// ErrOverloaded means that a slot accepts no more messages. Nothing was done.
 	ErrOverloaded = errors.New("slot is overloaded")
 	// ErrOverLimit means that a receive found too many messages in flight.
@@ -81,14 +81,14 @@ var (
 	ErrTooManySchedules = errors.New("the queue has too many schedules")
 )
 
-// LockedError means that a receive found only messages that the receiver cannot open.
-type LockedError struct {
+// MissingKeysError means that a receive found only messages that the receiver cannot open.
+type MissingKeysError struct {
 	// DataKeys are ids of data keys that it lacks. 0 stands for messages that are not sealed.
 	DataKeys []uint64
 }
 
 // Error names the data keys.
-func (e *LockedError) Error() string {
+func (e *MissingKeysError) Error() string {
 	return fmt.Sprintf("messages are sealed with data keys %d", e.DataKeys)
 }
 
@@ -100,7 +100,7 @@ type Caller struct {
 	// Permit, if it is not nil, is called when the request continues with a newer record than the one it began with,
 	// because the queue's policy may have changed. It returns an error if the caller may no longer carry out the
 	// request.
-	Permit func(record *catalog.Queue) error
+	Authorize func(record *catalog.Queue) error
 	// HeldMs, if it is not nil, grows by the time for which consumers have had the messages that Delete removes.
 	// Partitions may answer at the same time.
 	HeldMs *int64
@@ -115,15 +115,15 @@ type Client struct {
 	caller  Caller // see For
 	// Locked, if it is not nil, is called when a receive has passed over messages that receive.Keys cannot open, also if
 	// it brings others. It must not block, and must be set before the first call.
-	Locked func(record *catalog.Queue, dataKeys []uint64)
-	// Restores lets the Client use queues that are being restored. It must be set before the first call.
-	Restores bool
+	OnMissingKeys func(record *catalog.Queue, dataKeys []uint64)
+	// AllowRestoring lets the Client use queues that are being restored. It must be set before the first call.
+	AllowRestoring bool
 	// sends and receives count requests, to spread them over the partitions of a queue. There are two counters
 	// because a program that sends after each receive would otherwise always reach the same partition.
 	sends, receives *atomic.Uint64
-	// patience ends when receives shall not wait any more.
-	patience context.Context
-	hurry    context.CancelFunc
+	// waitCtx ends when receives shall not wait any more.
+	waitCtx     context.Context
+	cancelWaits context.CancelFunc
 }
 
 // NewClient returns a Client.
@@ -132,7 +132,7 @@ func NewClient(host node.Host, records Records, backend Backend) *Client {
 		clock: host.Clock, records: records, backend: backend, tasks: host.Tasks.Group(),
 		sends: new(atomic.Uint64), receives: new(atomic.Uint64),
 	}
-	c.patience, c.hurry = context.WithCancel(context.Background())
+	c.waitCtx, c.cancelWaits = context.WithCancel(context.Background())
 	return c
 }
 
@@ -143,13 +143,13 @@ func (c *Client) For(caller Caller, records Records) *Client {
 	return &own
 }
 
-// Hurry ends the wait of all receives, now and later: they return what is there, or no message. A receive that has
-// reached a partition still brings its messages, because the partition has delivered them.
-func (c *Client) Hurry() { c.hurry() }
+// StopWaiting ends the wait of all receives, now and later: they return what is there, or no message. A receive that
+// has reached a partition still brings its messages, because the partition has delivered them.
+func (c *Client) StopWaiting() { c.cancelWaits() }
 
 // Close ends the requests that are under way and waits for them.
 func (c *Client) Close() {
-	c.hurry()
+	c.cancelWaits()
 	c.tasks.Stop()
 }
 
@@ -160,32 +160,32 @@ func (c *Client) Close() {
 //	do        tells the partition its settings, or loads the record again, until both know the same version
 //	reach     also waits for a partition that migrates or is split, and follows it to its new slot
 
-// repeatsMax bounds how often one command is repeated because the caller and the partition knew different versions of
+// retriesMax bounds how often one command is repeated because the caller and the partition knew different versions of
 // the queue. One change of a queue causes at most two repeats. If changes follow one another too fast, the command
 // ends with backend.ErrUnavailable.
-const repeatsMax = 5
+const retriesMax = 5
 
 // do carries out a command on one partition of a queue. If the record and the partition have different versions of the
-// queue's settings, it first renews the older one. The answer is queue.Elsewhere if the partition serves no client at
+// queue's settings, it first renews the older one. The answer is queue.Misrouted if the partition serves no client at
 // the moment, or if some messages of the command belong to another partition by now.
 func (c *Client) do(
 	ctx context.Context, record *catalog.Queue, partition int, command *queue.Command,
 ) (*queue.Result, error) {
-	for range repeatsMax {
+	for range retriesMax {
 		result, err := c.attempt(ctx, record, partition, command)
 		if err != nil {
 			return nil, err
 		}
 		switch result.Code {
 		case queue.NeedSettings:
-			told, err := c.attempt(ctx, record, partition, configuration(record))
-			if err != nil || told.Code == queue.Elsewhere {
+			told, err := c.attempt(ctx, record, partition, configureCommand(record))
+			if err != nil || told.Code == queue.Misrouted {
 				return told, err
 			}
 		case queue.StaleSettings:
 			c.records.Invalidate(record.Account, record.Name, record.Version+1)
-			newer, err := c.latest(ctx, record)
-			if err = cmp.Or(err, unchanged(command, record, newer)); err != nil {
+			newer, err := c.currentRecord(ctx, record)
+			if err = cmp.Or(err, checkUnchanged(command, record, newer)); err != nil {
 				return nil, err
 			}
 			record = newer
@@ -196,9 +196,9 @@ func (c *Client) do(
 	return nil, fmt.Errorf("%w: queue %s changes too fast", backend.ErrUnavailable, record.Name)
 }
 
-// unchanged returns ErrChanged if a command was made for other attributes than those of a newer record. A message may
-// be too large by now, and a receive may have to wait.
-func unchanged(command *queue.Command, record, newer *catalog.Queue) error {
+// checkUnchanged returns ErrChanged if a command was made for other attributes than those of a newer record. A message
+// may be too large by now, and a receive may have to wait.
+func checkUnchanged(command *queue.Command, record, newer *catalog.Queue) error {
 	made := command.Kind == queue.KindSend || command.Kind == queue.KindReceive
 	if made && newer != nil && newer.Attributes != record.Attributes {
 		return ErrChanged
@@ -210,7 +210,7 @@ func unchanged(command *queue.Command, record, newer *catalog.Queue) error {
 func (c *Client) attempt(
 	ctx context.Context, record *catalog.Queue, partition int, template *queue.Command,
 ) (*queue.Result, error) {
-	if record.Restoring && !c.Restores && template.Kind != queue.KindDrop {
+	if record.Restoring && !c.AllowRestoring && template.Kind != queue.KindDrop {
 		c.records.Invalidate(record.Account, record.Name, record.Version+1) // the next request may find it open
 		return nil, ErrRestoring
 	}

@@ -49,9 +49,9 @@ func (c *Client) Consumers(ctx context.Context, record *catalog.Queue) ([]backen
 // why messages wait.
 const idleMin = 0.1
 
-// Need says in a sentence how long the consumers of a queue need for a message, and how many more would keep up with
-// what is sent. course is how the queue has done meanwhile. The sentence is "" if there are no consumers.
-func Need(consumers []backend.Consumer, course *Course) string {
+// DescribeCapacity says in a sentence how long the consumers of a queue need for a message, and how many more would
+// keep up with what is sent. course is how the queue has done meanwhile. The sentence is "" if there are no consumers.
+func DescribeCapacity(consumers []backend.Consumer, course *QueueTrend) string {
 	var all backend.QueueWork
 	for _, work := range backend.WorkOf(consumers) { // of one queue
 		all = work
@@ -100,7 +100,7 @@ func short(d time.Duration) string {
 	case d < 10*time.Second:
 		return strconv.FormatFloat(math.Round(d.Seconds()*10)/10, 'f', -1, 64) + " s"
 	}
-	return Lasting(d)
+	return FormatDuration(d)
 }
 
 // Work returns what the consumers of all queues in some slots did lately, by the ids of the queues.

@@ -7,5 +7,5 @@
 // it. [Client] then settles the difference and sends the command again.
 //
 // Sometimes only some partitions of a queue can carry out their part of a request. The error then contains
-// [ErrPartly], so that no caller believes that nothing was done.
+// [ErrPartial], so that no caller believes that nothing was done.
 package partitions

@@ -14,7 +14,7 @@ import (
 //
 // All go to the first partition, which remembers their IDs.
 func (c *Client) Fetch(ctx context.Context, record *catalog.Queue, fetch *queue.Fetch) (stored []bool, err error) {
-	result, err := c.reach(ctx, record, 0, &queue.Command{Kind: queue.KindFetch, Fetch: fetch})
+	result, err := c.doAndFollow(ctx, record, 0, &queue.Command{Kind: queue.KindFetch, Fetch: fetch})
 	switch {
 	case err != nil:
 		return nil, err

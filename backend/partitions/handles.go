@@ -58,32 +58,32 @@ func (c *Client) onMessages(ctx context.Context, record *catalog.Queue, n int, p
 		targets[i] = partitionOf(i)
 	}
 	codes, failed := make([]queue.Code, n), make([]error, n)
-	c.visitAll(targets, failed, func(partition int) error {
+	c.forTargets(targets, failed, func(partition int) error {
 		var command queue.Command
 		for i, target := range targets {
 			if target == partition {
 				add(&command, i)
 			}
 		}
-		result, err := c.reach(ctx, record, partition, &command)
+		result, err := c.doAndFollow(ctx, record, partition, &command)
 		if err != nil {
 			return err
 		}
-		if result.Code == queue.Withheld {
-			return fmt.Errorf("%w: %w", backend.ErrUnavailable, backend.ErrWithheld)
+		if result.Code == queue.MovesPaused {
+			return fmt.Errorf("%w: %w", backend.ErrUnavailable, backend.ErrMovesPaused)
 		}
 		if c.caller.HeldMs != nil {
 			atomic.AddInt64(c.caller.HeldMs, result.HeldMs)
 		}
-		return fill(codes, targets, partition, result.Codes)
+		return scatter(codes, targets, partition, result.Codes)
 	})
 	for i := range codes {
-		if codes[i] == queue.Elsewhere {
+		if codes[i] == queue.Misrouted {
 			addOne := func(command *queue.Command) { add(command, i) }
 			codes[i], failed[i] = c.follow(ctx, record, targets[i], true, addOne)
 		}
 	}
-	return codes, ofMessages(failed)
+	return codes, joinMessageErrors(failed)
 }
 
 // follow carries out a command on a message that has left its partition because the queue got another one. It asks all
@@ -112,11 +112,11 @@ func (c *Client) follow(ctx context.Context, record *catalog.Queue, from int, co
 		partition := len(record.Slots) - len(record.Grown) + i
 		command.Uncounted = !counts
 		var code queue.Code
-		result, err := c.reach(ctx, record, partition, &command)
+		result, err := c.doAndFollow(ctx, record, partition, &command)
 		if err == nil {
 			code = result.Codes[0]
 		}
-		if code == queue.Elsewhere {
+		if code == queue.Misrouted {
 			code, err = c.follow(ctx, record, partition, counts, add)
 		}
 		counts = false
@@ -127,5 +127,5 @@ func (c *Client) follow(ctx context.Context, record *catalog.Queue, from int, co
 			return code, nil
 		}
 	}
-	return gone, Partly(failed)
+	return gone, WrapPartial(failed)
 }

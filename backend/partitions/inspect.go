@@ -254,14 +254,14 @@ func (c *Client) Groups(ctx context.Context, record *catalog.Queue,
 	return found[:min(len(found), most)], spentMs, nil
 }
 
-// Historian asks the hosts of a slot what they remember. *backend.Client is one.
-type Historian interface {
+// HistoryReader asks the hosts of a slot what they remember. *backend.Client is one.
+type HistoryReader interface {
 	History(ctx context.Context, slot uint16, partition queue.PartitionID, message [16]byte) ([]history.Event, error)
 }
 
 // History returns the life of a message in a queue, as far as hosts remember it. If some partitions cannot be asked,
 // there may be events and an error.
-func History(ctx context.Context, hosts Historian, record *catalog.Queue,
+func History(ctx context.Context, hosts HistoryReader, record *catalog.Queue,
 	message [16]byte) (life []history.Event, err error) {
 	for partition, slot := range record.Slots {
 		events, failed := hosts.History(ctx, slot, IDOf(record, partition), message)
@@ -274,12 +274,12 @@ func History(ctx context.Context, hosts Historian, record *catalog.Queue,
 // Lost is a part of a queue's backlog that no host has whole.
 type Lost struct {
 	Partition int
-	backend.LostRun
+	backend.LostSegment
 }
 
 // Lost returns the first lost runs of a queue, in order of its partitions, without their messages.
 func (c *Client) Lost(ctx context.Context, record *catalog.Queue) ([]Lost, error) {
-	parts := make([][]backend.LostRun, len(record.Slots))
+	parts := make([][]backend.LostSegment, len(record.Slots))
 	err := c.each(all(record), func(partition int) error {
 		var err error
 		if id := IDOf(record, partition); id.HasLeader() { // others have no long backlogs on the disk
@@ -291,26 +291,26 @@ func (c *Client) Lost(ctx context.Context, record *catalog.Queue) ([]Lost, error
 		return nil
 	})
 	var lost []Lost
-	for partition, runs := range parts {
-		for _, run := range runs {
-			lost = append(lost, Lost{partition, run})
+	for partition, segments := range parts {
+		for _, segment := range segments {
+			lost = append(lost, Lost{partition, segment})
 		}
 	}
 	return lost, err
 }
 
 // Salvaged returns the messages that can still be read of a lost run. Sealed messages stay sealed.
-func (c *Client) Salvaged(ctx context.Context, record *catalog.Queue, partition int, run uint64) ([]Peeked, error) {
-	if partition < 0 || partition >= len(record.Slots) || run == 0 {
-		return nil, fmt.Errorf("queue %s has no run %d in a partition %d", record.Name, run, partition)
+func (c *Client) Salvaged(ctx context.Context, record *catalog.Queue, partition int, segment uint64) ([]Peeked, error) {
+	if partition < 0 || partition >= len(record.Slots) || segment == 0 {
+		return nil, fmt.Errorf("queue %s has no run %d in a partition %d", record.Name, segment, partition)
 	}
-	runs, err := c.backend.Lost(ctx, record.Slots[partition], IDOf(record, partition), run)
+	segments, err := c.backend.Lost(ctx, record.Slots[partition], IDOf(record, partition), segment)
 	if err != nil {
 		return nil, err
 	}
 	var found []Peeked
-	for i := range runs {
-		for _, m := range runs[i].Found {
+	for i := range segments {
+		for _, m := range segments[i].Found {
 			found = append(found, Peeked{Partition: partition, Peeked: m})
 		}
 	}

@@ -22,7 +22,7 @@ type states struct {
 
 var errSilent = errors.New("silent")
 
-func (s states) List(_ context.Context, slot uint16, query *queue.Query) (*backend.Listed, error) {
+func (s states) List(_ context.Context, slot uint16, query *queue.Query) (*backend.ListResponse, error) {
 	if s.slots[slot] == nil {
 		return nil, errSilent
 	}
@@ -32,7 +32,7 @@ func (s states) List(_ context.Context, slot uint16, query *queue.Query) (*backe
 		continue
 	}
 	found, more, sum := list.Found()
-	return &backend.Listed{Found: found, More: more, Sum: sum}, query.Check()
+	return &backend.ListResponse{Found: found, More: more, Sum: sum}, query.Check()
 }
 
 func (s states) Peek(_ context.Context, slot uint16, id queue.PartitionID, after uint64,

@@ -15,7 +15,7 @@ func TestRequestsAreSpreadWhateverElseIsAsked(t *testing.T) {
 			var counter atomic.Uint64
 			got := make([]int, partitions)
 			for range requests {
-				got[pick(&counter, partitions)]++
+				got[nextPartition(&counter, partitions)]++
 				counter.Add(uint64(step - 1))
 			}
 			for _, n := range got {

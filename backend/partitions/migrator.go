@@ -20,34 +20,34 @@ func (m *Migrator) Do(ctx context.Context, slot uint16, c *queue.Command) (*queu
 	return m.Backend.Do(ctx, backend.Call{}, slot, c)
 }
 
-// Whereabouts returns what the catalog says about a partition.
-func (m *Migrator) Whereabouts(ctx context.Context, id queue.PartitionID, account,
-	name string) (backend.Whereabouts, error) {
+// Locate returns what the catalog says about a partition.
+func (m *Migrator) Locate(ctx context.Context, id queue.PartitionID, account,
+	name string) (backend.Location, error) {
 	found, err := m.Catalog.Whereabouts(ctx, account, name, id.Queue)
 	if err != nil {
-		return backend.Whereabouts{}, err
+		return backend.Location{}, err
 	}
-	where := backend.Whereabouts{Migrates: found.Migrates, AsOf: found.AsOf}
+	where := backend.Location{Migrates: found.Migrates, AsOf: found.AsOf}
 	if record := found.Queue; record != nil && int(id.Partition) < len(record.Slots) {
 		read := *record
 		read.AsOf = found.AsOf
 		where.Slot = record.Slots[id.Partition]
-		where.Tell = configuration(&read)
+		where.Configure = configureCommand(&read)
 		if record.RestoreMs > 0 {
-			where.Tell = deletion(&read)
+			where.Configure = dropCommand(&read)
 		}
-		where.Tell.Partition = id
+		where.Configure.Partition = id
 	}
 	return where, nil
 }
 
-// configuration returns the command that tells a partition its queue's settings.
-func configuration(record *catalog.Queue) *queue.Command {
+// configureCommand returns the command that tells a partition its queue's settings.
+func configureCommand(record *catalog.Queue) *queue.Command {
 	return &queue.Command{Kind: queue.KindConfigure, Settings: SettingsOf(record)}
 }
 
-// deletion returns the command that tells a partition that its queue is deleted.
-func deletion(record *catalog.Queue) *queue.Command {
+// dropCommand returns the command that tells a partition that its queue is deleted.
+func dropCommand(record *catalog.Queue) *queue.Command {
 	drop := &queue.Command{Kind: queue.KindDrop}
 	if record.RestoreMs > 0 {
 		drop.SoftDelete = &queue.SoftDelete{Settings: *SettingsOf(record), KeepMs: record.RestoreMs +

@@ -19,7 +19,9 @@ import (
 //
 // It is no error if the queue is deleted meanwhile, because it was deleted with these settings.
 func (c *Client) Configure(ctx context.Context, record *catalog.Queue) error {
-	return unlessReplaced(c.each(all(record), func(partition int) error { return c.settle(ctx, record, partition) }))
+	return unlessReplaced(c.each(all(record), func(partition int) error {
+		return c.configurePartition(ctx, record, partition)
+	}))
 }
 
 // Join tells all partitions of a new consumer group where to begin. A creation is answered only then, so the group gets
@@ -29,20 +31,20 @@ func (c *Client) Join(ctx context.Context, record *catalog.Queue) error {
 		return nil
 	}
 	if err := c.Configure(ctx, record); err != nil {
-		return Partly(err)
+		return WrapPartial(err)
 	}
 	return nil
 }
 
-// settle tells a partition its settings. If it serves nobody, because it migrates or is split, settle waits until it
-// does: it could go on with the settings that it had, and with frontends that know no others.
-func (c *Client) settle(ctx context.Context, record *catalog.Queue, partition int) error {
+// configurePartition tells a partition its settings. If it serves nobody, because it migrates or is split, settle waits
+// until it does: it could go on with the settings that it had, and with frontends that know no others.
+func (c *Client) configurePartition(ctx context.Context, record *catalog.Queue, partition int) error {
 	for {
-		result, err := c.attempt(ctx, record, partition, configuration(record))
-		if err != nil || result.Code != queue.Elsewhere {
+		result, err := c.attempt(ctx, record, partition, configureCommand(record))
+		if err != nil || result.Code != queue.Misrouted {
 			return err
 		}
-		if err := node.WaitRound(ctx, c.clock, elsewherePause); err != nil {
+		if err := node.WaitRound(ctx, c.clock, misroutedPause); err != nil {
 			return fmt.Errorf("%w: a partition of queue %s migrates: %w", backend.ErrUnavailable, record.Name, err)
 		}
 		newer, err := c.records.Renew(ctx, record.Account, record.Name)
@@ -59,7 +61,7 @@ func (c *Client) settle(ctx context.Context, record *catalog.Queue, partition in
 func (c *Client) Drop(ctx context.Context, record *catalog.Queue) error {
 	c.records.Invalidate(record.Account, record.Name, record.Version+1)
 	return unlessReplaced(c.each(all(record), func(partition int) error {
-		_, err := c.attempt(ctx, record, partition, deletion(record))
+		_, err := c.attempt(ctx, record, partition, dropCommand(record))
 		return err
 	}))
 }
@@ -93,8 +95,8 @@ func (c *Client) onAll(ctx context.Context, record *catalog.Queue, command *queu
 		}
 		done = len(record.Slots)
 		var err error
-		if record, err = c.latest(ctx, record); err != nil {
-			return Partly(err)
+		if record, err = c.currentRecord(ctx, record); err != nil {
+			return WrapPartial(err)
 		}
 	}
 	return nil
@@ -103,7 +105,7 @@ func (c *Client) onAll(ctx context.Context, record *catalog.Queue, command *queu
 // onPartitions carries out a command on the partitions from one on.
 func (c *Client) onPartitions(ctx context.Context, record *catalog.Queue, from int, command *queue.Command) error {
 	return c.each(all(record)[from:], func(partition int) error {
-		_, err := c.reach(ctx, record, partition, command)
+		_, err := c.doAndFollow(ctx, record, partition, command)
 		return err
 	})
 }
@@ -112,13 +114,13 @@ func (c *Client) onPartitions(ctx context.Context, record *catalog.Queue, from i
 // place the group was created with. If the partition is there already, it stays as it is.
 func (c *Client) BeginAtEnd(ctx context.Context, group *catalog.Queue, partition int) error {
 	for {
-		command := configuration(group)
+		command := configureCommand(group)
 		command.Settings.Log.StartMs = queue.LogEnd
 		result, err := c.attempt(ctx, group, partition, command)
-		if err != nil || result.Code != queue.Elsewhere {
+		if err != nil || result.Code != queue.Misrouted {
 			return err
 		}
-		if group, err = c.renewed(ctx, group); err != nil {
+		if group, err = c.awaitNewRecord(ctx, group); err != nil {
 			return err
 		}
 	}
@@ -137,7 +139,7 @@ func (c *Client) Stats(ctx context.Context, record *catalog.Queue) (queue.Stats,
 				counts[partition] = stats
 				return nil
 			}
-			if record, err = c.renewed(ctx, record); err != nil {
+			if record, err = c.awaitNewRecord(ctx, record); err != nil {
 				return err
 			}
 		}

@@ -25,7 +25,7 @@ import (
 // Receive waits at them, and now and then tries again to reach the first one.
 //
 // If too many messages are in flight, a caller that waits finds the queue empty. Other callers get ErrOverLimit. If
-// there are messages, but only such that receive.Keys cannot open, the error is a *LockedError. None of them was
+// there are messages, but only such that receive.Keys cannot open, the error is a *MissingKeysError. None of them was
 // received.
 //
 // *waited grows by the time in which Receive only waits for messages.
@@ -37,17 +37,17 @@ func (c *Client) Receive(
 	case len(record.Slots) == 1:
 	case receive.AttemptID != "":
 		start = GroupPartition(record, receive.AttemptID)
-		if partition, messages, err := c.repeat(ctx, record, receive); err != nil || len(messages) > 0 {
+		if partition, messages, err := c.replayAttempt(ctx, record, receive); err != nil || len(messages) > 0 {
 			return partition, messages, err
 		}
 	default:
-		start = pick(c.receives, len(record.Slots))
+		start = nextPartition(c.receives, len(record.Slots))
 	}
 	began := c.clock.Now()
 	for {
-		found, err := c.look(ctx, record, start, receive, wait > 0)
+		found, err := c.scanPartitions(ctx, record, start, receive, wait > 0)
 		if errors.Is(err, ErrChanged) && *waited > 0 { // the wait does not begin again
-			if record, err = c.latest(ctx, record); err == nil {
+			if record, err = c.currentRecord(ctx, record); err == nil {
 				continue
 			}
 		}
@@ -57,19 +57,19 @@ func (c *Client) Receive(
 			return found.partition, found.messages, err
 		case len(found.locked) > 0:
 			slices.Sort(found.locked)
-			return 0, nil, &LockedError{DataKeys: slices.Compact(found.locked)}
+			return 0, nil, &MissingKeysError{DataKeys: slices.Compact(found.locked)}
 		case found.unavailable != nil &&
 			(len(found.empty) == 0 || errors.Is(found.unavailable, backend.ErrThrottled) || left <= 0):
 			return 0, nil, found.unavailable
 		case found.moving:
-			if record, err = c.renewed(ctx, record); err != nil {
+			if record, err = c.awaitNewRecord(ctx, record); err != nil {
 				return 0, nil, err
 			}
-		case left <= 0 || c.patience.Err() != nil:
+		case left <= 0 || c.waitCtx.Err() != nil:
 			return 0, nil, nil
 		default:
-			record, err = c.rest(ctx, record, &found, receive.Max, left, waited)
-			if err != nil || c.patience.Err() != nil {
+			record, err = c.waitForMessages(ctx, record, &found, receive.Max, left, waited)
+			if err != nil || c.waitCtx.Err() != nil {
 				return 0, nil, err
 			}
 		}
@@ -90,28 +90,28 @@ type finding struct {
 	unavailable error
 }
 
-// look tries to receive from each partition in turn, from start on, until one brings messages. patient says that the
-// caller waits for messages.
-func (c *Client) look(
+// scanPartitions tries to receive from each partition in turn, from start on, until one brings messages. patient says
+// that the caller waits for messages.
+func (c *Client) scanPartitions(
 	ctx context.Context, record *catalog.Queue, start int, receive *queue.Receive, patient bool,
 ) (found finding, err error) {
 	command := &queue.Command{Kind: queue.KindReceive, Receive: receive}
 	for i := range record.Slots {
 		partition := (start + i) % len(record.Slots)
 		more := receive.AttemptID == "" && i < len(record.Slots)-1
-		result, err := c.leavingTime(ctx, more).receiveFrom(ctx, record, partition, command, patient)
+		result, err := c.withFallbackTime(ctx, more).receiveFrom(ctx, record, partition, command, patient)
 		switch {
 		case receive.AttemptID == "" && errors.Is(err, backend.ErrUnavailable) && ctx.Err() == nil:
 			found.unavailable = err
 		case err != nil:
 			return found, err
-		case result.Code == queue.Elsewhere:
+		case result.Code == queue.Misrouted:
 			found.moving = true
 		case len(result.Messages) > 0:
 			found.partition, found.messages = partition, result.Messages
 			return found, nil
 		default:
-			found.empty, found.locked = append(found.empty, partition), append(found.locked, result.Locked...)
+			found.empty, found.locked = append(found.empty, partition), append(found.locked, result.MissingKeys...)
 		}
 	}
 	return found, nil
@@ -120,14 +120,14 @@ func (c *Client) look(
 // reachAgain is how long a receive waits at other partitions before it tries again to reach one.
 const reachAgain = time.Second
 
-// rest returns when it is worth looking again, or when the time left is over. It returns the newest record of the
-// queue, with which the caller may still receive.
-func (c *Client) rest(
+// waitForMessages returns when it is worth looking again, or when the time left is over. It returns the newest record
+// of the queue, with which the caller may still receive.
+func (c *Client) waitForMessages(
 	ctx context.Context, record *catalog.Queue, found *finding, most int, left time.Duration, waited *time.Duration,
 ) (*catalog.Queue, error) {
 	// The partitions may know newer settings than this record. A wait with older settings would end at once, every
 	// time.
-	record, err := c.latest(ctx, record)
+	record, err := c.currentRecord(ctx, record)
 	if err != nil {
 		return nil, err
 	}
@@ -141,26 +141,26 @@ func (c *Client) rest(
 	if err = cmp.Or(err, ctx.Err()); err != nil { // the context ends if the client is gone
 		return nil, err
 	}
-	return c.latest(ctx, record)
+	return c.currentRecord(ctx, record)
 }
 
-// repeat returns the messages that an earlier receive with the same attempt ID has brought, or none if there was no
-// such receive. A partition that cannot be reached now is left out.
-func (c *Client) repeat(
+// replayAttempt returns the messages that an earlier receive with the same attempt ID has brought, or none if there was
+// no such receive. A partition that cannot be reached now is left out.
+func (c *Client) replayAttempt(
 	ctx context.Context, record *catalog.Queue, receive *queue.Receive,
 ) (partition int, messages []queue.Message, err error) {
 	only := *receive
 	only.Max = 0
 	command := &queue.Command{Kind: queue.KindReceive, Receive: &only}
 	for partition := range record.Slots {
-		result, err := c.leavingTime(ctx, true).receiveFrom(ctx, record, partition, command, true)
+		result, err := c.withFallbackTime(ctx, true).receiveFrom(ctx, record, partition, command, true)
 		switch {
-		case didNothing(ctx, err), errors.Is(err, ErrInvalid):
+		case canTryNext(ctx, err), errors.Is(err, ErrInvalid):
 			// In the second case the slot has an earlier level, and cannot tell.
 		case err != nil:
 			return 0, nil, err
-		case len(result.Locked) > 0:
-			return 0, nil, &LockedError{DataKeys: result.Locked}
+		case len(result.MissingKeys) > 0:
+			return 0, nil, &MissingKeysError{DataKeys: result.MissingKeys}
 		case len(result.Messages) > 0:
 			return partition, result.Messages, nil
 		}
@@ -170,17 +170,17 @@ func (c *Client) repeat(
 
 // receiveFrom takes messages from one partition. patient says that the caller waits for messages: it then gets none
 // instead of ErrOverLimit. An attempt that may have brought messages before waits for its partition if that serves
-// no client. Other receives get queue.Elsewhere, because other partitions may have messages.
+// no client. Other receives get queue.Misrouted, because other partitions may have messages.
 func (c *Client) receiveFrom(
 	ctx context.Context, record *catalog.Queue, partition int, command *queue.Command, patient bool,
 ) (*queue.Result, error) {
 	carryOut := c.do
 	if command.Receive.AttemptID != "" {
-		carryOut = c.reach
+		carryOut = c.doAndFollow
 	}
 	result, err := carryOut(ctx, record, partition, command)
-	if err == nil && len(result.Locked) > 0 && c.Locked != nil {
-		c.Locked(record, result.Locked)
+	if err == nil && len(result.MissingKeys) > 0 && c.OnMissingKeys != nil {
+		c.OnMissingKeys(record, result.MissingKeys)
 	}
 	switch {
 	case err != nil:
@@ -189,7 +189,7 @@ func (c *Client) receiveFrom(
 		return &queue.Result{}, nil
 	case result.Code == queue.OverLimit:
 		return &queue.Result{}, ErrOverLimit
-	case result.Code != queue.OK && result.Code != queue.Elsewhere:
+	case result.Code != queue.OK && result.Code != queue.Misrouted:
 		return &queue.Result{}, fmt.Errorf("partition %d answered a receive with %v", partition, result.Code)
 	}
 	return result, nil
@@ -206,7 +206,7 @@ func (c *Client) waitAt(
 ) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(c.patience, cancel)()
+	defer context.AfterFunc(c.waitCtx, cancel)()
 	return c.each(partitions, func(partition int) error {
 		id := IDOf(record, partition)
 		found, err := c.backend.Wait(ctx, record.Slots[partition], id, record.Version, most, left)

@@ -11,21 +11,21 @@ import (
 // SettingsOf returns the settings that the partitions of a queue must know.
 func SettingsOf(record *catalog.Queue) *queue.Settings {
 	settings := &queue.Settings{
-		Version:       record.Version,
-		FIFO:          record.FIFO,
-		RetentionMs:   record.KeepsMs(record.Attributes.MessageRetentionPeriod, queue.RetentionMsMax),
-		DedupPerGroup: record.DedupPerGroup,
-		Delivery:      deliveryOf(record),
-		Redrive:       redriveOf(record),
-		Account:       record.Account,
-		Name:          record.Name,
-		Partitions:    uint16(len(record.Slots)),
-		Placed:        record.Placed,
-		AsOf:          record.AsOf,
-		Grown:         record.Grown,
-		Flow:          flowOf(&record.Attributes),
-		HasSource:     record.Attributes.SourceUrl != "" || record.Parked.SourceUrl != "",
-		OfTopic:       catalog.BelongsToTopic(record.Name),
+		Version:          record.Version,
+		FIFO:             record.FIFO,
+		RetentionMs:      record.KeepsMs(record.Attributes.MessageRetentionPeriod, queue.RetentionMsMax),
+		DedupPerGroup:    record.DedupPerGroup,
+		Delivery:         deliveryOf(record),
+		Redrive:          redriveOf(record),
+		Account:          record.Account,
+		Name:             record.Name,
+		Partitions:       uint16(len(record.Slots)),
+		PlacementVersion: record.Placed,
+		AsOf:             record.AsOf,
+		SplitFrom:        record.Grown,
+		Flow:             flowOf(&record.Attributes),
+		HasSource:        record.Attributes.SourceUrl != "" || record.Parked.SourceUrl != "",
+		BelongsToTopic:   catalog.BelongsToTopic(record.Name),
 	}
 	if record.FIFO && !settings.HasSource {
 		settings.DelayMs = DelayMs(record)
@@ -57,12 +57,13 @@ func logOf(record *catalog.Queue) queue.LogSettings {
 }
 
 func flowOf(a *catalog.Attributes) queue.Flow {
-	flow := queue.Flow{Paused: a.Paused, PerGroup: uint32(a.GroupConcurrency), DelayMs: int64(a.MaximumDelay) * 1000}
+	flow := queue.Flow{Paused: a.Paused, GroupInFlightMax: uint32(a.GroupConcurrency),
+		DelayMs: int64(a.MaximumDelay) * 1000}
 	if a.RetryDelay > 0 {
 		flow.RetryMs, flow.RetryMaxMs = int64(a.RetryDelay)*1000, int64(max(a.RetryDelay, a.MaximumRetryDelay))*1000
 	}
 	if _, every, ok := catalog.ParseRate(a.ReceiveRate); ok {
-		flow.EveryUs = every.Microseconds()
+		flow.IntervalUs = every.Microseconds()
 	}
 	return flow
 }
@@ -101,6 +102,6 @@ func redriveOf(record *catalog.Queue) queue.Redrive {
 
 // GroupPartition returns the partition of a message group, or of another key by which the queue chooses one.
 func GroupPartition(record *catalog.Queue, group string) int {
-	layout := queue.Layout{Partitions: uint16(len(record.Slots)), Grown: record.Grown}
+	layout := queue.Layout{Partitions: uint16(len(record.Slots)), SplitFrom: record.Grown}
 	return int(layout.Of(group))
 }

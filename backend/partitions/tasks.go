@@ -62,10 +62,10 @@ func (c *Client) StartTask(ctx context.Context, source *catalog.Queue, newID que
 	// The parts start one after the other, so that of two tasks that start at the same time one is refused by the
 	// first partition.
 	for i, partition := range partitions {
-		result, err := c.reach(ctx, source, partition, &queue.Command{Kind: queue.KindMoveTask, MoveTask: &start})
+		result, err := c.doAndFollow(ctx, source, partition, &queue.Command{Kind: queue.KindMoveTask, MoveTask: &start})
 		switch {
 		case err != nil && i > 0:
-			return queue.TaskID{}, Partly(err)
+			return queue.TaskID{}, WrapPartial(err)
 		case err != nil:
 			return queue.TaskID{}, err
 		case result.Code == queue.TaskRunning:
@@ -80,9 +80,9 @@ func (c *Client) CancelTask(ctx context.Context, source *catalog.Queue, id queue
 	cancelled := false
 	for partition := range source.Slots {
 		cancel := &queue.MoveTask{Operation: queue.TaskCancel, ID: id}
-		result, err := c.reach(ctx, source, partition, &queue.Command{Kind: queue.KindMoveTask, MoveTask: cancel})
+		result, err := c.doAndFollow(ctx, source, partition, &queue.Command{Kind: queue.KindMoveTask, MoveTask: cancel})
 		if err != nil && cancelled {
-			err = Partly(err)
+			err = WrapPartial(err)
 		}
 		if err != nil {
 			return 0, err
@@ -91,7 +91,7 @@ func (c *Client) CancelTask(ctx context.Context, source *catalog.Queue, id queue
 	}
 	tasks, err := c.tasksOf(ctx, source)
 	if err != nil {
-		return 0, Partly(err)
+		return 0, WrapPartial(err)
 	}
 	at := slices.IndexFunc(tasks, func(t task) bool { return t.ID == id })
 	switch {
@@ -117,7 +117,7 @@ func (c *Client) tasksOf(ctx context.Context, source *catalog.Queue) ([]task, er
 	parts := make([][]queue.TaskState, len(source.Slots))
 	err := c.each(all(source), func(partition int) error {
 		list := &queue.Command{Kind: queue.KindMoveTask, MoveTask: &queue.MoveTask{Operation: queue.TaskList}}
-		result, err := c.reach(ctx, source, partition, list)
+		result, err := c.doAndFollow(ctx, source, partition, list)
 		if err == nil {
 			parts[partition] = result.Tasks
 		}

@@ -23,7 +23,7 @@ const transferBytesMax = 1 << 20
 func (c *Client) Transfer(ctx context.Context, messages []queue.PendingMove) (through uint64,
 	returned bool, err error) {
 	target := messages[0].Target
-	for range repeatsMax {
+	for range retriesMax {
 		record, err := c.records.Queue(ctx, target.Account, target.Name)
 		// one without a leader has got the name
 		if errors.Is(err, metadata.ErrNoSuchQueue) || err == nil && !record.HasLeader() &&
@@ -31,7 +31,7 @@ func (c *Client) Transfer(ctx context.Context, messages []queue.PendingMove) (th
 			return lastOf(messages, func(m *queue.PendingMove) bool { return m.Target == target }), true, nil
 		}
 		if err != nil {
-			return 0, false, fmt.Errorf("look up queue %s: %w: %w", target.Name, backend.ErrNotFoundYet, err)
+			return 0, false, fmt.Errorf("look up queue %s: %w: %w", target.Name, backend.ErrLocationUnknown, err)
 		}
 		if isYounger(record, &messages[0]) {
 			last := lastOf(messages, func(m *queue.PendingMove) bool { return m.Target == target && isYounger(record, m) })
@@ -55,12 +55,12 @@ func (c *Client) Transfer(ctx context.Context, messages []queue.PendingMove) (th
 		case errors.Is(err, ErrReplaced): // another queue may have the name now
 		case err != nil:
 			return 0, false, err
-		case result.Code == queue.Elsewhere: // some belong to another partition by now
-			if _, err := c.renewed(ctx, record); err != nil {
+		case result.Code == queue.Misrouted: // some belong to another partition by now
+			if _, err := c.awaitNewRecord(ctx, record); err != nil {
 				return 0, false, err
 			}
-		case result.Code == queue.Withheld:
-			return 0, false, backend.ErrWithheld
+		case result.Code == queue.MovesPaused:
+			return 0, false, backend.ErrMovesPaused
 		case result.Code != queue.OK:
 			return 0, false, fmt.Errorf("transfer to queue %s: %v", target.Name, result.Code)
 		default:

@@ -102,7 +102,7 @@ type oneAway struct{ Backend }
 
 func (oneAway) Do(_ context.Context, _ backend.Call, _ uint16, command *queue.Command) (*queue.Result, error) {
 	if command.Partition.Partition == 0 {
-		return &queue.Result{Code: queue.Elsewhere}, nil
+		return &queue.Result{Code: queue.Misrouted}, nil
 	}
 	return &queue.Result{Sent: make([]queue.Sent, len(command.Sends))}, nil
 }
@@ -116,7 +116,7 @@ func TestAPartThatWasStoredBeforeADeletionIsNotForgotten(t *testing.T) {
 		sends = append(sends, queue.Send{Group: group})
 	}
 	_, err := c.Send(t.Context(), record, sends)
-	require.ErrorIs(t, err, ErrPartly)
+	require.ErrorIs(t, err, ErrPartial)
 	require.ErrorIs(t, err, ErrReplaced)
 }
 
@@ -128,7 +128,7 @@ type gone struct {
 
 func (g *gone) Do(_ context.Context, _ backend.Call, _ uint16, command *queue.Command) (*queue.Result, error) {
 	if command.Partition.Partition < 2 {
-		return &queue.Result{Codes: []queue.Code{queue.Elsewhere}}, nil
+		return &queue.Result{Codes: []queue.Code{queue.Misrouted}}, nil
 	}
 	if !command.Uncounted {
 		g.counted = append(g.counted, command.Partition.Partition)

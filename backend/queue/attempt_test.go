@@ -25,8 +25,8 @@ func TestAReceiveOnlyRepeatsFromItsLevelOn(t *testing.T) {
 	require.Equal(t, BadCommand, receive(0).Code)
 	m.Level = feature.RepeatOnlyReceive
 	require.Equal(t, &Result{}, receive(0), "there is nothing to repeat")
-	require.False(t, m.Attempted(id, "x"))
+	require.False(t, m.HasAttempt(id, "x"))
 	require.Len(t, receive(1).Messages, 1)
-	require.True(t, m.Attempted(id, "x"))
+	require.True(t, m.HasAttempt(id, "x"))
 	require.Len(t, receive(0).Messages, 1)
 }

@@ -11,7 +11,7 @@ import (
 
 // Messages of a tenant, and those that consumers have given back, stay in memory. Those on the disk must not wait for
 // them.
-func TestFoldedMessagesDoNotWaitForOthers(t *testing.T) {
+func TestSpilledMessagesDoNotWaitForOthers(t *testing.T) {
 	id := PartitionID{Queue: 1}
 	for name, fill := range map[string]func(l *limitTest){
 		"a tenant's": func(l *limitTest) {
@@ -36,21 +36,21 @@ func TestFoldedMessagesDoNotWaitForOthers(t *testing.T) {
 				l.apply(2000, Command{Kind: KindSend, Sends: []Send{{}}})
 			}
 			for range 5 {
-				l.apply(2000, Command{Kind: KindFold, Fold: &Fold{Most: 10}})
+				l.apply(2000, Command{Kind: KindSpill, Spill: &Spill{MaxMessages: 10}})
 			}
-			_, rest := l.machine.Foldable(func(PartitionID) (Keep, bool) { return Keep{}, true })
+			_, rest := l.machine.SpillCandidate(func(PartitionID) (SpillLimits, bool) { return SpillLimits{}, true })
 			require.Zero(t, rest, "the others stay")
-			require.True(t, l.machine.Unfolds(id, 1, false))
-			first, ok := l.machine.FirstRun(id)
+			require.True(t, l.machine.NeedsReload(id, 1, false))
+			first, ok := l.machine.FirstSegment(id)
 			require.True(t, ok)
-			l.apply(2000, first.Unfold(first.Records))
-			require.False(t, l.machine.Unfolds(id, 1, false))
+			l.apply(2000, first.ReloadCommand(first.Records))
+			require.False(t, l.machine.NeedsReload(id, 1, false))
 		})
 	}
 }
 
 // What folds must not open again at once for the consumers of the partition, however large the messages are.
-func TestFoldingAndUnfoldingDoNotUndoEachOther(t *testing.T) {
+func TestSpillingAndReloadingDoNotUndoEachOther(t *testing.T) {
 	id := PartitionID{Queue: 1}
 	for _, size := range []int{100, 100 << 10, 1 << 20} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
@@ -59,14 +59,14 @@ func TestFoldingAndUnfoldingDoNotUndoEachOther(t *testing.T) {
 			for range 40 {
 				l.apply(1, Command{Kind: KindSend, Sends: []Send{{Body: make([]byte, size)}}})
 			}
-			_, rest := l.machine.Foldable(func(PartitionID) (Keep, bool) {
-				return Keep{Messages: 20, Bytes: 2 << 20, Least: BatchMax}, true
+			_, rest := l.machine.SpillCandidate(func(PartitionID) (SpillLimits, bool) {
+				return SpillLimits{Messages: 20, Bytes: 2 << 20, MinMessages: BatchMax}, true
 			})
 			require.Positive(t, rest)
 			for range rest {
-				l.apply(1, Command{Kind: KindFold, Fold: &Fold{Most: 1}})
+				l.apply(1, Command{Kind: KindSpill, Spill: &Spill{MaxMessages: 1}})
 			}
-			require.False(t, l.machine.Unfolds(id, 2, true))
+			require.False(t, l.machine.NeedsReload(id, 2, true))
 		})
 	}
 }
@@ -80,32 +80,32 @@ func TestConsumersSearchForOtherGroups(t *testing.T) {
 		l.apply(1, Command{Kind: KindSend, Sends: []Send{{Group: fmt.Sprint(i / 30), DedupID: fmt.Sprint(i)}}})
 	}
 	for range 3 {
-		l.apply(1, Command{Kind: KindFold, Fold: &Fold{Most: 10}})
+		l.apply(1, Command{Kind: KindSpill, Spill: &Spill{MaxMessages: 10}})
 	}
-	require.False(t, l.machine.Unfolds(id, 2, true))
+	require.False(t, l.machine.NeedsReload(id, 2, true))
 	l.receive(1)
-	require.False(t, l.machine.Unfolds(id, 2, false), "memory is short")
-	require.True(t, l.machine.Unfolds(id, 2, true), "the group is locked")
+	require.False(t, l.machine.NeedsReload(id, 2, false), "memory is short")
+	require.True(t, l.machine.NeedsReload(id, 2, true), "the group is locked")
 }
 
 // A run that consumers get to before it is stored needs no place on the disk.
-func TestARunIsHeldUntilItOpensOrIsStored(t *testing.T) {
+func TestASegmentIsHeldUntilItIsReloadedOrStored(t *testing.T) {
 	l := newLimitTest(t, false)
-	l.machine.Level, l.machine.Stored = feature.Migration, true
+	l.machine.Level, l.machine.SegmentsOnDisk = feature.Migration, true
 	for range 20 {
 		l.apply(1, Command{Kind: KindSend, Sends: []Send{{Body: []byte("m")}}})
 	}
 	for range 2 {
-		l.apply(1, Command{Kind: KindFold, Fold: &Fold{Most: 5}})
+		l.apply(1, Command{Kind: KindSpill, Spill: &Spill{MaxMessages: 5}})
 	}
-	closed := l.machine.TakeClosed()
+	closed := l.machine.TakeClosedSegments()
 	require.Len(t, closed, 2)
 	last, first := closed[0], closed[1] // the second fold comes before the first
-	require.True(t, l.machine.Holds(&first))
-	l.apply(1, first.Unfold(first.Records))
-	require.False(t, l.machine.Holds(&first))
-	require.True(t, l.machine.Holds(&last))
-	l.machine.Forget(&last)
-	require.False(t, l.machine.Holds(&last))
-	require.Equal(t, OK, l.apply(1, last.Unfold(last.Records)).Code)
+	require.True(t, l.machine.HoldsRecords(&first))
+	l.apply(1, first.ReloadCommand(first.Records))
+	require.False(t, l.machine.HoldsRecords(&first))
+	require.True(t, l.machine.HoldsRecords(&last))
+	l.machine.ReleaseRecords(&last)
+	require.False(t, l.machine.HoldsRecords(&last))
+	require.Equal(t, OK, l.apply(1, last.ReloadCommand(last.Records)).Code)
 }

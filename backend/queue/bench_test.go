@@ -215,15 +215,15 @@ func (s *bench) receiveDelete(decode bool) int {
 	return len(result.Messages)
 }
 
-// BenchmarkRun fills and closes runs, as each replica does during a flood.
-func BenchmarkRun(b *testing.B) {
+// BenchmarkSegment fills and closes runs, as each replica does during a flood.
+func BenchmarkSegment(b *testing.B) {
 	for _, size := range []int{20, 1 << 10} {
 		b.Run(fmt.Sprintf("bytes=%d", size), func(b *testing.B) {
 			m := message{content: &content{body: make([]byte, size)}}
 			b.ReportAllocs()
 			for b.Loop() {
-				var r run
-				for r.takes(&m, RunMessagesMax) {
+				var r segment
+				for r.hasRoomFor(&m, SegmentMessagesMax) {
 					r.add(&m, 1)
 				}
 				r.close(1)

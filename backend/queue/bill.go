@@ -19,15 +19,15 @@ import (
 const (
 	// BillMax is the largest number of counts in one command.
 	BillMax = 1000
-	// askedMax bounds State.asked. With more, the log gets them before the hour is over.
-	askedMax = 20_000
+	// requestCountsMax bounds State.requestCounts. With more, the log gets them before the hour is over.
+	requestCountsMax = 20_000
 )
 
 // Bill brings requests that a frontend has counted. It is about the whole slot.
-type Bill struct{ Asked []Asked }
+type Bill struct{ Asked []RequestCount }
 
-// Asked says how many requests for an action an account has to pay for.
-type Asked struct {
+// RequestCount says how many requests for an action an account has to pay for.
+type RequestCount struct {
 	// Account and Name are those of the queue, or of the record of the topic. Name is empty if the request was about none.
 	Account, Name string
 	// Payer is the account that pays. It may be OtherPayers or a RolePayer.
@@ -37,8 +37,8 @@ type Asked struct {
 
 func (b *Bill) Fields(f *msgpack.Fields) { msgpack.Records(f, &b.Asked, BillMax) }
 
-func (a *Asked) Fields(f *msgpack.Fields) {
-	f.Begin(askedValues)
+func (a *RequestCount) Fields(f *msgpack.Fields) {
+	f.Begin(requestCountValues)
 	f.String(&a.Account, NameBytesMax)
 	f.String(&a.Name, NameBytesMax)
 	f.String(&a.Payer, NameBytesMax)
@@ -46,17 +46,17 @@ func (a *Asked) Fields(f *msgpack.Fields) {
 	f.Uint64(&a.Requests)
 }
 
-// askedValues is the number of values by which DecodeUsage tells an Asked from the other records.
-const askedValues = 5
+// requestCountValues is the number of values by which DecodeUsage tells an Asked from the other records.
+const requestCountValues = 5
 
 // Compare orders counts by what they are about.
-func (a Asked) Compare(b Asked) int {
+func (a RequestCount) Compare(b RequestCount) int {
 	return cmp.Or(cmp.Compare(a.Payer, b.Payer), cmp.Compare(a.Account, b.Account), cmp.Compare(a.Name, b.Name),
 		cmp.Compare(a.Action, b.Action))
 }
 
 // hash returns a number that changes with what the count is about.
-func (a Asked) hash() (sum uint64) {
+func (a RequestCount) hash() (sum uint64) {
 	for _, text := range []string{a.Payer, a.Account, a.Name, a.Action} {
 		sum = mix(sum, xxhash.Sum64String(text))
 	}
@@ -64,7 +64,7 @@ func (a Asked) hash() (sum uint64) {
 }
 
 func (b *Bill) check() error {
-	if slices.ContainsFunc(b.Asked, func(a Asked) bool { return a.Action == "" || a.Requests == 0 }) {
+	if slices.ContainsFunc(b.Asked, func(a RequestCount) bool { return a.Action == "" || a.Requests == 0 }) {
 		return errors.New("a bill for no action or no request")
 	}
 	return nil
@@ -75,24 +75,24 @@ func (m *State) bill(b *Bill) *Result {
 	for _, a := range b.Asked {
 		requests := a.Requests
 		a.Requests = 0
-		m.asked[a] += requests
+		m.requestCounts[a] += requests
 	}
-	if len(m.asked) > askedMax {
-		m.noteAsked(m.nowMs / hourMs)
+	if len(m.requestCounts) > requestCountsMax {
+		m.flushRequestCounts(m.nowMs / hourMs)
 	}
 	return &Result{}
 }
 
-// noteAsked writes the counts of an hour down, and begins anew.
-func (m *State) noteAsked(hour int64) {
-	for _, a := range inOrder(m.asked) {
+// flushRequestCounts writes the counts of an hour down, and begins anew.
+func (m *State) flushRequestCounts(hour int64) {
+	for _, a := range inOrder(m.requestCounts) {
 		m.writeUsage(hour, func(w *msgpack.Writer) { w.Value(&a) })
 	}
-	clear(m.asked)
+	clear(m.requestCounts)
 }
 
-func inOrder(counts map[Asked]uint64) []Asked {
-	list := slices.SortedFunc(maps.Keys(counts), Asked.Compare)
+func inOrder(counts map[RequestCount]uint64) []RequestCount {
+	list := slices.SortedFunc(maps.Keys(counts), RequestCount.Compare)
 	for i := range list {
 		list[i].Requests = counts[list[i]]
 	}

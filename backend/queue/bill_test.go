@@ -13,9 +13,9 @@ import (
 func TestARepeatedBillCountsOnce(t *testing.T) {
 	m := NewState()
 	m.Level = feature.Billing
-	empty := Asked{Account: "1", Name: "orders", Payer: "2", Action: "EmptyReceive", Requests: 70}
-	lists := Asked{Account: "1", Payer: "1", Action: "ListQueues", Requests: 2}
-	bill := Command{Kind: KindBill, Session: 9, Seq: 1, LowWater: 1, Bill: &Bill{Asked: []Asked{lists, empty}}}
+	empty := RequestCount{Account: "1", Name: "orders", Payer: "2", Action: "EmptyReceive", Requests: 70}
+	lists := RequestCount{Account: "1", Payer: "1", Action: "ListQueues", Requests: 2}
+	bill := Command{Kind: KindBill, Session: 9, Seq: 1, LowWater: 1, Bill: &Bill{Asked: []RequestCount{lists, empty}}}
 	apply := func(nowMs int64, c Command) {
 		require.Equal(t, OK, m.Apply(nowMs, [][]byte{c.Encode()})[0].(*Result).Code)
 	}
@@ -37,7 +37,7 @@ func TestARepeatedBillCountsOnce(t *testing.T) {
 		require.EqualValues(t, 1, hour)
 		require.Equal(t, want, now)
 
-		m.PassTime(2 * hourMs)
+		m.AdvanceTime(2 * hourMs)
 		encoded, hour, ok := m.Usage(0, 0)
 		require.True(t, ok)
 		over, err := DecodeUsage(encoded)
@@ -52,10 +52,10 @@ func TestARepeatedBillCountsOnce(t *testing.T) {
 func TestTheCountsOfAnHourHaveABound(t *testing.T) {
 	m := NewState()
 	m.Level = feature.Billing
-	for i := range 2*askedMax + 1 {
-		asked := Asked{Name: fmt.Sprint(i % (askedMax + 1)), Payer: "1", Action: "GetQueueUrl", Requests: 1}
-		require.Equal(t, OK, m.ApplyCommand(hourMs, &Command{Kind: KindBill, Bill: &Bill{Asked: []Asked{asked}}}).Code)
-		require.LessOrEqual(t, len(m.asked), askedMax)
+	for i := range 2*requestCountsMax + 1 {
+		asked := RequestCount{Name: fmt.Sprint(i % (requestCountsMax + 1)), Payer: "1", Action: "GetQueueUrl", Requests: 1}
+		require.Equal(t, OK, m.ApplyCommand(hourMs, &Command{Kind: KindBill, Bill: &Bill{Asked: []RequestCount{asked}}}).Code)
+		require.LessOrEqual(t, len(m.requestCounts), requestCountsMax)
 	}
 	encoded, _ := m.UsageNow()
 	records, err := DecodeUsage(encoded)
@@ -64,7 +64,7 @@ func TestTheCountsOfAnHourHaveABound(t *testing.T) {
 	for i := range records {
 		sum += records[i].Requests
 	}
-	require.EqualValues(t, 2*askedMax+1, sum)
+	require.EqualValues(t, 2*requestCountsMax+1, sum)
 }
 
 func TestRolesPushNoAccountIntoTheOthers(t *testing.T) {

@@ -19,9 +19,9 @@ type Capture struct {
 	readers    map[PartitionID][]*partitionState // of the logs
 }
 
-// Capture captures the slot for a backup. It returns nil if moves do not rest for this backup; see withhold.go.
+// Capture captures the slot for a backup. It returns nil if moves do not rest for this backup; see pausemoves.go.
 func (m *State) Capture(backup uint64) *Capture {
-	if backup == 0 || m.withheld.backup != backup {
+	if backup == 0 || m.movePause.backup != backup {
 		return nil
 	}
 	return m.CaptureStopped()
@@ -47,16 +47,16 @@ func (m *State) CaptureStopped() *Capture {
 	return c
 }
 
-// Runs returns the closed runs that the capture names or has.
-func (c *Capture) Runs() Runs { return c.snapshot.Runs() }
+// Segments returns the closed runs that the capture names or has.
+func (c *Capture) Segments() SegmentLists { return c.snapshot.Segments() }
 
-// Saved is a part of a partition as a backup gets it.
-type Saved struct {
+// CapturedPart is a part of a partition as a backup gets it.
+type CapturedPart struct {
 	// Messages are in the order in which consumers get those of a message group. If one is set aside, Moved.Number is that
 	// of its move to Target. DelayMs is how long it is still delayed, or SourceWaitMs if it waits for a FIFO source.
 	Messages []PendingMove
 	// Next is where the next part begins, nil if there is none.
-	Next *SavedFrom
+	Next *CaptureCursor
 	// LastSeq is the latest sequence number of the partition, and Arrivals has the number of the latest move that has come
 	// from each other partition. Both are only in the first part. Of a log (LogPart), Arrivals has how many of its
 	// messages each partition that reads it has passed.
@@ -64,11 +64,11 @@ type Saved struct {
 	Arrivals map[PartitionID]uint64
 }
 
-// SavedFrom is a place in a captured partition: behind a sequence number, or from a place in the line on. The zero
+// CaptureCursor is a place in a captured partition: behind a sequence number, or from a place in the line on. The zero
 // value is the beginning.
-type SavedFrom struct {
-	Line bool
-	At   int64
+type CaptureCursor struct {
+	Spilled bool
+	At      int64
 }
 
 // savedBytesMax bounds the bodies and attributes of the open messages in one part. Only a first message that is larger
@@ -77,15 +77,17 @@ const savedBytesMax = 1 << 20
 
 // Read returns a part of a captured partition. There is nothing in one that the slot did not have. records returns the
 // records of a run that is not in memory.
-func (c *Capture) Read(id PartitionID, from SavedFrom, records func(*Run) ([]byte, error)) (*Saved, error) {
-	if id.HasLeader() && id.Partition&logRuns != 0 {
-		return c.readLog(PartitionID{id.Queue, id.Partition &^ logRuns}, from, records)
+func (c *Capture) Read(
+	id PartitionID, from CaptureCursor, records func(*Segment) ([]byte, error),
+) (*CapturedPart, error) {
+	if id.HasLeader() && id.Partition&logSegments != 0 {
+		return c.readLog(PartitionID{id.Queue, id.Partition &^ logSegments}, from, records)
 	}
-	p, part := c.partitions[id], &Saved{}
+	p, part := c.partitions[id], &CapturedPart{}
 	if p == nil {
 		return part, nil
 	}
-	if from == (SavedFrom{}) {
+	if from == (CaptureCursor{}) {
 		part.LastSeq, part.Arrivals = p.lastSeq, make(map[PartitionID]uint64, len(p.arrivals))
 		for origin, latest := range p.arrivals {
 			part.Arrivals[origin] = latest.number
@@ -94,12 +96,12 @@ func (c *Capture) Read(id PartitionID, from SavedFrom, records func(*Run) ([]byt
 	// which knows the rules of the queue, and has nothing else
 	reader := newPartition(id, p.settings, c.snapshot.nowMs, &entryMemories{})
 	reader.lastSeq = p.lastSeq
-	if from.Line {
-		return part, p.readLine(reader, part, from.At, records)
+	if from.Spilled {
+		return part, p.readSpilled(reader, part, from.At, records)
 	}
-	size, behind := 0, p.line != nil && from.At >= BeforeLater // what waits apart joins the end of the line
+	size, behind := 0, p.spilled != nil && from.At >= BeforeDeferred // what waits apart joins the end of the line
 	p.messages.AscendGreaterOrEqual(message{seq: uint64(from.At) + 1}, func(m message) bool {
-		if p.line != nil && m.later() != behind {
+		if p.spilled != nil && m.deferred() != behind {
 			return false
 		}
 		if size += m.content.size(); len(part.Messages) > 0 && size > savedBytesMax {
@@ -111,24 +113,24 @@ func (c *Capture) Read(id PartitionID, from SavedFrom, records func(*Run) ([]byt
 			return true
 		}
 		saved := p.save(&m, reader.advancedMs)
-		if p.settings.FIFO && m.later() && c.snapshot.withheld.all {
+		if p.settings.FIFO && m.deferred() && c.snapshot.movePause.all {
 			saved.Moved.DelayMs = SourceWaitMs
 		}
 		part.Messages = append(part.Messages, saved)
 		return true
 	})
-	if part.Next == nil && len(p.lines()) > 0 && !behind {
-		part.Next = &SavedFrom{Line: true, At: math.MinInt64}
+	if part.Next == nil && len(p.segmentLists()) > 0 && !behind {
+		part.Next = &CaptureCursor{Spilled: true, At: math.MinInt64}
 	}
 	return part, nil
 }
 
-// readLine reads the first run from a position on.
-func (p *partitionState) readLine(reader *partition, part *Saved, at int64,
-	records func(*Run) ([]byte, error)) (err error) {
-	in, next, behind := p.runFrom(at)
-	if part.Next = behind; behind == nil && p.line != nil {
-		part.Next = &SavedFrom{At: BeforeLater}
+// readSpilled reads the first run from a position on.
+func (p *partitionState) readSpilled(reader *partition, part *CapturedPart, at int64,
+	records func(*Segment) ([]byte, error)) (err error) {
+	in, next, behind := p.segmentFrom(at)
+	if part.Next = behind; behind == nil && p.spilled != nil {
+		part.Next = &CaptureCursor{At: BeforeDeferred}
 	}
 	found, err := reader.read(&next, p.id, records)
 	if err != nil {
@@ -136,10 +138,10 @@ func (p *partitionState) readLine(reader *partition, part *Saved, at int64,
 	}
 	for i := range found {
 		m := &found[i]
-		if reader.foldedExpired(in, m, reader.advancedMs) {
+		if reader.spilledExpired(in, m, reader.advancedMs) {
 			continue
 		}
-		if p.settings.FIFO && p.settings.delays(m, feature.LogMessageDelay) {
+		if p.settings.FIFO && p.settings.followsQueueDelay(m, feature.LogMessageDelay) {
 			m.visibleAtMs = m.sentMs + p.settings.DelayMs
 		}
 		part.Messages = append(part.Messages, p.save(m, reader.advancedMs))
@@ -148,10 +150,10 @@ func (p *partitionState) readLine(reader *partition, part *Saved, at int64,
 }
 
 // read returns the messages of a run. id is that in the ids of the partition's runs.
-func (p *partition) read(r *run, id PartitionID, records func(*Run) ([]byte, error)) ([]message, error) {
+func (p *partition) read(r *segment, id PartitionID, records func(*Segment) ([]byte, error)) ([]message, error) {
 	encoded := r.records
 	if encoded == nil && r.messages > 0 {
-		named := r.of(id)
+		named := r.export(id)
 		var err error
 		if encoded, err = records(&named); err != nil {
 			return nil, err
@@ -167,21 +169,23 @@ func (p *partition) read(r *run, id PartitionID, records func(*Run) ([]byte, err
 // LogPart returns the id under which a Capture has the messages of a log. Under its own id, a partition of the log's
 // queue has only those that are open there, like any other reader.
 func LogPart(id PartitionID) PartitionID {
-	return PartitionID{Queue: id.Queue, Partition: id.Partition | logRuns}
+	return PartitionID{Queue: id.Queue, Partition: id.Partition | logSegments}
 }
 
 // readLog returns the messages of one run of a log, with the times of their sends.
-func (c *Capture) readLog(id PartitionID, from SavedFrom, records func(*Run) ([]byte, error)) (*Saved, error) {
-	l, own, part := c.logs[id], c.partitions[id], &Saved{}
+func (c *Capture) readLog(
+	id PartitionID, from CaptureCursor, records func(*Segment) ([]byte, error),
+) (*CapturedPart, error) {
+	l, own, part := c.logs[id], c.partitions[id], &CapturedPart{}
 	if l == nil || own == nil {
 		return part, nil
 	}
 	reader := newPartition(id, own.settings, c.snapshot.nowMs, &entryMemories{})
 	reader.lastSeq = own.lastSeq
-	if from == (SavedFrom{}) {
+	if from == (CaptureCursor{}) {
 		part.LastSeq, part.Arrivals = own.lastSeq, make(map[PartitionID]uint64, len(c.readers[id]))
 		for _, p := range c.readers[id] {
-			next, err := p.reading.place(l, reader, records)
+			next, err := p.logReader.nextOffset(l, reader, records)
 			if err != nil {
 				return nil, err
 			}
@@ -193,40 +197,42 @@ func (c *Capture) readLog(id PartitionID, from SavedFrom, records func(*Run) ([]
 	if !ok {
 		return part, nil
 	}
-	found, err := reader.read(&r, l.runsID(), records)
+	found, err := reader.read(&r, l.segmentsID(), records)
 	if err != nil {
 		return nil, err
 	}
 	for i := range found {
-		saved := PendingMove{Partition: id, Moved: found[i].moved(&move{})}
+		saved := PendingMove{Partition: id, Moved: found[i].toMoved(&move{})}
 		saved.Moved.SentMs, saved.Moved.DelayMs = found[i].sentMs, max(0, found[i].visibleAtMs-c.snapshot.nowMs)
 		part.Messages = append(part.Messages, saved)
 	}
-	if next := r.place + int64(r.messages); next < l.end() {
-		part.Next = &SavedFrom{Line: true, At: next}
+	if next := r.position + int64(r.messages); next < l.end() {
+		part.Next = &CaptureCursor{Spilled: true, At: next}
 	}
 	return part, nil
 }
 
-// place returns the offset of the next message that a reader gets. After a seek, that is no message from before the
-// time to which it went.
-func (r *reading) place(l *messageLog, reader *partition, records func(*Run) ([]byte, error)) (int64, error) {
+// nextOffset returns the offset of the next message that a reader gets. After a seek, that is no message from before
+// the time to which it went.
+func (r *logReader) nextOffset(
+	l *messageLog, reader *partition, records func(*Segment) ([]byte, error),
+) (int64, error) {
 	next := max(r.offset, l.start())
 	for {
 		at, _, ok := l.at(next)
 		if !ok || at.oldestMs >= r.skipMs {
 			return next, nil
 		}
-		found, err := reader.read(&at, l.runsID(), records)
+		found, err := reader.read(&at, l.segmentsID(), records)
 		if err != nil {
 			return 0, err
 		}
 		for i := range found {
-			if offset := at.place + int64(i); offset >= next && found[i].sentMs >= r.skipMs {
+			if offset := at.position + int64(i); offset >= next && found[i].sentMs >= r.skipMs {
 				return offset, nil
 			}
 		}
-		next = at.place + int64(at.messages)
+		next = at.position + int64(at.messages)
 	}
 }
 
@@ -234,21 +240,21 @@ func (r *reading) place(l *messageLog, reader *partition, records func(*Run) ([]
 func (p *partitionState) save(m *message, nowMs int64) PendingMove {
 	saved := PendingMove{Partition: p.id}
 	if aside, ok := p.moves.Get(move{number: m.move}); ok {
-		saved.Target, saved.Moved = aside.target, m.moved(&aside)
+		saved.Target, saved.Moved = aside.target, m.toMoved(&aside)
 		return saved
 	}
-	saved.Moved = m.moved(&move{})
-	saved.Moved.SentMs, saved.Moved.Receives = m.toldSentMs(), m.earlierReceives()+m.receives
+	saved.Moved = m.toMoved(&move{})
+	saved.Moved.SentMs, saved.Moved.Receives = m.reportedSentMs(), m.earlierReceives()+m.receives
 	if m.content.origin != nil {
 		saved.Moved.SourceARN = m.content.origin.sourceARN
 	}
-	if m.receives == 0 && !(p.settings.FIFO && m.later()) {
+	if m.receives == 0 && !(p.settings.FIFO && m.deferred()) {
 		saved.Moved.DelayMs = max(0, m.visibleAtMs-nowMs)
 	}
 	if at := scheduleOf(p.schedules, m.seq); at >= 0 {
 		saved.Moved.Schedule = p.schedules[at].rule
-		if p.schedules[at].servedMs != 0 {
-			saved.Moved.DelayMs = restsMs
+		if p.schedules[at].firedMs != 0 {
+			saved.Moved.DelayMs = parkedDelayMs
 		}
 	}
 	return saved
@@ -258,10 +264,10 @@ func (p *partitionState) save(m *message, nowMs int64) PendingMove {
 //
 //	more | line | at (both only if more), last seq, [[queue, partition, number], ...], each message as
 //	       PendingMove.EncodeTo writes it
-func (s *Saved) EncodeTo(w *msgpack.Writer) {
+func (s *CapturedPart) EncodeTo(w *msgpack.Writer) {
 	w.Bool(s.Next != nil)
 	if s.Next != nil {
-		w.Bool(s.Next.Line)
+		w.Bool(s.Next.Spilled)
 		w.Int64(s.Next.At)
 	}
 	w.Uint64(s.LastSeq)
@@ -277,9 +283,9 @@ func (s *Saved) EncodeTo(w *msgpack.Writer) {
 }
 
 // DecodeFrom reads what EncodeTo wrote, up to the end of r. The messages share memory with what r reads.
-func (s *Saved) DecodeFrom(r *msgpack.Reader) {
+func (s *CapturedPart) DecodeFrom(r *msgpack.Reader) {
 	if r.Bool() {
-		s.Next = &SavedFrom{Line: r.Bool(), At: r.Int64()}
+		s.Next = &CaptureCursor{Spilled: r.Bool(), At: r.Int64()}
 	}
 	s.LastSeq = r.Uint64()
 	s.Arrivals = map[PartitionID]uint64{}

@@ -27,7 +27,7 @@ func (b *backupRun) try(m *State, c Command) bool {
 		c.Partition, c.SettingsVersion = targetID, 1
 	}
 	code := m.Apply(b.nowMs, [][]byte{c.Encode()})[0].(*Result).Code
-	require.Contains(b.t, []Code{OK, Withheld}, code)
+	require.Contains(b.t, []Code{OK, MovesPaused}, code)
 	return code == OK
 }
 
@@ -55,7 +55,7 @@ func (b *backupRun) step(t *rapid.T) {
 		}
 	case 7:
 		if b.settled > 0 {
-			b.try(b.source, Command{Kind: KindSettle, Settle: &Settle{Through: b.settled}})
+			b.try(b.source, Command{Kind: KindFinishMoves, FinishMoves: &FinishMoves{Through: b.settled}})
 		}
 		if len(b.late) > 0 {
 			b.try(b.target, rapid.SampledFrom(b.late).Draw(t, "late"))
@@ -68,7 +68,7 @@ func (b *backupRun) step(t *rapid.T) {
 		}
 	case 9:
 		m := rapid.SampledFrom([]*State{b.source, b.target}).Draw(t, "folds")
-		b.on(m, Command{Kind: KindFold, Fold: &Fold{Most: 2}})
+		b.on(m, Command{Kind: KindSpill, Spill: &Spill{MaxMessages: 2}})
 		b.source, b.target = restore(b.t, snapshotOf(b.t, b.source)), restore(b.t, snapshotOf(b.t, b.target))
 		b.source.Level, b.target.Level = feature.WithholdMoves, feature.WithholdMoves
 	}
@@ -93,7 +93,7 @@ func TestABackupHasEachMessageOnce(t *testing.T) {
 		}
 		require.Len(t, gone, deletedBefore)
 
-		withhold := Command{Kind: KindWithhold, Withhold: &Withhold{Backup: 7, ForMs: 150}}
+		withhold := Command{Kind: KindPauseMoves, PauseMoves: &PauseMoves{Backup: 7, ForMs: 150}}
 		sourceFirst := rapid.Bool().Draw(t, "source first")
 		for i := range 2 {
 			if (i == 0) == sourceFirst {
@@ -140,8 +140,8 @@ func TestABackupHasEachMessageOnce(t *testing.T) {
 }
 
 // readAll reads a captured partition as a backup does.
-func readAll(t require.TestingT, c *Capture, id PartitionID, records func(*Run) ([]byte, error)) *Saved {
-	all, err := c.Read(id, SavedFrom{}, records)
+func readAll(t require.TestingT, c *Capture, id PartitionID, records func(*Segment) ([]byte, error)) *CapturedPart {
+	all, err := c.Read(id, CaptureCursor{}, records)
 	require.NoError(t, err)
 	for next := all.Next; next != nil; {
 		part, err := c.Read(id, *next, records)
@@ -155,60 +155,60 @@ func readAll(t require.TestingT, c *Capture, id PartitionID, records func(*Run) 
 // A slot is captured only as long as moves rest for this backup.
 func TestMovesRestForOneBackup(t *testing.T) {
 	m := NewState()
-	apply := func(nowMs int64, w Withhold) Code {
-		return m.ApplyCommand(nowMs, &Command{Kind: KindWithhold, Withhold: &w}).Code
+	apply := func(nowMs int64, w PauseMoves) Code {
+		return m.ApplyCommand(nowMs, &Command{Kind: KindPauseMoves, PauseMoves: &w}).Code
 	}
 	m.Level = feature.WithholdMoves - 1
-	require.Equal(t, BadCommand, apply(1000, Withhold{Backup: 1, ForMs: 100}), "earlier programs do not know it")
+	require.Equal(t, BadCommand, apply(1000, PauseMoves{Backup: 1, ForMs: 100}), "earlier programs do not know it")
 	m.Level = feature.WithholdMoves
 	require.Nil(t, m.Capture(0))
-	require.Equal(t, OK, apply(1000, Withhold{Backup: 1, ForMs: 100}))
+	require.Equal(t, OK, apply(1000, PauseMoves{Backup: 1, ForMs: 100}))
 	require.NotNil(t, m.Capture(1))
-	m.PassTime(1099)
-	require.True(t, m.Withholds())
+	m.AdvanceTime(1099)
+	require.True(t, m.MovesPaused())
 	digest := m.Digest()
-	m.PassTime(1100)
-	require.False(t, m.Withholds())
+	m.AdvanceTime(1100)
+	require.False(t, m.MovesPaused())
 	require.NotEqual(t, digest, m.Digest())
 	require.Nil(t, m.Capture(1))
 
-	require.Equal(t, OK, apply(1200, Withhold{Backup: 1, ForMs: 100}))
-	require.Equal(t, OK, apply(1200, Withhold{Backup: 2, ForMs: 100}), "a later one takes its place")
+	require.Equal(t, OK, apply(1200, PauseMoves{Backup: 1, ForMs: 100}))
+	require.Equal(t, OK, apply(1200, PauseMoves{Backup: 2, ForMs: 100}), "a later one takes its place")
 	require.Nil(t, m.Capture(1))
-	require.Equal(t, OK, apply(1200, Withhold{Backup: 1}))
-	require.True(t, m.Withholds(), "only its own backup ends it")
-	require.Equal(t, OK, apply(1200, Withhold{Backup: 2}))
-	require.False(t, m.Withholds())
+	require.Equal(t, OK, apply(1200, PauseMoves{Backup: 1}))
+	require.True(t, m.MovesPaused(), "only its own backup ends it")
+	require.Equal(t, OK, apply(1200, PauseMoves{Backup: 2}))
+	require.False(t, m.MovesPaused())
 }
 
 // What a backup reads of a queue is in order, however it is stored, and with all that consumers are told.
 func TestACaptureIsReadInOrder(t *testing.T) {
 	r := newRedriveRun(t, true, 0)
-	r.source.Level, r.source.Stored = feature.WithholdMoves, true
+	r.source.Level, r.source.SegmentsOnDisk = feature.WithholdMoves, true
 	for i := range 40 {
 		r.send([]string{"a", "b"}[i%2])
 	}
 	received := r.receive(r.source, 2, 1000)
 	stored := map[uint64][]byte{}
 	for range 5 {
-		r.on(r.source, Command{Kind: KindFold, Fold: &Fold{Most: 4}})
+		r.on(r.source, Command{Kind: KindSpill, Spill: &Spill{MaxMessages: 4}})
 	}
 	for range 10 {
 		r.send("a") // which closes runs, and leaves one that grows
 	}
-	for _, run := range r.source.TakeClosed() {
+	for _, run := range r.source.TakeClosedSegments() {
 		stored[run.ID.Number] = run.Records
-		r.source.Forget(&run)
+		r.source.ReleaseRecords(&run)
 	}
-	r.on(r.source, Command{Kind: KindWithhold, Withhold: &Withhold{Backup: 7, ForMs: 200}})
+	r.on(r.source, Command{Kind: KindPauseMoves, PauseMoves: &PauseMoves{Backup: 7, ForMs: 200}})
 	c := r.source.Capture(7)
 	r.on(r.source, Command{Kind: KindPurge})
 
-	_, err := c.Read(sourceID, *must(c.Read(sourceID, SavedFrom{}, nil)).Next, func(*Run) ([]byte, error) {
+	_, err := c.Read(sourceID, *must(c.Read(sourceID, CaptureCursor{}, nil)).Next, func(*Segment) ([]byte, error) {
 		return nil, errors.New("disk")
 	})
 	require.ErrorContains(t, err, "disk")
-	all := readAll(t, c, sourceID, func(run *Run) ([]byte, error) { return stored[run.ID.Number], nil })
+	all := readAll(t, c, sourceID, func(run *Segment) ([]byte, error) { return stored[run.ID.Number], nil })
 	require.Equal(t, uint64(50), all.LastSeq)
 	last := map[string]int{}
 	for _, m := range all.Messages {
@@ -223,10 +223,10 @@ func TestACaptureIsReadInOrder(t *testing.T) {
 	require.Equal(t, received[0].MessageID, first.MessageID)
 	require.Equal(t, received[0].SentMs, first.SentMs)
 	require.Equal(t, uint32(1), first.Receives)
-	require.Equal(t, &Saved{}, must(c.Read(targetID, SavedFrom{}, nil)), "the slot has no such partition")
+	require.Equal(t, &CapturedPart{}, must(c.Read(targetID, CaptureCursor{}, nil)), "the slot has no such partition")
 }
 
-func must(s *Saved, err error) *Saved {
+func must(s *CapturedPart, err error) *CapturedPart {
 	if err != nil {
 		panic(err)
 	}
@@ -239,11 +239,12 @@ func TestACaptureKnowsTime(t *testing.T) {
 	r.source.Level = feature.WithholdMoves
 	r.send("")
 	r.nowMs += RetentionMsMax
-	r.source.Apply(r.nowMs, [][]byte{(&Command{Kind: KindWithhold, Withhold: &Withhold{Backup: 7, ForMs: 9000}}).Encode()})
+	r.source.Apply(r.nowMs, [][]byte{(&Command{Kind: KindPauseMoves,
+		PauseMoves: &PauseMoves{Backup: 7, ForMs: 9000}}).Encode()})
 	require.Empty(t, readAll(t, r.source.Capture(7), sourceID, nil).Messages, "nobody has removed it yet")
 	r.on(r.source, Command{Kind: KindSend, Sends: []Send{{Body: []byte("later"), DelayMs: 5000}}})
 	r.nowMs += 2000
-	r.source.PassTime(r.nowMs)
+	r.source.AdvanceTime(r.nowMs)
 	require.Equal(t, int64(3000), readAll(t, r.source.Capture(7), sourceID, nil).Messages[0].Moved.DelayMs)
 }
 
@@ -270,13 +271,13 @@ func TestASettlementWaitsForTheCapture(t *testing.T) {
 	r.receive(r.source, 1, 0)
 	require.Empty(t, r.receive(r.source, 1, 0), "it is set aside")
 	for _, m := range []*State{r.source, r.target} {
-		r.on(m, Command{Kind: KindWithhold, Withhold: &Withhold{Backup: 7, ForMs: 1000}})
+		r.on(m, Command{Kind: KindPauseMoves, PauseMoves: &PauseMoves{Backup: 7, ForMs: 1000}})
 	}
 	target := r.target.Capture(7)
-	r.on(r.target, Command{Kind: KindWithhold, Withhold: &Withhold{Backup: 7}})
+	r.on(r.target, Command{Kind: KindPauseMoves, PauseMoves: &PauseMoves{Backup: 7}})
 	through := r.transfer(1)
-	settle := Command{Kind: KindSettle, Partition: sourceID, Settle: &Settle{Through: through}}
-	require.Equal(t, Withheld, r.source.ApplyCommand(r.nowMs, &settle).Code)
+	settle := Command{Kind: KindFinishMoves, Partition: sourceID, FinishMoves: &FinishMoves{Through: through}}
+	require.Equal(t, MovesPaused, r.source.ApplyCommand(r.nowMs, &settle).Code)
 	require.Len(t, readAll(t, r.source.Capture(7), sourceID, nil).Messages, 1)
 	require.Empty(t, readAll(t, target, targetID, nil).Messages)
 }
@@ -285,22 +286,23 @@ func TestASettlementWaitsForTheCapture(t *testing.T) {
 // once, with the time of its send.
 func TestALogReturnsFromABackup(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		l := logTest{T: t, state: NewState(), fifo: rapid.Bool().Draw(t, "fifo"), disk: map[RunID][]byte{}, nowMs: 1_000_000,
-			next: map[uint64]int{1: 0}}
-		l.state.Level, l.state.Stored = feature.LogRestore, rapid.Bool().Draw(t, "disk")
+		l := logTest{T: t, state: NewState(), fifo: rapid.Bool().Draw(t, "fifo"), disk: map[SegmentID][]byte{},
+			nowMs: 1_000_000,
+			next:  map[uint64]int{1: 0}}
+		l.state.Level, l.state.SegmentsOnDisk = feature.LogRestore, rapid.Bool().Draw(t, "disk")
 		l.configure(1, LogEnd)
 		for range rapid.IntRange(1, 40).Draw(t, "steps") {
 			l.nowMs += rapid.SampledFrom([]int64{0, 1, 500, 20_000}).Draw(t, "pass ms")
 			l.step()
 			l.state.Level = feature.LogRestore // some steps make another state
 		}
-		l.state.ApplyCommand(l.nowMs, &Command{Kind: KindWithhold, Withhold: &Withhold{Backup: 7, ForMs: 1000}})
+		l.state.ApplyCommand(l.nowMs, &Command{Kind: KindPauseMoves, PauseMoves: &PauseMoves{Backup: 7, ForMs: 1000}})
 		c, disk := l.state.Capture(7), l.disk
-		records := func(run *Run) ([]byte, error) { return disk[run.ID], nil }
+		records := func(run *Segment) ([]byte, error) { return disk[run.ID], nil }
 		saved := readAll(t, c, LogPart(PartitionID{Queue: 1}), records)
 		require.Len(t, saved.Messages, l.sent)
 
-		l.state, l.disk, l.nowMs = NewState(), map[RunID][]byte{}, l.nowMs+RetentionMsMax
+		l.state, l.disk, l.nowMs = NewState(), map[SegmentID][]byte{}, l.nowMs+RetentionMsMax
 		l.state.Level = feature.LogRestore
 		l.configure(1, LogEnd)
 		transfer := func(id uint64, m Moved) {
@@ -331,9 +333,9 @@ func TestALogReturnsFromABackup(t *testing.T) {
 					Messages: []Moved{m.Moved}}})
 			}
 			for ; next < l.sent; next++ {
-				for l.state.Unfolds(PartitionID{Queue: id}, 2, true) {
-					run, _ := l.state.Next(PartitionID{Queue: id})
-					l.apply(id, run.Command(run.Run.Records))
+				for l.state.NeedsReload(PartitionID{Queue: id}, 2, true) {
+					run, _ := l.state.NextReload(PartitionID{Queue: id})
+					l.apply(id, run.Command(run.Segment.Records))
 				}
 				got := l.apply(id, Command{Kind: KindReceive, Receive: &Receive{Max: 1, VisibilityMs: 1000}}).Messages
 				require.Len(t, got, 1)
@@ -364,7 +366,7 @@ func TestABackupKnowsWhereAReaderWent(t *testing.T) {
 		require.Equal(t, OK, apply(10+nowMs, log, Command{Kind: KindSend, Sends: []Send{{}}}))
 	}
 	require.Equal(t, OK, apply(20, group, Command{Kind: KindSeek, Seek: &Seek{ToMs: 13}}))
-	require.Equal(t, OK, apply(20, log, Command{Kind: KindWithhold, Withhold: &Withhold{Backup: 7, ForMs: 1000}}))
+	require.Equal(t, OK, apply(20, log, Command{Kind: KindPauseMoves, PauseMoves: &PauseMoves{Backup: 7, ForMs: 1000}}))
 	saved := readAll(t, m.Capture(7), LogPart(log), nil)
 	require.Equal(t, map[PartitionID]uint64{log: 0, group: 3}, saved.Arrivals)
 

@@ -37,9 +37,9 @@ func (c *Change) Fields(f *msgpack.Fields) {
 	f.Int(&c.Messages)
 }
 
-// changes notes what partitions had counted before the first command of a round. It is no part of the state, and costs
-// a command one comparison.
-type changes struct {
+// changeTracker notes what partitions had counted before the first command of a round. It is no part of the state, and
+// costs a command one comparison.
+type changeTracker struct {
 	// round counts the calls of TakeChanges. Before the first one nothing is noted.
 	round  uint64
 	before []totals
@@ -47,27 +47,27 @@ type changes struct {
 
 // totals are what a partition has counted at a time.
 type totals struct {
-	partition *partition
-	atMs      int64
-	counters  Counters
-	dead      uint64
-	stats     Stats
+	partition   *partition
+	atMs        int64
+	counters    Counters
+	deadLetters uint64
+	stats       Stats
 }
 
 // totalsOf counts as of the partition's latest command. So what happens without one, such as the end of a visibility
 // timeout, counts with the next command. A queue that is deleted has no messages.
 func (m *State) totalsOf(p *partition) totals {
-	t := totals{partition: p, atMs: m.nowMs, counters: p.counters(), dead: p.dead}
-	if !p.closed() {
+	t := totals{partition: p, atMs: m.nowMs, counters: p.counters(), deadLetters: p.deadLetters}
+	if !p.softDeleted() {
 		t.stats = p.stats(p.advancedMs)
 	}
 	return t
 }
 
-// noteBefore must be called before a command changes a partition.
-func (m *State) noteBefore(p *partition) {
-	if p.round != m.changes.round {
-		p.round = m.changes.round
+// recordBaseline must be called before a command changes a partition.
+func (m *State) recordBaseline(p *partition) {
+	if p.changeRound != m.changes.round {
+		p.changeRound = m.changes.round
 		m.changes.before = append(m.changes.before, m.totalsOf(p))
 	}
 }
@@ -75,7 +75,7 @@ func (m *State) noteBefore(p *partition) {
 // TakeChanges returns what Changes does, and begins another round.
 func (m *State) TakeChanges(fromMs int64, most int) (found []Change, ok bool) {
 	found, ok = m.Changes(fromMs, most)
-	m.changes = changes{round: m.changes.round + 1}
+	m.changes = changeTracker{round: m.changes.round + 1}
 	return found, ok
 }
 
@@ -93,7 +93,7 @@ func (m *State) Changes(fromMs int64, most int) (found []Change, ok bool) {
 		c := Change{
 			Partition: id, Sent: now.counters.Sent - b.counters.Sent,
 			Received: now.counters.Received - b.counters.Received,
-			Deleted:  now.counters.Deleted - b.counters.Deleted, DeadLetters: now.dead - b.dead,
+			Deleted:  now.counters.Deleted - b.counters.Deleted, DeadLetters: now.deadLetters - b.deadLetters,
 			Visible:  now.stats.Visible - b.stats.Visible,
 			Messages: now.stats.messages() - b.stats.messages(),
 		}

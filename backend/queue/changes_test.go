@@ -48,7 +48,7 @@ func TestChangesAreThoseSinceTheLastCall(t *testing.T) {
 	require.Empty(t, take(nowMs, 10))
 
 	nowMs += 31_000
-	m.PassTime(nowMs)
+	m.AdvanceTime(nowMs)
 	require.Empty(t, take(0, 10), "a message that comes back without a command counts with the next one")
 	apply(orders, receive) // one was received before and goes to the dead-letter queue
 	require.Equal(t, []Change{{Partition: orders, Received: 2, DeadLetters: 1, Visible: -2, Messages: -1}}, take(0, 10))

@@ -64,7 +64,7 @@ func everyCommand() []Command {
 			{Number: 7, Send: Send{MessageID: [16]byte{7}, Group: "group"}},
 		}}
 	})
-	more(KindSettle, func(c *Command) { c.Settle = &Settle{Through: 7, Returned: true} })
+	more(KindFinishMoves, func(c *Command) { c.FinishMoves = &FinishMoves{Through: 7, Cancelled: true} })
 	more(KindMoveTask, func(c *Command) {
 		c.MoveTask = &MoveTask{Operation: TaskStart, ID: TaskID{1, 2}, Target: Target{Account: "1", Name: "q"},
 			RateMilli: 500_000}
@@ -80,7 +80,8 @@ func everyCommand() []Command {
 // everySealed has the commands that version 4 added: those about sealed messages.
 func everySealed() []Command {
 	base := Command{Session: 1, Seq: 2, Partition: PartitionID{Queue: 7}, SettingsVersion: 2}
-	sealed := Send{MessageID: [16]byte{1}, Body: []byte("sealed"), DedupID: "hmac", DataKey: 300, EarlierDedupID: "dedup"}
+	sealed := Send{MessageID: [16]byte{1}, Body: []byte("sealed"), DedupID: "hmac", DataKey: 300,
+		PlaintextDedupID: "dedup"}
 	send, receive, transfer := base, base, base
 	send.Kind, send.Sends = KindSend, []Send{sealed, {Body: []byte("plain")}}
 	receive.Kind, receive.Receive = KindReceive, &Receive{Max: 10, VisibilityMs: 30_000, Keys: []uint64{0, 300}}
@@ -100,12 +101,12 @@ func everyCounted() []Command {
 	return []Command{configure, send}
 }
 
-// everyFold has what level 2 added.
-func everyFold() []Command {
+// everySpill has what level 2 added.
+func everySpill() []Command {
 	id := PartitionID{Queue: 7}
 	return []Command{
-		{Partition: id, Kind: KindFold, Fold: &Fold{Most: 512}},
-		{Partition: id, Kind: KindUnfold, Unfold: &Unfold{Run: 300, Records: []byte("records")}},
+		{Partition: id, Kind: KindSpill, Spill: &Spill{MaxMessages: 512}},
+		{Partition: id, Kind: KindReload, Reload: &Reload{Segment: 300, Records: []byte("records")}},
 	}
 }
 
@@ -117,7 +118,7 @@ func everyLogged() []Command {
 	return []Command{
 		{Partition: id, Kind: KindConfigure, Settings: &settings},
 		{Partition: id, Kind: KindSeek, Seek: &Seek{ToMs: 300, Version: 4}},
-		{Partition: id, Kind: KindLoad, Load: &Load{Offset: 1000, Run: 2, Records: []byte("records")}},
+		{Partition: id, Kind: KindLoad, Load: &Load{Offset: 1000, Segment: 2, Records: []byte("records")}},
 	}
 }
 
@@ -125,37 +126,38 @@ func everyLogged() []Command {
 func everyMigrated() []Command {
 	id := PartitionID{Queue: 7}
 	plain := Settings{Version: 3, Account: "111122223333", Name: "q", Partitions: 1, RetentionMs: 60_000,
-		Placed: 3, AsOf: 300}
+		PlacementVersion: 3, AsOf: 300}
 	grown, log := plain, plain
-	grown.Partitions, grown.Grown = 3, []uint16{0, 1}
+	grown.Partitions, grown.SplitFrom = 3, []uint16{0, 1}
 	log.Log = LogSettings{Queue: 7, StartMs: 300, RetentionMs: 90_000, RetentionBytes: 1 << 30}
 	return []Command{
 		{Partition: id, Kind: KindConfigure, Settings: &plain},
 		{Partition: id, Kind: KindConfigure, Settings: &grown},
 		{Partition: id, Kind: KindConfigure, Settings: &log},
-		{Partition: id, Kind: KindMigrate, Migrate: &Migrate{Step: Leave, Migration: 300, AsOf: 301, State: Released}},
-		{Partition: id, Kind: KindBring, Bring: &Bring{Migration: 300,
-			Run: Run{ID: RunID{PartitionID{Queue: 7, Partition: logRuns}, 5}, Sum: 6}, Data: []byte("records")}},
-		{Partition: id, Kind: KindBring, Bring: &Bring{Migration: 300, Part: 1, Parts: 2, Sum: 7, Data: []byte("part")}},
+		{Partition: id, Kind: KindMigrate, Migrate: &Migrate{Step: Discard, Migration: 300, AsOf: 301, State: Released}},
+		{Partition: id, Kind: KindImport, Import: &Import{Migration: 300,
+			Segment: Segment{ID: SegmentID{PartitionID{Queue: 7, Partition: logSegments}, 5}, Sum: 6}, Data: []byte("records")}},
+		{Partition: id, Kind: KindImport, Import: &Import{Migration: 300, Part: 1, Parts: 2, Sum: 7, Data: []byte("part")}},
 	}
 }
 
 // everyWithheld has what level 5 added.
 func everyWithheld() []Command {
-	return []Command{{Kind: KindWithhold, Withhold: &Withhold{Backup: 300, ForMs: 5000}}}
+	return []Command{{Kind: KindPauseMoves, PauseMoves: &PauseMoves{Backup: 300, ForMs: 5000}}}
 }
 
 // everyGivenUp has what level 6 added.
 func everyGivenUp() []Command {
-	return []Command{{Partition: PartitionID{Queue: 7}, Kind: KindGiveUp, GiveUp: &GiveUp{Run: 300, Sum: 1 << 63}}}
+	return []Command{{Partition: PartitionID{Queue: 7}, Kind: KindGiveUp, GiveUp: &GiveUp{Segment: 300, Sum: 1 << 63}}}
 }
 
 // everyLater has what level 7 added.
 func everyLater() []Command {
 	id := PartitionID{Queue: 7}
 	return []Command{
-		{Partition: id, Kind: KindSchedule, NextTime: &NextTime{Seq: laterSeqs | 5, AfterMs: 3000, NextMs: 4000}},
-		{Partition: id, Kind: KindFold, Fold: &Fold{Most: 512, DueMs: 3000}},
+		{Partition: id, Kind: KindSchedule,
+			AdvanceSchedule: &AdvanceSchedule{Seq: deferredSeqBit | 5, AfterMs: 3000, NextMs: 4000}},
+		{Partition: id, Kind: KindSpill, Spill: &Spill{MaxMessages: 512, DueMs: 3000}},
 		{Partition: id, Kind: KindSend, Sends: []Send{
 			{Body: []byte("tick"), DelayMs: DelayMsMax + 1, Schedule: "nightly\nUTC 0 3 * * *"},
 		}},
@@ -164,7 +166,7 @@ func everyLater() []Command {
 
 // allCommands has what all levels have.
 func allCommands() []Command {
-	return slices.Concat(everyCommand(), everySealed(), everyCounted(), everyFold(), everyLogged(), everyMigrated(),
+	return slices.Concat(everyCommand(), everySealed(), everyCounted(), everySpill(), everyLogged(), everyMigrated(),
 		everyWithheld(), everyGivenUp(), everyLater())
 }
 
@@ -187,10 +189,10 @@ func everyResult() []Result {
 		}},
 		{Messages: []Message{{Seq: 5, Receive: 2, DataKey: 300}, {Seq: 6, Receive: 2, EarlierReceives: 3, SourceARN: "arn",
 			DataKey: 300}}},
-		{Locked: []uint64{0, 300}},
+		{MissingKeys: []uint64{0, 300}},
 		{Messages: []Message{{Seq: 5, Receive: 2, Sequence: 300}}},
-		{Code: Elsewhere},
-		{Code: Withheld},
+		{Code: Misrouted},
+		{Code: MovesPaused},
 		{Codes: []Code{OK}, HeldMs: 400},
 	}
 }
@@ -237,7 +239,7 @@ func TestOlderFormats(t *testing.T) {
 		require.NoError(t, err)
 		lines := strings.Split(string(golden), "\n")
 		for i, want := range commands {
-			want.Earlier, want.Uncounted = file < "codec-3.golden", true
+			want.Legacy, want.Uncounted = file < "codec-3.golden", true
 			require.Equal(t, fmt.Sprintf("command %v", want.Kind), lines[2*i])
 			encoded, err := hex.DecodeString(lines[2*i+1])
 			require.NoError(t, err)
@@ -321,10 +323,10 @@ func TestInvalidCommandsChangeNothing(t *testing.T) {
 			Transfer: &Transfer{Messages: []Moved{{Number: 1, Send: Send{DelayMs: LongDelayMsMax + 1}}}}},
 		"no operation":          {Kind: KindMoveTask, MoveTask: &MoveTask{}},
 		"cancel with a rate":    {Kind: KindMoveTask, MoveTask: &MoveTask{Operation: TaskCancel, RateMilli: 1}},
-		"withheld for backup 0": {Kind: KindWithhold, Withhold: &Withhold{ForMs: 1}},
-		"withheld for too long": {Kind: KindWithhold, Withhold: &Withhold{Backup: 1, ForMs: WithholdMsMax + 1}},
-		"fold of none":          {Kind: KindFold, Fold: &Fold{}},
-		"fold of too many":      {Kind: KindFold, Fold: &Fold{Most: RunMessagesMax + 1}},
+		"withheld for backup 0": {Kind: KindPauseMoves, PauseMoves: &PauseMoves{ForMs: 1}},
+		"withheld for too long": {Kind: KindPauseMoves, PauseMoves: &PauseMoves{Backup: 1, ForMs: PauseMovesMsMax + 1}},
+		"fold of none":          {Kind: KindSpill, Spill: &Spill{}},
+		"fold of too many":      {Kind: KindSpill, Spill: &Spill{MaxMessages: SegmentMessagesMax + 1}},
 		"unknown delivery": {Kind: KindConfigure, Settings: &Settings{Name: "q", Version: 1, RetentionMs: 1,
 			Delivery: deliveryMax + 1}},
 		"keep for no time": {Kind: KindDrop,
@@ -337,7 +339,7 @@ func TestInvalidCommandsChangeNothing(t *testing.T) {
 		"queue delay too long": {Kind: KindConfigure, Settings: &Settings{Name: "q", Version: 1, FIFO: true,
 			RetentionMs: 1, DelayMs: DelayMsMax + 1}},
 		"too many data keys":      {Kind: KindReceive, Receive: &Receive{Max: 1, Keys: make([]uint64, KeysMax+1)}},
-		"earlier ID without seal": {Kind: KindSend, Sends: []Send{{EarlierDedupID: "x"}}},
+		"earlier ID without seal": {Kind: KindSend, Sends: []Send{{PlaintextDedupID: "x"}}},
 		"negative timeout":        {Kind: KindVisibility, Changes: []VisibilityChange{{VisibilityMs: -1}}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -404,7 +406,8 @@ func TestSettingsHaveTheirOwnSums(t *testing.T) {
 			for others := range 16 {
 				s := Settings{Redrive: Redrive{MaxReceives: uint32(redrive)}, DelayMs: int64(delay)}
 				if others > 0 { // only settings with a name have them
-					s.Name, s.Log.Queue, s.Placed, s.Flow.Paused = "q", uint64(others&1), uint64(others>>1&1), others>>2&1 == 1
+					s.Name, s.Log.Queue, s.PlacementVersion, s.Flow.Paused = "q", uint64(others&1), uint64(others>>1&1),
+						others>>2&1 == 1
 				}
 				has, ok := partsOf(valuesOf(s.parts()))
 				require.True(t, ok)

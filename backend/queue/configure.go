@@ -11,31 +11,31 @@ func (m *State) configure(id PartitionID, settings Settings) *Result {
 		}
 		p = newPartition(id, settings, m.nowMs, &m.memory)
 		m.add(p)
-		m.split(p)
+		m.applySplits(p)
 		return &Result{}
 	}
-	m.noteBefore(p)
+	m.recordBaseline(p)
 	// Everything that was due under the old settings happens first. So a message past the old retention does not come
 	// back if the new retention is longer.
 	p.advance(m.nowMs)
-	m.split(p) // which may have waited
+	m.applySplits(p) // which may have waited
 	switch {
-	case p.closed() && settings.Version <= p.settings.Version:
+	case p.softDeleted() && settings.Version <= p.settings.Version:
 		return &Result{Code: QueueDropped}
 	case settings.Version < p.settings.Version:
 		return &Result{Code: StaleSettings}
 	case settings.Version == p.settings.Version:
 		if p.settings.Name == "" {
 			p.settings.Account, p.settings.Name, p.settings.Partitions = settings.Account, settings.Name, settings.Partitions
-			p.settings.OfTopic = settings.OfTopic
+			p.settings.BelongsToTopic = settings.BelongsToTopic
 		}
 		return &Result{}
 	case settings.FIFO != p.settings.FIFO || settings.Log.Queue != p.settings.Log.Queue:
 		return &Result{Code: BadCommand}
 	}
 	p.dropAtMs = 0 // these settings are newer than the deletion, so the queue was restored
-	p.adopt(settings, m.Level)
-	m.split(p)
+	p.applySettings(settings, m.Level)
+	m.applySplits(p)
 	m.reopenLog(p)
 	return &Result{}
 }
@@ -43,45 +43,45 @@ func (m *State) configure(id PartitionID, settings Settings) *Result {
 // add adds a new partition. If it reads a log, it begins where its settings say.
 func (m *State) add(p *partition) {
 	m.partitions[p.id] = p
-	if m.join(p); p.log != nil {
+	if m.attachToLog(p); p.log != nil {
 		p.offset = p.log.start() // a new reader has not missed what the log removed before
 		p.seek(p.settings.Log.StartMs)
 		m.reopenLog(p)
 	}
 }
 
-// adopt gives the partition new settings, and applies the new retention and delay to its messages.
-func (p *partition) adopt(settings Settings, level int) {
+// applySettings gives the partition new settings, and applies the new retention and delay to its messages.
+func (p *partition) applySettings(settings Settings, level int) {
 	before := p.settings
 	settings.AsOf = 0
 	p.settings = settings
-	p.flowChanged(&before.Flow)
+	p.applyFlowChange(&before.Flow)
 	p.expireMessages()
 	switch {
 	case before.HasSource && !settings.HasSource:
-		p.fetched.end()
-		p.freeNext(level)
+		p.fetched.endSource()
+		p.releaseSourceWaiters(level)
 	case settings.DelayMs != before.DelayMs && !settings.HasSource:
-		p.delayAnew(level)
+		p.reapplyDelay(level)
 	}
 }
 
-// delays reports whether a delayed message waits for the delay that its FIFO queue has now. Others keep a delay of
-// their own.
-func (s *Settings) delays(m *message, level int) bool {
-	return !s.HasSource && (m.content.logged == nil || level < feature.LogMessageDelay)
+// followsQueueDelay reports whether a delayed message waits for the delay that its FIFO queue has now. Others keep a
+// delay of their own.
+func (s *Settings) followsQueueDelay(m *message, level int) bool {
+	return !s.HasSource && (m.content.logOrigin == nil || level < feature.LogMessageDelay)
 }
 
-// delayAnew gives the delayed messages of a FIFO queue the queue's delay, counted from their send. Those that have
+// reapplyDelay gives the delayed messages of a FIFO queue the queue's delay, counted from their send. Those that have
 // waited for a source are about to be free, and keep their place. The settings of a standard queue have no delay that
 // could change.
-func (p *partition) delayAnew(level int) {
+func (p *partition) reapplyDelay(level int) {
 	var delayed []message
 	p.hidden.Ascend(func(at timeKey) bool {
-		if !at.delayed || at.seq >= laterSeqs {
+		if !at.delayed || at.seq >= deferredSeqBit {
 			return true
 		}
-		if m := p.mustGet(at.seq); p.settings.delays(&m, level) {
+		if m := p.mustGet(at.seq); p.settings.followsQueueDelay(&m, level) {
 			delayed = append(delayed, m)
 		}
 		return true
@@ -89,7 +89,7 @@ func (p *partition) delayAnew(level int) {
 	for _, m := range delayed {
 		changed := m
 		changed.visibleAtMs = m.sentMs + p.settings.DelayMs
-		p.change(m, changed)
+		p.update(m, changed)
 	}
 }
 
@@ -100,17 +100,19 @@ func (p *partition) delayAnew(level int) {
 // Schedules stay, because they are no backlog. A reader goes to the end of its log. The log keeps its messages, so it
 // also keeps the deduplication IDs.
 func (p *partition) purge() {
-	p.unclaimAll()
+	p.releaseAllEntryMemory()
 	fresh := newPartition(p.id, p.settings, p.advancedMs, p.memory)
 	fresh.lastSeq = p.lastSeq
-	fresh.turnsFromMs = p.turnsFromMs
-	fresh.lastRun = p.lastRun
+	fresh.stableOrderFromMs = p.stableOrderFromMs
+	fresh.lastSegment = p.lastSegment
 	fresh.lastMove, fresh.arrivals, fresh.tasks = p.lastMove, p.arrivals, p.tasks
-	fresh.payers, fresh.fence, fresh.growth, fresh.pacedUs = p.payers, p.fence, p.growth, p.pacedUs
-	fresh.round, fresh.dead, fresh.lapsed, fresh.fetched = p.round, p.dead, p.lapsed, p.fetched
+	fresh.payers, fresh.fence, fresh.splitState, fresh.rateClockUs = p.payers, p.fence, p.splitState, p.rateClockUs
+	fresh.changeRound, fresh.deadLetters = p.changeRound, p.deadLetters
+	fresh.expiryStats, fresh.fetched = p.expiryStats, p.fetched
 	if p.log != nil {
-		p.catchUp()
-		fresh.reading, fresh.dedup = reading{log: p.log, offset: p.log.end(), missed: p.missed, sought: p.sought}, p.dedup
+		p.skipRemoved()
+		fresh.logReader = logReader{log: p.log, offset: p.log.end(), missed: p.missed, seekVersion: p.seekVersion}
+		fresh.dedup = p.dedup
 	}
 	fresh.schedules = p.schedules
 	for _, s := range p.schedules {

@@ -75,8 +75,8 @@ func SplitPayer(payer string) (account, role string) {
 	return account, role
 }
 
-// count counts an executed command. Before it the partition had so many messages.
-func (p *partition) count(c *Command, result *Result, messages int) {
+// updateCounters counts an executed command. Before it the partition had so many messages.
+func (p *partition) updateCounters(c *Command, result *Result, messages int) {
 	if c.Uncounted || result.Code != OK {
 		return
 	}

@@ -56,7 +56,7 @@ func (t *dedupTable) remove(entry dedupEntry) {
 }
 
 // find returns the accepted send with this key, if there was one within the last DedupMs. One of a queue's source may
-// be older (behind.go).
+// be older (sourcewait.go).
 func (t *dedupTable) find(key dedupKey) (dedupEntry, bool) {
 	seq, ok := t.seqs[key]
 	if !ok {
@@ -110,49 +110,49 @@ func compareAttempts(a, b *attempt) int {
 	return cmp.Or(cmp.Compare(a.receivedMs, b.receivedMs), cmp.Compare(a.id, b.id))
 }
 
-// repeatAttempt answers r with the messages of the attempt that it repeats, but with none if the receiver cannot open
+// replayAttempt answers r with the messages of the attempt that it repeats, but with none if the receiver cannot open
 // them all. It returns nil if there is no such attempt, or if one of its messages has been deleted, has become visible
 // or had its visibility changed. r is then a receive like any other.
-func (p *partition) repeatAttempt(r *Receive, o *Opener) *Result {
+func (p *partition) replayAttempt(r *Receive, o *ReceiveFilter) *Result {
 	a, ok := p.attempts.find(r.AttemptID)
 	if !ok {
 		return nil
 	}
-	messages := p.stillHeld(&a)
+	messages := p.stillInFlight(&a)
 	if messages == nil {
-		p.attempts.forget(a)
+		p.attempts.remove(a)
 		return nil
 	}
 	for i := range messages {
-		o.Opens(messages[i].content.dataKey)
+		o.CanDecrypt(messages[i].content.dataKey)
 	}
-	if len(o.Locked) > 0 {
-		return &Result{Locked: o.Locked}
+	if len(o.MissingKeys) > 0 {
+		return &Result{MissingKeys: o.MissingKeys}
 	}
 	a.visibleAtMs = p.advancedMs + r.VisibilityMs
 	p.attempts.add(a)
 	result := &Result{Messages: make([]Message, len(messages))}
 	for i, m := range messages {
 		extended := m
-		extended.visibleAtMs = p.settings.Flow.returnsAt(&m, a.visibleAtMs)
-		p.change(m, extended)
-		result.Messages[i] = extended.delivery()
+		extended.visibleAtMs = p.settings.Flow.visibleAgainMs(&m, a.visibleAtMs)
+		p.update(m, extended)
+		result.Messages[i] = extended.toDelivered()
 	}
 	return result
 }
 
-// Attempted reports whether a partition remembers an attempt.
-func (m *State) Attempted(id PartitionID, attemptID string) bool {
+// HasAttempt reports whether a partition remembers an attempt.
+func (m *State) HasAttempt(id PartitionID, attemptID string) bool {
 	p := m.partitions[id]
 	return p != nil && p.attempts.has(attemptID)
 }
 
-// stillHeld returns the messages of a if all of them are in flight as a left them, and nil otherwise.
-func (p *partition) stillHeld(a *attempt) []message {
+// stillInFlight returns the messages of a if all of them are in flight as a left them, and nil otherwise.
+func (p *partition) stillInFlight(a *attempt) []message {
 	messages := make([]message, 0, len(a.delivered))
 	for _, handle := range a.delivered {
 		m, ok := p.get(handle.Seq)
-		if !ok || m.receives != handle.Receive || m.visibleAtMs != p.settings.Flow.returnsAt(&m, a.visibleAtMs) ||
+		if !ok || m.receives != handle.Receive || m.visibleAtMs != p.settings.Flow.visibleAgainMs(&m, a.visibleAtMs) ||
 			!m.hidden(p.advancedMs) {
 			return nil
 		}
@@ -205,7 +205,7 @@ func (t *attemptTable) add(a attempt) {
 	t.times[a.id] = a.receivedMs
 }
 
-func (t *attemptTable) forget(a attempt) {
+func (t *attemptTable) remove(a attempt) {
 	t.entries.Delete(a)
 	delete(t.times, a.id)
 }

@@ -8,8 +8,8 @@ package queue
 // sum over its messages up to date. Sessions and tombstones are not included, because replicas may release their
 // memory at different times.
 func (m *State) Digest() uint64 {
-	sum := m.floors.hash() + m.withheld.hash()
-	for a, requests := range m.asked {
+	sum := m.versionFloors.hash() + m.movePause.hash()
+	for a, requests := range m.requestCounts {
 		sum += mix(a.hash(), requests)
 	}
 	for _, p := range m.partitions { // in any order, since a sum does not depend on it
@@ -28,8 +28,8 @@ func (p *partition) hash() uint64 {
 	var sum uint64
 	h := mix(mix(p.id.Queue, uint64(p.id.Partition)), p.settings.Version)
 	h = mix(mix(h, uint64(p.dropAtMs)), p.lastMove)
-	if p.shares.loads.Len() > 0 {
-		h = mix(h, uint64(p.shares.spent.recent(p.advancedMs, p.shares.inFlight)))
+	if p.fairness.loads.Len() > 0 {
+		h = mix(h, uint64(p.fairness.spent.recent(p.advancedMs, p.fairness.inFlight)))
 	}
 	if len(p.tasks) > 0 {
 		h = mix(mix(h, uint64(p.tasks[0].Status)), p.tasks[0].Moved)
@@ -41,14 +41,14 @@ func (p *partition) hash() uint64 {
 		total := &p.payers[i].total
 		sum += mix(h, mix(mix(total.Sent, total.Received), mix(total.Deleted, total.SentBytes)))
 	}
-	for _, l := range p.lines() {
+	for _, l := range p.segmentLists() {
 		h = mix(h, l.hash())
 	}
 	if p.log != nil {
 		h = mix(h, uint64(p.offset))
 	}
 	for i := range p.schedules {
-		h = mix(mix(h, p.schedules[i].seq), uint64(p.schedules[i].servedMs))
+		h = mix(mix(h, p.schedules[i].seq), uint64(p.schedules[i].firedMs))
 	}
 	return sum + mix(mix(h, p.lastSeq+p.splitSeq<<32), p.digest)
 }
@@ -63,7 +63,7 @@ func (a *migrant) hash(unit PartitionID) uint64 {
 	for _, p := range a.partitions {
 		sum += p.hash()
 	}
-	for id, l := range a.lines {
+	for id, l := range a.segmentLists {
 		sum += mix(uint64(id.Partition), l.digest)
 	}
 	return mix(h, sum)
@@ -71,7 +71,7 @@ func (a *migrant) hash(unit PartitionID) uint64 {
 
 // Totals are the sizes of a slot's state.
 type Totals struct {
-	Partitions, Tombstones, Sessions, KeptResults, Runs int
+	Partitions, Tombstones, Sessions, KeptResults, Segments int
 	// Messages is the number of all messages, also of those in runs. Longest is the largest number of open ones that wait
 	// in one partition.
 	Messages, Longest int
@@ -93,15 +93,15 @@ var (
 	messageCost   = cost{512, 70}
 	// Without its cost a deduplication ID would be free: a message can be gone after a moment, and its ID stays for
 	// minutes.
-	dedupCost     = cost{192, 40}
-	attemptCost   = cost{192, 48}
-	fetchedCost   = cost{96, 28}
-	tenantCost    = cost{576, 0}
-	sessionCost   = cost{1152, 24}
-	keptCost      = cost{384, 64}
-	tombstoneCost = cost{64, 16}
-	askedCost     = cost{256, 72}
-	runCost       = cost{256, 48} // also in the index of what is on the disk
+	dedupCost        = cost{192, 40}
+	attemptCost      = cost{192, 48}
+	fetchedCost      = cost{96, 28}
+	tenantCost       = cost{576, 0}
+	sessionCost      = cost{1152, 24}
+	keptCost         = cost{384, 64}
+	tombstoneCost    = cost{64, 16}
+	requestCountCost = cost{256, 72}
+	segmentCost      = cost{256, 48} // also in the index of what is on the disk
 )
 
 // add counts so many rows that have so many bytes of their own.
@@ -128,12 +128,12 @@ func (t *Totals) addLog(l *messageLog) {
 	}
 }
 
-func (t *Totals) addLine(l *line) {
+func (t *Totals) addLine(l *segmentList) {
 	t.Messages += l.messages
 	t.Bytes += l.bytes
-	t.Runs += l.runs.Len()
-	t.Memory += l.held
-	t.Encoded += l.held // a snapshot has to be preceded by them
+	t.Segments += l.segments.Len()
+	t.Memory += l.heldBytes
+	t.Encoded += l.heldBytes // a snapshot has to be preceded by them
 }
 
 // Totals returns the sizes of the state as the last command left it. It takes time for each partition and session, but
@@ -142,8 +142,8 @@ func (m *State) Totals() Totals {
 	totals := Totals{Partitions: len(m.partitions), Tombstones: len(m.tombstones), Sessions: len(m.sessions),
 		Unused: m.memory.unused}
 	for _, open := range m.sessions {
-		totals.KeptResults += open.kept.Len()
-		totals.add(open.kept.Len(), keptCost, open.takenBytes)
+		totals.KeptResults += open.results.Len()
+		totals.add(open.results.Len(), keptCost, open.removedBytes)
 	}
 	for _, p := range m.partitions {
 		totals.Longest = max(totals.Longest, p.waiting(), p.delayed)
@@ -164,13 +164,13 @@ func (m *State) Totals() Totals {
 			totals.Encoded += int64(len(part))
 		}
 	}
-	for _, l := range m.lines() {
-		totals.addLine(l.line)
+	for _, l := range m.segmentLists() {
+		totals.addLine(l.segmentList)
 	}
-	totals.add(totals.Runs, runCost, 0)
+	totals.add(totals.Segments, segmentCost, 0)
 	totals.add(totals.Partitions, partitionCost, int64(m.usageBytes()))
 	totals.add(totals.Sessions, sessionCost, 0)
-	totals.add(len(m.asked), askedCost, 0)
+	totals.add(len(m.requestCounts), requestCountCost, 0)
 	totals.add(totals.Tombstones, tombstoneCost, 0)
 	totals.Memory += totals.Unused
 	return totals

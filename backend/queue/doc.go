@@ -24,16 +24,16 @@
 // count.
 //
 // Reading order: command.go and result.go (what goes in and out), kinds.go (the table of commands), state.go (Apply),
-// session.go (why a retried command is answered and not executed again), refuse.go (when a partition executes no
+// session.go (why a retried command is answered and not executed again), reject.go (when a partition executes no
 // command), partition.go (a partition, and what time does to it), tiers.go (where it has its messages), index.go (in
 // which order they come; package sorted has the data structure). Then there are files for the commands: configure.go,
 // drop.go, delivery.go (how often a queue delivers), send.go, receive.go (also deletes and visibility timeouts),
 // dedup.go (what repeated sends and receives get), group.go (the FIFO rule), fair.go (how message groups change the
-// order of a standard queue). line.go keeps a long backlog in little memory.
+// order of a standard queue). spill.go keeps a long backlog in little memory.
 //
-// migrate.go and arrive.go let a partition go to another slot, and grow.go gives a queue more partitions.
+// migrate.go and import.go let a partition go to another slot, and grow.go gives a queue more partitions.
 //
-// redrive.go and transfer.go move messages between queues, and task.go does so when a user asks for it. withhold.go and
-// capture.go are for backups. reads.go answers questions between commands. snapshot.go and restore.go carry the state
-// to another replica. The scripts in testdata show each rule at work.
+// redrive.go and transfer.go move messages between queues, and task.go does so when a user asks for it. pausemoves.go
+// and capture.go are for backups. reads.go answers questions between commands. snapshot.go and restore.go carry the
+// state to another replica. The scripts in testdata show each rule at work.
 package queue

@@ -32,12 +32,12 @@ func (k *SoftDelete) check() error {
 	return checkRange("keep", k.KeepMs, 1, KeepMsMax)
 }
 
-// close closes partition id. If there is none, it creates a closed one. Late commands of the deleted queue must be
+// softDelete closes partition id. If there is none, it creates a closed one. Late commands of the deleted queue must be
 // refused, and a tombstone would also refuse the commands of the restored queue.
-func (m *State) close(id PartitionID, keep *SoftDelete) *Result {
+func (m *State) softDelete(id PartitionID, keep *SoftDelete) *Result {
 	p := m.partitions[id]
 	switch {
-	case m.dropped(id):
+	case m.isDropped(id):
 		return &Result{}
 	case p == nil && len(m.partitions) >= PartitionsMax:
 		return &Result{Code: Overloaded}
@@ -45,19 +45,19 @@ func (m *State) close(id PartitionID, keep *SoftDelete) *Result {
 		p = newPartition(id, keep.Settings, m.nowMs, &m.memory)
 		p.dropAtMs = m.nowMs + keep.KeepMs
 		m.add(p)
-	case p.closed() && p.settings.Version == keep.Settings.Version:
+	case p.softDeleted() && p.settings.Version == keep.Settings.Version:
 		return &Result{}
 	case keep.Settings.Version <= p.settings.Version:
 		return &Result{Code: StaleSettings} // the queue has been restored since
 	case keep.Settings.FIFO != p.settings.FIFO:
 		return &Result{Code: BadCommand}
 	}
-	m.noteBefore(p)
+	m.recordBaseline(p)
 	p.advance(m.nowMs)
-	p.adopt(keep.Settings, m.Level)
+	p.applySettings(keep.Settings, m.Level)
 	p.dropAtMs = m.nowMs + keep.KeepMs
-	p.noteClosed()
-	m.split(p)
+	p.failTaskOnDelete()
+	m.applySplits(p)
 	return &Result{}
 }
 
@@ -65,12 +65,12 @@ func (m *State) close(id PartitionID, keep *SoftDelete) *Result {
 // KindConfigure may create one.
 func (m *State) drop(id PartitionID) *Result {
 	if p := m.partitions[id]; p != nil {
-		p.unclaimAll()
-		m.part(p)
-		m.noteUsage(m.nowMs/hourMs, p)
+		p.releaseAllEntryMemory()
+		m.detachFromLog(p)
+		m.flushUsage(m.nowMs/hourMs, p)
 		delete(m.partitions, id)
 	}
-	if !m.dropped(id) {
+	if !m.isDropped(id) {
 		m.tombstones[id] = m.nowMs
 	}
 	return &Result{}

@@ -296,7 +296,7 @@ func TestAPartitionThatMigratesKeepsItsEntriesUntilItHasLeft(t *testing.T) {
 		{Kind: KindConfigure, Settings: &Settings{Name: "q", Version: 1, RetentionMs: RetentionMsMax}},
 		{Kind: KindSend, SettingsVersion: 1, Sends: []Send{{Body: make([]byte, 4*borrowBytesMin)}}},
 		{Kind: KindMigrate, Migrate: &Migrate{Step: Freeze, Migration: 2}},
-		{Kind: KindMigrate, Migrate: &Migrate{Step: Leave, Migration: 2, State: Frozen}},
+		{Kind: KindMigrate, Migrate: &Migrate{Step: Discard, Migration: 2, State: Frozen}},
 	} {
 		c.Partition = id
 		require.Equal(t, OK, m.Apply(1000, [][]byte{c.Encode()})[0].(*Result).Code, c.Kind)

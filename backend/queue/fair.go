@@ -46,9 +46,9 @@ const (
 type tenant struct {
 	group string
 	ready *sorted.Set[timeKey]
-	// listedAt is the first key of ready. partition.ready has only this one for the whole tenant, and not even this one
-	// while the tenant has as many messages in flight as Flow.PerGroup allows.
-	listedAt timeKey
+	// readyKey is the first key of ready. partition.ready has only this one for the whole tenant, and not even this one
+	// while the tenant has as many messages in flight as Flow.GroupInFlightMax allows.
+	readyKey timeKey
 	unlisted bool
 }
 
@@ -95,8 +95,8 @@ func (m meter) recent(nowMs int64, inFlight int) int64 {
 	return m.window + m.before
 }
 
-// withdraw takes a visible message of a standard queue out of ready, and reports whether it was there.
-func (p *partition) withdraw(at timeKey, group string) bool {
+// removeReady takes a visible message of a standard queue out of ready, and reports whether it was there.
+func (p *partition) removeReady(at timeKey, group string) bool {
 	if !at.grouped {
 		_, ok := p.ready.Delete(at)
 		return ok
@@ -106,38 +106,38 @@ func (p *partition) withdraw(at timeKey, group string) bool {
 		return false
 	}
 	_, ok := t.ready.Delete(at)
-	p.relist(t)
+	p.reindexTenant(t)
 	return ok
 }
 
-// relist puts t in partition.ready at the place of its first message, unless its messages have to wait. It forgets t if
-// t has no message.
-func (p *partition) relist(t *tenant) {
+// reindexTenant puts t in partition.ready at the place of its first message, unless its messages have to wait. It
+// forgets t if t has no message.
+func (p *partition) reindexTenant(t *tenant) {
 	first, ok := t.ready.Min()
-	full := p.groupRoom(t.group) == 0
-	if ok && first == t.listedAt && full == t.unlisted {
+	full := p.groupLimit(t.group) == 0
+	if ok && first == t.readyKey && full == t.unlisted {
 		return
 	}
 	if !t.unlisted {
-		p.ready.Delete(t.listedAt)
+		p.ready.Delete(t.readyKey)
 	}
 	if !ok {
 		delete(p.tenants, t.group)
 		return
 	}
-	t.listedAt, t.unlisted = first, full
+	t.readyKey, t.unlisted = first, full
 	if !full {
 		p.ready.ReplaceOrInsert(first)
 	}
 }
 
-// groupRoom returns how many messages of a tenant may still be taken.
-func (p *partition) groupRoom(group string) int {
-	if p.settings.Flow.PerGroup == 0 {
+// groupLimit returns how many messages of a tenant may still be taken.
+func (p *partition) groupLimit(group string) int {
+	if p.settings.Flow.GroupInFlightMax == 0 {
 		return math.MaxInt
 	}
-	l, _ := p.shares.loads.Get(tenantLoad{group: group})
-	return max(0, int(p.settings.Flow.PerGroup)-l.inFlight)
+	l, _ := p.fairness.loads.Get(tenantLoad{group: group})
+	return max(0, int(p.settings.Flow.GroupInFlightMax)-l.inFlight)
 }
 
 // groupsWait reports whether there are visible messages of tenants that have enough in flight.
@@ -150,16 +150,16 @@ func (p *partition) groupsWait() bool {
 	return false
 }
 
-// relistGroup is relist after the number of messages in flight of a group has changed.
-func (p *partition) relistGroup(group string) {
-	if t := p.tenants[group]; t != nil && p.settings.Flow.PerGroup > 0 {
-		p.relist(t)
+// reindexTenantGroup is relist after the number of messages in flight of a group has changed.
+func (p *partition) reindexTenantGroup(group string) {
+	if t := p.tenants[group]; t != nil && p.settings.Flow.GroupInFlightMax > 0 {
+		p.reindexTenant(t)
 	}
 }
 
-// shares says how busy consumers are with the messages of a partition, and with those of each tenant of a standard
+// fairness says how busy consumers are with the messages of a partition, and with those of each tenant of a standard
 // queue.
-type shares struct {
+type fairness struct {
 	// inFlight counts the messages in flight.
 	inFlight int
 	// loads holds a tenantLoad for each tenant. spent is the time that all messages have spent in flight since there
@@ -169,11 +169,11 @@ type shares struct {
 	spent meter
 }
 
-func newShares() shares { return shares{loads: sorted.New(compareTenantLoads)} }
+func newFairness() fairness { return fairness{loads: sorted.New(compareTenantLoads)} }
 
-// takeOff counts a message that goes in flight. tenant is "" if it has none. As long as there are no loads, only
+// startFlight counts a message that goes in flight. tenant is "" if it has none. As long as there are no loads, only
 // messages are counted.
-func (s *shares) takeOff(nowMs int64, tenant string) {
+func (s *fairness) startFlight(nowMs int64, tenant string) {
 	if tenant != "" {
 		l, ok := s.loads.Get(tenantLoad{group: tenant})
 		if !ok {
@@ -192,8 +192,8 @@ func (s *shares) takeOff(nowMs int64, tenant string) {
 	s.inFlight++
 }
 
-// land counts a message that was in flight until endMs.
-func (s *shares) land(endMs int64, tenant string) {
+// endFlight counts a message that was in flight until endMs.
+func (s *fairness) endFlight(endMs int64, tenant string) {
 	if s.loads.Len() > 0 {
 		s.spent.pass(endMs, s.inFlight)
 		if l, ok := s.loads.Get(tenantLoad{group: tenant}); ok {
@@ -206,32 +206,34 @@ func (s *shares) land(endMs int64, tenant string) {
 }
 
 // forget forgets the load of a tenant that has no visible message, unless one is in flight.
-func (s *shares) forget(tenant string) {
+func (s *fairness) forget(tenant string) {
 	if l, ok := s.loads.Get(tenantLoad{group: tenant}); ok && l.inFlight == 0 {
 		s.loads.Delete(l)
 	}
 }
 
 // noisy reports whether a tenant is noisy at nowMs.
-func (s *shares) noisy(nowMs int64, tenant *tenantLoad) bool {
+func (s *fairness) noisy(nowMs int64, tenant *tenantLoad) bool {
 	crowd := tenant.inFlight >= noisyInFlight && tenant.inFlight*noisyParts > s.inFlight
 	return crowd || tenant.spent.recent(nowMs, tenant.inFlight)*noisyParts > s.spent.recent(nowMs, s.inFlight)
 }
 
 // takeFair returns up to room visible messages of a partition that has tenants, in the order described above. It takes
 // only those that o takes.
-func (p *partition) takeFair(room int, o *Opener) []message {
+func (p *partition) takeFair(room int, o *ReceiveFilter) []message {
 	if room == 0 { // the queue's settings allow no delivery now
 		return nil
 	}
 	quiet := make([]timeKey, 0, room+1)
 	groupRoom := math.MaxInt
-	full := func(at timeKey) bool { return o.Tired() || len(quiet) == room && !lessTimeKey(at, quiet[room-1]) }
+	full := func(at timeKey) bool {
+		return o.ScanLimitReached() || len(quiet) == room && !lessTimeKey(at, quiet[room-1])
+	}
 	add := func(at timeKey) bool {
 		if full(at) {
 			return false
 		}
-		if !p.takesAt(o, at) {
+		if !p.acceptsAt(o, at) {
 			return true
 		}
 		groupRoom--
@@ -249,10 +251,10 @@ func (p *partition) takeFair(room int, o *Opener) []message {
 			return add(first)
 		}
 		t := p.tenants[p.mustGet(first.seq).content.group]
-		if l, ok := p.shares.loads.Get(tenantLoad{group: t.group}); ok && p.shares.noisy(p.advancedMs, &l) {
+		if l, ok := p.fairness.loads.Get(tenantLoad{group: t.group}); ok && p.fairness.noisy(p.advancedMs, &l) {
 			noisy = append(noisy, rival{inFlight: l.inFlight, tenant: t})
 		} else {
-			groupRoom = p.groupRoom(t.group)
+			groupRoom = p.groupLimit(t.group)
 			t.ready.Ascend(add)
 		}
 		return true
@@ -278,18 +280,18 @@ type rival struct {
 
 // takeTurns returns up to room messages of noisy tenants that o takes. Each message comes from the tenant that has the
 // fewest in flight at that point. If several tenants have equally few, the message with the first turn is taken.
-func (p *partition) takeTurns(rivals []rival, room int, o *Opener) []timeKey {
+func (p *partition) takeTurns(rivals []rival, room int, o *ReceiveFilter) []timeKey {
 	if room == 0 {
 		return nil
 	}
 	for i := range rivals {
 		r := &rivals[i]
-		room := min(room, p.groupRoom(r.tenant.group))
+		room := min(room, p.groupLimit(r.tenant.group))
 		r.tenant.ready.Ascend(func(at timeKey) bool {
-			if p.takesAt(o, at) {
+			if p.acceptsAt(o, at) {
 				r.waiting = append(r.waiting, at)
 			}
-			return len(r.waiting) < room && !o.Tired()
+			return len(r.waiting) < room && !o.ScanLimitReached()
 		})
 	}
 	rivals = slices.DeleteFunc(rivals, func(r rival) bool { return len(r.waiting) == 0 })

@@ -163,7 +163,7 @@ func TestNoTenantIsNoisyWithAtMostOnce(t *testing.T) {
 	q.nowMs += 1000
 	q.send("b", 1)
 	require.Equal(t, "10a ", q.receive(BatchMax))
-	require.Zero(t, q.machine.partitions[PartitionID{Queue: 1}].shares.loads.Len())
+	require.Zero(t, q.machine.partitions[PartitionID{Queue: 1}].fairness.loads.Len())
 }
 
 // TestQuietTenantsDoNotWait has consumers of a fixed capacity and eleven tenants. One has a backlog of minutes. The

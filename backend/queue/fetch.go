@@ -52,8 +52,8 @@ type Fetch struct {
 	Deleted [][16]byte
 	// Asked has the IDs of messages that were found in the source's dead-letter queue.
 	Asked [][16]byte
-	// Freed says which messages of a FIFO queue need not wait any longer, before the Messages come; see behind.go.
-	Freed []Freed
+	// Released says which messages of a FIFO queue need not wait any longer, before the Messages come; see sourcewait.go.
+	Released []ReleasedGroup
 	// Gone has the IDs and the copies of other messages that the source has deleted.
 	Gone [][16]byte
 	// DelayMs is the queue's delay, which the Freed get. The settings lack it while the queue has a source.
@@ -83,7 +83,7 @@ func (f *Fetch) Fields(to *msgpack.Fields) {
 	ids := func(to *msgpack.Fields, id *[16]byte) { to.Fixed(id[:]) }
 	msgpack.List(to, &f.Deleted, fetchDeletedMax, ids)
 	msgpack.List(to, &f.Asked, BatchMax, ids)
-	msgpack.List(to, &f.Freed, BatchMax, func(to *msgpack.Fields, r *Freed) {
+	msgpack.List(to, &f.Released, BatchMax, func(to *msgpack.Fields, r *ReleasedGroup) {
 		to.String(&r.Group, NameBytesMax)
 		to.Uint64(&r.Through)
 	})
@@ -119,7 +119,7 @@ func (f *Fetch) level() int {
 }
 
 func (f *Fetch) check() error {
-	if len(f.Messages)+len(f.Deleted)+len(f.Asked)+len(f.Freed)+len(f.Gone)+len(f.Known) == 0 {
+	if len(f.Messages)+len(f.Deleted)+len(f.Asked)+len(f.Released)+len(f.Gone)+len(f.Known) == 0 {
 		return errors.New("fetch of nothing")
 	}
 	for i := range f.Messages {
@@ -161,13 +161,13 @@ func (p *partition) fetch(f *Fetch) *Result {
 	for _, id := range f.Known {
 		known.remember(fetched{p.advancedMs + undeletedMs, id, known.source - 1})
 	}
-	for i := range f.Freed {
-		p.free(&f.Freed[i], f.DelayMs)
+	for i := range f.Released {
+		p.releaseGroup(&f.Released[i], f.DelayMs)
 	}
 	result := &Result{Sent: make([]Sent, 0, len(f.Messages)+len(f.Asked))}
 	for i := range f.Messages {
 		m := &f.Messages[i]
-		sent := Sent{MessageID: m.MessageID, Duplicate: known.knows(m) || p.repeats(m)}
+		sent := Sent{MessageID: m.MessageID, Duplicate: known.knows(m) || p.isDuplicateOfLocal(m)}
 		known.add(m, p.advancedMs+undeletedMs)
 		if !sent.Duplicate {
 			sent.Seq = p.storeFetched(m)
@@ -183,14 +183,14 @@ func (p *partition) fetch(f *Fetch) *Result {
 // storeFetched stores a message of the source. A producer that sent it a moment ago may repeat it here.
 func (p *partition) storeFetched(m *Fetched) uint64 {
 	c := &content{}
-	c.set(&m.Send, p.shareSender(m.SenderID))
+	c.set(&m.Send, p.internSender(m.SenderID))
 	if m.SentMs != 0 || m.SourceARN != "" {
 		c.origin = &origin{sentMs: cmp.Or(m.SentMs, p.advancedMs), sourceARN: m.SourceARN}
 	}
 	arrived := p.newMessage(c, 0)
-	p.arrive(&arrived)
+	p.enqueue(&arrived)
 	sentMs := min(m.SentMs, p.advancedMs)
-	if p.settings.exact() && m.DedupID != "" && sentMs+DedupMs > p.advancedMs {
+	if p.settings.exactlyOnce() && m.DedupID != "" && sentMs+DedupMs > p.advancedMs {
 		p.dedup.add(dedupEntry{seq: p.lastSeq, sentMs: sentMs, messageID: m.MessageID, key: p.dedupKey(&m.Send,
 			m.DedupID)})
 	}
@@ -246,8 +246,8 @@ func (t *fetchedTable) had(id [16]byte) bool {
 	return ok
 }
 
-// end notes that the queue has no source any more.
-func (t *fetchedTable) end() { t.source++ }
+// endSource notes that the queue has no source any more.
+func (t *fetchedTable) endSource() { t.source++ }
 
 // remember keeps an ID until a time, whatever was said of it before.
 func (t *fetchedTable) remember(one fetched) {
@@ -336,7 +336,7 @@ func (t *fetchedTable) write(out *chunkWriter) {
 	})
 }
 
-func (l *restoring) readFetched(r *msgpack.Reader) {
+func (l *restorer) readFetched(r *msgpack.Reader) {
 	var one fetched
 	r.BytesInto(one.id[:])
 	one.untilMs = r.Int64()

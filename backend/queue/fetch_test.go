@@ -174,9 +174,9 @@ func TestFieldsForMovesNeedTheirLevel(t *testing.T) {
 		"059800000000000015959090909091c41001000000000000000000000000000000": {
 			Kind: KindFetch, Fetch: &Fetch{Gone: [][16]byte{{1}}}},
 		"0598000000000000159690909091a167019002": {
-			Kind: KindFetch, Fetch: &Fetch{Freed: []Freed{{"g", 1}}, DelayMs: 2}},
+			Kind: KindFetch, Fetch: &Fetch{Released: []ReleasedGroup{{"g", 1}}, DelayMs: 2}},
 		"059800000000000003950100a09100c3": {
-			Kind: KindReceive, Receive: &Receive{Max: 1, Spares: true}},
+			Kind: KindReceive, Receive: &Receive{Max: 1, NoRedrive: true}},
 		"0598000000000000059194010100c3": {
 			Kind: KindVisibility, Changes: []VisibilityChange{{Handle: Handle{1, 1}, Failed: true}}},
 	} {

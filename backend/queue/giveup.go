@@ -16,15 +16,15 @@ import (
 
 // GiveUp is a command to go on without a run. Run is its number, and Sum that of its records. If the partition has
 // no such run any more, nothing happens.
-type GiveUp struct{ Run, Sum uint64 }
+type GiveUp struct{ Segment, Sum uint64 }
 
 // giveUp removes a run, wherever it is.
 func (p *partition) giveUp(c *GiveUp) *Result {
-	for _, l := range p.lines() {
-		if lost, ok := l.numbered(c.Run); ok && lost.sum == c.Sum {
-			l.runs.Delete(lost)
+	for _, l := range p.segmentLists() {
+		if lost, ok := l.byNumber(c.Segment); ok && lost.sum == c.Sum {
+			l.segments.Delete(lost)
 			l.count(&lost, -1)
-			p.endLines()
+			p.dropEmptyLists()
 			return &Result{GivenUp: lost.messages}
 		}
 	}
@@ -47,14 +47,14 @@ func (m *State) Salvage(id PartitionID) (s Salvage, ok bool) {
 
 // Readable returns the messages of a run that can still be read. copies are what hosts have left of its records. If
 // copies have different versions of a message, that of most of them counts, and none if there is no such version.
-func (s Salvage) Readable(run *Run, copies [][]byte) []Peeked {
+func (s Salvage) Readable(segment *Segment, copies [][]byte) []Peeked {
 	type version struct {
 		message message
 		votes   int
 	}
 	versions := map[uint64]map[string]*version{}
 	for _, records := range copies {
-		s.p.scan(run, records, func(m message, record []byte) {
+		s.p.scan(segment, records, func(m message, record []byte) {
 			if versions[m.seq] == nil {
 				versions[m.seq] = map[string]*version{}
 			}
@@ -80,7 +80,7 @@ func (s Salvage) Readable(run *Run, copies [][]byte) []Peeked {
 		if !tie {
 			m := &best.message
 			state := m.state(s.p.advancedMs)
-			found = append(found, Peeked{Message: m.delivery(), State: state, VisibleAtMs: m.visibleAtMs})
+			found = append(found, Peeked{Message: m.toDelivered(), State: state, VisibleAtMs: m.visibleAtMs})
 		}
 	}
 	return found
@@ -88,7 +88,7 @@ func (s Salvage) Readable(run *Run, copies [][]byte) []Peeked {
 
 // scan calls visit with each message that damaged records have, and with its bytes. Where none begins, it looks for the
 // next one.
-func (p *partition) scan(run *Run, records []byte, visit func(m message, record []byte)) {
+func (p *partition) scan(segment *Segment, records []byte, visit func(m message, record []byte)) {
 	before := uint64(0)
 	for at := 0; at < len(records); {
 		r := msgpack.NewReader(records[at:])
@@ -98,8 +98,8 @@ func (p *partition) scan(run *Run, records []byte, visit func(m message, record 
 			continue
 		}
 		m := p.decodeMessage(&r, values-1)
-		if r.Err() != nil || m.seq <= before || m.seq&^laterSeqs > p.lastSeq || m.receives > 0 ||
-			p.bornMs(&m) < run.OldestMs || p.bornMs(&m) > run.NewestMs {
+		if r.Err() != nil || m.seq <= before || m.seq&^deferredSeqBit > p.lastSeq || m.receives > 0 ||
+			p.retentionStartMs(&m) < segment.OldestMs || p.retentionStartMs(&m) > segment.NewestMs {
 			at++
 			continue
 		}

@@ -11,23 +11,23 @@ import (
 	"chasqui/node/level/feature"
 )
 
-// foldedInThrees returns a partition with nine messages in three runs, and those runs in order.
-func foldedInThrees(t *testing.T, level int) (l *limitTest, runs []Run) {
+// spilledInThrees returns a partition with nine messages in three runs, and those runs in order.
+func spilledInThrees(t *testing.T, level int) (l *limitTest, runs []Segment) {
 	l = newLimitTest(t, false)
 	l.machine.Level = level
 	for i := range 9 {
 		l.apply(1+int64(i), Command{Kind: KindSend, Sends: []Send{{Body: []byte(fmt.Sprint("message ", i))}}})
 	}
 	for range 3 {
-		l.apply(10, Command{Kind: KindFold, Fold: &Fold{Most: 3}})
+		l.apply(10, Command{Kind: KindSpill, Spill: &Spill{MaxMessages: 3}})
 	}
-	return l, slices.Collect(l.machine.Runs().All())
+	return l, slices.Collect(l.machine.Segments().All())
 }
 
-func TestARunIsGivenUp(t *testing.T) {
-	l, runs := foldedInThrees(t, feature.GiveUpRuns)
+func TestASegmentIsGivenUp(t *testing.T) {
+	l, runs := spilledInThrees(t, feature.GiveUpRuns)
 	giveUp := func(run, sum uint64) *Result {
-		return l.apply(10, Command{Kind: KindGiveUp, GiveUp: &GiveUp{Run: run, Sum: sum}})
+		return l.apply(10, Command{Kind: KindGiveUp, GiveUp: &GiveUp{Segment: run, Sum: sum}})
 	}
 	require.Equal(t, &Result{}, giveUp(runs[1].ID.Number, runs[1].Sum+1), "another run")
 	require.Equal(t, &Result{GivenUp: 3}, giveUp(runs[1].ID.Number, runs[1].Sum))
@@ -41,26 +41,26 @@ func TestARunIsGivenUp(t *testing.T) {
 	restored.Level = feature.GiveUpRuns
 	require.Equal(t, l.machine.Digest(), restored.Digest())
 
-	for _, run := range []Run{runs[0], runs[2]} {
-		require.Equal(t, OK, l.apply(10, run.Unfold(run.Records)).Code)
+	for _, run := range []Segment{runs[0], runs[2]} {
+		require.Equal(t, OK, l.apply(10, run.ReloadCommand(run.Records)).Code)
 	}
 	var bodies []string
 	for _, m := range l.receive(10).Messages {
 		bodies = append(bodies, string(m.Body))
 	}
 	require.Equal(t, []string{"message 0", "message 1", "message 2", "message 6", "message 7", "message 8"}, bodies)
-	require.Nil(t, l.machine.partitions[PartitionID{Queue: 1}].line)
+	require.Nil(t, l.machine.partitions[PartitionID{Queue: 1}].spilled)
 }
 
 // Earlier programs do not know the command. None may be in the log before all hosts know it.
-func TestNoRunIsGivenUpBelowTheLevel(t *testing.T) {
-	l, runs := foldedInThrees(t, feature.GiveUpRuns-1)
-	giveUp := Command{Kind: KindGiveUp, GiveUp: &GiveUp{Run: runs[0].ID.Number, Sum: runs[0].Sum}}
+func TestNoSegmentIsGivenUpBelowTheLevel(t *testing.T) {
+	l, runs := spilledInThrees(t, feature.GiveUpRuns-1)
+	giveUp := Command{Kind: KindGiveUp, GiveUp: &GiveUp{Segment: runs[0].ID.Number, Sum: runs[0].Sum}}
 	require.Equal(t, &Result{Code: BadCommand}, l.apply(10, giveUp))
 }
 
-func TestMessagesOfADamagedRunAreRead(t *testing.T) {
-	l, runs := foldedInThrees(t, feature.GiveUpRuns)
+func TestMessagesOfADamagedSegmentAreRead(t *testing.T) {
+	l, runs := spilledInThrees(t, feature.GiveUpRuns)
 	run := runs[0]
 	salvage, ok := l.machine.Salvage(run.ID.Partition)
 	require.True(t, ok)

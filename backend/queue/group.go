@@ -18,13 +18,13 @@ type messageGroup struct {
 	name string
 	// seqs are the group's messages in order. It is never empty between commands.
 	seqs []uint64
-	// listed says that partition.ready has the group at listedAt, because its first message is visible.
-	listed   bool
-	listedAt timeKey
+	// inReady says that partition.ready has the group at readyKey, because its first message is visible.
+	inReady  bool
+	readyKey timeKey
 }
 
 // remove removes a message. Received and expired messages are among the first BatchMax messages of their group, because
-// no receive passes a message in flight. A move task takes one behind PassedMax others at most. So it is cheap to move
+// no receive passes a message in flight. A move task takes one behind SkippedMax others at most. So it is cheap to move
 // the entries before seq. Messages that are folded are the last ones.
 func (g *messageGroup) remove(id PartitionID, seq uint64) {
 	if last := len(g.seqs) - 1; last >= 0 && g.seqs[last] == seq {
@@ -49,8 +49,8 @@ func (g *messageGroup) insert(seq uint64) {
 	g.seqs = slices.Insert(g.seqs, at, seq)
 }
 
-// groupNamed returns the group, creating it if it has no messages.
-func (p *partition) groupNamed(name string) *messageGroup {
+// ensureGroup returns the group, creating it if it has no messages.
+func (p *partition) ensureGroup(name string) *messageGroup {
 	g := p.groups[name]
 	if g == nil {
 		g = &messageGroup{name: name}
@@ -65,9 +65,9 @@ func (p *partition) groupOf(seq uint64) *messageGroup {
 	return p.groups[m.content.group]
 }
 
-// refresh brings ready up to date after a change to one of g's messages. If g's first message is visible, ready has g
-// at the place of that message. A group without messages is forgotten.
-func (p *partition) refresh(g *messageGroup) {
+// reindexGroup brings ready up to date after a change to one of g's messages. If g's first message is visible, ready
+// has g at the place of that message. A group without messages is forgotten.
+func (p *partition) reindexGroup(g *messageGroup) {
 	var at timeKey
 	visible := false
 	if len(g.seqs) > 0 {
@@ -76,20 +76,20 @@ func (p *partition) refresh(g *messageGroup) {
 	} else {
 		delete(p.groups, g.name)
 	}
-	if g.listed && (!visible || at != g.listedAt) {
-		p.ready.Delete(g.listedAt)
-		g.listed, g.listedAt = false, timeKey{}
+	if g.inReady && (!visible || at != g.readyKey) {
+		p.ready.Delete(g.readyKey)
+		g.inReady, g.readyKey = false, timeKey{}
 	}
-	if visible && !g.listed {
+	if visible && !g.inReady {
 		p.ready.ReplaceOrInsert(at)
-		g.listed, g.listedAt = true, at
+		g.inReady, g.readyKey = true, at
 	}
 }
 
 // takeFIFO returns up to room messages that a receive delivers next. It takes as many as possible of one group before
 // the next group, up to a message that o does not open. Behind one that a move task cannot move, it goes on. Groups
 // come in the order in which their first messages became visible.
-func (p *partition) takeFIFO(room int, o *Opener) []message {
+func (p *partition) takeFIFO(room int, o *ReceiveFilter) []message {
 	var taken []message
 	p.ready.Ascend(func(at timeKey) bool {
 		for _, seq := range p.groupOf(at.seq).seqs {
@@ -97,13 +97,13 @@ func (p *partition) takeFIFO(room int, o *Opener) []message {
 			if len(taken) >= room || m.hidden(p.advancedMs) {
 				break
 			}
-			if o.takes(&m) {
+			if o.accepts(&m) {
 				taken = append(taken, m)
-			} else if o.task == nil || o.Tired() {
+			} else if o.task == nil || o.ScanLimitReached() {
 				break
 			}
 		}
-		return len(taken) < room && !o.Tired()
+		return len(taken) < room && !o.ScanLimitReached()
 	})
 	return taken
 }

@@ -39,7 +39,7 @@ const (
 // sum for all messages; see GroupStats.SpentMs. Nothing changes.
 func (m *State) Groups(id PartitionID, most int, nowMs int64) (found []GroupStats, spentMs int64) {
 	p := m.partition(id)
-	if p == nil || p.closed() {
+	if p == nil || p.softDeleted() {
 		return nil, 0
 	}
 	nowMs = max(nowMs, m.nowMs)
@@ -77,7 +77,7 @@ func (p *partition) findBlocked(first *firstGroups, nowMs int64) {
 			return
 		}
 		g := GroupStats{Group: name, Waiting: len(group.seqs)}
-		if group.listed || g.Waiting < 2 || !first.wants(&g) {
+		if group.inReady || g.Waiting < 2 || !first.wants(&g) {
 			continue
 		}
 		blocker := p.mustGet(group.seqs[0])
@@ -111,14 +111,14 @@ func (p *partition) findTenants(first *firstGroups, nowMs int64) (spentMs int64)
 		return looked < groupsLookMax
 	})
 	looked = 0
-	p.shares.loads.Ascend(func(l tenantLoad) bool {
+	p.fairness.loads.Ascend(func(l tenantLoad) bool {
 		g := GroupStats{Group: l.group, Waiting: back[l.group], InFlight: l.inFlight - back[l.group]}
 		g.SpentMs = l.spent.recent(nowMs, g.InFlight)
 		if t := p.tenants[l.group]; t != nil {
 			g.Waiting += t.ready.Len()
 		}
 		if first.wants(&g) {
-			g.Noisy = p.shares.noisy(p.advancedMs, &l)
+			g.Noisy = p.fairness.noisy(p.advancedMs, &l)
 			first.add(g)
 		}
 		looked++
@@ -128,16 +128,16 @@ func (p *partition) findTenants(first *firstGroups, nowMs int64) (spentMs int64)
 		if looked++; looked > groupsLookMax {
 			break
 		}
-		if !p.shares.loads.Has(tenantLoad{group: name}) {
+		if !p.fairness.loads.Has(tenantLoad{group: name}) {
 			if g := (GroupStats{Group: name, Waiting: t.ready.Len()}); first.wants(&g) {
 				first.add(g)
 			}
 		}
 	}
-	if p.shares.loads.Len() == 0 {
+	if p.fairness.loads.Len() == 0 {
 		return 0 // nobody has measured
 	}
-	return p.shares.spent.recent(nowMs, p.hidden.Len()-p.delayed)
+	return p.fairness.spent.recent(nowMs, p.hidden.Len()-p.delayed)
 }
 
 // CompareGroups returns a negative number if a comes before b in an answer.

@@ -27,7 +27,7 @@ type Layout struct {
 	// Partitions is how many the queue has. The last len(Grown) of them came later: Grown has the partitions from which
 	// they were split.
 	Partitions uint16
-	Grown      []uint16
+	SplitFrom  []uint16
 }
 
 // Of returns the partition of a message group, or of another key. All hosts and all versions of the program must choose
@@ -38,9 +38,9 @@ func (l *Layout) Of(key string) uint16 {
 	for i := range len(key) {
 		hash = (hash ^ uint64(key[i])) * prime
 	}
-	first := l.Partitions - uint16(len(l.Grown))
+	first := l.Partitions - uint16(len(l.SplitFrom))
 	partition, rest := uint16(hash%uint64(first)), hash/uint64(first)
-	for i, of := range l.Grown {
+	for i, of := range l.SplitFrom {
 		if of != partition {
 			continue
 		}
@@ -54,34 +54,34 @@ func (l *Layout) Of(key string) uint16 {
 
 // layout returns the layout of the queue as it was after so many partitions had been added.
 func (s *Settings) layout(grown int) *Layout {
-	return &Layout{Partitions: s.Partitions - uint16(len(s.Grown)-grown), Grown: s.Grown[:grown]}
+	return &Layout{Partitions: s.Partitions - uint16(len(s.SplitFrom)-grown), SplitFrom: s.SplitFrom[:grown]}
 }
 
 // origin returns the partition from which this one was split, or false if it was there from the beginning or is one of
 // a plain queue.
 func (s *Settings) origin(partition uint16) (of uint16, ok bool) {
-	at := int(partition) - int(s.Partitions) + len(s.Grown)
-	if !s.exact() || at < 0 || at >= len(s.Grown) {
+	at := int(partition) - int(s.Partitions) + len(s.SplitFrom)
+	if !s.exactlyOnce() || at < 0 || at >= len(s.SplitFrom) {
 		return 0, false
 	}
-	return s.Grown[at], true
+	return s.SplitFrom[at], true
 }
 
 // splitShift is by how many bits the number of a split is shifted in the sequence numbers after it.
 const splitShift = 40
 
-// growth is what a partition knows of its splits.
-type growth struct {
-	// splits is how many of Settings.Grown have been carried out.
+// splitState is what a partition knows of its splits.
+type splitState struct {
+	// splits is how many of Settings.SplitFrom have been carried out.
 	splits uint16
 	// splitSeq is the latest number at the last split. Messages up to it may be in a partition that was split from this
 	// one.
 	splitSeq uint64
 }
 
-// splitFor makes the partition that a command with settings is for, if it has to be split from another one. It returns
-// false if that has to wait.
-func (m *State) splitFor(c *Command) bool {
+// ensureSplitOff makes the partition that a command with settings is for, if it has to be split from another one. It
+// returns false if that has to wait.
+func (m *State) ensureSplitOff(c *Command) bool {
 	settings := c.settings()
 	if settings == nil || m.partitions[c.Partition] != nil {
 		return true
@@ -97,9 +97,9 @@ func (m *State) splitFor(c *Command) bool {
 	return m.partitions[c.Partition] != nil
 }
 
-// Origin returns the partition that has to be split before the one of a command with settings exists. Otherwise it
+// SplitParent returns the partition that has to be split before the one of a command with settings exists. Otherwise it
 // returns the latter.
-func (m *State) Origin(c *Command) PartitionID {
+func (m *State) SplitParent(c *Command) PartitionID {
 	id, settings := c.Partition, c.settings()
 	for settings != nil && m.partitions[id] == nil {
 		of, ok := settings.origin(id.Partition)
@@ -123,7 +123,7 @@ func (p *partition) keyOf(group, dedupID string) string {
 func (m *State) splitOff(p *partition, layout *Layout) {
 	last := layout.Partitions - 1
 	next := newPartition(PartitionID{Queue: p.id.Queue, Partition: last}, p.settings, p.advancedMs, &m.memory)
-	next.turnsFromMs, next.dropAtMs = p.turnsFromMs, p.dropAtMs
+	next.stableOrderFromMs, next.dropAtMs = p.stableOrderFromMs, p.dropAtMs
 	next.fence, next.splits, next.arrivals = p.fence, p.splits, maps.Clone(p.arrivals)
 	next.tasks = p.shareTasks()
 	if p.settings.FIFO {
@@ -158,7 +158,7 @@ func (p *partition) splitMessages(next *partition, layout *Layout) {
 	for _, m := range goes {
 		p.remove(m)
 		own := *m.content
-		own.separate()
+		own.detach()
 		m.content = &own
 		next.add(&m)
 	}
@@ -181,7 +181,7 @@ func (p *partition) splitAttempts(next *partition) {
 			gone += countOf(ok)
 		}
 		if gone > 0 {
-			p.attempts.forget(a)
+			p.attempts.remove(a)
 		}
 		if gone == len(a.delivered) {
 			next.attempts.add(a)
@@ -189,19 +189,20 @@ func (p *partition) splitAttempts(next *partition) {
 	}
 }
 
-// follow returns a message of a partition, also if it has gone to one that was split from it and is still in this slot.
-func (m *State) follow(p *partition, seq uint64) (found message, ok bool) {
+// findAcrossSplits returns a message of a partition, also if it has gone to one that was split from it and is still in
+// this slot.
+func (m *State) findAcrossSplits(p *partition, seq uint64) (found message, ok bool) {
 	if found, ok = p.get(seq); ok || seq > p.splitSeq {
 		return found, ok
 	}
-	first := p.settings.Partitions - uint16(len(p.settings.Grown))
-	for i, of := range p.settings.Grown {
+	first := p.settings.Partitions - uint16(len(p.settings.SplitFrom))
+	for i, of := range p.settings.SplitFrom {
 		next := m.partitions[PartitionID{Queue: p.id.Queue, Partition: first + uint16(i)}]
 		if of != p.id.Partition || next == nil {
 			continue
 		}
 		next.advance(m.nowMs)
-		if found, ok = m.follow(next, seq); ok {
+		if found, ok = m.findAcrossSplits(next, seq); ok {
 			return found, true
 		}
 	}
@@ -229,27 +230,27 @@ const splitRowsMax = 1_000_000
 // Splittable reports whether a partition can be split at once.
 func (m *State) Splittable(id PartitionID) bool {
 	p := m.partitions[id]
-	return p != nil && !p.unsplit() && p.line == nil && p.moves.Len() == 0 && p.messages.Len()+
+	return p != nil && !p.splitPending() && p.spilled == nil && p.moves.Len() == 0 && p.messages.Len()+
 		p.dedup.entries.Len() <= splitRowsMax
 }
 
-// Use says how much a partition is used, with those that migrate together with it.
-type Use struct {
+// PartitionLoad says how much a partition is used, with those that migrate together with it.
+type PartitionLoad struct {
 	ID            PartitionID
 	Account, Name string
 	// Requests is how many there have been, as SQS bills them. Those that brought no message do not count.
 	Requests uint64
 }
 
-// Uses returns the partitions that have had requests and may migrate by themselves, in any order.
-func (m *State) Uses() iter.Seq[Use] {
-	return func(yield func(Use) bool) {
+// PartitionLoads returns the partitions that have had requests and may migrate by themselves, in any order.
+func (m *State) PartitionLoads() iter.Seq[PartitionLoad] {
+	return func(yield func(PartitionLoad) bool) {
 		for id, p := range m.partitions {
 			if p.settings.unit(id) != id {
 				continue
 			}
-			use := Use{ID: id, Account: p.settings.Account, Name: p.settings.Name}
-			for _, member := range m.Members(id) {
+			use := PartitionLoad{ID: id, Account: p.settings.Account, Name: p.settings.Name}
+			for _, member := range m.UnitMembers(id) {
 				p := m.partitions[member]
 				if p == nil {
 					continue

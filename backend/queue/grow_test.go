@@ -40,24 +40,24 @@ func (g *growing) do(partition uint16, c Command) *Result {
 		switch result.Code {
 		case OK:
 			return result
-		case Elsewhere:
-			g.unfold()
+		case Misrouted:
+			g.reload()
 			continue
 		}
 		require.Equal(g, NeedSettings, result.Code)
 		told := Command{Kind: KindConfigure, Partition: c.Partition, Settings: &g.settings}
-		if g.state.Apply(g.nowMs, [][]byte{told.Encode()})[0].(*Result).Code == Elsewhere {
-			g.unfold() // which the leader does meanwhile
+		if g.state.Apply(g.nowMs, [][]byte{told.Encode()})[0].(*Result).Code == Misrouted {
+			g.reload() // which the leader does meanwhile
 		}
 	}
 	g.Fatalf("partition %d is not there", partition)
 	return nil
 }
 
-func (g *growing) unfold() {
+func (g *growing) reload() {
 	for _, id := range g.state.Partitions() {
-		for first, ok := g.state.FirstRun(id); ok; first, ok = g.state.FirstRun(id) {
-			c := first.Unfold(first.Records)
+		for first, ok := g.state.FirstSegment(id); ok; first, ok = g.state.FirstSegment(id) {
+			c := first.ReloadCommand(first.Records)
 			require.Equal(g, OK, g.state.ApplyCommand(g.nowMs, &c).Code)
 		}
 	}
@@ -73,13 +73,13 @@ func (g *growing) send() {
 		key = id
 	}
 	send, home := Command{Kind: KindSend, Sends: []Send{{Body: []byte(id), Group: group, DedupID: id}}},
-		g.settings.layout(len(g.settings.Grown)).Of(key)
+		g.settings.layout(len(g.settings.SplitFrom)).Of(key)
 	for partition := range g.settings.Partitions { // a sender may know an older layout
-		if len(g.settings.Grown) > 0 && partition != home {
+		if len(g.settings.SplitFrom) > 0 && partition != home {
 			g.do(partition, Command{Kind: KindMoveTask, MoveTask: &MoveTask{Operation: TaskList}}) // tells it the settings
 			wrong := send
 			wrong.Partition, wrong.SettingsVersion = PartitionID{Queue: 1, Partition: partition}, g.settings.Version
-			require.Equal(g, Elsewhere, g.state.ApplyCommand(g.nowMs, &wrong).Code)
+			require.Equal(g, Misrouted, g.state.ApplyCommand(g.nowMs, &wrong).Code)
 		}
 	}
 	sent := g.do(home, send).Sent[0]
@@ -121,12 +121,12 @@ func (g *growing) delete(at int) {
 
 func (g *growing) deleteFrom(partition uint16, handle Handle) Code {
 	code := g.do(partition, Command{Kind: KindDelete, Deletes: []Handle{handle}}).Codes[0]
-	if code != Elsewhere {
+	if code != Misrouted {
 		return code
 	}
-	for i, of := range g.settings.Grown {
+	for i, of := range g.settings.SplitFrom {
 		if of == partition {
-			if code := g.deleteFrom(g.settings.Partitions-uint16(len(g.settings.Grown)-i), handle); code != OK {
+			if code := g.deleteFrom(g.settings.Partitions-uint16(len(g.settings.SplitFrom)-i), handle); code != OK {
 				return code
 			}
 		}
@@ -136,8 +136,8 @@ func (g *growing) deleteFrom(partition uint16, handle Handle) Code {
 
 func (g *growing) messages() (n int) {
 	for _, p := range g.state.partitions {
-		if n += p.messages.Len(); p.line != nil {
-			n += p.line.messages
+		if n += p.messages.Len(); p.spilled != nil {
+			n += p.spilled.messages
 		}
 	}
 	return n
@@ -169,10 +169,10 @@ func TestSplitsChangeNothingForClients(t *testing.T) {
 				if g.settings.Partitions < 9 {
 					g.settings.Version++
 					g.settings.Partitions++
-					g.settings.Grown = append(slices.Clone(g.settings.Grown), partition)
+					g.settings.SplitFrom = append(slices.Clone(g.settings.SplitFrom), partition)
 				}
 			case "fold":
-				g.do(partition, Command{Kind: KindFold, Fold: &Fold{Most: 3}})
+				g.do(partition, Command{Kind: KindSpill, Spill: &Spill{MaxMessages: 3}})
 			case "restore":
 				restored := NewState()
 				require.NoError(t, restored.Restore(bytes.NewReader(snapshotOf(t, g.state))))
@@ -188,7 +188,7 @@ func TestSplitsChangeNothingForClients(t *testing.T) {
 		for again := true; again; {
 			again = false
 			for partition := range g.settings.Partitions {
-				g.unfold()
+				g.reload()
 				for g.receive(partition) > 0 {
 					again = true
 					for len(g.held) > 0 {

@@ -44,16 +44,16 @@ func (p *partition) mustGet(seq uint64) message {
 	return m
 }
 
-// arrive stores a message that has just come to this partition.
-func (p *partition) arrive(m *message) {
+// enqueue stores a message that has just come to this partition.
+func (p *partition) enqueue(m *message) {
 	switch {
-	case m.later():
-		m.content.separate() // from the log entry, which others leave earlier
-	case p.line != nil && p.folds(m):
-		p.grow(m)
+	case m.deferred():
+		m.content.detach() // from the log entry, which others leave earlier
+	case p.spilled != nil && p.canSpill(m):
+		p.appendSpilled(m)
 		return
 	default:
-		p.claim(m.content, m.seq)
+		p.retainEntryMemory(m.content, m.seq)
 	}
 	p.add(m)
 }
@@ -79,10 +79,10 @@ func (p *partition) put(m *message) {
 		return
 	}
 	switch {
-	case p.settings.FIFO && m.later():
-		p.behind.add(m)
+	case p.settings.FIFO && m.deferred():
+		p.sourceWaiters.add(m)
 	case p.settings.FIFO:
-		p.groupNamed(m.content.group).insert(m.seq)
+		p.ensureGroup(m.content.group).insert(m.seq)
 	}
 	p.index(*m)
 }
@@ -90,15 +90,15 @@ func (p *partition) put(m *message) {
 // follows reports whether m comes after all stored messages, by sequence number and by time. The order of those that
 // wait apart does not matter.
 func (p *partition) follows(m *message) bool {
-	if m.later() {
+	if m.deferred() {
 		return !p.messages.Has(*m)
 	}
-	last, ok := p.latestOpen()
+	last, ok := p.latestResident()
 	return !ok || m.seq > last.seq && m.sentMs >= last.sentMs
 }
 
-// change replaces the state of a stored message.
-func (p *partition) change(old, changed message) {
+// update replaces the state of a stored message.
+func (p *partition) update(old, changed message) {
 	p.unindex(old)
 	p.messages.ReplaceOrInsert(changed)
 	p.digest += changed.digest() - old.digest()
@@ -126,27 +126,27 @@ func (p *partition) discard(m message) {
 	p.messages.Delete(m)
 	p.digest -= m.digest()
 	p.bytes -= int64(m.content.size())
-	p.unclaim(m.content)
+	p.releaseEntryMemory(m.content)
 	if m.move == 0 {
-		p.leave(&m)
+		p.removeFromGroup(&m)
 	}
 }
 
-// leave updates m's group after m has left the indexes.
-func (p *partition) leave(m *message) {
+// removeFromGroup updates m's group after m has left the indexes.
+func (p *partition) removeFromGroup(m *message) {
 	if !p.settings.FIFO {
 		if p.tenants[m.content.group] == nil {
-			p.shares.forget(m.content.group)
+			p.fairness.forget(m.content.group)
 		}
 		return
 	}
-	if m.later() {
-		p.behind.remove(m)
+	if m.deferred() {
+		p.sourceWaiters.remove(m)
 		return
 	}
 	g := p.groups[m.content.group]
 	g.remove(p.id, m.seq)
-	p.refresh(g)
+	p.reindexGroup(g)
 }
 
 // index adds a message to hidden or ready, as of advancedMs.
@@ -157,15 +157,15 @@ func (p *partition) index(m message) {
 		if m.receives == 0 {
 			p.delayed++
 		} else {
-			p.shares.takeOff(p.advancedMs, p.tenant(m.content.group))
-			p.relistGroup(m.content.group)
+			p.fairness.startFlight(p.advancedMs, p.tenant(m.content.group))
+			p.reindexTenantGroup(m.content.group)
 		}
 	case !p.settings.FIFO:
-		p.offer(p.turn(&m), m.content.group)
+		p.addReady(p.orderKey(&m), m.content.group)
 		p.countFresh(&m, 1)
 	}
-	if p.settings.FIFO && !m.later() {
-		p.refresh(p.groups[m.content.group])
+	if p.settings.FIFO && !m.deferred() {
+		p.reindexGroup(p.groups[m.content.group])
 	}
 }
 
@@ -184,17 +184,17 @@ func (p *partition) index(m message) {
 // backAfter is the number of receives after which a message that comes back goes behind the others.
 const backAfter = 3
 
-// turn returns the key that orders a visible message of a standard queue among the others.
-func (p *partition) turn(m *message) timeKey {
+// orderKey returns the key that orders a visible message of a standard queue among the others.
+func (p *partition) orderKey(m *message) timeKey {
 	at := m.timeKey()
-	if m.receives > 0 && m.receives < backAfter && m.lastReceiveMs >= p.turnsFromMs {
+	if m.receives > 0 && m.receives < backAfter && m.lastReceiveMs >= p.stableOrderFromMs {
 		at.visibleAtMs = m.sentMs
 	}
 	return at
 }
 
-// offer adds a visible message of a standard queue to ready.
-func (p *partition) offer(at timeKey, group string) {
+// addReady adds a visible message of a standard queue to ready.
+func (p *partition) addReady(at timeKey, group string) {
 	if !at.grouped {
 		p.ready.ReplaceOrInsert(at)
 		return
@@ -208,7 +208,7 @@ func (p *partition) offer(at timeKey, group string) {
 		p.tenants[group] = t
 	}
 	t.ready.ReplaceOrInsert(at)
-	p.relist(t)
+	p.reindexTenant(t)
 }
 
 // unindex takes a message out of hidden or ready. A FIFO message in ready stays there, because refresh corrects ready
@@ -217,7 +217,7 @@ func (p *partition) unindex(m message) {
 	if m.hidden(p.advancedMs) {
 		p.unhide(m.timeKey(), m.content.group)
 	} else if !p.settings.FIFO {
-		if !p.withdraw(p.turn(&m), m.content.group) {
+		if !p.removeReady(p.orderKey(&m), m.content.group) {
 			panic(fmt.Sprintf("partition %v: message %d, visible since %d, is not ready at %d", p.id, m.seq, m.visibleAtMs,
 				p.advancedMs))
 		}
@@ -243,7 +243,7 @@ func (p *partition) unhide(at timeKey, group string) {
 	if at.delayed {
 		p.delayed--
 	} else {
-		p.shares.land(min(at.visibleAtMs, p.advancedMs), p.tenant(group))
-		p.relistGroup(group)
+		p.fairness.endFlight(min(at.visibleAtMs, p.advancedMs), p.tenant(group))
+		p.reindexTenantGroup(group)
 	}
 }

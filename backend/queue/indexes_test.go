@@ -40,14 +40,14 @@ func (m *State) checkIndexes() (work int, err error) {
 	}
 	for id, open := range m.sessions {
 		taken := int64(0)
-		open.kept.Ascend(func(kept keptResult) bool {
-			taken += kept.takenBytes()
+		open.results.Ascend(func(kept cachedResult) bool {
+			taken += kept.removedBytes()
 			return true
 		})
-		if err := selfcheck.Same("bytes of kept messages", open.takenBytes, taken); err != nil {
+		if err := selfcheck.Same("bytes of kept messages", open.removedBytes, taken); err != nil {
 			return 0, fmt.Errorf("session %d: %w", id, err)
 		}
-		keys += 1 + open.kept.Len()
+		keys += 1 + open.results.Len()
 	}
 	return work + keys/keysPerWork, m.memory.checkUse(usedOf)
 }
@@ -55,7 +55,7 @@ func (m *State) checkIndexes() (work int, err error) {
 // checkIndexes builds the indexes anew, as Restore does, and compares them.
 func (p *partition) checkIndexes(messages []message) error {
 	want := newPartition(p.id, p.settings, p.advancedMs, &entryMemories{})
-	want.turnsFromMs = p.turnsFromMs
+	want.stableOrderFromMs = p.stableOrderFromMs
 	for i := range messages {
 		want.lastSeq = messages[i].seq
 		want.add(&messages[i])
@@ -64,7 +64,7 @@ func (p *partition) checkIndexes(messages []message) error {
 		selfcheck.SameList("ready", selfcheck.List(p.ready.Ascend), selfcheck.List(want.ready.Ascend)),
 		selfcheck.SameList("hidden", selfcheck.List(p.hidden.Ascend), selfcheck.List(want.hidden.Ascend)),
 		selfcheck.SameList("aged", selfcheck.List(p.aged.Ascend), selfcheck.List(want.aged.Ascend)),
-		selfcheck.Same("messages in flight", p.shares.inFlight, want.shares.inFlight),
+		selfcheck.Same("messages in flight", p.fairness.inFlight, want.fairness.inFlight),
 		selfcheck.Same("delayed messages", p.delayed, want.delayed),
 		selfcheck.Same("fresh messages", p.fresh, want.fresh),
 		selfcheck.Same("unread messages", p.unread, want.unread),
@@ -72,13 +72,14 @@ func (p *partition) checkIndexes(messages []message) error {
 		selfcheck.Same("digest", p.digest, want.digest),
 		checkGroups("message groups", p.groups, want.groups, func(got, want *messageGroup) error {
 			return cmp.Or(selfcheck.Same("name", got.name, want.name), selfcheck.SameList("messages", got.seqs, want.seqs),
-				selfcheck.Same("listed", got.listed, want.listed), selfcheck.Same("listed at", got.listedAt, want.listedAt))
+				selfcheck.Same("listed", got.inReady, want.inReady), selfcheck.Same("listed at", got.readyKey, want.readyKey))
 		}),
-		checkGroups("groups behind the source", p.behind.groups, want.behind.groups, func(got, want []uint64) error {
-			return selfcheck.SameList("messages", got, want)
-		}),
+		checkGroups("groups behind the source", p.sourceWaiters.groups, want.sourceWaiters.groups,
+			func(got, want []uint64) error {
+				return selfcheck.SameList("messages", got, want)
+			}),
 		checkGroups("tenants", p.tenants, want.tenants, func(got, want *tenant) error {
-			return cmp.Or(selfcheck.Same("listed at", got.listedAt, want.listedAt),
+			return cmp.Or(selfcheck.Same("listed at", got.readyKey, want.readyKey),
 				selfcheck.SameList("ready", selfcheck.List(got.ready.Ascend), selfcheck.List(want.ready.Ascend)))
 		}),
 		p.checkLoads(want),
@@ -102,8 +103,8 @@ func checkGroups[T any](what string, got, want map[string]T, compare func(got, w
 // checkLoads compares the loads with those that follow from the messages. A load may remain from messages that were
 // in flight.
 func (p *partition) checkLoads(want *partition) error {
-	for _, l := range selfcheck.List(p.shares.loads.Ascend) {
-		counted, ok := want.shares.loads.Get(l)
+	for _, l := range selfcheck.List(p.fairness.loads.Ascend) {
+		counted, ok := want.fairness.loads.Get(l)
 		if counted.inFlight != l.inFlight {
 			return fmt.Errorf("load of %q: %d messages in flight, want %d", l.group, l.inFlight, counted.inFlight)
 		}
@@ -111,8 +112,8 @@ func (p *partition) checkLoads(want *partition) error {
 			return fmt.Errorf("tenant %q has a load and no messages", l.group)
 		}
 	}
-	for _, l := range selfcheck.List(want.shares.loads.Ascend) {
-		if !p.shares.loads.Has(l) {
+	for _, l := range selfcheck.List(want.fairness.loads.Ascend) {
+		if !p.fairness.loads.Has(l) {
 			return fmt.Errorf("tenant %q has messages in flight and no load", l.group)
 		}
 	}

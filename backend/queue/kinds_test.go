@@ -9,6 +9,6 @@ import (
 func TestEveryKindHasAnEffectOnTheSlotOrOnAPartition(t *testing.T) {
 	for k := KindConfigure; k <= kindMax; k++ {
 		row := &kinds[k]
-		require.NotEqual(t, row.onSlot != nil, row.maintain != nil || row.onPartition != nil, k)
+		require.NotEqual(t, row.onSlot != nil, row.onMaintenance != nil || row.onPartition != nil, k)
 	}
 }

@@ -30,15 +30,15 @@ const (
 	// SessionsMax bounds the sessions of a slot. The first command of one more session is answered [Overloaded]. A
 	// client process has one or two sessions, and those idle for SessionIdleMs do not count.
 	SessionsMax = 4096
-	// KeptResultsMax bounds the results kept for one session, from the oldest command whose answer the client still
+	// CachedResultsMax bounds the results kept for one session, from the oldest command whose answer the client still
 	// awaits to the newest. One more command is answered [Overloaded].
-	KeptResultsMax = 65_536
+	CachedResultsMax = 65_536
 	// OutgoingMax bounds the messages that one receive sets aside to move. It also bounds those that a task has set
 	// aside in one partition at any time.
 	OutgoingMax = 100
-	// PassedMax bounds the messages that one receive passes over because the receiver cannot open them, and those that
+	// SkippedMax bounds the messages that one receive passes over because the receiver cannot open them, and those that
 	// a step of a move task passes over because they came from no other queue.
-	PassedMax = 1000
+	SkippedMax = 1000
 	// TasksMax is how many move tasks a partition remembers (SQS lists 10).
 	TasksMax = 10
 	// OriginsMax bounds the partitions from which messages move into one partition. Those idle for twice

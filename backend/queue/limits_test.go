@@ -108,14 +108,14 @@ func TestKeptResultsLimit(t *testing.T) {
 	expire := func(seq, lowWater uint64) Code {
 		return l.apply(1, Command{Session: 1, Seq: seq, LowWater: lowWater, Kind: KindExpire}).Code
 	}
-	for seq := range uint64(KeptResultsMax) {
+	for seq := range uint64(CachedResultsMax) {
 		require.Equal(t, OK, expire(seq, 0))
 	}
-	require.Equal(t, Overloaded, expire(KeptResultsMax, 0))
+	require.Equal(t, Overloaded, expire(CachedResultsMax, 0))
 	require.Equal(t, OK, expire(7, 0), "a repeat needs no room")
-	require.Equal(t, OK, expire(KeptResultsMax, 1))
-	require.Equal(t, Overloaded, expire(KeptResultsMax+1, 1))
-	require.Equal(t, KeptResultsMax, l.machine.Totals().KeptResults)
+	require.Equal(t, OK, expire(CachedResultsMax, 1))
+	require.Equal(t, Overloaded, expire(CachedResultsMax+1, 1))
+	require.Equal(t, CachedResultsMax, l.machine.Totals().KeptResults)
 }
 
 func TestPartitionLimit(t *testing.T) {

@@ -32,7 +32,7 @@ import (
 // wait for one another.
 //
 // What else comes into a reader, such as messages that are sent back from its dead-letter queue, is its own, and is
-// opened before the next messages of the log. That includes what is folded (line.go).
+// opened before the next messages of the log. That includes what is folded (spill.go).
 
 // LogSettings say that a partition reads a log.
 type LogSettings struct {
@@ -82,127 +82,129 @@ type Seek struct {
 type Load struct {
 	// Offset is the reader's offset, and Run the number of the run there, 0 if it still grows. If either differs, the
 	// command does nothing.
-	Offset int64
-	Run    uint64
+	Offset  int64
+	Segment uint64
 	// Records are those of the run. They are not needed if it still grows.
 	Records []byte
 }
 
-// Opened says which messages of the log a command has opened: those with offsets from From up to, but not including,
+// LogRange says which messages of the log a command has opened: those with offsets from From up to, but not including,
 // To. Messages from before the time of the latest seek are skipped, but are in the range. Only observers use it.
-type Opened struct{ From, To int64 }
+type LogRange struct{ From, To int64 }
 
 const (
-	// recentRuns is how many closed runs stay in memory.
-	recentRuns = 2
+	// recentSegments is how many closed runs stay in memory.
+	recentSegments = 2
 	// logParts is into how many runs the time of a log's retention is divided at least. Only whole runs are removed.
 	logParts = 64
-	// logRuns marks the ids of partitions in the ids of a log's runs, because the partition may have runs of its own.
-	logRuns = 1 << 15
+	// logSegments marks the ids of partitions in the ids of a log's runs, because the partition may have runs of its own.
+	logSegments = 1 << 15
 	// openAhead and openAheadBytes are how many messages that nobody has received, or how many bytes, a receive leaves
 	// open in a reader.
 	openAhead, openAheadBytes = 256, 1 << 20
-	// refillStep is how many messages a receive opens before it checks again whether it needs more. refillMost is about
+	// refillStep is how many messages a receive opens before it checks again whether it needs more. refillMax is about
 	// its limit.
-	refillStep, refillMost = 32, 1024
-	// searchMost limits the open messages of a FIFO reader that looks for a message group which consumers can receive
+	refillStep, refillMax = 32, 1024
+	// searchMax limits the open messages of a FIFO reader that looks for a message group which consumers can receive
 	// from.
-	searchMost = 16_384
-	// Unopened is a bit in the numbers that Peek gives to messages which are still only in the log. The other bits are the
-	// offset.
-	Unopened = 1 << 52
+	searchMax = 16_384
+	// NotLoadedBit is a bit in the numbers that Peek gives to messages which are still only in the log. The other bits are
+	// the offset.
+	NotLoadedBit = 1 << 52
 )
 
 // messageLog is one partition's part of a log.
 type messageLog struct {
 	// id is the partition of the log's own queue.
 	id PartitionID
-	// line has all messages. The place of a run is the offset of its first message.
-	line *line
-	// closed is the offset after the last closed run, and lastRun the number of that run.
-	closed  int64
-	lastRun uint64
+	// segments has all messages. The place of a run is the offset of its first message.
+	segments *segmentList
+	// closed is the offset after the last closed run, and lastSegment the number of that run.
+	closed      int64
+	lastSegment uint64
 	// recent are the latest closed runs with their records, the oldest first.
-	recent []run
+	recent []segment
 	// readers are the partitions that read the log, in order.
 	readers []PartitionID
 }
 
-// runsID returns the partition in the ids of the log's runs.
-func (l *messageLog) runsID() PartitionID { return LogPart(l.id) }
+// segmentsID returns the partition in the ids of the log's runs.
+func (l *messageLog) segmentsID() PartitionID { return LogPart(l.id) }
 
-func (l *messageLog) named() namedLine { return namedLine{l.runsID(), l.line} }
+func (l *messageLog) named() namedSegmentList { return namedSegmentList{l.segmentsID(), l.segments} }
 
 // Owner returns the partition that a run belongs to. If that is a log's, it is the partition of the log's own queue.
-func (id RunID) Owner() PartitionID {
-	return PartitionID{Queue: id.Partition.Queue, Partition: id.Partition.Partition &^ logRuns}
+func (id SegmentID) Owner() PartitionID {
+	return PartitionID{Queue: id.Partition.Queue, Partition: id.Partition.Partition &^ logSegments}
 }
 
 // start returns the offset of the first message, and end the offset after the last one.
 func (l *messageLog) start() int64 {
-	if first, ok := l.line.runs.Min(); ok {
-		return first.place
+	if first, ok := l.segments.segments.Min(); ok {
+		return first.position
 	}
 	return l.closed
 }
 
-func (l *messageLog) end() int64 { return l.closed + int64(l.line.growing.messages) }
+func (l *messageLog) end() int64 { return l.closed + int64(l.segments.active.messages) }
 
 // append adds a message, and returns the run that this has closed, if any.
-func (l *messageLog) append(m *message, s *LogSettings) (closed []Run) {
-	if g := &l.line.growing; !g.takes(m, RunMessagesMax) || g.messages > 0 && g.oldestMs+s.RetentionMs/
+func (l *messageLog) append(m *message, s *LogSettings) (closed []Segment) {
+	if g := &l.segments.active; !g.hasRoomFor(m, SegmentMessagesMax) || g.messages > 0 && g.oldestMs+s.RetentionMs/
 		logParts < m.sentMs {
-		closed = []Run{l.close()}
+		closed = []Segment{l.close()}
 	}
-	g := &l.line.growing
-	l.line.count(g, -1)
+	g := &l.segments.active
+	l.segments.count(g, -1)
 	g.add(m, m.sentMs)
-	l.line.count(g, 1)
+	l.segments.count(g, 1)
 	l.expire(s, m.sentMs)
 	return closed
 }
 
 // close closes the growing run.
-func (l *messageLog) close() Run {
-	r := l.line.growing
-	l.line.count(&r, -1)
-	l.line.growing = run{}
-	l.lastRun++
-	r.close(l.lastRun)
+func (l *messageLog) close() Segment {
+	r := l.segments.active
+	l.segments.count(&r, -1)
+	l.segments.active = segment{}
+	l.lastSegment++
+	r.close(l.lastSegment)
 	return l.add(r)
 }
 
 // add adds a closed run that has its records.
-func (l *messageLog) add(r run) Run {
-	r.place = l.closed
+func (l *messageLog) add(r segment) Segment {
+	r.position = l.closed
 	l.closed += int64(r.messages)
-	l.line.insert(r)
-	l.recent = append(slices.Clone(l.recent[max(0, len(l.recent)-recentRuns+1):]), r) // without the memory of earlier ones
-	return r.of(l.runsID())
+	l.segments.insert(r)
+	// Without the memory of earlier ones.
+	l.recent = append(slices.Clone(l.recent[max(0, len(l.recent)-recentSegments+1):]), r)
+	return r.export(l.segmentsID())
 }
 
 // expire removes the runs at the front that the log need not keep.
 func (l *messageLog) expire(s *LogSettings, nowMs int64) {
-	for l.line.messages > 0 {
-		first := l.line.first()
-		if first.newestMs+s.RetentionMs > nowMs && (s.RetentionBytes == 0 || l.line.bytes-first.bytes < s.RetentionBytes) {
+	for l.segments.messages > 0 {
+		first := l.segments.first()
+		if first.newestMs+s.RetentionMs > nowMs &&
+			(s.RetentionBytes == 0 || l.segments.bytes-first.bytes < s.RetentionBytes) {
 			return
 		}
 		l.removeFirst()
 	}
 }
 
-// trim removes the runs at the front of a topic's log that all consumer groups have opened. Only its
+// trimTopicLog removes the runs at the front of a topic's log that all consumer groups have opened. Only its
 // subscriptions read the log of a topic.
-func (m *State) trim(l *messageLog) {
+func (m *State) trimTopicLog(l *messageLog) {
 	opened := l.end()
 	for _, id := range l.readers {
-		if p := m.partitions[id]; id != l.id && !p.closed() {
+		if p := m.partitions[id]; id != l.id && !p.softDeleted() {
 			opened = min(opened, p.next())
 		}
 	}
 	for {
-		if first, ok := l.line.runs.Min(); !ok || first.place+int64(first.messages) > opened {
+		if first, ok := l.segments.segments.Min(); !ok || first.position+int64(first.messages) > opened {
 			return
 		}
 		l.removeFirst()
@@ -210,31 +212,31 @@ func (m *State) trim(l *messageLog) {
 }
 
 func (l *messageLog) removeFirst() {
-	if l.line.runs.Len() == 0 {
+	if l.segments.segments.Len() == 0 {
 		l.closed = l.end()
 	}
-	l.line.removeFirst()
-	l.recent = slices.DeleteFunc(slices.Clone(l.recent), func(r run) bool { return r.place < l.start() })
+	l.segments.removeFirst()
+	l.recent = slices.DeleteFunc(slices.Clone(l.recent), func(r segment) bool { return r.position < l.start() })
 }
 
 // at returns the run that has the message with an offset. recent says that all replicas have its records in memory.
-func (l *messageLog) at(offset int64) (found run, recent, ok bool) {
+func (l *messageLog) at(offset int64) (found segment, recent, ok bool) {
 	if offset < l.start() || offset >= l.end() {
-		return run{}, false, false
+		return segment{}, false, false
 	}
 	if offset >= l.closed {
-		found = l.line.growing
-		found.place = l.closed
+		found = l.segments.active
+		found.position = l.closed
 		return found, true, true
 	}
 	for _, r := range l.recent {
-		if r.place <= offset && offset < r.place+int64(r.messages) {
+		if r.position <= offset && offset < r.position+int64(r.messages) {
 			return r, true, true
 		}
 	}
-	l.line.runs.AscendGreaterOrEqual(run{place: offset - RunMessagesMax}, func(r run) bool {
+	l.segments.segments.AscendGreaterOrEqual(segment{position: offset - SegmentMessagesMax}, func(r segment) bool {
 		found = r
-		return r.place+int64(r.messages) <= offset
+		return r.position+int64(r.messages) <= offset
 	})
 	return found, false, true
 }
@@ -245,14 +247,14 @@ func (l *messageLog) sentFrom(ms int64) int64 {
 		return l.end()
 	}
 	offset := l.closed
-	if g := &l.line.growing; g.messages > 0 && g.newestMs < ms {
+	if g := &l.segments.active; g.messages > 0 && g.newestMs < ms {
 		offset = l.end()
 	}
-	l.line.runs.Ascend(func(r run) bool {
+	l.segments.segments.Ascend(func(r segment) bool {
 		if r.newestMs < ms {
 			return true
 		}
-		offset = r.place
+		offset = r.position
 		return false
 	})
 	return offset
@@ -260,19 +262,19 @@ func (l *messageLog) sentFrom(ms int64) int64 {
 
 // hash returns a hash of the log.
 func (l *messageLog) hash() uint64 {
-	return mix(mix(l.id.Queue, uint64(l.id.Partition)), mix(uint64(l.end()), l.line.hash()))
+	return mix(mix(l.id.Queue, uint64(l.id.Partition)), mix(uint64(l.end()), l.segments.hash()))
 }
 
-// reading is what a partition knows of the log that it reads.
-type reading struct {
+// logReader is what a partition knows of the log that it reads.
+type logReader struct {
 	// log is nil if the partition reads none.
 	log *messageLog
 	// offset is that of the next message to open. Messages that were sent before skipMs are passed.
 	offset, skipMs int64
 	// missed counts the messages that the log has removed before the reader came to them.
 	missed uint64
-	// sought is the Version of the latest seek.
-	sought uint64
+	// seekVersion is the Version of the latest seek.
+	seekVersion uint64
 	// cursor says where the next message is in a run. It is no part of the state.
 	cursor struct {
 		place, offset int64
@@ -280,15 +282,15 @@ type reading struct {
 	}
 }
 
-// join makes a partition read the log that its settings name.
-func (m *State) join(p *partition) {
+// attachToLog makes a partition read the log that its settings name.
+func (m *State) attachToLog(p *partition) {
 	if p.settings.Log.Queue == 0 {
 		return
 	}
 	id := PartitionID{Queue: p.settings.Log.Queue, Partition: p.id.Partition}
 	l := m.logs[id]
 	if l == nil {
-		l = &messageLog{id: id, line: newLine(RunMessagesMax, 0)}
+		l = &messageLog{id: id, segments: newSegmentList(SegmentMessagesMax, 0)}
 		m.logs[id] = l
 	}
 	at, _ := slices.BinarySearchFunc(l.readers, p.id, PartitionID.Compare)
@@ -302,20 +304,20 @@ func (m *State) reopenLog(p *partition) {
 	if p.log == nil {
 		return
 	}
-	if own := m.partitions[p.log.id]; own != nil && own.closed() && own.settings.Version < p.settings.Version {
+	if own := m.partitions[p.log.id]; own != nil && own.softDeleted() && own.settings.Version < p.settings.Version {
 		own.dropAtMs = 0
 	}
 }
 
-// part removes a dropped partition from its log. Without its own queue the log has no messages.
-func (m *State) part(p *partition) {
+// detachFromLog removes a dropped partition from its log. Without its own queue the log has no messages.
+func (m *State) detachFromLog(p *partition) {
 	l := p.log
 	if l == nil {
 		return
 	}
 	l.readers = slices.DeleteFunc(slices.Clone(l.readers), func(id PartitionID) bool { return id == p.id })
 	if p.ownsLog() {
-		l.closed, l.line, l.recent = l.end(), newLine(RunMessagesMax, 0), nil
+		l.closed, l.segments, l.recent = l.end(), newSegmentList(SegmentMessagesMax, 0), nil
 	}
 	if len(l.readers) == 0 {
 		delete(m.logs, l.id)
@@ -327,8 +329,8 @@ func (p *partition) executeSeek(c *Command) *Result {
 	if p.log == nil {
 		return &Result{Code: BadCommand}
 	}
-	if c.Seek.Version >= p.sought {
-		p.sought = c.Seek.Version
+	if c.Seek.Version >= p.seekVersion {
+		p.seekVersion = c.Seek.Version
 		p.seek(c.Seek.ToMs)
 	}
 	return &Result{}
@@ -354,70 +356,70 @@ func (p *partition) lag() int {
 }
 
 // idle returns how many open messages are not in flight.
-func (p *partition) idle() int { return p.messages.Len() - p.moves.Len() - p.shares.inFlight }
+func (p *partition) idle() int { return p.messages.Len() - p.moves.Len() - p.fairness.inFlight }
 
-// refills reports whether the next receive may open messages.
-func (p *partition) refills() bool {
-	if p.log == nil || p.line != nil || p.idle() >= failedMost || p.settings.FIFO && p.idle() >= searchMost {
+// canRefill reports whether the next receive may open messages.
+func (p *partition) canRefill() bool {
+	if p.log == nil || p.spilled != nil || p.idle() >= failedMax || p.settings.FIFO && p.idle() >= searchMax {
 		return false
 	}
 	_, recent, _ := p.log.at(p.next())
 	return recent
 }
 
-// refill opens messages for a receive of at most that many. It stops at the first run that is not in the memory of all
-// replicas.
-func (p *partition) refill(most int) *Opened {
+// refillFromLog opens messages for a receive of at most that many. It stops at the first run that is not in the memory
+// of all replicas.
+func (p *partition) refillFromLog(most int) *LogRange {
 	if p.log == nil {
 		return nil
 	}
 	from := p.next()
-	for p.wants(most) && p.offset-from < refillMost && p.refills() {
+	for p.needsRefill(most) && p.offset-from < refillMax && p.canRefill() {
 		r, _, _ := p.log.at(p.next())
-		if err := p.open(&r, refillStep); err != nil {
+		if err := p.loadFromLog(&r, refillStep); err != nil {
 			panic(fmt.Sprintf("partition %v: run %d of its log, which is in memory: %v", p.id, r.number, err))
 		}
 	}
 	if p.offset <= from {
 		return nil
 	}
-	return &Opened{from, p.offset}
+	return &LogRange{from, p.offset}
 }
 
-// wants reports whether a receive of at most that many messages should open more of the log. On a standard queue,
+// needsRefill reports whether a receive of at most that many messages should open more of the log. On a standard queue,
 // messages that were received before do not count, because consumers may never be able to process them.
-func (p *partition) wants(most int) bool {
+func (p *partition) needsRefill(most int) bool {
 	if p.settings.FIFO {
-		return p.idle() < openAhead && p.bytes < openAheadBytes || p.searches()
+		return p.idle() < openAhead && p.bytes < openAheadBytes || p.isSearching()
 	}
 	return p.unread < most || p.unread < openAhead && p.bytes < openAheadBytes
 }
 
 // load opens all messages of a run.
 func (p *partition) load(c *Load) *Result {
-	if p.log == nil || p.line != nil || p.next() != c.Offset {
+	if p.log == nil || p.spilled != nil || p.next() != c.Offset {
 		return &Result{}
 	}
 	r, _, ok := p.log.at(c.Offset)
 	switch {
-	case !ok || r.number != c.Run:
+	case !ok || r.number != c.Segment:
 		return &Result{}
-	case c.Run != 0 && r.sum != xxhash.Sum64(c.Records):
+	case c.Segment != 0 && r.sum != xxhash.Sum64(c.Records):
 		return &Result{Code: BadCommand}
-	case c.Run != 0:
+	case c.Segment != 0:
 		r.records = c.Records
 	}
-	if err := p.open(&r, r.messages); err != nil {
+	if err := p.loadFromLog(&r, r.messages); err != nil {
 		return &Result{Code: BadCommand}
 	}
-	return &Result{Opened: &Opened{c.Offset, p.offset}}
+	return &Result{LoadedFromLog: &LogRange{c.Offset, p.offset}}
 }
 
-// open opens the next messages, at most so many, from the run that has them.
-func (p *partition) open(from *run, most int) error {
-	p.catchUp()
-	if p.cursor.place != from.place || p.cursor.offset > p.offset {
-		p.cursor.place, p.cursor.offset, p.cursor.at = from.place, from.place, 0
+// loadFromLog opens the next messages, at most so many, from the run that has them.
+func (p *partition) loadFromLog(from *segment, most int) error {
+	p.skipRemoved()
+	if p.cursor.place != from.position || p.cursor.offset > p.offset {
+		p.cursor.place, p.cursor.offset, p.cursor.at = from.position, from.position, 0
 	}
 	r := msgpack.NewReader(from.records[p.cursor.at:])
 	for ; r.Len() > 0 && most > 0; p.cursor.offset++ {
@@ -440,8 +442,8 @@ func (p *partition) open(from *run, most int) error {
 	return nil
 }
 
-// catchUp moves the offset past messages that the log has removed, and counts them as missed.
-func (p *partition) catchUp() {
+// skipRemoved moves the offset past messages that the log has removed, and counts them as missed.
+func (p *partition) skipRemoved() {
 	next := p.next()
 	p.missed += uint64(next - p.offset)
 	p.offset = next
@@ -449,14 +451,14 @@ func (p *partition) catchUp() {
 
 // take makes a message of the log one of the partition's own.
 func (p *partition) take(m *message) {
-	m.content.logged = &logged{seq: m.seq, sentMs: m.sentMs}
+	m.content.logOrigin = &logOrigin{seq: m.seq, sentMs: m.sentMs}
 	p.lastSeq++
 	m.seq, m.sentMs, m.visibleAtMs = p.lastSeq, p.advancedMs, max(m.visibleAtMs, p.advancedMs)
 	p.put(m)
 }
 
-// logged is what a reader's message remembers of the log.
-type logged struct {
+// logOrigin is what a reader's message remembers of the log.
+type logOrigin struct {
 	// seq is the number that the producer was told.
 	seq    uint64
 	sentMs int64
@@ -472,24 +474,24 @@ func (p *partition) lagStats() Stats {
 	first, _, _ := p.log.at(p.next())
 	sentMs := first.oldestMs // an estimate: as if the messages of a run were sent at even intervals
 	if first.messages > 1 {
-		sentMs += (first.newestMs - first.oldestMs) * (p.next() - first.place) / int64(first.messages-1)
+		sentMs += (first.newestMs - first.oldestMs) * (p.next() - first.position) / int64(first.messages-1)
 	}
 	if p.ownsLog() && p.counters().Received == 0 {
 		sentMs = 0 // nobody waits for them: the log is only for its groups
 	}
 	return Stats{Missed: missed, Visible: lag,
-		Bytes: int64(float64(p.log.line.bytes) * float64(lag) / float64(p.log.line.messages)), OldestSentMs: sentMs}
+		Bytes: int64(float64(p.log.segments.bytes) * float64(lag) / float64(p.log.segments.messages)), OldestSentMs: sentMs}
 }
 
 // peekNext calls add with the next messages of the log, or with those behind a number that it gave one, until add
 // returns false. It comes to an end at a run that is neither in memory nor the one that was read, and returns that.
-func (p *partition) peekNext(after uint64, read *Run, add func(m *message, handle Handle) bool) (missing *Run) {
+func (p *partition) peekNext(after uint64, read *Segment, add func(m *message, handle Handle) bool) (missing *Segment) {
 	offset := p.next()
-	if after >= Unopened {
-		offset = max(offset, int64(after-Unopened)+1)
+	if after >= NotLoadedBit {
+		offset = max(offset, int64(after-NotLoadedBit)+1)
 	}
 	if read != nil {
-		offset = max(offset, read.Place)
+		offset = max(offset, read.Position)
 	}
 	for {
 		r, recent, ok := p.log.at(offset)
@@ -497,14 +499,14 @@ func (p *partition) peekNext(after uint64, read *Run, add func(m *message, handl
 			return nil
 		}
 		if !recent {
-			of := r.of(p.log.runsID())
+			of := r.export(p.log.segmentsID())
 			if read == nil || read.ID != of.ID {
 				return &of
 			}
 			r.records = read.Records
 		}
 		records := msgpack.NewReader(r.records)
-		for at := r.place; records.Len() > 0; at++ {
+		for at := r.position; records.Len() > 0; at++ {
 			values := records.ArrayLen(recordValuesMax)
 			records.Uint64()
 			m := p.decodeMessage(&records, values-1)
@@ -514,18 +516,19 @@ func (p *partition) peekNext(after uint64, read *Run, add func(m *message, handl
 			if at < offset || m.sentMs < p.skipMs {
 				continue
 			}
-			m.content.logged = &logged{seq: m.seq, sentMs: m.sentMs}
-			if m.seq = Unopened | uint64(at); !add(&m, Handle{m.seq, AnyReceive}) {
+			m.content.logOrigin = &logOrigin{seq: m.seq, sentMs: m.sentMs}
+			if m.seq = NotLoadedBit | uint64(at); !add(&m, Handle{m.seq, AnyReceipt}) {
 				return nil
 			}
 		}
-		offset = r.place + int64(r.messages)
+		offset = r.position + int64(r.messages)
 	}
 }
 
 // capture returns a copy for a snapshot. It does not change, and has no readers.
 func (l *messageLog) capture() messageLog {
-	return messageLog{id: l.id, line: l.line.clone(), closed: l.closed, lastRun: l.lastRun, recent: slices.Clone(l.recent)}
+	return messageLog{id: l.id, segments: l.segments.clone(), closed: l.closed, lastSegment: l.lastSegment,
+		recent: slices.Clone(l.recent)}
 }
 
 // write adds the log to a snapshot, with the records of the recent runs.
@@ -533,11 +536,11 @@ func (l *messageLog) write(out *chunkWriter, stored bool) {
 	out.encode(recordLog, 4, func(w *msgpack.Writer) {
 		l.id.encode(w)
 		w.Int64(l.start())
-		w.Uint64(l.lastRun)
+		w.Uint64(l.lastSegment)
 	})
-	l.line.ascend(func(r run) bool {
-		if i := slices.IndexFunc(l.recent, func(recent run) bool { return recent.number == r.number && r.number != 0 }); i >=
-			0 {
+	l.segments.ascend(func(r segment) bool {
+		i := slices.IndexFunc(l.recent, func(recent segment) bool { return recent.number == r.number && r.number != 0 })
+		if i >= 0 {
 			r = l.recent[i]
 			r.write(out, false)
 		} else {
@@ -548,60 +551,60 @@ func (l *messageLog) write(out *chunkWriter, stored bool) {
 }
 
 // readLog reads the beginning of a log. Its runs follow.
-func (l *restoring) readLog(r *msgpack.Reader) {
-	id, start, lastRun := decodePartitionID(r), r.Int64(), r.Uint64()
+func (l *restorer) readLog(r *msgpack.Reader) {
+	id, start, lastSegment := decodePartitionID(r), r.Int64(), r.Uint64()
 	switch {
 	case r.Err() != nil:
 	case l.partition != nil || l.machine.logs[id] != nil || start < 0:
 		r.Fail("log %v at %d comes twice, or behind a partition", id, start)
 	default:
-		l.log = &messageLog{id: id, line: newLine(RunMessagesMax, 0), closed: start, lastRun: lastRun}
+		l.log = &messageLog{id: id, segments: newSegmentList(SegmentMessagesMax, 0), closed: start, lastSegment: lastSegment}
 		l.machine.logs[id] = l.log
 	}
 }
 
-// addRun adds a run to the log that is being restored. What the slot stores is on its disk, also if a recent run has
-// its records here.
-func (l *restoring) addRun(r run) {
+// addSegment adds a run to the log that is being restored. What the slot stores is on its disk, also if a recent run
+// has its records here.
+func (l *restorer) addSegment(r segment) {
 	if r.number == 0 {
-		l.log.line.count(&r, 1)
-		l.log.line.growing = r
+		l.log.segments.count(&r, 1)
+		l.log.segments.active = r
 		return
 	}
 	whole := r
-	if l.machine.Stored {
+	if l.machine.SegmentsOnDisk {
 		r.records = nil
 	}
-	r.place, whole.place = l.log.closed, l.log.closed
+	r.position, whole.position = l.log.closed, l.log.closed
 	l.log.closed += int64(r.messages)
-	l.log.line.insert(r)
+	l.log.segments.insert(r)
 	if whole.records != nil {
 		l.log.recent = append(l.log.recent, whole)
-		l.log.recent = l.log.recent[max(0, len(l.log.recent)-recentRuns):]
+		l.log.recent = l.log.recent[max(0, len(l.log.recent)-recentSegments):]
 	}
 }
 
-func (l *restoring) readReading(r *msgpack.Reader) {
+func (l *restorer) readReading(r *msgpack.Reader) {
 	offset, skipMs, missed, sought := r.Int64(), r.Int64(), r.Uint64(), r.Uint64()
 	if r.Err() == nil && (l.partition == nil || l.partition.log == nil) {
 		r.Fail("a place in a log without a reader")
 		return
 	}
 	if r.Err() == nil {
-		l.partition.offset, l.partition.skipMs, l.partition.missed, l.partition.sought = offset, skipMs, missed, sought
+		l.partition.offset, l.partition.skipMs, l.partition.missed, l.partition.seekVersion = offset, skipMs, missed, sought
 	}
 }
 
-// linesOf returns the lines that may have the runs of an id.
-func (m *State) linesOf(id PartitionID) (found Runs) {
+// segmentListsOf returns the lines that may have the runs of an id.
+func (m *State) segmentListsOf(id PartitionID) (found SegmentLists) {
 	if p := m.partitions[id]; p != nil {
-		return p.lines()
+		return p.segmentLists()
 	}
-	if l := m.logs[RunID{Partition: id}.Owner()]; l != nil && id == l.runsID() {
-		return Runs{l.named()}
+	if l := m.logs[SegmentID{Partition: id}.Owner()]; l != nil && id == l.segmentsID() {
+		return SegmentLists{l.named()}
 	}
 	for _, away := range m.migrants {
-		found = append(found, away.ownLines()...)
+		found = append(found, away.ownSegmentLists()...)
 	}
-	return slices.DeleteFunc(found, func(l namedLine) bool { return l.id != id })
+	return slices.DeleteFunc(found, func(l namedSegmentList) bool { return l.id != id })
 }

@@ -16,7 +16,7 @@ type logTest struct {
 	*rapid.T
 	state *State
 	fifo  bool
-	disk  map[RunID][]byte
+	disk  map[SegmentID][]byte
 	nowMs int64
 	sent  int
 	next  map[uint64]int // by queue
@@ -26,9 +26,10 @@ type logTest struct {
 // get every message in order, whatever is on the disk, and also after the state was restored from a snapshot.
 func TestReadersGetEverything(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		l := logTest{T: t, state: NewState(), fifo: rapid.Bool().Draw(t, "fifo"), disk: map[RunID][]byte{}, nowMs: 1_000_000,
-			next: map[uint64]int{1: 0}}
-		l.state.Level, l.state.Stored = feature.Migration, rapid.Bool().Draw(t, "disk")
+		l := logTest{T: t, state: NewState(), fifo: rapid.Bool().Draw(t, "fifo"), disk: map[SegmentID][]byte{},
+			nowMs: 1_000_000,
+			next:  map[uint64]int{1: 0}}
+		l.state.Level, l.state.SegmentsOnDisk = feature.Migration, rapid.Bool().Draw(t, "disk")
 		l.configure(1, LogEnd)
 		for range rapid.IntRange(1, 60).Draw(t, "steps") {
 			l.nowMs += rapid.SampledFrom([]int64{0, 1, 500, 20_000}).Draw(t, "pass ms")
@@ -54,10 +55,10 @@ func (l *logTest) apply(id uint64, c Command) *Result {
 	c.Partition, c.SettingsVersion = PartitionID{Queue: id}, 1
 	result := l.state.Apply(l.nowMs, [][]byte{c.Encode()})[0].(*Result)
 	require.Equal(l, OK, result.Code, "%v", c.Kind)
-	for _, run := range l.state.TakeClosed() {
+	for _, run := range l.state.TakeClosedSegments() {
 		l.disk[run.ID] = bytes.Clone(run.Records)
 		if rapid.Bool().Draw(l.T, "forget") {
-			l.state.Forget(&run)
+			l.state.ReleaseRecords(&run)
 		}
 	}
 	return result
@@ -102,15 +103,15 @@ func (l *logTest) step() {
 	case "peek":
 		l.peek(id)
 	case "fold":
-		l.apply(id, Command{Kind: KindFold, Fold: &Fold{Most: 5}})
+		l.apply(id, Command{Kind: KindSpill, Spill: &Spill{MaxMessages: 5}})
 	case "migrate":
 		to := NewState()
-		to.Level, to.Stored = feature.Migration, l.state.Stored
+		to.Level, to.SegmentsOnDisk = feature.Migration, l.state.SegmentsOnDisk
 		migrateAll(l, l.state, to, PartitionID{Queue: 1}, l.nowMs, l.disk)
 		l.state = to
 	case "restore":
 		restored := NewState()
-		restored.Stored = l.state.Stored
+		restored.SegmentsOnDisk = l.state.SegmentsOnDisk
 		require.NoError(l, restored.Restore(bytes.NewReader(snapshotOf(l, l.state))))
 		restored.Level = feature.Migration
 		require.Equal(l, l.state.Digest(), restored.Digest())
@@ -121,7 +122,7 @@ func (l *logTest) step() {
 
 // peek looks at all messages that a reader has not received, also those that only the disk has.
 func (l *logTest) peek(id uint64) {
-	if l.state.partitions[PartitionID{Queue: id}].line != nil {
+	if l.state.partitions[PartitionID{Queue: id}].spilled != nil {
 		return // those that were folded are not shown
 	}
 	for after, next := uint64(0), l.next[id]; ; {
@@ -148,12 +149,12 @@ func (l *logTest) peek(id uint64) {
 func (l *logTest) receive(id uint64) {
 	partition := PartitionID{Queue: id}
 	require.Equal(l, l.sent-l.next[id], l.stats(id).Visible)
-	for l.state.Unfolds(partition, 2, true) {
-		next, ok := l.state.Next(partition)
+	for l.state.NeedsReload(partition, 2, true) {
+		next, ok := l.state.NextReload(partition)
 		require.True(l, ok)
-		records := next.Run.Records
-		if records == nil && next.Run.ID.Number != 0 {
-			records = l.disk[next.Run.ID]
+		records := next.Segment.Records
+		if records == nil && next.Segment.ID.Number != 0 {
+			records = l.disk[next.Segment.ID]
 		}
 		command := next.Command(records)
 		l.apply(id, command)
@@ -178,7 +179,7 @@ func (l *logTest) receive(id uint64) {
 func TestMessagesThatFailDoNotStopAReader(t *testing.T) {
 	for _, fifo := range []bool{false, true} {
 		rapid.Check(t, func(t *rapid.T) {
-			l := logTest{T: t, state: NewState(), fifo: fifo, disk: map[RunID][]byte{}, nowMs: 1_000_000}
+			l := logTest{T: t, state: NewState(), fifo: fifo, disk: map[SegmentID][]byte{}, nowMs: 1_000_000}
 			l.state.Level = feature.Migration
 			l.configure(1, LogEnd)
 			l.configure(2, 0)
@@ -259,9 +260,9 @@ func TestAMessageOfALogKeepsItsDelay(t *testing.T) {
 		apply(1, Command{Kind: KindSend, Sends: []Send{{Group: group, DedupID: group, DelayMs: DelayMsMax}}})
 	}
 	require.Zero(t, receive())
-	apply(2, Command{Kind: KindFold, Fold: &Fold{Most: 2}})
-	first, _ := state.FirstRun(PartitionID{Queue: 2})
-	apply(2, first.Unfold(first.Records))
+	apply(2, Command{Kind: KindSpill, Spill: &Spill{MaxMessages: 2}})
+	first, _ := state.FirstSegment(PartitionID{Queue: 2})
+	apply(2, first.ReloadCommand(first.Records))
 	require.Zero(t, receive())
 	configure(1)
 	nowMs += DelayMsMax - 1

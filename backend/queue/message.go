@@ -35,8 +35,8 @@ type content struct {
 	attributes *attributes
 	// origin is nil for a message that has been in no other queue.
 	origin *origin
-	// logged is nil for a message that does not come from a log (log.go).
-	logged *logged
+	// logOrigin is nil for a message that does not come from a log (log.go).
+	logOrigin *logOrigin
 	// extent says which log entry's memory the bytes are in. It is nil if the content has its own memory.
 	extent *extent
 }
@@ -56,8 +56,8 @@ func (c *content) set(s *Send, senderID string) {
 	}
 }
 
-// separate copies the content's bytes to their own memory, one allocation of exactly their size.
-func (c *content) separate() {
+// detach copies the content's bytes to their own memory, one allocation of exactly their size.
+func (c *content) detach() {
 	data := make([]byte, 0, c.size())
 	own := func(b []byte) []byte {
 		from := len(data)
@@ -80,8 +80,8 @@ func (c *content) size() int {
 	return size
 }
 
-// toldSize returns the size of the message as SQS counts it, or about that if its sender did not tell it.
-func (c *content) toldSize() int {
+// reportedSize returns the size of the message as SQS counts it, or about that if its sender did not tell it.
+func (c *content) reportedSize() int {
 	if c.sizeBytes != 0 {
 		return int(c.sizeBytes)
 	}
@@ -117,26 +117,26 @@ func (m *message) timeKey() timeKey {
 	return timeKey{visibleAtMs: m.visibleAtMs, seq: m.seq, delayed: m.receives == 0, grouped: m.content.group != ""}
 }
 
-// toldSentMs returns when the producer sent the message, as consumers are told.
-func (m *message) toldSentMs() int64 {
-	if m.content.logged != nil {
-		return m.content.logged.sentMs
+// reportedSentMs returns when the producer sent the message, as consumers are told.
+func (m *message) reportedSentMs() int64 {
+	if m.content.logOrigin != nil {
+		return m.content.logOrigin.sentMs
 	}
 	return m.originalSentMs()
 }
 
-// delivery returns the message as its latest receiver gets it.
-func (m *message) delivery() Message {
+// toDelivered returns the message as its latest receiver gets it.
+func (m *message) toDelivered() Message {
 	attributes, system := m.content.encodedAttributes()
 	delivered := Message{
 		MessageID: m.content.messageID, Seq: m.seq, Receive: m.receives,
 		Body: m.content.body, Attributes: attributes, SystemAttributes: system,
 		SenderID: m.content.senderID, Group: m.content.group, DedupID: m.content.dedupID, DataKey: m.content.dataKey,
-		SentMs: m.toldSentMs(), FirstReceiveMs: m.firstReceiveMs, EarlierReceives: m.earlierReceives(),
-		SizeBytes: m.content.toldSize(),
+		SentMs: m.reportedSentMs(), FirstReceiveMs: m.firstReceiveMs, EarlierReceives: m.earlierReceives(),
+		SizeBytes: m.content.reportedSize(),
 	}
-	if m.content.logged != nil {
-		delivered.Sequence = m.content.logged.seq
+	if m.content.logOrigin != nil {
+		delivered.Sequence = m.content.logOrigin.seq
 	}
 	if m.content.origin != nil {
 		delivered.SourceARN = m.content.origin.sourceARN
@@ -221,16 +221,16 @@ func (m *State) EndEntry() {
 	m.memory.open = nil
 	if len(r.extents) > 0 {
 		m.memory.unused += int64(r.bytes - r.used)
-		m.memory.tidy(r)
+		m.memory.compact(r)
 	}
 }
 
-// claim decides where the bytes of c, the content of message seq, stay: in the memory of the log entry if they may,
-// and otherwise in their own.
-func (p *partition) claim(c *content, seq uint64) {
+// retainEntryMemory decides where the bytes of c, the content of message seq, stay: in the memory of the log entry if
+// they may, and otherwise in their own.
+func (p *partition) retainEntryMemory(c *content, seq uint64) {
 	r, size := p.memory.open, c.size()
 	if r == nil || size < borrowBytesMin {
-		c.separate()
+		c.detach()
 		return
 	}
 	if p.extent == nil || p.extent.entry != r {
@@ -244,8 +244,8 @@ func (p *partition) claim(c *content, seq uint64) {
 	r.used += size
 }
 
-// unclaim is called when a message with content c is removed.
-func (p *partition) unclaim(c *content) {
+// releaseEntryMemory is called when a message with content c is removed.
+func (p *partition) releaseEntryMemory(c *content) {
 	e := c.extent
 	if e == nil || e.entry == nil {
 		return
@@ -258,8 +258,8 @@ func (p *partition) unclaim(c *content) {
 	p.memory.release(e.entry, c.size())
 }
 
-// unclaimAll is called when all messages are removed.
-func (p *partition) unclaimAll() {
+// releaseAllEntryMemory is called when all messages are removed.
+func (p *partition) releaseAllEntryMemory() {
 	p.extents.Ascend(func(e *extent) bool {
 		used := e.used
 		e.used = 0
@@ -275,17 +275,17 @@ func (y *entryMemories) release(r *entryMemory, bytes int) {
 		return // more messages may come; EndEntry calls tidy
 	}
 	y.unused += int64(bytes)
-	y.tidy(r)
+	y.compact(r)
 }
 
-// tidy copies the messages out of an entry's memory if less than half of it is used.
-func (y *entryMemories) tidy(r *entryMemory) {
+// compact copies the messages out of an entry's memory if less than half of it is used.
+func (y *entryMemories) compact(r *entryMemory) {
 	if r.used*2 >= r.bytes {
 		return
 	}
 	for _, e := range r.extents {
 		if e.used > 0 {
-			e.partition.separate(e)
+			e.partition.detachExtent(e)
 		}
 		e.entry = nil
 	}
@@ -293,8 +293,8 @@ func (y *entryMemories) tidy(r *entryMemory) {
 	y.unused -= int64(r.bytes - r.used)
 }
 
-// separate copies the messages of e to their own memory.
-func (p *partition) separate(e *extent) {
+// detachExtent copies the messages of e to their own memory.
+func (p *partition) detachExtent(e *extent) {
 	var moving []message
 	p.messages.AscendGreaterOrEqual(message{seq: e.first}, func(m message) bool {
 		if m.content.extent == e {
@@ -304,7 +304,7 @@ func (p *partition) separate(e *extent) {
 	})
 	for _, m := range moving {
 		moved := *m.content
-		moved.separate()
+		moved.detach()
 		m.content = &moved
 		p.messages.ReplaceOrInsert(m)
 	}

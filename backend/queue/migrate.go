@@ -15,7 +15,7 @@ import (
 //
 //	slot that it leaves                               slot that it goes to
 //
-//	serves, and meanwhile its runs (line.go) travel:  Bring [run 1] [run 2] ...
+//	serves, and meanwhile its runs (spill.go) travel:  Bring [run 1] [run 2] ...
 //	Freeze: serves no more
 //	                                                  Bring the rest; then it has arrived
 //	Release: only the catalog can end this now
@@ -28,8 +28,8 @@ import (
 // Everybody may die at any step, and every command may come late or twice. These rules keep exactly one copy that
 // serves, with everything in it:
 //
-//   - A migrant opens only with settings whose place was decided after the migration had begun (Settings.Placed). A
-//     change of attributes in between does not count.
+//   - A migrant opens only with settings whose place was decided after the migration had begun
+//     (Settings.PlacementVersion). A change of attributes in between does not count.
 //   - Before Release the slot can go on by itself (Thaw). That migration, and any earlier one, can then not freeze the
 //     partition again.
 //   - A migrant has arrived only if all parts are there, and all runs that they name. What has arrived does not begin
@@ -45,14 +45,14 @@ const (
 	// QueueDropped if its queue is deleted. It is Elsewhere if this migration or a later one has ended here, another one
 	// is under way, a split waits, or the partition reads the log of another queue.
 	Freeze MigrationStep = iota + 1
-	// Thaw lets a frozen partition serve again. The answer is Elsewhere if it is released.
-	Thaw
+	// Unfreeze lets a frozen partition serve again. The answer is Elsewhere if it is released.
+	Unfreeze
 	// Release gives a frozen partition away. It may be repeated. The answer is Elsewhere if the partition is neither
 	// frozen nor released.
 	Release
-	// Leave removes a migrant that nobody needs. The answer is Elsewhere if the migrant is not in the state that the
+	// Discard removes a migrant that nobody needs. The answer is Elsewhere if the migrant is not in the state that the
 	// command names.
-	Leave
+	Discard
 )
 
 // Migrate is a step of a migration. Only the leader of the slot proposes it.
@@ -67,7 +67,7 @@ type Migrate struct {
 }
 
 func (s *Migrate) check() error {
-	if s.Step < Freeze || s.Step > Leave || s.Migration == 0 {
+	if s.Step < Freeze || s.Step > Discard || s.Migration == 0 {
 		return fmt.Errorf("step %d of migration %d", s.Step, s.Migration)
 	}
 	return nil
@@ -97,17 +97,17 @@ const (
 // ShardOf returns the shard of the catalog that made a queue. It is at most ShardsMax.
 func ShardOf(queue uint64) int { return int(min(queue>>ShardBits, ShardsMax)) }
 
-// floors has the version of each shard of the catalog from which on settings may make a partition.
-type floors [ShardsMax + 1]uint64
+// versionFloors has the version of each shard of the catalog from which on settings may make a partition.
+type versionFloors [ShardsMax + 1]uint64
 
-func (f *floors) of(id PartitionID) uint64 { return f[ShardOf(id.Queue)] }
+func (f *versionFloors) of(id PartitionID) uint64 { return f[ShardOf(id.Queue)] }
 
-func (f *floors) raise(id PartitionID, version uint64) {
+func (f *versionFloors) raise(id PartitionID, version uint64) {
 	floor := &f[ShardOf(id.Queue)]
 	*floor = max(*floor, version)
 }
 
-func (f *floors) hash() uint64 {
+func (f *versionFloors) hash() uint64 {
 	sum := f[0]
 	for shard, floor := range f[1:] {
 		if floor > 0 {
@@ -127,8 +127,8 @@ type migrant struct {
 	partitions []*partition
 	log        *messageLog
 	// parts and lines are what has arrived, until all is there. The place of a run in these lines is its number.
-	parts [][]byte
-	lines map[PartitionID]*line
+	parts        [][]byte
+	segmentLists map[PartitionID]*segmentList
 }
 
 // unit returns the id under which a partition migrates: its own, or that of the log's partition which it reads.
@@ -147,9 +147,9 @@ func (c *Command) settings() *Settings {
 	return c.Settings
 }
 
-// admit opens the migrant that a command is for, if the command's settings are new enough. It returns the answer to a
-// command that may not be carried out here, or else nil.
-func (m *State) admit(c *Command) *Result {
+// checkPlacement opens the migrant that a command is for, if the command's settings are new enough. It returns the
+// answer to a command that may not be carried out here, or else nil.
+func (m *State) checkPlacement(c *Command) *Result {
 	settings := c.settings()
 	if settings == nil {
 		if c.Kind == KindDrop { // the queue never comes back
@@ -160,10 +160,11 @@ func (m *State) admit(c *Command) *Result {
 	unit := settings.unit(c.Partition)
 	away := m.migrants[unit]
 	switch {
-	case away != nil && away.state != Arriving && settings.Placed > away.migration:
+	case away != nil && away.state != Arriving && settings.PlacementVersion > away.migration:
 		m.open(unit, away)
-	case away != nil, m.partitions[c.Partition] == nil && max(settings.AsOf, settings.Version) < m.floors.of(c.Partition):
-		return &Result{Code: Elsewhere}
+	case away != nil, m.partitions[c.Partition] == nil &&
+		max(settings.AsOf, settings.Version) < m.versionFloors.of(c.Partition):
+		return &Result{Code: Misrouted}
 	}
 	return nil
 }
@@ -175,17 +176,17 @@ func (m *State) migrate(unit PartitionID, c *Migrate) *Result {
 		return m.freeze(unit, c.Migration)
 	}
 	if away == nil || away.migration != c.Migration {
-		return &Result{Code: Elsewhere}
+		return &Result{Code: Misrouted}
 	}
 	switch {
-	case c.Step == Leave && away.state != c.State:
-		return &Result{Code: Elsewhere}
-	case c.Step == Leave:
+	case c.Step == Discard && away.state != c.State:
+		return &Result{Code: Misrouted}
+	case c.Step == Discard:
 		m.discard(unit)
-		m.floors.raise(unit, c.AsOf)
+		m.versionFloors.raise(unit, c.AsOf)
 	case away.state != Frozen && (c.Step != Release || away.state != Released):
-		return &Result{Code: Elsewhere}
-	case c.Step == Thaw:
+		return &Result{Code: Misrouted}
+	case c.Step == Unfreeze:
 		m.open(unit, away)
 	case c.Step == Release:
 		away.state = Released
@@ -199,23 +200,23 @@ func (m *State) freeze(unit PartitionID, migration uint64) *Result {
 	switch {
 	case own == nil:
 		return &Result{Code: NeedSettings}
-	case own.fence >= migration || own.log != nil && !own.ownsLog() || own.unsplit():
-		return &Result{Code: Elsewhere}
+	case own.fence >= migration || own.log != nil && !own.ownsLog() || own.splitPending():
+		return &Result{Code: Misrouted}
 	}
-	members := m.Members(unit)
-	if slices.ContainsFunc(members, func(id PartitionID) bool { return m.partitions[id].closed() }) {
+	members := m.UnitMembers(unit)
+	if slices.ContainsFunc(members, func(id PartitionID) bool { return m.partitions[id].softDeleted() }) {
 		return &Result{Code: QueueDropped} // it may be restored, and the catalog will look for it here
 	}
 	for _, id := range members {
 		m.partitions[id].advance(m.nowMs)
-		m.noteUsage(m.nowMs/hourMs, m.partitions[id]) // the other slot counts the rest of the hour
+		m.flushUsage(m.nowMs/hourMs, m.partitions[id]) // the other slot counts the rest of the hour
 	}
 	m.take(unit, &migrant{migration: migration, state: Frozen, sinceMs: m.nowMs})
 	return &Result{}
 }
 
-// Members returns the partitions that migrate together with one, in order.
-func (m *State) Members(unit PartitionID) []PartitionID {
+// UnitMembers returns the partitions that migrate together with one, in order.
+func (m *State) UnitMembers(unit PartitionID) []PartitionID {
 	if l := m.logs[unit]; l != nil {
 		return l.readers
 	}
@@ -224,7 +225,7 @@ func (m *State) Members(unit PartitionID) []PartitionID {
 
 // take takes the partitions of a unit out of service.
 func (m *State) take(unit PartitionID, away *migrant) {
-	for _, id := range m.Members(unit) {
+	for _, id := range m.UnitMembers(unit) {
 		away.partitions = append(away.partitions, m.partitions[id])
 		delete(m.partitions, id)
 		delete(m.moving, id)
@@ -266,7 +267,7 @@ func (m *State) OpenMigrants() (incomplete []PartitionID) {
 // discard removes a migrant.
 func (m *State) discard(unit PartitionID) {
 	for _, p := range m.migrants[unit].partitions {
-		p.unclaimAll()
+		p.releaseAllEntryMemory()
 	}
 	delete(m.migrants, unit)
 }
@@ -279,7 +280,7 @@ func (m *State) forget(id PartitionID) {
 	for _, away := range m.migrants {
 		away.partitions = slices.DeleteFunc(slices.Clone(away.partitions), func(p *partition) bool {
 			if p.id == id {
-				p.unclaimAll()
+				p.releaseAllEntryMemory()
 			}
 			return p.id == id
 		})
@@ -291,8 +292,8 @@ func (m *State) forget(id PartitionID) {
 	}
 }
 
-// away returns a partition that is part of a migrant, or nil.
-func (m *State) away(id PartitionID) *partition {
+// migratingPartition returns a partition that is part of a migrant, or nil.
+func (m *State) migratingPartition(id PartitionID) *partition {
 	for _, away := range m.migrants {
 		for _, p := range away.partitions {
 			if p.id == id {
@@ -303,8 +304,8 @@ func (m *State) away(id PartitionID) *partition {
 	return nil
 }
 
-// statsAway returns the counts of a partition that migrates, as long as nobody else has newer ones.
-func (m *State) statsAway(id PartitionID) (Stats, bool) {
+// migratingStats returns the counts of a partition that migrates, as long as nobody else has newer ones.
+func (m *State) migratingStats(id PartitionID) (Stats, bool) {
 	for _, away := range m.migrants {
 		for _, p := range away.partitions {
 			switch {
@@ -316,7 +317,7 @@ func (m *State) statsAway(id PartitionID) (Stats, bool) {
 			}
 		}
 	}
-	return Stats{Floor: m.floors.of(id)}, false
+	return Stats{Floor: m.versionFloors.of(id)}, false
 }
 
 // Migrant is what the leader of a slot must know of a migrant.
@@ -354,13 +355,13 @@ func (m *State) Fence(id PartitionID) uint64 {
 	return 0
 }
 
-// ownLines returns the lines of a migrant.
-func (a *migrant) ownLines() (all Runs) {
-	for id, l := range a.lines {
-		all = append(all, namedLine{id, l})
+// ownSegmentLists returns the lines of a migrant.
+func (a *migrant) ownSegmentLists() (all SegmentLists) {
+	for id, l := range a.segmentLists {
+		all = append(all, namedSegmentList{id, l})
 	}
 	for _, p := range a.partitions {
-		all = append(all, p.lines()...)
+		all = append(all, p.segmentLists()...)
 	}
 	if a.log != nil {
 		all = append(all, a.log.named())
@@ -370,12 +371,12 @@ func (a *migrant) ownLines() (all Runs) {
 
 // migrantState is what a snapshot has of a migrant, besides its partitions and their log.
 type migrantState struct {
-	unit      PartitionID
-	migration uint64
-	state     MigrantState
-	sinceMs   int64
-	parts     [][]byte
-	lines     Runs
+	unit         PartitionID
+	migration    uint64
+	state        MigrantState
+	sinceMs      int64
+	parts        [][]byte
+	segmentLists SegmentLists
 }
 
 // addUnit captures the partitions of a migrant, and their log.
@@ -393,8 +394,8 @@ func (s *Snapshot) add(unit PartitionID, away *migrant) {
 	s.addUnit(away)
 	captured := migrantState{unit: unit, migration: away.migration, state: away.state, sinceMs: away.sinceMs,
 		parts: away.parts}
-	for _, id := range slices.SortedFunc(maps.Keys(away.lines), PartitionID.Compare) {
-		captured.lines = append(captured.lines, namedLine{id, away.lines[id].clone()})
+	for _, id := range slices.SortedFunc(maps.Keys(away.segmentLists), PartitionID.Compare) {
+		captured.segmentLists = append(captured.segmentLists, namedSegmentList{id, away.segmentLists[id].clone()})
 	}
 	s.migrants = append(s.migrants, captured)
 }
@@ -409,16 +410,16 @@ func (a *migrantState) write(out *chunkWriter, stored bool) {
 	for _, part := range a.parts {
 		out.encode(recordPart, 1, func(w *msgpack.Writer) { w.Bytes(part) })
 	}
-	for _, line := range a.lines {
+	for _, line := range a.segmentLists {
 		out.encode(recordArriving, 2, line.id.encode)
-		line.runs.Ascend(func(r run) bool {
+		line.segments.Ascend(func(r segment) bool {
 			r.write(out, stored)
 			return true
 		})
 	}
 }
 
-func (l *restoring) readMigrant(r *msgpack.Reader) {
+func (l *restorer) readMigrant(r *msgpack.Reader) {
 	unit := decodePartitionID(r)
 	away := &migrant{migration: r.Uint64(), state: MigrantState(r.Uint8()), sinceMs: r.Int64()}
 	whole := away.state == Frozen || away.state == Released || away.state == Arrived
@@ -430,13 +431,13 @@ func (l *restoring) readMigrant(r *msgpack.Reader) {
 	case whole:
 		l.machine.take(unit, away)
 	default:
-		away.lines = map[PartitionID]*line{}
+		away.segmentLists = map[PartitionID]*segmentList{}
 		l.machine.migrants[unit] = away
 	}
 	l.migrant, l.arriving = away, nil
 }
 
-func (l *restoring) readPart(r *msgpack.Reader) {
+func (l *restorer) readPart(r *msgpack.Reader) {
 	part := bytes.Clone(r.Bytes(recordBytesMax))
 	if l.migrant == nil || l.migrant.state != Arriving {
 		r.Fail("a part that belongs to nothing")
@@ -445,12 +446,12 @@ func (l *restoring) readPart(r *msgpack.Reader) {
 	l.migrant.parts = append(l.migrant.parts, part)
 }
 
-func (l *restoring) readArriving(r *msgpack.Reader) {
+func (l *restorer) readArriving(r *msgpack.Reader) {
 	id := decodePartitionID(r)
 	if l.migrant == nil || l.migrant.state != Arriving {
 		r.Fail("runs that belong to nothing")
 		return
 	}
-	l.arriving = newLine(RunMessagesMax, 0)
-	l.migrant.lines[id] = l.arriving
+	l.arriving = newSegmentList(SegmentMessagesMax, 0)
+	l.migrant.segmentLists[id] = l.arriving
 }

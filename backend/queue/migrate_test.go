@@ -21,7 +21,7 @@ type walk struct {
 	random *rand.Rand
 	nowMs  int64
 	slots  [3]*State
-	disk   map[RunID][]byte
+	disk   map[SegmentID][]byte
 	flight []flying
 
 	// The catalog: its version, where the partition is, since which version, and the migration under way.
@@ -60,17 +60,17 @@ type exporter struct {
 	migration uint64
 	from, to  int
 	step      int
-	parts     []Bring
+	parts     []Import
 }
 
 var walked = PartitionID{Queue: 7}
 
 func newWalk(t *testing.T, seed uint64) *walk {
-	w := &walk{T: t, random: rand.New(rand.NewPCG(seed, 1)), nowMs: 1_000_000, disk: map[RunID][]byte{},
+	w := &walk{T: t, random: rand.New(rand.NewPCG(seed, 1)), nowMs: 1_000_000, disk: map[SegmentID][]byte{},
 		version: 1, settings: 1}
 	for i := range w.slots {
 		w.slots[i] = NewState()
-		w.slots[i].Level, w.slots[i].Stored = feature.Migration, true
+		w.slots[i].Level, w.slots[i].SegmentsOnDisk = feature.Migration, true
 	}
 	for i := range w.clients {
 		w.clients[i].session = uint64(i+1) << 32
@@ -81,7 +81,7 @@ func newWalk(t *testing.T, seed uint64) *walk {
 // record returns the queue's settings as a client reads them now.
 func (w *walk) record() *Settings {
 	return &Settings{Version: w.settings, Account: "1", Name: "q", Partitions: 1, FIFO: true, RetentionMs: RetentionMsMax,
-		Placed: w.placed, AsOf: w.version}
+		PlacementVersion: w.placed, AsOf: w.version}
 }
 
 func (w *walk) change() uint64 {
@@ -115,10 +115,10 @@ func (w *walk) deliver(i int) {
 
 // store stores the closed runs of a slot, as its host would.
 func (w *walk) store(s *State) {
-	for _, run := range s.TakeClosed() {
-		if s.Holds(&run) {
+	for _, run := range s.TakeClosedSegments() {
+		if s.HoldsRecords(&run) {
 			w.disk[run.ID] = bytes.Clone(run.Records)
-			s.Forget(&run)
+			s.ReleaseRecords(&run)
 		}
 	}
 }
@@ -186,19 +186,19 @@ func (w *walk) export(e *exporter) {
 		if from.partitions[walked] == nil && migrant == nil && w.at == e.from {
 			w.send(e.from, Command{Kind: KindConfigure, Settings: w.record()}, nil)
 		}
-		w.bringRuns(e, from.UnitRuns(walked))
+		w.bringSegments(e, from.UnitSegments(walked))
 		w.send(e.from, Command{Kind: KindMigrate, Migrate: &Migrate{Step: Freeze, Migration: e.migration}}, next)
 	case 1:
-		unit := from.Unit(walked, e.migration)
+		unit := from.UnitSnapshot(walked, e.migration)
 		if unit == nil {
 			*e = exporter{}
 			return
 		}
-		w.bringRuns(e, unit.Runs())
+		w.bringSegments(e, unit.Segments())
 		var encoded bytes.Buffer
 		_, err := unit.WriteTo(&encoded)
 		require.NoError(w, err)
-		e.parts = Parts(e.migration, encoded.Bytes(), encoded.Len()/3+1)
+		e.parts = ImportCommands(e.migration, encoded.Bytes(), encoded.Len()/3+1)
 		e.step++
 	case 2:
 		for i := range e.parts {
@@ -206,7 +206,7 @@ func (w *walk) export(e *exporter) {
 			if i < len(e.parts)-1 {
 				answer = nil
 			}
-			w.send(e.to, Command{Kind: KindBring, Bring: &e.parts[i]}, answer)
+			w.send(e.to, Command{Kind: KindImport, Import: &e.parts[i]}, answer)
 		}
 	case 3:
 		w.send(e.from, Command{Kind: KindMigrate, Migrate: &Migrate{Step: Release, Migration: e.migration}}, next)
@@ -216,15 +216,16 @@ func (w *walk) export(e *exporter) {
 	}
 }
 
-func (w *walk) bringRuns(e *exporter, runs Runs) {
+func (w *walk) bringSegments(e *exporter, runs SegmentLists) {
 	for run := range runs.All() {
 		data := run.Records
 		if data == nil {
 			data = w.disk[run.ID]
 		}
 		run.Records = nil
-		w.send(e.to, Command{Kind: KindBring, Bring: &Bring{Migration: e.migration, Run: Run{ID: run.ID, Sum: run.Sum},
-			Data: data}}, nil)
+		w.send(e.to, Command{Kind: KindImport,
+			Import: &Import{Migration: e.migration, Segment: Segment{ID: run.ID, Sum: run.Sum},
+				Data: data}}, nil)
 	}
 }
 
@@ -250,13 +251,14 @@ func (w *walk) keep(slot int) {
 	for _, migrant := range seen {
 		switch {
 		case migrant.State == Frozen && w.random.IntN(10) == 0:
-			w.send(slot, Command{Kind: KindMigrate, Migrate: &Migrate{Step: Thaw, Migration: migrant.Migration}}, nil)
+			w.send(slot, Command{Kind: KindMigrate, Migrate: &Migrate{Step: Unfreeze, Migration: migrant.Migration}}, nil)
 		case w.migration != 0 && (w.at == slot || w.to == slot):
 		case w.at == slot && migrant.State != Arriving:
 			w.send(slot, Command{Kind: KindConfigure, Settings: w.record()}, nil)
 		default:
-			w.send(slot, Command{Kind: KindMigrate, Migrate: &Migrate{Step: Leave, Migration: migrant.Migration, AsOf: w.version,
-				State: migrant.State}}, nil)
+			w.send(slot, Command{Kind: KindMigrate,
+				Migrate: &Migrate{Step: Discard, Migration: migrant.Migration, AsOf: w.version,
+					State: migrant.State}}, nil)
 		}
 	}
 }
@@ -282,11 +284,11 @@ func (w *walk) step() {
 	case n < 940:
 		w.settings = w.change() // somebody has set an attribute
 	case n < 950:
-		w.send(w.at, Command{Kind: KindFold, Fold: &Fold{Most: 2}}, nil)
+		w.send(w.at, Command{Kind: KindSpill, Spill: &Spill{MaxMessages: 2}}, nil)
 	case n < 960: // a replica begins with a snapshot
 		slot := w.random.IntN(3)
 		restored := NewState()
-		restored.Stored = true
+		restored.SegmentsOnDisk = true
 		require.NoError(w, restored.Restore(bytes.NewReader(snapshotOf(w, w.slots[slot]))))
 		restored.Level = w.slots[slot].Level
 		require.Equal(w, w.slots[slot].Digest(), restored.Digest())
@@ -305,12 +307,12 @@ func (w *walk) finish() {
 	home := w.slots[w.at]
 	result := home.ApplyCommand(w.nowMs, &Command{Partition: walked, Kind: KindConfigure, Settings: w.record()})
 	require.Equal(w, OK, result.Code)
-	for first, ok := home.FirstRun(walked); ok; first, ok = home.FirstRun(walked) {
+	for first, ok := home.FirstSegment(walked); ok; first, ok = home.FirstSegment(walked) {
 		records := first.Records
 		if records == nil {
 			records = w.disk[first.ID]
 		}
-		unfold := first.Unfold(records)
+		unfold := first.ReloadCommand(records)
 		require.Equal(w, OK, home.ApplyCommand(w.nowMs, &unfold).Code)
 	}
 	var texts []string
@@ -359,28 +361,28 @@ const walks = 300
 
 // migrateAll lets a partition go from one slot to another, with those that read its log. disk has the runs that slots
 // have stored.
-func migrateAll(t require.TestingT, from, to *State, unit PartitionID, nowMs int64, disk map[RunID][]byte) {
-	number := max(from.Fence(unit), to.floors.of(unit)) + 1
+func migrateAll(t require.TestingT, from, to *State, unit PartitionID, nowMs int64, disk map[SegmentID][]byte) {
+	number := max(from.Fence(unit), to.versionFloors.of(unit)) + 1
 	do := func(s *State, c Command) {
 		c.Partition = unit
 		require.Equal(t, OK, s.Apply(nowMs, [][]byte{c.Encode()})[0].(*Result).Code, "%v", c.Kind)
 	}
-	members := from.Members(unit)
+	members := from.UnitMembers(unit)
 	do(from, Command{Kind: KindMigrate, Migrate: &Migrate{Step: Freeze, Migration: number}})
 	before := from.migrants[unit]
-	rest := from.Unit(unit, number)
-	for run := range rest.Runs().All() {
+	rest := from.UnitSnapshot(unit, number)
+	for run := range rest.Segments().All() {
 		if run.Records == nil {
 			run.Records = disk[run.ID]
 		}
-		do(to, Command{Kind: KindBring, Bring: &Bring{Migration: number, Run: Run{ID: run.ID, Sum: run.Sum},
+		do(to, Command{Kind: KindImport, Import: &Import{Migration: number, Segment: Segment{ID: run.ID, Sum: run.Sum},
 			Data: run.Records}})
 	}
 	var encoded bytes.Buffer
 	_, err := rest.WriteTo(&encoded)
 	require.NoError(t, err)
-	for _, part := range Parts(number, encoded.Bytes(), 1000) {
-		do(to, Command{Kind: KindBring, Bring: &part})
+	for _, part := range ImportCommands(number, encoded.Bytes(), 1000) {
+		do(to, Command{Kind: KindImport, Import: &part})
 	}
 	arrived := to.migrants[unit]
 	require.Len(t, arrived.partitions, len(members))
@@ -388,13 +390,13 @@ func migrateAll(t require.TestingT, from, to *State, unit PartitionID, nowMs int
 		require.Equal(t, before.partitions[i].hash(), p.hash())
 	}
 	do(from, Command{Kind: KindMigrate, Migrate: &Migrate{Step: Release, Migration: number}})
-	do(from, Command{Kind: KindMigrate, Migrate: &Migrate{Step: Leave, Migration: number, AsOf: number + 1,
+	do(from, Command{Kind: KindMigrate, Migrate: &Migrate{Step: Discard, Migration: number, AsOf: number + 1,
 		State: Released}})
 	to.open(unit, arrived)
-	for _, run := range to.TakeClosed() {
-		if to.Holds(&run) {
+	for _, run := range to.TakeClosedSegments() {
+		if to.HoldsRecords(&run) {
 			disk[run.ID] = bytes.Clone(run.Records)
-			to.Forget(&run)
+			to.ReleaseRecords(&run)
 		}
 	}
 }
@@ -406,32 +408,32 @@ func TestMigrationsChangeNoResult(t *testing.T) {
 		stays.Level = feature.Migration
 		stored := rapid.Bool().Draw(t, "disk")
 		for _, s := range slots {
-			s.Level, s.Stored = feature.Migration, stored
+			s.Level, s.SegmentsOnDisk = feature.Migration, stored
 		}
-		disk, nowMs := map[RunID][]byte{}, int64(1_000_000)
+		disk, nowMs := map[SegmentID][]byte{}, int64(1_000_000)
 		for range rapid.IntRange(1, 150).Draw(t, "steps") {
 			nowMs += rapid.SampledFrom([]int64{0, 1, 300, 1000, 30_000, 90_000}).Draw(t, "pass ms")
 			c := drawCommand(t)
 			for _, s := range append(slots[:], stays) {
-				s.PassTime(nowMs) // clocks of slots may differ, but the results of this test may not
+				s.AdvanceTime(nowMs) // clocks of slots may differ, but the results of this test may not
 			}
 			if settings := c.settings(); settings != nil {
 				settings.AsOf = 1 << 40 // read just now
 			}
 			here := slots[at[c.Partition]]
-			if first, ok := stays.FirstRun(c.Partition); ok && c.Kind == KindUnfold {
-				c.Unfold = first.Unfold(first.Records).Unfold
+			if first, ok := stays.FirstSegment(c.Partition); ok && c.Kind == KindReload {
+				c.Reload = first.ReloadCommand(first.Records).Reload
 			}
 			operations := [][]byte{c.Encode()}
 			require.Equal(t, stays.Apply(nowMs, operations)[0].(*Result).Encode(),
 				here.Apply(nowMs, operations)[0].(*Result).Encode())
-			for _, run := range here.TakeClosed() {
-				if here.Holds(&run) {
+			for _, run := range here.TakeClosedSegments() {
+				if here.HoldsRecords(&run) {
 					disk[run.ID] = bytes.Clone(run.Records)
-					here.Forget(&run)
+					here.ReleaseRecords(&run)
 				}
 			}
-			if p := here.partitions[c.Partition]; p != nil && !p.closed() && rapid.IntRange(0, 4).Draw(t, "migrate") == 0 {
+			if p := here.partitions[c.Partition]; p != nil && !p.softDeleted() && rapid.IntRange(0, 4).Draw(t, "migrate") == 0 {
 				at[c.Partition] = 1 - at[c.Partition]
 				migrateAll(t, here, slots[at[c.Partition]], c.Partition, nowMs, disk)
 			}
@@ -444,7 +446,7 @@ func TestShardsCountVersionsByThemselves(t *testing.T) {
 	busy, quiet := PartitionID{Queue: 1<<ShardBits | 1}, PartitionID{Queue: 2<<ShardBits | 1}
 	m := NewState()
 	m.Level = feature.Migration
-	m.floors.raise(busy, 1000) // a partition has left
+	m.versionFloors.raise(busy, 1000) // a partition has left
 	snapshot, err := m.Snapshot()
 	require.NoError(t, err)
 	var written bytes.Buffer
@@ -456,7 +458,7 @@ func TestShardsCountVersionsByThemselves(t *testing.T) {
 		return m.ApplyCommand(1, &Command{Kind: KindConfigure, Partition: id, Settings: &Settings{Account: "1", Name: "q",
 			Partitions: 1, Version: version, RetentionMs: RetentionMsMax}}).Code
 	}
-	require.Equal(t, Elsewhere, configure(busy, 3), "these settings are older than the migration")
+	require.Equal(t, Misrouted, configure(busy, 3), "these settings are older than the migration")
 	require.Equal(t, OK, configure(quiet, 3), "they are of another shard")
 	require.Equal(t, OK, configure(busy, 1001))
 }

@@ -37,7 +37,7 @@ type modelMessage struct {
 	sentMs, visibleMs, receiveMs int64
 	receives                     uint32
 	group                        string
-	folded                       bool // it is in a run, where no receive finds it
+	spilled                      bool // it is in a run, where no receive finds it
 }
 
 // modelFlight is a message's time in flight, which may end in the future.
@@ -58,13 +58,13 @@ type modelDedup struct {
 
 func (m *model) expire(nowMs int64) {
 	due := slices.DeleteFunc(
-		slices.Clone(m.messages), func(x modelMessage) bool { return x.seq < laterSeqs || x.visibleMs > nowMs },
+		slices.Clone(m.messages), func(x modelMessage) bool { return x.seq < deferredSeqBit || x.visibleMs > nowMs },
 	)
 	slices.SortFunc(due, func(a, b modelMessage) int {
 		return cmp.Or(cmp.Compare(a.visibleMs, b.visibleMs), cmp.Compare(a.seq, b.seq))
 	})
 	m.messages = slices.DeleteFunc(
-		m.messages, func(x modelMessage) bool { return x.seq >= laterSeqs && x.visibleMs <= nowMs },
+		m.messages, func(x modelMessage) bool { return x.seq >= deferredSeqBit && x.visibleMs <= nowMs },
 	)
 	for _, x := range due {
 		m.lastSeq++
@@ -72,7 +72,7 @@ func (m *model) expire(nowMs int64) {
 		m.messages = append(m.messages, x)
 	}
 	m.messages = slices.DeleteFunc(m.messages, func(x modelMessage) bool {
-		expired := x.seq < laterSeqs && x.sentMs+m.retentionMs <= nowMs
+		expired := x.seq < deferredSeqBit && x.sentMs+m.retentionMs <= nowMs
 		m.lapses += uint64(countOf(expired && x.receives == 0))
 		return expired
 	})
@@ -190,7 +190,7 @@ func (m *model) send(nowMs int64, s *Send) (seq uint64, duplicate bool) {
 	}
 	seq = m.lastSeq
 	if m.flow.DelayMs > 0 && s.DelayMs > 0 {
-		seq |= laterSeqs
+		seq |= deferredSeqBit
 	}
 	m.messages = append(m.messages, modelMessage{seq: seq, sentMs: nowMs, visibleMs: nowMs + s.DelayMs, group: s.Group})
 	return seq, false
@@ -209,7 +209,7 @@ func (m *model) deliverable(nowMs int64) []int {
 	first := map[string]int{} // the position of each group's first message
 	locked := map[string]bool{}
 	for at, x := range m.messages {
-		if x.folded {
+		if x.spilled {
 			continue
 		}
 		visible := x.visibleMs <= nowMs
@@ -255,7 +255,7 @@ func (m *model) receive(nowMs int64, r *Receive) []Handle {
 			continue
 		}
 		rooms[x.group]--
-		m.paced = append(m.paced, modelPace{nowMs, m.flow.EveryUs})
+		m.paced = append(m.paced, modelPace{nowMs, m.flow.IntervalUs})
 		x.receives++
 		x.receiveMs, x.visibleMs = nowMs, nowMs+max(r.VisibilityMs, m.retryMs(x))
 		if m.delivery != AtMostOnce { // otherwise nothing is ever in flight
@@ -276,16 +276,16 @@ func (m *model) waits(nowMs int64) bool {
 	for _, x := range m.paced {
 		busyUntilUs = max(busyUntilUs, x.atMs*1000) + x.everyUs
 	}
-	return m.flow.Paused || m.flow.EveryUs > 0 && max(busyUntilUs, nowMs*1000)+m.flow.EveryUs > nowMs*1000+
-		max(m.flow.EveryUs, 100_000)
+	return m.flow.Paused || m.flow.IntervalUs > 0 && max(busyUntilUs, nowMs*1000)+m.flow.IntervalUs > nowMs*1000+
+		max(m.flow.IntervalUs, 100_000)
 }
 
 // groupRoom returns how many more messages of a group may be in flight.
 func (m *model) groupRoom(nowMs int64, group string) int {
-	if m.flow.PerGroup == 0 {
+	if m.flow.GroupInFlightMax == 0 {
 		return len(m.messages)
 	}
-	room := int(m.flow.PerGroup)
+	room := int(m.flow.GroupInFlightMax)
 	for _, x := range m.messages {
 		if x.group == group && x.receives > 0 && x.visibleMs > nowMs {
 			room--
@@ -351,7 +351,7 @@ func (m *model) stats(nowMs int64) (stats Stats) {
 		}
 		stats.Bytes += 8
 	}
-	come := slices.DeleteFunc(slices.Clone(m.messages), func(x modelMessage) bool { return x.seq >= laterSeqs })
+	come := slices.DeleteFunc(slices.Clone(m.messages), func(x modelMessage) bool { return x.seq >= deferredSeqBit })
 	if len(come) > 0 {
 		oldest := max(0, slices.IndexFunc(come, func(x modelMessage) bool { return m.fifo || x.receives < 3 }))
 		stats.OldestSentMs = come[oldest].sentMs
@@ -388,8 +388,8 @@ func drawFlow(t *rapid.T, fifo bool) (f Flow) {
 		if rapid.IntRange(0, among).Draw(t, value.name) > 0 {
 			continue
 		}
-		n := min(value.most, 1<<rapid.IntRange(0, 30).Draw(t, "bits"))
-		switch at := value.at.(type) {
+		n := min(value.max, 1<<rapid.IntRange(0, 30).Draw(t, "bits"))
+		switch at := value.field.(type) {
 		case *bool:
 			*at = rapid.IntRange(0, 9).Draw(t, "switched on") == 9 // a paused queue shows nothing of the others
 		case *int64:
@@ -399,7 +399,7 @@ func drawFlow(t *rapid.T, fifo bool) (f Flow) {
 		}
 	}
 	if fifo {
-		f.PerGroup, f.DelayMs = 0, 0
+		f.GroupInFlightMax, f.DelayMs = 0, 0
 	}
 	if f.RetryMaxMs = max(f.RetryMs, f.RetryMaxMs); f.RetryMs == 0 {
 		f.RetryMaxMs = 0
@@ -445,12 +445,12 @@ func (r *modelRun) configure() {
 
 func (r *modelRun) step() {
 	// Short steps let timeouts interleave, long ones pass retention and deduplication.
-	r.noteFolded()
+	r.noteSpilled()
 	r.nowMs += rapid.SampledFrom([]int64{0, 0, 1, 999, 1000, 5000, 30_000, 150_000}).Draw(r.T, "pass ms")
 	r.checkReads()
 	switch rapid.IntRange(0, 11).Draw(r.T, "command") {
 	case 10, 11:
-		r.fold()
+		r.spill()
 	case 0, 1, 2:
 		r.send()
 	case 3, 4, 5:
@@ -468,8 +468,8 @@ func (r *modelRun) step() {
 		case 1, 2:
 			r.apply(Command{Kind: KindExpire})
 		case 3, 4:
-			everyUs := r.model.flow.EveryUs
-			if r.model.flow = drawFlow(r.T, r.model.fifo); r.model.flow.EveryUs != everyUs {
+			everyUs := r.model.flow.IntervalUs
+			if r.model.flow = drawFlow(r.T, r.model.fifo); r.model.flow.IntervalUs != everyUs {
 				r.model.paced = nil // what was delivered before does not count against a new rate
 			}
 			r.configure()
@@ -483,10 +483,10 @@ func (r *modelRun) step() {
 // whole. After a purge neither happens.
 func (r *modelRun) purge() {
 	r.apply(Command{Kind: KindExpire})
-	if line := r.kept.partitions[PartitionID{Queue: 1}].line; line != nil {
+	if line := r.kept.partitions[PartitionID{Queue: 1}].spilled; line != nil {
 		folded := 0
 		for _, x := range r.model.messages {
-			folded += countOf(x.folded)
+			folded += countOf(x.spilled)
 		}
 		r.model.lapses -= uint64(line.messages - folded)
 	}
@@ -500,7 +500,7 @@ func (r *modelRun) send() {
 	for i := range c.Sends {
 		s := Send{Body: binary.BigEndian.AppendUint64(nil, r.seq),
 			DelayMs: rapid.SampledFrom([]int64{0, 0, 0, 1, 5000}).Draw(r.T, "delay")}
-		if r.model.fifo && r.kept.partitions[PartitionID{Queue: 1}].line != nil {
+		if r.model.fifo && r.kept.partitions[PartitionID{Queue: 1}].spilled != nil {
 			s.DelayMs = 0 // a message that is still delayed when it unfolds gets the delay of its queue
 		}
 		s.MessageID[0] = byte(r.seq)
@@ -529,7 +529,7 @@ func (r *modelRun) receive() {
 		Max:          rapid.IntRange(1, BatchMax).Draw(r.T, "max"),
 		VisibilityMs: rapid.SampledFrom([]int64{0, 1, 1000, 5000, 60_000, VisibilityMsMax}).Draw(r.T, "visibility"),
 	}
-	r.noteFolded()
+	r.noteSpilled()
 	foretold := r.kept.Receivable(PartitionID{Queue: 1}, r.nowMs)
 	result := r.apply(Command{Kind: KindReceive, Receive: &receive})
 	var got []Handle
@@ -538,41 +538,42 @@ func (r *modelRun) receive() {
 	}
 	require.Equal(r.T, r.model.receive(r.nowMs, &receive), got)
 	require.False(r.T, len(got) > 0 && !foretold, "Receivable")
-	require.False(r.T, len(got) == 0 && foretold && r.model.flow.PerGroup == 0, "Receivable")
+	require.False(r.T, len(got) == 0 && foretold && r.model.flow.GroupInFlightMax == 0, "Receivable")
 	r.handles = append(r.handles, got...)
 }
 
-// fold folds or unfolds some messages.
-func (r *modelRun) fold() {
+// spill folds or unfolds some messages.
+func (r *modelRun) spill() {
 	if r.model.fifo && slices.ContainsFunc(r.model.messages, func(x modelMessage) bool {
 		return x.receives == 0 && x.visibleMs > r.nowMs
 	}) {
 		return
 	}
-	c := Command{Partition: PartitionID{Queue: 1}, Kind: KindFold,
-		Fold: &Fold{Most: rapid.IntRange(1, 6).Draw(r.T, "most")}}
-	if first, ok := r.kept.FirstRun(c.Partition); ok && rapid.Bool().Draw(r.T, "unfold") {
-		c = first.Unfold(first.Records)
+	c := Command{Partition: PartitionID{Queue: 1}, Kind: KindSpill,
+		Spill: &Spill{MaxMessages: rapid.IntRange(1, 6).Draw(r.T, "most")}}
+	if first, ok := r.kept.FirstSegment(c.Partition); ok && rapid.Bool().Draw(r.T, "unfold") {
+		c = first.ReloadCommand(first.Records)
 	}
 	r.model.expire(r.nowMs)
 	require.Equal(r.T, OK, r.applyBoth(c.Encode()).Code)
 }
 
-// noteFolded tells the model which messages are folded, and checks that these are messages that may be.
-func (r *modelRun) noteFolded() {
+// noteSpilled tells the model which messages are folded, and checks that these are messages that may be.
+func (r *modelRun) noteSpilled() {
 	open := map[string]uint64{} // the latest open message of each group
 	p := r.kept.partitions[PartitionID{Queue: 1}]
 	for i := range r.model.messages {
 		x := &r.model.messages[i]
 		if _, ok := p.get(x.seq); ok {
-			x.folded, open[x.group] = false, x.seq
+			x.spilled, open[x.group] = false, x.seq
 			continue
 		}
-		x.folded = true
+		x.spilled = true
 		require.Zero(r.T, x.receives, "message %d was received and is folded", x.seq)
 	}
 	for _, x := range r.model.messages {
-		require.False(r.T, r.model.fifo && x.folded && x.seq < open[x.group], "message %d is behind a later one of its group",
+		require.False(r.T, r.model.fifo && x.spilled && x.seq < open[x.group],
+			"message %d is behind a later one of its group",
 			x.seq)
 	}
 }
@@ -632,9 +633,10 @@ func (r *modelRun) checkReads() {
 	later.expire(r.nowMs)
 	folded := 0 // messages in runs that still count
 	for _, x := range later.messages {
-		folded += countOf(x.folded && x.visibleMs <= r.nowMs)
+		folded += countOf(x.spilled && x.visibleMs <= r.nowMs)
 	}
-	if line := r.kept.partitions[id].line; line == nil || line.messages == folded { // otherwise the counts are estimates
+	// Otherwise the counts are estimates.
+	if line := r.kept.partitions[id].spilled; line == nil || line.messages == folded {
 		want := later.stats(r.nowMs)
 		if line != nil && !r.model.fifo {
 			want.OldestSentMs = stats.OldestSentMs // a delayed message may have got before older ones
@@ -642,10 +644,10 @@ func (r *modelRun) checkReads() {
 		require.Equal(r.T, want, stats)
 	}
 	receivable := r.kept.Receivable(id, r.nowMs)
-	if r.model.flow.PerGroup == 0 { // otherwise it may also say true in vain; receive checks the rest
+	if r.model.flow.GroupInFlightMax == 0 { // otherwise it may also say true in vain; receive checks the rest
 		require.Equal(r.T, len(later.deliverable(r.nowMs)) > 0 && !later.waits(r.nowMs), receivable)
 	}
-	if receivable || r.model.flow.PerGroup > 0 {
+	if receivable || r.model.flow.GroupInFlightMax > 0 {
 		return
 	}
 	// Nothing may become receivable before NextEvent says so.

@@ -43,7 +43,7 @@ func TestReceiversGetWhatTheyCanOpen(t *testing.T) {
 				require.Contains(t, keys, result.Messages[i].DataKey)
 				visible[result.Messages[i].DataKey]--
 			}
-			for _, key := range result.Locked {
+			for _, key := range result.MissingKeys {
 				require.NotContains(t, keys, key)
 			}
 		}
@@ -53,7 +53,7 @@ func TestReceiversGetWhatTheyCanOpen(t *testing.T) {
 
 // TestAReceivePassesOverPassedMaxMessages bounds the work of a receive while nobody has a data key.
 func TestAReceivePassesOverPassedMaxMessages(t *testing.T) {
-	for locked, delivered := range map[int]int{PassedMax - 1: 1, PassedMax: 0} {
+	for locked, delivered := range map[int]int{SkippedMax - 1: 1, SkippedMax: 0} {
 		m := NewState()
 		apply := func(c Command) *Result {
 			c.SettingsVersion = 1
@@ -66,6 +66,6 @@ func TestAReceivePassesOverPassedMaxMessages(t *testing.T) {
 		apply(Command{Kind: KindSend, Sends: []Send{{Body: []byte("plain")}}})
 		result := apply(Command{Kind: KindReceive, Receive: &Receive{Max: BatchMax}})
 		require.Len(t, result.Messages, delivered)
-		require.Equal(t, []uint64{7}, result.Locked)
+		require.Equal(t, []uint64{7}, result.MissingKeys)
 	}
 }

@@ -79,21 +79,22 @@ type partition struct {
 	digest uint64
 	// groups holds the groups that have messages (FIFO only). tenants holds the groups that have visible messages
 	// (standard only; nil before the first).
-	groups  map[string]*messageGroup
-	behind  behind
-	tenants map[string]*tenant
+	groups        map[string]*messageGroup
+	sourceWaiters sourceWaiters
+	tenants       map[string]*tenant
 	// extents are the partition's parts of the log entries whose memory its messages use, and extent is the latest.
 	extents *sorted.Set[*extent]
 	extent  *extent
 	memory  *entryMemories
-	// closedRuns are the runs that the present command has closed.
-	closedRuns []Run
+	// closedSegments are the runs that the present command has closed.
+	closedSegments []Segment
 	// lastSender is the sender ID of the latest send, shared by all consecutive messages of one sender.
 	lastSender string
-	// round is the latest one in which the partition got a command; see changes.go.
-	round uint64
-	// dead counts the messages that have begun to move to the dead-letter queue since this replica has the partition.
-	dead uint64
+	// changeRound is the latest one in which the partition got a command; see changes.go.
+	changeRound uint64
+	// deadLetters counts the messages that have begun to move to the dead-letter queue since this replica has the
+	// partition.
+	deadLetters uint64
 }
 
 // partitionState is the part of a partition that a snapshot contains.
@@ -104,8 +105,8 @@ type partitionState struct {
 	dropAtMs int64
 	// lastSeq is the latest sequence number given out.
 	lastSeq uint64
-	// turnsFromMs is a time: messages that are received at or after it keep their turn; see index.go.
-	turnsFromMs int64
+	// stableOrderFromMs is a time: messages that are received at or after it keep their turn; see index.go.
+	stableOrderFromMs int64
 	// advancedMs is the time for which ready and hidden are correct.
 	advancedMs int64
 	tiers
@@ -123,27 +124,27 @@ type partitionState struct {
 	arrivals map[PartitionID]arrival
 	// payers has the counters; see counters.go.
 	payers []payer
-	// lastRun is the latest number that a run was given.
-	lastRun uint64
+	// lastSegment is the latest number that a run was given.
+	lastSegment uint64
 	// fence is the latest migration that has ended here; see migrate.go.
 	fence uint64
-	growth
+	splitState
 	// schedules are by seq. The slice is never changed in place.
 	schedules []schedule
-	lapsed
-	// pacedUs is when the latest delivery would have been if all had come as far apart as Settings.Flow says.
-	pacedUs int64
-	// shares is for standard queues. FIFO queues use only its number of messages in flight. See fair.go.
-	shares shares
+	expiryStats
+	// rateClockUs is when the latest delivery would have been if all had come as far apart as Settings.Flow says.
+	rateClockUs int64
+	// fairness is for standard queues. FIFO queues use only its number of messages in flight. See fair.go.
+	fairness fairness
 }
 
 func newPartition(id PartitionID, settings Settings, nowMs int64, memory *entryMemories) *partition {
 	settings.AsOf = 0 // it is only for the command that brings it
 	return &partition{
 		partitionState: partitionState{
-			id: id, settings: settings, turnsFromMs: turnsNever, advancedMs: nowMs,
+			id: id, settings: settings, stableOrderFromMs: stableOrderNever, advancedMs: nowMs,
 			tiers: tiers{messages: sorted.New(compareMessages)}, dedup: newDedupTable(), attempts: newAttemptTable(),
-			moves: sorted.New(compareMoves), arrivals: map[PartitionID]arrival{}, shares: newShares(),
+			moves: sorted.New(compareMoves), arrivals: map[PartitionID]arrival{}, fairness: newFairness(),
 		},
 		ready: sorted.New(compareTimeKeys), hidden: sorted.New(compareTimeKeys), aged: sorted.New(compareTimeKeys),
 		groups: map[string]*messageGroup{}, extents: sorted.New(compareExtents), memory: memory,
@@ -163,7 +164,7 @@ func (p *partition) advance(nowMs int64) {
 		if !ok || next.visibleAtMs > nowMs {
 			break
 		}
-		p.appear(next)
+		p.makeVisible(next)
 	}
 	p.expireMessages()
 	p.dedup.expire(nowMs)
@@ -171,34 +172,34 @@ func (p *partition) advance(nowMs int64) {
 	p.fetched.expire(nowMs)
 }
 
-// turnsNever is the partition.turnsFromMs of a partition that has seen only commands of earlier programs. With these
-// programs every message that came back waited behind the others. Their log entries must still give the same results.
-// Otherwise a replica that starts from an older snapshot would deliver and move other messages than the other
+// stableOrderNever is the partition.stableOrderFromMs of a partition that has seen only commands of earlier programs.
+// With these programs every message that came back waited behind the others. Their log entries must still give the same
+// results. Otherwise a replica that starts from an older snapshot would deliver and move other messages than the other
 // replicas did.
-const turnsNever = math.MaxInt64
+const stableOrderNever = math.MaxInt64
 
-// keepTurns lets messages that are received from now on keep their turn.
-func (p *partition) keepTurns() {
-	if p.turnsFromMs != turnsNever {
+// enableStableOrder lets messages that are received from now on keep their turn.
+func (p *partition) enableStableOrder() {
+	if p.stableOrderFromMs != stableOrderNever {
 		return
 	}
-	p.turnsFromMs = p.advancedMs
+	p.stableOrderFromMs = p.advancedMs
 	if p.messages.Len() > 0 {
-		p.turnsFromMs++ // an earlier entry of the same time may have received messages
+		p.stableOrderFromMs++ // an earlier entry of the same time may have received messages
 	}
 }
 
-// appear moves a message from hidden to ready.
-func (p *partition) appear(at timeKey) {
+// makeVisible moves a message from hidden to ready.
+func (p *partition) makeVisible(at timeKey) {
 	m := p.mustGet(at.seq)
 	p.unhide(at, m.content.group)
 	switch {
-	case m.later():
-		p.beDue(m, 0)
+	case m.deferred():
+		p.releaseDeferred(m, 0)
 	case p.settings.FIFO:
-		p.refresh(p.groups[m.content.group])
+		p.reindexGroup(p.groups[m.content.group])
 	default:
-		p.offer(p.turn(&m), m.content.group)
+		p.addReady(p.orderKey(&m), m.content.group)
 		p.countFresh(&m, 1)
 	}
 }
@@ -210,7 +211,7 @@ func (t *attemptTable) expire(nowMs int64) {
 		if !ok || oldest.receivedMs+AttemptMs > nowMs {
 			return
 		}
-		t.forget(oldest)
+		t.remove(oldest)
 	}
 }
 
@@ -227,13 +228,13 @@ func (t *dedupTable) expire(nowMs int64) {
 
 // expired reports whether m's retention is over at nowMs.
 func (p *partition) expired(m *message, nowMs int64) bool {
-	return p.bornMs(m)+p.settings.RetentionMs <= nowMs
+	return p.retentionStartMs(m)+p.settings.RetentionMs <= nowMs
 }
 
-// bornMs returns the time from which m's retention counts.
-func (p *partition) bornMs(m *message) int64 {
+// retentionStartMs returns the time from which m's retention counts.
+func (p *partition) retentionStartMs(m *message) int64 {
 	switch {
-	case m.later():
+	case m.deferred():
 		return m.visibleAtMs
 	case p.isAged(m):
 		return m.originalSentMs()

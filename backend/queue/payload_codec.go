@@ -54,10 +54,10 @@ func (m *Moved) Fields(f *msgpack.Fields) {
 func (m *Moved) encode(w *msgpack.Writer) { w.Value(m) }
 func (m *Moved) decode(r *msgpack.Reader) { r.Value(m) }
 
-func (s *Settle) Fields(f *msgpack.Fields) {
+func (s *FinishMoves) Fields(f *msgpack.Fields) {
 	f.Begin(2)
 	f.Uint64(&s.Through)
-	f.Bool(&s.Returned)
+	f.Bool(&s.Cancelled)
 }
 
 func (t *MoveTask) Fields(f *msgpack.Fields) {
@@ -68,16 +68,16 @@ func (t *MoveTask) Fields(f *msgpack.Fields) {
 	msgpack.Number(f, &t.RateMilli, math.MaxUint32)
 }
 
-func (o *Fold) Fields(f *msgpack.Fields) {
+func (o *Spill) Fields(f *msgpack.Fields) {
 	later := f.Begin(1, o.DueMs > 0)
-	if msgpack.Number(f, &o.Most, RunMessagesMax); later > 0 {
+	if msgpack.Number(f, &o.MaxMessages, SegmentMessagesMax); later > 0 {
 		f.Int64(&o.DueMs)
 	}
 }
 
-func (u *Unfold) Fields(f *msgpack.Fields) {
+func (u *Reload) Fields(f *msgpack.Fields) {
 	f.Begin(2)
-	f.Uint64(&u.Run)
+	f.Uint64(&u.Segment)
 	f.Shared(&u.Records, recordBytesMax)
 }
 
@@ -90,7 +90,7 @@ func (s *Seek) Fields(f *msgpack.Fields) {
 func (l *Load) Fields(f *msgpack.Fields) {
 	f.Begin(3)
 	f.Int64(&l.Offset)
-	f.Uint64(&l.Run)
+	f.Uint64(&l.Segment)
 	f.Shared(&l.Records, recordBytesMax)
 }
 
@@ -103,19 +103,19 @@ func (s *Migrate) Fields(f *msgpack.Fields) {
 }
 
 // Fields are migration, the run's queue, partition, number and sum, part, parts, sum, data.
-func (b *Bring) Fields(f *msgpack.Fields) {
+func (b *Import) Fields(f *msgpack.Fields) {
 	f.Begin(9)
 	f.Uint64(&b.Migration)
-	b.Run.ID.Partition.fields(f)
-	f.Uint64(&b.Run.ID.Number)
-	f.Uint64(&b.Run.Sum)
+	b.Segment.ID.Partition.fields(f)
+	f.Uint64(&b.Segment.ID.Number)
+	f.Uint64(&b.Segment.Sum)
 	msgpack.Number(f, &b.Part, math.MaxUint32)
 	msgpack.Number(f, &b.Parts, math.MaxUint32)
 	f.Uint64(&b.Sum)
 	f.Shared(&b.Data, recordBytesMax)
 }
 
-func (w *Withhold) Fields(f *msgpack.Fields) {
+func (w *PauseMoves) Fields(f *msgpack.Fields) {
 	later := f.Begin(2, w.All)
 	f.Uint64(&w.Backup)
 	if f.Int64(&w.ForMs); later > 0 {
@@ -125,11 +125,11 @@ func (w *Withhold) Fields(f *msgpack.Fields) {
 
 func (g *GiveUp) Fields(f *msgpack.Fields) {
 	f.Begin(2)
-	f.Uint64(&g.Run)
+	f.Uint64(&g.Segment)
 	f.Uint64(&g.Sum)
 }
 
-func (n *NextTime) Fields(f *msgpack.Fields) {
+func (n *AdvanceSchedule) Fields(f *msgpack.Fields) {
 	f.Begin(3)
 	f.Uint64(&n.Seq)
 	f.Int64(&n.AfterMs)

@@ -45,16 +45,16 @@ const (
 )
 
 // OnlyArrived is a bit in a sequence number after which Peek leaves out the messages that wait for their time
-// (later.go).
+// (deferred.go).
 const OnlyArrived = 1 << 63
 
-// InLine is a bit in a sequence number after which Peek finds only the messages of a long backlog that wait in runs
-// (line.go). The numbers that Peek gives to these have the bit too, and their handles are not meant to be used. Hosts
+// SpilledBit is a bit in a sequence number after which Peek finds only the messages of a long backlog that wait in runs
+// (spill.go). The numbers that Peek gives to these have the bit too, and their handles are not meant to be used. Hosts
 // of earlier versions find nothing after such a number.
-const InLine = 1 << 62
+const SpilledBit = 1 << 62
 
-// IsInLine reports whether a sequence number has the bit InLine.
-func IsInLine(seq uint64) bool { return seq != Latest && seq&InLine != 0 }
+// IsSpilled reports whether a sequence number has the bit SpilledBit.
+func IsSpilled(seq uint64) bool { return seq != Latest && seq&SpilledBit != 0 }
 
 // Latest stands for a sequence number after which Peek finds only the latest message.
 const Latest = math.MaxUint64
@@ -71,9 +71,9 @@ func (m *State) Peek(id PartitionID, after uint64, limit int, nowMs int64) []Pee
 // PeekStored is Peek for a caller that has read a run of the partition's log from the disk, or nil. If it finds
 // nothing, it may return the next run that it needs.
 func (m *State) PeekStored(id PartitionID, after uint64, limit int, nowMs int64,
-	read *Run) (found []Peeked, missing *Run) {
+	read *Segment) (found []Peeked, missing *Segment) {
 	p := m.partition(id)
-	if p == nil || p.closed() {
+	if p == nil || p.softDeleted() {
 		return nil, nil
 	}
 	nowMs = max(nowMs, m.nowMs)
@@ -83,15 +83,15 @@ func (m *State) PeekStored(id PartitionID, after uint64, limit int, nowMs int64,
 		if len(found) == limit || len(found) > 0 && size > peekBytesMax {
 			return false
 		}
-		one := Peeked{Message: m.delivery(), ToDelete: handle, State: m.state(nowMs), VisibleAtMs: m.visibleAtMs}
+		one := Peeked{Message: m.toDelivered(), ToDelete: handle, State: m.state(nowMs), VisibleAtMs: m.visibleAtMs}
 		if at := scheduleOf(p.schedules, m.seq); at >= 0 {
 			one.Schedule = p.schedules[at].rule
 		}
 		found = append(found, one)
 		return true
 	}
-	if IsInLine(after) {
-		missing = p.peekRuns(after, nowMs, read, add)
+	if IsSpilled(after) {
+		missing = p.peekSegments(after, nowMs, read, add)
 	} else {
 		missing = p.peek(after, nowMs, read, add)
 	}
@@ -101,31 +101,31 @@ func (m *State) PeekStored(id PartitionID, after uint64, limit int, nowMs int64,
 	return found, missing
 }
 
-// peekRuns is peek for the messages of the line.
-func (p *partition) peekRuns(after uint64, nowMs int64, read *Run,
-	add func(m *message, handle Handle) bool) (missing *Run) {
-	if p.line == nil {
+// peekSegments is peek for the messages of the line.
+func (p *partition) peekSegments(after uint64, nowMs int64, read *Segment,
+	add func(m *message, handle Handle) bool) (missing *Segment) {
+	if p.spilled == nil {
 		return nil
 	}
 	seqAt := func(place int64, at int) uint64 { // places may be below 0
-		return InLine | uint64(farPlaces+place)<<foldedBits | uint64(at)
+		return SpilledBit | uint64(delayedPositionBit+place)<<segmentIndexBits | uint64(at)
 	}
 	next, end := after+1, int64(0)
 	if read != nil { // those before it had nothing
-		next = max(next, seqAt(read.Place, 0))
+		next = max(next, seqAt(read.Position, 0))
 	}
-	p.line.ascend(func(r run) bool {
+	p.spilled.ascend(func(r segment) bool {
 		if r.number == 0 { // it grows, and will get this place
-			r.place = end
+			r.position = end
 		}
-		if end = r.place + 1; seqAt(r.place, r.messages-1) < next {
+		if end = r.position + 1; seqAt(r.position, r.messages-1) < next {
 			return true
 		}
 		var stored []message
-		stored, missing = p.peekRun(&r, read)
+		stored, missing = p.peekSegment(&r, read)
 		for i, m := range stored {
-			handle, expired := Handle{m.seq, AnyReceive}, p.foldedExpired(p.line, &m, nowMs)
-			if m.seq = seqAt(r.place, i); m.seq >= next && !expired && !add(&m, handle) {
+			handle, expired := Handle{m.seq, AnyReceipt}, p.spilledExpired(p.spilled, &m, nowMs)
+			if m.seq = seqAt(r.position, i); m.seq >= next && !expired && !add(&m, handle) {
 				return false
 			}
 		}
@@ -134,10 +134,10 @@ func (p *partition) peekRuns(after uint64, nowMs int64, read *Run,
 	return missing
 }
 
-// peekRun returns the messages of a run that is in memory or the one that was read, and none if they cannot be decoded.
-// Any other run is missing.
-func (p *partition) peekRun(r *run, read *Run) (stored []message, missing *Run) {
-	of := r.of(p.id)
+// peekSegment returns the messages of a run that is in memory or the one that was read, and none if they cannot be
+// decoded. Any other run is missing.
+func (p *partition) peekSegment(r *segment, read *Segment) (stored []message, missing *Segment) {
+	of := r.export(p.id)
 	if of.Records == nil && read != nil && read.ID == of.ID {
 		of.Records = read.Records
 	}
@@ -173,15 +173,15 @@ const (
 // EncodeTo writes state, visible at ms, and the message as in a result; then the schedule, if there is one, or the
 // handle of a message in a far run.
 func (p *Peeked) EncodeTo(w *msgpack.Writer) {
-	inRun := p.Seq >= Folded
-	w.ArrayLen(peekedValues + countOf(p.Schedule != "") + handleValues*countOf(inRun))
+	inSegment := p.Seq >= DelayedSegmentBits
+	w.ArrayLen(peekedValues + countOf(p.Schedule != "") + handleValues*countOf(inSegment))
 	w.Uint64(uint64(p.State))
 	w.Int64(p.VisibleAtMs)
 	p.Message.encode(w)
 	if p.Schedule != "" {
 		w.String(p.Schedule)
 	}
-	if inRun {
+	if inSegment {
 		p.ToDelete.encode(w)
 	}
 }
@@ -191,7 +191,7 @@ func (p *Peeked) DecodeFrom(r *msgpack.Reader) {
 	values := r.ArrayLen(peekedValues + handleValues)
 	p.State, p.VisibleAtMs = MessageState(r.UintMax(uint64(StateMoving))), r.Int64()
 	p.Message.decode(r)
-	p.Schedule, p.ToDelete = "", Handle{p.Seq, AnyReceive}
+	p.Schedule, p.ToDelete = "", Handle{p.Seq, AnyReceipt}
 	switch values {
 	case peekedValues + 1:
 		p.Schedule = r.String(NameBytesMax)
@@ -200,26 +200,26 @@ func (p *Peeked) DecodeFrom(r *msgpack.Reader) {
 	}
 }
 
-// PeekLine calls visit with the messages of a partition that wait in runs, one run after the other. records returns the
-// records of a run that is not in memory. If it returns none, the run is left out.
-func (m *State) PeekLine(id PartitionID, nowMs int64, records func(*Run) ([]byte, error),
+// PeekSpilled calls visit with the messages of a partition that wait in runs, one run after the other. records returns
+// the records of a run that is not in memory. If it returns none, the run is left out.
+func (m *State) PeekSpilled(id PartitionID, nowMs int64, records func(*Segment) ([]byte, error),
 	visit func([]Peeked) error) (err error) {
 	p := m.partition(id)
-	if p == nil || p.closed() {
+	if p == nil || p.softDeleted() {
 		return nil
 	}
 	nowMs = max(nowMs, m.nowMs)
-	for _, l := range p.lines() {
-		l.ascend(func(r run) bool {
+	for _, l := range p.segmentLists() {
+		l.ascend(func(r segment) bool {
 			var stored []message
 			if stored, err = p.read(&r, id, records); err != nil {
 				return false
 			}
 			var found []Peeked
 			for i := range stored {
-				if m := &stored[i]; !p.foldedExpired(l.line, m, nowMs) {
+				if m := &stored[i]; !p.spilledExpired(l.segmentList, m, nowMs) {
 					found = append(
-						found, Peeked{Message: m.delivery(), State: m.state(nowMs), VisibleAtMs: m.visibleAtMs},
+						found, Peeked{Message: m.toDelivered(), State: m.state(nowMs), VisibleAtMs: m.visibleAtMs},
 					)
 				}
 			}

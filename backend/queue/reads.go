@@ -19,9 +19,9 @@ func (m *State) Receivable(id PartitionID, nowMs int64) bool {
 	}
 	later := p.lookAhead(max(nowMs, m.nowMs))
 	switch {
-	case later.inFlight >= InFlightMax || p.mayDeliver(later.nowMs) == 0:
+	case later.inFlight >= InFlightMax || p.deliveryAllowance(later.nowMs) == 0:
 		return false
-	case p.refills():
+	case p.canRefill():
 		return true
 	case p.settings.FIFO:
 		return later.anyGroupOpen()
@@ -38,8 +38,8 @@ func (m *State) NextEvent(id PartitionID, nowMs int64) (int64, bool) {
 		return 0, false
 	}
 	nowMs = max(nowMs, m.nowMs)
-	if p.mayDeliver(nowMs) == 0 {
-		return p.mayDeliverAt()
+	if p.deliveryAllowance(nowMs) == 0 {
+		return p.nextDeliveryMs()
 	}
 	nextMs := int64(math.MaxInt64)
 	p.hidden.AscendGreaterOrEqual(timeKey{visibleAtMs: nowMs + 1}, func(at timeKey) bool {
@@ -67,7 +67,7 @@ func (m *State) NextExpiry(id PartitionID) (int64, bool) {
 		return 0, false
 	}
 	nextMs := p.nextExpiryMs()
-	if p.closed() {
+	if p.softDeleted() {
 		nextMs = min(nextMs, p.dropAtMs)
 	}
 	if oldest, ok := p.dedup.entries.Min(); ok {
@@ -76,7 +76,7 @@ func (m *State) NextExpiry(id PartitionID) (int64, bool) {
 	if oldest, ok := p.attempts.entries.Min(); ok {
 		nextMs = min(nextMs, oldest.receivedMs+AttemptMs)
 	}
-	if p.isFreeing() {
+	if p.hasWaitersToRelease() {
 		return 0, true
 	}
 	if untilMs, ok := p.fetched.nextMs(); ok {
@@ -89,7 +89,7 @@ func (m *State) NextExpiry(id PartitionID) (int64, bool) {
 func (m *State) Stats(id PartitionID, nowMs int64) (Stats, bool) {
 	p := m.partition(id)
 	if p == nil {
-		return m.statsAway(id)
+		return m.migratingStats(id)
 	}
 	return p.stats(max(nowMs, m.nowMs)), true
 }
@@ -99,22 +99,22 @@ func (m *State) Stats(id PartitionID, nowMs int64) (Stats, bool) {
 func (m *State) PendingMoves() []PendingMove {
 	var list []PendingMove
 	for _, id := range slices.SortedFunc(maps.Keys(m.moving), PartitionID.Compare) {
-		list = append(list, m.partitions[id].outgoing(BatchMax)...)
+		list = append(list, m.partitions[id].pendingMoves(BatchMax)...)
 	}
 	return list
 }
 
-// SetsAside reports whether messages of a partition are on their way to other queues.
-func (m *State) SetsAside(id PartitionID) bool {
+// HasPendingMoves reports whether messages of a partition are on their way to other queues.
+func (m *State) HasPendingMoves(id PartitionID) bool {
 	_, moves := m.moving[id]
-	return moves && len(m.partitions[id].outgoing(1)) > 0
+	return moves && len(m.partitions[id].pendingMoves(1)) > 0
 }
 
-// Moving reports whether any message is set aside or a move task runs.
-func (m *State) Moving() bool { return len(m.moving) > 0 }
+// HasMoves reports whether any message is set aside or a move task runs.
+func (m *State) HasMoves() bool { return len(m.moving) > 0 }
 
-// Scheduled reports whether there are schedules.
-func (m *State) Scheduled() bool { return len(m.scheduled) > 0 }
+// HasSchedules reports whether there are schedules.
+func (m *State) HasSchedules() bool { return len(m.scheduled) > 0 }
 
 // Tasks returns the partitions in which a move task runs.
 func (m *State) Tasks() []PartitionID {
@@ -167,7 +167,7 @@ type lookAhead struct {
 // partition that is in use there are almost none.
 func (p *partition) lookAhead(nowMs int64) *lookAhead {
 	l := &lookAhead{
-		p: p, nowMs: nowMs, inFlight: p.shares.inFlight, delayed: p.delayed, total: p.messages.Len() - p.moves.Len(),
+		p: p, nowMs: nowMs, inFlight: p.fairness.inFlight, delayed: p.delayed, total: p.messages.Len() - p.moves.Len(),
 		bytes: p.bytes, firstSeq: math.MaxUint64,
 	}
 	p.hidden.AscendLessThan(timeKey{visibleAtMs: nowMs + 1}, func(at timeKey) bool {
@@ -176,7 +176,7 @@ func (p *partition) lookAhead(nowMs int64) *lookAhead {
 		return true
 	})
 	p.messages.Ascend(func(oldest message) bool {
-		if oldest.later() || !p.expired(&oldest, nowMs) {
+		if oldest.deferred() || !p.expired(&oldest, nowMs) {
 			l.firstSeq = oldest.seq
 			return false
 		}
@@ -207,12 +207,12 @@ func (p *partition) lookAhead(nowMs int64) *lookAhead {
 		}
 		return true
 	})
-	l.passLater()
+	l.countDeferred()
 	return l
 }
 
-// lapses returns how many messages lapse until then; see partition.lapse.
-func (l *lookAhead) lapses() uint64 {
+// expiredUnread returns how many messages lapse until then; see partition.countExpired.
+func (l *lookAhead) expiredUnread() uint64 {
 	if l.p.log != nil {
 		return 0
 	}
@@ -243,15 +243,15 @@ func (l *lookAhead) oldestSentMs() int64 {
 		if m.move != 0 {
 			return true // it is on its way to another queue
 		}
-		if m.later() {
+		if m.deferred() {
 			if l.dueMs > 0 {
 				oldest = l.dueMs
 			}
 			return false
 		}
 		sentMs := m.sentMs
-		if m.content.logged != nil {
-			sentMs = m.content.logged.sentMs
+		if m.content.logOrigin != nil {
+			sentMs = m.content.logOrigin.sentMs
 		}
 		oldest = cmp.Or(oldest, sentMs)
 		if l.p.settings.FIFO || m.receives < poisonReceives {
@@ -270,7 +270,7 @@ func (l *lookAhead) visible() int { return l.total - l.inFlight - l.delayed }
 // message of each of the others, because ready has one. Only the next command says what a message that appears or
 // expires means for its group, so until then all visible messages count.
 func (l *lookAhead) open() int {
-	if l.p.settings.Flow.PerGroup == 0 || len(l.appeared) > 0 || l.bytes != l.p.bytes {
+	if l.p.settings.Flow.GroupInFlightMax == 0 || len(l.appeared) > 0 || l.bytes != l.p.bytes {
 		return l.visible()
 	}
 	return min(l.visible(), l.p.ready.Len())
@@ -297,7 +297,7 @@ func (l *lookAhead) anyGroupOpen() bool {
 // in no group yet, and joins the end of one.
 func (l *lookAhead) opens(at timeKey) bool {
 	g := l.p.groupOf(at.seq)
-	if at.seq >= laterSeqs && (g == nil || g.seqs[len(g.seqs)-1] < l.firstSeq) {
+	if at.seq >= deferredSeqBit && (g == nil || g.seqs[len(g.seqs)-1] < l.firstSeq) {
 		return at.visibleAtMs+l.p.settings.RetentionMs > l.nowMs
 	}
 	return l.groupOpen(g)

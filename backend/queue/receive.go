@@ -10,9 +10,9 @@ func (p *partition) executeReceive(c *Command) *Result {
 	if p.settings.Flow.Paused {
 		return &Result{}
 	}
-	opened := p.refill(c.Receive.Max)
+	opened := p.refillFromLog(c.Receive.Max)
 	result := p.receive(c.Receive)
-	result.Opened = opened
+	result.LoadedFromLog = opened
 	return result
 }
 
@@ -22,45 +22,45 @@ func (p *partition) receive(r *Receive) *Result {
 	if p.settings.FIFO {
 		return p.receiveFIFO(r)
 	}
-	if p.shares.inFlight >= InFlightMax {
+	if p.fairness.inFlight >= InFlightMax {
 		return &Result{Code: OverLimit}
 	}
-	o := r.Opener()
-	taken, aside := p.deliverable(r, func() []message { return p.takeStandard(p.room(r), o) })
+	o := r.Filter()
+	taken, aside := p.deliverable(r, func() []message { return p.takeStandard(p.receiveLimit(r), o) })
 	result := p.deliver(taken, r.VisibilityMs)
-	result.MovesStarted, result.Locked = aside, o.Locked
+	result.MovesStarted, result.MissingKeys = aside, o.MissingKeys
 	return result
 }
 
 func (p *partition) receiveFIFO(r *Receive) *Result {
-	o := r.Opener()
-	if result := p.repeatAttempt(r, o); result != nil {
+	o := r.Filter()
+	if result := p.replayAttempt(r, o); result != nil {
 		return result
 	}
-	taken, aside := p.deliverable(r, func() []message { return p.takeFIFO(p.room(r), o) })
+	taken, aside := p.deliverable(r, func() []message { return p.takeFIFO(p.receiveLimit(r), o) })
 	result := p.deliver(taken, r.VisibilityMs)
-	result.MovesStarted, result.Locked = aside, o.Locked
+	result.MovesStarted, result.MissingKeys = aside, o.MissingKeys
 	p.rememberAttempt(r, result)
 	return result
 }
 
-// room returns how many messages a receive may deliver: as many as it asks for, unless InFlightMax or the queue's
-// settings allow fewer.
-func (p *partition) room(r *Receive) int {
-	return max(0, min(r.Max, InFlightMax-p.shares.inFlight, p.mayDeliver(p.advancedMs)))
+// receiveLimit returns how many messages a receive may deliver: as many as it asks for, unless InFlightMax or the
+// queue's settings allow fewer.
+func (p *partition) receiveLimit(r *Receive) int {
+	return max(0, min(r.Max, InFlightMax-p.fairness.inFlight, p.deliveryAllowance(p.advancedMs)))
 }
 
 // takeStandard returns up to room visible messages that o takes, in the order of their turns, unless a tenant is noisy.
-func (p *partition) takeStandard(room int, o *Opener) []message {
+func (p *partition) takeStandard(room int, o *ReceiveFilter) []message {
 	if len(p.tenants) > 0 {
 		return p.takeFair(room, o)
 	}
 	taken := make([]message, 0, min(room, p.ready.Len()))
 	p.ready.Ascend(func(at timeKey) bool {
-		if len(taken) >= room || o.Tired() {
+		if len(taken) >= room || o.ScanLimitReached() {
 			return false
 		}
-		if m := p.mustGet(at.seq); o.takes(&m) {
+		if m := p.mustGet(at.seq); o.accepts(&m) {
 			taken = append(taken, m)
 		}
 		return true
@@ -75,7 +75,7 @@ func (p *partition) deliver(taken []message, visibilityMs int64) *Result {
 	if len(taken) == 0 {
 		return &Result{}
 	}
-	p.pace(len(taken))
+	p.chargeRateLimit(len(taken))
 	result := &Result{Messages: make([]Message, len(taken))}
 	for i, m := range taken {
 		received := m
@@ -86,13 +86,13 @@ func (p *partition) deliver(taken []message, visibilityMs int64) *Result {
 			received.firstReceiveMs = p.advancedMs
 		}
 		received.lastReceiveMs = p.advancedMs
-		received.visibleAtMs = p.settings.Flow.returnsAt(&received, p.advancedMs+visibilityMs)
+		received.visibleAtMs = p.settings.Flow.visibleAgainMs(&received, p.advancedMs+visibilityMs)
 		if p.settings.Delivery == AtMostOnce {
 			p.remove(m)
 		} else {
-			p.change(m, received)
+			p.update(m, received)
 		}
-		result.Messages[i] = received.delivery()
+		result.Messages[i] = received.toDelivered()
 	}
 	return result
 }
@@ -102,67 +102,67 @@ func (p *partition) deliver(taken []message, visibilityMs int64) *Result {
 // over it, and a FIFO queue stops the message's group there. The answer names the keys, so that the frontend can ask
 // for them and try again.
 //
-// If more than PassedMax such messages come first, those behind them wait too. Otherwise every receive would walk
+// If more than SkippedMax such messages come first, those behind them wait too. Otherwise every receive would walk
 // through a long backlog while a key management service is away.
 
-// Opener says which messages a receiver can open, and notes those that it cannot. A nil Opener opens all.
-type Opener struct {
+// ReceiveFilter says which messages a receiver can open, and notes those that it cannot. A nil Opener opens all.
+type ReceiveFilter struct {
 	keys []uint64
 	// task is a move task that takes messages instead of a receiver. It passes over those that it cannot move (task.go).
-	task   *TaskState
-	passed int
-	// Locked has the data keys of messages that it could not open, at most KeysMax.
-	Locked []uint64
+	task    *TaskState
+	skipped int
+	// MissingKeys has the data keys of messages that it could not open, at most KeysMax.
+	MissingKeys []uint64
 }
 
-var onlyPlain = []uint64{0}
+var plaintextOnly = []uint64{0}
 
-// Opener returns what opens messages for the receiver.
-func (r *Receive) Opener() *Opener {
+// Filter returns what opens messages for the receiver.
+func (r *Receive) Filter() *ReceiveFilter {
 	if len(r.Keys) == 0 {
-		return &Opener{keys: onlyPlain}
+		return &ReceiveFilter{keys: plaintextOnly}
 	}
-	return &Opener{keys: r.Keys}
+	return &ReceiveFilter{keys: r.Keys}
 }
 
-// Opens reports whether the receiver can open a message that is sealed with a data key.
-func (o *Opener) Opens(dataKey uint64) bool {
+// CanDecrypt reports whether the receiver can open a message that is sealed with a data key.
+func (o *ReceiveFilter) CanDecrypt(dataKey uint64) bool {
 	if o == nil || slices.Contains(o.keys, dataKey) {
 		return true
 	}
-	o.passed++
-	if len(o.Locked) < KeysMax && !slices.Contains(o.Locked, dataKey) {
-		o.Locked = append(o.Locked, dataKey)
+	o.skipped++
+	if len(o.MissingKeys) < KeysMax && !slices.Contains(o.MissingKeys, dataKey) {
+		o.MissingKeys = append(o.MissingKeys, dataKey)
 	}
 	return false
 }
 
-// takes reports whether the receiver can open a message, or the task can move it.
-func (o *Opener) takes(m *message) bool {
+// accepts reports whether the receiver can open a message, or the task can move it.
+func (o *ReceiveFilter) accepts(m *message) bool {
 	if o == nil || o.task == nil {
-		return o.Opens(m.content.dataKey)
+		return o.CanDecrypt(m.content.dataKey)
 	}
 	_, ok := o.task.targetOf(m)
-	o.passed += countOf(!ok)
+	o.skipped += countOf(!ok)
 	return ok
 }
 
-// takesAt is takes for the message that an index names.
-func (p *partition) takesAt(o *Opener, at timeKey) bool {
+// acceptsAt is takes for the message that an index names.
+func (p *partition) acceptsAt(o *ReceiveFilter, at timeKey) bool {
 	if o == nil {
 		return true
 	}
 	m := p.mustGet(at.seq)
-	return o.takes(&m)
+	return o.accepts(&m)
 }
 
-// Tired reports whether so many messages have been passed over that the search must end.
-func (o *Opener) Tired() bool { return o != nil && o.passed >= PassedMax }
+// ScanLimitReached reports whether so many messages have been passed over that the search must end.
+func (o *ReceiveFilter) ScanLimitReached() bool { return o != nil && o.skipped >= SkippedMax }
 
-// AnyReceive as the receive of a Handle deletes a message whoever has received it before. It is for people who look at
+// AnyReceipt as the receive of a Handle deletes a message whoever has received it before. It is for people who look at
 // messages without receiving them. While a consumer works on the message, or it moves to another queue, or may be in a
 // run, the answer is HandleExpired.
-const AnyReceive = math.MaxUint32
+const AnyReceipt = math.MaxUint32
 
 // delete deletes the messages that the handles name. The result has one code for each handle: OK, also if the message
 // is already gone, HandleExpired, BadCommand if the handle was never given out, or Elsewhere if the message may be in a
@@ -181,12 +181,12 @@ func (p *partition) delete(handles []Handle) *Result {
 
 // deleteOne deletes m, if ok says that the partition has a message with the number of the handle.
 func (p *partition) deleteOne(handle Handle, m message, ok bool) Code {
-	anyReceive := handle.Receive >= inRun
+	anyReceive := handle.Receive >= inSegmentBit
 	switch {
-	case !ok && anyReceive && (p.line != nil || handle.Seq > p.lastSeq):
+	case !ok && anyReceive && (p.spilled != nil || handle.Seq > p.lastSeq):
 		return HandleExpired
 	case !ok && handle.Seq <= p.splitSeq:
-		return Elsewhere
+		return Misrouted
 	case !ok:
 		return OK
 	case anyReceive:
@@ -195,9 +195,9 @@ func (p *partition) deleteOne(handle Handle, m message, ok bool) Code {
 		}
 		p.remove(m)
 		return OK
-	case !handle.givenOut(&m):
+	case !handle.issuedFor(&m):
 		return BadCommand
-	case p.settings.exact() && (handle.Receive != m.receives || !m.hidden(p.advancedMs)):
+	case p.settings.exactlyOnce() && (handle.Receive != m.receives || !m.hidden(p.advancedMs)):
 		// Another consumer may hold the message, or a later one of its group. If both could delete it, the message
 		// would be processed twice, or out of the group's order.
 		return HandleExpired
@@ -208,8 +208,8 @@ func (p *partition) deleteOne(handle Handle, m message, ok bool) Code {
 	}
 }
 
-// givenOut reports whether the handle can come from a receive of m.
-func (h Handle) givenOut(m *message) bool { return h.Receive >= 1 && h.Receive <= m.receives }
+// issuedFor reports whether the handle can come from a receive of m.
+func (h Handle) issuedFor(m *message) bool { return h.Receive >= 1 && h.Receive <= m.receives }
 
 // changeVisibility sets new deadlines. The result has one code for each change: OK, NotInFlight, HandleExpired,
 // VisibilityTooLong, BadCommand if the handle was never given out, or Elsewhere as for a delete.
@@ -217,7 +217,7 @@ func (p *partition) changeVisibility(changes []VisibilityChange) *Result {
 	result := &Result{Codes: make([]Code, len(changes))}
 	for i := range changes {
 		if result.Codes[i] = p.changeOne(&changes[i]); result.Codes[i] == OK && changes[i].Failed {
-			result.MovesStarted = append(result.MovesStarted, p.fail(p.mustGet(changes[i].Seq))...)
+			result.MovesStarted = append(result.MovesStarted, p.deadLetterIfExhausted(p.mustGet(changes[i].Seq))...)
 		}
 	}
 	return result
@@ -233,19 +233,19 @@ func (p *partition) changeOne(change *VisibilityChange) Code {
 	m, ok := p.get(change.Seq)
 	switch {
 	case !ok && change.Seq <= p.splitSeq:
-		return Elsewhere
+		return Misrouted
 	case !ok || m.move != 0:
 		return NotInFlight
-	case !change.givenOut(&m):
+	case !change.issuedFor(&m):
 		return BadCommand
-	case p.settings.exact() && change.Receive != m.receives:
+	case p.settings.exactlyOnce() && change.Receive != m.receives:
 		return HandleExpired
 	case p.beyondMaxVisibility(&m, change.VisibilityMs):
 		return VisibilityTooLong
 	}
 	changed := m
 	changed.visibleAtMs = p.advancedMs + max(change.VisibilityMs, p.settings.Flow.retryMs(m.receives))
-	p.change(m, changed)
+	p.update(m, changed)
 	return OK
 }
 

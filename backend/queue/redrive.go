@@ -35,7 +35,7 @@ import (
 
 // A receiver can decide itself which messages have failed (feature.ExplicitFailures). A frontend that gives messages to
 // a queue elsewhere does so, because its own death, or an outage there, must not make a dead letter that the next
-// messages overtake. It receives with Receive.Spares, and sets VisibilityChange.Failed.
+// messages overtake. It receives with Receive.NoRedrive, and sets VisibilityChange.Failed.
 
 // Redrive says when messages of a queue move to its dead-letter queue. With the zero value they never do.
 type Redrive struct {
@@ -79,13 +79,13 @@ type PendingMove struct {
 // One receive sets aside OutgoingMax messages or a few more, because a queue full of them must not hold up the log.
 // It then delivers fewer messages than there are, as SQS may.
 func (p *partition) deliverable(r *Receive, take func() []message) (kept []message, aside []StartedMove) {
-	if r.Spares {
+	if r.NoRedrive {
 		return take(), nil
 	}
 	for {
 		before := len(aside)
 		kept = slices.DeleteFunc(take(), func(m message) bool {
-			if !p.exhausted(&m) {
+			if !p.receivesExhausted(&m) {
 				return false
 			}
 			aside = append(aside, p.deadLetter(m))
@@ -99,36 +99,36 @@ func (p *partition) deliverable(r *Receive, take func() []message) (kept []messa
 
 // deadLetter begins the move of a visible message to the dead-letter queue.
 func (p *partition) deadLetter(m message) StartedMove {
-	p.setAside(m, p.lastMove+1, p.settings.Redrive.Target, p.settings.Redrive.SourceARN)
+	p.startMove(m, p.lastMove+1, p.settings.Redrive.Target, p.settings.Redrive.SourceARN)
 	return StartedMove{Number: p.lastMove, Seq: m.seq}
 }
 
-// fail moves a message to the dead-letter queue at once, if it was received too often.
-func (p *partition) fail(m message) []StartedMove {
-	if !p.exhausted(&m) {
+// deadLetterIfExhausted moves a message to the dead-letter queue at once, if it was received too often.
+func (p *partition) deadLetterIfExhausted(m message) []StartedMove {
+	if !p.receivesExhausted(&m) {
 		return nil
 	}
 	visible := m
 	visible.visibleAtMs = p.advancedMs
-	p.change(m, visible)
+	p.update(m, visible)
 	return []StartedMove{p.deadLetter(visible)}
 }
 
-// exhausted reports whether one more receive of m would be too many.
-func (p *partition) exhausted(m *message) bool {
+// receivesExhausted reports whether one more receive of m would be too many.
+func (p *partition) receivesExhausted(m *message) bool {
 	most := p.settings.Redrive.MaxReceives
 	return most > 0 && m.receives >= most
 }
 
-// setAside begins the move of a visible message.
-func (p *partition) setAside(m message, number uint64, target Target, sourceARN string) {
+// startMove begins the move of a visible message.
+func (p *partition) startMove(m message, number uint64, target Target, sourceARN string) {
 	if m.hidden(p.advancedMs) || m.move != 0 || number <= p.lastMove {
 		panic(fmt.Sprintf("partition %v: message %d, visible since %d, move %d, set aside as %d at %d (last move %d)",
 			p.id, m.seq, m.visibleAtMs, m.move, number, p.advancedMs, p.lastMove))
 	}
 	p.lastMove = number
 	if sourceARN != "" {
-		p.dead++
+		p.deadLetters++
 	}
 	p.moves.ReplaceOrInsert(move{number: number, seq: m.seq, target: target, sourceARN: sourceARN})
 	changed := m
@@ -136,71 +136,71 @@ func (p *partition) setAside(m message, number uint64, target Target, sourceARN 
 	p.unindex(m)
 	p.messages.ReplaceOrInsert(changed)
 	p.digest += changed.digest() - m.digest()
-	p.leave(&m)
+	p.removeFromGroup(&m)
 }
 
-// giveBack cancels the move of a message. The message is visible again, in its old place.
-func (p *partition) giveBack(m message) {
+// cancelMove cancels the move of a message. The message is visible again, in its old place.
+func (p *partition) cancelMove(m message) {
 	p.moves.Delete(move{number: m.move})
 	changed := m
 	changed.move = 0
 	p.messages.ReplaceOrInsert(changed)
 	p.digest += changed.digest() - m.digest()
 	if p.settings.FIFO {
-		p.groupNamed(m.content.group).insert(m.seq)
+		p.ensureGroup(m.content.group).insert(m.seq)
 	}
 	p.index(changed)
 }
 
-// Settle ends the moves up to a number.
-type Settle struct {
+// FinishMoves ends the moves up to a number.
+type FinishMoves struct {
 	// Through is the number of the last move that has ended.
 	Through uint64
-	// Returned says that nothing was transferred because the target queue does not exist. The messages are then given
+	// Cancelled says that nothing was transferred because the target queue does not exist. The messages are then given
 	// back.
-	Returned bool
+	Cancelled bool
 }
 
-// executeSettle is the effect of KindSettle.
-func (m *State) executeSettle(p *partition, c *Command) *Result {
-	p.settle(c.Settle)
-	if !c.Earlier {
+// executeFinishMoves is the effect of KindFinishMoves.
+func (m *State) executeFinishMoves(p *partition, c *Command) *Result {
+	p.finishMoves(c.FinishMoves)
+	if !c.Legacy {
 		p.completeTask(m.Level >= feature.MoveTaskSkips)
 	}
 	return &Result{}
 }
 
-func (p *partition) settle(s *Settle) {
+func (p *partition) finishMoves(s *FinishMoves) {
 	for {
 		first, ok := p.moves.Min()
 		if !ok || first.number > s.Through {
 			return
 		}
 		m := p.mustGet(first.seq)
-		if s.Returned {
-			p.giveBack(m)
+		if s.Cancelled {
+			p.cancelMove(m)
 		} else {
 			p.remove(m)
 		}
 		switch {
 		case first.sourceARN != "":
-		case s.Returned:
-			p.noteReturned()
+		case s.Cancelled:
+			p.failTaskOnMissingTarget()
 		default:
-			p.noteMoved()
+			p.countTaskMove()
 		}
 	}
 }
 
-// outgoing returns the first moves of the partition, at most limit.
-func (p *partition) outgoing(limit int) []PendingMove {
+// pendingMoves returns the first moves of the partition, at most limit.
+func (p *partition) pendingMoves(limit int) []PendingMove {
 	var list []PendingMove
 	p.moves.Ascend(func(mv move) bool {
 		if len(list) == limit {
 			return false
 		}
 		m := p.mustGet(mv.seq)
-		pending := PendingMove{Partition: p.id, Target: mv.target, Moved: m.moved(&mv)}
+		pending := PendingMove{Partition: p.id, Target: mv.target, Moved: m.toMoved(&mv)}
 		if mv.sourceARN == "" && len(p.tasks) > 0 && p.tasks[0].Target == (Target{}) {
 			pending.ArrivedMs = m.sentMs
 		}
@@ -210,8 +210,8 @@ func (p *partition) outgoing(limit int) []PendingMove {
 	return list
 }
 
-// moved returns the message as a move brings it to another queue.
-func (m *message) moved(by *move) Moved {
+// toMoved returns the message as a move brings it to another queue.
+func (m *message) toMoved(by *move) Moved {
 	attributes, system := m.content.encodedAttributes()
 	moved := Moved{
 		Number: by.number,

@@ -18,7 +18,7 @@ func TestMovesOfADeletedQueue(t *testing.T) {
 		open := r.source.Digest()
 		r.deleteSource()
 		require.NotEqual(t, open, r.source.Digest())
-		require.True(t, r.source.Moving())
+		require.True(t, r.source.HasMoves())
 		r.source = restore(t, snapshotOf(t, r.source))
 		require.Len(t, r.source.PendingMoves(), 1)
 		if returned {
@@ -27,7 +27,7 @@ func TestMovesOfADeletedQueue(t *testing.T) {
 			r.transferEverything()
 		}
 		checkIndexes(t, r.source)
-		require.False(t, r.source.Moving())
+		require.False(t, r.source.HasMoves())
 		receive := Command{Kind: KindReceive, Partition: sourceID, SettingsVersion: 1, Receive: &Receive{Max: 1}}
 		require.Equal(t, QueueDropped, r.source.ApplyCommand(r.nowMs, &receive).Code)
 
@@ -53,17 +53,17 @@ func TestADropRemovesMessagesThatAreSetAside(t *testing.T) {
 		r.send("g")
 		r.receive(r.source, 1, 0)
 		r.receive(r.source, 1, 0)
-		require.True(t, r.source.Moving())
+		require.True(t, r.source.HasMoves())
 		if kept {
 			r.version++
 			r.on(r.source, Command{Kind: KindDrop, SoftDelete: &SoftDelete{Settings: *r.settingsOf(r.version), KeepMs: 1000}})
 			r.nowMs += 1000
-			late := Command{Kind: KindSettle, Partition: sourceID, Settle: &Settle{Through: 1}}
+			late := Command{Kind: KindFinishMoves, Partition: sourceID, FinishMoves: &FinishMoves{Through: 1}}
 			require.Equal(t, QueueDropped, r.source.ApplyCommand(r.nowMs, &late).Code)
 		} else {
 			r.on(r.source, Command{Kind: KindDrop})
 		}
-		require.False(t, r.source.Moving())
+		require.False(t, r.source.HasMoves())
 		require.Empty(t, r.source.PendingMoves())
 		require.Zero(t, r.source.Totals().Messages)
 	}
@@ -106,7 +106,7 @@ func TestMessagesDeliveredAtMostOnceNeverMove(t *testing.T) {
 		require.Equal(t, []string{"1", "2"}, bodiesOf(r.receive(r.source, 2, 0)))
 		require.Equal(t, []string{"3"}, bodiesOf(r.receive(r.source, 10, 0)))
 		require.Empty(t, r.receive(r.source, 10, 0))
-		require.False(t, r.source.Moving())
+		require.False(t, r.source.HasMoves())
 		require.Zero(t, r.source.Totals().Messages)
 		checkIndexes(t, r.source)
 	}

@@ -35,7 +35,7 @@ func (m *State) restore(from io.Reader) error {
 	if err != nil {
 		return err
 	}
-	loading := restoring{machine: m}
+	loading := restorer{machine: m}
 	for {
 		record, err := chunks.next(recordBytesMax)
 		if errors.Is(err, io.EOF) && !errors.Is(err, ErrBadSnapshot) {
@@ -50,29 +50,29 @@ func (m *State) restore(from io.Reader) error {
 	}
 }
 
-// restoring is the progress of a Restore.
-type restoring struct {
+// restorer is the progress of a Restore.
+type restorer struct {
 	machine *State
 	// sessionID, session, kept and partition are what the next records belong to. kept is a copy of the session's.
 	sessionID uint64
 	session   *session
-	kept      *keptResult
+	kept      *cachedResult
 	partition *partition
 	// log is the one that the next runs belong to, nil behind the first partition.
 	log *messageLog
 	// lastMove is that of the partition.
 	lastMove uint64
-	// far says that the next runs are far ones.
-	far bool
+	// delayed says that the next runs are far ones.
+	delayed bool
 	// migrant is the one that the next records belong to, and arriving the line of its next runs.
 	migrant  *migrant
-	arriving *line
+	arriving *segmentList
 	// timed says that the first record has been read.
 	timed bool
 }
 
 // record adds one record to the state. It keeps no reference to the record's bytes.
-func (l *restoring) record(data []byte) error {
+func (l *restorer) record(data []byte) error {
 	r := msgpack.NewReader(data)
 	values := r.ArrayLen(recordValuesMax)
 	kind := r.Uint64()
@@ -101,7 +101,7 @@ func (l *restoring) record(data []byte) error {
 		expect(1)
 		l.readTaken(&r)
 	case recordPartition:
-		expect(partitionRecordValues, partitionRecordValues+runValues, partitionRecordValues+runValues+fenceValues,
+		expect(partitionRecordValues, partitionRecordValues+segmentValues, partitionRecordValues+segmentValues+fenceValues,
 			olderPartitionRecordValues, oldestPartitionRecordValues)
 		l.readPartition(&r, values-1)
 	case recordMessage:
@@ -130,22 +130,22 @@ func (l *restoring) record(data []byte) error {
 	case recordUsage:
 		expect(2)
 		l.readUsage(&r)
-	case recordAsked:
+	case recordRequestCount:
 		expect(1)
-		var a Asked
+		var a RequestCount
 		r.Value(&a)
 		requests := a.Requests
 		a.Requests = 0
-		l.machine.asked[a] = requests
+		l.machine.requestCounts[a] = requests
 	case recordPayer:
 		expect(3)
 		l.readPayer(&r)
-	case recordRun:
-		expect(runRecordValues, runRecordValues-1)
-		l.readRun(&r, values-1)
-	case recordLine:
+	case recordSegment:
+		expect(segmentRecordValues, segmentRecordValues-1)
+		l.readSegment(&r, values-1)
+	case recordSegmentList:
 		expect(2)
-		l.readLine(&r)
+		l.readSegmentList(&r)
 	case recordLog:
 		expect(4)
 		l.readLog(&r)
@@ -162,7 +162,7 @@ func (l *restoring) record(data []byte) error {
 			r.Fail("there is no shard %d", shard)
 			break
 		}
-		l.machine.floors[shard] = floor
+		l.machine.versionFloors[shard] = floor
 	case recordMigrant:
 		expect(5)
 		l.readMigrant(&r)
@@ -178,33 +178,33 @@ func (l *restoring) record(data []byte) error {
 			r.Fail("deliveries without a partition")
 			break
 		}
-		l.partition.pacedUs = r.Int64()
-	case recordLapsed:
+		l.partition.rateClockUs = r.Int64()
+	case recordExpiryStats:
 		expect(2)
 		if l.partition == nil {
 			r.Fail("unread messages without a partition")
 			break
 		}
-		l.partition.lapsed = lapsed{lapses: r.Uint64(), lapsedMs: r.Int64()}
+		l.partition.expiryStats = expiryStats{expiredUnread: r.Uint64(), lastExpiryMs: r.Int64()}
 		l.machine.Level = feature.ExpiryCounts // at least, so SetLevel keeps it
 	case recordSchedule:
 		expect(3)
 		l.readSchedule(&r)
-	case recordFar:
+	case recordDelayedSegments:
 		expect(0)
-		if l.far = l.partition != nil; !l.far {
+		if l.delayed = l.partition != nil; !l.delayed {
 			r.Fail("far runs without a partition")
 		}
-	case recordWithheld:
+	case recordMovePause:
 		expect(2, 3)
-		l.machine.withheld = withheld{backup: r.Uint64(), untilMs: r.Int64(), all: values > 3 && r.Bool()}
+		l.machine.movePause = movePause{backup: r.Uint64(), untilMs: r.Int64(), all: values > 3 && r.Bool()}
 	default:
 		r.Fail("unknown kind %d", kind)
 	}
 	return r.Finish()
 }
 
-func (l *restoring) readSession(r *msgpack.Reader) {
+func (l *restorer) readSession(r *msgpack.Reader) {
 	l.sessionID = r.Uint64()
 	l.session, l.kept = newSession(), nil
 	l.session.lowWater, l.session.lastMs = r.Uint64(), r.Int64()
@@ -215,9 +215,9 @@ func (l *restoring) readSession(r *msgpack.Reader) {
 	l.machine.sessions[l.sessionID] = l.session
 }
 
-func (l *restoring) readKept(r *msgpack.Reader) {
+func (l *restorer) readKept(r *msgpack.Reader) {
 	seq := r.Uint64()
-	kept := keptResult{
+	kept := cachedResult{
 		seq: seq, partition: decodePartitionID(r), code: decodeCode(r),
 		sent: decodeSent(r), codes: decodeCodes(r), delivered: decodeHandles(r),
 	}
@@ -225,32 +225,32 @@ func (l *restoring) readKept(r *msgpack.Reader) {
 	case r.Err() != nil:
 	case l.session == nil:
 		r.Fail("result of seq %d without a session", seq)
-	case l.session.kept.Has(kept):
+	case l.session.results.Has(kept):
 		r.Fail("two results of seq %d of session %d", seq, l.sessionID)
 	default:
-		l.session.kept.ReplaceOrInsert(kept)
+		l.session.results.ReplaceOrInsert(kept)
 		l.kept = &kept
 	}
 }
 
 // readTaken reads a message that a kept receive has removed. It keeps no reference to the record's bytes.
-func (l *restoring) readTaken(r *msgpack.Reader) {
+func (l *restorer) readTaken(r *msgpack.Reader) {
 	var m Message
 	m.decode(r)
 	switch {
 	case r.Err() != nil:
-	case l.kept == nil || len(l.kept.delivered) > 0 || len(l.kept.taken) >= BatchMax:
+	case l.kept == nil || len(l.kept.delivered) > 0 || len(l.kept.removed) >= BatchMax:
 		r.Fail("message %d taken by no receive, or by one of %d messages", m.Seq, BatchMax)
 	default:
-		m.separate()
-		l.kept.taken = append(l.kept.taken, m)
-		l.session.kept.ReplaceOrInsert(*l.kept)
-		l.session.takenBytes += m.size()
+		m.detach()
+		l.kept.removed = append(l.kept.removed, m)
+		l.session.results.ReplaceOrInsert(*l.kept)
+		l.session.removedBytes += m.size()
 	}
 }
 
 // readPartition reads a partition's record. Records of earlier versions have fewer values.
-func (l *restoring) readPartition(r *msgpack.Reader, values int) {
+func (l *restorer) readPartition(r *msgpack.Reader, values int) {
 	id := decodePartitionID(r)
 	var settings Settings
 	settings.DecodeFrom(r)
@@ -260,13 +260,13 @@ func (l *restoring) readPartition(r *msgpack.Reader, values int) {
 		p.dropAtMs, p.lastMove = r.Int64(), r.Uint64()
 	}
 	if values > olderPartitionRecordValues {
-		p.turnsFromMs = r.Int64()
+		p.stableOrderFromMs = r.Int64()
 	}
 	if values > partitionRecordValues {
-		p.lastRun = r.Uint64()
+		p.lastSegment = r.Uint64()
 	}
-	if values > partitionRecordValues+runValues {
-		p.fence, p.growth = r.Uint64(), growth{splits: r.Uint16(), splitSeq: r.Uint64()}
+	if values > partitionRecordValues+segmentValues {
+		p.fence, p.splitState = r.Uint64(), splitState{splits: r.Uint16(), splitSeq: r.Uint64()}
 	}
 	switch {
 	case r.Err() != nil:
@@ -275,13 +275,13 @@ func (l *restoring) readPartition(r *msgpack.Reader, values int) {
 	case l.machine.partitions[id] != nil:
 		r.Fail("partition %v comes twice", id)
 	default:
-		l.partition, l.lastMove, l.log, l.far = p, p.lastMove, nil, false
+		l.partition, l.lastMove, l.log, l.delayed = p, p.lastMove, nil, false
 		l.machine.partitions[id] = p
-		l.machine.join(p)
+		l.machine.attachToLog(p)
 	}
 }
 
-func (l *restoring) readMessage(r *msgpack.Reader, values int) {
+func (l *restorer) readMessage(r *msgpack.Reader, values int) {
 	p := l.partition
 	if p == nil {
 		r.Fail("message without a partition")
@@ -290,7 +290,7 @@ func (l *restoring) readMessage(r *msgpack.Reader, values int) {
 	m := p.decodeMessage(r, values)
 	switch {
 	case r.Err() != nil:
-	case m.seq&^laterSeqs > p.lastSeq || !p.follows(&m):
+	case m.seq&^deferredSeqBit > p.lastSeq || !p.follows(&m):
 		r.Fail("message %d of %d ms is out of order, last seq is %d", m.seq, m.sentMs, p.lastSeq)
 	default:
 		p.add(&m)
@@ -329,20 +329,20 @@ func (p *partition) decodeMessage(r *msgpack.Reader, values int) message {
 	if values > messageRecordValues+keyValues {
 		s.SizeBytes = r.Uint32()
 	}
-	var of *logged
+	var of *logOrigin
 	if fromLog {
-		of, from = &logged{seq: r.Uint64(), sentMs: from.sentMs}, nil
+		of, from = &logOrigin{seq: r.Uint64(), sentMs: from.sentMs}, nil
 	}
 	if r.Err() == nil {
 		m.content = &content{}
-		m.content.set(&s, p.shareSender(s.SenderID))
-		m.content.separate()
-		m.content.origin, m.content.logged = from, of
+		m.content.set(&s, p.internSender(s.SenderID))
+		m.content.detach()
+		m.content.origin, m.content.logOrigin = from, of
 	}
 	return m
 }
 
-func (l *restoring) readDedup(r *msgpack.Reader) {
+func (l *restorer) readDedup(r *msgpack.Reader) {
 	entry := dedupEntry{seq: r.Uint64(), sentMs: r.Int64()}
 	r.BytesInto(entry.messageID[:])
 	entry.key = dedupKey{group: r.String(NameBytesMax), id: r.String(NameBytesMax)}
@@ -357,7 +357,7 @@ func (l *restoring) readDedup(r *msgpack.Reader) {
 	}
 }
 
-func (l *restoring) readAttempt(r *msgpack.Reader) {
+func (l *restorer) readAttempt(r *msgpack.Reader) {
 	a := attempt{id: r.String(NameBytesMax), receivedMs: r.Int64(), visibleAtMs: r.Int64(), delivered: decodeHandles(r)}
 	switch {
 	case r.Err() != nil:
@@ -370,7 +370,7 @@ func (l *restoring) readAttempt(r *msgpack.Reader) {
 	}
 }
 
-func (l *restoring) readMove(r *msgpack.Reader) {
+func (l *restorer) readMove(r *msgpack.Reader) {
 	number, seq := r.Uint64(), r.Uint64()
 	target, sourceARN := Target{Account: r.String(NameBytesMax), Name: r.String(NameBytesMax)}, r.String(NameBytesMax)
 	p := l.partition
@@ -391,12 +391,12 @@ func (l *restoring) readMove(r *msgpack.Reader) {
 		return
 	}
 	p.lastMove = before // because setAside accepts numbers only in ascending order
-	p.setAside(m, number, target, sourceARN)
+	p.startMove(m, number, target, sourceARN)
 	p.lastMove = l.lastMove
 	l.machine.trackWork(p.id)
 }
 
-func (l *restoring) readArrival(r *msgpack.Reader) {
+func (l *restorer) readArrival(r *msgpack.Reader) {
 	id, a := decodePartitionID(r), arrival{number: r.Uint64(), atMs: r.Int64()}
 	switch {
 	case r.Err() != nil:
@@ -407,7 +407,7 @@ func (l *restoring) readArrival(r *msgpack.Reader) {
 	}
 }
 
-func (l *restoring) readTask(r *msgpack.Reader) {
+func (l *restorer) readTask(r *msgpack.Reader) {
 	var t TaskState
 	t.decode(r)
 	t.creditMilli, t.stepMs = r.Int64(), r.Int64()
@@ -425,7 +425,7 @@ func (l *restoring) readTask(r *msgpack.Reader) {
 }
 
 // readUsage reads records of an hour. It checks them, because whoever asks for them must be able to read them.
-func (l *restoring) readUsage(r *msgpack.Reader) {
+func (l *restorer) readUsage(r *msgpack.Reader) {
 	chunk := usageChunk{hour: r.Int64(), records: bytes.Clone(r.Bytes(recordBytesMax))}
 	if _, err := DecodeUsage(chunk.records); err != nil {
 		r.Fail("usage in hour %d: %v", chunk.hour, err)
@@ -434,7 +434,7 @@ func (l *restoring) readUsage(r *msgpack.Reader) {
 	l.machine.usage = append(l.machine.usage, chunk)
 }
 
-func (l *restoring) readPayer(r *msgpack.Reader) {
+func (l *restorer) readPayer(r *msgpack.Reader) {
 	payer := payer{account: r.String(NameBytesMax)}
 	payer.total.decode(r)
 	payer.hour.decode(r)
@@ -451,7 +451,7 @@ func (l *restoring) readPayer(r *msgpack.Reader) {
 
 // readLoad reads the time that a group has spent in flight. If the group has messages in flight, its load exists
 // already.
-func (l *restoring) readLoad(r *msgpack.Reader) {
+func (l *restorer) readLoad(r *msgpack.Reader) {
 	group, window, before := r.String(NameBytesMax), r.Int64(), r.Int64()
 	p := l.partition
 	switch {
@@ -459,59 +459,61 @@ func (l *restoring) readLoad(r *msgpack.Reader) {
 	case p == nil:
 		r.Fail("load without a partition")
 	case group == "":
-		p.shares.spent = meter{atMs: p.advancedMs, window: window, before: before}
+		p.fairness.spent = meter{atMs: p.advancedMs, window: window, before: before}
 	default:
-		known, ok := p.shares.loads.Get(tenantLoad{group: group})
+		known, ok := p.fairness.loads.Get(tenantLoad{group: group})
 		if !ok && p.tenants[group] == nil {
 			r.Fail("load of group %q, which has no message in flight or visible", group)
 			return
 		}
 		known.group, known.spent = group, meter{atMs: p.advancedMs, window: window, before: before}
-		p.shares.loads.ReplaceOrInsert(known)
+		p.fairness.loads.ReplaceOrInsert(known)
 	}
 }
 
-// readRun reads a run of the partition's line, in order. The one that still grows has number 0 and comes last.
-func (l *restoring) readRun(r *msgpack.Reader, values int) {
-	run := run{number: r.Uint64(), messages: int(r.UintMax(RunMessagesMax)), bytes: r.Int64(), oldestMs: r.Int64(),
+// readSegment reads a run of the partition's line, in order. The one that still grows has number 0 and comes last.
+func (l *restorer) readSegment(r *msgpack.Reader, values int) {
+	segment := segment{number: r.Uint64(), messages: int(r.UintMax(SegmentMessagesMax)), bytes: r.Int64(),
+		oldestMs: r.Int64(),
 		newestMs: r.Int64(), sum: r.Uint64()}
-	run.size = int(r.UintMax(recordBytesMax))
-	named := values < runRecordValues
+	segment.size = int(r.UintMax(recordBytesMax))
+	named := values < segmentRecordValues
 	if !named {
-		run.records = bytes.Clone(r.Bytes(recordBytesMax))
+		segment.records = bytes.Clone(r.Bytes(recordBytesMax))
 	}
 	if l.arriving != nil {
-		run.place = int64(run.number)
-		l.arriving.insert(run)
+		segment.position = int64(segment.number)
+		l.arriving.insert(segment)
 		return
 	}
-	p, lastRun := l.partition, uint64(0)
+	p, lastSegment := l.partition, uint64(0)
 	switch {
 	case l.log != nil:
-		lastRun = l.log.lastRun
+		lastSegment = l.log.lastSegment
 	case p != nil:
-		lastRun = p.lastRun
+		lastSegment = p.lastSegment
 	}
 	switch {
 	case r.Err() != nil:
-	case p == nil && l.log == nil || run.number > lastRun || run.messages == 0 || run.oldestMs > run.newestMs ||
-		run.number == 0 && named || !named && run.size != len(run.records) ||
-		!named && run.number != 0 && run.sum != xxhash.Sum64(run.records):
-		r.Fail("run %d of %d messages, which belongs to no partition or is damaged", run.number, run.messages)
+	case p == nil && l.log == nil || segment.number > lastSegment || segment.messages == 0 ||
+		segment.oldestMs > segment.newestMs ||
+		segment.number == 0 && named || !named && segment.size != len(segment.records) ||
+		!named && segment.number != 0 && segment.sum != xxhash.Sum64(segment.records):
+		r.Fail("run %d of %d messages, which belongs to no partition or is damaged", segment.number, segment.messages)
 	case l.log != nil:
-		l.addRun(run)
-	case !p.putBack(run, l.far):
-		r.Fail("run %d behind the one that grows", run.number)
+		l.addSegment(segment)
+	case !p.restoreSegment(segment, l.delayed):
+		r.Fail("run %d behind the one that grows", segment.number)
 	}
 }
 
-func (l *restoring) readLine(r *msgpack.Reader) {
-	most, horizonMs := int(r.UintMax(RunMessagesMax)), r.Int64()
-	if l.partition == nil || l.partition.line == nil {
+func (l *restorer) readSegmentList(r *msgpack.Reader) {
+	most, horizonMs := int(r.UintMax(SegmentMessagesMax)), r.Int64()
+	if l.partition == nil || l.partition.spilled == nil {
 		r.Fail("a line without runs")
 		return
 	}
-	l.partition.line.most, l.partition.line.horizonMs = most, horizonMs
+	l.partition.spilled.maxMessages, l.partition.spilled.horizonMs = most, horizonMs
 }
 
 func decodePartitionID(r *msgpack.Reader) PartitionID {

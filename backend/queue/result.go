@@ -32,7 +32,7 @@ const (
 	// VisibilityTooLong means that a visibility change would keep the message in flight for more than VisibilityMsMax
 	// after its receive.
 	VisibilityTooLong
-	// Overloaded means that a limit of the slot is reached (SessionsMax, KeptResultsMax, PartitionsMax, OriginsMax).
+	// Overloaded means that a limit of the slot is reached (SessionsMax, CachedResultsMax, PartitionsMax, OriginsMax).
 	// Nothing was changed.
 	Overloaded
 	// BadCommand means that the command, or an entry of it, is malformed or out of range. Nothing was changed.
@@ -41,17 +41,17 @@ const (
 	TaskRunning
 	// NoSuchTask means that no move task with this id is running.
 	NoSuchTask
-	// Elsewhere means that another slot or partition may have what the command is about, because the partition migrates or
+	// Misrouted means that another slot or partition may have what the command is about, because the partition migrates or
 	// is split. The sender must load the queue's record again, and choose the partition and its slot anew. Nothing was
 	// changed. MigrationStep says what it means there.
-	Elsewhere
-	// Withheld means that moves to other queues rest for a backup (withhold.go). The sender must try again later. Nothing
-	// was changed.
-	Withheld
+	Misrouted
+	// MovesPaused means that moves to other queues rest for a backup (pausemoves.go). The sender must try again later.
+	// Nothing was changed.
+	MovesPaused
 )
 
 // codeMax is the highest code, for the decoder.
-const codeMax = Withheld
+const codeMax = MovesPaused
 
 // String returns the code's word in scripts and logs.
 func (c Code) String() string {
@@ -79,16 +79,16 @@ type Result struct {
 	HeldMs int64
 	// Tasks has the partition's move tasks, the newest first, in answer to TaskList.
 	Tasks []TaskState
-	// Locked has the data keys of messages that a receive has passed over, because the receiver did not name these keys.
-	// It may be incomplete. A repeated command does not get it again.
-	Locked []uint64
+	// MissingKeys has the data keys of messages that a receive has passed over, because the receiver did not name these
+	// keys. It may be incomplete. A repeated command does not get it again.
+	MissingKeys []uint64
 	// MovesStarted has the messages that the command set aside, in the order of their moves. Only an observer of
 	// applied commands gets it. It is not sent to clients, and not kept for a repeated command.
 	MovesStarted []StartedMove
-	// Folded has the numbers of the messages that were folded or unfolded, and Opened the messages of a log that were
+	// SpilledSeqs has the numbers of the messages that were folded or unfolded, and Opened the messages of a log that were
 	// opened, also for observers only.
-	Folded []uint64
-	Opened *Opened
+	SpilledSeqs   []uint64
+	LoadedFromLog *LogRange
 	// GivenUp is how many messages were given up, also for observers only.
 	GivenUp int
 }
@@ -130,9 +130,9 @@ type Message struct {
 	SizeBytes int
 }
 
-// separate copies the message's bytes to their own memory. So a message that only a session keeps does not keep the
+// detach copies the message's bytes to their own memory. So a message that only a session keeps does not keep the
 // memory of a log entry or of a snapshot's record in use.
-func (m *Message) separate() {
+func (m *Message) detach() {
 	m.Body, m.Attributes, m.SystemAttributes = bytes.Clone(m.Body), bytes.Clone(m.Attributes),
 		bytes.Clone(m.SystemAttributes)
 }

@@ -30,7 +30,7 @@ func (res *Result) Encode() []byte {
 	switch {
 	case res.HeldMs > 0:
 		w.ArrayLen(7)
-	case len(res.Locked) > 0:
+	case len(res.MissingKeys) > 0:
 		w.ArrayLen(6)
 	case len(res.Tasks) > 0:
 		w.ArrayLen(5)
@@ -49,9 +49,9 @@ func (res *Result) Encode() []byte {
 		w.Nil()
 		w.Nil()
 		w.Int64(res.HeldMs)
-	case len(res.Locked) > 0:
+	case len(res.MissingKeys) > 0:
 		w.Nil()
-		encodeKeys(w, res.Locked)
+		encodeKeys(w, res.MissingKeys)
 	case len(res.Tasks) > 0:
 		w.ArrayLen(len(res.Tasks))
 		for i := range res.Tasks {
@@ -169,7 +169,7 @@ func DecodeResult(b []byte) (Result, error) {
 		if !r.Nil() {
 			r.Fail("tasks in the answer to a receive")
 		}
-		res.Locked = decodeKeys(&r)
+		res.MissingKeys = decodeKeys(&r)
 	case 5:
 		res.Tasks = make([]TaskState, r.ArrayLen(TasksMax))
 		for i := range res.Tasks {

@@ -10,8 +10,8 @@ import (
 	"chasqui/node/msgpack"
 )
 
-// A schedule is a message that waits for its time like others with a long delay (later.go), but again and again. When
-// it is due, one log entry stores a copy of it and takes the schedule to its next time:
+// A schedule is a message that waits for its time like others with a long delay (deferred.go), but again and again.
+// When it is due, one log entry stores a copy of it and takes the schedule to its next time:
 //
 //	leader: the next time after 3:00 is tomorrow at 3:00
 //	->  KindSchedule  ->  all replicas: a copy is stored, the message waits until then
@@ -23,9 +23,9 @@ import (
 const (
 	// SchedulesMax bounds the schedules of a queue. One more is answered OverLimit.
 	SchedulesMax = 1000
-	// restsMs is how far a schedule is set back that does not know its next time. No schedule has such a delay
+	// parkedDelayMs is how far a schedule is set back that does not know its next time. No schedule has such a delay
 	// otherwise.
-	restsMs = LongDelayMsMax
+	parkedDelayMs = LongDelayMsMax
 )
 
 // schedule says that a message is sent again and again.
@@ -33,12 +33,12 @@ type schedule struct {
 	seq uint64
 	// rule is Send.Schedule.
 	rule string
-	// servedMs is the time of the latest copy while the next one is not known, else 0.
-	servedMs int64
+	// firedMs is the time of the latest copy while the next one is not known, else 0.
+	firedMs int64
 }
 
-// NextTime is a command that takes a schedule on to its next time.
-type NextTime struct {
+// AdvanceSchedule is a command that takes a schedule on to its next time.
+type AdvanceSchedule struct {
 	// Seq is the sequence number of its message.
 	Seq uint64
 	// AfterMs is the time that is over, and NextMs the next one. If the schedule waits for another time than AfterMs,
@@ -57,7 +57,7 @@ type DueSchedule struct {
 // startSchedule stores a message that is sent again and again. It takes the place of the one whose rule is equal up to
 // the first line.
 func (p *partition) startSchedule(s *Send, c *content) Sent {
-	if p.settings.exact() || p.log != nil {
+	if p.settings.exactlyOnce() || p.log != nil {
 		return Sent{MessageID: s.MessageID, Code: BadCommand}
 	}
 	for _, earlier := range p.schedules {
@@ -69,15 +69,15 @@ func (p *partition) startSchedule(s *Send, c *content) Sent {
 		return Sent{MessageID: s.MessageID, Code: OverLimit}
 	}
 	m := p.newMessage(c, s.DelayMs)
-	m.seq |= laterSeqs
+	m.seq |= deferredSeqBit
 	// All times are whole seconds. If the clock of the sender were a little ahead, this one would come twice.
 	m.visibleAtMs = max((m.visibleAtMs+500)/1000*1000, p.advancedMs+1)
 	added := schedule{seq: m.seq, rule: s.Schedule}
-	if s.DelayMs == restsMs { // it comes from a backup, and its next time is not known
-		added.servedMs = p.advancedMs
+	if s.DelayMs == parkedDelayMs { // it comes from a backup, and its next time is not known
+		added.firedMs = p.advancedMs
 	}
 	p.schedules = append(slices.Clone(p.schedules), added)
-	p.arrive(&m)
+	p.enqueue(&m)
 	return Sent{MessageID: s.MessageID, Seq: m.seq}
 }
 
@@ -97,10 +97,10 @@ func scheduleOf(schedules []schedule, seq uint64) int {
 	return at
 }
 
-// serve lets a schedule that is due rest, and gives its copy c an id.
-func (p *partition) serve(at int, m message, c *content) {
+// fireSchedule lets a schedule that is due rest, and gives its copy c an id.
+func (p *partition) fireSchedule(at int, m message, c *content) {
 	p.schedules = slices.Clone(p.schedules)
-	p.schedules[at].servedMs = m.visibleAtMs
+	p.schedules[at].firedMs = m.visibleAtMs
 	c.origin = nil
 	due := uint64(m.visibleAtMs)
 	first, second := binary.BigEndian.Uint64(c.messageID[:8]), binary.BigEndian.Uint64(c.messageID[8:])
@@ -108,24 +108,24 @@ func (p *partition) serve(at int, m message, c *content) {
 	binary.BigEndian.PutUint64(c.messageID[8:], mix(second, due))
 	c.messageID[6], c.messageID[8] = c.messageID[6]&0x0f|0x80, c.messageID[8]&0x3f|0x80 // a UUID of version 8
 	resting := m
-	resting.visibleAtMs += restsMs
+	resting.visibleAtMs += parkedDelayMs
 	p.messages.ReplaceOrInsert(resting)
 	p.digest += resting.digest() - m.digest()
 	p.index(resting)
 }
 
-// goOn takes a schedule to its next time.
-func (p *partition) goOn(c *NextTime) {
+// advanceSchedule takes a schedule to its next time.
+func (p *partition) advanceSchedule(c *AdvanceSchedule) {
 	at := scheduleOf(p.schedules, c.Seq)
-	if at < 0 || p.schedules[at].servedMs != c.AfterMs {
+	if at < 0 || p.schedules[at].firedMs != c.AfterMs {
 		return
 	}
 	p.schedules = slices.Clone(p.schedules)
-	p.schedules[at].servedMs = 0
+	p.schedules[at].firedMs = 0
 	m := p.mustGet(c.Seq)
 	next := m
 	next.visibleAtMs = max(c.NextMs, p.advancedMs+1)
-	p.change(m, next)
+	p.update(m, next)
 }
 
 // DueSchedules returns the schedules that must go on at nowMs.
@@ -133,11 +133,11 @@ func (m *State) DueSchedules(nowMs int64) (due []DueSchedule) {
 	for _, id := range slices.SortedFunc(maps.Keys(m.scheduled), PartitionID.Compare) {
 		p := m.partitions[id]
 		for _, s := range p.schedules {
-			if p.closed() {
+			if p.softDeleted() {
 				break
 			}
-			if at := p.mustGet(s.seq).visibleAtMs; at <= nowMs || s.servedMs != 0 {
-				due = append(due, DueSchedule{id, s.seq, s.rule, cmp.Or(s.servedMs, at)})
+			if at := p.mustGet(s.seq).visibleAtMs; at <= nowMs || s.firedMs != 0 {
+				due = append(due, DueSchedule{id, s.seq, s.rule, cmp.Or(s.firedMs, at)})
 			}
 		}
 	}
@@ -148,12 +148,12 @@ func (s *schedule) write(out *chunkWriter) {
 	out.encode(recordSchedule, 3, func(w *msgpack.Writer) {
 		w.Uint64(s.seq)
 		w.String(s.rule)
-		w.Int64(s.servedMs)
+		w.Int64(s.firedMs)
 	})
 }
 
-func (l *restoring) readSchedule(r *msgpack.Reader) {
-	s, p := schedule{seq: r.Uint64(), rule: r.String(NameBytesMax), servedMs: r.Int64()}, l.partition
+func (l *restorer) readSchedule(r *msgpack.Reader) {
+	s, p := schedule{seq: r.Uint64(), rule: r.String(NameBytesMax), firedMs: r.Int64()}, l.partition
 	if r.Err() != nil {
 		return
 	}

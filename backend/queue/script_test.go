@@ -57,8 +57,8 @@ type script struct {
 	earlier bool
 	// payer is the account that pays ("payer=2"), empty for the queue's own.
 	payer string
-	// unfolded is the latest run that was opened.
-	unfolded Unfold
+	// reloaded is the latest run that was opened.
+	reloaded Reload
 }
 
 func newScript(t *testing.T) *script {
@@ -162,27 +162,28 @@ func (s *script) line(fields []string) []string {
 	case "expire":
 		return s.apply(Command{Kind: KindExpire})
 	case "fold":
-		return s.apply(Command{Kind: KindFold, Fold: &Fold{Most: int(s.number(plain[0])), DueMs: duration("due", 0)}})
+		return s.apply(Command{Kind: KindSpill,
+			Spill: &Spill{MaxMessages: int(s.number(plain[0])), DueMs: duration("due", 0)}})
 	case "unfold":
-		if first, ok := s.kept.FirstRun(s.partition); ok && len(plain) == 0 {
-			s.unfolded = Unfold{Run: first.ID.Number, Records: first.Records}
+		if first, ok := s.kept.FirstSegment(s.partition); ok && len(plain) == 0 {
+			s.reloaded = Reload{Segment: first.ID.Number, Records: first.Records}
 		}
-		if due := s.kept.DueRuns(duration("due", 0), 1); len(due) > 0 {
-			s.unfolded = Unfold{Run: due[0].Run.ID.Number, Records: due[0].Run.Records}
+		if due := s.kept.DueSegments(duration("due", 0), 1); len(due) > 0 {
+			s.reloaded = Reload{Segment: due[0].Segment.ID.Number, Records: due[0].Segment.Records}
 		}
-		return s.apply(Command{Kind: KindUnfold, Unfold: &s.unfolded})
+		return s.apply(Command{Kind: KindReload, Reload: &s.reloaded})
 	case "line":
-		return s.runs()
+		return s.segments()
 	case "seek":
 		return s.apply(Command{Kind: KindSeek, Seek: &Seek{ToMs: s.place(plain[0])}})
 	case "next":
-		return s.apply(Command{Kind: KindSchedule, NextTime: &NextTime{
+		return s.apply(Command{Kind: KindSchedule, AdvanceSchedule: &AdvanceSchedule{
 			Seq: s.number(plain[0]), AfterMs: s.place(named["after"]), NextMs: s.place(named["at"]),
 		}})
 	case "load":
-		next, ok := s.kept.Next(s.partition)
+		next, ok := s.kept.NextReload(s.partition)
 		require.True(s.t, ok, "nothing is to load")
-		command := next.Command(next.Run.Records)
+		command := next.Command(next.Segment.Records)
 		return s.apply(command)
 	default:
 		s.t.Fatalf("unknown script command %q", fields)
@@ -209,7 +210,7 @@ func (s *script) settings(named map[string]string, retentionMs int64) Settings {
 	if named["every"] != "" {
 		every, err := time.ParseDuration(named["every"])
 		require.NoError(s.t, err)
-		settings.Flow.EveryUs = every.Microseconds()
+		settings.Flow.IntervalUs = every.Microseconds()
 	}
 	if named["retry"] != "" { // such as 10s-1h
 		first, longest, _ := strings.Cut(named["retry"], "-")
@@ -219,7 +220,7 @@ func (s *script) settings(named map[string]string, retentionMs int64) Settings {
 		settings.Flow.DelayMs = s.place(named["delays"])
 	}
 	if named["each"] != "" {
-		settings.Flow.PerGroup = uint32(s.number(named["each"]))
+		settings.Flow.GroupInFlightMax = uint32(s.number(named["each"]))
 	}
 	settings.Flow.Paused = named["paused"] == "true"
 	for settings.Delivery < deliveryMax && named["delivery"] != "" && settings.Delivery.String() != named["delivery"] {
@@ -259,7 +260,7 @@ func (s *script) sends(bodies []string, named map[string]string, delayMs int64) 
 	for _, body := range bodies {
 		send := Send{
 			Body: []byte(body), Schedule: named["schedule"], Group: named["group"], DelayMs: delayMs, SenderID: "AIDA",
-			DedupID: named["dedup"], EarlierDedupID: named["earlier"],
+			DedupID: named["dedup"], PlaintextDedupID: named["earlier"],
 		}
 		if named["size"] != "" {
 			send.SizeBytes = uint32(s.number(named["size"]))
@@ -295,7 +296,7 @@ func (s *script) handles(words []string) []Handle {
 		seq, receive, ok := strings.Cut(word, ".")
 		require.True(s.t, ok, "handle %q", word)
 		if receive == "any" {
-			handles = append(handles, Handle{Seq: s.number(seq), Receive: AnyReceive})
+			handles = append(handles, Handle{Seq: s.number(seq), Receive: AnyReceipt})
 			continue
 		}
 		handles = append(handles, Handle{Seq: s.number(seq), Receive: uint32(s.number(receive))})
@@ -341,24 +342,24 @@ func (s *script) stats() []string {
 		stats.Visible, stats.InFlight, stats.Delayed, s.kept.Receivable(s.partition, s.nowMs), next)}
 }
 
-// runs prints the runs of the line, each with its messages.
-func (s *script) runs() []string {
+// segments prints the runs of the line, each with its messages.
+func (s *script) segments() []string {
 	p := s.kept.partition(s.partition)
-	if p.line == nil && p.far == nil {
+	if p.spilled == nil && p.spilledDelayed == nil {
 		return []string{"no line"}
 	}
 	var lines []string
-	list := func(r run) bool {
+	list := func(r segment) bool {
 		messages, err := p.decode(r.records)
 		require.NoError(s.t, err)
-		line := strings.Repeat("far ", countOf(r.place >= farPlaces)) + fmt.Sprintf("run %d:", r.number)
+		line := strings.Repeat("far ", countOf(r.position >= delayedPositionBit)) + fmt.Sprintf("run %d:", r.number)
 		for _, m := range messages {
 			line += " " + string(m.content.body)
 		}
 		lines = append(lines, line)
 		return true
 	}
-	for _, l := range p.lines() {
+	for _, l := range p.segmentLists() {
 		l.ascend(list)
 	}
 	return lines
@@ -411,8 +412,8 @@ func describe(result *Result) []string {
 	if len(lines) == 0 {
 		lines = append(lines, result.Code.String())
 	}
-	if len(result.Locked) > 0 {
-		lines = append(lines, fmt.Sprint("locked by key ", result.Locked))
+	if len(result.MissingKeys) > 0 {
+		lines = append(lines, fmt.Sprint("locked by key ", result.MissingKeys))
 	}
 	return lines
 }

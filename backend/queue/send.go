@@ -15,7 +15,7 @@ func (p *partition) send(sends []Send) *Result {
 	result := newSendResult(len(sends))
 	contents := make([]content, len(sends)) // one allocation, which is freed with the last message
 	for i := range sends {
-		if p.settings.exact() {
+		if p.settings.exactlyOnce() {
 			result.Sent[i] = p.storeOnce(&sends[i], &contents[i])
 		} else {
 			result.Sent[i] = p.store(&sends[i], &contents[i])
@@ -24,8 +24,8 @@ func (p *partition) send(sends []Send) *Result {
 	return result
 }
 
-// exact reports whether sends are deduplicated and outdated handles refused.
-func (s *Settings) exact() bool { return s.FIFO || s.Delivery == ExactlyOnce }
+// exactlyOnce reports whether sends are deduplicated and outdated handles refused.
+func (s *Settings) exactlyOnce() bool { return s.FIFO || s.Delivery == ExactlyOnce }
 
 // ownsLog reports whether the partition is one of the log's own queue.
 func (p *partition) ownsLog() bool { return p.log != nil && p.log.id == p.id }
@@ -36,22 +36,22 @@ func (p *partition) store(s *Send, c *content) Sent {
 	delayMs, longestMs := s.DelayMs, max(DelayMsMax, p.settings.Flow.DelayMs)
 	if p.settings.FIFO {
 		longestMs = SourceWaitMs
-		if len(p.behind.groups[s.Group]) > 0 {
+		if len(p.sourceWaiters.groups[s.Group]) > 0 {
 			delayMs = SourceWaitMs
 		}
 	}
 	if s.DelayMs > longestMs && s.Schedule == "" {
 		return Sent{MessageID: s.MessageID, Code: BadCommand}
 	}
-	c.set(s, p.shareSender(s.SenderID))
+	c.set(s, p.internSender(s.SenderID))
 	if s.Schedule != "" {
 		return p.startSchedule(s, c)
 	}
 	m := p.newMessage(c, delayMs)
 	if p.ownsLog() {
-		p.closedRuns = append(p.closedRuns, p.log.append(&m, &p.settings.Log)...)
+		p.closedSegments = append(p.closedSegments, p.log.append(&m, &p.settings.Log)...)
 	} else {
-		p.arrive(&m)
+		p.enqueue(&m)
 	}
 	return Sent{MessageID: s.MessageID, Seq: m.seq}
 }
@@ -61,14 +61,14 @@ func (p *partition) newMessage(c *content, delayMs int64) message {
 	p.lastSeq++
 	m := message{seq: p.lastSeq, sentMs: p.advancedMs, visibleAtMs: p.advancedMs + delayMs, content: c}
 	if delayMs > 0 && p.settings.Flow.DelayMs > 0 || delayMs == SourceWaitMs {
-		m.seq |= laterSeqs
+		m.seq |= deferredSeqBit
 	}
 	return m
 }
 
-// shareSender returns senderID, as the same string for consecutive messages of one sender. Nearly all messages of a
+// internSender returns senderID, as the same string for consecutive messages of one sender. Nearly all messages of a
 // queue have the same sender.
-func (p *partition) shareSender(senderID string) string {
+func (p *partition) internSender(senderID string) string {
 	if senderID != p.lastSender {
 		p.lastSender = strings.Clone(senderID)
 	}
@@ -93,7 +93,7 @@ func (p *partition) storeOnce(s *Send, c *content) Sent {
 	if s.DedupID == "" || p.settings.FIFO && s.Group == "" {
 		return Sent{MessageID: s.MessageID, Code: BadCommand}
 	}
-	for _, id := range [...]string{s.DedupID, s.EarlierDedupID} {
+	for _, id := range [...]string{s.DedupID, s.PlaintextDedupID} {
 		if id == "" {
 			continue
 		}

@@ -24,17 +24,17 @@ type session struct {
 	lowWater uint64
 	// lastMs is the replicated time of the latest command. The session is forgotten SessionIdleMs later.
 	lastMs int64
-	// kept has the results that are remembered, by the Seq of their commands. New ones are nearly always added at the
+	// results has the results that are remembered, by the Seq of their commands. New ones are nearly always added at the
 	// end, and old ones are removed from the beginning.
-	kept *sorted.Set[keptResult]
-	// takenBytes is the size of the messages that only kept has.
-	takenBytes int64
+	results *sorted.Set[cachedResult]
+	// removedBytes is the size of the messages that only kept has.
+	removedBytes int64
 }
 
-func newSession() *session { return &session{kept: sorted.New(compareKept)} }
+func newSession() *session { return &session{results: sorted.New(compareCached)} }
 
-// keptResult is what a session remembers of one executed command. It never changes once stored.
-type keptResult struct {
+// cachedResult is what a session remembers of one executed command. It never changes once stored.
+type cachedResult struct {
 	seq       uint64
 	partition PartitionID
 	code      Code
@@ -43,61 +43,64 @@ type keptResult struct {
 	// delivered has the handles of the messages that a receive delivered. The messages themselves are in the
 	// partition, so their bodies are not kept twice.
 	delivered []Handle
-	// taken has the messages of a receive that removed them. They are stored nowhere else. The client's next command
+	// removed has the messages of a receive that removed them. They are stored nowhere else. The client's next command
 	// says that it has the answer, so there are only as many as the client has receives under way.
-	taken []Message
+	removed []Message
 }
 
-func compareKept(a, b *keptResult) int { return cmp.Compare(a.seq, b.seq) }
+func compareCached(a, b *cachedResult) int { return cmp.Compare(a.seq, b.seq) }
 
 // sessionTable holds all sessions of a slot, by their ids.
 type sessionTable map[uint64]*session
 
 // executeOnce executes c, unless its session shows that it was executed before or must no longer be executed.
 func (m *State) executeOnce(c *Command) *Result {
-	s := m.sessions.open(c.Session, m.nowMs)
+	s := m.sessions.getOrCreate(c.Session, m.nowMs)
 	if s == nil {
 		return &Result{Code: Overloaded}
 	}
-	s.raise(c.LowWater)
+	s.advanceLowWater(c.LowWater)
 	if c.Seq < s.lowWater {
 		return &Result{Code: StaleSession}
 	}
-	if kept, ok := s.kept.Get(keptResult{seq: c.Seq}); ok {
-		return m.repeat(&kept)
+	if kept, ok := s.results.Get(cachedResult{seq: c.Seq}); ok {
+		return m.replayResult(&kept)
 	}
-	if s.kept.Len() >= KeptResultsMax {
+	if s.results.Len() >= CachedResultsMax {
 		return &Result{Code: Overloaded}
 	}
 	result := m.execute(c)
-	if !result.Code.Refused() && !c.onlyReads() {
-		kept := m.remember(c, result)
-		if _, twice := s.kept.ReplaceOrInsert(kept); twice {
+	if !result.Code.Rejected() && !c.isReadOnly() {
+		kept := m.cacheableResult(c, result)
+		if _, twice := s.results.ReplaceOrInsert(kept); twice {
 			panic(fmt.Sprintf("session %d: seq %d executed twice", c.Session, c.Seq))
 		}
-		s.takenBytes += kept.takenBytes()
+		s.removedBytes += kept.removedBytes()
 	}
 	return result
 }
 
-// Refused reports whether the code means that the command was refused before it was executed. The session does not
+// Rejected reports whether the code means that the command was refused before it was executed. The session does not
 // keep such an answer. The client may send the same Seq again, and the command is then executed at most once.
-func (c Code) Refused() bool {
+func (c Code) Rejected() bool {
 	switch c {
-	case NeedSettings, StaleSettings, StaleSession, Overloaded, BadCommand, Elsewhere, Withheld:
+	case NeedSettings, StaleSettings, StaleSession, Overloaded, BadCommand, Misrouted, MovesPaused:
 		return true
 	default:
 		return false
 	}
 }
 
-// onlyReads reports whether a command changes nothing. Such a command may be executed again.
-func (c *Command) onlyReads() bool { return c.Kind == KindMoveTask && c.MoveTask.Operation == TaskList }
+// isReadOnly reports whether a command changes nothing. Such a command may be executed again.
+func (c *Command) isReadOnly() bool {
+	return c.Kind == KindMoveTask && c.MoveTask.Operation == TaskList
+}
 
-// open returns the session with this id, and creates it if needed. It returns nil if there are too many sessions.
-func (t sessionTable) open(id uint64, nowMs int64) *session {
+// getOrCreate returns the session with this id, and creates it if needed. It returns nil if there are too many
+// sessions.
+func (t sessionTable) getOrCreate(id uint64, nowMs int64) *session {
 	s := t[id]
-	if s != nil && s.idle(nowMs) {
+	if s != nil && s.expired(nowMs) {
 		s = nil
 	}
 	if s == nil {
@@ -114,48 +117,48 @@ func (t sessionTable) open(id uint64, nowMs int64) *session {
 	return s
 }
 
-// idle reports whether the session's time is over at nowMs.
-func (s *session) idle(nowMs int64) bool { return s.lastMs+SessionIdleMs <= nowMs }
+// expired reports whether the session's time is over at nowMs.
+func (s *session) expired(nowMs int64) bool { return s.lastMs+SessionIdleMs <= nowMs }
 
 // sweep forgets every session whose time is over.
 func (t sessionTable) sweep(nowMs int64) {
 	for id, s := range t {
-		if s.idle(nowMs) {
+		if s.expired(nowMs) {
 			delete(t, id)
 		}
 	}
 }
 
-// raise moves the session's low water mark up to lowWater and discards the results below it.
-func (s *session) raise(lowWater uint64) {
+// advanceLowWater moves the session's low water mark up to lowWater and discards the results below it.
+func (s *session) advanceLowWater(lowWater uint64) {
 	if lowWater <= s.lowWater {
 		return
 	}
 	s.lowWater = lowWater
-	if s.takenBytes > 0 {
-		s.kept.AscendLessThan(keptResult{seq: lowWater}, func(kept keptResult) bool {
-			s.takenBytes -= kept.takenBytes()
+	if s.removedBytes > 0 {
+		s.results.AscendLessThan(cachedResult{seq: lowWater}, func(kept cachedResult) bool {
+			s.removedBytes -= kept.removedBytes()
 			return true
 		})
 	}
-	s.kept.DeleteLessThan(keptResult{seq: lowWater})
+	s.results.DeleteLessThan(cachedResult{seq: lowWater})
 }
 
-// takenBytes returns the size of the messages that only this result has.
-func (r *keptResult) takenBytes() (bytes int64) {
-	for i := range r.taken {
-		bytes += r.taken[i].size()
+// removedBytes returns the size of the messages that only this result has.
+func (r *cachedResult) removedBytes() (bytes int64) {
+	for i := range r.removed {
+		bytes += r.removed[i].size()
 	}
 	return bytes
 }
 
-// remember returns what the session keeps of the result of c.
-func (m *State) remember(c *Command, result *Result) keptResult {
-	kept := keptResult{seq: c.Seq, partition: c.Partition, code: result.Code, sent: result.Sent, codes: result.Codes}
+// cacheableResult returns what the session keeps of the result of c.
+func (m *State) cacheableResult(c *Command, result *Result) cachedResult {
+	kept := cachedResult{seq: c.Seq, partition: c.Partition, code: result.Code, sent: result.Sent, codes: result.Codes}
 	if p := m.partitions[c.Partition]; p != nil && p.settings.Delivery == AtMostOnce {
-		kept.taken = slices.Clone(result.Messages)
-		for i := range kept.taken {
-			kept.taken[i].separate()
+		kept.removed = slices.Clone(result.Messages)
+		for i := range kept.removed {
+			kept.removed[i].detach()
 		}
 	} else if len(result.Messages) > 0 {
 		kept.delivered = make([]Handle, len(result.Messages))
@@ -166,30 +169,30 @@ func (m *State) remember(c *Command, result *Result) keptResult {
 	return kept
 }
 
-// stillHiddenMs is for how long messages must stay in flight so that a repeated receive can still have them after their
-// partition has gone to another slot. The clock there may be ahead.
-const stillHiddenMs = 5000
+// migrationClockSkewMs is for how long messages must stay in flight so that a repeated receive can still have them
+// after their partition has gone to another slot. The clock there may be ahead.
+const migrationClockSkewMs = 5000
 
-// repeat returns a kept result once more. It leaves out messages that have been deleted, received by another consumer
-// or set aside since, and those behind a message of their FIFO group that another consumer has received.
-func (m *State) repeat(kept *keptResult) *Result {
-	result := &Result{Code: kept.code, Sent: kept.sent, Codes: kept.codes, Messages: kept.taken}
+// replayResult returns a kept result once more. It leaves out messages that have been deleted, received by another
+// consumer or set aside since, and those behind a message of their FIFO group that another consumer has received.
+func (m *State) replayResult(kept *cachedResult) *Result {
+	result := &Result{Code: kept.code, Sent: kept.sent, Codes: kept.codes, Messages: kept.removed}
 	if len(kept.delivered) == 0 {
 		return result
 	}
 	p, hiddenMs := m.partitions[kept.partition], int64(0)
 	if p != nil {
 		p.advance(m.nowMs)
-	} else if p, hiddenMs = m.away(kept.partition), m.nowMs+stillHiddenMs; p == nil {
+	} else if p, hiddenMs = m.migratingPartition(kept.partition), m.nowMs+migrationClockSkewMs; p == nil {
 		return result
 	}
 	var locked []string // groups
 	for _, handle := range kept.delivered {
-		message, ok := m.follow(p, handle.Seq)
+		message, ok := m.findAcrossSplits(p, handle.Seq)
 		switch {
 		case !ok || message.move != 0 || slices.Contains(locked, message.content.group):
 		case message.receives == handle.Receive && message.visibleAtMs >= hiddenMs:
-			result.Messages = append(result.Messages, message.delivery())
+			result.Messages = append(result.Messages, message.toDelivered())
 		case p.settings.FIFO && m.Level >= feature.OrderedRepeat:
 			locked = append(locked, message.content.group)
 		}

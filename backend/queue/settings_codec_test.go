@@ -15,7 +15,7 @@ func TestSourceAndTopicAreStoredInDelayAndName(t *testing.T) {
 	for golden, settings := range map[string]Settings{
 		first + "00" + "a0a17100":         {Name: "q"},
 		first + "ce4826c3a0" + "a0a17100": {Name: "q", HasSource: true},
-		first + "00" + "a0a27e7100":       {Name: "~q", OfTopic: true},
+		first + "00" + "a0a27e7100":       {Name: "~q", BelongsToTopic: true},
 	} {
 		settings.Version, settings.RetentionMs = 1, 1
 		require.NoError(t, settings.check())
@@ -31,7 +31,7 @@ func TestSettingsThatTheFormatCannotHoldAreRefused(t *testing.T) {
 	for _, settings := range []Settings{
 		{Name: "q", FIFO: true, HasSource: true, DelayMs: 1000},
 		{Name: "q", FIFO: true, DelayMs: SourceWaitMs},
-		{Name: "q", OfTopic: true},
+		{Name: "q", BelongsToTopic: true},
 		{Name: "~q"},
 	} {
 		settings.Version, settings.RetentionMs = 1, 1
@@ -42,6 +42,6 @@ func TestSettingsThatTheFormatCannotHoldAreRefused(t *testing.T) {
 func TestAPartitionLearnsWithItsNameThatItBelongsToATopic(t *testing.T) {
 	m, id := NewState(), PartitionID{Queue: 1}
 	m.configure(id, Settings{Version: 1, RetentionMs: 1})
-	m.configure(id, Settings{Version: 1, RetentionMs: 1, Name: "~q", OfTopic: true})
-	require.True(t, m.partitions[id].settings.OfTopic)
+	m.configure(id, Settings{Version: 1, RetentionMs: 1, Name: "~q", BelongsToTopic: true})
+	require.True(t, m.partitions[id].settings.BelongsToTopic)
 }

@@ -75,44 +75,44 @@ const (
 	recordLoad
 	recordUsage
 	recordPayer
-	recordRun
-	recordLine
+	recordSegment
+	recordSegmentList
 	recordLog
 	recordReading
 	recordFloor
 	recordMigrant
 	recordPart
 	recordArriving
-	recordWithheld
+	recordMovePause
 	recordPaced
 	recordSchedule
-	recordFar
-	recordLapsed
+	recordDelayedSegments
+	recordExpiryStats
 	recordFetched
-	recordAsked
+	recordRequestCount
 )
 
 // Snapshot is the content of a State at one moment. WriteTo may run while the State applies further commands.
 type Snapshot struct {
-	nowMs      int64
-	sessions   []sessionState
-	tombstones []tombstone
-	partitions []partitionState
-	logs       []messageLog
-	usage      []usageChunk
-	asked      map[Asked]uint64
-	stored     bool // State.Stored
-	level      int  // State.Level
-	migrants   []migrantState
-	floors     floors
-	withheld   withheld
+	nowMs          int64
+	sessions       []sessionState
+	tombstones     []tombstone
+	partitions     []partitionState
+	logs           []messageLog
+	usage          []usageChunk
+	requestCounts  map[RequestCount]uint64
+	segmentsOnDisk bool // State.SegmentsOnDisk
+	level          int  // State.Level
+	migrants       []migrantState
+	versionFloors  versionFloors
+	movePause      movePause
 }
 
 // sessionState and tombstone hold what a snapshot has of each.
 type sessionState struct {
 	id, lowWater uint64
 	lastMs       int64
-	kept         *sorted.Set[keptResult]
+	results      *sorted.Set[cachedResult]
 }
 
 type tombstone struct {
@@ -125,24 +125,24 @@ type tombstone struct {
 // error.
 func (m *State) Snapshot() (*Snapshot, error) {
 	s := &Snapshot{
-		nowMs:      m.nowMs,
-		stored:     m.Stored,
-		level:      m.Level,
-		usage:      slices.Clone(m.usage),
-		asked:      maps.Clone(m.asked),
-		sessions:   make([]sessionState, 0, len(m.sessions)),
-		partitions: make([]partitionState, 0, len(m.partitions)),
-		floors:     m.floors,
-		withheld:   m.withheld,
+		nowMs:          m.nowMs,
+		segmentsOnDisk: m.SegmentsOnDisk,
+		level:          m.Level,
+		usage:          slices.Clone(m.usage),
+		requestCounts:  maps.Clone(m.requestCounts),
+		sessions:       make([]sessionState, 0, len(m.sessions)),
+		partitions:     make([]partitionState, 0, len(m.partitions)),
+		versionFloors:  m.versionFloors,
+		movePause:      m.movePause,
 	}
 	for id, open := range m.sessions {
-		if !open.idle(m.nowMs) {
+		if !open.expired(m.nowMs) {
 			s.sessions = append(s.sessions, sessionState{id: id, lowWater: open.lowWater, lastMs: open.lastMs,
-				kept: open.kept.Clone()})
+				results: open.results.Clone()})
 		}
 	}
 	for id := range m.tombstones {
-		if m.dropped(id) {
+		if m.isDropped(id) {
 			s.tombstones = append(s.tombstones, tombstone{id: id, droppedMs: m.tombstones[id]})
 		}
 	}
@@ -166,8 +166,8 @@ func (p *partition) capture() partitionState {
 	state.attempts = attemptTable{entries: p.attempts.entries.Clone()}
 	state.fetched = p.fetched.capture()
 	state.moves, state.arrivals, state.payers = p.moves.Clone(), maps.Clone(p.arrivals), slices.Clone(p.payers)
-	if state.shares.loads = nil; p.shares.loads.Len() > 0 { // on few partitions
-		state.shares.loads = p.shares.loads.Clone()
+	if state.fairness.loads = nil; p.fairness.loads.Len() > 0 { // on few partitions
+		state.fairness.loads = p.fairness.loads.Clone()
 	}
 	return state
 }
@@ -189,8 +189,8 @@ func (s *Snapshot) WriteTo(to io.Writer) (int64, error) {
 			w.Bytes(chunk.records)
 		})
 	}
-	for _, a := range inOrder(s.asked) {
-		out.encode(recordAsked, 1, func(w *msgpack.Writer) { w.Value(&a) })
+	for _, a := range inOrder(s.requestCounts) {
+		out.encode(recordRequestCount, 1, func(w *msgpack.Writer) { w.Value(&a) })
 	}
 	for _, session := range s.sessions {
 		session.write(out)
@@ -203,13 +203,13 @@ func (s *Snapshot) WriteTo(to io.Writer) (int64, error) {
 	}
 	slices.SortFunc(s.logs, func(a, b messageLog) int { return a.id.Compare(b.id) })
 	for i := range s.logs {
-		s.logs[i].write(out, s.stored)
+		s.logs[i].write(out, s.segmentsOnDisk)
 	}
 	for i := range s.partitions {
-		s.partitions[i].write(out, s.stored)
+		s.partitions[i].write(out, s.segmentsOnDisk)
 	}
-	s.withheld.write(out)
-	for shard, floor := range s.floors {
+	s.movePause.write(out)
+	for shard, floor := range s.versionFloors {
 		if floor == 0 {
 			continue
 		}
@@ -222,7 +222,7 @@ func (s *Snapshot) WriteTo(to io.Writer) (int64, error) {
 	}
 	slices.SortFunc(s.migrants, func(a, b migrantState) int { return a.unit.Compare(b.unit) })
 	for i := range s.migrants {
-		s.migrants[i].write(out, s.stored)
+		s.migrants[i].write(out, s.segmentsOnDisk)
 	}
 	return out.finish()
 }
@@ -242,7 +242,7 @@ func (s *sessionState) write(out *chunkWriter) {
 		w.Uint64(s.lowWater)
 		w.Int64(s.lastMs)
 	})
-	s.kept.Ascend(func(kept keptResult) bool {
+	s.results.Ascend(func(kept cachedResult) bool {
 		out.encode(recordKept, 7, func(w *msgpack.Writer) {
 			w.Uint64(kept.seq)
 			kept.partition.encode(w)
@@ -251,16 +251,16 @@ func (s *sessionState) write(out *chunkWriter) {
 			encodeCodes(w, kept.codes)
 			encodeHandles(w, kept.delivered)
 		})
-		for i := range kept.taken {
-			out.encode(recordTaken, 1, kept.taken[i].encode)
+		for i := range kept.removed {
+			out.encode(recordTaken, 1, kept.removed[i].encode)
 		}
 		return true
 	})
 }
 
 func (p *partitionState) write(out *chunkWriter, stored bool) {
-	placed := p.fence > 0 || p.growth != growth{}
-	out.encode(recordPartition, partitionRecordValues+runValues*countOf(p.lastRun > 0 || placed)+fenceValues*
+	placed := p.fence > 0 || p.splitState != splitState{}
+	out.encode(recordPartition, partitionRecordValues+segmentValues*countOf(p.lastSegment > 0 || placed)+fenceValues*
 		countOf(placed), func(w *msgpack.Writer) {
 		p.id.encode(w)
 		p.settings.EncodeTo(w)
@@ -268,14 +268,14 @@ func (p *partitionState) write(out *chunkWriter, stored bool) {
 		w.Int64(p.advancedMs)
 		w.Int64(p.dropAtMs)
 		w.Uint64(p.lastMove)
-		w.Int64(p.turnsFromMs)
-		if p.lastRun > 0 || placed {
-			w.Uint64(p.lastRun)
+		w.Int64(p.stableOrderFromMs)
+		if p.lastSegment > 0 || placed {
+			w.Uint64(p.lastSegment)
 		}
 		if placed {
 			w.Uint64(p.fence)
-			w.Uint64(uint64(p.growth.splits))
-			w.Uint64(p.growth.splitSeq)
+			w.Uint64(uint64(p.splitState.splits))
+			w.Uint64(p.splitState.splitSeq)
 		}
 	})
 	p.messages.Ascend(func(m message) bool {
@@ -333,27 +333,27 @@ func (p *partitionState) write(out *chunkWriter, stored bool) {
 			p.payers[i].hour.encode(w)
 		})
 	}
-	if p.shares.loads != nil {
-		p.writeLoad(out, tenantLoad{inFlight: p.shares.inFlight, spent: p.shares.spent})
-		p.shares.loads.Ascend(func(l tenantLoad) bool {
+	if p.fairness.loads != nil {
+		p.writeLoad(out, tenantLoad{inFlight: p.fairness.inFlight, spent: p.fairness.spent})
+		p.fairness.loads.Ascend(func(l tenantLoad) bool {
 			p.writeLoad(out, l)
 			return true
 		})
 	}
-	p.writeRuns(out, stored)
+	p.writeSegments(out, stored)
 	for i := range p.schedules {
 		p.schedules[i].write(out)
 	}
-	p.lapsed.write(out)
-	if p.pacedUs > 0 {
-		out.encode(recordPaced, 1, func(w *msgpack.Writer) { w.Int64(p.pacedUs) })
+	p.expiryStats.write(out)
+	if p.rateClockUs > 0 {
+		out.encode(recordPaced, 1, func(w *msgpack.Writer) { w.Int64(p.rateClockUs) })
 	}
 	if p.log != nil {
 		out.encode(recordReading, 4, func(w *msgpack.Writer) {
 			w.Int64(p.offset)
 			w.Int64(p.skipMs)
 			w.Uint64(p.missed)
-			w.Uint64(p.sought)
+			w.Uint64(p.seekVersion)
 		})
 	}
 }
@@ -368,27 +368,27 @@ func (p *partitionState) writeLoad(out *chunkWriter, l tenantLoad) {
 }
 
 // The number of values in these records. A partition had olderPartitionRecordValues before version 4, and
-// oldestPartitionRecordValues in version 1. One that has folded messages has runValues more, and one with a fence both
-// of these. A message that has been in other queues has originRecordValues more, and then a sealed one has keyValues
-// more. One with a size has keyValues and sizeValues more, whether it is sealed or not. One from a log has
+// oldestPartitionRecordValues in version 1. One that has folded messages has segmentValues more, and one with a fence
+// both of these. A message that has been in other queues has originRecordValues more, and then a sealed one has
+// keyValues more. One with a size has keyValues and sizeValues more, whether it is sealed or not. One from a log has
 // loggedRecordValues.
 const (
 	partitionRecordValues       = 8
-	runValues                   = 1
+	segmentValues               = 1
 	fenceValues                 = 3
 	olderPartitionRecordValues  = 7
 	oldestPartitionRecordValues = 5
 	messageRecordValues         = 13
 	sizeValues                  = 1
 	originRecordValues          = 3
-	runRecordValues             = 8
+	segmentRecordValues         = 8
 	loggedRecordValues          = messageRecordValues + originRecordValues + keyValues + sizeValues + 1
 )
 
 // recordValues returns how many values encode writes.
 func (m *message) recordValues() int {
 	values := messageRecordValues
-	if m.content.logged != nil {
+	if m.content.logOrigin != nil {
 		return loggedRecordValues
 	}
 	if m.content.origin != nil {
@@ -418,7 +418,7 @@ func (m *message) encode(w *msgpack.Writer) {
 	w.String(m.content.senderID)
 	w.String(m.content.group)
 	w.String(m.content.dedupID)
-	if l := m.content.logged; l != nil {
+	if l := m.content.logOrigin; l != nil {
 		w.Int64(l.sentMs)
 		w.Uint64(0)
 		w.String("")

@@ -175,7 +175,7 @@ func TestOlderSnapshots(t *testing.T) {
 		t.Run(file, func(t *testing.T) {
 			for _, p := range today.partitions {
 				if file < "snapshot-4.golden" {
-					p.turnsFromMs = turnsNever
+					p.stableOrderFromMs = stableOrderNever
 				}
 			}
 			require.Equal(t, snapshotOf(t, today), snapshotOf(t, restore(t, readGolden(t, "testdata/"+file))))
@@ -412,8 +412,8 @@ func TestReplicasStayEqual(t *testing.T) {
 			nowMs += rapid.SampledFrom([]int64{0, 1, 1000, 30_000, -500, SessionIdleMs / 2, TombstoneMs / 3}).Draw(t, "pass ms")
 			seq += rapid.Uint64Range(0, 2).Draw(t, "seq")
 			c := drawCommand(t)
-			if first, ok := kept.FirstRun(c.Partition); ok && c.Kind == KindUnfold {
-				c.Unfold = first.Unfold(first.Records).Unfold
+			if first, ok := kept.FirstSegment(c.Partition); ok && c.Kind == KindReload {
+				c.Reload = first.ReloadCommand(first.Records).Reload
 			}
 			c.Session, c.Seq = rapid.Uint64Range(0, 2).Draw(t, "session"), seq-rapid.Uint64Range(0, 3).Draw(t, "back")
 			c.LowWater = seq - 9
@@ -476,9 +476,10 @@ func drawCommand(t *rapid.T) Command {
 		first := Send{MessageID: id("first"), Group: "d", DedupID: name("dedup")}
 		c.Fetch = &Fetch{Messages: []Fetched{{SentMs: 5, Send: first},
 			{Send: Send{MessageID: id("second"), Group: name("group")}}}, Deleted: [][16]byte{id("deleted")},
-			Asked: [][16]byte{id("asked")}, Freed: []Freed{{Group: "d", Through: laterSeqs | handle.Seq}}}
-	case KindSettle:
-		c.Settle = &Settle{Through: rapid.Uint64Range(0, 10).Draw(t, "through"), Returned: rapid.Bool().Draw(t, "returned")}
+			Asked: [][16]byte{id("asked")}, Released: []ReleasedGroup{{Group: "d", Through: deferredSeqBit | handle.Seq}}}
+	case KindFinishMoves:
+		c.FinishMoves = &FinishMoves{Through: rapid.Uint64Range(0, 10).Draw(t, "through"),
+			Cancelled: rapid.Bool().Draw(t, "returned")}
 	case KindMoveTask:
 		c.MoveTask = &MoveTask{Operation: TaskOperation(rapid.IntRange(1, 4).Draw(t, "operation")),
 			ID: TaskID{byte(rapid.IntRange(1, 2).Draw(t, "task"))}}
@@ -486,10 +487,10 @@ func drawCommand(t *rapid.T) Command {
 			c.MoveTask.RateMilli = rapid.SampledFrom([]uint32{0, 500, 2000}).Draw(t, "rate")
 			c.MoveTask.Target = rapid.SampledFrom([]Target{{}, {Account: "1", Name: "q"}}).Draw(t, "target")
 		}
-	case KindFold:
-		c.Fold = &Fold{Most: rapid.IntRange(1, 5).Draw(t, "most")}
-	case KindUnfold:
-		c.Unfold = &Unfold{}
+	case KindSpill:
+		c.Spill = &Spill{MaxMessages: rapid.IntRange(1, 5).Draw(t, "most")}
+	case KindReload:
+		c.Reload = &Reload{}
 	}
 	return c
 }
@@ -524,7 +525,7 @@ func FuzzRestore(f *testing.F) {
 	}
 	f.Add(seed)
 	f.Fuzz(func(t *testing.T, data []byte) {
-		loading := restoring{machine: NewState()}
+		loading := restorer{machine: NewState()}
 		for len(data) > 0 {
 			size := min(int(data[0]), len(data)-1)
 			if loading.record(data[1:1+size]) != nil {

@@ -171,7 +171,7 @@ func (l *List) Step(m *State, nowMs int64) bool {
 	step := min(describeStep, len(l.ids))
 	for _, id := range l.ids[:step] {
 		p := m.partitions[id]
-		if p == nil || p.closed() || !l.query.selects(p.settings.Account, p.settings.Name) {
+		if p == nil || p.softDeleted() || !l.query.selects(p.settings.Account, p.settings.Name) {
 			continue
 		}
 		if l.query.By == ByID && len(l.found) == l.query.Max {
@@ -250,13 +250,13 @@ func (m *State) describe(p *partition, nowMs int64) PartitionStats {
 		LastMs: p.advancedMs,
 	}
 	if m.Level >= feature.ExpiryCounts {
-		described.RetentionMs, described.ExpiredMs = s.RetentionMs, p.lapsedMs
+		described.RetentionMs, described.ExpiredMs = s.RetentionMs, p.lastExpiryMs
 	}
 	described.Stats, _ = m.Stats(p.id, nowMs)
 	switch {
 	case m.Level < feature.ExpiryCounts:
 		described.Missed = 0
-	case p.log == nil && described.Missed > p.lapses: // no command has removed the messages yet
+	case p.log == nil && described.Missed > p.expiredUnread: // no command has removed the messages yet
 		described.ExpiredMs = nowMs
 	}
 	if s.FIFO {

@@ -102,7 +102,8 @@ func TestListsAreOfWhatIsWanted(t *testing.T) {
 	found, _ = list(t, m, Query{Queues: []uint64{4, 2}, Max: 100})
 	require.Equal(t, []string{"b003"}, names(found), "a deleted queue is not listed")
 
-	hidden := &Settings{Version: 1, RetentionMs: 60_000, Account: "1", Name: "~orders", OfTopic: true, Partitions: 1}
+	hidden := &Settings{Version: 1, RetentionMs: 60_000, Account: "1", Name: "~orders", BelongsToTopic: true,
+		Partitions: 1}
 	require.Equal(t, OK, m.ApplyCommand(1000, &Command{Partition: PartitionID{Queue: 99}, Kind: KindConfigure,
 		Settings: hidden}).Code)
 	send := &Command{Partition: PartitionID{Queue: 99}, SettingsVersion: 1, Kind: KindSend, Sends: []Send{{}}}

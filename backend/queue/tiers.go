@@ -15,97 +15,98 @@ import (
 type tiers struct {
 	// messages are open: they are in the indexes, and receives find them.
 	messages *sorted.Set[message]
-	// line is the part of the backlog that is folded, nil if there is none; see line.go.
-	line *line
-	// far has the runs of messages with long delays, nil if there are none; see far.go.
-	far *line
+	// spilled is the part of the backlog that is folded, nil if there is none; see spill.go.
+	spilled *segmentList
+	// spilledDelayed has the runs of messages with long delays, nil if there are none; see spill_delayed.go.
+	spilledDelayed *segmentList
 	// reading is for partitions that read a log. What they have not read of it counts as theirs; see log.go.
-	reading
+	logReader
 }
 
 // clone returns a copy that does not change, except for the log. It copies no message.
 func (t *tiers) clone() tiers {
-	return tiers{messages: t.messages.Clone(), line: t.line.clone(), far: t.far.clone(), reading: t.reading}
+	return tiers{messages: t.messages.Clone(), spilled: t.spilled.clone(), spilledDelayed: t.spilledDelayed.clone(),
+		logReader: t.logReader}
 }
 
-// lines returns the tiers that consist of runs of the partition.
-func (p *partitionState) lines() (all Runs) {
-	for _, l := range [...]*line{p.line, p.far} {
+// segmentLists returns the tiers that consist of runs of the partition.
+func (p *partitionState) segmentLists() (all SegmentLists) {
+	for _, l := range [...]*segmentList{p.spilled, p.spilledDelayed} {
 		if l != nil {
-			all = append(all, namedLine{p.id, l})
+			all = append(all, namedSegmentList{p.id, l})
 		}
 	}
 	return all
 }
 
-// endLines forgets the lines that are empty.
-func (t *tiers) endLines() {
-	if t.line != nil && t.line.messages == 0 {
-		t.line = nil
+// dropEmptyLists forgets the lines that are empty.
+func (t *tiers) dropEmptyLists() {
+	if t.spilled != nil && t.spilled.messages == 0 {
+		t.spilled = nil
 	}
-	if t.far != nil && t.far.messages == 0 {
-		t.far = nil
+	if t.spilledDelayed != nil && t.spilledDelayed.messages == 0 {
+		t.spilledDelayed = nil
 	}
 }
 
-// runFrom returns the first run from a position on, with its line, and where the next one begins, nil if there is none.
-// The growing run is the last of the line, and the far runs are behind it.
-func (t *tiers) runFrom(at int64) (in *line, found run, next *SavedFrom) {
-	if in = t.line; in == nil || at >= farPlaces {
-		in = t.far
-	} else if t.far != nil {
-		next = &SavedFrom{Line: true, At: farPlaces}
+// segmentFrom returns the first run from a position on, with its line, and where the next one begins, nil if there is
+// none. The growing run is the last of the line, and the far runs are behind it.
+func (t *tiers) segmentFrom(at int64) (in *segmentList, found segment, next *CaptureCursor) {
+	if in = t.spilled; in == nil || at >= delayedPositionBit {
+		in = t.spilledDelayed
+	} else if t.spilledDelayed != nil {
+		next = &CaptureCursor{Spilled: true, At: delayedPositionBit}
 	}
-	found = in.growing
-	in.runs.AscendGreaterOrEqual(run{place: at}, func(r run) bool {
-		found, next = r, &SavedFrom{Line: true, At: r.place + 1}
+	found = in.active
+	in.segments.AscendGreaterOrEqual(segment{position: at}, func(r segment) bool {
+		found, next = r, &CaptureCursor{Spilled: true, At: r.position + 1}
 		return false
 	})
 	return in, found, next
 }
 
-// writeRuns adds the runs to a snapshot. If the slot stores them, the snapshot only names them.
-func (t *tiers) writeRuns(out *chunkWriter, stored bool) {
-	if t.line != nil {
-		t.line.write(out, stored)
+// writeSegments adds the runs to a snapshot. If the slot stores them, the snapshot only names them.
+func (t *tiers) writeSegments(out *chunkWriter, stored bool) {
+	if t.spilled != nil {
+		t.spilled.write(out, stored)
 	}
-	if t.far != nil {
-		out.encode(recordFar, 0, func(*msgpack.Writer) {})
-		t.far.runs.Ascend(func(r run) bool {
+	if t.spilledDelayed != nil {
+		out.encode(recordDelayedSegments, 0, func(*msgpack.Writer) {})
+		t.spilledDelayed.segments.Ascend(func(r segment) bool {
 			r.write(out, stored)
 			return true
 		})
 	}
 }
 
-// putBack adds the next run of a snapshot. far says that it is behind a record of kind recordFar. It returns false if
-// the run cannot be there.
-func (p *partition) putBack(r run, far bool) bool {
+// restoreSegment adds the next run of a snapshot. far says that it is behind a record of kind recordDelayedSegments. It
+// returns false if the run cannot be there.
+func (p *partition) restoreSegment(r segment, far bool) bool {
 	if far {
-		p.addFar(r)
+		p.addDelayedSegment(r)
 		return true
 	}
-	if p.line == nil {
-		p.line = newLine(0, 0)
+	if p.spilled == nil {
+		p.spilled = newSegmentList(0, 0)
 	}
-	if p.line.growing.messages > 0 {
+	if p.spilled.active.messages > 0 {
 		return false
 	}
 	if r.number != 0 {
-		p.line.add(r, false)
+		p.spilled.add(r, false)
 	} else {
-		p.line.count(&r, 1)
-		p.line.growing = r
+		p.spilled.count(&r, 1)
+		p.spilled.active = r
 	}
 	return true
 }
 
 // stats returns the counts as of nowMs.
 func (p *partition) stats(nowMs int64) Stats {
-	stats := p.lineStats(nowMs)
-	stats.Missed += p.lapses
-	if p.far != nil {
-		stats.Add(&Stats{Delayed: p.far.messages, Bytes: p.far.bytes})
+	stats := p.spilledStats(nowMs)
+	stats.Missed += p.expiredUnread
+	if p.spilledDelayed != nil {
+		stats.Add(&Stats{Delayed: p.spilledDelayed.messages, Bytes: p.spilledDelayed.bytes})
 	}
 	if p.log != nil {
 		lag := p.lagStats()
@@ -115,7 +116,7 @@ func (p *partition) stats(nowMs int64) Stats {
 		later := p.lookAhead(nowMs)
 		stats.Add(&Stats{
 			Visible: later.visible(), InFlight: later.inFlight, Delayed: later.delayed,
-			OldestSentMs: later.oldestSentMs(), Bytes: later.bytes, Missed: later.lapses(),
+			OldestSentMs: later.oldestSentMs(), Bytes: later.bytes, Missed: later.expiredUnread(),
 		})
 	}
 	return stats
@@ -125,24 +126,24 @@ func (p *partition) stats(nowMs int64) Stats {
 func (p *partition) nextExpiryMs() int64 {
 	nextMs := int64(math.MaxInt64)
 	if oldest, ok := p.messages.Min(); ok {
-		nextMs = p.bornMs(&oldest) + p.settings.RetentionMs
+		nextMs = p.retentionStartMs(&oldest) + p.settings.RetentionMs
 	}
 	if oldest, ok := p.aged.Min(); ok {
 		nextMs = min(nextMs, oldest.visibleAtMs+p.settings.RetentionMs)
 	}
-	if p.line != nil {
-		nextMs = min(nextMs, p.line.first().newestMs+p.settings.RetentionMs)
+	if p.spilled != nil {
+		nextMs = min(nextMs, p.spilled.first().newestMs+p.settings.RetentionMs)
 	}
-	if p.ownsLog() && p.log.line.messages > 0 {
-		nextMs = min(nextMs, p.log.line.first().newestMs+p.settings.Log.RetentionMs)
+	if p.ownsLog() && p.log.segments.messages > 0 {
+		nextMs = min(nextMs, p.log.segments.first().newestMs+p.settings.Log.RetentionMs)
 	}
 	return nextMs
 }
 
 // expireMessages removes the messages that are past their retention, in whatever state they are.
 func (p *partition) expireMessages() {
-	if p.line != nil {
-		p.expireRuns()
+	if p.spilled != nil {
+		p.expireSegments()
 	}
 	if p.ownsLog() {
 		p.log.expire(&p.settings.Log, p.advancedMs)
@@ -152,7 +153,7 @@ func (p *partition) expireMessages() {
 		if !ok || !p.expired(&oldest, p.advancedMs) {
 			break
 		}
-		p.lapse(countOf(oldest.unread()))
+		p.countExpired(countOf(oldest.unread()))
 		p.remove(oldest)
 	}
 	for {
@@ -161,15 +162,15 @@ func (p *partition) expireMessages() {
 			return
 		}
 		m := p.mustGet(oldest.seq)
-		p.lapse(countOf(m.unread()))
+		p.countExpired(countOf(m.unread()))
 		p.remove(m)
 	}
 }
 
 // peek calls add with the messages after a number, in the order of the numbers that Peek gives them, until add returns
 // false. It comes to an end at a run that is neither in memory nor the one that was read, and returns that.
-func (p *partition) peek(after uint64, nowMs int64, read *Run,
-	add func(m *message, handle Handle) bool) (missing *Run) {
+func (p *partition) peek(after uint64, nowMs int64, read *Segment,
+	add func(m *message, handle Handle) bool) (missing *Segment) {
 	arrived := after != Latest && after&OnlyArrived != 0
 	if after == Latest {
 		after = p.latest() - 1
@@ -177,17 +178,17 @@ func (p *partition) peek(after uint64, nowMs int64, read *Run,
 	after &^= OnlyArrived
 	more := true
 	p.messages.AscendGreaterOrEqual(message{seq: after + 1}, func(m message) bool {
-		if arrived && m.later() {
+		if arrived && m.deferred() {
 			return false
 		}
-		more = p.expired(&m, nowMs) || add(&m, Handle{m.seq, AnyReceive})
+		more = p.expired(&m, nowMs) || add(&m, Handle{m.seq, AnyReceipt})
 		return more
 	})
 	if more && p.log != nil {
 		missing = p.peekNext(after, read, add)
 	}
-	if more && p.far != nil && !arrived {
-		missing = p.peekFar(after, read, add)
+	if more && p.spilledDelayed != nil && !arrived {
+		missing = p.peekDelayed(after, read, add)
 	}
 	return missing
 }
@@ -195,9 +196,9 @@ func (p *partition) peek(after uint64, nowMs int64, read *Run,
 // latest returns the number of the latest message that can be seen. It is not 0.
 func (p *partition) latest() uint64 {
 	if p.log != nil && p.lag() > 0 {
-		return Unopened | uint64(p.log.end()-1)
+		return NotLoadedBit | uint64(p.log.end()-1)
 	}
-	if latest, ok := p.latestOpen(); ok {
+	if latest, ok := p.latestResident(); ok {
 		return latest.seq
 	}
 	if latest, ok := p.messages.Max(); ok {

@@ -23,7 +23,7 @@ func BackupOrigin(backup uint64, file uint16) PartitionID {
 // LogOrigin returns the origin of the messages that a restoration brings back to a partition of a log. They join the
 // log, and all its readers get them. What comes to a log from any other origin is only for the log's own queue.
 func LogOrigin(backup uint64, partition uint16) PartitionID {
-	return PartitionID{Queue: backup | fromBackup, Partition: partition | logRuns}
+	return PartitionID{Queue: backup | fromBackup, Partition: partition | logSegments}
 }
 
 // fromBackup is a bit that the ids of queues do not have.
@@ -34,7 +34,7 @@ func (id PartitionID) FromBackup() bool { return id.Queue&fromBackup != 0 }
 
 // ToLog returns the partition of a log for which LogOrigin has made the id. ok is false if something else has.
 func (id PartitionID) ToLog() (partition uint16, ok bool) {
-	return id.Partition &^ logRuns, id.FromBackup() && id.Partition&logRuns != 0
+	return id.Partition &^ logSegments, id.FromBackup() && id.Partition&logSegments != 0
 }
 
 // Moved is a message as it arrives in another queue.
@@ -99,11 +99,11 @@ func (p *partition) transfer(t *Transfer) *Result {
 			continue
 		}
 		c := &content{}
-		c.set(&m.Send, p.shareSender(m.SenderID))
+		c.set(&m.Send, p.internSender(m.SenderID))
 		last.number = m.Number
 		if toLog {
 			p.lastSeq++
-			p.takeBack(m, c)
+			p.restoreToLog(m, c)
 			continue
 		}
 		if m.SourceARN != "" || m.SentMs != 0 {
@@ -114,19 +114,19 @@ func (p *partition) transfer(t *Transfer) *Result {
 			continue
 		}
 		arrived := p.newMessage(c, m.DelayMs)
-		p.arrive(&arrived)
+		p.enqueue(&arrived)
 	}
 	last.atMs = p.advancedMs
 	p.arrivals[t.Origin] = last
 	return &Result{}
 }
 
-// takeBack adds a message of a backup to the log. It keeps the time of its send, by which readers find their places,
-// and from which its retention counts.
-func (p *partition) takeBack(m *Moved, c *content) {
+// restoreToLog adds a message of a backup to the log. It keeps the time of its send, by which readers find their
+// places, and from which its retention counts.
+func (p *partition) restoreToLog(m *Moved, c *content) {
 	passed := m.Receives > 0 && p.next() == p.log.end()
 	sentMs := min(m.SentMs, p.advancedMs)
-	p.closedRuns = append(p.closedRuns, p.log.append(&message{seq: p.lastSeq, sentMs: sentMs, visibleAtMs: sentMs,
+	p.closedSegments = append(p.closedSegments, p.log.append(&message{seq: p.lastSeq, sentMs: sentMs, visibleAtMs: sentMs,
 		content: c}, &p.settings.Log)...)
 	if passed {
 		p.offset = p.log.end()
@@ -151,9 +151,9 @@ func (p *partition) forgetArrivals() {
 	}
 }
 
-// makeRoom forgets the origin that has been silent longest, if there is no room for this one. Should a message of the
-// forgotten one be on its way for the second time, it arrives twice.
-func (p *partition) makeRoom(origin PartitionID) {
+// evictOldestOrigin forgets the origin that has been silent longest, if there is no room for this one. Should a message
+// of the forgotten one be on its way for the second time, it arrives twice.
+func (p *partition) evictOldestOrigin(origin PartitionID) {
 	p.forgetArrivals()
 	if _, known := p.arrivals[origin]; known || len(p.arrivals) < OriginsMax {
 		return

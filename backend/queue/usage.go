@@ -55,20 +55,20 @@ type usageChunk struct {
 	records []byte
 }
 
-// endHour writes down what all partitions have counted in the hour that is over.
-func (m *State) endHour(hour int64) {
+// flushHourlyUsage writes down what all partitions have counted in the hour that is over.
+func (m *State) flushHourlyUsage(hour int64) {
 	for _, id := range slices.SortedFunc(maps.Keys(m.partitions), PartitionID.Compare) {
-		m.noteUsage(hour, m.partitions[id])
+		m.flushUsage(hour, m.partitions[id])
 	}
-	m.noteAsked(hour)
+	m.flushRequestCounts(hour)
 	for len(m.usage) > 0 && (m.usage[0].hour <= hour-UsageHoursMax || m.usageBytes() > UsageBytesMax) {
 		oldest := m.usage[0].hour
 		m.usage = slices.DeleteFunc(m.usage, func(c usageChunk) bool { return c.hour == oldest })
 	}
 }
 
-// noteUsage writes down what a partition has counted in an hour, and lets it begin anew.
-func (m *State) noteUsage(hour int64, p *partition) {
+// flushUsage writes down what a partition has counted in an hour, and lets it begin anew.
+func (m *State) flushUsage(hour int64, p *partition) {
 	for i := range p.payers {
 		payer := &p.payers[i]
 		if payer.hour == (Counters{}) {
@@ -119,8 +119,8 @@ func (u *UsageRecord) encode(w *msgpack.Writer) {
 }
 
 func (u *UsageRecord) decode(r *msgpack.Reader) {
-	if ahead := *r; ahead.ArrayLen(usageRecordValues) == askedValues {
-		var a Asked
+	if ahead := *r; ahead.ArrayLen(usageRecordValues) == requestCountValues {
+		var a RequestCount
 		r.Value(&a)
 		*u = UsageRecord{Account: a.Account, Name: a.Name, Payer: a.Payer, Action: a.Action, Requests: a.Requests}
 		return
@@ -178,7 +178,7 @@ func (m *State) UsageNow() (records []byte, of int64) {
 			}
 		}
 	}
-	for _, a := range inOrder(m.asked) {
+	for _, a := range inOrder(m.requestCounts) {
 		w.Value(&a)
 	}
 	return w.Finish(), of

@@ -15,8 +15,8 @@ import (
 // reportsMax bounds the frontends whose reports are kept for each slot.
 const reportsMax = 256
 
-// board has the latest reports of frontends about consumers, by slot and frontend.
-type board struct {
+// consumerReports has the latest reports of frontends about consumers, by slot and frontend.
+type consumerReports struct {
 	mu      sync.Mutex // guards reports
 	reports map[uint16]map[string]report
 }
@@ -27,7 +27,7 @@ type report struct {
 }
 
 // note keeps a report in place of the last one, and drops those of frontends that are gone.
-func (b *board) note(r *backend.ConsumersReport, now time.Time) {
+func (b *consumerReports) note(r *backend.ConsumersReport, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	of := b.reports[r.Slot]
@@ -46,7 +46,7 @@ func (b *board) note(r *backend.ConsumersReport, now time.Time) {
 }
 
 // of returns the consumers of a queue, or of all queues of a slot if queue is 0.
-func (b *board) of(slot uint16, queue uint64, now time.Time) (found []backend.Consumer) {
+func (b *consumerReports) of(slot uint16, queue uint64, now time.Time) (found []backend.Consumer) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, frontend := range slices.Sorted(maps.Keys(b.reports[slot])) {
@@ -63,20 +63,20 @@ func (b *board) of(slot uint16, queue uint64, now time.Time) (found []backend.Co
 	return found
 }
 
-func (s *Server) noteConsumers(call *rpc.Call, r *backend.ConsumersReport) (*backend.Nothing, error) {
+func (s *Server) noteConsumers(call *rpc.Call, r *backend.ConsumersReport) (*backend.EmptyResponse, error) {
 	if err := s.leads(r.Slot); err != nil {
 		return nil, err
 	}
 	r.Frontend = cmp.Or(call.Peer().ID, r.Frontend)
-	s.board.note(r, s.host.Clock.Now())
-	return &backend.Nothing{}, nil
+	s.consumerReports.note(r, s.host.Clock.Now())
+	return &backend.EmptyResponse{}, nil
 }
 
-func (s *Server) consumers(_ *rpc.Call, q *backend.ConsumersQuestion) (*backend.Consumers, error) {
+func (s *Server) consumers(_ *rpc.Call, q *backend.ConsumersRequest) (*backend.Consumers, error) {
 	if err := s.leads(q.Slot); err != nil {
 		return nil, err
 	}
-	return &backend.Consumers{Found: s.board.of(q.Slot, q.Queue, s.host.Clock.Now())}, nil
+	return &backend.Consumers{Found: s.consumerReports.of(q.Slot, q.Queue, s.host.Clock.Now())}, nil
 }
 
 // leads returns an error unless this host leads a slot.

@@ -38,13 +38,13 @@ func (s *Server) execute(call *rpc.Call) {
 		return
 	}
 	if peer := call.Peer(); peer != (rpc.Peer{}) {
-		if err := s.refuses(peer, &request); err != nil {
+		if err := s.authorize(peer, &request); err != nil {
 			call.Fail(err)
 			return
 		}
 	}
 	if request.Leaderless {
-		s.executeAnywhere(call, &request)
+		s.executeLeaderless(call, &request)
 		return
 	}
 	target, err := s.slot(request.Slot)
@@ -52,13 +52,13 @@ func (s *Server) execute(call *rpc.Call) {
 		call.Fail(err)
 		return
 	}
-	if !request.Repeated { // otherwise it may be stored already, and its client must learn that
+	if !request.Retry { // otherwise it may be stored already, and its client must learn that
 		if request.Kind == queue.KindReceive {
 			s.receive(call, target, &request, began)
 			return
 		}
-		if reason := s.lacksRoom(target, &request); reason != "" {
-			s.numbers.refuse(reason == memoryFull)
+		if reason := s.overloadReason(target, &request); reason != "" {
+			s.metrics.countRejection(reason == memoryFull)
 			err := &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: reason}
 			s.logCommand(target, &request, began, err)
 			call.Fail(err)
@@ -72,7 +72,7 @@ func (s *Server) execute(call *rpc.Call) {
 
 // throttled fails a call and returns true if the command is over the limit of its queue.
 func (s *Server) throttled(call *rpc.Call, target *slot.Slot, request *backend.Execute) bool {
-	if request.Limit == nil || s.meters.allow(request, target.Replica().IsLeader, s.host.Clock.Now()) {
+	if request.Limit == nil || s.rateLimits.allow(request, target.Replica().IsLeader, s.host.Clock.Now()) {
 		return false
 	}
 	call.Fail(&rpc.RemoteError{Code: rpc.CodeThrottled})
@@ -90,24 +90,24 @@ func (s *Server) replicate(call *rpc.Call, target *slot.Slot, request *backend.E
 			}
 			result := applied.(*queue.Result)
 			if request.Limit != nil {
-				s.meters.applied(request, result, s.host.Clock.Now())
+				s.rateLimits.recordResult(request, result, s.host.Clock.Now())
 			}
 			if request.Kind == queue.KindReceive {
-				deliver(call, target, request, result)
+				replyToReceive(call, target, request, result)
 				return
 			}
 			if request.Kind == queue.KindDelete && slices.Contains(result.Codes, queue.HandleExpired) &&
-				s.deletesFar(call, target, request, result) {
+				s.deleteSpilled(call, target, request, result) {
 				return
 			}
 			call.Reply(result.Encode())
 		}})
 }
 
-// deletesFar answers a delete that has named messages on the disk once these are deleted. It returns false if there are
-// none.
-func (s *Server) deletesFar(call *rpc.Call, target *slot.Slot, request *backend.Execute, first *queue.Result) bool {
-	return target.DeleteFar(request.Command, first, func(result *queue.Result, err error) {
+// deleteSpilled answers a delete that has named messages on the disk once these are deleted. It returns false if there
+// are none.
+func (s *Server) deleteSpilled(call *rpc.Call, target *slot.Slot, request *backend.Execute, first *queue.Result) bool {
+	return target.DeleteSpilled(request.Command, first, func(result *queue.Result, err error) {
 		if err != nil {
 			call.Fail(remoteError(target, err))
 			return
@@ -116,8 +116,8 @@ func (s *Server) deletesFar(call *rpc.Call, target *slot.Slot, request *backend.
 	})
 }
 
-// unfoldPatience is how long a receive waits for messages from the disk.
-const unfoldPatience = time.Second
+// reloadTimeout is how long a receive waits for messages from the disk.
+const reloadTimeout = time.Second
 
 // receive has a slot carry out a receive. One that would find nothing is answered at once. One that would find messages
 // only on the disk waits until they are back in memory: many programs take the first empty answer for the end of the
@@ -128,13 +128,13 @@ func (s *Server) receive(call *rpc.Call, target *slot.Slot, request *backend.Exe
 		call.Fail(badRequest(err))
 		return
 	}
-	prospect := target.Foresee(c)
+	prospect := target.PredictReceive(c)
 	switch {
 	case prospect == slot.NoMessage:
 		call.Reply((&queue.Result{Code: queue.OK}).Encode())
 	case s.throttled(call, target, request):
-	case prospect == slot.MessagesSoon:
-		ctx, cancel := context.WithTimeout(call.Context(), unfoldPatience)
+	case prospect == slot.MessagesOnDisk:
+		ctx, cancel := context.WithTimeout(call.Context(), reloadTimeout)
 		target.Wait(ctx, c.Partition, c.SettingsVersion, c.Receive.Max, func(bool, error) {
 			cancel()
 			s.replicate(call, target, request, began)
@@ -144,8 +144,8 @@ func (s *Server) receive(call *rpc.Call, target *slot.Slot, request *backend.Exe
 	}
 }
 
-// deliver answers a receive. One that has found nothing waits for messages that it has moved to other queues.
-func deliver(call *rpc.Call, target *slot.Slot, request *backend.Execute, result *queue.Result) {
+// replyToReceive answers a receive. One that has found nothing waits for messages that it has moved to other queues.
+func replyToReceive(call *rpc.Call, target *slot.Slot, request *backend.Execute, result *queue.Result) {
 	if len(result.Messages) > 0 {
 		// Hundreds of receives may be answered at the same moment, each with megabytes. The messages are in memory
 		// anyway, so their copies are made only when the connection has room.
@@ -184,7 +184,7 @@ func (s *Server) logCommand(slot *slot.Slot, request *backend.Execute, began tim
 		level = slog.LevelInfo
 	}
 	if err == nil && took < slowAfter || errors.Is(err, replication.ErrNotLeader) ||
-		errors.Is(err, replication.ErrClosed) || !s.lines.Allow(now, 1) {
+		errors.Is(err, replication.ErrClosed) || !s.logLimiter.Allow(now, 1) {
 		return
 	}
 	attributes := []any{"request_id", queue.RequestOf(request.Command).String()}
@@ -200,15 +200,15 @@ func (s *Server) logCommand(slot *slot.Slot, request *backend.Execute, began tim
 	s.host.Log.Log(s.host.Tasks.Context(), level, "command", attributes...)
 }
 
-// refuses returns the answer to a command that its sender must not send, nil if it may.
-func (s *Server) refuses(peer rpc.Peer, request *backend.Execute) error {
+// authorize returns the answer to a command that its sender must not send, nil if it may.
+func (s *Server) authorize(peer rpc.Peer, request *backend.Execute) error {
 	switch {
 	case queue.KindOf(request.Command) != request.Kind:
 		return &rpc.RemoteError{Code: rpc.CodeBadRequest, Message: "the request names another kind of command than it has"}
 	case !mayExecute(peer, request.Kind):
 		return &rpc.RemoteError{Code: rpc.CodeForbidden, Message: fmt.Sprintf("%s %q may not send such a command",
 			peer.Role, peer.ID)}
-	case s.isAhead(request):
+	case s.hasUnknownVersion(request):
 		return &rpc.RemoteError{Code: rpc.CodeUnavailable,
 			Message: "this host has not heard that the catalog has such a version"}
 	}
@@ -223,11 +223,11 @@ func mayExecute(peer rpc.Peer, kind queue.Kind) bool {
 	switch kind {
 	case queue.KindMigrate, queue.KindGiveUp, queue.KindSchedule:
 		return false
-	case queue.KindBring:
+	case queue.KindImport:
 		return peer.Has("backend")
 	case queue.KindBill:
 		return peer.Has("frontend")
-	case queue.KindWithhold:
+	case queue.KindPauseMoves:
 		return peer.Has("operator")
 	case queue.KindTransfer, queue.KindConfigure:
 		return true
@@ -235,9 +235,9 @@ func mayExecute(peer rpc.Peer, kind queue.Kind) bool {
 	return peer.Role != "backend"
 }
 
-// isAhead reports whether a command brings settings of a version that the catalog does not have. A partition that took
-// them would refuse the true ones.
-func (s *Server) isAhead(request *backend.Execute) bool {
+// hasUnknownVersion reports whether a command brings settings of a version that the catalog does not have. A partition
+// that took them would refuse the true ones.
+func (s *Server) hasUnknownVersion(request *backend.Execute) bool {
 	if request.Kind != queue.KindConfigure && request.Kind != queue.KindDrop {
 		return false
 	}
@@ -245,7 +245,7 @@ func (s *Server) isAhead(request *backend.Execute) bool {
 	if err != nil {
 		return false // the slot refuses it
 	}
-	latest := s.latestOf(c.Partition.Queue)
+	latest := s.catalogVersionOf(c.Partition.Queue)
 	if latest == 0 {
 		return false
 	}
@@ -262,31 +262,31 @@ func (s *Server) isAhead(request *backend.Execute) bool {
 	return version > latest+settingsAheadMax
 }
 
-// lacksRoom returns the reason why this host does not take what a command brings, or "" if it does.
-func (s *Server) lacksRoom(target *slot.Slot, request *backend.Execute) string {
-	if !adds(request) {
+// overloadReason returns the reason why this host does not take what a command brings, or "" if it does.
+func (s *Server) overloadReason(target *slot.Slot, request *backend.Execute) string {
+	if !addsMessages(request) {
 		return ""
 	}
-	reason := s.mayGrow(target)
-	if reason == "" && request.Kind == queue.KindBring && target.StoresMuch() {
+	reason := s.checkCapacity(target)
+	if reason == "" && request.Kind == queue.KindImport && target.HasWriteBacklog() {
 		return "the disk has enough to do"
 	}
 	return reason
 }
 
-// adds reports whether a command brings messages that the host may refuse if it has no room. What moves between queues
-// has its room already.
-func adds(request *backend.Execute) bool {
+// addsMessages reports whether a command brings messages that the host may refuse if it has no room. What moves between
+// queues has its room already.
+func addsMessages(request *backend.Execute) bool {
 	if request.Kind != queue.KindTransfer {
-		return request.Kind == queue.KindSend || request.Kind == queue.KindFetch || request.Kind == queue.KindBring
+		return request.Kind == queue.KindSend || request.Kind == queue.KindFetch || request.Kind == queue.KindImport
 	}
 	c, err := request.Decode()
 	return err == nil && c.Transfer != nil && c.Transfer.Origin.FromBackup()
 }
 
-// mayGrow returns the reason why a slot accepts no more messages, or "" if it accepts them.
-func (s *Server) mayGrow(slot *slot.Slot) string {
-	if s.full() {
+// checkCapacity returns the reason why a slot accepts no more messages, or "" if it accepts them.
+func (s *Server) checkCapacity(slot *slot.Slot) string {
+	if s.memoryExceeded() {
 		s.host.Problems.Note(health.MemoryFull, "", memoryFull)
 		return memoryFull
 	}
@@ -299,8 +299,8 @@ func (s *Server) mayGrow(slot *slot.Slot) string {
 // memoryFull is the reason that refused senders and operators get.
 const memoryFull = "the messages in this host's memory have reached its limit, so sends are refused"
 
-// full reports whether the messages of this host use more memory than they may.
-func (s *Server) full() bool {
+// memoryExceeded reports whether the messages of this host use more memory than they may.
+func (s *Server) memoryExceeded() bool {
 	return s.cfg.MaxStateBytes != 0 && s.stateBytes() > s.cfg.MaxStateBytes
 }
 
@@ -312,12 +312,12 @@ func (s *Server) stateBytes() int64 {
 	for _, slot := range s.slots {
 		total += slot.StateBytes()
 	}
-	for _, member := range s.allMembers() {
+	for _, member := range s.leaderlessMembers() {
 		total += member.Bytes()
 	}
-	s.used.Store(total)
+	s.usedBytes.Store(total)
 	return total
 }
 
-// allMembers returns the members by slot. The map must not be changed.
-func (s *Server) allMembers() map[uint16]*leaderless.Member { return *s.members.Load() }
+// leaderlessMembers returns the members by slot. The map must not be changed.
+func (s *Server) leaderlessMembers() map[uint16]*leaderless.Member { return *s.members.Load() }

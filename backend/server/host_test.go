@@ -82,7 +82,7 @@ func newWorldOn(t *testing.T, host node.Host, segmentBytes, stateBytes int64) *w
 	client := backend.NewClient(host, rpcClient, oneHost{address})
 	w := &world{t: t, host: host, server: server, address: address, rpc: rpcClient, client: client,
 		records: newFixedRecords()}
-	server.MoveWith(partitions.NewClient(host, w.records, client), nil)
+	server.SetMovers(partitions.NewClient(host, w.records, client), nil)
 	require.NoError(t,
 		server.Ensure([]Placement{{Slot: slot0, Members: []replication.Member{{ID: "backend-1", Address: address}},
 			Replicas: []replicas.Placed{{Name: "backend-1"}}}}))

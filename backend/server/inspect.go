@@ -10,11 +10,11 @@ import (
 	"chasqui/node/rpc"
 )
 
-func (s *Server) list(call *rpc.Call, q *backend.ListQuestion) (*backend.Listed, error) {
+func (s *Server) list(call *rpc.Call, q *backend.ListRequest) (*backend.ListResponse, error) {
 	return s.listSlot(call.Context(), q.Slot, &q.Query)
 }
 
-func (s *Server) peek(call *rpc.Call, q *backend.PeekQuestion) (*backend.PeekAnswer, error) {
+func (s *Server) peek(call *rpc.Call, q *backend.PeekRequest) (*backend.PeekResponse, error) {
 	if !q.Partition.HasLeader() {
 		if q.After == queue.Latest {
 			return nil, &rpc.RemoteError{
@@ -26,56 +26,56 @@ func (s *Server) peek(call *rpc.Call, q *backend.PeekQuestion) (*backend.PeekAns
 		if err != nil {
 			return nil, err
 		}
-		return &backend.PeekAnswer{Found: member.Peek(q.Partition.Queue, q.After, q.Most)}, nil
+		return &backend.PeekResponse{Found: member.Peek(q.Partition.Queue, q.After, q.Most)}, nil
 	}
 	slot, err := s.slot(q.Slot)
 	if err != nil {
 		return nil, err
 	}
 	found, err := slot.Peek(call.Context(), q.Partition, q.After, q.Most)
-	return &backend.PeekAnswer{Found: found}, remoteError(slot, err)
+	return &backend.PeekResponse{Found: found}, remoteError(slot, err)
 }
 
-func (s *Server) groups(call *rpc.Call, q *backend.GroupsQuestion) (*backend.GroupsAnswer, error) {
+func (s *Server) groups(call *rpc.Call, q *backend.GroupsRequest) (*backend.GroupsResponse, error) {
 	if !q.Partition.HasLeader() { // its tenants are not told apart
-		return &backend.GroupsAnswer{}, nil
+		return &backend.GroupsResponse{}, nil
 	}
 	slot, err := s.slot(q.Slot)
 	if err != nil {
 		return nil, err
 	}
 	found, spentMs, err := slot.Groups(call.Context(), q.Partition, q.Most)
-	return &backend.GroupsAnswer{SpentMs: spentMs, Found: found}, remoteError(slot, err)
+	return &backend.GroupsResponse{SpentMs: spentMs, Found: found}, remoteError(slot, err)
 }
 
-func (s *Server) usage(call *rpc.Call, q *backend.UsageQuestion) (*backend.UsageAnswer, error) {
+func (s *Server) usage(call *rpc.Call, q *backend.UsageRequest) (*backend.UsageResponse, error) {
 	slot, err := s.slot(q.Slot)
 	if err != nil {
 		return nil, err
 	}
 	records, hour, ok, err := slot.Usage(call.Context(), q.Hour, q.Skip, q.Now)
-	return &backend.UsageAnswer{Found: ok, Hour: hour, Records: records}, remoteError(slot, err)
+	return &backend.UsageResponse{Found: ok, Hour: hour, Records: records}, remoteError(slot, err)
 }
 
-func (s *Server) lost(call *rpc.Call, q *backend.LostQuestion) (*backend.LostAnswer, error) {
+func (s *Server) lost(call *rpc.Call, q *backend.LostRequest) (*backend.LostResponse, error) {
 	target, err := s.slot(q.Slot)
 	if err != nil {
 		return nil, err
 	}
-	runs, err := target.Lost(call.Context(), q.Partition, q.Run)
-	return &backend.LostAnswer{Runs: runs}, lostError(target, err)
+	segments, err := target.Lost(call.Context(), q.Partition, q.Segment)
+	return &backend.LostResponse{Runs: segments}, lostError(target, err)
 }
 
-func (s *Server) giveUp(call *rpc.Call, q *backend.LostQuestion) (*backend.GiveUpAnswer, error) {
-	if q.Run == 0 {
+func (s *Server) giveUp(call *rpc.Call, q *backend.LostRequest) (*backend.GiveUpResponse, error) {
+	if q.Segment == 0 {
 		return nil, badRequest(errors.New("no run is named"))
 	}
 	target, err := s.slot(q.Slot)
 	if err != nil {
 		return nil, err
 	}
-	messages, refusal, err := target.GiveUp(call.Context(), q.Partition, q.Run, call.Peer().ID)
-	return &backend.GiveUpAnswer{Messages: messages, Refusal: refusal}, lostError(target, err)
+	messages, refusal, err := target.GiveUp(call.Context(), q.Partition, q.Segment, call.Peer().ID)
+	return &backend.GiveUpResponse{Messages: messages, Refusal: refusal}, lostError(target, err)
 }
 
 func lostError(target *slot.Slot, err error) error {
@@ -85,7 +85,7 @@ func lostError(target *slot.Slot, err error) error {
 	return remoteError(target, err)
 }
 
-func (s *Server) capture(call *rpc.Call, q *backend.CaptureQuestion) (*backend.Nothing, error) {
+func (s *Server) capture(call *rpc.Call, q *backend.CaptureRequest) (*backend.EmptyResponse, error) {
 	target, err := s.slot(q.Slot)
 	if err != nil {
 		return nil, err
@@ -104,19 +104,19 @@ func (s *Server) capture(call *rpc.Call, q *backend.CaptureQuestion) (*backend.N
 	if errors.Is(err, slot.ErrNotCaptured) { // another attempt makes no sense
 		return nil, badRequest(err)
 	}
-	return &backend.Nothing{}, remoteError(target, err)
+	return &backend.EmptyResponse{}, remoteError(target, err)
 }
 
-func (s *Server) readCapture(call *rpc.Call, q *backend.ReadCaptureQuestion) (*backend.CapturePart, error) {
+func (s *Server) readCapture(call *rpc.Call, q *backend.ReadCaptureRequest) (*backend.CapturePart, error) {
 	target, err := s.slot(q.Slot)
 	if err != nil {
 		return nil, err
 	}
-	var part *queue.Saved
+	var part *queue.CapturedPart
 	ok := false
 	if q.Partition.HasLeader() {
 		part, ok, err = target.ReadCapture(call.Context(), q.Backup, q.Partition, q.From)
-	} else if member := s.allMembers()[q.Slot]; member != nil {
+	} else if member := s.leaderlessMembers()[q.Slot]; member != nil {
 		part, ok = member.ReadCapture(q.Backup, q.Partition, q.From)
 	}
 	switch {
@@ -125,10 +125,10 @@ func (s *Server) readCapture(call *rpc.Call, q *backend.ReadCaptureQuestion) (*b
 	case !ok: // another host of the slot may have it
 		return nil, &rpc.RemoteError{Code: rpc.CodeNotLeader}
 	}
-	return &backend.CapturePart{Saved: *part}, nil
+	return &backend.CapturePart{CapturedPart: *part}, nil
 }
 
-func (s *Server) listCapture(_ *rpc.Call, q *backend.ListCaptureQuestion) (*backend.CaptureList, error) {
+func (s *Server) listCapture(_ *rpc.Call, q *backend.ListCaptureRequest) (*backend.CaptureList, error) {
 	target, err := s.slot(q.Slot)
 	if err != nil {
 		return nil, err

@@ -23,7 +23,7 @@ import (
 // handleLeaderless registers what the hosts of a slot say to each other about its leaderless queues.
 func (s *Server) handleLeaderless(server *rpc.Server) {
 	for method, answer := range map[rpc.Method]func(*leaderless.Member, []byte) ([]byte, error){
-		leaderless.MethodBeat: (*leaderless.Member).Hear, leaderless.MethodShip: (*leaderless.Member).Ship,
+		leaderless.MethodBeat: (*leaderless.Member).HandleHeartbeat, leaderless.MethodShip: (*leaderless.Member).Ship,
 		leaderless.MethodState: (*leaderless.Member).State,
 	} {
 		server.Handle(method, func(call *rpc.Call) {
@@ -64,7 +64,7 @@ func (s *Server) handleLeaderless(server *rpc.Server) {
 			call.Fail(err)
 			return
 		}
-		s.carryOut(call, member, &request, true)
+		s.runLeaderless(call, member, &request, true)
 	})
 }
 
@@ -91,18 +91,18 @@ func (s *Server) servingMember(slot uint16) (*leaderless.Member, error) {
 	if err != nil {
 		return nil, err
 	}
-	return member, member.Serves()
+	return member, member.CheckServing()
 }
 
 // member returns the Member of a slot, and starts it if needed. With ifPlaced it is started only if the topology gives
 // this host the slot. It is nil if there is none.
 func (s *Server) member(slot uint16, ifPlaced bool) (*leaderless.Member, error) {
-	if member := s.allMembers()[slot]; member != nil {
+	if member := s.leaderlessMembers()[slot]; member != nil {
 		return member, nil
 	}
 	s.membersMu.Lock()
 	defer s.membersMu.Unlock()
-	if member := s.allMembers()[slot]; member != nil { // another call has started it
+	if member := s.leaderlessMembers()[slot]; member != nil { // another call has started it
 		return member, nil
 	}
 	hosts := s.hostsOf(slot)
@@ -110,15 +110,15 @@ func (s *Server) member(slot uint16, ifPlaced bool) (*leaderless.Member, error) 
 		return nil, nil
 	}
 	member, err := leaderless.Start(s.host, leaderless.Config{
-		Self: s.group.HostID, Slot: slot, RecentBytes: s.recentBytes(), Mover: s.carrier,
-		Full:   func() bool { return s.Level() >= feature.HostFull && s.full() },
+		Self: s.group.HostID, Slot: slot, RecentBytes: s.recentBytes(), Mover: s.mover,
+		Full:   func() bool { return s.Level() >= feature.HostFull && s.memoryExceeded() },
 		Beside: s.replicas.Beside(replicas.FirstBeside | uint32(slot)),
 	})
 	if err != nil {
 		return nil, err
 	}
 	member.SetMembers(hosts)
-	members := maps.Clone(s.allMembers())
+	members := maps.Clone(s.leaderlessMembers())
 	members[slot] = member
 	s.members.Store(&members)
 	return member, nil
@@ -161,7 +161,7 @@ func (s *Server) ensureMembers() error {
 			return err
 		}
 	}
-	for slot, member := range s.allMembers() {
+	for slot, member := range s.leaderlessMembers() {
 		member.SetMembers(s.hostsOf(slot))
 	}
 	if s.firstSlots.Load() == nil {
@@ -178,7 +178,7 @@ func (s *Server) ensureMembers() error {
 
 // endLeft deletes the leaderless queues of slots that this host has left, as soon as the others have all of them.
 func (s *Server) endLeft() {
-	for slot, member := range s.allMembers() {
+	for slot, member := range s.leaderlessMembers() {
 		if member.Left() {
 			s.endMember(slot, member)
 		}
@@ -197,7 +197,7 @@ func (s *Server) endMember(slot uint16, member *leaderless.Member) {
 		left := slices.DeleteFunc(slices.Clone(*first), func(other uint16) bool { return other == slot })
 		s.firstSlots.Store(&left)
 	}
-	members := maps.Clone(s.allMembers())
+	members := maps.Clone(s.leaderlessMembers())
 	delete(members, slot)
 	s.members.Store(&members)
 	member.Close()
@@ -211,7 +211,7 @@ func (s *Server) endMember(slot uint16, member *leaderless.Member) {
 // started. Slots that it has got since, or has left, do not count.
 func (s *Server) MembersNotReady() int {
 	first, behind := s.firstSlots.Load(), 0
-	for slot, member := range s.allMembers() {
+	for slot, member := range s.leaderlessMembers() {
 		if first != nil && slices.Contains(*first, slot) && slices.Contains(s.hostsOf(slot), s.group.HostID) &&
 			!member.Ready() {
 			behind++
@@ -224,7 +224,7 @@ func (s *Server) MembersNotReady() int {
 // before it can free anything.
 func (s *Server) membersBytes() int64 {
 	sum := int64(0)
-	for _, member := range s.allMembers() {
+	for _, member := range s.leaderlessMembers() {
 		sum += member.Bytes()
 	}
 	return sum
@@ -234,42 +234,42 @@ func (s *Server) closeMembers() {
 	s.membersMu.Lock()
 	s.membersClosed = true
 	s.membersMu.Unlock()
-	for _, member := range s.allMembers() {
+	for _, member := range s.leaderlessMembers() {
 		member.Close()
 	}
 }
 
-// executeAnywhere carries out a command on a queue without a leader.
-func (s *Server) executeAnywhere(call *rpc.Call, request *backend.Execute) {
+// executeLeaderless carries out a command on a queue without a leader.
+func (s *Server) executeLeaderless(call *rpc.Call, request *backend.Execute) {
 	run := func(context.Context) {
 		member, err := s.placedMember(request.Slot)
 		if err != nil {
 			call.Fail(err)
 			return
 		}
-		if adds(request) {
-			if reason := s.mayStore(); reason != "" {
-				s.numbers.refuse(reason == memoryFull)
+		if addsMessages(request) {
+			if reason := s.checkLeaderlessCapacity(); reason != "" {
+				s.metrics.countRejection(reason == memoryFull)
 				call.Fail(&rpc.RemoteError{Code: rpc.CodeOverloaded, Message: reason})
 				return
 			}
 		}
-		if request.Limit != nil && !s.meters.allow(request, func() bool { return true }, s.host.Clock.Now()) {
+		if request.Limit != nil && !s.rateLimits.allow(request, func() bool { return true }, s.host.Clock.Now()) {
 			call.Fail(&rpc.RemoteError{Code: rpc.CodeThrottled})
 			return
 		}
-		s.carryOut(call, member, request, false)
+		s.runLeaderless(call, member, request, false)
 	}
 	if !s.tasks.Go("leaderless command", run) {
 		call.Fail(&rpc.RemoteError{Code: rpc.CodeUnavailable, Message: "this host stops"})
 	}
 }
 
-// mayStore is mayGrow for leaderless queues. Each host decides for itself, and asks whether the others have memory
-// (leaderless.Config.Full).
-func (s *Server) mayStore() string {
+// checkLeaderlessCapacity is checkCapacity for leaderless queues. Each host decides for itself, and asks whether the
+// others have memory (leaderless.Config.Full).
+func (s *Server) checkLeaderlessCapacity() string {
 	switch {
-	case s.full():
+	case s.memoryExceeded():
 		s.host.Problems.Note(health.MemoryFull, "", memoryFull)
 		return memoryFull
 	case s.replicas.Space().Level == replication.SpaceFull:
@@ -278,7 +278,7 @@ func (s *Server) mayStore() string {
 	return ""
 }
 
-func (s *Server) carryOut(call *rpc.Call, member *leaderless.Member, request *backend.Execute, forwarded bool) {
+func (s *Server) runLeaderless(call *rpc.Call, member *leaderless.Member, request *backend.Execute, forwarded bool) {
 	c, err := queue.DecodeCommand(request.Command)
 	if err != nil {
 		call.Fail(badRequest(err))
@@ -292,15 +292,15 @@ func (s *Server) carryOut(call *rpc.Call, member *leaderless.Member, request *ba
 	switch {
 	case request.Limit == nil:
 	case len(result.Messages) > 0:
-		s.meters.charge(request, result.Messages, s.host.Clock.Now())
-	case result.Code.Refused() || request.Kind == queue.KindReceive:
-		s.meters.giveBack(request, s.host.Clock.Now())
+		s.rateLimits.charge(request, result.Messages, s.host.Clock.Now())
+	case result.Code.Rejected() || request.Kind == queue.KindReceive:
+		s.rateLimits.refund(request, s.host.Clock.Now())
 	}
 	call.ReplyWhenRoom(result.Encode)
 }
 
-// waitAnywhere answers MethodWait for a queue without a leader.
-func (s *Server) waitAnywhere(call *rpc.Call, request *backend.WaitRequest) {
+// waitLeaderless answers MethodWait for a queue without a leader.
+func (s *Server) waitLeaderless(call *rpc.Call, request *backend.WaitRequest) {
 	run := func(context.Context) {
 		member, err := s.servingMember(request.Slot)
 		if err != nil {
@@ -319,7 +319,7 @@ func (s *Server) waitAnywhere(call *rpc.Call, request *backend.WaitRequest) {
 }
 
 // listSlot lists the queues of a slot that this host leads, those without a leader included.
-func (s *Server) listSlot(ctx context.Context, number uint16, query *queue.Query) (*backend.Listed, error) {
+func (s *Server) listSlot(ctx context.Context, number uint16, query *queue.Query) (*backend.ListResponse, error) {
 	slot, err := s.slot(number)
 	if err != nil {
 		return nil, err
@@ -328,8 +328,8 @@ func (s *Server) listSlot(ctx context.Context, number uint16, query *queue.Query
 	if err != nil {
 		return nil, remoteError(slot, err)
 	}
-	listed := &backend.Listed{Found: found, More: more, Sum: sum}
-	if member := s.allMembers()[number]; member != nil {
+	listed := &backend.ListResponse{Found: found, More: more, Sum: sum}
+	if member := s.leaderlessMembers()[number]; member != nil {
 		own := member.List()
 		for i := range own {
 			if s.Level() < feature.LeaderlessRetention {
@@ -343,7 +343,7 @@ func (s *Server) listSlot(ctx context.Context, number uint16, query *queue.Query
 
 // unshipped returns how many messages only this host has on its disk, and for how long the oldest of them.
 func (s *Server) unshipped() (messages int, age time.Duration) {
-	for _, member := range s.allMembers() {
+	for _, member := range s.leaderlessMembers() {
 		n, of := member.Unshipped()
 		messages, age = messages+n, max(age, of)
 	}

@@ -18,8 +18,8 @@ import (
 	"chasqui/node/metrics"
 )
 
-// numbers are what a server counts for its metrics, and the counts of its slots.
-type numbers struct {
+// serverMetrics are what a server counts for its metrics, and the counts of its slots.
+type serverMetrics struct {
 	withoutMemory, withoutDisk atomic.Uint64 // refused sends
 
 	mu     sync.Mutex // guards the fields below
@@ -33,11 +33,11 @@ const (
 	// countShare is the share of a processor that counting may take: 1 in countShare. With 100,000 queues the slots are
 	// counted every 15 seconds or so.
 	countShare = 100
-	// countPatience is how long a scrape waits for new counts. If they take longer, it gets those before.
-	countPatience = 25 * time.Millisecond
+	// countTimeout is how long a scrape waits for new counts. If they take longer, it gets those before.
+	countTimeout = 25 * time.Millisecond
 )
 
-func (n *numbers) refuse(forMemory bool) {
+func (n *serverMetrics) countRejection(forMemory bool) {
 	if forMemory {
 		n.withoutMemory.Add(1)
 	} else {
@@ -50,11 +50,11 @@ func (n *numbers) refuse(forMemory bool) {
 func (s *Server) Metrics(page *metrics.Page) {
 	page.Add("chasqui_message_memory_used_bytes", float64(s.stateBytes()))
 	page.Add("chasqui_message_memory_limit_bytes", float64(s.cfg.MaxStateBytes))
-	page.Add("chasqui_sends_refused_total", float64(s.numbers.withoutMemory.Load()), "memory")
-	page.Add("chasqui_sends_refused_total", float64(s.numbers.withoutDisk.Load()), "disk")
+	page.Add("chasqui_sends_refused_total", float64(s.metrics.withoutMemory.Load()), "memory")
+	page.Add("chasqui_sends_refused_total", float64(s.metrics.withoutDisk.Load()), "disk")
 	lacking := 0
 	for _, slot := range s.all() {
-		lacking += slot.Lacking()
+		lacking += slot.UnreadableMessages()
 	}
 	page.Add("chasqui_lost_messages", float64(lacking))
 	messages, age := s.unshipped()
@@ -73,7 +73,7 @@ func (s *Server) Metrics(page *metrics.Page) {
 // count returns the sums over all slots. With many queues these are the sums of the scrape before, or nil at the first
 // one.
 func (s *Server) count() *slot.Counts {
-	n, clock := &s.numbers, s.host.Clock
+	n, clock := &s.metrics, s.host.Clock
 	n.mu.Lock()
 	if n.counting == nil && !clock.Now().Before(n.until) {
 		done := make(chan struct{})
@@ -84,7 +84,7 @@ func (s *Server) count() *slot.Counts {
 	counting := n.counting
 	n.mu.Unlock()
 	if counting != nil {
-		timer := clock.NewTimer(countPatience)
+		timer := clock.NewTimer(countTimeout)
 		defer timer.Stop()
 		select {
 		case <-counting:
@@ -97,8 +97,8 @@ func (s *Server) count() *slot.Counts {
 }
 
 func (s *Server) countSlots(done chan struct{}) {
-	n, clock := &s.numbers, s.host.Clock
-	began, sums, members := clock.Now(), &slot.Counts{}, s.allMembers()
+	n, clock := &s.metrics, s.host.Clock
+	began, sums, members := clock.Now(), &slot.Counts{}, s.leaderlessMembers()
 	for _, slot := range s.all() {
 		counts := slot.Counts()
 		sums.Sum.Add(&counts.Sum)
@@ -162,7 +162,7 @@ func (s *Server) led(ctx context.Context, filter *queuemetrics.Filter, nowMs int
 			continue
 		}
 		query := queue.Query{Account: filter.Account, Prefix: filter.Prefix, Max: queue.PageMax}
-		work := backend.WorkOf(s.board.of(number, 0, s.host.Clock.Now()))
+		work := backend.WorkOf(s.consumerReports.of(number, 0, s.host.Clock.Now()))
 		for more := true; more; {
 			listed, err := s.listSlot(ctx, number, &query)
 			if err != nil && !slot.Replica().IsLeader() {

@@ -63,7 +63,7 @@ func (s *Server) watchQueues(ctx context.Context) {
 // returns those of the others.
 func (s *Server) round(slots []*slot.Slot, next *watched, over time.Duration,
 	changes func(*slot.Slot) ([]queue.Change, bool)) *past.Round {
-	round, members, before := &past.Round{AtMs: next.at.UnixMilli(), Over: over}, s.allMembers(), s.watched.Load()
+	round, members, before := &past.Round{AtMs: next.at.UnixMilli(), Over: over}, s.leaderlessMembers(), s.watched.Load()
 	if before == nil {
 		before = &watched{}
 	}
@@ -114,9 +114,9 @@ func changesOf(known, present map[queue.PartitionID]queue.PartitionStats,
 	return changes
 }
 
-// tellPast answers how busy queues were, as far as this host remembers. It need not lead their slots.
-func (s *Server) tellPast(call *rpc.Call, q *backend.PastQuestion) (*backend.PastAnswer, error) {
-	answer := &backend.PastAnswer{Host: s.host.Name}
+// servePast answers how busy queues were, as far as this host remembers. It need not lead their slots.
+func (s *Server) servePast(call *rpc.Call, q *backend.PastRequest) (*backend.PastResponse, error) {
+	answer := &backend.PastResponse{Host: s.host.Name}
 	parts := map[uint16]*backend.PastPart{}
 	queues := map[uint16]map[uint64]*backend.PastQueue{}
 	var slots []*slot.Slot

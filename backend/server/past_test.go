@@ -40,7 +40,7 @@ func TestAHostTellsThePast(t *testing.T) {
 		{"all", nil, "", []uint64{207, 105}},
 		{"an account", nil, settings.Found[0].Account, []uint64{7, 5}},
 	} {
-		got, err := w.client.Past(t.Context(), &backend.PastQuestion{
+		got, err := w.client.Past(t.Context(), &backend.PastRequest{
 			Slots: []uint16{slot0, slot0}, Queues: c.queues, Account: c.account, FromMs: fromMs,
 			Step: 20 * time.Second, Steps: 3,
 		})
@@ -66,7 +66,7 @@ func TestThePastIncludesThePresent(t *testing.T) {
 	require.Equal(t, queue.OK, w.do(queue.Command{Kind: queue.KindSend, Partition: partition, SettingsVersion: 1,
 		Sends: []queue.Send{{}, {}}}, 0).Code)
 	for range 2 { // an answer changes nothing
-		got, err := w.client.Past(t.Context(), &backend.PastQuestion{
+		got, err := w.client.Past(t.Context(), &backend.PastRequest{
 			Slots: []uint16{slot0}, Queues: []uint64{partition.Queue}, Step: time.Minute, Steps: 2,
 			FromMs: time.Now().Add(-time.Minute).UnixMilli(),
 		})
@@ -81,7 +81,7 @@ func TestThePastIncludesThePresent(t *testing.T) {
 func TestThePastSaysThatAQueueIsPaused(t *testing.T) {
 	w := newWorld(t)
 	w.configure(1, false)
-	question := backend.PastQuestion{
+	question := backend.PastRequest{
 		Slots: []uint16{slot0}, Queues: []uint64{partition.Queue}, Step: time.Second, Steps: 1,
 	}
 	got, err := w.client.Past(t.Context(), &question)
@@ -115,6 +115,6 @@ func TestReportsOfConsumersAreKeptForAMinute(t *testing.T) {
 			Receives: 6, Idle: 2}, Known: 1,
 	}, backend.WorkOf(found)[7])
 	now := w.host.Clock.Now()
-	require.Len(t, w.server.board.of(slot0, 0, now), 4)
-	require.Empty(t, w.server.board.of(slot0, 0, now.Add(2*backend.ConsumersKeep)))
+	require.Len(t, w.server.consumerReports.of(slot0, 0, now), 4)
+	require.Empty(t, w.server.consumerReports.of(slot0, 0, now.Add(2*backend.ConsumersKeep)))
 }

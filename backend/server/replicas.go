@@ -97,9 +97,9 @@ func (s *Server) mine(slot uint16, placed []replicas.Placed) (replicas.MemberNam
 	return "", false
 }
 
-// Lost returns how many slots name a replica that this host had in a data folder before this one. Their groups
+// LostReplicas returns how many slots name a replica that this host had in a data folder before this one. Their groups
 // replace it by a replica in this folder, one after the other.
-func (s *Server) Lost() (lost int) {
+func (s *Server) LostReplicas() (lost int) {
 	placed := s.placed.Load()
 	if placed == nil {
 		return 0
@@ -171,7 +171,7 @@ func (s *Server) ensure(p *Placement, mine replicas.MemberName) error {
 	if err != nil || !ok {
 		return err
 	}
-	started, err := slot.Start(s.host, s.replicas, p.Slot, group, s.carrier, s.migrator, s.cfg.Backlog)
+	started, err := slot.Start(s.host, s.replicas, p.Slot, group, s.mover, s.migrator, s.cfg.Backlog)
 	if err != nil {
 		return err
 	}
@@ -278,7 +278,7 @@ func (s *Server) membership(call *rpc.Call) {
 	case backend.Promote:
 		err = replica.Promote(call.Context(), m.Member, m.Index)
 	case backend.Remove:
-		if member := s.allMembers()[m.Slot]; member != nil && !member.MayLeave(m.Member.HostID()) {
+		if member := s.leaderlessMembers()[m.Slot]; member != nil && !member.MayLeave(m.Member.HostID()) {
 			call.Fail(&rpc.RemoteError{Code: rpc.CodeUnavailable,
 				Message: "the others do not have all messages of the slot's queues without a leader yet"})
 			return
@@ -286,7 +286,7 @@ func (s *Server) membership(call *rpc.Call) {
 		err = replica.Remove(call.Context(), m.Member, m.Index)
 	case backend.HandOver:
 		err = replica.HandOver(call.Context(), m.Member)
-	case backend.GoOnAlone:
+	case backend.ForceSingleMember:
 		if err = fmt.Errorf("%w: this host has %s", replication.ErrChanged, replica.Name()); replica.Name() == m.Member {
 			err = replica.GoOnAlone(call.Context(), m.Index)
 		}

@@ -54,10 +54,10 @@ func TestAHostRunsTheReplicasThatTheTopologyNames(t *testing.T) {
 
 	w.place(replicas.Placed{Name: "backend-1#65537", Incarnation: 4})
 	require.Empty(t, running(), "that replica was on another disk")
-	require.Equal(t, 1, w.server.Lost())
+	require.Equal(t, 1, w.server.LostReplicas())
 	w.place(replicas.Placed{Name: "backend-1#65538", Incarnation: 5})
 	require.Equal(t, []replicas.MemberName{"backend-1#65538"}, running())
-	require.Zero(t, w.server.Lost(), "a replica that only joins does not count")
+	require.Zero(t, w.server.LostReplicas(), "a replica that only joins does not count")
 	status := w.server.Status()[0]
 	require.Zero(t, status.LastIndex, "it waits until the leader sends everything")
 	require.Empty(t, status.Configuration.Voters)
@@ -79,7 +79,7 @@ func TestAHostReplacesItsOwnLostReplica(t *testing.T) {
 	require.Equal(t, replicas.MemberName("backend-1#65536"), mine)
 
 	w.place(replicas.Placed{Name: "backend-1"}, replicas.Placed{Name: "backend-1#65536"})
-	require.Equal(t, 1, w.server.Lost(), "its group still counts on the lost one")
+	require.Equal(t, 1, w.server.LostReplicas(), "its group still counts on the lost one")
 	stopped := func() bool { return len(w.server.Status()) == 1 }
 	require.Eventually(t, stopped, patience, time.Millisecond, "the lost replica has stopped")
 	w.deleteAtOnce()
@@ -138,12 +138,12 @@ func TestTheLeaderOfASlotChangesItsMembers(t *testing.T) {
 func TestAnOldTopologyShutsNobodyOut(t *testing.T) {
 	w := newWorld(t)
 	require.True(t, w.server.admits(slot0, "backend-9"))
-	w.server.LearnVersion(1, true)
+	w.server.ObserveVersion(1, true)
 	require.True(t, w.server.admits(slot0, "backend-1"))
 	require.False(t, w.server.admits(slot0, "backend-9"))
 	past := time.Now().Add(-hearingMax - time.Second)
 	w.server.heardAt.Store(&past)
-	w.server.LearnVersion(0, true) // from a metadata host that is cut off too
+	w.server.ObserveVersion(0, true) // from a metadata host that is cut off too
 	require.True(t, w.server.admits(slot0, "backend-9"))
 }
 

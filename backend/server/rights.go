@@ -15,10 +15,10 @@ const settingsAheadMax = 1000
 // shardAheadMax is the same for a shard, whose versions come here on a longer way.
 const shardAheadMax = 10 * settingsAheadMax
 
-// LearnVersion tells the server a version that the catalog has reached, at every answer of the metadata service. It is
-// 0 if the host that answers may be cut off from the others. known is false if that host manages this one, and has not
-// heard of the catalog for a while. Calls must not overlap.
-func (s *Server) LearnVersion(version uint64, known bool) {
+// ObserveVersion tells the server a version that the catalog has reached, at every answer of the metadata service. It
+// is 0 if the host that answers may be cut off from the others. known is false if that host manages this one, and has
+// not heard of the catalog for a while. Calls must not overlap.
+func (s *Server) ObserveVersion(version uint64, known bool) {
 	if version == 0 {
 		return
 	}
@@ -47,9 +47,9 @@ type shardVersion struct {
 	at      time.Time
 }
 
-// LearnShards tells the server the versions that the shards of the catalog have reached, at every answer of the
-// metadata service. Shard 1 comes first. A version is 0 if the answering host does not know it.
-func (s *Server) LearnShards(versions []uint64) {
+// ObserveShardVersions tells the server the versions that the shards of the catalog have reached, at every answer of
+// the metadata service. Shard 1 comes first. A version is 0 if the answering host does not know it.
+func (s *Server) ObserveShardVersions(versions []uint64) {
 	now := s.host.Clock.Now()
 	s.shards.mu.Lock()
 	defer s.shards.mu.Unlock()
@@ -60,8 +60,9 @@ func (s *Server) LearnShards(versions []uint64) {
 	}
 }
 
-// latestOf returns the version that the part of the catalog with a queue has reached, or 0 if that is not known.
-func (s *Server) latestOf(id uint64) uint64 {
+// catalogVersionOf returns the version that the part of the catalog with a queue has reached, or 0 if that is not
+// known.
+func (s *Server) catalogVersionOf(id uint64) uint64 {
 	shard := queue.ShardOf(id)
 	if shard == 0 {
 		return s.latest.Load()
@@ -77,8 +78,8 @@ func (s *Server) latestOf(id uint64) uint64 {
 // Level returns the level of the installation, as far as this host has heard.
 func (s *Server) Level() int { return int(s.level.Load()) }
 
-// LearnLevel tells the server a level that the installation has reached (package level). The slots that this host leads
-// follow. Calls must not overlap.
-func (s *Server) LearnLevel(level int) {
+// ObserveLevel tells the server a level that the installation has reached (package level). The slots that this host
+// leads follow. Calls must not overlap.
+func (s *Server) ObserveLevel(level int) {
 	s.level.Store(max(int64(level), s.level.Load()))
 }

@@ -33,16 +33,16 @@ func TestSettingsMustBeThoseOfTheCatalog(t *testing.T) {
 			RetentionMs: 60_000}}
 	}
 	s := &Server{host: nodetest.RealHost(t)}
-	require.NoError(t, s.refuses(frontend, request(configure(1<<60))), "nothing is known of the catalog")
-	s.LearnVersion(50, true)
-	s.LearnVersion(40, true)
-	require.NoError(t, s.refuses(frontend, request(configure(50+settingsAheadMax))))
-	require.Error(t, s.refuses(frontend, request(configure(51+settingsAheadMax))))
+	require.NoError(t, s.authorize(frontend, request(configure(1<<60))), "nothing is known of the catalog")
+	s.ObserveVersion(50, true)
+	s.ObserveVersion(40, true)
+	require.NoError(t, s.authorize(frontend, request(configure(50+settingsAheadMax))))
+	require.Error(t, s.authorize(frontend, request(configure(51+settingsAheadMax))))
 	deletion := &queue.Command{Kind: queue.KindDrop, SoftDelete: &queue.SoftDelete{Settings: queue.Settings{Name: "q",
 		Version: 1 << 60, RetentionMs: 60_000}, KeepMs: 1}}
-	require.Error(t, s.refuses(frontend, request(deletion)))
+	require.Error(t, s.authorize(frontend, request(deletion)))
 
 	disguised := request(configure(1 << 60))
 	disguised.Kind = queue.KindSend
-	require.Error(t, s.refuses(frontend, disguised))
+	require.Error(t, s.authorize(frontend, disguised))
 }

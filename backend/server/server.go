@@ -30,23 +30,23 @@ type Server struct {
 	replicas *replication.Groups
 	cfg      Config
 	group    replication.Config // what all slots have in common
-	carrier  slot.Mover         // moves messages to other queues; nil if they are not moved
+	mover    slot.Mover         // moves messages to other queues; nil if they are not moved
 	migrator slot.Migrator      // lets partitions migrate; nil if they do not
 
-	meters  meters
-	numbers numbers
-	board   board
-	past    atomic.Pointer[past.Past] // nil before the first round
-	watched atomic.Pointer[watched]   // the same
-	lines   *meter.Meter              // bounds the log lines about commands
-	latest  atomic.Uint64             // version of the catalog; see LearnVersion
-	knownAt atomic.Pointer[time.Time] // when it was last heard
-	shards  shardVersions             // the same for shards of the catalog
-	level   atomic.Int64              // of the installation; see LearnLevel
-	heardAt atomic.Pointer[time.Time] // when the metadata service was heard last; nil if never
-	placed  atomic.Pointer[placement] // nil before the first topology
-	used    atomic.Int64              // what stateBytes last returned
-	tasks   *node.Tasks
+	rateLimits      rateLimits
+	metrics         serverMetrics
+	consumerReports consumerReports
+	past            atomic.Pointer[past.Past] // nil before the first round
+	watched         atomic.Pointer[watched]   // the same
+	logLimiter      *meter.Meter              // bounds the log lines about commands
+	latest          atomic.Uint64             // version of the catalog; see ObserveVersion
+	knownAt         atomic.Pointer[time.Time] // when it was last heard
+	shards          shardVersions             // the same for shards of the catalog
+	level           atomic.Int64              // of the installation; see ObserveLevel
+	heardAt         atomic.Pointer[time.Time] // when the metadata service was heard last; nil if never
+	placed          atomic.Pointer[placement] // nil before the first topology
+	usedBytes       atomic.Int64              // what stateBytes last returned
+	tasks           *node.Tasks
 
 	// members are by slot. The map does not change: every send reads it. membersMu is held while another one is made.
 	members       atomic.Pointer[map[uint16]*leaderless.Member]
@@ -81,7 +81,7 @@ type Config struct {
 	ApplyLog bool
 }
 
-// openMax is the default of Backlog.OpenMax.
+// openMax is the default of Backlog.ResidentMax.
 const openMax = 65_536
 
 // plentyBytes is how much of the messages stays in memory however long a backlog is. Small loads then need no trip to
@@ -93,7 +93,7 @@ func DefaultConfig() Config {
 	return Config{
 		MaxStateBytes: 8 << 30, Replication: replication.DefaultConfig(),
 		Backlog: slot.Backlog{
-			OpenMax: openMax, RunMessages: queue.RunMessagesMax, Ahead: time.Minute, FileBytes: 64 << 20,
+			ResidentMax: openMax, SegmentMessages: queue.SegmentMessagesMax, Ahead: time.Minute, FileBytes: 64 << 20,
 		},
 	}
 }
@@ -102,13 +102,15 @@ func DefaultConfig() Config {
 func New(host node.Host, server *rpc.Server, replicas *replication.Groups, cfg Config) *Server {
 	s := &Server{
 		host: host, replicas: replicas, cfg: cfg, group: cfg.Replication, slots: make(map[uint16]*slot.Slot),
-		unnamed: make(map[uint32]time.Time), lines: meter.New(linesPerSecond), tasks: host.Tasks.Group(),
+		unnamed: make(map[uint32]time.Time), logLimiter: meter.New(linesPerSecond), tasks: host.Tasks.Group(),
 	}
-	s.cfg.Backlog.Half = func() bool { return cfg.MaxStateBytes != 0 && s.used.Load() > cfg.MaxStateBytes/2 }
-	s.cfg.Backlog.Full = func() bool { return cfg.MaxStateBytes != 0 && s.used.Load() > cfg.MaxStateBytes }
-	if cfg.Backlog.OpenMax >= openMax {
+	s.cfg.Backlog.MemoryHalfFull = func() bool {
+		return cfg.MaxStateBytes != 0 && s.usedBytes.Load() > cfg.MaxStateBytes/2
+	}
+	s.cfg.Backlog.MemoryFull = func() bool { return cfg.MaxStateBytes != 0 && s.usedBytes.Load() > cfg.MaxStateBytes }
+	if cfg.Backlog.ResidentMax >= openMax {
 		plenty := min(cfg.MaxStateBytes/8, plentyBytes)
-		s.cfg.Backlog.Plenty = func() bool { return s.used.Load() < plenty }
+		s.cfg.Backlog.MemoryPlentiful = func() bool { return s.usedBytes.Load() < plenty }
 	}
 	s.tasks.Go("delete removed replicas", s.watchRemoved)
 	s.tasks.Go("watch queues", s.watchQueues)
@@ -122,7 +124,7 @@ func New(host node.Host, server *rpc.Server, replicas *replication.Groups, cfg C
 	backend.Handle(server, backend.GroupsRPC, s.groups)
 	backend.Handle(server, backend.NoteConsumersRPC, s.noteConsumers)
 	backend.Handle(server, backend.ConsumersRPC, s.consumers)
-	backend.Handle(server, backend.PastRPC, s.tellPast)
+	backend.Handle(server, backend.PastRPC, s.servePast)
 	server.Handle(backend.MethodMembership, s.membership)
 	backend.Handle(server, backend.MigrateRPC, s.migrate)
 	server.Handle(backend.MethodLoad, s.load)
@@ -138,10 +140,10 @@ func New(host node.Host, server *rpc.Server, replicas *replication.Groups, cfg C
 	return s
 }
 
-// MoveWith sets what moves messages to other queues, and partitions to other slots. It must be called before the first
+// SetMovers sets what moves messages to other queues, and partitions to other slots. It must be called before the first
 // Ensure.
-func (s *Server) MoveWith(carrier slot.Mover, migrator slot.Migrator) {
-	s.carrier, s.migrator = carrier, migrator
+func (s *Server) SetMovers(carrier slot.Mover, migrator slot.Migrator) {
+	s.mover, s.migrator = carrier, migrator
 }
 
 // firstGroup is the raft group of slot 0. Group 0 is the metadata service's, so that both could share a journal.
@@ -204,7 +206,7 @@ func (s *Server) slotFor(call *rpc.Call, number uint16, err error) *slot.Slot {
 func (s *Server) wait(call *rpc.Call) {
 	request, err := backend.DecodeWait(call.Body())
 	if err == nil && !request.Partition.HasLeader() {
-		s.waitAnywhere(call, &request)
+		s.waitLeaderless(call, &request)
 		return
 	}
 	slot := s.slotFor(call, request.Slot, err)
@@ -255,13 +257,13 @@ func (s *Server) migrate(call *rpc.Call, m *backend.Migration) (*backend.Progres
 	return &progress, remoteError(slot, err)
 }
 
-func (s *Server) refresh(call *rpc.Call, m *backend.Migration) (*backend.Refreshed, error) {
+func (s *Server) refresh(call *rpc.Call, m *backend.Migration) (*backend.RefreshResponse, error) {
 	slot, err := s.slot(m.From)
 	if err != nil {
 		return nil, err
 	}
 	splittable, err := slot.Refresh(call.Context(), m.Partition, m.Account, m.Name)
-	return &backend.Refreshed{Splittable: splittable}, remoteError(slot, err)
+	return &backend.RefreshResponse{Splittable: splittable}, remoteError(slot, err)
 }
 
 // load says how busy a slot is.
@@ -292,7 +294,7 @@ func (s *Server) measure() {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	for _, slot := range s.slots {
-		slot.Measure()
+		slot.UpdateSize()
 	}
 }
 

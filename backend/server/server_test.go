@@ -233,7 +233,7 @@ func TestACaptureThatIsGoneIsNotAwaited(t *testing.T) {
 	w := newWorld(t)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	_, err := w.client.ReadCapture(ctx, slot0, 7, partition, queue.SavedFrom{})
+	_, err := w.client.ReadCapture(ctx, slot0, 7, partition, queue.CaptureCursor{})
 	require.ErrorIs(t, err, backend.ErrCaptureGone)
 	require.NoError(t, ctx.Err())
 }
@@ -297,6 +297,6 @@ func TestARepeatedReceiveFindsWhatTheFirstTook(t *testing.T) {
 	}
 	first := execute(body)
 	require.Len(t, first.Messages, 1)
-	require.Equal(t, first, execute(backend.RepeatedExecute(body)))
+	require.Equal(t, first, execute(backend.MarkRetry(body)))
 	require.Empty(t, w.do(receive(10, time.Minute), 0).Messages)
 }

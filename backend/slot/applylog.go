@@ -79,7 +79,7 @@ func (t *appliedText) input(c *queue.Command) {
 		}
 	case queue.KindReceive:
 		t.entry("max", int64(c.Receive.Max), "visibilityMs", c.Receive.VisibilityMs, "attempt", c.Receive.AttemptID)
-		t.further(c.Receive.Spares, "spares", true)
+		t.further(c.Receive.NoRedrive, "spares", true)
 	case queue.KindDelete:
 		for _, handle := range c.Deletes {
 			t.entry("seq", handle.Seq, "receive", handle.Receive)
@@ -127,12 +127,12 @@ func (t *appliedText) input(c *queue.Command) {
 		for i := range c.Fetch.Asked {
 			t.entry("", "asked", "id", c.Fetch.Asked[i][:])
 		}
-		for _, freed := range c.Fetch.Freed {
+		for _, freed := range c.Fetch.Released {
 			t.entry("", "freed", "group", freed.Group, "through", freed.Through)
 			t.further(c.Fetch.DelayMs != 0, "delayMs", c.Fetch.DelayMs)
 		}
-	case queue.KindSettle:
-		t.entry("through", c.Settle.Through, "returned", c.Settle.Returned)
+	case queue.KindFinishMoves:
+		t.entry("through", c.FinishMoves.Through, "returned", c.FinishMoves.Cancelled)
 	case queue.KindMoveTask:
 		m := c.MoveTask
 		t.entry(
@@ -144,18 +144,18 @@ func (t *appliedText) input(c *queue.Command) {
 		t.entry(
 			"step", c.Migrate.Step, "migration", c.Migrate.Migration, "asOf", c.Migrate.AsOf, "state", c.Migrate.State,
 		)
-	case queue.KindBring:
-		t.entry("migration", c.Bring.Migration, "part", c.Bring.Part, "parts", c.Bring.Parts)
-	case queue.KindWithhold:
-		t.entry("backup", c.Withhold.Backup, "forMs", c.Withhold.ForMs)
+	case queue.KindImport:
+		t.entry("migration", c.Import.Migration, "part", c.Import.Part, "parts", c.Import.Parts)
+	case queue.KindPauseMoves:
+		t.entry("backup", c.PauseMoves.Backup, "forMs", c.PauseMoves.ForMs)
 	case queue.KindBill:
 		for _, a := range c.Bill.Asked {
 			t.entry("name", a.Name, "payer", a.Payer, "action", a.Action, "requests", a.Requests)
 		}
 	case queue.KindGiveUp:
-		t.entry("run", c.GiveUp.Run)
+		t.entry("run", c.GiveUp.Segment)
 	case queue.KindSchedule:
-		t.entry("seq", c.NextTime.Seq, "afterMs", c.NextTime.AfterMs, "nextMs", c.NextTime.NextMs)
+		t.entry("seq", c.AdvanceSchedule.Seq, "afterMs", c.AdvanceSchedule.AfterMs, "nextMs", c.AdvanceSchedule.NextMs)
 	}
 }
 
@@ -170,11 +170,11 @@ func settingsFields(s *queue.Settings) []any {
 	if s.Log.Queue != 0 {
 		fields = append(fields, "log", s.Log.Queue, "startMs", s.Log.StartMs, "logRetentionMs", s.Log.RetentionMs)
 	}
-	if s.Placed|s.AsOf != 0 || len(s.Grown) > 0 {
-		grown := strings.Trim(strings.ReplaceAll(fmt.Sprint(s.Grown), " ", "."), "[]")
-		fields = append(fields, "placed", s.Placed, "asOf", s.AsOf, "partitions", s.Partitions, "grown", grown)
+	if s.PlacementVersion|s.AsOf != 0 || len(s.SplitFrom) > 0 {
+		grown := strings.Trim(strings.ReplaceAll(fmt.Sprint(s.SplitFrom), " ", "."), "[]")
+		fields = append(fields, "placed", s.PlacementVersion, "asOf", s.AsOf, "partitions", s.Partitions, "grown", grown)
 	}
-	return append(fields, s.Flow.Named()...)
+	return append(fields, s.Flow.LogFields()...)
 }
 
 // output writes what a command has done, beside its code.
@@ -197,16 +197,16 @@ func (t *appliedText) output(r *queue.Result) {
 		s := &r.Tasks[i]
 		t.entry("id", s.ID[:], "status", s.Status, "moved", s.Moved)
 	}
-	for _, seq := range r.Folded {
+	for _, seq := range r.SpilledSeqs {
 		t.entry("seq", seq)
 	}
 	for _, aside := range r.MovesStarted {
 		t.entry("", "aside", "move", aside.Number, "seq", aside.Seq)
 	}
-	if r.Opened != nil {
-		t.entry("", "opened", "from", r.Opened.From, "to", r.Opened.To)
+	if r.LoadedFromLog != nil {
+		t.entry("", "opened", "from", r.LoadedFromLog.From, "to", r.LoadedFromLog.To)
 	}
-	if len(r.Locked) > 0 {
+	if len(r.MissingKeys) > 0 {
 		t.entry("", "locked")
 	}
 }

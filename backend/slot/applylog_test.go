@@ -73,7 +73,7 @@ func TestApplyLogSaysWhatWasDone(t *testing.T) {
 			queue.Command{Kind: queue.KindConfigure, Settings: &queue.Settings{Name: "q", Version: 3, RetentionMs: 60_000,
 				Delivery: queue.AtMostOnce,
 				Redrive:  queue.Redrive{MaxReceives: 5, Target: queue.Target{Account: "1", Name: "dead"}, SourceARN: "arn"}}},
-			queue.Command{Kind: queue.KindSettle, Settle: &queue.Settle{Through: 3}},
+			queue.Command{Kind: queue.KindFinishMoves, FinishMoves: &queue.FinishMoves{Through: 3}},
 			queue.Command{Kind: queue.KindDrop, SoftDelete: &queue.SoftDelete{KeepMs: 9000,
 				Settings: queue.Settings{Name: "q", Version: 4, RetentionMs: 60_000, Delivery: queue.ExactlyOnce}}}))
 	partition.Partition = 3
@@ -108,9 +108,9 @@ func TestApplyLogSaysWhatWasDone(t *testing.T) {
 	settings = &queue.Settings{Name: "q", Version: 1, RetentionMs: 60_000}
 	apply(10, 1700, queue.Command{Kind: queue.KindConfigure, Settings: settings},
 		queue.Command{Kind: queue.KindSend, SettingsVersion: 1, Sends: []queue.Send{{}, {}}},
-		queue.Command{Kind: queue.KindFold, Fold: &queue.Fold{Most: 9}})
-	run, _ := machine.FirstRun(partition)
-	giveUp := queue.Command{Kind: queue.KindGiveUp, GiveUp: &queue.GiveUp{Run: run.ID.Number, Sum: run.Sum}}
+		queue.Command{Kind: queue.KindSpill, Spill: &queue.Spill{MaxMessages: 9}})
+	run, _ := machine.FirstSegment(partition)
+	giveUp := queue.Command{Kind: queue.KindGiveUp, GiveUp: &queue.GiveUp{Segment: run.ID.Number, Sum: run.Sum}}
 	require.Equal(t, "applied group=slot-3 index=11 at=1701 commands="+
 		"give-up/7/4/0/0/0/0/1/ok/2;give-up/7/4/0/0/0/0/1/ok/\n", apply(11, 1701, giveUp, giveUp))
 	require.NotContains(t, out.String(), "secret")

@@ -71,15 +71,15 @@ func TestTheNaiveQueueAgreesOnSchedules(t *testing.T) {
 			case 5, 6, 7:
 				for i := range latest {
 					for _, at := range served {
-						next := &queue.NextTime{Seq: latest[i], AfterMs: at, NextMs: at + int64(r.IntN(3))*3000}
-						r.apply(id, queue.Command{Kind: queue.KindSchedule, NextTime: next})
+						next := &queue.AdvanceSchedule{Seq: latest[i], AfterMs: at, NextMs: at + int64(r.IntN(3))*3000}
+						r.apply(id, queue.Command{Kind: queue.KindSchedule, AdvanceSchedule: next})
 					}
 				}
 			case 8:
 				if n := len(latest); n > 0 {
 					r.apply(id, queue.Command{
 						Kind:    queue.KindDelete,
-						Deletes: []queue.Handle{{Seq: latest[r.IntN(n)], Receive: queue.AnyReceive}},
+						Deletes: []queue.Handle{{Seq: latest[r.IntN(n)], Receive: queue.AnyReceipt}},
 					})
 				}
 			case 9:
@@ -186,15 +186,15 @@ func (r *auditedRun) migrate(id queue.PartitionID) {
 	migration, from := r.version, r.at[id]
 	r.apply(id, queue.Command{Kind: queue.KindMigrate, Migrate: &queue.Migrate{Step: queue.Freeze, Migration: migration}})
 	r.step() // whoever comes now is sent away
-	rest := r.machines[from].Unit(id, migration)
+	rest := r.machines[from].UnitSnapshot(id, migration)
 	if rest == nil {
 		return
 	}
 	var encoded bytes.Buffer
 	_, _ = rest.WriteTo(&encoded) // to memory
 	goes := r.IntN(4) > 0
-	for _, part := range queue.Parts(migration, encoded.Bytes(), 1000) {
-		goes = r.applyIn(1-from, id, queue.Command{Kind: queue.KindBring, Bring: &part}).Code == queue.OK && goes
+	for _, part := range queue.ImportCommands(migration, encoded.Bytes(), 1000) {
+		goes = r.applyIn(1-from, id, queue.Command{Kind: queue.KindImport, Import: &part}).Code == queue.OK && goes
 	}
 	if goes {
 		r.apply(id, queue.Command{Kind: queue.KindMigrate, Migrate: &queue.Migrate{Step: queue.Release,
@@ -206,11 +206,11 @@ func (r *auditedRun) migrate(id queue.PartitionID) {
 			r.at[member] = 1 - from
 		}
 		settings := *r.settings[member]
-		settings.Version, settings.Placed = r.version, r.version
+		settings.Version, settings.PlacementVersion = r.version, r.version
 		r.configure(member, settings)
 	}
 	for _, m := range r.machines[1-r.at[id]].Migrants() {
-		leave := &queue.Migrate{Step: queue.Leave, Migration: migration, AsOf: r.version, State: m.State}
+		leave := &queue.Migrate{Step: queue.Discard, Migration: migration, AsOf: r.version, State: m.State}
 		r.applyIn(1-r.at[id], m.Unit, queue.Command{Kind: queue.KindMigrate, Migrate: leave})
 	}
 }
@@ -237,7 +237,7 @@ func (r *auditedRun) step() {
 		return
 	}
 	if r.IntN(4) == 0 {
-		r.fold(id)
+		r.spill(id)
 		return
 	}
 	switch r.IntN(12) {
@@ -265,16 +265,16 @@ func (r *auditedRun) step() {
 	}
 }
 
-// fold folds or unfolds, as a leader may at any time.
-func (r *auditedRun) fold(id queue.PartitionID) {
+// spill folds or unfolds, as a leader may at any time.
+func (r *auditedRun) spill(id queue.PartitionID) {
 	if r.settings[id] == nil {
 		return // nobody has used it
 	}
-	if first, ok := r.machines[r.at[id]].FirstRun(id); ok && r.IntN(2) == 0 {
-		r.apply(id, first.Unfold(first.Records))
+	if first, ok := r.machines[r.at[id]].FirstSegment(id); ok && r.IntN(2) == 0 {
+		r.apply(id, first.ReloadCommand(first.Records))
 		return
 	}
-	r.apply(id, queue.Command{Kind: queue.KindFold, Fold: &queue.Fold{Most: 1 + r.IntN(4)}})
+	r.apply(id, queue.Command{Kind: queue.KindSpill, Spill: &queue.Spill{MaxMessages: 1 + r.IntN(4)}})
 }
 
 func (r *auditedRun) send(id queue.PartitionID) {
@@ -306,8 +306,8 @@ func (r *auditedRun) read() {
 		r.apply(id, queue.Command{Kind: queue.KindSeek,
 			Seek: &queue.Seek{ToMs: []int64{0, r.nowMs - 10_000, queue.LogEnd}[r.IntN(3)]}})
 	case 5:
-		if next, ok := r.machines[r.at[id]].Next(id); ok {
-			r.apply(id, next.Command(next.Run.Records))
+		if next, ok := r.machines[r.at[id]].NextReload(id); ok {
+			r.apply(id, next.Command(next.Segment.Records))
 		}
 	}
 }
@@ -323,8 +323,8 @@ func (r *auditedRun) carry() {
 		if r.apply(target, queue.Command{Kind: queue.KindTransfer, Transfer: transfer}).Code != queue.OK {
 			return // it migrates
 		}
-		r.apply(outgoing.Partition, queue.Command{Kind: queue.KindSettle,
-			Settle: &queue.Settle{Through: outgoing.Moved.Number}})
+		r.apply(outgoing.Partition, queue.Command{Kind: queue.KindFinishMoves,
+			FinishMoves: &queue.FinishMoves{Through: outgoing.Moved.Number}})
 	}
 }
 
@@ -368,7 +368,7 @@ func TestTheNaiveQueueAgreesOnSplits(t *testing.T) {
 			case 0:
 				if settings.Partitions < 8 {
 					settings.Version, settings.Partitions = settings.Version+1, settings.Partitions+1
-					settings.Grown = append(slices.Clone(settings.Grown), partition)
+					settings.SplitFrom = append(slices.Clone(settings.SplitFrom), partition)
 				}
 			case 1, 2, 3, 4:
 				r.sent++
@@ -378,7 +378,7 @@ func TestTheNaiveQueueAgreesOnSplits(t *testing.T) {
 				if !settings.FIFO {
 					key = send.DedupID
 				}
-				layout := queue.Layout{Partitions: settings.Partitions, Grown: settings.Grown}
+				layout := queue.Layout{Partitions: settings.Partitions, SplitFrom: settings.SplitFrom}
 				do(layout.Of(key), queue.Command{Kind: queue.KindSend, Sends: []queue.Send{send}})
 			case 5, 6:
 				receive := &queue.Receive{Max: 1 + r.IntN(4), VisibilityMs: 3000, AttemptID: []string{"", "a", "b"}[r.IntN(3)]}
@@ -391,7 +391,7 @@ func TestTheNaiveQueueAgreesOnSplits(t *testing.T) {
 				}
 			case 9:
 				if r.IntN(2) == 0 {
-					r.fold(id(partition))
+					r.spill(id(partition))
 				} else {
 					r.carry()
 				}

@@ -20,18 +20,18 @@ func TestACaptureOutlivesItsMessages(t *testing.T) {
 		(*machine)(s).SetLevel(level.Newest)
 		const messages = 500
 		s.fillUp(t, messages)
-		require.NotZero(t, s.shelf.Len())
+		require.NotZero(t, s.store.Len())
 		require.ErrorIs(t, s.Capture(t.Context(), 7), ErrNotCaptured)
-		s.do(t, queue.Command{Kind: queue.KindWithhold, Withhold: &queue.Withhold{Backup: 7, ForMs: 1000}})
+		s.do(t, queue.Command{Kind: queue.KindPauseMoves, PauseMoves: &queue.PauseMoves{Backup: 7, ForMs: 1000}})
 		require.NoError(t, s.Capture(t.Context(), 7))
 		s.receiveAll(t, messages)
 		time.Sleep(backend.CaptureKeep / 2)
 
-		_, ok, err := s.ReadCapture(t.Context(), 8, partition, queue.SavedFrom{})
+		_, ok, err := s.ReadCapture(t.Context(), 8, partition, queue.CaptureCursor{})
 		require.NoError(t, err)
 		require.False(t, ok, "that is another backup")
 		next := uint64(0)
-		for from := (&queue.SavedFrom{}); from != nil; {
+		for from := (&queue.CaptureCursor{}); from != nil; {
 			part, ok, err := s.ReadCapture(t.Context(), 7, partition, *from)
 			require.NoError(t, err)
 			require.True(t, ok)
@@ -44,9 +44,9 @@ func TestACaptureOutlivesItsMessages(t *testing.T) {
 		require.Equal(t, uint64(messages), next)
 
 		time.Sleep(2 * backend.CaptureKeep)
-		_, ok, err = s.ReadCapture(t.Context(), 7, partition, queue.SavedFrom{})
+		_, ok, err = s.ReadCapture(t.Context(), 7, partition, queue.CaptureCursor{})
 		require.NoError(t, err)
 		require.False(t, ok, "nobody has read it for a while")
-		require.Zero(t, s.shelf.Len(), "the space is free again")
+		require.Zero(t, s.store.Len(), "the space is free again")
 	})
 }

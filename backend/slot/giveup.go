@@ -27,7 +27,7 @@ var ErrTooEarly = errors.New("lost messages can be looked at when all hosts have
 // Lost returns the first runs of a partition that no member of the slot has whole, at most backend.LostMax. If number
 // is not 0, only that run is looked at, and what can be read of it is in the answer. If the members together have a run
 // after all, it is mended.
-func (s *Slot) Lost(ctx context.Context, id queue.PartitionID, number uint64) ([]backend.LostRun, error) {
+func (s *Slot) Lost(ctx context.Context, id queue.PartitionID, number uint64) ([]backend.LostSegment, error) {
 	if err := s.replica.ReadBarrier(ctx); err != nil {
 		return nil, err
 	}
@@ -35,23 +35,23 @@ func (s *Slot) Lost(ctx context.Context, id queue.PartitionID, number uint64) ([
 		return nil, ErrTooEarly
 	}
 	s.mu.Lock()
-	salvage, ok := s.machine.Salvage(id)
+	salvage, ok := s.state.Salvage(id)
 	s.mu.Unlock()
 	if !ok { // it has no messages, or is about to go to another slot
 		return nil, nil
 	}
-	var lost []backend.LostRun
-	for _, run := range s.suspects(id, number) {
-		left, err := s.mend(ctx, &run)
+	var lost []backend.LostSegment
+	for _, segment := range s.suspects(id, number) {
+		left, err := s.recoverSegment(ctx, &segment)
 		if err != nil {
 			return nil, err
 		}
 		if left == nil {
 			continue
 		}
-		found := salvage.Readable(&run, left.copies)
-		one := backend.LostRun{
-			Run: run.ID.Number, Messages: run.Messages, OldestMs: run.OldestMs, NewestMs: run.NewestMs,
+		found := salvage.Readable(&segment, left.copies)
+		one := backend.LostSegment{
+			Segment: segment.ID.Number, Messages: segment.Messages, OldestMs: segment.OldestMs, NewestMs: segment.NewestMs,
 			Readable: len(found), Hopes: left.hopes,
 		}
 		if number != 0 {
@@ -66,34 +66,34 @@ func (s *Slot) Lost(ctx context.Context, id queue.PartitionID, number uint64) ([
 
 // suspects returns the runs of a partition that this host cannot read, or only that with a number. The first run is
 // read, because consumers wait for it.
-func (s *Slot) suspects(id queue.PartitionID, number uint64) (found []queue.Run) {
+func (s *Slot) suspects(id queue.PartitionID, number uint64) (found []queue.Segment) {
 	first := true
-	for run := range s.runs().All() {
-		if run.ID.Partition != id {
+	for segment := range s.stateSegments().All() {
+		if segment.ID.Partition != id {
 			continue
 		}
 		reads := first || number != 0
-		if first = false; number != 0 && number != run.ID.Number {
+		if first = false; number != 0 && number != segment.ID.Number {
 			continue
 		}
-		whole := run.Records != nil || s.shelf.Has(&run)
+		whole := segment.Records != nil || s.store.Has(&segment)
 		if reads {
-			_, err := s.recordsOf(&run)
+			_, err := s.recordsOf(&segment)
 			whole = err == nil
 		}
 		if whole {
 			continue
 		}
-		if found = append(found, run); len(found) == backend.LostMax {
+		if found = append(found, segment); len(found) == backend.LostMax {
 			break
 		}
 	}
 	return found
 }
 
-// mend gets a run from the other members, and stores it. It returns what is left if that is not possible.
-func (s *Slot) mend(ctx context.Context, run *queue.Run) (*remains, error) {
-	records, err := s.fetch(ctx, run)
+// recoverSegment gets a run from the other members, and stores it. It returns what is left if that is not possible.
+func (s *Slot) recoverSegment(ctx context.Context, segment *queue.Segment) (*remains, error) {
+	records, err := s.fetch(ctx, segment)
 	var left *remains
 	switch {
 	case errors.As(err, &left):
@@ -101,9 +101,9 @@ func (s *Slot) mend(ctx context.Context, run *queue.Run) (*remains, error) {
 	case err != nil:
 		return nil, err
 	}
-	whole := *run
+	whole := *segment
 	whole.Records = records
-	return nil, s.put([]queue.Run{whole})
+	return nil, s.put([]queue.Segment{whole})
 }
 
 // GiveUp lets a partition go on without a run, because an operator wants it. It returns how many messages are lost with
@@ -121,15 +121,15 @@ func (s *Slot) GiveUp(
 	if len(suspects) == 0 {
 		return 0, "", nil
 	}
-	run := &suspects[0]
-	left, err := s.mend(ctx, run)
+	segment := &suspects[0]
+	left, err := s.recoverSegment(ctx, segment)
 	if err != nil || left == nil {
 		return 0, "", err
 	}
 	if len(left.hopes) > 0 {
 		return 0, strings.Join(left.hopes, "; "), nil
 	}
-	which := &queue.GiveUp{Run: run.ID.Number, Sum: run.Sum}
+	which := &queue.GiveUp{Segment: segment.ID.Number, Sum: segment.Sum}
 	command := queue.Command{Partition: id, Kind: queue.KindGiveUp, GiveUp: which}
 	answer, err := s.replica.Propose(ctx, command.Encode())
 	if err != nil {
@@ -142,26 +142,26 @@ func (s *Slot) GiveUp(
 	account, name := s.QueueOf(id)
 	s.host.Problems.Clear(health.MessagesMissing, account+"/"+name)
 	s.host.Log.Warn("an operator gave up messages that no host can read", "operator", operator, "slot", s.number,
-		"account", account, "queue", name, "partition", id.String(), "run", run.ID.Number, "messages", run.Messages,
-		"from", timeOf(run.OldestMs), "to", timeOf(run.NewestMs))
+		"account", account, "queue", name, "partition", id.String(), "run", segment.ID.Number, "messages", segment.Messages,
+		"from", timeOf(segment.OldestMs), "to", timeOf(segment.NewestMs))
 	return result.GivenUp, "", nil
 }
 
 func timeOf(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339) }
 
 // noteMissing tells operators of a run that no host has. err says who may yet have it.
-func (s *Slot) noteMissing(run *queue.Run, err error) {
-	account, name := s.QueueOf(run.ID.Owner())
+func (s *Slot) noteMissing(segment *queue.Segment, err error) {
+	account, name := s.QueueOf(segment.ID.Owner())
 	times := "sent"
-	if run.Delayed() {
+	if segment.Delayed() {
 		times = "due"
 	}
 	text := fmt.Sprintf("%d messages, %s from %s to %s, are damaged or missing on all hosts that answer",
-		run.Messages, times, timeOf(run.OldestMs), timeOf(run.NewestMs))
+		segment.Messages, times, timeOf(segment.OldestMs), timeOf(segment.NewestMs))
 	switch {
-	case run.ID.Owner() != run.ID.Partition:
+	case segment.ID.Owner() != segment.ID.Partition:
 		text += "; it is a log: consumer groups that wait for them continue after \"chasqui log seek\" to a later time"
-	case !run.Delayed(): // delayed messages hold up no others
+	case !segment.Delayed(): // delayed messages hold up no others
 		text += ", and consumers wait for them"
 	}
 	var left *remains

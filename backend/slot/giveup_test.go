@@ -10,27 +10,27 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/backend/queue"
-	"chasqui/backend/shelf"
+	"chasqui/backend/segmentstore"
 	"chasqui/node"
 	"chasqui/node/memdisk"
 	"chasqui/node/replication"
 )
 
-// rotRun damages one byte of a run on a disk.
-func rotRun(t *testing.T, s *Slot, disk *memdisk.Disk, run *queue.Run, at int) {
+// rotSegment damages one byte of a run on a disk.
+func rotSegment(t *testing.T, s *Slot, disk *memdisk.Disk, run *queue.Segment, at int) {
 	t.Helper()
 	folder := s.replicas.Folder(&replication.Config{GroupID: 1})
 	names, err := disk.List(folder)
 	require.NoError(t, err)
 	for _, name := range names {
-		if !shelf.IsFile(name) {
+		if !segmentstore.IsFile(name) {
 			continue
 		}
 		name = path.Join(folder, name)
-		stored, err := shelf.List(disk, name)
+		stored, err := segmentstore.List(disk, name)
 		require.NoError(t, err)
 		for _, one := range stored {
-			if one.Run != run.ID || one.Sum != run.Sum {
+			if one.Segment != run.ID || one.Sum != run.Sum {
 				continue
 			}
 			content, err := disk.Contents(name)
@@ -49,13 +49,13 @@ func awaitLevel(t *testing.T, slots []*Slot) {
 	}
 }
 
-// storedRuns returns the runs of the leader once all hosts have stored them.
-func storedRuns(t *testing.T, slots []*Slot, leader *Slot) []queue.Run {
+// storedSegments returns the runs of the leader once all hosts have stored them.
+func storedSegments(t *testing.T, slots []*Slot, leader *Slot) []queue.Segment {
 	t.Helper()
-	runs := slices.Collect(leader.runs().All())
+	runs := slices.Collect(leader.stateSegments().All())
 	for i := range runs {
 		for _, s := range slots {
-			require.Eventually(t, func() bool { return s.shelf.Has(&runs[i]) }, time.Minute, 10*time.Millisecond)
+			require.Eventually(t, func() bool { return s.store.Has(&runs[i]) }, time.Minute, 10*time.Millisecond)
 		}
 	}
 	return runs
@@ -67,7 +67,7 @@ func (s *Slot) receiveNumbers(t *testing.T, last uint64) (numbers []uint64) {
 	for len(numbers) == 0 || numbers[len(numbers)-1] != last {
 		receive := queue.Command{Partition: partition, Kind: queue.KindReceive, SettingsVersion: 1,
 			Receive: &queue.Receive{Max: 10, VisibilityMs: 600_000}}
-		if s.Foresee(&receive) == MessagesSoon {
+		if s.PredictReceive(&receive) == MessagesOnDisk {
 			require.NoError(t, node.Wait(t.Context(), s.host.Clock, time.Millisecond))
 			continue
 		}
@@ -79,15 +79,15 @@ func (s *Slot) receiveNumbers(t *testing.T, last uint64) (numbers []uint64) {
 }
 
 // No host has any stored run whole, and consumers notice nothing.
-func TestHostsHaveARunTogetherThatEachHasDamaged(t *testing.T) {
+func TestHostsHaveASegmentTogetherThatEachHasDamaged(t *testing.T) {
 	slots, disks := startThree(t)
 	leader := slots[leaderOf(t, slots)]
 	const messages = 300
 	fill(t, slots, leader, messages)
 	awaitLevel(t, slots)
-	for _, run := range storedRuns(t, slots, leader) {
+	for _, run := range storedSegments(t, slots, leader) {
 		for i := range slots {
-			rotRun(t, slots[i], disks[i], &run, (i+1)*run.Size/4)
+			rotSegment(t, slots[i], disks[i], &run, (i+1)*run.Size/4)
 		}
 	}
 	numbers := leader.receiveNumbers(t, messages-1)
@@ -98,18 +98,18 @@ func TestHostsHaveARunTogetherThatEachHasDamaged(t *testing.T) {
 
 // Two runs are damaged at the same byte on all hosts. The queue goes on without them only if an operator wants it, and
 // if no host may yet have them.
-func TestARunIsGivenUpWhenNoHostCanHaveIt(t *testing.T) {
+func TestASegmentIsGivenUpWhenNoHostCanHaveIt(t *testing.T) {
 	slots, disks := startThree(t)
 	leader := slots[leaderOf(t, slots)]
 	const messages = 300
 	fill(t, slots, leader, messages)
 	awaitLevel(t, slots)
-	runs := storedRuns(t, slots, leader)
-	damaged := []queue.Run{runs[0], runs[5]}
+	runs := storedSegments(t, slots, leader)
+	damaged := []queue.Segment{runs[0], runs[5]}
 	for i, s := range slots {
 		require.NoError(t, s.replica.Snapshot())
 		for k := range damaged {
-			rotRun(t, s, disks[i], &damaged[k], damaged[k].Size/2)
+			rotSegment(t, s, disks[i], &damaged[k], damaged[k].Size/2)
 		}
 	}
 

@@ -27,13 +27,13 @@ func (s *Slot) List(ctx context.Context, query *queue.Query) (found []queue.Part
 func (s *Slot) list(ctx context.Context, query *queue.Query) *queue.List {
 	now := s.replica.NowMs()
 	s.mu.Lock()
-	list := s.machine.List(query)
+	list := s.state.List(query)
 	s.mu.Unlock()
 	list.Sort()
 	// Commands go on between the steps. So the list is not the state of one moment, but each partition is.
 	for left := true; left && ctx.Err() == nil; {
 		s.mu.Lock()
-		left = list.Step(s.machine, now)
+		left = list.Step(s.state, now)
 		s.mu.Unlock()
 	}
 	return list
@@ -58,7 +58,7 @@ func (s *Slot) Counts() (counts Counts) {
 	_, _, counts.Sum = s.list(s.tasks.Context(), &queue.Query{By: queue.ByVisible, Max: 1}).Found()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	counts.Tasks = len(s.machine.Tasks())
+	counts.Tasks = len(s.state.Tasks())
 	return counts
 }
 
@@ -69,16 +69,16 @@ func (s *Slot) Peek(ctx context.Context, id queue.PartitionID, after uint64, mos
 		return nil, err
 	}
 	now := s.replica.NowMs()
-	for read := (*queue.Run)(nil); ; {
+	for read := (*queue.Segment)(nil); ; {
 		s.mu.Lock()
-		found, missing := s.machine.PeekStored(id, after, most, now, read)
+		found, missing := s.state.PeekStored(id, after, most, now, read)
 		s.mu.Unlock()
 		if missing == nil || ctx.Err() != nil {
 			return found, ctx.Err()
 		}
 		var err error
 		if read = missing; read.Records == nil {
-			read.Records, err = s.shelf.Get(read)
+			read.Records, err = s.store.Get(read)
 		}
 		if err != nil {
 			read.Records, err = s.fetch(ctx, read)
@@ -99,7 +99,7 @@ func (s *Slot) Groups(ctx context.Context, id queue.PartitionID,
 	now := s.replica.NowMs()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	found, spentMs = s.machine.Groups(id, most, now)
+	found, spentMs = s.state.Groups(id, most, now)
 	return found, spentMs, nil
 }
 
@@ -107,28 +107,28 @@ func (s *Slot) Groups(ctx context.Context, id queue.PartitionID,
 func (s *Slot) Changes(fromMs int64, most int) (found []queue.Change, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.machine.Changes(fromMs, most)
+	return s.state.Changes(fromMs, most)
 }
 
 // TakeChanges returns the same, and begins another round.
 func (s *Slot) TakeChanges(fromMs int64, most int) (found []queue.Change, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.machine.TakeChanges(fromMs, most)
+	return s.state.TakeChanges(fromMs, most)
 }
 
 // HasDeadLetters reports whether the oldest message of a queue here comes from a queue whose dead-letter queue this is.
 func (s *Slot) HasDeadLetters(id uint64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.machine.HasDeadLetters(id)
+	return s.state.HasDeadLetters(id)
 }
 
 // Paused reports whether a queue here is paused.
 func (s *Slot) Paused(id uint64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.machine.Paused(id)
+	return s.state.Paused(id)
 }
 
 // Usage returns records of an hour that is over; see queue.State.Usage. If there are no more, ok is false. With now the
@@ -140,8 +140,8 @@ func (s *Slot) Usage(ctx context.Context, hour int64, skip int,
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if records, of, ok = s.machine.Usage(hour, skip); !ok && now {
-		records, of = s.machine.UsageNow()
+	if records, of, ok = s.state.Usage(hour, skip); !ok && now {
+		records, of = s.state.UsageNow()
 	}
 	return records, of, ok, nil
 }
@@ -168,7 +168,7 @@ func (s *Slot) Load() backend.Load {
 	}
 	before, latest := s.load.requests, backend.Load{Known: s.load.requests != nil}
 	s.load.at, s.load.requests = now, make(map[queue.PartitionID]uint64, len(before))
-	for use := range s.machine.Uses() {
+	for use := range s.state.PartitionLoads() {
 		s.load.requests[use.ID] = use.Requests
 		if had, ok := before[use.ID]; ok && use.Requests > had {
 			rate := float64(use.Requests-had) / seconds
@@ -199,7 +199,7 @@ type capture struct {
 	state  *queue.Capture
 	usedAt time.Time
 	// contents is state.Contents. It takes long with many partitions, so it is made without the lock of the slot.
-	contents func() []queue.Content
+	contents func() []queue.CapturedPartition
 }
 
 // Capture captures the slot for a backup, up to date with everything acknowledged before the call. It takes the place
@@ -210,27 +210,27 @@ func (s *Slot) Capture(ctx context.Context, backup uint64) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	state := s.machine.Capture(backup)
+	state := s.state.Capture(backup)
 	if state == nil {
 		return ErrNotCaptured
 	}
 	s.captured = &capture{backup: backup, state: state, usedAt: s.host.Clock.Now(),
-		contents: sync.OnceValue(state.Contents)}
+		contents: sync.OnceValue(state.Partitions)}
 	return nil
 }
 
 // ReadCapture returns a part of a partition as the backup captured it. ok is false if this host does not have the
 // capture.
 func (s *Slot) ReadCapture(ctx context.Context, backup uint64, id queue.PartitionID,
-	from queue.SavedFrom) (part *queue.Saved, ok bool, err error) {
+	from queue.CaptureCursor) (part *queue.CapturedPart, ok bool, err error) {
 	captured := s.useCapture(backup)
 	if captured == nil {
 		return nil, false, nil
 	}
-	part, err = captured.state.Read(id, from, func(run *queue.Run) ([]byte, error) {
-		records, err := s.recordsOf(run)
+	part, err = captured.state.Read(id, from, func(segment *queue.Segment) ([]byte, error) {
+		records, err := s.recordsOf(segment)
 		if err != nil {
-			records, err = s.fetch(ctx, run)
+			records, err = s.fetch(ctx, segment)
 		}
 		return records, err
 	})
@@ -238,7 +238,7 @@ func (s *Slot) ReadCapture(ctx context.Context, backup uint64, id queue.Partitio
 }
 
 // ListCapture returns the partitions that a backup has captured. ok is false if this host does not have the capture.
-func (s *Slot) ListCapture(backup uint64) (contents []queue.Content, ok bool) {
+func (s *Slot) ListCapture(backup uint64) (contents []queue.CapturedPartition, ok bool) {
 	captured := s.useCapture(backup)
 	if captured == nil {
 		return nil, false
@@ -267,12 +267,12 @@ func (s *Slot) forgetCapture() {
 }
 
 // needed returns the runs that the shelf must keep.
-func (s *Slot) needed() queue.Runs {
+func (s *Slot) needed() queue.SegmentLists {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	runs := s.machine.Runs()
+	segments := s.state.Segments()
 	if s.captured != nil {
-		runs = append(runs, s.captured.state.Runs()...)
+		segments = append(segments, s.captured.state.Segments()...)
 	}
-	return runs
+	return segments
 }

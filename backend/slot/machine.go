@@ -27,9 +27,9 @@ func (s *Slot) apply(now int64, operations [][]byte) (results []any, woken []*wa
 	moves := false
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	scheduled := s.machine.Scheduled()
-	s.machine.PassTime(now)
-	s.machine.BeginEntry(operations)
+	scheduled := s.state.HasSchedules()
+	s.state.AdvanceTime(now)
+	s.state.BeginEntry(operations)
 	var decoder queue.Decoder
 	for i, operation := range operations {
 		command, err := decoder.Decode(operation)
@@ -37,76 +37,76 @@ func (s *Slot) apply(now int64, operations [][]byte) (results []any, woken []*wa
 			results[i] = &queue.Result{Code: queue.BadCommand}
 			continue
 		}
-		result := s.machine.ApplyCommand(now, command)
+		result := s.state.ApplyCommand(now, command)
 		results[i] = result
-		s.noteApplied(now, command, result)
-		moves = moves || mayMove(command)
+		s.afterCommand(now, command, result)
+		moves = moves || mayStartMove(command)
 	}
-	s.machine.EndEntry()
-	if moves && s.machine.Moving() {
-		signal(s.moving)
+	s.state.EndEntry()
+	if moves && s.state.HasMoves() {
+		signal(s.movesWake)
 	}
-	if !scheduled && s.machine.Scheduled() {
-		signal(s.timed)
+	if !scheduled && s.state.HasSchedules() {
+		signal(s.schedulesWake)
 	}
-	if bytes := s.machine.Closed(); bytes > 0 {
+	if bytes := s.state.ClosedSegmentBytes(); bytes > 0 {
 		s.closedBytes.Store(bytes)
-		signal(s.closed)
+		signal(s.storeWake)
 	}
-	woken = s.wakeTouched(now)
-	s.unsized = true
-	if now >= s.sizeAtMs { // not after each entry, because size looks at every partition
-		s.sizeAtMs = now + sizeEveryMs*int64(1+s.size()/1000)
+	woken = s.wakeDirty(now)
+	s.sizeStale = true
+	if now >= s.nextSizeMs { // not after each entry, because size looks at every partition
+		s.nextSizeMs = now + sizeIntervalMs*int64(1+s.computeSize()/1000)
 	}
 	return results, woken
 }
 
-// noteApplied tells those who wait for what a command may have changed.
-func (s *Slot) noteApplied(now int64, command *queue.Command, result *queue.Result) {
+// afterCommand tells those who wait for what a command may have changed.
+func (s *Slot) afterCommand(now int64, command *queue.Command, result *queue.Result) {
 	s.history.Note(now, command, result)
-	s.waits.touch(command.Partition)
+	s.waits.markDirty(command.Partition)
 	switch command.Kind {
 	case queue.KindSend:
-		for _, reader := range s.machine.Readers(command.Partition) {
-			s.waits.touch(reader)
+		for _, reader := range s.state.LogReaders(command.Partition) {
+			s.waits.markDirty(reader)
 		}
 	case queue.KindMigrate:
-		s.waits.touchAll() // requests that wait for a partition that leaves must look for it elsewhere
-		signal(s.migrants)
-	case queue.KindBring:
-		signal(s.migrants)
+		s.waits.markAllDirty() // requests that wait for a partition that leaves must look for it elsewhere
+		signal(s.migrantsWake)
+	case queue.KindImport:
+		signal(s.migrantsWake)
 	case queue.KindReceive, queue.KindMoveTask, queue.KindConfigure:
-		s.wants(command.Partition)
-		if result.Code == queue.Elsewhere { // perhaps another partition has to be split first, and waits for its runs
-			s.wants(s.machine.Origin(command))
+		s.requestReload(command.Partition)
+		if result.Code == queue.Misrouted { // perhaps another partition has to be split first, and waits for its runs
+			s.requestReload(s.state.SplitParent(command))
 		}
 	}
 }
 
-// mayMove reports whether a command may have set messages aside or started a move task.
-func mayMove(c *queue.Command) bool {
+// mayStartMove reports whether a command may have set messages aside or started a move task.
+func mayStartMove(c *queue.Command) bool {
 	return c.Kind == queue.KindReceive || c.Kind == queue.KindMoveTask && c.MoveTask != nil && c.MoveTask.Operation ==
 		queue.TaskStart
 }
 
-// touch notes that the long polls of a partition may have found something.
-func (t *waitTable) touch(id queue.PartitionID) {
-	if p := t.partitions[id]; p != nil && !p.touched {
-		p.touched = true
-		t.touched = append(t.touched, id)
+// markDirty notes that the long polls of a partition may have found something.
+func (t *waitTable) markDirty(id queue.PartitionID) {
+	if p := t.partitions[id]; p != nil && !p.dirty {
+		p.dirty = true
+		t.dirty = append(t.dirty, id)
 	}
 }
 
-// wakeTouched removes and returns the waiters that should receive because of the commands just applied.
-func (s *Slot) wakeTouched(now int64) []*waiter {
+// wakeDirty removes and returns the waiters that should receive because of the commands just applied.
+func (s *Slot) wakeDirty(now int64) []*waiter {
 	var woken []*waiter
-	for _, id := range s.waits.touched {
+	for _, id := range s.waits.dirty {
 		if p := s.waits.partitions[id]; p != nil {
-			p.touched = false
+			p.dirty = false
 			woken = s.wake(woken, id, p, now)
 		}
 	}
-	s.waits.touched = s.waits.touched[:0]
+	s.waits.dirty = s.waits.dirty[:0]
 	return woken
 }
 
@@ -118,36 +118,36 @@ func (s *Slot) Replica() *replication.Replica { return s.replica }
 // once Measure has been called.
 func (s *Slot) StateBytes() int64 { return s.stateBytes.Load() }
 
-// sizeEveryMs is the least time between two computations of the state's size for each thousand partitions, because they
-// look at every one.
-const sizeEveryMs = 100
+// sizeIntervalMs is the least time between two computations of the state's size for each thousand partitions, because
+// they look at every one.
+const sizeIntervalMs = 100
 
-// size computes stateBytes and snapshotBytes, and returns the number of partitions, on which the time that it takes
-// depends.
-func (s *Slot) size() (partitions int) {
-	totals := s.machine.Totals()
-	s.unsized = false
+// computeSize computes stateBytes and snapshotBytes, and returns the number of partitions, on which the time that it
+// takes depends.
+func (s *Slot) computeSize() (partitions int) {
+	totals := s.state.Totals()
+	s.sizeStale = false
 	s.stateBytes.Store(totals.Memory)
 	s.snapshotBytes.Store(totals.Encoded)
-	if s.limits.long(totals.Longest) || s.limits.Half() {
-		signal(s.backlog.fold)
+	if s.limits.shouldSpill(totals.Longest) || s.limits.MemoryHalfFull() {
+		signal(s.backlog.spillWake)
 	}
 	return totals.Partitions
 }
 
 // snapshotSize returns about how large a snapshot would be.
 func (s *Slot) snapshotSize() int64 {
-	s.Measure()
+	s.UpdateSize()
 	return s.snapshotBytes.Load()
 }
 
-// Measure brings StateBytes up to date. Without it the last commands before a quiet time would not count. A host that
-// refuses sends would then not notice that its queues were emptied, because no commands come for empty queues.
-func (s *Slot) Measure() {
+// UpdateSize brings StateBytes up to date. Without it the last commands before a quiet time would not count. A host
+// that refuses sends would then not notice that its queues were emptied, because no commands come for empty queues.
+func (s *Slot) UpdateSize() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.unsized {
-		s.size()
+	if s.sizeStale {
+		s.computeSize()
 	}
 }
 
@@ -155,21 +155,21 @@ func (s *Slot) Measure() {
 func (m *machine) Snapshot() (replication.Snapshot, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	captured, err := m.machine.Snapshot()
-	return snapshot{captured, m.shelf}, err
+	captured, err := m.state.Snapshot()
+	return snapshot{captured, m.store}, err
 }
 
 // Restore replaces the state. Long polls that wait here will soon learn that another host leads.
 func (m *machine) Restore(r io.Reader) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if err := m.machine.Restore(r); err != nil {
+	if err := m.state.Restore(r); err != nil {
 		return err
 	}
-	(*Slot)(m).size()
-	(*Slot)(m).installed()
-	signal(m.migrants)
-	signal(m.timed)
+	(*Slot)(m).computeSize()
+	(*Slot)(m).afterRestore()
+	signal(m.migrantsWake)
+	signal(m.schedulesWake)
 	return nil
 }
 
@@ -177,6 +177,6 @@ func (m *machine) Restore(r io.Reader) error {
 func (m *machine) SetLevel(level int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.machine.SetLevel(level)
-	signal(m.backlog.fold) // which may have waited for it
+	m.state.SetLevel(level)
+	signal(m.backlog.spillWake) // which may have waited for it
 }

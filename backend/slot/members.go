@@ -11,7 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"chasqui/backend/queue"
-	"chasqui/backend/shelf"
+	"chasqui/backend/segmentstore"
 	"chasqui/node"
 	"chasqui/node/msgpack"
 	"chasqui/node/replicas"
@@ -24,22 +24,22 @@ import (
 //	[queue, partition, number, sum,   why the replica may yet have all of the run, "" if it has not; what it can read of
 //	 true]                            the records, which may be wrong. Only from feature.GiveUpRuns on; see remains.go
 //
-// The first asks which runs the state has behind a place, at most runsListedMax. A place means nothing to another
+// The first asks which runs the state has behind a place, at most segmentsListedMax. A place means nothing to another
 // replica.
 //
 // Before a replica installs a snapshot, it gets the runs that the leader's state names. The leader's newest snapshot is
 // older than that state. So if the snapshot names other runs, the log behind it has their messages.
 
 const (
-	runsListedMax = 4096
-	// runBytesMax is more than any run has.
-	runBytesMax = 8 << 20
-	// gottenKeep is for how long runs are kept that no snapshot has named after all.
-	gottenKeep = time.Hour
+	segmentsListedMax = 4096
+	// segmentBytesMax is more than any run has.
+	segmentBytesMax = 8 << 20
+	// prefetchKeep is for how long runs are kept that no snapshot has named after all.
+	prefetchKeep = time.Hour
 )
 
-// gotten is what a replica has got before an install.
-type gotten struct {
+// prefetch is what a replica has got before an install.
+type prefetch struct {
 	mu    sync.Mutex    // guards the fields below
 	index uint64        // snapshots up to this one can be installed
 	at    time.Time     // when index was last used or changed
@@ -51,11 +51,11 @@ type gotten struct {
 func (s *Slot) answer(_ context.Context, question []byte) ([]byte, error) {
 	r := msgpack.NewReader(question)
 	values := r.ArrayLen(5)
-	run := queue.Run{ID: queue.RunID{Partition: queue.PartitionID{Queue: r.Uint64(), Partition: r.Uint16()}}}
+	segment := queue.Segment{ID: queue.SegmentID{Partition: queue.PartitionID{Queue: r.Uint64(), Partition: r.Uint16()}}}
 	if values >= 4 {
-		run.ID.Number, run.Sum = r.Uint64(), r.Uint64()
+		segment.ID.Number, segment.Sum = r.Uint64(), r.Uint64()
 	} else {
-		run.Place = r.Int64()
+		segment.Position = r.Int64()
 	}
 	if values == 5 && !r.Bool() {
 		r.Fail("a question for nothing")
@@ -66,57 +66,57 @@ func (s *Slot) answer(_ context.Context, question []byte) ([]byte, error) {
 	<-s.started
 	switch values {
 	case 5:
-		return s.answerRemains(&run), nil
+		return s.answerRemains(&segment), nil
 	case 4:
-		return s.answerRecords(&run)
+		return s.answerRecords(&segment)
 	default:
-		return s.answerRuns(run.ID.Partition, run.Place), nil
+		return s.answerSegments(segment.ID.Partition, segment.Position), nil
 	}
 }
 
-func (s *Slot) answerRuns(after queue.PartitionID, place int64) []byte {
+func (s *Slot) answerSegments(after queue.PartitionID, place int64) []byte {
 	index := s.replica.Status().SnapshotIndex // before the look at the state, which is then at least as new
 	s.mu.Lock()
-	runs := s.machine.Runs()
+	segments := s.state.Segments()
 	s.mu.Unlock()
-	listed := runs.After(after, place, runsListedMax)
+	listed := segments.After(after, place, segmentsListedMax)
 	var w msgpack.Writer
 	w.Uint64(index)
 	w.ArrayLen(len(listed))
 	for i := range listed {
-		run := &listed[i]
+		segment := &listed[i]
 		w.ArrayLen(6)
-		w.Uint64(run.ID.Partition.Queue)
-		w.Uint64(uint64(run.ID.Partition.Partition))
-		w.Uint64(run.ID.Number)
-		w.Uint64(uint64(run.Size))
-		w.Uint64(run.Sum)
-		w.Int64(run.Place)
+		w.Uint64(segment.ID.Partition.Queue)
+		w.Uint64(uint64(segment.ID.Partition.Partition))
+		w.Uint64(segment.ID.Number)
+		w.Uint64(uint64(segment.Size))
+		w.Uint64(segment.Sum)
+		w.Int64(segment.Position)
 	}
 	return w.Body()
 }
 
-func decodeRuns(answer []byte) (index uint64, runs []queue.Run, err error) {
+func decodeSegments(answer []byte) (index uint64, segments []queue.Segment, err error) {
 	r := msgpack.NewReader(answer)
 	index = r.Uint64()
-	runs = make([]queue.Run, r.ArrayLen(runsListedMax))
-	for i := range runs {
+	segments = make([]queue.Segment, r.ArrayLen(segmentsListedMax))
+	for i := range segments {
 		r.ArrayExactly(6)
-		runs[i] = queue.Run{
-			ID:   queue.RunID{Partition: queue.PartitionID{Queue: r.Uint64(), Partition: r.Uint16()}, Number: r.Uint64()},
-			Size: int(r.UintMax(runBytesMax)), Sum: r.Uint64(), Place: r.Int64(),
+		segments[i] = queue.Segment{
+			ID:   queue.SegmentID{Partition: queue.PartitionID{Queue: r.Uint64(), Partition: r.Uint16()}, Number: r.Uint64()},
+			Size: int(r.UintMax(segmentBytesMax)), Sum: r.Uint64(), Position: r.Int64(),
 		}
 	}
-	return index, runs, r.Finish()
+	return index, segments, r.Finish()
 }
 
-func (s *Slot) answerRecords(run *queue.Run) ([]byte, error) {
-	records, err := s.shelf.Get(run)
-	if !errors.Is(err, shelf.ErrMissing) {
+func (s *Slot) answerRecords(segment *queue.Segment) ([]byte, error) {
+	records, err := s.store.Get(segment)
+	if !errors.Is(err, segmentstore.ErrMissing) {
 		return records, err
 	}
 	s.mu.Lock()
-	records, named := s.machine.Names(run)
+	records, named := s.state.HasSegment(segment)
 	s.mu.Unlock()
 	if named && records == nil {
 		return nil, err // whoever asks must not believe that the run is not needed any more
@@ -125,42 +125,42 @@ func (s *Slot) answerRecords(run *queue.Run) ([]byte, error) {
 }
 
 // ask returns the records of a run that another replica has, or nil if its state does not name the run.
-func (s *Slot) ask(ctx context.Context, of replicas.MemberName, run *queue.Run) ([]byte, error) {
+func (s *Slot) ask(ctx context.Context, of replicas.MemberName, segment *queue.Segment) ([]byte, error) {
 	var w msgpack.Writer
 	w.ArrayLen(4)
-	w.Uint64(run.ID.Partition.Queue)
-	w.Uint64(uint64(run.ID.Partition.Partition))
-	w.Uint64(run.ID.Number)
-	w.Uint64(run.Sum)
+	w.Uint64(segment.ID.Partition.Queue)
+	w.Uint64(uint64(segment.ID.Partition.Partition))
+	w.Uint64(segment.ID.Number)
+	w.Uint64(segment.Sum)
 	records, err := s.replica.Ask(ctx, of, w.Body())
 	if err != nil || len(records) == 0 {
 		return nil, err
 	}
-	if xxhash.Sum64(records) != run.Sum {
-		return nil, fmt.Errorf("%s has other messages in run %d of %s", of, run.ID.Number, run.ID.Partition)
+	if xxhash.Sum64(records) != segment.Sum {
+		return nil, fmt.Errorf("%s has other messages in run %d of %s", of, segment.ID.Number, segment.ID.Partition)
 	}
 	return records, nil
 }
 
 // fetch gets the records of a run from the other members.
-func (s *Slot) fetch(ctx context.Context, run *queue.Run) ([]byte, error) {
+func (s *Slot) fetch(ctx context.Context, segment *queue.Segment) ([]byte, error) {
 	if s.combines() {
-		return s.combine(ctx, run)
+		return s.combine(ctx, segment)
 	}
 	var failed error
 	for _, name := range s.members() {
 		if name == s.replica.Name() {
 			continue
 		}
-		records, err := s.ask(ctx, name, run)
+		records, err := s.ask(ctx, name, segment)
 		if records != nil {
-			s.noteFetched(run, name)
+			s.noteFetched(segment, name)
 			return records, nil
 		}
 		failed = errors.Join(failed, err)
 	}
-	return nil, fmt.Errorf("run %d of %s is on no host that answers: %w", run.ID.Number, run.ID.Partition,
-		errors.Join(shelf.ErrMissing, failed))
+	return nil, fmt.Errorf("run %d of %s is on no host that answers: %w", segment.ID.Number, segment.ID.Partition,
+		errors.Join(segmentstore.ErrMissing, failed))
 }
 
 // prepare gets what a snapshot of another member names. It returns an error if that takes longer than ctx, and goes on.
@@ -170,7 +170,7 @@ func (s *Slot) prepare(ctx context.Context, from replicas.MemberName, index uint
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	g := &s.gotten
+	g := &s.prefetch
 	g.mu.Lock()
 	if index <= g.index {
 		g.at = s.host.Clock.Now()
@@ -204,9 +204,9 @@ func (s *Slot) prepare(ctx context.Context, from replicas.MemberName, index uint
 // get gets the runs that the state of another member names, which wants to send a snapshot up to index, and then closes
 // done.
 func (s *Slot) get(ctx context.Context, from replicas.MemberName, index uint64, done chan struct{}) {
-	s.shelf.AwaitSweep() // the next one keeps everything
-	newest, err := s.getRuns(ctx, from)
-	g := &s.gotten
+	s.store.AwaitSweep() // the next one keeps everything
+	newest, err := s.getSegments(ctx, from)
+	g := &s.prefetch
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.err = err; err == nil {
@@ -216,56 +216,56 @@ func (s *Slot) get(ctx context.Context, from replicas.MemberName, index uint64, 
 	close(done)
 }
 
-func (s *Slot) getRuns(ctx context.Context, from replicas.MemberName) (index uint64, err error) {
-	var after queue.Run
+func (s *Slot) getSegments(ctx context.Context, from replicas.MemberName) (index uint64, err error) {
+	var after queue.Segment
 	for first := true; ; first = false {
 		var w msgpack.Writer
 		w.ArrayLen(3)
 		w.Uint64(after.ID.Partition.Queue)
 		w.Uint64(uint64(after.ID.Partition.Partition))
-		w.Int64(after.Place)
+		w.Int64(after.Position)
 		answer, err := s.replica.Ask(ctx, from, w.Body())
 		if err != nil {
 			return 0, err
 		}
-		newest, runs, err := decodeRuns(answer)
+		newest, segments, err := decodeSegments(answer)
 		if err != nil {
 			return 0, fmt.Errorf("the runs of %s: %w", from, err)
 		}
 		if first {
 			index = newest
 		}
-		if len(runs) == 0 {
+		if len(segments) == 0 {
 			return index, nil
 		}
-		for batch := range slices.Chunk(runs, storedAtOnce) {
+		for batch := range slices.Chunk(segments, storedAtOnce) {
 			if err := s.getRecords(ctx, from, batch); err != nil {
 				return 0, err
 			}
 		}
-		after = runs[len(runs)-1]
+		after = segments[len(segments)-1]
 	}
 }
 
 // getRecords gets the records of those runs that this host lacks, and stores them. It asks the member from first, and
 // then the others. Runs that the state no longer names are left out, because nobody needs them.
-func (s *Slot) getRecords(ctx context.Context, from replicas.MemberName, runs []queue.Run) error {
-	var found []queue.Run
-	for i := range runs {
-		if s.shelf.Complete(runs[i]) {
+func (s *Slot) getRecords(ctx context.Context, from replicas.MemberName, segments []queue.Segment) error {
+	var found []queue.Segment
+	for i := range segments {
+		if s.store.Complete(segments[i]) {
 			continue
 		}
-		records, err := s.ask(ctx, from, &runs[i])
+		records, err := s.ask(ctx, from, &segments[i])
 		if err != nil {
-			records, err = s.fetch(ctx, &runs[i])
+			records, err = s.fetch(ctx, &segments[i])
 		}
 		if err != nil {
 			return err
 		}
 		if records != nil {
-			run := runs[i]
-			run.Records = records
-			found = append(found, run)
+			segment := segments[i]
+			segment.Records = records
+			found = append(found, segment)
 		}
 	}
 	return s.put(found)
@@ -273,18 +273,18 @@ func (s *Slot) getRecords(ctx context.Context, from replicas.MemberName, runs []
 
 // keepsAll reports whether the shelf has runs that the state does not name yet.
 func (s *Slot) keepsAll() bool {
-	g := &s.gotten
+	g := &s.prefetch
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.done == nil && g.index > 0 && node.Since(s.host.Clock, g.at) >= gottenKeep {
+	if g.done == nil && g.index > 0 && node.Since(s.host.Clock, g.at) >= prefetchKeep {
 		g.index = 0
 	}
 	return g.done != nil || g.index > 0
 }
 
-// installed is told that a snapshot was restored. The state names its runs from now on.
-func (s *Slot) installed() {
-	s.gotten.mu.Lock()
-	defer s.gotten.mu.Unlock()
-	s.gotten.index = 0
+// afterRestore is told that a snapshot was restored. The state names its runs from now on.
+func (s *Slot) afterRestore() {
+	s.prefetch.mu.Lock()
+	defer s.prefetch.mu.Unlock()
+	s.prefetch.index = 0
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/backend/queue"
-	"chasqui/backend/shelf"
+	"chasqui/backend/segmentstore"
 	"chasqui/node"
 	"chasqui/node/level"
 	"chasqui/node/memdisk"
@@ -59,7 +59,8 @@ func startOn(t *testing.T, disks []*memdisk.Disk) (slots []*Slot, stop []func())
 			never := func() bool { return false }
 			s, err := Start(
 				host, groups, 0, config, nil, nil,
-				Backlog{OpenMax: 40, RunMessages: 8, Ahead: time.Minute, FileBytes: 1 << 20, Half: never, Full: never},
+				Backlog{ResidentMax: 40, SegmentMessages: 8, Ahead: time.Minute, FileBytes: 1 << 20, MemoryHalfFull: never,
+					MemoryFull: never},
 			)
 			require.NoError(t, err)
 			slots = append(slots, s)
@@ -104,7 +105,7 @@ func fill(t *testing.T, slots []*Slot, leader *Slot, messages uint64) {
 	require.Eventually(t, func() bool {
 		stored := true
 		for _, s := range slots {
-			stored = stored && s.shelf.Len() > 10 && s.closedBytes.Load()+s.storingBytes.Load() == 0
+			stored = stored && s.store.Len() > 10 && s.closedBytes.Load()+s.storingBytes.Load() == 0
 		}
 		return stored
 	}, time.Minute, 10*time.Millisecond)
@@ -142,7 +143,7 @@ func TestRottenMessagesComeFromAnotherHost(t *testing.T) {
 	for next < messages {
 		receive := queue.Command{Partition: partition, Kind: queue.KindReceive, SettingsVersion: 1,
 			Receive: &queue.Receive{Max: 10, VisibilityMs: 60_000}}
-		if leader.Foresee(&receive) == MessagesSoon {
+		if leader.PredictReceive(&receive) == MessagesOnDisk {
 			require.NoError(t, node.Wait(t.Context(), leader.host.Clock, time.Millisecond))
 			continue
 		}
@@ -162,22 +163,22 @@ func TestASnapshotNeedsOneGoodCopy(t *testing.T) {
 	at := leaderOf(t, slots)
 	leader, follower := slots[at], slots[(at+1)%3]
 	fill(t, slots, leader, 300)
-	var runs []queue.Run
-	for run := range leader.runs().All() {
+	var runs []queue.Segment
+	for run := range leader.stateSegments().All() {
 		for _, slot := range slots {
-			require.Eventually(t, func() bool { return slot.shelf.Has(&run) }, time.Minute, 10*time.Millisecond)
+			require.Eventually(t, func() bool { return slot.store.Has(&run) }, time.Minute, 10*time.Millisecond)
 		}
 		runs = append(runs, run)
 	}
 	leader.rot(t, disks[at])
 	follower.rot(t, disks[(at+1)%3])
 	for i := range runs {
-		_, err := follower.shelf.Get(&runs[i])
-		require.ErrorIs(t, err, shelf.ErrMissing)
+		_, err := follower.store.Get(&runs[i])
+		require.ErrorIs(t, err, segmentstore.ErrMissing)
 	}
 	require.NoError(t, follower.getRecords(t.Context(), leader.replica.Name(), runs))
 	for i := range runs {
-		_, err := follower.shelf.Get(&runs[i])
+		_, err := follower.store.Get(&runs[i])
 		require.NoError(t, err)
 	}
 }

@@ -25,8 +25,8 @@ import (
 type Migrator interface {
 	// Do carries out a command in another slot until ctx's deadline, like backend.Client.Do.
 	Do(ctx context.Context, slot uint16, c *queue.Command) (*queue.Result, error)
-	// Whereabouts returns what the catalog says at this moment. The names may be missing if only Migrates matters.
-	Whereabouts(ctx context.Context, id queue.PartitionID, account, name string) (backend.Whereabouts, error)
+	// Locate returns what the catalog says at this moment. The names may be missing if only Migrates matters.
+	Locate(ctx context.Context, id queue.PartitionID, account, name string) (backend.Location, error)
 }
 
 const (
@@ -100,10 +100,10 @@ func (s *Slot) depart(m backend.Migration) *departure {
 	case state != 0:
 		d.progress = backend.Progress{State: backend.Stayed,
 			Text: "the leader of the slot was lost while the partition stood still"}
-	case s.machine.Fence(m.Partition) >= m.Number:
+	case s.state.Fence(m.Partition) >= m.Number:
 		d.progress = backend.Progress{State: backend.Stayed, Text: "it was given up before"}
 	case s.tasks.Go(fmt.Sprintf("slot %d lets a partition go", s.number), func(ctx context.Context) {
-		s.carryOut(ctx, d)
+		s.runMigration(ctx, d)
 	}):
 		return d
 	}
@@ -111,8 +111,8 @@ func (s *Slot) depart(m backend.Migration) *departure {
 	return d
 }
 
-// carryOut lets a partition go, or says why it stays.
-func (s *Slot) carryOut(ctx context.Context, d *departure) {
+// runMigration lets a partition go, or says why it stays.
+func (s *Slot) runMigration(ctx context.Context, d *departure) {
 	began := s.host.Clock.Now()
 	stood, err := s.export(ctx, d)
 	progress := backend.Progress{State: backend.Left, Text: fmt.Sprintf("copied in %v, and stood still for %v",
@@ -136,12 +136,12 @@ func (s *Slot) export(ctx context.Context, d *departure) (stood time.Duration, e
 	if err := s.checkRest(d); err != nil {
 		return 0, err // before gigabytes are copied for nothing
 	}
-	brought := map[queue.RunID]bool{}
+	brought := map[queue.SegmentID]bool{}
 	for range roundsMax {
 		s.mu.Lock()
-		runs := s.machine.UnitRuns(d.Partition)
+		segments := s.state.UnitSegments(d.Partition)
 		s.mu.Unlock()
-		if left, err := s.bringRuns(ctx, d, runs, brought); err != nil || left <= restBytes {
+		if left, err := s.sendSegments(ctx, d, segments, brought); err != nil || left <= restBytes {
 			if err != nil {
 				return 0, err
 			}
@@ -157,7 +157,7 @@ func (s *Slot) export(ctx context.Context, d *departure) (stood time.Duration, e
 	from := s.host.Clock.Now()
 	frozen, cancel := context.WithTimeout(ctx, frozenMax)
 	defer cancel()
-	err = s.bringRest(frozen, d, brought)
+	err = s.sendResidentState(frozen, d, brought)
 	if err == nil {
 		var code queue.Code
 		if code, err = s.propose(frozen, d.Partition, queue.Migrate{Step: queue.Release, Migration: d.Number}); err == nil &&
@@ -167,7 +167,7 @@ func (s *Slot) export(ctx context.Context, d *departure) (stood time.Duration, e
 	}
 	if err != nil {
 		// Nobody may know whether it was released. If it was, it does not thaw.
-		_, thawErr := s.propose(ctx, d.Partition, queue.Migrate{Step: queue.Thaw, Migration: d.Number})
+		_, thawErr := s.propose(ctx, d.Partition, queue.Migrate{Step: queue.Unfreeze, Migration: d.Number})
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if thawErr != nil || s.migrantState(d.Migration) != queue.Released {
@@ -184,7 +184,7 @@ func (s *Slot) freeze(ctx context.Context, d *departure) error {
 		if err != nil || code == queue.OK {
 			return err
 		}
-		if code != queue.Withheld || node.Wait(ctx, s.host.Clock, bringPause) != nil {
+		if code != queue.MovesPaused || node.Wait(ctx, s.host.Clock, bringPause) != nil {
 			return fmt.Errorf("the partition cannot stop: %v", code)
 		}
 	}
@@ -194,7 +194,7 @@ func (s *Slot) freeze(ctx context.Context, d *departure) error {
 func (s *Slot) checkRest(d *departure) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if rest := s.machine.RestBytes(d.Partition); rest > restMax {
+	if rest := s.state.ResidentBytes(d.Partition); rest > restMax {
 		return fmt.Errorf(
 			"besides its stored messages it has about %d MB, and would be unavailable for too long", rest>>20,
 		)
@@ -204,7 +204,7 @@ func (s *Slot) checkRest(d *departure) error {
 
 // migrantState returns how far a migration has come here, or 0 if the slot has no migrant of it. The caller holds mu.
 func (s *Slot) migrantState(m backend.Migration) queue.MigrantState {
-	for _, known := range s.machine.Migrants() {
+	for _, known := range s.state.Migrants() {
 		if known.Unit == m.Partition && known.Migration == m.Number {
 			return known.State
 		}
@@ -215,19 +215,19 @@ func (s *Slot) migrantState(m backend.Migration) queue.MigrantState {
 // Refresh tells a partition of this slot the latest settings of its queue, whose name is given, and reports whether it
 // can be split at once after that.
 func (s *Slot) Refresh(ctx context.Context, id queue.PartitionID, account, name string) (splittable bool, err error) {
-	where, err := s.migrator.Whereabouts(ctx, id, account, name)
+	where, err := s.migrator.Locate(ctx, id, account, name)
 	if err != nil {
 		return false, err
 	}
-	if where.Tell == nil || where.Slot != s.number {
+	if where.Configure == nil || where.Slot != s.number {
 		return false, errors.New("the catalog has another place for the partition by now")
 	}
-	if _, err := s.replica.Propose(ctx, where.Tell.Encode()); err != nil {
+	if _, err := s.replica.Propose(ctx, where.Configure.Encode()); err != nil {
 		return false, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.machine.Splittable(id), nil
+	return s.state.Splittable(id), nil
 }
 
 // prepareExport tells a partition the latest settings, which makes one that was never used, and announces it to the
@@ -236,7 +236,7 @@ func (s *Slot) prepareExport(ctx context.Context, d *departure) error {
 	if _, err := s.Refresh(ctx, d.Partition, d.Account, d.Name); err != nil {
 		return err
 	}
-	if err := s.bring(ctx, d, queue.Bring{Migration: d.Number}); err != nil {
+	if err := s.sendImport(ctx, d, queue.Import{Migration: d.Number}); err != nil {
 		return err
 	}
 	for range roundsMax {
@@ -244,15 +244,16 @@ func (s *Slot) prepareExport(ctx context.Context, d *departure) error {
 			return nil
 		}
 		s.mu.Lock()
-		members := s.machine.Members(d.Partition)
-		id, n := s.machine.Foldable(func(id queue.PartitionID) (queue.Keep, bool) {
-			return queue.Keep{Messages: openLeft, Bytes: openBytesLeft, Least: queue.BatchMax}, slices.Contains(members, id) &&
-				!s.opens(id) && !s.isStuck(id)
+		members := s.state.UnitMembers(d.Partition)
+		id, n := s.state.SpillCandidate(func(id queue.PartitionID) (queue.SpillLimits, bool) {
+			return queue.SpillLimits{Messages: openLeft, Bytes: openBytesLeft, MinMessages: queue.BatchMax},
+				slices.Contains(members, id) &&
+					!s.isReloading(id) && !s.isStuck(id)
 		})
 		dueMs := int64(0)
 		if n == 0 {
-			dueMs = s.foldsFromMs()
-			id, n = s.machine.FoldableLater(
+			dueMs = s.spillsFromMs()
+			id, n = s.state.DelayedSpillCandidate(
 				openLeft, dueMs, func(id queue.PartitionID) bool { return slices.Contains(members, id) },
 			)
 		}
@@ -260,27 +261,27 @@ func (s *Slot) prepareExport(ctx context.Context, d *departure) error {
 		if n == 0 {
 			return nil
 		}
-		if err := s.foldPartition(ctx, id, n, dueMs); err != nil {
+		if err := s.spillPartition(ctx, id, n, dueMs); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// bringRuns brings those runs to the other slot that it does not have, and returns how many bytes these were.
-func (s *Slot) bringRuns(ctx context.Context, d *departure, runs queue.Runs,
-	brought map[queue.RunID]bool) (bytes int64, err error) {
-	var missing []queue.Run
-	for run := range runs.All() {
-		if !brought[run.ID] {
-			missing = append(missing, run)
-			bytes += int64(run.Size)
+// sendSegments brings those runs to the other slot that it does not have, and returns how many bytes these were.
+func (s *Slot) sendSegments(ctx context.Context, d *departure, segments queue.SegmentLists,
+	brought map[queue.SegmentID]bool) (bytes int64, err error) {
+	var missing []queue.Segment
+	for segment := range segments.All() {
+		if !brought[segment.ID] {
+			missing = append(missing, segment)
+			bytes += int64(segment.Size)
 		}
 	}
 	for batch := range slices.Chunk(missing, bringsMax) {
 		answers := make(chan error, len(batch))
 		for i := range batch {
-			if !s.tasks.Go("bring a run", func(context.Context) { answers <- s.bringRun(ctx, d, &batch[i]) }) {
+			if !s.tasks.Go("bring a run", func(context.Context) { answers <- s.sendSegment(ctx, d, &batch[i]) }) {
 				answers <- context.Canceled
 			}
 		}
@@ -298,21 +299,22 @@ func (s *Slot) bringRuns(ctx context.Context, d *departure, runs queue.Runs,
 	return bytes, nil
 }
 
-// bringRun brings a run, unless consumers have got to it meanwhile.
-func (s *Slot) bringRun(ctx context.Context, d *departure, run *queue.Run) error {
-	records, err := s.recordsOf(run)
+// sendSegment brings a run, unless consumers have got to it meanwhile.
+func (s *Slot) sendSegment(ctx context.Context, d *departure, segment *queue.Segment) error {
+	records, err := s.recordsOf(segment)
 	if err != nil {
 		s.mu.Lock()
-		_, named := s.machine.Names(run)
+		_, named := s.state.HasSegment(segment)
 		s.mu.Unlock()
 		if !named {
 			return nil
 		}
-		if records, err = s.fetch(ctx, run); err != nil {
+		if records, err = s.fetch(ctx, segment); err != nil {
 			return err
 		}
 	}
-	return s.bring(ctx, d, queue.Bring{Migration: d.Number, Run: queue.Run{ID: run.ID, Sum: run.Sum}, Data: records})
+	return s.sendImport(ctx, d, queue.Import{Migration: d.Number, Segment: queue.Segment{ID: segment.ID, Sum: segment.Sum},
+		Data: records})
 }
 
 func (s *Slot) tell(d *departure, text string) {
@@ -321,15 +323,15 @@ func (s *Slot) tell(d *departure, text string) {
 	d.progress.Text = text
 }
 
-// bringRest brings what a frozen partition has besides the runs that are there already.
-func (s *Slot) bringRest(ctx context.Context, d *departure, brought map[queue.RunID]bool) error {
+// sendResidentState brings what a frozen partition has besides the runs that are there already.
+func (s *Slot) sendResidentState(ctx context.Context, d *departure, brought map[queue.SegmentID]bool) error {
 	s.mu.Lock()
-	rest := s.machine.Unit(d.Partition, d.Number)
+	rest := s.state.UnitSnapshot(d.Partition, d.Number)
 	s.mu.Unlock()
 	if rest == nil {
 		return errors.New("the partition goes on")
 	}
-	if _, err := s.bringRuns(ctx, d, rest.Runs(), brought); err != nil {
+	if _, err := s.sendSegments(ctx, d, rest.Segments(), brought); err != nil {
 		return err
 	}
 	var encoded bytes.Buffer
@@ -337,24 +339,24 @@ func (s *Slot) bringRest(ctx context.Context, d *departure, brought map[queue.Ru
 		return err
 	}
 	rest.Release()
-	for _, part := range queue.Parts(d.Number, encoded.Bytes(), partBytes) {
-		if err := s.bring(ctx, d, part); err != nil {
+	for _, part := range queue.ImportCommands(d.Number, encoded.Bytes(), partBytes) {
+		if err := s.sendImport(ctx, d, part); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// bring brings a part to the other slot.
-func (s *Slot) bring(ctx context.Context, d *departure, b queue.Bring) error {
+// sendImport brings a part to the other slot.
+func (s *Slot) sendImport(ctx context.Context, d *departure, b queue.Import) error {
 	ctx, cancel := context.WithTimeout(ctx, bringTimeout)
 	defer cancel()
 	for {
-		result, err := s.migrator.Do(ctx, d.To, &queue.Command{Partition: d.Partition, Kind: queue.KindBring, Bring: &b})
+		result, err := s.migrator.Do(ctx, d.To, &queue.Command{Partition: d.Partition, Kind: queue.KindImport, Import: &b})
 		switch {
 		case err == nil && result.Code == queue.OK:
 			return nil
-		case err == nil && result.Code == queue.Withheld && node.Wait(ctx, s.host.Clock, bringPause) == nil:
+		case err == nil && result.Code == queue.MovesPaused && node.Wait(ctx, s.host.Clock, bringPause) == nil:
 		case err == nil:
 			return fmt.Errorf("slot %d does not take the partition: %v", d.To, result.Code)
 		case !errors.Is(err, backend.ErrUnavailable) || node.Wait(ctx, s.host.Clock, bringPause) != nil:
@@ -373,22 +375,22 @@ func (s *Slot) propose(ctx context.Context, unit queue.PartitionID, step queue.M
 	return result.(*queue.Result).Code, nil
 }
 
-// keepMigrants looks after migrants, as long as there are any.
-func (s *Slot) keepMigrants(ctx context.Context) {
+// runMigrants looks after migrants, as long as there are any.
+func (s *Slot) runMigrants(ctx context.Context) {
 	for {
 		select {
-		case <-s.migrants:
+		case <-s.migrantsWake:
 		case <-ctx.Done():
 			return
 		}
 		for more := true; more && node.Wait(ctx, s.host.Clock, migrantInterval) == nil; {
 			s.mu.Lock()
-			migrants := s.machine.Migrants()
+			migrants := s.state.Migrants()
 			s.mu.Unlock()
 			more = len(migrants) > 0
 			for i := range migrants {
 				if s.replica.IsLeader() {
-					if err := s.keep(ctx, &migrants[i]); err != nil && ctx.Err() == nil {
+					if err := s.maintainMigrant(ctx, &migrants[i]); err != nil && ctx.Err() == nil {
 						s.host.Log.Debug("nothing can be done for a migrant yet", "slot", s.number, "partition",
 							migrants[i].Unit.String(), "error", err)
 					}
@@ -398,29 +400,29 @@ func (s *Slot) keepMigrants(ctx context.Context) {
 	}
 }
 
-// keep does what a migrant needs.
-func (s *Slot) keep(ctx context.Context, m *queue.Migrant) error {
+// maintainMigrant does what a migrant needs.
+func (s *Slot) maintainMigrant(ctx context.Context, m *queue.Migrant) error {
 	ctx, cancel := context.WithTimeout(ctx, bringTimeout)
 	defer cancel()
 	age := time.Duration(s.replica.NowMs()-m.SinceMs) * time.Millisecond
 	if m.State == queue.Frozen && age >= frozenMax {
-		_, err := s.propose(ctx, m.Unit, queue.Migrate{Step: queue.Thaw, Migration: m.Migration})
+		_, err := s.propose(ctx, m.Unit, queue.Migrate{Step: queue.Unfreeze, Migration: m.Migration})
 		return err
 	}
-	where, err := s.migrator.Whereabouts(ctx, m.Unit, m.Account, m.Name)
+	where, err := s.migrator.Locate(ctx, m.Unit, m.Account, m.Name)
 	switch {
 	case err != nil:
 		return err
 	case where.Migrates || where.AsOf < m.Migration:
 		return nil
-	case m.State != queue.Arriving && where.Tell == nil:
+	case m.State != queue.Arriving && where.Configure == nil:
 		gone := queue.Command{Partition: m.Unit, Kind: queue.KindDrop}
 		_, err = s.replica.Propose(ctx, gone.Encode())
 	case m.State != queue.Arriving && where.Slot == s.number:
-		_, err = s.replica.Propose(ctx, where.Tell.Encode())
+		_, err = s.replica.Propose(ctx, where.Configure.Encode())
 	case m.State == queue.Released && age < releasedKeep:
 	default:
-		_, err = s.propose(ctx, m.Unit, queue.Migrate{Step: queue.Leave, Migration: m.Migration, AsOf: where.AsOf,
+		_, err = s.propose(ctx, m.Unit, queue.Migrate{Step: queue.Discard, Migration: m.Migration, AsOf: where.AsOf,
 			State: m.State})
 	}
 	return err

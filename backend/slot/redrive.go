@@ -47,8 +47,8 @@ const (
 	// idleInterval is how often a slot looks for moves without having been told of any. A former leader may have left
 	// some.
 	idleInterval = 5 * time.Second
-	// restingInterval is how often a slot looks whether a backup still withholds moves.
-	restingInterval = 100 * time.Millisecond
+	// pausedInterval is how often a slot looks whether a backup still withholds moves.
+	pausedInterval = 100 * time.Millisecond
 	// stepInterval is the time between two steps of a move task. A failed transfer is tried again after
 	// failedInterval.
 	stepInterval   = 200 * time.Millisecond
@@ -74,26 +74,26 @@ func (r *mover) run(ctx context.Context) {
 	for {
 		timer := r.slot.host.Clock.NewTimer(pause)
 		select {
-		case <-r.slot.moving:
+		case <-r.slot.movesWake:
 		case <-timer.C():
 		case <-ctx.Done():
 			timer.Stop()
 			return
 		}
 		timer.Stop()
-		pause = r.moveOn(ctx)
+		pause = r.runMoves(ctx)
 	}
 }
 
-// moveOn carries out the pending moves, and returns after what time to look again.
-func (r *mover) moveOn(ctx context.Context) time.Duration {
+// runMoves carries out the pending moves, and returns after what time to look again.
+func (r *mover) runMoves(ctx context.Context) time.Duration {
 	s := r.slot
 	for s.replica.IsLeader() && ctx.Err() == nil {
 		s.mu.Lock()
-		tasks, outgoing, rests := s.machine.Tasks(), s.machine.PendingMoves(), s.machine.Withholds()
+		tasks, outgoing, rests := s.state.Tasks(), s.state.PendingMoves(), s.state.MovesPaused()
 		s.mu.Unlock()
 		if rests {
-			return restingInterval
+			return pausedInterval
 		}
 		failed, waits := false, ""
 		unknown := map[queue.Target]bool{} // each would be searched for again, while messages for other queues wait
@@ -107,9 +107,9 @@ func (r *mover) moveOn(ctx context.Context) time.Duration {
 			}
 			if _, rests := r.returned[rest[0].Partition]; rests || unknown[rest[0].Target] {
 				failed = true
-			} else if err := r.carry(ctx, rest[:n]); err != nil {
-				failed, unknown[rest[0].Target] = true, errors.Is(err, backend.ErrNotFoundYet)
-				if ctx.Err() == nil && !errors.Is(err, backend.ErrWithheld) {
+			} else if err := r.transferBatch(ctx, rest[:n]); err != nil {
+				failed, unknown[rest[0].Target] = true, errors.Is(err, backend.ErrLocationUnknown)
+				if ctx.Err() == nil && !errors.Is(err, backend.ErrMovesPaused) {
 					s.host.Log.Warn("messages could not be moved to another queue; trying again later", "slot", s.number,
 						"partition", rest[0].Partition.String(), "target", rest[0].Target.Name, "error", err)
 					waits = fmt.Sprintf("messages cannot move to queue %s/%s: %v", rest[0].Target.Account, rest[0].Target.Name, err)
@@ -167,7 +167,7 @@ func (r *mover) showMissing(move *queue.PendingMove) {
 func (r *mover) notice(keep time.Duration, subject, text string) {
 	s := r.slot
 	s.mu.Lock()
-	known := s.machine.Level >= feature.HealthNotices
+	known := s.state.Level >= feature.HealthNotices
 	s.mu.Unlock()
 	if known {
 		s.host.Problems.NoteFor(keep, health.DeliveryWaits, subject, text)
@@ -207,8 +207,8 @@ func (r *mover) step(ctx context.Context, tasks []queue.PartitionID) bool {
 	return true
 }
 
-// carry transfers some messages of one partition and settles their moves.
-func (r *mover) carry(ctx context.Context, messages []queue.PendingMove) error {
+// transferBatch transfers some messages of one partition and settles their moves.
+func (r *mover) transferBatch(ctx context.Context, messages []queue.PendingMove) error {
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
 	through, returned, err := r.target.Transfer(ctx, messages)
@@ -219,37 +219,37 @@ func (r *mover) carry(ctx context.Context, messages []queue.PendingMove) error {
 		r.returned[messages[0].Partition] = r.slot.host.Clock.Now()
 		r.showMissing(&messages[0])
 	}
-	settle := queue.Command{Partition: messages[0].Partition, Kind: queue.KindSettle,
-		Settle: &queue.Settle{Through: through, Returned: returned}}
+	settle := queue.Command{Partition: messages[0].Partition, Kind: queue.KindFinishMoves,
+		FinishMoves: &queue.FinishMoves{Through: through, Cancelled: returned}}
 	settled, err := r.slot.replica.Propose(ctx, settle.Encode())
-	if err == nil && settled.(*queue.Result).Code == queue.Withheld {
-		return backend.ErrWithheld
+	if err == nil && settled.(*queue.Result).Code == queue.MovesPaused {
+		return backend.ErrMovesPaused
 	}
 	return err
 }
 
 const (
-	// movesPatience bounds AfterMoves. A target may be away for long.
-	movesPatience = time.Second
+	// movesTimeout bounds AfterMoves. A target may be away for long.
+	movesTimeout = time.Second
 	// movesInterval is how often AfterMoves looks.
 	movesInterval = 2 * time.Millisecond
 )
 
 // AfterMoves calls then as soon as the messages of a partition that move to other queues are there, or after
-// movesPatience. So a consumer that has received nothing because its last messages became dead letters finds them in
+// movesTimeout. So a consumer that has received nothing because its last messages became dead letters finds them in
 // the dead-letter queue, as in SQS. then must not block.
 func (s *Slot) AfterMoves(id queue.PartitionID, then func()) {
 	moves := func() bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		return s.machine.SetsAside(id)
+		return s.state.HasPendingMoves(id)
 	}
 	if !moves() {
 		then()
 		return
 	}
 	started := s.tasks.Go("wait for dead letters", func(ctx context.Context) {
-		for began := s.host.Clock.Now(); moves() && node.Since(s.host.Clock, began) < movesPatience; {
+		for began := s.host.Clock.Now(); moves() && node.Since(s.host.Clock, began) < movesTimeout; {
 			if node.Wait(ctx, s.host.Clock, movesInterval) != nil {
 				break
 			}

@@ -10,26 +10,26 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"chasqui/backend/queue"
-	"chasqui/backend/shelf"
+	"chasqui/backend/segmentstore"
 	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 	"chasqui/node/replicas"
 )
 
 // A member that cannot read a run asks all others what they have of it. One whole copy is enough. If there is none, the
-// copies are put together (backend/shelf/remains.go). What fits the checksum is as good as a whole copy.
+// copies are put together (backend/segmentstore/remains.go). What fits the checksum is as good as a whole copy.
 
 // remains are what the members of a slot have left of a run that none of them can read as a whole.
 type remains struct {
-	run    queue.Run
-	copies [][]byte
+	segment queue.Segment
+	copies  [][]byte
 	// hopes say of members why they may yet have all of the run.
 	hopes []string
 }
 
 // Error says what the run is, and who may yet have it.
 func (r *remains) Error() string {
-	id := r.run.ID
+	id := r.segment.ID
 	text := fmt.Sprintf("run %d of %s is damaged or missing on all hosts that answer", id.Number, id.Partition)
 	if len(r.hopes) > 0 {
 		text += ": " + strings.Join(r.hopes, "; ")
@@ -38,13 +38,13 @@ func (r *remains) Error() string {
 }
 
 // Unwrap lets callers see that the run is missing.
-func (*remains) Unwrap() error { return shelf.ErrMissing }
+func (*remains) Unwrap() error { return segmentstore.ErrMissing }
 
 // combines reports whether all hosts of the slot answer questions for what is left of a run.
 func (s *Slot) combines() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.machine.Level >= feature.GiveUpRuns
+	return s.state.Level >= feature.GiveUpRuns
 }
 
 // remnant is what one member has left of a run.
@@ -58,17 +58,17 @@ type remnant struct {
 
 // combine gets the records of a run from what the members have left of it. The error is a *remains, unless ctx has
 // ended.
-func (s *Slot) combine(ctx context.Context, run *queue.Run) ([]byte, error) {
+func (s *Slot) combine(ctx context.Context, segment *queue.Segment) ([]byte, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	members := s.members()
 	answers := make(chan remnant, len(members))
 	for _, name := range members {
-		if !s.tasks.Go("ask what is left of a run", func(context.Context) { answers <- s.askRemains(ctx, name, run) }) {
+		if !s.tasks.Go("ask what is left of a run", func(context.Context) { answers <- s.askRemains(ctx, name, segment) }) {
 			return nil, context.Canceled
 		}
 	}
-	left := &remains{run: *run}
+	left := &remains{segment: *segment}
 	for range members {
 		answer := <-answers
 		if answer.hope != "" {
@@ -77,14 +77,14 @@ func (s *Slot) combine(ctx context.Context, run *queue.Run) ([]byte, error) {
 		if answer.records == nil {
 			continue
 		}
-		if xxhash.Sum64(answer.records) == run.Sum {
-			s.noteFetched(run, answer.of)
+		if xxhash.Sum64(answer.records) == segment.Sum {
+			s.noteFetched(segment, answer.of)
 			return answer.records, nil
 		}
 		left.copies = append(left.copies, answer.records)
-		if records, ok := shelf.Combine(run, left.copies); ok {
+		if records, ok := segmentstore.Combine(segment, left.copies); ok {
 			s.host.Log.Warn("stored messages are damaged on several hosts, and were put together from what is left",
-				"slot", s.number, "partition", run.ID.Partition.String(), "run", run.ID.Number,
+				"slot", s.number, "partition", segment.ID.Partition.String(), "run", segment.ID.Number,
 				"copies", len(left.copies))
 			return records, nil
 		}
@@ -97,10 +97,10 @@ func (s *Slot) combine(ctx context.Context, run *queue.Run) ([]byte, error) {
 }
 
 // noteFetched counts and logs a run that a member had.
-func (s *Slot) noteFetched(run *queue.Run, from replicas.MemberName) {
+func (s *Slot) noteFetched(segment *queue.Segment, from replicas.MemberName) {
 	s.fetched.Add(1)
 	s.host.Log.Info("got stored messages from another host",
-		"slot", s.number, "partition", run.ID.Partition.String(), "run", run.ID.Number, "host", from)
+		"slot", s.number, "partition", segment.ID.Partition.String(), "run", segment.ID.Number, "host", from)
 }
 
 // members returns the names of all members of the slot.
@@ -110,21 +110,21 @@ func (s *Slot) members() []replicas.MemberName {
 }
 
 // askRemains asks a member, which may be this one, what is left of a run.
-func (s *Slot) askRemains(ctx context.Context, of replicas.MemberName, run *queue.Run) remnant {
+func (s *Slot) askRemains(ctx context.Context, of replicas.MemberName, segment *queue.Segment) remnant {
 	if of == s.replica.Name() {
-		records, hope := s.remainsHere(run)
+		records, hope := s.remainsHere(segment)
 		return remnant{of, records, hope}
 	}
 	var w msgpack.Writer
 	w.ArrayLen(5)
-	w.Uint64(run.ID.Partition.Queue)
-	w.Uint64(uint64(run.ID.Partition.Partition))
-	w.Uint64(run.ID.Number)
-	w.Uint64(run.Sum)
+	w.Uint64(segment.ID.Partition.Queue)
+	w.Uint64(uint64(segment.ID.Partition.Partition))
+	w.Uint64(segment.ID.Number)
+	w.Uint64(segment.Sum)
 	w.Bool(true)
 	answer, err := s.replica.Ask(ctx, of, w.Body())
 	r := msgpack.NewReader(answer)
-	left := remnant{of: of, hope: r.String(hopeBytesMax), records: r.Bytes(runBytesMax)}
+	left := remnant{of: of, hope: r.String(hopeBytesMax), records: r.Bytes(segmentBytesMax)}
 	if err != nil || r.Finish() != nil {
 		return remnant{of: of, hope: "does not answer, and may have it"}
 	}
@@ -137,8 +137,8 @@ func (s *Slot) askRemains(ctx context.Context, of replicas.MemberName, run *queu
 // hopeBytesMax bounds the words of another member.
 const hopeBytesMax = 256
 
-func (s *Slot) answerRemains(run *queue.Run) []byte {
-	records, hope := s.remainsHere(run)
+func (s *Slot) answerRemains(segment *queue.Segment) []byte {
+	records, hope := s.remainsHere(segment)
 	var w msgpack.Writer
 	w.String(hope)
 	w.Bytes(records)
@@ -146,30 +146,30 @@ func (s *Slot) answerRemains(run *queue.Run) []byte {
 }
 
 // remainsHere returns what this host has left of a run, and why it may yet have all of it.
-func (s *Slot) remainsHere(run *queue.Run) (records []byte, hope string) {
+func (s *Slot) remainsHere(segment *queue.Segment) (records []byte, hope string) {
 	s.mu.Lock()
-	records, named := s.machine.Names(run)
+	records, named := s.state.HasSegment(segment)
 	s.mu.Unlock()
 	if records != nil {
 		return records, ""
 	}
-	if records, err := s.shelf.Get(run); err == nil {
+	if records, err := s.store.Get(segment); err == nil {
 		return records, ""
 	}
-	records, had := s.shelf.Remains(run)
+	records, had := s.store.ReadDamaged(segment)
 	switch {
 	case had:
 		return records, "had it after its start, and may find it in its log or on its disk when it is started again"
-	case !named && !s.lacksRuns():
+	case !named && !s.lacksSegments():
 		return records, "has not come so far in the slot's log"
 	}
 	return records, ""
 }
 
-// lacksRuns reports whether this replica waits for a snapshot because it could not get the runs that the snapshot
+// lacksSegments reports whether this replica waits for a snapshot because it could not get the runs that the snapshot
 // names.
-func (s *Slot) lacksRuns() bool {
-	s.gotten.mu.Lock()
-	defer s.gotten.mu.Unlock()
-	return errors.Is(s.gotten.err, shelf.ErrMissing)
+func (s *Slot) lacksSegments() bool {
+	s.prefetch.mu.Lock()
+	defer s.prefetch.mu.Unlock()
+	return errors.Is(s.prefetch.err, segmentstore.ErrMissing)
 }

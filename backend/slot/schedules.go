@@ -14,33 +14,34 @@ import (
 // apart.
 const schedulesInterval = 200 * time.Millisecond
 
-// keepSchedules takes the schedules on while this host leads the slot.
-func (s *Slot) keepSchedules(ctx context.Context) {
+// runSchedules takes the schedules on while this host leads the slot.
+func (s *Slot) runSchedules(ctx context.Context) {
 	for ctx.Err() == nil {
 		s.mu.Lock()
-		scheduled := s.machine.Scheduled()
+		scheduled := s.state.HasSchedules()
 		s.mu.Unlock()
 		if !scheduled {
 			select {
-			case <-s.timed:
+			case <-s.schedulesWake:
 			case <-ctx.Done():
 			}
 			continue
 		}
 		pause := schedulesInterval
-		if s.replica.IsLeader() && !s.goOn(ctx) {
+		if s.replica.IsLeader() && !s.advanceSchedules(ctx) {
 			pause = failedInterval
 		}
 		_ = node.Wait(ctx, s.host.Clock, pause) // its error is that of ctx
 	}
 }
 
-// goOn takes the schedules that are due to their next times. If several times have passed since the latest one, because
-// the slot had no leader, one message stands for all of them. It returns false if one has to be tried again.
-func (s *Slot) goOn(ctx context.Context) (done bool) {
+// advanceSchedules takes the schedules that are due to their next times. If several times have passed since the latest
+// one, because the slot had no leader, one message stands for all of them. It returns false if one has to be tried
+// again.
+func (s *Slot) advanceSchedules(ctx context.Context) (done bool) {
 	now := s.replica.NowMs()
 	s.mu.Lock()
-	due := s.machine.DueSchedules(now)
+	due := s.state.DueSchedules(now)
 	s.mu.Unlock()
 	done = true
 	for _, d := range due {
@@ -51,7 +52,7 @@ func (s *Slot) goOn(ctx context.Context) (done bool) {
 			next, err = timetable.Next(expression, zone, time.UnixMilli(now))
 		}
 		if err == nil {
-			step := queue.Command{Partition: d.Partition, Kind: queue.KindSchedule, NextTime: &queue.NextTime{
+			step := queue.Command{Partition: d.Partition, Kind: queue.KindSchedule, AdvanceSchedule: &queue.AdvanceSchedule{
 				Seq: d.Seq, AfterMs: d.AfterMs, NextMs: next.UnixMilli(),
 			}}
 			_, err = s.replica.Propose(ctx, step.Encode())

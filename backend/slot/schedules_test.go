@@ -48,7 +48,7 @@ func TestSchedulesLeaveNoTimeOut(t *testing.T) {
 		send(queue.Send{Body: []byte("tick"), DelayMs: 1900 - s.replica.NowMs()%1000, Schedule: "each\nUTC @every 1s"})
 		time.Sleep(15 * time.Second)
 		s.do(t, queue.Command{
-			Kind: queue.KindWithhold, Withhold: &queue.Withhold{Backup: 1, ForMs: time.Minute.Milliseconds()},
+			Kind: queue.KindPauseMoves, PauseMoves: &queue.PauseMoves{Backup: 1, ForMs: time.Minute.Milliseconds()},
 		})
 		time.Sleep(15 * time.Second)
 		var times []int64

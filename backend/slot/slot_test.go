@@ -44,7 +44,8 @@ func startFull(t *testing.T, target Mover, full func() bool) *Slot {
 	config.GroupID, config.Name, config.HostID, config.Members = 1, "slot-0", "backend-1",
 		[]replication.Member{{ID: "backend-1"}}
 	config.Level = func() int { return level.Newest }
-	limits := Backlog{OpenMax: 40, RunMessages: 8, Ahead: time.Minute, FileBytes: 1 << 20, Half: full, Full: full}
+	limits := Backlog{ResidentMax: 40, SegmentMessages: 8, Ahead: time.Minute, FileBytes: 1 << 20, MemoryHalfFull: full,
+		MemoryFull: full}
 	s, err := Start(host, groups, 0, config, target, nil, limits)
 	require.NoError(t, err)
 	t.Cleanup(func() {
@@ -78,15 +79,15 @@ func TestMessagesOfAnIdleQueueExpire(t *testing.T) {
 		s := startAlone(t)
 		settings := &queue.Settings{Name: "q", Version: 1, RetentionMs: 60_000}
 		require.Equal(t, queue.OK, s.do(t, queue.Command{Kind: queue.KindConfigure, Settings: settings}).Code)
-		s.Measure()
+		s.UpdateSize()
 		empty := s.StateBytes()
 		sends := []queue.Send{{Body: make([]byte, 1000)}}
 		require.Equal(t, queue.OK, s.do(t, queue.Command{Kind: queue.KindSend, SettingsVersion: 1, Sends: sends}).Code)
 		time.Sleep(50 * time.Second)
-		s.Measure()
+		s.UpdateSize()
 		require.Greater(t, s.StateBytes(), empty+1000)
 		time.Sleep(time.Minute)
-		s.Measure()
+		s.UpdateSize()
 		require.Equal(t, empty, s.StateBytes())
 	})
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"chasqui/backend/queue"
-	"chasqui/backend/shelf"
+	"chasqui/backend/segmentstore"
 	"chasqui/node"
 	"chasqui/node/replication"
 )
@@ -17,7 +17,7 @@ type Stopped struct {
 	Unread int
 
 	state    *queue.State
-	shelf    *shelf.Shelf
+	store    *segmentstore.Store
 	captured *queue.Capture // nil until it is needed
 }
 
@@ -26,9 +26,9 @@ func ReadStopped(
 	host node.Host, replicas *replication.Stopped, number uint32, others ...replication.Copy,
 ) (*Stopped, error) {
 	s := &Stopped{state: queue.NewState()}
-	s.state.Stored = true
+	s.state.SegmentsOnDisk = true
 	var err error
-	if s.shelf, err = shelf.Open(host, replicas.Folder(number), 0); err != nil {
+	if s.store, err = segmentstore.Open(host, replicas.Folder(number), 0); err != nil {
 		return nil, err
 	}
 	s.Reached, err = replicas.Read(number, (*stoppedMachine)(s), others...)
@@ -56,7 +56,7 @@ func (s *Stopped) OpenMigrants() (incomplete []queue.PartitionID) { return s.sta
 func (s *Stopped) Messages(id queue.PartitionID, visit func([]queue.Peeked) error) error {
 	for after := uint64(0); ; {
 		found := s.state.Peek(id, after, queue.PeekMax, 0)
-		if first := slices.IndexFunc(found, func(m queue.Peeked) bool { return m.Seq >= queue.Unopened }); first >= 0 {
+		if first := slices.IndexFunc(found, func(m queue.Peeked) bool { return m.Seq >= queue.NotLoadedBit }); first >= 0 {
 			found = found[:first]
 		}
 		if len(found) == 0 {
@@ -67,12 +67,12 @@ func (s *Stopped) Messages(id queue.PartitionID, visit func([]queue.Peeked) erro
 		}
 		after = found[len(found)-1].Seq
 	}
-	return s.state.PeekLine(id, 0, s.records, visit)
+	return s.state.PeekSpilled(id, 0, s.records, visit)
 }
 
 // records returns the records of a run, or none if they cannot be read: the others are worth reading all the same.
-func (s *Stopped) records(run *queue.Run) ([]byte, error) {
-	records, err := s.shelf.Get(run)
+func (s *Stopped) records(segment *queue.Segment) ([]byte, error) {
+	records, err := s.store.Get(segment)
 	if err != nil {
 		s.Unread++
 		return nil, nil
@@ -88,7 +88,7 @@ func (s *Stopped) Log(id queue.PartitionID, visit func(found []queue.Peeked, pas
 	}
 	var readers map[queue.PartitionID]uint64
 	at := uint64(0)
-	for next := (&queue.SavedFrom{}); next != nil; {
+	for next := (&queue.CaptureCursor{}); next != nil; {
 		part, err := s.captured.Read(queue.LogPart(id), *next, s.records)
 		if err != nil {
 			return err
@@ -121,9 +121,9 @@ type stoppedMachine Stopped
 // Apply executes commands.
 func (m *stoppedMachine) Apply(now int64, operations [][]byte) []any {
 	results := m.state.Apply(now, operations)
-	for _, run := range m.state.TakeClosed() {
-		if m.shelf.Complete(run) {
-			m.state.Forget(&run)
+	for _, segment := range m.state.TakeClosedSegments() {
+		if m.store.Complete(segment) {
+			m.state.ReleaseRecords(&segment)
 		}
 	}
 	return results
@@ -132,7 +132,7 @@ func (m *stoppedMachine) Apply(now int64, operations [][]byte) []any {
 // Snapshot is never called, because nothing is replicated.
 func (m *stoppedMachine) Snapshot() (replication.Snapshot, error) {
 	captured, err := m.state.Snapshot()
-	return snapshot{captured, m.shelf}, err
+	return snapshot{captured, m.store}, err
 }
 
 // Restore replaces the state.

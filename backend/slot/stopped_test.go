@@ -21,7 +21,7 @@ func TestAStoppedSlotStillHasItsBacklog(t *testing.T) {
 		s.fillUp(t, messages/2)
 		require.NoError(t, s.replica.Snapshot())
 		s.sendNumbers(t, messages/2, messages)
-		require.Positive(t, s.shelf.Len())
+		require.Positive(t, s.store.Len())
 
 		host := s.host
 		host.Disk = host.Disk.(*memdisk.Disk).CrashKeepingEverything()

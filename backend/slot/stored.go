@@ -8,13 +8,13 @@ import (
 	"time"
 
 	"chasqui/backend/queue"
-	"chasqui/backend/shelf"
+	"chasqui/backend/segmentstore"
 	"chasqui/node"
 	"chasqui/node/replication"
 )
 
-// Every replica stores the runs of its slot on its own disk (package shelf), and then lets go of them in memory. Six
-// rules keep what was acknowledged:
+// Every replica stores the runs of its slot on its own disk (package segmentstore), and then lets go of them in memory.
+// Six rules keep what was acknowledged:
 //
 //   - An acknowledgement means what it always means: the log entry is on the disks of a majority.
 //   - A snapshot only names the runs. It counts only when each of them is on this host's disk, unless the state has
@@ -35,13 +35,13 @@ const (
 	sweepInterval = 10 * time.Second
 )
 
-// storeRuns stores closed runs, and frees the space of old ones, until ctx ends.
-func (s *Slot) storeRuns(ctx context.Context) {
+// storeSegments stores closed runs, and frees the space of old ones, until ctx ends.
+func (s *Slot) storeSegments(ctx context.Context) {
 	timer := s.host.Clock.NewTimer(node.UntilRound(s.host.Clock, sweepInterval))
 	defer timer.Stop()
 	for {
 		select {
-		case <-s.closed:
+		case <-s.storeWake:
 			s.storeClosed(ctx)
 		case <-timer.C():
 			s.sweep()
@@ -57,14 +57,14 @@ func (s *Slot) storeRuns(ctx context.Context) {
 func (s *Slot) storeClosed(ctx context.Context) {
 	for {
 		s.mu.Lock()
-		s.storingBytes.Store(s.machine.Closed())
+		s.storingBytes.Store(s.state.ClosedSegmentBytes())
 		s.closedBytes.Store(0)
-		runs := s.machine.TakeClosed()
+		segments := s.state.TakeClosedSegments()
 		s.mu.Unlock()
-		if len(runs) == 0 {
+		if len(segments) == 0 {
 			return
 		}
-		for batch := range slices.Chunk(runs, storedAtOnce) {
+		for batch := range slices.Chunk(segments, storedAtOnce) {
 			for err := s.put(s.stillClosed(batch)); err != nil; err = s.put(s.stillClosed(batch)) {
 				if !errors.Is(err, node.ErrDiskFull) {
 					s.host.Log.Error("messages cannot be stored and stay in memory; trying again", "slot", s.number, "error", err)
@@ -76,9 +76,9 @@ func (s *Slot) storeClosed(ctx context.Context) {
 			}
 			s.mu.Lock()
 			for i := range batch {
-				s.machine.Forget(&batch[i])
+				s.state.ReleaseRecords(&batch[i])
 			}
-			s.unsized = true
+			s.sizeStale = true
 			s.mu.Unlock()
 		}
 	}
@@ -86,51 +86,55 @@ func (s *Slot) storeClosed(ctx context.Context) {
 
 // stillClosed returns those of some closed runs that consumers have not got to meanwhile. The others need no place on
 // the disk.
-func (s *Slot) stillClosed(runs []queue.Run) []queue.Run {
+func (s *Slot) stillClosed(segments []queue.Segment) []queue.Segment {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(runs), func(run queue.Run) bool { return !s.machine.Holds(&run) })
+	return slices.DeleteFunc(slices.Clone(segments), func(segment queue.Segment) bool {
+		return !s.state.HoldsRecords(&segment)
+	})
 }
 
-// behind returns an error if too many runs wait to be stored. This host then takes no more log entries, because its
-// disk is slower than those of the others, or full, and its memory would fill up.
-func (s *Slot) behind() error {
+// checkWriteBacklog returns an error if too many runs wait to be stored. This host then takes no more log entries,
+// because its disk is slower than those of the others, or full, and its memory would fill up.
+func (s *Slot) checkWriteBacklog() error {
 	if waiting := s.closedBytes.Load() + s.storingBytes.Load(); waiting > waitingMax {
 		return fmt.Errorf("%d MiB of messages wait for this host's disk", waiting>>20)
 	}
 	return nil
 }
 
-// StoresMuch reports whether enough runs wait for the disk, so that others should come later.
-func (s *Slot) StoresMuch() bool { return s.closedBytes.Load()+s.storingBytes.Load() > waitingMax/4 }
+// HasWriteBacklog reports whether enough runs wait for the disk, so that others should come later.
+func (s *Slot) HasWriteBacklog() bool {
+	return s.closedBytes.Load()+s.storingBytes.Load() > waitingMax/4
+}
 
 // put stores runs, unless the last room of the disk is needed for the log.
-func (s *Slot) put(runs []queue.Run) error {
-	if len(runs) == 0 {
+func (s *Slot) put(segments []queue.Segment) error {
+	if len(segments) == 0 {
 		return nil
 	}
 	if s.replicas.Space().Level == replication.SpaceFull {
 		return node.ErrDiskFull
 	}
-	return s.shelf.Put(runs)
+	return s.store.Put(segments)
 }
 
 // sweep frees the space of runs that are not needed, and reads some of the others.
 func (s *Slot) sweep() {
 	s.forgetCapture()
-	if s.shelf.Len() == 0 {
+	if s.store.Len() == 0 {
 		return
 	}
-	s.shelf.Check(sweepInterval)
+	s.store.Check(sweepInterval)
 	if s.keepsAll() {
 		return
 	}
-	err := s.shelf.Sweep(func() (queue.Runs, error) {
-		runs := s.needed()
+	err := s.store.Sweep(func() (queue.SegmentLists, error) {
+		segments := s.needed()
 		if s.keepsAll() {
 			return nil, errInstalls
 		}
-		return runs, s.replica.Flush()
+		return segments, s.replica.Flush()
 	})
 	if errors.Is(err, errInstalls) {
 		return
@@ -142,10 +146,10 @@ func (s *Slot) sweep() {
 
 var errInstalls = errors.New("another member is about to send its state")
 
-func (s *Slot) runs() queue.Runs {
+func (s *Slot) stateSegments() queue.SegmentLists {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.machine.Runs()
+	return s.state.Segments()
 }
 
 // repairsMax is how many missing runs are fetched at a time.
@@ -154,16 +158,16 @@ const repairsMax = 64
 // repair gets missing runs from other members. Right after a start the state may still name runs that the log behind it
 // has opened. So only a run that is missing twice in a row is worth a word.
 func (s *Slot) repair(ctx context.Context) {
-	var missing []queue.Run
-	for run := range s.runs().All() {
-		if run.Records == nil && !s.shelf.Has(&run) && len(missing) < repairsMax {
-			missing = append(missing, run)
+	var missing []queue.Segment
+	for segment := range s.stateSegments().All() {
+		if segment.Records == nil && !s.store.Has(&segment) && len(missing) < repairsMax {
+			missing = append(missing, segment)
 		}
 	}
 	before, lacking := s.missing, 0
 	s.missing = nil
 	for i := range missing {
-		if s.shelf.Complete(missing[i]) {
+		if s.store.Complete(missing[i]) {
 			continue // it could not be read once, and now it can
 		}
 		records, err := s.fetch(ctx, &missing[i])
@@ -182,8 +186,8 @@ func (s *Slot) repair(ctx context.Context) {
 	s.lacking.Store(int64(lacking))
 }
 
-// Lacking returns how many stored messages no host can read. Only the leader counts them.
-func (s *Slot) Lacking() int {
+// UnreadableMessages returns how many stored messages no host can read. Only the leader counts them.
+func (s *Slot) UnreadableMessages() int {
 	if !s.replica.IsLeader() {
 		return 0
 	}
@@ -191,28 +195,28 @@ func (s *Slot) Lacking() int {
 }
 
 // recordsOf returns the records of a run that this host has.
-func (s *Slot) recordsOf(run *queue.Run) ([]byte, error) {
-	if run.Records != nil || run.ID.Number == 0 {
-		return run.Records, nil
+func (s *Slot) recordsOf(segment *queue.Segment) ([]byte, error) {
+	if segment.Records != nil || segment.ID.Number == 0 {
+		return segment.Records, nil
 	}
-	return s.shelf.Get(run)
+	return s.store.Get(segment)
 }
 
 // snapshot is a replication.Snapshot that names the runs of its slot.
 type snapshot struct {
 	*queue.Snapshot
-	shelf *shelf.Shelf
+	store *segmentstore.Store
 }
 
 // Store stores the runs that were in memory.
 func (s snapshot) Store() error {
-	var runs []queue.Run
-	for run := range s.Runs().All() {
-		if run.Records != nil {
-			runs = append(runs, run)
+	var segments []queue.Segment
+	for segment := range s.Segments().All() {
+		if segment.Records != nil {
+			segments = append(segments, segment)
 		}
 	}
-	if err := s.shelf.Put(runs); err != nil {
+	if err := s.store.Put(segments); err != nil {
 		return fmt.Errorf("store the messages that a snapshot names: %w", err)
 	}
 	return nil

@@ -44,16 +44,16 @@ type waiter struct {
 // waitTable holds the waiters of a slot.
 type waitTable struct {
 	partitions map[queue.PartitionID]*partitionWaits
-	touched    []queue.PartitionID // partitions with waiters that the entry being applied has commands for
+	dirty      []queue.PartitionID // partitions with waiters that the entry being applied has commands for
 	alarm      chan struct{}       // capacity 1: the next check may be due earlier
 }
 
 // partitionWaits are the waiters of one partition, the longest waiting first.
 type partitionWaits struct {
-	queue   list.List // of *waiter
-	known   edition   // of the settings, the same for all waiters
-	nextMs  int64     // when to check again if no command comes; 0 for never
-	touched bool
+	queue  list.List // of *waiter
+	known  edition   // of the settings, the same for all waiters
+	nextMs int64     // when to check again if no command comes; 0 for never
+	dirty  bool
 }
 
 // edition identifies a version of a partition's settings. The zero edition means that the partition has none.
@@ -74,9 +74,9 @@ func (t *waitTable) ring() {
 	}
 }
 
-func (t *waitTable) touchAll() {
+func (t *waitTable) markAllDirty() {
 	for id := range t.partitions {
-		t.touch(id)
+		t.markDirty(id)
 	}
 }
 
@@ -156,13 +156,13 @@ func (s *Slot) park(w *waiter) []*waiter {
 		}
 	}
 	w.place = p.queue.PushBack(w)
-	s.wants(w.partition)
+	s.requestReload(w.partition)
 	return s.wake(nil, w.partition, p, now)
 }
 
 // edition returns the edition of a partition's settings.
 func (s *Slot) edition(id queue.PartitionID) edition {
-	settings, ok := s.machine.Settings(id)
+	settings, ok := s.state.Settings(id)
 	return edition{settings.Version, ok}
 }
 
@@ -175,12 +175,12 @@ func (s *Slot) wake(woken []*waiter, id queue.PartitionID, p *partitionWaits, no
 			woken = append(woken, w)
 		}
 	}
-	if p.queue.Len() > 0 && s.machine.Receivable(id, now) {
+	if p.queue.Len() > 0 && s.state.Receivable(id, now) {
 		// On a FIFO queue some visible messages may be locked behind others. So one waiter at a time is woken to find
 		// out.
 		work := 1
-		if settings, _ := s.machine.Settings(id); !settings.FIFO {
-			work = s.machine.Open(id, now)
+		if settings, _ := s.state.Settings(id); !settings.FIFO {
+			work = s.state.ReceivableInMemory(id, now)
 		}
 		for work > 0 && p.queue.Len() > 0 {
 			w := p.queue.Front().Value.(*waiter)
@@ -190,7 +190,7 @@ func (s *Slot) wake(woken []*waiter, id queue.PartitionID, p *partitionWaits, no
 		}
 	}
 	if p.queue.Len() > 0 {
-		s.wants(id) // what has come may be on the disk already
+		s.requestReload(id) // what has come may be on the disk already
 		s.schedule(id, p, now)
 	}
 	return woken
@@ -198,8 +198,8 @@ func (s *Slot) wake(woken []*waiter, id queue.PartitionID, p *partitionWaits, no
 
 // schedule sets the time at which the partition is checked again if no command comes.
 func (s *Slot) schedule(id queue.PartitionID, p *partitionWaits, now int64) {
-	next, ok := s.machine.NextEvent(id, now)
-	if s.machine.Receivable(id, now) {
+	next, ok := s.state.NextEvent(id, now)
+	if s.state.Receivable(id, now) {
 		next, ok = now+recheckInterval.Milliseconds(), true
 	}
 	if !ok {

@@ -137,7 +137,8 @@ func (c *backendCommand) start(p *role) (*server.Server, error) {
 	}
 	limits.ApplyLog = c.ApplyLog
 	if c.backlogFlags != (backlogFlags{}) {
-		limits.Backlog.OpenMax, limits.Backlog.RunMessages, limits.Backlog.Ahead = c.OpenMessages, c.RunMessages, c.OpenAhead
+		limits.Backlog.ResidentMax, limits.Backlog.SegmentMessages, limits.Backlog.Ahead = c.OpenMessages, c.RunMessages,
+			c.OpenAhead
 	}
 	limits.Backlog.FileBytes = c.SegmentBytes
 	limits.Replication = c.group()
@@ -156,7 +157,7 @@ func (c *backendCommand) start(p *role) (*server.Server, error) {
 	slots := backend.NewClient(p.host, p.client, cache)
 	mover := partitions.NewClient(p.host, cache, slots)
 	p.atStop(mover.Close)
-	service.MoveWith(mover, &partitions.Migrator{Catalog: catalogClient, Backend: slots})
+	service.SetMovers(mover, &partitions.Migrator{Catalog: catalogClient, Backend: slots})
 
 	vitals, busy := vitalsOf(replicas), newBusyness(p.host.Clock)
 	describe := func() metadata.HeartbeatInfo {
@@ -178,15 +179,15 @@ func (c *backendCommand) start(p *role) (*server.Server, error) {
 			p.fail(err)
 		}
 	}, func(topology *metadata.Topology) {
-		service.LearnVersion(topology.Latest, topology.Latest != metadata.LatestUnknown)
-		service.LearnShards(topology.ShardVersions)
-		service.LearnLevel(topology.Level)
+		service.ObserveVersion(topology.Latest, topology.Latest != metadata.LatestUnknown)
+		service.ObserveShardVersions(topology.ShardVersions)
+		service.ObserveLevel(topology.Level)
 	})
 	p.shows(service.Metrics)
 	p.admin.withQueues(service.ServeQueueMetrics)
 	p.serve(self.Address, p.judged(func() (healthy, whole bool, detail string) {
 		behind := max(replicas.NotReady(), service.MembersNotReady())
-		return judgeBackend(registrar.Accepted(), service.Status(), behind, service.Lost())
+		return judgeBackend(registrar.Accepted(), service.Status(), behind, service.LostReplicas())
 	}))
 	heartbeats := p.host.Tasks.Group()
 	p.atStop(heartbeats.Stop)

@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/backend/queue"
-	"chasqui/backend/shelf"
+	"chasqui/backend/segmentstore"
 	"chasqui/cmd/chasqui/datadir"
 	"chasqui/node/health"
 	"chasqui/node/real"
@@ -25,14 +25,14 @@ import (
 // storedCopy is a run as one host has it.
 type storedCopy struct {
 	file string
-	shelf.Stored
+	segmentstore.Stored
 }
 
 // storedRuns returns the copies of the runs that all backend hosts of a stopped cluster have, by the numbers of the
 // runs.
 func storedRuns(t *testing.T, data string, hosts int) map[uint64][]storedCopy {
 	t.Helper()
-	copies := map[queue.RunID]map[int]storedCopy{}
+	copies := map[queue.SegmentID]map[int]storedCopy{}
 	for host := range hosts {
 		dir := filepath.Join(data, fmt.Sprintf("backend-%d", host+1))
 		opened, err := real.New(real.Options{Name: "test", DataDir: dir, ReadOnly: true})
@@ -42,13 +42,13 @@ func storedRuns(t *testing.T, data string, hosts int) map[uint64][]storedCopy {
 		for _, file := range files {
 			name, err := filepath.Rel(dir, file)
 			require.NoError(t, err)
-			runs, err := shelf.List(opened.Disk, filepath.ToSlash(name))
+			runs, err := segmentstore.List(opened.Disk, filepath.ToSlash(name))
 			require.NoError(t, err)
 			for _, run := range runs {
-				if copies[run.Run] == nil {
-					copies[run.Run] = map[int]storedCopy{}
+				if copies[run.Segment] == nil {
+					copies[run.Segment] = map[int]storedCopy{}
 				}
-				copies[run.Run][host] = storedCopy{file, run}
+				copies[run.Segment][host] = storedCopy{file, run}
 			}
 		}
 		opened.Tasks.Stop()
@@ -74,7 +74,7 @@ func snapshotsSince(t *testing.T, data string, since time.Time) (replicas int) {
 		require.NoError(t, err)
 		if slices.ContainsFunc(files, func(file os.DirEntry) bool {
 			info, err := file.Info()
-			return err == nil && !shelf.IsFile(file.Name()) && info.ModTime().After(since)
+			return err == nil && !segmentstore.IsFile(file.Name()) && info.ModTime().After(since)
 		}) {
 			replicas++
 		}

@@ -304,7 +304,7 @@ func reachPartitions(p *role, cfg *server.Config) {
 			Text: progress.Text}, err
 	}
 	cfg.Load = func(ctx context.Context, address string, slot uint16) (load placement.SlotLoad, known bool) {
-		answer, err := backend.AskLoad(ctx, p.client, address, slot)
+		answer, err := backend.GetLoad(ctx, p.client, address, slot)
 		load = placement.SlotLoad{Slot: slot, Rate: answer.Rate}
 		for _, h := range answer.Hot {
 			load.Hot = append(load.Hot, placement.PartitionLoad{Account: h.Account, Name: h.Name, Partition: h.Partition,

@@ -42,7 +42,7 @@ func (f *backlogFlags) Validate() error {
 	if f.OpenAhead <= 0 {
 		return fmt.Errorf("--open-ahead %v: must be more than 0", f.OpenAhead)
 	}
-	if most := server.DefaultConfig().Backlog.RunMessages; f.RunMessages < 1 || f.RunMessages > most {
+	if most := server.DefaultConfig().Backlog.SegmentMessages; f.RunMessages < 1 || f.RunMessages > most {
 		return fmt.Errorf("--run-messages %d: 1 to %d are possible", f.RunMessages, most)
 	}
 	return nil

@@ -37,8 +37,8 @@ func (c *statusCommand) askQueues(host node.Host, client *rpc.Client, service *m
 	}
 	queues := partitions.NewClient(host, cache, backend.NewClient(host, client, cache))
 	defer queues.Close()
-	found, err := partitions.Attention(ctx, queues, slots, partitions.Selection{}, host.Clock.Now())
-	r.counted, r.worst = err == nil, partitions.Worst(found)
+	found, err := partitions.CurrentConcerns(ctx, queues, slots, partitions.Selection{}, host.Clock.Now())
+	r.counted, r.worst = err == nil, partitions.WorstConcerns(found)
 	for i := range found {
 		r.Attention = append(r.Attention, attentionReport{found[i].Account, found[i].Queue, found[i].String()})
 	}

@@ -37,17 +37,17 @@ type Counts struct {
 	slots func() []uint16
 
 	mu      sync.Mutex // guards the fields below
-	asked   map[queue.Asked]uint64
+	asked   map[queue.RequestCount]uint64
 	reports bool // a task sends them
 }
 
 // New returns an empty Counts. slots returns the numbers of all slots.
 func New(host node.Host, hosts Hosts, slots func() []uint16) *Counts {
-	return &Counts{host: host, hosts: hosts, slots: slots, asked: map[queue.Asked]uint64{}}
+	return &Counts{host: host, hosts: hosts, slots: slots, asked: map[queue.RequestCount]uint64{}}
 }
 
 // Add counts requests.
-func (c *Counts) Add(asked queue.Asked) {
+func (c *Counts) Add(asked queue.RequestCount) {
 	requests := asked.Requests
 	asked.Requests = 0
 	c.mu.Lock()
@@ -104,12 +104,12 @@ func (c *Counts) Report(ctx context.Context) {
 }
 
 // take returns all counts, in parts that fit into a queue.Bill, and begins anew.
-func (c *Counts) take() [][]queue.Asked {
+func (c *Counts) take() [][]queue.RequestCount {
 	c.mu.Lock()
 	taken := c.asked
-	c.asked = make(map[queue.Asked]uint64, min(len(taken), countsMax))
+	c.asked = make(map[queue.RequestCount]uint64, min(len(taken), countsMax))
 	c.mu.Unlock()
-	list := slices.SortedFunc(maps.Keys(taken), queue.Asked.Compare)
+	list := slices.SortedFunc(maps.Keys(taken), queue.RequestCount.Compare)
 	for i := range list {
 		list[i].Requests = taken[list[i]]
 	}

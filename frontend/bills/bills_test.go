@@ -19,7 +19,7 @@ import (
 type slots struct {
 	mu    sync.Mutex
 	errs  map[uint16]error
-	asked map[queue.Asked]uint64
+	asked map[queue.RequestCount]uint64
 }
 
 func (s *slots) Bill(_ context.Context, slot uint16, bill *queue.Bill) error {
@@ -55,12 +55,12 @@ func numbers() []uint16 { return []uint16{0, 1, 2} }
 
 func TestADeadFrontendLosesItsLastMinute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		host, to := nodetest.RealHost(t), &slots{asked: map[queue.Asked]uint64{}}
+		host, to := nodetest.RealHost(t), &slots{asked: map[queue.RequestCount]uint64{}}
 		host.Tasks = host.Tasks.Group()
 		counts := New(host, to, numbers)
 		const seconds = 200
 		for range seconds {
-			counts.Add(queue.Asked{Payer: "1", Name: "orders", Action: "EmptyReceive", Requests: 1})
+			counts.Add(queue.RequestCount{Payer: "1", Name: "orders", Action: "EmptyReceive", Requests: 1})
 			time.Sleep(time.Second)
 		}
 		host.Tasks.Stop() // as if the process were killed: no last report
@@ -70,11 +70,11 @@ func TestADeadFrontendLosesItsLastMinute(t *testing.T) {
 }
 
 func TestCountsWaitForASlot(t *testing.T) {
-	host, to := nodetest.RealHost(t), &slots{asked: map[queue.Asked]uint64{}}
+	host, to := nodetest.RealHost(t), &slots{asked: map[queue.RequestCount]uint64{}}
 	counts := New(host, to, numbers)
 	add := func(n int) {
 		for i := range n {
-			counts.Add(queue.Asked{Payer: "1", Name: fmt.Sprint(i), Action: "GetQueueUrl", Requests: 2})
+			counts.Add(queue.RequestCount{Payer: "1", Name: fmt.Sprint(i), Action: "GetQueueUrl", Requests: 2})
 		}
 	}
 	away := fmt.Errorf("%w: no leader", backend.ErrUnavailable)
@@ -99,17 +99,17 @@ func TestCountsWaitForASlot(t *testing.T) {
 }
 
 func TestCountsHaveABound(t *testing.T) {
-	counts := New(nodetest.RealHost(t), &slots{asked: map[queue.Asked]uint64{}}, numbers)
+	counts := New(nodetest.RealHost(t), &slots{asked: map[queue.RequestCount]uint64{}}, numbers)
 	for i := range 3 * countsMax {
-		counts.Add(queue.Asked{Payer: fmt.Sprint(i), Name: fmt.Sprint(i), Action: "GetQueueUrl", Requests: 1})
+		counts.Add(queue.RequestCount{Payer: fmt.Sprint(i), Name: fmt.Sprint(i), Action: "GetQueueUrl", Requests: 1})
 	}
 	require.Len(t, counts.asked, 2*countsMax+1)
-	require.EqualValues(t, countsMax, counts.asked[queue.Asked{Payer: queue.OtherPayers, Action: "GetQueueUrl"}])
+	require.EqualValues(t, countsMax, counts.asked[queue.RequestCount{Payer: queue.OtherPayers, Action: "GetQueueUrl"}])
 }
 
 func BenchmarkBill(b *testing.B) {
-	counts := New(nodetest.RealHost(b), &slots{asked: map[queue.Asked]uint64{}}, numbers)
+	counts := New(nodetest.RealHost(b), &slots{asked: map[queue.RequestCount]uint64{}}, numbers)
 	for b.Loop() {
-		counts.Add(queue.Asked{Payer: "111122223333", Name: "orders", Action: "GetQueueUrl", Requests: 1})
+		counts.Add(queue.RequestCount{Payer: "111122223333", Name: "orders", Action: "GetQueueUrl", Requests: 1})
 	}
 }

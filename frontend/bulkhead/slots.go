@@ -119,8 +119,8 @@ func (s *Slots) Stats(ctx context.Context, number uint16, partition queue.Partit
 }
 
 // List is like that of the next Backend, with the errors of Do.
-func (s *Slots) List(ctx context.Context, number uint16, query *queue.Query) (*backend.Listed, error) {
-	return look(ctx, s, number, func(ctx context.Context) (*backend.Listed, error) {
+func (s *Slots) List(ctx context.Context, number uint16, query *queue.Query) (*backend.ListResponse, error) {
+	return look(ctx, s, number, func(ctx context.Context) (*backend.ListResponse, error) {
 		return s.Backend.List(ctx, number, query)
 	})
 }

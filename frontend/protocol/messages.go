@@ -17,7 +17,7 @@ type OutgoingMessage struct {
 	// In their own logs it is the message group if each group deduplicates for itself. In the queues of subscribers it
 	// is the sequence number, because the topic has deduplicated already, and its messages may come late.
 	Once string
-	// IDPrefix begins the message id, whose rest is random. Only topics set it, for backups (queue.HandedID).
+	// IDPrefix begins the message id, whose rest is random. Only topics set it, for backups (queue.ForwardedIDPrefix).
 	IDPrefix []byte
 }
 

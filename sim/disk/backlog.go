@@ -6,18 +6,19 @@ import (
 	"slices"
 
 	"chasqui/backend/queue"
-	"chasqui/backend/shelf"
+	"chasqui/backend/segmentstore"
 )
 
 // runCopy is a run of messages as one disk has it.
 type runCopy struct {
 	disk int
 	file string
-	shelf.Stored
+	segmentstore.Stored
 }
 
-// RotRuns damages the latest runs of messages that several disks have (package backend/shelf), at most so many: one
-// byte in each copy. No two copies are damaged at the same byte, and none twice. It returns the damage to each disk.
+// RotRuns damages the latest runs of messages that several disks have (package backend/segmentstore), at most so many:
+// one byte in each copy. No two copies are damaged at the same byte, and none twice. It returns the damage to each
+// disk.
 func RotRuns(rng *rand.Rand, disks []*Disk, most int) [][]Damage {
 	damages := make([][]Damage, len(disks))
 	for _, copies := range runsOf(disks) {
@@ -46,21 +47,21 @@ func RotRuns(rng *rand.Rand, disks []*Disk, most int) [][]Damage {
 // runsOf returns the copies of each run, the latest runs first.
 func runsOf(disks []*Disk) [][]runCopy {
 	type key struct {
-		run queue.RunID
+		run queue.SegmentID
 		sum uint64
 	}
 	found := map[key][]runCopy{}
 	for i, d := range disks {
 		for _, file := range d.stored.Files() {
-			if !shelf.IsFile(file.Name) {
+			if !segmentstore.IsFile(file.Name) {
 				continue
 			}
-			runs, err := shelf.List(d.stored, file.Name)
+			runs, err := segmentstore.List(d.stored, file.Name)
 			if err != nil {
 				continue // it is damaged already
 			}
 			for _, run := range runs {
-				found[key{run.Run, run.Sum}] = append(found[key{run.Run, run.Sum}], runCopy{i, file.Name, run})
+				found[key{run.Segment, run.Sum}] = append(found[key{run.Segment, run.Sum}], runCopy{i, file.Name, run})
 			}
 		}
 	}
@@ -70,8 +71,8 @@ func runsOf(disks []*Disk) [][]runCopy {
 	}
 	slices.SortFunc(runs, func(a, b []runCopy) int {
 		first, second := &a[0], &b[0]
-		return cmp.Or(cmp.Compare(second.Run.Number, first.Run.Number),
-			first.Run.Partition.Compare(second.Run.Partition), cmp.Compare(first.Sum, second.Sum))
+		return cmp.Or(cmp.Compare(second.Segment.Number, first.Segment.Number),
+			first.Segment.Partition.Compare(second.Segment.Partition), cmp.Compare(first.Sum, second.Sum))
 	})
 	return runs
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/backend/queue"
-	"chasqui/backend/shelf"
+	"chasqui/backend/segmentstore"
 	"chasqui/node/nodetest"
 	"chasqui/sim/world"
 )
@@ -17,19 +17,19 @@ import (
 // No disk has the rotten runs any more, and together they have them.
 func TestRunsRotOnEachDiskAtOtherBytes(t *testing.T) {
 	rng := world.Stream(1, "test")
-	var runs []queue.Run
+	var runs []queue.Segment
 	for i := range 5 {
 		records := bytes.Repeat([]byte(fmt.Sprint("message ", i)), 20)
-		id := queue.RunID{Number: uint64(i) + 1}
-		runs = append(runs, queue.Run{ID: id, Size: len(records), Sum: xxhash.Sum64(records), Records: records})
+		id := queue.SegmentID{Number: uint64(i) + 1}
+		runs = append(runs, queue.Segment{ID: id, Size: len(records), Sum: xxhash.Sum64(records), Records: records})
 	}
 	var disks []*Disk
-	var shelves []*shelf.Shelf
+	var shelves []*segmentstore.Store
 	for range 3 {
 		d := New(rng, DefaultConfig())
 		host := nodetest.RealHost(t)
 		host.Disk = d.stored
-		s, err := shelf.Open(host, "runs", 1000)
+		s, err := segmentstore.Open(host, "runs", 1000)
 		require.NoError(t, err)
 		require.NoError(t, s.Put(runs))
 		disks, shelves = append(disks, d), append(shelves, s)
@@ -44,10 +44,10 @@ func TestRunsRotOnEachDiskAtOtherBytes(t *testing.T) {
 		for _, s := range shelves {
 			_, err := s.Get(&runs[i])
 			require.Equal(t, i >= 3, err != nil, "the latest two rot")
-			left, _ := s.Remains(&runs[i])
+			left, _ := s.ReadDamaged(&runs[i])
 			copies = append(copies, left)
 		}
-		records, ok := shelf.Combine(&runs[i], copies)
+		records, ok := segmentstore.Combine(&runs[i], copies)
 		require.True(t, ok)
 		require.Equal(t, runs[i].Records, records)
 	}

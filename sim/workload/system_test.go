@@ -237,8 +237,8 @@ func (s *system) moveOne(slot uint16, o *queue.PendingMove) {
 			panic("transfer: " + result.Code.String())
 		}
 	}
-	s.apply(slot, &queue.Command{Partition: o.Partition, Kind: queue.KindSettle,
-		Settle: &queue.Settle{Through: o.Moved.Number, Returned: !there}})
+	s.apply(slot, &queue.Command{Partition: o.Partition, Kind: queue.KindFinishMoves,
+		FinishMoves: &queue.FinishMoves{Through: o.Moved.Number, Cancelled: !there}})
 }
 
 // lookEvery is how often a long poll looks.

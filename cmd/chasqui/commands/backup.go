@@ -109,7 +109,7 @@ func install(a *access.Admin, g *cli.Global, given []cli.Address,
 	return a.Reach(func(cache *metadata.Cache, slots *backend.Client) error {
 		client := partitions.NewClient(a.Host, cache, slots)
 		defer client.Close()
-		client.Restores = true
+		client.AllowRestoring = true
 		in := &backup.Installation{
 			Host: a.Host, Catalog: a.Client, Slots: slots, Partitions: client,
 			Keys: func(ctx context.Context, id uint64) ([][]byte, error) {

@@ -57,7 +57,7 @@ func (c *Console) latest(q *question, record *catalog.Queue) (found []frontend.P
 	for i := range first {
 		seen[first[i].Partition] = first[i].Seq
 	}
-	if len(first) > 0 && queue.IsInLine(first[0].Seq) {
+	if len(first) > 0 && queue.IsSpilled(first[0].Seq) {
 		next, err := c.Messages.Peek(q.r.Context(), record, seen, 1)
 		return first, len(next) > 0, err
 	}
@@ -198,7 +198,7 @@ func (c *Console) fates(q *question) (any, error) {
 			return nil, err
 		}
 	}
-	fate, err := partitions.FateOf(q.r.Context(), c.Lives, record, ids, since)
+	fate, err := partitions.OutcomesSince(q.r.Context(), c.Lives, record, ids, since)
 	return map[string]any{"deleted": fate.Deleted, "dead": fate.Dead, "deadAt": fate.DeadMs}, err
 }
 

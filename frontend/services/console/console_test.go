@@ -307,7 +307,7 @@ func TestPagesGoOnWithTheBacklogOnTheDisks(t *testing.T) {
 		f := newFake(time.Now)
 		f.queues["orders"].messages = f.queues["orders"].messages[:7]
 		for i := open; i < 7; i++ {
-			f.queues["orders"].messages[i].Seq |= queue.InLine
+			f.queues["orders"].messages[i].Seq |= queue.SpilledBit
 		}
 		b := &browser{t: t, console: newConsole(t, f, Config{Open: true})}
 		for _, resource := range []string{"messages", "found"} {
@@ -705,7 +705,7 @@ func TestGraphsShowWhatHostsRemember(t *testing.T) {
 	began := time.UnixMilli(1_800_000_000_000)
 	q := &question{r: httptest.NewRequest("GET", "/", nil), session: &session{}, values: url.Values{"range": {"10m"}},
 		now: began.Add(time.Second)}
-	f.past = func(asked *backend.PastQuestion) (*backend.Past, error) {
+	f.past = func(asked *backend.PastRequest) (*backend.Past, error) {
 		require.Equal(t, began.Add(10*time.Second-10*time.Minute).UnixMilli(), asked.FromMs)
 		past := &backend.Past{Watched: make([]time.Duration, asked.Steps),
 			Queues: map[uint64]*backend.PastQueue{7: {Changes: make([]queue.Change, asked.Steps)}}}
@@ -737,7 +737,7 @@ func TestGraphsShowWhatHostsRemember(t *testing.T) {
 	g = c.graphOf(q, []uint16{0}, &graphed{queue: 7, createdMs: created, visible: 100})
 	require.Equal(t, "60 80 100 ", values(g.Visible), "there is no time before the creation")
 
-	f.past = func(asked *backend.PastQuestion) (*backend.Past, error) {
+	f.past = func(asked *backend.PastRequest) (*backend.Past, error) {
 		changes, id := []queue.Change{{Sent: 30, Visible: 30}, {Sent: 20, Visible: 29}}, uint64(0)
 		if asked.Queues != nil {
 			changes, id = []queue.Change{{Visible: 30}, {Sent: 10, Visible: 9}}, asked.Queues[0]
@@ -748,7 +748,7 @@ func TestGraphsShowWhatHostsRemember(t *testing.T) {
 	g = c.graphOf(q, []uint16{0}, &graphed{account: "1", without: []uint64{9}, visible: 25})
 	require.Equal(t, []string{"3 1 ", "5 25 "}, []string{values(g.Sent), values(g.Visible)})
 
-	f.past = func(*backend.PastQuestion) (*backend.Past, error) {
+	f.past = func(*backend.PastRequest) (*backend.Past, error) {
 		changes := []queue.Change{{Sent: 60, Visible: 1}, {Sent: 10, Visible: 1}}
 		return &backend.Past{Watched: []time.Duration{10 * time.Second, time.Second},
 			Queues: map[uint64]*backend.PastQueue{7: {Changes: changes}}}, nil
@@ -758,7 +758,7 @@ func TestGraphsShowWhatHostsRemember(t *testing.T) {
 	require.Equal(t, []string{"6 6.36 ", "1 2 "}, []string{values(g.Sent), values(g.Visible)},
 		"a step that has just begun says little")
 
-	f.past = func(*backend.PastQuestion) (*backend.Past, error) {
+	f.past = func(*backend.PastRequest) (*backend.Past, error) {
 		return nil, errors.New("hosts of an earlier version")
 	}
 	q.values.Set("range", "1h")

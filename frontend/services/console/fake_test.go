@@ -51,7 +51,7 @@ type fake struct {
 	last    []byte          // the request of the last SendMessage or StartMessageMoveTask
 	life    []history.Event // what happened to every message
 	// past, if it is not nil, answers instead of Past.
-	past func(*backend.PastQuestion) (*backend.Past, error)
+	past func(*backend.PastRequest) (*backend.Past, error)
 }
 
 type fakeQueue struct {
@@ -262,7 +262,7 @@ func (f *fake) Published(context.Context, []uint16) (map[uint64]float64, error) 
 }
 
 // Past implements Queues. Every queue was always as busy as it is, and backend-2 was away for a while.
-func (f *fake) Past(_ context.Context, asked *backend.PastQuestion) (*backend.Past, error) {
+func (f *fake) Past(_ context.Context, asked *backend.PastRequest) (*backend.Past, error) {
 	if f.past != nil {
 		return f.past(asked)
 	}
@@ -342,7 +342,7 @@ func (f *fake) Peek(_ context.Context, record *catalog.Queue, after map[int]uint
 		return all[len(all)-1:], nil
 	}
 	for _, m := range f.queues[record.Name].messages {
-		if m.Seq > after[0] && queue.IsInLine(m.Seq) == queue.IsInLine(after[0]) && len(list) < most {
+		if m.Seq > after[0] && queue.IsSpilled(m.Seq) == queue.IsSpilled(after[0]) && len(list) < most {
 			list = append(list, m)
 		}
 	}

@@ -87,7 +87,7 @@ func (c *Console) overview(q *question) (any, error) {
 	if view.numbers != nil {
 		concerns = view.Concerns
 	}
-	verdict := status.Judge(findings, served, partitions.Worst(concerns), len(concerns))
+	verdict := status.Judge(findings, served, partitions.WorstConcerns(concerns), len(concerns))
 	view.Verdict = verdictView{verdict.Text, verdict.Severity, verdict.When, millis(verdict.Since)}
 	view.Problems = problemsOf(status.Incidents(*findings))
 	return view, nil

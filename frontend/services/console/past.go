@@ -69,7 +69,7 @@ type keptPast struct {
 }
 
 // pastOf asks how busy some queues were, unless it has the answer to the same question.
-func (c *Console) pastOf(ctx context.Context, question *backend.PastQuestion) (*backend.Past, error) {
+func (c *Console) pastOf(ctx context.Context, question *backend.PastRequest) (*backend.Past, error) {
 	key, now := fmt.Sprint(question.Slots, question.Queues, question.Account, question.Step, question.Steps),
 		c.host.Clock.Now()
 	c.pasts.mu.Lock()
@@ -110,7 +110,7 @@ func (c *Console) graphOf(q *question, slots []uint16, of *graphed) graph {
 		shown = ranges[rangeDefault]
 	}
 	step, steps := shown.step.Milliseconds(), int(shown.back/shown.step)
-	question := &backend.PastQuestion{Slots: slots, Account: of.account, Step: shown.step, Steps: steps}
+	question := &backend.PastRequest{Slots: slots, Account: of.account, Step: shown.step, Steps: steps}
 	if of.queue != 0 {
 		question.Queues = []uint64{of.queue}
 	}
@@ -205,7 +205,7 @@ func (g *graph) markAway(hosts map[string][]bool, first, last int) {
 		if len(absent[a]) > 1 {
 			verb = "have"
 		}
-		lasted := partitions.Lasting(time.Duration(int64(a.ended-a.began)*g.Step) * time.Millisecond)
+		lasted := partitions.FormatDuration(time.Duration(int64(a.ended-a.began)*g.Step) * time.Millisecond)
 		text := fmt.Sprintf("%s %s no history for about %s", strings.Join(absent[a], ", "), verb, lasted)
 		g.Marks = append(g.Marks, mark{a.began, g.fromMs + int64(a.began)*g.Step, text})
 	}
@@ -252,7 +252,7 @@ const (
 // addSparks adds how many messages were visible in the last minutes to the first rows of a list, if hosts tell.
 func (c *Console) addSparks(q *question, rows []queueView) {
 	step := sparkStep.Milliseconds()
-	question := &backend.PastQuestion{Slots: c.Records.Slots(), Step: sparkStep, Steps: sparkPoints}
+	question := &backend.PastRequest{Slots: c.Records.Slots(), Step: sparkStep, Steps: sparkPoints}
 	question.FromMs = max(0, (q.now.UnixMilli()/step+1-sparkPoints)*step)
 	for i := range rows {
 		if rows[i].id != 0 && len(question.Queues) < sparksMax { // others have never been used

@@ -182,7 +182,7 @@ func (c *Console) queue(q *question) (any, error) {
 		}
 	}
 	view.queueView, view.Expired, view.ExpiredAt = c.view(view.Now, &counts), counts.Missed, counts.ExpiredMs
-	courses, _ := partitions.Courses(q.r.Context(), c.Queues, slotsOf(record), view.Now, found) // as for the overview
+	courses, _ := partitions.QueueTrends(q.r.Context(), c.Queues, slotsOf(record), view.Now, found) // as for the overview
 	if concerns := partitions.Concerns(view.Now, courses); len(concerns) > 0 {
 		view.Concern = &concerns[0]
 	}

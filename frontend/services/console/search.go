@@ -99,7 +99,7 @@ func (c *Console) life(q *question) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	moments, err := partitions.Life(q.r.Context(), registry{c}, c.Lives, c.visitorOf(q).Account, q.text("name"), id)
+	moments, err := partitions.Timeline(q.r.Context(), registry{c}, c.Lives, c.visitorOf(q).Account, q.text("name"), id)
 	if err != nil && (len(moments) == 0 || errors.Is(err, metadata.ErrNoSuchQueue)) {
 		return nil, err
 	}

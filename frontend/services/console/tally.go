@@ -129,11 +129,11 @@ func (c *Console) count(q *question) (*numbers, error) {
 		return nil, err
 	}
 	slots := c.Records.Slots()
-	notable, total, err := partitions.Notable(ctx, c.Queues, slots, partitions.Selection{Account: account})
+	notable, total, err := partitions.NotableQueues(ctx, c.Queues, slots, partitions.Selection{Account: account})
 	if err != nil {
 		return nil, err
 	}
-	courses, _ := partitions.Courses(ctx, c.Queues, slots, nowMs, notable) // without the past it judges by age
+	courses, _ := partitions.QueueTrends(ctx, c.Queues, slots, nowMs, notable) // without the past it judges by age
 	without := map[uint64]*partitions.QueueStats{}
 	for i := range courses {
 		if courses[i].HasDeadLetters { // of any account

@@ -18,8 +18,8 @@ import (
 )
 
 // While a FIFO queue has a source, messages that are sent here wait until everything older of their group has come from
-// there (backend/queue/behind.go). This file sends the markers that prove it. The frontend remembers which it has sent.
-// If another one takes over, it sends them again, and markers of both are good.
+// there (backend/queue/sourcewait.go). This file sends the markers that prove it. The frontend remembers which it has
+// sent. If another one takes over, it sends them again, and markers of both are good.
 //
 // Consumers of the source would take the markers. So these stop first, and a marker that does not return is sent again.
 
@@ -130,7 +130,7 @@ func (s *source) mark(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	s.mu.Lock()
-	after, full := max(s.markers.after, queue.BeforeLater), len(s.markers.groups) >= groupsMax
+	after, full := max(s.markers.after, queue.BeforeDeferred), len(s.markers.groups) >= groupsMax
 	now := s.Host.Clock.Now()
 	rests, there := now.Before(s.markers.next) || now.Before(s.next), s.there
 	s.mu.Unlock()
@@ -184,7 +184,7 @@ func (m *markers) rest(now time.Time, err error) {
 }
 
 // wait notes messages that wait.
-func (s *source) wait(waiting []queue.Freed) {
+func (s *source) wait(waiting []queue.ReleasedGroup) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.markers.groups == nil {

@@ -42,7 +42,7 @@ func (s *Service) store(
 	for i := range messages {
 		m := &messages[i]
 		if m.Through > 0 {
-			fetch.Freed = append(fetch.Freed, queue.Freed{Group: m.GroupID.Value, Through: m.Through})
+			fetch.Released = append(fetch.Released, queue.ReleasedGroup{Group: m.GroupID.Value, Through: m.Through})
 			if copies {
 				fetch.DelayMs = int64(record.Attributes.DelaySeconds) * 1000
 			}
@@ -63,7 +63,7 @@ func (s *Service) store(
 			fetch.Messages = append(fetch.Messages, one)
 		}
 	}
-	if len(fetch.Messages)+len(deleted)+len(fetch.Freed) == 0 {
+	if len(fetch.Messages)+len(deleted)+len(fetch.Released) == 0 {
 		return refused, nil
 	}
 	var recheck func(newer *catalog.Queue) error
@@ -109,10 +109,12 @@ func storable(m *Message, one *queue.Fetched) bool {
 
 // waiting returns the next messages that wait until everything older of their group has come from the source. They are
 // behind the one with a number, and in order.
-func (s *Service) waiting(ctx context.Context, record *catalog.Queue, after uint64) (waiting []queue.Freed, err error) {
+func (s *Service) waiting(
+	ctx context.Context, record *catalog.Queue, after uint64,
+) (waiting []queue.ReleasedGroup, err error) {
 	found, err := s.frontend.Partitions.Peek(ctx, record, map[int]uint64{0: after}, queue.PeekMax)
 	for i := range found {
-		waiting = append(waiting, queue.Freed{Group: found[i].Group, Through: found[i].Seq})
+		waiting = append(waiting, queue.ReleasedGroup{Group: found[i].Group, Through: found[i].Seq})
 	}
 	return waiting, err
 }

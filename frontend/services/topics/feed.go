@@ -225,7 +225,7 @@ func (s *Service) give(
 func (s *Service) wrapped(
 	ctx context.Context, one *subscription, to queue.Target, m *published,
 ) (protocol.OutgoingMessage, error) {
-	handed := queue.HandedID(one.record.Name, m.storedID)
+	handed := queue.ForwardedIDPrefix(one.record.Name, m.storedID)
 	entry := protocol.OutgoingMessage{DeduplicationID: protocol.Some(m.id), IDPrefix: handed[:]}
 	fifo := strings.HasSuffix(to.Name, fifoSuffix)
 	if m.GroupID != "" && m.sequence == "" { // a standard queue gets no group from a FIFO topic

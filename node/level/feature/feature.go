@@ -119,7 +119,7 @@ const (
 	// SourceOptions gives queues elsewhere a region, lets a FIFO source be read without markers, and refuses the settings
 	// that do not work with a source (Catalog.checkSource).
 	SourceOptions = 9
-	// ExplicitFailures lets a receiver decide which messages have failed (Receive.Spares, VisibilityChange.Failed).
+	// ExplicitFailures lets a receiver decide which messages have failed (Receive.NoRedrive, VisibilityChange.Failed).
 	ExplicitFailures = 9
 	// WithholdAll lets slots also pause subscriptions and migrations during a backup.
 	WithholdAll = 9

@@ -112,7 +112,7 @@ func allAfter(seq uint64) map[int]uint64 {
 func delayed(
 	ctx context.Context, a *access.Admin, frontends *access.FrontendFlags, request *peek.Request, ids []string,
 ) (found []types.Message, err error) {
-	for _, after := range []uint64{queue.BeforeLater, 0} {
+	for _, after := range []uint64{queue.BeforeDeferred, 0} {
 		request.After = allAfter(after)
 		for len(found) < len(ids) {
 			request.Most = peekMax
@@ -124,7 +124,7 @@ func delayed(
 				break
 			}
 			for partition, last := range request.After {
-				if after == 0 && last > queue.BeforeLater { // the first look has seen the others
+				if after == 0 && last > queue.BeforeDeferred { // the first look has seen the others
 					request.After[partition] |= queue.OnlyArrived
 				}
 			}

@@ -221,8 +221,8 @@ func (c *deadLetterRedriveCommand) follow(ctx context.Context, g *cli.Global, m 
 		for {
 			record, err := cache.Queue(ctx, access.AccountOf(*m.to), line.To)
 			if err == nil {
-				var fate partitions.Fate
-				if fate, err = partitions.FateOf(ctx, hosts, record, ids, 0); err == nil {
+				var fate partitions.MessageOutcomes
+				if fate, err = partitions.OutcomesSince(ctx, hosts, record, ids, 0); err == nil {
 					line.note(&fate)
 				}
 			}
@@ -250,7 +250,7 @@ func (c *deadLetterRedriveCommand) follow(ctx context.Context, g *cli.Global, m 
 }
 
 // note takes what is known now. A busy slot forgets messages after a while, so the numbers never fall.
-func (l *changedLine) note(fate *partitions.Fate) {
+func (l *changedLine) note(fate *partitions.MessageOutcomes) {
 	if l.Processed != nil {
 		fate.Deleted, fate.Dead = max(fate.Deleted, *l.Processed), max(fate.Dead, *l.Dead)
 	}

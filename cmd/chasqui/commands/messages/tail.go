@@ -110,7 +110,7 @@ func (t *tail) begin(ctx context.Context, count int) error {
 	}
 	t.request.Latest = false
 	for i := range latest {
-		if queue.Waits(latest[i].Seq) { // no other is there
+		if queue.IsDeferred(latest[i].Seq) { // no other is there
 			t.request.After[latest[i].Partition] = 0
 			continue
 		}
@@ -128,7 +128,7 @@ func (t *tail) look(ctx context.Context) ([]peek.Message, error) {
 	}
 	found, err := look(ctx, t.admin, t.frontends, &t.request)
 	found = slices.DeleteFunc(found, func(m peek.Message) bool {
-		if queue.Waits(m.Seq) {
+		if queue.IsDeferred(m.Seq) {
 			t.arrived = queue.OnlyArrived // hosts of earlier versions have no such messages, and do not know this
 			shown[m.Partition] += 0       // so that the next look says it of this partition too
 			return true
@@ -222,9 +222,9 @@ func (c *traceCommand) Run(g *cli.Global, m *Command) error {
 			c.ID)
 	}
 	return c.Ask(g, func(ctx context.Context, admin *access.Admin) error {
-		var life []partitions.Moment
+		var life []partitions.TimelineEvent
 		err := admin.Reach(func(_ *metadata.Cache, hosts *backend.Client) (err error) {
-			life, err = partitions.Life(ctx, admin.Client, hosts, c.Account, c.Queue, [16]byte(id))
+			life, err = partitions.Timeline(ctx, admin.Client, hosts, c.Account, c.Queue, [16]byte(id))
 			return err
 		})
 		if errors.Is(err, metadata.ErrNoSuchQueue) {

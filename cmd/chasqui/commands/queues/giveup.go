@@ -113,7 +113,7 @@ func (c *giveUpCommand) decide(
 	for i := range lost {
 		l := &lost[i]
 		lines[i] = lostLine{
-			Partition: l.Partition, Part: l.Run, Messages: l.Messages, Readable: l.Readable,
+			Partition: l.Partition, Part: l.Segment, Messages: l.Messages, Readable: l.Readable,
 			Oldest: time.UnixMilli(l.OldestMs).UTC(), Newest: time.UnixMilli(l.NewestMs).UTC(),
 			Hopes: append([]string{}, l.Hopes...),
 		}
@@ -149,9 +149,9 @@ func (c *giveUpCommand) decide(
 		}
 		var hope string
 		slot, id := record.Slots[lost[i].Partition], partitions.IDOf(record, lost[i].Partition)
-		if lines[i].GivenUp, hope, err = hosts.GiveUp(ctx, slot, id, lost[i].Run); hope != "" {
+		if lines[i].GivenUp, hope, err = hosts.GiveUp(ctx, slot, id, lost[i].Segment); hope != "" {
 			refusal = cli.Unavailable("part %d of partition %d stays, because hosts may still have it: %s",
-				lost[i].Run, lost[i].Partition, hope)
+				lost[i].Segment, lost[i].Partition, hope)
 		} else if err != nil {
 			refusal = err
 		}

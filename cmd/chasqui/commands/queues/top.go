@@ -185,7 +185,7 @@ func topRows(lines []topLine) (rows [][]string) {
 
 // top looks at queues, and counts what happens between two looks.
 type top struct {
-	queues    partitions.Observed
+	queues    partitions.QueueObserver
 	slots     []uint16
 	selection partitions.Selection
 	by        string
@@ -233,7 +233,7 @@ func (t *top) look(ctx context.Context, now time.Time, count int) ([]topLine, st
 	}
 	t.at, t.before = now, seen
 	if now.Sub(t.concernsAt) >= topAttention {
-		if t.concerns, err = partitions.Attention(ctx, t.queues, t.slots, t.selection, now); err != nil {
+		if t.concerns, err = partitions.CurrentConcerns(ctx, t.queues, t.slots, t.selection, now); err != nil {
 			return nil, "", err
 		}
 		t.concernsAt = now

@@ -36,7 +36,7 @@ func (f *fakeQueues) TopQueues(_ context.Context, _ []uint16, _ partitions.Selec
 }
 
 // Past says that the first queue has grown for ten minutes.
-func (f *fakeQueues) Past(_ context.Context, asked *backend.PastQuestion) (*backend.Past, error) {
+func (f *fakeQueues) Past(_ context.Context, asked *backend.PastRequest) (*backend.Past, error) {
 	past := &backend.Past{Queues: map[uint64]*backend.PastQueue{1: {Changes: make([]queue.Change, asked.Steps)}}}
 	for step := range asked.Steps {
 		past.Watched = append(past.Watched, asked.Step)

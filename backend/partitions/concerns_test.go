@@ -1,0 +1,307 @@
+package partitions
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"chasqui/backend"
+	"chasqui/backend/queue"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestConcernsSayWhatAPersonShouldKnow(t *testing.T) {
+	const now = int64(1_000_000_000_000)
+	ago := func(d time.Duration) int64 { return now - d.Milliseconds() }
+	for _, c := range []struct {
+		name string
+		QueueTrend
+		want string
+	}{
+		{"grows", QueueTrend{
+			Visible: 25_650, OldestSentMs: ago(20 * time.Minute), Over: time.Minute, Growth: 1200, Sent: 6000, Received: 4800,
+			Deleted: 4800,
+		}, "q grows by 20 a second, 25,650 wait"},
+		{"a burst", QueueTrend{Visible: 900, OldestSentMs: ago(9 * time.Second), Over: time.Minute, Growth: 900, Sent: 6000,
+			Received: 5100, Deleted: 5100}, ""},
+		{"a burst that will take an hour", QueueTrend{
+			Visible: 6000, OldestSentMs: ago(9 * time.Second), Over: time.Minute, Growth: 5900, Sent: 6000,
+			Received: 100, Deleted: 100,
+		}, "q grows by 98 a second, 6,000 wait"},
+		{"swings", QueueTrend{
+			Visible: 4000, OldestSentMs: ago(2 * time.Minute), Over: time.Minute, Growth: 100, Sent: 6000, Received: 5900,
+			Deleted: 5900,
+		}, ""},
+		{"no consumer", QueueTrend{Visible: 260, OldestSentMs: ago(3 * time.Hour), Over: time.Minute, Growth: 5, Sent: 5},
+			"q has no consumer: 260 wait, the oldest for 3 h"},
+		{"paused", QueueTrend{
+			Visible: 260, OldestSentMs: ago(3 * time.Hour), Paused: true, Over: time.Minute, Growth: 60, Sent: 60,
+		}, "q is paused: 260 wait, the oldest for 3 h"},
+		{"paused for a moment", QueueTrend{
+			Visible: 260, OldestSentMs: ago(4 * time.Minute), Paused: true, Over: time.Minute, Growth: 60, Sent: 60,
+		}, "q is paused: 260 wait, the oldest for 4 min"},
+		{"paused and empty", QueueTrend{Paused: true}, "q is paused"},
+		{"every message fails", QueueTrend{
+			Visible: 40, InFlight: 3, OldestSentMs: ago(time.Minute), HeardMs: now, Over: time.Minute, Growth: 60, Sent: 70,
+			Received: 200, DeadLetters: 10, Receives: 5000, failure: failure{FailsFromMs: ago(time.Minute), Tries: 200},
+		}, "q: every message fails since " + clock(ago(time.Minute)) + ", 40 wait"},
+		{"all failed, and none is left to try", QueueTrend{HeardMs: now, Over: time.Minute, failure: failure{Tries: 200}},
+			""},
+		{"messages leave when they are received", QueueTrend{Over: time.Minute, Sent: 70, Received: 70}, ""},
+		{"all are being worked on", QueueTrend{InFlight: 70, Over: time.Minute, Growth: 70, Sent: 70, Received: 70}, ""},
+		{"one message without a consumer", QueueTrend{Visible: 1, OldestSentMs: ago(5 * time.Minute), Over: time.Minute},
+			"q has no consumer: 1 waits, the oldest for 5 min"},
+		{"the only consumer has stopped", QueueTrend{
+			Served: true, Consumers: 1, HeardMs: ago(32 * time.Second), Visible: 40, InFlight: 1, OldestSentMs: ago(
+				time.Minute),
+			Over: time.Minute, Growth: 40, Sent: 60, Received: 20, Deleted: 20,
+		}, "q: its consumer stopped at " + clock(ago(32*time.Second)) + ", 40 wait"},
+		{"all consumers stopped when nothing was to do", QueueTrend{
+			Consumers: 2, HeardMs: ago(20 * time.Minute), Visible: 1, OldestSentMs: ago(5 * time.Minute), Over: time.Minute,
+		}, "q: its consumers stopped at " + clock(ago(20*time.Minute)) + ", 1 waits"},
+		{"consumers stopped, and a message has come just now", QueueTrend{
+			Served: true, HeardMs: ago(20 * time.Minute), Visible: 1, OldestSentMs: ago(5 * time.Second), Over: time.Minute,
+		}, ""},
+		{"a consumer needs as long for each message", QueueTrend{Served: true, HeardMs: ago(time.Minute), Pause: time.Minute,
+			Visible: 40, InFlight: 1, OldestSentMs: ago(time.Hour), Over: time.Minute}, ""},
+		{"a consumer that comes now and then", QueueTrend{Visible: 4, OldestSentMs: ago(4 * time.Minute), Over: time.Minute},
+			""},
+		{"a consumer that works on a message", QueueTrend{Visible: 4, InFlight: 1, OldestSentMs: ago(time.Hour),
+			Over: time.Minute}, ""},
+		{"old, although it shrinks", QueueTrend{
+			Visible: 700, OldestSentMs: ago(3 * 24 * time.Hour), Over: time.Minute, Growth: -600, Received: 600, Deleted: 600,
+		}, "q is 3 days behind, 700 wait"},
+		{"nothing is known of before", QueueTrend{Visible: 700, OldestSentMs: ago(2 * time.Hour)},
+			"q is 2 h behind, 700 wait"},
+		{"long, although nothing is old", QueueTrend{
+			Visible: 1_200_000, OldestSentMs: ago(30 * time.Minute), Over: time.Minute, Growth: -60, Sent: 6000, Received: 6060,
+			Deleted: 6060,
+		}, "q needs 3 h for the 1,200,000 that wait"},
+		{"a log that only its groups read", QueueTrend{Visible: 2_000_000, Over: time.Minute, Growth: 6000, Sent: 6000}, ""},
+		{"fails", QueueTrend{Over: time.Minute, DeadLetters: 12, Receives: 100}, "q: 12 % of receives end in dead letters"},
+		{"does not fail any more", QueueTrend{Over: time.Minute, DeadLetters: 12, Receives: 100, Recovered: true}, ""},
+		{"fails now and then", QueueTrend{Over: time.Minute, DeadLetters: 50, Receives: 10_000}, ""},
+		{"unread messages will expire",
+			QueueTrend{Visible: 200, OldestSentMs: ago(80 * time.Hour), RetentionMs: 96 * 3_600_000,
+				Over: time.Minute}, "q has no consumer: 200 wait, the oldest for 3 days, and the oldest expires in 16 h"},
+		{"messages will expire whose consumer has stopped", QueueTrend{
+			Served: true, HeardMs: ago(50 * time.Second), Visible: 200, OldestSentMs: ago(50 * time.Second),
+			RetentionMs: 60_000, Over: time.Minute,
+		}, "q: its consumer stopped at " + clock(ago(50*time.Second)) + ", 200 wait, and the oldest expires in 10 s"},
+		{"a short retention", QueueTrend{Visible: 2, OldestSentMs: ago(50 * time.Second), HeardMs: now, RetentionMs: 60_000},
+			"q: 2 wait, and the oldest expires in 10 s"},
+		{"unread messages have expired", QueueTrend{Missed: 200, ExpiredMs: ago(23 * time.Hour), RetentionMs: 60_000},
+			"q: 200 messages expired unread, the latest at " + clock(ago(23*time.Hour))},
+		{"unread messages have expired long ago", QueueTrend{Missed: 200, ExpiredMs: ago(25 * time.Hour)}, ""},
+		{"more will expire", QueueTrend{Visible: 3, Missed: 200, ExpiredMs: ago(time.Hour), RetentionMs: 7_200_000,
+			OldestSentMs: ago(time.Hour), Over: time.Minute},
+			"q has no consumer: 3 wait, the oldest for 60 min, and 200 expired unread"},
+		{"dead letters expire", QueueTrend{HasDeadLetters: true, Missed: 200, ExpiredMs: ago(time.Hour)}, ""},
+		{"empty", QueueTrend{Over: time.Minute, Sent: 100, Received: 100, Deleted: 100}, ""},
+	} {
+		c.Name = "q"
+		found := Concerns(now, []QueueTrend{c.QueueTrend})
+		if c.want == "" {
+			require.Empty(t, found, c.name)
+			continue
+		}
+		require.Len(t, found, 1, c.name)
+		require.Equal(t, c.want, found[0].String(), c.name)
+	}
+}
+
+func TestTheMostUrgentConcernComesFirst(t *testing.T) {
+	old := QueueTrend{Name: "old", Visible: 5, OldestSentMs: 1}
+	long := QueueTrend{Name: "long", Visible: 7, OldestSentMs: 1}
+	grows := QueueTrend{Name: "grows", Visible: 1, OldestSentMs: 1, Over: time.Minute, Growth: 10, Sent: 10, Received: 1}
+	var names []string
+	for _, c := range Concerns(time.Now().UnixMilli(), []QueueTrend{old, long, grows}) {
+		names = append(names, c.Queue)
+	}
+	require.Equal(t, []string{"grows", "long", "old"}, names)
+}
+
+// Queues of two accounts may have one name.
+func TestConcernsNameTheAccountIfThereAreSeveral(t *testing.T) {
+	one, other := QueueTrend{Account: "1", Name: "q", Paused: true}, QueueTrend{Account: "2", Name: "q", Paused: true}
+	require.Equal(t, "q is paused", Concerns(0, []QueueTrend{one})[0].String())
+	require.Equal(t, "2/q is paused", Concerns(0, []QueueTrend{one, other})[1].String())
+}
+
+// TestAClockThatIsAheadStopsNoConsumer asks from a machine whose clock differs from that of the hosts.
+func TestAClockThatIsAheadStopsNoConsumer(t *testing.T) {
+	const nowMs = int64(1_000_000_080_000 - 1) // of the hosts
+	for _, ahead := range []time.Duration{0, 45 * time.Second, 5 * time.Minute} {
+		from := observed{nowMs: nowMs, consumer: backend.QueueWork{Known: 1, LastMs: nowMs},
+			changes: func(*backend.PastRequest, int) queue.Change { return queue.Change{Sent: 5, Received: 5, Deleted: 5} }}
+		found := []QueueStats{{ID: 7, Name: "q", Stats: queue.Stats{Visible: 1, OldestSentMs: nowMs - 1000}}}
+		asked := nowMs + ahead.Milliseconds()
+		courses, err := QueueTrends(t.Context(), from, nil, asked, found)
+		require.NoError(t, err)
+		require.Empty(t, Concerns(asked, courses), ahead)
+	}
+}
+
+// clock writes a time as sentences do.
+func clock(ms int64) string { return time.UnixMilli(ms).Format(time.TimeOnly) }
+
+// observed are queues of which these changes are known, as hosts tell them.
+type observed struct {
+	changes  func(asked *backend.PastRequest, step int) queue.Change
+	consumer backend.QueueWork
+	oldest   queue.Message
+	nowMs    int64 // of the hosts, which know nothing of later steps; 0 if it is that of the question
+}
+
+func (observed) TopQueues(context.Context, []uint16, Selection, queue.Column, int) ([]QueueStats, queue.Sum, error) {
+	return nil, queue.Sum{}, nil
+}
+
+func (o observed) MostReceived(context.Context, string, string) (queue.Message, error) {
+	return o.oldest, nil
+}
+
+// Other messages are consumed, so the numbers of the queue do not show that one comes back again and again.
+func TestAMessageThatComesBackIsNamed(t *testing.T) {
+	const now = int64(1_000_000_000_000)
+	const id, since = "ab000000-0000-0000-0000-000000000000", now - 600_000
+	rest := " since " + clock(since) + " (received 23 times: delete it in the console, or set a dead-letter queue)"
+	for _, c := range []struct {
+		fifo     bool
+		receives uint32
+		want     string
+	}{
+		{true, 23, `q: group "g" waits for message ` + id + rest},
+		{false, 23, "q: consumers fail at message " + id + rest},
+		{true, stuckReceives - 1, ""},
+	} {
+		from := observed{consumer: backend.QueueWork{Known: 1, LastMs: now},
+			oldest: queue.Message{MessageID: [16]byte{0xab}, Group: "g", Receive: c.receives, FirstReceiveMs: since},
+			changes: func(*backend.PastRequest, int) queue.Change {
+				return queue.Change{Sent: 10, Received: 11, Deleted: 10}
+			}}
+		stats := queue.Stats{InFlight: 1, OldestSentMs: since}
+		courses, err := QueueTrends(t.Context(), from, nil, now, []QueueStats{{ID: 7, Name: "q", FIFO: c.fifo, Stats: stats}})
+		require.NoError(t, err)
+		concerns, said := Concerns(now, courses), ""
+		for i := range concerns {
+			said += concerns[i].String()
+		}
+		require.Equal(t, c.want, said)
+		require.Equal(t, c.fifo && c.want != "", WorstConcerns(concerns).Text != "", "only a blocked group is the headline")
+	}
+}
+
+func (o observed) Work(context.Context, []uint16) (map[uint64]backend.QueueWork, error) {
+	return map[uint64]backend.QueueWork{7: o.consumer}, nil
+}
+
+func (o observed) Past(_ context.Context, asked *backend.PastRequest) (*backend.Past, error) {
+	past, q := &backend.Past{}, &backend.PastQueue{}
+	for step := range asked.Steps {
+		if o.nowMs != 0 && asked.FromMs+int64(step)*asked.Step.Milliseconds() > o.nowMs {
+			past.Watched, q.Changes = append(past.Watched, 0), append(q.Changes, queue.Change{})
+			continue
+		}
+		past.Watched = append(past.Watched, asked.Step)
+		q.Changes = append(q.Changes, o.changes(asked, step))
+	}
+	past.Queues = map[uint64]*backend.PastQueue{7: q}
+	return past, nil
+}
+
+// The changes are those of steps of ten seconds, of which the last one ends now. 400 messages wait then.
+func TestTheCourseOfAQueue(t *testing.T) {
+	const nowMs = int64(1_000_000_080_000 - 1)
+	done := queue.Change{Sent: 5, Received: 5, Deleted: 5}
+	idle := queue.Change{Sent: 5, Visible: 5, Messages: 5}
+	fails := queue.Change{Received: 20}
+	dies := queue.Change{Sent: 5, Received: 20, DeadLetters: 5}
+	for _, c := range []struct {
+		name string
+		// ended returns what happened so many steps ago.
+		ended func(ago int) queue.Change
+		want  string
+	}{
+		{"a consumer works", func(int) queue.Change { return done }, ""},
+		{"the consumer has stopped", func(ago int) queue.Change {
+			if ago < 5 {
+				return idle
+			}
+			return done
+		}, "its consumer stopped at " + clock(nowMs+1-50_000)},
+		{"the consumer needs two minutes for a message", func(ago int) queue.Change {
+			if ago%12 == 11 {
+				return done
+			}
+			return idle
+		}, ""},
+		{"the consumer stops for the second time", func(ago int) queue.Change {
+			if ago < 5 || ago > 12 && ago < 40 {
+				return idle
+			}
+			return done
+		}, "its consumer stopped at " + clock(nowMs+1-50_000)},
+		{"all fail", func(ago int) queue.Change {
+			if ago < 10 {
+				return fails
+			}
+			return done
+		}, "every message fails since " + clock(nowMs+1-100_000)},
+		{"all die", func(ago int) queue.Change {
+			if ago < 10 {
+				return dies
+			}
+			return done
+		}, "every message fails since " + clock(nowMs+1-100_000)},
+		{"the first is processed again", func(ago int) queue.Change {
+			if ago == 0 {
+				return done
+			}
+			return fails
+		}, ""},
+		{"half of them have died until a minute ago", func(ago int) queue.Change {
+			if ago < 6 {
+				return done
+			}
+			return queue.Change{Sent: 10, Received: 10, Deleted: 5, DeadLetters: 5}
+		}, ""},
+		{"half of them die", func(int) queue.Change {
+			return queue.Change{Sent: 10, Received: 10, Deleted: 5, DeadLetters: 5}
+		}, "50 % of receives end in dead letters"},
+		{"19 of 20 fail", func(ago int) queue.Change {
+			if ago%2 == 1 {
+				return queue.Change{Received: 10, Deleted: 1, Messages: -1}
+			}
+			return queue.Change{Received: 10}
+		}, "needs 2 h for the 400 that wait"},
+		{"all have failed since yesterday", func(ago int) queue.Change {
+			if ago <= 3000 {
+				return fails
+			}
+			return done
+		}, "every message fails since " + clock(nowMs+1-30_000_000)},
+	} {
+		from := observed{changes: func(asked *backend.PastRequest, step int) (sum queue.Change) {
+			each := int(asked.Step / trendStep)
+			for ago := (asked.Steps - 1 - step) * each; ago < (asked.Steps-step)*each; ago++ {
+				change := c.ended(ago)
+				sum.Add(&change)
+			}
+			return sum
+		}}
+		courses, err := QueueTrends(t.Context(), from, nil, nowMs, []QueueStats{{ID: 7, Name: "q", Stats: queue.Stats{
+			Visible: 400, OldestSentMs: nowMs - 50_000,
+		}}})
+		require.NoError(t, err)
+		text := ""
+		for _, concern := range Concerns(nowMs, courses) {
+			text = concern.String()
+		}
+		if c.want == "" {
+			require.Empty(t, text, c.name)
+		}
+		require.Contains(t, text, c.want, c.name)
+	}
+}

@@ -1,0 +1,145 @@
+package partitions
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"slices"
+
+	"chasqui/backend"
+	"chasqui/metadata"
+	"chasqui/metadata/catalog"
+)
+
+// A request to several partitions, or about several messages, can be carried out in part.
+
+// each calls do for every partition. If only some of the calls fail, the error is an ErrPartial.
+func (c *Client) each(partitions []int, do func(partition int) error) error {
+	failures := c.forPartitions(partitions, do)
+	if len(failures) == 1 {
+		return failures[0]
+	}
+	return joinErrors(failures)
+}
+
+// forPartitions calls do for every partition, at the same time if there are several, and waits for all calls. It
+// returns their errors. A panic becomes an error.
+func (c *Client) forPartitions(partitions []int, do func(partition int) error) []error {
+	if len(partitions) == 1 {
+		return []error{do(partitions[0])}
+	}
+	failures := make([]error, len(partitions))
+	done := make(chan struct{}, len(partitions))
+	for i, partition := range partitions {
+		started := c.tasks.Go("partition", func(context.Context) {
+			defer func() {
+				if value := recover(); value != nil {
+					failures[i] = fmt.Errorf("panic at partition %d: %v\n%s", partition, value, debug.Stack())
+				}
+				done <- struct{}{}
+			}()
+			failures[i] = do(partition)
+		})
+		if !started {
+			failures[i] = fmt.Errorf("%w: the client is closed", backend.ErrUnavailable)
+			done <- struct{}{}
+		}
+	}
+	for range partitions {
+		<-done
+	}
+	return failures
+}
+
+// all returns all partitions of a queue.
+func all(record *catalog.Queue) []int {
+	partitions := make([]int, len(record.Slots))
+	for i := range partitions {
+		partitions[i] = i
+	}
+	return partitions
+}
+
+// joinErrors returns the error of a request with several parts. failures has one element for each part, nil for
+// success. If several failed, an unknown outcome takes precedence over other errors, and ErrReplaced comes last.
+func joinErrors(failures []error) error {
+	replaced, done := 0, 0
+	var failed error
+	for _, err := range failures {
+		switch {
+		case err == nil:
+			done++
+		case errors.Is(err, ErrReplaced):
+			replaced++
+			if errors.Is(err, ErrPartial) {
+				done++
+			}
+		case failed == nil || isUnknown(err):
+			failed = err
+		}
+	}
+	switch {
+	case failed == nil && replaced > 0:
+		failed = ErrReplaced
+	case failed == nil:
+		return nil
+	}
+	if done > 0 {
+		return WrapPartial(failed)
+	}
+	return failed
+}
+
+// WrapPartial returns err as the error of a request of which a part has been done. It wraps an error in ErrPartial if
+// the request could not be carried out now, or if its outcome is unknown. An error that says what is wrong with the
+// request stays as it is, and so does nil.
+func WrapPartial(err error) error {
+	if errors.Is(err, ErrReplaced) || isRefusal(err) || isUnknown(err) {
+		return fmt.Errorf("%w: %w", ErrPartial, err)
+	}
+	return err
+}
+
+// isRefusal reports whether the failed command has certainly not taken effect and may be tried again.
+func isRefusal(err error) bool {
+	return errors.Is(err, ErrOverloaded) || errors.Is(err, ErrChanged) || errors.Is(err, backend.ErrUnavailable) ||
+		errors.Is(err, metadata.ErrUnavailable)
+}
+
+// isUnknown reports whether the failed command may have taken effect.
+func isUnknown(err error) bool {
+	switch {
+	case errors.Is(err, ErrPartial), errors.Is(err, backend.ErrUnknownOutcome), errors.Is(
+		err, metadata.ErrUnknownOutcome,
+	):
+		return true
+	case isRefusal(err):
+		return false // even if the error also says that the time ran out
+	default:
+		return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
+	}
+}
+
+// PartialError is the error of a request to several messages of which some were carried out. It wraps an ErrPartial if
+// the others may yet be.
+type PartialError struct {
+	// Messages has the error of each message, nil for those that were carried out.
+	Messages []error
+	whole    error
+}
+
+// Error returns the error of the whole request.
+func (e *PartialError) Error() string { return e.whole.Error() }
+
+// Unwrap returns the error of the whole request.
+func (e *PartialError) Unwrap() error { return e.whole }
+
+// joinMessageErrors returns the error of a request to several messages, of which each has its own error or nil.
+func joinMessageErrors(failed []error) error {
+	whole := joinErrors(failed)
+	if whole == nil || !slices.Contains(failed, nil) {
+		return whole
+	}
+	return &PartialError{failed, whole}
+}

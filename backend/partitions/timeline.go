@@ -1,0 +1,103 @@
+package partitions
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"chasqui/backend/history"
+	"chasqui/metadata"
+	"chasqui/metadata/catalog"
+)
+
+// TimelineEvent is an event in the life of a message, in one of its queues.
+type TimelineEvent struct {
+	history.Event
+	Queue string
+	// Text says what happened, with the name of the dead-letter queue if the message went there.
+	Text string
+}
+
+// Registry knows the queues. *metadata.Client is one.
+type Registry interface {
+	GetQueue(ctx context.Context, account, name string) (*catalog.Queue, error)
+	ListSources(
+		ctx context.Context, account, deadLetter, after string, limit int,
+	) (names []string, next string, err error)
+}
+
+// lifeQueuesMax is how many queues are asked about one message.
+const lifeQueuesMax = 20
+
+// Timeline returns the life of a message as far as hosts remember it: in a queue, in the dead-letter queue to which it
+// went, and in the queues from which it may have come. If some hosts cannot be asked, there may be moments and an
+// error.
+func Timeline(
+	ctx context.Context, queues Registry, hosts HistoryReader, account, name string, message [16]byte,
+) (life []TimelineEvent, err error) {
+	names := []string{name}
+	for i := 0; i < len(names) && i < lifeQueuesMax; i++ {
+		record, failed := queues.GetQueue(ctx, account, names[i])
+		if i > 0 && errors.Is(failed, metadata.ErrNoSuchQueue) {
+			continue // it was deleted
+		}
+		if failed != nil {
+			return life, errors.Join(err, failed)
+		}
+		events, failed := History(ctx, hosts, record, message)
+		err = errors.Join(err, failed)
+		deadLetter := SettingsOf(record).Redrive.Target.Name
+		for _, e := range events {
+			moment := TimelineEvent{Event: e, Queue: record.Name, Text: e.String()}
+			if e.Kind == history.DeadLettered {
+				moment.Text += " " + deadLetter
+			}
+			life = append(life, moment)
+		}
+		var others []string
+		if slices.ContainsFunc(events, func(e history.Event) bool { return e.Kind == history.Arrived }) {
+			others, _, failed = queues.ListSources(ctx, account, record.Name, "", lifeQueuesMax)
+			err = errors.Join(err, failed)
+		}
+		if len(events) > 0 && deadLetter != "" {
+			others = append(others, deadLetter)
+		}
+		for _, other := range others {
+			if !slices.Contains(names, other) {
+				names = append(names, other)
+			}
+		}
+	}
+	slices.SortStableFunc(life, func(a, b TimelineEvent) int { return cmp.Compare(a.AtMs, b.AtMs) })
+	return life, err
+}
+
+// MessageOutcomes is what became of messages that were sent to a queue.
+type MessageOutcomes struct {
+	// Deleted messages were processed, and Dead ones went to the dead-letter queue. The others are still in the queue.
+	Deleted, Dead int
+	// DeadMs is when the first of them died, in milliseconds since 1970, or 0.
+	DeadMs int64
+}
+
+// OutcomesSince returns what became of messages since a time.
+func OutcomesSince(
+	ctx context.Context, hosts HistoryReader, record *catalog.Queue, messages [][16]byte, sinceMs int64,
+) (fate MessageOutcomes, err error) {
+	for _, message := range messages {
+		events, err := History(ctx, hosts, record, message)
+		if err != nil {
+			return MessageOutcomes{}, err
+		}
+		events = slices.DeleteFunc(events, func(e history.Event) bool { return e.AtMs < sinceMs })
+		if died := slices.IndexFunc(events, func(e history.Event) bool { return e.Kind == history.DeadLettered }); died >= 0 {
+			if fate.Dead++; fate.DeadMs == 0 || events[died].AtMs < fate.DeadMs {
+				fate.DeadMs = events[died].AtMs
+			}
+		} else if slices.ContainsFunc(events, func(e history.Event) bool { return e.Kind == history.Deleted }) {
+			fate.Deleted++
+		}
+	}
+	return fate, nil
+}

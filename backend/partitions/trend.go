@@ -1,0 +1,236 @@
+package partitions
+
+import (
+	"context"
+	"time"
+
+	"chasqui/backend"
+	"chasqui/backend/queue"
+)
+
+// QueueTrend is how a queue has done lately.
+type QueueTrend struct {
+	Account, Name string
+	// Visible, InFlight and OldestSentMs are those of now; see queue.Stats.
+	Visible, InFlight int
+	OldestSentMs      int64
+	// AheadMs is how far the clock of the caller is ahead of those of the hosts, from which all times come. It is 0 if
+	// that is less than about trendStep.
+	AheadMs int64
+	// HasDeadLetters says that it is a dead-letter queue, in which messages always age.
+	HasDeadLetters, Paused, FIFO bool
+
+	// Missed counts the messages that expired unread, and ExpiredMs is when the latest did. RetentionMs is how long a
+	// message is kept, 0 if that is not known.
+	Missed                 uint64
+	ExpiredMs, RetentionMs int64
+
+	// Over is the time over which the fields below were counted. It is 0 if nothing is known of the time before.
+	Over time.Duration
+	// Growth is by how many messages the queue has grown.
+	Growth int
+	// Sent, Received and Deleted count messages.
+	Sent, Received, Deleted uint64
+
+	// Consumers is how many were heard in the last hour, and HeardMs when one was heard last, 0 if none was.
+	Consumers int
+	HeardMs   int64
+	// Served says that messages were received several times in the last ten minutes.
+	Served bool
+	// Pause is how long messages wait at times until some are received. It is the second longest such time in ten minutes,
+	// because the longest may be an earlier stop of the consumer.
+	Pause time.Duration
+
+	// DeadLetters is how many of the Receives of ten minutes ended in the dead-letter queue. Recovered says that so many
+	// messages were received since the last one that more dead letters would be there if the cause were.
+	DeadLetters, Receives uint64
+	Recovered             bool
+	// Stuck is an old message that was received often. It is looked for only if messages come back.
+	Stuck queue.Message
+	// returned counts the Receives that have not ended in a delete or a dead letter.
+	returned int
+	failure
+}
+
+const (
+	// trendStep and trendSteps say over which time queues are watched. Hosts note changes as often.
+	trendStep, trendSteps = 10 * time.Second, 60
+	// rateSteps are the latest of them, over which present rates are counted.
+	rateSteps = 6
+	// servedMin is the least number of steps with receives that show that a queue has regular consumers.
+	servedMin = 3
+	// recoveredAfter is how many dead letters must be missing until their cause counts as repaired.
+	recoveredAfter = 3
+	// failureStep and failureSteps say how far back the beginning of a longer failure is looked for, and failuresMax in
+	// how many queues.
+	failureStep, failureSteps = 2 * time.Minute, 720
+	failuresMax               = 50
+	// stuckMax is in how many queues a stuck message is looked for. The first queues have the oldest messages.
+	stuckMax = 10
+)
+
+// QueueTrends returns how each of some queues has done lately. Without an answer of hosts that remember the past,
+// nothing is known but the present, and the error says why.
+func QueueTrends(
+	ctx context.Context, from QueueObserver, slots []uint16, nowMs int64, found []QueueStats,
+) ([]QueueTrend, error) {
+	if len(found) == 0 {
+		return nil, nil
+	}
+	question := pastUntil(nowMs, trendStep, trendSteps)
+	question.Slots = slots
+	for i := range found {
+		question.Queues = append(question.Queues, found[i].ID)
+	}
+	known, err := from.Past(ctx, question)
+	if err != nil {
+		known = &backend.Past{}
+	}
+	work, _ := from.Work(ctx, slots) // without it, the time of the latest receives must do
+	var courses []QueueTrend
+	var failing []uint64 // for longer than that
+	at, peeks := map[uint64]int{}, 0
+	for i := range found {
+		q := &found[i]
+		c := QueueTrend{Account: q.Account, Name: q.Name, Visible: q.Visible, InFlight: q.InFlight,
+			OldestSentMs: q.OldestSentMs,
+			Consumers:    work[q.ID].Known, HeardMs: work[q.ID].LastMs,
+			Missed: q.Missed, ExpiredMs: q.ExpiredMs, RetentionMs: q.RetentionMs}
+		of := known.Queues[q.ID]
+		if of == nil {
+			of = &backend.PastQueue{}
+		}
+		c.HasDeadLetters, c.Paused, c.FIFO = of.HasDeadLetters, of.Paused, q.FIFO
+		c.watch(known.Watched, of.Changes, question)
+		if c.mayBeStuck(nowMs) && peeks < stuckMax {
+			peeks++
+			c.Stuck, _ = from.MostReceived(ctx, q.Account, q.Name) // without it, the queue is judged by its numbers
+		}
+		longer := c.FailsFromMs < question.FromMs+rateSteps*trendStep.Milliseconds()
+		if c.fails() && c.done == 0 && longer && len(failing) < failuresMax {
+			failing = append(failing, q.ID)
+			at[q.ID] = len(courses)
+		}
+		courses = append(courses, c)
+	}
+	if len(failing) == 0 {
+		return courses, err
+	}
+	question = pastUntil(nowMs, failureStep, failureSteps)
+	question.Slots, question.Queues = slots, failing
+	if known, err := from.Past(ctx, question); err == nil { // otherwise they seem to fail since ten minutes ago
+		for id, of := range known.Queues {
+			if i, ok := at[id]; ok {
+				courses[i].FailsFromMs = failureOf(of.Changes, question).FailsFromMs
+			}
+		}
+	}
+	return courses, err
+}
+
+// mayBeStuck reports whether a message may come back again and again. With a long visibility timeout it does not do so
+// in the watched time, but it holds up a FIFO queue.
+func (c *QueueTrend) mayBeStuck(nowMs int64) bool {
+	old := c.FIFO && c.InFlight > 0 && nowMs-c.OldestSentMs >= idleAfter.Milliseconds()
+	return c.Name != "" && !c.HasDeadLetters && c.Visible+c.InFlight > 0 && (c.returned > c.InFlight || old)
+}
+
+// pastUntil asks for steps of which the last one has not ended.
+func pastUntil(nowMs int64, step time.Duration, steps int) *backend.PastRequest {
+	ms := step.Milliseconds()
+	return &backend.PastRequest{FromMs: max(0, (nowMs/ms+1-int64(steps))*ms), Step: step, Steps: steps}
+}
+
+// watch counts what has happened in the steps of a question. Of an idle queue there are no changes.
+func (c *QueueTrend) watch(watched []time.Duration, changes []queue.Change, asked *backend.PastRequest) {
+	c.failure = failureOf(changes, asked)
+	visible := c.Visible
+	for i := range changes {
+		visible -= changes[i].Visible
+	}
+	c.AheadMs = aheadOf(watched, asked)
+	served, waited, longest, sinceDead, dying := 0, time.Duration(0), time.Duration(0), uint64(0), uint64(0)
+	for step, over := range watched {
+		change := queue.Change{}
+		if step < len(changes) {
+			change = changes[step]
+		}
+		if step >= len(watched)-rateSteps {
+			c.Over += over
+			c.Growth += change.Messages
+			c.Sent, c.Received, c.Deleted = c.Sent+change.Sent, c.Received+change.Received, c.Deleted+change.Deleted
+		}
+		c.DeadLetters, c.Receives = c.DeadLetters+change.DeadLetters, c.Receives+change.Received
+		c.returned += int(change.Received) - int(change.Deleted) - int(change.DeadLetters)
+		if c.DeadLetters > 0 {
+			sinceDead += change.Received
+		}
+		if change.DeadLetters > 0 {
+			dying, sinceDead = dying+sinceDead, 0
+		}
+		before := visible
+		visible += change.Visible
+		switch {
+		case change.Received > 0:
+			served++
+			c.Pause, longest = max(c.Pause, min(waited, longest)), max(waited, longest)
+			waited = 0
+			if began := asked.FromMs + int64(step)*asked.Step.Milliseconds(); c.HeardMs <= began {
+				c.HeardMs = began + asked.Step.Milliseconds()
+			}
+		case before > 0 && visible > 0:
+			waited += asked.Step
+		default:
+			waited = 0
+		}
+	}
+	c.Served = served >= servedMin
+	c.Recovered = c.DeadLetters*sinceDead >= recoveredAfter*max(dying, 1)
+}
+
+// aheadOf returns how long before the last step of a question the hosts are, because they have not watched it yet.
+func aheadOf(watched []time.Duration, asked *backend.PastRequest) int64 {
+	for ago := range watched {
+		if watched[len(watched)-1-ago] > 0 {
+			return int64(ago) * asked.Step.Milliseconds()
+		}
+	}
+	return 0 // no host remembers anything
+}
+
+// failure is the latest time in which messages were received, and left the queue only as dead letters.
+type failure struct {
+	// FailsFromMs is when it began, and Tries how many messages were received since.
+	FailsFromMs int64
+	Tries       uint64
+	// done counts the messages that were deleted before, and receives what was received meanwhile.
+	done, receives uint64
+}
+
+// failureOf looks for the latest failure in the answer to a question.
+func failureOf(changes []queue.Change, asked *backend.PastRequest) (f failure) {
+	for step := range changes {
+		c := &changes[step]
+		// A receive from a queue that delivers at most once removes the message.
+		done := max(int(c.Deleted), int(c.Sent)-c.Messages-int(c.DeadLetters))
+		switch {
+		case done > 0:
+			f = failure{done: f.done + uint64(done), receives: f.receives + f.Tries + c.Received}
+		case c.Received > 0 && f.Tries == 0:
+			f.FailsFromMs = asked.FromMs + int64(step)*asked.Step.Milliseconds()
+			fallthrough
+		default:
+			f.Tries += c.Received
+		}
+	}
+	return f
+}
+
+// fails reports whether so many messages came back that it would be very unlikely if some were still processed.
+func (c *QueueTrend) fails() bool {
+	perMessage := uint64(1)
+	if c.done > 0 {
+		perMessage = max(1, c.receives/c.done)
+	}
+	return int(c.Tries)-c.InFlight >= int(deadMin*perMessage)
+}

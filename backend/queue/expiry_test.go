@@ -1,0 +1,97 @@
+package queue
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"chasqui/node/level/feature"
+)
+
+// Messages that expire unread leave a trace: in the counts at once, and in snapshots.
+func TestUnreadMessagesAreCountedWhenTheyExpire(t *testing.T) {
+	for _, folded := range []bool{false, true} {
+		m, id, nowMs := NewState(), PartitionID{Queue: 7}, int64(1_000_000)
+		apply := func(c Command) *Result {
+			t.Helper()
+			c.Partition, c.SettingsVersion = id, 1
+			result := m.ApplyCommand(nowMs, &c)
+			require.Equal(t, OK, result.Code)
+			return result
+		}
+		apply(Command{Kind: KindConfigure, Settings: &Settings{Version: 1, Account: "1", Name: "q", Partitions: 1,
+			RetentionMs: 60_000}})
+		apply(Command{Kind: KindSend, Sends: []Send{{}, {}, {}, {}}})
+		apply(Command{Kind: KindReceive, Receive: &Receive{Max: 1, VisibilityMs: 1000}})
+		if folded {
+			apply(Command{Kind: KindSpill, Spill: &Spill{MaxMessages: 2}})
+		}
+		stats := func(nowMs int64) PartitionStats {
+			found, _ := list(t, m, Query{Max: 1})
+			found[0].Stats, _ = m.Stats(id, nowMs)
+			return found[0]
+		}
+		require.Zero(t, stats(nowMs+59_999).Missed)
+		require.EqualValues(t, 3, stats(nowMs+60_000).Missed, "before a command has removed them")
+		nowMs += 70_000
+		apply(Command{Kind: KindExpire})
+		require.Zero(t, stats(nowMs).RetentionMs, "hosts of an earlier level do not know it")
+		for level, missed := range []uint64{feature.ExpiryCounts - 1: 0, feature.ExpiryCounts: 3} {
+			if level < feature.ExpiryCounts-1 {
+				continue
+			}
+			m.Level = level
+			captured, err := m.Snapshot()
+			require.NoError(t, err)
+			var stored bytes.Buffer
+			_, err = captured.WriteTo(&stored)
+			require.NoError(t, err)
+			restored := NewState()
+			require.NoError(t, restored.Restore(&stored))
+			got, _ := restored.Stats(id, nowMs)
+			require.Equal(t, missed, got.Missed)
+		}
+		got := stats(nowMs)
+		require.Equal(t, []int64{3, 60_000, nowMs}, []int64{int64(got.Missed), got.RetentionMs, got.ExpiredMs})
+		apply(Command{Kind: KindPurge})
+		require.EqualValues(t, 3, stats(nowMs).Missed)
+	}
+}
+
+// A host that restarts before the level rises has forgotten what the others have counted.
+func TestReplicasAgreeOnUnreadMessagesWhenTheLevelRises(t *testing.T) {
+	stored := func(m *State) []byte {
+		captured, err := m.Snapshot()
+		require.NoError(t, err)
+		var to bytes.Buffer
+		_, err = captured.WriteTo(&to)
+		require.NoError(t, err)
+		return to.Bytes()
+	}
+	restored := func(from []byte, level int) *State {
+		m := NewState()
+		require.NoError(t, m.Restore(bytes.NewReader(from)))
+		m.SetLevel(level)
+		return m
+	}
+	running, id := NewState(), PartitionID{Queue: 7}
+	running.SetLevel(feature.ExpiryCounts - 1)
+	apply := func(m *State, nowMs int64, c Command) {
+		c.Partition, c.SettingsVersion = id, 1
+		require.Equal(t, OK, m.ApplyCommand(nowMs, &c).Code)
+	}
+	apply(running, 1000, Command{Kind: KindConfigure, Settings: &Settings{Version: 1, Account: "1", Name: "q",
+		Partitions: 1, RetentionMs: 60_000}})
+	apply(running, 1000, Command{Kind: KindSend, Sends: []Send{{}, {}}})
+	apply(running, 70_000, Command{Kind: KindExpire})
+	restarted := restored(stored(running), feature.ExpiryCounts-1)
+	for _, m := range []*State{running, restarted} {
+		m.SetLevel(feature.ExpiryCounts)
+	}
+	require.Equal(t, stored(running), stored(restarted))
+	apply(running, 70_000, Command{Kind: KindSend, Sends: []Send{{}}})
+	apply(running, 140_000, Command{Kind: KindExpire})
+	again, _ := restored(stored(running), feature.ExpiryCounts).Stats(id, 140_000)
+	require.EqualValues(t, 1, again.Missed, "a restart at this level forgets nothing")
+}

@@ -1,0 +1,198 @@
+package queue
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+)
+
+// Import is a command that brings something of a partition to the slot to which it migrates (migrate.go). It does no
+// harm if it comes twice.
+type Import struct {
+	Migration uint64
+	// Segment is a closed run of the unit, of which Data has the records. If it has no number, Data is a part of the rest,
+	// which is a snapshot (State.UnitSnapshot). A command without Parts only announces the migration, while the partition
+	// still serves.
+	Segment Segment
+	// Part is the number of that part, from 0, of Parts. Sum is the xxhash of all of them together.
+	Part, Parts uint32
+	Sum         uint64
+	Data        []byte
+}
+
+// PartsMax bounds the parts of one migration.
+const PartsMax = 1 << 16
+
+func (b *Import) check() error {
+	if b.Migration == 0 || b.Segment.ID.Number == 0 && b.Parts > 0 && (b.Part >= b.Parts || b.Parts > PartsMax) {
+		return fmt.Errorf("part %d of %d of migration %d", b.Part, b.Parts, b.Migration)
+	}
+	return nil
+}
+
+// importPart takes in what comes of a partition that migrates here. The answer is Elsewhere if the slot does not expect
+// it.
+func (m *State) importPart(unit PartitionID, b *Import) *Result {
+	away := m.migrants[unit]
+	switch {
+	case m.partitions[unit] != nil, away == nil && b.Migration < m.versionFloors.of(unit), away != nil &&
+		away.migration > b.Migration:
+		return &Result{Code: Misrouted}
+	case away == nil || away.migration < b.Migration:
+		if away != nil {
+			m.discard(unit)
+		}
+		away = &migrant{migration: b.Migration, state: Arriving, sinceMs: m.nowMs,
+			segmentLists: map[PartitionID]*segmentList{}}
+		m.migrants[unit] = away
+	case away.state == Arrived:
+		return &Result{}
+	case away.state != Arriving:
+		return &Result{Code: Misrouted}
+	}
+	switch {
+	case b.Segment.ID.Number != 0:
+		return m.importSegment(away, b)
+	case int(b.Part) < len(away.parts) || b.Parts == 0:
+		return &Result{}
+	case int(b.Part) > len(away.parts):
+		return &Result{Code: BadCommand}
+	}
+	away.parts = append(away.parts, bytes.Clone(b.Data)) // without the memory of the log entry
+	if b.Part == b.Parts-1 && m.assembleMigrant(unit, away, b.Sum) != nil {
+		away.parts = away.parts[:b.Part]
+		return &Result{Code: BadCommand}
+	}
+	return &Result{}
+}
+
+func (m *State) importSegment(away *migrant, b *Import) *Result {
+	if b.Segment.Sum != xxhash.Sum64(b.Data) {
+		return &Result{Code: BadCommand}
+	}
+	id := b.Segment.ID
+	in := away.segmentLists[id.Partition]
+	if in == nil {
+		in = newSegmentList(SegmentMessagesMax, 0)
+		away.segmentLists[id.Partition] = in
+	}
+	r := segment{position: int64(id.Number), number: id.Number, messages: 1, sum: b.Segment.Sum, size: len(b.Data),
+		records: bytes.Clone(b.Data)}
+	if !in.segments.Has(r) {
+		in.insert(r)
+		m.addClosedSegment(r.export(id.Partition))
+	}
+	return &Result{}
+}
+
+// addClosedSegment tells the slot that there is a run to store.
+func (m *State) addClosedSegment(r Segment) {
+	if m.SegmentsOnDisk {
+		m.closedSegments = append(m.closedSegments, r)
+	}
+}
+
+var errIncomplete = errors.New("a part is damaged, or a run is missing")
+
+// assembleMigrant puts a migrant together from its parts.
+func (m *State) assembleMigrant(unit PartitionID, away *migrant, sum uint64) error {
+	whole := bytes.Join(away.parts, nil)
+	if xxhash.Sum64(whole) != sum {
+		return errIncomplete
+	}
+	from := NewState()
+	from.Level, from.SegmentsOnDisk = m.Level, m.SegmentsOnDisk
+	if err := from.Restore(bytes.NewReader(whole)); err != nil {
+		return err
+	}
+	if from.partitions[unit] == nil {
+		return errIncomplete
+	}
+	arrived := &migrant{migration: away.migration, state: Arrived, sinceMs: away.sinceMs}
+	from.take(unit, arrived)
+	var unstored []Segment
+	for _, in := range arrived.ownSegmentLists() {
+		for _, r := range in.missing() {
+			if away.segmentLists[in.id] == nil {
+				return errIncomplete
+			}
+			brought, ok := away.segmentLists[in.id].segments.Get(segment{position: int64(r.number)})
+			if !ok || brought.sum != r.sum {
+				return errIncomplete
+			}
+			if r.records = brought.records; r.records != nil {
+				in.heldBytes += int64(len(r.records))
+				in.segments.ReplaceOrInsert(r)
+				unstored = append(unstored, r.export(in.id)) // once more, because it has another place now
+			}
+		}
+	}
+	for _, r := range unstored {
+		m.addClosedSegment(r)
+	}
+	for _, p := range arrived.partitions {
+		p.memory = &m.memory
+	}
+	m.migrants[unit] = arrived
+	return nil
+}
+
+// missing returns the closed runs of which the records are not in memory.
+func (l *segmentList) missing() (segments []segment) {
+	l.segments.Ascend(func(r segment) bool {
+		if r.records == nil {
+			segments = append(segments, r)
+		}
+		return true
+	})
+	return segments
+}
+
+// ImportCommands returns the commands that bring the rest of a unit, which is a snapshot.
+func ImportCommands(migration uint64, snapshot []byte, partBytes int) []Import {
+	var all []Import
+	sum, parts := xxhash.Sum64(snapshot), (len(snapshot)+partBytes-1)/partBytes
+	for part := range slices.Chunk(snapshot, partBytes) {
+		all = append(all, Import{Migration: migration, Part: uint32(len(all)), Parts: uint32(parts), Sum: sum, Data: part})
+	}
+	return all
+}
+
+// UnitSnapshot returns a snapshot of a frozen partition, with those that migrate with it, or nil if there is no such
+// migrant. The bytes are the same on every replica. If the slot stores runs, the snapshot only names them.
+func (m *State) UnitSnapshot(id PartitionID, migration uint64) *Snapshot {
+	away := m.migrants[id]
+	if away == nil || away.migration != migration || away.state > Released {
+		return nil
+	}
+	s := &Snapshot{nowMs: away.sinceMs, segmentsOnDisk: m.SegmentsOnDisk, level: m.Level}
+	s.addUnit(away)
+	return s
+}
+
+// ResidentBytes returns about how many bytes a partition has besides its runs, with those that migrate with it.
+func (m *State) ResidentBytes(unit PartitionID) int64 {
+	var t Totals
+	for _, id := range m.UnitMembers(unit) {
+		if p := m.partitions[id]; p != nil {
+			t.addPartition(p)
+		}
+	}
+	return t.Encoded
+}
+
+// UnitSegments returns the closed runs of a partition that serves here, and of those that migrate with it.
+func (m *State) UnitSegments(unit PartitionID) (all SegmentLists) {
+	for _, id := range m.UnitMembers(unit) {
+		if p := m.partitions[id]; p != nil {
+			all = append(all, p.segmentLists()...)
+		}
+	}
+	if l := m.logs[unit]; l != nil {
+		all = append(all, l.named())
+	}
+	return all.clone()
+}

@@ -1,0 +1,143 @@
+package queue
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+
+	"chasqui/node/msgpack"
+)
+
+const (
+	// SegmentMessagesMax is the largest number of messages in a run.
+	SegmentMessagesMax = 512
+	// segmentBytesMax is the size from which on a run gets no more messages. A single message may be larger. With what is
+	// around its messages, a run fits into an entry of a journal that is used to test (a quarter of a megabyte).
+	segmentBytesMax = 192 << 10
+	// segmentSampleMessages is how many messages tell how long a run gets, and segmentSlackBytes is added to that.
+	segmentSampleMessages = 8
+	segmentSlackBytes     = 8 << 10
+)
+
+// SegmentID names a run of a slot. It never names another one.
+type SegmentID struct {
+	Partition PartitionID
+	Number    uint64
+}
+
+// Segment is a closed run, as its slot stores it on the disk.
+type Segment struct {
+	ID SegmentID
+	// Size is the length of Records, and Sum their xxhash.
+	Size int
+	Sum  uint64
+	// Records is nil if only the disk has them.
+	Records []byte
+	// Position orders the runs of a partition. Other replicas may have other places.
+	Position int64
+	// Messages is how many messages the run has. OldestMs and NewestMs are the first and the last of their times. Only
+	// the state knows these.
+	Messages           int
+	OldestMs, NewestMs int64
+}
+
+// segment is a part of a backlog: messages that nobody has ever received, encoded as in a snapshot.
+type segment struct {
+	// position orders the runs of a partition. Only the order matters, and replicas may differ in the numbers.
+	position int64
+	// number is never used again in the partition.
+	number   uint64
+	messages int
+	// bytes is the size of all bodies and attributes.
+	bytes int64
+	// oldestMs and newestMs are the first and the last of the times from which the retention of a message counts.
+	oldestMs, newestMs int64
+	// sum is a hash of records, and size their length. records is nil if the slot has them on its disk.
+	sum     uint64
+	size    int
+	records []byte
+}
+
+func compareSegments(a, b *segment) int { return cmp.Compare(a.position, b.position) }
+
+// hasRoomFor reports whether there is room for a message in a run of at most so many.
+func (r *segment) hasRoomFor(m *message, most int) bool {
+	return r.messages == 0 || r.messages < most && len(r.records)+m.content.size() <= segmentBytesMax
+}
+
+// add adds a message behind the others. It does not change the records that a snapshot may share.
+func (r *segment) add(m *message, bornMs int64) {
+	if r.messages >= segmentSampleMessages && len(r.records)+m.content.size() > cap(r.records) {
+		// As most runs are in the end.
+		full := min(len(r.records)/r.messages*SegmentMessagesMax, segmentBytesMax) + segmentSlackBytes
+		r.records = slices.Grow(r.records, max(full-len(r.records), 0))
+	}
+	var w msgpack.Writer
+	w.Reset(r.records)
+	w.ArrayLen(m.recordValues() + 1)
+	w.Uint64(recordMessage)
+	m.encode(&w)
+	r.records = w.Body()
+	r.size = len(r.records)
+	if r.messages == 0 {
+		r.oldestMs, r.newestMs = bornMs, bornMs
+	}
+	r.oldestMs, r.newestMs = min(r.oldestMs, bornMs), max(r.newestMs, bornMs)
+	r.messages++
+	r.bytes += int64(m.content.size())
+}
+
+// close ends the run. It gets no more messages, so it needs no room for them.
+func (r *segment) close(number uint64) {
+	r.number, r.sum = number, xxhash.Sum64(r.records)
+	if cap(r.records) > len(r.records)/8*9 {
+		r.records = bytes.Clone(r.records)
+	}
+}
+
+// export returns the run for the slot.
+func (r *segment) export(id PartitionID) Segment {
+	return Segment{
+		ID: SegmentID{id, r.number}, Size: r.size, Sum: r.sum, Records: r.records, Position: r.position,
+		Messages: r.messages, OldestMs: r.oldestMs, NewestMs: r.newestMs,
+	}
+}
+
+// countSentBy returns about how many of the messages were born by a time. In between it takes them for evenly spread.
+func (r *segment) countSentBy(ms int64) int {
+	switch {
+	case ms < r.oldestMs:
+		return 0
+	case ms >= r.newestMs:
+		return r.messages
+	default:
+		return int(int64(r.messages) * (ms - r.oldestMs + 1) / (r.newestMs - r.oldestMs + 1))
+	}
+}
+
+// decode returns the messages of a run, each with its own memory. It returns an error if they cannot be open messages
+// of the partition.
+func (p *partition) decode(records []byte) ([]message, error) {
+	r := msgpack.NewReader(records)
+	var found []message
+	before := uint64(0)
+	for r.Len() > 0 && r.Err() == nil {
+		values := r.ArrayLen(recordValuesMax)
+		if kind := r.Uint64(); kind != recordMessage {
+			r.Fail("a record of kind %d in a run", kind)
+		}
+		m := p.decodeMessage(&r, values-1)
+		if r.Err() == nil && (m.seq <= before || m.seq&^deferredSeqBit > p.lastSeq || m.receives > 0 || p.messages.Has(m)) {
+			r.Fail("message %d after %d in a run, the last seq is %d", m.seq, before, p.lastSeq)
+		}
+		before = m.seq
+		found = append(found, m)
+	}
+	if err := r.Finish(); err != nil {
+		return nil, fmt.Errorf("decoding a run: %w", err)
+	}
+	return found, nil
+}

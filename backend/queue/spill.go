@@ -1,0 +1,342 @@
+package queue
+
+import (
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+
+	"chasqui/backend/queue/sorted"
+	"chasqui/node/msgpack"
+)
+
+// When consumers are down, most messages of a queue wait for hours. An open message takes some 300 bytes of memory
+// besides its own, for its places in the indexes. So the slot's leader can fold a backlog into runs:
+//
+//	open messages                       line: [run 7][run 8][run 9] ... [growing run]
+//	        | KindSpill: the newest ones        ^                              ^
+//	        +----------------------------------+                              | sends
+//	        ^ KindReload: the first run        |
+//	        +----------------------------------+
+//
+// While a partition has a line, new messages join its end. Receives only see open messages, so the leader must unfold
+// runs before the consumers get to them. As soon as the line is empty, new messages are open again. A short queue never
+// has a line.
+//
+// Only messages that nobody has received are folded. So receipt handles, sessions and attempt IDs always name open
+// messages. Of a message group of a FIFO queue only the end is folded, and what is sent later joins behind it. So the
+// order stays.
+//
+// Messages of tenants stay open (fair.go), because one tenant's backlog in the line would make the others wait. So do
+// the delayed messages of a standard queue.
+//
+// A slot with a disk (State.SegmentsOnDisk) stores the closed runs there. Then neither the state nor its snapshots have
+// their messages, and KindReload brings them back.
+
+// Spill is a command to fold messages.
+type Spill struct {
+	// MaxMessages is how many messages this run and the later ones of the line may have, 1 to SegmentMessagesMax.
+	MaxMessages int
+	// DueMs folds messages with long delays instead, which are due then or later; see spill_delayed.go. It is 0 for all
+	// others.
+	DueMs int64
+}
+
+// Reload is a command to open the first run of a line, or any far run.
+type Reload struct {
+	// Segment is the number of the run, 0 if it still grows.
+	Segment uint64
+	// Records are those of the run. There are none if the run still grows, because all replicas have them in memory.
+	Records []byte
+}
+
+// segmentList is the folded part of a partition's backlog. It is never empty. The number of messages in it is that of
+// its runs, also if some of them have expired.
+type segmentList struct {
+	segments *sorted.Set[segment]
+	// active gets the new messages. It is the last run, and has no number yet. It may be empty.
+	active segment
+	// maxMessages is how many messages a run may have, as the latest fold said.
+	maxMessages int
+	// horizonMs is a time: the retention of all messages born up to it has ended. It never goes back, so a message that
+	// was expired for a moment does not return when the queue gets a longer retention.
+	horizonMs int64
+	// messages, bytes and recordBytes are sums over all runs. digest is the sum of the hashes of the closed ones. held is
+	// how many bytes of records are in memory, which is no part of the state.
+	messages                      int
+	bytes, recordBytes, heldBytes int64
+	digest                        uint64
+}
+
+func newSegmentList(most int, horizonMs int64) *segmentList {
+	return &segmentList{segments: sorted.New(compareSegments), maxMessages: most, horizonMs: horizonMs}
+}
+
+// clone returns a copy that does not change. It copies no message.
+func (l *segmentList) clone() *segmentList {
+	if l == nil {
+		return nil
+	}
+	copied := *l
+	copied.segments = l.segments.Clone()
+	return &copied
+}
+
+// count adds a run to the sums, or takes it off with a sign of -1.
+func (l *segmentList) count(r *segment, sign int) {
+	l.messages += sign * r.messages
+	l.bytes += int64(sign) * r.bytes
+	l.recordBytes += int64(sign * r.size)
+	l.heldBytes += int64(sign * len(r.records))
+	if r.number != 0 {
+		l.digest += uint64(sign) * mix(r.number, r.sum)
+	}
+}
+
+// add adds a closed run before the others, or else behind them, and returns it with its place.
+func (l *segmentList) add(r segment, first bool) segment {
+	if next, ok := l.segments.Min(); ok && first {
+		r.position = next.position - 1
+	} else if last, ok := l.segments.Max(); ok {
+		r.position = last.position + 1
+	}
+	l.insert(r)
+	return r
+}
+
+// insert adds a closed run in its place.
+func (l *segmentList) insert(r segment) {
+	l.count(&r, 1)
+	l.segments.ReplaceOrInsert(r)
+}
+
+// first returns the first run, which may be the growing one.
+func (l *segmentList) first() segment {
+	if first, ok := l.segments.Min(); ok {
+		return first
+	}
+	return l.active
+}
+
+// ascend calls visit with the runs in order until it returns false. The growing one is the last, unless it is empty.
+func (l *segmentList) ascend(visit func(segment) bool) {
+	more := true
+	l.segments.Ascend(func(r segment) bool {
+		more = visit(r)
+		return more
+	})
+	if more && l.active.messages > 0 {
+		visit(l.active)
+	}
+}
+
+// removeFirst removes the first run.
+func (l *segmentList) removeFirst() {
+	first, ok := l.segments.DeleteMin()
+	if !ok {
+		first, l.active = l.active, segment{}
+	}
+	l.count(&first, -1)
+}
+
+// hash returns a hash of the line.
+func (l *segmentList) hash() uint64 {
+	return mix(l.digest+uint64(l.active.messages), uint64(l.recordBytes))
+}
+
+// canSpill reports whether m may be in a run.
+func (p *partition) canSpill(m *message) bool {
+	return m.receives == 0 && m.move == 0 && (p.settings.FIFO || m.content.group == "" && !m.hidden(p.advancedMs))
+}
+
+// appendSpilled adds a new message to the end of the line.
+func (p *partition) appendSpilled(m *message) {
+	l := p.spilled
+	if !l.active.hasRoomFor(m, l.maxMessages) {
+		p.closeActiveSegment()
+	}
+	l.count(&l.active, -1)
+	l.active.add(m, p.retentionStartMs(m))
+	l.count(&l.active, 1)
+}
+
+// closeActiveSegment gives the growing run a number, and begins another one.
+func (p *partition) closeActiveSegment() {
+	r := p.spilled.active
+	p.spilled.count(&r, -1)
+	p.spilled.active = segment{}
+	p.closeSegment(r, false)
+}
+
+// closeSegment gives a run its number, and adds it to the line, before the other runs or else behind them.
+func (p *partition) closeSegment(r segment, first bool) {
+	p.lastSegment++
+	r.close(p.lastSegment)
+	r = p.spilled.add(r, first)
+	p.closedSegments = append(p.closedSegments, r.export(p.id))
+}
+
+// spillScanMax bounds the messages that one fold looks at, because commands wait meanwhile.
+const spillScanMax = 8 * SegmentMessagesMax
+
+// executeSpill is the effect of KindSpill.
+func (*State) executeSpill(p *partition, c *Command) *Result {
+	if c.Spill.DueMs > 0 {
+		return p.spillDelayed(c.Spill.MaxMessages, c.Spill.DueMs)
+	}
+	return p.spill(c.Spill.MaxMessages)
+}
+
+// spill makes a run of the newest open messages, at most so many, and puts it before the line. The result names them.
+func (p *partition) spill(most int) *Result {
+	if p.spilled != nil && p.spilled.active.messages > 0 {
+		p.closeActiveSegment()
+	}
+	spilled := p.newest(most)
+	if len(spilled) == 0 {
+		return &Result{}
+	}
+	if p.spilled == nil {
+		p.spilled = newSegmentList(most, p.advancedMs-p.settings.RetentionMs)
+	}
+	p.spilled.maxMessages = most
+	var r segment
+	for i := range spilled {
+		r.add(&spilled[i], p.retentionStartMs(&spilled[i]))
+	}
+	for _, m := range slices.Backward(spilled) { // each is then the last of its group
+		p.remove(m)
+	}
+	p.closeSegment(r, true)
+	return &Result{SpilledSeqs: seqsOf(spilled)}
+}
+
+func seqsOf(messages []message) []uint64 {
+	seqs := make([]uint64, len(messages))
+	for i := range messages {
+		seqs[i] = messages[i].seq
+	}
+	return seqs
+}
+
+// newest returns the newest messages that fold, in order. A message of a FIFO queue stays if a later one of its group
+// does.
+func (p *partition) newest(most int) []message {
+	var found []message
+	looked, bytes, stays := 0, 0, map[string]bool{}
+	p.messages.DescendLessThan(message{seq: deferredSeqBit}, func(m message) bool {
+		looked++
+		switch size := m.content.size(); {
+		case !p.canSpill(&m) || stays[m.content.group]:
+			if p.settings.FIFO {
+				stays[m.content.group] = true
+			}
+		case len(found) > 0 && bytes+size > segmentBytesMax:
+			return false
+		default:
+			found = append(found, m)
+			bytes += size
+		}
+		return len(found) < most && looked < spillScanMax
+	})
+	slices.Reverse(found)
+	return found
+}
+
+// reload opens the first run. It changes nothing if that is another one, because a command may come late or twice. The
+// growing run has number 0, and needs no records.
+func (p *partition) reload(u *Reload, level int) *Result {
+	if far, ok := p.spilledDelayed.byNumber(u.Segment); ok {
+		return p.reloadDelayed(far, u.Records)
+	}
+	if p.spilled == nil {
+		return &Result{}
+	}
+	first := p.spilled.first()
+	switch {
+	case u.Segment != first.number:
+		return &Result{}
+	case u.Segment == 0:
+		u = &Reload{Records: first.records}
+	case first.sum != xxhash.Sum64(u.Records):
+		return &Result{Code: BadCommand}
+	}
+	opened, err := p.decode(u.Records)
+	if err != nil {
+		return &Result{Code: BadCommand}
+	}
+	horizonMs := p.spilled.horizonMs
+	p.spilled.removeFirst()
+	p.dropEmptyLists()
+	for _, m := range opened {
+		if p.retentionStartMs(&m) <= horizonMs {
+			p.countExpired(1)
+			continue
+		}
+		if m.hidden(p.advancedMs) && p.settings.followsQueueDelay(&m, level) {
+			m.visibleAtMs = m.sentMs + p.settings.DelayMs
+		}
+		p.put(&m)
+	}
+	return &Result{SpilledSeqs: seqsOf(opened)}
+}
+
+// expireSegments removes the runs at the front of the line of which all messages have expired.
+func (p *partition) expireSegments() {
+	l := p.spilled
+	l.horizonMs = max(l.horizonMs, p.advancedMs-p.settings.RetentionMs)
+	for l.messages > 0 && l.first().newestMs <= l.horizonMs {
+		p.countExpired(l.first().messages)
+		l.removeFirst()
+	}
+	p.dropEmptyLists()
+}
+
+// spilledStats returns about how the messages of the line count at nowMs. All count as visible, also those that a FIFO
+// queue still delays.
+func (p *partition) spilledStats(nowMs int64) Stats {
+	if p.spilled == nil {
+		return Stats{}
+	}
+	stats := Stats{Visible: p.spilled.messages, Bytes: p.spilled.bytes}
+	horizonMs := max(p.spilled.horizonMs, nowMs-p.settings.RetentionMs)
+	p.spilled.ascend(func(r segment) bool {
+		gone := r.countSentBy(horizonMs)
+		stats.Visible -= gone
+		stats.Bytes -= r.bytes * int64(gone) / int64(r.messages)
+		if gone < r.messages {
+			stats.OldestSentMs = max(r.oldestMs, horizonMs+1)
+		} else {
+			stats.Missed += uint64(gone)
+		}
+		return gone == r.messages
+	})
+	return stats
+}
+
+// write adds the run to a snapshot, or only names it.
+func (r *segment) write(out *chunkWriter, named bool) {
+	out.encode(recordSegment, segmentRecordValues-countOf(named), func(w *msgpack.Writer) {
+		w.Uint64(r.number)
+		w.Uint64(uint64(r.messages))
+		w.Int64(r.bytes)
+		w.Int64(r.oldestMs)
+		w.Int64(r.newestMs)
+		w.Uint64(r.sum)
+		w.Uint64(uint64(r.size))
+		if !named {
+			w.Bytes(r.records)
+		}
+	})
+}
+
+// write adds the records of the line to a snapshot. If the slot stores closed runs, the snapshot only names them.
+func (l *segmentList) write(out *chunkWriter, stored bool) {
+	l.ascend(func(r segment) bool {
+		r.write(out, stored && r.number != 0)
+		return true
+	})
+	out.encode(recordSegmentList, 2, func(w *msgpack.Writer) {
+		w.Uint64(uint64(l.maxMessages))
+		w.Int64(l.horizonMs)
+	})
+}

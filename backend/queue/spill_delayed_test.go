@@ -1,0 +1,86 @@
+package queue
+
+import (
+	"math"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"chasqui/node/level/feature"
+)
+
+// farState returns a state that stores runs. It has folded so many messages, each due an hour after the one before it.
+func farState(t *testing.T, messages int) (state *State, disk map[SegmentID][]byte) {
+	state, disk = NewState(), map[SegmentID][]byte{}
+	state.Level, state.SegmentsOnDisk = feature.LongDelays, true
+	settings := Settings{Name: "q", Version: 1, RetentionMs: hourMs, Flow: Flow{DelayMs: LongDelayMsMax}}
+	commands := []Command{{Kind: KindConfigure, Settings: &settings}}
+	for n := range messages {
+		send := Send{MessageID: [16]byte{byte(n)}, Body: []byte("reminder"), DelayMs: int64(1000+n) * hourMs}
+		commands = append(commands, Command{Kind: KindSend, SettingsVersion: 1, Sends: []Send{send}})
+	}
+	for range messages {
+		commands = append(commands, Command{Kind: KindSpill, Spill: &Spill{MaxMessages: 2, DueMs: 1}})
+	}
+	for i := range commands {
+		commands[i].Partition = PartitionID{Queue: 1}
+		require.Equal(t, OK, state.ApplyCommand(1000, &commands[i]).Code)
+	}
+	for _, run := range state.TakeClosedSegments() {
+		disk[run.ID] = run.Records
+		state.ReleaseRecords(&run)
+	}
+	return state, disk
+}
+
+// A run that opens too late has lost no message, so a backup or an export before that must have them all.
+func TestOverdueMessagesOnTheDiskDoNotExpire(t *testing.T) {
+	state, disk := farState(t, 4)
+	state.AdvanceTime(5000 * hourMs)
+	records := func(run *Segment) ([]byte, error) { return disk[run.ID], nil }
+	exported := 0
+	require.NoError(t, state.PeekSpilled(PartitionID{Queue: 1}, 0, records, func(found []Peeked) error {
+		exported += len(found)
+		return nil
+	}))
+	require.Equal(t, 4, exported)
+
+	captured, saved := state.CaptureStopped(), 0
+	for next := (&CaptureCursor{}); next != nil; {
+		part, err := captured.Read(PartitionID{Queue: 1}, *next, records)
+		require.NoError(t, err)
+		saved, next = saved+len(part.Messages), part.Next
+	}
+	require.Equal(t, 4, saved)
+}
+
+func TestALookAtMessagesOnTheDiskReadsEachSegmentOnce(t *testing.T) {
+	state, disk := farState(t, 10)
+	found, reads := 0, 0
+	for after := uint64(0); ; {
+		page, missing := state.PeekStored(PartitionID{Queue: 1}, after, PeekMax, 0, nil)
+		if missing != nil {
+			reads++
+			missing.Records = disk[missing.ID]
+			page, _ = state.PeekStored(PartitionID{Queue: 1}, after, PeekMax, 0, missing)
+		}
+		if len(page) == 0 {
+			break
+		}
+		found, after = found+len(page), page[len(page)-1].Seq
+	}
+	require.Equal(t, 10, found)
+	require.Len(t, state.DueSegments(math.MaxInt64, math.MaxInt), reads)
+}
+
+// One queue may have very many messages that are due at the same time.
+func TestDueSegmentsOfAllPartitionsTakeTurns(t *testing.T) {
+	state, _ := farState(t, 10)
+	other, _ := farState(t, 10)
+	second := PartitionID{Queue: 2}
+	state.partitions[second] = other.partitions[PartitionID{Queue: 1}]
+	due := state.DueSegments(math.MaxInt64, 3)
+	require.Len(t, due, 3)
+	require.Equal(t, second, due[1].Partition)
+	require.NotEqual(t, due[0].Segment.ID, due[2].Segment.ID)
+}

@@ -1,0 +1,283 @@
+package queue
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
+
+	"chasqui/node/level/feature"
+	"chasqui/node/msgpack"
+)
+
+// spilledPair are two states that get the same commands. One of them also folds and unfolds, and perhaps its runs are
+// on a disk.
+type spilledPair struct {
+	*rapid.T
+	plain, spilling *State
+	disk            map[SegmentID][]byte
+	nowMs           int64
+}
+
+// TestSpillsChangeNoResult gives random commands to a pair, and opens all messages before a command that looks at some.
+// Both states must give the same results, and be equal in the end.
+func TestSpillsChangeNoResult(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		p := spilledPair{T: t, plain: NewState(), spilling: NewState(), disk: map[SegmentID][]byte{}, nowMs: 1_000_000}
+		p.plain.Level, p.spilling.Level = feature.LongDelays, feature.LongDelays
+		p.spilling.SegmentsOnDisk = rapid.Bool().Draw(t, "disk")
+		for range rapid.IntRange(1, 150).Draw(t, "steps") {
+			passMs := rapid.SampledFrom([]int64{0, 1, 300, 1000, 30_000, 90_000}).Draw(t, "pass ms")
+			p.openDue(p.nowMs + passMs)
+			p.nowMs += passMs
+			p.step(drawCommand(t))
+		}
+		p.requireSameMessages()
+		p.reloadAll()
+		for _, partition := range p.spilling.partitions {
+			partition.lastSegment = 0
+		}
+		require.Equal(t, p.plain.Digest(), p.spilling.Digest())
+		require.Equal(t, snapshotOf(t, p.plain), snapshotOf(t, p.spilling))
+	})
+}
+
+func (p *spilledPair) step(c Command) {
+	switch {
+	case c.Kind > KindMoveTask:
+		return
+	case c.Kind == KindConfigure: // a message that is still delayed when it unfolds gets the delay of its queue
+		c.Settings.DelayMs = 0
+		if c.Partition.Queue == 1 {
+			c.Settings.Flow.DelayMs = LongDelayMsMax
+		}
+	case c.Kind == KindSend && c.Partition.Queue%2 == 0:
+		c.Sends[1].DelayMs = 0
+	case c.Kind == KindSend && c.Partition.Queue == 1:
+		c.Sends[1].DelayMs = rapid.SampledFrom([]int64{700, 50_000, 200_000, 240_000}).Draw(p.T, "delay")
+	case c.Kind != KindSend && c.Kind != KindTransfer && c.Kind != KindExpire:
+		p.reloadAll()
+	}
+	operations := [][]byte{c.Encode()}
+	result := p.plain.Apply(p.nowMs, operations)[0].(*Result)
+	require.Equal(p, result.Encode(), p.spilling.Apply(p.nowMs, operations)[0].(*Result).Encode())
+	for range rapid.IntRange(0, 3).Draw(p.T, "folds") {
+		first, ok := p.spilling.FirstSegment(c.Partition)
+		if ok && rapid.Bool().Draw(p.T, "unfold") {
+			p.reload(&first)
+		} else {
+			fold := Spill{
+				MaxMessages: rapid.IntRange(1, 6).Draw(p.T, "most"),
+				DueMs:       rapid.SampledFrom([]int64{0, p.nowMs}).Draw(p.T, "due"),
+			}
+			p.spill(&Command{Partition: c.Partition, Kind: KindSpill, Spill: &fold})
+		}
+	}
+	for _, run := range p.spilling.TakeClosedSegments() {
+		p.disk[run.ID] = bytes.Clone(run.Records)
+		if rapid.Bool().Draw(p.T, "forget") {
+			p.spilling.ReleaseRecords(&run)
+		}
+	}
+	if rapid.IntRange(0, 9).Draw(p.T, "restore") == 0 {
+		restored := NewState()
+		restored.SegmentsOnDisk = p.spilling.SegmentsOnDisk
+		require.NoError(p, restored.Restore(bytes.NewReader(snapshotOf(p, p.spilling))))
+		restored.Level = feature.LongDelays
+		require.Equal(p, snapshotOf(p, p.spilling), snapshotOf(p, restored))
+		p.spilling = restored
+	}
+	checkIndexes(p, p.spilling)
+}
+
+// requireSameMessages compares the messages that can be seen without opening any.
+func (p *spilledPair) requireSameMessages() {
+	for _, id := range p.plain.Partitions() {
+		all, found := p.plain.Peek(id, 0, PeekMax, p.nowMs), p.spilling.Peek(id, 0, PeekMax, p.nowMs)
+		// PeekSpilled has them too.
+		found = slices.DeleteFunc(found, func(m Peeked) bool { return m.Seq >= DelayedSegmentBits })
+		require.NoError(p, p.spilling.PeekSpilled(id, p.nowMs,
+			func(run *Segment) ([]byte, error) { return p.disk[run.ID], nil },
+			func(waiting []Peeked) error {
+				found = append(found, waiting...)
+				return nil
+			}))
+		p.requireLineIsShown(id, all)
+		slices.SortFunc(found, func(a, b Peeked) int { return cmp.Compare(a.Seq, b.Seq) })
+		require.Equal(p, encodePeeked(all), encodePeeked(found))
+	}
+}
+
+// requireLineIsShown pages through all messages as an operator does.
+func (p *spilledPair) requireLineIsShown(id PartitionID, all []Peeked) {
+	var want, shown []uint64
+	for i := range all {
+		want = append(want, all[i].Seq)
+	}
+	for _, after := range []uint64{0, SpilledBit} {
+		for read := (*Segment)(nil); ; {
+			page, missing := p.spilling.PeekStored(id, after, 2, p.nowMs, read)
+			if read = missing; read != nil {
+				read.Records = p.disk[read.ID]
+				continue
+			}
+			if len(page) == 0 {
+				break
+			}
+			for i := range page {
+				after, shown = page[i].Seq, append(shown, page[i].ToDelete.Seq)
+			}
+		}
+	}
+	require.ElementsMatch(p, want, shown)
+}
+
+func encodePeeked(found []Peeked) (encoded [][]byte) {
+	for i := range found {
+		var w msgpack.Writer
+		found[i].EncodeTo(&w)
+		encoded = append(encoded, w.Body())
+	}
+	return encoded
+}
+
+func (p *spilledPair) reload(first *Segment) {
+	records := first.Records
+	if records == nil && first.ID.Number != 0 {
+		records = p.disk[first.ID]
+	}
+	command := first.ReloadCommand(records)
+	p.spill(&command)
+}
+
+// spill gives the folding state a command of its own. For the other one only time passes.
+func (p *spilledPair) spill(c *Command) {
+	require.NotEqual(p, BadCommand, p.spilling.ApplyCommand(p.nowMs, c).Code)
+	p.plain.ApplyCommand(p.nowMs, &Command{Partition: c.Partition, Kind: KindExpire})
+}
+
+// openDue opens the far runs with messages that are due by a time.
+func (p *spilledPair) openDue(byMs int64) {
+	for _, due := range p.spilling.DueSegments(byMs, math.MaxInt) {
+		p.reload(&due.Segment)
+	}
+}
+
+func (p *spilledPair) reloadAll() {
+	p.openDue(math.MaxInt64)
+	for _, id := range p.spilling.Partitions() {
+		for first, ok := p.spilling.FirstSegment(id); ok; first, ok = p.spilling.FirstSegment(id) {
+			p.reload(&first)
+		}
+	}
+}
+
+// A folded state takes some commands late, or twice, or with other bytes.
+func TestAReloadLoadsOnlyTheFirstSegment(t *testing.T) {
+	l := newLimitTest(t, false)
+	l.machine.Level = feature.Migration
+	for i := range 9 {
+		l.apply(1, Command{Kind: KindSend, Sends: []Send{{Body: []byte(fmt.Sprint(i))}}})
+	}
+	for range 3 {
+		l.apply(1, Command{Kind: KindSpill, Spill: &Spill{MaxMessages: 3}})
+	}
+	first, ok := l.machine.FirstSegment(PartitionID{Queue: 1})
+	require.True(t, ok)
+	require.Equal(t, uint64(3), first.ID.Number, "the latest fold comes first")
+	unfold := func(run uint64, records []byte) Code {
+		return l.apply(1, Command{Kind: KindReload, Reload: &Reload{Segment: run, Records: records}}).Code
+	}
+	require.Equal(t, OK, unfold(2, first.Records))
+	require.Equal(t, OK, unfold(0, nil))
+	require.Empty(t, l.receive(1).Messages, "nothing is open")
+	damaged := slices.Clone(first.Records)
+	damaged[len(damaged)-1] ^= 1
+	require.Equal(t, BadCommand, unfold(3, damaged))
+	require.Equal(t, BadCommand, unfold(3, nil))
+	require.Equal(t, OK, unfold(3, first.Records))
+	require.Equal(t, OK, unfold(3, first.Records), "once more")
+	require.Len(t, l.receive(1).Messages, 3)
+
+	l.apply(1, Command{Kind: KindPurge})
+	l.apply(1, Command{Kind: KindSend, Sends: []Send{{}}})
+	l.apply(1, Command{Kind: KindSpill, Spill: &Spill{MaxMessages: 3}})
+	require.Equal(t, OK, unfold(1, first.Records))
+	again, _ := l.machine.FirstSegment(PartitionID{Queue: 1})
+	require.Equal(t, uint64(4), again.ID.Number, "a purge gives no number out again")
+}
+
+// A move task has set message 1 aside, its target was deleted, and message 2 was received meanwhile. If message 1 were
+// folded, message 2 would be delivered before it.
+func TestAMessageStaysOpenBeforeALaterOneOfItsGroup(t *testing.T) {
+	l := newLimitTest(t, true)
+	l.machine.Level = feature.Migration
+	p := l.machine.partitions[PartitionID{Queue: 1}]
+	for i, group := range []string{"g", "g", "other", "g"} {
+		p.lastSeq++
+		p.add(&message{seq: p.lastSeq, sentMs: 1, visibleAtMs: 1, receives: uint32(i % 2), content: &content{group: group}})
+	}
+	l.apply(1, Command{Kind: KindSpill, Spill: &Spill{MaxMessages: 10}})
+	require.Equal(t, 1, p.spilled.messages)
+	require.Len(t, l.receive(1).Messages, 3)
+}
+
+// New messages go behind the records that a snapshot shares with the line.
+func TestASnapshotKeepsTheSegmentThatGrows(t *testing.T) {
+	l := newLimitTest(t, false)
+	l.machine.Level = feature.Migration
+	send := Command{Kind: KindSend, Sends: []Send{{Body: []byte("m")}, {Body: []byte("n")}}}
+	l.apply(1, send)
+	l.apply(1, Command{Kind: KindSpill, Spill: &Spill{MaxMessages: 100}})
+	for range 10 {
+		l.apply(1, send)
+	}
+	want := snapshotOf(t, l.machine)
+	snapshot, err := l.machine.Snapshot()
+	require.NoError(t, err)
+	for range 200 {
+		l.apply(1, send)
+	}
+	var got bytes.Buffer
+	_, err = snapshot.WriteTo(&got)
+	require.NoError(t, err)
+	require.Equal(t, want, got.Bytes())
+}
+
+// A backlog of small messages takes a fraction of the memory when it is folded, and runs stay within their size.
+func TestSegmentsAreBounded(t *testing.T) {
+	l := newLimitTest(t, true)
+	l.machine.Level = feature.Migration
+	for i := range 4000 {
+		l.apply(1, Command{Kind: KindSend, Sends: []Send{{Body: make([]byte, 300), Group: fmt.Sprint(i % 9),
+			DedupID: fmt.Sprint(i)}}})
+	}
+	l.apply(1, Command{Kind: KindSend, Sends: []Send{{Body: make([]byte, BodyBytesMax), Group: "g", DedupID: "large"}}})
+	open := l.machine.Totals()
+	for range 10 {
+		l.apply(1, Command{Kind: KindSpill, Spill: &Spill{MaxMessages: SegmentMessagesMax}})
+	}
+	folded := l.machine.Totals()
+	require.Equal(t, open.Messages, folded.Messages)
+	require.Equal(t, open.Bytes, folded.Bytes)
+	require.Less(t, folded.Memory, open.Memory-4000*400)
+	p := l.machine.partitions[PartitionID{Queue: 1}]
+	require.Zero(t, p.messages.Len())
+	for range 1000 { // behind the line
+		l.apply(1, Command{Kind: KindSend,
+			Sends: []Send{{Body: make([]byte, 1000), Group: "g", DedupID: fmt.Sprint("b", l.machine.Totals().Messages)}}})
+	}
+	p.spilled.segments.Ascend(func(r segment) bool {
+		require.LessOrEqual(t, r.messages, SegmentMessagesMax)
+		require.True(t, r.messages == 1 || len(r.records) <= segmentBytesMax+SegmentMessagesMax*64, "%d bytes",
+			len(r.records))
+		return true
+	})
+	stats, _ := l.machine.Stats(PartitionID{Queue: 1}, 1)
+	require.Equal(t, Stats{Visible: 5001, OldestSentMs: 1, Bytes: 4000*300 + BodyBytesMax + 1000*1000}, stats)
+}

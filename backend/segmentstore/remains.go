@@ -1,0 +1,207 @@
+package segmentstore
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"path"
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+
+	"chasqui/backend/queue"
+)
+
+// All copies of a run may be damaged, but seldom at the same byte. What each host can still read is then put together:
+//
+//	host 1    aaaaaXaaaaaaaaaaaa
+//	host 2    aaaaaaaaaaaaaYYYaa      two ranges differ, and the checksum of the run says
+//	                ^      ^^^        which of the contents belong there
+
+// blockBytes is how much is left out where a disk cannot be read.
+const blockBytes = 4096
+
+// ReadDamaged returns what this host can read of a run that Get does not return: as many bytes as the run has, with
+// zeros where the disk cannot be read. It returns nil if nothing is there. had says that this process once had all of
+// the run. After another start the host may have it again, from its log.
+func (s *Store) ReadDamaged(segment *queue.Segment) (records []byte, had bool) {
+	at, ok := s.find(segment)
+	if !ok {
+		return nil, false
+	}
+	file, err := s.host.Disk.Open(path.Join(s.dir, fileName(at.file)))
+	if err != nil {
+		return nil, at.sure
+	}
+	defer file.Close()
+	records = make([]byte, at.size)
+	whole := 0
+	for from := 0; from < len(records); {
+		next := from + blockBytes - int(at.offset+int64(from))%blockBytes
+		block := records[from:min(next, len(records))]
+		if n, err := file.ReadAt(block, at.offset+int64(from)); err == nil || errors.Is(err, io.EOF) {
+			whole += n
+		} else {
+			clear(block)
+		}
+		from = next
+	}
+	if whole == 0 {
+		return nil, at.sure
+	}
+	return records, at.sure
+}
+
+// find returns where a run lies. Before it says that the run is not here, it looks again into files that could not be
+// read.
+func (s *Store) find(segment *queue.Segment) (at location, ok bool) {
+	look := func() bool {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		at, ok = s.locations[segment.ID]
+		ok = ok && at.sum == segment.Sum
+		return ok
+	}
+	if look() {
+		return at, true
+	}
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	for _, number := range s.unread() {
+		s.index(number)
+	}
+	return at, look()
+}
+
+// unread returns the files whose tables could not be read.
+func (s *Store) unread() (numbers []uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for number, in := range s.files {
+		if in.unread {
+			numbers = append(numbers, number)
+		}
+	}
+	slices.Sort(numbers)
+	return numbers
+}
+
+const (
+	// hashedMax bounds the bytes that Combine hashes. It is enough for some thousand combinations of a run of the usual
+	// size.
+	hashedMax = 256 << 20
+	// stepBytes is what a step of the search counts besides its bytes.
+	stepBytes = 64
+	// sameBytes is how many equal bytes end a range in which copies differ. Wrong bytes may be right by chance.
+	sameBytes = 4
+)
+
+// Combine puts the records of a run together from damaged copies. ok is false if no combination has the run's checksum.
+func Combine(segment *queue.Segment, copies [][]byte) (records []byte, ok bool) {
+	copies = slices.DeleteFunc(slices.Clone(copies), func(c []byte) bool { return len(c) != segment.Size })
+	if len(copies) == 0 {
+		return nil, false
+	}
+	// A damaged block differs at most of its bytes. So it is first taken as a whole, which leaves few combinations.
+	for _, same := range []int{blockBytes, sameBytes} {
+		c := combination{records: slices.Clone(copies[0]), sum: segment.Sum, left: hashedMax / 2}
+		if c.fits(*xxhash.New(), 0, disputes(copies, same)) {
+			return c.records, true
+		}
+	}
+	return nil, false
+}
+
+// dispute is a range in which copies differ.
+type dispute struct {
+	from, to int
+	// contents are those that may belong there, the likeliest first.
+	contents [][]byte
+}
+
+// disputes returns the ranges in which copies differ. Between two of them are at least so many bytes that are the same
+// in all.
+func disputes(copies [][]byte, same int) (found []dispute) {
+	for i := range copies[0] {
+		if !slices.ContainsFunc(copies[1:], func(c []byte) bool { return c[i] != copies[0][i] }) {
+			continue
+		}
+		if last := len(found) - 1; last >= 0 && i-found[last].to < same {
+			found[last].to = i + 1
+		} else {
+			found = append(found, dispute{from: i, to: i + 1})
+		}
+	}
+	for i := range found {
+		found[i].contents = contentsOf(copies, found[i].from, found[i].to)
+	}
+	return found
+}
+
+// contentsOf returns what may belong in a range: for each byte what most copies have, and then the contents of each
+// copy.
+func contentsOf(copies [][]byte, from, to int) (contents [][]byte) {
+	add := func(content []byte) {
+		if !slices.ContainsFunc(contents, func(known []byte) bool { return bytes.Equal(known, content) }) {
+			contents = append(contents, content)
+		}
+	}
+	add(majority(copies, from, to))
+	for _, c := range copies {
+		add(c[from:to])
+	}
+	return contents
+}
+
+// majority returns for each byte of a range the value that most copies have, and that of an earlier copy if several are
+// as frequent.
+func majority(copies [][]byte, from, to int) []byte {
+	most := make([]byte, 0, to-from)
+	for i := from; i < to; i++ {
+		best, votes := byte(0), 0
+		for _, candidate := range copies {
+			agree := 0
+			for _, c := range copies {
+				if c[i] == candidate[i] {
+					agree++
+				}
+			}
+			if agree > votes {
+				best, votes = candidate[i], agree
+			}
+		}
+		most = append(most, best)
+	}
+	return most
+}
+
+// combination is a search for the contents with which records have a checksum.
+type combination struct {
+	records []byte
+	sum     uint64
+	left    int // how many bytes may still be hashed
+}
+
+// fits tries all contents of the disputes. hash is that of the records before from.
+func (c *combination) fits(hash xxhash.Digest, from int, disputes []dispute) bool {
+	to := len(c.records)
+	if len(disputes) > 0 {
+		to = disputes[0].from
+	}
+	_, _ = hash.Write(c.records[from:to]) // which never fails
+	if c.left -= to - from; len(disputes) == 0 {
+		return hash.Sum64() == c.sum
+	}
+	for _, content := range disputes[0].contents {
+		copy(c.records[to:], content)
+		next := hash
+		_, _ = next.Write(content)
+		if c.left -= stepBytes + len(content); c.left < 0 {
+			return false
+		}
+		if c.fits(next, disputes[0].to, disputes[1:]) {
+			return true
+		}
+	}
+	return false
+}

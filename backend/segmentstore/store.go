@@ -1,0 +1,448 @@
+package segmentstore
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"path"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"chasqui/backend/queue"
+	"chasqui/node"
+)
+
+// ErrMissing means that the shelf does not have a run, or that its bytes are damaged. Another replica may have it.
+var ErrMissing = errors.New("the run is not on this host's disk")
+
+// Store has the runs of one replica. Its methods may be called concurrently.
+type Store struct {
+	host      node.Host
+	dir       string
+	fileBytes int64
+
+	writing sync.Mutex // held while files are written or removed
+	current *writer    // the file that gets new runs; nil if there is none
+
+	mu        sync.Mutex // guards the fields below; never held while the disk works
+	locations map[queue.SegmentID]location
+	files     map[uint64]*content
+	next      uint64 // the number of the next file
+	round     uint64 // of Sweep
+	// checked is where Check goes on: at this run of this file.
+	checked struct {
+		file uint64
+		at   int
+	}
+}
+
+// location says where a run lies.
+type location struct {
+	file   uint64
+	offset int64
+	sum    uint64
+	round  uint64 // the latest one in which it was needed
+	size   int32
+	sure   bool // this process has written or read all of it
+	// damaged says that the latest attempt to read it has failed. It keeps its place, because what is left may help
+	// (remains.go).
+	damaged bool
+}
+
+// content is what is known of a file.
+type content struct {
+	segments []queue.SegmentID
+	// bytes is the size of all runs, and used that of those which places has here.
+	bytes, used int64
+	// unread says that the table could not be read. Another start may find it well, so the file stays.
+	unread bool
+}
+
+// Open reads which runs are in a folder, and makes it if it is not there. A file gets new runs up to about fileBytes.
+func Open(host node.Host, dir string, fileBytes int64) (*Store, error) {
+	s := &Store{host: host, dir: dir, fileBytes: fileBytes, locations: map[queue.SegmentID]location{},
+		files: map[uint64]*content{}, next: 1}
+	if err := host.Disk.MakeDir(dir); err != nil {
+		return nil, fmt.Errorf("make the folder %s for messages: %w", dir, err)
+	}
+	names, err := host.Disk.List(dir)
+	if err != nil {
+		return nil, fmt.Errorf("list %s: %w", dir, err)
+	}
+	for _, name := range names { // in order, so a complete copy that was made later counts
+		if number, ok := fileNumber(name); ok {
+			s.index(number)
+			s.next = number + 1
+		}
+	}
+	return s, nil
+}
+
+// index reads which runs are in a file. The caller holds writing, or is alone.
+func (s *Store) index(number uint64) {
+	name := path.Join(s.dir, fileName(number))
+	entries, damaged, err := readTable(s.host.Disk, name)
+	if err != nil {
+		s.host.Log.Error("a file of messages cannot be read; other hosts have them", "file", name, "error", err)
+	} else if damaged > 0 {
+		s.host.Log.Warn("a file of messages was damaged or not written to its end; other hosts have them",
+			"file", name, "runs", damaged)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.files[number] = &content{unread: err != nil}
+	for _, e := range entries {
+		if earlier, ok := s.locations[e.id]; ok && earlier.sum == e.sum {
+			s.mu.Unlock()
+			_, err := s.read(&location{file: number, offset: e.offset, sum: e.sum, size: int32(e.size)})
+			s.mu.Lock()
+			if err != nil {
+				continue // the host was stopped while it copied the run
+			}
+		}
+		s.note(number, &e, false)
+	}
+}
+
+// note adds a run to the index. The caller holds mu, or is alone.
+func (s *Store) note(file uint64, e *entry, sure bool) {
+	s.forget(e.id)
+	s.locations[e.id] = location{file: file, offset: e.offset, sum: e.sum, size: int32(e.size), sure: sure}
+	in := s.files[file]
+	in.segments = append(in.segments, e.id)
+	in.bytes += int64(e.size)
+	in.used += int64(e.size)
+}
+
+// forget removes a run from the index.
+func (s *Store) forget(id queue.SegmentID) {
+	if at, ok := s.locations[id]; ok {
+		s.files[at.file].used -= int64(at.size)
+		delete(s.locations, id)
+	}
+}
+
+// Close closes the file that gets new runs. Another Put makes a new one.
+func (s *Store) Close() {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	if s.current != nil {
+		if err := s.current.file.Close(); err != nil { // what Put has stored is durable
+			s.host.Log.Debug("close a file of messages", "error", err)
+		}
+		s.current = nil
+	}
+}
+
+// Len returns the number of runs, also of those that are not needed any more.
+func (s *Store) Len() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.locations)
+}
+
+// Has reports whether the shelf has a run, as far as it knows. After a loss of power it may not have all of it.
+func (s *Store) Has(segment *queue.Segment) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	at, ok := s.locations[segment.ID]
+	return ok && at.sum == segment.Sum && !at.damaged
+}
+
+// Put stores runs, which must have their records. They are durable on return. After an error some may be stored, and
+// all can be tried again. If it wraps node.ErrDiskFull, that helps once there is room.
+func (s *Store) Put(segments []queue.Segment) error {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	return s.add(slices.DeleteFunc(slices.Clone(segments), s.Complete))
+}
+
+// add writes runs to the newest files, whether they are elsewhere or not. The caller holds writing.
+func (s *Store) add(segments []queue.Segment) error {
+	var written []entry
+	for i := range segments {
+		segment := &segments[i]
+		if w := s.current; w != nil && w.entries > 0 &&
+			(w.entries == tableEntries || w.end+int64(segment.Size) > s.fileBytes) {
+			if err := s.finish(written); err != nil {
+				return err
+			}
+			written = nil
+		}
+		if err := s.begin(); err != nil {
+			return err
+		}
+		e, err := s.current.write(segment)
+		if err != nil {
+			return fmt.Errorf("store %d bytes of messages: %w", segment.Size, errors.Join(err, s.sync(written)))
+		}
+		written = append(written, e)
+	}
+	return s.sync(written)
+}
+
+// Complete reports whether a run is on the disk for certain. It may have to read it.
+func (s *Store) Complete(segment queue.Segment) bool {
+	s.mu.Lock()
+	at, ok := s.locations[segment.ID]
+	s.mu.Unlock()
+	if !ok || at.sum != segment.Sum {
+		return false
+	}
+	if at.sure && !at.damaged {
+		return true
+	}
+	_, err := s.Get(&segment)
+	return err == nil
+}
+
+// begin makes a file if there is none to write to.
+func (s *Store) begin() error {
+	if s.current != nil {
+		return nil
+	}
+	s.mu.Lock()
+	number := s.next
+	s.next++
+	s.mu.Unlock()
+	w, err := create(s.host.Disk, s.dir, number)
+	if err != nil {
+		return fmt.Errorf("make a file for messages: %w", err)
+	}
+	s.mu.Lock()
+	s.files[number] = &content{}
+	s.mu.Unlock()
+	s.current = w
+	return nil
+}
+
+// sync makes durable what was written to the current file, and adds it to the index.
+func (s *Store) sync(written []entry) error {
+	if len(written) == 0 {
+		return nil
+	}
+	err := s.current.file.Sync()
+	if err == nil && s.current.entries == len(written) { // the file is new
+		err = s.host.Disk.SyncDir(s.dir)
+	}
+	if err != nil { // nothing that was written since the last good sync can be relied on
+		err = fmt.Errorf("sync the file of messages %s: %w", fileName(s.current.number), err)
+		s.host.Fail(err)
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i := range written {
+		s.note(s.current.number, &written[i], true)
+	}
+	return nil
+}
+
+// finish ends the current file.
+func (s *Store) finish(written []entry) error {
+	if err := s.sync(written); err != nil {
+		return err
+	}
+	err := s.current.file.Close()
+	s.current = nil
+	return err
+}
+
+// Get returns the records of a run. The error wraps ErrMissing if they are not here or damaged.
+func (s *Store) Get(segment *queue.Segment) ([]byte, error) {
+	s.mu.Lock()
+	at, ok := s.locations[segment.ID]
+	s.mu.Unlock()
+	if !ok || at.sum != segment.Sum {
+		return nil, ErrMissing
+	}
+	records, err := s.read(&at)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now, ok := s.locations[segment.ID]
+	if !ok || now.file != at.file || now.offset != at.offset {
+		return records, err // it was copied or swept meanwhile
+	}
+	if err != nil && now.sure && !now.damaged {
+		s.host.Log.Warn("stored messages are damaged",
+			"folder", s.dir, "queue", segment.ID.Partition.String(), "run", segment.ID.Number, "error", err)
+	}
+	now.sure, now.damaged = now.sure || err == nil, err != nil
+	s.locations[segment.ID] = now
+	return records, err
+}
+
+func (s *Store) read(at *location) ([]byte, error) {
+	file, err := s.host.Disk.Open(path.Join(s.dir, fileName(at.file)))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("%w: %w", ErrMissing, err)
+	} else if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	records := make([]byte, at.size)
+	if _, err := file.ReadAt(records, at.offset); errors.Is(err, io.EOF) {
+		return nil, fmt.Errorf("%w: %w", ErrMissing, err)
+	} else if err != nil {
+		return nil, err
+	}
+	if xxhash.Sum64(records) != at.sum {
+		return nil, fmt.Errorf("%w: a wrong checksum at %d of %s", ErrMissing, at.offset, fileName(at.file))
+	}
+	return records, nil
+}
+
+// AwaitSweep returns when no Sweep goes on that has begun before.
+func (s *Store) AwaitSweep() {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+}
+
+// compactFilesMax bounds the files out of which one Sweep moves what is left, because Put waits meanwhile.
+const compactFilesMax = 4
+
+// Sweep forgets the runs that are not needed, and gives back their space. needed is called once. It returns the runs
+// that the state has at that moment, and returns an error if the entries that removed others are not durable on this
+// host.
+func (s *Store) Sweep(needed func() (queue.SegmentLists, error)) error {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	s.mu.Lock()
+	s.round++
+	round := s.round
+	s.mu.Unlock()
+	segments, err := needed()
+	if err != nil {
+		return err
+	}
+	for segment := range segments.All() {
+		s.mu.Lock()
+		if at, ok := s.locations[segment.ID]; ok && at.sum == segment.Sum {
+			at.round = round
+			s.locations[segment.ID] = at
+		}
+		s.mu.Unlock()
+	}
+	s.mu.Lock()
+	stays := map[uint64]int64{} // bytes of damaged runs, by their files
+	for id, at := range s.locations {
+		if at.round != round {
+			s.forget(id)
+		} else if at.damaged {
+			stays[at.file] += int64(at.size)
+		}
+	}
+	var free, sparse []uint64
+	for _, number := range slices.Sorted(maps.Keys(s.files)) {
+		switch in := s.files[number]; {
+		case in.unread || s.current != nil && number == s.current.number:
+		case in.used == 0:
+			free = append(free, number)
+		case in.used > stays[number] && in.used*4 < in.bytes && len(sparse) < compactFilesMax:
+			sparse = append(sparse, number)
+		}
+	}
+	s.mu.Unlock()
+	for _, number := range free {
+		if err := s.remove(number); err != nil {
+			return err
+		}
+	}
+	for _, number := range sparse {
+		if err := s.add(s.rest(number)); err != nil {
+			return err
+		}
+		if len(s.in(number)) > 0 {
+			continue // some cannot be read
+		}
+		if err := s.remove(number); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// remove removes a file without a run that is needed.
+func (s *Store) remove(number uint64) error {
+	if err := s.host.Disk.Remove(path.Join(s.dir, fileName(number))); err != nil {
+		return fmt.Errorf("free the space of old messages: %w", err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.files, number)
+	return nil
+}
+
+// rest returns the runs of a file that are needed, except for damaged ones.
+func (s *Store) rest(number uint64) []queue.Segment {
+	var segments []queue.Segment
+	for _, segment := range s.in(number) {
+		if records, err := s.Get(&segment); err == nil {
+			segment.Records = records
+			segments = append(segments, segment)
+		}
+	}
+	return segments
+}
+
+// in returns the runs that are needed and lie in a file, without their records.
+func (s *Store) in(number uint64) []queue.Segment {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var segments []queue.Segment
+	for _, id := range s.files[number].segments {
+		if at, ok := s.locations[id]; ok && at.file == number {
+			segments = append(segments, queue.Segment{ID: id, Size: int(at.size), Sum: at.sum})
+		}
+	}
+	return segments
+}
+
+// checkPeriod is about how long it takes until every run has been read, so that what nobody reads does not rot
+// unnoticed on several hosts.
+const checkPeriod = 7 * 24 * time.Hour
+
+// Check reads the next runs, as many as are due if it is called at this interval. Damaged ones are then missing.
+func (s *Store) Check(interval time.Duration) {
+	for n := 1 + int(int64(s.Len())*int64(interval)/int64(checkPeriod)); n > 0; n-- {
+		segment, ok := s.toCheck()
+		if !ok {
+			return
+		}
+		_, _ = s.Get(&segment) // which notes and logs what is damaged
+	}
+}
+
+// toCheck returns the run at checked, and moves that on.
+func (s *Store) toCheck() (queue.Segment, bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.locations) == 0 {
+		return queue.Segment{}, false
+	}
+	numbers := slices.Sorted(maps.Keys(s.files))
+	for range len(numbers) + 1 {
+		i, _ := slices.BinarySearch(numbers, s.checked.file)
+		if i == len(numbers) {
+			i = 0
+		}
+		if numbers[i] != s.checked.file {
+			s.checked.file, s.checked.at = numbers[i], 0
+		}
+		for segments := s.files[s.checked.file].segments; s.checked.at < len(segments); {
+			id := segments[s.checked.at]
+			s.checked.at++
+			if at, ok := s.locations[id]; ok && at.file == s.checked.file {
+				return queue.Segment{ID: id, Size: int(at.size), Sum: at.sum}, true
+			}
+		}
+		s.checked.file++
+		s.checked.at = 0
+	}
+	return queue.Segment{}, false
+}

@@ -1,0 +1,116 @@
+package slot
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"chasqui/backend/queue"
+	"chasqui/node"
+)
+
+// The leader of a slot also decides when messages with long delays fold and unfold (backend/queue/spill_delayed.go). It
+// folds those of a partition that has more than Backlog.ResidentMax, or fewer while memory is short, until a quarter is
+// left: the more fold at once, the fewer runs there are.
+
+// spillsAfter times Backlog.Ahead is how far away the messages that fold are due at least.
+const spillsAfter = 10
+
+func (s *Slot) spillsFromMs() int64 {
+	return s.replica.NowMs() + spillsAfter*s.limits.Ahead.Milliseconds()
+}
+
+// mostDelayed returns the partition whose messages with long delays should fold, how many of them, and when these are
+// due at the earliest. rest is 0 if there is none.
+func (s *Slot) mostDelayed() (id queue.PartitionID, rest int, dueMs int64) {
+	if !s.replica.IsLeader() || s.replica.MayGrow() != nil {
+		return id, 0, 0
+	}
+	stay, half := s.limits.ResidentMax, s.limits.MemoryHalfFull()
+	if half {
+		stay = min(stay, residentSegments*s.limits.SegmentMessages)
+	}
+	dueMs = s.spillsFromMs()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	id, rest = s.state.DelayedSpillCandidate(stay, dueMs, func(queue.PartitionID) bool { return true })
+	if rest == 0 || !half && !s.limits.shouldSpill(stay+rest) {
+		return id, 0, 0
+	}
+	return id, rest + stay/4*3, dueMs
+}
+
+// reloadDelayed opens runs of messages with long delays in time, until ctx ends.
+func (s *Slot) reloadDelayed(ctx context.Context) {
+	for pause := s.limits.Ahead / 4; node.Wait(ctx, s.host.Clock, pause) == nil; {
+		if pause = s.limits.Ahead / 4; s.limits.MemoryFull() { // runs may be late because they wait for room
+			pause = min(pause, time.Second)
+		}
+		for s.replica.IsLeader() && ctx.Err() == nil {
+			due := s.dueSegments()
+			if len(due) == 0 {
+				break
+			}
+			if err := s.proposeReloads(ctx, due); err != nil && ctx.Err() == nil {
+				s.host.Log.Warn("delayed messages could not be opened; trying again", "slot", s.number, "error", err)
+				break
+			}
+			if len(due) == reloadsMax { // there may be far more than fit into memory, which is measured every second
+				_ = node.Wait(ctx, s.host.Clock, time.Second) // its error is that of ctx
+			} else if s.replica.MayGrow() != nil {
+				_ = node.Wait(ctx, s.host.Clock, roomlessInterval)
+			}
+		}
+	}
+}
+
+// dueSegments returns the runs that must open now. While one of a partition comes from another host, the partition's
+// others wait. While memory is full, messages open when they are due: then they can fold again as others do.
+func (s *Slot) dueSegments() []queue.PendingReload {
+	byMs := s.replica.NowMs()
+	if !s.limits.MemoryFull() {
+		byMs += s.limits.Ahead.Milliseconds()
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.DeleteFunc(s.state.DueSegments(byMs, reloadsMax), func(o queue.PendingReload) bool {
+		_, fetched := s.backlog.unreadable[o.Partition]
+		return fetched
+	})
+}
+
+// DeleteSpilled carries out a delete again that has named messages in runs, once these are open. The answer has the
+// first one's codes for all other messages. DeleteSpilled returns false if there are no such runs.
+func (s *Slot) DeleteSpilled(command []byte, first *queue.Result, done func(result *queue.Result, err error)) bool {
+	c, err := queue.DecodeCommand(command)
+	if err != nil {
+		return false
+	}
+	s.mu.Lock()
+	segments := s.state.SegmentsToDelete(&c)
+	s.mu.Unlock()
+	if len(segments) == 0 {
+		return false
+	}
+	c.Session, c.Seq, c.LowWater = 0, 0, 0 // or it would get its first answer
+	return s.tasks.Go(fmt.Sprintf("slot %d deletes stored messages", s.number), func(ctx context.Context) {
+		if err := s.proposeReloads(ctx, segments); err != nil {
+			done(nil, err)
+			return
+		}
+		answer, err := s.replica.Propose(ctx, c.Encode())
+		if err != nil {
+			done(nil, err)
+			return
+		}
+		result := answer.(*queue.Result)
+		result.HeldMs += first.HeldMs
+		for i := range result.Codes {
+			if first.Codes[i] != queue.HandleExpired {
+				result.Codes[i] = first.Codes[i]
+			}
+		}
+		done(result, nil)
+	})
+}

@@ -1,0 +1,182 @@
+package slot
+
+import (
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"chasqui/backend/queue"
+	"chasqui/node/level"
+	"chasqui/node/memdisk"
+)
+
+// startWithReminders starts a slot that stores messages with long delays. They are due one after the other.
+func startWithReminders(t *testing.T, messages int, apart time.Duration) *Slot {
+	t.Helper()
+	s := startAlone(t)
+	s.remind(t, messages, apart, apart)
+	return s
+}
+
+// remind sends messages with long delays. The first is due after a time, and each other so long after the one before
+// it.
+func (s *Slot) remind(t *testing.T, messages int, first, apart time.Duration) {
+	t.Helper()
+	(*machine)(s).SetLevel(level.Newest)
+	settings := queue.Settings{
+		Name: "q", Version: 1, RetentionMs: first.Milliseconds(), Flow: queue.Flow{DelayMs: queue.LongDelayMsMax},
+	}
+	require.Equal(t, queue.OK, s.do(t, queue.Command{Kind: queue.KindConfigure, Settings: &settings}).Code)
+	for n := range messages {
+		delay := first + time.Duration(n)*apart
+		send := queue.Send{
+			MessageID: [16]byte{byte(n), byte(n >> 8)}, Body: make([]byte, 1000), DelayMs: delay.Milliseconds(),
+		}
+		command := queue.Command{Kind: queue.KindSend, SettingsVersion: 1, Sends: []queue.Send{send}}
+		require.Equal(t, queue.OK, s.do(t, command).Code)
+	}
+	time.Sleep(time.Second)
+}
+
+// TestMessagesWithLongDelaysWaitOnTheDisk sends many, deletes two as people do who have looked at them, and receives
+// each other when it is due.
+func TestMessagesWithLongDelaysWaitOnTheDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const messages, apart = 150, 4 * time.Minute
+		s := startWithReminders(t, messages, apart)
+		began := time.Now()
+		synctest.Wait() // what the slot does each second
+		s.UpdateSize()
+		require.Less(t, s.StateBytes(), int64(messages*1000/4))
+		stats, _, err := s.Stats(t.Context(), partition)
+		require.NoError(t, err)
+		require.Equal(t, messages, stats.Delayed)
+
+		var found []queue.Peeked
+		for after := uint64(0); ; after = found[len(found)-1].Seq {
+			page, err := s.Peek(t.Context(), partition, after, 7)
+			require.NoError(t, err)
+			if len(page) == 0 {
+				break
+			}
+			found = append(found, page...)
+		}
+		require.Len(t, found, messages)
+		at := func(n int) int {
+			id := [16]byte{byte(n), byte(n >> 8)}
+			return slices.IndexFunc(found, func(m queue.Peeked) bool { return m.MessageID == id })
+		}
+		gone := []int{5, 100} // one is in memory
+		stored := found[at(gone[1])]
+		require.GreaterOrEqual(t, stored.Seq, uint64(queue.DelayedSegmentBits))
+		one, err := s.Peek(t.Context(), partition, stored.Seq-1, 1)
+		require.NoError(t, err)
+		require.Equal(t, []queue.Peeked{stored}, one)
+		remove := queue.Command{
+			Partition: partition, SettingsVersion: 1, Kind: queue.KindDelete,
+			Deletes: []queue.Handle{found[at(gone[0])].ToDelete, stored.ToDelete},
+		}
+		first := s.do(t, remove)
+		require.Equal(t, []queue.Code{queue.OK, queue.HandleExpired}, first.Codes)
+		deleted := make(chan *queue.Result, 1)
+		require.True(t, s.DeleteSpilled(remove.Encode(), first, func(result *queue.Result, err error) {
+			require.NoError(t, err)
+			deleted <- result
+		}))
+		require.Equal(t, []queue.Code{queue.OK, queue.OK}, (<-deleted).Codes)
+		require.False(t, s.DeleteSpilled(remove.Encode(), first, nil))
+
+		for n := range messages {
+			time.Sleep(time.Until(began.Add(time.Duration(n+1)*apart + time.Second)))
+			receive := queue.Receive{Max: queue.BatchMax, VisibilityMs: time.Hour.Milliseconds()}
+			got := s.do(t, queue.Command{Kind: queue.KindReceive, SettingsVersion: 1, Receive: &receive}).Messages
+			if slices.Contains(gone, n) {
+				require.Empty(t, got)
+				continue
+			}
+			require.Len(t, got, 1, "message %d", n)
+			require.Equal(t, [16]byte{byte(n), byte(n >> 8)}, got[0].MessageID)
+		}
+	})
+}
+
+// A run that no host can read waits for an operator, and the others open in time.
+func TestADamagedSegmentOfRemindersHoldsUpNoOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const messages, apart = 100, 4 * time.Minute
+		s := startWithReminders(t, messages, apart)
+		var damaged queue.Segment
+		for run := range s.stateSegments().All() {
+			damaged = run
+			break
+		}
+		require.NotZero(t, damaged.Messages)
+		rotSegment(t, s, s.host.Disk.(*memdisk.Disk), &damaged, damaged.Size/2)
+		received := 0
+		for range messages + 1 {
+			time.Sleep(apart)
+			receive := queue.Receive{Max: queue.BatchMax, VisibilityMs: (12 * time.Hour).Milliseconds()}
+			received += len(
+				s.do(t, queue.Command{Kind: queue.KindReceive, SettingsVersion: 1, Receive: &receive}).Messages,
+			)
+		}
+		require.Equal(t, messages-damaged.Messages, received)
+		problems := s.host.Problems.Problems()
+		require.Len(t, problems, 1)
+		require.Contains(t, problems[0].Text, "messages, due from 2000-01-01T")
+		require.NotContains(t, problems[0].Text, "consumers wait")
+		lost, err := s.Lost(t.Context(), partition, 0)
+		require.NoError(t, err)
+		require.Len(t, lost, 1)
+		require.Equal(t, damaged.ID.Number, lost[0].Segment)
+	})
+}
+
+// More messages are due at one time than fit into memory. They come from the disk as consumers take them.
+func TestManyRemindersAtOnceDoNotFillTheMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const messages, most, delay = 5000, 1_000_000, time.Hour + 5*time.Second
+		var used atomic.Int64
+		s := startFull(t, nil, func() bool { return used.Load() > most })
+		s.remind(t, messages, delay, 0)
+		measure := func() {
+			synctest.Wait() // the slot looks at the same instant, and must not look twice between two measures
+			s.UpdateSize()
+			used.Store(s.StateBytes())
+			require.Less(t, used.Load(), int64(3*most))
+		}
+		for range delay / time.Second { // as a host does
+			time.Sleep(time.Second)
+			measure()
+		}
+		received, due := map[[16]byte]bool{}, time.Now()
+		for tries := 0; len(received) < messages; tries++ {
+			require.Less(t, tries, 10*messages)
+			receive := queue.Command{
+				Partition: partition, Kind: queue.KindReceive, SettingsVersion: 1,
+				Receive: &queue.Receive{Max: queue.BatchMax, VisibilityMs: time.Hour.Milliseconds()},
+			}
+			if s.PredictReceive(&receive) == MessagesOnDisk {
+				time.Sleep(time.Millisecond)
+				continue
+			}
+			remove := queue.Command{Partition: partition, Kind: queue.KindDelete, SettingsVersion: 1}
+			for _, m := range s.do(t, receive).Messages {
+				require.False(t, received[m.MessageID])
+				received[m.MessageID] = true
+				remove.Deletes = append(remove.Deletes, queue.Handle{Seq: m.Seq, Receive: m.Receive})
+			}
+			if remove.Deletes == nil {
+				time.Sleep(time.Second)
+				continue
+			}
+			s.do(t, remove)
+			measure()
+		}
+		require.Less(t, time.Since(due), 10*time.Second)
+	})
+}
