@@ -118,12 +118,12 @@ var needService = []string{"PushUrl", "PushSecret", "PushKey", "SourceUrl", "Sou
 // settable makes the rows of the attributes that clients can set: those of SQS or ours.
 func settable(ours bool) (rows []attribute) {
 	for _, f := range catalog.Settings() {
-		if f.Ours() != ours {
+		if f.IsExtension() != ours {
 			continue
 		}
 		rows = append(rows, attribute{name: f.API(), setting: f, show: func(v *view) string {
 			text, a := f.Text(&v.record.Attributes), &v.record.Attributes
-			if f.OfFIFO() && !v.record.FIFO ||
+			if f.FIFOOnly() && !v.record.FIFO ||
 				f.Name == "KmsDataKeyReusePeriodSeconds" && (a.KmsMasterKeyId == "" || text == keyPeriodUsual) {
 				return ""
 			}
@@ -191,7 +191,7 @@ func (v *view) show(names []string) []protocol.Pair {
 			continue
 		}
 		value := row.show(v)
-		if value == "" || !named && (row.named || row.setting != nil && row.setting.Ours() && v.isDefault(row)) {
+		if value == "" || !named && (row.named || row.setting != nil && row.setting.IsExtension() && v.isDefault(row)) {
 			continue
 		}
 		pairs = append(pairs, protocol.Pair{Name: row.name, Value: value})
@@ -202,7 +202,7 @@ func (v *view) show(names []string) []protocol.Pair {
 // Declared returns the attributes with which a queue like this one can be created.
 func Declared(record *catalog.Queue) map[string]string {
 	declared, like := map[string]string{}, *record
-	like.Attributes = record.Declared()
+	like.Attributes = record.CreationAttributes()
 	like.Attributes.Seek = "" // which is done
 	for _, pair := range (&view{record: &like}).show([]string{"All"}) {
 		if row := attributeNamed(pair.Name); row.setting != nil {
@@ -221,7 +221,7 @@ func (s *Server) parseAttributes(pairs []protocol.Pair, fifo bool) (catalog.Patc
 			return patch, unknownAttribute(pair.Name)
 		}
 		f := row.setting
-		if f.OfFIFO() && !fifo {
+		if f.FIFOOnly() && !fifo {
 			if f.Name == "FifoQueue" || f.Name == "ContentBasedDeduplication" {
 				return patch, unknownAttribute(f.Name)
 			}

@@ -89,7 +89,7 @@ var allErrors = map[string]errorRow{
 	"metadata.ErrLimitReached": {waits, metadata.ErrLimitReached},
 	"bulkhead.ErrFull":         {waits, bulkhead.ErrFull},
 	"rpc.ErrOverloaded":        {waits, rpc.ErrOverloaded},
-	"node.ErrShortage":         {waits, node.ErrShortage},
+	"node.ErrLocalResource":    {waits, node.ErrLocalResource},
 	"node.ErrDiskFull":         {waits, node.ErrDiskFull},
 
 	// Failures of hosts, and changes under way.
@@ -435,7 +435,7 @@ func TestAFailureOfTheFrontendMakesNoDeadLetter(t *testing.T) {
 		sendAndWait()
 		w.short.Store(true)
 		sendAndWait()
-		require.Contains(t, w.shown(health.DeliveryWaits)[testAccount+"/q"], node.ErrShortage.Error())
+		require.Contains(t, w.shown(health.DeliveryWaits)[testAccount+"/q"], node.ErrLocalResource.Error())
 		w.short.Store(false)
 		time.Sleep(2 * time.Minute)
 		require.EqualValues(t, 2, served.Load())

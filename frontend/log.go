@@ -77,7 +77,7 @@ func (s *Server) seek(ctx context.Context, c *caller, record *catalog.Queue, cha
 	if !slices.Contains(changes.Given, "Seek") {
 		return nil
 	}
-	to, err := catalog.ParsePlace(changes.Attributes.Seek)
+	to, err := catalog.ParseLogPosition(changes.Attributes.Seek)
 	if err != nil {
 		return err
 	}

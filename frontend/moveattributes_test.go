@@ -40,7 +40,7 @@ func valuesInMoves(t *testing.T) map[string][]string {
 		values, listed := movedValues[f.Name]
 		if !listed {
 			if values = f.Choices(); values == nil {
-				values = []string{f.Draw(func(n int) int { return n - 1 })}
+				values = []string{f.RandomValue(func(n int) int { return n - 1 })}
 			}
 		}
 		require.NotContains(t, values, "", "movedValues lacks %s", f.Name)

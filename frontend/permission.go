@@ -135,7 +135,7 @@ func (s *Server) changePolicy(ctx context.Context, c *caller, queueURL string,
 				return nil, err
 			}
 		}
-		if err := parsePolicy(new(catalog.Attributes), catalog.PolicyByNames(text)); err != nil {
+		if err := parsePolicy(new(catalog.Attributes), catalog.PolicyWithUserNames(text)); err != nil {
 			return nil, err // the policy has become too long
 		}
 		response, err := s.change(ctx, c, metadata.SetRequest{Account: account, Name: name, IfVersion: record.Version,

@@ -53,8 +53,8 @@ type application struct {
 }
 
 var (
-	_ node.Outside = (*application)(nil)
-	_ net.Listener = (*application)(nil)
+	_ node.ExternalDialer = (*application)(nil)
+	_ net.Listener        = (*application)(nil)
 )
 
 func (a *application) Dial(_ context.Context, _ string, check func(netip.AddrPort) error) (net.Conn, error) {
@@ -62,7 +62,7 @@ func (a *application) Dial(_ context.Context, _ string, check func(netip.AddrPor
 		return nil, err
 	}
 	if a.short.Load() {
-		return nil, node.ErrShortage
+		return nil, node.ErrLocalResource
 	}
 	here, there := net.Pipe()
 	select {
@@ -106,7 +106,7 @@ func (s *testServer) pushWithin(w *world, targets push.Targets, handler http.Han
 	go func() { _ = server.Serve(a) }() // returns ErrServerClosed
 	s.t.Cleanup(func() { require.NoError(s.t, server.Close()) })
 	host := w.host
-	host.Outside = a
+	host.External = a
 	pusher := s.installed.StartWorkers(host,
 		push.Config{Region: testRegion, Targets: targets, Draining: func() bool { return false }}, w, s.records)
 	s.t.Cleanup(pusher.Close)
@@ -233,7 +233,7 @@ func TestADeadApplicationCostsNoMessage(t *testing.T) {
 		host := w.host
 		gone := &application{ended: make(chan struct{}), short: &w.short}
 		close(gone.ended)
-		host.Outside = gone
+		host.External = gone
 		config := push.Config{Targets: targets, Draining: func() bool { return false }}
 		pusher := s.installed.StartWorkers(host, config, w, s.records)
 		time.Sleep(24 * time.Hour)

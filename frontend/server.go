@@ -113,7 +113,7 @@ func NewServer(host node.Host, config Config, catalog Catalog, records Records,
 	if err := config.Validate(); err != nil {
 		return nil, fmt.Errorf("frontend config: %w", err)
 	}
-	config.fit(host.OpenMax)
+	config.fit(host.OpenFilesMax)
 	s := &Server{
 		host:     host,
 		config:   config,

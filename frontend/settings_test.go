@@ -30,11 +30,12 @@ func TestAnySettingsWorkOrAreRefused(t *testing.T) {
 		others["Log"] = "log-" + url
 		s.ok("CreateQueue", document{"QueueName": others["Log"], "Attributes": log})
 		for _, f := range catalog.Settings() {
-			value := cmp.Or(f.Draw(func(n int) int { return rapid.IntRange(0, n-1).Draw(t, "value") }), others[f.Name])
-			if value != "" && (fifo || !f.OfFIFO()) && rapid.IntRange(0, among).Draw(t, f.Name) == 0 {
+			value := cmp.Or(f.RandomValue(func(n int) int { return rapid.IntRange(0, n-1).Draw(t, "value") }), others[f.Name])
+			if value != "" && (fifo || !f.FIFOOnly()) && rapid.IntRange(0, among).Draw(t, f.Name) == 0 {
 				given[f.API()] = value
 			}
-			if text := f.Text(&defaults); f.Fixed == "" && (fifo || !f.OfFIFO()) && text != "" || f.Name == "ReceiveRate" {
+			if text := f.Text(&defaults); f.ImmutableReason == "" && (fifo || !f.FIFOOnly()) && text != "" ||
+				f.Name == "ReceiveRate" {
 				usual[f.API()] = text
 			}
 		}

@@ -31,10 +31,10 @@ func (c *Client) BringQueue(ctx context.Context, saved *catalog.Queue) (*catalog
 	a := saved.Attributes
 	a.SourceLook = ""
 	return c.change(ctx, "create", &catalog.Command{
-		Kind: catalog.KindBringQueue, Account: saved.Account, Name: saved.Name, Tags: saved.Tags,
+		Kind: catalog.KindImportQueue, Account: saved.Account, Name: saved.Name, Tags: saved.Tags,
 		Patch: catalog.Patch{Given: a.Given(), Values: a}, ReceiptKey: saved.ReceiptKey,
-		Brought: catalog.Brought{CreatedMs: saved.CreatedMs, ModifiedMs: saved.ModifiedMs,
-			DedupPerGroup: saved.DedupPerGroup, Parked: saved.Parked, Grown: saved.Grown},
+		Imported: catalog.ImportedFields{CreatedMs: saved.CreatedMs, ModifiedMs: saved.ModifiedMs,
+			DedupPerGroup: saved.DedupPerGroup, SuspendedURLs: saved.SuspendedURLs, Grown: saved.Grown},
 	})
 }
 
@@ -42,6 +42,6 @@ func (c *Client) BringQueue(ctx context.Context, saved *catalog.Queue) (*catalog
 // SetAttributes, with ErrConflict if the record is outdated.
 func (c *Client) OpenQueue(ctx context.Context, record *catalog.Queue, patch catalog.Patch) (*catalog.Queue, error) {
 	return c.change(ctx, "open", &catalog.Command{
-		Kind: catalog.KindOpenQueue, Account: record.Account, Name: record.Name, Patch: patch, IfVersion: record.Version,
+		Kind: catalog.KindFinishImport, Account: record.Account, Name: record.Name, Patch: patch, IfVersion: record.Version,
 	})
 }

@@ -42,14 +42,14 @@ func beat[T any, A msgpack.RecordOf[T]](
 				if ctx.Err() != nil {
 					return
 				}
-				outage.Note(
+				outage.Record(
 					h.host, err, "a metadata host does not answer heartbeats",
 					"a metadata host answers heartbeats again", "address", address,
 				)
 				pause = take(address, answer, err)
 			}
 			if pause == 0 {
-				pause = node.UntilRound(h.host.Clock, h.interval)
+				pause = node.UntilAligned(h.host.Clock, h.interval)
 			}
 			if node.Wait(ctx, h.host.Clock, pause) != nil {
 				return

@@ -112,9 +112,9 @@ func (c *Cache) refreshForever(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		outage.Note(c.host, err, "topology is not refreshed; the known one stays in use", "topology is refreshed again")
+		outage.Record(c.host, err, "topology is not refreshed; the known one stays in use", "topology is refreshed again")
 		c.askManagers(ctx, err != nil)
-		if node.WaitRound(ctx, c.host.Clock, c.cfg.TopologyInterval) != nil {
+		if node.WaitAligned(ctx, c.host.Clock, c.cfg.TopologyInterval) != nil {
 			return
 		}
 	}

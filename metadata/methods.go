@@ -70,7 +70,7 @@ func ChangeMethod(c *catalog.Command) rpc.Method {
 	case catalog.KindSetIdentity, catalog.KindDeleteIdentity, catalog.KindInviteHost, catalog.KindRevokeHost,
 		catalog.KindSetVIPs, catalog.KindSetHostState,
 		catalog.KindBeginMigration, catalog.KindGrowQueue, catalog.KindChangeCell,
-		catalog.KindNoteBackup, catalog.KindBringQueue, catalog.KindOpenQueue:
+		catalog.KindNoteBackup, catalog.KindImportQueue, catalog.KindFinishImport:
 		return MethodAdminister
 	case catalog.KindSetDataKey:
 		if c.IfVersion != 0 || c.DataKey.ID != 0 {

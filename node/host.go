@@ -27,12 +27,12 @@ type Host struct {
 	Clock Clock
 	// Network opens listeners and connections.
 	Network Network
-	// Outside opens connections to addresses that users name.
-	Outside Outside
-	// Addresses gives the machine IP addresses that move from one machine to another.
-	Addresses Addresses
-	// OpenMax is how many files and connections together the process can have open at a time; 0 if there is no limit.
-	OpenMax int
+	// External opens connections to addresses that users name.
+	External ExternalDialer
+	// VirtualIPs gives the machine IP addresses that move from one machine to another.
+	VirtualIPs VirtualIPs
+	// OpenFilesMax is how many files and connections together the process can have open at a time; 0 if there is no limit.
+	OpenFilesMax int
 	// MemoryMax is how many bytes of memory the process may use; 0 if that is not known.
 	MemoryMax int64
 	// Disk is the host's data folder. Every path given to it is relative to that folder.
@@ -85,7 +85,7 @@ type Network interface {
 	// Listen starts accepting connections on address. Port 0 picks a free port, shown by the listener's Addr. An
 	// address already in use is an error for which errors.Is(err, ErrAddressInUse) holds.
 	Listen(address string) (net.Listener, error)
-	// Dial connects to address within ctx's deadline. If errors.Is(err, ErrShortage) holds, the error says nothing
+	// Dial connects to address within ctx's deadline. If errors.Is(err, ErrLocalResource) holds, the error says nothing
 	// about the host at address.
 	Dial(ctx context.Context, address string) (net.Conn, error)
 	// Copy moves bytes from src to dst, two connections of this network, until src ends, and then returns nil. It calls
@@ -94,23 +94,23 @@ type Network interface {
 	Copy(dst, src net.Conn, moved func()) error
 }
 
-// Outside connects to addresses that users name. They may name any machine that this one reaches, so somebody must look
-// where a connection goes. Its method may be called concurrently.
-type Outside interface {
+// ExternalDialer connects to addresses that users name. They may name any machine that this one reaches, so somebody
+// must look where a connection goes. Its method may be called concurrently.
+type ExternalDialer interface {
 	// Dial connects to address, which is "host:port", within ctx's deadline. A name may stand for several IP addresses,
 	// and for others the next time. So check is asked about each of them right before the connection to it is opened,
 	// perhaps concurrently. If it returns an error, that address gets no packet. The error of Dial wraps one of those.
 	Dial(ctx context.Context, address string, check func(netip.AddrPort) error) (net.Conn, error)
 }
 
-// AddressKeep is how long a machine keeps an address after Addresses.Hold.
-const AddressKeep = 5 * time.Second
+// VirtualIPLease is how long a machine keeps an address after Addresses.Hold.
+const VirtualIPLease = 5 * time.Second
 
-// Addresses gives this machine IP addresses that other machines can take over. All methods may be called concurrently.
+// VirtualIPs gives this machine IP addresses that other machines can take over. All methods may be called concurrently.
 // They do nothing with an address that the machine has anyway.
-type Addresses interface {
-	// Hold gives the machine an address for AddressKeep. Its owner calls it again and again. So the address does not stay
-	// here if the process dies.
+type VirtualIPs interface {
+	// Hold gives the machine an address for VirtualIPLease. Its owner calls it again and again. So the address does not
+	// stay here if the process dies.
 	Hold(ip netip.Addr) error
 	// Announce tells the machines of the network that the address is here. Some may miss it.
 	Announce(ip netip.Addr) error
@@ -140,9 +140,9 @@ func (w reportingWriter) Write(p []byte) (int, error) {
 var (
 	// ErrAddressInUse means another listener holds the address.
 	ErrAddressInUse = errors.New("address already in use")
-	// ErrShortage means that this host lacks what the call needs: file descriptors, ports, memory, or an answer from
+	// ErrLocalResource means that this host lacks what the call needs: file descriptors, ports, memory, or an answer from
 	// its name service. No other host has been asked.
-	ErrShortage = errors.New("this host lacks a resource")
+	ErrLocalResource = errors.New("this host lacks a resource")
 	// ErrDiskFull means the disk has no room for the write. Everything written before is unharmed.
 	ErrDiskFull = errors.New("disk full")
 	// ErrLocked means another process holds the lock of this data folder.

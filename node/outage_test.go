@@ -24,7 +24,7 @@ func TestOnlyLongOutagesAreLogged(t *testing.T) {
 		var outage node.Outage
 		try := func(seconds int, err error) {
 			for range seconds {
-				outage.Note(host, err, "it is away", "it is back", "address", "m-1")
+				outage.Record(host, err, "it is away", "it is back", "address", "m-1")
 				time.Sleep(time.Second)
 			}
 		}

@@ -105,7 +105,7 @@ func (r *run) useDisabledKey() {
 // revokeKey ends the sessions of the role, and disables the access key of the clients when they are done. It looks
 // whether the service still takes them.
 func (r *run) revokeKey() error {
-	if r.key == nil || !r.work.Drained() {
+	if r.key == nil || !r.workload.Drained() {
 		return nil
 	}
 	looked := false
@@ -116,10 +116,10 @@ func (r *run) revokeKey() error {
 		}
 		r.useDisabledKey()
 		if workload.Accepts(r.operator, endpoint, r.key()) {
-			r.violate(outcome.RuleAnswer,
+			r.reportViolation(outcome.RuleAnswer,
 				fmt.Sprintf("a request with an access key was carried out %v after the key had been disabled", revokedTime))
 		}
-		r.judgeRefusedKey()
+		r.checkRefusedKey()
 		looked = true
 	})
 	return r.world.Run(r.world.Now()+(2+statusTries)*revokedTime+trailTime, func() bool { return looked })

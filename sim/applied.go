@@ -13,8 +13,8 @@ import (
 // Backend hosts log every command that they apply (--apply-log). What the first replica says of an entry goes to the
 // audit, and the others must say the same.
 
-// place is one entry of a raft group's log.
-type place struct {
+// logPosition is one entry of a raft group's log.
+type logPosition struct {
 	group string
 	index uint64
 }
@@ -33,7 +33,7 @@ func (r *run) noteApplied(m *member, fields map[string]string) {
 	}
 	entry := linearizability.Applied{Group: fields["group"], Index: index, AtMs: atMs, Seen: r.tick(),
 		Commands: fields["commands"]}
-	at := place{entry.Group, index}
+	at := logPosition{entry.Group, index}
 	i, known := r.applied[at]
 	if !known {
 		r.applied[at] = len(r.entries)
@@ -42,7 +42,7 @@ func (r *run) noteApplied(m *member, fields map[string]string) {
 	}
 	r.checked[outcome.RuleAppliedAlike]++
 	if first := &r.entries[i]; !first.Same(&entry) {
-		r.violate(outcome.RuleAppliedAlike,
+		r.reportViolation(outcome.RuleAppliedAlike,
 			fmt.Sprintf("entry %d of %s was applied by %s at time %d as %s, and by another replica at time %d as %s",
 				index, entry.Group, m.plan.Name, entry.AtMs, excerpt(entry.Commands), first.AtMs, excerpt(first.Commands)))
 	}

@@ -58,42 +58,42 @@ func (r *run) makeBackups(env workload.Env) {
 		return
 	}
 	env.Go("backups", func() {
-		for n := 1; env.Now() < r.scenario.FaultyPhase-backupQuiet || r.saved == nil; n++ {
+		for n := 1; env.Now() < r.scenario.FaultyPhase-backupQuiet || r.lastBackup == nil; n++ {
 			env.Sleep(r.scenario.BackupEvery)
 			next := savedBackup{name: fmt.Sprintf("backup-%d", n), began: int64(env.Now())}
 			end := r.backupOperator().Run(env, []string{"backup", next.name}, backupPatience)
 			if end.Exited && (end.Code == exitStopped || end.Code == exitIncomplete) {
 				next.ended, next.signed = int64(env.Now()), !strings.Contains(end.Said, "not signed")
-				r.saved = &next
+				r.lastBackup = &next
 			}
 		}
-		r.savedAll = true
+		r.backupsDone = true
 	})
 }
 
-// judgeBackup restores the last backup on empty disks, and looks what is there.
-func (r *run) judgeBackup() error {
-	if r.scenario.BackupEvery == 0 || !r.work.Drained() {
+// checkBackupRestores restores the last backup on empty disks, and looks what is there.
+func (r *run) checkBackupRestores() error {
+	if r.scenario.BackupEvery == 0 || !r.workload.Drained() {
 		return nil
 	}
 	r.checked[ruleBackup]++
-	if err := r.world.Run(r.world.Now()+restoredTime, func() bool { return r.savedAll }); err != nil {
+	if err := r.world.Run(r.world.Now()+restoredTime, func() bool { return r.backupsDone }); err != nil {
 		return err
 	}
-	if !r.savedAll {
-		r.violate(ruleBackup, fmt.Sprintf("no backup has succeeded within %v after the faults", restoredTime))
+	if !r.backupsDone {
+		r.reportViolation(ruleBackup, fmt.Sprintf("no backup has succeeded within %v after the faults", restoredTime))
 		return nil
 	}
-	r.moment(nil, "operator", "all machines get empty disks, and "+r.saved.name+" is restored")
-	r.judgeAnswers(outcome.RuleAnswer, outcome.RuleSchedule)
+	r.addTimelineEvent(nil, "operator", "all machines get empty disks, and "+r.lastBackup.name+" is restored")
+	r.checkResponses(outcome.RuleAnswer, outcome.RuleSchedule)
 	r.verifyJournals()
 	r.restored = true
 	for len(r.active) > 0 { // the new machines have none of the faults that have stayed
 		r.lift(r.active[0])
 	}
-	takesOver := r.saved.signed && len(r.scenario.Workload.Whole().Nodes) > 0
+	takesOver := r.lastBackup.signed && len(r.scenario.Workload.Whole().Nodes) > 0
 	if takesOver {
-		r.work.Rewind(time.Duration(r.saved.began), time.Duration(r.saved.ended))
+		r.workload.Rewind(time.Duration(r.lastBackup.began), time.Duration(r.lastBackup.ended))
 	}
 	for _, m := range r.servers() {
 		m.host.Crash(world.CrashPower)
@@ -104,38 +104,40 @@ func (r *run) judgeBackup() error {
 		if m.plan.Spare {
 			m.presence = spare
 		}
-		r.bootSoon(m, 0)
+		r.bootAfter(m, 0)
 	}
 	var found map[string]int
 	said, key := "", r.makeKey(r.operator)
 	r.operator.Go("restoration", func() {
 		r.restore(takesOver, &said)
 		if takesOver {
-			r.work.Resume(key)
+			r.workload.Resume(key)
 		}
 		found = r.collect(key)
 	})
-	done := func() bool { return found != nil && (!takesOver || r.work.Arrived()) }
+	done := func() bool { return found != nil && (!takesOver || r.workload.Arrived()) }
 	if err := r.world.Run(r.world.Now()+restoredTime, done); err != nil {
 		return err
 	}
-	switch missing := r.work.Outstanding(); {
+	switch missing := r.workload.Outstanding(); {
 	case found == nil:
-		r.violate(ruleBackup, fmt.Sprintf("the backup could not be restored and read within %v: %s", restoredTime, said))
+		r.reportViolation(ruleBackup, fmt.Sprintf("the backup could not be restored and read within %v: %s", restoredTime,
+			said))
 		return nil
 	case !done():
-		r.violate(ruleBackup, fmt.Sprintf("the network is not drained %v after the restoration began, and %d messages "+
-			"have not arrived: %+v", restoredTime, len(missing), missing[:min(len(missing), 5)]))
+		r.reportViolation(ruleBackup,
+			fmt.Sprintf("the network is not drained %v after the restoration began, and %d messages "+
+				"have not arrived: %+v", restoredTime, len(missing), missing[:min(len(missing), 5)]))
 	}
 	r.compareBackup(r.recorder.History(), found)
 	err := r.world.Run(r.world.Now()+settleTime, nil) // for copies that must not be there
-	r.judgeAnswers(ruleBackup, ruleBackup)
+	r.checkResponses(ruleBackup, ruleBackup)
 	return err
 }
 
 // restore restores the backup. said gets the last words of each attempt.
 func (r *run) restore(takesOver bool, said *string) {
-	command := []string{"restore", r.saved.name, "--early", fmt.Sprintf("--take-over=%t", takesOver),
+	command := []string{"restore", r.lastBackup.name, "--early", fmt.Sprintf("--take-over=%t", takesOver),
 		"--control=" + rpcs(&r.scenario.Topology, scenario.RoleFrontend)}
 	for ; ; command = append(command[:5:5], "--again") {
 		end := r.backupOperator().Run(r.operator, command, 0)
@@ -237,15 +239,15 @@ func (r *run) compareBackup(history []linearizability.Operation, found map[strin
 		r.checked[ruleBackup]++
 		switch n := found[op.MessageID]; {
 		case n > 1 && strict:
-			r.violate(ruleBackup, fmt.Sprintf("message %s of %s is there %d times after the restoration",
+			r.reportViolation(ruleBackup, fmt.Sprintf("message %s of %s is there %d times after the restoration",
 				op.MessageID, op.Queue, n))
-		case n == 0 && op.Return < r.saved.began && (!mayBeDeleted || at > r.saved.ended):
-			r.violate(ruleBackup,
+		case n == 0 && op.Return < r.lastBackup.began && (!mayBeDeleted || at > r.lastBackup.ended):
+			r.reportViolation(ruleBackup,
 				fmt.Sprintf("message %s of %s was there from before %s began until after it ended, and is not in it", op.MessageID,
-					op.Queue, r.saved.name))
-		case n == 1 && isGone && left < r.saved.began && strict:
-			r.violate(ruleBackup, fmt.Sprintf("message %s of %s was deleted before %s began, and is in it", op.MessageID,
-				op.Queue, r.saved.name))
+					op.Queue, r.lastBackup.name))
+		case n == 1 && isGone && left < r.lastBackup.began && strict:
+			r.reportViolation(ruleBackup, fmt.Sprintf("message %s of %s was deleted before %s began, and is in it", op.MessageID,
+				op.Queue, r.lastBackup.name))
 		}
 	}
 }

@@ -52,15 +52,15 @@ func (r *run) disturbs(a *activeFault, explicit []*member) {
 		return
 	}
 	until := r.world.Now() + a.For
-	r.edgeLast = max(r.edgeLast, until)
+	r.edgeFaultsEnd = max(r.edgeFaultsEnd, until)
 	if a.Stays || a.Kind == scenario.KillAtCall || a.Kind == scenario.PowerAtCall {
 		until = 2 * scenario.PhaseMax
 	}
-	r.edgeQuietFrom = max(r.edgeQuietFrom, until)
+	r.balancerFaultsEnd = max(r.balancerFaultsEnd, until)
 }
 
-// judgeHolders looks, at the end of a run, who holds each virtual IP.
-func (r *run) judgeHolders() {
+// checkVIPHolders looks, at the end of a run, who holds each virtual IP.
+func (r *run) checkVIPHolders() {
 	balancers := r.ofRole(scenario.RoleBalancer)
 	for _, m := range balancers {
 		for _, other := range balancers {
@@ -69,22 +69,22 @@ func (r *run) judgeHolders() {
 			}
 		}
 	}
-	if len(balancers) < 2 || r.world.Now()-max(r.scenario.FaultyPhase, r.edgeLast) < holdersNotice {
+	if len(balancers) < 2 || r.world.Now()-max(r.scenario.FaultyPhase, r.edgeFaultsEnd) < holdersNotice {
 		return
 	}
 	for _, ip := range vipsOf(&r.scenario.Topology) {
 		r.checked[ruleOneHolder]++
 		if holders := r.world.Holders(ip); len(holders) > 1 {
-			r.violate(ruleOneHolder,
+			r.reportViolation(ruleOneHolder,
 				fmt.Sprintf("%s and %s both hold the virtual IP %s, and nothing keeps them from seeing each other",
 					holders[0].Name(), holders[1].Name(), ip))
 		}
 	}
 }
 
-// judgeHeld looks, at the end of a run, whether a balancer holds each virtual IP of the catalog.
-func (r *run) judgeHeld() error {
-	if r.scenario.Topology.VIPs == 0 || r.world.Now()-max(r.scenario.FaultyPhase, r.edgeLast) < heldNotice {
+// checkAllVIPsHeld looks, at the end of a run, whether a balancer holds each virtual IP of the catalog.
+func (r *run) checkAllVIPsHeld() error {
+	if r.scenario.Topology.VIPs == 0 || r.world.Now()-max(r.scenario.FaultyPhase, r.edgeFaultsEnd) < heldNotice {
 		return nil
 	}
 	for _, cuts := range r.cuts {
@@ -115,7 +115,8 @@ func (r *run) judgeHeld() error {
 			return err
 		}
 		if !held() {
-			r.violate(ruleHeld, fmt.Sprintf("nobody holds the virtual IP %s, though %s is there", ip, balancers[0].Name()))
+			r.reportViolation(ruleHeld, fmt.Sprintf("nobody holds the virtual IP %s, though %s is there", ip,
+				balancers[0].Name()))
 		}
 	}
 	return nil
@@ -127,9 +128,9 @@ type crowd struct {
 	there bool          // it had them at the latest look
 }
 
-// judgeZone is told that a balancer has given a client to a frontend. During the faults a balancer may not know the
+// checkZone is told that a balancer has given a client to a frontend. During the faults a balancer may not know the
 // zones yet.
-func (r *run) judgeZone(chosen, balancer *member) {
+func (r *run) checkZone(chosen, balancer *member) {
 	t, now := &r.scenario.Topology, r.world.Now()
 	for _, m := range r.ofRole(scenario.RoleFrontend) {
 		busy := m.host.Accepted(m.plan.HTTP()) > fewConnections
@@ -138,17 +139,18 @@ func (r *run) judgeZone(chosen, balancer *member) {
 		}
 		m.crowd.there = busy
 	}
-	if !t.Zoned || !r.healed || now-max(r.scenario.FaultyPhase, balancer.startedAt, r.edgeQuietFrom) < zoneNotice {
+	if !t.Zoned || !r.healed || now-max(r.scenario.FaultyPhase, balancer.startedAt, r.balancerFaultsEnd) < zoneNotice {
 		return
 	}
 	for _, near := range r.ofRole(scenario.RoleFrontend) {
-		if edgeZone(t, near.plan) != edgeZone(t, balancer.plan) || !near.host.Running() || near.asked ||
+		if edgeZone(t, near.plan) != edgeZone(t, balancer.plan) || !near.host.Running() || near.stopRequested ||
 			now-max(near.startedAt, near.crowd.at) < zoneNotice {
 			continue
 		}
 		r.checked[ruleOwnZone]++
 		if edgeZone(t, chosen.plan) != edgeZone(t, balancer.plan) {
-			r.violate(ruleOwnZone, fmt.Sprintf("%s gave a client to %s in another zone, while %s was well", balancer.plan.Name,
+			r.reportViolation(ruleOwnZone, fmt.Sprintf("%s gave a client to %s in another zone, while %s was well",
+				balancer.plan.Name,
 				chosen.plan.Name, near.plan.Name))
 		}
 		return
@@ -170,14 +172,14 @@ func (r *run) greeted(m *member, from *world.Host, bytes []byte) {
 	}
 	forClient := len(bytes) > commandAt && bytes[commandAt] == commandProxy
 	if forClient {
-		r.judgeZone(m, balancer)
+		r.checkZone(m, balancer)
 	}
-	if !m.asked || now-max(m.askedAt, r.edgeQuietFrom) < drainNotice {
+	if !m.stopRequested || now-max(m.stopRequestedAt, r.balancerFaultsEnd) < drainNotice {
 		return
 	}
 	r.checked[ruleDrained]++
 	if forClient {
-		r.violate(ruleDrained, fmt.Sprintf("%s gave %s a new connection %v after that had been told to stop",
-			from.Name(), m.plan.Name, now-m.askedAt))
+		r.reportViolation(ruleDrained, fmt.Sprintf("%s gave %s a new connection %v after that had been told to stop",
+			from.Name(), m.plan.Name, now-m.stopRequestedAt))
 	}
 }

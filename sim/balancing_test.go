@@ -18,13 +18,13 @@ import (
 func testRun() *run {
 	s := scenario.Steady()
 	r := &run{
-		scenario: s, result: &outcome.Result{Scenario: s}, cuts: map[[2]int]int{}, happened: map[scenario.FaultKind]int{},
+		scenario: s, result: &outcome.Result{Scenario: s}, cuts: map[[2]int]int{}, effective: map[scenario.FaultKind]int{},
 		injected: map[scenario.FaultKind]int{}, checked: map[string]int{},
 		recorder: linearizability.NewRecorder(func() int64 {
 			return 0
 		}),
 	}
-	r.witness = witness.New(observer{r})
+	r.logChecker = witness.New(observer{r})
 	r.buildWorld()
 	return r
 }
@@ -64,7 +64,7 @@ func TestADrainedFrontendGetsNoNewConnections(t *testing.T) {
 			}
 			require.NoError(t, r.world.Run(at, nil))
 			m := r.member("frontend-1")
-			m.asked, m.askedAt = c.asked > 0, c.asked
+			m.stopRequested, m.stopRequestedAt = c.asked > 0, c.asked
 			r.greeted(m, r.member(c.from).host, []byte(c.bytes))
 			require.Equal(t, c.checked, r.checked[ruleDrained])
 			require.Equal(t, c.violates, len(r.result.Violations) == 1)
@@ -109,7 +109,7 @@ func TestOneHolderOfTheVirtualIP(t *testing.T) {
 				r.member("balancer-1").held++
 				r.member("balancer-1").host.Crash(world.CrashKill)
 			}
-			r.judgeHolders()
+			r.checkVIPHolders()
 			require.Equal(t, c.checked, r.checked[ruleOneHolder])
 			require.Equal(t, c.violates, len(r.result.Violations) == 1)
 		})
@@ -151,7 +151,7 @@ func TestEachVirtualIPHasAHolder(t *testing.T) {
 					r.member(c.soon).host.Float(abi.FloatHold, vipsOf(&r.scenario.Topology)[0])
 				})
 			}
-			require.NoError(t, r.judgeHeld())
+			require.NoError(t, r.checkAllVIPsHeld())
 			require.Equal(t, c.checked, r.checked[ruleHeld])
 			require.Len(t, r.result.Violations, c.violates)
 		})
@@ -162,7 +162,7 @@ func TestStormsAreSeen(t *testing.T) {
 	for name, test := range map[string]struct{ events, done int }{"rest": {eventsMax / 2, 0},
 		"storm": {eventsMax + 200, 0}, "work": {eventsMax + 200, 10}} {
 		r := testRun()
-		r.watchTraffic()
+		r.monitorEventRate()
 		r.world.At(3500*time.Millisecond, func() {
 			for range test.events {
 				r.world.Note("something")

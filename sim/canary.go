@@ -23,7 +23,7 @@ func (r *run) listenForCanary(m *member) func(from *world.Host, p []byte) {
 		r.checked[ruleCanary]++
 		if !heard && bytes.Contains(p, []byte(workload.Canary)) {
 			heard = true // told once for each host
-			r.violate(ruleCanary, fmt.Sprintf("%s sees a part of a message that is not sealed", m.plan.Name))
+			r.reportViolation(ruleCanary, fmt.Sprintf("%s sees a part of a message that is not sealed", m.plan.Name))
 		}
 	}
 }

@@ -60,11 +60,11 @@ func TestOnlyEndsWithAReasonAreExcused(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := scenario.Steady()
-			r := &run{scenario: s, result: &outcome.Result{Scenario: s}, happened: map[scenario.FaultKind]int{}}
-			r.witness = witness.New(observer{r})
+			r := &run{scenario: s, result: &outcome.Result{Scenario: s}, effective: map[scenario.FaultKind]int{}}
+			r.logChecker = witness.New(observer{r})
 			r.buildWorld()
 			m := r.member("backend-1")
-			m.asked, m.removing = c.asked, c.removing
+			m.stopRequested, m.removing = c.asked, c.removing
 			if c.troubled {
 				m.harm = troubled
 			}
@@ -92,7 +92,7 @@ func TestACommandMayFailButNotPanic(t *testing.T) {
 		exitPanic: true, exitFailed: true, exitDamaged: true, 9: true} {
 		s := scenario.Steady()
 		s.Topology.Consoles = 1
-		r := &run{scenario: s, result: &outcome.Result{Scenario: s}, happened: map[scenario.FaultKind]int{}}
+		r := &run{scenario: s, result: &outcome.Result{Scenario: s}, effective: map[scenario.FaultKind]int{}}
 		r.buildWorld()
 		r.consoles[0].ended(r.consoles[0].member.host, world.End{Code: code})
 		require.Equal(t, violates, len(r.result.Violations) == 1, "code %d", code)

@@ -82,15 +82,16 @@ func (c *console) output(_ *world.Host, _ int32, p []byte) {
 // kind of reason.
 func (c *console) ended(_ *world.Host, end world.End) {
 	c.end = &end
-	if c.run.over {
+	if c.run.finished {
 		return
 	}
 	how := fmt.Sprintf("ends with code %d", end.Code)
 	if end.Crash != world.CrashNone {
 		how = "is killed"
 	} else if !slices.Contains([]uint32{exitStopped, exitError, exitNotFound, exitUnavailable, exitUnknown}, end.Code) {
-		c.run.violate(outcome.RuleExit, fmt.Sprintf("a command on %s ended with code %d: %s", c.member.plan.Name, end.Code,
+		c.run.reportViolation(outcome.RuleExit, fmt.Sprintf("a command on %s ended with code %d: %s", c.member.plan.Name,
+			end.Code,
 			excerpt(end.Detail)))
 	}
-	c.run.moment([]*member{c.member}, "log", "the command "+how+": "+lastLine(string(c.said)))
+	c.run.addTimelineEvent([]*member{c.member}, "log", "the command "+how+": "+lastLine(string(c.said)))
 }

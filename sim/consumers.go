@@ -11,9 +11,9 @@ import (
 // ruleConsumers: what the service says of the consumers of a queue is what clients have done.
 const ruleConsumers = "consumers-true"
 
-// judgeConsumers asks for the consumers of queues until frontends have reported everything.
-func (r *run) judgeConsumers() error {
-	if !r.work.Drained() || r.scenario.Versions != "" {
+// checkConsumers asks for the consumers of queues until frontends have reported everything.
+func (r *run) checkConsumers() error {
+	if !r.workload.Drained() || r.scenario.Versions != "" {
 		return nil
 	}
 	wrong, asked, done := "", false, false
@@ -32,7 +32,7 @@ func (r *run) judgeConsumers() error {
 	if asked {
 		r.checked[ruleConsumers]++
 		if wrong != "" {
-			r.violate(ruleConsumers, wrong)
+			r.reportViolation(ruleConsumers, wrong)
 		}
 	}
 	return nil

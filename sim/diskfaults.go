@@ -23,7 +23,7 @@ func wipe(r *run, a *activeFault) bool {
 
 // replaceDisk does what an operator does whom a program asks to.
 func (r *run) replaceDisk(m *member) {
-	r.moment([]*member{m}, "operator", m.plan.Name+" gets an empty disk and rejoins")
+	r.addTimelineEvent([]*member{m}, "operator", m.plan.Name+" gets an empty disk and rejoins")
 	r.wipe(m)
 	m.rejoin = true
 }
@@ -76,7 +76,7 @@ func rot(r *run, a *activeFault) bool {
 				where, ok = m.disk.Rot(r.random, isData)
 			}
 			if ok {
-				r.moment([]*member{m}, "fault", "bit rot in "+where.String())
+				r.addTimelineEvent([]*member{m}, "fault", "bit rot in "+where.String())
 				m.harm = damaged
 			}
 		}
@@ -95,7 +95,7 @@ func rotBacklog(r *run, a *activeFault) bool {
 	rotten := disk.RotRuns(r.random, disks, int(a.Arg))
 	for i, damages := range rotten {
 		for _, where := range damages {
-			r.moment([]*member{a.on[i]}, "fault", "bit rot in "+where.String())
+			r.addTimelineEvent([]*member{a.on[i]}, "fault", "bit rot in "+where.String())
 		}
 	}
 	return slices.ContainsFunc(rotten, func(damages []disk.Damage) bool { return len(damages) > 0 })

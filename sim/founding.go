@@ -28,7 +28,7 @@ func (r *run) mustWait(m *member) bool {
 	if m.plan.Role != scenario.RoleServe || r.token != "" || m.index == 0 {
 		return false
 	}
-	r.world.After(tokenPause, func() { r.bootSoon(m, 0) })
+	r.world.After(tokenPause, func() { r.bootAfter(m, 0) })
 	return true
 }
 
@@ -50,10 +50,10 @@ func (r *run) serveLine(m *member) []string {
 // invited takes the end of the command that makes the token, and starts the first host.
 func (r *run) invited(m *member, end world.End) {
 	if r.token == "" {
-		r.violate(outcome.RuleExit, fmt.Sprintf("%s made no token and ended with code %d: %s", m.plan.Name, end.Code,
+		r.reportViolation(outcome.RuleExit, fmt.Sprintf("%s made no token and ended with code %d: %s", m.plan.Name, end.Code,
 			excerpt(end.Detail)))
 	}
-	r.bootSoon(m, 0)
+	r.bootAfter(m, 0)
 }
 
 // observeFounding follows the founding in the logs.
@@ -70,8 +70,9 @@ func (r *run) observeFounding(m *member, line string, fields map[string]string) 
 		r.checked[ruleFounded]++
 		for _, other := range r.ofRole(scenario.RoleServe) {
 			if !other.confirmed {
-				r.violate(ruleFounded, fmt.Sprintf("%s takes part in the catalog, and %s has not confirmed who the founders are",
-					m.plan.Name, other.plan.Name))
+				r.reportViolation(ruleFounded,
+					fmt.Sprintf("%s takes part in the catalog, and %s has not confirmed who the founders are",
+						m.plan.Name, other.plan.Name))
 			}
 		}
 	}

@@ -16,8 +16,8 @@ type Guest struct {
 	calls int
 }
 
-// invite has the guest begin, as soon as clients can.
-func (r *run) invite(env workload.Env) {
+// startGuest has the guest begin, as soon as clients can.
+func (r *run) startGuest(env workload.Env) {
 	if r.options.Guest == nil {
 		return
 	}
@@ -58,7 +58,7 @@ func (g *Guest) Break(f scenario.Fault) {
 }
 
 // Leader returns the host that leads a raft group, "" if none does.
-func (g *Guest) Leader(group string) string { return g.run.witness.Leader(group) }
+func (g *Guest) Leader(group string) string { return g.run.logChecker.Leader(group) }
 
 // End ends the phase of the faults. The cluster recovers then, and everything is judged.
 func (g *Guest) End() { g.run.scenario.FaultyPhase = g.run.world.Now() }

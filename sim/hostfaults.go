@@ -28,7 +28,7 @@ func powerOn(r *run, a *activeFault) {
 		if m.held > 0 {
 			m.held--
 		}
-		r.bootSoon(m, 0)
+		r.bootAfter(m, 0)
 	}
 }
 
@@ -57,8 +57,8 @@ func stop(r *run, a *activeFault) bool {
 	stopped := false
 	for _, m := range a.on {
 		m.held++
-		m.asked, m.askedAt = m.host.Stop(), r.world.Now()
-		stopped = stopped || m.asked
+		m.stopRequested, m.stopRequestedAt = m.host.Stop(), r.world.Now()
+		stopped = stopped || m.stopRequested
 	}
 	return stopped
 }

@@ -55,7 +55,7 @@ func addHost(r *run, a *activeFault) bool {
 	for _, m := range a.on {
 		if m.presence == spare {
 			m.presence, added = present, true
-			r.bootSoon(m, 0)
+			r.bootAfter(m, 0)
 		}
 	}
 	return added
@@ -68,14 +68,15 @@ func drainHost(r *run, a *activeFault) bool {
 	r.operate(m, a.Kind, drainPatience, func() {
 		for _, ip := range vipsOf(&r.scenario.Topology) {
 			if slices.Contains(r.world.Holders(ip), m.host) {
-				r.violate(ruleDrained, fmt.Sprintf("%s can be stopped, says the command, and it still holds the virtual IP %s",
-					m.plan.Name, ip))
+				r.reportViolation(ruleDrained,
+					fmt.Sprintf("%s can be stopped, says the command, and it still holds the virtual IP %s",
+						m.plan.Name, ip))
 			}
 		}
 		if !a.done && m.presence == present { // or it is started again at once, or another drain has stopped it
 			m.presence = drained
 		}
-		m.asked, m.askedAt = m.host.Stop(), r.world.Now()
+		m.stopRequested, m.stopRequestedAt = m.host.Stop(), r.world.Now()
 	}, "host", "drain", m.plan.Name)
 	return false
 }
@@ -83,7 +84,7 @@ func drainHost(r *run, a *activeFault) bool {
 func startDrained(r *run, a *activeFault) {
 	if m := a.on[0]; m.presence == drained {
 		m.presence = present
-		r.bootSoon(m, 0)
+		r.bootAfter(m, 0)
 	}
 }
 
@@ -100,10 +101,10 @@ func removeHost(r *run, a *activeFault) bool {
 
 // operate runs a command about a host, and done if that succeeds. An operator does one thing at a time.
 func (r *run) operate(m *member, kind scenario.FaultKind, patience time.Duration, done func(), command ...string) {
-	if r.operating {
+	if r.operatorBusy {
 		return
 	}
-	r.operating = true
+	r.operatorBusy = true
 	r.operator.Go("operator of hosts", func() {
 		end := r.hostOperator().Run(r.operator, append(command, "--wait="+patience.String()), 2*patience)
 		succeeded, status := end.Exited && end.Code == exitStopped, ""
@@ -115,19 +116,19 @@ func (r *run) operate(m *member, kind scenario.FaultKind, patience time.Duration
 			r.hostOperator().Run(r.operator, []string{"host", "undrain", m.plan.Name}, 2*patience)
 		}
 		r.world.After(0, func() {
-			r.operating = false
+			r.operatorBusy = false
 			if succeeded {
 				r.checkRemoved(m, status)
-				r.happened[kind]++
+				r.effective[kind]++
 				r.checked[ruleStopsLeaderless]++
 				heard := r.world.Now()-m.electedAt >= unheardTime
 				for slot := range r.scenario.SlotCount() {
-					if group := witness.SlotGroup(slot); heard && r.witness.Leader(group) == m.plan.Name {
-						r.violate(ruleStopsLeaderless, fmt.Sprintf("%s leads %s when %q has ended", m.plan.Name, group,
+					if group := witness.SlotGroup(slot); heard && r.logChecker.Leader(group) == m.plan.Name {
+						r.reportViolation(ruleStopsLeaderless, fmt.Sprintf("%s leads %s when %q has ended", m.plan.Name, group,
 							strings.Join(command, " ")))
 					}
 				}
-				r.moment([]*member{m}, "operator", strings.Join(command, " ")+" is done")
+				r.addTimelineEvent([]*member{m}, "operator", strings.Join(command, " ")+" is done")
 				done()
 			}
 		})
@@ -138,10 +139,10 @@ func (r *run) operate(m *member, kind scenario.FaultKind, patience time.Duration
 func removeCell(r *run, a *activeFault) bool {
 	cell := r.scenario.Topology.Cells - 1
 	name := scenario.CellName(cell)
-	if r.operating || cell < 1 {
+	if r.operatorBusy || cell < 1 {
 		return false
 	}
-	r.operating = true
+	r.operatorBusy = true
 	r.operator.Go("operator of cells", func() {
 		do := func(command ...string) bool {
 			end := r.hostOperator().Run(r.operator, command, 2*removePatience)
@@ -150,15 +151,15 @@ func removeCell(r *run, a *activeFault) bool {
 		succeeded := do("cell", "evacuate", name, "--wait="+removePatience.String()) && r.readUsage(r.hostOperator(),
 			"--cell="+name)
 		if succeeded && !do("cell", "remove", name) {
-			succeeded, r.bills = false, nil // its slots will be in the last bill
+			succeeded, r.usageReports = false, nil // its slots will be in the last bill
 		}
 		r.world.After(0, func() {
-			r.operating = false
+			r.operatorBusy = false
 			if !succeeded { // deleted queues that can be restored keep the cell
 				return
 			}
-			r.happened[a.Kind]++
-			r.moment(nil, "operator", name+" is removed")
+			r.effective[a.Kind]++
+			r.addTimelineEvent(nil, "operator", name+" is removed")
 			for _, m := range r.members {
 				if m.plan.Cell == cell {
 					m.presence, m.removing = removed, true
@@ -179,7 +180,8 @@ func (r *run) checkRemoved(m *member, said string) {
 	}
 	for _, slot := range status.Slots {
 		if slices.Contains(slot.hosts(), m.plan.Name) {
-			r.violate(ruleReplicas, fmt.Sprintf("%s is removed, and slot %d has a replica there", m.plan.Name, slot.Slot))
+			r.reportViolation(ruleReplicas, fmt.Sprintf("%s is removed, and slot %d has a replica there", m.plan.Name,
+				slot.Slot))
 		}
 	}
 }
@@ -212,8 +214,8 @@ func readPlacement(said string) (status placement, ok bool) {
 	return status, ok
 }
 
-// judgePlacement has the operator look at the status until all replicas are in their places.
-func (r *run) judgePlacement() error {
+// checkPlacement has the operator look at the status until all replicas are in their places.
+func (r *run) checkPlacement() error {
 	operator := r.hostOperator()
 	// nobody knows which of its hosts count
 	halfThere := func(a *activeFault) bool { return a.Stays && a.Kind != scenario.Power }
@@ -224,7 +226,7 @@ func (r *run) judgePlacement() error {
 		}
 	}
 	tooFew := func(hosts int) bool { return 0 < hosts && hosts < 3 } // replicas have to wait for another one
-	if operator == nil || !r.work.Drained() || slices.ContainsFunc(r.active, halfThere) || left[0] == 0 ||
+	if operator == nil || !r.workload.Drained() || slices.ContainsFunc(r.active, halfThere) || left[0] == 0 ||
 		slices.ContainsFunc(left, tooFew) {
 		return nil
 	}
@@ -232,7 +234,7 @@ func (r *run) judgePlacement() error {
 	wrong := "no status was read"
 	r.operator.Go("status", func() {
 		for wrong != "" {
-			if !r.operating {
+			if !r.operatorBusy {
 				wrong = r.misplaced(operator.Run(r.operator, []string{"status", "-o", "json"}, 0).Said)
 			}
 			r.operator.Sleep(placedLook)
@@ -240,7 +242,7 @@ func (r *run) judgePlacement() error {
 	})
 	err := r.world.Run(r.world.Now()+placedTime, func() bool { return wrong == "" })
 	if err == nil && wrong != "" {
-		r.violate(ruleReplicas, fmt.Sprintf("%v after the clients were done, %s", placedTime, wrong))
+		r.reportViolation(ruleReplicas, fmt.Sprintf("%v after the clients were done, %s", placedTime, wrong))
 	}
 	return err
 }

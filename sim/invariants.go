@@ -6,7 +6,7 @@ import (
 	"chasqui/sim/disk"
 )
 
-func (r *run) violate(rule, text string) {
+func (r *run) reportViolation(rule, text string) {
 	if r.restored && rule != ruleBackup { // the rules are about the cluster before
 		return
 	}
@@ -22,7 +22,7 @@ func (r *run) verifyJournals() {
 		}
 		r.checked["journal-verifies"]++
 		if err := disk.VerifyJournal(m.disk.View()); err != nil {
-			r.violate("journal-verifies", fmt.Sprintf("%s: %v", m.plan.Name, err))
+			r.reportViolation("journal-verifies", fmt.Sprintf("%s: %v", m.plan.Name, err))
 		}
 	}
 }

@@ -6,19 +6,19 @@ import (
 	"chasqui/sim/workload"
 )
 
-// judge completes the result once the world has stopped.
-func (r *run) judge() {
+// checkHistory completes the result once the world has stopped.
+func (r *run) checkHistory() {
 	res, trace := r.result, r.world.Trace()
 	trace.End()
 	res.Hash, res.Events, res.Records, res.Difference = trace.Hash(), trace.Count(), trace.Records(), trace.Difference()
 	res.VirtualTime = r.world.Now()
-	res.Stats = r.work.Stats()
-	res.History, res.Network = r.recorder.History(), r.work.Passed()
+	res.Stats = r.workload.Stats()
+	res.History, res.Network = r.recorder.History(), r.workload.Passed()
 	for _, m := range r.members {
 		res.Hosts = append(res.Hosts, m.plan.Name)
 	}
 	if !r.restored { // otherwise that was done before
-		r.judgeAnswers(outcome.RuleAnswer, outcome.RuleSchedule)
+		r.checkResponses(outcome.RuleAnswer, outcome.RuleSchedule)
 		r.verifyJournals()
 	}
 	r.checked[outcome.RuleAnswer] = res.Stats.Requests
@@ -27,30 +27,30 @@ func (r *run) judge() {
 			r.checked[outcome.RuleSchedule]++
 		}
 	}
-	r.result.JudgeHistory(r.scenario.HistoryOptions(r.scenario.ClockBound(), r.work.Drained()), r.checked)
+	r.result.JudgeHistory(r.scenario.HistoryOptions(r.scenario.ClockBound(), r.workload.Drained()), r.checked)
 	r.auditApplied()
-	r.judgeTrail()
-	r.judgeBill()
+	r.checkAuditTrail()
+	r.checkUsageReport()
 	r.probes()
-	for rule, number := range r.witness.Checked() {
+	for rule, number := range r.logChecker.Checked() {
 		r.checked[rule] += number
 	}
-	res.Count(r.injected, r.happened, r.checked)
+	res.Count(r.injected, r.effective, r.checked)
 }
 
-// judgeAnswers reports what the clients have found wrong since the last call, under a rule for answers and a rule for
+// checkResponses reports what the clients have found wrong since the last call, under a rule for answers and a rule for
 // schedules.
-func (r *run) judgeAnswers(answers, schedules string) {
+func (r *run) checkResponses(answers, schedules string) {
 	report := func(rule string, texts []string) {
 		for _, text := range texts {
 			if !r.reported[text] {
-				r.violate(rule, text)
+				r.reportViolation(rule, text)
 			}
 			r.reported[text] = true
 		}
 	}
-	report(answers, r.work.Violations())
-	report(schedules, r.work.Misscheduled())
+	report(answers, r.workload.Violations())
+	report(schedules, r.workload.Misscheduled())
 }
 
 // diskProbes are the disks' counters that show that a fault had an effect.
@@ -71,7 +71,7 @@ func (r *run) probes() {
 		}
 		for _, p := range m.disk.Probes() {
 			if kind, ok := diskProbes[p.Name]; ok && p.Count > 0 {
-				r.happened[kind] += int(p.Count)
+				r.effective[kind] += int(p.Count)
 			}
 		}
 	}

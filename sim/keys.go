@@ -124,8 +124,9 @@ func keyFlags(t *scenario.Topology) []string {
 // thiefPause is the time between two attempts of the thief.
 const thiefPause = 4 * time.Second
 
-// steal has somebody with the key of a balancer try to make an account, again and again. In between he invites guests.
-func (r *run) steal(env workload.Env) {
+// startStolenKeyClient has somebody with the key of a balancer try to make an account, again and again. In between he
+// invites guests.
+func (r *run) startStolenKeyClient(env workload.Env) {
 	if !r.scenario.Topology.Secured {
 		return
 	}
@@ -135,7 +136,7 @@ func (r *run) steal(env workload.Env) {
 			end := r.consoles[thief(r.scenario)].Run(env, []string{"account", "create", fmt.Sprintf("%012d", attempt)}, 0)
 			r.checked[ruleStolenKey]++
 			if end.Exited && end.Code == exitStopped {
-				r.violate(ruleStolenKey, "the key of a balancer was enough to make an account")
+				r.reportViolation(ruleStolenKey, "the key of a balancer was enough to make an account")
 			}
 			if attempt%2 == 0 {
 				r.host(env, fmt.Sprintf("guest-%d", attempt/2))
@@ -176,7 +177,7 @@ func (r *run) host(env workload.Env, guest string) {
 	until(append(key(guest), token), "host", "ls")
 	r.checked[ruleUsedToken]++
 	if _, done := try(append(key("second-"+guest), token), "host", "ls"); done {
-		r.violate(ruleUsedToken, "two operators joined with one token")
+		r.reportViolation(ruleUsedToken, "two operators joined with one token")
 	}
 	until(host, "host", "revoke", guest)
 	env.Sleep(revokedHostTime)
@@ -184,7 +185,7 @@ func (r *run) host(env workload.Env, guest string) {
 	if _, accepted := try(key(guest), "host", "ls"); accepted {
 		env.Sleep(lookAgain)
 		if _, accepted := try(key(guest), "host", "ls"); accepted {
-			r.violate(ruleRevokedKey, "an operator was served "+(revokedHostTime+lookAgain).String()+
+			r.reportViolation(ruleRevokedKey, "an operator was served "+(revokedHostTime+lookAgain).String()+
 				" after his key had been revoked")
 		}
 	}

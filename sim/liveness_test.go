@@ -49,31 +49,31 @@ func TestEveryProducerMustSendAgain(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := testRun()
-			r.judgeSends(append(c.sends, others...))
+			r.checkSendsRecover(append(c.sends, others...))
 			require.Equal(t, 2, r.checked[outcome.RuleSendsAgain])
 			require.Equal(t, c.violates, len(r.result.Violations) == 1, "%v", r.result.Violations)
 		})
 	}
 	r := testRun()
-	r.judgeSends(others[:1])
+	r.checkSendsRecover(others[:1])
 	require.Len(t, r.result.Violations, 1, "nothing was ever sent to the other queue")
 	early := send("producer-2", "payments.fifo", -3*time.Second, time.Millisecond, ok)
 	r = testRun()
-	r.judgeSends([]linearizability.Operation{others[0], early})
+	r.checkSendsRecover([]linearizability.Operation{others[0], early})
 	require.Empty(t, r.result.Violations, "its producer sent before, and happens to be silent")
 	r = testRun()
-	r.judgeSends([]linearizability.Operation{others[0], early, send("producer-2", "payments.fifo", -time.Second,
+	r.checkSendsRecover([]linearizability.Operation{others[0], early, send("producer-2", "payments.fifo", -time.Second,
 		5*time.Second, unknown)})
 	require.Len(t, r.result.Violations, 1, "its producer tries in vain")
 	r = testRun()
 	created := linearizability.Operation{Kind: linearizability.CreateQueue, Client: "producer-2", Queue: "payments.fifo",
 		Return: int64(healed + 7*time.Second), Outcome: ok}
-	r.judgeSends([]linearizability.Operation{others[0], created})
+	r.checkSendsRecover([]linearizability.Operation{others[0], created})
 	require.Empty(t, r.result.Violations, "its producer had no time to send")
 	r = testRun()
 	late := linearizability.Operation{Kind: linearizability.DeleteQueue, Queue: "payments.fifo",
 		Call: int64(healed - time.Second), Return: int64(healed + 7*time.Second)}
-	r.judgeSends([]linearizability.Operation{others[0], late, send("producer-2", "payments.fifo", 5*time.Second,
+	r.checkSendsRecover([]linearizability.Operation{others[0], late, send("producer-2", "payments.fifo", 5*time.Second,
 		time.Millisecond, linearizability.Failed)})
 	require.Empty(t, r.result.Violations, "the queue was deleted meanwhile")
 }

@@ -31,11 +31,11 @@ type member struct {
 	token   string       // with which it joins the cluster; "" if the others know its key from the beginning
 
 	// Its latest program.
-	runs      program
-	ran       bool // it was that of the other version
-	startedAt time.Duration
-	asked     bool // it was asked to end, at askedAt
-	askedAt   time.Duration
+	runs            program
+	ran             bool // it was that of the other version
+	startedAt       time.Duration
+	stopRequested   bool // it was asked to end, at stopRequestedAt
+	stopRequestedAt time.Duration
 	// crashesAtCall is the fault that is to end the program at one of its calls.
 	crashesAtCall scenario.FaultKind
 	line          []byte // of its standard error output, incomplete

@@ -36,9 +36,9 @@ var countedActions = []string{"SendMessage", "SendMessageBatch", "ReceiveMessage
 // shown are the metrics of one host.
 type shown map[string]*dto.MetricFamily
 
-// judgeMetrics reads the metrics until they show that nothing is going on, and compares them.
-func (r *run) judgeMetrics() error {
-	if !r.work.Drained() {
+// checkMetrics reads the metrics until they show that nothing is going on, and compares them.
+func (r *run) checkMetrics() error {
+	if !r.workload.Drained() {
 		return nil
 	}
 	wrong, done := "", false
@@ -57,14 +57,14 @@ func (r *run) judgeMetrics() error {
 	}
 	r.checked[outcome.RuleMetrics]++
 	if wrong != "" {
-		r.violate(outcome.RuleMetrics, wrong)
+		r.reportViolation(outcome.RuleMetrics, wrong)
 	}
 	return nil
 }
 
 // lookAtMetrics returns what is wrong, or "".
 func (r *run) lookAtMetrics() string {
-	if running := r.work.Running(); running > 0 {
+	if running := r.workload.Running(); running > 0 {
 		return fmt.Sprintf("%d clients have not ended", running)
 	}
 	answered, complete := map[string]float64{}, true
@@ -84,7 +84,7 @@ func (r *run) lookAtMetrics() string {
 		}
 	}
 	for _, action := range countedActions {
-		if wrong := compareRequests(action, int(answered[action]), r.work.Requests(action), complete); wrong != "" {
+		if wrong := compareRequests(action, int(answered[action]), r.workload.Requests(action), complete); wrong != "" {
 			return wrong
 		}
 	}

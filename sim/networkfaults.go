@@ -74,7 +74,7 @@ func (r *run) countHeld(a *activeFault) {
 		return
 	}
 	if r.world.HeldPackets() > a.held {
-		r.happened[a.Kind]++
+		r.effective[a.Kind]++
 	}
 }
 
@@ -114,7 +114,7 @@ func mislead(r *run, a *activeFault) bool {
 
 func endMislead(r *run, a *activeFault) {
 	if r.world.Misled() > a.held {
-		r.happened[scenario.StaleVIP]++
+		r.effective[scenario.StaleVIP]++
 	}
 	for _, m := range a.on {
 		for _, ip := range vipsOf(&r.scenario.Topology) {
@@ -129,7 +129,7 @@ func resetAgain(r *run, a *activeFault) bool {
 	for i := range a.Arg {
 		r.world.After(a.For*time.Duration(i+1)/time.Duration(a.Arg), func() {
 			if !r.healed && reset(r, a, false) {
-				r.happened[scenario.ResetAll]++
+				r.effective[scenario.ResetAll]++
 			}
 		})
 	}

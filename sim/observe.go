@@ -18,11 +18,11 @@ func (o observer) Moment(host, kind, text string) {
 	if kind == "leads" {
 		m.electedAt = o.run.world.Now()
 	}
-	o.run.moment([]*member{m}, kind, text)
+	o.run.addTimelineEvent([]*member{m}, kind, text)
 }
 
 // Violate notes a broken rule.
-func (o observer) Violate(rule, text string) { o.run.violate(rule, text) }
+func (o observer) Violate(rule, text string) { o.run.reportViolation(rule, text) }
 
 // observe looks at a line that a program has logged.
 func (r *run) observe(m *member, line string) {
@@ -38,12 +38,13 @@ func (r *run) observe(m *member, line string) {
 		return
 	}
 	if fields["msg"] == "stops a replica whose state machine has failed" {
-		r.violate(outcome.RuleExit, fmt.Sprintf("%s stops a replica: %s", m.plan.Name, excerpt(line)))
+		r.reportViolation(outcome.RuleExit, fmt.Sprintf("%s stops a replica: %s", m.plan.Name, excerpt(line)))
 	}
 	if fields["msg"] == "raises the level" {
 		to, _ := strconv.Atoi(fields["to"])
 		r.level = max(r.level, to)
-		r.moment([]*member{m}, "level", fmt.Sprintf("%s raises %s to level %s", m.plan.Name, fields["group"], fields["to"]))
+		r.addTimelineEvent([]*member{m}, "level", fmt.Sprintf("%s raises %s to level %s", m.plan.Name, fields["group"],
+			fields["to"]))
 	}
 	r.observeFounding(m, line, fields)
 	if fields["level"] == "ERROR" {
@@ -51,11 +52,11 @@ func (r *run) observe(m *member, line string) {
 		// A balancer without a healthy frontend cannot do its work.
 		balances := m.plan.Role == scenario.RoleBalancer || m.plan.Role == scenario.RoleServe
 		if m.harm == unharmed && !balances && !r.outdated(m) && !r.outgrown(m) {
-			r.violate(outcome.RuleCalmLog, fmt.Sprintf("%s logs an error, and nothing is wrong with it: %s", m.plan.Name,
+			r.reportViolation(outcome.RuleCalmLog, fmt.Sprintf("%s logs an error, and nothing is wrong with it: %s", m.plan.Name,
 				excerpt(line)))
 		}
 	}
-	if err := r.witness.Line(m.plan.Name, line); err != nil {
+	if err := r.logChecker.Line(m.plan.Name, line); err != nil {
 		r.world.Fail(err)
 	}
 }

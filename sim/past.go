@@ -33,10 +33,10 @@ type remembered struct {
 	witnesses int
 }
 
-// judgePast compares the messages that were sent. Clocks of hosts that differ a lot take commands for old ones. The
-// history does not say how many messages a network stores.
-func (r *run) judgePast() {
-	if !r.work.Drained() || r.scenario.Versions != "" || r.scenario.ClockBound() > pastSlack {
+// checkQueueStatistics compares the messages that were sent. Clocks of hosts that differ a lot take commands for old
+// ones. The history does not say how many messages a network stores.
+func (r *run) checkQueueStatistics() {
+	if !r.workload.Drained() || r.scenario.Versions != "" || r.scenario.ClockBound() > pastSlack {
 		return
 	}
 	slots, until := map[uint16]*remembered{}, r.rememberedUntil()
@@ -53,13 +53,13 @@ func (r *run) judgePast() {
 	least, most := r.sends(r.scenario.FaultyPhase+pastSlack, until-pastSlack) // recall permits a gap of pastSlack
 	r.checked[rulePast]++
 	if said > most && len(r.scenario.Workload.Whole().Nodes) == 0 {
-		r.violate(
+		r.reportViolation(
 			rulePast,
 			fmt.Sprintf("the hosts remember that %d messages were sent, and clients have tried to send %d", said, most),
 		)
 	}
 	if witnessed && calm < least {
-		r.violate(rulePast, fmt.Sprintf(
+		r.reportViolation(rulePast, fmt.Sprintf(
 			"the hosts remember that %d messages were sent since the faults have ended, and %d were acknowledged", calm,
 			least,
 		))

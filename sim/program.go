@@ -43,12 +43,12 @@ const (
 	exitIncomplete  = 8 // done, but for what the command names
 )
 
-// bootSoon starts a host's program after d, unless it is held off, runs, or is about to start.
-func (r *run) bootSoon(m *member, d time.Duration) {
+// bootAfter starts a host's program after d, unless it is held off, runs, or is about to start.
+func (r *run) bootAfter(m *member, d time.Duration) {
 	if m.repair != nil && m.repair.other == nil {
 		return // it would refuse its data again
 	}
-	if !m.plan.Serves() || m.off() || m.booting != nil || m.host.Running() || r.over || r.mustWait(m) {
+	if !m.plan.Serves() || m.off() || m.booting != nil || m.host.Running() || r.finished || r.mustWait(m) {
 		return
 	}
 	m.booting = r.world.After(d, func() {
@@ -131,8 +131,8 @@ func (r *run) boot(m *member) {
 		r.injected[scenario.Failpoint]++
 		env = append(env, "GO_FAILPOINTS="+failpoints)
 	}
-	m.asked, m.startedAt, m.ran = false, r.world.Now(), m.other
-	r.moment([]*member{m}, "boot", fmt.Sprintf("%s starts (%d)", m.plan.Name, m.host.Incarnation()+1))
+	m.stopRequested, m.startedAt, m.ran = false, r.world.Now(), m.other
+	r.addTimelineEvent([]*member{m}, "boot", fmt.Sprintf("%s starts (%d)", m.plan.Name, m.host.Incarnation()+1))
 	err := m.host.Boot(func(h *world.Host) (world.Guest, error) {
 		return r.programOf(m).Start(h, wasi.Options{Args: args, Env: env, MemoryLimitPages: memoryPages})
 	})
@@ -153,9 +153,9 @@ func (r *run) ended(m *member, end world.End) {
 	}
 	r.recount(m, outcome.InMemory)
 	m.line = nil
-	r.witness.Ended(m.plan.Name)
+	r.logChecker.Ended(m.plan.Name)
 	if r.restored {
-		r.bootSoon(m, restartAfter)
+		r.bootAfter(m, restartAfter)
 		return
 	}
 	switch {
@@ -177,17 +177,17 @@ func (r *run) crashed(m *member, how world.CrashKind) {
 		text = "loses power"
 	}
 	if m.crashesAtCall != "" {
-		r.happened[m.crashesAtCall]++
+		r.effective[m.crashesAtCall]++
 		m.crashesAtCall = ""
 		text += " at a system call"
 	}
-	r.moment([]*member{m}, "crash", m.plan.Name+" "+text)
-	r.bootSoon(m, restartAfter)
+	r.addTimelineEvent([]*member{m}, "crash", m.plan.Name+" "+text)
+	r.bootAfter(m, restartAfter)
 }
 
 // exited judges the end of a server that it brought about itself, and does what an operator does about it.
 func (r *run) exited(m *member, end world.End) {
-	r.moment(
+	r.addTimelineEvent(
 		[]*member{m}, "exit",
 		fmt.Sprintf("%s ends itself with code %d: %s", m.plan.Name, end.Code, lastLine(end.Detail)),
 	)
@@ -197,12 +197,12 @@ func (r *run) exited(m *member, end world.End) {
 	}
 	badDisk := m.harm != unharmed
 	switch {
-	case end.Code == exitStopped && m.asked:
+	case end.Code == exitStopped && m.stopRequested:
 	case end.Code == exitPanic && r.scenario.Failpoints[m.plan.Name] != "" &&
 		strings.Contains(end.Detail, "failpoint panic"):
-		r.happened[scenario.Failpoint]++
+		r.effective[scenario.Failpoint]++
 	case r.refused(m, end.Detail):
-		r.moment([]*member{m}, "operator", m.plan.Name+" gets the later version again")
+		r.addTimelineEvent([]*member{m}, "operator", m.plan.Name+" gets the later version again")
 		r.checked[ruleRefused]++
 		m.other = !m.ran
 	case end.Code == exitError && m.removing && strings.Contains(end.Detail, "was removed from the cluster"):
@@ -217,12 +217,12 @@ func (r *run) exited(m *member, end world.End) {
 	case end.Code == exitError && m.blank() && m.disk.LacksRoom() && strings.Contains(end.Detail, "needed to begin"):
 		// A new folder needs more room than one that is in use.
 	default:
-		r.violate(
+		r.reportViolation(
 			outcome.RuleExit,
 			fmt.Sprintf("%s ended itself with code %d: %s", m.plan.Name, end.Code, excerpt(end.Detail)),
 		)
 	}
-	r.bootSoon(m, restartAfter)
+	r.bootAfter(m, restartAfter)
 }
 
 // excerptMax bounds how much of a program's last words goes into a report.

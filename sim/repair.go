@@ -38,14 +38,14 @@ func (r *run) repairs(m *member) bool {
 		m.repair = &repair{damaged: m.disk.Image()}
 		if other.repair != nil {
 			m.repair.other = other
-			r.bootSoon(m, restartAfter)
+			r.bootAfter(m, restartAfter)
 			return true
 		}
 		r.world.After(repairPatience, func() {
 			if other.repair == nil && m.repair != nil { // the damage to the other's disk is harmless
 				m.repair = nil
 				r.replaceDisk(m)
-				r.bootSoon(m, 0)
+				r.bootAfter(m, 0)
 			}
 		})
 		return true
@@ -56,7 +56,8 @@ func (r *run) repairs(m *member) bool {
 // repairLine lays the folders out, and returns the arguments of the command that repairs a host.
 func (r *run) repairLine(m *member) []string {
 	other := m.repair.other
-	r.moment([]*member{m}, "operator", fmt.Sprintf("%s is repaired with what %s has", m.plan.Name, other.plan.Name))
+	r.addTimelineEvent([]*member{m}, "operator", fmt.Sprintf("%s is repaired with what %s has", m.plan.Name,
+		other.plan.Name))
 	r.wipe(m)
 	err := errors.Join(
 		m.disk.PutImage(damagedFolder, m.repair.damaged), m.disk.PutImage(otherFolder, other.repair.damaged),
@@ -71,11 +72,11 @@ func (r *run) repairLine(m *member) []string {
 func (r *run) repaired(m *member, end world.End) {
 	if end.Code != exitStopped {
 		text := fmt.Sprintf("%s was not repaired, with code %d: %s", m.plan.Name, end.Code, excerpt(end.Detail))
-		r.violate(outcome.RuleExit, text)
+		r.reportViolation(outcome.RuleExit, text)
 	}
 	other := m.repair.other
 	m.repair, other.repair, m.rejoin = nil, nil, false
 	r.replaceDisk(other)
-	r.bootSoon(m, 0)
-	r.bootSoon(other, restartAfter)
+	r.bootAfter(m, 0)
+	r.bootAfter(other, restartAfter)
 }

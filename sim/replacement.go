@@ -20,10 +20,10 @@ const replacedTime = 3 * time.Minute
 // replaceMetadata has an operator replace metadata hosts, one after the other. None is lost before the cluster can do
 // without it, as far as its command says.
 func replaceMetadata(r *run, a *activeFault) bool {
-	if r.operating {
+	if r.operatorBusy {
 		return false
 	}
-	r.operating = true
+	r.operatorBusy = true
 	next := slices.DeleteFunc(r.ofRole(scenario.RoleMetadata), func(m *member) bool { return m.presence != spare })
 	r.operator.Go("operator of metadata hosts", func() {
 		until := func(command ...string) (said string) {
@@ -45,16 +45,16 @@ func replaceMetadata(r *run, a *activeFault) bool {
 			said := until("host", "invite", joins.plan.Name, joins.plan.Role, joins.plan.RPC())
 			r.world.After(0, func() {
 				joins.token, joins.presence = strings.TrimSpace(said[strings.LastIndex(said, tokenPrefix):]), present
-				r.bootSoon(joins, 0)
+				r.bootAfter(joins, 0)
 			})
 			until("host", "remove", lost.plan.Name, "--wait="+removePatience.String())
 			r.world.After(0, func() {
-				r.happened[a.Kind]++
-				r.moment([]*member{joins}, "operator", fmt.Sprintf("%s has taken the place of %s", joins.plan.Name,
+				r.effective[a.Kind]++
+				r.addTimelineEvent([]*member{joins}, "operator", fmt.Sprintf("%s has taken the place of %s", joins.plan.Name,
 					lost.plan.Name))
 			})
 		}
-		r.world.After(0, func() { r.operating = false })
+		r.world.After(0, func() { r.operatorBusy = false })
 	})
 	return false
 }
@@ -62,9 +62,9 @@ func replaceMetadata(r *run, a *activeFault) bool {
 // metadataAccount is the first account that the operator tries to make.
 const metadataAccount = 300_000_000_000
 
-// judgeMetadata waits until the metadata hosts are replaced, most of them agree to a change, and their leader misses no
-// backend host.
-func (r *run) judgeMetadata() error {
+// checkMetadataHosts waits until the metadata hosts are replaced, most of them agree to a change, and their leader
+// misses no backend host.
+func (r *run) checkMetadataHosts() error {
 	if !slices.Contains(r.scenario.Kinds(), scenario.MetadataReplaced) {
 		return nil
 	}
@@ -73,7 +73,7 @@ func (r *run) judgeMetadata() error {
 	r.operator.Go("look after the replacement", func() {
 		for attempt := 0; missing != ""; attempt++ {
 			r.operator.Sleep(placedLook)
-			if r.operating {
+			if r.operatorBusy {
 				missing = "an operator still waits"
 				continue
 			}
@@ -91,8 +91,8 @@ func (r *run) judgeMetadata() error {
 	})
 	err := r.world.Run(r.world.Now()+replacedTime, func() bool { return missing == "" })
 	if err == nil && missing != "" {
-		r.violate(ruleMetadata, fmt.Sprintf("%v after the clients were done, %d metadata hosts were replaced, and %s",
-			replacedTime, r.happened[scenario.MetadataReplaced], missing))
+		r.reportViolation(ruleMetadata, fmt.Sprintf("%v after the clients were done, %d metadata hosts were replaced, and %s",
+			replacedTime, r.effective[scenario.MetadataReplaced], missing))
 	}
 	return err
 }

@@ -109,11 +109,11 @@ func (r *run) useSessions(env workload.Env) {
 		said, err := workload.CallSTS(env, fmt.Sprintf("identity-%d", number), endpoint, key,
 			url.Values{"Action": {"GetCallerIdentity"}, "Version": {stsVersion}})
 		if err == nil && !strings.Contains(string(said), ":assumed-role/"+r.role+"/run<") {
-			r.violate(outcome.RuleAnswer, fmt.Sprintf("a session of role %s is told that it is %s", r.role, said))
+			r.reportViolation(outcome.RuleAnswer, fmt.Sprintf("a session of role %s is told that it is %s", r.role, said))
 		}
 		for use := 0; use < sessionUses && !r.healed; use++ {
 			if r.stateOf(env, key) == sessionRefused {
-				r.violate(outcome.RuleAnswer, "a session of a role is refused although nobody has ended it")
+				r.reportViolation(outcome.RuleAnswer, "a session of a role is refused although nobody has ended it")
 			}
 			env.Sleep(sessionPause)
 		}
@@ -182,7 +182,7 @@ func (r *run) revokeSessions() {
 	}
 	r.operator.Sleep(revokedTime)
 	if r.stateOf(r.operator, key) == sessionWorks {
-		r.violate(outcome.RuleAnswer,
+		r.reportViolation(outcome.RuleAnswer,
 			fmt.Sprintf("a session of a role was accepted %v after the sessions had been revoked", revokedTime))
 	}
 }

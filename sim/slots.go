@@ -14,10 +14,10 @@ const growRetry = time.Second
 // addSlots has an operator give each cell more slots. He repeats the command until it succeeds, but not for a cell that
 // may be evacuated meanwhile.
 func addSlots(r *run, a *activeFault) bool {
-	if r.operating {
+	if r.operatorBusy {
 		return false
 	}
-	r.operating = true
+	r.operatorBusy = true
 	r.operator.Go("operator of slots", func() {
 		t := &r.scenario.Topology
 		cells := max(1, t.Cells)
@@ -33,9 +33,9 @@ func addSlots(r *run, a *activeFault) bool {
 			}
 		}
 		r.world.After(0, func() {
-			r.operating = false
-			r.happened[a.Kind]++
-			r.moment(nil, "operator", fmt.Sprintf("each cell has %d more slots", a.Arg))
+			r.operatorBusy = false
+			r.effective[a.Kind]++
+			r.addTimelineEvent(nil, "operator", fmt.Sprintf("each cell has %d more slots", a.Arg))
 		})
 	})
 	return false

@@ -35,12 +35,12 @@ type statusSays struct {
 
 type finding struct{ Code, Severity, Subject, Text string }
 
-// wellSaid is a time in which the status has said twice that all is well. since is when a frontend has last started:
-// the frontend knows nothing of earlier failures.
-type wellSaid struct{ since, from, to time.Duration }
+// healthyReport is a time in which the status has said twice that all is well. since is when a frontend has last
+// started: the frontend knows nothing of earlier failures.
+type healthyReport struct{ since, from, to time.Duration }
 
-// judgesStatus reports whether the rule applies. Hosts give no notices while earlier versions take part.
-func (r *run) judgesStatus() bool { return len(r.consoles) > 0 && r.scenario.Versions == "" }
+// checksStatus reports whether the rule applies. Hosts give no notices while earlier versions take part.
+func (r *run) checksStatus() bool { return len(r.consoles) > 0 && r.scenario.Versions == "" }
 
 // askStatus runs the command. ok is false if it has printed no status.
 func (r *run) askStatus() (status statusSays, ok bool) {
@@ -49,10 +49,10 @@ func (r *run) askStatus() (status statusSays, ok bool) {
 	return status, json.NewDecoder(strings.NewReader("{"+text)).Decode(&status) == nil
 }
 
-// watchTroubles has an operator look at the status when a trouble has lasted for a while. judgeStatus knows later
+// monitorStatus has an operator look at the status when a trouble has lasted for a while. checkStatus knows later
 // whether the trouble has gone on.
-func (r *run) watchTroubles() {
-	if !r.judgesStatus() {
+func (r *run) monitorStatus() {
+	if !r.checksStatus() {
 		return
 	}
 	saysWell := func() bool {
@@ -72,9 +72,9 @@ func (r *run) watchTroubles() {
 			}
 			return starts != before
 		}
-		for looks := 0; looks < statusLooksMax && !r.work.Drained(); r.operator.Sleep(statusPause) {
+		for looks := 0; looks < statusLooksMax && !r.workload.Drained(); r.operator.Sleep(statusPause) {
 			from := r.operator.Now()
-			if restarted() || from-since < toldWithin || !r.work.InTrouble(from-toldWithin) {
+			if restarted() || from-since < toldWithin || !r.workload.InTrouble(from-toldWithin) {
 				continue
 			}
 			looks++
@@ -85,15 +85,15 @@ func (r *run) watchTroubles() {
 			}
 			r.operator.Sleep(statusPause)
 			if saysWell() && !restarted() {
-				r.wellSaid = append(r.wellSaid, wellSaid{since, from, r.operator.Now()})
+				r.healthyReports = append(r.healthyReports, healthyReport{since, from, r.operator.Now()})
 			}
 		}
 	})
 }
 
-// judgeRefusedKey looks whether the status names the disabled key that a client has just used.
-func (r *run) judgeRefusedKey() {
-	if !r.judgesStatus() || len(r.active) > 0 { // a frontend that is cut off cannot report
+// checkRefusedKey looks whether the status names the disabled key that a client has just used.
+func (r *run) checkRefusedKey() {
+	if !r.checksStatus() || len(r.active) > 0 { // a frontend that is cut off cannot report
 		return
 	}
 	r.checked[ruleStatus]++
@@ -103,7 +103,7 @@ func (r *run) judgeRefusedKey() {
 			return
 		}
 		if try == statusTries {
-			r.violate(ruleStatus, fmt.Sprintf("a client has used a disabled key for %v, and the status says %q",
+			r.reportViolation(ruleStatus, fmt.Sprintf("a client has used a disabled key for %v, and the status says %q",
 				statusTries*revokedTime, status.Verdict))
 			return
 		}
@@ -115,19 +115,19 @@ func (r *run) isOfDisabledKey(f finding) bool {
 	return f.Code == "client-key-refused" && strings.HasSuffix(f.Subject, " "+r.key().ID)
 }
 
-// judgeStatus compares what the status has said with the troubles that there were, and waits until it is quiet.
-func (r *run) judgeStatus() error {
-	for _, well := range r.wellSaid {
-		for _, trouble := range r.work.Troubles() {
+// checkStatus compares what the status has said with the troubles that there were, and waits until it is quiet.
+func (r *run) checkStatus() error {
+	for _, well := range r.healthyReports {
+		for _, trouble := range r.workload.Troubles() {
 			at := slices.IndexFunc(trouble.At, func(at time.Duration) bool { return at >= well.since })
 			if last := trouble.At[len(trouble.At)-1]; at >= 0 && trouble.At[at] <= well.from-toldWithin && last >= well.to {
-				r.violate(ruleStatus, fmt.Sprintf("%s fail from %v to %v, and from %v to %v the status says that all "+
+				r.reportViolation(ruleStatus, fmt.Sprintf("%s fail from %v to %v, and from %v to %v the status says that all "+
 					"is well", trouble.What, trouble.At[at], last, well.from, well.to))
 				return nil
 			}
 		}
 	}
-	if !r.judgesStatus() || !r.work.Drained() || len(r.active) > 0 {
+	if !r.checksStatus() || !r.workload.Drained() || len(r.active) > 0 {
 		return nil
 	}
 	r.checked[ruleStatus]++
@@ -145,7 +145,7 @@ func (r *run) judgeStatus() error {
 	})
 	err := r.world.Run(r.world.Now()+2*quietWithin, func() bool { return done })
 	if err == nil && wrong != "" {
-		r.violate(ruleStatus, fmt.Sprintf("%v after the clients were done, %s", quietWithin, wrong))
+		r.reportViolation(ruleStatus, fmt.Sprintf("%v after the clients were done, %s", quietWithin, wrong))
 	}
 	return err
 }

@@ -17,8 +17,8 @@ const (
 	trafficTime   = time.Second
 )
 
-// watchTraffic looks at every second of the run how much has happened in it.
-func (r *run) watchTraffic() {
+// monitorEventRate looks at every second of the run how much has happened in it.
+func (r *run) monitorEventRate() {
 	last, before, calls := r.world.Trace().Count(), r.recorder.Done(), uint64(0)
 	var look func()
 	look = func() {
@@ -26,9 +26,9 @@ func (r *run) watchTraffic() {
 		done := r.recorder.Done()
 		most := uint64(eventsMax*max(1, r.scenario.Topology.Cells) + eventsPerDone*(done-before))
 		r.checked[outcome.RuleStorm]++
-		if now-last > most && !r.stormy {
-			r.stormy = true // told once
-			r.violate(outcome.RuleStorm, fmt.Sprintf("%d events in the second before %v; %d are plenty", now-last,
+		if now-last > most && !r.eventStormReported {
+			r.eventStormReported = true // told once
+			r.reportViolation(outcome.RuleStorm, fmt.Sprintf("%d events in the second before %v; %d are plenty", now-last,
 				r.world.Now(), most))
 		}
 		last, before = now, done

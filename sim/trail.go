@@ -40,19 +40,19 @@ func (r *run) lastOperator() *console {
 	return operators[len(operators)-1]
 }
 
-// readTrail reads the audit trail, if there is a machine for operators and the clients are done.
-func (r *run) readTrail() error {
+// readAuditTrail reads the audit trail, if there is a machine for operators and the clients are done.
+func (r *run) readAuditTrail() error {
 	operator := r.lastOperator()
-	if operator == nil || !r.work.Drained() {
+	if operator == nil || !r.workload.Drained() {
 		return nil
 	}
 	// The same machine may still be busy with the removal of a host.
-	if err := r.world.Run(r.world.Now()+2*removePatience, func() bool { return !r.operating }); err != nil {
+	if err := r.world.Run(r.world.Now()+2*removePatience, func() bool { return !r.operatorBusy }); err != nil {
 		return err
 	}
 	var events []auditEvent
 	read := false
-	r.trailAt = r.tick()
+	r.auditTrailAt = r.tick()
 	r.operator.Go("audit", func() {
 		for !read {
 			end := operator.Run(r.operator, []string{"audit", "--output=json"}, 0)
@@ -72,7 +72,7 @@ func (r *run) readTrail() error {
 		return err
 	}
 	if !read {
-		r.violate(outcome.RuleAnswer, "the audit trail could not be read for "+trailTime.String())
+		r.reportViolation(outcome.RuleAnswer, "the audit trail could not be read for "+trailTime.String())
 		return nil
 	}
 	made, unknown := 0, []string{""} // to the history
@@ -92,21 +92,22 @@ func (r *run) readTrail() error {
 		if err != nil {
 			return err
 		}
-		r.trail = append(r.trail, linearizability.Recorded{
+		r.auditTrail = append(r.auditTrail, linearizability.Recorded{
 			Number: number, Name: e.EventName, Queue: e.RequestParameters.QueueName, RequestID: e.RequestID,
 			Key: e.UserIdentity.AccessKeyID,
 		})
 	}
 	if r.key != nil && made != 1 {
-		r.violate(string(linearizability.Unrecorded), "the access key of the clients was made once, and "+strconv.Itoa(made)+
-			" records say so")
+		r.reportViolation(string(linearizability.Unrecorded),
+			"the access key of the clients was made once, and "+strconv.Itoa(made)+
+				" records say so")
 	}
 	return nil
 }
 
-// judgeTrail compares the audit trail with the clients' history.
-func (r *run) judgeTrail() {
-	if r.trail == nil {
+// checkAuditTrail compares the audit trail with the clients' history.
+func (r *run) checkAuditTrail() {
+	if r.auditTrail == nil {
 		return
 	}
 	key := ""
@@ -115,11 +116,11 @@ func (r *run) judgeTrail() {
 	}
 	history := slices.Clone(r.result.History)
 	for i := range history {
-		if history[i].Return > r.trailAt { // its record may be younger than the trail
+		if history[i].Return > r.auditTrailAt { // its record may be younger than the trail
 			history[i].Outcome = linearizability.Unknown
 		}
 	}
-	r.add(linearizability.Trail(r.trail, history, key), linearizability.TrailRules()...)
+	r.add(linearizability.Trail(r.auditTrail, history, key), linearizability.TrailRules()...)
 }
 
 // add adds the verdict about some rules to the result.

@@ -12,14 +12,14 @@ import (
 // billTime is how long an operator tries to get the bill after a run.
 const billTime = 30 * time.Second
 
-// readBill has an operator ask what accounts have to pay for, with the product's own command.
-func (r *run) readBill() error {
+// readUsageReport has an operator ask what accounts have to pay for, with the product's own command.
+func (r *run) readUsageReport() error {
 	operator := r.lastOperator()
-	if operator == nil || !r.work.Drained() {
+	if operator == nil || !r.workload.Drained() {
 		return nil
 	}
 	read := false
-	r.billAt = r.tick()
+	r.usageAt = r.tick()
 	r.operator.Go("usage", func() {
 		for !read {
 			if read = r.readUsage(operator); !read {
@@ -31,10 +31,10 @@ func (r *run) readBill() error {
 		return err
 	}
 	if !read {
-		r.violate(outcome.RuleAnswer, "the bill could not be read for "+billTime.String())
+		r.reportViolation(outcome.RuleAnswer, "the bill could not be read for "+billTime.String())
 		return nil
 	}
-	r.billed = true
+	r.usageRead = true
 	return nil
 }
 
@@ -62,23 +62,23 @@ func (r *run) readUsage(operator *console, flags ...string) bool {
 		}
 		bill[used.Queue] = of
 	}
-	r.bills = append(r.bills, bill)
+	r.usageReports = append(r.usageReports, bill)
 	return true
 }
 
-// judgeBill compares the bill with the clients' history.
-func (r *run) judgeBill() {
-	if !r.billed {
+// checkUsageReport compares the bill with the clients' history.
+func (r *run) checkUsageReport() {
+	if !r.usageRead {
 		return
 	}
 	history := r.ledHistory()
 	for i := range history {
-		if history[i].Return > r.billAt { // the bill may be older
+		if history[i].Return > r.usageAt { // the bill may be older
 			history[i].Outcome = linearizability.Unknown
 		}
 	}
 	sum := map[string]linearizability.Used{}
-	for _, bill := range r.bills {
+	for _, bill := range r.usageReports {
 		for queue, used := range bill {
 			of := sum[queue]
 			sum[queue] = linearizability.Used{Sent: of.Sent + used.Sent, Deletes: of.Deletes + used.Deletes}

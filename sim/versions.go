@@ -70,7 +70,7 @@ func (r *run) exchange(hosts []*member) {
 	for _, m := range hosts {
 		if m.plan.Serves() {
 			m.other = !m.other
-			m.asked, m.askedAt = m.host.Stop(), r.world.Now() // it is started again, as after every end
+			m.stopRequested, m.stopRequestedAt = m.host.Stop(), r.world.Now() // it is started again, as after every end
 		}
 	}
 }
@@ -107,15 +107,15 @@ func (r *run) refused(m *member, lastWords string) bool {
 // ruleRefused: no host goes on with the earlier version after the level has risen.
 const ruleRefused = "earlier-refused"
 
-// judgeVersions looks, at the end of a run, which versions are left.
-func (r *run) judgeVersions() {
+// checkVersions looks, at the end of a run, which versions are left.
+func (r *run) checkVersions() {
 	if r.scenario.Versions == "" || len(r.active) > 0 { // such a host may be out of reach
 		return
 	}
 	for _, m := range r.servers() {
 		r.checked[ruleRefused]++
 		if m.host.Running() && r.outdated(m) {
-			r.violate(ruleRefused,
+			r.reportViolation(ruleRefused,
 				m.plan.Name+" goes on with the earlier version, though the others use what only the later one knows")
 		}
 	}

@@ -35,7 +35,7 @@ func (r *records) index() {
 func nameOf(q *catalog.Queue) queue.Target { return queue.Target{Account: q.Account, Name: q.Name} }
 
 // shown returns the name of a queue for people.
-func shown(q *catalog.Queue) string { return q.Account + "/" + catalog.ShownName(q.Name) }
+func shown(q *catalog.Queue) string { return q.Account + "/" + catalog.DisplayName(q.Name) }
 
 // parent returns the log of a consumer group, or the topic of a subscription. needs is false for other queues.
 func (r *records) parent(q *catalog.Queue) (parent *catalog.Queue, needs bool) {
@@ -112,7 +112,7 @@ func (c *catalogRecord) Fields(f *msgpack.Fields) {
 // the path of an address.
 func public(q catalog.Queue) *catalog.Queue {
 	a := &q.Attributes
-	a.Topic, a.Policy, q.Tags, q.Parked = "", "", nil, catalog.Addresses{}
+	a.Topic, a.Policy, q.Tags, q.SuspendedURLs = "", "", nil, catalog.ExternalURLs{}
 	for _, setting := range catalog.Settings() {
 		if secret := setting.Secret(a); secret != nil {
 			*secret = ""

@@ -188,9 +188,9 @@ func (d *drawn) value(setting *catalog.Attribute) string {
 	if value, ok := queueValues[setting.Name]; ok {
 		return value
 	}
-	usual := catalog.DefaultAttributes(setting.OfFIFO())
+	usual := catalog.DefaultAttributes(setting.FIFOOnly())
 	for range 100 {
-		if value := setting.Draw(d.random.IntN); value != setting.Text(&usual) {
+		if value := setting.RandomValue(d.random.IntN); value != setting.Text(&usual) {
 			return value
 		}
 	}
@@ -203,7 +203,7 @@ func (d *drawn) drawFixed() {
 		for _, k := range d.random.Perm(len(kinds)) {
 			like, value := kinds[k], d.value(setting)
 			name, attributes := setting.Name+"-"+like[0], append(slices.Clone(like[1:]), setting.API(), value)
-			if setting.Fixed == "" || value == "" || strings.Contains(strings.Join(like, " "), outsideURL) {
+			if setting.ImmutableReason == "" || value == "" || strings.Contains(strings.Join(like, " "), outsideURL) {
 				continue
 			}
 			if status, _ := d.try(root, "CreateQueue", name, creation(name, attributes...)); status == http.StatusOK {
@@ -221,7 +221,7 @@ func (d *drawn) drawSettings() {
 		left := 1 + d.random.IntN(4)
 		for _, i := range d.random.Perm(len(d.queues)) {
 			name, value := d.queues[i], d.value(setting)
-			if left == 0 || setting.Fixed != "" || value == "" || d.given[name][setting.API()] != "" {
+			if left == 0 || setting.ImmutableReason != "" || value == "" || d.given[name][setting.API()] != "" {
 				continue
 			}
 			status, answer := d.try(root, "SetQueueAttributes", name, document{"Attributes": texts{setting.API(): value}})

@@ -244,9 +244,10 @@ func (p *twins) askForSettings(c *cluster, answers document) {
 	for _, q := range c.records() { // which has the secrets too
 		a := q.Attributes
 		if a.SourceLook = ""; p.isCopy {
-			a.Policy = catalog.PolicyByNames(a.Policy)
+			a.Policy = catalog.PolicyWithUserNames(a.Policy)
 		}
-		answers["record of "+q.Name] = []any{a, q.Tags, q.CreatedMs, q.DedupPerGroup, len(q.Slots), q.Parked, q.Restoring}
+		answers["record of "+q.Name] = []any{a, q.Tags, q.CreatedMs, q.DedupPerGroup, len(q.Slots), q.SuspendedURLs,
+			q.Restoring}
 	}
 	if !p.isCopy {
 		answers["identities"] = c.identities()

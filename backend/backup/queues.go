@@ -240,14 +240,14 @@ func (r *restoring) opening(q, present *catalog.Queue) (patch catalog.Patch) {
 		subscriber := r.backup.subscriber(q)
 		pushes = subscriber == nil || r.filled[subscriber.ID] || r.usable(subscriber) != nil
 	}
-	if pushes && a.PushUrl != "" && present.Parked.PushUrl == a.PushUrl {
+	if pushes && a.PushUrl != "" && present.SuspendedURLs.PushUrl == a.PushUrl {
 		patch.Given, patch.Values.PushUrl = append(patch.Given, "PushUrl"), a.PushUrl
 	}
-	if r.choices.TakeOver && a.SourceUrl != "" && present.Parked.SourceUrl == a.SourceUrl {
+	if r.choices.TakeOver && a.SourceUrl != "" && present.SuspendedURLs.SourceUrl == a.SourceUrl {
 		patch.Given, patch.Values.SourceUrl = append(patch.Given, "SourceUrl"), a.SourceUrl
 	}
 	// A policy names its users by unique IDs too, which the users of a copy do not have.
-	from, to := catalog.PolicyByNames(a.Policy), a.Policy
+	from, to := catalog.PolicyWithUserNames(a.Policy), a.Policy
 	if !r.choices.TakeOver {
 		from, to = to, from
 	}
@@ -267,9 +267,10 @@ func (r *restoring) describe(q, present *catalog.Queue) {
 		}
 	}
 	topic, _ := catalog.ParseTopicRecord(q.Name)
-	add(&d.Unpushed, name, present.Parked.PushUrl != "" && topic == "")
-	add(&d.Unfed, present.Parked.PushUrl+" (topic "+topic+")", present.Parked.PushUrl != "" && catalog.ToHTTP(q.Name))
-	add(&d.Unfetched, name, present.Parked.SourceUrl != "")
+	add(&d.Unpushed, name, present.SuspendedURLs.PushUrl != "" && topic == "")
+	add(&d.Unfed, present.SuspendedURLs.PushUrl+" (topic "+topic+")", present.SuspendedURLs.PushUrl != "" &&
+		catalog.ToHTTP(q.Name))
+	add(&d.Unfetched, name, present.SuspendedURLs.SourceUrl != "")
 	add(&d.Ended, name, q.LogID != 0 && topic == "" && r.once(q) && r.filled[q.ID] == r.choices.AtMostOnce)
 	add(&d.Emptied, name, q.LogID == 0 && topic == "" && r.empties(q) && !r.filled[q.ID])
 	add(&d.Prolonged, name, !r.filled[q.ID] && present.Attributes.RetentionPeriod > q.Attributes.RetentionPeriod)

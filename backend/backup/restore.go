@@ -165,7 +165,7 @@ func (r *restoring) checkQueues(ctx context.Context, shards []int,
 	backup uint64) (map[queue.Target]*catalog.Queue, error) {
 	present, found, begun := map[queue.Target]*catalog.Queue{}, "", r.before.Restored == backup
 	err := r.eachQueue(ctx, shards, func(q *catalog.Queue) error {
-		present[nameOf(q)], found, begun = q, catalog.ShownName(q.Name), begun || isMarked(q, backup)
+		present[nameOf(q)], found, begun = q, catalog.DisplayName(q.Name), begun || isMarked(q, backup)
 		return nil
 	})
 	switch {

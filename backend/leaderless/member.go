@@ -34,7 +34,7 @@ type Config struct {
 	// Full reports whether this host has no memory for more messages. No other host takes any then, because each
 	// message comes here too. It must be false below feature.HostFull. Default nil: never.
 	Full func() bool
-	replication.Beside
+	replication.NonRaftLog
 }
 
 // Member is this host's part of the leaderless queues of one slot. Its exported methods may be called concurrently.
@@ -171,7 +171,7 @@ func signal(c chan struct{}) {
 func (m *Member) watch(ctx context.Context) {
 	for {
 		m.tick()
-		if node.WaitRound(ctx, m.host.Clock, tickInterval) != nil {
+		if node.WaitAligned(ctx, m.host.Clock, tickInterval) != nil {
 			return
 		}
 	}

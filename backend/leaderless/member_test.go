@@ -91,7 +91,7 @@ func (c *cluster) start(name string) {
 	require.NoError(c.t, err)
 	m, err := Start(host, Config{
 		Self: name, Slot: 3, RecentBytes: 64 << 20, Mover: &c.dead, Full: func() bool { return c.isFull(name) },
-		Beside: replication.Beside{
+		NonRaftLog: replication.NonRaftLog{
 			Log: journal.Group(1), Client: client, Address: func(to string) (string, bool) { return c.address(name, to) },
 			EntryBytes: 128 << 10, Pinned: func() bool { return false },
 		},

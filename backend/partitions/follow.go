@@ -77,7 +77,7 @@ const (
 func (c *Client) awaitNewRecord(ctx context.Context, record *catalog.Queue) (*catalog.Queue, error) {
 	newer := record
 	for looks := 0; looks < misroutedChecks && newer.Version == record.Version && newer.AsOf <= record.AsOf; looks++ {
-		if err := node.WaitRound(ctx, c.clock, misroutedPause); err != nil {
+		if err := node.WaitAligned(ctx, c.clock, misroutedPause); err != nil {
 			return nil, fmt.Errorf("%w: a partition of queue %s migrates: %w", backend.ErrUnavailable, record.Name, err)
 		}
 		found, err := c.records.Renew(ctx, record.Account, record.Name)

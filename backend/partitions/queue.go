@@ -44,7 +44,7 @@ func (c *Client) configurePartition(ctx context.Context, record *catalog.Queue, 
 		if err != nil || result.Code != queue.Misrouted {
 			return err
 		}
-		if err := node.WaitRound(ctx, c.clock, misroutedPause); err != nil {
+		if err := node.WaitAligned(ctx, c.clock, misroutedPause); err != nil {
 			return fmt.Errorf("%w: a partition of queue %s migrates: %w", backend.ErrUnavailable, record.Name, err)
 		}
 		newer, err := c.records.Renew(ctx, record.Account, record.Name)

@@ -13,18 +13,18 @@ func SettingsOf(record *catalog.Queue) *queue.Settings {
 	settings := &queue.Settings{
 		Version:          record.Version,
 		FIFO:             record.FIFO,
-		RetentionMs:      record.KeepsMs(record.Attributes.MessageRetentionPeriod, queue.RetentionMsMax),
+		RetentionMs:      record.RetentionMs(record.Attributes.MessageRetentionPeriod, queue.RetentionMsMax),
 		DedupPerGroup:    record.DedupPerGroup,
 		Delivery:         deliveryOf(record),
 		Redrive:          redriveOf(record),
 		Account:          record.Account,
 		Name:             record.Name,
 		Partitions:       uint16(len(record.Slots)),
-		PlacementVersion: record.Placed,
+		PlacementVersion: record.PlacementVersion,
 		AsOf:             record.AsOf,
 		SplitFrom:        record.Grown,
 		Flow:             flowOf(&record.Attributes),
-		HasSource:        record.Attributes.SourceUrl != "" || record.Parked.SourceUrl != "",
+		HasSource:        record.Attributes.SourceUrl != "" || record.SuspendedURLs.SourceUrl != "",
 		BelongsToTopic:   catalog.BelongsToTopic(record.Name),
 	}
 	if record.FIFO && !settings.HasSource {
@@ -45,10 +45,10 @@ func DelayMs(record *catalog.Queue) int64 {
 }
 
 func logOf(record *catalog.Queue) queue.LogSettings {
-	startMs, _ := catalog.ParsePlace(record.Attributes.Start) // the catalog has checked it
+	startMs, _ := catalog.ParseLogPosition(record.Attributes.Start) // the catalog has checked it
 	log := queue.LogSettings{Queue: record.LogID, StartMs: startMs}
 	if record.IsLog() {
-		log.RetentionMs = record.KeepsMs(record.Attributes.LogSeconds(), queue.LogRetentionMsMax)
+		log.RetentionMs = record.RetentionMs(record.Attributes.LogSeconds(), queue.LogRetentionMsMax)
 		if bytes := record.Attributes.LogBytes(); bytes > 0 {
 			log.RetentionBytes = max(1, bytes/int64(len(record.Slots)))
 		}

@@ -144,7 +144,7 @@ func (c *Client) tasksOf(ctx context.Context, source *catalog.Queue) ([]task, er
 			if lacks(list, &t.TaskState) {
 				t.missing = append(t.missing, partition)
 				// A plain standard queue may have got the partition after the task.
-				incomplete = incomplete || partition < len(source.Slots)-len(source.Grown) || source.Splits()
+				incomplete = incomplete || partition < len(source.Slots)-len(source.Grown) || source.GrowsBySplitting()
 			}
 		}
 		if incomplete && t.Status == queue.TaskCompleted {

@@ -150,7 +150,7 @@ func (l *Log) Add(r *Round) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	err := l.write(r.AtMs, frame)
-	l.outage.Note(l.host, err, "the history of queues cannot be written and has a gap",
+	l.outage.Record(l.host, err, "the history of queues cannot be written and has a gap",
 		"the history of queues can be written again")
 }
 

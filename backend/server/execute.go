@@ -160,7 +160,7 @@ func remoteError(slot *slot.Slot, err error) error {
 	if err == nil {
 		return nil
 	}
-	return replication.RemoteError(err, rpc.CodeUnknownOutcome, slot.Replica().Hint())
+	return replication.RemoteError(err, rpc.CodeUnknownOutcome, slot.Replica().LeaderHint())
 }
 
 func badRequest(err error) error {
@@ -290,7 +290,7 @@ func (s *Server) checkCapacity(slot *slot.Slot) string {
 		s.host.Problems.Note(health.MemoryFull, "", memoryFull)
 		return memoryFull
 	}
-	if err := slot.Replica().MayGrow(); err != nil {
+	if err := slot.Replica().CheckDiskSpace(); err != nil {
 		return err.Error() + ", so sends are refused"
 	}
 	return ""

@@ -111,8 +111,8 @@ func (s *Server) member(slot uint16, ifPlaced bool) (*leaderless.Member, error) 
 	}
 	member, err := leaderless.Start(s.host, leaderless.Config{
 		Self: s.group.HostID, Slot: slot, RecentBytes: s.recentBytes(), Mover: s.mover,
-		Full:   func() bool { return s.Level() >= feature.HostFull && s.memoryExceeded() },
-		Beside: s.replicas.Beside(replicas.FirstBeside | uint32(slot)),
+		Full:       func() bool { return s.Level() >= feature.HostFull && s.memoryExceeded() },
+		NonRaftLog: s.replicas.NonRaftLog(replicas.FirstNonRaftLog | uint32(slot)),
 	})
 	if err != nil {
 		return nil, err
@@ -156,8 +156,8 @@ func (s *Server) hostsOf(slot uint16) []string {
 
 // ensureMembers starts what has data, and tells all which hosts there are now.
 func (s *Server) ensureMembers() error {
-	for _, number := range s.replicas.HeldBeside() {
-		if _, err := s.member(uint16(number-replicas.FirstBeside), false); err != nil {
+	for _, number := range s.replicas.NonRaftLogNumbers() {
+		if _, err := s.member(uint16(number-replicas.FirstNonRaftLog), false); err != nil {
 			return err
 		}
 	}
@@ -201,7 +201,7 @@ func (s *Server) endMember(slot uint16, member *leaderless.Member) {
 	delete(members, slot)
 	s.members.Store(&members)
 	member.Close()
-	if err := s.replicas.Beside(replicas.FirstBeside | uint32(slot)).Log.Reset(); err != nil {
+	if err := s.replicas.NonRaftLog(replicas.FirstNonRaftLog | uint32(slot)).Log.Reset(); err != nil {
 		s.host.Log.Error("the leaderless queues of a slot that this host has left cannot be deleted", "slot",
 			slot, "error", err)
 	}

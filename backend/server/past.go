@@ -33,7 +33,7 @@ func (s *Server) watchQueues(ctx context.Context) {
 			opened.Close()
 		}
 	}()
-	for node.WaitRound(ctx, s.host.Clock, past.Interval) == nil {
+	for node.WaitAligned(ctx, s.host.Clock, past.Interval) == nil {
 		now := s.host.Clock.Now().Round(past.Interval)
 		from := now.Add(-2 * past.Interval)
 		if from.Before(started) { // what a replica executes anew after a restart was counted before

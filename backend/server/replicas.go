@@ -49,7 +49,7 @@ func (s *Server) Ensure(slots []Placement) error {
 	for _, p := range slots {
 		named[p.Slot] = p.Replicas
 	}
-	for _, number := range s.replicas.Held() {
+	for _, number := range s.replicas.StoredReplicas() {
 		slot, ok := cellSlotOf(number)
 		if _, here := named[slot]; ok && !here {
 			return errors.New("this data folder has replicas of another cell: start the host with the --managers that it had, " +
@@ -87,7 +87,7 @@ func cellSlotOf(number uint32) (slot uint16, ok bool) {
 // count, because the group removes them. But if this folder has their data, it is the same folder, and an operator has
 // accepted the loss of its latest data. The latest replica counts: it replaces an earlier one of this host.
 func (s *Server) mine(slot uint16, placed []replicas.Placed) (replicas.MemberName, bool) {
-	held := s.replicas.Held()
+	held := s.replicas.StoredReplicas()
 	for _, r := range slices.Backward(placed) {
 		if r.Name.HostID() == s.group.HostID && (r.Incarnation == 0 || r.Incarnation == s.cfg.Incarnation ||
 			slices.Contains(held, r.Name.NumberIn(groupOf(slot)))) {
@@ -155,7 +155,7 @@ func (s *Server) noteUnnamed(named placement) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	maps.DeleteFunc(s.unnamed, func(number uint32, _ time.Time) bool { return needed[number] })
-	for _, number := range s.replicas.Held() {
+	for _, number := range s.replicas.StoredReplicas() {
 		if _, known := s.unnamed[number]; !known && IsSlot(number) && !needed[number] {
 			s.unnamed[number] = now
 		}
@@ -193,12 +193,12 @@ func (s *Server) configure(p *Placement, mine replicas.MemberName) (group replic
 	group.GroupID, group.Name = groupOf(p.Slot), fmt.Sprintf("slot-%d", p.Slot)
 	group.Replica = mine.Number()
 	group.Level = func() int { return int(s.level.Load()) }
-	group.Begins = group.Level
-	group.Admits = func(name replicas.MemberName) bool { return s.admits(p.Slot, name) }
+	group.InitialLevel = group.Level
+	group.IsMember = func(name replicas.MemberName) bool { return s.admits(p.Slot, name) }
 	if s.cfg.ApplyLog {
 		group.Audit = slot.ApplyLog(s.host.Log, group.Name)
 	}
-	holds, err := s.replicas.Holds(mine.NumberIn(groupOf(p.Slot)))
+	holds, err := s.replicas.HasState(mine.NumberIn(groupOf(p.Slot)))
 	if err != nil {
 		return group, false, fmt.Errorf("look for slot %d: %w", p.Slot, err)
 	}
@@ -231,7 +231,7 @@ func (s *Server) admits(slot uint16, name replicas.MemberName) bool {
 
 // watchRemoved deletes, now and then, the data of removed replicas.
 func (s *Server) watchRemoved(ctx context.Context) {
-	for node.WaitRound(ctx, s.host.Clock, deleteInterval) == nil {
+	for node.WaitAligned(ctx, s.host.Clock, deleteInterval) == nil {
 		s.deleteRemoved()
 		s.endLeft()
 	}
@@ -288,7 +288,7 @@ func (s *Server) membership(call *rpc.Call) {
 		err = replica.HandOver(call.Context(), m.Member)
 	case backend.ForceSingleMember:
 		if err = fmt.Errorf("%w: this host has %s", replication.ErrChanged, replica.Name()); replica.Name() == m.Member {
-			err = replica.GoOnAlone(call.Context(), m.Index)
+			err = replica.ForceSingleMember(call.Context(), m.Index)
 		}
 	}
 	if err != nil {

@@ -48,9 +48,9 @@ func TestAHostRunsTheReplicasThatTheTopologyNames(t *testing.T) {
 	w.place(replicas.Placed{Name: "backend-2#65536", Incarnation: 1})
 	stopped := func() bool { return len(running()) == 0 }
 	require.Eventually(t, stopped, patience, time.Millisecond, "the slot has moved away")
-	require.Equal(t, []uint32{founding}, w.server.replicas.Held(), "its data stays for a while")
+	require.Equal(t, []uint32{founding}, w.server.replicas.StoredReplicas(), "its data stays for a while")
 	w.server.deleteRemoved()
-	require.Equal(t, []uint32{founding}, w.server.replicas.Held())
+	require.Equal(t, []uint32{founding}, w.server.replicas.StoredReplicas())
 
 	w.place(replicas.Placed{Name: "backend-1#65537", Incarnation: 4})
 	require.Empty(t, running(), "that replica was on another disk")
@@ -63,7 +63,7 @@ func TestAHostRunsTheReplicasThatTheTopologyNames(t *testing.T) {
 	require.Empty(t, status.Configuration.Voters)
 
 	w.deleteAtOnce()
-	require.NotContains(t, w.server.replicas.Held(), founding)
+	require.NotContains(t, w.server.replicas.StoredReplicas(), founding)
 	require.ErrorIs(t,
 		w.server.Ensure([]Placement{{Slot: slot0}, {Slot: slot0 + 1, Members: []replication.Member{{ID: "backend-1"}},
 			Replicas: []replicas.Placed{{Name: "backend-1#1"}}, Changed: true}}), replication.ErrRemoved,
@@ -83,10 +83,10 @@ func TestAHostReplacesItsOwnLostReplica(t *testing.T) {
 	stopped := func() bool { return len(w.server.Status()) == 1 }
 	require.Eventually(t, stopped, patience, time.Millisecond, "the lost replica has stopped")
 	w.deleteAtOnce()
-	require.Contains(t, w.server.replicas.Held(), groupOf(slot0), "the group has not removed it yet")
+	require.Contains(t, w.server.replicas.StoredReplicas(), groupOf(slot0), "the group has not removed it yet")
 	w.place(replicas.Placed{Name: "backend-1#65536"})
 	w.deleteAtOnce()
-	require.NotContains(t, w.server.replicas.Held(), groupOf(slot0))
+	require.NotContains(t, w.server.replicas.StoredReplicas(), groupOf(slot0))
 }
 
 // The first attempt leaves snapshots behind, and there is a new topology before the second one.
@@ -98,7 +98,7 @@ func TestADeletionThatFailsIsTriedAgain(t *testing.T) {
 	const obstacle = "snapshots/group-1/full/folder"
 	require.NoError(t, w.host.Disk.MakeDir(obstacle))
 	w.deleteAtOnce()
-	require.Empty(t, w.server.replicas.Held())
+	require.Empty(t, w.server.replicas.StoredReplicas())
 	w.place(replicas.Placed{Name: "backend-2#65537"})
 	require.NoError(t, w.host.Disk.Remove(obstacle))
 	w.server.deleteRemoved()

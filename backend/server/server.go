@@ -135,7 +135,7 @@ func New(host node.Host, server *rpc.Server, replicas *replication.Groups, cfg C
 	backend.Handle(server, backend.LostRPC, s.lost)
 	backend.Handle(server, backend.GiveUpRPC, s.giveUp)
 	s.members.Store(&map[uint16]*leaderless.Member{})
-	replicas.CountBeside(s.membersBytes)
+	replicas.SetNonRaftSnapshotSize(s.membersBytes)
 	s.handleLeaderless(server)
 	return s
 }

@@ -132,7 +132,7 @@ func (s *Slot) ask(ctx context.Context, of replicas.MemberName, segment *queue.S
 	w.Uint64(uint64(segment.ID.Partition.Partition))
 	w.Uint64(segment.ID.Number)
 	w.Uint64(segment.Sum)
-	records, err := s.replica.Ask(ctx, of, w.Body())
+	records, err := s.replica.QueryPeer(ctx, of, w.Body())
 	if err != nil || len(records) == 0 {
 		return nil, err
 	}
@@ -224,7 +224,7 @@ func (s *Slot) getSegments(ctx context.Context, from replicas.MemberName) (index
 		w.Uint64(after.ID.Partition.Queue)
 		w.Uint64(uint64(after.ID.Partition.Partition))
 		w.Int64(after.Position)
-		answer, err := s.replica.Ask(ctx, from, w.Body())
+		answer, err := s.replica.QueryPeer(ctx, from, w.Body())
 		if err != nil {
 			return 0, err
 		}

@@ -240,7 +240,7 @@ func (s *Slot) prepareExport(ctx context.Context, d *departure) error {
 		return err
 	}
 	for range roundsMax {
-		if s.replica.MayGrow() != nil {
+		if s.replica.CheckDiskSpace() != nil {
 			return nil
 		}
 		s.mu.Lock()

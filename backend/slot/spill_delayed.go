@@ -24,7 +24,7 @@ func (s *Slot) spillsFromMs() int64 {
 // mostDelayed returns the partition whose messages with long delays should fold, how many of them, and when these are
 // due at the earliest. rest is 0 if there is none.
 func (s *Slot) mostDelayed() (id queue.PartitionID, rest int, dueMs int64) {
-	if !s.replica.IsLeader() || s.replica.MayGrow() != nil {
+	if !s.replica.IsLeader() || s.replica.CheckDiskSpace() != nil {
 		return id, 0, 0
 	}
 	stay, half := s.limits.ResidentMax, s.limits.MemoryHalfFull()
@@ -58,7 +58,7 @@ func (s *Slot) reloadDelayed(ctx context.Context) {
 			}
 			if len(due) == reloadsMax { // there may be far more than fit into memory, which is measured every second
 				_ = node.Wait(ctx, s.host.Clock, time.Second) // its error is that of ctx
-			} else if s.replica.MayGrow() != nil {
+			} else if s.replica.CheckDiskSpace() != nil {
 				_ = node.Wait(ctx, s.host.Clock, roomlessInterval)
 			}
 		}

@@ -12,7 +12,7 @@ import (
 
 // Stopped is what the data folder of a host that does not run has of one slot. Nothing changes it.
 type Stopped struct {
-	replication.Reached
+	replication.ReplicaProgress
 	// Unread is how many runs of messages are damaged or missing, of those that Messages has met.
 	Unread int
 
@@ -31,7 +31,7 @@ func ReadStopped(
 	if s.store, err = segmentstore.Open(host, replicas.Folder(number), 0); err != nil {
 		return nil, err
 	}
-	s.Reached, err = replicas.Read(number, (*stoppedMachine)(s), others...)
+	s.ReplicaProgress, err = replicas.Read(number, (*stoppedMachine)(s), others...)
 	return s, err
 }
 

@@ -37,7 +37,7 @@ const (
 
 // storeSegments stores closed runs, and frees the space of old ones, until ctx ends.
 func (s *Slot) storeSegments(ctx context.Context) {
-	timer := s.host.Clock.NewTimer(node.UntilRound(s.host.Clock, sweepInterval))
+	timer := s.host.Clock.NewTimer(node.UntilAligned(s.host.Clock, sweepInterval))
 	defer timer.Stop()
 	for {
 		select {
@@ -46,7 +46,7 @@ func (s *Slot) storeSegments(ctx context.Context) {
 		case <-timer.C():
 			s.sweep()
 			s.repair(ctx)
-			timer.Reset(node.UntilRound(s.host.Clock, sweepInterval))
+			timer.Reset(node.UntilAligned(s.host.Clock, sweepInterval))
 		case <-ctx.Done():
 			return
 		}

@@ -75,8 +75,8 @@ func openAdmin(host node.Host, address, flag string, roles int) (a *admin, stop 
 	a.handle("/debug/pprof/symbol", onlyHere(pprof.Symbol))
 	a.handle("/debug/pprof/trace", onlyHere(pprof.Trace))
 	most := adminConnectionsMax
-	if host.OpenMax > 0 {
-		most = min(most, max(1, host.OpenMax/adminConnectionsShare))
+	if host.OpenFilesMax > 0 {
+		most = min(most, max(1, host.OpenFilesMax/adminConnectionsShare))
 	}
 	server := &http.Server{Handler: a.pages, ReadHeaderTimeout: adminHeaderTimeout, ReadTimeout: adminReadTimeout,
 		IdleTimeout: adminIdleTimeout}

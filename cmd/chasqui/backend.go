@@ -168,7 +168,7 @@ func (c *backendCommand) start(p *role) (*server.Server, error) {
 			vitals.Busy = busy.percent()
 		}
 		return metadata.HeartbeatInfo{
-			Host: self, Boot: p.folder.Boot, Reached: replicas.Reached(),
+			Host: self, Boot: p.folder.Boot, Reached: replicas.JournalSequence(),
 			PID: os.Getpid(), StartedMs: p.started.UnixMilli(), Groups: service.Status(), Problems: p.host.Problems.Problems(),
 			Vitals: vitals,
 		}

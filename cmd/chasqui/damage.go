@@ -52,7 +52,7 @@ func unfit(err error) error {
 	var address *net.AddrError
 	is := func(reason error) bool { return errors.Is(err, reason) }
 	if errors.As(err, &foreign) || errors.As(err, &unsupported) || errors.As(err, &address) || slices.ContainsFunc([]error{
-		identity.ErrNoIdentity, identity.ErrName, metadata.ErrRefused, secure.ErrNoToken, secure.ErrForgotten,
+		identity.ErrNoIdentity, identity.ErrName, metadata.ErrRefused, secure.ErrNoToken, secure.ErrDataLost,
 	}, is) {
 		return cli.Misconfigured("%w", err)
 	}

@@ -51,7 +51,7 @@ func contents(t *testing.T, data string) map[string]string {
 
 // Units do not start a host again that ends with 6 or 78.
 func TestADataFolderThatIsRefusedStaysAsItWas(t *testing.T) {
-	later := func(disk node.Disk) error { return identity.NoteLevel(disk, level.Newest+1) }
+	later := func(disk node.Disk) error { return identity.WriteLevel(disk, level.Newest+1) }
 	retired := func(disk node.Disk) error { return identity.Retire(disk, "an old copy") }
 	makes := func(folder string) func(node.Disk) error {
 		return func(disk node.Disk) error { return disk.MakeDir(folder) }

@@ -66,7 +66,7 @@ func TestAKeyringThatIsPutBackIsNoticed(t *testing.T) {
 			_, err := m.keyring(t.Context())
 			found <- err
 		}()
-		time.Sleep(node.OutageToldAfter + 2*keyringPause)
+		time.Sleep(node.OutageLogDelay + 2*keyringPause)
 		problems := host.Problems.Problems()
 		require.Len(t, problems, 1)
 		require.Equal(t, health.MessagesLocked, problems[0].Code)

@@ -178,7 +178,7 @@ func (c *metadataCommand) start(g *cli.Global, p *role) error {
 		service.Admit(p.network, c.authority(g))
 		p.follow(func(ctx context.Context, after uint64) (*secure.Known, error) {
 			known, others := service.Known(after), c.others(p)
-			if known != nil || service.Follows() || len(others()) == 0 {
+			if known != nil || service.KnowsLeader() || len(others()) == 0 {
 				return known, nil
 			}
 			// This host may have been away while others were replaced. It cannot follow a leader whose key it does not know.
@@ -194,17 +194,17 @@ func (c *metadataCommand) start(g *cli.Global, p *role) error {
 		catalog := all[0]
 		switch {
 		case catalog.Number != 0 && !catalog.Configuration.Votes(replicas.NameOf(catalog.HostID, catalog.Number)):
-			if service.StandsBy() {
+			if service.IsStandby() {
 				return true, true, "gets its vote when a silent metadata host is back or removed"
 			}
 			return false, false, "joins the metadata hosts, and does not vote yet"
 		case catalog.Role == replicas.RoleRejoining:
 			return false, false, "rejoins, led by " + cmp.Or(catalog.Leader, "no host")
 		case catalog.Leader == "":
-			return false, groups.NotReady() == 0 && service.ShardsRun(), "knows no leader"
+			return false, groups.NotReady() == 0 && service.ShardsStarted(), "knows no leader"
 		case groups.NotReady() > 0:
 			return false, false, "catches up, led by " + catalog.Leader
-		case !service.ShardsRun():
+		case !service.ShardsStarted():
 			return false, false, "starts its shards"
 		}
 		return true, true, fmt.Sprintf("%s in term %d, led by %s", catalog.Role, catalog.Term, catalog.Leader)
@@ -238,7 +238,7 @@ func (c *metadataCommand) joinLater(p *role, groups *replication.Groups, cfg *re
 	if c.cell != "" || p.network == nil {
 		return nil
 	}
-	cfg.Admits = func(name replicas.MemberName) bool {
+	cfg.IsMember = func(name replicas.MemberName) bool {
 		return len(p.network.Addresses(rpc.Peer{Role: metadataHost, ID: name.HostID()})) > 0
 	}
 	folder, err := p.folder.Number()
@@ -248,17 +248,17 @@ func (c *metadataCommand) joinLater(p *role, groups *replication.Groups, cfg *re
 	number := replicas.AddedToCatalog(folder)
 	// After a repair or accepted loss the folder has another number, and the replica in it still has its own. The group
 	// may need its vote.
-	for _, other := range groups.Held() {
+	for _, other := range groups.StoredReplicas() {
 		if other != 0 && replicas.IsOfCatalog(other) {
 			number = other
 		}
 	}
 	if _, first := c.Members[c.ID]; first {
-		founding, err := groups.Holds(0)
+		founding, err := groups.HasState(0)
 		if err != nil || founding || !cfg.Rejoin {
 			return err
 		}
-		joined, err := groups.Holds(number)
+		joined, err := groups.HasState(number)
 		if err != nil || !joined && !c.haveChanged(p) {
 			return err
 		}

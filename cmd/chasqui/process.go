@@ -84,7 +84,7 @@ func openProcess(g *cli.Global, o processOptions) (*process, error) {
 	if err != nil {
 		return nil, err
 	}
-	host.OpenMax /= max(1, o.sharers)
+	host.OpenFilesMax /= max(1, o.sharers)
 	p := &process{host: host, role: o.role, started: host.Clock.Now(), failed: make(chan error, 1), book: new(addressBook)}
 	p.host.Log = countLines(host.Log, &p.logged)
 	host = p.host
@@ -174,7 +174,7 @@ func (p *process) follow(ask func(ctx context.Context, after uint64) (*secure.Kn
 		return
 	}
 	p.follows = true
-	p.network.Ask(ask)
+	p.network.SetKeySource(ask)
 	p.host.Tasks.Go("follow the keys of the cluster", p.network.Follow)
 }
 

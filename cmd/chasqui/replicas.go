@@ -115,9 +115,9 @@ func openReplicas(
 		return nil, fmt.Errorf("open the journal: %w", err)
 	}
 	p.atStop(func() { p.close("journal", journal.Close) })
-	earliest, err := replication.HasEarliest(p.host, journal, datadir.Snapshots)
+	earliest, err := replication.HasUnversionedData(p.host, journal, datadir.Snapshots)
 	if err == nil && earliest {
-		err = p.folder.Shut()
+		err = p.folder.FenceUnversionedPrograms()
 	}
 	if err == nil {
 		err = p.folder.NextBoot()
@@ -140,7 +140,7 @@ func vitalsOf(replicas *replication.Groups) func() hoststatus.Vitals {
 	return func() hoststatus.Vitals {
 		vitals := hoststatus.Vitals{Version: version, Level: level.Newest}
 		if replicas != nil {
-			journal := replicas.Journal()
+			journal := replicas.JournalStats()
 			vitals.FreeBytes, vitals.JournalBytes, vitals.LastSync = replicas.Space().Free, journal.SizeBytes, journal.LastSync
 		}
 		return vitals

@@ -20,14 +20,14 @@ import (
 
 // methods names the RPC methods in metrics, and the role of the hosts that are called.
 var methods = map[rpc.Method]struct{ name, role string }{
-	replication.MethodAppend:   {"raft_append", sameRole},
-	replication.MethodVote:     {"raft_vote", sameRole},
-	replication.MethodPreVote:  {"raft_pre_vote", sameRole},
-	replication.MethodSnapshot: {"raft_snapshot", sameRole},
-	replication.MethodMemory:   {"raft_memory", sameRole},
-	replication.MethodProcess:  {"raft_process", sameRole},
-	replication.MethodCampaign: {"raft_campaign", sameRole},
-	replication.MethodAsk:      {"raft_ask", sameRole},
+	replication.MethodAppend:      {"raft_append", sameRole},
+	replication.MethodVote:        {"raft_vote", sameRole},
+	replication.MethodPreVote:     {"raft_pre_vote", sameRole},
+	replication.MethodSnapshot:    {"raft_snapshot", sameRole},
+	replication.MethodMemberState: {"raft_memory", sameRole},
+	replication.MethodProcessID:   {"raft_process", sameRole},
+	replication.MethodCampaign:    {"raft_campaign", sameRole},
+	replication.MethodQuery:       {"raft_ask", sameRole},
 
 	metadata.MethodChange:          {"metadata_change", metadataHost},
 	metadata.MethodAdminister:      {"metadata_administer", metadataHost},
@@ -124,14 +124,14 @@ const (
 // stolen, the thief can do what the host did, and no more. Some methods look closer: raft's messages must come from the
 // host that they name (node/replication/transport.go), and so must heartbeats.
 var callers = map[rpc.Method][]string{
-	replication.MethodAppend:   {sameRole},
-	replication.MethodVote:     {sameRole},
-	replication.MethodPreVote:  {sameRole},
-	replication.MethodSnapshot: {sameRole},
-	replication.MethodMemory:   {sameRole},
-	replication.MethodProcess:  {sameRole},
-	replication.MethodCampaign: {sameRole},
-	replication.MethodAsk:      {sameRole},
+	replication.MethodAppend:      {sameRole},
+	replication.MethodVote:        {sameRole},
+	replication.MethodPreVote:     {sameRole},
+	replication.MethodSnapshot:    {sameRole},
+	replication.MethodMemberState: {sameRole},
+	replication.MethodProcessID:   {sameRole},
+	replication.MethodCampaign:    {sameRole},
+	replication.MethodQuery:       {sameRole},
 
 	metadata.MethodChange:      {frontendHost, operator},
 	metadata.MethodAdminister:  {operator},

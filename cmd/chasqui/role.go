@@ -32,7 +32,7 @@ const rolesMax = 4
 func (p *process) as(name string) *role {
 	r := &role{process: p, name: name, host: p.host}
 	if p.role == everyRole {
-		r.host.OpenMax /= rolesMax
+		r.host.OpenFilesMax /= rolesMax
 	}
 	p.atStop(r.stop)
 	return r

@@ -362,7 +362,7 @@ func (m *allRoles) prepare() error {
 			return err
 		}
 		// it takes the place of a founder whose disk is lost, with all that this one has promised
-		if !m.founds && !m.founding.Over() {
+		if !m.founds && !m.founding.Done() {
 			m.Rejoin = true
 		}
 	}
@@ -383,8 +383,8 @@ func (m *allRoles) judge(ask func(r *role) (bool, string)) (well bool, detail st
 	p := m.process
 	roles := p.running()[1:] // the first one speaks for all, and asks here
 	if len(roles) == 0 {
-		if m.founds && !m.founding.Over() {
-			waits := "founds the cluster, and waits for " + cmp.Or(m.founding.Obstacles(), "the others")
+		if m.founds && !m.founding.Done() {
+			waits := "founds the cluster, and waits for " + cmp.Or(m.founding.WaitingFor(), "the others")
 			p.host.Problems.Note(health.Founding, "", waits)
 			return false, waits
 		}
@@ -502,7 +502,7 @@ func (m *allRoles) keyring(ctx context.Context) (*seal.Keyring, error) {
 				err = keyring.Save(p.host.Disk, keyringFile)
 			}
 		}
-		if outage.Note(p.host, err, "the frontend waits for the keyring", "the keyring has come") {
+		if outage.Record(p.host, err, "the frontend waits for the keyring", "the keyring has come") {
 			p.host.Problems.Note(health.MessagesLocked, "", "The frontend waits: "+err.Error()+".")
 		}
 		if err == nil {

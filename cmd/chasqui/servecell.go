@@ -105,7 +105,7 @@ func (m *allRoles) cellIsFounded(ctx context.Context) (bool, error) {
 	var outage node.Outage
 	for {
 		cells, err := client.Cells(ctx)
-		outage.Note(p.host, err, "the host waits for a metadata host to describe its cell", "a metadata host answers")
+		outage.Record(p.host, err, "the host waits for a metadata host to describe its cell", "a metadata host answers")
 		if err == nil {
 			return slices.ContainsFunc(cells, func(c catalog.Cell) bool { return c.ID == m.cell && c.Founded }), nil
 		}

@@ -41,7 +41,7 @@ type recordRule struct {
 // recordRules returns the rules that stored records may break. They see each record once, so a rule can remember
 // earlier records. protected says that the installation has accounts: without them, frontends take any policy.
 func recordRules(protected bool) []recordRule {
-	rules := []recordRule{{"ChasquiSourceUrl", catalog.SourceRefusals()}}
+	rules := []recordRule{{"ChasquiSourceUrl", catalog.NewSourceValidator()}}
 	if protected {
 		rules = append(rules, recordRule{"Policy", frontend.PolicyRefusal})
 	}
@@ -81,7 +81,7 @@ func (r *report) checkIdentity(i *catalog.Identity) {
 }
 
 func (r *report) checkRecord(record *catalog.Queue, rules []recordRule) {
-	subject := catalog.ShownName(record.Name)
+	subject := catalog.DisplayName(record.Name)
 	if subject == record.Name {
 		subject = "queue " + subject
 	}

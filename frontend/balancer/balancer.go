@@ -46,7 +46,7 @@ func New(host node.Host, cfg Config) (*Balancer, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	connectionsMax, err := cfg.connectionsFit(host.OpenMax)
+	connectionsMax, err := cfg.connectionsFit(host.OpenFilesMax)
 	if err != nil {
 		return nil, err
 	}

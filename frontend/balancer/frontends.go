@@ -64,7 +64,7 @@ func (b *Balancer) follow(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		outage.Note(b.host, err, "the list of frontends is not refreshed; the known one stays in use",
+		outage.Record(b.host, err, "the list of frontends is not refreshed; the known one stays in use",
 			"the list of frontends is refreshed again")
 		if listing != nil && len(listing.Frontends) > 0 {
 			b.update(silent, listing.Frontends, node.Since(b.host.Clock, asked)+directoryInterval)
@@ -72,7 +72,7 @@ func (b *Balancer) follow(ctx context.Context) {
 		if listing != nil && b.cfg.VIP == (VIP{}) {
 			b.setVIPs(listing.VIPs)
 		}
-		if node.WaitRound(ctx, b.host.Clock, directoryInterval) != nil {
+		if node.WaitAligned(ctx, b.host.Clock, directoryInterval) != nil {
 			return
 		}
 	}

@@ -45,7 +45,7 @@ func (v *vip) accept(ctx context.Context, listener net.Listener) {
 		if place == nil {
 			if !full {
 				b.host.Log.Warn("too many connections: more are refused", "connections_max", b.ConnectionsMax(), "open_files_max",
-					b.host.OpenMax)
+					b.host.OpenFilesMax)
 			}
 			full = true
 			b.numbers.connections.Of(refused).Add(1)

@@ -356,7 +356,7 @@ func TestABalancerThatLacksDescriptorsKeepsItsConnectionsAndTheVIP(t *testing.T)
 		c.send("x")
 		require.Equal(t, "one:x", c.receive())
 
-		short := fmt.Errorf("%w: too many open files", node.ErrShortage)
+		short := fmt.Errorf("%w: too many open files", node.ErrLocalResource)
 		network.failure.Store(&short)
 		eventually(t, "checks are not possible for long", func() bool {
 			return network.failed.Load() > 10*int64(b.cfg.UnhealthyAfter)

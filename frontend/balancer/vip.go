@@ -131,7 +131,7 @@ func (v *vip) hold(ctx context.Context) {
 	defer v.b.host.Problems.Clear(health.VIPNotTaken, v.address)
 	clock, interval := v.b.host.Clock, v.b.cfg.PingInterval
 	for {
-		started, pause := clock.Now(), node.UntilRound(clock, interval)
+		started, pause := clock.Now(), node.UntilAligned(clock, interval)
 		v.askPeer(ctx)
 		if ctx.Err() != nil {
 			return
@@ -352,7 +352,7 @@ func (v *vip) claim() error {
 func (v *vip) listen() (net.Listener, error) {
 	host := v.b.host
 	if v.ip.IsValid() {
-		if err := host.Addresses.Hold(v.ip); err != nil {
+		if err := host.VirtualIPs.Hold(v.ip); err != nil {
 			return nil, err
 		}
 	}
@@ -378,7 +378,7 @@ func (v *vip) keep() {
 		return
 	}
 	host := v.b.host
-	if err := host.Addresses.Hold(v.ip); err != nil {
+	if err := host.VirtualIPs.Hold(v.ip); err != nil {
 		host.Log.Warn("releasing the virtual IP", "vip", v.address, "reason", "this machine cannot keep the address", "error",
 			err)
 		v.letGo()
@@ -389,7 +389,7 @@ func (v *vip) keep() {
 		return
 	}
 	if announce {
-		if err := host.Addresses.Announce(v.ip); err != nil {
+		if err := host.VirtualIPs.Announce(v.ip); err != nil {
 			host.Log.Warn("the virtual IP was not announced: clients may find it late", "vip", v.address, "error", err)
 		}
 	}
@@ -400,7 +400,7 @@ func (v *vip) release() {
 	if !v.ip.IsValid() {
 		return
 	}
-	if err := v.b.host.Addresses.Release(v.ip); err != nil {
+	if err := v.b.host.VirtualIPs.Release(v.ip); err != nil {
 		v.b.host.Log.Warn("the virtual IP stays on this machine for some seconds", "vip", v.address, "error", err)
 	}
 }

@@ -192,10 +192,10 @@ func TestAVIPHeldTwiceIsReleasedByTheSecondary(t *testing.T) {
 				var toPrimary, toSecondary link
 				toPrimary.cut.Store(true)
 				toSecondary.cut.Store(true)
-				machine := &countingAddresses{Addresses: host.Addresses}
-				host.Addresses = machine
+				machine := &countingAddresses{VirtualIPs: host.VirtualIPs}
+				host.VirtualIPs = machine
 				primary := start(t, host, primaryConfig, &toSecondary)
-				host.Addresses = machine.Addresses
+				host.VirtualIPs = machine.VirtualIPs
 				secondary := start(t, host, secondaryConfig, &toPrimary)
 				toPrimary.peer.Store(primary)
 				toSecondary.peer.Store(secondary)
@@ -236,8 +236,8 @@ func TestAVIPIsAnnouncedAgainWhenItsOtherHolderFallsSilent(t *testing.T) {
 		host := newHost(t)
 		config, _ := pairConfigs(t, host)
 		config.VIP.Address = "127.0.0.1:0"
-		machine := &countingAddresses{Addresses: host.Addresses}
-		host.Addresses = machine
+		machine := &countingAddresses{VirtualIPs: host.VirtualIPs}
+		host.VirtualIPs = machine
 		var heard atomic.Bool
 		primary := start(t, host, config, peerFunc(func(State) (State, error) {
 			if heard.Load() {
@@ -338,7 +338,7 @@ func TestABalancerThatLosesAllHostsAtOnceDoesNotTakeTheVIP(t *testing.T) {
 
 // countingAddresses counts announcements. It can lose the address.
 type countingAddresses struct {
-	node.Addresses
+	node.VirtualIPs
 	announced atomic.Int64
 	lost      atomic.Bool
 }
@@ -347,7 +347,7 @@ func (a *countingAddresses) Hold(ip netip.Addr) error {
 	if a.lost.Load() {
 		return errors.New("the cable is gone")
 	}
-	return a.Addresses.Hold(ip)
+	return a.VirtualIPs.Hold(ip)
 }
 
 func (a *countingAddresses) Announce(netip.Addr) error {
@@ -358,8 +358,8 @@ func (a *countingAddresses) Announce(netip.Addr) error {
 func TestABalancerThatCannotKeepTheAddressReleasesIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		host := newHost(t)
-		machine := &countingAddresses{Addresses: host.Addresses}
-		host.Addresses = machine
+		machine := &countingAddresses{VirtualIPs: host.VirtualIPs}
+		host.VirtualIPs = machine
 		b := startServing(t, host, testConfig(startFrontend(t, host, "one")), 1)
 		user := connect(t, host, b)
 		user.send("x")

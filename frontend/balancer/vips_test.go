@@ -104,10 +104,10 @@ func TestThePrimaryHasItsChanceAfterARelease(t *testing.T) {
 func TestABalancerSaysWhyItDoesNotTakeAVirtualIP(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		host := newHost(t)
-		machine := &countingAddresses{Addresses: host.Addresses}
+		machine := &countingAddresses{VirtualIPs: host.VirtualIPs}
 		machine.lost.Store(true)
 		var ahead atomic.Int64
-		host.Addresses, host.Problems = machine, health.NewList(func() time.Time {
+		host.VirtualIPs, host.Problems = machine, health.NewList(func() time.Time {
 			return time.Now().Add(time.Duration(ahead.Load()))
 		})
 		cfg := testConfig(startFrontend(t, host, "one"))

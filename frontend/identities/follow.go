@@ -30,7 +30,7 @@ func (s *Set) follow(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		outage.Note(s.host, err, "access keys and policies are not confirmed; those that are known stay in use for a while",
+		outage.Record(s.host, err, "access keys and policies are not confirmed; those that are known stay in use for a while",
 			"access keys and policies are confirmed again")
 		if s.pause(ctx) != nil {
 			return
@@ -40,7 +40,7 @@ func (s *Set) follow(ctx context.Context) {
 
 // pause waits until the next request for changes is due.
 func (s *Set) pause(ctx context.Context) error {
-	timer := s.host.Clock.NewTimer(node.UntilRound(s.host.Clock, interval))
+	timer := s.host.Clock.NewTimer(node.UntilAligned(s.host.Clock, interval))
 	defer timer.Stop()
 	select {
 	case <-timer.C():
@@ -48,7 +48,7 @@ func (s *Set) pause(ctx context.Context) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	case <-s.awaited:
-		return node.WaitRound(ctx, s.host.Clock, renewInterval)
+		return node.WaitAligned(ctx, s.host.Clock, renewInterval)
 	}
 }
 
@@ -79,7 +79,7 @@ func (s *Set) ask(ctx context.Context) (changed []*catalog.Identity, more bool, 
 // miss notes that a request for changes was not answered. It ignores errors of this host itself, because they do not
 // mean that the service is down. Otherwise a client could overload a frontend and continue to use a disabled key.
 func (s *Set) miss(err error) {
-	if errors.Is(err, rpc.ErrOverloaded) || errors.Is(err, node.ErrShortage) {
+	if errors.Is(err, rpc.ErrOverloaded) || errors.Is(err, node.ErrLocalResource) {
 		return
 	}
 	s.mu.Lock()

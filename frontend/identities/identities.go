@@ -24,7 +24,7 @@ import (
 const (
 	// interval is the pause between two requests for changes.
 	interval = time.Second
-	// KnownAfter is when all frontends have heard of a new access key: node.UntilRound waits for up to one and a half
+	// KnownAfter is when all frontends have heard of a new access key: node.UntilAligned waits for up to one and a half
 	// intervals, and the rest is for the answer.
 	KnownAfter = 5 * interval / 2
 	// renewInterval is the pause between two requests for changes while clients are about to be refused. So they cannot

@@ -70,8 +70,8 @@ type Proxy struct {
 func New(host node.Host, config Config, read func(path string) ([]byte, error)) (*Proxy, error) {
 	host.Tasks = host.Tasks.Group()
 	p := &Proxy{host: host, config: config, connectionsMax: connectionsMost}
-	if host.OpenMax > 0 { // each connection takes two descriptors
-		p.connectionsMax = min(connectionsMost, max(1, (host.OpenMax-keptFiles)/2))
+	if host.OpenFilesMax > 0 { // each connection takes two descriptors
+		p.connectionsMax = min(connectionsMost, max(1, (host.OpenFilesMax-keptFiles)/2))
 	}
 	p.places = places.New(host.Clock, p.connectionsMax)
 	var err error

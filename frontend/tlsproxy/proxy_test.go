@@ -60,7 +60,7 @@ func newWorld(t testing.TB, config Config) *world { return newWorldOf(t, config,
 func newWorldOf(t testing.TB, config Config, openMax int) *world {
 	t.Helper()
 	w := &world{t: t, host: nodetest.RealHost(t), files: &files{content: map[string][]byte{}}}
-	w.host.OpenMax = openMax
+	w.host.OpenFilesMax = openMax
 	w.renew(time.Hour)
 	config.Frontend = node.LocalPrefix + filepath.Join(t.TempDir(), "s")
 	config.Files.Certificate, config.Files.Key = "certificate", "key"

@@ -32,7 +32,7 @@ func (a *Attributes) check() (name, reason string) {
 	}
 	switch {
 	case a.Partitions < 1 || a.Partitions > PartitionsMax:
-		return attributeNamePartition, fmt.Sprintf("%d partitions, must be 1 to %d", a.Partitions, PartitionsMax)
+		return attributeNamePartitions, fmt.Sprintf("%d partitions, must be 1 to %d", a.Partitions, PartitionsMax)
 	case a.FifoQueue && a.Delivery == DeliverAtLeastOnce:
 		return attributeNameDelivery, "a FIFO queue always deduplicates: it delivers exactlyOnce or atMostOnce"
 	case a.Delivery != DeliverAtLeastOnce && a.Delivery != DeliverAtMostOnce && a.Delivery != DeliverExactlyOnce:
@@ -60,10 +60,10 @@ func (a *Attributes) leaderless() bool {
 	return a.Replication == ReplicateLeaderless || a.Replication == ReplicateAsynchronous
 }
 
-func (a *Attributes) once() bool    { return a.Delivery == DeliverAtMostOnce }
-func (a *Attributes) ordered() bool { return a.FifoQueue }
-func (a *Attributes) group() bool   { return a.Log != "" }
-func (a *Attributes) logged() bool  { return a.group() || a.Retention == RetainLog }
+func (a *Attributes) once() bool            { return a.Delivery == DeliverAtMostOnce }
+func (a *Attributes) ordered() bool         { return a.FifoQueue }
+func (a *Attributes) isConsumerGroup() bool { return a.Log != "" }
+func (a *Attributes) isLogOrGroup() bool    { return a.isConsumerGroup() || a.Retention == RetainLog }
 
 // unlikeSource reports whether only one of the queue and its source is a FIFO queue.
 func (a *Attributes) unlikeSource() bool {
@@ -83,7 +83,7 @@ func (a *Attributes) checkReplication() (name, reason string) {
 		reason = "without a leader, a queue has no order and delivers at least once"
 	case a.Partitions != 1:
 		reason = "a queue without a leader has a single partition, on all hosts of its slot"
-	case a.logged():
+	case a.isLogOrGroup():
 		reason = "a log needs a leader"
 	}
 	if reason == "" {

@@ -21,7 +21,7 @@ const (
 // Attributes that rules name.
 const (
 	attributeNameFifoQueue   = "FifoQueue"
-	attributeNamePartition   = "Partitions"
+	attributeNamePartitions  = "Partitions"
 	attributeNameDelivery    = "Delivery"
 	attributeNameRetention   = "MessageRetentionPeriod"
 	attributeNamePushURL     = "PushUrl"
@@ -152,8 +152,8 @@ type Attribute struct {
 	usual any
 	// Help is a line of Markdown for docs/queues.md and commands. Attributes of SQS have none.
 	Help string
-	// Fixed says why the value stays as it was at creation. It is empty if the value can change.
-	Fixed string
+	// ImmutableReason says why the value stays as it was at creation. It is empty if the value can change.
+	ImmutableReason string
 	// A secret is never shown. A deed is done once, and is no setting of the queue.
 	secret, deed bool
 	fifoOnly     bool
@@ -176,7 +176,7 @@ const (
 
 const fixed = "it is fixed at creation"
 
-var places = []string{PlaceEarliest, PlaceLatest, "2026-01-31T12:00:00Z"}
+var places = []string{PositionEarliest, PositionLatest, "2026-01-31T12:00:00Z"}
 
 // attributes is the table of all attributes. New rows must be added at its end, because the position of a row is part
 // of the command and record formats. Comparisons use the same order.
@@ -193,20 +193,20 @@ var attributes = withFields([]Attribute{
 	{Name: "KmsMasterKeyId", read: func(text string) (string, bool) { return text, len(text) <= keyIDBytesMax },
 		Examples: []string{"alias/a"}},
 	{Name: "KmsDataKeyReusePeriodSeconds", Least: 60, Most: daySeconds, Unit: Seconds, usual: 300},
-	{Name: attributeNameFifoQueue, Values: []string{"true"}, Fixed: "Modifying queue type is not supported."},
+	{Name: attributeNameFifoQueue, Values: []string{"true"}, ImmutableReason: "Modifying queue type is not supported."},
 	{Name: "ContentBasedDeduplication", fifoOnly: true},
 	{Name: "DeduplicationScope", fifoOnly: true, Values: []string{ScopeQueue, ScopeMessageGroup}},
 	{Name: "FifoThroughputLimit", fifoOnly: true, Values: []string{ThroughputPerQueue, ThroughputPerGroupID}},
 
-	{Name: attributeNamePartition, Least: 1, Most: PartitionsMax, usual: 1,
-		Fixed: "it is the number of partitions at creation; chasqui queue grow adds one",
+	{Name: attributeNamePartitions, Least: 1, Most: PartitionsMax, usual: 1,
+		ImmutableReason: "it is the number of partitions at creation; chasqui queue grow adds one",
 		Help: "splits the queue for more throughput. You can [add partitions](cluster.md#busy-queues) later. A " +
 			"FIFO queue then needs `DeduplicationScope=messageGroup`"},
 	{Name: "DeletionProtection", Help: "refuses DeleteQueue and PurgeQueue"},
 	{Name: attributeNameDelivery, usual: DeliverAtLeastOnce,
-		Fixed:  "how often messages are delivered is fixed at creation",
-		Values: []string{DeliverAtLeastOnce, DeliverAtMostOnce, DeliverExactlyOnce},
-		Help:   "[how often](#how-often-a-message-is-delivered) a message is delivered"},
+		ImmutableReason: "how often messages are delivered is fixed at creation",
+		Values:          []string{DeliverAtLeastOnce, DeliverAtMostOnce, DeliverExactlyOnce},
+		Help:            "[how often](#how-often-a-message-is-delivered) a message is delivered"},
 	{Name: attributeNamePushURL,
 		Help: "[HTTP server](push.md) that gets the messages, if the operator allows it (`--push-allow`)"},
 	{Name: "PushFormat", usual: PushBody, Values: []string{PushBody, PushLambda, PushSQS},
@@ -219,18 +219,18 @@ var attributes = withFields([]Attribute{
 			"most 30 s"},
 	{Name: "PushSecret", secret: true,
 		Help: "write only: the secret that signs pushes, `whsec_` and 24 to 64 random bytes in base64"},
-	{Name: "Retention", usual: RetainQueue, Fixed: fixed, Values: []string{RetainQueue, RetainLog},
+	{Name: "Retention", usual: RetainQueue, ImmutableReason: fixed, Values: []string{RetainQueue, RetainLog},
 		Help: "`log` keeps messages that were deleted, for [consumer groups](logs.md)"},
 	{Name: "RetentionPeriod", Least: 60, Most: 365 * daySeconds, Unit: Seconds,
 		Help: "how long a log keeps messages. Not set: `MessageRetentionPeriod`"},
 	{Name: "RetentionBytes", Least: 1, Most: math.MaxInt, Unit: Bytes, Form: "It is a number of bytes, at least 1.",
 		Help: "how many bytes a log keeps. Not set: no limit"},
-	{Name: "Log", Fixed: fixed, Help: "makes the queue a consumer group of this log"},
-	{Name: "Start", Fixed: fixed, read: readPlace, Form: placeForm, Examples: places,
+	{Name: "Log", ImmutableReason: fixed, Help: "makes the queue a consumer group of this log"},
+	{Name: "Start", ImmutableReason: fixed, read: readPlace, Form: placeForm, Examples: places,
 		Help: "where the group begins. Not set: `latest`"},
 	{Name: "Seek", deed: true, read: readPlace, Form: placeForm, Examples: places,
 		Help: "moves the consumer group to this position in its log, as `chasqui log seek` does"},
-	{Name: attributeNameReplication, usual: ReplicateLeader, Fixed: fixed,
+	{Name: attributeNameReplication, usual: ReplicateLeader, ImmutableReason: fixed,
 		Values: []string{ReplicateLeader, ReplicateLeaderless, ReplicateAsynchronous}, level: feature.ReplicationModes,
 		Help: "the [replication mode](replication-modes.md)"},
 	{Name: attributeNameTopic, secret: true, bytesMax: topicTextBytesMax, level: feature.Topics},
@@ -285,16 +285,16 @@ var exclusions = [...]struct {
 }{
 	{"RetryDelay", (*Attributes).once, "a queue that delivers at most once has no second delivery"},
 	{"MaximumDelay", (*Attributes).ordered, "a FIFO queue delays all its messages alike"},
-	{"MaximumDelay", (*Attributes).logged, "a log delays no messages"},
-	{"GroupConcurrency", (*Attributes).logged, "a log and its consumer groups open messages in their order"},
+	{"MaximumDelay", (*Attributes).isLogOrGroup, "a log delays no messages"},
+	{"GroupConcurrency", (*Attributes).isLogOrGroup, "a log and its consumer groups open messages in their order"},
 	{"GroupConcurrency", (*Attributes).once, "a queue that delivers at most once has no messages in flight"},
 	{"GroupConcurrency", (*Attributes).ordered,
 		"a FIFO queue has the messages of a group in flight for one consumer at a time"},
 	{attributeNameSourceURL, (*Attributes).unlikeSource, "a FIFO queue and its source must both be FIFO queues"},
 	{attributeNameSourceURL, (*Attributes).forwards,
 		"a queue that gives its messages to another one cannot have a source"},
-	{attributeNameSourceURL, (*Attributes).logged, "a log and its consumer groups cannot have a source"},
+	{attributeNameSourceURL, (*Attributes).isLogOrGroup, "a log and its consumer groups cannot have a source"},
 	{attributeNameSourceURL, (*Attributes).leaderless,
 		"a queue without a leader cannot recognise what a source returns twice"},
-	{"WebhookSecret", (*Attributes).group, "a consumer group gets messages from its log alone"},
+	{"WebhookSecret", (*Attributes).isConsumerGroup, "a consumer group gets messages from its log alone"},
 }

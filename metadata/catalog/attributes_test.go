@@ -86,7 +86,7 @@ func TestOldFIFOQueuesCanBeMadeAgain(t *testing.T) {
 	require.Equal(t, catalog.OK, old.Code)
 	c.Level = 5
 	require.Equal(t, catalog.InvalidAttribute, create("new.fifo", old.Queue.Attributes).Code)
-	require.Equal(t, catalog.OK, create("new.fifo", old.Queue.Declared()).Code)
+	require.Equal(t, catalog.OK, create("new.fifo", old.Queue.CreationAttributes()).Code)
 }
 
 func TestARateNeverDeliversMore(t *testing.T) {

@@ -65,17 +65,17 @@ func attributeNamed(name string) *Attribute {
 
 // API returns the name that clients know. Those of attributes that SQS does not have begin with Chasqui.
 func (f *Attribute) API() string {
-	if f.Ours() {
+	if f.IsExtension() {
 		return "Chasqui" + f.Name
 	}
 	return f.Name
 }
 
-// Ours reports whether SQS does not have the attribute.
-func (f *Attribute) Ours() bool { return f.Help != "" }
+// IsExtension reports whether SQS does not have the attribute.
+func (f *Attribute) IsExtension() bool { return f.Help != "" }
 
-// Lasts reports whether the attribute can be read again, and describes the queue.
-func (f *Attribute) Lasts() bool { return !f.secret && !f.deed }
+// IsPersistent reports whether the attribute can be read again, and describes the queue.
+func (f *Attribute) IsPersistent() bool { return !f.secret && !f.deed }
 
 // Secret returns the field of an attribute that is a secret, or nil.
 func (f *Attribute) Secret(a *Attributes) *string {
@@ -85,8 +85,8 @@ func (f *Attribute) Secret(a *Attributes) *string {
 	return f.text(a)
 }
 
-// OfFIFO reports whether only FIFO queues have the attribute.
-func (f *Attribute) OfFIFO() bool { return f.fifoOnly || f.Name == attributeNameFifoQueue }
+// FIFOOnly reports whether only FIFO queues have the attribute.
+func (f *Attribute) FIFOOnly() bool { return f.fifoOnly || f.Name == attributeNameFifoQueue }
 
 // Choices returns all values that the attribute can have, or nil if they are a range or any text.
 func (f *Attribute) Choices() []string {
@@ -96,9 +96,9 @@ func (f *Attribute) Choices() []string {
 	return f.Values
 }
 
-// Draw returns a value that a simulation or a test can give the attribute, or "" if the table knows none. pick returns
-// a number from 0 to n-1.
-func (f *Attribute) Draw(pick func(n int) int) string {
+// RandomValue returns a value that a simulation or a test can give the attribute, or "" if the table knows none. pick
+// returns a number from 0 to n-1.
+func (f *Attribute) RandomValue(pick func(n int) int) string {
 	if all := slices.Concat(f.Choices(), f.Examples); len(all) > 0 {
 		return all[pick(len(all))]
 	}
@@ -258,7 +258,7 @@ const (
 )
 
 func readPlace(text string) (string, bool) {
-	_, err := ParsePlace(text)
+	_, err := ParseLogPosition(text)
 	return text, err == nil && text != ""
 }
 

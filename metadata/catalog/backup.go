@@ -13,38 +13,38 @@ import (
 
 // A queue comes back from a backup (package backend/backup) in three steps:
 //
-//	KindBringQueue    the record is there, with Restoring. Its addresses are parked, so nothing is pushed or fetched
+//	KindImportQueue    the record is there, with Restoring. Its addresses are parked, so nothing is pushed or fetched
 //	                  the partitions get the messages
-//	KindOpenQueue     clients can use the queue. The command may set the addresses
+//	KindFinishImport     clients can use the queue. The command may set the addresses
 //
 // An address that stays parked can be set later. The queue then changes as if it had had the parked one, so it keeps
 // the access key for this address, and forgets the key if it gets another address.
 
-// Addresses are the attributes by which a queue acts outside of the installation.
-type Addresses struct{ PushUrl, SourceUrl string }
+// ExternalURLs are the attributes by which a queue acts outside of the installation.
+type ExternalURLs struct{ PushUrl, SourceUrl string }
 
 // Fields implements msgpack.Record.
-func (a *Addresses) Fields(f *msgpack.Fields) {
+func (a *ExternalURLs) Fields(f *msgpack.Fields) {
 	f.Begin(2)
 	f.String(&a.PushUrl, attributeTextBytesMax)
 	f.String(&a.SourceUrl, attributeTextBytesMax)
 }
 
-// Brought has the fields of a Queue that KindBringQueue takes from a backup.
-type Brought struct {
+// ImportedFields has the fields of a Queue that KindImportQueue takes from a backup.
+type ImportedFields struct {
 	CreatedMs, ModifiedMs int64
 	DedupPerGroup         bool
-	Parked                Addresses
+	SuspendedURLs         ExternalURLs
 	Grown                 []uint16
 }
 
 // Fields implements msgpack.Record.
-func (b *Brought) Fields(f *msgpack.Fields) {
+func (b *ImportedFields) Fields(f *msgpack.Fields) {
 	later := f.Begin(4, len(b.Grown) > 0)
 	f.Int64(&b.CreatedMs)
 	f.Int64(&b.ModifiedMs)
 	f.Bool(&b.DedupPerGroup)
-	f.Record(&b.Parked)
+	f.Record(&b.SuspendedURLs)
 	if later > 0 {
 		msgpack.List(f, &b.Grown, PartitionsMax, func(f *msgpack.Fields, partition *uint16) {
 			msgpack.Number(f, partition, PartitionsMax-1)
@@ -52,20 +52,21 @@ func (b *Brought) Fields(f *msgpack.Fields) {
 	}
 }
 
-// fits reports whether a queue with these attributes can have grown like this.
-func (b *Brought) fits(a *Attributes) bool {
+// validFor reports whether a queue with these attributes can have grown like this.
+func (b *ImportedFields) validFor(a *Attributes) bool {
 	for i, of := range b.Grown {
-		if int(of) >= a.Partitions+i || a.Partitions+i >= PartitionsMax || a.logged() || a.leaderless() {
+		if int(of) >= a.Partitions+i || a.Partitions+i >= PartitionsMax || a.isLogOrGroup() || a.leaderless() {
 			return false
 		}
 	}
 	return true
 }
 
-// placeGrown chooses the slots of a new queue. Only one from a backup has grown. It keeps its attribute Partitions,
-// which programs repeat in CreateQueue. A partition that is split from another one begins in the slot of that one.
-func (c *Catalog) placeGrown(q *Queue) []uint16 {
-	if !q.Splits() {
+// placePartitions chooses the slots of a new queue. Only one from a backup has grown. It keeps its attribute
+// Partitions, which programs repeat in CreateQueue. A partition that is split from another one begins in the slot of
+// that one.
+func (c *Catalog) placePartitions(q *Queue) []uint16 {
+	if !q.GrowsBySplitting() {
 		return c.placeQueue(q.Attributes.Partitions + len(q.Grown))
 	}
 	slots := c.placeQueue(q.Attributes.Partitions)
@@ -75,38 +76,39 @@ func (c *Catalog) placeGrown(q *Queue) []uint16 {
 	return slots
 }
 
-func (b *Brought) applyTo(q *Queue) {
+func (b *ImportedFields) applyTo(q *Queue) {
 	a := &q.Attributes
-	q.BroughtMs, q.Restoring = q.CreatedMs, true
+	q.ImportedMs, q.Restoring = q.CreatedMs, true
 	q.CreatedMs, q.ModifiedMs, q.DedupPerGroup, q.Grown = b.CreatedMs, b.ModifiedMs, b.DedupPerGroup, b.Grown
-	q.Parked = Addresses{cmp.Or(a.PushUrl, b.Parked.PushUrl), cmp.Or(a.SourceUrl, b.Parked.SourceUrl)}
+	q.SuspendedURLs = ExternalURLs{cmp.Or(a.PushUrl, b.SuspendedURLs.PushUrl),
+		cmp.Or(a.SourceUrl, b.SuspendedURLs.SourceUrl)}
 	a.PushUrl, a.SourceUrl = "", ""
 }
 
-// closedParts says which part of its retention a queue may lose while it is restored.
-const closedParts = 64
+// importToleranceDivisor says which part of its retention a queue may lose while it is restored.
+const importToleranceDivisor = 64
 
-// KeepsMs returns how long partitions keep messages for a retention of some seconds, but at most mostMs. The time in
-// which a queue is Restoring does not count, because no consumer can get its messages.
-func (q *Queue) KeepsMs(seconds int, mostMs int64) int64 {
+// RetentionMs returns how long partitions keep messages for a retention of some seconds, but at most mostMs. The time
+// in which a queue is Restoring does not count, because no consumer can get its messages.
+func (q *Queue) RetentionMs(seconds int, mostMs int64) int64 {
 	ms := int64(seconds) * 1000
 	switch {
 	case q.Restoring:
 		return mostMs
-	case q.ClosedMs > ms/closedParts:
-		return min(ms+q.ClosedMs, mostMs)
+	case q.ImportDurationMs > ms/importToleranceDivisor:
+		return min(ms+q.ImportDurationMs, mostMs)
 	}
 	return ms
 }
 
-// unparked returns the record with the parked addresses that a patch replaces.
-func (q *Queue) unparked(patch *Patch) *Queue {
+// withResumedURLs returns the record with the parked addresses that a patch replaces.
+func (q *Queue) withResumedURLs(patch *Patch) *Queue {
 	next := *q
-	if q.Parked.PushUrl != "" && patch.gives(attributeNamePushURL) {
-		next.Attributes.PushUrl, next.Parked.PushUrl = q.Parked.PushUrl, ""
+	if q.SuspendedURLs.PushUrl != "" && patch.has(attributeNamePushURL) {
+		next.Attributes.PushUrl, next.SuspendedURLs.PushUrl = q.SuspendedURLs.PushUrl, ""
 	}
-	if q.Parked.SourceUrl != "" && patch.gives(attributeNameSourceURL) {
-		next.Attributes.SourceUrl, next.Parked.SourceUrl = q.Parked.SourceUrl, ""
+	if q.SuspendedURLs.SourceUrl != "" && patch.has(attributeNameSourceURL) {
+		next.Attributes.SourceUrl, next.SuspendedURLs.SourceUrl = q.SuspendedURLs.SourceUrl, ""
 	}
 	return &next
 }

@@ -28,11 +28,12 @@ func restoredCatalog(t *testing.T) (*Catalog, func(*Command) *Result) {
 func TestAParkedAddressKeepsItsKeyForItselfAlone(t *testing.T) {
 	for address, key := range map[string]string{"http://old/1/q": "sealed", "http://thief/1/q": "", "": ""} {
 		c, apply := restoredCatalog(t)
-		q := apply(&Command{Kind: KindBringQueue, Account: "1", Name: "q", Brought: Brought{CreatedMs: 5}, Patch: Patch{
-			Given: []string{"SourceUrl", "SourceKey"}, Values: Attributes{SourceUrl: "http://old/1/q", SourceKey: "sealed"},
-		}}).Queue
+		q := apply(&Command{Kind: KindImportQueue, Account: "1", Name: "q", Imported: ImportedFields{CreatedMs: 5},
+			Patch: Patch{
+				Given: []string{"SourceUrl", "SourceKey"}, Values: Attributes{SourceUrl: "http://old/1/q", SourceKey: "sealed"},
+			}}).Queue
 		require.True(t, q.Restoring)
-		q = apply(&Command{Kind: KindOpenQueue, Account: "1", Name: "q", IfVersion: q.Version}).Queue
+		q = apply(&Command{Kind: KindFinishImport, Account: "1", Name: "q", IfVersion: q.Version}).Queue
 		require.False(t, q.Restoring)
 		require.EqualValues(t, 5, q.CreatedMs)
 		pushed, _ := c.ListPushed("", "", 1)
@@ -40,7 +41,7 @@ func TestAParkedAddressKeepsItsKeyForItselfAlone(t *testing.T) {
 		q = apply(&Command{Kind: KindSetAttributes, Account: "1", Name: "q",
 			Patch: Patch{Given: []string{"SourceUrl"}, Values: Attributes{SourceUrl: address}}}).Queue
 		require.Equal(t, key, q.Attributes.SourceKey, address)
-		require.Zero(t, q.Parked)
+		require.Zero(t, q.SuspendedURLs)
 	}
 }
 
@@ -75,7 +76,8 @@ func TestIdentitiesComeBackOnce(t *testing.T) {
 func TestOnlyPartitionsThatAreThereHaveBeenSplit(t *testing.T) {
 	for want, grown := range map[Code][]uint16{OK: {0, 1}, InvalidAttribute: {0, 2}} {
 		_, apply := restoredCatalog(t)
-		require.Equal(t, want, apply(&Command{Kind: KindBringQueue, Account: "1", Name: "q", Brought: Brought{Grown: grown},
-			Patch: Patch{Given: []string{"Delivery"}, Values: Attributes{Delivery: DeliverExactlyOnce}}}).Code)
+		require.Equal(t, want, apply(&Command{Kind: KindImportQueue, Account: "1", Name: "q",
+			Imported: ImportedFields{Grown: grown},
+			Patch:    Patch{Given: []string{"Delivery"}, Values: Attributes{Delivery: DeliverExactlyOnce}}}).Code)
 	}
 }

@@ -98,8 +98,8 @@ func NewShard(number, slots int) *Catalog {
 	return c
 }
 
-// Emptied returns an empty catalog for the same shard, or for the root.
-func (c *Catalog) Emptied() *Catalog {
+// NewEmpty returns an empty catalog for the same shard, or for the root.
+func (c *Catalog) NewEmpty() *Catalog {
 	if c.shard == 0 {
 		return New()
 	}
@@ -294,9 +294,9 @@ func (c *Catalog) Hosts() []*Host {
 // Slots returns which hosts hold each slot of this cell. It is empty until slots are assigned, and must not be changed.
 func (c *Catalog) Slots() []Slot { return c.slots }
 
-// KeepsQueues reports whether the catalog is that of the metadata hosts, who manage slot 0. The managers of a further
+// StoresQueues reports whether the catalog is that of the metadata hosts, who manage slot 0. The managers of a further
 // cell know neither queues nor data keys.
-func (c *Catalog) KeepsQueues() bool { return len(c.slots) > 0 && len(c.slots[0].Replicas) > 0 }
+func (c *Catalog) StoresQueues() bool { return len(c.slots) > 0 && len(c.slots[0].Replicas) > 0 }
 
 // ClusterVersion grows with every change of hosts or slots.
 func (c *Catalog) ClusterVersion() uint64 { return c.clusterVersion }

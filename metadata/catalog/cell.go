@@ -187,7 +187,7 @@ func (c *Catalog) changeCell(change *CellChange) *Result {
 	case change.Lost:
 		refusal = c.loseCell(cells, at)
 	default:
-		refusal = c.StillHolds(&cells[at], change.Force)
+		refusal = c.RemovalBlocker(&cells[at], change.Force)
 	}
 	if refusal != "" {
 		return refused(InUse, "%s is still needed: %s", change.ID, refusal)
@@ -198,9 +198,9 @@ func (c *Catalog) changeCell(change *CellChange) *Result {
 	return &Result{}
 }
 
-// StillHolds says what a cell holds that is still needed, or returns "". With loseDeleted, deleted queues that can be
-// restored do not count.
-func (c *Catalog) StillHolds(cell *Cell, loseDeleted bool) string {
+// RemovalBlocker says what a cell holds that is still needed, or returns "". With loseDeleted, deleted queues that can
+// be restored do not count.
+func (c *Catalog) RemovalBlocker(cell *Cell, loseDeleted bool) string {
 	if partitions := c.PartitionsIn(cell); partitions > 0 {
 		return fmt.Sprintf("%d partitions of queues are there; those without a leader stay until their queues are deleted",
 			partitions)
@@ -252,10 +252,11 @@ func (c *Catalog) RestorableIn(cell *Cell) (count int) {
 	return count
 }
 
-// Evacuees returns migrations with which partitions could leave slots. It looks at up to most queues, from the one
-// after an account and a name on. The other results are the account and name of the last one that it has seen, or "" if
-// no more come after that.
-func (c *Catalog) Evacuees(account, name string, most int) (candidates []Migration, nextAccount, nextName string) {
+// EvacuationCandidates returns migrations with which partitions could leave slots. It looks at up to most queues, from
+// the one after an account and a name on. The other results are the account and name of the last one that it has seen,
+// or "" if no more come after that.
+func (c *Catalog) EvacuationCandidates(account, name string, most int) (candidates []Migration, nextAccount,
+	nextName string) {
 	reasons := c.Leaving()
 	c.queues.AscendGreaterOrEqual(&Queue{Account: account, Name: name}, func(q *Queue) bool {
 		if q.Account == account && q.Name == name {

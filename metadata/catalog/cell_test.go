@@ -44,7 +44,7 @@ func TestPartitionsLeaveCrowdedSlotsForNewOnes(t *testing.T) {
 	require.Empty(t, s.catalog.Leaving(), "the other slot has had no leader")
 	s.run([]string{"cell", "cell-1", "led", "1"})
 	require.Equal(t, map[uint16]string{0: "slot 0 has 49152 partitions"}, s.catalog.Leaving())
-	leaving, _, _ := s.catalog.Evacuees("", "", 1)
+	leaving, _, _ := s.catalog.EvacuationCandidates("", "", 1)
 	require.Len(t, leaving, 64)
 	create(4, 49_152/2/4)
 	require.Equal(t, []int{49_152, 49_152 / 2}, s.catalog.SlotLoad())

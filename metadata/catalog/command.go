@@ -62,11 +62,11 @@ const (
 	// removed.
 	KindRegisterCell Kind = 28
 	KindChangeCell   Kind = 29
-	// KindNoteBackup notes that a backup was made, or how far its restoration is. KindBringQueue is KindCreateQueue for a
-	// queue of a backup, and KindOpenQueue is KindSetAttributes that also lets clients use the queue.
-	KindNoteBackup Kind = 30
-	KindBringQueue Kind = 31
-	KindOpenQueue  Kind = 32
+	// KindNoteBackup notes that a backup was made, or how far its restoration is. KindImportQueue is KindCreateQueue for a
+	// queue of a backup, and KindFinishImport is KindSetAttributes that also lets clients use the queue.
+	KindNoteBackup   Kind = 30
+	KindImportQueue  Kind = 31
+	KindFinishImport Kind = 32
 )
 
 // Command is one change of the catalog. Only the fields that Kind needs are set. The others are zero.
@@ -128,8 +128,8 @@ type Command struct {
 	// CellChange is what is decided about a cell (ChangeCell).
 	CellChange CellChange
 	// Note is what NoteBackup notes, and Brought what the queue of BringQueue has besides attributes and tags.
-	Note    BackupNote
-	Brought Brought
+	Note     BackupNote
+	Imported ImportedFields
 }
 
 const (
@@ -174,8 +174,8 @@ func (c *Command) Level() int {
 // else.
 func (c *Command) Queue() (account, name string, ok bool) {
 	switch c.Kind {
-	case KindCreateQueue, KindSetAttributes, KindDeleteQueue, KindMarkPurged, KindRestoreQueue, KindBringQueue,
-		KindOpenQueue:
+	case KindCreateQueue, KindSetAttributes, KindDeleteQueue, KindMarkPurged, KindRestoreQueue, KindImportQueue,
+		KindFinishImport:
 		return c.Account, c.Name, true
 	case KindBeginMigration, KindGrowQueue:
 		return c.Migration.Account, c.Migration.Name, true
@@ -225,7 +225,7 @@ func (c *Command) validateQueue() error {
 		return fmt.Errorf("%d tags to remove, at most %d", len(c.RemoveTags), TagsMax)
 	case c.CooldownMs < 0 || c.CooldownMs > TombstoneKeep.Milliseconds():
 		return fmt.Errorf("cool-down of %d ms, must be 0 to %d", c.CooldownMs, TombstoneKeep.Milliseconds())
-	case c.IfVersion != 0 && c.Kind != KindSetAttributes && c.Kind != KindMarkPurged && c.Kind != KindOpenQueue:
+	case c.IfVersion != 0 && c.Kind != KindSetAttributes && c.Kind != KindMarkPurged && c.Kind != KindFinishImport:
 		return fmt.Errorf("command kind %d depends on version %d, which only a change of attributes and a purge can",
 			c.Kind, c.IfVersion)
 	}
@@ -318,7 +318,7 @@ func (c *Command) Fields(f *msgpack.Fields) {
 	f.Record(&c.Patch)
 	texts(f, &c.Tags, TagsMax, tagKeyBytesMax, tagValueBytesMax)
 	msgpack.Strings(f, &c.RemoveTags, TagsMax, tagKeyBytesMax)
-	f.When(c.Kind == KindCreateQueue || c.Kind == KindBringQueue, (*receiptKey)(&c.ReceiptKey))
+	f.When(c.Kind == KindCreateQueue || c.Kind == KindImportQueue, (*receiptKey)(&c.ReceiptKey))
 	f.Int64(&c.CooldownMs)
 	f.When(c.Kind == KindRegisterHost, &c.Host)
 	f.Record(&c.Assignment)

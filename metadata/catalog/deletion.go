@@ -92,18 +92,18 @@ func (c *Catalog) deleteQueue(command *Command) *Result {
 	if refusal := c.subscribed(q); refusal != nil {
 		return refusal
 	}
-	c.settle(q.ID, false) // what can be restored stays where it is
+	c.finishMigration(q.ID, false) // what can be restored stays where it is
 	if q.IsGroup() {
-		c.settle(q.LogID, false)
+		c.finishMigration(q.LogID, false)
 	}
 	q, _ = c.Queue(command.Account, command.Name)
 	c.queues.Delete(q)
 	c.pushed.Delete(q)
-	c.count(q, -1)
+	c.updateCounts(q, -1)
 	last := *q
 	last.Version, last.RestoreMs = c.nextVersion(), command.Deletion.RestoreMs
 	c.addTombstone(&Tombstone{Queue: &last, DeletedMs: c.nowMs})
-	c.touchTopic(&last)
+	c.bumpTopicVersion(&last)
 	return &Result{Queue: &last}
 }
 
@@ -141,13 +141,13 @@ func (c *Catalog) restoreQueue(command *Command) *Result {
 	c.dropTombstone(t)
 	q := *t.Queue
 	if q.IsGroup() {
-		c.settle(q.LogID, false)
+		c.finishMigration(q.LogID, false)
 		log, _ := c.Queue(q.Account, q.Attributes.Log)
-		q.Placed = log.Placed
+		q.PlacementVersion = log.PlacementVersion
 	}
 	q.Version, q.RestoreMs = c.nextVersion(), 0
 	c.putQueue(&q)
-	c.count(&q, 1)
+	c.updateCounts(&q, 1)
 	return &Result{Queue: &q}
 }
 

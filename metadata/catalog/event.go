@@ -153,9 +153,9 @@ func (c *Catalog) eventOf(command *Command, before *Identity) *Event {
 
 func (e *Event) describeQueue(command *Command) {
 	switch command.Kind {
-	case KindCreateQueue, KindBringQueue:
+	case KindCreateQueue, KindImportQueue:
 		e.Name = "CreateQueue"
-	case KindOpenQueue:
+	case KindFinishImport:
 		e.Name = "OpenRestoredQueue"
 	case KindSetAttributes:
 		e.Name = "SetQueueAttributes"
@@ -186,7 +186,7 @@ func (e *Event) describeQueue(command *Command) {
 		e.Name = e.Actor.Action // the records of topics are those of queues
 	}
 	for i := range attributes {
-		if f := &attributes[i]; command.Patch.gives(f.Name) {
+		if f := &attributes[i]; command.Patch.has(f.Name) {
 			e.set(f.Name, f.show(&command.Patch.Values))
 		}
 	}
@@ -223,7 +223,7 @@ func (e *Event) describeIdentity(command *Command, before *Identity) {
 		{"expires", showTime(next.ExpiresMs), showTime(before.ExpiresMs)},
 		{"rate", showRate(next.Limits.Rate), showRate(before.Limits.Rate)},
 		{"queueRate", showRate(next.Limits.QueueRate), showRate(before.Limits.QueueRate)},
-		{"trustPolicy", PolicyByNames(next.Trust.Policy), PolicyByNames(before.Trust.Policy)},
+		{"trustPolicy", PolicyWithUserNames(next.Trust.Policy), PolicyWithUserNames(before.Trust.Policy)},
 		{"maxSessionSeconds", showSeconds(next.Trust.MaxSessionMs), showSeconds(before.Trust.MaxSessionMs)},
 	} {
 		if text.next != text.before {

@@ -144,10 +144,11 @@ func sampleCommands() []struct {
 		{"note-backup", catalog.Command{Kind: catalog.KindNoteBackup, Note: catalog.BackupNote{
 			Step: catalog.IdentitiesRestored, Backup: 7, AgeMs: 1000, From: 1, Filled: []byte{5},
 			Identities: []*catalog.Identity{{IdentityID: catalog.IdentityID{Account: "111122223333"}}}}}},
-		{"bring-queue", catalog.Command{Kind: catalog.KindBringQueue, Account: "111122223333", Name: "brought",
-			ReceiptKey: key, Brought: catalog.Brought{CreatedMs: 1, ModifiedMs: 2, DedupPerGroup: true,
-				Parked: catalog.Addresses{PushUrl: "https://a", SourceUrl: "https://b"}}}},
-		{"open-queue", catalog.Command{Kind: catalog.KindOpenQueue, Account: "111122223333", Name: "brought", IfVersion: 9}},
+		{"bring-queue", catalog.Command{Kind: catalog.KindImportQueue, Account: "111122223333", Name: "brought",
+			ReceiptKey: key, Imported: catalog.ImportedFields{CreatedMs: 1, ModifiedMs: 2, DedupPerGroup: true,
+				SuspendedURLs: catalog.ExternalURLs{PushUrl: "https://a", SourceUrl: "https://b"}}}},
+		{"open-queue", catalog.Command{Kind: catalog.KindFinishImport, Account: "111122223333", Name: "brought",
+			IfVersion: 9}},
 	}
 }
 

@@ -189,7 +189,7 @@ func (c *Catalog) deleteIdentity(id IdentityID) *Result {
 		records, _ := c.List(id.Account, TopicRecord(""), "", 2)
 		at := slices.IndexFunc(records, func(q *Queue) bool { return q.Name != TopicRecord(SignerTopic) })
 		if at >= 0 {
-			belongs = ShownName(records[at].Name)
+			belongs = DisplayName(records[at].Name)
 		}
 	}
 	if belongs != "" {

@@ -33,7 +33,7 @@ func (c *Catalog) CheckIndexes() (work int, err error) {
 func (c *Catalog) checkCounts() error {
 	want := &Catalog{slotLoad: make([]int, len(c.slotLoad)), groups: map[uint64][]string{}}
 	for _, q := range selfcheck.List(c.queues.Ascend) {
-		want.count(q, 1)
+		want.updateCounts(q, 1)
 	}
 	if !maps.EqualFunc(c.groups, want.groups, slices.Equal) {
 		return fmt.Errorf("consumer groups: %v, want %v", c.groups, want.groups)

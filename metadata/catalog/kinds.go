@@ -107,11 +107,11 @@ var kinds = map[Kind]kind{
 		validate: func(c *Command) error { return c.Note.validate() },
 		apply:    func(s *Catalog, c *Command) *Result { return s.noteBackup(&c.Note) },
 	},
-	KindBringQueue: {
-		field:    func(f *msgpack.Fields, c *Command) { f.Record(&c.Brought) },
+	KindImportQueue: {
+		field:    func(f *msgpack.Fields, c *Command) { f.Record(&c.Imported) },
 		validate: (*Command).validateQueue, apply: (*Catalog).createQueue,
 	},
-	KindOpenQueue: {
+	KindFinishImport: {
 		field:    noField,
 		validate: (*Command).validateQueue, apply: (*Catalog).setAttributes,
 	},

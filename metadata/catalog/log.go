@@ -22,31 +22,31 @@ const (
 
 // Places in a log, besides times. A place is what Start and Seek have.
 const (
-	PlaceEarliest = "earliest"
-	PlaceLatest   = "latest"
+	PositionEarliest = "earliest"
+	PositionLatest   = "latest"
 )
 
 const (
-	// groupSeconds is the usual MessageRetentionPeriod of a consumer group. It is long, because it also counts for
-	// messages that were taken from the log shortly before consumers went away.
-	groupSeconds = 14 * 24 * 60 * 60
+	// consumerGroupRetentionSeconds is the usual MessageRetentionPeriod of a consumer group. It is long, because it also
+	// counts for messages that were taken from the log shortly before consumers went away.
+	consumerGroupRetentionSeconds = 14 * 24 * 60 * 60
 	// GroupsMax is the largest number of consumer groups of one log.
 	GroupsMax = 64
 )
 
-// ParsePlace returns a place in a log as a time in milliseconds since 1970. PlaceEarliest is 0. PlaceLatest and "" are
-// math.MaxInt64, the next message that comes. Other places are times as in RFC 3339.
-func ParsePlace(text string) (ms int64, err error) {
+// ParseLogPosition returns a place in a log as a time in milliseconds since 1970. PositionEarliest is 0. PositionLatest
+// and "" are math.MaxInt64, the next message that comes. Other places are times as in RFC 3339.
+func ParseLogPosition(text string) (ms int64, err error) {
 	switch text {
-	case PlaceEarliest:
+	case PositionEarliest:
 		return 0, nil
-	case PlaceLatest, "":
+	case PositionLatest, "":
 		return math.MaxInt64, nil
 	}
 	at, err := time.Parse(time.RFC3339, text)
 	if err != nil || at.UnixMilli() < 0 {
 		return 0, fmt.Errorf("%q is neither %s nor %s nor a time such as 2026-01-31T12:00:00Z", text,
-			PlaceEarliest, PlaceLatest)
+			PositionEarliest, PositionLatest)
 	}
 	return at.UnixMilli(), nil
 }
@@ -67,8 +67,8 @@ func (a *Attributes) LogBytes() int64 {
 
 // checkLog checks the rules about logs. It returns the name of an attribute that breaks one, and the reason, or "".
 func (a *Attributes) checkLog() (name, reason string) {
-	_, startErr := ParsePlace(a.Start)
-	_, seekErr := ParsePlace(a.Seek)
+	_, startErr := ParseLogPosition(a.Start)
+	_, seekErr := ParseLogPosition(a.Seek)
 	switch log := a.Retention == RetainLog; {
 	case !log && a.Retention != RetainQueue:
 		return "Retention", fmt.Sprintf("must be %s or %s", RetainQueue, RetainLog)
@@ -90,8 +90,8 @@ func (a *Attributes) checkLog() (name, reason string) {
 	return "", ""
 }
 
-// logOf returns the log that a new consumer group will read, or else the Result that refuses the group.
-func (c *Catalog) logOf(account string, patch *Patch, group *Attributes) (*Queue, *Result) {
+// findLogForGroup returns the log that a new consumer group will read, or else the Result that refuses the group.
+func (c *Catalog) findLogForGroup(account string, patch *Patch, group *Attributes) (*Queue, *Result) {
 	refuse := func(name, reason string) (*Queue, *Result) {
 		return nil, &Result{Code: InvalidAttribute, Attribute: name, Detail: reason}
 	}
@@ -101,8 +101,8 @@ func (c *Catalog) logOf(account string, patch *Patch, group *Attributes) (*Queue
 		return refuse("Log", fmt.Sprintf("there is no log %s (ChasquiRetention=log)", group.Log))
 	case log.FIFO != group.FifoQueue:
 		return refuse("Log", "a consumer group must be of the same type as its log, FIFO or standard")
-	case patch.gives(attributeNamePartition) && group.Partitions != len(log.Slots):
-		return refuse(attributeNamePartition, fmt.Sprintf("a consumer group has as many as its log, %d", len(log.Slots)))
+	case patch.has(attributeNamePartitions) && group.Partitions != len(log.Slots):
+		return refuse(attributeNamePartitions, fmt.Sprintf("a consumer group has as many as its log, %d", len(log.Slots)))
 	case len(c.groups[log.ID]) >= GroupsMax:
 		return refuse("Log", fmt.Sprintf("the log has %d consumer groups, its limit", GroupsMax))
 	}
@@ -111,15 +111,15 @@ func (c *Catalog) logOf(account string, patch *Patch, group *Attributes) (*Queue
 
 // checkDelay returns the Result that refuses a new delay of a consumer group: only the delay of its log has an effect.
 func (c *Catalog) checkDelay(before int, next *Attributes) *Result {
-	if c.Level < feature.NoGroupDelay || !next.group() || next.DelaySeconds == before || next.DelaySeconds == 0 {
+	if c.Level < feature.NoGroupDelay || !next.isConsumerGroup() || next.DelaySeconds == before || next.DelaySeconds == 0 {
 		return nil
 	}
 	return &Result{Code: InvalidAttribute, Attribute: "DelaySeconds", Detail: "set it on the log, which delays the " +
 		"messages for all its consumer groups"}
 }
 
-// count counts a queue that is new, or was restored (by is 1), or that is deleted (by is -1).
-func (c *Catalog) count(q *Queue, by int) {
+// updateCounts counts a queue that is new, or was restored (by is 1), or that is deleted (by is -1).
+func (c *Catalog) updateCounts(q *Queue, by int) {
 	c.addLoad(q.Slots, by)
 	if topic, _ := ParseTopicRecord(q.Name); topic != "" {
 		c.ofTopics += by

@@ -22,7 +22,7 @@ func (c *Catalog) loseCell(cells []Cell, at int) (refusal string) {
 		switch outside := slices.ContainsFunc(q.Slots, func(slot uint16) bool { return !cell.Has(slot) }); {
 		case !slices.ContainsFunc(q.Slots, cell.Has):
 		case outside && !q.IsGroup():
-			torn = append(torn, q.Account+"/"+ShownName(q.Name))
+			torn = append(torn, q.Account+"/"+DisplayName(q.Name))
 		default:
 			lost = append(lost, q)
 		}
@@ -35,7 +35,7 @@ func (c *Catalog) loseCell(cells []Cell, at int) (refusal string) {
 	cell.State, c.cells = CellEvacuating, cells // so that its queues go to others
 	for _, m := range c.Migrations() {
 		if cell.Has(m.From) || cell.Has(m.To) {
-			c.settle(m.QueueID, false)
+			c.finishMigration(m.QueueID, false)
 		}
 	}
 	for _, groups := range []bool{false, true} { // they follow their logs
@@ -52,12 +52,12 @@ func (c *Catalog) loseCell(cells []Cell, at int) (refusal string) {
 func (c *Catalog) beginAnew(account, name string) {
 	q, _ := c.Queue(account, name)
 	next := *q
-	c.count(q, -1)
+	c.updateCounts(q, -1)
 	if topic, subscription := ParseTopicRecord(name); topic == "" || subscription != "" || q.IsLog() {
 		c.lastQueueID++
 		next.ID = c.lastQueueID
 	} // else it has no messages, and the ids of its subscriptions come from its own
-	next.Attributes.Partitions, next.Grown, next.Placed = len(q.Slots), nil, 0
+	next.Attributes.Partitions, next.Grown, next.PlacementVersion = len(q.Slots), nil, 0
 	switch {
 	case q.IsGroup():
 		log, _ := c.Queue(account, q.Attributes.Log)
@@ -70,6 +70,6 @@ func (c *Catalog) beginAnew(account, name string) {
 	}
 	next.Version = c.nextVersion()
 	c.putQueue(&next)
-	c.count(&next, 1)
-	c.touchTopic(&next)
+	c.updateCounts(&next, 1)
+	c.bumpTopicVersion(&next)
 }

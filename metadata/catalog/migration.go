@@ -92,7 +92,8 @@ func (c *Catalog) growQueue(wanted *Migration) *Result {
 		return &Result{Code: NoSuchQueue}
 	case c.Level < feature.Migration:
 		return refused(NotReady, "queues can get more partitions once all hosts run this version")
-	case int(wanted.Partition) >= len(q.Slots) || (c.Level < feature.Cells || !q.Splits()) && !c.hasSlot(wanted.To):
+	case int(wanted.Partition) >= len(q.Slots) || (c.Level < feature.Cells || !q.GrowsBySplitting()) &&
+		!c.hasSlot(wanted.To):
 		return refused(BadCommand, "there is no partition %d of %s, or no slot %d", wanted.Partition, q.Name, wanted.To)
 	case !q.mayHaveMore():
 		return refused(BadCommand, "%s keeps its %d partitions: it has as many as a queue can have, is a log or a consumer "+
@@ -100,11 +101,11 @@ func (c *Catalog) growQueue(wanted *Migration) *Result {
 			strings.Join(q.Attributes.needingOne(true), " or "))
 	case c.migrations[q.ID] != nil:
 		return refused(Conflict, "partition %d of %s migrates", c.migrations[q.ID].Partition, q.Name)
-	case c.Level >= feature.SourceOptions && !q.Grows():
+	case c.Level >= feature.SourceOptions && !q.CanGrow():
 		return refused(BadCommand, "%s keeps its partitions while it has a source, because it delivers exactly once", q.Name)
 	}
 	next, slot := *q, wanted.To
-	if q.Splits() {
+	if q.GrowsBySplitting() {
 		slot = q.Slots[wanted.Partition]
 	} else if refusal := c.refusesPartition(slot); refusal != nil {
 		return refusal
@@ -116,20 +117,20 @@ func (c *Catalog) growQueue(wanted *Migration) *Result {
 	return &Result{Queue: &next}
 }
 
-// Grows reports whether the queue can get more partitions. Logs cannot, nor queues without a leader, or that
+// CanGrow reports whether the queue can get more partitions. Logs cannot, nor queues without a leader, or that
 // deduplicate over all message groups, or limit what all consumers get together, or deliver exactly once and have a
 // source.
-func (q *Queue) Grows() bool { return q.mayHaveMore() && !q.Attributes.fetchesOnce() }
+func (q *Queue) CanGrow() bool { return q.mayHaveMore() && !q.Attributes.fetchesOnce() }
 
 // mayHaveMore is Grows below feature.SourceOptions.
 func (q *Queue) mayHaveMore() bool {
 	return q.LogID == 0 && q.HasLeader() && len(q.Attributes.needingOne(false)) == 0 && (!q.FIFO || q.DedupPerGroup) &&
-		len(q.Slots) < PartitionsMax && !q.Restoring && q.Parked.SourceUrl == ""
+		len(q.Slots) < PartitionsMax && !q.Restoring && q.SuspendedURLs.SourceUrl == ""
 }
 
-// Splits reports whether a new partition of the queue has to be split from another one, because the queue chooses
-// partitions by a hash.
-func (q *Queue) Splits() bool { return q.FIFO || q.Attributes.Delivery == DeliverExactlyOnce }
+// GrowsBySplitting reports whether a new partition of the queue has to be split from another one, because the queue
+// chooses partitions by a hash.
+func (q *Queue) GrowsBySplitting() bool { return q.FIFO || q.Attributes.Delivery == DeliverExactlyOnce }
 
 // hasDeletedGroup reports whether slots may still have partitions of a deleted group of the log. The log does not leave
 // them.
@@ -145,16 +146,16 @@ func (c *Catalog) hasDeletedGroup(log uint64) (found bool) {
 func (c *Catalog) endMigration(id uint64, done bool) *Result {
 	for queue, m := range c.migrations {
 		if m.ID == id {
-			c.settle(queue, done)
+			c.finishMigration(queue, done)
 			return &Result{}
 		}
 	}
 	return &Result{Code: Conflict, Detail: fmt.Sprintf("migration %d has ended", id)}
 }
 
-// settle ends the migration of a queue, if there is one. New versions of the records tell everybody where the partition
-// is from now on, also if it stays where it was.
-func (c *Catalog) settle(queue uint64, done bool) {
+// finishMigration ends the migration of a queue, if there is one. New versions of the records tell everybody where the
+// partition is from now on, also if it stays where it was.
+func (c *Catalog) finishMigration(queue uint64, done bool) {
 	m := c.migrations[queue]
 	if m == nil {
 		return
@@ -167,7 +168,7 @@ func (c *Catalog) settle(queue uint64, done bool) {
 		}
 		next := *q
 		next.Version = c.nextVersion()
-		next.Placed = next.Version
+		next.PlacementVersion = next.Version
 		if done {
 			c.addLoad(q.Slots, -1)
 			next.Slots = slices.Clone(q.Slots)
@@ -191,9 +192,9 @@ func (c *Catalog) Migrations() []*Migration {
 // Migration returns the migration of a queue, or nil.
 func (c *Catalog) Migration(queue uint64) *Migration { return c.migrations[queue] }
 
-// Whereabouts returns the record of a queue by its id, also if it is deleted and can be restored: then the record has
+// QueueByID returns the record of a queue by its id, also if it is deleted and can be restored: then the record has
 // RestoreMs. It returns nil if the queue never comes back.
-func (c *Catalog) Whereabouts(account, name string, id uint64) *Queue {
+func (c *Catalog) QueueByID(account, name string, id uint64) *Queue {
 	if q, ok := c.Queue(account, name); ok && q.ID == id {
 		return q
 	}

@@ -228,7 +228,7 @@ func drawCommand(t *rapid.T, account string) *catalog.Command {
 	}
 	among := rapid.IntRange(1, 30).Draw(t, "one attribute among")
 	for _, f := range catalog.Settings() {
-		value := f.Draw(func(n int) int { return rapid.IntRange(0, n-1).Draw(t, "value") })
+		value := f.RandomValue(func(n int) int { return rapid.IntRange(0, n-1).Draw(t, "value") })
 		// A key switches another attribute off.
 		if rapid.IntRange(0, among).Draw(t, f.Name) == 0 && f.Name != "KmsMasterKeyId" && f.Set(&c.Patch.Values, value) {
 			c.Patch.Given = append(c.Patch.Given, f.Name)

@@ -17,8 +17,8 @@ type Patch struct {
 	Values Attributes
 }
 
-// gives reports whether the patch sets the attribute.
-func (p *Patch) gives(name string) bool { return slices.Contains(p.Given, name) }
+// has reports whether the patch sets the attribute.
+func (p *Patch) has(name string) bool { return slices.Contains(p.Given, name) }
 
 // Validate returns an error if a name is no attribute or a value is too large for a command.
 func (p *Patch) Validate() error {
@@ -39,13 +39,13 @@ func (p *Patch) Validate() error {
 func (p *Patch) applyTo(a Attributes) Attributes {
 	before := a
 	for i := range attributes {
-		if f := &attributes[i]; p.gives(f.Name) {
+		if f := &attributes[i]; p.has(f.Name) {
 			f.copy(&a, &p.Values)
 		}
 	}
 	// A user who names another queue elsewhere must name its region, and have the key for it.
 	forget := func(changed bool, name string) {
-		if changed && !p.gives(name) {
+		if changed && !p.has(name) {
 			*attributeNamed(name).text(&a) = ""
 		}
 	}
@@ -54,7 +54,7 @@ func (p *Patch) applyTo(a Attributes) Attributes {
 	forget(a.SourceUrl != before.SourceUrl || a.SourceRegion != before.SourceRegion, "SourceKey")
 	forget(a.PushUrl != before.PushUrl && before.PushUrl != "", "PushRegion")
 	forget(a.PushUrl != before.PushUrl || a.PushRegion != before.PushRegion, attributeNamePushKey)
-	kms, managed := p.gives("KmsMasterKeyId"), p.gives("SqsManagedSseEnabled")
+	kms, managed := p.has("KmsMasterKeyId"), p.has("SqsManagedSseEnabled")
 	if kms && !managed && a.KmsMasterKeyId != "" {
 		a.SqsManagedSseEnabled = false
 	}
@@ -68,7 +68,7 @@ func (p *Patch) applyTo(a Attributes) Attributes {
 // that SQS does not have, and no secret, because tags can be read.
 func TaggedSetting(key string) *Attribute {
 	name, ok := strings.CutPrefix(key, "chasqui:")
-	if f := attributeNamed(name); ok && f != nil && f.Ours() && f.Lasts() {
+	if f := attributeNamed(name); ok && f != nil && f.IsExtension() && f.IsPersistent() {
 		return f
 	}
 	return nil
@@ -77,18 +77,18 @@ func TaggedSetting(key string) *Attribute {
 // TaggedSecret returns the secret attribute that a tag with this key would show, or nil.
 func TaggedSecret(key string) *Attribute {
 	name, ok := strings.CutPrefix(key, "chasqui:")
-	if f := attributeNamed(name); ok && f != nil && f.secret && f.Ours() {
+	if f := attributeNamed(name); ok && f != nil && f.secret && f.IsExtension() {
 		return f
 	}
 	return nil
 }
 
-// retag returns the tags with the new values of the attributes that they set, and without those whose values are too
-// long for a tag. It does not write to the map.
-func (p *Patch) retag(tags map[string]string, a *Attributes) map[string]string {
+// syncAttributeTags returns the tags with the new values of the attributes that they set, and without those whose
+// values are too long for a tag. It does not write to the map.
+func (p *Patch) syncAttributeTags(tags map[string]string, a *Attributes) map[string]string {
 	next := maps.Clone(tags)
 	for key := range tags {
-		if f := TaggedSetting(key); f != nil && p.gives(f.Name) {
+		if f := TaggedSetting(key); f != nil && p.has(f.Name) {
 			if next[key] = f.show(a); len(next[key]) > tagValueBytesMax {
 				delete(next, key)
 			}
@@ -106,17 +106,17 @@ func (p *Patch) firstDifference(a *Attributes, level int) string {
 		if text := f.text(a); level == 1 && text != nil {
 			same = *f.text(&p.Values) == *text
 		}
-		if p.gives(f.Name) && !same {
+		if p.has(f.Name) && !same {
 			return f.Name
 		}
 	}
 	return ""
 }
 
-// firstFixed returns the first given attribute that is fixed and would change, or nil if there is none.
-func (p *Patch) firstFixed(a *Attributes) *Attribute {
+// firstImmutableChange returns the first given attribute that is fixed and would change, or nil if there is none.
+func (p *Patch) firstImmutableChange(a *Attributes) *Attribute {
 	for i := range attributes {
-		if f := &attributes[i]; f.Fixed != "" && p.gives(f.Name) && !f.equal(&p.Values, a) {
+		if f := &attributes[i]; f.ImmutableReason != "" && p.has(f.Name) && !f.equal(&p.Values, a) {
 			return f
 		}
 	}
@@ -126,7 +126,7 @@ func (p *Patch) firstFixed(a *Attributes) *Attribute {
 // firstFifoOnly returns the first given attribute that only FIFO queues have, or "" if there is none.
 func (p *Patch) firstFifoOnly() string {
 	for i := range attributes {
-		if f := &attributes[i]; f.fifoOnly && p.gives(f.Name) {
+		if f := &attributes[i]; f.fifoOnly && p.has(f.Name) {
 			return f.Name
 		}
 	}
@@ -138,7 +138,7 @@ func (p *Patch) firstFifoOnly() string {
 func (p *Patch) Fields(f *msgpack.Fields) {
 	var given []int
 	for i := range attributes {
-		if p.gives(attributes[i].Name) {
+		if p.has(attributes[i].Name) {
 			given = append(given, i)
 		}
 	}

@@ -30,7 +30,7 @@ func ReplaceUsers(policy string, text func(user IdentityID, arn, uniqueID string
 	})
 }
 
-// PolicyByNames returns a queue's policy as its owner wrote it, without unique IDs.
-func PolicyByNames(policy string) string {
+// PolicyWithUserNames returns a queue's policy as its owner wrote it, without unique IDs.
+func PolicyWithUserNames(policy string) string {
 	return ReplaceUsers(policy, func(_ IdentityID, arn, _ string) string { return arn })
 }

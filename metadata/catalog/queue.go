@@ -51,22 +51,23 @@ type Queue struct {
 	RestoreMs int64
 	// LogID is the id of the log that the queue reads, 0 if it reads none. A log has its own id.
 	LogID uint64
-	// Placed is the version at which a migration of one of the queue's partitions has last ended, 0 if none ever has.
-	Placed uint64
+	// PlacementVersion is the version at which a migration of one of the queue's partitions has last ended, 0 if none ever
+	// has.
+	PlacementVersion uint64
 	// Grown has one element for each partition that was added: the partition from which it was split. On a plain standard
 	// queue, which is not split, the number means nothing. So Slots has len(Grown) elements more than
 	// Attributes.Partitions says. Package backend/queue has the rules (grow.go).
 	Grown []uint16
 	// AsOf is the version that the catalog had when the record was read for a frontend. Other records have 0.
 	AsOf uint64
-	// BroughtMs is when the queue came from a backup, or 0. Restoring says that it lacks messages yet, so clients cannot
+	// ImportedMs is when the queue came from a backup, or 0. Restoring says that it lacks messages yet, so clients cannot
 	// use it.
-	BroughtMs int64
-	Restoring bool
-	// ClosedMs is how long it was Restoring. Its retention is longer by this time until it is set again.
-	ClosedMs int64
-	// Parked has the addresses that a queue from a backup had, until they are set again; see backup.go.
-	Parked Addresses
+	ImportedMs int64
+	Restoring  bool
+	// ImportDurationMs is how long it was Restoring. Its retention is longer by this time until it is set again.
+	ImportDurationMs int64
+	// SuspendedURLs has the addresses that a queue from a backup had, until they are set again; see backup.go.
+	SuspendedURLs ExternalURLs
 }
 
 // IsLog reports whether the queue is a log.
@@ -77,8 +78,8 @@ func (q *Queue) IsGroup() bool { return q.LogID != 0 && q.LogID != q.ID }
 
 // Fields implements msgpack.Record.
 func (q *Queue) Fields(f *msgpack.Fields) {
-	placed := q.Placed|q.AsOf != 0 || len(q.Grown) > 0
-	brought := q.BroughtMs != 0 || q.Restoring || q.Parked != Addresses{}
+	placed := q.PlacementVersion|q.AsOf != 0 || len(q.Grown) > 0
+	brought := q.ImportedMs != 0 || q.Restoring || q.SuspendedURLs != ExternalURLs{}
 	later := f.Begin(13, true, q.LogID != 0, placed, placed, placed, brought, brought, brought, brought)
 	f.Uint64(&q.ID)
 	f.String(&q.Account, AccountBytesMax)
@@ -100,17 +101,17 @@ func (q *Queue) Fields(f *msgpack.Fields) {
 		f.Uint64(&q.LogID)
 	}
 	if later > 2 {
-		f.Uint64(&q.Placed)
+		f.Uint64(&q.PlacementVersion)
 		f.Uint64(&q.AsOf)
 		msgpack.List(f, &q.Grown, PartitionsMax, func(f *msgpack.Fields, partition *uint16) {
 			msgpack.Number(f, partition, PartitionsMax-1)
 		})
 	}
 	if later > 5 {
-		f.Int64(&q.BroughtMs)
+		f.Int64(&q.ImportedMs)
 		f.Bool(&q.Restoring)
-		f.Int64(&q.ClosedMs)
-		f.Record(&q.Parked)
+		f.Int64(&q.ImportDurationMs)
+		f.Record(&q.SuspendedURLs)
 	}
 }
 

@@ -8,15 +8,15 @@ import (
 	"chasqui/node/level/feature"
 )
 
-// Declared returns the attributes with which a queue like this one can be created.
-func (q *Queue) Declared() Attributes {
+// CreationAttributes returns the attributes with which a queue like this one can be created.
+func (q *Queue) CreationAttributes() Attributes {
 	a := q.Attributes
 	a.Partitions, a.SourceLook = len(q.Slots), ""
-	a.Policy = PolicyByNames(a.Policy) // the users may be others in another installation
+	a.Policy = PolicyWithUserNames(a.Policy) // the users may be others in another installation
 	if q.FIFO && a.Partitions > 1 {
 		a.DeduplicationScope = ScopeMessageGroup
 	}
-	if a.group() {
+	if a.isConsumerGroup() {
 		a.DelaySeconds = 0 // which earlier versions stored
 	}
 	return a
@@ -39,17 +39,17 @@ func (c *Catalog) createQueue(command *Command) *Result {
 		!BelongsToTopic(command.Name) {
 		return &Result{Code: DeletedRecently}
 	}
-	fifo := command.Patch.gives(attributeNameFifoQueue) && command.Patch.Values.FifoQueue
+	fifo := command.Patch.has(attributeNameFifoQueue) && command.Patch.Values.FifoQueue
 	attributes := command.Patch.applyTo(DefaultAttributes(fifo))
 	if name, reason := attributes.check(); name != "" {
 		return &Result{Code: InvalidAttribute, Attribute: name, Detail: reason}
 	}
-	brought := command.Kind == KindBringQueue
+	brought := command.Kind == KindImportQueue
 	if refusal := c.checkNewQueue(command.Account, &attributes); refusal != nil && !brought {
 		return refusal
 	}
-	if !command.Brought.fits(&attributes) {
-		return &Result{Code: InvalidAttribute, Attribute: attributeNamePartition, Detail: "the queue cannot have grown so"}
+	if !command.Imported.validFor(&attributes) {
+		return &Result{Code: InvalidAttribute, Attribute: attributeNamePartitions, Detail: "the queue cannot have grown so"}
 	}
 	if c.queues.Len() >= QueuesMax {
 		return &Result{Code: LimitReached, Detail: fmt.Sprintf("the catalog holds %d queues, its limit", QueuesMax)}
@@ -64,19 +64,19 @@ func (c *Catalog) createQueue(command *Command) *Result {
 	var log *Queue
 	if attributes.Log != "" {
 		var refusal *Result
-		if log, refusal = c.logOf(command.Account, &command.Patch, &attributes); refusal != nil {
+		if log, refusal = c.findLogForGroup(command.Account, &command.Patch, &attributes); refusal != nil {
 			return refusal
 		}
 		attributes.Partitions = len(log.Slots)
 		if name, reason := attributes.checkPartitions(len(log.Slots)); name != "" {
 			return &Result{Code: InvalidAttribute, Attribute: name, Detail: reason}
 		}
-		if !command.Patch.gives(attributeNameRetention) {
-			attributes.MessageRetentionPeriod = groupSeconds
+		if !command.Patch.has(attributeNameRetention) {
+			attributes.MessageRetentionPeriod = consumerGroupRetentionSeconds
 		}
 	}
 	if log != nil && c.migrations[log.ID] != nil { // its slots must know all groups
-		c.settle(log.ID, false)
+		c.finishMigration(log.ID, false)
 		log, _ = c.Queue(log.Account, log.Name)
 	}
 	c.lastQueueID++
@@ -94,20 +94,20 @@ func (c *Catalog) createQueue(command *Command) *Result {
 		ReceiptKey:    command.ReceiptKey,
 	}
 	if brought {
-		command.Brought.applyTo(q)
+		command.Imported.applyTo(q)
 	}
 	switch {
 	case log != nil:
-		q.Slots, q.LogID, q.Placed = log.Slots, log.ID, log.Placed
+		q.Slots, q.LogID, q.PlacementVersion = log.Slots, log.ID, log.PlacementVersion
 	case attributes.Retention == RetainLog:
 		q.LogID = q.ID
 	}
 	if q.Slots == nil {
-		q.Slots = c.placeGrown(q)
+		q.Slots = c.placePartitions(q)
 	}
 	c.putQueue(q)
-	c.count(q, 1)
-	c.touchTopic(q)
+	c.updateCounts(q, 1)
+	c.bumpTopicVersion(q)
 	return &Result{Queue: q}
 }
 
@@ -115,7 +115,7 @@ func (c *Catalog) createQueue(command *Command) *Result {
 func (c *Catalog) checkNewQueue(account string, a *Attributes) *Result {
 	if c.Level >= feature.GroupScopeRequired && a.FifoQueue && a.Partitions > 1 &&
 		a.DeduplicationScope != ScopeMessageGroup && a.Log == "" {
-		return &Result{Code: InvalidAttribute, Attribute: attributeNamePartition,
+		return &Result{Code: InvalidAttribute, Attribute: attributeNamePartitions,
 			Detail: "a FIFO queue with several partitions needs DeduplicationScope messageGroup"}
 	}
 	return cmp.Or(c.checkDelay(0, a), c.checkSource(&Queue{Account: account}, a))
@@ -132,10 +132,10 @@ func (c *Catalog) setAttributes(command *Command) *Result {
 	case command.IfVersion != 0 && command.IfVersion != q.Version:
 		return &Result{Code: Conflict, Detail: fmt.Sprintf("version %d is no longer the record's, which is %d",
 			command.IfVersion, q.Version)}
-	case patch.firstFixed(&q.Attributes) != nil:
-		f := patch.firstFixed(&q.Attributes)
-		refusal := &Result{Code: InvalidAttribute, Attribute: f.Name, Detail: f.Fixed}
-		if c.Level == 1 && f.Name == attributeNamePartition { // replicas must remember the same text
+	case patch.firstImmutableChange(&q.Attributes) != nil:
+		f := patch.firstImmutableChange(&q.Attributes)
+		refusal := &Result{Code: InvalidAttribute, Attribute: f.Name, Detail: f.ImmutableReason}
+		if c.Level == 1 && f.Name == attributeNamePartitions { // replicas must remember the same text
 			refusal.Detail = "the number of partitions is fixed at creation"
 		}
 		return refusal
@@ -143,7 +143,7 @@ func (c *Catalog) setAttributes(command *Command) *Result {
 		return &Result{Code: InvalidAttribute, Attribute: patch.firstFifoOnly(),
 			Detail: "it can be specified only for a FIFO queue"}
 	}
-	q = q.unparked(patch)
+	q = q.withResumedURLs(patch)
 	next := *q
 	next.Attributes = patch.applyTo(q.Attributes)
 	if name, reason := next.Attributes.check(); name != "" {
@@ -159,22 +159,22 @@ func (c *Catalog) setAttributes(command *Command) *Result {
 		return refusal
 	}
 	if len(q.Tags) > 0 && c.Level >= feature.AttributeTags {
-		next.Tags = patch.retag(q.Tags, &next.Attributes)
+		next.Tags = patch.syncAttributeTags(q.Tags, &next.Attributes)
 	}
 	if next.Tags = changedTags(next.Tags, command); len(next.Tags) > TagsMax {
 		return &Result{Code: TooManyTags}
 	}
-	if patch.gives(attributeNameRetention) || patch.gives("RetentionPeriod") {
-		next.ClosedMs = 0
+	if patch.has(attributeNameRetention) || patch.has("RetentionPeriod") {
+		next.ImportDurationMs = 0
 	}
-	if command.Kind == KindOpenQueue && q.Restoring {
-		next.Restoring, next.ClosedMs = false, c.nowMs-q.BroughtMs
-	} else if command.Kind != KindOpenQueue && len(patch.Given) > 0 {
+	if command.Kind == KindFinishImport && q.Restoring {
+		next.Restoring, next.ImportDurationMs = false, c.nowMs-q.ImportedMs
+	} else if command.Kind != KindFinishImport && len(patch.Given) > 0 {
 		next.ModifiedMs = c.nowMs
 	}
 	next.Version = c.nextVersion()
 	c.putQueue(&next)
-	c.touchTopic(&next)
+	c.bumpTopicVersion(&next)
 	return &Result{Queue: &next}
 }
 

@@ -45,8 +45,8 @@ func newRemembered() remembered {
 	}
 }
 
-// Recall returns the result of an earlier command with a request id, if it is remembered.
-func (c *Catalog) Recall(id RequestID) (*Result, bool) { return c.requests.recall(id) }
+// CachedResult returns the result of an earlier command with a request id, if it is remembered.
+func (c *Catalog) CachedResult(id RequestID) (*Result, bool) { return c.requests.recall(id) }
 
 // recall returns the result of an earlier command with this id. The zero id is never remembered.
 func (m *remembered) recall(id RequestID) (*Result, bool) {

@@ -34,10 +34,10 @@ func TestRememberedResultsAreBoundedBySize(t *testing.T) {
 		}
 		change(&catalog.Command{Kind: catalog.KindSetAttributes, Account: "1", Name: "q", Tags: tags, RequestID: id(i)})
 	}
-	_, first := c.Recall(id(1))
+	_, first := c.CachedResult(id(1))
 	require.False(t, first)
-	_, last := c.Recall(id(changes))
+	_, last := c.CachedResult(id(changes))
 	require.True(t, last)
-	_, recent := c.Recall(id(changes - 3000))
+	_, recent := c.CachedResult(id(changes - 3000))
 	require.True(t, recent)
 }

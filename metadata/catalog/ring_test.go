@@ -97,7 +97,7 @@ func TestAShardNumbersItsQueuesAndKeepsThatInSnapshots(t *testing.T) {
 	var snapshot bytes.Buffer
 	_, err := c.Snapshot().WriteTo(&snapshot)
 	require.NoError(t, err)
-	c = c.Emptied()
+	c = c.NewEmpty()
 	require.NoError(t, c.Restore(&snapshot))
 	c.Level = feature.Shards
 	second := create("b")

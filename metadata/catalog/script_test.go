@@ -135,13 +135,13 @@ func (s *script) run(words []string) []string {
 		return lines
 	case "assign":
 		return s.apply(&catalog.Command{
-			Kind: catalog.KindAssignSlots, Assignment: placement.Found(s.catalog.Hosts(), int(s.number(words[1])),
+			Kind: catalog.KindAssignSlots, Assignment: placement.InitialAssignment(s.catalog.Hosts(), int(s.number(words[1])),
 				int(s.number(words[2]))),
 		})
 	case "add":
 		first := s.number(words[1])
 		return s.apply(&catalog.Command{Kind: catalog.KindAssignSlots, Assignment: slices.Concat(
-			make(catalog.Assignment, first), placement.Found(s.catalog.Hosts(), int(s.number(words[2])), 2))})
+			make(catalog.Assignment, first), placement.InitialAssignment(s.catalog.Hosts(), int(s.number(words[2])), 2))})
 	case "begin", "settle":
 		command := &catalog.Command{Kind: catalog.KindBeginChange, Change: catalog.SlotChange{
 			Slot: uint16(s.number(words[1])), Add: s.replica(words[2]), Remove: s.replica(words[3]),
@@ -225,12 +225,12 @@ func (s *script) run(words []string) []string {
 	case "cell":
 		return append(s.apply(cellCommand(s, words)), s.cells()...)
 	case "whereabouts":
-		if q := s.catalog.Whereabouts(words[1], words[2], uint64(s.number(words[3]))); q != nil {
+		if q := s.catalog.QueueByID(words[1], words[2], uint64(s.number(words[3]))); q != nil {
 			return []string{describe(q)}
 		}
 		return []string{"nowhere"}
 	case "evacuees":
-		leaving, account, name := s.catalog.Evacuees("", "", 1)
+		leaving, account, name := s.catalog.EvacuationCandidates("", "", 1)
 		return []string{fmt.Sprintf("%d up to %s/%s", len(leaving), account, name)}
 	case "cluster":
 		return s.cluster()
@@ -539,8 +539,8 @@ func describe(q *catalog.Queue) string {
 	if q.RestoreMs != 0 {
 		line += fmt.Sprintf(" restorable-for=%d", q.RestoreMs)
 	}
-	if q.Placed != 0 {
-		line += fmt.Sprintf(" placed=%d", q.Placed)
+	if q.PlacementVersion != 0 {
+		line += fmt.Sprintf(" placed=%d", q.PlacementVersion)
 	}
 	if len(q.Grown) > 0 {
 		line += fmt.Sprintf(" grown=%v", q.Grown)

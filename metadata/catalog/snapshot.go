@@ -218,7 +218,7 @@ func (f *frameWriter) write(b []byte) {
 
 // Restore replaces the state by a snapshot that Snapshot.WriteTo wrote. After an error the catalog is unchanged.
 func (c *Catalog) Restore(r io.Reader) error {
-	next := c.Emptied()
+	next := c.NewEmpty()
 	if err := next.read(&frameReader{source: bufio.NewReaderSize(r, snapshotBuffer), crc: crc32.New(castagnoli)}); err !=
 		nil {
 		return fmt.Errorf("read catalog snapshot: %w", err)
@@ -302,7 +302,7 @@ func (c *Catalog) readRecord(kind byte, record []byte) error {
 			return err
 		}
 		c.putQueue(q)
-		c.count(q, 1)
+		c.updateCounts(q, 1)
 		return nil
 	case frameTombstone:
 		t := new(Tombstone)

@@ -43,8 +43,9 @@ func (c *Catalog) checkSource(q *Queue, next *Attributes) *Result {
 	return refusal
 }
 
-// SourceRefusals returns a function that is given each stored queue, and says why its source would be refused today.
-func SourceRefusals() func(*Queue) error {
+// NewSourceValidator returns a function that is given each stored queue, and says why its source would be refused
+// today.
+func NewSourceValidator() func(*Queue) error {
 	fetching := map[[3]string]string{}
 	return func(q *Queue) error {
 		a := &q.Attributes

@@ -31,7 +31,7 @@ func TestSourcesOfAnEarlierLevelStay(t *testing.T) {
 	require.Equal(t, []Code{InvalidAttribute, InvalidAttribute, BadCommand, OK}, []Code{
 		create("d", "http://old/1/q", DeliverAtLeastOnce, 1), create("e", "http://old/1/e", DeliverExactlyOnce, 2),
 		grow("c"), grow("a")})
-	refusal := SourceRefusals()
+	refusal := NewSourceValidator()
 	for _, q := range c.AllQueues() {
 		require.Equal(t, OK, apply(&Command{Kind: KindSetAttributes, Account: "1", Name: q.Name, Patch: Patch{
 			Given: []string{"VisibilityTimeout"}, Values: Attributes{VisibilityTimeout: 60}}}).Code)

@@ -91,9 +91,9 @@ func ParseTopicRecord(record string) (topic, id string) {
 	return topic, id
 }
 
-// ShownName returns the name of a queue for people. If a record belongs to a topic, it returns "topic orders" or
+// DisplayName returns the name of a queue for people. If a record belongs to a topic, it returns "topic orders" or
 // "subscription orders:ID", with the end of the ARN.
-func ShownName(record string) string {
+func DisplayName(record string) string {
 	switch topic, id := ParseTopicRecord(record); {
 	case id != "":
 		return "subscription " + topic + ":" + id
@@ -111,7 +111,7 @@ func hidden(record, prefix string) bool {
 // checkTopic returns a Result that refuses a new record, or nil.
 func (c *Catalog) checkTopic(command *Command) *Result {
 	topic, id := ParseTopicRecord(command.Name)
-	if (topic != "") != command.Patch.gives(attributeNameTopic) {
+	if (topic != "") != command.Patch.has(attributeNameTopic) {
 		return &Result{
 			Code:      InvalidAttribute,
 			Attribute: attributeNameTopic,
@@ -135,8 +135,8 @@ func (c *Catalog) checkTopic(command *Command) *Result {
 	return nil
 }
 
-// touchTopic gives the topic of a subscription that was changed another version.
-func (c *Catalog) touchTopic(record *Queue) {
+// bumpTopicVersion gives the topic of a subscription that was changed another version.
+func (c *Catalog) bumpTopicVersion(record *Queue) {
 	topic, id := ParseTopicRecord(record.Name)
 	if id == "" {
 		return

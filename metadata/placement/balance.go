@@ -36,8 +36,8 @@ const (
 	keyRatio = 3
 )
 
-// Relief is what makes a busy slot less busy.
-type Relief struct {
+// Rebalance is what makes a busy slot less busy.
+type Rebalance struct {
 	PartitionLoad
 	From, To uint16
 	// Grow gives the queue another partition. Otherwise the partition goes from one slot to the other.
@@ -56,9 +56,9 @@ func Hottest(slots []SlotLoad) (hot *SlotLoad, ok bool) {
 	return hot, len(slots) > 1 && hot.Rate >= hotRate && hot.Rate*float64(len(slots)) >= hotRatio*sum
 }
 
-// Relieve returns what to do for the hottest slot. The busiest partition that fits goes to the slot with the least to
-// do. If one partition is too busy for that, its queue gets another one.
-func Relieve(slots []SlotLoad) (r Relief, ok bool) {
+// PlanRebalance returns what to do for the hottest slot. The busiest partition that fits goes to the slot with the
+// least to do. If one partition is too busy for that, its queue gets another one.
+func PlanRebalance(slots []SlotLoad) (r Rebalance, ok bool) {
 	hot, ok := Hottest(slots)
 	if !ok {
 		return r, false
@@ -69,7 +69,7 @@ func Relieve(slots []SlotLoad) (r Relief, ok bool) {
 			cool = &slots[i]
 		}
 	}
-	r = Relief{From: hot.Slot, To: cool.Slot,
+	r = Rebalance{From: hot.Slot, To: cool.Slot,
 		Reason: fmt.Sprintf("slot %d has %.0f requests a second, and the average is %.0f", hot.Slot, hot.Rate,
 			sum/float64(len(slots)))}
 	for _, p := range hot.Hot {

@@ -36,7 +36,7 @@ func TestRelieve(t *testing.T) {
 			{Slot: 1}}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			relief, ok := Relieve(test.slots)
+			relief, ok := PlanRebalance(test.slots)
 			require.Equal(t, test.goes+test.grew != "", ok)
 			if ok {
 				require.Equal(t, test.goes+test.grew, relief.Name)

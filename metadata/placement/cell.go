@@ -61,7 +61,7 @@ type Slot struct {
 	Partitions int
 	// Heard has the status of each replica on a host that is alive.
 	Heard []replicas.Status
-	// Close is how long Slot.Add has lacked no more than CloseEntries entries.
+	// Close is how long Slot.Add has lacked no more than CaughtUpLagMax entries.
 	Close time.Duration
 	// Stalled is how long Slot.Add has lacked more than that and got no further, as far as its leader and the disk of
 	// its host show.
@@ -70,9 +70,9 @@ type Slot struct {
 	Absent map[replicas.MemberName]time.Duration
 }
 
-// CloseEntries is how many entries a replica may lack and still count as current. A busy leader is always some entries
-// ahead. Consul uses the same number.
-const CloseEntries = 250
+// CaughtUpLagMax is how many entries a replica may lack and still count as current. A busy leader is always some
+// entries ahead. Consul uses the same number.
+const CaughtUpLagMax = 250
 
 // stalledMax is how long a new replica may get no further. The leader does not see how much of a snapshot, and of the
 // messages that it names, has arrived. So a snapshot needs this time over a slow network.
@@ -130,17 +130,18 @@ const answersWithin = 2 * time.Second
 // isCurrent reports whether a member answers its leader and lacks few entries.
 func isCurrent(leader *replicas.Status, name replicas.MemberName) bool {
 	f := follower(leader, name)
-	return f != nil && f.Match > 0 && f.Lag <= CloseEntries && f.AgeMs <= answersWithin.Milliseconds()
+	return f != nil && f.Match > 0 && f.Lag <= CaughtUpLagMax && f.AgeMs <= answersWithin.Milliseconds()
 }
 
-// AddIsClose reports whether the replica that joins the slot is current.
-func (s *Slot) AddIsClose() bool {
+// JoinerCaughtUp reports whether the replica that joins the slot is current.
+func (s *Slot) JoinerCaughtUp() bool {
 	leader := s.Leader()
 	return s.Add != catalog.Replica{} && leader != nil && isCurrent(leader, nameOf(s.Add))
 }
 
-// AddReached returns the last entry that the replica that joins the slot has on its disk, as far as the leader knows.
-func (s *Slot) AddReached() uint64 {
+// JoinerLastIndex returns the last entry that the replica that joins the slot has on its disk, as far as the leader
+// knows.
+func (s *Slot) JoinerLastIndex() uint64 {
 	if leader := s.Leader(); leader != nil {
 		if f := follower(leader, nameOf(s.Add)); f != nil {
 			return f.Match
@@ -149,16 +150,16 @@ func (s *Slot) AddReached() uint64 {
 	return 0
 }
 
-// FreeForAdd returns the room in bytes on the disk of the replica that joins a slot.
-func (c *Cell) FreeForAdd(s *Slot) int64 {
+// JoinerFreeBytes returns the room in bytes on the disk of the replica that joins a slot.
+func (c *Cell) JoinerFreeBytes(s *Slot) int64 {
 	if h := c.host(s.Add.HostID); h != nil {
 		return h.Free
 	}
 	return 0
 }
 
-// Absentees returns the replicas that hosts should report and do not, although they are alive.
-func (c *Cell) Absentees(s *Slot) (absent []replicas.MemberName) {
+// MissingReplicas returns the replicas that hosts should report and do not, although they are alive.
+func (c *Cell) MissingReplicas(s *Slot) (absent []replicas.MemberName) {
 	for _, r := range s.Placed() {
 		if h := c.host(r.HostID); h != nil && h.Alive && s.reported(r) == nil {
 			absent = append(absent, nameOf(r))
@@ -186,8 +187,9 @@ func (c *Cell) isLost(s *Slot, r catalog.Replica) bool {
 // back.
 func (c *Cell) isDead(id string) bool {
 	h := c.host(id)
-	return h == nil || !h.Alive && h.Silent >= c.ReplaceAfter && h.Decided.State != catalog.Drained && c.WhoIsSilent() ==
-		"" && !c.isHeard(id)
+	return h == nil || !h.Alive && h.Silent >= c.ReplaceAfter && h.Decided.State != catalog.Drained &&
+		c.ReplacementBlocker() ==
+			"" && !c.isHeard(id)
 }
 
 // isStalled reports whether the replica that joins a slot is not waited for any longer. If its host has no room,
@@ -240,8 +242,9 @@ func (c *Cell) Describe(h *Host) string {
 		return fmt.Sprintf("%s is %s: %s", h.ID, h.Decided.State, obstacle)
 	case h.Alive || !slices.ContainsFunc(c.Slots, func(s Slot) bool { return s.On(h.ID) }):
 		return ""
-	case c.WhoIsSilent() != "":
-		return fmt.Sprintf("%s has been silent for %v; no replicas are replaced while %s", h.ID, silent, c.WhoIsSilent())
+	case c.ReplacementBlocker() != "":
+		return fmt.Sprintf("%s has been silent for %v; no replicas are replaced while %s", h.ID, silent,
+			c.ReplacementBlocker())
 	default:
 		return fmt.Sprintf("%s has been silent for %v; its replicas are replaced after %v", h.ID, silent, c.ReplaceAfter)
 	}

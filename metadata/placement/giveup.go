@@ -15,17 +15,17 @@ import (
 // have just started.
 const silentBefore = 10 * time.Second
 
-// Remnant is a slot that has lost most of its replicas, and the copy with which it can go on.
-type Remnant struct {
+// SurvivingReplica is a slot that has lost most of its replicas, and the copy with which it can go on.
+type SurvivingReplica struct {
 	*Slot
 	Keep   catalog.Replica
 	Status *replicas.Status // of that copy
 }
 
-// GiveUp returns the slots that can only go on with one copy, which may lack what was acknowledged, if some hosts never
-// come back. The refusal says why the hosts must not be given up: one of them answers, no copy is left of a slot, or
-// nothing needs to be lost. If the hosts hold nothing, both are empty.
-func (c *Cell) GiveUp(hosts []string) (lost []Remnant, refusal string) {
+// PlanForcedRecovery returns the slots that can only go on with one copy, which may lack what was acknowledged, if some
+// hosts never come back. The refusal says why the hosts must not be given up: one of them answers, no copy is left of a
+// slot, or nothing needs to be lost. If the hosts hold nothing, both are empty.
+func (c *Cell) PlanForcedRecovery(hosts []string) (lost []SurvivingReplica, refusal string) {
 	for _, id := range hosts {
 		h := c.host(id)
 		switch {
@@ -77,7 +77,7 @@ func (c *Cell) GiveUp(hosts []string) (lost []Remnant, refusal string) {
 		keep := slices.MaxFunc(whole, func(a, b catalog.Replica) int {
 			return cmp.Compare(s.reported(a).LastIndex, s.reported(b).LastIndex)
 		})
-		lost = append(lost, Remnant{Slot: s, Keep: keep, Status: s.reported(keep)})
+		lost = append(lost, SurvivingReplica{Slot: s, Keep: keep, Status: s.reported(keep)})
 	}
 	if len(lost) == 0 && c.needs(hosts) {
 		return nil, fmt.Sprintf("every slot can continue without %s, so nothing needs to be lost: chasqui host remove",

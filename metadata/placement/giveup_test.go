@@ -79,7 +79,7 @@ func TestGiveUp(t *testing.T) {
 			if test.change != nil {
 				test.change(c)
 			}
-			lost, refusal := c.GiveUp(test.gone)
+			lost, refusal := c.PlanForcedRecovery(test.gone)
 			if len(lost) == 0 {
 				require.Equal(t, test.want == "", refusal == "", refusal)
 				require.Contains(t, refusal, test.want)

@@ -18,7 +18,7 @@ func (c *Cell) mayLead(leader *replicas.Status, name replicas.MemberName) bool {
 // successor returns the member that should lead after the present leader: the most current voter on a host that takes
 // leaderships, or "" if there is none.
 func (c *Cell) successor(leader *replicas.Status) (best replicas.MemberName) {
-	least := uint64(CloseEntries) + 1
+	least := uint64(CaughtUpLagMax) + 1
 	for _, name := range leader.Configuration.Voters {
 		if !c.mayLead(leader, name) {
 			continue

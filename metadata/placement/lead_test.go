@@ -11,7 +11,7 @@ import (
 
 // TestADrainedHostMayStopWhenTheOthersAreEnough has a slot on h0, which leads, h1 and h2. One of them is drained.
 func TestADrainedHostMayStopWhenTheOthersAreEnough(t *testing.T) {
-	lags := func(c *Cell, host int) { c.Slots[0].Heard[0].Followers[host-1].Lag = CloseEntries + 1 }
+	lags := func(c *Cell, host int) { c.Slots[0].Heard[0].Followers[host-1].Lag = CaughtUpLagMax + 1 }
 	for _, test := range []struct {
 		name    string
 		drained int

@@ -90,7 +90,7 @@ func (c *Cell) Next(s *Slot, move *Move) Step {
 		if waits := c.mayNotVote(s, leader); waits != "" {
 			return Step{Text: s.sentence(waits)}
 		}
-		if missed := c.Missed(s); len(missed) > 0 {
+		if missed := c.UnreachableVoters(s); len(missed) > 0 {
 			return c.makeWay(s, leader, missed)
 		}
 		return s.ask(leader, Promote, add, s.sentence(s.Add.HostID+" gets its vote"))
@@ -168,7 +168,7 @@ func (s *Slot) leave(c *Cell, leader *replicas.Status, name replicas.MemberName,
 // three suffice.
 func (c *Cell) mayNotVote(s *Slot, leader *replicas.Status) string {
 	if s.Close < c.SettleTime {
-		if f := follower(leader, nameOf(s.Add)); f != nil && f.Lag > CloseEntries {
+		if f := follower(leader, nameOf(s.Add)); f != nil && f.Lag > CaughtUpLagMax {
 			return fmt.Sprintf("%s copies and lacks %d entries", s.Add.HostID, f.Lag)
 		}
 		return fmt.Sprintf("%s must keep up for %v", s.Add.HostID, c.SettleTime)
@@ -187,10 +187,10 @@ func (c *Cell) mayNotVote(s *Slot, leader *replicas.Status) string {
 	return ""
 }
 
-// Missed returns the voters of a slot with a leader that are silent or lost, if a majority would need the vote of a new
-// replica because of them. Two of three voters are a majority, and two of four are not. If the new replica died then,
-// the slot would have no leader, and could not take the vote back.
-func (c *Cell) Missed(s *Slot) (missed []catalog.Replica) {
+// UnreachableVoters returns the voters of a slot with a leader that are silent or lost, if a majority would need the
+// vote of a new replica because of them. Two of three voters are a majority, and two of four are not. If the new
+// replica died then, the slot would have no leader, and could not take the vote back.
+func (c *Cell) UnreachableVoters(s *Slot) (missed []catalog.Replica) {
 	leader := s.Leader()
 	for _, r := range s.Replicas {
 		name := nameOf(r)

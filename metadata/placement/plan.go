@@ -29,9 +29,9 @@ type Move struct {
 	Reason, Waits string
 }
 
-// Found spreads slots over hosts when a cluster begins. A slot has one replica in each zone while there are enough
-// zones. The hosts hold about as many replicas as one another, and are preferred as leader about as often.
-func Found(hosts []*catalog.Host, slots, wanted int) catalog.Assignment {
+// InitialAssignment spreads slots over hosts when a cluster begins. A slot has one replica in each zone while there are
+// enough zones. The hosts hold about as many replicas as one another, and are preferred as leader about as often.
+func InitialAssignment(hosts []*catalog.Host, slots, wanted int) catalog.Assignment {
 	sorted := slices.SortedFunc(slices.Values(hosts), func(a, b *catalog.Host) int { return strings.Compare(a.ID, b.ID) })
 	held := make(map[*catalog.Host]int, len(sorted))
 	assignment := make(catalog.Assignment, slots)
@@ -75,7 +75,7 @@ func (c *Cell) Add(numbers []uint16) (assignment catalog.Assignment, waits strin
 		return nil, fmt.Sprintf("%d backend hosts are needed that answer and have room, and there are %d", needed, len(takes))
 	}
 	assignment = make(catalog.Assignment, numbers[len(numbers)-1]+1)
-	for i, hosts := range Found(takes, len(numbers), c.Replicas) {
+	for i, hosts := range InitialAssignment(takes, len(numbers), c.Replicas) {
 		assignment[numbers[i]] = hosts
 	}
 	return assignment, ""
@@ -314,10 +314,10 @@ func (p *planner) share(from, to *Host) (best *Slot, replica catalog.Replica) {
 	return best, replica
 }
 
-// WhoIsSilent returns why no silent host may be replaced, or "". If many hosts are silent at once, more likely the
-// network has failed than all of them, and copies would only make it worse. Silent hosts that hold nothing do not
+// ReplacementBlocker returns why no silent host may be replaced, or "". If many hosts are silent at once, more likely
+// the network has failed than all of them, and copies would only make it worse. Silent hosts that hold nothing do not
 // count: they were replaced.
-func (c *Cell) WhoIsSilent() string {
+func (c *Cell) ReplacementBlocker() string {
 	silent, all, zones := 0, 0, map[string][]bool{} // of the hosts in each zone, whether they are silent
 	for i := range c.Hosts {
 		if !c.Hosts[i].Alive && !slices.ContainsFunc(c.Slots, func(s Slot) bool { return s.On(c.Hosts[i].ID) }) {

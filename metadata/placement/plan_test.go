@@ -234,6 +234,6 @@ func TestFoundingReplicasAreSpreadOverZones(t *testing.T) {
 		for _, h := range cellOf(test.zones).Hosts {
 			hosts = append(hosts, &catalog.Host{ID: h.ID, Zone: h.Zone})
 		}
-		require.Equal(t, test.want, fmt.Sprint(Found(hosts, 4, 3)), test.zones)
+		require.Equal(t, test.want, fmt.Sprint(InitialAssignment(hosts, 4, 3)), test.zones)
 	}
 }

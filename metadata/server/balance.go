@@ -34,7 +34,7 @@ type place struct {
 func (s *Server) balance(ctx context.Context) {
 	hot, since := uint16(0), time.Time{} // the hottest slot, and since when
 	tried := map[place]time.Time{}
-	for node.WaitRound(ctx, s.host.Clock, balanceInterval) == nil {
+	for node.WaitAligned(ctx, s.host.Clock, balanceInterval) == nil {
 		maps.DeleteFunc(tried, func(_ place, at time.Time) bool { return node.Since(s.host.Clock, at) >= triedFor })
 		if !s.replica.IsLeader() || s.level() < feature.Migration || s.migrates() {
 			since = time.Time{}
@@ -53,7 +53,7 @@ func (s *Server) balance(ctx context.Context) {
 			continue
 		}
 		since = time.Time{}
-		if relief, ok := placement.Relieve(loads); ok {
+		if relief, ok := placement.PlanRebalance(loads); ok {
 			if !relief.Grow {
 				tried[place{relief.Account, relief.Name, relief.Partition}] = s.host.Clock.Now()
 			}
@@ -91,7 +91,7 @@ func (s *Server) loads(ctx context.Context, tried map[place]time.Time) (loads []
 			p := &loads[i].Hot[j]
 			q := s.record(ctx, p.Account, p.Name)
 			if p.Stays = q == nil || !tried[place{p.Account, p.Name, p.Partition}].IsZero(); q != nil {
-				p.Grows, p.Partitions = q.Grows(), len(q.Slots)
+				p.Grows, p.Partitions = q.CanGrow(), len(q.Slots)
 			}
 		}
 	}

@@ -38,7 +38,7 @@ func (e *evacuation) beginMore(ctx context.Context, cs *catalogService) {
 	var load []int
 	var slots []uint16
 	cs.machine.read(func(c *catalog.Catalog) {
-		candidates, e.account, e.name = c.Evacuees(e.account, e.name, evacuationScan)
+		candidates, e.account, e.name = c.EvacuationCandidates(e.account, e.name, evacuationScan)
 		load, slots = c.SlotLoad(), c.SlotsForPartitions()
 	})
 	room, begun := evacuationsMax-len(cs.movingMigrations()), map[string]bool{} // one partition of a queue at a time
@@ -69,7 +69,7 @@ func (cs *catalogService) describeEvacuations() (sentences []string) {
 			continue
 		}
 		held := ""
-		cs.machine.read(func(c *catalog.Catalog) { held = c.StillHolds(&cell, false) })
+		cs.machine.read(func(c *catalog.Catalog) { held = c.RemovalBlocker(&cell, false) })
 		text := fmt.Sprintf("%s is being evacuated: %s", cell.ID, held)
 		if held == "" {
 			text = fmt.Sprintf("%s is evacuated and can be removed (chasqui cell remove %s)", cell.ID, cell.ID)

@@ -213,7 +213,7 @@ func (r *fakeReplica) IsLeader() bool {
 	return r.cluster.leader == r.self
 }
 
-func (r *fakeReplica) Hint() string {
+func (r *fakeReplica) LeaderHint() string {
 	r.cluster.mu.Lock()
 	defer r.cluster.mu.Unlock()
 	if r.cluster.leader < 0 || r.cluster.leader == r.self {

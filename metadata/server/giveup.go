@@ -27,7 +27,7 @@ func (s *Server) giveUp(ctx context.Context, body []byte) ([]byte, error) {
 	}
 	v, now := s.view(), s.host.Clock.Now()
 	hosts := slices.DeleteFunc(request.Hosts, func(id string) bool { return s.isRemoved(id) })
-	lost, refusal := s.cell(&v, now).GiveUp(hosts)
+	lost, refusal := s.cell(&v, now).PlanForcedRecovery(hosts)
 	if len(lost) == 0 && refusal == "" && !request.Do { // otherwise an earlier attempt may have come so far
 		refusal = "they hold nothing any more: chasqui host remove locks them out"
 	}
@@ -66,7 +66,7 @@ func (s *Server) isRemoved(id string) (removed bool) {
 
 // keepOnly makes the catalog give up all replicas of a slot but one. The slot first gets a change if it never had one,
 // because only then the replicas that it has count for their data folders alone.
-func (s *Server) keepOnly(ctx context.Context, r *placement.Remnant) error {
+func (s *Server) keepOnly(ctx context.Context, r *placement.SurvivingReplica) error {
 	its := r.Slot.Slot
 	if !its.Changed {
 		gone := its.Replicas[0]
@@ -92,7 +92,7 @@ func (s *Server) changeSlot(ctx context.Context, kind catalog.Kind, change catal
 }
 
 // describeRemnant says what a slot loses, as far as this host has heard of it.
-func (s *Server) describeRemnant(r *placement.Remnant) metadata.Remnant {
+func (s *Server) describeRemnant(r *placement.SurvivingReplica) metadata.Remnant {
 	known := metadata.Remnant{Slot: r.Number, Partitions: r.Partitions, Keeps: r.Keep.HostID, Entry: r.Status.LastIndex}
 	for _, h := range s.liveness.all() {
 		for _, placed := range r.Placed() {

@@ -20,7 +20,7 @@ type replica interface {
 	// ReadBarrier returns nil once everything acknowledged before the call is applied on this host.
 	ReadBarrier(ctx context.Context) error
 	IsLeader() bool
-	Hint() string
+	LeaderHint() string
 	Status() replicas.Status
 	// The rest changes the members of the group, as package replication says.
 	AddLearner(ctx context.Context, name replicas.MemberName, index uint64) error
@@ -64,7 +64,7 @@ func (g *group) propose(ctx context.Context, command *catalog.Command) (*catalog
 	}
 	answer, err := g.replica.Propose(ctx, command.Encode())
 	if err != nil {
-		return nil, replication.RemoteError(err, rpc.CodeUnknownOutcome, g.replica.Hint())
+		return nil, replication.RemoteError(err, rpc.CodeUnknownOutcome, g.replica.LeaderHint())
 	}
 	result, ok := answer.(*catalog.Result)
 	if !ok {
@@ -93,7 +93,7 @@ func (g *group) decide(ctx context.Context, command *catalog.Command, message st
 // nothing.
 func (g *group) barrier(ctx context.Context) error {
 	if err := g.replica.ReadBarrier(ctx); err != nil {
-		return replication.RemoteError(err, rpc.CodeUnavailable, g.replica.Hint())
+		return replication.RemoteError(err, rpc.CodeUnavailable, g.replica.LeaderHint())
 	}
 	return nil
 }

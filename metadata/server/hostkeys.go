@@ -65,7 +65,7 @@ func (s *Server) listHosts(ctx context.Context, request []byte) ([]byte, error) 
 // given returns the keys in the file of this host.
 func (s *Server) given() (keys []catalog.HostKey) {
 	if s.network != nil {
-		for _, p := range s.network.Given() {
+		for _, p := range s.network.ConfiguredPins() {
 			keys = append(keys, catalog.HostKey{ID: p.ID, Role: p.Role, Address: p.Address, Fingerprint: p.Fingerprint})
 		}
 	}
@@ -116,7 +116,7 @@ func (s *Server) decideOn(ctx context.Context, a secure.Applicant) *secure.Admis
 	s.noteEvents()
 	switch result.Code {
 	case catalog.OK:
-		s.network.Learn(ctx) // the host comes back at once
+		s.network.RefreshKeys(ctx) // the host comes back at once
 		return &secure.Admission{Verdict: secure.Admitted, Known: *s.Known(0)}
 	case catalog.KeyRevoked:
 		return &secure.Admission{Verdict: secure.NeedsNewKey, Reason: result.Detail}
@@ -191,7 +191,7 @@ func (s *Server) completeHostKeys(ctx context.Context, command *catalog.Command)
 // losesMajority reports whether most metadata hosts would be silent or without an accepted key after a revocation. The
 // catalog might never have a leader again, so no invitation could change that.
 func (s *Server) losesMajority(ctx context.Context, revoked *catalog.HostKey) bool {
-	s.network.Learn(ctx) // an earlier leader may have revoked others a moment ago
+	s.network.RefreshKeys(ctx) // an earlier leader may have revoked others a moment ago
 	pins := s.network.MetadataPins()
 	left := slices.DeleteFunc(slices.Clone(pins), func(p secure.Pin) bool {
 		return p.ID == revoked.ID || p.Fingerprint == revoked.Fingerprint

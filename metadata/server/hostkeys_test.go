@@ -29,7 +29,7 @@ func (c *cluster) admit(s *Server) *secure.Network {
 			Fingerprint: fmt.Sprintf("SHA256:%d", i)})
 	}
 	network := secure.New(c.host, key, pins)
-	network.Ask(func(_ context.Context, after uint64) (*secure.Known, error) { return s.Known(after), nil })
+	network.SetKeySource(func(_ context.Context, after uint64) (*secure.Known, error) { return s.Known(after), nil })
 	s.Admit(network, nil)
 	return network
 }

@@ -14,7 +14,7 @@ import (
 // so the leader only makes sure that no other one has been elected for longer.
 func (s *Server) identityChanges(_ context.Context, request *metadata.ChangesRequest) (*metadata.ChangesAnswer, error) {
 	if !s.hearsMajority() {
-		return nil, &rpc.RemoteError{Code: rpc.CodeNotLeader, Message: s.replica.Hint()}
+		return nil, &rpc.RemoteError{Code: rpc.CodeNotLeader, Message: s.replica.LeaderHint()}
 	}
 	var answer metadata.ChangesAnswer
 	var last uint64

@@ -53,7 +53,7 @@ func (m *machine) Restore(r io.Reader) error {
 func (m *machine) empty() *catalog.Catalog {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.catalog.Emptied()
+	return m.catalog.NewEmpty()
 }
 
 // SetLevel passes on the level of the catalog.
@@ -72,7 +72,7 @@ func (m *machine) read(f func(c *catalog.Catalog)) {
 
 // ReadStopped returns the catalog in the data folder of a metadata host that does not run. If the folder has several
 // replicas, because the loss of an earlier one was accepted, the latest counts.
-func ReadStopped(stopped *replication.Stopped) (*catalog.Catalog, replication.Reached, error) {
+func ReadStopped(stopped *replication.Stopped) (*catalog.Catalog, replication.ReplicaProgress, error) {
 	m, number, latest := newMachine(), uint32(groupCatalog), stopped.Latest(groupCatalog)
 	for _, held := range stopped.Numbers() {
 		if its := stopped.Latest(held); replicas.IsOfCatalog(held) && slices.Compare(its[:], latest[:]) > 0 {
@@ -85,7 +85,8 @@ func ReadStopped(stopped *replication.Stopped) (*catalog.Catalog, replication.Re
 
 // ReadStoppedShard returns a shard of the queues in such a folder. Reached.Index is 0 if it has none of that number.
 // slots is how many the root has.
-func ReadStoppedShard(stopped *replication.Stopped, number, slots int) (*catalog.Catalog, replication.Reached, error) {
+func ReadStoppedShard(stopped *replication.Stopped, number, slots int) (*catalog.Catalog,
+	replication.ReplicaProgress, error) {
 	m := &machine{catalog: catalog.NewShard(number, slots)}
 	reached, err := stopped.Read(replicas.GroupOfShard(number), m)
 	return m.catalog, reached, err

@@ -59,7 +59,7 @@ func (s *Server) wakeManager() {
 // manage registers hosts and cells, assigns slots and virtual IPs, and raises the level while this host leads. It
 // always looks for problems. It does no harm if two hosts believe that they lead, because the catalog decides.
 func (s *Server) manage(ctx context.Context) {
-	timer := s.host.Clock.NewTimer(node.UntilRound(s.host.Clock, s.cfg.ManageInterval))
+	timer := s.host.Clock.NewTimer(node.UntilAligned(s.host.Clock, s.cfg.ManageInterval))
 	defer timer.Stop()
 	hosts, vips, cells := registration{server: s}, newVIPManager(s), newCellDecisions(s)
 	for {
@@ -85,7 +85,7 @@ func (s *Server) manage(ctx context.Context) {
 		} else {
 			hosts, vips, cells = registration{server: s}, newVIPManager(s), newCellDecisions(s)
 		}
-		timer.Reset(node.UntilRound(s.host.Clock, s.cfg.ManageInterval))
+		timer.Reset(node.UntilAligned(s.host.Clock, s.cfg.ManageInterval))
 	}
 }
 
@@ -101,7 +101,8 @@ func (s *Server) assignSlots(ctx context.Context) {
 	if v.removed || !ok || len(v.hosts) < s.cfg.ExpectBackends {
 		return
 	}
-	assignment := slices.Concat(make(catalog.Assignment, first), placement.Found(v.hosts, s.cfg.Slots, s.cfg.Replicas))
+	assignment := slices.Concat(make(catalog.Assignment, first), placement.InitialAssignment(v.hosts, s.cfg.Slots,
+		s.cfg.Replicas))
 	command := &catalog.Command{Kind: catalog.KindAssignSlots, Assignment: assignment}
 	if s.cfg.Shards > 0 {
 		command.Ring = catalog.NewRing(s.cfg.Members, s.cfg.Zones, s.cfg.Shards)

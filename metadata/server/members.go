@@ -29,7 +29,7 @@ const membersInterval = time.Second
 // changeMembers replaces metadata hosts while this host leads.
 func (s *Server) changeMembers(ctx context.Context) {
 	p := newPlacing(s)
-	for node.WaitRound(ctx, s.host.Clock, membersInterval) == nil {
+	for node.WaitAligned(ctx, s.host.Clock, membersInterval) == nil {
 		if !s.replica.IsLeader() || s.level() < feature.MetadataMembers || s.ring() != nil {
 			p = newPlacing(s)
 			s.memberStep.Store(nil)
@@ -101,11 +101,11 @@ func (s *Server) hearMembers(ctx context.Context, keys map[string]string, leader
 	return heard
 }
 
-// StandsBy reports whether this host has joined the metadata hosts, and gets no vote before a silent one is back or
+// IsStandby reports whether this host has joined the metadata hosts, and gets no vote before a silent one is back or
 // removed. It may be so for long, and the host can do nothing about it.
-func (s *Server) StandsBy() bool { return s.standsBy.Load() }
+func (s *Server) IsStandby() bool { return s.standsBy.Load() }
 
-// waitsForVoter asks the leader what StandsBy shall say.
+// waitsForVoter asks the leader what IsStandby shall say.
 func (s *Server) waitsForVoter(ctx context.Context) bool {
 	own := s.replica.Status()
 	if own.Number == 0 || own.Configuration.Votes(replicas.NameOf(own.HostID, own.Number)) {
@@ -125,7 +125,7 @@ func (s *Server) waitsForVoter(ctx context.Context) bool {
 
 // missesVoter reports whether a voter that shall stay keeps others from voting, in a cell that catalogCell has made.
 func missesVoter(cell *placement.Cell, staying []catalog.Replica) bool {
-	return slices.ContainsFunc(cell.Missed(&cell.Slots[0]), func(r catalog.Replica) bool {
+	return slices.ContainsFunc(cell.UnreachableVoters(&cell.Slots[0]), func(r catalog.Replica) bool {
 		return slices.Contains(staying, r)
 	})
 }
@@ -136,7 +136,7 @@ func missesVoter(cell *placement.Cell, staying []catalog.Replica) bool {
 // invited meanwhile. A silent member with a key never leaves: only an operator knows whether it is lost.
 func nextMember(cell *placement.Cell, staying []catalog.Replica) placement.Step {
 	slot := &cell.Slots[0]
-	if len(staying) >= metadata.MembersLeast || slot.AddIsClose() && slot.Close >= cell.SettleTime {
+	if len(staying) >= metadata.MembersLeast || slot.JoinerCaughtUp() && slot.Close >= cell.SettleTime {
 		slot.Replicas = staying
 	}
 	step := cell.Next(slot, nil)
@@ -225,8 +225,8 @@ func (s *Server) askMember(ctx context.Context, address string) *replicas.Status
 	return &status.Members[0].Group
 }
 
-// Follows reports whether this host knows the leader of the metadata hosts.
-func (s *Server) Follows() bool { return s.replica.Status().Leader != "" }
+// KnowsLeader reports whether this host knows the leader of the metadata hosts.
+func (s *Server) KnowsLeader() bool { return s.replica.Status().Leader != "" }
 
 // presentMembers returns the metadata hosts that vote, with their addresses.
 func (s *Server) presentMembers() (members []replicas.Member) {

@@ -43,7 +43,7 @@ func (cs *catalogService) migrate(ctx context.Context) {
 	running := map[uint64]bool{}
 	ended := make(chan uint64, catalog.MigrationsMax)
 	restless, evacuated := cs.host.Clock.Now(), evacuation{tried: map[place]time.Time{}}
-	for node.WaitRound(ctx, cs.host.Clock, cs.cfg.ManageInterval) == nil {
+	for node.WaitAligned(ctx, cs.host.Clock, cs.cfg.ManageInterval) == nil {
 		for len(ended) > 0 {
 			delete(running, <-ended)
 		}
@@ -81,7 +81,7 @@ func (cs *catalogService) migrateAny(ctx context.Context) {
 			to := others[cs.host.Random.Uint64()%uint64(len(others))]
 			wanted = catalog.Migration{Account: q.Account, Name: q.Name, Partition: uint16(partition), To: to,
 				Reason: "it is a test"}
-			grow = q.Grows() && len(q.Slots) < restlessPartitions && cs.host.Random.Uint64()%4 == 0
+			grow = q.CanGrow() && len(q.Slots) < restlessPartitions && cs.host.Random.Uint64()%4 == 0
 		}
 	})
 	if wanted.Name != "" {
@@ -108,7 +108,7 @@ func (cs *catalogService) begin(ctx context.Context, m *catalog.Migration, grow 
 // the one that does.
 func (cs *catalogService) maySplit(ctx context.Context, m *catalog.Migration) (refusal string) {
 	q := cs.grownFrom(m)
-	if q == nil || !q.Splits() || !cs.replica.IsLeader() {
+	if q == nil || !q.GrowsBySplitting() || !cs.replica.IsLeader() {
 		return ""
 	}
 	splittable, err := cs.refresh(ctx, q, m.Partition)

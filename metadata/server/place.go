@@ -30,7 +30,7 @@ const (
 // too late.
 func (s *Server) place(ctx context.Context) {
 	p := newPlacing(s)
-	for node.WaitRound(ctx, s.host.Clock, s.cfg.ManageInterval) == nil {
+	for node.WaitAligned(ctx, s.host.Clock, s.cfg.ManageInterval) == nil {
 		if !s.replica.IsLeader() {
 			p = newPlacing(s)
 			s.steps.Store(nil)
@@ -114,7 +114,7 @@ func (p *placing) steps() (steps []placement.Step) {
 
 // note notes what has been so for how long, and tells the cell.
 func (p *placing) note(cell *placement.Cell, now time.Time) {
-	wereSilent, many := p.silent, cell.WhoIsSilent() != ""
+	wereSilent, many := p.silent, cell.ReplacementBlocker() != ""
 	p.silent = map[string]time.Time{}
 	for i := range cell.Hosts {
 		h := &cell.Hosts[i]
@@ -132,17 +132,17 @@ func (p *placing) note(cell *placement.Cell, now time.Time) {
 	for i := range cell.Slots {
 		slot := &cell.Slots[i]
 		add := slotMember{slot.Number, replicas.NameOf(slot.Add.HostID, slot.Add.Number)}
-		if slot.AddIsClose() {
+		if slot.JoinerCaughtUp() {
 			slot.Close = p.close.keep(wereClose, add, now)
 		} else if slot.Changing() {
-			has := copied{slot.AddReached(), cell.FreeForAdd(slot), now}
+			has := copied{slot.JoinerLastIndex(), cell.JoinerFreeBytes(slot), now}
 			if had, known := hadCopied[add]; known && !had.before(has) { // a new leader does not know at first
 				has = had
 			}
 			p.copied[add], slot.Stalled = has, now.Sub(has.at)
 		}
 		slot.Absent = map[replicas.MemberName]time.Duration{}
-		for _, name := range cell.Absentees(slot) {
+		for _, name := range cell.MissingReplicas(slot) {
 			slot.Absent[name] = p.absent.keep(wereAbsent, slotMember{slot.Number, name}, now)
 		}
 	}

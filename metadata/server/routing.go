@@ -202,7 +202,7 @@ func (s *Server) topicInShards(ctx context.Context, account string) (string, err
 	}
 	for _, name := range found.Names {
 		if name != catalog.TopicRecord(catalog.SignerTopic) {
-			return catalog.ShownName(name), err
+			return catalog.DisplayName(name), err
 		}
 	}
 	return "", err

@@ -46,7 +46,7 @@ type Server struct {
 
 	steps      atomic.Pointer[[]placement.Step] // what slots do next, as the leader sees it; nil on other hosts
 	memberStep atomic.Pointer[placement.Step]   // the same for the catalog's own group
-	standsBy   atomic.Bool                      // see StandsBy
+	standsBy   atomic.Bool                      // see IsStandby
 
 	closeOnce sync.Once
 }
@@ -64,11 +64,11 @@ func New(host node.Host, server *rpc.Server, caller metadata.Caller, replicas *r
 	if group.Empty { // it joins the others later
 		group.Members = nil
 	}
-	group.AsksMembers = true // nobody else checks metadata hosts' data folders, as the catalog does for backend hosts
-	group.FoundedByAll = true
-	group.NoteLate = func() error { return noteLate(host.Disk) }
+	group.VerifyAtStart = true // nobody else checks metadata hosts' data folders, as the catalog does for backend hosts
+	group.BootstrapNeedsAll = true
+	group.OnLateJoin = func() error { return noteLate(host.Disk) }
 	if group.Rejoin {
-		holds, err := replicas.Holds(groupCatalog)
+		holds, err := replicas.HasState(groupCatalog)
 		if err != nil {
 			return nil, fmt.Errorf("look for the metadata catalog: %w", err)
 		}
@@ -76,7 +76,7 @@ func New(host node.Host, server *rpc.Server, caller metadata.Caller, replicas *r
 	}
 	machine := newMachine()
 	group.Level = func() int { return int(machine.risesTo.Load()) }
-	group.Begins = func() int {
+	group.InitialLevel = func() int {
 		if cfg.Cell != "" { // its level follows that of the installation
 			return feature.Cells
 		}

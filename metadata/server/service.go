@@ -64,7 +64,7 @@ func (cs *catalogService) earlier(ctx context.Context, command *catalog.Command)
 		return nil, err
 	}
 	cs.machine.read(func(c *catalog.Catalog) {
-		if result, ok := c.Recall(command.RequestID); ok {
+		if result, ok := c.CachedResult(command.RequestID); ok {
 			answer = msgpack.Encode(result)
 		}
 	})
@@ -121,7 +121,7 @@ func (cs *catalogService) change(ctx context.Context, command *catalog.Command) 
 		cancel()
 		command.DataKey.AfterQueues = name != "" || err != nil // a shard that does not answer may have some
 	case catalog.KindSetAttributes, catalog.KindRestoreQueue, catalog.KindSetIdentity, catalog.KindSetVIPs,
-		catalog.KindNoteBackup, catalog.KindBringQueue, catalog.KindOpenQueue:
+		catalog.KindNoteBackup, catalog.KindImportQueue, catalog.KindFinishImport:
 		command.CooldownMs = 0
 	case catalog.KindSetHostState, catalog.KindBeginMigration, catalog.KindChangeCell: // the catalog decides
 	case catalog.KindGrowQueue:
@@ -146,7 +146,7 @@ func (cs *catalogService) change(ctx context.Context, command *catalog.Command) 
 	}
 	cs.noteEvents()
 	if command.Kind == catalog.KindRevokeHost {
-		cs.server.network.Learn(ctx)
+		cs.server.network.RefreshKeys(ctx)
 	}
 	if result.Code == catalog.NotReady {
 		return nil, &rpc.RemoteError{Code: rpc.CodeUnavailable, Message: result.Detail}
@@ -177,7 +177,7 @@ func (cs *catalogService) whereabouts(
 ) (*metadata.Whereabouts, error) {
 	var found metadata.Whereabouts
 	err := cs.read(ctx, func(c *catalog.Catalog) {
-		found = metadata.Whereabouts{Queue: c.Whereabouts(request.Account, request.Name, request.ID),
+		found = metadata.Whereabouts{Queue: c.QueueByID(request.Account, request.Name, request.ID),
 			Migrates: c.Migration(request.ID) != nil, AsOf: c.LastVersion()}
 	})
 	if err != nil {
@@ -225,7 +225,7 @@ func namesOf(queues []*catalog.Queue, more bool) *metadata.ListAnswer {
 // identityChanges does.
 func (cs *catalogService) listPushed(_ context.Context, after *metadata.QueueKey) (*metadata.PushedAnswer, error) {
 	if !cs.hearsMajority() {
-		return nil, &rpc.RemoteError{Code: rpc.CodeNotLeader, Message: cs.replica.Hint()}
+		return nil, &rpc.RemoteError{Code: rpc.CodeNotLeader, Message: cs.replica.LeaderHint()}
 	}
 	var answer metadata.PushedAnswer
 	cs.machine.read(func(c *catalog.Catalog) {

@@ -17,7 +17,7 @@ import (
 // tellShards tells the other metadata hosts about the shards that this host leads.
 func (s *Server) tellShards(ctx context.Context) {
 	outages := make([]node.Outage, len(s.cfg.Members))
-	for node.WaitRound(ctx, s.host.Clock, metadata.ReportInterval) == nil {
+	for node.WaitAligned(ctx, s.host.Clock, metadata.ReportInterval) == nil {
 		reports := s.reportShards()
 		if len(reports.Shards) == 0 {
 			continue
@@ -26,7 +26,7 @@ func (s *Server) tellShards(ctx context.Context) {
 		s.tasks.Each("tell a metadata host", len(s.cfg.Members), func(i int) {
 			if m := s.cfg.Members[i]; m.ID != s.cfg.HostID {
 				_, err := s.caller.Call(limited, m.Address, metadata.MethodShards, msgpack.Encode(reports))
-				outages[i].Note(s.host, err, "a metadata host does not hear of shards", "a metadata host hears of shards again",
+				outages[i].Record(s.host, err, "a metadata host does not hear of shards", "a metadata host hears of shards again",
 					"address", m.Address)
 			}
 		})

@@ -161,7 +161,7 @@ func (s *Server) checkShards() {
 // startShards starts this host's replicas of shards once it has heard of them. Only the manager's task calls it.
 func (s *Server) startShards() error {
 	ring, layout := s.ring(), s.shards.kept
-	if ring == nil || s.ShardsRun() || s.shards.groups.Load() == nil {
+	if ring == nil || s.ShardsStarted() || s.shards.groups.Load() == nil {
 		return nil
 	}
 	if layout == nil {
@@ -195,15 +195,15 @@ func (s *Server) startShard(number int, members []replicas.Member, slots int) (*
 	group := s.cfg.Replication
 	group.GroupID, group.Name, group.HostID, group.Members = replicas.GroupOfShard(number), shardName(number),
 		s.cfg.HostID, members
-	group.AsksMembers, group.FoundedByAll, group.Preferred = true, true, members[0].ID == s.cfg.HostID
-	group.NeverAnew = true // the backend hosts have messages of the queues, and ids would be used again
-	group.Level, group.Begins = s.level, s.level
-	holds, err := groups.Holds(group.GroupID)
+	group.VerifyAtStart, group.BootstrapNeedsAll, group.Preferred = true, true, members[0].ID == s.cfg.HostID
+	group.NeverRebootstrap = true // the backend hosts have messages of the queues, and ids would be used again
+	group.Level, group.InitialLevel = s.level, s.level
+	holds, err := groups.HasState(group.GroupID)
 	if err != nil {
 		return nil, err
 	}
 	group.Rejoin = group.Rejoin && !holds
-	if group.Late, err = isLate(s.host.Disk); err != nil {
+	if group.JoinedLate, err = isLate(s.host.Disk); err != nil {
 		return nil, err
 	}
 	machine := &machine{catalog: catalog.NewShard(number, slots)}
@@ -222,8 +222,8 @@ func (s *Server) startShard(number int, members []replicas.Member, slots int) (*
 // shardName is the name of a shard's raft group in logs and problems.
 func shardName(number int) string { return fmt.Sprintf("%s-%d", catalogName, number) }
 
-// ShardsRun reports whether this host has started its replicas of shards. It returns true if there are no shards.
-func (s *Server) ShardsRun() bool {
+// ShardsStarted reports whether this host has started its replicas of shards. It returns true if there are no shards.
+func (s *Server) ShardsStarted() bool {
 	s.shards.mu.Lock()
 	defer s.shards.mu.Unlock()
 	return len(s.shards.running) > 0 || s.ring() == nil

@@ -169,7 +169,7 @@ func TestShardsDoNotWaitForTheRoot(t *testing.T) {
 		members[0].start(t)
 	}
 	restart()
-	require.Eventually(t, func() bool { return running() == 5 && members[0].server.ShardsRun() }, time.Minute,
+	require.Eventually(t, func() bool { return running() == 5 && members[0].server.ShardsStarted() }, time.Minute,
 		10*time.Millisecond)
 	members[0].stop(t)
 

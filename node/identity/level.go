@@ -16,12 +16,12 @@ import (
 // read.
 const levelName = "level"
 
-// NoteLevel notes that the folder holds data of a level, which must be at least that noted before. It is durable on
+// WriteLevel notes that the folder holds data of a level, which must be at least that noted before. It is durable on
 // return. Two calls must not overlap.
 //
 // The file is overwritten where it is: a follower whose disk is full must go along when its group gets another level.
 // A few bytes in one sector are written as a whole or not at all.
-func NoteLevel(disk node.Disk, level int) (err error) {
+func WriteLevel(disk node.Disk, level int) (err error) {
 	content := []byte(strconv.Itoa(level) + "\n")
 	file, err := disk.Open(levelName)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -37,8 +37,8 @@ func NoteLevel(disk node.Disk, level int) (err error) {
 	return file.Sync()
 }
 
-// NotedLevel returns the level that was noted last, 1 if none was.
-func NotedLevel(disk node.Disk) (int, error) { return notedLevel(disk, ".") }
+// ReadLevel returns the level that was noted last, 1 if none was.
+func ReadLevel(disk node.Disk) (int, error) { return notedLevel(disk, ".") }
 
 func notedLevel(disk node.Disk, folder string) (int, error) {
 	text, err := ReadFile(disk, path.Join(folder, levelName), sizeMax)

@@ -13,9 +13,9 @@ import (
 func TestAnEarlierProgramRefusesTheDataOfALaterOne(t *testing.T) {
 	disk := memdisk.New()
 	boot(t, disk)
-	require.NoError(t, NoteLevel(disk, level.Newest))
+	require.NoError(t, WriteLevel(disk, level.Newest))
 	boot(t, disk)
-	require.NoError(t, NoteLevel(disk, level.Newest+1))
+	require.NoError(t, WriteLevel(disk, level.Newest+1))
 	_, err := Claim(hostOn(t, disk), "backend", "backend-1", 0)
 	require.ErrorContains(t, err, "start a newer version of chasqui")
 	require.NotErrorIs(t, err, node.ErrDamaged)

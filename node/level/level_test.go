@@ -15,9 +15,9 @@ func TestAProgramSupportsItsLevelAndSomeBefore(t *testing.T) {
 
 func TestOnlyVersionsWithACommonLevelMeet(t *testing.T) {
 	first, second, third, fourth := Range{1, 1}, Range{1, 2}, Range{2, 3}, Range{3, 4}
-	require.True(t, first.Meets(second))
-	require.True(t, second.Meets(first))
-	require.True(t, second.Meets(third))
-	require.False(t, first.Meets(third))
-	require.False(t, fourth.Meets(first))
+	require.True(t, first.Overlaps(second))
+	require.True(t, second.Overlaps(first))
+	require.True(t, second.Overlaps(third))
+	require.False(t, first.Overlaps(third))
+	require.False(t, fourth.Overlaps(first))
 }

@@ -89,7 +89,7 @@ func (f *File) Network(host node.Host, data node.Disk) (node.Network, error) {
 		if err != nil {
 			return nil, err
 		}
-		network.Keep(secure.Store{}, nil) // only the process of the host writes its files
+		network.PersistTo(secure.Store{}, nil) // only the process of the host writes its files
 		return network, nil
 	}
 	key, err := secure.LoadKey(host, path.Join(keysDir, operator))

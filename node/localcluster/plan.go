@@ -265,12 +265,12 @@ func (f *portFinder) close() {
 	}
 }
 
-// SocketEnd ends the name of a process's socket in the data folder.
-const SocketEnd = ".sock"
+// SocketSuffix ends the name of a process's socket in the data folder.
+const SocketSuffix = ".sock"
 
 // Socket returns the address at which a balancer reaches a process. Only this user's processes can connect there. So
 // the process believes what the balancer says about clients.
-func Socket(dataDir, id string) string { return node.LocalPrefix + path.Join(dataDir, id+SocketEnd) }
+func Socket(dataDir, id string) string { return node.LocalPrefix + path.Join(dataDir, id+SocketSuffix) }
 
 // OwnerOf returns the id of the process that listens on a socket, "" if the address is not one.
 func OwnerOf(address string) string {
@@ -278,7 +278,7 @@ func OwnerOf(address string) string {
 	if !ok {
 		return ""
 	}
-	return strings.TrimSuffix(path.Base(file), SocketEnd)
+	return strings.TrimSuffix(path.Base(file), SocketSuffix)
 }
 
 // entrances returns the addresses at which balancers reach the frontends, in their order. With TLS these are the

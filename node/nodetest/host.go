@@ -71,9 +71,9 @@ func RealHostIn(t testing.TB, name, dataDir string) node.Host {
 func MemoryHost(t testing.TB, name string, network *MemoryNetwork) node.Host {
 	t.Helper()
 	host := RealHostIn(t, name, "")
-	host.Network, host.Outside, host.Addresses = network, memoryOutside{network}, everyAddress{}
+	host.Network, host.External, host.VirtualIPs = network, memoryOutside{network}, everyAddress{}
 	host.Disk = memdisk.New()
-	host.OpenMax, host.MemoryMax = 0, 0
+	host.OpenFilesMax, host.MemoryMax = 0, 0
 	return host
 }
 

@@ -183,7 +183,7 @@ func (o memoryOutside) Dial(ctx context.Context, address string, check func(neti
 	return o.network.Dial(ctx, address)
 }
 
-// everyAddress is the node.Addresses of a machine that has every address anyway.
+// everyAddress is the node.VirtualIPs of a machine that has every address anyway.
 type everyAddress struct{}
 
 func (everyAddress) Hold(netip.Addr) error     { return nil }

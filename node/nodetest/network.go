@@ -44,9 +44,9 @@ func testNetwork(t *testing.T, newHost func(t *testing.T) node.Host) {
 	})
 	t.Run("an address that the machine has anyway stays", func(t *testing.T) {
 		host, own := newHost(t), netip.MustParseAddr("127.0.0.1")
-		require.NoError(t, host.Addresses.Hold(own))
-		require.NoError(t, host.Addresses.Announce(own))
-		require.NoError(t, host.Addresses.Release(own))
+		require.NoError(t, host.VirtualIPs.Hold(own))
+		require.NoError(t, host.VirtualIPs.Announce(own))
+		require.NoError(t, host.VirtualIPs.Release(own))
 		listen(t, host)
 	})
 	t.Run("an address that is none is refused", func(t *testing.T) {
@@ -78,13 +78,13 @@ func testNetwork(t *testing.T, newHost func(t *testing.T) node.Host) {
 		listener := listen(t, host)
 		var asked netip.AddrPort
 		refusal := errors.New("not there")
-		_, err := host.Outside.Dial(t.Context(), listener.Addr().String(), func(to netip.AddrPort) error {
+		_, err := host.External.Dial(t.Context(), listener.Addr().String(), func(to netip.AddrPort) error {
 			asked = to
 			return refusal
 		})
 		require.ErrorIs(t, err, refusal)
 		require.Equal(t, listener.Addr().String(), asked.String())
-		conn, err := host.Outside.Dial(t.Context(), listener.Addr().String(), func(netip.AddrPort) error { return nil })
+		conn, err := host.External.Dial(t.Context(), listener.Addr().String(), func(netip.AddrPort) error { return nil })
 		require.NoError(t, err)
 		accepted, err := listener.Accept()
 		require.NoError(t, err)

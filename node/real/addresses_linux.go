@@ -22,10 +22,10 @@ import (
 // killed.
 type addresses struct{}
 
-var _ node.Addresses = addresses{}
+var _ node.VirtualIPs = addresses{}
 
-// keepSeconds is node.AddressKeep for the kernel.
-const keepSeconds = int(node.AddressKeep / time.Second)
+// keepSeconds is node.VirtualIPLease for the kernel.
+const keepSeconds = int(node.VirtualIPLease / time.Second)
 
 // Hold adds ip to the interface whose network it belongs to, or makes it live on.
 func (addresses) Hold(ip netip.Addr) error {

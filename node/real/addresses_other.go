@@ -14,7 +14,7 @@ import (
 // addresses are those that the machine has. Programs cannot change them on this system.
 type addresses struct{}
 
-var _ node.Addresses = addresses{}
+var _ node.VirtualIPs = addresses{}
 
 // Hold returns an error unless the machine has the address.
 func (addresses) Hold(ip netip.Addr) error {

@@ -69,18 +69,18 @@ func New(opts Options) (node.Host, error) {
 		output = os.Stderr
 	}
 	host := node.Host{
-		Name:      opts.Name,
-		Clock:     clock{},
-		Network:   network{newNames(), local},
-		Outside:   outside{newNames()}, // of its own: users may name very many hosts
-		Addresses: addresses{},
-		OpenMax:   openMax(),
-		MemoryMax: memoryMax(),
-		Random:    random{},
-		Log:       node.NewLog(output, opts.LogFormat, opts.LogLevel).With("host", opts.Name),
-		Problems:  health.NewList(clock{}.Now),
-		Tasks:     node.NewTasks(context.Background()),
-		Fail:      opts.Fail,
+		Name:         opts.Name,
+		Clock:        clock{},
+		Network:      network{newNames(), local},
+		External:     outside{newNames()}, // of its own: users may name very many hosts
+		VirtualIPs:   addresses{},
+		OpenFilesMax: openMax(),
+		MemoryMax:    memoryMax(),
+		Random:       random{},
+		Log:          node.NewLog(output, opts.LogFormat, opts.LogLevel).With("host", opts.Name),
+		Problems:     health.NewList(clock{}.Now),
+		Tasks:        node.NewTasks(context.Background()),
+		Fail:         opts.Fail,
 	}
 	if host.Fail == nil {
 		host.Fail = exitOn(host.Log)

@@ -36,7 +36,7 @@ func TestADeadDNSServerDoesNotPartTheHosts(t *testing.T) {
 			return n.addresses(ctx, "a")
 		}
 		_, err := try()
-		require.ErrorIs(t, explainDial(err), node.ErrShortage, "it is not the other host's fault")
+		require.ErrorIs(t, explainDial(err), node.ErrLocalResource, "it is not the other host's fault")
 		time.Sleep(dead)
 		found, err := try()
 		require.NoError(t, err)
@@ -94,14 +94,14 @@ func TestAllAddressesOfANameAreTried(t *testing.T) {
 	}
 	silent := make(chan struct{})
 	defer close(silent)
-	host.Outside.(outside).names.lookup = host.Network.(network).names.lookup
+	host.External.(outside).names.lookup = host.Network.(network).names.lookup
 	for _, dial := range []func() (net.Conn, error){
 		func() (net.Conn, error) { return host.Network.Dial(t.Context(), "queue.example:"+port) },
 		func() (net.Conn, error) {
-			return host.Outside.Dial(t.Context(), "queue.example:"+port, func(netip.AddrPort) error { return nil })
+			return host.External.Dial(t.Context(), "queue.example:"+port, func(netip.AddrPort) error { return nil })
 		},
 		func() (net.Conn, error) {
-			return host.Outside.Dial(t.Context(), "queue.example:"+port, func(to netip.AddrPort) error {
+			return host.External.Dial(t.Context(), "queue.example:"+port, func(to netip.AddrPort) error {
 				if to.Addr() == netip.MustParseAddr("127.0.0.2") { // as behind a firewall that drops what goes there
 					<-silent
 				}

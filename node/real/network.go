@@ -61,7 +61,7 @@ func (n network) Dial(ctx context.Context, address string) (net.Conn, error) {
 // outside is TCP for addresses that users name.
 type outside struct{ names *names }
 
-var _ node.Outside = outside{}
+var _ node.ExternalDialer = outside{}
 
 // Dial connects to address, if check allows that.
 func (o outside) Dial(ctx context.Context, address string, check func(netip.AddrPort) error) (net.Conn, error) {
@@ -91,7 +91,7 @@ func explainDial(err error) error {
 	var lookup *net.DNSError
 	unanswered := errors.As(err, &lookup) && !lookup.IsNotFound
 	if unanswered || slices.ContainsFunc(dialShortages, func(e error) bool { return errors.Is(err, e) }) {
-		return fmt.Errorf("%w: %w", node.ErrShortage, err)
+		return fmt.Errorf("%w: %w", node.ErrLocalResource, err)
 	}
 	return err
 }

@@ -21,7 +21,7 @@ func TestAShortageOfDescriptorsIsNotTheOtherHostsFault(t *testing.T) {
 	giveBack := takeDescriptors(t)
 	_, err = network{}.Dial(t.Context(), listener.Addr().String())
 	giveBack()
-	require.ErrorIs(t, err, node.ErrShortage)
+	require.ErrorIs(t, err, node.ErrLocalResource)
 	require.ErrorIs(t, err, syscall.EMFILE)
 
 	conn, err := network{}.Dial(t.Context(), listener.Addr().String())
@@ -30,7 +30,7 @@ func TestAShortageOfDescriptorsIsNotTheOtherHostsFault(t *testing.T) {
 	require.NoError(t, listener.Close())
 	_, err = network{}.Dial(t.Context(), listener.Addr().String())
 	require.ErrorIs(t, err, syscall.ECONNREFUSED)
-	require.NotErrorIs(t, err, node.ErrShortage)
+	require.NotErrorIs(t, err, node.ErrLocalResource)
 }
 
 // A journal ends its host if it cannot open a file, so the disk waits for a descriptor.
@@ -62,8 +62,9 @@ func takeDescriptors(t *testing.T) (giveBack func()) {
 }
 
 func TestANameServiceThatDoesNotAnswerIsAShortage(t *testing.T) {
-	require.ErrorIs(t, explainDial(&net.OpError{Op: "dial", Err: &net.DNSError{IsTemporary: true}}), node.ErrShortage)
-	require.NotErrorIs(t, explainDial(&net.OpError{Op: "dial", Err: &net.DNSError{IsNotFound: true}}), node.ErrShortage)
+	require.ErrorIs(t, explainDial(&net.OpError{Op: "dial", Err: &net.DNSError{IsTemporary: true}}), node.ErrLocalResource)
+	require.NotErrorIs(t, explainDial(&net.OpError{Op: "dial", Err: &net.DNSError{IsNotFound: true}}),
+		node.ErrLocalResource)
 }
 
 // A copy that has moved something and waits for more holds nothing but its two connections.

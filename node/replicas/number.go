@@ -1,8 +1,8 @@
 package replicas
 
 const (
-	// FirstBeside is the least number of a log in a host's journal that is not raft's.
-	FirstBeside = 1 << 31
+	// FirstNonRaftLog is the least number of a log in a host's journal that is not raft's.
+	FirstNonRaftLog = 1 << 31
 	// firstAdded is the least number of a replica that was added to its group later. Smaller numbers name whole groups.
 	firstAdded = 1 << 16
 	// addedBits is the logarithm of how many numbers a cell has for each of its slots.
@@ -10,7 +10,7 @@ const (
 )
 
 // IsAdded reports whether a replica was added to its group later, by the number with which its host knows it.
-func IsAdded(number uint32) bool { return number >= firstAdded && number < FirstBeside }
+func IsAdded(number uint32) bool { return number >= firstAdded && number < FirstNonRaftLog }
 
 // FirstAdded returns the number of the first replica that is added in the cell whose first slot has a number. Replicas
 // of other cells have other numbers, because a host may go from one cell to another and still have the data of the
@@ -33,7 +33,7 @@ func AddedToCatalog(folder uint64) uint32 { return firstOfCatalog | uint32(folde
 
 // IsOfCatalog reports whether a replica is one of the catalog, by the number with which its host knows it.
 func IsOfCatalog(number uint32) bool {
-	return number == 0 || number >= firstOfCatalog && number < FirstBeside
+	return number == 0 || number >= firstOfCatalog && number < FirstNonRaftLog
 }
 
 // The catalog of queues may have shards, whose groups have the last numbers of whole groups.

@@ -14,7 +14,8 @@ func TestNumbers(t *testing.T) {
 		_, ofSlot := CellSlotOfAdded(number)
 		require.False(t, ofSlot, number)
 	}
-	for _, number := range []uint32{1, GroupOfShard(1), FirstAdded(0), FirstAdded(1023) + 1<<addedBits - 1, FirstBeside} {
+	for _, number := range []uint32{1, GroupOfShard(1), FirstAdded(0), FirstAdded(1023) + 1<<addedBits - 1,
+		FirstNonRaftLog} {
 		require.False(t, IsOfCatalog(number), number)
 	}
 }

@@ -15,22 +15,22 @@ import (
 // Others may have acknowledged entries that this replica lacks. They are lost. The other replicas must never run again,
 // or there would be two groups: the caller has to see to that first.
 
-// GoOnAlone makes this replica the only member of its group. It returns ErrChanged, and changes nothing, if the group
-// has another configuration than that of entry index, or could elect a leader. It may go on for a while after ctx has
-// ended, because it writes a snapshot.
-func (r *Replica) GoOnAlone(ctx context.Context, index uint64) error {
-	if !r.aloneMu.TryLock() {
+// ForceSingleMember makes this replica the only member of its group. It returns ErrChanged, and changes nothing, if the
+// group has another configuration than that of entry index, or could elect a leader. It may go on for a while after ctx
+// has ended, because it writes a snapshot.
+func (r *Replica) ForceSingleMember(ctx context.Context, index uint64) error {
+	if !r.forceMu.TryLock() {
 		return fmt.Errorf("%w: it is about to go on alone", ErrChanged)
 	}
-	defer r.aloneMu.Unlock()
+	defer r.forceMu.Unlock()
 	members := r.members.latest()
-	if r.current() == nil || r.memory.Load() != remembersAll {
+	if r.currentRaft() == nil || r.recovery.Load() != stateIntact {
 		return fmt.Errorf("%w: this replica has lost data itself, and waits for the others", ErrChanged)
 	}
 	if index != members.Index || !members.Votes(r.name) {
 		return fmt.Errorf("%w: the latest configuration is that of entry %d, not %d", ErrChanged, members.Index, index)
 	}
-	answers, _, _ := r.askMembers(ctx)
+	answers, _, _ := r.queryMembers(ctx)
 	if 1+len(answers) > len(members.Voters)/2 {
 		return fmt.Errorf("%w: %d of its %d members answer, and can elect a leader", ErrChanged, 1+len(answers),
 			len(members.Voters))
@@ -39,18 +39,18 @@ func (r *Replica) GoOnAlone(ctx context.Context, index uint64) error {
 	if err := r.Snapshot(); err != nil {
 		return err
 	}
-	if changed := r.fsm.changed.Load(); r.snapshots.NewestIndex() < changed {
+	if changed := r.fsm.lastApplied.Load(); r.snapshots.NewestIndex() < changed {
 		return fmt.Errorf("%w: there is no snapshot up to entry %d yet", ErrChanged, changed)
 	}
-	err := r.replace("it goes on alone", func() error { return r.writeAlone(members) })
+	err := r.replace("it goes on alone", func() error { return r.writeSingleMemberConfig(members) })
 	if err != nil {
 		r.groups.host.Fail(err) // raft does not run any more
 	}
 	return err
 }
 
-// writeAlone makes the new configuration durable. raft does not run.
-func (r *Replica) writeAlone(members *Configuration) error {
+// writeSingleMemberConfig makes the new configuration durable. raft does not run.
+func (r *Replica) writeSingleMemberConfig(members *Configuration) error {
 	if err := r.logs.flush(); err != nil {
 		return err
 	}
@@ -59,7 +59,7 @@ func (r *Replica) writeAlone(members *Configuration) error {
 		return fmt.Errorf("store the term in which %s goes on: %w", r.cfg.Name, err)
 	}
 	lost := slices.DeleteFunc(slices.Clone(members.Voters), func(name MemberName) bool { return name == r.name })
-	last := max(r.logs.last(), r.snapshots.latestIndex())
+	last := max(r.logs.lastIndex(), r.snapshots.latestIndex())
 	r.groups.host.Log.Warn("a group continues without the majority of its members", "group", r.cfg.Name, "lost", lost,
 		"last_entry", last, "term", term)
 	self := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(r.name),

@@ -16,12 +16,13 @@ func TestAGroupGoesOnWithOneCopy(t *testing.T) {
 		propose(t, leader, "a", "b")
 		eventually(t, "all have it", func() bool { return len(kept.machine.list()) == 2 && len(other.machine.list()) == 2 })
 		index := kept.replica.Configuration().Index
-		require.ErrorIs(t, kept.replica.GoOnAlone(t.Context(), index), ErrChanged, "the others answer")
+		require.ErrorIs(t, kept.replica.ForceSingleMember(t.Context(), index), ErrChanged, "the others answer")
 
 		leader.stop()
 		other.stop()
-		require.ErrorIs(t, kept.replica.GoOnAlone(t.Context(), index+1), ErrChanged, "that was meant for other members")
-		eventually(t, "it goes on", func() bool { return kept.replica.GoOnAlone(t.Context(), index) == nil })
+		require.ErrorIs(t, kept.replica.ForceSingleMember(t.Context(), index+1), ErrChanged,
+			"that was meant for other members")
+		eventually(t, "it goes on", func() bool { return kept.replica.ForceSingleMember(t.Context(), index) == nil })
 		eventually(t, "it leads", kept.replica.IsLeader)
 		propose(t, kept, "c")
 		want := []string{"a", "b", "c"}
@@ -75,7 +76,7 @@ func TestAGroupGoesOnWithOneCopyWhateverItsLastEntryIs(t *testing.T) {
 			kept, lost := end(t, c, leader)
 			lost.stop()
 			eventually(t, "it goes on", func() bool {
-				return kept.replica.GoOnAlone(t.Context(), kept.replica.Configuration().Index) == nil
+				return kept.replica.ForceSingleMember(t.Context(), kept.replica.Configuration().Index) == nil
 			})
 			eventually(t, "it leads", kept.replica.IsLeader)
 			propose(t, kept, "c")

@@ -21,10 +21,10 @@ func TestASnapshotWaitsForWhatItNames(t *testing.T) {
 		cfg.SnapshotEntries, cfg.TrailingBytes = 20, 0
 		var refusals atomic.Int64
 		var has atomic.Bool
-		cfg.Answer = func(_ context.Context, question []byte) ([]byte, error) {
+		cfg.HandleQuery = func(_ context.Context, question []byte) ([]byte, error) {
 			return append([]byte("you asked "), question...), nil
 		}
-		cfg.Prepare = func(_ context.Context, from MemberName, index uint64) error {
+		cfg.PrepareRestore = func(_ context.Context, from MemberName, index uint64) error {
 			if has.Load() {
 				return nil
 			}
@@ -44,7 +44,7 @@ func TestASnapshotWaitsForWhatItNames(t *testing.T) {
 		away.start()
 		eventually(t, "it refuses the snapshot", func() bool { return refusals.Load() > 1 })
 		require.Zero(t, away.replica.Status().AppliedIndex)
-		answer, err := away.replica.Ask(t.Context(), leader.replica.Name(), []byte("this"))
+		answer, err := away.replica.QueryPeer(t.Context(), leader.replica.Name(), []byte("this"))
 		require.NoError(t, err)
 		require.Equal(t, "you asked this", string(answer))
 		has.Store(true)
@@ -57,7 +57,7 @@ func TestAFollowerThatIsBehindTakesNoEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := testConfig()
 		var behind atomic.Bool
-		cfg.Behind = func() error {
+		cfg.CheckBackpressure = func() error {
 			if behind.Load() {
 				return errors.New("too much to do")
 			}

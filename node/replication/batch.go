@@ -27,8 +27,8 @@ type Operation struct {
 	barrier bool // no data: the caller only waits until everything before is applied, while this host still leads
 }
 
-// current returns the running raft. It returns nil while the replica asks the other members before it takes part.
-func (r *Replica) current() *instance {
+// currentRaft returns the running raft. It returns nil while the replica asks the other members before it takes part.
+func (r *Replica) currentRaft() *raftInstance {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	return r.running
@@ -37,7 +37,7 @@ func (r *Replica) current() *instance {
 // Submit hands an operation to the group. It does not wait: op.Done gets the outcome.
 func (r *Replica) Submit(op Operation) {
 	err := error(ErrNotLeader)
-	if r.current() != nil && !r.fsm.halted.Load() {
+	if r.currentRaft() != nil && !r.fsm.halted.Load() {
 		err = r.batcher.add(op)
 	}
 	if err != nil {
@@ -45,12 +45,12 @@ func (r *Replica) Submit(op Operation) {
 	}
 }
 
-// MayGrow returns an error, on a leader, if nothing should be proposed that makes the state grow. Either this host's
-// disk is full, or the disks of so many members that the group could not go on. The same holds if one disk is full and
-// those of a majority are at least low. They are filling up together, and more entries would use up the reserve of the
-// full one.
-func (r *Replica) MayGrow() error {
-	if full := r.full.Load(); full != nil {
+// CheckDiskSpace returns an error, on a leader, if nothing should be proposed that makes the state grow. Either this
+// host's disk is full, or the disks of so many members that the group could not go on. The same holds if one disk is
+// full and those of a majority are at least low. They are filling up together, and more entries would use up the
+// reserve of the full one.
+func (r *Replica) CheckDiskSpace() error {
+	if full := r.diskFull.Load(); full != nil {
 		return full
 	}
 	return nil
@@ -58,7 +58,7 @@ func (r *Replica) MayGrow() error {
 
 // Propose submits data and waits for its result. When ctx ends first, the outcome is unknown.
 func (r *Replica) Propose(ctx context.Context, data []byte) (any, error) {
-	return r.wait(ctx, Operation{Data: data})
+	return r.submitAndWait(ctx, Operation{Data: data})
 }
 
 // ReadBarrier returns nil when this host was still the leader during the call, and has applied everything that was
@@ -66,11 +66,11 @@ func (r *Replica) Propose(ctx context.Context, data []byte) (any, error) {
 // with whatever else is in the batch. raft's VerifyLeader is no substitute: it may count a heartbeat that was answered
 // before the call.
 func (r *Replica) ReadBarrier(ctx context.Context) error {
-	_, err := r.wait(ctx, Operation{barrier: true})
+	_, err := r.submitAndWait(ctx, Operation{barrier: true})
 	return err
 }
 
-func (r *Replica) wait(ctx context.Context, op Operation) (any, error) {
+func (r *Replica) submitAndWait(ctx context.Context, op Operation) (any, error) {
 	type outcome struct {
 		result any
 		err    error
@@ -141,22 +141,22 @@ func (b *batcher) run(ctx context.Context) {
 	tight := time.Time{}     // since when the journal has hardly any room
 	for b.waitForWork(ctx) {
 		b.linger(ctx, expect, min(took, b.replica.cfg.Linger))
-		tight = b.awaitRoom(ctx, tight)
+		tight = b.waitForSpace(ctx, tight)
 		batch := b.nextBatch()
 		start := clock.Now()
 		b.replica.propose(batch)
 		took = node.Since(clock, start)
-		waiting, _ := b.waiting()
+		waiting, _ := b.pendingSize()
 		expect = len(batch) + waiting
 	}
 	b.mu.Lock()
 	rest := b.pending
 	b.pending, b.bytes, b.closed = nil, 0, true
 	b.mu.Unlock()
-	answerAll(rest, ErrClosed)
+	failAll(rest, ErrClosed)
 }
 
-func (b *batcher) waiting() (operations, bytes int) {
+func (b *batcher) pendingSize() (operations, bytes int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return len(b.pending), b.bytes
@@ -164,7 +164,7 @@ func (b *batcher) waiting() (operations, bytes int) {
 
 func (b *batcher) waitForWork(ctx context.Context) bool {
 	for {
-		if n, _ := b.waiting(); n > 0 {
+		if n, _ := b.pendingSize(); n > 0 {
 			return true
 		}
 		select {
@@ -177,12 +177,12 @@ func (b *batcher) waitForWork(ctx context.Context) bool {
 
 // linger waits until expect operations are there or the batch is nearly full, at most for limit.
 func (b *batcher) linger(ctx context.Context, expect int, limit time.Duration) {
-	if limit <= 0 || b.enough(expect) {
+	if limit <= 0 || b.batchReady(expect) {
 		return
 	}
 	timer := b.replica.groups.host.Clock.NewTimer(limit)
 	defer timer.Stop()
-	for !b.enough(expect) {
+	for !b.batchReady(expect) {
 		select {
 		case <-b.wake:
 		case <-timer.C():
@@ -193,28 +193,29 @@ func (b *batcher) linger(ctx context.Context, expect int, limit time.Duration) {
 	}
 }
 
-func (b *batcher) enough(expect int) bool {
-	operations, bytes := b.waiting()
+func (b *batcher) batchReady(expect int) bool {
+	operations, bytes := b.pendingSize()
 	cfg := &b.replica.cfg
 	return operations >= min(expect, cfg.BatchOperationsMax) || bytes >= cfg.BatchBytesMax/4*3
 }
 
 const (
-	// roomPause is the time between two looks at a journal that has hardly any room.
-	roomPause = 50 * time.Millisecond
-	// roomPatience is how long entries wait for snapshots to make room. Small ones take less.
-	roomPatience = 5 * time.Second
+	// spacePollInterval is the time between two looks at a journal that has hardly any room.
+	spacePollInterval = 50 * time.Millisecond
+	// spaceWaitMax is how long entries wait for snapshots to make room. Small ones take less.
+	spaceWaitMax = 5 * time.Second
 )
 
-// awaitRoom waits while the journal has hardly any room, because an entry that it refuses costs this host the
+// waitForSpace waits while the journal has hardly any room, because an entry that it refuses costs this host the
 // leadership. It takes and returns since when there is none, and zero if there is room.
-func (b *batcher) awaitRoom(ctx context.Context, since time.Time) time.Time {
+func (b *batcher) waitForSpace(ctx context.Context, since time.Time) time.Time {
 	groups := b.replica.groups
-	for groups.journal.Tight() {
+	for groups.journal.NearlyFull() {
 		if since.IsZero() {
 			since = groups.host.Clock.Now()
 		}
-		if node.Since(groups.host.Clock, since) > roomPatience || node.WaitRound(ctx, groups.host.Clock, roomPause) != nil {
+		if node.Since(groups.host.Clock, since) > spaceWaitMax || node.WaitAligned(ctx, groups.host.Clock,
+			spacePollInterval) != nil {
 			return since
 		}
 	}
@@ -250,22 +251,22 @@ func (b *batcher) nextBatch() []Operation {
 // propose makes one log entry of a batch, waits until it is committed and applied, and answers every operation.
 func (r *Replica) propose(batch []Operation) {
 	began := r.groups.host.Clock.Now()
-	if batch = withoutExpired(batch, began); len(batch) == 0 {
+	if batch = dropExpired(batch, began); len(batch) == 0 {
 		return
 	}
-	stamp, ok := r.stamp()
+	stamp, ok := r.nextTimestamp()
 	if !ok {
-		answerAll(batch, ErrNotLeader)
+		failAll(batch, ErrNotLeader)
 		return
 	}
-	response, err := r.apply(entryOf(stamp, batch))
+	response, err := r.applyEntry(encodeEntry(stamp, batch))
 	if err != nil {
-		answerAll(batch, proposeError(err))
+		failAll(batch, proposeError(err))
 		return
 	}
 	results := response.([]any)
-	r.numbers.commits.AddTime(node.Since(r.groups.host.Clock, began))
-	r.numbers.batches.AddNumber(len(results))
+	r.metrics.commits.AddTime(node.Since(r.groups.host.Clock, began))
+	r.metrics.batches.AddNumber(len(results))
 	for i := range batch {
 		if batch[i].barrier {
 			batch[i].Done(nil, nil)
@@ -276,8 +277,8 @@ func (r *Replica) propose(batch []Operation) {
 	}
 }
 
-// withoutExpired answers the operations whose callers wait no longer, and returns the others.
-func withoutExpired(batch []Operation, now time.Time) []Operation {
+// dropExpired answers the operations whose callers wait no longer, and returns the others.
+func dropExpired(batch []Operation, now time.Time) []Operation {
 	return slices.DeleteFunc(batch, func(op Operation) bool {
 		expired := !op.Deadline.IsZero() && now.After(op.Deadline)
 		if expired {
@@ -287,25 +288,25 @@ func withoutExpired(batch []Operation, now time.Time) []Operation {
 	})
 }
 
-// stamp returns the replicated time for the next entry. ok is false if this host does not lead, or if its clock has
-// just been set.
-func (r *Replica) stamp() (stamp int64, ok bool) {
+// nextTimestamp returns the replicated time for the next entry. ok is false if this host does not lead, or if its clock
+// has just been set.
+func (r *Replica) nextTimestamp() (stamp int64, ok bool) {
 	moment := r.groups.clocks.now()
-	if !r.clock.begun() {
-		if r.raiseNewGroup() != nil {
+	if !r.clock.initialized() {
+		if r.setInitialLevel() != nil {
 			return 0, false
 		}
 		moment = r.groups.clocks.now()
-		r.clock.begin(r.groups.all(), moment)
+		r.clock.initFrom(r.groups.allReplicas(), moment)
 	}
-	if stamp, ok = r.clock.at(moment); ok {
-		r.clock.reached(stamp, moment)
+	if stamp, ok = r.clock.timeAt(moment); ok {
+		r.clock.advanceTo(stamp, moment)
 	}
 	return stamp, ok
 }
 
-// entryOf returns the log entry of a batch, with its checksum.
-func entryOf(stamp int64, batch []Operation) raft.Log {
+// encodeEntry returns the log entry of a batch, with its checksum.
+func encodeEntry(stamp int64, batch []Operation) raft.Log {
 	size, count := entryHeaderBytes, 0
 	for i := range batch {
 		if !batch[i].barrier {
@@ -322,16 +323,16 @@ func entryOf(stamp int64, batch []Operation) raft.Log {
 			sum = crc32.Update(sum, castagnoli, data[from:]) // while it is in the processor's cache
 		}
 	}
-	return raft.Log{Data: data, Extensions: withChecksum(sum)}
+	return raft.Log{Data: data, Extensions: checksumExtension(sum)}
 }
 
-// apply gives an entry to raft and waits for what the state machine answers. There is no time limit, but it does not
-// wait for ever: raft answers when the entry is committed or the leadership is lost. If a leader's disk hangs, the
+// applyEntry gives an entry to raft and waits for what the state machine answers. There is no time limit, but it does
+// not wait for ever: raft answers when the entry is committed or the leadership is lost. If a leader's disk hangs, the
 // journal's watchdog ends it.
-func (r *Replica) apply(entry raft.Log) (any, error) {
-	r.applying.RLock()
-	defer r.applying.RUnlock()
-	future := r.current().raft.ApplyLog(entry, enqueueTimeout)
+func (r *Replica) applyEntry(entry raft.Log) (any, error) {
+	r.applyMu.RLock()
+	defer r.applyMu.RUnlock()
+	future := r.currentRaft().raft.ApplyLog(entry, enqueueTimeout)
 	if err := future.Error(); err != nil {
 		return nil, err
 	}
@@ -342,8 +343,8 @@ func (r *Replica) apply(entry raft.Log) (any, error) {
 	return response, nil
 }
 
-// answerAll ends operations with an error.
-func answerAll(operations []Operation, err error) {
+// failAll ends operations with an error.
+func failAll(operations []Operation, err error) {
 	for i := range operations {
 		operations[i].Done(nil, err)
 	}
@@ -357,8 +358,8 @@ func answerAll(operations []Operation, err error) {
 
 const checksumBytes = 4
 
-// withChecksum returns the Extensions of an entry whose data has this CRC; 0 is not known.
-func withChecksum(sum uint32) []byte {
+// checksumExtension returns the Extensions of an entry whose data has this CRC; 0 is not known.
+func checksumExtension(sum uint32) []byte {
 	if sum == 0 {
 		return nil
 	}
@@ -373,13 +374,13 @@ func checksumOf(l *raft.Log) uint32 {
 	return binary.LittleEndian.Uint32(l.Extensions)
 }
 
-// takeChecksum gives the entry of an append request the CRC of its data, if it is the only entry. Its data is then the
-// end of the body, so its CRC follows from the CRC of the body and that of the bytes before the data.
-func takeChecksum(r *raft.AppendEntriesRequest, body []byte, bodySum uint32) {
+// deriveChecksum gives the entry of an append request the CRC of its data, if it is the only entry. Its data is then
+// the end of the body, so its CRC follows from the CRC of the body and that of the bytes before the data.
+func deriveChecksum(r *raft.AppendEntriesRequest, body []byte, bodySum uint32) {
 	if len(r.Entries) != 1 {
 		return
 	}
 	entry := r.Entries[0]
 	before := crc32.Checksum(body[:len(body)-len(entry.Data)], castagnoli)
-	entry.Extensions = withChecksum(checksum.Combine(before, bodySum, int64(len(entry.Data))))
+	entry.Extensions = checksumExtension(checksum.Combine(before, bodySum, int64(len(entry.Data))))
 }

@@ -58,7 +58,7 @@ func TestABatchKeepsItsBounds(t *testing.T) {
 		require.NoError(t, b.add(Operation{Data: make([]byte, size)}))
 	}
 	var sizes [][]int
-	for n, _ := b.waiting(); n > 0; n, _ = b.waiting() {
+	for n, _ := b.pendingSize(); n > 0; n, _ = b.pendingSize() {
 		var batch []int
 		for _, op := range b.nextBatch() {
 			batch = append(batch, len(op.Data))
@@ -67,6 +67,6 @@ func TestABatchKeepsItsBounds(t *testing.T) {
 	}
 	require.Equal(t, [][]int{{10, 10, 10}, {10}, {90}, {20}, {200}}, sizes,
 		"at least one each time, even one that is too large")
-	_, bytes := b.waiting()
+	_, bytes := b.pendingSize()
 	require.Zero(t, bytes)
 }

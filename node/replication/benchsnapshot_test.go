@@ -18,7 +18,7 @@ func BenchmarkSnapshotFile(b *testing.B) {
 			if disk == "memory" {
 				host.Disk = memdisk.New()
 			}
-			s, err := openSnapshotStore(host, "snapshots", &pace{clock: &nodetest.HastyClock{Clock: host.Clock}})
+			s, err := openSnapshotStore(host, "snapshots", &rateLimiter{clock: &nodetest.HastyClock{Clock: host.Clock}})
 			require.NoError(b, err)
 			piece := make([]byte, 256<<10+4)
 			for i := range piece {

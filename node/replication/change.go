@@ -85,9 +85,9 @@ func (r *Replica) change(ctx context.Context, index uint64, fits func(*Configura
 	}
 	done := make(chan error, 1)
 	started := r.tasks.Go(r.cfg.Name+" change of members", func(context.Context) {
-		r.applying.RLock() // see Replica.stop
-		defer r.applying.RUnlock()
-		err := begin(r.current().raft, latest.Index).Error()
+		r.applyMu.RLock() // see Replica.stop
+		defer r.applyMu.RUnlock()
+		err := begin(r.currentRaft().raft, latest.Index).Error()
 		if errors.Is(err, node.ErrDiskFull) {
 			// raft goes by the new configuration all the same, and would take it for committed when another entry with its index
 			// is.

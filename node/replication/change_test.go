@@ -23,7 +23,7 @@ const firstAdded = 1 << 16
 
 func changingConfig() Config {
 	cfg := testConfig()
-	cfg.Admits = func(MemberName) bool { return true }
+	cfg.IsMember = func(MemberName) bool { return true }
 	return cfg
 }
 
@@ -121,7 +121,7 @@ func TestAllMembersAreReplaced(t *testing.T) {
 func TestAStartAsksTheLatestMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := changingConfig()
-		cfg.AsksMembers = true
+		cfg.VerifyAtStart = true
 		c := newTestCluster(t, 3, cfg)
 		propose(t, c.leader(t), "a")
 		for _, old := range slices.Clone(c.hosts[1:]) {
@@ -339,14 +339,14 @@ func TestARemovedReplicaIsDeleted(t *testing.T) {
 		require.NoError(t, removed.replica.Snapshot())
 		c.leave(t, removed)
 		number, groups := c.cfg.GroupID, removed.node
-		require.Equal(t, []uint32{number}, groups.Held())
+		require.Equal(t, []uint32{number}, groups.StoredReplicas())
 		require.Error(t, groups.Delete(number), "it still runs")
 		removed.replica.Close()
 		require.NoError(t, removed.journal.Group(number).SetHardState(wal.HardState{Term: removedTerm}),
 			"a crash ends the deletion here")
 		groups.finishDeletions(t.Context())
 		require.NoError(t, groups.Delete(number), "once more")
-		require.Empty(t, groups.Held())
+		require.Empty(t, groups.StoredReplicas())
 		require.Zero(t, removed.journal.Group(number).LastIndex())
 		names, err := removed.disk.List("snapshots")
 		require.NoError(t, err)
@@ -364,8 +364,8 @@ func TestAnEntryThatIsReadChangesNoMembers(t *testing.T) {
 		s := &logStore{group: openGroup(t, emptyHost(t)), members: newMembers([]Member{{ID: "a"}})}
 		configuration := raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{ID: "b", Address: "b"}}})
 		require.NoError(t, s.StoreLog(&raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: configuration}))
-		s.members.cutOff(1, true)
-		s.scanned.Store(true)
+		s.members.truncateFrom(1, true)
+		s.initialScanDone.Store(true)
 		require.NoError(t, s.GetLog(1, &raft.Log{}))
 		require.Equal(t, []MemberName{"a"}, s.members.latest().Voters)
 	})
@@ -378,20 +378,20 @@ func TestMembersAreThoseOfTheLogAndTheSnapshot(t *testing.T) {
 	}
 	m := newMembers([]Member{{ID: "a"}})
 	require.Equal(t, at(0, "a"), *m.latest())
-	m.learn(at(5, "a", "b"))
-	m.learn(at(1, "a"))
+	m.record(at(5, "a", "b"))
+	m.record(at(1, "a"))
 	require.Equal(t, at(5, "a", "b"), *m.latest(), "an older entry was read again")
-	m.learn(at(7, "a", "b", "c"))
-	m.cutOff(7, false)
+	m.record(at(7, "a", "b", "c"))
+	m.truncateFrom(7, false)
 	require.Equal(t, at(5, "a", "b"), *m.latest())
-	m.learn(at(9, "x"))
-	m.learnSnapshot(at(8, "b"))
-	m.cutOff(1, true)
+	m.record(at(9, "x"))
+	m.recordSnapshot(at(8, "b"))
+	m.truncateFrom(1, true)
 	require.Equal(t, at(8, "b"), *m.latest(), "a snapshot has replaced the log")
-	m.learnSnapshot(at(6, "a"))
-	m.cutOff(1, true)
+	m.recordSnapshot(at(6, "a"))
+	m.truncateFrom(1, true)
 	require.Equal(t, at(8, "b"), *m.latest(), "an older snapshot was complete only now")
-	m.learn(at(9, "x"))
-	m.learn(at(9, "y"))
+	m.record(at(9, "x"))
+	m.record(at(9, "y"))
 	require.Equal(t, at(9, "y"), *m.latest(), "another entry has taken its place")
 }

@@ -26,7 +26,7 @@ func TestAReceivedEntryGetsTheChecksumOfItsData(t *testing.T) {
 		d.u32()
 		got, _, err := decodeAppendRequest(d)
 		require.NoError(t, err)
-		takeChecksum(got, body, crc32.Checksum(body, castagnoli))
+		deriveChecksum(got, body, crc32.Checksum(body, castagnoli))
 		return got
 	}
 	for _, n := range []int{1, 2, 3, 100, 1023, 1 << 20} {
@@ -44,7 +44,7 @@ func TestAReceivedEntryGetsTheChecksumOfItsData(t *testing.T) {
 func TestAKnownChecksumIsNotComputedAgain(t *testing.T) {
 	data := []byte("data")
 	parts := encodeAppendRequest(9, &raft.AppendEntriesRequest{Entries: []*raft.Log{
-		{Index: 1, Data: data}, {Index: 2, Data: data, Extensions: withChecksum(77)},
+		{Index: 1, Data: data}, {Index: 2, Data: data, Extensions: checksumExtension(77)},
 	}}, 0)
 	require.Equal(t, rpc.Part{Data: data, Immutable: true}, parts[1])
 	require.Equal(t, rpc.Part{Data: data, Immutable: true, Checksum: 77}, parts[3])
@@ -65,7 +65,7 @@ func TestEveryHostKnowsTheChecksums(t *testing.T) {
 		}
 		for _, h := range c.hosts {
 			known := 0
-			for index := uint64(1); index <= h.replica.logs.last(); index++ {
+			for index := uint64(1); index <= h.replica.logs.lastIndex(); index++ {
 				var entry raft.Log
 				require.NoError(t, h.replica.logs.GetLog(index, &entry))
 				if sum := checksumOf(&entry); sum != 0 {

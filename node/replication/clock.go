@@ -31,21 +31,21 @@ const (
 	// longest call whose answer counts as a reading of a clock, because the answer may have been written at any time
 	// during the call.
 	clockTolerance = time.Second
-	// slowdown sets the pace of a group's time while it is ahead of the clocks: it runs slower by 1/slowdown. It never
-	// stands still. Otherwise, if a clock was set back by an hour, no timeout would end for an hour.
-	slowdown = 100
-	// wrongMs is how far behind a group's time a clock must be to be wrong for certain.
-	wrongMs = 60 * 1000
+	// slowdownDivisor sets the pace of a group's time while it is ahead of the clocks: it runs slower by 1/slowdown. It
+	// never stands still. Otherwise, if a clock was set back by an hour, no timeout would end for an hour.
+	slowdownDivisor = 100
+	// faultyClockMs is how far behind a group's time a clock must be to be wrong for certain.
+	faultyClockMs = 60 * 1000
 	// outageMaxMs is how far a group's time leaps if less than a majority of clocks say so: the longest time for which all
 	// hosts may have been off.
 	outageMaxMs = 30 * 24 * 3600 * 1000
 )
 
-// moment is what both clocks of this host show at once. The wall clock can be set. The monotonic clock cannot, but it
-// stands still while a machine is suspended.
-type moment struct {
-	wallMs  int64         // since 1970, by the wall clock
-	running time.Duration // since the process started, by the monotonic clock
+// localTime is what both clocks of this host show at once. The wall clock can be set. The monotonic clock cannot, but
+// it stands still while a machine is suspended.
+type localTime struct {
+	wallMs int64         // since 1970, by the wall clock
+	uptime time.Duration // since the process started, by the monotonic clock
 }
 
 // memberClocks is what this host has heard of the clocks of others, for all groups. It is safe for concurrent use.
@@ -53,25 +53,25 @@ type memberClocks struct {
 	clock node.Clock
 	start time.Time
 
-	mu    sync.Mutex // guards heard
-	heard map[string]clockReading
+	mu       sync.Mutex // guards heard
+	readings map[string]clockReading
 }
 
 // clockReading says that a host's clock showed ms at a moment, or within clockTolerance after it.
 type clockReading struct {
 	ms int64
-	at moment
+	at localTime
 	// aheadMs is how far the clock was ahead of this host's, if it was read in the middle of the call.
 	aheadMs int64
 }
 
 func newMemberClocks(clock node.Clock) *memberClocks {
-	return &memberClocks{clock: clock, start: clock.Now(), heard: make(map[string]clockReading)}
+	return &memberClocks{clock: clock, start: clock.Now(), readings: make(map[string]clockReading)}
 }
 
-func (c *memberClocks) now() moment {
+func (c *memberClocks) now() localTime {
 	now := c.clock.Now()
-	return moment{wallMs: now.UnixMilli(), running: now.Sub(c.start)}
+	return localTime{wallMs: now.UnixMilli(), uptime: now.Sub(c.start)}
 }
 
 const clockBytes = 8
@@ -81,8 +81,8 @@ func (c *memberClocks) appendClock(answer []byte) []byte {
 	return binary.LittleEndian.AppendUint64(answer, uint64(c.clock.Now().UnixMilli()))
 }
 
-// cutClock takes the clock off a host's answer.
-func cutClock(answer []byte) (rest []byte, ms int64, err error) {
+// splitClock takes the clock off a host's answer.
+func splitClock(answer []byte) (rest []byte, ms int64, err error) {
 	at := len(answer) - clockBytes
 	if at < 0 {
 		return nil, 0, fmt.Errorf("%w: an answer of %d bytes has no clock", errMessage, len(answer))
@@ -90,14 +90,14 @@ func cutClock(answer []byte) (rest []byte, ms int64, err error) {
 	return answer[:at], int64(binary.LittleEndian.Uint64(answer[at:])), nil
 }
 
-// hear notes what a host's clock showed at some time between two moments.
-func (c *memberClocks) hear(hostID string, ms int64, from, to moment) {
-	if to.running-from.running > clockTolerance {
+// recordReading notes what a host's clock showed at some time between two moments.
+func (c *memberClocks) recordReading(hostID string, ms int64, from, to localTime) {
+	if to.uptime-from.uptime > clockTolerance {
 		return // such a reading is too vague; an earlier one is better
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.heard[hostID] = clockReading{ms: ms, at: from, aheadMs: ms - (from.wallMs+to.wallMs)/2}
+	c.readings[hostID] = clockReading{ms: ms, at: from, aheadMs: ms - (from.wallMs+to.wallMs)/2}
 }
 
 // hostTime is what the clock of a host shows.
@@ -106,18 +106,19 @@ type hostTime struct {
 	ms     int64
 }
 
-// known appends what the clocks of the members show now, in rising order, and leaves out clocks that it does not know.
-// A reading from before this host's own clock was set does not count. Perhaps it was set because all hosts had been
-// suspended. The reading is then too old by the time of the suspension.
-func (c *memberClocks) known(times []hostTime, members []MemberName, self MemberName, now moment) []hostTime {
+// appendKnownTimes appends what the clocks of the members show now, in rising order, and leaves out clocks that it does
+// not know. A reading from before this host's own clock was set does not count. Perhaps it was set because all hosts
+// had been suspended. The reading is then too old by the time of the suspension.
+func (c *memberClocks) appendKnownTimes(times []hostTime, members []MemberName, self MemberName,
+	now localTime) []hostTime {
 	c.mu.Lock()
 	for _, m := range members {
 		if m == self {
 			times = append(times, hostTime{self.HostID(), now.wallMs})
 			continue
 		}
-		reading, ok := c.heard[m.HostID()]
-		passedMs := (now.running - reading.at.running).Milliseconds()
+		reading, ok := c.readings[m.HostID()]
+		passedMs := (now.uptime - reading.at.uptime).Milliseconds()
 		setByMs := now.wallMs - reading.at.wallMs - passedMs
 		if ok && max(setByMs, -setByMs) <= clockTolerance.Milliseconds() {
 			times = append(times, hostTime{m.HostID(), reading.ms + passedMs})
@@ -134,79 +135,79 @@ type groupClock struct {
 	members *members
 	self    MemberName
 
-	mu     sync.Mutex // guards the fields below
-	lastMs int64      // the group's time had reached lastMs when this host had been running for lastAt
-	lastAt time.Duration
+	mu         sync.Mutex // guards the fields below
+	lastMs     int64      // the group's time had reached lastMs when this host had been running for lastUptime
+	lastUptime time.Duration
 }
 
-// reached notes that the group's time is at least ms.
-func (g *groupClock) reached(ms int64, now moment) {
+// advanceTo notes that the group's time is at least ms.
+func (g *groupClock) advanceTo(ms int64, now localTime) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if ms > g.leastLocked(now) {
-		g.lastMs, g.lastAt = ms, now.running
+	if ms > g.lowerBoundLocked(now) {
+		g.lastMs, g.lastUptime = ms, now.uptime
 	}
 }
 
-// passed notes that an entry with this time was applied.
-func (g *groupClock) passed(ms int64) { g.reached(ms, g.clocks.now()) }
+// observeApplied notes that an entry with this time was applied.
+func (g *groupClock) observeApplied(ms int64) { g.advanceTo(ms, g.clocks.now()) }
 
-// begun reports whether this host has applied an operation of the group, or restored one.
-func (g *groupClock) begun() bool {
+// initialized reports whether this host has applied an operation of the group, or restored one.
+func (g *groupClock) initialized() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.lastMs > 0
 }
 
-// begin gives a group that has not begun the latest time that another group of this host has reached.
-func (g *groupClock) begin(others []*Replica, now moment) {
+// initFrom gives a group that has not begun the latest time that another group of this host has reached.
+func (g *groupClock) initFrom(others []*Replica, now localTime) {
 	for _, r := range others {
-		if ms := r.clock.least(now); ms > 0 {
-			g.reached(ms, now)
+		if ms := r.clock.lowerBound(now); ms > 0 {
+			g.advanceTo(ms, now)
 		}
 	}
 }
 
-// least returns the time that the group has reached even if it is ahead of the clocks, or 0 if it has not begun.
-func (g *groupClock) least(now moment) int64 {
+// lowerBound returns the time that the group has reached even if it is ahead of the clocks, or 0 if it has not begun.
+func (g *groupClock) lowerBound(now localTime) int64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.lastMs == 0 {
 		return 0
 	}
-	return g.leastLocked(now)
+	return g.lowerBoundLocked(now)
 }
 
-// leastLocked returns the time that the group has reached even if it is ahead of the clocks.
-func (g *groupClock) leastLocked(now moment) int64 {
-	passed := now.running - g.lastAt
-	return g.lastMs + (passed - passed/slowdown).Milliseconds()
+// lowerBoundLocked returns the time that the group has reached even if it is ahead of the clocks.
+func (g *groupClock) lowerBoundLocked(now localTime) int64 {
+	passed := now.uptime - g.lastUptime
+	return g.lastMs + (passed - passed/slowdownDivisor).Milliseconds()
 }
 
-// at returns the group's time in milliseconds since 1970. ok is false if too few clocks are known to be certain of it;
-// a leader learns them within a heartbeat.
-func (g *groupClock) at(now moment) (ms int64, ok bool) {
+// timeAt returns the group's time in milliseconds since 1970. ok is false if too few clocks are known to be certain of
+// it; a leader learns them within a heartbeat.
+func (g *groupClock) timeAt(now localTime) (ms int64, ok bool) {
 	var room [membersMax]hostTime
 	voters := g.members.latest().Voters
-	least, most, ok := g.agreed(g.clocks.known(room[:0], voters, g.self, now), len(voters), now)
+	least, most, ok := g.majorityTime(g.clocks.appendKnownTimes(room[:0], voters, g.self, now), len(voters), now)
 	if !ok {
 		return least, false
 	}
-	return max(least, corrected(now.wallMs, most)), true
+	return max(least, clampToMajority(now.wallMs, most)), true
 }
 
-// agreed returns the time that the group has reached, and the latest one that the clocks of a majority of so many
+// majorityTime returns the time that the group has reached, and the latest one that the clocks of a majority of so many
 // voters have reached. ok is false if too few clocks are known.
-func (g *groupClock) agreed(known []hostTime, voters int, now moment) (least, most int64, ok bool) {
-	least = g.least(now)
+func (g *groupClock) majorityTime(known []hostTime, voters int, now localTime) (least, most int64, ok bool) {
+	least = g.lowerBound(now)
 	begun := least > 0
 	quorum := voters/2 + 1
 	at := len(known) - quorum
-	if at < 0 || !begun && len(known) < voters && known[len(known)-1].ms-known[0].ms > wrongMs {
+	if at < 0 || !begun && len(known) < voters && known[len(known)-1].ms-known[0].ms > faultyClockMs {
 		return least, 0, false
 	}
 	wrong := 0 // how many clocks are wrong for certain; they are the first
-	for wrong < len(known) && known[wrong].ms < least-wrongMs {
+	for wrong < len(known) && known[wrong].ms < least-faultyClockMs {
 		wrong++
 	}
 	if at < wrong && wrong <= voters-quorum && known[wrong].ms <= least+outageMaxMs {
@@ -215,17 +216,18 @@ func (g *groupClock) agreed(known []hostTime, voters int, now moment) (least, mo
 	return least, known[at].ms, true
 }
 
-// corrected returns the time of this host's clock, kept near that of a majority.
-func corrected(own, most int64) int64 {
+// clampToMajority returns the time of this host's clock, kept near that of a majority.
+func clampToMajority(own, most int64) int64 {
 	tolerance := clockTolerance.Milliseconds()
 	return min(max(own, most-tolerance), most+tolerance)
 }
 
-// wrong returns the members whose clocks are too far from those of the majority, and how far ahead each of them is.
-func (g *groupClock) wrong(now moment) []hostTime {
+// skewedClocks returns the members whose clocks are too far from those of the majority, and how far ahead each of them
+// is.
+func (g *groupClock) skewedClocks(now localTime) []hostTime {
 	voters := g.members.latest().Voters
-	known := g.clocks.known(nil, voters, g.self, now)
-	_, most, ok := g.agreed(known, len(voters), now)
+	known := g.clocks.appendKnownTimes(nil, voters, g.self, now)
+	_, most, ok := g.majorityTime(known, len(voters), now)
 	if !ok {
 		return nil
 	}

@@ -15,16 +15,16 @@ const (
 
 // clockOf returns host 0's clock of a group of so many hosts. It has heard what the clocks of the others show at the
 // moment trueTime, when it has been running for an hour.
-func clockOf(members int, heard ...int64) (*groupClock, moment) {
-	g := &groupClock{clocks: &memberClocks{heard: map[string]clockReading{}}, self: "0"}
+func clockOf(members int, heard ...int64) (*groupClock, localTime) {
+	g := &groupClock{clocks: &memberClocks{readings: map[string]clockReading{}}, self: "0"}
 	var voters []Member
 	for i := range members {
 		voters = append(voters, Member{ID: fmt.Sprint(i)})
 	}
 	g.members = newMembers(voters)
-	now := moment{wallMs: trueTime, running: time.Hour}
+	now := localTime{wallMs: trueTime, uptime: time.Hour}
 	for i, ms := range heard {
-		g.clocks.hear(fmt.Sprint(i+1), ms, now, now)
+		g.clocks.recordReading(fmt.Sprint(i+1), ms, now, now)
 	}
 	return g, now
 }
@@ -62,14 +62,14 @@ func TestAMinorityOfWrongClocksDoesNotMoveTheTime(t *testing.T) {
 				c.others[i] += trueTime
 			}
 			g, now := clockOf(c.members, c.others...)
-			g.reached(trueTime-3*yearMs/365, now) // three days ago, before all hosts were stopped
+			g.advanceTo(trueTime-3*yearMs/365, now) // three days ago, before all hosts were stopped
 			now.wallMs += c.own
 			// Its clock was wrong when it heard the others, too.
-			for id, reading := range g.clocks.heard {
+			for id, reading := range g.clocks.readings {
 				reading.at.wallMs += c.own
-				g.clocks.heard[id] = reading
+				g.clocks.readings[id] = reading
 			}
-			ms, ok := g.at(now)
+			ms, ok := g.timeAt(now)
 			require.True(t, ok)
 			require.Equal(t, c.want, ms-trueTime)
 		})
@@ -81,10 +81,10 @@ func TestAMinorityOfWrongClocksDoesNotMoveTheTime(t *testing.T) {
 func TestANewGroupWaitsForTheClockThatDecides(t *testing.T) {
 	for _, wrong := range []int64{-yearMs, yearMs} {
 		g, now := clockOf(3, trueTime+wrong)
-		_, ok := g.at(now)
+		_, ok := g.timeAt(now)
 		require.False(t, ok)
-		g.clocks.hear("2", trueTime, now, now)
-		ms, ok := g.at(now)
+		g.clocks.recordReading("2", trueTime, now, now)
+		ms, ok := g.timeAt(now)
 		require.True(t, ok)
 		require.Equal(t, trueTime, ms)
 	}
@@ -95,10 +95,10 @@ func TestANewGroupBeginsWithTheTimeOfOthers(t *testing.T) {
 	for _, wrong := range []int64{-yearMs, yearMs} {
 		g, now := clockOf(3, trueTime+wrong)
 		older, _ := clockOf(3)
-		older.reached(trueTime-1000, now)
+		older.advanceTo(trueTime-1000, now)
 		fresh, _ := clockOf(3)
-		g.begin([]*Replica{{clock: older}, {clock: fresh}, {clock: g}}, now)
-		ms, ok := g.at(now)
+		g.initFrom([]*Replica{{clock: older}, {clock: fresh}, {clock: g}}, now)
+		ms, ok := g.timeAt(now)
 		require.True(t, ok)
 		require.Equal(t, trueTime, ms)
 	}
@@ -106,30 +106,30 @@ func TestANewGroupBeginsWithTheTimeOfOthers(t *testing.T) {
 
 func TestTimeIsUncertainWithoutAMajority(t *testing.T) {
 	g, now := clockOf(5, trueTime)
-	_, ok := g.at(now)
+	_, ok := g.timeAt(now)
 	require.False(t, ok)
 	later := now
-	later.running += clockTolerance + 1
-	g.clocks.hear("2", trueTime, now, later)
-	_, ok = g.at(now)
+	later.uptime += clockTolerance + 1
+	g.clocks.recordReading("2", trueTime, now, later)
+	_, ok = g.timeAt(now)
 	require.False(t, ok, "the answer to a long call does not tell what a clock shows")
-	g.clocks.hear("2", trueTime, now, now)
-	_, ok = g.at(now)
+	g.clocks.recordReading("2", trueTime, now, now)
+	_, ok = g.timeAt(now)
 	require.True(t, ok)
 }
 
 // While all hosts were suspended, their monotonic clocks stood still. So readings from before are too old.
 func TestReadingsFromBeforeTheClockWasSetDoNotCount(t *testing.T) {
 	g, now := clockOf(3, trueTime, trueTime)
-	now.running, now.wallMs = now.running+time.Minute, now.wallMs+60_000
-	ms, ok := g.at(now)
+	now.uptime, now.wallMs = now.uptime+time.Minute, now.wallMs+60_000
+	ms, ok := g.timeAt(now)
 	require.True(t, ok)
 	require.Equal(t, trueTime+60_000, ms)
 	now.wallMs += 3600_000
-	_, ok = g.at(now)
+	_, ok = g.timeAt(now)
 	require.False(t, ok)
-	g.clocks.hear("2", now.wallMs, now, now)
-	ms, ok = g.at(now)
+	g.clocks.recordReading("2", now.wallMs, now, now)
+	ms, ok = g.timeAt(now)
 	require.True(t, ok)
 	require.Equal(t, now.wallMs, ms)
 }
@@ -137,22 +137,22 @@ func TestReadingsFromBeforeTheClockWasSetDoNotCount(t *testing.T) {
 // If a group's time is ahead of all clocks, it runs slower by a hundredth until they have caught up.
 func TestTimeNeverStandsStill(t *testing.T) {
 	g, now := clockOf(3, trueTime, trueTime)
-	g.reached(trueTime+10_000, now)
+	g.advanceTo(trueTime+10_000, now)
 	for _, c := range []struct{ after, want int64 }{{0, 10_000}, {100, 109_000}, {999, 999_010}, {1000, 1000_000},
 		{2000, 2000_000}} {
-		later := moment{now.wallMs + c.after*1000, now.running + time.Duration(c.after)*time.Second}
-		ms, ok := g.at(later)
+		later := localTime{now.wallMs + c.after*1000, now.uptime + time.Duration(c.after)*time.Second}
+		ms, ok := g.timeAt(later)
 		require.True(t, ok)
 		require.Equal(t, c.want, ms-trueTime, "after %d s", c.after)
-		g.reached(ms, later) // entries on the way change nothing
+		g.advanceTo(ms, later) // entries on the way change nothing
 	}
 }
 
 func TestWrongClocksAreFound(t *testing.T) {
 	g, now := clockOf(3, trueTime+yearMs, trueTime)
-	require.Equal(t, []hostTime{{"1", yearMs}}, g.wrong(now))
+	require.Equal(t, []hostTime{{"1", yearMs}}, g.skewedClocks(now))
 	g, now = clockOf(3, trueTime+1500, trueTime)
-	require.Empty(t, g.wrong(now))
+	require.Empty(t, g.skewedClocks(now))
 	g, now = clockOf(3, trueTime+yearMs, trueTime+yearMs)
-	require.Equal(t, []hostTime{{"0", -yearMs}}, g.wrong(now), "a majority is believed")
+	require.Equal(t, []hostTime{{"0", -yearMs}}, g.skewedClocks(now), "a majority is believed")
 }

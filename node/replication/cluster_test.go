@@ -29,7 +29,7 @@ import (
 const patience = time.Minute
 
 // runVirtual is t.Run in virtual time. Every test that starts a replica runs in virtual time, on a network and disks in
-// memory. If such a test hangs, a goroutine waits for a sync.Mutex whose holder waits for time to pass: see longLock.
+// memory. If such a test hangs, a goroutine waits for a sync.Mutex whose holder waits for time to pass: see fifoLock.
 func runVirtual(t *testing.T, name string, test func(t *testing.T)) {
 	t.Helper()
 	t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
@@ -56,7 +56,7 @@ type logMachine struct {
 	// restores takes this long for each MiB.
 	restores time.Duration
 	fault    string   // an operation that it cannot apply
-	held     longLock // Apply waits while a test holds it
+	held     fifoLock // Apply waits while a test holds it
 }
 
 func (m *logMachine) Apply(now int64, operations [][]byte) []any {

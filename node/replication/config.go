@@ -43,7 +43,7 @@ type Config struct {
 	Members []Member
 	// Admits, if not nil, reports whether a replica belongs to the group although the log of this host does not say so. A
 	// log may be old, and then its host must still hear the members that came later. Default nil.
-	Admits func(MemberName) bool
+	IsMember func(MemberName) bool
 	// Preferred makes this host lead the group after a cold start of the whole cluster, so that leaders are spread:
 	// the others wait three times as long before their first campaign.
 	Preferred bool
@@ -52,25 +52,25 @@ type Config struct {
 	// returns ErrMayNotRejoin if the host still holds data of the group. A replica that was stopped while it rejoined
 	// goes on rejoining, whatever is set here.
 	Rejoin bool
-	// AsksMembers makes the replica ask the other members at every start, before it takes part (memory.go). They know
+	// VerifyAtStart makes the replica ask the other members at every start, before it takes part (memory.go). They know
 	// whether this host's data folder is an old copy, and whether another process runs on a copy of it. Set it if
 	// nothing else checks that. The start then takes a few round trips longer if all members answer, and 3 s longer if
 	// only a majority does. Without a majority it waits.
-	AsksMembers bool
-	// FoundedByAll makes the first start of the whole group wait for all members, and not for a majority. Otherwise two
-	// members that have lost their disks would form the group anew while the third, which has everything, is away. It
-	// needs AsksMembers.
-	FoundedByAll bool
-	// NoteLate, if not nil, is called before this host takes part in a group that is FoundedByAll, if it has nothing of
-	// the group and others have. It has then lost its disk, although nobody said so (Rejoin). Or it was slow in the
-	// moment of the founding, as less than half of the members can be. An error ends the host.
-	NoteLate func() error
-	// Late says that NoteLate was called for another group, so this host has probably lost its disk. Members that have
-	// all done so do not form this group. It needs AsksMembers.
-	Late bool
-	// NeverAnew keeps members that have all lost their disks (Rejoin) from forming the group anew. It stands still
+	VerifyAtStart bool
+	// BootstrapNeedsAll makes the first start of the whole group wait for all members, and not for a majority. Otherwise
+	// two members that have lost their disks would form the group anew while the third, which has everything, is away. It
+	// needs VerifyAtStart.
+	BootstrapNeedsAll bool
+	// OnLateJoin, if not nil, is called before this host takes part in a group that is BootstrapNeedsAll, if it has
+	// nothing of the group and others have. It has then lost its disk, although nobody said so (Rejoin). Or it was slow in
+	// the moment of the founding, as less than half of the members can be. An error ends the host.
+	OnLateJoin func() error
+	// JoinedLate says that OnLateJoin was called for another group, so this host has probably lost its disk. Members that
+	// have all done so do not form this group. It needs VerifyAtStart.
+	JoinedLate bool
+	// NeverRebootstrap keeps members that have all lost their disks (Rejoin) from forming the group anew. It stands still
 	// instead. Set it if others remember what the group said, and an empty one would say something else.
-	NeverAnew bool
+	NeverRebootstrap bool
 
 	// HeartbeatTimeout is how long a follower waits without word from a leader before it campaigns (up to twice
 	// this, at random). Default 500 ms: the median gap after a leader's death stays near a second, and an fsync of
@@ -117,24 +117,24 @@ type Config struct {
 	// time. If it is nil, the next snapshot is expected to be as large as the newest. Default nil.
 	StateBytes func() int64
 
-	// Answer, if not nil, answers what the state machines of other members ask (Replica.Ask). It may be called at any
-	// time, also concurrently. Default nil.
-	Answer func(ctx context.Context, question []byte) ([]byte, error)
+	// Answer, if not nil, answers what the state machines of other members ask (Replica.QueryPeer). It may be called at
+	// any time, also concurrently. Default nil.
+	HandleQuery func(ctx context.Context, question []byte) ([]byte, error)
 	// Prepare, if not nil, is called before a snapshot of another member, up to index, replaces the state. The snapshot is
 	// refused as long as Prepare returns an error, and the other member tries again. It must not go on after ctx has
 	// ended. Default nil.
-	Prepare func(ctx context.Context, from MemberName, index uint64) error
+	PrepareRestore func(ctx context.Context, from MemberName, index uint64) error
 
 	// Behind, if not nil, returns an error while this replica must not take more entries from its leader, because its
 	// state machine cannot keep up. It must be quick. Default nil.
-	Behind func() error
+	CheckBackpressure func() error
 
 	// Level, if not nil, returns the level to which the group may rise (package level), because all hosts support it.
 	// While this host leads, the group rises to it within CheckInterval. It may be called at any time. Default nil.
 	Level func() int
 	// Begins, if not nil, returns the level at which the group begins if this host leads it first. It is raised to the
 	// oldest that this program supports. Default nil, which is that level.
-	Begins func() int
+	InitialLevel func() int
 	// Supports are the levels that this program can work with. Default level.Supported().
 	Supports level.Range
 
@@ -210,7 +210,7 @@ func (c Config) Validate() error {
 
 func (c Config) validateMembers() error {
 	if c.Empty {
-		if len(c.Members) > 0 || c.Rejoin || c.Admits == nil {
+		if len(c.Members) > 0 || c.Rejoin || c.IsMember == nil {
 			return errors.New("a replica that does not form its group has no first members, and must be told whom to hear")
 		}
 		return nil

@@ -59,7 +59,7 @@ func (r *Replica) askForDigest(ctx context.Context) {
 	if !r.IsLeader() || !r.digests.due() {
 		return
 	}
-	if _, err := r.apply(raft.Log{Data: digestEntry()}); err != nil && ctx.Err() == nil {
+	if _, err := r.applyEntry(raft.Log{Data: digestEntry()}); err != nil && ctx.Err() == nil {
 		r.groups.host.Log.Debug("digest not asked for", "group", r.cfg.Name, "error", err)
 	}
 }

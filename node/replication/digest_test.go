@@ -221,7 +221,7 @@ func TestHashingEndsWithItsContext(t *testing.T) {
 // barrier with a time long past.
 func TestADigestEntryChangesNothing(t *testing.T) {
 	asked := uint64(0)
-	f := fsm{name: "test", machine: &logMachine{}, last: 1000, tellClock: func(int64) {},
+	f := fsm{name: "test", machine: &logMachine{}, lastTimeMs: 1000, observeTime: func(int64) {},
 		takeDigest: func(index uint64, capture func() (fsmSnapshot, error)) {
 			asked = index
 			state, err := capture()
@@ -230,7 +230,7 @@ func TestADigestEntryChangesNothing(t *testing.T) {
 		}}
 	require.Empty(t, f.Apply(&raft.Log{Index: 9, Data: digestEntry()}))
 	require.Equal(t, uint64(9), asked)
-	require.Equal(t, int64(1000), f.last)
+	require.Equal(t, int64(1000), f.lastTimeMs)
 	require.Empty(t, f.Apply(&raft.Log{Index: 10, Data: appendEntryHeader(nil, 1001, 0)}), "a barrier")
 	require.Len(t,
 		f.Apply(&raft.Log{Index: 11, Data: appendOperation(appendEntryHeader(nil, digestTime, 1), []byte("x"))}), 1,

@@ -25,7 +25,7 @@ const (
 // journal and the reserve may take all room first, and then the host ends.
 func smallDisk(t *testing.T) *memdisk.Disk {
 	disk := memdisk.New()
-	require.NoError(t, (&Groups{host: node.Host{Disk: disk}}).noteLevel(2))
+	require.NoError(t, (&Groups{host: node.Host{Disk: disk}}).persistLevel(2))
 	disk.SetCapacity(4*smallSegment + smallSegment/2)
 	return disk
 }

@@ -26,7 +26,7 @@ var (
 
 // RemoteError turns an error of Submit, Propose or ReadBarrier into an answer for a client on another host. Its code
 // says whether the operation may take effect. uncertain is the code for errors that do not rule this out. hint is the
-// result of Replica.Hint.
+// result of Replica.LeaderHint.
 func RemoteError(err error, uncertain rpc.Code, hint string) *rpc.RemoteError {
 	code := uncertain
 	switch {

@@ -59,8 +59,8 @@ import (
 //
 // A disk that hangs does not block raft, so only the journal's watchdog ends such a host (wal.Config.WriteDeadline).
 
-// acknowledges reports whether a follower's answer says that it has stored entries.
-func acknowledges(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) bool {
+// acknowledgesEntries reports whether a follower's answer says that it has stored entries.
+func acknowledgesEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) bool {
 	return resp.Success && len(req.Entries) > 0
 }
 

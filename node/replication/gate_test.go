@@ -77,10 +77,10 @@ func TestNothingCommitsBeforeItIsDurableOnAMajority(t *testing.T) {
 					defer h.disk.(*heldDisk).hold(false)
 				}
 			}
-			done, want := make(chan error, 1), leader.replica.logs.last()+1
+			done, want := make(chan error, 1), leader.replica.logs.lastIndex()+1
 			leader.replica.Submit(Operation{Data: []byte("held"), Done: func(_ any, err error) { done <- err }})
 			for _, h := range c.hosts {
-				eventually(t, h.id+" has the entry", func() bool { return h.replica.logs.last() >= want })
+				eventually(t, h.id+" has the entry", func() bool { return h.replica.logs.lastIndex() >= want })
 			}
 			for _, h := range c.hosts {
 				if (h == leader) != holdLeader {
@@ -89,9 +89,9 @@ func TestNothingCommitsBeforeItIsDurableOnAMajority(t *testing.T) {
 			}
 			// A host that acknowledges without waiting for its disk has done so after a few heartbeats.
 			for range 5 {
-				before := leader.replica.current().transport.progress()
+				before := leader.replica.currentRaft().transport.progress()
 				eventually(t, "a heartbeat", func() bool {
-					now := leader.replica.current().transport.progress()
+					now := leader.replica.currentRaft().transport.progress()
 					for id := range before {
 						if !now[id].contact.After(before[id].contact) {
 							return false
@@ -130,14 +130,14 @@ func TestEntriesAreReadBeforeTheyAreDurable(t *testing.T) {
 		disk := newHeldDisk()
 		host := hostOn(t, disk)
 		s := &logStore{group: openGroup(t, host), oldestSnapshot: func() uint64 { return 0 }, members: votersFor(true)}
-		require.Nil(t, s.newest())
+		require.Nil(t, s.lastPending())
 		disk.hold(true)
 		defer disk.hold(false)
 		require.NoError(t, s.StoreLogs(entries(1, 3)))
 		require.NoError(t, s.StoreLogs(entries(4, 5)))
 		first, err := s.FirstIndex()
 		require.NoError(t, err)
-		require.Equal(t, []uint64{1, 5}, []uint64{first, s.last()})
+		require.Equal(t, []uint64{1, 5}, []uint64{first, s.lastIndex()})
 		require.Zero(t, s.group.LastIndex())
 		for index := uint64(1); index <= 5; index++ {
 			var log raft.Log
@@ -145,7 +145,7 @@ func TestEntriesAreReadBeforeTheyAreDurable(t *testing.T) {
 			require.Equal(t, []byte{byte(index)}, log.Data)
 		}
 		require.ErrorIs(t, s.GetLog(6, &raft.Log{}), raft.ErrLogNotFound)
-		require.False(t, s.newest().Durable())
+		require.False(t, s.lastPending().Durable())
 
 		removed := make(chan error, 1)
 		go func() { removed <- s.DeleteRange(4, 5) }()
@@ -156,7 +156,7 @@ func TestEntriesAreReadBeforeTheyAreDurable(t *testing.T) {
 		})
 		disk.hold(false)
 		require.NoError(t, <-removed)
-		require.Equal(t, uint64(3), s.last())
+		require.Equal(t, uint64(3), s.lastIndex())
 		require.NoError(t, s.StoreLogs(entries(4, 6)))
 		require.NoError(t, s.flush())
 		require.Equal(t, uint64(6), s.group.LastIndex())
@@ -206,7 +206,7 @@ func TestCompactionKeepsEntriesAppendedMeanwhile(t *testing.T) {
 			compacting.Go(func() {
 				for compacted.Load() < last {
 					first, err := s.FirstIndex()
-					hi := s.last()
+					hi := s.lastIndex()
 					if err != nil || hi <= compacted.Load() {
 						runtime.Gosched()
 						continue

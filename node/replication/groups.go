@@ -17,39 +17,39 @@ import (
 
 // RPC methods of the transport.
 const (
-	MethodAppend   rpc.Method = 1
-	MethodVote     rpc.Method = 2
-	MethodPreVote  rpc.Method = 3
-	MethodSnapshot rpc.Method = 4
-	MethodMemory   rpc.Method = 5
-	MethodProcess  rpc.Method = 6
-	MethodCampaign rpc.Method = 7
-	MethodAsk      rpc.Method = 8
+	MethodAppend      rpc.Method = 1
+	MethodVote        rpc.Method = 2
+	MethodPreVote     rpc.Method = 3
+	MethodSnapshot    rpc.Method = 4
+	MethodMemberState rpc.Method = 5
+	MethodProcessID   rpc.Method = 6
+	MethodCampaign    rpc.Method = 7
+	MethodQuery       rpc.Method = 8
 )
 
 // Groups holds what all replicas of one process share: one connection per peer, one journal, one folder of snapshots.
 // Its methods may be called concurrently.
 type Groups struct {
-	host    node.Host
-	client  *rpc.Client
-	journal *wal.Journal
-	dir     string
-	pace    *pace // of the snapshots of all groups
-	clocks  *memberClocks
-	process uint64 // drawn at random, to tell this process from others
-	// snapshotting has room for one token, so that the groups write their snapshots one after the other. Their disk
+	host            node.Host
+	client          *rpc.Client
+	journal         *wal.Journal
+	dir             string
+	snapshotLimiter *rateLimiter // of the snapshots of all groups
+	clocks          *memberClocks
+	processID       uint64 // drawn at random, to tell this process from others
+	// snapshotPermit has room for one token, so that the groups write their snapshots one after the other. Their disk
 	// then need not have room for all of them at once.
-	snapshotting chan struct{}
-	reserve      *reserve
-	space        space
-	heartbeats   heartbeats
-	tasks        *node.Tasks
-	resolve      func(hostID string) (address string, ok bool)
+	snapshotPermit chan struct{}
+	reserve        *reserveFile
+	space          spaceMonitor
+	heartbeats     heartbeatBatcher
+	tasks          *node.Tasks
+	resolve        func(hostID string) (address string, ok bool)
 
 	levelMu sync.Mutex // held while the level is written
 	level   int        // the greatest that the data folder has noted; 0 before that was read
 
-	changing longLock // held while a replica is started or deleted, which takes the disk some time
+	lifecycleMu fifoLock // held while a replica is started or deleted, which takes the disk some time
 
 	mu       sync.Mutex                   // guards the fields below
 	replicas map[uint32]*Replica          // by MemberName.NumberIn
@@ -64,25 +64,26 @@ func NewGroups(host node.Host, server *rpc.Server, client *rpc.Client, journal *
 	resolve func(hostID string) (address string, ok bool)) *Groups {
 	n := &Groups{
 		host: host, client: client, journal: journal, dir: dir, reserve: newReserve(host.Disk, dir),
-		pace: &pace{clock: host.Clock}, clocks: newMemberClocks(host.Clock), process: host.Random.Uint64(), resolve: resolve,
+		snapshotLimiter: &rateLimiter{clock: host.Clock}, clocks: newMemberClocks(host.Clock),
+		processID: host.Random.Uint64(), resolve: resolve,
 		replicas: make(map[uint32]*Replica), incoming: make(map[uint32]*incomingSnapshot),
-		snapshotting: make(chan struct{}, 1), tasks: host.Tasks.Group(),
+		snapshotPermit: make(chan struct{}, 1), tasks: host.Tasks.Group(),
 	}
 	n.space.groups = n
-	journal.BorrowFrom(n.space.lend)
+	journal.SetSpaceProvider(n.space.releaseReserve)
 	n.tasks.Go("room on the disk", n.space.watch)
-	n.tasks.Go("note what is committed", n.noteCommitted)
+	n.tasks.Go("note what is committed", n.persistCommitIndexes)
 	n.tasks.Go("finish deletions", n.finishDeletions)
-	n.tasks.Go("ask for leaders that are missed", n.askMissedLeaders)
+	n.tasks.Go("ask for leaders that are missed", n.probeSilentLeaders)
 	server.Handle(MethodAppend, n.handleAppend)
 	server.AtEnd(MethodAppend, n.connectionEnded)
 	server.Handle(MethodVote, n.handleVote)
 	server.Handle(MethodPreVote, n.handlePreVote)
 	server.Handle(MethodSnapshot, n.handleSnapshotChunk)
-	server.Handle(MethodMemory, n.handleMemory)
-	server.Handle(MethodProcess, n.handleProcess)
+	server.Handle(MethodMemberState, n.handleMemberState)
+	server.Handle(MethodProcessID, n.handleProcessID)
 	server.Handle(MethodCampaign, n.handleCampaign)
-	server.Handle(MethodAsk, n.handleAsk)
+	server.Handle(MethodQuery, n.handleQuery)
 	return n
 }
 
@@ -93,13 +94,13 @@ func (n *Groups) Start(cfg Config, machine StateMachine) (*Replica, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	n.changing.Lock()
-	defer n.changing.Unlock()
+	n.lifecycleMu.Lock()
+	defer n.lifecycleMu.Unlock()
 	number := cfg.number()
 	if err := n.checkStopped(number); err != nil {
 		return nil, err
 	}
-	snapshots, err := openSnapshotStore(n.host, n.snapshotDir(number), n.pace)
+	snapshots, err := openSnapshotStore(n.host, n.snapshotDir(number), n.snapshotLimiter)
 	if err != nil {
 		return nil, err
 	}
@@ -126,8 +127,8 @@ func (n *Groups) checkStopped(number uint32) error {
 	return nil
 }
 
-// forget lets go of a replica that has stopped.
-func (n *Groups) forget(r *Replica) {
+// unregister lets go of a replica that has stopped.
+func (n *Groups) unregister(r *Replica) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	delete(n.replicas, r.cfg.number())
@@ -145,16 +146,16 @@ func snapshotDir(dir string, number uint32) string {
 func (n *Groups) Folder(cfg *Config) string { return n.snapshotDir(cfg.number()) }
 
 // Replicas returns the status of every replica on this host, in order of group.
-func (n *Groups) Replicas() []Status { return sortedStatus(n.all()) }
+func (n *Groups) Replicas() []Status { return sortedStatus(n.allReplicas()) }
 
-func (n *Groups) all() []*Replica {
+func (n *Groups) allReplicas() []*Replica {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return slices.Collect(maps.Values(n.replicas))
 }
 
-// Beside is what a package needs that replicates something without raft, between the same hosts.
-type Beside struct {
+// NonRaftLog is what a package needs that replicates something without raft, between the same hosts.
+type NonRaftLog struct {
 	// Log is a log in the host's journal that nobody else uses.
 	Log *wal.Group
 	// Client reaches the other hosts, and Address says where they are.
@@ -166,36 +167,36 @@ type Beside struct {
 	Pinned func() bool
 }
 
-// Beside returns what is needed to replicate something without raft. number is at least replicas.FirstBeside.
-func (n *Groups) Beside(number uint32) Beside {
-	return Beside{
+// NonRaftLog returns what is needed to replicate something without raft. number is at least replicas.FirstNonRaftLog.
+func (n *Groups) NonRaftLog(number uint32) NonRaftLog {
+	return NonRaftLog{
 		Log: n.journal.Group(number), Client: n.client, Address: n.resolve, EntryBytes: int(n.journal.SegmentBytes() / 2),
-		Pinned: func() bool { return slices.Contains(n.journal.Pinned(), number) },
+		Pinned: func() bool { return slices.Contains(n.journal.PinningGroups(), number) },
 	}
 }
 
-// HeldBeside returns the numbers of the logs beside those of raft groups that have entries.
-func (n *Groups) HeldBeside() []uint32 {
+// NonRaftLogNumbers returns the numbers of the logs beside those of raft groups that have entries.
+func (n *Groups) NonRaftLogNumbers() []uint32 {
 	return slices.DeleteFunc(n.journal.Groups(), func(number uint32) bool {
-		return number < replicas.FirstBeside || n.journal.Group(number).LastIndex() == 0
+		return number < replicas.FirstNonRaftLog || n.journal.Group(number).LastIndex() == 0
 	})
 }
 
-// Journal returns a view of the host's journal.
-func (n *Groups) Journal() wal.Stats { return n.journal.Stats() }
+// JournalStats returns a view of the host's journal.
+func (n *Groups) JournalStats() wal.Stats { return n.journal.Stats() }
 
-// Reached returns the number of the last durable frame of the host's journal; see wal.Stats.
-func (n *Groups) Reached() uint64 { return n.journal.Sequence() }
+// JournalSequence returns the number of the last durable frame of the host's journal; see wal.Stats.
+func (n *Groups) JournalSequence() uint64 { return n.journal.Sequence() }
 
 // Close stops all replicas. What was acknowledged is on disk already.
 func (n *Groups) Close() {
-	n.changing.Lock()
-	defer n.changing.Unlock()
+	n.lifecycleMu.Lock()
+	defer n.lifecycleMu.Unlock()
 	n.mu.Lock()
 	n.closed = true
 	n.mu.Unlock()
 	n.tasks.Stop()
-	for _, r := range n.all() {
+	for _, r := range n.allReplicas() {
 		r.Close()
 	}
 }
@@ -218,10 +219,10 @@ func (n *Groups) address(cfg *Config, id string) (string, error) {
 // that has lost its disk would answer, with an empty replica, for the one that has made promises.
 var errNoSuchReplica = &rpc.RemoteError{Code: rpc.CodeNotFound, Message: "this host has no such replica"}
 
-// receiver returns the replica that a message is for, and its raft, if the host that calls may send the message. err is
-// what decoding it returned.
-func (n *Groups) receiver(call *rpc.Call, number uint32, header raft.RPCHeader,
-	err error) (*Replica, *instance, error) {
+// targetReplica returns the replica that a message is for, and its raft, if the host that calls may send the message.
+// err is what decoding it returned.
+func (n *Groups) targetReplica(call *rpc.Call, number uint32, header raft.RPCHeader,
+	err error) (*Replica, *raftInstance, error) {
 	if err != nil {
 		return nil, nil, &rpc.RemoteError{Code: rpc.CodeBadRequest, Message: err.Error()}
 	}
@@ -232,10 +233,10 @@ func (n *Groups) receiver(call *rpc.Call, number uint32, header raft.RPCHeader,
 	if err := r.checkSender(call, header); err != nil {
 		return nil, nil, err
 	}
-	if in := r.current(); in != nil {
+	if in := r.currentRaft(); in != nil {
 		return r, in, nil
 	}
-	return nil, nil, errDelivery
+	return nil, nil, errNotAccepting
 }
 
 func (n *Groups) replica(number uint32) (*Replica, error) {
@@ -262,10 +263,10 @@ func knownVoter(running *raft.Raft) []byte {
 	return nil
 }
 
-// boundCommit lowers a request's commit index to the last entry that the request covers (section 5.3 of the raft paper,
-// figure 2). raft lowers it only to the follower's last entry. That may be a stale entry which the leader is about to
-// replace, and the follower would apply it.
-func boundCommit(req *raft.AppendEntriesRequest) {
+// clampCommitIndex lowers a request's commit index to the last entry that the request covers (section 5.3 of the raft
+// paper, figure 2). raft lowers it only to the follower's last entry. That may be a stale entry which the leader is
+// about to replace, and the follower would apply it.
+func clampCommitIndex(req *raft.AppendEntriesRequest) {
 	req.LeaderCommitIndex = min(req.LeaderCommitIndex, req.PrevLogEntry+uint64(len(req.Entries)))
 }
 
@@ -275,48 +276,48 @@ func (n *Groups) handleAppend(call *rpc.Call) {
 	d := &decoder{b: call.Body()}
 	number := d.u32()
 	req, acknowledged, err := decodeAppendRequest(d)
-	r, in, err := n.receiver(call, number, req.RPCHeader, err)
+	r, in, err := n.targetReplica(call, number, req.RPCHeader, err)
 	if err == nil {
-		err = r.mayStore(req, acknowledged)
+		err = r.checkAppend(req, acknowledged)
 	}
 	if err != nil {
 		call.Fail(err)
 		return
 	}
 	committed := req.LeaderCommitIndex
-	boundCommit(req)
-	takeChecksum(req, call.Body(), call.BodyChecksum())
+	clampCommitIndex(req)
+	deriveChecksum(req, call.Body(), call.BodyChecksum())
 	answer, err := in.transport.deliver(call.Context(), raft.RPC{Command: req})
 	if err != nil {
 		call.Fail(err)
 		return
 	}
 	resp := answer.(*raft.AppendEntriesResponse)
-	if acknowledges(req, resp) {
-		if err := waitDurable(r.logs.newest()); err != nil {
+	if acknowledgesEntries(req, resp) {
+		if err := waitDurable(r.logs.lastPending()); err != nil {
 			call.Fail(err)
 			return
 		}
 	}
 	if resp.Success {
-		r.readiness.follows(req, committed)
+		r.readiness.recordAppend(req, committed)
 	}
 	call.Reply(n.clocks.appendClock(encodeAppendResponse(resp, n.Space().Level)))
 }
 
-// mayStore returns an error if the replica must not store what its leader sends. acknowledged is the last index that it
-// has acknowledged to this leader.
-func (r *Replica) mayStore(req *raft.AppendEntriesRequest, acknowledged uint64) error {
-	if r.cfg.Behind != nil && len(req.Entries) > 0 {
-		if err := r.cfg.Behind(); err != nil {
+// checkAppend returns an error if the replica must not store what its leader sends. acknowledged is the last index that
+// it has acknowledged to this leader.
+func (r *Replica) checkAppend(req *raft.AppendEntriesRequest, acknowledged uint64) error {
+	if r.cfg.CheckBackpressure != nil && len(req.Entries) > 0 {
+		if err := r.cfg.CheckBackpressure(); err != nil {
 			return &rpc.RemoteError{Code: rpc.CodeUnavailable, Message: err.Error()}
 		}
 	}
-	return r.checkMemory(req.Term, acknowledged)
+	return r.checkLostEntries(req.Term, acknowledged)
 }
 
 func (n *Groups) handleVote(call *rpc.Call) {
-	v, in := n.voter(call)
+	v, in := n.screenVoteRequest(call)
 	if in == nil {
 		return
 	}
@@ -334,7 +335,7 @@ func (n *Groups) handleVote(call *rpc.Call) {
 }
 
 func (n *Groups) handlePreVote(call *rpc.Call) {
-	v, in := n.voter(call)
+	v, in := n.screenVoteRequest(call)
 	if in == nil {
 		return
 	}
@@ -350,13 +351,13 @@ func (n *Groups) handlePreVote(call *rpc.Call) {
 	call.Reply(n.clocks.appendClock(encodeVoteResponse(vote.RPCHeader, vote.Term, vote.Granted)))
 }
 
-// voter returns a request for a vote or a pre-vote, and the raft that must answer it. If there is none, voter has
-// answered.
-func (n *Groups) voter(call *rpc.Call) (v voteRequest, in *instance) {
+// screenVoteRequest returns a request for a vote or a pre-vote, and the raft that must answer it. If there is none,
+// voter has answered.
+func (n *Groups) screenVoteRequest(call *rpc.Call) (v voteRequest, in *raftInstance) {
 	d := &decoder{b: call.Body()}
 	number := d.u32()
 	v, err := decodeVoteRequest(d)
-	r, in, err := n.receiver(call, number, v.header, err)
+	r, in, err := n.targetReplica(call, number, v.header, err)
 	if err != nil {
 		call.Fail(err)
 		return v, nil
@@ -373,5 +374,5 @@ func (n *Groups) voter(call *rpc.Call) (v voteRequest, in *instance) {
 	return v, nil
 }
 
-// errDelivery is the answer to a message while raft is stopping, not yet running, or too busy to take it.
-var errDelivery = &rpc.RemoteError{Code: rpc.CodeUnavailable, Message: "replica does not take messages now"}
+// errNotAccepting is the answer to a message while raft is stopping, not yet running, or too busy to take it.
+var errNotAccepting = &rpc.RemoteError{Code: rpc.CodeUnavailable, Message: "replica does not take messages now"}

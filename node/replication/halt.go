@@ -16,8 +16,8 @@ import (
 // errHalted is the answer to entries behind the one that failed.
 var errHalted = errors.New("the state machine has failed at an earlier entry")
 
-// carryOut applies operations. It halts the group and returns errHalted if the state machine panics.
-func (f *fsm) carryOut(index uint64, operations [][]byte) (results []any, err error) {
+// applyOperations applies operations. It halts the group and returns errHalted if the state machine panics.
+func (f *fsm) applyOperations(index uint64, operations [][]byte) (results []any, err error) {
 	defer func() {
 		if cause := recover(); cause != nil {
 			f.halt(index, cause)
@@ -25,7 +25,7 @@ func (f *fsm) carryOut(index uint64, operations [][]byte) (results []any, err er
 			err = errHalted
 		}
 	}()
-	return f.machine.Apply(f.last, operations), nil
+	return f.machine.Apply(f.lastTimeMs, operations), nil
 }
 
 // halt stops raft, which applies no further entry, takes no snapshot and leads no more. The host's status names the
@@ -35,10 +35,10 @@ func (r *Replica) halt(index uint64, cause any) {
 		"panic", fmt.Sprint(cause), "stack", string(debug.Stack()))
 	r.groups.host.Problems.Set(health.GroupStopped, r.cfg.Name,
 		fmt.Sprintf("entry %d of its log cannot be applied: %v", index, cause))
-	r.asking.Go(r.cfg.Name+" halt", func(context.Context) {
+	r.startupTasks.Go(r.cfg.Name+" halt", func(context.Context) {
 		r.restartMu.Lock() // raft may still be starting
 		defer r.restartMu.Unlock()
-		if err := r.stop(r.current()); err != nil {
+		if err := r.stop(r.currentRaft()); err != nil {
 			r.groups.host.Log.Error("raft did not stop in order", "group", r.cfg.Name, "error", err)
 		}
 	})

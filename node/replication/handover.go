@@ -27,7 +27,7 @@ const handOverLag = 16
 // replica does not lead any more. Operations that wait meanwhile get ErrNotLeader and can be sent to the next leader.
 // ErrNotLeader and ErrChanged mean that nothing was done. After any other error the group may have another leader soon.
 func (r *Replica) HandOver(ctx context.Context, to MemberName) error {
-	in := r.current()
+	in := r.currentRaft()
 	if in == nil || in.raft.State() != raft.Leader {
 		return ErrNotLeader
 	}
@@ -38,7 +38,7 @@ func (r *Replica) HandOver(ctx context.Context, to MemberName) error {
 	if err := r.stopProposing(ctx); err != nil {
 		return err
 	}
-	defer r.applying.Unlock()
+	defer r.applyMu.Unlock()
 	term, end, leads := r.leadership.current()
 	if !leads {
 		return ErrNotLeader
@@ -46,7 +46,7 @@ func (r *Replica) HandOver(ctx context.Context, to MemberName) error {
 	ctx, cancel := context.WithTimeout(ctx, r.cfg.HeartbeatTimeout)
 	defer cancel()
 	last := in.raft.LastIndex()
-	for in.transport.acknowledged(to, term) < last {
+	for in.transport.matchIndex(to, term) < last {
 		select {
 		case <-in.transport.progressed:
 		case <-ctx.Done():
@@ -77,7 +77,7 @@ const stopTime = time.Second
 func (n *Groups) HandOver() {
 	ctx, cancel := context.WithTimeout(context.Background(), stopTime)
 	defer cancel()
-	for _, r := range n.all() {
+	for _, r := range n.allReplicas() {
 		if err := r.HandOver(ctx, ""); err != nil && !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrChanged) {
 			n.host.Log.Info("this host stops before another one leads", "group", r.cfg.Name, "error", err)
 		}
@@ -89,11 +89,11 @@ func (n *Groups) HandOver() {
 func (r *Replica) stopProposing(ctx context.Context) error {
 	locked := make(chan struct{})
 	if !r.tasks.Go(r.cfg.Name+" hand over", func(context.Context) {
-		r.applying.Lock()
+		r.applyMu.Lock()
 		select {
 		case locked <- struct{}{}:
 		case <-ctx.Done():
-			r.applying.Unlock()
+			r.applyMu.Unlock()
 		}
 	}) {
 		return ErrClosed
@@ -107,10 +107,10 @@ func (r *Replica) stopProposing(ctx context.Context) error {
 }
 
 // successor returns the voter that can lead next: the given one, or else the most current one that answers.
-func (r *Replica) successor(in *instance, to MemberName) (MemberName, error) {
+func (r *Replica) successor(in *raftInstance, to MemberName) (MemberName, error) {
 	last := in.raft.LastIndex()
 	current := slices.DeleteFunc(r.followers(in, last), func(f FollowerStatus) bool {
-		return r.learns(f) || unheard(&f) || f.Lag > handOverLag || to != "" && f.Name() != to
+		return r.isLearner(f) || isUnreachable(&f) || f.Lag > handOverLag || to != "" && f.Name() != to
 	})
 	if len(current) == 0 {
 		return "", fmt.Errorf("%w: %s is not a voter that has caught up", ErrChanged,
@@ -124,7 +124,7 @@ func (r *Replica) successor(in *instance, to MemberName) (MemberName, error) {
 func (n *Groups) handleCampaign(call *rpc.Call) {
 	d := &decoder{b: call.Body()}
 	number, header, term := d.u32(), d.header(), d.u64()
-	r, in, err := n.receiver(call, number, header, d.end())
+	r, in, err := n.targetReplica(call, number, header, d.end())
 	if err == nil {
 		err = r.checkCampaign(term)
 	}
@@ -141,7 +141,7 @@ func (n *Groups) handleCampaign(call *rpc.Call) {
 // checkCampaign returns an error if this replica must not campaign for the term after this one. raft does not check
 // that: a learner could win, and a leader would give up its own term.
 func (r *Replica) checkCampaign(term uint64) error {
-	running := r.current().raft
+	running := r.currentRaft().raft
 	if running.CurrentTerm() != term || running.State() != raft.Follower || !r.members.latest().Votes(r.name) ||
 		!r.mayCampaign() {
 		return &rpc.RemoteError{Code: rpc.CodeConflict, Message: "this replica cannot lead after term " + fmt.Sprint(term)}

@@ -141,11 +141,11 @@ func TestAHandOverEndsWithItsContext(t *testing.T) {
 		leader := c.leader(t)
 		propose(t, leader, "a")
 		c.requireEqualStates(t, []string{"a"})
-		leader.replica.applying.RLock() // as for an entry on its way
+		leader.replica.applyMu.RLock() // as for an entry on its way
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		defer cancel()
 		require.Error(t, leader.replica.HandOver(ctx, ""))
-		leader.replica.applying.RUnlock()
+		leader.replica.applyMu.RUnlock()
 		propose(t, c.leader(t), "b")
 	})
 }

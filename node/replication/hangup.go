@@ -31,17 +31,19 @@ import (
 // leadership whenever a disk is busy for some hundred milliseconds.
 
 // connectionEnded is called when a connection has ended on which a leader has sent entries or heartbeats.
-func (n *Groups) connectionEnded() { n.tasks.Go("look for leaders that are gone", n.lookForLeaders) }
+func (n *Groups) connectionEnded() {
+	n.tasks.Go("look for leaders that are gone", n.checkLeaderTimeouts)
+}
 
 // missInterval is how often a process looks for leaders that it misses.
 const missInterval = 125 * time.Millisecond
 
-// askMissedLeaders asks the hosts of leaders that have sent nothing for half of the heartbeat timeout.
-func (n *Groups) askMissedLeaders(ctx context.Context) {
-	for node.WaitRound(ctx, n.host.Clock, missInterval) == nil {
+// probeSilentLeaders asks the hosts of leaders that have sent nothing for half of the heartbeat timeout.
+func (n *Groups) probeSilentLeaders(ctx context.Context) {
+	for node.WaitAligned(ctx, n.host.Clock, missInterval) == nil {
 		asked := make(map[string]bool)
-		for _, r := range n.all() {
-			in := r.current()
+		for _, r := range n.allReplicas() {
+			in := r.currentRaft()
 			if in == nil || in.raft.State() != raft.Follower {
 				continue
 			}
@@ -55,7 +57,7 @@ func (n *Groups) askMissedLeaders(ctx context.Context) {
 				continue // a leader without an address is replaced as one that is only silent
 			}
 			asked[address] = true
-			n.client.GoWithin(ctx, patience, address, MethodProcess, rpc.Part{}, func(_ []byte, err error) {
+			n.client.GoWithin(ctx, patience, address, MethodProcessID, rpc.Part{}, func(_ []byte, err error) {
 				var refusal *rpc.RemoteError
 				if err != nil && !errors.As(err, &refusal) {
 					n.connectionEnded()
@@ -65,16 +67,16 @@ func (n *Groups) askMissedLeaders(ctx context.Context) {
 	}
 }
 
-// lookForLeaders lets each follower look for its leader once the heartbeat timeout has passed since it heard that
+// checkLeaderTimeouts lets each follower look for its leader once the heartbeat timeout has passed since it heard that
 // leader.
-func (n *Groups) lookForLeaders(ctx context.Context) {
+func (n *Groups) checkLeaderTimeouts(ctx context.Context) {
 	type look struct {
 		at      time.Time
 		replica *Replica
 	}
 	var looks []look
-	for _, r := range n.all() {
-		if in := r.current(); in != nil && in.raft.State() == raft.Follower {
+	for _, r := range n.allReplicas() {
+		if in := r.currentRaft(); in != nil && in.raft.State() == raft.Follower {
 			timeout := in.raft.ReloadableConfig().HeartbeatTimeout
 			looks = append(looks, look{in.raft.LastContact().Add(timeout), r})
 		}
@@ -84,14 +86,14 @@ func (n *Groups) lookForLeaders(ctx context.Context) {
 		if wait := l.at.Sub(n.host.Clock.Now()); wait > 0 && node.Wait(ctx, n.host.Clock, wait) != nil {
 			return
 		}
-		l.replica.lookForLeader()
+		l.replica.checkLeaderTimeout()
 	}
 }
 
-// lookForLeader makes raft look now whether it has heard its leader within the heartbeat timeout. raft does so whenever
-// the timeout becomes shorter.
-func (r *Replica) lookForLeader() {
-	in := r.current()
+// checkLeaderTimeout makes raft look now whether it has heard its leader within the heartbeat timeout. raft does so
+// whenever the timeout becomes shorter.
+func (r *Replica) checkLeaderTimeout() {
+	in := r.currentRaft()
 	if in == nil {
 		return
 	}
@@ -123,10 +125,10 @@ func turnOf(turn int, heartbeatTimeout time.Duration) time.Duration {
 	return time.Duration(2*turn+1) * heartbeatTimeout / (2 * turnParts)
 }
 
-// awaitTurn waits before a replica asks for pre-votes, so that replicas which miss their leader at the same moment do
-// not each vote for themselves. The first one differs from group to group, also among those that a host leads together
-// because every third group prefers it. So one host does not get all that a dead one has led.
-func (t *transport) awaitTurn(voters []MemberName) {
+// staggerCampaign waits before a replica asks for pre-votes, so that replicas which miss their leader at the same
+// moment do not each vote for themselves. The first one differs from group to group, also among those that a host leads
+// together because every third group prefers it. So one host does not get all that a dead one has led.
+func (t *transport) staggerCampaign(voters []MemberName) {
 	own := slices.Index(voters, t.cfg.member())
 	if own < 0 {
 		return

@@ -23,9 +23,9 @@ const (
 // watchFollowers reports, while this host leads, which members do not take part as they should. before is what the last
 // call returned.
 func (r *Replica) watchFollowers(before []FollowerStatus) []FollowerStatus {
-	now := slices.DeleteFunc(r.Status().Followers, r.learns)
-	r.tellSilence(before, now)
-	silent, stuck := judgeFollowers(before, now)
+	now := slices.DeleteFunc(r.Status().Followers, r.isLearner)
+	r.logReachability(before, now)
+	silent, stuck := findUnhealthyFollowers(before, now)
 	problems := r.groups.host.Problems
 	report := func(code health.Code, hosts []string, text string) {
 		if len(hosts) == 0 {
@@ -40,34 +40,34 @@ func (r *Replica) watchFollowers(before []FollowerStatus) []FollowerStatus {
 	return now
 }
 
-// learns reports whether a follower is a learner. It is expected to be behind, and no entry waits for it.
-func (r *Replica) learns(f FollowerStatus) bool {
+// isLearner reports whether a follower is a learner. It is expected to be behind, and no entry waits for it.
+func (r *Replica) isLearner(f FollowerStatus) bool {
 	return slices.Contains(r.members.latest().Learners, f.Name())
 }
 
-// tellSilence logs which members have fallen silent since before, and which answer their leader again.
-func (r *Replica) tellSilence(before, now []FollowerStatus) {
+// logReachability logs which members have fallen silent since before, and which answer their leader again.
+func (r *Replica) logReachability(before, now []FollowerStatus) {
 	for _, f := range now {
 		i := slices.IndexFunc(before, func(last FollowerStatus) bool { return last.Name() == f.Name() })
-		wasSilent := i >= 0 && unheard(&before[i])
+		wasSilent := i >= 0 && isUnreachable(&before[i])
 		switch {
-		case unheard(&f) && !wasSilent:
+		case isUnreachable(&f) && !wasSilent:
 			r.groups.host.Log.Warn("a replica does not answer its leader", "group", r.cfg.Name, "replica", f.ID)
-		case wasSilent && !unheard(&f):
+		case wasSilent && !isUnreachable(&f):
 			r.groups.host.Log.Info("a replica answers its leader again", "group", r.cfg.Name, "replica", f.ID)
 		}
 	}
 }
 
-// unheard reports whether a member has not answered its leader for silentAfter.
-func unheard(f *FollowerStatus) bool { return f.AgeMs >= silentAfter.Milliseconds() }
+// isUnreachable reports whether a member has not answered its leader for silentAfter.
+func isUnreachable(f *FollowerStatus) bool { return f.AgeMs >= silentAfter.Milliseconds() }
 
 // watchClocks reports the members whose clocks are wrong, as the leader hears them.
 func (r *Replica) watchClocks() {
 	if !r.IsLeader() {
 		return
 	}
-	for _, host := range r.clock.wrong(r.groups.clocks.now()) {
+	for _, host := range r.clock.skewedClocks(r.groups.clocks.now()) {
 		direction := "ahead of"
 		if host.ms < 0 {
 			direction = "behind"
@@ -78,11 +78,11 @@ func (r *Replica) watchClocks() {
 	}
 }
 
-// judgeFollowers compares what the leader knew of its followers some time ago with what it knows now. It returns the
-// ids of those that do not answer, and of those that answer but do not catch up.
-func judgeFollowers(before, now []FollowerStatus) (silent, stuck []string) {
+// findUnhealthyFollowers compares what the leader knew of its followers some time ago with what it knows now. It
+// returns the ids of those that do not answer, and of those that answer but do not catch up.
+func findUnhealthyFollowers(before, now []FollowerStatus) (silent, stuck []string) {
 	for _, f := range now {
-		if unheard(&f) {
+		if isUnreachable(&f) {
 			silent = append(silent, f.ID)
 			continue
 		}
@@ -94,10 +94,11 @@ func judgeFollowers(before, now []FollowerStatus) (silent, stuck []string) {
 	return silent, stuck
 }
 
-// remember notes what this replica remembers of its promises. It reports a problem as long as the replica rejoins.
-func (r *Replica) remember(memory int32) {
-	r.memory.Store(memory)
-	if memory == remembersAll || memory == unsure {
+// setRecoveryState notes what this replica remembers of its promises. It reports a problem as long as the replica
+// rejoins.
+func (r *Replica) setRecoveryState(memory int32) {
+	r.recovery.Store(memory)
+	if memory == stateIntact || memory == stateUnverified {
 		r.groups.host.Problems.Clear(health.Rejoining, r.cfg.Name)
 		return
 	}
@@ -123,8 +124,8 @@ func (r *Replica) clearProblems() {
 	}
 }
 
-// numbers count what a replica does. What else it shows is in its Status.
-type numbers struct {
+// replicaMetrics count what a replica does. What else it shows is in its Status.
+type replicaMetrics struct {
 	commits, batches, snapshots metrics.Histogram
 	snapshotAtMs                atomic.Int64 // when the latest snapshot was complete; 0 if none was taken since the start
 }
@@ -135,18 +136,18 @@ const groupsShown = 16
 
 // Metrics adds the numbers of all replicas of this host to a page.
 func (n *Groups) Metrics(page *metrics.Page) {
-	all := n.all()
+	all := n.allReplicas()
 	slices.SortFunc(all, func(a, b *Replica) int { return int(a.cfg.GroupID) - int(b.cfg.GroupID) })
-	var together numbers
+	var together replicaMetrics
 	for _, r := range all {
 		r.addStatus(page)
 		if len(all) <= groupsShown {
-			r.numbers.add(page, r.cfg.Name)
+			r.metrics.add(page, r.cfg.Name)
 			continue
 		}
-		together.commits.Merge(&r.numbers.commits)
-		together.batches.Merge(&r.numbers.batches)
-		together.snapshots.Merge(&r.numbers.snapshots)
+		together.commits.Merge(&r.metrics.commits)
+		together.batches.Merge(&r.metrics.batches)
+		together.snapshots.Merge(&r.metrics.snapshots)
 	}
 	together.add(page, "all")
 	space := n.Space()
@@ -155,7 +156,7 @@ func (n *Groups) Metrics(page *metrics.Page) {
 	n.clocks.addOffsets(page)
 }
 
-func (c *numbers) add(page *metrics.Page, group string) {
+func (c *replicaMetrics) add(page *metrics.Page, group string) {
 	page.AddHistogram("chasqui_commit_duration_seconds", &c.commits, group)
 	page.AddHistogram("chasqui_batch_commands", &c.batches, group)
 	page.AddHistogram("chasqui_snapshot_duration_seconds", &c.snapshots, group)
@@ -173,7 +174,7 @@ func (r *Replica) addStatus(page *metrics.Page) {
 		page.Add("chasqui_raft_follower_lag_entries", float64(f.Lag), group, f.ID)
 	}
 	page.Add("chasqui_raft_leader_changes_total", float64(r.leadership.changes.Load()), group)
-	if at := r.numbers.snapshotAtMs.Load(); at != 0 {
+	if at := r.metrics.snapshotAtMs.Load(); at != 0 {
 		page.Add("chasqui_snapshot_last_success_timestamp_seconds", float64(at)/1000, group)
 	}
 }
@@ -182,7 +183,7 @@ func (r *Replica) addStatus(page *metrics.Page) {
 func (c *memberClocks) addOffsets(page *metrics.Page) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, id := range slices.Sorted(maps.Keys(c.heard)) {
-		page.Add("chasqui_clock_offset_seconds", float64(c.heard[id].aheadMs)/1000, id)
+	for _, id := range slices.Sorted(maps.Keys(c.readings)) {
+		page.Add("chasqui_clock_offset_seconds", float64(c.readings[id].aheadMs)/1000, id)
 	}
 }

@@ -46,7 +46,7 @@ func TestAClosedReplicaHasNoProblems(t *testing.T) {
 		cfg.CheckInterval = time.Hour // no check ends the problems
 		h := newTestCluster(t, 1, cfg).hosts[0]
 		problems := h.node.host.Problems
-		h.replica.remember(catchesUp)
+		h.replica.setRecoveryState(stateCatchingUp)
 		h.replica.reportSnapshot(io.ErrShortWrite)
 		problems.Set(health.ReplicaMissing, cfg.Name, "as watchFollowers does")
 		require.Len(t, problems.Problems(), 3)
@@ -71,10 +71,10 @@ func TestSilentAndStuckFollowersAreFound(t *testing.T) {
 		{name: "silent", before: FollowerStatus{Match: 7}, now: FollowerStatus{Match: 7, Lag: 2,
 			AgeMs: silentAfter.Milliseconds()}, silent: true},
 	} {
-		silent, stuck := judgeFollowers([]FollowerStatus{c.before}, []FollowerStatus{c.now})
+		silent, stuck := findUnhealthyFollowers([]FollowerStatus{c.before}, []FollowerStatus{c.now})
 		require.Equal(t, c.silent, len(silent) == 1, c.name)
 		require.Equal(t, c.stuck, len(stuck) == 1, c.name)
-		_, stuck = judgeFollowers(nil, []FollowerStatus{c.now})
+		_, stuck = findUnhealthyFollowers(nil, []FollowerStatus{c.now})
 		require.Empty(t, stuck, "nothing to compare with")
 	}
 }

@@ -9,21 +9,21 @@ import (
 	"chasqui/node"
 )
 
-// heartbeats lets the heartbeats of all groups of a process leave together. One by one, each wakes both hosts, and an
-// idle cluster spends most of its processor time on that. Half as many heartbeats, one by one, need a quarter more than
-// these. Its methods may be called concurrently.
-type heartbeats struct {
+// heartbeatBatcher lets the heartbeats of all groups of a process leave together. One by one, each wakes both hosts,
+// and an idle cluster spends most of its processor time on that. Half as many heartbeats, one by one, need a quarter
+// more than these. Its methods may be called concurrently.
+type heartbeatBatcher struct {
 	mu   sync.Mutex    // guards next
 	next chan struct{} // closed when those that wait may leave; nil if none waits
 }
 
-// heartbeatPatience divides the heartbeat timeout: the first heartbeat waits for so long. raft begins the next one a
-// tenth to a fifth of the timeout after the last was answered, so all are there by then. A follower hears from its
+// heartbeatDelayDivisor divides the heartbeat timeout: the first heartbeat waits for so long. raft begins the next one
+// a tenth to a fifth of the timeout after the last was answered, so all are there by then. A follower hears from its
 // leader every 0.2 to 0.3 of its timeout.
-const heartbeatPatience = 10
+const heartbeatDelayDivisor = 10
 
 // wait returns once the heartbeats leave, which is after patience for the first of them, or when done is closed.
-func (h *heartbeats) wait(clock node.Clock, patience time.Duration, done <-chan struct{}) {
+func (h *heartbeatBatcher) wait(clock node.Clock, patience time.Duration, done <-chan struct{}) {
 	h.mu.Lock()
 	next := h.next
 	first := next == nil

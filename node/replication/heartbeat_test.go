@@ -14,7 +14,7 @@ import (
 func TestHeartbeatsLeaveTogether(t *testing.T) {
 	clock := nodetest.RealHost(t).Clock
 	synctest.Test(t, func(*testing.T) {
-		var h heartbeats
+		var h heartbeatBatcher
 		began := time.Now()
 		left := make(chan time.Duration)
 		for i := range 4 {

@@ -18,7 +18,7 @@ import (
 // followers and the clocks, asks for digests, raises the level, and takes snapshots by bytes.
 func (r *Replica) housekeeping(ctx context.Context) {
 	clock := r.groups.host.Clock
-	timer := clock.NewTimer(node.UntilRound(clock, r.cfg.CheckInterval))
+	timer := clock.NewTimer(node.UntilAligned(clock, r.cfg.CheckInterval))
 	defer timer.Stop()
 	slow := !r.cfg.Preferred
 	var followers []FollowerStatus
@@ -40,8 +40,8 @@ func (r *Replica) housekeeping(ctx context.Context) {
 		r.watchClocks()
 		r.askForDigest(ctx)
 		r.raiseLevel(ctx)
-		if r.saves() {
-			r.save()
+		if r.lowOnSpace() {
+			r.freeDiskSpace()
 		}
 		var failed error
 		if r.snapshotDue() {
@@ -51,13 +51,13 @@ func (r *Replica) housekeeping(ctx context.Context) {
 			}
 		}
 		r.reportSnapshot(failed)
-		timer.Reset(node.UntilRound(clock, r.cfg.CheckInterval))
+		timer.Reset(node.UntilAligned(clock, r.cfg.CheckInterval))
 	}
 }
 
 // endSlowStart sets the timeout after which this replica campaigns to what it is for all.
 func (r *Replica) endSlowStart() {
-	if err := r.configure(r.current().raft, func(conf *raft.ReloadableConfig) {
+	if err := r.configure(r.currentRaft().raft, func(conf *raft.ReloadableConfig) {
 		conf.HeartbeatTimeout, conf.ElectionTimeout = r.cfg.HeartbeatTimeout, r.cfg.HeartbeatTimeout
 	}); err != nil {
 		r.groups.host.Log.Error("cannot set the heartbeat timeout", "group", r.cfg.Name, "error", err)
@@ -67,7 +67,7 @@ func (r *Replica) endSlowStart() {
 // snapshotDue reports whether the log behind the newest snapshot has outgrown its bounds, or holds old segments of the
 // journal that all groups of this host share.
 func (r *Replica) snapshotDue() bool {
-	newest, changed := r.snapshots.NewestIndex(), r.fsm.changed.Load()
+	newest, changed := r.snapshots.NewestIndex(), r.fsm.lastApplied.Load()
 	if changed <= newest {
 		return false // a snapshot would be the same again
 	}
@@ -77,7 +77,8 @@ func (r *Replica) snapshotDue() bool {
 	if r.group.BytesFrom(newest+1) >= r.logBytesMax() {
 		return true
 	}
-	return slices.Contains(r.groups.journal.Pinned(), r.cfg.number()) || r.saves() && r.gains() && r.fits()
+	return slices.Contains(r.groups.journal.PinningGroups(), r.cfg.number()) || r.lowOnSpace() && r.snapshotFreesSpace() &&
+		r.snapshotFits()
 }
 
 // logBytesMax returns how much log may follow the newest snapshot. A small state is written sooner, because that costs
@@ -87,9 +88,9 @@ func (r *Replica) logBytesMax() int64 {
 	return max(size, min(most, max(most/4, 4*size)))
 }
 
-// save frees room on the disk without a new snapshot. It removes the older snapshot, and the log that only this one
-// needed.
-func (r *Replica) save() {
+// freeDiskSpace frees room on the disk without a new snapshot. It removes the older snapshot, and the log that only
+// this one needed.
+func (r *Replica) freeDiskSpace() {
 	err := r.snapshots.keepNewest()
 	if err == nil { // also if there was no older one: an earlier attempt may have found no room
 		err = r.logs.compact(r.trailingEntries())
@@ -107,12 +108,12 @@ const snapshotLater = "cannot take snapshot now"
 // moment needs to catch up. It runs beside normal work, and first waits until no other group writes a snapshot.
 func (r *Replica) Snapshot() error {
 	select {
-	case r.groups.snapshotting <- struct{}{}:
-		defer func() { <-r.groups.snapshotting }()
+	case r.groups.snapshotPermit <- struct{}{}:
+		defer func() { <-r.groups.snapshotPermit }()
 	case <-r.snapshots.closed:
 		return errAbandoned
 	}
-	in := r.current()
+	in := r.currentRaft()
 	if in == nil {
 		return nil // it has no state
 	}
@@ -126,8 +127,8 @@ func (r *Replica) Snapshot() error {
 	began, noteExcess := r.groups.host.Clock.Now(), r.expectSnapshot()
 	switch err := running.Snapshot().Error(); {
 	case err == nil:
-		r.numbers.snapshots.AddTime(node.Since(r.groups.host.Clock, began))
-		r.numbers.snapshotAtMs.Store(r.groups.host.Clock.Now().UnixMilli())
+		r.metrics.snapshots.AddTime(node.Since(r.groups.host.Clock, began))
+		r.metrics.snapshotAtMs.Store(r.groups.host.Clock.Now().UnixMilli())
 	case !errors.Is(err, raft.ErrNothingNewToSnapshot) && !strings.HasPrefix(err.Error(), snapshotLater):
 		return fmt.Errorf("snapshot of %s: %w", r.cfg.Name, err)
 	}
@@ -172,8 +173,8 @@ const snapshotBytesPerSecond = 64 << 20
 // errAbandoned means that a snapshot was not finished because the replica is closing.
 var errAbandoned = errors.New("snapshot abandoned: the replica is closing")
 
-// pace spreads the work on snapshots over time. Its methods may be called concurrently.
-type pace struct {
+// rateLimiter spreads the work on snapshots over time. Its methods may be called concurrently.
+type rateLimiter struct {
 	clock node.Clock
 
 	mu   sync.Mutex // guards free
@@ -182,7 +183,7 @@ type pace struct {
 
 // take waits until n bytes may be written or read. It does not wait if there were none for a while. It returns
 // errAbandoned if stop is closed.
-func (p *pace) take(n int, stop <-chan struct{}) error {
+func (p *rateLimiter) take(n int, stop <-chan struct{}) error {
 	p.mu.Lock()
 	now := p.clock.Now()
 	if p.free.Before(now) {

@@ -46,7 +46,7 @@ func (t *transport) sendSnapshot(id raft.ServerID, req *raft.InstallSnapshotRequ
 	transfer := t.groups.host.Random.Uint64()
 	chunk := make([]byte, snapshotChunkBytes)
 	var offset uint64
-	for f := byte(chunkFirst | chunkAsks); !t.stops.Load(); f &^= chunkFirst {
+	for f := byte(chunkFirst | chunkAsks); !t.stopping.Load(); f &^= chunkFirst {
 		n, timeout := 0, snapshotLastTimeout
 		if f&chunkLast == 0 {
 			var err error
@@ -61,7 +61,7 @@ func (t *transport) sendSnapshot(id raft.ServerID, req *raft.InstallSnapshotRequ
 			}
 		}
 		e := encoder{b: make([]byte, 0, n+256)}
-		e.u32(t.numberOf(id))
+		e.u32(t.replicaNumber(id))
 		e.u64(transfer)
 		e.u64(offset)
 		e.u8(f)
@@ -200,7 +200,7 @@ func (n *Groups) awaitInstall(call *rpc.Call, number uint32, in *incomingSnapsho
 	case <-later:
 		return nil, n.getsOn(number, in)
 	case <-call.Context().Done():
-		return nil, errDelivery
+		return nil, errNotAccepting
 	}
 	if in.err != nil {
 		return nil, in.err
@@ -254,9 +254,9 @@ func (n *Groups) incomingTransfer(
 	if err := replica.checkSender(call, req.RPCHeader); err != nil {
 		return nil, err
 	}
-	running := replica.current()
+	running := replica.currentRaft()
 	if running == nil {
-		return nil, errDelivery
+		return nil, errNotAccepting
 	}
 	last := logEnd{req.LastLogTerm, req.LastLogIndex}
 	if err := replica.checkSnapshot(last); err != nil {
@@ -304,7 +304,7 @@ func (n *Groups) incomingTransfer(
 
 // restored reports whether the state and the log of the replica end with a snapshot that it has on its disk. Then it is
 // certain that its leader can go on behind the snapshot.
-func (in *instance) restored(snapshot logEnd) bool {
+func (in *raftInstance) restored(snapshot logEnd) bool {
 	stats := in.raft.Stats() // of the snapshot that raft has restored or taken last
 	return in.raft.LastIndex() == snapshot.index &&
 		stats["last_snapshot_index"] == strconv.FormatUint(snapshot.index, 10) &&

@@ -80,7 +80,7 @@ func TestACopyIsReadAsFarAsItReaches(t *testing.T) {
 		reached, err := stopped(1, 1).Read(7, &machine, stopped(4, 2))
 		require.NoError(t, err)
 		require.Equal(t, []string{"1", "2"}, machine.list())
-		require.Equal(t, Reached{Index: 2, NowMs: 1, Last: 5}, reached)
+		require.Equal(t, ReplicaProgress{Index: 2, NowMs: 1, Last: 5}, reached)
 	})
 }
 

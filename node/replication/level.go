@@ -19,10 +19,10 @@ import (
 
 func (f *fsm) groupLevel() int { return int(f.level.Load()) }
 
-// admit must be called before the group has a level on this host. It ends the host if this program does not support the
-// level.
-func (f *fsm) admit(level int) error {
-	err := f.noteLevel(level)
+// prepareLevel must be called before the group has a level on this host. It ends the host if this program does not
+// support the level.
+func (f *fsm) prepareLevel(level int) error {
+	err := f.persistLevel(level)
 	if err == nil {
 		err = f.supports.Check(f.name, level)
 	}
@@ -37,13 +37,13 @@ func (f *fsm) setLevel(level int) {
 	f.machine.SetLevel(level)
 }
 
-// noteLevel writes into the data folder that a group has a level, if none had it before. A host that starts again
+// persistLevel writes into the data folder that a group has a level, if none had it before. A host that starts again
 // writes nothing, because its disk may be full.
-func (n *Groups) noteLevel(level int) error {
+func (n *Groups) persistLevel(level int) error {
 	n.levelMu.Lock()
 	defer n.levelMu.Unlock()
 	if n.level == 0 {
-		noted, err := identity.NotedLevel(n.host.Disk)
+		noted, err := identity.ReadLevel(n.host.Disk)
 		if err != nil {
 			return err
 		}
@@ -52,7 +52,7 @@ func (n *Groups) noteLevel(level int) error {
 	if level <= n.level {
 		return nil
 	}
-	if err := identity.NoteLevel(n.host.Disk, level); err != nil {
+	if err := identity.WriteLevel(n.host.Disk, level); err != nil {
 		return fmt.Errorf("note the level of the data folder: %w", err)
 	}
 	n.level = level
@@ -62,7 +62,7 @@ func (n *Groups) noteLevel(level int) error {
 // raiseLevel raises the level of the group to that of Config.Level, if this host leads. It waits while disks are full,
 // because a data folder that never had a level needs room to note one.
 func (r *Replica) raiseLevel(ctx context.Context) {
-	if r.cfg.Level == nil || !r.IsLeader() || r.MayGrow() != nil {
+	if r.cfg.Level == nil || !r.IsLeader() || r.CheckDiskSpace() != nil {
 		return
 	}
 	from, to := r.fsm.groupLevel(), min(r.cfg.Level(), r.cfg.Supports.Newest)
@@ -70,53 +70,53 @@ func (r *Replica) raiseLevel(ctx context.Context) {
 		return
 	}
 	r.groups.host.Log.Info("raises the level", "group", r.cfg.Name, "from", from, "to", to)
-	if _, err := r.apply(raft.Log{Data: levelEntry(to)}); err != nil && ctx.Err() == nil {
+	if _, err := r.applyEntry(raft.Log{Data: levelEntry(to)}); err != nil && ctx.Err() == nil {
 		r.groups.host.Log.Warn("the level was not raised; trying again", "group", r.cfg.Name, "to", to, "error", err)
 	}
 }
 
 // awaitApplied waits until the entries that the log has are applied.
 func (r *Replica) awaitApplied() error {
-	r.applying.RLock()
-	defer r.applying.RUnlock()
-	return r.current().raft.Barrier(enqueueTimeout).Error()
+	r.applyMu.RLock()
+	defer r.applyMu.RUnlock()
+	return r.currentRaft().raft.Barrier(enqueueTimeout).Error()
 }
 
-// raiseNewGroup gives a group that has applied nothing the level at which it begins. It must be called before the first
-// operations are proposed.
-func (r *Replica) raiseNewGroup() error {
-	if err := r.awaitApplied(); err != nil || r.clock.begun() { // its log had operations
+// setInitialLevel gives a group that has applied nothing the level at which it begins. It must be called before the
+// first operations are proposed.
+func (r *Replica) setInitialLevel() error {
+	if err := r.awaitApplied(); err != nil || r.clock.initialized() { // its log had operations
 		return err
 	}
 	to := r.cfg.Supports.Oldest
-	if r.cfg.Begins != nil {
-		to = min(max(to, r.cfg.Begins()), r.cfg.Supports.Newest)
+	if r.cfg.InitialLevel != nil {
+		to = min(max(to, r.cfg.InitialLevel()), r.cfg.Supports.Newest)
 	}
 	if r.fsm.groupLevel() >= to {
 		return nil
 	}
 	r.groups.host.Log.Info("raises the level", "group", r.cfg.Name, "from", 0, "to", to)
-	_, err := r.apply(raft.Log{Data: levelEntry(to)})
+	_, err := r.applyEntry(raft.Log{Data: levelEntry(to)})
 	return err
 }
 
-// HasEarliest reports whether a journal and the snapshots below dir have data from before there were levels. It looks
-// only until the folder has noted a level. Later programs begin each group with its level.
-func HasEarliest(host node.Host, journal *wal.Journal, dir string) (bool, error) {
-	noted, err := identity.NotedLevel(host.Disk)
+// HasUnversionedData reports whether a journal and the snapshots below dir have data from before there were levels. It
+// looks only until the folder has noted a level. Later programs begin each group with its level.
+func HasUnversionedData(host node.Host, journal *wal.Journal, dir string) (bool, error) {
+	noted, err := identity.ReadLevel(host.Disk)
 	if err != nil || noted > 1 {
 		return false, err
 	}
 	s := &Stopped{host: host, journal: journal, dir: dir}
 	for _, number := range s.Numbers() {
-		if earliest, err := s.isEarliest(number); err != nil || earliest {
+		if earliest, err := s.isUnversioned(number); err != nil || earliest {
 			return earliest, err
 		}
 	}
 	return false, nil
 }
 
-func (s *Stopped) isEarliest(number uint32) (bool, error) {
+func (s *Stopped) isUnversioned(number uint32) (bool, error) {
 	snapshots, group := s.snapshots(number), s.journal.Group(number)
 	metas, err := snapshots.List()
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -2,10 +2,10 @@ package replication
 
 import "sync"
 
-// longLock is a sync.RWMutex for holders that wait for other hosts, the disk or a timer. Callers get it in the order in
+// fifoLock is a sync.RWMutex for holders that wait for other hosts, the disk or a timer. Callers get it in the order in
 // which they came. The clock of testing/synctest stands still while a goroutine waits for a sync.RWMutex, so the
-// holder's timer would never fire. It goes on while a goroutine waits for a longLock. The zero value is unlocked.
-type longLock struct {
+// holder's timer would never fire. It goes on while a goroutine waits for a fifoLock. The zero value is unlocked.
+type fifoLock struct {
 	mu      sync.Mutex // guards the fields below
 	changed sync.Cond
 	tickets uint64 // how many callers have come
@@ -14,7 +14,7 @@ type longLock struct {
 }
 
 // Lock waits until all earlier callers have let go.
-func (l *longLock) Lock() {
+func (l *fifoLock) Lock() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.awaitTurn()
@@ -24,14 +24,14 @@ func (l *longLock) Lock() {
 }
 
 // Unlock ends what Lock began.
-func (l *longLock) Unlock() {
+func (l *fifoLock) Unlock() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.passTurn()
 }
 
 // RLock waits until all earlier writers have let go.
-func (l *longLock) RLock() {
+func (l *fifoLock) RLock() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.awaitTurn()
@@ -40,7 +40,7 @@ func (l *longLock) RLock() {
 }
 
 // RUnlock ends what RLock began.
-func (l *longLock) RUnlock() {
+func (l *fifoLock) RUnlock() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.readers == 0 {
@@ -50,7 +50,7 @@ func (l *longLock) RUnlock() {
 	l.changed.Broadcast()
 }
 
-func (l *longLock) awaitTurn() {
+func (l *fifoLock) awaitTurn() {
 	if l.changed.L == nil {
 		l.changed.L = &l.mu
 	}
@@ -61,7 +61,7 @@ func (l *longLock) awaitTurn() {
 	}
 }
 
-func (l *longLock) passTurn() {
+func (l *fifoLock) passTurn() {
 	if l.turn == l.tickets {
 		panic("replication: Unlock of a lock that is not held")
 	}

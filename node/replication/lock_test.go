@@ -11,7 +11,7 @@ import (
 // Each caller holds the lock for a second. Readers share it, and none passes a writer that waits.
 func TestALongLockServesItsCallersInOrderWhileTimeGoesOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var l longLock
+		var l fifoLock
 		const callers = "rrwrrwwr"
 		began, got := time.Now(), make([]int, len(callers))
 		for i, kind := range callers {

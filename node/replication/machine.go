@@ -53,12 +53,12 @@ type Snapshot interface {
 // An entry that raises the level of the group (level.go) is shorter:
 //
 //	+-----------+---------+
-//	| levelMark | level   |
+//	| levelEntryTag | level   |
 //	| 1 byte    | 4 bytes |
 //	+-----------+---------+
 const (
 	entryVersion      = 1
-	levelMark         = 2
+	levelEntryTag     = 2
 	entryHeaderBytes  = 1 + 8 + 4
 	operationOverhead = 4
 	digestTime        = int64(-1)
@@ -113,14 +113,14 @@ func decodeEntry(data []byte) (now int64, operations [][]byte, err error) {
 
 // fsm adapts a StateMachine to raft.FSM.
 type fsm struct {
-	name    string
-	machine StateMachine
-	last    int64 // the latest time applied; a new leader whose clock is behind must not turn time back
-	// changed is the index of the last entry that was applied since the state was last restored, 0 if there is none. A
+	name       string
+	machine    StateMachine
+	lastTimeMs int64 // the latest time applied; a new leader whose clock is behind must not turn time back
+	// lastApplied is the index of the last entry that was applied since the state was last restored, 0 if there is none. A
 	// snapshot ends there, while raft's applied index also counts the entries with which leaders begin.
-	changed atomic.Uint64
-	// tellClock is called with last whenever an entry or a snapshot was applied.
-	tellClock func(ms int64)
+	lastApplied atomic.Uint64
+	// observeTime is called with last whenever an entry or a snapshot was applied.
+	observeTime func(ms int64)
 	// takeDigest is called for an entry that asks for a digest, after it was applied.
 	takeDigest func(index uint64, capture func() (fsmSnapshot, error))
 	// audit is Config.Audit.
@@ -129,16 +129,16 @@ type fsm struct {
 	// the level.
 	level    atomic.Int64
 	supports level.Range
-	// noteLevel makes the data folder remember a level before that has any effect. fail ends this host.
-	noteLevel func(level int) error
-	fail      func(err error)
-	// unrestored is why the last Restore failed. raft only logs that.
-	unrestored error
+	// persistLevel makes the data folder remember a level before that has any effect. fail ends this host.
+	persistLevel func(level int) error
+	fail         func(err error)
+	// restoreErr is why the last Restore failed. raft only logs that.
+	restoreErr error
 	// halted says that the state machine has panicked; see halt.go. halt is called once, with the entry and the panic.
 	halted atomic.Bool
 	halt   func(index uint64, cause any)
-	// installs reports whether a leader's snapshot is being installed.
-	installs func() bool
+	// isInstalling reports whether a leader's snapshot is being installed.
+	isInstalling func() bool
 }
 
 // Apply carries out one committed entry. An entry that was committed but cannot be read is a broken invariant: this
@@ -147,9 +147,9 @@ func (f *fsm) Apply(log *raft.Log) any {
 	if f.halted.Load() {
 		return errHalted
 	}
-	defer f.changed.Store(log.Index)
+	defer f.lastApplied.Store(log.Index)
 	if to, ok := decodeLevel(log.Data); ok {
-		if to > f.groupLevel() && f.admit(to) == nil {
+		if to > f.groupLevel() && f.prepareLevel(to) == nil {
 			f.setLevel(to)
 		}
 		return nil
@@ -158,9 +158,9 @@ func (f *fsm) Apply(log *raft.Log) any {
 	if err != nil {
 		panic(fmt.Sprintf("%s: committed entry %d of term %d: %v", f.name, log.Index, log.Term, err))
 	}
-	f.last = max(f.last, now)
-	f.tellClock(f.last)
-	results, err := f.carryOut(log.Index, operations)
+	f.lastTimeMs = max(f.lastTimeMs, now)
+	f.observeTime(f.lastTimeMs)
+	results, err := f.applyOperations(log.Index, operations)
 	if err != nil {
 		return err
 	}
@@ -169,7 +169,7 @@ func (f *fsm) Apply(log *raft.Log) any {
 			len(results)))
 	}
 	if f.audit != nil && len(operations) > 0 {
-		f.audit(log.Index, f.last, operations, results)
+		f.audit(log.Index, f.lastTimeMs, operations, results)
 	}
 	if now == digestTime && len(operations) == 0 {
 		f.takeDigest(log.Index, f.capture)
@@ -179,12 +179,12 @@ func (f *fsm) Apply(log *raft.Log) any {
 
 // levelEntry returns the data of an entry that raises the level of the group.
 func levelEntry(level int) []byte {
-	return binary.LittleEndian.AppendUint32([]byte{levelMark}, uint32(level))
+	return binary.LittleEndian.AppendUint32([]byte{levelEntryTag}, uint32(level))
 }
 
 // decodeLevel returns the level of such an entry. ok is false if it is another one.
 func decodeLevel(data []byte) (level int, ok bool) {
-	if len(data) != 1+4 || data[0] != levelMark {
+	if len(data) != 1+4 || data[0] != levelEntryTag {
 		return 0, false
 	}
 	return int(binary.LittleEndian.Uint32(data[1:])), true
@@ -192,6 +192,6 @@ func decodeLevel(data []byte) (level int, ok bool) {
 
 // StoreConfiguration notes a change of the members. raft keeps the configuration itself, but takes no snapshot that
 // ends before it, and without this method a snapshot could only end at a later operation.
-func (f *fsm) StoreConfiguration(index uint64, _ raft.Configuration) { f.changed.Store(index) }
+func (f *fsm) StoreConfiguration(index uint64, _ raft.Configuration) { f.lastApplied.Store(index) }
 
 var _ raft.ConfigurationStore = (*fsm)(nil)

@@ -34,29 +34,29 @@ func newMembers(first []Member) *members {
 		founders.Voters = append(founders.Voters, MemberName(m.ID))
 	}
 	m := &members{snapshot: founders}
-	m.cutOff(0, true)
+	m.truncateFrom(0, true)
 	return m
 }
 
-// learn notes a configuration that is in the log.
-func (m *members) learn(c Configuration) {
+// record notes a configuration that is in the log.
+func (m *members) record(c Configuration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.learnLocked(c)
+	m.recordLocked(c)
 }
 
-// learnSnapshot notes the configuration in a snapshot that is complete. A later one may have been installed while it
+// recordSnapshot notes the configuration in a snapshot that is complete. A later one may have been installed while it
 // was written.
-func (m *members) learnSnapshot(c Configuration) {
+func (m *members) recordSnapshot(c Configuration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if c.Index >= m.snapshot.Index {
 		m.snapshot = c
 	}
-	m.learnLocked(c)
+	m.recordLocked(c)
 }
 
-func (m *members) learnLocked(c Configuration) {
+func (m *members) recordLocked(c Configuration) {
 	at, found := slices.BinarySearchFunc(m.known, c.Index, func(c Configuration, index uint64) int {
 		return cmp.Compare(c.Index, index)
 	})
@@ -69,9 +69,9 @@ func (m *members) learnLocked(c Configuration) {
 	m.publishLocked()
 }
 
-// cutOff forgets the configurations in the log from an index on. all says that the whole log is gone: only a snapshot
-// is left.
-func (m *members) cutOff(from uint64, all bool) {
+// truncateFrom forgets the configurations in the log from an index on. all says that the whole log is gone: only a
+// snapshot is left.
+func (m *members) truncateFrom(from uint64, all bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if all {
@@ -99,10 +99,10 @@ func configurationOf(index uint64, servers raft.Configuration) Configuration {
 	return c
 }
 
-// learnMembers notes the configuration in the newest snapshot. Those behind it are learnt when raft reads the log. A
+// loadMembers notes the configuration in the newest snapshot. Those behind it are learnt when raft reads the log. A
 // replica that asks the members before that must read the log first: all members that an old configuration names may
 // have been replaced.
-func (r *Replica) learnMembers() error {
+func (r *Replica) loadMembers() error {
 	metas, err := r.snapshots.List()
 	if err != nil {
 		return err
@@ -112,13 +112,13 @@ func (r *Replica) learnMembers() error {
 		return err
 	}
 	if len(metas) > 0 {
-		r.members.learnSnapshot(configurationOf(metas[0].ConfigurationIndex, metas[0].Configuration))
+		r.members.recordSnapshot(configurationOf(metas[0].ConfigurationIndex, metas[0].Configuration))
 		first = max(first, metas[0].Index+1)
 	}
-	if !r.cfg.AsksMembers || first == 0 {
+	if !r.cfg.VerifyAtStart || first == 0 {
 		return nil
 	}
-	for index := first; index <= r.logs.last(); index++ {
+	for index := first; index <= r.logs.lastIndex(); index++ {
 		if err := r.logs.GetLog(index, new(raft.Log)); err != nil {
 			return fmt.Errorf("look for the members of %s: %w", r.cfg.Name, err)
 		}
@@ -126,14 +126,14 @@ func (r *Replica) learnMembers() error {
 	return nil
 }
 
-// others returns the voters except for this replica.
-func (r *Replica) others() []MemberName {
+// otherVoters returns the voters except for this replica.
+func (r *Replica) otherVoters() []MemberName {
 	return slices.DeleteFunc(slices.Clone(r.members.latest().Voters), func(name MemberName) bool { return name == r.name })
 }
 
 // Configuration returns the group's latest configuration, as far as this replica knows.
 func (r *Replica) Configuration() Configuration {
-	in := r.current()
+	in := r.currentRaft()
 	if in == nil {
 		return *r.members.latest()
 	}

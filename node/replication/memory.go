@@ -25,7 +25,7 @@ import (
 // Three rules prevent that.
 //
 //   - H asks the other members before it starts raft, unless something else watches over its data folder
-//     (Config.AsksMembers). Whatever H acknowledged to a leader is in that leader's log. So H does not vote for a
+//     (Config.VerifyAtStart). Whatever H acknowledged to a leader is in that leader's log. So H does not vote for a
 //     candidate, itself included, whose log ends before a log that H was told of. H gives no vote in a term that others
 //     have reached, because it may have voted in it already. If some members do not answer, H begins in a much higher
 //     term. Otherwise L could have been elected with a vote that H has forgotten, and there could be two leaders in one
@@ -38,37 +38,38 @@ import (
 //     that begins behind the end of L's log.
 
 const (
-	// membersPatience is how long a replica waits for further members if a majority answers.
-	membersPatience = 3 * time.Second
-	// toldPatience is how long a replica respects a log that it was told of after the last answer of a member that has
-	// it. The last entries of that log may never have been committed, and the group must go on.
-	toldPatience = 10 * time.Second
-	// twinPatience is how long another process must answer at this host's address before this one takes it for a second
-	// process of the same host.
-	twinPatience = time.Second
+	// membersTimeout is how long a replica waits for further members if a majority answers.
+	membersTimeout = 3 * time.Second
+	// peerLogEndTimeout is how long a replica respects a log that it was told of after the last answer of a member that
+	// has it. The last entries of that log may never have been committed, and the group must go on.
+	peerLogEndTimeout = 10 * time.Second
+	// duplicateTimeout is how long another process must answer at this host's address before this one takes it for a
+	// second process of the same host.
+	duplicateTimeout = time.Second
 	// A replica that begins without the answers of all members raises its term by termJump to twice termJump. The group
 	// has surely not held that many elections since the data folder was copied.
 	termJump = 1000
-	// noteInterval is how often the committed index is stored.
-	noteInterval = time.Second
+	// commitPersistInterval is how often the committed index is stored.
+	commitPersistInterval = time.Second
 )
 
-// ErrTwin means that another process runs as this host.
-var ErrTwin = errors.New("another process runs as this host")
+// ErrDuplicateProcess means that another process runs as this host.
+var ErrDuplicateProcess = errors.New("another process runs as this host")
 
-// compare asks the other members what this replica may have forgotten, and then starts raft. It ends with ctx.
-func (r *Replica) compare(ctx context.Context) {
+// verifyWithMembers asks the other members what this replica may have forgotten, and then starts raft. It ends with
+// ctx.
+func (r *Replica) verifyWithMembers(ctx context.Context) {
 	clock, log := r.groups.host.Clock, r.groups.host.Log.With("group", r.cfg.Name)
 	began := clock.Now()
 	var twinSince, majoritySince time.Time
-	heard := make(map[string]memory)
+	heard := make(map[string]memberState)
 	for said, saidLost := false, false; ; {
 		asked, limited, cancel := clock.Now(), ctx, func() {}
 		// Who is away must not keep this replica waiting any longer than others may.
-		if left := membersPatience - asked.Sub(majoritySince); !majoritySince.IsZero() && left > 0 {
+		if left := membersTimeout - asked.Sub(majoritySince); !majoritySince.IsZero() && left > 0 {
 			limited, cancel = context.WithTimeout(ctx, left)
 		}
-		answers, missing, twin := r.askMembers(limited)
+		answers, missing, twin := r.queryMembers(limited)
 		cancel()
 		maps.Copy(heard, answers)
 		now := clock.Now()
@@ -79,33 +80,34 @@ func (r *Replica) compare(ctx context.Context) {
 			twinSince = time.Time{}
 		case twinSince.IsZero():
 			twinSince = now
-		case now.Sub(twinSince) >= twinPatience:
+		case now.Sub(twinSince) >= duplicateTimeout:
 			address, _ := r.groups.address(&r.cfg, r.cfg.HostID)
 			r.groups.host.Fail(fmt.Errorf("%w: %s reaches it at %s: end that process first, and never start a host on a copy "+
 				"of a data folder",
-				ErrTwin, twin, address))
+				ErrDuplicateProcess, twin, address))
 			return
 		}
-		all, majority := len(heard) == len(r.others()), 1+len(heard) > len(r.members.latest().Voters)/2
+		all, majority := len(heard) == len(r.otherVoters()), 1+len(heard) > len(r.members.latest().Voters)/2
 		if majority && majoritySince.IsZero() {
 			majoritySince = asked
 		}
 		lost := all && r.hasLostAll(heard)
-		enough := majority && now.Sub(majoritySince) >= membersPatience && !(r.cfg.FoundedByAll && r.founds(heard))
+		enough := majority && now.Sub(majoritySince) >= membersTimeout && !(r.cfg.BootstrapNeedsAll &&
+			r.wouldBootstrap(heard))
 		if !lost && (all || enough) {
-			if err := r.beginAfter(heard, all); err != nil && ctx.Err() == nil {
+			if err := r.startAfterVerification(heard, all); err != nil && ctx.Err() == nil {
 				r.groups.host.Fail(fmt.Errorf("start %s: %w", r.cfg.Name, err))
 			}
 			return
 		}
 		if lost {
-			r.noteLost(heard, true)
+			r.reportDataLost(heard, true)
 		}
 		if lost && !saidLost {
 			said, saidLost = true, true
 			log.Error(allLost)
 		}
-		if !said && now.Sub(began) >= membersPatience {
+		if !said && now.Sub(began) >= membersTimeout {
 			said = true
 			log.Warn("this replica waits for other members before it takes part", "no_answer", strings.Join(missing, "; "))
 		}
@@ -115,22 +117,22 @@ func (r *Replica) compare(ctx context.Context) {
 	}
 }
 
-// founds reports whether this replica would form the group anew: neither it nor any member that has answered has
-// anything of the group.
-func (r *Replica) founds(heard map[string]memory) bool {
+// wouldBootstrap reports whether this replica would form the group anew: neither it nor any member that has answered
+// has anything of the group.
+func (r *Replica) wouldBootstrap(heard map[string]memberState) bool {
 	for _, m := range heard {
 		if !m.blank() {
 			return false
 		}
 	}
-	own, err := r.describe()
+	own, err := r.localState()
 	return err == nil && own.blank()
 }
 
 // hasLostAll reports whether no member has anything of the group, this one included, and all have probably lost what
 // they had.
-func (r *Replica) hasLostAll(heard map[string]memory) bool {
-	own, err := r.describe()
+func (r *Replica) hasLostAll(heard map[string]memberState) bool {
+	own, err := r.localState()
 	lost := err == nil && own.blank() && own.rejoins
 	for _, m := range heard {
 		lost = lost && m.blank() && m.rejoins
@@ -138,13 +140,13 @@ func (r *Replica) hasLostAll(heard map[string]memory) bool {
 	return lost
 }
 
-// beginAfter starts raft with the answers of other members. all says that every member has answered.
-func (r *Replica) beginAfter(heard map[string]memory, all bool) error {
-	if own, err := r.describe(); err != nil {
+// startAfterVerification starts raft with the answers of other members. all says that every member has answered.
+func (r *Replica) startAfterVerification(heard map[string]memberState, all bool) error {
+	if own, err := r.localState(); err != nil {
 		return err
-	} else if own.blank() && r.cfg.NoteLate != nil && !r.founds(heard) {
+	} else if own.blank() && r.cfg.OnLateJoin != nil && !r.wouldBootstrap(heard) {
 		// The note comes before the first entry. After that, the host looks as if it had been there from the beginning.
-		if err := r.cfg.NoteLate(); err != nil {
+		if err := r.cfg.OnLateJoin(); err != nil {
 			return err
 		}
 	}
@@ -154,8 +156,8 @@ func (r *Replica) beginAfter(heard map[string]memory, all bool) error {
 	term := r.group.HardState().Term
 	for _, m := range heard {
 		term = max(term, m.term)
-		if r.told.before(m.last) {
-			r.told = m.last
+		if r.peerLogEnd.before(m.last) {
+			r.peerLogEnd = m.last
 		}
 	}
 	if !all {
@@ -164,56 +166,56 @@ func (r *Replica) beginAfter(heard map[string]memory, all bool) error {
 	if err := r.stable.enterTerm(term, string(r.name)); err != nil {
 		return fmt.Errorf("store the term of the others: %w", err)
 	}
-	r.heedUntil(r.groups.host.Clock.Now().Add(toldPatience))
-	r.remember(remembersAll)
+	r.setPeerLogEndDeadline(r.groups.host.Clock.Now().Add(peerLogEndTimeout))
+	r.setRecoveryState(stateIntact)
 	if err := r.run(); err != nil {
 		return err
 	}
-	r.tasks.Go(r.cfg.Name+" heeds what it was told", r.heed)
+	r.tasks.Go(r.cfg.Name+" heeds what it was told", r.trackPeerLogEnd)
 	return nil
 }
 
-// heed keeps asking which members still have the log that this replica was told of, until the replica has all of it
-// itself.
-func (r *Replica) heed(ctx context.Context) {
+// trackPeerLogEnd keeps asking which members still have the log that this replica was told of, until the replica has
+// all of it itself.
+func (r *Replica) trackPeerLogEnd(ctx context.Context) {
 	for node.Wait(ctx, r.groups.host.Clock, time.Second) == nil {
 		last, err := r.lastEntry()
-		if err != nil || !r.lacks(last) {
+		if err != nil || !r.isBehindPeerLog(last) {
 			return
 		}
-		answers, _, _ := r.askMembers(ctx)
+		answers, _, _ := r.queryMembers(ctx)
 		for _, m := range answers {
-			if !m.last.before(r.told) {
-				r.heedUntil(r.groups.host.Clock.Now().Add(toldPatience))
+			if !m.last.before(r.peerLogEnd) {
+				r.setPeerLogEndDeadline(r.groups.host.Clock.Now().Add(peerLogEndTimeout))
 			}
 		}
 	}
 }
 
-func (r *Replica) heedUntil(end time.Time) { r.toldUntil.Store(&end) }
+func (r *Replica) setPeerLogEndDeadline(end time.Time) { r.peerLogEndUntil.Store(&end) }
 
-// lacks reports whether a log that ends at last lacks entries that this replica may have acknowledged.
-func (r *Replica) lacks(last logEnd) bool {
-	return last.before(r.told) && r.groups.host.Clock.Now().Before(*r.toldUntil.Load())
+// isBehindPeerLog reports whether a log that ends at last lacks entries that this replica may have acknowledged.
+func (r *Replica) isBehindPeerLog(last logEnd) bool {
+	return last.before(r.peerLogEnd) && r.groups.host.Clock.Now().Before(*r.peerLogEndUntil.Load())
 }
 
 // mayCampaign reports whether this replica may ask for votes.
 func (r *Replica) mayCampaign() bool {
-	if r.memory.Load() != remembersAll || r.doubts() {
+	if r.recovery.Load() != stateIntact || r.votingSuspended() {
 		return false
 	}
 	last, err := r.lastEntry()
-	return err == nil && !r.lacks(last)
+	return err == nil && !r.isBehindPeerLog(last)
 }
 
 // refuseVote answers in place of raft if the replica must not vote for a candidate. If refused is false, raft itself
 // must answer.
 func (r *Replica) refuseVote(candidate logEnd) (answer []byte, err error, refused bool) {
-	in, state := r.current(), r.memory.Load()
+	in, state := r.currentRaft(), r.recovery.Load()
 	switch {
-	case in == nil || state == remembersNothing || state == unsure || r.doubts():
-		return nil, errDelivery, true
-	case state == remembersAll && !r.lacks(candidate):
+	case in == nil || state == stateLost || state == stateUnverified || r.votingSuspended():
+		return nil, errNotAccepting, true
+	case state == stateIntact && !r.isBehindPeerLog(candidate):
 		return nil, nil, false
 	}
 	header := raft.RPCHeader{
@@ -224,8 +226,8 @@ func (r *Replica) refuseVote(candidate logEnd) (answer []byte, err error, refuse
 	return encodeVoteResponse(header, in.raft.CurrentTerm(), false), nil, true
 }
 
-// checkMemory ends the host if it lacks entries that it acknowledged to the leader of a term. acknowledged is the index
-// of the last one. That leader counts the entries as stored here.
+// checkLostEntries ends the host if it lacks entries that it acknowledged to the leader of a term. acknowledged is the
+// index of the last one. That leader counts the entries as stored here.
 //
 // A replica that rejoins lacks entries and knows it, so it is not checked. Any other replica removes entries of the
 // leader's term only for the leader of a higher term. So the last index must be read before the term: if the term is
@@ -233,43 +235,43 @@ func (r *Replica) refuseVote(candidate logEnd) (answer []byte, err error, refuse
 //
 // One host alone cannot end another by saying so: if a member has not heard of the term, the replica refuses the
 // leader, and does not vote either.
-func (r *Replica) checkMemory(term, acknowledged uint64) error {
-	if r.memory.Load() != remembersAll {
+func (r *Replica) checkLostEntries(term, acknowledged uint64) error {
+	if r.recovery.Load() != stateIntact {
 		return nil
 	}
-	in := r.current()
+	in := r.currentRaft()
 	last := in.raft.LastIndex()
 	if last >= acknowledged || in.raft.CurrentTerm() > term {
 		return nil
 	}
 	err := fmt.Errorf("this host has acknowledged entry %d of %s in term %d, and its log ends with entry %d: its data "+
 		"folder is an old copy or has lost its end", acknowledged, r.cfg.Name, term, last)
-	if doubt := r.doubtLeader(term); doubt != nil {
+	if doubt := r.verifyLeaderTerm(term); doubt != nil {
 		return doubt
 	}
 	r.retire(err)
 	return &rpc.RemoteError{Code: rpc.CodeUnavailable, Message: err.Error()}
 }
 
-// doubtLeader returns an error if another member has not heard of the term in which a host says that it leads. The
+// verifyLeaderTerm returns an error if another member has not heard of the term in which a host says that it leads. The
 // replica then does not vote for a while.
-func (r *Replica) doubtLeader(term uint64) error {
-	unheard := r.unheardBy(term)
+func (r *Replica) verifyLeaderTerm(term uint64) error {
+	unheard := r.memberBelowTerm(term)
 	if unheard == "" {
 		return nil
 	}
-	until := r.groups.host.Clock.Now().Add(toldPatience)
-	r.doubtsUntil.Store(&until)
+	until := r.groups.host.Clock.Now().Add(peerLogEndTimeout)
+	r.noVoteUntil.Store(&until)
 	r.groups.host.Problems.Note(health.LeaderDoubted, r.cfg.Name,
 		fmt.Sprintf("a host says that it leads in term %d, of which %s has not heard", term, unheard))
 	return &rpc.RemoteError{Code: rpc.CodeUnavailable, Message: fmt.Sprintf("%s has not heard of term %d", unheard, term)}
 }
 
-// unheardBy returns a member that answers and has not reached a term, "" if there is none. The leader of a term was
-// elected by a majority. It does not end with the call of the host that says so, which could leave no time for the
+// memberBelowTerm returns a member that answers and has not reached a term, "" if there is none. The leader of a term
+// was elected by a majority. It does not end with the call of the host that says so, which could leave no time for the
 // question.
-func (r *Replica) unheardBy(term uint64) string {
-	answers, _, _ := r.askMembers(r.groups.host.Tasks.Context())
+func (r *Replica) memberBelowTerm(term uint64) string {
+	answers, _, _ := r.queryMembers(r.groups.host.Tasks.Context())
 	for _, id := range slices.Sorted(maps.Keys(answers)) {
 		if answers[id].term < term {
 			return id
@@ -278,17 +280,17 @@ func (r *Replica) unheardBy(term uint64) string {
 	return ""
 }
 
-// doubts reports whether the replica has lately met a leader that may be none, or else one from which this replica has
-// forgotten entries.
-func (r *Replica) doubts() bool {
-	until := r.doubtsUntil.Load()
+// votingSuspended reports whether the replica has lately met a leader that may be none, or else one from which this
+// replica has forgotten entries.
+func (r *Replica) votingSuspended() bool {
+	until := r.noVoteUntil.Load()
 	return until != nil && r.groups.host.Clock.Now().Before(*until)
 }
 
-// keepCommitted ends the host, and returns why, if a leader wants it to drop committed entries from an index on. all
+// checkTruncate ends the host, and returns why, if a leader wants it to drop committed entries from an index on. all
 // says that the whole log is to be removed, as after the installation of a snapshot. Without room for other entries the
 // old ones stay, or raft would not know any more where the log ends.
-func (r *Replica) keepCommitted(from uint64, all bool) error {
+func (r *Replica) checkTruncate(from uint64, all bool) error {
 	committed := r.committed()
 	if committed < from && !all && r.groups.Space().Level == SpaceFull {
 		return fmt.Errorf("entries from %d on must be replaced, and there is no room for the new ones: %w", from,
@@ -305,8 +307,8 @@ func (r *Replica) refuseLoss(from, to uint64) error {
 	leader, _ := r.Leader()
 	err := fmt.Errorf("%s, which leads %s now, lacks committed entries from %d on, up to %d at least: the other hosts "+
 		"have gone on with old copies of their data, and what only this host has would be lost", leader, r.cfg.Name, from, to)
-	if in := r.current(); in != nil {
-		if doubt := r.doubtLeader(in.raft.CurrentTerm()); doubt != nil {
+	if in := r.currentRaft(); in != nil {
+		if doubt := r.verifyLeaderTerm(in.raft.CurrentTerm()); doubt != nil {
 			return doubt
 		}
 	}
@@ -331,17 +333,17 @@ func (r *Replica) checkSnapshot(last logEnd) error {
 // committed returns the index of the last entry that this host knows to be committed.
 func (r *Replica) committed() uint64 {
 	committed := max(r.group.HardState().Committed, r.snapshots.latestIndex())
-	if in := r.current(); in != nil {
+	if in := r.currentRaft(); in != nil {
 		committed = max(committed, in.raft.CommitIndex())
 	}
 	return committed
 }
 
-// noteCommitted stores the committed index of every group, once per noteInterval. It does not on a full disk, because
-// the last room is for terms and votes.
-func (n *Groups) noteCommitted(ctx context.Context) {
-	for node.WaitRound(ctx, n.host.Clock, noteInterval) == nil {
-		for _, r := range n.all() {
+// persistCommitIndexes stores the committed index of every group, once per commitPersistInterval. It does not on a full
+// disk, because the last room is for terms and votes.
+func (n *Groups) persistCommitIndexes(ctx context.Context) {
+	for node.WaitAligned(ctx, n.host.Clock, commitPersistInterval) == nil {
+		for _, r := range n.allReplicas() {
 			committed := r.committed()
 			if committed == r.group.HardState().Committed || n.Space().Level == SpaceFull {
 				continue

@@ -72,7 +72,7 @@ func TestAStaleEntryIsNotCommitted(t *testing.T) {
 			body, err := h.client.Call(ctx, h.address.Load().(string), MethodAppend,
 				joinParts(encodeAppendRequest(c.cfg.GroupID, request, 0)))
 			require.NoError(t, err)
-			body, _, err = cutClock(body)
+			body, _, err = splitClock(body)
 			require.NoError(t, err)
 			var response raft.AppendEntriesResponse
 			_, err = decodeAppendResponse(body, &response)
@@ -100,7 +100,7 @@ func TestAStaleEntryIsNotCommitted(t *testing.T) {
 func oldCopyCluster(t *testing.T) (leader, old, away *testHost) {
 	t.Helper()
 	cfg := testConfig()
-	cfg.AsksMembers = true
+	cfg.VerifyAtStart = true
 	c := newTestCluster(t, 3, cfg)
 	leader = c.leader(t)
 	old, away = c.others(leader)
@@ -128,7 +128,7 @@ func TestAnOldCopyElectsNoHostThatLacksTheSameEntries(t *testing.T) {
 		old.start()
 		away.start()
 		eventually(t, "all have started", func() bool {
-			return leader.replica.current() != nil && old.replica.current() != nil && away.replica.current() != nil
+			return leader.replica.currentRaft() != nil && old.replica.currentRaft() != nil && away.replica.currentRaft() != nil
 		})
 		leader.network.set(true)
 		deadline := time.Now().Add(campaigns)
@@ -169,7 +169,7 @@ func TestCommittedEntriesAreNotDropped(t *testing.T) {
 func TestAGroupIsFoundedByAllMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := testConfig()
-		cfg.AsksMembers, cfg.FoundedByAll = true, true
+		cfg.VerifyAtStart, cfg.BootstrapNeedsAll = true, true
 		c := layTestCluster(t, 3, cfg)
 		c.hosts[1].start()
 		c.hosts[2].start()
@@ -177,7 +177,7 @@ func TestAGroupIsFoundedByAllMembers(t *testing.T) {
 			eventually(t, "it says that it waits", func() bool {
 				return len(named(t, &h.lines, "this replica waits for other members before it takes part")) > 0
 			})
-			require.Nil(t, h.replica.current(), "it has not taken part")
+			require.Nil(t, h.replica.currentRaft(), "it has not taken part")
 		}
 		c.hosts[0].start()
 		propose(t, c.leader(t), "a")
@@ -193,7 +193,7 @@ func TestAGroupIsFoundedByAllMembers(t *testing.T) {
 func TestASecondProcessOnACopyEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := testConfig()
-		cfg.AsksMembers = true
+		cfg.VerifyAtStart = true
 		c := newTestCluster(t, 3, cfg)
 		propose(t, c.leader(t), "a")
 		original := c.hosts[1]
@@ -205,11 +205,11 @@ func TestASecondProcessOnACopyEnds(t *testing.T) {
 		twin.start()
 		select {
 		case err := <-ended:
-			require.ErrorIs(t, err, ErrTwin)
+			require.ErrorIs(t, err, ErrDuplicateProcess)
 		case <-time.After(patience):
 			t.Fatal("both run")
 		}
-		require.Nil(t, twin.replica.current(), "it has not taken part")
+		require.Nil(t, twin.replica.currentRaft(), "it has not taken part")
 		propose(t, c.leader(t), "b")
 	})
 }

@@ -13,7 +13,7 @@ import (
 func TestSnapshotsArePaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		host := emptyHost(t)
-		s, err := openSnapshotStore(host, "snapshots", &pace{clock: host.Clock})
+		s, err := openSnapshotStore(host, "snapshots", &rateLimiter{clock: host.Clock})
 		require.NoError(t, err)
 		write := func(bytes int) time.Duration {
 			start := time.Now()

@@ -21,8 +21,8 @@ func (e logEnd) before(other logEnd) bool {
 	return e.term < other.term || e.term == other.term && e.index < other.index
 }
 
-// memory is what a member answers to a replica that asks before it takes part. It describes the member's own replica.
-// The question is
+// memberState is what a member answers to a replica that asks before it takes part. It describes the member's own
+// replica. The question is
 //
 //	number(4) process(8) id
 //
@@ -30,7 +30,7 @@ func (e logEnd) before(other logEnd) bool {
 // of that replica. A twin is another process that answers in the place of the one that asks. The answer is
 //
 //	term(8) | lastTerm(8) lastIndex(8) | flags(1): 1 leads, 2 rejoins, 4 there is a twin
-type memory struct {
+type memberState struct {
 	term    uint64
 	last    logEnd
 	leads   bool
@@ -39,9 +39,9 @@ type memory struct {
 }
 
 // blank reports whether the replica holds nothing but, perhaps, the first configuration.
-func (m memory) blank() bool { return m.term <= 1 && m.last.index <= 1 && !m.leads }
+func (m memberState) blank() bool { return m.term <= 1 && m.last.index <= 1 && !m.leads }
 
-func (m memory) encode() []byte {
+func (m memberState) encode() []byte {
 	e := encoder{}
 	e.u64(m.term)
 	e.u64(m.last.term)
@@ -50,22 +50,24 @@ func (m memory) encode() []byte {
 	return e.b
 }
 
-func decodeMemory(b []byte) (memory, error) {
+func decodeMemberState(b []byte) (memberState, error) {
 	d := decoder{b: b}
-	m := memory{term: d.u64(), last: logEnd{d.u64(), d.u64()}}
+	m := memberState{term: d.u64(), last: logEnd{d.u64(), d.u64()}}
 	f := d.u8()
 	m.leads, m.rejoins, m.twin = f&1 != 0, f&2 != 0, f&4 != 0
 	return m, d.end()
 }
 
-// askMembers asks all other members once, at the same time. missing names the members that did not answer or do not
+// queryMembers asks all other members once, at the same time. missing names the members that did not answer or do not
 // remember everything, and why. twin is a member that reaches another process at this host's address, "" if there is
 // none.
-func (r *Replica) askMembers(ctx context.Context) (answers map[string]memory, missing []string, twin string) {
-	others := r.others()
-	heard, failures := make([]memory, len(others)), make([]error, len(others))
-	r.groups.host.Tasks.Each("ask a member", len(others), func(i int) { heard[i], failures[i] = r.ask(ctx, others[i]) })
-	answers = make(map[string]memory)
+func (r *Replica) queryMembers(ctx context.Context) (answers map[string]memberState, missing []string, twin string) {
+	others := r.otherVoters()
+	heard, failures := make([]memberState, len(others)), make([]error, len(others))
+	r.groups.host.Tasks.Each("ask a member", len(others), func(i int) {
+		heard[i], failures[i] = r.queryMember(ctx, others[i])
+	})
+	answers = make(map[string]memberState)
 	for i, name := range others {
 		id, answer := string(name), heard[i]
 		switch {
@@ -83,25 +85,25 @@ func (r *Replica) askMembers(ctx context.Context) (answers map[string]memory, mi
 	return answers, missing, twin
 }
 
-func (r *Replica) ask(ctx context.Context, of MemberName) (memory, error) {
+func (r *Replica) queryMember(ctx context.Context, of MemberName) (memberState, error) {
 	address, err := r.groups.address(&r.cfg, of.HostID())
 	if err != nil {
-		return memory{}, err
+		return memberState{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*r.cfg.HeartbeatTimeout)
 	defer cancel()
 	question := encoder{}
 	question.u32(of.NumberIn(r.cfg.GroupID))
-	question.u64(r.groups.process)
+	question.u64(r.groups.processID)
 	question.bytes([]byte(r.name))
-	body, err := r.groups.client.Call(ctx, address, MethodMemory, question.b)
+	body, err := r.groups.client.Call(ctx, address, MethodMemberState, question.b)
 	if err != nil {
-		return memory{}, err
+		return memberState{}, err
 	}
-	return decodeMemory(body)
+	return decodeMemberState(body)
 }
 
-func (n *Groups) handleMemory(call *rpc.Call) {
+func (n *Groups) handleMemberState(call *rpc.Call) {
 	d := &decoder{b: call.Body()}
 	number, process, id := d.u32(), d.u64(), string(d.bytes())
 	if err := d.end(); err != nil {
@@ -113,7 +115,7 @@ func (n *Groups) handleMemory(call *rpc.Call) {
 		call.Fail(err)
 		return
 	}
-	if err := replica.checkSpeaker(call, id); err != nil {
+	if err := replica.checkPeerIsMember(call, id); err != nil {
 		call.Fail(err)
 		return
 	}
@@ -122,7 +124,7 @@ func (n *Groups) handleMemory(call *rpc.Call) {
 		call.Fail(&rpc.RemoteError{Code: rpc.CodeUnavailable, Message: fmt.Sprintf("this host cannot reach %s: %v", id, err)})
 		return
 	}
-	answer, err := replica.describe()
+	answer, err := replica.localState()
 	if err != nil {
 		call.Fail(err)
 		return
@@ -140,7 +142,7 @@ func (r *Replica) processOf(ctx context.Context, id string) (uint64, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.cfg.HeartbeatTimeout)
 	defer cancel()
-	body, err := r.groups.client.Call(ctx, address, MethodProcess, nil)
+	body, err := r.groups.client.Call(ctx, address, MethodProcessID, nil)
 	if err != nil {
 		return 0, err
 	}
@@ -149,17 +151,17 @@ func (r *Replica) processOf(ctx context.Context, id string) (uint64, error) {
 	return process, d.end()
 }
 
-func (n *Groups) handleProcess(call *rpc.Call) {
+func (n *Groups) handleProcessID(call *rpc.Call) {
 	e := encoder{}
-	e.u64(n.process)
+	e.u64(n.processID)
 	call.Reply(e.b)
 }
 
-// describe is this replica's answer to a member that asks.
-func (r *Replica) describe() (memory, error) {
-	state := r.memory.Load()
-	m := memory{rejoins: state == remembersNothing || state == catchesUp}
-	in := r.current()
+// localState is this replica's answer to a member that asks.
+func (r *Replica) localState() (memberState, error) {
+	state := r.recovery.Load()
+	m := memberState{rejoins: state == stateLost || state == stateCatchingUp}
+	in := r.currentRaft()
 	if in == nil {
 		m.term = r.group.HardState().Term
 	} else {
@@ -172,14 +174,14 @@ func (r *Replica) describe() (memory, error) {
 	}
 	var err error
 	m.last, err = r.lastEntry()
-	m.rejoins = m.rejoins || r.cfg.Late && in == nil && m.blank()
+	m.rejoins = m.rejoins || r.cfg.JoinedLate && in == nil && m.blank()
 	return m, err
 }
 
 // lastEntry returns the last entry that this replica has, in its log or in a snapshot.
 func (r *Replica) lastEntry() (logEnd, error) {
 	for {
-		last := r.logs.last()
+		last := r.logs.lastIndex()
 		if last == 0 {
 			metas, err := r.snapshots.List()
 			if err != nil || len(metas) == 0 {
@@ -191,7 +193,7 @@ func (r *Replica) lastEntry() (logEnd, error) {
 		if err == nil {
 			return logEnd{entry.Term, last}, nil
 		}
-		if !errors.Is(err, wal.ErrNotFound) || last == r.logs.last() {
+		if !errors.Is(err, wal.ErrNotFound) || last == r.logs.lastIndex() {
 			return logEnd{}, err
 		}
 		// It was removed meanwhile.
@@ -209,8 +211,8 @@ func (r *Replica) lastEntry() (logEnd, error) {
 // askTimeout bounds one question.
 const askTimeout = 5 * time.Second
 
-// Ask asks the state machine of another member, and returns its answer (Config.Answer).
-func (r *Replica) Ask(ctx context.Context, of MemberName, question []byte) ([]byte, error) {
+// QueryPeer asks the state machine of another member, and returns its answer (Config.HandleQuery).
+func (r *Replica) QueryPeer(ctx context.Context, of MemberName, question []byte) ([]byte, error) {
 	address, err := r.groups.address(&r.cfg, of.HostID())
 	if err != nil {
 		return nil, err
@@ -219,14 +221,14 @@ func (r *Replica) Ask(ctx context.Context, of MemberName, question []byte) ([]by
 	e.u32(of.NumberIn(r.cfg.GroupID))
 	e.bytes([]byte(r.name))
 	e.bytes(question)
-	answer, err := r.groups.client.CallWithin(ctx, askTimeout, address, MethodAsk, e.b)
+	answer, err := r.groups.client.CallWithin(ctx, askTimeout, address, MethodQuery, e.b)
 	if err != nil {
 		return nil, fmt.Errorf("ask %s: %w", of, err)
 	}
 	return answer, nil
 }
 
-func (n *Groups) handleAsk(call *rpc.Call) {
+func (n *Groups) handleQuery(call *rpc.Call) {
 	d := &decoder{b: call.Body()}
 	number, id, question := d.u32(), string(d.bytes()), d.bytes()
 	if err := d.end(); err != nil {
@@ -235,16 +237,16 @@ func (n *Groups) handleAsk(call *rpc.Call) {
 	}
 	replica, err := n.replica(number)
 	if err == nil {
-		err = replica.checkSpeaker(call, id)
+		err = replica.checkPeerIsMember(call, id)
 	}
-	if err == nil && replica.cfg.Answer == nil {
+	if err == nil && replica.cfg.HandleQuery == nil {
 		err = errNoSuchReplica
 	}
 	if err != nil {
 		call.Fail(err)
 		return
 	}
-	answer, err := replica.cfg.Answer(call.Context(), question)
+	answer, err := replica.cfg.HandleQuery(call.Context(), question)
 	if err != nil {
 		call.Fail(&rpc.RemoteError{Code: rpc.CodeUnavailable, Message: err.Error()})
 		return
@@ -256,15 +258,15 @@ func (n *Groups) handleAsk(call *rpc.Call) {
 // replica keeps its state: it may hold the only other copy of what was acknowledged.
 func (n *Groups) prepareInstall(call *rpc.Call, number uint32, from MemberName, index uint64) error {
 	replica, err := n.replica(number)
-	if err != nil || replica.cfg.Prepare == nil {
+	if err != nil || replica.cfg.PrepareRestore == nil {
 		return err
 	}
-	if err := replica.checkSpeaker(call, string(from)); err != nil {
+	if err := replica.checkPeerIsMember(call, string(from)); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(call.Context(), snapshotChunkTimeout/2)
 	defer cancel()
-	if err := replica.cfg.Prepare(ctx, from, index); err != nil {
+	if err := replica.cfg.PrepareRestore(ctx, from, index); err != nil {
 		return &rpc.RemoteError{Code: rpc.CodeUnavailable, Message: err.Error()}
 	}
 	return nil

@@ -25,8 +25,8 @@ type readiness struct {
 	first uint64 // the first entry of this term that was seen; 0 if none was
 }
 
-// follows notes an append that this replica has stored. committed is the leader's commit index.
-func (r *readiness) follows(req *raft.AppendEntriesRequest, committed uint64) {
+// recordAppend notes an append that this replica has stored. committed is the leader's commit index.
+func (r *readiness) recordAppend(req *raft.AppendEntriesRequest, committed uint64) {
 	if r.goal.Load() > 0 {
 		return
 	}
@@ -52,8 +52,8 @@ func (r *Replica) Ready() bool {
 	if r.readiness.reached.Load() {
 		return true
 	}
-	in := r.current()
-	if in == nil || r.memory.Load() != remembersAll {
+	in := r.currentRaft()
+	if in == nil || r.recovery.Load() != stateIntact {
 		return false
 	}
 	goal := r.readiness.goal.Load()
@@ -70,7 +70,7 @@ func (r *Replica) Ready() bool {
 // NotReady returns how many replicas of this host vote in their groups and are not ready; see Replica.Ready.
 func (n *Groups) NotReady() int {
 	behind := 0
-	for _, r := range n.all() {
+	for _, r := range n.allReplicas() {
 		if r.members.latest().Votes(r.name) && !r.Ready() {
 			behind++
 		}

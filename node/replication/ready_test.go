@@ -21,7 +21,7 @@ func TestAFollowerIsReadyWhenItLacksNothing(t *testing.T) {
 		for i := range entries {
 			req.Entries = append(req.Entries, &raft.Log{Index: previous + uint64(i) + 1, Term: previousTerm + uint64(i)})
 		}
-		r.follows(req, committed)
+		r.recordAppend(req, committed)
 	}
 	follows(0, 0, 0, 0)  // a heartbeat
 	follows(3, 5, 3, 2)  // entries 4 to 6, and entry 6 is the first of term 7: what was committed before is not known yet

@@ -75,10 +75,10 @@ func (m rejoinMark) term() uint64 {
 
 // How much a replica remembers of its promises.
 const (
-	remembersAll     int32 = iota // it is an ordinary member
-	remembersNothing              // it lost its disk and asks the others; raft is not running
-	unsure                        // its folder may be an old copy (memory.go), so it asks the others too
-	catchesUp                     // raft is running and gives no votes
+	stateIntact     int32 = iota // it is an ordinary member
+	stateLost                    // it lost its disk and asks the others; raft is not running
+	stateUnverified              // its folder may be an old copy (memory.go), so it asks the others too
+	stateCatchingUp              // raft is running and gives no votes
 )
 
 // allLost is logged by members that have all lost their data.
@@ -113,7 +113,7 @@ func (r *Replica) prepareRejoin() error {
 	case len(r.cfg.Members) == 1:
 		return fmt.Errorf("%w: %s has no other member that holds what this host lost", ErrMayNotRejoin, r.cfg.Name)
 	}
-	r.remember(remembersNothing)
+	r.setRecoveryState(stateLost)
 	return nil
 }
 
@@ -123,7 +123,7 @@ func (r *Replica) resume(mark rejoinMark) error {
 		return fmt.Errorf("store the term in which %s rejoins: %w", r.cfg.Name, err)
 	}
 	r.mark = mark
-	r.remember(catchesUp)
+	r.setRecoveryState(stateCatchingUp)
 	return nil
 }
 
@@ -132,18 +132,18 @@ func (r *Replica) rejoin(ctx context.Context) {
 	log := r.groups.host.Log.With("group", r.cfg.Name)
 	log.Warn("this host has lost its data of the group and asks the other members")
 	for said := false; ; {
-		answers, missing, _ := r.askMembers(ctx)
+		answers, missing, _ := r.queryMembers(ctx)
 		given := slices.Collect(maps.Values(answers))
-		mark, form, ok := judgeAnswers(len(r.members.latest().Voters), given)
-		lost := form && r.cfg.NeverAnew && !slices.ContainsFunc(given, func(m memory) bool { return !m.rejoins })
+		mark, form, ok := decideRejoin(len(r.members.latest().Voters), given)
+		lost := form && r.cfg.NeverRebootstrap && !slices.ContainsFunc(given, func(m memberState) bool { return !m.rejoins })
 		if ok && !lost {
 			if err := r.begin(mark, form); err != nil && ctx.Err() == nil {
 				r.groups.host.Fail(fmt.Errorf("rejoin %s: %w", r.cfg.Name, err))
 			}
 			return
 		}
-		if all := len(answers) == len(r.others()); lost || all && !ok {
-			r.noteLost(answers, lost)
+		if all := len(answers) == len(r.otherVoters()); lost || all && !ok {
+			r.reportDataLost(answers, lost)
 		}
 		if !said {
 			said = true
@@ -159,8 +159,8 @@ func (r *Replica) rejoin(ctx context.Context) {
 	}
 }
 
-// noteLost reports that the other members do not remember enough for this replica to rejoin, although all answer.
-func (r *Replica) noteLost(answers map[string]memory, all bool) {
+// reportDataLost reports that the other members do not remember enough for this replica to rejoin, although all answer.
+func (r *Replica) reportDataLost(answers map[string]memberState, all bool) {
 	forgot, remember := []string{string(r.name)}, []string{}
 	for _, id := range slices.Sorted(maps.Keys(answers)) {
 		if answers[id].rejoins {
@@ -177,9 +177,9 @@ func (r *Replica) noteLost(answers map[string]memory, all bool) {
 	r.groups.host.Problems.Note(health.DataLost, r.cfg.Name, text)
 }
 
-// judgeAnswers decides from the answers of a group's other members how to go on. If form is true, the replica forms the
+// decideRejoin decides from the answers of a group's other members how to go on. If form is true, the replica forms the
 // group, and otherwise it rejoins the group with the mark. ok is false if more answers are needed.
-func judgeAnswers(members int, answers []memory) (mark rejoinMark, form, ok bool) {
+func decideRejoin(members int, answers []memberState) (mark rejoinMark, form, ok bool) {
 	all := len(answers) == members-1
 	form, remember := all, 0
 	for _, m := range answers {
@@ -212,7 +212,7 @@ func (r *Replica) begin(mark rejoinMark, form bool) error {
 		if err := r.bootstrap(); err != nil {
 			return err
 		}
-		r.remember(remembersAll)
+		r.setRecoveryState(stateIntact)
 	} else {
 		if err := r.storeMark(mark); err != nil {
 			return fmt.Errorf("store the mark: %w", err)
@@ -228,7 +228,7 @@ func (r *Replica) begin(mark rejoinMark, form bool) error {
 
 // endRejoin makes the replica an ordinary member, which votes, once it has caught up.
 func (r *Replica) endRejoin() {
-	if r.memory.Load() != catchesUp {
+	if r.recovery.Load() != stateCatchingUp {
 		return
 	}
 	done, err := r.caughtUp()
@@ -243,13 +243,13 @@ func (r *Replica) endRejoin() {
 		return
 	}
 	if done {
-		r.remember(remembersAll)
-		r.groups.host.Log.Info("rejoined a group", "group", r.cfg.Name, "term", r.current().raft.CurrentTerm())
+		r.setRecoveryState(stateIntact)
+		r.groups.host.Log.Info("rejoined a group", "group", r.cfg.Name, "term", r.currentRaft().raft.CurrentTerm())
 	}
 }
 
 func (r *Replica) caughtUp() (bool, error) {
-	in := r.current().raft
+	in := r.currentRaft().raft
 	// A snapshot that was installed moves the applied index only.
 	committed := max(in.CommitIndex(), in.AppliedIndex())
 	if committed == 0 {
@@ -272,13 +272,13 @@ func (r *Replica) caughtUp() (bool, error) {
 	return metas[0].Term > r.mark.heardTerm, nil
 }
 
-// Holds reports whether this host has anything of the replica with this number in its journal or snapshots.
-func (n *Groups) Holds(number uint32) (bool, error) {
+// HasState reports whether this host has anything of the replica with this number in its journal or snapshots.
+func (n *Groups) HasState(number uint32) (bool, error) {
 	group := n.journal.Group(number)
 	if group.LastIndex() > 0 || group.HardState().Term > 0 {
 		return true, nil
 	}
-	snapshots, err := openSnapshotStore(n.host, n.snapshotDir(number), n.pace)
+	snapshots, err := openSnapshotStore(n.host, n.snapshotDir(number), n.snapshotLimiter)
 	if err != nil {
 		return false, err
 	}

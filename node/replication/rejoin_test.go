@@ -29,7 +29,7 @@ func (h *testHost) wipe() {
 const campaigns = 750 * time.Millisecond
 
 // member reports whether the host is an ordinary member, which votes.
-func (h *testHost) member() bool { return h.replica.memory.Load() == remembersAll }
+func (h *testHost) member() bool { return h.replica.recovery.Load() == stateIntact }
 
 // others returns the hosts of a cluster of three besides one.
 func (c *testCluster) others(one *testHost) (a, b *testHost) {
@@ -239,7 +239,7 @@ func TestAGroupIsFormedIfNoMemberKnowsIt(t *testing.T) {
 func TestAGroupIsNotFormedAnew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := testConfig()
-		cfg.NeverAnew = true
+		cfg.NeverRebootstrap = true
 		c := wipedCluster(t, cfg)
 		require.Never(t, func() bool {
 			return slices.ContainsFunc(c.hosts, func(h *testHost) bool { return h.replica.IsLeader() })
@@ -251,11 +251,11 @@ func TestAGroupIsNotFormedAnew(t *testing.T) {
 func TestAGroupThatStandsStillSaysWhatIsLost(t *testing.T) {
 	now := time.Unix(0, 0)
 	r := &Replica{groups: &Groups{host: node.Host{Problems: health.NewList(func() time.Time { return now })}}, name: "a"}
-	said := func(answers map[string]memory, all bool) string {
-		r.noteLost(answers, all)
+	said := func(answers map[string]memberState, all bool) string {
+		r.reportDataLost(answers, all)
 		require.Empty(t, r.groups.host.Problems.Problems(), "others may be about to learn it")
 		now = now.Add(10 * time.Second)
-		r.noteLost(answers, all)
+		r.reportDataLost(answers, all)
 		problems := r.groups.host.Problems.Problems()
 		require.Len(t, problems, 1)
 		require.Equal(t, health.DataLost, problems[0].Code)
@@ -263,9 +263,9 @@ func TestAGroupThatStandsStillSaysWhatIsLost(t *testing.T) {
 		return problems[0].Text
 	}
 	require.Equal(t, "a and b have lost their data, and c cannot know all that they acknowledged",
-		said(map[string]memory{"b": {rejoins: true}, "c": {term: 5}}, false))
+		said(map[string]memberState{"b": {rejoins: true}, "c": {term: 5}}, false))
 	require.Equal(t, "all of its replicas have lost their data: a, b, c",
-		said(map[string]memory{"b": {rejoins: true}, "c": {rejoins: true}}, true))
+		said(map[string]memberState{"b": {rejoins: true}, "c": {rejoins: true}}, true))
 }
 
 // wipedCluster starts three hosts that have lost their disks.
@@ -297,7 +297,7 @@ func TestOnlyAHostWithoutDataMayRejoin(t *testing.T) {
 			cfg := testConfig()
 			cfg.HostID, cfg.Members, cfg.Rejoin = "host-0", members, rejoin
 			_, err = n.Start(cfg, &logMachine{})
-			holds, holdsErr := n.Holds(cfg.GroupID)
+			holds, holdsErr := n.HasState(cfg.GroupID)
 			require.NoError(t, holdsErr)
 			return holds, err
 		}
@@ -317,36 +317,37 @@ func TestOnlyAHostWithoutDataMayRejoin(t *testing.T) {
 }
 
 func TestJudgeAnswers(t *testing.T) {
-	empty, formed := memory{rejoins: true}, memory{term: 1, last: logEnd{index: 1}}
-	follows, leads := memory{term: 5, last: logEnd{index: 20}}, memory{term: 5, last: logEnd{index: 30}, leads: true}
+	empty, formed := memberState{rejoins: true}, memberState{term: 1, last: logEnd{index: 1}}
+	follows, leads := memberState{term: 5, last: logEnd{index: 20}}, memberState{term: 5, last: logEnd{index: 30},
+		leads: true}
 	for _, test := range []struct {
 		name    string
 		members int
-		answers []memory
+		answers []memberState
 		mark    rejoinMark
 		form    bool
 		ok      bool
 	}{
 		{"nobody", 3, nil, rejoinMark{}, false, false},
-		{"one of two", 3, []memory{leads}, rejoinMark{}, false, false},
-		{"both, with a leader", 3, []memory{follows, leads}, rejoinMark{5, 30}, false, true},
-		{"both, without a leader", 3, []memory{follows, follows}, rejoinMark{5, 0}, false, true},
-		{"a stale leader", 3, []memory{{term: 4, last: logEnd{index: 99}, leads: true}, follows},
+		{"one of two", 3, []memberState{leads}, rejoinMark{}, false, false},
+		{"both, with a leader", 3, []memberState{follows, leads}, rejoinMark{5, 30}, false, true},
+		{"both, without a leader", 3, []memberState{follows, follows}, rejoinMark{5, 0}, false, true},
+		{"a stale leader", 3, []memberState{{term: 4, last: logEnd{index: 99}, leads: true}, follows},
 			rejoinMark{5, 0}, false, true},
-		{"the other forgot too", 3, []memory{leads, {term: 6, last: logEnd{index: 9}, rejoins: true}}, rejoinMark{},
+		{"the other forgot too", 3, []memberState{leads, {term: 6, last: logEnd{index: 9}, rejoins: true}}, rejoinMark{},
 			false, false},
-		{"two of four", 5, []memory{leads, follows}, rejoinMark{}, false, false},
-		{"three of four", 5, []memory{leads, follows, follows}, rejoinMark{5, 0}, false, true},
-		{"three of four remember", 5, []memory{leads, follows, follows, {term: 7, rejoins: true}},
+		{"two of four", 5, []memberState{leads, follows}, rejoinMark{}, false, false},
+		{"three of four", 5, []memberState{leads, follows, follows}, rejoinMark{5, 0}, false, true},
+		{"three of four remember", 5, []memberState{leads, follows, follows, {term: 7, rejoins: true}},
 			rejoinMark{7, 0}, false, true},
-		{"two of four remember", 5, []memory{leads, follows, empty, empty}, rejoinMark{}, false, false},
-		{"two members", 2, []memory{leads}, rejoinMark{5, 30}, false, true},
-		{"all know nothing", 3, []memory{empty, formed}, rejoinMark{}, true, true},
-		{"one knows nothing", 3, []memory{empty}, rejoinMark{}, false, false},
-		{"one has voted", 3, []memory{formed, {term: 2, last: logEnd{index: 1}}}, rejoinMark{2, 0}, false, true},
+		{"two of four remember", 5, []memberState{leads, follows, empty, empty}, rejoinMark{}, false, false},
+		{"two members", 2, []memberState{leads}, rejoinMark{5, 30}, false, true},
+		{"all know nothing", 3, []memberState{empty, formed}, rejoinMark{}, true, true},
+		{"one knows nothing", 3, []memberState{empty}, rejoinMark{}, false, false},
+		{"one has voted", 3, []memberState{formed, {term: 2, last: logEnd{index: 1}}}, rejoinMark{2, 0}, false, true},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			mark, form, ok := judgeAnswers(test.members, test.answers)
+			mark, form, ok := decideRejoin(test.members, test.answers)
 			require.Equal(t, test.ok, ok)
 			require.Equal(t, test.form, form)
 			require.Equal(t, test.mark, mark)
@@ -388,7 +389,7 @@ func TestTheMarkIsStoredBeforeTheTerm(t *testing.T) {
 func TestTheMarkIsDurableAndDamageToItIsFound(t *testing.T) {
 	disk := memdisk.New()
 	host := hostOn(t, disk)
-	snapshots, err := openSnapshotStore(host, "snapshots/group-7", &pace{clock: host.Clock})
+	snapshots, err := openSnapshotStore(host, "snapshots/group-7", &rateLimiter{clock: host.Clock})
 	require.NoError(t, err)
 	r := &Replica{groups: &Groups{host: host}, snapshots: snapshots}
 	_, found, err := r.loadMark()

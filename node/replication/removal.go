@@ -21,11 +21,11 @@ const removedTerm = math.MaxUint64
 // ErrRemoved means that a replica was removed from this host. Its number cannot be used again.
 var ErrRemoved = errors.New("this replica was removed for good")
 
-// Held returns the numbers of all replicas of which this host has data, in order, whether they run or not.
-func (n *Groups) Held() []uint32 {
+// StoredReplicas returns the numbers of all replicas of which this host has data, in order, whether they run or not.
+func (n *Groups) StoredReplicas() []uint32 {
 	var held []uint32
 	for _, number := range n.journal.Groups() {
-		if state := n.journal.Group(number).HardState(); number < replicas.FirstBeside && state.Term != removedTerm {
+		if state := n.journal.Group(number).HardState(); number < replicas.FirstNonRaftLog && state.Term != removedTerm {
 			held = append(held, number)
 		}
 	}
@@ -36,8 +36,8 @@ func (n *Groups) Held() []uint32 {
 // removal of the replica is committed. It is durable on return, and the number can never be started again. After an
 // error or a crash the rest may be left on the disk. Another call removes it, or the next start of the host.
 func (n *Groups) Delete(number uint32) error {
-	n.changing.Lock()
-	defer n.changing.Unlock()
+	n.lifecycleMu.Lock()
+	defer n.lifecycleMu.Unlock()
 	if err := n.checkStopped(number); err != nil {
 		return err
 	}

@@ -33,8 +33,8 @@ import (
 // forgotten vote may have been for a host that had itself begun in a much higher term.
 const repairedJump = 10 * termJump
 
-// Remains is the data folder of a host that does not run.
-type Remains struct {
+// SourceFolder is the data folder of a host that does not run.
+type SourceFolder struct {
 	*Stopped
 	HostID string
 	// Forgot says that the host is known to lack entries that it acknowledged.
@@ -43,8 +43,8 @@ type Remains struct {
 
 // Repair says from what a data folder is made anew.
 type Repair struct {
-	Damaged Remains
-	Others  []Remains
+	Damaged SourceFolder
+	Others  []SourceFolder
 	// AcceptLoss restores groups also if later entries may have been acknowledged that no folder has.
 	AcceptLoss bool
 	// Beside restores a log that is not raft's. logs are all copies, the host's own first. Beside calls add with the
@@ -59,7 +59,7 @@ type Repaired struct {
 	Number uint32
 	// Last is the last entry that the replica has.
 	Last uint64
-	// Left says why the replica is left out, nil if it is not. With AcceptLoss it is no ErrMayLack.
+	// Left says why the replica is left out, nil if it is not. With AcceptLoss it is no ErrPossibleLoss.
 	Left error
 	// Stuck says that the host could not rejoin a replica that is left out. At most half of its group could start on
 	// the folders that they have.
@@ -71,14 +71,14 @@ type Repaired struct {
 	restored *restored
 }
 
-// ErrMayLack means that entries may have been acknowledged that none of the folders has.
-var ErrMayLack = errors.New("later entries may have been acknowledged")
+// ErrPossibleLoss means that entries may have been acknowledged that none of the folders has.
+var ErrPossibleLoss = errors.New("later entries may have been acknowledged")
 
 // Plan finds out what becomes of each replica, and changes nothing.
 func (r *Repair) Plan() (all []Repaired) {
 	r.numbers = r.findNumbers()
 	for _, number := range r.numbers {
-		if number >= replicas.FirstBeside || r.Damaged.journal.Group(number).HardState().Term == removedTerm {
+		if number >= replicas.FirstNonRaftLog || r.Damaged.journal.Group(number).HardState().Term == removedTerm {
 			continue
 		}
 		planned := Repaired{Number: number, restored: &restored{}}
@@ -124,7 +124,7 @@ func (r *Repair) findNumbers() []uint32 {
 	numbers := r.Damaged.journal.Groups()
 	for i := range r.Others {
 		for _, number := range r.Others[i].journal.Groups() {
-			if number >= replicas.FirstBeside {
+			if number >= replicas.FirstNonRaftLog {
 				numbers = append(numbers, number)
 				continue
 			}
@@ -161,7 +161,7 @@ func (r *Repair) plan(copies []*remnant) (to *restored, err error) {
 			return next, nil
 		}
 		further := failed == nil && (err != nil || to != nil && next.log.LastIndex() > to.log.LastIndex())
-		if to == nil || further || errors.Is(failed, ErrMayLack) {
+		if to == nil || further || errors.Is(failed, ErrPossibleLoss) {
 			to, err = next, failed
 		}
 	}
@@ -203,7 +203,7 @@ func (r *Repair) copiesOf(own *remnant) []*remnant {
 	copies := []*remnant{own}
 	for i := range r.Others {
 		for _, number := range r.Others[i].journal.Groups() {
-			if number >= replicas.FirstBeside {
+			if number >= replicas.FirstNonRaftLog {
 				continue
 			}
 			if its, err := r.Others[i].remnant(number); err == nil && its.isCopyOf(own) {
@@ -266,9 +266,9 @@ func (r *Repair) vouch(log joinedLog, copies []*remnant, members *Configuration,
 	switch voters := len(members.Voters); {
 	case r.AcceptLoss:
 	case committed > last.index:
-		return fmt.Errorf("%w: entry %d was, and the folders end with %d", ErrMayLack, committed, last.index)
+		return fmt.Errorf("%w: entry %d was, and the folders end with %d", ErrPossibleLoss, committed, last.index)
 	case known <= voters/2:
-		return fmt.Errorf("%w: the folders show where the logs of %d of %d hosts ended", ErrMayLack, known, voters)
+		return fmt.Errorf("%w: the folders show where the logs of %d of %d hosts ended", ErrPossibleLoss, known, voters)
 	}
 	return nil
 }

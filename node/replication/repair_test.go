@@ -54,7 +54,7 @@ func (h *testHost) repair(acceptLoss bool, others ...*testHost) (disk node.Disk,
 		stopped, err := OpenStopped(hostOn(h.t, from.disk), "journal", "snapshots")
 		require.NoError(h.t, err)
 		defer stopped.Close()
-		if remains := (Remains{Stopped: stopped, HostID: from.id}); i == 0 {
+		if remains := (SourceFolder{Stopped: stopped, HostID: from.id}); i == 0 {
 			r.Damaged = remains
 		} else {
 			r.Others = append(r.Others, remains)
@@ -175,7 +175,7 @@ func TestAHostIsRepairedWithTheSnapshotOfAnother(t *testing.T) {
 		})
 		eventually(t, "so is what the next snapshot would remove", func() bool { return !b.replica.snapshotDue() })
 		run(3)
-		for b.replica.snapshotDue() || b.replica.fsm.changed.Load() < b.replica.snapshots.NewestIndex()+6 {
+		for b.replica.snapshotDue() || b.replica.fsm.lastApplied.Load() < b.replica.snapshots.NewestIndex()+6 {
 			run(1) // a snapshot has the entry that is to be damaged, or is about to have it
 		}
 		b.stop()
@@ -202,7 +202,7 @@ func TestARepairKnowsWhatItCannotKnow(t *testing.T) {
 		last := want[len(want)-1]
 		a.damageEntry(last, wholeFrame)
 		_, replica := a.repair(false, b)
-		require.ErrorIs(t, replica.Left, ErrMayLack, "who knows what the third host has acknowledged together with a?")
+		require.ErrorIs(t, replica.Left, ErrPossibleLoss, "who knows what the third host has acknowledged together with a?")
 		require.False(t, replica.Stuck, "the other two can go on")
 		require.Equal(t, []string{away.id}, replica.Unseen)
 		_, replica = a.repair(false, b, away)
@@ -210,10 +210,10 @@ func TestARepairKnowsWhatItCannotKnow(t *testing.T) {
 
 		b.damageEntry(last, wholeFrame)
 		_, replica = b.repair(false, a)
-		require.ErrorIs(t, replica.Left, ErrMayLack)
+		require.ErrorIs(t, replica.Left, ErrPossibleLoss)
 		require.True(t, replica.Stuck, "one host is no majority")
 		_, replica = b.repair(false, a, away)
-		require.ErrorIs(t, replica.Left, ErrMayLack)
+		require.ErrorIs(t, replica.Left, ErrPossibleLoss)
 		require.Empty(t, replica.Unseen)
 		b.disk, replica = b.repair(true, a, away)
 		require.NoError(t, replica.Left)

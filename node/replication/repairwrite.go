@@ -26,7 +26,7 @@ func (r *Repair) Write(host node.Host, journalDir, snapshotsDir string, planned 
 	defer func() { err = errors.Join(err, journal.Close()) }()
 	for _, number := range r.numbers {
 		group := journal.Group(number)
-		if number >= replicas.FirstBeside {
+		if number >= replicas.FirstNonRaftLog {
 			if err := r.writeBeside(group); err != nil {
 				return fmt.Errorf("restore queues without a leader, log %d: %w", number, err)
 			}
@@ -138,7 +138,7 @@ func (r *Repair) writeBeside(group *wal.Group) error {
 
 // remnant is what a folder has of a replica.
 type remnant struct {
-	host    *Remains
+	host    *SourceFolder
 	number  uint32
 	name    MemberName
 	members Configuration
@@ -150,7 +150,7 @@ type remnant struct {
 }
 
 // remnant returns an error if the folder has nothing of the replica that counts.
-func (s *Remains) remnant(number uint32) (*remnant, error) {
+func (s *SourceFolder) remnant(number uint32) (*remnant, error) {
 	group := s.journal.Group(number)
 	found := &remnant{host: s, number: number, name: replicas.NameOf(s.HostID, 0), log: group, state: group.HardState()}
 	if replicas.IsAdded(number) {
@@ -197,7 +197,7 @@ func (s *Remains) remnant(number uint32) (*remnant, error) {
 // had reports whether the last entry of a replica, which is damaged, was the one that a log has.
 func (r *remnant) had(log joinedLog) bool {
 	entry, err := log.Get(r.last)
-	return err == nil && r.log.Had(entry)
+	return err == nil && r.log.MatchesDamaged(entry)
 }
 
 // isCopyOf reports whether two replicas are of one group. A founding replica has the number of its group, and the
@@ -217,7 +217,7 @@ type beginning struct {
 }
 
 // readableSnapshot returns the newest snapshot that can be read to its end, and the members that it has.
-func (s *Remains) readableSnapshot(number uint32) (found beginning, members Configuration, err error) {
+func (s *SourceFolder) readableSnapshot(number uint32) (found beginning, members Configuration, err error) {
 	snapshots := s.snapshots(number)
 	metas, err := snapshots.List()
 	if errors.Is(err, fs.ErrNotExist) {

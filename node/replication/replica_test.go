@@ -204,7 +204,7 @@ func TestASnapshotReplacesALongerLog(t *testing.T) {
 		c.requireEqualStates(t, []string{"first"})
 
 		old.network.set(true)
-		deposed := old.replica.current().raft
+		deposed := old.replica.currentRaft().raft
 		// The entries go directly to raft and not through the batcher, so that many are on its disk before it notices that
 		// it is alone.
 		for i := range 40 {
@@ -386,11 +386,11 @@ func TestClientsLearnWhatMayHaveHappened(t *testing.T) {
 		}
 		c := newTestCluster(t, 3, testConfig())
 		leader := c.leader(t)
-		require.Empty(t, leader.replica.Hint(), "a host that has just lost the leadership must not name itself")
+		require.Empty(t, leader.replica.LeaderHint(), "a host that has just lost the leadership must not name itself")
 		for _, h := range c.hosts {
 			if h != leader {
 				eventually(t, "a follower knows the leader", func() bool {
-					return h.replica.Hint() == leader.id+" "+leader.address.Load().(string)
+					return h.replica.LeaderHint() == leader.id+" "+leader.address.Load().(string)
 				})
 			}
 		}

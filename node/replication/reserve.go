@@ -18,8 +18,8 @@ const (
 	reserveLeast = 64 << 10
 )
 
-// reserve keeps room on the disk for the next snapshots. Its methods may be called concurrently.
-type reserve struct {
+// reserveFile keeps room on the disk for the next snapshots. Its methods may be called concurrently.
+type reserveFile struct {
 	disk node.Disk
 	name string // "" if there is none
 
@@ -30,12 +30,12 @@ type reserve struct {
 	had   int64      // length before a snapshot took it
 }
 
-func newReserve(disk node.Disk, dir string) *reserve {
-	return &reserve{disk: disk, name: path.Join(dir, reserveName)}
+func newReserve(disk node.Disk, dir string) *reserveFile {
+	return &reserveFile{disk: disk, name: path.Join(dir, reserveName)}
 }
 
 // adapt makes the file as long as the next snapshots need it, and returns its length. On a full disk it may be shorter.
-func (r *reserve) adapt(snapshots int64) (int64, error) {
+func (r *reserveFile) adapt(snapshots int64) (int64, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.needs = snapshots
@@ -44,7 +44,7 @@ func (r *reserve) adapt(snapshots int64) (int64, error) {
 }
 
 // size returns the length of the file.
-func (r *reserve) size() int64 {
+func (r *reserveFile) size() int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.bytes
@@ -52,7 +52,7 @@ func (r *reserve) size() int64 {
 
 // regain takes the room that a snapshot did not need, or that the one before it had, before other programs do. If far
 // less is needed by now, it gives room back. Only then, because a host that starts does not know its state yet.
-func (r *reserve) regain() error {
+func (r *reserveFile) regain() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if least := r.least(); r.want > 2*least {
@@ -63,11 +63,11 @@ func (r *reserve) regain() error {
 
 // least returns the least length that is enough for a while, so that the file, with its syncs, does not change all the
 // time.
-func (r *reserve) least() int64 { return max(reserveBytes, r.needs+r.needs/4) }
+func (r *reserveFile) least() int64 { return max(reserveBytes, r.needs+r.needs/4) }
 
 // refill brings the file to the wanted length, or as near as the disk permits. What the file had before, it gets to the
 // last byte. Beyond that it leaves some room for small files.
-func (r *reserve) refill() error {
+func (r *reserveFile) refill() error {
 	if r.name == "" || r.want > 0 && r.want >= r.needs && r.bytes == r.want {
 		return nil
 	}
@@ -96,7 +96,7 @@ func (r *reserve) refill() error {
 }
 
 // change opens the file, or makes it, and notes its length before and after f.
-func (r *reserve) change(f func(node.File) error) error {
+func (r *reserveFile) change(f func(node.File) error) error {
 	file, err := r.disk.Open(r.name)
 	if errors.Is(err, fs.ErrNotExist) {
 		file, err = r.disk.Create(r.name)
@@ -120,7 +120,7 @@ func (r *reserve) change(f func(node.File) error) error {
 }
 
 // create makes the file of a snapshot. If the disk may have no room for it, the file is the reserve under another name.
-func (r *reserve) create(name string) (node.File, error) {
+func (r *reserveFile) create(name string) (node.File, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if free, err := r.disk.Free(); err != nil || free >= r.want {
@@ -136,8 +136,8 @@ func (r *reserve) create(name string) (node.File, error) {
 	return r.disk.Open(name)
 }
 
-// lend makes the file shorter until n bytes of the disk are free, and calls take, which fills them.
-func (r *reserve) lend(n int64, take func() error) error {
+// release makes the file shorter until n bytes of the disk are free, and calls take, which fills them.
+func (r *reserveFile) release(n int64, take func() error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	err := r.change(func(file node.File) error {

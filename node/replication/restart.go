@@ -7,7 +7,7 @@ package replication
 // installBegins reports whether the log reaches as far as the snapshot that is about to be installed, so that raft must
 // be restarted after it.
 func (r *Replica) installBegins(snapshotIndex uint64) (mustRestart bool) {
-	return r.logs.last() >= snapshotIndex
+	return r.logs.lastIndex() >= snapshotIndex
 }
 
 // restart replaces the running raft by one that reads its state from disk. It ends the host if that fails.
@@ -26,7 +26,7 @@ func (r *Replica) replace(reason string, change func() error) error {
 		return nil
 	}
 	r.groups.host.Log.Warn("restarting replica", "group", r.cfg.Name, "reason", reason)
-	old := r.current()
+	old := r.currentRaft()
 	if err := r.stop(old); err != nil {
 		r.groups.host.Log.Error("raft did not stop in order for a restart", "group", r.cfg.Name, "error", err)
 	}

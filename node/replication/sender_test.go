@@ -48,7 +48,7 @@ func TestAMessageComesFromTheHostThatItNames(t *testing.T) {
 				e.bytes(nil)
 				return e.b
 			},
-			MethodMemory: func(header raft.RPCHeader) []byte {
+			MethodMemberState: func(header raft.RPCHeader) []byte {
 				e := encoder{}
 				e.u32(c.cfg.GroupID)
 				e.u64(1)
@@ -67,14 +67,14 @@ func TestAMessageComesFromTheHostThatItNames(t *testing.T) {
 			}
 			return answer != nil && (answer.Code == rpc.CodeForbidden || answer.Code == rpc.CodeBadRequest)
 		}
-		for method := MethodAppend; method <= MethodMemory; method++ {
+		for method := MethodAppend; method <= MethodMemberState; method++ {
 			if method == MethodSnapshot { // raft waits for the rest of it
 				continue
 			}
 			require.True(t, forbidden(method, "host-2", "host-2"), "method %d in the name of another host", method)
 			require.True(t, forbidden(method, "host-9", "host-9"), "method %d in the name of nobody", method)
 			require.False(t, forbidden(method, "host-1", "host-1"), "method %d", method)
-			if method != MethodMemory {
+			if method != MethodMemberState {
 				require.True(t, forbidden(method, "host-1", "host-2"), "method %d with two senders", method)
 			}
 		}
@@ -120,7 +120,7 @@ func TestOneMemberAloneCannotRetireAnother(t *testing.T) {
 		_, err = client.Call(ctx, victim.address.Load().(string), MethodAppend,
 			joinParts(encodeAppendRequest(c.cfg.GroupID, &raft.AppendEntriesRequest{RPCHeader: header, Term: 1 << 40}, 1<<40)))
 		require.ErrorContains(t, err, "host-0 has not heard of term")
-		require.True(t, victim.replica.doubts(), "it does not vote either")
+		require.True(t, victim.replica.votingSuspended(), "it does not vote either")
 		require.Empty(t, ended)
 		require.Equal(t, health.LeaderDoubted, victim.replica.groups.host.Problems.Problems()[0].Code)
 		_, err = c.hosts[0].propose("b")

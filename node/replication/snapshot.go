@@ -211,18 +211,18 @@ func (f *fsm) capture() (fsmSnapshot, error) {
 		return fsmSnapshot{}, errHalted
 	}
 	s, err := f.machine.Snapshot()
-	return fsmSnapshot{snapshot: s, last: f.last, level: f.groupLevel()}, err
+	return fsmSnapshot{snapshot: s, last: f.lastTimeMs, level: f.groupLevel()}, err
 }
 
 // Restore reads the time and then the state. When raft starts, it tries an older snapshot after an error. Later it
 // would apply further entries to what is left of the state, and could lead with it. So the host ends, and starts again
 // from its disk.
 func (f *fsm) Restore(r io.ReadCloser) error {
-	f.unrestored = f.restore(r)
-	if f.unrestored != nil && f.installs() {
-		f.fail(fmt.Errorf("install a snapshot: %w", f.unrestored))
+	f.restoreErr = f.restore(r)
+	if f.restoreErr != nil && f.isInstalling() {
+		f.fail(fmt.Errorf("install a snapshot: %w", f.restoreErr))
 	}
-	return f.unrestored
+	return f.restoreErr
 }
 
 func (f *fsm) restore(r io.Reader) error {
@@ -230,15 +230,15 @@ func (f *fsm) restore(r io.Reader) error {
 	if err != nil {
 		return fmt.Errorf("read the time of the snapshot: %w", err)
 	}
-	if err := f.admit(groupLevel); err != nil {
+	if err := f.prepareLevel(groupLevel); err != nil {
 		return err
 	}
 	if err := f.machine.Restore(r); err != nil {
 		return fmt.Errorf("restore %s: %w", f.name, err)
 	}
-	f.changed.Store(0)
-	f.last = last
-	f.tellClock(f.last)
+	f.lastApplied.Store(0)
+	f.lastTimeMs = last
+	f.observeTime(f.lastTimeMs)
 	f.setLevel(groupLevel)
 	return nil
 }

@@ -23,8 +23,8 @@ import (
 type snapshotStore struct {
 	host   node.Host
 	dir    string
-	pace   *pace
-	room   *reserve      // empty unless the host keeps one
+	pace   *rateLimiter
+	room   *reserveFile  // empty unless the host keeps one
 	closed chan struct{} // closed by abandon
 	// flushLog, if set, makes the log durable: a crash must not leave a snapshot and a log that ends before it.
 	flushLog func() error
@@ -53,8 +53,8 @@ const (
 var _ raft.SnapshotStore = (*snapshotStore)(nil)
 
 // openSnapshotStore makes the folder, removes what a crash left half written, and learns which snapshots exist.
-func openSnapshotStore(host node.Host, dir string, pace *pace) (*snapshotStore, error) {
-	s := &snapshotStore{host: host, dir: dir, pace: pace, room: &reserve{disk: host.Disk}, closed: make(chan struct{})}
+func openSnapshotStore(host node.Host, dir string, pace *rateLimiter) (*snapshotStore, error) {
+	s := &snapshotStore{host: host, dir: dir, pace: pace, room: &reserveFile{disk: host.Disk}, closed: make(chan struct{})}
 	if err := host.Disk.MakeDir(dir); err != nil {
 		return nil, fmt.Errorf("make snapshot folder %s: %w", dir, err)
 	}

@@ -26,7 +26,7 @@ import (
 //	-------------   -----------------------------------------------------------------------------------------------
 //	above 2 needs   nothing
 //	SpaceLow        keeps one snapshot of each group and little log, and takes snapshots as soon as they gain room
-//	below 1 need    SpaceFull: its groups should not grow (Replica.MayGrow)
+//	below 1 need    SpaceFull: its groups should not grow (Replica.CheckDiskSpace)
 //
 // Other programs may still take the last byte. Then the host lives in the files that it has:
 //
@@ -36,7 +36,7 @@ import (
 // When the current segment is full, the journal goes on in the spare one. The groups with entries in the oldest one
 // write a snapshot, which takes the blocks of the reserve (reserve.go). The room of the snapshot before belongs to the
 // reserve then, and the oldest segment becomes the next spare. If operations come faster than that, they wait
-// (batcher.awaitRoom).
+// (batcher.waitForSpace).
 //
 // The leader decides whether its group may grow. Followers report in every answer to an append how full their disks
 // are. If it looked at its own disk only, the sends of other leaders would use up the reserve.
@@ -78,21 +78,21 @@ type Space struct {
 	Since time.Time
 }
 
-// space measures a host's disk for all its groups.
-type space struct {
+// spaceMonitor measures a host's disk for all its groups.
+type spaceMonitor struct {
 	groups *Groups
 
-	mu     sync.Mutex // guards the fields below
-	now    Space
-	beside func() int64 // see CountBeside; may be nil
+	mu           sync.Mutex // guards the fields below
+	now          Space
+	nonRaftBytes func() int64 // see SetNonRaftSnapshotSize; may be nil
 }
 
-// CountBeside sets what returns the size of the snapshots that somebody writes into logs of Beside. The disk needs room
-// for them too.
-func (n *Groups) CountBeside(bytes func() int64) {
+// SetNonRaftSnapshotSize sets what returns the size of the snapshots that somebody writes into logs of Beside. The disk
+// needs room for them too.
+func (n *Groups) SetNonRaftSnapshotSize(bytes func() int64) {
 	n.space.mu.Lock()
 	defer n.space.mu.Unlock()
-	n.space.beside = bytes
+	n.space.nonRaftBytes = bytes
 }
 
 // Space returns the latest measurement of the host's disk.
@@ -104,8 +104,8 @@ func (n *Groups) Space() Space {
 
 // watch measures the disk until ctx ends: every spaceInterval, and whenever the journal has grown, so that a flood
 // cannot outrun it.
-func (s *space) watch(ctx context.Context) {
-	timer := s.groups.host.Clock.NewTimer(node.UntilRound(s.groups.host.Clock, spaceInterval))
+func (s *spaceMonitor) watch(ctx context.Context) {
+	timer := s.groups.host.Clock.NewTimer(node.UntilAligned(s.groups.host.Clock, spaceInterval))
 	defer timer.Stop()
 	for {
 		s.groups.journal.CheckFolder()
@@ -114,16 +114,16 @@ func (s *space) watch(ctx context.Context) {
 		}
 		select {
 		case <-timer.C():
-			timer.Reset(node.UntilRound(s.groups.host.Clock, spaceInterval))
-		case <-s.groups.journal.Grown():
+			timer.Reset(node.UntilAligned(s.groups.host.Clock, spaceInterval))
+		case <-s.groups.journal.SegmentCreated():
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-func (s *space) measure() error {
-	replicas := s.groups.all()
+func (s *spaceMonitor) measure() error {
+	replicas := s.groups.allReplicas()
 	snapshot, growth := int64(0), int64(0) // growth is by how much the next snapshots will be larger than those before
 	for _, r := range replicas {
 		bytes := r.stateBytes()
@@ -143,14 +143,15 @@ func (s *space) measure() error {
 		return err
 	}
 	s.mu.Lock()
-	beside := s.beside
+	beside := s.nonRaftBytes
 	s.mu.Unlock()
 	if beside != nil {
 		needed += beside()
 	}
 	before := s.groups.Space()
 	now := Space{Level: levelOf(before.Level, free, needed), Free: free, Needed: needed, Since: before.Since}
-	if now.Level == SpaceFine && before.Level != SpaceFine && slices.ContainsFunc(replicas, (*Replica).gains) {
+	if now.Level == SpaceFine && before.Level != SpaceFine && slices.ContainsFunc(replicas,
+		(*Replica).snapshotFreesSpace) {
 		now.Level = SpaceLow // until snapshots have removed what was deleted, or the disk would soon be full again
 	}
 	if now.Level != before.Level {
@@ -160,9 +161,9 @@ func (s *space) measure() error {
 	s.now = now
 	s.mu.Unlock()
 	if now.Level == SpaceFine {
-		s.groups.journal.Save(0)
+		s.groups.journal.KeepFree(0)
 	} else {
-		s.groups.journal.Save(snapshot)
+		s.groups.journal.KeepFree(snapshot)
 	}
 	s.report(before.Level, now)
 	for _, r := range replicas {
@@ -174,23 +175,23 @@ func (s *space) measure() error {
 // roomFor returns the room that a snapshot may need, for a state of about this many bytes.
 func roomFor(state int64) int64 { return state + state/8 + spaceSlack }
 
-// lend is a wal.Lender. The journal does not get the room of a snapshot that is due and fits, because only that
-// snapshot can free a segment. If none is due, the journal gets all: a host that has just started must store a term
-// and an entry before it has a state to write.
-func (s *space) lend(n int64, take func() error) error {
+// releaseReserve is a wal.SpaceProvider. The journal does not get the room of a snapshot that is due and fits, because
+// only that snapshot can free a segment. If none is due, the journal gets all: a host that has just started must store
+// a term and an entry before it has a state to write.
+func (s *spaceMonitor) releaseReserve(n int64, take func() error) error {
 	free, err := s.groups.host.Disk.Free()
 	if err != nil {
 		return err
 	}
 	room := free + s.groups.reserve.size()
-	for _, r := range s.groups.all() {
+	for _, r := range s.groups.allReplicas() {
 		// The journal's writer waits, so this must not wait for the state machine.
 		state := cmp.Or(r.measured.Load(), r.snapshots.NewestSize())
 		if state < room && roomFor(state) > room-n && r.snapshotDue() && !r.fsm.halted.Load() {
 			return fmt.Errorf("%w: a snapshot of %s needs the reserve", node.ErrDiskFull, r.cfg.Name)
 		}
 	}
-	return s.groups.reserve.lend(n, take)
+	return s.groups.reserve.release(n, take)
 }
 
 // levelOf returns the level of a disk. A level ends with a quarter more room than it began with, so that it does not
@@ -213,7 +214,7 @@ func levelOf(before SpaceLevel, free, needed int64) SpaceLevel {
 }
 
 // report tells operators of the level.
-func (s *space) report(before SpaceLevel, now Space) {
+func (s *spaceMonitor) report(before SpaceLevel, now Space) {
 	text := fmt.Sprintf("%d MiB are free on the disk; this host needs %d MiB for its journal and its snapshots",
 		now.Free>>20, now.Needed>>20)
 	if now.Level == SpaceFull {
@@ -273,18 +274,20 @@ func (r *Replica) expectSnapshot() (noteExcess func()) {
 	}
 }
 
-// saves reports whether the replica should use as little of the disk as it can.
-func (r *Replica) saves() bool { return r.groups.Space().Level != SpaceFine }
+// lowOnSpace reports whether the replica should use as little of the disk as it can.
+func (r *Replica) lowOnSpace() bool { return r.groups.Space().Level != SpaceFine }
 
-// gains reports whether a snapshot would give back a good part of what the group uses of the disk. The journal frees
-// whole segments, so log in the one that is written to does not count.
-func (r *Replica) gains() bool {
+// snapshotFreesSpace reports whether a snapshot would give back a good part of what the group uses of the disk. The
+// journal frees whole segments, so log in the one that is written to does not count.
+func (r *Replica) snapshotFreesSpace() bool {
 	uses := r.snapshots.NewestSize() + r.group.SealedBytes()
 	return uses-r.stateBytes() >= max(gainMin, uses/4)
 }
 
-// fits reports whether there is room for a snapshot, the reserve included.
-func (r *Replica) fits() bool { return r.stateBytes() < r.groups.Space().Free+r.groups.reserve.size() }
+// snapshotFits reports whether there is room for a snapshot, the reserve included.
+func (r *Replica) snapshotFits() bool {
+	return r.stateBytes() < r.groups.Space().Free+r.groups.reserve.size()
+}
 
 // peerSilence is how long a follower's report on its disk counts.
 const peerSilence = 5 * time.Second
@@ -292,18 +295,18 @@ const peerSilence = 5 * time.Second
 // decideGrowth looks at the disks of all members. Only the task that measures the disk calls it.
 func (r *Replica) decideGrowth(own SpaceLevel) {
 	now := r.groups.host.Clock.Now()
-	in := r.current()
+	in := r.currentRaft()
 	if in == nil || in.raft.State() != raft.Leader {
-		r.full.Store(nil)
+		r.diskFull.Store(nil)
 		return
 	}
-	levels, progress, others := map[string]SpaceLevel{r.cfg.HostID: own}, in.transport.progress(), r.others()
+	levels, progress, others := map[string]SpaceLevel{r.cfg.HostID: own}, in.transport.progress(), r.otherVoters()
 	for _, name := range others {
 		if peer := progress[name]; now.Sub(peer.contact) <= peerSilence {
 			levels[name.HostID()] = peer.space
 		}
 	}
-	r.full.Store(fullMember(levels, r.cfg.HostID, 1+len(others)))
+	r.diskFull.Store(fullMember(levels, r.cfg.HostID, 1+len(others)))
 	if own == SpaceFull && othersHaveRoom(levels, 1+len(others)) && now.Sub(r.yieldedAt) > yieldPause {
 		r.groups.host.Log.Warn("gives up the leadership, because this host's disk is full and those of others are not",
 			"group", r.cfg.Name)
@@ -335,7 +338,7 @@ func othersHaveRoom(levels map[string]SpaceLevel, members int) bool {
 	return fine > members/2
 }
 
-// fullMember applies the rules of MayGrow to the levels of the members that are heard.
+// fullMember applies the rules of CheckDiskSpace to the levels of the members that are heard.
 func fullMember(levels map[string]SpaceLevel, leader string, members int) *FullError {
 	low, full := 0, []string(nil)
 	for id, level := range levels {

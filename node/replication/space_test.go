@@ -83,7 +83,7 @@ func TestALeaderWithAFullDiskLetsAnotherLead(t *testing.T) {
 		disks[leader].SetCapacity(disks[leader].Used())
 		eventually(t, "another host leads, and may grow", func() bool {
 			next := c.leader(t)
-			return next != leader && next.replica.MayGrow() == nil
+			return next != leader && next.replica.CheckDiskSpace() == nil
 		})
 		propose(t, c.leader(t), "after")
 		c.requireEqualStates(t, []string{"before", "after"})
@@ -92,7 +92,7 @@ func TestALeaderWithAFullDiskLetsAnotherLead(t *testing.T) {
 
 // An operator reads first what clients get.
 func TestAFullDiskIsReportedByWhatItDoes(t *testing.T) {
-	s := space{groups: &Groups{host: emptyHost(t)}}
+	s := spaceMonitor{groups: &Groups{host: emptyHost(t)}}
 	for level, begins := range map[SpaceLevel]string{SpaceLow: "3 MiB are free", SpaceFull: "sends are refused: 3 MiB"} {
 		s.report(SpaceFine, Space{Level: level, Free: 3 << 20})
 		found := s.groups.host.Problems.Problems()
@@ -122,7 +122,7 @@ func TestHostsStartAndElectWithoutRoom(t *testing.T) {
 			var leader *testHost
 			eventually(t, "the leader knows that there is no room", func() bool {
 				leader = c.leader(t)
-				return leader.replica.MayGrow() != nil
+				return leader.replica.CheckDiskSpace() != nil
 			})
 			require.Equal(t, SpaceFull, leader.node.Space().Level)
 			require.True(t, slices.ContainsFunc(leader.node.host.Problems.Problems(), func(p health.Problem) bool {
@@ -143,12 +143,12 @@ func TestASnapshotIsNotRepeatedForAGainThatNeverComes(t *testing.T) {
 		cfg.StateBytes = func() int64 { return 0 }
 		replica, stop := startAlone(t, memdisk.New(), wal.DefaultConfig().SegmentBytes, cfg, &logMachine{})
 		defer stop()
-		for !replica.gains() {
+		for !replica.snapshotFreesSpace() {
 			_, err := replica.Propose(t.Context(), make([]byte, 1<<20))
 			require.NoError(t, err)
 		}
 		require.NoError(t, replica.Snapshot())
-		require.False(t, replica.gains())
+		require.False(t, replica.snapshotFreesSpace())
 	})
 }
 
@@ -176,7 +176,7 @@ func TestWhatIsDeletedDuringASnapshotIsAGain(t *testing.T) {
 			machine.bytes.Add(1 << 20)
 		}
 		require.NoError(t, replica.Snapshot())
-		require.True(t, replica.gains())
+		require.True(t, replica.snapshotFreesSpace())
 	})
 }
 
@@ -205,12 +205,12 @@ func TestSnapshotsForRoomFreeSegments(t *testing.T) {
 		defer stop()
 		disk.SetCapacity(disk.Used() + 2*spaceSegments*segment) // little, and enough for more segments
 		require.NoError(t, replica.groups.space.measure())
-		require.True(t, replica.saves())
+		require.True(t, replica.lowOnSpace())
 		taken := 0
 		for range segments * segment >> 20 {
 			_, err := replica.Propose(t.Context(), make([]byte, 1<<20))
 			require.NoError(t, err)
-			replica.save()
+			replica.freeDiskSpace()
 			if replica.snapshotDue() {
 				taken++
 				require.NoError(t, replica.Snapshot())
@@ -293,7 +293,7 @@ func TestTheJournalLeavesRoomForASnapshotThatIsDue(t *testing.T) {
 		require.NoError(t, replica.groups.space.measure())
 		reserved := replica.groups.reserve.size()
 		disk.SetCapacity(disk.Used())
-		log := replica.groups.journal.Group(replicas.FirstBeside)
+		log := replica.groups.journal.Group(replicas.FirstNonRaftLog)
 		var err error
 		for err == nil {
 			err = log.Append([]wal.Entry{{Index: log.LastIndex() + 1, Data: make([]byte, operation)}})
@@ -325,7 +325,7 @@ func TestAHostStartsWithAFullJournal(t *testing.T) {
 		journal, err := wal.Open(host, "journal", cfg)
 		require.NoError(t, err)
 		disk.SetCapacity(disk.Used())
-		log := journal.Group(replicas.FirstBeside)
+		log := journal.Group(replicas.FirstNonRaftLog)
 		for size := 1 << 20; size > 0; size /= 2 {
 			for err = nil; err == nil; {
 				err = log.Append([]wal.Entry{{Index: log.LastIndex() + 1, Data: make([]byte, size)}})
@@ -347,7 +347,7 @@ func TestOtherSnapshotsNeedRoomToo(t *testing.T) {
 		h.start()
 		require.NoError(t, h.node.space.measure())
 		require.Equal(t, SpaceFine, h.node.Space().Level)
-		h.node.CountBeside(func() int64 { return h.node.Space().Free })
+		h.node.SetNonRaftSnapshotSize(func() int64 { return h.node.Space().Free })
 		require.NoError(t, h.node.space.measure())
 		require.Equal(t, SpaceFull, h.node.Space().Level)
 	})

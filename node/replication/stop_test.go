@@ -17,7 +17,7 @@ func TestAReplicaStopsWhileEntriesWaitToBeApplied(t *testing.T) {
 		for range 8 {
 			c := newTestCluster(t, 1, testConfig())
 			h := c.leader(t)
-			running := h.replica.current().raft
+			running := h.replica.currentRaft().raft
 			applied := running.AppliedIndex()
 			h.machine.held.Lock()
 			answers := make(chan error, 2)
@@ -27,7 +27,7 @@ func TestAReplicaStopsWhileEntriesWaitToBeApplied(t *testing.T) {
 			}()
 			eventually(t, "the first entry is committed", func() bool { return running.CommitIndex() > applied })
 			go func() {
-				_, err := h.replica.apply(raft.Log{Data: digestEntry()})
+				_, err := h.replica.applyEntry(raft.Log{Data: digestEntry()})
 				answers <- err
 			}()
 			eventually(t, "the second entry is committed", func() bool { return running.CommitIndex() > applied+1 })

@@ -27,32 +27,32 @@ type logStore struct {
 	oldestSnapshot func() uint64
 	// members learns of the configurations in the log.
 	members *members
-	// scanned is set when raft has read the whole log behind its snapshot, as it does when it starts. From then on, an
-	// entry that is read may have been cut off meanwhile, and only those that are stored teach members.
-	scanned atomic.Bool
-	// keep returns an error if the entries from an index on must not be removed. all says that these are all entries.
-	// If keep is nil, all may be removed.
-	keep func(from uint64, all bool) error
+	// initialScanDone is set when raft has read the whole log behind its snapshot, as it does when it starts. From then
+	// on, an entry that is read may have been cut off meanwhile, and only those that are stored teach members.
+	initialScanDone atomic.Bool
+	// checkTruncate returns an error if the entries from an index on must not be removed. all says that these are all
+	// entries. If keep is nil, all may be removed.
+	checkTruncate func(from uint64, all bool) error
 
-	// changing is held while the log is changed, so that the log does not grow between DeleteRange's look at it and the
+	// writeMu is held while the log is changed, so that the log does not grow between DeleteRange's look at it and the
 	// removal.
-	changing longLock
+	writeMu fifoLock
 	// the disk was full while several entries were stored. Some may be in the log, and raft does not know of them. Guarded
 	// by changing.
-	torn bool
+	partialAppend bool
 
-	mu      sync.RWMutex // guards pending
-	pending []unstored   // oldest first; each follows the one before, and the first what is durable
+	mu      sync.RWMutex    // guards pending
+	pending []pendingAppend // oldest first; each follows the one before, and the first what is durable
 }
 
-// unstored are entries that the journal has taken and that may not be durable yet.
-type unstored struct {
+// pendingAppend are entries that the journal has taken and that may not be durable yet.
+type pendingAppend struct {
 	entries []wal.Entry
-	append  *wal.Pending
+	write   *wal.Pending
 }
 
-func (u *unstored) first() uint64 { return u.entries[0].Index }
-func (u *unstored) last() uint64  { return u.entries[len(u.entries)-1].Index }
+func (u *pendingAppend) first() uint64 { return u.entries[0].Index }
+func (u *pendingAppend) last() uint64  { return u.entries[len(u.entries)-1].Index }
 
 var (
 	_ raft.LogStore          = (*logStore)(nil)
@@ -68,10 +68,10 @@ func (s *logStore) FirstIndex() (uint64, error) {
 	return s.pending[0].first(), nil
 }
 
-func (s *logStore) LastIndex() (uint64, error) { return s.last(), nil }
+func (s *logStore) LastIndex() (uint64, error) { return s.lastIndex(), nil }
 
-// last returns the index of the last entry, durable or not; 0 when there is none.
-func (s *logStore) last() uint64 {
+// lastIndex returns the index of the last entry, durable or not; 0 when there is none.
+func (s *logStore) lastIndex() uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if n := len(s.pending); n > 0 {
@@ -92,13 +92,14 @@ func (s *logStore) GetLog(index uint64, log *raft.Log) error {
 	if err != nil {
 		return err
 	}
-	if !s.scanned.Load() {
+	if !s.initialScanDone.Load() {
 		if c, ok := configurationIn(index, raft.LogType(entry.Kind), entry.Data); ok {
-			s.members.learn(c)
+			s.members.record(c)
 		}
 	}
 	log.Index, log.Term, log.Type = entry.Index, entry.Term, raft.LogType(entry.Kind)
-	log.Data, log.Extensions, log.AppendedAt = entry.Data, withChecksum(entry.Checksum), fromUnixNano(entry.AppendedAt)
+	log.Data, log.Extensions = entry.Data, checksumExtension(entry.Checksum)
+	log.AppendedAt = fromUnixNano(entry.AppendedAt)
 	return nil
 }
 
@@ -144,19 +145,19 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 			Data: l.Data, Checksum: checksumOf(l),
 		}
 	}
-	s.changing.Lock()
-	defer s.changing.Unlock()
-	if s.torn && entries[0].Index <= s.last() {
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
+	if s.partialAppend && entries[0].Index <= s.lastIndex() {
 		first, err := s.FirstIndex()
 		if err == nil {
-			err = s.cutOff(first, entries[0].Index)
+			err = s.truncateFrom(first, entries[0].Index)
 		}
 		if err != nil {
 			return fmt.Errorf("remove entries of which raft does not know: %w", err)
 		}
 	}
 	err := s.append(entries, gated)
-	s.torn = errors.Is(err, node.ErrDiskFull) && (s.torn || len(entries) > 1)
+	s.partialAppend = errors.Is(err, node.ErrDiskFull) && (s.partialAppend || len(entries) > 1)
 	if len(entries) == 1 && len(configurations) == 0 && errors.Is(err, node.ErrDiskFull) {
 		return fmt.Errorf("%w: %w", errNotStored, err)
 	}
@@ -164,7 +165,7 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 		return err
 	}
 	for _, c := range configurations {
-		s.members.learn(c)
+		s.members.record(c)
 	}
 	return nil
 }
@@ -186,39 +187,39 @@ func (s *logStore) append(entries []wal.Entry, gated bool) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.forgetDurableLocked() // also after an error: only the journal knows how many entries it has stored
+	s.dropDurableLocked() // also after an error: only the journal knows how many entries it has stored
 	if err != nil {
 		return err
 	}
 	if pending != nil {
-		s.pending = append(s.pending, unstored{entries, pending})
+		s.pending = append(s.pending, pendingAppend{entries, pending})
 	}
 	return nil
 }
 
-// forgetDurableLocked forgets the pending entries that readers find in the journal by now.
-func (s *logStore) forgetDurableLocked() {
+// dropDurableLocked forgets the pending entries that readers find in the journal by now.
+func (s *logStore) dropDurableLocked() {
 	n := 0
-	for n < len(s.pending) && s.pending[n].append.Durable() {
+	for n < len(s.pending) && s.pending[n].write.Durable() {
 		n++
 	}
 	s.pending = slices.Delete(s.pending, 0, n)
 }
 
-// newest returns the last append that may not be durable, nil if there is none. When it is durable, so is every entry
-// that the store holds at the time of the call.
-func (s *logStore) newest() *wal.Pending {
+// lastPending returns the last append that may not be durable, nil if there is none. When it is durable, so is every
+// entry that the store holds at the time of the call.
+func (s *logStore) lastPending() *wal.Pending {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if n := len(s.pending); n > 0 {
-		return s.pending[n-1].append
+		return s.pending[n-1].write
 	}
 	return nil
 }
 
 // flush waits until every entry that the store holds is durable.
 func (s *logStore) flush() error {
-	if newest := s.newest(); newest != nil {
+	if newest := s.lastPending(); newest != nil {
 		return newest.Wait()
 	}
 	return nil
@@ -227,23 +228,23 @@ func (s *logStore) flush() error {
 // DeleteRange removes a prefix (compaction after a snapshot), a suffix (entries that conflict with the leader's) or
 // everything (after a snapshot was installed). raft asks for nothing else.
 func (s *logStore) DeleteRange(lo, hi uint64) error {
-	s.changing.Lock()
-	defer s.changing.Unlock()
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
 	first, err := s.FirstIndex()
 	if err != nil {
 		return err
 	}
-	last := s.last()
+	last := s.lastIndex()
 	switch {
 	case last == 0 || hi < first || lo > last:
 		return nil
 	case hi >= last:
-		if s.keep != nil {
-			if err := s.keep(lo, lo <= first); err != nil {
+		if s.checkTruncate != nil {
+			if err := s.checkTruncate(lo, lo <= first); err != nil {
 				return err
 			}
 		}
-		return s.cutOff(first, lo)
+		return s.truncateFrom(first, lo)
 	case lo <= first:
 		return s.group.CompactTo(min(hi, s.oldestSnapshot()))
 	default:
@@ -253,39 +254,39 @@ func (s *logStore) DeleteRange(lo, hi uint64) error {
 
 // compactAll removes all entries, because a snapshot has them.
 func (s *logStore) compactAll() error {
-	s.changing.Lock()
-	defer s.changing.Unlock()
-	if err := s.settle(); err != nil {
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
+	if err := s.drainPending(); err != nil {
 		return err
 	}
-	return s.group.CompactTo(s.last())
+	return s.group.CompactTo(s.lastIndex())
 }
 
 // compact removes the entries that the oldest snapshot covers, except for the last keep entries of the log.
 func (s *logStore) compact(keep uint64) error {
-	s.changing.Lock()
-	defer s.changing.Unlock()
-	if last := s.last(); last > keep {
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
+	if last := s.lastIndex(); last > keep {
 		return s.group.CompactTo(min(last-keep, s.oldestSnapshot()))
 	}
 	return nil
 }
 
-// settle waits until the journal has all entries, and forgets those that were pending.
-func (s *logStore) settle() error {
+// drainPending waits until the journal has all entries, and forgets those that were pending.
+func (s *logStore) drainPending() error {
 	if err := s.flush(); err != nil {
 		return err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.forgetDurableLocked()
+	s.dropDurableLocked()
 	return nil
 }
 
-// cutOff removes all entries from an index on. It first waits until all entries are durable, because then the journal
-// has all of them.
-func (s *logStore) cutOff(first, from uint64) error {
-	if err := s.settle(); err != nil {
+// truncateFrom removes all entries from an index on. It first waits until all entries are durable, because then the
+// journal has all of them.
+func (s *logStore) truncateFrom(first, from uint64) error {
+	if err := s.drainPending(); err != nil {
 		return err
 	}
 	all := from <= first
@@ -296,7 +297,7 @@ func (s *logStore) cutOff(first, from uint64) error {
 		err = s.group.TruncateAfter(from - 1)
 	}
 	if err == nil {
-		s.members.cutOff(from, all)
+		s.members.truncateFrom(from, all)
 	}
 	return err
 }

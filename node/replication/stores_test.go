@@ -117,7 +117,7 @@ func TestDeleteRange(t *testing.T) {
 func memorySnapshots(t *testing.T) (node.Host, *snapshotStore) {
 	t.Helper()
 	host := emptyHost(t)
-	s, err := openSnapshotStore(host, "snapshots", &pace{clock: host.Clock})
+	s, err := openSnapshotStore(host, "snapshots", &rateLimiter{clock: host.Clock})
 	require.NoError(t, err)
 	return host, s
 }
@@ -135,13 +135,13 @@ func writeSnapshot(t *testing.T, s *snapshotStore, index uint64, contents []byte
 
 func TestSnapshotsRoundTripAndTwoAreKept(t *testing.T) {
 	host := nodetest.RealHost(t)
-	s, err := openSnapshotStore(host, "snapshots", &pace{clock: host.Clock})
+	s, err := openSnapshotStore(host, "snapshots", &rateLimiter{clock: host.Clock})
 	require.NoError(t, err)
 	contents := bytes.Repeat([]byte("0123456789"), 300_000) // three chunks
 	for index := uint64(1); index <= 4; index++ {
 		writeSnapshot(t, s, index, contents[:int(index)*700_000])
 	}
-	again, err := openSnapshotStore(host, "snapshots", &pace{clock: host.Clock})
+	again, err := openSnapshotStore(host, "snapshots", &rateLimiter{clock: host.Clock})
 	require.NoError(t, err)
 	require.Equal(t, uint64(3), again.OldestIndex())
 	metas, err := again.List()
@@ -213,7 +213,7 @@ func noise(n int) []byte {
 func TestTheSizesOfWritesDoNotChangeASnapshotFile(t *testing.T) {
 	disk := memdisk.New()
 	host := hostOn(t, disk)
-	s, err := openSnapshotStore(host, "snapshots", &pace{clock: &nodetest.HastyClock{Clock: host.Clock}})
+	s, err := openSnapshotStore(host, "snapshots", &rateLimiter{clock: &nodetest.HastyClock{Clock: host.Clock}})
 	require.NoError(t, err)
 	var written []memdisk.Op
 	disk.SetFault(func(op memdisk.Op) error {
@@ -382,7 +382,7 @@ func TestASnapshotThatTheDiskChangedDoesNotExist(t *testing.T) {
 	for _, at := range places {
 		disk := memdisk.New()
 		host := hostOn(t, forgetfulDisk{Disk: disk, at: at})
-		s, err := openSnapshotStore(host, "snapshots", &pace{clock: &nodetest.HastyClock{Clock: host.Clock}})
+		s, err := openSnapshotStore(host, "snapshots", &rateLimiter{clock: &nodetest.HastyClock{Clock: host.Clock}})
 		require.NoError(t, err)
 		sink, err := s.Create(1, 7, 2, raft.Configuration{Servers: []raft.Server{{ID: "a", Address: "a"}}}, 1, nil)
 		require.NoError(t, err)
@@ -420,7 +420,7 @@ func TestADamagedSnapshotIsNoticed(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			host := emptyHost(t)
-			s, err := openSnapshotStore(host, "snapshots", &pace{clock: host.Clock})
+			s, err := openSnapshotStore(host, "snapshots", &rateLimiter{clock: host.Clock})
 			require.NoError(t, err)
 			older := writeSnapshot(t, s, 5, []byte("the older one"))
 			id := writeSnapshot(t, s, 9, bytes.Repeat([]byte("x"), 10_000))
@@ -471,11 +471,11 @@ func TestASnapshotThatWasJustMadeStays(t *testing.T) {
 func TestAnUnfinishedSnapshotIsRemoved(t *testing.T) {
 	disk := memdisk.New()
 	host := hostOn(t, disk)
-	s, err := openSnapshotStore(host, "snapshots", &pace{clock: host.Clock})
+	s, err := openSnapshotStore(host, "snapshots", &rateLimiter{clock: host.Clock})
 	require.NoError(t, err)
 	_, err = s.Create(1, 3, 1, raft.Configuration{}, 1, nil)
 	require.NoError(t, err)
-	_, err = openSnapshotStore(host, "snapshots", &pace{clock: host.Clock})
+	_, err = openSnapshotStore(host, "snapshots", &rateLimiter{clock: host.Clock})
 	require.NoError(t, err)
 	names, err := disk.List("snapshots")
 	require.NoError(t, err)
@@ -485,7 +485,7 @@ func TestAnUnfinishedSnapshotIsRemoved(t *testing.T) {
 func TestASnapshotThatCannotBeSyncedDoesNotExist(t *testing.T) {
 	disk := memdisk.New()
 	host := hostOn(t, disk)
-	s, err := openSnapshotStore(host, "snapshots", &pace{clock: host.Clock})
+	s, err := openSnapshotStore(host, "snapshots", &rateLimiter{clock: host.Clock})
 	require.NoError(t, err)
 	sink, err := s.Create(1, 3, 1, raft.Configuration{}, 1, nil)
 	require.NoError(t, err)

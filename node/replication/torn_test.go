@@ -28,13 +28,13 @@ func TestAGroupGoesOnAfterAPartOfItsEntriesWasStored(t *testing.T) {
 		require.NoError(t, err)
 		logs := make([]*raft.Log, 20)
 		for i := range logs {
-			logs[i] = &raft.Log{Index: replica.logs.last() + uint64(i) + 1, Term: replica.current().raft.CurrentTerm(),
+			logs[i] = &raft.Log{Index: replica.logs.lastIndex() + uint64(i) + 1, Term: replica.currentRaft().raft.CurrentTerm(),
 				Type: raft.LogNoop, Data: make([]byte, 8*bulk)}
 		}
 		require.ErrorIs(t, replica.logs.StoreLogs(logs), node.ErrDiskFull)
-		require.GreaterOrEqual(t, replica.logs.last(), logs[0].Index)
+		require.GreaterOrEqual(t, replica.logs.lastIndex(), logs[0].Index)
 		eventually(t, "it is known that the disk is full", func() bool { return replica.groups.Space().Level == SpaceFull })
-		require.ErrorIs(t, replica.logs.DeleteRange(logs[0].Index, replica.logs.last()), node.ErrDiskFull,
+		require.ErrorIs(t, replica.logs.DeleteRange(logs[0].Index, replica.logs.lastIndex()), node.ErrDiskFull,
 			"nothing could take their place")
 		disk.SetCapacity(1 << 30)
 		eventually(t, "work goes on with room", func() bool {

@@ -26,16 +26,16 @@ type transport struct {
 	consumer chan raft.RPC
 	done     chan struct{}
 	close    sync.Once
-	stops    atomic.Bool // raft is about to stop, and waits until no snapshot is sent any more
+	stopping atomic.Bool // raft is about to stop, and waits until no snapshot is sent any more
 	// mayCampaign returns false while the replica must not ask for votes. If it is nil, the replica always may.
 	mayCampaign func() bool
 
 	// progressed has room for one sign that a follower has answered.
 	progressed chan struct{}
 
-	mu    sync.Mutex // guards the fields below
-	peers map[MemberName]peerProgress
-	leads uint64 // the latest term for which announce has logged that this host leads
+	mu         sync.Mutex // guards the fields below
+	peers      map[MemberName]peerProgress
+	loggedTerm uint64 // the latest term for which announce has logged that this host leads
 }
 
 // peerProgress is what the leader's transport has seen of one follower.
@@ -98,20 +98,20 @@ const (
 func (t *transport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, req *raft.AppendEntriesRequest,
 	resp *raft.AppendEntriesResponse) error {
 	if isHeartbeat(req) {
-		t.groups.heartbeats.wait(t.groups.host.Clock, t.cfg.HeartbeatTimeout/heartbeatPatience, t.done)
+		t.groups.heartbeats.wait(t.groups.host.Clock, t.cfg.HeartbeatTimeout/heartbeatDelayDivisor, t.done)
 	}
-	t.announce(req.Term)
+	t.logLeadership(req.Term)
 	if err := t.withholdRemoval(MemberName(id), req); err != nil {
 		return err
 	}
-	req.Entries = fitting(req.Entries)
-	own := t.logs.newest() // the entries of the request are no newer
+	req.Entries = limitEntryBytes(req.Entries)
+	own := t.logs.lastPending() // the entries of the request are no newer
 	timeout := t.cfg.AppendTimeout
 	if len(req.Entries) == 0 {
 		timeout = 2 * t.cfg.HeartbeatTimeout
 	}
-	body, err := t.ask(id, MethodAppend, timeout, encodeAppendRequest(t.numberOf(id), req,
-		t.acknowledged(MemberName(id), req.Term))...)
+	body, err := t.callWithClock(id, MethodAppend, timeout, encodeAppendRequest(t.replicaNumber(id), req,
+		t.matchIndex(MemberName(id), req.Term))...)
 	if err != nil {
 		return err
 	}
@@ -119,12 +119,12 @@ func (t *transport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, req *r
 	if err != nil {
 		return fmt.Errorf("answer of %s to an append: %w", id, err)
 	}
-	if acknowledges(req, resp) {
+	if acknowledgesEntries(req, resp) {
 		if err := waitDurable(own); err != nil {
 			return err
 		}
 	}
-	t.note(MemberName(id), req, resp, space)
+	t.recordProgress(MemberName(id), req, resp, space)
 	return nil
 }
 
@@ -149,8 +149,8 @@ func (t *transport) withholdRemoval(id MemberName, req *raft.AppendEntriesReques
 	return nil
 }
 
-// fitting returns the first entries, up to appendBytesMax together, but at least one if there is any.
-func fitting(entries []*raft.Log) []*raft.Log {
+// limitEntryBytes returns the first entries, up to appendBytesMax together, but at least one if there is any.
+func limitEntryBytes(entries []*raft.Log) []*raft.Log {
 	total := 0
 	for i, entry := range entries {
 		total += entryWireBytesMin + len(entry.Data)
@@ -166,8 +166,8 @@ func (t *transport) RequestVote(id raft.ServerID, _ raft.ServerAddress, req *raf
 	if t.mayCampaign != nil && !t.mayCampaign() {
 		return errRejoining
 	}
-	body, err := t.ask(id, MethodVote, t.cfg.HeartbeatTimeout,
-		rpc.Part{Data: encodeVoteRequest(t.numberOf(id), voteRequest{
+	body, err := t.callWithClock(id, MethodVote, t.cfg.HeartbeatTimeout,
+		rpc.Part{Data: encodeVoteRequest(t.replicaNumber(id), voteRequest{
 			header: req.RPCHeader, term: req.Term, lastIndex: req.LastLogIndex, lastTerm: req.LastLogTerm,
 			leadershipTransferRequested: req.LeadershipTransfer,
 		})})
@@ -183,9 +183,9 @@ func (t *transport) RequestPreVote(id raft.ServerID, _ raft.ServerAddress, req *
 	if t.mayCampaign != nil && !t.mayCampaign() {
 		return errRejoining
 	}
-	t.awaitTurn(t.logs.members.latest().Voters)
-	body, err := t.ask(id, MethodPreVote, t.cfg.HeartbeatTimeout,
-		rpc.Part{Data: encodeVoteRequest(t.numberOf(id), voteRequest{
+	t.staggerCampaign(t.logs.members.latest().Voters)
+	body, err := t.callWithClock(id, MethodPreVote, t.cfg.HeartbeatTimeout,
+		rpc.Part{Data: encodeVoteRequest(t.replicaNumber(id), voteRequest{
 			header: req.RPCHeader, term: req.Term, lastIndex: req.LastLogIndex, lastTerm: req.LastLogTerm,
 		})})
 	if err != nil {
@@ -212,24 +212,27 @@ func (t *transport) Close() error {
 	return nil
 }
 
-// numberOf returns the number by which the host of a member knows its replica.
-func (t *transport) numberOf(id raft.ServerID) uint32 { return MemberName(id).NumberIn(t.cfg.GroupID) }
+// replicaNumber returns the number by which the host of a member knows its replica.
+func (t *transport) replicaNumber(id raft.ServerID) uint32 {
+	return MemberName(id).NumberIn(t.cfg.GroupID)
+}
 
 func (t *transport) call(id raft.ServerID, method rpc.Method, timeout time.Duration, body []byte) ([]byte, error) {
 	return t.callParts(id, method, timeout, rpc.Part{Data: body})
 }
 
-// ask is callParts for the methods whose answers carry the clock of the host that answers.
-func (t *transport) ask(id raft.ServerID, method rpc.Method, timeout time.Duration, body ...rpc.Part) ([]byte, error) {
+// callWithClock is callParts for the methods whose answers carry the clock of the host that answers.
+func (t *transport) callWithClock(id raft.ServerID, method rpc.Method, timeout time.Duration,
+	body ...rpc.Part) ([]byte, error) {
 	clocks := t.groups.clocks
 	asked := clocks.now()
 	answer, err := t.callParts(id, method, timeout, body...)
 	if err != nil {
 		return nil, err
 	}
-	answer, ms, err := cutClock(answer)
+	answer, ms, err := splitClock(answer)
 	if err == nil {
-		clocks.hear(MemberName(id).HostID(), ms, asked, clocks.now())
+		clocks.recordReading(MemberName(id).HostID(), ms, asked, clocks.now())
 	}
 	return answer, err
 }
@@ -251,32 +254,32 @@ func (t *transport) deliver(ctx context.Context, message raft.RPC) (any, error) 
 	select {
 	case t.consumer <- message:
 	case <-t.done:
-		return nil, errDelivery
+		return nil, errNotAccepting
 	case <-ctx.Done():
-		return nil, errDelivery
+		return nil, errNotAccepting
 	}
 	select {
 	case a := <-answer:
 		return a.Response, a.Error
 	case <-t.done:
-		return nil, errDelivery
+		return nil, errNotAccepting
 	}
 }
 
-// announce logs, once per term, that this host leads in it. Only a leader sends appends, and term is what it sends to
-// its followers. So this line does not depend on what raft says of its term elsewhere (leadership.go).
-func (t *transport) announce(term uint64) {
+// logLeadership logs, once per term, that this host leads in it. Only a leader sends appends, and term is what it sends
+// to its followers. So this line does not depend on what raft says of its term elsewhere (leadership.go).
+func (t *transport) logLeadership(term uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if term > t.leads {
-		t.leads = term
+	if term > t.loggedTerm {
+		t.loggedTerm = term
 		t.groups.host.Log.Info("leads", "group", t.cfg.Name, "term", term)
 	}
 }
 
-// acknowledged returns the last index that a follower has acknowledged as stored in a term that this host leads. The
-// follower compares it with what it has: see Replica.checkMemory.
-func (t *transport) acknowledged(id MemberName, term uint64) uint64 {
+// matchIndex returns the last index that a follower has acknowledged as stored in a term that this host leads. The
+// follower compares it with what it has: see Replica.checkLostEntries.
+func (t *transport) matchIndex(id MemberName, term uint64) uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if p := t.peers[id]; p.term == term {
@@ -285,8 +288,8 @@ func (t *transport) acknowledged(id MemberName, term uint64) uint64 {
 	return 0
 }
 
-// note remembers a follower's progress, and how its disk is.
-func (t *transport) note(id MemberName, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+// recordProgress remembers a follower's progress, and how its disk is.
+func (t *transport) recordProgress(id MemberName, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 	space SpaceLevel) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -325,13 +328,14 @@ func (r *Replica) checkSender(call *rpc.Call, header raft.RPCHeader) error {
 		return &rpc.RemoteError{Code: rpc.CodeBadRequest, Message: fmt.Sprintf("the message names two senders, %q and %q",
 			header.ID, header.Addr)}
 	}
-	return r.checkSpeaker(call, string(header.ID))
+	return r.checkPeerIsMember(call, string(header.ID))
 }
 
-// checkSpeaker returns an error unless the host that calls may speak for the member with this id.
-func (r *Replica) checkSpeaker(call *rpc.Call, id string) error {
+// checkPeerIsMember returns an error unless the host that calls may speak for the member with this id.
+func (r *Replica) checkPeerIsMember(call *rpc.Call, id string) error {
 	name := MemberName(id)
-	if call.Peer().Speaks(name.HostID()) && (r.members.latest().Has(name) || r.cfg.Admits != nil && r.cfg.Admits(name)) {
+	if call.Peer().Speaks(name.HostID()) && (r.members.latest().Has(name) || r.cfg.IsMember != nil &&
+		r.cfg.IsMember(name)) {
 		return nil
 	}
 	return &rpc.RemoteError{Code: rpc.CodeForbidden, Message: fmt.Sprintf("%q may not speak for %q in group %s",

@@ -40,7 +40,7 @@ var traps = []struct{ trap, avoided, test string }{
 	},
 	{
 		"a snapshot ends at the last command, and is refused if members changed later",
-		"fsm.StoreConfiguration; fsm.changed is compared",
+		"fsm.StoreConfiguration; fsm.lastApplied is compared",
 		"TestAGroupGoesOnWithOneCopyWhateverItsLastEntryIs",
 	},
 	{
@@ -92,7 +92,7 @@ var traps = []struct{ trap, avoided, test string }{
 		"rejoin.go, and the catalog",
 		"TestAHostThatForgotDoesNotHelpAStaleLeader",
 	},
-	{"a follower commits up to its last entry, even a stale one", "boundCommit", "TestAStaleEntryIsNotCommitted"},
+	{"a follower commits up to its last entry, even a stale one", "clampCommitIndex", "TestAStaleEntryIsNotCommitted"},
 	{"AppendEntries has no deadline", "transport.go", "TestAnAppendToASilentPeerEnds"},
 	{
 		"a slow state machine blocks the main loop",

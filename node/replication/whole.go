@@ -16,7 +16,7 @@ import (
 // A replica starts from its newest snapshot and the log behind it. If that snapshot is damaged, an older one will do,
 // but only if the log goes on from there and reaches as far as the newest snapshot did. Otherwise raft would panic
 // because it misses an entry, or start with less than this host has acknowledged. restorable hides such snapshots from
-// raft, and requireWhole says what is wrong if none is left.
+// raft, and requireRestorable says what is wrong if none is left.
 type restorable struct {
 	*snapshotStore
 	logs *logStore
@@ -32,7 +32,7 @@ func (s restorable) List() ([]*raft.SnapshotMeta, error) {
 	if err != nil {
 		return nil, err
 	}
-	last, latest := s.logs.last(), s.latestIndex()
+	last, latest := s.logs.lastIndex(), s.latestIndex()
 	return slices.DeleteFunc(metas, func(m *raft.SnapshotMeta) bool {
 		return first > m.Index+1 || m.Index < latest && last < latest
 	}), nil
@@ -48,8 +48,8 @@ func snapshotIndex(name string) uint64 {
 	return index
 }
 
-// requireWhole returns an error if the state of this replica was in a snapshot that is missing or cannot be read.
-func (r *Replica) requireWhole() error {
+// requireRestorable returns an error if the state of this replica was in a snapshot that is missing or cannot be read.
+func (r *Replica) requireRestorable() error {
 	usable, err := r.restorable().List()
 	if err != nil || len(usable) > 0 {
 		return err
@@ -60,7 +60,7 @@ func (r *Replica) requireWhole() error {
 	}
 	lost := max(r.snapshots.latestIndex(), max(first, 1)-1)
 	state := r.group.HardState()
-	emptied := r.logs.last() == 0 && state.Term > 1 && r.memory.Load() == remembersAll
+	emptied := r.logs.lastIndex() == 0 && state.Term > 1 && r.recovery.Load() == stateIntact
 	if r.cfg.Empty && state.Committed == 0 {
 		emptied = false // the replica has heard of a term, and has not got anything yet
 	}

@@ -216,7 +216,7 @@ func readHello(r io.Reader) (theirs level.Range, err error) {
 	}
 	earlier, newest := int(got[helloBytes-2]), int(got[helloBytes-1])
 	theirs = level.Range{Oldest: newest - earlier, Newest: newest}
-	if ours := level.Supported(); !ours.Meets(theirs) {
+	if ours := level.Supported(); !ours.Overlaps(theirs) {
 		err = fmt.Errorf("%w: theirs supports levels %d to %d, ours %d to %d", errVersion, theirs.Oldest,
 			theirs.Newest, ours.Oldest, ours.Newest)
 		if theirs.Newest > ours.Newest {

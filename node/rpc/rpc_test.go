@@ -253,9 +253,9 @@ func TestMaxConnections(t *testing.T) {
 
 func TestConnectionsLeaveFilesForTheHost(t *testing.T) {
 	host, _ := testHost(t, loopback{})
-	host.OpenMax = 100
+	host.OpenFilesMax = 100
 	require.Equal(t, 50, NewServer(host, DefaultConfig()).config.MaxConnections)
-	host.OpenMax = 0 // no limit
+	host.OpenFilesMax = 0 // no limit
 	require.Equal(t, DefaultConfig().MaxConnections, NewServer(host, DefaultConfig()).config.MaxConnections)
 }
 

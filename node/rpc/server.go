@@ -53,8 +53,8 @@ func NewServer(host node.Host, config Config) *Server {
 	if err := config.Validate(); err != nil {
 		panic(err)
 	}
-	if host.OpenMax > 0 {
-		config.MaxConnections = min(config.MaxConnections, max(1, host.OpenMax/2))
+	if host.OpenFilesMax > 0 {
+		config.MaxConnections = min(config.MaxConnections, max(1, host.OpenFilesMax/2))
 	}
 	s := &Server{
 		host: host, config: config, tasks: host.Tasks.Group(),

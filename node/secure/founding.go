@@ -93,7 +93,7 @@ func Resume(host node.Host, self Pin) (*Network, error) {
 		pins = []Pin{self}
 	}
 	network := New(host, key, pins)
-	network.Keep(store, known)
+	network.PersistTo(store, known)
 	return network, nil
 }
 
@@ -144,15 +144,15 @@ func addressesOf(hosts []Pin) string {
 	return strings.Join(addresses, ",")
 }
 
-// Over reports whether the cluster is founded.
-func (f *Founding) Over() bool {
+// Done reports whether the cluster is founded.
+func (f *Founding) Done() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.over
 }
 
-// Obstacles says for whom the host waits, and why; "" if it waits for nobody.
-func (f *Founding) Obstacles() string {
+// WaitingFor says for whom the host waits, and why; "" if it waits for nobody.
+func (f *Founding) WaitingFor() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	var all []string
@@ -172,7 +172,7 @@ var ErrNoToken = errors.New("this host has no key of a cluster. If it has lost i
 
 // Run returns nil when the cluster is founded. The keys of all founders and the shared file are then durable. The
 // network accepts the founders as soon as this host has confirmed them. It waits for hosts that are late as long as ctx
-// lasts. Errors other than ErrNoToken and ErrForgotten mean that the disk fails.
+// lasts. Errors other than ErrNoToken and ErrDataLost mean that the disk fails.
 func (f *Founding) Run(ctx context.Context) error {
 	if len(f.secret) == 0 && f.confirmed == nil {
 		return ErrNoToken
@@ -186,7 +186,7 @@ func (f *Founding) Run(ctx context.Context) error {
 			log.Info("the cluster is founded", "hosts", addressesOf(f.hosts))
 			return nil
 		}
-		if waits := f.Obstacles(); waits != waited && waits != "" && ctx.Err() == nil {
+		if waits := f.WaitingFor(); waits != waited && waits != "" && ctx.Err() == nil {
 			waited = waits
 			log.Info("waiting for the others to found the cluster", "missing", waits)
 		}
@@ -303,8 +303,8 @@ func (f *Founding) advance(accounts []*account) error {
 	return nil
 }
 
-// ErrForgotten means that a host has lost its data, but not its key.
-var ErrForgotten = errors.New("the cluster was founded with this host, whose data folder lacks its earlier data. Put " +
+// ErrDataLost means that a host has lost its data, but not its key.
+var ErrDataLost = errors.New("the cluster was founded with this host, whose data folder lacks its earlier data. Put " +
 	"the folder back. If it is lost, " +
 	"start the host on an empty folder with another key: see chasqui serve --help")
 
@@ -336,7 +336,7 @@ func (f *Founding) confirm(accounts []*account) error {
 		return nil
 	}
 	if slices.ContainsFunc(accounts, func(a *account) bool { return a != nil && a.Over }) {
-		return ErrForgotten
+		return ErrDataLost
 	}
 	disk := f.network.host.Disk
 	if first := accounts[0]; first != nil {

@@ -190,7 +190,7 @@ func (f *founders) start(i int, secret string, crashAt int) error {
 	}
 	f.hosts[i] = h
 	go func() {
-		if founding.Over() {
+		if founding.Done() {
 			h.ended <- nil
 			return
 		}
@@ -236,7 +236,7 @@ func (f *founders) requireFounded() {
 	f.t.Helper()
 	time.Sleep(10 * time.Second)
 	for i, h := range f.hosts {
-		require.True(f.t, h.founding.Over(), "%s still waits for %s", f.pins[i].ID, h.founding.Obstacles())
+		require.True(f.t, h.founding.Done(), "%s still waits for %s", f.pins[i].ID, h.founding.WaitingFor())
 		shared, err := identity.ReadFile(f.disks[i], sharedName, 10)
 		require.NoError(f.t, err)
 		require.Equal(f.t, "ring", string(shared))
@@ -251,7 +251,7 @@ func TestHostsWaitForTheLastOne(t *testing.T) {
 		time.Sleep(manyRounds())
 		require.NoError(t, f.start(0, "secret", 0))
 		time.Sleep(manyRounds())
-		require.Equal(t, "c (nobody listens)", f.hosts[0].founding.Obstacles())
+		require.Equal(t, "c (nobody listens)", f.hosts[0].founding.WaitingFor())
 		require.Empty(t, f.hosts[0].ended)
 		require.NoError(t, f.start(2, "secret", 0))
 		f.requireFounded()
@@ -310,7 +310,7 @@ func TestALostDisk(t *testing.T) {
 		time.Sleep(manyRounds())
 		for _, h := range f.hosts {
 			require.Empty(t, h.ended, "no host has founded the cluster")
-			require.Contains(t, h.founding.Obstacles(), "a data folder was emptied")
+			require.Contains(t, h.founding.WaitingFor(), "a data folder was emptied")
 		}
 		for i := range f.hosts {
 			f.stop(i)
@@ -326,7 +326,7 @@ func TestALostDisk(t *testing.T) {
 		require.NoError(t, f.start(1, "secret", 0))
 		time.Sleep(manyRounds())
 		require.Empty(t, f.hosts[1].ended)
-		require.Contains(t, f.hosts[1].founding.Obstacles(),
+		require.Contains(t, f.hosts[1].founding.WaitingFor(),
 			"it belongs to a cluster that does not know the key of this host")
 	})
 }
@@ -345,8 +345,8 @@ func TestTheTokenIsNeededUntilTheClusterIsFounded(t *testing.T) {
 		require.NoError(t, f.start(0, "", 0))
 		require.NoError(t, f.start(2, "secret", 0))
 		time.Sleep(manyRounds())
-		require.Contains(t, f.hosts[0].founding.Obstacles(), "c (it waits for the token of this host")
-		require.Contains(t, f.hosts[2].founding.Obstacles(), "a (it was started with another token, or without one)")
+		require.Contains(t, f.hosts[0].founding.WaitingFor(), "c (it waits for the token of this host")
+		require.Contains(t, f.hosts[2].founding.WaitingFor(), "a (it was started with another token, or without one)")
 		f.stop(0)
 		require.NoError(t, f.start(0, "secret", 0))
 		f.requireFounded()
@@ -366,7 +366,7 @@ func TestAHostThatHasForgottenTheFoundingIsRefused(t *testing.T) {
 		require.NoError(t, f.disks[2].Remove(foundersName))
 		require.NoError(t, f.start(2, "secret", 0))
 		time.Sleep(manyRounds())
-		require.ErrorIs(t, <-f.hosts[2].ended, ErrForgotten)
+		require.ErrorIs(t, <-f.hosts[2].ended, ErrDataLost)
 	})
 }
 
@@ -389,7 +389,7 @@ func TestStrangersDoNotFoundTheCluster(t *testing.T) {
 			return a
 		}
 		time.Sleep(manyRounds())
-		require.Equal(t, "c (it was started with another token, or without one)", f.hosts[0].founding.Obstacles())
+		require.Equal(t, "c (it was started with another token, or without one)", f.hosts[0].founding.WaitingFor())
 		require.Equal(t, "a", ask("secret").ID)
 		require.Empty(t, ask("another").ID)
 
@@ -413,7 +413,7 @@ func TestFoundersMustAgreeOnTheirList(t *testing.T) {
 		slices.Reverse(f.pins[:2])
 		require.NoError(t, f.start(2, "secret", 0))
 		time.Sleep(manyRounds())
-		require.Contains(t, f.hosts[0].founding.Obstacles(),
+		require.Contains(t, f.hosts[0].founding.WaitingFor(),
 			"c (it was started with the hosts b:9350,a:9350,c:9350, and this one with a:9350,b:9350,c:9350")
 		slices.Reverse(f.pins[:2])
 		f.stop(2)

@@ -143,7 +143,7 @@ func Join(ctx context.Context, host node.Host, key *Key, token *Token) (*Known, 
 			case err != nil:
 				reason = err
 			case admission.Verdict == Admitted:
-				admission.Known.Joined = token.Mark()
+				admission.Known.Joined = token.Fingerprint()
 				return &admission.Known, nil
 			case admission.Verdict == Declined:
 				return nil, errors.New(admission.Reason)

@@ -148,8 +148,8 @@ func TestAHostLearnsWhomToAccept(t *testing.T) {
 	_, err := store.Load()
 	require.ErrorIs(t, err, fs.ErrNotExist)
 	says := &Known{Version: 5, Pins: []Pin{alice.pin("frontend", NoAddress)}}
-	bob.network.Keep(store, &Known{Version: 4, Joined: []byte("token")})
-	bob.network.Ask(func(_ context.Context, after uint64) (*Known, error) {
+	bob.network.PersistTo(store, &Known{Version: 4, Joined: []byte("token")})
+	bob.network.SetKeySource(func(_ context.Context, after uint64) (*Known, error) {
 		if says == nil {
 			return nil, errors.New("no metadata host answers")
 		}
@@ -160,7 +160,7 @@ func TestAHostLearnsWhomToAccept(t *testing.T) {
 	_, far := dial(t, alice, listener) // bob wonders who that is
 
 	says = &Known{Version: 4}
-	bob.network.Learn(t.Context())
+	bob.network.RefreshKeys(t.Context())
 	kept, err := store.Load()
 	require.NoError(t, err)
 	require.EqualValues(t, 5, kept.Version, "an older answer does not count")
@@ -168,14 +168,14 @@ func TestAHostLearnsWhomToAccept(t *testing.T) {
 
 	bob.network.SetPins([]Pin{alice.pin("frontend", NoAddress)})
 	says = &Known{Version: 6, Revoked: []string{alice.key.Fingerprint}}
-	bob.network.Learn(t.Context())
+	bob.network.RefreshKeys(t.Context())
 	_, err = read(t, far)
 	require.ErrorIs(t, err, net.ErrClosed)
 	says = nil
 	again := New(bob.host, bob.key, []Pin{alice.pin("frontend", NoAddress)})
 	kept, err = store.Load()
 	require.NoError(t, err)
-	again.Keep(store, kept)
+	again.PersistTo(store, kept)
 	require.Empty(t, again.Addresses(rpc.Peer{Role: "frontend", ID: "alice"}),
 		"the file does not help against a revocation")
 }

@@ -34,13 +34,14 @@ type Known struct {
 	Pins    []Pin
 	// Revoked has the fingerprints of keys that must not be accepted any more.
 	Revoked []string
-	// Joined identifies the token with which the host itself has joined; see Token.Mark. Only the host's own file has it.
+	// Joined identifies the token with which the host itself has joined; see Token.Fingerprint. Only the host's own file
+	// has it.
 	Joined []byte
 }
 
 // JoinedWith reports whether the host has joined with this token and this key.
 func (k *Known) JoinedWith(token *Token, key *Key) bool {
-	return bytes.Equal(k.Joined, token.Mark()) && k.Has(key)
+	return bytes.Equal(k.Joined, token.Fingerprint()) && k.Has(key)
 }
 
 // Has reports whether a key is among those that are accepted.
@@ -88,8 +89,8 @@ func (s Store) Save(known *Known) error {
 	return identity.WriteFile(s.Disk, s.Name, msgpack.Encode(known))
 }
 
-// Keep makes the network begin with what a host knew when it ended, and keep in the same file what it learns.
-func (n *Network) Keep(store Store, known *Known) {
+// PersistTo makes the network begin with what a host knew when it ended, and keep in the same file what it learns.
+func (n *Network) PersistTo(store Store, known *Known) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.store = store
@@ -99,9 +100,9 @@ func (n *Network) Keep(store Store, known *Known) {
 	}
 }
 
-// Ask tells the network how to find out who is known: ask returns what is newer than a version, nil if nothing is. The
-// network asks when it meets an address or a key that it does not know, and Follow asks again and again.
-func (n *Network) Ask(ask func(ctx context.Context, after uint64) (*Known, error)) {
+// SetKeySource tells the network how to find out who is known: ask returns what is newer than a version, nil if nothing
+// is. The network asks when it meets an address or a key that it does not know, and Follow asks again and again.
+func (n *Network) SetKeySource(ask func(ctx context.Context, after uint64) (*Known, error)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.ask = ask
@@ -110,8 +111,8 @@ func (n *Network) Ask(ask func(ctx context.Context, after uint64) (*Known, error
 // Follow keeps up with who is known, until ctx ends.
 func (n *Network) Follow(ctx context.Context) {
 	for {
-		n.Learn(ctx)
-		if node.WaitRound(ctx, n.host.Clock, knownInterval) != nil {
+		n.RefreshKeys(ctx)
+		if node.WaitAligned(ctx, n.host.Clock, knownInterval) != nil {
 			return
 		}
 	}
@@ -132,7 +133,7 @@ func (n *Network) wonder(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, wonderPause)
 	defer cancel()
 	if !recently {
-		n.Learn(ctx)
+		n.RefreshKeys(ctx)
 		close(answered)
 		return
 	}
@@ -142,8 +143,8 @@ func (n *Network) wonder(ctx context.Context) {
 	}
 }
 
-// Learn asks who is known, now. The connections that are no longer allowed end at once.
-func (n *Network) Learn(ctx context.Context) {
+// RefreshKeys asks who is known, now. The connections that are no longer allowed end at once.
+func (n *Network) RefreshKeys(ctx context.Context) {
 	n.mu.Lock()
 	ask, after := n.ask, n.known.Version
 	n.mu.Unlock()

@@ -49,8 +49,8 @@ func (n *Network) Listen(address string) (net.Listener, error) {
 		return nil, err
 	}
 	most := greetingsMax
-	if n.host.OpenMax > 0 {
-		most = min(most, max(1, n.host.OpenMax/greetingsShare))
+	if n.host.OpenFilesMax > 0 {
+		most = min(most, max(1, n.host.OpenFilesMax/greetingsShare))
 	}
 	l := &listener{Listener: inner, network: n, most: most, tasks: n.host.Tasks.Group(), accepted: make(chan accepted)}
 	if !l.tasks.Go("accept TLS connections", l.run) {

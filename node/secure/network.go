@@ -71,8 +71,8 @@ func (n *Network) SetPins(pins []Pin) {
 	n.mergeLocked()
 }
 
-// Given returns the pins that the host was given.
-func (n *Network) Given() []Pin {
+// ConfiguredPins returns the pins that the host was given.
+func (n *Network) ConfiguredPins() []Pin {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.file

@@ -344,9 +344,9 @@ func TestMetadataHostsThatJoinReplaceOthers(t *testing.T) {
 	require.Equal(t, given, host.network.PresentMetadataHosts(given), "no key is known")
 	host.network.SetPins([]Pin{pin("a", "a:1"), pin("a", "a:2"), pin("b", "b:1"), pin("c", "c:1")})
 	require.Equal(t, given, host.network.PresentMetadataHosts(given), "each host has one address")
-	host.network.Ask(func(context.Context, uint64) (*Known, error) {
+	host.network.SetKeySource(func(context.Context, uint64) (*Known, error) {
 		return &Known{Version: 1, Pins: []Pin{pin("d", "d:1"), pin("d", "d:2")}, Revoked: []string{"key of b"}}, nil
 	})
-	host.network.Learn(t.Context())
+	host.network.RefreshKeys(t.Context())
 	require.Equal(t, []string{"c:1", "a:2", "d:1"}, host.network.PresentMetadataHosts(given))
 }

@@ -52,8 +52,8 @@ func HashSecret(secret []byte) []byte {
 	return sum[:]
 }
 
-// Mark identifies the token without giving it away.
-func (t *Token) Mark() []byte {
+// Fingerprint identifies the token without giving it away.
+func (t *Token) Fingerprint() []byte {
 	if t.Certificate != nil {
 		return HashSecret([]byte(fingerprint(t.Certificate.Leaf)))
 	}

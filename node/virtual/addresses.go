@@ -13,7 +13,7 @@ import (
 // addresses are the machine's floating addresses.
 type addresses struct{ card *card }
 
-var _ node.Addresses = addresses{}
+var _ node.VirtualIPs = addresses{}
 
 // Hold gives the machine an address for a while.
 func (a addresses) Hold(ip netip.Addr) error { return a.do(abi.FloatHold, "hold", ip) }

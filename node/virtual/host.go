@@ -45,16 +45,16 @@ func New(opts Options) (node.Host, error) {
 	}
 	card := theCard()
 	host := node.Host{
-		Name:      opts.Name,
-		Clock:     clock{},
-		Network:   network{card},
-		Outside:   outside{network{card}},
-		Addresses: addresses{card},
-		Random:    random{},
-		Log:       node.NewLog(output, opts.LogFormat, opts.LogLevel).With("host", opts.Name),
-		Problems:  health.NewList(clock{}.Now),
-		Tasks:     node.NewTasks(context.Background()),
-		Fail:      opts.Fail,
+		Name:       opts.Name,
+		Clock:      clock{},
+		Network:    network{card},
+		External:   outside{network{card}},
+		VirtualIPs: addresses{card},
+		Random:     random{},
+		Log:        node.NewLog(output, opts.LogFormat, opts.LogLevel).With("host", opts.Name),
+		Problems:   health.NewList(clock{}.Now),
+		Tasks:      node.NewTasks(context.Background()),
+		Fail:       opts.Fail,
 	}
 	if host.Fail == nil {
 		host.Fail = exitOn(host.Log)

@@ -89,7 +89,7 @@ func (network) Copy(dst, src net.Conn, moved func()) error { return node.CopyBuf
 // outside is the network for addresses that users name. It knows no names, only IP addresses.
 type outside struct{ network network }
 
-var _ node.Outside = outside{}
+var _ node.ExternalDialer = outside{}
 
 // Dial connects to address, if check allows that.
 func (o outside) Dial(ctx context.Context, address string, check func(netip.AddrPort) error) (net.Conn, error) {

@@ -32,7 +32,7 @@ const (
 // the front, and created only at the back. So the ids of the files have no gap, whenever a crash comes.
 type allocator struct {
 	journal *Journal
-	watch   *watch
+	monitor *diskMonitor
 	ready   chan *segment   // prepared ones; the task holds one more in its hand
 	demand  chan chan error // of a writer that finds none ready
 	wake    chan struct{}   // a segment was freed
@@ -50,9 +50,9 @@ type allocator struct {
 	closed bool       // the task has returned
 }
 
-func newAllocator(j *Journal, watch *watch, spares []*segment, nextID uint64) *allocator {
+func newAllocator(j *Journal, watch *diskMonitor, spares []*segment, nextID uint64) *allocator {
 	return &allocator{
-		journal: j, watch: watch, spares: spares, nextID: nextID,
+		journal: j, monitor: watch, spares: spares, nextID: nextID,
 		ready:  make(chan *segment, j.cfg.SpareSegments-1),
 		demand: make(chan chan error),
 		wake:   make(chan struct{}, 1),
@@ -117,7 +117,7 @@ func (a *allocator) run(ctx context.Context) {
 		s, err := a.prepare(ctx)
 		switch {
 		case err == nil:
-			a.journal.short.Store(false)
+			a.journal.diskFull.Store(false)
 			select {
 			case a.journal.grown <- struct{}{}:
 			default:
@@ -157,7 +157,7 @@ func (a *allocator) deliver(ctx context.Context, s *segment) {
 
 // waitForSpace tells the writer of a full disk and waits for a reason to try again.
 func (a *allocator) waitForSpace(ctx context.Context, err error) {
-	a.journal.short.Store(true)
+	a.journal.diskFull.Store(true)
 	if a.asking != nil {
 		a.asking <- err
 		a.asking = nil
@@ -241,7 +241,7 @@ func (a *allocator) obtain(ctx context.Context) (*segment, error) {
 // After them, larger segments can be freed.
 func (a *allocator) borrow(ctx context.Context) (s *segment, err error) {
 	size := a.journal.cfg.smallBytes()
-	lend := a.journal.lender.Load()
+	lend := a.journal.spaceProvider.Load()
 	if s, err = a.create(ctx, size, a.journal.keepFree.Load()); !errors.Is(err, node.ErrDiskFull) || lend == nil {
 		return s, err
 	}
@@ -279,7 +279,7 @@ func (a *allocator) trim() error {
 
 // remove removes a segment's file.
 func (a *allocator) remove(s *segment) error {
-	_, err := a.watch.do("removal of "+s.name, func() error {
+	_, err := a.monitor.do("removal of "+s.name, func() error {
 		return errors.Join(s.file.Close(), removeFile(a.journal, s.name))
 	})
 	return err
@@ -297,7 +297,7 @@ func removeFile(j *Journal, name string) error {
 // the header's id is never above the name's.
 func (a *allocator) recycle(s *segment) (*segment, error) {
 	next := &segment{id: a.nextID, name: segmentPath(a.journal.dir, a.nextID), size: s.size, file: s.file}
-	_, err := a.watch.do("renaming of "+s.name, func() error {
+	_, err := a.monitor.do("renaming of "+s.name, func() error {
 		if err := a.journal.host.Disk.Rename(s.name, next.name); err != nil {
 			return err
 		}
@@ -309,7 +309,7 @@ func (a *allocator) recycle(s *segment) (*segment, error) {
 // writeHeader makes the header of a prepared segment durable, and its name.
 func (a *allocator) writeHeader(s *segment) error {
 	header := segmentHeader{journal: a.journal.id, segment: s.id, size: s.size}
-	_, err := a.watch.do("writing the header of "+s.name, func() error {
+	_, err := a.monitor.do("writing the header of "+s.name, func() error {
 		if _, err := s.file.WriteAt(header.encode(), 0); err != nil {
 			return err
 		}
@@ -353,7 +353,7 @@ func (a *allocator) fill(ctx context.Context, s *segment) error {
 	zeros := make([]byte, min(fillBytes, s.size))
 	for offset := int64(0); offset < s.size; offset += int64(len(zeros)) {
 		zeros = zeros[:min(int64(len(zeros)), s.size-offset)]
-		elapsed, err := a.watch.do("filling of "+s.name, func() error {
+		elapsed, err := a.monitor.do("filling of "+s.name, func() error {
 			if _, err := s.file.WriteAt(zeros, offset); err != nil {
 				return err
 			}
@@ -371,7 +371,7 @@ func (a *allocator) fill(ctx context.Context, s *segment) error {
 
 // extend makes a file as long as a segment without writing it.
 func (a *allocator) extend(_ context.Context, s *segment) error {
-	_, err := a.watch.do("allocation of "+s.name, func() error {
+	_, err := a.monitor.do("allocation of "+s.name, func() error {
 		if err := s.file.Truncate(s.size); err != nil {
 			return err
 		}

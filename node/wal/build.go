@@ -12,18 +12,18 @@ type bounds struct {
 	cut         bool // the frame removes entries, so one that is on disk may be gone or replaced
 }
 
-// build fills the frame with the waiting requests, in the order of the queue. Those that the frame completes no longer
-// wait. If nothing fits into the current segment, build starts another. It returns an error if there is none.
-func (w *writer) build() error {
+// buildFrame fills the frame with the waiting requests, in the order of the queue. Those that the frame completes no
+// longer wait. If nothing fits into the current segment, build starts another. It returns an error if there is none.
+func (w *writer) buildFrame() error {
 	for tries := 0; ; tries++ {
 		w.beginFrame()
 		w.fill()
-		if len(w.frame.records) > 0 || len(w.waiting) == 0 && len(w.relocate) == 0 {
+		if len(w.frame.records) > 0 || len(w.waiting) == 0 && len(w.toRelocate) == 0 {
 			return nil
 		}
-		if len(w.waiting) == 0 && w.journal.room.unsettled() > 0 {
+		if len(w.waiting) == 0 && w.journal.budget.reservedBytes() > 0 {
 			// Requests that have just been handed in may need all the room. Their frame plans the relocation again.
-			w.relocate = nil
+			w.toRelocate = nil
 			return nil
 		}
 		if tries > 0 && w.current.size == w.journal.cfg.SegmentBytes {
@@ -40,17 +40,19 @@ func (w *writer) build() error {
 func (w *writer) beginFrame() {
 	clear(w.staged)
 	w.frame.begin(frameHeader{
-		segment: w.current.id, offset: uint64(w.end), sequence: w.sequence + 1, previous: w.chain,
-	}, int(max(0, w.current.size-w.current.reserve()-w.end)), w.journal.cfg.FrameBytes)
+		segment: w.current.id, offset: uint64(w.end), sequence: w.sequence + 1, previousCRC: w.previousCRC,
+	}, int(max(0, w.current.size-w.current.reservedBytes()-w.end)), w.journal.cfg.FrameBytes)
 }
 
 // reserveBlocksMax is enough for 128 hard states that each take a block of their own, and as many blocks of
 // compactions.
 const reserveBlocksMax = 256
 
-// reserve returns how many bytes at the segment's end are kept for the time when the disk is full. They are for
+// reservedBytes returns how many bytes at the segment's end are kept for the time when the disk is full. They are for
 // compactions, because these free segments. Hard states may take half of them.
-func (s *segment) reserve() int64 { return min(reserveBlocksMax, s.size/blockBytes/16) * blockBytes }
+func (s *segment) reservedBytes() int64 {
+	return min(reserveBlocksMax, s.size/blockBytes/16) * blockBytes
+}
 
 // fill adds requests until one does not fit, then entries to relocate.
 func (w *writer) fill() {
@@ -61,7 +63,7 @@ func (w *writer) fill() {
 		} else if fitted, err := w.addRequest(r); !fitted {
 			return
 		} else {
-			w.answers = append(w.answers, answer{r, err})
+			w.replies = append(w.replies, reply{r, err})
 		}
 		w.waiting[0] = nil
 		w.waiting = w.waiting[1:]
@@ -75,12 +77,12 @@ func (w *writer) compactInMemory(r *request) {
 	j := w.journal
 	j.mu.Lock()
 	if g := j.index.groups[r.group]; g != nil && len(g.positions) > 0 && r.index >= g.first {
-		w.lazy[r.group] = min(r.index, g.last())
+		w.pendingCompactions[r.group] = min(r.index, g.last())
 		j.index.compactTo(g, r.index)
 		w.idle.Reset(j.cfg.IdleDelay)
 	}
 	j.mu.Unlock()
-	w.answers = append(w.answers, answer{to: r})
+	w.replies = append(w.replies, reply{to: r})
 }
 
 // addRequest adds a request's records to the frame. It returns false if the frame or the segment is full before the
@@ -92,7 +94,7 @@ func (w *writer) addRequest(r *request) (bool, error) {
 	}
 	// If only a compaction in memory has emptied the group, its entries are still on disk, and their removal must be
 	// written.
-	_, lazy := w.lazy[r.group]
+	_, lazy := w.pendingCompactions[r.group]
 	empty := b.last == 0 && !lazy
 	switch r.kind {
 	case kindEntry:
@@ -191,11 +193,11 @@ func (w *writer) addEntries(r *request, b bounds) bool {
 
 // addRecord adds a record if it fits. Before the first record of a frame it adds the compactions that wait for a frame.
 func (w *writer) addRecord(r record) bool {
-	if len(w.frame.records) == 0 && len(w.lazy) > 0 {
-		if !w.frame.fits(len(w.lazy)*recordHeaderBytes + len(r.data)) {
+	if len(w.frame.records) == 0 && len(w.pendingCompactions) > 0 {
+		if !w.frame.fits(len(w.pendingCompactions)*recordHeaderBytes + len(r.data)) {
 			return false
 		}
-		w.addLazy()
+		w.addPendingCompactions()
 	} else if !w.frame.fits(len(r.data)) {
 		return false
 	}
@@ -203,27 +205,27 @@ func (w *writer) addRecord(r record) bool {
 	return true
 }
 
-// addLazy adds the compactions that are in the index and not on disk.
-func (w *writer) addLazy() {
-	for _, group := range slices.Sorted(maps.Keys(w.lazy)) {
-		w.frame.add(record{kind: kindCompactTo, group: group, index: w.lazy[group]})
+// addPendingCompactions adds the compactions that are in the index and not on disk.
+func (w *writer) addPendingCompactions() {
+	for _, group := range slices.Sorted(maps.Keys(w.pendingCompactions)) {
+		w.frame.add(record{kind: kindCompactTo, group: group, index: w.pendingCompactions[group]})
 	}
 }
 
-// flushLazy writes a frame of compactions alone.
-func (w *writer) flushLazy() error {
+// flushCompactions writes a frame of compactions alone.
+func (w *writer) flushCompactions() error {
 	w.beginFrame()
-	w.frame.room = int(w.current.size - w.end) // with the reserve
-	if !w.frame.fits(len(w.lazy) * recordHeaderBytes) {
+	w.frame.capacity = int(w.current.size - w.end) // with the reserve
+	if !w.frame.fits(len(w.pendingCompactions) * recordHeaderBytes) {
 		// The checkpoint of the next segment carries them.
 		return w.roll()
 	}
-	w.addLazy()
+	w.addPendingCompactions()
 	if err := w.writeFrame(w.current, w.end); err != nil {
 		return err
 	}
 	w.publish()
-	w.journal.room.settle(0, w.free())
+	w.journal.budget.release(0, w.freeBytes())
 	w.freeSegments()
 	return nil
 }
@@ -239,7 +241,7 @@ func hardStateRecord(group uint32, state HardState) record {
 // freeSegments gives the oldest segments to the allocator while nothing lives in them. A compaction that is not
 // durable could come undone, so nothing is freed before it is.
 func (w *writer) freeSegments() {
-	if len(w.lazy) > 0 {
+	if len(w.pendingCompactions) > 0 {
 		return
 	}
 	j := w.journal
@@ -260,22 +262,23 @@ func (w *writer) freeSegments() {
 // segments, and if the copies are small: in bytes, and compared with the segment that they free.
 func (w *writer) planRelocation() {
 	j := w.journal
-	if len(w.relocate) > 0 || len(j.segments) <= j.segmentsMax() {
+	if len(w.toRelocate) > 0 || len(j.segments) <= j.segmentsMax() {
 		return
 	}
 	oldest := j.segments[0]
-	if u := j.index.usage[oldest.id]; oldest.id == w.unreadable || u.entries == 0 || u.bytes > min(j.cfg.RelocateBytes,
-		oldest.size/4) {
+	if u := j.index.usage[oldest.id]; oldest.id == w.unreadableSegment || u.entries == 0 ||
+		u.bytes > min(j.cfg.RelocateBytes,
+			oldest.size/4) {
 		return
 	}
-	w.relocate = j.index.liveIn(oldest.id)
+	w.toRelocate = j.index.liveIn(oldest.id)
 }
 
 // addRelocations adds copies of entries in the oldest segment to the frame.
 func (w *writer) addRelocations() {
 	j := w.journal
-	for size := 0; len(w.relocate) > 0 && size < relocateStep; w.relocate = w.relocate[1:] {
-		id := w.relocate[0]
+	for size := 0; len(w.toRelocate) > 0 && size < relocateStep; w.toRelocate = w.toRelocate[1:] {
+		id := w.toRelocate[0]
 		if w.staged[id.group].cut {
 			// This very frame may remove the entry or put another in its place; the next frame will know.
 			return
@@ -290,12 +293,12 @@ func (w *writer) addRelocations() {
 		e, err := j.get(id.group, id.index)
 		if err != nil {
 			// The entry stays where it is, unreadable; the caller that needs it gets the same error.
-			w.unreadable = at.segment
+			w.unreadableSegment = at.segment
 			j.host.Log.Error("an entry cannot be copied out of the oldest segment", "group", id.group, "index",
 				id.index, "error", err)
 			continue
 		}
-		if len(w.frame.buffer)+recordHeaderBytes+len(e.Data)+int(j.room.unsettled()) > w.frame.room {
+		if len(w.frame.buffer)+recordHeaderBytes+len(e.Data)+int(j.budget.reservedBytes()) > w.frame.capacity {
 			return // the room is promised to others; a later frame has more, or the next segment
 		}
 		if !w.addRecord(record{
@@ -314,7 +317,7 @@ const savedSegments = 2
 // segmentsMax is the number of segments above which the oldest one's last entries are copied forward. Without room for
 // another segment, the oldest one must become the next.
 func (j *Journal) segmentsMax() int {
-	if j.short.Load() {
+	if j.diskFull.Load() {
 		return 1
 	}
 	if j.keepFree.Load() > 0 {

@@ -40,7 +40,7 @@ type Config struct {
 	// SpareSegments is how many segments are kept ready ahead of their use, at least 1. Default 1.
 	SpareSegments int
 	// MaxSegments is the number of segments in use above which the journal tries to free the oldest one by copying
-	// its last live entries forward, and names the groups that hold it back (Journal.Pinned). Default 32.
+	// its last live entries forward, and names the groups that hold it back (Journal.PinningGroups). Default 32.
 	MaxSegments int
 	// RelocateBytes bounds the live bytes of the oldest segment that are copied forward to free it. Default 8 MiB;
 	// a quarter of the segment is a second bound, so that copying always gains room.
@@ -51,9 +51,9 @@ type Config struct {
 	FrameBytes int
 	// QueueDepth is how many callers may wait for the writer before the next one blocks. Default 1024.
 	QueueDepth int
-	// PromisedBytes bounds the appends that AppendAsync has accepted and that are not durable yet. Beyond it,
+	// AsyncBytesMax bounds the appends that AppendAsync has accepted and that are not durable yet. Beyond it,
 	// AppendAsync waits for the disk. Default 8 MiB. With 0 it always waits.
-	PromisedBytes int64
+	AsyncBytesMax int64
 	// SlowWrite is the duration of one write or sync above which a warning is logged. Default 500 ms.
 	SlowWrite time.Duration
 	// WriteDeadline is the duration of one write or sync above which the disk counts as hung and the host is ended
@@ -75,7 +75,7 @@ func DefaultConfig() Config {
 		CacheBytes:     32 << 20,
 		FrameBytes:     4 << 20,
 		QueueDepth:     1024,
-		PromisedBytes:  8 << 20,
+		AsyncBytesMax:  8 << 20,
 		SlowWrite:      500 * time.Millisecond,
 		WriteDeadline:  3 * time.Second,
 		IdleDelay:      50 * time.Millisecond,
@@ -99,8 +99,8 @@ func (c Config) Validate() error {
 	if c.FrameBytes < blockBytes || c.QueueDepth < 1 {
 		return fmt.Errorf("frame size %d, queue depth %d: want at least %d and 1", c.FrameBytes, c.QueueDepth, blockBytes)
 	}
-	if c.PromisedBytes < 0 {
-		return fmt.Errorf("promised bytes %d: want at least 0", c.PromisedBytes)
+	if c.AsyncBytesMax < 0 {
+		return fmt.Errorf("promised bytes %d: want at least 0", c.AsyncBytesMax)
 	}
 	if c.SlowWrite <= 0 || c.WriteDeadline <= 0 || c.IdleDelay <= 0 {
 		return errors.New("slow write, write deadline and idle delay must be above zero")

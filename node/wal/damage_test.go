@@ -434,9 +434,9 @@ func TestOneDamagedEntryCastsNoDoubtOnOtherGroups(t *testing.T) {
 				for _, entry := range written[id] {
 					if _, err := j.Group(uint32(id)).Get(entry.Index); err != nil {
 						lost++
-						require.Equal(t, c.bytes == "data", j.Group(uint32(id)).Had(entry))
+						require.Equal(t, c.bytes == "data", j.Group(uint32(id)).MatchesDamaged(entry))
 						entry.Term++
-						require.False(t, j.Group(uint32(id)).Had(entry), "another entry")
+						require.False(t, j.Group(uint32(id)).MatchesDamaged(entry), "another entry")
 					}
 				}
 				require.Equal(t, c.known[id], j.KnowsEnd(uint32(id)), "group %d", id)

@@ -201,21 +201,21 @@ func TestHungDiskEndsTheHost(t *testing.T) {
 func TestAPauseIsNotTakenForAHungDisk(t *testing.T) {
 	host, _ := failingHost(t, memdisk.New())
 	host.Clock = &nodetest.HastyClock{Clock: host.Clock}
-	w := newWatch(&Journal{host: host, cfg: DefaultConfig()})
+	w := newDiskMonitor(&Journal{host: host, cfg: DefaultConfig()})
 	for range 2 {
 		_, err := w.do("a sync", func() error {
-			for range looksPerDeadline {
-				require.NoError(t, w.look())
+			for range ticksPerDeadline {
+				require.NoError(t, w.checkDeadline())
 			}
 			return nil
 		})
 		require.NoError(t, err)
 	}
 	_, err := w.do("a sync", func() error {
-		for range looksPerDeadline {
-			require.NoError(t, w.look())
+		for range ticksPerDeadline {
+			require.NoError(t, w.checkDeadline())
 		}
-		return w.look()
+		return w.checkDeadline()
 	})
 	require.ErrorContains(t, err, "the disk hangs: a sync")
 }

@@ -73,14 +73,14 @@ type record struct {
 
 // frameHeader is the fixed part of a frame.
 type frameHeader struct {
-	records  uint16
-	segment  uint64
-	offset   uint64
-	sequence uint64
-	previous uint32
-	length   uint32 // bytes of records
-	payload  uint32 // CRC of the records
-	own      uint32 // CRC of the fields above, which the next frame repeats as previous
+	records     uint16
+	segment     uint64
+	offset      uint64
+	sequence    uint64
+	previousCRC uint32
+	length      uint32 // bytes of records
+	payloadCRC  uint32 // CRC of the records
+	headerCRC   uint32 // CRC of the fields above, which the next frame repeats as previous
 }
 
 // recordsPerFrameMax is the largest count that the frame header can hold.
@@ -92,8 +92,8 @@ func alignUp[T int | int64](n T) T { return (n + blockBytes - 1) / blockBytes * 
 // saltOf returns the value that every CRC of a journal starts from.
 func saltOf(journal [journalIDBytes]byte) uint32 { return crc32.Checksum(journal[:], castagnoli) }
 
-// headCRC is a record's CRC up to the beginning of the record's data.
-func headCRC(salt uint32, segment, offset uint64, header []byte) uint32 {
+// recordHeaderCRC is a record's CRC up to the beginning of the record's data.
+func recordHeaderCRC(salt uint32, segment, offset uint64, header []byte) uint32 {
 	var place [16]byte
 	binary.LittleEndian.PutUint64(place[0:], segment)
 	binary.LittleEndian.PutUint64(place[8:], offset)
@@ -101,17 +101,17 @@ func headCRC(salt uint32, segment, offset uint64, header []byte) uint32 {
 	return crc32.Update(crc, castagnoli, header[:36])
 }
 
-// copyPieceBytes is how much data is read for its CRC and then copied, while the processor's nearest cache has it.
-const copyPieceBytes = 16 << 10
+// copyChunkBytes is how much data is read for its CRC and then copied, while the processor's nearest cache has it.
+const copyChunkBytes = 16 << 10
 
 // frame collects records and becomes the bytes of one write. Its buffers are used again for the next frame.
 type frame struct {
-	salt    uint32
-	header  frameHeader // its CRC of the records is that of those added so far
-	room    int         // bytes left in the segment at the frame's offset
-	bound   int         // bytes that further records may fill; the first one may fill the room
-	buffer  []byte
-	records []placedRecord
+	salt      uint32
+	header    frameHeader // its CRC of the records is that of those added so far
+	capacity  int         // bytes left in the segment at the frame's offset
+	softLimit int         // bytes that further records may fill; the first one may fill the room
+	buffer    []byte
+	records   []placedRecord
 }
 
 // placedRecord is a record and where it lies.
@@ -122,8 +122,8 @@ type placedRecord struct {
 
 // begin empties the frame for a place in a segment.
 func (f *frame) begin(header frameHeader, room, bound int) {
-	f.header, f.room, f.bound = header, room, bound
-	f.header.payload = f.salt
+	f.header, f.capacity, f.softLimit = header, room, bound
+	f.header.payloadCRC = f.salt
 	f.buffer = append(f.buffer[:0], make([]byte, frameHeaderBytes)...)
 	clear(f.records) // entries' data may be collected
 	f.records = f.records[:0]
@@ -133,9 +133,9 @@ func (f *frame) begin(header frameHeader, room, bound int) {
 func (f *frame) fits(n int) bool {
 	size := len(f.buffer) + recordHeaderBytes + n
 	if len(f.records) == 0 {
-		return size <= f.room
+		return size <= f.capacity
 	}
-	return size <= f.room && size <= f.bound && len(f.records) < recordsPerFrameMax
+	return size <= f.capacity && size <= f.softLimit && len(f.records) < recordsPerFrameMax
 }
 
 // add appends a record that fits.
@@ -151,10 +151,10 @@ func (f *frame) add(r record) {
 	binary.LittleEndian.PutUint32(h[32:], uint32(len(r.data)))
 	f.buffer = append(f.buffer, h[:]...)
 	data, length := f.copyData(r), int64(len(r.data))
-	own := checksum.Combine(headCRC(f.salt, f.header.segment, offset, h[:]), data, length)
+	own := checksum.Combine(recordHeaderCRC(f.salt, f.header.segment, offset, h[:]), data, length)
 	binary.LittleEndian.PutUint32(f.buffer[start+36:], own)
-	head := crc32.Update(f.header.payload, castagnoli, f.buffer[start:start+recordHeaderBytes])
-	f.header.payload = checksum.Combine(head, data, length)
+	head := crc32.Update(f.header.payloadCRC, castagnoli, f.buffer[start:start+recordHeaderBytes])
+	f.header.payloadCRC = checksum.Combine(head, data, length)
 	at := position{segment: f.header.segment, offset: uint32(offset), length: uint32(len(r.data))}
 	f.records = append(f.records, placedRecord{record: r, at: at})
 }
@@ -168,7 +168,7 @@ func (f *frame) copyData(r record) (crc uint32) {
 		return r.checksum
 	}
 	f.buffer = slices.Grow(f.buffer, len(r.data))
-	for piece := range slices.Chunk(r.data, copyPieceBytes) {
+	for piece := range slices.Chunk(r.data, copyChunkBytes) {
 		crc = crc32.Update(crc, castagnoli, piece)
 		f.buffer = append(f.buffer, piece...)
 	}
@@ -184,9 +184,9 @@ func (f *frame) finish() ([]byte, uint32) {
 	binary.LittleEndian.PutUint64(h[8:], f.header.segment)
 	binary.LittleEndian.PutUint64(h[16:], f.header.offset)
 	binary.LittleEndian.PutUint64(h[24:], f.header.sequence)
-	binary.LittleEndian.PutUint32(h[32:], f.header.previous)
+	binary.LittleEndian.PutUint32(h[32:], f.header.previousCRC)
 	binary.LittleEndian.PutUint32(h[36:], uint32(len(f.buffer)-frameHeaderBytes))
-	binary.LittleEndian.PutUint32(h[40:], f.header.payload)
+	binary.LittleEndian.PutUint32(h[40:], f.header.payloadCRC)
 	own := crc32.Update(f.salt, castagnoli, h[:44])
 	binary.LittleEndian.PutUint32(h[44:], own)
 	var zeros [blockBytes]byte

@@ -17,9 +17,9 @@ import (
 // checksums of those for which known is true come with them.
 func testFrame(data [][]byte, known func(i int) bool) []byte {
 	f := frame{salt: 0x5eed}
-	f.begin(frameHeader{segment: 1, offset: framesStart, sequence: 2, previous: 4}, 1<<30, 1<<30)
+	f.begin(frameHeader{segment: 1, offset: framesStart, sequence: 2, previousCRC: 4}, 1<<30, 1<<30)
 	f.add(record{kind: kindEntry, group: 1, index: 1, data: []byte("of another frame")})
-	f.begin(frameHeader{segment: 3, offset: framesStart, sequence: 5, previous: 6}, 1<<30, 1<<30)
+	f.begin(frameHeader{segment: 3, offset: framesStart, sequence: 5, previousCRC: 6}, 1<<30, 1<<30)
 	for i, d := range data {
 		r := record{kind: kindEntry, entryKind: 1, group: 7, index: uint64(i) + 1, term: 8, appendedAt: -9, data: d}
 		if known(i) {
@@ -88,8 +88,8 @@ func TestCombinedChecksumsAreThoseOfTheBytes(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	var all [][]byte
 	for _, n := range []int{
-		0, 1, 7, 1024, copyPieceBytes - 1, copyPieceBytes, copyPieceBytes + 1, 3*copyPieceBytes - 1,
-		3 * copyPieceBytes, 1<<20 + 13,
+		0, 1, 7, 1024, copyChunkBytes - 1, copyChunkBytes, copyChunkBytes + 1, 3*copyChunkBytes - 1,
+		3 * copyChunkBytes, 1<<20 + 13,
 	} {
 		t.Run(fmt.Sprint(n), func(t *testing.T) { requireSums(t, [][]byte{randomData(random, n)}) })
 		all = append(all, randomData(random, n), make([]byte, n))
@@ -106,8 +106,8 @@ func TestCombinedChecksumsAreThoseOfTheBytes(t *testing.T) {
 // found by the frame's CRC, and by that of the one record that it is in.
 func TestFlippedBitInALargeRecord(t *testing.T) {
 	random := rand.New(rand.NewPCG(3, 4))
-	data := [][]byte{randomData(random, 100), randomData(random, 5*copyPieceBytes+77), randomData(random, 4000),
-		randomData(random, 2*copyPieceBytes)}
+	data := [][]byte{randomData(random, 100), randomData(random, 5*copyChunkBytes+77), randomData(random, 4000),
+		randomData(random, 2*copyChunkBytes)}
 	good := requireSums(t, data)
 	h, err := decodeFrameHeader(0x5eed, 3, framesStart, good)
 	require.NoError(t, err)
@@ -115,7 +115,7 @@ func TestFlippedBitInALargeRecord(t *testing.T) {
 	for i, d := range data {
 		end := start + recordHeaderBytes + len(d)
 		at := []int{start, start + 36, start + recordHeaderBytes, end - 1}
-		for piece := copyPieceBytes; piece < len(d); piece += copyPieceBytes {
+		for piece := copyChunkBytes; piece < len(d); piece += copyChunkBytes {
 			at = append(at, start+recordHeaderBytes+piece-1, start+recordHeaderBytes+piece)
 		}
 		for range 100 {
@@ -153,7 +153,7 @@ func TestAnEntryWithAWrongChecksumCannotBeRead(t *testing.T) {
 // multiples of scale.
 func FuzzFrame(f *testing.F) {
 	f.Add([]byte("some data"), []byte{0, 4, 0, 0, 0, 5}, uint16(1))
-	f.Add(bytes.Repeat([]byte{1, 0xff, 0}, copyPieceBytes), []byte{0, 16, 0, 31, 0, 1}, uint16(1023))
+	f.Add(bytes.Repeat([]byte{1, 0xff, 0}, copyChunkBytes), []byte{0, 16, 0, 31, 0, 1}, uint16(1023))
 	f.Fuzz(func(t *testing.T, data, lengths []byte, scale uint16) {
 		var records [][]byte
 		for ; len(lengths) >= 2; lengths = lengths[2:] {

@@ -33,15 +33,15 @@ type Journal struct {
 	close   sync.Once
 	closed  error // of Close; written once inside close
 
-	keepFree atomic.Int64 // bytes of the disk to leave free, see Save
-	short    atomic.Bool  // the disk has no room for another segment
-	lender   atomic.Pointer[Lender]
-	grown    chan struct{}
+	keepFree      atomic.Int64 // bytes of the disk to leave free, see Save
+	diskFull      atomic.Bool  // the disk has no room for another segment
+	spaceProvider atomic.Pointer[SpaceProvider]
+	grown         chan struct{}
 
 	syncs metrics.Histogram // of frames and watermarks
 
-	handing sync.Mutex // held while a request is counted in room and put into queue
-	room    room
+	enqueueMu sync.Mutex // held while a request is counted in room and put into queue
+	budget    spaceBudget
 
 	poisonMu sync.Mutex // guards the fields below
 	failing  bool       // poison is under way or done
@@ -54,7 +54,7 @@ type Journal struct {
 	stats    Stats
 
 	// Only OpenStopped sets these. ends is nil unless frames are lost; see KnowsEnd. lost says where entries lie that do
-	// not verify; see Group.Had.
+	// not verify; see Group.MatchesDamaged.
 	ends map[uint32]bool
 	lost map[entryID]position
 }
@@ -104,7 +104,7 @@ func Open(host node.Host, dir string, cfg Config) (*Journal, error) {
 		grown:   make(chan struct{}, 1),
 		stopped: make(chan struct{}),
 		index:   newIndex(cfg.CacheBytes),
-		room:    room{promisesMax: cfg.PromisedBytes},
+		budget:  spaceBudget{asyncBytesMax: cfg.AsyncBytesMax},
 		files:   map[uint64]*segment{},
 	}
 	if err := j.start(); err != nil {
@@ -149,7 +149,7 @@ func (j *Journal) start() error {
 	if err != nil {
 		return err
 	}
-	writerWatch, allocatorWatch := newWatch(j), newWatch(j)
+	writerWatch, allocatorWatch := newDiskMonitor(j), newDiskMonitor(j)
 	a := newAllocator(j, allocatorWatch, tail.spares, tail.nextID)
 	w, err := newWriter(j, writerWatch, a, tail)
 	if err != nil {
@@ -220,40 +220,40 @@ func (j *Journal) Sequence() uint64 {
 // SegmentBytes returns the size of a segment.
 func (j *Journal) SegmentBytes() int64 { return j.cfg.SegmentBytes }
 
-// Grown returns a channel that gets a value some time after the journal has made a segment. Only one goroutine may
-// receive from it.
-func (j *Journal) Grown() <-chan struct{} { return j.grown }
+// SegmentCreated returns a channel that gets a value some time after the journal has made a segment. Only one goroutine
+// may receive from it.
+func (j *Journal) SegmentCreated() <-chan struct{} { return j.grown }
 
-// Save makes the journal use as few segments as it can, and leave this many bytes of the disk free. The journal's owner
-// needs them for snapshots, after which segments can be freed. Save(0) ends that.
-func (j *Journal) Save(bytes int64) { j.keepFree.Store(bytes) }
+// KeepFree makes the journal use as few segments as it can, and leave this many bytes of the disk free. The journal's
+// owner needs them for snapshots, after which segments can be freed. Save(0) ends that.
+func (j *Journal) KeepFree(bytes int64) { j.keepFree.Store(bytes) }
 
 // A Lender makes room for n bytes on a full disk, calls take, which fills it, and returns its error.
-type Lender func(n int64, take func() error) error
+type SpaceProvider func(n int64, take func() error) error
 
-// BorrowFrom sets who lends the journal room when it needs another segment on a full disk.
-func (j *Journal) BorrowFrom(lender Lender) { j.lender.Store(&lender) }
+// SetSpaceProvider sets who lends the journal room when it needs another segment on a full disk.
+func (j *Journal) SetSpaceProvider(lender SpaceProvider) { j.spaceProvider.Store(&lender) }
 
-// Tight reports whether the disk has no room for another segment, and the current one is nearly full. What can wait
-// should then wait until snapshots have freed a segment. The rest of the room is for what a group needs to get a
+// NearlyFull reports whether the disk has no room for another segment, and the current one is nearly full. What can
+// wait should then wait until snapshots have freed a segment. The rest of the room is for what a group needs to get a
 // leader.
-func (j *Journal) Tight() bool {
-	if !j.short.Load() {
+func (j *Journal) NearlyFull() bool {
+	if !j.diskFull.Load() {
 		return false
 	}
 	j.mu.RLock()
 	size := j.segments[len(j.segments)-1].size
 	j.mu.RUnlock()
-	return j.room.left() < size/tightShare
+	return j.budget.available() < size/tightShare
 }
 
-// Pinned returns the groups, sorted, whose entries keep the oldest segment from being freed. It returns none unless the
-// journal has more than Config.MaxSegments segments, or the disk has no room for another. Each of these groups should
-// take a snapshot and compact its log.
-func (j *Journal) Pinned() []uint32 {
+// PinningGroups returns the groups, sorted, whose entries keep the oldest segment from being freed. It returns none
+// unless the journal has more than Config.MaxSegments segments, or the disk has no room for another. Each of these
+// groups should take a snapshot and compact its log.
+func (j *Journal) PinningGroups() []uint32 {
 	j.mu.RLock()
 	defer j.mu.RUnlock()
-	if len(j.segments) <= j.cfg.MaxSegments && !j.short.Load() {
+	if len(j.segments) <= j.cfg.MaxSegments && !j.diskFull.Load() {
 		return nil
 	}
 	var groups []uint32

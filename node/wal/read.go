@@ -78,20 +78,20 @@ func decodeFrameHeader(salt uint32, segment, offset uint64, b []byte) (frameHead
 		return frameHeader{}, fmt.Errorf("frame header has %d bytes", len(b))
 	}
 	h := frameHeader{
-		records:  binary.LittleEndian.Uint16(b[6:]),
-		segment:  binary.LittleEndian.Uint64(b[8:]),
-		offset:   binary.LittleEndian.Uint64(b[16:]),
-		sequence: binary.LittleEndian.Uint64(b[24:]),
-		previous: binary.LittleEndian.Uint32(b[32:]),
-		length:   binary.LittleEndian.Uint32(b[36:]),
-		payload:  binary.LittleEndian.Uint32(b[40:]),
-		own:      binary.LittleEndian.Uint32(b[44:]),
+		records:     binary.LittleEndian.Uint16(b[6:]),
+		segment:     binary.LittleEndian.Uint64(b[8:]),
+		offset:      binary.LittleEndian.Uint64(b[16:]),
+		sequence:    binary.LittleEndian.Uint64(b[24:]),
+		previousCRC: binary.LittleEndian.Uint32(b[32:]),
+		length:      binary.LittleEndian.Uint32(b[36:]),
+		payloadCRC:  binary.LittleEndian.Uint32(b[40:]),
+		headerCRC:   binary.LittleEndian.Uint32(b[44:]),
 	}
 	switch magic, version := binary.LittleEndian.Uint32(b), binary.LittleEndian.Uint16(b[4:]); {
 	case magic != frameMagic:
 		return h, fmt.Errorf("no frame begins here (magic %#x)", magic)
-	case crc32.Update(salt, castagnoli, b[:44]) != h.own:
-		return h, fmt.Errorf("frame header CRC %#x does not match", h.own)
+	case crc32.Update(salt, castagnoli, b[:44]) != h.headerCRC:
+		return h, fmt.Errorf("frame header CRC %#x does not match", h.headerCRC)
 	case version != formatVersion:
 		return h, fmt.Errorf("frame format version %d, want %d", version, formatVersion)
 	case h.segment != segment || h.offset != offset:
@@ -109,8 +109,8 @@ func looksLikeFrame(segment, offset uint64, b []byte) bool {
 
 // verify checks the bytes of a frame's records against its header.
 func (h frameHeader) verify(salt uint32, payload []byte) error {
-	if crc := crc32.Update(salt, castagnoli, payload); crc != h.payload {
-		return fmt.Errorf("frame %d: CRC of its records is %#x, want %#x", h.sequence, crc, h.payload)
+	if crc := crc32.Update(salt, castagnoli, payload); crc != h.payloadCRC {
+		return fmt.Errorf("frame %d: CRC of its records is %#x, want %#x", h.sequence, crc, h.payloadCRC)
 	}
 	return nil
 }
@@ -168,5 +168,5 @@ func decodeRecord(salt uint32, segment, offset uint64, b []byte) (record, error)
 
 // recordCRC covers the place of a record and everything in it but the CRC itself.
 func recordCRC(salt uint32, segment, offset uint64, header, data []byte) uint32 {
-	return crc32.Update(headCRC(salt, segment, offset, header), castagnoli, data)
+	return crc32.Update(recordHeaderCRC(salt, segment, offset, header), castagnoli, data)
 }

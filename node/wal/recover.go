@@ -8,15 +8,15 @@ import (
 	"slices"
 )
 
-// recovered is the end of a journal: where the writer goes on.
-type recovered struct {
-	current   *segment // nil: there is no journal yet
-	end       int64
-	sequence  uint64
-	chain     uint32
-	watermark watermarkState
-	spares    []*segment // prepared and not used
-	nextID    uint64     // of the first segment that has no file
+// recoveredTail is the end of a journal: where the writer goes on.
+type recoveredTail struct {
+	current     *segment // nil: there is no journal yet
+	end         int64
+	sequence    uint64
+	previousCRC uint32
+	watermark   watermarkState
+	spares      []*segment // prepared and not used
+	nextID      uint64     // of the first segment that has no file
 }
 
 // foundFile is a segment file that recovery found.
@@ -31,31 +31,31 @@ type foundFile struct {
 }
 
 // recover reads the folder's segments and builds the index. The caller closes j.segments, also after an error.
-func (j *Journal) recover() (recovered, error) {
+func (j *Journal) recover() (recoveredTail, error) {
 	files, err := j.findFiles()
 	for _, f := range files {
 		j.segments = append(j.segments, f.segment)
 	}
 	if err != nil || len(files) == 0 {
 		j.makeID()
-		return recovered{nextID: 1}, err
+		return recoveredTail{nextID: 1}, err
 	}
 	if err := j.identify(files); err != nil {
-		return recovered{}, err
+		return recoveredTail{}, err
 	}
 	for _, f := range files {
 		if err := j.classify(f); err != nil {
-			return recovered{}, err
+			return recoveredTail{}, err
 		}
 	}
 	used, err := usedFiles(files)
 	if err != nil {
-		return recovered{}, err
+		return recoveredTail{}, err
 	}
-	tail := recovered{nextID: files[0].id}
+	tail := recoveredTail{nextID: files[0].id}
 	if len(used) > 0 {
 		if tail, err = j.replayAll(used); err != nil {
-			return recovered{}, err
+			return recoveredTail{}, err
 		}
 	}
 	j.segments = j.segments[:len(used)]

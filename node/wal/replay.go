@@ -14,7 +14,7 @@ type replay struct {
 }
 
 // replayAll builds the index and returns the end of the journal, which it has made durable.
-func (j *Journal) replayAll(used []*foundFile) (recovered, error) {
+func (j *Journal) replayAll(used []*foundFile) (recoveredTail, error) {
 	r := &replay{journal: j}
 	for i, f := range used {
 		var next *foundFile
@@ -25,19 +25,20 @@ func (j *Journal) replayAll(used []*foundFile) (recovered, error) {
 			r.sequence, r.chain = f.seal.term, f.seal.group
 		}
 		if err := r.segment(f, next, i == 0); err != nil {
-			return recovered{}, err
+			return recoveredTail{}, err
 		}
 	}
 	if err := j.index.recount(); err != nil {
-		return recovered{}, &CorruptionError{File: used[0].name, Reason: fmt.Sprintf("the journal's oldest segment: %v", err)}
+		return recoveredTail{}, &CorruptionError{File: used[0].name, Reason: fmt.Sprintf("the journal's oldest segment: %v",
+			err)}
 	}
 	tail := used[len(used)-1]
 	if err := r.harden(tail); err != nil {
-		return recovered{}, err
+		return recoveredTail{}, err
 	}
-	return recovered{
-		current: tail.segment, end: r.offset, sequence: r.sequence, chain: r.chain, nextID: tail.id + 1,
-		watermark: watermarkState{noted: tail.watermark.end, slot: 1 - tail.slot},
+	return recoveredTail{
+		current: tail.segment, end: r.offset, sequence: r.sequence, previousCRC: r.chain, nextID: tail.id + 1,
+		watermark: watermarkState{end: tail.watermark.end, nextBlock: 1 - tail.slot},
 	}, nil
 }
 
@@ -53,7 +54,7 @@ func (r *replay) segment(f, next *foundFile, oldest bool) error {
 		if bad != nil && next == nil {
 			return r.tail(f, bad)
 		}
-		if bad == nil && (h.sequence != r.sequence+1 || h.previous != r.chain) {
+		if bad == nil && (h.sequence != r.sequence+1 || h.previousCRC != r.chain) {
 			bad = fmt.Errorf("frame %d is not the successor of frame %d", h.sequence, r.sequence)
 		}
 		if bad == nil {
@@ -62,7 +63,7 @@ func (r *replay) segment(f, next *foundFile, oldest bool) error {
 		if bad != nil {
 			return r.corruption(f, bad)
 		}
-		r.sequence, r.chain, r.last = h.sequence, h.own, r.offset
+		r.sequence, r.chain, r.last = h.sequence, h.headerCRC, r.offset
 		r.offset += h.bytes()
 	}
 	if s := next.seal; s.index != f.id || s.term != r.sequence || s.group != r.chain {

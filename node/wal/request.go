@@ -21,7 +21,7 @@ func (g *Group) Append(entries []Entry) error {
 // ends the host. The entries are durable when Wait of the returned Pending has returned nil. A crash before that may
 // leave none of them, or the first few. Readers see them only when they are durable.
 //
-// If the segment has no such room, or Config.PromisedBytes are already on their way to the disk, AppendAsync waits as
+// If the segment has no such room, or Config.AsyncBytesMax are already on their way to the disk, AppendAsync waits as
 // Append does and returns a nil Pending.
 //
 // Requests are stored in the order in which they were made: when one is durable, so are all before it.
@@ -30,10 +30,10 @@ func (g *Group) AppendAsync(entries []Entry) (*Pending, error) {
 		return nil, err
 	}
 	r := &request{kind: kindEntry, group: g.id, entries: entries}
-	if err := g.journal.hand(r, true); err != nil {
+	if err := g.journal.enqueue(r, true); err != nil {
 		return nil, err
 	}
-	if !r.promised {
+	if !r.acceptedAsync {
 		return nil, g.journal.await(r)
 	}
 	return &Pending{journal: g.journal, request: r}, nil
@@ -51,7 +51,7 @@ func (p *Pending) Wait() error { return p.journal.await(p.request) }
 // Durable reports whether Wait would return nil at once.
 func (p *Pending) Durable() bool {
 	select {
-	case <-p.request.answered:
+	case <-p.request.done:
 		return p.request.err == nil
 	default:
 		return false
@@ -83,23 +83,23 @@ type request struct {
 	state   HardState // of SetHardState
 	entries []Entry   // of Append; those already durable are cut off the front
 	bytes   int64     // the most that its frames can take, as counted in room
-	// promised says that the caller goes on as if the request were carried out: it must not be refused.
-	promised bool
-	err      error         // the answer; written before answered is closed
-	answered chan struct{} // closed when the writer is done with the request
+	// acceptedAsync says that the caller goes on as if the request were carried out: it must not be refused.
+	acceptedAsync bool
+	err           error         // the answer; written before answered is closed
+	done          chan struct{} // closed when the writer is done with the request
 }
 
 // submit hands a request to the writer and waits for its answer.
 func (j *Journal) submit(r *request) error {
-	if err := j.hand(r, false); err != nil {
+	if err := j.enqueue(r, false); err != nil {
 		return err
 	}
 	return j.await(r)
 }
 
-// hand hands a request to the writer and does not wait for its answer. If promise is set and there is room for the
+// enqueue hands a request to the writer and does not wait for its answer. If promise is set and there is room for the
 // request, it becomes a promised one.
-func (j *Journal) hand(r *request, promise bool) error {
+func (j *Journal) enqueue(r *request, promise bool) error {
 	if err := j.poisoned(); err != nil {
 		return err
 	}
@@ -108,39 +108,39 @@ func (j *Journal) hand(r *request, promise bool) error {
 		return ErrClosed
 	default:
 	}
-	r.answered = make(chan struct{})
+	r.done = make(chan struct{})
 	r.bytes = r.bytesMax()
-	j.handing.Lock() // so that requests are counted in the order in which they are served
-	defer j.handing.Unlock()
-	r.promised = j.room.take(r.bytes, promise)
+	j.enqueueMu.Lock() // so that requests are counted in the order in which they are served
+	defer j.enqueueMu.Unlock()
+	r.acceptedAsync = j.budget.reserve(r.bytes, promise)
 	select {
 	case j.queue <- r:
 		return nil
 	case <-j.dead:
 	case <-j.stopped:
 	}
-	return j.ended()
+	return j.terminalError()
 }
 
 // await waits for the answer to a request that was handed in.
 func (j *Journal) await(r *request) error {
 	select {
-	case <-r.answered:
+	case <-r.done:
 		return r.err
 	case <-j.dead:
 	case <-j.stopped:
 	}
 	// The answer may have come at the same moment. It says more than the errors below.
 	select {
-	case <-r.answered:
+	case <-r.done:
 		return r.err
 	default:
 	}
-	return j.ended()
+	return j.terminalError()
 }
 
-// ended returns why the journal takes no more requests. The writer stops after a failure too, which says more.
-func (j *Journal) ended() error {
+// terminalError returns why the journal takes no more requests. The writer stops after a failure too, which says more.
+func (j *Journal) terminalError() error {
 	if err := j.poisoned(); err != nil {
 		return err
 	}
@@ -157,48 +157,48 @@ func (j *Journal) poisoned() error {
 	return fmt.Errorf("%w: %w", ErrPoisoned, j.cause)
 }
 
-// room counts how much the current segment still has room for, so that an append can be promised before it is stored.
-// The segment's blocks are already allocated, so a write into them fails only if the disk fails.
+// spaceBudget counts how much the current segment still has room for, so that an append can be promised before it is
+// stored. The segment's blocks are already allocated, so a write into them fails only if the disk fails.
 //
 // Every request is counted with the most that it can take, promised or not, and requests are served in order. So a
 // request that fits beside all earlier ones still fits when its turn comes, whatever is handed in after it.
-type room struct {
-	promisesMax int64 // Config.PromisedBytes
+type spaceBudget struct {
+	asyncBytesMax int64 // Config.AsyncBytesMax
 
-	mu     sync.Mutex // guards the fields below
-	free   int64      // bytes of the current segment that requests may fill
-	handed int64      // the most that the requests which are not settled can take, in bytes
+	mu       sync.Mutex // guards the fields below
+	free     int64      // bytes of the current segment that requests may fill
+	reserved int64      // the most that the requests which are not settled can take, in bytes
 }
 
-// take counts a request. If the caller wants a promise that the request will be stored, take reports whether it can be
-// given.
-func (m *room) take(bytes int64, wanted bool) bool {
+// reserve counts a request. If the caller wants a promise that the request will be stored, take reports whether it can
+// be given.
+func (m *spaceBudget) reserve(bytes int64, wanted bool) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.handed += bytes
-	return wanted && m.handed <= min(m.free, m.promisesMax)
+	m.reserved += bytes
+	return wanted && m.reserved <= min(m.free, m.asyncBytesMax)
 }
 
-// settle notes that requests were answered, and what is free now.
-func (m *room) settle(bytes, free int64) {
+// release notes that requests were answered, and what is free now.
+func (m *spaceBudget) release(bytes, free int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.handed -= bytes
+	m.reserved -= bytes
 	m.free = free
 }
 
-// left returns how many bytes are free for requests that are still to come.
-func (m *room) left() int64 {
+// available returns how many bytes are free for requests that are still to come.
+func (m *spaceBudget) available() int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.free - m.handed
+	return m.free - m.reserved
 }
 
-// unsettled returns the most that the requests which are not settled can take, in bytes.
-func (m *room) unsettled() int64 {
+// reservedBytes returns the most that the requests which are not settled can take, in bytes.
+func (m *spaceBudget) reservedBytes() int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.handed
+	return m.reserved
 }
 
 // bytesMax returns how much of a segment a request takes at most: each of its records may come with a frame of its own,
@@ -215,9 +215,9 @@ func (r *request) bytesMax() int64 {
 	return bytes
 }
 
-// free returns how many bytes of the current segment requests may fill. Not counted are the segment's reserve, and the
-// room for the compactions in memory, which the next frame carries or which get a frame of their own.
-func (w *writer) free() int64 {
+// freeBytes returns how many bytes of the current segment requests may fill. Not counted are the segment's reserve, and
+// the room for the compactions in memory, which the next frame carries or which get a frame of their own.
+func (w *writer) freeBytes() int64 {
 	compactions := alignUp(int64(frameHeaderBytes + len(w.journal.index.ids)*recordHeaderBytes))
-	return w.current.size - w.current.reserve() - w.end - compactions
+	return w.current.size - w.current.reservedBytes() - w.end - compactions
 }

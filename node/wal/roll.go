@@ -22,7 +22,7 @@ func (w *writer) roll() error {
 func (w *writer) startSegment(s *segment) error {
 	clear(w.staged)
 	w.frame.begin(frameHeader{
-		segment: s.id, offset: framesStart, sequence: w.sequence + 1, previous: w.chain,
+		segment: s.id, offset: framesStart, sequence: w.sequence + 1, previousCRC: w.previousCRC,
 	}, int(s.size-framesStart), int(s.size))
 	for _, r := range w.checkpoint() {
 		if !w.frame.fits(len(r.data)) {
@@ -35,8 +35,8 @@ func (w *writer) startSegment(s *segment) error {
 	if err := w.writeFrame(s, framesStart); err != nil {
 		return err
 	}
-	w.watermark = watermarkState{noted: framesStart}
-	clear(w.lazy)
+	w.watermark = watermarkState{end: framesStart}
+	clear(w.pendingCompactions)
 	w.journal.mu.Lock()
 	defer w.journal.mu.Unlock()
 	w.journal.segments = append(w.journal.segments, s)
@@ -48,12 +48,12 @@ func (w *writer) startSegment(s *segment) error {
 // group after them. Recovery starts from the checkpoint if the earlier segments are gone. If they are there, it
 // compares its result with the checkpoint.
 func (w *writer) checkpoint() []record {
-	seal := record{kind: kindSeal, group: w.chain, term: w.sequence, appendedAt: w.end}
+	seal := record{kind: kindSeal, group: w.previousCRC, term: w.sequence, appendedAt: w.end}
 	if w.current != nil {
 		seal.index = w.current.id
 	}
 	w.frame.add(seal)
-	w.addLazy()
+	w.addPendingCompactions()
 	var records []record
 	for _, id := range w.journal.index.ids {
 		g := w.journal.index.groups[id]

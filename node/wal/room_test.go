@@ -19,7 +19,7 @@ import (
 func TestAPromisedAppendIsStored(t *testing.T) {
 	disk := memdisk.New()
 	cfg := smallConfig()
-	cfg.SegmentBytes, cfg.PromisedBytes, cfg.MaxSegments, cfg.CacheBytes = 1<<20, 512<<10, 2, 0
+	cfg.SegmentBytes, cfg.AsyncBytesMax, cfg.MaxSegments, cfg.CacheBytes = 1<<20, 512<<10, 2, 0
 	j := openOn(t, disk, cfg)
 	var promised, refused atomic.Int64
 	models := make([]modelGroup, 6)

@@ -112,16 +112,16 @@ func TestFewEntriesAreCopiedForward(t *testing.T) {
 func TestPinnedNamesTheGroupThatMustCompact(t *testing.T) {
 	j := openOn(t, memdisk.New(), smallConfig())
 	rng := rand.New(rand.NewPCG(1, 12))
-	require.Empty(t, j.Pinned())
+	require.Empty(t, j.PinningGroups())
 	require.NoError(t, j.Group(9).Append(entriesFrom(rng, 1, 1, 10)))
 	for i := range uint64(100) {
 		require.NoError(t, j.Group(4).Append([]Entry{{Index: i + 1, Data: make([]byte, 20000)}}))
 	}
-	require.Equal(t, []uint32{4, 9}, j.Pinned())
+	require.Equal(t, []uint32{4, 9}, j.PinningGroups())
 	require.Greater(t, j.Stats().LiveBytes, int64(100*20000))
 	require.NoError(t, j.Group(4).CompactTo(100))
 	require.NoError(t, j.Group(4).SetHardState(HardState{Term: 1}))
-	require.Empty(t, j.Pinned())
+	require.Empty(t, j.PinningGroups())
 	require.Equal(t, 1, int(j.Group(9).LastIndex()))
 }
 

@@ -37,9 +37,9 @@ func OpenStopped(host node.Host, dir string) (j *Journal, damage, err error) {
 // may have been in frames that are lost. As after a crash, the last frame of all counts as torn if it does not verify.
 func (j *Journal) KnowsEnd(group uint32) bool { return j.ends == nil || j.ends[group] }
 
-// Had reports whether an entry that does not verify was certainly this one. If only its data is damaged, the checksum
-// of the right entry is still there.
-func (g *Group) Had(entry Entry) bool {
+// MatchesDamaged reports whether an entry that does not verify was certainly this one. If only its data is damaged, the
+// checksum of the right entry is still there.
+func (g *Group) MatchesDamaged(entry Entry) bool {
 	at, ok := g.journal.lost[entryID{g.id, entry.Index}]
 	if !ok {
 		return false

@@ -8,21 +8,21 @@ import (
 	"chasqui/node"
 )
 
-// looksPerDeadline is how often the watchdog looks within Config.WriteDeadline.
-const looksPerDeadline = 8
+// ticksPerDeadline is how often the watchdog looks within Config.WriteDeadline.
+const ticksPerDeadline = 8
 
-// look returns an error if the operation under way has taken longer than the deadline.
-func (w *watch) look() error {
+// checkDeadline returns an error if the operation under way has taken longer than the deadline.
+func (w *diskMonitor) checkDeadline() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.what == "" {
+	if w.operation == "" {
 		return nil
 	}
-	w.looks++
-	if w.looks <= looksPerDeadline {
+	w.ticks++
+	if w.ticks <= ticksPerDeadline {
 		return nil
 	}
-	return fmt.Errorf("the disk hangs: %s has taken longer than %v", w.what, w.journal.cfg.WriteDeadline)
+	return fmt.Errorf("the disk hangs: %s has taken longer than %v", w.operation, w.journal.cfg.WriteDeadline)
 }
 
 // watchdog ends the host when a disk operation takes longer than Config.WriteDeadline. Without it a leader with a hung
@@ -30,9 +30,9 @@ func (w *watch) look() error {
 //
 // Looks are counted rather than times compared. A host that was paused for a minute has looked once meanwhile, and does
 // not take the pause for a hung disk.
-func watchdog(ctx context.Context, j *Journal, watches ...*watch) {
-	interval := max(j.cfg.WriteDeadline/looksPerDeadline, time.Millisecond)
-	timer := j.host.Clock.NewTimer(node.UntilRound(j.host.Clock, interval))
+func watchdog(ctx context.Context, j *Journal, watches ...*diskMonitor) {
+	interval := max(j.cfg.WriteDeadline/ticksPerDeadline, time.Millisecond)
+	timer := j.host.Clock.NewTimer(node.UntilAligned(j.host.Clock, interval))
 	defer timer.Stop()
 	for {
 		select {
@@ -41,11 +41,11 @@ func watchdog(ctx context.Context, j *Journal, watches ...*watch) {
 			return
 		}
 		for _, w := range watches {
-			if err := w.look(); err != nil {
+			if err := w.checkDeadline(); err != nil {
 				j.poison(err)
 				return
 			}
 		}
-		timer.Reset(node.UntilRound(j.host.Clock, interval))
+		timer.Reset(node.UntilAligned(j.host.Clock, interval))
 	}
 }

@@ -18,35 +18,35 @@ import (
 // writer's fields.
 type writer struct {
 	journal   *Journal
-	watch     *watch
+	monitor   *diskMonitor
 	allocator *allocator
 
-	current  *segment
-	end      int64  // where the next frame goes
-	sequence uint64 // of the last frame
-	chain    uint32 // CRC of the last frame's header
+	current     *segment
+	end         int64  // where the next frame goes
+	sequence    uint64 // of the last frame
+	previousCRC uint32 // CRC of the last frame's header
 
-	waiting    []*request        // taken from the queue, not answered; the first may be stored in part
-	answers    []answer          // due when the frame is durable
-	frame      frame             // being built
-	staged     map[uint32]bounds // of the groups that the frame changes, as if it were durable
-	lazy       map[uint32]uint64 // compactions in the index that are not durable, by group
-	relocate   []entryID         // entries to copy out of the oldest segment
-	unreadable uint64            // id of the segment that holds an entry which cannot be copied
-	watermark  watermarkState
-	idle       node.Timer
+	waiting            []*request        // taken from the queue, not answered; the first may be stored in part
+	replies            []reply           // due when the frame is durable
+	frame              frame             // being built
+	staged             map[uint32]bounds // of the groups that the frame changes, as if it were durable
+	pendingCompactions map[uint32]uint64 // compactions in the index that are not durable, by group
+	toRelocate         []entryID         // entries to copy out of the oldest segment
+	unreadableSegment  uint64            // id of the segment that holds an entry which cannot be copied
+	watermark          watermarkState
+	idle               node.Timer
 }
 
-// answer is what a caller gets once the frame is durable.
-type answer struct {
+// reply is what a caller gets once the frame is durable.
+type reply struct {
 	to  *request
 	err error
 }
 
 // watermarkState says what is noted in the current segment's header.
 type watermarkState struct {
-	noted int64 // durable end as last noted
-	slot  int64 // which of the two blocks is next
+	end       int64 // durable end as last noted
+	nextBlock int64 // which of the two blocks is next
 }
 
 // frameBufferBytes is what the frame's buffer begins with. It is large enough for the runtime to place it, and whatever
@@ -55,11 +55,11 @@ const frameBufferBytes = 64 << 10
 
 // newWriter continues behind the recovered tail. A new journal gets its first segment here, so that Open reports a full
 // disk.
-func newWriter(j *Journal, watch *watch, a *allocator, tail recovered) (*writer, error) {
+func newWriter(j *Journal, watch *diskMonitor, a *allocator, tail recoveredTail) (*writer, error) {
 	w := &writer{
-		journal: j, watch: watch, allocator: a,
-		current: tail.current, end: tail.end, sequence: tail.sequence, chain: tail.chain,
-		staged: map[uint32]bounds{}, lazy: map[uint32]uint64{},
+		journal: j, monitor: watch, allocator: a,
+		current: tail.current, end: tail.end, sequence: tail.sequence, previousCRC: tail.previousCRC,
+		staged: map[uint32]bounds{}, pendingCompactions: map[uint32]uint64{},
 		frame: frame{salt: j.salt, buffer: make([]byte, 0, frameBufferBytes)},
 		idle:  j.host.Clock.NewTimer(j.cfg.IdleDelay),
 	}
@@ -73,7 +73,7 @@ func newWriter(j *Journal, watch *watch, a *allocator, tail recovered) (*writer,
 			return nil, err
 		}
 	}
-	j.room.settle(0, w.free())
+	j.budget.release(0, w.freeBytes())
 	return w, nil
 }
 
@@ -90,10 +90,10 @@ func (w *writer) run(ctx context.Context) {
 func (w *writer) serve(ctx context.Context) {
 	w.freeSegments()
 	for w.journal.poisoned() == nil {
-		if len(w.waiting) > 0 || len(w.relocate) > 0 {
+		if len(w.waiting) > 0 || len(w.toRelocate) > 0 {
 			// Let raft send the same entries to followers first. On a single core, the sync would delay that.
 			runtime.Gosched()
-			w.gather()
+			w.drainQueue()
 			w.commit()
 			continue
 		}
@@ -101,18 +101,18 @@ func (w *writer) serve(ctx context.Context) {
 		case r := <-w.journal.queue:
 			w.waiting = append(w.waiting, r)
 		case <-w.idle.C():
-			w.settle()
+			w.flushIdle()
 		case <-ctx.Done():
-			if w.gather(); len(w.waiting) == 0 {
-				w.settle()
+			if w.drainQueue(); len(w.waiting) == 0 {
+				w.flushIdle()
 				return
 			}
 		}
 	}
 }
 
-// gather takes what is in the queue without waiting for more.
-func (w *writer) gather() {
+// drainQueue takes what is in the queue without waiting for more.
+func (w *writer) drainQueue() {
 	for len(w.waiting) < w.journal.cfg.QueueDepth {
 		select {
 		case r := <-w.journal.queue:
@@ -125,13 +125,13 @@ func (w *writer) gather() {
 
 // commit writes the waiting requests as one frame, and answers those that the frame completes.
 func (w *writer) commit() {
-	if err := w.build(); err != nil {
-		w.refuse(err)
+	if err := w.buildFrame(); err != nil {
+		w.rejectWaiting(err)
 		return
 	}
 	if len(w.frame.records) > 0 {
-		if w.end-w.watermark.noted >= w.journal.cfg.WatermarkBytes {
-			if err := w.note(); err != nil { // the frame's sync carries it
+		if w.end-w.watermark.end >= w.journal.cfg.WatermarkBytes {
+			if err := w.writeWatermark(); err != nil { // the frame's sync carries it
 				return
 			}
 		}
@@ -140,19 +140,19 @@ func (w *writer) commit() {
 		}
 		w.publish()
 	}
-	w.answerAll()
+	w.sendReplies()
 	w.freeSegments()
 	w.planRelocation()
 }
 
-// refuse answers the waiting requests with an error that leaves the journal as it is: there is no room. Hard states are
-// stored nevertheless, as long as half of the segment's reserve has room for them. A replica that cannot store its term
-// can neither follow nor vote.
-func (w *writer) refuse(err error) {
+// rejectWaiting answers the waiting requests with an error that leaves the journal as it is: there is no room. Hard
+// states are stored nevertheless, as long as half of the segment's reserve has room for them. A replica that cannot
+// store its term can neither follow nor vote.
+func (w *writer) rejectWaiting(err error) {
 	waiting := w.waiting
-	w.waiting, w.relocate = nil, nil
+	w.waiting, w.toRelocate = nil, nil
 	w.beginFrame()
-	w.frame.room = int(max(0, w.current.size-w.current.reserve()/2-w.end))
+	w.frame.capacity = int(max(0, w.current.size-w.current.reservedBytes()/2-w.end))
 	for _, r := range waiting {
 		fitted, refused := false, error(nil)
 		if r.kind == kindHardState {
@@ -161,7 +161,7 @@ func (w *writer) refuse(err error) {
 		if !fitted {
 			refused = err
 		}
-		w.answers = append(w.answers, answer{r, refused})
+		w.replies = append(w.replies, reply{r, refused})
 	}
 	if len(w.frame.records) > 0 {
 		if w.writeFrame(w.current, w.end) != nil {
@@ -169,27 +169,27 @@ func (w *writer) refuse(err error) {
 		}
 		w.publish()
 	}
-	w.answerAll()
+	w.sendReplies()
 }
 
-// answerAll answers the callers whose requests are settled. If a promised request was refused, its caller has already
+// sendReplies answers the callers whose requests are settled. If a promised request was refused, its caller has already
 // gone on as if the entries were stored, so the host must end.
-func (w *writer) answerAll() {
+func (w *writer) sendReplies() {
 	settled := int64(0)
-	for _, a := range w.answers {
+	for _, a := range w.replies {
 		settled += a.to.bytes
-		if a.err != nil && a.to.promised {
+		if a.err != nil && a.to.acceptedAsync {
 			w.journal.poison(fmt.Errorf("an append that was accepted cannot be stored: %w", a.err))
 			return // the callers see it
 		}
 	}
-	w.journal.room.settle(settled, w.free())
-	for _, a := range w.answers {
+	w.journal.budget.release(settled, w.freeBytes())
+	for _, a := range w.replies {
 		a.to.err = a.err
-		close(a.to.answered)
+		close(a.to.done)
 	}
-	clear(w.answers)
-	w.answers = w.answers[:0]
+	clear(w.replies)
+	w.replies = w.replies[:0]
 }
 
 // writeFrame makes the frame durable at a place of a segment. If that fails, the journal is poisoned: nobody knows what
@@ -205,7 +205,7 @@ func (w *writer) writeFrame(s *segment, end int64) error {
 		return err
 	}
 	w.current, w.end = s, end+int64(len(bytes))
-	w.sequence, w.chain = w.frame.header.sequence, own
+	w.sequence, w.previousCRC = w.frame.header.sequence, own
 	w.idle.Reset(w.journal.cfg.IdleDelay)
 	w.journal.mu.Lock()
 	defer w.journal.mu.Unlock()
@@ -217,7 +217,7 @@ func (w *writer) writeFrame(s *segment, end int64) error {
 
 // write writes to a segment or poisons the journal.
 func (w *writer) write(s *segment, bytes []byte, offset int64) error {
-	_, err := w.watch.do("a write to "+s.name, func() error { return writeSegment(s, bytes, offset) })
+	_, err := w.monitor.do("a write to "+s.name, func() error { return writeSegment(s, bytes, offset) })
 	if err != nil {
 		w.journal.poison(fmt.Errorf("write %d bytes to %s at %d: %w", len(bytes), s.name, offset, err))
 	}
@@ -227,7 +227,7 @@ func (w *writer) write(s *segment, bytes []byte, offset int64) error {
 // sync makes a segment durable or poisons the journal.
 func (w *writer) sync(s *segment) error {
 	failpoint.Inject("wal/beforeSync", nil)
-	elapsed, err := w.watch.do("a sync of "+s.name, func() error { return syncSegment(s) })
+	elapsed, err := w.monitor.do("a sync of "+s.name, func() error { return syncSegment(s) })
 	failpoint.Inject("wal/afterSync", nil)
 	if err != nil {
 		w.journal.poison(fmt.Errorf("sync %s: %w", s.name, err))
@@ -269,7 +269,7 @@ func syncSegment(s *segment) error {
 // publish makes the durable frame visible to readers.
 func (w *writer) publish() {
 	clear(w.staged)
-	clear(w.lazy)
+	clear(w.pendingCompactions)
 	j := w.journal
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -284,19 +284,19 @@ func (w *writer) publish() {
 	j.index.evict()
 }
 
-// settle runs when nothing has been written for a while, and before the writer ends. It makes compactions durable and
-// notes the durable end, so that recovery can tell damage to the last frame from a torn write.
-func (w *writer) settle() {
-	if len(w.lazy) > 0 {
-		if err := w.flushLazy(); err != nil {
+// flushIdle runs when nothing has been written for a while, and before the writer ends. It makes compactions durable
+// and notes the durable end, so that recovery can tell damage to the last frame from a torn write.
+func (w *writer) flushIdle() {
+	if len(w.pendingCompactions) > 0 {
+		if err := w.flushCompactions(); err != nil {
 			w.journal.host.Log.Warn("compactions are not durable yet", "error", err)
 			return
 		}
 	}
-	if w.journal.poisoned() != nil || w.watermark.noted == w.end {
+	if w.journal.poisoned() != nil || w.watermark.end == w.end {
 		return
 	}
-	if err := w.note(); err != nil {
+	if err := w.writeWatermark(); err != nil {
 		return // poisoned: the loop of run ends
 	}
 	if err := w.sync(w.current); err != nil {
@@ -304,29 +304,29 @@ func (w *writer) settle() {
 	}
 }
 
-// note writes the durable end into the segment's header. Everything up to that end was synced before, so the note may
-// become durable at any time, or never.
-func (w *writer) note() error {
+// writeWatermark writes the durable end into the segment's header. Everything up to that end was synced before, so the
+// note may become durable at any time, or never.
+func (w *writer) writeWatermark() error {
 	mark := watermark{segment: w.current.id, end: w.end, sequence: w.sequence}
-	at := watermarkStart + w.watermark.slot*blockBytes
-	w.watermark = watermarkState{noted: w.end, slot: 1 - w.watermark.slot}
+	at := watermarkStart + w.watermark.nextBlock*blockBytes
+	w.watermark = watermarkState{end: w.end, nextBlock: 1 - w.watermark.nextBlock}
 	return w.write(w.current, mark.encode(w.journal.salt), at)
 }
 
-// watch measures one task's disk operations, one at a time, and lets the watchdog see an operation that does not
+// diskMonitor measures one task's disk operations, one at a time, and lets the watchdog see an operation that does not
 // return.
-type watch struct {
+type diskMonitor struct {
 	journal *Journal
 
-	mu    sync.Mutex // guards the fields below
-	what  string     // "" while nothing is under way
-	looks int        // how often the watchdog has seen it under way
+	mu        sync.Mutex // guards the fields below
+	operation string     // "" while nothing is under way
+	ticks     int        // how often the watchdog has seen it under way
 }
 
-func newWatch(j *Journal) *watch { return &watch{journal: j} }
+func newDiskMonitor(j *Journal) *diskMonitor { return &diskMonitor{journal: j} }
 
 // do runs a disk operation while the watchdog looks on, and returns how long it took.
-func (w *watch) do(what string, operation func() error) (time.Duration, error) {
+func (w *diskMonitor) do(what string, operation func() error) (time.Duration, error) {
 	start := w.journal.host.Clock.Now()
 	w.set(what)
 	err := operation()
@@ -340,8 +340,8 @@ func (w *watch) do(what string, operation func() error) (time.Duration, error) {
 	return elapsed, err
 }
 
-func (w *watch) set(what string) {
+func (w *diskMonitor) set(what string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.what, w.looks = what, 0
+	w.operation, w.ticks = what, 0
 }

@@ -120,13 +120,13 @@ func (k *keeper) draw(t *thread) map[string]string {
 	for _, f := range catalog.Settings() {
 		owned := slices.ContainsFunc(ownedSettings, func(begin string) bool { return strings.HasPrefix(f.Name, begin) })
 		switch name := f.API(); {
-		case !f.Ours() || f.Fixed != "" || !f.Lasts() || owned || slices.Contains(k.refused, name):
+		case !f.IsExtension() || f.ImmutableReason != "" || !f.IsPersistent() || owned || slices.Contains(k.refused, name):
 		case t.chance(0.5):
 			attributes[name] = f.Text(&usual)
 		case f.Examples != nil:
 			attributes[name] = f.Examples[0]
 		default:
-			attributes[name] = f.Draw(t.random.IntN)
+			attributes[name] = f.RandomValue(t.random.IntN)
 		}
 	}
 	return attributes

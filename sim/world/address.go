@@ -37,7 +37,7 @@ type route struct {
 // askAgainAfter is how long a host believes in a holder that does not answer: Linux's ARP cache takes about that.
 const askAgainAfter = 5 * time.Second
 
-// holdFor is how long a host has a floating address after it has held it: node.AddressKeep.
+// holdFor is how long a host has a floating address after it has held it: node.VirtualIPLease.
 const holdFor = 5 * time.Second
 
 // AddFloating makes ip an address that any host may hold, and then listen on.

@@ -79,14 +79,14 @@ func (c *Cluster) Metadata() []string {
 // knownTimeout bounds the question at the beginning of a command whom the cluster accepts.
 const knownTimeout = time.Second
 
-// AskWhoIsKnown tells the cluster's network how to find out whom the cluster accepts (see secure.Network.Ask), and does
-// so. Otherwise all metadata hosts that an operator knows could be replaced one day, while he gives commands.
+// AskWhoIsKnown tells the cluster's network how to find out whom the cluster accepts (see secure.Network.SetKeySource),
+// and does so. Otherwise all metadata hosts that an operator knows could be replaced one day, while he gives commands.
 func (c *Cluster) AskWhoIsKnown(ask func(ctx context.Context, after uint64) (*secure.Known, error)) {
 	if network, ok := c.Network.(*secure.Network); ok {
-		network.Ask(ask)
+		network.SetKeySource(ask)
 		ctx, cancel := context.WithTimeout(c.Tasks.Context(), knownTimeout)
 		defer cancel()
-		network.Learn(ctx)
+		network.RefreshKeys(ctx)
 	}
 }
 

@@ -78,7 +78,7 @@ func (f *KeyFlags) Open(g *Global, host node.Host, self rpc.Peer, address string
 		return nil, errStranger
 	}
 	network := secure.New(host, key, nil)
-	network.Keep(store, known)
+	network.PersistTo(store, known)
 	if f.Pins != "" {
 		if err := f.followPins(g, host, network); err != nil {
 			return nil, err

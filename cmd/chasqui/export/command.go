@@ -114,7 +114,7 @@ func (c *Command) tell(g *cli.Global, e *exporter) error {
 	for _, name := range slices.Sorted(maps.Keys(e.files)) {
 		file := e.files[name]
 		files, sealed = append(files, file), sealed+file.Sealed
-		rows = append(rows, []string{catalog.ShownName(file.Queue), strconv.Itoa(file.Messages),
+		rows = append(rows, []string{catalog.DisplayName(file.Queue), strconv.Itoa(file.Messages),
 			file.UpTo.Format(time.RFC3339), strconv.FormatUint(file.Entry, 10), file.File})
 	}
 	var incomplete error

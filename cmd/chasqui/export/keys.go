@@ -90,12 +90,13 @@ func (c *Command) readCatalog(g *cli.Global, hosts []*datadir.Stopped, e *export
 		defer host.Close()
 		hosts = append(hosts, host)
 	}
-	latest, failed := latestCatalog(hosts, func(stopped *replication.Stopped) (*catalog.Catalog, replication.Reached,
+	latest, failed := latestCatalog(hosts, func(stopped *replication.Stopped) (*catalog.Catalog,
+		replication.ReplicaProgress,
 		error) {
 		found, reached, err := server.ReadStopped(stopped)
-		if err == nil && !found.KeepsQueues() {
+		if err == nil && !found.StoresQueues() {
 			e.place(found)
-			return nil, replication.Reached{}, nil
+			return nil, replication.ReplicaProgress{}, nil
 		}
 		return found, reached, err
 	})
@@ -124,7 +125,8 @@ func (e *exporter) place(known *catalog.Catalog) {
 
 // latestCatalog returns the latest of the catalogs that hosts have, nil if there is none. failed has what cannot be
 // read.
-func latestCatalog(hosts []*datadir.Stopped, read func(*replication.Stopped) (*catalog.Catalog, replication.Reached,
+func latestCatalog(hosts []*datadir.Stopped, read func(*replication.Stopped) (*catalog.Catalog,
+	replication.ReplicaProgress,
 	error)) (latest *catalog.Catalog, failed error) {
 	index := uint64(0)
 	for _, host := range hosts {
@@ -142,7 +144,7 @@ func latestCatalog(hosts []*datadir.Stopped, read func(*replication.Stopped) (*c
 func (e *exporter) readShards(hosts []*datadir.Stopped, ring *catalog.Ring, slots int) {
 	for i, members := range ring.Shards {
 		latest, failed := latestCatalog(hosts,
-			func(stopped *replication.Stopped) (*catalog.Catalog, replication.Reached, error) {
+			func(stopped *replication.Stopped) (*catalog.Catalog, replication.ReplicaProgress, error) {
 				return server.ReadStoppedShard(stopped, i+1, slots)
 			})
 		if latest != nil {

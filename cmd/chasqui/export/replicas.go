@@ -182,7 +182,7 @@ func (e *exporter) readPartitions(ctx context.Context, read *slot.Stopped, slotN
 func (e *exporter) readLeaderless(ctx context.Context, hosts []*datadir.Stopped) error {
 	logs := map[uint32][]*wal.Group{} // by slot
 	for _, host := range hosts {
-		for number, log := range host.Replicas.Beside() {
+		for number, log := range host.Replicas.NonRaftLogs() {
 			logs[number] = append(logs[number], log)
 		}
 	}

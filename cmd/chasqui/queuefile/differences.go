@@ -65,7 +65,7 @@ func (q *Queue) unless(name string) string {
 // Fixed reports whether this cannot be changed after the queue was created.
 func (d *Difference) Fixed() bool {
 	row, ok := attributeNamed(d.What)
-	return ok && row.Fixed != ""
+	return ok && row.ImmutableReason != ""
 }
 
 // same reports whether two values of an attribute are equal, also if one is written differently in JSON.

@@ -21,7 +21,7 @@ func Help() string {
 	var text strings.Builder
 	for _, a := range ours() {
 		name, line := a.API(), markup.ReplaceAllString(a.Help, "$1")
-		if a.Fixed != "" {
+		if a.ImmutableReason != "" {
 			name += " *"
 		}
 		if values := a.values(); values != "" {
@@ -38,7 +38,7 @@ func Help() string {
 
 func ours() (all []attribute) {
 	for _, f := range catalog.Settings() {
-		if f.Ours() {
+		if f.IsExtension() {
 			all = append(all, attribute{f})
 		}
 	}

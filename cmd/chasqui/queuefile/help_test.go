@@ -19,7 +19,7 @@ func TestDocumentsHaveAllAttributes(t *testing.T) {
 	var table strings.Builder
 	for _, a := range ours() {
 		name, usual := "`"+a.API()+"`", a.shown(a.usual(false))
-		if a.Fixed != "" {
+		if a.ImmutableReason != "" {
 			name += ` \*`
 		}
 		if fifo := a.shown(a.usual(true)); fifo != usual {

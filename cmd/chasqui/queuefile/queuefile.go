@@ -222,7 +222,7 @@ func (f *File) complete() error {
 func (q *Queue) check() error {
 	fifo := isFIFO(q.Name)
 	for name := range q.Attributes {
-		if row, _ := attributeNamed(name); row.OfFIFO() && !fifo {
+		if row, _ := attributeNamed(name); row.FIFOOnly() && !fifo {
 			return fmt.Errorf("%s: only FIFO queues have this attribute, and their names end in .fifo", name)
 		}
 	}

@@ -69,7 +69,7 @@ func (q *Queue) describe(key, value, account string) (err error) {
 		one.DeadLetter, err = ParseRedrivePolicy(value)
 	} else if row, ok := attributeNamed(key); !ok {
 		err = errors.New("queue apply does not know it")
-	} else if fifo := isFIFO(q.Name); value != row.usual(fifo) && (fifo || !row.OfFIFO()) {
+	} else if fifo := isFIFO(q.Name); value != row.usual(fifo) && (fifo || !row.FIFOOnly()) {
 		one.Attributes[key], err = row.read(row.write(value))
 	}
 	if err == nil {

@@ -54,7 +54,7 @@ const unfinished = "chasqui repair has not ended here: delete this folder, and r
 
 // Run makes the new data folder.
 func (c *Command) Run(g *cli.Global) error {
-	var hosts []replication.Remains
+	var hosts []replication.SourceFolder
 	for _, folder := range append([]string{c.Folder}, c.Also...) {
 		disk, err := cli.ReadFolder(g, folder)
 		if err != nil {
@@ -68,7 +68,7 @@ func (c *Command) Run(g *cli.Global) error {
 		if err = errors.Join(err, unread); err != nil {
 			return fmt.Errorf("data folder %s: %w", folder, err)
 		}
-		if slices.ContainsFunc(hosts, func(other replication.Remains) bool { return other.HostID == owner.ID }) {
+		if slices.ContainsFunc(hosts, func(other replication.SourceFolder) bool { return other.HostID == owner.ID }) {
 			return cli.Misused("%s is another data folder of %s: name one folder of each host", folder, owner.ID)
 		}
 		host, err := datadir.OpenStopped(g, folder)
@@ -76,7 +76,7 @@ func (c *Command) Run(g *cli.Global) error {
 			return err
 		}
 		defer host.Close()
-		hosts = append(hosts, replication.Remains{Stopped: host.Replicas, HostID: owner.ID, Forgot: retired != ""})
+		hosts = append(hosts, replication.SourceFolder{Stopped: host.Replicas, HostID: owner.ID, Forgot: retired != ""})
 	}
 	repair := &replication.Repair{
 		Damaged: hosts[0], Others: hosts[1:], AcceptLoss: c.AcceptLoss, Beside: leaderless.Restore,
@@ -157,9 +157,9 @@ func (c *Command) make(
 	if err := repair.Write(to, datadir.Journal, datadir.Snapshots, planned); err != nil {
 		return fmt.Errorf("%s is unfinished, so delete it before another attempt: %w", c.To, err)
 	}
-	level, err := identity.NotedLevel(damaged)
+	level, err := identity.ReadLevel(damaged)
 	if err == nil {
-		err = identity.NoteLevel(to.Disk, level)
+		err = identity.WriteLevel(to.Disk, level)
 	}
 	if err == nil {
 		err = copyOthers(damaged, to.Disk)
@@ -190,8 +190,8 @@ func copyOthers(from, to node.Disk) error {
 	}
 	for _, name := range names {
 		_, noFolder := from.List(name)
-		if noFolder == nil || identity.TellsOwner(name) || name == datadir.RejoinFile || slices.Contains(known, name) ||
-			strings.HasSuffix(name, localcluster.SocketEnd) { // of a process that has ended
+		if noFolder == nil || identity.IsIdentityFile(name) || name == datadir.RejoinFile || slices.Contains(known, name) ||
+			strings.HasSuffix(name, localcluster.SocketSuffix) { // of a process that has ended
 			continue
 		}
 		if err := replication.CopyFile(from, name, to, name); err != nil {

@@ -108,7 +108,7 @@ func eventOf(e *catalog.Event) eventView {
 	}
 	return eventView{
 		ID: strconv.FormatUint(e.Number, 10), Kind: "change", At: e.TimeMs, What: e.Name,
-		On: cmp.Or(catalog.ShownName(e.Queue), e.Key, e.User, e.Account), Who: cmp.Or(who, "not signed"),
+		On: cmp.Or(catalog.DisplayName(e.Queue), e.Key, e.User, e.Account), Who: cmp.Or(who, "not signed"),
 		From: r.SourceIPAddress, Detail: strings.Join(details, ", "),
 	}
 }

@@ -64,7 +64,7 @@ func newClient(dial func(ctx context.Context, address string) (net.Conn, error))
 
 // dial connects to a server, if it is allowed.
 func (p *Pusher) dial(ctx context.Context, address string) (net.Conn, error) {
-	conn, err := p.host.Outside.Dial(ctx, address, p.guard.check)
+	conn, err := p.host.External.Dial(ctx, address, p.guard.check)
 	if err != nil {
 		return nil, err
 	}

@@ -167,7 +167,7 @@ func (p *Pusher) follow(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		outage.Note(p.host, err, "it is not known which queues to push; the known ones stay",
+		outage.Record(p.host, err, "it is not known which queues to push; the known ones stay",
 			"it is known again which queues to push")
 		p.works.Store(err == nil) // if not, others take over that know more
 		if err == nil {
@@ -189,7 +189,7 @@ func (p *Pusher) follow(ctx context.Context) {
 		if p.config.Targets.Any() && len(queues) <= fewQueues {
 			interval = soonInterval
 		}
-		if node.WaitRound(ctx, p.host.Clock, interval) != nil {
+		if node.WaitAligned(ctx, p.host.Clock, interval) != nil {
 			return
 		}
 	}
@@ -317,7 +317,7 @@ var errNoted = errors.New("the address was noted")
 func (p *Pusher) lookUp(ctx context.Context, address string) []netip.AddrPort {
 	var mu sync.Mutex
 	var found []netip.AddrPort
-	_, err := p.host.Outside.Dial(ctx, address, func(to netip.AddrPort) error {
+	_, err := p.host.External.Dial(ctx, address, func(to netip.AddrPort) error {
 		mu.Lock()
 		defer mu.Unlock()
 		found = append(found, to)

@@ -59,7 +59,7 @@ func (q *queue) run(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		outage.Note(q.host, errors.Join(err, q.lastTrouble()), "messages cannot be pushed", "messages are pushed again",
+		outage.Record(q.host, errors.Join(err, q.lastTrouble()), "messages cannot be pushed", "messages are pushed again",
 			"account", q.key.Account, "queue", q.key.Name)
 		if !errors.Is(err, metadata.ErrNoSuchQueue) {
 			q.waits(err, 0)

@@ -26,7 +26,7 @@ const (
 // IsOwn reports whether a request has failed because of this frontend: it stops, lacks a resource, or may not connect.
 // Such a request counts against no message.
 func IsOwn(err error) bool {
-	return errors.Is(err, errForbidden) || errors.Is(err, node.ErrShortage) || errors.Is(err, context.Canceled)
+	return errors.Is(err, errForbidden) || errors.Is(err, node.ErrLocalResource) || errors.Is(err, context.Canceled)
 }
 
 // ApplicationError says why an application has not taken a message that it got by HTTP, or did not answer.

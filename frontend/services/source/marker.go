@@ -94,7 +94,7 @@ func (m *Message) isMarker() bool { return m.Through > 0 || m.strayed }
 // markerOf returns what the markers for a queue begin with. Another queue that gets its name later has other ones.
 // So does a restored queue, because its messages have other numbers.
 func markerOf(record *catalog.Queue) string {
-	return fmt.Sprintf("%s/%s/%d/", record.Account, record.Name, cmp.Or(record.BroughtMs, record.CreatedMs))
+	return fmt.Sprintf("%s/%s/%d/", record.Account, record.Name, cmp.Or(record.ImportedMs, record.CreatedMs))
 }
 
 // recognise marks the messages that are markers. Those for another queue are of no use: one that was received too often

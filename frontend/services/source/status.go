@@ -83,7 +83,7 @@ func (s *source) show() {
 	} else {
 		s.Host.Problems.Clear(health.SourceFails, subject)
 	}
-	s.outage.Note(s.Host, trouble, "messages of a source do not move", "messages of a source move again", "account",
+	s.outage.Record(s.Host, trouble, "messages of a source do not move", "messages of a source move again", "account",
 		s.Queue.Account, "queue", s.Queue.Name)
 	s.service.tell(s.record, s.told)
 }

@@ -113,7 +113,7 @@ const (
 // FloatOp is an operation of net_float.
 type FloatOp uint32
 
-// What a program can do with a floating address. See node.Addresses.
+// What a program can do with a floating address. See node.VirtualIPs.
 const (
 	FloatHold FloatOp = iota + 1
 	FloatAnnounce

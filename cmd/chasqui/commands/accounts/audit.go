@@ -87,7 +87,7 @@ func (c *auditCommand) Run(g *cli.Global) error {
 		}
 		records, rows := []*metadata.EventRecord{}, [][]string(nil)
 		for _, e := range events {
-			if e.TimeMs >= since && e.TimeMs < until && (c.Queue == "" || catalog.ShownName(e.Queue) == c.Queue) &&
+			if e.TimeMs >= since && e.TimeMs < until && (c.Queue == "" || catalog.DisplayName(e.Queue) == c.Queue) &&
 				isBy(&e.Actor, c.By) {
 				record := metadata.RecordOf(e)
 				records, rows = append(records, record), append(rows, auditRow(g.Stdout, e, record))
@@ -149,7 +149,7 @@ func auditRow(w io.Writer, e *catalog.Event, record *metadata.EventRecord) []str
 		who += " (" + e.Actor.KeyID + ")"
 	}
 	of := e.IdentityID.String()
-	if of = cmp.Or(catalog.ShownName(e.Queue), of); of == e.Queue && of != "" {
+	if of = cmp.Or(catalog.DisplayName(e.Queue), of); of == e.Queue && of != "" {
 		of = "queue " + of
 	}
 	var changed []string

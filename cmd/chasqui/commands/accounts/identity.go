@@ -113,7 +113,7 @@ type identityLine struct {
 
 func lineOf(i *catalog.Identity) identityLine {
 	line := identityLine{Account: i.Account, Name: i.Name, Organisation: i.Organisation, User: i.User, Role: i.Role(),
-		Key: i.Key, TrustPolicy: catalog.PolicyByNames(i.Trust.Policy), MaxSessionSeconds: i.Trust.MaxSessionMs / 1000,
+		Key: i.Key, TrustPolicy: catalog.PolicyWithUserNames(i.Trust.Policy), MaxSessionSeconds: i.Trust.MaxSessionMs / 1000,
 		Disabled: i.Disabled,
 		Created:  time.UnixMilli(i.CreatedMs).UTC(), Tags: i.Tags, Policies: i.Policies, Rate: i.Limits.Rate,
 		QueueRate: i.Limits.QueueRate}

@@ -219,7 +219,8 @@ func (c *roleSetCommand) Run(g *cli.Global) error {
 		}
 	}
 	return c.change(g, c.Name, "changed", func(i *catalog.Identity) error {
-		if refusal != nil && catalog.PolicyByNames(i.Trust.Policy) != trust { // scripts set the same policy again and again
+		// Scripts set the same policy again and again.
+		if refusal != nil && catalog.PolicyWithUserNames(i.Trust.Policy) != trust {
 			return refusal
 		}
 		i.Trust.Policy = cmp.Or(trust, i.Trust.Policy)

@@ -191,7 +191,7 @@ func (c *usageCommand) show(w io.Writer, used map[usageKey]*usage) error {
 			}
 			line := usageLine{
 				Hour: time.Unix(key.hour*3600, 0).UTC(), Account: account, QueueAccount: key.account,
-				Queue: catalog.ShownName(key.name), QueueID: uint64(key.queue), Action: action.name, Requests: action.requests,
+				Queue: catalog.DisplayName(key.name), QueueID: uint64(key.queue), Action: action.name, Requests: action.requests,
 				Messages: action.messages, Bytes: action.bytes, Role: role,
 			}
 			if c.Output == "csv" {

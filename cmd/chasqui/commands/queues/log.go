@@ -59,11 +59,11 @@ func (c *logSeekCommand) Run(g *cli.Global, l *LogCommand) error {
 	} else if ago, err := cli.ParseDuration(to); err == nil {
 		to = now.Add(-ago).UTC().Format(time.RFC3339)
 	}
-	place, err := catalog.ParsePlace(to)
+	place, err := catalog.ParseLogPosition(to)
 	switch {
 	case err != nil || to == "":
 		return cli.Misused("--to %s: give earliest, latest, a time such as 2026-01-31T12:00:00Z, or how long ago", c.To)
-	case to != catalog.PlaceLatest && place > now.Add(time.Minute).UnixMilli():
+	case to != catalog.PositionLatest && place > now.Add(time.Minute).UnixMilli():
 		return cli.Misused("--to %s: this is in the future; latest is the next message that comes", c.To)
 	}
 	ctx, release := cli.UntilSignal()
