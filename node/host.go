@@ -1,9 +1,9 @@
-// Package node is the one door through which every component of chasqui reaches the machine it runs on: its clock,
-// network, disk, randomness, log and goroutines. A component's constructor takes a [Host] and nothing else of the
-// machine, so the same code runs on a real computer (package node/real) and on the virtual one of the simulator.
+// Package node abstracts the machine on which a component of chasqui runs: its clock, network, disk, randomness, log
+// and goroutines. A component's constructor takes a [Host] and has no other access to the machine, so the same code
+// runs on a real computer (package node/real) and in the simulator.
 //
-// One conformance suite, package node/nodetest, checks what a Host promises. Every implementation passes it. The test
-// node/seam_test.go keeps raw time, net and os calls out of the other packages.
+// Package node/nodetest is the conformance suite that every implementation of Host passes. The test node/seam_test.go
+// keeps direct calls of time, net and os out of the other packages.
 package node
 
 import (
@@ -18,20 +18,20 @@ import (
 	"chasqui/node/health"
 )
 
-// Host is one machine as the component running on it sees it. It is a value: a component may replace a field (a
-// logger with more attributes, a group of tasks of its own) in the copy it hands to its parts.
+// Host is a component's view of its machine. It is passed by value, so a component may replace a field (a logger with
+// more attributes, its own task group) in the copy that it passes on.
 type Host struct {
 	// Name names the host in logs and status tables, for example "backend-2".
 	Name string
-	// Clock tells the time and measures waits.
+	// Clock provides the time and timers.
 	Clock Clock
 	// Network opens listeners and connections.
 	Network Network
-	// External opens connections to addresses that users name.
+	// External opens connections to user-supplied addresses, such as the URL to which a queue pushes its messages.
 	External ExternalDialer
-	// VirtualIPs gives the machine IP addresses that move from one machine to another.
+	// VirtualIPs assigns the machine IP addresses that fail over between machines.
 	VirtualIPs VirtualIPs
-	// OpenFilesMax is how many files and connections together the process can have open at a time; 0 if there is no limit.
+	// OpenFilesMax is the process's limit of open files and connections together; 0 if there is no limit.
 	OpenFilesMax int
 	// MemoryMax is how many bytes of memory the process may use; 0 if that is not known.
 	MemoryMax int64
@@ -41,14 +41,13 @@ type Host struct {
 	Random Random
 	// Log receives structured log records. Message bodies, receipt handles and secrets never go into it.
 	Log *slog.Logger
-	// Problems lists what is wrong with this host at the moment. Components report to it. If it is nil, reports are
-	// dropped.
+	// Problems lists this host's current health problems. Components report to it. If it is nil, reports are dropped.
 	Problems *health.List
 	// Tasks starts goroutines and waits for them.
 	Tasks *Tasks
-	// Fail ends this host at once because going on would break a promise: a failed fsync, a hung disk, a broken
-	// invariant of the journal. On a real machine the process exits with a non-zero code; nothing is flushed. Fail may
-	// return in tests, so callers return right after it. Safe for concurrent use.
+	// Fail terminates this host immediately, because continuing would break a guarantee: after a failed fsync, a hung
+	// disk, or a broken invariant of the journal. On a real machine the process exits with a non-zero code, and nothing is
+	// flushed. Fail may return in tests, so callers return right after it. It is safe for concurrent use.
 	Fail func(err error)
 }
 
@@ -58,7 +57,7 @@ func (h Host) With(attributes ...any) Host {
 	return h
 }
 
-// Clock tells the time of one host. All methods may be called concurrently.
+// Clock is the clock of one host. All methods may be called concurrently.
 type Clock interface {
 	// Now returns the host's wall clock time with a monotonic reading, so that differences of two results measure
 	// elapsed time even when the wall clock is set. Two hosts' clocks may disagree.
@@ -75,7 +74,7 @@ type Timer interface {
 	Reset(d time.Duration) bool
 }
 
-// LocalPrefix begins the address of a socket that only processes of this host reach. A path follows, such as
+// LocalPrefix is the prefix of the address of a Unix domain socket. A path follows, as in
 // "unix:/run/chasqui/frontend.sock".
 const LocalPrefix = "unix:"
 
@@ -88,51 +87,52 @@ type Network interface {
 	// Dial connects to address within ctx's deadline. If errors.Is(err, ErrLocalResource) holds, the error says nothing
 	// about the host at address.
 	Dial(ctx context.Context, address string) (net.Conn, error)
-	// Copy moves bytes from src to dst, two connections of this network, until src ends, and then returns nil. It calls
-	// moved after each piece. Where the system allows it, Copy holds neither a buffer nor a file descriptor of its own
-	// while it waits for src, so that silent connections cost little.
-	Copy(dst, src net.Conn, moved func()) error
+	// Copy copies from src to dst, two connections of this network, until src reaches EOF, and then returns nil. It calls
+	// onProgress after each chunk. Where the system allows it, Copy holds neither a buffer nor an extra file descriptor
+	// while it waits for src, so that idle connections are cheap.
+	Copy(dst, src net.Conn, onProgress func()) error
 }
 
-// ExternalDialer connects to addresses that users name. They may name any machine that this one reaches, so somebody
-// must look where a connection goes. Its method may be called concurrently.
+// ExternalDialer connects to user-supplied addresses. These may name any machine that this one can reach, so the
+// destination must be checked (server-side request forgery). Dial may be called concurrently.
 type ExternalDialer interface {
-	// Dial connects to address, which is "host:port", within ctx's deadline. A name may stand for several IP addresses,
-	// and for others the next time. So check is asked about each of them right before the connection to it is opened,
-	// perhaps concurrently. If it returns an error, that address gets no packet. The error of Dial wraps one of those.
+	// Dial connects to address, which is "host:port", within ctx's deadline. A name may resolve to several IP addresses,
+	// and to different ones the next time. So check is called for each IP address right before it is dialed, possibly
+	// concurrently. If check returns an error, no packet is sent to that address. The error of Dial wraps the error of one
+	// of the addresses.
 	Dial(ctx context.Context, address string, check func(netip.AddrPort) error) (net.Conn, error)
 }
 
-// VirtualIPLease is how long a machine keeps an address after Addresses.Hold.
+// VirtualIPLease is how long a machine keeps an address after VirtualIPs.Hold.
 const VirtualIPLease = 5 * time.Second
 
-// VirtualIPs gives this machine IP addresses that other machines can take over. All methods may be called concurrently.
-// They do nothing with an address that the machine has anyway.
+// VirtualIPs assigns this machine IP addresses that other machines can take over. All methods may be called
+// concurrently. They do nothing with an address that is permanently configured on the machine.
 type VirtualIPs interface {
-	// Hold gives the machine an address for VirtualIPLease. Its owner calls it again and again. So the address does not
-	// stay here if the process dies.
+	// Hold assigns an address to the machine for VirtualIPLease. The caller renews the lease by calling Hold repeatedly,
+	// so the address expires if the process dies.
 	Hold(ip netip.Addr) error
 	// Announce tells the machines of the network that the address is here. Some may miss it.
 	Announce(ip netip.Addr) error
-	// Release takes the address from the machine.
+	// Release removes the address from the machine.
 	Release(ip netip.Addr) error
 }
 
-// CopyBuffered is Network.Copy for systems on which every waiting copy must hold a buffer.
-func CopyBuffered(dst, src net.Conn, moved func()) error {
-	_, err := io.Copy(reportingWriter{dst, moved}, src)
+// CopyBuffered implements Network.Copy for systems on which every waiting copy must hold a buffer.
+func CopyBuffered(dst, src net.Conn, onProgress func()) error {
+	_, err := io.Copy(reportingWriter{dst, onProgress}, src)
 	return err
 }
 
-// reportingWriter calls moved after each write.
+// reportingWriter calls onProgress after each write.
 type reportingWriter struct {
 	io.Writer
-	moved func()
+	onProgress func()
 }
 
-// Write writes p.
+// Write implements io.Writer.
 func (w reportingWriter) Write(p []byte) (int, error) {
-	defer w.moved()
+	defer w.onProgress()
 	return w.Writer.Write(p)
 }
 
@@ -140,15 +140,15 @@ func (w reportingWriter) Write(p []byte) (int, error) {
 var (
 	// ErrAddressInUse means another listener holds the address.
 	ErrAddressInUse = errors.New("address already in use")
-	// ErrLocalResource means that this host lacks what the call needs: file descriptors, ports, memory, or an answer from
-	// its name service. No other host has been asked.
+	// ErrLocalResource means that this host lacks a resource for the call: file descriptors, ports, memory, or a response
+	// from its name service. No other host has been contacted.
 	ErrLocalResource = errors.New("this host lacks a resource")
-	// ErrDiskFull means the disk has no room for the write. Everything written before is unharmed.
+	// ErrDiskFull means the disk has no space for the write. Everything written before is intact.
 	ErrDiskFull = errors.New("disk full")
 	// ErrLocked means another process holds the lock of this data folder.
 	ErrLocked = errors.New("data folder is in use by another process")
-	// ErrDamaged means that files which this host must have are damaged or missing, so that it has forgotten what it
-	// acknowledged. A Disk never returns it; the code that reads the files does. Another start does not help.
+	// ErrDamaged means that files which this host must have are corrupt or missing, so that it has lost data that it
+	// acknowledged. A Disk never returns it; the code that reads the files does. A restart does not help.
 	ErrDamaged = errors.New("data is damaged or missing")
 )
 
@@ -158,8 +158,8 @@ var (
 // Durability (the rules every journal relies on; ALICE, OSDI 2014, shows what happens without them):
 //   - bytes written to a File are durable once its Sync has returned nil;
 //   - a file's name (after Create, Rename or Remove) is durable once SyncDir of its folder has returned nil;
-//   - after any Sync error nothing written since the last good Sync may be assumed to be on disk, not even if a
-//     later Sync returns nil. Callers end the host (Host.Fail) instead of trying again.
+//   - after any Sync error nothing written since the last good Sync may be assumed to be on disk, not even if a later
+//     Sync returns nil. Callers terminate the host (Host.Fail) instead of retrying.
 type Disk interface {
 	// Create makes a new, empty file for reading and writing; it fails with fs.ErrExist if the name is taken.
 	Create(name string) (File, error)
@@ -177,8 +177,8 @@ type Disk interface {
 	SyncDir(dir string) error
 	// Free returns the bytes that can still be written before ErrDiskFull.
 	Free() (int64, error)
-	// Lock takes the exclusive lock called name; ErrLocked if another process (or another caller) holds it. Close
-	// releases the lock, and so does the end of the process, however it ends.
+	// Lock takes the exclusive lock called name; ErrLocked if another process (or another caller) holds it. Close releases
+	// the lock, and so does any exit of the process.
 	Lock(name string) (io.Closer, error)
 }
 

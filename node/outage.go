@@ -2,19 +2,19 @@ package node
 
 import "time"
 
-// OutageLogDelay is how long something must have failed before an Outage logs it. Hosts that are started together need
-// less until all of them work, and so do the others when one host dies.
+// OutageLogDelay is how long a dependency must fail before an Outage logs it. It is longer than the start of a cluster,
+// and longer than a failover.
 const OutageLogDelay = 5 * time.Second
 
-// Outage follows whether something works that a host needs from others, and logs when that changes. The zero value is
-// ready to use, by one task.
+// Outage tracks whether a dependency of a host is available, and logs when that changes. The zero value is ready to
+// use. It is not safe for concurrent use.
 type Outage struct {
 	since time.Time // of the first failure in a row; zero if the last attempt succeeded
 	told  bool
 }
 
-// Record takes the outcome of an attempt. broken is what the log says when attempts have failed for OutageLogDelay, and
-// mended what it says after that when one succeeds. It reports whether the log says that it is broken.
+// Record records the outcome of an attempt. It logs broken once attempts have failed for OutageLogDelay, and mended at
+// the next success. It reports whether an outage is currently logged.
 func (o *Outage) Record(host Host, err error, broken, mended string, attributes ...any) (told bool) {
 	now := host.Clock.Now()
 	switch {

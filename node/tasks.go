@@ -6,8 +6,8 @@ import (
 	"sync"
 )
 
-// Tasks is a group of goroutines that end together. Every goroutine of chasqui's own is started by Go, so that it has
-// a name, a context, and someone who waits for it. A panic in a task is not recovered: a broken invariant ends the
+// Tasks is a group of goroutines that end together. Every goroutine of chasqui's own is started by Go, so that it has a
+// name, a context, and a caller that waits for it. A panic in a task is not recovered: a broken invariant ends the
 // process.
 type Tasks struct {
 	ctx    context.Context
@@ -44,8 +44,8 @@ func (t *Tasks) Go(name string, f func(ctx context.Context)) bool {
 // group's tasks, so the code that made the group must also stop it.
 func (t *Tasks) Group() *Tasks { return NewTasks(t.ctx) }
 
-// Each calls f with 0 to n-1, all at the same time, each in a task of its own, and returns when all calls have. It does
-// not end them.
+// Each calls f(0) to f(n-1) concurrently, each in its own task, and returns when all calls have returned. It does not
+// cancel them.
 func (t *Tasks) Each(name string, n int, f func(i int)) {
 	group := t.Group()
 	for i := range n {
@@ -57,7 +57,7 @@ func (t *Tasks) Each(name string, n int, f func(i int)) {
 // Context ends when the group is stopped.
 func (t *Tasks) Context() context.Context { return t.ctx }
 
-// Stop ends the contexts of all tasks and waits for them to return. Stopping twice is harmless. A task must not call
+// Stop cancels the contexts of all tasks and waits for them to return. Stopping twice is harmless. A task must not call
 // Stop of its own group.
 func (t *Tasks) Stop() {
 	t.mu.Lock()
