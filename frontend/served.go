@@ -51,10 +51,7 @@ func usageOf(action *protocol.Action) (of metadata.Usage, ok bool) {
 	}
 }
 
-var (
-	failureCodes = [...]health.Code{metadata.Sends: health.SendsFail, metadata.Receives: health.ReceivesFail}
-	usageNames   = [...]string{metadata.Sends: "sends", metadata.Receives: "receives"}
-)
+var failureCodes = [...]health.Code{metadata.Sends: health.SendsFail, metadata.Receives: health.ReceivesFail}
 
 func newClientsServed(host node.Host) *clientsServed {
 	return &clientsServed{host: host, queues: map[failing]*latest{}, samples: []servedSample{{at: host.Clock.Now()}}}
@@ -110,7 +107,8 @@ func (s *clientsServed) note(of metadata.Usage, named queueNamer, failure error)
 	}
 	if failure != nil {
 		known.at = now
-		s.host.Problems.Note(failureCodes[of], key.name, known.share()+" "+usageNames[of]+" fail: "+causeOf(failure)+".")
+		details := health.RequestFailure{Share: known.share(), Cause: causeOf(failure)}
+		s.host.Problems.Note(failureCodes[of], key.name, details.Text(failureCodes[of]))
 	} else if now.Sub(known.at) >= worksAfter {
 		delete(s.queues, key)
 		s.host.Problems.Clear(failureCodes[of], key.name)
@@ -130,15 +128,15 @@ func (l *latest) count(failure error) {
 	}
 }
 
-// share says which part of the requests failed, in words that several frontends share.
-func (l *latest) share() string {
+// share returns the fraction of the requests that failed.
+func (l *latest) share() health.Share {
 	switch {
 	case l.done == 0:
-		return "All"
+		return health.ShareAll
 	case l.failed > l.done:
-		return "Most"
+		return health.ShareMost
 	default:
-		return "Some"
+		return health.ShareSome
 	}
 }
 

@@ -1,10 +1,7 @@
 package metadata
 
 import (
-	"strings"
-
 	"chasqui/metadata/catalog"
-	"chasqui/node/health"
 	"chasqui/node/hoststatus"
 	"chasqui/node/msgpack"
 	"chasqui/node/replicas"
@@ -131,37 +128,6 @@ func (s *Status) Disagreement() string {
 	for _, group := range groupsOf(s.Members) {
 		if difference := replicas.Disagreement(group); difference != "" {
 			return difference
-		}
-	}
-	return ""
-}
-
-// Report adds what is wrong with the cluster: what the metadata hosts see and, by their heartbeats, what backend hosts,
-// frontends and balancers report.
-func (s *Status) Report(to *health.Findings) {
-	to.Add(s.AnsweredBy, s.Problems)
-	for _, b := range s.Backends {
-		to.Add(b.Host.ID, b.Problems)
-	}
-	for _, f := range s.Edge {
-		to.Add(f.ID, f.Problems)
-	}
-	if difference := s.Disagreement(); difference != "" {
-		to.Add("", []health.Problem{{Code: health.StateMismatch, Subject: "catalog", Text: difference,
-			Age: health.UnknownAge}})
-	}
-}
-
-// TopicProblem returns why a subscriber did not get messages of a topic, or "". arn is that of the subscription, or the
-// beginning of several. The one in a problem may be cut.
-func (s *Status) TopicProblem(arn string) string {
-	for i := range s.Edge {
-		for _, p := range s.Edge[i].Problems {
-			known := strings.HasPrefix(p.Subject, arn) ||
-				len(p.Subject) == health.SubjectMax && strings.HasPrefix(arn, p.Subject)
-			if known && (p.Code.Past() || p.Code == health.DeliveryWaits || p.Code == health.DeliveryFails) {
-				return p.Text
-			}
 		}
 	}
 	return ""

@@ -79,7 +79,7 @@ func DescribeCapacity(consumers []backend.Consumer, course *QueueTrend) string {
 	case more == 1:
 		return need + "; one more would keep up"
 	default:
-		return fmt.Sprintf("%s; %s more would keep up", need, count(more))
+		return fmt.Sprintf("%s; %s more would keep up", need, FormatCount(more))
 	}
 }
 
@@ -87,7 +87,7 @@ func number(n int, one, more string) string {
 	if n == 1 {
 		return "1 " + one
 	}
-	return count(n) + " " + more
+	return FormatCount(n) + " " + more
 }
 
 // short writes a duration of up to some minutes.

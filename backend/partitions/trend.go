@@ -67,6 +67,10 @@ const (
 	failuresMax               = 50
 	// stuckMax is in how many queues a stuck message is looked for. The first queues have the oldest messages.
 	stuckMax = 10
+	// blockedAfter is the age of the oldest message at which a FIFO queue may be blocked by a message in flight.
+	blockedAfter = 5 * time.Minute
+	// failedMin is the number of messages that must have come back before all messages count as failing.
+	failedMin = 5
 )
 
 // QueueTrends returns how each of some queues has done lately. Without an answer of hosts that remember the past,
@@ -107,7 +111,7 @@ func QueueTrends(
 			c.Stuck, _ = from.MostReceived(ctx, q.Account, q.Name) // without it, the queue is judged by its numbers
 		}
 		longer := c.FailsFromMs < question.FromMs+rateSteps*trendStep.Milliseconds()
-		if c.fails() && c.done == 0 && longer && len(failing) < failuresMax {
+		if c.Fails() && c.done == 0 && longer && len(failing) < failuresMax {
 			failing = append(failing, q.ID)
 			at[q.ID] = len(courses)
 		}
@@ -131,7 +135,7 @@ func QueueTrends(
 // mayBeStuck reports whether a message may come back again and again. With a long visibility timeout it does not do so
 // in the watched time, but it holds up a FIFO queue.
 func (c *QueueTrend) mayBeStuck(nowMs int64) bool {
-	old := c.FIFO && c.InFlight > 0 && nowMs-c.OldestSentMs >= idleAfter.Milliseconds()
+	old := c.FIFO && c.InFlight > 0 && nowMs-c.OldestSentMs >= blockedAfter.Milliseconds()
 	return c.Name != "" && !c.HasDeadLetters && c.Visible+c.InFlight > 0 && (c.returned > c.InFlight || old)
 }
 
@@ -226,11 +230,11 @@ func failureOf(changes []queue.Change, asked *backend.PastRequest) (f failure) {
 	return f
 }
 
-// fails reports whether so many messages came back that it would be very unlikely if some were still processed.
-func (c *QueueTrend) fails() bool {
+// Fails reports whether so many messages came back that it would be very unlikely if some were still processed.
+func (c *QueueTrend) Fails() bool {
 	perMessage := uint64(1)
 	if c.done > 0 {
 		perMessage = max(1, c.receives/c.done)
 	}
-	return int(c.Tries)-c.InFlight >= int(deadMin*perMessage)
+	return int(c.Tries)-c.InFlight >= int(failedMin*perMessage)
 }

@@ -16,6 +16,7 @@ import (
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands"
 	"chasqui/cmd/chasqui/repair"
+	"chasqui/cmd/chasqui/status"
 	"chasqui/metadata"
 	"chasqui/node/rpc"
 )
@@ -29,7 +30,7 @@ type commandLine struct {
 	Dev      devCommand      `cmd:"" server:"" help:"Run a whole system in one process, for development."`
 	Up       upCommand       `cmd:"" server:"" help:"Run a cluster of separate processes on this machine."`
 	Serve    serveCommand    `cmd:"" server:"" help:"Run one of the machines of a cluster, with all roles in one process."`
-	Status   statusCommand   `cmd:"" help:"Show the health of a cluster, with its hosts and slots."`
+	Status   status.Command  `cmd:"" help:"Show the health of a cluster, with its hosts and slots."`
 	Balancer balancerCommand `cmd:"" server:"" help:"Run a balancer: a TCP proxy that holds the virtual IP."`
 	Frontend frontendCommand `cmd:"" server:"" help:"Run a frontend: the HTTP server that speaks the SQS API."`
 	TLS      tlsCommand      `cmd:"" name:"tls" server:"" help:"Run a proxy that terminates TLS in front of a frontend."`

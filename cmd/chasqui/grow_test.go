@@ -59,7 +59,7 @@ func TestCellsGetMoreSlotsWhileHostsDie(t *testing.T) {
 		require.Contains(t, runCommand(t, "msg send "+queue+" --lines << 1 2 3 4"), "sent 4")
 	}
 	require.Eventually(t, func() bool { // the second cell reports each second
-		r, _ := status(t)
+		r, _ := runStatus(t)
 		used := 0
 		for _, slot := range r.Slots {
 			used += min(slot.Partitions, 1)

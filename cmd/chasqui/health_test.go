@@ -24,7 +24,7 @@ import (
 func requireProblem(t *testing.T, data string, code health.Code, host string) {
 	t.Helper()
 	require.Eventually(t, func() bool {
-		r, exit := status(t, "--data", data)
+		r, exit := runStatus(t, "--data", data)
 		for _, p := range r.Problems {
 			if p.Code == code && p.Host == host && p.Since != nil {
 				require.Equal(t, 1, exit)

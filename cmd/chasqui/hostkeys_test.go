@@ -135,9 +135,9 @@ func TestDevServesOnlyWhoHasAKey(t *testing.T) {
 	s := start(t, command.Listen, command.run)
 	requireHealthy(t, command.Data)
 	metadata := load(t, command.Data).Addresses("metadata")[0]
-	_, code := status(t, "--metadata", metadata, "--data", command.Data)
+	_, code := runStatus(t, "--metadata", metadata, "--data", command.Data)
 	require.Zero(t, code)
-	_, code = status(t, "--metadata", metadata, "--plain-cluster")
+	_, code = runStatus(t, "--metadata", metadata, "--plain-cluster")
 	require.Equal(t, 1, code)
 	s.stop()
 }

@@ -146,7 +146,7 @@ func TestAQueueGoesOnWithoutWhatIsLost(t *testing.T) {
 	received := 0
 	require.Eventually(t, func() bool {
 		received += strings.Count(runCommand(t, "msg receive orders -n 100 --delete --wait 1s"), "order-")
-		r, _ := status(t, "--data", command.Data)
+		r, _ := runStatus(t, "--data", command.Data)
 		for _, p := range r.Problems {
 			if p.Code == health.MessagesMissing {
 				assert.Contains(t, p.Remedy, "chasqui queue give-up")

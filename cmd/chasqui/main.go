@@ -5,7 +5,7 @@
 // This folder has flags and wiring, no behaviour: flags.go lists the commands, each role has a file of its own that
 // puts its parts together, process.go has what all of them share. The commands that use a service are in package
 // commands, and what all commands need is in package cli. The other packages have one job each: launcher (dev and up),
-// testrun (the tests of users), examiner (exam), export, repair, and datadir (the layout of data folders).
+// testrun (the tests of users), examiner (exam), status, export, repair, and datadir (the layout of data folders).
 //
 // Flags of the commands that run something can also be given as environment variables (CHASQUI_ and the flag's name in
 // capitals, with underscores) or in a YAML file named by --config; the flag wins over the variable, the variable over

@@ -115,7 +115,7 @@ const (
 	// sameRole is a role with raft groups that the host which is called has too.
 	sameRole = "same"
 	// everyRole is that of hosts which run all roles (chasqui serve).
-	everyRole = "all"
+	everyRole = localcluster.AllRoles
 	// ownManager is a host that manages the cell of the backend host which is called.
 	ownManager = "own manager"
 )

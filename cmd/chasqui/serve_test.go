@@ -110,7 +110,7 @@ func TestThreeMachinesAreServedByTheSameCommand(t *testing.T) {
 	s.start(b, token)
 	require.Eventually(t, func() bool { return strings.Contains(s.said(b), "missing=\""+c) }, patience,
 		20*time.Millisecond)
-	r, _ := status(t, "--data", s.data(b))
+	r, _ := runStatus(t, "--data", s.data(b))
 	require.Len(t, r.Hosts, 3)
 	require.Contains(t, r.Hosts[1].Detail, "waits for "+c, "status says so too")
 	require.Len(t, r.Problems, 1, "what does not work yet is no problem of its own")
@@ -186,7 +186,7 @@ func TestThreeMachinesAreServedByTheSameCommand(t *testing.T) {
 	// All roles of a machine are drained.
 	require.Contains(t, s.on(a, "host may-stop "+d+" --wait=2m"), d+" may stop")
 	require.Contains(t, s.on(a, "host drain "+d), d+" is safe to stop")
-	r, _ = status(t, "--data", s.data(a))
+	r, _ = runStatus(t, "--data", s.data(a))
 	require.Contains(t, r.Placement, d+" is drained and safe to stop", "its backend role too")
 	s.on(a, "host undrain "+d)
 	err = run([]string{"host", "remove", a, "--data", s.data(a)}, io.Discard, io.Discard, nil)
@@ -210,7 +210,7 @@ func TestThreeMachinesAreServedByTheSameCommand(t *testing.T) {
 	require.FileExists(t, filepath.Join(s.data(c), datadir.RejoinFile), "it gave no vote before it had caught up")
 	require.Equal(t, []string{"five"}, s.system(c, key).receive(1))
 	require.Eventually(t, func() bool {
-		r, _ := status(t, "--data", s.data(a))
+		r, _ := runStatus(t, "--data", s.data(a))
 		return r.Healthy && len(r.Hosts) == 4
 	}, patience, 100*time.Millisecond, "all is well")
 	s.kill(d)
@@ -267,7 +267,7 @@ func TestACellOfMachinesIsAdded(t *testing.T) {
 	s.await(e)
 	require.FileExists(t, filepath.Join(s.data(e), datadir.RejoinFile), "its manager gave no vote before it had caught up")
 	require.Eventually(t, func() bool {
-		r, _ := status(t, "--data", s.data(first[0]))
+		r, _ := runStatus(t, "--data", s.data(first[0]))
 		return r.Healthy && len(r.Hosts) == 6 && alive() == 3
 	}, patience, 100*time.Millisecond, "all is well")
 

@@ -15,6 +15,7 @@ import (
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/cmd/chasqui/datadir"
+	"chasqui/cmd/chasqui/status"
 	"chasqui/node/identity"
 	"chasqui/node/memdisk"
 	"chasqui/node/nodetest"
@@ -25,9 +26,9 @@ import (
 // untilMetadataHosts waits until exactly these hosts vote on the catalog, and all is well.
 func (s *served) untilMetadataHosts(asked string, want ...string) {
 	s.t.Helper()
-	var is report
+	var is status.Report
 	require.Eventually(s.t, func() bool {
-		is, _ = status(s.t, "--data", s.data(asked))
+		is, _ = runStatus(s.t, "--data", s.data(asked))
 		var names []string
 		for _, m := range is.Metadata {
 			names = append(names, m.ID)
@@ -154,7 +155,7 @@ func TestAReplacementThatDiesStopsNothing(t *testing.T) {
 	s.kill(c)
 	join(d, "metadata+all")
 	require.Eventually(t, func() bool {
-		r, _ := status(t, "--data", s.data(a))
+		r, _ := runStatus(t, "--data", s.data(a))
 		return strings.Contains(strings.Join(r.Placement, "\n"), "or is removed (chasqui host remove "+c+")")
 	}, patience, 200*time.Millisecond, "status says what the vote waits for")
 	s.kill(d)

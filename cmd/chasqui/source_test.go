@@ -21,7 +21,7 @@ import (
 // source is what the compiler knows of the packages of the commands, and of those that programs of others use.
 type source struct {
 	commands, others []*packages.Package
-	functions        map[string]function // by names such as main.statusCommand.Run
+	functions        map[string]function // by names such as status.Command.Run
 }
 
 // function is a function of a command's package.
@@ -41,7 +41,8 @@ func readSource(t *testing.T, folders ...string) *source {
 		}
 		return loaded
 	}
-	s.commands = load(".", "./commands/...", "./export", "./repair", "./cli", "../../node/real", "../../node/health")
+	s.commands = load(".", "./commands/...", "./export", "./repair", "./status", "./cli",
+		"../../node/real", "../../node/health")
 	s.others = load(folders...)
 	for _, p := range s.commands {
 		for _, file := range p.Syntax {

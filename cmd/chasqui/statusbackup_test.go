@@ -13,6 +13,7 @@ import (
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
+	"chasqui/cmd/chasqui/status"
 	"chasqui/metadata/catalog"
 )
 
@@ -24,9 +25,9 @@ func TestStatusAndMetricsKnowTheAgeOfTheLastBackup(t *testing.T) {
 	dev := devOf(t, "--slots=1")
 	start(t, dev.Listen, dev.run).create()
 	admin := load(t, dev.Data).Processes[0].Admin
-	look := func() *backupReport {
+	look := func() *status.Backup {
 		requireHealthy(t, dev.Data) // whatever the age is
-		r, _ := status(t, "--data", dev.Data, "--timeout", patience.String())
+		r, _ := runStatus(t, "--data", dev.Data, "--timeout", patience.String())
 		return r.Backup
 	}
 	require.Nil(t, look())

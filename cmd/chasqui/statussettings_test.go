@@ -49,7 +49,7 @@ func TestStatusNamesStoredSettingsThatAreRefusedToday(t *testing.T) {
 	}))
 	named := func(data string) (settings []string) {
 		requireHealthy(t, data)
-		r, _ := status(t, "--data", data, "--timeout", patience.String())
+		r, _ := runStatus(t, "--data", data, "--timeout", patience.String())
 		require.Empty(t, r.OutdatedNote)
 		for _, one := range r.Outdated {
 			settings = append(settings, one.Subject+", "+one.Setting)

@@ -26,6 +26,7 @@ import (
 
 	"chasqui/chaos/sdk"
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/status"
 	"chasqui/node"
 	"chasqui/node/localcluster"
 	"chasqui/node/nodetest"
@@ -200,8 +201,8 @@ func (s *system) receive(n int) []string {
 	return bodies
 }
 
-// status runs chasqui status and returns its report and exit code.
-func status(t *testing.T, args ...string) (report, int) {
+// runStatus runs chasqui status and returns its report and exit code.
+func runStatus(t *testing.T, args ...string) (status.Report, int) {
 	t.Helper()
 	var out bytes.Buffer
 	err := run(append([]string{"status", "-o", "json"}, args...), &out, io.Discard, nil)
@@ -211,7 +212,7 @@ func status(t *testing.T, args ...string) (report, int) {
 		require.ErrorAs(t, err, &exit)
 		code = int(exit)
 	}
-	var r report
+	var r status.Report
 	require.NoError(t, json.Unmarshal(out.Bytes(), &r))
 	return r, code
 }
@@ -220,7 +221,7 @@ func status(t *testing.T, args ...string) (report, int) {
 func requireHealthy(t *testing.T, data string) {
 	t.Helper()
 	require.EventuallyWithT(t, func(try *assert.CollectT) {
-		r, code := status(t, "--data", data)
+		r, code := runStatus(t, "--data", data)
 		assert.Equal(t, r.Healthy, code == 0)
 		require.True(try, r.Healthy, "%+v", r.Problems)
 	}, patience, 50*time.Millisecond)
@@ -268,7 +269,7 @@ func TestDevKeepsMessagesOverARestart(t *testing.T) {
 	second.stop()
 	requireNowhere(t, command.Data, canary)
 
-	_, code := status(t, "--data", command.Data)
+	_, code := runStatus(t, "--data", command.Data)
 	require.Equal(t, 1, code)
 	require.ErrorContains(t, devOf(t, "--data="+command.Data, "--slots=3").run(context.Background(), g), "give --slots 2")
 	up := upOf(t, "--data="+command.Data)
@@ -327,7 +328,7 @@ func TestUpSurvivesTheDeathOfEveryRole(t *testing.T) {
 	for _, p := range file.Of(localcluster.Metadata) {
 		members = append(members, p.RPC)
 	}
-	r, code := status(t, "--metadata", members[0]+","+members[1]+","+members[2])
+	r, code := runStatus(t, "--metadata", members[0]+","+members[1]+","+members[2])
 	require.Equal(t, 0, code)
 	require.Len(t, r.Hosts, 10, "hosts of all roles")
 	require.Len(t, r.Slots, 2)

@@ -42,7 +42,7 @@ func (s *Server) look(now time.Time) []health.Problem {
 				Text: "no replica leads; its messages cannot be used"})
 		}
 		if its.Changed && !its.Changing() && len(its.Replicas) == 1 && s.cfg.Replicas > 1 {
-			text := fmt.Sprintf("only %s has a copy; other hosts get one as soon as they are there", its.Replicas[0].HostID)
+			text := health.SoleReplicaText(its.Replicas[0].HostID)
 			problems = append(problems, health.Problem{Code: health.ReplicaMissing, Subject: subject, Text: text})
 		}
 		if difference := status.Disagreement(); difference != "" {

@@ -183,10 +183,14 @@ const feltKeep = 30 * time.Second
 
 const feltRemedy = "Read the logs of the frontends."
 
-// Headlines of notices.
+// Category classifies notices by the party that has the problem.
+type Category int
+
 const (
-	clientsRefused = "Clients are refused"
-	notDelivered   = "Messages are not delivered"
+	CategoryNone     Category = iota // the code is not a notice
+	CategoryClient                   // requests of a client are refused
+	CategoryDelivery                 // messages do not reach a subscriber or an application
+	CategoryIssuer                   // an issuer of tokens is unreachable
 )
 
 // kind is what all problems of one code have in common.
@@ -200,8 +204,8 @@ type kind struct {
 	felt bool
 	// keep is how long the problem stays after it was last noted, noteKeep if it is 0.
 	keep time.Duration
-	// headline is the verdict if a notice of this code is the worst problem.
-	headline string
+	// category is set if and only if the severity is Notice.
+	category Category
 	// remedy tells an operator what to do.
 	remedy string
 }
@@ -263,23 +267,23 @@ var kinds = map[Code]kind{
 	TopicLost: {severity: Warning, keep: lossKeep, remedy: "Remove the cause named above. Give the subscription a " +
 		"dead-letter queue (chasqui topic subscribe --dead-letter), or end it."},
 	// An election ends sooner.
-	DeliveryWaits: {severity: Notice, after: 5 * time.Second, headline: notDelivered,
+	DeliveryWaits: {severity: Notice, after: 5 * time.Second, category: CategoryDelivery,
 		remedy: "Remove the cause named above. The messages are then delivered, unless their retention has ended."},
-	DeliveryFails: {severity: Notice, after: 5 * time.Second, headline: notDelivered,
+	DeliveryFails: {severity: Notice, after: 5 * time.Second, category: CategoryDelivery,
 		remedy: "Read the log of the application. Messages are tried again until their attempts or their retention " +
 			"end, and only a dead-letter queue keeps them after that."},
-	ClientDenied: {severity: Notice, headline: clientsRefused,
+	ClientDenied: {severity: Notice, category: CategoryClient,
 		remedy: "Give the client the right in its own policy (chasqui policy attach), in that of the queue or topic, " +
 			"or in the trust policy of the role (chasqui role set). Or stop the client."},
-	ClientKeyRefused: {severity: Notice, headline: clientsRefused,
+	ClientKeyRefused: {severity: Notice, category: CategoryClient,
 		remedy: "Give the client a valid key (chasqui key create), and check its clock. If the client is not yours, " +
 			"it knows only the ID of the key, and gets nothing."},
-	ClientThrottled: {severity: Notice, headline: clientsRefused,
+	ClientThrottled: {severity: Notice, category: CategoryClient,
 		remedy: "Raise the limit (chasqui account set --help), or let the client ask for less."},
-	ClientRefused: {severity: Notice, headline: clientsRefused,
+	ClientRefused: {severity: Notice, category: CategoryClient,
 		remedy: "Correct the client's request, or create the queue or topic that it names. The client has the whole " +
 			"text of the error."},
-	IssuerUnreadable: {severity: Notice, headline: "Tokens of an issuer cannot be checked",
+	IssuerUnreadable: {severity: Notice, category: CategoryIssuer,
 		remedy: "Check that frontends reach the issuer, and trust its certificate (--issuer-ca). Keys that were read " +
 			"before stay in use for a day. The next attempt follows within a minute."},
 	RestoreUnfinished: {severity: Warning, byOthers: true,
@@ -363,11 +367,8 @@ func (c Code) Past() bool { return kinds[c].keep == lossKeep }
 // Unhealthy reports whether problems of the code make the cluster unhealthy.
 func (c Code) Unhealthy() bool { return c.Severity() != Notice && !c.Past() }
 
-// Headline returns what a notice of the code means, in a few words. It is "" for other codes.
-func (c Code) Headline() string { return kinds[c].headline }
-
-// OfClient reports whether problems of the code say that a client is refused.
-func (c Code) OfClient() bool { return kinds[c].headline == clientsRefused }
+// Category returns the category of a notice, and CategoryNone for other codes.
+func (c Code) Category() Category { return kinds[c].category }
 
 // ByOthers reports whether problems of the code are those of their subject, and not of the host that reports them.
 func (c Code) ByOthers() bool { return kinds[c].byOthers }

@@ -124,7 +124,7 @@ func TestEveryKindIsComplete(t *testing.T) {
 	for code, k := range kinds {
 		require.Contains(t, []Severity{Critical, Warning, Notice}, k.severity, code)
 		require.NotEmpty(t, k.remedy, code)
-		require.Equal(t, k.severity == Notice, k.headline != "", code)
+		require.Equal(t, k.severity == Notice, k.category != CategoryNone, code)
 		require.Equal(t, strings.ToLower(string(code)), string(code))
 	}
 	require.Equal(t, Critical, Code("of-a-later-version").Severity())

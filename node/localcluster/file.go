@@ -31,6 +31,8 @@ const (
 	Frontend = "frontend"
 	TLS      = "tls"
 	Balancer = "balancer"
+	// AllRoles is the role of a process that runs all other roles (chasqui serve).
+	AllRoles = "all"
 )
 
 // File is a local cluster.

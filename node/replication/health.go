@@ -34,8 +34,7 @@ func (r *Replica) watchFollowers(before []FollowerStatus) []FollowerStatus {
 		}
 		problems.Set(code, r.cfg.Name, text)
 	}
-	report(health.ReplicaMissing, silent, fmt.Sprintf("%d of %d replicas work: %s does not answer the leader",
-		1+len(now)-len(silent), 1+len(now), strings.Join(silent, " and ")))
+	report(health.ReplicaMissing, silent, health.SilentReplicasText(1+len(now), silent))
 	report(health.FollowerLags, stuck, strings.Join(stuck, " and ")+" is behind the leader and does not catch up")
 	return now
 }

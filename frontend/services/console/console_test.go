@@ -29,6 +29,7 @@ import (
 	"chasqui/frontend/peek"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
+	"chasqui/metadata/diagnosis"
 	"chasqui/node/health"
 )
 
@@ -778,63 +779,26 @@ func TestCustomersSeeNoOperatorsInTheActivity(t *testing.T) {
 	require.Equal(t, eventOf(e), eventFor(customer, e))
 }
 
-// A dead host and what follows from it are one problem.
-func TestOneIncidentIsOneProblem(t *testing.T) {
-	now := time.Now()
-	silent := health.Problem{Code: health.HostDown, Subject: "backend-1", Text: "it does not answer the other hosts",
-		Age: time.Minute}
-	lacks := func(slot string) health.Problem {
-		return health.Problem{Code: health.ReplicaMissing, Subject: slot,
-			Text: "2 of 3 replicas work: backend-1 does not answer the leader"}
-	}
-	full := health.Problem{Code: health.DiskFull, Text: "no room"}
-	for _, c := range []struct {
-		problems []health.Problem
-		want     string
-	}{
-		{[]health.Problem{silent}, "warning backend-1: it does not answer the other hosts. Clients are served."},
-		{[]health.Problem{lacks("slot-1"), silent, lacks("slot-2")},
-			"critical backend-1: it does not answer the other hosts. Clients are served. 2 slots lack a replica."},
-		{[]health.Problem{lacks("slot-1"), silent, {Code: health.NoLeader, Subject: "slot-2"}},
-			"critical backend-1: it does not answer the other hosts. " +
-				"1 slot has no leader: what needs them waits. 1 slot lacks a replica.\ncritical slot-2: "},
-		{[]health.Problem{silent, {Code: health.NoLeader, Subject: "slot-1"}, {Code: health.NoLeader, Subject: "slot-2"},
-			{Code: health.HostDown, Subject: "backend-3", Text: silent.Text, Age: time.Minute}},
-			"critical backend-1, backend-3: it does not answer the other hosts. " +
-				"No queue works, because no slot has a leader.\ncritical slot-1, slot-2: "},
-		{[]health.Problem{lacks("slot-1"), full}, "critical backend-2: no room\ncritical slot-1: " + lacks("").Text},
-	} {
-		findings := health.Findings{Now: now, HostCalled: func(name string) string {
-			if strings.HasPrefix(name, "backend-") {
-				return name
-			}
-			return ""
-		}}
-		findings.Add("backend-2", c.problems)
-		replicas := []metadata.ReplicaStatus{{HostID: "backend-1"}, {HostID: "backend-3"}}
-		findings = (&metadata.Status{Slots: []metadata.SlotStatus{{Replicas: replicas}, {}}}).Incidents(findings)
-		var got []string
-		for _, g := range findings.Groups() {
-			got = append(got, fmt.Sprintf("%s %s: %s", g.Severity, g.Places, g.Text))
-		}
-		require.Equal(t, c.want, strings.Join(got, "\n"))
-	}
-}
-
 // A customer sees the notices about its own programs. Only the root of an account sees those of other users.
 func TestCustomersSeeTheirOwnNotices(t *testing.T) {
-	all := []health.Finding{{Code: health.DiskFull, Severity: health.Critical, Subject: "1/orders"}}
-	for _, subject := range []string{"1/user/ann SendMessage q", "1/user/anna SendMessage q", "2/root SendMessage q"} {
-		all = append(all, health.Finding{Code: health.ClientDenied, Severity: health.Notice, Subject: subject})
+	const annSends, annaSends = "1/user/ann SendMessage q", "1/user/anna SendMessage q"
+	seenBy := func(p auth.Principal) (seen []string) {
+		d := diagnosis.New(time.Now(), nil)
+		d.AddProblems("f", health.Problem{Code: health.DiskFull, Subject: "1/orders"},
+			health.Problem{Code: health.DeliveryWaits, Subject: "arn:aws:sns:r:1:t:s", Text: "backend-1 is away"})
+		for _, subject := range []string{annSends, annaSends, "2/root SendMessage q"} {
+			d.AddProblems("f", health.Problem{Code: health.ClientDenied, Subject: subject, Text: subject})
+		}
+		d.RestrictTo(customerOf(p))
+		for _, f := range d.Findings() {
+			seen = append(seen, f.Text)
+		}
+		return seen
 	}
-	all = append(all, health.Finding{Code: health.DeliveryWaits, Severity: health.Notice,
-		Subject: "arn:aws:sns:r:1:t:s", Text: "backend-1 is away"})
-	waits := health.Finding{Code: health.DeliveryWaits, Severity: health.Notice, Subject: all[4].Subject,
-		Text: "messages wait", Remedy: "The operators of the service see the cause."}
 	ann, err := auth.NewKey("ANN", "secret", "1", "ann").Owner("secret")
 	require.NoError(t, err)
-	require.Equal(t, []health.Finding{all[1], waits}, feltBy(ann, all))
-	require.Equal(t, []health.Finding{all[1], all[2], waits}, feltBy(auth.Owner("1"), all))
+	require.Equal(t, []string{annSends, "messages wait"}, seenBy(ann))
+	require.Equal(t, []string{annSends, annaSends, "messages wait"}, seenBy(auth.Owner("1")))
 }
 
 // The page of the playground may run WebAssembly, and the pages of the console may not.

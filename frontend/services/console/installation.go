@@ -11,6 +11,7 @@ import (
 
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
+	"chasqui/metadata/diagnosis"
 	"chasqui/node/health"
 	"chasqui/node/hoststatus"
 	"chasqui/node/replicas"
@@ -194,7 +195,7 @@ func (h hostView) judge(problems []health.Problem) hostView {
 	h.State = hostWell
 	var texts []string
 	for _, p := range problems {
-		if p.Code.ByOthers() || !p.Code.Unhealthy() || p.Code.FeltByClients() {
+		if !diagnosis.IsReporterFault(p.Code) {
 			continue
 		}
 		h.State = hostTroubled

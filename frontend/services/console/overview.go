@@ -3,12 +3,11 @@ package console
 import (
 	"errors"
 	"slices"
-	"strings"
 	"time"
 
-	"chasqui/backend/partitions"
 	"chasqui/frontend/auth"
 	"chasqui/metadata"
+	"chasqui/metadata/diagnosis"
 	"chasqui/node/health"
 )
 
@@ -55,7 +54,7 @@ type verdictView struct {
 // overview shows whether all is well, and where to look.
 func (c *Console) overview(q *question) (any, error) {
 	view := &overviewView{Now: q.now.UnixMilli()}
-	status, served, findings, err := c.health(q)
+	status, served, d, err := c.diagnose(q)
 	if err != nil {
 		return nil, err
 	}
@@ -65,8 +64,8 @@ func (c *Console) overview(q *question) (any, error) {
 			view.Installation = c.watcher.see(status, q.now)
 		}
 	} else {
-		findings.List = feltBy(q.session.principal, findings.List)
-		served = metadata.Served{} // which is of all accounts
+		d.RestrictTo(customerOf(q.session.principal))
+		served = metadata.Served{} // the counts cover all accounts
 	}
 	view.numbers, err = c.tallies.latest(c, q)
 	switch {
@@ -76,25 +75,26 @@ func (c *Console) overview(q *question) (any, error) {
 		return nil, err
 	case err != nil:
 		view.Missing = "The numbers of the queues are missing. " + explain(err).Message
-		if len(findings.List) == 0 {
-			findings.List = []health.Finding{{Severity: health.Warning, Subject: "the queues", Text: "they cannot be counted"}}
+		if len(d.Findings()) == 0 {
+			d.AddFinding(diagnosis.Finding{Severity: health.Warning, Subject: "the queues", Text: "they cannot be counted"})
 		}
 	case c.scope(q) == "": // with queues that were never used
 		counted := *view.numbers
 		counted.Queues, view.numbers = max(counted.Queues, status.Queues), &counted
 	}
-	var concerns []partitions.Concern
+	var concerns []diagnosis.Concern
 	if view.numbers != nil {
 		concerns = view.Concerns
 	}
-	verdict := status.Judge(findings, served, partitions.WorstConcerns(concerns), len(concerns))
-	view.Verdict = verdictView{verdict.Text, verdict.Severity, verdict.When, millis(verdict.Since)}
-	view.Problems = problemsOf(status.Incidents(*findings))
+	verdict := d.Verdict(served, concerns)
+	view.Verdict = verdictView{verdict.Text(), verdict.Severity, verdict.When(), millis(verdict.Since)}
+	view.Problems = problemViews(d.Incidents())
 	return view, nil
 }
 
-// health asks how the installation is. Without the metadata hosts it is known what clients get from this frontend.
-func (c *Console) health(q *question) (*metadata.Status, metadata.Served, *health.Findings, error) {
+// diagnose returns the status of the cluster, the recent request counts and the diagnosis. If no metadata host answers,
+// the status is empty, and the counts and failures are those of this frontend.
+func (c *Console) diagnose(q *question) (*metadata.Status, metadata.Served, *diagnosis.Diagnosis, error) {
 	status, err := c.Cluster.Status(q.r.Context())
 	if err != nil && !errors.Is(err, metadata.ErrUnavailable) {
 		return nil, metadata.Served{}, nil, err
@@ -102,39 +102,20 @@ func (c *Console) health(q *question) (*metadata.Status, metadata.Served, *healt
 	if err != nil {
 		status = &metadata.Status{}
 	}
-	findings := &health.Findings{Now: q.now, HostCalled: func(name string) string { return hostCalled(status, name) }}
+	d := diagnosis.New(q.now, func(name string) string { return hostID(status, name) })
 	if err == nil {
-		status.Report(findings)
-		status.Advise(findings)
-		return status, status.Served(), findings, nil
+		d.AddStatus(status)
+		return status, diagnosis.Served(status), d, nil
 	}
 	own := slices.DeleteFunc(c.host.Problems.Problems(), func(p health.Problem) bool { return !p.Code.FeltByClients() })
-	findings.Add("", append(own, health.Problem{Code: health.MetadataUnreachable, Subject: "the metadata hosts",
-		Text: "none of them answers", Age: health.UnknownAge}))
-	return status, c.API.Served(), findings, nil
+	d.AddProblems("", own...)
+	d.AddProblems("", health.Problem{Code: health.MetadataUnreachable, Subject: "the metadata hosts",
+		Text: "none of them answers", Age: diagnosis.UnknownAge})
+	return status, c.API.Served(), d, nil
 }
 
-// feltBy returns what a customer may know of problems: that the service does not do what it should with the account's
-// queues, and that its own programs fail. The causes in the service are of no use to customers, and may name hosts.
-func feltBy(customer auth.Principal, all []health.Finding) (felt []health.Finding) {
-	account := customer.Account()
-	for _, f := range all {
-		own := strings.HasPrefix(f.Subject, account+"/") || strings.Contains(f.Subject, ":"+account+":")
-		switch {
-		case f.Code.FeltByClients() && (f.Subject == "" || own):
-			f.Text, _, _ = strings.Cut(f.Text, ":")
-			f.Text += ". The fault is in the service, and not in your programs."
-			f.Remedy = "Clients may repeat their requests. The operators of the service see the cause."
-		case !own:
-			continue
-		case f.Code == health.DeliveryWaits || f.Code == health.DeliveryFails && !customer.Root():
-			f.Text, f.Remedy = "messages wait", "The operators of the service see the cause."
-		case f.Severity != health.Notice, !customer.Root() && !strings.HasPrefix(f.Subject, customer.Name()+" "):
-			continue
-		}
-		felt = append(felt, f)
-	}
-	return felt
+func customerOf(p auth.Principal) diagnosis.Customer {
+	return diagnosis.Customer{Account: p.Account(), Principal: p.Name(), Root: p.Root()}
 }
 
 func millis(at *time.Time) int64 {
@@ -152,18 +133,18 @@ func (c *Console) scope(q *question) string {
 	return q.session.principal.Account()
 }
 
-// problemsOf returns problems for a page.
-func problemsOf(findings health.Findings) []problemView {
-	list := []problemView{}
-	for _, g := range findings.Groups() {
-		list = append(list, problemView{g.Code, g.Severity, g.Places, g.Text, g.Remedy, g.Code.FeltByClients(),
-			g.Code.OfClient(), millis(g.Since)})
+// problemViews converts incidents for a page. The result is not nil.
+func problemViews(incidents []diagnosis.Incident) []problemView {
+	views := []problemView{}
+	for _, i := range incidents {
+		views = append(views, problemView{i.Code, i.Severity, i.Places, i.Text, i.Remedy, i.Code.FeltByClients(),
+			i.Code.Category() == health.CategoryClient, millis(i.Since)})
 	}
-	return list
+	return views
 }
 
-// hostCalled returns the id of the host that has a name or an address, or "".
-func hostCalled(status *metadata.Status, name string) string {
+// hostID returns the ID of the host with the given name or address, or "".
+func hostID(status *metadata.Status, name string) string {
 	for _, m := range status.Members {
 		if m.ID == name || m.Address == name {
 			return m.ID

@@ -14,6 +14,7 @@ import (
 	"chasqui/frontend/protocol"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
+	"chasqui/metadata/diagnosis"
 )
 
 const (
@@ -113,19 +114,19 @@ func (c *Console) groupsOf(q *question, record *catalog.Queue) ([]groupView, err
 
 type detailView struct {
 	queueView
-	Concern    *partitions.Concern `json:"concern"`   // why a person should look at it; nil if it does well
-	Expired    uint64              `json:"expired"`   // messages that no consumer received in time
-	ExpiredAt  int64               `json:"expiredAt"` // when the latest did
-	Busy       []groupView         `json:"busy"`
-	Now        int64               `json:"now"`
-	History    graph               `json:"history"`
-	URL        string              `json:"url"`
-	Created    int64               `json:"created"`
-	Attributes map[string]string   `json:"attributes"`
-	Limits     map[string]int      `json:"limits"` // of attributes that are numbers
-	Tags       map[string]string   `json:"tags"`
-	Sources    []string            `json:"sources"`
-	Task       *taskView           `json:"task"`
+	Concern    *diagnosis.Concern `json:"concern"`   // why a person should look at it; nil if it does well
+	Expired    uint64             `json:"expired"`   // messages that no consumer received in time
+	ExpiredAt  int64              `json:"expiredAt"` // when the latest did
+	Busy       []groupView        `json:"busy"`
+	Now        int64              `json:"now"`
+	History    graph              `json:"history"`
+	URL        string             `json:"url"`
+	Created    int64              `json:"created"`
+	Attributes map[string]string  `json:"attributes"`
+	Limits     map[string]int     `json:"limits"` // of attributes that are numbers
+	Tags       map[string]string  `json:"tags"`
+	Sources    []string           `json:"sources"`
+	Task       *taskView          `json:"task"`
 }
 
 // queue shows one queue with its settings, as the SQS API tells them.
@@ -183,7 +184,7 @@ func (c *Console) queue(q *question) (any, error) {
 	}
 	view.queueView, view.Expired, view.ExpiredAt = c.view(view.Now, &counts), counts.Missed, counts.ExpiredMs
 	courses, _ := partitions.QueueTrends(q.r.Context(), c.Queues, slotsOf(record), view.Now, found) // as for the overview
-	if concerns := partitions.Concerns(view.Now, courses); len(concerns) > 0 {
+	if concerns := diagnosis.Concerns(view.Now, courses); len(concerns) > 0 {
 		view.Concern = &concerns[0]
 	}
 	view.History = c.graphOf(q, c.Records.Slots(), &graphed{

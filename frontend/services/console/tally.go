@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"chasqui/backend/partitions"
+	"chasqui/metadata/diagnosis"
 	"chasqui/node"
 )
 
@@ -39,7 +40,7 @@ type numbers struct {
 	Busiest     []queueView `json:"busiest"`
 	DeadLetters []queueView `json:"deadLetters"`
 	// Concerns say which queues a person should look at.
-	Concerns []partitions.Concern `json:"concerns"`
+	Concerns []diagnosis.Concern `json:"concerns"`
 }
 
 // tallies keep the numbers of the queues for the overview. Very many queues take a while to count, but what is wrong
@@ -159,7 +160,7 @@ func (c *Console) count(q *question) (*numbers, error) {
 	found.History = c.graphOf(q, slots, &graphed{
 		account: account, without: slices.Sorted(maps.Keys(without)), visible: found.Totals.Visible,
 	})
-	found.Concerns = append([]partitions.Concern{}, partitions.Concerns(nowMs, courses)...)
+	found.Concerns = append([]diagnosis.Concern{}, diagnosis.Concerns(nowMs, courses)...)
 	rows := c.rows(nowMs, notable)
 	found.Busiest = firstRows(rows, func(v *queueView) float64 { return v.Sent + v.Received })
 	// Dead letters always age, so their queues may be the first ones. They have a list of their own.

@@ -14,6 +14,7 @@ import (
 	"chasqui/frontend/protocol"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
+	"chasqui/metadata/diagnosis"
 )
 
 const (
@@ -85,7 +86,7 @@ func (c *Console) topics(q *question) (any, error) {
 		return nil, err
 	}
 	for i := range rows {
-		rows[i].Problem = status.TopicProblem(c.topicARN(account, rows[i].Name) + ":")
+		rows[i].Problem = diagnosis.TopicProblem(status, c.topicARN(account, rows[i].Name)+":")
 	}
 	return map[string]any{"rows": rows, "more": next != ""}, nil
 }
@@ -201,7 +202,8 @@ func (c *Console) subscriptions(q *question, topic string, records []*catalog.Qu
 		if counted := counts[record.ID]; counted != nil && !views[i].Pending {
 			views[i].Waiting, views[i].Oldest = messagesIn(counted), counted.OldestSentMs
 		}
-		if views[i].Problem = status.TopicProblem(views[i].ARN); views[i].Problem == "" && views[i].Protocol == "sqs" {
+		views[i].Problem = diagnosis.TopicProblem(status, views[i].ARN)
+		if views[i].Problem == "" && views[i].Protocol == "sqs" {
 			if views[i].Problem, err = c.whyRefused(q, topic, record.Account, views[i].Endpoint); err != nil {
 				return nil, err
 			}

@@ -17,6 +17,7 @@ import (
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/metadata"
+	"chasqui/metadata/diagnosis"
 	"chasqui/node"
 	"chasqui/node/rpc"
 )
@@ -193,7 +194,7 @@ type top struct {
 	at     time.Time // of the latest look
 	before map[uint64]queue.Counters
 
-	concerns   []partitions.Concern
+	concerns   []diagnosis.Concern
 	concernsAt time.Time // when they were looked for
 
 	live  *cli.Live
@@ -233,7 +234,7 @@ func (t *top) look(ctx context.Context, now time.Time, count int) ([]topLine, st
 	}
 	t.at, t.before = now, seen
 	if now.Sub(t.concernsAt) >= topAttention {
-		if t.concerns, err = partitions.CurrentConcerns(ctx, t.queues, t.slots, t.selection, now); err != nil {
+		if t.concerns, err = diagnosis.CurrentConcerns(ctx, t.queues, t.slots, t.selection, now); err != nil {
 			return nil, "", err
 		}
 		t.concernsAt = now

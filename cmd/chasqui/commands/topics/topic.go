@@ -23,6 +23,7 @@ import (
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
+	"chasqui/metadata/diagnosis"
 )
 
 // Command are the commands about topics. They speak the API of SNS, and that of SQS for the queues of subscribers.
@@ -209,7 +210,7 @@ func (c *showCommand) countWaiting(ctx context.Context, g *cli.Global, topic *De
 		if one.Pending {
 			continue
 		}
-		one.Problem = cmp.Or(status.TopicProblem(one.ARN), one.Problem)
+		one.Problem = cmp.Or(diagnosis.TopicProblem(status, one.ARN), one.Problem)
 		for _, q := range found {
 			if strings.HasSuffix(q.Name, access.QueueName(one.ARN)) {
 				waiting += q.Visible + q.InFlight + q.Delayed
@@ -219,7 +220,7 @@ func (c *showCommand) countWaiting(ctx context.Context, g *cli.Global, topic *De
 	}
 	for _, q := range found {
 		_, id := catalog.ParseTopicRecord(q.Name)
-		if problem := status.TopicProblem(topic.ARN + ":" + id); id != "" && problem != "" {
+		if problem := diagnosis.TopicProblem(status, topic.ARN + ":" + id); id != "" && problem != "" {
 			if record, err := admin.Client.GetQueue(ctx, q.Account, q.Name); err == nil {
 				topic.explainPending(record, problem)
 			}

@@ -1,4 +1,4 @@
-package main
+package status
 
 import (
 	"context"
@@ -49,7 +49,7 @@ func recordRules(protected bool) []recordRule {
 }
 
 // askSettings looks for stored settings that would be refused today.
-func (c *statusCommand) askSettings(host node.Host, service *metadata.Client, r *report) {
+func (c *Command) askSettings(host node.Host, service *metadata.Client, r *Report) {
 	ctx, cancel := context.WithTimeout(host.Tasks.Context(), c.Timeout)
 	defer cancel()
 	identities, err := access.Identities(ctx, service)
@@ -69,7 +69,7 @@ func (c *statusCommand) askSettings(host node.Host, service *metadata.Client, r 
 	}
 }
 
-func (r *report) checkIdentity(i *catalog.Identity) {
+func (r *Report) checkIdentity(i *catalog.Identity) {
 	subject := "user " + i.User
 	if i.Role() != "" {
 		subject = "role " + i.Role()
@@ -80,7 +80,7 @@ func (r *report) checkIdentity(i *catalog.Identity) {
 	}
 }
 
-func (r *report) checkRecord(record *catalog.Queue, rules []recordRule) {
+func (r *Report) checkRecord(record *catalog.Queue, rules []recordRule) {
 	subject := catalog.DisplayName(record.Name)
 	if subject == record.Name {
 		subject = "queue " + subject
@@ -90,14 +90,14 @@ func (r *report) checkRecord(record *catalog.Queue, rules []recordRule) {
 	}
 }
 
-func (r *report) addOutdated(account, subject, setting string, refusal error) {
+func (r *Report) addOutdated(account, subject, setting string, refusal error) {
 	if refusal != nil {
 		r.Outdated = append(r.Outdated, outdatedReport{account, subject, setting, refusal.Error()})
 	}
 }
 
 // outdated returns the lines about such settings for people.
-func (r *report) outdated() string {
+func (r *Report) outdated() string {
 	var text strings.Builder
 	if len(r.Outdated) > 0 {
 		text.WriteString("\nSTORED SETTINGS THAT WOULD BE REFUSED TODAY\n")

@@ -1,15 +1,25 @@
-package partitions
+package diagnosis
 
 import (
 	"context"
 	"testing"
 	"time"
 
-	"chasqui/backend"
-	"chasqui/backend/queue"
-
 	"github.com/stretchr/testify/require"
+
+	"chasqui/backend"
+	"chasqui/backend/partitions"
+	"chasqui/backend/queue"
+	"chasqui/metadata"
 )
+
+type QueueTrend = partitions.QueueTrend
+
+// withTries sets a field that a literal cannot set.
+func withTries(c QueueTrend, tries uint64, fromMs int64) QueueTrend {
+	c.Tries, c.FailsFromMs = tries, fromMs
+	return c
+}
 
 func TestConcernsSayWhatAPersonShouldKnow(t *testing.T) {
 	const now = int64(1_000_000_000_000)
@@ -42,12 +52,11 @@ func TestConcernsSayWhatAPersonShouldKnow(t *testing.T) {
 			Visible: 260, OldestSentMs: ago(4 * time.Minute), Paused: true, Over: time.Minute, Growth: 60, Sent: 60,
 		}, "q is paused: 260 wait, the oldest for 4 min"},
 		{"paused and empty", QueueTrend{Paused: true}, "q is paused"},
-		{"every message fails", QueueTrend{
+		{"every message fails", withTries(QueueTrend{
 			Visible: 40, InFlight: 3, OldestSentMs: ago(time.Minute), HeardMs: now, Over: time.Minute, Growth: 60, Sent: 70,
-			Received: 200, DeadLetters: 10, Receives: 5000, failure: failure{FailsFromMs: ago(time.Minute), Tries: 200},
-		}, "q: every message fails since " + clock(ago(time.Minute)) + ", 40 wait"},
-		{"all failed, and none is left to try", QueueTrend{HeardMs: now, Over: time.Minute, failure: failure{Tries: 200}},
-			""},
+			Received: 200, DeadLetters: 10, Receives: 5000,
+		}, 200, ago(time.Minute)), "q: every message fails since " + clock(ago(time.Minute)) + ", 40 wait"},
+		{"all failed, and none is left to try", withTries(QueueTrend{HeardMs: now, Over: time.Minute}, 200, 0), ""},
 		{"messages leave when they are received", QueueTrend{Over: time.Minute, Sent: 70, Received: 70}, ""},
 		{"all are being worked on", QueueTrend{InFlight: 70, Over: time.Minute, Growth: 70, Sent: 70, Received: 70}, ""},
 		{"one message without a consumer", QueueTrend{Visible: 1, OldestSentMs: ago(5 * time.Minute), Over: time.Minute},
@@ -65,8 +74,8 @@ func TestConcernsSayWhatAPersonShouldKnow(t *testing.T) {
 		}, ""},
 		{"a consumer needs as long for each message", QueueTrend{Served: true, HeardMs: ago(time.Minute), Pause: time.Minute,
 			Visible: 40, InFlight: 1, OldestSentMs: ago(time.Hour), Over: time.Minute}, ""},
-		{"a consumer that comes now and then", QueueTrend{Visible: 4, OldestSentMs: ago(4 * time.Minute), Over: time.Minute},
-			""},
+		{"a consumer that comes now and then", QueueTrend{Visible: 4, OldestSentMs: ago(4 * time.Minute),
+			Over: time.Minute}, ""},
 		{"a consumer that works on a message", QueueTrend{Visible: 4, InFlight: 1, OldestSentMs: ago(time.Hour),
 			Over: time.Minute}, ""},
 		{"old, although it shrinks", QueueTrend{
@@ -82,9 +91,9 @@ func TestConcernsSayWhatAPersonShouldKnow(t *testing.T) {
 		{"fails", QueueTrend{Over: time.Minute, DeadLetters: 12, Receives: 100}, "q: 12 % of receives end in dead letters"},
 		{"does not fail any more", QueueTrend{Over: time.Minute, DeadLetters: 12, Receives: 100, Recovered: true}, ""},
 		{"fails now and then", QueueTrend{Over: time.Minute, DeadLetters: 50, Receives: 10_000}, ""},
-		{"unread messages will expire",
-			QueueTrend{Visible: 200, OldestSentMs: ago(80 * time.Hour), RetentionMs: 96 * 3_600_000,
-				Over: time.Minute}, "q has no consumer: 200 wait, the oldest for 3 days, and the oldest expires in 16 h"},
+		{"unread messages will expire", QueueTrend{Visible: 200, OldestSentMs: ago(80 * time.Hour),
+			RetentionMs: 96 * 3_600_000,
+			Over:        time.Minute}, "q has no consumer: 200 wait, the oldest for 3 days, and the oldest expires in 16 h"},
 		{"messages will expire whose consumer has stopped", QueueTrend{
 			Served: true, HeardMs: ago(50 * time.Second), Visible: 200, OldestSentMs: ago(50 * time.Second),
 			RetentionMs: 60_000, Over: time.Minute,
@@ -135,11 +144,11 @@ func TestAClockThatIsAheadStopsNoConsumer(t *testing.T) {
 	for _, ahead := range []time.Duration{0, 45 * time.Second, 5 * time.Minute} {
 		from := observed{nowMs: nowMs, consumer: backend.QueueWork{Known: 1, LastMs: nowMs},
 			changes: func(*backend.PastRequest, int) queue.Change { return queue.Change{Sent: 5, Received: 5, Deleted: 5} }}
-		found := []QueueStats{{ID: 7, Name: "q", Stats: queue.Stats{Visible: 1, OldestSentMs: nowMs - 1000}}}
+		found := []partitions.QueueStats{{ID: 7, Name: "q", Stats: queue.Stats{Visible: 1, OldestSentMs: nowMs - 1000}}}
 		asked := nowMs + ahead.Milliseconds()
-		courses, err := QueueTrends(t.Context(), from, nil, asked, found)
+		trends, err := partitions.QueueTrends(t.Context(), from, nil, asked, found)
 		require.NoError(t, err)
-		require.Empty(t, Concerns(asked, courses), ahead)
+		require.Empty(t, Concerns(asked, trends), ahead)
 	}
 }
 
@@ -154,7 +163,8 @@ type observed struct {
 	nowMs    int64 // of the hosts, which know nothing of later steps; 0 if it is that of the question
 }
 
-func (observed) TopQueues(context.Context, []uint16, Selection, queue.Column, int) ([]QueueStats, queue.Sum, error) {
+func (observed) TopQueues(context.Context, []uint16, partitions.Selection, queue.Column,
+	int) ([]partitions.QueueStats, queue.Sum, error) {
 	return nil, queue.Sum{}, nil
 }
 
@@ -182,14 +192,16 @@ func TestAMessageThatComesBackIsNamed(t *testing.T) {
 				return queue.Change{Sent: 10, Received: 11, Deleted: 10}
 			}}
 		stats := queue.Stats{InFlight: 1, OldestSentMs: since}
-		courses, err := QueueTrends(t.Context(), from, nil, now, []QueueStats{{ID: 7, Name: "q", FIFO: c.fifo, Stats: stats}})
+		trends, err := partitions.QueueTrends(t.Context(), from, nil, now,
+			[]partitions.QueueStats{{ID: 7, Name: "q", FIFO: c.fifo, Stats: stats}})
 		require.NoError(t, err)
-		concerns, said := Concerns(now, courses), ""
+		concerns, said := Concerns(now, trends), ""
 		for i := range concerns {
 			said += concerns[i].String()
 		}
 		require.Equal(t, c.want, said)
-		require.Equal(t, c.fifo && c.want != "", WorstConcerns(concerns).Text != "", "only a blocked group is the headline")
+		require.Equal(t, c.fifo && c.want != "", newDiagnosis().Verdict(metadata.Served{}, concerns).Kind == QueueStalled,
+			"only a blocked group is the headline")
 	}
 }
 
@@ -212,7 +224,7 @@ func (o observed) Past(_ context.Context, asked *backend.PastRequest) (*backend.
 }
 
 // The changes are those of steps of ten seconds, of which the last one ends now. 400 messages wait then.
-func TestTheCourseOfAQueue(t *testing.T) {
+func TestTheTrendOfAQueue(t *testing.T) {
 	const nowMs = int64(1_000_000_080_000 - 1)
 	done := queue.Change{Sent: 5, Received: 5, Deleted: 5}
 	idle := queue.Change{Sent: 5, Visible: 5, Messages: 5}
@@ -284,19 +296,20 @@ func TestTheCourseOfAQueue(t *testing.T) {
 		}, "every message fails since " + clock(nowMs+1-30_000_000)},
 	} {
 		from := observed{changes: func(asked *backend.PastRequest, step int) (sum queue.Change) {
-			each := int(asked.Step / trendStep)
+			each := int(asked.Step / (10 * time.Second))
 			for ago := (asked.Steps - 1 - step) * each; ago < (asked.Steps-step)*each; ago++ {
 				change := c.ended(ago)
 				sum.Add(&change)
 			}
 			return sum
 		}}
-		courses, err := QueueTrends(t.Context(), from, nil, nowMs, []QueueStats{{ID: 7, Name: "q", Stats: queue.Stats{
-			Visible: 400, OldestSentMs: nowMs - 50_000,
-		}}})
+		trends, err := partitions.QueueTrends(t.Context(), from, nil, nowMs,
+			[]partitions.QueueStats{{ID: 7, Name: "q", Stats: queue.Stats{
+				Visible: 400, OldestSentMs: nowMs - 50_000,
+			}}})
 		require.NoError(t, err)
 		text := ""
-		for _, concern := range Concerns(nowMs, courses) {
+		for _, concern := range Concerns(nowMs, trends) {
 			text = concern.String()
 		}
 		if c.want == "" {

@@ -1,4 +1,4 @@
-package main
+package status
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"chasqui/backend"
 	"chasqui/backend/partitions"
 	"chasqui/metadata"
+	"chasqui/metadata/diagnosis"
 	"chasqui/node"
 	"chasqui/node/rpc"
 )
@@ -23,7 +24,7 @@ type attentionReport struct {
 }
 
 // askQueues looks for queues that need attention. If their hosts do not answer, the problems say so.
-func (c *statusCommand) askQueues(host node.Host, client *rpc.Client, service *metadata.Client, r *report) {
+func (c *Command) askQueues(host node.Host, client *rpc.Client, service *metadata.Client, r *Report) {
 	ctx, cancel := context.WithTimeout(host.Tasks.Context(), c.Timeout)
 	defer cancel()
 	cache, err := metadata.NewCache(host, service, metadata.DefaultCacheConfig())
@@ -37,15 +38,15 @@ func (c *statusCommand) askQueues(host node.Host, client *rpc.Client, service *m
 	}
 	queues := partitions.NewClient(host, cache, backend.NewClient(host, client, cache))
 	defer queues.Close()
-	found, err := partitions.CurrentConcerns(ctx, queues, slots, partitions.Selection{}, host.Clock.Now())
-	r.counted, r.worst = err == nil, partitions.WorstConcerns(found)
+	found, err := diagnosis.CurrentConcerns(ctx, queues, slots, partitions.Selection{}, host.Clock.Now())
+	r.queuesChecked, r.concerns = err == nil, found
 	for i := range found {
 		r.Attention = append(r.Attention, attentionReport{found[i].Account, found[i].Queue, found[i].String()})
 	}
 }
 
 // attention returns the sentences about queues for people.
-func (r *report) attention() string {
+func (r *Report) attention() string {
 	if len(r.Attention) == 0 {
 		return ""
 	}

@@ -1,0 +1,75 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"chasqui/cmd/chasqui/cli"
+	"chasqui/metadata/diagnosis"
+	"chasqui/node/health"
+	"chasqui/node/localcluster"
+)
+
+// hostID returns the ID of the host with the given name or address, or "".
+func (r *Report) hostID(name string) string {
+	owner := localcluster.OwnerOf(name)
+	for _, h := range r.Hosts {
+		if name != "" && (name == h.ID || owner != "" && owner == h.ID || name == h.Address || name == h.RPC) {
+			return h.ID
+		}
+	}
+	return r.frontendIDs[name]
+}
+
+// conclude copies the results of the diagnosis into the report. All answers must have been added.
+func (r *Report) conclude() {
+	unhealthy := r.diagnosis.UnhealthyHosts()
+	for i := range r.Hosts {
+		h := &r.Hosts[i]
+		if code, found := unhealthy[h.ID]; found && h.Healthy {
+			h.Healthy, h.Detail = false, fmt.Sprintf("%s; %s", code, h.Detail)
+		}
+	}
+	r.diagnosis.DropSymptoms()
+	r.Verdict, r.Problems, r.Healthy = r.headline(), r.diagnosis.Findings(), r.diagnosis.Healthy()
+}
+
+// headline renders the verdict with its start time.
+func (r *Report) headline() string {
+	verdict := r.diagnosis.Verdict(r.Served, r.concerns)
+	switch {
+	case verdict.Kind == diagnosis.AllWell && !r.queuesChecked:
+		return "All hosts are well"
+	case verdict.Since == nil:
+		return verdict.Text()
+	}
+	return verdict.Text() + cmp.Or(verdict.When(), " since ") + since(*verdict.Since, r.now)
+}
+
+// since says when something began, and how long ago that is.
+func since(began, now time.Time) string {
+	return fmt.Sprintf("%s (%s)", began.Local().Format(time.DateTime), now.Sub(began).Round(time.Second))
+}
+
+// problems renders each incident with its remedy.
+func (r *Report) problems(paint painter) string {
+	var text strings.Builder
+	for _, p := range r.diagnosis.Incidents() {
+		began := ""
+		if p.Since != nil {
+			began = ", since " + since(*p.Since, r.now)
+		}
+		colour := cli.Yellow
+		if p.Severity == health.Critical {
+			colour = cli.Red
+		}
+		title := fmt.Sprintf("%s %s: %s%s", strings.ToUpper(string(p.Severity)), p.Code, p.Places, began)
+		fmt.Fprintf(&text, "\n%s\n  %s\n", paint(colour, title), p.Text)
+		if p.Remedy != "" {
+			fmt.Fprintf(&text, "  What to do: %s\n", p.Remedy)
+		}
+	}
+	return text.String()
+}

@@ -1,0 +1,173 @@
+// Package status is the command "chasqui status". It queries the hosts of a cluster, passes their answers to package
+// metadata/diagnosis, and prints the result as tables or as JSON.
+package status
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"chasqui/cmd/chasqui/cli"
+	"chasqui/metadata"
+	"chasqui/metadata/catalog"
+	"chasqui/metadata/diagnosis"
+	"chasqui/node"
+	"chasqui/node/health"
+	"chasqui/node/hoststatus"
+	"chasqui/node/localcluster"
+	"chasqui/node/rpc"
+)
+
+// exitUnhealthy is the exit code if the cluster is unhealthy.
+const exitUnhealthy cli.Reported = 1
+
+// Command has the flags of "chasqui status".
+type Command struct {
+	cli.ClusterFlags `embed:""`
+	Watch            bool          `help:"Refresh the output until Ctrl-C, on a terminal." short:"w"`
+	Output           string        `help:"Output format: table or json." short:"o" enum:"table,json" default:"table"`
+	Timeout          time.Duration `group:"connection" help:"How long to wait for each host." default:"2s"`
+}
+
+// Help is shown by chasqui status --help.
+func (*Command) Help() string {
+	return `Shows each problem, how long it has lasted, and what to do. The exit code is 1 if the cluster is unhealthy.
+Notices about clients and subscribers do not change it. With -o json each problem has a code for scripts and alerts.
+
+Examples:
+
+    chasqui status
+    chasqui status --watch
+    chasqui status --data /tmp/cluster -o json
+    chasqui status --metadata 127.0.0.1:9351,127.0.0.1:9352,127.0.0.1:9353`
+}
+
+// Run asks every host of a cluster and shows the answers.
+func (c *Command) Run(g *cli.Global) error {
+	r, err := c.collect(g)
+	if _, _, terminal := cli.TerminalSize(g.Stdout); err == nil && c.Watch && terminal && c.Output == "table" {
+		r, err = c.watch(g, r)
+	} else if err == nil {
+		err = r.print(g.Stdout, c.Output)
+	}
+	if err == nil && !r.Healthy {
+		return exitUnhealthy
+	}
+	return err
+}
+
+// collect queries every host of the cluster.
+func (c *Command) collect(g *cli.Global) (*Report, error) {
+	cluster, err := c.Connect(g, "status")
+	if err != nil {
+		return nil, err
+	}
+	host := cluster.Host
+	defer host.Tasks.Stop()
+	client := rpc.NewClient(host, rpc.DefaultConfig())
+	defer client.Close()
+	var hosts []hostReport
+	for _, p := range cluster.Processes {
+		hosts = append(hosts, hostReport{Role: p.Role, ID: p.ID, Zone: p.Zone, Address: p.Address, RPC: p.RPC, Admin: p.Admin,
+			PID: p.PID, Restarts: p.Restarts})
+	}
+	r := newReport(host.Clock.Now(), hosts)
+	service := metadata.NewClient(host, client, cluster.Metadata)
+	cluster.AskWhoIsKnown(service.Known)
+	if err := c.askMetadata(service, cluster.Metadata(), r); err != nil {
+		return nil, err
+	}
+	c.askHosts(host, client, r)
+	if r.Level > 0 && !c.Watch { // these queries are too expensive to repeat each second
+		questions := []func(){func() { c.askQueues(host, client, service, r) }, func() { c.askSettings(host, service, r) }}
+		host.Tasks.Each("ask-cluster", len(questions), func(i int) { questions[i]() })
+	}
+	r.conclude()
+	return r, nil
+}
+
+// askMetadata fills in what the metadata hosts know. With --metadata the hosts come from there too. The error says
+// that this program cannot judge the cluster.
+func (c *Command) askMetadata(service *metadata.Client, addresses []string, r *Report) error {
+	ctx, cancel := context.WithTimeout(context.Background(), c.Timeout)
+	defer cancel()
+	status, err := service.Status(ctx)
+	if errors.Is(err, rpc.ErrTooOld) {
+		return cli.Failed(err)
+	}
+	if err != nil {
+		r.diagnosis.AddProblems("", health.Problem{Code: health.MetadataUnreachable,
+			Text: "no metadata host answers: " + rpc.Reason(err), Age: diagnosis.UnknownAge})
+		if r.Hosts == nil {
+			for _, address := range addresses {
+				r.Hosts = append(r.Hosts, hostReport{Role: localcluster.Metadata, Address: address, RPC: address})
+			}
+		}
+		return nil
+	}
+	r.Served = diagnosis.Served(status)
+	r.Queues, r.Level, r.LevelNote = status.Queues, status.Level, status.LevelNote
+	if status.BackupMs != 0 {
+		began := time.UnixMilli(status.BackupMs).UTC()
+		r.Backup = &Backup{Began: began, AgeSeconds: int64(max(0, r.now.Sub(began)/time.Second))}
+	}
+	r.addMembers(status.Members)
+	r.addSlots(status.Slots)
+	r.Placement = status.Placement
+	if r.Hosts == nil {
+		r.addHosts(status)
+	}
+	r.addEdge(status.Edge)
+	r.addVitals(status)
+	r.diagnosis.AddStatus(status)
+	for i := range status.Cells {
+		if cell := &status.Cells[i]; cell.State != catalog.CellRemoved {
+			r.Cells = append(r.Cells, cellReport{ID: cell.ID, State: cell.State.String(), Partitions: cell.Partitions,
+				Used: cell.Use.Percent, MostUsed: cell.Use.What})
+		}
+	}
+	return nil
+}
+
+// askHosts queries the health of all hosts concurrently.
+func (c *Command) askHosts(host node.Host, client *rpc.Client, r *Report) {
+	problems := make([][]health.Problem, len(r.Hosts))
+	host.Tasks.Each("ask-host", len(r.Hosts), func(i int) {
+		line := &r.Hosts[i]
+		if line.RPC == "" {
+			return // known by its heartbeats
+		}
+		ctx, cancel := context.WithTimeout(host.Tasks.Context(), c.Timeout)
+		defer cancel()
+		problems[i] = line.recordAnswer(hoststatus.Ask(ctx, client, line.RPC))
+	})
+	for i, line := range r.Hosts {
+		r.diagnosis.AddProblems(line.ID, problems[i]...)
+	}
+}
+
+// recordAnswer stores the answer of a host and returns the host's problems. An answer with another ID comes from
+// another process, so the expected host counts as down.
+func (h *hostReport) recordAnswer(status hoststatus.Status, err error) []health.Problem {
+	problem := func(code health.Code) []health.Problem {
+		return []health.Problem{{Code: code, Subject: cmp.Or(h.ID, h.RPC), Text: h.Detail, Age: diagnosis.UnknownAge}}
+	}
+	switch {
+	case err != nil:
+		h.Reason = rpc.Reason(err)
+		h.Detail = "no answer: " + h.Reason
+		return problem(health.HostDown)
+	case h.ID != "" && status.ID != h.ID:
+		h.Detail = fmt.Sprintf("another host answers: %s %q", status.Role, status.ID)
+		return problem(health.HostDown)
+	}
+	h.Answers = true
+	h.ID, h.PID, h.Healthy, h.Detail = status.ID, status.PID, status.Healthy, status.Detail
+	h.Admin = cmp.Or(status.Admin, h.Admin)
+	if !h.Healthy {
+		return append(problem(health.NotReady), status.Problems...)
+	}
+	return status.Problems
+}

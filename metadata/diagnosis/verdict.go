@@ -1,0 +1,107 @@
+package diagnosis
+
+import (
+	"cmp"
+	"time"
+
+	"chasqui/metadata"
+	"chasqui/node/health"
+)
+
+// VerdictKind is the most urgent fact about a cluster.
+type VerdictKind int
+
+// The kinds of verdicts, the least urgent first.
+const (
+	AllWell             VerdictKind = iota
+	QueuesNeedAttention             // queues have concerns, but all queues make progress
+	MessagesLost                    // subscribers did not get messages of a topic
+	Notices                         // clients or deliveries have problems, and the hosts are well
+	HostProblems                    // hosts or slots have problems, and clients get no errors
+	QueueStalled                    // a queue makes no progress or loses messages
+	RequestsFail                    // clients get errors
+	NoSlotHasLeader                 // no queue works
+)
+
+// Verdict is the headline of a diagnosis. [Verdict.Text] renders it.
+//
+// Invariant: Severity is "" if and only if Kind is AllWell.
+type Verdict struct {
+	Kind     VerdictKind
+	Severity health.Severity
+	// Since is the start of the condition, or nil if the start is unknown or not unique.
+	Since *time.Time
+
+	count    int             // QueuesNeedAttention: the queues; HostProblems: the incidents
+	category health.Category // Notices
+	concern  *Concern        // QueueStalled
+	served   metadata.Served // RequestsFail
+}
+
+// summary aggregates a set of incidents.
+type summary struct {
+	count    int
+	severity health.Severity // the highest
+	since    *time.Time      // the earliest
+}
+
+func (s *summary) add(incident *Incident) {
+	s.count++
+	if incident.Severity.Compare(s.severity) < 0 {
+		s.severity = incident.Severity
+	}
+	if earlier(incident.Since, s.since) {
+		s.since = incident.Since
+	}
+}
+
+// Verdict returns the most urgent fact about the cluster. served has the recent request counts, and concerns is a
+// result of [Concerns].
+func (d *Diagnosis) Verdict(served metadata.Served, concerns []Concern) Verdict {
+	var failures, losses, notices, problems summary
+	var category health.Category // of the first notice; notices of other categories are ignored
+	for _, incident := range d.Incidents() {
+		switch {
+		case incident.Code.FeltByClients():
+			failures.add(&incident)
+		case incident.Code.Past():
+			losses.add(&incident)
+		case incident.Severity != health.Notice:
+			problems.add(&incident)
+		case notices.count == 0 || incident.Code.Category() == category:
+			category = incident.Code.Category()
+			notices.add(&incident)
+		}
+	}
+	switch {
+	case d.coversAllSlots(d.subjects(hasNoLeader)):
+		return Verdict{Kind: NoSlotHasLeader, Severity: health.Critical,
+			Since: cmp.Or(d.lastLeaderLoss(), failures.since, problems.since)}
+	case failures.count > 0:
+		return Verdict{Kind: RequestsFail, Severity: failures.severity, Since: failures.since, served: served}
+	case len(concerns) > 0 && concerns[0].rank <= rankStalled:
+		return Verdict{Kind: QueueStalled, Severity: health.Warning, Since: concerns[0].start(), concern: &concerns[0]}
+	case problems.count == 1:
+		return Verdict{Kind: HostProblems, Severity: problems.severity, Since: problems.since, count: 1}
+	case problems.count > 1:
+		return Verdict{Kind: HostProblems, Severity: problems.severity, count: problems.count}
+	case notices.count > 0:
+		return Verdict{Kind: Notices, Severity: notices.severity, Since: notices.since, category: category}
+	case losses.count > 0:
+		return Verdict{Kind: MessagesLost, Severity: losses.severity}
+	case len(concerns) > 0:
+		return Verdict{Kind: QueuesNeedAttention, Severity: health.Warning, count: len(concerns)}
+	default:
+		return Verdict{Kind: AllWell}
+	}
+}
+
+// lastLeaderLoss returns the latest time at which a raft group lost its leader, or nil if no such time is known.
+func (d *Diagnosis) lastLeaderLoss() (last *time.Time) {
+	for _, f := range d.findings {
+		if hasNoLeader(f) && f.Since != nil && (last == nil || f.Since.After(*last)) {
+			last = f.Since
+		}
+	}
+	return last
+}

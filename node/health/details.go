@@ -1,0 +1,97 @@
+package health
+
+import (
+	"fmt"
+	"strings"
+)
+
+// On the wire a problem has only a code, a subject, a text and an age, in this version and in all released versions.
+// The details of three codes therefore travel inside the text. This file is the codec for these texts: reporters
+// encode with it, and package metadata/diagnosis decodes each problem once, on arrival. No other code may parse the
+// text of a problem. The wording is a wire format and must not change.
+//
+//	SendsFail       All sends fail: CAUSE.
+//	ReceivesFail    Most receives fail: CAUSE.
+//	ReplicaMissing  1 of 3 replicas work: HOST and HOST does not answer the leader
+//	ReplicaMissing  only HOST has a copy; other hosts get one as soon as they are there
+
+// Share is the fraction of requests that fail. It is coarse, so that several frontends report the same value.
+type Share int
+
+// The shares, the smallest first.
+const (
+	ShareUnknown Share = iota
+	ShareSome
+	ShareMost
+	ShareAll
+)
+
+var shareWords = [...]string{ShareSome: "Some", ShareMost: "Most", ShareAll: "All"}
+
+// RequestFailure has the details of a SendsFail or ReceivesFail problem.
+type RequestFailure struct {
+	Share Share
+	// Cause is a phrase for operators, and may name hosts. It is "" if the cause is unknown or withheld.
+	Cause string
+}
+
+// Text encodes the failure as the text of a problem. code is SendsFail or ReceivesFail.
+func (f RequestFailure) Text(code Code) string {
+	text := "Sends fail"
+	if code == ReceivesFail {
+		text = "Receives fail"
+	}
+	if f.Share != ShareUnknown {
+		text = shareWords[f.Share] + " " + strings.ToLower(text)
+	}
+	if f.Cause != "" {
+		text += ": " + f.Cause
+	}
+	return text + "."
+}
+
+// RequestFailure decodes the text of a SendsFail or ReceivesFail problem. It returns the zero value for other codes.
+func (p Problem) RequestFailure() (f RequestFailure) {
+	if !p.Code.FeltByClients() {
+		return f
+	}
+	for share := ShareSome; share <= ShareAll; share++ {
+		if strings.HasPrefix(p.Text, shareWords[share]+" ") {
+			f.Share = share
+		}
+	}
+	_, cause, _ := strings.Cut(p.Text, ": ")
+	f.Cause = strings.TrimSuffix(cause, ".")
+	return f
+}
+
+const (
+	silentPrefix, silentSuffix = " replicas work: ", " does not answer the leader"
+	solePrefix, soleSuffix     = "only ", " has a copy; other hosts get one as soon as they are there"
+	hostSeparator              = " and "
+)
+
+// SilentReplicasText encodes a ReplicaMissing problem of a group with total replicas. silent has the IDs of the hosts
+// that do not answer the leader.
+func SilentReplicasText(total int, silent []string) string {
+	return fmt.Sprintf("%d of %d", total-len(silent), total) + silentPrefix + strings.Join(silent, hostSeparator) +
+		silentSuffix
+}
+
+// SoleReplicaText encodes a ReplicaMissing problem of a group whose only replica is on host.
+func SoleReplicaText(host string) string { return solePrefix + host + soleSuffix }
+
+// ReplicaHosts decodes the host IDs in the text of a ReplicaMissing problem: the silent hosts, or the host of the only
+// replica. It returns nil for other codes and for unknown texts.
+func (p Problem) ReplicaHosts() []string {
+	if p.Code != ReplicaMissing {
+		return nil
+	}
+	if _, hosts, ok := strings.Cut(p.Text, silentPrefix); ok {
+		return strings.Split(strings.TrimSuffix(hosts, silentSuffix), hostSeparator)
+	}
+	if host, ok := strings.CutPrefix(p.Text, solePrefix); ok {
+		return []string{strings.TrimSuffix(host, soleSuffix)}
+	}
+	return nil
+}
