@@ -8,23 +8,27 @@ import (
 	"chasqui/node/level/feature"
 )
 
-// CreationAttributes returns the attributes with which a queue like this one can be created.
+// CreationAttributes returns the attributes with which an equivalent queue can be created, for example from an export.
 func (q *Queue) CreationAttributes() Attributes {
 	a := q.Attributes
-	a.Partitions, a.SourceLook = len(q.Slots), ""
-	a.Policy = PolicyWithUserNames(a.Policy) // the users may be others in another installation
+	a.Partitions = len(q.Slots)
+	// SourceLook is state, not a setting: when an operator last asked whether the queue's source (docs/moving.md), an
+	// external queue from which it fetches messages, is empty.
+	a.SourceLook = ""
+	a.Policy = PolicyWithUserNames(a.Policy) // user ids differ between installations
 	if q.FIFO && a.Partitions > 1 {
 		a.DeduplicationScope = ScopeMessageGroup
 	}
 	if a.isConsumerGroup() {
-		a.DelaySeconds = 0 // which earlier versions stored
+		a.DelaySeconds = 0 // earlier versions stored a delay, which has no effect here
 	}
 	return a
 }
 
 // createQueue creates a queue, or returns the existing one. Creation is idempotent as in SQS
 // (docs/sqs-behaviour.md#createqueue). It fails if the queue exists and a given attribute has another value. Tags are
-// not compared, nor are attributes that are not given.
+// not compared, nor are attributes that are not given. createQueue also executes KindImportQueue, which recreates a
+// queue from a backup. Topics and subscriptions are stored as queues too.
 func (c *Catalog) createQueue(command *Command) *Result {
 	if q, ok := c.Queue(command.Account, command.Name); ok {
 		if name := command.Patch.firstDifference(&q.Attributes, c.Level); name != "" {
@@ -32,8 +36,8 @@ func (c *Catalog) createQueue(command *Command) *Result {
 		}
 		return &Result{Queue: q}
 	}
-	if refusal := c.checkTopic(command); refusal != nil {
-		return refusal
+	if rejection := c.checkTopic(command); rejection != nil {
+		return rejection
 	}
 	if t := c.lastDeleted(command.Account, command.Name); t != nil && c.nowMs < t.DeletedMs+command.CooldownMs &&
 		!BelongsToTopic(command.Name) {
@@ -44,9 +48,9 @@ func (c *Catalog) createQueue(command *Command) *Result {
 	if name, reason := attributes.check(); name != "" {
 		return &Result{Code: InvalidAttribute, Attribute: name, Detail: reason}
 	}
-	brought := command.Kind == KindImportQueue
-	if refusal := c.checkNewQueue(command.Account, &attributes); refusal != nil && !brought {
-		return refusal
+	imported := command.Kind == KindImportQueue
+	if rejection := c.checkNewQueue(command.Account, &attributes); rejection != nil && !imported {
+		return rejection
 	}
 	if !command.Imported.validFor(&attributes) {
 		return &Result{Code: InvalidAttribute, Attribute: attributeNamePartitions, Detail: "the queue cannot have grown so"}
@@ -57,15 +61,15 @@ func (c *Catalog) createQueue(command *Command) *Result {
 	if len(c.slotLoad) == 0 {
 		return &Result{Code: NotReady, Detail: "no slots are assigned yet: not enough backend hosts have registered"}
 	}
-	if c.shard > 0 && (attributes.Retention == RetainLog || attributes.Log != "") { // they would have to be in one shard
+	if c.shard > 0 && (attributes.Retention == RetainLog || attributes.Log != "") { // a log and its groups need one shard
 		return &Result{Code: InvalidAttribute, Attribute: "Retention",
 			Detail: "an installation whose queues are in shards (--shards) has no logs yet"}
 	}
-	var log *Queue
+	var log *Queue // set if the new queue is a consumer group: the log that it reads
 	if attributes.Log != "" {
-		var refusal *Result
-		if log, refusal = c.findLogForGroup(command.Account, &command.Patch, &attributes); refusal != nil {
-			return refusal
+		var rejection *Result
+		if log, rejection = c.findLogForGroup(command.Account, &command.Patch, &attributes); rejection != nil {
+			return rejection
 		}
 		attributes.Partitions = len(log.Slots)
 		if name, reason := attributes.checkPartitions(len(log.Slots)); name != "" {
@@ -75,7 +79,7 @@ func (c *Catalog) createQueue(command *Command) *Result {
 			attributes.MessageRetentionPeriod = consumerGroupRetentionSeconds
 		}
 	}
-	if log != nil && c.migrations[log.ID] != nil { // its slots must know all groups
+	if log != nil && c.migrations[log.ID] != nil { // abort the migration: its slots must know all consumer groups
 		c.finishMigration(log.ID, false)
 		log, _ = c.Queue(log.Account, log.Name)
 	}
@@ -93,7 +97,7 @@ func (c *Catalog) createQueue(command *Command) *Result {
 		DedupPerGroup: attributes.DeduplicationScope == ScopeMessageGroup,
 		ReceiptKey:    command.ReceiptKey,
 	}
-	if brought {
+	if imported {
 		command.Imported.applyTo(q)
 	}
 	switch {
@@ -111,7 +115,7 @@ func (c *Catalog) createQueue(command *Command) *Result {
 	return &Result{Queue: q}
 }
 
-// checkNewQueue returns the Result that refuses attributes which only queues of earlier versions can have, or nil.
+// checkNewQueue returns a rejection if the attributes are valid only for queues that earlier versions created, or nil.
 func (c *Catalog) checkNewQueue(account string, a *Attributes) *Result {
 	if c.Level >= feature.GroupScopeRequired && a.FifoQueue && a.Partitions > 1 &&
 		a.DeduplicationScope != ScopeMessageGroup && a.Log == "" {
@@ -134,16 +138,16 @@ func (c *Catalog) setAttributes(command *Command) *Result {
 			command.IfVersion, q.Version)}
 	case patch.firstImmutableChange(&q.Attributes) != nil:
 		f := patch.firstImmutableChange(&q.Attributes)
-		refusal := &Result{Code: InvalidAttribute, Attribute: f.Name, Detail: f.ImmutableReason}
-		if c.Level == 1 && f.Name == attributeNamePartitions { // replicas must remember the same text
-			refusal.Detail = "the number of partitions is fixed at creation"
+		rejection := &Result{Code: InvalidAttribute, Attribute: f.Name, Detail: f.ImmutableReason}
+		if c.Level == 1 && f.Name == attributeNamePartitions { // all versions must cache the same result
+			rejection.Detail = "the number of partitions is fixed at creation"
 		}
-		return refusal
+		return rejection
 	case !q.FIFO && patch.firstFifoOnly() != "":
 		return &Result{Code: InvalidAttribute, Attribute: patch.firstFifoOnly(),
 			Detail: "it can be specified only for a FIFO queue"}
 	}
-	q = q.withResumedURLs(patch)
+	q = q.withResumedURLs(patch) // an imported queue's push and source URLs are suspended until they are set again
 	next := *q
 	next.Attributes = patch.applyTo(q.Attributes)
 	if name, reason := next.Attributes.check(); name != "" {
@@ -152,20 +156,20 @@ func (c *Catalog) setAttributes(command *Command) *Result {
 	if name, reason := next.Attributes.checkPartitions(len(q.Slots)); name != "" {
 		return &Result{Code: InvalidAttribute, Attribute: name, Detail: reason}
 	}
-	if refusal := c.checkDelay(q.Attributes.DelaySeconds, &next.Attributes); refusal != nil {
-		return refusal
+	if rejection := c.checkDelay(q.Attributes.DelaySeconds, &next.Attributes); rejection != nil {
+		return rejection
 	}
-	if refusal := c.checkSource(q, &next.Attributes); refusal != nil {
-		return refusal
+	if rejection := c.checkSource(q, &next.Attributes); rejection != nil {
+		return rejection
 	}
 	if len(q.Tags) > 0 && c.Level >= feature.AttributeTags {
-		next.Tags = patch.syncAttributeTags(q.Tags, &next.Attributes)
+		next.Tags = patch.syncAttributeTags(q.Tags, &next.Attributes) // a tag can mirror an attribute
 	}
 	if next.Tags = changedTags(next.Tags, command); len(next.Tags) > TagsMax {
 		return &Result{Code: TooManyTags}
 	}
 	if patch.has(attributeNameRetention) || patch.has("RetentionPeriod") {
-		next.ImportDurationMs = 0
+		next.ImportDurationMs = 0 // it extended the retention of an imported queue
 	}
 	if command.Kind == KindFinishImport && q.Restoring {
 		next.Restoring, next.ImportDurationMs = false, c.nowMs-q.ImportedMs
@@ -178,7 +182,7 @@ func (c *Catalog) setAttributes(command *Command) *Result {
 	return &Result{Queue: &next}
 }
 
-// changedTags returns the tags after the command. It does not write to the map of the present record.
+// changedTags returns the tags after the command. It does not modify the current record's map.
 func changedTags(tags map[string]string, command *Command) map[string]string {
 	if len(command.Tags) == 0 && len(command.RemoveTags) == 0 {
 		return tags
@@ -195,8 +199,8 @@ func changedTags(tags map[string]string, command *Command) map[string]string {
 	return next
 }
 
-// markPurged notes that a queue is purged now. The backend removes the messages. With IfVersion it undoes the note of
-// that version, because the purge failed.
+// markPurged records the time of a purge, for the cooldown between purges. The backend removes the messages. With
+// IfVersion it clears the time that this version recorded, because the purge failed.
 func (c *Catalog) markPurged(command *Command) *Result {
 	q, ok := c.Queue(command.Account, command.Name)
 	if !ok {

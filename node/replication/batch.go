@@ -15,26 +15,27 @@ import (
 	"chasqui/node/checksum"
 )
 
-// Operation is one thing to do to the state machine.
+// Operation is a command for the state machine, with its completion callback.
 type Operation struct {
-	// Data is what StateMachine.Apply gets. It is copied before Submit's Done is called and not changed.
+	// Data is passed to StateMachine.Apply. It is copied before Done is called, and never modified.
 	Data []byte
 	// Deadline, if set, is when the caller stops waiting: an operation not proposed by then is dropped (ErrExpired).
 	Deadline time.Time
 	// Done is called exactly once, with the result of Apply or an error of this package. It must not block.
 	Done func(result any, err error)
 
-	barrier bool // no data: the caller only waits until everything before is applied, while this host still leads
+	barrier bool // a read barrier, without Data: see ReadBarrier
 }
 
-// currentRaft returns the running raft. It returns nil while the replica asks the other members before it takes part.
+// currentRaft returns the running raft. It returns nil during startup, while the replica still checks its state against
+// the other members (memory.go, rejoin.go).
 func (r *Replica) currentRaft() *raftInstance {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	return r.running
 }
 
-// Submit hands an operation to the group. It does not wait: op.Done gets the outcome.
+// Submit submits an operation to the group. It does not block: op.Done receives the outcome.
 func (r *Replica) Submit(op Operation) {
 	err := error(ErrNotLeader)
 	if r.currentRaft() != nil && !r.fsm.halted.Load() {
@@ -45,10 +46,10 @@ func (r *Replica) Submit(op Operation) {
 	}
 }
 
-// CheckDiskSpace returns an error, on a leader, if nothing should be proposed that makes the state grow. Either this
-// host's disk is full, or the disks of so many members that the group could not go on. The same holds if one disk is
-// full and those of a majority are at least low. They are filling up together, and more entries would use up the
-// reserve of the full one.
+// CheckDiskSpace returns an error, on a leader, if operations that grow the state should be rejected. That is the case
+// if this host's disk is full, or if so many members' disks are full that no majority could store entries. It is also
+// the case if one disk is full and a majority of the disks are low on space: they are filling up together, and more
+// entries would use up the reserved space of the full one (space.go).
 func (r *Replica) CheckDiskSpace() error {
 	if full := r.diskFull.Load(); full != nil {
 		return full
@@ -56,7 +57,7 @@ func (r *Replica) CheckDiskSpace() error {
 	return nil
 }
 
-// Propose submits data and waits for its result. When ctx ends first, the outcome is unknown.
+// Propose submits data and waits for its result. If ctx is done first, the outcome is unknown.
 func (r *Replica) Propose(ctx context.Context, data []byte) (any, error) {
 	return r.submitAndWait(ctx, Operation{Data: data})
 }
@@ -75,42 +76,44 @@ func (r *Replica) submitAndWait(ctx context.Context, op Operation) (any, error) 
 		result any
 		err    error
 	}
-	answer := make(chan outcome, 1)
+	done := make(chan outcome, 1)
 	op.Deadline, _ = ctx.Deadline()
-	op.Done = func(result any, err error) { answer <- outcome{result, err} }
+	op.Done = func(result any, err error) { done <- outcome{result, err} }
 	r.Submit(op)
 	select {
-	case o := <-answer:
+	case o := <-done:
 		return o.result, o.err
 	case <-ctx.Done():
 		return nil, fmt.Errorf("%w: %w", ErrUnknownOutcome, ctx.Err())
 	}
 }
 
-// enqueueTimeout is how long raft's main loop may take to accept a new entry before the batch is refused. It is about
-// as long as the journal's write deadline, because a loop that is stuck for longer is about to end the process anyway.
+// enqueueTimeout is how long raft's main loop may take to accept a new entry before the batch is rejected. It is about
+// as long as the journal's write deadline, because if the loop is stuck for longer, the process is about to exit
+// anyway.
 const enqueueTimeout = 3 * time.Second
 
-// batcher collects operations into log entries. One entry at a time is on its way, and meanwhile the next one fills up.
+// batcher collects operations into log entries. At most one entry is in flight, and meanwhile the next batch fills up.
+// Operations are proposed in the order in which they were added, and each one is completed exactly once.
 //
-// One large entry in flight measured better than several smaller ones, because an entry costs all hosts about the same,
-// however much is in it. For the same reason the batcher lingers after an entry has completed, until as many callers as
-// before have come back. Without that, callers that wait for their answers would split into two groups that wait for
-// each other. The batcher lingers no longer than that entry took, and no longer than Config.Linger. A lone caller never
-// waits.
+// One large entry in flight measured better than several smaller ones, because the cost of an entry hardly depends on
+// its size. For the same reason the batcher lingers after an entry has completed, until as many callers as before have
+// submitted their next operation. Without that, callers that wait for their responses would split into two cohorts that
+// wait for each other. The batcher lingers no longer than the last entry took, and no longer than Config.Linger. A
+// single caller never waits.
 type batcher struct {
 	replica *Replica
 
 	mu      sync.Mutex // guards the fields below
 	pending []Operation
-	bytes   int // of pending
+	bytes   int // total encoded size of pending
 	closed  bool
-	wake    chan struct{} // capacity 1: something was added
+	wake    chan struct{} // capacity 1; signals that pending is not empty
 }
 
 func newBatcher(r *Replica) *batcher { return &batcher{replica: r, wake: make(chan struct{}, 1)} }
 
-// add lets an operation wait for the next entry, which run makes.
+// add queues an operation for the next entry, which run proposes.
 func (b *batcher) add(op Operation) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -133,21 +136,21 @@ func (b *batcher) signal() {
 	}
 }
 
-// run makes one log entry after another of the operations that wait, until ctx ends.
+// run proposes the pending operations, one batch at a time, until ctx is done.
 func (b *batcher) run(ctx context.Context) {
 	clock := b.replica.groups.host.Clock
-	expect := 0              // callers that may come back after the entry that has just completed
-	took := time.Duration(0) // how long that entry took
-	tight := time.Time{}     // since when the journal has hardly any room
+	expect := 0              // operations expected for the next batch
+	took := time.Duration(0) // how long the last entry took
+	fullSince := time.Time{} // since when the journal has been nearly full
 	for b.waitForWork(ctx) {
 		b.linger(ctx, expect, min(took, b.replica.cfg.Linger))
-		tight = b.waitForSpace(ctx, tight)
+		fullSince = b.waitForSpace(ctx, fullSince)
 		batch := b.nextBatch()
 		start := clock.Now()
 		b.replica.propose(batch)
 		took = node.Since(clock, start)
-		waiting, _ := b.pendingSize()
-		expect = len(batch) + waiting
+		queued, _ := b.pendingSize()
+		expect = len(batch) + queued
 	}
 	b.mu.Lock()
 	rest := b.pending
@@ -175,7 +178,7 @@ func (b *batcher) waitForWork(ctx context.Context) bool {
 	}
 }
 
-// linger waits until expect operations are there or the batch is nearly full, at most for limit.
+// linger waits until expect operations are pending or the batch is nearly full, at most for limit.
 func (b *batcher) linger(ctx context.Context, expect int, limit time.Duration) {
 	if limit <= 0 || b.batchReady(expect) {
 		return
@@ -200,14 +203,14 @@ func (b *batcher) batchReady(expect int) bool {
 }
 
 const (
-	// spacePollInterval is the time between two looks at a journal that has hardly any room.
+	// spacePollInterval is how often a nearly full journal is polled.
 	spacePollInterval = 50 * time.Millisecond
-	// spaceWaitMax is how long entries wait for snapshots to make room. Small ones take less.
+	// spaceWaitMax is how long entries wait for snapshots to free space. Small snapshots take less time.
 	spaceWaitMax = 5 * time.Second
 )
 
-// waitForSpace waits while the journal has hardly any room, because an entry that it refuses costs this host the
-// leadership. It takes and returns since when there is none, and zero if there is room.
+// waitForSpace waits while the journal is nearly full, because a leader that fails to store an entry loses its
+// leadership. It takes and returns the time since which the journal has been nearly full, or zero if it is not.
 func (b *batcher) waitForSpace(ctx context.Context, since time.Time) time.Time {
 	groups := b.replica.groups
 	for groups.journal.NearlyFull() {
@@ -222,7 +225,7 @@ func (b *batcher) waitForSpace(ctx context.Context, since time.Time) time.Time {
 	return time.Time{}
 }
 
-// nextBatch removes and returns the next batch: as many operations as the bounds allow, at least one.
+// nextBatch removes and returns the next batch: as many operations as the limits allow, at least one.
 func (b *batcher) nextBatch() []Operation {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -248,24 +251,24 @@ func (b *batcher) nextBatch() []Operation {
 	return batch
 }
 
-// propose makes one log entry of a batch, waits until it is committed and applied, and answers every operation.
+// propose makes one log entry of a batch, waits until it is committed and applied, and completes every operation.
 func (r *Replica) propose(batch []Operation) {
-	began := r.groups.host.Clock.Now()
-	if batch = dropExpired(batch, began); len(batch) == 0 {
+	start := r.groups.host.Clock.Now()
+	if batch = dropExpired(batch, start); len(batch) == 0 {
 		return
 	}
-	stamp, ok := r.nextTimestamp()
+	timestamp, ok := r.nextTimestamp()
 	if !ok {
 		failAll(batch, ErrNotLeader)
 		return
 	}
-	response, err := r.applyEntry(encodeEntry(stamp, batch))
+	response, err := r.applyEntry(encodeEntry(timestamp, batch))
 	if err != nil {
 		failAll(batch, proposeError(err))
 		return
 	}
 	results := response.([]any)
-	r.metrics.commits.AddTime(node.Since(r.groups.host.Clock, began))
+	r.metrics.commits.AddTime(node.Since(r.groups.host.Clock, start))
 	r.metrics.batches.AddNumber(len(results))
 	for i := range batch {
 		if batch[i].barrier {
@@ -277,7 +280,7 @@ func (r *Replica) propose(batch []Operation) {
 	}
 }
 
-// dropExpired answers the operations whose callers wait no longer, and returns the others.
+// dropExpired fails the operations whose deadline has passed, and returns the others.
 func dropExpired(batch []Operation, now time.Time) []Operation {
 	return slices.DeleteFunc(batch, func(op Operation) bool {
 		expired := !op.Deadline.IsZero() && now.After(op.Deadline)
@@ -288,25 +291,26 @@ func dropExpired(batch []Operation, now time.Time) []Operation {
 	})
 }
 
-// nextTimestamp returns the replicated time for the next entry. ok is false if this host does not lead, or if its clock
-// has just been set.
-func (r *Replica) nextTimestamp() (stamp int64, ok bool) {
-	moment := r.groups.clocks.now()
+// nextTimestamp returns the replicated time (clock.go) for the next entry. Before a group's first operation it also
+// sets the group's initial level. ok is false if this host is not the leader, or if its wall clock has just been
+// stepped.
+func (r *Replica) nextTimestamp() (timestamp int64, ok bool) {
+	now := r.groups.clocks.now()
 	if !r.clock.initialized() {
 		if r.setInitialLevel() != nil {
 			return 0, false
 		}
-		moment = r.groups.clocks.now()
-		r.clock.initFrom(r.groups.allReplicas(), moment)
+		now = r.groups.clocks.now()
+		r.clock.initFrom(r.groups.allReplicas(), now)
 	}
-	if stamp, ok = r.clock.timeAt(moment); ok {
-		r.clock.advanceTo(stamp, moment)
+	if timestamp, ok = r.clock.timeAt(now); ok {
+		r.clock.advanceTo(timestamp, now)
 	}
-	return stamp, ok
+	return timestamp, ok
 }
 
-// encodeEntry returns the log entry of a batch, with its checksum.
-func encodeEntry(stamp int64, batch []Operation) raft.Log {
+// encodeEntry encodes a batch as a log entry, with its checksum.
+func encodeEntry(timestamp int64, batch []Operation) raft.Log {
 	size, count := entryHeaderBytes, 0
 	for i := range batch {
 		if !batch[i].barrier {
@@ -314,7 +318,7 @@ func encodeEntry(stamp int64, batch []Operation) raft.Log {
 			count++
 		}
 	}
-	data := appendEntryHeader(make([]byte, 0, size), stamp, count)
+	data := appendEntryHeader(make([]byte, 0, size), timestamp, count)
 	sum := crc32.Checksum(data, castagnoli)
 	for i := range batch {
 		if !batch[i].barrier {
@@ -326,9 +330,9 @@ func encodeEntry(stamp int64, batch []Operation) raft.Log {
 	return raft.Log{Data: data, Extensions: checksumExtension(sum)}
 }
 
-// applyEntry gives an entry to raft and waits for what the state machine answers. There is no time limit, but it does
-// not wait for ever: raft answers when the entry is committed or the leadership is lost. If a leader's disk hangs, the
-// journal's watchdog ends it.
+// applyEntry passes an entry to raft and waits for the state machine's response. There is no timeout, but it does not
+// block forever: raft responds when the entry is committed or leadership is lost. If a leader's disk hangs, the
+// journal's watchdog terminates the process.
 func (r *Replica) applyEntry(entry raft.Log) (any, error) {
 	r.applyMu.RLock()
 	defer r.applyMu.RUnlock()
@@ -343,22 +347,22 @@ func (r *Replica) applyEntry(entry raft.Log) (any, error) {
 	return response, nil
 }
 
-// failAll ends operations with an error.
+// failAll completes operations with an error.
 func failAll(operations []Operation, err error) {
 	for i := range operations {
 		operations[i].Done(nil, err)
 	}
 }
 
-// The CRC-32C of an entry's data is computed once on the leader, where the data is made, and checked once by every
-// follower, with the frame it arrives in. In between it stays with the entry. The CRCs of the frames to the followers
-// and of the journal's records are combined from it. So if the data is damaged in memory on its way, it does not get a
-// new CRC that fits the damage. raft carries the CRC in the entry's Extensions, which are meant for such things. It is
-// neither sent nor stored by itself. Entries that raft makes itself have none.
+// The CRC-32C of an entry's data is computed once on the leader, where the data is encoded, and verified once by every
+// follower, as part of the RPC frame in which it arrives. In between it stays with the entry. The CRCs of the RPC
+// frames and of the journal's records are derived from it. So data that is corrupted in memory does not get a new CRC
+// that matches the corruption. raft carries the CRC in the entry's Extensions field. It is neither sent nor stored
+// separately. raft's internal entries have none.
 
 const checksumBytes = 4
 
-// checksumExtension returns the Extensions of an entry whose data has this CRC; 0 is not known.
+// checksumExtension returns the Extensions of an entry whose data has this CRC. A CRC of 0 means unknown.
 func checksumExtension(sum uint32) []byte {
 	if sum == 0 {
 		return nil
@@ -374,8 +378,8 @@ func checksumOf(l *raft.Log) uint32 {
 	return binary.LittleEndian.Uint32(l.Extensions)
 }
 
-// deriveChecksum gives the entry of an append request the CRC of its data, if it is the only entry. Its data is then
-// the end of the body, so its CRC follows from the CRC of the body and that of the bytes before the data.
+// deriveChecksum sets the CRC of an append request's entry, if the request has exactly one. The entry's data is then
+// the end of the body, so its CRC follows from the CRC of the body and the CRC of the bytes before the data.
 func deriveChecksum(r *raft.AppendEntriesRequest, body []byte, bodySum uint32) {
 	if len(r.Entries) != 1 {
 		return

@@ -1,20 +1,20 @@
-// Package replication keeps a deterministic state machine identical on several hosts. It is a shell around
-// hashicorp/raft, written once and used both for a backend slot and for the metadata catalog.
+// Package replication keeps a deterministic state machine identical on several hosts. It wraps hashicorp/raft, and is
+// used both for the backend's slots and for the metadata catalog.
 //
-// A [Groups] holds what all groups of one process share: the connections and the journal. [Groups.Start] makes this
-// host's [Replica] of one raft group, and [Replica.Submit] hands it an operation. Many operations become one log entry
-// (batch.go says when a batch is closed). The entry is stored in the journal, replicated, committed, and applied to the
-// [StateMachine] of every host. The caller of Submit gets its operation's result.
+// A [Groups] holds what all raft groups of one process share: the connections and the journal. [Groups.Start] starts
+// this host's [Replica] of one group, and [Replica.Submit] submits an operation to it. Operations are batched into log
+// entries (batch.go). An entry is stored in the journal, replicated, committed, and applied to the [StateMachine] of
+// every host. The caller of Submit gets its operation's result.
 //
-// If an operation ends without an error, it is on the disks of a majority and applied on this host. ErrNotLeader,
-// ErrOverloaded and ErrExpired mean that it was certainly not proposed. Any other error is ErrUnknownOutcome: the
-// operation may take effect later. Such an operation may be sent again only if it has an id by which the state machine
-// recognises repeats.
+// If an operation completes without an error, it is on the disks of a majority and applied on this host. ErrNotLeader,
+// ErrOverloaded, ErrExpired and ErrClosed mean that it was certainly not proposed. Any other error is
+// ErrUnknownOutcome: the operation may take effect later. Such an operation may be retried only if it has an id by
+// which the state machine detects duplicates.
 //
-// A group begins with its founding replicas. Later its members change while it works: see change.go, members.go and
-// handover.go.
+// A group is bootstrapped with its initial members. Membership can change while the group runs (change.go, members.go),
+// and leadership can be transferred (handover.go).
 //
-// Replicas verify one another: see digest.go.
+// Replicas compare hashes of their states to detect divergence (digest.go).
 //
-// hashicorp/raft is used with care: traps_test.go lists its traps, how each is avoided, and the test that holds this.
+// traps_test.go lists the known pitfalls of hashicorp/raft, how each is avoided, and the test for it.
 package replication

@@ -10,13 +10,13 @@ import (
 
 // raft's leader writes an entry to its own disk, and only then sends it to the followers, which write it to theirs. So
 // an entry takes two syncs, one after the other. The gate lets the disks work at the same time, without a change to
-// raft. StoreLogs hands entries to the journal and returns at once. Instead, every acknowledgement of entries waits for
-// the disk:
+// raft. The gate is a durability barrier: StoreLogs hands entries to the journal and returns at once. Instead, every
+// acknowledgement of entries waits for the disk:
 //
 //	 frontend            leader of the slot                              follower
 //	    |                        |                                           |
 //	    |-- command ------------>| Server.execute, Replica.Submit            |
-//	    |                        | batcher: one entry for all that waits     |
+//	    |                        | batcher: one entry for all pending ops    |
 //	    |                        | logStore.StoreLogs: hands it to the       |
 //	    |                        |   journal and returns at once             |
 //	    |                        |   |                                       |
@@ -34,8 +34,8 @@ import (
 //
 // The two waits are these:
 //
-//   - A follower's answer to an append leaves the host only when everything that its log held at the time of the answer
-//     is durable (Groups.handleAppend).
+//   - A follower's response to an append leaves the host only when everything that its log held at the time of the
+//     response is durable (Groups.handleAppend).
 //   - The leader's raft sees a follower's acknowledgement only when everything that the leader's own log held when it
 //     sent the append is durable (transport.AppendEntries).
 //
@@ -53,18 +53,20 @@ import (
 // the deposed leader, with the old term, and has no effect. The new leader was elected by a majority without that
 // entry, so the entry cannot have been committed with this acknowledgement either.
 //
-// Terms and votes are durable before raft goes on, as without the gate. Two other steps wait for the log as well: a
-// snapshot, which would otherwise leave a gap behind the log (snapshotStore.Create), and the end of a rejoin, which
-// relies on what the log holds (rejoin.go). A heartbeat acknowledges no entries and does not wait.
+// Terms and votes are durable before raft continues, as without the gate. Two other steps wait for the log as well: a
+// snapshot, which would otherwise leave a gap behind the log (snapshotStore.Create), and the end of a rejoin (the
+// catch-up after a lost disk), which relies on what the log holds (rejoin.go). A heartbeat acknowledges no entries and
+// does not wait.
 //
-// A disk that hangs does not block raft, so only the journal's watchdog ends such a host (wal.Config.WriteDeadline).
+// A disk that hangs does not block raft, so only the journal's watchdog terminates such a host
+// (wal.Config.WriteDeadline).
 
-// acknowledgesEntries reports whether a follower's answer says that it has stored entries.
+// acknowledgesEntries reports whether a follower's response says that it has stored entries.
 func acknowledgesEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) bool {
 	return resp.Success && len(req.Entries) > 0
 }
 
-// waitDurable waits until an append and all before it are durable. nil means that they are.
+// waitDurable waits until an append and all earlier ones are durable. newest is nil if no append is pending.
 func waitDurable(newest *wal.Pending) error {
 	if newest == nil {
 		return nil

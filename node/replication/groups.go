@@ -34,30 +34,30 @@ type Groups struct {
 	client          *rpc.Client
 	journal         *wal.Journal
 	dir             string
-	snapshotLimiter *rateLimiter // of the snapshots of all groups
+	snapshotLimiter *rateLimiter // limits the snapshot I/O of all groups
 	clocks          *memberClocks
-	processID       uint64 // drawn at random, to tell this process from others
-	// snapshotPermit has room for one token, so that the groups write their snapshots one after the other. Their disk
-	// then need not have room for all of them at once.
+	processID       uint64 // random; detects a second process that runs as the same host
+	// snapshotPermit is a semaphore of size 1. The groups write their snapshots one at a time, so the disk does not need
+	// space for all of them at once.
 	snapshotPermit chan struct{}
-	reserve        *reserveFile
+	reserve        *reserveFile // disk space that is set aside for snapshots
 	space          spaceMonitor
 	heartbeats     heartbeatBatcher
 	tasks          *node.Tasks
 	resolve        func(hostID string) (address string, ok bool)
 
-	levelMu sync.Mutex // held while the level is written
-	level   int        // the greatest that the data folder has noted; 0 before that was read
+	levelMu sync.Mutex // guards level
+	level   int        // the highest level recorded in the data folder; 0 until it is read
 
-	lifecycleMu fifoLock // held while a replica is started or deleted, which takes the disk some time
+	lifecycleMu fifoLock // held while a replica is started or deleted, which waits for the disk
 
 	mu       sync.Mutex                   // guards the fields below
-	replicas map[uint32]*Replica          // by MemberName.NumberIn
-	incoming map[uint32]*incomingSnapshot // by the same
+	replicas map[uint32]*Replica          // by replica number (MemberName.NumberIn)
+	incoming map[uint32]*incomingSnapshot // by replica number
 	closed   bool
 }
 
-// NewGroups registers the transport's methods with server and keeps snapshots below dir. resolve returns a host's
+// NewGroups registers the transport's methods with server and stores snapshots under dir. resolve returns a host's
 // current address; if it does not know one, the address in the group's Members is used. The caller must close the
 // server, the client and the journal, after the Groups.
 func NewGroups(host node.Host, server *rpc.Server, client *rpc.Client, journal *wal.Journal, dir string,
@@ -71,12 +71,12 @@ func NewGroups(host node.Host, server *rpc.Server, client *rpc.Client, journal *
 	}
 	n.space.groups = n
 	journal.SetSpaceProvider(n.space.releaseReserve)
-	n.tasks.Go("room on the disk", n.space.watch)
+	n.tasks.Go("room on the disk", n.space.watch) // monitors free space
 	n.tasks.Go("note what is committed", n.persistCommitIndexes)
 	n.tasks.Go("finish deletions", n.finishDeletions)
 	n.tasks.Go("ask for leaders that are missed", n.probeSilentLeaders)
 	server.Handle(MethodAppend, n.handleAppend)
-	server.AtEnd(MethodAppend, n.connectionEnded)
+	server.AtEnd(MethodAppend, n.connectionEnded) // called when a leader's connection closes
 	server.Handle(MethodVote, n.handleVote)
 	server.Handle(MethodPreVote, n.handlePreVote)
 	server.Handle(MethodSnapshot, n.handleSnapshotChunk)
@@ -87,9 +87,9 @@ func NewGroups(host node.Host, server *rpc.Server, client *rpc.Client, journal *
 	return n
 }
 
-// Start makes this host's replica of a group and joins it to the others. If neither journal nor snapshots know the
-// group, it is formed with cfg.Members, which must then be the same on all of them. With cfg.Rejoin the replica first
-// asks the other members. That may take as long as they are away, and Start does not wait for it.
+// Start starts this host's replica of a group. If neither the journal nor a snapshot has state of the group, the group
+// is bootstrapped with cfg.Members, which must then be the same on all members. With cfg.Rejoin (after a lost disk) the
+// replica first queries the other members. That lasts as long as they are unreachable, and Start does not wait for it.
 func (n *Groups) Start(cfg Config, machine StateMachine) (*Replica, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -114,7 +114,7 @@ func (n *Groups) Start(cfg Config, machine StateMachine) (*Replica, error) {
 	return r, nil
 }
 
-// checkStopped returns an error if a replica runs, or if none may start any more.
+// checkStopped returns an error if the replica is running, or if n is closed.
 func (n *Groups) checkStopped(number uint32) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -127,14 +127,15 @@ func (n *Groups) checkStopped(number uint32) error {
 	return nil
 }
 
-// unregister lets go of a replica that has stopped.
+// unregister removes a stopped replica from n.
 func (n *Groups) unregister(r *Replica) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	delete(n.replicas, r.cfg.number())
 }
 
-// snapshotDir returns the folder of a replica's snapshots. Founding replicas have the number of their group.
+// snapshotDir returns the folder of a replica's snapshots. The initial replicas of a group have the group's id as their
+// number.
 func (n *Groups) snapshotDir(number uint32) string { return snapshotDir(n.dir, number) }
 
 func snapshotDir(dir string, number uint32) string {
@@ -154,20 +155,21 @@ func (n *Groups) allReplicas() []*Replica {
 	return slices.Collect(maps.Values(n.replicas))
 }
 
-// NonRaftLog is what a package needs that replicates something without raft, between the same hosts.
+// NonRaftLog gives a log in the journal, and access to other hosts, to a package that replicates without raft.
+// Leaderless queues (backend/leaderless) use it.
 type NonRaftLog struct {
-	// Log is a log in the host's journal that nobody else uses.
+	// Log is a log in the host's journal for the caller's exclusive use.
 	Log *wal.Group
-	// Client reaches the other hosts, and Address says where they are.
+	// Client calls the other hosts, and Address resolves their addresses.
 	Client  *rpc.Client
 	Address func(hostID string) (address string, ok bool)
-	// EntryBytes is the largest entry that the log takes.
+	// EntryBytes is the maximum size of an entry.
 	EntryBytes int
-	// Pinned reports whether the log's oldest entries keep the journal from using their space again.
+	// Pinned reports whether the log's oldest entries prevent the journal from recycling a segment.
 	Pinned func() bool
 }
 
-// NonRaftLog returns what is needed to replicate something without raft. number is at least replicas.FirstNonRaftLog.
+// NonRaftLog returns the non-raft log with the given number, which is at least replicas.FirstNonRaftLog.
 func (n *Groups) NonRaftLog(number uint32) NonRaftLog {
 	return NonRaftLog{
 		Log: n.journal.Group(number), Client: n.client, Address: n.resolve, EntryBytes: int(n.journal.SegmentBytes() / 2),
@@ -175,14 +177,14 @@ func (n *Groups) NonRaftLog(number uint32) NonRaftLog {
 	}
 }
 
-// NonRaftLogNumbers returns the numbers of the logs beside those of raft groups that have entries.
+// NonRaftLogNumbers returns the numbers of the non-raft logs that have entries.
 func (n *Groups) NonRaftLogNumbers() []uint32 {
 	return slices.DeleteFunc(n.journal.Groups(), func(number uint32) bool {
 		return number < replicas.FirstNonRaftLog || n.journal.Group(number).LastIndex() == 0
 	})
 }
 
-// JournalStats returns a view of the host's journal.
+// JournalStats returns the statistics of the host's journal.
 func (n *Groups) JournalStats() wal.Stats { return n.journal.Stats() }
 
 // JournalSequence returns the number of the last durable frame of the host's journal; see wal.Stats.
@@ -215,12 +217,13 @@ func (n *Groups) address(cfg *Config, id string) (string, error) {
 	return "", fmt.Errorf("group %s: no address is known for host %s", cfg.Name, id)
 }
 
-// errNoSuchReplica is the answer to a message for a replica that this host does not have. No message makes one: a host
-// that has lost its disk would answer, with an empty replica, for the one that has made promises.
+// errNoSuchReplica is the response to a message for a replica that this host does not have. A message never creates a
+// replica: a host that has lost its disk would otherwise respond with an empty replica in place of one that has voted
+// and acknowledged entries.
 var errNoSuchReplica = &rpc.RemoteError{Code: rpc.CodeNotFound, Message: "this host has no such replica"}
 
-// targetReplica returns the replica that a message is for, and its raft, if the host that calls may send the message.
-// err is what decoding it returned.
+// targetReplica returns the replica to which a message is addressed, and its raft, after it has authorized the sender.
+// err is the error from decoding the message.
 func (n *Groups) targetReplica(call *rpc.Call, number uint32, header raft.RPCHeader,
 	err error) (*Replica, *raftInstance, error) {
 	if err != nil {
@@ -233,8 +236,8 @@ func (n *Groups) targetReplica(call *rpc.Call, number uint32, header raft.RPCHea
 	if err := r.checkSender(call, header); err != nil {
 		return nil, nil, err
 	}
-	if in := r.currentRaft(); in != nil {
-		return r, in, nil
+	if running := r.currentRaft(); running != nil {
+		return r, running, nil
 	}
 	return nil, nil, errNotAccepting
 }
@@ -248,12 +251,12 @@ func (n *Groups) replica(number uint32) (*Replica, error) {
 	return nil, errNoSuchReplica
 }
 
-// knownVoter returns the id of a voter that a replica's raft knows. Pre-votes reach it under this id, and votes under
-// none, because raft refuses its vote to a candidate that is not a voter in its own latest configuration. That may be
-// old. Let a follower be cut off while another member is replaced, then lose the leader, and heal the cut: the new
-// member has the longer log, and the follower would never vote for it, so two of three members would live without a
-// leader for ever. The paper has no such rule (section 6). A vote depends on terms and logs, and raft still compares
-// those.
+// knownVoter returns the id of any voter in raft's latest configuration. Pre-vote requests are passed to raft under
+// this id, and vote requests without an id, because raft denies its vote to a candidate that is not a voter in its own
+// latest configuration. That configuration may be stale. Suppose that a follower is disconnected while another member
+// is replaced, then the leader dies, and the follower reconnects. The new member has the longer log, but the follower
+// would never vote for it, so two of three members would stay without a leader forever. The raft paper has no such rule
+// (section 6). A vote depends on terms and logs, and raft still compares those.
 func knownVoter(running *raft.Raft) []byte {
 	for _, server := range running.GetConfiguration().Configuration().Servers {
 		if server.Suffrage == raft.Voter {
@@ -270,15 +273,15 @@ func clampCommitIndex(req *raft.AppendEntriesRequest) {
 	req.LeaderCommitIndex = min(req.LeaderCommitIndex, req.PrevLogEntry+uint64(len(req.Entries)))
 }
 
-// handleAppend has this host's raft store entries that the leader sends. It answers when they are durable (gate.go).
-// Without entries the request is a heartbeat, or says what is committed.
+// handleAppend passes the leader's entries to this host's raft, and responds once they are durable (gate.go). A request
+// without entries is a heartbeat, or advances the commit index.
 func (n *Groups) handleAppend(call *rpc.Call) {
 	d := &decoder{b: call.Body()}
 	number := d.u32()
-	req, acknowledged, err := decodeAppendRequest(d)
-	r, in, err := n.targetReplica(call, number, req.RPCHeader, err)
+	req, match, err := decodeAppendRequest(d)
+	r, running, err := n.targetReplica(call, number, req.RPCHeader, err)
 	if err == nil {
-		err = r.checkAppend(req, acknowledged)
+		err = r.checkAppend(req, match)
 	}
 	if err != nil {
 		call.Fail(err)
@@ -287,12 +290,12 @@ func (n *Groups) handleAppend(call *rpc.Call) {
 	committed := req.LeaderCommitIndex
 	clampCommitIndex(req)
 	deriveChecksum(req, call.Body(), call.BodyChecksum())
-	answer, err := in.transport.deliver(call.Context(), raft.RPC{Command: req})
+	result, err := running.transport.deliver(call.Context(), raft.RPC{Command: req})
 	if err != nil {
 		call.Fail(err)
 		return
 	}
-	resp := answer.(*raft.AppendEntriesResponse)
+	resp := result.(*raft.AppendEntriesResponse)
 	if acknowledgesEntries(req, resp) {
 		if err := waitDurable(r.logs.lastPending()); err != nil {
 			call.Fail(err)
@@ -305,24 +308,24 @@ func (n *Groups) handleAppend(call *rpc.Call) {
 	call.Reply(n.clocks.appendClock(encodeAppendResponse(resp, n.Space().Level)))
 }
 
-// checkAppend returns an error if the replica must not store what its leader sends. acknowledged is the last index that
-// it has acknowledged to this leader.
-func (r *Replica) checkAppend(req *raft.AppendEntriesRequest, acknowledged uint64) error {
+// checkAppend returns an error if the replica must reject an append: its state machine cannot keep up, or it has lost
+// entries. match is the last index that it has acknowledged to this leader.
+func (r *Replica) checkAppend(req *raft.AppendEntriesRequest, match uint64) error {
 	if r.cfg.CheckBackpressure != nil && len(req.Entries) > 0 {
 		if err := r.cfg.CheckBackpressure(); err != nil {
 			return &rpc.RemoteError{Code: rpc.CodeUnavailable, Message: err.Error()}
 		}
 	}
-	return r.checkLostEntries(req.Term, acknowledged)
+	return r.checkLostEntries(req.Term, match)
 }
 
 func (n *Groups) handleVote(call *rpc.Call) {
-	v, in := n.screenVoteRequest(call)
-	if in == nil {
+	v, running := n.screenVoteRequest(call)
+	if running == nil {
 		return
 	}
 	v.header.ID = nil // see knownVoter; the candidate's address says to whom the vote goes
-	answer, err := in.transport.deliver(call.Context(), raft.RPC{Command: &raft.RequestVoteRequest{
+	result, err := running.transport.deliver(call.Context(), raft.RPC{Command: &raft.RequestVoteRequest{
 		RPCHeader: v.header, Term: v.term, LastLogIndex: v.lastIndex,
 		LastLogTerm: v.lastTerm, LeadershipTransfer: v.leadershipTransferRequested,
 	}})
@@ -330,49 +333,49 @@ func (n *Groups) handleVote(call *rpc.Call) {
 		call.Fail(err)
 		return
 	}
-	vote := answer.(*raft.RequestVoteResponse)
+	vote := result.(*raft.RequestVoteResponse)
 	call.Reply(n.clocks.appendClock(encodeVoteResponse(vote.RPCHeader, vote.Term, vote.Granted)))
 }
 
 func (n *Groups) handlePreVote(call *rpc.Call) {
-	v, in := n.screenVoteRequest(call)
-	if in == nil {
+	v, running := n.screenVoteRequest(call)
+	if running == nil {
 		return
 	}
-	v.header.ID = knownVoter(in.raft)
-	answer, err := in.transport.deliver(call.Context(), raft.RPC{Command: &raft.RequestPreVoteRequest{
+	v.header.ID = knownVoter(running.raft)
+	result, err := running.transport.deliver(call.Context(), raft.RPC{Command: &raft.RequestPreVoteRequest{
 		RPCHeader: v.header, Term: v.term, LastLogIndex: v.lastIndex, LastLogTerm: v.lastTerm,
 	}})
 	if err != nil {
 		call.Fail(err)
 		return
 	}
-	vote := answer.(*raft.RequestPreVoteResponse)
+	vote := result.(*raft.RequestPreVoteResponse)
 	call.Reply(n.clocks.appendClock(encodeVoteResponse(vote.RPCHeader, vote.Term, vote.Granted)))
 }
 
-// screenVoteRequest returns a request for a vote or a pre-vote, and the raft that must answer it. If there is none,
-// voter has answered.
-func (n *Groups) screenVoteRequest(call *rpc.Call) (v voteRequest, in *raftInstance) {
+// screenVoteRequest decodes a vote or pre-vote request, and returns it with the raft that must handle it. If the
+// request is invalid or this replica must not vote, screenVoteRequest responds itself, and running is nil.
+func (n *Groups) screenVoteRequest(call *rpc.Call) (v voteRequest, running *raftInstance) {
 	d := &decoder{b: call.Body()}
 	number := d.u32()
 	v, err := decodeVoteRequest(d)
-	r, in, err := n.targetReplica(call, number, v.header, err)
+	r, running, err := n.targetReplica(call, number, v.header, err)
 	if err != nil {
 		call.Fail(err)
 		return v, nil
 	}
-	answer, err, refused := r.refuseVote(logEnd{v.lastTerm, v.lastIndex})
+	denial, err, refused := r.refuseVote(logEnd{v.lastTerm, v.lastIndex})
 	switch {
 	case !refused:
-		return v, in
+		return v, running
 	case err != nil:
 		call.Fail(err)
 	default:
-		call.Reply(n.clocks.appendClock(answer))
+		call.Reply(n.clocks.appendClock(denial))
 	}
 	return v, nil
 }
 
-// errNotAccepting is the answer to a message while raft is stopping, not yet running, or too busy to take it.
+// errNotAccepting is the response to a message while raft is stopping, not yet running, or too busy to take it.
 var errNotAccepting = &rpc.RemoteError{Code: rpc.CodeUnavailable, Message: "replica does not take messages now"}

@@ -11,29 +11,28 @@ import (
 	"chasqui/node/level"
 )
 
-// StateMachine is what a group keeps identical on all its hosts. All methods but a Snapshot's are called from one
-// goroutine.
+// StateMachine is what a group keeps identical on all its hosts. Its methods are called from a single goroutine.
 type StateMachine interface {
-	// Apply carries out operations in order and returns one result for each. It must depend on nothing but the state,
-	// now and the operations. now is milliseconds since 1970, stamped by the proposing leader (clock.go); it never
-	// decreases. The operations' bytes are never reused, so the state may keep them. They share the memory of their log
-	// entry, which holds little else.
+	// Apply executes operations in order and returns one result for each. It must depend only on the state, now and the
+	// operations. now is the replicated time in milliseconds since 1970, set by the proposing leader (clock.go); it never
+	// decreases. The operations' bytes are never reused, so the state may retain them. They alias their log entry, which
+	// contains little else.
 	Apply(now int64, operations [][]byte) []any
 	// Snapshot captures the state in constant time (copy on write): no Apply runs meanwhile. What it writes must depend
 	// on nothing but the state: equal states give equal bytes, on every host and after a Restore too.
 	Snapshot() (Snapshot, error)
 	// Restore replaces the whole state by what Snapshot.WriteTo wrote. After an error the state must not be used.
 	Restore(r io.Reader) error
-	// SetLevel tells the level of the group (package level). It is called when the level rises, which is at the same place
-	// between two Applies on every host, and after each Restore. The level of a new group is 1.
+	// SetLevel sets the group's level, its protocol version (package level). It is called when the level rises, which
+	// happens at the same log position on every host, and after each Restore. The level of a new group is 1.
 	SetLevel(level int)
 }
 
 // Snapshot is a captured state. Its methods run concurrently with later Applies. Release is called when the snapshot is
 // not needed any more.
 type Snapshot interface {
-	// Store makes durable what WriteTo only names, because the state machine has it in files of its own. It is called
-	// before WriteTo, unless the snapshot is only hashed. What later Applies have removed may be missing.
+	// Store makes durable the data that the state machine keeps in its own files, and that WriteTo only refers to. It is
+	// called before WriteTo, unless the snapshot is only hashed. Data that later Applies have removed may be missing.
 	Store() error
 	WriteTo(w io.Writer) (int64, error)
 	Release()
@@ -46,16 +45,16 @@ type Snapshot interface {
 //	| 1 byte  | 8 bytes        | 4 bytes | 4 bytes    |           |
 //	+---------+----------------+---------+------------+-----------+----
 //
-// An entry with count 0 is a read barrier. If its time is digestTime, it asks for a digest of the state (digest.go).
-// Older programs that do not know digests take it for a barrier with a time long past. They can be in the same group,
-// and make no digest.
+// An entry with count 0 is a read barrier. If its time is digestTime, it requests a digest: a hash of the state, which
+// replicas compare (digest.go). Older versions treat it as a barrier with an old timestamp. They can be in the same
+// group, and compute no digest.
 //
 // An entry that raises the level of the group (level.go) is shorter:
 //
-//	+-----------+---------+
+//	+---------------+---------+
 //	| levelEntryTag | level   |
-//	| 1 byte    | 4 bytes |
-//	+-----------+---------+
+//	| 1 byte        | 4 bytes |
+//	+---------------+---------+
 const (
 	entryVersion      = 1
 	levelEntryTag     = 2
@@ -64,7 +63,7 @@ const (
 	digestTime        = int64(-1)
 )
 
-// digestEntry returns the data of an entry that asks for a digest.
+// digestEntry returns the data of an entry that requests a digest.
 func digestEntry() []byte { return appendEntryHeader(nil, digestTime, 0) }
 
 func appendEntryHeader(b []byte, now int64, count int) []byte {
@@ -116,33 +115,34 @@ type fsm struct {
 	name       string
 	machine    StateMachine
 	lastTimeMs int64 // the latest time applied; a new leader whose clock is behind must not turn time back
-	// lastApplied is the index of the last entry that was applied since the state was last restored, 0 if there is none. A
-	// snapshot ends there, while raft's applied index also counts the entries with which leaders begin.
+	// lastApplied is the index of the last entry that was applied since the last Restore, or 0. A snapshot ends there.
+	// raft's applied index differs, because it also counts the no-op entries of new leaders.
 	lastApplied atomic.Uint64
-	// observeTime is called with last whenever an entry or a snapshot was applied.
+	// observeTime is called with lastTimeMs whenever an entry or a snapshot was applied.
 	observeTime func(ms int64)
-	// takeDigest is called for an entry that asks for a digest, after it was applied.
+	// takeDigest is called for an entry that requests a digest, after it was applied.
 	takeDigest func(index uint64, capture func() (fsmSnapshot, error))
-	// audit is Config.Audit.
+	// audit, if not nil, is called with each applied entry and its results (Config.Audit).
 	audit func(index uint64, nowMs int64, operations [][]byte, results []any)
-	// level is that of the group, and supports what this program can work with. Only applied entries and snapshots change
-	// the level.
+	// level is the group's level, which only applied entries and snapshots change. supports is the range of levels that
+	// this binary supports.
 	level    atomic.Int64
 	supports level.Range
-	// persistLevel makes the data folder remember a level before that has any effect. fail ends this host.
+	// persistLevel records a level in the data folder before the level takes effect. fail terminates this host.
 	persistLevel func(level int) error
 	fail         func(err error)
-	// restoreErr is why the last Restore failed. raft only logs that.
+	// restoreErr is the error of the last Restore, which raft only logs.
 	restoreErr error
-	// halted says that the state machine has panicked; see halt.go. halt is called once, with the entry and the panic.
+	// halted is set once the state machine has panicked (halt.go). halt is called once, with the entry's index and the
+	// panic value.
 	halted atomic.Bool
 	halt   func(index uint64, cause any)
 	// isInstalling reports whether a leader's snapshot is being installed.
 	isInstalling func() bool
 }
 
-// Apply carries out one committed entry. An entry that was committed but cannot be read is a broken invariant: this
-// host must not go on with a state that differs from the others'.
+// Apply applies one committed entry. It panics if the entry cannot be decoded, because this host must not continue with
+// a state that differs from the others'.
 func (f *fsm) Apply(log *raft.Log) any {
 	if f.halted.Load() {
 		return errHalted
@@ -182,7 +182,7 @@ func levelEntry(level int) []byte {
 	return binary.LittleEndian.AppendUint32([]byte{levelEntryTag}, uint32(level))
 }
 
-// decodeLevel returns the level of such an entry. ok is false if it is another one.
+// decodeLevel decodes what levelEntry encoded. ok is false for other entries.
 func decodeLevel(data []byte) (level int, ok bool) {
 	if len(data) != 1+4 || data[0] != levelEntryTag {
 		return 0, false
@@ -190,8 +190,8 @@ func decodeLevel(data []byte) (level int, ok bool) {
 	return int(binary.LittleEndian.Uint32(data[1:])), true
 }
 
-// StoreConfiguration notes a change of the members. raft keeps the configuration itself, but takes no snapshot that
-// ends before it, and without this method a snapshot could only end at a later operation.
+// StoreConfiguration implements raft.ConfigurationStore. raft stores the configuration itself, but takes no snapshot
+// that ends before it. Without this method a snapshot would have to wait for a later operation.
 func (f *fsm) StoreConfiguration(index uint64, _ raft.Configuration) { f.lastApplied.Store(index) }
 
 var _ raft.ConfigurationStore = (*fsm)(nil)

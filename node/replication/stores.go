@@ -14,38 +14,41 @@ import (
 	"chasqui/node/wal"
 )
 
-// logStore lets raft keep its log in a group of the journal. Its methods may be called concurrently: raft compacts the
-// log while it appends to it.
+// logStore implements raft.LogStore on one group of the journal. Its methods may be called concurrently: raft compacts
+// the log while it appends to it.
 //
-// raft replicates an entry only after StoreLogs has returned. So the store hands entries to the journal and does not
-// wait, unless the group has a single voter. The disks of the leader and its followers then work at the same time
-// (gate.go says why nothing is lost). Until entries are durable, readers get them from this store.
+// raft replicates an entry only after StoreLogs has returned. So the store passes entries to the journal and does not
+// wait, unless the group has a single voter. The disks of the leader and its followers then work in parallel (gate.go
+// explains why nothing is lost).
+//
+// Invariant: the log is the journal's durable entries followed by those in pending, without a gap. An entry leaves
+// pending only after it is durable, so readers always find it in one of the two.
 type logStore struct {
 	group *wal.Group
-	// oldestSnapshot returns the index of the oldest snapshot kept, 0 without one. Entries behind it are not needed
-	// even if every newer snapshot turns out unreadable (hashicorp/raft #85: without them the host could not start).
+	// oldestSnapshot returns the index of the oldest retained snapshot, or 0 if there is none. Compaction stops there, so
+	// that the host can start even if every newer snapshot is unreadable (hashicorp/raft #85).
 	oldestSnapshot func() uint64
-	// members learns of the configurations in the log.
+	// members tracks the raft configurations (memberships) in the log.
 	members *members
-	// initialScanDone is set when raft has read the whole log behind its snapshot, as it does when it starts. From then
-	// on, an entry that is read may have been cut off meanwhile, and only those that are stored teach members.
+	// initialScanDone is set once raft has read the whole log after its snapshot, which it does at startup. From then on
+	// an entry may be truncated while it is read, so only StoreLogs updates members.
 	initialScanDone atomic.Bool
-	// checkTruncate returns an error if the entries from an index on must not be removed. all says that these are all
-	// entries. If keep is nil, all may be removed.
+	// checkTruncate, if not nil, returns an error if the entries from an index on must not be removed. all is true if that
+	// is the whole log.
 	checkTruncate func(from uint64, all bool) error
 
-	// writeMu is held while the log is changed, so that the log does not grow between DeleteRange's look at it and the
+	// writeMu is held while the log is modified, so that the log does not grow between DeleteRange's bounds check and the
 	// removal.
 	writeMu fifoLock
-	// the disk was full while several entries were stored. Some may be in the log, and raft does not know of them. Guarded
-	// by changing.
+	// partialAppend is true if the disk became full during an append of several entries. Some of them may be in the log
+	// without raft's knowledge. Guarded by writeMu.
 	partialAppend bool
 
 	mu      sync.RWMutex    // guards pending
-	pending []pendingAppend // oldest first; each follows the one before, and the first what is durable
+	pending []pendingAppend // oldest first, contiguous
 }
 
-// pendingAppend are entries that the journal has taken and that may not be durable yet.
+// pendingAppend holds entries that the journal has accepted and that may not be durable yet.
 type pendingAppend struct {
 	entries []wal.Entry
 	write   *wal.Pending
@@ -60,7 +63,7 @@ var (
 )
 
 func (s *logStore) FirstIndex() (uint64, error) {
-	s.mu.RLock() // entries that become durable meanwhile stay in pending, so one of the two has them
+	s.mu.RLock() // keeps entries in pending even if they become durable meanwhile
 	defer s.mu.RUnlock()
 	if first := s.group.FirstIndex(); first > 0 || len(s.pending) == 0 {
 		return first, nil
@@ -103,7 +106,7 @@ func (s *logStore) GetLog(index uint64, log *raft.Log) error {
 	return nil
 }
 
-// get returns an entry, durable or not. Errors are those of wal.Group.Get.
+// get returns an entry, durable or not. It returns the same errors as wal.Group.Get.
 func (s *logStore) get(index uint64) (wal.Entry, error) {
 	if entry, ok := s.getPending(index); ok {
 		return entry, nil
@@ -124,9 +127,9 @@ func (s *logStore) getPending(index uint64) (wal.Entry, bool) {
 
 func (s *logStore) StoreLog(log *raft.Log) error { return s.StoreLogs([]*raft.Log{log}) }
 
-// StoreLogs hands entries of raft to the journal, on leaders and followers. It does not wait for the disk, because
-// their acknowledgements do (gate.go). Only if the group has a single voter before or after them are they durable on
-// return.
+// StoreLogs passes raft's entries to the journal, on leaders and followers. It does not wait for the disk, because the
+// acknowledgements wait instead (gate.go). The entries are durable on return only if the group has a single voter
+// before or after them.
 func (s *logStore) StoreLogs(logs []*raft.Log) error {
 	entries := make([]wal.Entry, len(logs))
 	gated := len(s.members.latest().Voters) > 1
@@ -170,13 +173,14 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 	return nil
 }
 
-// errNotStored means that an entry is in no log: not in this one, because the journal stores one entry whole or not at
-// all, and not in others, because raft stores an entry before it sends it. Of several entries the first ones may be
-// stored, and of a change of the members raft remembers that it has begun (change.go).
+// errNotStored means that an entry is in no log. It is not in the local log, because the journal stores a single entry
+// atomically. It is not in other logs, because raft stores an entry before it sends it. The error does not apply to an
+// append of several entries, which may be stored in part, or to a membership change, which raft remembers as started
+// (change.go).
 var errNotStored = errors.New("the entry is not stored")
 
-// append hands entries to the journal. It waits until they are durable, unless gated says that their acknowledgements
-// do (gate.go).
+// append passes entries to the journal. It waits until they are durable, unless gated is true: then their
+// acknowledgements wait instead (gate.go).
 func (s *logStore) append(entries []wal.Entry, gated bool) error {
 	var pending *wal.Pending
 	var err error
@@ -197,7 +201,7 @@ func (s *logStore) append(entries []wal.Entry, gated bool) error {
 	return nil
 }
 
-// dropDurableLocked forgets the pending entries that readers find in the journal by now.
+// dropDurableLocked removes the appends that have become durable from pending.
 func (s *logStore) dropDurableLocked() {
 	n := 0
 	for n < len(s.pending) && s.pending[n].write.Durable() {
@@ -206,7 +210,7 @@ func (s *logStore) dropDurableLocked() {
 	s.pending = slices.Delete(s.pending, 0, n)
 }
 
-// lastPending returns the last append that may not be durable, nil if there is none. When it is durable, so is every
+// lastPending returns the last append that may not be durable, nil if there is none. Once it is durable, so is every
 // entry that the store holds at the time of the call.
 func (s *logStore) lastPending() *wal.Pending {
 	s.mu.RLock()
@@ -226,7 +230,7 @@ func (s *logStore) flush() error {
 }
 
 // DeleteRange removes a prefix (compaction after a snapshot), a suffix (entries that conflict with the leader's) or
-// everything (after a snapshot was installed). raft asks for nothing else.
+// everything (after a snapshot was installed). raft deletes no other ranges.
 func (s *logStore) DeleteRange(lo, hi uint64) error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
@@ -252,7 +256,7 @@ func (s *logStore) DeleteRange(lo, hi uint64) error {
 	}
 }
 
-// compactAll removes all entries, because a snapshot has them.
+// compactAll removes all entries, because a snapshot covers them.
 func (s *logStore) compactAll() error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
@@ -272,7 +276,7 @@ func (s *logStore) compact(keep uint64) error {
 	return nil
 }
 
-// drainPending waits until the journal has all entries, and forgets those that were pending.
+// drainPending waits until all entries are durable, and empties pending.
 func (s *logStore) drainPending() error {
 	if err := s.flush(); err != nil {
 		return err
@@ -283,8 +287,8 @@ func (s *logStore) drainPending() error {
 	return nil
 }
 
-// truncateFrom removes all entries from an index on. It first waits until all entries are durable, because then the
-// journal has all of them.
+// truncateFrom removes all entries from an index on. It first waits until all entries are durable, so that the journal
+// holds all of them.
 func (s *logStore) truncateFrom(first, from uint64) error {
 	if err := s.drainPending(); err != nil {
 		return err
@@ -302,7 +306,7 @@ func (s *logStore) truncateFrom(first, from uint64) error {
 	return err
 }
 
-// unixNano and fromUnixNano keep the zero time zero, which raft uses for "not known".
+// unixNano and fromUnixNano map the zero time, which raft uses for "unknown", to 0 and back.
 func unixNano(t time.Time) int64 {
 	if t.IsZero() {
 		return 0
@@ -325,5 +329,6 @@ func configurationIn(index uint64, entry raft.LogType, data []byte) (c Configura
 	return configurationOf(index, raft.DecodeConfiguration(data)), true
 }
 
-// latest returns the configuration that counts. Its Committed is not set. The caller must not change it.
+// latest returns the configuration in effect: the last one in the log, committed or not. Its Committed field is not
+// set. The caller must not modify it.
 func (m *members) latest() *Configuration { return m.newest.Load() }

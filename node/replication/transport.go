@@ -16,9 +16,9 @@ import (
 	"chasqui/node/rpc"
 )
 
-// transport is one group's raft.Transport. A server's id and its address, in raft's sense, are both its MemberName.
-// Where its host answers is looked up at every call, so that a host may move. All groups share the rpc client's
-// connections.
+// transport implements raft.Transport for one group. A member's MemberName serves as both its raft.ServerID and its
+// raft.ServerAddress. The network address is resolved at every call, so that a host may change it. All groups share the
+// rpc client's connections.
 type transport struct {
 	groups   *Groups
 	cfg      *Config
@@ -26,24 +26,24 @@ type transport struct {
 	consumer chan raft.RPC
 	done     chan struct{}
 	close    sync.Once
-	stopping atomic.Bool // raft is about to stop, and waits until no snapshot is sent any more
-	// mayCampaign returns false while the replica must not ask for votes. If it is nil, the replica always may.
+	stopping atomic.Bool // raft is shutting down, and waits for snapshot transfers to end
+	// mayCampaign returns false while the replica must not request votes. If it is nil, the replica may always campaign.
 	mayCampaign func() bool
 
-	// progressed has room for one sign that a follower has answered.
+	// progressed signals that a follower has responded. Its capacity is 1.
 	progressed chan struct{}
 
 	mu         sync.Mutex // guards the fields below
 	peers      map[MemberName]peerProgress
-	loggedTerm uint64 // the latest term for which announce has logged that this host leads
+	loggedTerm uint64 // the latest term that logLeadership has logged
 }
 
-// peerProgress is what the leader's transport has seen of one follower.
+// peerProgress is the leader's view of one follower. Within one term, match never decreases.
 type peerProgress struct {
-	match   uint64    // the last index the follower has acknowledged as stored
-	term    uint64    // in which it has acknowledged match
-	contact time.Time // when it last answered
-	space   SpaceLevel
+	match   uint64     // the last index the follower has acknowledged as stored
+	term    uint64     // the term in which it acknowledged match
+	contact time.Time  // when it last responded
+	space   SpaceLevel // how full its disk is
 }
 
 var (
@@ -66,35 +66,36 @@ func (t *transport) EncodePeer(id raft.ServerID, _ raft.ServerAddress) []byte { 
 func (t *transport) DecodePeer(b []byte) raft.ServerAddress                   { return raft.ServerAddress(b) }
 
 // SetHeartbeatHandler does nothing: every heartbeat goes through raft's main loop. The fast path would run
-// appendEntries beside it and can let a deposed leader write an entry stamped with the new term (hashicorp/raft #695).
+// appendEntries concurrently with that loop, and can let a deposed leader write an entry stamped with the new term
+// (hashicorp/raft #695).
 func (t *transport) SetHeartbeatHandler(func(raft.RPC)) {}
 
-// AppendEntriesPipeline is off: a pipeline can stop for good after a rejected append (hashicorp/raft #612), and with
-// one batch in flight it gains nothing measurable.
+// AppendEntriesPipeline is disabled: a pipeline can stall permanently after a rejected append (hashicorp/raft #612),
+// and with one batch in flight it gains nothing measurable.
 func (t *transport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
-// TimeoutNow is refused: raft's own leadership transfer can leave a later leader refusing every write (hashicorp/raft
-// #696). Replica.HandOver does without it.
+// TimeoutNow is disabled: raft's own leadership transfer can leave a later leader rejecting every write (hashicorp/raft
+// #696). Replica.HandOver transfers leadership without it.
 func (t *transport) TimeoutNow(raft.ServerID, raft.ServerAddress, *raft.TimeoutNowRequest,
 	*raft.TimeoutNowResponse) error {
 	return errors.New("raft's own leadership transfer is not used")
 }
 
-// appendEntriesMax and appendBytesMax bound what a follower is sent at once. raft counts only entries, and one entry
-// may hold a batch of a MiB. Without a bound in bytes, a follower that lacks more than fits into a frame would never
-// get it. Entries that raft reads from the log and that are not sent must be read again, so appendEntriesMax is not
-// much larger than what appendBytesMax allows.
+// appendEntriesMax and appendBytesMax limit the size of one append request. raft counts only entries, and one entry may
+// hold a batch of a MiB. Without a bound in bytes, a follower that lags by more than fits into one RPC frame would
+// never catch up. Entries that raft reads from the log and that are not sent must be read again, so appendEntriesMax is
+// not much larger than what appendBytesMax allows.
 const (
 	appendEntriesMax = 16
 	appendBytesMax   = 8 << 20
 )
 
-// AppendEntries sends entries or a heartbeat and waits for the answer. The wait is bounded, because raft sets no
-// deadline and a stuck call would end replication to that peer. Entries beyond appendBytesMax are cut off req; raft
-// reads in req afterwards what the follower got. raft hears that a follower has stored entries only after this host has
-// stored them too (gate.go).
+// AppendEntries sends entries or a heartbeat and waits for the response. The call has a timeout, because raft sets no
+// deadline and a stuck call would stop replication to that peer. Entries beyond appendBytesMax are removed from req;
+// raft reads req afterwards to learn what the follower received. A follower's acknowledgement reaches raft only after
+// the entries are durable on this host too (gate.go).
 func (t *transport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, req *raft.AppendEntriesRequest,
 	resp *raft.AppendEntriesResponse) error {
 	if isHeartbeat(req) {
@@ -105,7 +106,7 @@ func (t *transport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, req *r
 		return err
 	}
 	req.Entries = limitEntryBytes(req.Entries)
-	own := t.logs.lastPending() // the entries of the request are no newer
+	localAppend := t.logs.lastPending() // covers all entries of the request
 	timeout := t.cfg.AppendTimeout
 	if len(req.Entries) == 0 {
 		timeout = 2 * t.cfg.HeartbeatTimeout
@@ -120,7 +121,7 @@ func (t *transport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, req *r
 		return fmt.Errorf("answer of %s to an append: %w", id, err)
 	}
 	if acknowledgesEntries(req, resp) {
-		if err := waitDurable(own); err != nil {
+		if err := waitDurable(localAppend); err != nil {
 			return err
 		}
 	}
@@ -128,12 +129,13 @@ func (t *transport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, req *r
 	return nil
 }
 
-// withholdRemoval takes the entry that removes the receiver from the group out of req, and all entries behind it. It
-// returns an error if none is left, because raft would otherwise try again at once.
+// withholdRemoval drops from req the entry that removes the receiver from the group, and all later entries. It returns
+// an error if no entry is left, because raft would otherwise retry immediately.
 //
-// raft sends a member its own removal. A member that has it never campaigns, committed or not, against section 4.2.2 of
-// Ongaro's dissertation. If the leader dies before others have the entry, that member has the longest log: it votes for
-// no one, and nobody leads. Without the entry it asks for pre-votes until its host stops it, which does no harm.
+// raft sends a member its own removal. A member that has this entry never campaigns, even if the entry is uncommitted,
+// contrary to section 4.2.2 of Ongaro's dissertation. If the leader dies before others have the entry, that member has
+// the longest log and grants no vote, so no leader can be elected. Without the entry the member requests pre-votes
+// until its host stops it, which is harmless.
 func (t *transport) withholdRemoval(id MemberName, req *raft.AppendEntriesRequest) error {
 	latest := t.logs.members.latest() // earlier ones may lack a new member
 	if latest.Has(id) || len(req.Entries) == 0 {
@@ -149,7 +151,7 @@ func (t *transport) withholdRemoval(id MemberName, req *raft.AppendEntriesReques
 	return nil
 }
 
-// limitEntryBytes returns the first entries, up to appendBytesMax together, but at least one if there is any.
+// limitEntryBytes returns the longest prefix of entries that fits into appendBytesMax, but at least one entry.
 func limitEntryBytes(entries []*raft.Log) []*raft.Log {
 	total := 0
 	for i, entry := range entries {
@@ -206,13 +208,13 @@ func (t *transport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress, req 
 	return t.sendSnapshot(id, req, resp, data)
 }
 
-// Close ends all waits. The rpc client is shared and stays open.
+// Close unblocks all waiting calls. The rpc client is shared and stays open.
 func (t *transport) Close() error {
 	t.close.Do(func() { close(t.done) })
 	return nil
 }
 
-// replicaNumber returns the number by which the host of a member knows its replica.
+// replicaNumber returns the number that identifies a member's replica on the member's host.
 func (t *transport) replicaNumber(id raft.ServerID) uint32 {
 	return MemberName(id).NumberIn(t.cfg.GroupID)
 }
@@ -221,20 +223,21 @@ func (t *transport) call(id raft.ServerID, method rpc.Method, timeout time.Durat
 	return t.callParts(id, method, timeout, rpc.Part{Data: body})
 }
 
-// callWithClock is callParts for the methods whose answers carry the clock of the host that answers.
+// callWithClock wraps callParts for methods whose responses end with the responder's clock reading (clock.go). It
+// records the reading, and strips it from the response.
 func (t *transport) callWithClock(id raft.ServerID, method rpc.Method, timeout time.Duration,
 	body ...rpc.Part) ([]byte, error) {
 	clocks := t.groups.clocks
-	asked := clocks.now()
-	answer, err := t.callParts(id, method, timeout, body...)
+	sentAt := clocks.now()
+	response, err := t.callParts(id, method, timeout, body...)
 	if err != nil {
 		return nil, err
 	}
-	answer, ms, err := splitClock(answer)
+	response, ms, err := splitClock(response)
 	if err == nil {
-		clocks.recordReading(MemberName(id).HostID(), ms, asked, clocks.now())
+		clocks.recordReading(MemberName(id).HostID(), ms, sentAt, clocks.now())
 	}
-	return answer, err
+	return response, err
 }
 
 func (t *transport) callParts(id raft.ServerID, method rpc.Method, timeout time.Duration,
@@ -246,8 +249,8 @@ func (t *transport) callParts(id raft.ServerID, method rpc.Method, timeout time.
 	return t.groups.client.CallParts(t.groups.host.Tasks.Context(), timeout, address, method, body...)
 }
 
-// deliver hands a message to raft's main loop and waits for its answer. The channel has no buffer: a message whose
-// sender has given up is dropped before raft sees it.
+// deliver passes a message to raft's main loop and waits for the response. The channel is unbuffered, so a message
+// whose sender has timed out is dropped before raft sees it.
 func (t *transport) deliver(ctx context.Context, message raft.RPC) (any, error) {
 	answer := make(chan raft.RPCResponse, 1)
 	message.RespChan = answer
@@ -266,8 +269,8 @@ func (t *transport) deliver(ctx context.Context, message raft.RPC) (any, error) 
 	}
 }
 
-// logLeadership logs, once per term, that this host leads in it. Only a leader sends appends, and term is what it sends
-// to its followers. So this line does not depend on what raft says of its term elsewhere (leadership.go).
+// logLeadership logs, once per term, that this host is the leader. Only a leader sends appends, and term comes from an
+// append. So the log line does not depend on raft's other reports of its term (leadership.go).
 func (t *transport) logLeadership(term uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -277,8 +280,8 @@ func (t *transport) logLeadership(term uint64) {
 	}
 }
 
-// matchIndex returns the last index that a follower has acknowledged as stored in a term that this host leads. The
-// follower compares it with what it has: see Replica.checkLostEntries.
+// matchIndex returns the last index that a follower has acknowledged to this leader in the given term. The leader sends
+// it with each append, so that the follower can detect that it has lost entries (Replica.checkLostEntries).
 func (t *transport) matchIndex(id MemberName, term uint64) uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -288,7 +291,7 @@ func (t *transport) matchIndex(id MemberName, term uint64) uint64 {
 	return 0
 }
 
-// recordProgress remembers a follower's progress, and how its disk is.
+// recordProgress records a follower's match index, and how full its disk is.
 func (t *transport) recordProgress(id MemberName, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 	space SpaceLevel) {
 	t.mu.Lock()
@@ -301,7 +304,7 @@ func (t *transport) recordProgress(id MemberName, req *raft.AppendEntriesRequest
 			match = req.Entries[n-1].Index
 		}
 		if p.term != req.Term {
-			p.match, p.term = 0, req.Term // in another term it may have had to drop entries that were not committed
+			p.match, p.term = 0, req.Term // it may have truncated uncommitted entries since the earlier term
 		}
 		p.match = max(p.match, match)
 	}
@@ -318,11 +321,11 @@ func (t *transport) progress() map[MemberName]peerProgress {
 	return maps.Clone(t.peers)
 }
 
-// Each message of raft names the replica that sends it, and raft believes that. So a host must not send messages in the
-// name of another one, or of one that is not in the group: it could make itself the leader of any group. The name of a
-// replica says which host has it.
+// Each raft message names its sender, and raft trusts that name. So a host must not be able to impersonate another
+// host, or to send as a replica outside the group: it could make itself the leader of any group. A replica's name
+// contains the id of its host.
 
-// checkSender returns an error unless the host that calls may speak for the replica that a message names.
+// checkSender returns an error unless the caller is the member that the message names as its sender.
 func (r *Replica) checkSender(call *rpc.Call, header raft.RPCHeader) error {
 	if string(header.Addr) != string(header.ID) {
 		return &rpc.RemoteError{Code: rpc.CodeBadRequest, Message: fmt.Sprintf("the message names two senders, %q and %q",
@@ -331,7 +334,8 @@ func (r *Replica) checkSender(call *rpc.Call, header raft.RPCHeader) error {
 	return r.checkPeerIsMember(call, string(header.ID))
 }
 
-// checkPeerIsMember returns an error unless the host that calls may speak for the member with this id.
+// checkPeerIsMember returns an error unless id names a member of the group, and the caller is authenticated as that
+// member's host. Peer.Speaks checks the latter, and is always true on connections without TLS.
 func (r *Replica) checkPeerIsMember(call *rpc.Call, id string) error {
 	name := MemberName(id)
 	if call.Peer().Speaks(name.HostID()) && (r.members.latest().Has(name) || r.cfg.IsMember != nil &&

@@ -8,8 +8,8 @@ import (
 	"chasqui/node/checksum"
 )
 
-// A frame is what one write puts on disk, and one sync makes durable: everything that was waiting for the writer.
-// Frames lie one behind the other, each on a multiple of 4096 bytes, zeros between them. Numbers are little-endian.
+// A frame is the unit of one write and one sync. It holds the records of all pending requests. Frames are consecutive,
+// aligned to 4096 bytes, and padded with zeros. Numbers are little-endian.
 //
 //	frame    0         4       6         8       16       24         32         36       40       44         48
 //	         | magic   | vers. | records | seg-  | offset | sequence | previous | length | CRC of | CRC of   | records
@@ -20,11 +20,11 @@ import (
 //	         |      | kind  |0 |       |       |      | at         |        |       |
 //
 // segment and offset say where the frame belongs. So a frame does not verify if it was written to the wrong place, or
-// is left over from the file's earlier life under another segment id. sequence counts the frames of the whole journal,
-// and previous is the header CRC of the frame before. So a frame verifies only as the successor of that very frame. A
+// is left over in a recycled file that had another segment id. sequence counts the frames of the whole journal, and
+// previous is the header CRC of the preceding frame. So a frame verifies only as the successor of exactly that frame. A
 // record's CRC starts with its segment and offset (not stored again) and covers its header and data, so that one entry
-// can be read and verified alone. Every CRC is a CRC-32C that starts from the journal's random id. The clients that
-// choose the data of entries cannot know that id, so no bytes inside an entry pass for a frame.
+// can be read and verified alone. Every CRC is a CRC-32C, salted with the journal's random id. The clients that choose
+// the data of entries cannot know that id, so they cannot forge a frame inside an entry.
 const (
 	frameMagic        = 0x46514843 // "CHQF"
 	formatVersion     = 1
@@ -40,8 +40,8 @@ type recordKind uint8
 const (
 	// kindEntry appends an entry.
 	kindEntry recordKind = 1
-	// kindHardState replaces the hard state: term is the term, index the term of the vote, data the candidate that got
-	// it, and appended at the index of the last entry known to be committed.
+	// kindHardState replaces the hard state. It reuses the record's fields: term is the current term, index the term of
+	// the vote, data the candidate voted for, and appendedAt the last known commit index.
 	kindHardState recordKind = 2
 	// kindTruncateAfter removes every entry above index.
 	kindTruncateAfter recordKind = 3
@@ -49,13 +49,15 @@ const (
 	kindCompactTo recordKind = 4
 	// kindReset removes every entry.
 	kindReset recordKind = 5
-	// kindRelocated is a copy of an entry whose segment is about to be freed. It changes only where the entry lies, and
+	// kindRelocated is a copy of an entry whose segment is about to be freed. It changes only the entry's position, and
 	// has no effect if the group does not hold the entry any more.
 	kindRelocated recordKind = 6
-	// kindSeal begins every segment and closes the one before: index is that segment's id (0: there is none), appended
-	// at its exact end, term the sequence and group the header CRC of its last frame.
+	// kindSeal is the first record of every segment, and marks the end of the previous segment. index is that segment's id
+	// (0 if there is none), and appendedAt its end offset. term is the sequence number of its last frame, and group that
+	// frame's header CRC.
 	kindSeal recordKind = 7
-	// kindBounds gives a group's first (index) and last entry (term) at the beginning of a segment; 0, 0 when empty.
+	// kindBounds holds a group's first index (in index) and last index (in term) at the start of a segment. Both are 0 if
+	// the log is empty.
 	kindBounds recordKind = 8
 )
 
@@ -68,7 +70,7 @@ type record struct {
 	term       uint64
 	appendedAt int64
 	data       []byte
-	checksum   uint32 // CRC of the data alone, from 0; 0 if it is not known. Not stored.
+	checksum   uint32 // unsalted CRC of data; 0 if unknown. Not stored.
 }
 
 // frameHeader is the fixed part of a frame.
@@ -80,7 +82,7 @@ type frameHeader struct {
 	previousCRC uint32
 	length      uint32 // bytes of records
 	payloadCRC  uint32 // CRC of the records
-	headerCRC   uint32 // CRC of the fields above, which the next frame repeats as previous
+	headerCRC   uint32 // CRC of the fields above, which the next frame repeats as previousCRC
 }
 
 // recordsPerFrameMax is the largest count that the frame header can hold.
@@ -89,43 +91,43 @@ const recordsPerFrameMax = 1<<16 - 1
 // alignUp rounds a length up to whole blocks.
 func alignUp[T int | int64](n T) T { return (n + blockBytes - 1) / blockBytes * blockBytes }
 
-// saltOf returns the value that every CRC of a journal starts from.
+// saltOf returns the initial value of every CRC of a journal.
 func saltOf(journal [journalIDBytes]byte) uint32 { return crc32.Checksum(journal[:], castagnoli) }
 
-// recordHeaderCRC is a record's CRC up to the beginning of the record's data.
+// recordHeaderCRC returns the CRC of a record's position and header, without its data.
 func recordHeaderCRC(salt uint32, segment, offset uint64, header []byte) uint32 {
-	var place [16]byte
-	binary.LittleEndian.PutUint64(place[0:], segment)
-	binary.LittleEndian.PutUint64(place[8:], offset)
-	crc := crc32.Update(salt, castagnoli, place[:])
+	var location [16]byte
+	binary.LittleEndian.PutUint64(location[0:], segment)
+	binary.LittleEndian.PutUint64(location[8:], offset)
+	crc := crc32.Update(salt, castagnoli, location[:])
 	return crc32.Update(crc, castagnoli, header[:36])
 }
 
-// copyChunkBytes is how much data is read for its CRC and then copied, while the processor's nearest cache has it.
+// copyChunkBytes is how much data is checksummed and then copied at a time, so that it stays in the L1 cache.
 const copyChunkBytes = 16 << 10
 
-// frame collects records and becomes the bytes of one write. Its buffers are used again for the next frame.
+// frame accumulates and encodes the records of one write. Its buffers are reused for the next frame.
 type frame struct {
 	salt      uint32
-	header    frameHeader // its CRC of the records is that of those added so far
+	header    frameHeader // payloadCRC covers the records added so far
 	capacity  int         // bytes left in the segment at the frame's offset
-	softLimit int         // bytes that further records may fill; the first one may fill the room
+	softLimit int         // size limit of the frame; only the first record may exceed it
 	buffer    []byte
 	records   []placedRecord
 }
 
-// placedRecord is a record and where it lies.
+// placedRecord is a record with its position on disk.
 type placedRecord struct {
 	record
 	at position
 }
 
-// begin empties the frame for a place in a segment.
-func (f *frame) begin(header frameHeader, room, bound int) {
-	f.header, f.capacity, f.softLimit = header, room, bound
+// begin resets the frame for the segment and offset in header.
+func (f *frame) begin(header frameHeader, capacity, softLimit int) {
+	f.header, f.capacity, f.softLimit = header, capacity, softLimit
 	f.header.payloadCRC = f.salt
 	f.buffer = append(f.buffer[:0], make([]byte, frameHeaderBytes)...)
-	clear(f.records) // entries' data may be collected
+	clear(f.records) // let the garbage collector free the entries' data
 	f.records = f.records[:0]
 }
 
@@ -150,17 +152,17 @@ func (f *frame) add(r record) {
 	binary.LittleEndian.PutUint64(h[24:], uint64(r.appendedAt))
 	binary.LittleEndian.PutUint32(h[32:], uint32(len(r.data)))
 	f.buffer = append(f.buffer, h[:]...)
-	data, length := f.copyData(r), int64(len(r.data))
-	own := checksum.Combine(recordHeaderCRC(f.salt, f.header.segment, offset, h[:]), data, length)
-	binary.LittleEndian.PutUint32(f.buffer[start+36:], own)
+	dataCRC, length := f.copyData(r), int64(len(r.data))
+	recordCRC := checksum.Combine(recordHeaderCRC(f.salt, f.header.segment, offset, h[:]), dataCRC, length)
+	binary.LittleEndian.PutUint32(f.buffer[start+36:], recordCRC)
 	head := crc32.Update(f.header.payloadCRC, castagnoli, f.buffer[start:start+recordHeaderBytes])
-	f.header.payloadCRC = checksum.Combine(head, data, length)
+	f.header.payloadCRC = checksum.Combine(head, dataCRC, length)
 	at := position{segment: f.header.segment, offset: uint32(offset), length: uint32(len(r.data))}
 	f.records = append(f.records, placedRecord{record: r, at: at})
 }
 
 // copyData appends a record's data to the buffer and returns the CRC of the data alone, from which the CRCs of the
-// record and of the frame are combined. If the record does not bring that CRC, it is computed piece by piece during the
+// record and of the frame are combined. If the record has no checksum yet, the CRC is computed in chunks during the
 // copy, so that a large entry is read from memory only once.
 func (f *frame) copyData(r record) (crc uint32) {
 	if r.checksum != 0 {
@@ -168,14 +170,15 @@ func (f *frame) copyData(r record) (crc uint32) {
 		return r.checksum
 	}
 	f.buffer = slices.Grow(f.buffer, len(r.data))
-	for piece := range slices.Chunk(r.data, copyChunkBytes) {
-		crc = crc32.Update(crc, castagnoli, piece)
-		f.buffer = append(f.buffer, piece...)
+	for chunk := range slices.Chunk(r.data, copyChunkBytes) {
+		crc = crc32.Update(crc, castagnoli, chunk)
+		f.buffer = append(f.buffer, chunk...)
 	}
 	return crc
 }
 
-// finish returns the frame's bytes, whole blocks, and the CRC of its header. They are valid until the next begin.
+// finish returns the frame's bytes, padded to whole blocks, and the CRC of its header. The bytes are valid until the
+// next begin.
 func (f *frame) finish() ([]byte, uint32) {
 	h := f.buffer[:frameHeaderBytes]
 	binary.LittleEndian.PutUint32(h[0:], frameMagic)
@@ -187,9 +190,9 @@ func (f *frame) finish() ([]byte, uint32) {
 	binary.LittleEndian.PutUint32(h[32:], f.header.previousCRC)
 	binary.LittleEndian.PutUint32(h[36:], uint32(len(f.buffer)-frameHeaderBytes))
 	binary.LittleEndian.PutUint32(h[40:], f.header.payloadCRC)
-	own := crc32.Update(f.salt, castagnoli, h[:44])
-	binary.LittleEndian.PutUint32(h[44:], own)
+	headerCRC := crc32.Update(f.salt, castagnoli, h[:44])
+	binary.LittleEndian.PutUint32(h[44:], headerCRC)
 	var zeros [blockBytes]byte
 	f.buffer = append(f.buffer, zeros[:alignUp(len(f.buffer))-len(f.buffer)]...)
-	return f.buffer, own
+	return f.buffer, headerCRC
 }

@@ -14,8 +14,11 @@ import (
 	"chasqui/node/health"
 )
 
-// writer is the task that owns the end of the journal. No other task writes frames, changes the index, or uses the
-// writer's fields.
+// writer is the goroutine that appends to the journal. No other goroutine writes frames, modifies the index, or uses
+// the writer's fields.
+//
+// Invariants: requests are stored in queue order. A frame is synced before the next one is written, and before readers
+// see its entries or callers get their replies. Only compactions take effect before they are durable.
 type writer struct {
 	journal   *Journal
 	monitor   *diskMonitor
@@ -26,38 +29,39 @@ type writer struct {
 	sequence    uint64 // of the last frame
 	previousCRC uint32 // CRC of the last frame's header
 
-	waiting            []*request        // taken from the queue, not answered; the first may be stored in part
-	replies            []reply           // due when the frame is durable
+	waiting            []*request        // dequeued, not completed; the first may be partly stored
+	replies            []reply           // to send once the frame is durable
 	frame              frame             // being built
-	staged             map[uint32]bounds // of the groups that the frame changes, as if it were durable
-	pendingCompactions map[uint32]uint64 // compactions in the index that are not durable, by group
-	toRelocate         []entryID         // entries to copy out of the oldest segment
-	unreadableSegment  uint64            // id of the segment that holds an entry which cannot be copied
+	staged             map[uint32]bounds // each changed group's index range once the frame is durable
+	pendingCompactions map[uint32]uint64 // by group: applied to the index, not yet durable
+	toRelocate         []entryID         // entries to copy forward, to free the oldest segment
+	unreadableSegment  uint64            // id of a segment with an entry that cannot be copied
 	watermark          watermarkState
 	idle               node.Timer
 }
 
-// reply is what a caller gets once the frame is durable.
+// reply is the result that a caller gets once the frame is durable.
 type reply struct {
 	to  *request
 	err error
 }
 
-// watermarkState says what is noted in the current segment's header.
+// watermarkState tracks the watermark in the current segment's header: the offset up to which the segment is known to
+// be durable. It is written to two blocks in turn, so that a torn write leaves the other one intact.
 type watermarkState struct {
-	end       int64 // durable end as last noted
+	end       int64 // the last watermark written
 	nextBlock int64 // which of the two blocks is next
 }
 
-// frameBufferBytes is what the frame's buffer begins with. It is large enough for the runtime to place it, and whatever
-// it grows to, at the start of a memory page, so that a disk can take frames from it without copying.
+// frameBufferBytes is the initial capacity of the frame's buffer. The Go runtime page-aligns allocations of at least
+// this size, so frames can be written with direct I/O without a copy.
 const frameBufferBytes = 64 << 10
 
-// newWriter continues behind the recovered tail. A new journal gets its first segment here, so that Open reports a full
-// disk.
-func newWriter(j *Journal, watch *diskMonitor, a *allocator, tail recoveredTail) (*writer, error) {
+// newWriter returns a writer that appends after the recovered tail. A new journal gets its first segment here, so that
+// Open reports a full disk.
+func newWriter(j *Journal, monitor *diskMonitor, a *allocator, tail recoveredTail) (*writer, error) {
 	w := &writer{
-		journal: j, monitor: watch, allocator: a,
+		journal: j, monitor: monitor, allocator: a,
 		current: tail.current, end: tail.end, sequence: tail.sequence, previousCRC: tail.previousCRC,
 		staged: map[uint32]bounds{}, pendingCompactions: map[uint32]uint64{},
 		frame: frame{salt: j.salt, buffer: make([]byte, 0, frameBufferBytes)},
@@ -77,16 +81,16 @@ func newWriter(j *Journal, watch *diskMonitor, a *allocator, tail recoveredTail)
 	return w, nil
 }
 
-// run is the writer's task. It does not say that the journal is closed after a panic: raft would answer that with a
-// panic of its own, which hides the cause.
+// run is the writer's goroutine. It deliberately does not defer the close of stopped: after a panic, raft would react
+// to the closed journal with a second panic, which hides the cause.
 func (w *writer) run(ctx context.Context) {
 	w.serve(ctx)
 	w.idle.Stop()
 	close(w.journal.stopped)
 }
 
-// serve serves requests until the journal is poisoned or closed. It stops only when no request is waiting, so Close
-// stores what was submitted before it.
+// serve serves requests until the journal is closed, or poisoned by a fatal error. It stops only when no request is
+// waiting, so Close stores what was submitted before it.
 func (w *writer) serve(ctx context.Context) {
 	w.freeSegments()
 	for w.journal.poisoned() == nil {
@@ -111,7 +115,7 @@ func (w *writer) serve(ctx context.Context) {
 	}
 }
 
-// drainQueue takes what is in the queue without waiting for more.
+// drainQueue moves queued requests to w.waiting, without blocking.
 func (w *writer) drainQueue() {
 	for len(w.waiting) < w.journal.cfg.QueueDepth {
 		select {
@@ -123,7 +127,7 @@ func (w *writer) drainQueue() {
 	}
 }
 
-// commit writes the waiting requests as one frame, and answers those that the frame completes.
+// commit writes the waiting requests as one frame, and replies to those that the frame completes.
 func (w *writer) commit() {
 	if err := w.buildFrame(); err != nil {
 		w.rejectWaiting(err)
@@ -131,12 +135,12 @@ func (w *writer) commit() {
 	}
 	if len(w.frame.records) > 0 {
 		if w.end-w.watermark.end >= w.journal.cfg.WatermarkBytes {
-			if err := w.writeWatermark(); err != nil { // the frame's sync carries it
+			if err := w.writeWatermark(); err != nil { // the frame's sync covers it
 				return
 			}
 		}
 		if err := w.writeFrame(w.current, w.end); err != nil {
-			return // poisoned: the callers see it
+			return // poisoned: the callers get that error
 		}
 		w.publish()
 	}
@@ -145,45 +149,45 @@ func (w *writer) commit() {
 	w.planRelocation()
 }
 
-// rejectWaiting answers the waiting requests with an error that leaves the journal as it is: there is no room. Hard
-// states are stored nevertheless, as long as half of the segment's reserve has room for them. A replica that cannot
-// store its term can neither follow nor vote.
+// rejectWaiting fails the waiting requests with a non-fatal error: there is no space. Hard states are still stored, as
+// long as they fit into half of the segment's reserved bytes, because a replica that cannot store its term can neither
+// follow nor vote.
 func (w *writer) rejectWaiting(err error) {
 	waiting := w.waiting
 	w.waiting, w.toRelocate = nil, nil
 	w.beginFrame()
 	w.frame.capacity = int(max(0, w.current.size-w.current.reservedBytes()/2-w.end))
 	for _, r := range waiting {
-		fitted, refused := false, error(nil)
+		added, requestErr := false, error(nil)
 		if r.kind == kindHardState {
-			fitted, refused = w.addRequest(r)
+			added, requestErr = w.addRequest(r)
 		}
-		if !fitted {
-			refused = err
+		if !added {
+			requestErr = err
 		}
-		w.replies = append(w.replies, reply{r, refused})
+		w.replies = append(w.replies, reply{r, requestErr})
 	}
 	if len(w.frame.records) > 0 {
 		if w.writeFrame(w.current, w.end) != nil {
-			return // poisoned: the callers see it
+			return // poisoned: the callers get that error
 		}
 		w.publish()
 	}
 	w.sendReplies()
 }
 
-// sendReplies answers the callers whose requests are settled. If a promised request was refused, its caller has already
-// gone on as if the entries were stored, so the host must end.
+// sendReplies completes the requests in w.replies. If an append that AppendAsync accepted has failed, its caller has
+// already continued as if the entries were stored, so the host must terminate.
 func (w *writer) sendReplies() {
-	settled := int64(0)
+	released := int64(0)
 	for _, a := range w.replies {
-		settled += a.to.bytes
+		released += a.to.bytes
 		if a.err != nil && a.to.acceptedAsync {
 			w.journal.poison(fmt.Errorf("an append that was accepted cannot be stored: %w", a.err))
-			return // the callers see it
+			return // the callers get that error
 		}
 	}
-	w.journal.budget.release(settled, w.freeBytes())
+	w.journal.budget.release(released, w.freeBytes())
 	for _, a := range w.replies {
 		a.to.err = a.err
 		close(a.to.done)
@@ -192,10 +196,10 @@ func (w *writer) sendReplies() {
 	w.replies = w.replies[:0]
 }
 
-// writeFrame makes the frame durable at a place of a segment. If that fails, the journal is poisoned: nobody knows what
-// the disk holds, and a sync after a failed one proves nothing.
+// writeFrame writes the frame at an offset of a segment, and syncs it. If that fails, the journal is poisoned: the
+// state of the disk is unknown, and a sync after a failed one proves nothing.
 func (w *writer) writeFrame(s *segment, end int64) error {
-	bytes, own := w.frame.finish()
+	bytes, headerCRC := w.frame.finish()
 	failpoint.Inject("wal/beforeWrite", nil)
 	if err := w.write(s, bytes, end); err != nil {
 		return err
@@ -205,7 +209,7 @@ func (w *writer) writeFrame(s *segment, end int64) error {
 		return err
 	}
 	w.current, w.end = s, end+int64(len(bytes))
-	w.sequence, w.previousCRC = w.frame.header.sequence, own
+	w.sequence, w.previousCRC = w.frame.header.sequence, headerCRC
 	w.idle.Reset(w.journal.cfg.IdleDelay)
 	w.journal.mu.Lock()
 	defer w.journal.mu.Unlock()
@@ -232,7 +236,7 @@ func (w *writer) sync(s *segment) error {
 	if err != nil {
 		w.journal.poison(fmt.Errorf("sync %s: %w", s.name, err))
 	}
-	// The watchdog may have ended the host while the disk hung; callers were told that the outcome is unknown.
+	// The watchdog may have terminated the host while the disk hung; callers were told that the outcome is unknown.
 	if err := w.journal.poisoned(); err != nil {
 		return err
 	}
@@ -245,8 +249,8 @@ func (w *writer) sync(s *segment) error {
 	return nil
 }
 
-// writeSegment and syncSegment are all that the writer does with the disk. Their failpoints imitate a bad disk: a sleep
-// makes it slow or hung, and a returned text is its error.
+// writeSegment and syncSegment are the writer's only disk operations. Their failpoints simulate a bad disk: a sleep
+// makes it slow or hung, and a returned string becomes its error.
 func writeSegment(s *segment, bytes []byte, offset int64) error {
 	failpoint.Inject("wal/beforeDiskWrite", func(value failpoint.Value) {
 		if text, ok := value.(string); ok {
@@ -284,8 +288,8 @@ func (w *writer) publish() {
 	j.index.evict()
 }
 
-// flushIdle runs when nothing has been written for a while, and before the writer ends. It makes compactions durable
-// and notes the durable end, so that recovery can tell damage to the last frame from a torn write.
+// flushIdle runs when nothing has been written for a while, and before the writer exits. It makes compactions durable
+// and advances the watermark, so that recovery can distinguish corruption of the last frame from a torn write.
 func (w *writer) flushIdle() {
 	if len(w.pendingCompactions) > 0 {
 		if err := w.flushCompactions(); err != nil {
@@ -297,15 +301,15 @@ func (w *writer) flushIdle() {
 		return
 	}
 	if err := w.writeWatermark(); err != nil {
-		return // poisoned: the loop of run ends
+		return // poisoned: serve returns
 	}
 	if err := w.sync(w.current); err != nil {
 		return // poisoned too
 	}
 }
 
-// writeWatermark writes the durable end into the segment's header. Everything up to that end was synced before, so the
-// note may become durable at any time, or never.
+// writeWatermark writes the current end offset into the segment's header. Everything up to that offset is already
+// synced, so the watermark may become durable at any time, or never.
 func (w *writer) writeWatermark() error {
 	mark := watermark{segment: w.current.id, end: w.end, sequence: w.sequence}
 	at := watermarkStart + w.watermark.nextBlock*blockBytes
@@ -313,19 +317,19 @@ func (w *writer) writeWatermark() error {
 	return w.write(w.current, mark.encode(w.journal.salt), at)
 }
 
-// diskMonitor measures one task's disk operations, one at a time, and lets the watchdog see an operation that does not
-// return.
+// diskMonitor times one goroutine's disk operations, one at a time, and lets the watchdog detect an operation that does
+// not return.
 type diskMonitor struct {
 	journal *Journal
 
 	mu        sync.Mutex // guards the fields below
-	operation string     // "" while nothing is under way
-	ticks     int        // how often the watchdog has seen it under way
+	operation string     // describes the operation in progress; "" if there is none
+	ticks     int        // watchdog ticks since the operation started
 }
 
 func newDiskMonitor(j *Journal) *diskMonitor { return &diskMonitor{journal: j} }
 
-// do runs a disk operation while the watchdog looks on, and returns how long it took.
+// do runs a disk operation under the watchdog, and returns how long it took.
 func (w *diskMonitor) do(what string, operation func() error) (time.Duration, error) {
 	start := w.journal.host.Clock.Now()
 	w.set(what)
