@@ -13,9 +13,9 @@ import (
 // the queues whose first partition is there. So every frontend can learn of all of them. Nothing of it is replicated or
 // stored.
 const (
-	// MethodNoteConsumers carries a ConsumersReport, which takes the place of the frontend's last one.
-	MethodNoteConsumers rpc.Method = 67
-	MethodConsumers     rpc.Method = 68
+	// MethodReportConsumers carries a ConsumersReport, which takes the place of the frontend's last one.
+	MethodReportConsumers rpc.Method = 67
+	MethodConsumers       rpc.Method = 68
 )
 
 // ConsumersInterval is the time between two reports. A frontend without one for ConsumersKeep is gone.
@@ -32,8 +32,8 @@ const consumerBytesMax = 256
 
 // The same methods with their questions and answers.
 var (
-	NoteConsumersRPC = Method[ConsumersReport, EmptyResponse]{MethodNoteConsumers, attemptTimeout}
-	ConsumersRPC     = Method[ConsumersRequest, Consumers]{MethodConsumers, attemptTimeout}
+	ReportConsumersRPC = Method[ConsumersReport, EmptyResponse]{MethodReportConsumers, attemptTimeout}
+	ConsumersRPC       = Method[ConsumersRequest, Consumers]{MethodConsumers, attemptTimeout}
 )
 
 // Consumer is a program that receives the messages of a queue, as one frontend knows it.
@@ -221,9 +221,9 @@ func (c *Consumers) Fields(f *msgpack.Fields) {
 	msgpack.Rest(f, &c.Found, func(f *msgpack.Fields, one *Consumer) { f.Record(one) })
 }
 
-// NoteConsumers tells the leader of a slot what a frontend knows of consumers.
-func (c *Client) NoteConsumers(ctx context.Context, report *ConsumersReport) error {
-	_, err := callMethod(ctx, c, NoteConsumersRPC, report.Slot, queue.PartitionID{}, report)
+// ReportConsumers tells the leader of a slot what a frontend knows of consumers.
+func (c *Client) ReportConsumers(ctx context.Context, report *ConsumersReport) error {
+	_, err := callMethod(ctx, c, ReportConsumersRPC, report.Slot, queue.PartitionID{}, report)
 	return err
 }
 

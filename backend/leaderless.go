@@ -18,11 +18,11 @@ func (c *Client) doLeaderless(ctx context.Context, call Call, slot uint16,
 	command.Session, command.Seq, command.LowWater = 0, 0, 0
 	search := s.leaderless.Search()
 	search.End = call.LeaderDeadline
-	answer, err := c.callWithRetry(ctx, &search, slot, MethodExecute, call.encode(slot, command), attemptTimeout)
+	response, err := c.callWithRetry(ctx, &search, slot, MethodExecute, call.encode(slot, command), attemptTimeout)
 	if err != nil {
 		return nil, err
 	}
-	result, err := decodeResult(slot, answer)
+	result, err := decodeResult(slot, response)
 	if err == nil && command.Kind == queue.KindReceive && len(result.Messages) == 0 && c.shouldSwitchHost(s) {
 		s.leaderless.Forget()
 	}

@@ -47,8 +47,9 @@ type LostSegment struct {
 	Messages           int
 	OldestMs, NewestMs int64
 	Readable           int
-	// Hopes say which hosts may yet have the whole run, and why. As long as there are any, the run cannot be given up.
-	Hopes []string
+	// PossibleHolders say which hosts may yet have the whole run, and why. As long as there are any, the run cannot be
+	// given up.
+	PossibleHolders []string
 	// Found are the readable messages, if they were asked for. Their bytes could not be verified.
 	Found []queue.Peeked
 }
@@ -56,8 +57,8 @@ type LostSegment struct {
 const (
 	// LostMax is how many lost runs one answer has at most. There may be more behind them.
 	LostMax = 16
-	// hopesMax and hopeBytesMax bound the words about hosts. A slot has five members at most while replicas move.
-	hopesMax, hopeBytesMax = 16, 512
+	// holdersMax and hopeBytesMax bound the words about hosts. A slot has five members at most while replicas move.
+	holdersMax, holderBytesMax = 16, 512
 	// lostTimeout bounds one attempt. The leader may wait for members that do not answer.
 	lostTimeout = 30 * time.Second
 )
@@ -70,7 +71,7 @@ func (l *LostSegment) Fields(f *msgpack.Fields) {
 	f.Int64(&l.OldestMs)
 	f.Int64(&l.NewestMs)
 	msgpack.Number(f, &l.Readable, queue.SegmentMessagesMax)
-	msgpack.List(f, &l.Hopes, hopesMax, func(f *msgpack.Fields, hope *string) { f.Cut(hope, hopeBytesMax) })
+	msgpack.List(f, &l.PossibleHolders, holdersMax, func(f *msgpack.Fields, hope *string) { f.Cut(hope, holderBytesMax) })
 	found := PeekResponse{l.Found}
 	body := msgpack.Encode(&found)
 	if f.Bytes(&body, math.MaxInt); f.Reads() && f.Err() == nil {
@@ -85,9 +86,11 @@ type LostResponse struct{ Runs []LostSegment }
 // Fields writes or reads the answer.
 func (a *LostResponse) Fields(f *msgpack.Fields) { msgpack.Records(f, &a.Runs, LostMax) }
 
-// Lost returns the first runs of a partition that no host has whole, at most LostMax. With a run it returns only that
-// one, and its messages.
-func (c *Client) Lost(ctx context.Context, slot uint16, id queue.PartitionID, segment uint64) ([]LostSegment, error) {
+// LostSegments returns the first runs of a partition that no host has whole, at most LostMax. With a run it returns
+// only that one, and its messages.
+func (c *Client) LostSegments(
+	ctx context.Context, slot uint16, id queue.PartitionID, segment uint64,
+) ([]LostSegment, error) {
 	answer, err := callMethod(ctx, c, LostRPC, slot, id, &LostRequest{slot, id, segment})
 	return answer.Runs, err
 }
@@ -102,7 +105,7 @@ type GiveUpResponse struct {
 func (a *GiveUpResponse) Fields(f *msgpack.Fields) {
 	f.Begin(2)
 	msgpack.Number(f, &a.Messages, queue.SegmentMessagesMax)
-	f.Cut(&a.Refusal, hopeBytesMax)
+	f.Cut(&a.Refusal, holderBytesMax)
 }
 
 // GiveUp lets a partition go on without a run that Lost has returned. It returns how many messages are lost with it.

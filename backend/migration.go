@@ -55,8 +55,8 @@ const (
 	Leaving ProgressState = iota
 	// Left partitions have arrived. Only the catalog can say now where they are.
 	Left
-	// Stayed means that the migration has failed. The partition goes on where it was.
-	Stayed
+	// Aborted means that the migration has failed. The partition goes on where it was.
+	Aborted
 )
 
 // Progress is how far a migration is.
@@ -71,7 +71,7 @@ const progressTextSize = 512
 // Fields writes or reads the progress.
 func (p *Progress) Fields(f *msgpack.Fields) {
 	f.Begin(2)
-	msgpack.Number(f, &p.State, uint64(Stayed))
+	msgpack.Number(f, &p.State, uint64(Aborted))
 	f.Cut(&p.Text, progressTextSize)
 }
 

@@ -54,61 +54,63 @@ type silence struct {
 // callMonitored is rpc.Client.CallParts, but also ends when the host is silent. anywhere says that other hosts answer,
 // too.
 func (c *Client) callMonitored(
-	ctx context.Context, timeout time.Duration, address string, anywhere bool, method rpc.Method, body rpc.Part,
+	ctx context.Context, timeout time.Duration, address string, leaderless bool, method rpc.Method, body rpc.Part,
 ) ([]byte, error) {
-	owes := method != MethodWait
-	v, gone := c.beginCall(address, owes, anywhere)
-	if owes {
-		defer c.endCall(v)
+	expectsReply := method != MethodWait
+	monitor, abort := c.beginCall(address, expectsReply, leaderless)
+	if expectsReply {
+		defer c.endCall(monitor)
 	}
-	return c.rpc.CallWhile(ctx, gone, timeout, address, method, body)
+	return c.rpc.CallWhile(ctx, abort, timeout, address, method, body)
 }
 
 // beginCall returns the vigil over a host, and what is closed when the host is given up. If the host owes an answer,
 // the caller must call answered afterwards.
-func (c *Client) beginCall(address string, owes, anywhere bool) (v *hostMonitor, gone <-chan struct{}) {
+func (c *Client) beginCall(
+	address string, expectsReply, leaderless bool,
+) (monitor *hostMonitor, abort <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	v = c.monitors[address]
-	if v == nil {
-		v = &hostMonitor{silent: make(chan struct{}), dead: make(chan struct{})}
-		c.monitors[address] = v
+	monitor = c.monitors[address]
+	if monitor == nil {
+		monitor = &hostMonitor{silent: make(chan struct{}), dead: make(chan struct{})}
+		c.monitors[address] = monitor
 	}
-	if owes {
-		v.pendingReplies++
-		if !v.running {
-			v.running = true
-			c.host.Tasks.Go("watch "+address, func(ctx context.Context) { c.monitorHost(ctx, address, v) })
+	if expectsReply {
+		monitor.pendingReplies++
+		if !monitor.running {
+			monitor.running = true
+			c.host.Tasks.Go("watch "+address, func(ctx context.Context) { c.monitorHost(ctx, address, monitor) })
 		}
 	}
-	if anywhere {
-		return v, v.silent
+	if leaderless {
+		return monitor, monitor.silent
 	}
-	return v, v.dead
+	return monitor, monitor.dead
 }
 
 // endCall notes that a host owes one answer less.
-func (c *Client) endCall(v *hostMonitor) {
+func (c *Client) endCall(monitor *hostMonitor) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	v.pendingReplies--
+	monitor.pendingReplies--
 }
 
 // monitorHost watches a host until it owes nothing. Looks are counted, and times are not compared, so a process that
 // was stopped for a while does not take all hosts for dead.
-func (c *Client) monitorHost(ctx context.Context, address string, v *hostMonitor) {
-	heard, silent := c.rpc.Heard(address), 0
+func (c *Client) monitorHost(ctx context.Context, address string, monitor *hostMonitor) {
+	traffic, silent := c.rpc.Heard(address), 0
 	for node.Wait(ctx, c.host.Clock, checkInterval) == nil {
 		now, before := c.rpc.Heard(address), silent
-		if silent++; now > heard {
+		if silent++; now > traffic {
 			silent = 0
 		}
-		heard = now // less than before if there is a new connection
+		traffic = now // less than before if there is a new connection
 		if silent == 1 {
-			question := rpc.Part{Data: encodeHistoryRequest(0, queue.PartitionID{}, [16]byte{})} // of no message
-			c.rpc.GoWithin(ctx, attemptTimeout, address, MethodHistory, question, func([]byte, error) {})
+			probe := rpc.Part{Data: encodeHistoryRequest(0, queue.PartitionID{}, [16]byte{})} // of no message
+			c.rpc.GoWithin(ctx, attemptTimeout, address, MethodHistory, probe, func([]byte, error) {})
 		}
-		if c.checkSilence(v, silent, before) {
+		if c.checkSilence(monitor, silent, before) {
 			return
 		}
 	}
@@ -116,7 +118,7 @@ func (c *Client) monitorHost(ctx context.Context, address string, v *hostMonitor
 
 // checkSilence ends the calls to a host that has been silent for so many looks, if that is too long. It reports whether
 // the vigil is over. before is how long the host had been silent at the last look.
-func (c *Client) checkSilence(v *hostMonitor, silent, before int) (over bool) {
+func (c *Client) checkSilence(monitor *hostMonitor, silent, before int) (done bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := c.host.Clock.Now()
@@ -127,14 +129,14 @@ func (c *Client) checkSilence(v *hostMonitor, silent, before int) (over bool) {
 		c.longestSilence = silence{before, now}
 	}
 	if silent >= max(silentChecks, silenceFactor*c.longestSilence.checks) {
-		close(v.silent)
-		v.silent = make(chan struct{})
+		close(monitor.silent)
+		monitor.silent = make(chan struct{})
 	}
 	if silent >= max(deadChecks, silenceFactor*c.longestSilence.checks) {
-		close(v.dead)
-		v.dead = make(chan struct{})
+		close(monitor.dead)
+		monitor.dead = make(chan struct{})
 	}
 	// A host that was given up is watched on, to learn whether it was only busy.
-	v.running = v.pendingReplies > 0 || silent > 0 && silent < idleChecksMax
-	return !v.running
+	monitor.running = monitor.pendingReplies > 0 || silent > 0 && silent < idleChecksMax
+	return !monitor.running
 }

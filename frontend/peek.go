@@ -187,7 +187,7 @@ func (s *Server) PeekFor(ctx context.Context, by rpc.Peer, request *peek.Request
 func (s *Server) salvagedFor(
 	ctx context.Context, by rpc.Peer, record *catalog.Queue, request *peek.Request,
 ) ([]peek.Message, error) {
-	found, err := s.partitions.Salvaged(ctx, record, request.Partition, request.Run)
+	found, err := s.partitions.Salvage(ctx, record, request.Partition, request.Run)
 	if err != nil {
 		return nil, err
 	}

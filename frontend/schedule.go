@@ -126,7 +126,7 @@ func (s *Server) describeSchedules(ctx context.Context, record *catalog.Queue) (
 		}
 		for partition, seq := range after {
 			if seq >= queue.DelayedSegmentBits { // no message on the disk has a schedule
-				after[partition] |= queue.OnlyArrived
+				after[partition] |= queue.SkipDeferredBit
 			}
 		}
 	}

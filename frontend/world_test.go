@@ -361,7 +361,7 @@ func (w *world) List(_ context.Context, slot uint16, query *queue.Query) (*backe
 	return &backend.ListResponse{Found: found, More: more, Sum: sum}, nil
 }
 
-func (w *world) NoteConsumers(_ context.Context, report *backend.ConsumersReport) error {
+func (w *world) ReportConsumers(_ context.Context, report *backend.ConsumersReport) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.consumers = append(slices.DeleteFunc(w.consumers, func(old backend.Consumer) bool {
@@ -375,8 +375,8 @@ func (w *world) Bill(ctx context.Context, slot uint16, bill *queue.Bill) error {
 	return err
 }
 
-func (w *world) Past(context.Context, *backend.PastRequest) (*backend.Past, error) {
-	return &backend.Past{}, nil
+func (w *world) Activity(context.Context, *backend.ActivityRequest) (*backend.Activity, error) {
+	return &backend.Activity{}, nil
 }
 
 func (w *world) Consumers(_ context.Context, _ uint16, id uint64) ([]backend.Consumer, error) {
@@ -397,7 +397,7 @@ func (w *world) Peek(_ context.Context, slot uint16, id queue.PartitionID, after
 	return found, nil
 }
 
-func (w *world) Lost(
+func (w *world) LostSegments(
 	_ context.Context, _ uint16, id queue.PartitionID, run uint64,
 ) (found []backend.LostSegment, err error) {
 	for _, lost := range w.lost[id] {

@@ -362,7 +362,7 @@ func (c *cluster) take(in *Installation) Store {
 }
 
 // restore restores a backup without waiting for the end of deduplication, and returns what is not whole.
-func (c *cluster) restore(store Store, choices Choices) (failed []string) {
+func (c *cluster) restore(store Store, choices RestoreOptions) (failed []string) {
 	c.t.Helper()
 	choices.Early = true
 	done, err := c.installation().Restore(c.t.Context(), store, choices)

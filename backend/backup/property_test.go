@@ -29,11 +29,11 @@ var ways = []struct {
 	name    string
 	restore func(p *twins, store Store)
 }{
-	{"take over", func(p *twins, store Store) { p.finish(store, Choices{TakeOver: true}) }},
+	{"take over", func(p *twins, store Store) { p.finish(store, RestoreOptions{TakeOver: true}) }},
 	{"copy", (*twins).restoreCopy},
 	{"copy takes over", func(p *twins, store Store) {
-		p.finish(store, Choices{})
-		p.finish(store, Choices{TakeOver: true, Again: true})
+		p.finish(store, RestoreOptions{})
+		p.finish(store, RestoreOptions{TakeOver: true, Again: true})
 	}},
 	{"interrupted", func(p *twins, store Store) {
 		steps := []string{"queues created", "identities restored", "messages restored", "messages restored", "queues opened"}
@@ -42,12 +42,12 @@ var ways = []struct {
 			after += p.random.Int64N(int64(len(kinds)))
 		}
 		p.restored.interrupt(store, step, after)
-		p.finish(store, Choices{TakeOver: true, Again: true})
+		p.finish(store, RestoreOptions{TakeOver: true, Again: true})
 	}},
 	{"damaged", func(p *twins, store Store) {
 		require.NotEmpty(p.t, p.restored.restore(damaged(p.t, store, uint16(p.random.IntN(p.slots))),
-			Choices{TakeOver: true, AtMostOnce: p.atMostOnce}))
-		p.finish(store, Choices{TakeOver: true, Again: true})
+			RestoreOptions{TakeOver: true, AtMostOnce: p.atMostOnce}))
+		p.finish(store, RestoreOptions{TakeOver: true, Again: true})
 	}},
 }
 
@@ -100,7 +100,7 @@ func (p *twins) connect(c *cluster) {
 	c.outside.change(func(o *outside) { o.open, o.queues = true, elsewhere })
 }
 
-func (p *twins) finish(store Store, choices Choices) {
+func (p *twins) finish(store Store, choices RestoreOptions) {
 	choices.AtMostOnce = p.atMostOnce
 	require.Empty(p.t, p.restored.restore(store, choices))
 }
@@ -109,7 +109,7 @@ func (p *twins) finish(store Store, choices Choices) {
 func (p *twins) restoreCopy(store Store) {
 	c := p.restored.withRoot()
 	p.isCopy = true
-	p.finish(store, Choices{})
+	p.finish(store, RestoreOptions{})
 	time.Sleep(5 * time.Second)
 	asked, _ := c.outside.seen()
 	require.Zero(p.t, asked, "a copy does not act on the world")
@@ -376,7 +376,7 @@ func (c *cluster) interrupt(store Store, step string, after int64) {
 			cancel()
 		}
 	}
-	_, err := in.Restore(ctx, store, Choices{TakeOver: true, Early: true})
+	_, err := in.Restore(ctx, store, RestoreOptions{TakeOver: true, Early: true})
 	require.ErrorContains(c.t, err, "--again")
 }
 

@@ -16,8 +16,8 @@ import (
 	"chasqui/node"
 )
 
-// Choices are what the operator of a restoration decides.
-type Choices struct {
+// RestoreOptions are what the operator of a restoration decides.
+type RestoreOptions struct {
 	// TakeOver makes the installation the successor of the one that is lost: identities come back, and queues push and
 	// fetch as before. Without it the installation is a copy.
 	TakeOver bool
@@ -32,8 +32,8 @@ type Choices struct {
 	AcceptLoss bool
 }
 
-// Restored is what a restoration has done.
-type Restored struct {
+// RestoreResult is what a restoration has done.
+type RestoreResult struct {
 	Manifest *Manifest
 	// Messages is how many messages of the backup are in the queues now, and Emptied the queues whose messages were left
 	// out because they are delivered at most once.
@@ -56,7 +56,7 @@ type Restored struct {
 }
 
 // Restore restores a backup into an empty installation. A queue that fails stops no other.
-func (in *Installation) Restore(ctx context.Context, store Store, choices Choices) (*Restored, error) {
+func (in *Installation) Restore(ctx context.Context, store Store, choices RestoreOptions) (*RestoreResult, error) {
 	r := &restoring{Installation: in, choices: choices}
 	if err := r.prepare(ctx, store); err != nil {
 		return nil, err
@@ -82,8 +82,8 @@ func (in *Installation) Restore(ctx context.Context, store Store, choices Choice
 type restoring struct {
 	*Installation
 	backup  *Backup
-	choices Choices
-	done    Restored
+	choices RestoreOptions
+	done    RestoreResult
 	sharded bool
 	// before is what the catalog knew of this restoration when this run began.
 	before *catalog.Backups

@@ -19,8 +19,8 @@ import (
 )
 
 var (
-	takeOver      = Choices{TakeOver: true}
-	takeOverAgain = Choices{TakeOver: true, Again: true}
+	takeOver      = RestoreOptions{TakeOver: true}
+	takeOverAgain = RestoreOptions{TakeOver: true, Again: true}
 )
 
 // numbered returns bodies in three message groups.
@@ -110,10 +110,10 @@ func TestADamagedFileStopsOnlyItsQueues(t *testing.T) {
 				require.Equal(t, failed, c.restore(damaged(t, store, slot), takeOverAgain))
 
 				if remedy == "accept loss" {
-					require.Equal(t, failed, c.restore(damaged(t, store, slot), Choices{Again: true, AcceptLoss: true}))
+					require.Equal(t, failed, c.restore(damaged(t, store, slot), RestoreOptions{Again: true, AcceptLoss: true}))
 					require.Empty(t, c.drain("hit"))
 					require.Len(t, c.drain("both"), 10)
-					require.Empty(t, c.restore(store, Choices{Again: true}), "a good file is found after all")
+					require.Empty(t, c.restore(store, RestoreOptions{Again: true}), "a good file is found after all")
 					require.Len(t, c.drain("hit"), 20)
 					require.Len(t, c.drain("both"), 10)
 				} else {
@@ -263,7 +263,7 @@ func TestOnlyASignedBackupTakesOver(t *testing.T) {
 		_, err = c.installation().Restore(t.Context(), store, takeOver)
 		require.ErrorContains(t, err, "the backup is not signed")
 		require.Empty(t, c.records())
-		require.Empty(t, c.restore(store, Choices{}))
+		require.Empty(t, c.restore(store, RestoreOptions{}))
 		_, err = c.installation().Restore(t.Context(), store, takeOverAgain)
 		require.ErrorContains(t, err, "the backup is not signed")
 		require.Empty(t, c.identities())
@@ -289,7 +289,7 @@ func TestASubscriptionWithoutItsTopicStopsNoQueue(t *testing.T) {
 		require.NoError(t, earlier.manifest.write(t.Context(), store))
 
 		c := lost.another(1, 1).withRoot()
-		failed := c.restore(store, Choices{})
+		failed := c.restore(store, RestoreOptions{})
 		require.Len(t, failed, 1)
 		require.Regexp(t, "/subscription news:.*its topic or log is not in the backup", failed[0])
 		require.Equal(t, []string{"a"}, bodiesOf(c.drain("orders")))
@@ -340,7 +340,7 @@ func TestAnotherDataKeyStaysRefused(t *testing.T) {
 		own, err := c.catalog.DataKeys(c.soon(), account)
 		require.NoError(t, err)
 		require.Equal(t, saved[0].ID, own[0].ID, "two new clusters number their keys alike")
-		for _, choices := range []Choices{{}, {Again: true}} {
+		for _, choices := range []RestoreOptions{{}, {Again: true}} {
 			failed := c.restore(store, choices)
 			require.Len(t, failed, 1)
 			require.Contains(t, failed[0], "another data key")

@@ -32,15 +32,15 @@ const (
 	deduplicated = queue.DedupMs*time.Millisecond + time.Minute
 )
 
-// Taken is a backup that was made.
-type Taken struct {
+// TakeResult is a backup that was made.
+type TakeResult struct {
 	*Manifest
 	// Lacks says what is missing in it, or not as it should be. It is nil if the backup is complete.
 	Lacks error `json:"-"`
 }
 
 // Take makes a backup in an unused store. If a host dies that has captured a slot, it begins anew.
-func (in *Installation) Take(ctx context.Context, store Store) (*Taken, error) {
+func (in *Installation) Take(ctx context.Context, store Store) (*TakeResult, error) {
 	shards, err := in.check(ctx)
 	if err != nil {
 		return nil, err
@@ -53,7 +53,7 @@ func (in *Installation) Take(ctx context.Context, store Store) (*Taken, error) {
 			if t.lacks == nil {
 				t.lacks = in.noteMade(ctx, &t.manifest)
 			}
-			return &Taken{&t.manifest, t.lacks}, nil
+			return &TakeResult{&t.manifest, t.lacks}, nil
 		}
 		t.discard(ctx)
 		if attempt == attemptsMax || ctx.Err() != nil || errors.Is(err, errStore) {

@@ -57,8 +57,8 @@ type Event struct {
 	seq     uint64
 }
 
-// Place returns where the message was then, or 0 as its sequence number if the event does not say so.
-func (e *Event) Place() (partition int, seq uint64) { return int(e.partition), e.seq }
+// Location returns where the message was then, or 0 as its sequence number if the event does not say so.
+func (e *Event) Location() (partition int, seq uint64) { return int(e.partition), e.seq }
 
 // String says in words what happened.
 func (e *Event) String() string {
@@ -113,9 +113,9 @@ func (l *Log) add(e Event) {
 	l.pages[last] = append(l.pages[last], e)
 }
 
-// Note notes a command that was executed at a time, with its result. If a client has given the number of an earlier
+// Record notes a command that was executed at a time, with its result. If a client has given the number of an earlier
 // command to another one, the result is that of the earlier command, and may have more entries than c.
-func (l *Log) Note(atMs int64, c *queue.Command, result *queue.Result) {
+func (l *Log) Record(atMs int64, c *queue.Command, result *queue.Result) {
 	if result.Code != queue.OK {
 		return
 	}
@@ -207,7 +207,7 @@ func (p Pages) Of(partition queue.PartitionID, message [16]byte) []Event {
 			before.AtMs = e.AtMs
 			return before == *e
 		})
-		if !repeated && len(life) < LifeMax {
+		if !repeated && len(life) < EventsMax {
 			life = append(life, *e)
 		}
 	})

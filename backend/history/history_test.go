@@ -29,7 +29,7 @@ func (r *run) apply(c queue.Command) *queue.Result {
 // again applies a command once more, as when its answer was lost.
 func (r *run) again(c queue.Command) *queue.Result {
 	result := r.state.ApplyCommand(r.nowMs, &c)
-	r.log.Note(r.nowMs, &c, result)
+	r.log.Record(r.nowMs, &c, result)
 	return result
 }
 
@@ -127,7 +127,7 @@ func BenchmarkSend(b *testing.B) {
 				}
 				result := r.state.ApplyCommand(r.nowMs, decoded)
 				if c.noted {
-					r.log.Note(r.nowMs, decoded, result)
+					r.log.Record(r.nowMs, decoded, result)
 				}
 				r.state.EndEntry()
 				if i%10_000 == 0 {

@@ -5,8 +5,8 @@ import (
 	"errors"
 )
 
-// LifeMax bounds the events of one message that are told. A message that is received again every second has more.
-const LifeMax = 1000
+// EventsMax bounds the events of one message that are told. A message that is received again every second has more.
+const EventsMax = 1000
 
 // eventBytes is the size of an event on the wire, with integers in little-endian order:
 //
@@ -28,7 +28,7 @@ func Encode(events []Event) []byte {
 
 // Decode reads what Encode wrote.
 func Decode(b []byte) ([]Event, error) {
-	if len(b)%eventBytes != 0 || len(b) > LifeMax*eventBytes {
+	if len(b)%eventBytes != 0 || len(b) > EventsMax*eventBytes {
 		return nil, errors.New("events have a wrong length")
 	}
 	events := make([]Event, 0, len(b)/eventBytes)

@@ -141,7 +141,7 @@ func (m *Member) await(t *task) *wait {
 		return nil
 	}
 	now := m.host.Clock.Now()
-	w := &wait{at: t.last, copies: t.command.Partition.Copies(), must: t.must, done: make(chan struct{})}
+	w := &wait{at: t.last, copies: t.command.Partition.RequiredCopies(), must: t.must, done: make(chan struct{})}
 	if t.relaxed {
 		w.relaxAt = now.Add(relaxAfter)
 	}
@@ -276,7 +276,7 @@ func (m *Member) send(t *task, now time.Time) error {
 			there++
 		}
 	}
-	if need := min(t.command.Partition.Copies(), len(m.peers)+1); there < need {
+	if need := min(t.command.Partition.RequiredCopies(), len(m.peers)+1); there < need {
 		return unavailable(fmt.Sprintf("%d hosts must store a message, and %d can be reached", need, there))
 	}
 	for i := range t.command.Sends {

@@ -88,8 +88,8 @@ func (m *Member) noteSeen(now time.Time) {
 	}
 }
 
-// Left reports whether this host has left the slot, and the others have all that it has.
-func (m *Member) Left() bool {
+// HasLeft reports whether this host has left the slot, and the others have all that it has.
+func (m *Member) HasLeft() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return len(m.peers) > 0 && !slices.Contains(m.roster.members, m.Self) && m.kept(m.machine.seen, m.Self)

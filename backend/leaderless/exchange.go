@@ -279,8 +279,8 @@ func (m *Member) bringState(ctx context.Context, p *peer) error {
 	}
 }
 
-// Ship answers MethodShip: it carries out the operations of other hosts that are the next ones of their boots.
-func (m *Member) Ship(body []byte) (answer []byte, err error) {
+// HandleShip answers MethodShip: it carries out the operations of other hosts that are the next ones of their boots.
+func (m *Member) HandleShip(body []byte) (answer []byte, err error) {
 	s, err := decodeShipment(body)
 	if err != nil {
 		return nil, err
@@ -327,8 +327,8 @@ var errArrival = &rpc.RemoteError{Code: rpc.CodeUnavailable, Message: "another h
 // errPart means that a part of a state does not follow the one before. The sender begins anew.
 var errPart = &rpc.RemoteError{Code: rpc.CodeConflict, Message: "this part of the state does not follow the last one"}
 
-// State answers MethodState: it collects the parts of another host's state, and merges them when all are there.
-func (m *Member) State(body []byte) (answer []byte, err error) {
+// HandleState answers MethodState: it collects the parts of another host's state, and merges them when all are there.
+func (m *Member) HandleState(body []byte) (answer []byte, err error) {
 	s, err := decodePart(body)
 	if err != nil {
 		return nil, err

@@ -98,8 +98,8 @@ func (c *cluster) start(name string) {
 	})
 	require.NoError(c.t, err)
 	for method, answer := range map[rpc.Method]func([]byte) ([]byte, error){MethodBeat: m.HandleHeartbeat,
-		MethodShip:  m.Ship,
-		MethodState: m.State} {
+		MethodShip:  m.HandleShip,
+		MethodState: m.HandleState} {
 		server.Handle(method, func(call *rpc.Call) {
 			if body, err := answer(call.Body()); err != nil {
 				call.Fail(err)
@@ -549,7 +549,7 @@ func TestAHostMayLeaveThoughAnotherIsDead(t *testing.T) {
 		for _, name := range []string{"host-0", "host-2", "host-3"} {
 			c.running[name].member.SetMembers([]string{"host-0", "host-1", "host-3"})
 		}
-		eventually(t, c.running["host-2"].member.Left)
+		eventually(t, c.running["host-2"].member.HasLeft)
 	})
 }
 

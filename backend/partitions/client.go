@@ -33,29 +33,30 @@ type Backend interface {
 	// Wait blocks until a receive of most messages is worth trying, and then returns true. It returns false when wait
 	// has passed or ctx has ended. version is the version of the queue's settings that the caller knows: if they
 	// change, Wait returns true. Waiting receives nothing.
-	Wait(ctx context.Context, slot uint16, partition queue.PartitionID, version uint64, most int,
+	Wait(ctx context.Context, slot uint16, partition queue.PartitionID, version uint64, limit int,
 		wait time.Duration) (bool, error)
 	// Stats counts a partition's messages.
 	Stats(ctx context.Context, slot uint16, partition queue.PartitionID) (queue.Stats, error)
 	// List returns statistics of a slot's partitions.
 	List(ctx context.Context, slot uint16, query *queue.Query) (*backend.ListResponse, error)
 	// Peek returns messages with sequence numbers above after, without receiving them.
-	Peek(ctx context.Context, slot uint16, partition queue.PartitionID, after uint64, most int) ([]queue.Peeked, error)
+	Peek(ctx context.Context, slot uint16, partition queue.PartitionID, after uint64, limit int) ([]queue.Peeked, error)
 	// Groups returns the message groups of a partition that wait or are busy, and the time that was spent on all messages.
 	Groups(ctx context.Context, slot uint16, partition queue.PartitionID,
-		most int) (found []queue.GroupStats, spentMs int64, err error)
+		limit int) (found []queue.GroupStats, spentMs int64, err error)
 	// Consumers returns what frontends know of the consumers of a queue whose first partition is in a slot. Of queue 0 it
-	// returns those of all queues of the slot. NoteConsumers tells the slot what one frontend knows.
+	// returns those of all queues of the slot. ReportConsumers tells the slot what one frontend knows.
 	Consumers(ctx context.Context, slot uint16, queueID uint64) ([]backend.Consumer, error)
-	NoteConsumers(ctx context.Context, report *backend.ConsumersReport) error
+	ReportConsumers(ctx context.Context, report *backend.ConsumersReport) error
 	// Bill adds requests that a frontend has counted to those of a slot. After any error but backend.ErrUnavailable they
 	// may be added.
 	Bill(ctx context.Context, slot uint16, bill *queue.Bill) error
-	// Past returns how busy queues were.
-	Past(ctx context.Context, question *backend.PastRequest) (*backend.Past, error)
-	// Lost returns the runs of a partition that no host has whole, or only one run, with the messages that can still be
-	// read.
-	Lost(ctx context.Context, slot uint16, partition queue.PartitionID, segment uint64) ([]backend.LostSegment, error)
+	// Activity returns how busy queues were.
+	Activity(ctx context.Context, request *backend.ActivityRequest) (*backend.Activity, error)
+	// LostSegments returns the runs of a partition that no host has whole, or only one run, with the messages that can
+	// still be read.
+	LostSegments(ctx context.Context, slot uint16, partition queue.PartitionID, segment uint64) ([]backend.LostSegment,
+		error)
 }
 
 // Errors of a Client, besides those of Records and Backend. Test with errors.Is.
@@ -138,9 +139,9 @@ func NewClient(host node.Host, records Records, backend Backend) *Client {
 
 // For returns the client for the requests of a caller. It looks for newer records of queues in records.
 func (c *Client) For(caller Caller, records Records) *Client {
-	own := *c
-	own.caller, own.records = caller, records
-	return &own
+	clone := *c
+	clone.caller, clone.records = caller, records
+	return &clone
 }
 
 // StopWaiting ends the wait of all receives, now and later: they return what is there, or no message. A receive that
@@ -178,9 +179,9 @@ func (c *Client) do(
 		}
 		switch result.Code {
 		case queue.NeedSettings:
-			told, err := c.attempt(ctx, record, partition, configureCommand(record))
-			if err != nil || told.Code == queue.Misrouted {
-				return told, err
+			configured, err := c.attempt(ctx, record, partition, configureCommand(record))
+			if err != nil || configured.Code == queue.Misrouted {
+				return configured, err
 			}
 		case queue.StaleSettings:
 			c.records.Invalidate(record.Account, record.Name, record.Version+1)
@@ -199,8 +200,8 @@ func (c *Client) do(
 // checkUnchanged returns ErrChanged if a command was made for other attributes than those of a newer record. A message
 // may be too large by now, and a receive may have to wait.
 func checkUnchanged(command *queue.Command, record, newer *catalog.Queue) error {
-	made := command.Kind == queue.KindSend || command.Kind == queue.KindReceive
-	if made && newer != nil && newer.Attributes != record.Attributes {
+	usesAttributes := command.Kind == queue.KindSend || command.Kind == queue.KindReceive
+	if usesAttributes && newer != nil && newer.Attributes != record.Attributes {
 		return ErrChanged
 	}
 	return nil

@@ -14,7 +14,7 @@ import (
 type QueueObserver interface {
 	TopQueues(ctx context.Context, slots []uint16, selection Selection, by queue.Column,
 		most int) (first []QueueStats, total queue.Sum, err error)
-	Past(ctx context.Context, question *backend.PastRequest) (*backend.Past, error)
+	Activity(ctx context.Context, question *backend.ActivityRequest) (*backend.Activity, error)
 	Work(ctx context.Context, slots []uint16) (map[uint64]backend.QueueWork, error)
 	MostReceived(ctx context.Context, account, name string) (queue.Message, error)
 }
@@ -38,9 +38,9 @@ func (c *Client) MostReceived(ctx context.Context, account, name string) (most q
 	return most, err
 }
 
-// Past returns how busy queues were.
-func (c *Client) Past(ctx context.Context, question *backend.PastRequest) (*backend.Past, error) {
-	return c.backend.Past(ctx, question)
+// Activity returns how busy queues were.
+func (c *Client) Activity(ctx context.Context, question *backend.ActivityRequest) (*backend.Activity, error) {
+	return c.backend.Activity(ctx, question)
 }
 
 // notableMax is how many queues NotableQueues finds by each column.

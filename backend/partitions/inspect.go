@@ -67,7 +67,9 @@ func (c *Client) AllQueues(ctx context.Context, slots []uint16, selection Select
 	found, _, err := c.list(ctx, slots, query)
 	queues := sum(found)
 	if len(selection.Queues) == 0 {
-		queues = slices.DeleteFunc(queues, func(q QueueStats) bool { return queue.HiddenFrom(q.Name, selection.Prefix) })
+		queues = slices.DeleteFunc(queues, func(q QueueStats) bool {
+			return queue.IsHiddenFromPrefix(q.Name, selection.Prefix)
+		})
 	}
 	slices.SortFunc(queues, func(a, b QueueStats) int { return cmp.Compare(a.ID, b.ID) })
 	return queues, err
@@ -271,40 +273,40 @@ func History(ctx context.Context, hosts HistoryReader, record *catalog.Queue,
 	return life, err
 }
 
-// Lost is a part of a queue's backlog that no host has whole.
-type Lost struct {
+// LostSegment is a part of a queue's backlog that no host has whole.
+type LostSegment struct {
 	Partition int
 	backend.LostSegment
 }
 
-// Lost returns the first lost runs of a queue, in order of its partitions, without their messages.
-func (c *Client) Lost(ctx context.Context, record *catalog.Queue) ([]Lost, error) {
+// LostSegments returns the first lost runs of a queue, in order of its partitions, without their messages.
+func (c *Client) LostSegments(ctx context.Context, record *catalog.Queue) ([]LostSegment, error) {
 	parts := make([][]backend.LostSegment, len(record.Slots))
 	err := c.each(all(record), func(partition int) error {
 		var err error
 		if id := IDOf(record, partition); id.HasLeader() { // others have no long backlogs on the disk
-			parts[partition], err = c.backend.Lost(ctx, record.Slots[partition], id, 0)
+			parts[partition], err = c.backend.LostSegments(ctx, record.Slots[partition], id, 0)
 		}
 		if err != nil {
 			return fmt.Errorf("look for lost messages in partition %d: %w", partition, err)
 		}
 		return nil
 	})
-	var lost []Lost
+	var lost []LostSegment
 	for partition, segments := range parts {
 		for _, segment := range segments {
-			lost = append(lost, Lost{partition, segment})
+			lost = append(lost, LostSegment{partition, segment})
 		}
 	}
 	return lost, err
 }
 
-// Salvaged returns the messages that can still be read of a lost run. Sealed messages stay sealed.
-func (c *Client) Salvaged(ctx context.Context, record *catalog.Queue, partition int, segment uint64) ([]Peeked, error) {
+// Salvage returns the messages that can still be read of a lost run. Sealed messages stay sealed.
+func (c *Client) Salvage(ctx context.Context, record *catalog.Queue, partition int, segment uint64) ([]Peeked, error) {
 	if partition < 0 || partition >= len(record.Slots) || segment == 0 {
 		return nil, fmt.Errorf("queue %s has no run %d in a partition %d", record.Name, segment, partition)
 	}
-	segments, err := c.backend.Lost(ctx, record.Slots[partition], IDOf(record, partition), segment)
+	segments, err := c.backend.LostSegments(ctx, record.Slots[partition], IDOf(record, partition), segment)
 	if err != nil {
 		return nil, err
 	}

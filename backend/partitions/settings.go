@@ -58,7 +58,7 @@ func logOf(record *catalog.Queue) queue.LogSettings {
 
 func flowOf(a *catalog.Attributes) queue.Flow {
 	flow := queue.Flow{Paused: a.Paused, GroupInFlightMax: uint32(a.GroupConcurrency),
-		DelayMs: int64(a.MaximumDelay) * 1000}
+		MaxDelayMs: int64(a.MaximumDelay) * 1000}
 	if a.RetryDelay > 0 {
 		flow.RetryMs, flow.RetryMaxMs = int64(a.RetryDelay)*1000, int64(max(a.RetryDelay, a.MaximumRetryDelay))*1000
 	}

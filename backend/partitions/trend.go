@@ -81,14 +81,14 @@ func QueueTrends(
 	if len(found) == 0 {
 		return nil, nil
 	}
-	question := pastUntil(nowMs, trendStep, trendSteps)
+	question := activityUntil(nowMs, trendStep, trendSteps)
 	question.Slots = slots
 	for i := range found {
 		question.Queues = append(question.Queues, found[i].ID)
 	}
-	known, err := from.Past(ctx, question)
+	known, err := from.Activity(ctx, question)
 	if err != nil {
-		known = &backend.Past{}
+		known = &backend.Activity{}
 	}
 	work, _ := from.Work(ctx, slots) // without it, the time of the latest receives must do
 	var courses []QueueTrend
@@ -102,7 +102,7 @@ func QueueTrends(
 			Missed: q.Missed, ExpiredMs: q.ExpiredMs, RetentionMs: q.RetentionMs}
 		of := known.Queues[q.ID]
 		if of == nil {
-			of = &backend.PastQueue{}
+			of = &backend.QueueActivity{}
 		}
 		c.HasDeadLetters, c.Paused, c.FIFO = of.HasDeadLetters, of.Paused, q.FIFO
 		c.watch(known.Watched, of.Changes, question)
@@ -120,9 +120,9 @@ func QueueTrends(
 	if len(failing) == 0 {
 		return courses, err
 	}
-	question = pastUntil(nowMs, failureStep, failureSteps)
+	question = activityUntil(nowMs, failureStep, failureSteps)
 	question.Slots, question.Queues = slots, failing
-	if known, err := from.Past(ctx, question); err == nil { // otherwise they seem to fail since ten minutes ago
+	if known, err := from.Activity(ctx, question); err == nil { // otherwise they seem to fail since ten minutes ago
 		for id, of := range known.Queues {
 			if i, ok := at[id]; ok {
 				courses[i].FailsFromMs = failureOf(of.Changes, question).FailsFromMs
@@ -139,14 +139,14 @@ func (c *QueueTrend) mayBeStuck(nowMs int64) bool {
 	return c.Name != "" && !c.HasDeadLetters && c.Visible+c.InFlight > 0 && (c.returned > c.InFlight || old)
 }
 
-// pastUntil asks for steps of which the last one has not ended.
-func pastUntil(nowMs int64, step time.Duration, steps int) *backend.PastRequest {
+// activityUntil asks for steps of which the last one has not ended.
+func activityUntil(nowMs int64, step time.Duration, steps int) *backend.ActivityRequest {
 	ms := step.Milliseconds()
-	return &backend.PastRequest{FromMs: max(0, (nowMs/ms+1-int64(steps))*ms), Step: step, Steps: steps}
+	return &backend.ActivityRequest{FromMs: max(0, (nowMs/ms+1-int64(steps))*ms), Step: step, Steps: steps}
 }
 
 // watch counts what has happened in the steps of a question. Of an idle queue there are no changes.
-func (c *QueueTrend) watch(watched []time.Duration, changes []queue.Change, asked *backend.PastRequest) {
+func (c *QueueTrend) watch(watched []time.Duration, changes []queue.Change, asked *backend.ActivityRequest) {
 	c.failure = failureOf(changes, asked)
 	visible := c.Visible
 	for i := range changes {
@@ -193,7 +193,7 @@ func (c *QueueTrend) watch(watched []time.Duration, changes []queue.Change, aske
 }
 
 // aheadOf returns how long before the last step of a question the hosts are, because they have not watched it yet.
-func aheadOf(watched []time.Duration, asked *backend.PastRequest) int64 {
+func aheadOf(watched []time.Duration, asked *backend.ActivityRequest) int64 {
 	for ago := range watched {
 		if watched[len(watched)-1-ago] > 0 {
 			return int64(ago) * asked.Step.Milliseconds()
@@ -212,7 +212,7 @@ type failure struct {
 }
 
 // failureOf looks for the latest failure in the answer to a question.
-func failureOf(changes []queue.Change, asked *backend.PastRequest) (f failure) {
+func failureOf(changes []queue.Change, asked *backend.ActivityRequest) (f failure) {
 	for step := range changes {
 		c := &changes[step]
 		// A receive from a queue that delivers at most once removes the message.

@@ -287,8 +287,8 @@ func (m *State) segmentLists() (all SegmentLists) {
 	for _, l := range m.logs {
 		all = append(all, l.named())
 	}
-	for _, away := range m.migrants {
-		all = append(all, away.ownSegmentLists()...)
+	for _, migrating := range m.migrants {
+		all = append(all, migrating.ownSegmentLists()...)
 	}
 	return all
 }

@@ -113,7 +113,7 @@ func compareAttempts(a, b *attempt) int {
 // replayAttempt answers r with the messages of the attempt that it repeats, but with none if the receiver cannot open
 // them all. It returns nil if there is no such attempt, or if one of its messages has been deleted, has become visible
 // or had its visibility changed. r is then a receive like any other.
-func (p *partition) replayAttempt(r *Receive, o *ReceiveFilter) *Result {
+func (p *partition) replayAttempt(r *Receive, filter *ReceiveFilter) *Result {
 	a, ok := p.attempts.find(r.AttemptID)
 	if !ok {
 		return nil
@@ -124,10 +124,10 @@ func (p *partition) replayAttempt(r *Receive, o *ReceiveFilter) *Result {
 		return nil
 	}
 	for i := range messages {
-		o.CanDecrypt(messages[i].content.dataKey)
+		filter.CanDecrypt(messages[i].content.dataKey)
 	}
-	if len(o.MissingKeys) > 0 {
-		return &Result{MissingKeys: o.MissingKeys}
+	if len(filter.MissingKeys) > 0 {
+		return &Result{MissingKeys: filter.MissingKeys}
 	}
 	a.visibleAtMs = p.advancedMs + r.VisibilityMs
 	p.attempts.add(a)

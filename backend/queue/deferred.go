@@ -1,11 +1,11 @@
 package queue
 
-// A queue that permits long delays (Flow.DelayMs) keeps its delayed messages apart from the others. They have numbers
-// from deferredSeqBit on, so they stand behind all others in partition.messages, and no order or retention of the
-// others depends on them. When a message is due, it becomes a new message with the next number. Its retention begins
-// then, and consumers are told when it was sent. Until then it may be on the disk (spill_delayed.go).
+// A queue that permits long delays (Flow.MaxDelayMs) keeps its delayed messages apart from the others. They have
+// numbers from deferredSeqBit on, so they stand behind all others in partition.messages, and no order or retention of
+// the others depends on them. When a message is due, it becomes a new message with the next number. Its retention
+// begins then, and consumers are told when it was sent. Until then it may be on the disk (spill_delayed.go).
 
-// LongDelayMsMax bounds Flow.DelayMs: ten years.
+// LongDelayMsMax bounds Flow.MaxDelayMs: ten years.
 const LongDelayMsMax = 3653 * 24 * 60 * 60 * 1000
 
 // deferredSeqBit is a bit in the numbers of messages that wait for their time. The other bits are what the latest

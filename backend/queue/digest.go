@@ -18,8 +18,8 @@ func (m *State) Digest() uint64 {
 	for _, l := range m.logs {
 		sum += l.hash()
 	}
-	for unit, away := range m.migrants {
-		sum += away.hash(unit)
+	for unit, migrating := range m.migrants {
+		sum += migrating.hash(unit)
 	}
 	return sum
 }
@@ -98,7 +98,7 @@ var (
 	fetchedCost      = cost{96, 28}
 	tenantCost       = cost{576, 0}
 	sessionCost      = cost{1152, 24}
-	keptCost         = cost{384, 64}
+	cachedResultCost = cost{384, 64}
 	tombstoneCost    = cost{64, 16}
 	requestCountCost = cost{256, 72}
 	segmentCost      = cost{256, 48} // also in the index of what is on the disk
@@ -143,7 +143,7 @@ func (m *State) Totals() Totals {
 		Unused: m.memory.unused}
 	for _, open := range m.sessions {
 		totals.KeptResults += open.results.Len()
-		totals.add(open.results.Len(), keptCost, open.removedBytes)
+		totals.add(open.results.Len(), cachedResultCost, open.removedBytes)
 	}
 	for _, p := range m.partitions {
 		totals.Longest = max(totals.Longest, p.waiting(), p.delayed)
@@ -152,14 +152,14 @@ func (m *State) Totals() Totals {
 	for _, l := range m.logs {
 		totals.addLog(l)
 	}
-	for _, away := range m.migrants {
-		for _, p := range away.partitions {
+	for _, migrating := range m.migrants {
+		for _, p := range migrating.partitions {
 			totals.addPartition(p)
 		}
-		if away.log != nil {
-			totals.addLog(away.log)
+		if migrating.log != nil {
+			totals.addLog(migrating.log)
 		}
-		for _, part := range away.parts {
+		for _, part := range migrating.parts {
 			totals.Memory += int64(len(part))
 			totals.Encoded += int64(len(part))
 		}

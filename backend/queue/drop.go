@@ -34,7 +34,7 @@ func (k *SoftDelete) check() error {
 
 // softDelete closes partition id. If there is none, it creates a closed one. Late commands of the deleted queue must be
 // refused, and a tombstone would also refuse the commands of the restored queue.
-func (m *State) softDelete(id PartitionID, keep *SoftDelete) *Result {
+func (m *State) softDelete(id PartitionID, deletion *SoftDelete) *Result {
 	p := m.partitions[id]
 	switch {
 	case m.isDropped(id):
@@ -42,20 +42,20 @@ func (m *State) softDelete(id PartitionID, keep *SoftDelete) *Result {
 	case p == nil && len(m.partitions) >= PartitionsMax:
 		return &Result{Code: Overloaded}
 	case p == nil:
-		p = newPartition(id, keep.Settings, m.nowMs, &m.memory)
-		p.dropAtMs = m.nowMs + keep.KeepMs
+		p = newPartition(id, deletion.Settings, m.nowMs, &m.memory)
+		p.dropAtMs = m.nowMs + deletion.KeepMs
 		m.add(p)
-	case p.softDeleted() && p.settings.Version == keep.Settings.Version:
+	case p.softDeleted() && p.settings.Version == deletion.Settings.Version:
 		return &Result{}
-	case keep.Settings.Version <= p.settings.Version:
+	case deletion.Settings.Version <= p.settings.Version:
 		return &Result{Code: StaleSettings} // the queue has been restored since
-	case keep.Settings.FIFO != p.settings.FIFO:
+	case deletion.Settings.FIFO != p.settings.FIFO:
 		return &Result{Code: BadCommand}
 	}
 	m.recordBaseline(p)
 	p.advance(m.nowMs)
-	p.applySettings(keep.Settings, m.Level)
-	p.dropAtMs = m.nowMs + keep.KeepMs
+	p.applySettings(deletion.Settings, m.Level)
+	p.dropAtMs = m.nowMs + deletion.KeepMs
 	p.failTaskOnDelete()
 	m.applySplits(p)
 	return &Result{}

@@ -19,8 +19,8 @@ func (m *State) SetLevel(level int) {
 		for _, p := range m.partitions {
 			p.expiryStats = expiryStats{}
 		}
-		for _, away := range m.migrants {
-			for _, p := range away.partitions {
+		for _, migrating := range m.migrants {
+			for _, p := range migrating.partitions {
 				p.expiryStats = expiryStats{}
 			}
 		}

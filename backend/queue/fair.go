@@ -220,29 +220,29 @@ func (s *fairness) noisy(nowMs int64, tenant *tenantLoad) bool {
 
 // takeFair returns up to room visible messages of a partition that has tenants, in the order described above. It takes
 // only those that o takes.
-func (p *partition) takeFair(room int, o *ReceiveFilter) []message {
-	if room == 0 { // the queue's settings allow no delivery now
+func (p *partition) takeFair(limit int, filter *ReceiveFilter) []message {
+	if limit == 0 { // the queue's settings allow no delivery now
 		return nil
 	}
-	quiet := make([]timeKey, 0, room+1)
+	quiet := make([]timeKey, 0, limit+1)
 	groupRoom := math.MaxInt
 	full := func(at timeKey) bool {
-		return o.ScanLimitReached() || len(quiet) == room && !lessTimeKey(at, quiet[room-1])
+		return filter.ScanLimitReached() || len(quiet) == limit && !lessTimeKey(at, quiet[limit-1])
 	}
 	add := func(at timeKey) bool {
 		if full(at) {
 			return false
 		}
-		if !p.acceptsAt(o, at) {
+		if !p.acceptsAt(filter, at) {
 			return true
 		}
 		groupRoom--
 		i, _ := slices.BinarySearchFunc(quiet, at, func(a, b timeKey) int { return compareTimeKeys(&a, &b) })
 		quiet = slices.Insert(quiet, i, at)
-		quiet = quiet[:min(len(quiet), room)]
+		quiet = quiet[:min(len(quiet), limit)]
 		return groupRoom > 0
 	}
-	var noisy []rival
+	var noisy []contender
 	p.ready.Ascend(func(first timeKey) bool {
 		if full(first) {
 			return false
@@ -252,25 +252,25 @@ func (p *partition) takeFair(room int, o *ReceiveFilter) []message {
 		}
 		t := p.tenants[p.mustGet(first.seq).content.group]
 		if l, ok := p.fairness.loads.Get(tenantLoad{group: t.group}); ok && p.fairness.noisy(p.advancedMs, &l) {
-			noisy = append(noisy, rival{inFlight: l.inFlight, tenant: t})
+			noisy = append(noisy, contender{inFlight: l.inFlight, tenant: t})
 		} else {
 			groupRoom = p.groupLimit(t.group)
 			t.ready.Ascend(add)
 		}
 		return true
 	})
-	taken := make([]message, 0, room)
+	taken := make([]message, 0, limit)
 	for _, at := range quiet {
 		taken = append(taken, p.mustGet(at.seq))
 	}
-	for _, at := range p.takeTurns(noisy, room-len(taken), o) {
+	for _, at := range p.takeFromNoisy(noisy, limit-len(taken), filter) {
 		taken = append(taken, p.mustGet(at.seq))
 	}
 	return taken
 }
 
-// rival is a noisy tenant that competes for the room that is left.
-type rival struct {
+// contender is a noisy tenant that competes for the room that is left.
+type contender struct {
 	tenant *tenant
 	// inFlight counts its messages that are in flight and those that this receive has taken.
 	inFlight int
@@ -278,25 +278,25 @@ type rival struct {
 	waiting []timeKey
 }
 
-// takeTurns returns up to room messages of noisy tenants that o takes. Each message comes from the tenant that has the
-// fewest in flight at that point. If several tenants have equally few, the message with the first turn is taken.
-func (p *partition) takeTurns(rivals []rival, room int, o *ReceiveFilter) []timeKey {
-	if room == 0 {
+// takeFromNoisy returns up to room messages of noisy tenants that o takes. Each message comes from the tenant that has
+// the fewest in flight at that point. If several tenants have equally few, the message with the first turn is taken.
+func (p *partition) takeFromNoisy(rivals []contender, limit int, filter *ReceiveFilter) []timeKey {
+	if limit == 0 {
 		return nil
 	}
 	for i := range rivals {
 		r := &rivals[i]
-		room := min(room, p.groupLimit(r.tenant.group))
+		limit := min(limit, p.groupLimit(r.tenant.group))
 		r.tenant.ready.Ascend(func(at timeKey) bool {
-			if p.acceptsAt(o, at) {
+			if p.acceptsAt(filter, at) {
 				r.waiting = append(r.waiting, at)
 			}
-			return len(r.waiting) < room && !o.ScanLimitReached()
+			return len(r.waiting) < limit && !filter.ScanLimitReached()
 		})
 	}
-	rivals = slices.DeleteFunc(rivals, func(r rival) bool { return len(r.waiting) == 0 })
+	rivals = slices.DeleteFunc(rivals, func(r contender) bool { return len(r.waiting) == 0 })
 	var taken []timeKey
-	for len(taken) < room && len(rivals) > 0 {
+	for len(taken) < limit && len(rivals) > 0 {
 		next := &rivals[0]
 		for i := range rivals {
 			r := &rivals[i]

@@ -89,21 +89,21 @@ func (p *partition) reindexGroup(g *messageGroup) {
 // takeFIFO returns up to room messages that a receive delivers next. It takes as many as possible of one group before
 // the next group, up to a message that o does not open. Behind one that a move task cannot move, it goes on. Groups
 // come in the order in which their first messages became visible.
-func (p *partition) takeFIFO(room int, o *ReceiveFilter) []message {
+func (p *partition) takeFIFO(limit int, filter *ReceiveFilter) []message {
 	var taken []message
 	p.ready.Ascend(func(at timeKey) bool {
 		for _, seq := range p.groupOf(at.seq).seqs {
 			m := p.mustGet(seq)
-			if len(taken) >= room || m.hidden(p.advancedMs) {
+			if len(taken) >= limit || m.hidden(p.advancedMs) {
 				break
 			}
-			if o.accepts(&m) {
+			if filter.accepts(&m) {
 				taken = append(taken, m)
-			} else if o.task == nil || o.ScanLimitReached() {
+			} else if filter.task == nil || filter.ScanLimitReached() {
 				break
 			}
 		}
-		return len(taken) < room && !o.ScanLimitReached()
+		return len(taken) < limit && !filter.ScanLimitReached()
 	})
 	return taken
 }

@@ -29,14 +29,14 @@ type GroupStats struct {
 const (
 	// GroupsMax is the largest number of groups in an answer.
 	GroupsMax = 100
-	// groupsLookMax bounds the groups that are looked at, because commands wait meanwhile: about 5 ms for so many.
-	groupsLookMax = 20_000
+	// groupStatsScanMax bounds the groups that are looked at, because commands wait meanwhile: about 5 ms for so many.
+	groupStatsScanMax = 20_000
 )
 
 // Groups returns the groups of a partition that a person should know of, at most most, in the order of CompareGroups.
 // On a FIFO queue these are the ones that wait, those with the most messages first. On a standard queue they are the
-// tenants, the busiest first. If a partition has more than groupsLookMax groups, some may be missing. spentMs is the
-// sum for all messages; see GroupStats.SpentMs. Nothing changes.
+// tenants, the busiest first. If a partition has more than groupStatsScanMax groups, some may be missing. spentMs is
+// the sum for all messages; see GroupStats.SpentMs. Nothing changes.
 func (m *State) Groups(id PartitionID, most int, nowMs int64) (found []GroupStats, spentMs int64) {
 	p := m.partition(id)
 	if p == nil || p.softDeleted() {
@@ -73,7 +73,7 @@ func (f *firstGroups) add(g GroupStats) {
 func (p *partition) findBlocked(first *firstGroups, nowMs int64) {
 	looked := 0
 	for name, group := range p.groups {
-		if looked++; looked > groupsLookMax {
+		if looked++; looked > groupStatsScanMax {
 			return
 		}
 		g := GroupStats{Group: name, Waiting: len(group.seqs)}
@@ -108,7 +108,7 @@ func (p *partition) findTenants(first *firstGroups, nowMs int64) (spentMs int64)
 			back[p.mustGet(at.seq).content.group]++
 		}
 		looked++
-		return looked < groupsLookMax
+		return looked < groupStatsScanMax
 	})
 	looked = 0
 	p.fairness.loads.Ascend(func(l tenantLoad) bool {
@@ -122,10 +122,10 @@ func (p *partition) findTenants(first *firstGroups, nowMs int64) (spentMs int64)
 			first.add(g)
 		}
 		looked++
-		return looked < groupsLookMax
+		return looked < groupStatsScanMax
 	})
 	for name, t := range p.tenants {
-		if looked++; looked > groupsLookMax {
+		if looked++; looked > groupStatsScanMax {
 			break
 		}
 		if !p.fairness.loads.Has(tenantLoad{group: name}) {

@@ -35,7 +35,7 @@ func TestGroupsAmongMany(t *testing.T) {
 	id := PartitionID{Queue: 1}
 	for _, fifo := range []bool{true, false} {
 		q := newLimitTest(t, fifo)
-		q.fill(groupsLookMax/2, groupsLookMax/4)
+		q.fill(groupStatsScanMax/2, groupStatsScanMax/4)
 		p := q.machine.partitions[id]
 		for i, visibleAtMs := range []int64{90_000, 1, 1} { // blocked for longer than all others
 			m := message{seq: p.lastSeq + 1, sentMs: 1, visibleAtMs: visibleAtMs, content: &content{group: "last"}}

@@ -57,9 +57,9 @@ func (s *Settings) layout(grown int) *Layout {
 	return &Layout{Partitions: s.Partitions - uint16(len(s.SplitFrom)-grown), SplitFrom: s.SplitFrom[:grown]}
 }
 
-// origin returns the partition from which this one was split, or false if it was there from the beginning or is one of
-// a plain queue.
-func (s *Settings) origin(partition uint16) (of uint16, ok bool) {
+// splitParent returns the partition from which this one was split, or false if it was there from the beginning or is
+// one of a plain queue.
+func (s *Settings) splitParent(partition uint16) (of uint16, ok bool) {
 	at := int(partition) - int(s.Partitions) + len(s.SplitFrom)
 	if !s.exactlyOnce() || at < 0 || at >= len(s.SplitFrom) {
 		return 0, false
@@ -86,7 +86,7 @@ func (m *State) ensureSplitOff(c *Command) bool {
 	if settings == nil || m.partitions[c.Partition] != nil {
 		return true
 	}
-	of, ok := settings.origin(c.Partition.Partition)
+	of, ok := settings.splitParent(c.Partition.Partition)
 	if !ok {
 		return true
 	}
@@ -102,7 +102,7 @@ func (m *State) ensureSplitOff(c *Command) bool {
 func (m *State) SplitParent(c *Command) PartitionID {
 	id, settings := c.Partition, c.settings()
 	for settings != nil && m.partitions[id] == nil {
-		of, ok := settings.origin(id.Partition)
+		of, ok := settings.splitParent(id.Partition)
 		if !ok {
 			break
 		}

@@ -36,48 +36,48 @@ func (b *Import) check() error {
 // importPart takes in what comes of a partition that migrates here. The answer is Elsewhere if the slot does not expect
 // it.
 func (m *State) importPart(unit PartitionID, b *Import) *Result {
-	away := m.migrants[unit]
+	migrating := m.migrants[unit]
 	switch {
-	case m.partitions[unit] != nil, away == nil && b.Migration < m.versionFloors.of(unit), away != nil &&
-		away.migration > b.Migration:
+	case m.partitions[unit] != nil, migrating == nil && b.Migration < m.versionFloors.of(unit), migrating != nil &&
+		migrating.migration > b.Migration:
 		return &Result{Code: Misrouted}
-	case away == nil || away.migration < b.Migration:
-		if away != nil {
+	case migrating == nil || migrating.migration < b.Migration:
+		if migrating != nil {
 			m.discard(unit)
 		}
-		away = &migrant{migration: b.Migration, state: Arriving, sinceMs: m.nowMs,
+		migrating = &migrant{migration: b.Migration, state: Arriving, sinceMs: m.nowMs,
 			segmentLists: map[PartitionID]*segmentList{}}
-		m.migrants[unit] = away
-	case away.state == Arrived:
+		m.migrants[unit] = migrating
+	case migrating.state == Arrived:
 		return &Result{}
-	case away.state != Arriving:
+	case migrating.state != Arriving:
 		return &Result{Code: Misrouted}
 	}
 	switch {
 	case b.Segment.ID.Number != 0:
-		return m.importSegment(away, b)
-	case int(b.Part) < len(away.parts) || b.Parts == 0:
+		return m.importSegment(migrating, b)
+	case int(b.Part) < len(migrating.parts) || b.Parts == 0:
 		return &Result{}
-	case int(b.Part) > len(away.parts):
+	case int(b.Part) > len(migrating.parts):
 		return &Result{Code: BadCommand}
 	}
-	away.parts = append(away.parts, bytes.Clone(b.Data)) // without the memory of the log entry
-	if b.Part == b.Parts-1 && m.assembleMigrant(unit, away, b.Sum) != nil {
-		away.parts = away.parts[:b.Part]
+	migrating.parts = append(migrating.parts, bytes.Clone(b.Data)) // without the memory of the log entry
+	if b.Part == b.Parts-1 && m.assembleMigrant(unit, migrating, b.Sum) != nil {
+		migrating.parts = migrating.parts[:b.Part]
 		return &Result{Code: BadCommand}
 	}
 	return &Result{}
 }
 
-func (m *State) importSegment(away *migrant, b *Import) *Result {
+func (m *State) importSegment(migrating *migrant, b *Import) *Result {
 	if b.Segment.Sum != xxhash.Sum64(b.Data) {
 		return &Result{Code: BadCommand}
 	}
 	id := b.Segment.ID
-	in := away.segmentLists[id.Partition]
+	in := migrating.segmentLists[id.Partition]
 	if in == nil {
 		in = newSegmentList(SegmentMessagesMax, 0)
-		away.segmentLists[id.Partition] = in
+		migrating.segmentLists[id.Partition] = in
 	}
 	r := segment{position: int64(id.Number), number: id.Number, messages: 1, sum: b.Segment.Sum, size: len(b.Data),
 		records: bytes.Clone(b.Data)}
@@ -98,8 +98,8 @@ func (m *State) addClosedSegment(r Segment) {
 var errIncomplete = errors.New("a part is damaged, or a run is missing")
 
 // assembleMigrant puts a migrant together from its parts.
-func (m *State) assembleMigrant(unit PartitionID, away *migrant, sum uint64) error {
-	whole := bytes.Join(away.parts, nil)
+func (m *State) assembleMigrant(unit PartitionID, migrating *migrant, sum uint64) error {
+	whole := bytes.Join(migrating.parts, nil)
 	if xxhash.Sum64(whole) != sum {
 		return errIncomplete
 	}
@@ -111,15 +111,15 @@ func (m *State) assembleMigrant(unit PartitionID, away *migrant, sum uint64) err
 	if from.partitions[unit] == nil {
 		return errIncomplete
 	}
-	arrived := &migrant{migration: away.migration, state: Arrived, sinceMs: away.sinceMs}
-	from.take(unit, arrived)
+	arrived := &migrant{migration: migrating.migration, state: Arrived, sinceMs: migrating.sinceMs}
+	from.detachUnit(unit, arrived)
 	var unstored []Segment
 	for _, in := range arrived.ownSegmentLists() {
 		for _, r := range in.missing() {
-			if away.segmentLists[in.id] == nil {
+			if migrating.segmentLists[in.id] == nil {
 				return errIncomplete
 			}
-			brought, ok := away.segmentLists[in.id].segments.Get(segment{position: int64(r.number)})
+			brought, ok := migrating.segmentLists[in.id].segments.Get(segment{position: int64(r.number)})
 			if !ok || brought.sum != r.sum {
 				return errIncomplete
 			}
@@ -164,12 +164,12 @@ func ImportCommands(migration uint64, snapshot []byte, partBytes int) []Import {
 // UnitSnapshot returns a snapshot of a frozen partition, with those that migrate with it, or nil if there is no such
 // migrant. The bytes are the same on every replica. If the slot stores runs, the snapshot only names them.
 func (m *State) UnitSnapshot(id PartitionID, migration uint64) *Snapshot {
-	away := m.migrants[id]
-	if away == nil || away.migration != migration || away.state > Released {
+	migrating := m.migrants[id]
+	if migrating == nil || migrating.migration != migration || migrating.state > Released {
 		return nil
 	}
-	s := &Snapshot{nowMs: away.sinceMs, segmentsOnDisk: m.SegmentsOnDisk, level: m.Level}
-	s.addUnit(away)
+	s := &Snapshot{nowMs: migrating.sinceMs, segmentsOnDisk: m.SegmentsOnDisk, level: m.Level}
+	s.addUnit(migrating)
 	return s
 }
 

@@ -174,20 +174,20 @@ func (p *partition) index(m message) {
 //
 // A message may come back, because its visibility timeout ended or was set to 0. It then keeps its turn and is
 // delivered before the backlog, however long that is. Otherwise a consumer that gives a message back would make it
-// wait for hours. But a message that no consumer can process must not hold up the others. So after backAfter receives
-// it goes behind all visible messages (docs/sqs-behaviour.md#receivemessage).
+// wait for hours. But a message that no consumer can process must not hold up the others. So after stableOrderReceives
+// receives it goes behind all visible messages (docs/sqs-behaviour.md#receivemessage).
 //
 // The time at which a message first became visible is not stored. A message that comes back gets the time of its send
 // as its turn, which differs only if it was delayed. A message that moved here from another queue has the time of its
 // arrival. Each partition of a queue has its own order.
 
-// backAfter is the number of receives after which a message that comes back goes behind the others.
-const backAfter = 3
+// stableOrderReceives is the number of receives after which a message that comes back goes behind the others.
+const stableOrderReceives = 3
 
 // orderKey returns the key that orders a visible message of a standard queue among the others.
 func (p *partition) orderKey(m *message) timeKey {
 	at := m.timeKey()
-	if m.receives > 0 && m.receives < backAfter && m.lastReceiveMs >= p.stableOrderFromMs {
+	if m.receives > 0 && m.receives < stableOrderReceives && m.lastReceiveMs >= p.stableOrderFromMs {
 		at.visibleAtMs = m.sentMs
 	}
 	return at

@@ -99,9 +99,9 @@ const (
 	logParts = 64
 	// logSegments marks the ids of partitions in the ids of a log's runs, because the partition may have runs of its own.
 	logSegments = 1 << 15
-	// openAhead and openAheadBytes are how many messages that nobody has received, or how many bytes, a receive leaves
+	// loadAhead and loadAheadBytes are how many messages that nobody has received, or how many bytes, a receive leaves
 	// open in a reader.
-	openAhead, openAheadBytes = 256, 1 << 20
+	loadAhead, loadAheadBytes = 256, 1 << 20
 	// refillStep is how many messages a receive opens before it checks again whether it needs more. refillMax is about
 	// its limit.
 	refillStep, refillMax = 32, 1024
@@ -390,9 +390,9 @@ func (p *partition) refillFromLog(most int) *LogRange {
 // messages that were received before do not count, because consumers may never be able to process them.
 func (p *partition) needsRefill(most int) bool {
 	if p.settings.FIFO {
-		return p.idle() < openAhead && p.bytes < openAheadBytes || p.isSearching()
+		return p.idle() < loadAhead && p.bytes < loadAheadBytes || p.isSearching()
 	}
-	return p.unread < most || p.unread < openAhead && p.bytes < openAheadBytes
+	return p.unread < most || p.unread < loadAhead && p.bytes < loadAheadBytes
 }
 
 // load opens all messages of a run.
@@ -555,11 +555,11 @@ func (l *restorer) readLog(r *msgpack.Reader) {
 	id, start, lastSegment := decodePartitionID(r), r.Int64(), r.Uint64()
 	switch {
 	case r.Err() != nil:
-	case l.partition != nil || l.machine.logs[id] != nil || start < 0:
+	case l.partition != nil || l.state.logs[id] != nil || start < 0:
 		r.Fail("log %v at %d comes twice, or behind a partition", id, start)
 	default:
 		l.log = &messageLog{id: id, segments: newSegmentList(SegmentMessagesMax, 0), closed: start, lastSegment: lastSegment}
-		l.machine.logs[id] = l.log
+		l.state.logs[id] = l.log
 	}
 }
 
@@ -572,7 +572,7 @@ func (l *restorer) addSegment(r segment) {
 		return
 	}
 	whole := r
-	if l.machine.SegmentsOnDisk {
+	if l.state.SegmentsOnDisk {
 		r.records = nil
 	}
 	r.position, whole.position = l.log.closed, l.log.closed

@@ -183,7 +183,7 @@ func TestMessagesThatFailDoNotStopAReader(t *testing.T) {
 			l.state.Level = feature.Migration
 			l.configure(1, LogEnd)
 			l.configure(2, 0)
-			failing, messages := rapid.IntRange(1, 12).Draw(t, "failing"), 2*openAhead
+			failing, messages := rapid.IntRange(1, 12).Draw(t, "failing"), 2*loadAhead
 			for i := range messages {
 				s := Send{Body: []byte("good"), DedupID: fmt.Sprint(i)}
 				if i < failing {

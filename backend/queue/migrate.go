@@ -153,16 +153,16 @@ func (m *State) checkPlacement(c *Command) *Result {
 	settings := c.settings()
 	if settings == nil {
 		if c.Kind == KindDrop { // the queue never comes back
-			m.forget(c.Partition)
+			m.dropFromMigrants(c.Partition)
 		}
 		return nil
 	}
 	unit := settings.unit(c.Partition)
-	away := m.migrants[unit]
+	migrating := m.migrants[unit]
 	switch {
-	case away != nil && away.state != Arriving && settings.PlacementVersion > away.migration:
-		m.open(unit, away)
-	case away != nil, m.partitions[c.Partition] == nil &&
+	case migrating != nil && migrating.state != Arriving && settings.PlacementVersion > migrating.migration:
+		m.activateMigrant(unit, migrating)
+	case migrating != nil, m.partitions[c.Partition] == nil &&
 		max(settings.AsOf, settings.Version) < m.versionFloors.of(c.Partition):
 		return &Result{Code: Misrouted}
 	}
@@ -171,25 +171,25 @@ func (m *State) checkPlacement(c *Command) *Result {
 
 // migrate carries out a step of a migration.
 func (m *State) migrate(unit PartitionID, c *Migrate) *Result {
-	away := m.migrants[unit]
-	if away == nil && c.Step == Freeze {
+	migrating := m.migrants[unit]
+	if migrating == nil && c.Step == Freeze {
 		return m.freeze(unit, c.Migration)
 	}
-	if away == nil || away.migration != c.Migration {
+	if migrating == nil || migrating.migration != c.Migration {
 		return &Result{Code: Misrouted}
 	}
 	switch {
-	case c.Step == Discard && away.state != c.State:
+	case c.Step == Discard && migrating.state != c.State:
 		return &Result{Code: Misrouted}
 	case c.Step == Discard:
 		m.discard(unit)
 		m.versionFloors.raise(unit, c.AsOf)
-	case away.state != Frozen && (c.Step != Release || away.state != Released):
+	case migrating.state != Frozen && (c.Step != Release || migrating.state != Released):
 		return &Result{Code: Misrouted}
 	case c.Step == Unfreeze:
-		m.open(unit, away)
+		m.activateMigrant(unit, migrating)
 	case c.Step == Release:
-		away.state = Released
+		migrating.state = Released
 	}
 	return &Result{}
 }
@@ -211,7 +211,7 @@ func (m *State) freeze(unit PartitionID, migration uint64) *Result {
 		m.partitions[id].advance(m.nowMs)
 		m.flushUsage(m.nowMs/hourMs, m.partitions[id]) // the other slot counts the rest of the hour
 	}
-	m.take(unit, &migrant{migration: migration, state: Frozen, sinceMs: m.nowMs})
+	m.detachUnit(unit, &migrant{migration: migration, state: Frozen, sinceMs: m.nowMs})
 	return &Result{}
 }
 
@@ -223,30 +223,30 @@ func (m *State) UnitMembers(unit PartitionID) []PartitionID {
 	return []PartitionID{unit}
 }
 
-// take takes the partitions of a unit out of service.
-func (m *State) take(unit PartitionID, away *migrant) {
+// detachUnit takes the partitions of a unit out of service.
+func (m *State) detachUnit(unit PartitionID, migrating *migrant) {
 	for _, id := range m.UnitMembers(unit) {
-		away.partitions = append(away.partitions, m.partitions[id])
+		migrating.partitions = append(migrating.partitions, m.partitions[id])
 		delete(m.partitions, id)
 		delete(m.moving, id)
 		delete(m.scheduled, id)
 	}
-	away.log = m.logs[unit]
+	migrating.log = m.logs[unit]
 	delete(m.logs, unit)
-	m.migrants[unit] = away
+	m.migrants[unit] = migrating
 }
 
-// open lets the partitions of a migrant serve.
-func (m *State) open(unit PartitionID, away *migrant) {
+// activateMigrant lets the partitions of a migrant serve.
+func (m *State) activateMigrant(unit PartitionID, migrating *migrant) {
 	delete(m.migrants, unit)
-	if away.log != nil {
-		m.logs[unit] = away.log
+	if migrating.log != nil {
+		m.logs[unit] = migrating.log
 	}
-	for _, p := range away.partitions {
+	for _, p := range migrating.partitions {
 		m.partitions[p.id] = p
 		m.trackWork(p.id)
 		if p.id == unit {
-			p.fence = max(p.fence, away.migration)
+			p.fence = max(p.fence, migrating.migration)
 		}
 	}
 }
@@ -255,8 +255,8 @@ func (m *State) open(unit PartitionID, away *migrant) {
 // left of a stopped host: the other copy of a migrant may be newer.
 func (m *State) OpenMigrants() (incomplete []PartitionID) {
 	for _, unit := range slices.SortedFunc(maps.Keys(m.migrants), PartitionID.Compare) {
-		if away := m.migrants[unit]; away.state != Arriving {
-			m.open(unit, away)
+		if migrating := m.migrants[unit]; migrating.state != Arriving {
+			m.activateMigrant(unit, migrating)
 		} else {
 			incomplete = append(incomplete, unit)
 		}
@@ -272,20 +272,20 @@ func (m *State) discard(unit PartitionID) {
 	delete(m.migrants, unit)
 }
 
-// forget removes a partition of a queue that never comes back from the migrants.
-func (m *State) forget(id PartitionID) {
+// dropFromMigrants removes a partition of a queue that never comes back from the migrants.
+func (m *State) dropFromMigrants(id PartitionID) {
 	if m.migrants[id] != nil {
 		m.discard(id)
 	}
-	for _, away := range m.migrants {
-		away.partitions = slices.DeleteFunc(slices.Clone(away.partitions), func(p *partition) bool {
+	for _, migrating := range m.migrants {
+		migrating.partitions = slices.DeleteFunc(slices.Clone(migrating.partitions), func(p *partition) bool {
 			if p.id == id {
 				p.releaseAllEntryMemory()
 			}
 			return p.id == id
 		})
-		if away.log != nil {
-			away.log.readers = slices.DeleteFunc(slices.Clone(away.log.readers), func(reader PartitionID) bool {
+		if migrating.log != nil {
+			migrating.log.readers = slices.DeleteFunc(slices.Clone(migrating.log.readers), func(reader PartitionID) bool {
 				return reader == id
 			})
 		}
@@ -294,8 +294,8 @@ func (m *State) forget(id PartitionID) {
 
 // migratingPartition returns a partition that is part of a migrant, or nil.
 func (m *State) migratingPartition(id PartitionID) *partition {
-	for _, away := range m.migrants {
-		for _, p := range away.partitions {
+	for _, migrating := range m.migrants {
+		for _, p := range migrating.partitions {
 			if p.id == id {
 				return p
 			}
@@ -306,11 +306,11 @@ func (m *State) migratingPartition(id PartitionID) *partition {
 
 // migratingStats returns the counts of a partition that migrates, as long as nobody else has newer ones.
 func (m *State) migratingStats(id PartitionID) (Stats, bool) {
-	for _, away := range m.migrants {
-		for _, p := range away.partitions {
+	for _, migrating := range m.migrants {
+		for _, p := range migrating.partitions {
 			switch {
 			case p.id != id:
-			case away.state == Released:
+			case migrating.state == Released:
 				return Stats{Floor: math.MaxUint64}, false // the catalog is about to say where it is
 			default:
 				return p.stats(p.advancedMs), true
@@ -335,9 +335,9 @@ type Migrant struct {
 func (m *State) Migrants() []Migrant {
 	var list []Migrant
 	for _, unit := range slices.SortedFunc(maps.Keys(m.migrants), PartitionID.Compare) {
-		away := m.migrants[unit]
-		one := Migrant{Unit: unit, Migration: away.migration, State: away.state, SinceMs: away.sinceMs}
-		for _, p := range away.partitions {
+		migrating := m.migrants[unit]
+		one := Migrant{Unit: unit, Migration: migrating.migration, State: migrating.state, SinceMs: migrating.sinceMs}
+		for _, p := range migrating.partitions {
 			if p.id == unit {
 				one.Account, one.Name = p.settings.Account, p.settings.Name
 			}
@@ -380,22 +380,23 @@ type migrantState struct {
 }
 
 // addUnit captures the partitions of a migrant, and their log.
-func (s *Snapshot) addUnit(away *migrant) {
-	for _, p := range away.partitions {
+func (s *Snapshot) addUnit(migrating *migrant) {
+	for _, p := range migrating.partitions {
 		s.partitions = append(s.partitions, p.capture())
 	}
-	if away.log != nil {
-		s.logs = append(s.logs, away.log.capture())
+	if migrating.log != nil {
+		s.logs = append(s.logs, migrating.log.capture())
 	}
 }
 
 // add captures a migrant.
-func (s *Snapshot) add(unit PartitionID, away *migrant) {
-	s.addUnit(away)
-	captured := migrantState{unit: unit, migration: away.migration, state: away.state, sinceMs: away.sinceMs,
-		parts: away.parts}
-	for _, id := range slices.SortedFunc(maps.Keys(away.segmentLists), PartitionID.Compare) {
-		captured.segmentLists = append(captured.segmentLists, namedSegmentList{id, away.segmentLists[id].clone()})
+func (s *Snapshot) add(unit PartitionID, migrating *migrant) {
+	s.addUnit(migrating)
+	captured := migrantState{unit: unit, migration: migrating.migration, state: migrating.state,
+		sinceMs: migrating.sinceMs,
+		parts:   migrating.parts}
+	for _, id := range slices.SortedFunc(maps.Keys(migrating.segmentLists), PartitionID.Compare) {
+		captured.segmentLists = append(captured.segmentLists, namedSegmentList{id, migrating.segmentLists[id].clone()})
 	}
 	s.migrants = append(s.migrants, captured)
 }
@@ -421,20 +422,20 @@ func (a *migrantState) write(out *chunkWriter, stored bool) {
 
 func (l *restorer) readMigrant(r *msgpack.Reader) {
 	unit := decodePartitionID(r)
-	away := &migrant{migration: r.Uint64(), state: MigrantState(r.Uint8()), sinceMs: r.Int64()}
-	whole := away.state == Frozen || away.state == Released || away.state == Arrived
+	migrating := &migrant{migration: r.Uint64(), state: MigrantState(r.Uint8()), sinceMs: r.Int64()}
+	whole := migrating.state == Frozen || migrating.state == Released || migrating.state == Arrived
 	switch {
 	case r.Err() != nil:
-	case l.machine.migrants[unit] != nil || !whole && away.state != Arriving ||
-		whole != (l.machine.partitions[unit] != nil):
-		r.Fail("migrant %v in state %d comes twice, or without its partition", unit, away.state)
+	case l.state.migrants[unit] != nil || !whole && migrating.state != Arriving ||
+		whole != (l.state.partitions[unit] != nil):
+		r.Fail("migrant %v in state %d comes twice, or without its partition", unit, migrating.state)
 	case whole:
-		l.machine.take(unit, away)
+		l.state.detachUnit(unit, migrating)
 	default:
-		away.segmentLists = map[PartitionID]*segmentList{}
-		l.machine.migrants[unit] = away
+		migrating.segmentLists = map[PartitionID]*segmentList{}
+		l.state.migrants[unit] = migrating
 	}
-	l.migrant, l.arriving = away, nil
+	l.migrant, l.arriving = migrating, nil
 }
 
 func (l *restorer) readPart(r *msgpack.Reader) {

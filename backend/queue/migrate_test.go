@@ -392,7 +392,7 @@ func migrateAll(t require.TestingT, from, to *State, unit PartitionID, nowMs int
 	do(from, Command{Kind: KindMigrate, Migrate: &Migrate{Step: Release, Migration: number}})
 	do(from, Command{Kind: KindMigrate, Migrate: &Migrate{Step: Discard, Migration: number, AsOf: number + 1,
 		State: Released}})
-	to.open(unit, arrived)
+	to.activateMigrant(unit, arrived)
 	for _, run := range to.TakeClosedSegments() {
 		if to.HoldsRecords(&run) {
 			disk[run.ID] = bytes.Clone(run.Records)

@@ -189,7 +189,7 @@ func (m *model) send(nowMs int64, s *Send) (seq uint64, duplicate bool) {
 		m.dedup = append(m.dedup, modelDedup{group: s.Group, id: s.DedupID, sentMs: nowMs, seq: m.lastSeq})
 	}
 	seq = m.lastSeq
-	if m.flow.DelayMs > 0 && s.DelayMs > 0 {
+	if m.flow.MaxDelayMs > 0 && s.DelayMs > 0 {
 		seq |= deferredSeqBit
 	}
 	m.messages = append(m.messages, modelMessage{seq: seq, sentMs: nowMs, visibleMs: nowMs + s.DelayMs, group: s.Group})
@@ -399,7 +399,7 @@ func drawFlow(t *rapid.T, fifo bool) (f Flow) {
 		}
 	}
 	if fifo {
-		f.GroupInFlightMax, f.DelayMs = 0, 0
+		f.GroupInFlightMax, f.MaxDelayMs = 0, 0
 	}
 	if f.RetryMaxMs = max(f.RetryMs, f.RetryMaxMs); f.RetryMs == 0 {
 		f.RetryMaxMs = 0

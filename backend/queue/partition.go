@@ -28,8 +28,8 @@ const (
 // HasLeader reports whether a leader carries out the partition's commands.
 func (id PartitionID) HasLeader() bool { return id.Partition < Asynchronous }
 
-// Copies returns how many hosts must have a command on disk before it is acknowledged, if no leader decides.
-func (id PartitionID) Copies() int {
+// RequiredCopies returns how many hosts must have a command on disk before it is acknowledged, if no leader decides.
+func (id PartitionID) RequiredCopies() int {
 	if id.Partition == Asynchronous {
 		return 1
 	}

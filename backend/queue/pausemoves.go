@@ -71,8 +71,8 @@ func (m *State) blockedByBackup(c *Command) bool {
 	case KindMigrate:
 		return m.movePause.all && (c.Migrate.Step == Freeze || c.Migrate.Step == Discard)
 	case KindImport: // a partition that comes back takes the place of the copy that it has left here
-		away := m.migrants[c.Partition]
-		return m.movePause.all && away != nil && away.migration < c.Import.Migration
+		migrating := m.migrants[c.Partition]
+		return m.movePause.all && migrating != nil && migrating.migration < c.Import.Migration
 	}
 	return c.Kind == KindTransfer || c.Kind == KindFinishMoves
 }

@@ -44,9 +44,9 @@ const (
 	peekBytesMax = 1 << 20
 )
 
-// OnlyArrived is a bit in a sequence number after which Peek leaves out the messages that wait for their time
+// SkipDeferredBit is a bit in a sequence number after which Peek leaves out the messages that wait for their time
 // (deferred.go).
-const OnlyArrived = 1 << 63
+const SkipDeferredBit = 1 << 63
 
 // SpilledBit is a bit in a sequence number after which Peek finds only the messages of a long backlog that wait in runs
 // (spill.go). The numbers that Peek gives to these have the bit too, and their handles are not meant to be used. Hosts

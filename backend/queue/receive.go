@@ -10,9 +10,9 @@ func (p *partition) executeReceive(c *Command) *Result {
 	if p.settings.Flow.Paused {
 		return &Result{}
 	}
-	opened := p.refillFromLog(c.Receive.Max)
+	loaded := p.refillFromLog(c.Receive.Max)
 	result := p.receive(c.Receive)
-	result.LoadedFromLog = opened
+	result.LoadedFromLog = loaded
 	return result
 }
 
@@ -25,21 +25,21 @@ func (p *partition) receive(r *Receive) *Result {
 	if p.fairness.inFlight >= InFlightMax {
 		return &Result{Code: OverLimit}
 	}
-	o := r.Filter()
-	taken, aside := p.deliverable(r, func() []message { return p.takeStandard(p.receiveLimit(r), o) })
+	filter := r.Filter()
+	taken, started := p.deliverable(r, func() []message { return p.takeStandard(p.receiveLimit(r), filter) })
 	result := p.deliver(taken, r.VisibilityMs)
-	result.MovesStarted, result.MissingKeys = aside, o.MissingKeys
+	result.MovesStarted, result.MissingKeys = started, filter.MissingKeys
 	return result
 }
 
 func (p *partition) receiveFIFO(r *Receive) *Result {
-	o := r.Filter()
-	if result := p.replayAttempt(r, o); result != nil {
+	filter := r.Filter()
+	if result := p.replayAttempt(r, filter); result != nil {
 		return result
 	}
-	taken, aside := p.deliverable(r, func() []message { return p.takeFIFO(p.receiveLimit(r), o) })
+	taken, started := p.deliverable(r, func() []message { return p.takeFIFO(p.receiveLimit(r), filter) })
 	result := p.deliver(taken, r.VisibilityMs)
-	result.MovesStarted, result.MissingKeys = aside, o.MissingKeys
+	result.MovesStarted, result.MissingKeys = started, filter.MissingKeys
 	p.rememberAttempt(r, result)
 	return result
 }
@@ -51,16 +51,16 @@ func (p *partition) receiveLimit(r *Receive) int {
 }
 
 // takeStandard returns up to room visible messages that o takes, in the order of their turns, unless a tenant is noisy.
-func (p *partition) takeStandard(room int, o *ReceiveFilter) []message {
+func (p *partition) takeStandard(limit int, filter *ReceiveFilter) []message {
 	if len(p.tenants) > 0 {
-		return p.takeFair(room, o)
+		return p.takeFair(limit, filter)
 	}
-	taken := make([]message, 0, min(room, p.ready.Len()))
+	taken := make([]message, 0, min(limit, p.ready.Len()))
 	p.ready.Ascend(func(at timeKey) bool {
-		if len(taken) >= room || o.ScanLimitReached() {
+		if len(taken) >= limit || filter.ScanLimitReached() {
 			return false
 		}
-		if m := p.mustGet(at.seq); o.accepts(&m) {
+		if m := p.mustGet(at.seq); filter.accepts(&m) {
 			taken = append(taken, m)
 		}
 		return true
@@ -126,38 +126,40 @@ func (r *Receive) Filter() *ReceiveFilter {
 }
 
 // CanDecrypt reports whether the receiver can open a message that is sealed with a data key.
-func (o *ReceiveFilter) CanDecrypt(dataKey uint64) bool {
-	if o == nil || slices.Contains(o.keys, dataKey) {
+func (filter *ReceiveFilter) CanDecrypt(dataKey uint64) bool {
+	if filter == nil || slices.Contains(filter.keys, dataKey) {
 		return true
 	}
-	o.skipped++
-	if len(o.MissingKeys) < KeysMax && !slices.Contains(o.MissingKeys, dataKey) {
-		o.MissingKeys = append(o.MissingKeys, dataKey)
+	filter.skipped++
+	if len(filter.MissingKeys) < KeysMax && !slices.Contains(filter.MissingKeys, dataKey) {
+		filter.MissingKeys = append(filter.MissingKeys, dataKey)
 	}
 	return false
 }
 
 // accepts reports whether the receiver can open a message, or the task can move it.
-func (o *ReceiveFilter) accepts(m *message) bool {
-	if o == nil || o.task == nil {
-		return o.CanDecrypt(m.content.dataKey)
+func (filter *ReceiveFilter) accepts(m *message) bool {
+	if filter == nil || filter.task == nil {
+		return filter.CanDecrypt(m.content.dataKey)
 	}
-	_, ok := o.task.targetOf(m)
-	o.skipped += countOf(!ok)
+	_, ok := filter.task.targetOf(m)
+	filter.skipped += countOf(!ok)
 	return ok
 }
 
 // acceptsAt is takes for the message that an index names.
-func (p *partition) acceptsAt(o *ReceiveFilter, at timeKey) bool {
-	if o == nil {
+func (p *partition) acceptsAt(filter *ReceiveFilter, at timeKey) bool {
+	if filter == nil {
 		return true
 	}
 	m := p.mustGet(at.seq)
-	return o.accepts(&m)
+	return filter.accepts(&m)
 }
 
 // ScanLimitReached reports whether so many messages have been passed over that the search must end.
-func (o *ReceiveFilter) ScanLimitReached() bool { return o != nil && o.skipped >= SkippedMax }
+func (filter *ReceiveFilter) ScanLimitReached() bool {
+	return filter != nil && filter.skipped >= SkippedMax
+}
 
 // AnyReceipt as the receive of a Handle deletes a message whoever has received it before. It is for people who look at
 // messages without receiving them. While a consumer works on the message, or it moves to another queue, or may be in a

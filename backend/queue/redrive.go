@@ -78,21 +78,21 @@ type PendingMove struct {
 //
 // One receive sets aside OutgoingMax messages or a few more, because a queue full of them must not hold up the log.
 // It then delivers fewer messages than there are, as SQS may.
-func (p *partition) deliverable(r *Receive, take func() []message) (kept []message, aside []StartedMove) {
+func (p *partition) deliverable(r *Receive, take func() []message) (selected []message, started []StartedMove) {
 	if r.NoRedrive {
 		return take(), nil
 	}
 	for {
-		before := len(aside)
-		kept = slices.DeleteFunc(take(), func(m message) bool {
+		before := len(started)
+		selected = slices.DeleteFunc(take(), func(m message) bool {
 			if !p.receivesExhausted(&m) {
 				return false
 			}
-			aside = append(aside, p.deadLetter(m))
+			started = append(started, p.deadLetter(m))
 			return true
 		})
-		if len(aside) == before || len(aside) >= OutgoingMax {
-			return kept, aside
+		if len(started) == before || len(started) >= OutgoingMax {
+			return selected, started
 		}
 	}
 }
@@ -116,8 +116,8 @@ func (p *partition) deadLetterIfExhausted(m message) []StartedMove {
 
 // receivesExhausted reports whether one more receive of m would be too many.
 func (p *partition) receivesExhausted(m *message) bool {
-	most := p.settings.Redrive.MaxReceives
-	return most > 0 && m.receives >= most
+	maxReceives := p.settings.Redrive.MaxReceives
+	return maxReceives > 0 && m.receives >= maxReceives
 }
 
 // startMove begins the move of a visible message.

@@ -35,7 +35,7 @@ func (m *State) restore(from io.Reader) error {
 	if err != nil {
 		return err
 	}
-	loading := restorer{machine: m}
+	loading := restorer{state: m}
 	for {
 		record, err := chunks.next(recordBytesMax)
 		if errors.Is(err, io.EOF) && !errors.Is(err, ErrBadSnapshot) {
@@ -52,11 +52,11 @@ func (m *State) restore(from io.Reader) error {
 
 // restorer is the progress of a Restore.
 type restorer struct {
-	machine *State
+	state *State
 	// sessionID, session, kept and partition are what the next records belong to. kept is a copy of the session's.
 	sessionID uint64
 	session   *session
-	kept      *cachedResult
+	cached    *cachedResult
 	partition *partition
 	// log is the one that the next runs belong to, nil behind the first partition.
 	log *messageLog
@@ -87,19 +87,19 @@ func (l *restorer) record(data []byte) error {
 	switch kind {
 	case recordTime:
 		expect(1)
-		l.machine.nowMs, l.timed = r.Int64(), true
+		l.state.nowMs, l.timed = r.Int64(), true
 	case recordSession:
 		expect(3)
 		l.readSession(&r)
-	case recordKept:
+	case recordCachedResult:
 		expect(7)
-		l.readKept(&r)
+		l.readCachedResult(&r)
 	case recordTombstone:
 		expect(3)
-		l.machine.tombstones[decodePartitionID(&r)] = r.Int64()
-	case recordTaken:
+		l.state.tombstones[decodePartitionID(&r)] = r.Int64()
+	case recordRemovedMessage:
 		expect(1)
-		l.readTaken(&r)
+		l.readRemovedMessage(&r)
 	case recordPartition:
 		expect(partitionRecordValues, partitionRecordValues+segmentValues, partitionRecordValues+segmentValues+fenceValues,
 			olderPartitionRecordValues, oldestPartitionRecordValues)
@@ -136,7 +136,7 @@ func (l *restorer) record(data []byte) error {
 		r.Value(&a)
 		requests := a.Requests
 		a.Requests = 0
-		l.machine.requestCounts[a] = requests
+		l.state.requestCounts[a] = requests
 	case recordPayer:
 		expect(3)
 		l.readPayer(&r)
@@ -162,7 +162,7 @@ func (l *restorer) record(data []byte) error {
 			r.Fail("there is no shard %d", shard)
 			break
 		}
-		l.machine.versionFloors[shard] = floor
+		l.state.versionFloors[shard] = floor
 	case recordMigrant:
 		expect(5)
 		l.readMigrant(&r)
@@ -172,7 +172,7 @@ func (l *restorer) record(data []byte) error {
 	case recordArriving:
 		expect(2)
 		l.readArriving(&r)
-	case recordPaced:
+	case recordRateClock:
 		expect(1)
 		if l.partition == nil {
 			r.Fail("deliveries without a partition")
@@ -186,7 +186,7 @@ func (l *restorer) record(data []byte) error {
 			break
 		}
 		l.partition.expiryStats = expiryStats{expiredUnread: r.Uint64(), lastExpiryMs: r.Int64()}
-		l.machine.Level = feature.ExpiryCounts // at least, so SetLevel keeps it
+		l.state.Level = feature.ExpiryCounts // at least, so SetLevel keeps it
 	case recordSchedule:
 		expect(3)
 		l.readSchedule(&r)
@@ -197,7 +197,7 @@ func (l *restorer) record(data []byte) error {
 		}
 	case recordMovePause:
 		expect(2, 3)
-		l.machine.movePause = movePause{backup: r.Uint64(), untilMs: r.Int64(), all: values > 3 && r.Bool()}
+		l.state.movePause = movePause{backup: r.Uint64(), untilMs: r.Int64(), all: values > 3 && r.Bool()}
 	default:
 		r.Fail("unknown kind %d", kind)
 	}
@@ -206,18 +206,18 @@ func (l *restorer) record(data []byte) error {
 
 func (l *restorer) readSession(r *msgpack.Reader) {
 	l.sessionID = r.Uint64()
-	l.session, l.kept = newSession(), nil
+	l.session, l.cached = newSession(), nil
 	l.session.lowWater, l.session.lastMs = r.Uint64(), r.Int64()
-	if l.machine.sessions[l.sessionID] != nil {
+	if l.state.sessions[l.sessionID] != nil {
 		r.Fail("session %d comes twice", l.sessionID)
 		return
 	}
-	l.machine.sessions[l.sessionID] = l.session
+	l.state.sessions[l.sessionID] = l.session
 }
 
-func (l *restorer) readKept(r *msgpack.Reader) {
+func (l *restorer) readCachedResult(r *msgpack.Reader) {
 	seq := r.Uint64()
-	kept := cachedResult{
+	cached := cachedResult{
 		seq: seq, partition: decodePartitionID(r), code: decodeCode(r),
 		sent: decodeSent(r), codes: decodeCodes(r), delivered: decodeHandles(r),
 	}
@@ -225,26 +225,26 @@ func (l *restorer) readKept(r *msgpack.Reader) {
 	case r.Err() != nil:
 	case l.session == nil:
 		r.Fail("result of seq %d without a session", seq)
-	case l.session.results.Has(kept):
+	case l.session.results.Has(cached):
 		r.Fail("two results of seq %d of session %d", seq, l.sessionID)
 	default:
-		l.session.results.ReplaceOrInsert(kept)
-		l.kept = &kept
+		l.session.results.ReplaceOrInsert(cached)
+		l.cached = &cached
 	}
 }
 
-// readTaken reads a message that a kept receive has removed. It keeps no reference to the record's bytes.
-func (l *restorer) readTaken(r *msgpack.Reader) {
+// readRemovedMessage reads a message that a kept receive has removed. It keeps no reference to the record's bytes.
+func (l *restorer) readRemovedMessage(r *msgpack.Reader) {
 	var m Message
 	m.decode(r)
 	switch {
 	case r.Err() != nil:
-	case l.kept == nil || len(l.kept.delivered) > 0 || len(l.kept.removed) >= BatchMax:
+	case l.cached == nil || len(l.cached.delivered) > 0 || len(l.cached.removed) >= BatchMax:
 		r.Fail("message %d taken by no receive, or by one of %d messages", m.Seq, BatchMax)
 	default:
 		m.detach()
-		l.kept.removed = append(l.kept.removed, m)
-		l.session.results.ReplaceOrInsert(*l.kept)
+		l.cached.removed = append(l.cached.removed, m)
+		l.session.results.ReplaceOrInsert(*l.cached)
 		l.session.removedBytes += m.size()
 	}
 }
@@ -254,7 +254,7 @@ func (l *restorer) readPartition(r *msgpack.Reader, values int) {
 	id := decodePartitionID(r)
 	var settings Settings
 	settings.DecodeFrom(r)
-	p := newPartition(id, settings, 0, &l.machine.memory)
+	p := newPartition(id, settings, 0, &l.state.memory)
 	p.lastSeq, p.advancedMs = r.Uint64(), r.Int64()
 	if values > oldestPartitionRecordValues {
 		p.dropAtMs, p.lastMove = r.Int64(), r.Uint64()
@@ -272,12 +272,12 @@ func (l *restorer) readPartition(r *msgpack.Reader, values int) {
 	case r.Err() != nil:
 	case settings.check() != nil:
 		r.Fail("partition %v: %v", id, settings.check())
-	case l.machine.partitions[id] != nil:
+	case l.state.partitions[id] != nil:
 		r.Fail("partition %v comes twice", id)
 	default:
 		l.partition, l.lastMove, l.log, l.delayed = p, p.lastMove, nil, false
-		l.machine.partitions[id] = p
-		l.machine.attachToLog(p)
+		l.state.partitions[id] = p
+		l.state.attachToLog(p)
 	}
 }
 
@@ -393,7 +393,7 @@ func (l *restorer) readMove(r *msgpack.Reader) {
 	p.lastMove = before // because setAside accepts numbers only in ascending order
 	p.startMove(m, number, target, sourceARN)
 	p.lastMove = l.lastMove
-	l.machine.trackWork(p.id)
+	l.state.trackWork(p.id)
 }
 
 func (l *restorer) readArrival(r *msgpack.Reader) {
@@ -420,7 +420,7 @@ func (l *restorer) readTask(r *msgpack.Reader) {
 		r.Fail("task %x comes after %d others", t.ID, len(p.tasks))
 	default:
 		p.tasks = append(p.tasks, t)
-		l.machine.trackWork(p.id)
+		l.state.trackWork(p.id)
 	}
 }
 
@@ -431,7 +431,7 @@ func (l *restorer) readUsage(r *msgpack.Reader) {
 		r.Fail("usage in hour %d: %v", chunk.hour, err)
 		return
 	}
-	l.machine.usage = append(l.machine.usage, chunk)
+	l.state.usage = append(l.state.usage, chunk)
 }
 
 func (l *restorer) readPayer(r *msgpack.Reader) {

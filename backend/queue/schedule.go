@@ -107,11 +107,11 @@ func (p *partition) fireSchedule(at int, m message, c *content) {
 	binary.BigEndian.PutUint64(c.messageID[:8], mix(first, due))
 	binary.BigEndian.PutUint64(c.messageID[8:], mix(second, due))
 	c.messageID[6], c.messageID[8] = c.messageID[6]&0x0f|0x80, c.messageID[8]&0x3f|0x80 // a UUID of version 8
-	resting := m
-	resting.visibleAtMs += parkedDelayMs
-	p.messages.ReplaceOrInsert(resting)
-	p.digest += resting.digest() - m.digest()
-	p.index(resting)
+	parked := m
+	parked.visibleAtMs += parkedDelayMs
+	p.messages.ReplaceOrInsert(parked)
+	p.digest += parked.digest() - m.digest()
+	p.index(parked)
 }
 
 // advanceSchedule takes a schedule to its next time.
@@ -163,5 +163,5 @@ func (l *restorer) readSchedule(r *msgpack.Reader) {
 		return
 	}
 	p.schedules = append(p.schedules, s)
-	l.machine.trackWork(p.id)
+	l.state.trackWork(p.id)
 }

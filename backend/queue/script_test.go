@@ -217,7 +217,7 @@ func (s *script) settings(named map[string]string, retentionMs int64) Settings {
 		settings.Flow.RetryMs, settings.Flow.RetryMaxMs = s.place(first), s.place(longest)
 	}
 	if named["delays"] != "" {
-		settings.Flow.DelayMs = s.place(named["delays"])
+		settings.Flow.MaxDelayMs = s.place(named["delays"])
 	}
 	if named["each"] != "" {
 		settings.Flow.GroupInFlightMax = uint32(s.number(named["each"]))

@@ -33,7 +33,7 @@ func (p *partition) ownsLog() bool { return p.log != nil && p.log.id == p.id }
 // store gives the message a sequence number, and stores it with its content at c. The message is visible, or delayed if
 // it has a delay.
 func (p *partition) store(s *Send, c *content) Sent {
-	delayMs, longestMs := s.DelayMs, max(DelayMsMax, p.settings.Flow.DelayMs)
+	delayMs, longestMs := s.DelayMs, max(DelayMsMax, p.settings.Flow.MaxDelayMs)
 	if p.settings.FIFO {
 		longestMs = SourceWaitMs
 		if len(p.sourceWaiters.groups[s.Group]) > 0 {
@@ -60,7 +60,7 @@ func (p *partition) store(s *Send, c *content) Sent {
 func (p *partition) newMessage(c *content, delayMs int64) message {
 	p.lastSeq++
 	m := message{seq: p.lastSeq, sentMs: p.advancedMs, visibleAtMs: p.advancedMs + delayMs, content: c}
-	if delayMs > 0 && p.settings.Flow.DelayMs > 0 || delayMs == SourceWaitMs {
+	if delayMs > 0 && p.settings.Flow.MaxDelayMs > 0 || delayMs == SourceWaitMs {
 		m.seq |= deferredSeqBit
 	}
 	return m

@@ -63,19 +63,19 @@ func (m *State) executeOnce(c *Command) *Result {
 	if c.Seq < s.lowWater {
 		return &Result{Code: StaleSession}
 	}
-	if kept, ok := s.results.Get(cachedResult{seq: c.Seq}); ok {
-		return m.replayResult(&kept)
+	if cached, ok := s.results.Get(cachedResult{seq: c.Seq}); ok {
+		return m.replayResult(&cached)
 	}
 	if s.results.Len() >= CachedResultsMax {
 		return &Result{Code: Overloaded}
 	}
 	result := m.execute(c)
 	if !result.Code.Rejected() && !c.isReadOnly() {
-		kept := m.cacheableResult(c, result)
-		if _, twice := s.results.ReplaceOrInsert(kept); twice {
+		cached := m.cacheableResult(c, result)
+		if _, twice := s.results.ReplaceOrInsert(cached); twice {
 			panic(fmt.Sprintf("session %d: seq %d executed twice", c.Session, c.Seq))
 		}
-		s.removedBytes += kept.removedBytes()
+		s.removedBytes += cached.removedBytes()
 	}
 	return result
 }
@@ -136,8 +136,8 @@ func (s *session) advanceLowWater(lowWater uint64) {
 	}
 	s.lowWater = lowWater
 	if s.removedBytes > 0 {
-		s.results.AscendLessThan(cachedResult{seq: lowWater}, func(kept cachedResult) bool {
-			s.removedBytes -= kept.removedBytes()
+		s.results.AscendLessThan(cachedResult{seq: lowWater}, func(cached cachedResult) bool {
+			s.removedBytes -= cached.removedBytes()
 			return true
 		})
 	}
@@ -154,19 +154,19 @@ func (r *cachedResult) removedBytes() (bytes int64) {
 
 // cacheableResult returns what the session keeps of the result of c.
 func (m *State) cacheableResult(c *Command, result *Result) cachedResult {
-	kept := cachedResult{seq: c.Seq, partition: c.Partition, code: result.Code, sent: result.Sent, codes: result.Codes}
+	cached := cachedResult{seq: c.Seq, partition: c.Partition, code: result.Code, sent: result.Sent, codes: result.Codes}
 	if p := m.partitions[c.Partition]; p != nil && p.settings.Delivery == AtMostOnce {
-		kept.removed = slices.Clone(result.Messages)
-		for i := range kept.removed {
-			kept.removed[i].detach()
+		cached.removed = slices.Clone(result.Messages)
+		for i := range cached.removed {
+			cached.removed[i].detach()
 		}
 	} else if len(result.Messages) > 0 {
-		kept.delivered = make([]Handle, len(result.Messages))
+		cached.delivered = make([]Handle, len(result.Messages))
 		for i := range result.Messages {
-			kept.delivered[i] = result.Messages[i].Handle()
+			cached.delivered[i] = result.Messages[i].Handle()
 		}
 	}
-	return kept
+	return cached
 }
 
 // migrationClockSkewMs is for how long messages must stay in flight so that a repeated receive can still have them
@@ -175,19 +175,19 @@ const migrationClockSkewMs = 5000
 
 // replayResult returns a kept result once more. It leaves out messages that have been deleted, received by another
 // consumer or set aside since, and those behind a message of their FIFO group that another consumer has received.
-func (m *State) replayResult(kept *cachedResult) *Result {
-	result := &Result{Code: kept.code, Sent: kept.sent, Codes: kept.codes, Messages: kept.removed}
-	if len(kept.delivered) == 0 {
+func (m *State) replayResult(cached *cachedResult) *Result {
+	result := &Result{Code: cached.code, Sent: cached.sent, Codes: cached.codes, Messages: cached.removed}
+	if len(cached.delivered) == 0 {
 		return result
 	}
-	p, hiddenMs := m.partitions[kept.partition], int64(0)
+	p, hiddenMs := m.partitions[cached.partition], int64(0)
 	if p != nil {
 		p.advance(m.nowMs)
-	} else if p, hiddenMs = m.migratingPartition(kept.partition), m.nowMs+migrationClockSkewMs; p == nil {
+	} else if p, hiddenMs = m.migratingPartition(cached.partition), m.nowMs+migrationClockSkewMs; p == nil {
 		return result
 	}
 	var locked []string // groups
-	for _, handle := range kept.delivered {
+	for _, handle := range cached.delivered {
 		message, ok := m.findAcrossSplits(p, handle.Seq)
 		switch {
 		case !ok || message.move != 0 || slices.Contains(locked, message.content.group):

@@ -62,7 +62,7 @@ import (
 const (
 	recordTime = iota + 1
 	recordSession
-	recordKept
+	recordCachedResult
 	recordTombstone
 	recordPartition
 	recordMessage
@@ -71,7 +71,7 @@ const (
 	recordMove
 	recordArrival
 	recordTask
-	recordTaken
+	recordRemovedMessage
 	recordLoad
 	recordUsage
 	recordPayer
@@ -84,7 +84,7 @@ const (
 	recordPart
 	recordArriving
 	recordMovePause
-	recordPaced
+	recordRateClock
 	recordSchedule
 	recordDelayedSegments
 	recordExpiryStats
@@ -242,17 +242,17 @@ func (s *sessionState) write(out *chunkWriter) {
 		w.Uint64(s.lowWater)
 		w.Int64(s.lastMs)
 	})
-	s.results.Ascend(func(kept cachedResult) bool {
-		out.encode(recordKept, 7, func(w *msgpack.Writer) {
-			w.Uint64(kept.seq)
-			kept.partition.encode(w)
-			w.Uint64(uint64(kept.code))
-			encodeSent(w, kept.sent)
-			encodeCodes(w, kept.codes)
-			encodeHandles(w, kept.delivered)
+	s.results.Ascend(func(cached cachedResult) bool {
+		out.encode(recordCachedResult, 7, func(w *msgpack.Writer) {
+			w.Uint64(cached.seq)
+			cached.partition.encode(w)
+			w.Uint64(uint64(cached.code))
+			encodeSent(w, cached.sent)
+			encodeCodes(w, cached.codes)
+			encodeHandles(w, cached.delivered)
 		})
-		for i := range kept.removed {
-			out.encode(recordTaken, 1, kept.removed[i].encode)
+		for i := range cached.removed {
+			out.encode(recordRemovedMessage, 1, cached.removed[i].encode)
 		}
 		return true
 	})
@@ -346,7 +346,7 @@ func (p *partitionState) write(out *chunkWriter, stored bool) {
 	}
 	p.expiryStats.write(out)
 	if p.rateClockUs > 0 {
-		out.encode(recordPaced, 1, func(w *msgpack.Writer) { w.Int64(p.rateClockUs) })
+		out.encode(recordRateClock, 1, func(w *msgpack.Writer) { w.Int64(p.rateClockUs) })
 	}
 	if p.log != nil {
 		out.encode(recordReading, 4, func(w *msgpack.Writer) {

@@ -227,7 +227,7 @@ func TestRestoreRefusesNonsense(t *testing.T) {
 		"not the time first":        {0x94, recordTombstone, 0x01, 0x01, 0x01},
 		"a value too many":          {0x93, recordTime, 0x01, 0x01},
 		"bytes left over":           {0x92, recordTime, 0x01, 0x01},
-		"a message taken by nobody": {0x92, recordTaken, 0x9b},
+		"a message taken by nobody": {0x92, recordRemovedMessage, 0x9b},
 		"a session without its end": {0x94, recordSession, 0x01},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -525,7 +525,7 @@ func FuzzRestore(f *testing.F) {
 	}
 	f.Add(seed)
 	f.Fuzz(func(t *testing.T, data []byte) {
-		loading := restorer{machine: NewState()}
+		loading := restorer{state: NewState()}
 		for len(data) > 0 {
 			size := min(int(data[0]), len(data)-1)
 			if loading.record(data[1:1+size]) != nil {
@@ -533,7 +533,7 @@ func FuzzRestore(f *testing.F) {
 			}
 			data = data[1+size:]
 		}
-		m := loading.machine
+		m := loading.state
 		checkIndexes(t, m)
 		for _, id := range m.Partitions() {
 			m.ApplyCommand(m.nowMs+DedupMs, &Command{Kind: KindExpire, Partition: id})

@@ -67,8 +67,8 @@ type segmentList struct {
 	digest                        uint64
 }
 
-func newSegmentList(most int, horizonMs int64) *segmentList {
-	return &segmentList{segments: sorted.New(compareSegments), maxMessages: most, horizonMs: horizonMs}
+func newSegmentList(limit int, horizonMs int64) *segmentList {
+	return &segmentList{segments: sorted.New(compareSegments), maxMessages: limit, horizonMs: horizonMs}
 }
 
 // clone returns a copy that does not change. It copies no message.
@@ -187,18 +187,18 @@ func (*State) executeSpill(p *partition, c *Command) *Result {
 }
 
 // spill makes a run of the newest open messages, at most so many, and puts it before the line. The result names them.
-func (p *partition) spill(most int) *Result {
+func (p *partition) spill(limit int) *Result {
 	if p.spilled != nil && p.spilled.active.messages > 0 {
 		p.closeActiveSegment()
 	}
-	spilled := p.newest(most)
+	spilled := p.newest(limit)
 	if len(spilled) == 0 {
 		return &Result{}
 	}
 	if p.spilled == nil {
-		p.spilled = newSegmentList(most, p.advancedMs-p.settings.RetentionMs)
+		p.spilled = newSegmentList(limit, p.advancedMs-p.settings.RetentionMs)
 	}
-	p.spilled.maxMessages = most
+	p.spilled.maxMessages = limit
 	var r segment
 	for i := range spilled {
 		r.add(&spilled[i], p.retentionStartMs(&spilled[i]))
@@ -220,11 +220,11 @@ func seqsOf(messages []message) []uint64 {
 
 // newest returns the newest messages that fold, in order. A message of a FIFO queue stays if a later one of its group
 // does.
-func (p *partition) newest(most int) []message {
+func (p *partition) newest(limit int) []message {
 	var found []message
-	looked, bytes, stays := 0, 0, map[string]bool{}
+	scanned, bytes, stays := 0, 0, map[string]bool{}
 	p.messages.DescendLessThan(message{seq: deferredSeqBit}, func(m message) bool {
-		looked++
+		scanned++
 		switch size := m.content.size(); {
 		case !p.canSpill(&m) || stays[m.content.group]:
 			if p.settings.FIFO {
@@ -236,7 +236,7 @@ func (p *partition) newest(most int) []message {
 			found = append(found, m)
 			bytes += size
 		}
-		return len(found) < most && looked < spillScanMax
+		return len(found) < limit && scanned < spillScanMax
 	})
 	slices.Reverse(found)
 	return found
@@ -260,14 +260,14 @@ func (p *partition) reload(u *Reload, level int) *Result {
 	case first.sum != xxhash.Sum64(u.Records):
 		return &Result{Code: BadCommand}
 	}
-	opened, err := p.decode(u.Records)
+	reloaded, err := p.decode(u.Records)
 	if err != nil {
 		return &Result{Code: BadCommand}
 	}
 	horizonMs := p.spilled.horizonMs
 	p.spilled.removeFirst()
 	p.dropEmptyLists()
-	for _, m := range opened {
+	for _, m := range reloaded {
 		if p.retentionStartMs(&m) <= horizonMs {
 			p.countExpired(1)
 			continue
@@ -277,7 +277,7 @@ func (p *partition) reload(u *Reload, level int) *Result {
 		}
 		p.put(&m)
 	}
-	return &Result{SpilledSeqs: seqsOf(opened)}
+	return &Result{SpilledSeqs: seqsOf(reloaded)}
 }
 
 // expireSegments removes the runs at the front of the line of which all messages have expired.

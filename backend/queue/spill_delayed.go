@@ -52,8 +52,8 @@ func (l *segmentList) byNumber(number uint64) (found segment, ok bool) {
 }
 
 // spillDelayed makes a run of the open messages that are due last, at most so many, unless they are due before dueMs.
-func (p *partition) spillDelayed(most int, dueMs int64) *Result {
-	spilled := p.dueLast(most, dueMs)
+func (p *partition) spillDelayed(limit int, dueMs int64) *Result {
+	spilled := p.dueLast(limit, dueMs)
 	if len(spilled) == 0 {
 		return &Result{}
 	}
@@ -70,13 +70,13 @@ func (p *partition) spillDelayed(most int, dueMs int64) *Result {
 }
 
 // dueLast returns the messages for a far run, in order of their numbers.
-func (p *partition) dueLast(most int, dueMs int64) (found []message) {
+func (p *partition) dueLast(limit int, dueMs int64) (found []message) {
 	if p.settings.FIFO { // they are behind a source, and may be next at any time
 		return nil
 	}
-	looked, bytes := 0, 0
+	scanned, bytes := 0, 0
 	p.hidden.Descend(func(at timeKey) bool {
-		if looked++; at.visibleAtMs < dueMs || looked > spillScanMax {
+		if scanned++; at.visibleAtMs < dueMs || scanned > spillScanMax {
 			return false
 		}
 		if at.seq < deferredSeqBit || scheduleOf(p.schedules, at.seq) >= 0 {
@@ -90,7 +90,7 @@ func (p *partition) dueLast(most int, dueMs int64) (found []message) {
 			dueMs = max(dueMs, at.visibleAtMs-(at.visibleAtMs-p.advancedMs)/delayParts)
 		}
 		found = append(found, m)
-		return len(found) < most
+		return len(found) < limit
 	})
 	slices.SortFunc(found, func(a, b message) int { return cmp.Compare(a.seq, b.seq) })
 	return found
@@ -111,19 +111,19 @@ func (p *partition) addDelayedSegment(r segment) segment {
 
 // reloadDelayed opens a far run.
 func (p *partition) reloadDelayed(r segment, records []byte) *Result {
-	opened, err := p.decode(records)
+	reloaded, err := p.decode(records)
 	if err != nil || r.sum != xxhash.Sum64(records) {
 		return &Result{Code: BadCommand}
 	}
 	p.spilledDelayed.segments.Delete(r)
 	p.spilledDelayed.count(&r, -1)
 	p.dropEmptyLists()
-	for i := range opened {
-		m := &opened[i]
+	for i := range reloaded {
+		m := &reloaded[i]
 		m.visibleAtMs = max(m.visibleAtMs, p.advancedMs+1)
 		p.add(m)
 	}
-	return &Result{SpilledSeqs: seqsOf(opened)}
+	return &Result{SpilledSeqs: seqsOf(reloaded)}
 }
 
 // spilledExpired reports whether the retention of a message in a run is over at nowMs. In a far run it has not begun.
@@ -147,7 +147,7 @@ func (m *State) DelayedSpillCandidate(stay int, dueMs int64, spills func(Partiti
 }
 
 // DueSegments returns the far runs with messages that are due by a time, at most so many. Partitions take turns.
-func (m *State) DueSegments(byMs int64, most int) (due []PendingReload) {
+func (m *State) DueSegments(byMs int64, limit int) (due []PendingReload) {
 	var waiting []PartitionID
 	for id, p := range m.partitions {
 		if p.spilledDelayed != nil {
@@ -159,7 +159,7 @@ func (m *State) DueSegments(byMs int64, most int) (due []PendingReload) {
 	for _, id := range waiting {
 		turn := 0
 		m.partitions[id].spilledDelayed.segments.Ascend(func(r segment) bool {
-			if r.oldestMs/1000 > byMs/1000 || turn == most {
+			if r.oldestMs/1000 > byMs/1000 || turn == limit {
 				return false
 			}
 			if turn == len(turns) {
@@ -171,7 +171,7 @@ func (m *State) DueSegments(byMs int64, most int) (due []PendingReload) {
 		})
 	}
 	due = slices.Concat(turns...)
-	return due[:min(len(due), most)]
+	return due[:min(len(due), limit)]
 }
 
 // SegmentsToDelete returns the far runs that have messages which a command deletes, as Peek has named these.

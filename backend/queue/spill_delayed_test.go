@@ -13,7 +13,7 @@ import (
 func farState(t *testing.T, messages int) (state *State, disk map[SegmentID][]byte) {
 	state, disk = NewState(), map[SegmentID][]byte{}
 	state.Level, state.SegmentsOnDisk = feature.LongDelays, true
-	settings := Settings{Name: "q", Version: 1, RetentionMs: hourMs, Flow: Flow{DelayMs: LongDelayMsMax}}
+	settings := Settings{Name: "q", Version: 1, RetentionMs: hourMs, Flow: Flow{MaxDelayMs: LongDelayMsMax}}
 	commands := []Command{{Kind: KindConfigure, Settings: &settings}}
 	for n := range messages {
 		send := Send{MessageID: [16]byte{byte(n)}, Body: []byte("reminder"), DelayMs: int64(1000+n) * hourMs}

@@ -54,7 +54,7 @@ func (p *spilledPair) step(c Command) {
 	case c.Kind == KindConfigure: // a message that is still delayed when it unfolds gets the delay of its queue
 		c.Settings.DelayMs = 0
 		if c.Partition.Queue == 1 {
-			c.Settings.Flow.DelayMs = LongDelayMsMax
+			c.Settings.Flow.MaxDelayMs = LongDelayMsMax
 		}
 	case c.Kind == KindSend && c.Partition.Queue%2 == 0:
 		c.Sends[1].DelayMs = 0

@@ -85,15 +85,15 @@ func (q *Query) selects(account, name string) bool {
 	if name == "" {
 		return q.By == ByID || q.Account == ""
 	}
-	if q.By != ByID && len(q.Queues) == 0 && HiddenFrom(name, q.Prefix) {
+	if q.By != ByID && len(q.Queues) == 0 && IsHiddenFromPrefix(name, q.Prefix) {
 		return false
 	}
 	return (q.Account == "" || q.Account == account) && strings.HasPrefix(name, q.Prefix)
 }
 
-// HiddenFrom reports whether a queue belongs to a topic (metadata/catalog/topic.go), and people who look for names with
-// this prefix do not mean it.
-func HiddenFrom(name, prefix string) bool {
+// IsHiddenFromPrefix reports whether a queue belongs to a topic (metadata/catalog/topic.go), and people who look for
+// names with this prefix do not mean it.
+func IsHiddenFromPrefix(name, prefix string) bool {
 	return isTopicName(name) && !isTopicName(prefix)
 }
 
@@ -221,15 +221,15 @@ func (by Column) Compare(a, b *PartitionStats) int {
 		empty := func(s *PartitionStats) int { return countOf(s.OldestSentMs == 0) }
 		order = cmp.Or(cmp.Compare(empty(a), empty(b)), cmp.Compare(a.OldestSentMs, b.OldestSentMs))
 	default:
-		order = cmp.Compare(by.weight(b), by.weight(a))
+		order = cmp.Compare(by.sortKey(b), by.sortKey(a))
 	}
 	return cmp.Or(order, a.ID.Compare(b.ID))
 }
 
-// weight returns the count that decides about the place of a partition in a list. The partitions of a queue have about
+// sortKey returns the count that decides about the place of a partition in a list. The partitions of a queue have about
 // equal shares, so a share counts as many times as the queue has partitions. Otherwise a full queue with many
 // partitions could be missing.
-func (by Column) weight(s *PartitionStats) int {
+func (by Column) sortKey(s *PartitionStats) int {
 	shares := int(max(1, s.Partitions))
 	switch by {
 	case ByVisible:

@@ -171,11 +171,11 @@ func (p *partition) expireMessages() {
 // false. It comes to an end at a run that is neither in memory nor the one that was read, and returns that.
 func (p *partition) peek(after uint64, nowMs int64, read *Segment,
 	add func(m *message, handle Handle) bool) (missing *Segment) {
-	arrived := after != Latest && after&OnlyArrived != 0
+	arrived := after != Latest && after&SkipDeferredBit != 0
 	if after == Latest {
 		after = p.latest() - 1
 	}
-	after &^= OnlyArrived
+	after &^= SkipDeferredBit
 	more := true
 	p.messages.AscendGreaterOrEqual(message{seq: after + 1}, func(m message) bool {
 		if arrived && m.deferred() {

@@ -133,9 +133,9 @@ func (p *partition) restoreToLog(m *Moved, c *content) {
 	}
 }
 
-// runKeptMs is how long the moves of a run of a host that has queues without a leader are remembered. It repeats those
+// bootKeptMs is how long the moves of a run of a host that has queues without a leader are remembered. It repeats those
 // that were not answered every second.
-const runKeptMs = 24 * 60 * 60 * 1000
+const bootKeptMs = 24 * 60 * 60 * 1000
 
 // forgetArrivals forgets an origin from which nothing has arrived for twice the longest retention. Every message that
 // it had at the latest arrival has expired, so no old move can arrive again.
@@ -143,7 +143,7 @@ func (p *partition) forgetArrivals() {
 	for id, a := range p.arrivals {
 		keptMs := int64(2 * RetentionMsMax)
 		if id.Partition == Leaderless {
-			keptMs = runKeptMs
+			keptMs = bootKeptMs
 		}
 		if a.atMs+keptMs <= p.advancedMs {
 			delete(p.arrivals, id)

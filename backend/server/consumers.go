@@ -63,7 +63,7 @@ func (b *consumerReports) of(slot uint16, queue uint64, now time.Time) (found []
 	return found
 }
 
-func (s *Server) noteConsumers(call *rpc.Call, r *backend.ConsumersReport) (*backend.EmptyResponse, error) {
+func (s *Server) reportConsumers(call *rpc.Call, r *backend.ConsumersReport) (*backend.EmptyResponse, error) {
 	if err := s.leads(r.Slot); err != nil {
 		return nil, err
 	}

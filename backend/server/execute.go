@@ -128,12 +128,12 @@ func (s *Server) receive(call *rpc.Call, target *slot.Slot, request *backend.Exe
 		call.Fail(badRequest(err))
 		return
 	}
-	prospect := target.PredictReceive(c)
+	prediction := target.PredictReceive(c)
 	switch {
-	case prospect == slot.NoMessage:
+	case prediction == slot.NoMessage:
 		call.Reply((&queue.Result{Code: queue.OK}).Encode())
 	case s.throttled(call, target, request):
-	case prospect == slot.MessagesOnDisk:
+	case prediction == slot.MessagesOnDisk:
 		ctx, cancel := context.WithTimeout(call.Context(), reloadTimeout)
 		target.Wait(ctx, c.Partition, c.SettingsVersion, c.Receive.Max, func(bool, error) {
 			cancel()

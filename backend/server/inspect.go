@@ -62,7 +62,7 @@ func (s *Server) lost(call *rpc.Call, q *backend.LostRequest) (*backend.LostResp
 	if err != nil {
 		return nil, err
 	}
-	segments, err := target.Lost(call.Context(), q.Partition, q.Segment)
+	segments, err := target.LostSegments(call.Context(), q.Partition, q.Segment)
 	return &backend.LostResponse{Runs: segments}, lostError(target, err)
 }
 

@@ -23,8 +23,8 @@ import (
 // handleLeaderless registers what the hosts of a slot say to each other about its leaderless queues.
 func (s *Server) handleLeaderless(server *rpc.Server) {
 	for method, answer := range map[rpc.Method]func(*leaderless.Member, []byte) ([]byte, error){
-		leaderless.MethodBeat: (*leaderless.Member).HandleHeartbeat, leaderless.MethodShip: (*leaderless.Member).Ship,
-		leaderless.MethodState: (*leaderless.Member).State,
+		leaderless.MethodBeat: (*leaderless.Member).HandleHeartbeat, leaderless.MethodShip: (*leaderless.Member).HandleShip,
+		leaderless.MethodState: (*leaderless.Member).HandleState,
 	} {
 		server.Handle(method, func(call *rpc.Call) {
 			number, from, err := leaderless.SenderOf(call.Body())
@@ -179,7 +179,7 @@ func (s *Server) ensureMembers() error {
 // endLeft deletes the leaderless queues of slots that this host has left, as soon as the others have all of them.
 func (s *Server) endLeft() {
 	for slot, member := range s.leaderlessMembers() {
-		if member.Left() {
+		if member.HasLeft() {
 			s.endMember(slot, member)
 		}
 	}

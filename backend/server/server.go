@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"chasqui/backend"
+	"chasqui/backend/activity"
 	"chasqui/backend/history"
 	"chasqui/backend/leaderless"
-	"chasqui/backend/past"
 	"chasqui/backend/queue"
 	"chasqui/backend/slot"
 	"chasqui/node"
@@ -36,16 +36,16 @@ type Server struct {
 	rateLimits      rateLimits
 	metrics         serverMetrics
 	consumerReports consumerReports
-	past            atomic.Pointer[past.Past] // nil before the first round
-	watched         atomic.Pointer[watched]   // the same
-	logLimiter      *meter.Meter              // bounds the log lines about commands
-	latest          atomic.Uint64             // version of the catalog; see ObserveVersion
-	knownAt         atomic.Pointer[time.Time] // when it was last heard
-	shards          shardVersions             // the same for shards of the catalog
-	level           atomic.Int64              // of the installation; see ObserveLevel
-	heardAt         atomic.Pointer[time.Time] // when the metadata service was heard last; nil if never
-	placed          atomic.Pointer[placement] // nil before the first topology
-	usedBytes       atomic.Int64              // what stateBytes last returned
+	activity        atomic.Pointer[activity.Recorder] // nil before the first round
+	watched         atomic.Pointer[watched]           // the same
+	logLimiter      *meter.Meter                      // bounds the log lines about commands
+	latest          atomic.Uint64                     // version of the catalog; see ObserveVersion
+	knownAt         atomic.Pointer[time.Time]         // when it was last heard
+	shards          shardVersions                     // the same for shards of the catalog
+	level           atomic.Int64                      // of the installation; see ObserveLevel
+	heardAt         atomic.Pointer[time.Time]         // when the metadata service was heard last; nil if never
+	placed          atomic.Pointer[placement]         // nil before the first topology
+	usedBytes       atomic.Int64                      // what stateBytes last returned
 	tasks           *node.Tasks
 
 	// members are by slot. The map does not change: every send reads it. membersMu is held while another one is made.
@@ -81,8 +81,8 @@ type Config struct {
 	ApplyLog bool
 }
 
-// openMax is the default of Backlog.ResidentMax.
-const openMax = 65_536
+// residentMax is the default of Backlog.ResidentMax.
+const residentMax = 65_536
 
 // plentyBytes is how much of the messages stays in memory however long a backlog is. Small loads then need no trip to
 // the disk. More would be in each snapshot, which costs a flood half of its rate.
@@ -93,7 +93,7 @@ func DefaultConfig() Config {
 	return Config{
 		MaxStateBytes: 8 << 30, Replication: replication.DefaultConfig(),
 		Backlog: slot.Backlog{
-			ResidentMax: openMax, SegmentMessages: queue.SegmentMessagesMax, Ahead: time.Minute, FileBytes: 64 << 20,
+			ResidentMax: residentMax, SegmentMessages: queue.SegmentMessagesMax, Ahead: time.Minute, FileBytes: 64 << 20,
 		},
 	}
 }
@@ -108,7 +108,7 @@ func New(host node.Host, server *rpc.Server, replicas *replication.Groups, cfg C
 		return cfg.MaxStateBytes != 0 && s.usedBytes.Load() > cfg.MaxStateBytes/2
 	}
 	s.cfg.Backlog.MemoryFull = func() bool { return cfg.MaxStateBytes != 0 && s.usedBytes.Load() > cfg.MaxStateBytes }
-	if cfg.Backlog.ResidentMax >= openMax {
+	if cfg.Backlog.ResidentMax >= residentMax {
 		plenty := min(cfg.MaxStateBytes/8, plentyBytes)
 		s.cfg.Backlog.MemoryPlentiful = func() bool { return s.usedBytes.Load() < plenty }
 	}
@@ -122,9 +122,9 @@ func New(host node.Host, server *rpc.Server, replicas *replication.Groups, cfg C
 	backend.Handle(server, backend.PeekRPC, s.peek)
 	backend.Handle(server, backend.UsageRPC, s.usage)
 	backend.Handle(server, backend.GroupsRPC, s.groups)
-	backend.Handle(server, backend.NoteConsumersRPC, s.noteConsumers)
+	backend.Handle(server, backend.ReportConsumersRPC, s.reportConsumers)
 	backend.Handle(server, backend.ConsumersRPC, s.consumers)
-	backend.Handle(server, backend.PastRPC, s.servePast)
+	backend.Handle(server, backend.ActivityRPC, s.serveActivity)
 	server.Handle(backend.MethodMembership, s.membership)
 	backend.Handle(server, backend.MigrateRPC, s.migrate)
 	server.Handle(backend.MethodLoad, s.load)

@@ -38,7 +38,7 @@ func TestTheNaiveQueueAgreesOnSchedules(t *testing.T) {
 		r := newAuditedRun(seed)
 		id := queue.PartitionID{Queue: 13}
 		r.machines[0].Level, r.machines[1].Level = level.Newest, level.Newest
-		r.configure(id, queue.Settings{Name: "q", Version: 1, RetentionMs: 60_000, Flow: queue.Flow{DelayMs: 60_000}})
+		r.configure(id, queue.Settings{Name: "q", Version: 1, RetentionMs: 60_000, Flow: queue.Flow{MaxDelayMs: 60_000}})
 		scheduled := func() queue.Send {
 			r.sent++
 			message := queue.Send{

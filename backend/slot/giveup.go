@@ -24,10 +24,10 @@ import (
 // ErrTooEarly means that some host may not know yet how to look for lost messages, or to give them up.
 var ErrTooEarly = errors.New("lost messages can be looked at when all hosts have this version")
 
-// Lost returns the first runs of a partition that no member of the slot has whole, at most backend.LostMax. If number
-// is not 0, only that run is looked at, and what can be read of it is in the answer. If the members together have a run
-// after all, it is mended.
-func (s *Slot) Lost(ctx context.Context, id queue.PartitionID, number uint64) ([]backend.LostSegment, error) {
+// LostSegments returns the first runs of a partition that no member of the slot has whole, at most backend.LostMax. If
+// number is not 0, only that run is looked at, and what can be read of it is in the answer. If the members together
+// have a run after all, it is mended.
+func (s *Slot) LostSegments(ctx context.Context, id queue.PartitionID, number uint64) ([]backend.LostSegment, error) {
 	if err := s.replica.ReadBarrier(ctx); err != nil {
 		return nil, err
 	}
@@ -52,12 +52,12 @@ func (s *Slot) Lost(ctx context.Context, id queue.PartitionID, number uint64) ([
 		found := salvage.Readable(&segment, left.copies)
 		one := backend.LostSegment{
 			Segment: segment.ID.Number, Messages: segment.Messages, OldestMs: segment.OldestMs, NewestMs: segment.NewestMs,
-			Readable: len(found), Hopes: left.hopes,
+			Readable: len(found), PossibleHolders: left.possibleHolders,
 		}
 		if number != 0 {
 			one.Found = found
 		}
-		if lost = append(lost, one); len(left.hopes) > 0 {
+		if lost = append(lost, one); len(left.possibleHolders) > 0 {
 			break // each further question may wait for a host that does not answer
 		}
 	}
@@ -92,9 +92,9 @@ func (s *Slot) suspects(id queue.PartitionID, number uint64) (found []queue.Segm
 }
 
 // recoverSegment gets a run from the other members, and stores it. It returns what is left if that is not possible.
-func (s *Slot) recoverSegment(ctx context.Context, segment *queue.Segment) (*remains, error) {
+func (s *Slot) recoverSegment(ctx context.Context, segment *queue.Segment) (*damagedSegment, error) {
 	records, err := s.fetch(ctx, segment)
-	var left *remains
+	var left *damagedSegment
 	switch {
 	case errors.As(err, &left):
 		return left, nil
@@ -126,8 +126,8 @@ func (s *Slot) GiveUp(
 	if err != nil || left == nil {
 		return 0, "", err
 	}
-	if len(left.hopes) > 0 {
-		return 0, strings.Join(left.hopes, "; "), nil
+	if len(left.possibleHolders) > 0 {
+		return 0, strings.Join(left.possibleHolders, "; "), nil
 	}
 	which := &queue.GiveUp{Segment: segment.ID.Number, Sum: segment.Sum}
 	command := queue.Command{Partition: id, Kind: queue.KindGiveUp, GiveUp: which}
@@ -164,9 +164,9 @@ func (s *Slot) noteMissing(segment *queue.Segment, err error) {
 	case !segment.Delayed(): // delayed messages hold up no others
 		text += ", and consumers wait for them"
 	}
-	var left *remains
-	if errors.As(err, &left) && len(left.hopes) > 0 {
-		text += ". " + strings.Join(left.hopes, "; ")
+	var left *damagedSegment
+	if errors.As(err, &left) && len(left.possibleHolders) > 0 {
+		text += ". " + strings.Join(left.possibleHolders, "; ")
 	}
 	s.host.Problems.Note(health.MessagesMissing, account+"/"+name, text)
 }

@@ -129,10 +129,10 @@ func TestASegmentIsGivenUpWhenNoHostCanHaveIt(t *testing.T) {
 	leader = slots[at]
 	awaitLevel(t, slots)
 	number := damaged[0].ID.Number
-	lost, err := leader.Lost(t.Context(), partition, number)
+	lost, err := leader.LostSegments(t.Context(), partition, number)
 	require.NoError(t, err)
 	require.Len(t, lost, 1)
-	require.Empty(t, lost[0].Hopes)
+	require.Empty(t, lost[0].PossibleHolders)
 	require.Equal(t, damaged[0].Messages, lost[0].Messages)
 	require.Equal(t, lost[0].Messages-1, lost[0].Readable, "only one message has the wrong byte")
 	require.Len(t, lost[0].Found, lost[0].Readable)

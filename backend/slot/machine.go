@@ -63,7 +63,7 @@ func (s *Slot) apply(now int64, operations [][]byte) (results []any, woken []*wa
 
 // afterCommand tells those who wait for what a command may have changed.
 func (s *Slot) afterCommand(now int64, command *queue.Command, result *queue.Result) {
-	s.history.Note(now, command, result)
+	s.history.Record(now, command, result)
 	s.waits.markDirty(command.Partition)
 	switch command.Kind {
 	case queue.KindSend:

@@ -51,13 +51,13 @@ const (
 	roundsMax = 30
 	// restMax is how many bytes may travel while the partition stands still, besides runs.
 	restMax = 32 << 20
-	// openLeft and openBytesLeft are how many messages, or bytes, that nobody has received may stay open, but at least
-	// queue.BatchMax messages. The others are folded before.
-	openLeft, openBytesLeft = 2048, 2 << 20
+	// residentLeft and residentBytesLeft are how many messages, or bytes, that nobody has received may stay open, but at
+	// least queue.BatchMax messages. The others are folded before.
+	residentLeft, residentBytesLeft = 2048, 2 << 20
 )
 
-// departure is a migration that this host carries out. Slot.mu guards the progress.
-type departure struct {
+// outgoingMigration is a migration that this host carries out. Slot.mu guards the progress.
+type outgoingMigration struct {
 	backend.Migration
 	progress backend.Progress
 	ended    chan struct{} // closed when the progress does not change any more
@@ -69,7 +69,7 @@ func (s *Slot) Migrate(ctx context.Context, m backend.Migration) (backend.Progre
 	if !s.replica.IsLeader() {
 		return backend.Progress{}, replication.ErrNotLeader
 	}
-	d := s.depart(m)
+	d := s.startMigration(m)
 	timer := s.host.Clock.NewTimer(progressWait)
 	defer timer.Stop()
 	select {
@@ -82,26 +82,26 @@ func (s *Slot) Migrate(ctx context.Context, m backend.Migration) (backend.Progre
 	return d.progress, nil
 }
 
-// depart returns the departure of a migration, and begins it if nobody has.
-func (s *Slot) depart(m backend.Migration) *departure {
+// startMigration returns the departure of a migration, and begins it if nobody has.
+func (s *Slot) startMigration(m backend.Migration) *outgoingMigration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if known := s.departures[m.Partition]; known != nil && known.Migration == m {
+	if known := s.outgoing[m.Partition]; known != nil && known.Migration == m {
 		return known
 	}
-	d := &departure{Migration: m, ended: make(chan struct{})}
-	maps.DeleteFunc(s.departures, func(_ queue.PartitionID, old *departure) bool {
+	d := &outgoingMigration{Migration: m, ended: make(chan struct{})}
+	maps.DeleteFunc(s.outgoing, func(_ queue.PartitionID, old *outgoingMigration) bool {
 		return old.progress.State != backend.Leaving
 	})
-	s.departures[m.Partition] = d
+	s.outgoing[m.Partition] = d
 	switch state := s.migrantState(m); {
 	case state == queue.Released:
 		d.progress.State = backend.Left
 	case state != 0:
-		d.progress = backend.Progress{State: backend.Stayed,
+		d.progress = backend.Progress{State: backend.Aborted,
 			Text: "the leader of the slot was lost while the partition stood still"}
 	case s.state.Fence(m.Partition) >= m.Number:
-		d.progress = backend.Progress{State: backend.Stayed, Text: "it was given up before"}
+		d.progress = backend.Progress{State: backend.Aborted, Text: "it was given up before"}
 	case s.tasks.Go(fmt.Sprintf("slot %d lets a partition go", s.number), func(ctx context.Context) {
 		s.runMigration(ctx, d)
 	}):
@@ -112,13 +112,13 @@ func (s *Slot) depart(m backend.Migration) *departure {
 }
 
 // runMigration lets a partition go, or says why it stays.
-func (s *Slot) runMigration(ctx context.Context, d *departure) {
+func (s *Slot) runMigration(ctx context.Context, d *outgoingMigration) {
 	began := s.host.Clock.Now()
 	stood, err := s.export(ctx, d)
 	progress := backend.Progress{State: backend.Left, Text: fmt.Sprintf("copied in %v, and stood still for %v",
 		node.Since(s.host.Clock, began), stood)}
 	if err != nil {
-		progress = backend.Progress{State: backend.Stayed, Text: err.Error()}
+		progress = backend.Progress{State: backend.Aborted, Text: err.Error()}
 	}
 	s.host.Log.Info("a migration has ended in the slot that the partition leaves", "slot", s.number, "partition",
 		d.Partition.String(), "to", d.To, "migration", d.Number, "left", err == nil, "detail", progress.Text)
@@ -129,7 +129,7 @@ func (s *Slot) runMigration(ctx context.Context, d *departure) {
 }
 
 // export copies a partition to the other slot and releases it. It returns for how long the partition has served nobody.
-func (s *Slot) export(ctx context.Context, d *departure) (stood time.Duration, err error) {
+func (s *Slot) export(ctx context.Context, d *outgoingMigration) (stood time.Duration, err error) {
 	if err := s.prepareExport(ctx, d); err != nil {
 		return 0, err
 	}
@@ -178,7 +178,7 @@ func (s *Slot) export(ctx context.Context, d *departure) (stood time.Duration, e
 }
 
 // freeze takes a partition out of service, as soon as no backup captures the slots.
-func (s *Slot) freeze(ctx context.Context, d *departure) error {
+func (s *Slot) freeze(ctx context.Context, d *outgoingMigration) error {
 	for {
 		code, err := s.propose(ctx, d.Partition, queue.Migrate{Step: queue.Freeze, Migration: d.Number})
 		if err != nil || code == queue.OK {
@@ -191,7 +191,7 @@ func (s *Slot) freeze(ctx context.Context, d *departure) error {
 }
 
 // checkRest returns an error if a partition has too much that can travel only while it stands still.
-func (s *Slot) checkRest(d *departure) error {
+func (s *Slot) checkRest(d *outgoingMigration) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if rest := s.state.ResidentBytes(d.Partition); rest > restMax {
@@ -232,7 +232,7 @@ func (s *Slot) Refresh(ctx context.Context, id queue.PartitionID, account, name 
 
 // prepareExport tells a partition the latest settings, which makes one that was never used, and announces it to the
 // other slot. Then it folds a long backlog, so that little is left when the partition stops.
-func (s *Slot) prepareExport(ctx context.Context, d *departure) error {
+func (s *Slot) prepareExport(ctx context.Context, d *outgoingMigration) error {
 	if _, err := s.Refresh(ctx, d.Partition, d.Account, d.Name); err != nil {
 		return err
 	}
@@ -246,7 +246,7 @@ func (s *Slot) prepareExport(ctx context.Context, d *departure) error {
 		s.mu.Lock()
 		members := s.state.UnitMembers(d.Partition)
 		id, n := s.state.SpillCandidate(func(id queue.PartitionID) (queue.SpillLimits, bool) {
-			return queue.SpillLimits{Messages: openLeft, Bytes: openBytesLeft, MinMessages: queue.BatchMax},
+			return queue.SpillLimits{Messages: residentLeft, Bytes: residentBytesLeft, MinMessages: queue.BatchMax},
 				slices.Contains(members, id) &&
 					!s.isReloading(id) && !s.isStuck(id)
 		})
@@ -254,7 +254,7 @@ func (s *Slot) prepareExport(ctx context.Context, d *departure) error {
 		if n == 0 {
 			dueMs = s.spillsFromMs()
 			id, n = s.state.DelayedSpillCandidate(
-				openLeft, dueMs, func(id queue.PartitionID) bool { return slices.Contains(members, id) },
+				residentLeft, dueMs, func(id queue.PartitionID) bool { return slices.Contains(members, id) },
 			)
 		}
 		s.mu.Unlock()
@@ -269,7 +269,7 @@ func (s *Slot) prepareExport(ctx context.Context, d *departure) error {
 }
 
 // sendSegments brings those runs to the other slot that it does not have, and returns how many bytes these were.
-func (s *Slot) sendSegments(ctx context.Context, d *departure, segments queue.SegmentLists,
+func (s *Slot) sendSegments(ctx context.Context, d *outgoingMigration, segments queue.SegmentLists,
 	brought map[queue.SegmentID]bool) (bytes int64, err error) {
 	var missing []queue.Segment
 	for segment := range segments.All() {
@@ -300,7 +300,7 @@ func (s *Slot) sendSegments(ctx context.Context, d *departure, segments queue.Se
 }
 
 // sendSegment brings a run, unless consumers have got to it meanwhile.
-func (s *Slot) sendSegment(ctx context.Context, d *departure, segment *queue.Segment) error {
+func (s *Slot) sendSegment(ctx context.Context, d *outgoingMigration, segment *queue.Segment) error {
 	records, err := s.recordsOf(segment)
 	if err != nil {
 		s.mu.Lock()
@@ -317,14 +317,14 @@ func (s *Slot) sendSegment(ctx context.Context, d *departure, segment *queue.Seg
 		Data: records})
 }
 
-func (s *Slot) tell(d *departure, text string) {
+func (s *Slot) tell(d *outgoingMigration, text string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	d.progress.Text = text
 }
 
 // sendResidentState brings what a frozen partition has besides the runs that are there already.
-func (s *Slot) sendResidentState(ctx context.Context, d *departure, brought map[queue.SegmentID]bool) error {
+func (s *Slot) sendResidentState(ctx context.Context, d *outgoingMigration, brought map[queue.SegmentID]bool) error {
 	s.mu.Lock()
 	rest := s.state.UnitSnapshot(d.Partition, d.Number)
 	s.mu.Unlock()
@@ -348,7 +348,7 @@ func (s *Slot) sendResidentState(ctx context.Context, d *departure, brought map[
 }
 
 // sendImport brings a part to the other slot.
-func (s *Slot) sendImport(ctx context.Context, d *departure, b queue.Import) error {
+func (s *Slot) sendImport(ctx context.Context, d *outgoingMigration, b queue.Import) error {
 	ctx, cancel := context.WithTimeout(ctx, bringTimeout)
 	defer cancel()
 	for {

@@ -19,26 +19,26 @@ import (
 // A member that cannot read a run asks all others what they have of it. One whole copy is enough. If there is none, the
 // copies are put together (backend/segmentstore/remains.go). What fits the checksum is as good as a whole copy.
 
-// remains are what the members of a slot have left of a run that none of them can read as a whole.
-type remains struct {
+// damagedSegment are what the members of a slot have left of a run that none of them can read as a whole.
+type damagedSegment struct {
 	segment queue.Segment
 	copies  [][]byte
-	// hopes say of members why they may yet have all of the run.
-	hopes []string
+	// possibleHolders say of members why they may yet have all of the run.
+	possibleHolders []string
 }
 
 // Error says what the run is, and who may yet have it.
-func (r *remains) Error() string {
+func (r *damagedSegment) Error() string {
 	id := r.segment.ID
 	text := fmt.Sprintf("run %d of %s is damaged or missing on all hosts that answer", id.Number, id.Partition)
-	if len(r.hopes) > 0 {
-		text += ": " + strings.Join(r.hopes, "; ")
+	if len(r.possibleHolders) > 0 {
+		text += ": " + strings.Join(r.possibleHolders, "; ")
 	}
 	return text
 }
 
 // Unwrap lets callers see that the run is missing.
-func (*remains) Unwrap() error { return segmentstore.ErrMissing }
+func (*damagedSegment) Unwrap() error { return segmentstore.ErrMissing }
 
 // combines reports whether all hosts of the slot answer questions for what is left of a run.
 func (s *Slot) combines() bool {
@@ -47,13 +47,13 @@ func (s *Slot) combines() bool {
 	return s.state.Level >= feature.GiveUpRuns
 }
 
-// remnant is what one member has left of a run.
-type remnant struct {
+// damagedCopy is what one member has left of a run.
+type damagedCopy struct {
 	of replicas.MemberName
 	// records are as long as those of the run, and some bytes may be wrong. They are nil if nothing is left.
 	records []byte
-	// hope says why the member may yet have all of the run, "" if it has not.
-	hope string
+	// mayHave says why the member may yet have all of the run, "" if it has not.
+	mayHave string
 }
 
 // combine gets the records of a run from what the members have left of it. The error is a *remains, unless ctx has
@@ -62,17 +62,17 @@ func (s *Slot) combine(ctx context.Context, segment *queue.Segment) ([]byte, err
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	members := s.members()
-	answers := make(chan remnant, len(members))
+	answers := make(chan damagedCopy, len(members))
 	for _, name := range members {
 		if !s.tasks.Go("ask what is left of a run", func(context.Context) { answers <- s.askRemains(ctx, name, segment) }) {
 			return nil, context.Canceled
 		}
 	}
-	left := &remains{segment: *segment}
+	left := &damagedSegment{segment: *segment}
 	for range members {
 		answer := <-answers
-		if answer.hope != "" {
-			left.hopes = append(left.hopes, answer.of.HostID()+" "+answer.hope)
+		if answer.mayHave != "" {
+			left.possibleHolders = append(left.possibleHolders, answer.of.HostID()+" "+answer.mayHave)
 		}
 		if answer.records == nil {
 			continue
@@ -92,7 +92,7 @@ func (s *Slot) combine(ctx context.Context, segment *queue.Segment) ([]byte, err
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
-	slices.Sort(left.hopes)
+	slices.Sort(left.possibleHolders)
 	return nil, left
 }
 
@@ -110,10 +110,10 @@ func (s *Slot) members() []replicas.MemberName {
 }
 
 // askRemains asks a member, which may be this one, what is left of a run.
-func (s *Slot) askRemains(ctx context.Context, of replicas.MemberName, segment *queue.Segment) remnant {
+func (s *Slot) askRemains(ctx context.Context, of replicas.MemberName, segment *queue.Segment) damagedCopy {
 	if of == s.replica.Name() {
 		records, hope := s.remainsHere(segment)
-		return remnant{of, records, hope}
+		return damagedCopy{of, records, hope}
 	}
 	var w msgpack.Writer
 	w.ArrayLen(5)
@@ -124,9 +124,9 @@ func (s *Slot) askRemains(ctx context.Context, of replicas.MemberName, segment *
 	w.Bool(true)
 	answer, err := s.replica.QueryPeer(ctx, of, w.Body())
 	r := msgpack.NewReader(answer)
-	left := remnant{of: of, hope: r.String(hopeBytesMax), records: r.Bytes(segmentBytesMax)}
+	left := damagedCopy{of: of, mayHave: r.String(reasonBytesMax), records: r.Bytes(segmentBytesMax)}
 	if err != nil || r.Finish() != nil {
-		return remnant{of: of, hope: "does not answer, and may have it"}
+		return damagedCopy{of: of, mayHave: "does not answer, and may have it"}
 	}
 	if len(left.records) == 0 {
 		left.records = nil
@@ -134,8 +134,8 @@ func (s *Slot) askRemains(ctx context.Context, of replicas.MemberName, segment *
 	return left
 }
 
-// hopeBytesMax bounds the words of another member.
-const hopeBytesMax = 256
+// reasonBytesMax bounds the words of another member.
+const reasonBytesMax = 256
 
 func (s *Slot) answerRemains(segment *queue.Segment) []byte {
 	records, hope := s.remainsHere(segment)

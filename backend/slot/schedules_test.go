@@ -28,7 +28,7 @@ func TestSchedulesLeaveNoTimeOut(t *testing.T) {
 		(*machine)(s).SetLevel(level.Newest)
 		settings := &queue.Settings{
 			Name: "q", Version: 1, RetentionMs: time.Hour.Milliseconds(),
-			Flow:    queue.Flow{DelayMs: time.Hour.Milliseconds()},
+			Flow:    queue.Flow{MaxDelayMs: time.Hour.Milliseconds()},
 			Redrive: queue.Redrive{Target: queue.Target{Account: "1", Name: "dead"}, MaxReceives: 1},
 		}
 		require.Equal(t, queue.OK, s.do(t, queue.Command{Kind: queue.KindConfigure, Settings: settings}).Code)

@@ -59,7 +59,7 @@ func (s *Slot) reloadDelayed(ctx context.Context) {
 			if len(due) == reloadsMax { // there may be far more than fit into memory, which is measured every second
 				_ = node.Wait(ctx, s.host.Clock, time.Second) // its error is that of ctx
 			} else if s.replica.CheckDiskSpace() != nil {
-				_ = node.Wait(ctx, s.host.Clock, roomlessInterval)
+				_ = node.Wait(ctx, s.host.Clock, diskFullInterval)
 			}
 		}
 	}

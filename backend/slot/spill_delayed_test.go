@@ -28,7 +28,7 @@ func (s *Slot) remind(t *testing.T, messages int, first, apart time.Duration) {
 	t.Helper()
 	(*machine)(s).SetLevel(level.Newest)
 	settings := queue.Settings{
-		Name: "q", Version: 1, RetentionMs: first.Milliseconds(), Flow: queue.Flow{DelayMs: queue.LongDelayMsMax},
+		Name: "q", Version: 1, RetentionMs: first.Milliseconds(), Flow: queue.Flow{MaxDelayMs: queue.LongDelayMsMax},
 	}
 	require.Equal(t, queue.OK, s.do(t, queue.Command{Kind: queue.KindConfigure, Settings: &settings}).Code)
 	for n := range messages {
@@ -129,7 +129,7 @@ func TestADamagedSegmentOfRemindersHoldsUpNoOthers(t *testing.T) {
 		require.Len(t, problems, 1)
 		require.Contains(t, problems[0].Text, "messages, due from 2000-01-01T")
 		require.NotContains(t, problems[0].Text, "consumers wait")
-		lost, err := s.Lost(t.Context(), partition, 0)
+		lost, err := s.LostSegments(t.Context(), partition, 0)
 		require.NoError(t, err)
 		require.Len(t, lost, 1)
 		require.Equal(t, damaged.ID.Number, lost[0].Segment)

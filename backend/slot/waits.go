@@ -37,7 +37,7 @@ type waiter struct {
 	version   uint64 // of the queue's settings that the waiting frontend knows
 	max       int    // the largest number of messages it wants
 	finish    func(receivable bool, err error)
-	place     *list.Element // nil once it is woken or gone
+	element   *list.Element // nil once it is woken or gone
 	ended     bool          // its context has ended
 }
 
@@ -50,14 +50,14 @@ type waitTable struct {
 
 // partitionWaits are the waiters of one partition, the longest waiting first.
 type partitionWaits struct {
-	queue  list.List // of *waiter
-	known  edition   // of the settings, the same for all waiters
-	nextMs int64     // when to check again if no command comes; 0 for never
+	queue  list.List       // of *waiter
+	known  settingsVersion // of the settings, the same for all waiters
+	nextMs int64           // when to check again if no command comes; 0 for never
 	dirty  bool
 }
 
-// edition identifies a version of a partition's settings. The zero edition means that the partition has none.
-type edition struct {
+// settingsVersion identifies a version of a partition's settings. The zero edition means that the partition has none.
+type settingsVersion struct {
 	version uint64
 	ok      bool
 }
@@ -66,8 +66,8 @@ func newWaitTable() waitTable {
 	return waitTable{partitions: make(map[queue.PartitionID]*partitionWaits), alarm: make(chan struct{}, 1)}
 }
 
-// ring makes watchWaits look at the table.
-func (t *waitTable) ring() {
+// notify makes watchWaits look at the table.
+func (t *waitTable) notify() {
 	select {
 	case t.alarm <- struct{}{}:
 	default:
@@ -82,8 +82,8 @@ func (t *waitTable) markAllDirty() {
 
 func (t *waitTable) remove(w *waiter) {
 	p := t.partitions[w.partition]
-	p.queue.Remove(w.place)
-	w.place = nil
+	p.queue.Remove(w.element)
+	w.element = nil
 	if p.queue.Len() == 0 {
 		delete(t.partitions, w.partition)
 	}
@@ -94,7 +94,7 @@ func (t *waitTable) removeAll() []*waiter {
 	for _, p := range t.partitions {
 		for e := p.queue.Front(); e != nil; e = e.Next() {
 			w := e.Value.(*waiter)
-			w.place = nil
+			w.element = nil
 			all = append(all, w)
 		}
 	}
@@ -114,7 +114,7 @@ func (s *Slot) Wait(ctx context.Context, id queue.PartitionID, version uint64, m
 	}
 	w := &waiter{partition: id, version: version, max: max}
 	// The end of ctx must cost nothing once the waiter is woken, because the context of every answered call ends.
-	stop := context.AfterFunc(ctx, func() { s.giveUp(w) })
+	stop := context.AfterFunc(ctx, func() { s.cancelWait(w) })
 	w.finish = func(receivable bool, err error) {
 		stop()
 		finish(receivable, err)
@@ -124,11 +124,11 @@ func (s *Slot) Wait(ctx context.Context, id queue.PartitionID, version uint64, m
 	}
 }
 
-// giveUp ends the wait of a waiter whose context has ended.
-func (s *Slot) giveUp(w *waiter) {
+// cancelWait ends the wait of a waiter whose context has ended.
+func (s *Slot) cancelWait(w *waiter) {
 	s.mu.Lock()
 	w.ended = true
-	waiting := w.place != nil
+	waiting := w.element != nil
 	if waiting {
 		s.waits.remove(w)
 	}
@@ -143,8 +143,8 @@ func (s *Slot) park(w *waiter) []*waiter {
 	now := s.replica.NowMs()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	current := s.edition(w.partition)
-	if w.ended || current != (edition{w.version, true}) {
+	current := s.settingsVersion(w.partition)
+	if w.ended || current != (settingsVersion{w.version, true}) {
 		return []*waiter{w} // its frontend is gone, or must load the queue's settings again
 	}
 	p := s.waits.partitions[w.partition]
@@ -152,23 +152,23 @@ func (s *Slot) park(w *waiter) []*waiter {
 		p = &partitionWaits{known: current}
 		s.waits.partitions[w.partition] = p
 		if len(s.waits.partitions) == 1 {
-			s.waits.ring() // watchWaits sleeps while nobody waits
+			s.waits.notify() // watchWaits sleeps while nobody waits
 		}
 	}
-	w.place = p.queue.PushBack(w)
+	w.element = p.queue.PushBack(w)
 	s.requestReload(w.partition)
 	return s.wake(nil, w.partition, p, now)
 }
 
-// edition returns the edition of a partition's settings.
-func (s *Slot) edition(id queue.PartitionID) edition {
+// settingsVersion returns the edition of a partition's settings.
+func (s *Slot) settingsVersion(id queue.PartitionID) settingsVersion {
 	settings, ok := s.state.Settings(id)
-	return edition{settings.Version, ok}
+	return settingsVersion{settings.Version, ok}
 }
 
 // wake removes the waiters of one partition that should receive at time now, and appends them to woken.
 func (s *Slot) wake(woken []*waiter, id queue.PartitionID, p *partitionWaits, now int64) []*waiter {
-	if s.edition(id) != p.known { // all frontends must load the queue's settings again
+	if s.settingsVersion(id) != p.known { // all frontends must load the queue's settings again
 		for p.queue.Len() > 0 {
 			w := p.queue.Front().Value.(*waiter)
 			s.waits.remove(w)
@@ -209,7 +209,7 @@ func (s *Slot) schedule(id queue.PartitionID, p *partitionWaits, now int64) {
 	sooner := p.nextMs == 0 || next < p.nextMs
 	p.nextMs = next
 	if sooner {
-		s.waits.ring()
+		s.waits.notify()
 	}
 }
 

@@ -63,9 +63,9 @@ var methods = map[rpc.Method]struct{ name, role string }{
 	backend.MethodGroups:  {"backend_groups", backendHost},
 	backend.MethodHistory: {"backend_history", backendHost},
 
-	backend.MethodNoteConsumers: {"backend_note_consumers", backendHost},
-	backend.MethodConsumers:     {"backend_consumers", backendHost},
-	backend.MethodPast:          {"backend_past", backendHost},
+	backend.MethodReportConsumers: {"backend_note_consumers", backendHost},
+	backend.MethodConsumers:       {"backend_consumers", backendHost},
+	backend.MethodActivity:        {"backend_past", backendHost},
 
 	backend.MethodMembership:  {"backend_membership", backendHost},
 	backend.MethodMigrate:     {"backend_migrate", backendHost},
@@ -169,9 +169,9 @@ var callers = map[rpc.Method][]string{
 	backend.MethodPeek:    {frontendHost, operator}, // operators cannot read sealed messages
 	backend.MethodGroups:  {frontendHost, operator},
 
-	backend.MethodNoteConsumers: {frontendHost},
-	backend.MethodConsumers:     {frontendHost, operator},
-	backend.MethodPast:          {frontendHost, operator},
+	backend.MethodReportConsumers: {frontendHost},
+	backend.MethodConsumers:       {frontendHost, operator},
+	backend.MethodActivity:        {frontendHost, operator},
 
 	backend.MethodMembership:  {ownManager},   // which moves replicas
 	backend.MethodMigrate:     {metadataHost}, // which let partitions go from slot to slot

@@ -36,7 +36,7 @@ const (
 
 // Hosts reach the leaders of slots. *backend.Client is one.
 type Hosts interface {
-	NoteConsumers(ctx context.Context, report *backend.ConsumersReport) error
+	ReportConsumers(ctx context.Context, report *backend.ConsumersReport) error
 }
 
 // Table has the consumers of one frontend. Its methods may be called concurrently.
@@ -185,7 +185,7 @@ func (t *Table) report(ctx context.Context) {
 		reports := t.Reports()
 		sent, cancel := context.WithTimeout(ctx, backend.ConsumersInterval/2)
 		t.host.Tasks.Each("report consumers of a slot", len(reports), func(i int) { // slots without a leader take long
-			if err := t.hosts.NoteConsumers(sent, &reports[i]); err != nil && ctx.Err() == nil {
+			if err := t.hosts.ReportConsumers(sent, &reports[i]); err != nil && ctx.Err() == nil {
 				t.host.Log.Debug("the consumers of a slot's queues could not be reported; the next report has them",
 					"slot", reports[i].Slot, "error", err)
 			}

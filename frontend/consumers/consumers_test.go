@@ -24,7 +24,7 @@ type slots struct {
 	got []backend.ConsumersReport
 }
 
-func (s *slots) NoteConsumers(_ context.Context, r *backend.ConsumersReport) error {
+func (s *slots) ReportConsumers(_ context.Context, r *backend.ConsumersReport) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.got = append(s.got, *r)

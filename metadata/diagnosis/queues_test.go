@@ -143,7 +143,9 @@ func TestAClockThatIsAheadStopsNoConsumer(t *testing.T) {
 	const nowMs = int64(1_000_000_080_000 - 1) // of the hosts
 	for _, ahead := range []time.Duration{0, 45 * time.Second, 5 * time.Minute} {
 		from := observed{nowMs: nowMs, consumer: backend.QueueWork{Known: 1, LastMs: nowMs},
-			changes: func(*backend.PastRequest, int) queue.Change { return queue.Change{Sent: 5, Received: 5, Deleted: 5} }}
+			changes: func(*backend.ActivityRequest, int) queue.Change {
+				return queue.Change{Sent: 5, Received: 5, Deleted: 5}
+			}}
 		found := []partitions.QueueStats{{ID: 7, Name: "q", Stats: queue.Stats{Visible: 1, OldestSentMs: nowMs - 1000}}}
 		asked := nowMs + ahead.Milliseconds()
 		trends, err := partitions.QueueTrends(t.Context(), from, nil, asked, found)
@@ -157,7 +159,7 @@ func clock(ms int64) string { return time.UnixMilli(ms).Format(time.TimeOnly) }
 
 // observed are queues of which these changes are known, as hosts tell them.
 type observed struct {
-	changes  func(asked *backend.PastRequest, step int) queue.Change
+	changes  func(asked *backend.ActivityRequest, step int) queue.Change
 	consumer backend.QueueWork
 	oldest   queue.Message
 	nowMs    int64 // of the hosts, which know nothing of later steps; 0 if it is that of the question
@@ -188,7 +190,7 @@ func TestAMessageThatComesBackIsNamed(t *testing.T) {
 	} {
 		from := observed{consumer: backend.QueueWork{Known: 1, LastMs: now},
 			oldest: queue.Message{MessageID: [16]byte{0xab}, Group: "g", Receive: c.receives, FirstReceiveMs: since},
-			changes: func(*backend.PastRequest, int) queue.Change {
+			changes: func(*backend.ActivityRequest, int) queue.Change {
 				return queue.Change{Sent: 10, Received: 11, Deleted: 10}
 			}}
 		stats := queue.Stats{InFlight: 1, OldestSentMs: since}
@@ -209,8 +211,8 @@ func (o observed) Work(context.Context, []uint16) (map[uint64]backend.QueueWork,
 	return map[uint64]backend.QueueWork{7: o.consumer}, nil
 }
 
-func (o observed) Past(_ context.Context, asked *backend.PastRequest) (*backend.Past, error) {
-	past, q := &backend.Past{}, &backend.PastQueue{}
+func (o observed) Activity(_ context.Context, asked *backend.ActivityRequest) (*backend.Activity, error) {
+	past, q := &backend.Activity{}, &backend.QueueActivity{}
 	for step := range asked.Steps {
 		if o.nowMs != 0 && asked.FromMs+int64(step)*asked.Step.Milliseconds() > o.nowMs {
 			past.Watched, q.Changes = append(past.Watched, 0), append(q.Changes, queue.Change{})
@@ -219,7 +221,7 @@ func (o observed) Past(_ context.Context, asked *backend.PastRequest) (*backend.
 		past.Watched = append(past.Watched, asked.Step)
 		q.Changes = append(q.Changes, o.changes(asked, step))
 	}
-	past.Queues = map[uint64]*backend.PastQueue{7: q}
+	past.Queues = map[uint64]*backend.QueueActivity{7: q}
 	return past, nil
 }
 
@@ -295,7 +297,7 @@ func TestTheTrendOfAQueue(t *testing.T) {
 			return done
 		}, "every message fails since " + clock(nowMs+1-30_000_000)},
 	} {
-		from := observed{changes: func(asked *backend.PastRequest, step int) (sum queue.Change) {
+		from := observed{changes: func(asked *backend.ActivityRequest, step int) (sum queue.Change) {
 			each := int(asked.Step / (10 * time.Second))
 			for ago := (asked.Steps - 1 - step) * each; ago < (asked.Steps-step)*each; ago++ {
 				change := c.ended(ago)

@@ -4,7 +4,7 @@ import (
 	"context"
 	"log/slog"
 
-	"chasqui/backend/past"
+	"chasqui/backend/activity"
 	"chasqui/node"
 )
 
@@ -12,11 +12,11 @@ import (
 const pastFolder = "past/short"
 
 // Past returns what a host remembers of its queues, the oldest round first. d is read, and may be a copy.
-func Past(d node.Disk) (rounds []past.Round, err error) {
-	log, err := past.Open(node.Host{Disk: d, Log: slog.New(slog.DiscardHandler)}, pastFolder, past.Keep)
+func Past(d node.Disk) (rounds []activity.Round, err error) {
+	log, err := activity.Open(node.Host{Disk: d, Log: slog.New(slog.DiscardHandler)}, pastFolder, activity.Keep)
 	if err != nil {
 		return nil, err
 	}
-	err = log.Read(context.Background(), 0, func(r *past.Round) { rounds = append(rounds, *r) })
+	err = log.Read(context.Background(), 0, func(r *activity.Round) { rounds = append(rounds, *r) })
 	return rounds, err
 }

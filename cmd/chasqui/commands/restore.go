@@ -70,7 +70,7 @@ func (c *restoreCommand) Run(g *cli.Global) error {
 			return err
 		}
 		return install(admin, g, c.Control, func(in *backup.Installation, clear func()) error {
-			done, err := in.Restore(ctx, store, backup.Choices{TakeOver: c.TakeOver, Again: c.Again, Early: c.Early,
+			done, err := in.Restore(ctx, store, backup.RestoreOptions{TakeOver: c.TakeOver, Again: c.Again, Early: c.Early,
 				AtMostOnce: c.AtMostOnce, AcceptLoss: c.AcceptLoss})
 			if clear(); err != nil {
 				return err
@@ -80,7 +80,7 @@ func (c *restoreCommand) Run(g *cli.Global) error {
 	})
 }
 
-func (c *restoreCommand) show(g *cli.Global, done *backup.Restored) error {
+func (c *restoreCommand) show(g *cli.Global, done *backup.RestoreResult) error {
 	say := func(queues []string, text string) {
 		for _, name := range queues {
 			fmt.Fprintf(g.Stderr, "%s %s\n", name, text)

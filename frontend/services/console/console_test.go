@@ -706,16 +706,16 @@ func TestGraphsShowWhatHostsRemember(t *testing.T) {
 	began := time.UnixMilli(1_800_000_000_000)
 	q := &question{r: httptest.NewRequest("GET", "/", nil), session: &session{}, values: url.Values{"range": {"10m"}},
 		now: began.Add(time.Second)}
-	f.past = func(asked *backend.PastRequest) (*backend.Past, error) {
+	f.past = func(asked *backend.ActivityRequest) (*backend.Activity, error) {
 		require.Equal(t, began.Add(10*time.Second-10*time.Minute).UnixMilli(), asked.FromMs)
-		past := &backend.Past{Watched: make([]time.Duration, asked.Steps),
-			Queues: map[uint64]*backend.PastQueue{7: {Changes: make([]queue.Change, asked.Steps)}}}
-		past.Away = map[string][]bool{"backend-1": make([]bool, asked.Steps)}
+		past := &backend.Activity{Watched: make([]time.Duration, asked.Steps),
+			Queues: map[uint64]*backend.QueueActivity{7: {Changes: make([]queue.Change, asked.Steps)}}}
+		past.Down = map[string][]bool{"backend-1": make([]bool, asked.Steps)}
 		for _, step := range []int{50, 51, 55, 56, 57} {
 			past.Watched[step], past.Queues[7].Changes[step] = 10*time.Second, queue.Change{Sent: 30, Received: 10,
 				Visible: 20, Messages: 20}
 		}
-		past.Away["backend-1"][52], past.Away["backend-1"][53], past.Away["backend-1"][54] = true, true, true
+		past.Down["backend-1"][52], past.Down["backend-1"][53], past.Down["backend-1"][54] = true, true, true
 		return past, nil
 	}
 	values := func(line []*float64) (text string) {
@@ -738,28 +738,28 @@ func TestGraphsShowWhatHostsRemember(t *testing.T) {
 	g = c.graphOf(q, []uint16{0}, &graphed{queue: 7, createdMs: created, visible: 100})
 	require.Equal(t, "60 80 100 ", values(g.Visible), "there is no time before the creation")
 
-	f.past = func(asked *backend.PastRequest) (*backend.Past, error) {
+	f.past = func(asked *backend.ActivityRequest) (*backend.Activity, error) {
 		changes, id := []queue.Change{{Sent: 30, Visible: 30}, {Sent: 20, Visible: 29}}, uint64(0)
 		if asked.Queues != nil {
 			changes, id = []queue.Change{{Visible: 30}, {Sent: 10, Visible: 9}}, asked.Queues[0]
 		}
-		return &backend.Past{Watched: []time.Duration{10 * time.Second, 10 * time.Second},
-			Queues: map[uint64]*backend.PastQueue{id: {Changes: changes}}}, nil
+		return &backend.Activity{Watched: []time.Duration{10 * time.Second, 10 * time.Second},
+			Queues: map[uint64]*backend.QueueActivity{id: {Changes: changes}}}, nil
 	}
 	g = c.graphOf(q, []uint16{0}, &graphed{account: "1", without: []uint64{9}, visible: 25})
 	require.Equal(t, []string{"3 1 ", "5 25 "}, []string{values(g.Sent), values(g.Visible)})
 
-	f.past = func(*backend.PastRequest) (*backend.Past, error) {
+	f.past = func(*backend.ActivityRequest) (*backend.Activity, error) {
 		changes := []queue.Change{{Sent: 60, Visible: 1}, {Sent: 10, Visible: 1}}
-		return &backend.Past{Watched: []time.Duration{10 * time.Second, time.Second},
-			Queues: map[uint64]*backend.PastQueue{7: {Changes: changes}}}, nil
+		return &backend.Activity{Watched: []time.Duration{10 * time.Second, time.Second},
+			Queues: map[uint64]*backend.QueueActivity{7: {Changes: changes}}}, nil
 	}
 	q.values.Set("range", "6h")
 	g = c.graphOf(q, []uint16{0}, &graphed{queue: 7, visible: 2})
 	require.Equal(t, []string{"6 6.36 ", "1 2 "}, []string{values(g.Sent), values(g.Visible)},
 		"a step that has just begun says little")
 
-	f.past = func(*backend.PastRequest) (*backend.Past, error) {
+	f.past = func(*backend.ActivityRequest) (*backend.Activity, error) {
 		return nil, errors.New("hosts of an earlier version")
 	}
 	q.values.Set("range", "1h")

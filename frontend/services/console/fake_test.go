@@ -51,7 +51,7 @@ type fake struct {
 	last    []byte          // the request of the last SendMessage or StartMessageMoveTask
 	life    []history.Event // what happened to every message
 	// past, if it is not nil, answers instead of Past.
-	past func(*backend.PastRequest) (*backend.Past, error)
+	past func(*backend.ActivityRequest) (*backend.Activity, error)
 }
 
 type fakeQueue struct {
@@ -93,7 +93,7 @@ func newFake(now func() time.Time) *fake {
 	var life history.Log
 	note := func(ago int64, request queue.RequestID, c queue.Command, result queue.Result) {
 		c.Request = request
-		life.Note(at-ago, &c, &result)
+		life.Record(at-ago, &c, &result)
 	}
 	id, handle := [16]byte{1}, queue.Handle{Seq: 1, Receive: 1}
 	sent := queue.Sent{MessageID: id, Seq: 1}
@@ -209,8 +209,9 @@ func (f *fake) TopQueues(_ context.Context, _ []uint16, s partitions.Selection, 
 		return nil, total, errors.New("slot 3 has no leader")
 	}
 	for _, name := range slices.Sorted(maps.Keys(f.queues)) {
-		if q := f.queues[name]; !strings.HasPrefix(name, s.Prefix) || queue.HiddenFrom(name, s.Prefix) || q.perSecond == 0 &&
-			q.messages == nil {
+		if q := f.queues[name]; !strings.HasPrefix(name, s.Prefix) || queue.IsHiddenFromPrefix(name, s.Prefix) ||
+			q.perSecond == 0 &&
+				q.messages == nil {
 			continue // its partitions do not know it yet
 		}
 		c := f.counts(f.queues[name])
@@ -261,18 +262,18 @@ func (f *fake) Published(context.Context, []uint16) (map[uint64]float64, error) 
 	return perSecond, nil
 }
 
-// Past implements Queues. Every queue was always as busy as it is, and backend-2 was away for a while.
-func (f *fake) Past(_ context.Context, asked *backend.PastRequest) (*backend.Past, error) {
+// Activity implements Queues. Every queue was always as busy as it is, and backend-2 was away for a while.
+func (f *fake) Activity(_ context.Context, asked *backend.ActivityRequest) (*backend.Activity, error) {
 	if f.past != nil {
 		return f.past(asked)
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	past := &backend.Past{Queues: map[uint64]*backend.PastQueue{},
-		Away: map[string][]bool{"backend-2": make([]bool, asked.Steps)}}
+	past := &backend.Activity{Queues: map[uint64]*backend.QueueActivity{},
+		Down: map[string][]bool{"backend-2": make([]bool, asked.Steps)}}
 	for step := range asked.Steps {
 		past.Watched = append(past.Watched, asked.Step)
-		past.Away["backend-2"][step] = step > asked.Steps/2 && step < asked.Steps/2+asked.Steps/10
+		past.Down["backend-2"][step] = step > asked.Steps/2 && step < asked.Steps/2+asked.Steps/10
 	}
 	for _, q := range f.queues {
 		if len(asked.Queues) > 0 && !slices.Contains(asked.Queues, q.record.ID) {
@@ -283,7 +284,7 @@ func (f *fake) Past(_ context.Context, asked *backend.PastRequest) (*backend.Pas
 			of = past.Queues[0]
 		}
 		if of == nil {
-			of = &backend.PastQueue{Queue: q.record.ID, Changes: make([]queue.Change, asked.Steps),
+			of = &backend.QueueActivity{Queue: q.record.ID, Changes: make([]queue.Change, asked.Steps),
 				HasDeadLetters: strings.HasSuffix(q.record.Name, "-dead")}
 			if len(asked.Queues) == 0 {
 				of.Queue = 0
@@ -401,7 +402,7 @@ func (f *fake) Status(context.Context) (*metadata.Status, error) {
 		s.Problems = append(s.Problems, f.felt)
 	}
 	for name := range f.queues {
-		if !queue.HiddenFrom(name, "") {
+		if !queue.IsHiddenFromPrefix(name, "") {
 			s.Queues++
 		}
 	}
@@ -476,7 +477,7 @@ func (f *fake) ListQueues(_ context.Context, _, prefix, _ string, _ int) (names 
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(f.queues)) {
-		if strings.HasPrefix(name, prefix) && !queue.HiddenFrom(name, prefix) {
+		if strings.HasPrefix(name, prefix) && !queue.IsHiddenFromPrefix(name, prefix) {
 			names = append(names, name)
 		}
 	}

@@ -64,12 +64,12 @@ type pasts struct {
 
 type keptPast struct {
 	until time.Time
-	past  *backend.Past
+	past  *backend.Activity
 	err   error
 }
 
 // pastOf asks how busy some queues were, unless it has the answer to the same question.
-func (c *Console) pastOf(ctx context.Context, question *backend.PastRequest) (*backend.Past, error) {
+func (c *Console) pastOf(ctx context.Context, question *backend.ActivityRequest) (*backend.Activity, error) {
 	key, now := fmt.Sprint(question.Slots, question.Queues, question.Account, question.Step, question.Steps),
 		c.host.Clock.Now()
 	c.pasts.mu.Lock()
@@ -78,7 +78,7 @@ func (c *Console) pastOf(ctx context.Context, question *backend.PastRequest) (*b
 	if ok && now.Before(known.until) {
 		return known.past, known.err
 	}
-	known.past, known.err = c.Queues.Past(ctx, question)
+	known.past, known.err = c.Queues.Activity(ctx, question)
 	took := node.Since(c.host.Clock, now)
 	known.until = now.Add(took + pauseAfter(took))
 	c.pasts.mu.Lock()
@@ -110,7 +110,7 @@ func (c *Console) graphOf(q *question, slots []uint16, of *graphed) graph {
 		shown = ranges[rangeDefault]
 	}
 	step, steps := shown.step.Milliseconds(), int(shown.back/shown.step)
-	question := &backend.PastRequest{Slots: slots, Account: of.account, Step: shown.step, Steps: steps}
+	question := &backend.ActivityRequest{Slots: slots, Account: of.account, Step: shown.step, Steps: steps}
 	if of.queue != 0 {
 		question.Queues = []uint64{of.queue}
 	}
@@ -165,13 +165,13 @@ func (c *Console) graphOf(q *question, slots []uint16, of *graphed) graph {
 	}
 	g.fromMs = question.FromMs + int64(first)*step
 	if q.session.runs() {
-		g.markAway(past.Away, first, last)
+		g.markAway(past.Down, first, last)
 	}
 	return g
 }
 
 // subtract takes the changes of some queues from those of all.
-func subtract(all []queue.Change, past *backend.Past) {
+func subtract(all []queue.Change, past *backend.Activity) {
 	for _, one := range past.Queues {
 		for at := range min(len(all), len(one.Changes)) {
 			change := &one.Changes[at]
@@ -252,7 +252,7 @@ const (
 // addSparks adds how many messages were visible in the last minutes to the first rows of a list, if hosts tell.
 func (c *Console) addSparks(q *question, rows []queueView) {
 	step := sparkStep.Milliseconds()
-	question := &backend.PastRequest{Slots: c.Records.Slots(), Step: sparkStep, Steps: sparkPoints}
+	question := &backend.ActivityRequest{Slots: c.Records.Slots(), Step: sparkStep, Steps: sparkPoints}
 	question.FromMs = max(0, (q.now.UnixMilli()/step+1-sparkPoints)*step)
 	for i := range rows {
 		if rows[i].id != 0 && len(question.Queues) < sparksMax { // others have never been used

@@ -112,7 +112,7 @@ func (c *Console) life(q *question) (any, error) {
 	at := ""
 	if len(moments) > 0 {
 		last := &moments[len(moments)-1]
-		switch partition, seq := last.Place(); {
+		switch partition, seq := last.Location(); {
 		case seq == 0: // the event does not say where the message is
 		case last.Kind == history.Deleted, last.Kind == history.Purged, last.Kind == history.Moved,
 			last.Kind == history.DeadLettered: // it has left the queue

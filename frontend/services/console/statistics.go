@@ -21,7 +21,7 @@ type Queues interface {
 	AllQueues(ctx context.Context, slots []uint16, selection partitions.Selection) ([]partitions.QueueStats, error)
 	Published(ctx context.Context, slots []uint16) (perSecond map[uint64]float64, err error)
 	Work(ctx context.Context, slots []uint16) (map[uint64]backend.QueueWork, error)
-	Past(ctx context.Context, question *backend.PastRequest) (*backend.Past, error)
+	Activity(ctx context.Context, question *backend.ActivityRequest) (*backend.Activity, error)
 	MostReceived(ctx context.Context, account, name string) (queue.Message, error)
 	Groups(ctx context.Context, record *catalog.Queue, most int) (found []partitions.Group, spentMs int64, err error)
 }

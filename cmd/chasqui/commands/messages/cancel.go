@@ -125,7 +125,7 @@ func delayed(
 			}
 			for partition, last := range request.After {
 				if after == 0 && last > queue.BeforeDeferred { // the first look has seen the others
-					request.After[partition] |= queue.OnlyArrived
+					request.After[partition] |= queue.SkipDeferredBit
 				}
 			}
 			for i := range page {

@@ -95,7 +95,7 @@ type tail struct {
 	connect   func() (*access.Admin, error)
 	frontends *access.FrontendFlags
 	request   peek.Request // knows what has been shown
-	arrived   uint64       // queue.OnlyArrived, once there was a message that waits for its time
+	arrived   uint64       // queue.SkipDeferredBit, once there was a message that waits for its time
 	out       io.Writer
 	form      string
 	outage    *cli.Live // says why no messages are seen
@@ -129,8 +129,8 @@ func (t *tail) look(ctx context.Context) ([]peek.Message, error) {
 	found, err := look(ctx, t.admin, t.frontends, &t.request)
 	found = slices.DeleteFunc(found, func(m peek.Message) bool {
 		if queue.IsDeferred(m.Seq) {
-			t.arrived = queue.OnlyArrived // hosts of earlier versions have no such messages, and do not know this
-			shown[m.Partition] += 0       // so that the next look says it of this partition too
+			t.arrived = queue.SkipDeferredBit // hosts of earlier versions have no such messages, and do not know this
+			shown[m.Partition] += 0           // so that the next look says it of this partition too
 			return true
 		}
 		shown[m.Partition] = m.Seq

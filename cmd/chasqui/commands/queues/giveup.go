@@ -94,7 +94,7 @@ func (c *giveUpCommand) Run(g *cli.Global, q *Command) error {
 		return admin.Reach(func(cache *metadata.Cache, hosts *backend.Client) error {
 			client := partitions.NewClient(admin.Host, cache, hosts)
 			defer client.Close()
-			lost, err := client.Lost(ctx, record)
+			lost, err := client.LostSegments(ctx, record)
 			if err != nil {
 				return err
 			}
@@ -106,7 +106,7 @@ func (c *giveUpCommand) Run(g *cli.Global, q *Command) error {
 // decide shows what is lost, saves the rest, and gives up what is meant to be.
 func (c *giveUpCommand) decide(
 	ctx context.Context, g *cli.Global, q *Command, admin *access.Admin, hosts *backend.Client,
-	record *catalog.Queue, lost []partitions.Lost,
+	record *catalog.Queue, lost []partitions.LostSegment,
 ) (err error) {
 	lines, messages, readable := make([]lostLine, len(lost)), 0, 0
 	var hopes []string
@@ -115,9 +115,9 @@ func (c *giveUpCommand) decide(
 		lines[i] = lostLine{
 			Partition: l.Partition, Part: l.Segment, Messages: l.Messages, Readable: l.Readable,
 			Oldest: time.UnixMilli(l.OldestMs).UTC(), Newest: time.UnixMilli(l.NewestMs).UTC(),
-			Hopes: append([]string{}, l.Hopes...),
+			Hopes: append([]string{}, l.PossibleHolders...),
 		}
-		messages, readable, hopes = messages+l.Messages, readable+l.Readable, append(hopes, l.Hopes...)
+		messages, readable, hopes = messages+l.Messages, readable+l.Readable, append(hopes, l.PossibleHolders...)
 	}
 	if len(lines) == 0 {
 		text := "no messages of " + c.Name + " are known to be lost"

@@ -35,9 +35,9 @@ func (f *fakeQueues) TopQueues(_ context.Context, _ []uint16, _ partitions.Selec
 	return f.stats, total, nil
 }
 
-// Past says that the first queue has grown for ten minutes.
-func (f *fakeQueues) Past(_ context.Context, asked *backend.PastRequest) (*backend.Past, error) {
-	past := &backend.Past{Queues: map[uint64]*backend.PastQueue{1: {Changes: make([]queue.Change, asked.Steps)}}}
+// Activity says that the first queue has grown for ten minutes.
+func (f *fakeQueues) Activity(_ context.Context, asked *backend.ActivityRequest) (*backend.Activity, error) {
+	past := &backend.Activity{Queues: map[uint64]*backend.QueueActivity{1: {Changes: make([]queue.Change, asked.Steps)}}}
 	for step := range asked.Steps {
 		past.Watched = append(past.Watched, asked.Step)
 		more := int(20 * asked.Step.Seconds())

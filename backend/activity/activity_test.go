@@ -1,4 +1,4 @@
-package past
+package activity
 
 import (
 	"context"
@@ -18,15 +18,15 @@ func change(id uint64, sent int) queue.Change {
 	return queue.Change{Partition: queue.PartitionID{Queue: id}, Sent: uint64(sent), Visible: -sent, Messages: sent}
 }
 
-func read(t *testing.T, p *Past, afterMs int64, step time.Duration) (rounds []Round) {
+func read(t *testing.T, p *Recorder, afterMs int64, step time.Duration) (rounds []Round) {
 	t.Helper()
 	require.NoError(t, p.Read(t.Context(), afterMs, step, func(r *Round) { rounds = append(rounds, *r) }))
 	return rounds
 }
 
-func open(t *testing.T, host node.Host) *Past {
+func open(t *testing.T, host node.Host) *Recorder {
 	t.Helper()
-	p, err := OpenPast(host, "past")
+	p, err := OpenRecorder(host, "past")
 	require.NoError(t, err)
 	t.Cleanup(p.Close)
 	return p

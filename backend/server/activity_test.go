@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/backend"
-	"chasqui/backend/past"
+	"chasqui/backend/activity"
 	"chasqui/backend/queue"
 )
 
@@ -15,19 +15,19 @@ import (
 func TestAHostTellsThePast(t *testing.T) {
 	w := newWorld(t)
 	w.configure(1, false)
-	opened, err := past.OpenPast(w.host, pastFolder)
+	opened, err := activity.OpenRecorder(w.host, activityFolder)
 	require.NoError(t, err)
 	t.Cleanup(opened.Close)
 	const fromMs = int64(1_800_000_000_000)
 	for n, sent := range []uint64{3, 4, 5} {
-		opened.Add(&past.Round{AtMs: fromMs + int64(n+1)*past.Interval.Milliseconds(), Over: past.Interval,
-			Slots: []past.Slot{
+		opened.Add(&activity.Round{AtMs: fromMs + int64(n+1)*activity.Interval.Milliseconds(), Over: activity.Interval,
+			Slots: []activity.Slot{
 				{Number: slot0, Changes: []queue.Change{{Partition: partition, Sent: sent},
 					{Partition: queue.PartitionID{Queue: 999}, Sent: 100}}},
 				{Number: 5, Changes: []queue.Change{{Partition: partition, Sent: 1000}}},
 			}})
 	}
-	w.server.past.Store(opened)
+	w.server.activity.Store(opened)
 	settings, _ := w.client.List(t.Context(), slot0, &queue.Query{Max: 1})
 	require.Len(t, settings.Found, 1)
 	for _, c := range []struct {
@@ -40,7 +40,7 @@ func TestAHostTellsThePast(t *testing.T) {
 		{"all", nil, "", []uint64{207, 105}},
 		{"an account", nil, settings.Found[0].Account, []uint64{7, 5}},
 	} {
-		got, err := w.client.Past(t.Context(), &backend.PastRequest{
+		got, err := w.client.Activity(t.Context(), &backend.ActivityRequest{
 			Slots: []uint16{slot0, slot0}, Queues: c.queues, Account: c.account, FromMs: fromMs,
 			Step: 20 * time.Second, Steps: 3,
 		})
@@ -66,7 +66,7 @@ func TestThePastIncludesThePresent(t *testing.T) {
 	require.Equal(t, queue.OK, w.do(queue.Command{Kind: queue.KindSend, Partition: partition, SettingsVersion: 1,
 		Sends: []queue.Send{{}, {}}}, 0).Code)
 	for range 2 { // an answer changes nothing
-		got, err := w.client.Past(t.Context(), &backend.PastRequest{
+		got, err := w.client.Activity(t.Context(), &backend.ActivityRequest{
 			Slots: []uint16{slot0}, Queues: []uint64{partition.Queue}, Step: time.Minute, Steps: 2,
 			FromMs: time.Now().Add(-time.Minute).UnixMilli(),
 		})
@@ -81,17 +81,17 @@ func TestThePastIncludesThePresent(t *testing.T) {
 func TestThePastSaysThatAQueueIsPaused(t *testing.T) {
 	w := newWorld(t)
 	w.configure(1, false)
-	question := backend.PastRequest{
+	question := backend.ActivityRequest{
 		Slots: []uint16{slot0}, Queues: []uint64{partition.Queue}, Step: time.Second, Steps: 1,
 	}
-	got, err := w.client.Past(t.Context(), &question)
+	got, err := w.client.Activity(t.Context(), &question)
 	require.NoError(t, err)
 	require.Empty(t, got.Queues)
 	result := w.do(queue.Command{Kind: queue.KindConfigure, Partition: partition, Settings: &queue.Settings{
 		Account: "1", Name: "q", Partitions: 1, Version: 2, RetentionMs: 345_600_000, Flow: queue.Flow{Paused: true},
 	}}, 0)
 	require.Equal(t, queue.OK, result.Code)
-	got, err = w.client.Past(t.Context(), &question)
+	got, err = w.client.Activity(t.Context(), &question)
 	require.NoError(t, err)
 	require.True(t, got.Queues[partition.Queue].Paused)
 }
@@ -101,7 +101,7 @@ func TestReportsOfConsumersAreKeptForAMinute(t *testing.T) {
 	w := newWorld(t)
 	w.configure(1, false)
 	for _, frontend := range []string{"a", "b", "a"} {
-		require.NoError(t, w.client.NoteConsumers(t.Context(), &backend.ConsumersReport{Slot: slot0, Frontend: frontend,
+		require.NoError(t, w.client.ReportConsumers(t.Context(), &backend.ConsumersReport{Slot: slot0, Frontend: frontend,
 			Found: []backend.Consumer{
 				{Queue: 7, Key: "AKIA", Client: frontend, Lately: backend.Work{Over: time.Minute, Received: 2, Deleted: 1,
 					Held: time.Second, Receives: 3, Idle: 1}}, {Queue: 8},

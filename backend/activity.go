@@ -14,20 +14,20 @@ import (
 	"chasqui/node/rpc"
 )
 
-// MethodPast asks a host how busy queues were (package past). Every replica of a slot answers.
-const MethodPast rpc.Method = 69
+// MethodActivity asks a host how busy queues were (package activity). Every replica of a slot answers.
+const MethodActivity rpc.Method = 69
 
-// PastRPC is the same with its question and answer.
-var PastRPC = Method[PastRequest, PastResponse]{MethodPast, attemptTimeout}
+// ActivityRPC is the same with its question and answer.
+var ActivityRPC = Method[ActivityRequest, ActivityResponse]{MethodActivity, attemptTimeout}
 
-// pastTimeout bounds the wait for a host. What a silent one remembers, others know too.
-const pastTimeout = time.Second
+// activityTimeout bounds the wait for a host. What a silent one remembers, others know too.
+const activityTimeout = time.Second
 
-// PastStepsMax is the largest number of steps of a PastRequest.
-const PastStepsMax = 1000
+// ActivityStepsMax is the largest number of steps of a ActivityRequest.
+const ActivityStepsMax = 1000
 
-// PastRequest asks for what has changed in each of some equal steps of time.
-type PastRequest struct {
+// ActivityRequest asks for what has changed in each of some equal steps of time.
+type ActivityRequest struct {
 	// Slots are those of the queues.
 	Slots []uint16
 	// Queues are the ids of the queues, at most queue.PageMax. Without any, the answer has the sums over all queues of
@@ -41,36 +41,36 @@ type PastRequest struct {
 }
 
 // Fields writes or reads the question.
-func (q *PastRequest) Fields(f *msgpack.Fields) {
+func (q *ActivityRequest) Fields(f *msgpack.Fields) {
 	f.Begin(6)
 	msgpack.List(f, &q.Slots, math.MaxUint16+1, slotField)
 	msgpack.List(f, &q.Queues, queue.PageMax, (*msgpack.Fields).Uint64)
 	f.String(&q.Account, queue.NameBytesMax)
 	f.Int64(&q.FromMs)
 	f.Duration(&q.Step, time.Millisecond)
-	msgpack.Number(f, &q.Steps, PastStepsMax)
+	msgpack.Number(f, &q.Steps, ActivityStepsMax)
 	if f.Reads() && f.Err() == nil && (q.Step <= 0 || q.FromMs < 0) {
 		f.Fail(fmt.Errorf("steps of %v from %d", q.Step, q.FromMs))
 	}
 }
 
-// PastResponse is what a host knows.
-type PastResponse struct {
+// ActivityResponse is what a host knows.
+type ActivityResponse struct {
 	Host  string
-	Parts []PastPart
+	Parts []SlotActivity
 }
 
-// PastPart is the past of one slot.
-type PastPart struct {
+// SlotActivity is the past of one slot.
+type SlotActivity struct {
 	Slot uint16
 	// Watched is how long the host has watched the slot in each step. If it is 0, the host did not run, or did not have
 	// the slot.
 	Watched []time.Duration
-	Queues  []PastQueue
+	Queues  []QueueActivity
 }
 
-// PastQueue is the past of a queue, with one change for each step.
-type PastQueue struct {
+// QueueActivity is the past of a queue, with one change for each step.
+type QueueActivity struct {
 	Queue uint64
 	// HasDeadLetters says that its oldest message comes from a queue whose dead-letter queue this is.
 	HasDeadLetters bool
@@ -80,13 +80,14 @@ type PastQueue struct {
 }
 
 // Fields writes or reads the answer.
-func (a *PastResponse) Fields(f *msgpack.Fields) {
+func (a *ActivityResponse) Fields(f *msgpack.Fields) {
 	f.Begin(2)
 	f.Cut(&a.Host, queue.NameBytesMax)
-	msgpack.List(f, &a.Parts, math.MaxUint16+1, func(f *msgpack.Fields, p *PastPart) {
+	msgpack.List(f, &a.Parts, math.MaxUint16+1, func(f *msgpack.Fields, p *SlotActivity) {
 		slotField(f, &p.Slot)
-		msgpack.List(f, &p.Watched, PastStepsMax, func(f *msgpack.Fields, d *time.Duration) { f.Duration(d, time.Second) })
-		msgpack.List(f, &p.Queues, queue.PageMax, func(f *msgpack.Fields, q *PastQueue) {
+		msgpack.List(f, &p.Watched, ActivityStepsMax,
+			func(f *msgpack.Fields, d *time.Duration) { f.Duration(d, time.Second) })
+		msgpack.List(f, &p.Queues, queue.PageMax, func(f *msgpack.Fields, q *QueueActivity) {
 			f.Uint64(&q.Queue)
 			f.Bool(&q.HasDeadLetters)
 			f.Bool(&q.Paused)
@@ -97,14 +98,14 @@ func (a *PastResponse) Fields(f *msgpack.Fields) {
 
 // changeFields writes or reads the changes. Most steps of most queues have none, so only the others are there, with
 // their numbers.
-func (q *PastQueue) changeFields(f *msgpack.Fields) {
+func (q *QueueActivity) changeFields(f *msgpack.Fields) {
 	steps, busy := len(q.Changes), []int{}
 	for i := range q.Changes {
 		if q.Changes[i] != (queue.Change{}) {
 			busy = append(busy, i)
 		}
 	}
-	msgpack.Number(f, &steps, PastStepsMax)
+	msgpack.Number(f, &steps, ActivityStepsMax)
 	if f.Reads() {
 		q.Changes = make([]queue.Change, steps)
 	}
@@ -115,21 +116,21 @@ func (q *PastQueue) changeFields(f *msgpack.Fields) {
 	})
 }
 
-// Past is what the hosts of some slots remember together.
-type Past struct {
+// Activity is what the hosts of some slots remember together.
+type Activity struct {
 	// Watched is for how much of each step the changes are known, those of all slots.
 	Watched []time.Duration
 	// Queues are by their ids.
-	Queues map[uint64]*PastQueue
-	// Away has the hosts that watched no slot in some steps although they did before and after, and for each of its steps
+	Queues map[uint64]*QueueActivity
+	// Down has the hosts that watched no slot in some steps although they did before and after, and for each of its steps
 	// whether it was away.
-	Away map[string][]bool
+	Down map[string][]bool
 }
 
-// Past asks all hosts of some slots how busy queues were. Of each step it takes the answer of the host that has watched
-// for longest, so that nothing is missing because one host was down. The error is that of a slot of which no host
-// answers.
-func (c *Client) Past(ctx context.Context, question *PastRequest) (*Past, error) {
+// Activity asks all hosts of some slots how busy queues were. Of each step it takes the answer of the host that has
+// watched for longest, so that nothing is missing because one host was down. The error is that of a slot of which no
+// host answers.
+func (c *Client) Activity(ctx context.Context, question *ActivityRequest) (*Activity, error) {
 	asked := *question
 	// a slot may have several partitions of a queue
 	asked.Slots = slices.Compact(slices.Sorted(slices.Values(question.Slots)))
@@ -145,16 +146,16 @@ func (c *Client) Past(ctx context.Context, question *PastRequest) (*Past, error)
 	}
 	slices.Sort(addresses)
 	addresses = slices.Compact(addresses)
-	answers, failed := make([]*PastResponse, len(addresses)), make([]error, len(addresses))
+	answers, failed := make([]*ActivityResponse, len(addresses)), make([]error, len(addresses))
 	c.host.Tasks.Each("ask for the past", len(addresses), func(i int) {
-		ctx, cancel := context.WithTimeout(ctx, pastTimeout)
+		ctx, cancel := context.WithTimeout(ctx, activityTimeout)
 		defer cancel()
-		answers[i], failed[i] = callMethodAt(ctx, c.rpc, addresses[i], PastRPC, question)
+		answers[i], failed[i] = callMethodAt(ctx, c.rpc, addresses[i], ActivityRPC, question)
 	})
-	past := &Past{Watched: make([]time.Duration, question.Steps), Queues: map[uint64]*PastQueue{},
-		Away: map[string][]bool{}}
+	past := &Activity{Watched: make([]time.Duration, question.Steps), Queues: map[uint64]*QueueActivity{},
+		Down: map[string][]bool{}}
 	for i, slot := range question.Slots {
-		var parts []*PastPart
+		var parts []*SlotActivity
 		for of, answer := range answers {
 			if failed[of] != nil {
 				continue
@@ -162,7 +163,7 @@ func (c *Client) Past(ctx context.Context, question *PastRequest) (*Past, error)
 			for k := range answer.Parts {
 				if p := &answer.Parts[k]; p.Slot == slot && len(p.Watched) == question.Steps {
 					parts = append(parts, p)
-					past.noteAway(answer.Host, p.Watched)
+					past.markDown(answer.Host, p.Watched)
 				}
 			}
 		}
@@ -175,9 +176,9 @@ func (c *Client) Past(ctx context.Context, question *PastRequest) (*Past, error)
 }
 
 // add adds what the hosts of a slot know.
-func (p *Past) add(parts []*PastPart, first bool) {
+func (p *Activity) add(parts []*SlotActivity, first bool) {
 	for step := range p.Watched {
-		best := slices.MaxFunc(parts, func(a, b *PastPart) int {
+		best := slices.MaxFunc(parts, func(a, b *SlotActivity) int {
 			return cmp.Or(cmp.Compare(a.Watched[step], b.Watched[step]), cmp.Compare(a.sent(step), b.sent(step)))
 		})
 		if first || best.Watched[step] < p.Watched[step] {
@@ -187,7 +188,7 @@ func (p *Past) add(parts []*PastPart, first bool) {
 			from := &best.Queues[i]
 			of := p.Queues[from.Queue]
 			if of == nil {
-				of = &PastQueue{Queue: from.Queue, Changes: make([]queue.Change, len(p.Watched))}
+				of = &QueueActivity{Queue: from.Queue, Changes: make([]queue.Change, len(p.Watched))}
 				p.Queues[from.Queue] = of
 			}
 			of.HasDeadLetters, of.Paused = of.HasDeadLetters || from.HasDeadLetters, of.Paused || from.Paused
@@ -199,7 +200,7 @@ func (p *Past) add(parts []*PastPart, first bool) {
 }
 
 // sent returns what a host knows to have been done in a step. One that is cut off from the others knows less.
-func (p *PastPart) sent(step int) (sum uint64) {
+func (p *SlotActivity) sent(step int) (sum uint64) {
 	for i := range p.Queues {
 		if step < len(p.Queues[i].Changes) {
 			c := &p.Queues[i].Changes[step]
@@ -209,14 +210,14 @@ func (p *PastPart) sent(step int) (sum uint64) {
 	return sum
 }
 
-// noteAway notes in which steps a host was away. It was not if it has watched any slot.
-func (p *Past) noteAway(host string, watched []time.Duration) {
+// markDown notes in which steps a host was away. It was not if it has watched any slot.
+func (p *Activity) markDown(host string, watched []time.Duration) {
 	first := slices.IndexFunc(watched, func(d time.Duration) bool { return d > 0 })
 	last := len(watched) - 1
 	for last >= 0 && watched[last] == 0 {
 		last--
 	}
-	away, known := p.Away[host], p.Away[host] != nil
+	away, known := p.Down[host], p.Down[host] != nil
 	if !known {
 		away = make([]bool, len(watched))
 	}
@@ -224,5 +225,5 @@ func (p *Past) noteAway(host string, watched []time.Duration) {
 		here := first < 0 || step < first || step > last || watched[step] > 0
 		away[step] = !here && (!known || away[step])
 	}
-	p.Away[host] = away
+	p.Down[host] = away
 }

@@ -35,20 +35,21 @@ func TestThePastIsWhatTheHostsRememberTogether(t *testing.T) {
 		}
 		return d
 	}
-	answers := []*PastResponse{
-		{Host: "was-down", Parts: []PastPart{{Slot: 3, Watched: watched(6, 0, 0, 6, 6),
-			Queues: []PastQueue{{Queue: 7, Changes: sent(5, 0, 0, 5, 5)}}}}},
-		{Host: "was-cut-off", Parts: []PastPart{{Slot: 3, Watched: watched(6, 6, 0, 6, 6),
-			Queues: []PastQueue{{Queue: 7, HasDeadLetters: true, Changes: sent(0, 6, 0, 0, 5)}}}}},
-		{Host: "is-new", Parts: []PastPart{{Slot: 3, Watched: watched(0, 0, 0, 0, 2),
-			Queues: []PastQueue{{Queue: 7, Changes: sent(0, 0, 0, 0, 1)}}}}},
+	answers := []*ActivityResponse{
+		{Host: "was-down", Parts: []SlotActivity{{Slot: 3, Watched: watched(6, 0, 0, 6, 6),
+			Queues: []QueueActivity{{Queue: 7, Changes: sent(5, 0, 0, 5, 5)}}}}},
+		{Host: "was-cut-off", Parts: []SlotActivity{{Slot: 3, Watched: watched(6, 6, 0, 6, 6),
+			Queues: []QueueActivity{{Queue: 7, HasDeadLetters: true, Changes: sent(0, 6, 0, 0, 5)}}}}},
+		{Host: "is-new", Parts: []SlotActivity{{Slot: 3, Watched: watched(0, 0, 0, 0, 2),
+			Queues: []QueueActivity{{Queue: 7, Changes: sent(0, 0, 0, 0, 1)}}}}},
 	}
 	var addresses hosts
 	for _, answer := range answers {
 		server := rpc.NewServer(host, rpc.DefaultConfig())
 		t.Cleanup(server.Close)
-		Handle(server, PastRPC, func(_ *rpc.Call, q *PastRequest) (*PastResponse, error) {
-			require.Equal(t, &PastRequest{Slots: []uint16{3}, Queues: []uint64{7}, FromMs: 1000, Step: time.Minute, Steps: 5},
+		Handle(server, ActivityRPC, func(_ *rpc.Call, q *ActivityRequest) (*ActivityResponse, error) {
+			require.Equal(t, &ActivityRequest{Slots: []uint16{3}, Queues: []uint64{7}, FromMs: 1000, Step: time.Minute,
+				Steps: 5},
 				q)
 			return answer, nil
 		})
@@ -59,20 +60,20 @@ func TestThePastIsWhatTheHostsRememberTogether(t *testing.T) {
 	}
 	client := rpc.NewClient(host, rpc.DefaultConfig())
 	t.Cleanup(client.Close)
-	question := &PastRequest{Slots: []uint16{3}, Queues: []uint64{7}, FromMs: 1000, Step: time.Minute, Steps: 5}
-	past, err := NewClient(host, client, addresses).Past(t.Context(), question)
+	question := &ActivityRequest{Slots: []uint16{3}, Queues: []uint64{7}, FromMs: 1000, Step: time.Minute, Steps: 5}
+	past, err := NewClient(host, client, addresses).Activity(t.Context(), question)
 	require.NoError(t, err)
 	no, yes := []bool{false, false, false, false, false}, true
-	require.Equal(t, &Past{
+	require.Equal(t, &Activity{
 		Watched: watched(6, 6, 0, 6, 6),
-		Queues:  map[uint64]*PastQueue{7: {Queue: 7, HasDeadLetters: true, Changes: sent(5, 6, 0, 5, 5)}},
-		Away: map[string][]bool{
+		Queues:  map[uint64]*QueueActivity{7: {Queue: 7, HasDeadLetters: true, Changes: sent(5, 6, 0, 5, 5)}},
+		Down: map[string][]bool{
 			"was-down": {false, yes, yes, false, false}, "was-cut-off": {false, false, yes, false, false}, "is-new": no,
 		},
 	}, past)
 
 	question.Slots = nil
-	past, err = NewClient(host, client, addresses).Past(t.Context(), question)
+	past, err = NewClient(host, client, addresses).Activity(t.Context(), question)
 	require.NoError(t, err)
 	require.Equal(t, watched(0, 0, 0, 0, 0), past.Watched)
 }

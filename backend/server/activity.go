@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"chasqui/backend"
-	"chasqui/backend/past"
+	"chasqui/backend/activity"
 	"chasqui/backend/queue"
 	"chasqui/backend/slot"
 	"chasqui/node"
@@ -15,8 +15,8 @@ import (
 	"chasqui/node/rpc"
 )
 
-// pastFolder has what the host remembers of its queues. Nothing depends on it.
-const pastFolder = "past"
+// activityFolder has what the host remembers of its queues. Nothing depends on it.
+const activityFolder = "past"
 
 // watched is what a host has noted last of its queues.
 type watched struct {
@@ -29,41 +29,42 @@ type watched struct {
 func (s *Server) watchQueues(ctx context.Context) {
 	started := s.host.Clock.Now()
 	defer func() {
-		if opened := s.past.Load(); opened != nil {
+		if opened := s.activity.Load(); opened != nil {
 			opened.Close()
 		}
 	}()
-	for node.WaitAligned(ctx, s.host.Clock, past.Interval) == nil {
-		now := s.host.Clock.Now().Round(past.Interval)
-		from := now.Add(-2 * past.Interval)
+	for node.WaitAligned(ctx, s.host.Clock, activity.Interval) == nil {
+		now := s.host.Clock.Now().Round(activity.Interval)
+		from := now.Add(-2 * activity.Interval)
 		if from.Before(started) { // what a replica executes anew after a restart was counted before
 			from = started
 		}
 		next := &watched{now, map[queue.PartitionID]queue.PartitionStats{}}
-		round := s.round(s.all(), next, past.Interval, func(of *slot.Slot) ([]queue.Change, bool) {
-			return of.TakeChanges(from.UnixMilli(), past.ChangesMax)
+		round := s.round(s.all(), next, activity.Interval, func(of *slot.Slot) ([]queue.Change, bool) {
+			return of.TakeChanges(from.UnixMilli(), activity.ChangesMax)
 		})
 		s.watched.Store(next)
 		if len(round.Slots) == 0 || s.replicas.Space().Level != replication.SpaceFine { // then the disk is for messages
 			continue
 		}
-		if s.past.Load() == nil {
-			opened, err := past.OpenPast(s.host, pastFolder)
+		if s.activity.Load() == nil {
+			opened, err := activity.OpenRecorder(s.host, activityFolder)
 			if err != nil {
 				s.host.Log.Warn("the history of queues cannot be opened; trying again", "error", err)
 				continue
 			}
-			s.past.Store(opened)
+			s.activity.Store(opened)
 		}
-		s.past.Load().Add(round)
+		s.activity.Load().Add(round)
 	}
 }
 
 // round returns what has happened in some slots until a time. It notes the queues without a leader in next. changes
 // returns those of the others.
 func (s *Server) round(slots []*slot.Slot, next *watched, over time.Duration,
-	changes func(*slot.Slot) ([]queue.Change, bool)) *past.Round {
-	round, members, before := &past.Round{AtMs: next.at.UnixMilli(), Over: over}, s.leaderlessMembers(), s.watched.Load()
+	changes func(*slot.Slot) ([]queue.Change, bool)) *activity.Round {
+	round, members, before := &activity.Round{AtMs: next.at.UnixMilli(), Over: over}, s.leaderlessMembers(),
+		s.watched.Load()
 	if before == nil {
 		before = &watched{}
 	}
@@ -76,20 +77,21 @@ func (s *Server) round(slots []*slot.Slot, next *watched, over time.Duration,
 		if member := members[number]; member != nil {
 			found = append(found, changesOf(before.leaderless, next.leaderless, member.List())...)
 		}
-		round.Slots = append(round.Slots, past.Slot{Number: number, Changes: found[:min(len(found), past.ChangesMax+1)]})
+		round.Slots = append(round.Slots,
+			activity.Slot{Number: number, Changes: found[:min(len(found), activity.ChangesMax+1)]})
 	}
-	slices.SortFunc(round.Slots, func(a, b past.Slot) int { return int(a.Number) - int(b.Number) })
+	slices.SortFunc(round.Slots, func(a, b activity.Slot) int { return int(a.Number) - int(b.Number) })
 	return round
 }
 
 // presentRound returns what has happened in some slots since the latest round. While that one is being written, an
 // answer lacks it.
-func (s *Server) presentRound(slots []*slot.Slot) *past.Round {
+func (s *Server) presentRound(slots []*slot.Slot) *activity.Round {
 	before, now := s.watched.Load(), s.host.Clock.Now()
 	over := max(time.Second, now.Sub(before.at).Round(time.Second)) // hosts tell each other whole seconds
 	next := &watched{now, map[queue.PartitionID]queue.PartitionStats{}}
 	return s.round(slots, next, over, func(of *slot.Slot) ([]queue.Change, bool) {
-		return of.Changes(before.at.Add(-past.Interval).UnixMilli(), past.ChangesMax)
+		return of.Changes(before.at.Add(-activity.Interval).UnixMilli(), activity.ChangesMax)
 	})
 }
 
@@ -114,11 +116,11 @@ func changesOf(known, present map[queue.PartitionID]queue.PartitionStats,
 	return changes
 }
 
-// servePast answers how busy queues were, as far as this host remembers. It need not lead their slots.
-func (s *Server) servePast(call *rpc.Call, q *backend.PastRequest) (*backend.PastResponse, error) {
-	answer := &backend.PastResponse{Host: s.host.Name}
-	parts := map[uint16]*backend.PastPart{}
-	queues := map[uint16]map[uint64]*backend.PastQueue{}
+// serveActivity answers how busy queues were, as far as this host remembers. It need not lead their slots.
+func (s *Server) serveActivity(call *rpc.Call, q *backend.ActivityRequest) (*backend.ActivityResponse, error) {
+	answer := &backend.ActivityResponse{Host: s.host.Name}
+	parts := map[uint16]*backend.SlotActivity{}
+	queues := map[uint16]map[uint64]*backend.QueueActivity{}
 	var slots []*slot.Slot
 	for _, number := range q.Slots {
 		s.mu.RLock()
@@ -128,20 +130,20 @@ func (s *Server) servePast(call *rpc.Call, q *backend.PastRequest) (*backend.Pas
 			continue
 		}
 		slots = append(slots, one)
-		parts[number] = &backend.PastPart{Slot: number, Watched: make([]time.Duration, q.Steps)}
-		queues[number] = map[uint64]*backend.PastQueue{}
+		parts[number] = &backend.SlotActivity{Slot: number, Watched: make([]time.Duration, q.Steps)}
+		queues[number] = map[uint64]*backend.QueueActivity{}
 		of := q.Queues
 		if len(of) == 0 {
 			of = []uint64{0}
 		}
 		for _, id := range of {
-			queues[number][id] = &backend.PastQueue{
+			queues[number][id] = &backend.QueueActivity{
 				Queue: id, HasDeadLetters: one.HasDeadLetters(id), Paused: one.Paused(id),
 			}
 		}
 	}
 	accounts := accounts{}
-	add := func(r *past.Round) {
+	add := func(r *activity.Round) {
 		step := int((r.AtMs - 1 - q.FromMs) / q.Step.Milliseconds())
 		if r.AtMs <= q.FromMs || step >= q.Steps {
 			return
@@ -170,7 +172,7 @@ func (s *Server) servePast(call *rpc.Call, q *backend.PastRequest) (*backend.Pas
 			}
 		}
 	}
-	if opened := s.past.Load(); opened != nil {
+	if opened := s.activity.Load(); opened != nil {
 		if err := opened.Read(call.Context(), q.FromMs, q.Step, add); err != nil {
 			return nil, err
 		}

@@ -1,4 +1,4 @@
-// Package past remembers how busy the queues of a backend host were.
+// Package activity remembers how busy the queues of a backend host were.
 //
 // Every Interval a host notes which partitions of its slots have changed, and by how much. It appends that to a file,
 // without a log entry and without a sync: what a loss of power takes, other replicas still have. A second Log with
@@ -7,7 +7,7 @@
 // A file is a sequence of rounds, which end at the first damaged one:
 //
 //	length (4) | xxhash of the rest, its lower half (4) | the round in msgpack
-package past
+package activity
 
 import (
 	"context"
@@ -263,26 +263,26 @@ func (l *Log) Read(ctx context.Context, afterMs int64, visit func(r *Round)) err
 	return nil
 }
 
-// Past has the rounds of a host, and longer ones that go back for a day. Its methods may be called concurrently.
-type Past struct {
+// Recorder has the rounds of a host, and longer ones that go back for a day. Its methods may be called concurrently.
+type Recorder struct {
 	short, long *Log
 
 	mu  sync.Mutex // guards sum
 	sum Round      // of the rounds since the last long one
 }
 
-// OpenPast opens what a host remembers in a folder.
-func OpenPast(host node.Host, dir string) (*Past, error) {
+// OpenRecorder opens what a host remembers in a folder.
+func OpenRecorder(host node.Host, dir string) (*Recorder, error) {
 	short, err := Open(host, path.Join(dir, "short"), Keep)
 	if err != nil {
 		return nil, err
 	}
 	long, err := Open(host, path.Join(dir, "long"), LongKeep)
-	return &Past{short: short, long: long}, err
+	return &Recorder{short: short, long: long}, err
 }
 
 // Add adds a round.
-func (p *Past) Add(r *Round) {
+func (p *Recorder) Add(r *Round) {
 	p.short.Add(r)
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -294,7 +294,7 @@ func (p *Past) Add(r *Round) {
 }
 
 // Read calls visit with the rounds that ended after a time. They are long ones if steps are at least as long.
-func (p *Past) Read(ctx context.Context, afterMs int64, step time.Duration, visit func(r *Round)) error {
+func (p *Recorder) Read(ctx context.Context, afterMs int64, step time.Duration, visit func(r *Round)) error {
 	if step < LongInterval {
 		return p.short.Read(ctx, afterMs, visit)
 	}
@@ -310,7 +310,7 @@ func (p *Past) Read(ctx context.Context, afterMs int64, step time.Duration, visi
 }
 
 // Close closes the files.
-func (p *Past) Close() {
+func (p *Recorder) Close() {
 	p.short.Close()
 	p.long.Close()
 }
