@@ -9,50 +9,53 @@ import (
 	"chasqui/node/rpc"
 )
 
-// No request waits for a host that has died: if a host owes an answer and nothing comes from it, it is asked something
-// that needs no disk. If it is silent all the same, its calls end.
+// A failure detector keeps requests from waiting for a dead host. If a reply is pending and nothing arrives from the
+// host, the client sends a probe that needs no disk access. If the host stays silent, the client aborts its calls to
+// it.
 //
 //	send ---> host A    x  loses power
-//	          |  50 ms     nothing has come, so it is asked something
-//	          | 100 ms     silence
-//	 503 <----+ 150 ms     it is unknown whether the message is stored. The client asks again, and host B answers
+//	          |  50 ms     nothing has arrived, so the client sends a probe
+//	          | 100 ms     no reply
+//	 503 <----+ 150 ms     the outcome of the send is unknown. The producer retries, and host B responds
 //
-// That is for a queue without a leader. With one, the host is given up after 400 ms, and the next leader recognises the
-// command if it is stored.
+// These are the times for a leaderless queue. For a queue with a leader, calls are aborted after 400 ms and retried.
+// The next leader detects the retry if the command was stored.
 
 const (
-	// checkInterval is how often a client looks whether anything has come from a host that owes it an answer.
+	// checkInterval is how often a client checks whether anything has arrived from a host with pending replies.
 	checkInterval = 50 * time.Millisecond
-	// silentChecks is how many looks in a row must find nothing before a host is given up that answers for a queue
-	// without a leader. For others there are deadChecks: the next leader is elected no sooner. On busy machines it is
-	// silenceFactor the longest silence that ended within silenceWindow, because a host that is given up too early may
-	// store a message that its client sends again.
+	// silentChecks is the number of consecutive checks without traffic after which calls for leaderless queues are
+	// aborted. Other calls are aborted after deadChecks, because a new leader is not elected sooner. Both limits adapt to
+	// busy machines: they are at least silenceFactor times the longest silence that ended within the last silenceWindow. A
+	// host whose call is aborted too early may store a message that the producer then sends again.
 	silentChecks  = 3
 	deadChecks    = 8
 	silenceFactor = 3
 	silenceWindow = time.Minute
-	// idleChecksMax is for how many looks a host is watched that owes no answer any more.
+	// idleChecksMax bounds for how many checks a silent host is monitored when no reply is pending any more.
 	idleChecksMax = int(attemptTimeout / checkInterval)
 )
 
-// hostMonitor is the watch over a host.
+// hostMonitor is the failure detector's state for one host. Client.mu guards it. While pendingReplies is above 0,
+// running is true.
 type hostMonitor struct {
-	// pendingReplies is how many answers the host owes, long polls aside: for their sake alone it is not watched, because
-	// that would keep an idle cluster awake.
+	// pendingReplies counts the calls in flight to the host. Long polls do not count, because probing for them would keep
+	// an idle cluster busy.
 	pendingReplies int
-	running        bool
-	// silent and dead are closed when the host is given up. Then others take their place.
+	running        bool // a task runs monitorHost
+	// silent is closed to abort the calls for leaderless queues, and dead to abort the others. Each is then replaced by a
+	// new channel.
 	silent, dead chan struct{}
 }
 
-// silence is a number of looks after which a host was heard again.
+// silence is a period without traffic from a host: its length in checks, and when it ended.
 type silence struct {
 	checks int
 	at     time.Time
 }
 
-// callMonitored is rpc.Client.CallParts, but also ends when the host is silent. anywhere says that other hosts answer,
-// too.
+// callMonitored makes one RPC, and aborts it if the host is silent for too long. leaderless is true if other hosts can
+// serve the request too.
 func (c *Client) callMonitored(
 	ctx context.Context, timeout time.Duration, address string, leaderless bool, method rpc.Method, body rpc.Part,
 ) ([]byte, error) {
@@ -64,8 +67,8 @@ func (c *Client) callMonitored(
 	return c.rpc.CallWhile(ctx, abort, timeout, address, method, body)
 }
 
-// beginCall returns the vigil over a host, and what is closed when the host is given up. If the host owes an answer,
-// the caller must call answered afterwards.
+// beginCall returns the monitor of a host, and a channel that is closed when the call must be aborted. If expectsReply
+// is true, the caller must call endCall afterwards.
 func (c *Client) beginCall(
 	address string, expectsReply, leaderless bool,
 ) (monitor *hostMonitor, abort <-chan struct{}) {
@@ -89,16 +92,17 @@ func (c *Client) beginCall(
 	return monitor, monitor.dead
 }
 
-// endCall notes that a host owes one answer less.
+// endCall records that a reply is no longer pending.
 func (c *Client) endCall(monitor *hostMonitor) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	monitor.pendingReplies--
 }
 
-// monitorHost watches a host until it owes nothing. Looks are counted, and times are not compared, so a process that
-// was stopped for a while does not take all hosts for dead.
+// monitorHost monitors a host until no reply is pending. It counts checks instead of comparing times, so that a process
+// that was suspended for a while does not consider all hosts dead.
 func (c *Client) monitorHost(ctx context.Context, address string, monitor *hostMonitor) {
+	// Heard returns a counter that grows whenever something arrives from the host.
 	traffic, silent := c.rpc.Heard(address), 0
 	for node.Wait(ctx, c.host.Clock, checkInterval) == nil {
 		now, before := c.rpc.Heard(address), silent
@@ -107,7 +111,7 @@ func (c *Client) monitorHost(ctx context.Context, address string, monitor *hostM
 		}
 		traffic = now // less than before if there is a new connection
 		if silent == 1 {
-			probe := rpc.Part{Data: encodeHistoryRequest(0, queue.PartitionID{}, [16]byte{})} // of no message
+			probe := rpc.Part{Data: encodeHistoryRequest(0, queue.PartitionID{}, [16]byte{})} // the history of no message
 			c.rpc.GoWithin(ctx, attemptTimeout, address, MethodHistory, probe, func([]byte, error) {})
 		}
 		if c.checkSilence(monitor, silent, before) {
@@ -116,8 +120,9 @@ func (c *Client) monitorHost(ctx context.Context, address string, monitor *hostM
 	}
 }
 
-// checkSilence ends the calls to a host that has been silent for so many looks, if that is too long. It reports whether
-// the vigil is over. before is how long the host had been silent at the last look.
+// checkSilence aborts the calls to a host if it has been silent for too long. silent is the current number of
+// consecutive checks without traffic, and before is that number at the previous check. It reports whether monitoring
+// can stop.
 func (c *Client) checkSilence(monitor *hostMonitor, silent, before int) (done bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -136,7 +141,7 @@ func (c *Client) checkSilence(monitor *hostMonitor, silent, before int) (done bo
 		close(monitor.dead)
 		monitor.dead = make(chan struct{})
 	}
-	// A host that was given up is watched on, to learn whether it was only busy.
+	// Monitoring continues after calls were aborted, to learn whether the host was only busy.
 	monitor.running = monitor.pendingReplies > 0 || silent > 0 && silent < idleChecksMax
 	return !monitor.running
 }

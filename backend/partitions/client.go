@@ -14,23 +14,23 @@ import (
 	"chasqui/node"
 )
 
-// Records finds the catalog's records of queues, which may be cached. *metadata.Cache is one.
+// Records looks up the catalog's records of queues, possibly in a cache. *metadata.Cache implements it.
 type Records interface {
 	// Queue returns a record, which may be out of date. The error metadata.ErrNoSuchQueue is always up to date.
 	Queue(ctx context.Context, account, name string) (*catalog.Queue, error)
 	// Invalidate drops the cached record if its version is below olderThan. The next Queue then asks the catalog.
 	Invalidate(account, name string, olderThan uint64)
-	// Renew asks the catalog for a record. If it does not answer, the cached one stays in use.
+	// Renew fetches a record from the catalog. If the catalog does not respond, the cached record stays in use.
 	Renew(ctx context.Context, account, name string) (*catalog.Queue, error)
 }
 
-// Backend carries out commands on single partitions. *backend.Client is one.
+// Backend executes commands on single partitions. *backend.Client implements it.
 type Backend interface {
-	// Do carries out a command. It sets the command's session fields, and keeps no reference to the command after it
+	// Do executes a command. It sets the command's session fields, and keeps no reference to the command after it
 	// has returned. After any error but backend.ErrUnavailable the command may have taken effect. The result belongs to
 	// the caller, with the bytes of its messages.
 	Do(ctx context.Context, call backend.Call, slot uint16, command *queue.Command) (*queue.Result, error)
-	// Wait blocks until a receive of most messages is worth trying, and then returns true. It returns false when wait
+	// Wait blocks until a receive of up to limit messages may succeed, and then returns true. It returns false when wait
 	// has passed or ctx has ended. version is the version of the queue's settings that the caller knows: if they
 	// change, Wait returns true. Waiting receives nothing.
 	Wait(ctx context.Context, slot uint16, partition queue.PartitionID, version uint64, limit int,
@@ -41,20 +41,21 @@ type Backend interface {
 	List(ctx context.Context, slot uint16, query *queue.Query) (*backend.ListResponse, error)
 	// Peek returns messages with sequence numbers above after, without receiving them.
 	Peek(ctx context.Context, slot uint16, partition queue.PartitionID, after uint64, limit int) ([]queue.Peeked, error)
-	// Groups returns the message groups of a partition that wait or are busy, and the time that was spent on all messages.
+	// Groups returns the blocked or busy message groups of a partition, and the total time that consumers have spent on
+	// its messages.
 	Groups(ctx context.Context, slot uint16, partition queue.PartitionID,
 		limit int) (found []queue.GroupStats, spentMs int64, err error)
-	// Consumers returns what frontends know of the consumers of a queue whose first partition is in a slot. Of queue 0 it
-	// returns those of all queues of the slot. ReportConsumers tells the slot what one frontend knows.
+	// Consumers returns what frontends have reported about the consumers of a queue whose first partition is in a slot, or
+	// about all queues of the slot if queueID is 0. ReportConsumers sends one frontend's report to the slot.
 	Consumers(ctx context.Context, slot uint16, queueID uint64) ([]backend.Consumer, error)
 	ReportConsumers(ctx context.Context, report *backend.ConsumersReport) error
-	// Bill adds requests that a frontend has counted to those of a slot. After any error but backend.ErrUnavailable they
-	// may be added.
+	// Bill adds a frontend's counts of billable requests to a slot. After any error but backend.ErrUnavailable they may
+	// have been added.
 	Bill(ctx context.Context, slot uint16, bill *queue.Bill) error
-	// Activity returns how busy queues were.
+	// Activity returns a time series of the traffic of queues.
 	Activity(ctx context.Context, request *backend.ActivityRequest) (*backend.Activity, error)
-	// LostSegments returns the runs of a partition that no host has whole, or only one run, with the messages that can
-	// still be read.
+	// LostSegments returns the segments of a partition that are damaged on all hosts. If segment is not 0, it returns only
+	// that segment, with the messages that are still readable.
 	LostSegments(ctx context.Context, slot uint16, partition queue.PartitionID, segment uint64) ([]backend.LostSegment,
 		error)
 }
@@ -65,26 +66,25 @@ var (
 	// Records.Queue finds the queue that has the name now. That may be the same queue, restored.
 	ErrReplaced = errors.New("queue was deleted")
 	// ErrChanged means that the queue has other attributes than the record. Nothing was done. Records.Queue has the
-	// newer record, by which the caller must judge the request again.
+	// newer record, against which the caller must validate the request again.
 	ErrChanged = errors.New("queue was changed")
-	// ErrPartial is in the chain of an error that came after some partitions had carried out the request. Repeating
-	// the request may complete it.
+	// ErrPartial is wrapped by the error of a request that only some partitions have executed. A retry may complete it.
 	ErrPartial = errors.New("a part of the request was done before")
 	// ErrOverloaded means that a slot accepts no more messages. Nothing was done.
 	ErrOverloaded = errors.New("slot is overloaded")
 	// ErrOverLimit means that a receive found too many messages in flight.
 	ErrOverLimit = errors.New("too many messages are in flight")
-	// ErrRestoring means that the queue comes from a backup, and lacks messages yet. It is a backend.ErrUnavailable.
+	// ErrRestoring means that the queue is still being restored from a backup. It wraps backend.ErrUnavailable.
 	ErrRestoring = fmt.Errorf("%w: the queue is being restored from a backup", backend.ErrUnavailable)
-	// ErrInvalid means that a partition refuses a command as invalid.
+	// ErrInvalid means that a partition rejects a command as invalid.
 	ErrInvalid = errors.New("partition refuses the command as invalid")
-	// ErrTooManySchedules means that a queue has as many schedules as it can.
+	// ErrTooManySchedules means that a queue has reached its limit of schedules (recurring messages).
 	ErrTooManySchedules = errors.New("the queue has too many schedules")
 )
 
-// MissingKeysError means that a receive found only messages that the receiver cannot open.
+// MissingKeysError means that a receive found only messages that the receiver cannot decrypt.
 type MissingKeysError struct {
-	// DataKeys are ids of data keys that it lacks. 0 stands for messages that are not sealed.
+	// DataKeys are the IDs of the encryption keys that the receiver lacks. 0 stands for unencrypted messages.
 	DataKeys []uint64
 }
 
@@ -93,36 +93,36 @@ func (e *MissingKeysError) Error() string {
 	return fmt.Sprintf("messages are sealed with data keys %d", e.DataKeys)
 }
 
-// Caller is a program with a request, for which a Client works. The zero Caller is chasqui itself.
+// Caller describes the client request on whose behalf a Client works. The zero Caller is chasqui itself.
 type Caller struct {
 	backend.Call
-	// Payer is the account that pays for the request, "" for that of the queue.
+	// Payer is the account that pays for the request, or "" for the queue's owner.
 	Payer string
-	// Permit, if it is not nil, is called when the request continues with a newer record than the one it began with,
-	// because the queue's policy may have changed. It returns an error if the caller may no longer carry out the
+	// Authorize, if it is not nil, is called when the request continues with a newer record than the one it began with,
+	// because the queue's policy may have changed. It returns an error if the caller is no longer allowed to make the
 	// request.
 	Authorize func(record *catalog.Queue) error
-	// HeldMs, if it is not nil, grows by the time for which consumers have had the messages that Delete removes.
-	// Partitions may answer at the same time.
+	// HeldMs, if it is not nil, accumulates the time from receive to delete of the messages that Delete removes.
+	// Partitions may add to it concurrently.
 	HeldMs *int64
 }
 
-// Client reaches the partitions of queues. Its methods may be called concurrently.
+// Client routes requests to the partitions of queues. Its methods may be called concurrently.
 type Client struct {
 	clock   node.Clock
 	records Records
 	backend Backend
 	tasks   *node.Tasks
 	caller  Caller // see For
-	// Locked, if it is not nil, is called when a receive has passed over messages that receive.Keys cannot open, also if
-	// it brings others. It must not block, and must be set before the first call.
+	// OnMissingKeys, if it is not nil, is called when a receive has skipped messages that receive.Keys cannot decrypt,
+	// even if it returns other messages. It must not block, and must be set before the first call.
 	OnMissingKeys func(record *catalog.Queue, dataKeys []uint64)
 	// AllowRestoring lets the Client use queues that are being restored. It must be set before the first call.
 	AllowRestoring bool
 	// sends and receives count requests, to spread them over the partitions of a queue. There are two counters
 	// because a program that sends after each receive would otherwise always reach the same partition.
 	sends, receives *atomic.Uint64
-	// waitCtx ends when receives shall not wait any more.
+	// waitCtx is cancelled when long polls must stop waiting.
 	waitCtx     context.Context
 	cancelWaits context.CancelFunc
 }
@@ -137,38 +137,38 @@ func NewClient(host node.Host, records Records, backend Backend) *Client {
 	return c
 }
 
-// For returns the client for the requests of a caller. It looks for newer records of queues in records.
+// For returns a copy of the client that works on behalf of a caller, and looks up newer records of queues in records.
 func (c *Client) For(caller Caller, records Records) *Client {
 	clone := *c
 	clone.caller, clone.records = caller, records
 	return &clone
 }
 
-// StopWaiting ends the wait of all receives, now and later: they return what is there, or no message. A receive that
-// has reached a partition still brings its messages, because the partition has delivered them.
+// StopWaiting ends all current and future long polls: they return the messages that are available, or none. A receive
+// that has reached a partition still returns its messages, because the partition has delivered them.
 func (c *Client) StopWaiting() { c.cancelWaits() }
 
-// Close ends the requests that are under way and waits for them.
+// Close cancels the requests in flight and waits for them.
 func (c *Client) Close() {
 	c.cancelWaits()
 	c.tasks.Stop()
 }
 
-// A command names the version of the queue that its sender knows. A partition that knows another version refuses the
-// command, which then has changed nothing. There are three ways to send one:
+// A command carries the version of the queue's settings that its sender knows. A partition with another version rejects
+// the command, which then has no effect. There are three ways to send a command:
 //
-//	attempt   sends it once, for the version of a record
-//	do        tells the partition its settings, or loads the record again, until both know the same version
-//	reach     also waits for a partition that migrates or is split, and follows it to its new slot
+//	attempt       sends it once, with the version of a record
+//	do            configures the partition or reloads the record, and retries, until both have the same version
+//	doAndFollow   also waits while the partition migrates or is split, and follows it to its new slot
 
-// retriesMax bounds how often one command is repeated because the caller and the partition knew different versions of
-// the queue. One change of a queue causes at most two repeats. If changes follow one another too fast, the command
-// ends with backend.ErrUnavailable.
+// retriesMax bounds the attempts of one command while the caller and the partition have different versions of the
+// settings. One change of a queue causes at most two retries. If changes come too fast, the command fails with
+// backend.ErrUnavailable.
 const retriesMax = 5
 
-// do carries out a command on one partition of a queue. If the record and the partition have different versions of the
-// queue's settings, it first renews the older one. The answer is queue.Misrouted if the partition serves no client at
-// the moment, or if some messages of the command belong to another partition by now.
+// do executes a command on one partition of a queue. If the record and the partition have different versions of the
+// settings, it first updates the older one. The result's code is queue.Misrouted if the partition is migrating or being
+// split, or if some messages of the command now belong to another partition.
 func (c *Client) do(
 	ctx context.Context, record *catalog.Queue, partition int, command *queue.Command,
 ) (*queue.Result, error) {
@@ -197,7 +197,7 @@ func (c *Client) do(
 	return nil, fmt.Errorf("%w: queue %s changes too fast", backend.ErrUnavailable, record.Name)
 }
 
-// checkUnchanged returns ErrChanged if a command was made for other attributes than those of a newer record. A message
+// checkUnchanged returns ErrChanged if a command was built for attributes that differ in the newer record. A message
 // may be too large by now, and a receive may have to wait.
 func checkUnchanged(command *queue.Command, record, newer *catalog.Queue) error {
 	usesAttributes := command.Kind == queue.KindSend || command.Kind == queue.KindReceive
@@ -212,7 +212,7 @@ func (c *Client) attempt(
 	ctx context.Context, record *catalog.Queue, partition int, template *queue.Command,
 ) (*queue.Result, error) {
 	if record.Restoring && !c.AllowRestoring && template.Kind != queue.KindDrop {
-		c.records.Invalidate(record.Account, record.Name, record.Version+1) // the next request may find it open
+		c.records.Invalidate(record.Account, record.Name, record.Version+1) // the restore may be complete by the next request
 		return nil, ErrRestoring
 	}
 	command := *template
@@ -249,7 +249,8 @@ func useDefaults(c *queue.Command, record *catalog.Queue) {
 	}
 }
 
-// IDOf returns the id of a partition of a queue. The only one of a queue without a leader has a number of its own.
+// IDOf returns the id of a partition of a queue. A leaderless queue has a single partition, whose reserved number shows
+// the replication mode.
 func IDOf(record *catalog.Queue, partition int) queue.PartitionID {
 	switch record.Attributes.Replication {
 	case catalog.ReplicateLeaderless:

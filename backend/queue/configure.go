@@ -14,18 +14,18 @@ func (m *State) configure(id PartitionID, settings Settings) *Result {
 		m.applySplits(p)
 		return &Result{}
 	}
-	m.recordBaseline(p)
+	m.recordBaseline(p) // for monitoring: the counters before the command
 	// Everything that was due under the old settings happens first. So a message past the old retention does not come
 	// back if the new retention is longer.
 	p.advance(m.nowMs)
-	m.applySplits(p) // which may have waited
+	m.applySplits(p) // a split may have been postponed
 	switch {
 	case p.softDeleted() && settings.Version <= p.settings.Version:
 		return &Result{Code: QueueDropped}
 	case settings.Version < p.settings.Version:
 		return &Result{Code: StaleSettings}
 	case settings.Version == p.settings.Version:
-		if p.settings.Name == "" {
+		if p.settings.Name == "" { // an older release stored the settings without these fields
 			p.settings.Account, p.settings.Name, p.settings.Partitions = settings.Account, settings.Name, settings.Partitions
 			p.settings.BelongsToTopic = settings.BelongsToTopic
 		}
@@ -40,7 +40,7 @@ func (m *State) configure(id PartitionID, settings Settings) *Result {
 	return &Result{}
 }
 
-// add adds a new partition. If it reads a log, it begins where its settings say.
+// add adds a new partition. A reader of a message log starts at the time in its settings.
 func (m *State) add(p *partition) {
 	m.partitions[p.id] = p
 	if m.attachToLog(p); p.log != nil {
@@ -66,15 +66,15 @@ func (p *partition) applySettings(settings Settings, level int) {
 	}
 }
 
-// followsQueueDelay reports whether a delayed message waits for the delay that its FIFO queue has now. Others keep a
-// delay of their own.
+// followsQueueDelay reports whether a delayed message is subject to the current delay of its FIFO queue. Other messages
+// keep the delay with which they were stored.
 func (s *Settings) followsQueueDelay(m *message, level int) bool {
 	return !s.HasSource && (m.content.logOrigin == nil || level < feature.LogMessageDelay)
 }
 
-// reapplyDelay gives the delayed messages of a FIFO queue the queue's delay, counted from their send. Those that have
-// waited for a source are about to be free, and keep their place. The settings of a standard queue have no delay that
-// could change.
+// reapplyDelay applies a FIFO queue's new delay to its delayed messages, counted from their send. Messages that have
+// waited for an external source are about to be released, and keep their position. The settings of a standard queue
+// have no delay.
 func (p *partition) reapplyDelay(level int) {
 	var delayed []message
 	p.hidden.Ascend(func(at timeKey) bool {
@@ -93,15 +93,17 @@ func (p *partition) reapplyDelay(level int) {
 	}
 }
 
-// purge removes every message in any state and forgets deduplication and attempt IDs, so that a producer may send the
-// same messages again. Sequence numbers continue, so that a handle from before the purge cannot name a message from
-// after it. The numbers of runs continue too.
+// purge removes every message in any state and clears deduplication and attempt IDs, so that a producer may send the
+// same messages again. Sequence numbers continue, so that a handle from before the purge cannot match a later message.
+// Segment numbers continue too.
 //
-// Schedules stay, because they are no backlog. A reader goes to the end of its log. The log keeps its messages, so it
-// also keeps the deduplication IDs.
+// Schedules stay, because they are not part of the backlog. A reader of a message log skips to the log's end. The log
+// keeps its messages, so it also keeps the deduplication IDs.
 func (p *partition) purge() {
 	p.releaseAllEntryMemory()
 	fresh := newPartition(p.id, p.settings, p.advancedMs, p.memory)
+	// Counters, and the state of moves, billing, migrations and external sources, survive. partition.go describes each
+	// field.
 	fresh.lastSeq = p.lastSeq
 	fresh.stableOrderFromMs = p.stableOrderFromMs
 	fresh.lastSegment = p.lastSegment
@@ -110,7 +112,7 @@ func (p *partition) purge() {
 	fresh.changeRound, fresh.deadLetters = p.changeRound, p.deadLetters
 	fresh.expiryStats, fresh.fetched = p.expiryStats, p.fetched
 	if p.log != nil {
-		p.skipRemoved()
+		p.skipRemoved() // counts the unread messages that the log has already removed
 		fresh.logReader = logReader{log: p.log, offset: p.log.end(), missed: p.missed, seekVersion: p.seekVersion}
 		fresh.dedup = p.dedup
 	}

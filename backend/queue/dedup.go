@@ -8,7 +8,7 @@ import (
 )
 
 // FIFO queues and standard queues that deliver exactly once deduplicate. If a send repeats a deduplication ID that
-// was accepted within the last DedupMs, nothing is stored, and the answer has the message id and sequence number of
+// was accepted within the last DedupMs, nothing is stored, and the result has the message id and sequence number of
 // the original. The interval counts in replicated time from the first accepted send. It does not end when the message
 // is received or deleted. The table is part of the state, so it survives a change of leader.
 
@@ -21,7 +21,7 @@ type dedupKey struct {
 
 func (k *dedupKey) size() int64 { return int64(len(k.group) + len(k.id)) }
 
-// dedupEntry is an accepted send. Entries are ordered by seq, which is also the order in which they are forgotten.
+// dedupEntry is an accepted send. Entries are ordered by seq, which is also the order in which they expire.
 type dedupEntry struct {
 	seq       uint64
 	sentMs    int64
@@ -55,8 +55,8 @@ func (t *dedupTable) remove(entry dedupEntry) {
 	t.bytes -= entry.key.size()
 }
 
-// find returns the accepted send with this key, if there was one within the last DedupMs. One of a queue's source may
-// be older (sourcewait.go).
+// find returns the accepted send with this key, if there was one within the last DedupMs. An entry for a message from
+// an external source may be older (sourcewait.go).
 func (t *dedupTable) find(key dedupKey) (dedupEntry, bool) {
 	seq, ok := t.seqs[key]
 	if !ok {
@@ -75,7 +75,8 @@ func (t *dedupTable) has(entry *dedupEntry) bool {
 	return ok || t.entries.Has(*entry)
 }
 
-// add adds an accepted send. It takes the place of one that was sent to the queue's source, and is older than DedupMs.
+// add adds an accepted send. It replaces an entry with the same key, which can only come from an external source and be
+// older than DedupMs.
 func (t *dedupTable) add(entry dedupEntry) {
 	if seq, ok := t.seqs[entry.key]; ok {
 		t.entries.Delete(dedupEntry{seq: seq})
@@ -86,22 +87,23 @@ func (t *dedupTable) add(entry dedupEntry) {
 	t.bytes += entry.key.size()
 }
 
-// If a consumer of a FIFO queue gets no answer to a receive, it may repeat the receive with the same attempt ID (SQS:
+// If a consumer of a FIFO queue gets no response to a receive, it may retry with the same attempt ID (SQS:
 // ReceiveRequestAttemptId). It gets the same messages with the same handles, and their visibility timeout starts
 // again. Without an attempt ID the consumer would have to wait until the timeout unlocks the message groups.
 //
-// Each partition remembers what it has delivered. If a queue has several, a receive first asks all of them only to
-// repeat the attempt (Receive.Max). Otherwise one that had no message the first time could deliver others now.
+// Each partition remembers what it has delivered. If a queue has several, the frontend first asks all of them only to
+// replay the attempt (Receive.Max is 0). Otherwise a partition that had no message the first time could deliver
+// different messages now.
 //
-// Attempt IDs protect users against lost answers between them and chasqui. Sessions (session.go) do the same between
+// Attempt IDs protect users against lost responses between them and chasqui. Sessions (session.go) do the same between
 // frontends and backends.
 
 // attempt is one receive with an attempt ID that delivered something.
 type attempt struct {
 	id string
-	// receivedMs is the time of the first receive. The attempt is forgotten AttemptMs later.
+	// receivedMs is the time of the first receive. The attempt expires AttemptMs later.
 	receivedMs int64
-	// visibleAtMs is the deadline that the receive, or its latest repeat, gave its messages.
+	// visibleAtMs is the deadline that the receive, or its latest retry, gave its messages.
 	visibleAtMs int64
 	delivered   []Handle
 }
@@ -110,9 +112,9 @@ func compareAttempts(a, b *attempt) int {
 	return cmp.Or(cmp.Compare(a.receivedMs, b.receivedMs), cmp.Compare(a.id, b.id))
 }
 
-// replayAttempt answers r with the messages of the attempt that it repeats, but with none if the receiver cannot open
-// them all. It returns nil if there is no such attempt, or if one of its messages has been deleted, has become visible
-// or had its visibility changed. r is then a receive like any other.
+// replayAttempt returns the messages of the earlier receive with r's attempt ID, or no messages if the receiver cannot
+// decrypt them all. It returns nil if there is no such attempt, or if one of its messages has been deleted, has become
+// visible or had its visibility changed. r is then an ordinary receive.
 func (p *partition) replayAttempt(r *Receive, filter *ReceiveFilter) *Result {
 	a, ok := p.attempts.find(r.AttemptID)
 	if !ok {
@@ -147,7 +149,8 @@ func (m *State) HasAttempt(id PartitionID, attemptID string) bool {
 	return p != nil && p.attempts.has(attemptID)
 }
 
-// stillInFlight returns the messages of a if all of them are in flight as a left them, and nil otherwise.
+// stillInFlight returns the messages of an attempt if all are in flight and unchanged since the attempt, and nil
+// otherwise.
 func (p *partition) stillInFlight(a *attempt) []message {
 	messages := make([]message, 0, len(a.delivered))
 	for _, handle := range a.delivered {

@@ -2,29 +2,28 @@ package queue
 
 import "fmt"
 
-// Delivery is how often a queue delivers a message.
+// Delivery is the delivery guarantee of a queue.
 //
-//	             a send again      a receive                      a delete
-//	             with the same     ...                            with an outdated handle
+//	             a second send     a receive                      a delete
+//	             with the same                                    with an outdated handle
 //	             deduplication ID
 //	AtLeastOnce  a second message  hides the message for a time   deletes
 //	AtMostOnce   a second message  removes the message            finds nothing
-//	ExactlyOnce  no message        hides the message for a time   is refused
+//	ExactlyOnce  no message        hides the message for a time   is rejected
 //
-// A FIFO queue always deduplicates and refuses outdated handles. AtLeastOnce and ExactlyOnce are therefore the same
+// A FIFO queue always deduplicates and rejects outdated handles. AtLeastOnce and ExactlyOnce are therefore the same
 // there, and with AtMostOnce a receive also removes the message.
 //
 // Redrive has no effect on messages that are delivered at most once, because none is received again. Messages that
-// move here from another queue are recognised by the numbers of their moves (redrive.go), not by deduplication IDs.
+// move here from another queue are deduplicated by their move numbers (redrive.go), not by deduplication IDs.
 type Delivery uint8
 
-// The deliveries. The numbers are part of the command and snapshot formats.
+// The delivery guarantees. The numbers are part of the command and snapshot formats.
 const (
 	// AtLeastOnce delivers a message again after each visibility timeout, until it is deleted.
 	AtLeastOnce Delivery = iota
-	// AtMostOnce removes a message when it is delivered. If the answer does not reach the consumer, the message is
-	// lost. If the answer is lost between a backend and a frontend, the message is not: the session keeps it for the
-	// retry.
+	// AtMostOnce removes a message when it is delivered. If the response does not reach the consumer, the message is lost.
+	// A response that is lost between a backend and a frontend loses no message: the session caches it for the retry.
 	AtMostOnce
 	// ExactlyOnce stores a message once, however often it is sent within DedupMs. One consumer at a time holds the
 	// message, and only this consumer can delete it.
@@ -33,7 +32,7 @@ const (
 	deliveryMax = ExactlyOnce
 )
 
-// String returns the delivery's word in scripts and errors.
+// String returns the name that test scripts and errors use.
 func (d Delivery) String() string {
 	names := [...]string{"at-least-once", "at-most-once", "exactly-once"}
 	if int(d) < len(names) {

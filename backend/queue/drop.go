@@ -1,21 +1,21 @@
 package queue
 
-// A deleted queue can be restored for some time. So its partitions are closed first and dropped later:
+// A deleted queue can be restored for some time. So its partitions are soft-deleted first, and dropped later:
 //
-//	          drop, restorable           dropAtMs has come
-//	open -----------------------> closed -------------------> dropped (tombstone)
-//	     <-----------------------                                  ^
-//	       configure of a version                                  |
-//	       above the deletion's       final drop,        from any state
+//	          drop with SoftDelete               at dropAtMs
+//	live -----------------------> soft-deleted -------------------> dropped (tombstone)
+//	     <-----------------------                                        ^
+//	       configure with a version                                      |
+//	       above the deletion's              drop without SoftDelete, from any state
 //
-// The deletion has its own settings version, which is higher than all earlier versions of the queue. A closed
-// partition answers QueueDropped to commands and settings up to that version. So every frontend finds the queue
-// deleted, whatever it has cached. A restored queue gets a higher version again, and the first command of that
-// version opens the partition, as new settings always do. A late deletion or a late command does no harm, because the
-// versions say which came last.
+// The deletion has its own settings version, which is higher than all earlier versions of the queue. A soft-deleted
+// partition returns QueueDropped for commands and settings up to that version. So every frontend finds the queue
+// deleted, whatever it has cached. A restored queue gets a still higher version. The first command with that version
+// makes the frontend configure the partition, which restores it. A late deletion or a late command does no harm,
+// because the versions define the order.
 //
-// Retention continues while a partition is closed. Messages that were set aside before the deletion have left the
-// queue, so they complete their moves, or come back if their target is gone. A move task ends with the queue.
+// Retention continues while a partition is soft-deleted. Messages that were marked for a move before the deletion have
+// left the queue, so their moves complete, or are cancelled if the target is gone. A running move task fails.
 
 // SoftDelete says for how long a drop keeps the partition's data, so that the queue can be restored.
 type SoftDelete struct {
@@ -32,8 +32,8 @@ func (k *SoftDelete) check() error {
 	return checkRange("keep", k.KeepMs, 1, KeepMsMax)
 }
 
-// softDelete closes partition id. If there is none, it creates a closed one. Late commands of the deleted queue must be
-// refused, and a tombstone would also refuse the commands of the restored queue.
+// softDelete marks partition id as deleted but restorable, and creates it first if it does not exist. Late commands for
+// the deleted queue must be rejected, and a tombstone would also reject the commands for the restored queue.
 func (m *State) softDelete(id PartitionID, deletion *SoftDelete) *Result {
 	p := m.partitions[id]
 	switch {
@@ -62,7 +62,7 @@ func (m *State) softDelete(id PartitionID, deletion *SoftDelete) *Result {
 }
 
 // drop removes partition id and leaves a tombstone. It leaves one even if there was no partition, because a late
-// KindConfigure may create one.
+// KindConfigure could otherwise create one.
 func (m *State) drop(id PartitionID) *Result {
 	if p := m.partitions[id]; p != nil {
 		p.releaseAllEntryMemory()

@@ -10,22 +10,25 @@ import (
 //	within a group, walk the messages in sequence order and deliver each that is visible; stop at the first that is not.
 //
 // So if the first message of a group is in flight, none of the group is delivered: the group is locked. And if a
-// consumer has received messages 1 to 3 and those of 1 and 2 time out, then 1 and 2 are delivered again, but 4 is not
-// while 3 is in flight.
+// consumer has received messages 1 to 3 and the visibility timeouts of 1 and 2 end, then 1 and 2 are delivered again,
+// but 4 is not while 3 is in flight.
 
-// messageGroup holds the messages of one message group of a FIFO queue's partition.
+// messageGroup holds the resident messages of one message group in a partition of a FIFO queue.
+//
+// Invariants between commands: seqs is ascending and not empty, and inReady is true exactly if the first message is
+// visible.
 type messageGroup struct {
 	name string
-	// seqs are the group's messages in order. It is never empty between commands.
+	// seqs are the sequence numbers of the group's messages.
 	seqs []uint64
-	// inReady says that partition.ready has the group at readyKey, because its first message is visible.
+	// inReady is true if partition.ready has an entry for the group. readyKey is the key of that entry.
 	inReady  bool
 	readyKey timeKey
 }
 
-// remove removes a message. Received and expired messages are among the first BatchMax messages of their group, because
-// no receive passes a message in flight. A move task takes one behind SkippedMax others at most. So it is cheap to move
-// the entries before seq. Messages that are folded are the last ones.
+// remove removes a message. Shifting the entries before seq is cheap: received and expired messages are among the first
+// BatchMax of their group, because a receive never skips a message in flight, and a move task skips at most SkippedMax.
+// Spilling removes messages from the end.
 func (g *messageGroup) remove(id PartitionID, seq uint64) {
 	if last := len(g.seqs) - 1; last >= 0 && g.seqs[last] == seq {
 		g.seqs = g.seqs[:last]
@@ -39,7 +42,7 @@ func (g *messageGroup) remove(id PartitionID, seq uint64) {
 	g.seqs = g.seqs[1:]
 }
 
-// insert puts a message in its place, which is nearly always the last one.
+// insert adds a message in sequence order, which is nearly always at the end.
 func (g *messageGroup) insert(seq uint64) {
 	if last := len(g.seqs) - 1; last < 0 || g.seqs[last] < seq {
 		g.seqs = append(g.seqs, seq)
@@ -65,8 +68,8 @@ func (p *partition) groupOf(seq uint64) *messageGroup {
 	return p.groups[m.content.group]
 }
 
-// reindexGroup brings ready up to date after a change to one of g's messages. If g's first message is visible, ready
-// has g at the place of that message. A group without messages is forgotten.
+// reindexGroup updates partition.ready after a change to one of g's messages. If g's first message is visible, ready
+// has that message's key for the group. An empty group is deleted.
 func (p *partition) reindexGroup(g *messageGroup) {
 	var at timeKey
 	visible := false
@@ -86,9 +89,9 @@ func (p *partition) reindexGroup(g *messageGroup) {
 	}
 }
 
-// takeFIFO returns up to room messages that a receive delivers next. It takes as many as possible of one group before
-// the next group, up to a message that o does not open. Behind one that a move task cannot move, it goes on. Groups
-// come in the order in which their first messages became visible.
+// takeFIFO selects up to limit messages for a receive. It takes as many as possible from one group before the next, and
+// leaves a group at the first message that the receiver cannot decrypt. A move task instead skips a message that it
+// cannot move. Groups are ordered by the time at which their first message became visible.
 func (p *partition) takeFIFO(limit int, filter *ReceiveFilter) []message {
 	var taken []message
 	p.ready.Ascend(func(at timeKey) bool {

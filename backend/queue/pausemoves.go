@@ -6,40 +6,41 @@ import (
 	"chasqui/node/msgpack"
 )
 
-// A backup captures the slots at different moments, while messages travel between them. Every such journey has two
-// steps: the destination stores the message, and then the origin removes it. If both steps came after the capture of
-// the destination and before that of the origin, the message would be in no capture. So one rule holds from before the
-// first capture until after the last: no origin removes what it has handed on.
+// A backup captures (snapshots) the slots at different moments, while messages travel between them. Every such transfer
+// has two steps: the destination stores the message, and then the origin removes it. If both steps came after the
+// capture of the destination and before the capture of the origin, the message would be in neither. So one rule holds
+// from before the first capture until after the last: no origin removes a message that it has transferred.
 //
-//	slot 1    withholds ------- captured ------------- goes on
-//	slot 2         withholds -------------- captured - goes on
+//	slot 1    pauses ---------- captured ------------- resumes
+//	slot 2         pauses ----------------- captured - resumes
 //
-// A message can then be in two captures, and the backup keeps one of them:
+// A message can then be in two captures, and the backup keeps one copy:
 //
-//	journey                             what waits              what shows that both are one message
-//	to or from a dead-letter queue      transfer and settle     the number of its move (redrive.go)
-//	from a subscription to its queue    delete                  the beginning of its id (ForwardedIDPrefix)
-//	with a partition that migrates      freeze and leave        the id of the partition (Content)
-//	from a source                       nothing                 the ids that the queue remembers (fetch.go)
+//	transfer                            what is paused                 how the duplicate is detected
+//	to or from a dead-letter queue      KindTransfer, KindFinishMoves  the move number (redrive.go)
+//	from a subscription to its queue    KindDelete                     the prefix of the ID (ForwardedIDPrefix)
+//	with a migrating partition          the steps Freeze and Discard   the partition's ID (CapturedPartition)
+//	from an external source             nothing                        the IDs that the queue remembers (fetch.go)
 //
-// A source is in no backup, and returns a message until it is deleted there.
+// An external source is not part of a backup. It returns a message until the message is deleted there.
 //
-// The slot refuses to be captured after its time is over, or if another backup has taken the place of this one.
+// A slot rejects a capture if the pause has expired, or if another backup has replaced it. Test scripts, logs and
+// package feature call the pause "withhold".
 
-// PauseMovesMsMax bounds how long a slot withholds moves if nobody ends that.
+// PauseMovesMsMax bounds a pause, in case the backup never ends it.
 const PauseMovesMsMax = 60 * 1000
 
-// PauseMoves is a command by which a backup lets moves between queues rest. It is about the whole slot.
+// PauseMoves is the command with which a backup pauses moves between queues. It applies to the whole slot.
 type PauseMoves struct {
-	// Backup is a random number that the backup has drawn. It is not 0.
+	// Backup is the backup's random ID. It is not 0.
 	Backup uint64
-	// ForMs is for how long moves rest, at most PauseMovesMsMax. 0 ends it, if they rest for this backup.
+	// ForMs is the duration of the pause, at most PauseMovesMsMax. 0 ends the pause, if it belongs to this backup.
 	ForMs int64
-	// All says that subscriptions and migrations wait too. Programs from before feature.WithholdAll do not set it.
+	// All also pauses subscriptions and migrations. Releases before feature.WithholdAll do not set it.
 	All bool
 }
 
-// movePause says for which backup moves rest, and until when. It is zero if none rest.
+// movePause records which backup has paused moves, and until when. It is zero if moves are not paused.
 type movePause struct {
 	backup  uint64
 	untilMs int64
@@ -56,7 +57,7 @@ func (m *State) pauseMoves(c *PauseMoves) *Result {
 	return &Result{}
 }
 
-// MovesPaused reports whether moves rest.
+// MovesPaused reports whether a backup has paused moves.
 func (m *State) MovesPaused() bool { return m.movePause.backup != 0 }
 
 // blockedByBackup reports whether a command has to wait until a backup has captured the slots.
@@ -70,17 +71,18 @@ func (m *State) blockedByBackup(c *Command) bool {
 		return m.movePause.all && p != nil && p.settings.BelongsToTopic
 	case KindMigrate:
 		return m.movePause.all && (c.Migrate.Step == Freeze || c.Migrate.Step == Discard)
-	case KindImport: // a partition that comes back takes the place of the copy that it has left here
+	case KindImport: // a partition that migrates back would replace the copy that it has left here
 		migrating := m.migrants[c.Partition]
 		return m.movePause.all && migrating != nil && migrating.migration < c.Import.Migration
 	}
 	return c.Kind == KindTransfer || c.Kind == KindFinishMoves
 }
 
-// ForwardedPrefix is the beginning of a message's id. The rest is random.
+// ForwardedPrefix is the deterministic prefix of a forwarded message's ID. The rest of the ID is random.
 type ForwardedPrefix [11]byte
 
-// ForwardedIDPrefix returns the beginning of the id that a message of a subscription gets in the subscriber's queue.
+// ForwardedIDPrefix returns the prefix of the ID that a message gets when a topic's subscription forwards it to the
+// subscriber's queue.
 func ForwardedIDPrefix(subscription string, message [16]byte) ForwardedPrefix {
 	sum := sha256.Sum256(append(message[:], subscription...))
 	sum[6], sum[8] = sum[6]&0x0f|0x40, sum[8]&0x3f|0x80 // as in all UUIDs of version 4

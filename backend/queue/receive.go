@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// executeReceive is the effect of KindReceive.
+// executeReceive handles KindReceive. A reader of a message log first loads its next messages from the log.
 func (p *partition) executeReceive(c *Command) *Result {
 	if p.settings.Flow.Paused {
 		return &Result{}
@@ -16,8 +16,8 @@ func (p *partition) executeReceive(c *Command) *Result {
 	return result
 }
 
-// receive delivers up to r.Max visible messages and puts them in flight for r.VisibilityMs. It is no error if there
-// are none.
+// receive delivers up to r.Max visible messages and puts them in flight for r.VisibilityMs. An empty result is not an
+// error.
 func (p *partition) receive(r *Receive) *Result {
 	if p.settings.FIFO {
 		return p.receiveFIFO(r)
@@ -50,7 +50,8 @@ func (p *partition) receiveLimit(r *Receive) int {
 	return max(0, min(r.Max, InFlightMax-p.fairness.inFlight, p.deliveryAllowance(p.advancedMs)))
 }
 
-// takeStandard returns up to room visible messages that o takes, in the order of their turns, unless a tenant is noisy.
+// takeStandard selects up to limit visible messages of a standard queue that the filter accepts, in queue order.
+// Messages of noisy tenants come last (fair.go).
 func (p *partition) takeStandard(limit int, filter *ReceiveFilter) []message {
 	if len(p.tenants) > 0 {
 		return p.takeFair(limit, filter)
@@ -68,9 +69,9 @@ func (p *partition) takeStandard(limit int, filter *ReceiveFilter) []message {
 	return taken
 }
 
-// deliver counts one more receive of each message and hides it for visibilityMs. A message that is delivered at most
-// once is removed instead. All messages of a result are chosen before any of them is delivered, so even a timeout of
-// 0 does not deliver a message twice in one result.
+// deliver increments the receive count of each message and hides it for visibilityMs. With at-most-once delivery it
+// removes the message instead. All messages are selected before any is delivered, so even a timeout of 0 does not put a
+// message into one result twice.
 func (p *partition) deliver(taken []message, visibilityMs int64) *Result {
 	if len(taken) == 0 {
 		return &Result{}
@@ -97,27 +98,30 @@ func (p *partition) deliver(taken []message, visibilityMs int64) *Result {
 	return result
 }
 
-// Frontends seal messages, and name with each receive the data keys that they can open messages with. A message under
-// another key is not delivered, counted, removed or set aside, because nobody could read it. A standard queue passes
-// over it, and a FIFO queue stops the message's group there. The answer names the keys, so that the frontend can ask
-// for them and try again.
+// Frontends encrypt messages, and each receive lists the IDs of the data keys (encryption keys) that its frontend has.
+// A message under another key is not delivered, counted, removed or dead-lettered, because the frontend could not
+// decrypt it. A standard queue skips it, and a FIFO queue blocks the message's group there. The result lists the
+// missing keys, so that the frontend can fetch them and retry.
 //
-// If more than SkippedMax such messages come first, those behind them wait too. Otherwise every receive would walk
-// through a long backlog while a key management service is away.
+// A receive skips at most SkippedMax messages, so the messages behind these wait too. Otherwise every receive would
+// scan a long backlog while the key management service is down.
 
-// ReceiveFilter says which messages a receiver can open, and notes those that it cannot. A nil Opener opens all.
+// ReceiveFilter accepts the messages that a receiver can decrypt, and records the keys that it lacks. A nil
+// ReceiveFilter accepts all messages.
 type ReceiveFilter struct {
 	keys []uint64
-	// task is a move task that takes messages instead of a receiver. It passes over those that it cannot move (task.go).
+	// task is set if the filter selects messages for a move task instead of a receiver. It then skips the messages that
+	// the task cannot move (task.go).
 	task    *TaskState
 	skipped int
-	// MissingKeys has the data keys of messages that it could not open, at most KeysMax.
+	// MissingKeys has the data keys of skipped messages, at most KeysMax.
 	MissingKeys []uint64
 }
 
+// plaintextOnly has only key 0, which stands for unencrypted messages.
 var plaintextOnly = []uint64{0}
 
-// Filter returns what opens messages for the receiver.
+// Filter returns the filter for the receiver's keys.
 func (r *Receive) Filter() *ReceiveFilter {
 	if len(r.Keys) == 0 {
 		return &ReceiveFilter{keys: plaintextOnly}
@@ -125,7 +129,7 @@ func (r *Receive) Filter() *ReceiveFilter {
 	return &ReceiveFilter{keys: r.Keys}
 }
 
-// CanDecrypt reports whether the receiver can open a message that is sealed with a data key.
+// CanDecrypt reports whether the receiver has a data key. If not, it counts a skipped message and records the key.
 func (filter *ReceiveFilter) CanDecrypt(dataKey uint64) bool {
 	if filter == nil || slices.Contains(filter.keys, dataKey) {
 		return true
@@ -137,7 +141,7 @@ func (filter *ReceiveFilter) CanDecrypt(dataKey uint64) bool {
 	return false
 }
 
-// accepts reports whether the receiver can open a message, or the task can move it.
+// accepts reports whether the receiver can decrypt a message, or the task can move it.
 func (filter *ReceiveFilter) accepts(m *message) bool {
 	if filter == nil || filter.task == nil {
 		return filter.CanDecrypt(m.content.dataKey)
@@ -147,7 +151,7 @@ func (filter *ReceiveFilter) accepts(m *message) bool {
 	return ok
 }
 
-// acceptsAt is takes for the message that an index names.
+// acceptsAt reports whether the filter accepts the message with an index key.
 func (p *partition) acceptsAt(filter *ReceiveFilter, at timeKey) bool {
 	if filter == nil {
 		return true
@@ -156,18 +160,18 @@ func (p *partition) acceptsAt(filter *ReceiveFilter, at timeKey) bool {
 	return filter.accepts(&m)
 }
 
-// ScanLimitReached reports whether so many messages have been passed over that the search must end.
+// ScanLimitReached reports whether so many messages have been skipped that the scan must end.
 func (filter *ReceiveFilter) ScanLimitReached() bool {
 	return filter != nil && filter.skipped >= SkippedMax
 }
 
-// AnyReceipt as the receive of a Handle deletes a message whoever has received it before. It is for people who look at
-// messages without receiving them. While a consumer works on the message, or it moves to another queue, or may be in a
-// run, the answer is HandleExpired.
+// AnyReceipt in Handle.Receive deletes a message regardless of its receive count. Operators use it for messages that
+// they have inspected without receiving them. The delete returns HandleExpired if the message is in flight, is marked
+// for a move, or may be spilled.
 const AnyReceipt = math.MaxUint32
 
 // delete deletes the messages that the handles name. The result has one code for each handle: OK, also if the message
-// is already gone, HandleExpired, BadCommand if the handle was never given out, or Elsewhere if the message may be in a
+// is already gone, HandleExpired, BadCommand if the handle was never issued, or Misrouted if the message may be in a
 // partition that was split from this one.
 func (p *partition) delete(handles []Handle) *Result {
 	result := &Result{Codes: make([]Code, len(handles))}
@@ -181,13 +185,14 @@ func (p *partition) delete(handles []Handle) *Result {
 	return result
 }
 
-// deleteOne deletes m, if ok says that the partition has a message with the number of the handle.
+// deleteOne deletes m. ok is false if no resident message has the handle's sequence number.
 func (p *partition) deleteOne(handle Handle, m message, ok bool) Code {
+	// An operator's handle is AnyReceipt, or has inSegmentBit if the message was spilled when it was inspected.
 	anyReceive := handle.Receive >= inSegmentBit
 	switch {
 	case !ok && anyReceive && (p.spilled != nil || handle.Seq > p.lastSeq):
 		return HandleExpired
-	case !ok && handle.Seq <= p.splitSeq:
+	case !ok && handle.Seq <= p.splitSeq: // the message is older than the latest split
 		return Misrouted
 	case !ok:
 		return OK
@@ -214,7 +219,7 @@ func (p *partition) deleteOne(handle Handle, m message, ok bool) Code {
 func (h Handle) issuedFor(m *message) bool { return h.Receive >= 1 && h.Receive <= m.receives }
 
 // changeVisibility sets new deadlines. The result has one code for each change: OK, NotInFlight, HandleExpired,
-// VisibilityTooLong, BadCommand if the handle was never given out, or Elsewhere as for a delete.
+// VisibilityTooLong, BadCommand if the handle was never issued, or Misrouted as for a delete.
 func (p *partition) changeVisibility(changes []VisibilityChange) *Result {
 	result := &Result{Codes: make([]Code, len(changes))}
 	for i := range changes {
@@ -225,18 +230,18 @@ func (p *partition) changeVisibility(changes []VisibilityChange) *Result {
 	return result
 }
 
-// changeOne sets one deadline, counted from now. It may hide a message that has become visible again, if nobody has
-// received the message since.
+// changeOne sets one deadline, counted from now. It may hide a message that has become visible again, if no consumer
+// has received the message since.
 //
 // On a standard queue an old handle changes the current timeout, even if another consumer has the message
-// (docs/sqs-behaviour.md#changemessagevisibility). A queue that delivers exactly once refuses old handles. Otherwise
+// (docs/sqs-behaviour.md#changemessagevisibility). A queue that delivers exactly once rejects old handles. Otherwise
 // a consumer that has lost the message could make it visible while another consumer works on it.
 func (p *partition) changeOne(change *VisibilityChange) Code {
 	m, ok := p.get(change.Seq)
 	switch {
 	case !ok && change.Seq <= p.splitSeq:
 		return Misrouted
-	case !ok || m.move != 0:
+	case !ok || m.move != 0: // deleted, or marked for a move
 		return NotInFlight
 	case !change.issuedFor(&m):
 		return BadCommand

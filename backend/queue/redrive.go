@@ -8,34 +8,34 @@ import (
 	"chasqui/node/level/feature"
 )
 
-// A message that would be received more often than its queue allows moves to another queue, the dead-letter queue.
-// The partition there may be in another slot, so one log entry cannot change both partitions. A move therefore has
-// three steps, each a log entry. If anything fails between them, the message is still in exactly one of the two
-// queues:
+// A message that would be received more often than its queue allows moves to the dead-letter queue. The target
+// partition may be in another slot, so one log entry cannot change both partitions. A move therefore has three steps,
+// each a log entry. If anything fails between them, the message is still in exactly one of the two queues:
 //
-//	source partition                        target partition
+//	origin partition                        target partition
 //
-//	1. a receive sets the message aside:
-//	   it gets a move number, and is not
-//	   delivered or counted any more
-//	                                        2. a transfer stores it, and remembers the
-//	                                           origin's move number; transfers of that
-//	                                           number or less store nothing
-//	3. a settle removes it
+//	1. a receive marks the message for a
+//	   move: it gets a move number, and is
+//	   not delivered or counted any more
+//	                                        2. KindTransfer stores it, and remembers the
+//	                                           origin's move number; later transfers with
+//	                                           that number or a lower one store nothing
+//	3. KindFinishMoves removes it
 //
-// The leader of the source's slot does steps 2 and 3 (slot/redrive.go) in the order of the numbers. It begins the
-// next move only after the target has acknowledged the one before. So a target needs to remember only one number for
-// each origin. A new leader may start again from the first move that is not settled, and the target recognises a late
-// transfer from an old leader.
+// The leader of the origin's slot drives steps 2 and 3 (slot/redrive.go) in the order of the numbers. It begins the
+// next move only after the target has acknowledged the previous one. So a target needs to remember only one number for
+// each origin. A new leader may restart at the first unfinished move, and the target recognises a late transfer from an
+// old leader.
 //
-// If the target queue has been deleted, with any copy that it had, the settle gives the message back to the source.
-// There is one exception: the target is deleted just between steps 2 and 3, the source's leader changes in between,
-// and the target is restored later. It then still has its copy, and the message is in both queues. That is better
-// than losing it.
+// If the target queue has been deleted, with any copy that it had, step 3 cancels the move, and the message stays in
+// the origin. There is one exception: the target is deleted just between steps 2 and 3, the origin's leader changes in
+// between, and the target is restored later. It then still has its copy, and the message is in both queues. That is
+// better than losing it.
 
-// A receiver can decide itself which messages have failed (feature.ExplicitFailures). A frontend that gives messages to
-// a queue elsewhere does so, because its own death, or an outage there, must not make a dead letter that the next
-// messages overtake. It receives with Receive.NoRedrive, and sets VisibilityChange.Failed.
+// A receiver can decide itself which messages have failed (feature.ExplicitFailures). It receives with
+// Receive.NoRedrive, and sets VisibilityChange.Failed. A frontend does so when it forwards messages to a queue in
+// another system. Otherwise a crash of the frontend or an outage of that system would dead-letter a valid message, and
+// later messages would overtake it.
 
 // Redrive says when messages of a queue move to its dead-letter queue. With the zero value they never do.
 type Redrive struct {
@@ -47,12 +47,12 @@ type Redrive struct {
 	SourceARN string
 }
 
-// Target names a queue that messages move to. If the queue is deleted and created again under the same name, messages
-// move to the new one, but none goes back there that came from the old one (PendingMove.ArrivedMs). Deleting the old
-// queue deleted every copy in it, except in the rare case described above.
+// Target names a queue that messages move to. If the queue is deleted and recreated under the same name, messages move
+// to the new queue. But a message that came from the old queue is not redriven to the new one (PendingMove.ArrivedMs).
+// Deleting the old queue deleted every copy in it, except in the rare case described above.
 type Target struct{ Account, Name string }
 
-// move is one message that is set aside. Moves are carried out in the order of their numbers.
+// move is the pending move of one message. Moves are executed in the order of their numbers.
 type move struct {
 	number, seq uint64
 	target      Target
@@ -63,7 +63,7 @@ type move struct {
 
 func compareMoves(a, b *move) int { return cmp.Compare(a.number, b.number) }
 
-// PendingMove is a message that is set aside, ready for its transfer.
+// PendingMove is a message that is marked for a move, ready for its transfer.
 type PendingMove struct {
 	Partition PartitionID
 	Target    Target
@@ -72,12 +72,12 @@ type PendingMove struct {
 	ArrivedMs int64
 }
 
-// deliverable returns the messages that a receive delivers. It calls take, which returns visible messages, and sets
-// aside those that have been received too often. Others of their group may then take their place, so it calls take
-// again until none has to move.
+// deliverable returns the messages that a receive delivers, and the moves that it has started. It calls take, which
+// selects visible messages, and dead-letters those that have been received too often. Other messages may then become
+// eligible, so it calls take again until none has to move.
 //
-// One receive sets aside OutgoingMax messages or a few more, because a queue full of them must not hold up the log.
-// It then delivers fewer messages than there are, as SQS may.
+// One receive starts OutgoingMax moves or a few more, because a queue full of failed messages must not stall the raft
+// log. The receive then delivers fewer messages than are available, as SQS may.
 func (p *partition) deliverable(r *Receive, take func() []message) (selected []message, started []StartedMove) {
 	if r.NoRedrive {
 		return take(), nil
@@ -120,7 +120,7 @@ func (p *partition) receivesExhausted(m *message) bool {
 	return maxReceives > 0 && m.receives >= maxReceives
 }
 
-// startMove begins the move of a visible message.
+// startMove marks a visible message for a move, and removes it from the indexes.
 func (p *partition) startMove(m message, number uint64, target Target, sourceARN string) {
 	if m.hidden(p.advancedMs) || m.move != 0 || number <= p.lastMove {
 		panic(fmt.Sprintf("partition %v: message %d, visible since %d, move %d, set aside as %d at %d (last move %d)",
@@ -139,7 +139,7 @@ func (p *partition) startMove(m message, number uint64, target Target, sourceARN
 	p.removeFromGroup(&m)
 }
 
-// cancelMove cancels the move of a message. The message is visible again, in its old place.
+// cancelMove cancels the move of a message. The message is visible again, at its old position.
 func (p *partition) cancelMove(m message) {
 	p.moves.Delete(move{number: m.move})
 	changed := m
@@ -152,16 +152,16 @@ func (p *partition) cancelMove(m message) {
 	p.index(changed)
 }
 
-// FinishMoves ends the moves up to a number.
+// FinishMoves is the command that completes all moves up to a number.
 type FinishMoves struct {
-	// Through is the number of the last move that has ended.
+	// Through is the number of the last move to complete.
 	Through uint64
-	// Cancelled says that nothing was transferred because the target queue does not exist. The messages are then given
-	// back.
+	// Cancelled says that nothing was transferred because the target queue does not exist. The messages then become
+	// visible again.
 	Cancelled bool
 }
 
-// executeFinishMoves is the effect of KindFinishMoves.
+// executeFinishMoves handles KindFinishMoves.
 func (m *State) executeFinishMoves(p *partition, c *Command) *Result {
 	p.finishMoves(c.FinishMoves)
 	if !c.Legacy {
@@ -183,7 +183,7 @@ func (p *partition) finishMoves(s *FinishMoves) {
 			p.remove(m)
 		}
 		switch {
-		case first.sourceARN != "":
+		case first.sourceARN != "": // a dead letter, which belongs to no move task
 		case s.Cancelled:
 			p.failTaskOnMissingTarget()
 		default:
@@ -210,7 +210,7 @@ func (p *partition) pendingMoves(limit int) []PendingMove {
 	return list
 }
 
-// toMoved returns the message as a move brings it to another queue.
+// toMoved returns the message in the form in which a move transfers it.
 func (m *message) toMoved(by *move) Moved {
 	attributes, system := m.content.encodedAttributes()
 	moved := Moved{
@@ -224,7 +224,7 @@ func (m *message) toMoved(by *move) Moved {
 	if by.sourceARN != "" {
 		moved.SentMs, moved.Receives, moved.SourceARN = m.originalSentMs(), m.earlierReceives()+m.receives, by.sourceARN
 		if m.content.origin != nil && m.content.origin.sourceARN == "" && m.sentMs-moved.SentMs > DelayMsMax {
-			moved.SentMs = m.sentMs // its retention goes on there, and began when it was due
+			moved.SentMs = m.sentMs // it was deferred: its retention began when it was due, and continues there
 		}
 	}
 	return moved

@@ -10,43 +10,42 @@ import (
 	"chasqui/node/msgpack"
 )
 
-// A schedule is a message that waits for its time like others with a long delay (deferred.go), but again and again.
-// When it is due, one log entry stores a copy of it and takes the schedule to its next time:
+// A schedule is a recurring message, like a cron job. It is stored as a deferred message (deferred.go). When it is due
+// it fires: one log entry enqueues a copy of it and advances the schedule to its next time:
 //
 //	leader: the next time after 3:00 is tomorrow at 3:00
-//	->  KindSchedule  ->  all replicas: a copy is stored, the message waits until then
+//	->  KindSchedule  ->  all replicas: enqueue a copy, and defer the schedule until then
 //
-// Only the leader computes times, because hosts may know different rules of summer time. If another command comes first
-// when a schedule is due, that one stores the copy, and the schedule rests until the leader says when to go on. The id
-// of a copy follows from its time.
+// Only the leader computes times, because hosts may have different rules for daylight saving time. If another command
+// reaches the partition first when a schedule is due, that command enqueues the copy, and the schedule is parked until
+// the leader provides the next time. The ID of a copy is derived from its due time.
 
 const (
-	// SchedulesMax bounds the schedules of a queue. One more is answered OverLimit.
+	// SchedulesMax bounds the schedules of a queue. Adding one more returns OverLimit.
 	SchedulesMax = 1000
-	// parkedDelayMs is how far a schedule is set back that does not know its next time. No schedule has such a delay
-	// otherwise.
+	// parkedDelayMs is the delay of a parked schedule, whose next time is not known yet. No other schedule has this delay.
 	parkedDelayMs = LongDelayMsMax
 )
 
-// schedule says that a message is sent again and again.
+// schedule marks the message with sequence number seq as recurring.
 type schedule struct {
 	seq uint64
-	// rule is Send.Schedule.
+	// rule is Send.Schedule: a line with the schedule's name, and a line with a time zone and a cron expression.
 	rule string
-	// firedMs is the time of the latest copy while the next one is not known, else 0.
+	// firedMs is the due time of the latest copy while the schedule is parked, and 0 otherwise.
 	firedMs int64
 }
 
-// AdvanceSchedule is a command that takes a schedule on to its next time.
+// AdvanceSchedule is the command that sets the next time of a schedule.
 type AdvanceSchedule struct {
 	// Seq is the sequence number of its message.
 	Seq uint64
-	// AfterMs is the time that is over, and NextMs the next one. If the schedule waits for another time than AfterMs,
-	// the command does nothing.
+	// AfterMs is the due time that has passed, and NextMs the next one. The command does nothing unless the schedule has
+	// fired for AfterMs.
 	AfterMs, NextMs int64
 }
 
-// DueSchedule is a schedule that waits for its next time.
+// DueSchedule is a schedule for which the leader must compute the next time.
 type DueSchedule struct {
 	Partition PartitionID
 	Seq       uint64
@@ -54,8 +53,7 @@ type DueSchedule struct {
 	AfterMs   int64
 }
 
-// startSchedule stores a message that is sent again and again. It takes the place of the one whose rule is equal up to
-// the first line.
+// startSchedule stores a recurring message. It replaces a schedule with the same name.
 func (p *partition) startSchedule(s *Send, c *content) Sent {
 	if p.settings.exactlyOnce() || p.log != nil {
 		return Sent{MessageID: s.MessageID, Code: BadCommand}
@@ -70,7 +68,8 @@ func (p *partition) startSchedule(s *Send, c *content) Sent {
 	}
 	m := p.newMessage(c, s.DelayMs)
 	m.seq |= deferredSeqBit
-	// All times are whole seconds. If the clock of the sender were a little ahead, this one would come twice.
+	// Due times are whole seconds. Without rounding, the first one would fire twice if the sender's clock were a little
+	// ahead.
 	m.visibleAtMs = max((m.visibleAtMs+500)/1000*1000, p.advancedMs+1)
 	added := schedule{seq: m.seq, rule: s.Schedule}
 	if s.DelayMs == parkedDelayMs { // it comes from a backup, and its next time is not known
@@ -86,7 +85,7 @@ func scheduleName(rule string) string {
 	return name
 }
 
-// scheduleOf returns the place of a message's schedule among those of its partition, or -1.
+// scheduleOf returns the index of a message's schedule in schedules, or -1.
 func scheduleOf(schedules []schedule, seq uint64) int {
 	at, ok := slices.BinarySearchFunc(
 		schedules, seq, func(s schedule, seq uint64) int { return cmp.Compare(s.seq, seq) },
@@ -97,7 +96,7 @@ func scheduleOf(schedules []schedule, seq uint64) int {
 	return at
 }
 
-// fireSchedule lets a schedule that is due rest, and gives its copy c an id.
+// fireSchedule parks a schedule that is due, and derives the message ID of its copy c. The caller enqueues the copy.
 func (p *partition) fireSchedule(at int, m message, c *content) {
 	p.schedules = slices.Clone(p.schedules)
 	p.schedules[at].firedMs = m.visibleAtMs
@@ -114,7 +113,7 @@ func (p *partition) fireSchedule(at int, m message, c *content) {
 	p.index(parked)
 }
 
-// advanceSchedule takes a schedule to its next time.
+// advanceSchedule sets the next time of a parked schedule.
 func (p *partition) advanceSchedule(c *AdvanceSchedule) {
 	at := scheduleOf(p.schedules, c.Seq)
 	if at < 0 || p.schedules[at].firedMs != c.AfterMs {
@@ -128,7 +127,7 @@ func (p *partition) advanceSchedule(c *AdvanceSchedule) {
 	p.update(m, next)
 }
 
-// DueSchedules returns the schedules that must go on at nowMs.
+// DueSchedules returns the schedules that are due or parked at nowMs.
 func (m *State) DueSchedules(nowMs int64) (due []DueSchedule) {
 	for _, id := range slices.SortedFunc(maps.Keys(m.scheduled), PartitionID.Compare) {
 		p := m.partitions[id]

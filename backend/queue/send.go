@@ -2,7 +2,7 @@ package queue
 
 import "strings"
 
-// executeSend is the effect of KindSend. A consumer group gets messages only through its log.
+// executeSend handles KindSend. A reader of a message log gets messages only from the log, so it rejects sends.
 func (p *partition) executeSend(c *Command) *Result {
 	if p.log != nil && !p.ownsLog() {
 		return &Result{Code: BadCommand}
@@ -24,17 +24,20 @@ func (p *partition) send(sends []Send) *Result {
 	return result
 }
 
-// exactlyOnce reports whether sends are deduplicated and outdated handles refused.
+// exactlyOnce reports whether the queue deduplicates sends and rejects outdated receipt handles.
 func (s *Settings) exactlyOnce() bool { return s.FIFO || s.Delivery == ExactlyOnce }
 
-// ownsLog reports whether the partition is one of the log's own queue.
+// ownsLog reports whether producers append to a message log through this partition. The log's other partitions only
+// read it.
 func (p *partition) ownsLog() bool { return p.log != nil && p.log.id == p.id }
 
-// store gives the message a sequence number, and stores it with its content at c. The message is visible, or delayed if
-// it has a delay.
+// store assigns the message a sequence number and stores it. c is the memory for its content. The message is visible at
+// once unless it has a delay.
 func (p *partition) store(s *Send, c *content) Sent {
 	delayMs, longestMs := s.DelayMs, max(DelayMsMax, p.settings.Flow.MaxDelayMs)
 	if p.settings.FIFO {
+		// While a FIFO queue imports from an external source, new messages wait for the older ones that are still there.
+		// SourceWaitMs is the delay that marks such a message (sourcewait.go).
 		longestMs = SourceWaitMs
 		if len(p.sourceWaiters.groups[s.Group]) > 0 {
 			delayMs = SourceWaitMs
@@ -56,7 +59,8 @@ func (p *partition) store(s *Send, c *content) Sent {
 	return Sent{MessageID: s.MessageID, Seq: m.seq}
 }
 
-// newMessage returns a message that comes now.
+// newMessage returns a message with the next sequence number, sent at the partition's current time. If the queue allows
+// long delays, a delayed message is deferred (deferred.go). So is a message that waits for an external source.
 func (p *partition) newMessage(c *content, delayMs int64) message {
 	p.lastSeq++
 	m := message{seq: p.lastSeq, sentMs: p.advancedMs, visibleAtMs: p.advancedMs + delayMs, content: c}
@@ -66,8 +70,8 @@ func (p *partition) newMessage(c *content, delayMs int64) message {
 	return m
 }
 
-// internSender returns senderID, as the same string for consecutive messages of one sender. Nearly all messages of a
-// queue have the same sender.
+// internSender returns a string equal to senderID that consecutive messages of one sender share. Nearly all messages of
+// a queue have the same sender.
 func (p *partition) internSender(senderID string) string {
 	if senderID != p.lastSender {
 		p.lastSender = strings.Clone(senderID)
@@ -93,6 +97,8 @@ func (p *partition) storeOnce(s *Send, c *content) Sent {
 	if s.DedupID == "" || p.settings.FIFO && s.Group == "" {
 		return Sent{MessageID: s.MessageID, Code: BadCommand}
 	}
+	// An encrypted message has a hashed DedupID. PlaintextDedupID matches a first attempt from before encryption was
+	// turned on.
 	for _, id := range [...]string{s.DedupID, s.PlaintextDedupID} {
 		if id == "" {
 			continue

@@ -9,25 +9,30 @@ import (
 	"chasqui/node/level/feature"
 )
 
-// A client that gets no answer does not know whether its command was applied, so it sends the command again. The
-// state machine remembers its answers, so that the message is not sent or received twice. This is RIFL (Lee et al.,
-// SOSP 2015), which the raft dissertation describes in section 6.3. The client numbers its commands, and says with
-// each one what is the lowest number whose answer it still awaits.
+// session is what a slot remembers of one client process, in order to execute each of its commands at most once.
 //
-//	                 LowWater                    Seq
-//	...  stale  ...  |  kept  kept   -   kept  |  new command
-//	   never again   |  repeated: answered     |  executed, result kept
+// A client that gets no response does not know whether its command was applied, so it retries. The session caches
+// results, so that a retry does not send or receive a message twice. This is RIFL (Lee et al., SOSP 2015), which the
+// raft dissertation describes in section 6.3. The client numbers its commands (Seq), and sends with each the lowest
+// number whose response it still awaits (LowWater).
 //
-// Commands may arrive in any order, because a client has many under way at once. That is the gap in the picture.
+//	                 LowWater                        Seq
+//	...  stale  ...  |  cached  cached   -   cached  |  new command
+//	    rejected     |  a retry gets the result      |  executed, result cached
+//
+// Commands may arrive in any order, because a client has many in flight at once. That is the gap in the picture.
+//
+// Invariants: lowWater never decreases, and results has no entry below it. Each command from lowWater on that was
+// executed has an entry, unless it is read-only.
 type session struct {
 	// lowWater is the greatest LowWater seen. No command below it is executed.
 	lowWater uint64
-	// lastMs is the replicated time of the latest command. The session is forgotten SessionIdleMs later.
+	// lastMs is the replicated time of the latest command. The session expires SessionIdleMs later.
 	lastMs int64
-	// results has the results that are remembered, by the Seq of their commands. New ones are nearly always added at the
-	// end, and old ones are removed from the beginning.
+	// results caches results by the Seq of their commands. New ones are nearly always added at the end, and old ones are
+	// removed from the beginning.
 	results *sorted.Set[cachedResult]
-	// removedBytes is the size of the messages that only kept has.
+	// removedBytes is the sum of cachedResult.removedBytes over results.
 	removedBytes int64
 }
 
@@ -43,8 +48,8 @@ type cachedResult struct {
 	// delivered has the handles of the messages that a receive delivered. The messages themselves are in the
 	// partition, so their bodies are not kept twice.
 	delivered []Handle
-	// removed has the messages of a receive that removed them. They are stored nowhere else. The client's next command
-	// says that it has the answer, so there are only as many as the client has receives under way.
+	// removed has the messages of an at-most-once receive, which are stored nowhere else. The client's next command
+	// acknowledges the response, so only receives that are in flight have such an entry.
 	removed []Message
 }
 
@@ -80,8 +85,8 @@ func (m *State) executeOnce(c *Command) *Result {
 	return result
 }
 
-// Rejected reports whether the code means that the command was refused before it was executed. The session does not
-// keep such an answer. The client may send the same Seq again, and the command is then executed at most once.
+// Rejected reports whether the code means that the command was not executed. The session does not cache such a result.
+// The client may retry with the same Seq, and the command is then executed at most once.
 func (c Code) Rejected() bool {
 	switch c {
 	case NeedSettings, StaleSettings, StaleSession, Overloaded, BadCommand, Misrouted, MovesPaused:
@@ -117,10 +122,10 @@ func (t sessionTable) getOrCreate(id uint64, nowMs int64) *session {
 	return s
 }
 
-// expired reports whether the session's time is over at nowMs.
+// expired reports whether the session has been idle for SessionIdleMs at nowMs.
 func (s *session) expired(nowMs int64) bool { return s.lastMs+SessionIdleMs <= nowMs }
 
-// sweep forgets every session whose time is over.
+// sweep removes all expired sessions.
 func (t sessionTable) sweep(nowMs int64) {
 	for id, s := range t {
 		if s.expired(nowMs) {
@@ -144,7 +149,7 @@ func (s *session) advanceLowWater(lowWater uint64) {
 	s.results.DeleteLessThan(cachedResult{seq: lowWater})
 }
 
-// removedBytes returns the size of the messages that only this result has.
+// removedBytes returns the size of the messages that are stored only in this result.
 func (r *cachedResult) removedBytes() (bytes int64) {
 	for i := range r.removed {
 		bytes += r.removed[i].size()
@@ -152,13 +157,13 @@ func (r *cachedResult) removedBytes() (bytes int64) {
 	return bytes
 }
 
-// cacheableResult returns what the session keeps of the result of c.
+// cacheableResult returns the part of the result of c that the session caches.
 func (m *State) cacheableResult(c *Command, result *Result) cachedResult {
 	cached := cachedResult{seq: c.Seq, partition: c.Partition, code: result.Code, sent: result.Sent, codes: result.Codes}
 	if p := m.partitions[c.Partition]; p != nil && p.settings.Delivery == AtMostOnce {
 		cached.removed = slices.Clone(result.Messages)
 		for i := range cached.removed {
-			cached.removed[i].detach()
+			cached.removed[i].detach() // copies the bytes out of the raft entry's buffer
 		}
 	} else if len(result.Messages) > 0 {
 		cached.delivered = make([]Handle, len(result.Messages))
@@ -169,12 +174,13 @@ func (m *State) cacheableResult(c *Command, result *Result) cachedResult {
 	return cached
 }
 
-// migrationClockSkewMs is for how long messages must stay in flight so that a repeated receive can still have them
-// after their partition has gone to another slot. The clock there may be ahead.
+// migrationClockSkewMs is how much of its visibility timeout a message must have left for a retried receive to return
+// it after its partition has migrated. The clock of the new slot may be ahead.
 const migrationClockSkewMs = 5000
 
-// replayResult returns a kept result once more. It leaves out messages that have been deleted, received by another
-// consumer or set aside since, and those behind a message of their FIFO group that another consumer has received.
+// replayResult rebuilds the result for a retried command. It omits messages that have since been deleted, received by
+// another consumer or marked for a move. On a FIFO queue it also omits those that follow a message of their group which
+// another consumer has received.
 func (m *State) replayResult(cached *cachedResult) *Result {
 	result := &Result{Code: cached.code, Sent: cached.sent, Codes: cached.codes, Messages: cached.removed}
 	if len(cached.delivered) == 0 {
@@ -186,7 +192,7 @@ func (m *State) replayResult(cached *cachedResult) *Result {
 	} else if p, hiddenMs = m.migratingPartition(cached.partition), m.nowMs+migrationClockSkewMs; p == nil {
 		return result
 	}
-	var locked []string // groups
+	var locked []string // message groups of which another consumer has a message
 	for _, handle := range cached.delivered {
 		message, ok := m.findAcrossSplits(p, handle.Seq)
 		switch {

@@ -23,12 +23,13 @@ func (s *Server) slot(number uint16) (*slot.Slot, error) {
 	if slot := s.slots[number]; slot != nil {
 		return slot, nil
 	}
-	return nil, &rpc.RemoteError{Code: rpc.CodeNotLeader} // nothing is known here; the caller asks elsewhere
+	return nil, &rpc.RemoteError{Code: rpc.CodeNotLeader} // this host has no replica; the client tries another host
 }
 
-// execute has a slot carry out a command, if this host has room for what it brings.
+// execute handles MethodExecute: it submits a command to its slot, unless this host lacks the memory or disk space for
+// the command's messages.
 //
-// It runs on the goroutine that reads the connection. So it decodes no more than it must, and does not wait for the
+// It runs on the goroutine that reads the connection. So it decodes as little as possible, and does not wait for the
 // result.
 func (s *Server) execute(call *rpc.Call) {
 	began := s.host.Clock.Now()
@@ -37,13 +38,13 @@ func (s *Server) execute(call *rpc.Call) {
 		call.Fail(badRequest(err))
 		return
 	}
-	if peer := call.Peer(); peer != (rpc.Peer{}) {
+	if peer := call.Peer(); peer != (rpc.Peer{}) { // zero if the server does not authenticate its callers
 		if err := s.authorize(peer, &request); err != nil {
 			call.Fail(err)
 			return
 		}
 	}
-	if request.Leaderless {
+	if request.Leaderless { // any host serves such a queue, without raft (docs/replication-modes.md)
 		s.executeLeaderless(call, &request)
 		return
 	}
@@ -52,7 +53,7 @@ func (s *Server) execute(call *rpc.Call) {
 		call.Fail(err)
 		return
 	}
-	if !request.Retry { // otherwise it may be stored already, and its client must learn that
+	if !request.Retry { // a retry may have been executed already, and its client must get that result
 		if request.Kind == queue.KindReceive {
 			s.receive(call, target, &request, began)
 			return
@@ -70,7 +71,7 @@ func (s *Server) execute(call *rpc.Call) {
 	}
 }
 
-// throttled fails a call and returns true if the command is over the limit of its queue.
+// throttled fails a call and returns true if the command exceeds the rate limit of its queue.
 func (s *Server) throttled(call *rpc.Call, target *slot.Slot, request *backend.Execute) bool {
 	if request.Limit == nil || s.rateLimits.allow(request, target.Replica().IsLeader, s.host.Clock.Now()) {
 		return false
@@ -79,7 +80,7 @@ func (s *Server) throttled(call *rpc.Call, target *slot.Slot, request *backend.E
 	return true
 }
 
-// replicate puts a command into the slot's log, and answers the call with the result.
+// replicate submits a command to the slot's raft log, and replies with the result once the command is applied.
 func (s *Server) replicate(call *rpc.Call, target *slot.Slot, request *backend.Execute, began time.Time) {
 	target.Replica().Submit(replication.Operation{Data: request.Command, Deadline: call.Deadline(),
 		Done: func(applied any, err error) {
@@ -104,8 +105,8 @@ func (s *Server) replicate(call *rpc.Call, target *slot.Slot, request *backend.E
 		}})
 }
 
-// deleteSpilled answers a delete that has named messages on the disk once these are deleted. It returns false if there
-// are none.
+// deleteSpilled handles an operator's delete of delayed messages that are spilled to disk: it reloads and deletes them,
+// and then replies. It returns false if the delete refers to no such message.
 func (s *Server) deleteSpilled(call *rpc.Call, target *slot.Slot, request *backend.Execute, first *queue.Result) bool {
 	return target.DeleteSpilled(request.Command, first, func(result *queue.Result, err error) {
 		if err != nil {
@@ -116,12 +117,12 @@ func (s *Server) deleteSpilled(call *rpc.Call, target *slot.Slot, request *backe
 	})
 }
 
-// reloadTimeout is how long a receive waits for messages from the disk.
+// reloadTimeout is how long a receive waits for spilled messages to be reloaded from disk.
 const reloadTimeout = time.Second
 
-// receive has a slot carry out a receive. One that would find nothing is answered at once. One that would find messages
-// only on the disk waits until they are back in memory: many programs take the first empty answer for the end of the
-// queue.
+// receive executes a receive. If it would find nothing, the leader replies at once, without a log entry. If it would
+// find only spilled messages, it waits until they are reloaded, because many programs treat the first empty response as
+// the end of the queue.
 func (s *Server) receive(call *rpc.Call, target *slot.Slot, request *backend.Execute, began time.Time) {
 	c, err := request.Decode()
 	if err != nil {
@@ -144,18 +145,20 @@ func (s *Server) receive(call *rpc.Call, target *slot.Slot, request *backend.Exe
 	}
 }
 
-// replyToReceive answers a receive. One that has found nothing waits for messages that it has moved to other queues.
+// replyToReceive sends the result of a receive. An empty result first waits for the dead letters that the receive has
+// started to move, so that the client finds them in the dead-letter queue.
 func replyToReceive(call *rpc.Call, target *slot.Slot, request *backend.Execute, result *queue.Result) {
 	if len(result.Messages) > 0 {
-		// Hundreds of receives may be answered at the same moment, each with megabytes. The messages are in memory
-		// anyway, so their copies are made only when the connection has room.
+		// Hundreds of receives may complete at the same moment, each with megabytes. The messages are in memory anyway, so
+		// the reply is encoded only when the connection's send buffer has space.
 		call.ReplyWhenRoom(result.Encode)
-	} else if c, err := request.Decode(); err == nil { // or it would have failed before
+	} else if c, err := request.Decode(); err == nil { // always true: the command was decoded before
 		target.AfterMoves(c.Partition, func() { call.Reply(result.Encode()) })
 	}
 }
 
-// remoteError returns what the caller is told of an error, nil for none.
+// remoteError converts an error of the replica to an RPC error, with a hint at the current leader. It returns nil for
+// nil.
 func remoteError(slot *slot.Slot, err error) error {
 	if err == nil {
 		return nil
@@ -170,12 +173,12 @@ func badRequest(err error) error {
 const (
 	// slowAfter is how long a command may take before it is logged.
 	slowAfter = time.Second
-	// linesPerSecond bounds the log lines about commands. When a host fails, all its commands do.
+	// linesPerSecond limits the log lines about commands, because all commands fail at once when a host fails.
 	linesPerSecond = 100
 )
 
-// logCommand logs a command that failed here or took long, with the id that the client has of its request. err is nil
-// if the command was carried out. If another host leads the slot, nothing has gone wrong.
+// logCommand logs a command that failed or was slow, with the request ID that the client sees. err is nil if the
+// command was executed. It is not a failure if another host leads the slot.
 func (s *Server) logCommand(slot *slot.Slot, request *backend.Execute, began time.Time, err error) {
 	now := s.host.Clock.Now()
 	took := now.Sub(began)
@@ -200,7 +203,7 @@ func (s *Server) logCommand(slot *slot.Slot, request *backend.Execute, began tim
 	s.host.Log.Log(s.host.Tasks.Context(), level, "command", attributes...)
 }
 
-// authorize returns the answer to a command that its sender must not send, nil if it may.
+// authorize returns an error if the peer must not send the command.
 func (s *Server) authorize(peer rpc.Peer, request *backend.Execute) error {
 	switch {
 	case queue.KindOf(request.Command) != request.Kind:
@@ -215,10 +218,10 @@ func (s *Server) authorize(peer rpc.Peer, request *backend.Execute) error {
 	return nil
 }
 
-// mayExecute reports whether a caller may send a command of a kind. Backend hosts send messages that move to another
-// queue, settings, and parts of partitions that migrate. Nobody else sends such parts, and nobody at all sends
-// KindMigrate and KindGiveUp: the leader of the slot proposes them. Only operators make backups, and only frontends
-// count requests.
+// mayExecute reports whether a peer's role allows a kind of command. Backend hosts send only moved messages, settings,
+// and the data of migrating partitions (KindImport), and no other role sends the latter. No peer sends KindMigrate,
+// KindGiveUp (discard a damaged segment) or KindSchedule: the slot's leader proposes them itself. Only operators make
+// backups, and only frontends report requests for billing.
 func mayExecute(peer rpc.Peer, kind queue.Kind) bool {
 	switch kind {
 	case queue.KindMigrate, queue.KindGiveUp, queue.KindSchedule:
@@ -235,15 +238,15 @@ func mayExecute(peer rpc.Peer, kind queue.Kind) bool {
 	return peer.Role != "backend"
 }
 
-// hasUnknownVersion reports whether a command brings settings of a version that the catalog does not have. A partition
-// that took them would refuse the true ones.
+// hasUnknownVersion reports whether a command has settings whose version is too far ahead of the catalog's. A partition
+// that accepted them would reject the real settings as stale.
 func (s *Server) hasUnknownVersion(request *backend.Execute) bool {
 	if request.Kind != queue.KindConfigure && request.Kind != queue.KindDrop {
 		return false
 	}
 	c, err := request.Decode()
 	if err != nil {
-		return false // the slot refuses it
+		return false // the slot rejects it
 	}
 	latest := s.catalogVersionOf(c.Partition.Queue)
 	if latest == 0 {
@@ -262,7 +265,7 @@ func (s *Server) hasUnknownVersion(request *backend.Execute) bool {
 	return version > latest+settingsAheadMax
 }
 
-// overloadReason returns the reason why this host does not take what a command brings, or "" if it does.
+// overloadReason returns why this host cannot accept the messages of a command, or "" if it can.
 func (s *Server) overloadReason(target *slot.Slot, request *backend.Execute) string {
 	if !addsMessages(request) {
 		return ""
@@ -274,8 +277,8 @@ func (s *Server) overloadReason(target *slot.Slot, request *backend.Execute) str
 	return reason
 }
 
-// addsMessages reports whether a command brings messages that the host may refuse if it has no room. What moves between
-// queues has its room already.
+// addsMessages reports whether a command adds messages, so that a full host may reject it. A move between queues does
+// not count, because its messages are stored already. A transfer from a backup does.
 func addsMessages(request *backend.Execute) bool {
 	if request.Kind != queue.KindTransfer {
 		return request.Kind == queue.KindSend || request.Kind == queue.KindFetch || request.Kind == queue.KindImport
@@ -296,15 +299,15 @@ func (s *Server) checkCapacity(slot *slot.Slot) string {
 	return ""
 }
 
-// memoryFull is the reason that refused senders and operators get.
+// memoryFull is the reason that rejected senders and operators see.
 const memoryFull = "the messages in this host's memory have reached its limit, so sends are refused"
 
-// memoryExceeded reports whether the messages of this host use more memory than they may.
+// memoryExceeded reports whether the messages on this host use more memory than its limit.
 func (s *Server) memoryExceeded() bool {
 	return s.cfg.MaxStateBytes != 0 && s.stateBytes() > s.cfg.MaxStateBytes
 }
 
-// stateBytes returns the memory for messages of all slots together.
+// stateBytes returns the memory that the messages of all slots use, including leaderless queues.
 func (s *Server) stateBytes() int64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -319,5 +322,5 @@ func (s *Server) stateBytes() int64 {
 	return total
 }
 
-// leaderlessMembers returns the members by slot. The map must not be changed.
+// leaderlessMembers returns this host's replicas of leaderless queues, by slot. The map must not be modified.
 func (s *Server) leaderlessMembers() map[uint16]*leaderless.Member { return *s.members.Load() }

@@ -7,7 +7,8 @@ import (
 	"chasqui/node/replication"
 )
 
-// machine is the replication.StateMachine of a Slot.
+// machine implements replication.StateMachine for a Slot. It wraps queue.State in the slot's lock, and wakes long polls
+// and background tasks.
 type machine Slot
 
 var _ replication.StateMachine = (*machine)(nil)
@@ -21,7 +22,8 @@ func (m *machine) Apply(now int64, operations [][]byte) []any {
 	return results
 }
 
-// apply is Apply without the end of the long polls that it returns. It lets go of the lock also if a command panics.
+// apply executes the commands, and returns the long polls that the caller must wake once the lock is released. It
+// releases the lock even if a command panics.
 func (s *Slot) apply(now int64, operations [][]byte) (results []any, woken []*waiter) {
 	results = make([]any, len(operations))
 	moves := false
@@ -43,6 +45,7 @@ func (s *Slot) apply(now int64, operations [][]byte) (results []any, woken []*wa
 		moves = moves || mayStartMove(command)
 	}
 	s.state.EndEntry()
+	// Wake the background tasks that have new work: moves to other queues, schedules, and segments to write to disk.
 	if moves && s.state.HasMoves() {
 		signal(s.movesWake)
 	}
@@ -55,13 +58,14 @@ func (s *Slot) apply(now int64, operations [][]byte) (results []any, woken []*wa
 	}
 	woken = s.wakeDirty(now)
 	s.sizeStale = true
-	if now >= s.nextSizeMs { // not after each entry, because size looks at every partition
+	if now >= s.nextSizeMs { // not after each entry, because computeSize visits every partition
 		s.nextSizeMs = now + sizeIntervalMs*int64(1+s.computeSize()/1000)
 	}
 	return results, woken
 }
 
-// afterCommand tells those who wait for what a command may have changed.
+// afterCommand records a command in the history of its messages, and notifies the long polls and background tasks that
+// it may affect.
 func (s *Slot) afterCommand(now int64, command *queue.Command, result *queue.Result) {
 	s.history.Record(now, command, result)
 	s.waits.markDirty(command.Partition)
@@ -71,25 +75,25 @@ func (s *Slot) afterCommand(now int64, command *queue.Command, result *queue.Res
 			s.waits.markDirty(reader)
 		}
 	case queue.KindMigrate:
-		s.waits.markAllDirty() // requests that wait for a partition that leaves must look for it elsewhere
+		s.waits.markAllDirty() // long polls on a partition that migrates must retry at its new slot
 		signal(s.migrantsWake)
 	case queue.KindImport:
 		signal(s.migrantsWake)
 	case queue.KindReceive, queue.KindMoveTask, queue.KindConfigure:
-		s.requestReload(command.Partition)
-		if result.Code == queue.Misrouted { // perhaps another partition has to be split first, and waits for its runs
+		s.requestReload(command.Partition)  // of spilled messages, if few are left in memory
+		if result.Code == queue.Misrouted { // this partition's parent may have to reload its segments before it can be split
 			s.requestReload(s.state.SplitParent(command))
 		}
 	}
 }
 
-// mayStartMove reports whether a command may have set messages aside or started a move task.
+// mayStartMove reports whether a command may have marked messages for a move, or started a move task.
 func mayStartMove(c *queue.Command) bool {
 	return c.Kind == queue.KindReceive || c.Kind == queue.KindMoveTask && c.MoveTask != nil && c.MoveTask.Operation ==
 		queue.TaskStart
 }
 
-// markDirty notes that the long polls of a partition may have found something.
+// markDirty records that the long polls on a partition must be checked, because it may have changed.
 func (t *waitTable) markDirty(id queue.PartitionID) {
 	if p := t.partitions[id]; p != nil && !p.dirty {
 		p.dirty = true
@@ -97,7 +101,7 @@ func (t *waitTable) markDirty(id queue.PartitionID) {
 	}
 }
 
-// wakeDirty removes and returns the waiters that should receive because of the commands just applied.
+// wakeDirty removes and returns the long polls on dirty partitions that should now retry their receive.
 func (s *Slot) wakeDirty(now int64) []*waiter {
 	var woken []*waiter
 	for _, id := range s.waits.dirty {
@@ -110,20 +114,19 @@ func (s *Slot) wakeDirty(now int64) []*waiter {
 	return woken
 }
 
-// Replica returns the slot's replica, for status and hints.
+// Replica returns the slot's replica, for its status and for hints at the leader.
 func (s *Slot) Replica() *replication.Replica { return s.replica }
 
-// StateBytes returns about how many bytes of memory the slot's state takes on this host. The figure is up to a
-// tenth of a second old for each thousand partitions while commands come. After the last command it is correct only
-// once Measure has been called.
+// StateBytes returns an estimate of the memory that the slot's state uses on this host. Under load it is up to 100 ms
+// old for each thousand partitions. After the last command it is current only once UpdateSize has been called.
 func (s *Slot) StateBytes() int64 { return s.stateBytes.Load() }
 
-// sizeIntervalMs is the least time between two computations of the state's size for each thousand partitions, because
-// they look at every one.
+// sizeIntervalMs is the least time between two calls of computeSize for each thousand partitions, because it visits
+// every partition.
 const sizeIntervalMs = 100
 
-// computeSize computes stateBytes and snapshotBytes, and returns the number of partitions, on which the time that it
-// takes depends.
+// computeSize updates stateBytes and snapshotBytes, and wakes the task that spills messages if a backlog is long or
+// memory is short. It returns the number of partitions, which determines its cost.
 func (s *Slot) computeSize() (partitions int) {
 	totals := s.state.Totals()
 	s.sizeStale = false
@@ -135,14 +138,14 @@ func (s *Slot) computeSize() (partitions int) {
 	return totals.Partitions
 }
 
-// snapshotSize returns about how large a snapshot would be.
+// snapshotSize returns an estimate of the size of a snapshot.
 func (s *Slot) snapshotSize() int64 {
 	s.UpdateSize()
 	return s.snapshotBytes.Load()
 }
 
-// UpdateSize brings StateBytes up to date. Without it the last commands before a quiet time would not count. A host
-// that refuses sends would then not notice that its queues were emptied, because no commands come for empty queues.
+// UpdateSize brings StateBytes up to date. Without it the last commands before an idle period would not be counted. A
+// host that rejects sends would then not notice that its queues were emptied, because empty queues get no commands.
 func (s *Slot) UpdateSize() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -159,7 +162,7 @@ func (m *machine) Snapshot() (replication.Snapshot, error) {
 	return snapshot{captured, m.store}, err
 }
 
-// Restore replaces the state. Long polls that wait here will soon learn that another host leads.
+// Restore replaces the state. Long polls on this host will soon learn that another host is the leader.
 func (m *machine) Restore(r io.Reader) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -173,10 +176,10 @@ func (m *machine) Restore(r io.Reader) error {
 	return nil
 }
 
-// SetLevel passes on the level of the slot.
+// SetLevel sets the slot's protocol version in the state.
 func (m *machine) SetLevel(level int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.state.SetLevel(level)
-	signal(m.backlog.spillWake) // which may have waited for it
+	signal(m.backlog.spillWake) // spilling may have waited for this level
 }
