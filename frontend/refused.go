@@ -231,7 +231,7 @@ func (r *refusedClients) refuse(who clientID, what requestKind, why refusal) {
 	}
 	requests := cmp.Or(s.action, "Its") + " requests"
 	if s.served {
-		requests = "Some " + strings.TrimPrefix(requests, "Its ")
+		requests = strings.TrimSpace("Some "+s.action) + " requests"
 	}
 	r.host.Problems.NoteFor(keep, why.code, subject, fmt.Sprintf("%s are refused: %s", requests, why.reason))
 }

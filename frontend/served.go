@@ -146,6 +146,7 @@ func causeOf(failure error) string {
 	known := apiErrorOf(failure)
 	switch {
 	case errors.As(failure, &remote) && remote.Code == rpc.CodeOverloaded:
+		// Backend hosts of all versions send the cause only as a sentence. The suffix would repeat the problem's text.
 		return strings.TrimSuffix(remote.Message, ", so sends are refused")
 	case known == errOverloaded:
 		return "a frontend has as many requests as it can answer"

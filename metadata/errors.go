@@ -84,7 +84,7 @@ func (e *InvalidAttributeError) Is(target error) bool { return target == ErrInva
 // ErrUnavailable.
 type LevelError struct{ Level int }
 
-// levelRefusal begins the refusal of metadata hosts of all versions.
+// levelRefusal is the prefix of the message on the wire. It must not change.
 const levelRefusal = "all hosts must run a version of level "
 
 // Error names the level, and the next step.
@@ -96,7 +96,8 @@ func (e *LevelError) Error() string {
 // Is makes errors.Is(err, ErrUnavailable) hold.
 func (e *LevelError) Is(target error) bool { return target == ErrUnavailable }
 
-// levelIn returns the LevelError that the refusal of a metadata host stands for, or nil.
+// levelIn returns the LevelError in the response of a metadata host, or nil. Released versions send the level only
+// inside the message, so levelIn parses the message.
 func levelIn(err error) *LevelError {
 	var refusal *rpc.RemoteError
 	if !errors.As(err, &refusal) || refusal.Code != rpc.CodeUnavailable {

@@ -80,7 +80,7 @@ func (e *Error) Error() string { return e.Kind.Type + ": " + e.Message }
 func (e *Error) Fault() protocol.Fault {
 	// The message may quote a header, which can have any bytes.
 	f := protocol.Fault{Type: e.Kind.Type, Code: e.Kind.Code, Message: strings.ToValidUTF8(e.Message, "\ufffd"),
-		Sender: e.Kind.Sender, Status: e.Kind.Status}
+		Sender: e.Kind.Sender, Status: e.Kind.Status, UnknownOutcome: e == ErrUnknownOutcome}
 	if e.Kind == QueueDoesNotExist {
 		f.QueryMessage = noQueueInQuery
 	}

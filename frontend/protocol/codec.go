@@ -45,6 +45,8 @@ type Fault struct {
 	Sender bool
 	// Status is the HTTP status.
 	Status int
+	// UnknownOutcome is true if the request may have taken effect. The field is not sent to clients.
+	UnknownOutcome bool
 }
 
 // side returns who is at fault, in the words of the Query protocol.

@@ -113,6 +113,7 @@ func (t *Transit) refusal(status int, text []byte) error {
 	switch {
 	case status == http.StatusForbidden:
 		return &KMSError{Kind: KeyAccessDenied, Reason: reason}
+	// Vault can report a missing key with status 400, which only the text distinguishes from other errors.
 	case status == http.StatusNotFound, status == http.StatusBadRequest && strings.Contains(reason, "not found"):
 		return &KMSError{Kind: KeyNotFound, Reason: reason}
 	case status == http.StatusBadRequest:

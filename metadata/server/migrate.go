@@ -167,7 +167,7 @@ func (cs *catalogService) carryOut(ctx context.Context, m *catalog.Migration) {
 	defer cs.progress.note(m.ID, "")
 	for ctx.Err() == nil && cs.replica.IsLeader() && cs.stillMigrates(m) {
 		d, err := cs.askToMigrate(ctx, m)
-		if d.Text != last {
+		if d.Text != last { // backend hosts of all versions report their progress only as text
 			last, at = d.Text, cs.host.Clock.Now()
 		}
 		if err != nil { // the other slot may have the only copy by now, so that silence ends nothing

@@ -50,13 +50,11 @@ const (
 	refused
 )
 
-const sentText = "sent"
-
 // text says what happened.
 func (e *event) text() string {
 	switch e.what {
 	case sent:
-		return sentText
+		return "sent"
 	case received:
 		if e.receive > 1 {
 			return "received for the " + ordinal(e.receive) + " time"

@@ -71,6 +71,8 @@ type Story struct {
 type Moment struct {
 	After         time.Duration // since the first event of the queue
 	Text, Request string
+
+	firstSend bool // the event is the first send of the message
 }
 
 // Failed reports whether a rule was broken.
@@ -217,7 +219,7 @@ func (s *subject) tell(r *QueueReport, faults []fault) {
 		if life := s.lives[e.message]; life != nil {
 			story.Number = life.number
 		}
-		text, end := e.text(), ends[e.message]
+		text, end, firstSend := e.text(), ends[e.message], e.what == sent && !story.sent
 		switch {
 		case e.what == expired && end == deleted && !strings.HasPrefix(e.action, "Delete"):
 			text = "its receipt handle is refused: the message is deleted"
@@ -232,7 +234,8 @@ func (s *subject) tell(r *QueueReport, faults []fault) {
 		if end != deleted && e.what != overtaken && (e.what != sent || end == sendLost) {
 			ends[e.message] = e.what
 		}
-		story.Moments = append(story.Moments, Moment{After: e.at.Sub(s.events[0].at), Text: text, Request: e.request})
+		story.Moments = append(story.Moments, Moment{After: e.at.Sub(s.events[0].at), Text: text, Request: e.request,
+			firstSend: firstSend})
 	}
 	slices.SortStableFunc(order, func(a, b *Story) int { return compareNumbers(a.Number, b.Number) })
 	for _, story := range order {
@@ -284,7 +287,7 @@ func together(stories []Story) (told []Story) {
 func (s *Story) covers(other *Story) bool {
 	return !slices.ContainsFunc(other.Moments, func(m Moment) bool {
 		same := func(own Moment) bool { return own.Text == m.Text && own.Request == m.Request }
-		return m.Text != sentText && !slices.ContainsFunc(s.Moments, same)
+		return !m.firstSend && !slices.ContainsFunc(s.Moments, same)
 	})
 }
 

@@ -105,6 +105,8 @@ func (r *replay) leave(what string) {
 	}
 }
 
+// add handles one event. The input is a file that any released version may have written, and it identifies an event
+// only by its text (history.Event.String).
 func (r *replay) add(m tracedEvent) {
 	event, _, _ := strings.Cut(m.Event, ",")
 	switch {

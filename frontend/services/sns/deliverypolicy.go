@@ -153,6 +153,7 @@ func parsePolicy(text string, into any) error {
 		return refuse("%s type mismatch, expecting %s, received a %s", cmp.Or(mismatch.Field, "the policy"), expected,
 			mismatch.Value)
 	}
+	// encoding/json has no error type for an unknown field.
 	if name, unknown := strings.CutPrefix(err.Error(), "json: unknown field "); unknown {
 		return refuse("Unexpected JSON member: %s", strings.Trim(name, `"`))
 	}

@@ -30,6 +30,17 @@ type topicAttribute struct {
 // errInvalidValue is the error of a value for which AWS has no text of its own.
 var errInvalidValue = errors.New("invalid value")
 
+// attributesReason is the prefix that SNS puts before some errors about attributes.
+const attributesReason = "Attributes Reason: "
+
+// invalidValueError is errInvalidValue for a given attribute. Its text always begins with attributesReason.
+type invalidValueError struct{ name, value string }
+
+// Error returns the text that SNS uses.
+func (e *invalidValueError) Error() string {
+	return attributesReason + e.name + ": Invalid value [" + e.value + "]."
+}
+
 // topicAttributes are the attributes of topics. FifoTopic can only be set when a topic is made.
 var topicAttributes = append([]topicAttribute{
 	{name: topicFIFO, effect: "makes a [FIFO topic](#fifo-topics), and cannot be changed",
@@ -233,7 +244,7 @@ func (s *Service) changesOf(
 		}
 		value, err := table[at].parse(a.Value, fifo, of)
 		if errors.Is(err, errInvalidValue) {
-			err = errors.New("Attributes Reason: " + a.Name + ": Invalid value [" + a.Value + "].")
+			err = &invalidValueError{a.Name, a.Value}
 		}
 		if err != nil {
 			return nil, err

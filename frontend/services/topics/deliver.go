@@ -16,36 +16,36 @@ import (
 	"chasqui/metadata/catalog"
 )
 
-// Fate is what has become of a message that was given to a subscriber.
-type Fate int
+// deliveryOutcome is the result of one attempt to deliver a message to a subscriber.
+type deliveryOutcome int
 
 const (
-	Done   Fate = iota // the subscriber has it
-	Later              // it must be given again
-	Unsure             // it must be given again, though the subscriber may have it
-	Never              // the subscriber refuses it
+	outcomeDelivered deliveryOutcome = iota // the subscriber has the message
+	outcomeFailed                           // the subscriber does not have the message, and a retry may succeed
+	outcomeUnknown                          // the subscriber may have the message, so a retry may duplicate it
+	outcomeRejected                         // the subscriber rejects the message permanently
 )
 
-// again reports whether a message must be given again.
-func (f Fate) again() bool { return f == Later || f == Unsure }
+// retryable reports whether the delivery must be retried.
+func (o deliveryOutcome) retryable() bool { return o == outcomeFailed || o == outcomeUnknown }
 
-// fateOf returns what is to become of a message of a topic after an error.
-func fateOf(fault *protocol.Fault) Fate {
+// outcomeOf classifies the error of a send to a subscribed queue.
+func outcomeOf(fault *protocol.Fault) deliveryOutcome {
 	switch {
-	case fault.Message == apierror.ErrUnknownOutcome.Message:
-		return Unsure
+	case fault.UnknownOutcome:
+		return outcomeUnknown
 	case extension.IsFinal(fault):
-		return Never
+		return outcomeRejected
 	}
-	return Later
+	return outcomeFailed
 }
 
 // deliver stores messages of a topic in a queue, if the queue's policy lets the topic send. The queue's rules and
 // limits are those of every send, and its account pays. Only a queue that deduplicates gets the deduplication IDs.
-// reason says why the queue did not take the last message that it did not take.
+// reason describes the last failure, and is "" if all messages were stored.
 func (s *Service) deliver(
 	ctx context.Context, source sns.ARN, to queue.Target, messages []protocol.OutgoingMessage,
-) (fates []Fate, reason string) {
+) (outcomes []deliveryOutcome, reason string) {
 	var failed []protocol.FailedEntry
 	record, err := s.feedable(ctx, source, to)
 	if err == nil {
@@ -61,15 +61,15 @@ func (s *Service) deliver(
 			failed = append(failed, protocol.FailedEntry{ID: messages[i].ID, Fault: s.frontend.Rules.ErrorOf(err).Fault()})
 		}
 	}
-	fates = make([]Fate, len(messages))
+	outcomes = make([]deliveryOutcome, len(messages))
 	for i := range failed {
 		at, _ := strconv.Atoi(failed[i].ID)
-		fates[at], reason = fateOf(&failed[i].Fault), "queue "+to.Name+" answers: "+failed[i].Fault.Message
+		outcomes[at], reason = outcomeOf(&failed[i].Fault), "queue "+to.Name+" answers: "+failed[i].Fault.Message
 	}
-	if err != nil && !slices.Contains(fates, Never) { // operators need the cause, which clients do not learn
+	if err != nil && !slices.Contains(outcomes, outcomeRejected) { // operators need the internal cause
 		reason = "queue " + to.Name + ": " + err.Error()
 	}
-	return fates, reason
+	return outcomes, reason
 }
 
 // feedable returns the record of a queue if the queue's policy lets a topic send. Some programs set the policy after

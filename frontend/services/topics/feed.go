@@ -143,11 +143,11 @@ func (s *Service) feed(
 		quick, cancel := context.WithTimeout(ctx, feedTimeout)
 		defer cancel()
 		left = nil
-		fates, reason := s.give(quick, one, one.queue(), messages)
-		for i, fate := range fates {
-			if fate.again() || fate == Never && one.settings[subscriptionDeadLetter] != "" {
+		outcomes, reason := s.give(quick, one, one.queue(), messages)
+		for i, outcome := range outcomes {
+			if outcome.retryable() || outcome == outcomeRejected && one.settings[subscriptionDeadLetter] != "" {
 				left = append(left, messages[i])
-			} else if fate == Never {
+			} else if outcome == outcomeRejected {
 				s.undelivered.note(one.arn.String(), "", reason)
 			}
 		}
@@ -176,16 +176,16 @@ func (s *Service) feed(
 // take the last one that it did not take.
 func (s *Service) give(
 	ctx context.Context, one *subscription, to queue.Target, messages []*published,
-) (fates []Fate, reason string) {
-	fates = make([]Fate, len(messages))
+) (outcomes []deliveryOutcome, reason string) {
+	outcomes = make([]deliveryOutcome, len(messages))
 	var entries []protocol.OutgoingMessage
 	size := 0
 	flush := func(through int) {
 		given, why := s.deliver(ctx, one.arn.OfTopic(), to, entries)
-		for i, fate := range given {
+		for i, outcome := range given {
 			place := through - len(entries) + i
-			fates[place] = fate
-			if fate == Done || fate == Unsure {
+			outcomes[place] = outcome
+			if outcome == outcomeDelivered || outcome == outcomeUnknown {
 				messages[place].reached.Store(true)
 			}
 		}
@@ -200,7 +200,7 @@ func (s *Service) give(
 			if len(entries) > 0 {
 				flush(i)
 			}
-			fates[i], reason = Later, err.Error()
+			outcomes[i], reason = outcomeFailed, err.Error()
 			continue
 		}
 		bytes := len(entry.Body) + protocol.AttributesSize(entry.Attributes)
@@ -208,8 +208,8 @@ func (s *Service) give(
 			flush(i)
 		}
 		size += bytes
-		if fifo && slices.ContainsFunc(fates[:i], Fate.again) { // the order of a group: what follows must wait too
-			fates[i] = Later
+		if fifo && slices.ContainsFunc(outcomes[:i], deliveryOutcome.retryable) { // keeps the order of the group
+			outcomes[i] = outcomeFailed
 			continue
 		}
 		entry.ID = strconv.Itoa(len(entries))
@@ -218,7 +218,7 @@ func (s *Service) give(
 	if len(entries) > 0 {
 		flush(len(messages))
 	}
-	return fates, reason
+	return outcomes, reason
 }
 
 // wrapped returns a message as a queue gets it.
@@ -302,8 +302,8 @@ func (s *Service) ask(ctx context.Context, one *subscription, m *published) erro
 	if strings.HasSuffix(one.queue().Name, fifoSuffix) {
 		asked.GroupID = protocol.Some(m.id)
 	}
-	fates, reason := s.deliver(ctx, one.arn.OfTopic(), one.queue(), []protocol.OutgoingMessage{asked})
-	if fates[0].again() {
+	outcomes, reason := s.deliver(ctx, one.arn.OfTopic(), one.queue(), []protocol.OutgoingMessage{asked})
+	if outcomes[0].retryable() {
 		return unavailable(reason)
 	}
 	return nil
@@ -337,7 +337,7 @@ func (s *Service) Feed(
 	if s.isLate(one.settings) {
 		return nil, s.deleteRecord(ctx, record.Account, record.Name)
 	}
-	fates := make([]push.Fate, len(messages))
+	outcomes := make([]push.Fate, len(messages))
 	var batch []*published
 	var places []int
 	for i := range messages {
@@ -350,31 +350,31 @@ func (s *Service) Feed(
 		case m.kind == "" && one.settings[subscriptionProtocol] == protocolSQS:
 			batch, places = append(batch, m), append(places, i)
 		default:
-			fates[i] = s.post(ctx, one, m, &messages[i], post)
+			outcomes[i] = s.post(ctx, one, m, &messages[i], post)
 		}
 	}
 	// held is how long a message of a FIFO topic waits for its dead-letter queue, and what follows waits with it.
 	held := time.Duration(0)
 	given, reason := s.give(ctx, one, one.queue(), batch)
-	for i, fate := range given {
+	for i, outcome := range given {
 		received := &messages[places[i]]
 		switch {
-		case held > 0 && fate != Done:
-			fates[places[i]].Wait = held
-		case fate.again() && !s.isOld(received):
-			if fates[places[i]] = s.later(received, errors.New(reason)); record.FIFO { // while its queue recognises a repeat
-				fates[places[i]].Wait = min(fates[places[i]].Wait, fifoWaitMax)
+		case held > 0 && outcome != outcomeDelivered:
+			outcomes[places[i]].Wait = held
+		case outcome.retryable() && !s.isOld(received):
+			if outcomes[places[i]] = s.later(received, errors.New(reason)); record.FIFO { // within the deduplication window
+				outcomes[places[i]].Wait = min(outcomes[places[i]].Wait, fifoWaitMax)
 			}
-		case fate != Done:
-			if fates[places[i]] = s.bury(ctx, one, batch[i], reason); record.FIFO {
-				held = fates[places[i]].Wait
+		case outcome != outcomeDelivered:
+			if outcomes[places[i]] = s.bury(ctx, one, batch[i], reason); record.FIFO {
+				held = outcomes[places[i]].Wait
 			}
 		}
 	}
-	return fates, nil
+	return outcomes, nil
 }
 
-// later returns the fate of a message that waits because chasqui or a key service has failed. The wait is a quarter of
+// later returns the result for a message that waits because chasqui or a key service failed. The wait is a quarter of
 // the message's age at most, so that a short failure causes a short delay.
 func (s *Service) later(m *protocol.ReceivedMessage, cause error) push.Fate {
 	return push.Fate{Wait: min(push.Backoff(m, s.host.Random), max(time.Second, s.ageOf(m)/4)), Cause: cause}
@@ -408,11 +408,11 @@ func (s *Service) bury(ctx context.Context, one *subscription, m *published, rea
 		s.undelivered.note(one.arn.String(), "", reason)
 		return push.Fate{}
 	}
-	fates, refusal := s.give(ctx, one, target, []*published{m})
+	outcomes, refusal := s.give(ctx, one, target, []*published{m})
 	switch {
-	case fates[0].again():
+	case outcomes[0].retryable():
 		return push.Fate{Wait: buryAgain, Cause: errors.New("dead-letter " + refusal)}
-	case fates[0] == Never:
+	case outcomes[0] == outcomeRejected:
 		s.undelivered.note(one.arn.String(), "", reason+"; dead-letter "+refusal)
 	default:
 		s.undelivered.note(one.arn.String(), target.Name, reason)
@@ -468,9 +468,9 @@ func (s *Service) post(
 		if m.kind == "" && s.isOld(received) {
 			return s.bury(ctx, one, m, cause.Error())
 		}
-		fate := s.later(received, cause)
-		fate.Unsent = true
-		return fate
+		outcome := s.later(received, cause)
+		outcome.Unsent = true
+		return outcome
 	}
 	delivery, err := s.deliveryPolicyOf(ctx, one)
 	if err != nil {

@@ -89,8 +89,10 @@ func (s *Service) subscribeOnce(ctx context.Context, c *Caller, q *sns.Subscribe
 	given, err := s.changesOf(
 		subscriptionAttributes, t.record.FIFO, settings{subscriptionProtocol: q.Protocol}, q.Attributes,
 	)
-	if err != nil {
-		return nil, sns.Invalid("Attributes Reason: " + strings.TrimPrefix(err.Error(), "Attributes Reason: "))
+	if invalid := (*invalidValueError)(nil); errors.As(err, &invalid) {
+		return nil, sns.Invalid(invalid.Error())
+	} else if err != nil {
+		return nil, sns.Invalid(attributesReason + err.Error())
 	}
 	subscriber, _ := parseQueueARN(q.Endpoint.Value) // zero if it is an HTTP server
 	deadLetter, _ := deadLetterOf(given[subscriptionDeadLetter])

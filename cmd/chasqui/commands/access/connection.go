@@ -133,7 +133,10 @@ func (c *Connection) Explain(what string, err error) error {
 	}
 }
 
-// notCarriedOut is what chasqui writes into an error for which the service is at fault if the request had no effect.
+// The commands are clients of the SQS API, and may talk to AWS or to any released version. The API has one error code
+// for many causes, so the functions below also read the message of a response where the code is not enough.
+
+// notCarriedOut is in the message of a ServiceUnavailable error of chasqui if the request had no effect.
 const notCarriedOut = "not carried out"
 
 // refused reports whether an error of one attempt certainly means that the request had no effect.
@@ -228,5 +231,15 @@ func BatchError(done string, entries []types.BatchResultErrorEntry) error {
 	if strings.Contains(message, longDelay) {
 		return cli.Misused("%s %s not %s", failed, were, reason)
 	}
-	return fmt.Errorf("%s %s not %s", failed, were, reason)
+	text := fmt.Sprintf("%s %s not %s", failed, were, reason)
+	if code == "ReceiptHandleIsInvalid" && strings.Contains(message, "has expired") {
+		return &HandleExpiredError{text}
+	}
+	return errors.New(text)
 }
+
+// HandleExpiredError is the result of BatchError if the first failed entry had an expired receipt handle.
+type HandleExpiredError struct{ text string }
+
+// Error describes the failed entries.
+func (e *HandleExpiredError) Error() string { return e.text }

@@ -75,8 +75,8 @@ func (c *cancelCommand) Run(g *cli.Global, selected *kong.Context, m *Command) e
 }
 
 // cancelMessages deletes the messages with these ids that are still delayed. It returns how many these were, and the
-// ids that are left. A message can get another place on the disk after find has found it. Then remove says that its
-// handle has expired, as it does when the message is due.
+// ids that are left. A handle from find expires if its message becomes due or is spilled to another position on the
+// disk, so cancelMessages searches again after a *access.HandleExpiredError.
 func cancelMessages(
 	ids []string, find func(ids []string) ([]types.Message, error), remove func([]types.Message) error,
 ) (cancelled int, left []string, err error) {
@@ -91,7 +91,7 @@ func cancelMessages(
 			case err == nil:
 				cancelled++
 				left = slices.DeleteFunc(left, func(id string) bool { return id == *found[i].MessageId })
-			case !strings.Contains(err.Error(), "expired"):
+			case !errors.As(err, new(*access.HandleExpiredError)):
 				return cancelled, left, err
 			}
 		}

@@ -8,6 +8,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
 	"github.com/stretchr/testify/require"
+
+	"chasqui/cmd/chasqui/commands/access"
 )
 
 // One of the messages gets another place before it is deleted, and another is due by then.
@@ -24,7 +26,8 @@ func TestMessagesThatMoveOnTheDiskAreCancelled(t *testing.T) {
 	remove := func(found []types.Message) error {
 		require.Len(t, found, 1)
 		if *found[0].ReceiptHandle != place {
-			return errors.New("the receipt handle has expired")
+			return access.BatchError("deleted", []types.BatchResultErrorEntry{{Code: aws.String("ReceiptHandleIsInvalid"),
+				Message: aws.String("The receipt handle has expired"), SenderFault: true}})
 		}
 		gone := *found[0].MessageId
 		if gone == "a" {
@@ -38,4 +41,15 @@ func TestMessagesThatMoveOnTheDiskAreCancelled(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, 2, cancelled)
 	require.Equal(t, []string{"c", "d"}, left)
+}
+
+// The word "expired" may also be in the name of the queue, or in an error about the access key.
+func TestOnlyAnExpiredHandleRestartsACancellation(t *testing.T) {
+	denied, searches := errors.New("delete from expired-orders: access denied"), 0
+	_, _, err := cancelMessages([]string{"a"}, func([]string) ([]types.Message, error) {
+		searches++
+		require.Equal(t, 1, searches)
+		return []types.Message{{MessageId: aws.String("a")}}, nil
+	}, func([]types.Message) error { return denied })
+	require.ErrorIs(t, err, denied)
 }

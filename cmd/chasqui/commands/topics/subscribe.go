@@ -285,7 +285,8 @@ func subscribe(ctx context.Context, c *access.Connection, topic string, one *Sub
 	return changeSubscription(ctx, c, present, one)
 }
 
-// differs reports whether an error says that something exists with other attributes.
+// differs reports whether a topic or subscription exists with other attributes. SNS says so only in the message of an
+// InvalidParameter error.
 func differs(err error) bool {
 	var api smithy.APIError
 	return errors.As(err, &api) && strings.Contains(api.ErrorMessage(), "already exists with different attributes")
