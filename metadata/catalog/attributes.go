@@ -124,9 +124,10 @@ type Attributes struct {
 	SourceUrl, SourceKey string
 	// PushKey is the access key for the queue at PushUrl, a secret too.
 	PushKey string
-	// WebhookSecret is that of services that post messages, a secret too. WebhookHeaders names headers of what they post.
+	// WebhookSecret authenticates the services that post messages. It is a secret too. WebhookHeaders names headers of
+	// what they post.
 	WebhookSecret, WebhookFormat, WebhookHeaders string
-	// SourceRegion and PushRegion are those of the queues elsewhere, "" if their URLs name them.
+	// SourceRegion and PushRegion are the regions of the external queues, "" if their URLs name them.
 	SourceRegion, PushRegion string
 	// SourceLook is when it was last asked whether the source is empty without markers, in seconds since 1970, or "".
 	SourceLook string
@@ -135,7 +136,7 @@ type Attributes struct {
 // Attribute is a row of the table of attributes. What requests, files, commands, documents and tests must know of an
 // attribute is here, so a new one is a field, its row and its effect.
 type Attribute struct {
-	// Name is that of the field of Attributes, an int, a bool or a string. API returns what clients call it.
+	// Name is the name of the field of Attributes, an int, a bool or a string. API returns what clients call it.
 	Name  string
 	field int // its number
 	// A number is from Least to Most, and counts Unit. If Least is above 0, a queue may have 0: then it is not set.

@@ -11,16 +11,16 @@ import (
 	"chasqui/node/msgpack"
 )
 
-// A queue comes back from a backup (package backend/backup) in three steps:
+// A queue is imported from a backup (package backend/backup) in three steps:
 //
-//	KindImportQueue    the record is there, with Restoring. Its addresses are parked, so nothing is pushed or fetched
+//	KindImportQueue   the record exists, with Restoring. Its URLs are suspended, so nothing is pushed or fetched
 //	                  the partitions get the messages
-//	KindFinishImport     clients can use the queue. The command may set the addresses
+//	KindFinishImport  clients can use the queue. The command may set the URLs
 //
-// An address that stays parked can be set later. The queue then changes as if it had had the parked one, so it keeps
-// the access key for this address, and forgets the key if it gets another address.
+// A URL that stays suspended can be set later. The change is then applied as if the suspended URL had been active: the
+// queue keeps its access key for the same URL, and drops the key for a different one.
 
-// ExternalURLs are the attributes by which a queue acts outside of the installation.
+// ExternalURLs are the attributes that make a queue contact servers outside the installation.
 type ExternalURLs struct{ PushUrl, SourceUrl string }
 
 // Fields implements msgpack.Record.
@@ -85,7 +85,7 @@ func (b *ImportedFields) applyTo(q *Queue) {
 	a.PushUrl, a.SourceUrl = "", ""
 }
 
-// importToleranceDivisor says which part of its retention a queue may lose while it is restored.
+// importToleranceDivisor gives the fraction of its retention that a queue may lose during an import.
 const importToleranceDivisor = 64
 
 // RetentionMs returns how long partitions keep messages for a retention of some seconds, but at most mostMs. The time
@@ -101,7 +101,7 @@ func (q *Queue) RetentionMs(seconds int, mostMs int64) int64 {
 	return ms
 }
 
-// withResumedURLs returns the record with the parked addresses that a patch replaces.
+// withResumedURLs returns the record with those suspended URLs reactivated that the patch replaces.
 func (q *Queue) withResumedURLs(patch *Patch) *Queue {
 	next := *q
 	if q.SuspendedURLs.PushUrl != "" && patch.has(attributeNamePushURL) {
@@ -166,7 +166,7 @@ type BackupNote struct {
 	Backup uint64
 	// AgeMs is how long ago the backup began (BackupMade).
 	AgeMs int64
-	// Identities are those of the backup behind the first From, with owners before what belongs to them.
+	// Identities are the backup's identities from index From on, with owners before what belongs to them.
 	From       int
 	Identities []*Identity
 	// Filled takes the place of Backups.Filled.

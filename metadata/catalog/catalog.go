@@ -30,8 +30,9 @@ const (
 // Catalog is the state machine. It must not be used concurrently. The records that it returns are immutable, so they
 // may be.
 type Catalog struct {
-	// Level is that of the catalog's group (package level). What a command does, and what a snapshot holds, may depend on
-	// it. The owner changes it between two Applies, at the same place on every host, and sets it anew after a Restore.
+	// Level is the level of the catalog's raft group (package level). What a command does, and what a snapshot holds, may
+	// depend on it. The owner changes it between two Applies, at the same place on every host, and sets it anew after a
+	// Restore.
 	Level int
 
 	ring  *Ring // nil without shards
@@ -112,8 +113,8 @@ func keyBefore(account, name, otherAccount, otherName string) bool {
 	return cmp.Or(strings.Compare(account, otherAccount), strings.Compare(name, otherName)) < 0
 }
 
-// Apply carries out encoded commands in order and returns a *Result for each. now is the replicated time in
-// milliseconds since 1970. If an earlier call had a later time, that one counts.
+// Apply executes encoded commands in order and returns a *Result for each. now is the replicated time in milliseconds
+// since 1970. If an earlier call had a later time, that one counts.
 func (c *Catalog) Apply(now int64, operations [][]byte) []any {
 	c.nowMs = max(c.nowMs, now)
 	c.forgetTombstones()
@@ -294,8 +295,8 @@ func (c *Catalog) Hosts() []*Host {
 // Slots returns which hosts hold each slot of this cell. It is empty until slots are assigned, and must not be changed.
 func (c *Catalog) Slots() []Slot { return c.slots }
 
-// StoresQueues reports whether the catalog is that of the metadata hosts, who manage slot 0. The managers of a further
-// cell know neither queues nor data keys.
+// StoresQueues reports whether the catalog belongs to the metadata hosts, which manage slot 0. The managers of a
+// further cell know neither queues nor data keys.
 func (c *Catalog) StoresQueues() bool { return len(c.slots) > 0 && len(c.slots[0].Replicas) > 0 }
 
 // ClusterVersion grows with every change of hosts or slots.

@@ -34,7 +34,7 @@ type CellState uint8
 const (
 	// CellOpen is the state of a cell that gets new queues.
 	CellOpen CellState = 0
-	// CellClosed: new queues go to other cells, because much of this one is used, or nobody hears of it. The leader of the
+	// CellClosed: new queues go to other cells, because much of this one is used, or it is unreachable. The leader of the
 	// metadata hosts decides that.
 	CellClosed CellState = 1
 	// CellEvacuating: all partitions go to other cells, because an operator wants that.
@@ -64,7 +64,7 @@ type Cell struct {
 // CellChange is what an operator, or the leader of the metadata hosts, decides about a cell.
 type CellChange struct {
 	ID string
-	// From is the state that the cell must have, so that nobody overrules a decision that he does not know.
+	// From is the state that the cell must have, so that a change does not override a concurrent one.
 	From, To CellState
 	// Force removes a cell although deleted queues are there that could be restored.
 	Force bool
@@ -154,7 +154,7 @@ func (c *Catalog) registerCell(wanted *Cell) *Result {
 	return &Result{}
 }
 
-// changeCell carries out a decision about a cell. It is no error to decide the same again.
+// changeCell executes a decision about a cell. It is no error to decide the same again.
 func (c *Catalog) changeCell(change *CellChange) *Result {
 	if change.grows() {
 		return c.growCell(change)

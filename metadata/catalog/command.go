@@ -40,7 +40,7 @@ const (
 	// KindSetDataKey stores a data key, unless there is one, or wraps one anew.
 	KindSetDataKey Kind = 11
 	// KindInviteHost lets a host or an operator join who is not known yet, KindJoinHost gives its key to the invitation,
-	// and KindRevokeHost takes a key away for ever.
+	// and KindRevokeHost takes a key away forever.
 	KindInviteHost Kind = 12
 	KindJoinHost   Kind = 13
 	KindRevokeHost Kind = 14
@@ -127,7 +127,8 @@ type Command struct {
 	Cell Cell
 	// CellChange is what is decided about a cell (ChangeCell).
 	CellChange CellChange
-	// Note is what NoteBackup notes, and Brought what the queue of BringQueue has besides attributes and tags.
+	// Note is the step that NoteBackup records. Imported holds the other fields of the queue of ImportQueue, besides
+	// attributes and tags.
 	Note     BackupNote
 	Imported ImportedFields
 }

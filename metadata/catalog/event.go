@@ -183,7 +183,7 @@ func (e *Event) describeQueue(command *Command) {
 		e.Name = fmt.Sprintf("change of kind %d", command.Kind)
 	}
 	if BelongsToTopic(command.Name) && e.Actor.Action != "" {
-		e.Name = e.Actor.Action // the records of topics are those of queues
+		e.Name = e.Actor.Action // topics are stored as queues
 	}
 	for i := range attributes {
 		if f := &attributes[i]; command.Patch.has(f.Name) {

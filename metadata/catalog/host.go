@@ -22,7 +22,7 @@ const (
 
 // Host is a backend host that has registered. Records are immutable.
 type Host struct {
-	// ID identifies the host for ever.
+	// ID identifies the host forever.
 	ID string
 	// Incarnation identifies the host's data folder. It is a random number that was written into the folder when it
 	// was created. If a host comes back with another one, it has lost its votes and its log, and must not count as
@@ -64,7 +64,7 @@ func (a Assignment) equal(b Assignment) bool {
 	return slices.EqualFunc(a, b, func(x, y []string) bool { return slices.Equal(x, y) })
 }
 
-// Fields are those of a list of lists.
+// Fields implements msgpack.Record, as a list of lists.
 func (a *Assignment) Fields(f *msgpack.Fields) {
 	msgpack.List(f, a, SlotNumbersMax, func(f *msgpack.Fields, hosts *[]string) {
 		msgpack.Strings(f, hosts, ReplicasMax, HostIDBytesMax)

@@ -29,10 +29,10 @@ const (
 	earlierMax = 7
 )
 
-// HostKey says whose a key is: that of a host or of an operator. Without a fingerprint it is an invitation to whoever
-// knows its secret. Records are immutable.
+// HostKey says whose a key is: that of a host or of an operator. Without a fingerprint it is an invitation to any
+// holder of its secret. Records are immutable.
 type HostKey struct {
-	// ID, Role, Address and Fingerprint are those of a secure.Pin.
+	// ID, Role, Address and Fingerprint are as in secure.Pin.
 	ID, Role, Address, Fingerprint string
 	// By is the id of the operator who has invited the host; "" if a file of pins names it.
 	By string
@@ -41,7 +41,7 @@ type HostKey struct {
 	// ExpiresMs is the replicated time up to which an invitation is valid, in milliseconds since 1970. In a command it is
 	// for how many milliseconds it shall be.
 	ExpiresMs int64
-	// Version is that of the change that made the record.
+	// Version is the version of the change that made the record.
 	Version uint64
 	// Certificate is the fingerprint of the key of the certificate with which the host has joined, if it did not have a
 	// token.
@@ -51,7 +51,7 @@ type HostKey struct {
 	Earlier [][]byte
 }
 
-// Admits reports whether the hash of a secret is that of one of the invitation's tokens.
+// Admits reports whether the hash of a secret matches one of the invitation's tokens.
 func (k *HostKey) Admits(secret []byte) bool {
 	return bytes.Equal(k.Secret, secret) ||
 		slices.ContainsFunc(k.Earlier, func(earlier []byte) bool { return bytes.Equal(earlier, secret) })
@@ -79,7 +79,7 @@ func (c *Command) validateHostKeys() error {
 	if len(c.HostKeys) == 0 || len(c.HostKeys) > HostKeysMax {
 		return fmt.Errorf("%d keys of hosts, must be 1 to %d", len(c.HostKeys), HostKeysMax)
 	}
-	switch k := &c.HostKeys[0]; { // the others come from files, which may call somebody as they like
+	switch k := &c.HostKeys[0]; { // the others come from files, which may use any name
 	case k.ID == "" && k.Fingerprint == "" || !consistsOf(k.ID, "_+=,.@-", HostIDBytesMax):
 		return fmt.Errorf("host %q: must have 1 to %d letters, digits and _+=,.@-", k.ID, HostIDBytesMax)
 	case c.Kind == KindRevokeHost:
@@ -92,7 +92,7 @@ func (c *Command) validateHostKeys() error {
 	return nil
 }
 
-// revokedKey is a key that nobody accepts any more, whatever files of pins say. Immutable.
+// revokedKey is a key that is no longer accepted, whatever files of pins say. Immutable.
 type revokedKey struct {
 	number      uint64 // the version of the change
 	fingerprint string // "" if an invitation was withdrawn
@@ -110,7 +110,7 @@ func (k *revokedKey) Fields(f *msgpack.Fields) {
 	}
 }
 
-// hostKeys are the keys of hosts and operators. They are empty until somebody is invited or revoked; until then the
+// hostKeys are the keys of hosts and operators. They are empty until the first invitation or revocation; until then the
 // files of pins alone say who is accepted.
 type hostKeys struct {
 	known   *btree.BTreeG[*HostKey]    // by id, address and fingerprint
@@ -165,7 +165,7 @@ func (s *hostKeys) isRevoked(fingerprint string) (revoked bool) {
 }
 
 // HostKeys returns all keys and open invitations in the order of their ids, the fingerprints of revoked keys, and the
-// version of the latest change of who is accepted. It is 0 as long as nobody was invited or revoked.
+// version of the latest change of who is accepted. It is 0 before the first invitation or revocation.
 func (c *Catalog) HostKeys() (keys []*HostKey, revoked []string, version uint64) {
 	c.hostKeys.revoked.Ascend(func(k *revokedKey) bool {
 		if k.fingerprint != "" {
@@ -229,7 +229,7 @@ func (c *Catalog) noteHostKeys(keys []HostKey) {
 	}
 }
 
-// changeHostKeys carries out the commands about keys of hosts.
+// changeHostKeys executes the commands about keys of hosts.
 func (c *Catalog) changeHostKeys(command *Command) *Result {
 	c.noteHostKeys(command.HostKeys[1:])
 	switch subject := command.HostKeys[0]; {
@@ -338,7 +338,7 @@ func (c *Catalog) certifyHost(host HostKey) *Result {
 	host.Version = c.nextKeysVersion()
 	for _, k := range replaced {
 		c.hostKeys.known.Delete(k)
-		if k.Certificate != host.Certificate { // somebody may have a copy of it
+		if k.Certificate != host.Certificate { // a copy of it may exist
 			c.hostKeys.revoke(&revokedKey{number: host.Version, fingerprint: k.Certificate})
 		}
 	}
@@ -346,8 +346,8 @@ func (c *Catalog) certifyHost(host HostKey) *Result {
 	return &Result{}
 }
 
-// revokeHost takes all keys from a host or an operator, and withdraws what he has invited. With a fingerprint it takes
-// only this key away, whosoever it is.
+// revokeHost takes all keys from a host or an operator, and withdraws the invitations that it issued. With a
+// fingerprint it takes only this key away, whosoever it is.
 func (c *Catalog) revokeHost(whom HostKey) *Result {
 	found := c.hostKeys.find(func(k *HostKey) bool {
 		if whom.Fingerprint != "" {

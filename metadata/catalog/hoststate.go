@@ -12,7 +12,7 @@ type State uint8
 
 // The states of hosts. The numbers are part of the command and snapshot formats.
 const (
-	// Serving is the state of a host about which nobody has decided anything.
+	// Serving is the state of a host without any operator's decision.
 	Serving State = 0
 	// Drained: the host leads no slot, so that it can be stopped for a while. The state ends with the process that the
 	// host has.
@@ -36,7 +36,8 @@ type HostState struct {
 	Boot uint64
 	// Incarnation is the data folder that was removed.
 	Incarnation uint64
-	// Version is that of the decision. Of two hosts that are drained, the one with the lower version may be stopped first.
+	// Version is the catalog's version at the decision. Of two hosts that are drained, the one with the lower version may
+	// be stopped first.
 	Version uint64
 }
 
@@ -65,7 +66,7 @@ func (c *Catalog) HostState(id string) HostState {
 	return *decided
 }
 
-// setHostState carries out an operator's decision about a host. It is no error to decide the same again.
+// setHostState executes an operator's decision about a host. It is no error to decide the same again.
 func (c *Catalog) setHostState(id string, state State) *Result {
 	host, known := c.Host(id)
 	present := c.HostState(id).State

@@ -74,14 +74,14 @@ type Identity struct {
 	Version uint64
 	// Disabled takes all rights from the identity, and from those that belong to it.
 	Disabled bool
-	// CreatedMs is the replicated time of the creation in ms since 1970. DeletedMs is that of the deletion; it is 0
+	// CreatedMs is the replicated time of the creation in ms since 1970. DeletedMs is the time of the deletion; it is 0
 	// but in what Changes returns of a deleted identity, which has nothing else but its id and version.
 	CreatedMs, DeletedMs int64
 
 	// Name and Organisation describe an account to people and to policies (aws:PrincipalOrgID).
 	Name, Organisation string
 
-	// Limits are those of an account.
+	// Limits are an account's limits.
 	Limits Limits
 
 	// UniqueID distinguishes a user from an earlier one with the same name.

@@ -20,7 +20,7 @@ const (
 	RetainLog   = "log"
 )
 
-// Places in a log, besides times. A place is what Start and Seek have.
+// Positions in a log, besides times. The attributes Start and Seek hold a position.
 const (
 	PositionEarliest = "earliest"
 	PositionLatest   = "latest"
@@ -34,8 +34,8 @@ const (
 	GroupsMax = 64
 )
 
-// ParseLogPosition returns a place in a log as a time in milliseconds since 1970. PositionEarliest is 0. PositionLatest
-// and "" are math.MaxInt64, the next message that comes. Other places are times as in RFC 3339.
+// ParseLogPosition returns a position in a log as a time in milliseconds since 1970. PositionEarliest is 0.
+// PositionLatest and "" are math.MaxInt64, the next message that comes. Other positions are times as in RFC 3339.
 func ParseLogPosition(text string) (ms int64, err error) {
 	switch text {
 	case PositionEarliest:

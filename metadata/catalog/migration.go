@@ -21,7 +21,7 @@ const MigrationsMax = 64
 type Migration struct {
 	// ID is the version of the catalog at which the migration began.
 	ID uint64
-	// QueueID, Account and Name are those of the queue.
+	// QueueID, Account and Name identify the queue.
 	QueueID       uint64
 	Account, Name string
 	Partition     uint16
@@ -47,7 +47,7 @@ func (m *Migration) validate(kind Kind) error {
 	return nil
 }
 
-// refused returns the result of a command that the catalog does not carry out, with the reason.
+// refused returns the result of a command that the catalog does not execute, with the reason.
 func refused(code Code, format string, args ...any) *Result {
 	return &Result{Code: code, Detail: fmt.Sprintf(format, args...)}
 }
@@ -122,7 +122,7 @@ func (c *Catalog) growQueue(wanted *Migration) *Result {
 // source.
 func (q *Queue) CanGrow() bool { return q.mayHaveMore() && !q.Attributes.fetchesOnce() }
 
-// mayHaveMore is Grows below feature.SourceOptions.
+// mayHaveMore is the rule of CanGrow below feature.SourceOptions.
 func (q *Queue) mayHaveMore() bool {
 	return q.LogID == 0 && q.HasLeader() && len(q.Attributes.needingOne(false)) == 0 && (!q.FIFO || q.DedupPerGroup) &&
 		len(q.Slots) < PartitionsMax && !q.Restoring && q.SuspendedURLs.SourceUrl == ""
@@ -153,7 +153,7 @@ func (c *Catalog) endMigration(id uint64, done bool) *Result {
 	return &Result{Code: Conflict, Detail: fmt.Sprintf("migration %d has ended", id)}
 }
 
-// finishMigration ends the migration of a queue, if there is one. New versions of the records tell everybody where the
+// finishMigration ends the migration of a queue, if there is one. New versions of the records tell all hosts where the
 // partition is from now on, also if it stays where it was.
 func (c *Catalog) finishMigration(queue uint64, done bool) {
 	m := c.migrations[queue]

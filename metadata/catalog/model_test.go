@@ -15,7 +15,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// model is a naive catalog made of maps. It remembers all requests for ever, which is right because the test takes
+// model is a naive catalog made of maps. It remembers all requests forever, which is right because the test takes
 // less than ten minutes of replicated time.
 type model struct {
 	now      int64

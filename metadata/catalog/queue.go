@@ -25,7 +25,7 @@ const (
 // Queue is the record of one queue. Records are immutable. A *Queue may be read without a lock, and neither it nor
 // the data that it refers to may be changed.
 type Queue struct {
-	// ID is unique for ever. It is not used again after the queue's deletion.
+	// ID is unique. It is not reused after the queue's deletion.
 	ID            uint64
 	Account, Name string
 	Attributes    Attributes
@@ -46,8 +46,8 @@ type Queue struct {
 	ReceiptKey [32]byte
 	// PurgedMs is when the queue was last marked as purged; 0 means never.
 	PurgedMs int64
-	// RestoreMs is set only in the record of a deleted queue. It is how long after its deletion the queue can be
-	// restored. The Version of such a record is that of the deletion.
+	// RestoreMs is set only in the record of a deleted queue. It is how long after its deletion the queue can be restored.
+	// Such a record has the version of the deletion.
 	RestoreMs int64
 	// LogID is the id of the log that the queue reads, 0 if it reads none. A log has its own id.
 	LogID uint64
@@ -60,13 +60,14 @@ type Queue struct {
 	Grown []uint16
 	// AsOf is the version that the catalog had when the record was read for a frontend. Other records have 0.
 	AsOf uint64
-	// ImportedMs is when the queue came from a backup, or 0. Restoring says that it lacks messages yet, so clients cannot
-	// use it.
+	// ImportedMs is when the queue was imported from a backup, or 0. Restoring is true while the import still adds
+	// messages, and clients cannot use the queue.
 	ImportedMs int64
 	Restoring  bool
-	// ImportDurationMs is how long it was Restoring. Its retention is longer by this time until it is set again.
+	// ImportDurationMs is how long the queue was Restoring. This time extends its retention until the retention is set
+	// again.
 	ImportDurationMs int64
-	// SuspendedURLs has the addresses that a queue from a backup had, until they are set again; see backup.go.
+	// SuspendedURLs holds the push and source URLs of an imported queue until they are set again; see backup.go.
 	SuspendedURLs ExternalURLs
 }
 
@@ -140,5 +141,5 @@ func texts(f *msgpack.Fields, named *map[string]string, limit, nameBytesMax, tex
 	}
 }
 
-// HasLeader reports whether a leader carries out what is done with the queue's messages.
+// HasLeader reports whether the queue is replicated by raft, and not leaderless.
 func (q *Queue) HasLeader() bool { return !q.Attributes.leaderless() }

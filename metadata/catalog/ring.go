@@ -19,8 +19,8 @@ import (
 // part of the queues, and is a catalog and a raft group of its own. Everything else stays in the first catalog, the
 // root. Its ring says which queues are where.
 //
-// Each shard counts versions by itself. A queue's id begins with the number of its shard, so that nobody compares
-// versions of two shards.
+// Each shard counts versions by itself. A queue's id begins with the number of its shard, so that versions of two
+// shards are never compared.
 
 const (
 	// ShardsMax is the largest number of shards. They count from 1, because 0 is the root.

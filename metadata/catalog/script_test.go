@@ -66,7 +66,7 @@ type script struct {
 	now     int64
 }
 
-// run carries out one command:
+// run executes one command:
 //
 //	at MS                                        set the time
 //	level N                                      set the level

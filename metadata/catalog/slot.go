@@ -15,7 +15,7 @@ type Replica struct {
 	// Number is the replica's own, and no other replica ever gets it. It is 0 for a founding replica, with which the slot
 	// began.
 	Number uint32
-	// Incarnation is that of the data folder in which the replica is. If the host comes back with another folder, the
+	// Incarnation identifies the data folder in which the replica is. If the host comes back with another folder, the
 	// replica is lost. It is 0 in slots with which the cell was founded, until they change: a replica then rejoins its
 	// group on a new folder.
 	Incarnation uint64
@@ -34,7 +34,7 @@ type Slot struct {
 	// Add and Remove are the present change: Add shall join the group, and then Remove shall leave it. Either may be
 	// missing. If both are, there is no change.
 	Add, Remove Replica
-	// Changed is set by the first change, for ever.
+	// Changed is set by the first change, forever.
 	Changed bool
 }
 
@@ -77,7 +77,7 @@ func (s *SlotChange) validate(kind Kind) error {
 	return nil
 }
 
-// changeSlot carries out the commands about the replicas of a slot.
+// changeSlot executes the commands about the replicas of a slot.
 func (c *Catalog) changeSlot(kind Kind, change *SlotChange) *Result {
 	if int(change.Slot) >= len(c.slots) || len(c.slots[change.Slot].Replicas) == 0 {
 		return &Result{Code: BadCommand, Detail: fmt.Sprintf("there is no slot %d", change.Slot)}

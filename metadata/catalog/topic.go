@@ -68,7 +68,7 @@ func Guessable(id string) bool {
 	return len(id) <= version || id[version] != '0'+randomID
 }
 
-// ToHTTP reports whether a record is that of a subscription of an HTTP server.
+// ToHTTP reports whether a record is a subscription with an HTTP endpoint.
 func ToHTTP(record string) bool {
 	_, id := ParseTopicRecord(record)
 	return id != "" && strings.ContainsRune("13579bdf", rune(id[len(id)-1]))

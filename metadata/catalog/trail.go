@@ -15,7 +15,7 @@ const (
 	// EventsMax is how many events are kept of each account: the latest.
 	EventsMax = 10_000
 	// TrailBytesMax bounds the memory of all events together. Beyond it, the account whose events take most loses its
-	// oldest ones. So nobody can remove the traces in another account by making many changes in its own. A usual event
+	// oldest ones. So no account can evict the events of another account by making many changes in its own. A usual event
 	// takes 400 bytes.
 	TrailBytesMax = 64 << 20
 
@@ -98,7 +98,7 @@ func (t *trail) resize(of *accountTrail, event *recorded, by int) {
 }
 
 // Events returns up to limit events of an account with numbers above after, the oldest first, and whether there are
-// more. They are those of all accounts if account is "".
+// more. It returns the events of all accounts if account is "".
 func (c *Catalog) Events(account string, after uint64, limit int) (events []*Event, more bool) {
 	take := func(r *recorded) bool {
 		if len(events) == limit {

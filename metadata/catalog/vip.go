@@ -17,14 +17,14 @@ type VIP struct {
 	Address string
 	// Zone is the data center whose network has the address. Only balancers of this zone can hold it.
 	Zone string
-	// Primary is the id of the balancer that takes the address if nobody has it, and Secondary of the one that stands by.
-	// They are "" as long as the zone has too few balancers.
+	// Primary is the id of the balancer that takes the address if no balancer holds it, and Secondary of the one that
+	// stands by. They are "" as long as the zone has too few balancers.
 	Primary, Secondary string
 }
 
 // VIPs are all virtual IPs in order of their addresses. They are replaced as a whole and never changed in place.
 type VIPs struct {
-	// Version is that of the change that made the list; 0 if there has never been a virtual IP.
+	// Version is the version of the change that made the list; 0 if there has never been a virtual IP.
 	Version uint64
 	List    []VIP
 }

@@ -1,9 +1,9 @@
 // Package placement decides which backend hosts hold the replicas of each slot, and how a replica moves without a
-// moment at which an acknowledged message could be lost. It is pure: the manager of the metadata service looks at the
-// hosts, calls these functions, carries out what they return, and looks again. Nothing else is remembered, so a manager
-// may end after any step.
+// moment at which an acknowledged message could be lost. It is pure: the manager of the metadata service observes the
+// hosts, calls these functions, executes what they return, and repeats. There is no other state, so a manager may stop
+// after any step.
 //
-//   - [Found] spreads the slots when a cluster begins.
+//   - [InitialAssignment] spreads the slots of a new cluster.
 //   - [Cell.Plan] says which replicas should move: plan.go.
 //   - [Cell.Next] says what to do next for a slot whose replicas move: next.go.
 //   - [Cell.HandOvers] says which leaderships should move, and [Cell.Obstacle] whether a host can be stopped: lead.go.

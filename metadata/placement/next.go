@@ -12,7 +12,7 @@ import (
 // Action is what the leader of a slot is asked to do.
 type Action uint8
 
-// The actions. Their numbers are those of the RPC.
+// The actions. Their numbers are part of the RPC format.
 const (
 	AddLearner Action = iota + 1
 	Promote
@@ -29,8 +29,8 @@ type Step struct {
 	Slot    uint16
 	Leader  string // the host that leads the slot
 	Member  replicas.MemberName
-	// Index is that of the configuration from which the action was computed. The leader refuses it if there is another one
-	// by now, so an action that comes late or twice does no harm.
+	// Index is the log index of the configuration from which the action was computed. The leader refuses it if there is
+	// another one by now, so an action that comes late or twice does no harm.
 	Index uint64
 	// Text says what the slot does or waits for. It is "" if nothing moves.
 	Text string
@@ -102,8 +102,8 @@ func (c *Cell) Next(s *Slot, move *Move) Step {
 	}
 }
 
-// left returns the only replica that the catalog has if the others were given up (GiveUp) and it does not know that
-// yet, or nil.
+// left returns the only replica that the catalog has if the others were given up (PlanForcedRecovery) and it does not
+// know that yet, or nil.
 func (s *Slot) left() *replicas.Status {
 	if s.Changing() || len(s.Replicas) != 1 {
 		return nil

@@ -141,7 +141,7 @@ func TestALostReplicaIsReplacedOnItsOwnHost(t *testing.T) {
 	require.Equal(t, "0:h1>h1 ", show(c.Plan()))
 }
 
-// settle carries out all moves at once, again and again, until there are none. It returns how many there were.
+// settle executes all moves at once, again and again, until there are none. It returns how many there were.
 func (c *Cell) settle(t require.TestingT) (moved int) {
 	for range 1000 {
 		moves := c.Plan()
@@ -182,7 +182,7 @@ func TestAFourthHostTakesItsShareWithFewMoves(t *testing.T) {
 	require.Equal(t, map[string]int{"h0": 6, "h1": 6, "h2": 6, "h3": 6}, c.held())
 }
 
-// TestPlansEndWithAReplicaInEachZone draws cells in any state, and carries out their plans.
+// TestPlansEndWithAReplicaInEachZone draws cells in any state, and executes their plans.
 func TestPlansEndWithAReplicaInEachZone(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		zones := rapid.StringOfN(rapid.RuneFrom([]rune("abcd")), 4, 9, -1).Draw(t, "zones")

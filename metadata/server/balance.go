@@ -109,7 +109,7 @@ func (s *Server) migrates() bool {
 	return moves > 0
 }
 
-// record returns the record of a queue, wherever it is, or nil if there is none or nobody answers.
+// record returns the record of a queue, wherever it is, or nil if there is none or no host responds.
 func (s *Server) record(ctx context.Context, account, name string) (q *catalog.Queue) {
 	ring := s.ring()
 	if ring == nil {

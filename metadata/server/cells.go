@@ -192,8 +192,8 @@ func (s *Server) wholeTopology() *metadata.Topology {
 	return t
 }
 
-// slotsOf returns the slots of a cell. Those that its own topology lacks are there without members, because whoever
-// asks all slots must not leave any out.
+// slotsOf returns the slots of a cell. Those that its own topology lacks are there without members, because a caller
+// that queries all slots must not leave any out.
 func slotsOf(cell *catalog.Cell, own *metadata.Topology) []metadata.SlotAssignment {
 	numbers := cell.Used()
 	slots := make([]metadata.SlotAssignment, len(numbers))
@@ -295,7 +295,7 @@ func (s *Server) silence(cell *catalog.Cell, now time.Time) time.Duration {
 	return now.Sub(heard)
 }
 
-// isSilent reports whether nobody has heard for a while of the cell that has a slot.
+// isSilent reports whether the cell of a slot has not reported for a while.
 func (s *Server) isSilent(slot uint16) bool {
 	now := s.host.Clock.Now()
 	return slices.ContainsFunc(s.presentCells(), func(cell catalog.Cell) bool {

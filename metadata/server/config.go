@@ -71,15 +71,15 @@ type Config struct {
 	// SettleTime is how long a new replica must have kept up with its leader before it votes. Default 10 s.
 	SettleTime time.Duration
 	// Ask asks the leader of a slot to change the members of its group. Package placement says which actions there are.
-	// After any error the action may have been carried out. It may be called concurrently. Default nil: replicas stay
+	// After any error the action may have been executed. It may be called concurrently. Default nil: replicas stay
 	// where they are.
 	Ask func(ctx context.Context, address string, step *placement.Step) error
 	// Migrate asks the leader of a slot to let a partition go to another slot, and returns how far the migration is. The
 	// answer may take a second. It may be called concurrently, and repeated after an error. Default nil: partitions stay
 	// where they are.
 	Migrate func(ctx context.Context, address string, m *catalog.Migration) (Progress, error)
-	// Load asks the leader of a slot how busy that is. known is false if nobody can say that now. Needed if Migrate is
-	// set.
+	// Load asks the leader of a slot how busy that is. known is false if the load is not available now. Needed if Migrate
+	// is set.
 	Load func(ctx context.Context, address string, slot uint16) (load placement.SlotLoad, known bool)
 	// Refresh lets the leader of a slot tell a partition the latest settings of its queue, and reports whether the
 	// partition can be split at once after that. Needed if Migrate is set.

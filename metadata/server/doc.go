@@ -2,9 +2,8 @@
 // metadata/catalog, a pure state machine). Or it is one manager of a further cell, whose catalog has no queues
 // (report.go). Clients import package metadata, which links neither raft nor the journal.
 //
-// [Server] carries out changes and reads on the host that leads. Both are linearizable. It also manages the backend:
-// it receives heartbeats, registers backend hosts, assigns slots to them once, and tells its clients which host leads
-// each slot.
+// [Server] executes writes and reads on the leader. Both are linearizable. It also manages the backend: it receives
+// heartbeats, registers backend hosts, assigns slots to them once, and tells its clients which host leads each slot.
 //
 // With shards, the queues are in further raft groups, which this package calls shards. The group that has all else is
 // the root.

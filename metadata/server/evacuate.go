@@ -54,7 +54,7 @@ func (e *evacuation) beginMore(ctx context.Context, cs *catalogService) {
 	}
 }
 
-// movingMigrations returns the migrations under way, without those that wait for a cell of which nobody has heard for a
+// movingMigrations returns the migrations under way, without those that wait for a cell that has not reported for a
 // while.
 func (cs *catalogService) movingMigrations() []*catalog.Migration {
 	return slices.DeleteFunc(cs.migrations(), func(m *catalog.Migration) bool {

@@ -14,7 +14,7 @@ import (
 
 // giveUp lets slots go on without most of their replicas, because an operator says that some hosts never come back.
 //
-// The catalog first decides that each such slot has one replica, and that the hosts are removed for ever. So none of
+// The catalog first decides that each such slot has one replica, and that the hosts are removed forever. So none of
 // their processes runs an old replica again, whatever comes between the steps. Then the manager makes the replica that
 // is left the only member of its group (placement.Next), and gives the slot others as soon as there are hosts for them.
 func (s *Server) giveUp(ctx context.Context, body []byte) ([]byte, error) {

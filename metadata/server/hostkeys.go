@@ -159,8 +159,8 @@ func (s *Server) checkCertificate(a *secure.Applicant, host *catalog.HostKey) (r
 	return nil
 }
 
-// completeHostKeys adds to an operator's command what only this host knows: who he is, and the keys that it was given.
-// It refuses a revocation after which the cluster, or the operator, would be locked out.
+// completeHostKeys adds to an operator's command what only this host knows: the operator's identity, and the keys that
+// it was given. It refuses a revocation after which the cluster, or the operator, would be locked out.
 func (s *Server) completeHostKeys(ctx context.Context, command *catalog.Command) (refusal string) {
 	if s.network == nil {
 		return "the hosts of this cluster talk without TLS (--plain-cluster), so hosts have no keys"

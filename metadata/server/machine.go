@@ -23,7 +23,7 @@ var _ replication.StateMachine = (*machine)(nil)
 
 func newMachine() *machine { return &machine{catalog: catalog.New()} }
 
-// Apply carries out committed commands.
+// Apply executes committed commands.
 func (m *machine) Apply(now int64, operations [][]byte) []any {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -53,7 +53,7 @@ func (s *Server) changeMembers(ctx context.Context) {
 	}
 }
 
-// changeMember carries out a step. After any error it may have been carried out.
+// changeMember executes a step. After any error it may have been executed.
 func (s *Server) changeMember(ctx context.Context, step *placement.Step) error {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.ProposeTimeout)
 	defer cancel()

@@ -32,7 +32,7 @@ type Progress struct {
 	Text string
 }
 
-// progressTexts has what a status shows of the migrations that this host carries out, by their numbers.
+// progressTexts has what a status shows of the migrations that this host executes, by their numbers.
 type progressTexts struct {
 	mu    sync.Mutex // guards texts
 	texts map[uint64]string

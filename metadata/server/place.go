@@ -64,7 +64,7 @@ type copied struct {
 
 // copiedBytesMin is by how much the disk of a new replica's host must have filled since the replica last got further.
 // Then the replica still copies: for hours, if the slot stores many messages, and its leader hears nothing of that.
-// Other slots can fill the disk too, but not for ever.
+// Other slots can fill the disk too, but not forever.
 const copiedBytesMin = 1 << 30
 
 // before reports whether a replica has got further since. The room is 0 while its host has not been heard.
@@ -164,7 +164,7 @@ func (p *placing) carryOut(ctx context.Context, steps []placement.Step) {
 	s := p.server
 	asking := s.host.Tasks.Group()
 	defer asking.Stop()
-	failed := make(chan *placement.Step, len(steps)) // nil for one that was carried out
+	failed := make(chan *placement.Step, len(steps)) // nil for one that was executed
 	asked, now := 0, s.host.Clock.Now()
 	maps.DeleteFunc(p.asked, func(_ placement.Step, at time.Time) bool { return now.Sub(at) >= askAgain })
 	for _, step := range steps {
@@ -188,7 +188,7 @@ func (p *placing) carryOut(ctx context.Context, steps []placement.Step) {
 	}
 }
 
-// ask asks the leader of a slot to carry out a step. It returns the step if that may have failed.
+// ask asks the leader of a slot to execute a step. It returns the step if that may have failed.
 func (s *Server) ask(ctx context.Context, step *placement.Step) (failed *placement.Step) {
 	ctx, cancel := context.WithTimeout(ctx, askLeaderTimeout)
 	defer cancel()

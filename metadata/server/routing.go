@@ -104,7 +104,7 @@ func (s *Server) answerHere(ctx context.Context, shard int, method rpc.Method, b
 	return handle(ctx, body)
 }
 
-// remoteError returns an error of a metadata.Client as an answer to somebody else.
+// remoteError converts an error of a metadata.Client into a response for the original caller.
 func remoteError(err error) error {
 	var refusal *rpc.RemoteError
 	switch {

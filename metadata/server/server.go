@@ -64,7 +64,7 @@ func New(host node.Host, server *rpc.Server, caller metadata.Caller, replicas *r
 	if group.Empty { // it joins the others later
 		group.Members = nil
 	}
-	group.VerifyAtStart = true // nobody else checks metadata hosts' data folders, as the catalog does for backend hosts
+	group.VerifyAtStart = true // the catalog checks the data folders of backend hosts only
 	group.BootstrapNeedsAll = true
 	group.OnLateJoin = func() error { return noteLate(host.Disk) }
 	if group.Rejoin {

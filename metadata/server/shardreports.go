@@ -117,7 +117,7 @@ func (s *Server) shardVersions(now time.Time) []uint64 {
 	return versions
 }
 
-// shardProblems returns the shards that nobody leads. This host may have started a moment ago, and not have heard of
+// shardProblems returns the shards without a leader. This host may have started a moment ago, and not have heard of
 // any.
 func (s *Server) shardProblems(now time.Time) (problems []health.Problem) {
 	if now.Sub(s.started) < s.cfg.DeadAfter {

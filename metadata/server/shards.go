@@ -71,7 +71,7 @@ func loadLayout(disk node.Disk) (*shardLayout, error) {
 
 // lateName is a file in the data folder of a host that had nothing when the other metadata hosts had a catalog already.
 // It has probably lost its disk, although it was not started with --rejoin. If all hosts of a shard are like that, they
-// do not found it: they may have had queues of it. The file stays for ever.
+// do not found it: they may have had queues of it. The file stays forever.
 const lateName = "joined-late"
 
 func noteLate(disk node.Disk) error { return identity.WriteFile(disk, lateName, nil) }

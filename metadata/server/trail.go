@@ -54,15 +54,14 @@ func (g *group) sign(ctx context.Context, command *catalog.Command) {
 	command.Logged = g.trailLog.logged.Load()
 }
 
-// believe returns an actor without what its sender cannot know. An operator is called by the name that belongs to his
-// key, and what he calls himself stands behind it. Only frontends have clients that sign, and operators at a web
-// console.
+// believe returns an actor without what its sender cannot know. An operator is identified by the name of the key,
+// followed by the self-reported name. Only frontends have clients that sign, and operators at a web console.
 func believe(a catalog.Actor, peer rpc.Peer) *catalog.Actor {
 	if peer.Role == secure.Operator || a.Operator != "" && peer.Has(secure.Operator) {
 		return catalog.Actor{Operator: fmt.Sprintf("%s (%s)", peer.ID, a.Operator), Action: a.Action, RequestID: a.RequestID,
 			Host: a.Host}.Bounded()
 	}
-	if a.Operator != "" { // somebody at the frontend's web console, who has no key that this host could verify
+	if a.Operator != "" { // a user of the frontend's web console, who has no key that this host could verify
 		a.Operator = fmt.Sprintf("%s (console of %s)", a.Operator, peer.ID)
 	}
 	return a.Bounded()

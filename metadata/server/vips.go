@@ -14,15 +14,15 @@ import (
 	"chasqui/node/health"
 )
 
-// vipFreeFor is how long a leader must see that nobody has a virtual IP before it asks other balancers to take it. It
-// counts from when the holder is known to be silent. Heartbeats that were held up come meanwhile, for example after a
-// pause of this host.
+// vipFreeFor is how long a leader must see that no balancer holds a virtual IP before it asks other balancers to take
+// it. It counts from when the holder is known to be silent. Heartbeats that were held up come meanwhile, for example
+// after a pause of this host.
 const vipFreeFor = 2 * metadata.EdgeInterval
 
 // vipManager gives each virtual IP a pair of balancers while this host leads. The next leader begins anew.
 type vipManager struct {
 	server *Server
-	// freeSince has the addresses that nobody has, and since when.
+	// freeSince has the addresses that no balancer holds, and since when.
 	freeSince map[string]time.Time
 	// failed has the balancers that did not take an address, and when their processes started. As long as there are
 	// others, such a process is not asked again.
@@ -85,8 +85,8 @@ func (m *vipManager) able(v *catalog.VIP, balancers []vipBalancer, now time.Time
 	return others
 }
 
-// isFree reports whether nobody has had an address for vipFreeFor, although its pair had the time to take it. If both
-// of the pair live, it notes that they have failed.
+// isFree reports whether no balancer has held an address for vipFreeFor, although its pair had the time to take it. If
+// both of the pair live, it notes that they have failed.
 func (m *vipManager) isFree(v *catalog.VIP, balancers []vipBalancer, now time.Time) bool {
 	pair, abandoned := pairOf(v, balancers)
 	if !abandoned {
@@ -177,7 +177,7 @@ func holderOf(v *catalog.VIP, balancers []vipBalancer) string {
 	return ""
 }
 
-// vipProblems returns the virtual IPs that nobody has, with what stands in the way.
+// vipProblems returns the virtual IPs that no balancer holds, with what stands in the way.
 func (s *Server) vipProblems(list []catalog.VIP, now time.Time) (problems []health.Problem) {
 	balancers := s.vipBalancers(list, now)
 	for i := range list {

@@ -25,7 +25,7 @@ const (
 type State struct {
 	// Connections is the number of clients' connections.
 	Connections int
-	// Kept has the virtual IPs that the host still holds, because nobody else can take them.
+	// Kept has the virtual IPs that the host still holds, because no other host can take them.
 	Kept []string
 }
 

@@ -52,8 +52,8 @@ type File struct {
 	SupervisorPID int `json:"supervisor_pid"`
 	// Processes are in the order in which they are started.
 	Processes []Process `json:"processes"`
-	// Metadata are the RPC addresses of the metadata hosts of a cluster on several machines (chasqui serve). The only one
-	// of the Processes is that of this machine then, and its data folder is that of the file.
+	// Metadata are the RPC addresses of the metadata hosts of a cluster on several machines (chasqui serve). Processes
+	// then holds only this machine's process, whose data folder contains the file.
 	Metadata []string `json:"metadata,omitempty"`
 }
 

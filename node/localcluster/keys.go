@@ -22,8 +22,8 @@ const (
 )
 
 // Secure lets the processes of a cluster talk over TLS: it makes the keys that are missing, and writes all of them
-// down. host.Disk is the cluster's data folder. Lines that somebody has added stay. If somebody has deleted the line of
-// a process, its key is not accepted again, and the process gets another.
+// down. host.Disk is the cluster's data folder. Lines that an operator has added stay. If an operator has deleted the
+// line of a process, its key is not accepted again, and the process gets another.
 func (f *File) Secure(host node.Host) error {
 	if err := host.Disk.MakeDir(keysDir); err != nil {
 		return fmt.Errorf("make a folder for keys: %w", err)
@@ -113,7 +113,7 @@ func (f *File) KeyArgs(id, dataDir string) []string {
 	return []string{"--host-key=" + key, "--pins=" + pins}
 }
 
-// KeyFiles returns the paths of a process's key and of the pins, if dataDir is that of the cluster's data folder.
+// KeyFiles returns the paths of a process's key and of the pins, if dataDir is the path of the cluster's data folder.
 func KeyFiles(id, dataDir string) (key, pins string) {
 	return path.Join(dataDir, keysDir, id), path.Join(dataDir, pinsName)
 }

@@ -91,7 +91,7 @@ type Op struct {
 
 // SetFault makes the disk call f before every operation, on the caller's goroutine; nil removes it. If f returns an
 // error, the operation returns that error and has no effect. While f blocks, the operation hangs and others go on, as
-// on a hung disk. After an error for a Sync or SyncDir, everything unsynced stays uncertain for good: a later Sync
+// on a hung disk. After an error for a Sync or SyncDir, everything unsynced stays uncertain permanently: a later Sync
 // returns nil, and a crash may still lose it, as on Linux. f may call the disk's own methods, such as Crash.
 func (d *Disk) SetFault(f func(op Op) error) {
 	d.mu.Lock()

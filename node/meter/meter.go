@@ -1,7 +1,7 @@
-// Package meter bounds how much work somebody may ask for in a second.
+// Package meter limits the rate of a caller's requests.
 //
-// A [Meter] is a leaky bucket. It lets short bursts through, and its average over some seconds is its rate. Nobody
-// waits for it: what is too much is refused.
+// A [Meter] is a leaky bucket. It lets short bursts through, and its average over some seconds is its rate. It never
+// blocks: excess requests are rejected.
 package meter
 
 import (
@@ -36,7 +36,7 @@ func (m *Meter) SetRate(now time.Time, perSecond float64) {
 	}
 }
 
-// Allow reports whether a request may be carried out now. If so, it counts cost units. A request may cost more than
+// Allow reports whether a request may be executed now. If so, it counts cost units. A request may cost more than
 // there is left: the next ones then wait until it is paid. Otherwise large requests would never be allowed at a low
 // rate.
 func (m *Meter) Allow(now time.Time, cost int) bool {
@@ -54,7 +54,7 @@ func (m *Meter) Charge(now time.Time, cost int) {
 	}
 }
 
-// Return takes back units of a request that was not carried out after all.
+// Return takes back units of a request that was not executed after all.
 func (m *Meter) Return(now time.Time, cost int) {
 	m.limiter.ReserveN(now, -cost) // the limiter keeps no more than its burst
 }

@@ -16,7 +16,8 @@ import (
 	"chasqui/node"
 )
 
-// addresses are those of the network interfaces. Changes need the right CAP_NET_ADMIN, and announcements CAP_NET_RAW.
+// addresses implements node.VirtualIPs on the network interfaces. Changes need the right CAP_NET_ADMIN, and
+// announcements CAP_NET_RAW.
 //
 // An address is added with a lifetime, and the kernel removes it when that ends. So it does not stay if the process is
 // killed.
@@ -113,7 +114,7 @@ func announceToNeighbours(card *net.Interface, ip netip.Addr) error {
 type addressState uint8
 
 const (
-	absent    addressState = iota // another machine has it, or nobody
+	absent    addressState = iota // this machine does not have it
 	lent                          // this machine has it for some seconds
 	permanent                     // it is this machine's own
 )

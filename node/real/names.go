@@ -43,8 +43,8 @@ func newNames() *names {
 	}
 }
 
-// addresses returns the addresses of a name, the best ones first. If there is no answer in time, they are those of the
-// last answer. If the name does not exist any more, that is an error.
+// addresses returns the addresses of a name, the best ones first. If the lookup times out, it returns the last result.
+// If the name does not exist any more, that is an error.
 func (n *names) addresses(ctx context.Context, name string) ([]netip.Addr, error) {
 	n.mu.Lock()
 	earlier := n.known[name]
@@ -128,7 +128,7 @@ func (n *names) dial(ctx context.Context, dialer *net.Dialer, address string) (n
 				go func() {
 					for range begun - ended {
 						if late := <-outcomes; late.conn != nil {
-							_ = late.conn.Close() // nobody has used it
+							_ = late.conn.Close() // it was never used
 						}
 					}
 				}()

@@ -53,7 +53,7 @@ func (m MemberName) NumberIn(group uint32) uint32 {
 
 // Configuration says which replicas a group has, as one of them knows it.
 type Configuration struct {
-	// Index is that of the log entry which made the configuration. It is 0 if the replica knows none.
+	// Index is the index of the log entry that holds the configuration. It is 0 if the replica knows none.
 	Index uint64
 	// Committed reports whether the replica knows that the entry is committed. Before that it may still be replaced.
 	Committed bool
@@ -72,7 +72,7 @@ func (c *Configuration) Has(name MemberName) bool {
 // Placed is a replica that its host shall have.
 type Placed struct {
 	Name MemberName
-	// Incarnation is that of the data folder which the replica belongs to. A host whose folder was replaced never makes it
+	// Incarnation identifies the data folder that the replica belongs to. A host whose folder was replaced never makes it
 	// again. 0 is any: a founding replica of a slot whose members never changed.
 	Incarnation uint64
 }

@@ -8,16 +8,16 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// If a majority of a group is lost for ever, nobody can elect a leader any more. An operator can then decide that the
-// group goes on with what one replica has. The replica writes into its own log, without the others, that it is the only
+// If a majority of a group is permanently lost, no leader can be elected. An operator can then force the group to
+// continue with the data of one replica. The replica writes into its own log, without the others, that it is the only
 // member. It does so in a term that no other member has reached, so raft never takes its entries for theirs.
 //
 // Others may have acknowledged entries that this replica lacks. They are lost. The other replicas must never run again,
-// or there would be two groups: the caller has to see to that first.
+// or there would be two groups: the caller must ensure that first.
 
 // ForceSingleMember makes this replica the only member of its group. It returns ErrChanged, and changes nothing, if the
-// group has another configuration than that of entry index, or could elect a leader. It may go on for a while after ctx
-// has ended, because it writes a snapshot.
+// group has another configuration than that of entry index, or could elect a leader. It may continue for a while after
+// ctx is done, because it writes a snapshot.
 func (r *Replica) ForceSingleMember(ctx context.Context, index uint64) error {
 	if !r.forceMu.TryLock() {
 		return fmt.Errorf("%w: it is about to go on alone", ErrChanged)

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Two of three hosts are gone for ever. The group goes on with the state of the third, and applies nothing twice.
+// Two of three hosts are gone forever. The group goes on with the state of the third, and applies nothing twice.
 func TestAGroupGoesOnWithOneCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, testConfig())

@@ -27,7 +27,7 @@ var ErrChanged = errors.New("the group's members are not as expected")
 const changeTimeout = 3 * time.Second
 
 // AddLearner adds a replica that gets a copy of everything and does not vote. Its host must run it, with Config.Empty.
-// index is that of the configuration for which the change is meant; 0 is any. The change is committed on return. Only
+// index identifies the configuration that the change expects; 0 matches any. The change is committed on return. Only
 // the group's leader can make it, and all others return ErrNotLeader. After an ErrUnknownOutcome, Status shows what has
 // happened.
 func (r *Replica) AddLearner(ctx context.Context, name MemberName, index uint64) error {

@@ -31,8 +31,8 @@ type changingCluster struct {
 	acknowledged []string
 }
 
-// Members change all the time, while hosts crash, are cut off, and lose their disks for good. No acknowledged operation
-// is lost, and in the end the group has a leader.
+// Members change all the time, while hosts crash, are cut off, and lose their disks permanently. No acknowledged
+// operation is lost, and in the end the group has a leader.
 func TestNothingIsLostWhileMembersChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		seed := uint64(1)
@@ -171,7 +171,7 @@ func (c *changingCluster) begin(now Configuration) {
 	c.joins = c.add(c.t)
 }
 
-// end takes the removed replica away for good.
+// end takes the removed replica away permanently.
 func (c *changingCluster) end() {
 	c.leaves.stop()
 	c.testCluster.mu.Lock()

@@ -29,69 +29,70 @@ type Config struct {
 	Name string
 	// HostID is this host's Member.ID.
 	HostID string
-	// Replica is the number of a replica that is added to a group that exists. No other replica, of any group, may ever
-	// have had it, and no group may have it as its GroupID. It is 0 for the founding replicas, with which the group is
-	// formed.
+	// Replica is the number of a replica that is added to an existing group. No other replica, of any group, may ever have
+	// had it, and no group may have it as its GroupID. It is 0 for the initial replicas, with which the group is
+	// bootstrapped.
 	Replica uint32
-	// Empty keeps the replica from forming the group. If this host has nothing of it, the replica waits until the leader
-	// sends everything. Replicas with a number of their own need it, and so do founding ones once the members have
-	// changed. It needs Admits.
+	// Empty keeps the replica from bootstrapping the group. If this host has no state of the group, the replica waits
+	// until the leader sends it. Added replicas need Empty, and so do initial ones once the membership has changed. It
+	// requires IsMember.
 	Empty bool
-	// Members are the 1 to 7 hosts of the group when it is first formed, this one included. Later the group's log says who
-	// its members are. An Address is used as long as the resolver of Groups does not know the host. With Empty there
-	// are none.
+	// Members are the 1 to 7 hosts of the group when it is bootstrapped, this one included. Later the group's log says who
+	// its members are. An Address is used as long as the resolver of Groups does not know the host. With Empty there are
+	// none.
 	Members []Member
-	// Admits, if not nil, reports whether a replica belongs to the group although the log of this host does not say so. A
-	// log may be old, and then its host must still hear the members that came later. Default nil.
+	// IsMember, if not nil, reports whether a replica belongs to the group although this host's log does not say so. The
+	// log may be stale, and the host must still accept messages from members that were added later. Default nil.
 	IsMember func(MemberName) bool
 	// Preferred makes this host lead the group after a cold start of the whole cluster, so that leaders are spread:
 	// the others wait three times as long before their first campaign.
 	Preferred bool
-	// Rejoin says that this host lost its disk, and with it everything it knew of the group. The replica then does not
-	// form the group. It first asks the other members which terms and entries it must respect (rejoin.go). Start
-	// returns ErrMayNotRejoin if the host still holds data of the group. A replica that was stopped while it rejoined
-	// goes on rejoining, whatever is set here.
+	// Rejoin says that this host lost its disk, and with it all state of the group. The replica then does not bootstrap
+	// the group. It first queries the other members for the terms and entries that it may have promised (rejoin.go). Start
+	// returns ErrMayNotRejoin if the host still holds data of the group. A replica that was stopped during a rejoin
+	// continues it, whatever is set here.
 	Rejoin bool
-	// VerifyAtStart makes the replica ask the other members at every start, before it takes part (memory.go). They know
-	// whether this host's data folder is an old copy, and whether another process runs on a copy of it. Set it if
-	// nothing else checks that. The start then takes a few round trips longer if all members answer, and 3 s longer if
-	// only a majority does. Without a majority it waits.
+	// VerifyAtStart makes the replica query the other members at every start, before it runs raft (memory.go). Their
+	// responses show whether this host's data folder is a stale copy, and whether another process runs on a copy of it.
+	// Set it if nothing else checks that. The start then takes a few round trips longer if all members answer, and 3 s
+	// longer if only a majority does. Without a majority it waits.
 	VerifyAtStart bool
 	// BootstrapNeedsAll makes the first start of the whole group wait for all members, and not for a majority. Otherwise
-	// two members that have lost their disks would form the group anew while the third, which has everything, is away. It
-	// needs VerifyAtStart.
+	// two members that have lost their disks would bootstrap the group again while the third, which has all data, is down.
+	// It requires VerifyAtStart.
 	BootstrapNeedsAll bool
-	// OnLateJoin, if not nil, is called before this host takes part in a group that is BootstrapNeedsAll, if it has
-	// nothing of the group and others have. It has then lost its disk, although nobody said so (Rejoin). Or it was slow in
-	// the moment of the founding, as less than half of the members can be. An error ends the host.
+	// OnLateJoin, if not nil, is called before this host joins a group with BootstrapNeedsAll, if it has no state of the
+	// group and other members do. Either it has lost its disk, although Rejoin is not set, or it was slow during the
+	// bootstrap, which only a minority can be. An error terminates the host.
 	OnLateJoin func() error
-	// JoinedLate says that OnLateJoin was called for another group, so this host has probably lost its disk. Members that
-	// have all done so do not form this group. It needs VerifyAtStart.
+	// JoinedLate says that OnLateJoin was called for another group, so this host has probably lost its disk. If that holds
+	// for all members, they do not bootstrap this group. It requires VerifyAtStart.
 	JoinedLate bool
-	// NeverRebootstrap keeps members that have all lost their disks (Rejoin) from forming the group anew. It stands still
-	// instead. Set it if others remember what the group said, and an empty one would say something else.
+	// NeverRebootstrap keeps members that have all lost their disks (Rejoin) from bootstrapping the group again. The group
+	// stays unavailable instead. Set it if other hosts depend on the group's earlier state, which an empty group would
+	// contradict.
 	NeverRebootstrap bool
 
-	// HeartbeatTimeout is how long a follower waits without word from a leader before it campaigns (up to twice
-	// this, at random). Default 500 ms: the median gap after a leader's death stays near a second, and an fsync of
-	// some hundred milliseconds on a busy disk does not cost the leadership.
+	// HeartbeatTimeout is how long a follower waits without a message from a leader before it campaigns (up to twice this,
+	// at random). Default 500 ms: the median gap after a leader's death stays near a second, and an fsync of some hundred
+	// milliseconds on a busy disk does not cost the leadership.
 	HeartbeatTimeout time.Duration
 	// CommitTimeout bounds how long it takes a follower to hear of the last commit when no more writes come. No caller
 	// waits for that, and every such message costs an RPC per follower. Default 500 ms.
 	CommitTimeout time.Duration
-	// AppendTimeout bounds one AppendEntries RPC that carries entries. It is longer than the journal's write
-	// deadline, so that a slow disk is judged by its own host. Default 5 s.
+	// AppendTimeout bounds one AppendEntries RPC that carries entries. It is longer than the journal's write deadline, so
+	// that a slow disk is detected by its own host. Default 5 s.
 	AppendTimeout time.Duration
 
 	// BatchBytesMax and BatchOperationsMax close a batch. A smaller bound does not shorten the wait but lengthens it,
 	// because the throughput is the bound divided by the time of a round. Defaults 1 MiB and 4096.
 	BatchBytesMax      int
 	BatchOperationsMax int
-	// Linger is the longest wait for the callers of the previous batch to come back; a lone caller never waits, and
-	// nobody waits longer than the previous batch took. Default 2 ms.
+	// Linger is the longest wait for the callers of the previous batch to submit again. A single caller never waits, and
+	// no wait is longer than the previous batch took. Default 2 ms.
 	Linger time.Duration
-	// PendingBytesMax bounds the operations waiting for their batch; beyond it Submit answers ErrOverloaded.
-	// Default 64 MiB.
+	// PendingBytesMax bounds the operations waiting for their batch; beyond it Submit fails with ErrOverloaded. Default 64
+	// MiB.
 	PendingBytesMax int
 
 	// SnapshotBytes is how much log may follow the newest snapshot before the next one is taken. If the state is larger
@@ -103,13 +104,13 @@ type Config struct {
 	// It is high, so that many small entries do not make the host write a large state again and again. Default
 	// 1,048,576.
 	SnapshotEntries uint64
-	// TrailingBytes of log are kept behind a snapshot so that a follower that was away for a moment catches up from
-	// the log. Too little makes a follower need snapshot after snapshot (hashicorp/raft #86). Default 32 MiB.
+	// TrailingBytes of log are kept before a snapshot, so that a follower that was briefly down catches up from the log.
+	// Too little makes a follower need snapshot after snapshot (hashicorp/raft #86). Default 32 MiB.
 	TrailingBytes int64
-	// CheckInterval is how often the need for a snapshot and the replica's health are looked at. Default 1 s.
+	// CheckInterval is how often the need for a snapshot and the replica's health are checked. Default 1 s.
 	CheckInterval time.Duration
 	// DigestInterval is how often the leader asks all replicas for a digest of their state (digest.go), at the next
-	// CheckInterval. Each costs a log entry, and on every host a read of the whole state beside its work. Default 10
+	// CheckInterval. Each costs a log entry, and on every host a read of the whole state in the background. Default 10
 	// min; 0 is never.
 	DigestInterval time.Duration
 
@@ -117,22 +118,22 @@ type Config struct {
 	// time. If it is nil, the next snapshot is expected to be as large as the newest. Default nil.
 	StateBytes func() int64
 
-	// Answer, if not nil, answers what the state machines of other members ask (Replica.QueryPeer). It may be called at
-	// any time, also concurrently. Default nil.
+	// HandleQuery, if not nil, serves queries from the state machines of other members (Replica.QueryPeer). It may be
+	// called at any time, also concurrently. Default nil.
 	HandleQuery func(ctx context.Context, question []byte) ([]byte, error)
-	// Prepare, if not nil, is called before a snapshot of another member, up to index, replaces the state. The snapshot is
-	// refused as long as Prepare returns an error, and the other member tries again. It must not go on after ctx has
-	// ended. Default nil.
+	// PrepareRestore, if not nil, is called before another member's snapshot, up to index, replaces the state. The
+	// snapshot is rejected as long as PrepareRestore returns an error, and the other member retries. It must return when
+	// ctx is done. Default nil.
 	PrepareRestore func(ctx context.Context, from MemberName, index uint64) error
 
-	// Behind, if not nil, returns an error while this replica must not take more entries from its leader, because its
-	// state machine cannot keep up. It must be quick. Default nil.
+	// CheckBackpressure, if not nil, returns an error while this replica must not accept more entries from its leader,
+	// because its state machine cannot keep up. It must be quick. Default nil.
 	CheckBackpressure func() error
 
 	// Level, if not nil, returns the level to which the group may rise (package level), because all hosts support it.
 	// While this host leads, the group rises to it within CheckInterval. It may be called at any time. Default nil.
 	Level func() int
-	// Begins, if not nil, returns the level at which the group begins if this host leads it first. It is raised to the
+	// InitialLevel, if not nil, returns the level of a new group if this host is its first leader. It is raised to the
 	// oldest that this program supports. Default nil, which is that level.
 	InitialLevel func() int
 	// Supports are the levels that this program can work with. Default level.Supported().

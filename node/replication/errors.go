@@ -10,7 +10,7 @@ import (
 )
 
 // Errors of Submit and Propose. The first four mean that the operation was certainly not proposed and never takes
-// effect; ErrUnknownOutcome means that nobody knows yet.
+// effect; ErrUnknownOutcome means that it still may.
 var (
 	// ErrNotLeader means this host does not lead the group; Replica.Leader may name the host that does.
 	ErrNotLeader = errors.New("not the leader of this group")
@@ -20,11 +20,11 @@ var (
 	ErrExpired = errors.New("deadline passed before the operation was proposed")
 	// ErrClosed means the replica is stopped.
 	ErrClosed = errors.New("replica is closed")
-	// ErrUnknownOutcome means the operation was proposed and no answer came; it may or may not take effect later.
+	// ErrUnknownOutcome means the operation was proposed and no response arrived; it may or may not take effect later.
 	ErrUnknownOutcome = errors.New("outcome unknown: the operation may or may not take effect")
 )
 
-// RemoteError turns an error of Submit, Propose or ReadBarrier into an answer for a client on another host. Its code
+// RemoteError turns an error of Submit, Propose or ReadBarrier into a response for a client on another host. Its code
 // says whether the operation may take effect. uncertain is the code for errors that do not rule this out. hint is the
 // result of Replica.LeaderHint.
 func RemoteError(err error, uncertain rpc.Code, hint string) *rpc.RemoteError {

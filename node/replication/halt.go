@@ -10,10 +10,10 @@ import (
 )
 
 // A state machine that panics at an entry panics on every host of its group, and again after each restart. So only this
-// replica stops, and the other groups of the host go on. No replica passes over the entry: another version of the
-// program may apply it, and the states would differ. A version that can apply it continues where this one stopped.
+// replica stops, and the other groups of the host continue. No replica skips the entry: another version of the program
+// may apply it, and the states would differ. A version that can apply it continues where this one stopped.
 
-// errHalted is the answer to entries behind the one that failed.
+// errHalted is the result of entries after the one that failed.
 var errHalted = errors.New("the state machine has failed at an earlier entry")
 
 // applyOperations applies operations. It halts the group and returns errHalted if the state machine panics.

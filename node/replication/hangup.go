@@ -12,52 +12,52 @@ import (
 	"chasqui/node/rpc"
 )
 
-// A leader whose process has ended, or whose host has lost power, is replaced about half a second sooner than one that
-// is only silent.
+// A leader whose process has exited, or whose host has lost power, is replaced about half a second sooner than one that
+// is only slow.
 //
-// raft looks at random times whether it has heard its leader within the heartbeat timeout. A follower that has not
-// looked yet still has a leader, and grants no pre-vote, so an election waits for a majority of such looks. When the
-// connection ends on which a leader has sent its entries, the followers look at the first moment at which they may
+// raft checks at random times whether it has heard from its leader within the heartbeat timeout. A follower that has
+// not checked yet still has a leader, and grants no pre-vote, so an election waits until a majority has checked. When
+// the connection that carries a leader's entries closes, the followers check at the earliest moment at which they may
 // campaign:
 //
-//	leader     x            the process ends, and with it all connections
+//	leader     x            the process exits, which closes all connections
 //	follower 1 |--timeout--|L pre-vote -> election
 //	follower 2 |--timeout--|L              votes
 //
-// That is all: a leader that is heard again over a new connection stays, and so does one that others hear.
+// Nothing else changes: a leader that reconnects stays leader, and so does one that the others still hear.
 //
-// A host that loses power closes no connection. So followers that miss their leader ask its host something that needs
-// no disk, and take silence for the end of the connection. A shorter heartbeat timeout would do the same, but cost the
-// leadership whenever a disk is busy for some hundred milliseconds.
+// A host that loses power closes no connection. So a follower whose leader is silent sends its host a probe that needs
+// no disk access, and treats a missing response like a closed connection. A shorter heartbeat timeout would have the
+// same effect, but would cost the leadership whenever a disk is busy for some hundred milliseconds.
 
 // connectionEnded is called when a connection has ended on which a leader has sent entries or heartbeats.
 func (n *Groups) connectionEnded() {
 	n.tasks.Go("look for leaders that are gone", n.checkLeaderTimeouts)
 }
 
-// missInterval is how often a process looks for leaders that it misses.
+// missInterval is how often a process checks for silent leaders.
 const missInterval = 125 * time.Millisecond
 
-// probeSilentLeaders asks the hosts of leaders that have sent nothing for half of the heartbeat timeout.
+// probeSilentLeaders probes the hosts of leaders that have sent nothing for half of the heartbeat timeout.
 func (n *Groups) probeSilentLeaders(ctx context.Context) {
 	for node.WaitAligned(ctx, n.host.Clock, missInterval) == nil {
-		asked := make(map[string]bool)
+		probed := make(map[string]bool)
 		for _, r := range n.allReplicas() {
 			in := r.currentRaft()
 			if in == nil || in.raft.State() != raft.Follower {
 				continue
 			}
-			patience := r.cfg.HeartbeatTimeout / 2
+			timeout := r.cfg.HeartbeatTimeout / 2
 			_, leader := in.raft.LeaderWithID()
-			if leader == "" || node.Since(n.host.Clock, in.raft.LastContact()) < patience {
+			if leader == "" || node.Since(n.host.Clock, in.raft.LastContact()) < timeout {
 				continue
 			}
 			address, err := n.address(&r.cfg, MemberName(leader).HostID())
-			if err != nil || asked[address] {
+			if err != nil || probed[address] {
 				continue // a leader without an address is replaced as one that is only silent
 			}
-			asked[address] = true
-			n.client.GoWithin(ctx, patience, address, MethodProcessID, rpc.Part{}, func(_ []byte, err error) {
+			probed[address] = true
+			n.client.GoWithin(ctx, timeout, address, MethodProcessID, rpc.Part{}, func(_ []byte, err error) {
 				var refusal *rpc.RemoteError
 				if err != nil && !errors.As(err, &refusal) {
 					n.connectionEnded()
@@ -67,22 +67,22 @@ func (n *Groups) probeSilentLeaders(ctx context.Context) {
 	}
 }
 
-// checkLeaderTimeouts lets each follower look for its leader once the heartbeat timeout has passed since it heard that
-// leader.
+// checkLeaderTimeouts makes each follower check its leader as soon as the heartbeat timeout has passed since the last
+// contact.
 func (n *Groups) checkLeaderTimeouts(ctx context.Context) {
-	type look struct {
+	type check struct {
 		at      time.Time
 		replica *Replica
 	}
-	var looks []look
+	var checks []check
 	for _, r := range n.allReplicas() {
 		if in := r.currentRaft(); in != nil && in.raft.State() == raft.Follower {
 			timeout := in.raft.ReloadableConfig().HeartbeatTimeout
-			looks = append(looks, look{in.raft.LastContact().Add(timeout), r})
+			checks = append(checks, check{in.raft.LastContact().Add(timeout), r})
 		}
 	}
-	slices.SortFunc(looks, func(a, b look) int { return a.at.Compare(b.at) })
-	for _, l := range looks {
+	slices.SortFunc(checks, func(a, b check) int { return a.at.Compare(b.at) })
+	for _, l := range checks {
 		if wait := l.at.Sub(n.host.Clock.Now()); wait > 0 && node.Wait(ctx, n.host.Clock, wait) != nil {
 			return
 		}
@@ -90,8 +90,8 @@ func (n *Groups) checkLeaderTimeouts(ctx context.Context) {
 	}
 }
 
-// checkLeaderTimeout makes raft look now whether it has heard its leader within the heartbeat timeout. raft does so
-// whenever the timeout becomes shorter.
+// checkLeaderTimeout makes raft check now whether it has heard from its leader within the heartbeat timeout. raft does
+// so whenever the timeout becomes shorter.
 func (r *Replica) checkLeaderTimeout() {
 	in := r.currentRaft()
 	if in == nil {

@@ -93,8 +93,7 @@ func findUnhealthyFollowers(before, now []FollowerStatus) (silent, stuck []strin
 	return silent, stuck
 }
 
-// setRecoveryState notes what this replica remembers of its promises. It reports a problem as long as the replica
-// rejoins.
+// setRecoveryState sets r.recovery. It reports a problem as long as the replica rejoins.
 func (r *Replica) setRecoveryState(memory int32) {
 	r.recovery.Store(memory)
 	if memory == stateIntact || memory == stateUnverified {
@@ -123,7 +122,7 @@ func (r *Replica) clearProblems() {
 	}
 }
 
-// replicaMetrics count what a replica does. What else it shows is in its Status.
+// replicaMetrics holds a replica's histograms. Its other metrics come from its Status.
 type replicaMetrics struct {
 	commits, batches, snapshots metrics.Histogram
 	snapshotAtMs                atomic.Int64 // when the latest snapshot was complete; 0 if none was taken since the start

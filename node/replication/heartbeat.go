@@ -9,21 +9,21 @@ import (
 	"chasqui/node"
 )
 
-// heartbeatBatcher lets the heartbeats of all groups of a process leave together. One by one, each wakes both hosts,
-// and an idle cluster spends most of its processor time on that. Half as many heartbeats, one by one, need a quarter
-// more than these. Its methods may be called concurrently.
+// heartbeatBatcher coalesces the heartbeats of all groups of a process. Sent one by one, each wakes both hosts, and an
+// idle cluster spends most of its CPU time on that. Even at half the rate, separate heartbeats cost a quarter more than
+// coalesced ones. Its methods may be called concurrently.
 type heartbeatBatcher struct {
 	mu   sync.Mutex    // guards next
-	next chan struct{} // closed when those that wait may leave; nil if none waits
+	next chan struct{} // closed when the waiting heartbeats may be sent; nil if none waits
 }
 
-// heartbeatDelayDivisor divides the heartbeat timeout: the first heartbeat waits for so long. raft begins the next one
-// a tenth to a fifth of the timeout after the last was answered, so all are there by then. A follower hears from its
-// leader every 0.2 to 0.3 of its timeout.
+// heartbeatDelayDivisor divides the heartbeat timeout to give the delay of a batch's first heartbeat. raft starts the
+// next heartbeat a tenth to a fifth of the timeout after the last response, so all groups join the batch in time. A
+// follower hears from its leader every 0.2 to 0.3 of its timeout.
 const heartbeatDelayDivisor = 10
 
-// wait returns once the heartbeats leave, which is after patience for the first of them, or when done is closed.
-func (h *heartbeatBatcher) wait(clock node.Clock, patience time.Duration, done <-chan struct{}) {
+// wait blocks until the batch is released, which is delay after its first heartbeat, or until done is closed.
+func (h *heartbeatBatcher) wait(clock node.Clock, delay time.Duration, done <-chan struct{}) {
 	h.mu.Lock()
 	next := h.next
 	first := next == nil
@@ -39,7 +39,7 @@ func (h *heartbeatBatcher) wait(clock node.Clock, patience time.Duration, done <
 		}
 		return
 	}
-	timer := clock.NewTimer(patience)
+	timer := clock.NewTimer(delay)
 	defer timer.Stop()
 	select {
 	case <-timer.C():
@@ -51,8 +51,8 @@ func (h *heartbeatBatcher) wait(clock node.Clock, patience time.Duration, done <
 	close(next)
 }
 
-// isHeartbeat tells a heartbeat from other requests without entries. raft sends those to say what is committed, and
-// nothing else goes to the follower meanwhile.
+// isHeartbeat distinguishes a heartbeat from other requests without entries. raft sends those to say what is committed,
+// and nothing else goes to the follower meanwhile.
 func isHeartbeat(r *raft.AppendEntriesRequest) bool {
 	return len(r.Entries) == 0 && r.PrevLogEntry == 0 && r.LeaderCommitIndex == 0
 }

@@ -13,14 +13,14 @@ import (
 	"chasqui/node/wal"
 )
 
-// The level of a group (package level) rises by a log entry, so that all replicas change what they do at the same
-// place. Nobody proposes one before all hosts support the new level. If a host goes back to an earlier program at that
-// very moment, it ends itself when it meets the entry.
+// The level of a group (package level) rises by a log entry, so that all replicas change their behaviour at the same
+// log position. No leader proposes one before all hosts support the new level. If a host is downgraded at that very
+// moment, it terminates when it applies the entry.
 
 func (f *fsm) groupLevel() int { return int(f.level.Load()) }
 
-// prepareLevel must be called before the group has a level on this host. It ends the host if this program does not
-// support the level.
+// prepareLevel must be called before the group has a level on this host. It terminates the host if this program does
+// not support the level.
 func (f *fsm) prepareLevel(level int) error {
 	err := f.persistLevel(level)
 	if err == nil {
@@ -37,8 +37,8 @@ func (f *fsm) setLevel(level int) {
 	f.machine.SetLevel(level)
 }
 
-// persistLevel writes into the data folder that a group has a level, if none had it before. A host that starts again
-// writes nothing, because its disk may be full.
+// persistLevel records a group's level in the data folder, if no group had it before. A host that restarts writes
+// nothing, because its disk may be full.
 func (n *Groups) persistLevel(level int) error {
 	n.levelMu.Lock()
 	defer n.levelMu.Unlock()
@@ -60,7 +60,7 @@ func (n *Groups) persistLevel(level int) error {
 }
 
 // raiseLevel raises the level of the group to that of Config.Level, if this host leads. It waits while disks are full,
-// because a data folder that never had a level needs room to note one.
+// because a data folder that never had a level needs space to record one.
 func (r *Replica) raiseLevel(ctx context.Context) {
 	if r.cfg.Level == nil || !r.IsLeader() || r.CheckDiskSpace() != nil {
 		return
@@ -82,8 +82,8 @@ func (r *Replica) awaitApplied() error {
 	return r.currentRaft().raft.Barrier(enqueueTimeout).Error()
 }
 
-// setInitialLevel gives a group that has applied nothing the level at which it begins. It must be called before the
-// first operations are proposed.
+// setInitialLevel gives a group that has applied nothing its initial level. It must be called before the first
+// operations are proposed.
 func (r *Replica) setInitialLevel() error {
 	if err := r.awaitApplied(); err != nil || r.clock.initialized() { // its log had operations
 		return err
@@ -100,8 +100,8 @@ func (r *Replica) setInitialLevel() error {
 	return err
 }
 
-// HasUnversionedData reports whether a journal and the snapshots below dir have data from before there were levels. It
-// looks only until the folder has noted a level. Later programs begin each group with its level.
+// HasUnversionedData reports whether a journal and the snapshots under dir have data from before there were levels. It
+// checks only until the folder has recorded a level. Later versions start each group with its level.
 func HasUnversionedData(host node.Host, journal *wal.Journal, dir string) (bool, error) {
 	noted, err := identity.ReadLevel(host.Disk)
 	if err != nil || noted > 1 {

@@ -2,9 +2,9 @@ package replication
 
 import "sync"
 
-// fifoLock is a sync.RWMutex for holders that wait for other hosts, the disk or a timer. Callers get it in the order in
-// which they came. The clock of testing/synctest stands still while a goroutine waits for a sync.RWMutex, so the
-// holder's timer would never fire. It goes on while a goroutine waits for a fifoLock. The zero value is unlocked.
+// fifoLock is a sync.RWMutex for holders that wait for other hosts, the disk or a timer. Callers acquire it in FIFO
+// order. The clock of testing/synctest does not advance while a goroutine waits for a sync.RWMutex, so the holder's
+// timer would never fire. It does advance while a goroutine waits for a fifoLock. The zero value is unlocked.
 type fifoLock struct {
 	mu      sync.Mutex // guards the fields below
 	changed sync.Cond
@@ -13,7 +13,7 @@ type fifoLock struct {
 	readers int
 }
 
-// Lock waits until all earlier callers have let go.
+// Lock waits until all earlier callers have unlocked.
 func (l *fifoLock) Lock() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -23,14 +23,14 @@ func (l *fifoLock) Lock() {
 	}
 }
 
-// Unlock ends what Lock began.
+// Unlock releases the write lock.
 func (l *fifoLock) Unlock() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.passTurn()
 }
 
-// RLock waits until all earlier writers have let go.
+// RLock waits until all earlier writers have unlocked.
 func (l *fifoLock) RLock() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -39,7 +39,7 @@ func (l *fifoLock) RLock() {
 	l.passTurn()
 }
 
-// RUnlock ends what RLock began.
+// RUnlock releases a read lock.
 func (l *fifoLock) RUnlock() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

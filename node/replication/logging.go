@@ -31,7 +31,7 @@ func newLogger(host node.Host, name string) hclog.Logger {
 }
 
 // levels has the messages that raft takes more seriously than an operator should. An ERROR means that this host cannot
-// do its work, and a WARN that somebody should look. So elections are no more than news. If a peer does not answer,
+// do its work, and a WARN that an operator should look. So elections are no more than news. If a peer does not answer,
 // raft says so many times a second, for each group. watchFollowers says it once.
 var levels = map[string]slog.Level{
 	"heartbeat timeout reached, starting election":               slog.LevelInfo,

@@ -10,10 +10,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// members knows which replicas a group has, from the log and the snapshots of one of them. raft goes by the same: the
-// latest configuration counts as soon as it is in the log, committed or not, and if that entry is cut off, the one
-// before counts again. raft itself cannot be asked, because it does not tell the index of a configuration, and because
-// a replica must know the other members before it starts raft. Its methods may be called concurrently.
+// members tracks a group's membership, from this replica's log and snapshots. It follows raft's rule: the latest
+// configuration takes effect as soon as it is in the log, committed or not, and if that entry is truncated, the
+// previous one applies again. raft itself cannot be queried, because it does not expose the index of a configuration,
+// and because a replica must know the other members before it starts raft. Its methods may be called concurrently.
 type members struct {
 	newest atomic.Pointer[Configuration] // of known
 
@@ -23,11 +23,10 @@ type members struct {
 }
 
 // knownMax is how many configurations are remembered. A leader makes the next one only when the last is committed, so
-// at most one can be cut off.
+// at most one can be truncated.
 const knownMax = 3
 
-// newMembers begins with the configuration with which a group is formed. Its log entry, which has index 1, may not be
-// there yet.
+// newMembers starts with the bootstrap configuration. Its log entry, which has index 1, may not be there yet.
 func newMembers(first []Member) *members {
 	var founders Configuration
 	for _, m := range first {
@@ -38,14 +37,14 @@ func newMembers(first []Member) *members {
 	return m
 }
 
-// record notes a configuration that is in the log.
+// record records a configuration that is in the log.
 func (m *members) record(c Configuration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.recordLocked(c)
 }
 
-// recordSnapshot notes the configuration in a snapshot that is complete. A later one may have been installed while it
+// recordSnapshot records the configuration in a snapshot that is complete. A later one may have been installed while it
 // was written.
 func (m *members) recordSnapshot(c Configuration) {
 	m.mu.Lock()
@@ -99,8 +98,8 @@ func configurationOf(index uint64, servers raft.Configuration) Configuration {
 	return c
 }
 
-// loadMembers notes the configuration in the newest snapshot. Those behind it are learnt when raft reads the log. A
-// replica that asks the members before that must read the log first: all members that an old configuration names may
+// loadMembers records the configuration in the newest snapshot. Later ones are recorded when raft reads the log. A
+// replica that queries the members before that must read the log first: all members that an old configuration names may
 // have been replaced.
 func (r *Replica) loadMembers() error {
 	metas, err := r.snapshots.List()

@@ -17,36 +17,37 @@ import (
 	"chasqui/node/rpc"
 )
 
-// A host may come back with an old copy of its data folder, or without the end of its journal. It has then forgotten
-// entries that it acknowledged and votes that it gave, and does not notice. For example, of three hosts L and H commit
-// entry E while B is away. H comes back without E. L is away for a moment, and H elects B, which lacks E too. When L is
-// back, it drops E.
+// A host may restart with a stale copy of its data folder, or without the tail of its journal. It has then lost entries
+// that it acknowledged and votes that it granted, and cannot detect that locally. For example, of three hosts L and H
+// commit entry E while B is down. H restarts without E. L is briefly unreachable, and H elects B, which lacks E too.
+// When L reconnects, it truncates E.
 //
 // Three rules prevent that.
 //
-//   - H asks the other members before it starts raft, unless something else watches over its data folder
+//   - H queries the other members before it starts raft, unless something else checks its data folder
 //     (Config.VerifyAtStart). Whatever H acknowledged to a leader is in that leader's log. So H does not vote for a
-//     candidate, itself included, whose log ends before a log that H was told of. H gives no vote in a term that others
-//     have reached, because it may have voted in it already. If some members do not answer, H begins in a much higher
-//     term. Otherwise L could have been elected with a vote that H has forgotten, and there could be two leaders in one
-//     term. They would write different entries that raft takes for the same ones.
-//   - With every append, a leader tells the follower what the follower has acknowledged in the leader's term. If the
-//     follower lacks some of that, its host ends, and its folder is retired.
-//   - No replica drops an entry that it knows to be committed. If L is away for too long to be asked, the others go on
-//     without E. When L hears of that, its host ends, so that a person can decide. L's journal notes every second which
-//     entries are committed, so L knows it after a restart too. E can still be lost unnoticed in one way: by a snapshot
-//     that begins behind the end of L's log.
+//     candidate, itself included, whose log ends before a log that a member reported. H grants no vote in a term that
+//     others have reached, because it may have voted in it already. If some members do not respond, H starts in a much
+//     higher term. Otherwise L could have been elected with a vote that H has lost, and there could be two leaders in
+//     one term. They would write different entries that raft considers identical.
+//   - With every append, a leader sends the follower's match index in the leader's term. If the follower's log is
+//     shorter, its host terminates, and its folder is retired: marked so that no process starts on it.
+//   - No replica truncates an entry that it knows to be committed. If L is down for too long to be queried, the others
+//     continue without E. When L learns of that, its host terminates, so that an operator can decide. L's journal
+//     records the commit index every second, so L knows it after a restart too. E can still be lost unnoticed in one
+//     way: by a snapshot that starts after the end of L's log.
 
 const (
-	// membersTimeout is how long a replica waits for further members if a majority answers.
+	// membersTimeout is how long a replica waits for further members once a majority has responded.
 	membersTimeout = 3 * time.Second
-	// peerLogEndTimeout is how long a replica respects a log that it was told of after the last answer of a member that
-	// has it. The last entries of that log may never have been committed, and the group must go on.
+	// peerLogEndTimeout is how long a replica restricts its votes by a reported log end, after the last response of a
+	// member that has that log. The last entries of that log may never have been committed, and the group must make
+	// progress.
 	peerLogEndTimeout = 10 * time.Second
-	// duplicateTimeout is how long another process must answer at this host's address before this one takes it for a
-	// second process of the same host.
+	// duplicateTimeout is how long another process must respond at this host's address before it counts as a duplicate of
+	// this host.
 	duplicateTimeout = time.Second
-	// A replica that begins without the answers of all members raises its term by termJump to twice termJump. The group
+	// A replica that starts without responses from all members raises its term by termJump to twice termJump. The group
 	// has surely not held that many elections since the data folder was copied.
 	termJump = 1000
 	// commitPersistInterval is how often the committed index is stored.
@@ -56,8 +57,8 @@ const (
 // ErrDuplicateProcess means that another process runs as this host.
 var ErrDuplicateProcess = errors.New("another process runs as this host")
 
-// verifyWithMembers asks the other members what this replica may have forgotten, and then starts raft. It ends with
-// ctx.
+// verifyWithMembers queries the other members for what this replica may have lost, and then starts raft. It returns
+// early when ctx is done.
 func (r *Replica) verifyWithMembers(ctx context.Context) {
 	clock, log := r.groups.host.Clock, r.groups.host.Log.With("group", r.cfg.Name)
 	began := clock.Now()
@@ -65,7 +66,7 @@ func (r *Replica) verifyWithMembers(ctx context.Context) {
 	heard := make(map[string]memberState)
 	for said, saidLost := false, false; ; {
 		asked, limited, cancel := clock.Now(), ctx, func() {}
-		// Who is away must not keep this replica waiting any longer than others may.
+		// An unreachable member must not delay this replica beyond membersTimeout.
 		if left := membersTimeout - asked.Sub(majoritySince); !majoritySince.IsZero() && left > 0 {
 			limited, cancel = context.WithTimeout(ctx, left)
 		}
@@ -117,8 +118,8 @@ func (r *Replica) verifyWithMembers(ctx context.Context) {
 	}
 }
 
-// wouldBootstrap reports whether this replica would form the group anew: neither it nor any member that has answered
-// has anything of the group.
+// wouldBootstrap reports whether this replica would bootstrap the group: neither it nor any member that has responded
+// has state of the group.
 func (r *Replica) wouldBootstrap(heard map[string]memberState) bool {
 	for _, m := range heard {
 		if !m.blank() {
@@ -129,8 +130,8 @@ func (r *Replica) wouldBootstrap(heard map[string]memberState) bool {
 	return err == nil && own.blank()
 }
 
-// hasLostAll reports whether no member has anything of the group, this one included, and all have probably lost what
-// they had.
+// hasLostAll reports whether no member has state of the group, this one included, and all have probably lost what they
+// had.
 func (r *Replica) hasLostAll(heard map[string]memberState) bool {
 	own, err := r.localState()
 	lost := err == nil && own.blank() && own.rejoins
@@ -140,12 +141,12 @@ func (r *Replica) hasLostAll(heard map[string]memberState) bool {
 	return lost
 }
 
-// startAfterVerification starts raft with the answers of other members. all says that every member has answered.
+// startAfterVerification starts raft with the responses of other members. all is true if every member has responded.
 func (r *Replica) startAfterVerification(heard map[string]memberState, all bool) error {
 	if own, err := r.localState(); err != nil {
 		return err
 	} else if own.blank() && r.cfg.OnLateJoin != nil && !r.wouldBootstrap(heard) {
-		// The note comes before the first entry. After that, the host looks as if it had been there from the beginning.
+		// The callback must precede the first entry. After that, the host looks as if it had been there from the beginning.
 		if err := r.cfg.OnLateJoin(); err != nil {
 			return err
 		}
@@ -175,8 +176,8 @@ func (r *Replica) startAfterVerification(heard map[string]memberState, all bool)
 	return nil
 }
 
-// trackPeerLogEnd keeps asking which members still have the log that this replica was told of, until the replica has
-// all of it itself.
+// trackPeerLogEnd keeps querying which members still have the log up to peerLogEnd, until the replica has all of it
+// itself.
 func (r *Replica) trackPeerLogEnd(ctx context.Context) {
 	for node.Wait(ctx, r.groups.host.Clock, time.Second) == nil {
 		last, err := r.lastEntry()
@@ -208,8 +209,8 @@ func (r *Replica) mayCampaign() bool {
 	return err == nil && !r.isBehindPeerLog(last)
 }
 
-// refuseVote answers in place of raft if the replica must not vote for a candidate. If refused is false, raft itself
-// must answer.
+// refuseVote responds in place of raft if the replica must not vote for a candidate. If refused is false, raft itself
+// must respond.
 func (r *Replica) refuseVote(candidate logEnd) (answer []byte, err error, refused bool) {
 	in, state := r.currentRaft(), r.recovery.Load()
 	switch {
@@ -226,14 +227,14 @@ func (r *Replica) refuseVote(candidate logEnd) (answer []byte, err error, refuse
 	return encodeVoteResponse(header, in.raft.CurrentTerm(), false), nil, true
 }
 
-// checkLostEntries ends the host if it lacks entries that it acknowledged to the leader of a term. acknowledged is the
-// index of the last one. That leader counts the entries as stored here.
+// checkLostEntries terminates the host if it lacks entries that it acknowledged to the leader of a term. acknowledged
+// is the index of the last one. That leader counts the entries as stored here.
 //
 // A replica that rejoins lacks entries and knows it, so it is not checked. Any other replica removes entries of the
 // leader's term only for the leader of a higher term. So the last index must be read before the term: if the term is
 // still the same after that, nothing had been removed.
 //
-// One host alone cannot end another by saying so: if a member has not heard of the term, the replica refuses the
+// The claim of a single host cannot terminate another host: if a member has not seen the term, the replica refuses the
 // leader, and does not vote either.
 func (r *Replica) checkLostEntries(term, acknowledged uint64) error {
 	if r.recovery.Load() != stateIntact {
@@ -253,8 +254,8 @@ func (r *Replica) checkLostEntries(term, acknowledged uint64) error {
 	return &rpc.RemoteError{Code: rpc.CodeUnavailable, Message: err.Error()}
 }
 
-// verifyLeaderTerm returns an error if another member has not heard of the term in which a host says that it leads. The
-// replica then does not vote for a while.
+// verifyLeaderTerm returns an error if another member has not seen the term in which a host claims to lead. The replica
+// then does not vote for a while.
 func (r *Replica) verifyLeaderTerm(term uint64) error {
 	unheard := r.memberBelowTerm(term)
 	if unheard == "" {
@@ -267,9 +268,9 @@ func (r *Replica) verifyLeaderTerm(term uint64) error {
 	return &rpc.RemoteError{Code: rpc.CodeUnavailable, Message: fmt.Sprintf("%s has not heard of term %d", unheard, term)}
 }
 
-// memberBelowTerm returns a member that answers and has not reached a term, "" if there is none. The leader of a term
-// was elected by a majority. It does not end with the call of the host that says so, which could leave no time for the
-// question.
+// memberBelowTerm returns a member that responds and has not reached a term, "" if there is none. The leader of a term
+// was elected by a majority. The query does not use the context of the claimant's call, whose deadline could be too
+// short.
 func (r *Replica) memberBelowTerm(term uint64) string {
 	answers, _, _ := r.queryMembers(r.groups.host.Tasks.Context())
 	for _, id := range slices.Sorted(maps.Keys(answers)) {
@@ -280,16 +281,16 @@ func (r *Replica) memberBelowTerm(term uint64) string {
 	return ""
 }
 
-// votingSuspended reports whether the replica has lately met a leader that may be none, or else one from which this
-// replica has forgotten entries.
+// votingSuspended reports whether the replica has recently seen a claim that it could not verify: either the claimant
+// is no leader, or this replica has lost entries.
 func (r *Replica) votingSuspended() bool {
 	until := r.noVoteUntil.Load()
 	return until != nil && r.groups.host.Clock.Now().Before(*until)
 }
 
-// checkTruncate ends the host, and returns why, if a leader wants it to drop committed entries from an index on. all
-// says that the whole log is to be removed, as after the installation of a snapshot. Without room for other entries the
-// old ones stay, or raft would not know any more where the log ends.
+// checkTruncate terminates the host, and returns the reason, if a leader would truncate committed entries from an index
+// on. all is true if the whole log is to be removed, as after a snapshot is installed. On a full disk it also keeps
+// uncommitted entries: without space for their replacements, raft would lose track of the end of the log.
 func (r *Replica) checkTruncate(from uint64, all bool) error {
 	committed := r.committed()
 	if committed < from && !all && r.groups.Space().Level == SpaceFull {
@@ -302,7 +303,7 @@ func (r *Replica) checkTruncate(from uint64, all bool) error {
 	return r.refuseLoss(from, committed)
 }
 
-// refuseLoss ends the host because the leader lacks committed entries.
+// refuseLoss terminates the host because the leader lacks committed entries.
 func (r *Replica) refuseLoss(from, to uint64) error {
 	leader, _ := r.Leader()
 	err := fmt.Errorf("%s, which leads %s now, lacks committed entries from %d on, up to %d at least: the other hosts "+
@@ -339,8 +340,8 @@ func (r *Replica) committed() uint64 {
 	return committed
 }
 
-// persistCommitIndexes stores the committed index of every group, once per commitPersistInterval. It does not on a full
-// disk, because the last room is for terms and votes.
+// persistCommitIndexes stores the committed index of every group, once per commitPersistInterval. It skips that on a
+// full disk, because the remaining space is for terms and votes.
 func (n *Groups) persistCommitIndexes(ctx context.Context) {
 	for node.WaitAligned(ctx, n.host.Clock, commitPersistInterval) == nil {
 		for _, r := range n.allReplicas() {
@@ -355,7 +356,7 @@ func (n *Groups) persistCommitIndexes(ctx context.Context) {
 	}
 }
 
-// retire ends the host, and keeps later processes from starting on its data folder.
+// retire terminates the host, and keeps later processes from starting on its data folder.
 func (r *Replica) retire(reason error) {
 	if err := identity.Retire(r.groups.host.Disk, reason.Error()); err != nil {
 		r.groups.host.Log.Error("the data folder could not be marked as retired", "error", err)

@@ -21,13 +21,13 @@ func (e logEnd) before(other logEnd) bool {
 	return e.term < other.term || e.term == other.term && e.index < other.index
 }
 
-// memberState is what a member answers to a replica that asks before it takes part. It describes the member's own
-// replica. The question is
+// memberState is a member's response to a replica that queries it at startup. It describes the member's own replica.
+// The request is
 //
 //	number(4) process(8) id
 //
-// with the number of the replica that is asked, a number that the process of the asking replica has drawn, and the name
-// of that replica. A twin is another process that answers in the place of the one that asks. The answer is
+// with the number of the replica that is queried, and the caller's process id and member name. A twin is a duplicate
+// process that responds at the caller's address. The response is
 //
 //	term(8) | lastTerm(8) lastIndex(8) | flags(1): 1 leads, 2 rejoins, 4 there is a twin
 type memberState struct {
@@ -58,9 +58,8 @@ func decodeMemberState(b []byte) (memberState, error) {
 	return m, d.end()
 }
 
-// queryMembers asks all other members once, at the same time. missing names the members that did not answer or do not
-// remember everything, and why. twin is a member that reaches another process at this host's address, "" if there is
-// none.
+// queryMembers queries all other members once, concurrently. missing names the members that did not respond or have
+// lost state, and why. twin is a member that reaches another process at this host's address, "" if there is none.
 func (r *Replica) queryMembers(ctx context.Context) (answers map[string]memberState, missing []string, twin string) {
 	others := r.otherVoters()
 	heard, failures := make([]memberState, len(others)), make([]error, len(others))
@@ -133,7 +132,7 @@ func (n *Groups) handleMemberState(call *rpc.Call) {
 	call.Reply(answer.encode())
 }
 
-// processOf asks the process at a member's address for its number. raft's messages to that member go to the same
+// processOf asks the process at a member's address for its process id. raft's messages to that member go to the same
 // process.
 func (r *Replica) processOf(ctx context.Context, id string) (uint64, error) {
 	address, err := r.groups.address(&r.cfg, MemberName(id).HostID())
@@ -157,7 +156,7 @@ func (n *Groups) handleProcessID(call *rpc.Call) {
 	call.Reply(e.b)
 }
 
-// localState is this replica's answer to a member that asks.
+// localState returns this replica's response to a member's query.
 func (r *Replica) localState() (memberState, error) {
 	state := r.recovery.Load()
 	m := memberState{rejoins: state == stateLost || state == stateCatchingUp}
@@ -200,8 +199,8 @@ func (r *Replica) lastEntry() (logEnd, error) {
 	}
 }
 
-// A state machine may keep a large part of its state in files of its own, which its snapshots only name
-// (Snapshot.Store). A replica that lacks such a file asks the state machines of the other members for it. The question
+// A state machine may keep a large part of its state in files of its own, which its snapshots only refer to
+// (Snapshot.Store). A replica that lacks such a file asks the state machines of the other members for it. The request
 // is
 //
 //	number(4) id question
@@ -211,7 +210,7 @@ func (r *Replica) lastEntry() (logEnd, error) {
 // askTimeout bounds one question.
 const askTimeout = 5 * time.Second
 
-// QueryPeer asks the state machine of another member, and returns its answer (Config.HandleQuery).
+// QueryPeer queries the state machine of another member, and returns its response (Config.HandleQuery).
 func (r *Replica) QueryPeer(ctx context.Context, of MemberName, question []byte) ([]byte, error) {
 	address, err := r.groups.address(&r.cfg, of.HostID())
 	if err != nil {
@@ -254,8 +253,8 @@ func (n *Groups) handleQuery(call *rpc.Call) {
 	call.Reply(answer)
 }
 
-// prepareInstall lets the state machine get what a snapshot of another member only names. Until it has that, the
-// replica keeps its state: it may hold the only other copy of what was acknowledged.
+// prepareInstall lets the state machine fetch the data that another member's snapshot only refers to. Until it has
+// that, the replica keeps its state: it may hold the only other copy of what was acknowledged.
 func (n *Groups) prepareInstall(call *rpc.Call, number uint32, from MemberName, index uint64) error {
 	replica, err := n.replica(number)
 	if err != nil || replica.cfg.PrepareRestore == nil {

@@ -25,7 +25,7 @@ type readiness struct {
 	first uint64 // the first entry of this term that was seen; 0 if none was
 }
 
-// recordAppend notes an append that this replica has stored. committed is the leader's commit index.
+// recordAppend records an append that this replica has stored. committed is the leader's commit index.
 func (r *readiness) recordAppend(req *raft.AppendEntriesRequest, committed uint64) {
 	if r.goal.Load() > 0 {
 		return

@@ -22,43 +22,44 @@ import (
 	"chasqui/node/wal"
 )
 
-// A host that has lost its disk has forgotten its promises: the votes that it gave, and the entries that it
-// acknowledged. If it formed the group anew from its configuration, it could break them. For example, of three hosts L1
-// leads in term 1 and is cut off. L2 leads in term 2 and commits entry E on L2 and H, and the client is told so. Then H
-// loses its disk, and L2 is away for a moment. H hears only L1. It has forgotten term 2, so it accepts L1's old term,
-// and L1 commits another entry in E's place.
+// A host that has lost its disk has lost its promises: the votes that it granted, and the entries that it acknowledged.
+// If it bootstrapped the group again from its configuration, it could break them. For example, of three hosts L1 leads
+// in term 1 and is cut off. L2 leads in term 2 and commits entry E on L2 and H, and the client is told so. Then H loses
+// its disk, and L2 is briefly unreachable. H hears only L1. It has forgotten term 2, so it accepts L1's old term, and
+// L1 commits another entry in E's place.
 //
-// So H asks the other members before it starts raft. Let the group have n members, of which m are a majority. Any
-// election or commit that counted a promise of H also counted m-1 other members. H waits until n-m+1 others have
-// answered that remember everything: both others in a group of three, three of four in a group of five. At least one of
-// them is in every such set of m-1. T is the greatest term in their answers. If a promise of H completed an election or
-// a commit, its term is at most T, because the m-1 others had that term on disk before. Now there are two cases.
+// So H queries the other members before it starts raft. Let the group have n members, of which m are a majority. Any
+// election or commit that counted a promise of H also counted m-1 other members. H waits until n-m+1 others with intact
+// state have responded: both others in a group of three, three of four in a group of five. At least one of them is in
+// every such set of m-1. T is the greatest term in their responses. If a promise of H completed an election or a
+// commit, its term is at most T, because the m-1 others had that term on disk before. Now there are two cases.
 //
-// In the usual case all others answer, and one of them leads in T. H stores term T with a vote for itself, and accepts
+// In the usual case all others respond, and one of them leads in T. H stores term T with a vote for itself, and accepts
 // appends from that leader and later ones. That leader may still count acknowledgements that H gave before it lost its
 // disk, but only for entries up to the leader's last index X. Every later leader is elected without H, so by m of the
 // others. Every entry that was committed with H is on m-1 of the others. There are only n-1 others, fewer than m and
 // m-1 together. So one of them has the entry and voted for the later leader, which therefore has the entry too. Once H
 // has committed up to X, it has everything that it may have acknowledged.
 //
-// Otherwise a leader of T may not have answered. It could still count lost acknowledgements of H, and H does not know
+// Otherwise a leader of T may not have responded. It could still count lost acknowledgements of H, and H does not know
 // up to which entry. So H stores term T+1 with a vote for itself, and that leader gets nothing more from H. The first
 // leader of a later term has every committed entry, for the same reason as above, and appends an entry of its own term.
 // Once H has committed an entry of a term above T, it has everything. This costs the group an election.
 //
-// Until then H gives no vote and asks for none, even after a restart. A small file beside the group's snapshots says
-// so: the mark. It is stored before the term. If the term came first and the host crashed between the two, the next
-// start would take H for a replica that remembers everything. The mark is removed when H has caught up.
+// Until then H gives no vote and asks for none, even after a restart. A small file next to the group's snapshots
+// records this state: the rejoin mark. It is stored before the term. If the term came first and the host crashed
+// between the two, the next start would treat H as a replica with intact state. The mark is removed when H has caught
+// up.
 //
-// Members that rejoin at the same time do not count as remembering. If there are f of them, all the sets above lose f
+// Members that rejoin at the same time do not count as intact. If there are f of them, all the sets above lose f
 // members, and so do the n-1 others, so the arithmetic still holds.
 //
-// If all others answer that they hold no more than the first configuration, nothing was ever promised, and H forms the
-// group as they do.
+// If all others respond that they hold no more than the first configuration, nothing was ever promised, and H
+// bootstraps the group as they do.
 //
-// One gap remains in a group of five or more. A candidate that did not answer may hold a vote that H gave in a term
+// One gap remains in a group of five or more. A candidate that did not respond may hold a vote that H gave in a term
 // above T+1. If the candidate is stopped until H has caught up, H can vote for another candidate of the same term, and
-// both can win. In a group of three all others must answer, so there is no such candidate. It is also assumed that the
+// both can win. In a group of three all others must respond, so there is no such candidate. It is also assumed that the
 // process which had the lost disk does not run any more.
 type rejoinMark struct {
 	heardTerm uint64 // T
@@ -73,7 +74,7 @@ func (m rejoinMark) term() uint64 {
 	return m.heardTerm + 1
 }
 
-// How much a replica remembers of its promises.
+// The values of Replica.recovery: whether a replica still has all that it voted for and acknowledged.
 const (
 	stateIntact     int32 = iota // it is an ordinary member
 	stateLost                    // it lost its disk and asks the others; raft is not running
@@ -85,10 +86,10 @@ const (
 const allLost = "all members have lost the data of this group, so it is unavailable; " +
 	"docs/disaster.md says what can be done"
 
-// rejoinPause is between two rounds of questions.
+// rejoinPause is the pause between two rounds of queries.
 const rejoinPause = 250 * time.Millisecond
 
-// ErrMayNotRejoin means that this host holds something of the group, or is its only member.
+// ErrMayNotRejoin means that this host has state of the group, or is its only member.
 var ErrMayNotRejoin = errors.New("replica may not rejoin")
 
 // prepareRejoin decides how the replica starts: as an ordinary member, or by the rules above.
@@ -127,7 +128,7 @@ func (r *Replica) resume(mark rejoinMark) error {
 	return nil
 }
 
-// rejoin asks until enough members have answered, and then starts raft. It ends with ctx.
+// rejoin queries the members until enough have responded, and then starts raft. It returns early when ctx is done.
 func (r *Replica) rejoin(ctx context.Context) {
 	log := r.groups.host.Log.With("group", r.cfg.Name)
 	log.Warn("this host has lost its data of the group and asks the other members")
@@ -159,7 +160,7 @@ func (r *Replica) rejoin(ctx context.Context) {
 	}
 }
 
-// reportDataLost reports that the other members do not remember enough for this replica to rejoin, although all answer.
+// reportDataLost reports that the other members have too little state for this replica to rejoin, although all respond.
 func (r *Replica) reportDataLost(answers map[string]memberState, all bool) {
 	forgot, remember := []string{string(r.name)}, []string{}
 	for _, id := range slices.Sorted(maps.Keys(answers)) {
@@ -177,8 +178,8 @@ func (r *Replica) reportDataLost(answers map[string]memberState, all bool) {
 	r.groups.host.Problems.Note(health.DataLost, r.cfg.Name, text)
 }
 
-// decideRejoin decides from the answers of a group's other members how to go on. If form is true, the replica forms the
-// group, and otherwise it rejoins the group with the mark. ok is false if more answers are needed.
+// decideRejoin decides how to proceed from the responses of the other members. If form is true, the replica bootstraps
+// the group, and otherwise it rejoins the group with the mark. ok is false if more responses are needed.
 func decideRejoin(members int, answers []memberState) (mark rejoinMark, form, ok bool) {
 	all := len(answers) == members-1
 	form, remember := all, 0
@@ -272,7 +273,7 @@ func (r *Replica) caughtUp() (bool, error) {
 	return metas[0].Term > r.mark.heardTerm, nil
 }
 
-// HasState reports whether this host has anything of the replica with this number in its journal or snapshots.
+// HasState reports whether this host has state of the replica with this number in its journal or snapshots.
 func (n *Groups) HasState(number uint32) (bool, error) {
 	group := n.journal.Group(number)
 	if group.LastIndex() > 0 || group.HardState().Term > 0 {

@@ -2,7 +2,7 @@ package replication
 
 // A follower that was the leader of a lost minority can have a longer log than the snapshot that the new leader sends
 // it. The snapshot replaces that log, but raft keeps the old last entry in memory: it would go on rejecting appends and
-// be sent the same snapshot for ever (hashicorp/raft #697). Starting raft anew from the snapshot ends that.
+// be sent the same snapshot forever (hashicorp/raft #697). Starting raft anew from the snapshot ends that.
 
 // installBegins reports whether the log reaches as far as the snapshot that is about to be installed, so that raft must
 // be restarted after it.
@@ -10,7 +10,7 @@ func (r *Replica) installBegins(snapshotIndex uint64) (mustRestart bool) {
 	return r.logs.lastIndex() >= snapshotIndex
 }
 
-// restart replaces the running raft by one that reads its state from disk. It ends the host if that fails.
+// restart replaces the running raft by one that reads its state from disk. It terminates the host if that fails.
 func (r *Replica) restart(reason string) {
 	if err := r.replace(reason, func() error { return nil }); err != nil {
 		// A replica that cannot start from its own disk is of no use to its group, and must not look alive.

@@ -14,13 +14,13 @@ import (
 	"chasqui/node/health"
 )
 
-// A full disk must not end a group. So operations that make the state grow are refused while there is still room for
+// A full disk must not stop a group. So operations that make the state grow are refused while there is still room for
 // everything else: for operations that make it smaller, for elections, and for snapshots, after which old log entries
 // and older snapshots can be removed.
 //
 // Each host measures its disk and compares what is free with what it needs: room for the largest snapshot that it may
-// have to write, for the journal to go on meanwhile, and some for the time between two measurements. Snapshots that
-// others write into the journal (Beside) need room too.
+// have to write, for the journal to go on meanwhile, and some for the time between two measurements. Snapshots in
+// non-raft logs (NonRaftLog) need room too.
 //
 //	free            what the host does
 //	-------------   -----------------------------------------------------------------------------------------------
@@ -38,8 +38,8 @@ import (
 // reserve then, and the oldest segment becomes the next spare. If operations come faster than that, they wait
 // (batcher.waitForSpace).
 //
-// The leader decides whether its group may grow. Followers report in every answer to an append how full their disks
-// are. If it looked at its own disk only, the sends of other leaders would use up the reserve.
+// The leader decides whether its group may grow. Followers report in every response to an append how full their disks
+// are. If it checked only its own disk, the sends of other leaders would use up the reserve.
 //
 // A fixed share of the disk would be too much of a large one and too little of a small one. A large file that is
 // deleted when the disk is full would not help: other programs would take its room.
@@ -87,8 +87,8 @@ type spaceMonitor struct {
 	nonRaftBytes func() int64 // see SetNonRaftSnapshotSize; may be nil
 }
 
-// SetNonRaftSnapshotSize sets what returns the size of the snapshots that somebody writes into logs of Beside. The disk
-// needs room for them too.
+// SetNonRaftSnapshotSize registers a function that returns the size of the snapshots that are written into non-raft
+// logs. The disk needs room for them too.
 func (n *Groups) SetNonRaftSnapshotSize(bytes func() int64) {
 	n.space.mu.Lock()
 	defer n.space.mu.Unlock()
@@ -175,9 +175,9 @@ func (s *spaceMonitor) measure() error {
 // roomFor returns the room that a snapshot may need, for a state of about this many bytes.
 func roomFor(state int64) int64 { return state + state/8 + spaceSlack }
 
-// releaseReserve is a wal.SpaceProvider. The journal does not get the room of a snapshot that is due and fits, because
-// only that snapshot can free a segment. If none is due, the journal gets all: a host that has just started must store
-// a term and an entry before it has a state to write.
+// releaseReserve implements wal.SpaceProvider. The journal does not get the room of a snapshot that is due and fits,
+// because only that snapshot can free a segment. If none is due, the journal gets all: a host that has just started
+// must store a term and an entry before it has a state to write.
 func (s *spaceMonitor) releaseReserve(n int64, take func() error) error {
 	free, err := s.groups.host.Disk.Free()
 	if err != nil {
@@ -277,8 +277,8 @@ func (r *Replica) expectSnapshot() (noteExcess func()) {
 // lowOnSpace reports whether the replica should use as little of the disk as it can.
 func (r *Replica) lowOnSpace() bool { return r.groups.Space().Level != SpaceFine }
 
-// snapshotFreesSpace reports whether a snapshot would give back a good part of what the group uses of the disk. The
-// journal frees whole segments, so log in the one that is written to does not count.
+// snapshotFreesSpace reports whether a snapshot would free a large part of the group's disk space. The journal frees
+// whole segments, so log in the one that is written to does not count.
 func (r *Replica) snapshotFreesSpace() bool {
 	uses := r.snapshots.NewestSize() + r.group.SealedBytes()
 	return uses-r.stateBytes() >= max(gainMin, uses/4)

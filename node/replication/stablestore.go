@@ -16,7 +16,7 @@ import (
 // after the second write.
 type stableStore struct {
 	group *wal.Group
-	// fail ends the host. If a term cannot be stored, the replica can neither follow nor vote, and raft panics.
+	// fail terminates the host. If a term cannot be stored, the replica can neither follow nor vote, and raft panics.
 	fail func(error)
 
 	mu             sync.Mutex // guards stagedVoteTerm

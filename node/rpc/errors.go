@@ -70,12 +70,12 @@ type Code uint16
 const (
 	// CodeInternal is any error that has no code of its own.
 	CodeInternal Code = 1
-	// CodeNotLeader means the call was not carried out because another host leads. The message is "hostID address"
+	// CodeNotLeader means the call was not executed because another host leads. The message is "hostID address"
 	// of the leader, or empty if it is not known.
 	CodeNotLeader Code = 2
-	// CodeOverloaded means the call was not carried out because a limit was reached.
+	// CodeOverloaded means the call was not executed because a limit was reached.
 	CodeOverloaded Code = 3
-	// CodeExpired means the call was not carried out because its deadline had passed.
+	// CodeExpired means the call was not executed because its deadline had passed.
 	CodeExpired Code = 4
 	// CodeUnknownMethod means the server has no handler for the method.
 	CodeUnknownMethod Code = 5
@@ -83,15 +83,15 @@ const (
 	CodeBadRequest Code = 6
 	// CodeNotFound means that what the call names does not exist.
 	CodeNotFound Code = 7
-	// CodeUnknownOutcome means the handler does not know whether the call was carried out. Treat it like ErrUnknown.
+	// CodeUnknownOutcome means the handler does not know whether the call was executed. Treat it like ErrUnknown.
 	CodeUnknownOutcome Code = 8
-	// CodeUnavailable means the call was not carried out because the service cannot serve at this time.
+	// CodeUnavailable means the call was not executed because the service cannot serve at this time.
 	CodeUnavailable Code = 9
 	// CodeConflict means the call contradicts the state of the service.
 	CodeConflict Code = 10
-	// CodeThrottled means the call was not carried out because its sender asks for more than it may in a second.
+	// CodeThrottled means the call was not executed because its sender asks for more than it may in a second.
 	CodeThrottled Code = 11
-	// CodeForbidden means the call was not carried out because this caller may not make it.
+	// CodeForbidden means the call was not executed because this caller may not make it.
 	CodeForbidden Code = 12
 )
 

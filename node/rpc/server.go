@@ -29,7 +29,7 @@ type Server struct {
 	host     node.Host
 	config   Config
 	tasks    *node.Tasks
-	guard    Guard                              // nil if everybody may call everything
+	guard    Guard                              // nil if all calls are allowed
 	handlers atomic.Pointer[map[Method]handler] // replaced as a whole, under mu
 
 	mu        sync.Mutex // guards all below

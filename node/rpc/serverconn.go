@@ -190,7 +190,7 @@ func (c *serverConn) giveToWorker(item workItem) error {
 	select {
 	case c.work <- item:
 		return nil
-	default: // nobody waits
+	default: // no waiter
 	}
 	if c.workers.Add(1) <= int64(c.config.MaxInFlightPerConnection) {
 		if !c.server.tasks.Go("rpc handler", func(context.Context) { c.worker(item) }) {
@@ -268,8 +268,8 @@ func (c *serverConn) sweepLocked(now time.Duration) (next time.Duration, after f
 }
 
 // Peer is a process that calls, as the network has proved it. Its role is the name of its command, such as "backend". A
-// process that runs several roles has all of them, joined by "+". The zero Peer is somebody of whom nothing is known,
-// because connections are plain.
+// process that runs several roles has all of them, joined by "+". The zero Peer is an unauthenticated peer, because
+// connections are plain.
 type Peer struct{ Role, ID string }
 
 // Has reports whether role is one of the peer's roles.
@@ -282,7 +282,7 @@ func (p Peer) Has(role string) bool {
 	return false
 }
 
-// Speaks reports whether the peer may speak for the host with this id. On plain connections everybody may.
+// Speaks reports whether the peer may speak for the host with this id. On plain connections every peer may.
 func (p Peer) Speaks(id string) bool { return p == Peer{} || p.ID == id }
 
 // Guard says who may call what. Its methods may be called concurrently.

@@ -22,8 +22,8 @@ type Authority struct {
 	Read func() ([]byte, error)
 }
 
-// Certify returns the fingerprint of the key of an applicant's certificate, if the certificate says that he is who he
-// says, at the address that he names.
+// Certify returns the fingerprint of the key of an applicant's certificate, if the certificate confirms the identity
+// and the address that the applicant claims.
 func (a *Authority) Certify(applicant *Applicant, now time.Time) (string, error) {
 	if !slices.Contains(roles, applicant.Role) || applicant.Role == MetadataHost {
 		return "", fmt.Errorf("%q cannot join: there are %s", applicant.Role, strings.Join(roles[1:], ", "))

@@ -9,8 +9,8 @@ import (
 )
 
 // A host that runs all roles takes clients from the balancers of other hosts at its port between hosts, over
-// connections of their own kind. Whoever opens one has the key of a balancer, so the frontend can believe what he says
-// of the client. An address would not do: it may also be that of a client on the balancer's machine.
+// connections of their own kind. Only a balancer's key can open one, so the frontend can trust what the peer reports
+// about the client. An address would not do: it may also be that of a client on the balancer's machine.
 const clientsProtocol = "chasqui-clients"
 
 // Receive has serve called for each client that a balancer brings. serve must close the connection. It may be called

@@ -24,12 +24,12 @@ import (
 //
 //	| length (4 bytes) | question |  ->  | length (4 bytes) | account |
 //
-// Both sides prove that they know the secret, by a MAC over the fingerprints of both keys. So nobody between them can
+// Both sides prove that they know the secret, by a MAC over the fingerprints of both keys. So no man in the middle can
 // take part, and the secret is never sent. A host goes through three states, and each has a file:
 //
 //	gathers      It looks who answers at the other addresses.
 //	confirms     The file foundingName has the keys of all, as pins. From now on the host takes no other key for these
-//	             hosts, not even from somebody who knows the secret.
+//	             hosts, not even from a peer that knows the secret.
 //	has founded  The file is called foundersName. All hosts have confirmed the same keys, so the host may make promises
 //	             to the others.
 //
@@ -68,8 +68,8 @@ type Founding struct {
 	obstacles []string // why the host must wait for each other one, "" if it need not
 }
 
-// Resume returns a network for the host whose data folder is host.Disk, with the key there and everybody whom it knows.
-// If there is no key, it makes one. A host that knows nobody accepts itself, as self says, so that commands on its
+// Resume returns a network for the host whose data folder is host.Disk, with the key there and the peers that it knows.
+// If there is no key, it makes one. A host that knows no peer accepts itself, as self says, so that commands on its
 // machine can ask it. The fingerprint of self need not be set.
 func Resume(host node.Host, self Pin) (*Network, error) {
 	key, err := LoadKey(host, identity.KeyName)
@@ -98,7 +98,7 @@ func Resume(host node.Host, self Pin) (*Network, error) {
 }
 
 // Found makes the network take part in founding a cluster, and answer others about it. hosts are the founders without
-// their fingerprints, and self is the index of this one. secret is that of the token; it may be nil if the host has
+// their fingerprints, and self is the index of this one. secret is the token's secret; it may be nil if the host has
 // confirmed before. shared is a file that the first host has, and that all others get. The files are on the disk of the
 // network's host.
 func (n *Network) Found(hosts []Pin, self int, secret []byte, shared string) (*Founding, error) {
@@ -151,7 +151,7 @@ func (f *Founding) Done() bool {
 	return f.over
 }
 
-// WaitingFor says for whom the host waits, and why; "" if it waits for nobody.
+// WaitingFor describes the peers for which the host waits, and why; "" if there are none.
 func (f *Founding) WaitingFor() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -240,7 +240,7 @@ func (f *Founding) askAll(ctx context.Context) []*account {
 // hinder notes why the host waits for another one.
 func (f *Founding) hinder(i int, why string) { f.set(func() { f.obstacles[i] = why }) }
 
-// ask asks one founder. The account comes from whoever answers at the founder's address, so it is believed only with a
+// ask asks one founder. The response comes from any process at the founder's address, so it is trusted only with a
 // proof, or from the key that was confirmed.
 func (f *Founding) ask(ctx context.Context, i int) (*account, error) {
 	self, other := &f.hosts[f.self], &f.hosts[i]
@@ -320,8 +320,8 @@ func (f *Founding) agree(accounts []*account, keys []Pin) bool {
 	return agree
 }
 
-// confirm makes the host accept the keys of the others for ever, if all have answered. The first host does so first,
-// and shares its file only then. So whoever has confirmed has the file, and it is not lost with the first host.
+// confirm makes the host accept the keys of the others forever, if all have answered. The first host does so first,
+// and shares its file only then. So every host that has confirmed has the file, and it is not lost with the first host.
 func (f *Founding) confirm(accounts []*account) error {
 	keys := slices.Clone(f.hosts)
 	for i, a := range accounts {
@@ -390,7 +390,7 @@ func (f *Founding) answer(question *account) *account {
 	return a
 }
 
-// askFounder asks whoever answers at an address. question gets the fingerprint of his key.
+// askFounder queries the unverified peer at an address. question gets the fingerprint of the peer's key.
 func (n *Network) askFounder(ctx context.Context, address string,
 	question func(key string) *account) (*account, error) {
 	ctx, cancel := context.WithTimeout(ctx, foundingTimeout)

@@ -16,7 +16,7 @@ import (
 	"chasqui/node/rpc"
 )
 
-// A host that nobody knows yet joins over a connection of its own kind, which carries one question and one answer:
+// An unknown host joins over a connection of its own kind, which carries one question and one answer:
 //
 //	host -> metadata host:  | length (4 bytes) | Applicant |
 //	metadata host -> host:  | length (4 bytes) | Admission |
@@ -37,7 +37,7 @@ const (
 type Applicant struct {
 	rpc.Peer
 	Address string
-	// Secret is that of a token. The connection proves that the host has the key with the Fingerprint.
+	// Secret is a token's secret. The connection proves that the host has the key with the Fingerprint.
 	Secret []byte
 	// Fingerprint is sent by a host that has no token but a certificate. It is the key that the host will use, and the
 	// connection proves that it has that of the certificate.

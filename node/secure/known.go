@@ -19,7 +19,7 @@ const (
 	knownBytesMax = 4 << 20
 	// knownInterval is the time between two questions about who is known.
 	knownInterval = 2 * time.Second
-	// wonderPause is the least time between two questions about somebody who is not known.
+	// wonderPause is the least time between two lookups of an unknown peer.
 	wonderPause = time.Second
 
 	textBytesMax   = 256
@@ -118,7 +118,7 @@ func (n *Network) Follow(ctx context.Context) {
 	}
 }
 
-// wonder asks who is known because the host has met somebody whom it does not know. He may have joined a moment ago.
+// wonder refreshes the known keys because the host has met an unknown peer, which may have joined a moment ago.
 // Strangers must not keep the metadata hosts busy, so it does nothing if it has asked for this reason within the last
 // wonderPause.
 func (n *Network) wonder(ctx context.Context) {
@@ -137,7 +137,7 @@ func (n *Network) wonder(ctx context.Context) {
 		close(answered)
 		return
 	}
-	select { // somebody else has asked, and the answer may be for both
+	select { // another goroutine's lookup may serve both
 	case <-answered:
 	case <-ctx.Done():
 	}

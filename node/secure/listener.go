@@ -24,7 +24,7 @@ const (
 )
 
 // listener accepts connections in one task and shakes hands in a task for each. So a peer that is slow, or never says
-// anything, keeps nobody waiting.
+// anything, blocks no other peer.
 type listener struct {
 	net.Listener
 	network  *Network
@@ -84,7 +84,7 @@ func (l *listener) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		raw, err := l.Listener.Accept()
 		if err != nil {
-			l.deliver(ctx, accepted{err: err}) // whoever accepts decides when to go on
+			l.deliver(ctx, accepted{err: err}) // the caller of Accept decides when to retry
 			continue
 		}
 		l.begin(raw)

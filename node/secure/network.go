@@ -29,13 +29,13 @@ type Network struct {
 	file     []Pin         // that the host was given
 	known    Known         // what the metadata service says
 	store    Store         // keeps it; empty if nothing does
-	wondered time.Time     // when the metadata service was last asked about somebody unknown
+	wondered time.Time     // when the metadata service was last asked about an unknown peer
 	answered chan struct{} // closed when that question has its answer
 	ask      func(ctx context.Context, after uint64) (*Known, error)
 	pins     map[string][]Pin                            // of both, without revoked keys, by fingerprint
 	conns    map[*conn]bool                              // that are open
 	own      *listener                                   // of this host; nil if it takes no calls
-	admit    func(context.Context, Applicant) *Admission // nil if nobody can join here
+	admit    func(context.Context, Applicant) *Admission // nil if hosts cannot join here
 	founding *Founding                                   // nil if the host has founded no cluster
 	receive  func(context.Context, net.Conn)             // takes clients; nil if none can come here
 }
@@ -231,7 +231,7 @@ func (n *Network) findLocked(key, dialled string) (rpc.Peer, error) {
 	return rpc.Peer{}, &strangerError{key, dialled, slices.Contains(n.known.Revoked, key)}
 }
 
-// verify looks up the key with which the peer of a handshake has signed. Whoever wants to join need not be known.
+// verify looks up the key with which the peer of a handshake has signed. A peer that wants to join need not be known.
 func (n *Network) verify(state tls.ConnectionState, dialled string) error {
 	key := fingerprint(state.PeerCertificates[0])
 	find := func() error {

@@ -27,12 +27,12 @@ var roles = []string{MetadataHost, Manager, BackendHost, "frontend", "tls", "bal
 
 // The roles of hosts that run everything in one process (chasqui serve).
 const (
-	// FounderRoles are those of the hosts that have founded the cluster. Commands on these machines use the key of the
+	// FounderRoles are the roles of the hosts that have founded the cluster. Commands on these machines use the key of the
 	// host.
 	FounderRoles = MetadataHost + "+" + AllRoles + "+" + Operator
-	// AllRoles are those of the others.
+	// AllRoles are the roles of the other hosts.
 	AllRoles = "backend+frontend+balancer"
-	// ManagerRoles are those of the first hosts of a further cell.
+	// ManagerRoles are the roles of the first hosts of a further cell.
 	ManagerRoles = Manager + "+" + AllRoles
 )
 
@@ -46,12 +46,12 @@ const (
 // its host is reached at several addresses.
 type Pin struct {
 	rpc.Peer
-	// Address is where other hosts reach the host, exactly as they dial it. It is "-" if nobody does.
+	// Address is where other hosts reach the host, exactly as they dial it. It is "-" if no host dials it.
 	Address     string
 	Fingerprint string
 }
 
-// NoAddress is the address of somebody whom nobody dials.
+// NoAddress is the address of a peer that is never dialed.
 const NoAddress = "-"
 
 // String returns the line of the pin.

@@ -23,7 +23,7 @@ const (
 	tokenFieldsMax = 5
 )
 
-// Token lets a host or an operator join a cluster, once. Whoever has it first is believed to be that host.
+// Token lets a host or an operator join a cluster, once. The first peer that presents it is accepted as that host.
 type Token struct {
 	// Peer and Address are those that the key of the host will be pinned for.
 	rpc.Peer

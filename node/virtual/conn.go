@@ -156,8 +156,8 @@ func (c *conn) CloseWrite() error {
 	return nil
 }
 
-// Close ends the connection and the calls that wait for it. What was sent still arrives, unless there are bytes that
-// nobody has read: then the peer sees a reset.
+// Close ends the connection and the calls that wait for it. What was sent still arrives, unless there are unread bytes:
+// then the peer sees a reset.
 func (c *conn) Close() error {
 	c.card.interleave()
 	c.card.mu.Lock()

@@ -30,7 +30,7 @@ var opNames = [...]string{
 	abi.DiskFree: "statfs", abi.DiskLock: "lock", abi.DiskUnlock: "unlock",
 }
 
-// request is an operation to carry out, on a handle or on a name.
+// request is an operation to execute, on a handle or on a name.
 type request struct {
 	op     abi.DiskOp
 	handle uint32
@@ -43,7 +43,7 @@ type request struct {
 	closes bool
 }
 
-// do carries out an operation, however long that takes.
+// do executes an operation, however long that takes.
 func (d disk) do(r request) (int64, error) {
 	d.card.interleave()
 	result, pending, err := d.begin(&r)
@@ -95,7 +95,7 @@ func (d disk) begin(r *request) (int64, *operation, error) {
 	return 0, o, nil
 }
 
-// named carries out an operation on a name, which it checks.
+// named executes an operation on a name, which it checks.
 func (d disk) named(op abi.DiskOp, name string, data []byte) (int64, error) {
 	if !fs.ValidPath(name) {
 		return 0, &fs.PathError{Op: opNames[op], Path: name, Err: fs.ErrInvalid}

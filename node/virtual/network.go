@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// backlogMax bounds the connections of a listener that nobody has accepted; more are reset.
+	// backlogMax bounds a listener's unaccepted connections; more are reset.
 	backlogMax = 1024
 	// addressBytes is room for the longest address.
 	addressBytes = 128
@@ -112,7 +112,7 @@ func (dialled) Network() string { return "tcp" }
 // String returns the address.
 func (d dialled) String() string { return string(d) }
 
-// abandon closes a connection that nobody has seen. If it ended by itself, there is nothing left to close.
+// abandon closes a connection that no caller has seen. If it ended by itself, there is nothing left to close.
 func (c *card) abandon(conn *conn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -147,7 +147,7 @@ type listener struct {
 	wake    chan struct{} // has room for one: there may be a connection; closed with the listener
 
 	// card.mu guards these.
-	backlog []uint32 // connections that nobody has accepted
+	backlog []uint32 // connections that were not accepted yet
 	closed  bool
 }
 
@@ -203,7 +203,7 @@ func (l *listener) take() (*conn, error) {
 	return c, c.learnAddresses()
 }
 
-// Close stops listening, and resets the connections that nobody has accepted.
+// Close stops listening, and resets the connections that were not accepted yet.
 func (l *listener) Close() error {
 	l.card.interleave()
 	l.card.mu.Lock()

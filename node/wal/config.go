@@ -26,7 +26,7 @@ const (
 	groupsMax = 4096
 	// recycleReserve is how many freed segments wait to be recycled; more are removed.
 	recycleReserve = 2
-	// tightShare is the share of a segment that Tight keeps.
+	// tightShare is the share of a segment that NearlyFull keeps free.
 	tightShare = 4
 	// relocateStep bounds the bytes of copied entries in one frame, so that callers hardly notice the copying.
 	relocateStep = 256 << 10
@@ -57,7 +57,7 @@ type Config struct {
 	// SlowWrite is the duration of one write or sync above which a warning is logged. Default 500 ms.
 	SlowWrite time.Duration
 	// WriteDeadline is the duration of one write or sync above which the disk counts as hung and the host is ended
-	// (hashicorp/raft #503: a leader with a hung disk keeps its followers quiet for ever). Default 3 s.
+	// (hashicorp/raft #503: a leader with a hung disk keeps its followers quiet forever). Default 3 s.
 	WriteDeadline time.Duration
 	// IdleDelay is how long after the last sync the durable end is noted in the segment's header. Default 50 ms.
 	IdleDelay time.Duration

@@ -61,7 +61,7 @@ func victimStep(number int, models *[victimGroups]modelGroup) (group uint32, s s
 		change: func(m *modelGroup) { m.append(entries) }}
 }
 
-// beVictim carries out steps, and says so after each, until a failpoint ends it.
+// beVictim executes steps, and says so after each, until a failpoint ends it.
 func beVictim(dir string) error {
 	host, err := real.New(real.Options{Name: "victim", DataDir: dir, LogOutput: io.Discard})
 	if err != nil {

@@ -15,8 +15,8 @@ type Entry struct {
 	Kind uint8
 	// AppendedAt is when the leader made the entry, in unix nanoseconds. The journal does not look at it.
 	AppendedAt int64
-	// Data is the payload. It belongs to the journal once handed in, and is shared with every reader: nobody may
-	// change it.
+	// Data is the payload. The journal owns it after an append, and shares it with every reader, so it must not be
+	// modified.
 	Data []byte
 	// Checksum is the CRC-32C of Data, or 0 if it is not known. The journal computes the CRCs on disk from it, which
 	// saves reading Data again. The journal does not check it. If Data was damaged after the checksum was computed, the
@@ -47,8 +47,8 @@ type Group struct {
 func (g *Group) ID() uint32 { return g.id }
 
 // Get returns an entry. Its Data must not be modified. ErrNotFound means that the group does not hold it. A
-// *CorruptionError means that the group holds it, but the disk returned something else. That ends the host, as any
-// error of the disk does.
+// *CorruptionError means that the group holds it, but the disk returned something else. That terminates the host, as
+// any error of the disk does.
 func (g *Group) Get(index uint64) (Entry, error) { return g.journal.get(g.id, index) }
 
 // FirstIndex returns the index of the first entry, 0 when the group is empty.

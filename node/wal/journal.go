@@ -33,14 +33,14 @@ type Journal struct {
 	close   sync.Once
 	closed  error // of Close; written once inside close
 
-	keepFree      atomic.Int64 // bytes of the disk to leave free, see Save
+	keepFree      atomic.Int64 // bytes of the disk to leave free, see KeepFree
 	diskFull      atomic.Bool  // the disk has no room for another segment
 	spaceProvider atomic.Pointer[SpaceProvider]
 	grown         chan struct{}
 
 	syncs metrics.Histogram // of frames and watermarks
 
-	enqueueMu sync.Mutex // held while a request is counted in room and put into queue
+	enqueueMu sync.Mutex // held while a request is counted in budget and put into queue
 	budget    spaceBudget
 
 	poisonMu sync.Mutex // guards the fields below
@@ -59,7 +59,7 @@ type Journal struct {
 	lost map[entryID]position
 }
 
-// Stats is a moment's view of a journal.
+// Stats is a snapshot of a journal's counters and sizes.
 type Stats struct {
 	// Segments is the number of segments in use, and SizeBytes what they take on the disk.
 	Segments  int
@@ -117,8 +117,8 @@ func Open(host node.Host, dir string, cfg Config) (*Journal, error) {
 // lockName is the file that a journal locks. It is there as long as the folder is.
 const lockName = "lock"
 
-// CheckFolder ends the host if the journal's folder was deleted. Writes and syncs succeed all the same, because the
-// files are open.
+// CheckFolder terminates the host if the journal's folder was deleted. Writes and syncs succeed all the same, because
+// the files are open.
 func (j *Journal) CheckFolder() {
 	file, err := j.host.Disk.Open(path.Join(j.dir, lockName))
 	switch {
@@ -225,13 +225,13 @@ func (j *Journal) SegmentBytes() int64 { return j.cfg.SegmentBytes }
 func (j *Journal) SegmentCreated() <-chan struct{} { return j.grown }
 
 // KeepFree makes the journal use as few segments as it can, and leave this many bytes of the disk free. The journal's
-// owner needs them for snapshots, after which segments can be freed. Save(0) ends that.
+// owner needs them for snapshots, after which segments can be freed. KeepFree(0) ends that.
 func (j *Journal) KeepFree(bytes int64) { j.keepFree.Store(bytes) }
 
-// A Lender makes room for n bytes on a full disk, calls take, which fills it, and returns its error.
+// A SpaceProvider frees n bytes on a full disk, calls take, which allocates them, and returns take's error.
 type SpaceProvider func(n int64, take func() error) error
 
-// SetSpaceProvider sets who lends the journal room when it needs another segment on a full disk.
+// SetSpaceProvider sets the provider that the journal uses when it needs another segment on a full disk.
 func (j *Journal) SetSpaceProvider(lender SpaceProvider) { j.spaceProvider.Store(&lender) }
 
 // NearlyFull reports whether the disk has no room for another segment, and the current one is nearly full. What can
@@ -263,9 +263,9 @@ func (j *Journal) PinningGroups() []uint32 {
 	return slices.Compact(groups)
 }
 
-// poison ends the host, and makes the journal fail for good if the host goes on. Only the first cause counts; later
-// callers wait until it is set. No caller sees the failure before the host has been ended. Otherwise raft would panic
-// at the error, and the operator would find a stack of Go code instead of the cause.
+// poison terminates the host, and makes all later calls fail in case Host.Fail returns. Only the first cause counts;
+// later callers wait until it is set. No caller sees the failure before the host has been terminated. Otherwise raft
+// would panic at the error, and the operator would find a stack of Go code instead of the cause.
 func (j *Journal) poison(cause error) {
 	j.poisonMu.Lock()
 	first := !j.failing

@@ -23,7 +23,7 @@ type recoveredTail struct {
 type foundFile struct {
 	*segment
 	header    segmentHeader
-	headerErr error // the header does not verify, or is that of another segment
+	headerErr error // the header does not verify, or belongs to another segment
 	watermark watermark
 	slot      int64 // of the watermark
 	started   bool  // its checkpoint verifies

@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// Append adds entries behind the group's last one, and returns when they are durable. Their indexes must follow each
+// Append appends entries after the group's last one, and returns when they are durable. Their indexes must follow each
 // other and the last entry (ErrNotContiguous); an empty group takes any first index. An entry's data may take half a
 // segment (ErrTooLarge). If the entries together exceed Config.FrameBytes, they take several writes, and an error or a
 // crash may leave only the first of them stored.
@@ -18,11 +18,11 @@ func (g *Group) Append(entries []Entry) error {
 
 // AppendAsync is like Append, but returns before the entries are durable if the current segment has room for them and
 // for all earlier requests. From then on only a failure of the disk can keep the entries from being stored, and that
-// ends the host. The entries are durable when Wait of the returned Pending has returned nil. A crash before that may
-// leave none of them, or the first few. Readers see them only when they are durable.
+// terminates the host. The entries are durable when Wait of the returned Pending has returned nil. A crash before that
+// may leave none of them, or the first few. Readers see them only when they are durable.
 //
-// If the segment has no such room, or Config.AsyncBytesMax are already on their way to the disk, AppendAsync waits as
-// Append does and returns a nil Pending.
+// If the segment has no such room, or Config.AsyncBytesMax are already in flight, AppendAsync waits as Append does and
+// returns a nil Pending.
 //
 // Requests are stored in the order in which they were made: when one is durable, so are all before it.
 func (g *Group) AppendAsync(entries []Entry) (*Pending, error) {
@@ -39,7 +39,7 @@ func (g *Group) AppendAsync(entries []Entry) (*Pending, error) {
 	return &Pending{journal: g.journal, request: r}, nil
 }
 
-// Pending is an append on its way to the disk. Its methods may be called concurrently.
+// Pending is an append that is in flight. Its methods may be called concurrently.
 type Pending struct {
 	journal *Journal
 	request *request
@@ -75,21 +75,21 @@ func (g *Group) check(entries []Entry) error {
 // entryBytesMax is the largest data of one entry: it must fit into an empty segment beside a checkpoint.
 func (c Config) entryBytesMax() int { return int(c.SegmentBytes / 2) }
 
-// request is what one caller wants from the writer, on its way through the queue.
+// request is one caller's request to the writer.
 type request struct {
 	kind    recordKind
 	group   uint32
 	index   uint64    // of TruncateAfter and CompactTo
 	state   HardState // of SetHardState
 	entries []Entry   // of Append; those already durable are cut off the front
-	bytes   int64     // the most that its frames can take, as counted in room
-	// acceptedAsync says that the caller goes on as if the request were carried out: it must not be refused.
+	bytes   int64     // the most that its frames can take, as counted in the budget
+	// acceptedAsync is true if the caller continues as if the request were stored, so it must not be rejected.
 	acceptedAsync bool
-	err           error         // the answer; written before answered is closed
+	err           error         // the result; written before done is closed
 	done          chan struct{} // closed when the writer is done with the request
 }
 
-// submit hands a request to the writer and waits for its answer.
+// submit queues a request for the writer and waits for its result.
 func (j *Journal) submit(r *request) error {
 	if err := j.enqueue(r, false); err != nil {
 		return err
@@ -97,9 +97,9 @@ func (j *Journal) submit(r *request) error {
 	return j.await(r)
 }
 
-// enqueue hands a request to the writer and does not wait for its answer. If promise is set and there is room for the
-// request, it becomes a promised one.
-func (j *Journal) enqueue(r *request, promise bool) error {
+// enqueue queues a request for the writer, and does not wait for its result. If async is true and the segment has space
+// for the request, it sets r.acceptedAsync.
+func (j *Journal) enqueue(r *request, async bool) error {
 	if err := j.poisoned(); err != nil {
 		return err
 	}
@@ -112,7 +112,7 @@ func (j *Journal) enqueue(r *request, promise bool) error {
 	r.bytes = r.bytesMax()
 	j.enqueueMu.Lock() // so that requests are counted in the order in which they are served
 	defer j.enqueueMu.Unlock()
-	r.acceptedAsync = j.budget.reserve(r.bytes, promise)
+	r.acceptedAsync = j.budget.reserve(r.bytes, async)
 	select {
 	case j.queue <- r:
 		return nil
@@ -122,7 +122,7 @@ func (j *Journal) enqueue(r *request, promise bool) error {
 	return j.terminalError()
 }
 
-// await waits for the answer to a request that was handed in.
+// await waits for the result of a queued request.
 func (j *Journal) await(r *request) error {
 	select {
 	case <-r.done:
@@ -130,7 +130,7 @@ func (j *Journal) await(r *request) error {
 	case <-j.dead:
 	case <-j.stopped:
 	}
-	// The answer may have come at the same moment. It says more than the errors below.
+	// The result may have arrived at the same moment. It is more precise than the errors below.
 	select {
 	case <-r.done:
 		return r.err
@@ -139,7 +139,8 @@ func (j *Journal) await(r *request) error {
 	return j.terminalError()
 }
 
-// terminalError returns why the journal takes no more requests. The writer stops after a failure too, which says more.
+// terminalError returns why the journal accepts no more requests. A failure also stops the writer, and takes precedence
+// over ErrClosed.
 func (j *Journal) terminalError() error {
 	if err := j.poisoned(); err != nil {
 		return err
@@ -157,21 +158,20 @@ func (j *Journal) poisoned() error {
 	return fmt.Errorf("%w: %w", ErrPoisoned, j.cause)
 }
 
-// spaceBudget counts how much the current segment still has room for, so that an append can be promised before it is
-// stored. The segment's blocks are already allocated, so a write into them fails only if the disk fails.
+// spaceBudget tracks the free space of the current segment, so that an append can be accepted before it is stored. The
+// segment's blocks are already allocated, so a write into them fails only if the disk fails.
 //
-// Every request is counted with the most that it can take, promised or not, and requests are served in order. So a
-// request that fits beside all earlier ones still fits when its turn comes, whatever is handed in after it.
+// Every request, asynchronous or not, reserves its maximum size, and requests are served in order. So a request that
+// fits together with all earlier ones still fits when its turn comes, whatever is queued after it.
 type spaceBudget struct {
 	asyncBytesMax int64 // Config.AsyncBytesMax
 
 	mu       sync.Mutex // guards the fields below
 	free     int64      // bytes of the current segment that requests may fill
-	reserved int64      // the most that the requests which are not settled can take, in bytes
+	reserved int64      // maximum size of all incomplete requests, in bytes
 }
 
-// reserve counts a request. If the caller wants a promise that the request will be stored, take reports whether it can
-// be given.
+// reserve reserves space for a request. If wanted is true, it reports whether the request is guaranteed to fit.
 func (m *spaceBudget) reserve(bytes int64, wanted bool) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -179,7 +179,7 @@ func (m *spaceBudget) reserve(bytes int64, wanted bool) bool {
 	return wanted && m.reserved <= min(m.free, m.asyncBytesMax)
 }
 
-// release notes that requests were answered, and what is free now.
+// release releases the reservations of completed requests, and updates the free space.
 func (m *spaceBudget) release(bytes, free int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -194,7 +194,7 @@ func (m *spaceBudget) available() int64 {
 	return m.free - m.reserved
 }
 
-// reservedBytes returns the most that the requests which are not settled can take, in bytes.
+// reservedBytes returns the maximum size of all incomplete requests.
 func (m *spaceBudget) reservedBytes() int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()

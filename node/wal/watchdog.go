@@ -8,10 +8,10 @@ import (
 	"chasqui/node"
 )
 
-// ticksPerDeadline is how often the watchdog looks within Config.WriteDeadline.
+// ticksPerDeadline is the number of watchdog ticks within Config.WriteDeadline.
 const ticksPerDeadline = 8
 
-// checkDeadline returns an error if the operation under way has taken longer than the deadline.
+// checkDeadline returns an error if the operation in progress has taken longer than the deadline.
 func (w *diskMonitor) checkDeadline() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -25,11 +25,11 @@ func (w *diskMonitor) checkDeadline() error {
 	return fmt.Errorf("the disk hangs: %s has taken longer than %v", w.operation, w.journal.cfg.WriteDeadline)
 }
 
-// watchdog ends the host when a disk operation takes longer than Config.WriteDeadline. Without it a leader with a hung
-// disk goes on sending heartbeats, and nobody else can take over (hashicorp/raft #503, #614).
+// watchdog terminates the host when a disk operation takes longer than Config.WriteDeadline. Without it a leader with a
+// hung disk keeps sending heartbeats, and no other member can take over (hashicorp/raft #503, #614).
 //
-// Looks are counted rather than times compared. A host that was paused for a minute has looked once meanwhile, and does
-// not take the pause for a hung disk.
+// It counts ticks instead of comparing times. A host that was paused for a minute sees one tick, and does not mistake
+// the pause for a hung disk.
 func watchdog(ctx context.Context, j *Journal, watches ...*diskMonitor) {
 	interval := max(j.cfg.WriteDeadline/ticksPerDeadline, time.Millisecond)
 	timer := j.host.Clock.NewTimer(node.UntilAligned(j.host.Clock, interval))

@@ -74,7 +74,7 @@ const (
 	Sources = 8
 	// Webhooks gives queues addresses for webhooks.
 	Webhooks = 8
-	// Roles allows roles. Earlier frontends would apply a Deny that names a role to everybody.
+	// Roles allows roles. Earlier frontends would apply a Deny that names a role to all callers.
 	Roles = 8
 	// Billing lets slots accept the requests that frontends have counted.
 	Billing = 8

@@ -240,7 +240,7 @@ func (s *Supervisor) Statuses() []Status {
 	return statuses
 }
 
-// StopChild stops the named child for good: SIGTERM, and SIGKILL if it takes longer than Config.StopTimeout. It
+// StopChild stops the named child permanently: SIGTERM, and SIGKILL if it takes longer than Config.StopTimeout. It
 // returns when the process has ended. The child's last status stays in Statuses. An unknown name is an error, stopping
 // twice is harmless.
 func (s *Supervisor) StopChild(name string) error {

@@ -13,7 +13,7 @@
 //	}
 //	return nil, s.Err()
 //
-// The request may arrive more than once, so it must be safe to repeat. If an attempt may have been carried out,
+// The request may arrive more than once, so it must be safe to repeat. If an attempt may have been executed,
 // Search.Unknown is true from then on, however later attempts end.
 //
 // A failed attempt makes the group forget its leader, for all requests. An attempt that ends because its caller has
@@ -89,7 +89,7 @@ var errNobody = errors.New("no member of the group is known")
 type Search struct {
 	// Address is the host to ask, after Choose or Next has returned true.
 	Address string
-	// Unknown says that the request may have been carried out, or may yet be.
+	// Unknown says that the request may have been executed, or may yet be.
 	Unknown bool
 	// Refused says that a host has refused the request, and that another attempt makes no sense.
 	Refused bool
@@ -214,7 +214,7 @@ func (s *Search) Answered() {
 }
 
 // Failed notes that the attempt at Address ended with an error of package rpc. It reports whether this attempt may have
-// been carried out.
+// been executed.
 func (s *Search) Failed(err error) (unknown bool) {
 	s.last = err
 	leader := ""
