@@ -28,7 +28,7 @@ type Operation struct {
 }
 
 // currentRaft returns the running raft. It returns nil during startup, while the replica still checks its state against
-// the other members (memory.go, rejoin.go).
+// the other members (stalefolder.go, rejoin.go).
 func (r *Replica) currentRaft() *raftInstance {
 	r.mu.RLock()
 	defer r.mu.RUnlock()

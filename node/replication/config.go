@@ -52,7 +52,7 @@ type Config struct {
 	// returns ErrMayNotRejoin if the host still holds data of the group. A replica that was stopped during a rejoin
 	// continues it, whatever is set here.
 	Rejoin bool
-	// VerifyAtStart makes the replica query the other members at every start, before it runs raft (memory.go). Their
+	// VerifyAtStart makes the replica query the other members at every start, before it runs raft (stalefolder.go). Their
 	// responses show whether this host's data folder is a stale copy, and whether another process runs on a copy of it.
 	// Set it if nothing else checks that. The start then takes a few round trips longer if all members answer, and 3 s
 	// longer if only a majority does. Without a majority it waits.

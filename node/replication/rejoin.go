@@ -78,7 +78,7 @@ func (m rejoinMark) term() uint64 {
 const (
 	stateIntact     int32 = iota // it is an ordinary member
 	stateLost                    // it lost its disk and asks the others; raft is not running
-	stateUnverified              // its folder may be an old copy (memory.go), so it asks the others too
+	stateUnverified              // its folder may be an old copy (stalefolder.go), so it asks the others too
 	stateCatchingUp              // raft is running and gives no votes
 )
 

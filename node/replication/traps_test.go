@@ -81,7 +81,7 @@ var traps = []struct{ trap, avoided, test string }{
 	},
 	{
 		"#85: the newest snapshot is unreadable, and the log before it is gone",
-		"two snapshots, and the log back to the older one, whole.go",
+		"two snapshots, and the log back to the older one, restorable.go",
 		"TestDeleteRange, TestAReplicaStartsWithAllItsDataOrNotAtAll",
 	},
 	{"vote and term are stored by separate writes", "one record", "TestAVoteIsOneRecord"},
