@@ -23,12 +23,12 @@ type logPosition struct {
 func (r *run) noteApplied(m *member, fields map[string]string) {
 	index, err := strconv.ParseUint(fields["index"], 10, 64)
 	if err != nil {
-		r.world.Fail(fmt.Errorf("%s logs an applied entry with index %q", m.plan.Name, fields["index"]))
+		r.world.Fail(fmt.Errorf("%s logs an applied entry with index %q", m.spec.Name, fields["index"]))
 		return
 	}
 	atMs, err := strconv.ParseInt(fields["at"], 10, 64)
 	if err != nil {
-		r.world.Fail(fmt.Errorf("%s logs an applied entry of time %q", m.plan.Name, fields["at"]))
+		r.world.Fail(fmt.Errorf("%s logs an applied entry of time %q", m.spec.Name, fields["at"]))
 		return
 	}
 	entry := linearizability.Applied{Group: fields["group"], Index: index, AtMs: atMs, Seen: r.tick(),
@@ -44,7 +44,7 @@ func (r *run) noteApplied(m *member, fields map[string]string) {
 	if first := &r.entries[i]; !first.Same(&entry) {
 		r.reportViolation(outcome.RuleAppliedAlike,
 			fmt.Sprintf("entry %d of %s was applied by %s at time %d as %s, and by another replica at time %d as %s",
-				index, entry.Group, m.plan.Name, entry.AtMs, excerpt(entry.Commands), first.AtMs, excerpt(first.Commands)))
+				index, entry.Group, m.spec.Name, entry.AtMs, excerpt(entry.Commands), first.AtMs, excerpt(first.Commands)))
 	}
 }
 

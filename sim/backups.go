@@ -101,7 +101,7 @@ func (r *run) checkBackupRestores() error {
 			r.wipe(m)
 		}
 		m.rejoin, m.removing, m.presence = false, false, present
-		if m.plan.Spare {
+		if m.spec.Spare {
 			m.presence = spare
 		}
 		r.bootAfter(m, 0)

@@ -46,7 +46,7 @@ func (r *run) disturbs(a *activeFault, explicit []*member) {
 	touched := a.Kind.Everywhere()
 	inOrder := a.Kind == scenario.Stop || a.Kind == scenario.Exchange || a.Kind == scenario.HostDrained
 	for _, m := range append(explicit, a.on...) {
-		touched = touched || m.plan.Role == scenario.RoleBalancer || m.plan.Role == scenario.RoleFrontend && !inOrder
+		touched = touched || m.spec.Role == scenario.RoleBalancer || m.spec.Role == scenario.RoleFrontend && !inOrder
 	}
 	if !touched {
 		return
@@ -133,7 +133,7 @@ type crowd struct {
 func (r *run) checkZone(chosen, balancer *member) {
 	t, now := &r.scenario.Topology, r.world.Now()
 	for _, m := range r.ofRole(scenario.RoleFrontend) {
-		busy := m.host.Accepted(m.plan.HTTP()) > fewConnections
+		busy := m.host.Accepted(m.spec.HTTP()) > fewConnections
 		if busy || m.crowd.there { // there was no look in between
 			m.crowd.at = now
 		}
@@ -143,15 +143,15 @@ func (r *run) checkZone(chosen, balancer *member) {
 		return
 	}
 	for _, near := range r.ofRole(scenario.RoleFrontend) {
-		if edgeZone(t, near.plan) != edgeZone(t, balancer.plan) || !near.host.Running() || near.stopRequested ||
+		if edgeZone(t, near.spec) != edgeZone(t, balancer.spec) || !near.host.Running() || near.stopRequested ||
 			now-max(near.startedAt, near.crowd.at) < zoneNotice {
 			continue
 		}
 		r.checked[ruleOwnZone]++
-		if edgeZone(t, chosen.plan) != edgeZone(t, balancer.plan) {
+		if edgeZone(t, chosen.spec) != edgeZone(t, balancer.spec) {
 			r.reportViolation(ruleOwnZone, fmt.Sprintf("%s gave a client to %s in another zone, while %s was well",
-				balancer.plan.Name,
-				chosen.plan.Name, near.plan.Name))
+				balancer.spec.Name,
+				chosen.spec.Name, near.spec.Name))
 		}
 		return
 	}
@@ -167,7 +167,7 @@ const (
 // greeted is told of the first bytes on a connection that a frontend has accepted.
 func (r *run) greeted(m *member, from *world.Host, bytes []byte) {
 	now, balancer := r.world.Now(), r.member(from.Name())
-	if balancer.plan.Role != scenario.RoleBalancer {
+	if balancer.spec.Role != scenario.RoleBalancer {
 		return
 	}
 	forClient := len(bytes) > commandAt && bytes[commandAt] == commandProxy
@@ -180,6 +180,6 @@ func (r *run) greeted(m *member, from *world.Host, bytes []byte) {
 	r.checked[ruleDrained]++
 	if forClient {
 		r.reportViolation(ruleDrained, fmt.Sprintf("%s gave %s a new connection %v after that had been told to stop",
-			from.Name(), m.plan.Name, now-m.stopRequestedAt))
+			from.Name(), m.spec.Name, now-m.stopRequestedAt))
 	}
 }

@@ -15,7 +15,7 @@ const ruleCanary = "canary"
 // its disk. Every body, attribute and deduplication id of the workload contains workload.Canary. It returns nil where
 // messages may be read.
 func (r *run) listenForCanary(m *member) func(from *world.Host, p []byte) {
-	if !r.scenario.Topology.Protected || !m.plan.KeepsData() {
+	if !r.scenario.Topology.Protected || !m.spec.KeepsData() {
 		return nil
 	}
 	heard := false
@@ -23,7 +23,7 @@ func (r *run) listenForCanary(m *member) func(from *world.Host, p []byte) {
 		r.checked[ruleCanary]++
 		if !heard && bytes.Contains(p, []byte(workload.Canary)) {
 			heard = true // told once for each host
-			r.reportViolation(ruleCanary, fmt.Sprintf("%s sees a part of a message that is not sealed", m.plan.Name))
+			r.reportViolation(ruleCanary, fmt.Sprintf("%s sees a part of a message that is not sealed", m.spec.Name))
 		}
 	}
 }

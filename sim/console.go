@@ -73,7 +73,7 @@ func (c *console) boot(args []string) {
 
 func (c *console) output(_ *world.Host, _ int32, p []byte) {
 	if c.run.options.Log != nil {
-		c.run.options.Log(c.run.world.Now(), c.member.plan.Name, p)
+		c.run.options.Log(c.run.world.Now(), c.member.spec.Name, p)
 	}
 	c.said = append(c.said, p[:min(len(p), saidMax-len(c.said))]...)
 }
@@ -89,7 +89,7 @@ func (c *console) ended(_ *world.Host, end world.End) {
 	if end.Crash != world.CrashNone {
 		how = "is killed"
 	} else if !slices.Contains([]uint32{exitStopped, exitError, exitNotFound, exitUnavailable, exitUnknown}, end.Code) {
-		c.run.reportViolation(outcome.RuleExit, fmt.Sprintf("a command on %s ended with code %d: %s", c.member.plan.Name,
+		c.run.reportViolation(outcome.RuleExit, fmt.Sprintf("a command on %s ended with code %d: %s", c.member.spec.Name,
 			end.Code,
 			excerpt(end.Detail)))
 	}

@@ -50,7 +50,7 @@ func (r *run) noteCopy(m *member, body string, where outcome.Place) {
 		m.copies.order = append(m.copies.order, body)
 	}
 	m.copies.where[body] = where
-	r.result.Copies = append(r.result.Copies, outcome.Copy{At: r.world.Now(), Host: m.plan.Name, Body: body, Where: where})
+	r.result.Copies = append(r.result.Copies, outcome.Copy{At: r.world.Now(), Host: m.spec.Name, Body: body, Where: where})
 }
 
 // recount looks on the disk of a host that has stopped or started for the messages that it had in a place until then.

@@ -23,7 +23,7 @@ func wipe(r *run, a *activeFault) bool {
 
 // replaceDisk does what an operator does whom a program asks to.
 func (r *run) replaceDisk(m *member) {
-	r.addTimelineEvent([]*member{m}, "operator", m.plan.Name+" gets an empty disk and rejoins")
+	r.addTimelineEvent([]*member{m}, "operator", m.spec.Name+" gets an empty disk and rejoins")
 	r.wipe(m)
 	m.rejoin = true
 }

@@ -25,7 +25,7 @@ const (
 
 // mustWait reports whether a host cannot start yet because there is no token. It is started later.
 func (r *run) mustWait(m *member) bool {
-	if m.plan.Role != scenario.RoleServe || r.token != "" || m.index == 0 {
+	if m.spec.Role != scenario.RoleServe || r.token != "" || m.index == 0 {
 		return false
 	}
 	r.world.After(tokenPause, func() { r.bootAfter(m, 0) })
@@ -40,8 +40,8 @@ func (r *run) serveLine(m *member) []string {
 		hosts = append(hosts, p.IP)
 	}
 	args := []string{
-		"chasqui", "serve", "--hosts=" + strings.Join(hosts, ","), "--join=" + r.token, "--listen=" + m.plan.HTTP(),
-		"--admin=" + m.plan.Admin(), fmt.Sprintf("--slots=%d", t.Slots), fmt.Sprintf("--zone=zone-%d", m.plan.Zone+1),
+		"chasqui", "serve", "--hosts=" + strings.Join(hosts, ","), "--join=" + r.token, "--listen=" + m.spec.HTTP(),
+		"--admin=" + m.spec.Admin(), fmt.Sprintf("--slots=%d", t.Slots), fmt.Sprintf("--zone=zone-%d", m.spec.Zone+1),
 		"--apply-log", "--auth=off", "--allow-anyone",
 	}
 	return append(args, replicaArgs(t)...)
@@ -50,7 +50,7 @@ func (r *run) serveLine(m *member) []string {
 // invited takes the end of the command that makes the token, and starts the first host.
 func (r *run) invited(m *member, end world.End) {
 	if r.token == "" {
-		r.reportViolation(outcome.RuleExit, fmt.Sprintf("%s made no token and ended with code %d: %s", m.plan.Name, end.Code,
+		r.reportViolation(outcome.RuleExit, fmt.Sprintf("%s made no token and ended with code %d: %s", m.spec.Name, end.Code,
 			excerpt(end.Detail)))
 	}
 	r.bootAfter(m, 0)
@@ -58,7 +58,7 @@ func (r *run) invited(m *member, end world.End) {
 
 // observeFounding follows the founding in the logs.
 func (r *run) observeFounding(m *member, line string, fields map[string]string) {
-	if m.plan.Role != scenario.RoleServe {
+	if m.spec.Role != scenario.RoleServe {
 		return
 	}
 	switch {
@@ -72,7 +72,7 @@ func (r *run) observeFounding(m *member, line string, fields map[string]string) 
 			if !other.confirmed {
 				r.reportViolation(ruleFounded,
 					fmt.Sprintf("%s takes part in the catalog, and %s has not confirmed who the founders are",
-						m.plan.Name, other.plan.Name))
+						m.spec.Name, other.spec.Name))
 			}
 		}
 	}

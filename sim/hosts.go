@@ -70,14 +70,14 @@ func drainHost(r *run, a *activeFault) bool {
 			if slices.Contains(r.world.Holders(ip), m.host) {
 				r.reportViolation(ruleDrained,
 					fmt.Sprintf("%s can be stopped, says the command, and it still holds the virtual IP %s",
-						m.plan.Name, ip))
+						m.spec.Name, ip))
 			}
 		}
 		if !a.done && m.presence == present { // or it is started again at once, or another drain has stopped it
 			m.presence = drained
 		}
 		m.stopRequested, m.stopRequestedAt = m.host.Stop(), r.world.Now()
-	}, "host", "drain", m.plan.Name)
+	}, "host", "drain", m.spec.Name)
 	return false
 }
 
@@ -95,7 +95,7 @@ func removeHost(r *run, a *activeFault) bool {
 	r.operate(m, a.Kind, removePatience, func() {
 		m.presence = removed
 		m.host.Crash(world.CrashKill)
-	}, "host", "remove", m.plan.Name)
+	}, "host", "remove", m.spec.Name)
 	return false
 }
 
@@ -113,7 +113,7 @@ func (r *run) operate(m *member, kind scenario.FaultKind, patience time.Duration
 		}
 		// it is not stopped after all, and gets no replicas as long as it is drained
 		if !succeeded && kind == scenario.HostDrained {
-			r.hostOperator().Run(r.operator, []string{"host", "undrain", m.plan.Name}, 2*patience)
+			r.hostOperator().Run(r.operator, []string{"host", "undrain", m.spec.Name}, 2*patience)
 		}
 		r.world.After(0, func() {
 			r.operatorBusy = false
@@ -123,8 +123,8 @@ func (r *run) operate(m *member, kind scenario.FaultKind, patience time.Duration
 				r.checked[ruleStopsLeaderless]++
 				heard := r.world.Now()-m.electedAt >= unheardTime
 				for slot := range r.scenario.SlotCount() {
-					if group := witness.SlotGroup(slot); heard && r.logChecker.Leader(group) == m.plan.Name {
-						r.reportViolation(ruleStopsLeaderless, fmt.Sprintf("%s leads %s when %q has ended", m.plan.Name, group,
+					if group := witness.SlotGroup(slot); heard && r.logChecker.Leader(group) == m.spec.Name {
+						r.reportViolation(ruleStopsLeaderless, fmt.Sprintf("%s leads %s when %q has ended", m.spec.Name, group,
 							strings.Join(command, " ")))
 					}
 				}
@@ -161,7 +161,7 @@ func removeCell(r *run, a *activeFault) bool {
 			r.effective[a.Kind]++
 			r.addTimelineEvent(nil, "operator", name+" is removed")
 			for _, m := range r.members {
-				if m.plan.Cell == cell {
+				if m.spec.Cell == cell {
 					m.presence, m.removing = removed, true
 					m.host.Crash(world.CrashPower)
 				}
@@ -179,8 +179,8 @@ func (r *run) checkRemoved(m *member, said string) {
 		r.checked[ruleReplicas]++
 	}
 	for _, slot := range status.Slots {
-		if slices.Contains(slot.hosts(), m.plan.Name) {
-			r.reportViolation(ruleReplicas, fmt.Sprintf("%s is removed, and slot %d has a replica there", m.plan.Name,
+		if slices.Contains(slot.hosts(), m.spec.Name) {
+			r.reportViolation(ruleReplicas, fmt.Sprintf("%s is removed, and slot %d has a replica there", m.spec.Name,
 				slot.Slot))
 		}
 	}
@@ -222,7 +222,7 @@ func (r *run) checkPlacement() error {
 	left := make([]int, max(1, r.scenario.Topology.Cells)) // hosts in each cell
 	for _, m := range r.ofRole(scenario.RoleBackend) {
 		if !m.removing && m.host.Running() {
-			left[m.plan.Cell]++
+			left[m.spec.Cell]++
 		}
 	}
 	tooFew := func(hosts int) bool { return 0 < hosts && hosts < 3 } // replicas have to wait for another one
@@ -254,13 +254,13 @@ func (r *run) misplaced(said string) string {
 		return "the status has no slots"
 	}
 	inCell := func(cell int) (all []*member) {
-		return slices.DeleteFunc(r.ofRole(scenario.RoleBackend), func(m *member) bool { return m.plan.Cell != cell })
+		return slices.DeleteFunc(r.ofRole(scenario.RoleBackend), func(m *member) bool { return m.spec.Cell != cell })
 	}
 	zones := func(ids []string) int {
 		var found []int
 		for _, id := range ids {
-			if m := r.member(id); m.host.Running() && !slices.Contains(found, m.plan.Zone) {
-				found = append(found, m.plan.Zone)
+			if m := r.member(id); m.host.Running() && !slices.Contains(found, m.spec.Zone) {
+				found = append(found, m.spec.Zone)
 			}
 		}
 		return len(found)
@@ -272,8 +272,8 @@ func (r *run) misplaced(said string) string {
 			held[id]++
 		}
 		var all []string
-		for _, m := range inCell(r.member(ids[0]).plan.Cell) {
-			all = append(all, m.plan.Name)
+		for _, m := range inCell(r.member(ids[0]).spec.Cell) {
+			all = append(all, m.spec.Name)
 		}
 		if slot.Moving || len(ids) != 3 || zones(ids) < min(3, zones(all)) {
 			return fmt.Sprintf("slot %d has replicas on %s: %s", slot.Slot, strings.Join(ids, ", "),
@@ -281,11 +281,11 @@ func (r *run) misplaced(said string) string {
 		}
 	}
 	for _, m := range r.ofRole(scenario.RoleBackend) {
-		for _, other := range inCell(m.plan.Cell) {
-			if m.host.Running() && other.host.Running() && m.plan.Zone == other.plan.Zone && held[m.plan.Name] >
-				held[other.plan.Name]+1 {
-				return fmt.Sprintf("%s holds %d replicas and %s %d, in the same zone", m.plan.Name, held[m.plan.Name],
-					other.plan.Name, held[other.plan.Name])
+		for _, other := range inCell(m.spec.Cell) {
+			if m.host.Running() && other.host.Running() && m.spec.Zone == other.spec.Zone && held[m.spec.Name] >
+				held[other.spec.Name]+1 {
+				return fmt.Sprintf("%s holds %d replicas and %s %d, in the same zone", m.spec.Name, held[m.spec.Name],
+					other.spec.Name, held[other.spec.Name])
 			}
 		}
 	}

@@ -22,7 +22,7 @@ func (r *run) verifyJournals() {
 		}
 		r.checked["journal-verifies"]++
 		if err := disk.VerifyJournal(m.disk.View()); err != nil {
-			r.reportViolation("journal-verifies", fmt.Sprintf("%s: %v", m.plan.Name, err))
+			r.reportViolation("journal-verifies", fmt.Sprintf("%s: %v", m.spec.Name, err))
 		}
 	}
 }

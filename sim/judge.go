@@ -6,8 +6,8 @@ import (
 	"chasqui/sim/workload"
 )
 
-// checkHistory completes the result once the world has stopped.
-func (r *run) checkHistory() {
+// finishResult completes the result once the world has stopped.
+func (r *run) finishResult() {
 	res, trace := r.result, r.world.Trace()
 	trace.End()
 	res.Hash, res.Events, res.Records, res.Difference = trace.Hash(), trace.Count(), trace.Records(), trace.Difference()
@@ -15,7 +15,7 @@ func (r *run) checkHistory() {
 	res.Stats = r.workload.Stats()
 	res.History, res.Network = r.recorder.History(), r.workload.Passed()
 	for _, m := range r.members {
-		res.Hosts = append(res.Hosts, m.plan.Name)
+		res.Hosts = append(res.Hosts, m.spec.Name)
 	}
 	if !r.restored { // otherwise that was done before
 		r.checkResponses(outcome.RuleAnswer, outcome.RuleSchedule)

@@ -110,7 +110,7 @@ func (r *run) put(d *disk.Disk, host string, files map[string][]byte) {
 func (r *run) wipe(m *member) {
 	m.disk.Wipe()
 	r.recount(m, outcome.OnDisk)
-	r.put(m.disk, m.plan.Name, r.hostFiles(m.plan))
+	r.put(m.disk, m.spec.Name, r.hostFiles(m.spec))
 }
 
 // keyFlags say how a program proves to others who it is.

@@ -11,7 +11,7 @@ import (
 // member is a host of the run.
 type member struct {
 	index int
-	plan  scenario.Host
+	spec  scenario.Host
 	host  *world.Host
 	disk  *disk.Disk // that faults damage; nil for hosts that keep no data
 	files *disk.Disk // the same, or one with a few files; nil for hosts without any
@@ -82,7 +82,7 @@ const (
 // member returns the host of that name, or nil.
 func (r *run) member(name string) *member {
 	for _, m := range r.members {
-		if m.plan.Name == name {
+		if m.spec.Name == name {
 			return m
 		}
 	}
@@ -92,7 +92,7 @@ func (r *run) member(name string) *member {
 func (r *run) ofRole(role string) []*member {
 	var all []*member
 	for _, m := range r.members {
-		if m.plan.Has(role) {
+		if m.spec.Has(role) {
 			all = append(all, m)
 		}
 	}
@@ -102,7 +102,7 @@ func (r *run) ofRole(role string) []*member {
 func (r *run) ofZone(zone int) []*member {
 	var all []*member
 	for _, m := range r.members {
-		if m.plan.Zone == zone && m.plan.Role != scenario.RoleClient && m.plan.Role != scenario.RoleApplication {
+		if m.spec.Zone == zone && m.spec.Role != scenario.RoleClient && m.spec.Role != scenario.RoleApplication {
 			all = append(all, m)
 		}
 	}
@@ -113,7 +113,7 @@ func (r *run) ofZone(zone int) []*member {
 func (r *run) servers() []*member {
 	var all []*member
 	for _, m := range r.members {
-		if m.plan.Serves() {
+		if m.spec.Serves() {
 			all = append(all, m)
 		}
 	}

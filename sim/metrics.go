@@ -76,7 +76,7 @@ func (r *run) lookAtMetrics() string {
 		}
 		for _, gauge := range []string{"chasqui_requests_in_flight", "chasqui_long_polls"} {
 			if value := metrics.sum(gauge, ""); value != 0 {
-				return fmt.Sprintf("%s of %s is %v, and nobody asks for anything", gauge, m.plan.Name, value)
+				return fmt.Sprintf("%s of %s is %v, and nobody asks for anything", gauge, m.spec.Name, value)
 			}
 		}
 		for _, action := range countedActions {
@@ -104,7 +104,7 @@ func compareRequests(action string, answered int, seen workload.Requests, comple
 
 // scrape reads the metrics of a host.
 func (r *run) scrape(m *member) (shown, error) {
-	conn, err := r.operator.Dial(m.plan.Admin(), askTimeout)
+	conn, err := r.operator.Dial(m.spec.Admin(), askTimeout)
 	if err != nil {
 		return nil, err
 	}
@@ -112,7 +112,7 @@ func (r *run) scrape(m *member) (shown, error) {
 	if err := conn.SetDeadline(r.operator.Time().Add(askTimeout)); err != nil {
 		return nil, err
 	}
-	if _, err := io.WriteString(conn, "GET /metrics HTTP/1.1\r\nHost: "+m.plan.Admin()+
+	if _, err := io.WriteString(conn, "GET /metrics HTTP/1.1\r\nHost: "+m.spec.Admin()+
 		"\r\nConnection: close\r\n\r\n"); err != nil {
 		return nil, err
 	}
@@ -121,7 +121,7 @@ func (r *run) scrape(m *member) (shown, error) {
 		return nil, err
 	}
 	if answer.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("%s answers %s", m.plan.Name, answer.Status)
+		return nil, fmt.Errorf("%s answers %s", m.spec.Name, answer.Status)
 	}
 	parser := expfmt.NewTextParser(model.LegacyValidation)
 	return parser.TextToMetricFamilies(answer.Body)

@@ -38,25 +38,25 @@ func (r *run) observe(m *member, line string) {
 		return
 	}
 	if fields["msg"] == "stops a replica whose state machine has failed" {
-		r.reportViolation(outcome.RuleExit, fmt.Sprintf("%s stops a replica: %s", m.plan.Name, excerpt(line)))
+		r.reportViolation(outcome.RuleExit, fmt.Sprintf("%s stops a replica: %s", m.spec.Name, excerpt(line)))
 	}
 	if fields["msg"] == "raises the level" {
 		to, _ := strconv.Atoi(fields["to"])
 		r.level = max(r.level, to)
-		r.addTimelineEvent([]*member{m}, "level", fmt.Sprintf("%s raises %s to level %s", m.plan.Name, fields["group"],
+		r.addTimelineEvent([]*member{m}, "level", fmt.Sprintf("%s raises %s to level %s", m.spec.Name, fields["group"],
 			fields["to"]))
 	}
 	r.observeFounding(m, line, fields)
 	if fields["level"] == "ERROR" {
 		r.checked[outcome.RuleCalmLog]++
 		// A balancer without a healthy frontend cannot do its work.
-		balances := m.plan.Role == scenario.RoleBalancer || m.plan.Role == scenario.RoleServe
+		balances := m.spec.Role == scenario.RoleBalancer || m.spec.Role == scenario.RoleServe
 		if m.harm == unharmed && !balances && !r.outdated(m) && !r.outgrown(m) {
-			r.reportViolation(outcome.RuleCalmLog, fmt.Sprintf("%s logs an error, and nothing is wrong with it: %s", m.plan.Name,
+			r.reportViolation(outcome.RuleCalmLog, fmt.Sprintf("%s logs an error, and nothing is wrong with it: %s", m.spec.Name,
 				excerpt(line)))
 		}
 	}
-	if err := r.logChecker.Line(m.plan.Name, line); err != nil {
+	if err := r.logChecker.Line(m.spec.Name, line); err != nil {
 		r.world.Fail(err)
 	}
 }

@@ -84,12 +84,12 @@ type pastOf struct {
 
 // past returns what is on the disk of a host, unless that was given wrong bytes.
 func (r *run) past(m *member) (rounds []pastOf) {
-	if m.disk == nil || m.harm == damaged || !m.plan.Has(scenario.RoleBackend) {
+	if m.disk == nil || m.harm == damaged || !m.spec.Has(scenario.RoleBackend) {
 		return nil
 	}
 	found, err := disk.Past(m.disk.View())
 	if err != nil {
-		r.world.Fail(fmt.Errorf("read what %s remembers: %w", m.plan.Name, err))
+		r.world.Fail(fmt.Errorf("read what %s remembers: %w", m.spec.Name, err))
 	}
 	for i := range found {
 		round := pastOf{

@@ -48,7 +48,7 @@ func (r *run) bootAfter(m *member, d time.Duration) {
 	if m.repair != nil && m.repair.other == nil {
 		return // it would refuse its data again
 	}
-	if !m.plan.Serves() || m.off() || m.booting != nil || m.host.Running() || r.finished || r.mustWait(m) {
+	if !m.spec.Serves() || m.off() || m.booting != nil || m.host.Running() || r.finished || r.mustWait(m) {
 		return
 	}
 	m.booting = r.world.After(d, func() {
@@ -75,7 +75,7 @@ func (r *run) nextProgram(m *member) program {
 	switch {
 	case m.repair != nil && m.repair.other != nil:
 		return repairer
-	case m.plan.Role == scenario.RoleServe && r.token == "":
+	case m.spec.Role == scenario.RoleServe && r.token == "":
 		return inviter
 	}
 	return server
@@ -88,16 +88,16 @@ func (r *run) boot(m *member) {
 		args = []string{"chasqui", "host", "invite", "--found"}
 	case m.runs == repairer:
 		args = r.repairLine(m)
-	case m.plan.Role == scenario.RoleServe:
+	case m.spec.Role == scenario.RoleServe:
 		args = r.serveLine(m)
 	default:
-		args = commandLine(&r.scenario.Topology, m.plan, m.rejoin)
+		args = commandLine(&r.scenario.Topology, m.spec, m.rejoin)
 		if m.token != "" {
 			args = append(args, "--join="+m.token)
 		}
 	}
 	if m.other && r.release.Level == 1 {
-		args = knownBefore(m.plan.Role, args)
+		args = knownBefore(m.spec.Role, args)
 	}
 	// The previous version may not know the flag. To make an RSA key takes a simulated host long.
 	env := []string{"TZ=UTC", "GOGC=" + collectAt, raiseAfter, "CHASQUI_TOPIC_SIGNATURES=off"}
@@ -127,12 +127,12 @@ func (r *run) boot(m *member) {
 	if !r.scenario.Live { // people wait for the playground, and its runs must repeat themselves outside of it
 		env = append(env, selfcheck.Variable+"=1")
 	}
-	if failpoints := r.scenario.Failpoints[m.plan.Name]; failpoints != "" && !r.healed {
+	if failpoints := r.scenario.Failpoints[m.spec.Name]; failpoints != "" && !r.healed {
 		r.injected[scenario.Failpoint]++
 		env = append(env, "GO_FAILPOINTS="+failpoints)
 	}
 	m.stopRequested, m.startedAt, m.ran = false, r.world.Now(), m.other
-	r.addTimelineEvent([]*member{m}, "boot", fmt.Sprintf("%s starts (%d)", m.plan.Name, m.host.Incarnation()+1))
+	r.addTimelineEvent([]*member{m}, "boot", fmt.Sprintf("%s starts (%d)", m.spec.Name, m.host.Incarnation()+1))
 	err := m.host.Boot(func(h *world.Host) (world.Guest, error) {
 		return r.programOf(m).Start(h, wasi.Options{Args: args, Env: env, MemoryLimitPages: memoryPages})
 	})
@@ -153,7 +153,7 @@ func (r *run) ended(m *member, end world.End) {
 	}
 	r.recount(m, outcome.InMemory)
 	m.line = nil
-	r.logChecker.Ended(m.plan.Name)
+	r.logChecker.Ended(m.spec.Name)
 	if r.restored {
 		r.bootAfter(m, restartAfter)
 		return
@@ -181,7 +181,7 @@ func (r *run) crashed(m *member, how world.CrashKind) {
 		m.crashesAtCall = ""
 		text += " at a system call"
 	}
-	r.addTimelineEvent([]*member{m}, "crash", m.plan.Name+" "+text)
+	r.addTimelineEvent([]*member{m}, "crash", m.spec.Name+" "+text)
 	r.bootAfter(m, restartAfter)
 }
 
@@ -189,7 +189,7 @@ func (r *run) crashed(m *member, how world.CrashKind) {
 func (r *run) exited(m *member, end world.End) {
 	r.addTimelineEvent(
 		[]*member{m}, "exit",
-		fmt.Sprintf("%s ends itself with code %d: %s", m.plan.Name, end.Code, lastLine(end.Detail)),
+		fmt.Sprintf("%s ends itself with code %d: %s", m.spec.Name, end.Code, lastLine(end.Detail)),
 	)
 	m.exits = append(m.exits, exit{r.world.Now(), end.Code, end.Detail})
 	if end.Code == exitRefused { // the previous version ends with exitError
@@ -198,11 +198,11 @@ func (r *run) exited(m *member, end world.End) {
 	badDisk := m.harm != unharmed
 	switch {
 	case end.Code == exitStopped && m.stopRequested:
-	case end.Code == exitPanic && r.scenario.Failpoints[m.plan.Name] != "" &&
+	case end.Code == exitPanic && r.scenario.Failpoints[m.spec.Name] != "" &&
 		strings.Contains(end.Detail, "failpoint panic"):
 		r.effective[scenario.Failpoint]++
 	case r.refused(m, end.Detail):
-		r.addTimelineEvent([]*member{m}, "operator", m.plan.Name+" gets the later version again")
+		r.addTimelineEvent([]*member{m}, "operator", m.spec.Name+" gets the later version again")
 		r.checked[ruleRefused]++
 		m.other = !m.ran
 	case end.Code == exitError && m.removing && strings.Contains(end.Detail, "was removed from the cluster"):
@@ -219,7 +219,7 @@ func (r *run) exited(m *member, end world.End) {
 	default:
 		r.reportViolation(
 			outcome.RuleExit,
-			fmt.Sprintf("%s ended itself with code %d: %s", m.plan.Name, end.Code, excerpt(end.Detail)),
+			fmt.Sprintf("%s ended itself with code %d: %s", m.spec.Name, end.Code, excerpt(end.Detail)),
 		)
 	}
 	r.bootAfter(m, restartAfter)
@@ -243,7 +243,7 @@ func lastLine(text string) string {
 // output takes what a program writes, and looks at it line by line.
 func (r *run) output(m *member, p []byte) {
 	if r.options.Log != nil {
-		r.options.Log(r.world.Now(), m.plan.Name, p)
+		r.options.Log(r.world.Now(), m.spec.Name, p)
 	}
 	m.line = append(m.line, p...)
 	for {
@@ -270,7 +270,7 @@ func (r *run) selfChecked(m *member, line string) bool {
 	}
 	r.checked[ruleIndexes] += checks
 	if breach != "" {
-		r.result.Violate(r.world.Now(), ruleIndexes, m.plan.Name+" has checked itself: "+excerpt(breach))
+		r.result.Violate(r.world.Now(), ruleIndexes, m.spec.Name+" has checked itself: "+excerpt(breach))
 	}
 	return true
 }

@@ -31,8 +31,8 @@ const (
 // repairs begins a repair if the disk of another host with the same role is damaged too. It reports whether the
 // operator does that.
 func (r *run) repairs(m *member) bool {
-	for _, other := range r.ofRole(m.plan.Role) {
-		if other == m || other.harm != damaged || other.plan.Cell != m.plan.Cell {
+	for _, other := range r.ofRole(m.spec.Role) {
+		if other == m || other.harm != damaged || other.spec.Cell != m.spec.Cell {
 			continue
 		}
 		m.repair = &repair{damaged: m.disk.Image()}
@@ -56,14 +56,14 @@ func (r *run) repairs(m *member) bool {
 // repairLine lays the folders out, and returns the arguments of the command that repairs a host.
 func (r *run) repairLine(m *member) []string {
 	other := m.repair.other
-	r.addTimelineEvent([]*member{m}, "operator", fmt.Sprintf("%s is repaired with what %s has", m.plan.Name,
-		other.plan.Name))
+	r.addTimelineEvent([]*member{m}, "operator", fmt.Sprintf("%s is repaired with what %s has", m.spec.Name,
+		other.spec.Name))
 	r.wipe(m)
 	err := errors.Join(
 		m.disk.PutImage(damagedFolder, m.repair.damaged), m.disk.PutImage(otherFolder, other.repair.damaged),
 	)
 	if err != nil {
-		r.world.Fail(fmt.Errorf("prepare the repair of %s: %w", m.plan.Name, err))
+		r.world.Fail(fmt.Errorf("prepare the repair of %s: %w", m.spec.Name, err))
 	}
 	return []string{"chasqui", "repair", "/data/" + damagedFolder, "/data", "--also=/data/" + otherFolder}
 }
@@ -71,7 +71,7 @@ func (r *run) repairLine(m *member) []string {
 // repaired takes the end of that command, and starts both hosts.
 func (r *run) repaired(m *member, end world.End) {
 	if end.Code != exitStopped {
-		text := fmt.Sprintf("%s was not repaired, with code %d: %s", m.plan.Name, end.Code, excerpt(end.Detail))
+		text := fmt.Sprintf("%s was not repaired, with code %d: %s", m.spec.Name, end.Code, excerpt(end.Detail))
 		r.reportViolation(outcome.RuleExit, text)
 	}
 	other := m.repair.other

@@ -36,22 +36,22 @@ func replaceMetadata(r *run, a *activeFault) bool {
 			}
 		}
 		for i, lost := range a.on {
-			until("host", "may-stop", lost.plan.Name)
+			until("host", "may-stop", lost.spec.Name)
 			r.world.After(0, func() {
 				lost.presence, lost.removing = removed, true
 				lost.host.Crash(world.CrashPower)
 			})
 			joins := next[i]
-			said := until("host", "invite", joins.plan.Name, joins.plan.Role, joins.plan.RPC())
+			said := until("host", "invite", joins.spec.Name, joins.spec.Role, joins.spec.RPC())
 			r.world.After(0, func() {
 				joins.token, joins.presence = strings.TrimSpace(said[strings.LastIndex(said, tokenPrefix):]), present
 				r.bootAfter(joins, 0)
 			})
-			until("host", "remove", lost.plan.Name, "--wait="+removePatience.String())
+			until("host", "remove", lost.spec.Name, "--wait="+removePatience.String())
 			r.world.After(0, func() {
 				r.effective[a.Kind]++
-				r.addTimelineEvent([]*member{joins}, "operator", fmt.Sprintf("%s has taken the place of %s", joins.plan.Name,
-					lost.plan.Name))
+				r.addTimelineEvent([]*member{joins}, "operator", fmt.Sprintf("%s has taken the place of %s", joins.spec.Name,
+					lost.spec.Name))
 			})
 		}
 		r.world.After(0, func() { r.operatorBusy = false })

@@ -34,7 +34,7 @@ func (r *run) monitorEventRate() {
 		last, before = now, done
 		all := uint64(0)
 		for _, m := range r.members {
-			if m.plan.Role == scenario.RoleFrontend {
+			if m.spec.Role == scenario.RoleFrontend {
 				all += m.host.Calls()
 			}
 		}

@@ -68,7 +68,7 @@ func knownBefore(role string, args []string) []string {
 
 func (r *run) exchange(hosts []*member) {
 	for _, m := range hosts {
-		if m.plan.Serves() {
+		if m.spec.Serves() {
 			m.other = !m.other
 			m.stopRequested, m.stopRequestedAt = m.host.Stop(), r.world.Now() // it is started again, as after every end
 		}
@@ -116,7 +116,7 @@ func (r *run) checkVersions() {
 		r.checked[ruleRefused]++
 		if m.host.Running() && r.outdated(m) {
 			r.reportViolation(ruleRefused,
-				m.plan.Name+" goes on with the earlier version, though the others use what only the later one knows")
+				m.spec.Name+" goes on with the earlier version, though the others use what only the later one knows")
 		}
 	}
 }

@@ -44,7 +44,7 @@ func (s *Server) watchQueues(ctx context.Context) {
 			return of.TakeChanges(from.UnixMilli(), activity.ChangesMax)
 		})
 		s.watched.Store(next)
-		if len(round.Slots) == 0 || s.replicas.Space().Level != replication.SpaceFine { // then the disk is for messages
+		if len(round.Slots) == 0 || s.replicas.Space().State != replication.SpaceFine { // then the disk is for messages
 			continue
 		}
 		if s.activity.Load() == nil {

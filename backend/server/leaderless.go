@@ -272,7 +272,7 @@ func (s *Server) checkLeaderlessCapacity() string {
 	case s.memoryExceeded():
 		s.host.Problems.Note(health.MemoryFull, "", memoryFull)
 		return memoryFull
-	case s.replicas.Space().Level == replication.SpaceFull:
+	case s.replicas.Space().State == replication.SpaceFull:
 		return "the disk of " + s.group.HostID + " is full, so sends are refused"
 	}
 	return ""

@@ -113,7 +113,7 @@ func (s *Slot) put(segments []queue.Segment) error {
 	if len(segments) == 0 {
 		return nil
 	}
-	if s.replicas.Space().Level == replication.SpaceFull {
+	if s.replicas.Space().State == replication.SpaceFull {
 		return node.ErrDiskFull
 	}
 	return s.store.Put(segments)

@@ -30,8 +30,8 @@ import (
 // no disk access, and treats a missing response like a closed connection. A shorter heartbeat timeout would have the
 // same effect, but would cost the leadership whenever a disk is busy for some hundred milliseconds.
 
-// connectionEnded is called when a connection has ended on which a leader has sent entries or heartbeats.
-func (n *Groups) connectionEnded() {
+// onLeaderDisconnect is called when a connection has ended on which a leader has sent entries or heartbeats.
+func (n *Groups) onLeaderDisconnect() {
 	n.tasks.Go("look for leaders that are gone", n.checkLeaderTimeouts)
 }
 
@@ -60,7 +60,7 @@ func (n *Groups) probeSilentLeaders(ctx context.Context) {
 			n.client.GoWithin(ctx, timeout, address, MethodProcessID, rpc.Part{}, func(_ []byte, err error) {
 				var refusal *rpc.RemoteError
 				if err != nil && !errors.As(err, &refusal) {
-					n.connectionEnded()
+					n.onLeaderDisconnect()
 				}
 			})
 		}

@@ -51,10 +51,10 @@ type Groups struct {
 
 	lifecycleMu fifoLock // held while a replica is started or deleted, which waits for the disk
 
-	mu       sync.Mutex                   // guards the fields below
-	replicas map[uint32]*Replica          // by replica number (MemberName.NumberIn)
-	incoming map[uint32]*incomingSnapshot // by replica number
-	closed   bool
+	mu        sync.Mutex                   // guards the fields below
+	replicas  map[uint32]*Replica          // by replica number (MemberName.NumberIn)
+	receiving map[uint32]*incomingSnapshot // by replica number
+	closed    bool
 }
 
 // NewGroups registers the transport's methods with server and stores snapshots under dir. resolve returns a host's
@@ -66,17 +66,17 @@ func NewGroups(host node.Host, server *rpc.Server, client *rpc.Client, journal *
 		host: host, client: client, journal: journal, dir: dir, reserve: newReserve(host.Disk, dir),
 		snapshotLimiter: &rateLimiter{clock: host.Clock}, clocks: newMemberClocks(host.Clock),
 		processID: host.Random.Uint64(), resolve: resolve,
-		replicas: make(map[uint32]*Replica), incoming: make(map[uint32]*incomingSnapshot),
+		replicas: make(map[uint32]*Replica), receiving: make(map[uint32]*incomingSnapshot),
 		snapshotPermit: make(chan struct{}, 1), tasks: host.Tasks.Group(),
 	}
 	n.space.groups = n
 	journal.SetSpaceProvider(n.space.releaseReserve)
-	n.tasks.Go("room on the disk", n.space.watch) // monitors free space
+	n.tasks.Go("room on the disk", n.space.run) // monitors free space
 	n.tasks.Go("note what is committed", n.persistCommitIndexes)
 	n.tasks.Go("finish deletions", n.finishDeletions)
 	n.tasks.Go("ask for leaders that are missed", n.probeSilentLeaders)
 	server.Handle(MethodAppend, n.handleAppend)
-	server.AtEnd(MethodAppend, n.connectionEnded) // called when a leader's connection closes
+	server.AtEnd(MethodAppend, n.onLeaderDisconnect) // called when a leader's connection closes
 	server.Handle(MethodVote, n.handleVote)
 	server.Handle(MethodPreVote, n.handlePreVote)
 	server.Handle(MethodSnapshot, n.handleSnapshotChunk)
@@ -305,7 +305,7 @@ func (n *Groups) handleAppend(call *rpc.Call) {
 	if resp.Success {
 		r.readiness.recordAppend(req, committed)
 	}
-	call.Reply(n.clocks.appendClock(encodeAppendResponse(resp, n.Space().Level)))
+	call.Reply(n.clocks.appendClock(encodeAppendResponse(resp, n.Space().State)))
 }
 
 // checkAppend returns an error if the replica must reject an append: its state machine cannot keep up, or it has lost

@@ -144,7 +144,7 @@ func (r *Replica) Flush() error { return r.logs.flush() }
 // a segment.
 func (r *Replica) trailingEntries() uint64 {
 	trailing := r.cfg.TrailingBytes
-	switch r.groups.Space().Level {
+	switch r.groups.Space().State {
 	case SpaceLow:
 		trailing = min(trailing, savingTrailingBytes)
 	case SpaceFull:

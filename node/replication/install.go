@@ -240,7 +240,7 @@ func (n *Groups) incomingTransfer(
 ) (*incomingSnapshot, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	in := n.incoming[number]
+	in := n.receiving[number]
 	if req == nil {
 		if in == nil || in.transfer != transfer || in.offset != offset || in.from != call.Peer() {
 			return nil, &rpc.RemoteError{Code: rpc.CodeConflict, Message: "no such snapshot transfer at this offset"}
@@ -280,7 +280,7 @@ func (n *Groups) incomingTransfer(
 		from: call.Peer(), transfer: transfer, pipe: writer,
 		activity: make(chan struct{}, 1), whole: make(chan struct{}), finished: make(chan struct{}),
 	}
-	n.incoming[number] = in
+	n.receiving[number] = in
 	mustRestart := replica.installBegins(req.LastLogIndex)
 	n.host.Tasks.Go("install snapshot", func(ctx context.Context) {
 		if before != nil {
@@ -315,7 +315,7 @@ func (in *raftInstance) restored(snapshot logEnd) bool {
 func (n *Groups) endTransfer(number uint32) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if in := n.incoming[number]; in != nil {
+	if in := n.receiving[number]; in != nil {
 		in.pipe.CloseWithError(ErrClosed)
 	}
 }
@@ -345,7 +345,7 @@ func (n *Groups) watchTransfer(ctx context.Context, number uint32, in *incomingS
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.incoming[number] == in {
-		delete(n.incoming, number)
+	if n.receiving[number] == in {
+		delete(n.receiving, number)
 	}
 }

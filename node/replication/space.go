@@ -44,12 +44,12 @@ import (
 // A fixed share of the disk would be too much of a large one and too little of a small one. A large file that is
 // deleted when the disk is full would not help: other programs would take its room.
 
-// SpaceLevel says how full a host's disk is.
-type SpaceLevel uint8
+// SpaceState says how full a host's disk is.
+type SpaceState uint8
 
-// The levels, from good to bad.
+// The states, from good to bad.
 const (
-	SpaceFine SpaceLevel = iota
+	SpaceFine SpaceState = iota
 	SpaceLow
 	SpaceFull
 )
@@ -71,10 +71,10 @@ const (
 
 // Space is the result of the latest measurement of a host's disk.
 type Space struct {
-	Level SpaceLevel
+	State SpaceState
 	// Free is what can still be written in bytes, Needed what should be free at least.
 	Free, Needed int64
-	// Since is when the level was reached.
+	// Since is when the state was reached.
 	Since time.Time
 }
 
@@ -102,9 +102,9 @@ func (n *Groups) Space() Space {
 	return n.space.now
 }
 
-// watch measures the disk until ctx ends: every spaceInterval, and whenever the journal has grown, so that a flood
+// run measures the disk until ctx ends: every spaceInterval, and whenever the journal has grown, so that a flood
 // cannot outrun it.
-func (s *spaceMonitor) watch(ctx context.Context) {
+func (s *spaceMonitor) run(ctx context.Context) {
 	timer := s.groups.host.Clock.NewTimer(node.UntilAligned(s.groups.host.Clock, spaceInterval))
 	defer timer.Stop()
 	for {
@@ -149,25 +149,25 @@ func (s *spaceMonitor) measure() error {
 		needed += beside()
 	}
 	before := s.groups.Space()
-	now := Space{Level: levelOf(before.Level, free, needed), Free: free, Needed: needed, Since: before.Since}
-	if now.Level == SpaceFine && before.Level != SpaceFine && slices.ContainsFunc(replicas,
+	now := Space{State: spaceStateOf(before.State, free, needed), Free: free, Needed: needed, Since: before.Since}
+	if now.State == SpaceFine && before.State != SpaceFine && slices.ContainsFunc(replicas,
 		(*Replica).snapshotFreesSpace) {
-		now.Level = SpaceLow // until snapshots have removed what was deleted, or the disk would soon be full again
+		now.State = SpaceLow // until snapshots have removed what was deleted, or the disk would soon be full again
 	}
-	if now.Level != before.Level {
+	if now.State != before.State {
 		now.Since = s.groups.host.Clock.Now()
 	}
 	s.mu.Lock()
 	s.now = now
 	s.mu.Unlock()
-	if now.Level == SpaceFine {
+	if now.State == SpaceFine {
 		s.groups.journal.KeepFree(0)
 	} else {
 		s.groups.journal.KeepFree(snapshot)
 	}
-	s.report(before.Level, now)
+	s.report(before.State, now)
 	for _, r := range replicas {
-		r.decideGrowth(now.Level)
+		r.decideGrowth(now.State)
 	}
 	return nil
 }
@@ -194,11 +194,11 @@ func (s *spaceMonitor) releaseReserve(n int64, take func() error) error {
 	return s.groups.reserve.release(n, take)
 }
 
-// levelOf returns the level of a disk. A level ends with a quarter more room than it began with, so that it does not
-// come and go with every segment.
-func levelOf(before SpaceLevel, free, needed int64) SpaceLevel {
-	bound := func(level SpaceLevel, bytes int64) int64 {
-		if before >= level {
+// spaceStateOf returns the state of a disk. A state ends with a quarter more room than it began with, so that it does
+// not come and go with every segment.
+func spaceStateOf(before SpaceState, free, needed int64) SpaceState {
+	bound := func(state SpaceState, bytes int64) int64 {
+		if before >= state {
 			return bytes + bytes/4
 		}
 		return bytes
@@ -213,29 +213,29 @@ func levelOf(before SpaceLevel, free, needed int64) SpaceLevel {
 	}
 }
 
-// report tells operators of the level.
-func (s *spaceMonitor) report(before SpaceLevel, now Space) {
+// report tells operators of the state.
+func (s *spaceMonitor) report(before SpaceState, now Space) {
 	text := fmt.Sprintf("%d MiB are free on the disk; this host needs %d MiB for its journal and its snapshots",
 		now.Free>>20, now.Needed>>20)
-	if now.Level == SpaceFull {
+	if now.State == SpaceFull {
 		text = "sends are refused: " + text
 	}
 	problems := s.groups.host.Problems
-	for level, code := range map[SpaceLevel]health.Code{SpaceLow: health.DiskLow, SpaceFull: health.DiskFull} {
-		if now.Level == level {
+	for state, code := range map[SpaceState]health.Code{SpaceLow: health.DiskLow, SpaceFull: health.DiskFull} {
+		if now.State == state {
 			problems.Set(code, "", text)
 		} else {
 			problems.Clear(code, "")
 		}
 	}
-	if now.Level != before {
-		s.groups.host.Log.Warn("the room on the disk has changed", "level", now.Level.String(), "free", now.Free,
+	if now.State != before {
+		s.groups.host.Log.Warn("the room on the disk has changed", "level", now.State.String(), "free", now.Free,
 			"needed", now.Needed)
 	}
 }
 
-// String returns the level in a word.
-func (l SpaceLevel) String() string {
+// String returns the state in a word.
+func (l SpaceState) String() string {
 	return [...]string{"fine", "low", "full"}[min(l, SpaceFull)]
 }
 
@@ -275,7 +275,7 @@ func (r *Replica) expectSnapshot() (noteExcess func()) {
 }
 
 // lowOnSpace reports whether the replica should use as little of the disk as it can.
-func (r *Replica) lowOnSpace() bool { return r.groups.Space().Level != SpaceFine }
+func (r *Replica) lowOnSpace() bool { return r.groups.Space().State != SpaceFine }
 
 // snapshotFreesSpace reports whether a snapshot would free a large part of the group's disk space. The journal frees
 // whole segments, so log in the one that is written to does not count.
@@ -293,21 +293,21 @@ func (r *Replica) snapshotFits() bool {
 const peerSilence = 5 * time.Second
 
 // decideGrowth looks at the disks of all members. Only the task that measures the disk calls it.
-func (r *Replica) decideGrowth(own SpaceLevel) {
+func (r *Replica) decideGrowth(own SpaceState) {
 	now := r.groups.host.Clock.Now()
 	in := r.currentRaft()
 	if in == nil || in.raft.State() != raft.Leader {
 		r.diskFull.Store(nil)
 		return
 	}
-	levels, progress, others := map[string]SpaceLevel{r.cfg.HostID: own}, in.transport.progress(), r.otherVoters()
+	states, progress, others := map[string]SpaceState{r.cfg.HostID: own}, in.transport.progress(), r.otherVoters()
 	for _, name := range others {
 		if peer := progress[name]; now.Sub(peer.contact) <= peerSilence {
-			levels[name.HostID()] = peer.space
+			states[name.HostID()] = peer.space
 		}
 	}
-	r.diskFull.Store(fullMember(levels, r.cfg.HostID, 1+len(others)))
-	if own == SpaceFull && othersHaveRoom(levels, 1+len(others)) && now.Sub(r.yieldedAt) > yieldPause {
+	r.diskFull.Store(fullMember(states, r.cfg.HostID, 1+len(others)))
+	if own == SpaceFull && othersHaveRoom(states, 1+len(others)) && now.Sub(r.yieldedAt) > yieldPause {
 		r.groups.host.Log.Warn("gives up the leadership, because this host's disk is full and those of others are not",
 			"group", r.cfg.Name)
 		r.yieldedAt = now
@@ -328,32 +328,32 @@ func (r *Replica) yield(ctx context.Context) {
 }
 
 // othersHaveRoom reports whether a majority of the members has no lack of room.
-func othersHaveRoom(levels map[string]SpaceLevel, members int) bool {
+func othersHaveRoom(states map[string]SpaceState, members int) bool {
 	fine := 0
-	for _, level := range levels {
-		if level == SpaceFine {
+	for _, state := range states {
+		if state == SpaceFine {
 			fine++
 		}
 	}
 	return fine > members/2
 }
 
-// fullMember applies the rules of CheckDiskSpace to the levels of the members that are heard.
-func fullMember(levels map[string]SpaceLevel, leader string, members int) *FullError {
+// fullMember applies the rules of CheckDiskSpace to the states of the members that are heard.
+func fullMember(states map[string]SpaceState, leader string, members int) *FullError {
 	low, full := 0, []string(nil)
-	for id, level := range levels {
-		if level >= SpaceLow {
+	for id, state := range states {
+		if state >= SpaceLow {
 			low++
 		}
-		if level == SpaceFull {
+		if state == SpaceFull {
 			full = append(full, id)
 		}
 	}
 	majority := members/2 + 1
 	switch {
-	case levels[leader] == SpaceFull:
+	case states[leader] == SpaceFull:
 		return &FullError{Host: leader}
-	case len(full) > 0 && (low >= majority || len(levels)-len(full) < majority):
+	case len(full) > 0 && (low >= majority || len(states)-len(full) < majority):
 		return &FullError{Host: slices.Min(full)}
 	default:
 		return nil

@@ -24,15 +24,15 @@ import (
 func TestALevelEndsWithMoreRoomThanItBegan(t *testing.T) {
 	const need = 100
 	for _, c := range []struct {
-		before SpaceLevel
+		before SpaceState
 		free   int64
-		after  SpaceLevel
+		after  SpaceState
 	}{
 		{SpaceFine, 200, SpaceFine}, {SpaceFine, 199, SpaceLow}, {SpaceFine, 99, SpaceFull},
 		{SpaceLow, 249, SpaceLow}, {SpaceLow, 250, SpaceFine}, {SpaceLow, 100, SpaceLow}, {SpaceLow, 99, SpaceFull},
 		{SpaceFull, 124, SpaceFull}, {SpaceFull, 125, SpaceLow}, {SpaceFull, 250, SpaceFine},
 	} {
-		require.Equal(t, c.after, levelOf(c.before, c.free, need), "%+v", c)
+		require.Equal(t, c.after, spaceStateOf(c.before, c.free, need), "%+v", c)
 	}
 }
 
@@ -41,22 +41,22 @@ func TestFullDisksOfAMajorityKeepAGroupFromGrowing(t *testing.T) {
 	for _, c := range []struct {
 		name       string
 		members    int
-		levels     map[string]SpaceLevel
+		levels     map[string]SpaceState
 		full       string // "" if the group may grow
 		othersRoom bool
 	}{
-		{"all have room", 3, map[string]SpaceLevel{"a": SpaceFine, "b": SpaceFine, "c": SpaceFine}, "", true},
-		{"all are low", 3, map[string]SpaceLevel{"a": SpaceLow, "b": SpaceLow, "c": SpaceLow}, "", false},
-		{"the leader is full", 3, map[string]SpaceLevel{"a": SpaceFull, "b": SpaceFine, "c": SpaceFine}, "a", true},
-		{"one follower is full, alone", 3, map[string]SpaceLevel{"a": SpaceFine, "b": SpaceFull, "c": SpaceFine}, "", true},
-		{"one follower is full, and others soon", 3, map[string]SpaceLevel{"a": SpaceLow, "b": SpaceFull, "c": SpaceFine},
+		{"all have room", 3, map[string]SpaceState{"a": SpaceFine, "b": SpaceFine, "c": SpaceFine}, "", true},
+		{"all are low", 3, map[string]SpaceState{"a": SpaceLow, "b": SpaceLow, "c": SpaceLow}, "", false},
+		{"the leader is full", 3, map[string]SpaceState{"a": SpaceFull, "b": SpaceFine, "c": SpaceFine}, "a", true},
+		{"one follower is full, alone", 3, map[string]SpaceState{"a": SpaceFine, "b": SpaceFull, "c": SpaceFine}, "", true},
+		{"one follower is full, and others soon", 3, map[string]SpaceState{"a": SpaceLow, "b": SpaceFull, "c": SpaceFine},
 			"b", false},
-		{"both followers are full", 3, map[string]SpaceLevel{"a": SpaceFine, "b": SpaceFull, "c": SpaceFull}, "b", false},
-		{"one is full and one away", 3, map[string]SpaceLevel{"a": SpaceFine, "b": SpaceFull}, "b", false},
-		{"one is away", 3, map[string]SpaceLevel{"a": SpaceFine, "b": SpaceLow}, "", false},
-		{"two of five are full", 5, map[string]SpaceLevel{"a": SpaceFine, "b": SpaceFull, "c": SpaceFull, "d": SpaceFine,
+		{"both followers are full", 3, map[string]SpaceState{"a": SpaceFine, "b": SpaceFull, "c": SpaceFull}, "b", false},
+		{"one is full and one away", 3, map[string]SpaceState{"a": SpaceFine, "b": SpaceFull}, "b", false},
+		{"one is away", 3, map[string]SpaceState{"a": SpaceFine, "b": SpaceLow}, "", false},
+		{"two of five are full", 5, map[string]SpaceState{"a": SpaceFine, "b": SpaceFull, "c": SpaceFull, "d": SpaceFine,
 			"e": SpaceFine}, "", true},
-		{"a single host", 1, map[string]SpaceLevel{"a": SpaceFull}, "a", false},
+		{"a single host", 1, map[string]SpaceState{"a": SpaceFull}, "a", false},
 	} {
 		full := fullMember(c.levels, "a", c.members)
 		if c.full == "" {
@@ -93,8 +93,8 @@ func TestALeaderWithAFullDiskLetsAnotherLead(t *testing.T) {
 // An operator reads first what clients get.
 func TestAFullDiskIsReportedByWhatItDoes(t *testing.T) {
 	s := spaceMonitor{groups: &Groups{host: emptyHost(t)}}
-	for level, begins := range map[SpaceLevel]string{SpaceLow: "3 MiB are free", SpaceFull: "sends are refused: 3 MiB"} {
-		s.report(SpaceFine, Space{Level: level, Free: 3 << 20})
+	for level, begins := range map[SpaceState]string{SpaceLow: "3 MiB are free", SpaceFull: "sends are refused: 3 MiB"} {
+		s.report(SpaceFine, Space{State: level, Free: 3 << 20})
 		found := s.groups.host.Problems.Problems()
 		require.Len(t, found, 1)
 		require.Contains(t, found[0].Text, begins)
@@ -124,7 +124,7 @@ func TestHostsStartAndElectWithoutRoom(t *testing.T) {
 				leader = c.leader(t)
 				return leader.replica.CheckDiskSpace() != nil
 			})
-			require.Equal(t, SpaceFull, leader.node.Space().Level)
+			require.Equal(t, SpaceFull, leader.node.Space().State)
 			require.True(t, slices.ContainsFunc(leader.node.host.Problems.Problems(), func(p health.Problem) bool {
 				return p.Code == health.DiskFull
 			}))
@@ -346,10 +346,10 @@ func TestOtherSnapshotsNeedRoomToo(t *testing.T) {
 		h := c.hosts[0]
 		h.start()
 		require.NoError(t, h.node.space.measure())
-		require.Equal(t, SpaceFine, h.node.Space().Level)
+		require.Equal(t, SpaceFine, h.node.Space().State)
 		h.node.SetNonRaftSnapshotSize(func() int64 { return h.node.Space().Free })
 		require.NoError(t, h.node.space.measure())
-		require.Equal(t, SpaceFull, h.node.Space().Level)
+		require.Equal(t, SpaceFull, h.node.Space().State)
 	})
 }
 

@@ -293,7 +293,7 @@ func (r *Replica) votingSuspended() bool {
 // uncommitted entries: without space for their replacements, raft would lose track of the end of the log.
 func (r *Replica) checkTruncate(from uint64, all bool) error {
 	committed := r.committed()
-	if committed < from && !all && r.groups.Space().Level == SpaceFull {
+	if committed < from && !all && r.groups.Space().State == SpaceFull {
 		return fmt.Errorf("entries from %d on must be replaced, and there is no room for the new ones: %w", from,
 			node.ErrDiskFull)
 	}
@@ -346,7 +346,7 @@ func (n *Groups) persistCommitIndexes(ctx context.Context) {
 	for node.WaitAligned(ctx, n.host.Clock, commitPersistInterval) == nil {
 		for _, r := range n.allReplicas() {
 			committed := r.committed()
-			if committed == r.group.HardState().Committed || n.Space().Level == SpaceFull {
+			if committed == r.group.HardState().Committed || n.Space().State == SpaceFull {
 				continue
 			}
 			if err := r.stable.noteCommitted(committed); err != nil && ctx.Err() == nil && !errors.Is(err, node.ErrDiskFull) {

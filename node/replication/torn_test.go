@@ -33,7 +33,7 @@ func TestAGroupGoesOnAfterAPartOfItsEntriesWasStored(t *testing.T) {
 		}
 		require.ErrorIs(t, replica.logs.StoreLogs(logs), node.ErrDiskFull)
 		require.GreaterOrEqual(t, replica.logs.lastIndex(), logs[0].Index)
-		eventually(t, "it is known that the disk is full", func() bool { return replica.groups.Space().Level == SpaceFull })
+		eventually(t, "it is known that the disk is full", func() bool { return replica.groups.Space().State == SpaceFull })
 		require.ErrorIs(t, replica.logs.DeleteRange(logs[0].Index, replica.logs.lastIndex()), node.ErrDiskFull,
 			"nothing could take their place")
 		disk.SetCapacity(1 << 30)

@@ -43,7 +43,7 @@ type peerProgress struct {
 	match   uint64     // the last index the follower has acknowledged as stored
 	term    uint64     // the term in which it acknowledged match
 	contact time.Time  // when it last responded
-	space   SpaceLevel // how full its disk is
+	space   SpaceState // how full its disk is
 }
 
 var (
@@ -293,7 +293,7 @@ func (t *transport) matchIndex(id MemberName, term uint64) uint64 {
 
 // recordProgress records a follower's match index, and how full its disk is.
 func (t *transport) recordProgress(id MemberName, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
-	space SpaceLevel) {
+	space SpaceState) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p := t.peers[id]

@@ -17,7 +17,7 @@ import (
 //	every message:    number of the replica that it is for, on the host that gets it (4) | fields as below
 //	append request:   protocol(4) id addr | term prevIndex prevTerm commit acknowledged (8 each) | count(4) | entries
 //	an entry:         index(8) term(8) type(1) appendedAt(8) data
-//	append response:  protocol id addr | term lastLog (8) | flags(1): 1 success, 2 no backoff, 4 and 8 the SpaceLevel
+//	append response:  protocol id addr | term lastLog (8) | flags(1): 1 success, 2 no backoff, 4 and 8 the SpaceState
 //	vote request:     protocol id addr | term lastIndex lastTerm (8) | flags(1): 1 leadership transfer
 //	vote response:    protocol id addr | term (8) | flags(1): 1 granted
 //	campaign request: protocol id addr | term (8); the answer is empty
@@ -153,7 +153,7 @@ func decodeAppendRequest(d *decoder) (r *raft.AppendEntriesRequest, acknowledged
 // spaceShift is where the level of the follower's disk begins in the flags of an append response.
 const spaceShift = 2
 
-func encodeAppendResponse(r *raft.AppendEntriesResponse, space SpaceLevel) []byte {
+func encodeAppendResponse(r *raft.AppendEntriesResponse, space SpaceState) []byte {
 	e := encoder{b: make([]byte, 0, 64)}
 	e.header(r.RPCHeader)
 	e.u64(r.Term)
@@ -162,12 +162,12 @@ func encodeAppendResponse(r *raft.AppendEntriesResponse, space SpaceLevel) []byt
 	return e.b
 }
 
-func decodeAppendResponse(b []byte, r *raft.AppendEntriesResponse) (SpaceLevel, error) {
+func decodeAppendResponse(b []byte, r *raft.AppendEntriesResponse) (SpaceState, error) {
 	d := decoder{b: b}
 	r.RPCHeader, r.Term, r.LastLog = d.header(), d.u64(), d.u64()
 	f := d.u8()
 	r.Success, r.NoRetryBackoff = f&1 != 0, f&2 != 0
-	return min(SpaceLevel(f>>spaceShift), SpaceFull), d.end()
+	return min(SpaceState(f>>spaceShift), SpaceFull), d.end()
 }
 
 // A vote and a pre-vote have the same fields; the method tells them apart.

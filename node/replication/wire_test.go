@@ -32,7 +32,7 @@ func TestMessagesRoundTripAndArePinned(t *testing.T) {
 
 	var response raft.AppendEntriesResponse
 	want := raft.AppendEntriesResponse{RPCHeader: header, Term: 7, LastLog: 8, NoRetryBackoff: true}
-	for _, level := range []SpaceLevel{SpaceFine, SpaceLow, SpaceFull} {
+	for _, level := range []SpaceState{SpaceFine, SpaceLow, SpaceFull} {
 		space, err := decodeAppendResponse(encodeAppendResponse(&want, level), &response)
 		require.NoError(t, err)
 		require.Equal(t, want, response)

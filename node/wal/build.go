@@ -6,10 +6,10 @@ import (
 	"slices"
 )
 
-// bounds are a group's first and last index; both 0 when it is empty.
-type bounds struct {
+// indexRange are a group's first and last index; both 0 when it is empty.
+type indexRange struct {
 	first, last uint64
-	cut         bool // the frame removes entries, so one that is on disk may be gone or replaced
+	truncates   bool // the frame removes entries, so one that is on disk may be gone or replaced
 }
 
 // buildFrame fills the frame with the waiting requests, in the order of the queue. Those that the frame completes no
@@ -88,7 +88,7 @@ func (w *writer) compactInMemory(r *request) {
 // addRequest adds a request's records to the frame. It returns false if the frame or the segment is full before the
 // request is complete. The error is the answer for the request's caller.
 func (w *writer) addRequest(r *request) (bool, error) {
-	b := w.bounds(r.group)
+	b := w.stagedRange(r.group)
 	if err := w.admit(r, b); err != nil {
 		return true, err
 	}
@@ -110,9 +110,9 @@ func (w *writer) addRequest(r *request) (bool, error) {
 		if !w.addRecord(record{kind: r.kind, group: r.group, index: r.index}) {
 			return false, nil
 		}
-		b.last, b.cut = r.index, true
+		b.last, b.truncates = r.index, true
 		if r.index < b.first {
-			b = bounds{cut: true}
+			b = indexRange{truncates: true}
 		}
 	case kindCompactTo:
 		if b.last == 0 || r.index < b.first {
@@ -123,7 +123,7 @@ func (w *writer) addRequest(r *request) (bool, error) {
 		}
 		b.first = r.index + 1
 		if r.index >= b.last {
-			b = bounds{cut: b.cut}
+			b = indexRange{truncates: b.truncates}
 		}
 	case kindReset:
 		if empty {
@@ -132,7 +132,7 @@ func (w *writer) addRequest(r *request) (bool, error) {
 		if !w.addRecord(record{kind: r.kind, group: r.group}) {
 			return false, nil
 		}
-		b = bounds{cut: true}
+		b = indexRange{truncates: true}
 	default:
 		panic(fmt.Sprintf("journal: request of kind %d", r.kind))
 	}
@@ -140,20 +140,20 @@ func (w *writer) addRequest(r *request) (bool, error) {
 	return true, nil
 }
 
-// bounds returns a group's bounds as they will be once the frame is durable. It reads the index without the lock,
+// stagedRange returns a group's bounds as they will be once the frame is durable. It reads the index without the lock,
 // because only the writer changes the index.
-func (w *writer) bounds(group uint32) bounds {
+func (w *writer) stagedRange(group uint32) indexRange {
 	if b, ok := w.staged[group]; ok {
 		return b
 	}
 	if g := w.journal.index.groups[group]; g != nil {
-		return bounds{first: g.first, last: g.last()}
+		return indexRange{first: g.first, last: g.last()}
 	}
-	return bounds{}
+	return indexRange{}
 }
 
 // admit refuses a request that cannot follow the group's state.
-func (w *writer) admit(r *request, b bounds) error {
+func (w *writer) admit(r *request, b indexRange) error {
 	if r.kind != kindEntry && r.kind != kindHardState {
 		return nil
 	}
@@ -172,7 +172,7 @@ func (w *writer) admit(r *request, b bounds) error {
 
 // addEntries adds an append's entries while they fit, and reports whether all of them did. The rest stays in the
 // request, for the next frame.
-func (w *writer) addEntries(r *request, b bounds) bool {
+func (w *writer) addEntries(r *request, b indexRange) bool {
 	for len(r.entries) > 0 {
 		e := r.entries[0]
 		if !w.addRecord(record{
@@ -279,7 +279,7 @@ func (w *writer) addRelocations() {
 	j := w.journal
 	for size := 0; len(w.toRelocate) > 0 && size < relocateStep; w.toRelocate = w.toRelocate[1:] {
 		id := w.toRelocate[0]
-		if w.staged[id.group].cut {
+		if w.staged[id.group].truncates {
 			// This very frame may remove the entry or put another in its place; the next frame will know.
 			return
 		}

@@ -29,13 +29,13 @@ type writer struct {
 	sequence    uint64 // of the last frame
 	previousCRC uint32 // CRC of the last frame's header
 
-	waiting            []*request        // dequeued, not completed; the first may be partly stored
-	replies            []reply           // to send once the frame is durable
-	frame              frame             // being built
-	staged             map[uint32]bounds // each changed group's index range once the frame is durable
-	pendingCompactions map[uint32]uint64 // by group: applied to the index, not yet durable
-	toRelocate         []entryID         // entries to copy forward, to free the oldest segment
-	unreadableSegment  uint64            // id of a segment with an entry that cannot be copied
+	waiting            []*request            // dequeued, not completed; the first may be partly stored
+	replies            []reply               // to send once the frame is durable
+	frame              frame                 // being built
+	staged             map[uint32]indexRange // each changed group's index range once the frame is durable
+	pendingCompactions map[uint32]uint64     // by group: applied to the index, not yet durable
+	toRelocate         []entryID             // entries to copy forward, to free the oldest segment
+	unreadableSegment  uint64                // id of a segment with an entry that cannot be copied
 	watermark          watermarkState
 	idle               node.Timer
 }
@@ -63,7 +63,7 @@ func newWriter(j *Journal, monitor *diskMonitor, a *allocator, tail recoveredTai
 	w := &writer{
 		journal: j, monitor: monitor, allocator: a,
 		current: tail.current, end: tail.end, sequence: tail.sequence, previousCRC: tail.previousCRC,
-		staged: map[uint32]bounds{}, pendingCompactions: map[uint32]uint64{},
+		staged: map[uint32]indexRange{}, pendingCompactions: map[uint32]uint64{},
 		frame: frame{salt: j.salt, buffer: make([]byte, 0, frameBufferBytes)},
 		idle:  j.host.Clock.NewTimer(j.cfg.IdleDelay),
 	}
