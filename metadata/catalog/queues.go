@@ -58,7 +58,7 @@ func (c *Catalog) createQueue(command *Command) *Result {
 	if c.queues.Len() >= QueuesMax {
 		return &Result{Code: LimitReached, Detail: fmt.Sprintf("the catalog holds %d queues, its limit", QueuesMax)}
 	}
-	if len(c.slotLoad) == 0 {
+	if len(c.slotLoad) == 0 { // slotLoad counts the partitions in each slot
 		return &Result{Code: NotReady, Detail: "no slots are assigned yet: not enough backend hosts have registered"}
 	}
 	if c.shard > 0 && (attributes.Retention == RetainLog || attributes.Log != "") { // a log and its groups need one shard

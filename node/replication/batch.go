@@ -217,8 +217,8 @@ func (b *batcher) waitForSpace(ctx context.Context, since time.Time) time.Time {
 		if since.IsZero() {
 			since = groups.host.Clock.Now()
 		}
-		if node.Since(groups.host.Clock, since) > spaceWaitMax || node.WaitAligned(ctx, groups.host.Clock,
-			spacePollInterval) != nil {
+		if node.Since(groups.host.Clock, since) > spaceWaitMax ||
+			node.WaitAligned(ctx, groups.host.Clock, spacePollInterval) != nil {
 			return since
 		}
 	}

@@ -9,9 +9,9 @@ import (
 )
 
 // raft's leader writes an entry to its own disk, and only then sends it to the followers, which write it to theirs. So
-// an entry takes two syncs, one after the other. The gate lets the disks work at the same time, without a change to
-// raft. The gate is a durability barrier: StoreLogs hands entries to the journal and returns at once. Instead, every
-// acknowledgement of entries waits for the disk:
+// an entry takes two syncs, one after the other. The gate, a durability barrier, lets the disks work at the same time,
+// without a change to raft. StoreLogs hands entries to the journal and returns at once. Instead, every acknowledgement
+// of entries waits for the disk:
 //
 //	 frontend            leader of the slot                              follower
 //	    |                        |                                           |
@@ -54,9 +54,9 @@ import (
 // entry, so the entry cannot have been committed with this acknowledgement either.
 //
 // Terms and votes are durable before raft continues, as without the gate. Two other steps wait for the log as well: a
-// snapshot, which would otherwise leave a gap behind the log (snapshotStore.Create), and the end of a rejoin (the
-// catch-up after a lost disk), which relies on what the log holds (rejoin.go). A heartbeat acknowledges no entries and
-// does not wait.
+// snapshot, which would otherwise end after the durable log and leave a gap (snapshotStore.Create), and the end of a
+// rejoin (the catch-up after a lost disk), which relies on what the log holds (rejoin.go). A heartbeat acknowledges no
+// entries and does not wait.
 //
 // A disk that hangs does not block raft, so only the journal's watchdog terminates such a host
 // (wal.Config.WriteDeadline).

@@ -21,10 +21,10 @@ const (
 	MethodVote        rpc.Method = 2
 	MethodPreVote     rpc.Method = 3
 	MethodSnapshot    rpc.Method = 4
-	MethodMemberState rpc.Method = 5
+	MethodMemberState rpc.Method = 5 // at startup (stalefolder.go, rejoin.go)
 	MethodProcessID   rpc.Method = 6
-	MethodCampaign    rpc.Method = 7
-	MethodQuery       rpc.Method = 8
+	MethodCampaign    rpc.Method = 7 // leadership transfer (handover.go)
+	MethodQuery       rpc.Method = 8 // between state machines (query.go)
 )
 
 // Groups holds what all replicas of one process share: one connection per peer, one journal, one folder of snapshots.
@@ -53,7 +53,7 @@ type Groups struct {
 
 	mu        sync.Mutex                   // guards the fields below
 	replicas  map[uint32]*Replica          // by replica number (MemberName.NumberIn)
-	receiving map[uint32]*incomingSnapshot // by replica number
+	receiving map[uint32]*incomingSnapshot // snapshot transfers in progress, by replica number
 	closed    bool
 }
 
@@ -76,7 +76,7 @@ func NewGroups(host node.Host, server *rpc.Server, client *rpc.Client, journal *
 	n.tasks.Go("finish deletions", n.finishDeletions)
 	n.tasks.Go("ask for leaders that are missed", n.probeSilentLeaders)
 	server.Handle(MethodAppend, n.handleAppend)
-	server.AtEnd(MethodAppend, n.onLeaderDisconnect) // called when a leader's connection closes
+	server.AtEnd(MethodAppend, n.onLeaderDisconnect) // called when such a connection closes
 	server.Handle(MethodVote, n.handleVote)
 	server.Handle(MethodPreVote, n.handlePreVote)
 	server.Handle(MethodSnapshot, n.handleSnapshotChunk)
@@ -303,7 +303,7 @@ func (n *Groups) handleAppend(call *rpc.Call) {
 		}
 	}
 	if resp.Success {
-		r.readiness.recordAppend(req, committed)
+		r.readiness.recordAppend(req, committed) // tracks whether the replica has caught up, for /readyz
 	}
 	call.Reply(n.clocks.appendClock(encodeAppendResponse(resp, n.Space().State)))
 }
