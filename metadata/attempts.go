@@ -12,7 +12,7 @@ import (
 	"chasqui/node/rpc/leader"
 )
 
-// newGroup returns a group of metadata hosts with no known leader. candidate returns whom to ask.
+// newGroup returns a group of metadata hosts with no known leader. candidate returns the next address to try.
 func (c *Client) newGroup(candidate func(attempt int) string) *leader.Group {
 	return &leader.Group{
 		Host: c.host, Patient: true, Candidate: candidate,
@@ -21,8 +21,8 @@ func (c *Client) newGroup(candidate func(attempt int) string) *leader.Group {
 	}
 }
 
-// inTurn returns a function that returns one address after the other. All requests share it. If each of them began with
-// the same host, and that one was silent, none would have time for another.
+// inTurn returns a function that cycles through the addresses. All requests share the position. If every request began
+// with the same host, and this host hung, no request would have time left for another host.
 func inTurn(hosts Hosts, first uint64) func(int) string {
 	next := new(atomic.Uint64)
 	next.Store(first)
@@ -32,18 +32,18 @@ func inTurn(hosts Hosts, first uint64) func(int) string {
 	}
 }
 
-// askAny sends a request to one host after the other until one answers. It begins with any of them: if all requests
-// took turns, one that is made at regular intervals could meet the same silent host every time.
+// askAny tries the hosts in turn until one responds. It begins with a random host: with a shared position, a periodic
+// request could hit the same unresponsive host every time.
 func (c *Client) askAny(ctx context.Context, method rpc.Method, body []byte) ([]byte, error) {
 	group := c.newGroup(inTurn(c.hosts, c.host.Random.Uint64()%uint64(len(c.hosts()))))
 	return c.ask(ctx, group, method, body, changes(method))
 }
 
-// levelPatience is how long a change waits for its level. That of a new cluster rises at once, and after an upgrade it
-// takes minutes.
+// levelPatience is how long a write waits for the feature level that it needs. The level of a new cluster rises at
+// once, but after an upgrade the rise takes minutes.
 const levelPatience = 2 * time.Second
 
-// ask sends a request to the leader of a group. changes says whether the request may change something.
+// ask sends a request to the leader of a group. changes is true if the request is a write.
 func (c *Client) ask(ctx context.Context, group *leader.Group, method rpc.Method, body []byte,
 	changes bool) ([]byte, error) {
 	if _, has := ctx.Deadline(); !has {
@@ -52,11 +52,11 @@ func (c *Client) ask(ctx context.Context, group *leader.Group, method rpc.Method
 		ctx = limited
 	}
 	search := group.Search()
-	late := ""            // who has not answered in time
-	var waiting time.Time // since when the change is refused for its level
+	late := ""            // the last host that timed out
+	var waiting time.Time // the first rejection because of the level
 	for search.Next(ctx) {
 		bound := c.attemptFor
-		if search.Address == late { // it may only be slow
+		if search.Address == late { // the host may be slow rather than down
 			bound = min(bound*3/2, attemptTimeout)
 		}
 		answer, err := c.attempt(ctx, search.Address, method, body, bound)

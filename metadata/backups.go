@@ -7,7 +7,7 @@ import (
 	"chasqui/metadata/catalog"
 )
 
-// Backups returns what the catalog remembers of backups. The read is linearizable. Error: ErrUnavailable.
+// Backups returns the catalog's records of backups. The read is linearizable. Error: ErrUnavailable.
 func (c *Client) Backups(ctx context.Context) (*catalog.Backups, error) {
 	answer, err := askFor[catalog.Backups](ctx, c, MethodBackups, nil)
 	if err != nil {
@@ -16,7 +16,7 @@ func (c *Client) Backups(ctx context.Context) (*catalog.Backups, error) {
 	return answer, nil
 }
 
-// NoteBackup notes a step of a backup or of its restoration. It can be repeated. Errors: ErrConflict, ErrLimitReached,
+// NoteBackup records a step of a backup or of a restore. It is idempotent. Errors: ErrConflict, ErrLimitReached,
 // ErrInvalidRequest, ErrUnavailable, ErrUnknownOutcome.
 func (c *Client) NoteBackup(ctx context.Context, note catalog.BackupNote) error {
 	if err := c.propose(ctx, &catalog.Command{Kind: catalog.KindNoteBackup, Note: note}); err != nil {
@@ -25,8 +25,8 @@ func (c *Client) NoteBackup(ctx context.Context, note catalog.BackupNote) error 
 	return nil
 }
 
-// BringQueue creates a queue like that of a record from a backup. Clients cannot use it before OpenQueue. The errors
-// are those of CreateQueue.
+// BringQueue creates a queue from a record in a backup. Clients cannot use the queue before OpenQueue. Errors: as for
+// CreateQueue.
 func (c *Client) BringQueue(ctx context.Context, saved *catalog.Queue) (*catalog.Queue, error) {
 	a := saved.Attributes
 	a.SourceLook = ""
@@ -38,8 +38,8 @@ func (c *Client) BringQueue(ctx context.Context, saved *catalog.Queue) (*catalog
 	})
 }
 
-// OpenQueue lets clients use a queue that BringQueue has made, and sets some attributes. The errors are those of
-// SetAttributes, with ErrConflict if the record is outdated.
+// OpenQueue makes a queue from BringQueue available to clients, and applies patch. Errors: as for SetAttributes, with
+// ErrConflict if record is outdated.
 func (c *Client) OpenQueue(ctx context.Context, record *catalog.Queue, patch catalog.Patch) (*catalog.Queue, error) {
 	return c.change(ctx, "open", &catalog.Command{
 		Kind: catalog.KindFinishImport, Account: record.Account, Name: record.Name, Patch: patch, IfVersion: record.Version,

@@ -12,10 +12,10 @@ import (
 	"chasqui/node/rpc"
 )
 
-// heartbeat is what a host sends to every metadata host in each interval.
+// heartbeat configures a periodic message from a host to every metadata host.
 type heartbeat struct {
 	host     node.Host
-	tasks    *node.Tasks // that send; their end is the end of the heartbeats
+	tasks    *node.Tasks // run the senders; stopping the tasks stops the heartbeats
 	caller   Caller
 	hosts    Hosts
 	method   rpc.Method
@@ -24,15 +24,15 @@ type heartbeat struct {
 	info func() msgpack.Record
 }
 
-// beat sends heartbeats. It calls take, perhaps concurrently, with each answer or the error of the attempt. take
-// returns the pause before the next heartbeat, or 0 for the rest of the interval.
+// beat starts one task for each metadata host that sends heartbeats. The tasks call handle concurrently with each
+// response or error. handle returns the pause before the next heartbeat, or 0 for the rest of the interval.
 func beat[T any, A msgpack.RecordOf[T]](
-	h heartbeat, take func(address string, answer A, err error) (pause time.Duration),
+	h heartbeat, handle func(address string, answer A, err error) (pause time.Duration),
 ) {
-	var mu sync.Mutex // guards beaten
-	beaten := map[string]bool{}
-	var beatNew func()
-	one := func(ctx context.Context, address string) {
+	var mu sync.Mutex // guards running
+	running := map[string]bool{}
+	var startMissing func()
+	sendLoop := func(ctx context.Context, address string) {
 		var outage node.Outage
 		for slices.Contains(h.hosts(), address) {
 			pause := time.Duration(0)
@@ -46,7 +46,7 @@ func beat[T any, A msgpack.RecordOf[T]](
 					h.host, err, "a metadata host does not answer heartbeats",
 					"a metadata host answers heartbeats again", "address", address,
 				)
-				pause = take(address, answer, err)
+				pause = handle(address, answer, err)
 			}
 			if pause == 0 {
 				pause = node.UntilAligned(h.host.Clock, h.interval)
@@ -54,23 +54,25 @@ func beat[T any, A msgpack.RecordOf[T]](
 			if node.Wait(ctx, h.host.Clock, pause) != nil {
 				return
 			}
-			beatNew()
+			startMissing()
 		}
 		mu.Lock()
-		delete(beaten, address)
+		delete(running, address)
 		mu.Unlock()
-		beatNew() // all may have been replaced at once
+		startMissing() // all may have been replaced at once
 	}
-	beatNew = func() {
+	startMissing = func() {
 		mu.Lock()
 		defer mu.Unlock()
-		for _, address := range h.hosts() { // each has its own task, so one that hangs does not delay the others
-			if !beaten[address] {
-				beaten[address] = h.tasks.Go("heartbeat to "+address, func(ctx context.Context) { one(ctx, address) })
+		for _, address := range h.hosts() { // one task each, so a hanging host does not delay the others
+			if !running[address] {
+				running[address] = h.tasks.Go("heartbeat to "+address, func(ctx context.Context) {
+					sendLoop(ctx, address)
+				})
 			}
 		}
 	}
-	beatNew()
+	startMissing()
 }
 
 func (h *heartbeat) send(ctx context.Context, address string, info, answer msgpack.Record) error {

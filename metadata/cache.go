@@ -16,8 +16,8 @@ type CacheConfig struct {
 	// MaxCachedQueues is the largest number of cached queue records. The least recently used one is dropped first.
 	// Default 10,000.
 	MaxCachedQueues int
-	// RefreshAfter is the age from which a record is fetched again in the background when it is used. The caller does
-	// not wait for that. It bounds how long a changed attribute or a deletion is not noticed. Default 5 s.
+	// RefreshAfter is the age at which a lookup triggers a background refresh of the record. The lookup does not wait
+	// for the refresh. RefreshAfter bounds how long a changed attribute or a deletion goes unnoticed. Default 5 s.
 	RefreshAfter time.Duration
 	// TopologyInterval is how often the topology is fetched in the background. Default 2 s.
 	TopologyInterval time.Duration
@@ -53,19 +53,20 @@ func (c CacheConfig) Validate() error {
 	return nil
 }
 
-// source is where a Cache gets its data. *Client is one.
+// source provides the data of a Cache. *Client implements it.
 type source interface {
 	GetQueue(ctx context.Context, account, name string) (*catalog.Queue, error)
 	Topology(ctx context.Context) (*Topology, error)
 	CellTopology(ctx context.Context, cell *catalog.Cell) (*Topology, error)
 }
 
-// Cache has in memory what a frontend needs for every request: queue records, and the addresses of the slots'
+// Cache keeps in memory the data that a frontend needs for every request: queue records and the addresses of slot
 // leaders. It is safe for concurrent use.
 //
-// Records may be out of date for RefreshAfter, or longer if the metadata service cannot be reached. That is safe,
-// because a backend refuses commands with outdated settings, and the caller then calls Invalidate. The cache never
-// remembers that a queue does not exist.
+// A record may be stale for RefreshAfter, or longer while the metadata service is unreachable. Staleness is safe,
+// because a backend host rejects commands with outdated settings, and the caller then calls Invalidate.
+//
+// Invariants: a cached record is never replaced by a lower version, and the absence of a queue is never cached.
 type Cache struct {
 	host   node.Host
 	source source
@@ -102,8 +103,9 @@ func (c *Cache) Queue(ctx context.Context, account, name string) (*catalog.Queue
 	return c.queue(ctx, QueueKey{Account: account, Name: name})
 }
 
-// Renew returns a queue's record with all changes that were answered before the call. Concurrent calls share requests
-// to the service. If they fail, the cached record stays in use. Errors: ErrNoSuchQueue, ErrUnavailable.
+// Renew returns a queue's record with all changes that were acknowledged before the call. Concurrent calls share
+// requests to the service. If the requests fail, the cached record stays in use. Errors: ErrNoSuchQueue,
+// ErrUnavailable.
 func (c *Cache) Renew(ctx context.Context, account, name string) (*catalog.Queue, error) {
 	key := QueueKey{Account: account, Name: name}
 	f, shared := c.fetchQueue(key)
@@ -115,8 +117,8 @@ func (c *Cache) Renew(ctx context.Context, account, name string) (*catalog.Queue
 	return found, err
 }
 
-// Invalidate drops the cached record of a queue if its version is below olderThanVersion. The answer of a fetch that
-// is under way is not used either, so the next Queue asks the service. If a backend has refused the record q as
+// Invalidate drops the cached record of a queue if its version is below olderThanVersion. It also discards the result
+// of a fetch in flight, so the next call of Queue queries the service. If a backend host has rejected the record q as
 // outdated, the caller passes q.Version+1.
 func (c *Cache) Invalidate(account, name string, olderThanVersion uint64) {
 	c.queues.invalidate(QueueKey{Account: account, Name: name}, olderThanVersion)
@@ -138,7 +140,7 @@ func (c *Cache) SlotMembers(slot uint16) []string { return c.slots.members(slot)
 // Slots returns the numbers of all slots. There are none until the topology is known. The slice must not be changed.
 func (c *Cache) Slots() []uint16 { return c.slots.all() }
 
-// Level returns the level of the installation (package level), 0 until the topology is known.
+// Level returns the cluster's feature level (package level), or 0 until the topology is known.
 func (c *Cache) Level() int {
 	c.slots.mu.Lock()
 	defer c.slots.mu.Unlock()
@@ -149,7 +151,7 @@ func (c *Cache) Level() int {
 // Error: ErrUnavailable.
 func (c *Cache) Refresh(ctx context.Context) error { return c.refresh(ctx) }
 
-// Metrics adds the numbers of the cache to a page.
+// Metrics adds the cache's counters to a page.
 func (c *Cache) Metrics(page *metrics.Page) {
 	page.Add("chasqui_cache_lookups_total", float64(c.queues.hits.Load()), "queues", "hit")
 	page.Add("chasqui_cache_lookups_total", float64(c.queues.misses.Load()), "queues", "miss")

@@ -13,7 +13,7 @@ import (
 	"chasqui/node"
 )
 
-// queueCache holds queue records, the most recently used first, and the fetches under way.
+// queueCache is an LRU cache of queue records, with the fetches in flight.
 type queueCache struct {
 	hits, misses atomic.Uint64 // lookups that found a record, and those that had to ask the service
 
@@ -21,19 +21,19 @@ type queueCache struct {
 	entries map[QueueKey]*list.Element
 	recent  *list.List // of *queueEntry, the most recently used in front
 	fetches map[QueueKey]*fetch
-	// failedAt is when the service last did not answer.
+	// failedAt is the time of the last fetch that the service did not answer.
 	failedAt time.Time
 }
 
 type queueEntry struct {
 	key       QueueKey
 	queue     *catalog.Queue
-	fetchedAt time.Time // when it was last fetched, or could not be
-	goodAt    time.Time // when the service last had it
+	fetchedAt time.Time // the last fetch, successful or not
+	goodAt    time.Time // the last successful fetch
 }
 
-// fetch is one request to the service. All callers that need the answer share it. queue and err are set before done
-// closes.
+// fetch is one request to the service, shared by all callers that need its result. queue and err are set before done is
+// closed.
 type fetch struct {
 	done  chan struct{}
 	queue *catalog.Queue
@@ -46,13 +46,13 @@ func (c *queueCache) init() {
 	c.fetches = make(map[QueueKey]*fetch)
 }
 
-// refreshesMax bounds how many records are fetched again at the same time. When the service does not answer, every
-// fetch takes long.
+// refreshesMax bounds the number of concurrent background refreshes. During an outage of the service every fetch is
+// slow.
 const refreshesMax = 64
 
-// agedAfter is how old a record may be that is used without waiting for a new one, unless the service is away. Slots
-// remember for a day that a queue was deleted (queue.TombstoneMs). After that they would take an older record for that
-// of a new queue, and store messages that nobody can receive.
+// agedAfter is the age at which a lookup waits for a fresh record, unless the service is unreachable. Slots keep the
+// tombstone of a deleted queue for a day (queue.TombstoneMs). After that they would mistake an old record for a new
+// queue, and store messages that can never be received.
 const agedAfter = 12 * time.Hour
 
 // Cached returns a queue's record if it is in memory, and never waits. ok is false if it is not, or is very old.
@@ -61,8 +61,8 @@ func (c *Cache) Cached(account, name string) (q *catalog.Queue, ok bool) {
 	return q, ok && !aged
 }
 
-// cached returns a record from memory. An old record is fetched again in the background. aged says that the caller
-// should wait for that.
+// cached returns a record from memory, and starts a background refresh if the record is stale. aged is true if the
+// caller should wait for the refresh.
 func (c *Cache) cached(key QueueKey) (q *catalog.Queue, aged, ok bool) {
 	found, failedAt, ok := c.queues.lookup(key)
 	if ok && node.Since(c.host.Clock, found.fetchedAt) >= c.cfg.RefreshAfter && c.queues.fetching() < refreshesMax {
@@ -81,7 +81,7 @@ func (c *Cache) queue(ctx context.Context, key QueueKey) (*catalog.Queue, error)
 	c.queues.misses.Add(1)
 	f, shared := c.fetchQueue(key)
 	found, err := c.await(ctx, key, f)
-	// the service may have answered that before the queue was created and this call began
+	// The shared fetch may have been answered before the queue was created and this call began.
 	if shared && errors.Is(err, ErrNoSuchQueue) {
 		f, _ = c.fetchQueue(key)
 		found, err = c.await(ctx, key, f)
@@ -92,7 +92,7 @@ func (c *Cache) queue(ctx context.Context, key QueueKey) (*catalog.Queue, error)
 	return found, err
 }
 
-// await returns the answer of a fetch.
+// await waits for the result of a fetch.
 func (c *Cache) await(ctx context.Context, key QueueKey, f *fetch) (*catalog.Queue, error) {
 	select {
 	case <-f.done:
@@ -102,7 +102,7 @@ func (c *Cache) await(ctx context.Context, key QueueKey, f *fetch) (*catalog.Que
 	}
 }
 
-// fetchQueue starts a fetch, or returns the one under way, which is then shared.
+// fetchQueue starts a fetch, or joins the fetch in flight. shared is true in the second case.
 func (c *Cache) fetchQueue(key QueueKey) (f *fetch, shared bool) {
 	f, started := c.queues.begin(key)
 	if !started {
@@ -134,7 +134,7 @@ func (c *queueCache) lookup(key QueueKey) (found queueEntry, failedAt time.Time,
 	return *element.Value.(*queueEntry), c.failedAt, true
 }
 
-// fetching returns the number of fetches under way.
+// fetching returns the number of fetches in flight.
 func (c *queueCache) fetching() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -152,8 +152,8 @@ func (c *queueCache) begin(key QueueKey) (f *fetch, started bool) {
 	return f, true
 }
 
-// finish puts the answer of a fetch into the cache, unless the record was invalidated after the fetch began. It wakes
-// the callers that wait for the fetch. If the service could not be reached, an old record stays in use.
+// finish stores the result of a fetch, unless the record was invalidated after the fetch began, and wakes the waiters.
+// If the service was unreachable, the stale record stays in use.
 func (c *queueCache) finish(key QueueKey, f *fetch, now time.Time, limit int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -10,20 +10,20 @@ import (
 	"chasqui/node/replicas"
 )
 
-// slotCache holds the topology and the fetch under way.
+// slotCache holds the topology and the fetch in flight.
 type slotCache struct {
 	mu      sync.Mutex   // guards the fields below
 	slots   []cachedSlot // by number
-	version uint64       // of the topology from which numbers and cells are
-	level   int          // of the installation
-	numbers []uint16     // of the slots that there are
+	version uint64       // of the topology that provided numbers and cells
+	level   int          // the cluster's feature level
+	numbers []uint16     // of all slots
 	cells   []CellView   // if there are several
 	flight  *refresh
 }
 
-// cachedSlot has the answers to the questions about one slot.
+// cachedSlot has the members and the leader of one slot. version and term never decrease.
 type cachedSlot struct {
-	version       uint64 // that hosts had in the topology of the cell
+	version       uint64 // of the cell's topology that provided hosts
 	hosts         []replicas.Member
 	addresses     []string
 	leaderID      string
@@ -61,7 +61,7 @@ func (c *slotCache) all() []uint16 {
 	return c.numbers
 }
 
-// refresh fetches the topology, or waits for the fetch under way.
+// refresh fetches the topology, or waits for the fetch in flight.
 func (c *Cache) refresh(ctx context.Context) error {
 	f, started := c.slots.begin()
 	if started && !c.tasks.Go("metadata topology fetch", func(ctx context.Context) { c.runRefresh(ctx, f) }) {
@@ -87,15 +87,15 @@ func (c *Cache) runRefresh(ctx context.Context, f *refresh) {
 	c.slots.finish(f)
 }
 
-// cellAge is the age from which a report of a cell counts as old. The managers of the cell know more then.
+// cellAge is the age at which the report of a cell is stale. The cell's managers then have newer data.
 const cellAge = 5 * ReportInterval
 
-// askManagers asks the managers of those cells of which the metadata hosts have not heard, and of all if these hosts do
-// not answer. So a cell can be used while the metadata hosts, or other cells, are away.
-func (c *Cache) askManagers(ctx context.Context, away bool) {
+// askManagers fetches topologies from the managers of cells whose reports are stale, or of all cells if the metadata
+// hosts are unreachable. A cell thus stays usable while the metadata hosts or other cells are down.
+func (c *Cache) askManagers(ctx context.Context, metadataDown bool) {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.FetchTimeout)
 	defer cancel()
-	cells := c.slots.unheard(away)
+	cells := c.slots.unheard(metadataDown)
 	c.host.Tasks.Each("topology of a cell", len(cells), func(i int) {
 		if its, err := c.source.CellTopology(ctx, &cells[i]); err == nil {
 			c.slots.take(its, &cells[i])
@@ -103,8 +103,7 @@ func (c *Cache) askManagers(ctx context.Context, away bool) {
 	})
 }
 
-// refreshForever fetches the topology again and again until ctx ends. It logs when the service stops answering, and
-// when it answers again.
+// refreshForever fetches the topology periodically until ctx ends. It logs the start and the end of an outage.
 func (c *Cache) refreshForever(ctx context.Context) {
 	var outage node.Outage
 	for {
@@ -137,8 +136,8 @@ func (c *slotCache) finish(f *refresh) {
 	close(f.done)
 }
 
-// unheard returns the cells with managers of which the metadata hosts have not heard for a while, or all if these hosts
-// do not answer.
+// unheard returns the cells that have managers and whose reports are stale. If all is true, every report counts as
+// stale.
 func (c *slotCache) unheard(all bool) (cells []catalog.Cell) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -151,9 +150,9 @@ func (c *slotCache) unheard(all bool) (cells []catalog.Cell) {
 	return cells
 }
 
-// take takes the newer parts of a topology: members and addresses by version, and the leader of each slot by term.
-// Hosts may know different things, so an answer may be older than the one before it. cell is the one whose managers
-// have answered, or nil for metadata hosts.
+// take merges the newer parts of a topology: members and addresses by version, and the leader of each slot by term.
+// Hosts lag by different amounts, so a response may be older than the previous one. cell is the cell whose managers
+// have responded, or nil for the metadata hosts.
 func (c *slotCache) take(t *Topology, cell *catalog.Cell) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -166,7 +165,7 @@ func (c *slotCache) take(t *Topology, cell *catalog.Cell) {
 	for i := range t.Slots {
 		assigned := &t.Slots[i]
 		if cell != nil && !cell.Has(assigned.Slot) {
-			continue // they have no say there
+			continue // managers are authoritative only for their cell's slots
 		}
 		c.slots = append(c.slots, make([]cachedSlot, max(0, int(assigned.Slot)+1-len(c.slots)))...)
 		known := &c.slots[assigned.Slot]

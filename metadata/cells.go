@@ -13,8 +13,8 @@ import (
 const (
 	// ReportInterval is how often the managers of a cell tell the metadata hosts about it.
 	ReportInterval = time.Second
-	// LatestUnknown stands in Topology.Latest for a manager that hears its cell, and has not heard the catalog of queues
-	// for a while.
+	// LatestUnknown is the value of Topology.Latest from a manager that reaches its cell, but has not reached the
+	// metadata hosts for a while.
 	LatestUnknown uint64 = math.MaxUint64
 )
 
@@ -25,18 +25,19 @@ type CellReport struct {
 	// Manager is the sender, and Term the one in which it leads.
 	Manager string
 	Term    uint64
-	// Level is that of the cell and of all its slots (package level), 0 if these are not of one. Supports is the newest
-	// that the cell could have now. Obstacle says why that is no higher, if one host at least supports more.
+	// Level is the common feature level (package level) of the cell and all its slots, or 0 if their levels differ.
+	// Supports is the highest level that the cell could have now. Obstacle says what limits Supports, if at least one
+	// host supports a higher level.
 	Level, Supports int
 	Obstacle        string
-	// Topology is that of the cell alone.
+	// Topology covers only this cell.
 	Topology Topology
 	Use      Use
 }
 
-// Use says how much of a cell is used.
+// Use is the utilization of a cell.
 type Use struct {
-	// Percent is that of the resource which is used most.
+	// Percent is the utilization of the most used resource.
 	Percent int
 	// What names the resource and its host, for people.
 	What string
@@ -49,7 +50,7 @@ type CellAnswer struct {
 	Cell *catalog.Cell
 	// Partitions is how many partitions of queues each slot of the cell has, in order.
 	Partitions []int
-	// Level is that of the installation, and Latest is as in Topology.
+	// Level is the cluster's feature level, and Latest has the same meaning as in Topology.
 	Level  int
 	Latest uint64
 }
@@ -57,7 +58,7 @@ type CellAnswer struct {
 // CellView is a cell as a metadata host sees it.
 type CellView struct {
 	catalog.Cell
-	// Version is that of the cell's own topology. It is 0 if this host has not heard of it since its start.
+	// Version is the version of the cell's own topology. It is 0 if this host has had no report since its start.
 	Version uint64
 	// AgeMs is the time since the last report of the cell in milliseconds. It is -1 if there was none, and 0 for the first
 	// cell.
@@ -78,8 +79,8 @@ type CellStatus struct {
 	Members []MemberStatus
 }
 
-// Report sends the result of report to the metadata hosts, as long as that is not nil, and calls take with
-// each answer. Both may be called concurrently. The reports end with host.Tasks.
+// Report periodically sends the result of report to the metadata hosts, unless the result is nil, and calls take with
+// each response. Both functions may be called concurrently. The reports end with host.Tasks.
 func Report(host node.Host, caller Caller, hosts Hosts, report func() *CellReport, take func(*CellAnswer)) {
 	info := func() msgpack.Record {
 		if report := report(); report != nil {

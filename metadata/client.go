@@ -15,22 +15,22 @@ import (
 
 // Client sends requests to the metadata service. It is safe for concurrent use.
 //
-// Every method tries the metadata hosts, with short pauses, until one answers or ctx ends. If ctx has no deadline, it
-// gives up after callTimeout. Errors are those of this package.
+// Every method tries the metadata hosts, with a short backoff, until one responds or ctx ends. If ctx has no deadline,
+// the method gives up after callTimeout. It returns the errors that this package defines.
 //
-// Changes have a request id. If an answer is lost and the change is sent again, the service recognises it and does
-// not carry it out a second time.
+// Writes have a request ID. If a response is lost and the write is retried, the service recognises the ID and does not
+// execute the write again.
 type Client struct {
-	// Operator is who makes the changes if the context does not say it: a user and a machine, as alice@host. It must not
-	// be changed while the client is in use.
+	// Operator is the author of writes whose context has no actor: a user and a machine, as alice@host. It must not be
+	// changed while the client is in use.
 	Operator string
 
 	host   node.Host
 	caller Caller
 	hosts  Hosts
-	group  *leader.Group          // of the root
-	anyone *leader.Group          // of hosts that answer everything; requests stay with the one that answered last
-	routes atomic.Pointer[routes] // nil if all queues are in one place, or that is not known yet
+	group  *leader.Group          // the root group of the catalog
+	anyone *leader.Group          // hosts that serve any request; the last responder is preferred
+	routes atomic.Pointer[routes] // nil if the catalog is not sharded, or no ring is known yet
 
 	attemptFor time.Duration // bounds one attempt
 }
@@ -39,7 +39,7 @@ type Client struct {
 // called concurrently, and the list must not be changed.
 type Hosts func() []string
 
-// At returns addresses that do not change.
+// At returns a fixed list of addresses.
 func At(addresses ...string) Hosts { return func() []string { return addresses } }
 
 // NewClient returns a client of the metadata hosts.
@@ -106,8 +106,8 @@ func (c *Client) SetAttributes(ctx context.Context, request SetRequest) (*catalo
 	})
 }
 
-// MarkPurged notes that a queue is being purged, and returns the changed record. The caller must then purge the
-// partitions. Errors: ErrNoSuchQueue, ErrPurgeInProgress, ErrInvalidRequest, ErrUnavailable, ErrUnknownOutcome.
+// MarkPurged records the start of a purge, and returns the changed record. The caller must then purge the partitions.
+// Errors: ErrNoSuchQueue, ErrPurgeInProgress, ErrInvalidRequest, ErrUnavailable, ErrUnknownOutcome.
 func (c *Client) MarkPurged(ctx context.Context, account, name string) (*catalog.Queue, error) {
 	return c.change(ctx, "mark as purged", &catalog.Command{Kind: catalog.KindMarkPurged, Account: account, Name: name})
 }
@@ -180,7 +180,7 @@ func (c *Client) askForQueue(ctx context.Context, method rpc.Method, body []byte
 	return result.Queue, nil
 }
 
-// askForResult returns a result whose code is OK.
+// askForResult calls a method of the leader, and converts a result code other than OK into an error.
 func (c *Client) askForResult(ctx context.Context, method rpc.Method, body []byte) (*catalog.Result, error) {
 	result, err := askFor[catalog.Result](ctx, c, method, body)
 	if err != nil {
@@ -189,7 +189,7 @@ func (c *Client) askForResult(ctx context.Context, method rpc.Method, body []byt
 	return result, resultError(result)
 }
 
-// askFor asks the leader that answers a method. The answer is never nil.
+// askFor calls a method of the responsible leader and decodes the response. The result is never nil.
 func askFor[A any, PA msgpack.RecordOf[A]](ctx context.Context, c *Client, method rpc.Method,
 	question []byte) (*A, error) {
 	body, err := c.askLeader(ctx, method, question)
@@ -203,7 +203,7 @@ func askFor[A any, PA msgpack.RecordOf[A]](ctx context.Context, c *Client, metho
 	return answer, nil
 }
 
-// unreadable returns the error for an answer that cannot be decoded. After a change the outcome is unknown.
+// unreadable returns the error for a response that cannot be decoded. The outcome of a write is then unknown.
 func (c *Client) unreadable(method rpc.Method, err error) error {
 	outcome := ErrUnavailable
 	if changes(method) {
@@ -248,8 +248,8 @@ func (c *Client) Topology(ctx context.Context) (*Topology, error) {
 	return c.topology(body, err)
 }
 
-// Slots returns the numbers of all slots. The read is linearizable: a metadata host that has just started may know of
-// no slot, and whoever asks all slots must not leave any out. Error: ErrUnavailable.
+// Slots returns the numbers of all slots. The read is linearizable, because a metadata host that has just started may
+// know no slots, and a caller that queries all slots must not miss any. Error: ErrUnavailable.
 func (c *Client) Slots(ctx context.Context) ([]uint16, error) {
 	body, err := c.askLeader(ctx, MethodTopology, []byte{1})
 	topology, err := c.topology(body, err)
@@ -285,8 +285,8 @@ func (c *Client) topology(body []byte, err error) (*Topology, error) {
 	return topology, nil
 }
 
-// NewPassing returns a client with which a metadata host passes requests on to others. It gives up an attempt sooner,
-// because somebody waits for the host.
+// NewPassing returns the client with which a metadata host forwards requests. Its attempts have a shorter timeout,
+// because the original client is waiting.
 func NewPassing(host node.Host, caller Caller, hosts Hosts) *Client {
 	c := NewClient(host, caller, hosts)
 	c.attemptFor = passTimeout
@@ -300,7 +300,7 @@ const (
 	// attemptTimeout bounds one attempt, so that there is time to ask another host if one hangs. It is longer than an
 	// election.
 	attemptTimeout = 2 * time.Second
-	// passTimeout bounds one attempt of a metadata host that passes a request on, so that it can ask another one before
+	// passTimeout bounds one attempt of a forwarded request, so that the forwarding host can try another host before
 	// its client gives up.
 	passTimeout = attemptTimeout / 3
 )

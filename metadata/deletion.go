@@ -68,7 +68,7 @@ func (c *Client) RestorableQueues(ctx context.Context, account, prefix string) (
 // DeletedAnswer holds deleted queues in order.
 type DeletedAnswer []DeletedQueue
 
-// Fields are those of a list.
+// Fields encodes or decodes the list.
 func (l *DeletedAnswer) Fields(f *msgpack.Fields) {
 	msgpack.List(f, l, ListLimitMax, func(f *msgpack.Fields, q *DeletedQueue) {
 		f.Begin(4)
@@ -82,21 +82,21 @@ func (l *DeletedAnswer) Fields(f *msgpack.Fields) {
 // GiveUpRequest says which backend hosts never come back. It is sent in JSON.
 type GiveUpRequest struct {
 	Hosts []string `json:"hosts"`
-	// Do carries it out. Otherwise nothing changes.
+	// Do is false for a dry run.
 	Do bool `json:"do"`
 	// Operator is who asks.
 	Operator string `json:"operator"`
 }
 
-// Remnant is a slot that goes on with one copy.
+// Remnant is a slot that continues from its only surviving replica.
 type Remnant struct {
 	Slot       uint16 `json:"slot"`
 	Partitions int    `json:"partitions"`
-	// Keeps is the host that has the copy, and Entry the last entry of it.
+	// Keeps is the host of the surviving replica, and Entry is the index of the replica's last log entry.
 	Keeps string `json:"keeps"`
 	Entry uint64 `json:"last_entry"`
-	// Ahead is how many entries more one of the other hosts had when it was last heard, at LastHeard. That is 0 if no
-	// metadata host remembers it.
+	// Ahead is the number of further entries that a lost host had in its last heartbeat, at LastHeard. It is 0 if no
+	// metadata host remembers such a heartbeat.
 	Ahead     uint64    `json:"entries_lost_at_least"`
 	LastHeard time.Time `json:"others_last_heard"`
 }

@@ -17,7 +17,7 @@ const (
 	EdgeMax = 256
 	// EdgeInterval is how often each of them sends its heartbeat to every metadata host.
 	EdgeInterval = time.Second
-	// EdgeKeep is how long one is known after its last heartbeat.
+	// EdgeKeep is how long a frontend or balancer stays known after its last heartbeat.
 	EdgeKeep = 5 * time.Minute
 
 	connectionsMax = 1 << 31
@@ -35,8 +35,8 @@ type EdgeInfo struct {
 	Role string
 	// ID names the host. If two hosts have the same id, the metadata service knows only one of them at a time.
 	ID string
-	// Address is where balancers reach a frontend. It is "" if they cannot find the frontend by themselves. That of a
-	// balancer is the virtual IP that its command line gives it. It is "" if the balancer takes those of the catalog.
+	// Address is, for a frontend, the address at which balancers reach it, or "" if they cannot discover it. For a
+	// balancer it is the virtual IP from its command line, or "" if the balancer uses the catalog's virtual IPs.
 	Address string
 	// Control is where other hosts reach its RPC server.
 	Control string
@@ -46,7 +46,7 @@ type EdgeInfo struct {
 	Connections int
 	// Draining says that the host is about to stop and wants no new connections.
 	Draining bool
-	// Pushes says that a frontend pushes the messages of queues that want it.
+	// Pushes is true if the frontend runs the push service, which posts messages to HTTP endpoints.
 	Pushes bool
 	// Holds are the virtual IPs that a balancer has at the moment.
 	Holds []string
@@ -56,11 +56,12 @@ type EdgeInfo struct {
 	// Problems are the present problems of the host.
 	Problems hoststatus.Problems
 	Vitals   hoststatus.Vitals
-	// Demands are the units per second (see meter.Cost) that accounts with a limit ask of the frontend.
+	// Demands has the request rate, in units per second (see meter.Cost), of each rate-limited account at this
+	// frontend.
 	Demands Demands
-	// Served says what clients got from a frontend in the last seconds. Frontends tell it from feature.ServedReports on.
+	// Served has the frontend's recent request counts. Frontends send it from the level feature.ServedReports.
 	Served Served
-	// Logouts are those at web consoles that a frontend knows of. Frontends tell them from feature.Logouts on.
+	// Logouts has the console logouts that the frontend knows. Frontends send it from the level feature.Logouts.
 	Logouts Logins
 }
 
@@ -73,7 +74,7 @@ type EdgeAnswer struct {
 	Frontends int
 	// Shares has the part of its limit, from 0 to 1, that each account of the Demands gets at this frontend.
 	Shares Demands
-	// Logouts are those that all frontends have told.
+	// Logouts is the union of the logouts of all frontends.
 	Logouts Logins
 }
 
@@ -137,10 +138,10 @@ func (a *EdgeAnswer) Fields(f *msgpack.Fields) {
 	}
 }
 
-// amountParts is how many parts of 1 an amount is written in.
+// amountParts is the fixed-point scale of an amount on the wire.
 const amountParts = 1_000_000
 
-// Fields are those of a list.
+// Fields encodes or decodes the list.
 func (l *Demands) Fields(f *msgpack.Fields) {
 	msgpack.List(f, l, DemandsMax, func(f *msgpack.Fields, demand *Demand) {
 		f.Begin(2)
@@ -152,7 +153,7 @@ func (l *Demands) Fields(f *msgpack.Fields) {
 	})
 }
 
-// Fields are those of a list.
+// Fields encodes or decodes the list.
 func (v *EdgeViews) Fields(f *msgpack.Fields) {
 	msgpack.List(f, v, EdgeMax, func(f *msgpack.Fields, view *EdgeView) {
 		f.Begin(2)
@@ -191,5 +192,5 @@ func NewAnnouncer(host node.Host, caller Caller, hosts Hosts, info func() EdgeIn
 	return a
 }
 
-// Close ends the heartbeats and waits for those under way.
+// Close stops the heartbeats and waits for the calls in flight.
 func (a *Announcer) Close() { a.tasks.Stop() }

@@ -21,8 +21,8 @@ type HeartbeatInfo struct {
 	// PID and StartedMs (ms since 1970) describe its process, for operators.
 	PID       int
 	StartedMs int64
-	// Accepted says that this process was accepted before. If not, only a metadata host that is certain to know the
-	// latest registrations may accept it. A host that lags might accept a data folder that has been replaced.
+	// Accepted is true if this process was accepted before. A new process may only be accepted by a metadata host that
+	// is sure to know the latest registrations. A lagging host might accept a data folder that has been replaced.
 	Accepted bool
 	// Groups has the state of every slot's replica on the host. Its Group is the slot's number.
 	Groups []replicas.Status
@@ -31,7 +31,7 @@ type HeartbeatInfo struct {
 	Vitals   hoststatus.Vitals
 }
 
-// Standing says whether the metadata service accepts a backend host.
+// Standing is the metadata service's decision about the registration of a backend host.
 type Standing uint8
 
 const (
@@ -49,7 +49,7 @@ const (
 
 const standingMax = StandingOutdated
 
-// String returns the standing's name.
+// String returns the name of the state.
 func (s Standing) String() string {
 	switch s {
 	case StandingPending:
@@ -103,7 +103,7 @@ func (a *HeartbeatAnswer) Fields(f *msgpack.Fields) {
 // memberNameMax is a host's id with the longest number of a replica behind it.
 const memberNameMax = catalog.HostIDBytesMax + len("#4294967295")
 
-// group has the fields of the status of a replica.
+// group encodes or decodes the status of a replica.
 func group(f *msgpack.Fields, s *replicas.Status) {
 	digested := s.Digest.Index != 0
 	later := f.Begin(14, digested, digested)

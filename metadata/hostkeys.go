@@ -10,7 +10,7 @@ import (
 	"chasqui/node/secure"
 )
 
-// Invite lets whoever has a token join the cluster, for a time up to catalog.InviteMax. Errors: ErrIdentityExists,
+// Invite lets a token holder join the cluster, for a time up to catalog.InviteMax. Errors: ErrIdentityExists,
 // ErrInUse, ErrLimitReached, ErrInvalidRequest, ErrUnavailable, ErrUnknownOutcome.
 //
 // The token replaces those of an open invitation, unless keeps has the Secret of that invitation

@@ -28,7 +28,7 @@ func NewLogin(ends time.Time, random uint32) Login { return Login(ends.Unix())<<
 // Logins is a list of logins in ascending order.
 type Logins []Login
 
-// Fields are those of a list.
+// Fields encodes or decodes the list.
 func (l *Logins) Fields(f *msgpack.Fields) {
 	msgpack.List(f, l, loginsMax, func(f *msgpack.Fields, login *Login) { f.Uint64((*uint64)(login)) })
 }

@@ -10,18 +10,18 @@ import (
 )
 
 const (
-	// MembersLeast is how many metadata hosts an operator must leave, so that one of them may die.
+	// MembersLeast is the smallest number of metadata hosts that tolerates a failure.
 	MembersLeast = 3
-	// followsWithin is how long ago a replica that follows may have answered its leader.
+	// followsWithin is the maximum time since the last response of an up-to-date follower.
 	followsWithin = 5 * time.Second
-	// servesWithin is how long ago the metadata hosts may have heard of a frontend that serves clients.
+	// servesWithin is the maximum age of the last heartbeat of a serving frontend.
 	servesWithin = 5 * time.Second
-	// followsLag is how many entries it may lack. A busy leader is always some entries ahead.
+	// followsLag is the maximum lag, in entries, of an up-to-date follower. A busy leader is always some entries ahead.
 	followsLag = 250
 )
 
-// WithoutMajority returns a group of metadata hosts, or of the managers of a cell, in which too few follow their leader
-// without one of them, or "". Leaders know that.
+// WithoutMajority returns the name of a raft group of metadata hosts or cell managers that would lose its quorum
+// without the host id, or "". It relies on the leaders' reports.
 func (s *Status) WithoutMajority(id string) string {
 	for _, group := range s.managing() {
 		if leader := leaderOf(group); leader != nil && needs(group, leader, id) {
@@ -47,9 +47,8 @@ func (s *Status) LastFrontend(id string) bool {
 	return last
 }
 
-// MayStop returns what would stand still if a host ended now, or "" if all would go on: each group of replicas that
-// the host votes in has a leader, and most of its members follow without the host. The host may be any that keeps
-// data.
+// MayStop returns why stopping the host id now would make a raft group unavailable, or "" if stopping is safe. Stopping
+// is safe if every group in which the host votes has a leader and an up-to-date majority without the host.
 func (s *Status) MayStop(id string) (obstacle string) {
 	groups := s.managing()
 	for i := range s.Slots {
@@ -104,8 +103,7 @@ func groupsOf(members []MemberStatus) (groups [][]replicas.Status) {
 	return groups
 }
 
-// leaderOf returns what the leader of a group reports, or nil. Of two that say that they lead, the one with the
-// higher term does.
+// leaderOf returns the status of a group's leader, or nil. If two replicas claim to lead, the higher term wins.
 func leaderOf(group []replicas.Status) (leader *replicas.Status) {
 	for i := range group {
 		if r := &group[i]; r.Role == replicas.RoleLeader && (leader == nil || r.Term > leader.Term) {
@@ -141,7 +139,7 @@ func votes(r *replicas.Status, id string) bool {
 	return slices.ContainsFunc(r.Configuration.Voters, func(v replicas.MemberName) bool { return v.HostID() == id })
 }
 
-// needs reports whether a group would have no majority without a host. Replicas that rejoin do not count.
+// needs reports whether a group would lose its quorum without the host id. Rejoining replicas do not count.
 func needs(group []replicas.Status, leader *replicas.Status, id string) bool {
 	if !votes(leader, id) {
 		return false

@@ -8,7 +8,7 @@ import (
 	"chasqui/node/msgpack"
 )
 
-// Whereabouts is what the catalog says about a queue and its places at one moment.
+// Whereabouts is the catalog's placement of a queue at one version.
 type Whereabouts struct {
 	// Queue is the queue's record. If the queue is deleted and can be restored, the record has RestoreMs. It is nil if the
 	// queue never comes back.
@@ -35,8 +35,8 @@ func (c *Client) Whereabouts(ctx context.Context, account, name string, id uint6
 	return found, nil
 }
 
-// Migrate lets a partition of a queue go to another slot. It returns when the catalog has noted that; Status shows how
-// far it is. Errors: ErrNoSuchQueue, ErrInvalidRequest, ErrConflict, ErrLimitReached, ErrUnavailable,
+// Migrate starts the migration of a partition to another slot. It returns when the catalog has recorded the start, and
+// Status shows the progress. Errors: ErrNoSuchQueue, ErrInvalidRequest, ErrConflict, ErrLimitReached, ErrUnavailable,
 // ErrUnknownOutcome.
 func (c *Client) Migrate(ctx context.Context, account, name string, partition, to uint16, reason string) error {
 	return c.propose(ctx, &catalog.Command{Kind: catalog.KindBeginMigration, Migration: catalog.Migration{

@@ -17,8 +17,11 @@ const (
 	pendingInterval = 50 * time.Millisecond
 )
 
-// Registrar sends a backend host's heartbeats. It describes the host to every metadata host twice a second, and
-// passes on the topology that they answer.
+// Registrar sends a backend host's heartbeats to every metadata host twice a second, and passes the topology in the
+// responses to its callbacks.
+//
+// Invariants: onTopology sees strictly increasing versions, and no callback runs before the host is accepted or after
+// it is refused.
 type Registrar struct {
 	host       node.Host
 	caller     Caller
@@ -85,11 +88,11 @@ func (r *Registrar) Run(ctx context.Context) error {
 	return r.refused
 }
 
-// take processes an answer. It returns false if the host is refused.
+// take processes a response. It returns false if the host is refused.
 func (r *Registrar) take(address string, answer *HeartbeatAnswer) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.refused != nil { // what another metadata host answers at the same moment does not count any more
+	if r.refused != nil { // a refusal is final, whatever other metadata hosts respond
 		return false
 	}
 	switch answer.Standing {

@@ -14,12 +14,13 @@ import (
 	"chasqui/node/rpc/leader"
 )
 
-// The metadata service has three organisations. In the first, all metadata hosts keep all queues, and their leader
-// answers. In the other two, queues are in shards (catalog.Ring), and Route says in which. Either a Client calls it,
-// because topologies have the ring, or the metadata host that is asked does, and passes the request on.
+// The metadata service has three modes. In the first, every metadata host stores all queues, and the leader serves all
+// requests. In the other two, queues are sharded (catalog.Ring), and Route returns the shard of a request. In the
+// second mode topologies contain the ring, and the Client calls Route. In the third mode the metadata host that
+// receives the request calls Route and forwards the request.
 
-// Route returns the shard whose leader answers a request, or 0 for the root. all means that any metadata host answers
-// it by asking all shards.
+// Route returns the shard whose leader serves a request, or 0 for the root group. all is true if any metadata host
+// serves the request by querying all shards.
 func Route(ring *catalog.Ring, method rpc.Method, body []byte) (shard int, all bool, err error) {
 	if ring == nil {
 		return 0, false, nil
@@ -66,7 +67,7 @@ func Route(ring *catalog.Ring, method rpc.Method, body []byte) (shard int, all b
 	return shard, false, nil
 }
 
-// Merge combines what all shards have answered to a request about all queues.
+// Merge combines the responses of all shards to a list request.
 func Merge(method rpc.Method, request []byte, answers [][]byte) ([]byte, error) {
 	switch method {
 	case MethodListPushed:
@@ -105,7 +106,7 @@ func Merge(method rpc.Method, request []byte, answers [][]byte) ([]byte, error) 
 	return nil, fmt.Errorf("answers to method %d cannot be merged", method)
 }
 
-// merge decodes answers, adds one after the other, and ends with what fits into one answer.
+// merge decodes the responses, accumulates them with add, and calls end to sort and truncate the result.
 func merge[A any, P msgpack.RecordOf[A]](
 	answers [][]byte, limit int, add func(all, a P), end func(all P, limit int),
 ) ([]byte, error) {
@@ -133,14 +134,13 @@ func listLimit(method rpc.Method, request []byte) (int, error) {
 	return wanted.Limit, err
 }
 
-// Routed is a request for the leader of a shard, from a client that knows the ring, or from a metadata host that passes
-// it on.
+// Routed is a request for the leader of a shard. Its sender is a client that knows the ring, or a forwarding metadata
+// host.
 type Routed struct {
 	Shard  int // 0 is the root
 	Method rpc.Method
 	Body   []byte
-	// Peer and Sender say from whom the metadata host has the request: who he has proved to be, and his name in the audit
-	// trail.
+	// Peer is the authenticated identity of the original sender, and Sender is the sender's name in the audit trail.
 	Peer   rpc.Peer
 	Sender string
 }
@@ -159,13 +159,13 @@ func (r *Routed) Fields(f *msgpack.Fields) {
 // routedBytesMax bounds the body of a routed request. The RPC layer has bounded it before.
 const routedBytesMax = 1 << 30
 
-// routes is what a Client knows of the shards. It does not change.
+// routes is a Client's immutable view of the shards.
 type routes struct {
 	ring   *catalog.Ring
 	groups []*leader.Group // by shard; nil for the root, and for shards whose hosts the client cannot reach
 }
 
-// LearnRing tells the client where the queues are. A topology does that too.
+// LearnRing sets the ring by which the client routes requests. Fetching a topology also sets the ring.
 func (c *Client) LearnRing(ring *catalog.Ring) {
 	known := c.routes.Load()
 	if ring == nil || known != nil && known.ring.Equal(ring) {
@@ -186,8 +186,8 @@ func (c *Client) LearnRing(ring *catalog.Ring) {
 	c.routes.Store(next)
 }
 
-// askLeader sends a request to the leader that answers it until it is answered or ctx ends. The request may arrive more
-// than once, so it must be a read or have a request id.
+// askLeader sends a request to the responsible leader, and retries until it gets a response or ctx ends. The request
+// may arrive more than once, so it must be a read or have a request ID.
 func (c *Client) askLeader(ctx context.Context, method rpc.Method, body []byte) ([]byte, error) {
 	known := c.routes.Load()
 	if known == nil {
@@ -209,7 +209,7 @@ func (c *Client) askLeader(ctx context.Context, method rpc.Method, body []byte) 
 		changes(method))
 }
 
-// PassOn sends a request to the leader of its shard. Metadata hosts do that for their clients. Errors:
+// PassOn sends a request to the leader of its shard, on behalf of a client of this metadata host. Errors:
 // ErrInvalidRequest, ErrUnavailable, ErrUnknownOutcome.
 func (c *Client) PassOn(ctx context.Context, r *Routed) ([]byte, error) {
 	group := c.group

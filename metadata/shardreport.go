@@ -20,7 +20,7 @@ type ShardReport struct {
 	Moves []string
 }
 
-// ShardReports are those of the shards that a host leads.
+// ShardReports describes the shards that one host leads.
 type ShardReports struct {
 	HostID string
 	Shards []ShardReport

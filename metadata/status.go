@@ -16,8 +16,8 @@ type Status struct {
 	ExpectBackends int
 	// Queues is the number of queues.
 	Queues int
-	// Level is that of the installation (package level). LevelNote says when the next one comes, or what stands in its
-	// way. It is "" if no host supports a higher level.
+	// Level is the cluster's feature level (package level). LevelNote says when the level will rise, or what blocks the
+	// rise. It is "" if no host supports a higher level.
 	Level     int
 	LevelNote string
 	// Members are the metadata hosts in the order in which they are configured.
@@ -26,7 +26,7 @@ type Status struct {
 	Backends []BackendStatus
 	// Slots are the slots in order. The list is empty until slots are assigned.
 	Slots []SlotStatus
-	// Placement says what moves between backend hosts, and what stands in the way, in sentences.
+	// Placement describes, for display, the moves between backend hosts and their obstacles.
 	Placement []string
 	// Edge has the frontends and balancers that the answering metadata host has heard within EdgeKeep.
 	Edge EdgeViews
@@ -81,7 +81,7 @@ type BackendStatus struct {
 	Reached uint64
 	// Problems are the problems in the host's last heartbeat. They are left out if the host is not alive.
 	Problems hoststatus.Problems
-	// Vitals are those of the last heartbeat, also if the host is not alive.
+	// Vitals come from the last heartbeat, even if the host is not alive.
 	Vitals hoststatus.Vitals
 }
 

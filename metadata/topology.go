@@ -12,33 +12,34 @@ import (
 // Topology says which backend hosts hold the slots, and which frontends and balancers there are, as one metadata host
 // sees it.
 type Topology struct {
-	// Version grows when a host registers or changes its address, and when slots are assigned. Of two topologies of one
-	// cell the one with the higher version has the newer members and addresses. Leaders and liveness change without a new
+	// Version increases when a host registers or changes its address, and when slots are assigned. Within one cell, the
+	// topology with the higher version has the newer members and addresses. Leaders and liveness change without a new
 	// version.
 	Version uint64
-	// Latest is the version of the latest change of the catalog that the answering metadata host knows. No settings of a
-	// queue have a higher one. It is 0 if that host knows no leader: then this topology may be out of date. See
-	// LatestUnknown too.
+	// Latest is the highest catalog version that the responding metadata host knows. The settings of no queue have a
+	// higher version. Latest is 0 if the host knows no leader, and the topology may then be stale. See also
+	// LatestUnknown.
 	Latest uint64
-	// Level is that of the installation (package level): every host supports it. The slots follow within a second or two.
+	// Level is the cluster's feature level (package level), which every host supports. The slots reach it within a
+	// second or two.
 	Level int
 	// Slots has the slots in order of their numbers. It is empty until slots are assigned. Slots of a cell that has not
-	// been heard have no Members.
+	// reported yet have no Members.
 	Slots []SlotAssignment
-	// Hosts are the registered backend hosts in order of id, and those of other cells behind them.
+	// Hosts has the registered backend hosts in order of ID, followed by the hosts of other cells.
 	Hosts []HostView
 	// Edge has the frontends and balancers that the answering metadata host has heard within EdgeKeep. They change without
 	// a new version.
 	Edge EdgeViews
 	// VIPs are the virtual IPs. They have a version of their own.
 	VIPs catalog.VIPs
-	// Ring says where the queues are, if they are in shards. It has no buckets if any metadata host passes requests on.
-	// Heartbeats are answered without it.
+	// Ring maps queues to shards, and is nil if the catalog is not sharded. It has no buckets if metadata hosts forward
+	// requests. Responses to heartbeats omit it.
 	Ring *catalog.Ring
 	// ShardVersions has, for each shard, what Latest is for the root. It is 0 if that is not known at the moment.
 	ShardVersions []uint64
-	// Cells are all cells whose slots and hosts are here, if there are several or one has grown. Version is then that of
-	// the first one.
+	// Cells lists the cells that this topology covers, if there are several or a cell has grown. Version then refers to
+	// the first cell.
 	Cells []CellView
 }
 
@@ -78,11 +79,11 @@ type SlotAssignment struct {
 	// Members are the hosts, with their latest registered addresses. The first is preferred as leader when the whole
 	// cluster starts.
 	Members []replicas.Member
-	// Replicas are those that the hosts shall run. A host that has another replica of the slot shall stop it: it has left
-	// the slot for ever. While a replica replaces another, both are there.
+	// Replicas lists the replicas that the hosts must run. A host must stop any other replica of the slot, because such
+	// a replica has left the group permanently. During a replacement both the old and the new replica are listed.
 	Replicas []replicas.Placed
-	// Changed is true if replicas have moved since the slots were assigned. The first configuration of the slot's group is
-	// then no longer that of Members.
+	// Changed is true if replicas have moved since the slots were assigned. Members then differs from the initial
+	// configuration of the slot's raft group.
 	Changed bool
 	// Leader is the host that leads the slot according to the heartbeat with the highest term, or "" if none is
 	// known. It is only a hint.

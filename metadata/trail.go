@@ -122,12 +122,12 @@ const (
 
 // UserIdentity says who made a change.
 type UserIdentity struct {
-	// Type is IAMUser, AssumedRole, Root, Operator, Service for what chasqui does by itself, or Unknown if nobody had to
-	// sign.
+	// Type is IAMUser, AssumedRole, Root, Operator, Service for what chasqui does by itself, or Unknown if signatures are
+	// not required.
 	Type        string `json:"type"`
 	ARN         string `json:"arn,omitempty"`
 	AccessKeyID string `json:"accessKeyId,omitempty"`
-	// UserName is that of an operator: alice@host.
+	// UserName identifies an operator: alice@host.
 	UserName string `json:"userName,omitempty"`
 }
 

@@ -16,7 +16,7 @@ import (
 // of virtual IPs. It carries nothing and answers a catalog.VIPs.
 const MethodVIPs rpc.Method = 102
 
-// vipsPause is the wait before a change of the virtual IPs is tried again, because somebody else has changed them
+// vipsPause is the wait before a change of the virtual IPs is tried again, because a concurrent call changed them
 // meanwhile.
 const vipsPause = 100 * time.Millisecond
 

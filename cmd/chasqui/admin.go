@@ -42,7 +42,7 @@ const (
 )
 
 // admin is the HTTP server for those who run the system. It speaks without TLS. Clients of the service never need it. A
-// nil admin serves nobody.
+// nil admin serves no requests.
 type admin struct {
 	listener net.Listener
 	pages    *http.ServeMux

@@ -154,7 +154,7 @@ func (f *apiFlags) localContext(endpoint, authority, admin, data string) *cli.Co
 	return local
 }
 
-// shownConsole returns how to get to the web console. A link that logs somebody in is for a person, and must not be in
+// shownConsole returns how to get to the web console. A link that logs a user in is for a person, and must not be in
 // a log.
 func shownConsole(g *cli.Global, host node.Host, admin string, keyring *seal.Keyring, protected bool) string {
 	if link := consoleLink(host, admin, keyring, protected, false); g.OnTerminal() || link == consoleURL(admin) {

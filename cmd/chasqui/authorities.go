@@ -2,6 +2,6 @@
 
 package main
 
-// An image from scratch has no certificates of authorities, and without them nobody reaches AWS KMS, for example. This
+// An image from scratch has no certificates of authorities, and without them AWS KMS is unreachable, for example. This
 // package has those of Mozilla, which are used only where the system has none.
 import _ "golang.org/x/crypto/x509roots/fallback"

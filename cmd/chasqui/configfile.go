@@ -46,7 +46,7 @@ func (c *configFile) load(path string) error {
 }
 
 // mistakes returns an error for each name in the file that no flag has, or only one that a file cannot give, and for
-// each value that no such flag can have: somebody meant it to be used.
+// each value that no such flag can have: the author meant it to be used.
 func (c *configFile) mistakes(app *kong.Application) []error {
 	var all []*kong.Flag
 	addFlags(app.Node, &all)

@@ -89,7 +89,7 @@ func consoleURL(admin string) string {
 	return "http://" + admin + console.Path
 }
 
-// consoleLink returns the address of the web console with a token that logs somebody in, if it asks for that.
+// consoleLink returns the address of the web console with a token that logs a user in, if it asks for that.
 func consoleLink(host node.Host, admin string, keyring *seal.Keyring, protected, readOnly bool) string {
 	if admin == "" || !protected && isLoopback(admin) {
 		return consoleURL(admin)

@@ -12,7 +12,7 @@ import (
 	"chasqui/node"
 )
 
-// A simulated machine has no web console: nobody looks.
+// A simulated machine has no web console.
 
 type consoleCommands struct{}
 

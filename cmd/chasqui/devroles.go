@@ -170,7 +170,7 @@ func (d *devSystem) open(o processOptions) (*role, error) {
 	o.keys = &cli.KeyFlags{HostKey: key, Pins: pins}
 	flags := *d.global
 	if len(d.roles) > 0 {
-		flags.Pprof = "" // the first role's profiles are those of all
+		flags.Pprof = "" // the first role's profiles cover all roles
 	}
 	p, err := openProcess(&flags, o)
 	if err != nil {

@@ -25,7 +25,7 @@ import (
 )
 
 // directory is the metadata service as a balancer.Directory. Frontends say themselves where they can be reached. So
-// somebody with the key of a frontend could have clients sent anywhere, unless the balancer looks at the pins.
+// a holder of the key of a frontend could have clients sent anywhere, unless the balancer looks at the pins.
 type directory struct {
 	host   node.Host // its disk is nil if nothing is kept
 	id     string    // of this balancer
@@ -168,7 +168,7 @@ type keptEdge struct {
 	Format int `json:"format"`
 	// Frontends has the zone of each by its address.
 	Frontends map[string]string `json:"frontends"`
-	// VIPsVersion is that of the list of all virtual IPs, of which VIPs are those of this balancer.
+	// VIPsVersion is the version of the list of all virtual IPs. VIPs is this balancer's part of the list.
 	VIPsVersion uint64    `json:"vips_version"`
 	VIPs        []keptVIP `json:"vips"`
 	// Balancers has the address for questions of each other balancer by its id.

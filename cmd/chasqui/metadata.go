@@ -97,7 +97,7 @@ func (c *metadataCommand) run(g *cli.Global) error {
 	return p.await()
 }
 
-// authority returns who vouches for hosts without a token, nil if nobody does.
+// authority returns who vouches for hosts without a token, or nil if there is no authority.
 func (c *metadataCommand) authority(g *cli.Global) *secure.Authority {
 	for domain, file := range c.Authority {
 		return &secure.Authority{Domain: domain, Read: func() ([]byte, error) { return cli.ReadFile(g, file) }}

@@ -75,7 +75,7 @@ func (f *replicaFlags) acceptLoss(p *process, latest func() int64) error {
 const askForLatest = 5 * time.Second
 
 // latestFolder asks the metadata hosts, or the managers of the host's cell, for the number of a backend host's
-// registered folder. It is 0 if there is none, or if nobody answers within askForLatest. The new folder's number then
+// registered folder. It is 0 if there is none, or if no host answers within askForLatest. The new folder's number then
 // comes from the clock alone.
 func (p *process) latestFolder(id string, managers metadata.Hosts) int64 {
 	if len(managers()) == 0 {

@@ -114,13 +114,13 @@ const (
 	operator     = secure.Operator
 	// sameRole is a role with raft groups that the host which is called has too.
 	sameRole = "same"
-	// everyRole is that of hosts which run all roles (chasqui serve).
+	// everyRole is the role of hosts that run all roles (chasqui serve).
 	everyRole = localcluster.AllRoles
 	// ownManager is a host that manages the cell of the backend host which is called.
 	ownManager = "own manager"
 )
 
-// callers says which roles may call each RPC method. Nobody may call a method that is not here. So if a host's key is
+// callers says which roles may call each RPC method. A method that is not listed is denied. So if a host's key is
 // stolen, the thief can do what the host did, and no more. Some methods look closer: raft's messages must come from the
 // host that they name (node/replication/transport.go), and so must heartbeats.
 var callers = map[rpc.Method][]string{

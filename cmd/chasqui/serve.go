@@ -259,7 +259,7 @@ func refuseLoopback(host node.Host, flag, address string) error {
 	}
 	listener, err := host.Network.Listen(address)
 	if err != nil {
-		return nil // whoever listens there says what is wrong
+		return nil // the listener reports the error later
 	}
 	at := listener.Addr().String()
 	if err := listener.Close(); err != nil || !isLoopback(at) {
@@ -269,7 +269,7 @@ func refuseLoopback(host node.Host, flag, address string) error {
 		"(see /etc/hosts). Leave the name out (%[1]s :%[4]s), or give the IP address", flag, address, at, port)
 }
 
-// isOwn reports whether an address belongs to this machine: nobody can listen on another one.
+// isOwn reports whether an address belongs to this machine: listening on any other address fails.
 func isOwn(host node.Host, address string) bool {
 	listener, err := host.Network.Listen(address)
 	if err != nil {
@@ -292,7 +292,7 @@ func isIP(name string) bool {
 	return err == nil
 }
 
-// Open returns the network between the hosts, as openProcess asks for it. A host that nobody knows yet gets one that
+// Open returns the network between the hosts, as openProcess asks for it. A host that is not known yet gets one that
 // reaches only itself.
 func (m *allRoles) Open(g *cli.Global, host node.Host, _ rpc.Peer, address string) (*secure.Network, error) {
 	network, err := m.join(g, host, address)
@@ -568,7 +568,7 @@ func (m *allRoles) tell(ctx context.Context) error {
 		next += "Make the first access key on one of the first three hosts: " + os.Args[0] + " key create --root --data " +
 			cli.Quote(m.Data) + "\n"
 	}
-	// the link of that command logs somebody in, so it must not be in the log of a service
+	// the link of that command logs a user in, so it must not be in the log of a service
 	if admin := p.admin.address(); admin != "" {
 		next += "Look at it in a browser: " + os.Args[0] + " console --keyring " +
 			cli.Quote(filepath.Join(m.Data, keyringFile)) +

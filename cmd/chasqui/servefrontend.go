@@ -135,7 +135,7 @@ const (
 	certificateMetrics = "chasqui_certificate_"
 )
 
-// adoptProblems reports the problems of the TLS proxy as those of this host, because nobody else asks the proxy.
+// adoptProblems reports the problems of the TLS proxy as this host's problems, because the proxy is not queried.
 func adoptProblems(ctx context.Context, host node.Host, client *rpc.Client, control string) {
 	ctx, cancel := context.WithTimeout(ctx, adoptTimeout)
 	defer cancel()

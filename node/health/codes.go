@@ -26,7 +26,7 @@ const (
 	// Rejoining: a host that lost data learns from the others and does not vote yet.
 	Rejoining Code = "rejoining"
 	// DataLost: so many replicas of a group have lost their data that none of them can learn it from the others. The
-	// group stands still.
+	// group is unavailable.
 	DataLost Code = "data-lost"
 	// ConnectionsLow: the host nearly serves as many clients as it can.
 	ConnectionsLow Code = "connections-low"
@@ -110,7 +110,7 @@ const (
 	// HostRefused: a host is not let in, because its data folder is not the one that the others know, or is out of
 	// date.
 	HostRefused Code = "host-refused"
-	// NoLeader: a group of replicas has no leader, so nobody can use what it keeps.
+	// NoLeader: a group of replicas has no leader, so its data is unavailable.
 	NoLeader Code = "no-leader"
 	// ReplicaMissing: a group has fewer working replicas than it should have.
 	ReplicaMissing Code = "replica-missing"
@@ -149,9 +149,9 @@ type Severity string
 const (
 	// Critical: some clients are not served, or one more fault would stop the service or lose data.
 	Critical Severity = "critical"
-	// Warning: the service works, but somebody should act before it does not.
+	// Warning: the service works, but an operator should act to prevent an outage.
 	Warning Severity = "warning"
-	// Notice: the hosts are well, but a client or a message does not get on. Upgrades do not wait for a notice.
+	// Notice: the hosts are well, but a client or a message is blocked. Upgrades do not wait for a notice.
 	Notice Severity = "notice"
 )
 
@@ -174,11 +174,11 @@ const moreClients = "Raise the limit on open files (ulimit -n, LimitNOFILE), fro
 // lostDisk is for hosts that are started in different ways.
 const lostDisk = "If its data folder is lost, see \"A disk is lost\" in docs/disaster.md."
 
-// When a leader dies, requests may fail until the next one is there. SDKs repeat them, so nobody need act.
+// When a leader dies, requests may fail until the next one is there. SDKs retry them, so no action is needed.
 const feltAfter = 2 * time.Second
 
-// feltKeep is longer than the time from one error to the next while nothing works: a request may take ten seconds, and
-// then a client pauses. Otherwise the failure would seem to begin anew.
+// feltKeep is longer than the gap between two errors during a total outage: a request may take ten seconds, and then
+// the client backs off. With a shorter time the outage would appear to start again.
 const feltKeep = 30 * time.Second
 
 const feltRemedy = "Read the logs of the frontends."
@@ -193,12 +193,12 @@ const (
 	CategoryIssuer                   // an issuer of tokens is unreachable
 )
 
-// kind is what all problems of one code have in common.
+// kind has the properties that all problems with one code share.
 type kind struct {
 	severity Severity
 	// after is how long the problem must have lasted before it is shown.
 	after time.Duration
-	// byOthers is set if the problem is not the reporting host's own.
+	// byOthers is set if the problem belongs to its subject, and not to the reporting host.
 	byOthers bool
 	// felt is set if clients get errors. The subject is then a queue, whichever host reports the problem.
 	felt bool
@@ -361,7 +361,7 @@ func (c Code) Severity() Severity {
 // Keep returns how long problems of the code stay after they were last noted.
 func (c Code) Keep() time.Duration { return cmp.Or(kinds[c].keep, noteKeep) }
 
-// Past reports whether problems of the code say what has happened to messages, and not what happens now.
+// Past reports whether the code describes a past loss of messages, rather than a current condition.
 func (c Code) Past() bool { return kinds[c].keep == lossKeep }
 
 // Unhealthy reports whether problems of the code make the cluster unhealthy.
@@ -370,10 +370,10 @@ func (c Code) Unhealthy() bool { return c.Severity() != Notice && !c.Past() }
 // Category returns the category of a notice, and CategoryNone for other codes.
 func (c Code) Category() Category { return kinds[c].category }
 
-// ByOthers reports whether problems of the code are those of their subject, and not of the host that reports them.
+// ByOthers reports whether problems with the code belong to their subject, and not to the reporting host.
 func (c Code) ByOthers() bool { return kinds[c].byOthers }
 
-// FeltByClients reports whether problems of the code are errors that clients get. Their subject is a queue.
+// FeltByClients reports whether the code means that requests of clients fail. The subject is then a queue.
 func (c Code) FeltByClients() bool { return kinds[c].felt }
 
 // Remedy returns what an operator should do; "" if this program does not know the code.

@@ -4,7 +4,7 @@
 //
 //   - [List.Set] begins a problem that lasts until [List.Clear]: a disk is full, and then it is not.
 //   - [List.Note] says that something has just happened: a send was refused. The problem ends by itself when it has not
-//     been noted for a while, so nobody has to clear it.
+//     been noted for a while, so the caller need not clear it.
 //
 // A problem has a [Code] for programs, a subject that it is about, and a sentence with the facts. How severe it is and
 // what to do about it go with the code (codes.go). The host answers with its problems when it is asked how it is
@@ -36,7 +36,7 @@ type Problem struct {
 	// Subject is what the problem is about: a slot ("slot 3"), a host ("backend-2"), a folder ("journal"). It is "" if
 	// that is the reporting host as a whole.
 	Subject string
-	// Text is a sentence with the facts, for people.
+	// Text is a sentence with the facts, for display. Only details.go may parse it.
 	Text string
 	// Age is how long the problem has lasted.
 	Age time.Duration
@@ -98,8 +98,8 @@ func (l *List) NoteFor(keep time.Duration, code Code, subject, text string) {
 	e.noted, e.keep = now, keep
 }
 
-// ShowNoticesIf makes Problems leave out notices while known returns false. A program that does not know a code takes
-// it for critical, so a notice would stop an upgrade. known must not block.
+// ShowNoticesIf makes Problems omit notices while known returns false. Older versions treat an unknown code as
+// critical, so a notice would stop an upgrade. known must not block.
 func (l *List) ShowNoticesIf(known func() bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -109,8 +109,8 @@ func (l *List) ShowNoticesIf(known func() bool) {
 // nearPercent is the used part of a limit at which operators are warned.
 const nearPercent = 80
 
-// NoteUse notes how much is used of a limit that turns clients away, if that is nearly all or more. what names those
-// who are counted.
+// NoteUse notes a problem if the usage of a connection limit is near or above the limit most. what names the counted
+// items.
 func (l *List) NoteUse(used, most int, what string) {
 	switch {
 	case used > most:
@@ -202,7 +202,8 @@ func compare(a, b Problem) int {
 		cmp.Compare(a.Subject, b.Subject))
 }
 
-// cut returns a text as a problem has it. It may quote a client or a partner, and must not control a terminal.
+// cut truncates a text and replaces its control characters. The text may quote a client, and must not control a
+// terminal.
 func cut(text string, most int) string {
 	text = strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {

@@ -46,7 +46,7 @@ type Status struct {
 	Admin string
 }
 
-// version is that of an answer without Admin. One with it has the next version.
+// version is the version of a response without Admin. A response with Admin has the next version.
 const version = 2
 
 // Fields implements msgpack.Record.

@@ -16,7 +16,7 @@ const (
 	codeMax       = 64
 )
 
-// Fields are those of a list. Problems beyond health.ProblemsMax are left out.
+// Fields encodes or decodes the list. Problems beyond health.ProblemsMax are left out.
 func (p *Problems) Fields(f *msgpack.Fields) {
 	problems := (*p)[:min(len(*p), health.ProblemsMax)]
 	msgpack.List(f, &problems, health.ProblemsMax, func(f *msgpack.Fields, problem *health.Problem) {

@@ -6,9 +6,9 @@ import (
 	"chasqui/node/msgpack"
 )
 
-// Vitals are figures of a process that people compare between hosts. They come with its heartbeats.
+// Vitals are the resource figures of a process. They are sent with its heartbeats.
 type Vitals struct {
-	// Version is that of the program, and Level the newest that it supports (package level).
+	// Version is the version of the program, and Level is the highest feature level that it supports (package level).
 	Version string
 	Level   int
 	// FreeBytes is the free room on the disk of the data folder, and JournalBytes what the journal takes of it. LastSync
@@ -18,8 +18,7 @@ type Vitals struct {
 	// MemoryBytes is the memory that messages take, and MemoryMax that above which the host refuses sends; 0 if there is
 	// no limit. Only backend hosts have them.
 	MemoryBytes, MemoryMax int64
-	// Busy is how much of the machine's processors the host has lately used, in percent. Hosts tell it from the level on
-	// at which there can be several cells.
+	// Busy is the host's recent CPU utilization in percent. Hosts send it from the feature level that introduced cells.
 	Busy int
 }
 

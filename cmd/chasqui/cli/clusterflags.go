@@ -59,7 +59,7 @@ func OnCommandLine(ctx *kong.Context, name string) bool {
 
 // Cluster is a cluster as an operator reaches it.
 type Cluster struct {
-	// Host is this machine. Its network reaches the hosts of the cluster, and nobody else.
+	// Host is this machine. Its network reaches the hosts of the cluster only.
 	node.Host
 	// metadata are the addresses of the metadata hosts, as flags, a context or the data folder have them.
 	metadata []string
@@ -90,7 +90,7 @@ func (c *Cluster) AskWhoIsKnown(ask func(ctx context.Context, after uint64) (*se
 	}
 }
 
-// Connect finds the cluster. name is that of the command, for logs. The caller must stop the tasks of the host.
+// Connect finds the cluster. name is the command's name, for logs. The caller must stop the tasks of the host.
 func (f *ClusterFlags) Connect(g *Global, name string) (*Cluster, error) {
 	host, err := OpenHost(g, name, "")
 	if err != nil {

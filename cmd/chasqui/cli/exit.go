@@ -14,7 +14,7 @@ const (
 	ExitUnknown     = 7 // messages may have been sent or deleted, or not: the answer was lost
 	ExitIncomplete  = 8 // it was done, but for what the command names
 
-	// ExitDamaged means that the data of a host is damaged or missing. Another start does not help before somebody has
+	// ExitDamaged means that the data of a host is damaged or missing. Another start does not help until an operator has
 	// done what its last message says.
 	ExitDamaged = 6
 	// ExitMisconfigured is EX_CONFIG of sysexits.h: the settings of a server are wrong, so another start does not help. It

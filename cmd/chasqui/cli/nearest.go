@@ -2,7 +2,7 @@ package cli
 
 import "strings"
 
-// Nearest returns which of the known names somebody probably meant by one that is misspelt, or "". A third of its
+// Nearest returns which of the known names the user probably meant by one that is misspelt, or "". A third of its
 // letters may be wrong.
 func Nearest(given string, known []string) (found string) {
 	least := (len(given)+1)/3 + 1

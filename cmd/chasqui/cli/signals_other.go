@@ -7,7 +7,7 @@ import (
 	"os"
 )
 
-// UntilSignal returns a context that nothing but release ends: this system has no signals, and whoever runs the process
+// UntilSignal returns a context that nothing but release ends: this system has no signals, and the process's parent
 // ends it as a whole.
 func UntilSignal() (ctx context.Context, release func()) {
 	return context.WithCancel(context.Background())

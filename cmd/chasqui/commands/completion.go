@@ -196,7 +196,7 @@ func (u *unfinished) complete(g *cli.Global, parser *kong.Kong) (found []candida
 			return candidates(u.topics(g, parser))
 		case "context":
 			if contexts, err := g.OpenContexts(false); err == nil {
-				names, _ := contexts.Names() // there is nobody to tell an error
+				names, _ := contexts.Names() // a completion cannot report errors
 				return candidates(names)
 			}
 		case "attribute":
@@ -232,7 +232,7 @@ func firstSentence(help string) string {
 }
 
 const (
-	// completionTimeout bounds the question for names of queues: somebody waits for the Tab key.
+	// completionTimeout bounds the question for names of queues: the user waits after the Tab key.
 	completionTimeout = time.Second
 	// completionMax is the largest number of queues to choose from.
 	completionMax = 200

@@ -15,7 +15,7 @@ import (
 	"chasqui/cmd/chasqui/commands/access"
 )
 
-// trust returns the lines by which SDKs trust the service. file is that of the context, or "".
+// trust returns the lines by which SDKs trust the service. file is the context's file, or "".
 func (c *contextEnvCommand) trust(g *cli.Global, file string) (string, error) {
 	if c.CA != "" {
 		if file = c.CA; len(certificatesIn(g, file)) == 0 {

@@ -12,7 +12,7 @@ import (
 )
 
 // RejoinFile is a file in the data folder of a host that replaces one whose data is lost. It is there before anything
-// else but the folder's identity, and stays for ever: every raft group of which such a folder holds nothing is one of
+// else but the folder's identity, and stays forever: every raft group of which such a folder holds nothing is one of
 // which the host has forgotten something. Its content is when it was made, in ms since 1970, as decimal digits. It is
 // later than that of the folder that it replaces, also if the clock was put back in between.
 const RejoinFile = "rejoin"

@@ -164,7 +164,7 @@ func (e *exporter) readShards(hosts []*datadir.Stopped, ring *catalog.Ring, slot
 	}
 }
 
-// foundKeys are data keys that nobody adds to.
+// foundKeys are a read-only set of data keys.
 type foundKeys func(ctx context.Context, account string) ([]*catalog.DataKey, error)
 
 // DataKeys returns the data keys of an account.

@@ -17,7 +17,7 @@ const (
 
 // DeadLetter says where the messages of a queue go that are received too often.
 type DeadLetter struct {
-	// Name is that of the dead-letter queue; empty if there is none.
+	// Name names the dead-letter queue; empty if there is none.
 	Name string
 	// MaxReceives is how often a message is received before it goes there, 1 to 1000.
 	MaxReceives int
@@ -43,7 +43,7 @@ func ParseRedrivePolicy(policy string) (*DeadLetter, error) {
 	return &DeadLetter{Name: read.Target[strings.LastIndex(read.Target, ":")+1:], MaxReceives: int(count)}, nil
 }
 
-// RedrivePolicy returns the attribute of SQS that says it, if arn is that of the dead-letter queue.
+// RedrivePolicy returns the attribute of SQS that says it, given the dead-letter queue's ARN.
 func (d *DeadLetter) RedrivePolicy(arn string) string {
 	return fmt.Sprintf(`{"deadLetterTargetArn":%q,"maxReceiveCount":%d}`, arn, d.MaxReceives)
 }

@@ -121,13 +121,13 @@ func eventFor(s *session, e *catalog.Event) eventView {
 	}
 	if e.Actor.Operator != "" {
 		view.Who, view.From = "an operator of the service", ""
-	} else if e.Actor.RequestID == "" { // then it is that of a host
+	} else if e.Actor.RequestID == "" { // a host made the change
 		view.From = ""
 	}
 	return view
 }
 
-// events returns what happened to the hosts since somebody has looked.
+// events returns what happened to the hosts while the console was watching.
 func (w *watcher) events() []eventView {
 	w.mu.Lock()
 	defer w.mu.Unlock()

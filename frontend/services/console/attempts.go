@@ -16,7 +16,7 @@ const (
 	attemptsKeep = time.Hour
 )
 
-// attempt is a login that was refused. It has nothing that somebody typed, because that may be a secret in the wrong
+// attempt is a login that was refused. It has no user input, because that may be a secret in the wrong
 // place: key is an access key that exists, or "". person is whom an issuer has named, or "".
 type attempt struct {
 	address, key, person, account, reason string

@@ -31,8 +31,8 @@ const Path = "/console/"
 
 // Config is the configuration of a Console.
 type Config struct {
-	// Open lets everybody in without a login. It is for a system that only this machine reaches, and that asks nobody for
-	// keys. Requests are then served only under a name that nobody can register, or any web page could use the console.
+	// Open lets everybody in without a login. It is for a system that only this machine reaches, and that requires no
+	// keys. Requests are then served only under an unregistrable host name, or any web page could use the console.
 	Open bool
 	// Secrets authenticate login links (see Link) and cookies. The first one signs. Without any there are no links.
 	Secrets [][]byte
@@ -91,7 +91,7 @@ type Sources struct {
 	Queues   Queues
 	Messages Messages
 	Lives    Lives
-	// Keys is nil if nobody can log in with an access key.
+	// Keys is nil if logins with access keys are disabled.
 	Keys Keys
 	// Logouts has those of other frontends too. It is nil if there are no others.
 	Logouts *metadata.Logouts
@@ -258,7 +258,7 @@ func (c *Console) refuse(w http.ResponseWriter, err error) {
 // actionBytesMax bounds the body of a request. The largest is a message in JSON, whose characters take up to six bytes.
 const actionBytesMax = 7 << 20
 
-// loginBytesMax bounds what somebody sends who has not logged in.
+// loginBytesMax bounds the size of a request before the login.
 const loginBytesMax = 16 << 10
 
 // actions are what the pages can do with the APIs of SQS and SNS. The value says whether the name of the queue or the
@@ -270,7 +270,7 @@ var actions = map[string]bool{
 	"SetSubscriptionAttributes": false, "DeleteTopic": true,
 }
 
-// serveAction carries out what somebody wants to be done.
+// serveAction executes an action of a user.
 func (c *Console) serveAction(w http.ResponseWriter, r *http.Request) {
 	if err := checkOrigin(r); err != nil {
 		c.refuse(w, err)

@@ -29,7 +29,7 @@ const (
 	taskKeep = time.Minute
 )
 
-// deadLetterView is a queue to which others send what nobody could process.
+// deadLetterView is a dead-letter queue.
 type deadLetterView struct {
 	queueView
 	Sources []string  `json:"sources"`

@@ -3,8 +3,8 @@
 //
 // A Console is an http.Handler for the paths below /console/. Its pages are the files in the folder files, plain ES
 // modules without a build step. Each page shows one resource of the API below /console/api/. The same function answers
-// a resource once as JSON, or again each second as server-sent events, for as long as somebody looks. Nobody is asked
-// otherwise.
+// a resource once as JSON, or again each second as server-sent events, for as long as the page is open. The console
+// queries no host otherwise.
 //
 // The console has no way of its own to change anything. Its actions are those of the SQS API, and go the same way as
 // those of any client (frontend.Server.Visit), with the same rights, limits and audit trail.

@@ -54,10 +54,10 @@ type hostView struct {
 	State   string        `json:"state"`
 	Address string        `json:"address"`
 	Detail  string        `json:"detail"`
-	Started int64         `json:"started"` // 0 if nobody knows
+	Started int64         `json:"started"` // 0 if unknown
 	Flag    bool          `json:"flag"`    // holds the virtual IP
 	Groups  []replicaView `json:"groups"`
-	// Version is "" if nobody knows, and the others are 0 for a host without data.
+	// Version is "" if unknown, and the others are 0 for a host without data.
 	Version      string  `json:"version"`
 	FreeBytes    int64   `json:"freeBytes"`
 	JournalBytes int64   `json:"journalBytes"`
@@ -251,7 +251,7 @@ type happening struct {
 	silence     time.Duration
 }
 
-// watcher compares what the metadata hosts say with what they said before, while somebody looks. It is safe for
+// watcher compares what the metadata hosts say with what they said before, while a page is open. It is safe for
 // concurrent use.
 type watcher struct {
 	mu sync.Mutex // guards the fields below

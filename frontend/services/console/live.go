@@ -188,8 +188,8 @@ type lookKey [sha256.Size]byte
 // shared is the last answer to one question.
 type shared struct {
 	users int           // who ask or wait; only they use the fields below
-	turn  chan struct{} // has an element while somebody asks
-	until time.Time     // when somebody must ask again
+	turn  chan struct{} // has an element while a query runs
+	until time.Time     // when the cached result expires
 	found any
 	err   error
 }

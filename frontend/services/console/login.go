@@ -21,16 +21,16 @@ const (
 	cookieName  = "chasqui-console"
 )
 
-// session is somebody who is logged in.
+// session is a logged-in user.
 type session struct {
 	login metadata.Login
-	// operator names an operator. principal is anybody else, by the access key that signed the login.
+	// operator names an operator. principal identifies any other user, by the access key that signed the login.
 	operator  string
 	principal auth.Principal
 	readOnly  bool // an operator who can change nothing
 }
 
-// runs reports whether the session is one of those who run the installation. They see everything.
+// runs reports whether the session belongs to an operator. Operators see everything.
 func (s *session) runs() bool { return s.principal.Anonymous() }
 
 // ticket is a session as the browser keeps it, so that it holds at every frontend. The cookie is
@@ -40,7 +40,7 @@ type ticket struct {
 	Login    metadata.Login `json:"login"`
 	Operator string         `json:"operator,omitempty"`
 	ReadOnly bool           `json:"readOnly,omitempty"`
-	// Key is an access key, and Owner its ARN: a key that is deleted can be imported for somebody else.
+	// Key is an access key, and Owner its ARN: a key that is deleted can be imported for another user.
 	Key   string `json:"key,omitempty"`
 	Owner string `json:"owner,omitempty"`
 }
@@ -121,7 +121,7 @@ func (c *Console) resume(t *ticket) (*session, error) {
 		"The access key that you logged in with is not valid any more."}
 }
 
-// visitor returns how the API knows somebody. Those who run the installation can act in any account.
+// visitor returns the identity of a session for the API. Operators can act in any account.
 func (c *Console) visitor(s *session, account string) *frontend.Visitor {
 	v := &frontend.Visitor{Principal: s.principal, Operator: s.operator, Account: s.principal.Account(),
 		Base: c.config.Endpoint}
@@ -134,7 +134,7 @@ func (c *Console) visitor(s *session, account string) *frontend.Visitor {
 	return v
 }
 
-// login begins a session for somebody with a token, or with a request that is signed with an access key.
+// login begins a session for a user with a token, or with a request that is signed with an access key.
 func (c *Console) login(w http.ResponseWriter, r *http.Request, body []byte) {
 	now := c.host.Clock.Now()
 	begun := new(session)
@@ -194,7 +194,7 @@ func (c *Console) verify(r *http.Request, body []byte, now time.Time) (auth.Prin
 	return principal, key, err
 }
 
-// aboutKey says for people why a login with an access key was refused. It repeats nothing that somebody typed.
+// aboutKey says for people why a login with an access key was refused. It repeats no user input.
 func aboutKey(err error) string {
 	var refused *auth.Error
 	if errors.As(err, &refused) {

@@ -143,7 +143,7 @@ func operatorOf(token *webtoken.Token) string {
 	return strings.ToValidUTF8(name, "")
 }
 
-// refusePerson answers somebody whom the issuer knows, and who has no right. Each such login is logged: the line shows
+// refusePerson rejects a user whom the issuer knows, but who has no rights. Each such login is logged: the line shows
 // whether a change at the issuer has helped, and Login.End bounds how many there are.
 func (c *Console) refusePerson(w http.ResponseWriter, r *http.Request, token *webtoken.Token) {
 	one := attempt{reason: "This account has no right to the console.", address: addressOf(r), person: operatorOf(token)}

@@ -22,7 +22,7 @@ type problemView struct {
 	Remedy   string          `json:"remedy"`
 	Felt     bool            `json:"felt"`    // by clients, who get errors
 	Refused  bool            `json:"refused"` // clients, by their own fault
-	Since    int64           `json:"since"`   // 0 if nobody knows
+	Since    int64           `json:"since"`   // 0 if unknown
 }
 
 type totalsView struct {
@@ -125,7 +125,7 @@ func millis(at *time.Time) int64 {
 	return at.UnixMilli()
 }
 
-// scope is the account whose queues somebody sees, or "" for all.
+// scope is the account whose queues the session sees, or "" for all.
 func (c *Console) scope(q *question) string {
 	if q.session.runs() {
 		return q.text("account")

@@ -34,7 +34,7 @@ type label struct {
 	until time.Time
 }
 
-// labels remember queues that were searched, because somebody who looks at a page searches again and again. The
+// labels remember queues that were searched, because an open page repeats its search. The
 // frontend's cache of records is for clients. They are safe for concurrent use.
 type labels struct {
 	mu  sync.Mutex // guards all

@@ -73,7 +73,7 @@ func between(a, b sample) rates {
 	return rates{sent, float64(b.received-a.received) / seconds, sent - growth, true}
 }
 
-// memory has the series of queues that somebody looked at. It is safe for concurrent use.
+// memory has the series of recently viewed queues. It is safe for concurrent use.
 type memory struct {
 	mu  sync.Mutex // guards all
 	all map[string]series
@@ -106,7 +106,7 @@ func (m *memory) accounts() []string {
 	return accounts
 }
 
-// dropOldest forgets the queue that nobody has looked at for longest.
+// dropOldest forgets the least recently viewed queue.
 func (m *memory) dropOldest() {
 	oldest, ms := "", int64(1<<62)
 	for key, s := range m.all {

@@ -29,7 +29,7 @@ const (
 // errCounting means that the numbers will be there soon.
 var errCounting = &refusal{http.StatusServiceUnavailable, "Counting", "The queues are being counted."}
 
-// numbers are the numbers of the queues that somebody sees.
+// numbers are the numbers of the queues that a session sees.
 type numbers struct {
 	Counted     int64       `json:"counted"` // when counting began, in ms since 1970
 	Queues      int         `json:"queues"`
@@ -93,7 +93,7 @@ func (t *tallies) latest(c *Console, q *question) (*numbers, error) {
 	return one.found, one.err
 }
 
-// keep adds a tally. If there are too many, it forgets the one that nobody has had counted for longest.
+// keep adds a tally. If there are too many, it evicts the least recently counted tally.
 func (t *tallies) keep(key string, one *tally) {
 	if t.all == nil {
 		t.all = map[string]*tally{}
@@ -122,7 +122,7 @@ func (t *tallies) count(ctx context.Context, c *Console, q *question, one *tally
 	one.done = nil
 }
 
-// count counts the queues that somebody sees.
+// count counts the queues that a session sees.
 func (c *Console) count(q *question) (*numbers, error) {
 	ctx, account, nowMs := q.r.Context(), c.scope(q), q.now.UnixMilli()
 	dead, err := c.deadLetterQueues(q)

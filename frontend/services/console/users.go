@@ -23,7 +23,7 @@ const lookedAtMax = 20 * metadata.ListLimitMax
 var errNotForUsers = &refusal{http.StatusForbidden, "NotAllowed",
 	"Your access key belongs to a user. This page is for the account itself, and for operators."}
 
-// admits returns an error if somebody may not see a resource.
+// admits returns an error if the user may not see a resource.
 func (c *Console) admits(q *question, shown *resource) error {
 	switch {
 	case q.session.principal.User() == "", shown.right == anyUser:

@@ -42,7 +42,7 @@ type Admin struct {
 	Client *metadata.Client
 	// Metadata are the addresses of the metadata hosts.
 	Metadata []string
-	// Processes are those of the cluster, if it is on this machine.
+	// Processes lists the cluster's processes, if it is on this machine.
 	Processes []localcluster.Process
 }
 

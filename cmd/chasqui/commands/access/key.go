@@ -9,7 +9,7 @@ import (
 // KeyFileBytesMax bounds a file with an access key.
 const KeyFileBytesMax = 64 << 10
 
-// Key is an access key with its secret. Nobody can show the secret later.
+// Key is an access key with its secret. The secret cannot be shown later.
 type Key struct {
 	ID      string     `json:"key"`
 	Secret  string     `json:"secret"`

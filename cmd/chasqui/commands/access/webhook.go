@@ -65,7 +65,7 @@ func (w *Webhook) change(secret string, set func([]WebhookChange) error) error {
 }
 
 // Make gives a queue or a topic another secret, unless only headers are to change, and prints where the sender must
-// post. url is that of a queue of this name. set makes all changes at once, or in their order until one fails.
+// post. url is the URL of the named queue. set makes all changes at once, or in their order until one fails.
 func (w *Webhook) Make(
 	g *cli.Global, output, url, name string, present PresentWebhook, set func([]WebhookChange) error,
 ) error {

@@ -124,7 +124,7 @@ func events(ctx context.Context, a *access.Admin, account string) (all []*catalo
 	return all, nil
 }
 
-// isBy reports whether a name is that of the actor. Everybody has the name "".
+// isBy reports whether the actor has the given name. The name "" matches every actor.
 func isBy(a *catalog.Actor, name string) bool {
 	// An operator has up to three names, as in "alice@example.org (subject) (console of frontend-1)".
 	for part := range strings.SplitSeq(a.Operator, " (") {

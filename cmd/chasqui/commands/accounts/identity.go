@@ -56,7 +56,7 @@ func find(ctx context.Context, a *access.Admin, what string,
 	return all[at], nil
 }
 
-// changeAttempts is how often a change is made anew if somebody else changes the record at the same time.
+// changeAttempts is how often a change is retried after a concurrent change of the record.
 const changeAttempts = 5
 
 // changeIdentity changes the identity for which is returns true.

@@ -44,7 +44,7 @@ Example:
 const (
 	// Founders is how many hosts "chasqui serve" names in --hosts and in --cell.
 	Founders = 3
-	// usualPort is that of the --cluster of "chasqui serve".
+	// usualPort is the default port in --cluster of "chasqui serve".
 	usualPort = "9350"
 )
 

@@ -102,7 +102,7 @@ type hostRoles struct {
 	managers []*metadata.Client
 }
 
-// rolesOf returns the roles of a host. One that nobody knows counts as a backend host, which the catalog then refuses.
+// rolesOf returns the roles of a host. An unknown host counts as a backend host, which the catalog then refuses.
 func rolesOf(ctx context.Context, a *access.Admin, id string) (roles hostRoles, err error) {
 	status, err := a.Client.Status(ctx)
 	if err != nil {

@@ -86,7 +86,7 @@ func presentSettings(ctx context.Context, c *access.Connection, url *string,
 const (
 	// ourPrefix begins the names of attributes that SQS does not have.
 	ourPrefix = "Chasqui"
-	// logAttribute is that of a consumer group, and retentionAttribute that of a log.
+	// logAttribute belongs to a consumer group, and retentionAttribute to a log.
 	logAttribute, retentionAttribute = ourPrefix + "Log", ourPrefix + "Retention"
 	protectionAttribute              = ourPrefix + "DeletionProtection"
 )

@@ -45,7 +45,7 @@ Examples:
 const (
 	// topInterval is the time between two looks. Rates are counted from one to the next.
 	topInterval = time.Second
-	// topTimeout bounds a look: somebody waits for new numbers.
+	// topTimeout bounds one refresh: the user waits for new numbers.
 	topTimeout = 5 * time.Second
 	// topMax is the largest number of queues, and topCount how many a table has that is no terminal's.
 	topMax, topCount = 1000, 20

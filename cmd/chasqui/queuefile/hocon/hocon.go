@@ -3,7 +3,7 @@
 //
 // The package knows what such files use: comments, names with dots, objects that are merged, included files, and
 // references such as ${defaults} or ${?PORT}. It does not know values that refer to their own former value, which += is
-// short for. These are errors only in the sections that somebody asks for. It has a parser of its own because no Go
+// short for. These are errors only in the sections that a caller asks for. It has a parser of its own because no Go
 // library could be had that reads the files that people have for ElasticMQ.
 package hocon
 

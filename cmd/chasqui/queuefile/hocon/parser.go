@@ -72,7 +72,7 @@ func (f *File) read(path string, text []byte, depth int, into map[string]any) er
 	return p.fields(into, "")
 }
 
-// fields reads the fields of an object up to its end, which is that of the file if end is empty.
+// fields reads the fields of an object up to its end, which is the end of the file if end is empty.
 func (p *parser) fields(into map[string]any, end string) error {
 	if p.depth++; p.depth > depthMax {
 		return p.wrong("more than %d objects, arrays and files are in one another", depthMax)
