@@ -44,7 +44,7 @@ var admitPercent = [...]int64{
 func (l *admission) enter(priority protocol.Priority, account string) bool {
 	all, own, room := l.inFlight.Add(1), l.count(account, 1), l.room()
 	crowded := priority != protocol.PriorityDelete && all > room*crowdedPercent/100 && own > room/2 && own < all
-	l.problems.NoteUse(int(all), int(l.limit(priority)), "requests in flight")
+	l.problems.NoteConnectionUsage(int(all), int(l.limit(priority)), "requests in flight")
 	if all > l.limit(priority) || crowded {
 		l.leave(account)
 		return false
@@ -89,8 +89,8 @@ func (l *admission) leave(account string) {
 // After true the caller must call unpark.
 func (l *admission) park(from *places.Source, account string) bool {
 	all, own := l.longPolls.Add(1), from.LongPolls.Add(1)
-	l.problems.NoteUse(int(own), int(places.OneSource(l.maxLongPolls)), "long polls of one address")
-	l.problems.NoteUse(int(all), int(l.maxLongPolls), "long polls")
+	l.problems.NoteConnectionUsage(int(own), int(places.OneSource(l.maxLongPolls)), "long polls of one address")
+	l.problems.NoteConnectionUsage(int(all), int(l.maxLongPolls), "long polls")
 	if all > l.maxLongPolls || own > places.OneSource(l.maxLongPolls) {
 		l.longPolls.Add(-1)
 		from.LongPolls.Add(-1)

@@ -21,9 +21,9 @@ func (c *Client) newGroup(candidate func(attempt int) string) *leader.Group {
 	}
 }
 
-// inTurn returns a function that cycles through the addresses. All requests share the position. If every request began
-// with the same host, and this host hung, no request would have time left for another host.
-func inTurn(hosts Hosts, first uint64) func(int) string {
+// roundRobin returns a function that cycles through the addresses. All requests share the position. If every request
+// began with the same host, and this host hung, no request would have time left for another host.
+func roundRobin(hosts Hosts, first uint64) func(int) string {
 	next := new(atomic.Uint64)
 	next.Store(first)
 	return func(int) string {
@@ -32,19 +32,19 @@ func inTurn(hosts Hosts, first uint64) func(int) string {
 	}
 }
 
-// askAny tries the hosts in turn until one responds. It begins with a random host: with a shared position, a periodic
+// callAny tries the hosts in turn until one responds. It begins with a random host: with a shared position, a periodic
 // request could hit the same unresponsive host every time.
-func (c *Client) askAny(ctx context.Context, method rpc.Method, body []byte) ([]byte, error) {
-	group := c.newGroup(inTurn(c.hosts, c.host.Random.Uint64()%uint64(len(c.hosts()))))
-	return c.ask(ctx, group, method, body, changes(method))
+func (c *Client) callAny(ctx context.Context, method rpc.Method, body []byte) ([]byte, error) {
+	group := c.newGroup(roundRobin(c.hosts, c.host.Random.Uint64()%uint64(len(c.hosts()))))
+	return c.callGroup(ctx, group, method, body, changes(method))
 }
 
-// levelPatience is how long a write waits for the feature level that it needs. The level of a new cluster rises at
+// levelWaitMax is how long a write waits for the feature level that it needs. The level of a new cluster rises at
 // once, but after an upgrade the rise takes minutes.
-const levelPatience = 2 * time.Second
+const levelWaitMax = 2 * time.Second
 
-// ask sends a request to the leader of a group. changes is true if the request is a write.
-func (c *Client) ask(ctx context.Context, group *leader.Group, method rpc.Method, body []byte,
+// callGroup sends a request to the leader of a group. changes is true if the request is a write.
+func (c *Client) callGroup(ctx context.Context, group *leader.Group, method rpc.Method, body []byte,
 	changes bool) ([]byte, error) {
 	if _, has := ctx.Deadline(); !has {
 		limited, cancel := context.WithTimeout(ctx, callTimeout)
@@ -55,7 +55,7 @@ func (c *Client) ask(ctx context.Context, group *leader.Group, method rpc.Method
 	late := ""            // the last host that timed out
 	var waiting time.Time // the first rejection because of the level
 	for search.Next(ctx) {
-		bound := c.attemptFor
+		bound := c.attemptTimeout
 		if search.Address == late { // the host may be slow rather than down
 			bound = min(bound*3/2, attemptTimeout)
 		}
@@ -68,10 +68,10 @@ func (c *Client) ask(ctx context.Context, group *leader.Group, method rpc.Method
 			return answer, nil
 		}
 		search.Failed(fmt.Errorf("%s: %w", search.Address, err))
-		if needed := levelIn(err); needed != nil && !search.Unknown {
+		if needed := parseLevelError(err); needed != nil && !search.Unknown {
 			if now := c.host.Clock.Now(); waiting.IsZero() {
 				waiting = now
-			} else if now.Sub(waiting) >= levelPatience {
+			} else if now.Sub(waiting) >= levelWaitMax {
 				return nil, needed
 			}
 		}

@@ -9,7 +9,7 @@ import (
 
 // Backups returns the catalog's records of backups. The read is linearizable. Error: ErrUnavailable.
 func (c *Client) Backups(ctx context.Context) (*catalog.Backups, error) {
-	answer, err := askFor[catalog.Backups](ctx, c, MethodBackups, nil)
+	answer, err := callAndDecode[catalog.Backups](ctx, c, MethodBackups, nil)
 	if err != nil {
 		return nil, fmt.Errorf("ask for backups: %w", err)
 	}
@@ -25,9 +25,9 @@ func (c *Client) NoteBackup(ctx context.Context, note catalog.BackupNote) error 
 	return nil
 }
 
-// BringQueue creates a queue from a record in a backup. Clients cannot use the queue before OpenQueue. Errors: as for
-// CreateQueue.
-func (c *Client) BringQueue(ctx context.Context, saved *catalog.Queue) (*catalog.Queue, error) {
+// ImportQueue creates a queue from a record in a backup. Clients cannot use the queue before FinishImport. Errors: as
+// for CreateQueue.
+func (c *Client) ImportQueue(ctx context.Context, saved *catalog.Queue) (*catalog.Queue, error) {
 	a := saved.Attributes
 	a.SourceLook = ""
 	return c.change(ctx, "create", &catalog.Command{
@@ -38,9 +38,9 @@ func (c *Client) BringQueue(ctx context.Context, saved *catalog.Queue) (*catalog
 	})
 }
 
-// OpenQueue makes a queue from BringQueue available to clients, and applies patch. Errors: as for SetAttributes, with
-// ErrConflict if record is outdated.
-func (c *Client) OpenQueue(ctx context.Context, record *catalog.Queue, patch catalog.Patch) (*catalog.Queue, error) {
+// FinishImport makes a queue from ImportQueue available to clients, and applies patch. Errors: as for SetAttributes,
+// with ErrConflict if record is outdated.
+func (c *Client) FinishImport(ctx context.Context, record *catalog.Queue, patch catalog.Patch) (*catalog.Queue, error) {
 	return c.change(ctx, "open", &catalog.Command{
 		Kind: catalog.KindFinishImport, Account: record.Account, Name: record.Name, Patch: patch, IfVersion: record.Version,
 	})

@@ -24,9 +24,9 @@ type heartbeat struct {
 	info func() msgpack.Record
 }
 
-// beat starts one task for each metadata host that sends heartbeats. The tasks call handle concurrently with each
-// response or error. handle returns the pause before the next heartbeat, or 0 for the rest of the interval.
-func beat[T any, A msgpack.RecordOf[T]](
+// startHeartbeats starts one task for each metadata host that sends heartbeats. The tasks call handle concurrently with
+// each response or error. handle returns the pause before the next heartbeat, or 0 for the rest of the interval.
+func startHeartbeats[T any, A msgpack.RecordOf[T]](
 	h heartbeat, handle func(address string, answer A, err error) (pause time.Duration),
 ) {
 	var mu sync.Mutex // guards running

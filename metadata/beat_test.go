@@ -19,7 +19,7 @@ type counts map[string]*atomic.Int32
 
 func (c counts) Call(_ context.Context, address string, _ rpc.Method, _ []byte) ([]byte, error) {
 	c[address].Add(1)
-	return msgpack.Encode(&CellAnswer{}), nil
+	return msgpack.Encode(&CellResponse{}), nil
 }
 
 // All metadata hosts are replaced at once. The heartbeats go to the new ones, and the old ones get no more.
@@ -28,8 +28,8 @@ func TestHeartbeatsFollowTheMetadataHosts(t *testing.T) {
 		host, heard := nodetest.RealHost(t), counts{"a": {}, "b": {}, "c": {}, "d": {}, "e": {}}
 		var present atomic.Pointer[[]string]
 		present.Store(&[]string{"a", "b"})
-		Report(host, heard, func() []string { return *present.Load() }, func() *CellReport { return &CellReport{} },
-			func(*CellAnswer) {})
+		StartCellReports(host, heard, func() []string { return *present.Load() }, func() *CellReport { return &CellReport{} },
+			func(*CellResponse) {})
 		time.Sleep(10*ReportInterval + ReportInterval/2)
 		present.Store(&[]string{"c", "d", "e"})
 		time.Sleep(ReportInterval)

@@ -90,7 +90,7 @@ func newCache(host node.Host, from source, cfg CacheConfig) (*Cache, error) {
 	}
 	c := &Cache{host: host.With("part", "metadata cache"), source: from, cfg: cfg, tasks: host.Tasks.Group()}
 	c.queues.init()
-	c.tasks.Go("metadata topology", c.refreshForever)
+	c.tasks.Go("metadata topology", c.refreshLoop)
 	return c, nil
 }
 

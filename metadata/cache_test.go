@@ -341,7 +341,7 @@ func TestTopologyMerge(t *testing.T) {
 		t.Run(step.name, func(t *testing.T) {
 			var c slotCache
 			for _, topology := range step.topologies {
-				c.take(topology, nil)
+				c.merge(topology, nil)
 			}
 			leader, ok := c.leader(0)
 			require.Equal(t, step.leader, leader)

@@ -26,10 +26,10 @@ type queueCache struct {
 }
 
 type queueEntry struct {
-	key       QueueKey
-	queue     *catalog.Queue
-	fetchedAt time.Time // the last fetch, successful or not
-	goodAt    time.Time // the last successful fetch
+	key         QueueKey
+	queue       *catalog.Queue
+	fetchedAt   time.Time // the last fetch, successful or not
+	confirmedAt time.Time // the last successful fetch
 }
 
 // fetch is one request to the service, shared by all callers that need its result. queue and err are set before done is
@@ -68,7 +68,8 @@ func (c *Cache) cached(key QueueKey) (q *catalog.Queue, aged, ok bool) {
 	if ok && node.Since(c.host.Clock, found.fetchedAt) >= c.cfg.RefreshAfter && c.queues.fetching() < refreshesMax {
 		c.fetchQueue(key)
 	}
-	aged = node.Since(c.host.Clock, found.goodAt) >= agedAfter && node.Since(c.host.Clock, failedAt) >= c.cfg.RefreshAfter
+	aged = node.Since(c.host.Clock, found.confirmedAt) >= agedAfter &&
+		node.Since(c.host.Clock, failedAt) >= c.cfg.RefreshAfter
 	return found.queue, ok && aged, ok
 }
 
@@ -201,11 +202,11 @@ func (c *queueCache) put(key QueueKey, q *catalog.Queue, now time.Time, limit in
 		if q.Version >= entry.queue.Version {
 			entry.queue = q
 		}
-		entry.fetchedAt, entry.goodAt = now, now
+		entry.fetchedAt, entry.confirmedAt = now, now
 		c.recent.MoveToFront(element)
 		return
 	}
-	c.entries[key] = c.recent.PushFront(&queueEntry{key: key, queue: q, fetchedAt: now, goodAt: now})
+	c.entries[key] = c.recent.PushFront(&queueEntry{key: key, queue: q, fetchedAt: now, confirmedAt: now})
 	for c.recent.Len() > limit {
 		c.drop(c.recent.Back().Value.(*queueEntry).key)
 	}

@@ -12,13 +12,13 @@ import (
 
 // slotCache holds the topology and the fetch in flight.
 type slotCache struct {
-	mu      sync.Mutex   // guards the fields below
-	slots   []cachedSlot // by number
-	version uint64       // of the topology that provided numbers and cells
-	level   int          // the cluster's feature level
-	numbers []uint16     // of all slots
-	cells   []CellView   // if there are several
-	flight  *refresh
+	mu       sync.Mutex   // guards the fields below
+	slots    []cachedSlot // by number
+	version  uint64       // of the topology that provided numbers and cells
+	level    int          // the cluster's feature level
+	numbers  []uint16     // of all slots
+	cells    []CellView   // if there are several
+	inFlight *refresh
 }
 
 // cachedSlot has the members and the leader of one slot. version and term never decrease.
@@ -82,29 +82,29 @@ func (c *Cache) runRefresh(ctx context.Context, f *refresh) {
 	defer cancel()
 	var topology *Topology
 	if topology, f.err = c.source.Topology(ctx); f.err == nil {
-		c.slots.take(topology, nil)
+		c.slots.merge(topology, nil)
 	}
 	c.slots.finish(f)
 }
 
-// cellAge is the age at which the report of a cell is stale. The cell's managers then have newer data.
-const cellAge = 5 * ReportInterval
+// cellReportStaleAfter is the age at which the report of a cell is stale. The cell's managers then have newer data.
+const cellReportStaleAfter = 5 * ReportInterval
 
-// askManagers fetches topologies from the managers of cells whose reports are stale, or of all cells if the metadata
+// refreshCells fetches topologies from the managers of cells whose reports are stale, or of all cells if the metadata
 // hosts are unreachable. A cell thus stays usable while the metadata hosts or other cells are down.
-func (c *Cache) askManagers(ctx context.Context, metadataDown bool) {
+func (c *Cache) refreshCells(ctx context.Context, metadataDown bool) {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.FetchTimeout)
 	defer cancel()
-	cells := c.slots.unheard(metadataDown)
+	cells := c.slots.staleCells(metadataDown)
 	c.host.Tasks.Each("topology of a cell", len(cells), func(i int) {
 		if its, err := c.source.CellTopology(ctx, &cells[i]); err == nil {
-			c.slots.take(its, &cells[i])
+			c.slots.merge(its, &cells[i])
 		}
 	})
 }
 
-// refreshForever fetches the topology periodically until ctx ends. It logs the start and the end of an outage.
-func (c *Cache) refreshForever(ctx context.Context) {
+// refreshLoop fetches the topology periodically until ctx ends. It logs the start and the end of an outage.
+func (c *Cache) refreshLoop(ctx context.Context) {
 	var outage node.Outage
 	for {
 		err := c.refresh(ctx)
@@ -112,7 +112,7 @@ func (c *Cache) refreshForever(ctx context.Context) {
 			return
 		}
 		outage.Record(c.host, err, "topology is not refreshed; the known one stays in use", "topology is refreshed again")
-		c.askManagers(ctx, err != nil)
+		c.refreshCells(ctx, err != nil)
 		if node.WaitAligned(ctx, c.host.Clock, c.cfg.TopologyInterval) != nil {
 			return
 		}
@@ -122,38 +122,38 @@ func (c *Cache) refreshForever(ctx context.Context) {
 func (c *slotCache) begin() (f *refresh, started bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.flight != nil {
-		return c.flight, false
+	if c.inFlight != nil {
+		return c.inFlight, false
 	}
-	c.flight = &refresh{done: make(chan struct{})}
-	return c.flight, true
+	c.inFlight = &refresh{done: make(chan struct{})}
+	return c.inFlight, true
 }
 
 func (c *slotCache) finish(f *refresh) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.flight = nil
+	c.inFlight = nil
 	close(f.done)
 }
 
-// unheard returns the cells that have managers and whose reports are stale. If all is true, every report counts as
+// staleCells returns the cells that have managers and whose reports are stale. If all is true, every report counts as
 // stale.
-func (c *slotCache) unheard(all bool) (cells []catalog.Cell) {
+func (c *slotCache) staleCells(all bool) (cells []catalog.Cell) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for i := range c.cells {
 		if cell := &c.cells[i]; len(cell.Managers) > 0 && cell.State != catalog.CellRemoved && (all || cell.AgeMs < 0 ||
-			cell.AgeMs > cellAge.Milliseconds()) {
+			cell.AgeMs > cellReportStaleAfter.Milliseconds()) {
 			cells = append(cells, cell.Cell)
 		}
 	}
 	return cells
 }
 
-// take merges the newer parts of a topology: members and addresses by version, and the leader of each slot by term.
+// merge merges the newer parts of a topology: members and addresses by version, and the leader of each slot by term.
 // Hosts lag by different amounts, so a response may be older than the previous one. cell is the cell whose managers
 // have responded, or nil for the metadata hosts.
-func (c *slotCache) take(t *Topology, cell *catalog.Cell) {
+func (c *slotCache) merge(t *Topology, cell *catalog.Cell) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if cell == nil {

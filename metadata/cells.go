@@ -32,19 +32,19 @@ type CellReport struct {
 	Obstacle        string
 	// Topology covers only this cell.
 	Topology Topology
-	Use      Use
+	Use      CellUtilization
 }
 
-// Use is the utilization of a cell.
-type Use struct {
+// CellUtilization is the utilization of a cell.
+type CellUtilization struct {
 	// Percent is the utilization of the most used resource.
 	Percent int
 	// What names the resource and its host, for people.
 	What string
 }
 
-// CellAnswer is a metadata host's answer to a CellReport.
-type CellAnswer struct {
+// CellResponse is a metadata host's answer to a CellReport.
+type CellResponse struct {
 	// Cell is the record of the cell. It is nil if this host does not know the cell. It is also nil if the sender knows of
 	// no slots and this host cannot be sure that its record is the latest one.
 	Cell *catalog.Cell
@@ -68,7 +68,7 @@ type CellView struct {
 // CellStatus is a cell for operators.
 type CellStatus struct {
 	CellView
-	Use Use
+	Use CellUtilization
 	// Partitions is how many partitions of queues are in the cell. Deleted is how many deleted queues need it as long as
 	// they can be restored, if the cell is to be removed.
 	Partitions, Deleted int
@@ -79,19 +79,19 @@ type CellStatus struct {
 	Members []MemberStatus
 }
 
-// Report periodically sends the result of report to the metadata hosts, unless the result is nil, and calls take with
-// each response. Both functions may be called concurrently. The reports end with host.Tasks.
-func Report(host node.Host, caller Caller, hosts Hosts, report func() *CellReport, take func(*CellAnswer)) {
+// StartCellReports periodically sends the result of report to the metadata hosts, unless the result is nil, and calls
+// take with each response. Both functions may be called concurrently. The reports end with host.Tasks.
+func StartCellReports(host node.Host, caller Caller, hosts Hosts, report func() *CellReport, take func(*CellResponse)) {
 	info := func() msgpack.Record {
 		if report := report(); report != nil {
 			return report
 		}
 		return nil
 	}
-	beat(heartbeat{
+	startHeartbeats(heartbeat{
 		host: host, tasks: host.Tasks, caller: caller, hosts: hosts, method: MethodReport,
 		interval: ReportInterval, info: info,
-	}, func(_ string, answer *CellAnswer, err error) time.Duration {
+	}, func(_ string, answer *CellResponse, err error) time.Duration {
 		if err == nil {
 			take(answer)
 		}
@@ -139,14 +139,14 @@ func (c *CellReport) Fields(f *msgpack.Fields) {
 }
 
 // Fields implements msgpack.Record.
-func (u *Use) Fields(f *msgpack.Fields) {
+func (u *CellUtilization) Fields(f *msgpack.Fields) {
 	f.Begin(2)
 	f.Int(&u.Percent)
 	f.String(&u.What, messageBytesMax)
 }
 
 // Fields implements msgpack.Record.
-func (a *CellAnswer) Fields(f *msgpack.Fields) {
+func (a *CellResponse) Fields(f *msgpack.Fields) {
 	f.Begin(4)
 	msgpack.Optional(f, &a.Cell)
 	msgpack.List(f, &a.Partitions, catalog.SlotsMax, (*msgpack.Fields).Int)

@@ -25,14 +25,14 @@ type Client struct {
 	// changed while the client is in use.
 	Operator string
 
-	host   node.Host
-	caller Caller
-	hosts  Hosts
-	group  *leader.Group          // the root group of the catalog
-	anyone *leader.Group          // hosts that serve any request; the last responder is preferred
-	routes atomic.Pointer[routes] // nil if the catalog is not sharded, or no ring is known yet
+	host    node.Host
+	caller  Caller
+	hosts   Hosts
+	group   *leader.Group          // the root group of the catalog
+	anyHost *leader.Group          // hosts that serve any request; the last responder is preferred
+	routes  atomic.Pointer[routes] // nil if the catalog is not sharded, or no ring is known yet
 
-	attemptFor time.Duration // bounds one attempt
+	attemptTimeout time.Duration // bounds one attempt
 }
 
 // Hosts returns the addresses of the metadata hosts, at least one. They may change while a process runs. It may be
@@ -48,10 +48,10 @@ func NewClient(host node.Host, caller Caller, hosts Hosts) *Client {
 	if count == 0 {
 		panic("metadata client: no addresses of metadata hosts")
 	}
-	c := &Client{host: host.With("part", "metadata client"), caller: caller, hosts: hosts, attemptFor: attemptTimeout}
-	c.group = c.newGroup(inTurn(hosts, 0))
+	c := &Client{host: host.With("part", "metadata client"), caller: caller, hosts: hosts, attemptTimeout: attemptTimeout}
+	c.group = c.newGroup(roundRobin(hosts, 0))
 	// so that clients spread over the hosts
-	c.anyone = c.newGroup(inTurn(hosts, host.Random.Uint64()%uint64(count)))
+	c.anyHost = c.newGroup(roundRobin(hosts, host.Random.Uint64()%uint64(count)))
 	return c
 }
 
@@ -125,7 +125,7 @@ func (c *Client) change(ctx context.Context, verb string, command *catalog.Comma
 	if err := c.prepare(ctx, command); err != nil {
 		return nil, fmt.Errorf("%s queue: %w", verb, err)
 	}
-	q, err := c.askForQueue(ctx, ChangeMethod(command), command.Encode())
+	q, err := c.callForQueue(ctx, ChangeMethod(command), command.Encode())
 	if err != nil {
 		return nil, fmt.Errorf("%s queue %s/%s: %w", verb, command.Account, command.Name, err)
 	}
@@ -137,7 +137,7 @@ func (c *Client) propose(ctx context.Context, command *catalog.Command) error {
 	if err := c.prepare(ctx, command); err != nil {
 		return err
 	}
-	_, err := c.askForResult(ctx, ChangeMethod(command), command.Encode())
+	_, err := c.callForResult(ctx, ChangeMethod(command), command.Encode())
 	return err
 }
 
@@ -162,49 +162,49 @@ func (c *Client) prepare(ctx context.Context, command *catalog.Command) error {
 // GetQueue reads a queue's record. The read is linearizable: it sees every change acknowledged before the call.
 // Errors: ErrNoSuchQueue, ErrUnavailable.
 func (c *Client) GetQueue(ctx context.Context, account, name string) (*catalog.Queue, error) {
-	q, err := c.askForQueue(ctx, MethodGetQueue, msgpack.Encode(&QueueKey{Account: account, Name: name}))
+	q, err := c.callForQueue(ctx, MethodGetQueue, msgpack.Encode(&QueueKey{Account: account, Name: name}))
 	if err != nil {
 		return nil, fmt.Errorf("get queue %s/%s: %w", account, name, err)
 	}
 	return q, nil
 }
 
-func (c *Client) askForQueue(ctx context.Context, method rpc.Method, body []byte) (*catalog.Queue, error) {
-	result, err := c.askForResult(ctx, method, body)
+func (c *Client) callForQueue(ctx context.Context, method rpc.Method, body []byte) (*catalog.Queue, error) {
+	result, err := c.callForResult(ctx, method, body)
 	if err != nil {
 		return nil, err
 	}
 	if result.Queue == nil {
-		return nil, c.unreadable(method, fmt.Errorf("it has no queue"))
+		return nil, c.decodeError(method, fmt.Errorf("it has no queue"))
 	}
 	return result.Queue, nil
 }
 
-// askForResult calls a method of the leader, and converts a result code other than OK into an error.
-func (c *Client) askForResult(ctx context.Context, method rpc.Method, body []byte) (*catalog.Result, error) {
-	result, err := askFor[catalog.Result](ctx, c, method, body)
+// callForResult calls a method of the leader, and converts a result code other than OK into an error.
+func (c *Client) callForResult(ctx context.Context, method rpc.Method, body []byte) (*catalog.Result, error) {
+	result, err := callAndDecode[catalog.Result](ctx, c, method, body)
 	if err != nil {
 		return nil, err
 	}
 	return result, resultError(result)
 }
 
-// askFor calls a method of the responsible leader and decodes the response. The result is never nil.
-func askFor[A any, PA msgpack.RecordOf[A]](ctx context.Context, c *Client, method rpc.Method,
+// callAndDecode calls a method of the responsible leader and decodes the response. The result is never nil.
+func callAndDecode[A any, PA msgpack.RecordOf[A]](ctx context.Context, c *Client, method rpc.Method,
 	question []byte) (*A, error) {
-	body, err := c.askLeader(ctx, method, question)
+	body, err := c.callLeader(ctx, method, question)
 	if err != nil {
 		return new(A), err
 	}
 	answer := new(A)
 	if err := msgpack.Decode(body, PA(answer)); err != nil {
-		return new(A), c.unreadable(method, err)
+		return new(A), c.decodeError(method, err)
 	}
 	return answer, nil
 }
 
-// unreadable returns the error for a response that cannot be decoded. The outcome of a write is then unknown.
-func (c *Client) unreadable(method rpc.Method, err error) error {
+// decodeError returns the error for a response that cannot be decoded. The outcome of a write is then unknown.
+func (c *Client) decodeError(method rpc.Method, err error) error {
 	outcome := ErrUnavailable
 	if changes(method) {
 		outcome = ErrUnknownOutcome
@@ -218,7 +218,7 @@ func (c *Client) unreadable(method rpc.Method, err error) error {
 func (c *Client) ListQueues(ctx context.Context, account, prefix, after string,
 	limit int) (names []string, next string, err error) {
 	request := ListRequest{Account: account, Prefix: prefix, After: after, Limit: min(max(limit, 1), ListLimitMax)}
-	return c.askForNames(ctx, MethodListQueues, msgpack.Encode(&request), account)
+	return c.callForNames(ctx, MethodListQueues, msgpack.Encode(&request), account)
 }
 
 // ListSources is like ListQueues, but returns only the queues of the account whose dead-letter queue is deadLetter, or
@@ -227,12 +227,12 @@ func (c *Client) ListSources(ctx context.Context, account, deadLetter, after str
 	limit int) (names []string, next string, err error) {
 	request := SourcesRequest{Account: account, DeadLetter: deadLetter, After: after,
 		Limit: min(max(limit, 1), ListLimitMax)}
-	return c.askForNames(ctx, MethodListSources, msgpack.Encode(&request), account)
+	return c.callForNames(ctx, MethodListSources, msgpack.Encode(&request), account)
 }
 
-func (c *Client) askForNames(ctx context.Context, method rpc.Method, body []byte,
+func (c *Client) callForNames(ctx context.Context, method rpc.Method, body []byte,
 	account string) (names []string, next string, err error) {
-	answer, err := askFor[ListAnswer](ctx, c, method, body)
+	answer, err := callAndDecode[ListResponse](ctx, c, method, body)
 	if err != nil {
 		return nil, "", fmt.Errorf("list queues of %s: %w", account, err)
 	}
@@ -244,14 +244,14 @@ func (c *Client) askForNames(ctx context.Context, method rpc.Method, body []byte
 
 // Topology returns the topology that any one metadata host knows. Error: ErrUnavailable.
 func (c *Client) Topology(ctx context.Context) (*Topology, error) {
-	body, err := c.askAny(ctx, MethodTopology, nil)
+	body, err := c.callAny(ctx, MethodTopology, nil)
 	return c.topology(body, err)
 }
 
 // Slots returns the numbers of all slots. The read is linearizable, because a metadata host that has just started may
 // know no slots, and a caller that queries all slots must not miss any. Error: ErrUnavailable.
 func (c *Client) Slots(ctx context.Context) ([]uint16, error) {
-	body, err := c.askLeader(ctx, MethodTopology, []byte{1})
+	body, err := c.callLeader(ctx, MethodTopology, []byte{1})
 	topology, err := c.topology(body, err)
 	if err != nil {
 		return nil, err
@@ -262,7 +262,7 @@ func (c *Client) Slots(ctx context.Context) ([]uint16, error) {
 // Cells returns the records of all cells, or none if there is only one. The read is linearizable. Error:
 // ErrUnavailable.
 func (c *Client) Cells(ctx context.Context) (cells []catalog.Cell, err error) {
-	body, err := c.askLeader(ctx, MethodTopology, []byte{1})
+	body, err := c.callLeader(ctx, MethodTopology, []byte{1})
 	topology, err := c.topology(body, err)
 	if err != nil {
 		return nil, err
@@ -279,17 +279,17 @@ func (c *Client) topology(body []byte, err error) (*Topology, error) {
 	}
 	topology := new(Topology)
 	if err := msgpack.Decode(body, topology); err != nil {
-		return nil, fmt.Errorf("get topology: %w", c.unreadable(MethodTopology, err))
+		return nil, fmt.Errorf("get topology: %w", c.decodeError(MethodTopology, err))
 	}
-	c.LearnRing(topology.Ring)
+	c.SetRing(topology.Ring)
 	return topology, nil
 }
 
-// NewPassing returns the client with which a metadata host forwards requests. Its attempts have a shorter timeout,
-// because the original client is waiting.
-func NewPassing(host node.Host, caller Caller, hosts Hosts) *Client {
+// NewForwardingClient returns the client with which a metadata host forwards requests. Its attempts have a shorter
+// timeout, because the original client is waiting.
+func NewForwardingClient(host node.Host, caller Caller, hosts Hosts) *Client {
 	c := NewClient(host, caller, hosts)
-	c.attemptFor = passTimeout
+	c.attemptTimeout = forwardTimeout
 	return c
 }
 
@@ -300,7 +300,7 @@ const (
 	// attemptTimeout bounds one attempt, so that there is time to ask another host if one hangs. It is longer than an
 	// election.
 	attemptTimeout = 2 * time.Second
-	// passTimeout bounds one attempt of a forwarded request, so that the forwarding host can try another host before
+	// forwardTimeout bounds one attempt of a forwarded request, so that the forwarding host can try another host before
 	// its client gives up.
-	passTimeout = attemptTimeout / 3
+	forwardTimeout = attemptTimeout / 3
 )

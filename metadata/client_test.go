@@ -61,11 +61,11 @@ func TestASilentHostIsNotAlwaysAskedFirst(t *testing.T) {
 			hosts = append(hosts, m.Address)
 		}
 		client := NewClient(nodetest.RealHost(t), hosts, At("a", "b", "c"))
-		client.LearnRing(ring)
+		client.SetRing(ring)
 		get := func() error {
 			ctx, cancel := context.WithTimeout(t.Context(), attemptTimeout+time.Millisecond)
 			defer cancel()
-			_, err := client.askLeader(ctx, MethodGetQueue, msgpack.Encode(&QueueKey{Account: "1", Name: "q"}))
+			_, err := client.callLeader(ctx, MethodGetQueue, msgpack.Encode(&QueueKey{Account: "1", Name: "q"}))
 			return err
 		}
 		require.Error(t, get(), "the first host is silent")
@@ -93,10 +93,11 @@ func (d slowLeader) Call(ctx context.Context, address string, _ rpc.Method, _ []
 // be able to answer.
 func TestASlowLeaderIsWaitedForTheSecondTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		client := NewPassing(nodetest.RealHost(t), slowLeader(passTimeout+100*time.Millisecond), At("a", "b", "c"))
+		client := NewForwardingClient(nodetest.RealHost(t), slowLeader(forwardTimeout+100*time.Millisecond),
+			At("a", "b", "c"))
 		ctx, cancel := context.WithTimeout(t.Context(), attemptTimeout)
 		defer cancel()
-		_, err := client.ask(ctx, client.group, MethodGetQueue, nil, false)
+		_, err := client.callGroup(ctx, client.group, MethodGetQueue, nil, false)
 		require.NoError(t, err)
 	})
 }
@@ -133,7 +134,7 @@ func TestAChangeThatWaitsForALevelSaysSo(t *testing.T) {
 				&catalog.Identity{IdentityID: catalog.IdentityID{Account: "111122223333"}}, 0)
 			require.ErrorIs(t, err, ErrUnavailable)
 			require.ErrorContains(t, err, "level 9 first, and the cluster must have risen")
-			require.Less(t, time.Since(began), 2*levelPatience)
+			require.Less(t, time.Since(began), 2*levelWaitMax)
 		})
 	}
 }

@@ -21,26 +21,26 @@ func (c *Client) SetDataKey(ctx context.Context, key *catalog.DataKey, ifVersion
 
 // DataKeys returns all data keys of an account. The read is linearizable. Error: ErrUnavailable.
 func (c *Client) DataKeys(ctx context.Context, account string) ([]*catalog.DataKey, error) {
-	answer, err := c.askForDataKeys(ctx, &DataKeysRequest{Account: account})
+	answer, err := c.callForDataKeys(ctx, &DataKeysRequest{Account: account})
 	return answer.Keys, err
 }
 
 // AllDataKeys returns the first data keys of all accounts that follow the one of this account and KMS key, and whether
 // there are more. The read is linearizable. Error: ErrUnavailable.
 func (c *Client) AllDataKeys(ctx context.Context, account, kms string) (keys []*catalog.DataKey, more bool, err error) {
-	answer, err := c.askForDataKeys(ctx, &DataKeysRequest{Account: account, KMS: kms, Following: true})
+	answer, err := c.callForDataKeys(ctx, &DataKeysRequest{Account: account, KMS: kms, Following: true})
 	return answer.Keys, answer.More, err
 }
 
-func (c *Client) askForDataKeys(ctx context.Context, request *DataKeysRequest) (*DataKeysAnswer, error) {
-	answer, err := askFor[DataKeysAnswer](ctx, c, MethodDataKeys, msgpack.Encode(request))
+func (c *Client) callForDataKeys(ctx context.Context, request *DataKeysRequest) (*DataKeysResponse, error) {
+	answer, err := callAndDecode[DataKeysResponse](ctx, c, MethodDataKeys, msgpack.Encode(request))
 	if err != nil {
 		return answer, fmt.Errorf("get data keys: %w", err)
 	}
 	return answer, nil
 }
 
-// DataKeysMax is the largest number of records in one DataKeysAnswer.
+// DataKeysMax is the largest number of records in one DataKeysResponse.
 const DataKeysMax = 512
 
 // DataKeysRequest asks for the data keys of an account. If Following is set, it asks for those of all accounts that
@@ -58,14 +58,14 @@ func (q *DataKeysRequest) Fields(f *msgpack.Fields) {
 	f.Bool(&q.Following)
 }
 
-// DataKeysAnswer holds data keys, and whether there are more.
-type DataKeysAnswer struct {
+// DataKeysResponse holds data keys, and whether there are more.
+type DataKeysResponse struct {
 	Keys []*catalog.DataKey
 	More bool
 }
 
 // Fields implements msgpack.Record.
-func (a *DataKeysAnswer) Fields(f *msgpack.Fields) {
+func (a *DataKeysResponse) Fields(f *msgpack.Fields) {
 	f.Begin(2)
 	msgpack.Pointers(f, &a.Keys, DataKeysMax)
 	f.Bool(&a.More)

@@ -58,18 +58,18 @@ type DeletedQueue struct {
 // the order of their names, up to ListLimitMax. The read is linearizable. Error: ErrUnavailable.
 func (c *Client) RestorableQueues(ctx context.Context, account, prefix string) ([]DeletedQueue, error) {
 	request := ListRequest{Account: account, Prefix: prefix, Limit: ListLimitMax}
-	answer, err := askFor[DeletedAnswer](ctx, c, MethodListDeleted, msgpack.Encode(&request))
+	answer, err := callAndDecode[DeletedResponse](ctx, c, MethodListDeleted, msgpack.Encode(&request))
 	if err != nil {
 		return nil, fmt.Errorf("list deleted queues of %s: %w", account, err)
 	}
 	return *answer, nil
 }
 
-// DeletedAnswer holds deleted queues in order.
-type DeletedAnswer []DeletedQueue
+// DeletedResponse holds deleted queues in order.
+type DeletedResponse []DeletedQueue
 
 // Fields encodes or decodes the list.
-func (l *DeletedAnswer) Fields(f *msgpack.Fields) {
+func (l *DeletedResponse) Fields(f *msgpack.Fields) {
 	msgpack.List(f, l, ListLimitMax, func(f *msgpack.Fields, q *DeletedQueue) {
 		f.Begin(4)
 		f.Uint64(&q.ID)
@@ -88,8 +88,8 @@ type GiveUpRequest struct {
 	Operator string `json:"operator"`
 }
 
-// Remnant is a slot that continues from its only surviving replica.
-type Remnant struct {
+// SurvivingSlot is a slot that continues from its only surviving replica.
+type SurvivingSlot struct {
 	Slot       uint16 `json:"slot"`
 	Partitions int    `json:"partitions"`
 	// Keeps is the host of the surviving replica, and Entry is the index of the replica's last log entry.
@@ -101,20 +101,20 @@ type Remnant struct {
 	LastHeard time.Time `json:"others_last_heard"`
 }
 
-// GiveUpAnswer has the slots that go on with one copy, or says why the hosts must not be given up.
-type GiveUpAnswer struct {
-	Refusal string    `json:"refusal,omitempty"`
-	Slots   []Remnant `json:"slots,omitempty"`
+// GiveUpResponse has the slots that go on with one copy, or says why the hosts must not be given up.
+type GiveUpResponse struct {
+	Refusal string          `json:"refusal,omitempty"`
+	Slots   []SurvivingSlot `json:"slots,omitempty"`
 }
 
 // GiveUp makes slots go on without backend hosts that never come back, although these had most of the replicas. Without
 // do it only looks. It may be repeated after any error. Errors: ErrUnavailable, ErrInvalidRequest.
-func (c *Client) GiveUp(ctx context.Context, hosts []string, do bool) (answer GiveUpAnswer, err error) {
+func (c *Client) GiveUp(ctx context.Context, hosts []string, do bool) (answer GiveUpResponse, err error) {
 	body, err := json.Marshal(GiveUpRequest{Hosts: hosts, Do: do, Operator: c.Operator})
 	if err != nil {
 		return answer, err
 	}
-	text, err := c.askLeader(ctx, MethodGiveUp, body)
+	text, err := c.callLeader(ctx, MethodGiveUp, body)
 	if err == nil {
 		err = json.Unmarshal(text, &answer)
 	}

@@ -65,8 +65,8 @@ type EdgeInfo struct {
 	Logouts Logins
 }
 
-// EdgeAnswer is a metadata host's answer to such a heartbeat.
-type EdgeAnswer struct {
+// EdgeResponse is a metadata host's answer to such a heartbeat.
+type EdgeResponse struct {
 	// Leads is false if the host does not lead, or has led for too short a time to know all frontends. Then the fields
 	// below are empty.
 	Leads bool
@@ -128,7 +128,7 @@ func (e *EdgeInfo) Fields(f *msgpack.Fields) {
 }
 
 // Fields implements msgpack.Record.
-func (a *EdgeAnswer) Fields(f *msgpack.Fields) {
+func (a *EdgeResponse) Fields(f *msgpack.Fields) {
 	later := f.Begin(3, len(a.Logouts) > 0)
 	f.Bool(&a.Leads)
 	msgpack.Number(f, &a.Frontends, EdgeMax)
@@ -169,17 +169,17 @@ type Announcer struct{ tasks *node.Tasks }
 // NewAnnouncer returns an Announcer that sends the result of info to the metadata hosts until Close. It
 // calls onAnswer with each answer of the leader. It calls onRefusal with an ErrRefused if this host must not serve,
 // because its program is too old. All three functions may be called concurrently.
-func NewAnnouncer(host node.Host, caller Caller, hosts Hosts, info func() EdgeInfo, onAnswer func(*EdgeAnswer),
+func NewAnnouncer(host node.Host, caller Caller, hosts Hosts, info func() EdgeInfo, onAnswer func(*EdgeResponse),
 	onRefusal func(error)) *Announcer {
 	a := &Announcer{host.Tasks.Group()}
 	record := func() msgpack.Record {
 		info := info()
 		return &info
 	}
-	beat(heartbeat{
+	startHeartbeats(heartbeat{
 		host: host, tasks: a.tasks, caller: caller, hosts: hosts, method: MethodAnnounce,
 		interval: EdgeInterval, info: record,
-	}, func(address string, answer *EdgeAnswer, err error) time.Duration {
+	}, func(address string, answer *EdgeResponse, err error) time.Duration {
 		var refusal *rpc.RemoteError
 		switch {
 		case errors.As(err, &refusal) && refusal.Code == rpc.CodeConflict:

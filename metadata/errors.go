@@ -96,9 +96,9 @@ func (e *LevelError) Error() string {
 // Is makes errors.Is(err, ErrUnavailable) hold.
 func (e *LevelError) Is(target error) bool { return target == ErrUnavailable }
 
-// levelIn returns the LevelError in the response of a metadata host, or nil. Released versions send the level only
-// inside the message, so levelIn parses the message.
-func levelIn(err error) *LevelError {
+// parseLevelError returns the LevelError in the response of a metadata host, or nil. Released versions send the level
+// only inside the message, so parseLevelError parses the message.
+func parseLevelError(err error) *LevelError {
 	var refusal *rpc.RemoteError
 	if !errors.As(err, &refusal) || refusal.Code != rpc.CodeUnavailable {
 		return nil

@@ -31,43 +31,43 @@ type HeartbeatInfo struct {
 	Vitals   hoststatus.Vitals
 }
 
-// Standing is the metadata service's decision about the registration of a backend host.
-type Standing uint8
+// RegistrationState is the metadata service's decision about the registration of a backend host.
+type RegistrationState uint8
 
 const (
-	// StandingPending means that the metadata service has not decided yet. The metadata hosts may have no leader, the
+	// RegistrationPending means that the metadata service has not decided yet. The metadata hosts may have no leader, the
 	// registration or the replacement of a data folder may be under way, or this metadata host may not be up to date.
-	StandingPending Standing = 1
-	// StandingAccepted means that the host is registered.
-	StandingAccepted Standing = 2
-	// StandingRefused means that the host's id is registered with another data folder. The host must not serve.
-	StandingRefused Standing = 3
-	// StandingOutdated means that the data folder lacks data that the host's latest process stored. Neither this
+	RegistrationPending RegistrationState = 1
+	// RegistrationAccepted means that the host is registered.
+	RegistrationAccepted RegistrationState = 2
+	// RegistrationRefused means that the host's id is registered with another data folder. The host must not serve.
+	RegistrationRefused RegistrationState = 3
+	// RegistrationOutdated means that the data folder lacks data that the host's latest process stored. Neither this
 	// process nor a later one may serve with this folder.
-	StandingOutdated Standing = 4
+	RegistrationOutdated RegistrationState = 4
 )
 
-const standingMax = StandingOutdated
+const registrationStateMax = RegistrationOutdated
 
 // String returns the name of the state.
-func (s Standing) String() string {
+func (s RegistrationState) String() string {
 	switch s {
-	case StandingPending:
+	case RegistrationPending:
 		return "pending"
-	case StandingAccepted:
+	case RegistrationAccepted:
 		return "accepted"
-	case StandingRefused:
+	case RegistrationRefused:
 		return "refused"
-	case StandingOutdated:
+	case RegistrationOutdated:
 		return "outdated"
 	default:
 		return fmt.Sprintf("standing %d", uint8(s))
 	}
 }
 
-// HeartbeatAnswer is a metadata host's answer to a heartbeat.
-type HeartbeatAnswer struct {
-	Standing Standing
+// HeartbeatResponse is a metadata host's answer to a heartbeat.
+type HeartbeatResponse struct {
+	Registration RegistrationState
 	// Message explains a refusal to people. Otherwise it is "".
 	Message  string
 	Topology Topology
@@ -87,15 +87,15 @@ func (h *HeartbeatInfo) Fields(f *msgpack.Fields) {
 	f.Int(&h.PID)
 	f.Int64(&h.StartedMs)
 	f.Bool(&h.Accepted)
-	msgpack.List(f, &h.Groups, catalog.SlotsMax, group)
+	msgpack.List(f, &h.Groups, catalog.SlotsMax, replicaStatusFields)
 	f.Record(&h.Problems)
 	f.Record(&h.Vitals)
 }
 
 // Fields implements msgpack.Record.
-func (a *HeartbeatAnswer) Fields(f *msgpack.Fields) {
+func (a *HeartbeatResponse) Fields(f *msgpack.Fields) {
 	f.Begin(3)
-	msgpack.Number(f, &a.Standing, uint64(standingMax))
+	msgpack.Number(f, &a.Registration, uint64(registrationStateMax))
 	f.Cut(&a.Message, messageBytesMax)
 	f.Record(&a.Topology)
 }
@@ -103,8 +103,8 @@ func (a *HeartbeatAnswer) Fields(f *msgpack.Fields) {
 // memberNameMax is a host's id with the longest number of a replica behind it.
 const memberNameMax = catalog.HostIDBytesMax + len("#4294967295")
 
-// group encodes or decodes the status of a replica.
-func group(f *msgpack.Fields, s *replicas.Status) {
+// replicaStatusFields encodes or decodes the status of a replica.
+func replicaStatusFields(f *msgpack.Fields, s *replicas.Status) {
 	digested := s.Digest.Index != 0
 	later := f.Begin(14, digested, digested)
 	msgpack.Number(f, &s.Group, math.MaxUint32)

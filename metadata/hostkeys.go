@@ -47,13 +47,13 @@ func (c *Client) changeHosts(ctx context.Context, what string, kind catalog.Kind
 // Known returns whose keys the cluster accepts, or nil if that has not changed since a version. Each call asks another
 // metadata host, so one that is cut off from the others does not keep the caller from the truth. Error: ErrUnavailable.
 func (c *Client) Known(ctx context.Context, after uint64) (*secure.Known, error) {
-	body, err := c.askAny(ctx, MethodKnownKeys, msgpack.Encode(&ChangesRequest{After: after}))
+	body, err := c.callAny(ctx, MethodKnownKeys, msgpack.Encode(&ChangesRequest{After: after}))
 	if err != nil || len(body) == 0 {
 		return nil, err
 	}
 	known := new(secure.Known)
 	if err := msgpack.Decode(body, known); err != nil {
-		return nil, c.unreadable(MethodKnownKeys, err)
+		return nil, c.decodeError(MethodKnownKeys, err)
 	}
 	return known, nil
 }
@@ -81,7 +81,7 @@ const withFormer = "former"
 
 // HostKeys returns all keys of hosts and operators, and the open invitations. Error: ErrUnavailable.
 func (c *Client) HostKeys(ctx context.Context) (*HostKeys, error) {
-	keys, err := askFor[HostKeys](ctx, c, MethodListHosts, []byte(withFormer))
+	keys, err := callAndDecode[HostKeys](ctx, c, MethodListHosts, []byte(withFormer))
 	if err != nil {
 		return nil, fmt.Errorf("list the keys of hosts: %w", err)
 	}

@@ -42,14 +42,15 @@ func (c *Client) changeIdentity(ctx context.Context, verb string, command *catal
 // before. Error: ErrUnavailable.
 func (c *Client) IdentityChanges(ctx context.Context,
 	after uint64) (changed []*catalog.Identity, more bool, err error) {
-	answer, err := askFor[ChangesAnswer](ctx, c, MethodIdentityChanges, msgpack.Encode(&ChangesRequest{After: after}))
+	answer, err := callAndDecode[ChangesResponse](ctx, c, MethodIdentityChanges,
+		msgpack.Encode(&ChangesRequest{After: after}))
 	if err != nil {
 		return nil, false, fmt.Errorf("get the changes of identities: %w", err)
 	}
 	return answer.Changed, answer.More, nil
 }
 
-// ChangesMax is the largest number of records in one ChangesAnswer. With records of catalog.IdentityBytesMax it fits
+// ChangesMax is the largest number of records in one ChangesResponse. With records of catalog.IdentityBytesMax it fits
 // a frame.
 const ChangesMax = 512
 
@@ -62,14 +63,14 @@ func (c *ChangesRequest) Fields(f *msgpack.Fields) {
 	f.Uint64(&c.After)
 }
 
-// ChangesAnswer holds records in the order of their versions, and whether there are more.
-type ChangesAnswer struct {
+// ChangesResponse holds records in the order of their versions, and whether there are more.
+type ChangesResponse struct {
 	Changed []*catalog.Identity
 	More    bool
 }
 
 // Fields implements msgpack.Record.
-func (c *ChangesAnswer) Fields(f *msgpack.Fields) {
+func (c *ChangesResponse) Fields(f *msgpack.Fields) {
 	f.Begin(2)
 	msgpack.Pointers(f, &c.Changed, ChangesMax)
 	f.Bool(&c.More)

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// MembersLeast is the smallest number of metadata hosts that tolerates a failure.
-	MembersLeast = 3
+	// MembersMin is the smallest number of metadata hosts that tolerates a failure.
+	MembersMin = 3
 	// followsWithin is the maximum time since the last response of an up-to-date follower.
 	followsWithin = 5 * time.Second
 	// servesWithin is the maximum age of the last heartbeat of a serving frontend.
@@ -20,11 +20,11 @@ const (
 	followsLag = 250
 )
 
-// WithoutMajority returns the name of a raft group of metadata hosts or cell managers that would lose its quorum
+// GroupLosingQuorum returns the name of a raft group of metadata hosts or cell managers that would lose its quorum
 // without the host id, or "". It relies on the leaders' reports.
-func (s *Status) WithoutMajority(id string) string {
-	for _, group := range s.managing() {
-		if leader := leaderOf(group); leader != nil && needs(group, leader, id) {
+func (s *Status) GroupLosingQuorum(id string) string {
+	for _, group := range s.controlPlaneGroups() {
+		if leader := leaderOf(group); leader != nil && losesQuorumWithout(group, leader, id) {
 			return leader.Name
 		}
 	}
@@ -47,10 +47,10 @@ func (s *Status) LastFrontend(id string) bool {
 	return last
 }
 
-// MayStop returns why stopping the host id now would make a raft group unavailable, or "" if stopping is safe. Stopping
-// is safe if every group in which the host votes has a leader and an up-to-date majority without the host.
-func (s *Status) MayStop(id string) (obstacle string) {
-	groups := s.managing()
+// StopObstacle returns why stopping the host id now would make a raft group unavailable, or "" if stopping is safe.
+// Stopping is safe if every group in which the host votes has a leader and an up-to-date majority without the host.
+func (s *Status) StopObstacle(id string) (obstacle string) {
+	groups := s.controlPlaneGroups()
 	for i := range s.Slots {
 		slot := &s.Slots[i]
 		var group []replicas.Status
@@ -70,15 +70,15 @@ func (s *Status) MayStop(id string) (obstacle string) {
 		switch {
 		case leader == nil && slices.ContainsFunc(group, func(r replicas.Status) bool { return votes(&r, id) }):
 			return group[0].Name + " has no leader"
-		case leader != nil && needs(group, leader, id):
+		case leader != nil && losesQuorumWithout(group, leader, id):
 			return leader.Name + " would stop without it: too few others follow their leader closely"
 		}
 	}
 	return ""
 }
 
-// managing returns what the metadata hosts and the managers of cells report of each of their groups.
-func (s *Status) managing() [][]replicas.Status {
+// controlPlaneGroups returns what the metadata hosts and the managers of cells report of each of their groups.
+func (s *Status) controlPlaneGroups() [][]replicas.Status {
 	groups := groupsOf(s.Members)
 	for i := range s.Cells {
 		groups = append(groups, groupsOf(s.Cells[i].Members)...)
@@ -139,8 +139,9 @@ func votes(r *replicas.Status, id string) bool {
 	return slices.ContainsFunc(r.Configuration.Voters, func(v replicas.MemberName) bool { return v.HostID() == id })
 }
 
-// needs reports whether a group would lose its quorum without the host id. Rejoining replicas do not count.
-func needs(group []replicas.Status, leader *replicas.Status, id string) bool {
+// losesQuorumWithout reports whether a group would lose its quorum without the host id. Rejoining replicas do not
+// count.
+func losesQuorumWithout(group []replicas.Status, leader *replicas.Status, id string) bool {
 	if !votes(leader, id) {
 		return false
 	}

@@ -14,47 +14,47 @@ const (
 	MethodChange rpc.Method = 20
 	// MethodGetQueue carries a QueueKey and answers a catalog.Result. Leader only.
 	MethodGetQueue rpc.Method = 21
-	// MethodListQueues carries a ListRequest and answers a ListAnswer. Leader only.
+	// MethodListQueues carries a ListRequest and answers a ListResponse. Leader only.
 	MethodListQueues rpc.Method = 22
-	// MethodHeartbeat carries a HeartbeatInfo and answers a HeartbeatAnswer. Any host.
+	// MethodHeartbeat carries a HeartbeatInfo and answers a HeartbeatResponse. Any host.
 	MethodHeartbeat rpc.Method = 23
 	// MethodTopology answers a Topology. With an empty body any host does, as far as it knows. With another body only the
 	// leader does, after a read barrier.
 	MethodTopology rpc.Method = 24
 	// MethodStatus carries nothing and answers a Status. Any host, and each describes what it sees itself.
 	MethodStatus rpc.Method = 25
-	// MethodListSources carries a SourcesRequest and answers a ListAnswer. Leader only.
+	// MethodListSources carries a SourcesRequest and answers a ListResponse. Leader only.
 	MethodListSources rpc.Method = 26
-	// MethodListPushed carries the QueueKey after which the list begins, and answers a PushedAnswer. Leader only.
+	// MethodListPushed carries the QueueKey after which the list begins, and answers a PushedResponse. Leader only.
 	MethodListPushed rpc.Method = 37
-	// MethodWhereabouts carries a WhereaboutsRequest and answers a Whereabouts. Leader only.
-	MethodWhereabouts rpc.Method = 38
-	// MethodReport carries a CellReport and answers a CellAnswer. Any host.
+	// MethodLocateQueue carries a LocateQueueRequest and answers a QueueLocation. Leader only.
+	MethodLocateQueue rpc.Method = 38
+	// MethodReport carries a CellReport and answers a CellResponse. Any host.
 	MethodReport rpc.Method = 39
 	// MethodRouted carries a Routed request and answers what its method answers. Leader of the shard only.
 	MethodRouted rpc.Method = 40
 	// MethodShards carries ShardReports and answers nothing. Any host.
 	MethodShards rpc.Method = 41
-	// MethodRecords carries a RecordsRequest, and answers a RecordsAnswer. Leader only.
+	// MethodRecords carries a RecordsRequest, and answers a RecordsResponse. Leader only.
 	MethodRecords rpc.Method = 42
-	// MethodListDeleted carries a ListRequest and answers a DeletedAnswer. Leader only.
+	// MethodListDeleted carries a ListRequest and answers a DeletedResponse. Leader only.
 	MethodListDeleted rpc.Method = 27
-	// MethodIdentityChanges carries a ChangesRequest and answers a ChangesAnswer. Leader only.
+	// MethodIdentityChanges carries a ChangesRequest and answers a ChangesResponse. Leader only.
 	MethodIdentityChanges rpc.Method = 28
-	// MethodAnnounce carries a EdgeInfo and answers a EdgeAnswer. Any host.
+	// MethodAnnounce carries a EdgeInfo and answers a EdgeResponse. Any host.
 	MethodAnnounce rpc.Method = 31
-	// MethodEvents carries an EventsRequest and answers an EventsAnswer. Leader only.
+	// MethodEvents carries an EventsRequest and answers an EventsResponse. Leader only.
 	MethodEvents rpc.Method = 34
-	// MethodDataKeys carries a DataKeysRequest and answers a DataKeysAnswer. Leader only.
+	// MethodDataKeys carries a DataKeysRequest and answers a DataKeysResponse. Leader only.
 	MethodDataKeys rpc.Method = 36
 	// MethodKnownKeys carries a ChangesRequest and answers a secure.Known, or nothing if there is nothing newer. Any host.
 	MethodKnownKeys rpc.Method = 113
 	// MethodListHosts carries nothing and answers a HostKeys. Leader only.
 	MethodListHosts rpc.Method = 114
-	// MethodGiveUp carries a GiveUpRequest and answers a GiveUpAnswer, both in JSON. Leader only.
+	// MethodGiveUp carries a GiveUpRequest and answers a GiveUpResponse, both in JSON. Leader only.
 	MethodGiveUp rpc.Method = 115
 	// MethodSubscriptions carries the record of a topic's subscription after which a list begins
-	// (catalog.SubscriptionRecord), and answers a RecordsAnswer. Leader only.
+	// (catalog.SubscriptionRecord), and answers a RecordsResponse. Leader only.
 	MethodSubscriptions rpc.Method = 43
 	// MethodBackups carries nothing and answers a catalog.Backups. Leader only.
 	MethodBackups rpc.Method = 44
@@ -140,14 +140,14 @@ func (l *SourcesRequest) Fields(f *msgpack.Fields) {
 	msgpack.Number(f, &l.Limit, ListLimitMax)
 }
 
-// ListAnswer holds names in order, and whether there are more.
-type ListAnswer struct {
+// ListResponse holds names in order, and whether there are more.
+type ListResponse struct {
 	Names []string
 	More  bool
 }
 
 // Fields implements msgpack.Record.
-func (l *ListAnswer) Fields(f *msgpack.Fields) {
+func (l *ListResponse) Fields(f *msgpack.Fields) {
 	f.Begin(2)
 	msgpack.Strings(f, &l.Names, ListLimitMax, catalog.NameBytesMax)
 	f.Bool(&l.More)

@@ -8,8 +8,8 @@ import (
 	"chasqui/node/msgpack"
 )
 
-// Whereabouts is the catalog's placement of a queue at one version.
-type Whereabouts struct {
+// QueueLocation is the catalog's placement of a queue at one version.
+type QueueLocation struct {
 	// Queue is the queue's record. If the queue is deleted and can be restored, the record has RestoreMs. It is nil if the
 	// queue never comes back.
 	Queue *catalog.Queue
@@ -19,16 +19,16 @@ type Whereabouts struct {
 	AsOf uint64
 }
 
-// WhereaboutsRequest names a queue by its id. Without its names the answer has no record.
-type WhereaboutsRequest struct {
+// LocateQueueRequest names a queue by its id. Without its names the answer has no record.
+type LocateQueueRequest struct {
 	QueueKey
 	ID uint64
 }
 
-// Whereabouts returns where a queue is, also if it is deleted. The read is linearizable. Error: ErrUnavailable.
-func (c *Client) Whereabouts(ctx context.Context, account, name string, id uint64) (*Whereabouts, error) {
-	request := WhereaboutsRequest{QueueKey{Account: account, Name: name}, id}
-	found, err := askFor[Whereabouts](ctx, c, MethodWhereabouts, msgpack.Encode(&request))
+// LocateQueue returns where a queue is, also if it is deleted. The read is linearizable. Error: ErrUnavailable.
+func (c *Client) LocateQueue(ctx context.Context, account, name string, id uint64) (*QueueLocation, error) {
+	request := LocateQueueRequest{QueueKey{Account: account, Name: name}, id}
+	found, err := callAndDecode[QueueLocation](ctx, c, MethodLocateQueue, msgpack.Encode(&request))
 	if err != nil {
 		return nil, fmt.Errorf("look for queue %d: %w", id, err)
 	}
@@ -52,14 +52,14 @@ func (c *Client) Grow(ctx context.Context, account, name string, partition, slot
 }
 
 // Fields implements msgpack.Record.
-func (q *WhereaboutsRequest) Fields(f *msgpack.Fields) {
+func (q *LocateQueueRequest) Fields(f *msgpack.Fields) {
 	f.Begin(2)
 	f.Record(&q.QueueKey)
 	f.Uint64(&q.ID)
 }
 
 // Fields implements msgpack.Record.
-func (w *Whereabouts) Fields(f *msgpack.Fields) {
+func (w *QueueLocation) Fields(f *msgpack.Fields) {
 	f.Begin(3)
 	msgpack.Optional(f, &w.Queue)
 	f.Bool(&w.Migrates)

@@ -8,7 +8,7 @@ import (
 	"chasqui/node/msgpack"
 )
 
-// RecordsMax is the largest number of records in one RecordsAnswer.
+// RecordsMax is the largest number of records in one RecordsResponse.
 const RecordsMax = 100
 
 // RecordsRequest names the queue after which a list begins, and the shard whose queues are wanted. That is 0 if there
@@ -22,7 +22,7 @@ type RecordsRequest struct {
 // key on, and whether there are more. The read is linearizable. Error: ErrUnavailable.
 func (c *Client) Records(ctx context.Context, shard int,
 	after QueueKey) (queues []*catalog.Queue, more bool, err error) {
-	answer, err := askFor[RecordsAnswer](
+	answer, err := callAndDecode[RecordsResponse](
 		ctx, c, MethodRecords, msgpack.Encode(&RecordsRequest{After: after, Shard: shard}),
 	)
 	if err != nil {
@@ -35,7 +35,7 @@ func (c *Client) Records(ctx context.Context, shard int,
 func (c *Client) Subscriptions(ctx context.Context, account, topic string) (all []*catalog.Queue, err error) {
 	after := QueueKey{Account: account, Name: catalog.SubscriptionRecord(topic, "")}
 	for {
-		answer, err := askFor[RecordsAnswer](ctx, c, MethodSubscriptions, msgpack.Encode(&after))
+		answer, err := callAndDecode[RecordsResponse](ctx, c, MethodSubscriptions, msgpack.Encode(&after))
 		if err != nil {
 			return nil, fmt.Errorf("list the subscriptions of topic %s: %w", topic, err)
 		}
@@ -57,20 +57,20 @@ func (q *RecordsRequest) Fields(f *msgpack.Fields) {
 	}
 }
 
-// RecordsAnswer holds records of queues, and whether there are more.
-type RecordsAnswer struct {
+// RecordsResponse holds records of queues, and whether there are more.
+type RecordsResponse struct {
 	Queues []*catalog.Queue
 	More   bool
 }
 
 // Fields implements msgpack.Record.
-func (a *RecordsAnswer) Fields(f *msgpack.Fields) {
+func (a *RecordsResponse) Fields(f *msgpack.Fields) {
 	f.Begin(2)
 	msgpack.Pointers(f, &a.Queues, RecordsMax)
 	f.Bool(&a.More)
 }
 
-// PushedMax is the largest number of queues in one PushedAnswer.
+// PushedMax is the largest number of queues in one PushedResponse.
 const PushedMax = 1000
 
 // ListPushed returns the queues of all accounts whose messages are pushed, or fetched from a source. They are as the
@@ -79,7 +79,7 @@ func (c *Client) ListPushed(ctx context.Context) ([]QueueKey, error) {
 	var all []QueueKey
 	var after QueueKey
 	for {
-		answer, err := askFor[PushedAnswer](ctx, c, MethodListPushed, msgpack.Encode(&after))
+		answer, err := callAndDecode[PushedResponse](ctx, c, MethodListPushed, msgpack.Encode(&after))
 		if err != nil {
 			return nil, fmt.Errorf("list the queues that push: %w", err)
 		}
@@ -91,14 +91,14 @@ func (c *Client) ListPushed(ctx context.Context) ([]QueueKey, error) {
 	}
 }
 
-// PushedAnswer holds queues in order, and whether there are more.
-type PushedAnswer struct {
+// PushedResponse holds queues in order, and whether there are more.
+type PushedResponse struct {
 	Queues []QueueKey
 	More   bool
 }
 
 // Fields implements msgpack.Record.
-func (p *PushedAnswer) Fields(f *msgpack.Fields) {
+func (p *PushedResponse) Fields(f *msgpack.Fields) {
 	f.Begin(2)
 	msgpack.Records(f, &p.Queues, PushedMax)
 	f.Bool(&p.More)

@@ -65,15 +65,15 @@ func (r *Registrar) Run(ctx context.Context) error {
 		info.Accepted = r.Accepted()
 		return &info
 	}
-	beat(heartbeat{
+	startHeartbeats(heartbeat{
 		host: r.host, tasks: tasks, caller: r.caller, hosts: r.hosts, method: MethodHeartbeat,
 		interval: HeartbeatInterval, info: info,
-	}, func(address string, answer *HeartbeatAnswer, err error) time.Duration {
+	}, func(address string, answer *HeartbeatResponse, err error) time.Duration {
 		switch {
 		case err != nil:
-		case !r.take(address, answer):
+		case !r.handleResponse(address, answer):
 			cancel()
-		case answer.Standing == StandingPending:
+		case answer.Registration == RegistrationPending:
 			return pendingInterval // the host waits for its registration, which takes only a moment
 		}
 		return 0
@@ -88,21 +88,21 @@ func (r *Registrar) Run(ctx context.Context) error {
 	return r.refused
 }
 
-// take processes a response. It returns false if the host is refused.
-func (r *Registrar) take(address string, answer *HeartbeatAnswer) bool {
+// handleResponse processes a response. It returns false if the host is refused.
+func (r *Registrar) handleResponse(address string, answer *HeartbeatResponse) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.refused != nil { // a refusal is final, whatever other metadata hosts respond
 		return false
 	}
-	switch answer.Standing {
-	case StandingRefused:
+	switch answer.Registration {
+	case RegistrationRefused:
 		r.refused = fmt.Errorf("%w: %s: %s", ErrRefused, address, answer.Message)
 		return false
-	case StandingOutdated:
+	case RegistrationOutdated:
 		r.refused = fmt.Errorf("%w: %s: %s", ErrOutdated, address, answer.Message)
 		return false
-	case StandingAccepted:
+	case RegistrationAccepted:
 		if !r.accepted {
 			r.accepted = true
 			r.host.Log.Info("the metadata service has accepted this host", "address", address)

@@ -12,10 +12,10 @@ import (
 func TestARefusedHostGetsNoSlots(t *testing.T) {
 	host := nodetest.RealHost(t)
 	r := NewRegistrar(host, nil, nil, nil, func(Topology) { t.Error("it gets slots") }, func(*Topology) {})
-	require.False(t, r.take("a", &HeartbeatAnswer{Standing: StandingRefused}))
-	accepted := &HeartbeatAnswer{
-		Standing: StandingAccepted, Topology: Topology{Version: 1, Slots: make([]SlotAssignment, 1)},
+	require.False(t, r.handleResponse("a", &HeartbeatResponse{Registration: RegistrationRefused}))
+	accepted := &HeartbeatResponse{
+		Registration: RegistrationAccepted, Topology: Topology{Version: 1, Slots: make([]SlotAssignment, 1)},
 	}
-	require.False(t, r.take("b", accepted))
+	require.False(t, r.handleResponse("b", accepted))
 	require.False(t, r.Accepted())
 }

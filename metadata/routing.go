@@ -42,8 +42,8 @@ func Route(ring *catalog.Ring, method rpc.Method, body []byte) (shard int, all b
 			return 0, false, err
 		}
 		shard = ring.Route(key.Account, key.Name)
-	case MethodWhereabouts: // backend hosts do not always know the name
-		var request WhereaboutsRequest
+	case MethodLocateQueue: // backend hosts do not always know the name
+		var request LocateQueueRequest
 		if err := msgpack.Decode(body, &request); err != nil {
 			return 0, false, err
 		}
@@ -71,9 +71,9 @@ func Route(ring *catalog.Ring, method rpc.Method, body []byte) (shard int, all b
 func Merge(method rpc.Method, request []byte, answers [][]byte) ([]byte, error) {
 	switch method {
 	case MethodListPushed:
-		return merge(answers, PushedMax, func(all, a *PushedAnswer) {
+		return merge(answers, PushedMax, func(all, a *PushedResponse) {
 			all.Queues, all.More = append(all.Queues, a.Queues...), all.More || a.More
-		}, func(all *PushedAnswer, limit int) {
+		}, func(all *PushedResponse, limit int) {
 			slices.SortFunc(all.Queues, func(a, b QueueKey) int {
 				return cmp.Or(strings.Compare(a.Account, b.Account), strings.Compare(a.Name, b.Name))
 			})
@@ -84,8 +84,8 @@ func Merge(method rpc.Method, request []byte, answers [][]byte) ([]byte, error) 
 		if err != nil {
 			return nil, err
 		}
-		return merge(answers, limit, func(all, a *DeletedAnswer) { *all = append(*all, *a...) },
-			func(all *DeletedAnswer, limit int) {
+		return merge(answers, limit, func(all, a *DeletedResponse) { *all = append(*all, *a...) },
+			func(all *DeletedResponse, limit int) {
 				slices.SortFunc(*all, func(a, b DeletedQueue) int {
 					return cmp.Or(strings.Compare(a.Name, b.Name), a.Deleted.Compare(b.Deleted), cmp.Compare(a.ID, b.ID))
 				})
@@ -96,9 +96,9 @@ func Merge(method rpc.Method, request []byte, answers [][]byte) ([]byte, error) 
 		if err != nil {
 			return nil, err
 		}
-		return merge(answers, limit, func(all, a *ListAnswer) {
+		return merge(answers, limit, func(all, a *ListResponse) {
 			all.Names, all.More = append(all.Names, a.Names...), all.More || a.More
-		}, func(all *ListAnswer, limit int) {
+		}, func(all *ListResponse, limit int) {
 			slices.Sort(all.Names)
 			all.More, all.Names = all.More || len(all.Names) > limit, all.Names[:min(limit, len(all.Names))]
 		})
@@ -165,8 +165,8 @@ type routes struct {
 	groups []*leader.Group // by shard; nil for the root, and for shards whose hosts the client cannot reach
 }
 
-// LearnRing sets the ring by which the client routes requests. Fetching a topology also sets the ring.
-func (c *Client) LearnRing(ring *catalog.Ring) {
+// SetRing sets the ring by which the client routes requests. Fetching a topology also sets the ring.
+func (c *Client) SetRing(ring *catalog.Ring) {
 	known := c.routes.Load()
 	if ring == nil || known != nil && known.ring.Equal(ring) {
 		return
@@ -180,38 +180,39 @@ func (c *Client) LearnRing(ring *catalog.Ring) {
 		// Metadata hosts may know one another under addresses that clients cannot reach. The leader could be behind any of
 		// them.
 		if !slices.ContainsFunc(addresses, func(address string) bool { return !slices.Contains(c.hosts(), address) }) {
-			next.groups[i+1] = c.newGroup(inTurn(At(addresses...), 0))
+			next.groups[i+1] = c.newGroup(roundRobin(At(addresses...), 0))
 		}
 	}
 	c.routes.Store(next)
 }
 
-// askLeader sends a request to the responsible leader, and retries until it gets a response or ctx ends. The request
+// callLeader sends a request to the responsible leader, and retries until it gets a response or ctx ends. The request
 // may arrive more than once, so it must be a read or have a request ID.
-func (c *Client) askLeader(ctx context.Context, method rpc.Method, body []byte) ([]byte, error) {
+func (c *Client) callLeader(ctx context.Context, method rpc.Method, body []byte) ([]byte, error) {
 	known := c.routes.Load()
 	if known == nil {
-		return c.ask(ctx, c.group, method, body, changes(method))
+		return c.callGroup(ctx, c.group, method, body, changes(method))
 	}
 	if len(known.ring.Buckets) == 0 {
-		return c.ask(ctx, c.anyone, method, body, changes(method))
+		return c.callGroup(ctx, c.anyHost, method, body, changes(method))
 	}
 	shard, all, err := Route(known.ring, method, body)
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("%w: %w", ErrInvalidRequest, err)
 	case all || shard > 0 && known.groups[shard] == nil:
-		return c.ask(ctx, c.anyone, method, body, changes(method))
+		return c.callGroup(ctx, c.anyHost, method, body, changes(method))
 	case shard == 0:
-		return c.ask(ctx, c.group, method, body, changes(method))
+		return c.callGroup(ctx, c.group, method, body, changes(method))
 	}
-	return c.ask(ctx, known.groups[shard], MethodRouted, msgpack.Encode(&Routed{Shard: shard, Method: method, Body: body}),
+	return c.callGroup(ctx, known.groups[shard], MethodRouted,
+		msgpack.Encode(&Routed{Shard: shard, Method: method, Body: body}),
 		changes(method))
 }
 
-// PassOn sends a request to the leader of its shard, on behalf of a client of this metadata host. Errors:
+// Forward sends a request to the leader of its shard, on behalf of a client of this metadata host. Errors:
 // ErrInvalidRequest, ErrUnavailable, ErrUnknownOutcome.
-func (c *Client) PassOn(ctx context.Context, r *Routed) ([]byte, error) {
+func (c *Client) Forward(ctx context.Context, r *Routed) ([]byte, error) {
 	group := c.group
 	if known := c.routes.Load(); r.Shard > 0 {
 		if known == nil || r.Shard >= len(known.groups) || known.groups[r.Shard] == nil {
@@ -219,5 +220,5 @@ func (c *Client) PassOn(ctx context.Context, r *Routed) ([]byte, error) {
 		}
 		group = known.groups[r.Shard]
 	}
-	return c.ask(ctx, group, MethodRouted, msgpack.Encode(r), changes(r.Method))
+	return c.callGroup(ctx, group, MethodRouted, msgpack.Encode(r), changes(r.Method))
 }

@@ -29,7 +29,7 @@ type ShardReports struct {
 // Fields implements msgpack.Record.
 func (s *ShardReport) Fields(f *msgpack.Fields) {
 	f.Begin(5)
-	group(f, &s.Group)
+	replicaStatusFields(f, &s.Group)
 	f.Uint64(&s.Latest)
 	f.Int(&s.Queues)
 	msgpack.List(f, &s.Partitions, catalog.SlotsMax, (*msgpack.Fields).Int)

@@ -67,9 +67,9 @@ type BackendStatus struct {
 	StartedMs int64
 	// AgeMs is the time since the host's last heartbeat in milliseconds, or -1 if there was none. Alive is false if
 	// that time is longer than server.DeadAfter.
-	AgeMs    int64
-	Alive    bool
-	Standing Standing
+	AgeMs        int64
+	Alive        bool
+	Registration RegistrationState
 	// Message says why a host is refused.
 	Message string
 	// State is what an operator has decided about the host. Obstacle says why a drained host may not be stopped yet, or
@@ -165,10 +165,10 @@ func (m *MemberStatus) Fields(f *msgpack.Fields) {
 	f.Bool(&m.Reachable)
 	f.String(&m.Error, messageBytesMax)
 	f.Int64(&m.StartedMs)
-	group(f, &m.Group)
+	replicaStatusFields(f, &m.Group)
 	f.Record(&m.Vitals)
 	if later > 0 {
-		msgpack.List(f, &m.Shards, catalog.ShardsMax, group)
+		msgpack.List(f, &m.Shards, catalog.ShardsMax, replicaStatusFields)
 	}
 }
 
@@ -180,7 +180,7 @@ func (b *BackendStatus) Fields(f *msgpack.Fields) {
 	f.Int64(&b.StartedMs)
 	f.Int64(&b.AgeMs)
 	f.Bool(&b.Alive)
-	msgpack.Number(f, &b.Standing, uint64(standingMax))
+	msgpack.Number(f, &b.Registration, uint64(registrationStateMax))
 	f.String(&b.Message, messageBytesMax)
 	msgpack.Number(f, &b.State, uint64(catalog.Removed))
 	f.String(&b.Obstacle, messageBytesMax)
@@ -201,7 +201,7 @@ func (s *SlotStatus) Fields(f *msgpack.Fields) {
 		f.Begin(4)
 		f.String(&replica.HostID, catalog.HostIDBytesMax)
 		f.Bool(&replica.Heard)
-		group(f, &replica.Group)
+		replicaStatusFields(f, &replica.Group)
 		f.Uint64(&replica.Lag)
 	})
 }

@@ -22,16 +22,16 @@ func TestTheLastMetadataHostsMustNotStop(t *testing.T) {
 	}
 	status := &Status{Members: []MemberStatus{{ID: "a", Reachable: true, Group: leader}}}
 	for _, id := range []string{"a", "b", "d"} {
-		require.Empty(t, status.WithoutMajority(id))
+		require.Empty(t, status.GroupLosingQuorum(id))
 	}
 	leader.Followers[1].AgeMs = followsWithin.Milliseconds()
-	require.Equal(t, "catalog", status.WithoutMajority("a"))
-	require.Equal(t, "catalog", status.WithoutMajority("b"))
-	require.Empty(t, status.WithoutMajority("c"))
-	require.Empty(t, status.WithoutMajority("d"))
+	require.Equal(t, "catalog", status.GroupLosingQuorum("a"))
+	require.Equal(t, "catalog", status.GroupLosingQuorum("b"))
+	require.Empty(t, status.GroupLosingQuorum("c"))
+	require.Empty(t, status.GroupLosingQuorum("d"))
 	leader.Name = "cell-2"
 	ofCell := Status{Cells: []CellStatus{{Members: []MemberStatus{{ID: "a", Reachable: true, Group: leader}}}}}
-	require.Equal(t, "cell-2", ofCell.WithoutMajority("b"))
+	require.Equal(t, "cell-2", ofCell.GroupLosingQuorum("b"))
 }
 
 // statuses are those of metadata hosts by their addresses.
@@ -118,7 +118,7 @@ func TestWhoMayStop(t *testing.T) {
 	} {
 		may := ""
 		for _, id := range []string{"a", "b", "c", "d"} {
-			if test.status.MayStop(id) == "" {
+			if test.status.StopObstacle(id) == "" {
 				may += id
 			}
 		}

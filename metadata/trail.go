@@ -43,7 +43,7 @@ func (c *Client) Events(ctx context.Context, account string, after EventCursor) 
 			next = append(next, 0)
 		}
 		request := &EventsRequest{Account: account, After: next[shard], Shard: shard}
-		answer, err := askFor[EventsAnswer](ctx, c, MethodEvents, msgpack.Encode(request))
+		answer, err := callAndDecode[EventsResponse](ctx, c, MethodEvents, msgpack.Encode(request))
 		if err != nil {
 			return nil, nil, fmt.Errorf("get the events of account %s: %w", account, err)
 		}
@@ -56,7 +56,7 @@ func (c *Client) Events(ctx context.Context, account string, after EventCursor) 
 	return events, next, nil
 }
 
-// EventsPage is the largest number of events in one EventsAnswer.
+// EventsPage is the largest number of events in one EventsResponse.
 const EventsPage = 500
 
 // EventsRequest asks for the events of an account with numbers above After, in the root or in a shard.
@@ -76,8 +76,8 @@ func (r *EventsRequest) Fields(f *msgpack.Fields) {
 	}
 }
 
-// EventsAnswer holds events in order, and whether there are more.
-type EventsAnswer struct {
+// EventsResponse holds events in order, and whether there are more.
+type EventsResponse struct {
 	Events []*catalog.Event
 	More   bool
 	// Shards is how many shards have further events.
@@ -85,7 +85,7 @@ type EventsAnswer struct {
 }
 
 // Fields implements msgpack.Record.
-func (a *EventsAnswer) Fields(f *msgpack.Fields) {
+func (a *EventsResponse) Fields(f *msgpack.Fields) {
 	later := f.Begin(2, a.Shards > 0)
 	msgpack.Pointers(f, &a.Events, EventsPage)
 	f.Bool(&a.More)

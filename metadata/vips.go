@@ -60,8 +60,8 @@ func HandleVIPs(server *rpc.Server, latest func() *catalog.VIPs) {
 	})
 }
 
-// AskForVIPs asks the balancer at address for the list of virtual IPs.
-func AskForVIPs(ctx context.Context, caller Caller, address string) (*catalog.VIPs, error) {
+// FetchVIPs asks the balancer at address for the list of virtual IPs.
+func FetchVIPs(ctx context.Context, caller Caller, address string) (*catalog.VIPs, error) {
 	body, err := caller.Call(ctx, address, MethodVIPs, nil)
 	if err != nil {
 		return nil, err

@@ -190,7 +190,7 @@ func TestATopicThatIsMadeBetweenTwoPagesIsLeftOutWhole(t *testing.T) {
 		lost := newCluster(t, 1, 1).withRoot()
 		lost.feed("news", "orders")
 		store := lost.takeReading(func(usual func() ([]byte, error)) ([]byte, error) {
-			var page metadata.RecordsAnswer
+			var page metadata.RecordsResponse
 			answer, err := usual()
 			require.NoError(t, err)
 			require.NoError(t, msgpack.Decode(answer, &page))

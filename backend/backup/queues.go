@@ -156,7 +156,7 @@ func (r *restoring) bring(ctx context.Context, q *catalog.Queue, fault error) er
 	}
 	like.ReceiptKey = mark(like.ReceiptKey, r.backup.ID)
 	return r.persist(ctx, patience, func(ctx context.Context) error {
-		made, err := r.Catalog.BringQueue(ctx, &like)
+		made, err := r.Catalog.ImportQueue(ctx, &like)
 		if errors.Is(err, metadata.ErrQueueExists) { // an answer may have been lost, and the addresses are parked
 			made, err = r.Catalog.GetQueue(ctx, q.Account, q.Name)
 		}
@@ -217,7 +217,7 @@ func (r *restoring) open(ctx context.Context, q *catalog.Queue) error {
 				}
 				return r.Partitions.Configure(ctx, present) // so that its retention begins
 			}
-			next, err := r.Catalog.OpenQueue(ctx, present, patch)
+			next, err := r.Catalog.FinishImport(ctx, present, patch)
 			if errors.Is(err, metadata.ErrConflict) {
 				next, err = r.Catalog.GetQueue(ctx, q.Account, q.Name)
 			}

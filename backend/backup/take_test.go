@@ -74,7 +74,7 @@ func (threeSlots) Call(_ context.Context, _ string, method rpc.Method, _ []byte)
 	if method == metadata.MethodTopology {
 		return msgpack.Encode(&metadata.Topology{Slots: make([]metadata.SlotAssignment, 3)}), nil
 	}
-	return msgpack.Encode(&metadata.Whereabouts{}), nil
+	return msgpack.Encode(&metadata.QueueLocation{}), nil
 }
 func (threeSlots) SlotLeader(uint16) (string, bool) { return "", false }
 func (threeSlots) SlotMembers(uint16) []string      { return nil }

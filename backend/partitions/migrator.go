@@ -23,7 +23,7 @@ func (m *Migrator) Do(ctx context.Context, slot uint16, c *queue.Command) (*queu
 // Locate returns what the catalog says about a partition.
 func (m *Migrator) Locate(ctx context.Context, id queue.PartitionID, account,
 	name string) (backend.Location, error) {
-	found, err := m.Catalog.Whereabouts(ctx, account, name, id.Queue)
+	found, err := m.Catalog.LocateQueue(ctx, account, name, id.Queue)
 	if err != nil {
 		return backend.Location{}, err
 	}

@@ -142,7 +142,7 @@ func (c *balancerCommand) start(p *role) error {
 				Draining: b.Draining(), Holds: b.Holds(), PID: os.Getpid(), StartedMs: p.started.UnixMilli(),
 				Problems: p.host.Problems.Problems(), Vitals: vitals(),
 			}
-		}, func(*metadata.EdgeAnswer) {}, p.fail)
+		}, func(*metadata.EdgeResponse) {}, p.fail)
 		p.atStop(announcer.Close)
 	}
 	return nil

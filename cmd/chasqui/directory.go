@@ -55,7 +55,7 @@ func newDirectory(p *role, id string, given []string, own string, metadataHosts 
 		pins:  p.network,
 		reach: func(address string) balancer.Peer { return balancer.NewPeer(p.client, address) },
 		other: func(ctx context.Context, address string) (*catalog.VIPs, error) {
-			return metadata.AskForVIPs(ctx, p.client, address)
+			return metadata.FetchVIPs(ctx, p.client, address)
 		},
 	}
 	metadata.HandleVIPs(p.server, d.latest.Load)

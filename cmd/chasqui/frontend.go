@@ -230,7 +230,7 @@ func (c *frontendCommand) start(g *cli.Global, p *role, keyring *seal.Keyring) (
 			StartedMs: p.started.UnixMilli(), Problems: p.host.Problems.Problems(), Demands: limits.Demands(), Vitals: vitals(),
 			Served: served, Logouts: ended,
 		}
-	}, func(answer *metadata.EdgeAnswer) {
+	}, func(answer *metadata.EdgeResponse) {
 		limits.Take(answer)
 		logouts.Add(answer.Logouts...)
 	}, p.fail)

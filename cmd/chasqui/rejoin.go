@@ -89,7 +89,7 @@ func (p *process) latestFolder(id string, managers metadata.Hosts) int64 {
 		if err == nil {
 			for i := range status.Backends {
 				// that is the registered one
-				if b := &status.Backends[i]; b.Host.ID == id && b.Standing == metadata.StandingAccepted {
+				if b := &status.Backends[i]; b.Host.ID == id && b.Registration == metadata.RegistrationAccepted {
 					return b.Host.RejoinMs
 				}
 			}

@@ -49,7 +49,7 @@ var methods = map[rpc.Method]struct{ name, role string }{
 	metadata.MethodAnnounce:        {"metadata_announce", metadataHost},
 	metadata.MethodTopology:        {"metadata_topology", metadataHost},
 	metadata.MethodStatus:          {"metadata_status", metadataHost},
-	metadata.MethodWhereabouts:     {"metadata_whereabouts", metadataHost},
+	metadata.MethodLocateQueue:     {"metadata_whereabouts", metadataHost},
 	metadata.MethodReport:          {"metadata_report", metadataHost},
 	metadata.MethodRouted:          {"metadata_routed", metadataHost},
 	metadata.MethodShards:          {"metadata_shards", metadataHost},
@@ -136,7 +136,7 @@ var callers = map[rpc.Method][]string{
 	metadata.MethodChange:      {frontendHost, operator},
 	metadata.MethodAdminister:  {operator},
 	metadata.MethodGetQueue:    {frontendHost, backendHost, operator}, // backend hosts move messages to other queues
-	metadata.MethodWhereabouts: {backendHost, operator},
+	metadata.MethodLocateQueue: {backendHost, operator},
 	metadata.MethodListQueues:  {frontendHost, operator},
 	// who must also be allowed to call the method that it has
 	metadata.MethodRouted:          {metadataHost, frontendHost, backendHost, operator},

@@ -53,7 +53,7 @@ func (v *vip) accept(ctx context.Context, listener net.Listener) {
 			continue
 		}
 		full = false
-		b.host.Problems.NoteUse(b.places.Open(), b.connectionsMax, "connections")
+		b.host.Problems.NoteConnectionUsage(b.places.Open(), b.connectionsMax, "connections")
 		s := b.pool.open(client, place, v)
 		if !v.tasks.Go("balancer-connection", func(ctx context.Context) { b.serve(ctx, s) }) {
 			b.pool.finish(nil, s)

@@ -21,7 +21,7 @@ const (
 // refuse answers a client for which there is no connection left, and closes its connection. A client that uses TLS gets
 // no answer, because only a proxy behind this balancer has the certificate.
 func (b *Balancer) refuse(client net.Conn) {
-	b.host.Problems.NoteUse(b.connectionsMax+1, b.connectionsMax, "connections")
+	b.host.Problems.NoteConnectionUsage(b.connectionsMax+1, b.connectionsMax, "connections")
 	if b.cfg.TLS {
 		closeConn(client)
 		return

@@ -148,7 +148,7 @@ func (r *Rates) Demands() metadata.Demands {
 
 // Take notes the answer of the leader of the metadata service. A payer that is not in it gets what one that was never
 // reported gets: its limit, divided by the number of frontends.
-func (r *Rates) Take(answer *metadata.EdgeAnswer) {
+func (r *Rates) Take(answer *metadata.EdgeResponse) {
 	if r == nil {
 		return
 	}

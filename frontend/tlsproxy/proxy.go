@@ -109,11 +109,11 @@ func (p *Proxy) Serve(l net.Listener) {
 		}
 		place := p.places.Take(proxyheader.Sender(conn).Source(), func() { _ = conn.Close() })
 		if place == nil {
-			p.host.Problems.NoteUse(p.connectionsMax+1, p.connectionsMax, "connections")
+			p.host.Problems.NoteConnectionUsage(p.connectionsMax+1, p.connectionsMax, "connections")
 			_ = conn.Close()
 			continue
 		}
-		p.host.Problems.NoteUse(p.places.Open(), p.connectionsMax, "connections")
+		p.host.Problems.NoteConnectionUsage(p.places.Open(), p.connectionsMax, "connections")
 		if !p.host.Tasks.Go("tls-connection", func(ctx context.Context) { p.serve(ctx, conn, place) }) {
 			_ = conn.Close()
 			place.Leave()

@@ -23,7 +23,7 @@ func (d *Diagnosis) RestrictTo(c Customer) {
 		// A subject begins with its account, or is an ARN.
 		inAccount := strings.HasPrefix(f.Subject, c.Account+"/") || strings.Contains(f.Subject, ":"+c.Account+":")
 		switch {
-		case f.Code.FeltByClients() && (f.Subject == "" || inAccount):
+		case f.Code.FailsRequests() && (f.Subject == "" || inAccount):
 			f.failure.Cause, f.redacted = "", true
 			f.Text, f.Remedy = f.failureText(), remedyRetry
 		case !inAccount:

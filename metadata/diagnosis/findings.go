@@ -33,7 +33,7 @@ type Finding struct {
 
 	// replicaHosts are the hosts that a health.ReplicaMissing finding names. It is nil for other codes.
 	replicaHosts []string
-	// failure is set if Code.FeltByClients.
+	// failure is set if Code.FailsRequests.
 	failure health.RequestFailure
 	// redacted is true if the cause of the failure was removed for a customer.
 	redacted bool
@@ -79,10 +79,10 @@ func (d *Diagnosis) AddProblems(reporter string, problems ...health.Problem) {
 	for _, p := range problems {
 		f := Finding{Code: p.Code, Severity: p.Code.Severity(), Host: reporter, Subject: p.Subject, Text: p.Text,
 			Remedy: p.Code.Remedy(), replicaHosts: p.ReplicaHosts(), failure: p.RequestFailure()}
-		if p.Code.FeltByClients() || f.Severity == health.Notice {
+		if p.Code.FailsRequests() || f.Severity == health.Notice {
 			f.Host = "" // several frontends may report the problem
 		}
-		if p.Code.ByOthers() {
+		if p.Code.BelongsToSubject() {
 			if f.Host = d.hostID(p.Subject); f.Host != "" {
 				f.Subject = ""
 			}
@@ -146,7 +146,7 @@ func (d *Diagnosis) retiredHostRemedies() map[string]string {
 // compareFindings orders findings by severity. Within a severity, failed requests of clients come first.
 func compareFindings(a, b Finding) int {
 	rank := func(c health.Code) int {
-		if c.FeltByClients() {
+		if c.FailsRequests() {
 			return 0
 		}
 		return 1
@@ -191,7 +191,7 @@ func onlyFounding(findings []Finding) []Finding {
 // IsReporterFault reports whether a problem with the code is a fault of the reporting host. Problems of other hosts,
 // slots, clients and lost messages are not.
 func IsReporterFault(c health.Code) bool {
-	return c.Unhealthy() && !c.ByOthers() && !c.FeltByClients()
+	return c.Unhealthy() && !c.BelongsToSubject() && !c.FailsRequests()
 }
 
 // Served returns the sum of the recent request counts of all live frontends.
@@ -211,7 +211,7 @@ func TopicProblem(status *metadata.Status, arn string) string {
 		for _, p := range status.Edge[i].Problems {
 			truncated := len(p.Subject) == health.SubjectMax
 			matches := strings.HasPrefix(p.Subject, arn) || truncated && strings.HasPrefix(arn, p.Subject)
-			if matches && (p.Code.Past() || p.Code == health.DeliveryWaits || p.Code == health.DeliveryFails) {
+			if matches && (p.Code.IsPastLoss() || p.Code == health.DeliveryWaits || p.Code == health.DeliveryFails) {
 				return p.Text
 			}
 		}

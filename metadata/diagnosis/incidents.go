@@ -53,7 +53,7 @@ func (d *Diagnosis) Incidents() []Incident {
 		return slices.ContainsFunc(f.replicaHosts, func(host string) bool { return down[host] })
 	})
 	hasCause := slices.ContainsFunc(findings, func(f Finding) bool {
-		return f.Code.Unhealthy() && !f.Code.FeltByClients()
+		return f.Code.Unhealthy() && !f.Code.FailsRequests()
 	})
 	for i := range findings {
 		switch f := &findings[i]; {
@@ -63,7 +63,7 @@ func (d *Diagnosis) Incidents() []Incident {
 				f.Severity = health.Critical
 			}
 			f.Text += "." + o.text()
-		case f.Code.FeltByClients():
+		case f.Code.FailsRequests():
 			if hasCause {
 				f.Remedy = "" // the incident of the cause has the remedy
 			}
@@ -111,7 +111,7 @@ func (d *Diagnosis) outageOf(host string, down map[string]bool) outage {
 func hasNoLeader(f Finding) bool { return f.Code == health.NoLeader }
 
 func affectsClients(f Finding) bool {
-	return hasNoLeader(f) || f.Code == health.MetadataUnreachable || f.Code.FeltByClients() ||
+	return hasNoLeader(f) || f.Code == health.MetadataUnreachable || f.Code.FailsRequests() ||
 		f.Code.Category() == health.CategoryClient
 }
 
@@ -181,7 +181,7 @@ func isSlot(group string) bool { return strings.HasPrefix(group, "slot-") }
 func group(sorted []Finding) (incidents []Incident) {
 	accounts := map[string]bool{}
 	for _, f := range sorted {
-		if account, _, ok := strings.Cut(f.Subject, "/"); ok && f.Code.FeltByClients() {
+		if account, _, ok := strings.Cut(f.Subject, "/"); ok && f.Code.FailsRequests() {
 			accounts[account] = true
 		}
 	}
@@ -192,7 +192,7 @@ func group(sorted []Finding) (incidents []Incident) {
 				incident.Since = sorted[n].Since
 			}
 		}
-		if incident.Code.Past() { // the text has the time of the loss
+		if incident.Code.IsPastLoss() { // the text has the time of the loss
 			incident.Since = nil
 		}
 		incident.Places = placesText(sorted[:n], len(accounts) > 1)

@@ -143,7 +143,7 @@ func placesText(findings []Finding, withAccount bool) string {
 	var places []string
 	for _, f := range findings[:min(len(findings), placesShown)] {
 		place := cmp.Or(strings.TrimSpace(f.Host+" "+f.Subject), "the cluster")
-		if f.Code.FeltByClients() {
+		if f.Code.FailsRequests() {
 			_, queue, _ := strings.Cut(f.Subject, "/")
 			if withAccount {
 				queue = f.Subject

@@ -62,9 +62,9 @@ func (d *Diagnosis) Verdict(served metadata.Served, concerns []Concern) Verdict 
 	var category health.Category // of the first notice; notices of other categories are ignored
 	for _, incident := range d.Incidents() {
 		switch {
-		case incident.Code.FeltByClients():
+		case incident.Code.FailsRequests():
 			failures.add(&incident)
-		case incident.Code.Past():
+		case incident.Code.IsPastLoss():
 			losses.add(&incident)
 		case incident.Severity != health.Notice:
 			problems.add(&incident)

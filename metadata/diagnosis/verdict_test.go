@@ -87,7 +87,7 @@ func TestTheWorstIsTheVerdict(t *testing.T) {
 		require.Equal(t, c.severity, got.Severity, c.want)
 		for i, f := range d.Incidents() {
 			alone := i == 0 && len(c.problems) == 1
-			require.Equal(t, alone || !f.Code.FeltByClients(), f.Remedy != "", "what to do is said with the cause")
+			require.Equal(t, alone || !f.Code.FailsRequests(), f.Remedy != "", "what to do is said with the cause")
 		}
 	}
 }

@@ -115,7 +115,7 @@ func cellCalled(cells []catalog.Cell, id string) *catalog.Cell {
 //
 // Managers assign the slots of their cell only if they are told that it has none. After an old answer they could do
 // that twice, and backend hosts would forget what they hold. So that answer is given only after a read barrier.
-func (s *Server) hearCell(ctx context.Context, report *metadata.CellReport) (*metadata.CellAnswer, error) {
+func (s *Server) hearCell(ctx context.Context, report *metadata.CellReport) (*metadata.CellResponse, error) {
 	command := catalog.Command{Kind: catalog.KindRegisterCell, Cell: report.Cell}
 	if err := command.Validate(); err != nil {
 		return nil, badRequest(err)
@@ -131,7 +131,7 @@ func (s *Server) hearCell(ctx context.Context, report *metadata.CellReport) (*me
 		return nil, &rpc.RemoteError{Code: rpc.CodeOverloaded,
 			Message: fmt.Sprintf("there are %d cells, no more are possible", catalog.CellsMax)}
 	}
-	answer := metadata.CellAnswer{Level: s.level()}
+	answer := metadata.CellResponse{Level: s.level()}
 	if report.Cell.Founded || s.barrier(ctx) == nil {
 		if answer.Cell = cellCalled(s.presentCells(), report.Cell.ID); answer.Cell != nil {
 			s.machine.read(func(c *catalog.Catalog) {
@@ -304,7 +304,7 @@ func (s *Server) isSilent(slot uint16) bool {
 }
 
 // useOf says how much of a cell is used, as far as this host knows.
-func (s *Server) useOf(cell *catalog.Cell, now time.Time) metadata.Use {
+func (s *Server) useOf(cell *catalog.Cell, now time.Time) metadata.CellUtilization {
 	if cell.ID == catalog.FirstCell {
 		return s.use(now)
 	}

@@ -116,7 +116,7 @@ func TestAnOldAnswerFoundsNoCell(t *testing.T) {
 		ask := func(host int) *catalog.Cell {
 			body, err := root.Call(t.Context(), metaAddress(host), metadata.MethodReport, msgpack.Encode(&report))
 			require.NoError(t, err)
-			var answer metadata.CellAnswer
+			var answer metadata.CellResponse
 			require.NoError(t, msgpack.Decode(body, &answer))
 			return answer.Cell
 		}

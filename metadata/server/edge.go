@@ -109,7 +109,7 @@ func (f *edge) listed(now time.Time) metadata.EdgeViews {
 }
 
 // announce notes the heartbeat of a frontend or a balancer. Every metadata host receives it.
-func (s *Server) announce(ctx context.Context, info *metadata.EdgeInfo) (*metadata.EdgeAnswer, error) {
+func (s *Server) announce(ctx context.Context, info *metadata.EdgeInfo) (*metadata.EdgeResponse, error) {
 	if info.ID == "" || info.Role != metadata.RoleFrontend && info.Role != metadata.RoleBalancer {
 		return nil, badRequest(fmt.Errorf("%s %q is neither a frontend nor a balancer with an id", info.Role, info.ID))
 	}
@@ -137,13 +137,13 @@ const leaderAfter = 3 * metadata.EdgeInterval
 
 // answerFrontend divides the limits of accounts among the frontends. Only the leader does so. Otherwise a host that is
 // cut off from some frontends would give the others too much.
-func (s *Server) answerFrontend(info *metadata.EdgeInfo) *metadata.EdgeAnswer {
+func (s *Server) answerFrontend(info *metadata.EdgeInfo) *metadata.EdgeResponse {
 	now := s.host.Clock.Now()
 	if !s.replica.IsLeader() || now.Sub(s.started) < leaderAfter {
-		return &metadata.EdgeAnswer{}
+		return &metadata.EdgeResponse{}
 	}
 	count, total := s.edge.demand(now.Add(-s.cfg.DeadAfter))
-	answer := &metadata.EdgeAnswer{Leads: true, Frontends: count, Logouts: s.edge.logouts.Latest(now)}
+	answer := &metadata.EdgeResponse{Leads: true, Frontends: count, Logouts: s.edge.logouts.Latest(now)}
 	s.machine.read(func(c *catalog.Catalog) {
 		for _, own := range info.Demands {
 			account, ok := c.Identity(catalog.IdentityID{Account: own.Account})

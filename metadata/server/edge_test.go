@@ -33,11 +33,11 @@ func (c *cluster) limitAccount(perSecond uint64) {
 }
 
 // tell sends a frontend's heartbeat to one metadata host.
-func (c *cluster) tell(host int, info metadata.EdgeInfo) *metadata.EdgeAnswer {
+func (c *cluster) tell(host int, info metadata.EdgeInfo) *metadata.EdgeResponse {
 	c.t.Helper()
 	body, err := c.Call(context.Background(), metaAddress(host), metadata.MethodAnnounce, msgpack.Encode(&info))
 	require.NoError(c.t, err)
-	answer := new(metadata.EdgeAnswer)
+	answer := new(metadata.EdgeResponse)
 	require.NoError(c.t, msgpack.Decode(body, answer))
 	return answer
 }
@@ -127,10 +127,10 @@ func TestOnlyALeaderThatKnowsAllFrontendsDividesLimits(t *testing.T) {
 		c.limitAccount(100)
 		info := metadata.EdgeInfo{Role: metadata.RoleFrontend, ID: "a",
 			Demands: metadata.Demands{{Account: limitedAccount, Amount: 30}, {Account: "unknown", Amount: 5}}}
-		require.Equal(t, &metadata.EdgeAnswer{}, c.tell(0, info), "it has just started")
+		require.Equal(t, &metadata.EdgeResponse{}, c.tell(0, info), "it has just started")
 		time.Sleep(leaderAfter)
 		require.False(t, c.tell(1, info).Leads)
-		require.Equal(t, &metadata.EdgeAnswer{Leads: true, Frontends: 1,
+		require.Equal(t, &metadata.EdgeResponse{Leads: true, Frontends: 1,
 			Shares: metadata.Demands{{Account: limitedAccount, Amount: 1}}}, c.tell(0, info))
 		info.ID, info.Demands[0].Amount = "b", 170
 		require.Equal(t, 0.85, c.tell(0, info).Shares[0].Amount, "170 of 200")

@@ -140,15 +140,15 @@ func (c *cluster) takeCalls() []string {
 }
 
 // beat sends a heartbeat of backend host b to every metadata host that is up and returns the last answer.
-func (c *cluster) beat(h catalog.Host, groups ...replicas.Status) *metadata.HeartbeatAnswer {
+func (c *cluster) beat(h catalog.Host, groups ...replicas.Status) *metadata.HeartbeatResponse {
 	c.t.Helper()
 	return c.send(metadata.HeartbeatInfo{Host: h, PID: 7, StartedMs: 8, Groups: groups})
 }
 
 // send sends any heartbeat to every metadata host that is up, and returns the last answer.
-func (c *cluster) send(info metadata.HeartbeatInfo) *metadata.HeartbeatAnswer {
+func (c *cluster) send(info metadata.HeartbeatInfo) *metadata.HeartbeatResponse {
 	c.t.Helper()
-	var answer metadata.HeartbeatAnswer
+	var answer metadata.HeartbeatResponse
 	for i := range c.servers {
 		body, err := c.Call(context.Background(), metaAddress(i), metadata.MethodHeartbeat, msgpack.Encode(&info))
 		if errors.Is(err, rpc.ErrNotSent) {

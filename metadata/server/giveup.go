@@ -31,9 +31,9 @@ func (s *Server) giveUp(ctx context.Context, body []byte) ([]byte, error) {
 	if len(lost) == 0 && refusal == "" && !request.Do { // otherwise an earlier attempt may have come so far
 		refusal = "they hold nothing any more: chasqui host remove locks them out"
 	}
-	answer := metadata.GiveUpAnswer{Refusal: refusal}
+	answer := metadata.GiveUpResponse{Refusal: refusal}
 	for i := range lost {
-		answer.Slots = append(answer.Slots, s.describeRemnant(&lost[i]))
+		answer.Slots = append(answer.Slots, s.describeSurvivingSlot(&lost[i]))
 	}
 	if refusal != "" || !request.Do {
 		return json.Marshal(answer)
@@ -91,9 +91,10 @@ func (s *Server) changeSlot(ctx context.Context, kind catalog.Kind, change catal
 	return err
 }
 
-// describeRemnant says what a slot loses, as far as this host has heard of it.
-func (s *Server) describeRemnant(r *placement.SurvivingReplica) metadata.Remnant {
-	known := metadata.Remnant{Slot: r.Number, Partitions: r.Partitions, Keeps: r.Keep.HostID, Entry: r.Status.LastIndex}
+// describeSurvivingSlot says what a slot loses, as far as this host has heard of it.
+func (s *Server) describeSurvivingSlot(r *placement.SurvivingReplica) metadata.SurvivingSlot {
+	known := metadata.SurvivingSlot{Slot: r.Number, Partitions: r.Partitions, Keeps: r.Keep.HostID,
+		Entry: r.Status.LastIndex}
 	for _, h := range s.liveness.all() {
 		for _, placed := range r.Placed() {
 			group, ok := h.group(int(r.Number), placed.Number)

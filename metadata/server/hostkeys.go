@@ -209,7 +209,7 @@ func (s *Server) losesMajority(ctx context.Context, revoked *catalog.HostKey) bo
 	group := metadata.Status{Members: []metadata.MemberStatus{{Reachable: true, Group: s.replica.Status()}}}
 	needed := slices.ContainsFunc(pins, func(p secure.Pin) bool {
 		return !slices.ContainsFunc(left, func(other secure.Pin) bool { return other.ID == p.ID }) &&
-			group.WithoutMajority(p.ID) != ""
+			group.GroupLosingQuorum(p.ID) != ""
 	})
 	return needed || accepted <= len(members)/2
 }

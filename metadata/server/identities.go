@@ -12,11 +12,12 @@ import (
 // identityChanges answers frontends, each of which asks every second. A read barrier would be a log entry for each of
 // these questions, and an idle cluster would write to its disks all day. An answer that is some seconds old will do,
 // so the leader only makes sure that no other one has been elected for longer.
-func (s *Server) identityChanges(_ context.Context, request *metadata.ChangesRequest) (*metadata.ChangesAnswer, error) {
+func (s *Server) identityChanges(_ context.Context,
+	request *metadata.ChangesRequest) (*metadata.ChangesResponse, error) {
 	if !s.hearsMajority() {
 		return nil, &rpc.RemoteError{Code: rpc.CodeNotLeader, Message: s.replica.LeaderHint()}
 	}
-	var answer metadata.ChangesAnswer
+	var answer metadata.ChangesResponse
 	var last uint64
 	s.machine.read(func(c *catalog.Catalog) {
 		last = c.LastVersion()

@@ -146,16 +146,16 @@ func TestHostsWithAnEarlierProgramAreRefused(t *testing.T) {
 		c.beatWith(1, 1)
 		c.setLevel(2)
 		answer := c.send(metadata.HeartbeatInfo{Host: backendHost(0), Vitals: hoststatus.Vitals{Level: 1}})
-		require.Equal(t, metadata.StandingRefused, answer.Standing)
+		require.Equal(t, metadata.RegistrationRefused, answer.Registration)
 		require.Contains(t, answer.Message, "the installation has level 2, which a program of level 1 cannot use")
 		answer = c.send(metadata.HeartbeatInfo{Host: backendHost(0), Vitals: hoststatus.Vitals{Level: 2}})
-		require.Equal(t, metadata.StandingAccepted, answer.Standing)
+		require.Equal(t, metadata.RegistrationAccepted, answer.Registration)
 		require.Equal(t, 2, answer.Topology.Level)
 
 		var refusal error
 		announcer := metadata.NewAnnouncer(c.host, c, metadata.At(metaAddress(0)), func() metadata.EdgeInfo {
 			return metadata.EdgeInfo{Role: metadata.RoleBalancer, ID: "balancer-1", Vitals: hoststatus.Vitals{Level: 1}}
-		}, func(*metadata.EdgeAnswer) {}, func(err error) { refusal = err })
+		}, func(*metadata.EdgeResponse) {}, func(err error) { refusal = err })
 		synctest.Wait()
 		announcer.Close()
 		require.ErrorIs(t, refusal, metadata.ErrRefused)

@@ -19,7 +19,7 @@ import (
 // A process that was not accepted before is accepted only after a read barrier, and so is an unknown host refused.
 // Without it the catalog of this host might be out of date: it might lack the host, or that its data folder was
 // replaced.
-func (s *Server) heartbeat(ctx context.Context, info *metadata.HeartbeatInfo) (*metadata.HeartbeatAnswer, error) {
+func (s *Server) heartbeat(ctx context.Context, info *metadata.HeartbeatInfo) (*metadata.HeartbeatResponse, error) {
 	command := catalog.Command{Kind: catalog.KindRegisterHost, Host: info.Host}
 	if err := command.Validate(); err != nil {
 		return nil, badRequest(err)
@@ -29,21 +29,22 @@ func (s *Server) heartbeat(ctx context.Context, info *metadata.HeartbeatInfo) (*
 	}
 	first := s.liveness.hear(*info, s.host.Clock.Now())
 	known, standing, refusal := s.standing(info)
-	if standing == metadata.StandingAccepted && !info.Accepted || standing == metadata.StandingRefused && known == nil {
+	if standing == metadata.RegistrationAccepted && !info.Accepted ||
+		standing == metadata.RegistrationRefused && known == nil {
 		if s.barrier(ctx) == nil {
 			known, standing, refusal = s.standing(info)
 		} else {
 			// the backend host also asks the other metadata hosts, and asks again
-			standing, refusal = metadata.StandingPending, ""
+			standing, refusal = metadata.RegistrationPending, ""
 		}
 	}
-	answer := metadata.HeartbeatAnswer{Standing: standing, Message: refusal, Topology: *s.topology()}
+	answer := metadata.HeartbeatResponse{Registration: standing, Message: refusal, Topology: *s.topology()}
 	switch {
 	case refusal != "":
 		if first { // heartbeats come twice a second
 			s.host.Log.Warn("refused a backend host", "backend", info.Host.ID, "address", info.Host.Address, "reason", refusal)
 		}
-	case standing == metadata.StandingPending || *known != s.recordOf(info.Host, known):
+	case standing == metadata.RegistrationPending || *known != s.recordOf(info.Host, known):
 		s.wakeManager()
 	}
 	return &answer, nil

@@ -132,16 +132,16 @@ func missesVoter(cell *placement.Cell, staying []catalog.Replica) bool {
 
 // nextMember returns what to do next in a cell that catalogCell has made. One change is made at a time. A member that
 // has lost its key leaves before another one votes in its place. Otherwise all that are left would have to agree for a
-// moment. If fewer than MembersLeast would be left, it stays until the other one could vote, and is one again if it is
+// moment. If fewer than MembersMin would be left, it stays until the other one could vote, and is one again if it is
 // invited meanwhile. A silent member with a key never leaves: only an operator knows whether it is lost.
 func nextMember(cell *placement.Cell, staying []catalog.Replica) placement.Step {
 	slot := &cell.Slots[0]
-	if len(staying) >= metadata.MembersLeast || slot.JoinerCaughtUp() && slot.Close >= cell.SettleTime {
+	if len(staying) >= metadata.MembersMin || slot.JoinerCaughtUp() && slot.Close >= cell.SettleTime {
 		slot.Replicas = staying
 	}
 	step := cell.Next(slot, nil)
 	// Two voters are left if the new host has died between the two changes.
-	if step.Text == "" && (len(staying) < len(slot.Replicas) || len(slot.Replicas) == metadata.MembersLeast-1) {
+	if step.Text == "" && (len(staying) < len(slot.Replicas) || len(slot.Replicas) == metadata.MembersMin-1) {
 		step.Text = slot.Name + " has lost a metadata host: invite another one (chasqui host invite --help)"
 	}
 	return step
@@ -185,7 +185,7 @@ func catalogCell(keys map[string]string, heard []replicas.Status) (cell *placeme
 			slot.Add = catalog.Replica{HostID: r.HostID, Number: r.Number}
 		}
 	}
-	cell = &placement.Cell{Replicas: metadata.MembersLeast, Slots: []placement.Slot{slot}}
+	cell = &placement.Cell{Replicas: metadata.MembersMin, Slots: []placement.Slot{slot}}
 	for _, id := range slices.Sorted(maps.Keys(hosts)) {
 		cell.Hosts = append(cell.Hosts, hosts[id])
 	}

@@ -192,7 +192,8 @@ func TestReplicasMoveWhileHostsComeAndGo(t *testing.T) {
 		require.Contains(t, b.held(), "[0 8 0 8 8 0]")
 		require.Contains(t, status(), "backend-0 holds nothing any more and can be removed")
 		require.NoError(t, client.SetHostState(t.Context(), "backend-0", catalog.Removed))
-		require.Equal(t, metadata.StandingRefused, b.cluster.servers[b.cluster.leader].mustBeat(t, backendHost(0)).Standing)
+		require.Equal(t, metadata.RegistrationRefused,
+			b.cluster.servers[b.cluster.leader].mustBeat(t, backendHost(0)).Registration)
 	})
 }
 

@@ -27,7 +27,7 @@ const (
 
 // standing compares a host's heartbeat with its registration. known is the registration, or nil if there is none. If
 // the host must not serve, refusal says why, and what to do.
-func (s *Server) standing(info *metadata.HeartbeatInfo) (known *catalog.Host, standing metadata.Standing,
+func (s *Server) standing(info *metadata.HeartbeatInfo) (known *catalog.Host, standing metadata.RegistrationState,
 	refusal string) {
 	var latest *catalog.Process
 	var decided catalog.HostState
@@ -37,36 +37,36 @@ func (s *Server) standing(info *metadata.HeartbeatInfo) (known *catalog.Host, st
 		latest, _ = c.Process(info.Host.ID)
 	})
 	if refusal := s.refusesLevel(info.Vitals.Level); refusal != "" {
-		return known, metadata.StandingRefused, refusal
+		return known, metadata.RegistrationRefused, refusal
 	}
 	switch {
 	case decided.State == catalog.Removed && decided.Incarnation == info.Host.Incarnation:
-		return known, metadata.StandingRefused, decided.Refusal()
+		return known, metadata.RegistrationRefused, decided.Refusal()
 	case known == nil && s.hasServedOthers(info):
-		return known, metadata.StandingRefused,
+		return known, metadata.RegistrationRefused,
 			fmt.Sprintf("host %s stores messages for a catalog that these metadata hosts do not have: they have "+
 				"lost their data, or belong to another cluster. Make no queues, and follow \"The catalog is lost\" in "+
 				"docs/disaster.md. Only a host with an empty data folder can join", info.Host.ID)
 	case known == nil || known.ReplacedBy(&info.Host):
-		return known, metadata.StandingPending, ""
+		return known, metadata.RegistrationPending, ""
 	case known.Incarnation != info.Host.Incarnation:
-		return known, metadata.StandingRefused, known.Refusal(info.Host.Incarnation) +
+		return known, metadata.RegistrationRefused, known.Refusal(info.Host.Incarnation) +
 			". If the folder has the key of the host, in the files host-key*, leave these in it"
 	case latest == nil:
-		return known, metadata.StandingPending, ""
+		return known, metadata.RegistrationPending, ""
 	case latest.Boot == info.Boot:
-		return known, metadata.StandingAccepted, ""
+		return known, metadata.RegistrationAccepted, ""
 	}
 	if ok, refusal := processOf(info).Replaces(latest); !ok {
-		return known, metadata.StandingOutdated, refusal
+		return known, metadata.RegistrationOutdated, refusal
 	}
 	if registered, ok := s.liveness.of(latest); ok && s.liveness.alive(registered, s.host.Clock.Now()) {
 		if twin, ok := s.liveness.of(processOf(info)); ok && registered.at.Sub(twin.since) >= twinTime {
-			return known, metadata.StandingRefused, fmt.Sprintf("host %s runs at %s with this data folder or a copy of it: "+
+			return known, metadata.RegistrationRefused, fmt.Sprintf("host %s runs at %s with this data folder or a copy of it: "+
 				"end that process first, and never start a host on a copy", known.ID, known.Address)
 		}
 	}
-	return known, metadata.StandingPending, ""
+	return known, metadata.RegistrationPending, ""
 }
 
 // recordOf returns what the catalog should have of a host that says what it is. known is what it has.
@@ -133,7 +133,7 @@ func (r *registration) register(ctx context.Context) {
 			continue
 		}
 		replaces := known != nil && known.ReplacedBy(&h.info.Host)
-		if standing == metadata.StandingPending && known != nil && !replaces && !r.isFree(ctx, known,
+		if standing == metadata.RegistrationPending && known != nil && !replaces && !r.isFree(ctx, known,
 			v.processes[known.ID], &h.info) {
 			continue
 		}
@@ -146,7 +146,7 @@ func (r *registration) register(ctx context.Context) {
 				message, "backend", record.ID, "address", record.Address, "zone", record.Zone)
 		}
 		latest := v.processes[h.info.Host.ID]
-		begun = begun || standing == metadata.StandingPending
+		begun = begun || standing == metadata.RegistrationPending
 		grown = grown || latest != nil && latest.Reached < h.info.Reached
 		processes = append(processes, *processOf(&h.info))
 	}

@@ -19,13 +19,13 @@ import (
 // installation is what the metadata hosts have answered. It is safe for concurrent use.
 type installation struct {
 	mu     sync.Mutex // guards the fields below
-	answer metadata.CellAnswer
+	answer metadata.CellResponse
 	at     time.Time // when the last answer came that had a version of the catalog
 }
 
 // hearInstallation takes an answer of a metadata host. Answers come from several hosts, and some may know less than
 // others.
-func (s *Server) hearInstallation(answer *metadata.CellAnswer) {
+func (s *Server) hearInstallation(answer *metadata.CellResponse) {
 	s.installation.mu.Lock()
 	defer s.installation.mu.Unlock()
 	known := &s.installation.answer
@@ -137,12 +137,12 @@ const syncSlow = 50 * time.Millisecond
 
 // use says how much of the backend hosts of this cell is used. The resource that is used most counts, on the host that
 // has least of it, for slots are spread over all hosts.
-func (s *Server) use(now time.Time) (most metadata.Use) {
+func (s *Server) use(now time.Time) (most metadata.CellUtilization) {
 	v := s.view()
 	var syncs []time.Duration
 	note := func(used, all int64, what string) {
 		if all > 0 && int(100*used/all) > most.Percent {
-			most = metadata.Use{Percent: int(100 * used / all), What: what}
+			most = metadata.CellUtilization{Percent: int(100 * used / all), What: what}
 		}
 	}
 	fresh := s.fresh(&v, now)

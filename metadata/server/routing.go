@@ -42,7 +42,7 @@ func (cs *catalogService) leaderHandlers() map[rpc.Method]handler {
 		metadata.MethodChange:          cs.changeBy(metadata.MethodChange),
 		metadata.MethodAdminister:      cs.changeBy(metadata.MethodAdminister),
 		metadata.MethodGetQueue:        answers(cs.getQueue),
-		metadata.MethodWhereabouts:     answers(cs.whereabouts),
+		metadata.MethodLocateQueue:     answers(cs.whereabouts),
 		metadata.MethodListQueues:      answers(cs.listQueues),
 		metadata.MethodListSources:     answers(cs.listSources),
 		metadata.MethodListPushed:      answers(cs.listPushed),
@@ -87,7 +87,7 @@ func (s *Server) answerOrPassOn(ctx context.Context, shard int, method rpc.Metho
 	request := &metadata.Routed{Shard: shard, Method: method, Body: body}
 	request.Peer, _ = ctx.Value(peerKey{}).(rpc.Peer)
 	request.Sender, _ = ctx.Value(senderKey{}).(string)
-	answer, err = s.shards.others.PassOn(ctx, request)
+	answer, err = s.shards.others.Forward(ctx, request)
 	return answer, remoteError(err)
 }
 
@@ -174,14 +174,14 @@ func (s *Server) queueInShards(ctx context.Context, account string, restorable b
 	if err != nil {
 		return "", err
 	}
-	var present metadata.ListAnswer
+	var present metadata.ListResponse
 	if err := msgpack.Decode(body, &present); err != nil || len(present.Names) > 0 || !restorable {
 		return append(present.Names, "")[0], err
 	}
 	if body, err = s.askAll(ctx, len(ring.Shards), metadata.MethodListDeleted, request); err != nil {
 		return "", err
 	}
-	var deleted metadata.DeletedAnswer
+	var deleted metadata.DeletedResponse
 	if err := msgpack.Decode(body, &deleted); err != nil || len(deleted) == 0 {
 		return "", err
 	}
@@ -196,7 +196,7 @@ func (s *Server) topicInShards(ctx context.Context, account string) (string, err
 	}
 	request := msgpack.Encode(&metadata.ListRequest{Account: account, Prefix: catalog.TopicRecord(""), Limit: 2})
 	body, err := s.askAll(ctx, len(ring.Shards), metadata.MethodListQueues, request)
-	var found metadata.ListAnswer
+	var found metadata.ListResponse
 	if err == nil {
 		err = msgpack.Decode(body, &found)
 	}

@@ -129,7 +129,7 @@ func newServer(host node.Host, replica replica, caller metadata.Caller, machine 
 	if cfg.Cell != "" {
 		reporting := s.host
 		reporting.Tasks = s.tasks // so that Close ends the reports
-		metadata.Report(reporting, caller, cfg.Installation, s.report, s.hearInstallation)
+		metadata.StartCellReports(reporting, caller, cfg.Installation, s.report, s.hearInstallation)
 	}
 	return s
 }
@@ -162,11 +162,11 @@ func (s *Server) handlers() map[rpc.Method]handler {
 	return all
 }
 
-func (s *Server) dataKeys(ctx context.Context, request *metadata.DataKeysRequest) (*metadata.DataKeysAnswer, error) {
+func (s *Server) dataKeys(ctx context.Context, request *metadata.DataKeysRequest) (*metadata.DataKeysResponse, error) {
 	if err := s.barrier(ctx); err != nil {
 		return nil, err
 	}
-	var answer metadata.DataKeysAnswer
+	var answer metadata.DataKeysResponse
 	s.machine.read(func(c *catalog.Catalog) {
 		if request.Following {
 			answer.Keys, answer.More = c.AllDataKeys(request.Account, request.KMS, metadata.DataKeysMax)

@@ -23,14 +23,14 @@ func TestManagerRegistersAndAssignsOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, func(cfg *Config) { cfg.Slots = 4; cfg.Replicas = 2 })
 		answer := c.beat(backendHost(0))
-		require.Equal(t, metadata.StandingPending, answer.Standing)
+		require.Equal(t, metadata.RegistrationPending, answer.Registration)
 		require.Empty(t, answer.Topology.Slots)
 		synctest.Wait() // the heartbeat has woken the manager
 		c.beat(backendHost(1))
 		synctest.Wait()
 		require.Equal(t, []string{"backend-0", "backend-1"}, hostIDs(c.servers[0].topology()))
 		require.Empty(t, c.servers[0].topology().Slots, "two of three hosts are not enough")
-		require.Equal(t, metadata.StandingAccepted, c.servers[0].mustBeat(t, backendHost(0)).Standing)
+		require.Equal(t, metadata.RegistrationAccepted, c.servers[0].mustBeat(t, backendHost(0)).Registration)
 
 		c.beat(backendHost(2))
 		synctest.Wait()
@@ -63,7 +63,7 @@ func TestAHostMayChangeItsAddressButNotItsFolder(t *testing.T) {
 		impostor := backendHost(1)
 		impostor.Incarnation = 999
 		answer := c.beat(impostor)
-		require.Equal(t, metadata.StandingRefused, answer.Standing)
+		require.Equal(t, metadata.RegistrationRefused, answer.Registration)
 		require.Contains(t, answer.Message,
 			"host backend-1 is registered with data folder 0000000000000065 and came back with 00000000000003e7")
 		synctest.Wait()
@@ -75,8 +75,8 @@ func TestAHostMayChangeItsAddressButNotItsFolder(t *testing.T) {
 		require.False(t, c.servers[0].topology().Hosts[1].Alive)
 		backends := c.servers[0].status().Backends
 		require.Len(t, backends, 4)
-		require.Equal(t, metadata.StandingAccepted, backends[1].Standing)
-		require.Equal(t, metadata.StandingRefused, backends[2].Standing)
+		require.Equal(t, metadata.RegistrationAccepted, backends[1].Registration)
+		require.Equal(t, metadata.RegistrationRefused, backends[2].Registration)
 		require.Equal(t, answer.Message, backends[2].Message)
 	})
 }
@@ -89,17 +89,17 @@ func TestAFolderIsReplaced(t *testing.T) {
 		c.ready()
 		lost, next := backendHost(1), backendHost(1)
 		next.Incarnation, next.RejoinMs, next.Address = 999, 5000, "elsewhere:1"
-		require.Equal(t, metadata.StandingAccepted, c.beat(lost).Standing)
-		require.Equal(t, metadata.StandingPending, c.beat(next).Standing)
+		require.Equal(t, metadata.RegistrationAccepted, c.beat(lost).Registration)
+		require.Equal(t, metadata.RegistrationPending, c.beat(next).Registration)
 		synctest.Wait()
-		require.Equal(t, metadata.StandingAccepted, c.beat(next).Standing)
+		require.Equal(t, metadata.RegistrationAccepted, c.beat(next).Registration)
 		require.Equal(t, "elsewhere:1", c.servers[0].topology().Hosts[1].Address)
-		require.Equal(t, metadata.StandingRefused, c.beat(lost).Standing)
+		require.Equal(t, metadata.RegistrationRefused, c.beat(lost).Registration)
 		earlier := next
 		earlier.Incarnation, earlier.RejoinMs = 998, 4000
-		require.Equal(t, metadata.StandingRefused, c.beat(earlier).Standing)
+		require.Equal(t, metadata.RegistrationRefused, c.beat(earlier).Registration)
 		synctest.Wait()
-		require.Equal(t, metadata.StandingAccepted, c.beat(next).Standing)
+		require.Equal(t, metadata.RegistrationAccepted, c.beat(next).Registration)
 	})
 }
 
@@ -113,16 +113,16 @@ func TestARemovedHostDoesNotReplaceItsSuccessor(t *testing.T) {
 		next.Incarnation = 999
 		c.beat(removed)
 		synctest.Wait()
-		require.Equal(t, metadata.StandingAccepted, c.beat(removed).Standing)
+		require.Equal(t, metadata.RegistrationAccepted, c.beat(removed).Registration)
 		require.NoError(t, c.client().SetHostState(t.Context(), removed.ID, catalog.Removed))
-		require.Equal(t, metadata.StandingRefused, c.beat(removed).Standing)
+		require.Equal(t, metadata.RegistrationRefused, c.beat(removed).Registration)
 		require.NotContains(t, c.seen(), "host-refused "+removed.ID, "it was removed as planned")
 		require.Len(t, c.servers[0].status().Backends, 3)
 		for range 2 {
 			c.beat(next)
 			synctest.Wait()
-			require.Equal(t, metadata.StandingAccepted, c.beat(next).Standing)
-			require.Equal(t, metadata.StandingRefused, c.beat(removed).Standing)
+			require.Equal(t, metadata.RegistrationAccepted, c.beat(next).Registration)
+			require.Equal(t, metadata.RegistrationRefused, c.beat(removed).Registration)
 			synctest.Wait()
 		}
 		version := c.servers[0].topology().Version
@@ -134,7 +134,7 @@ func TestARemovedHostDoesNotReplaceItsSuccessor(t *testing.T) {
 		lost.Incarnation, lost.RejoinMs = 1000, time.Now().UnixMilli()+1
 		c.beat(lost)
 		synctest.Wait()
-		require.Equal(t, metadata.StandingAccepted, c.beat(lost).Standing, "it can still lose its disk")
+		require.Equal(t, metadata.RegistrationAccepted, c.beat(lost).Registration, "it can still lose its disk")
 	})
 }
 
@@ -148,22 +148,22 @@ func TestAMetadataHostThatLagsAcceptsNoNewProcess(t *testing.T) {
 		next.Incarnation, next.RejoinMs = 999, 5000
 		c.set(func() { c.leader = 2 })
 		require.NoError(t, c.servers[2].replica.ReadBarrier(t.Context()))
-		require.Equal(t, metadata.StandingAccepted, c.servers[2].mustBeat(t, lost).Standing, "it leads, and knows")
+		require.Equal(t, metadata.RegistrationAccepted, c.servers[2].mustBeat(t, lost).Registration, "it leads, and knows")
 		c.set(func() { c.leader = 0 })
-		require.Equal(t, metadata.StandingPending, c.servers[2].mustBeat(t, lost).Standing, "it may not know")
+		require.Equal(t, metadata.RegistrationPending, c.servers[2].mustBeat(t, lost).Registration, "it may not know")
 		c.servers[0].mustBeat(t, next)
 		synctest.Wait()
-		require.Equal(t, metadata.StandingAccepted, c.servers[0].mustBeat(t, next).Standing)
-		require.Equal(t, metadata.StandingPending, c.servers[2].mustBeat(t, lost).Standing)
-		require.Equal(t, metadata.StandingRefused, c.servers[0].mustBeat(t, lost).Standing)
+		require.Equal(t, metadata.RegistrationAccepted, c.servers[0].mustBeat(t, next).Registration)
+		require.Equal(t, metadata.RegistrationPending, c.servers[2].mustBeat(t, lost).Registration)
+		require.Equal(t, metadata.RegistrationRefused, c.servers[0].mustBeat(t, lost).Registration)
 
 		// A process that was accepted before needs no barrier with every heartbeat.
 		info := metadata.HeartbeatInfo{Host: lost, Accepted: true}
 		body, err := c.Call(t.Context(), metaAddress(2), metadata.MethodHeartbeat, msgpack.Encode(&info))
 		require.NoError(t, err)
-		var answer metadata.HeartbeatAnswer
+		var answer metadata.HeartbeatResponse
 		require.NoError(t, msgpack.Decode(body, &answer))
-		require.Equal(t, metadata.StandingAccepted, answer.Standing)
+		require.Equal(t, metadata.RegistrationAccepted, answer.Registration)
 	})
 }
 
@@ -405,11 +405,11 @@ func hostIDs(t *metadata.Topology) (ids []string) {
 }
 
 // mustBeat sends a heartbeat to one server.
-func (s *Server) mustBeat(t *testing.T, h catalog.Host) *metadata.HeartbeatAnswer {
+func (s *Server) mustBeat(t *testing.T, h catalog.Host) *metadata.HeartbeatResponse {
 	t.Helper()
 	body, err := s.answer(t.Context(), metadata.MethodHeartbeat, msgpack.Encode(&metadata.HeartbeatInfo{Host: h}))
 	require.NoError(t, err)
-	answer := new(metadata.HeartbeatAnswer)
+	answer := new(metadata.HeartbeatResponse)
 	require.NoError(t, msgpack.Decode(body, answer))
 	return answer
 }
@@ -421,9 +421,9 @@ func TestAHostThatHasLostEntriesIsRefused(t *testing.T) {
 		c := newCluster(t, 1, nil)
 		c.ready()
 		host := metadata.HeartbeatInfo{Host: backendHost(1), Boot: 1, Reached: 100}
-		require.Equal(t, metadata.StandingPending, c.send(host).Standing)
+		require.Equal(t, metadata.RegistrationPending, c.send(host).Registration)
 		synctest.Wait()
-		require.Equal(t, metadata.StandingAccepted, c.send(host).Standing)
+		require.Equal(t, metadata.RegistrationAccepted, c.send(host).Registration)
 		time.Sleep(2 * reachedInterval)
 		host.Reached = 200
 		c.send(host)
@@ -432,20 +432,21 @@ func TestAHostThatHasLostEntriesIsRefused(t *testing.T) {
 		again := host
 		again.Boot, again.Reached = 2, 199
 		answer := c.send(again)
-		require.Equal(t, metadata.StandingOutdated, answer.Standing)
+		require.Equal(t, metadata.RegistrationOutdated, answer.Registration)
 		require.Contains(t, answer.Message, "its journal ends with frame 199, and frame 200 was durable")
 		again.Reached = 200
-		require.Equal(t, metadata.StandingPending, c.send(again).Standing)
+		require.Equal(t, metadata.RegistrationPending, c.send(again).Registration)
 		synctest.Wait()
-		require.Equal(t, metadata.StandingAccepted, c.send(again).Standing)
-		require.Equal(t, metadata.StandingOutdated, c.send(host).Standing, "a process that was replaced does not come back")
+		require.Equal(t, metadata.RegistrationAccepted, c.send(again).Registration)
+		require.Equal(t, metadata.RegistrationOutdated, c.send(host).Registration,
+			"a process that was replaced does not come back")
 
 		// If an operator accepts the loss, the folder counts as another one.
 		accepted := again
 		accepted.Host.Incarnation, accepted.Host.RejoinMs, accepted.Boot, accepted.Reached = 999, 5000, 3, 10
-		require.Equal(t, metadata.StandingPending, c.send(accepted).Standing)
+		require.Equal(t, metadata.RegistrationPending, c.send(accepted).Registration)
 		synctest.Wait()
-		require.Equal(t, metadata.StandingAccepted, c.send(accepted).Standing)
+		require.Equal(t, metadata.RegistrationAccepted, c.send(accepted).Registration)
 	})
 }
 
@@ -459,12 +460,12 @@ func TestASecondProcessOnACopyIsRefused(t *testing.T) {
 		c.send(original)
 		synctest.Wait()
 		for range 5 {
-			require.Equal(t, metadata.StandingAccepted, c.send(original).Standing)
-			require.NotEqual(t, metadata.StandingAccepted, c.send(twin).Standing)
+			require.Equal(t, metadata.RegistrationAccepted, c.send(original).Registration)
+			require.NotEqual(t, metadata.RegistrationAccepted, c.send(twin).Registration)
 			time.Sleep(metadata.HeartbeatInterval)
 		}
 		answer := c.send(twin)
-		require.Equal(t, metadata.StandingRefused, answer.Standing)
+		require.Equal(t, metadata.RegistrationRefused, answer.Registration)
 		require.Contains(t, answer.Message, "host backend-1 runs at backend-1:1 with this data folder or a copy of it")
 		require.Equal(t, "backend-1:1", c.servers[0].topology().Hosts[1].Address)
 
@@ -472,7 +473,7 @@ func TestASecondProcessOnACopyIsRefused(t *testing.T) {
 		time.Sleep(2 * DeadAfter)
 		c.send(twin)
 		synctest.Wait()
-		require.Equal(t, metadata.StandingAccepted, c.send(twin).Standing)
+		require.Equal(t, metadata.RegistrationAccepted, c.send(twin).Registration)
 		require.Equal(t, "elsewhere:1", c.servers[0].topology().Hosts[1].Address)
 	})
 }
@@ -485,14 +486,14 @@ func TestANewCatalogTakesNoHostThatHasServed(t *testing.T) {
 		c.ready()
 		host := metadata.HeartbeatInfo{Host: backendHost(9), Boot: 2 << bootBits, Reached: 100}
 		answer := c.send(host)
-		require.Equal(t, metadata.StandingRefused, answer.Standing)
+		require.Equal(t, metadata.RegistrationRefused, answer.Registration)
 		require.Contains(t, answer.Message, "a catalog that these metadata hosts do not have")
 		host.Boot, host.Accepted = 1<<bootBits, true
-		require.Equal(t, metadata.StandingRefused, c.send(host).Standing, "it was accepted by others")
+		require.Equal(t, metadata.RegistrationRefused, c.send(host).Registration, "it was accepted by others")
 
 		host.Accepted = false
-		require.Equal(t, metadata.StandingPending, c.send(host).Standing, "the first process may have to wait")
+		require.Equal(t, metadata.RegistrationPending, c.send(host).Registration, "the first process may have to wait")
 		host.Boot, host.Reached = 2<<bootBits, unusedReached
-		require.NotEqual(t, metadata.StandingRefused, c.send(host).Standing, "it has stored nothing")
+		require.NotEqual(t, metadata.RegistrationRefused, c.send(host).Registration, "it has stored nothing")
 	})
 }

@@ -173,11 +173,11 @@ func (cs *catalogService) getQueue(ctx context.Context, key *metadata.QueueKey) 
 
 // whereabouts answers where a queue is.
 func (cs *catalogService) whereabouts(
-	ctx context.Context, request *metadata.WhereaboutsRequest,
-) (*metadata.Whereabouts, error) {
-	var found metadata.Whereabouts
+	ctx context.Context, request *metadata.LocateQueueRequest,
+) (*metadata.QueueLocation, error) {
+	var found metadata.QueueLocation
 	err := cs.read(ctx, func(c *catalog.Catalog) {
-		found = metadata.Whereabouts{Queue: c.QueueByID(request.Account, request.Name, request.ID),
+		found = metadata.QueueLocation{Queue: c.QueueByID(request.Account, request.Name, request.ID),
 			Migrates: c.Migration(request.ID) != nil, AsOf: c.LastVersion()}
 	})
 	if err != nil {
@@ -186,7 +186,8 @@ func (cs *catalogService) whereabouts(
 	return &found, nil
 }
 
-func (cs *catalogService) listQueues(ctx context.Context, request *metadata.ListRequest) (*metadata.ListAnswer, error) {
+func (cs *catalogService) listQueues(ctx context.Context,
+	request *metadata.ListRequest) (*metadata.ListResponse, error) {
 	var queues []*catalog.Queue
 	var more bool
 	err := cs.read(ctx, func(c *catalog.Catalog) {
@@ -200,7 +201,7 @@ func (cs *catalogService) listQueues(ctx context.Context, request *metadata.List
 
 func (cs *catalogService) listSources(
 	ctx context.Context, request *metadata.SourcesRequest,
-) (*metadata.ListAnswer, error) {
+) (*metadata.ListResponse, error) {
 	var queues []*catalog.Queue
 	var more bool
 	err := cs.read(ctx, func(c *catalog.Catalog) {
@@ -213,8 +214,8 @@ func (cs *catalogService) listSources(
 }
 
 // namesOf returns the answer with the names of queues.
-func namesOf(queues []*catalog.Queue, more bool) *metadata.ListAnswer {
-	answer := &metadata.ListAnswer{More: more}
+func namesOf(queues []*catalog.Queue, more bool) *metadata.ListResponse {
+	answer := &metadata.ListResponse{More: more}
 	for _, q := range queues {
 		answer.Names = append(answer.Names, q.Name)
 	}
@@ -223,11 +224,11 @@ func namesOf(queues []*catalog.Queue, more bool) *metadata.ListAnswer {
 
 // listPushed answers frontends, each of which asks up to twice a second. So it does without a read barrier, as
 // identityChanges does.
-func (cs *catalogService) listPushed(_ context.Context, after *metadata.QueueKey) (*metadata.PushedAnswer, error) {
+func (cs *catalogService) listPushed(_ context.Context, after *metadata.QueueKey) (*metadata.PushedResponse, error) {
 	if !cs.hearsMajority() {
 		return nil, &rpc.RemoteError{Code: rpc.CodeNotLeader, Message: cs.replica.LeaderHint()}
 	}
-	var answer metadata.PushedAnswer
+	var answer metadata.PushedResponse
 	cs.machine.read(func(c *catalog.Catalog) {
 		var queues []*catalog.Queue
 		queues, answer.More = c.ListPushed(after.Account, after.Name, metadata.PushedMax)
@@ -240,8 +241,8 @@ func (cs *catalogService) listPushed(_ context.Context, after *metadata.QueueKey
 
 func (cs *catalogService) records(
 	ctx context.Context, request *metadata.RecordsRequest,
-) (*metadata.RecordsAnswer, error) {
-	var answer metadata.RecordsAnswer
+) (*metadata.RecordsResponse, error) {
+	var answer metadata.RecordsResponse
 	err := cs.read(ctx, func(c *catalog.Catalog) {
 		answer.Queues, answer.More = c.ListAll(request.After.Account, request.After.Name, metadata.RecordsMax)
 	})
@@ -265,8 +266,8 @@ func (cs *catalogService) backups(ctx context.Context, _ []byte) ([]byte, error)
 const subscriptionsAtOnce = 20
 
 func (cs *catalogService) subscriptions(ctx context.Context,
-	after *metadata.QueueKey) (*metadata.RecordsAnswer, error) {
-	var answer metadata.RecordsAnswer
+	after *metadata.QueueKey) (*metadata.RecordsResponse, error) {
+	var answer metadata.RecordsResponse
 	topic, _ := catalog.ParseTopicRecord(after.Name)
 	err := cs.read(ctx, func(c *catalog.Catalog) {
 		answer.Queues, answer.More = c.List(after.Account, catalog.SubscriptionRecord(topic, ""), after.Name,
@@ -280,8 +281,8 @@ func (cs *catalogService) subscriptions(ctx context.Context,
 
 func (cs *catalogService) listDeleted(
 	ctx context.Context, request *metadata.ListRequest,
-) (*metadata.DeletedAnswer, error) {
-	var answer metadata.DeletedAnswer
+) (*metadata.DeletedResponse, error) {
+	var answer metadata.DeletedResponse
 	err := cs.read(ctx, func(c *catalog.Catalog) {
 		for _, t := range c.Restorable(request.Account, request.Prefix, request.Limit) {
 			answer = append(answer, metadata.DeletedQueue{

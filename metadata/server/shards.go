@@ -91,7 +91,7 @@ type heardShard struct {
 }
 
 func (s *shards) init(server *Server) {
-	s.others, s.heard = metadata.NewPassing(server.host, server.caller, func() (addresses []string) {
+	s.others, s.heard = metadata.NewForwardingClient(server.host, server.caller, func() (addresses []string) {
 		for _, m := range server.presentMembers() {
 			addresses = append(addresses, m.Address)
 		}
@@ -171,7 +171,7 @@ func (s *Server) startShards() error {
 			s.host.Log.Warn("after a restart the shards will start only after the root", "error", err)
 		}
 	}
-	s.shards.others.LearnRing(s.located(ring))
+	s.shards.others.SetRing(s.located(ring))
 	running := make([]*catalogService, len(ring.Shards)+1)
 	for i, members := range ring.Shards {
 		if !slices.ContainsFunc(members, func(m replicas.Member) bool { return m.ID == s.cfg.HostID }) {

@@ -94,7 +94,7 @@ func TestQueuesInShards(t *testing.T) {
 			found, err := others[0].RestorableQueues(ctx, shop, "queue-")
 			require.NoError(t, err)
 			require.Len(t, found, 1)
-			where, err := others[0].Whereabouts(ctx, "", "", deleted.ID)
+			where, err := others[0].LocateQueue(ctx, "", "", deleted.ID)
 			require.NoError(t, err)
 			require.Nil(t, where.Queue, "without its name a record cannot be found")
 			require.GreaterOrEqual(t, where.AsOf, deleted.Version, "the shard of the id answers")

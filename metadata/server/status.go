@@ -58,7 +58,7 @@ func (s *Server) backendStatus(v *view) []metadata.BackendStatus {
 	now := s.host.Clock.Now()
 	var backends []metadata.BackendStatus
 	for _, h := range v.hosts {
-		backend := metadata.BackendStatus{Host: *h, AgeMs: -1, Standing: metadata.StandingAccepted}
+		backend := metadata.BackendStatus{Host: *h, AgeMs: -1, Registration: metadata.RegistrationAccepted}
 		if latest := v.processes[h.ID]; latest != nil {
 			backend.Reached = latest.Reached
 		}
@@ -73,12 +73,13 @@ func (s *Server) backendStatus(v *view) []metadata.BackendStatus {
 	}
 	for _, last := range s.liveness.all() {
 		_, standing, refusal := s.standing(&last.info)
-		if standing == metadata.StandingAccepted || !s.liveness.alive(last, now) || s.hasEnded(v, &last) {
+		if standing == metadata.RegistrationAccepted || !s.liveness.alive(last, now) || s.hasEnded(v, &last) {
 			continue
 		}
 		backend := metadata.BackendStatus{
 			Host: last.info.Host, PID: last.info.PID, StartedMs: last.info.StartedMs,
-			AgeMs: now.Sub(last.at).Milliseconds(), Alive: true, Standing: standing, Message: refusal, Vitals: last.info.Vitals,
+			AgeMs: now.Sub(last.at).Milliseconds(), Alive: true, Registration: standing, Message: refusal,
+			Vitals: last.info.Vitals,
 		}
 		backends = append(backends, backend)
 	}

@@ -68,11 +68,12 @@ func believe(a catalog.Actor, peer rpc.Peer) *catalog.Actor {
 }
 
 // events answers operators who look at the audit trail.
-func (cs *catalogService) events(ctx context.Context, request *metadata.EventsRequest) (*metadata.EventsAnswer, error) {
+func (cs *catalogService) events(ctx context.Context,
+	request *metadata.EventsRequest) (*metadata.EventsResponse, error) {
 	if err := cs.barrier(ctx); err != nil {
 		return nil, err
 	}
-	var answer metadata.EventsAnswer
+	var answer metadata.EventsResponse
 	cs.machine.read(func(c *catalog.Catalog) {
 		if ring := c.Ring(); ring != nil {
 			answer.Shards = len(ring.Shards)

@@ -168,20 +168,20 @@ const (
 	lossKeep = 24 * time.Hour
 )
 
-const moreClients = "Raise the limit on open files (ulimit -n, LimitNOFILE), from which the others follow, " +
+const remedyConnections = "Raise the limit on open files (ulimit -n, LimitNOFILE), from which the others follow, " +
 	"and a balancer's --max-connections if that is set. Or add frontends, or have clients keep fewer connections."
 
-// lostDisk is for hosts that are started in different ways.
-const lostDisk = "If its data folder is lost, see \"A disk is lost\" in docs/disaster.md."
+// remedyLostDisk is for hosts that are started in different ways.
+const remedyLostDisk = "If its data folder is lost, see \"A disk is lost\" in docs/disaster.md."
 
 // When a leader dies, requests may fail until the next one is there. SDKs retry them, so no action is needed.
-const feltAfter = 2 * time.Second
+const failureAfter = 2 * time.Second
 
-// feltKeep is longer than the gap between two errors during a total outage: a request may take ten seconds, and then
+// failureKeep is longer than the gap between two errors during a total outage: a request may take ten seconds, and then
 // the client backs off. With a shorter time the outage would appear to start again.
-const feltKeep = 30 * time.Second
+const failureKeep = 30 * time.Second
 
-const feltRemedy = "Read the logs of the frontends."
+const failureRemedy = "Read the logs of the frontends."
 
 // Category classifies notices by the party that has the problem.
 type Category int
@@ -198,10 +198,10 @@ type kind struct {
 	severity Severity
 	// after is how long the problem must have lasted before it is shown.
 	after time.Duration
-	// byOthers is set if the problem belongs to its subject, and not to the reporting host.
-	byOthers bool
-	// felt is set if clients get errors. The subject is then a queue, whichever host reports the problem.
-	felt bool
+	// ofSubject is set if the problem belongs to its subject, and not to the reporting host.
+	ofSubject bool
+	// failsRequests is set if clients get errors. The subject is then a queue, whichever host reports the problem.
+	failsRequests bool
 	// keep is how long the problem stays after it was last noted, noteKeep if it is 0.
 	keep time.Duration
 	// category is set if and only if the severity is Notice.
@@ -226,7 +226,7 @@ var kinds = map[Code]kind{
 		"with a larger --max-memory."},
 	MemoryFull: {severity: Critical, remedy: "Receive and delete messages, or purge queues that are not needed. Sends " +
 		"are then accepted again. Or start the host with a larger --max-memory."},
-	ClockOffset: {severity: Warning, byOthers: true, remedy: "Check the time service (NTP, chrony) of the host."},
+	ClockOffset: {severity: Warning, ofSubject: true, remedy: "Check the time service (NTP, chrony) of the host."},
 	Rejoining: {severity: Warning,
 		remedy: "Wait, and keep the other hosts running: until the host has caught up, the loss of another one " +
 			"stops the slots that they share."},
@@ -234,8 +234,8 @@ var kinds = map[Code]kind{
 	DataLost: {severity: Critical, after: 10 * time.Second, remedy: "Keep all old data folders of these hosts, also " +
 		"damaged ones: chasqui repair makes a new one from them. See \"Several hosts have lost their data\" in " +
 		"docs/disaster.md."},
-	ConnectionsLow:  {severity: Warning, remedy: moreClients},
-	ConnectionsFull: {severity: Critical, remedy: moreClients},
+	ConnectionsLow:  {severity: Warning, remedy: remedyConnections},
+	ConnectionsFull: {severity: Critical, remedy: remedyConnections},
 	Shortage: {severity: Critical,
 		remedy: "Remove the cause named above: raise the limit on open files (ulimit -n, LimitNOFILE), widen " +
 			"the range of ports, or repair the name service."},
@@ -286,39 +286,39 @@ var kinds = map[Code]kind{
 	IssuerUnreadable: {severity: Notice, category: CategoryIssuer,
 		remedy: "Check that frontends reach the issuer, and trust its certificate (--issuer-ca). Keys that were read " +
 			"before stay in use for a day. The next attempt follows within a minute."},
-	RestoreUnfinished: {severity: Warning, byOthers: true,
+	RestoreUnfinished: {severity: Warning, ofSubject: true,
 		remedy: "Wait for chasqui restore. If it has ended, repeat it with --again: it names the queues and the causes."},
 	SecretLost: {severity: Warning, remedy: "Set the secret again, with the command named above."},
 	PolicyKeyUnknown: {severity: Warning,
 		remedy: "Correct the key, which may be misspelt, or remove the rule from the policy."},
-	HostDown: {severity: Warning, byOthers: true, remedy: "Start the host again. If it ends again, read its log."},
-	HostRevoked: {severity: Warning, byOthers: true, remedy: "Do not start the host: no other host accepts its key. " +
+	HostDown: {severity: Warning, ofSubject: true, remedy: "Start the host again. If it ends again, read its log."},
+	HostRevoked: {severity: Warning, ofSubject: true, remedy: "Do not start the host: no other host accepts its key. " +
 		"Remove it (chasqui host remove), or invite it again (chasqui host invite)."},
-	NotReady: {severity: Warning, byOthers: true,
+	NotReady: {severity: Warning, ofSubject: true,
 		remedy: "Wait if it has just started; otherwise look at the other problems and at its log."},
 	// A host that has just joined may meet one that has not heard of it yet.
-	KeyRefused: {severity: Warning, after: 2 * time.Second, byOthers: true,
+	KeyRefused: {severity: Warning, after: 2 * time.Second, ofSubject: true,
 		remedy: "If the host is yours, invite it (chasqui host invite). If not, keep it away from this network."},
 	PinsUnreadable: {severity: Warning, remedy: "Fix the file. Until then the keys that it named before are accepted."},
 	KnownUnsaved: {severity: Warning, remedy: "Give the host the right to write beside its key, or free room on the " +
 		"disk. If it starts again while no metadata host answers, it may refuse others."},
-	HostRefused: {severity: Critical, byOthers: true,
-		remedy: "Stop the process. Start the host on its own data folder. " + lostDisk},
-	NoLeader: {severity: Critical, byOthers: true,
+	HostRefused: {severity: Critical, ofSubject: true,
+		remedy: "Stop the process. Start the host on its own data folder. " + remedyLostDisk},
+	NoLeader: {severity: Critical, ofSubject: true,
 		remedy: "Bring back the hosts that are down: most replicas of a group must run and reach each other. " +
 			"If most of a slot's hosts run on new, empty disks, stop these hosts and see \"chasqui host give-up --help\". " +
 			"If their data is damaged, see docs/disaster.md before you empty a folder."},
-	ReplicaMissing: {severity: Critical, byOthers: true,
-		remedy: "Bring back the missing host, or wait if it is copying its data. " + lostDisk},
-	FollowerLags: {severity: Warning, after: 30 * time.Second, byOthers: true,
+	ReplicaMissing: {severity: Critical, ofSubject: true,
+		remedy: "Bring back the missing host, or wait if it is copying its data. " + remedyLostDisk},
+	FollowerLags: {severity: Warning, after: 30 * time.Second, ofSubject: true,
 		remedy: "Look at the disk, the processor and the network of the host that is behind."},
-	StateMismatch: {severity: Critical, byOthers: true,
+	StateMismatch: {severity: Critical, ofSubject: true,
 		remedy: "Keep the data folders of all replicas: a host is broken, or chasqui has a bug. " +
 			"Move the data folder of the replica that differs away, and start its host with --rejoin."},
-	GroupStopped: {severity: Critical, byOthers: true,
+	GroupStopped: {severity: Critical, ofSubject: true,
 		remedy: "Keep the data folders, and report the line of the host's log that names the entry. " +
 			"Nothing is lost: a version of chasqui that can apply the entry continues from it."},
-	SlotsUnassigned: {severity: Critical, byOthers: true, remedy: "Start the missing backend hosts."},
+	SlotsUnassigned: {severity: Critical, ofSubject: true, remedy: "Start the missing backend hosts."},
 	LeaderDoubted: {severity: Critical, remedy: "If the problem lasts longer than a minute, a host of the group " +
 		"may be compromised: " +
 		"check who has access to its hosts, and revoke the key of the leader that the others do not follow " +
@@ -326,25 +326,25 @@ var kinds = map[Code]kind{
 	NoFrontend: {severity: Critical,
 		remedy: "Start a frontend, or find out why the running ones fail their health checks."},
 	// Others take the address within seconds if they can.
-	VIPUnheld: {severity: Critical, after: 5 * time.Second, byOthers: true, remedy: "Start a balancer of its data " +
+	VIPUnheld: {severity: Critical, after: 5 * time.Second, ofSubject: true, remedy: "Start a balancer of its data " +
 		"center again, or remove what keeps the running balancers " +
 		"from taking it. If the address belongs to another data center, remove it, and add it again with the right --zone " +
 		"(chasqui vip --help)."},
-	CellSilent: {severity: Critical, after: 5 * time.Second, byOthers: true,
+	CellSilent: {severity: Critical, after: 5 * time.Second, ofSubject: true,
 		remedy: "Bring back the managers of the cell, or the network to them. The cell serves meanwhile " +
 			"if its backend hosts run."},
 	// The machines of a new cell do not start at the same moment.
-	CellIncomplete: {severity: Warning, after: 5 * time.Second, byOthers: true,
+	CellIncomplete: {severity: Warning, after: 5 * time.Second, ofSubject: true,
 		remedy: "Run \"chasqui cell add\" again with the cell and its first three machines, and start them as it prints."},
-	CellsFull: {severity: Warning, byOthers: true,
+	CellsFull: {severity: Warning, ofSubject: true,
 		remedy: "Add backend hosts to a cell, or another cell (chasqui manager --help)."},
-	CellForgotten: {severity: Critical, byOthers: true,
+	CellForgotten: {severity: Critical, ofSubject: true,
 		remedy: "Restore the data folder of a manager from before the loss. Do not create the cell again under " +
 			"this name: its backend hosts would lose their messages."},
 	Founding: {severity: Warning, remedy: "Start \"chasqui serve\" with the same --hosts and --join on all three " +
 		"machines. If a host runs and is not reached, look at firewalls and at its name in the DNS."},
-	SendsFail:    {severity: Critical, after: feltAfter, felt: true, keep: feltKeep, remedy: feltRemedy},
-	ReceivesFail: {severity: Critical, after: feltAfter, felt: true, keep: feltKeep, remedy: feltRemedy},
+	SendsFail:    {severity: Critical, after: failureAfter, failsRequests: true, keep: failureKeep, remedy: failureRemedy},
+	ReceivesFail: {severity: Critical, after: failureAfter, failsRequests: true, keep: failureKeep, remedy: failureRemedy},
 	VIPNotTaken: {severity: Warning, after: 3 * time.Second,
 		remedy: "Remove the cause named above, then restart the balancer. To have the address it needs the " +
 			"rights CAP_NET_ADMIN and CAP_NET_RAW, an interface in the network of the address, and the port."},
@@ -361,20 +361,20 @@ func (c Code) Severity() Severity {
 // Keep returns how long problems of the code stay after they were last noted.
 func (c Code) Keep() time.Duration { return cmp.Or(kinds[c].keep, noteKeep) }
 
-// Past reports whether the code describes a past loss of messages, rather than a current condition.
-func (c Code) Past() bool { return kinds[c].keep == lossKeep }
+// IsPastLoss reports whether the code describes a past loss of messages, rather than a current condition.
+func (c Code) IsPastLoss() bool { return kinds[c].keep == lossKeep }
 
 // Unhealthy reports whether problems of the code make the cluster unhealthy.
-func (c Code) Unhealthy() bool { return c.Severity() != Notice && !c.Past() }
+func (c Code) Unhealthy() bool { return c.Severity() != Notice && !c.IsPastLoss() }
 
 // Category returns the category of a notice, and CategoryNone for other codes.
 func (c Code) Category() Category { return kinds[c].category }
 
-// ByOthers reports whether problems with the code belong to their subject, and not to the reporting host.
-func (c Code) ByOthers() bool { return kinds[c].byOthers }
+// BelongsToSubject reports whether problems with the code belong to their subject, and not to the reporting host.
+func (c Code) BelongsToSubject() bool { return kinds[c].ofSubject }
 
-// FeltByClients reports whether the code means that requests of clients fail. The subject is then a queue.
-func (c Code) FeltByClients() bool { return kinds[c].felt }
+// FailsRequests reports whether the code means that requests of clients fail. The subject is then a queue.
+func (c Code) FailsRequests() bool { return kinds[c].failsRequests }
 
 // Remedy returns what an operator should do; "" if this program does not know the code.
 func (c Code) Remedy() string { return kinds[c].remedy }

@@ -52,7 +52,7 @@ func (f RequestFailure) Text(code Code) string {
 
 // RequestFailure decodes the text of a SendsFail or ReceivesFail problem. It returns the zero value for other codes.
 func (p Problem) RequestFailure() (f RequestFailure) {
-	if !p.Code.FeltByClients() {
+	if !p.Code.FailsRequests() {
 		return f
 	}
 	for share := ShareSome; share <= ShareAll; share++ {

@@ -93,7 +93,7 @@ func (l *List) NoteFor(keep time.Duration, code Code, subject, text string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := l.now()
-	l.forget(now)
+	l.expire(now)
 	e := l.add(code, subject, text, now)
 	e.noted, e.keep = now, keep
 }
@@ -109,9 +109,9 @@ func (l *List) ShowNoticesIf(known func() bool) {
 // nearPercent is the used part of a limit at which operators are warned.
 const nearPercent = 80
 
-// NoteUse notes a problem if the usage of a connection limit is near or above the limit most. what names the counted
-// items.
-func (l *List) NoteUse(used, most int, what string) {
+// NoteConnectionUsage notes a problem if the usage of a connection limit is near or above the limit most. what names
+// the counted items.
+func (l *List) NoteConnectionUsage(used, most int, what string) {
 	switch {
 	case used > most:
 		l.Note(ConnectionsFull, "", fmt.Sprintf("Clients are refused: there are %d %s.", most, what))
@@ -127,7 +127,7 @@ func (l *List) Clear(code Code, subject string) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	delete(l.present, key{code, cut(subject, SubjectMax)})
+	delete(l.present, key{code, sanitize(subject, SubjectMax)})
 }
 
 // Replace makes the list hold exactly these problems. A problem that was there before keeps its beginning; a new one
@@ -142,7 +142,7 @@ func (l *List) Replace(problems []Problem) {
 	l.present = make(map[key]*entry, len(problems))
 	for _, p := range problems {
 		e := l.add(p.Code, p.Subject, p.Text, now.Add(-p.Age))
-		if old := before[key{p.Code, cut(p.Subject, SubjectMax)}]; old != nil {
+		if old := before[key{p.Code, sanitize(p.Subject, SubjectMax)}]; old != nil {
 			e.since = old.since
 		}
 	}
@@ -150,7 +150,7 @@ func (l *List) Replace(problems []Problem) {
 
 // add returns the entry of a problem, which began at since if it is new. l.mu is held.
 func (l *List) add(code Code, subject, text string, since time.Time) *entry {
-	k := key{code, cut(subject, SubjectMax)}
+	k := key{code, sanitize(subject, SubjectMax)}
 	e := l.present[k]
 	if e == nil {
 		e = &entry{since: since}
@@ -158,12 +158,12 @@ func (l *List) add(code Code, subject, text string, since time.Time) *entry {
 			l.present[k] = e
 		}
 	}
-	e.text = cut(text, TextMax)
+	e.text = sanitize(text, TextMax)
 	return e
 }
 
-// forget removes the problems that have not been noted for a while. l.mu is held.
-func (l *List) forget(now time.Time) {
+// expire removes the problems that have not been noted for a while. l.mu is held.
+func (l *List) expire(now time.Time) {
 	for k, e := range l.present {
 		if !e.noted.IsZero() && now.Sub(e.noted) > e.keep {
 			delete(l.present, k)
@@ -179,7 +179,7 @@ func (l *List) Problems() []Problem {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := l.now()
-	l.forget(now)
+	l.expire(now)
 	var problems []Problem
 	for k, e := range l.present {
 		if k.code.Severity() == Notice && l.withNotices != nil && !l.withNotices() {
@@ -202,9 +202,9 @@ func compare(a, b Problem) int {
 		cmp.Compare(a.Subject, b.Subject))
 }
 
-// cut truncates a text and replaces its control characters. The text may quote a client, and must not control a
+// sanitize truncates a text and replaces its control characters. The text may quote a client, and must not control a
 // terminal.
-func cut(text string, most int) string {
+func sanitize(text string, most int) string {
 	text = strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {
 			return ' '

@@ -52,7 +52,7 @@ func TestANotedProblemEndsByItself(t *testing.T) {
 func TestAnOperatorIsWarnedBeforeClientsAreRefused(t *testing.T) {
 	for used, want := range map[int]Code{79: "", 80: ConnectionsLow, 100: ConnectionsLow, 101: ConnectionsFull} {
 		l := newTestList()
-		l.NoteUse(used, 100, "long polls")
+		l.NoteConnectionUsage(used, 100, "long polls")
 		problems := l.Problems()
 		if want == "" {
 			require.Empty(t, problems)

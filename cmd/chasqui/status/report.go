@@ -213,7 +213,7 @@ func (r *Report) addVitals(status *metadata.Status) {
 		note(members[i].ID, "", members[i].Vitals)
 	}
 	for i := range status.Backends {
-		if b := &status.Backends[i]; b.Standing == metadata.StandingAccepted {
+		if b := &status.Backends[i]; b.Registration == metadata.RegistrationAccepted {
 			note(b.Host.ID, b.Host.Zone, b.Vitals)
 		}
 	}

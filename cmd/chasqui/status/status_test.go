@@ -156,7 +156,7 @@ func TestStatusSaysWhichHostRunsWhat(t *testing.T) {
 		hoststatus.Vitals{Version: "v2"}
 	status := &metadata.Status{
 		Backends: []metadata.BackendStatus{{Host: catalog.Host{ID: "backend-1", Zone: "dc-1"},
-			Standing: metadata.StandingAccepted, Vitals: v1}},
+			Registration: metadata.RegistrationAccepted, Vitals: v1}},
 		Edge: metadata.EdgeViews{{EdgeInfo: metadata.EdgeInfo{ID: "frontend-1", Zone: "dc-2", Vitals: v1}}},
 	}
 	r := testReport(*status, nil)
@@ -183,7 +183,7 @@ func TestAHostWithAllRolesHasADisk(t *testing.T) {
 	status := &metadata.Status{
 		Members: []metadata.MemberStatus{{ID: "a.example", Vitals: disk}},
 		Backends: []metadata.BackendStatus{{
-			Host: catalog.Host{ID: "a.example", Zone: "dc-1"}, Standing: metadata.StandingAccepted, Vitals: disk,
+			Host: catalog.Host{ID: "a.example", Zone: "dc-1"}, Registration: metadata.RegistrationAccepted, Vitals: disk,
 		}},
 		Edge: metadata.EdgeViews{{EdgeInfo: frontend},
 			{EdgeInfo: metadata.EdgeInfo{ID: "a.example", Role: metadata.RoleBalancer}}},

@@ -62,7 +62,7 @@ func (t *trails) keep(account string, read trail) {
 
 // activity shows who changed what and which logins were refused, and to operators also what happened to the hosts. The
 // newest comes first.
-func (c *Console) activity(q *question) (any, error) {
+func (c *Console) activity(q *pageRequest) (any, error) {
 	account := c.visitorOf(q).Account
 	events, err := c.trailOf(q.r.Context(), account)
 	if err != nil {
@@ -72,8 +72,8 @@ func (c *Console) activity(q *question) (any, error) {
 	for _, e := range events {
 		list = append(list, eventFor(q.session, e))
 	}
-	list = append(list, c.attempts.events(account, q.session.runs())...)
-	if q.session.runs() {
+	list = append(list, c.attempts.events(account, q.session.isOperator())...)
+	if q.session.isOperator() {
 		list = append(list, c.watcher.events()...)
 	}
 	slices.SortStableFunc(list, func(a, b eventView) int { return cmp.Compare(b.At, a.At) })
@@ -116,7 +116,7 @@ func eventOf(e *catalog.Event) eventView {
 // eventFor returns what a session may know of an event. Customers learn no names of operators and hosts.
 func eventFor(s *session, e *catalog.Event) eventView {
 	view := eventOf(e)
-	if s.runs() {
+	if s.isOperator() {
 		return view
 	}
 	if e.Actor.Operator != "" {
@@ -132,7 +132,7 @@ func (w *watcher) events() []eventView {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var list []eventView
-	for _, h := range w.happenings {
+	for _, h := range w.hostEvents {
 		view := eventView{ID: "host-" + strconv.Itoa(h.number), Kind: "host", At: h.at.UnixMilli(), What: h.what, On: h.host,
 			Detail: h.detail}
 		if last := len(list) - 1; h.group != "" && last >= 0 && list[last].On == h.host && list[last].At == view.At &&

@@ -36,7 +36,7 @@ type sampledView struct {
 
 // latest returns the latest messages of a queue, and whether there are more. Those of a long night ago say little of
 // the present trouble. But if all wait on the disks, it returns the oldest.
-func (c *Console) latest(q *question, record *catalog.Queue) (found []frontend.Peeked, more bool, err error) {
+func (c *Console) latest(q *pageRequest, record *catalog.Queue) (found []frontend.Peeked, more bool, err error) {
 	ends := map[int]uint64{}
 	for partition := range record.Slots {
 		ends[partition] = queue.Latest
@@ -72,7 +72,7 @@ func (c *Console) latest(q *question, record *catalog.Queue) (found []frontend.P
 }
 
 // causes shows the latest dead letters of a queue, and what they have in common.
-func (c *Console) causes(q *question) (any, error) {
+func (c *Console) causes(q *pageRequest) (any, error) {
 	record, err := c.recordOf(q)
 	if err != nil {
 		return nil, err
@@ -84,7 +84,7 @@ func (c *Console) causes(q *question) (any, error) {
 	c.noteLook(q, record)
 	messages, dead := []sampledView{}, [][]fields.Field(nil)
 	for i := range found {
-		view := sampledView{messageView: viewOf(&found[i]), Fields: fields.Of(saidBy(&found[i]))}
+		view := sampledView{messageView: viewOf(&found[i]), Fields: fields.Of(contentOf(&found[i]))}
 		if source, ok := queue.ParseARN(found[i].SourceARN); ok {
 			view.Source = source.Name
 		}
@@ -111,7 +111,7 @@ func (c *Console) causes(q *question) (any, error) {
 		for i := range others {
 			m := &others[i]
 			if m.State == queue.StateVisible && m.Receive == 0 && !m.Locked { // others may be about to die
-				waiting = append(waiting, fields.Of(saidBy(m)))
+				waiting = append(waiting, fields.Of(contentOf(m)))
 			}
 		}
 	}
@@ -120,8 +120,8 @@ func (c *Console) causes(q *question) (any, error) {
 	}, nil
 }
 
-// saidBy returns what a message says.
-func saidBy(m *frontend.Peeked) *fields.Message {
+// contentOf returns what a message says.
+func contentOf(m *frontend.Peeked) *fields.Message {
 	said := &fields.Message{Body: string(m.Body), Group: m.Group, Attributes: map[string]string{}}
 	for _, a := range m.Attributes {
 		if !strings.HasPrefix(a.DataType, "Binary") {
@@ -135,7 +135,7 @@ func saidBy(m *frontend.Peeked) *fields.Message {
 
 // changed returns messages that meet a condition, with another value in one of their fields. They are to be sent back.
 // after is where an earlier list ended.
-func (c *Console) changed(q *question) (any, error) {
+func (c *Console) changed(q *pageRequest) (any, error) {
 	record, err := c.recordOf(q)
 	if err != nil {
 		return nil, err
@@ -160,7 +160,7 @@ func (c *Console) changed(q *question) (any, error) {
 	for i := range found {
 		m := &found[i]
 		after[m.Partition] = m.Seq
-		said := saidBy(m)
+		said := contentOf(m)
 		if chosen, err := change.Apply(said); m.State != queue.StateVisible || m.Locked || !chosen {
 			continue
 		} else if err != nil {
@@ -182,7 +182,7 @@ func (c *Console) changed(q *question) (any, error) {
 }
 
 // fates says what became of messages that were sent to a queue since a time.
-func (c *Console) fates(q *question) (any, error) {
+func (c *Console) fates(q *pageRequest) (any, error) {
 	record, err := c.recordOf(q)
 	if err != nil {
 		return nil, err

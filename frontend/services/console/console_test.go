@@ -447,7 +447,7 @@ func TestOldNumbersAreNotShown(t *testing.T) {
 	require.NoError(t, err)
 	old := &numbers{Counted: now.Add(-2 * numbersValid).UnixMilli()}
 	c.tallies.keep(fakeAccount+" "+fakeAccount+" ", &tally{found: old, next: now.Add(time.Hour)})
-	found, err := c.overview(&question{r: httptest.NewRequest(http.MethodGet, "/", nil),
+	found, err := c.overview(&pageRequest{r: httptest.NewRequest(http.MethodGet, "/", nil),
 		session: &session{principal: owner}, now: now})
 	require.NoError(t, err)
 	require.Equal(t, &overviewView{Now: now.UnixMilli(), Verdict: verdictView{Text: "All is well"},
@@ -630,7 +630,7 @@ func TestTheNewsSayWhatBecameOfASilentHost(t *testing.T) {
 		now = now.Add(after)
 		status, err := f.Status(t.Context())
 		require.NoError(t, err)
-		return w.see(status, now)
+		return w.observe(status, now)
 	}
 	require.Empty(t, look(0).News)
 	f.kill("backend-1", true)
@@ -645,7 +645,7 @@ func TestTheNewsSayWhatBecameOfASilentHost(t *testing.T) {
 	status, err := f.Status(t.Context())
 	require.NoError(t, err)
 	status.Members = status.Members[:2]
-	require.Empty(t, w.see(status, now).News, "the host was removed")
+	require.Empty(t, w.observe(status, now).News, "the host was removed")
 	require.NotEmpty(t, w.events())
 }
 
@@ -663,7 +663,7 @@ func TestAMachineWithAllRolesIsOneHost(t *testing.T) {
 		status.Edge[0].ID, status.Edge[1].ID, status.Members[0].ID, status.Backends[0].Host.ID = "a.example", "a.example",
 			"a.example", "a.example"
 		change(status)
-		return w.see(status, now)
+		return w.observe(status, now)
 	}
 	for range 3 {
 		require.Empty(t, look(time.Second, func(*metadata.Status) {}).News)
@@ -676,7 +676,7 @@ func TestAMachineWithAllRolesIsOneHost(t *testing.T) {
 		s.Backends[0].State, s.Edge[0].Draining, s.Edge[0].Connections = catalog.Drained, true, 3
 	}).News, "a.example is back")
 	require.Len(t, w.events(), 2)
-	require.Equal(t, "drained; it can be stopped", w.see(drainedStatus(t, f), now).Hosts[0].Detail)
+	require.Equal(t, "drained; it can be stopped", w.observe(drainedStatus(t, f), now).Hosts[0].Detail)
 }
 
 func drainedStatus(t *testing.T, f *fake) *metadata.Status {
@@ -704,7 +704,7 @@ func TestGraphsShowWhatHostsRemember(t *testing.T) {
 	f := newFake(time.Now)
 	c := newConsole(t, f, Config{Open: true})
 	began := time.UnixMilli(1_800_000_000_000)
-	q := &question{r: httptest.NewRequest("GET", "/", nil), session: &session{}, values: url.Values{"range": {"10m"}},
+	q := &pageRequest{r: httptest.NewRequest("GET", "/", nil), session: &session{}, values: url.Values{"range": {"10m"}},
 		now: began.Add(time.Second)}
 	f.past = func(asked *backend.ActivityRequest) (*backend.Activity, error) {
 		require.Equal(t, began.Add(10*time.Second-10*time.Minute).UnixMilli(), asked.FromMs)

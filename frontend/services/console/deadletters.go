@@ -49,7 +49,7 @@ type taskView struct {
 }
 
 // deadLetters lists the dead-letter queues of an account.
-func (c *Console) deadLetters(q *question) (any, error) {
+func (c *Console) deadLetters(q *pageRequest) (any, error) {
 	rows, err := c.deadLetterQueues(q)
 	if err != nil {
 		return nil, err
@@ -65,7 +65,7 @@ func (c *Console) deadLetters(q *question) (any, error) {
 }
 
 // deadLetterQueues finds the dead-letter queues by the settings of the queues that have one.
-func (c *Console) deadLetterQueues(q *question) ([]deadLetterView, error) {
+func (c *Console) deadLetterQueues(q *pageRequest) ([]deadLetterView, error) {
 	account, ctx := c.visitorOf(q).Account, q.r.Context()
 	names, _, err := c.Cluster.ListSources(ctx, account, "", "", sourcesMax)
 	if err != nil {
@@ -185,7 +185,7 @@ func (t *tasks) keep(counted *partitions.QueueStats, view *taskView, now time.Ti
 }
 
 // latestTask returns the latest move task of a dead-letter queue, or nil.
-func (c *Console) latestTask(q *question, v *frontend.Visitor, counted *partitions.QueueStats) (*taskView, error) {
+func (c *Console) latestTask(q *pageRequest, v *frontend.Visitor, counted *partitions.QueueStats) (*taskView, error) {
 	if counted == nil || counted.TaskMs == 0 {
 		return nil, nil
 	}
@@ -199,7 +199,7 @@ func (c *Console) latestTask(q *question, v *frontend.Visitor, counted *partitio
 	return view, err
 }
 
-func (c *Console) askForTask(q *question, v *frontend.Visitor, arn string) (*taskView, error) {
+func (c *Console) askForTask(q *pageRequest, v *frontend.Visitor, arn string) (*taskView, error) {
 	var answer struct {
 		Results []struct {
 			TaskHandle                        string

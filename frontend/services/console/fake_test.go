@@ -434,7 +434,7 @@ func (f *fake) Status(context.Context) (*metadata.Status, error) {
 		vitals.MemoryBytes, vitals.MemoryMax = int64(310+20*i)<<20, 8<<30
 		id = fmt.Sprintf("backend-%d", i+1)
 		s.Backends = append(s.Backends, metadata.BackendStatus{Host: catalog.Host{ID: id, Address: "10.0.0.3:9361"},
-			AgeMs: age(id), Alive: age(id) < 3000, Standing: metadata.StandingAccepted, StartedMs: f.began.UnixMilli(),
+			AgeMs: age(id), Alive: age(id) < 3000, Registration: metadata.RegistrationAccepted, StartedMs: f.began.UnixMilli(),
 			Vitals: vitals})
 		if age(id) > 3000 {
 			s.Problems = append(s.Problems, health.Problem{Code: health.HostDown, Subject: id,

@@ -19,7 +19,7 @@ func (c *Console) serveFile(w http.ResponseWriter, r *http.Request) {
 		c.refuse(w, err)
 		return
 	}
-	q := &question{r: r, session: s, values: r.URL.Query(), now: c.host.Clock.Now()}
+	q := &pageRequest{r: r, session: s, values: r.URL.Query(), now: c.host.Clock.Now()}
 	if err := c.admits(q, resources["messages"]); err != nil {
 		c.refuse(w, err)
 		return

@@ -70,8 +70,8 @@ type hostView struct {
 	leave string
 }
 
-// with adds the vitals.
-func (h hostView) with(v *hoststatus.Vitals) hostView {
+// withVitals adds the vitals.
+func (h hostView) withVitals(v *hoststatus.Vitals) hostView {
 	h.Version, h.FreeBytes, h.JournalBytes, h.LastSyncMs = v.Version, v.FreeBytes, v.JournalBytes,
 		float64(v.LastSync.Microseconds())/1000
 	h.MemoryBytes, h.MemoryMax = v.MemoryBytes, v.MemoryMax
@@ -92,7 +92,7 @@ func hostsOf(status *metadata.Status, names map[string]string) []hostView {
 	for i := range status.Edge {
 		h := &status.Edge[i]
 		hosts = append(hosts, hostView{ID: h.ID, Role: h.Role, Address: h.Address, Started: h.StartedMs, Flag: len(h.Holds) >
-			0, silentMs: silence(h.AgeMs, edgeSilentAfter), leave: leavingEdge(h)}.with(&h.Vitals).judge(h.Problems))
+			0, silentMs: silence(h.AgeMs, edgeSilentAfter), leave: leavingEdge(h)}.withVitals(&h.Vitals).withState(h.Problems))
 	}
 	hosts = append(hosts, membersOf(status.Members, roleMetadata, catalogGroup, names)...)
 	for i := range status.Cells {
@@ -100,7 +100,7 @@ func hostsOf(status *metadata.Status, names map[string]string) []hostView {
 	}
 	for i := range status.Backends {
 		b := &status.Backends[i]
-		if b.Standing != metadata.StandingAccepted {
+		if b.Registration != metadata.RegistrationAccepted {
 			continue // another process that uses the name of a host; the problems say so
 		}
 		view := hostView{ID: b.Host.ID, Role: roleBackend, Address: b.Host.Address, Started: b.StartedMs,
@@ -118,7 +118,7 @@ func hostsOf(status *metadata.Status, names map[string]string) []hostView {
 				}
 			}
 		}
-		hosts = append(hosts, view.with(&b.Vitals).judge(b.Problems))
+		hosts = append(hosts, view.withVitals(&b.Vitals).withState(b.Problems))
 	}
 	slices.SortStableFunc(hosts, func(a, b hostView) int { return cmp.Compare(a.ID, b.ID) })
 	return hosts
@@ -133,7 +133,7 @@ func membersOf(members []metadata.MemberStatus, role, group string, names map[st
 		if !m.Reachable {
 			view.silentMs = silentAfter.Milliseconds()
 		}
-		hosts = append(hosts, view.with(&m.Vitals).judge(nil))
+		hosts = append(hosts, view.withVitals(&m.Vitals).withState(nil))
 	}
 	return hosts
 }
@@ -190,8 +190,8 @@ func replicaRole(heard bool, role string) string {
 	return replicas.RoleFollower
 }
 
-// judge says how a host is. What it reports of other hosts, of slots and of lost messages is no fault of its own.
-func (h hostView) judge(problems []health.Problem) hostView {
+// withState says how a host is. What it reports of other hosts, of slots and of lost messages is no fault of its own.
+func (h hostView) withState(problems []health.Problem) hostView {
 	h.State = hostWell
 	var texts []string
 	for _, p := range problems {
@@ -236,13 +236,13 @@ func (h hostView) judge(problems []health.Problem) hostView {
 }
 
 const (
-	// newsKeep is how long the picture says what has happened, and happeningsMax how much the page of activity remembers.
+	// newsKeep is how long the picture says what has happened, and hostEventsMax how much the page of activity remembers.
 	newsKeep      = time.Minute
-	happeningsMax = 500
+	hostEventsMax = 500
 )
 
-// happening is something that happened to a host, as the console saw it.
-type happening struct {
+// hostEvent is something that happened to a host, as the console saw it.
+type hostEvent struct {
 	number             int
 	at                 time.Time
 	host, what, detail string
@@ -261,12 +261,12 @@ type watcher struct {
 	leaders    map[string]string
 	names      map[string]string // see hostsOf
 	started    map[string]int64  // when each host has started, in ms since 1970
-	happenings []happening
+	hostEvents []hostEvent
 	number     int
 }
 
-// see returns the picture, with the news.
-func (w *watcher) see(status *metadata.Status, now time.Time) *installation {
+// observe returns the picture, with the news.
+func (w *watcher) observe(status *metadata.Status, now time.Time) *installation {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	first := w.leaders == nil
@@ -289,22 +289,22 @@ func (w *watcher) see(status *metadata.Status, now time.Time) *installation {
 		switch {
 		case silentMs[h.ID] > 0 && !was:
 			w.silent[h.ID] = now.Add(-time.Duration(silentMs[h.ID]) * time.Millisecond)
-			w.note(happening{at: now, host: h.ID, what: "is silent"}, first)
+			w.note(hostEvent{at: now, host: h.ID, what: "is silent"}, first)
 		case silentMs[h.ID] == 0 && was:
 			delete(w.silent, h.ID)
 			silence := now.Sub(heard)
-			w.note(happening{at: now, host: h.ID, what: "is back", detail: fmt.Sprintf("after %.1f s", silence.Seconds()),
+			w.note(hostEvent{at: now, host: h.ID, what: "is back", detail: fmt.Sprintf("after %.1f s", silence.Seconds()),
 				silence: silence}, first)
 		}
 		if h.Started != 0 && h.Started != w.started[h.ID] {
 			w.started[h.ID] = h.Started
-			w.note(happening{at: time.UnixMilli(h.Started), host: h.ID, what: "has started"}, first)
+			w.note(hostEvent{at: time.UnixMilli(h.Started), host: h.ID, what: "has started"}, first)
 		}
 		for _, g := range h.Groups {
 			if before := w.leaders[g.Group]; g.Role == replicas.RoleLeader && before != h.ID {
 				w.leaders[g.Group] = h.ID
 				w.note(
-					happening{
+					hostEvent{
 						at: now, host: h.ID, what: "leads " + g.Group, detail: "before: " + cmp.Or(before, "no host"),
 						group: g.Group, from: before,
 					},
@@ -321,14 +321,14 @@ func (w *watcher) see(status *metadata.Status, now time.Time) *installation {
 }
 
 // note remembers what happened. What was so at the first look has not happened now.
-func (w *watcher) note(h happening, first bool) {
+func (w *watcher) note(h hostEvent, first bool) {
 	if first {
 		return
 	}
 	w.number++
 	h.number = w.number
-	if w.happenings = append(w.happenings, h); len(w.happenings) > happeningsMax {
-		w.happenings = slices.Clone(w.happenings[happeningsMax/2:])
+	if w.hostEvents = append(w.hostEvents, h); len(w.hostEvents) > hostEventsMax {
+		w.hostEvents = slices.Clone(w.hostEvents[hostEventsMax/2:])
 	}
 }
 
@@ -351,7 +351,7 @@ func (w *watcher) news(now time.Time) string {
 		}
 		sentences = append(sentences, sentence+".")
 	}
-	for _, h := range w.happenings {
+	for _, h := range w.hostEvents {
 		if _, silent := w.silent[h.host]; silent || h.silence == 0 || now.Sub(h.at) > newsKeep {
 			continue
 		}
@@ -366,7 +366,7 @@ func (w *watcher) news(now time.Time) string {
 
 // moved returns the groups that others took over from a host since some time, and when the last one was taken.
 func (w *watcher) moved(host string, since time.Time) (groups []string, last time.Time) {
-	for _, h := range w.happenings {
+	for _, h := range w.hostEvents {
 		if h.from == host && h.group != "" && h.at.After(since) {
 			groups, last = append(groups, h.group), h.at
 		}
@@ -397,8 +397,8 @@ type followerView struct {
 }
 
 // hosts shows the hosts and the slots.
-func (c *Console) hosts(q *question) (any, error) {
-	if !q.session.runs() {
+func (c *Console) hosts(q *pageRequest) (any, error) {
+	if !q.session.isOperator() {
 		return nil, errNotAllowed
 	}
 	status, err := c.Cluster.Status(q.r.Context())
@@ -416,5 +416,5 @@ func (c *Console) hosts(q *question) (any, error) {
 		}
 		slots = append(slots, view)
 	}
-	return map[string]any{"now": q.now.UnixMilli(), "installation": c.watcher.see(status, q.now), "slots": slots}, nil
+	return map[string]any{"now": q.now.UnixMilli(), "installation": c.watcher.observe(status, q.now), "slots": slots}, nil
 }

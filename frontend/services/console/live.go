@@ -27,8 +27,8 @@ const (
 	writeTimeout = 10 * time.Second
 )
 
-// question is one request for what a page shows.
-type question struct {
+// pageRequest is one request for what a page shows.
+type pageRequest struct {
 	r       *http.Request
 	session *session
 	values  url.Values
@@ -36,16 +36,16 @@ type question struct {
 }
 
 // text returns a parameter.
-func (q *question) text(name string) string { return q.values.Get(name) }
+func (q *pageRequest) text(name string) string { return q.values.Get(name) }
 
 // visitor returns the sender for actions on a queue that the parameters name.
-func (c *Console) visitorOf(q *question) *frontend.Visitor {
+func (c *Console) visitorOf(q *pageRequest) *frontend.Visitor {
 	return c.visitor(q.session, q.text("account"))
 }
 
 // resource is what a page shows.
 type resource struct {
-	look func(*Console, *question) (any, error)
+	look func(*Console, *pageRequest) (any, error)
 	// parameters are those that change the answer, beside the account. Others do not make the console ask again.
 	parameters []string
 	// unshared answers have bodies of messages. They are large, and are not kept for others.
@@ -92,7 +92,7 @@ func (c *Console) serveResource(w http.ResponseWriter, r *http.Request) {
 		c.refuse(w, err)
 		return
 	}
-	q := &question{r: r, session: s, values: r.URL.Query()}
+	q := &pageRequest{r: r, session: s, values: r.URL.Query()}
 	ask := func() (any, error) { return c.looks.share(c, q, shown) }
 	if shown.unshared {
 		ask = func() (any, error) { return c.look(r.Context(), q, shown) }
@@ -110,10 +110,10 @@ func (c *Console) serveResource(w http.ResponseWriter, r *http.Request) {
 }
 
 // look asks for what a page shows now.
-func (c *Console) look(ctx context.Context, q *question, shown *resource) (any, error) {
+func (c *Console) look(ctx context.Context, q *pageRequest, shown *resource) (any, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	q = &question{r: q.r.WithContext(ctx), session: q.session, values: q.values, now: c.host.Clock.Now()}
+	q = &pageRequest{r: q.r.WithContext(ctx), session: q.session, values: q.values, now: c.host.Clock.Now()}
 	if err := c.admits(q, shown); err != nil {
 		return nil, err
 	}
@@ -226,7 +226,7 @@ func (l *looks) forget() {
 }
 
 // keyOf returns the same key for questions that have the same answer.
-func (c *Console) keyOf(q *question, shown *resource) lookKey {
+func (c *Console) keyOf(q *pageRequest, shown *resource) lookKey {
 	asked := url.Values{}
 	for _, name := range shown.parameters {
 		asked.Set(name, q.text(name))
@@ -236,7 +236,7 @@ func (c *Console) keyOf(q *question, shown *resource) lookKey {
 }
 
 // share returns a recent answer to the same question, or asks.
-func (l *looks) share(c *Console, q *question, shown *resource) (any, error) {
+func (l *looks) share(c *Console, q *pageRequest, shown *resource) (any, error) {
 	clock := c.host.Clock
 	one := l.of(c.keyOf(q, shown), clock.Now())
 	defer l.leave(one)
@@ -281,10 +281,10 @@ func (c *Console) accounts() []string {
 }
 
 // me says who is logged in.
-func (c *Console) me(q *question) (any, error) {
+func (c *Console) me(q *pageRequest) (any, error) {
 	v := c.visitorOf(q)
 	name, accounts := q.session.operator, []string{}
-	if q.session.runs() {
+	if q.session.isOperator() {
 		accounts = c.accounts()
 	} else {
 		name = "account " + v.Account
@@ -297,7 +297,7 @@ func (c *Console) me(q *question) (any, error) {
 		name += ", read-only"
 	}
 	return map[string]any{
-		"exam": c.Exam != nil, "operator": q.session.runs(), "open": c.config.Open, "name": name, "account": v.Account,
+		"exam": c.Exam != nil, "operator": q.session.isOperator(), "open": c.config.Open, "name": name, "account": v.Account,
 		"user":     user != "",
 		"accounts": accounts, "region": c.config.Region,
 		"playground": c.config.Playground != nil,
@@ -305,7 +305,7 @@ func (c *Console) me(q *question) (any, error) {
 }
 
 // exam returns the report for people, as "chasqui exam" prints it at the end.
-func (c *Console) exam(*question) (any, error) {
+func (c *Console) exam(*pageRequest) (any, error) {
 	if c.Exam == nil {
 		return nil, errNoResource
 	}

@@ -30,8 +30,8 @@ type session struct {
 	readOnly  bool // an operator who can change nothing
 }
 
-// runs reports whether the session belongs to an operator. Operators see everything.
-func (s *session) runs() bool { return s.principal.Anonymous() }
+// isOperator reports whether the session belongs to an operator. Operators see everything.
+func (s *session) isOperator() bool { return s.principal.Anonymous() }
 
 // ticket is a session as the browser keeps it, so that it holds at every frontend. The cookie is
 //
@@ -125,7 +125,7 @@ func (c *Console) resume(t *ticket) (*session, error) {
 func (c *Console) visitor(s *session, account string) *frontend.Visitor {
 	v := &frontend.Visitor{Principal: s.principal, Operator: s.operator, Account: s.principal.Account(),
 		Base: c.config.Endpoint}
-	if s.runs() {
+	if s.isOperator() {
 		v.Account = c.config.Account
 		if account != "" {
 			v.Account = account

@@ -92,7 +92,7 @@ func viewOf(m *frontend.Peeked) messageView {
 }
 
 // messages lists messages of a queue, about the oldest first. after is where an earlier list ended.
-func (c *Console) messages(q *question) (any, error) {
+func (c *Console) messages(q *pageRequest) (any, error) {
 	record, err := c.recordOf(q)
 	if err != nil {
 		return nil, err
@@ -136,8 +136,8 @@ func (c *Console) peekAll(ctx context.Context, record *catalog.Queue, after map[
 
 // noteLook logs whose messages an operator looks at, once for each queue that he turns to. Others see only what is
 // their own.
-func (c *Console) noteLook(q *question, record *catalog.Queue) {
-	if c.config.Open || !q.session.runs() {
+func (c *Console) noteLook(q *pageRequest, record *catalog.Queue) {
+	if c.config.Open || !q.session.isOperator() {
 		return
 	}
 	if c.looked.turns(q.session.login, record.ID) {
@@ -208,7 +208,7 @@ func readPlaces(text string) (map[int]uint64, error) {
 }
 
 // recordOf returns the queue that a question is about. Customers get only their own.
-func (c *Console) recordOf(q *question) (*catalog.Queue, error) {
+func (c *Console) recordOf(q *pageRequest) (*catalog.Queue, error) {
 	return c.Records.Queue(q.r.Context(), c.visitorOf(q).Account, q.text("name"))
 }
 
@@ -224,7 +224,7 @@ type lifeView struct {
 }
 
 // message shows one message with its life.
-func (c *Console) message(q *question) (any, error) {
+func (c *Console) message(q *pageRequest) (any, error) {
 	record, err := c.recordOf(q)
 	if err != nil {
 		return nil, err

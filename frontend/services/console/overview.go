@@ -52,16 +52,16 @@ type verdictView struct {
 }
 
 // overview shows whether all is well, and where to look.
-func (c *Console) overview(q *question) (any, error) {
+func (c *Console) overview(q *pageRequest) (any, error) {
 	view := &overviewView{Now: q.now.UnixMilli()}
 	status, served, d, err := c.diagnose(q)
 	if err != nil {
 		return nil, err
 	}
-	if q.session.runs() {
+	if q.session.isOperator() {
 		view.Served = &served
 		if len(status.Members) > 0 {
-			view.Installation = c.watcher.see(status, q.now)
+			view.Installation = c.watcher.observe(status, q.now)
 		}
 	} else {
 		d.RestrictTo(customerOf(q.session.principal))
@@ -71,7 +71,7 @@ func (c *Console) overview(q *question) (any, error) {
 	switch {
 	case errors.Is(err, errCounting):
 		view.Missing = errCounting.Message
-	case err != nil && !q.session.runs():
+	case err != nil && !q.session.isOperator():
 		return nil, err
 	case err != nil:
 		view.Missing = "The numbers of the queues are missing. " + explain(err).Message
@@ -94,7 +94,7 @@ func (c *Console) overview(q *question) (any, error) {
 
 // diagnose returns the status of the cluster, the recent request counts and the diagnosis. If no metadata host answers,
 // the status is empty, and the counts and failures are those of this frontend.
-func (c *Console) diagnose(q *question) (*metadata.Status, metadata.Served, *diagnosis.Diagnosis, error) {
+func (c *Console) diagnose(q *pageRequest) (*metadata.Status, metadata.Served, *diagnosis.Diagnosis, error) {
 	status, err := c.Cluster.Status(q.r.Context())
 	if err != nil && !errors.Is(err, metadata.ErrUnavailable) {
 		return nil, metadata.Served{}, nil, err
@@ -107,7 +107,7 @@ func (c *Console) diagnose(q *question) (*metadata.Status, metadata.Served, *dia
 		d.AddStatus(status)
 		return status, diagnosis.Served(status), d, nil
 	}
-	own := slices.DeleteFunc(c.host.Problems.Problems(), func(p health.Problem) bool { return !p.Code.FeltByClients() })
+	own := slices.DeleteFunc(c.host.Problems.Problems(), func(p health.Problem) bool { return !p.Code.FailsRequests() })
 	d.AddProblems("", own...)
 	d.AddProblems("", health.Problem{Code: health.MetadataUnreachable, Subject: "the metadata hosts",
 		Text: "none of them answers", Age: diagnosis.UnknownAge})
@@ -126,8 +126,8 @@ func millis(at *time.Time) int64 {
 }
 
 // scope is the account whose queues the session sees, or "" for all.
-func (c *Console) scope(q *question) string {
-	if q.session.runs() {
+func (c *Console) scope(q *pageRequest) string {
+	if q.session.isOperator() {
 		return q.text("account")
 	}
 	return q.session.principal.Account()
@@ -137,7 +137,7 @@ func (c *Console) scope(q *question) string {
 func problemViews(incidents []diagnosis.Incident) []problemView {
 	views := []problemView{}
 	for _, i := range incidents {
-		views = append(views, problemView{i.Code, i.Severity, i.Places, i.Text, i.Remedy, i.Code.FeltByClients(),
+		views = append(views, problemView{i.Code, i.Severity, i.Places, i.Text, i.Remedy, i.Code.FailsRequests(),
 			i.Code.Category() == health.CategoryClient, millis(i.Since)})
 	}
 	return views

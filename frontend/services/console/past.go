@@ -104,7 +104,7 @@ type graphed struct {
 }
 
 // graphOf shows the past of queues in some slots.
-func (c *Console) graphOf(q *question, slots []uint16, of *graphed) graph {
+func (c *Console) graphOf(q *pageRequest, slots []uint16, of *graphed) graph {
 	shown, ok := ranges[q.text("range")]
 	if !ok {
 		shown = ranges[rangeDefault]
@@ -164,7 +164,7 @@ func (c *Console) graphOf(q *question, slots []uint16, of *graphed) graph {
 		}
 	}
 	g.fromMs = question.FromMs + int64(first)*step
-	if q.session.runs() {
+	if q.session.isOperator() {
 		g.markAway(past.Down, first, last)
 	}
 	return g
@@ -215,7 +215,7 @@ func (g *graph) markAway(hosts map[string][]bool, first, last int) {
 const markDetailMax = 80
 
 // markChanges marks purges of a queue and changes of its settings.
-func (c *Console) markChanges(q *question, name string, g *graph) error {
+func (c *Console) markChanges(q *pageRequest, name string, g *graph) error {
 	events, err := c.trailOf(q.r.Context(), c.visitorOf(q).Account)
 	if err != nil {
 		return err
@@ -250,7 +250,7 @@ const (
 )
 
 // addSparks adds how many messages were visible in the last minutes to the first rows of a list, if hosts tell.
-func (c *Console) addSparks(q *question, rows []queueView) {
+func (c *Console) addSparks(q *pageRequest, rows []queueView) {
 	step := sparkStep.Milliseconds()
 	question := &backend.ActivityRequest{Slots: c.Records.Slots(), Step: sparkStep, Steps: sparkPoints}
 	question.FromMs = max(0, (q.now.UnixMilli()/step+1-sparkPoints)*step)

@@ -34,7 +34,7 @@ type deletedView struct {
 
 // queues lists queues: those that filter finds by their names and tags, or that have messages, sorted by a column, at
 // most so many.
-func (c *Console) queues(q *question) (any, error) {
+func (c *Console) queues(q *pageRequest) (any, error) {
 	most, err := strconv.Atoi(q.text("most"))
 	if err != nil || most < 1 {
 		most = 100
@@ -91,7 +91,7 @@ type groupView struct {
 }
 
 // groupsOf returns the message groups that a person should know of.
-func (c *Console) groupsOf(q *question, record *catalog.Queue) ([]groupView, error) {
+func (c *Console) groupsOf(q *pageRequest, record *catalog.Queue) ([]groupView, error) {
 	found, spentMs, err := c.Queues.Groups(q.r.Context(), record, groupsShown)
 	if err != nil {
 		return nil, err
@@ -130,7 +130,7 @@ type detailView struct {
 }
 
 // queue shows one queue with its settings, as the SQS API tells them.
-func (c *Console) queue(q *question) (any, error) {
+func (c *Console) queue(q *pageRequest) (any, error) {
 	visitor, name := c.visitorOf(q), q.text("name")
 	url := map[string]any{"QueueUrl": queueURL(visitor, name)}
 	view := &detailView{Now: q.now.UnixMilli(), URL: queueURL(visitor, name), Sources: []string{},

@@ -89,7 +89,7 @@ func labelOf(record *catalog.Queue, until time.Time) *label {
 // search lists the queues that have a text in their name, or in a tag as NAME=VALUE, and says whether not all queues
 // were searched.
 func (c *Console) search(
-	q *question, account, text, column string, most int,
+	q *pageRequest, account, text, column string, most int,
 ) (rows []queueView, partly bool, err error) {
 	text = strings.ToLower(text)
 	byTag := strings.Contains(text, "=")
@@ -176,7 +176,7 @@ func (c *Console) keysWith(
 }
 
 // notEmpty lists the queues that have messages, and says whether there may be more.
-func (c *Console) notEmpty(q *question, account, column string) (rows []queueView, more bool, err error) {
+func (c *Console) notEmpty(q *pageRequest, account, column string) (rows []queueView, more bool, err error) {
 	first, total, err := c.Queues.TopQueues(
 		q.r.Context(), c.Records.Slots(), partitions.Selection{Account: account}, queue.ByAge, listMax,
 	)

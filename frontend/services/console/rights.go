@@ -17,9 +17,9 @@ type userView struct {
 }
 
 // user shows a user to operators, to the account, and to the user.
-func (c *Console) user(q *question) (any, error) {
+func (c *Console) user(q *pageRequest) (any, error) {
 	account, name := c.visitorOf(q).Account, q.text("name")
-	if !q.session.runs() && !q.session.principal.Root() && q.session.principal.User() != name {
+	if !q.session.isOperator() && !q.session.principal.Root() && q.session.principal.User() != name {
 		return nil, &refusal{http.StatusForbidden, "NotAllowed", "Only the account itself and operators can see its users."}
 	}
 	var found *catalog.Identity

@@ -27,7 +27,7 @@ const (
 
 // filterOf returns what reports whether a message is one of those that a question wants: those with a text or a field,
 // and sent since a time.
-func filterOf(q *question) (func(m *frontend.Peeked) bool, error) {
+func filterOf(q *pageRequest) (func(m *frontend.Peeked) bool, error) {
 	filter, sinceMs := fields.NewFilter(q.text("text")), int64(0)
 	if text := q.text("since"); text != "" {
 		var err error
@@ -36,12 +36,12 @@ func filterOf(q *question) (func(m *frontend.Peeked) bool, error) {
 		}
 	}
 	return func(m *frontend.Peeked) bool {
-		return m.SentMs >= sinceMs && !m.Locked && filter.Match(saidBy(m))
+		return m.SentMs >= sinceMs && !m.Locked && filter.Match(contentOf(m))
 	}, nil
 }
 
 // found searches a queue for messages. after is where an earlier answer ended.
-func (c *Console) found(q *question) (any, error) {
+func (c *Console) found(q *pageRequest) (any, error) {
 	record, err := c.recordOf(q)
 	if err != nil {
 		return nil, err
@@ -94,7 +94,7 @@ func (r registry) ListSources(
 }
 
 // life tells the life of a message in all its queues, also if it is gone. While it is in one, at says where.
-func (c *Console) life(q *question) (any, error) {
+func (c *Console) life(q *pageRequest) (any, error) {
 	id, err := messageIDIn(q.text("id"))
 	if err != nil {
 		return nil, err

@@ -76,7 +76,7 @@ func (c *Console) rows(nowMs int64, queues []partitions.QueueStats) []queueView 
 const recentMax = 200
 
 // busiest returns the queues with the highest rates.
-func (c *Console) busiest(q *question, account, prefix string, rate func(*queueView) float64,
+func (c *Console) busiest(q *pageRequest, account, prefix string, rate func(*queueView) float64,
 	most int) ([]queueView, queue.Sum, error) {
 	recent, total, err := c.Queues.TopQueues(q.r.Context(), c.Records.Slots(), partitions.Selection{Account: account,
 		Prefix: prefix}, queue.ByLast, max(most, recentMax))
@@ -90,7 +90,8 @@ func (c *Console) busiest(q *question, account, prefix string, rate func(*queueV
 
 // list returns the first queues of an account by a column, or of all accounts if that is "", and whether there are
 // more. Messages a second are counted by the console, so for these columns it sorts the queues that were used last.
-func (c *Console) list(q *question, account, prefix, column string, most int) (rows []queueView, more bool, err error) {
+func (c *Console) list(q *pageRequest, account, prefix, column string,
+	most int) (rows []queueView, more bool, err error) {
 	var total queue.Sum
 	switch column {
 	case "sent":
@@ -114,7 +115,7 @@ func (c *Console) list(q *question, account, prefix, column string, most int) (r
 }
 
 // addUnused adds the queues that have never got a command. The slots do not know them.
-func (c *Console) addUnused(q *question, rows []queueView, prefix string, byName bool, most int,
+func (c *Console) addUnused(q *pageRequest, rows []queueView, prefix string, byName bool, most int,
 	more bool) ([]queueView, bool, error) {
 	account := c.visitorOf(q).Account
 	names, next, err := c.Cluster.ListQueues(q.r.Context(), account, prefix, "", min(most, metadata.ListLimitMax))

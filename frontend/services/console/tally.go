@@ -59,9 +59,9 @@ type tally struct {
 }
 
 // latest returns the latest numbers, and has them counted anew when it is time.
-func (t *tallies) latest(c *Console, q *question) (*numbers, error) {
+func (t *tallies) latest(c *Console, q *pageRequest) (*numbers, error) {
 	key := c.scope(q) + " " + c.visitorOf(q).Account + " " + q.text("range")
-	if q.session.runs() {
+	if q.session.isOperator() {
 		key += " with hosts"
 	}
 	t.mu.Lock()
@@ -106,11 +106,11 @@ func (t *tallies) keep(key string, one *tally) {
 }
 
 // count counts the queues for one tally.
-func (t *tallies) count(ctx context.Context, c *Console, q *question, one *tally) {
+func (t *tallies) count(ctx context.Context, c *Console, q *pageRequest, one *tally) {
 	ctx, cancel := context.WithTimeout(ctx, countTimeout)
 	defer cancel()
 	began := c.host.Clock.Now()
-	found, err := c.count(&question{r: q.r.WithContext(ctx), session: q.session, values: q.values, now: began})
+	found, err := c.count(&pageRequest{r: q.r.WithContext(ctx), session: q.session, values: q.values, now: began})
 	pause := lookKeep
 	if err == nil { // otherwise it took long because something is wrong
 		pause = pauseAfter(node.Since(c.host.Clock, began))
@@ -123,7 +123,7 @@ func (t *tallies) count(ctx context.Context, c *Console, q *question, one *tally
 }
 
 // count counts the queues that a session sees.
-func (c *Console) count(q *question) (*numbers, error) {
+func (c *Console) count(q *pageRequest) (*numbers, error) {
 	ctx, account, nowMs := q.r.Context(), c.scope(q), q.now.UnixMilli()
 	dead, err := c.deadLetterQueues(q)
 	if err != nil {

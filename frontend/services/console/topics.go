@@ -38,7 +38,7 @@ type topicView struct {
 }
 
 // topics lists the topics of an account whose names begin with filter.
-func (c *Console) topics(q *question) (any, error) {
+func (c *Console) topics(q *pageRequest) (any, error) {
 	ctx, account, filter := q.r.Context(), c.visitorOf(q).Account, q.text("filter")
 	names, next, err := c.Cluster.ListQueues(ctx, account, catalog.TopicRecord(filter), "", topicsMax)
 	if err != nil {
@@ -136,7 +136,7 @@ type subscriptionView struct {
 }
 
 // topic shows a topic with its subscriptions.
-func (c *Console) topic(q *question) (any, error) {
+func (c *Console) topic(q *pageRequest) (any, error) {
 	visitor, name := c.visitorOf(q), q.text("name")
 	arn := c.topicARN(visitor.Account, name)
 	var settings struct{ Attributes []protocol.Pair } // the SNS API also decides whether the visitor may see them
@@ -165,7 +165,7 @@ func (c *Console) topic(q *question) (any, error) {
 }
 
 // subscriptions describes the subscriptions of a topic that have these records.
-func (c *Console) subscriptions(q *question, topic string, records []*catalog.Queue) ([]subscriptionView, error) {
+func (c *Console) subscriptions(q *pageRequest, topic string, records []*catalog.Queue) ([]subscriptionView, error) {
 	if len(records) == 0 {
 		return nil, nil
 	}
@@ -213,7 +213,7 @@ func (c *Console) subscriptions(q *question, topic string, records []*catalog.Qu
 }
 
 // whyRefused returns why a queue will refuse the messages of a topic, or "".
-func (c *Console) whyRefused(q *question, topic, account, endpoint string) (string, error) {
+func (c *Console) whyRefused(q *pageRequest, topic, account, endpoint string) (string, error) {
 	to, _ := queue.ParseARN(endpoint) // Subscribe has checked it
 	record, err := c.Records.Queue(q.r.Context(), to.Account, to.Name)
 	switch {

@@ -24,7 +24,7 @@ var errNotForUsers = &refusal{http.StatusForbidden, "NotAllowed",
 	"Your access key belongs to a user. This page is for the account itself, and for operators."}
 
 // admits returns an error if the user may not see a resource.
-func (c *Console) admits(q *question, shown *resource) error {
+func (c *Console) admits(q *pageRequest, shown *resource) error {
 	switch {
 	case q.session.principal.User() == "", shown.right == anyUser:
 		return nil
@@ -38,7 +38,7 @@ func (c *Console) admits(q *question, shown *resource) error {
 	return c.permits(q, shown.right, record)
 }
 
-func (c *Console) permits(q *question, action string, record *catalog.Queue) error {
+func (c *Console) permits(q *pageRequest, action string, record *catalog.Queue) error {
 	err := c.API.Permit(q.r, c.visitorOf(q), action, record)
 	if err == nil || errors.Is(err, metadata.ErrUnavailable) {
 		return err
@@ -47,7 +47,7 @@ func (c *Console) permits(q *question, action string, record *catalog.Queue) err
 }
 
 // unlessRefused returns the error of a part of a page. Users may lack the right to it, and then see the rest.
-func unlessRefused(q *question, err error) error {
+func unlessRefused(q *pageRequest, err error) error {
 	var refused *refusal
 	if q.session.principal.User() != "" && errors.As(err, &refused) && refused.Status == http.StatusForbidden {
 		return nil
@@ -56,7 +56,7 @@ func unlessRefused(q *question, err error) error {
 }
 
 // queuesOfUsers lists the queues that a user may see, and all to others.
-func (c *Console) queuesOfUsers(q *question) (any, error) {
+func (c *Console) queuesOfUsers(q *pageRequest) (any, error) {
 	if q.session.principal.User() == "" {
 		return c.queues(q)
 	}

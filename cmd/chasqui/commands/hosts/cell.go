@@ -121,7 +121,7 @@ func cellsOf(status *metadata.Status) []metadata.CellStatus {
 		only.Partitions += slot.Partitions
 	}
 	for i := range status.Backends {
-		if b := &status.Backends[i]; b.Standing == metadata.StandingAccepted {
+		if b := &status.Backends[i]; b.Registration == metadata.RegistrationAccepted {
 			only.Hosts++
 			if b.Alive {
 				only.Alive++

@@ -108,7 +108,7 @@ func rolesOf(ctx context.Context, a *access.Admin, id string) (roles hostRoles, 
 	if err != nil {
 		return roles, err
 	}
-	roles.needed, roles.lastFrontend = status.WithoutMajority(id), status.LastFrontend(id)
+	roles.needed, roles.lastFrontend = status.GroupLosingQuorum(id), status.LastFrontend(id)
 	roles.answers = slices.ContainsFunc(status.Members, func(m metadata.MemberStatus) bool { return m.ID == id })
 	// If no answer names the voters, any metadata host may be among them.
 	roles.votes = status.IsMetadataHost(id) || roles.answers && len(status.CatalogVoters()) == 0
@@ -250,7 +250,7 @@ func obstacleOf(status *metadata.Status, id string, state catalog.State) (obstac
 	for i := range status.Backends {
 		b := &status.Backends[i]
 		switch {
-		case b.Host.ID != id || b.Standing != metadata.StandingAccepted:
+		case b.Host.ID != id || b.Registration != metadata.RegistrationAccepted:
 		case b.State == state:
 			return b.Obstacle, b.Obstacle == ""
 		case state == catalog.Drained:

@@ -83,7 +83,7 @@ func (r *hostRoles) mayLeave(admin *access.Admin, id string) error {
 	switch {
 	case r.votes && r.keepMetadata != nil:
 		return r.keepMetadata
-	case r.votes && r.otherMetadata < metadata.MembersLeast:
+	case r.votes && r.otherMetadata < metadata.MembersMin:
 		return cli.Unavailable("%s is a metadata host, and only %d others answer: first let another one join "+
 			"(chasqui host invite --help)", id, r.otherMetadata)
 	case r.manages != "":
@@ -137,7 +137,7 @@ func awaitSuccessor(ctx context.Context, admin *access.Admin, progress io.Writer
 	defer cancel()
 	for said := c.Output != "table"; ; {
 		if status, err := admin.Client.Status(ctx); err == nil && !status.IsMetadataHost(c.ID) &&
-			len(status.CatalogVoters()) >= metadata.MembersLeast {
+			len(status.CatalogVoters()) >= metadata.MembersMin {
 			return nil
 		}
 		if !said {

@@ -142,7 +142,7 @@ func (m *machines) answer(id string, method rpc.Method, body []byte) msgpack.Rec
 	if revoked == "a" {
 		return &catalog.Result{Code: catalog.InUse, Detail: "this is your own key"}
 	}
-	if len(m.voters) > metadata.MembersLeast {
+	if len(m.voters) > metadata.MembersMin {
 		m.voters = slices.DeleteFunc(m.voters, func(id string) bool { return id == revoked })
 	}
 	return m.apply(body)
@@ -160,8 +160,9 @@ func (m *machines) status(id string) *metadata.Status {
 	status := &metadata.Status{AnsweredBy: id, Level: m.catalog.Level,
 		Members: []metadata.MemberStatus{{ID: id, Reachable: true, Group: group}}}
 	for _, h := range m.catalog.Hosts() {
-		status.Backends = append(status.Backends, metadata.BackendStatus{Host: *h, Standing: metadata.StandingAccepted,
-			State: m.catalog.HostState(h.ID).State})
+		status.Backends = append(status.Backends, metadata.BackendStatus{Host: *h,
+			Registration: metadata.RegistrationAccepted,
+			State:        m.catalog.HostState(h.ID).State})
 	}
 	for _, cell := range m.catalog.Cells() {
 		status.Cells = append(status.Cells, metadata.CellStatus{CellView: metadata.CellView{Cell: cell,

@@ -71,7 +71,7 @@ func (c *mayStopCommand) obstacle(ctx context.Context, admin *access.Admin) (str
 	if !isKnown(status, c.ID) {
 		return "", cli.NotFound("the metadata hosts know no host %s", c.ID)
 	}
-	return status.MayStop(c.ID), nil
+	return status.StopObstacle(c.ID), nil
 }
 
 // isKnown reports whether a host is in a status, in any role.
@@ -138,7 +138,7 @@ func (c *giveUpCommand) Run(g *cli.Global) error {
 // ask asks the managers of the hosts' cell. If an earlier attempt has removed all hosts, no status says which cell that
 // is, and the other cells refuse.
 func (c *giveUpCommand) ask(ctx context.Context, admin *access.Admin) (manager *metadata.Client,
-	answer metadata.GiveUpAnswer, err error) {
+	answer metadata.GiveUpResponse, err error) {
 	var roles hostRoles
 	for _, id := range c.IDs {
 		if roles, err = rolesOf(ctx, admin, id); err != nil {
@@ -175,7 +175,7 @@ func (c *giveUpCommand) tellWhoIsNeeded(ctx context.Context, g *cli.Global, mana
 	return nil
 }
 
-func remnantRows(lost []metadata.Remnant) (rows [][]string) {
+func remnantRows(lost []metadata.SurvivingSlot) (rows [][]string) {
 	for _, r := range lost {
 		ahead, heard := "unknown", "unknown"
 		if !r.LastHeard.IsZero() {

@@ -46,7 +46,7 @@ func (c *migrateCommand) Run(g *cli.Global, q *Command) error {
 			return err
 		}
 		for {
-			where, err := admin.Client.Whereabouts(ctx, c.Account, c.Name, record.ID)
+			where, err := admin.Client.LocateQueue(ctx, c.Account, c.Name, record.ID)
 			switch {
 			case err != nil:
 				return err
