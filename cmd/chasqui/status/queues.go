@@ -13,17 +13,18 @@ import (
 	"chasqui/node/rpc"
 )
 
-// attentionShown is how many queues that need attention are shown to people.
+// attentionShown is the number of concerns in the text output.
 const attentionShown = 10
 
-// attentionReport says in a sentence why a person should look at a queue.
+// attentionReport is the JSON form of a diagnosis.Concern.
 type attentionReport struct {
 	Account string `json:"account"`
 	Queue   string `json:"queue"`
 	Text    string `json:"text"`
 }
 
-// askQueues looks for queues that need attention. If their hosts do not answer, the problems say so.
+// askQueues finds the queues that need attention. It ignores errors, because hosts that do not answer have findings of
+// their own.
 func (c *Command) askQueues(host node.Host, client *rpc.Client, service *metadata.Client, r *Report) {
 	ctx, cancel := context.WithTimeout(host.Tasks.Context(), c.Timeout)
 	defer cancel()
@@ -45,7 +46,7 @@ func (c *Command) askQueues(host node.Host, client *rpc.Client, service *metadat
 	}
 }
 
-// attention returns the sentences about queues for people.
+// attention renders the concerns about queues.
 func (r *Report) attention() string {
 	if len(r.Attention) == 0 {
 		return ""

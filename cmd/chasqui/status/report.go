@@ -196,7 +196,7 @@ func describeEdge(f *metadata.EdgeView, silent time.Duration) string {
 		fmt.Sprintf("its last heartbeat came %v ago", silent)), "; ")
 }
 
-// addVitals adds what the hosts have told the metadata hosts. The web console shows the same.
+// addVitals adds the vitals from the heartbeats of the hosts.
 func (r *Report) addVitals(status *metadata.Status) {
 	vitals, zones := map[string]hoststatus.Vitals{}, map[string]string{}
 	note := func(id, zone string, v hoststatus.Vitals) {

@@ -16,10 +16,10 @@ import (
 	"chasqui/node/rpc"
 )
 
-// A new version may refuse a setting that an earlier version has stored. The stored setting still works, and comes back
-// from a backup. So status reads all records, and names such settings, whether clients use them or not.
+// A new version may reject a setting that an earlier version has stored. The stored setting still works, and a restore
+// of a backup brings it back. The command therefore reads all records and lists such settings, even unused ones.
 
-// outdatedShown is how many such settings are shown to people.
+// outdatedShown is the number of outdated settings in the text output.
 const outdatedShown = 20
 
 // outdatedReport names a stored setting that would be refused today.
@@ -32,14 +32,15 @@ type outdatedReport struct {
 	Text    string `json:"text"`
 }
 
-// recordRule returns why an attribute in the record of a queue, a topic or a subscription would be refused, or nil.
+// recordRule checks one attribute in the record of a queue, a topic or a subscription. refusal returns nil if the
+// stored value is still valid.
 type recordRule struct {
 	attribute string
 	refusal   func(*catalog.Queue) error
 }
 
-// recordRules returns the rules that stored records may break. They see each record once, so a rule can remember
-// earlier records. protected says that the installation has accounts: without them, frontends take any policy.
+// recordRules returns the rules that stored records may break. A rule sees each record once, so it may keep state.
+// protected is true if the cluster has accounts. Without accounts, frontends accept any policy.
 func recordRules(protected bool) []recordRule {
 	rules := []recordRule{{"ChasquiSourceUrl", catalog.NewSourceValidator()}}
 	if protected {
@@ -96,7 +97,7 @@ func (r *Report) addOutdated(account, subject, setting string, refusal error) {
 	}
 }
 
-// outdated returns the lines about such settings for people.
+// outdated renders the outdated settings.
 func (r *Report) outdated() string {
 	var text strings.Builder
 	if len(r.Outdated) > 0 {

@@ -88,8 +88,8 @@ func (c *Command) collect(g *cli.Global) (*Report, error) {
 	return r, nil
 }
 
-// askMetadata fills in what the metadata hosts know. With --metadata the hosts come from there too. The error says
-// that this program cannot judge the cluster.
+// askMetadata adds the status from the metadata hosts, which with --metadata also provides the list of hosts. It
+// returns an error only if this program is too old for the cluster.
 func (c *Command) askMetadata(service *metadata.Client, addresses []string, r *Report) error {
 	ctx, cancel := context.WithTimeout(context.Background(), c.Timeout)
 	defer cancel()
