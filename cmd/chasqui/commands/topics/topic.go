@@ -220,7 +220,7 @@ func (c *showCommand) countWaiting(ctx context.Context, g *cli.Global, topic *De
 	}
 	for _, q := range found {
 		_, id := catalog.ParseTopicRecord(q.Name)
-		if problem := diagnosis.TopicProblem(status, topic.ARN + ":" + id); id != "" && problem != "" {
+		if problem := diagnosis.TopicProblem(status, topic.ARN+":"+id); id != "" && problem != "" {
 			if record, err := admin.Client.GetQueue(ctx, q.Account, q.Name); err == nil {
 				topic.explainPending(record, problem)
 			}
