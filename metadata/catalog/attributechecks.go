@@ -60,13 +60,13 @@ func (a *Attributes) leaderless() bool {
 	return a.Replication == ReplicateLeaderless || a.Replication == ReplicateAsynchronous
 }
 
-func (a *Attributes) once() bool            { return a.Delivery == DeliverAtMostOnce }
+func (a *Attributes) atMostOnce() bool      { return a.Delivery == DeliverAtMostOnce }
 func (a *Attributes) ordered() bool         { return a.FifoQueue }
 func (a *Attributes) isConsumerGroup() bool { return a.Log != "" }
 func (a *Attributes) isLogOrGroup() bool    { return a.isConsumerGroup() || a.Retention == RetainLog }
 
-// unlikeSource reports whether only one of the queue and its source is a FIFO queue.
-func (a *Attributes) unlikeSource() bool {
+// sourceTypeDiffers reports whether only one of the queue and its source is a FIFO queue.
+func (a *Attributes) sourceTypeDiffers() bool {
 	return a.SourceUrl != "" && a.FifoQueue != strings.HasSuffix(a.SourceUrl, ".fifo")
 }
 
@@ -95,7 +95,7 @@ func (a *Attributes) checkReplication() (name, reason string) {
 // checkPush is check for a queue whose messages are pushed.
 func (a *Attributes) checkPush() (name, reason string) {
 	switch {
-	case a.once():
+	case a.atMostOnce():
 		return attributeNamePushURL, "A queue that delivers at most once would lose a message with every push that fails."
 	case a.PushSeconds() < 1 || a.PushSeconds() > a.VisibilityTimeout-pushMargin:
 		return "PushTimeout",
@@ -132,15 +132,16 @@ func (a *Attributes) checkTable() (name, reason string) {
 // checkPartitions checks the attributes of a queue with so many partitions. Partitions do not know what the others
 // deliver.
 func (a *Attributes) checkPartitions(partitions int) (name, reason string) {
-	names := a.needingOne(false)
+	names := a.singlePartitionAttributes(false)
 	if len(names) == 0 || partitions == 1 {
 		return "", ""
 	}
 	return names[0], fmt.Sprintf("it needs a queue with one partition, and this one has %d", partitions)
 }
 
-// needingOne names the attributes that only a queue with one partition can have: all, or those that this one has.
-func (a *Attributes) needingOne(all bool) (names []string) {
+// singlePartitionAttributes names the attributes that only a queue with one partition can have: all, or those that this
+// one has.
+func (a *Attributes) singlePartitionAttributes(all bool) (names []string) {
 	usual := DefaultAttributes(a.FifoQueue)
 	for i := range attributes {
 		f := &attributes[i]

@@ -284,14 +284,14 @@ var exclusions = [...]struct {
 	from func(*Attributes) bool
 	why  string
 }{
-	{"RetryDelay", (*Attributes).once, "a queue that delivers at most once has no second delivery"},
+	{"RetryDelay", (*Attributes).atMostOnce, "a queue that delivers at most once has no second delivery"},
 	{"MaximumDelay", (*Attributes).ordered, "a FIFO queue delays all its messages alike"},
 	{"MaximumDelay", (*Attributes).isLogOrGroup, "a log delays no messages"},
 	{"GroupConcurrency", (*Attributes).isLogOrGroup, "a log and its consumer groups open messages in their order"},
-	{"GroupConcurrency", (*Attributes).once, "a queue that delivers at most once has no messages in flight"},
+	{"GroupConcurrency", (*Attributes).atMostOnce, "a queue that delivers at most once has no messages in flight"},
 	{"GroupConcurrency", (*Attributes).ordered,
 		"a FIFO queue has the messages of a group in flight for one consumer at a time"},
-	{attributeNameSourceURL, (*Attributes).unlikeSource, "a FIFO queue and its source must both be FIFO queues"},
+	{attributeNameSourceURL, (*Attributes).sourceTypeDiffers, "a FIFO queue and its source must both be FIFO queues"},
 	{attributeNameSourceURL, (*Attributes).forwards,
 		"a queue that gives its messages to another one cannot have a source"},
 	{attributeNameSourceURL, (*Attributes).isLogOrGroup, "a log and its consumer groups cannot have a source"},

@@ -46,7 +46,7 @@ type Catalog struct {
 	pushed     *btree.BTreeG[*Queue]     // those of them that ListPushed returns
 	tombstones *btree.BTreeG[*Tombstone] // by the time at which they are forgotten, and id
 	deleted    *btree.BTreeG[*Tombstone] // the same by account, name and age
-	requests   remembered
+	requests   resultCache
 	identities identities
 	trail      trail
 	dataKeys   *btree.BTreeG[*DataKey] // by account and KMS key
@@ -75,7 +75,7 @@ func New() *Catalog {
 		pushed:     btree.NewG(treeDegree, queueBefore),
 		tombstones: btree.NewG(treeDegree, tombstoneBefore),
 		deleted:    btree.NewG(treeDegree, deletedBefore),
-		requests:   newRemembered(),
+		requests:   newResultCache(),
 		identities: newIdentities(),
 		trail:      newTrail(),
 		dataKeys:   newDataKeys(),

@@ -68,15 +68,15 @@ func (c *Catalog) assignSlots(assignment Assignment, ring *Ring) *Result {
 	if adds {
 		c.addSlots(assignment)
 	} else {
-		c.found(assignment)
+		c.createInitialSlots(assignment)
 		c.ring = ring
 	}
 	c.clusterVersion = c.nextVersion()
 	return &Result{}
 }
 
-// found makes the slots with their founding replicas.
-func (c *Catalog) found(assignment Assignment) {
+// createInitialSlots makes the slots with their founding replicas.
+func (c *Catalog) createInitialSlots(assignment Assignment) {
 	c.slots = make([]Slot, len(assignment))
 	for slot, members := range assignment {
 		for _, id := range members {

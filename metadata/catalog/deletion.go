@@ -89,7 +89,7 @@ func (c *Catalog) deleteQueue(command *Command) *Result {
 		return &Result{Code: InUse, Detail: fmt.Sprintf("%d consumer groups (ChasquiLog) read this log. Delete them first.",
 			groups)}
 	}
-	if refusal := c.subscribed(q); refusal != nil {
+	if refusal := c.checkNoSubscriptions(q); refusal != nil {
 		return refusal
 	}
 	c.finishMigration(q.ID, false) // what can be restored stays where it is

@@ -44,7 +44,7 @@ func (c *Catalog) checkCounts() error {
 	)
 }
 
-func (m *remembered) checkIndexes() error {
+func (m *resultCache) checkIndexes() error {
 	bytes := 0
 	for _, r := range selfcheck.List(m.byAge.Ascend) {
 		bytes += r.result.size()

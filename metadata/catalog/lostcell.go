@@ -41,15 +41,15 @@ func (c *Catalog) loseCell(cells []Cell, at int) (refusal string) {
 	for _, groups := range []bool{false, true} { // they follow their logs
 		for _, q := range lost {
 			if q.IsGroup() == groups {
-				c.beginAnew(q.Account, q.Name)
+				c.recreateQueue(q.Account, q.Name)
 			}
 		}
 	}
 	return ""
 }
 
-// beginAnew gives a queue a new id and new slots.
-func (c *Catalog) beginAnew(account, name string) {
+// recreateQueue gives a queue a new id and new slots.
+func (c *Catalog) recreateQueue(account, name string) {
 	q, _ := c.Queue(account, name)
 	next := *q
 	c.updateCounts(q, -1)

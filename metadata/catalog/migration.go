@@ -98,7 +98,7 @@ func (c *Catalog) growQueue(wanted *Migration) *Result {
 	case !q.mayHaveMore():
 		return refused(BadCommand, "%s keeps its %d partitions: it has as many as a queue can have, is a log or a consumer "+
 			"group, has no leader, has %s, or deduplicates over all message groups", q.Name, len(q.Slots),
-			strings.Join(q.Attributes.needingOne(true), " or "))
+			strings.Join(q.Attributes.singlePartitionAttributes(true), " or "))
 	case c.migrations[q.ID] != nil:
 		return refused(Conflict, "partition %d of %s migrates", c.migrations[q.ID].Partition, q.Name)
 	case c.Level >= feature.SourceOptions && !q.CanGrow():
@@ -124,7 +124,8 @@ func (q *Queue) CanGrow() bool { return q.mayHaveMore() && !q.Attributes.fetches
 
 // mayHaveMore is the rule of CanGrow below feature.SourceOptions.
 func (q *Queue) mayHaveMore() bool {
-	return q.LogID == 0 && q.HasLeader() && len(q.Attributes.needingOne(false)) == 0 && (!q.FIFO || q.DedupPerGroup) &&
+	return q.LogID == 0 && q.HasLeader() && len(q.Attributes.singlePartitionAttributes(false)) == 0 &&
+		(!q.FIFO || q.DedupPerGroup) &&
 		len(q.Slots) < PartitionsMax && !q.Restoring && q.SuspendedURLs.SourceUrl == ""
 }
 

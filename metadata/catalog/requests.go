@@ -22,8 +22,8 @@ const (
 	requestBytesMax = 64 << 20
 )
 
-// remembered holds the results of commands by request id, and forgets the oldest first.
-type remembered struct {
+// resultCache holds the results of commands by request id, and forgets the oldest first.
+type resultCache struct {
 	byID  *btree.BTreeG[*request]
 	byAge *btree.BTreeG[*request]
 	last  uint64 // the number of the latest request
@@ -38,8 +38,8 @@ type request struct {
 	result    *Result
 }
 
-func newRemembered() remembered {
-	return remembered{
+func newResultCache() resultCache {
+	return resultCache{
 		byID:  btree.NewG(treeDegree, func(a, b *request) bool { return bytes.Compare(a.id[:], b.id[:]) < 0 }),
 		byAge: btree.NewG(treeDegree, func(a, b *request) bool { return cmp.Compare(a.number, b.number) < 0 }),
 	}
@@ -49,7 +49,7 @@ func newRemembered() remembered {
 func (c *Catalog) CachedResult(id RequestID) (*Result, bool) { return c.requests.recall(id) }
 
 // recall returns the result of an earlier command with this id. The zero id is never remembered.
-func (m *remembered) recall(id RequestID) (*Result, bool) {
+func (m *resultCache) recall(id RequestID) (*Result, bool) {
 	r, ok := m.byID.Get(&request{id: id})
 	if !ok {
 		return nil, false
@@ -57,7 +57,7 @@ func (m *remembered) recall(id RequestID) (*Result, bool) {
 	return r.result, true
 }
 
-func (m *remembered) remember(nowMs int64, id RequestID, result *Result, level int) {
+func (m *resultCache) remember(nowMs int64, id RequestID, result *Result, level int) {
 	if id == (RequestID{}) {
 		return
 	}
@@ -68,7 +68,7 @@ func (m *remembered) remember(nowMs int64, id RequestID, result *Result, level i
 	}
 }
 
-func (m *remembered) add(r *request) {
+func (m *resultCache) add(r *request) {
 	m.byID.ReplaceOrInsert(r)
 	m.byAge.ReplaceOrInsert(r)
 	m.bytes += r.result.size()
@@ -92,7 +92,7 @@ func (r *Result) size() int {
 }
 
 // forget drops the results of commands that were applied RequestKeep ago or earlier.
-func (m *remembered) forget(nowMs int64) {
+func (m *resultCache) forget(nowMs int64) {
 	for {
 		oldest, ok := m.byAge.Min()
 		if !ok || nowMs-oldest.appliedMs < RequestKeep.Milliseconds() {
@@ -102,7 +102,7 @@ func (m *remembered) forget(nowMs int64) {
 	}
 }
 
-func (m *remembered) forgetOldest() {
+func (m *resultCache) forgetOldest() {
 	if oldest, ok := m.byAge.DeleteMin(); ok {
 		m.byID.Delete(oldest)
 		m.bytes -= oldest.result.size()

@@ -265,7 +265,7 @@ func (c *Catalog) readRecord(kind byte, record []byte) error {
 		if err := msgpack.Decode(record, &assignment); err != nil {
 			return err
 		}
-		c.found(assignment)
+		c.createInitialSlots(assignment)
 		return assignment.validate()
 	case frameRing:
 		return readInto(record, new(Ring), func(ring *Ring) { c.ring = ring })

@@ -148,8 +148,8 @@ func (c *Catalog) bumpTopicVersion(record *Queue) {
 	}
 }
 
-// subscribed returns a Result that refuses to delete a topic that has subscriptions, or nil.
-func (c *Catalog) subscribed(record *Queue) *Result {
+// checkNoSubscriptions returns a Result that refuses to delete a topic that has subscriptions, or nil.
+func (c *Catalog) checkNoSubscriptions(record *Queue) *Result {
 	topic, id := ParseTopicRecord(record.Name)
 	if topic == "" || id != "" {
 		return nil

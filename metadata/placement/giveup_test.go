@@ -101,7 +101,7 @@ func TestTheReplicaThatIsLeftGoesOnAlone(t *testing.T) {
 		Voters: []replicas.MemberName{"h0", "h1", "h2"}}}
 	s.Heard = []replicas.Status{left}
 	step := c.Next(s, nil)
-	require.Equal(t, Step{Action: GoOnAlone, Leader: "h2", Member: "h2", Index: 7,
+	require.Equal(t, Step{Action: ForceSingleMember, Leader: "h2", Member: "h2", Index: 7,
 		Text: "slot 0 continues with the copy of h2 alone"}, step)
 
 	s.Heard[0].Leader = "h1"

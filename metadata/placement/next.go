@@ -18,7 +18,7 @@ const (
 	Promote
 	Remove
 	HandOver
-	GoOnAlone
+	ForceSingleMember
 )
 
 // Step is what to do next for a slot. It has either a command for the catalog, or an action for the slot's leader, or
@@ -43,7 +43,7 @@ type Step struct {
 func (c *Cell) Next(s *Slot, move *Move) Step {
 	leader := s.Leader()
 	if left := s.left(); leader == nil && left != nil {
-		return s.ask(left, GoOnAlone, replicas.NameOf(left.HostID, left.Number),
+		return s.ask(left, ForceSingleMember, replicas.NameOf(left.HostID, left.Number),
 			fmt.Sprintf("slot %d continues with the copy of %s alone", s.Number, left.HostID))
 	}
 	if leader == nil || len(leader.Configuration.Voters) == 0 {

@@ -35,18 +35,18 @@ const (
 // cellReports has the last report of each cell in memory. It is safe for concurrent use.
 type cellReports struct {
 	mu    sync.Mutex // guards heard
-	heard map[string]heardCell
+	heard map[string]receivedCellReport
 }
 
-// heardCell is the last report of a cell, and the time of its arrival by this host's clock.
-type heardCell struct {
+// receivedCellReport is the last report of a cell, and the time of its arrival by this host's clock.
+type receivedCellReport struct {
 	metadata.CellReport
 	at time.Time
 }
 
-// hear remembers a report. One of an earlier manager that still believes that it leads comes too late. It returns false
+// record stores a report. One of an earlier manager that still believes that it leads comes too late. It returns false
 // if there are too many cells.
-func (c *cellReports) hear(report metadata.CellReport, now time.Time) bool {
+func (c *cellReports) record(report metadata.CellReport, now time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	last, known := c.heard[report.Cell.ID]
@@ -56,16 +56,16 @@ func (c *cellReports) hear(report metadata.CellReport, now time.Time) bool {
 	case !known && len(c.heard) >= catalog.CellsMax:
 		return false
 	case c.heard == nil:
-		c.heard = map[string]heardCell{}
+		c.heard = map[string]receivedCellReport{}
 	}
 	if len(report.Topology.Slots) == 0 { // a manager may have just begun to lead, or have forgotten the slots, which go on
 		report.Topology = last.Topology
 	}
-	c.heard[report.Cell.ID] = heardCell{report, now}
+	c.heard[report.Cell.ID] = receivedCellReport{report, now}
 	return true
 }
 
-func (c *cellReports) of(id string) (heardCell, bool) {
+func (c *cellReports) of(id string) (receivedCellReport, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	last, ok := c.heard[id]
@@ -73,10 +73,10 @@ func (c *cellReports) of(id string) (heardCell, bool) {
 }
 
 // all returns the last reports in order of the cells' ids.
-func (c *cellReports) all() []heardCell {
+func (c *cellReports) all() []receivedCellReport {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.SortedFunc(maps.Values(c.heard), func(a, b heardCell) int {
+	return slices.SortedFunc(maps.Values(c.heard), func(a, b receivedCellReport) int {
 		return strings.Compare(a.Cell.ID, b.Cell.ID)
 	})
 }
@@ -94,28 +94,28 @@ func (s *Server) presentCells() []catalog.Cell {
 	})
 }
 
-// areSeveral reports whether there is more than the first cell.
-func areSeveral(cells []catalog.Cell) bool {
+// hasSeveralCells reports whether there is more than the first cell.
+func hasSeveralCells(cells []catalog.Cell) bool {
 	return slices.ContainsFunc(cells, func(c catalog.Cell) bool { return c.ID != catalog.FirstCell })
 }
 
-// haveGrown reports whether a cell has got slots since it was founded.
-func haveGrown(cells []catalog.Cell) bool {
+// anyCellHasGrown reports whether a cell has got slots since it was founded.
+func anyCellHasGrown(cells []catalog.Cell) bool {
 	return slices.ContainsFunc(cells, func(c catalog.Cell) bool { return len(c.Added) > 0 })
 }
 
-func cellCalled(cells []catalog.Cell, id string) *catalog.Cell {
+func findCell(cells []catalog.Cell, id string) *catalog.Cell {
 	if i := slices.IndexFunc(cells, func(c catalog.Cell) bool { return c.ID == id }); i >= 0 {
 		return &cells[i]
 	}
 	return nil
 }
 
-// hearCell notes the report of a cell. Every metadata host receives it.
+// handleCellReport notes the report of a cell. Every metadata host receives it.
 //
 // Managers assign the slots of their cell only if they are told that it has none. After an old answer they could do
 // that twice, and backend hosts would forget what they hold. So that answer is given only after a read barrier.
-func (s *Server) hearCell(ctx context.Context, report *metadata.CellReport) (*metadata.CellResponse, error) {
+func (s *Server) handleCellReport(ctx context.Context, report *metadata.CellReport) (*metadata.CellResponse, error) {
 	command := catalog.Command{Kind: catalog.KindRegisterCell, Cell: report.Cell}
 	if err := command.Validate(); err != nil {
 		return nil, badRequest(err)
@@ -127,13 +127,13 @@ func (s *Server) hearCell(ctx context.Context, report *metadata.CellReport) (*me
 	if err := s.checkManager(ctx, report); err != nil {
 		return nil, err
 	}
-	if !s.reports.hear(*report, s.host.Clock.Now()) {
+	if !s.reports.record(*report, s.host.Clock.Now()) {
 		return nil, &rpc.RemoteError{Code: rpc.CodeOverloaded,
 			Message: fmt.Sprintf("there are %d cells, no more are possible", catalog.CellsMax)}
 	}
 	answer := metadata.CellResponse{Level: s.level()}
 	if report.Cell.Founded || s.barrier(ctx) == nil {
-		if answer.Cell = cellCalled(s.presentCells(), report.Cell.ID); answer.Cell != nil {
+		if answer.Cell = findCell(s.presentCells(), report.Cell.ID); answer.Cell != nil {
 			s.machine.read(func(c *catalog.Catalog) {
 				load := c.SlotLoad()
 				for _, slot := range answer.Cell.Numbers() {
@@ -155,7 +155,7 @@ func (s *Server) checkManager(ctx context.Context, report *metadata.CellReport) 
 		return err
 	}
 	managers := report.Cell.Managers
-	if known := cellCalled(s.allCells(), report.Cell.ID); known != nil {
+	if known := findCell(s.allCells(), report.Cell.ID); known != nil {
 		managers = known.Managers
 	}
 	if !slices.ContainsFunc(managers, func(m replicas.Member) bool { return m.ID == report.Manager }) {
@@ -169,7 +169,7 @@ func (s *Server) checkManager(ctx context.Context, report *metadata.CellReport) 
 func (s *Server) wholeTopology() *metadata.Topology {
 	t, now := s.topology(), s.host.Clock.Now()
 	cells := s.allCells()
-	if s.cfg.Cell != "" || !areSeveral(cells) && !haveGrown(cells) {
+	if s.cfg.Cell != "" || !hasSeveralCells(cells) && !anyCellHasGrown(cells) {
 		return t
 	}
 	first := cells[0].Used()
@@ -224,7 +224,7 @@ func (d *cellDecisions) decide(ctx context.Context) {
 	s := d.server
 	all, now := s.allCells(), s.host.Clock.Now()
 	for _, last := range s.reports.all() {
-		reported, known := last.Cell, cellCalled(all, last.Cell.ID)
+		reported, known := last.Cell, findCell(all, last.Cell.ID)
 		if known != nil && last.Level < s.level() { // a new cell begins with an early level, and gets queues after that
 			reported.Founded = false
 		}
@@ -238,7 +238,7 @@ func (d *cellDecisions) decide(ctx context.Context) {
 			reported.ID, "slots", reported.Slots, "founded", reported.Founded)
 	}
 	cells := s.presentCells()
-	if !areSeveral(cells) {
+	if !hasSeveralCells(cells) {
 		return
 	}
 	for _, cell := range cells {
@@ -337,7 +337,7 @@ func (s *Server) cellsSupport(present int, now time.Time) (newest int, obstacles
 // cellProblems returns the problems of other cells, and those of all cells together.
 func (s *Server) cellProblems(now time.Time) (problems []health.Problem) {
 	for _, last := range s.reports.all() { // a cell is registered before it has slots
-		if last.Cell.Founded && cellCalled(s.allCells(), last.Cell.ID) == nil && now.Sub(last.at) < silentAfter &&
+		if last.Cell.Founded && findCell(s.allCells(), last.Cell.ID) == nil && now.Sub(last.at) < silentAfter &&
 			s.replica.IsLeader() { // others may not have heard of it yet
 			text := fmt.Sprintf("%s is new, and its managers have the data of another cell: start its hosts on empty data "+
 				"folders", last.Cell.ID)
@@ -346,7 +346,7 @@ func (s *Server) cellProblems(now time.Time) (problems []health.Problem) {
 	}
 	problems = append(problems, s.managerProblems()...)
 	cells := s.presentCells()
-	if !areSeveral(cells) {
+	if !hasSeveralCells(cells) {
 		return problems
 	}
 	hasRoom := false

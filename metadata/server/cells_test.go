@@ -103,7 +103,7 @@ func TestACellJoinsAndIsFoundedOnce(t *testing.T) {
 		forgetful := newCell(t, root)
 		beatFor(forgetful, 10*time.Second)
 		require.Empty(t, forgetful.servers[0].topology().Slots)
-		require.Equal(t, health.CellForgotten, forgetful.servers[0].look(time.Now())[0].Code)
+		require.Equal(t, health.CellForgotten, forgetful.servers[0].findProblems(time.Now())[0].Code)
 	})
 }
 
@@ -143,7 +143,7 @@ func TestOnlyItsManagersReportACell(t *testing.T) {
 		root := newInstallation(t)
 		report := func(sender, manager string) error {
 			peer := context.WithValue(t.Context(), peerKey{}, rpc.Peer{Role: "manager", ID: sender})
-			_, err := root.servers[0].hearCell(peer, &metadata.CellReport{
+			_, err := root.servers[0].handleCellReport(peer, &metadata.CellReport{
 				Manager: manager, Cell: catalog.Cell{ID: "cell-2", Slots: 3,
 					Managers: []replicas.Member{{ID: manager, Address: "m:1"}}},
 			})
@@ -162,11 +162,11 @@ func TestTheLatestManagerIsHeard(t *testing.T) {
 	of := func(term uint64) metadata.CellReport {
 		return metadata.CellReport{Cell: catalog.Cell{ID: "c"}, Term: term}
 	}
-	require.True(t, c.hear(of(4), now))
-	require.True(t, c.hear(of(3), now.Add(time.Second)))
+	require.True(t, c.record(of(4), now))
+	require.True(t, c.record(of(3), now.Add(time.Second)))
 	last, _ := c.of("c")
 	require.EqualValues(t, 4, last.Term)
-	require.True(t, c.hear(of(1), now.Add(silentAfter)), "the managers have begun anew")
+	require.True(t, c.record(of(1), now.Add(silentAfter)), "the managers have begun anew")
 	last, _ = c.of("c")
 	require.EqualValues(t, 1, last.Term)
 }

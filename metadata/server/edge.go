@@ -14,11 +14,11 @@ import (
 	"chasqui/node/rpc"
 )
 
-// edge remembers the last heartbeat of every frontend and balancer for metadata.EdgeKeep, in memory only. It is safe
-// for concurrent use.
-type edge struct {
+// edgeHosts remembers the last heartbeat of every frontend and balancer for metadata.EdgeKeep, in memory only. It is
+// safe for concurrent use.
+type edgeHosts struct {
 	mu    sync.Mutex // guards heard
-	heard map[edgeKey]heardEdge
+	heard map[edgeKey]edgeHeartbeat
 	// logouts are those that frontends have told. They are no part of the views.
 	logouts metadata.Logouts
 }
@@ -26,14 +26,14 @@ type edge struct {
 // edgeKey identifies a frontend or a balancer. One machine can be both, under one id.
 type edgeKey struct{ role, id string }
 
-// heardEdge is the last heartbeat of a host, and the time of its arrival by this host's clock.
-type heardEdge struct {
+// edgeHeartbeat is the last heartbeat of a host, and the time of its arrival by this host's clock.
+type edgeHeartbeat struct {
 	info metadata.EdgeInfo
 	at   time.Time
 }
 
-// hear remembers a heartbeat. It returns false if there are too many hosts.
-func (f *edge) hear(info metadata.EdgeInfo, now time.Time) bool {
+// recordHeartbeat stores a heartbeat. It returns false if there are too many hosts.
+func (f *edgeHosts) recordHeartbeat(info metadata.EdgeInfo, now time.Time) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.forget(now)
@@ -45,17 +45,17 @@ func (f *edge) hear(info metadata.EdgeInfo, now time.Time) bool {
 		f.logouts.Add(info.Logouts...)
 	}
 	info.Logouts = nil
-	f.heard[key] = heardEdge{info, now}
+	f.heard[key] = edgeHeartbeat{info, now}
 	return true
 }
 
 // forget drops hosts that have been silent for too long. The caller holds f.mu.
-func (f *edge) forget(now time.Time) {
-	maps.DeleteFunc(f.heard, func(_ edgeKey, h heardEdge) bool { return now.Sub(h.at) >= metadata.EdgeKeep })
+func (f *edgeHosts) forget(now time.Time) {
+	maps.DeleteFunc(f.heard, func(_ edgeKey, h edgeHeartbeat) bool { return now.Sub(h.at) >= metadata.EdgeKeep })
 }
 
 // demand returns how many frontends were heard after a moment, and what accounts ask of all of them.
-func (f *edge) demand(after time.Time) (count int, total map[string]float64) {
+func (f *edgeHosts) demand(after time.Time) (count int, total map[string]float64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	total = map[string]float64{}
@@ -71,7 +71,7 @@ func (f *edge) demand(after time.Time) (count int, total map[string]float64) {
 }
 
 // views returns the known hosts in order of id.
-func (f *edge) views(now time.Time) metadata.EdgeViews {
+func (f *edgeHosts) views(now time.Time) metadata.EdgeViews {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.forget(now)
@@ -100,7 +100,7 @@ func (s *Server) isLockedOut(id, role string) bool {
 
 // listed returns the known hosts, with what balancers need of them. Those without a key are among them, because
 // balancers must send their clients away.
-func (f *edge) listed(now time.Time) metadata.EdgeViews {
+func (f *edgeHosts) listed(now time.Time) metadata.EdgeViews {
 	found := f.views(now)
 	for i := range found {
 		found[i].Problems, found[i].Demands = nil, nil
@@ -124,7 +124,7 @@ func (s *Server) announce(ctx context.Context, info *metadata.EdgeInfo) (*metada
 	if err := s.refuseEdge(info); err != nil {
 		return nil, err
 	}
-	if !s.edge.hear(*info, s.host.Clock.Now()) {
+	if !s.edge.recordHeartbeat(*info, s.host.Clock.Now()) {
 		return nil, &rpc.RemoteError{Code: rpc.CodeOverloaded,
 			Message: fmt.Sprintf("there are %d frontends and balancers, no more are possible", metadata.EdgeMax)}
 	}

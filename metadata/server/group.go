@@ -108,9 +108,9 @@ func (g *group) barrierWithin(ctx context.Context, limit time.Duration) error {
 // no answers without a read barrier.
 const heardWithin = 2 * time.Second
 
-// hearsMajority reports whether this host leads and a majority has answered it within heardWithin. If so, no other
+// hasRecentQuorum reports whether this host leads and a majority has answered it within heardWithin. If so, no other
 // leader can have changed anything longer ago than that.
-func (g *group) hearsMajority() bool {
+func (g *group) hasRecentQuorum() bool {
 	status := g.replica.Status()
 	heard := 1 // itself
 	for _, f := range status.Followers {

@@ -18,7 +18,7 @@ import (
 func (s *Server) newSlots(v *view) (numbers []uint16) {
 	cell := s.installation.cell()
 	if s.cfg.Cell == "" {
-		cell = cellCalled(s.presentCells(), catalog.FirstCell)
+		cell = findCell(s.presentCells(), catalog.FirstCell)
 	}
 	if cell == nil || len(v.slots) == 0 || s.level() < feature.CellGrowth {
 		return nil

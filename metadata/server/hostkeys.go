@@ -51,7 +51,7 @@ func (s *Server) listHosts(ctx context.Context, request []byte) ([]byte, error) 
 		shown.Earlier = nil // which the commands of earlier programs cannot read
 		answer.Keys[i] = &shown
 	}
-	for _, k := range s.given() {
+	for _, k := range s.configuredKeys() {
 		if !slices.Contains(answer.Revoked, k.Fingerprint) && !slices.ContainsFunc(answer.Keys,
 			func(other *catalog.HostKey) bool {
 				return other.Fingerprint == k.Fingerprint && other.Address == k.Address
@@ -62,8 +62,8 @@ func (s *Server) listHosts(ctx context.Context, request []byte) ([]byte, error) 
 	return msgpack.Encode(&answer), nil
 }
 
-// given returns the keys in the file of this host.
-func (s *Server) given() (keys []catalog.HostKey) {
+// configuredKeys returns the keys in the file of this host.
+func (s *Server) configuredKeys() (keys []catalog.HostKey) {
 	if s.network != nil {
 		for _, p := range s.network.ConfiguredPins() {
 			keys = append(keys, catalog.HostKey{ID: p.ID, Role: p.Role, Address: p.Address, Fingerprint: p.Fingerprint})
@@ -106,7 +106,7 @@ func (s *Server) decideOn(ctx context.Context, a secure.Applicant) *secure.Admis
 		return refusal
 	}
 	command := &catalog.Command{
-		Kind: catalog.KindJoinHost, HostKeys: append([]catalog.HostKey{host}, s.given()...),
+		Kind: catalog.KindJoinHost, HostKeys: append([]catalog.HostKey{host}, s.configuredKeys()...),
 		Actor: (&catalog.Actor{Host: a.From}).Bounded(), Logged: s.trailLog.logged.Load(),
 	}
 	result, err := s.propose(ctx, command)
@@ -168,7 +168,7 @@ func (s *Server) completeHostKeys(ctx context.Context, command *catalog.Command)
 	peer, _ := ctx.Value(peerKey{}).(rpc.Peer)
 	subject := &command.HostKeys[0]
 	subject.By = peer.ID
-	given, fixed := s.given(), s.level() < feature.MetadataMembers
+	given, fixed := s.configuredKeys(), s.level() < feature.MetadataMembers
 	for _, k := range given {
 		if fixed && command.Kind == catalog.KindRevokeHost && k.Role == secure.MetadataHost &&
 			(k.ID == subject.ID || k.Fingerprint == subject.Fingerprint) {

@@ -128,7 +128,7 @@ func TestACellThatLacksAManagerIsAProblem(t *testing.T) {
 			require.Equal(t, secure.Admitted, joined.Verdict, joined.Reason)
 		}
 		incomplete := func() (hosts []string) {
-			for _, p := range leader.look(time.Now()) {
+			for _, p := range leader.findProblems(time.Now()) {
 				if p.Code == health.CellIncomplete {
 					hosts = append(hosts, p.Subject)
 				}

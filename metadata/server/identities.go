@@ -14,7 +14,7 @@ import (
 // so the leader only makes sure that no other one has been elected for longer.
 func (s *Server) identityChanges(_ context.Context,
 	request *metadata.ChangesRequest) (*metadata.ChangesResponse, error) {
-	if !s.hearsMajority() {
+	if !s.hasRecentQuorum() {
 		return nil, &rpc.RemoteError{Code: rpc.CodeNotLeader, Message: s.replica.LeaderHint()}
 	}
 	var answer metadata.ChangesResponse

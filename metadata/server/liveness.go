@@ -21,36 +21,36 @@ type liveness struct {
 	deadAfter time.Duration
 
 	mu    sync.Mutex // guards heard
-	heard map[heardKey]heard
+	heard map[heartbeatKey]lastHeartbeat
 }
 
-// heardKey identifies a process. Several processes may use the same host id.
-type heardKey struct {
+// heartbeatKey identifies a process. Several processes may use the same host id.
+type heartbeatKey struct {
 	id                string
 	incarnation, boot uint64
 }
 
-// heard is a process's last heartbeat, and the time of its arrival by this host's clock.
-type heard struct {
+// lastHeartbeat is a process's last heartbeat, and the time of its arrival by this host's clock.
+type lastHeartbeat struct {
 	info  metadata.HeartbeatInfo
 	at    time.Time
 	since time.Time // when the first heartbeat came
 }
 
 func newLiveness(deadAfter time.Duration) *liveness {
-	return &liveness{deadAfter: deadAfter, heard: make(map[heardKey]heard)}
+	return &liveness{deadAfter: deadAfter, heard: make(map[heartbeatKey]lastHeartbeat)}
 }
 
-// hear remembers a heartbeat and reports whether it is the first of its process.
-func (l *liveness) hear(info metadata.HeartbeatInfo, now time.Time) (first bool) {
+// recordHeartbeat stores a heartbeat and reports whether it is the first of its process.
+func (l *liveness) recordHeartbeat(info metadata.HeartbeatInfo, now time.Time) (first bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	key := heardKey{info.Host.ID, info.Host.Incarnation, info.Boot}
+	key := heartbeatKey{info.Host.ID, info.Host.Incarnation, info.Boot}
 	last, known := l.heard[key]
 	if !known {
 		last.since = now
 	}
-	l.heard[key] = heard{info: info, at: now, since: last.since}
+	l.heard[key] = lastHeartbeat{info: info, at: now, since: last.since}
 	if len(l.heard) > heardMax {
 		l.dropOldest()
 	}
@@ -59,9 +59,9 @@ func (l *liveness) hear(info metadata.HeartbeatInfo, now time.Time) (first bool)
 
 // dropOldest forgets the process that has been silent for longest. The caller holds l.mu.
 func (l *liveness) dropOldest() {
-	var oldest heardKey
+	var oldest heartbeatKey
 	for key, h := range l.heard {
-		if oldest == (heardKey{}) || h.at.Before(l.heard[oldest].at) {
+		if oldest == (heartbeatKey{}) || h.at.Before(l.heard[oldest].at) {
 			oldest = key
 		}
 	}
@@ -69,21 +69,21 @@ func (l *liveness) dropOldest() {
 }
 
 // of returns the last heartbeat of exactly this process. ok is false if there is none, or if p is nil.
-func (l *liveness) of(p *catalog.Process) (heard, bool) {
+func (l *liveness) of(p *catalog.Process) (lastHeartbeat, bool) {
 	if p == nil {
-		return heard{}, false
+		return lastHeartbeat{}, false
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	last, ok := l.heard[heardKey{p.HostID, p.Incarnation, p.Boot}]
+	last, ok := l.heard[heartbeatKey{p.HostID, p.Incarnation, p.Boot}]
 	return last, ok
 }
 
 // all returns the last heartbeats in order of host id, data folder and boot.
-func (l *liveness) all() []heard {
+func (l *liveness) all() []lastHeartbeat {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.SortedFunc(maps.Values(l.heard), func(a, b heard) int {
+	return slices.SortedFunc(maps.Values(l.heard), func(a, b lastHeartbeat) int {
 		return cmp.Or(cmp.Compare(a.info.Host.ID, b.info.Host.ID), cmp.Compare(a.info.Host.Incarnation,
 			b.info.Host.Incarnation),
 			cmp.Compare(a.info.Boot, b.info.Boot))
@@ -91,10 +91,10 @@ func (l *liveness) all() []heard {
 }
 
 // alive reports whether the heartbeat is recent enough at now.
-func (l *liveness) alive(h heard, now time.Time) bool { return now.Sub(h.at) < l.deadAfter }
+func (l *liveness) alive(h lastHeartbeat, now time.Time) bool { return now.Sub(h.at) < l.deadAfter }
 
 // group returns the state of a slot's replica with a number in the heartbeat.
-func (h *heard) group(slot int, number uint32) (*replicas.Status, bool) {
+func (h *lastHeartbeat) group(slot int, number uint32) (*replicas.Status, bool) {
 	for i := range h.info.Groups {
 		if h.info.Groups[i].Group == uint32(slot) && h.info.Groups[i].Number == number {
 			return &h.info.Groups[i], true

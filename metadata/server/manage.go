@@ -27,7 +27,7 @@ func (s *Server) heartbeat(ctx context.Context, info *metadata.HeartbeatInfo) (*
 	if err := checkSender(ctx, info.Host.ID); err != nil {
 		return nil, err
 	}
-	first := s.liveness.hear(*info, s.host.Clock.Now())
+	first := s.liveness.recordHeartbeat(*info, s.host.Clock.Now())
 	known, standing, refusal := s.standing(info)
 	if standing == metadata.RegistrationAccepted && !info.Accepted ||
 		standing == metadata.RegistrationRefused && known == nil {
@@ -64,7 +64,7 @@ func (s *Server) manage(ctx context.Context) {
 	defer timer.Stop()
 	hosts, vips, cells := registration{server: s}, newVIPManager(s), newCellDecisions(s)
 	for {
-		s.problems.Replace(s.look(s.host.Clock.Now()))
+		s.problems.Replace(s.findProblems(s.host.Clock.Now()))
 		select {
 		case <-ctx.Done():
 			return
@@ -176,9 +176,9 @@ func (s *Server) view() (v view) {
 	return v
 }
 
-// fresh returns the recent heartbeats of registered hosts by id.
-func (s *Server) fresh(v *view, now time.Time) map[string]heard {
-	fresh := make(map[string]heard, len(v.hosts))
+// recentHeartbeats returns the recent heartbeats of registered hosts by id.
+func (s *Server) recentHeartbeats(v *view, now time.Time) map[string]lastHeartbeat {
+	fresh := make(map[string]lastHeartbeat, len(v.hosts))
 	for _, h := range v.hosts {
 		if last, ok := s.liveness.of(v.processes[h.ID]); ok && s.liveness.alive(last, now) {
 			fresh[h.ID] = last
@@ -190,7 +190,7 @@ func (s *Server) fresh(v *view, now time.Time) map[string]heard {
 // topology describes the cell of this host as it sees it, with all frontends, balancers and virtual IPs.
 func (s *Server) topology() *metadata.Topology {
 	v, now := s.view(), s.host.Clock.Now()
-	fresh := s.fresh(&v, now)
+	fresh := s.recentHeartbeats(&v, now)
 	t := &metadata.Topology{Version: v.version, Latest: v.latest, Level: s.level(), Edge: s.edge.listed(now), VIPs: v.vips,
 		ShardVersions: s.shardVersions(now)}
 	if s.cfg.Cell != "" {
@@ -228,7 +228,7 @@ func (s *Server) topology() *metadata.Topology {
 
 // slotLeader returns the leader that the replica with the highest term names. Followers count too, because they may
 // know of an election when an old leader is cut off from them and does not.
-func slotLeader(slot int, placed []catalog.Replica, fresh map[string]heard) (leader string, term uint64) {
+func slotLeader(slot int, placed []catalog.Replica, fresh map[string]lastHeartbeat) (leader string, term uint64) {
 	for _, r := range placed {
 		h, ok := fresh[r.HostID]
 		if !ok {

@@ -28,10 +28,10 @@ const membersInterval = time.Second
 
 // changeMembers replaces metadata hosts while this host leads.
 func (s *Server) changeMembers(ctx context.Context) {
-	p := newPlacing(s)
+	p := newPlacementState(s)
 	for node.WaitAligned(ctx, s.host.Clock, membersInterval) == nil {
 		if !s.replica.IsLeader() || s.level() < feature.MetadataMembers || s.ring() != nil {
-			p = newPlacing(s)
+			p = newPlacementState(s)
 			s.memberStep.Store(nil)
 			s.standsBy.Store(s.waitsForVoter(ctx))
 			continue
@@ -70,20 +70,20 @@ func (s *Server) changeMember(ctx context.Context, step *placement.Step) error {
 }
 
 // memberStep returns what to do next for the catalog's group. Its Action is 0 if there is nothing to do.
-func (p *placing) memberStep(ctx context.Context) placement.Step {
+func (p *placementState) memberStep(ctx context.Context) placement.Step {
 	s, now := p.server, p.server.host.Clock.Now()
 	keys := s.metadataKeys()
 	if len(keys) == 0 { // no host was ever invited or revoked
 		return placement.Step{}
 	}
-	cell, staying := catalogCell(keys, s.hearMembers(ctx, keys, s.replica.Status()))
+	cell, staying := catalogCell(keys, s.queryMembers(ctx, keys, s.replica.Status()))
 	cell.ReplaceAfter, cell.SettleTime = s.cfg.ReplaceAfter, s.cfg.SettleTime
 	p.note(cell, now)
 	return nextMember(cell, staying)
 }
 
-// hearMembers returns the replicas of the catalog on the hosts that answer, first that of the leader.
-func (s *Server) hearMembers(ctx context.Context, keys map[string]string, leader replicas.Status) []replicas.Status {
+// queryMembers returns the replicas of the catalog on the hosts that answer, first that of the leader.
+func (s *Server) queryMembers(ctx context.Context, keys map[string]string, leader replicas.Status) []replicas.Status {
 	heard := []replicas.Status{leader}
 	for _, f := range leader.Followers {
 		if f.AgeMs <= heardWithin.Milliseconds() {
@@ -117,7 +117,7 @@ func (s *Server) waitsForVoter(ctx context.Context) bool {
 	}
 	for _, id := range slices.Sorted(maps.Keys(keys)) {
 		if its := s.askMember(ctx, keys[id]); its != nil && its.Role == replicas.RoleLeader {
-			return missesVoter(catalogCell(keys, s.hearMembers(ctx, keys, *its)))
+			return missesVoter(catalogCell(keys, s.queryMembers(ctx, keys, *its)))
 		}
 	}
 	return false

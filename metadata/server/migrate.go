@@ -60,7 +60,7 @@ func (cs *catalogService) migrate(ctx context.Context) {
 				continue
 			}
 			running[m.ID] = cs.server.tasks.Go("migration", func(ctx context.Context) {
-				cs.carryOut(ctx, m)
+				cs.runMigration(ctx, m)
 				ended <- m.ID
 			})
 		}
@@ -97,7 +97,7 @@ func (cs *catalogService) begin(ctx context.Context, m *catalog.Migration, grow 
 			cs.host.Log.Info("a queue gets no other partition yet", "queue", m.Name, "partition", m.Partition, "reason", refusal)
 			return
 		}
-		defer cs.tellGrown(m)
+		defer cs.notifyGrowth(m)
 		kind, text = catalog.KindGrowQueue, "a queue gets another partition"
 	}
 	cs.decide(ctx, &catalog.Command{Kind: kind, Migration: *m}, text, "queue", m.Name, "partition", m.Partition, "to",
@@ -122,9 +122,9 @@ func (cs *catalogService) maySplit(ctx context.Context, m *catalog.Migration) (r
 	return ""
 }
 
-// tellGrown tells a partition that its queue has got another one. If it is to be split, it does that now. Consumers
+// notifyGrowth tells a partition that its queue has got another one. If it is to be split, it does that now. Consumers
 // that wait at it look for the new one.
-func (cs *catalogService) tellGrown(m *catalog.Migration) {
+func (cs *catalogService) notifyGrowth(m *catalog.Migration) {
 	cs.server.tasks.Go("tell a partition that its queue has grown", func(ctx context.Context) {
 		if q := cs.grownFrom(m); q != nil {
 			if _, err := cs.refresh(ctx, q, m.Partition); err != nil { // then the next command does it
@@ -161,8 +161,8 @@ func (cs *catalogService) migrations() (all []*catalog.Migration) {
 	return all
 }
 
-// carryOut carries a migration out until it has ended, or this host does not lead any more.
-func (cs *catalogService) carryOut(ctx context.Context, m *catalog.Migration) {
+// runMigration runs a migration until it has ended, or this host does not lead any more.
+func (cs *catalogService) runMigration(ctx context.Context, m *catalog.Migration) {
 	last, at := "", cs.host.Clock.Now()
 	defer cs.progress.note(m.ID, "")
 	for ctx.Err() == nil && cs.replica.IsLeader() && cs.stillMigrates(m) {

@@ -29,10 +29,10 @@ const (
 // out. It does no harm if two hosts believe that they lead: the catalog and the leaders of the slots refuse what comes
 // too late.
 func (s *Server) place(ctx context.Context) {
-	p := newPlacing(s)
+	p := newPlacementState(s)
 	for node.WaitAligned(ctx, s.host.Clock, s.cfg.ManageInterval) == nil {
 		if !s.replica.IsLeader() {
-			p = newPlacing(s)
+			p = newPlacementState(s)
 			s.steps.Store(nil)
 			continue
 		}
@@ -41,13 +41,13 @@ func (s *Server) place(ctx context.Context) {
 		}
 		// This host may have been elected a moment ago, and not know yet what the leader before it has decided.
 		if s.barrierWithin(ctx, s.cfg.ProposeTimeout) == nil {
-			p.carryOut(ctx, p.steps())
+			p.executeSteps(ctx, p.steps())
 		}
 	}
 }
 
-// since says since when something has been so with replicas.
-type since map[slotMember]time.Time
+// sinceByReplica says since when something has been so with replicas.
+type sinceByReplica map[slotMember]time.Time
 
 // slotMember is a replica of a slot. Founding replicas have the same name in all slots.
 type slotMember struct {
@@ -55,8 +55,8 @@ type slotMember struct {
 	name replicas.MemberName
 }
 
-// copied says how far a new replica has come, and since when.
-type copied struct {
+// copyProgress says how far a new replica has come, and since when.
+type copyProgress struct {
 	index uint64
 	free  int64 // bytes on the disk of its host
 	at    time.Time
@@ -68,28 +68,28 @@ type copied struct {
 const copiedBytesMin = 1 << 30
 
 // before reports whether a replica has got further since. The room is 0 while its host has not been heard.
-func (c copied) before(later copied) bool {
+func (c copyProgress) before(later copyProgress) bool {
 	return c.index < later.index || later.free > 0 && (c.free == 0 || later.free <= c.free-copiedBytesMin)
 }
 
-// placing is what the manager notices between two looks. Nothing is wrong if it is lost.
-type placing struct {
+// placementState is what the manager notices between two looks. Nothing is wrong if it is lost.
+type placementState struct {
 	server   *Server
-	close    since // when new replicas began to lack few entries only
-	absent   since // when hosts that are alive ceased to report replicas
-	copied   map[slotMember]copied
+	close    sinceByReplica // when new replicas began to lack few entries only
+	absent   sinceByReplica // when hosts that are alive ceased to report replicas
+	copied   map[slotMember]copyProgress
 	silent   map[string]time.Time // since when this leader has missed hosts, while few are silent
 	handed   time.Time            // when a leadership was last moved
 	declined map[string]time.Time // when a host did not take one
 	asked    map[placement.Step]time.Time
 }
 
-func newPlacing(s *Server) *placing {
-	return &placing{server: s, declined: map[string]time.Time{}, asked: map[placement.Step]time.Time{}}
+func newPlacementState(s *Server) *placementState {
+	return &placementState{server: s, declined: map[string]time.Time{}, asked: map[placement.Step]time.Time{}}
 }
 
 // steps returns what can be done now.
-func (p *placing) steps() (steps []placement.Step) {
+func (p *placementState) steps() (steps []placement.Step) {
 	s := p.server
 	v, now := s.view(), s.host.Clock.Now()
 	cell := s.cell(&v, now)
@@ -113,7 +113,7 @@ func (p *placing) steps() (steps []placement.Step) {
 }
 
 // note notes what has been so for how long, and tells the cell.
-func (p *placing) note(cell *placement.Cell, now time.Time) {
+func (p *placementState) note(cell *placement.Cell, now time.Time) {
 	wereSilent, many := p.silent, cell.ReplacementBlocker() != ""
 	p.silent = map[string]time.Time{}
 	for i := range cell.Hosts {
@@ -128,14 +128,14 @@ func (p *placing) note(cell *placement.Cell, now time.Time) {
 		p.silent[h.ID], h.Silent = from, now.Sub(from)
 	}
 	wereClose, wereAbsent, hadCopied := p.close, p.absent, p.copied
-	p.close, p.absent, p.copied = since{}, since{}, map[slotMember]copied{}
+	p.close, p.absent, p.copied = sinceByReplica{}, sinceByReplica{}, map[slotMember]copyProgress{}
 	for i := range cell.Slots {
 		slot := &cell.Slots[i]
 		add := slotMember{slot.Number, replicas.NameOf(slot.Add.HostID, slot.Add.Number)}
 		if slot.JoinerCaughtUp() {
 			slot.Close = p.close.keep(wereClose, add, now)
 		} else if slot.Changing() {
-			has := copied{slot.JoinerLastIndex(), cell.JoinerFreeBytes(slot), now}
+			has := copyProgress{slot.JoinerLastIndex(), cell.JoinerFreeBytes(slot), now}
 			if had, known := hadCopied[add]; known && !had.before(has) { // a new leader does not know at first
 				has = had
 			}
@@ -149,7 +149,7 @@ func (p *placing) note(cell *placement.Cell, now time.Time) {
 }
 
 // keep takes over since when something has been so with a replica, and returns how long that is.
-func (s since) keep(before since, replica slotMember, now time.Time) time.Duration {
+func (s sinceByReplica) keep(before sinceByReplica, replica slotMember, now time.Time) time.Duration {
 	from, ok := before[replica]
 	if !ok {
 		from = now
@@ -158,9 +158,9 @@ func (s since) keep(before since, replica slotMember, now time.Time) time.Durati
 	return now.Sub(from)
 }
 
-// carryOut proposes to the catalog, and asks the leaders of slots, all at the same time. What fails is computed again
-// at the next look.
-func (p *placing) carryOut(ctx context.Context, steps []placement.Step) {
+// executeSteps proposes to the catalog, and asks the leaders of slots, all at the same time. What fails is computed
+// again at the next look.
+func (p *placementState) executeSteps(ctx context.Context, steps []placement.Step) {
 	s := p.server
 	asking := s.host.Tasks.Group()
 	defer asking.Stop()

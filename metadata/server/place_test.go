@@ -239,7 +239,7 @@ func TestACopyThatTakesHoursIsNotStalled(t *testing.T) {
 		"only the log of others grew": {perHour: 64 << 20, want: 5 * time.Hour},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p, stalled := newPlacing(nil), time.Duration(0)
+			p, stalled := newPlacementState(nil), time.Duration(0)
 			for hour := range 6 {
 				cell := &placement.Cell{
 					Hosts: []placement.Host{{ID: joins.HostID, Alive: true, Free: 1<<40 - int64(hour)*c.perHour}},

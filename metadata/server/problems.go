@@ -12,10 +12,10 @@ import (
 // catalogName is the name of the metadata hosts' own raft group in logs and problems.
 const catalogName = "catalog"
 
-// look returns the problems that this host sees in the cluster. Every metadata host looks for them, so that a new
-// leader knows when each began. If a backend host has never sent a heartbeat, it counts as silent since this metadata
-// host started.
-func (s *Server) look(now time.Time) []health.Problem {
+// findProblems returns the problems that this host sees in the cluster. Every metadata host looks for them, so that a
+// new leader knows when each began. If a backend host has never sent a heartbeat, it counts as silent since this
+// metadata host started.
+func (s *Server) findProblems(now time.Time) []health.Problem {
 	v := s.view()
 	problems := slices.Concat(s.catalogProblems(), s.hostProblems(&v, now), s.vipProblems(v.vips.List, now),
 		s.cellProblems(now), s.shardProblems(now))
@@ -34,7 +34,7 @@ func (s *Server) look(now time.Time) []health.Problem {
 			s.cfg.ExpectBackends)
 		return append(problems, health.Problem{Code: health.SlotsUnassigned, Text: text})
 	}
-	fresh := s.fresh(&v, now)
+	fresh := s.recentHeartbeats(&v, now)
 	for slot, its := range v.own() {
 		status, subject := slotStatus(slot, its, 0, fresh), fmt.Sprintf("slot-%d", slot)
 		if status.Leader == "" {

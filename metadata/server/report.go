@@ -23,9 +23,9 @@ type installation struct {
 	at     time.Time // when the last answer came that had a version of the catalog
 }
 
-// hearInstallation takes an answer of a metadata host. Answers come from several hosts, and some may know less than
+// recordInstallation takes an answer of a metadata host. Answers come from several hosts, and some may know less than
 // others.
-func (s *Server) hearInstallation(answer *metadata.CellResponse) {
+func (s *Server) recordInstallation(answer *metadata.CellResponse) {
 	s.installation.mu.Lock()
 	defer s.installation.mu.Unlock()
 	known := &s.installation.answer
@@ -145,7 +145,7 @@ func (s *Server) use(now time.Time) (most metadata.CellUtilization) {
 			most = metadata.CellUtilization{Percent: int(100 * used / all), What: what}
 		}
 	}
-	fresh := s.fresh(&v, now)
+	fresh := s.recentHeartbeats(&v, now)
 	for _, h := range v.hosts {
 		last, ok := fresh[h.ID]
 		if !ok {

@@ -58,8 +58,8 @@ func (cs *catalogService) leaderHandlers() map[rpc.Method]handler {
 	}
 }
 
-// wherever returns the handler of requests that the leader of some group answers, wherever that is.
-func (s *Server) wherever(method rpc.Method) handler {
+// routingHandler returns the handler of requests that the leader of some group answers, wherever that is.
+func (s *Server) routingHandler(method rpc.Method) handler {
 	return func(ctx context.Context, body []byte) ([]byte, error) {
 		ring := s.ring()
 		shard, all, err := metadata.Route(ring, method, body)

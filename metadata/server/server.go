@@ -38,7 +38,7 @@ type Server struct {
 	own    *catalogService // the root
 	shards shards
 
-	edge         edge
+	edge         edgeHosts
 	reports      cellReports  // of other cells; nothing on hosts that manage one of them
 	installation installation // what the metadata hosts have answered, if this host manages another cell than the first
 
@@ -116,7 +116,7 @@ func newServer(host node.Host, replica replica, caller metadata.Caller, machine 
 	}
 	s.own = newCatalogService(s, s.group, 0)
 	s.shards.init(s)
-	s.edge.heard = make(map[edgeKey]heardEdge)
+	s.edge.heard = make(map[edgeKey]edgeHeartbeat)
 	s.tasks.Go("metadata manager", s.manage)
 	if cfg.Ask != nil {
 		s.tasks.Go("placement of replicas", s.place)
@@ -129,7 +129,7 @@ func newServer(host node.Host, replica replica, caller metadata.Caller, machine 
 	if cfg.Cell != "" {
 		reporting := s.host
 		reporting.Tasks = s.tasks // so that Close ends the reports
-		metadata.StartCellReports(reporting, caller, cfg.Installation, s.report, s.hearInstallation)
+		metadata.StartCellReports(reporting, caller, cfg.Installation, s.report, s.recordInstallation)
 	}
 	return s
 }
@@ -147,18 +147,18 @@ func (s *Server) handlers() map[rpc.Method]handler {
 	}
 	if s.cfg.Cell != "" { // it knows no queues, and must not say that there are none
 		for _, method := range []rpc.Method{metadata.MethodAdminister, metadata.MethodTopology, metadata.MethodEvents} {
-			all[method] = s.wherever(method)
+			all[method] = s.routingHandler(method)
 		}
 		return all
 	}
 	for method := range s.own.handlers {
-		all[method] = s.wherever(method)
+		all[method] = s.routingHandler(method)
 	}
 	all[metadata.MethodRouted] = s.answerRouted
-	all[metadata.MethodShards] = s.hearShards
+	all[metadata.MethodShards] = s.handleShardReport
 	all[metadata.MethodKnownKeys] = s.knownKeys
 	all[metadata.MethodAnnounce] = answers(s.announce)
-	all[metadata.MethodReport] = answers(s.hearCell)
+	all[metadata.MethodReport] = answers(s.handleCellReport)
 	return all
 }
 

@@ -276,9 +276,9 @@ func TestAHeartbeatIsOfTheHostThatSendsIt(t *testing.T) {
 // The audit trail names who has the key, and not who somebody says that he is.
 func TestTheTrailNamesWhoHasTheKey(t *testing.T) {
 	said := catalog.Actor{ARN: "arn", KeyID: "key", Address: "10.0.0.1", Operator: "alice@laptop", Host: "h"}
-	operator := believe(said, rpc.Peer{Role: "operator", ID: "mallory"})
+	operator := verifiedActor(said, rpc.Peer{Role: "operator", ID: "mallory"})
 	require.Equal(t, &catalog.Actor{Operator: "mallory (alice@laptop)", Host: "h"}, operator)
-	frontend := believe(said, rpc.Peer{Role: "frontend", ID: "frontend-1"})
+	frontend := verifiedActor(said, rpc.Peer{Role: "frontend", ID: "frontend-1"})
 	require.Equal(t, &catalog.Actor{ARN: "arn", KeyID: "key", Address: "10.0.0.1",
 		Operator: "alice@laptop (console of frontend-1)", Host: "h"}, frontend)
 }
@@ -287,7 +287,7 @@ func TestLivenessIsBounded(t *testing.T) {
 	l := newLiveness(DeadAfter)
 	start := time.Unix(0, 0)
 	for i := range heardMax + 10 {
-		require.True(t, l.hear(metadata.HeartbeatInfo{Host: catalog.Host{ID: fmt.Sprint(i), Incarnation: 1}},
+		require.True(t, l.recordHeartbeat(metadata.HeartbeatInfo{Host: catalog.Host{ID: fmt.Sprint(i), Incarnation: 1}},
 			start.Add(time.Duration(i))))
 	}
 	require.Len(t, l.all(), heardMax)

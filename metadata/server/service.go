@@ -57,9 +57,9 @@ func (cs *catalogService) changeBy(method rpc.Method) handler {
 	}
 }
 
-// earlier returns the answer to an earlier attempt of the same command, or nil. What is looked up before a command is
-// proposed may have changed since.
-func (cs *catalogService) earlier(ctx context.Context, command *catalog.Command) (answer []byte, err error) {
+// cachedResponse returns the answer to an earlier attempt of the same command, or nil. What is looked up before a
+// command is proposed may have changed since.
+func (cs *catalogService) cachedResponse(ctx context.Context, command *catalog.Command) (answer []byte, err error) {
 	if err := cs.barrier(ctx); err != nil {
 		return nil, err
 	}
@@ -92,7 +92,7 @@ func (cs *catalogService) change(ctx context.Context, command *catalog.Command) 
 		command.Deletion.RestoreMs = min(command.Deletion.RestoreMs, cs.cfg.RestoreWindow.Milliseconds())
 	case catalog.KindDeleteIdentity:
 		if id := command.Identity.IdentityID; id == (catalog.IdentityID{Account: id.Account}) {
-			if earlier, err := cs.earlier(ctx, command); earlier != nil || err != nil {
+			if earlier, err := cs.cachedResponse(ctx, command); earlier != nil || err != nil {
 				return earlier, err
 			}
 			name, err := cs.server.queueInShards(ctx, id.Account, false)
@@ -125,13 +125,13 @@ func (cs *catalogService) change(ctx context.Context, command *catalog.Command) 
 		command.CooldownMs = 0
 	case catalog.KindSetHostState, catalog.KindBeginMigration, catalog.KindChangeCell: // the catalog decides
 	case catalog.KindGrowQueue:
-		if earlier, err := cs.earlier(ctx, command); earlier != nil || err != nil {
+		if earlier, err := cs.cachedResponse(ctx, command); earlier != nil || err != nil {
 			return earlier, err
 		}
 		if refusal := cs.maySplit(ctx, &command.Migration); refusal != "" {
 			return msgpack.Encode(&catalog.Result{Code: catalog.Conflict, Detail: refusal}), nil
 		}
-		defer cs.tellGrown(&command.Migration)
+		defer cs.notifyGrowth(&command.Migration)
 	case catalog.KindInviteHost, catalog.KindRevokeHost:
 		if refusal := cs.server.completeHostKeys(ctx, command); refusal != "" {
 			return msgpack.Encode(&catalog.Result{Code: catalog.InUse, Detail: refusal}), nil
@@ -225,7 +225,7 @@ func namesOf(queues []*catalog.Queue, more bool) *metadata.ListResponse {
 // listPushed answers frontends, each of which asks up to twice a second. So it does without a read barrier, as
 // identityChanges does.
 func (cs *catalogService) listPushed(_ context.Context, after *metadata.QueueKey) (*metadata.PushedResponse, error) {
-	if !cs.hearsMajority() {
+	if !cs.hasRecentQuorum() {
 		return nil, &rpc.RemoteError{Code: rpc.CodeNotLeader, Message: cs.replica.LeaderHint()}
 	}
 	var answer metadata.PushedResponse

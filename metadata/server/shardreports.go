@@ -14,8 +14,8 @@ import (
 
 // The hosts that lead shards tell all other metadata hosts about them. So each can answer backend hosts and operators.
 
-// tellShards tells the other metadata hosts about the shards that this host leads.
-func (s *Server) tellShards(ctx context.Context) {
+// broadcastShardReports tells the other metadata hosts about the shards that this host leads.
+func (s *Server) broadcastShardReports(ctx context.Context) {
 	outages := make([]node.Outage, len(s.cfg.Members))
 	for node.WaitAligned(ctx, s.host.Clock, metadata.ReportInterval) == nil {
 		reports := s.reportShards()
@@ -64,13 +64,13 @@ func (s *Server) noteShards(reports *metadata.ShardReports) {
 		number, ok := replicas.ShardOfGroup(report.Group.Group)
 		// one that has led before may still believe that it does
 		if last := s.shards.heard[number]; ok && report.Group.Term >= last.Group.Term {
-			s.shards.heard[number] = heardShard{report, now}
+			s.shards.heard[number] = receivedShardReport{report, now}
 		}
 	}
 }
 
-// hearShards notes what another host says about the shards that it leads.
-func (s *Server) hearShards(ctx context.Context, body []byte) ([]byte, error) {
+// handleShardReport notes what another host says about the shards that it leads.
+func (s *Server) handleShardReport(ctx context.Context, body []byte) ([]byte, error) {
 	reports := new(metadata.ShardReports)
 	if err := msgpack.Decode(body, reports); err != nil {
 		return nil, badRequest(err)

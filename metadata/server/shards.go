@@ -31,7 +31,7 @@ type shards struct {
 
 	mu      sync.Mutex        // guards the fields below
 	running []*catalogService // by number; nil for those on other hosts. Empty until all have been started
-	heard   map[int]heardShard
+	heard   map[int]receivedShardReport
 }
 
 // shardLayout is what a host must know to start its replicas of shards. It never changes. A host keeps it in a file,
@@ -84,8 +84,8 @@ func isLate(disk node.Disk) (bool, error) {
 	return err == nil, err
 }
 
-// heardShard is the last report about a shard, and the time of its arrival by this host's clock.
-type heardShard struct {
+// receivedShardReport is the last report about a shard, and the time of its arrival by this host's clock.
+type receivedShardReport struct {
 	metadata.ShardReport
 	at time.Time
 }
@@ -96,7 +96,7 @@ func (s *shards) init(server *Server) {
 			addresses = append(addresses, m.Address)
 		}
 		return addresses
-	}), map[int]heardShard{}
+	}), map[int]receivedShardReport{}
 	var err error
 	if s.kept, err = loadLayout(server.host.Disk); err != nil {
 		s.kept = nil
@@ -186,7 +186,7 @@ func (s *Server) startShards() error {
 	s.shards.mu.Lock()
 	s.shards.running = running
 	s.shards.mu.Unlock()
-	s.tasks.Go("tell others about shards", s.tellShards)
+	s.tasks.Go("tell others about shards", s.broadcastShardReports)
 	return nil
 }
 

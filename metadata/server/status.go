@@ -12,7 +12,7 @@ import (
 // metadata.Client.Status asks all of them.
 func (s *Server) status() *metadata.Status {
 	v, now := s.view(), s.host.Clock.Now()
-	s.problems.Replace(s.look(now)) // the last look may be older than the rest of the status
+	s.problems.Replace(s.findProblems(now)) // the last look may be older than the rest of the status
 	status := &metadata.Status{
 		AnsweredBy:     s.cfg.HostID,
 		ExpectBackends: s.cfg.ExpectBackends,
@@ -26,7 +26,7 @@ func (s *Server) status() *metadata.Status {
 		Problems:       s.problems.Problems(),
 		BackupMs:       v.backups.LatestMs,
 	}
-	fresh := s.fresh(&v, now)
+	fresh := s.recentHeartbeats(&v, now)
 	for slot, its := range v.own() {
 		status.Slots = append(status.Slots, slotStatus(slot, its, v.load[slot], fresh))
 	}
@@ -89,7 +89,7 @@ func (s *Server) backendStatus(v *view) []metadata.BackendStatus {
 
 // hasEnded reports whether a process was heard last before the present one of its host was heard first. A process whose
 // host was removed hears of that, and counts as ended.
-func (s *Server) hasEnded(v *view, last *heard) bool {
+func (s *Server) hasEnded(v *view, last *lastHeartbeat) bool {
 	var decided catalog.HostState
 	s.machine.read(func(c *catalog.Catalog) { decided = c.HostState(last.info.Host.ID) })
 	if decided.State == catalog.Removed && decided.Incarnation == last.info.Host.Incarnation {
@@ -99,7 +99,7 @@ func (s *Server) hasEnded(v *view, last *heard) bool {
 	return ok && last.at.Before(present.since)
 }
 
-func slotStatus(slot int, s *catalog.Slot, partitions int, fresh map[string]heard) metadata.SlotStatus {
+func slotStatus(slot int, s *catalog.Slot, partitions int, fresh map[string]lastHeartbeat) metadata.SlotStatus {
 	status := metadata.SlotStatus{Slot: uint16(slot), Partitions: partitions, Changing: s.Changing()}
 	placed := s.Placed()
 	status.Leader, status.Term = slotLeader(slot, placed, fresh)
@@ -118,7 +118,8 @@ func slotStatus(slot int, s *catalog.Slot, partitions int, fresh map[string]hear
 
 // slotLag returns how many entries a follower lacks according to the leader's heartbeat. It returns 0 if there is no
 // recent one.
-func slotLag(slot int, of catalog.Replica, leader string, placed []catalog.Replica, fresh map[string]heard) uint64 {
+func slotLag(slot int, of catalog.Replica, leader string, placed []catalog.Replica,
+	fresh map[string]lastHeartbeat) uint64 {
 	for _, r := range placed {
 		h, ok := fresh[r.HostID]
 		if r.HostID != leader || !ok {

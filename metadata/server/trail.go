@@ -49,14 +49,14 @@ func (g *group) sign(ctx context.Context, command *catalog.Command) {
 	}
 	command.Actor.Host, _ = ctx.Value(senderKey{}).(string)
 	if peer, _ := ctx.Value(peerKey{}).(rpc.Peer); peer != (rpc.Peer{}) {
-		command.Actor = believe(*command.Actor, peer)
+		command.Actor = verifiedActor(*command.Actor, peer)
 	}
 	command.Logged = g.trailLog.logged.Load()
 }
 
-// believe returns an actor without what its sender cannot know. An operator is identified by the name of the key,
+// verifiedActor returns an actor without what its sender cannot know. An operator is identified by the name of the key,
 // followed by the self-reported name. Only frontends have clients that sign, and operators at a web console.
-func believe(a catalog.Actor, peer rpc.Peer) *catalog.Actor {
+func verifiedActor(a catalog.Actor, peer rpc.Peer) *catalog.Actor {
 	if peer.Role == secure.Operator || a.Operator != "" && peer.Has(secure.Operator) {
 		return catalog.Actor{Operator: fmt.Sprintf("%s (%s)", peer.ID, a.Operator), Action: a.Action, RequestID: a.RequestID,
 			Host: a.Host}.Bounded()

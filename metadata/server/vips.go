@@ -48,7 +48,7 @@ func (m *vipManager) assign(ctx context.Context) {
 	}
 	balancers := s.vipBalancers(vips.List, now)
 	spread := placement.SpreadVIPs(vips.List, func(v *catalog.VIP) (able []string, holder string) {
-		return m.able(v, balancers, now), holderOf(v, balancers)
+		return m.eligibleBalancers(v, balancers, now), holderOf(v, balancers)
 	})
 	if !slices.Equal(spread, vips.List) {
 		command := &catalog.Command{Kind: catalog.KindSetVIPs, IfVersion: vips.Version, VIPs: catalog.VIPs{List: spread}}
@@ -56,10 +56,10 @@ func (m *vipManager) assign(ctx context.Context) {
 	}
 }
 
-// able returns the balancers that can have an address. The pair keeps it as long as one of the two has it or is about
-// to take it. Otherwise balancers that are silent, or did not take it, come last. None is returned if the pair must
-// stay as it is.
-func (m *vipManager) able(v *catalog.VIP, balancers []vipBalancer, now time.Time) []string {
+// eligibleBalancers returns the balancers that can have an address. The pair keeps it as long as one of the two has it
+// or is about to take it. Otherwise balancers that are silent, or did not take it, come last. None is returned if the
+// pair must stay as it is.
+func (m *vipManager) eligibleBalancers(v *catalog.VIP, balancers []vipBalancer, now time.Time) []string {
 	free := m.isFree(v, balancers, now)
 	// one of the pair may have it, whom only the other one hears
 	if !free && v.Primary != "" && holderOf(v, balancers) == "" {

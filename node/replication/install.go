@@ -198,7 +198,7 @@ func (n *Groups) awaitInstall(call *rpc.Call, number uint32, in *incomingSnapsho
 	select {
 	case <-in.finished:
 	case <-later:
-		return nil, n.getsOn(number, in)
+		return nil, n.checkInstallProgress(number, in)
 	case <-call.Context().Done():
 		return nil, errNotAccepting
 	}
@@ -213,8 +213,8 @@ func (n *Groups) awaitInstall(call *rpc.Call, number uint32, in *incomingSnapsho
 	return e.b, nil
 }
 
-// getsOn returns an error if nothing of the snapshot was read for snapshotLastTimeout.
-func (n *Groups) getsOn(number uint32, in *incomingSnapshot) error {
+// checkInstallProgress returns an error if nothing of the snapshot was read for snapshotLastTimeout.
+func (n *Groups) checkInstallProgress(number uint32, in *incomingSnapshot) error {
 	replica, err := n.replica(number)
 	if err != nil {
 		return err

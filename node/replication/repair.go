@@ -47,9 +47,9 @@ type Repair struct {
 	Others  []SourceFolder
 	// AcceptLoss restores groups also if later entries may have been acknowledged that no folder has.
 	AcceptLoss bool
-	// Beside restores a log that is not raft's. logs are all copies, the host's own first. Beside calls add with the
-	// new entries.
-	Beside func(logs []*wal.Group, add func(kind uint8, data []byte) error) error
+	// RestoreNonRaftLog restores a log that is not raft's. logs are all copies, the host's own first. It calls add with
+	// the new entries.
+	RestoreNonRaftLog func(logs []*wal.Group, add func(kind uint8, data []byte) error) error
 
 	numbers []uint32 // of all replicas and logs that the host had; Plan sets it
 }
@@ -186,7 +186,7 @@ func (r *Repair) planFrom(from *remnant, copies []*remnant) (*restored, error) {
 	if !members.Has(own.name) {
 		return to, errors.New("its group does not have it any more")
 	}
-	if err := r.vouch(to.log, copies, &members, last); err != nil {
+	if err := r.checkNoLoss(to.log, copies, &members, last); err != nil {
 		return to, err
 	}
 	for _, one := range copies {
@@ -251,8 +251,8 @@ func (to *restored) join(
 	return last, members, nil
 }
 
-// vouch returns an error if entries behind the last one may have been acknowledged.
-func (r *Repair) vouch(log joinedLog, copies []*remnant, members *Configuration, last logEnd) error {
+// checkNoLoss returns an error if entries behind the last one may have been acknowledged.
+func (r *Repair) checkNoLoss(log joinedLog, copies []*remnant, members *Configuration, last logEnd) error {
 	committed, known := uint64(0), 0
 	for _, one := range copies {
 		if last.before(one.end) && !r.AcceptLoss {

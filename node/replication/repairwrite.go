@@ -27,7 +27,7 @@ func (r *Repair) Write(host node.Host, journalDir, snapshotsDir string, planned 
 	for _, number := range r.numbers {
 		group := journal.Group(number)
 		if number >= replicas.FirstNonRaftLog {
-			if err := r.writeBeside(group); err != nil {
+			if err := r.writeNonRaftLog(group); err != nil {
 				return fmt.Errorf("restore queues without a leader, log %d: %w", number, err)
 			}
 			continue
@@ -123,14 +123,14 @@ func CopyFile(from node.Disk, name string, to node.Disk, as string) (err error) 
 	return file.Sync()
 }
 
-// writeBeside writes a log that is not raft's.
-func (r *Repair) writeBeside(group *wal.Group) error {
+// writeNonRaftLog writes a log that is not raft's.
+func (r *Repair) writeNonRaftLog(group *wal.Group) error {
 	logs := []*wal.Group{r.Damaged.journal.Group(group.ID())}
 	for _, other := range r.Others {
 		logs = append(logs, other.journal.Group(group.ID()))
 	}
 	index := uint64(0)
-	return r.Beside(logs, func(kind uint8, data []byte) error {
+	return r.RestoreNonRaftLog(logs, func(kind uint8, data []byte) error {
 		index++
 		return group.Append([]wal.Entry{{Index: index, Kind: kind, Data: data}})
 	})

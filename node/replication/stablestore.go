@@ -55,8 +55,8 @@ func (s *stableStore) SetUint64(key []byte, value uint64) error {
 	}
 }
 
-// noteCommitted makes durable that the entries up to an index are committed.
-func (s *stableStore) noteCommitted(index uint64) error {
+// persistCommitIndex makes durable that the entries up to an index are committed.
+func (s *stableStore) persistCommitIndex(index uint64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	state := s.group.HardState()

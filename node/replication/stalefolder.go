@@ -349,7 +349,8 @@ func (n *Groups) persistCommitIndexes(ctx context.Context) {
 			if committed == r.group.HardState().Committed || n.Space().State == SpaceFull {
 				continue
 			}
-			if err := r.stable.noteCommitted(committed); err != nil && ctx.Err() == nil && !errors.Is(err, node.ErrDiskFull) {
+			if err := r.stable.persistCommitIndex(committed); err != nil && ctx.Err() == nil &&
+				!errors.Is(err, node.ErrDiskFull) {
 				n.host.Log.Error("cannot note what is committed", "group", r.cfg.Name, "error", err)
 			}
 		}

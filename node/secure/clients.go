@@ -21,8 +21,8 @@ func (n *Network) Receive(serve func(ctx context.Context, conn net.Conn)) {
 	n.receive = serve
 }
 
-// hand passes on a connection that was opened for a client.
-func (n *Network) hand(ctx context.Context, c *conn) {
+// deliverClientConn passes on a connection that was opened for a client.
+func (n *Network) deliverClientConn(ctx context.Context, c *conn) {
 	n.mu.Lock()
 	serve := n.receive
 	n.mu.Unlock()

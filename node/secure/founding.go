@@ -203,8 +203,8 @@ func (f *Founding) set(change func()) {
 	change()
 }
 
-// account is what a host says about the founding.
-type account struct {
+// foundingStatus is what a host says about the founding.
+type foundingStatus struct {
 	ID string
 	// Proof shows that the host knows the secret; see proofOf.
 	Proof []byte
@@ -220,32 +220,32 @@ type account struct {
 }
 
 // askAll asks all other founders and returns their accounts. Those are nil that cannot be had or believed.
-func (f *Founding) askAll(ctx context.Context) []*account {
-	accounts := make([]*account, len(f.hosts))
+func (f *Founding) askAll(ctx context.Context) []*foundingStatus {
+	accounts := make([]*foundingStatus, len(f.hosts))
 	for i := range f.hosts {
 		if i == f.self {
 			continue
 		}
 		a, err := f.ask(ctx, i)
 		if err != nil {
-			f.hinder(i, err.Error())
+			f.setWaitReason(i, err.Error())
 			continue
 		}
-		f.hinder(i, "")
+		f.setWaitReason(i, "")
 		accounts[i] = a
 	}
 	return accounts
 }
 
-// hinder notes why the host waits for another one.
-func (f *Founding) hinder(i int, why string) { f.set(func() { f.obstacles[i] = why }) }
+// setWaitReason notes why the host waits for another one.
+func (f *Founding) setWaitReason(i int, why string) { f.set(func() { f.obstacles[i] = why }) }
 
 // ask asks one founder. The response comes from any process at the founder's address, so it is trusted only with a
 // proof, or from the key that was confirmed.
-func (f *Founding) ask(ctx context.Context, i int) (*account, error) {
+func (f *Founding) ask(ctx context.Context, i int) (*foundingStatus, error) {
 	self, other := &f.hosts[f.self], &f.hosts[i]
-	a, err := f.network.askFounder(ctx, other.Address, func(key string) *account {
-		return &account{ID: self.ID, Proof: proofOf(f.secret, "asks", self.ID, self.Fingerprint, key)}
+	a, err := f.network.askFounder(ctx, other.Address, func(key string) *foundingStatus {
+		return &foundingStatus{ID: self.ID, Proof: proofOf(f.secret, "asks", self.ID, self.Fingerprint, key)}
 	})
 	if err != nil {
 		return nil, err
@@ -276,7 +276,7 @@ var errReplaced = errors.New("it knows another key of a host than this one does:
 	" in its data folder, empty all these folders and begin again")
 
 // advance takes the next step for which the accounts suffice. Others hear of it once it is durable.
-func (f *Founding) advance(accounts []*account) error {
+func (f *Founding) advance(accounts []*foundingStatus) error {
 	if f.confirmed == nil {
 		return f.confirm(accounts)
 	}
@@ -309,11 +309,11 @@ var ErrDataLost = errors.New("the cluster was founded with this host, whose data
 	"start the host on an empty folder with another key: see chasqui serve --help")
 
 // agree reports whether no host has confirmed other keys than these.
-func (f *Founding) agree(accounts []*account, keys []Pin) bool {
+func (f *Founding) agree(accounts []*foundingStatus, keys []Pin) bool {
 	agree := true
 	for i, a := range accounts {
 		if a != nil && (a.key != keys[i].Fingerprint || len(a.Confirmed) > 0 && !slices.Equal(a.Confirmed, keys)) {
-			f.hinder(i, errReplaced.Error())
+			f.setWaitReason(i, errReplaced.Error())
 			agree = false
 		}
 	}
@@ -322,7 +322,7 @@ func (f *Founding) agree(accounts []*account, keys []Pin) bool {
 
 // confirm makes the host accept the keys of the others forever, if all have answered. The first host does so first,
 // and shares its file only then. So every host that has confirmed has the file, and it is not lost with the first host.
-func (f *Founding) confirm(accounts []*account) error {
+func (f *Founding) confirm(accounts []*foundingStatus) error {
 	keys := slices.Clone(f.hosts)
 	for i, a := range accounts {
 		switch {
@@ -335,13 +335,13 @@ func (f *Founding) confirm(accounts []*account) error {
 	if !f.agree(accounts, keys) {
 		return nil
 	}
-	if slices.ContainsFunc(accounts, func(a *account) bool { return a != nil && a.Over }) {
+	if slices.ContainsFunc(accounts, func(a *foundingStatus) bool { return a != nil && a.Over }) {
 		return ErrDataLost
 	}
 	disk := f.network.host.Disk
 	if first := accounts[0]; first != nil {
 		if len(first.Shared) == 0 {
-			f.hinder(0, "it confirms first")
+			f.setWaitReason(0, "it confirms first")
 			return nil
 		}
 		if err := identity.WriteFile(disk, f.shared, first.Shared); err != nil {
@@ -370,16 +370,16 @@ func (f *Founding) proves(proof []byte, does, id, own, other string) bool {
 
 // answer returns this host's account for one that asks. A stranger learns only whether the cluster is founded. The
 // secret counts for nothing then.
-func (f *Founding) answer(question *account) *account {
+func (f *Founding) answer(question *foundingStatus) *foundingStatus {
 	f.mu.Lock()
 	confirmed, over := f.confirmed, f.over
 	f.mu.Unlock()
 	known := slices.ContainsFunc(confirmed, func(p Pin) bool { return p.Fingerprint == question.key })
 	if !known && (over || !f.proves(question.Proof, "asks", question.ID, question.key, f.network.key)) {
-		return &account{Over: over}
+		return &foundingStatus{Over: over}
 	}
 	self := f.hosts[f.self]
-	a := &account{ID: self.ID, Founders: addressesOf(f.hosts), Confirmed: confirmed, Over: over}
+	a := &foundingStatus{ID: self.ID, Founders: addressesOf(f.hosts), Confirmed: confirmed, Over: over}
 	a.Proof = proofOf(f.secret, "answers", self.ID, self.Fingerprint, question.key)
 	if known && !over { // then all have the file, and a founder's key may have been revoked since
 		var err error
@@ -392,7 +392,7 @@ func (f *Founding) answer(question *account) *account {
 
 // askFounder queries the unverified peer at an address. question gets the fingerprint of the peer's key.
 func (n *Network) askFounder(ctx context.Context, address string,
-	question func(key string) *account) (*account, error) {
+	question func(key string) *foundingStatus) (*foundingStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, foundingTimeout)
 	defer cancel()
 	raw, err := n.host.Network.Dial(ctx, address)
@@ -413,7 +413,7 @@ func (n *Network) askFounder(ctx context.Context, address string,
 	if err := writeRecord(c, question(key)); err != nil {
 		return nil, err
 	}
-	a := new(account)
+	a := new(foundingStatus)
 	err = readRecord(c, accountBytesMax, a)
 	a.key = key
 	return a, err
@@ -427,7 +427,7 @@ func (n *Network) answerFounder(conn *tls.Conn) error {
 	if f == nil {
 		return errors.New("this host founds no cluster")
 	}
-	question := new(account)
+	question := new(foundingStatus)
 	if err := readRecord(conn, accountBytesMax, question); err != nil {
 		return err
 	}
@@ -436,7 +436,7 @@ func (n *Network) answerFounder(conn *tls.Conn) error {
 }
 
 // Fields implements msgpack.Record.
-func (a *account) Fields(f *msgpack.Fields) {
+func (a *foundingStatus) Fields(f *msgpack.Fields) {
 	f.Begin(6)
 	f.String(&a.ID, textBytesMax)
 	f.Bytes(&a.Proof, secretBytesMax)

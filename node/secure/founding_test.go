@@ -381,9 +381,9 @@ func TestStrangersDoNotFoundTheCluster(t *testing.T) {
 		stranger.Network, stranger.Disk = f.network, memdisk.New()
 		network, err := Resume(stranger, f.pins[2])
 		require.NoError(t, err)
-		ask := func(secret string) *account {
-			a, err := network.askFounder(t.Context(), f.pins[0].Address, func(key string) *account {
-				return &account{ID: "c", Proof: proofOf([]byte(secret), "asks", "c", network.key, key)}
+		ask := func(secret string) *foundingStatus {
+			a, err := network.askFounder(t.Context(), f.pins[0].Address, func(key string) *foundingStatus {
+				return &foundingStatus{ID: "c", Proof: proofOf([]byte(secret), "asks", "c", network.key, key)}
 			})
 			require.NoError(t, err)
 			return a
@@ -398,9 +398,9 @@ func TestStrangersDoNotFoundTheCluster(t *testing.T) {
 		f.requireFounded()
 		require.NotContains(t, fmt.Sprint(f.hosts[0].founding.confirmed), network.key)
 		told := ask("secret")
-		require.Equal(t, account{Over: true, key: told.key}, *told, "the token is worth nothing any more")
+		require.Equal(t, foundingStatus{Over: true, key: told.key}, *told, "the token is worth nothing any more")
 		founding := f.hosts[0].founding
-		require.Empty(t, founding.answer(&account{key: founding.confirmed[1].Fingerprint}).Shared,
+		require.Empty(t, founding.answer(&foundingStatus{key: founding.confirmed[1].Fingerprint}).Shared,
 			"the key may have been revoked since")
 	})
 }

@@ -19,8 +19,8 @@ const (
 	knownBytesMax = 4 << 20
 	// knownInterval is the time between two questions about who is known.
 	knownInterval = 2 * time.Second
-	// wonderPause is the least time between two lookups of an unknown peer.
-	wonderPause = time.Second
+	// unknownPeerPause is the least time between two lookups of an unknown peer.
+	unknownPeerPause = time.Second
 
 	textBytesMax   = 256
 	secretBytesMax = 32
@@ -118,19 +118,19 @@ func (n *Network) Follow(ctx context.Context) {
 	}
 }
 
-// wonder refreshes the known keys because the host has met an unknown peer, which may have joined a moment ago.
-// Strangers must not keep the metadata hosts busy, so it does nothing if it has asked for this reason within the last
-// wonderPause.
-func (n *Network) wonder(ctx context.Context) {
+// refreshForUnknownPeer refreshes the known keys because the host has met an unknown peer, which may have joined a
+// moment ago. Strangers must not keep the metadata hosts busy, so it does nothing if it has asked for this reason
+// within the last unknownPeerPause.
+func (n *Network) refreshForUnknownPeer(ctx context.Context) {
 	now := n.host.Clock.Now()
 	n.mu.Lock()
-	answered, recently := n.answered, now.Sub(n.wondered) < wonderPause
+	answered, recently := n.answered, now.Sub(n.unknownPeerAt) < unknownPeerPause
 	if !recently {
 		answered = make(chan struct{})
-		n.wondered, n.answered = now, answered
+		n.unknownPeerAt, n.answered = now, answered
 	}
 	n.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, wonderPause)
+	ctx, cancel := context.WithTimeout(ctx, unknownPeerPause)
 	defer cancel()
 	if !recently {
 		n.RefreshKeys(ctx)

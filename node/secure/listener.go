@@ -88,7 +88,7 @@ func (l *listener) run(ctx context.Context) {
 			continue
 		}
 		l.begin(raw)
-		if !l.tasks.Go("TLS handshake", func(ctx context.Context) { l.greet(ctx, raw) }) {
+		if !l.tasks.Go("TLS handshake", func(ctx context.Context) { l.handshake(ctx, raw) }) {
 			l.end(raw)
 			l.close(raw)
 		}
@@ -134,8 +134,8 @@ func (l *listener) close(raw net.Conn) {
 	}
 }
 
-// greet shakes hands with a peer and hands the connection over.
-func (l *listener) greet(ctx context.Context, raw net.Conn) {
+// handshake shakes hands with a peer and hands the connection over.
+func (l *listener) handshake(ctx context.Context, raw net.Conn) {
 	defer l.end(raw)
 	host := l.network.host
 	err := raw.SetDeadline(host.Clock.Now().Add(greetingTimeout))
@@ -153,7 +153,7 @@ func (l *listener) greet(ctx context.Context, raw net.Conn) {
 	}
 	var c net.Conn
 	if err == nil {
-		c, err = l.network.greet(ctx, raw, encrypted, "") // returns the same error, if the handshake had one
+		c, err = l.network.handshake(ctx, raw, encrypted, "") // returns the same error, if the handshake had one
 	}
 	if err == nil {
 		err = raw.SetDeadline(time.Time{})
@@ -164,7 +164,7 @@ func (l *listener) greet(ctx context.Context, raw net.Conn) {
 	}
 	if protocol == clientsProtocol {
 		l.end(raw) // it is no greeting any more
-		l.network.hand(ctx, c.(*conn))
+		l.network.deliverClientConn(ctx, c.(*conn))
 		return
 	}
 	if !l.deliver(ctx, accepted{conn: c}) {
@@ -176,7 +176,7 @@ func (l *listener) greet(ctx context.Context, raw net.Conn) {
 // they want it. Whatever else goes wrong in a handshake may be anybody's doing, and would fill a log.
 func (l *listener) refused(raw net.Conn, err error) {
 	l.network.host.Log.Debug("refused a connection", "from", raw.RemoteAddr().String(), "error", err)
-	var stranger *strangerError
+	var stranger *unknownKeyError
 	if errors.As(err, &stranger) && !stranger.revoked {
 		from, _, _ := net.SplitHostPort(raw.RemoteAddr().String())
 		l.network.host.Problems.Note(health.KeyRefused, "", "a host at "+from+" was refused: "+stranger.Error())

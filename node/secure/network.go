@@ -25,24 +25,24 @@ type Network struct {
 	saving  sync.Mutex  // held while the store is written; taken before mu
 	unsaved atomic.Bool // the last attempt at that has failed
 
-	mu       sync.Mutex    // guards all below
-	file     []Pin         // that the host was given
-	known    Known         // what the metadata service says
-	store    Store         // keeps it; empty if nothing does
-	wondered time.Time     // when the metadata service was last asked about an unknown peer
-	answered chan struct{} // closed when that question has its answer
-	ask      func(ctx context.Context, after uint64) (*Known, error)
-	pins     map[string][]Pin                            // of both, without revoked keys, by fingerprint
-	conns    map[*conn]bool                              // that are open
-	own      *listener                                   // of this host; nil if it takes no calls
-	admit    func(context.Context, Applicant) *Admission // nil if hosts cannot join here
-	founding *Founding                                   // nil if the host has founded no cluster
-	receive  func(context.Context, net.Conn)             // takes clients; nil if none can come here
+	mu            sync.Mutex    // guards all below
+	file          []Pin         // that the host was given
+	known         Known         // what the metadata service says
+	store         Store         // keeps it; empty if nothing does
+	unknownPeerAt time.Time     // when the metadata service was last asked about an unknown peer
+	answered      chan struct{} // closed when that question has its answer
+	ask           func(ctx context.Context, after uint64) (*Known, error)
+	pins          map[string][]Pin                            // of both, without revoked keys, by fingerprint
+	conns         map[*conn]bool                              // that are open
+	own           *listener                                   // of this host; nil if it takes no calls
+	admit         func(context.Context, Applicant) *Admission // nil if hosts cannot join here
+	founding      *Founding                                   // nil if the host has founded no cluster
+	receive       func(context.Context, net.Conn)             // takes clients; nil if none can come here
 }
 
 var (
 	_ node.Network = (*Network)(nil)
-	_ error        = (*strangerError)(nil)
+	_ error        = (*unknownKeyError)(nil)
 )
 
 // New returns a network over host.Network for the host that has key. It accepts the keys of pins.
@@ -204,14 +204,14 @@ func (n *Network) Frontends() (addresses []string) {
 	return slices.Compact(addresses)
 }
 
-// strangerError says that a key is not accepted.
-type strangerError struct {
+// unknownKeyError says that a key is not accepted.
+type unknownKeyError struct {
 	key, dialled string
 	revoked      bool
 }
 
 // Error names the key.
-func (e *strangerError) Error() string {
+func (e *unknownKeyError) Error() string {
 	if e.dialled != "" {
 		return fmt.Sprintf("the host at %s has the key %s, which is not pinned for this address", e.dialled, e.key)
 	}
@@ -228,7 +228,7 @@ func (n *Network) findLocked(key, dialled string) (rpc.Peer, error) {
 			return pin.Peer, nil
 		}
 	}
-	return rpc.Peer{}, &strangerError{key, dialled, slices.Contains(n.known.Revoked, key)}
+	return rpc.Peer{}, &unknownKeyError{key, dialled, slices.Contains(n.known.Revoked, key)}
 }
 
 // verify looks up the key with which the peer of a handshake has signed. A peer that wants to join need not be known.
@@ -247,7 +247,7 @@ func (n *Network) verify(state tls.ConnectionState, dialled string) error {
 	if find() == nil {
 		return nil
 	}
-	n.wonder(n.host.Tasks.Context())
+	n.refreshForUnknownPeer(n.host.Tasks.Context())
 	return find()
 }
 
@@ -259,7 +259,7 @@ func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 // dial connects to a host for the given protocols, or for RPC if there are none.
 func (n *Network) dial(ctx context.Context, address string, protocols ...string) (net.Conn, error) {
 	if !n.knows(address) {
-		n.wonder(ctx)
+		n.refreshForUnknownPeer(ctx)
 	}
 	if !n.knows(address) {
 		return nil, fmt.Errorf(
@@ -277,7 +277,7 @@ func (n *Network) dial(ctx context.Context, address string, protocols ...string)
 	config := n.config.Clone()
 	config.NextProtos = protocols
 	config.VerifyConnection = func(state tls.ConnectionState) error { return n.verify(state, address) }
-	c, err := n.greet(ctx, raw, tls.Client(newWire(raw), config), address)
+	c, err := n.handshake(ctx, raw, tls.Client(newWire(raw), config), address)
 	if err != nil && ctx.Err() == nil {
 		err = fmt.Errorf("TLS handshake with %s: %w", address, err)
 	}
@@ -296,8 +296,8 @@ func (n *Network) knows(address string) bool {
 	return false
 }
 
-// greet shakes hands over raw and returns the connection. If it returns an error, it has closed raw.
-func (n *Network) greet(ctx context.Context, raw net.Conn, encrypted *tls.Conn, dialled string) (net.Conn, error) {
+// handshake shakes hands over raw and returns the connection. If it returns an error, it has closed raw.
+func (n *Network) handshake(ctx context.Context, raw net.Conn, encrypted *tls.Conn, dialled string) (net.Conn, error) {
 	err := encrypted.HandshakeContext(ctx)
 	if err == nil {
 		key := fingerprint(encrypted.ConnectionState().PeerCertificates[0])

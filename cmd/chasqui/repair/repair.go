@@ -79,7 +79,7 @@ func (c *Command) Run(g *cli.Global) error {
 		hosts = append(hosts, replication.SourceFolder{Stopped: host.Replicas, HostID: owner.ID, Forgot: retired != ""})
 	}
 	repair := &replication.Repair{
-		Damaged: hosts[0], Others: hosts[1:], AcceptLoss: c.AcceptLoss, Beside: leaderless.Restore,
+		Damaged: hosts[0], Others: hosts[1:], AcceptLoss: c.AcceptLoss, RestoreNonRaftLog: leaderless.Restore,
 	}
 	planned := repair.Plan()
 	refused, verdict := c.judge(planned)
