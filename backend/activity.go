@@ -17,18 +17,18 @@ import (
 // MethodActivity asks a host how busy queues were (package activity). Every replica of a slot answers.
 const MethodActivity rpc.Method = 69
 
-// ActivityRPC is the same with its question and answer.
+// ActivityRPC has its request and response types.
 var ActivityRPC = Method[ActivityRequest, ActivityResponse]{MethodActivity, attemptTimeout}
 
 // activityTimeout bounds the wait for a host. What a silent one remembers, others know too.
 const activityTimeout = time.Second
 
-// ActivityStepsMax is the largest number of steps of a ActivityRequest.
+// ActivityStepsMax is the largest number of steps of an ActivityRequest.
 const ActivityStepsMax = 1000
 
 // ActivityRequest asks for what has changed in each of some equal steps of time.
 type ActivityRequest struct {
-	// Slots are those of the queues.
+	// Slots are the slots of the queues.
 	Slots []uint16
 	// Queues are the ids of the queues, at most queue.PageMax. Without any, the answer has the sums over all queues of
 	// Account, or over all if that is "", as queue 0.
@@ -40,7 +40,7 @@ type ActivityRequest struct {
 	Steps  int
 }
 
-// Fields writes or reads the question.
+// Fields writes or reads the request.
 func (q *ActivityRequest) Fields(f *msgpack.Fields) {
 	f.Begin(6)
 	msgpack.List(f, &q.Slots, math.MaxUint16+1, slotField)
@@ -60,7 +60,7 @@ type ActivityResponse struct {
 	Parts []SlotActivity
 }
 
-// SlotActivity is the past of one slot.
+// SlotActivity is the activity of one slot.
 type SlotActivity struct {
 	Slot uint16
 	// Watched is how long the host has watched the slot in each step. If it is 0, the host did not run, or did not have
@@ -69,7 +69,7 @@ type SlotActivity struct {
 	Queues  []QueueActivity
 }
 
-// QueueActivity is the past of a queue, with one change for each step.
+// QueueActivity is the activity of a queue, with one change for each step.
 type QueueActivity struct {
 	Queue uint64
 	// HasDeadLetters says that its oldest message comes from a queue whose dead-letter queue this is.
@@ -79,7 +79,7 @@ type QueueActivity struct {
 	Changes []queue.Change
 }
 
-// Fields writes or reads the answer.
+// Fields writes or reads the response.
 func (a *ActivityResponse) Fields(f *msgpack.Fields) {
 	f.Begin(2)
 	f.Cut(&a.Host, queue.NameBytesMax)
@@ -123,12 +123,12 @@ type Activity struct {
 	// Queues are by their ids.
 	Queues map[uint64]*QueueActivity
 	// Down has the hosts that watched no slot in some steps although they did before and after, and for each of its steps
-	// whether it was away.
+	// whether it was down.
 	Down map[string][]bool
 }
 
 // Activity asks all hosts of some slots how busy queues were. Of each step it takes the answer of the host that has
-// watched for longest, so that nothing is missing because one host was down. The error is that of a slot of which no
+// watched for longest, so that nothing is missing because one host was down. The error comes from a slot of which no
 // host answers.
 func (c *Client) Activity(ctx context.Context, question *ActivityRequest) (*Activity, error) {
 	asked := *question
@@ -210,7 +210,7 @@ func (p *SlotActivity) sent(step int) (sum uint64) {
 	return sum
 }
 
-// markDown notes in which steps a host was away. It was not if it has watched any slot.
+// markDown notes in which steps a host was down. It was not if it has watched any slot.
 func (p *Activity) markDown(host string, watched []time.Duration) {
 	first := slices.IndexFunc(watched, func(d time.Duration) bool { return d > 0 })
 	last := len(watched) - 1

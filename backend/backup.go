@@ -21,7 +21,7 @@ const (
 )
 
 var (
-	// CaptureRPC has the leader capture its state. It answers only while the slot withholds moves for the backup.
+	// CaptureRPC has the leader capture its state. It answers only while the slot pauses moves for the backup.
 	CaptureRPC = Method[CaptureRequest, EmptyResponse]{MethodCapture, attemptTimeout}
 	// ReadCaptureRPC asks for a part of what was captured. Only the host that has captured the slot answers.
 	ReadCaptureRPC = Method[ReadCaptureRequest, CapturePart]{MethodReadCapture, readCaptureTimeout}
@@ -32,7 +32,7 @@ var (
 // ErrMovesPaused means that a message cannot move to another queue before a backup has captured the slots.
 var ErrMovesPaused = errors.New("moves to other queues rest for a backup")
 
-// CaptureKeep is how long a host keeps a capture that nobody reads. Before a backup reads the first messages, it writes
+// CaptureKeep is how long a host keeps an unused capture. Before a backup reads the first messages, it writes
 // what may be a million queues.
 const CaptureKeep = 10 * time.Minute
 
@@ -50,7 +50,7 @@ type CaptureRequest struct {
 	Backup uint64
 }
 
-// Fields writes or reads the question.
+// Fields writes or reads the request.
 func (q *CaptureRequest) Fields(f *msgpack.Fields) {
 	f.Begin(2)
 	slotField(f, &q.Slot)
@@ -63,7 +63,7 @@ func (c *Client) Capture(ctx context.Context, slot uint16, backup uint64) error 
 	return err
 }
 
-// ReadCaptureRequest asks for the part of a partition from a place on.
+// ReadCaptureRequest asks for the part of a partition from a cursor on.
 type ReadCaptureRequest struct {
 	Slot      uint16
 	Backup    uint64
@@ -71,7 +71,7 @@ type ReadCaptureRequest struct {
 	From      queue.CaptureCursor
 }
 
-// Fields writes or reads the question.
+// Fields writes or reads the request.
 func (q *ReadCaptureRequest) Fields(f *msgpack.Fields) {
 	f.Begin(6)
 	slotField(f, &q.Slot)
@@ -103,7 +103,7 @@ type ListCaptureRequest struct {
 	Skip   int
 }
 
-// Fields writes or reads the question.
+// Fields writes or reads the request.
 func (q *ListCaptureRequest) Fields(f *msgpack.Fields) {
 	f.Begin(3)
 	slotField(f, &q.Slot)
@@ -122,7 +122,7 @@ func (l *CaptureList) Fields(f *msgpack.Fields) {
 	msgpack.Records(f, (*[]queue.CapturedPartition)(l), CaptureListMax)
 }
 
-// ListCapture returns the partitions that Capture has captured. Its errors are those of ReadCapture.
+// ListCapture returns the partitions that Capture has captured. It returns the same errors as ReadCapture.
 func (c *Client) ListCapture(
 	ctx context.Context, slot uint16, backup uint64,
 ) (all []queue.CapturedPartition, err error) {

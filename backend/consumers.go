@@ -13,7 +13,7 @@ import (
 // the queues whose first partition is there. So every frontend can learn of all of them. Nothing of it is replicated or
 // stored.
 const (
-	// MethodReportConsumers carries a ConsumersReport, which takes the place of the frontend's last one.
+	// MethodReportConsumers carries a ConsumersReport, which replaces the frontend's last one.
 	MethodReportConsumers rpc.Method = 67
 	MethodConsumers       rpc.Method = 68
 )
@@ -30,7 +30,7 @@ const ConsumersMax = 1000
 // consumerBytesMax bounds each text about a consumer.
 const consumerBytesMax = 256
 
-// The same methods with their questions and answers.
+// The same methods with their request and response types.
 var (
 	ReportConsumersRPC = Method[ConsumersReport, EmptyResponse]{MethodReportConsumers, attemptTimeout}
 	ConsumersRPC       = Method[ConsumersRequest, Consumers]{MethodConsumers, attemptTimeout}
@@ -206,7 +206,7 @@ type ConsumersRequest struct {
 	Queue uint64
 }
 
-// Fields writes or reads the question.
+// Fields writes or reads the request.
 func (q *ConsumersRequest) Fields(f *msgpack.Fields) {
 	f.Begin(2)
 	slotField(f, &q.Slot)
@@ -216,7 +216,7 @@ func (q *ConsumersRequest) Fields(f *msgpack.Fields) {
 // Consumers are those that frontends have reported.
 type Consumers struct{ Found []Consumer }
 
-// Fields writes or reads the answer.
+// Fields writes or reads the response.
 func (c *Consumers) Fields(f *msgpack.Fields) {
 	msgpack.Rest(f, &c.Found, func(f *msgpack.Fields, one *Consumer) { f.Record(one) })
 }

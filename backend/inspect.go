@@ -19,7 +19,7 @@ const (
 	MethodGroups rpc.Method = 66
 )
 
-// The same methods with their questions and answers.
+// The same methods with their request and response types.
 var (
 	ListRPC   = Method[ListRequest, ListResponse]{MethodList, attemptTimeout}
 	PeekRPC   = Method[PeekRequest, PeekResponse]{MethodPeek, attemptTimeout}
@@ -33,7 +33,7 @@ type ListRequest struct {
 	Query queue.Query
 }
 
-// Fields writes or reads the question.
+// Fields writes or reads the request.
 func (q *ListRequest) Fields(f *msgpack.Fields) {
 	f.Begin(8)
 	slotField(f, &q.Slot)
@@ -57,7 +57,7 @@ type ListResponse struct {
 	Sum queue.Sum
 }
 
-// Fields writes or reads the answer.
+// Fields writes or reads the response.
 func (l *ListResponse) Fields(f *msgpack.Fields) {
 	f.Bool(&l.More)
 	f.Coded(&l.Sum)
@@ -78,7 +78,7 @@ type PeekRequest struct {
 	Most      int
 }
 
-// Fields writes or reads the question.
+// Fields writes or reads the request.
 func (q *PeekRequest) Fields(f *msgpack.Fields) {
 	f.Begin(5)
 	slotField(f, &q.Slot)
@@ -90,7 +90,7 @@ func (q *PeekRequest) Fields(f *msgpack.Fields) {
 // PeekResponse has the messages that were found. Those that are read share memory with the body.
 type PeekResponse struct{ Found []queue.Peeked }
 
-// Fields writes or reads the answer.
+// Fields writes or reads the response.
 func (a *PeekResponse) Fields(f *msgpack.Fields) {
 	msgpack.Rest(f, &a.Found, func(f *msgpack.Fields, p *queue.Peeked) { f.Coded(p) })
 }
@@ -110,7 +110,7 @@ type GroupsRequest struct {
 	Most      int
 }
 
-// Fields writes or reads the question.
+// Fields writes or reads the request.
 func (q *GroupsRequest) Fields(f *msgpack.Fields) {
 	f.Begin(4)
 	slotField(f, &q.Slot)
@@ -124,7 +124,7 @@ type GroupsResponse struct {
 	Found   []queue.GroupStats
 }
 
-// Fields writes or reads the answer.
+// Fields writes or reads the response.
 func (a *GroupsResponse) Fields(f *msgpack.Fields) {
 	f.Int64(&a.SpentMs)
 	msgpack.Rest(f, &a.Found, func(f *msgpack.Fields, g *queue.GroupStats) { f.Record(g) })
@@ -147,7 +147,7 @@ type UsageRequest struct {
 	Now  bool
 }
 
-// Fields writes or reads the question.
+// Fields writes or reads the request.
 func (q *UsageRequest) Fields(f *msgpack.Fields) {
 	f.Begin(4)
 	slotField(f, &q.Slot)
@@ -163,7 +163,7 @@ type UsageResponse struct {
 	Records []byte
 }
 
-// Fields writes or reads the answer.
+// Fields writes or reads the response.
 func (a *UsageResponse) Fields(f *msgpack.Fields) {
 	f.Bool(&a.Found)
 	f.Int64(&a.Hour)

@@ -18,20 +18,20 @@ const (
 )
 
 var (
-	// LostRPC asks for one run with its messages, or with run 0 for all lost runs without messages.
+	// LostRPC asks for one segment with its messages, or with segment 0 for all lost segments without messages.
 	LostRPC = Method[LostRequest, LostResponse]{MethodLost, lostTimeout}
-	// GiveUpRPC lets the partition go on without a run.
+	// GiveUpRPC lets the partition go on without a segment.
 	GiveUpRPC = Method[LostRequest, GiveUpResponse]{MethodGiveUp, lostTimeout}
 )
 
-// LostRequest names a run of a partition.
+// LostRequest names a segment of a partition.
 type LostRequest struct {
 	Slot      uint16
 	Partition queue.PartitionID
 	Segment   uint64
 }
 
-// Fields writes or reads the question.
+// Fields writes or reads the request.
 func (q *LostRequest) Fields(f *msgpack.Fields) {
 	f.Begin(4)
 	slotField(f, &q.Slot)
@@ -42,28 +42,29 @@ func (q *LostRequest) Fields(f *msgpack.Fields) {
 // LostSegment is a part of a backlog that no host of its slot has whole.
 type LostSegment struct {
 	Segment uint64
-	// Messages is how many messages the run has. Each was sent from OldestMs to NewestMs, in milliseconds since 1970.
+	// Messages is how many messages the segment has. Each was sent from OldestMs to NewestMs, in milliseconds since 1970.
 	// Readable is how many of them can still be read.
 	Messages           int
 	OldestMs, NewestMs int64
 	Readable           int
-	// PossibleHolders say which hosts may yet have the whole run, and why. As long as there are any, the run cannot be
-	// given up.
+	// PossibleHolders say which hosts may yet have the whole segment, and why. As long as there are any, the segment
+	// cannot be given up.
 	PossibleHolders []string
 	// Found are the readable messages, if they were asked for. Their bytes could not be verified.
 	Found []queue.Peeked
 }
 
 const (
-	// LostMax is how many lost runs one answer has at most. There may be more behind them.
+	// LostMax is how many lost segments one answer has at most. There may be more behind them.
 	LostMax = 16
-	// holdersMax and hopeBytesMax bound the words about hosts. A slot has five members at most while replicas move.
+	// holdersMax and holderBytesMax bound LostSegment.PossibleHolders. A slot has five members at most while replicas
+	// move.
 	holdersMax, holderBytesMax = 16, 512
 	// lostTimeout bounds one attempt. The leader may wait for members that do not answer.
 	lostTimeout = 30 * time.Second
 )
 
-// Fields writes or reads the run.
+// Fields writes or reads the segment.
 func (l *LostSegment) Fields(f *msgpack.Fields) {
 	f.Begin(7)
 	f.Uint64(&l.Segment)
@@ -80,14 +81,14 @@ func (l *LostSegment) Fields(f *msgpack.Fields) {
 	}
 }
 
-// LostResponse has lost runs.
+// LostResponse has lost segments.
 type LostResponse struct{ Runs []LostSegment }
 
-// Fields writes or reads the answer.
+// Fields writes or reads the response.
 func (a *LostResponse) Fields(f *msgpack.Fields) { msgpack.Records(f, &a.Runs, LostMax) }
 
-// LostSegments returns the first runs of a partition that no host has whole, at most LostMax. With a run it returns
-// only that one, and its messages.
+// LostSegments returns the first segments of a partition that no host has whole, at most LostMax. With a segment it
+// returns only that one, and its messages.
 func (c *Client) LostSegments(
 	ctx context.Context, slot uint16, id queue.PartitionID, segment uint64,
 ) ([]LostSegment, error) {
@@ -101,16 +102,16 @@ type GiveUpResponse struct {
 	Refusal  string
 }
 
-// Fields writes or reads the answer.
+// Fields writes or reads the response.
 func (a *GiveUpResponse) Fields(f *msgpack.Fields) {
 	f.Begin(2)
 	msgpack.Number(f, &a.Messages, queue.SegmentMessagesMax)
 	f.Cut(&a.Refusal, holderBytesMax)
 }
 
-// GiveUp lets a partition go on without a run that Lost has returned. It returns how many messages are lost with it.
-// That is 0 if the run is not in the partition any more, or was found again. refusal says why the run cannot be given
-// up, "" if it was.
+// GiveUp lets a partition go on without a segment that LostSegments has returned. It returns how many messages are lost
+// with it. That is 0 if the segment is not in the partition any more, or was found again. refusal says why the segment
+// cannot be given up, "" if it was.
 func (c *Client) GiveUp(
 	ctx context.Context, slot uint16, id queue.PartitionID, segment uint64,
 ) (messages int, refusal string, err error) {

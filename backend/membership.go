@@ -9,7 +9,7 @@ import (
 	"chasqui/node/rpc"
 )
 
-// MethodMembership: slot(2) action(1) index(8) member -> nothing. Only the leader of the slot carries it out.
+// MethodMembership: slot(2) action(1) index(8) member -> nothing. Only the leader of the slot executes it.
 const MethodMembership rpc.Method = 71
 
 // MemberAction is what the leader of a slot is asked to do.
@@ -31,7 +31,7 @@ type Membership struct {
 	Action MemberAction
 	// Member is whom the action is about. If it is empty, HandOver chooses the most current voter.
 	Member replicas.MemberName
-	// Index is that of the configuration for which the action is meant; 0 is any. HandOver does not use it.
+	// Index is the log index of the configuration for which the action is meant; 0 is any. HandOver does not use it.
 	Index uint64
 }
 

@@ -11,7 +11,7 @@ import (
 	"chasqui/node/rpc"
 )
 
-// Method is an RPC method of a backend host that changes nothing, or that may be repeated. Its question and its answer
+// Method is an RPC method of a backend host that changes nothing, or that may be repeated. Its request and its response
 // are records, and both ends take their bytes from there.
 type Method[Question, Answer any] struct {
 	Number rpc.Method
@@ -19,14 +19,14 @@ type Method[Question, Answer any] struct {
 	timeout time.Duration
 }
 
-// EmptyResponse is the answer of a method that has only errors to tell.
+// EmptyResponse is the response of a method that returns only an error.
 type EmptyResponse struct{}
 
 // Fields does nothing.
 func (*EmptyResponse) Fields(*msgpack.Fields) {}
 
-// callMethod asks who answers for a partition, until a host answers. The zero id stands for the slot's leader. The
-// answer is never nil.
+// callMethod calls a host that serves a partition, and retries until one responds. The zero id stands for the slot's
+// leader. The response is never nil.
 func callMethod[Q, A any, PQ msgpack.RecordOf[Q], PA msgpack.RecordOf[A]](
 	ctx context.Context, c *Client, m Method[Q, A], slot uint16, id queue.PartitionID, question PQ,
 ) (*A, error) {
@@ -42,7 +42,7 @@ func callMethodAt[Q, A any, PQ msgpack.RecordOf[Q], PA msgpack.RecordOf[A]](
 	return decodeResponse[A, PA](client, m.Number, body, err)
 }
 
-// decodeResponse reads an answer to a client. err is that of the call.
+// decodeResponse decodes a response. err is the call's error.
 func decodeResponse[A any, PA msgpack.RecordOf[A]](client any, method rpc.Method, body []byte, err error) (*A, error) {
 	answer := new(A)
 	if err != nil {

@@ -21,13 +21,13 @@ const (
 var (
 	// MigrateRPC lets a partition go. The answer comes after a second, or when the migration ends here.
 	MigrateRPC = Method[Migration, Progress]{Number: MethodMigrate}
-	// RefreshRPC tells a partition its latest settings. The question has no number and no target.
+	// RefreshRPC tells a partition its latest settings. The request has no number and no target.
 	RefreshRPC = Method[Migration, RefreshResponse]{Number: MethodRefresh}
 )
 
 // Migration asks the leader of a slot to let a partition go to another slot (backend/queue/migrate.go).
 type Migration struct {
-	// Number is that of the migration in the catalog.
+	// Number identifies the migration in the catalog.
 	Number uint64
 	// Partition is in slot From and goes to slot To. The partitions that read its log go with it. Account and Name are
 	// those of its queue.
@@ -84,8 +84,8 @@ func Migrate(ctx context.Context, client *rpc.Client, address string, m Migratio
 
 // Location is what the catalog says about a partition at one moment.
 type Location struct {
-	// Slot is where the partition is. Tell is the command that tells it the latest settings, or that its queue is deleted.
-	// It is nil if the queue never comes back.
+	// Slot is where the partition is. Configure is the command that tells it the latest settings, or that its queue is
+	// deleted. It is nil if the queue never comes back.
 	Slot      uint16
 	Configure *queue.Command
 	// Migrates is true if a partition of the queue migrates.
@@ -158,7 +158,7 @@ func GetLoad(ctx context.Context, client *rpc.Client, address string, slot uint1
 // RefreshResponse says whether a partition can be split at once after it has got its settings.
 type RefreshResponse struct{ Splittable bool }
 
-// Fields writes or reads the answer.
+// Fields writes or reads the response.
 func (r *RefreshResponse) Fields(f *msgpack.Fields) { f.Bool(&r.Splittable) }
 
 // Refresh asks the host at address, which should lead the slot, to tell a partition the latest settings of its queue.

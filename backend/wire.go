@@ -38,7 +38,7 @@ const (
 
 var errMessage = errors.New("message has a wrong length")
 
-// retryFlag is set in the kind's byte of a command that an earlier attempt may have carried out. Such a command
+// retryFlag is set in the kind's byte of a command that an earlier attempt may have executed. Such a command
 // must go through the log, which finds the answer of the earlier attempt. A repeated receive must not be answered
 // from the state alone: the messages that the first attempt took are in flight there, so the partition may look
 // empty.
@@ -47,8 +47,7 @@ const retryFlag = 0x80
 // limitedFlag is set in the kind's byte of a command that ends with a Limit.
 const limitedFlag = 0x40
 
-// leaderlessFlag is set in the kind's byte of a command for a queue without a leader. Any host of the slot carries it
-// out.
+// leaderlessFlag is set in the kind's byte of a command for a queue without a leader. Any host of the slot executes it.
 const leaderlessFlag = 0x20
 
 // kindOf returns the kind of the command in an execute request.
@@ -74,7 +73,7 @@ func (l *Limit) Append(b []byte) []byte {
 type Execute struct {
 	Slot uint16
 	Kind queue.Kind
-	// Retry says that an earlier attempt may have carried out the command.
+	// Retry says that an earlier attempt may have executed the command.
 	Retry bool
 	// Leaderless says that the queue has no leader.
 	Leaderless bool

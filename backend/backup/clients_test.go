@@ -120,7 +120,7 @@ type message struct {
 	MessageAttributes              document
 }
 
-// sqs carries out an action that must succeed.
+// sqs executes an action that must succeed.
 func (c *cluster) sqs(action, name string, request document) (answer answered) {
 	c.t.Helper()
 	status, text := c.try(root, action, name, request)
@@ -172,7 +172,7 @@ func (c *cluster) receive(name string, most, hiddenSeconds int) []message {
 // drain receives and deletes all visible messages.
 func (c *cluster) drain(name string) (all []message) {
 	c.t.Helper()
-	for empty := 0; empty < 3; empty++ { // a receive may pass over partitions
+	for empty := 0; empty < 3; empty++ { // a receive may skip partitions
 		got := c.receive(name, 10, 30)
 		var entries []texts
 		for i, m := range got {
@@ -206,7 +206,7 @@ func (c *cluster) form(key accessKey, service, action string, parameters ...stri
 	return status, requestIDs.ReplaceAllString(answer, "")
 }
 
-// sns carries out an action that must succeed.
+// sns executes an action that must succeed.
 func (c *cluster) sns(action string, parameters ...string) string {
 	c.t.Helper()
 	status, answer := c.form(root, "sns", action, parameters...)

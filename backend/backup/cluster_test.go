@@ -289,7 +289,7 @@ type hinderedSlots struct {
 	cluster *cluster
 }
 
-// Do carries out a command.
+// Do executes a command.
 func (s hinderedSlots) Do(ctx context.Context, call backend.Call, slot uint16,
 	c *queue.Command) (*queue.Result, error) {
 	if before := s.cluster.beforeSend.Load(); before != nil && c.Kind == queue.KindSend {

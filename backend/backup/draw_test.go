@@ -60,7 +60,7 @@ var kinds = [][]string{
 	{"blocked.fifo", "Policy", admitsTopics},
 }
 
-// queueValues take the place of those that the table of attributes draws. Retentions are long, because a restored
+// queueValues replace those that the table of attributes draws. Retentions are long, because a restored
 // message begins a new one. Only kinds have the attributes without a value.
 var queueValues = texts{
 	"MessageRetentionPeriod": "400000", "RetentionPeriod": "500000", "RetentionBytes": "1000000000",

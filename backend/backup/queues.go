@@ -70,7 +70,7 @@ func (r *restoring) eachOf(ctx context.Context, step string, rank func(*catalog.
 
 // bringAll makes the data keys and the queues.
 func (r *restoring) bringAll(ctx context.Context) error {
-	// Accounts that had queues before their first data key have messages that are not sealed. The catalog must see that
+	// Accounts that had queues before their first data key have messages that are not encrypted. The catalog must see that
 	// here too.
 	foreign := map[string]error{}
 	for _, key := range r.backup.keys {

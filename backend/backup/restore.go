@@ -78,7 +78,7 @@ func (in *Installation) Restore(ctx context.Context, store Store, choices Restor
 	return &r.done, nil
 }
 
-// restoring is a restoration under way. Queues are known by their ids in the backup.
+// restoring is a restoration in progress. Queues are known by their ids in the backup.
 type restoring struct {
 	*Installation
 	backup  *Backup

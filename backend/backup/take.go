@@ -20,7 +20,7 @@ import (
 const (
 	// stepTimeout bounds one step in all slots.
 	stepTimeout = 5 * time.Second
-	// withholdFor is how long a slot withholds moves if the backup dies. All slots must do that until the last one is
+	// withholdFor is how long a slot pauses moves if the backup dies. All slots must do that until the last one is
 	// captured.
 	withholdFor = 2 * stepTimeout
 	// discardTimeout bounds the removal of the files of an attempt.

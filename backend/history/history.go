@@ -97,8 +97,8 @@ const (
 	pagesMax   = 100
 )
 
-// Log has the latest events of one slot. The zero value is empty. Only Page's result may be used concurrently with
-// Note.
+// Log has the latest events of one slot. The zero value is empty. Only the result of Pages may be used concurrently
+// with Record.
 type Log struct{ pages [][]Event }
 
 func (l *Log) add(e Event) {
@@ -114,7 +114,7 @@ func (l *Log) add(e Event) {
 }
 
 // Record notes a command that was executed at a time, with its result. If a client has given the number of an earlier
-// command to another one, the result is that of the earlier command, and may have more entries than c.
+// command to another one, the result belongs to the earlier command, and may have more entries than c.
 func (l *Log) Record(atMs int64, c *queue.Command, result *queue.Result) {
 	if result.Code != queue.OK {
 		return

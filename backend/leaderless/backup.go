@@ -20,7 +20,7 @@ import (
 // It reads them page by page.
 //
 // A restoration brings messages back as operations of a boot of their own, which no host has begun. The number of an
-// operation is that of the message in the backup. So all hosts know what they have had, whichever of them a message
+// operation is the dot of the message in the backup. So all hosts know what they have had, whichever of them a message
 // comes to, and however often.
 
 // capture is what a backup reads.
@@ -47,7 +47,7 @@ func (m *Member) endCapture(now time.Time) {
 // capturePause is how often a host looks whether it has caught up with the others.
 const capturePause = 20 * time.Millisecond
 
-// Capture captures the queues for a backup, with all that any host had seen when the call began. It takes the place of
+// Capture captures the queues for a backup, with all that any host had seen when the call began. It replaces
 // an earlier capture. More than half of the hosts must be there. What only others have is missing.
 func (m *Member) Capture(ctx context.Context, backup uint64) error {
 	now := m.host.Clock.Now()

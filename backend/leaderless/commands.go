@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// forwardTimeout bounds a command that another host carries out for this one.
+	// forwardTimeout bounds a command that another host executes for this one.
 	forwardTimeout = time.Second
 	// barrenElsewhere is for how long other hosts are asked rather than one that had nothing.
 	barrenElsewhere = time.Second
@@ -24,20 +24,20 @@ const (
 	fairAfterMs = 1000
 )
 
-// task is a command while it is carried out.
+// task is a command while it is executed.
 type task struct {
 	command *queue.Command
 	result  *queue.Result
 	last    Dot      // the last operation that it made, 0 if none
 	must    []string // hosts that must have seen it
 	relaxed bool     // if fewer hosts are there than copies are wanted, these suffice
-	// hosts that must carry out a part; for visibility changes, with the places of these in the command
+	// hosts that must execute a part; for visibility changes, with the places of these in the command
 	elsewhere map[string][]int
-	forwarded bool // another host has carried out a part
+	forwarded bool // another host has executed a part
 	fair      bool // a receive asks another host first, although there are messages here
 }
 
-// Do carries out a command on a leaderless queue, and returns when enough hosts have the outcome on disk. A receive
+// Do executes a command on a leaderless queue, and returns when enough hosts have the outcome on disk. A receive
 // does not wait for that, and commands other than sends accept fewer copies if fewer hosts can be reached. forwarded
 // says that another host has passed the command on. The error is a *rpc.RemoteError; with CodeUnknownOutcome the
 // command may have taken effect.
@@ -82,7 +82,7 @@ func (m *Member) Do(ctx context.Context, c *queue.Command, forwarded bool) (*que
 	return t.result, nil
 }
 
-// receiveHere carries out a receive for which the host that was asked first has given nothing, or an error. Until this
+// receiveHere executes a receive for which the host that was asked first has given nothing, or an error. Until this
 // host has caught up after its start, it does not say that a queue is empty which has messages there.
 func (m *Member) receiveHere(t *task, failed error) (*queue.Result, error) {
 	here := &task{command: t.command, result: &queue.Result{}}
@@ -160,7 +160,7 @@ func (m *Member) giveUp(w *wait, reason string) error {
 	return &rpc.RemoteError{Code: rpc.CodeUnknownOutcome, Message: reason}
 }
 
-// execute carries out what this host can do of a command.
+// execute executes what this host can do of a command.
 func (m *Member) execute(t *task, forwarded bool) error {
 	c, now := t.command, m.host.Clock.Now()
 	q := m.machine.queue(c.Partition.Queue)
@@ -186,7 +186,7 @@ func (m *Member) execute(t *task, forwarded bool) error {
 	return nil
 }
 
-// dispatch carries out a command of the queue's users.
+// dispatch executes a command of the queue's users.
 func (m *Member) dispatch(t *task, q *contents, now time.Time, forwarded bool) error {
 	c := t.command
 	if c.Kind == queue.KindSend || c.Kind == queue.KindTransfer {
@@ -394,8 +394,8 @@ func (m *Member) longestWaiting(q *contents, boots []Boot, now time.Time) string
 	return longest
 }
 
-// handOut hides a message and returns it as its receiver gets it. Nobody waits until the disk has that: at worst the
-// message is delivered again.
+// handOut hides a message and returns it as its receiver gets it. The response does not wait until the disk has that:
+// at worst the message is delivered again.
 func (m *Member) handOut(q *contents, stored message, c *queue.Command, now time.Time) queue.Message {
 	nowMs := m.ms(now)
 	h := hold{receives: stored.receives + 1, visibleAtMs: nowMs + c.Receive.VisibilityMs, firstReceiveMs: nowMs,
@@ -513,7 +513,7 @@ func (m *Member) forward(ctx context.Context, t *task) error {
 	return nil
 }
 
-// forwarded returns the error of a command that another host should have carried out.
+// forwarded returns the error of a command that another host should have executed.
 func forwarded(host string, err error) error {
 	var refusal *rpc.RemoteError
 	if errors.As(err, &refusal) {

@@ -94,7 +94,7 @@ func (m *Member) hide(id uint64, stored *message, until time.Time) Dot {
 	return m.do(&operation{kind: kindHold, queue: id, target: stored.dot, hold: h})
 }
 
-// keepHidden hides messages on their way for longer, and forgets those that somebody has deleted. It looks twice within
+// keepHidden hides messages on their way for longer, and forgets those that have been deleted. It looks twice within
 // hiddenFor.
 func (m *Member) keepHidden(now time.Time) {
 	if now.Before(m.moves.hideAt) {

@@ -134,8 +134,8 @@ func decodeEntry(data []byte) (part, error) {
 	return p, r.Finish()
 }
 
-// replay carries out the operations of an entry that the snapshot does not have. Some may be missing before them, if
-// the host ended while it stored a merge. It has not told anybody that it has those behind the gap.
+// replay executes the operations of an entry that the snapshot does not have. Some may be missing before them, if
+// the host ended while it stored a merge. It has not told any other host that it has those behind the gap.
 func (m *machine) replay(data []byte) error {
 	r := msgpack.NewReader(data)
 	for r.Len() > 0 && r.Err() == nil {

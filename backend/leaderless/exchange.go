@@ -279,7 +279,7 @@ func (m *Member) bringState(ctx context.Context, p *peer) error {
 	}
 }
 
-// HandleShip answers MethodShip: it carries out the operations of other hosts that are the next ones of their boots.
+// HandleShip answers MethodShip: it executes the operations of other hosts that are the next ones of their boots.
 func (m *Member) HandleShip(body []byte) (answer []byte, err error) {
 	s, err := decodeShipment(body)
 	if err != nil {

@@ -69,7 +69,7 @@ type line struct {
 	// visible are by the boot that sent them, in order of sentMs, because which host hands a message out depends on who
 	// accepted it.
 	visible map[Boot]*sorted.Set[place]
-	// hidden are in order of visibleAtMs. delayed says how many of them nobody has received.
+	// hidden are in order of visibleAtMs. delayed says how many of them no consumer has received.
 	hidden  *sorted.Set[place]
 	delayed int
 	size    int64 // of bodies and attributes

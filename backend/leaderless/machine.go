@@ -66,7 +66,7 @@ func (m *machine) queue(id uint64) *contents {
 	return q
 }
 
-// apply carries out the next operation of a boot. data is its encoding, which is kept.
+// apply executes the next operation of a boot. data is its encoding, which is kept.
 func (m *machine) apply(b Boot, o *operation, data []byte) Dot {
 	m.seen[b]++
 	at := dotOf(b, m.seen[b])
@@ -290,7 +290,7 @@ func (q *contents) removeAll(gone func(*message) bool) {
 	}
 }
 
-// expiredMax is how many expired messages are removed one by one. If there are more, somebody has shortened the
+// expiredMax is how many expired messages are removed one by one. If there are more, a user has shortened the
 // retention.
 const expiredMax = 10_000
 
@@ -342,8 +342,8 @@ func (q *contents) lapse(m *message, clockMs int64) {
 	}
 }
 
-// unhide makes messages visible that are hidden for longer than anybody can ask for. A host has hidden them whose clock
-// was wrong.
+// unhide makes messages visible that are hidden for longer than any client can ask for. A host has hidden them whose
+// clock was wrong.
 func (q *contents) unhide(nowMs int64) {
 	for {
 		last, ok := q.hidden.Max()

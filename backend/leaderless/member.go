@@ -52,7 +52,7 @@ type Member struct {
 	disk    disk       // what its log has of them
 	roster  roster     // who is there
 	peers   map[string]*peer
-	boot    Boot  // 0 until the host has heard others, or nobody for a while
+	boot    Boot  // 0 until the host has heard others, or none for a while
 	aheadMs int64 // how far the clocks of most members are ahead of this host's; 0 unless that is wrong
 	full    bool  // what Config.Full said last
 	turn    int   // counts receives, so that they begin with another boot each time
@@ -142,12 +142,12 @@ func (m *Member) SetMembers(hosts []string) {
 	m.beatAt = time.Time{}
 }
 
-// do carries out an operation of this host. The caller holds mu.
+// do executes an operation of this host. The caller holds mu.
 func (m *Member) do(o *operation) Dot {
 	return m.apply(m.boot, o, o.encode())
 }
 
-// apply carries out the next operation of a boot, and has it stored and passed on.
+// apply executes the next operation of a boot, and has it stored and passed on.
 func (m *Member) apply(b Boot, o *operation, data []byte) Dot {
 	at := m.machine.apply(b, o, data)
 	m.disk.unstored, m.disk.waiting = append(m.disk.unstored, encoded{at, data}), m.disk.waiting+int64(len(data))

@@ -29,7 +29,7 @@ type operation struct {
 
 	settings settings
 
-	message message // of kindSend; its dot is that of the operation
+	message message // of kindSend; it has the operation's dot
 
 	target Dot // of kindHold and kindRemove
 	hold   hold

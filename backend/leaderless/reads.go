@@ -9,7 +9,7 @@ import (
 	"chasqui/backend/queue"
 )
 
-// barrenPause is how long a host lets nobody receive after a receive that found nothing although messages seemed to be
+// barrenPause is how long a host delivers nothing after a receive that found nothing although messages seemed to be
 // visible: another host has handed them out just now.
 const barrenPause = 20 * time.Millisecond
 
@@ -20,8 +20,8 @@ type poll struct {
 	ready   chan struct{}
 }
 
-// Wait returns true when a receive of max messages is worth trying, and false when ctx has ended. version is that of
-// the settings that the caller knows: if they change, a receive is worth trying.
+// Wait returns true when a receive of max messages is worth trying, and false when ctx has ended. version is the
+// version of the settings that the caller knows: if they change, a receive is worth trying.
 func (m *Member) Wait(ctx context.Context, queueID, version uint64, max int) bool {
 	p := &poll{version: version, max: max, ready: make(chan struct{})}
 	m.mu.Lock()

@@ -12,7 +12,7 @@ const (
 	// silentAfter is how long a host is thought to be there after its last beat. Then others hand out what it has
 	// accepted.
 	silentAfter = time.Second
-	// aloneAfter is how long a host that hears nobody waits before it hands messages out.
+	// aloneAfter is how long a host that hears no other host waits before it hands messages out.
 	aloneAfter = 5 * time.Second
 )
 
@@ -29,7 +29,7 @@ type roster struct {
 	voices  map[string]*voice
 	status  map[string]status
 	rows    map[string]row
-	// need is what this host must have seen to have caught up, as far as anybody still has it.
+	// need is what this host must have seen to have caught up, as far as any host still has it.
 	need vector
 	// handsOut says that this host hands messages out. startedAt is when it was started.
 	handsOut  bool
@@ -106,7 +106,7 @@ func (r *roster) othersServe(now time.Time) bool {
 	return slices.ContainsFunc(r.members, func(host string) bool { return host != r.self && r.serves(host, now) })
 }
 
-// first returns the host that hands out what a host has accepted. ok is false if nobody does at the moment.
+// first returns the host that hands out what a host has accepted. ok is false if no host does at the moment.
 func (r *roster) first(accepted string, now time.Time) (host string, ok bool) {
 	at, _ := slices.BinarySearch(r.members, accepted)
 	for i := range r.members {

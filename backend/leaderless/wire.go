@@ -19,7 +19,7 @@ const (
 	// MethodState: slot, host, number of the part from 0, last, part of a snapshot -> as MethodShip. The last part makes
 	// the receiver merge.
 	MethodState rpc.Method = 82
-	// MethodForward: as backend.MethodExecute, for a command that only the host that hands a message out can carry out.
+	// MethodForward: as backend.MethodExecute, for a command that only the host that hands a message out can execute.
 	MethodForward rpc.Method = 83
 )
 

@@ -10,7 +10,7 @@ import (
 	"chasqui/backend/queue"
 )
 
-// QueueObserver tells how queues do. *Client is one.
+// QueueObserver reports the health of queues. *Client implements it.
 type QueueObserver interface {
 	TopQueues(ctx context.Context, slots []uint16, selection Selection, by queue.Column,
 		most int) (first []QueueStats, total queue.Sum, err error)

@@ -12,7 +12,7 @@ import (
 	"chasqui/metadata/catalog"
 )
 
-// A request to several partitions, or about several messages, can be carried out in part.
+// A request to several partitions, or about several messages, can be executed in part.
 
 // each calls do for every partition. If only some of the calls fail, the error is an ErrPartial.
 func (c *Client) each(partitions []int, do func(partition int) error) error {
@@ -92,7 +92,7 @@ func joinErrors(failures []error) error {
 }
 
 // WrapPartial returns err as the error of a request of which a part has been done. It wraps an error in ErrPartial if
-// the request could not be carried out now, or if its outcome is unknown. An error that says what is wrong with the
+// the request could not be executed now, or if its outcome is unknown. An error that says what is wrong with the
 // request stays as it is, and so does nil.
 func WrapPartial(err error) error {
 	if errors.Is(err, ErrReplaced) || isRefusal(err) || isUnknown(err) {
@@ -121,10 +121,10 @@ func isUnknown(err error) bool {
 	}
 }
 
-// PartialError is the error of a request to several messages of which some were carried out. It wraps an ErrPartial if
+// PartialError is the error of a request to several messages of which some were executed. It wraps an ErrPartial if
 // the others may yet be.
 type PartialError struct {
-	// Messages has the error of each message, nil for those that were carried out.
+	// Messages has the error of each message, nil for those that were executed.
 	Messages []error
 	whole    error
 }

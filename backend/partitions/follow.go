@@ -13,7 +13,7 @@ import (
 	"chasqui/node"
 )
 
-// doAndFollow carries out a command on one partition of a queue, wherever the partition is.
+// doAndFollow executes a command on one partition of a queue, wherever the partition is.
 func (c *Client) doAndFollow(
 	ctx context.Context, record *catalog.Queue, partition int, command *queue.Command,
 ) (*queue.Result, error) {
@@ -51,7 +51,7 @@ func (c *Client) permitted(record, newer *catalog.Queue, err error) (*catalog.Qu
 	return newer, err
 }
 
-// sameQueue returns a newer record unless it is that of another queue. err is what the search for it returned.
+// sameQueue returns a newer record unless it belongs to another queue. err is what the search for it returned.
 func sameQueue(record, newer *catalog.Queue, err error) (*catalog.Queue, error) {
 	switch {
 	case errors.Is(err, metadata.ErrNoSuchQueue):
@@ -67,7 +67,7 @@ func sameQueue(record, newer *catalog.Queue, err error) (*catalog.Queue, error) 
 
 const (
 	// misroutedPause is how often a command looks where its partition is. All commands of a process wait for the same
-	// moments, so they share the question.
+	// moments, so they share one lookup.
 	misroutedPause = 20 * time.Millisecond
 	// misroutedChecks is how often it looks before it tries the partition again although the catalog says nothing new.
 	misroutedChecks = 12

@@ -33,12 +33,12 @@ type VisibilityChange struct {
 	// VisibilityMs is the new timeout, counted from now, from 0 to queue.VisibilityMsMax. 0 makes the message visible
 	// at once.
 	VisibilityMs int64
-	// Failed is that of queue.VisibilityChange.
+	// Failed is passed on as queue.VisibilityChange.
 	Failed bool
 }
 
 // ChangeVisibility sets the visibility timeouts of messages. It returns a code for each change: queue.OK,
-// queue.HandleExpired, queue.NotInFlight or queue.VisibilityTooLong. Its errors are those of Delete.
+// queue.HandleExpired, queue.NotInFlight or queue.VisibilityTooLong. It returns the same errors as Delete.
 func (c *Client) ChangeVisibility(ctx context.Context, record *catalog.Queue,
 	changes []VisibilityChange) ([]queue.Code, error) {
 	return c.onMessages(ctx, record, len(changes), func(i int) int { return changes[i].Partition },
@@ -49,7 +49,7 @@ func (c *Client) ChangeVisibility(ctx context.Context, record *catalog.Queue,
 		})
 }
 
-// onMessages carries out one command on each partition that holds some of the n messages, and returns a code for each
+// onMessages executes one command on each partition that holds some of the n messages, and returns a code for each
 // message. add adds message i to the command of its partition.
 func (c *Client) onMessages(ctx context.Context, record *catalog.Queue, n int, partitionOf func(i int) int,
 	add func(*queue.Command, int)) ([]queue.Code, error) {
@@ -86,7 +86,7 @@ func (c *Client) onMessages(ctx context.Context, record *catalog.Queue, n int, p
 	return codes, joinMessageErrors(failed)
 }
 
-// follow carries out a command on a message that has left its partition because the queue got another one. It asks all
+// follow executes a command on a message that has left its partition because the queue got another one. It asks all
 // that were split from it. Only one of them can have the message. The others answer as if it were deleted. With counts
 // one of them counts the request, and otherwise none does.
 func (c *Client) follow(ctx context.Context, record *catalog.Queue, from int, counts bool,

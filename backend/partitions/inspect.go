@@ -173,7 +173,7 @@ type Peeked struct {
 
 // Peek returns messages of a queue without receiving them: at most most, about the oldest first. Nothing changes. To go
 // on, give in after the sequence number of the last message that came from each partition; it may be nil. most is 1 to
-// queue.PeekMax. Sealed messages stay sealed.
+// queue.PeekMax. Encrypted messages stay encrypted.
 func (c *Client) Peek(ctx context.Context, record *catalog.Queue, after map[int]uint64, most int) ([]Peeked, error) {
 	heads := make([][]queue.Peeked, len(record.Slots))
 	err := c.each(all(record), func(partition int) error {
@@ -256,7 +256,7 @@ func (c *Client) Groups(ctx context.Context, record *catalog.Queue,
 	return found[:min(len(found), most)], spentMs, nil
 }
 
-// HistoryReader asks the hosts of a slot what they remember. *backend.Client is one.
+// HistoryReader asks the hosts of a slot what they remember. *backend.Client implements it.
 type HistoryReader interface {
 	History(ctx context.Context, slot uint16, partition queue.PartitionID, message [16]byte) ([]history.Event, error)
 }
@@ -279,7 +279,7 @@ type LostSegment struct {
 	backend.LostSegment
 }
 
-// LostSegments returns the first lost runs of a queue, in order of its partitions, without their messages.
+// LostSegments returns the first lost segments of a queue, in order of its partitions, without their messages.
 func (c *Client) LostSegments(ctx context.Context, record *catalog.Queue) ([]LostSegment, error) {
 	parts := make([][]backend.LostSegment, len(record.Slots))
 	err := c.each(all(record), func(partition int) error {
@@ -301,7 +301,7 @@ func (c *Client) LostSegments(ctx context.Context, record *catalog.Queue) ([]Los
 	return lost, err
 }
 
-// Salvage returns the messages that can still be read of a lost run. Sealed messages stay sealed.
+// Salvage returns the messages that can still be read of a lost segment. Encrypted messages stay encrypted.
 func (c *Client) Salvage(ctx context.Context, record *catalog.Queue, partition int, segment uint64) ([]Peeked, error) {
 	if partition < 0 || partition >= len(record.Slots) || segment == 0 {
 		return nil, fmt.Errorf("queue %s has no run %d in a partition %d", record.Name, segment, partition)

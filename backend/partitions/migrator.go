@@ -15,7 +15,7 @@ type Migrator struct {
 	Backend Backend
 }
 
-// Do carries out a command in another slot.
+// Do executes a command in another slot.
 func (m *Migrator) Do(ctx context.Context, slot uint16, c *queue.Command) (*queue.Result, error) {
 	return m.Backend.Do(ctx, backend.Call{}, slot, c)
 }

@@ -36,8 +36,9 @@ func (c *Client) Join(ctx context.Context, record *catalog.Queue) error {
 	return nil
 }
 
-// configurePartition tells a partition its settings. If it serves nobody, because it migrates or is split, settle waits
-// until it does: it could go on with the settings that it had, and with frontends that know no others.
+// configurePartition tells a partition its settings. If it serves no client, because it migrates or is split,
+// configurePartition waits until it does: it could go on with the settings that it had, and with frontends that know no
+// others.
 func (c *Client) configurePartition(ctx context.Context, record *catalog.Queue, partition int) error {
 	for {
 		result, err := c.attempt(ctx, record, partition, configureCommand(record))
@@ -86,7 +87,7 @@ func (c *Client) Seek(ctx context.Context, record *catalog.Queue, toMs int64) er
 		Seek: &queue.Seek{ToMs: toMs, Version: record.Version}})
 }
 
-// onAll carries out a command on all partitions. A partition that was split before it got the command has refused the
+// onAll executes a command on all partitions. A partition that was split before it got the command has refused the
 // older settings. So a newer record is known by now, and the new partition gets the command too.
 func (c *Client) onAll(ctx context.Context, record *catalog.Queue, command *queue.Command) error {
 	for done := 0; done < len(record.Slots); {
@@ -102,7 +103,7 @@ func (c *Client) onAll(ctx context.Context, record *catalog.Queue, command *queu
 	return nil
 }
 
-// onPartitions carries out a command on the partitions from one on.
+// onPartitions executes a command on the partitions from one on.
 func (c *Client) onPartitions(ctx context.Context, record *catalog.Queue, from int, command *queue.Command) error {
 	return c.each(all(record)[from:], func(partition int) error {
 		_, err := c.doAndFollow(ctx, record, partition, command)

@@ -18,15 +18,15 @@ import (
 //
 // Receive looks for messages in each partition in turn. If all are empty, it waits at all of them without taking
 // anything, until one has a message. Then it checks that the caller may still receive, and looks again. So only one
-// receive is under way at any time. If there were two, both might bring messages, and those of the second would be in
+// receive is in progress at any time. If there were two, both might bring messages, and those of the second would be in
 // flight although no client receives them.
 //
 // If a partition cannot be reached, the others are tried all the same. If they are empty, and there is time left,
 // Receive waits at them, and now and then tries again to reach the first one.
 //
 // If too many messages are in flight, a caller that waits finds the queue empty. Other callers get ErrOverLimit. If
-// there are messages, but only such that receive.Keys cannot open, the error is a *MissingKeysError. None of them was
-// received.
+// there are messages, but only such that receive.Keys cannot decrypt, the error is a *MissingKeysError. None of them
+// was received.
 //
 // *waited grows by the time in which Receive only waits for messages.
 func (c *Client) Receive(
@@ -78,11 +78,11 @@ func (c *Client) Receive(
 
 // finding is what a receive has found when it has looked into the partitions of a queue once.
 type finding struct {
-	// messages are those of the first partition that had some. The fields below are about the partitions before it.
+	// messages come from the first partition that had some. The fields below are about the partitions before it.
 	messages  []queue.Message
 	partition int
 	empty     []int
-	// locked are the data keys of messages that the receiver cannot open.
+	// locked are the data keys of messages that the receiver cannot decrypt.
 	locked []uint64
 	// moving says that a partition migrates or is split, and serves no client at the moment.
 	moving bool

@@ -19,7 +19,7 @@ type TimelineEvent struct {
 	Text string
 }
 
-// Registry knows the queues. *metadata.Client is one.
+// Registry knows the queues. *metadata.Client implements it.
 type Registry interface {
 	GetQueue(ctx context.Context, account, name string) (*catalog.Queue, error)
 	ListSources(
@@ -31,7 +31,7 @@ type Registry interface {
 const lifeQueuesMax = 20
 
 // Timeline returns the life of a message as far as hosts remember it: in a queue, in the dead-letter queue to which it
-// went, and in the queues from which it may have come. If some hosts cannot be asked, there may be moments and an
+// went, and in the queues from which it may have come. If some hosts cannot be asked, there may be events and an
 // error.
 func Timeline(
 	ctx context.Context, queues Registry, hosts HistoryReader, account, name string, message [16]byte,

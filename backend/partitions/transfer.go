@@ -16,8 +16,8 @@ import (
 // may exceed it.
 const transferBytesMax = 1 << 20
 
-// Transfer stores messages in the queue that the first of them moves to. Partitions of another queue have set them
-// aside (backend/queue/redrive.go). Transfer takes as many messages from the front as fit in one transfer to one
+// Transfer stores messages in the queue that the first of them moves to. Partitions of another queue have marked them
+// for a move (backend/queue/redrive.go). Transfer takes as many messages from the front as fit in one transfer to one
 // partition, and returns the number of the last one in through. If the target queue does not exist, or is not the one
 // that the messages came from, returned is true, and the messages through this number must go back to their queue.
 func (c *Client) Transfer(ctx context.Context, messages []queue.PendingMove) (through uint64,

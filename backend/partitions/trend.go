@@ -8,10 +8,10 @@ import (
 	"chasqui/backend/queue"
 )
 
-// QueueTrend is how a queue has done lately.
+// QueueTrend summarises the recent activity of a queue.
 type QueueTrend struct {
 	Account, Name string
-	// Visible, InFlight and OldestSentMs are those of now; see queue.Stats.
+	// Visible, InFlight and OldestSentMs are the current values; see queue.Stats.
 	Visible, InFlight int
 	OldestSentMs      int64
 	// AheadMs is how far the clock of the caller is ahead of those of the hosts, from which all times come. It is 0 if
@@ -145,7 +145,7 @@ func activityUntil(nowMs int64, step time.Duration, steps int) *backend.Activity
 	return &backend.ActivityRequest{FromMs: max(0, (nowMs/ms+1-int64(steps))*ms), Step: step, Steps: steps}
 }
 
-// watch counts what has happened in the steps of a question. Of an idle queue there are no changes.
+// watch counts what has happened in the steps of a request. Of an idle queue there are no changes.
 func (c *QueueTrend) watch(watched []time.Duration, changes []queue.Change, asked *backend.ActivityRequest) {
 	c.failure = failureOf(changes, asked)
 	visible := c.Visible
@@ -192,7 +192,7 @@ func (c *QueueTrend) watch(watched []time.Duration, changes []queue.Change, aske
 	c.Recovered = c.DeadLetters*sinceDead >= recoveredAfter*max(dying, 1)
 }
 
-// aheadOf returns how long before the last step of a question the hosts are, because they have not watched it yet.
+// aheadOf returns how long before the last step of a request the hosts are, because they have not watched it yet.
 func aheadOf(watched []time.Duration, asked *backend.ActivityRequest) int64 {
 	for ago := range watched {
 		if watched[len(watched)-1-ago] > 0 {
@@ -211,7 +211,7 @@ type failure struct {
 	done, receives uint64
 }
 
-// failureOf looks for the latest failure in the answer to a question.
+// failureOf looks for the latest failure in the response to a request.
 func failureOf(changes []queue.Change, asked *backend.ActivityRequest) (f failure) {
 	for step := range changes {
 		c := &changes[step]

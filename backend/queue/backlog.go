@@ -6,20 +6,20 @@ import (
 	"slices"
 )
 
-// The slot decides when messages fold and unfold, and stores the runs. These are the questions that it asks for that.
-// As other reads, they change no state that replicas share.
+// Package slot decides when to spill and reload messages, and stores the segments. This file has the queries that it
+// needs. Like other reads, they change no replicated state.
 
-// SpillLimits says what may stay open of the messages of a partition that wait: so many, and of large ones fewer, so
-// that they take about so many bytes. Least of them stay however large they are. Otherwise runs would open for
-// consumers and fold again, without end.
+// SpillLimits bounds the waiting messages of a partition that stay resident: at most Messages, and about Bytes.
+// MinMessages stay however large they are. Otherwise segments would be reloaded for consumers and spilled again without
+// end.
 type SpillLimits struct {
 	Messages, MinMessages int
 	Bytes                 int64
 }
 
-// SpillCandidate returns the partition that should fold, and how many of its messages. It is the one whose open
+// SpillCandidate returns the partition that should spill, and how many of its messages. It is the one whose resident
 // messages take the most memory, of those in which more messages wait than may stay. keep says how many may, and false
-// for a partition that is left out. n is 0 if there is none. Foldable looks at every partition.
+// for a partition that is left out. n is 0 if there is none. SpillCandidate looks at every partition.
 func (m *State) SpillCandidate(keep func(PartitionID) (SpillLimits, bool)) (id PartitionID, n int) {
 	bytes := int64(-1)
 	for candidate, p := range m.partitions {
@@ -42,9 +42,9 @@ func (m *State) SpillCandidate(keep func(PartitionID) (SpillLimits, bool)) (id P
 	return id, n
 }
 
-// waiting returns how many open messages wait for their first receive, as of the last command. On a FIFO queue some may
-// be delayed, locked, or back from a consumer. On a standard queue tenants, delayed messages and those that come back
-// do not count: the others go on meanwhile.
+// waiting returns how many resident messages wait for their first receive, as of the last command. On a FIFO queue some
+// may be delayed, locked, or back from a consumer. On a standard queue tenants, delayed messages and those that come
+// back do not count: the others go on meanwhile.
 func (p *partition) waiting() int {
 	if p.settings.FIFO {
 		return p.messages.Len() - p.moves.Len() - p.fairness.inFlight
@@ -53,17 +53,17 @@ func (p *partition) waiting() int {
 }
 
 const (
-	// failedMax bounds the open messages of a partition that consumers gave back, or that are locked behind such. Beyond
-	// it the messages on the disk wait, until retention or a redrive policy removes some. SQS, too, looks for message
-	// groups among the first 120,000 messages of a FIFO queue only.
+	// failedMax bounds the resident messages of a partition that consumers gave back, or that are locked behind such.
+	// Beyond it the messages on the disk wait, until retention or a redrive policy removes some. SQS, too, looks for
+	// message groups among the first 120,000 messages of a FIFO queue only.
 	failedMax = 120_000
-	// groupsScanMax is how many groups of a FIFO queue are asked for a message that nobody has received.
+	// groupsScanMax is how many groups of a FIFO queue are asked for a message that no consumer has received.
 	groupsScanMax = 16
 )
 
-// NeedsReload reports whether the next run of a partition should open now, so that consumers find about so many runs
-// ahead of them. With search it also opens if consumers of a FIFO queue find only groups that are locked, or whose
-// first message has failed, or if a move task finds only messages that it passes over.
+// NeedsReload reports whether the next segment of a partition should be reloaded now, so that about ahead segments are
+// resident in front of the consumers. With search it is also reloaded if consumers of a FIFO queue find only groups
+// that are locked, or whose first message has failed, or if a move task finds only messages that it skips.
 func (m *State) NeedsReload(id PartitionID, ahead int, search bool) bool {
 	p := m.partition(id)
 	if p != nil && p.spilled != nil && p.splitPending() {
@@ -87,7 +87,8 @@ func (m *State) NeedsReload(id PartitionID, ahead int, search bool) bool {
 	}
 }
 
-// needsLogSegment reports whether a partition needs the next run of its log. Receives open the recent ones themselves.
+// needsLogSegment reports whether a partition needs the next segment of its log. Receives load the recent ones
+// themselves.
 func (p *partition) needsLogSegment(ahead int, search bool) bool {
 	if p.lag() == 0 {
 		return false
@@ -100,7 +101,7 @@ func (p *partition) needsLogSegment(ahead int, search bool) bool {
 		waiting = p.idle()
 	}
 	switch {
-	case waiting < max(1, (ahead-1)*BatchMax): // of large messages, one run may not be enough
+	case waiting < max(1, (ahead-1)*BatchMax): // of large messages, one segment may not be enough
 		return true
 	case waiting < (ahead-1)*SegmentMessagesMax && p.bytes < int64(ahead*segmentBytesMax):
 		return true
@@ -109,7 +110,7 @@ func (p *partition) needsLogSegment(ahead int, search bool) bool {
 	}
 }
 
-// failed returns about how many open messages keep others from being delivered.
+// failed returns about how many resident messages keep others from being delivered.
 func (p *partition) failed() int {
 	if p.settings.FIFO {
 		return p.messages.Len() - p.moves.Len()
@@ -118,7 +119,7 @@ func (p *partition) failed() int {
 }
 
 // isSearching reports whether no group that a receive of a FIFO queue would try first begins with a message that has
-// not been received, or a move task has moved all open messages that it can.
+// not been received, or a move task has moved all resident messages that it can.
 func (p *partition) isSearching() bool {
 	if t := p.runningTask(); t != nil && p.moves.Len() == 0 && len(p.nextVisible(1, t.filter(true))) == 0 {
 		return true
@@ -136,34 +137,34 @@ func (p *partition) isSearching() bool {
 	return !found
 }
 
-// ReceivableInMemory returns how many messages receives can find at nowMs without another run.
+// ReceivableInMemory returns how many messages receives can find at nowMs without another segment.
 func (m *State) ReceivableInMemory(id PartitionID, nowMs int64) int {
 	p := m.partition(id)
 	if p == nil {
 		return 0
 	}
 	later := p.lookAhead(max(nowMs, m.nowMs))
-	open := later.open()
+	open := later.receivable()
 	if p.canRefill() {
 		open += min(p.lag(), refillMax)
 	}
 	return min(open, p.deliveryAllowance(later.nowMs))
 }
 
-// IsSearching reports whether runs of a partition open although enough messages wait, because consumers or a move task
-// cannot have them.
+// IsSearching reports whether segments of a partition are reloaded although enough messages wait, because consumers or
+// a move task cannot have them.
 func (m *State) IsSearching(id PartitionID) bool {
 	p := m.partition(id)
 	return p != nil && p.waiting() > 0 && p.isSearching()
 }
 
-// HasSegments reports whether a partition has messages that only a command of the leader opens.
+// HasSegments reports whether a partition has messages that only a command of the leader can make resident.
 func (m *State) HasSegments(id PartitionID) bool {
 	p := m.partition(id)
 	return p != nil && (p.spilled != nil || p.lag() > 0 && !p.canRefill())
 }
 
-// PendingReload is a run that is to open for the consumers of a partition. The run may be one of a log that the
+// PendingReload is a segment to reload for the consumers of a partition. The segment may be one of a log that the
 // partition reads.
 type PendingReload struct {
 	Partition PartitionID
@@ -172,8 +173,8 @@ type PendingReload struct {
 	offset    int64
 }
 
-// NextReload returns the next run that is to open for a partition, or false if there is none. If the run still grows,
-// it has no number.
+// NextReload returns the next segment to reload for a partition, or false if there is none. If the segment is
+// still active, it has no number.
 func (m *State) NextReload(id PartitionID) (PendingReload, bool) {
 	if first, ok := m.FirstSegment(id); ok {
 		return PendingReload{Partition: id, Segment: first}, true
@@ -186,7 +187,7 @@ func (m *State) NextReload(id PartitionID) (PendingReload, bool) {
 	return PendingReload{Partition: id, Segment: r.export(p.log.segmentsID()), log: true, offset: p.next()}, true
 }
 
-// Command returns the command that opens the run. records are those of the run, or nil if it still grows.
+// Command returns the command that reloads the segment. records are those of the segment, or nil if it is still active.
 func (o *PendingReload) Command(records []byte) Command {
 	if o.log {
 		return Command{Partition: o.Partition, Kind: KindLoad, Load: &Load{Offset: o.offset, Segment: o.Segment.ID.Number,
@@ -195,8 +196,8 @@ func (o *PendingReload) Command(records []byte) Command {
 	return o.Segment.ReloadCommand(records)
 }
 
-// FirstSegment returns the first run of a partition's line, or false if there is no line. If the run still grows, it
-// has no number.
+// FirstSegment returns the first segment of a partition's segment list, or false if there is no segment list. If the
+// segment is still active, it has no number.
 func (m *State) FirstSegment(id PartitionID) (Segment, bool) {
 	p := m.partition(id)
 	if p == nil || p.spilled == nil {
@@ -209,20 +210,21 @@ func (m *State) FirstSegment(id PartitionID) (Segment, bool) {
 	return first.export(id), true
 }
 
-// ReloadCommand returns the command that opens the run. records are those of the run, or nil if it still grows.
+// ReloadCommand returns the command that reloads the segment. records are those of the segment, or nil if it is still
+// active.
 func (r *Segment) ReloadCommand(records []byte) Command {
 	return Command{Partition: r.ID.Partition, Kind: KindReload, Reload: &Reload{Segment: r.ID.Number, Records: records}}
 }
 
-// TakeClosedSegments returns the runs that were closed since its last call, for the slot to store. Some may be open
-// again by now.
+// TakeClosedSegments returns the segments that were closed since its last call, for the slot to store. Some may have
+// been reloaded since.
 func (m *State) TakeClosedSegments() []Segment {
 	closed := m.closedSegments
 	m.closedSegments = nil
 	return closed
 }
 
-// HasSegment reports whether the state has a run, and returns its records if they are in memory.
+// HasSegment reports whether the state has a segment, and returns its records if they are in memory.
 func (m *State) HasSegment(r *Segment) (records []byte, ok bool) {
 	for _, l := range m.segmentListsOf(r.ID.Partition) {
 		if found, named := l.byNumber(r.ID.Number); named && found.sum == r.Sum {
@@ -232,8 +234,8 @@ func (m *State) HasSegment(r *Segment) (records []byte, ok bool) {
 	return nil, false
 }
 
-// findHeld returns a run that TakeClosedSegments returned, and its line. ok is false if it is there no more, or its
-// records are not in memory.
+// findHeld returns a segment that TakeClosedSegments returned, and its segment list. ok is false if it is there no
+// more, or its records are not in memory.
 func (m *State) findHeld(r *Segment) (l *segmentList, found segment, ok bool) {
 	for _, l := range m.segmentListsOf(r.ID.Partition) {
 		if found, ok := l.segments.Get(segment{position: r.Position}); ok && found.number == r.ID.Number &&
@@ -244,14 +246,15 @@ func (m *State) findHeld(r *Segment) (l *segmentList, found segment, ok bool) {
 	return nil, segment{}, false
 }
 
-// HoldsRecords reports whether a run that TakeClosedSegments returned is still in a line, with its records in memory.
+// HoldsRecords reports whether a segment that TakeClosedSegments returned is still in a segment list, with its records
+// in memory.
 func (m *State) HoldsRecords(r *Segment) bool {
 	_, _, ok := m.findHeld(r)
 	return ok
 }
 
-// ReleaseRecords lets go of the records of a run, because the slot has stored them. It does nothing if the state does
-// not hold them.
+// ReleaseRecords frees the records of a segment in memory, because the slot has stored them. It does nothing if the
+// state does not hold them.
 func (m *State) ReleaseRecords(r *Segment) {
 	l, found, ok := m.findHeld(r)
 	if !ok {
@@ -262,16 +265,16 @@ func (m *State) ReleaseRecords(r *Segment) {
 	l.segments.ReplaceOrInsert(found)
 }
 
-// SegmentLists are the closed runs that a state had at one moment.
+// SegmentLists are the closed segments that a state had at one moment.
 type SegmentLists []namedSegmentList
 
-// namedSegmentList is a line with the id in its runs.
+// namedSegmentList is a segment list with the id in its segments.
 type namedSegmentList struct {
 	id PartitionID
 	*segmentList
 }
 
-// clone returns the runs as they are now. It copies none of them.
+// clone returns the segments as they are now. It copies none of them.
 func (r SegmentLists) clone() SegmentLists {
 	for i := range r {
 		r[i].segmentList = r[i].segmentList.clone()
@@ -279,7 +282,7 @@ func (r SegmentLists) clone() SegmentLists {
 	return r
 }
 
-// segmentLists returns all lines.
+// segmentLists returns all segment lists.
 func (m *State) segmentLists() (all SegmentLists) {
 	for _, p := range m.partitions {
 		all = append(all, p.segmentLists()...)
@@ -293,10 +296,10 @@ func (m *State) segmentLists() (all SegmentLists) {
 	return all
 }
 
-// Segments returns the closed runs of all partitions. It copies none of them, and takes time for each partition.
+// Segments returns the closed segments of all partitions. It copies none of them, and takes time for each partition.
 func (m *State) Segments() SegmentLists { return m.segmentLists().clone() }
 
-// Segments returns the closed runs that the snapshot names or has.
+// Segments returns the closed segments that the snapshot names or has.
 func (s *Snapshot) Segments() (all SegmentLists) {
 	for i := range s.partitions {
 		all = append(all, s.partitions[i].segmentLists()...)
@@ -310,9 +313,9 @@ func (s *Snapshot) Segments() (all SegmentLists) {
 	return all
 }
 
-// After returns the first runs behind a place, in order of partitions and places, at most so many.
+// After returns the first segments after a position, ordered by partition and position, up to the limit.
 func (r SegmentLists) After(id PartitionID, position int64, most int) []Segment {
-	// Far runs stay behind the line.
+	// A stable sort keeps delayed segments behind those of the backlog.
 	slices.SortStableFunc(r, func(a, b namedSegmentList) int { return a.id.Compare(b.id) })
 	var found []Segment
 	for _, list := range r {
@@ -333,7 +336,7 @@ func (r SegmentLists) After(id PartitionID, position int64, most int) []Segment 
 	return found
 }
 
-// All returns the runs one by one, those of a partition in order.
+// All returns the segments one by one, those of a partition in order.
 func (r SegmentLists) All() iter.Seq[Segment] {
 	return func(yield func(Segment) bool) {
 		for _, list := range r {

@@ -49,7 +49,7 @@ func TestSpilledMessagesDoNotWaitForOthers(t *testing.T) {
 	}
 }
 
-// What folds must not open again at once for the consumers of the partition, however large the messages are.
+// What spills must not open again at once for the consumers of the partition, however large the messages are.
 func TestSpillingAndReloadingDoNotUndoEachOther(t *testing.T) {
 	id := PartitionID{Queue: 1}
 	for _, size := range []int{100, 100 << 10, 1 << 20} {
@@ -88,7 +88,7 @@ func TestConsumersSearchForOtherGroups(t *testing.T) {
 	require.True(t, l.machine.NeedsReload(id, 2, true), "the group is locked")
 }
 
-// A run that consumers get to before it is stored needs no place on the disk.
+// A segment that consumers get to before it is stored needs no place on the disk.
 func TestASegmentIsHeldUntilItIsReloadedOrStored(t *testing.T) {
 	l := newLimitTest(t, false)
 	l.machine.Level, l.machine.SegmentsOnDisk = feature.Migration, true
@@ -100,7 +100,7 @@ func TestASegmentIsHeldUntilItIsReloadedOrStored(t *testing.T) {
 	}
 	closed := l.machine.TakeClosedSegments()
 	require.Len(t, closed, 2)
-	last, first := closed[0], closed[1] // the second fold comes before the first
+	last, first := closed[0], closed[1] // the second spill comes before the first
 	require.True(t, l.machine.HoldsRecords(&first))
 	l.apply(1, first.ReloadCommand(first.Records))
 	require.False(t, l.machine.HoldsRecords(&first))

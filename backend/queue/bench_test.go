@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The benchmarks run with batches of 10 messages of 1 KiB and 100,000 messages in the queue; msgs/s is what one core
-// applies.
+// The benchmarks run with batches of 10 messages of 1 KiB and 100,000 messages in the queue; msgs/s is what one
+// core applies.
 const (
 	benchBacklog = 100_000
 	benchBody    = 1024
@@ -163,7 +163,7 @@ func configure(id PartitionID, fifo bool) *Command {
 		RetentionMs: RetentionMsMax}}
 }
 
-// apply gives c a session and a number, as a client with 100 commands under way would. Time advances by a millisecond
+// apply gives c a session and a number, as a client with 100 commands in progress would. Time advances by a millisecond
 // every 10 commands.
 func (s *bench) apply(c *Command, decode bool) *Result {
 	s.seq++
@@ -215,7 +215,7 @@ func (s *bench) receiveDelete(decode bool) int {
 	return len(result.Messages)
 }
 
-// BenchmarkSegment fills and closes runs, as each replica does during a flood.
+// BenchmarkSegment fills and closes segments, as each replica does during a flood.
 func BenchmarkSegment(b *testing.B) {
 	for _, size := range []int{20, 1 << 10} {
 		b.Run(fmt.Sprintf("bytes=%d", size), func(b *testing.B) {

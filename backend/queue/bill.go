@@ -46,7 +46,7 @@ func (a *RequestCount) Fields(f *msgpack.Fields) {
 	f.Uint64(&a.Requests)
 }
 
-// requestCountValues is the number of values by which DecodeUsage tells an Asked from the other records.
+// requestCountValues is the number of values by which DecodeUsage tells a RequestCount from the other records.
 const requestCountValues = 5
 
 // Compare orders counts by what they are about.

@@ -19,7 +19,7 @@ type Capture struct {
 	readers    map[PartitionID][]*partitionState // of the logs
 }
 
-// Capture captures the slot for a backup. It returns nil if moves do not rest for this backup; see pausemoves.go.
+// Capture captures the slot for a backup. It returns nil if moves are not paused for this backup; see pausemoves.go.
 func (m *State) Capture(backup uint64) *Capture {
 	if backup == 0 || m.movePause.backup != backup {
 		return nil
@@ -47,13 +47,14 @@ func (m *State) CaptureStopped() *Capture {
 	return c
 }
 
-// Segments returns the closed runs that the capture names or has.
+// Segments returns the closed segments that the capture names or has.
 func (c *Capture) Segments() SegmentLists { return c.snapshot.Segments() }
 
 // CapturedPart is a part of a partition as a backup gets it.
 type CapturedPart struct {
-	// Messages are in the order in which consumers get those of a message group. If one is set aside, Moved.Number is that
-	// of its move to Target. DelayMs is how long it is still delayed, or SourceWaitMs if it waits for a FIFO source.
+	// Messages are in the order in which consumers get those of a message group. If one is marked for a move, Moved.Number
+	// is the number of its move to Target. DelayMs is how long it is still delayed, or SourceWaitMs if it waits for a FIFO
+	// source.
 	Messages []PendingMove
 	// Next is where the next part begins, nil if there is none.
 	Next *CaptureCursor
@@ -64,19 +65,19 @@ type CapturedPart struct {
 	Arrivals map[PartitionID]uint64
 }
 
-// CaptureCursor is a place in a captured partition: behind a sequence number, or from a place in the line on. The zero
-// value is the beginning.
+// CaptureCursor is a position in a captured partition: after a sequence number, or at a position in the segment list.
+// The zero value is the beginning.
 type CaptureCursor struct {
 	Spilled bool
 	At      int64
 }
 
-// savedBytesMax bounds the bodies and attributes of the open messages in one part. Only a first message that is larger
-// by itself may exceed it. A run is always one part.
+// savedBytesMax bounds the bodies and attributes of the resident messages in one part. Only a first message that is
+// larger by itself may exceed it. A segment is always one part.
 const savedBytesMax = 1 << 20
 
 // Read returns a part of a captured partition. There is nothing in one that the slot did not have. records returns the
-// records of a run that is not in memory.
+// records of a segment that is not in memory.
 func (c *Capture) Read(
 	id PartitionID, from CaptureCursor, records func(*Segment) ([]byte, error),
 ) (*CapturedPart, error) {
@@ -99,7 +100,7 @@ func (c *Capture) Read(
 	if from.Spilled {
 		return part, p.readSpilled(reader, part, from.At, records)
 	}
-	size, behind := 0, p.spilled != nil && from.At >= BeforeDeferred // what waits apart joins the end of the line
+	size, behind := 0, p.spilled != nil && from.At >= BeforeDeferred // deferred messages join the end of the segment list
 	p.messages.AscendGreaterOrEqual(message{seq: uint64(from.At) + 1}, func(m message) bool {
 		if p.spilled != nil && m.deferred() != behind {
 			return false
@@ -125,7 +126,7 @@ func (c *Capture) Read(
 	return part, nil
 }
 
-// readSpilled reads the first run from a position on.
+// readSpilled reads the first segment from a position on.
 func (p *partitionState) readSpilled(reader *partition, part *CapturedPart, at int64,
 	records func(*Segment) ([]byte, error)) (err error) {
 	in, next, behind := p.segmentFrom(at)
@@ -149,7 +150,7 @@ func (p *partitionState) readSpilled(reader *partition, part *CapturedPart, at i
 	return nil
 }
 
-// read returns the messages of a run. id is that in the ids of the partition's runs.
+// read returns the messages of a segment. id is the partition in the ids of the partition's segments.
 func (p *partition) read(r *segment, id PartitionID, records func(*Segment) ([]byte, error)) ([]message, error) {
 	encoded := r.records
 	if encoded == nil && r.messages > 0 {
@@ -167,12 +168,12 @@ func (p *partition) read(r *segment, id PartitionID, records func(*Segment) ([]b
 }
 
 // LogPart returns the id under which a Capture has the messages of a log. Under its own id, a partition of the log's
-// queue has only those that are open there, like any other reader.
+// queue has only those that are resident there, like any other reader.
 func LogPart(id PartitionID) PartitionID {
 	return PartitionID{Queue: id.Queue, Partition: id.Partition | logSegments}
 }
 
-// readLog returns the messages of one run of a log, with the times of their sends.
+// readLog returns the messages of one segment of a log, with the times of their sends.
 func (c *Capture) readLog(
 	id PartitionID, from CaptureCursor, records func(*Segment) ([]byte, error),
 ) (*CapturedPart, error) {

@@ -20,7 +20,7 @@ type backupRun struct {
 	deleted map[string]bool
 }
 
-// try carries out a command on the source or the target, and reports whether moves did not rest.
+// try executes a command on the source or the target, and reports whether moves did not rest.
 func (b *backupRun) try(m *State, c Command) bool {
 	c.Partition, c.SettingsVersion = sourceID, b.version
 	if m == b.target {
@@ -152,7 +152,7 @@ func readAll(t require.TestingT, c *Capture, id PartitionID, records func(*Segme
 	return all
 }
 
-// A slot is captured only as long as moves rest for this backup.
+// A slot is captured only as long as moves are paused for this backup.
 func TestMovesRestForOneBackup(t *testing.T) {
 	m := NewState()
 	apply := func(nowMs int64, w PauseMoves) Code {
@@ -194,7 +194,7 @@ func TestACaptureIsReadInOrder(t *testing.T) {
 		r.on(r.source, Command{Kind: KindSpill, Spill: &Spill{MaxMessages: 4}})
 	}
 	for range 10 {
-		r.send("a") // which closes runs, and leaves one that grows
+		r.send("a") // which closes segments, and leaves one that grows
 	}
 	for _, run := range r.source.TakeClosedSegments() {
 		stored[run.ID.Number] = run.Records

@@ -12,7 +12,7 @@ type CapturedPartition struct {
 	// Partition migrates together with the partition of this number of queue Unit: its own, or its log.
 	Partition PartitionID
 	Unit      uint64
-	// Migration is that of a migrant, and 0 if the partition serves.
+	// Migration is the number of the migration for a migrant, and 0 if the partition serves.
 	Migration uint64
 	// Empty says that Capture.Read has nothing of it.
 	Empty bool

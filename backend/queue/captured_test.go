@@ -53,7 +53,7 @@ func TestABackupFindsAPartitionThatMigrates(t *testing.T) {
 	require.Greater(t, several, walks/10)
 }
 
-// backedUp returns a slot with one partition, and a function that carries out a command on it.
+// backedUp returns a slot with one partition, and a function that executes a command on it.
 func backedUp(t *testing.T, settings Settings) (*State, func(Command) *Result) {
 	m := NewState()
 	m.Level = feature.WithholdAll

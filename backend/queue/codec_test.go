@@ -77,7 +77,7 @@ func everyCommand() []Command {
 	return all
 }
 
-// everySealed has the commands that version 4 added: those about sealed messages.
+// everySealed has the commands that version 4 added: those about encrypted messages.
 func everySealed() []Command {
 	base := Command{Session: 1, Seq: 2, Partition: PartitionID{Queue: 7}, SettingsVersion: 2}
 	sealed := Send{MessageID: [16]byte{1}, Body: []byte("sealed"), DedupID: "hmac", DataKey: 300,

@@ -153,7 +153,7 @@ func (p *partition) payer(account string) *payer {
 	return &p.payers[at]
 }
 
-// counters returns the partition's totals, whoever pays.
+// counters returns the partition's totals over all payers.
 func (p *partition) counters() Counters {
 	var sum Counters
 	for i := range p.payers {

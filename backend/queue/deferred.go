@@ -1,27 +1,28 @@
 package queue
 
-// A queue that permits long delays (Flow.MaxDelayMs) keeps its delayed messages apart from the others. They have
-// numbers from deferredSeqBit on, so they stand behind all others in partition.messages, and no order or retention of
-// the others depends on them. When a message is due, it becomes a new message with the next number. Its retention
-// begins then, and consumers are told when it was sent. Until then it may be on the disk (spill_delayed.go).
+// A queue that permits long delays (Flow.MaxDelayMs) defers its delayed messages: it keeps them apart from the others.
+// Their sequence numbers have deferredSeqBit, so they sort behind all others in partition.messages, and do not affect
+// the order or retention of the others. When a deferred message is due, it becomes a new message with the next sequence
+// number. Its retention begins then, but consumers see the time of its original send. Until then it may be on the disk
+// (spill_delayed.go).
 
 // LongDelayMsMax bounds Flow.MaxDelayMs: ten years.
 const LongDelayMsMax = 3653 * 24 * 60 * 60 * 1000
 
-// deferredSeqBit is a bit in the numbers of messages that wait for their time. The other bits are what the latest
-// message had as its number. Numbers stay below 1<<53, because browsers show them.
+// deferredSeqBit is set in the sequence numbers of deferred messages. The other bits are an ordinary sequence number.
+// Numbers stay below 1<<53, so that JavaScript can represent them.
 const deferredSeqBit = 1 << 51
 
-// BeforeDeferred is a sequence number after which Peek finds only messages that wait for their time.
+// BeforeDeferred is a sequence number after which Peek finds only deferred messages.
 const BeforeDeferred = deferredSeqBit - 1
 
-// IsDeferred reports whether a sequence number is that of a message which waits for its time.
+// IsDeferred reports whether a sequence number belongs to a deferred message.
 func IsDeferred(seq uint64) bool { return seq > BeforeDeferred && seq < NotLoadedBit }
 
-// deferred reports whether the message waits apart from the others.
+// deferred reports whether the message is deferred.
 func (m *message) deferred() bool { return m.seq >= deferredSeqBit }
 
-// releaseDeferred makes a message that has waited apart, and is in no index any more, one of the others. It is delayed
+// releaseDeferred turns a deferred message, which must be in no index, into an ordinary one. It is delayed
 // until delayMs after its send.
 func (p *partition) releaseDeferred(m message, delayMs int64) {
 	c := *m.content
@@ -32,7 +33,7 @@ func (p *partition) releaseDeferred(m message, delayMs int64) {
 		p.discard(m)
 	}
 	p.lastSeq++
-	atMs := min(m.visibleAtMs, p.advancedMs) // it may be free earlier
+	atMs := min(m.visibleAtMs, p.advancedMs) // it may be released early
 	due := &message{seq: p.lastSeq, sentMs: atMs, visibleAtMs: atMs, content: &c}
 	if delayMs > 0 {
 		due.visibleAtMs = max(atMs, m.sentMs+delayMs)
@@ -44,7 +45,7 @@ func (p *partition) releaseDeferred(m message, delayMs int64) {
 	p.add(due)
 }
 
-// latestResident returns the latest open message that does not wait apart.
+// latestResident returns the latest resident message that is not deferred.
 func (p *partition) latestResident() (latest message, ok bool) {
 	if latest, ok = p.messages.Max(); !ok || !latest.deferred() { // as on most queues, for each message that is sent
 		return latest, ok
@@ -57,7 +58,7 @@ func (p *partition) latestResident() (latest message, ok bool) {
 	return latest, ok
 }
 
-// countDeferred counts what becomes of the messages that wait apart.
+// countDeferred adjusts the counts for deferred messages that become due.
 func (l *lookAhead) countDeferred() {
 	for _, at := range l.appeared {
 		if at.seq < deferredSeqBit {

@@ -72,10 +72,10 @@ func (a *migrant) hash(unit PartitionID) uint64 {
 // Totals are the sizes of a slot's state.
 type Totals struct {
 	Partitions, Tombstones, Sessions, KeptResults, Segments int
-	// Messages is the number of all messages, also of those in runs. Longest is the largest number of open ones that wait
-	// in one partition.
+	// Messages is the number of all messages, also of those in segments. Longest is the largest number of resident ones
+	// that wait in one partition.
 	Messages, Longest int
-	// Bytes is the size of all bodies and attributes. Unused is how many more bytes of memory open ones keep in use,
+	// Bytes is the size of all bodies and attributes. Unused is how many more bytes of memory resident ones keep in use,
 	// because they stay in the log entries that brought them: what is around the messages in these entries, and
 	// messages that are gone. It is never more than Bytes.
 	Bytes, Unused int64
@@ -120,7 +120,7 @@ func (t *Totals) addPartition(p *partition) {
 	t.add(len(p.tenants), tenantCost, 0)
 }
 
-// addLog counts the latest runs, which are in memory also if the disk has them.
+// addLog counts the latest segments, which are in memory also if the disk has them.
 func (t *Totals) addLog(l *messageLog) {
 	for i := range l.recent {
 		t.Memory += int64(l.recent[i].size)

@@ -5,8 +5,8 @@ import (
 	"chasqui/node/msgpack"
 )
 
-// expiryStats is what has left a partition although no consumer had received it, because its retention ended. Readers
-// of a log have reading.missed instead.
+// expiryStats counts the messages whose retention ended before any consumer had received them. Readers of a message log
+// use logReader.missed instead.
 type expiryStats struct {
 	expiredUnread uint64
 	// lastExpiryMs is when the latest one left.

@@ -12,8 +12,8 @@ import (
 // make the others wait (SQS developer guide, "How Amazon SQS fair queues work"; docs/sqs-behaviour.md#fair-queues). A
 // receive delivers
 //
-//  1. the messages of quiet tenants in the order of their turns (index.go),
-//  2. if there is room left, the messages of noisy tenants: each one from the tenant that has the fewest in flight.
+//  1. the messages of quiet tenants in queue order (index.go),
+//  2. if the receive may deliver more, those of noisy tenants: each from the tenant with the fewest in flight.
 //
 // A message without a group is its own tenant, and quiet. Nothing is dropped, throttled or locked. If there is only
 // one tenant, or none is noisy, the order is that of any standard queue.
@@ -22,13 +22,13 @@ import (
 // tenth of those of the partition. Or it has used more than a tenth of the recent processing time, which is the time
 // that messages spend in flight: ten messages in flight for a second are ten seconds.
 //
-// The first measure notices a crowd at once. The second remembers the past. Without it a single consumer, which has
+// The first measure reacts to a burst at once. The second remembers the past. Without it a single consumer, which has
 // nothing in flight whenever it receives, would not serve all tenants. On a queue that delivers at most once, nothing
 // is ever in flight, so every tenant is quiet.
 //
 // SQS lets a tenant be noisy for five minutes. That gains little, and would need a second clock for each tenant.
 //
-// Fewer than ten tenants can have more than a tenth each, and there are two measures. So a receive passes over at
+// Fewer than ten tenants can have more than a tenth each, and there are two measures. So a receive skips at
 // most some twenty noisy tenants.
 
 const (
@@ -150,7 +150,7 @@ func (p *partition) groupsWait() bool {
 	return false
 }
 
-// reindexTenantGroup is relist after the number of messages in flight of a group has changed.
+// reindexTenantGroup calls reindexTenant after the number of messages in flight of a group has changed.
 func (p *partition) reindexTenantGroup(group string) {
 	if t := p.tenants[group]; t != nil && p.settings.Flow.GroupInFlightMax > 0 {
 		p.reindexTenant(t)
@@ -218,8 +218,8 @@ func (s *fairness) noisy(nowMs int64, tenant *tenantLoad) bool {
 	return crowd || tenant.spent.recent(nowMs, tenant.inFlight)*noisyParts > s.spent.recent(nowMs, s.inFlight)
 }
 
-// takeFair returns up to room visible messages of a partition that has tenants, in the order described above. It takes
-// only those that o takes.
+// takeFair returns up to limit visible messages of a partition that has tenants, in the order described above. It takes
+// only those that the filter accepts.
 func (p *partition) takeFair(limit int, filter *ReceiveFilter) []message {
 	if limit == 0 { // the queue's settings allow no delivery now
 		return nil
@@ -269,7 +269,7 @@ func (p *partition) takeFair(limit int, filter *ReceiveFilter) []message {
 	return taken
 }
 
-// contender is a noisy tenant that competes for the room that is left.
+// contender is a noisy tenant that competes for the rest of a receive's limit.
 type contender struct {
 	tenant *tenant
 	// inFlight counts its messages that are in flight and those that this receive has taken.
@@ -278,14 +278,15 @@ type contender struct {
 	waiting []timeKey
 }
 
-// takeFromNoisy returns up to room messages of noisy tenants that o takes. Each message comes from the tenant that has
-// the fewest in flight at that point. If several tenants have equally few, the message with the first turn is taken.
-func (p *partition) takeFromNoisy(rivals []contender, limit int, filter *ReceiveFilter) []timeKey {
+// takeFromNoisy returns up to limit messages of noisy tenants that the filter accepts. Each message comes from the
+// tenant that has the fewest in flight at that point. If several tenants have equally few, the first message in queue
+// order is taken.
+func (p *partition) takeFromNoisy(contenders []contender, limit int, filter *ReceiveFilter) []timeKey {
 	if limit == 0 {
 		return nil
 	}
-	for i := range rivals {
-		r := &rivals[i]
+	for i := range contenders {
+		r := &contenders[i]
 		limit := min(limit, p.groupLimit(r.tenant.group))
 		r.tenant.ready.Ascend(func(at timeKey) bool {
 			if p.acceptsAt(filter, at) {
@@ -294,12 +295,12 @@ func (p *partition) takeFromNoisy(rivals []contender, limit int, filter *Receive
 			return len(r.waiting) < limit && !filter.ScanLimitReached()
 		})
 	}
-	rivals = slices.DeleteFunc(rivals, func(r contender) bool { return len(r.waiting) == 0 })
+	contenders = slices.DeleteFunc(contenders, func(r contender) bool { return len(r.waiting) == 0 })
 	var taken []timeKey
-	for len(taken) < limit && len(rivals) > 0 {
-		next := &rivals[0]
-		for i := range rivals {
-			r := &rivals[i]
+	for len(taken) < limit && len(contenders) > 0 {
+		next := &contenders[0]
+		for i := range contenders {
+			r := &contenders[i]
 			if r.inFlight < next.inFlight || r.inFlight == next.inFlight && lessTimeKey(r.waiting[0], next.waiting[0]) {
 				next = r
 			}
@@ -307,8 +308,8 @@ func (p *partition) takeFromNoisy(rivals []contender, limit int, filter *Receive
 		taken = append(taken, next.waiting[0])
 		next.inFlight++
 		if next.waiting = next.waiting[1:]; len(next.waiting) == 0 {
-			*next = rivals[len(rivals)-1]
-			rivals = rivals[:len(rivals)-1]
+			*next = contenders[len(contenders)-1]
+			contenders = contenders[:len(contenders)-1]
 		}
 	}
 	return taken

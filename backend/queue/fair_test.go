@@ -97,7 +97,7 @@ func (q *tenants) finish(group string, count int) {
 	}
 }
 
-// do carries out steps such as "send 40 a", "receive 30", "finish 3 a" and "wait 1000", which is in ms.
+// do executes steps such as "send 40 a", "receive 30", "finish 3 a" and "wait 1000", which is in ms.
 func (q *tenants) do(steps string) {
 	q.Helper()
 	for step := range strings.SplitSeq(steps, ", ") {

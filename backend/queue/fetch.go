@@ -28,7 +28,7 @@ import (
 // The source's dead-letter queue can be the source of another queue here. A message that was stored here, and whose
 // delete the source never got, ends there too. So before the frontend stores a message of a dead-letter queue, it asks
 // the partition of the queue from which the message came whether that has it. The answer holds, because a frontend
-// gives up a fetch long before the source lets anybody else have the messages.
+// gives up a fetch long before the source delivers the messages to another consumer.
 
 const (
 	// FetchedMs is how long an ID is remembered after the source has deleted the message.
@@ -56,9 +56,9 @@ type Fetch struct {
 	Released []ReleasedGroup
 	// Gone has the IDs and the copies of other messages that the source has deleted.
 	Gone [][16]byte
-	// DelayMs is the queue's delay, which the Freed get. The settings lack it while the queue has a source.
+	// DelayMs is the queue's delay, which the Released get. The settings lack it while the queue has a source.
 	DelayMs int64
-	// Known has IDs and copies that the queue remembered when a backup was made; see Content.Fetched.
+	// Known has IDs and copies that the queue remembered when a backup was made; see CapturedPartition.Fetched.
 	Known [][16]byte
 }
 

@@ -7,18 +7,19 @@ import (
 	"chasqui/node/msgpack"
 )
 
-// A run can be damaged on all hosts. What comes behind it in the line then waits, until an operator gives the run up:
+// A segment can be damaged on all hosts. What comes behind it in the segment list then waits, until an operator gives
+// the segment up:
 //
-//	line: [run 7: damaged everywhere][run 8][run 9]    KindGiveUp: run 7    line: [run 8][run 9]
+//	[segment 7: damaged everywhere][segment 8]    KindGiveUp: segment 7    [segment 8]
 //
 // The state cannot know what is on the disks. The leader proposes the command only when all members of the slot have
 // said that they have nothing better (backend/slot/giveup.go).
 
-// GiveUp is a command to go on without a run. Run is its number, and Sum that of its records. If the partition has
-// no such run any more, nothing happens.
+// GiveUp is a command to discard a segment. Segment is its number, and Sum the checksum of its records. If the
+// partition has no such segment any more, nothing happens.
 type GiveUp struct{ Segment, Sum uint64 }
 
-// giveUp removes a run, wherever it is.
+// giveUp removes a segment, wherever it is.
 func (p *partition) giveUp(c *GiveUp) *Result {
 	for _, l := range p.segmentLists() {
 		if lost, ok := l.byNumber(c.Segment); ok && lost.sum == c.Sum {
@@ -31,7 +32,7 @@ func (p *partition) giveUp(c *GiveUp) *Result {
 	return &Result{}
 }
 
-// Salvage looks for messages in what is left of a partition's damaged runs. It does not change with the state.
+// Salvage looks for messages in what is left of a partition's damaged segments. It does not change with the state.
 type Salvage struct{ p *partition }
 
 // Salvage returns what looks for messages of a partition. ok is false if there is no such partition.
@@ -45,8 +46,8 @@ func (m *State) Salvage(id PartitionID) (s Salvage, ok bool) {
 	}}}, true
 }
 
-// Readable returns the messages of a run that can still be read. copies are what hosts have left of its records. If
-// copies have different versions of a message, that of most of them counts, and none if there is no such version.
+// Readable returns the messages of a segment that can still be read. copies are what hosts have left of its records. If
+// copies have different versions of a message, the majority wins, and none if there is no such version.
 func (s Salvage) Readable(segment *Segment, copies [][]byte) []Peeked {
 	type version struct {
 		message message

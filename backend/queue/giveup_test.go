@@ -11,7 +11,7 @@ import (
 	"chasqui/node/level/feature"
 )
 
-// spilledInThrees returns a partition with nine messages in three runs, and those runs in order.
+// spilledInThrees returns a partition with nine messages in three segments, and those segments in order.
 func spilledInThrees(t *testing.T, level int) (l *limitTest, runs []Segment) {
 	l = newLimitTest(t, false)
 	l.machine.Level = level

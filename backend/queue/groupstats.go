@@ -12,7 +12,7 @@ import (
 // consumer has. On a standard queue it is a tenant; see fair.go.
 type GroupStats struct {
 	Group string
-	// Waiting counts the messages that nobody works on, and InFlight those that consumers have.
+	// Waiting counts the messages that are not in flight, and InFlight those that consumers have.
 	Waiting, InFlight int
 	// Blocker is the message that the others of a FIFO group wait for, BlockedUntilMs the time at which it is visible
 	// again if it is not deleted, and Receives how often it was received. All are 0 on a standard queue.
@@ -135,7 +135,7 @@ func (p *partition) findTenants(first *firstGroups, nowMs int64) (spentMs int64)
 		}
 	}
 	if p.fairness.loads.Len() == 0 {
-		return 0 // nobody has measured
+		return 0 // nothing has been measured
 	}
 	return p.fairness.spent.recent(nowMs, p.hidden.Len()-p.delayed)
 }

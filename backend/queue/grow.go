@@ -18,14 +18,14 @@ import (
 // deduplication IDs. (Messages of a standard queue may stay where they are.) From that entry on, the old partition
 // refuses senders with older settings, and messages that belong to the new one. Later the new partition may migrate.
 //
-// A split waits until no message of the partition is folded or on its way to another queue. Until then the new
-// partition does not exist, receives are answered Elsewhere, and nothing more is folded or set aside. The metadata
+// A split waits until no message of the partition is spilled or on its way to another queue. Until then the new
+// partition does not exist, receives return Misrouted, and nothing more is spilled or marked for a move. The metadata
 // service splits a partition only if it need not wait (Splittable), so such a wait is rare and short.
 
 // Layout says which partition of a queue has a key.
 type Layout struct {
-	// Partitions is how many the queue has. The last len(Grown) of them came later: Grown has the partitions from which
-	// they were split.
+	// Partitions is how many the queue has. The last len(SplitFrom) of them came later: SplitFrom has the partitions from
+	// which they were split.
 	Partitions uint16
 	SplitFrom  []uint16
 }
@@ -72,7 +72,7 @@ const splitShift = 40
 
 // splitState is what a partition knows of its splits.
 type splitState struct {
-	// splits is how many of Settings.SplitFrom have been carried out.
+	// splits is how many of Settings.SplitFrom have been executed.
 	splits uint16
 	// splitSeq is the latest number at the last split. Messages up to it may be in a partition that was split from this
 	// one.

@@ -19,8 +19,8 @@ type growing struct {
 	settings Settings
 	nowMs    int64
 	sent     int
-	// waits has, for each group or deduplication ID, the messages that nobody has received, in order. held has what was
-	// received and not deleted.
+	// waits has, for each group or deduplication ID, the messages that no consumer has received, in order. held has what
+	// was received and not deleted.
 	waits map[string][]string
 	held  []heldMessage
 	ids   map[string]uint64 // the sequence number of each deduplication ID
@@ -32,7 +32,7 @@ type heldMessage struct {
 	handle    Handle
 }
 
-// do carries out a command as a frontend does that knows the latest settings.
+// do executes a command as a frontend does that knows the latest settings.
 func (g *growing) do(partition uint16, c Command) *Result {
 	c.Partition, c.SettingsVersion = PartitionID{Queue: 1, Partition: partition}, g.settings.Version
 	for range 10 {

@@ -9,13 +9,13 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// Import is a command that brings something of a partition to the slot to which it migrates (migrate.go). It does no
-// harm if it comes twice.
+// Import is a command that copies a part of a partition into the slot to which it migrates (migrate.go). It is
+// idempotent.
 type Import struct {
 	Migration uint64
-	// Segment is a closed run of the unit, of which Data has the records. If it has no number, Data is a part of the rest,
-	// which is a snapshot (State.UnitSnapshot). A command without Parts only announces the migration, while the partition
-	// still serves.
+	// Segment is a closed segment of the unit, of which Data has the records. If it has no number, Data is a part of the
+	// rest, which is a snapshot (State.UnitSnapshot). A command without Parts only announces the migration, while the
+	// partition still serves.
 	Segment Segment
 	// Part is the number of that part, from 0, of Parts. Sum is the xxhash of all of them together.
 	Part, Parts uint32
@@ -33,7 +33,7 @@ func (b *Import) check() error {
 	return nil
 }
 
-// importPart takes in what comes of a partition that migrates here. The answer is Elsewhere if the slot does not expect
+// importPart stores a part of a partition that migrates here. The answer is Misrouted if the slot does not expect
 // it.
 func (m *State) importPart(unit PartitionID, b *Import) *Result {
 	migrating := m.migrants[unit]
@@ -88,7 +88,7 @@ func (m *State) importSegment(migrating *migrant, b *Import) *Result {
 	return &Result{}
 }
 
-// addClosedSegment tells the slot that there is a run to store.
+// addClosedSegment tells the slot that there is a segment to store.
 func (m *State) addClosedSegment(r Segment) {
 	if m.SegmentsOnDisk {
 		m.closedSegments = append(m.closedSegments, r)
@@ -126,7 +126,7 @@ func (m *State) assembleMigrant(unit PartitionID, migrating *migrant, sum uint64
 			if r.records = brought.records; r.records != nil {
 				in.heldBytes += int64(len(r.records))
 				in.segments.ReplaceOrInsert(r)
-				unstored = append(unstored, r.export(in.id)) // once more, because it has another place now
+				unstored = append(unstored, r.export(in.id)) // once more, because it has another position now
 			}
 		}
 	}
@@ -140,7 +140,7 @@ func (m *State) assembleMigrant(unit PartitionID, migrating *migrant, sum uint64
 	return nil
 }
 
-// missing returns the closed runs of which the records are not in memory.
+// missing returns the closed segments of which the records are not in memory.
 func (l *segmentList) missing() (segments []segment) {
 	l.segments.Ascend(func(r segment) bool {
 		if r.records == nil {
@@ -151,7 +151,7 @@ func (l *segmentList) missing() (segments []segment) {
 	return segments
 }
 
-// ImportCommands returns the commands that bring the rest of a unit, which is a snapshot.
+// ImportCommands returns the commands that import the rest of a unit, which is a snapshot.
 func ImportCommands(migration uint64, snapshot []byte, partBytes int) []Import {
 	var all []Import
 	sum, parts := xxhash.Sum64(snapshot), (len(snapshot)+partBytes-1)/partBytes
@@ -162,7 +162,7 @@ func ImportCommands(migration uint64, snapshot []byte, partBytes int) []Import {
 }
 
 // UnitSnapshot returns a snapshot of a frozen partition, with those that migrate with it, or nil if there is no such
-// migrant. The bytes are the same on every replica. If the slot stores runs, the snapshot only names them.
+// migrant. The bytes are the same on every replica. If the slot stores segments, the snapshot only names them.
 func (m *State) UnitSnapshot(id PartitionID, migration uint64) *Snapshot {
 	migrating := m.migrants[id]
 	if migrating == nil || migrating.migration != migration || migrating.state > Released {
@@ -173,7 +173,7 @@ func (m *State) UnitSnapshot(id PartitionID, migration uint64) *Snapshot {
 	return s
 }
 
-// ResidentBytes returns about how many bytes a partition has besides its runs, with those that migrate with it.
+// ResidentBytes returns about how many bytes a partition has besides its segments, with those that migrate with it.
 func (m *State) ResidentBytes(unit PartitionID) int64 {
 	var t Totals
 	for _, id := range m.UnitMembers(unit) {
@@ -184,7 +184,7 @@ func (m *State) ResidentBytes(unit PartitionID) int64 {
 	return t.Encoded
 }
 
-// UnitSegments returns the closed runs of a partition that serves here, and of those that migrate with it.
+// UnitSegments returns the closed segments of a partition that serves here, and of those that migrate with it.
 func (m *State) UnitSegments(unit PartitionID) (all SegmentLists) {
 	for _, id := range m.UnitMembers(unit) {
 		if p := m.partitions[id]; p != nil {

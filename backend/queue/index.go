@@ -9,7 +9,7 @@ import (
 )
 
 // timeKey is a message's key in an index by time: the time from which it is visible, then its sequence number. If a
-// message of a standard queue keeps its turn, its key in ready has an earlier time.
+// message of a standard queue keeps its position after a receive, its key in ready has an earlier time.
 type timeKey struct {
 	visibleAtMs int64
 	seq         uint64
@@ -48,7 +48,7 @@ func (p *partition) mustGet(seq uint64) message {
 func (p *partition) enqueue(m *message) {
 	switch {
 	case m.deferred():
-		m.content.detach() // from the log entry, which others leave earlier
+		m.content.detach() // so that it does not pin the log entry's buffer after the other messages are gone
 	case p.spilled != nil && p.canSpill(m):
 		p.appendSpilled(m)
 		return
@@ -58,7 +58,7 @@ func (p *partition) enqueue(m *message) {
 	p.add(m)
 }
 
-// add stores an open message. Its seq must be higher than all others.
+// add stores a resident message. Its seq must be higher than all others.
 func (p *partition) add(m *message) {
 	if !p.follows(m) {
 		panic(fmt.Sprintf("partition %v: message %d of %d ms added out of order (last seq %d)", p.id, m.seq,
@@ -67,7 +67,7 @@ func (p *partition) add(m *message) {
 	p.put(m)
 }
 
-// put stores an open message in its place among the others.
+// put stores a resident message in its place among the others.
 func (p *partition) put(m *message) {
 	p.messages.ReplaceOrInsert(*m)
 	p.bytes += int64(m.content.size())
@@ -87,8 +87,8 @@ func (p *partition) put(m *message) {
 	p.index(*m)
 }
 
-// follows reports whether m comes after all stored messages, by sequence number and by time. The order of those that
-// wait apart does not matter.
+// follows reports whether m comes after all stored messages, by sequence number and by time. The order of deferred
+// messages does not matter.
 func (p *partition) follows(m *message) bool {
 	if m.deferred() {
 		return !p.messages.Has(*m)
@@ -169,17 +169,16 @@ func (p *partition) index(m message) {
 	}
 }
 
-// A receive of a standard queue delivers the visible messages whose turns come first. A message's turn is the time at
-// which it became visible.
+// A receive of a standard queue delivers visible messages in the order of the time at which they became visible.
 //
-// A message may come back, because its visibility timeout ended or was set to 0. It then keeps its turn and is
-// delivered before the backlog, however long that is. Otherwise a consumer that gives a message back would make it
-// wait for hours. But a message that no consumer can process must not hold up the others. So after stableOrderReceives
-// receives it goes behind all visible messages (docs/sqs-behaviour.md#receivemessage).
+// A message becomes visible again if its visibility timeout ends or is set to 0. It then keeps its original position
+// (stable order), and is delivered before the backlog, however long that is. Otherwise a message that a consumer
+// returns would wait for hours. But a message that no consumer can process must not hold up the others. So after
+// stableOrderReceives receives it goes behind all visible messages (docs/sqs-behaviour.md#receivemessage).
 //
-// The time at which a message first became visible is not stored. A message that comes back gets the time of its send
-// as its turn, which differs only if it was delayed. A message that moved here from another queue has the time of its
-// arrival. Each partition of a queue has its own order.
+// The time at which a message first became visible is not stored. The time of its send is used instead, which differs
+// only if it was delayed. A message that moved here from another queue has the time of its arrival. Each partition of a
+// queue has its own order.
 
 // stableOrderReceives is the number of receives after which a message that comes back goes behind the others.
 const stableOrderReceives = 3
@@ -211,8 +210,8 @@ func (p *partition) addReady(at timeKey, group string) {
 	p.reindexTenant(t)
 }
 
-// unindex takes a message out of hidden or ready. A FIFO message in ready stays there, because refresh corrects ready
-// when the message has its new state.
+// unindex takes a message out of hidden or ready. A FIFO message in ready stays there, because reindexGroup corrects
+// ready when the message has its new state.
 func (p *partition) unindex(m message) {
 	if m.hidden(p.advancedMs) {
 		p.unhide(m.timeKey(), m.content.group)

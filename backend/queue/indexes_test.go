@@ -120,7 +120,7 @@ func (p *partition) checkLoads(want *partition) error {
 	return nil
 }
 
-// checkMoves compares the moves with the messages that are set aside.
+// checkMoves compares the moves with the messages that are marked for a move.
 func (p *partition) checkMoves(messages []message) error {
 	aside := 0
 	for _, m := range messages {

@@ -22,30 +22,29 @@ const (
 	RetentionMsMax = 14 * 24 * 60 * 60 * 1000
 )
 
-// Limits of the state of one slot. They are constants and not configuration because every replica must refuse the
+// Limits of the state of one slot. They are constants and not configuration because every replica must reject the
 // same commands.
 const (
 	// InFlightMax is SQS's limit of messages in flight in one queue, here of one partition.
 	InFlightMax = 120_000
-	// SessionsMax bounds the sessions of a slot. The first command of one more session is answered [Overloaded]. A
+	// SessionsMax bounds the sessions of a slot. The first command of one more session returns [Overloaded]. A
 	// client process has one or two sessions, and those idle for SessionIdleMs do not count.
 	SessionsMax = 4096
-	// CachedResultsMax bounds the results kept for one session, from the oldest command whose answer the client still
-	// awaits to the newest. One more command is answered [Overloaded].
+	// CachedResultsMax bounds the results kept for one session, from the oldest command whose response the client still
+	// awaits to the newest. One more command returns [Overloaded].
 	CachedResultsMax = 65_536
-	// OutgoingMax bounds the messages that one receive sets aside to move. It also bounds those that a task has set
-	// aside in one partition at any time.
+	// OutgoingMax bounds the messages that one receive marks for a move. It also bounds the pending moves of a move task
+	// in one partition at any time.
 	OutgoingMax = 100
-	// SkippedMax bounds the messages that one receive passes over because the receiver cannot open them, and those that
-	// a step of a move task passes over because they came from no other queue.
+	// SkippedMax bounds the messages that one receive skips because the receiver cannot decrypt them, and those that
+	// a step of a move task skips because they came from no other queue.
 	SkippedMax = 1000
 	// TasksMax is how many move tasks a partition remembers (SQS lists 10).
 	TasksMax = 10
 	// OriginsMax bounds the partitions from which messages move into one partition. Those idle for twice
-	// RetentionMsMax do not count. One more takes the place of the one that has been silent longest.
+	// RetentionMsMax do not count. One more replaces the one that has been silent longest.
 	OriginsMax = 16_384
-	// PartitionsMax bounds the partitions of a slot, not counting tombstones. Creating one more is answered
-	// [Overloaded].
+	// PartitionsMax bounds the partitions of a slot, not counting tombstones. Creating one more returns [Overloaded].
 	PartitionsMax = 65_536
 )
 
@@ -53,7 +52,7 @@ const (
 const (
 	// BatchMax is the number of entries of a batch, and of messages that one receive may ask for (SQS: 10).
 	BatchMax = 10
-	// BodyBytesMax bounds a message body: the 1 MiB of SQS, and room for what sealing (encryption) adds.
+	// BodyBytesMax bounds a message body: the 1 MiB of SQS, and the overhead of encryption.
 	BodyBytesMax = 1<<20 + 64<<10
 	// AttributesBytesMax bounds a message's encoded attributes. SQS counts attributes as part of the 1 MiB, and
 	// encoding adds some bytes.

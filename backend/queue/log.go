@@ -10,29 +10,29 @@ import (
 	"chasqui/node/msgpack"
 )
 
-// A log keeps its messages until its retention ends, whoever has received them. Consumer groups read it at their own
-// pace. Each is a queue of its own, and so is the log. The partitions of all of them with the same number are in one
+// A message log keeps its messages until its retention ends, even if they have been received. Consumer groups read it
+// at their own pace. Each is a queue of its own, and so is the log. Their partitions with the same number are in one
 // slot:
 //
-//	partition 0 of the log      [run 1][run 2] ... [run 7][run 8][growing run] <- sends
+//	partition 0 of the log      [seg 1][seg 2] ... [seg 7][seg 8][active segment] <- sends
 //	                               ^      on the disk    |  in memory  ^   ^
 //	partition 0 of "reports"  -----+                                   |   |
 //	partition 0 of "billing"  -----------------------------------------+   |
 //	partition 0 of the log's own queue ------------------------------------+
 //
 // These partitions are readers. A reader is like any other partition, and also has an offset: the position in the log
-// of the next message that it will open. To open a message is to copy it from the log into the reader. The copy has the
-// reader's own sequence number, visibility timeout and dead-letter queue, and its retention begins when it is opened.
+// of the next message that it will load. To load a message is to copy it from the log into the reader. The copy has the
+// reader's own sequence number, visibility timeout and dead-letter queue, and its retention begins when it is loaded.
 //
-//   - The latest runs are in the memory of all replicas, so a receive opens messages from there (refill).
-//   - Earlier runs may be on the disk. The slot's leader reads them before consumers get to them, and brings them with
-//     KindLoad.
+//   - The latest segments are in the memory of all replicas, so a receive loads messages from there (refillFromLog).
+//   - Earlier segments may be on the disk. The slot's leader reads them before consumers reach them, and replicates
+//     them with KindLoad.
 //
-// A receive opens only a little more than it takes. So tenants (fair.go) whose messages are far apart in the log may
+// A receive loads only a little more than it delivers. So tenants (fair.go) whose messages are far apart in the log may
 // wait for one another.
 //
-// What else comes into a reader, such as messages that are sent back from its dead-letter queue, is its own, and is
-// opened before the next messages of the log. That includes what is folded (spill.go).
+// Messages that reach a reader in other ways, such as from its dead-letter queue, belong to that reader alone, and come
+// before the next messages of the log. That includes spilled messages (spill.go).
 
 // LogSettings say that a partition reads a log.
 type LogSettings struct {
@@ -46,7 +46,8 @@ type LogSettings struct {
 	RetentionMs, RetentionBytes int64
 }
 
-// LogEnd is the place after the last message of a log. A reader that goes there gets only messages that are sent later.
+// LogEnd is the position after the last message of a log. A reader that goes there gets only messages that are sent
+// later.
 const LogEnd = math.MaxInt64
 
 // LogRetentionMsMax bounds how long a log keeps messages: a year and a day.
@@ -68,44 +69,46 @@ func (s *LogSettings) check(id uint64) error {
 	return nil
 }
 
-// Seek is a command that takes a reader to another place in its log. It first removes all messages from the reader,
+// Seek is a command that takes a reader to another position in its log. It first removes all messages from the reader,
 // also those in flight.
 type Seek struct {
-	// ToMs is the place, as in LogSettings.StartMs.
+	// ToMs is the position, as in LogSettings.StartMs.
 	ToMs int64
 	// Version is the version of the queue's record that asked for the seek. A partition ignores a seek older than its
 	// latest one.
 	Version uint64
 }
 
-// Load is a command that opens a run of the log for a reader. The leader has read the run from its disk.
+// Load is a command that loads a segment of the log for a reader. The leader has read the segment from its disk.
 type Load struct {
-	// Offset is the reader's offset, and Run the number of the run there, 0 if it still grows. If either differs, the
-	// command does nothing.
+	// Offset is the reader's offset, and Segment the number of the segment there, 0 if it is still active. If either
+	// differs, the command does nothing.
 	Offset  int64
 	Segment uint64
-	// Records are those of the run. They are not needed if it still grows.
+	// Records are those of the segment. They are not needed if it is still active.
 	Records []byte
 }
 
-// LogRange says which messages of the log a command has opened: those with offsets from From up to, but not including,
+// LogRange says which messages of the log a command has loaded: those with offsets from From up to, but not including,
 // To. Messages from before the time of the latest seek are skipped, but are in the range. Only observers use it.
 type LogRange struct{ From, To int64 }
 
 const (
-	// recentSegments is how many closed runs stay in memory.
+	// recentSegments is how many closed segments stay in memory.
 	recentSegments = 2
-	// logParts is into how many runs the time of a log's retention is divided at least. Only whole runs are removed.
+	// logParts is into how many segments the time of a log's retention is divided at least. Only whole segments are
+	// removed.
 	logParts = 64
-	// logSegments marks the ids of partitions in the ids of a log's runs, because the partition may have runs of its own.
+	// logSegments marks the ids of partitions in the ids of a log's segments, because the partition may have segments of
+	// its own.
 	logSegments = 1 << 15
-	// loadAhead and loadAheadBytes are how many messages that nobody has received, or how many bytes, a receive leaves
-	// open in a reader.
+	// loadAhead and loadAheadBytes are how many messages that no consumer has received, or how many bytes, a receive
+	// leaves resident in a reader.
 	loadAhead, loadAheadBytes = 256, 1 << 20
-	// refillStep is how many messages a receive opens before it checks again whether it needs more. refillMax is about
+	// refillStep is how many messages a receive loads before it checks again whether it needs more. refillMax is about
 	// its limit.
 	refillStep, refillMax = 32, 1024
-	// searchMax limits the open messages of a FIFO reader that looks for a message group which consumers can receive
+	// searchMax limits the resident messages of a FIFO reader that looks for a message group which consumers can receive
 	// from.
 	searchMax = 16_384
 	// NotLoadedBit is a bit in the numbers that Peek gives to messages which are still only in the log. The other bits are
@@ -117,23 +120,24 @@ const (
 type messageLog struct {
 	// id is the partition of the log's own queue.
 	id PartitionID
-	// segments has all messages. The place of a run is the offset of its first message.
+	// segments has all messages. The position of a segment is the offset of its first message.
 	segments *segmentList
-	// closed is the offset after the last closed run, and lastSegment the number of that run.
+	// closed is the offset after the last closed segment, and lastSegment the number of that segment.
 	closed      int64
 	lastSegment uint64
-	// recent are the latest closed runs with their records, the oldest first.
+	// recent are the latest closed segments with their records, the oldest first.
 	recent []segment
 	// readers are the partitions that read the log, in order.
 	readers []PartitionID
 }
 
-// segmentsID returns the partition in the ids of the log's runs.
+// segmentsID returns the partition in the ids of the log's segments.
 func (l *messageLog) segmentsID() PartitionID { return LogPart(l.id) }
 
 func (l *messageLog) named() namedSegmentList { return namedSegmentList{l.segmentsID(), l.segments} }
 
-// Owner returns the partition that a run belongs to. If that is a log's, it is the partition of the log's own queue.
+// Owner returns the partition that a segment belongs to. If that is a log's, it is the partition of the log's own
+// queue.
 func (id SegmentID) Owner() PartitionID {
 	return PartitionID{Queue: id.Partition.Queue, Partition: id.Partition.Partition &^ logSegments}
 }
@@ -148,7 +152,7 @@ func (l *messageLog) start() int64 {
 
 func (l *messageLog) end() int64 { return l.closed + int64(l.segments.active.messages) }
 
-// append adds a message, and returns the run that this has closed, if any.
+// append adds a message, and returns the segment that this has closed, if any.
 func (l *messageLog) append(m *message, s *LogSettings) (closed []Segment) {
 	if g := &l.segments.active; !g.hasRoomFor(m, SegmentMessagesMax) || g.messages > 0 && g.oldestMs+s.RetentionMs/
 		logParts < m.sentMs {
@@ -162,7 +166,7 @@ func (l *messageLog) append(m *message, s *LogSettings) (closed []Segment) {
 	return closed
 }
 
-// close closes the growing run.
+// close closes the active segment.
 func (l *messageLog) close() Segment {
 	r := l.segments.active
 	l.segments.count(&r, -1)
@@ -172,17 +176,17 @@ func (l *messageLog) close() Segment {
 	return l.add(r)
 }
 
-// add adds a closed run that has its records.
+// add adds a closed segment that has its records.
 func (l *messageLog) add(r segment) Segment {
 	r.position = l.closed
 	l.closed += int64(r.messages)
 	l.segments.insert(r)
-	// Without the memory of earlier ones.
+	// The copy releases the memory of earlier segments.
 	l.recent = append(slices.Clone(l.recent[max(0, len(l.recent)-recentSegments+1):]), r)
 	return r.export(l.segmentsID())
 }
 
-// expire removes the runs at the front that the log need not keep.
+// expire removes the segments at the front that the log need not keep.
 func (l *messageLog) expire(s *LogSettings, nowMs int64) {
 	for l.segments.messages > 0 {
 		first := l.segments.first()
@@ -194,7 +198,7 @@ func (l *messageLog) expire(s *LogSettings, nowMs int64) {
 	}
 }
 
-// trimTopicLog removes the runs at the front of a topic's log that all consumer groups have opened. Only its
+// trimTopicLog removes the segments at the front of a topic's log that all consumer groups have loaded. Only its
 // subscriptions read the log of a topic.
 func (m *State) trimTopicLog(l *messageLog) {
 	opened := l.end()
@@ -219,7 +223,7 @@ func (l *messageLog) removeFirst() {
 	l.recent = slices.DeleteFunc(slices.Clone(l.recent), func(r segment) bool { return r.position < l.start() })
 }
 
-// at returns the run that has the message with an offset. recent says that all replicas have its records in memory.
+// at returns the segment that has the message with an offset. recent says that all replicas have its records in memory.
 func (l *messageLog) at(offset int64) (found segment, recent, ok bool) {
 	if offset < l.start() || offset >= l.end() {
 		return segment{}, false, false
@@ -241,7 +245,7 @@ func (l *messageLog) at(offset int64) (found segment, recent, ok bool) {
 	return found, false, true
 }
 
-// sentFrom returns the offset of the first run with a message that was sent at a time or later.
+// sentFrom returns the offset of the first segment with a message that was sent at a time or later.
 func (l *messageLog) sentFrom(ms int64) int64 {
 	if ms == LogEnd {
 		return l.end()
@@ -269,13 +273,13 @@ func (l *messageLog) hash() uint64 {
 type logReader struct {
 	// log is nil if the partition reads none.
 	log *messageLog
-	// offset is that of the next message to open. Messages that were sent before skipMs are passed.
+	// offset is the position of the next message to load. Messages that were sent before skipMs are skipped.
 	offset, skipMs int64
 	// missed counts the messages that the log has removed before the reader came to them.
 	missed uint64
 	// seekVersion is the Version of the latest seek.
 	seekVersion uint64
-	// cursor says where the next message is in a run. It is no part of the state.
+	// cursor says where the next message is in a segment. It is no part of the state.
 	cursor struct {
 		place, offset int64
 		at            int
@@ -324,7 +328,7 @@ func (m *State) detachFromLog(p *partition) {
 	}
 }
 
-// executeSeek is the effect of KindSeek. A seek that arrives after a newer one changes nothing.
+// executeSeek handles KindSeek. A seek that arrives after a newer one changes nothing.
 func (p *partition) executeSeek(c *Command) *Result {
 	if p.log == nil {
 		return &Result{Code: BadCommand}
@@ -336,7 +340,7 @@ func (p *partition) executeSeek(c *Command) *Result {
 	return &Result{}
 }
 
-// seek takes all messages out of the reader, and goes to another place in the log.
+// seek takes all messages out of the reader, and goes to another position in the log.
 func (p *partition) seek(toMs int64) {
 	p.purge()
 	if p.offset = p.log.sentFrom(toMs); p.offset < p.log.end() {
@@ -347,7 +351,7 @@ func (p *partition) seek(toMs int64) {
 // next returns the offset of the next message. The log may have removed some since.
 func (p *partition) next() int64 { return max(p.offset, p.log.start()) }
 
-// lag returns how many messages of the log the partition has not opened.
+// lag returns how many messages of the log the partition has not loaded.
 func (p *partition) lag() int {
 	if p.log == nil {
 		return 0
@@ -355,10 +359,10 @@ func (p *partition) lag() int {
 	return int(p.log.end() - p.next())
 }
 
-// idle returns how many open messages are not in flight.
+// idle returns how many resident messages are not in flight.
 func (p *partition) idle() int { return p.messages.Len() - p.moves.Len() - p.fairness.inFlight }
 
-// canRefill reports whether the next receive may open messages.
+// canRefill reports whether the next receive may load messages.
 func (p *partition) canRefill() bool {
 	if p.log == nil || p.spilled != nil || p.idle() >= failedMax || p.settings.FIFO && p.idle() >= searchMax {
 		return false
@@ -367,8 +371,8 @@ func (p *partition) canRefill() bool {
 	return recent
 }
 
-// refillFromLog opens messages for a receive of at most that many. It stops at the first run that is not in the memory
-// of all replicas.
+// refillFromLog loads messages for a receive of at most that many. It stops at the first segment that is not in the
+// memory of all replicas.
 func (p *partition) refillFromLog(most int) *LogRange {
 	if p.log == nil {
 		return nil
@@ -386,7 +390,7 @@ func (p *partition) refillFromLog(most int) *LogRange {
 	return &LogRange{from, p.offset}
 }
 
-// needsRefill reports whether a receive of at most that many messages should open more of the log. On a standard queue,
+// needsRefill reports whether a receive of at most that many messages should load more of the log. On a standard queue,
 // messages that were received before do not count, because consumers may never be able to process them.
 func (p *partition) needsRefill(most int) bool {
 	if p.settings.FIFO {
@@ -395,7 +399,7 @@ func (p *partition) needsRefill(most int) bool {
 	return p.unread < most || p.unread < loadAhead && p.bytes < loadAheadBytes
 }
 
-// load opens all messages of a run.
+// load loads all messages of a segment.
 func (p *partition) load(c *Load) *Result {
 	if p.log == nil || p.spilled != nil || p.next() != c.Offset {
 		return &Result{}
@@ -415,7 +419,7 @@ func (p *partition) load(c *Load) *Result {
 	return &Result{LoadedFromLog: &LogRange{c.Offset, p.offset}}
 }
 
-// loadFromLog opens the next messages, at most so many, from the run that has them.
+// loadFromLog loads the next messages, up to the limit, from the segment that has them.
 func (p *partition) loadFromLog(from *segment, most int) error {
 	p.skipRemoved()
 	if p.cursor.place != from.position || p.cursor.offset > p.offset {
@@ -464,7 +468,7 @@ type logOrigin struct {
 	sentMs int64
 }
 
-// lagStats returns estimated counts of the messages that the partition has not opened. All of them count as visible,
+// lagStats returns estimated counts of the messages that the partition has not loaded. All of them count as visible,
 // also delayed ones.
 func (p *partition) lagStats() Stats {
 	lag, missed := p.lag(), p.missed+uint64(p.next()-p.offset)
@@ -472,19 +476,19 @@ func (p *partition) lagStats() Stats {
 		return Stats{Missed: missed}
 	}
 	first, _, _ := p.log.at(p.next())
-	sentMs := first.oldestMs // an estimate: as if the messages of a run were sent at even intervals
+	sentMs := first.oldestMs // an estimate: as if the messages of a segment were sent at even intervals
 	if first.messages > 1 {
 		sentMs += (first.newestMs - first.oldestMs) * (p.next() - first.position) / int64(first.messages-1)
 	}
 	if p.ownsLog() && p.counters().Received == 0 {
-		sentMs = 0 // nobody waits for them: the log is only for its groups
+		sentMs = 0 // no consumer waits for them: the log is only for its groups
 	}
 	return Stats{Missed: missed, Visible: lag,
 		Bytes: int64(float64(p.log.segments.bytes) * float64(lag) / float64(p.log.segments.messages)), OldestSentMs: sentMs}
 }
 
 // peekNext calls add with the next messages of the log, or with those behind a number that it gave one, until add
-// returns false. It comes to an end at a run that is neither in memory nor the one that was read, and returns that.
+// returns false. It stops at a segment that is neither in memory nor the one that was read, and returns that.
 func (p *partition) peekNext(after uint64, read *Segment, add func(m *message, handle Handle) bool) (missing *Segment) {
 	offset := p.next()
 	if after >= NotLoadedBit {
@@ -531,7 +535,7 @@ func (l *messageLog) capture() messageLog {
 		recent: slices.Clone(l.recent)}
 }
 
-// write adds the log to a snapshot, with the records of the recent runs.
+// write adds the log to a snapshot, with the records of the recent segments.
 func (l *messageLog) write(out *chunkWriter, stored bool) {
 	out.encode(recordLog, 4, func(w *msgpack.Writer) {
 		l.id.encode(w)
@@ -550,7 +554,7 @@ func (l *messageLog) write(out *chunkWriter, stored bool) {
 	})
 }
 
-// readLog reads the beginning of a log. Its runs follow.
+// readLog reads the beginning of a log. Its segments follow.
 func (l *restorer) readLog(r *msgpack.Reader) {
 	id, start, lastSegment := decodePartitionID(r), r.Int64(), r.Uint64()
 	switch {
@@ -563,8 +567,8 @@ func (l *restorer) readLog(r *msgpack.Reader) {
 	}
 }
 
-// addSegment adds a run to the log that is being restored. What the slot stores is on its disk, also if a recent run
-// has its records here.
+// addSegment adds a segment to the log that is being restored. What the slot stores is on its disk, also if a recent
+// segment has its records here.
 func (l *restorer) addSegment(r segment) {
 	if r.number == 0 {
 		l.log.segments.count(&r, 1)
@@ -595,7 +599,7 @@ func (l *restorer) readReading(r *msgpack.Reader) {
 	}
 }
 
-// segmentListsOf returns the lines that may have the runs of an id.
+// segmentListsOf returns the segment lists that may have the segments of an id.
 func (m *State) segmentListsOf(id PartitionID) (found SegmentLists) {
 	if p := m.partitions[id]; p != nil {
 		return p.segmentLists()

@@ -123,7 +123,7 @@ func (l *logTest) step() {
 // peek looks at all messages that a reader has not received, also those that only the disk has.
 func (l *logTest) peek(id uint64) {
 	if l.state.partitions[PartitionID{Queue: id}].spilled != nil {
-		return // those that were folded are not shown
+		return // those that were spilled are not shown
 	}
 	for after, next := uint64(0), l.next[id]; ; {
 		found, missing := l.state.PeekStored(PartitionID{Queue: id}, after, 7, l.nowMs, nil)
@@ -234,7 +234,8 @@ func TestANewReaderHasMissedNothing(t *testing.T) {
 	}
 }
 
-// Messages of a FIFO log are delayed as they were sent, although some wait in a run, and the group gets another delay.
+// Messages of a FIFO log are delayed as they were sent, although some wait in a segment, and the group gets another
+// delay.
 func TestAMessageOfALogKeepsItsDelay(t *testing.T) {
 	state, nowMs, version := NewState(), int64(1000), uint64(0)
 	state.Level = feature.LogMessageDelay

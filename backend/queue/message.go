@@ -15,7 +15,7 @@ type message struct {
 	// firstReceiveMs and lastReceiveMs are 0 until the first receive.
 	firstReceiveMs, lastReceiveMs int64
 	receives                      uint32
-	// move is the number of the message's move to another queue, 0 unless it is set aside for one.
+	// move is the number of the message's move to another queue, 0 unless it is marked for one.
 	move    uint64
 	content *content
 }
@@ -27,7 +27,7 @@ type content struct {
 	messageID                [16]byte
 	body                     []byte
 	senderID, group, dedupID string
-	// dataKey is the data key that the message is sealed with, 0 if it is not.
+	// dataKey is the data key that the message is encrypted with, 0 if it is not.
 	dataKey uint64
 	// sizeBytes is Send.SizeBytes.
 	sizeBytes uint32
@@ -80,7 +80,7 @@ func (c *content) size() int {
 	return size
 }
 
-// reportedSize returns the size of the message as SQS counts it, or about that if its sender did not tell it.
+// reportedSize returns the size of the message as SQS counts it, or an estimate if its sender did not provide it.
 func (c *content) reportedSize() int {
 	if c.sizeBytes != 0 {
 		return int(c.sizeBytes)
@@ -109,7 +109,7 @@ func part(data []byte, from, to int) []byte {
 // hidden reports whether the message is not visible at nowMs.
 func (m *message) hidden(nowMs int64) bool { return m.visibleAtMs > nowMs }
 
-// fresh reports whether nobody has received the message and it has no group.
+// fresh reports whether no consumer has received the message and it has no group.
 func (m *message) fresh() bool { return m.receives == 0 && m.content.group == "" }
 
 // timeKey returns the message's key in an index by time.
@@ -174,7 +174,7 @@ func mix(a, b uint64) uint64 {
 // When a message's bytes move, its content is replaced and not written to, because a snapshot that is being written
 // may still use the old one.
 
-// borrowBytesMin is the size in bytes from which on a message stays in its entry's memory. Smaller ones are copied:
+// borrowBytesMin is the size in bytes from which a message stays in its entry's memory. Smaller ones are copied:
 // an entry has some 50 bytes and the names around each message, and these should be little in comparison.
 const borrowBytesMin = 256
 
@@ -205,7 +205,7 @@ type extent struct {
 func compareExtents(a, b **extent) int { return cmp.Compare((*a).first, (*b).first) }
 
 // BeginEntry says that the commands which are applied until EndEntry were decoded from operations. All operations
-// must be parts of one allocation that holds little else, and nobody may write to it any more. Messages may then keep
+// must be parts of one allocation that holds little else, and that is never modified afterwards. Messages may then keep
 // that memory. The messages of a command that is applied outside of an entry are copied.
 func (m *State) BeginEntry(operations [][]byte) {
 	r := &entryMemory{}
@@ -272,7 +272,7 @@ func (p *partition) releaseAllEntryMemory() {
 func (y *entryMemories) release(r *entryMemory, bytes int) {
 	r.used -= bytes
 	if r == y.open {
-		return // more messages may come; EndEntry calls tidy
+		return // more messages may come; EndEntry calls compact
 	}
 	y.unused += int64(bytes)
 	y.compact(r)

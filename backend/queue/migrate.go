@@ -10,47 +10,48 @@ import (
 	"chasqui/node/msgpack"
 )
 
-// A partition can migrate from one slot to another while its queue is used. (Messages that move to other queues are
-// something else; see redrive.go.) It keeps its messages, numbers, receipt handles and deduplication IDs.
+// A partition can migrate from one slot to another while its queue is in use. (This is unrelated to messages that move
+// to other queues; see redrive.go.) It keeps its messages, sequence numbers, receipt handles and deduplication IDs.
 //
-//	slot that it leaves                               slot that it goes to
+//	old slot                                          new slot
 //
-//	serves, and meanwhile its runs (spill.go) travel:  Bring [run 1] [run 2] ...
-//	Freeze: serves no more
-//	                                                  Bring the rest; then it has arrived
+//	serves, while its segments (spill.go) are copied  Import [segment 1] [segment 2] ...
+//	Freeze: stops serving
+//	                                                  Import the rest; then it has arrived
 //	Release: only the catalog can end this now
 //	                 the catalog decides where the partition is
-//	Leave                                             opens with the next settings
+//	Discard                                           is activated by the next settings
 //
-// Meanwhile both slots have a migrant: a copy that serves nobody. It executes nothing, and no time passes in it.
-// Consumer groups need the partition of their log in the same slot, so these migrate together.
+// Meanwhile both slots have a migrant: a copy that serves no client. It executes no commands, and its clock stands
+// still. Consumer groups need the partition of their log in the same slot, so these migrate together, as a unit.
 //
-// Everybody may die at any step, and every command may come late or twice. These rules keep exactly one copy that
-// serves, with everything in it:
+// Any host may crash at any step, and every command may come late or twice. These rules keep exactly one copy that
+// serves, and that copy is complete:
 //
-//   - A migrant opens only with settings whose place was decided after the migration had begun
+//   - A migrant is activated only by settings whose placement was decided after the migration had begun
 //     (Settings.PlacementVersion). A change of attributes in between does not count.
-//   - Before Release the slot can go on by itself (Thaw). That migration, and any earlier one, can then not freeze the
-//     partition again.
-//   - A migrant has arrived only if all parts are there, and all runs that they name. What has arrived does not begin
-//     anew.
-//   - Leave names the migration that it ends, and the state of the migrant. From then on the slot makes no partition
-//     with settings that were read before (Settings.AsOf), and takes nothing of a migration that began before.
+//   - Before Release the old slot can abort by itself (Unfreeze). That migration, and any earlier one, can then not
+//     freeze the partition again.
+//   - A migrant has arrived only if all parts are there, and all segments that they refer to. An import that is
+//     complete never restarts.
+//   - Discard names the migration that it ends, and the state of the migrant. From then on the slot creates no
+//     partition with settings that were read before (Settings.AsOf), and imports nothing of a migration that began
+//     before.
 
 // MigrationStep says what a Migrate command does. The numbers are part of the journal format.
 type MigrationStep uint8
 
 const (
-	// Freeze takes a partition that leaves the slot out of service. The answer is NeedSettings if there is none, and
-	// QueueDropped if its queue is deleted. It is Elsewhere if this migration or a later one has ended here, another one
-	// is under way, a split waits, or the partition reads the log of another queue.
+	// Freeze takes a partition that leaves the slot out of service. The result is NeedSettings if there is none, and
+	// QueueDropped if its queue is deleted. It is Misrouted if this migration or a later one has ended here, another one
+	// is in progress, a split waits, or the partition reads the log of another queue.
 	Freeze MigrationStep = iota + 1
-	// Unfreeze lets a frozen partition serve again. The answer is Elsewhere if it is released.
+	// Unfreeze lets a frozen partition serve again. The result is Misrouted if it is released.
 	Unfreeze
-	// Release gives a frozen partition away. It may be repeated. The answer is Elsewhere if the partition is neither
+	// Release gives a frozen partition away. It may be repeated. The result is Misrouted if the partition is neither
 	// frozen nor released.
 	Release
-	// Discard removes a migrant that nobody needs. The answer is Elsewhere if the migrant is not in the state that the
+	// Discard removes an obsolete migrant. The result is Misrouted if the migrant is not in the state that the
 	// command names.
 	Discard
 )
@@ -60,8 +61,8 @@ type Migrate struct {
 	Step MigrationStep
 	// Migration is the number of the migration, which is the version of the catalog at which it began.
 	Migration uint64
-	// AsOf is the version of the catalog in which the partition is not here, and State that of the migrant which nobody
-	// needs (Leave). If it has gone on since, nothing happens.
+	// AsOf is the version of the catalog in which the partition is not here, and State the state of the obsolete migrant
+	// (Discard). If that has changed since, nothing happens.
 	AsOf  uint64
 	State MigrantState
 }
@@ -77,9 +78,9 @@ func (s *Migrate) check() error {
 type MigrantState uint8
 
 const (
-	// Frozen partitions can still go on here.
+	// Frozen partitions can still be unfrozen.
 	Frozen MigrantState = iota + 1
-	// Released partitions can go on here only if the catalog says so.
+	// Released partitions can serve here again only if the catalog says so.
 	Released
 	// Arriving partitions are incomplete.
 	Arriving
@@ -97,7 +98,7 @@ const (
 // ShardOf returns the shard of the catalog that made a queue. It is at most ShardsMax.
 func ShardOf(queue uint64) int { return int(min(queue>>ShardBits, ShardsMax)) }
 
-// versionFloors has the version of each shard of the catalog from which on settings may make a partition.
+// versionFloors has the version of each shard of the catalog from which settings may create a partition.
 type versionFloors [ShardsMax + 1]uint64
 
 func (f *versionFloors) of(id PartitionID) uint64 { return f[ShardOf(id.Queue)] }
@@ -117,7 +118,7 @@ func (f *versionFloors) hash() uint64 {
 	return sum
 }
 
-// migrant is a copy that serves nobody, of a partition, or of a log's partition with those of its groups.
+// migrant is a copy that serves no client, of a partition, or of a log's partition with those of its groups.
 type migrant struct {
 	migration uint64
 	state     MigrantState
@@ -126,7 +127,8 @@ type migrant struct {
 	// partitions are in order of their ids. log is what they read, if they read one.
 	partitions []*partition
 	log        *messageLog
-	// parts and lines are what has arrived, until all is there. The place of a run in these lines is its number.
+	// parts and segmentLists are what has arrived, until all is there. The position of a segment in these lists is its
+	// number.
 	parts        [][]byte
 	segmentLists map[PartitionID]*segmentList
 }
@@ -147,8 +149,8 @@ func (c *Command) settings() *Settings {
 	return c.Settings
 }
 
-// checkPlacement opens the migrant that a command is for, if the command's settings are new enough. It returns the
-// answer to a command that may not be carried out here, or else nil.
+// checkPlacement activates the migrant that a command is for, if the command's settings are new enough. It returns the
+// result for a command that may not be executed here, or else nil.
 func (m *State) checkPlacement(c *Command) *Result {
 	settings := c.settings()
 	if settings == nil {
@@ -169,7 +171,7 @@ func (m *State) checkPlacement(c *Command) *Result {
 	return nil
 }
 
-// migrate carries out a step of a migration.
+// migrate executes a step of a migration.
 func (m *State) migrate(unit PartitionID, c *Migrate) *Result {
 	migrating := m.migrants[unit]
 	if migrating == nil && c.Step == Freeze {
@@ -304,7 +306,7 @@ func (m *State) migratingPartition(id PartitionID) *partition {
 	return nil
 }
 
-// migratingStats returns the counts of a partition that migrates, as long as nobody else has newer ones.
+// migratingStats returns the counts of a partition that migrates, as long as the other slot has no newer ones.
 func (m *State) migratingStats(id PartitionID) (Stats, bool) {
 	for _, migrating := range m.migrants {
 		for _, p := range migrating.partitions {
@@ -322,7 +324,7 @@ func (m *State) migratingStats(id PartitionID) (Stats, bool) {
 
 // Migrant is what the leader of a slot must know of a migrant.
 type Migrant struct {
-	// Unit is the id of the partition. If it is a log's, the partitions of its groups are Members too.
+	// Unit is the id of the partition. If it is a log's, the partitions of its groups migrate too (State.UnitMembers).
 	Unit      PartitionID
 	Migration uint64
 	State     MigrantState
@@ -355,7 +357,7 @@ func (m *State) Fence(id PartitionID) uint64 {
 	return 0
 }
 
-// ownSegmentLists returns the lines of a migrant.
+// ownSegmentLists returns the segment lists of a migrant.
 func (a *migrant) ownSegmentLists() (all SegmentLists) {
 	for id, l := range a.segmentLists {
 		all = append(all, namedSegmentList{id, l})

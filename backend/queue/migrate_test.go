@@ -24,7 +24,7 @@ type walk struct {
 	disk   map[SegmentID][]byte
 	flight []flying
 
-	// The catalog: its version, where the partition is, since which version, and the migration under way.
+	// The catalog: its version, where the partition is, since which version, and the migration in progress.
 	version, placed    uint64
 	at, to             int
 	migration          uint64
@@ -48,12 +48,12 @@ type walkClient struct {
 	at      int
 	session uint64
 	seq     uint64
-	text    string // of the message that is under way, or ""
+	text    string // of the message that is in progress, or ""
 	next    int
 	acked   []string
 }
 
-// exporter is a leader that carries out a migration. It may end at any step.
+// exporter is a leader that executes a migration. It may end at any step.
 type exporter struct {
 	on        bool
 	life      uint64
@@ -113,7 +113,7 @@ func (w *walk) deliver(i int) {
 	require.LessOrEqual(w, open, 1, "two slots serve the partition")
 }
 
-// store stores the closed runs of a slot, as its host would.
+// store stores the closed segments of a slot, as its host would.
 func (w *walk) store(s *State) {
 	for _, run := range s.TakeClosedSegments() {
 		if s.HoldsRecords(&run) {
@@ -229,7 +229,7 @@ func (w *walk) bringSegments(e *exporter, runs SegmentLists) {
 	}
 }
 
-// end ends a migration in the catalog, if it is still under way.
+// end ends a migration in the catalog, if it is still in progress.
 func (w *walk) end(migration uint64, done bool) {
 	if w.migration != migration || migration == 0 {
 		return
@@ -359,8 +359,8 @@ func TestMigrationsLoseNothing(t *testing.T) {
 // walks is how many there are. In 2,000 of them each rule of migrate.go was missed when it was left out.
 const walks = 300
 
-// migrateAll lets a partition go from one slot to another, with those that read its log. disk has the runs that slots
-// have stored.
+// migrateAll lets a partition go from one slot to another, with those that read its log. disk has the segments that
+// slots have stored.
 func migrateAll(t require.TestingT, from, to *State, unit PartitionID, nowMs int64, disk map[SegmentID][]byte) {
 	number := max(from.Fence(unit), to.versionFloors.of(unit)) + 1
 	do := func(s *State, c Command) {

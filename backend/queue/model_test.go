@@ -37,7 +37,7 @@ type modelMessage struct {
 	sentMs, visibleMs, receiveMs int64
 	receives                     uint32
 	group                        string
-	spilled                      bool // it is in a run, where no receive finds it
+	spilled                      bool // it is in a segment, where no receive finds it
 }
 
 // modelFlight is a message's time in flight, which may end in the future.
@@ -479,8 +479,8 @@ func (r *modelRun) step() {
 	}
 }
 
-// purge removes everything. Expired messages of a folded run count only once the run is opened, or has expired as a
-// whole. After a purge neither happens.
+// purge removes everything. Expired messages of a spilled segment count only once the segment is opened, or has expired
+// as a whole. After a purge neither happens.
 func (r *modelRun) purge() {
 	r.apply(Command{Kind: KindExpire})
 	if line := r.kept.partitions[PartitionID{Queue: 1}].spilled; line != nil {
@@ -501,7 +501,7 @@ func (r *modelRun) send() {
 		s := Send{Body: binary.BigEndian.AppendUint64(nil, r.seq),
 			DelayMs: rapid.SampledFrom([]int64{0, 0, 0, 1, 5000}).Draw(r.T, "delay")}
 		if r.model.fifo && r.kept.partitions[PartitionID{Queue: 1}].spilled != nil {
-			s.DelayMs = 0 // a message that is still delayed when it unfolds gets the delay of its queue
+			s.DelayMs = 0 // a message that is still delayed when it reloads gets the delay of its queue
 		}
 		s.MessageID[0] = byte(r.seq)
 		if r.model.fifo {
@@ -542,7 +542,7 @@ func (r *modelRun) receive() {
 	r.handles = append(r.handles, got...)
 }
 
-// spill folds or unfolds some messages.
+// spill spills or reloads some messages.
 func (r *modelRun) spill() {
 	if r.model.fifo && slices.ContainsFunc(r.model.messages, func(x modelMessage) bool {
 		return x.receives == 0 && x.visibleMs > r.nowMs
@@ -558,9 +558,9 @@ func (r *modelRun) spill() {
 	require.Equal(r.T, OK, r.applyBoth(c.Encode()).Code)
 }
 
-// noteSpilled tells the model which messages are folded, and checks that these are messages that may be.
+// noteSpilled tells the model which messages are spilled, and checks that these are messages that may be.
 func (r *modelRun) noteSpilled() {
-	open := map[string]uint64{} // the latest open message of each group
+	open := map[string]uint64{} // the latest resident message of each group
 	p := r.kept.partitions[PartitionID{Queue: 1}]
 	for i := range r.model.messages {
 		x := &r.model.messages[i]
@@ -631,7 +631,7 @@ func (r *modelRun) checkReads() {
 	later.messages, later.dedup = slices.Clone(later.messages), slices.Clone(later.dedup)
 	later.flights, later.since = slices.Clone(later.flights), maps.Clone(later.since)
 	later.expire(r.nowMs)
-	folded := 0 // messages in runs that still count
+	folded := 0 // messages in segments that still count
 	for _, x := range later.messages {
 		folded += countOf(x.spilled && x.visibleMs <= r.nowMs)
 	}

@@ -7,7 +7,7 @@ import (
 	"chasqui/backend/queue/sorted"
 )
 
-// PartitionID names one partition of one queue. Queue ids come from the catalog, which never gives one out twice.
+// PartitionID names one partition of one queue. Queue ids come from the catalog, which never reuses them.
 type PartitionID struct {
 	Queue     uint64
 	Partition uint16
@@ -16,8 +16,8 @@ type PartitionID struct {
 // String returns "queue/partition", for errors and scripts.
 func (id PartitionID) String() string { return fmt.Sprintf("%d/%d", id.Queue, id.Partition) }
 
-// Numbers of the only partition of a queue without a leader (package backend/leaderless). It is then clear everywhere
-// what kind of queue it is.
+// Reserved numbers for the single partition of a leaderless queue (package backend/leaderless). So a PartitionID alone
+// shows the replication mode.
 const (
 	// Leaderless is for queues that acknowledge what two hosts have on disk, Asynchronous for those that acknowledge what
 	// one host has.
@@ -25,7 +25,7 @@ const (
 	Asynchronous = 1<<16 - 2
 )
 
-// HasLeader reports whether a leader carries out the partition's commands.
+// HasLeader reports whether a leader executes the partition's commands.
 func (id PartitionID) HasLeader() bool { return id.Partition < Asynchronous }
 
 // RequiredCopies returns how many hosts must have a command on disk before it is acknowledged, if no leader decides.
@@ -48,14 +48,14 @@ func (id PartitionID) Compare(other PartitionID) int {
 	}
 }
 
-// partition is part of one queue's data.
+// partition is the part of one queue's messages that one slot stores.
 //
-// A snapshot contains its partitionState. The other fields are indexes, which only make answers fast. Restore builds
+// A snapshot contains its partitionState. The other fields are indexes, which only make queries fast. Restore builds
 // them again, and the partition then behaves as if it had always had them.
 //
 //	              messages, by seq:   1  2  3  4  5  6 ...
 //
-//	standard      ready, by turn:     every visible message          hidden, by time: every message in flight or delayed
+//	standard      ready, in order:     every visible message          hidden, by time: every message in flight or delayed
 //	                                  without a group, and every
 //	                                  group's first
 //	FIFO          ready, by time:     every group's first message,   hidden: the same
@@ -69,9 +69,9 @@ type partition struct {
 	aged *sorted.Set[timeKey]
 	// delayed counts the delayed messages in hidden; the others are in flight.
 	delayed int
-	// fresh counts the visible messages of a standard queue that nobody has received and that have no group.
+	// fresh counts the visible messages of a standard queue that no consumer has received and that have no group.
 	fresh int
-	// unread counts the visible messages of a standard queue that nobody has received, with or without a group.
+	// unread counts the visible messages of a standard queue that no consumer has received, with or without a group.
 	unread int
 	// bytes is the size of all content data.
 	bytes int64
@@ -86,11 +86,11 @@ type partition struct {
 	extents *sorted.Set[*extent]
 	extent  *extent
 	memory  *entryMemories
-	// closedSegments are the runs that the present command has closed.
+	// closedSegments are the segments that the present command has closed.
 	closedSegments []Segment
 	// lastSender is the sender ID of the latest send, shared by all consecutive messages of one sender.
 	lastSender string
-	// changeRound is the latest one in which the partition got a command; see changes.go.
+	// changeRound is the latest monitoring round in which the partition got a command; see changes.go.
 	changeRound uint64
 	// deadLetters counts the messages that have begun to move to the dead-letter queue since this replica has the
 	// partition.
@@ -103,18 +103,19 @@ type partitionState struct {
 	settings Settings
 	// dropAtMs is when the data of a deleted queue is dropped, 0 if the queue is not deleted. See drop.go.
 	dropAtMs int64
-	// lastSeq is the latest sequence number given out.
+	// lastSeq is the latest sequence number assigned.
 	lastSeq uint64
-	// stableOrderFromMs is a time: messages that are received at or after it keep their turn; see index.go.
+	// stableOrderFromMs is the time from which received messages keep their position when they become visible again; see
+	// index.go.
 	stableOrderFromMs int64
-	// advancedMs is the time for which ready and hidden are correct.
+	// advancedMs is the partition's clock: the time for which ready and hidden are correct. It never decreases.
 	advancedMs int64
 	tiers
 	// dedup is used only by queues that deduplicate, and attempts only by FIFO queues.
 	dedup    dedupTable
 	attempts attemptTable
 	fetched  fetchedTable
-	// lastMove is the latest move number given out, and moves holds the messages that are set aside. These stay in
+	// lastMove is the latest move number assigned, and moves holds the messages that are marked for a move. These stay in
 	// messages, because their retention continues, and are in no other index.
 	lastMove uint64
 	moves    *sorted.Set[move]
@@ -122,24 +123,25 @@ type partitionState struct {
 	tasks []TaskState
 	// arrivals has the latest move that arrived from each partition of another queue.
 	arrivals map[PartitionID]arrival
-	// payers has the counters; see counters.go.
+	// payers has the usage counters of each paying account; see counters.go.
 	payers []payer
-	// lastSegment is the latest number that a run was given.
+	// lastSegment is the latest number that a segment was given.
 	lastSegment uint64
-	// fence is the latest migration that has ended here; see migrate.go.
+	// fence is the number of the latest migration that has ended here, so that its late commands are rejected; see
+	// migrate.go.
 	fence uint64
 	splitState
 	// schedules are by seq. The slice is never changed in place.
 	schedules []schedule
 	expiryStats
-	// rateClockUs is when the latest delivery would have been if all had come as far apart as Settings.Flow says.
+	// rateClockUs is the state of the rate limiter: the time at which the deliveries so far are paid for; see flow.go.
 	rateClockUs int64
 	// fairness is for standard queues. FIFO queues use only its number of messages in flight. See fair.go.
 	fairness fairness
 }
 
 func newPartition(id PartitionID, settings Settings, nowMs int64, memory *entryMemories) *partition {
-	settings.AsOf = 0 // it is only for the command that brings it
+	settings.AsOf = 0 // only meaningful within a command
 	return &partition{
 		partitionState: partitionState{
 			id: id, settings: settings, stableOrderFromMs: stableOrderNever, advancedMs: nowMs,
@@ -172,13 +174,13 @@ func (p *partition) advance(nowMs int64) {
 	p.fetched.expire(nowMs)
 }
 
-// stableOrderNever is the partition.stableOrderFromMs of a partition that has seen only commands of earlier programs.
-// With these programs every message that came back waited behind the others. Their log entries must still give the same
-// results. Otherwise a replica that starts from an older snapshot would deliver and move other messages than the other
-// replicas did.
+// stableOrderNever is the partition.stableOrderFromMs of a partition that has seen only commands of older releases. In
+// those, every message that became visible again went to the end of the queue. Their log entries must still give the
+// same results. Otherwise a replica that starts from an older snapshot would deliver and move other messages than the
+// other replicas did.
 const stableOrderNever = math.MaxInt64
 
-// enableStableOrder lets messages that are received from now on keep their turn.
+// enableStableOrder lets messages that are received from now on keep their position in the queue.
 func (p *partition) enableStableOrder() {
 	if p.stableOrderFromMs != stableOrderNever {
 		return
@@ -204,7 +206,7 @@ func (p *partition) makeVisible(at timeKey) {
 	}
 }
 
-// expire forgets the attempts that are AttemptMs old.
+// expire removes the attempts that are AttemptMs old.
 func (t *attemptTable) expire(nowMs int64) {
 	for {
 		oldest, ok := t.entries.Min()
@@ -215,7 +217,7 @@ func (t *attemptTable) expire(nowMs int64) {
 	}
 }
 
-// expire forgets the sends that are DedupMs old.
+// expire removes the sends that are DedupMs old.
 func (t *dedupTable) expire(nowMs int64) {
 	for {
 		oldest, ok := t.entries.Min()

@@ -102,7 +102,7 @@ func (s *Migrate) Fields(f *msgpack.Fields) {
 	msgpack.Number(f, &s.State, math.MaxUint8)
 }
 
-// Fields are migration, the run's queue, partition, number and sum, part, parts, sum, data.
+// Fields are migration, the segment's queue, partition, number and sum, part, parts, sum, data.
 func (b *Import) Fields(f *msgpack.Fields) {
 	f.Begin(9)
 	f.Uint64(&b.Migration)

@@ -32,7 +32,7 @@ type Peeked struct {
 	State    MessageState
 	// VisibleAtMs is the time from which the message is visible.
 	VisibleAtMs int64
-	// Schedule is Send.Schedule of a message that is sent again and again.
+	// Schedule is Send.Schedule of a message that recurs.
 	Schedule string
 }
 
@@ -44,13 +44,13 @@ const (
 	peekBytesMax = 1 << 20
 )
 
-// SkipDeferredBit is a bit in a sequence number after which Peek leaves out the messages that wait for their time
+// SkipDeferredBit is a bit in a sequence number after which Peek leaves out deferred messages
 // (deferred.go).
 const SkipDeferredBit = 1 << 63
 
-// SpilledBit is a bit in a sequence number after which Peek finds only the messages of a long backlog that wait in runs
-// (spill.go). The numbers that Peek gives to these have the bit too, and their handles are not meant to be used. Hosts
-// of earlier versions find nothing after such a number.
+// SpilledBit is a bit in a sequence number after which Peek finds only the messages of a long backlog that wait in
+// segments (spill.go). The numbers that Peek gives to these have the bit too, and their handles are not meant to be
+// used. Hosts of earlier versions find nothing after such a number.
 const SpilledBit = 1 << 62
 
 // IsSpilled reports whether a sequence number has the bit SpilledBit.
@@ -60,16 +60,16 @@ func IsSpilled(seq uint64) bool { return seq != Latest && seq&SpilledBit != 0 }
 const Latest = math.MaxUint64
 
 // Peek returns the messages with sequence numbers above after as they are at nowMs, at most limit and at most 1 MiB of
-// them. Nothing changes, and nobody notices. The oldest messages come first. On a standard queue consumers may get them
-// in another order. Those of a log that no receive has opened yet come last, as far as they are in memory (PeekStored).
-// The result shares memory with the state.
+// them. It has no effect that consumers could see. The oldest messages come first. On a standard queue consumers may
+// get them in another order. Those of a log that no receive has loaded yet come last, as far as they are in memory
+// (PeekStored). The result shares memory with the state.
 func (m *State) Peek(id PartitionID, after uint64, limit int, nowMs int64) []Peeked {
 	found, _ := m.PeekStored(id, after, limit, nowMs, nil)
 	return found
 }
 
-// PeekStored is Peek for a caller that has read a run of the partition's log from the disk, or nil. If it finds
-// nothing, it may return the next run that it needs.
+// PeekStored is Peek for a caller that has read a segment of the partition's log from the disk, or nil. If it finds
+// nothing, it may return the next segment that it needs.
 func (m *State) PeekStored(id PartitionID, after uint64, limit int, nowMs int64,
 	read *Segment) (found []Peeked, missing *Segment) {
 	p := m.partition(id)
@@ -101,13 +101,13 @@ func (m *State) PeekStored(id PartitionID, after uint64, limit int, nowMs int64,
 	return found, missing
 }
 
-// peekSegments is peek for the messages of the line.
+// peekSegments is peek for the messages of the segment list.
 func (p *partition) peekSegments(after uint64, nowMs int64, read *Segment,
 	add func(m *message, handle Handle) bool) (missing *Segment) {
 	if p.spilled == nil {
 		return nil
 	}
-	seqAt := func(place int64, at int) uint64 { // places may be below 0
+	seqAt := func(place int64, at int) uint64 { // positions may be below 0
 		return SpilledBit | uint64(delayedPositionBit+place)<<segmentIndexBits | uint64(at)
 	}
 	next, end := after+1, int64(0)
@@ -115,7 +115,7 @@ func (p *partition) peekSegments(after uint64, nowMs int64, read *Segment,
 		next = max(next, seqAt(read.Position, 0))
 	}
 	p.spilled.ascend(func(r segment) bool {
-		if r.number == 0 { // it grows, and will get this place
+		if r.number == 0 { // it is active, and will get this position
 			r.position = end
 		}
 		if end = r.position + 1; seqAt(r.position, r.messages-1) < next {
@@ -134,8 +134,8 @@ func (p *partition) peekSegments(after uint64, nowMs int64, read *Segment,
 	return missing
 }
 
-// peekSegment returns the messages of a run that is in memory or the one that was read, and none if they cannot be
-// decoded. Any other run is missing.
+// peekSegment returns the messages of a segment that is in memory or the one that was read, and none if they cannot be
+// decoded. Any other segment is missing.
 func (p *partition) peekSegment(r *segment, read *Segment) (stored []message, missing *Segment) {
 	of := r.export(p.id)
 	if of.Records == nil && read != nil && read.ID == of.ID {
@@ -164,14 +164,14 @@ func (m *message) state(nowMs int64) MessageState {
 	}
 }
 
-// A message of a far run has handleValues more than others, and one with a schedule has one more.
+// A message of a delayed segment has handleValues more than others, and one with a schedule has one more.
 const (
 	peekedValues = 3
 	handleValues = 2
 )
 
 // EncodeTo writes state, visible at ms, and the message as in a result; then the schedule, if there is one, or the
-// handle of a message in a far run.
+// handle of a message in a delayed segment.
 func (p *Peeked) EncodeTo(w *msgpack.Writer) {
 	inSegment := p.Seq >= DelayedSegmentBits
 	w.ArrayLen(peekedValues + countOf(p.Schedule != "") + handleValues*countOf(inSegment))
@@ -200,8 +200,8 @@ func (p *Peeked) DecodeFrom(r *msgpack.Reader) {
 	}
 }
 
-// PeekSpilled calls visit with the messages of a partition that wait in runs, one run after the other. records returns
-// the records of a run that is not in memory. If it returns none, the run is left out.
+// PeekSpilled calls visit with the messages of a partition that wait in segments, one segment after the other. records
+// returns the records of a segment that is not in memory. If it returns none, the segment is left out.
 func (m *State) PeekSpilled(id PartitionID, nowMs int64, records func(*Segment) ([]byte, error),
 	visit func([]Peeked) error) (err error) {
 	p := m.partition(id)

@@ -26,7 +26,7 @@ func (m *State) Receivable(id PartitionID, nowMs int64) bool {
 	case p.settings.FIFO:
 		return later.anyGroupOpen()
 	default:
-		return later.open() > 0
+		return later.receivable() > 0
 	}
 }
 
@@ -94,7 +94,7 @@ func (m *State) Stats(id PartitionID, nowMs int64) (Stats, bool) {
 	return p.stats(max(nowMs, m.nowMs)), true
 }
 
-// PendingMoves returns the messages that are set aside, at most the first BatchMax of each partition. They are
+// PendingMoves returns the messages that are marked for a move, at most the first BatchMax of each partition. They are
 // ordered by partition, and share memory with the state.
 func (m *State) PendingMoves() []PendingMove {
 	var list []PendingMove
@@ -110,7 +110,7 @@ func (m *State) HasPendingMoves(id PartitionID) bool {
 	return moves && len(m.partitions[id].pendingMoves(1)) > 0
 }
 
-// HasMoves reports whether any message is set aside or a move task runs.
+// HasMoves reports whether any message is marked for a move or a move task runs.
 func (m *State) HasMoves() bool { return len(m.moving) > 0 }
 
 // HasSchedules reports whether there are schedules.
@@ -147,7 +147,7 @@ func (m *State) partition(id PartitionID) *partition { return m.partitions[id] }
 type lookAhead struct {
 	p     *partition
 	nowMs int64
-	// inFlight, delayed, total and bytes are the counts at nowMs. Messages that are set aside count only in bytes.
+	// inFlight, delayed, total and bytes are the counts at nowMs. Messages that are marked for a move count only in bytes.
 	inFlight, delayed, total int
 	bytes                    int64
 	// firstSeq is the sequence number of the first message left. All lower ones have expired by nowMs. On a standard
@@ -159,7 +159,7 @@ type lookAhead struct {
 	expired  []message
 	// unread counts the expired messages that no consumer has received.
 	unread uint64
-	// dueMs is when the first message that waits apart was due, 0 if none is.
+	// dueMs is when the first message that is deferred was due, 0 if none is.
 	dueMs int64
 }
 
@@ -211,7 +211,7 @@ func (p *partition) lookAhead(nowMs int64) *lookAhead {
 	return l
 }
 
-// expiredUnread returns how many messages lapse until then; see partition.countExpired.
+// expiredUnread returns how many messages expire unread until then; see partition.countExpired.
 func (l *lookAhead) expiredUnread() uint64 {
 	if l.p.log != nil {
 		return 0
@@ -266,10 +266,10 @@ func (l *lookAhead) oldestSentMs() int64 {
 
 func (l *lookAhead) visible() int { return l.total - l.inFlight - l.delayed }
 
-// open returns how many visible messages of a standard queue receives find. If groups have to wait, it counts one
+// receivable returns how many visible messages of a standard queue receives find. If groups have to wait, it counts one
 // message of each of the others, because ready has one. Only the next command says what a message that appears or
 // expires means for its group, so until then all visible messages count.
-func (l *lookAhead) open() int {
+func (l *lookAhead) receivable() int {
 	if l.p.settings.Flow.GroupInFlightMax == 0 || len(l.appeared) > 0 || l.bytes != l.p.bytes {
 		return l.visible()
 	}

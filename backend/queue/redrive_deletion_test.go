@@ -44,8 +44,8 @@ func TestMovesOfADeletedQueue(t *testing.T) {
 	}
 }
 
-// A drop removes the messages that are set aside too, whether it happens at once or when the time to restore the
-// queue is over.
+// A drop removes the messages that are marked for a move too, whether it happens at once or when the time to restore
+// the queue is over.
 func TestADropRemovesMessagesThatAreSetAside(t *testing.T) {
 	for _, kept := range []bool{false, true} {
 		r := newRedriveRun(t, false, 1)

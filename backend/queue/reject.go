@@ -2,7 +2,8 @@ package queue
 
 import "slices"
 
-// rejectCode returns why the partition does not execute a command from a client that knows other settings, or OK.
+// rejectCode returns the code with which the partition rejects a client's command, or OK. The usual reason is that the
+// two have different versions of the settings.
 func (p *partition) rejectCode(c *Command) Code {
 	switch {
 	case c.SettingsVersion > p.settings.Version:
@@ -12,7 +13,7 @@ func (p *partition) rejectCode(c *Command) Code {
 	case c.SettingsVersion < p.settings.Version:
 		return StaleSettings
 	case p.settings.Name == "" && !c.Uncounted:
-		return NeedSettings // an earlier program gave the settings, without the queue's name
+		return NeedSettings // an older release stored the settings, without the queue's name
 	case c.Kind == KindReceive && p.splitPending(), p.misplaced(c):
 		return Misrouted
 	}
@@ -22,14 +23,14 @@ func (p *partition) rejectCode(c *Command) Code {
 // softDeleted reports whether the partition's queue is deleted while its data is still kept.
 func (p *partition) softDeleted() bool { return p.dropAtMs != 0 }
 
-// dropIfDue drops partition id if it is closed and its time has come.
+// dropIfDue drops partition id if it is soft-deleted and can no longer be restored.
 func (m *State) dropIfDue(id PartitionID) {
 	if p := m.partitions[id]; p != nil && p.softDeleted() && p.dropAtMs <= m.nowMs {
 		m.drop(id)
 	}
 }
 
-// isDropped reports whether id has a tombstone. It forgets a tombstone that is past its time.
+// isDropped reports whether id has a tombstone. It removes an expired tombstone.
 func (m *State) isDropped(id PartitionID) bool {
 	droppedMs, ok := m.tombstones[id]
 	if ok && droppedMs+TombstoneMs <= m.nowMs {
@@ -44,7 +45,7 @@ func (p *partition) splitPending() bool {
 	return int(p.splits) < len(p.settings.SplitFrom) && p.settings.exactlyOnce()
 }
 
-// misplaced reports whether a command brings messages that belong to another partition since a split. Its sender chose
+// misplaced reports whether a command has messages that belong to another partition since a split. Its sender chose
 // the partition before.
 func (p *partition) misplaced(c *Command) bool {
 	if len(p.settings.SplitFrom) == 0 || !p.settings.exactlyOnce() {
@@ -61,7 +62,7 @@ func (p *partition) misplaced(c *Command) bool {
 	})
 }
 
-// applySplits carries out the splits of a partition that its settings ask for, if nothing stands in the way.
+// applySplits executes the splits of a partition that its settings ask for, if nothing stands in the way.
 func (m *State) applySplits(p *partition) {
 	for p.splitPending() {
 		own := p.settings.SplitFrom[p.splits] == p.id.Partition

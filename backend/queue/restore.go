@@ -58,13 +58,13 @@ type restorer struct {
 	session   *session
 	cached    *cachedResult
 	partition *partition
-	// log is the one that the next runs belong to, nil behind the first partition.
+	// log is the one that the next segments belong to, nil behind the first partition.
 	log *messageLog
-	// lastMove is that of the partition.
+	// lastMove is the partition's latest move number.
 	lastMove uint64
-	// delayed says that the next runs are far ones.
+	// delayed says that the next segments have delayed messages.
 	delayed bool
-	// migrant is the one that the next records belong to, and arriving the line of its next runs.
+	// migrant is the one that the next records belong to, and arriving the segment list of its next segments.
 	migrant  *migrant
 	arriving *segmentList
 	// timed says that the first record has been read.
@@ -424,7 +424,7 @@ func (l *restorer) readTask(r *msgpack.Reader) {
 	}
 }
 
-// readUsage reads records of an hour. It checks them, because whoever asks for them must be able to read them.
+// readUsage reads records of an hour. It checks them, because clients that ask for them must be able to read them.
 func (l *restorer) readUsage(r *msgpack.Reader) {
 	chunk := usageChunk{hour: r.Int64(), records: bytes.Clone(r.Bytes(recordBytesMax))}
 	if _, err := DecodeUsage(chunk.records); err != nil {
@@ -471,7 +471,8 @@ func (l *restorer) readLoad(r *msgpack.Reader) {
 	}
 }
 
-// readSegment reads a run of the partition's line, in order. The one that still grows has number 0 and comes last.
+// readSegment reads a segment of the partition's segment list, in order. The one that is still active has number 0 and
+// comes last.
 func (l *restorer) readSegment(r *msgpack.Reader, values int) {
 	segment := segment{number: r.Uint64(), messages: int(r.UintMax(SegmentMessagesMax)), bytes: r.Int64(),
 		oldestMs: r.Int64(),

@@ -19,12 +19,12 @@ const (
 	StaleSettings
 	// QueueDropped means the queue has been deleted.
 	QueueDropped
-	// StaleSession means that the client has already said, with a LowWater above this Seq, that it no longer awaits
-	// an answer. This attempt did not execute the command.
+	// StaleSession means that the client has already said, with a LowWater above this Seq, that it no longer awaits a
+	// response. This attempt did not execute the command.
 	StaleSession
-	// OverLimit means that a receive was refused because the standard queue has InFlightMax messages in flight.
+	// OverLimit means that a receive was rejected because the standard queue has InFlightMax messages in flight.
 	OverLimit
-	// HandleExpired means that the queue refuses outdated handles and this one is outdated. It is not from the
+	// HandleExpired means that the queue rejects outdated handles and this one is outdated. It is not from the
 	// message's latest receive, or, for a delete, the visibility timeout has ended.
 	HandleExpired
 	// NotInFlight means that the message of a visibility change does not exist, or no longer does.
@@ -41,12 +41,12 @@ const (
 	TaskRunning
 	// NoSuchTask means that no move task with this id is running.
 	NoSuchTask
-	// Misrouted means that another slot or partition may have what the command is about, because the partition migrates or
-	// is split. The sender must load the queue's record again, and choose the partition and its slot anew. Nothing was
-	// changed. MigrationStep says what it means there.
+	// Misrouted means that another slot or partition may have the command's messages, because the partition migrates or
+	// is split. The sender must load the queue's record again, and choose the partition and its slot again. Nothing was
+	// changed. For KindMigrate, see MigrationStep.
 	Misrouted
-	// MovesPaused means that moves to other queues rest for a backup (pausemoves.go). The sender must try again later.
-	// Nothing was changed.
+	// MovesPaused means that moves to other queues are paused for a backup (pausemoves.go). The sender must try again
+	// later. Nothing was changed.
 	MovesPaused
 )
 
@@ -64,7 +64,7 @@ func (c Code) String() string {
 	return fmt.Sprintf("code(%d)", uint8(c))
 }
 
-// Result is the answer to a command. It may share memory with the state, so it must not be modified.
+// Result is the outcome of a command. It may share memory with the state, so it must not be modified.
 type Result struct {
 	// Code is the outcome of the whole command. The fields below are empty unless it is OK.
 	Code Code
@@ -74,26 +74,26 @@ type Result struct {
 	Messages []Message
 	// Codes has one entry for each handle of a delete, or for each visibility change.
 	Codes []Code
-	// HeldMs is how long consumers have had the messages that a delete removed, all together, since the latest receive of
-	// each. A repeated command does not get it again.
+	// HeldMs is the sum, over the messages that a delete removed, of the time since their latest receive. It is not cached
+	// for a retry.
 	HeldMs int64
-	// Tasks has the partition's move tasks, the newest first, in answer to TaskList.
+	// Tasks has the partition's move tasks, the newest first, for TaskList.
 	Tasks []TaskState
-	// MissingKeys has the data keys of messages that a receive has passed over, because the receiver did not name these
-	// keys. It may be incomplete. A repeated command does not get it again.
+	// MissingKeys has the data keys of messages that a receive has skipped, because the receiver did not name these
+	// keys. It may be incomplete. It is not cached for a retry.
 	MissingKeys []uint64
-	// MovesStarted has the messages that the command set aside, in the order of their moves. Only an observer of
-	// applied commands gets it. It is not sent to clients, and not kept for a repeated command.
+	// MovesStarted has the messages that the command marked for a move, in the order of their moves. Only an observer of
+	// applied commands gets it. It is not sent to clients, and not cached for a retry.
 	MovesStarted []StartedMove
-	// SpilledSeqs has the numbers of the messages that were folded or unfolded, and Opened the messages of a log that were
-	// opened, also for observers only.
+	// SpilledSeqs has the numbers of the messages that were spilled or reloaded, and LoadedFromLog the range of messages
+	// that were loaded from a message log, also for observers only.
 	SpilledSeqs   []uint64
 	LoadedFromLog *LogRange
-	// GivenUp is how many messages were given up, also for observers only.
+	// GivenUp is how many messages KindGiveUp has discarded, also for observers only.
 	GivenUp int
 }
 
-// StartedMove is a message that was set aside to move to another queue.
+// StartedMove is a message that was marked for a move to another queue.
 type StartedMove struct{ Number, Seq uint64 }
 
 // Sent is the outcome of one Send.
@@ -121,7 +121,7 @@ type Message struct {
 	// EarlierReceives is how often the message was received in other queues, and SourceARN names the last of these.
 	EarlierReceives uint32
 	SourceARN       string
-	// DataKey is the data key that the message is sealed with, 0 if it is not.
+	// DataKey is the data key that the message is encrypted with, 0 if it is not.
 	DataKey uint64
 	// Sequence is the number that the log gave the message, 0 if it does not come from one. Its producer was told this
 	// number.
@@ -156,8 +156,8 @@ type Stats struct {
 	Bytes int64
 	// Missed counts the messages that expired unread, or that a log has removed before the partition came to them.
 	Missed uint64
-	// Floor is set only if the slot does not have the partition. Whoever reads the queue's record at this version of the
-	// catalog, or later, learns whether another slot has it.
+	// Floor is set only if the slot does not have the partition. It is a version of the catalog: the queue's record at
+	// that version or later shows whether another slot has the partition.
 	Floor uint64
 }
 

@@ -104,8 +104,8 @@ func encodeCodes(w *msgpack.Writer, codes []Code) {
 	}
 }
 
-// messageValues is how many values a message has. One that has moved has movedValues more, and then a sealed one has
-// keyValues more.
+// messageValues is how many values a message has. One that has moved has movedValues more, and then an encrypted one
+// has keyValues more.
 const (
 	messageValues = 11
 	movedValues   = 2

@@ -12,23 +12,24 @@ import (
 )
 
 const (
-	// SegmentMessagesMax is the largest number of messages in a run.
+	// SegmentMessagesMax is the largest number of messages in a segment.
 	SegmentMessagesMax = 512
-	// segmentBytesMax is the size from which on a run gets no more messages. A single message may be larger. With what is
-	// around its messages, a run fits into an entry of a journal that is used to test (a quarter of a megabyte).
+	// segmentBytesMax is the size at which a segment is full. A single message may be larger. Including its overhead, a
+	// segment fits into one entry of the small journal that tests use (256 KiB).
 	segmentBytesMax = 192 << 10
-	// segmentSampleMessages is how many messages tell how long a run gets, and segmentSlackBytes is added to that.
+	// segmentSampleMessages is the number of messages from which a segment's final size is estimated, to allocate its
+	// buffer. segmentSlackBytes is added to the estimate.
 	segmentSampleMessages = 8
 	segmentSlackBytes     = 8 << 10
 )
 
-// SegmentID names a run of a slot. It never names another one.
+// SegmentID identifies a segment within a slot. It is never reused.
 type SegmentID struct {
 	Partition PartitionID
 	Number    uint64
 }
 
-// Segment is a closed run, as its slot stores it on the disk.
+// Segment is a closed segment, as its slot stores it on the disk.
 type Segment struct {
 	ID SegmentID
 	// Size is the length of Records, and Sum their xxhash.
@@ -36,17 +37,17 @@ type Segment struct {
 	Sum  uint64
 	// Records is nil if only the disk has them.
 	Records []byte
-	// Position orders the runs of a partition. Other replicas may have other places.
+	// Position orders the segments of a partition. Other replicas may have other positions.
 	Position int64
-	// Messages is how many messages the run has. OldestMs and NewestMs are the first and the last of their times. Only
+	// Messages is how many messages the segment has. OldestMs and NewestMs are the first and the last of their times. Only
 	// the state knows these.
 	Messages           int
 	OldestMs, NewestMs int64
 }
 
-// segment is a part of a backlog: messages that nobody has ever received, encoded as in a snapshot.
+// segment is a part of a backlog: messages that no consumer has ever received, encoded as in a snapshot.
 type segment struct {
-	// position orders the runs of a partition. Only the order matters, and replicas may differ in the numbers.
+	// position orders the segments of a partition. Only the order matters, and replicas may differ in the numbers.
 	position int64
 	// number is never used again in the partition.
 	number   uint64
@@ -63,15 +64,15 @@ type segment struct {
 
 func compareSegments(a, b *segment) int { return cmp.Compare(a.position, b.position) }
 
-// hasRoomFor reports whether there is room for a message in a run of at most so many.
-func (r *segment) hasRoomFor(m *message, most int) bool {
-	return r.messages == 0 || r.messages < most && len(r.records)+m.content.size() <= segmentBytesMax
+// hasRoomFor reports whether a message fits into the segment, which may have limit messages.
+func (r *segment) hasRoomFor(m *message, limit int) bool {
+	return r.messages == 0 || r.messages < limit && len(r.records)+m.content.size() <= segmentBytesMax
 }
 
 // add adds a message behind the others. It does not change the records that a snapshot may share.
-func (r *segment) add(m *message, bornMs int64) {
+func (r *segment) add(m *message, retentionStartMs int64) {
 	if r.messages >= segmentSampleMessages && len(r.records)+m.content.size() > cap(r.records) {
-		// As most runs are in the end.
+		// Most segments become full.
 		full := min(len(r.records)/r.messages*SegmentMessagesMax, segmentBytesMax) + segmentSlackBytes
 		r.records = slices.Grow(r.records, max(full-len(r.records), 0))
 	}
@@ -83,14 +84,14 @@ func (r *segment) add(m *message, bornMs int64) {
 	r.records = w.Body()
 	r.size = len(r.records)
 	if r.messages == 0 {
-		r.oldestMs, r.newestMs = bornMs, bornMs
+		r.oldestMs, r.newestMs = retentionStartMs, retentionStartMs
 	}
-	r.oldestMs, r.newestMs = min(r.oldestMs, bornMs), max(r.newestMs, bornMs)
+	r.oldestMs, r.newestMs = min(r.oldestMs, retentionStartMs), max(r.newestMs, retentionStartMs)
 	r.messages++
 	r.bytes += int64(m.content.size())
 }
 
-// close ends the run. It gets no more messages, so it needs no room for them.
+// close ends the segment. It gets no more messages, so it needs no room for them.
 func (r *segment) close(number uint64) {
 	r.number, r.sum = number, xxhash.Sum64(r.records)
 	if cap(r.records) > len(r.records)/8*9 {
@@ -98,7 +99,7 @@ func (r *segment) close(number uint64) {
 	}
 }
 
-// export returns the run for the slot.
+// export returns the segment for the slot.
 func (r *segment) export(id PartitionID) Segment {
 	return Segment{
 		ID: SegmentID{id, r.number}, Size: r.size, Sum: r.sum, Records: r.records, Position: r.position,
@@ -106,7 +107,8 @@ func (r *segment) export(id PartitionID) Segment {
 	}
 }
 
-// countSentBy returns about how many of the messages were born by a time. In between it takes them for evenly spread.
+// countSentBy estimates for how many messages the retention had begun by a time. It assumes that they are evenly
+// spread.
 func (r *segment) countSentBy(ms int64) int {
 	switch {
 	case ms < r.oldestMs:
@@ -118,8 +120,8 @@ func (r *segment) countSentBy(ms int64) int {
 	}
 }
 
-// decode returns the messages of a run, each with its own memory. It returns an error if they cannot be open messages
-// of the partition.
+// decode returns the messages of a segment, each with its own memory. It returns an error if they cannot be resident
+// messages of the partition.
 func (p *partition) decode(records []byte) ([]message, error) {
 	r := msgpack.NewReader(records)
 	var found []message

@@ -16,20 +16,20 @@ import (
 //
 //	time        now ms
 //	usage       hour, records as in usage.go
-//	asked       account, name, payer, action, requests of this hour; none below level 8
+//	requests    account, name, payer, action, requests of this hour; none below level 8
 //	session     id, low water, last ms
-//	  kept      seq, queue, partition, code, sent, codes, [[seq, receive], ...]
-//	    taken   a message as in a result
+//	  result    seq, queue, partition, code, sent, codes, [[seq, receive], ...]
+//	    removed a message as in a result
 //	tombstone   queue, partition, dropped ms
-//	log         queue, partition, offset of the first message, latest run
-//	  run       as below; the latest runs have their records
-//	partition   queue, partition, settings, last seq, advanced ms, drop at ms, last move, turns from ms; if it has folded
-//	            messages, followed by the latest run; if a migration has ended in the slot, or the partition was split,
-//	            followed by the latest run, fence, splits, latest number at the last split
+//	log         queue, partition, offset of the first message, latest segment
+//	  segment   as below; the latest segments have their records
+//	partition   queue, partition, settings, last seq, advanced ms, drop at ms, last move, stable order from ms; if it has
+//	            spilled messages, followed by the latest segment; after a migration in the slot or a split,
+//	            followed by the latest segment, fence, splits, latest number at the last split
 //	  message   seq, sent ms, visible at ms, first receive ms, last receive ms, receives, message id, body, attributes,
 //	            system attributes, sender id, group, dedup id; of one that has been in other queues, followed by
-//	            original sent ms, earlier receives, source ARN; of a sealed one, then followed by data key; of one
-//	            with a size, then followed by data key (0 if it is not sealed), size; of one from a log, followed by all
+//	            original sent ms, earlier receives, source ARN; if encrypted, then followed by data key; of one
+//	            with a size, then followed by data key (0 if unencrypted), size; of one from a log, followed by all
 //	            of these, of which original sent ms is when it was sent to the log, and its number there
 //	  payer     account, totals, those of this hour
 //	  dedup     seq, sent ms, message id, group, dedup id
@@ -40,25 +40,26 @@ import (
 //	  task      id, status, target's account, target's name, rate, started ms, to move, moved, failure, credit, step ms
 //	  load      group, spent in this window, spent in the one before, both until advanced ms: first, with the empty
 //	            group, that of all messages; none of a partition without loads
-//	  run       number (0 if it still grows), messages, bytes, oldest ms, newest ms, sum, size; unless the slot has it
+//	  segment   number (0 if it is active), messages, bytes, oldest ms, newest ms, sum, size; unless the slot has it
 //	            on its disk, followed by the records of its messages
-//	  line      messages of a run, horizon ms; only behind runs
-//	  far       nothing; the runs behind it have messages with long delays
-//	  run       as above
-//	  paced     us; only if the queue has a receive rate, and something was delivered
-//	  lapsed    messages that expired unread, when the latest did; only if there are any, from level 8 on
+//	  list      messages of a segment, horizon ms; only behind segments
+//	  delayed   nothing; the segments behind it have messages with long delays
+//	  segment   as above
+//	  rate      clock us; only if the queue has a receive rate, and something was delivered
+//	  expired   messages that expired unread, when the latest did; only if there are any, from level 8 on
 //	  schedule  seq of its message, rule, the time of the latest copy if the next one is not known, else 0
-//	  reading   offset in the log, skip ms, missed, version of the latest seek; only if the partition reads a log
-//	withheld    backup, until ms, maybe all; none if no moves rest
+//	  reader    offset in the log, skip ms, missed, version of the latest seek; only if the partition reads a log
+//	move pause  backup, until ms, maybe all; none if moves are not paused
 //	floor       version of the catalog; if that has shards, followed by the number of the shard; none if the version is 0
 //	migrant     queue, partition, migration, state, since ms; its partitions are above if it has any
 //	  part      a part of what arrives
-//	  arriving  queue, partition of the runs below, as in their ids
-//	    run     as above
+//	  arriving  queue, partition of the segments below, as in their ids
+//	    segment as above
 //
 // An indented record belongs to the one above it. Sessions and tombstones past their time are left out. Each
-// version lacks what the ones after it brought: 6 usage, payers, sizes, and names in settings, 5 data keys, 4 turns
-// from ms, 3 records of loads, and 2 those of taken messages, moves, arrivals and tasks, and drop at ms and last move.
+// version lacks what the ones after it brought: 6 usage, payers, sizes, and names in settings, 5 data keys, 4 stable
+// order from ms, 3 records of loads, and 2 those of removed messages, moves, arrivals and tasks, and drop at ms and
+// last move.
 const (
 	recordTime = iota + 1
 	recordSession
@@ -368,9 +369,9 @@ func (p *partitionState) writeLoad(out *chunkWriter, l tenantLoad) {
 }
 
 // The number of values in these records. A partition had olderPartitionRecordValues before version 4, and
-// oldestPartitionRecordValues in version 1. One that has folded messages has segmentValues more, and one with a fence
-// both of these. A message that has been in other queues has originRecordValues more, and then a sealed one has
-// keyValues more. One with a size has keyValues and sizeValues more, whether it is sealed or not. One from a log has
+// oldestPartitionRecordValues in version 1. One that has spilled messages has segmentValues more, and one with a fence
+// both of these. A message that has been in other queues has originRecordValues more, and then an encrypted one has
+// keyValues more. One with a size has keyValues and sizeValues more, whether it is encrypted or not. One from a log has
 // loggedRecordValues.
 const (
 	partitionRecordValues       = 8

@@ -109,7 +109,7 @@ func furnishedFully() *State {
 	return m
 }
 
-// furnishedWithSeals returns furnishedFully with everything that version 5 of the format added: sealed messages.
+// furnishedWithSeals returns furnishedFully with everything that version 5 of the format added: encrypted messages.
 func furnishedWithSeals() *State {
 	m := furnishedFully()
 	for _, c := range []Command{

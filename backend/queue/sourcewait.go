@@ -6,25 +6,25 @@ import (
 	"chasqui/node/level/feature"
 )
 
-// While a FIFO queue has a source (fetch.go), producers may already send here, and their earlier messages are still at
-// the source. So each message that is sent here is behind the source: it waits until everything older of its message
-// group has come.
+// While a FIFO queue has an external source (fetch.go), producers may already send here, and their earlier messages are
+// still at the source. So each message that is sent here waits until all older messages of its group have been
+// imported.
 //
-// A frontend proves that with markers. It looks which groups have messages that wait, and sends a marker to each of
+// A frontend proves that with markers. It finds the groups with waiting messages, and sends a marker to each of
 // these groups at the source. The source is a FIFO queue too, so it returns the marker only behind everything older of
-// the group. That frees what had come here before the marker was sent:
+// the group. That releases the messages that had arrived here before the marker was sent:
 //
 //	at the source   a1 a2 [marker: through h1]          fetched         a1 a2
 //	sent here       h1 h2                               then delivered  a1 a2 h1, while h2 waits for the next marker
 //
-// Messages that wait are like those with long delays (deferred.go): they stand apart, and get their numbers and their
-// retention when they are free. The settings that end the source free them all.
+// Waiting messages are deferred (deferred.go): they get their final sequence numbers, and their retention begins, when
+// they are released. Removing the source from the settings releases them all.
 
 // SourceWaitMs is the delay of each message that is sent to a FIFO queue with a source. A marker usually ends the delay
 // early. After the whole delay the source has nothing older any more.
 const SourceWaitMs = RetentionMsMax + DelayMsMax
 
-// ReleasedGroup are messages that a marker has proved to be next.
+// ReleasedGroup identifies the waiting messages of a group that a marker has released.
 type ReleasedGroup struct {
 	Group string
 	// Through is the number of the last message of the group that had come before the marker was sent.
@@ -78,8 +78,8 @@ func (p *partition) releaseWaiter(m message, delayMs int64) {
 	p.releaseDeferred(m, delayMs)
 }
 
-// releaseMax bounds the messages that one command frees after the source has ended, because other commands wait
-// meanwhile. What is sent to their groups until all are free waits behind them.
+// releaseMax bounds the messages that one command releases after the source has ended, because other commands wait
+// meanwhile. What is sent to their groups until all are released waits behind them.
 const releaseMax = 1000
 
 // hasWaitersToRelease reports whether there are messages that waited for a source which has ended.
@@ -87,7 +87,7 @@ func (p *partition) hasWaitersToRelease() bool {
 	return len(p.sourceWaiters.groups) > 0 && !p.settings.HasSource
 }
 
-// releaseSourceWaiters frees the next of them.
+// releaseSourceWaiters releases the next batch of messages that waited for a source which has been removed.
 func (p *partition) releaseSourceWaiters(level int) {
 	if !p.hasWaitersToRelease() {
 		return
@@ -106,7 +106,7 @@ func (p *partition) releaseSourceWaiters(level int) {
 // the source did not answer. The times of both sends count: a backlog arrives within minutes, and messages that were
 // sent hours apart may have the same deduplication ID.
 //
-// If the repeat waits here, it takes the place of the message, because the producer's next one may follow at the
+// If the duplicate waits here, it replaces the message, because the producer's next one may follow at the
 // source. Older messages that wait stay: they are of other producers, which may have older ones at the source too.
 func (p *partition) isDuplicateOfLocal(m *Fetched) bool {
 	if !p.settings.exactlyOnce() || m.DedupID == "" {

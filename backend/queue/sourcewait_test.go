@@ -142,7 +142,8 @@ func TestMessagesAreFreeInPortions(t *testing.T) {
 	require.True(t, slices.IsSorted(came))
 }
 
-// TestABackupKeepsTheOrderOfAMove has a backlog in runs, and a message that came behind it and waits for the source.
+// TestABackupKeepsTheOrderOfAMove has a backlog in segments, and a message that came behind it and waits for the
+// source.
 func TestABackupKeepsTheOrderOfAMove(t *testing.T) {
 	m := newMoving(t)
 	for _, name := range []string{"a1", "a2", "a3", "a4"} {

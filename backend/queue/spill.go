@@ -9,59 +9,64 @@ import (
 	"chasqui/node/msgpack"
 )
 
-// When consumers are down, most messages of a queue wait for hours. An open message takes some 300 bytes of memory
-// besides its own, for its places in the indexes. So the slot's leader can fold a backlog into runs:
+// When consumers are down, most messages of a queue wait for hours. A resident message needs some 300 bytes of memory
+// for the indexes, besides its content. So the slot's leader can spill a backlog into segments:
 //
-//	open messages                       line: [run 7][run 8][run 9] ... [growing run]
-//	        | KindSpill: the newest ones        ^                              ^
-//	        +----------------------------------+                              | sends
-//	        ^ KindReload: the first run        |
-//	        +----------------------------------+
+//	resident messages                  spilled: [segment 7][segment 8] ... [active segment]
+//	        | KindSpill: the newest ones         ^                                 ^
+//	        +------------------------------------+                                 | sends
+//	        ^ KindReload: the first segment      |
+//	        +------------------------------------+
 //
-// While a partition has a line, new messages join its end. Receives only see open messages, so the leader must unfold
-// runs before the consumers get to them. As soon as the line is empty, new messages are open again. A short queue never
-// has a line.
+// While a partition has spilled messages, new messages are appended to the active segment. When that is full it is
+// closed, and never changes again. Receives see only resident messages, so the leader must reload segments before the
+// consumers reach them. Once all segments are reloaded, new messages are resident again. A short queue never spills.
 //
-// Only messages that nobody has received are folded. So receipt handles, sessions and attempt IDs always name open
-// messages. Of a message group of a FIFO queue only the end is folded, and what is sent later joins behind it. So the
-// order stays.
+// Only messages that no consumer has received are spilled. So receipt handles, sessions and attempt IDs always refer to
+// resident messages. Only the tail of a FIFO message group is spilled, and later messages are appended behind it. So
+// the order is preserved.
 //
-// Messages of tenants stay open (fair.go), because one tenant's backlog in the line would make the others wait. So do
+// Messages of tenants stay resident (fair.go), because one tenant's spilled backlog would make the others wait. So do
 // the delayed messages of a standard queue.
 //
-// A slot with a disk (State.SegmentsOnDisk) stores the closed runs there. Then neither the state nor its snapshots have
-// their messages, and KindReload brings them back.
+// A slot with a disk (State.SegmentsOnDisk) stores the closed segments there. Then neither the state nor its snapshots
+// contain their messages, and KindReload carries them.
+//
+// Flags, logs, metrics and test scripts use older words: run for segment, fold and unfold for spill and reload, and
+// open for resident.
 
-// Spill is a command to fold messages.
+// Spill is a command to spill messages.
 type Spill struct {
-	// MaxMessages is how many messages this run and the later ones of the line may have, 1 to SegmentMessagesMax.
+	// MaxMessages is how many messages this segment and the later ones of the segment list may have, 1 to
+	// SegmentMessagesMax.
 	MaxMessages int
-	// DueMs folds messages with long delays instead, which are due then or later; see spill_delayed.go. It is 0 for all
+	// DueMs spills messages with long delays instead, which are due then or later; see spill_delayed.go. It is 0 for all
 	// others.
 	DueMs int64
 }
 
-// Reload is a command to open the first run of a line, or any far run.
+// Reload is a command to reload the first segment of a segment list, or any delayed segment.
 type Reload struct {
-	// Segment is the number of the run, 0 if it still grows.
+	// Segment is the number of the segment, 0 if it is still active.
 	Segment uint64
-	// Records are those of the run. There are none if the run still grows, because all replicas have them in memory.
+	// Records are those of the segment. There are none if the segment is still active, because all replicas have them in
+	// memory.
 	Records []byte
 }
 
-// segmentList is the folded part of a partition's backlog. It is never empty. The number of messages in it is that of
-// its runs, also if some of them have expired.
+// segmentList is the spilled part of a partition's backlog, as an ordered list of segments. In tiers it is never empty.
+// Its count of messages is the sum over its segments, even if some messages have expired.
 type segmentList struct {
 	segments *sorted.Set[segment]
-	// active gets the new messages. It is the last run, and has no number yet. It may be empty.
+	// active gets the new messages. It is the last segment, and has no number yet. It may be empty.
 	active segment
-	// maxMessages is how many messages a run may have, as the latest fold said.
+	// maxMessages is how many messages a segment may have, as the latest spill said.
 	maxMessages int
-	// horizonMs is a time: the retention of all messages born up to it has ended. It never goes back, so a message that
-	// was expired for a moment does not return when the queue gets a longer retention.
+	// horizonMs is a time: the retention of all messages whose retention began by then has ended. It never goes back, so a
+	// message that was expired for a moment does not return when the queue gets a longer retention.
 	horizonMs int64
-	// messages, bytes and recordBytes are sums over all runs. digest is the sum of the hashes of the closed ones. held is
-	// how many bytes of records are in memory, which is no part of the state.
+	// messages, bytes and recordBytes are sums over all segments. digest is the sum of the hashes of the closed ones.
+	// heldBytes is how many bytes of records are in memory, which is not replicated.
 	messages                      int
 	bytes, recordBytes, heldBytes int64
 	digest                        uint64
@@ -81,7 +86,7 @@ func (l *segmentList) clone() *segmentList {
 	return &copied
 }
 
-// count adds a run to the sums, or takes it off with a sign of -1.
+// count adds a segment to the sums, or takes it off with a sign of -1.
 func (l *segmentList) count(r *segment, sign int) {
 	l.messages += sign * r.messages
 	l.bytes += int64(sign) * r.bytes
@@ -92,7 +97,7 @@ func (l *segmentList) count(r *segment, sign int) {
 	}
 }
 
-// add adds a closed run before the others, or else behind them, and returns it with its place.
+// add adds a closed segment before the others, or else behind them, and returns it with its position.
 func (l *segmentList) add(r segment, first bool) segment {
 	if next, ok := l.segments.Min(); ok && first {
 		r.position = next.position - 1
@@ -103,13 +108,13 @@ func (l *segmentList) add(r segment, first bool) segment {
 	return r
 }
 
-// insert adds a closed run in its place.
+// insert adds a closed segment at its position.
 func (l *segmentList) insert(r segment) {
 	l.count(&r, 1)
 	l.segments.ReplaceOrInsert(r)
 }
 
-// first returns the first run, which may be the growing one.
+// first returns the first segment, which may be the active one.
 func (l *segmentList) first() segment {
 	if first, ok := l.segments.Min(); ok {
 		return first
@@ -117,7 +122,7 @@ func (l *segmentList) first() segment {
 	return l.active
 }
 
-// ascend calls visit with the runs in order until it returns false. The growing one is the last, unless it is empty.
+// ascend calls visit with the segments in order until it returns false. The active one is the last, unless it is empty.
 func (l *segmentList) ascend(visit func(segment) bool) {
 	more := true
 	l.segments.Ascend(func(r segment) bool {
@@ -129,7 +134,7 @@ func (l *segmentList) ascend(visit func(segment) bool) {
 	}
 }
 
-// removeFirst removes the first run.
+// removeFirst removes the first segment.
 func (l *segmentList) removeFirst() {
 	first, ok := l.segments.DeleteMin()
 	if !ok {
@@ -138,17 +143,17 @@ func (l *segmentList) removeFirst() {
 	l.count(&first, -1)
 }
 
-// hash returns a hash of the line.
+// hash returns a hash of the segment list.
 func (l *segmentList) hash() uint64 {
 	return mix(l.digest+uint64(l.active.messages), uint64(l.recordBytes))
 }
 
-// canSpill reports whether m may be in a run.
+// canSpill reports whether m may be in a segment.
 func (p *partition) canSpill(m *message) bool {
 	return m.receives == 0 && m.move == 0 && (p.settings.FIFO || m.content.group == "" && !m.hidden(p.advancedMs))
 }
 
-// appendSpilled adds a new message to the end of the line.
+// appendSpilled adds a new message to the end of the segment list.
 func (p *partition) appendSpilled(m *message) {
 	l := p.spilled
 	if !l.active.hasRoomFor(m, l.maxMessages) {
@@ -159,7 +164,7 @@ func (p *partition) appendSpilled(m *message) {
 	l.count(&l.active, 1)
 }
 
-// closeActiveSegment gives the growing run a number, and begins another one.
+// closeActiveSegment gives the active segment a number, and begins another one.
 func (p *partition) closeActiveSegment() {
 	r := p.spilled.active
 	p.spilled.count(&r, -1)
@@ -167,7 +172,8 @@ func (p *partition) closeActiveSegment() {
 	p.closeSegment(r, false)
 }
 
-// closeSegment gives a run its number, and adds it to the line, before the other runs or else behind them.
+// closeSegment gives a segment its number, and adds it to the segment list, before the other segments or else behind
+// them.
 func (p *partition) closeSegment(r segment, first bool) {
 	p.lastSegment++
 	r.close(p.lastSegment)
@@ -175,10 +181,10 @@ func (p *partition) closeSegment(r segment, first bool) {
 	p.closedSegments = append(p.closedSegments, r.export(p.id))
 }
 
-// spillScanMax bounds the messages that one fold looks at, because commands wait meanwhile.
+// spillScanMax bounds the messages that one spill looks at, because commands wait meanwhile.
 const spillScanMax = 8 * SegmentMessagesMax
 
-// executeSpill is the effect of KindSpill.
+// executeSpill handles KindSpill.
 func (*State) executeSpill(p *partition, c *Command) *Result {
 	if c.Spill.DueMs > 0 {
 		return p.spillDelayed(c.Spill.MaxMessages, c.Spill.DueMs)
@@ -186,7 +192,8 @@ func (*State) executeSpill(p *partition, c *Command) *Result {
 	return p.spill(c.Spill.MaxMessages)
 }
 
-// spill makes a run of the newest open messages, at most so many, and puts it before the line. The result names them.
+// spill makes a segment of the newest resident messages, up to the limit, and puts it before the segment list. The
+// result names them.
 func (p *partition) spill(limit int) *Result {
 	if p.spilled != nil && p.spilled.active.messages > 0 {
 		p.closeActiveSegment()
@@ -218,8 +225,8 @@ func seqsOf(messages []message) []uint64 {
 	return seqs
 }
 
-// newest returns the newest messages that fold, in order. A message of a FIFO queue stays if a later one of its group
-// does.
+// newest returns the newest messages that can be spilled, in order. A message of a FIFO queue stays if a later one of
+// its group does.
 func (p *partition) newest(limit int) []message {
 	var found []message
 	scanned, bytes, stays := 0, 0, map[string]bool{}
@@ -242,8 +249,8 @@ func (p *partition) newest(limit int) []message {
 	return found
 }
 
-// reload opens the first run. It changes nothing if that is another one, because a command may come late or twice. The
-// growing run has number 0, and needs no records.
+// reload makes the messages of the first segment resident. It changes nothing if that is another one, because a command
+// may come late or twice. The active segment has number 0, and needs no records.
 func (p *partition) reload(u *Reload, level int) *Result {
 	if far, ok := p.spilledDelayed.byNumber(u.Segment); ok {
 		return p.reloadDelayed(far, u.Records)
@@ -280,7 +287,7 @@ func (p *partition) reload(u *Reload, level int) *Result {
 	return &Result{SpilledSeqs: seqsOf(reloaded)}
 }
 
-// expireSegments removes the runs at the front of the line of which all messages have expired.
+// expireSegments removes the segments at the front of the segment list of which all messages have expired.
 func (p *partition) expireSegments() {
 	l := p.spilled
 	l.horizonMs = max(l.horizonMs, p.advancedMs-p.settings.RetentionMs)
@@ -291,8 +298,8 @@ func (p *partition) expireSegments() {
 	p.dropEmptyLists()
 }
 
-// spilledStats returns about how the messages of the line count at nowMs. All count as visible, also those that a FIFO
-// queue still delays.
+// spilledStats returns estimated counts of the spilled messages at nowMs. All count as visible, also those that
+// a FIFO queue still delays.
 func (p *partition) spilledStats(nowMs int64) Stats {
 	if p.spilled == nil {
 		return Stats{}
@@ -313,7 +320,7 @@ func (p *partition) spilledStats(nowMs int64) Stats {
 	return stats
 }
 
-// write adds the run to a snapshot, or only names it.
+// write adds the segment to a snapshot, or only a reference to it.
 func (r *segment) write(out *chunkWriter, named bool) {
 	out.encode(recordSegment, segmentRecordValues-countOf(named), func(w *msgpack.Writer) {
 		w.Uint64(r.number)
@@ -329,7 +336,8 @@ func (r *segment) write(out *chunkWriter, named bool) {
 	})
 }
 
-// write adds the records of the line to a snapshot. If the slot stores closed runs, the snapshot only names them.
+// write adds the records of the segment list to a snapshot. If the slot stores closed segments, the snapshot has only
+// references to them.
 func (l *segmentList) write(out *chunkWriter, stored bool) {
 	l.ascend(func(r segment) bool {
 		r.write(out, stored && r.number != 0)

@@ -7,37 +7,38 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// Messages with long delays (deferred.go) can be many, and wait for years. So the slot's leader folds those that are
-// due last into runs of their own, which the slot stores like others (spill.go), and opens a run shortly before its
-// first message is due:
+// Messages with long delays (deferred.go) can be many, and wait for years. So the slot's leader spills those that are
+// due last into segments of their own, which the slot stores like others (spill.go), and reloads a segment shortly
+// before its first message is due:
 //
-//	open: due today, tomorrow      far: [run: in two weeks][run: in six to eight months][run: in five years]
+//	resident: due today, tomorrow      segments: [in two weeks][in six to eight months][in five years]
 //	                          <- KindReload                                           KindSpill with a DueMs ->
 //
 // They come back as they were. If that happens too late, because the slot had no leader, they are due at that moment.
 
 const (
-	// delayParts is into how many parts the time until the last message of a run is due is divided. All messages of the
-	// run are due in the last part. So the rest of a run that opens is due soon, and messages fold and open at most
-	// some ten times in ten years.
+	// delayParts limits the range of due times in a segment: all are in the last 1/delayParts of the time until its last
+	// message is due. So the rest of a reloaded segment is due soon, and a message is spilled and reloaded at most some
+	// ten times in ten years.
 	delayParts = 4
-	// delayedPositionBit is a bit in the places of these runs, so that they are behind the line. The others are the second
-	// at which the first message is due, and the last positionNumberBits of the run's number.
+	// delayedPositionBit is set in the positions of these segments, so that they sort behind those of the backlog. The
+	// other bits are the second at which the first message is due, and the last positionNumberBits of the segment's
+	// number.
 	delayedPositionBit = 1 << 42
 	positionNumberBits = 10
-	// DelayedSegmentBits has the bits that the numbers have which Peek gives to messages in these runs. The others are the
-	// place of the run, and the message's own in the run.
+	// DelayedSegmentBits are set in the sequence numbers that Peek reports for messages in these segments. The other bits
+	// are the segment's position and the message's index in it.
 	DelayedSegmentBits = NotLoadedBit | deferredSeqBit
 	segmentIndexBits   = 9
-	// inSegmentBit is a bit in the receive of a Handle that Peek gives to such a message. The others are the number of the
-	// run, which has to open before the message can be deleted.
+	// inSegmentBit is set in the Handle.Receive that Peek reports for such a message. The other bits are the number of the
+	// segment, which must be reloaded before the message can be deleted.
 	inSegmentBit = 1 << 31
 )
 
-// Delayed reports whether the messages of the run have long delays. Its times are then those at which they are due.
+// Delayed reports whether the messages of the segment have long delays. Its times are then those at which they are due.
 func (r *Segment) Delayed() bool { return r.Position >= delayedPositionBit }
 
-// byNumber returns the closed run with a number.
+// byNumber returns the closed segment with a number.
 func (l *segmentList) byNumber(number uint64) (found segment, ok bool) {
 	if l == nil {
 		return segment{}, false
@@ -51,7 +52,8 @@ func (l *segmentList) byNumber(number uint64) (found segment, ok bool) {
 	return found, ok
 }
 
-// spillDelayed makes a run of the open messages that are due last, at most so many, unless they are due before dueMs.
+// spillDelayed makes a segment of the resident messages that are due last, up to the limit, unless they are due before
+// dueMs.
 func (p *partition) spillDelayed(limit int, dueMs int64) *Result {
 	spilled := p.dueLast(limit, dueMs)
 	if len(spilled) == 0 {
@@ -69,7 +71,7 @@ func (p *partition) spillDelayed(limit int, dueMs int64) *Result {
 	return &Result{SpilledSeqs: seqsOf(spilled)}
 }
 
-// dueLast returns the messages for a far run, in order of their numbers.
+// dueLast returns the messages for a delayed segment, in order of their numbers.
 func (p *partition) dueLast(limit int, dueMs int64) (found []message) {
 	if p.settings.FIFO { // they are behind a source, and may be next at any time
 		return nil
@@ -96,7 +98,7 @@ func (p *partition) dueLast(limit int, dueMs int64) (found []message) {
 	return found
 }
 
-// addDelayedSegment adds a closed run, and returns it with its place.
+// addDelayedSegment adds a closed segment, and returns it with its position.
 func (p *partition) addDelayedSegment(r segment) segment {
 	if p.spilledDelayed == nil {
 		p.spilledDelayed = newSegmentList(SegmentMessagesMax, 0)
@@ -109,7 +111,7 @@ func (p *partition) addDelayedSegment(r segment) segment {
 	return r
 }
 
-// reloadDelayed opens a far run.
+// reloadDelayed reloads a delayed segment.
 func (p *partition) reloadDelayed(r segment, records []byte) *Result {
 	reloaded, err := p.decode(records)
 	if err != nil || r.sum != xxhash.Sum64(records) {
@@ -126,14 +128,15 @@ func (p *partition) reloadDelayed(r segment, records []byte) *Result {
 	return &Result{SpilledSeqs: seqsOf(reloaded)}
 }
 
-// spilledExpired reports whether the retention of a message in a run is over at nowMs. In a far run it has not begun.
+// spilledExpired reports whether the retention of a message in a segment is over at nowMs. In a delayed segment it has
+// not begun.
 func (p *partition) spilledExpired(l *segmentList, m *message, nowMs int64) bool {
 	return !m.deferred() && (p.retentionStartMs(m) <= l.horizonMs || p.expired(m, nowMs))
 }
 
-// DelayedSpillCandidate returns the partition with the most open messages that have long delays, and by how many they
-// are more than may stay. folds says which partitions are asked. n is 0 if there is none, or none that is due at dueMs
-// or later.
+// DelayedSpillCandidate returns the partition with the most resident messages that have long delays, and by how many
+// they are more than may stay. spills says which partitions are asked. n is 0 if there is none, or none that is due at
+// dueMs or later.
 func (m *State) DelayedSpillCandidate(stay int, dueMs int64, spills func(PartitionID) bool) (id PartitionID, n int) {
 	for candidate, p := range m.partitions {
 		more := p.delayed - len(p.schedules) - stay
@@ -146,7 +149,8 @@ func (m *State) DelayedSpillCandidate(stay int, dueMs int64, spills func(Partiti
 	return id, n
 }
 
-// DueSegments returns the far runs with messages that are due by a time, at most so many. Partitions take turns.
+// DueSegments returns the delayed segments with messages that are due by a time, up to the limit. Partitions take
+// turns.
 func (m *State) DueSegments(byMs int64, limit int) (due []PendingReload) {
 	var waiting []PartitionID
 	for id, p := range m.partitions {
@@ -155,7 +159,7 @@ func (m *State) DueSegments(byMs int64, limit int) (due []PendingReload) {
 		}
 	}
 	slices.SortFunc(waiting, PartitionID.Compare)
-	var turns [][]PendingReload // the first run of each partition, the second ones, and so on
+	var turns [][]PendingReload // the first segment of each partition, the second ones, and so on
 	for _, id := range waiting {
 		turn := 0
 		m.partitions[id].spilledDelayed.segments.Ascend(func(r segment) bool {
@@ -174,7 +178,7 @@ func (m *State) DueSegments(byMs int64, limit int) (due []PendingReload) {
 	return due[:min(len(due), limit)]
 }
 
-// SegmentsToDelete returns the far runs that have messages which a command deletes, as Peek has named these.
+// SegmentsToDelete returns the delayed segments that have messages which a command deletes, as Peek has named these.
 func (m *State) SegmentsToDelete(c *Command) (segments []PendingReload) {
 	p := m.partition(c.Partition)
 	for _, handle := range c.Deletes {
@@ -191,13 +195,13 @@ func (m *State) SegmentsToDelete(c *Command) (segments []PendingReload) {
 	return segments
 }
 
-// delayedPeekSeq returns the number that Peek gives to a message of a far run.
+// delayedPeekSeq returns the number that Peek gives to a message of a delayed segment.
 func delayedPeekSeq(position int64, at int) uint64 {
 	return DelayedSegmentBits | uint64(position&^delayedPositionBit)<<segmentIndexBits | uint64(at)
 }
 
-// peekDelayed calls add with the messages of far runs behind a number that Peek gave one, until add returns false. It
-// comes to an end at a run that is neither in memory nor the one that was read, and returns that.
+// peekDelayed calls add with the messages of delayed segments behind a number that Peek gave one, until add returns
+// false. It stops at a segment that is neither in memory nor the one that was read, and returns that.
 func (p *partition) peekDelayed(
 	after uint64, read *Segment, add func(m *message, handle Handle) bool,
 ) (missing *Segment) {

@@ -9,7 +9,8 @@ import (
 	"chasqui/node/level/feature"
 )
 
-// farState returns a state that stores runs. It has folded so many messages, each due an hour after the one before it.
+// farState returns a state that stores segments. It has spilled so many messages, each due an hour after the one before
+// it.
 func farState(t *testing.T, messages int) (state *State, disk map[SegmentID][]byte) {
 	state, disk = NewState(), map[SegmentID][]byte{}
 	state.Level, state.SegmentsOnDisk = feature.LongDelays, true
@@ -33,7 +34,7 @@ func farState(t *testing.T, messages int) (state *State, disk map[SegmentID][]by
 	return state, disk
 }
 
-// A run that opens too late has lost no message, so a backup or an export before that must have them all.
+// A segment that opens too late has lost no message, so a backup or an export before that must have them all.
 func TestOverdueMessagesOnTheDiskDoNotExpire(t *testing.T) {
 	state, disk := farState(t, 4)
 	state.AdvanceTime(5000 * hourMs)

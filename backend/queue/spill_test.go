@@ -15,8 +15,8 @@ import (
 	"chasqui/node/msgpack"
 )
 
-// spilledPair are two states that get the same commands. One of them also folds and unfolds, and perhaps its runs are
-// on a disk.
+// spilledPair are two states that get the same commands. One of them also spills and reloads, and perhaps its segments
+// are on a disk.
 type spilledPair struct {
 	*rapid.T
 	plain, spilling *State
@@ -51,7 +51,7 @@ func (p *spilledPair) step(c Command) {
 	switch {
 	case c.Kind > KindMoveTask:
 		return
-	case c.Kind == KindConfigure: // a message that is still delayed when it unfolds gets the delay of its queue
+	case c.Kind == KindConfigure: // a message that is still delayed when it reloads gets the delay of its queue
 		c.Settings.DelayMs = 0
 		if c.Partition.Queue == 1 {
 			c.Settings.Flow.MaxDelayMs = LongDelayMsMax
@@ -155,13 +155,13 @@ func (p *spilledPair) reload(first *Segment) {
 	p.spill(&command)
 }
 
-// spill gives the folding state a command of its own. For the other one only time passes.
+// spill gives the spilling state a command of its own. For the other one only time passes.
 func (p *spilledPair) spill(c *Command) {
 	require.NotEqual(p, BadCommand, p.spilling.ApplyCommand(p.nowMs, c).Code)
 	p.plain.ApplyCommand(p.nowMs, &Command{Partition: c.Partition, Kind: KindExpire})
 }
 
-// openDue opens the far runs with messages that are due by a time.
+// openDue opens the delayed segments with messages that are due by a time.
 func (p *spilledPair) openDue(byMs int64) {
 	for _, due := range p.spilling.DueSegments(byMs, math.MaxInt) {
 		p.reload(&due.Segment)
@@ -177,7 +177,7 @@ func (p *spilledPair) reloadAll() {
 	}
 }
 
-// A folded state takes some commands late, or twice, or with other bytes.
+// A spilled state takes some commands late, or twice, or with other bytes.
 func TestAReloadLoadsOnlyTheFirstSegment(t *testing.T) {
 	l := newLimitTest(t, false)
 	l.machine.Level = feature.Migration
@@ -213,7 +213,7 @@ func TestAReloadLoadsOnlyTheFirstSegment(t *testing.T) {
 }
 
 // A move task has set message 1 aside, its target was deleted, and message 2 was received meanwhile. If message 1 were
-// folded, message 2 would be delivered before it.
+// spilled, message 2 would be delivered before it.
 func TestAMessageStaysOpenBeforeALaterOneOfItsGroup(t *testing.T) {
 	l := newLimitTest(t, true)
 	l.machine.Level = feature.Migration
@@ -227,7 +227,7 @@ func TestAMessageStaysOpenBeforeALaterOneOfItsGroup(t *testing.T) {
 	require.Len(t, l.receive(1).Messages, 3)
 }
 
-// New messages go behind the records that a snapshot shares with the line.
+// New messages go behind the records that a snapshot shares with the segment list.
 func TestASnapshotKeepsTheSegmentThatGrows(t *testing.T) {
 	l := newLimitTest(t, false)
 	l.machine.Level = feature.Migration
@@ -249,7 +249,7 @@ func TestASnapshotKeepsTheSegmentThatGrows(t *testing.T) {
 	require.Equal(t, want, got.Bytes())
 }
 
-// A backlog of small messages takes a fraction of the memory when it is folded, and runs stay within their size.
+// A backlog of small messages takes a fraction of the memory when it is spilled, and segments stay within their size.
 func TestSegmentsAreBounded(t *testing.T) {
 	l := newLimitTest(t, true)
 	l.machine.Level = feature.Migration
@@ -268,7 +268,7 @@ func TestSegmentsAreBounded(t *testing.T) {
 	require.Less(t, folded.Memory, open.Memory-4000*400)
 	p := l.machine.partitions[PartitionID{Queue: 1}]
 	require.Zero(t, p.messages.Len())
-	for range 1000 { // behind the line
+	for range 1000 { // behind the segment list
 		l.apply(1, Command{Kind: KindSend,
 			Sends: []Send{{Body: make([]byte, 1000), Group: "g", DedupID: fmt.Sprint("b", l.machine.Totals().Messages)}}})
 	}

@@ -7,19 +7,20 @@ import (
 	"chasqui/node/msgpack"
 )
 
-// tiers are where a partition has its messages. Whoever asks about all of them asks the functions of this file. So to
-// add a tier is to add a field here, and what it answers. Only the form of its records belongs in snapshot.go.
+// tiers are the places where a partition keeps its messages. Operations that concern all tiers go through the functions
+// in this file. So a new tier needs a field here and a case in each function. Only the format of its records belongs in
+// snapshot.go.
 //
-// Some name a tier, because they are about it. Consumers receive, delete and hide only open messages. A split and a
-// move task wait for the line. backlog.go says what opens next: the line, and then the log.
+// Some code concerns a single tier. Consumers receive, delete and hide only resident messages. A split and a move task
+// wait for spilled messages. backlog.go decides what is loaded next: spilled segments first, and then the message log.
 type tiers struct {
-	// messages are open: they are in the indexes, and receives find them.
+	// messages are the resident messages: they are in the indexes, and receives find them.
 	messages *sorted.Set[message]
-	// spilled is the part of the backlog that is folded, nil if there is none; see spill.go.
+	// spilled is the part of the backlog that is spilled, nil if there is none; see spill.go.
 	spilled *segmentList
-	// spilledDelayed has the runs of messages with long delays, nil if there are none; see spill_delayed.go.
+	// spilledDelayed has the segments of messages with long delays, nil if there are none; see spill_delayed.go.
 	spilledDelayed *segmentList
-	// reading is for partitions that read a log. What they have not read of it counts as theirs; see log.go.
+	// logReader is for partitions that read a message log. The unread part of the log counts as their backlog; see log.go.
 	logReader
 }
 
@@ -29,7 +30,7 @@ func (t *tiers) clone() tiers {
 		logReader: t.logReader}
 }
 
-// segmentLists returns the tiers that consist of runs of the partition.
+// segmentLists returns the tiers that consist of segments of the partition.
 func (p *partitionState) segmentLists() (all SegmentLists) {
 	for _, l := range [...]*segmentList{p.spilled, p.spilledDelayed} {
 		if l != nil {
@@ -39,7 +40,7 @@ func (p *partitionState) segmentLists() (all SegmentLists) {
 	return all
 }
 
-// dropEmptyLists forgets the lines that are empty.
+// dropEmptyLists removes the segment lists that are empty.
 func (t *tiers) dropEmptyLists() {
 	if t.spilled != nil && t.spilled.messages == 0 {
 		t.spilled = nil
@@ -49,8 +50,8 @@ func (t *tiers) dropEmptyLists() {
 	}
 }
 
-// segmentFrom returns the first run from a position on, with its line, and where the next one begins, nil if there is
-// none. The growing run is the last of the line, and the far runs are behind it.
+// segmentFrom returns the first segment from a position on, with its segment list, and where the next one begins, nil
+// if there is none. The active segment is the last of the segment list, and the delayed segments are behind it.
 func (t *tiers) segmentFrom(at int64) (in *segmentList, found segment, next *CaptureCursor) {
 	if in = t.spilled; in == nil || at >= delayedPositionBit {
 		in = t.spilledDelayed
@@ -65,7 +66,7 @@ func (t *tiers) segmentFrom(at int64) (in *segmentList, found segment, next *Cap
 	return in, found, next
 }
 
-// writeSegments adds the runs to a snapshot. If the slot stores them, the snapshot only names them.
+// writeSegments adds the segments to a snapshot. If the slot stores them, the snapshot only names them.
 func (t *tiers) writeSegments(out *chunkWriter, stored bool) {
 	if t.spilled != nil {
 		t.spilled.write(out, stored)
@@ -79,10 +80,10 @@ func (t *tiers) writeSegments(out *chunkWriter, stored bool) {
 	}
 }
 
-// restoreSegment adds the next run of a snapshot. far says that it is behind a record of kind recordDelayedSegments. It
-// returns false if the run cannot be there.
-func (p *partition) restoreSegment(r segment, far bool) bool {
-	if far {
+// restoreSegment adds the next segment of a snapshot. delayed is true if it follows a record of kind
+// recordDelayedSegments. It returns false if the segment cannot be there.
+func (p *partition) restoreSegment(r segment, delayed bool) bool {
+	if delayed {
 		p.addDelayedSegment(r)
 		return true
 	}
@@ -168,7 +169,7 @@ func (p *partition) expireMessages() {
 }
 
 // peek calls add with the messages after a number, in the order of the numbers that Peek gives them, until add returns
-// false. It comes to an end at a run that is neither in memory nor the one that was read, and returns that.
+// false. It stops at a segment that is neither in memory nor the one that was read, and returns that.
 func (p *partition) peek(after uint64, nowMs int64, read *Segment,
 	add func(m *message, handle Handle) bool) (missing *Segment) {
 	arrived := after != Latest && after&SkipDeferredBit != 0

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// Transfer stores messages that another partition has set aside; see redrive.go.
+// Transfer stores messages that another partition has marked for a move; see redrive.go.
 type Transfer struct {
 	// Origin is the partition that the messages come from.
 	Origin PartitionID
@@ -14,13 +14,13 @@ type Transfer struct {
 	Messages []Moved
 }
 
-// BackupOrigin returns the origin of the messages that a restoration moves from a file of a backup to their queues
+// BackupOrigin returns the origin of the messages that a restore moves from a file of a backup to their queues
 // (package backend/backup). No partition has such an id.
 func BackupOrigin(backup uint64, file uint16) PartitionID {
 	return PartitionID{Queue: backup | fromBackup, Partition: file}
 }
 
-// LogOrigin returns the origin of the messages that a restoration brings back to a partition of a log. They join the
+// LogOrigin returns the origin of the messages that a restore brings back to a partition of a log. They join the
 // log, and all its readers get them. What comes to a log from any other origin is only for the log's own queue.
 func LogOrigin(backup uint64, partition uint16) PartitionID {
 	return PartitionID{Queue: backup | fromBackup, Partition: partition | logSegments}
@@ -122,7 +122,7 @@ func (p *partition) transfer(t *Transfer) *Result {
 }
 
 // restoreToLog adds a message of a backup to the log. It keeps the time of its send, by which readers find their
-// places, and from which its retention counts.
+// offsets, and from which its retention counts.
 func (p *partition) restoreToLog(m *Moved, c *content) {
 	passed := m.Receives > 0 && p.next() == p.log.end()
 	sentMs := min(m.SentMs, p.advancedMs)
@@ -133,8 +133,8 @@ func (p *partition) restoreToLog(m *Moved, c *content) {
 	}
 }
 
-// bootKeptMs is how long the moves of a run of a host that has queues without a leader are remembered. It repeats those
-// that were not answered every second.
+// bootKeptMs is how long a partition remembers the moves from one boot of a host with leaderless queues. That host
+// retries unacknowledged moves every second.
 const bootKeptMs = 24 * 60 * 60 * 1000
 
 // forgetArrivals forgets an origin from which nothing has arrived for twice the longest retention. Every message that

@@ -18,7 +18,7 @@ import (
 //	-------|--- commands count in each partition ---|--- the first command of the hour
 //	                                                     writes the records of 13:00 and begins with zeros
 //
-// The log is bounded. The oldest hours go first, so whoever needs them longer must copy them before.
+// The log is bounded. The oldest hours go first, so an operator who needs them longer must copy them before.
 
 // Limits of the usage log of a slot.
 const (

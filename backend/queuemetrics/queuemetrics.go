@@ -28,7 +28,7 @@ type Row struct {
 	GroupsInFlight int
 	// LastMs is the time of the latest command.
 	LastMs int64
-	// First says that the row stands for the whole queue, or is that of its first partition. Only such a row has the two
+	// First says that the row stands for the whole queue, or for its first partition. Only such a row has the two
 	// below: Consumers is how many have asked for messages or deleted some in the last minute or so, and PerMessage the
 	// time from receive to delete meanwhile, 0 if it is not known.
 	First      bool
@@ -90,7 +90,7 @@ var table = []series{
 		value: func(r *Row, _ int64) float64 { return float64(r.ReceivedBytes) }},
 }
 
-// ContentType is that of what Write writes.
+// ContentType is the media type of Write's output.
 const ContentType = "text/plain; version=0.0.4; charset=utf-8"
 
 // Write writes the series of rows, as of nowMs. An error is one of w.

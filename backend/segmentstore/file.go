@@ -18,7 +18,7 @@ import (
 const (
 	magic      = "chqruns1"
 	entryBytes = 48
-	// tableEntries is how many runs a file can have, and tableBytes where the first of them lies.
+	// tableEntries is how many segments a file can have, and tableBytes where the first of them lies.
 	tableEntries = 1365
 	tableBytes   = len(magic) + tableEntries*entryBytes
 	nameSuffix   = ".runs"
@@ -26,7 +26,7 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// entry is what the table of a file says of a run.
+// entry is what the table of a file says of a segment.
 type entry struct {
 	id     queue.SegmentID
 	size   int
@@ -96,7 +96,7 @@ func readTable(disk node.Disk, name string) (entries []entry, damaged int, err e
 	return entries, damaged, nil
 }
 
-// Stored says where a run lies in a file.
+// Stored says where a segment lies in a file.
 type Stored struct {
 	Segment queue.SegmentID
 	Sum     uint64
@@ -104,7 +104,7 @@ type Stored struct {
 	Size    int
 }
 
-// List returns the runs in a file of a shelf. It is for those who look at a disk from outside.
+// List returns the segments in a file of a segment store. It is for those who look at a disk from outside.
 func List(disk node.Disk, name string) ([]Stored, error) {
 	entries, _, err := readTable(disk, name)
 	segments := make([]Stored, len(entries))
@@ -114,7 +114,7 @@ func List(disk node.Disk, name string) ([]Stored, error) {
 	return segments, err
 }
 
-// IsFile reports whether a name is that of a shelf's file.
+// IsFile reports whether a name is that of a segment store's file.
 func IsFile(name string) bool {
 	_, ok := fileNumber(path.Base(name))
 	return ok
@@ -130,7 +130,7 @@ type writer struct {
 	end     int64
 }
 
-// create makes a new file. It has no name that lasts before its first run is there.
+// create makes a new file. It has no name that lasts before its first segment is there.
 func create(disk node.Disk, dir string, number uint64) (*writer, error) {
 	file, err := disk.Create(path.Join(dir, fileName(number)))
 	if err != nil {
@@ -142,7 +142,7 @@ func create(disk node.Disk, dir string, number uint64) (*writer, error) {
 	return &writer{number: number, file: file, end: int64(tableBytes)}, nil
 }
 
-// write adds a run. After an error the next one takes its place.
+// write adds a segment. After an error the next one takes its place.
 func (w *writer) write(segment *queue.Segment) (entry, error) {
 	e := entry{id: segment.ID, size: segment.Size, sum: segment.Sum, offset: w.end}
 	if _, err := w.file.WriteAt(segment.Records, e.offset); err != nil {

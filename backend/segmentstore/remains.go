@@ -12,18 +12,19 @@ import (
 	"chasqui/backend/queue"
 )
 
-// All copies of a run may be damaged, but seldom at the same byte. What each host can still read is then put together:
+// All copies of a segment may be damaged, but seldom at the same byte. What each host can still read is then put
+// together:
 //
 //	host 1    aaaaaXaaaaaaaaaaaa
-//	host 2    aaaaaaaaaaaaaYYYaa      two ranges differ, and the checksum of the run says
+//	host 2    aaaaaaaaaaaaaYYYaa      two ranges differ, and the checksum of the segment says
 //	                ^      ^^^        which of the contents belong there
 
 // blockBytes is how much is left out where a disk cannot be read.
 const blockBytes = 4096
 
-// ReadDamaged returns what this host can read of a run that Get does not return: as many bytes as the run has, with
-// zeros where the disk cannot be read. It returns nil if nothing is there. had says that this process once had all of
-// the run. After another start the host may have it again, from its log.
+// ReadDamaged returns what this host can read of a segment that Get does not return: as many bytes as the segment has,
+// with zeros where the disk cannot be read. It returns nil if nothing is there. had says that this process once had all
+// of the segment. After another start the host may have it again, from its log.
 func (s *Store) ReadDamaged(segment *queue.Segment) (records []byte, had bool) {
 	at, ok := s.find(segment)
 	if !ok {
@@ -52,8 +53,8 @@ func (s *Store) ReadDamaged(segment *queue.Segment) (records []byte, had bool) {
 	return records, at.sure
 }
 
-// find returns where a run lies. Before it says that the run is not here, it looks again into files that could not be
-// read.
+// find returns where a segment lies. Before it says that the segment is not here, it looks again into files that could
+// not be read.
 func (s *Store) find(segment *queue.Segment) (at location, ok bool) {
 	look := func() bool {
 		s.mu.Lock()
@@ -87,8 +88,8 @@ func (s *Store) unread() (numbers []uint64) {
 }
 
 const (
-	// hashedMax bounds the bytes that Combine hashes. It is enough for some thousand combinations of a run of the usual
-	// size.
+	// hashedMax bounds the bytes that Combine hashes. It is enough for some thousand combinations of a segment of the
+	// usual size.
 	hashedMax = 256 << 20
 	// stepBytes is what a step of the search counts besides its bytes.
 	stepBytes = 64
@@ -96,7 +97,8 @@ const (
 	sameBytes = 4
 )
 
-// Combine puts the records of a run together from damaged copies. ok is false if no combination has the run's checksum.
+// Combine puts the records of a segment together from damaged copies. ok is false if no combination has the segment's
+// checksum.
 func Combine(segment *queue.Segment, copies [][]byte) (records []byte, ok bool) {
 	copies = slices.DeleteFunc(slices.Clone(copies), func(c []byte) bool { return len(c) != segment.Size })
 	if len(copies) == 0 {

@@ -79,7 +79,8 @@ func places(first int) func(yield func(int) bool) {
 	}
 }
 
-// What is left of a damaged run stays on the disk as long as the state names the run, however little else its file has.
+// What is left of a damaged segment stays on the disk as long as the state names the segment, however little else its
+// file has.
 func TestWhatIsLeftOfASegmentStays(t *testing.T) {
 	disk := memdisk.New()
 	s := open(t, disk)
@@ -90,7 +91,7 @@ func TestWhatIsLeftOfASegmentStays(t *testing.T) {
 
 	_, err := s.Get(&run)
 	require.ErrorIs(t, err, ErrMissing)
-	state := queue.NewState() // which names neither run
+	state := queue.NewState() // which names neither segment
 	records, had := s.ReadDamaged(&run)
 	require.True(t, had, "it was written since the start")
 	require.Equal(t, byte('x'), records[100])

@@ -17,31 +17,32 @@ import (
 	"chasqui/node"
 )
 
-// ErrMissing means that the shelf does not have a run, or that its bytes are damaged. Another replica may have it.
+// ErrMissing means that the segment store does not have a segment, or that its bytes are damaged. Another replica may
+// have it.
 var ErrMissing = errors.New("the run is not on this host's disk")
 
-// Store has the runs of one replica. Its methods may be called concurrently.
+// Store has the segments of one replica. Its methods may be called concurrently.
 type Store struct {
 	host      node.Host
 	dir       string
 	fileBytes int64
 
 	writing sync.Mutex // held while files are written or removed
-	current *writer    // the file that gets new runs; nil if there is none
+	current *writer    // the file that gets new segments; nil if there is none
 
 	mu        sync.Mutex // guards the fields below; never held while the disk works
 	locations map[queue.SegmentID]location
 	files     map[uint64]*content
 	next      uint64 // the number of the next file
 	round     uint64 // of Sweep
-	// checked is where Check goes on: at this run of this file.
+	// checked is where Check goes on: at this segment of this file.
 	checked struct {
 		file uint64
 		at   int
 	}
 }
 
-// location says where a run lies.
+// location says where a segment lies.
 type location struct {
 	file   uint64
 	offset int64
@@ -49,7 +50,7 @@ type location struct {
 	round  uint64 // the latest one in which it was needed
 	size   int32
 	sure   bool // this process has written or read all of it
-	// damaged says that the latest attempt to read it has failed. It keeps its place, because what is left may help
+	// damaged says that the latest attempt to read it has failed. It keeps its location, because what is left may help
 	// (remains.go).
 	damaged bool
 }
@@ -57,13 +58,14 @@ type location struct {
 // content is what is known of a file.
 type content struct {
 	segments []queue.SegmentID
-	// bytes is the size of all runs, and used that of those which places has here.
+	// bytes is the size of all segments, and used the size of the live ones.
 	bytes, used int64
 	// unread says that the table could not be read. Another start may find it well, so the file stays.
 	unread bool
 }
 
-// Open reads which runs are in a folder, and makes it if it is not there. A file gets new runs up to about fileBytes.
+// Open reads which segments are in a folder, and makes it if it is not there. A file gets new segments up to about
+// fileBytes.
 func Open(host node.Host, dir string, fileBytes int64) (*Store, error) {
 	s := &Store{host: host, dir: dir, fileBytes: fileBytes, locations: map[queue.SegmentID]location{},
 		files: map[uint64]*content{}, next: 1}
@@ -83,7 +85,7 @@ func Open(host node.Host, dir string, fileBytes int64) (*Store, error) {
 	return s, nil
 }
 
-// index reads which runs are in a file. The caller holds writing, or is alone.
+// index reads which segments are in a file. The caller holds writing, or is alone.
 func (s *Store) index(number uint64) {
 	name := path.Join(s.dir, fileName(number))
 	entries, damaged, err := readTable(s.host.Disk, name)
@@ -102,14 +104,14 @@ func (s *Store) index(number uint64) {
 			_, err := s.read(&location{file: number, offset: e.offset, sum: e.sum, size: int32(e.size)})
 			s.mu.Lock()
 			if err != nil {
-				continue // the host was stopped while it copied the run
+				continue // the host was stopped while it copied the segment
 			}
 		}
 		s.note(number, &e, false)
 	}
 }
 
-// note adds a run to the index. The caller holds mu, or is alone.
+// note adds a segment to the index. The caller holds mu, or is alone.
 func (s *Store) note(file uint64, e *entry, sure bool) {
 	s.forget(e.id)
 	s.locations[e.id] = location{file: file, offset: e.offset, sum: e.sum, size: int32(e.size), sure: sure}
@@ -119,7 +121,7 @@ func (s *Store) note(file uint64, e *entry, sure bool) {
 	in.used += int64(e.size)
 }
 
-// forget removes a run from the index.
+// forget removes a segment from the index.
 func (s *Store) forget(id queue.SegmentID) {
 	if at, ok := s.locations[id]; ok {
 		s.files[at.file].used -= int64(at.size)
@@ -127,7 +129,7 @@ func (s *Store) forget(id queue.SegmentID) {
 	}
 }
 
-// Close closes the file that gets new runs. Another Put makes a new one.
+// Close closes the file that gets new segments. Another Put makes a new one.
 func (s *Store) Close() {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -139,14 +141,15 @@ func (s *Store) Close() {
 	}
 }
 
-// Len returns the number of runs, also of those that are not needed any more.
+// Len returns the number of segments, also of those that are not needed any more.
 func (s *Store) Len() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.locations)
 }
 
-// Has reports whether the shelf has a run, as far as it knows. After a loss of power it may not have all of it.
+// Has reports whether the segment store has a segment, as far as it knows. After a loss of power it may not have all of
+// it.
 func (s *Store) Has(segment *queue.Segment) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -154,15 +157,15 @@ func (s *Store) Has(segment *queue.Segment) bool {
 	return ok && at.sum == segment.Sum && !at.damaged
 }
 
-// Put stores runs, which must have their records. They are durable on return. After an error some may be stored, and
-// all can be tried again. If it wraps node.ErrDiskFull, that helps once there is room.
+// Put stores segments, which must have their records. They are durable on return. After an error some may be stored,
+// and all can be tried again. If it wraps node.ErrDiskFull, that helps once there is room.
 func (s *Store) Put(segments []queue.Segment) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	return s.add(slices.DeleteFunc(slices.Clone(segments), s.Complete))
 }
 
-// add writes runs to the newest files, whether they are elsewhere or not. The caller holds writing.
+// add writes segments to the newest files, whether they are elsewhere or not. The caller holds writing.
 func (s *Store) add(segments []queue.Segment) error {
 	var written []entry
 	for i := range segments {
@@ -186,7 +189,7 @@ func (s *Store) add(segments []queue.Segment) error {
 	return s.sync(written)
 }
 
-// Complete reports whether a run is on the disk for certain. It may have to read it.
+// Complete reports whether a segment is on the disk for certain. It may have to read it.
 func (s *Store) Complete(segment queue.Segment) bool {
 	s.mu.Lock()
 	at, ok := s.locations[segment.ID]
@@ -253,7 +256,7 @@ func (s *Store) finish(written []entry) error {
 	return err
 }
 
-// Get returns the records of a run. The error wraps ErrMissing if they are not here or damaged.
+// Get returns the records of a segment. The error wraps ErrMissing if they are not here or damaged.
 func (s *Store) Get(segment *queue.Segment) ([]byte, error) {
 	s.mu.Lock()
 	at, ok := s.locations[segment.ID]
@@ -306,9 +309,9 @@ func (s *Store) AwaitSweep() {
 // compactFilesMax bounds the files out of which one Sweep moves what is left, because Put waits meanwhile.
 const compactFilesMax = 4
 
-// Sweep forgets the runs that are not needed, and gives back their space. needed is called once. It returns the runs
-// that the state has at that moment, and returns an error if the entries that removed others are not durable on this
-// host.
+// Sweep forgets the segments that are not needed, and gives back their space. needed is called once. It returns the
+// segments that the state has at that moment, and returns an error if the entries that removed others are not durable
+// on this host.
 func (s *Store) Sweep(needed func() (queue.SegmentLists, error)) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -329,7 +332,7 @@ func (s *Store) Sweep(needed func() (queue.SegmentLists, error)) error {
 		s.mu.Unlock()
 	}
 	s.mu.Lock()
-	stays := map[uint64]int64{} // bytes of damaged runs, by their files
+	stays := map[uint64]int64{} // bytes of damaged segments, by their files
 	for id, at := range s.locations {
 		if at.round != round {
 			s.forget(id)
@@ -367,7 +370,7 @@ func (s *Store) Sweep(needed func() (queue.SegmentLists, error)) error {
 	return nil
 }
 
-// remove removes a file without a run that is needed.
+// remove removes a file without a segment that is needed.
 func (s *Store) remove(number uint64) error {
 	if err := s.host.Disk.Remove(path.Join(s.dir, fileName(number))); err != nil {
 		return fmt.Errorf("free the space of old messages: %w", err)
@@ -378,7 +381,7 @@ func (s *Store) remove(number uint64) error {
 	return nil
 }
 
-// rest returns the runs of a file that are needed, except for damaged ones.
+// rest returns the segments of a file that are needed, except for damaged ones.
 func (s *Store) rest(number uint64) []queue.Segment {
 	var segments []queue.Segment
 	for _, segment := range s.in(number) {
@@ -390,7 +393,7 @@ func (s *Store) rest(number uint64) []queue.Segment {
 	return segments
 }
 
-// in returns the runs that are needed and lie in a file, without their records.
+// in returns the segments that are needed and lie in a file, without their records.
 func (s *Store) in(number uint64) []queue.Segment {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -403,11 +406,11 @@ func (s *Store) in(number uint64) []queue.Segment {
 	return segments
 }
 
-// checkPeriod is about how long it takes until every run has been read, so that what nobody reads does not rot
+// checkPeriod is about how long it takes until every segment has been read, so that unread segments do not rot
 // unnoticed on several hosts.
 const checkPeriod = 7 * 24 * time.Hour
 
-// Check reads the next runs, as many as are due if it is called at this interval. Damaged ones are then missing.
+// Check reads the next segments, as many as are due if it is called at this interval. Damaged ones are then missing.
 func (s *Store) Check(interval time.Duration) {
 	for n := 1 + int(int64(s.Len())*int64(interval)/int64(checkPeriod)); n > 0; n-- {
 		segment, ok := s.toCheck()
@@ -418,7 +421,7 @@ func (s *Store) Check(interval time.Duration) {
 	}
 }
 
-// toCheck returns the run at checked, and moves that on.
+// toCheck returns the segment at checked, and moves that on.
 func (s *Store) toCheck() (queue.Segment, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

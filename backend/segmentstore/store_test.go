@@ -90,7 +90,7 @@ func TestADamagedSegmentIsMissing(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// One wrong bit in the table of a file must not make the other runs of the file useless.
+// One wrong bit in the table of a file must not make the other segments of the file useless.
 func TestADamagedTableLosesNothingElse(t *testing.T) {
 	disk := memdisk.New()
 	first, second := segmentOf(1, 800), segmentOf(2, 800)
@@ -155,7 +155,7 @@ func TestSweepKeepsWhatTheStateNames(t *testing.T) {
 	require.ErrorIs(t, s.Sweep(func() (queue.SegmentLists, error) { return nil, node.ErrDiskFull }), node.ErrDiskFull)
 }
 
-// A full disk refuses a run and loses none. The run fits once there is room.
+// A full disk refuses a segment and loses none. The segment fits once there is room.
 func TestAFullDiskKeepsWhatItHas(t *testing.T) {
 	disk := memdisk.New()
 	s := open(t, disk)

@@ -142,7 +142,7 @@ func (f *fixedRecords) set(name string, q *catalog.Queue) {
 	f.known[name] = q
 }
 
-// do carries out a command that must be answered. A receive that finds nothing waits up to wait for a message.
+// do executes a command that must be answered. A receive that finds nothing waits up to wait for a message.
 func (w *world) do(command queue.Command, wait time.Duration) *queue.Result {
 	w.t.Helper()
 	result, err := w.try(command, wait)

@@ -68,7 +68,7 @@ func (s *Server) handleLeaderless(server *rpc.Server) {
 	})
 }
 
-// mayForward reports whether a host may have this one carry out a command: what only the host that hands a message out
+// mayForward reports whether a host may have this one execute a command: what only the host that hands a message out
 // can do, and purges.
 func (s *Server) mayForward(peer rpc.Peer, request *backend.Execute) bool {
 	kind := queue.KindOf(request.Command)
@@ -125,8 +125,8 @@ func (s *Server) member(slot uint16, ifPlaced bool) (*leaderless.Member, error) 
 }
 
 // recentShare is the part of the memory for messages that the slots of a host may use for operations that other hosts
-// lack which are away: one in recentShare. There may be four times as many for slow hosts. Each slot gets its part when
-// it starts.
+// lack while they are down: one in recentShare. There may be four times as many for slow hosts. Each slot gets its part
+// when it starts.
 const recentShare = 16
 
 func (s *Server) recentBytes() int64 {
@@ -239,7 +239,7 @@ func (s *Server) closeMembers() {
 	}
 }
 
-// executeLeaderless carries out a command on a queue without a leader.
+// executeLeaderless executes a command on a queue without a leader.
 func (s *Server) executeLeaderless(call *rpc.Call, request *backend.Execute) {
 	run := func(context.Context) {
 		member, err := s.placedMember(request.Slot)

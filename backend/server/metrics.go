@@ -25,7 +25,7 @@ type serverMetrics struct {
 	mu     sync.Mutex // guards the fields below
 	counts *slot.Counts
 	until  time.Time // when the slots may be counted again
-	// counting is closed when the count under way is done. It is nil if there is none.
+	// counting is closed when the count in progress is done. It is nil if there is none.
 	counting chan struct{}
 }
 

@@ -27,8 +27,8 @@ type meterKey struct {
 	kind      queue.Kind
 }
 
-// allow reports whether a command with a limit may be carried out now. It says yes if the command was sent before and
-// may have been carried out: its client must learn what became of it. It also says yes if this host does not lead,
+// allow reports whether a command with a limit may be executed now. It says yes if the command was sent before and
+// may have been executed: its client must learn what became of it. It also says yes if this host does not lead,
 // because another one counts then.
 func (m *rateLimits) allow(request *backend.Execute, leads func() bool, now time.Time) bool {
 	return request.Retry || !leads() || m.of(request, now).Allow(now, meter.Cost(len(request.Command)))

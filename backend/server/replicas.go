@@ -219,8 +219,8 @@ func (s *Server) configure(p *Placement, mine replicas.MemberName) (group replic
 }
 
 // admits reports whether a replica may speak in a slot although this host's log does not know it. The topology says so,
-// unless the metadata service is away: then the topology may be as old as the log. Other backend hosts are believed
-// then, because the slot could otherwise stay without a leader until the service is back.
+// unless the metadata service is unreachable: then the topology may be as old as the log. Other backend hosts are
+// believed then, because the slot could otherwise stay without a leader until the service is back.
 func (s *Server) admits(slot uint16, name replicas.MemberName) bool {
 	if heard := s.heardAt.Load(); heard == nil || node.Since(s.host.Clock, *heard) > hearingMax {
 		return true

@@ -67,15 +67,15 @@ type Config struct {
 	// to the disk. When all of it is, the host refuses sends and nothing else, so that consumers can make room. 0 is no
 	// bound. Default 8 GiB.
 	MaxStateBytes int64
-	// Backlog says what else goes to the disk. Its functions are set by New. Default 65,536 open messages, runs of 512,
-	// and files of 64 MiB. With this default or more, the open messages are bounded only once all messages take
+	// Backlog says what else goes to the disk. Its functions are set by New. Default 65,536 resident messages, segments of
+	// 512, and files of 64 MiB. With this default or more, the resident messages are bounded only once all messages take
 	// plentyBytes, or an eighth of MaxStateBytes if that is less.
 	Backlog slot.Backlog
 	// Replication holds the settings that all slots share: HostID, timeouts and limits. The rest is set for each
 	// slot. Rejoin says that the host's data folder replaces a lost one. The host then rejoins every slot of which
 	// the folder has nothing, unless the slot's members have changed.
 	Replication replication.Config
-	// Incarnation is that of the host's data folder. Default 0.
+	// Incarnation identifies the host's data folder. Default 0.
 	Incarnation uint64
 	// ApplyLog makes the host log every command that it applies (slot.ApplyLog), for audits. Default false.
 	ApplyLog bool
@@ -149,7 +149,7 @@ func (s *Server) SetMovers(carrier slot.Mover, migrator slot.Migrator) {
 // firstGroup is the raft group of slot 0. Group 0 is the metadata service's, so that both could share a journal.
 const firstGroup = 1
 
-// IsSlot reports whether a number is that of a slot's group or replica, and not of the metadata service's.
+// IsSlot reports whether a number belongs to a slot's group or replica, and not to the metadata service's.
 func IsSlot(number uint32) bool {
 	_, isShard := replicas.ShardOfGroup(number)
 	return !isShard && !replicas.IsOfCatalog(number)

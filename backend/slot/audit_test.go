@@ -265,7 +265,7 @@ func (r *auditedRun) step() {
 	}
 }
 
-// spill folds or unfolds, as a leader may at any time.
+// spill spills or reloads, as a leader may at any time.
 func (r *auditedRun) spill(id queue.PartitionID) {
 	if r.settings[id] == nil {
 		return // nobody has used it
@@ -289,7 +289,7 @@ func (r *auditedRun) send(id queue.PartitionID) {
 	r.apply(id, queue.Command{Kind: queue.KindSend, Sends: []queue.Send{send}})
 }
 
-// read uses the log: somebody sends to it, a reader receives or goes elsewhere, or the leader brings a run.
+// read uses the log: somebody sends to it, a reader receives or goes elsewhere, or the leader brings a segment.
 func (r *auditedRun) read() {
 	id := []queue.PartitionID{auditedLog, auditedGroup}[r.IntN(2)]
 	switch r.IntN(6) {
@@ -312,7 +312,7 @@ func (r *auditedRun) read() {
 	}
 }
 
-// carry carries out the pending moves, as the leader does.
+// carry executes the pending moves, as the leader does.
 func (r *auditedRun) carry() {
 	for _, outgoing := range slices.Concat(r.machines[0].PendingMoves(), r.machines[1].PendingMoves()) {
 		target := auditedDead

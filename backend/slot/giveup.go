@@ -12,21 +12,21 @@ import (
 	"chasqui/node/health"
 )
 
-// A run that is damaged on all hosts holds up what comes behind it. An operator can give it up (chasqui queue give-up).
-// What is lost is lost for ever, so no host's word is enough. The leader proposes the command only if each member has
-// said, at that moment, that
+// A segment that is damaged on all hosts holds up what comes behind it. An operator can give it up (chasqui queue
+// give-up). What is lost is lost forever, so no host's word is enough. The leader proposes the command only if each
+// member has said, at that moment, that
 //
-//   - it has come to the run in the log, and so must have stored it,
+//   - it has come to the segment in the log, and so must have stored it,
 //   - what it has left does not fit the checksum, not even together with what the others have,
-//   - it has not had the whole run since its start. If it has, its log may still have the messages, or the file may be
-//     well after another start.
+//   - it has not had the whole segment since its start. If it has, its log may still have the messages, or the file may
+//     be readable after another start.
 
 // ErrTooEarly means that some host may not know yet how to look for lost messages, or to give them up.
 var ErrTooEarly = errors.New("lost messages can be looked at when all hosts have this version")
 
-// LostSegments returns the first runs of a partition that no member of the slot has whole, at most backend.LostMax. If
-// number is not 0, only that run is looked at, and what can be read of it is in the answer. If the members together
-// have a run after all, it is mended.
+// LostSegments returns the first segments of a partition that no member of the slot has whole, at most backend.LostMax.
+// If number is not 0, only that segment is looked at, and what can be read of it is in the answer. If the members
+// together have a segment after all, it is repaired.
 func (s *Slot) LostSegments(ctx context.Context, id queue.PartitionID, number uint64) ([]backend.LostSegment, error) {
 	if err := s.replica.ReadBarrier(ctx); err != nil {
 		return nil, err
@@ -64,8 +64,8 @@ func (s *Slot) LostSegments(ctx context.Context, id queue.PartitionID, number ui
 	return lost, nil
 }
 
-// suspects returns the runs of a partition that this host cannot read, or only that with a number. The first run is
-// read, because consumers wait for it.
+// suspects returns the segments of a partition that this host cannot read, or only that with a number. The first
+// segment is read, because consumers wait for it.
 func (s *Slot) suspects(id queue.PartitionID, number uint64) (found []queue.Segment) {
 	first := true
 	for segment := range s.stateSegments().All() {
@@ -91,7 +91,7 @@ func (s *Slot) suspects(id queue.PartitionID, number uint64) (found []queue.Segm
 	return found
 }
 
-// recoverSegment gets a run from the other members, and stores it. It returns what is left if that is not possible.
+// recoverSegment gets a segment from the other members, and stores it. It returns what is left if that is not possible.
 func (s *Slot) recoverSegment(ctx context.Context, segment *queue.Segment) (*damagedSegment, error) {
 	records, err := s.fetch(ctx, segment)
 	var left *damagedSegment
@@ -106,8 +106,8 @@ func (s *Slot) recoverSegment(ctx context.Context, segment *queue.Segment) (*dam
 	return nil, s.put([]queue.Segment{whole})
 }
 
-// GiveUp lets a partition go on without a run, because an operator wants it. It returns how many messages are lost with
-// it, or why the run cannot be given up.
+// GiveUp lets a partition go on without a segment, because an operator wants it. It returns how many messages are lost
+// with it, or why the segment cannot be given up.
 func (s *Slot) GiveUp(
 	ctx context.Context, id queue.PartitionID, number uint64, operator string,
 ) (messages int, refusal string, err error) {
@@ -149,7 +149,7 @@ func (s *Slot) GiveUp(
 
 func timeOf(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339) }
 
-// noteMissing tells operators of a run that no host has. err says who may yet have it.
+// noteMissing tells operators of a segment that no host has. err says who may yet have it.
 func (s *Slot) noteMissing(segment *queue.Segment, err error) {
 	account, name := s.QueueOf(segment.ID.Owner())
 	times := "sent"

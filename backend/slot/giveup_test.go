@@ -16,7 +16,7 @@ import (
 	"chasqui/node/replication"
 )
 
-// rotSegment damages one byte of a run on a disk.
+// rotSegment damages one byte of a segment on a disk.
 func rotSegment(t *testing.T, s *Slot, disk *memdisk.Disk, run *queue.Segment, at int) {
 	t.Helper()
 	folder := s.replicas.Folder(&replication.Config{GroupID: 1})
@@ -41,7 +41,7 @@ func rotSegment(t *testing.T, s *Slot, disk *memdisk.Disk, run *queue.Segment, a
 	}
 }
 
-// awaitLevel waits until all hosts know that they can ask one another for what is left of a run.
+// awaitLevel waits until all hosts know that they can ask one another for what is left of a segment.
 func awaitLevel(t *testing.T, slots []*Slot) {
 	t.Helper()
 	for _, s := range slots {
@@ -49,7 +49,7 @@ func awaitLevel(t *testing.T, slots []*Slot) {
 	}
 }
 
-// storedSegments returns the runs of the leader once all hosts have stored them.
+// storedSegments returns the segments of the leader once all hosts have stored them.
 func storedSegments(t *testing.T, slots []*Slot, leader *Slot) []queue.Segment {
 	t.Helper()
 	runs := slices.Collect(leader.stateSegments().All())
@@ -78,7 +78,7 @@ func (s *Slot) receiveNumbers(t *testing.T, last uint64) (numbers []uint64) {
 	return numbers
 }
 
-// No host has any stored run whole, and consumers notice nothing.
+// No host has any stored segment whole, and consumers notice nothing.
 func TestHostsHaveASegmentTogetherThatEachHasDamaged(t *testing.T) {
 	slots, disks := startThree(t)
 	leader := slots[leaderOf(t, slots)]
@@ -96,8 +96,8 @@ func TestHostsHaveASegmentTogetherThatEachHasDamaged(t *testing.T) {
 	}
 }
 
-// Two runs are damaged at the same byte on all hosts. The queue goes on without them only if an operator wants it, and
-// if no host may yet have them.
+// Two segments are damaged at the same byte on all hosts. The queue goes on without them only if an operator wants it,
+// and if no host may yet have them.
 func TestASegmentIsGivenUpWhenNoHostCanHaveIt(t *testing.T) {
 	slots, disks := startThree(t)
 	leader := slots[leaderOf(t, slots)]

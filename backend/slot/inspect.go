@@ -187,10 +187,10 @@ func (s *Slot) Load() backend.Load {
 }
 
 // A backup has the leader of the slot capture its state, and then reads it page by page, however long that takes. The
-// capture is in the memory of this host, which shares with it what does not change. The shelf keeps the runs that it
-// names. If this host ends, the backup has to begin anew.
+// capture is in the memory of this host, which shares with it what does not change. The segment store keeps the
+// segments that it names. If this host ends, the backup has to begin anew.
 
-// ErrNotCaptured means that the slot does not withhold moves for this backup, so that a capture would be worth nothing.
+// ErrNotCaptured means that the slot does not pause moves for this backup, so that a capture would be worth nothing.
 var ErrNotCaptured = errors.New("the slot does not withhold moves for this backup any more")
 
 // capture is what a backup reads.
@@ -202,8 +202,8 @@ type capture struct {
 	contents func() []queue.CapturedPartition
 }
 
-// Capture captures the slot for a backup, up to date with everything acknowledged before the call. It takes the place
-// of an earlier capture. Errors: ErrNotCaptured, and those of package replication.
+// Capture captures the slot for a backup, up to date with everything acknowledged before the call. It replaces an
+// earlier capture. Errors: ErrNotCaptured, and those of package replication.
 func (s *Slot) Capture(ctx context.Context, backup uint64) error {
 	if err := s.replica.ReadBarrier(ctx); err != nil {
 		return err
@@ -257,7 +257,7 @@ func (s *Slot) useCapture(backup uint64) *capture {
 	return s.captured
 }
 
-// forgetCapture frees the memory of a capture that nobody reads any more.
+// forgetCapture frees the memory of a capture that is no longer read.
 func (s *Slot) forgetCapture() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -266,7 +266,7 @@ func (s *Slot) forgetCapture() {
 	}
 }
 
-// needed returns the runs that the shelf must keep.
+// needed returns the segments that the segment store must keep.
 func (s *Slot) needed() queue.SegmentLists {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -17,24 +17,24 @@ import (
 	"chasqui/node/replicas"
 )
 
-// Replicas of a slot ask one another for runs. The questions and answers are
+// Replicas of a slot fetch segments from one another. The requests and responses are
 //
-//	[queue, partition, place]         index of the newest snapshot, [[queue, partition, number, size, sum, place], ...]
-//	[queue, partition, number, sum]   the records, or nil if the state of the replica does not name the run
-//	[queue, partition, number, sum,   why the replica may yet have all of the run, "" if it has not; what it can read of
+//	[queue, partition, position]      the newest snapshot's index, [[queue, partition, number, size, sum, position], ...]
+//	[queue, partition, number, sum]   the records, or nil if the state of the replica does not have the segment
+//	[queue, partition, number, sum,   why the replica may yet have the whole segment, or ""; what it can read of
 //	 true]                            the records, which may be wrong. Only from feature.GiveUpRuns on; see remains.go
 //
-// The first asks which runs the state has behind a place, at most segmentsListedMax. A place means nothing to another
-// replica.
+// The first lists the segments that the state has after a position, at most segmentsListedMax. A position means nothing
+// to another replica.
 //
-// Before a replica installs a snapshot, it gets the runs that the leader's state names. The leader's newest snapshot is
-// older than that state. So if the snapshot names other runs, the log behind it has their messages.
+// Before a replica installs a snapshot, it fetches the segments that the leader's state refers to. The leader's newest
+// snapshot is older than that state. So if the snapshot refers to other segments, the log after it has their messages.
 
 const (
 	segmentsListedMax = 4096
-	// segmentBytesMax is more than any run has.
+	// segmentBytesMax is more than any segment has.
 	segmentBytesMax = 8 << 20
-	// prefetchKeep is for how long runs are kept that no snapshot has named after all.
+	// prefetchKeep is for how long segments are kept that no snapshot has named after all.
 	prefetchKeep = time.Hour
 )
 
@@ -119,12 +119,12 @@ func (s *Slot) answerRecords(segment *queue.Segment) ([]byte, error) {
 	records, named := s.state.HasSegment(segment)
 	s.mu.Unlock()
 	if named && records == nil {
-		return nil, err // whoever asks must not believe that the run is not needed any more
+		return nil, err // the caller must not conclude that the segment is not needed any more
 	}
 	return records, nil
 }
 
-// ask returns the records of a run that another replica has, or nil if its state does not name the run.
+// ask returns the records of a segment that another replica has, or nil if its state does not name the segment.
 func (s *Slot) ask(ctx context.Context, of replicas.MemberName, segment *queue.Segment) ([]byte, error) {
 	var w msgpack.Writer
 	w.ArrayLen(4)
@@ -142,7 +142,7 @@ func (s *Slot) ask(ctx context.Context, of replicas.MemberName, segment *queue.S
 	return records, nil
 }
 
-// fetch gets the records of a run from the other members.
+// fetch gets the records of a segment from the other members.
 func (s *Slot) fetch(ctx context.Context, segment *queue.Segment) ([]byte, error) {
 	if s.combines() {
 		return s.combine(ctx, segment)
@@ -201,8 +201,8 @@ func (s *Slot) prepare(ctx context.Context, from replicas.MemberName, index uint
 	return nil
 }
 
-// get gets the runs that the state of another member names, which wants to send a snapshot up to index, and then closes
-// done.
+// get gets the segments that the state of another member names, which wants to send a snapshot up to index, and then
+// closes done.
 func (s *Slot) get(ctx context.Context, from replicas.MemberName, index uint64, done chan struct{}) {
 	s.store.AwaitSweep() // the next one keeps everything
 	newest, err := s.getSegments(ctx, from)
@@ -247,8 +247,8 @@ func (s *Slot) getSegments(ctx context.Context, from replicas.MemberName) (index
 	}
 }
 
-// getRecords gets the records of those runs that this host lacks, and stores them. It asks the member from first, and
-// then the others. Runs that the state no longer names are left out, because nobody needs them.
+// getRecords gets the records of those segments that this host lacks, and stores them. It asks the member from first,
+// and then the others. It skips segments that the state no longer refers to.
 func (s *Slot) getRecords(ctx context.Context, from replicas.MemberName, segments []queue.Segment) error {
 	var found []queue.Segment
 	for i := range segments {
@@ -271,7 +271,7 @@ func (s *Slot) getRecords(ctx context.Context, from replicas.MemberName, segment
 	return s.put(found)
 }
 
-// keepsAll reports whether the shelf has runs that the state does not name yet.
+// keepsAll reports whether the segment store has segments that the state does not name yet.
 func (s *Slot) keepsAll() bool {
 	g := &s.prefetch
 	g.mu.Lock()
@@ -282,7 +282,7 @@ func (s *Slot) keepsAll() bool {
 	return g.done != nil || g.index > 0
 }
 
-// afterRestore is told that a snapshot was restored. The state names its runs from now on.
+// afterRestore is told that a snapshot was restored. The state names its segments from now on.
 func (s *Slot) afterRestore() {
 	s.prefetch.mu.Lock()
 	defer s.prefetch.mu.Unlock()

@@ -156,7 +156,7 @@ func TestRottenMessagesComeFromAnotherHost(t *testing.T) {
 	require.Positive(t, leader.fetched.Load())
 }
 
-// A follower needs the runs of a snapshot, and both its own copies and the leader's have rotted. The third host has
+// A follower needs the segments of a snapshot, and both its own copies and the leader's have rotted. The third host has
 // them.
 func TestASnapshotNeedsOneGoodCopy(t *testing.T) {
 	slots, disks := startThree(t)

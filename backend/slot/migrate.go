@@ -16,14 +16,15 @@ import (
 	"chasqui/node/replication"
 )
 
-// The leader of a slot carries migrations out (backend/queue/migrate.go has their rules). It copies a partition while
+// The leader of a slot executes migrations (backend/queue/migrate.go has their rules). It copies a partition while
 // that serves, and stops it only for what is left then. If anything goes wrong, the partition stays.
 //
-// The leader also looks after the migrants of its slot. It asks the catalog where they are, and opens or removes them.
+// The leader also looks after the migrants of its slot. It asks the catalog where they are, and activates or removes
+// them.
 
 // Migrator is what migrations need of other hosts.
 type Migrator interface {
-	// Do carries out a command in another slot until ctx's deadline, like backend.Client.Do.
+	// Do executes a command in another slot until ctx's deadline, like backend.Client.Do.
 	Do(ctx context.Context, slot uint16, c *queue.Command) (*queue.Result, error)
 	// Locate returns what the catalog says at this moment. The names may be missing if only Migrates matters.
 	Locate(ctx context.Context, id queue.PartitionID, account, name string) (backend.Location, error)
@@ -41,22 +42,22 @@ const (
 	// bringTimeout bounds the way of one part. A busy slot is asked again after bringPause.
 	bringTimeout = 10 * time.Second
 	bringPause   = 100 * time.Millisecond
-	// bringsMax is how many runs travel at the same time.
+	// bringsMax is how many segments travel at the same time.
 	bringsMax = 4
 	// partBytes is the size of the parts in which the rest of a partition travels.
 	partBytes = 128 << 10
-	// restBytes is how many bytes of runs may be left when a partition stops. roundsMax bounds how often the leader copies
-	// what has come meanwhile.
+	// restBytes is how many bytes of segments may be left when a partition stops. roundsMax bounds how often the leader
+	// copies what has come meanwhile.
 	restBytes = 4 << 20
 	roundsMax = 30
-	// restMax is how many bytes may travel while the partition stands still, besides runs.
+	// restMax is how many bytes may travel while the partition stands still, besides segments.
 	restMax = 32 << 20
-	// residentLeft and residentBytesLeft are how many messages, or bytes, that nobody has received may stay open, but at
-	// least queue.BatchMax messages. The others are folded before.
+	// residentLeft and residentBytesLeft are how many messages, or bytes, that no consumer has received may stay resident,
+	// but at least queue.BatchMax messages. The others are spilled before.
 	residentLeft, residentBytesLeft = 2048, 2 << 20
 )
 
-// outgoingMigration is a migration that this host carries out. Slot.mu guards the progress.
+// outgoingMigration is a migration that this host executes. Slot.mu guards the progress.
 type outgoingMigration struct {
 	backend.Migration
 	progress backend.Progress
@@ -82,7 +83,7 @@ func (s *Slot) Migrate(ctx context.Context, m backend.Migration) (backend.Progre
 	return d.progress, nil
 }
 
-// startMigration returns the departure of a migration, and begins it if nobody has.
+// startMigration returns the progress of a migration, and starts it if needed.
 func (s *Slot) startMigration(m backend.Migration) *outgoingMigration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -128,7 +129,7 @@ func (s *Slot) runMigration(ctx context.Context, d *outgoingMigration) {
 	close(d.ended)
 }
 
-// export copies a partition to the other slot and releases it. It returns for how long the partition has served nobody.
+// export copies a partition to the other slot and releases it. It returns for how long the partition has been frozen.
 func (s *Slot) export(ctx context.Context, d *outgoingMigration) (stood time.Duration, err error) {
 	if err := s.prepareExport(ctx, d); err != nil {
 		return 0, err
@@ -166,7 +167,7 @@ func (s *Slot) export(ctx context.Context, d *outgoingMigration) (stood time.Dur
 		}
 	}
 	if err != nil {
-		// Nobody may know whether it was released. If it was, it does not thaw.
+		// The outcome of Release may be unknown. If it took effect, Unfreeze does nothing.
 		_, thawErr := s.propose(ctx, d.Partition, queue.Migrate{Step: queue.Unfreeze, Migration: d.Number})
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -231,7 +232,7 @@ func (s *Slot) Refresh(ctx context.Context, id queue.PartitionID, account, name 
 }
 
 // prepareExport tells a partition the latest settings, which makes one that was never used, and announces it to the
-// other slot. Then it folds a long backlog, so that little is left when the partition stops.
+// other slot. Then it spills a long backlog, so that little is left when the partition stops.
 func (s *Slot) prepareExport(ctx context.Context, d *outgoingMigration) error {
 	if _, err := s.Refresh(ctx, d.Partition, d.Account, d.Name); err != nil {
 		return err
@@ -268,7 +269,7 @@ func (s *Slot) prepareExport(ctx context.Context, d *outgoingMigration) error {
 	return nil
 }
 
-// sendSegments brings those runs to the other slot that it does not have, and returns how many bytes these were.
+// sendSegments brings those segments to the other slot that it does not have, and returns how many bytes these were.
 func (s *Slot) sendSegments(ctx context.Context, d *outgoingMigration, segments queue.SegmentLists,
 	brought map[queue.SegmentID]bool) (bytes int64, err error) {
 	var missing []queue.Segment
@@ -299,7 +300,7 @@ func (s *Slot) sendSegments(ctx context.Context, d *outgoingMigration, segments 
 	return bytes, nil
 }
 
-// sendSegment brings a run, unless consumers have got to it meanwhile.
+// sendSegment brings a segment, unless consumers have got to it meanwhile.
 func (s *Slot) sendSegment(ctx context.Context, d *outgoingMigration, segment *queue.Segment) error {
 	records, err := s.recordsOf(segment)
 	if err != nil {
@@ -323,7 +324,7 @@ func (s *Slot) tell(d *outgoingMigration, text string) {
 	d.progress.Text = text
 }
 
-// sendResidentState brings what a frozen partition has besides the runs that are there already.
+// sendResidentState brings what a frozen partition has besides the segments that are there already.
 func (s *Slot) sendResidentState(ctx context.Context, d *outgoingMigration, brought map[queue.SegmentID]bool) error {
 	s.mu.Lock()
 	rest := s.state.UnitSnapshot(d.Partition, d.Number)
@@ -365,7 +366,7 @@ func (s *Slot) sendImport(ctx context.Context, d *outgoingMigration, b queue.Imp
 	}
 }
 
-// propose carries out a step of a migration here.
+// propose executes a step of a migration here.
 func (s *Slot) propose(ctx context.Context, unit queue.PartitionID, step queue.Migrate) (queue.Code, error) {
 	command := queue.Command{Partition: unit, Kind: queue.KindMigrate, Migrate: &step}
 	result, err := s.replica.Propose(ctx, command.Encode())

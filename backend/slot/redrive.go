@@ -15,7 +15,7 @@ import (
 	"chasqui/node/level/feature"
 )
 
-// Mover transfers messages that are set aside to the queue that they move to.
+// Mover transfers messages that are marked for a move to the queue that they move to.
 type Mover interface {
 	// Transfer transfers the first of the messages, and perhaps some that follow. All must be moves of one partition,
 	// in the order of their numbers. It returns the number of the last move that it has dealt with in through. These
@@ -47,7 +47,7 @@ const (
 	// idleInterval is how often a slot looks for moves without having been told of any. A former leader may have left
 	// some.
 	idleInterval = 5 * time.Second
-	// pausedInterval is how often a slot looks whether a backup still withholds moves.
+	// pausedInterval is how often a slot looks whether a backup still pauses moves.
 	pausedInterval = 100 * time.Millisecond
 	// stepInterval is the time between two steps of a move task. A failed transfer is tried again after
 	// failedInterval.
@@ -64,8 +64,8 @@ type mover struct {
 	target Mover
 	// stepped has the time of the latest step of each partition's move task.
 	stepped map[queue.PartitionID]time.Time
-	// returned has the partitions whose messages came back because the target does not exist, and when. Each receive sets
-	// them aside again.
+	// returned has the partitions whose messages came back because the target does not exist, and when. Each receive marks
+	// them for a move again.
 	returned map[queue.PartitionID]time.Time
 }
 
@@ -85,7 +85,7 @@ func (r *mover) run(ctx context.Context) {
 	}
 }
 
-// runMoves carries out the pending moves, and returns after what time to look again.
+// runMoves executes the pending moves, and returns after what time to look again.
 func (r *mover) runMoves(ctx context.Context) time.Duration {
 	s := r.slot
 	for s.replica.IsLeader() && ctx.Err() == nil {
@@ -207,7 +207,7 @@ func (r *mover) step(ctx context.Context, tasks []queue.PartitionID) bool {
 	return true
 }
 
-// transferBatch transfers some messages of one partition and settles their moves.
+// transferBatch transfers some messages of one partition and completes their moves.
 func (r *mover) transferBatch(ctx context.Context, messages []queue.PendingMove) error {
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
@@ -229,7 +229,7 @@ func (r *mover) transferBatch(ctx context.Context, messages []queue.PendingMove)
 }
 
 const (
-	// movesTimeout bounds AfterMoves. A target may be away for long.
+	// movesTimeout bounds AfterMoves. A target may be down for long.
 	movesTimeout = time.Second
 	// movesInterval is how often AfterMoves looks.
 	movesInterval = 2 * time.Millisecond

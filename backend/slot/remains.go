@@ -16,18 +16,18 @@ import (
 	"chasqui/node/replicas"
 )
 
-// A member that cannot read a run asks all others what they have of it. One whole copy is enough. If there is none, the
-// copies are put together (backend/segmentstore/remains.go). What fits the checksum is as good as a whole copy.
+// A member that cannot read a segment asks all others what they have of it. One whole copy is enough. If there is none,
+// the copies are put together (backend/segmentstore/remains.go). What fits the checksum is as good as a whole copy.
 
-// damagedSegment are what the members of a slot have left of a run that none of them can read as a whole.
+// damagedSegment is what the members of a slot have left of a segment that none of them can read as a whole.
 type damagedSegment struct {
 	segment queue.Segment
 	copies  [][]byte
-	// possibleHolders say of members why they may yet have all of the run.
+	// possibleHolders say of members why they may yet have all of the segment.
 	possibleHolders []string
 }
 
-// Error says what the run is, and who may yet have it.
+// Error says what the segment is, and who may yet have it.
 func (r *damagedSegment) Error() string {
 	id := r.segment.ID
 	text := fmt.Sprintf("run %d of %s is damaged or missing on all hosts that answer", id.Number, id.Partition)
@@ -37,27 +37,27 @@ func (r *damagedSegment) Error() string {
 	return text
 }
 
-// Unwrap lets callers see that the run is missing.
+// Unwrap lets callers see that the segment is missing.
 func (*damagedSegment) Unwrap() error { return segmentstore.ErrMissing }
 
-// combines reports whether all hosts of the slot answer questions for what is left of a run.
+// combines reports whether all hosts of the slot answer questions for what is left of a segment.
 func (s *Slot) combines() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.state.Level >= feature.GiveUpRuns
 }
 
-// damagedCopy is what one member has left of a run.
+// damagedCopy is what one member has left of a segment.
 type damagedCopy struct {
 	of replicas.MemberName
-	// records are as long as those of the run, and some bytes may be wrong. They are nil if nothing is left.
+	// records are as long as those of the segment, and some bytes may be wrong. They are nil if nothing is left.
 	records []byte
-	// mayHave says why the member may yet have all of the run, "" if it has not.
+	// mayHave says why the member may yet have all of the segment, "" if it has not.
 	mayHave string
 }
 
-// combine gets the records of a run from what the members have left of it. The error is a *remains, unless ctx has
-// ended.
+// combine gets the records of a segment from what the members have left of it. The error is a *damagedSegment, unless
+// ctx has ended.
 func (s *Slot) combine(ctx context.Context, segment *queue.Segment) ([]byte, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -96,7 +96,7 @@ func (s *Slot) combine(ctx context.Context, segment *queue.Segment) ([]byte, err
 	return nil, left
 }
 
-// noteFetched counts and logs a run that a member had.
+// noteFetched counts and logs a segment that a member had.
 func (s *Slot) noteFetched(segment *queue.Segment, from replicas.MemberName) {
 	s.fetched.Add(1)
 	s.host.Log.Info("got stored messages from another host",
@@ -109,7 +109,7 @@ func (s *Slot) members() []replicas.MemberName {
 	return slices.Concat(members.Voters, members.Learners)
 }
 
-// askRemains asks a member, which may be this one, what is left of a run.
+// askRemains asks a member, which may be this one, what is left of a segment.
 func (s *Slot) askRemains(ctx context.Context, of replicas.MemberName, segment *queue.Segment) damagedCopy {
 	if of == s.replica.Name() {
 		records, hope := s.remainsHere(segment)
@@ -145,7 +145,7 @@ func (s *Slot) answerRemains(segment *queue.Segment) []byte {
 	return w.Body()
 }
 
-// remainsHere returns what this host has left of a run, and why it may yet have all of it.
+// remainsHere returns what this host has left of a segment, and why it may yet have all of it.
 func (s *Slot) remainsHere(segment *queue.Segment) (records []byte, hope string) {
 	s.mu.Lock()
 	records, named := s.state.HasSegment(segment)
@@ -166,8 +166,8 @@ func (s *Slot) remainsHere(segment *queue.Segment) (records []byte, hope string)
 	return records, ""
 }
 
-// lacksSegments reports whether this replica waits for a snapshot because it could not get the runs that the snapshot
-// names.
+// lacksSegments reports whether this replica waits for a snapshot because it could not get the segments that the
+// snapshot names.
 func (s *Slot) lacksSegments() bool {
 	s.prefetch.mu.Lock()
 	defer s.prefetch.mu.Unlock()

@@ -14,7 +14,7 @@ import (
 // apart.
 const schedulesInterval = 200 * time.Millisecond
 
-// runSchedules takes the schedules on while this host leads the slot.
+// runSchedules advances the schedules while this host leads the slot.
 func (s *Slot) runSchedules(ctx context.Context) {
 	for ctx.Err() == nil {
 		s.mu.Lock()
@@ -31,7 +31,7 @@ func (s *Slot) runSchedules(ctx context.Context) {
 		if s.replica.IsLeader() && !s.advanceSchedules(ctx) {
 			pause = failedInterval
 		}
-		_ = node.Wait(ctx, s.host.Clock, pause) // its error is that of ctx
+		_ = node.Wait(ctx, s.host.Clock, pause) // it fails only if ctx has ended
 	}
 }
 

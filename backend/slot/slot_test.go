@@ -60,7 +60,7 @@ func startFull(t *testing.T, target Mover, full func() bool) *Slot {
 	return s
 }
 
-// do carries out a command as the host's server does.
+// do executes a command as the host's server does.
 func (s *Slot) do(t *testing.T, command queue.Command) *queue.Result {
 	t.Helper()
 	command.Partition = partition

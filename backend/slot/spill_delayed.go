@@ -10,18 +10,18 @@ import (
 	"chasqui/node"
 )
 
-// The leader of a slot also decides when messages with long delays fold and unfold (backend/queue/spill_delayed.go). It
-// folds those of a partition that has more than Backlog.ResidentMax, or fewer while memory is short, until a quarter is
-// left: the more fold at once, the fewer runs there are.
+// The leader of a slot also decides when messages with long delays spill and reload (backend/queue/spill_delayed.go).
+// It spills those of a partition that has more than Backlog.ResidentMax, or fewer while memory is short, until a
+// quarter is left: the more spill at once, the fewer segments there are.
 
-// spillsAfter times Backlog.Ahead is how far away the messages that fold are due at least.
+// spillsAfter times Backlog.Ahead is how far away the messages that spill are due at least.
 const spillsAfter = 10
 
 func (s *Slot) spillsFromMs() int64 {
 	return s.replica.NowMs() + spillsAfter*s.limits.Ahead.Milliseconds()
 }
 
-// mostDelayed returns the partition whose messages with long delays should fold, how many of them, and when these are
+// mostDelayed returns the partition whose messages with long delays should spill, how many of them, and when these are
 // due at the earliest. rest is 0 if there is none.
 func (s *Slot) mostDelayed() (id queue.PartitionID, rest int, dueMs int64) {
 	if !s.replica.IsLeader() || s.replica.CheckDiskSpace() != nil {
@@ -41,10 +41,10 @@ func (s *Slot) mostDelayed() (id queue.PartitionID, rest int, dueMs int64) {
 	return id, rest + stay/4*3, dueMs
 }
 
-// reloadDelayed opens runs of messages with long delays in time, until ctx ends.
+// reloadDelayed reloads segments of messages with long delays in time, until ctx ends.
 func (s *Slot) reloadDelayed(ctx context.Context) {
 	for pause := s.limits.Ahead / 4; node.Wait(ctx, s.host.Clock, pause) == nil; {
-		if pause = s.limits.Ahead / 4; s.limits.MemoryFull() { // runs may be late because they wait for room
+		if pause = s.limits.Ahead / 4; s.limits.MemoryFull() { // segments may be late because they wait for room
 			pause = min(pause, time.Second)
 		}
 		for s.replica.IsLeader() && ctx.Err() == nil {
@@ -57,7 +57,7 @@ func (s *Slot) reloadDelayed(ctx context.Context) {
 				break
 			}
 			if len(due) == reloadsMax { // there may be far more than fit into memory, which is measured every second
-				_ = node.Wait(ctx, s.host.Clock, time.Second) // its error is that of ctx
+				_ = node.Wait(ctx, s.host.Clock, time.Second) // it fails only if ctx has ended
 			} else if s.replica.CheckDiskSpace() != nil {
 				_ = node.Wait(ctx, s.host.Clock, diskFullInterval)
 			}
@@ -65,8 +65,9 @@ func (s *Slot) reloadDelayed(ctx context.Context) {
 	}
 }
 
-// dueSegments returns the runs that must open now. While one of a partition comes from another host, the partition's
-// others wait. While memory is full, messages open when they are due: then they can fold again as others do.
+// dueSegments returns the segments that must be reloaded now. While one of a partition comes from another host, the
+// partition's others wait. While memory is full, messages are reloaded when they are due: then they can spill again as
+// others do.
 func (s *Slot) dueSegments() []queue.PendingReload {
 	byMs := s.replica.NowMs()
 	if !s.limits.MemoryFull() {
@@ -80,8 +81,8 @@ func (s *Slot) dueSegments() []queue.PendingReload {
 	})
 }
 
-// DeleteSpilled carries out a delete again that has named messages in runs, once these are open. The answer has the
-// first one's codes for all other messages. DeleteSpilled returns false if there are no such runs.
+// DeleteSpilled executes a delete again that has named messages in segments, once these are reloaded. The answer has
+// the first one's codes for all other messages. DeleteSpilled returns false if there are no such segments.
 func (s *Slot) DeleteSpilled(command []byte, first *queue.Result, done func(result *queue.Result, err error)) bool {
 	c, err := queue.DecodeCommand(command)
 	if err != nil {

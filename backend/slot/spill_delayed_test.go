@@ -104,7 +104,7 @@ func TestMessagesWithLongDelaysWaitOnTheDisk(t *testing.T) {
 	})
 }
 
-// A run that no host can read waits for an operator, and the others open in time.
+// A segment that no host can read waits for an operator, and the others open in time.
 func TestADamagedSegmentOfRemindersHoldsUpNoOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const messages, apart = 100, 4 * time.Minute

@@ -13,7 +13,7 @@ import (
 // Stopped is what the data folder of a host that does not run has of one slot. Nothing changes it.
 type Stopped struct {
 	replication.ReplicaProgress
-	// Unread is how many runs of messages are damaged or missing, of those that Messages has met.
+	// Unread is how many segments of messages are damaged or missing, of those that Messages has met.
 	Unread int
 
 	state    *queue.State
@@ -70,7 +70,7 @@ func (s *Stopped) Messages(id queue.PartitionID, visit func([]queue.Peeked) erro
 	return s.state.PeekSpilled(id, 0, s.records, visit)
 }
 
-// records returns the records of a run, or none if they cannot be read: the others are worth reading all the same.
+// records returns the records of a segment, or none if they cannot be read: the others are worth reading all the same.
 func (s *Stopped) records(segment *queue.Segment) ([]byte, error) {
 	records, err := s.store.Get(segment)
 	if err != nil {

@@ -13,29 +13,29 @@ import (
 	"chasqui/node/replication"
 )
 
-// Every replica stores the runs of its slot on its own disk (package segmentstore), and then lets go of them in memory.
-// Six rules keep what was acknowledged:
+// Every replica stores the segments of its slot on its own disk (package segmentstore), and then lets go of them in
+// memory. Six rules keep what was acknowledged:
 //
 //   - An acknowledgement means what it always means: the log entry is on the disks of a majority.
-//   - A snapshot only names the runs. It counts only when each of them is on this host's disk, unless the state has
+//   - A snapshot only names the segments. It counts only when each of them is on this host's disk, unless the state has
 //     dropped it since.
 //   - The log keeps all entries behind the oldest snapshot that is kept.
-//   - A run is deleted when the state does not name it any more and the entry that removed it is durable here. Older
+//   - A segment is deleted when the state no longer names it and the entry that removed it is durable here. Older
 //     snapshots do not count, because the log behind them has that entry, and with it the messages.
-//   - A replica installs a snapshot only when it has every run that the leader still names (members.go). Until then it
+//   - A replica installs a snapshot only when it has every segment that the leader names (members.go). Until then it
 //     keeps its own state, which may be the second copy of an acknowledged message.
-//   - No run is believed unless its checksum is right, neither from the disk nor from another host.
+//   - No segment is believed unless its checksum is right, neither from the disk nor from another host.
 
 const (
-	// storedAtOnce is how many runs share a sync of the disk. These are some 3 MiB.
+	// storedAtOnce is how many segments share a sync of the disk. These are some 3 MiB.
 	storedAtOnce = 16
-	// waitingMax is how many bytes of runs may wait to be stored.
+	// waitingMax is how many bytes of segments may wait to be stored.
 	waitingMax = 256 << 20
-	// sweepInterval is how often the space of old runs is freed.
+	// sweepInterval is how often the space of old segments is freed.
 	sweepInterval = 10 * time.Second
 )
 
-// storeSegments stores closed runs, and frees the space of old ones, until ctx ends.
+// storeSegments stores closed segments, and frees the space of old ones, until ctx ends.
 func (s *Slot) storeSegments(ctx context.Context) {
 	timer := s.host.Clock.NewTimer(node.UntilAligned(s.host.Clock, sweepInterval))
 	defer timer.Stop()
@@ -53,7 +53,7 @@ func (s *Slot) storeSegments(ctx context.Context) {
 	}
 }
 
-// storeClosed stores the runs that were closed. While the disk has no room they stay in memory.
+// storeClosed stores the segments that were closed. While the disk has no room they stay in memory.
 func (s *Slot) storeClosed(ctx context.Context) {
 	for {
 		s.mu.Lock()
@@ -84,8 +84,8 @@ func (s *Slot) storeClosed(ctx context.Context) {
 	}
 }
 
-// stillClosed returns those of some closed runs that consumers have not got to meanwhile. The others need no place on
-// the disk.
+// stillClosed returns those of some closed segments that consumers have not got to meanwhile. The others need no place
+// on the disk.
 func (s *Slot) stillClosed(segments []queue.Segment) []queue.Segment {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -94,7 +94,7 @@ func (s *Slot) stillClosed(segments []queue.Segment) []queue.Segment {
 	})
 }
 
-// checkWriteBacklog returns an error if too many runs wait to be stored. This host then takes no more log entries,
+// checkWriteBacklog returns an error if too many segments wait to be stored. This host then takes no more log entries,
 // because its disk is slower than those of the others, or full, and its memory would fill up.
 func (s *Slot) checkWriteBacklog() error {
 	if waiting := s.closedBytes.Load() + s.storingBytes.Load(); waiting > waitingMax {
@@ -103,12 +103,12 @@ func (s *Slot) checkWriteBacklog() error {
 	return nil
 }
 
-// HasWriteBacklog reports whether enough runs wait for the disk, so that others should come later.
+// HasWriteBacklog reports whether enough segments wait for the disk, so that others should come later.
 func (s *Slot) HasWriteBacklog() bool {
 	return s.closedBytes.Load()+s.storingBytes.Load() > waitingMax/4
 }
 
-// put stores runs, unless the last room of the disk is needed for the log.
+// put stores segments, unless the last room of the disk is needed for the log.
 func (s *Slot) put(segments []queue.Segment) error {
 	if len(segments) == 0 {
 		return nil
@@ -119,7 +119,7 @@ func (s *Slot) put(segments []queue.Segment) error {
 	return s.store.Put(segments)
 }
 
-// sweep frees the space of runs that are not needed, and reads some of the others.
+// sweep frees the space of segments that are not needed, and reads some of the others.
 func (s *Slot) sweep() {
 	s.forgetCapture()
 	if s.store.Len() == 0 {
@@ -152,11 +152,11 @@ func (s *Slot) stateSegments() queue.SegmentLists {
 	return s.state.Segments()
 }
 
-// repairsMax is how many missing runs are fetched at a time.
+// repairsMax is how many missing segments are fetched at a time.
 const repairsMax = 64
 
-// repair gets missing runs from other members. Right after a start the state may still name runs that the log behind it
-// has opened. So only a run that is missing twice in a row is worth a word.
+// repair gets missing segments from other members. Right after a start the state may still name segments that the log
+// behind it has reloaded. So only a segment that is missing twice in a row is worth a word.
 func (s *Slot) repair(ctx context.Context) {
 	var missing []queue.Segment
 	for segment := range s.stateSegments().All() {
@@ -194,7 +194,7 @@ func (s *Slot) UnreadableMessages() int {
 	return int(s.lacking.Load())
 }
 
-// recordsOf returns the records of a run that this host has.
+// recordsOf returns the records of a segment that this host has.
 func (s *Slot) recordsOf(segment *queue.Segment) ([]byte, error) {
 	if segment.Records != nil || segment.ID.Number == 0 {
 		return segment.Records, nil
@@ -202,13 +202,13 @@ func (s *Slot) recordsOf(segment *queue.Segment) ([]byte, error) {
 	return s.store.Get(segment)
 }
 
-// snapshot is a replication.Snapshot that names the runs of its slot.
+// snapshot is a replication.Snapshot that names the segments of its slot.
 type snapshot struct {
 	*queue.Snapshot
 	store *segmentstore.Store
 }
 
-// Store stores the runs that were in memory.
+// Store stores the segments that were in memory.
 func (s snapshot) Store() error {
 	var segments []queue.Segment
 	for segment := range s.Segments().All() {

@@ -56,7 +56,7 @@ type partitionWaits struct {
 	dirty  bool
 }
 
-// settingsVersion identifies a version of a partition's settings. The zero edition means that the partition has none.
+// settingsVersion identifies a version of a partition's settings. The zero value means that the partition has none.
 type settingsVersion struct {
 	version uint64
 	ok      bool
@@ -152,7 +152,7 @@ func (s *Slot) park(w *waiter) []*waiter {
 		p = &partitionWaits{known: current}
 		s.waits.partitions[w.partition] = p
 		if len(s.waits.partitions) == 1 {
-			s.waits.notify() // watchWaits sleeps while nobody waits
+			s.waits.notify() // watchWaits sleeps while there are no waiters
 		}
 	}
 	w.element = p.queue.PushBack(w)
@@ -160,7 +160,7 @@ func (s *Slot) park(w *waiter) []*waiter {
 	return s.wake(nil, w.partition, p, now)
 }
 
-// settingsVersion returns the edition of a partition's settings.
+// settingsVersion returns the version of a partition's settings.
 func (s *Slot) settingsVersion(id queue.PartitionID) settingsVersion {
 	settings, ok := s.state.Settings(id)
 	return settingsVersion{settings.Version, ok}
@@ -214,7 +214,7 @@ func (s *Slot) schedule(id queue.PartitionID, p *partitionWaits, now int64) {
 }
 
 // watchWaits wakes waiters when a message becomes receivable without a command. It ends all waits when this host no
-// longer leads the slot. It sleeps while nobody waits.
+// longer leads the slot. It sleeps while there are no waiters.
 func (s *Slot) watchWaits(ctx context.Context) {
 	timer := s.host.Clock.NewTimer(leaderInterval)
 	defer timer.Stop()

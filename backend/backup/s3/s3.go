@@ -27,8 +27,8 @@ const (
 	partBytes = 8 << 20
 	// partsMax is how many parts S3 takes.
 	partsMax = 10_000
-	// more is added to the name of an object that is full, for the one with the rest of the file. Nobody knows the size
-	// of a file when it begins, so the parts cannot be chosen to fit.
+	// more is added to the name of an object that is full, for the one with the rest of the file. The writer does not know
+	// the size of a file when it begins, so the parts cannot be chosen to fit.
 	more = ".more"
 )
 
