@@ -84,7 +84,7 @@ var errDamaged = errors.New("it is damaged or incomplete")
 const recordBytesMax = 8 << 20
 
 // each calls use with every record of a file, until it returns an error. Only at its end is it known whether the file
-// belongs to the manifest.
+// matches the manifest.
 func (f *File) each(ctx context.Context, store Store, use func(record []byte) error) error {
 	from, err := store.Open(ctx, f.Name)
 	if err != nil {

@@ -20,8 +20,8 @@ import (
 // It reads them page by page.
 //
 // A restoration brings messages back as operations of a boot of their own, which no host has begun. The number of an
-// operation is the dot of the message in the backup. So all hosts know what they have had, whichever of them a message
-// comes to, and however often.
+// operation is the number of the message in the backup. So all hosts know what they have had, whichever of them a
+// message comes to, and however often.
 
 // capture is what a backup reads.
 type capture struct {
