@@ -218,7 +218,7 @@ func badConnections() []badInput {
 			_, err := io.WriteString(conn, head("SendMessage", "Content-Length: 100")+`{"QueueUrl":`)
 			require.NoError(t, err)
 			require.NoError(t, conn.(*net.TCPConn).CloseWrite())
-			require.Subset(t, []int{400}, statuses(t, conn)) // whoever is still there hears of it
+			require.Subset(t, []int{400}, statuses(t, conn)) // a client that still reads gets the error
 		},
 		"end before the answer": func(t *testing.T, b *bystander) {
 			for range 50 {

@@ -194,7 +194,7 @@ func garbageForEveryMethod(t *testing.T, b *bystander) {
 						return
 					}
 					if answer != nil && answer.Code == rpc.CodeUnknownMethod {
-						break // nobody looks at the other bodies
+						break // the host does not read the other bodies
 					}
 				}
 			}
@@ -220,7 +220,7 @@ func call(ctx context.Context, client *rpc.Client, address string, method rpc.Me
 func damagedCommands(t *testing.T, b *bystander) {
 	client := rpc.NewClient(nodetest.RealHost(t), rpc.DefaultConfig())
 	defer client.Close()
-	// No queue has this id, so that the damaged commands cannot be meant for anybody.
+	// No queue has this id, so that the damaged commands cannot affect a real queue.
 	partition := queue.PartitionID{Queue: 1 << 62}
 	commands := []queue.Command{
 		{Kind: queue.KindConfigure, Settings: &queue.Settings{Name: "q", Version: 1, FIFO: true, RetentionMs: 60_000}},

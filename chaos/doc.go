@@ -10,8 +10,8 @@
 //     are shown as "never".
 //   - Every end of a process needs a fault that explains it. So a disk that really hangs for three seconds fails the
 //     run.
-//   - The judges are those of the simulator. A test plants a bug in the product, and the same plan of faults must find
-//     it.
+//   - Runs are checked by the simulator's checkers. A test plants a bug in the product, and the same plan of faults
+//     must find it.
 //
 // Other tests here break real processes for one purpose each, such as lost disks (rejoin_test.go) or bad input on every
 // port (badinput_test.go). "make failpoints" ends processes inside the journal.

@@ -349,7 +349,7 @@ func (n *newcomer) opensTerminal(t *testing.T) *terminal {
 	require.NoError(t, c.Start())
 	t.Cleanup(func() {
 		require.NoError(t, input.Close())
-		_ = c.Wait() // The status is that of the last command, which types has seen.
+		_ = c.Wait() // Wait returns the last command's exit status, which types has seen.
 	})
 	return &terminal{t, n, input, bufio.NewReader(output)}
 }

@@ -84,7 +84,7 @@ func TestKillsLoseNothing(t *testing.T) {
 
 // compareSeries compares what the hosts show of the FIFO queue with what clients know. Bills have the same numbers, so
 // neither a failover nor a death of all hosts may reset or double them. At the end of each producer one message may
-// have been stored without an answer, and nobody may have received it yet.
+// have been stored without an answer, and consumers may not have received it yet.
 func (w *workload) compareSeries(t *testing.T, c *procs.Cluster) {
 	t.Helper()
 	counted, received := sentTo(t, c, "groups.fifo"), 0

@@ -44,7 +44,7 @@ func parseQuery(expr string) (q query, err error) {
 	return q, nil
 }
 
-// mistakes returns what an expression asks for and nobody shows. known has the labels of every series.
+// mistakes returns what an expression asks for and no host exports. known has the labels of every series.
 func mistakes(expr string, known map[string][]string) (found []string) {
 	q, err := parseQuery(expr)
 	if err != nil {

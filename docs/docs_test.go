@@ -153,7 +153,7 @@ func namesIn(text string) []string {
 	return names
 }
 
-// has reports whether a name is that of something in the project, or no name of a kind that is checked.
+// has reports whether a name exists in the project, or is of a kind that is not checked.
 func (tr *tree) has(name string) bool {
 	first, _, isPath := strings.Cut(name, "/")
 	switch {

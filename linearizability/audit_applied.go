@@ -58,7 +58,7 @@ type appliedCommand struct {
 	locked  bool           // receive: it has passed over messages that the receiver cannot decrypt
 }
 
-// appliedSettings are those of a queue.
+// appliedSettings holds the settings of one queue.
 type appliedSettings struct {
 	version        uint64
 	fifo, perGroup bool

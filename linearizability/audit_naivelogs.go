@@ -17,7 +17,7 @@ type naiveLog struct {
 // naiveReading is a partition's place in a log.
 type naiveReading struct {
 	log    *naiveLog // nil if it reads none
-	own    bool      // it is that of the log's own queue
+	own    bool      // the partition belongs to the log's own queue
 	next   int       // the position in log.sent of the next message to open
 	skipMs int64     // what was sent before is skipped
 	sought uint64    // the version of the latest seek

@@ -282,7 +282,7 @@ func (p *naivePartition) each(c *appliedCommand, do func(m *naiveMsg, handle app
 	for i, handle := range c.handles {
 		m := p.find(handle.seq)
 		if m != nil && m.folded {
-			m = nil // nobody has a handle of it
+			m = nil // no client has a handle for it
 		}
 		expected := do(m, handle)
 		answer := "nothing"

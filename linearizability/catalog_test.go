@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Queues that nobody sends to, and operators who create, change, read, delete and restore them: valid histories of
+// Queues without messages, and operators who create, change, read, delete and restore them: valid histories of
 // metadata.
 
 // The queues of the operators. The first is deleted and made anew, and a third one, archive, is deleted and restored.

@@ -96,7 +96,7 @@ type Span struct {
 }
 
 // Queue is the settings of a queue that the rules need. Visibility timeouts are recorded with each receive; where a
-// queue's own may change during a run, receives must ask for one, or nobody knows which they got.
+// queue's own may change during a run, receives must ask for one, or the checker cannot know which they got.
 type Queue struct {
 	// Delay is the attribute DelaySeconds. A standard queue's is recorded with each send.
 	Delay time.Duration
@@ -123,9 +123,9 @@ type Queue struct {
 	RetryDelay, MaximumRetryDelay time.Duration
 	// Undrained excepts the queue from Options.Drained.
 	Undrained bool
-	// Restored says that whoever deletes the queue has it restored, and that nobody can make another of its name
-	// meanwhile: names are not free soon enough. So its deletion removes no message, and there is one queue of the name in
-	// the whole run.
+	// Restored says that a client that deletes the queue also restores it, and that no client can make another of its
+	// name meanwhile: names are not free soon enough. So its deletion removes no message, and there is one queue of the
+	// name in the whole run.
 	Restored bool
 	// Leaderless says that the queue has no leader. A message that is there while a host is given up or comes back
 	// (Options.Disturbed) may have two consumers at a time, with the same handle, and come back after a delete or a purge,
@@ -225,7 +225,8 @@ var checks = []func(c *checker, q *queue){
 	(*checker).checkPresence,
 }
 
-// resolution is that of the service's time stamps: cutting them to whole milliseconds may shorten a timeout by one.
+// resolution is the granularity of the service's time stamps: cutting them to whole milliseconds may shorten a timeout
+// by one.
 const resolution = time.Millisecond
 
 // checker is one judgement.

@@ -121,7 +121,7 @@ func (w *refWorld) request(operations []Operation, tries int, patience int64,
 		}
 		w.after(patience, func() {
 			switch {
-			case !open || mine != made: // answered, or somebody else's turn
+			case !open || mine != made: // answered, or a later attempt has begun
 			case made < tries:
 				attempt()
 			default:
@@ -288,7 +288,7 @@ func (w *refWorld) purge(kind Kind, q *refQueue) {
 		func(answer func(func(int, *Operation))) {
 			q.clear(w.service())
 			w.apply(q, "purge", "", "ok", "")
-			if kind == DeleteQueue { // somebody makes it anew at the same moment, and begins with its numbers
+			if kind == DeleteQueue { // another client recreates it at once, and sequence numbers restart
 				w.recorder.Begin(Operation{Client: "maker", Kind: CreateQueue, Queue: q.name})
 				q.lastSeq = 0
 			}

@@ -9,8 +9,8 @@
 //
 // # What is promised, in four words
 //
-//   - At most once: a message is handed to one receiver at a time, and to nobody after its delete was acknowledged. SQS
-//     promises it of FIFO queues only; chasqui of standard queues as well (Options.StrictStandard).
+//   - At most once: a message is handed to one receiver at a time, and to no receiver after its delete was
+//     acknowledged. SQS promises it of FIFO queues only; chasqui of standard queues as well (Options.StrictStandard).
 //   - At least once: what was acknowledged is delivered, again and again, until a delete of it is acknowledged, or its
 //     retention, a purge or the deletion of its queue ends it. Of both kinds of queues.
 //   - Exactly once: on a FIFO queue, all sends of one deduplication ID within five minutes are one message (exactly
@@ -28,7 +28,7 @@
 //	a message comes back after its delete       at most once    deleted-returns(-fifo)   standard, fifo
 //	two hold a message at once                  at most once    (fifo-)hold-overlap      standard, fifo
 //	a purged message comes back                 at most once    purged-returns           standard, fifo
-//	a message that nobody sent, or changed      all             invented, corrupted      standard, fifo (not sent)
+//	a message never sent, or changed            all             invented, corrupted      standard, fifo (not sent)
 //	one send, two messages                      exactly once    duplicate-send(-fifo)    fifo
 //	one deduplication ID, two messages          exactly once    dedup                    fifo
 //	an ID is remembered for too long            exactly once    dedup                    fifo
@@ -88,24 +88,24 @@
 //     another service (Queue.FetchesDeadLetters), it never was in its source.
 //   - moved-altered: a dead letter names the queue that it comes from, and has the id, body, group and time of sending
 //     that it had there. Nothing else says that it is one.
-//   - moved-twice: a message that moved is there once: no two receives in its new queue count the same, nobody gets it
-//     from anywhere after its certain holder has deleted it, and where it comes back to a queue, by a move task, it had
-//     left it before.
+//   - moved-twice: a message that moved is there once: no two receives in its new queue count the same, no consumer
+//     gets it from anywhere after its certain holder has deleted it, and where it comes back to a queue, by a move
+//     task, it had left it before.
 //   - moved-order: dead letters of one group are numbered in the order that they had in their source.
 //   - move-rate: what move tasks moved by a moment is no more than their rates allow.
 //   - move-task: a task that was started is listed, what it has moved does not become less, and one that has ended runs
 //     no more.
 //   - at-most-once: a queue that delivers at most once delivers no message twice. There, lost is about numbers: no more
-//     messages are missing than receives that nobody saw the result of can have taken.
+//     messages are missing than receives with an unknown result can have taken.
 //   - empty-long-poll: on a queue of one partition, a poll that waited its time and came back empty did not miss a
 //     message: none was definitely visible from the poll's call, or from a second before the end of its wait, until it
 //     returned.
-//   - paused-delivers: no receive gets a message from a queue after its pause was acknowledged, and before anybody
+//   - paused-delivers: no receive gets a message from a queue after its pause was acknowledged, and before any client
 //     called for its end (with Options.StrictMetadata). Polls of queues that are paused at times are not judged.
-//   - deleted-serves: nothing that is asked of a queue after its deletion was acknowledged, and before anybody called
-//     for its creation or restoration, succeeds (with Options.StrictMetadata: SQS gives itself a minute).
-//   - restored-missing: nobody is told that a queue does not exist after its creation or restoration was acknowledged,
-//     and before anybody called for its deletion (the same).
+//   - deleted-serves: nothing that is asked of a queue after its deletion was acknowledged, and before any client
+//     called for its creation or restoration, succeeds (with Options.StrictMetadata: SQS gives itself a minute).
+//   - restored-missing: no client is told that a queue does not exist after its creation or restoration was
+//     acknowledged, and before any client called for its deletion (the same).
 //
 // Where deletions are undone (Queue.Restored), all other rules and the models take no notice of them: the queue has the
 // same messages, handles, holds, deduplication IDs and order as if it had only not answered for a while.

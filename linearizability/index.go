@@ -9,7 +9,7 @@ import (
 // The index is what a history shows of each queue and each message, found in two passes over the operations: sends and
 // receives first, then what names their messages.
 
-// defaultRetention is MessageRetentionPeriod where nobody set it.
+// defaultRetention is MessageRetentionPeriod for queues that do not set it.
 const defaultRetention = 4 * 24 * time.Hour
 
 // queue is all that is known of one queue. The same name is the same queue, also after it was deleted and created
@@ -48,7 +48,7 @@ type queue struct {
 	handles map[string]*receipt
 	// receives are the answered ones, in order of Call.
 	receives []*Operation
-	// phantoms are the receives that nobody saw the result of, or not all of it: of unknown outcome, tried again, or
+	// phantoms are the receives whose result no client saw, or saw only in part: of unknown outcome, tried again, or
 	// longer than what they took was held.
 	phantoms counter
 	// clears are the purges and deletions of the queue that may have taken effect; drops are the deletions among them;
@@ -97,7 +97,7 @@ type message struct {
 	receipts []*receipt
 	deletes  []*Operation
 	changes  changes
-	// sentMs is when it was sent, or came by a task, on the service's clock; 0 if nobody knows.
+	// sentMs is when it was sent, or came by a task, on the service's clock; 0 if unknown.
 	sentMs int64
 	// arrived says that it came from another queue.
 	arrived bool
@@ -216,7 +216,7 @@ func (c *checker) addFirst(q *queue, op *Operation) {
 		q.bodies[op.Body] = append(q.bodies[op.Body], op)
 		q.unsettled = q.unsettled || op.possible() && !op.settled()
 		switch {
-		case op.Outcome != OK: // nobody knows the id
+		case op.Outcome != OK: // the id is unknown
 		case op.MessageID == "":
 			q.unnamed = append(q.unnamed, op)
 		case q.revisited:
@@ -234,7 +234,7 @@ func (c *checker) addFirst(q *queue, op *Operation) {
 
 // outlivesItsHolds reports whether the service may have taken messages for a receive that its answer, which is there,
 // does not have: it had to repeat the receive inside, at a host that took over, and by then the visibility timeout was
-// over and they were somebody else's.
+// over and another receive had taken them.
 func (c *checker) outlivesItsHolds(op *Operation) bool {
 	took := op.Return - op.Call + c.slack
 	if c.options.Migrates {
@@ -332,7 +332,7 @@ func addSecond(q *queue, op *Operation) {
 			m = r.message
 		}
 		switch {
-		case m == nil: // nobody ever saw the message
+		case m == nil: // no client ever saw the message
 		case op.Kind == Delete:
 			m.deletes = append(m.deletes, op)
 		default:

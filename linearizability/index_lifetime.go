@@ -51,7 +51,7 @@ func (c *checker) lifetimeOf(m *message) lifetime {
 		}
 	}
 	if q.deadLetter != nil || len(q.movesTo) > 0 || q.once {
-		removable = l.bornFrom // a receive that nobody saw, or a task, may have taken it away
+		removable = l.bornFrom // an unobserved receive, or a task, may have taken it away
 	}
 	if q.once {
 		l.goneBy = min(l.goneBy, firstSeen)

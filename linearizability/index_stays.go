@@ -98,7 +98,7 @@ func (q *queue) tellStaysApart() {
 		if len(stays) == 0 || q.fifo && !slices.ContainsFunc(stays, func(m *message) bool {
 			return m.numbered(op.SequenceNumber)
 		}) {
-			q.messageNamed(op.MessageID, op.MessageID) // nobody has received it here as it was sent
+			q.messageNamed(op.MessageID, op.MessageID) // no consumer has received it here as it was sent
 		}
 	}
 	for _, stays := range q.stays {
@@ -120,7 +120,7 @@ func (m *message) numbered(number string) bool {
 	})
 }
 
-// sentHere reports whether somebody sent m's body to its queue.
+// sentHere reports whether a client sent m's body to its queue.
 func (m *message) sentHere() bool {
 	return slices.ContainsFunc(m.receipts, func(r *receipt) bool { return len(m.queue.bodies[r.out.Body]) > 0 })
 }

@@ -10,7 +10,7 @@ import (
 // The model of messages: those of one message group of a FIFO queue, or one message of a standard queue. It is the
 // sequential specification that porcupine holds a window against.
 //
-// What nobody can know is in the history and not in the state. The end of a hold is a step of its own, with an
+// What clients cannot observe is in the history and not in the state. The end of a hold is a step of its own, with an
 // interval, and an operation of unknown outcome is a step that may come at any time after its call. Such a step comes
 // only where it has an effect, or after the last step of all, where everything is allowed: that it never came is one of
 // the orders. So one state is enough where else a set of possible ones were needed, and its size does not depend on the
@@ -208,7 +208,7 @@ func (m *messageModel) store(s messageState, step *messageStep) (messageState, b
 	return m.hold(s, i, step.hold), true
 }
 
-// take hands messages out: each is there and nobody holds it. In a group, they are the first ones, in order.
+// take hands messages out: each is there and no consumer holds it. In a group, they are the first ones, in order.
 func (m *messageModel) take(s messageState, step *messageStep) (messageState, bool) {
 	var taken bitset
 	for k := range step.takes {

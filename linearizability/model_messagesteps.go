@@ -138,10 +138,10 @@ func (w *messageWindow) outOfOrder(op *Operation) bool {
 
 // addDeletes adds the deletes. One of unknown outcome removed its message after the last receive of it, if it did.
 //
-// Nothing forbids to take a delete for as early as possible if nobody receives the message or changes its visibility
+// Nothing forbids to take a delete for as early as possible if no client receives the message or changes its visibility
 // timeout from then on, and nothing else may remove it meanwhile: until then it is held as long as it ever is, and once
-// it is gone it is in nobody's way. So such a delete is put at the moment of its call, and those of one batch become
-// one step. A search that would try all subsets of a batch of ten otherwise tries one.
+// it is gone it blocks no other operation. So such a delete is put at the moment of its call, and those of one batch
+// become one step. A search that would try all subsets of a batch of ten otherwise tries one.
 func (w *messageWindow) addDeletes() {
 	early := map[int64]*messageStep{}
 	first := map[int64]*Operation{}

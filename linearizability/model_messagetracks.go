@@ -172,7 +172,7 @@ func (q *trackedQueue) track(id string) *track {
 func (q *trackedQueue) attach(op *Operation) {
 	t := q.byHandle[op.Handle]
 	switch {
-	case t == nil: // a handle that nobody saw being given out
+	case t == nil: // a handle that no recorded receive returned
 	case op.Kind == Delete:
 		t.deletes = append(t.deletes, op)
 	default:
@@ -224,7 +224,7 @@ func (t *track) place() {
 }
 
 // findCreators lists the sends that may have stored the message: those that were answered with its id, and those of its
-// body that nobody knows the whole effect of.
+// body whose effect is not fully known.
 func (t *track) findCreators() {
 	body, received := "", len(t.receipts) > 0
 	if received {

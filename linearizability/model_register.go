@@ -16,7 +16,7 @@ const registersMax = 8
 // registerState is what a queue's record is in. Its size does not depend on the history.
 type registerState struct {
 	presence presence
-	// values are numbers of the texts of the followed attributes; 0 stands for one that nobody has seen yet.
+	// values are numbers of the texts of the followed attributes; 0 stands for one that no client has seen yet.
 	values [registersMax]int
 	ended  bool
 }

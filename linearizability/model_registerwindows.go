@@ -115,8 +115,8 @@ func (b *registerBuilder) entriesOf(op *Operation) []entry {
 	return entries
 }
 
-// certainBy returns when a change of attributes that nobody saw the answer of had certainly taken effect: when a value
-// was read that nobody else gave. It is forever if there is none.
+// certainBy returns when a change of attributes without a response had certainly taken effect: when a value was read
+// that no other change set. It is forever if there is none.
 func (b *registerBuilder) certainBy(op *Operation, kind registerStepKind) int64 {
 	by := forever
 	if kind != stepSet {
@@ -187,8 +187,8 @@ func (b *registerBuilder) number(text string) int {
 	return n
 }
 
-// withoutUnseen leaves out of a window the changes that may never have come and whose values nobody reads in it: that
-// they did not come explains as much.
+// withoutUnseen leaves out of a window the changes that may never have come and whose values no client reads in it:
+// that they did not come explains as much.
 func withoutUnseen(part []entry) []entry {
 	type value struct{ attribute, number int }
 	seen := map[value]bool{}

@@ -45,7 +45,7 @@ func TestJudgeDoesWhatBothLayersDo(t *testing.T) {
 	}
 }
 
-// A rule that sees nothing and a model that does are a failure of their own, whoever is right.
+// A rule that sees nothing and a model that does are a failure of their own, whichever of them is right.
 func TestLayersMustAgree(t *testing.T) {
 	h, options := validHistory(3)
 	m := newMutation(h, options, 1)

@@ -134,7 +134,7 @@ func (q *queue) simple() bool {
 	return !q.once && q.deadLetter == nil && len(q.from) == 0 && len(q.movesTo) == 0
 }
 
-// acknowledged reports whether one request stored the message, was answered, and nobody else may have stored it.
+// acknowledged reports whether one request stored the message, was answered, and no other request may have stored it.
 func acknowledged(one *message) bool {
 	return len(one.answers) == 1 && len(one.creators) == 1 && one.answers[0] == one.creators[0] && one.answers[0].settled()
 }

@@ -27,7 +27,7 @@ var moveMutators = []mutator{
 				return false
 			}
 			before := m.known.byName[one.receipts[0].out.Source].like(one)
-			return before != nil && len(before.receipts) > 0 // somebody saw its body there
+			return before != nil && len(before.receipts) > 0 // a consumer saw its body there
 		})
 		return breakOne(m, m.messages(), func(other *message) bool {
 			return one != nil && other != one && other.queue == one.queue && other.moved()
@@ -175,5 +175,5 @@ var moveMutators = []mutator{
 	}},
 }
 
-// moved reports whether the message is a dead letter that somebody received.
+// moved reports whether the message is a dead letter that a consumer received.
 func (m *message) moved() bool { return m.arrived && len(m.queue.sources) > 0 && len(m.receipts) > 0 }

@@ -50,7 +50,7 @@ type refQueue struct {
 	version          int // of the settings
 	// deleted says that it is deleted and can be restored.
 	deleted bool
-	// lastMove is the number of the last move, asides are those of the last receive or step.
+	// lastMove is the number of the last move, and asides holds the messages set aside by the last receive or step.
 	lastMove int
 	asides   []refAside
 	task     *refTask

@@ -10,7 +10,7 @@ import (
 const (
 	kept     = "kept"
 	keptFIFO = "kept.fifo"
-	archive  = "archive" // nobody sends to it
+	archive  = "archive" // no producer sends to it
 )
 
 // administer deletes a queue now and then, looks whether it is there, and restores it if it is not.

@@ -47,7 +47,7 @@ func (c *checker) checkRising(m *message, receipts []*receipt) {
 	}
 }
 
-// checkGaps checks that receives, those that nobody saw the result of included, account for the counts.
+// checkGaps checks that receives, including those with an unknown result, account for the counts.
 func (c *checker) checkGaps(m *message, receipts []*receipt) {
 	for i, r := range receipts {
 		known := i + 1

@@ -23,7 +23,7 @@ func (c *checker) checkOnce(q *queue) {
 		return
 	}
 	c.judged(Lost)
-	if len(missing) > q.unseenMost { // a receive whose answer nobody saw is the end of what it took
+	if len(missing) > q.unseenMost { // a receive whose response was lost consumes its messages
 		m := missing[0]
 		c.broken(Lost, idsOf(m.answers), "%d messages were acknowledged by %s and never received, though the queue was "+
 			"drained, %s among them; receives that nobody saw the result of can have taken %d",

@@ -10,7 +10,7 @@ import (
 // pausedAttribute is the attribute that pauses a queue while it is "true".
 const pausedAttribute = "ChasquiPaused"
 
-// checkPauses applies paused-delivers. A pause holds from its acknowledgement until somebody calls for its end.
+// checkPauses applies paused-delivers. A pause holds from its acknowledgement until a client calls for its end.
 func (c *checker) checkPauses(q *queue) {
 	if !c.options.StrictMetadata || len(q.pauses) == 0 {
 		return

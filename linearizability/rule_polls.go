@@ -51,7 +51,7 @@ func (c *checker) disturbed(op *Operation) bool {
 	return c.options.disturbs(op.Call, op.Return)
 }
 
-// offer is a time in which a message was certainly there, visible, and held by nobody.
+// offer is a time in which a message was certainly there, visible, and not held by any consumer.
 type offer struct {
 	message  *message
 	from, to int64
@@ -82,7 +82,7 @@ func (c *checker) offersOf(q *queue) []offer {
 		}
 		count := 0
 		for i, r := range receipts {
-			if r.out.ReceiveCount == count+1 { // nobody got it in between, not even by a receive that nobody saw the result of
+			if r.out.ReceiveCount == count+1 { // no receive got it in between, not even one with an unknown result
 				add(m, from, r.op.Call)
 			}
 			limit := c.end
@@ -92,7 +92,7 @@ func (c *checker) offersOf(q *queue) []offer {
 			from = max(from, r.heldUntilAtMost(limit)+c.slack)
 			count = r.out.ReceiveCount
 		}
-		// nobody received it any more, so only the absence of unseen receives says that nobody held it
+		// it was never received again, so only the absence of unseen receives shows that no consumer held it
 		if q.deadLetter == nil && len(q.movesTo) == 0 {
 			add(m, from, min(m.thereUntil, q.phantoms.first(), c.end))
 		}

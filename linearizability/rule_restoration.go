@@ -26,7 +26,7 @@ func (op *Operation) missing() bool {
 }
 
 // begins reports whether the queue is there after the operation, which is one of the queue's life, and was not before,
-// if that is possible. Where nobody can make a deleted queue anew, only restoring it counts once it was deleted.
+// if that is possible. Where a deleted queue cannot be recreated, only restoring it counts once it was deleted.
 func (q *queue) begins(op *Operation) bool {
 	return op.Kind == RestoreQueue || op.Kind == CreateQueue && !q.restored
 }

@@ -21,7 +21,7 @@ func Visits(entries []Applied, h []Operation) []Visit {
 		Visit
 		taken bool // an operation was found for it
 	}
-	steps, ids := map[string][]step{}, map[place]string{} // steps are those of each message
+	steps, ids := map[string][]step{}, map[place]string{} // steps is keyed by message
 	for i := range entries {
 		e := &entries[i]
 		commands, err := parseCommands(e.Commands)

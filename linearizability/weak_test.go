@@ -59,7 +59,7 @@ func forgetNumbers(s *messageState, step *messageStep) {
 	}
 }
 
-// forgetSends lets a receive take what nobody has sent.
+// forgetSends lets a receive take a message that was never sent.
 func forgetSends(s *messageState, step *messageStep) {
 	for _, t := range step.takes {
 		s.stored = s.stored.with(bit(t.message))

@@ -216,7 +216,7 @@ func TestARecordThatNobodyUsedForLongIsNotUsedUnasked(t *testing.T) {
 	})
 }
 
-// Somebody else may have asked for a queue just before it was created.
+// Another client may have asked for a queue just before it was created.
 func TestAQueueThatWasJustCreatedIsFound(t *testing.T) {
 	testCache(t, func(t *testing.T, c *Cache, s *fakeSource) {
 		hold := make(chan struct{})

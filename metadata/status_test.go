@@ -34,7 +34,7 @@ func TestTheLastMetadataHostsMustNotStop(t *testing.T) {
 	require.Equal(t, "cell-2", ofCell.GroupLosingQuorum("b"))
 }
 
-// statuses are those of metadata hosts by their addresses.
+// statuses maps the address of each metadata host to its status.
 type statuses map[string]*Status
 
 func (s statuses) Call(_ context.Context, address string, _ rpc.Method, _ []byte) ([]byte, error) {

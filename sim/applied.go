@@ -48,8 +48,8 @@ func (r *run) noteApplied(m *member, fields map[string]string) {
 	}
 }
 
-// ledHistory returns the history as if nobody knew what became of the operations on queues without a leader: these are
-// in no slot's log, and not billed.
+// ledHistory returns the history as if all operations on queues without a leader had an unknown outcome: these are in
+// no slot's log, and not billed.
 func (r *run) ledHistory() []linearizability.Operation {
 	queues, history := r.scenario.Workload.Described(), slices.Clone(r.result.History)
 	for i := range history {

@@ -13,7 +13,7 @@ import (
 const (
 	// ruleOneHolder: two balancers that can see each other do not both hold the virtual IP.
 	ruleOneHolder = "one-vip-holder"
-	// ruleHeld: somebody holds each virtual IP as long as a balancer is there.
+	// ruleHeld: each virtual IP has a holder as long as a balancer is up.
 	ruleHeld = "vip-held"
 	// ruleOwnZone: a balancer sends clients to the frontends of its own zone if those are well and have little to do.
 	ruleOwnZone = "own-zone"

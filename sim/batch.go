@@ -35,12 +35,12 @@ type Batch struct {
 	passOver func(s *scenario.Scenario) bool // asked, if not nil, of each seed's scenario before it is run
 }
 
-// passedOverMax bounds the seeds that are passed over for one that is run: a scenario that no seed draws would be
-// looked for for ever.
+// passedOverMax bounds the seeds that are passed over for one that is run: otherwise the search for a scenario that no
+// seed draws would never end.
 const passedOverMax = 10_000
 
-// RunTwice runs a scenario, and unless once is set runs it again and compares every event. The result is that of the
-// first run, with the Difference found by the second. Its RealTime is that of the first run alone.
+// RunTwice runs a scenario, and unless once is set runs it again and compares every event. It returns the first run's
+// result, with the Difference found by the second. Its RealTime covers the first run alone.
 func RunTwice(s *scenario.Scenario, program *wasi.Program, once bool, options Options) (*outcome.Result, error) {
 	options.Record = !once
 	result, err := Run(s, program, options)

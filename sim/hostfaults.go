@@ -6,7 +6,7 @@ import (
 	"chasqui/sim/world"
 )
 
-// kill ends programs. Whoever watches them starts them again at once.
+// kill ends programs. Their supervisor restarts them at once.
 func kill(_ *run, a *activeFault) bool { return crash(a, world.CrashKill) }
 
 // powerOff ends programs and keeps their hosts off until the fault is lifted.

@@ -171,7 +171,7 @@ func removeCell(r *run, a *activeFault) bool {
 	return false
 }
 
-// checkRemoved looks for replicas on a host that was removed, in the output of the status. That is empty if nobody
+// checkRemoved looks for replicas on a host that was removed, in the output of the status. That is empty if no host
 // could answer.
 func (r *run) checkRemoved(m *member, said string) {
 	status, ok := readPlacement(said)
@@ -217,7 +217,7 @@ func readPlacement(said string) (status placement, ok bool) {
 // checkPlacement has the operator look at the status until all replicas are in their places.
 func (r *run) checkPlacement() error {
 	operator := r.hostOperator()
-	// nobody knows which of its hosts count
+	// with such a fault it is unknown which of its hosts count
 	halfThere := func(a *activeFault) bool { return a.Stays && a.Kind != scenario.Power }
 	left := make([]int, max(1, r.scenario.Topology.Cells)) // hosts in each cell
 	for _, m := range r.ofRole(scenario.RoleBackend) {

@@ -29,7 +29,7 @@ const (
 )
 
 const (
-	// ruleStolenKey: with the key of a host nobody can do what only operators may.
+	// ruleStolenKey: a host's key does not authorize actions that are reserved for operators.
 	ruleStolenKey = "stolen-key"
 	// ruleUsedToken: a token lets one host join, and no second one.
 	ruleUsedToken = "used-token"
@@ -63,7 +63,7 @@ func (r *run) makeHostKey(name string) hostKey {
 		"SHA256:" + base64.RawStdEncoding.EncodeToString(sum[:])}
 }
 
-// thief is the number of the console on which somebody has the key of a balancer. It comes after those of the
+// thief is the number of the console on which an attacker has the key of a balancer. It comes after those of the
 // workload's administrators.
 func thief(s *scenario.Scenario) int { return len(s.Workload.Administrators) }
 
@@ -124,8 +124,8 @@ func keyFlags(t *scenario.Topology) []string {
 // thiefPause is the time between two attempts of the thief.
 const thiefPause = 4 * time.Second
 
-// startStolenKeyClient has somebody with the key of a balancer try to make an account, again and again. In between he
-// invites guests.
+// startStolenKeyClient has an attacker with the key of a balancer try to make an account, again and again. In between
+// the attacker invites guests.
 func (r *run) startStolenKeyClient(env workload.Env) {
 	if !r.scenario.Topology.Secured {
 		return

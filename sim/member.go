@@ -26,7 +26,7 @@ type member struct {
 
 	// Its next program, and how that is started.
 	booting *world.Event // nil unless it is about to start
-	other   bool         // it is that of the other version
+	other   bool         // it runs the other version
 	rejoin  bool         // it is told that its disk was lost
 	token   string       // with which it joins the cluster; "" if the others know its key from the beginning
 
@@ -55,7 +55,7 @@ const (
 	present presence = iota
 	spare            // it was not added yet
 	drained          // it was stopped after a drain
-	removed          // for ever
+	removed          // permanently
 )
 
 // off reports whether a machine is switched off.

@@ -36,7 +36,7 @@ type Service interface {
 	Stop()
 }
 
-// Options of a run. The tags are those of kong.
+// Options of a run. The struct tags are for the flag parser kong.
 type Options struct {
 	Rounds int    `help:"How many turns each system has. Medians are reported." default:"3"`
 	Only   string `help:"Do only the work whose name contains this, such as \"128 clients\" or idle." default:""`

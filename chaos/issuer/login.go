@@ -14,9 +14,9 @@ import (
 
 // Client is a program at which people log in with the issuer's accounts.
 type Client struct {
-	// Secret is that of the program, and Back the only address to which browsers are sent back.
+	// Secret is the client secret, and Back the only allowed redirect URI.
 	Secret, Back string
-	// Claims are those of whoever logs in next. Nobody is asked for a password.
+	// Claims describe the next user who logs in. The issuer asks for no password.
 	Claims map[string]any
 	// Scoped are further claims by the scope that releases them. Only the UserInfo has them, as at Okta.
 	Scoped map[string]map[string]any

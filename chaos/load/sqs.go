@@ -156,8 +156,8 @@ const (
 	eachAttempts = 1000
 )
 
-// Each calls do for each number below count, again if it fails. progress is told now and then how many are done. The
-// error is that of a number for which do has failed eachAttempts times.
+// Each calls do for each number below count, again if it fails. progress is told now and then how many are done. Each
+// returns an error if do has failed for one number eachAttempts times.
 func (s SQS) Each(
 	name string, clients, count int, progress func(done int), do func(i int, call Call) error,
 ) (Result, error) {

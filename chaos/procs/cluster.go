@@ -50,7 +50,7 @@ const readyLine = "chasqui is ready at"
 // startTimeout bounds the start of a cluster on a busy machine.
 const startTimeout = 5 * time.Minute
 
-// FreeAddress returns an address of 127.0.0.1 that nobody listens on.
+// FreeAddress returns an address of 127.0.0.1 that no process listens on.
 func FreeAddress() (string, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -27,7 +27,7 @@ type connection struct {
 	once sync.Once
 
 	mu        sync.Mutex // guards forgotten
-	forgotten bool       // nothing passes any more, and nobody is told
+	forgotten bool       // all traffic is dropped, and neither end is notified
 }
 
 // piece is what one read has brought.

@@ -18,7 +18,7 @@ const (
 )
 
 // Route says where a connection goes that a host has begun: to which host, and where that listens. false means that
-// nobody is there, and the connection is reset.
+// there is no such host, and the connection is reset.
 type Route func(from string) (to, address string, ok bool)
 
 // Network is the proxies of a cluster. Its methods may be called concurrently.
@@ -53,8 +53,8 @@ func (n *Network) Serve(address string, route Route) (string, error) {
 	return n.ServeFrom("", address, route)
 }
 
-// ServeFrom is Serve for connections of one host, wherever they come from. An empty name is that of no host: the source
-// addresses tell.
+// ServeFrom is Serve for connections of one host, wherever they come from. If host is empty, the source address of each
+// connection identifies its host.
 func (n *Network) ServeFrom(host, address string, route Route) (string, error) {
 	listener, err := net.Listen("tcp", address)
 	if err != nil {
@@ -171,7 +171,7 @@ func (n *Network) Link(from, to string) *Link {
 	return l
 }
 
-// Reset resets the connections between two hosts, whoever began them, and returns how many there were.
+// Reset resets the connections between two hosts, whichever side opened them, and returns how many there were.
 func (n *Network) Reset(one, other string) int {
 	all := n.between(one, other)
 	for _, c := range all {

@@ -224,7 +224,7 @@ func TestForgottenConnectionsSwallow(t *testing.T) {
 	expectSilence(t, far)
 	require.EqualValues(t, 12, p.Swallowed())
 	require.NoError(t, other.Close())
-	expectSilence(t, otherFar) // nobody is told
+	expectSilence(t, otherFar) // neither end is notified
 	fresh, freshFar := p.connect()
 	send(t, fresh, "new connections work")
 	expect(t, freshFar, "new connections work")
@@ -258,7 +258,7 @@ func TestWhoIsNobodyIsRefused(t *testing.T) {
 	expectRefused(t, "127.0.0.77", p.at) // no host's address
 	expectRefused(t, addresses["b"], p.at)
 	require.NoError(t, p.listener.Close())
-	expectRefused(t, addresses["a"], p.at) // nobody listens
+	expectRefused(t, addresses["a"], p.at) // no listener
 }
 
 func TestCloseEndsEverything(t *testing.T) {

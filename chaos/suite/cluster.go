@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// restartAfter is when whoever watches a process starts it again.
+	// restartAfter is the delay after which a process that has exited is restarted.
 	restartAfter = time.Second
 	// stopTimeout is how long a process may take to end in order.
 	stopTimeout = 20 * time.Second

@@ -39,13 +39,13 @@ type Plan struct {
 	Failpoints bool
 }
 
-// topology is that of "chasqui up --zones 3" with two hosts of clients.
+// topology returns the cluster of "chasqui up --zones 3" with two hosts of clients.
 func topology() scenario.Topology {
 	return scenario.Topology{Balancers: 2, Frontends: 2, Metadata: 3, Backends: 3, Clients: 2, Zones: 3, Slots: 4,
 		SegmentBytes: 1 << 20}
 }
 
-// NewSeed returns a seed that nobody has chosen. It is short, for people write it down.
+// NewSeed returns a random seed. It is short, for people write it down.
 func NewSeed() uint64 { return 1 + uint64(rand.Uint32()) }
 
 // Draw makes the plan of a seed: faults for the given time, every kind that only allows (all if empty) at least once if
@@ -117,7 +117,7 @@ func (d *drawer) lasting() time.Duration {
 
 func (d *drawer) pick(names []string) string { return names[d.random.IntN(len(names))] }
 
-// target is one host: whoever plays a part then, or any.
+// target picks one host: any host, or the one that has a given role when the fault begins.
 func (d *drawer) target() []string {
 	if d.random.Float64() < leaderChance {
 		switch n := d.random.IntN(topology().Slots + 2); n {

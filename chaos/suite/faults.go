@@ -56,7 +56,7 @@ func (r *run) carryOut() {
 	}
 }
 
-// begin lets a fault happen; nil if nobody has the part that it is to happen to.
+// begin injects a fault. It returns nil if no host has the role that the fault targets.
 func (r *run) begin(f *scenario.Fault) *active {
 	a := &active{Fault: *f, on: r.resolve(f.On), and: r.resolve(f.And)}
 	switch f.Kind {
@@ -360,7 +360,7 @@ func (r *run) losesVIPLocked(name string) {
 }
 
 // routeVIP says which balancer a client's connection to the virtual IP leads to: the one whose announcement it heard
-// last, or, if that one is not there any more, whoever it finds by asking.
+// last, or, if that one is not there any more, the balancer that it finds by asking.
 func (r *run) routeVIP(from string) (to, address string, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

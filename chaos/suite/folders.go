@@ -72,8 +72,8 @@ func (r *run) killAndAwait(m *member) error {
 	return fmt.Errorf("%s did not die within %v", m.name, killTimeout)
 }
 
-// beginOldFolder lets a backend lose its folder and rejoin, and then starts it on the folder that it had lost, as
-// somebody does who has found the old disk again. The product promises to refuse it, by the incarnation that the
+// beginOldFolder lets a backend lose its folder and rejoin, and then starts it on the folder that it had lost, as an
+// operator might who has found the old disk again. The product promises to refuse it, by the incarnation that the
 // catalog knows; a backend that came back with an old copy of its present folder is beyond the promises, for no other
 // host can tell.
 func beginOldFolder(r *run, a *active) {

@@ -8,7 +8,7 @@ import (
 	"chasqui/sim/scenario"
 )
 
-// The kinds of faults that only real processes have. The others are those of the simulator that can happen here, too.
+// The kinds of faults that only real processes have. The others are shared with the simulator.
 const (
 	KillAll   scenario.FaultKind = "kill-all"
 	KillZone  scenario.FaultKind = "kill-zone"

@@ -56,8 +56,8 @@ const (
 	settleTime = 5 * time.Second
 	// threadsTimeout is how long client threads may take to end: a long poll and its tries.
 	threadsTimeout = 2 * time.Minute
-	// clockBound is how far the machine's wall clock, which the processes go by, may be from its monotonic one, which the
-	// history goes by: somebody may set it in the course of a run, a little at a time.
+	// clockBound is how far the machine's wall clock, which the processes go by, may be from its monotonic one, which
+	// the history goes by: the wall clock may be adjusted in the course of a run, a little at a time.
 	clockBound = 50 * time.Millisecond
 )
 
@@ -305,7 +305,7 @@ const (
 	stillAfter = time.Second
 )
 
-// watchMachine measures how long the machine stands still. Nobody can keep promises about time then.
+// watchMachine measures how long the machine stalls. No process can keep timing guarantees during a stall.
 func (r *run) watchMachine() {
 	for last := time.Now(); r.ctx.Err() == nil; {
 		time.Sleep(pulseEvery)

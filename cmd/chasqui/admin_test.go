@@ -104,7 +104,7 @@ func TestDevIsReadyWhenItsKeyIsThere(t *testing.T) {
 	require.NoError(t, <-found)
 }
 
-// A rolling restart waits for /readyz. A host that lives and that nobody has accepted yet must not let it go on.
+// A rolling restart waits for /readyz. A host that runs but has not been accepted yet must not let it go on.
 func TestABackendHostIsNotReadyBeforeItIsAccepted(t *testing.T) {
 	line, err := parse(t, append(roleOn("backend", "b", t.TempDir(), "127.0.0.1:0"), "--plain-cluster",
 		"--admin=127.0.0.1:0")...)

@@ -90,7 +90,7 @@ func TestARestoredQueueAfterARestart(t *testing.T) {
 	second.stop()
 }
 
-// TestDevAnswersAsItIsTold: queue URLs, ARNs and cool-downs are those of the flags.
+// TestDevAnswersAsItIsTold: queue URLs, ARNs and cool-downs follow the flags.
 func TestDevAnswersAsItIsTold(t *testing.T) {
 	dev := devOf(t, "--slots=1", "--account=111122223333", "--region=eu-west-1", "--cooldown=0s",
 		"--public-url=https://sqs.example.org")

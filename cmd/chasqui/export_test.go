@@ -40,7 +40,7 @@ func hashes(t *testing.T, dir string) map[string]string {
 	return found
 }
 
-// A host is gone, and its disk is left. Nobody can write to it, and later a part of it is damaged.
+// A host is gone, and its disk is left. The disk is read-only, and later a part of it is damaged.
 func TestTheDiskOfAStoppedHostIsExported(t *testing.T) {
 	command := devOf(t)
 	command.Shards = 2

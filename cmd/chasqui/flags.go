@@ -117,7 +117,7 @@ func misused(command *kong.Node, err error) error {
 func withCode(err error) error {
 	is := func(reason error) bool { return errors.Is(err, reason) }
 	switch {
-	case cli.ExitCode(err, 0) == cli.ExitMisconfigured: // some flags are those of servers too
+	case cli.ExitCode(err, 0) == cli.ExitMisconfigured: // servers share some of the flags
 		return cli.Failed(err)
 	case err == nil || cli.ExitCode(err, 0) != 0:
 		return err

@@ -36,7 +36,7 @@ func newKey(t *testing.T, id, role, address string) (file, line string) {
 	return file, out.String()
 }
 
-// Each error must say what to do next, so that somebody gets from nothing to a cluster with keys.
+// Each error must say what to do next, so that an operator gets from nothing to a cluster with keys.
 func TestTheWayToACluster(t *testing.T) {
 	pins := filepath.Join(t.TempDir(), "pins")
 	start := func(args ...string) error {

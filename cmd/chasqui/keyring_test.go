@@ -25,7 +25,8 @@ import (
 	"chasqui/node/secure"
 )
 
-// Without its keyring a cluster must not make another: no access key would work any more, and nobody would know why.
+// Without its keyring a cluster must not make another: no access key would work any more, and operators would not know
+// why.
 func TestALostKeyringIsNotReplaced(t *testing.T) {
 	data := t.TempDir()
 	host := nodetest.RealHostIn(t, "up", data)

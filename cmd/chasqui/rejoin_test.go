@@ -51,7 +51,7 @@ func TestWhichFolderMayReplaceALostOne(t *testing.T) {
 			if !test.made {
 				return
 			}
-			// It stays so for ever, with the flag or without it, after a crash and with data.
+			// The result never changes, with the flag or without it, after a crash and with data.
 			p.host.Disk = disk.CrashLosingEverythingUnsynced()
 			require.NoError(t, p.host.Disk.MakeDir(datadir.Journal))
 			for _, flags := range []*replicaFlags{plain, rejoin} {

@@ -56,7 +56,8 @@ type lossFlags struct {
 const (
 	// heartbeatMin is the least that package replication takes.
 	heartbeatMin = 5 * time.Millisecond
-	// heartbeatMax is longer than anybody wants to wait for a leader. It refuses a number that was meant as milliseconds.
+	// heartbeatMax is longer than any operator wants to wait for a leader. It refuses a number that was meant as
+	// milliseconds.
 	heartbeatMax = time.Minute
 )
 

@@ -45,7 +45,7 @@ func TestAllPagesAreThere(t *testing.T) {
 	require.Contains(t, pages["docs/design-interview.html"], `<a href="#in-cluster-manager"><rect`)
 	require.Contains(t, pages["docs/design-interview.html"], `<a href="../lessons/lesson-14/index.html">`)
 	for name, content := range pages {
-		if path.Ext(name) == ".svg" { // its links are those of the page that it is in
+		if path.Ext(name) == ".svg" { // its links are relative to the page that embeds it
 			continue
 		}
 		for _, address := range addresses.FindAllStringSubmatch(content, -1) {

@@ -65,7 +65,7 @@ func ofAmazon(host string) bool {
 	return slices.ContainsFunc(domains, func(domain string) bool { return strings.HasSuffix(host, domain) })
 }
 
-// domains are those of all partitions in the AWS SDK, for endpoints with one and with two IP versions.
+// domains lists the DNS suffixes of all partitions in the AWS SDK, for endpoints with one and with two IP versions.
 var domains = []string{
 	".amazonaws.com", ".amazonaws.com.cn", ".amazonaws.eu", ".c2s.ic.gov", ".sc2s.sgov.gov", ".csp.hci.ic.gov",
 	".cloud.adc-e.uk",

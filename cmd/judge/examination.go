@@ -354,7 +354,7 @@ func (x *examination) rank(rule string) int {
 	return 0
 }
 
-// name is that of the folder with what the run leaves.
+// name returns the name of the folder for the run's output.
 func (x *examination) name() string {
 	name, _, _ := strings.Cut(x.title, ",")
 	return strings.ToLower(strings.ReplaceAll(name, " ", "-"))

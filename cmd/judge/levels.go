@@ -41,7 +41,7 @@ var models = []linearizability.Rule{
 	linearizability.LayersDisagree,
 }
 
-// levels are those of the course. Each asks for more than the one before it.
+// levels lists the stages of the course. Each asks for more than the one before it.
 var levels = []level{
 	{
 		title: "send, receive, delete", duration: 8 * time.Second, strict: true,

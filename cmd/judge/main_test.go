@@ -410,7 +410,7 @@ func TestTheSameIsAskedAgain(t *testing.T) {
 	require.NoError(t, new(flags).parse([]string{"--url", "http://service", "--level", "1"}))
 }
 
-// Several promises can be broken. The operations that are shown are those of the one that is named first.
+// Several promises can be broken. The operations that are shown belong to the promise that is named first.
 func TestTheFirstBrokenPromiseIsTheOneThatIsShown(t *testing.T) {
 	second := int64(time.Second)
 	x := &examination{result: &outcome.Result{

@@ -54,7 +54,7 @@ type hunted struct {
 	// Rules were broken by the run that found it, or if none did by others; Meant is the one that should be.
 	Rules []string `json:"rules"`
 	Meant string   `json:"meant"`
-	// Faults are those of the kinds that the bug needs that happened in the run that found it.
+	// Faults lists the kinds of faults that the bug needs and that occurred in the run that found it.
 	Faults []string `json:"faults,omitempty"`
 	Seeds  int      `json:"seeds"`
 	Seed   uint64   `json:"seed,omitempty"` // that found it

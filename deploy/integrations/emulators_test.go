@@ -38,7 +38,7 @@ func emulators() []emulator {
 			"fauxqs", []string{"node", "-p", "require(process.argv[1]).version", fauxqs + "/package.json"},
 			[]string{"node", "--input-type=module", "-e", fauxqsScript, fauxqs + "/dist/app.js"},
 			[]string{"moved-altered"},
-			[]string{ // A late delete is acknowledged, done or not. In a dead-letter queue numbers are those of its sources.
+			[]string{ // A late delete is acknowledged, done or not. Dead letters keep their source's numbers.
 				"message-id", "expired-handle-deletes", "deleted-returns-fifo", "empty-long-poll", "fifo-order", "sequence",
 				"sequence-order", "porcupine-fifo",
 			},

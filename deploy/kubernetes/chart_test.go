@@ -20,7 +20,7 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// values are those of a values file.
+// values is the content of a values file.
 type values = map[string]any
 
 // release is what the chart makes of values.

@@ -74,9 +74,8 @@ func deletedBefore(a, b *Tombstone) bool {
 		cmp.Compare(a.Queue.Version, b.Queue.Version), cmp.Compare(a.Queue.ID, b.Queue.ID)) < 0
 }
 
-// deleteQueue removes a queue and leaves a tombstone. The result has the last record with the version of the
-// deletion, which is higher than every version that anybody knows. With it the caller can close or drop the queue's
-// partitions.
+// deleteQueue removes a queue and leaves a tombstone. The result has the last record with the version of the deletion,
+// which is higher than every version that any host knows. With it the caller can close or drop the queue's partitions.
 func (c *Catalog) deleteQueue(command *Command) *Result {
 	q, ok := c.Queue(command.Account, command.Name)
 	if !ok {

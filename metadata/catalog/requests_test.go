@@ -11,7 +11,7 @@ import (
 	"chasqui/node/level"
 )
 
-// Whoever changes tags all the time must not fill the memory of the metadata hosts with remembered results.
+// A client that changes tags all the time must not fill the memory of the metadata hosts with remembered results.
 func TestRememberedResultsAreBoundedBySize(t *testing.T) {
 	c := catalog.New()
 	c.Level = level.Newest

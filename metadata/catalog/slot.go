@@ -131,8 +131,8 @@ func (c *Catalog) beginChange(s *Slot, change *SlotChange) (refusal *Result) {
 	return nil
 }
 
-// settle takes over the members that the slot's group has, and ends the change. All others have left the group for
-// ever.
+// settle takes over the members that the slot's group has, and ends the change. All others have left the group
+// permanently.
 func (s *Slot) settle(change *SlotChange) (refusal *Result) {
 	if !s.Add.same(change.Add) || !s.Remove.same(change.Remove) {
 		return &Result{Code: Conflict, Detail: fmt.Sprintf("slot %d has another change by now", change.Slot)}

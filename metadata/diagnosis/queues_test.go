@@ -162,7 +162,7 @@ type observed struct {
 	changes  func(asked *backend.ActivityRequest, step int) queue.Change
 	consumer backend.QueueWork
 	oldest   queue.Message
-	nowMs    int64 // of the hosts, which know nothing of later steps; 0 if it is that of the question
+	nowMs    int64 // the hosts' time, after which they know no steps; 0 means the time of the request
 }
 
 func (observed) TopQueues(context.Context, []uint16, partitions.Selection, queue.Column,
@@ -225,7 +225,7 @@ func (o observed) Activity(_ context.Context, asked *backend.ActivityRequest) (*
 	return past, nil
 }
 
-// The changes are those of steps of ten seconds, of which the last one ends now. 400 messages wait then.
+// The changes come in steps of ten seconds, of which the last one ends now. 400 messages wait then.
 func TestTheTrendOfAQueue(t *testing.T) {
 	const nowMs = int64(1_000_000_080_000 - 1)
 	done := queue.Change{Sent: 5, Received: 5, Deleted: 5}

@@ -8,8 +8,8 @@ import (
 	"chasqui/metadata/catalog"
 )
 
-// A balancer that is the primary of too many addresses gives one away. Whoever has the address stays in the pair, to
-// hand it over.
+// A balancer that is the primary of too many addresses gives one away. The balancer that holds the address stays in the
+// pair, to hand it over.
 func TestABalancerThatHasAnAddressStaysInItsPair(t *testing.T) {
 	list := []catalog.VIP{{Primary: "b1", Secondary: "b2"}, {Primary: "b1", Secondary: "b2"},
 		{Primary: "b2", Secondary: "b1"}}

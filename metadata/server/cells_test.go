@@ -137,7 +137,7 @@ func TestAnOldAnswerFoundsNoCell(t *testing.T) {
 	})
 }
 
-// With a false report somebody would be sent the messages of a cell.
+// A false report would route the messages of a cell to the wrong host.
 func TestOnlyItsManagersReportACell(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		root := newInstallation(t)

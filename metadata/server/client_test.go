@@ -276,7 +276,8 @@ func TestCreateWaitsForSlots(t *testing.T) {
 	})
 }
 
-// A metadata host that has just started knows of no slot yet. Whoever asks all slots must hear of them all the same.
+// A metadata host that has just started knows of no slot yet. A client that queries all slots must still learn of every
+// slot.
 func TestTheNumberOfSlotsIsNeverOld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 2, nil)

@@ -92,8 +92,8 @@ func (s *Server) Known(after uint64) *secure.Known {
 	return known
 }
 
-// decideOn answers a host that wants to join. It writes to the log only for one that has an invitation, because anybody
-// can ask.
+// decideOn answers a host that wants to join. It writes to the log only for one that has an invitation, because any
+// peer can send the request.
 func (s *Server) decideOn(ctx context.Context, a secure.Applicant) *secure.Admission {
 	host := catalog.HostKey{ID: a.ID, Fingerprint: a.Fingerprint}
 	var refusal *secure.Admission

@@ -102,7 +102,7 @@ func TestARestartedHostIsNotRefused(t *testing.T) {
 	})
 }
 
-// TestAHeartbeatCarriesProblems also checks that the problems of a silent host are not shown, because nobody knows
+// TestAHeartbeatCarriesProblems also checks that the problems of a silent host are not shown, because it is unknown
 // whether it still has them.
 func TestAHeartbeatCarriesProblems(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

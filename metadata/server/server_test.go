@@ -273,7 +273,7 @@ func TestAHeartbeatIsOfTheHostThatSendsIt(t *testing.T) {
 	require.Equal(t, rpc.CodeForbidden, remote.Code)
 }
 
-// The audit trail names who has the key, and not who somebody says that he is.
+// The audit trail names the owner of the key, not the identity that the caller claims.
 func TestTheTrailNamesWhoHasTheKey(t *testing.T) {
 	said := catalog.Actor{ARN: "arn", KeyID: "key", Address: "10.0.0.1", Operator: "alice@laptop", Host: "h"}
 	operator := verifiedActor(said, rpc.Peer{Role: "operator", ID: "mallory"})
@@ -478,8 +478,8 @@ func TestASecondProcessOnACopyIsRefused(t *testing.T) {
 	})
 }
 
-// The metadata hosts have lost their data, or are those of another cluster. New queues would get the ids of old ones,
-// and their messages.
+// The metadata hosts have lost their data, or belong to another cluster. New queues would get the ids of old ones, and
+// their messages.
 func TestANewCatalogTakesNoHostThatHasServed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, nil)

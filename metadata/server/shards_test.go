@@ -148,8 +148,8 @@ func TestQueuesInShards(t *testing.T) {
 	}
 }
 
-// TestShardsDoNotWaitForTheRoot restarts one metadata host while the others are away, so that nobody tells it where the
-// shards are.
+// TestShardsDoNotWaitForTheRoot restarts one metadata host while the others are down, so that no host tells it where
+// the shards are.
 func TestShardsDoNotWaitForTheRoot(t *testing.T) {
 	members, addresses := startMembers(t, 3, func(cfg *server.Config) { cfg.Shards = 4 })
 	host := newHost(t, "outside", "")

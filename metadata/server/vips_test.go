@@ -23,7 +23,7 @@ type fakeBalancer struct {
 	dead, unheard, unable bool // unheard: by the metadata hosts only
 }
 
-// balancers are those of one data center.
+// balancers holds the balancers of one data center.
 type balancers map[string]*fakeBalancer
 
 func newBalancers(ids ...string) balancers {
@@ -162,7 +162,7 @@ func TestABalancerThatServesKeepsItsVirtualIP(t *testing.T) {
 	})
 }
 
-// Operators learn which address nobody has, and why.
+// Operators learn which address no balancer holds, and why.
 func TestAVirtualIPThatNobodyHasIsAProblem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)

@@ -256,8 +256,7 @@ func TestAnUncommittedChangeIsTakenBack(t *testing.T) {
 	})
 }
 
-// A leader dies when nobody but the member that it removes could have heard of the removal. Three of four voters are
-// left.
+// A leader dies when only the member that it removes could have heard of the removal. Three of four voters are left.
 func TestAMemberThatIsRemovedBlocksNoElection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newChangingCluster(t, 4)

@@ -236,7 +236,7 @@ type testHost struct {
 	number uint32      // Config.Replica; the host then waits to be added
 	fail   func(error) // instead of ending the test
 	damage error       // of its machine, which can restore no snapshot
-	// restores and fault are those of its machine.
+	// restores and fault are passed to its machine.
 	restores time.Duration
 	fault    string
 	running  bool
@@ -411,7 +411,7 @@ func (c *testCluster) requireEqualStates(t *testing.T, want []string) {
 	}
 }
 
-// newNodeWithoutNetwork returns a node that reaches nobody.
+// newNodeWithoutNetwork returns a node that reaches no other host.
 func newNodeWithoutNetwork(host node.Host, journal *wal.Journal) *Groups {
 	server, client := rpc.NewServer(host, rpc.DefaultConfig()), rpc.NewClient(host, rpc.DefaultConfig())
 	return NewGroups(host, server, client, journal, "snapshots", nil)

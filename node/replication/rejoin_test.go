@@ -177,7 +177,7 @@ func TestARejoinGoesOnAfterACrash(t *testing.T) {
 			require.NoError(t, test.stage(wiped.replica, mark))
 			wiped.stop()
 			wiped.rejoin = false // the mark tells
-			leader.stop()        // so that nobody lets it catch up
+			leader.stop()        // so that no leader lets it catch up
 			wiped.start()
 			require.Equal(t, replicas.RoleRejoining, wiped.replica.Status().Role)
 			state := wiped.replica.group.HardState()

@@ -195,7 +195,7 @@ func TestAHostIsRepairedWithTheSnapshotOfAnother(t *testing.T) {
 	})
 }
 
-// If the ends of two logs are damaged, later entries may have been acknowledged than anybody knows of.
+// If the ends of two logs are damaged, entries may have been acknowledged that neither host still knows of.
 func TestARepairKnowsWhatItCannotKnow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, a, b, away, want := damagedPair(t)
@@ -242,7 +242,7 @@ func TestAnAcceptedLossEndsTheLog(t *testing.T) {
 	})
 }
 
-// A host that was repaired may have forgotten votes, so it begins in a term of which nobody has heard.
+// A host that was repaired may have forgotten votes, so it begins in a term that no host has seen.
 func TestARepairedHostHasVotedForNobodyElse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, a, b, _, want := damagedPair(t)

@@ -60,7 +60,7 @@ func indexOf(c *testCluster, host *testHost) int {
 func TestAStaleEntryIsNotCommitted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := testConfig()
-		cfg.Supports.Oldest = 1 // nobody raises the level of this group
+		cfg.Supports.Oldest = 1 // the level of this group is never raised
 		c := layTestCluster(t, 3, cfg)
 		h := c.hosts[0]
 		h.start()

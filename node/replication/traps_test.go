@@ -13,7 +13,7 @@ import (
 const trapsOf = "v1.8.0"
 
 // traps are what hashicorp/raft does that would lose data or stop a group, how this package avoids it, and the test
-// that holds this. The numbers are those of raft's issues.
+// that holds this. The numbers refer to raft's issues.
 var traps = []struct{ trap, avoided, test string }{
 	{
 		"#695: a fast path for heartbeats allows two leaders",

@@ -13,7 +13,7 @@ import (
 )
 
 // A server that counts words, and a client that asks it. An error of the handler is an answer; a call that no handler
-// can have seen is ErrNotSent, so it is safe to ask somebody else.
+// can have seen is ErrNotSent, so it is safe to retry on another server.
 func Example() {
 	const countWords rpc.Method = 1
 

@@ -176,7 +176,7 @@ func TestTheOutcomeIsUnknownWhenTheConnectionIsLost(t *testing.T) {
 	require.ErrorIs(t, <-result, ErrUnknown)
 	<-call.Context().Done()
 	require.Error(t, call.Context().Err())
-	call.Reply(nil) // nobody gets it
+	call.Reply(nil) // the reply is dropped
 	_, err := p.client.Call(ctx, p.address, methodEcho, nil)
 	require.ErrorIs(t, err, ErrNotSent, "connection refused")
 }

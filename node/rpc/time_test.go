@@ -43,7 +43,7 @@ func TestDeadlineOfGo(t *testing.T) {
 		require.InDelta(t, 700, time.Since(start).Milliseconds(), 5)
 		<-call.Context().Done()
 		require.True(t, call.Expired())
-		call.Reply(nil) // too late: nobody is told, nothing breaks
+		call.Reply(nil) // too late: the reply is dropped, nothing breaks
 		_, err = p.client.Call(context.Background(), p.address, methodEcho, nil)
 		require.NoError(t, err)
 	})

@@ -294,8 +294,8 @@ func TestFoundingSurvivesACrashAtEveryStep(t *testing.T) {
 // the shared file.
 const beforeItConfirms = 6
 
-// As long as the cluster is not founded, nobody has made a promise, and all disks can be emptied. Afterwards the others
-// know the key of a host whose disk is lost, and do not take another one for it.
+// As long as the cluster is not founded, no host has made a promise, and all disks can be emptied. Afterwards the
+// others know the key of a host whose disk is lost, and do not take another one for it.
 func TestALostDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFounders(t)

@@ -118,8 +118,8 @@ func TestAnAuthorityVouches(t *testing.T) {
 	}
 }
 
-// Only metadata hosts let others join. Whoever asks another host, with a key that it knows, gets no answer, and does no
-// harm.
+// Only metadata hosts let others join. A client that asks any other host, with a key that it knows, gets no answer, and
+// does no harm.
 func TestOtherHostsLetNobodyJoin(t *testing.T) {
 	bob, carol := newParty(t, "bob"), newParty(t, "carol")
 	listener, address := bob.listen(t)

@@ -173,7 +173,7 @@ func (l *listener) handshake(ctx context.Context, raw net.Conn) {
 }
 
 // refused tells operators of a host with a key that is not pinned. It may be one of theirs. A revoked key is refused as
-// they want it. Whatever else goes wrong in a handshake may be anybody's doing, and would fill a log.
+// they want it. Whatever else goes wrong in a handshake can be caused by any peer, and would fill a log.
 func (l *listener) refused(raw net.Conn, err error) {
 	l.network.host.Log.Debug("refused a connection", "from", raw.RemoteAddr().String(), "error", err)
 	var stranger *unknownKeyError

@@ -218,7 +218,7 @@ func TestWithoutItsPinAConnectionEnds(t *testing.T) {
 	require.ErrorIs(t, err, net.ErrClosed, "whoever accepted the connection knows its peer by another role")
 }
 
-// Strangers that connect and say nothing must keep nobody out, however many they are.
+// Strangers that connect and say nothing must not lock hosts out, however many they are.
 func TestSilentConnectionsKeepNobodyWaiting(t *testing.T) {
 	alice, bob := newParty(t, "alice"), newParty(t, "bob")
 	listener, address := bob.listen(t)
@@ -294,7 +294,7 @@ func TestAFileOfPins(t *testing.T) {
 	}
 }
 
-// A file that somebody is writing, or that cannot be read, must not lock anybody out.
+// A file that is being written, or that cannot be read, must not lock any host out.
 func TestPinsAreReadAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		host := nodetest.RealHost(t)

@@ -45,7 +45,7 @@ func filledDisk(t testing.TB, seed uint64) (*memdisk.Disk, []modelGroup) {
 		return err == nil && bad == nil && segmentPath(testDir, header.segment) == spare
 	}, time.Minute, time.Millisecond)
 	require.NoError(t, j.Close())
-	// A segment that nobody needs may be left, because the journal was closed before it was removed.
+	// An obsolete segment may be left, because the journal was closed before it was removed.
 	for _, name := range segmentNames(t, disk) {
 		if name == j.segments[0].name {
 			break

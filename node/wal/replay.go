@@ -128,7 +128,7 @@ func (r *replay) apply(h frameHeader, payload []byte, oldest bool) error {
 	})
 }
 
-// harden makes the recovered end durable before anybody hears of it. A process that died may have written the last
+// harden makes the recovered end durable before callers can read it. A process that died may have written the last
 // frame and not synced it. If its sync failed, the system may even take the frame for synced although the disk has
 // something else. Writing the same bytes again makes the sync cover them.
 func (r *replay) harden(f *foundFile) error {

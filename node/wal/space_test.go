@@ -125,7 +125,7 @@ func TestPinnedNamesTheGroupThatMustCompact(t *testing.T) {
 	require.Equal(t, 1, int(j.Group(9).LastIndex()))
 }
 
-// TestCompactionBecomesDurableWhenIdle waits for the frame that carries a compaction nobody waits for.
+// TestCompactionBecomesDurableWhenIdle waits for the frame that carries a compaction that no caller waits for.
 func TestCompactionBecomesDurableWhenIdle(t *testing.T) {
 	disk := memdisk.New()
 	cfg := smallConfig()

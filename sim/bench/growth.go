@@ -80,7 +80,7 @@ func Growth(program *wasi.Program, progress func(Grown)) error {
 // growthScenario has a frontend for three backend hosts. Only those are slow.
 func growthScenario(g Grown) *scenario.Scenario {
 	s := ratioScenario(0, workload.Plan{})
-	s.Name, s.FaultyPhase, s.Recovery = "growth", growthStart+growthWindow, 1 // nobody waits until the queues are empty
+	s.Name, s.FaultyPhase, s.Recovery = "growth", growthStart+growthWindow, 1 // do not wait for the queues to drain
 	s.Topology.Backends, s.Topology.Spares, s.Topology.Frontends = g.Backends, g.Added, (g.Backends+g.Added)/3
 	s.Topology.Slots, s.Topology.Clients = growthSlots, 4
 	for i := range growthSlots {

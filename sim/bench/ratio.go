@@ -64,7 +64,7 @@ func ratioScenario(window time.Duration, plan workload.Plan) *scenario.Scenario 
 	}
 }
 
-// idleScenario is a cluster that nobody sends to. Consumers wait for messages, 20 seconds at a time.
+// idleScenario is a cluster without producers. Consumers wait for messages, 20 seconds at a time.
 func idleScenario(window time.Duration) *scenario.Scenario {
 	return ratioScenario(window, workload.Plan{
 		Queues: []workload.Queue{{Name: "standard", VisibilitySeconds: 30}, {Name: "ordered.fifo", VisibilitySeconds: 30}},

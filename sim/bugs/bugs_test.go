@@ -125,7 +125,7 @@ func TestEveryBugFits(t *testing.T) {
 		}
 		work := t.TempDir()
 		if _, err := Overlay(moduleDir, work, names...); !assert.NoError(t, err) {
-			continue // whoever changed a file wants to hear of all the patches that it broke
+			continue // report all patches that a change broke, not only the first
 		}
 		var changed []string
 		for _, hunk := range bug.Hunks {

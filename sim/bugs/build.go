@@ -14,8 +14,7 @@ import (
 var ForSimulator = []string{"GOOS=wasip1", "GOARCH=wasm"}
 
 // Build builds the product for the simulator, that is for wasip1, with the Aids and with bugs planted: source is its
-// folder, workDir one for what Overlay writes, out the file to make. The errors are those of Overlay, and what the
-// compiler says.
+// folder, workDir one for what Overlay writes, out the file to make. Errors come from Overlay or from the compiler.
 func Build(source, workDir, out string, names ...string) error {
 	return build(source, workDir, out, ForSimulator, append(Aids(), names...))
 }
@@ -83,7 +82,7 @@ func Sources(source string) (files []string, err error) {
 	return files, nil
 }
 
-// FoundByTest reports whether the Test of a bug fails if the bug is planted. Other errors are those of Overlay.
+// FoundByTest reports whether the Test of a bug fails if the bug is planted. Other errors come from Overlay.
 func FoundByTest(source, workDir string, bug *Bug) (found bool, err error) {
 	overlay, err := Overlay(source, workDir, bug.Name)
 	if err != nil {

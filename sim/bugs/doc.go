@@ -40,8 +40,8 @@
 //
 //	sed -i 's,/old/folder/,/new/folder/,' sim/bugs/patches/*.patch
 //
-// If somebody has changed a line that a patch quotes, change it in the patch too. Lines of context that are not needed
-// to find the place can be left out.
+// If you change a line that a patch quotes, change it in the patch too. Lines of context that are not needed to find
+// the place can be left out.
 //
 // # How bugs are planted
 //

@@ -10,7 +10,7 @@ const tableHead = `| bug | what it breaks | part | rule |
 |---|---|---|---|
 `
 
-// Markdown returns a table of the bugs, with links from a folder beside sim. The error is that of All.
+// Markdown returns a table of the bugs, with links from a folder beside sim. It fails if All fails.
 func Markdown() (string, error) {
 	all, err := All()
 	if err != nil {

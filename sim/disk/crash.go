@@ -67,7 +67,7 @@ func (d *Disk) Restore(image *Image) {
 	d.probes[ProbeRestored]++
 }
 
-// Put writes a file, all of it durable, as somebody who prepares the host does. The host must be down.
+// Put writes a file, all of it durable, as an operator who prepares the host does. The host must be down.
 func (d *Disk) Put(name string, data []byte) error {
 	file, err := d.stored.Create(name)
 	if err != nil {
@@ -127,7 +127,7 @@ func (d *Disk) Hash() uint64 {
 	return digest.Sum64()
 }
 
-// replace puts other contents on the disk, which nobody has open.
+// replace puts other contents on the disk, which must not be in use.
 func (d *Disk) replace(stored *memdisk.Disk) {
 	d.closeAll()
 	d.stored = stored

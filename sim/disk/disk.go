@@ -69,7 +69,7 @@ type Disk struct {
 	stale      int
 	lying      bool
 
-	follower *follower // of what is written; nil if nobody follows it
+	follower *follower // traces what is written; nil if tracing is off
 	recent   []written // the latest writes, of which recentMax are kept
 	damages  []Damage
 	probes   [probes]uint64

@@ -7,8 +7,8 @@
 // durable. The world (package sim/world), which has the clock, calls Finish of the pending operation then.
 //
 // Faults are switched on and off by the scenario. Each counts how often it really had an effect ([Disk.Probes]): a
-// fault that nobody met has tested nothing. Those that damage what was durable say where ([Disk.Damages]), so that a
-// scenario can keep to its budget: which damage is survivable is not the disk's to judge.
+// fault that no operation hit has tested nothing. Those that damage what was durable say where ([Disk.Damages]), so
+// that a scenario can keep to its budget: which damage is survivable is not the disk's to judge.
 //
 // disk.go has the operations, pending.go those that take time and how long, faults.go the faults of operations,
 // damage.go those of durable bytes, crash.go crashes and copies, probes.go the counters, and verify.go the check that a

@@ -26,7 +26,7 @@ func (f *follower) wrote(file *memdisk.File, p []byte) {
 	}
 }
 
-// covered returns the texts that a sync covers which begins now. If it fails, nobody knows whether they are durable.
+// covered returns the texts that a sync covers which begins now. If it fails, it is unknown whether they are durable.
 func (f *follower) covered(file *memdisk.File) []string {
 	if f == nil {
 		return nil

@@ -48,7 +48,7 @@ func (s *Side) ShownBy(cost []string) bool {
 		(s.Hides == "" || !regexp.MustCompile(s.Hides).MatchString(text))
 }
 
-// Titles are those of the runs that the lesson shows side by side.
+// Titles returns the titles of the runs that the lesson shows side by side.
 func (l *Lesson) Titles() (titles []string) {
 	for i := range l.Sides {
 		titles = append(titles, l.Sides[i].Title)

@@ -29,8 +29,8 @@ var counted = []string{"backend", "cmd", "frontend", "metadata", "node"}
 
 const uncounted = "node/virtual"
 
-// Build makes a program that marks the blocks that it runs, and returns an empty profile for it. The arguments are
-// those of bugs.Build.
+// Build makes a program that marks the blocks that it runs, and returns an empty profile for it. It takes the same
+// arguments as bugs.Build.
 func Build(source, workDir, out string) (*Profile, error) {
 	source, err := filepath.Abs(source)
 	if err != nil {

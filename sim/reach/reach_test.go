@@ -137,7 +137,7 @@ func TestAnAidMustNotAddBlocks(t *testing.T) {
 	require.ErrorContains(t, err, "an aid turns 6 blocks of code into 7")
 }
 
-// The aid moves lines and adds a statement, and the figures are those of the original.
+// The aid moves lines and adds a statement, and the figures refer to the original source.
 func TestAProgramMarksWhatItRuns(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds a program")

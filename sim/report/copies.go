@@ -25,7 +25,7 @@ func (f *facts) findCopies() {
 	}
 }
 
-// lacks reports whether a host did not have a message at a moment although others had, and nobody had deleted it.
+// lacks reports whether a host did not have a message at a moment although others had, and no consumer had deleted it.
 func (f *facts) lacks(host, message int, at time.Duration) bool {
 	known, where := false, outcome.Gone
 	for _, k := range f.kept[message] {

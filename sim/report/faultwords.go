@@ -2,11 +2,11 @@ package report
 
 import "chasqui/sim/scenario"
 
-// faultWord tells of a fault to somebody who does not know the simulator. The first %s stands for the hosts, and a
+// faultWord describes a fault to a reader who does not know the simulator. The first %s stands for the hosts, and a
 // second one for those on the other side.
 type faultWord struct {
 	begins, means string
-	ends          string // empty if nobody needs to hear of the end
+	ends          string // empty if the end is not worth mentioning
 }
 
 // faultNotes are what a picture notes on a host that a fault has hit, if the name of the fault does not say it.

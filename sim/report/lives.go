@@ -49,7 +49,7 @@ type down struct {
 	from, to time.Duration
 }
 
-// downs returns when hosts were down between two moments, host by host; the times are those of the whole downs.
+// downs returns when hosts were down between two moments, host by host; outages are not clipped to that interval.
 func (f *facts) downs(from, to time.Duration) []down {
 	var all []down
 	for h := range f.hosts {

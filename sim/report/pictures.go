@@ -17,7 +17,7 @@ import (
 type Pictures struct {
 	// Hosts are those that matter in each run.
 	Hosts [][]PicturedHost `json:"hosts"`
-	// Steps are those of the first run. Each has a scene of every run.
+	// Steps follow the first run. Each has a scene of every run.
 	Steps [][]Scene `json:"steps"`
 }
 

@@ -149,7 +149,7 @@ func (f *facts) findBelief(r *reign) {
 	r.believed = max(until, r.to)
 }
 
-// reignAt returns who led a group in the latest term at a moment, nil if nobody did.
+// reignAt returns who led a group in the latest term at a moment, nil if the group had no leader.
 func (f *facts) reignAt(group string, at time.Duration) *reign {
 	var found *reign
 	for i := range f.reigns {

@@ -180,7 +180,7 @@ func (f *facts) holder(i int, messages []int) (client string, left time.Duration
 	return client, left, same
 }
 
-// overtook returns who has received a message after the consumer that deletes it, or "" if nobody has.
+// overtook returns who has received a message after the consumer that deletes it, or "" if no client has.
 func (f *facts) overtook(i int, messages []int) (client string) {
 	op := &f.result.History[i]
 	if len(messages) != 1 {

@@ -106,7 +106,7 @@ func (f *facts) findSpans() {
 	}
 }
 
-// take returns the last fault planned with a text for a moment not after at: earlier ones found nobody to happen to.
+// take returns the last fault planned with a text for a moment not after at: earlier ones found no target host.
 func (f *facts) take(planned map[string][]int, text string, at time.Duration) *scenario.Fault {
 	best := -1
 	for i, number := range planned[text] {

@@ -12,7 +12,7 @@ import (
 	"chasqui/sim/scenario"
 )
 
-// step is one part of a run's story, for somebody who sees such a run for the first time. The page lights up its place.
+// step is one part of a run's story, for a reader who sees such a run for the first time. The page lights up its place.
 type step struct {
 	at        time.Duration // the moment that the page shows
 	what, why string        // what happens, and what that means

@@ -54,7 +54,7 @@ func TestStepsNameTwoLeadersAndWhoServed(t *testing.T) {
 	for i := range r.History {
 		r.History[i].ID = i
 	}
-	r.History[1] = r.History[2] // by the old leader, which asks nobody
+	r.History[1] = r.History[2] // by the old leader, which asks no other host
 	r.History[1].ID, r.History[1].Client, r.History[1].Call, r.History[1].Return = 1, "consumer-1", int64(9*time.Second),
 		int64(9050*ms)
 	r.Violations[0] = outcome.Violation{Rule: "fifo-hold-overlap", Text: "m-7f3a was handed out twice",
@@ -78,7 +78,7 @@ func TestStepsNameTwoHoldersOfTheVirtualIP(t *testing.T) {
 	require.NotContains(t, told(r), "virtual IP")
 }
 
-// Whoever reads that a message is acknowledged learns where it is at this moment.
+// The step that acknowledges a message says which hosts have it at this moment.
 func TestStepsSayWhichHostsHaveTheMessage(t *testing.T) {
 	r := examples()["lost"]
 	copied := func(at time.Duration, host string, where outcome.Place) {

@@ -216,7 +216,7 @@ func (f *facts) tellReach() string {
 	return when + shorten(strings.Join(told, "; "), reachTextMax) + "."
 }
 
-// tellUnreached tells whom a fault kept from whom; empty if it kept nobody from anybody.
+// tellUnreached describes which hosts a fault cut off from which. It returns "" if the fault cut off none.
 func (f *facts) tellUnreached(s *span) string {
 	on, others := f.side(s.on, s.and), f.side(s.and, s.on)
 	switch {

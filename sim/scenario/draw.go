@@ -75,7 +75,7 @@ func Draw(seed uint64) *Scenario {
 	d.faults()
 	if s.Topology.Together {
 		d.work()
-		return s // nobody administers it, for only its founders have keys
+		return s // it has no administrators, for only its founders have keys
 	}
 	if workload.DrawAdministrators(&s.Workload, world.Stream(seed, "draw/administrators")) {
 		s.Topology.CooldownSeconds = 0

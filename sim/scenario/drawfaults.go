@@ -280,7 +280,7 @@ func (d *drawer) readAgain(f *Fault, more int) {
 	}
 }
 
-// target is one host: any, or whoever plays a part then.
+// target picks one host: any host, or the one that has a given role when the fault begins.
 func (d *drawer) target() []string {
 	if d.random.Float64() < roleTargetChance {
 		return []string{d.part()}

@@ -26,7 +26,7 @@ func backlogs() workload.Plan {
 // only.
 const reminderQueues = 8
 
-// reminders are messages that nobody can receive for a while. So those that are lost meanwhile are missed.
+// reminders are messages that cannot be received for a while. So those that are lost meanwhile are missed.
 func reminders() (plan workload.Plan) {
 	for i := range reminderQueues {
 		name := fmt.Sprintf("reminders-%d", i+1)
@@ -65,8 +65,8 @@ func shared() (plan workload.Plan) {
 	return plan
 }
 
-// waiting are queues in which ever more messages wait. Whoever receives one may keep it for so long that it does not
-// come back meanwhile.
+// waiting are queues in which ever more messages wait. A consumer that receives one may keep it for so long that it
+// does not come back meanwhile.
 func waiting() (plan workload.Plan) {
 	plan = shared()
 	for i := range plan.Queues {
@@ -156,7 +156,7 @@ func fewMessages() (plan workload.Plan) {
 }
 
 // threeKinds has queues of the three kinds of replication, with the same work. loses says that a disk is lost, so that
-// the asynchronous one may lose messages: they wait for a while before anybody can receive them. There are more
+// the asynchronous one may lose messages: they wait for a while before consumers can receive them. There are more
 // producers then, so that some of them use any given host.
 func threeKinds(loses bool) (plan workload.Plan) {
 	for _, q := range []workload.Queue{{Name: "with-a-leader"}, {Name: "leaderless", Leaderless: true},

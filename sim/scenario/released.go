@@ -13,7 +13,7 @@ import (
 type Release struct {
 	// Commit is the one that was released.
 	Commit string
-	// Level is that of its formats (package node/level).
+	// Level is the release's format level (package node/level).
 	Level int
 }
 

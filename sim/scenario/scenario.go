@@ -74,7 +74,7 @@ type Network struct {
 	ShortWrites int `json:"short_writes,omitempty"`
 }
 
-// Bounds of a scenario: PhaseMax is that of each of its phases.
+// Bounds of a scenario: PhaseMax limits each of its phases.
 const (
 	PhaseMax  = time.Hour
 	faultsMax = 10_000

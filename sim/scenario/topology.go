@@ -15,9 +15,9 @@ const (
 	RoleBackend  = "backend"
 	RoleClient   = "client"
 	RoleConsole  = "console"
-	// RoleApplication is that of an HTTP server to which messages are pushed.
+	// RoleApplication is the role of an HTTP server to which messages are pushed.
 	RoleApplication = "application"
-	// RoleServe is that of a host which runs all roles of the cluster in one process.
+	// RoleServe is the role of a host which runs all roles of the cluster in one process.
 	RoleServe = "serve"
 )
 
@@ -32,12 +32,12 @@ type Topology struct {
 	// SpareMetadata are metadata hosts that take the places of lost ones. They need Secured.
 	SpareMetadata int `json:"spare_metadata,omitempty"`
 	Clients       int `json:"clients"`
-	// Cells is the number of cells; 0 is one. Backends and Slots are those of the first, and each further one has
+	// Cells is the number of cells; 0 is one. Backends and Slots describe the first cell, and each further one has
 	// cellBackends, as many managers, and as many slots as the first.
 	Cells int `json:"cells,omitempty"`
 	// Shards is the number of shards of the queues' records; 0 is none.
 	Shards int `json:"shards,omitempty"`
-	// PassOn lets metadata hosts pass requests on, so that nobody else needs to know who answers them.
+	// PassOn lets metadata hosts pass requests on, so that other hosts do not need to know who answers them.
 	PassOn bool `json:"pass_on,omitempty"`
 	// Consoles are the machines of administrators, one for each of the workload's, and the last one for that of Protected.
 	Consoles int `json:"consoles,omitempty"`
@@ -45,8 +45,8 @@ type Topology struct {
 	Applications int `json:"applications,omitempty"`
 	// Protected frontends ask for signatures. An administrator makes the access key that all clients use.
 	Protected bool `json:"protected,omitempty"`
-	// Secured hosts talk over TLS and know one another by their keys. Somebody steals one of a balancer and works with it
-	// on a console, which comes before the last one.
+	// Secured hosts talk over TLS and know one another by their keys. An attacker steals a balancer's key and works
+	// with it on a console, which comes before the last one.
 	Secured bool `json:"secured,omitempty"`
 	// QueueRate is how many sends, and as many receives, each queue accepts in a second; 0 for any number. It needs
 	// Protected.
@@ -90,7 +90,7 @@ type Host struct {
 	Zone           int
 	// Spare hosts are added while the cluster runs.
 	Spare bool
-	// Cell is that of a manager or a backend host, from 0.
+	// Cell is the cell number of a manager or a backend host, from 0.
 	Cell int
 }
 

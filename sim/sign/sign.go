@@ -18,7 +18,7 @@ type Signer struct {
 	root  []byte // the signing key of the scope: a day, the region and a service
 }
 
-// TimeFormat is that of X-Amz-Date.
+// TimeFormat is the layout of X-Amz-Date.
 const TimeFormat = "20060102T150405Z"
 
 // Authorization returns the header that makes a request to a service a signed one. The request is a POST of the path /.

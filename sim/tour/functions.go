@@ -166,8 +166,8 @@ func (c *code) add(name string, ran []Block) error {
 
 var field = regexp.MustCompile(`^\w+: `)
 
-// lines says for each line of a function how often it ran. blocks are those of the function. Not every line belongs to
-// a block: the others go with a line above or below, which gofmt's indentation shows.
+// lines says for each line of a function how often it ran. blocks are the function's coverage blocks. Not every line
+// belongs to a block: the others go with a line above or below, which gofmt's indentation shows.
 func (f *function) lines(blocks []Block) []ran {
 	lines := make([]ran, len(f.Text))
 	opened := map[int]ran{} // what is said of the last line by indentation

@@ -25,7 +25,7 @@ var pageTemplate = template.Must(template.New("tour").Parse(pageHTML))
 // IndexFile is the page with the way of a message. Those of the other situations have their names.
 const IndexFile = "index.html"
 
-// shortLines are those of a function that only hands something on, with its first and last line.
+// shortLines is the length of a function that only delegates, including its first and last line.
 const shortLines = 7
 
 // part is a piece of a page with its functions.

@@ -133,7 +133,7 @@ func (i *Instance) Exit() (code uint32, detail string) { return i.code, i.detail
 // harmless.
 func (i *Instance) Kill() {
 	i.stop()
-	i.end(unwind) // had it never run, nobody else would
+	i.end(unwind) // needed if it never ran: nothing else would end it
 }
 
 // end notes how the program ended, and frees its memory. err is what the call of the entry point returned.

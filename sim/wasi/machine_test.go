@@ -15,8 +15,8 @@ import (
 // startWall is the fake machine's wall clock at its beginning: 1970-01-01 01:00.
 const startWall = 3600e9
 
-// machine is a virtual machine without a network to speak of: a dial ends as dialled says, what is sent is taken, and
-// whoever receives gets zeros. Its time stands still but for 100 ns per call, and for what run adds.
+// machine is a virtual machine without a network to speak of: a dial ends as dialled says, what is sent is taken, and a
+// receive gets zeros. Its time stands still but for 100 ns per call, and for what run adds.
 type machine struct {
 	now       int64
 	random    *rand.Rand

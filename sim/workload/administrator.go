@@ -78,12 +78,13 @@ func (t *thread) missing() bool {
 	return r.outcome == linearizability.Failed && r.code == noSuchQueue
 }
 
-// bringBack restores the queue, trying until it is certain that it is there, whoever restored it, or the run moves on.
+// bringBack restores the queue, trying until it is certain that it is there, whichever client restored it, or the run
+// moves on.
 func (a *administrator) bringBack(t *thread) {
 	for t.working() {
 		switch outcome, code := a.restore(t); {
 		case outcome == linearizability.OK && t.chance(a.Again):
-			a.restore(t) // there is nothing to restore, unless somebody has deleted the queue again
+			a.restore(t) // there is nothing to restore, unless another client has deleted the queue again
 			return
 		case outcome == linearizability.OK || code == linearizability.NameTaken:
 			return

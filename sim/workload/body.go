@@ -23,7 +23,7 @@ const paddingText = "El chasqui corre de tambo en tambo; \"nada\" se pierde\\\tn
 	"ñandú, quipu, 山, 🏔.\n"
 
 // Canary is in the token of every message, because the name of its producer is. So it is in all bodies, attributes and
-// deduplication ids, and nowhere else. Whoever finds it sees a message that is not sealed.
+// deduplication ids, and nowhere else. Finding it means that a message is not encrypted.
 const Canary = "producer-"
 
 // tokenMax bounds tokens, in bytes.
@@ -118,7 +118,7 @@ func marksDigest(token string) string {
 	return digest(string(text))
 }
 
-// poisonous reports whether the message with a token is among a share that nobody can work off.
+// poisonous reports whether the message with a token is among a share that no consumer can process.
 func poisonous(token string, share float64) bool {
 	return float64(crc32.ChecksumIEEE([]byte("poison "+token))%1000) < share*1000
 }

@@ -13,7 +13,8 @@ import (
 	"chasqui/metadata/catalog"
 )
 
-// keeper looks after a queue: it reads and changes attributes, and empties or replaces queues that nobody depends on.
+// keeper looks after a queue: it reads and changes attributes, and empties or replaces queues that no other client
+// depends on.
 type keeper struct {
 	*Keeper
 	number  int // of the keeper in its plan
@@ -88,7 +89,7 @@ func (k *keeper) run(t *thread) {
 	}
 }
 
-// lateMost is longer than a change that nobody waits for any more can still take effect.
+// lateMost is longer than an abandoned change can still take effect.
 const lateMost = 30 * time.Second
 
 // pause keeps consumers from getting messages for a while. It ends the pause for certain, because the run must drain.

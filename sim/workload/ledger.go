@@ -29,7 +29,7 @@ type Missing struct {
 type ledger struct {
 	nodes []*node
 	edges []*edge
-	// messages are those of the network, and owed those of both kinds that have not arrived, by token.
+	// messages holds the network's messages, and owed the messages of both kinds that have not arrived, by token.
 	messages, owed map[string]*message
 	// received has the tokens and ids that consumers of the history have got, and tokens those that were acknowledged
 	// with an id. A send that is a duplicate is acknowledged with the id of the first one.

@@ -126,7 +126,7 @@ func (t *thread) receive(most, waitSeconds, visibilitySeconds int) ([]received, 
 	o := t.begin(linearizability.Operation{Kind: linearizability.Receive, Max: most, WaitSeconds: waitSeconds,
 		VisibilitySeconds: visibilitySeconds})
 	var answer receiveAnswer
-	// A try without an answer may have received messages, which are in flight with nobody to delete them.
+	// A try without an answer may have received messages, which are in flight with no consumer to delete them.
 	unanswered := func() {
 		until := t.env.Now() + seconds(visibilitySeconds)
 		t.run.note(t.queue.Name, func(l *emptiness) { l.unsettled(until) })

@@ -198,7 +198,7 @@ type Keeper struct {
 	Queue string `json:"queue"`
 	// EveryMs is the mean time between two actions, above 0.
 	EveryMs int `json:"everyMs"`
-	// Change sets an attribute that no other thread depends on to a value that nobody else sets.
+	// Change sets an attribute that no other thread depends on to a value that is unique.
 	Change float64 `json:"change,omitempty"`
 	// Limits makes each change set the largest message too. Then the keeper tries by another connection whether that
 	// holds. No other keeper changes the queue, which has a leader, and its producers send at most half of limitLeast.

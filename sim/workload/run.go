@@ -264,7 +264,7 @@ func (r *Run) created(queue string) {
 }
 
 // mayDelete reports whether an administrator may delete a queue: messages are produced, and all who use it know that it
-// was made, so that nobody tries to make it once more.
+// was made, so that no client tries to make it once more.
 func (r *Run) mayDelete(queue string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

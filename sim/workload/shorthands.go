@@ -14,7 +14,7 @@ type Pushed struct {
 	Queue string `json:"queue"`
 	// Lambda has the messages come as AWS Lambda gets them.
 	Lambda bool `json:"lambda,omitempty"`
-	// EveryMs, Refused and Silent are those of Edge.
+	// EveryMs, Refused and Silent mean the same as in Edge.
 	EveryMs int     `json:"everyMs"`
 	Refused float64 `json:"refused,omitempty"`
 	Silent  float64 `json:"silent,omitempty"`
@@ -23,7 +23,7 @@ type Pushed struct {
 // Arriving is a FIFO queue that moves here from another service, with its producers and a consumer.
 type Arriving struct {
 	Queue string `json:"queue"`
-	// EveryMs, ChangeMs and Source are those of Edge.
+	// EveryMs, ChangeMs and Source mean the same as in Edge.
 	EveryMs  int    `json:"everyMs"`
 	ChangeMs int    `json:"changeMs"`
 	Source   Source `json:"source"`

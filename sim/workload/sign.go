@@ -25,8 +25,8 @@ type Key struct {
 	Unforged bool
 }
 
-// forgedChance is the share of answered requests after which somebody else sends the same one, with the id of the
-// access key and a signature made with a wrong secret. The service must refuse it.
+// forgedChance is the share of answered requests after which an attacker sends the same one, with the id of the access
+// key and a signature made with a wrong secret. The service must refuse it.
 const forgedChance = 0.02
 
 // sign returns the Authorization header of a request.
@@ -74,8 +74,8 @@ var ErrRefused = errors.New("refused")
 // ErrUnknown says that the request may have been carried out, or not.
 var ErrUnknown = errors.New("no answer says whether it was carried out")
 
-// Call carries out an action on a connection of its own, as an SDK does, and returns the answer. name is that of its
-// random numbers. wait is how long the service may let it wait on purpose.
+// Call carries out an action on a connection of its own, as an SDK does, and returns the answer. name selects its
+// stream of random numbers. wait is how long the service may let it wait on purpose.
 func Call(env Env, name, endpoint string, key *Key, action string, request any, wait time.Duration) ([]byte, error) {
 	body, err := json.Marshal(request)
 	if err != nil {

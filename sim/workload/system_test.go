@@ -22,7 +22,7 @@ import (
 )
 
 // system is chasqui without network, disk and replicas: the real frontend and the real state machines, each command
-// applied at once. Time comes from whoever runs the clients.
+// applied at once. Time comes from the test that runs the clients.
 type system struct {
 	partitions.Backend // nil: the other methods are not called
 

@@ -22,7 +22,7 @@ type thread struct {
 	name   string
 	queue  *Queue
 	url    string // of the queue, from the service
-	// mortal says that the queue may be gone at times: somebody deletes it.
+	// mortal says that the queue may be gone at times: a client deletes it.
 	mortal bool
 	// drains says that the thread goes on while the queues are drained.
 	drains bool

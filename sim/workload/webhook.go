@@ -15,7 +15,7 @@ import (
 	"chasqui/linearizability"
 )
 
-// webhook is a request to an address for webhooks, whose answer is that of SendMessage.
+// webhook is a request to an address for webhooks, which responds as SendMessage does.
 type webhook struct {
 	// target is the account and the name of the queue or topic.
 	target, format string
@@ -33,8 +33,8 @@ const (
 	standardSecret = "whsec_MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3"
 )
 
-// webhookAttributes are those of queues and topics that get webhooks. The message attribute comes from a header of its
-// name.
+// webhookAttributes returns the attributes of queues and topics that get webhooks. The message attribute comes from a
+// header of its name.
 func webhookAttributes(format string) map[string]string {
 	return map[string]string{"ChasquiWebhookSecret": standardSecret, "ChasquiWebhookHeaders": markAttribute,
 		"ChasquiWebhookFormat": cmp.Or(format, "body")}

@@ -79,7 +79,7 @@ type receivedMessage struct {
 	MessageAttributes map[string]attributeValue
 }
 
-// handleRequest is that of DeleteMessage and ChangeMessageVisibility, alone or as an entry of a batch.
+// handleRequest is the request of DeleteMessage and ChangeMessageVisibility, alone or as an entry of a batch.
 type handleRequest struct {
 	QueueURL          string `json:"QueueUrl,omitempty"`
 	ID                string `json:"Id,omitempty"` // in batches
@@ -92,7 +92,8 @@ type batchRequest[entry any] struct {
 	Entries  []entry
 }
 
-// batchAnswer is that of every batch. Of the fields of a successful entry, only sends have more than the Id.
+// batchAnswer is the response to every batch action. Of the fields of a successful entry, only sends have more than the
+// Id.
 type batchAnswer struct {
 	Successful []sentAnswer
 	Failed     []failedAnswer

@@ -29,7 +29,7 @@ type floating struct {
 // route is where a host sends the packets for a floating address.
 type route struct {
 	to      *Host
-	stuck   bool  // it misses all announcements and never asks: a stale entry that somebody made permanent
+	stuck   bool  // it misses all announcements and never asks: a stale entry that was made permanent
 	silent  bool  // to did not answer when it was last needed
 	silence int64 // since when
 }
@@ -262,7 +262,7 @@ func (h *Host) nextPort() int {
 // isLoopback reports whether packets to ip stay on the machine.
 func isLoopback(ip string) bool { return strings.HasPrefix(ip, "127.") || isLocal(ip) }
 
-// isLocal reports whether an address is that of a Unix socket. Such an address stands where others have an IP address,
+// isLocal reports whether an address belongs to a Unix socket. Such an address stands where others have an IP address,
 // and its port is 0.
 func isLocal(ip string) bool { return strings.HasPrefix(ip, abi.LocalPrefix) }
 

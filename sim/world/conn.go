@@ -40,7 +40,7 @@ type flow struct {
 	repeat   *Event
 	giveUp   *Event
 	heldAt   int64 // since when it holds packets back
-	vanishes bool  // packets are lost for ever: a middlebox has forgotten the connection
+	vanishes bool  // packets are never delivered: a middlebox has forgotten the connection
 }
 
 type packetKind uint8
@@ -169,7 +169,7 @@ func (f *flow) deliver(p packet) {
 		e.connected = true
 		e.host.post(abi.Event{Kind: abi.EventConnected, ID: e.id})
 	case packetData:
-		if e.id == 0 { // closed: nobody will read it
+		if e.id == 0 { // closed: the data will never be read
 			e.failed = abi.Reset
 			e.out.send(packet{kind: packetReset})
 			return
@@ -309,7 +309,7 @@ func (h *Host) Dial(address string) (uint32, abi.Errno) {
 	return e.id, 0
 }
 
-// unreachableAfter is how long the system looks for the owner of an address that nobody has.
+// unreachableAfter is how long the system looks for the owner of an address that no host has.
 const unreachableAfter = 3 * time.Second
 
 // accept gives an arriving connection to the listener at the address, or refuses it.
@@ -455,8 +455,8 @@ func (w *World) ResetConnections(a, b *Host, vanish bool) int {
 	return n
 }
 
-// HalfClose ends the sending direction of every connection that h's program has with other's, as a shutdown by somebody
-// else on h would. It returns how many.
+// HalfClose ends the sending direction of every connection that h's program has with other's, as a shutdown by another
+// process on h would. It returns how many.
 func (h *Host) HalfClose(other *Host) int {
 	n := 0
 	for _, e := range h.order {

@@ -92,7 +92,7 @@ type HostSpec struct {
 	Disk Disk
 	// Output receives what the program writes to its outputs.
 	Output func(h *Host, fd int32, p []byte)
-	// Ended is told of every end of the program, whoever ended it.
+	// Ended is told of every end of the program, whatever the cause.
 	Ended func(h *Host, end End)
 	// Greeted is told of the first bytes that arrive on each connection that the program has accepted; it may be nil.
 	Greeted func(h, from *Host, address string, bytes []byte)
@@ -119,7 +119,7 @@ const (
 	CrashNone CrashKind = iota
 	// CrashKill: the process is killed. Its machine lives on and resets its connections; the disk keeps every write.
 	CrashKill
-	// CrashPower: the machine loses power. Nobody is told; what was not synced may be lost.
+	// CrashPower: the machine loses power. Peers are not notified; what was not synced may be lost.
 	CrashPower
 )
 
@@ -227,7 +227,7 @@ func (h *Host) Stop() bool {
 	return true
 }
 
-// discard ends the program without telling anybody.
+// discard ends the program without any notification.
 func (h *Host) discard() {
 	if h.guest != nil {
 		h.guest.Kill()

@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// DefaultMaxReceives is how often a message is received before it goes to the dead-letter queue, if nobody says
-	// otherwise.
+	// DefaultMaxReceives is how often a message is received before it goes to the dead-letter queue, unless the user
+	// sets another number.
 	DefaultMaxReceives = 5
 	// receivesMax is the most that SQS takes.
 	receivesMax = 1000

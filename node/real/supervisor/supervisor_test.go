@@ -266,7 +266,7 @@ func TestChildrenDieWithAKilledSupervisor(t *testing.T) {
 	require.Eventually(t, func() bool { return gone(pid) }, patience, time.Millisecond, "the child has ended")
 }
 
-// gone reports whether a process has ended; where nobody reaps orphans it may stay as a zombie.
+// gone reports whether a process has ended; where no init process reaps orphans it may stay as a zombie.
 func gone(pid int) bool {
 	if errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) {
 		return true

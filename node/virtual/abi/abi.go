@@ -85,7 +85,7 @@ const (
 	BadID                         // no such listener, connection, file or operation
 	Invalid                       // a bad address, name, offset or length
 	AddressInUse                  // another listener has the address
-	Refused                       // nobody listens there
+	Refused                       // no listener at that address
 	Reset                         // the connection is gone: reset by the peer, or timed out on the way
 	BrokenPipe                    // net_send after net_close_write
 	Unreachable                   // no such address

@@ -146,7 +146,7 @@ func (d *dispatcher) analyse() bool {
 	return true
 }
 
-// holdsAddress reports whether the local.get PC_B is that of an indirect call, which keeps the function's number in
+// holdsAddress reports whether the local.get PC_B belongs to an indirect call, which keeps the function's number in
 // that local for a moment: local.set PC_B, i32.const 0, local.get PC_B, call_indirect.
 func (d *dispatcher) holdsAddress(at int) bool {
 	list := d.instructions

@@ -69,7 +69,7 @@ type changedLine struct {
 	Moved int    `json:"moved"`
 	To    string `json:"to"`
 	// Processed and Dead are how many of the latest ones were deleted by a consumer, or died again. Both are missing if
-	// nobody can tell.
+	// the numbers are unknown.
 	Processed *int       `json:"processed,omitempty"`
 	Dead      *int       `json:"dead,omitempty"`
 	DeadAt    *time.Time `json:"dead_at,omitempty"` // when the first of them died

@@ -78,7 +78,8 @@ const (
 )
 
 // errInterrupted ends a command after Ctrl-C. Commands that change messages stop only between two requests: the answer
-// to a request that is given up may hold messages that nobody else gets, or say what became of those that were sent.
+// to a request that is given up may hold messages that no other consumer gets, or say what became of those that were
+// sent.
 var errInterrupted = errors.New("interrupted")
 
 // checkSeconds refuses a duration that a service would take for another one.
@@ -278,8 +279,8 @@ func given(bodies []string) <-chan input {
 	return inputs
 }
 
-// readLines returns the lines of the standard input as they come, without the empty ones. Nobody waits for the task
-// that reads them: nothing can interrupt a read from a terminal, and the task ends with the process.
+// readLines returns the lines of the standard input as they come, without the empty ones. The task that reads them is
+// never waited for: nothing can interrupt a read from a terminal, and the task ends with the process.
 func readLines(ctx context.Context, stdin io.Reader) <-chan input {
 	inputs := make(chan input, batchMax)
 	node.NewTasks(ctx).Go("read the standard input", func(ctx context.Context) {

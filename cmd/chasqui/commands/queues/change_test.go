@@ -43,7 +43,7 @@ func TestAnInterruptedApply(t *testing.T) {
 	require.Regexp(t, "queues: (1 unknown, 1 untried|2 unknown)\n", out.String())
 }
 
-// TestASilentServiceEndsTheChanges: whoever reads the result knows what was done, what perhaps, and what not.
+// TestASilentServiceEndsTheChanges: the result says which changes were made, which may have been, and which were not.
 func TestASilentServiceEndsTheChanges(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)

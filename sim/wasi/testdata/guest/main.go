@@ -67,7 +67,7 @@ func hog() {
 	}
 }
 
-// clocks reads the clock for ever.
+// clocks reads the clock forever.
 func clocks() {
 	for {
 		time.Now()
