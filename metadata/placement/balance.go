@@ -2,41 +2,41 @@ package placement
 
 import "fmt"
 
-// SlotLoad is how busy a slot is.
+// SlotLoad is the request rate of a slot.
 type SlotLoad struct {
 	Slot uint16
-	// Rate is how many requests a second it has. Hot has the busiest of its partitions, the busiest first.
+	// Rate is in requests per second. Hot lists the busiest partitions, in descending order.
 	Rate float64
 	Hot  []PartitionLoad
 	// Closed slots get no more partitions; see catalog.SlotsForPartitions.
 	Closed bool
 }
 
-// PartitionLoad is how busy a partition is.
+// PartitionLoad is the request rate of a partition.
 type PartitionLoad struct {
 	Account, Name string
 	Partition     uint16
 	Rate          float64
-	// Stays is true if the partition cannot migrate now, and Grows if its queue, which has so many Partitions, can get
-	// another one.
+	// Stays is true if the partition cannot migrate now. Grows is true if its queue can get another partition.
+	// Partitions is the queue's current number of partitions.
 	Stays, Grows bool
 	Partitions   int
 }
 
 const (
-	// hotRate is how many requests a second a slot must have before anything is done for it. A slot can do several times
-	// as much.
+	// hotRate is the minimum rate, in requests per second, at which a slot is rebalanced. A slot can handle several
+	// times as much.
 	hotRate = 1000
-	// hotRatio is how many times the average it must have.
+	// hotRatio is the minimum ratio of a hot slot's rate to the average.
 	hotRatio = 1.5
-	// reliefRatio is how much of its load the slot may have afterwards, and so may the one that takes some.
+	// reliefRatio bounds the rates of both slots after a migration, as a fraction of the hot slot's rate before.
 	reliefRatio = 0.8
-	// keyRatio is how many times the average of its queue a partition may have. If it has more, one message group does
-	// that, and no split divides it.
+	// keyRatio detects a hot key. A partition with this many times its queue's average rate is dominated by one message
+	// group, which a split cannot divide.
 	keyRatio = 3
 )
 
-// Rebalance is what makes a busy slot less busy.
+// Rebalance is a migration or split that relieves a hot slot.
 type Rebalance struct {
 	PartitionLoad
 	From, To uint16
@@ -45,7 +45,7 @@ type Rebalance struct {
 	Reason string
 }
 
-// Hottest returns the slot that has much more to do than the average, or false if there is none.
+// Hottest returns the busiest slot. ok is true if its rate reaches hotRate and hotRatio times the average.
 func Hottest(slots []SlotLoad) (hot *SlotLoad, ok bool) {
 	sum := 0.0
 	for i := range slots {
@@ -56,8 +56,8 @@ func Hottest(slots []SlotLoad) (hot *SlotLoad, ok bool) {
 	return hot, len(slots) > 1 && hot.Rate >= hotRate && hot.Rate*float64(len(slots)) >= hotRatio*sum
 }
 
-// PlanRebalance returns what to do for the hottest slot. The busiest partition that fits goes to the slot with the
-// least to do. If one partition is too busy for that, its queue gets another one.
+// PlanRebalance returns what to do for the hottest slot. The busiest partition that fits migrates to the least loaded
+// slot. If one partition is too busy for that, its queue gets another one.
 func PlanRebalance(slots []SlotLoad) (r Rebalance, ok bool) {
 	hot, ok := Hottest(slots)
 	if !ok {

@@ -1,13 +1,13 @@
-// Package placement decides which backend hosts hold the replicas of each slot, and how a replica moves without a
-// moment at which an acknowledged message could be lost. It is pure: the manager of the metadata service observes the
-// hosts, calls these functions, executes what they return, and repeats. There is no other state, so a manager may stop
-// after any step.
+// Package placement decides which backend hosts hold the replicas of each slot, and how to move a replica without ever
+// risking an acknowledged message. It is pure: the manager (the control loop of the metadata service's leader) observes
+// the hosts, calls these functions, executes what they return, and repeats. There is no other state, so a manager may
+// stop after any step.
 //
 //   - [InitialAssignment] spreads the slots of a new cluster.
 //   - [Cell.Plan] says which replicas should move: plan.go.
 //   - [Cell.Next] says what to do next for a slot whose replicas move: next.go.
 //   - [Cell.HandOvers] says which leaderships should move, and [Cell.Obstacle] whether a host can be stopped: lead.go.
-//   - [SpreadVIPs] gives virtual IPs to balancers: vips.go.
+//   - [SpreadVIPs] assigns virtual IPs to balancers: vips.go.
 package placement
 
 import (
@@ -20,17 +20,18 @@ import (
 	"chasqui/node/replicas"
 )
 
-// Cell is what the manager knows of all backend hosts and slots at one moment.
+// Cell is the manager's snapshot of all backend hosts and slots of one cell.
 type Cell struct {
 	Hosts []Host // in order of id
 	Slots []Slot // in order of number
 	// Replicas is how many replicas a slot should have.
 	Replicas int
-	// ReplaceAfter is how long a host must be silent before its replicas are replaced.
+	// ReplaceAfter is how long a host must send no heartbeat before its replicas are replaced.
 	ReplaceAfter time.Duration
 	// SettleTime is how long a new replica must have kept up with its leader before it votes.
 	SettleTime time.Duration
-	// Even is true if a leadership may move only so that each host leads its share. That is not for every look.
+	// Even allows leadership transfers whose only purpose is to balance leaders over the hosts. The manager sets it
+	// only occasionally, to limit their rate.
 	Even bool
 }
 
@@ -43,39 +44,39 @@ type Host struct {
 	Alive bool
 	// Silent is the time since its latest heartbeat.
 	Silent time.Duration
-	// Full is true if its disk has little or no room left. It gets neither replicas nor leaderships.
+	// Full is true if its disk has little or no free space. It gets neither replicas nor leaderships.
 	Full bool
-	// Free is the room on its disk in bytes, as its latest heartbeat says.
+	// Free is the free space on its disk in bytes, from its latest heartbeat.
 	Free int64
-	// Declines is true if a replica on the host did not take a leadership a moment ago, for example because its disk is
+	// Declines is true if a replica on the host recently failed to take over as leader, for example because its disk is
 	// slow.
 	Declines bool
 }
 
-// Slot is a slot as the catalog places it, and what its replicas report.
+// Slot combines a slot's record in the catalog with the status that its replicas report.
 type Slot struct {
 	catalog.Slot
 	Number uint16
-	// Name is how sentences call the slot. Default "slot" and the number.
+	// Name is the slot's name in status texts. The default is "slot" and the number.
 	Name       string
 	Partitions int
 	// Heard has the status of each replica on a host that is alive.
 	Heard []replicas.Status
-	// Close is how long Slot.Add has lacked no more than CaughtUpLagMax entries.
+	// Close is how long the joining replica (Slot.Add) has been within CaughtUpLagMax entries of the leader.
 	Close time.Duration
-	// Stalled is how long Slot.Add has lacked more than that and got no further, as far as its leader and the disk of
-	// its host show.
+	// Stalled is how long the joining replica has lagged by more than that without progress, judging by its leader's
+	// status and its host's disk usage.
 	Stalled time.Duration
-	// Absent is how long hosts that are alive have not reported replicas that they should have.
+	// Absent is, for each replica that a live host should report but does not, how long it has been missing.
 	Absent map[replicas.MemberName]time.Duration
 }
 
-// CaughtUpLagMax is how many entries a replica may lack and still count as current. A busy leader is always some
-// entries ahead. Consul uses the same number.
+// CaughtUpLagMax is how many entries a replica may lag and still count as caught up ("current"). A busy leader is
+// always some entries ahead. Consul uses the same number.
 const CaughtUpLagMax = 250
 
-// stalledMax is how long a new replica may get no further. The leader does not see how much of a snapshot, and of the
-// messages that it names, has arrived. So a snapshot needs this time over a slow network.
+// stalledMax is how long a new replica may show no progress. The leader does not see how much of a snapshot, and of the
+// messages that it refers to, has arrived. Over a slow network a snapshot can take this long.
 const stalledMax = time.Hour
 
 // host returns a registered host, or nil.
@@ -92,8 +93,8 @@ func (h *Host) takes() bool { return h.Alive && !h.Full && h.Decided.State == ca
 
 func nameOf(r catalog.Replica) replicas.MemberName { return replicas.NameOf(r.HostID, r.Number) }
 
-// Leader returns what the leader of the slot reports, or nil if none is heard. Of two that say so the one with the
-// higher term leads.
+// Leader returns the status of the slot's leader, or nil if no replica reports that it leads. If two do, the higher
+// term wins.
 func (s *Slot) Leader() *replicas.Status {
 	var leader *replicas.Status
 	for i := range s.Heard {
@@ -104,7 +105,7 @@ func (s *Slot) Leader() *replicas.Status {
 	return leader
 }
 
-// reported returns what a replica reports, or nil if it is not heard.
+// reported returns the status that a replica reports, or nil if there is none.
 func (s *Slot) reported(r catalog.Replica) *replicas.Status {
 	for i := range s.Heard {
 		if s.Heard[i].HostID == r.HostID && s.Heard[i].Number == r.Number {
@@ -114,7 +115,7 @@ func (s *Slot) reported(r catalog.Replica) *replicas.Status {
 	return nil
 }
 
-// follower returns what a leader knows of a member, or nil.
+// follower returns the leader's progress record of a member, or nil.
 func follower(leader *replicas.Status, name replicas.MemberName) *replicas.FollowerStatus {
 	for i := range leader.Followers {
 		if f := &leader.Followers[i]; replicas.NameOf(f.ID, f.Number) == name {
@@ -124,10 +125,10 @@ func follower(leader *replicas.Status, name replicas.MemberName) *replicas.Follo
 	return nil
 }
 
-// answersWithin is how recently a member must have answered its leader to count as current.
+// answersWithin is how recently a member must have responded to its leader to count as current.
 const answersWithin = 2 * time.Second
 
-// isCurrent reports whether a member answers its leader and lacks few entries.
+// isCurrent reports whether a member responds to its leader and lags by at most CaughtUpLagMax.
 func isCurrent(leader *replicas.Status, name replicas.MemberName) bool {
 	f := follower(leader, name)
 	return f != nil && f.Match > 0 && f.Lag <= CaughtUpLagMax && f.AgeMs <= answersWithin.Milliseconds()
@@ -150,7 +151,7 @@ func (s *Slot) JoinerLastIndex() uint64 {
 	return 0
 }
 
-// JoinerFreeBytes returns the room in bytes on the disk of the replica that joins a slot.
+// JoinerFreeBytes returns the free space in bytes on the disk of the replica that joins a slot.
 func (c *Cell) JoinerFreeBytes(s *Slot) int64 {
 	if h := c.host(s.Add.HostID); h != nil {
 		return h.Free
@@ -168,8 +169,8 @@ func (c *Cell) MissingReplicas(s *Slot) (absent []replicas.MemberName) {
 	return absent
 }
 
-// isLost reports whether a replica can never help its group again: its host has another data folder, or has run for
-// long without it.
+// isLost reports whether a replica is permanently lost: its host has another data folder, or has run for long without
+// it.
 func (c *Cell) isLost(s *Slot, r catalog.Replica) bool {
 	h := c.host(r.HostID)
 	if h == nil {
@@ -192,13 +193,14 @@ func (c *Cell) isDead(id string) bool {
 			"" && !c.isHeard(id)
 }
 
-// isStalled reports whether the replica that joins a slot is not waited for any longer. If its host has no room,
-// another one can do better.
+// isStalled reports whether to give up on the joining replica. That happens sooner if its host's disk is full, because
+// another host can do better.
 func (c *Cell) isStalled(s *Slot) bool {
 	return s.Stalled >= stalledMax || s.Stalled >= c.ReplaceAfter && c.host(s.Add.HostID).Full
 }
 
-// isHeard reports whether the leader of a slot hears a host that the metadata service does not.
+// isHeard reports whether the host is a current follower of some slot's leader, even if its heartbeats do not reach the
+// metadata service.
 func (c *Cell) isHeard(id string) bool {
 	for i := range c.Slots {
 		leader := c.Slots[i].Leader()
@@ -211,7 +213,7 @@ func (c *Cell) isHeard(id string) bool {
 	return false
 }
 
-// Steps returns what each slot does next, or waits for. Slots that are well are left out.
+// Steps returns what each slot does next, or waits for. Slots that need no change are omitted.
 func (c *Cell) Steps() (steps []Step) {
 	moves := c.Plan()
 	for i := range c.Slots {
@@ -227,7 +229,7 @@ func (c *Cell) Steps() (steps []Step) {
 	return steps
 }
 
-// Describe says what becomes of a host that does not simply serve, or returns "".
+// Describe returns a status text for a host that is drained, leaving or down, or "" if there is nothing to report.
 func (c *Cell) Describe(h *Host) string {
 	obstacle, silent := c.Obstacle(h), h.Silent.Round(time.Second)
 	switch {
@@ -250,8 +252,8 @@ func (c *Cell) Describe(h *Host) string {
 	}
 }
 
-// Obstacle returns why a drained host may not be stopped, or a leaving one not be removed. It is "" if nothing speaks
-// against it, and for hosts that serve.
+// Obstacle returns why a drained host may not be stopped, or a leaving one not be removed. It is "" if the operation is
+// safe, and for hosts that serve.
 func (c *Cell) Obstacle(h *Host) string {
 	switch h.Decided.State {
 	case catalog.Drained:

@@ -11,20 +11,21 @@ import (
 	"chasqui/node/replicas"
 )
 
-// silentBefore is how long a host must have been silent before it can be given up. The leader of the metadata hosts may
-// have just started.
+// silentBefore is how long a host must have sent no heartbeat before it can be declared permanently lost ("given up").
+// The metadata leader may have just started.
 const silentBefore = 10 * time.Second
 
-// SurvivingReplica is a slot that has lost most of its replicas, and the copy with which it can go on.
+// SurvivingReplica is a slot that has lost its quorum, and the replica from which it can be recovered.
 type SurvivingReplica struct {
 	*Slot
 	Keep   catalog.Replica
 	Status *replicas.Status // of that copy
 }
 
-// PlanForcedRecovery returns the slots that can only go on with one copy, which may lack what was acknowledged, if some
-// hosts never come back. The refusal says why the hosts must not be given up: one of them answers, no copy is left of a
-// slot, or nothing needs to be lost. If the hosts hold nothing, both are empty.
+// PlanForcedRecovery assumes that the hosts never come back, and returns the slots that must then continue from a
+// single replica, which may lack acknowledged writes. refusal says why the hosts must not be given up: one of them is
+// reachable, a slot has no replica left, or recovery without loss is possible. If the hosts hold no replicas, both
+// results are empty.
 func (c *Cell) PlanForcedRecovery(hosts []string) (lost []SurvivingReplica, refusal string) {
 	for _, id := range hosts {
 		h := c.host(id)
@@ -69,7 +70,7 @@ func (c *Cell) PlanForcedRecovery(hosts []string) (lost []SurvivingReplica, refu
 			return cmp.Compare(s.reported(a).Configuration.Index, s.reported(b).Configuration.Index)
 		})
 		members := &s.reported(latest).Configuration
-		// A replica that was removed while its host was away does not know that it has no vote.
+		// A replica that was removed while its host was down does not know that it has no vote.
 		whole = slices.DeleteFunc(whole, func(r catalog.Replica) bool { return !members.Votes(nameOf(r)) })
 		if len(whole) > len(members.Voters)/2 {
 			return nil, fmt.Sprintf("slot %d is about to elect a leader: try again in a moment", s.Number)
@@ -86,8 +87,8 @@ func (c *Cell) PlanForcedRecovery(hosts []string) (lost []SurvivingReplica, refu
 	return lost, ""
 }
 
-// refuseRunning says what to do about a host that answers. A host on a new disk cannot be removed from a slot without a
-// leader, and gets no copy of it either.
+// refuseRunning says what to do about a host that is still reachable. A host on a new disk cannot be removed from a
+// slot without a leader, and gets no copy of it either.
 func (c *Cell) refuseRunning(id string) string {
 	for i := range c.Slots {
 		s := &c.Slots[i]
@@ -100,8 +101,8 @@ func (c *Cell) refuseRunning(id string) string {
 	return fmt.Sprintf("%s answers: a host that runs is removed without loss by chasqui host remove %s", id, id)
 }
 
-// isWhole reports whether a replica has all that it ever acknowledged. One that still copies, or that has lost its
-// disk, has not.
+// isWhole reports whether a replica still has every entry that it acknowledged. One that still copies, or that has lost
+// its disk, has not.
 func (s *Slot) isWhole(r catalog.Replica) bool {
 	status := s.reported(r)
 	return status != nil && status.Role != replicas.RoleRejoining && status.Role != replicas.RoleStarting &&

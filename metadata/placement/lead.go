@@ -9,7 +9,7 @@ import (
 	"chasqui/node/replicas"
 )
 
-// mayLead reports whether a member should be given the leadership by the present leader.
+// mayLead reports whether a member is a suitable target for a leadership transfer.
 func (c *Cell) mayLead(leader *replicas.Status, name replicas.MemberName) bool {
 	h := c.host(name.HostID())
 	return h != nil && h.takes() && !h.Declines && isCurrent(leader, name)
@@ -30,9 +30,9 @@ func (c *Cell) successor(leader *replicas.Status) (best replicas.MemberName) {
 	return best
 }
 
-// HandOvers returns the leaderships that should move to other replicas. Those of hosts that are drained or leave come
-// first, and all at once. If there are none, one slot moves from a host that leads at least two more than another. A
-// slot whose replicas move keeps its leader.
+// HandOvers returns the leadership transfers to make. Slots led by drained or leaving hosts come first, all at once. If
+// there are none, one slot moves from a host that leads at least two more than another. A slot in a membership change
+// keeps its leader.
 func (c *Cell) HandOvers() (steps []Step) {
 	leads, all := map[string]int{}, true
 	for i := range c.Slots {
@@ -74,8 +74,9 @@ func (c *Cell) HandOvers() (steps []Step) {
 	return steps
 }
 
-// passOn evens out hosts that have no slot in common. If A leads 3 slots, B 2 and C 1, then B hands over to C, and A
-// can hand over to B next time. It returns the last step of the shortest such chain, so each step shortens the chain.
+// passOn balances leaders between hosts that have no slot in common. If A leads 3 slots, B 2 and C 1, then B hands over
+// to C, and A can hand over to B next time. It returns the last step of the shortest such chain, so each step shortens
+// the chain.
 func (c *Cell) passOn(leads map[string]int) []Step {
 	onChain := map[string]bool{} // a host that leads one slot more can hand over to these, directly or through others
 	for {
@@ -102,8 +103,8 @@ func (c *Cell) passOn(leads map[string]int) []Step {
 	}
 }
 
-// mayStop returns what speaks against stopping a host for a while, or "" if nothing does. Each of its slots must have a
-// majority without it that is current, and without the hosts that were drained before it.
+// mayStop returns why a host cannot be stopped temporarily, or "" if it can. Each of its slots must have a caught-up
+// majority without it, and without the hosts that were drained before it.
 func (c *Cell) mayStop(id string) string {
 	host := c.host(id)
 	for i := range c.Slots {

@@ -9,7 +9,7 @@ import (
 	"chasqui/node/replicas"
 )
 
-// Action is what the leader of a slot is asked to do.
+// Action is a membership change or leadership transfer that the manager requests from a slot's leader.
 type Action uint8
 
 // The actions. Their numbers are part of the RPC format.
@@ -22,24 +22,24 @@ const (
 )
 
 // Step is what to do next for a slot. It has either a command for the catalog, or an action for the slot's leader, or
-// neither: then the slot is well, or waits.
+// neither: then the slot needs no change, or must wait.
 type Step struct {
 	Command *catalog.Command
 	Action  Action
 	Slot    uint16
 	Leader  string // the host that leads the slot
 	Member  replicas.MemberName
-	// Index is the log index of the configuration from which the action was computed. The leader refuses it if there is
-	// another one by now, so an action that comes late or twice does no harm.
+	// Index is the log index of the configuration from which the action was computed. The leader refuses it if the
+	// configuration has changed since, so a late or duplicate action is harmless.
 	Index uint64
 	// Text says what the slot does or waits for. It is "" if nothing moves.
 	Text string
 }
 
-// Next returns the next step of a slot. move is what Plan wants for it, or nil.
+// Next returns the next step of a slot. move is Plan's move for the slot, or nil.
 //
-// The first row that fits counts. At most one voter is added or removed at a time, so old and new majorities have a
-// member in common. Only what is in a committed configuration is taken over into the catalog.
+// The first matching case wins. At most one voter is added or removed at a time, so old and new majorities have a
+// member in common. Only committed configurations are recorded in the catalog.
 func (c *Cell) Next(s *Slot, move *Move) Step {
 	leader := s.Leader()
 	if left := s.left(); leader == nil && left != nil {
@@ -80,7 +80,7 @@ func (c *Cell) Next(s *Slot, move *Move) Step {
 		}
 		return s.settle(members, s.sentence("given up"))
 	case members.Has(remove) && c.isLost(s, s.Remove):
-		// It can no longer help, and until it is gone, the others must agree without exception.
+		// The lost replica cannot vote, and while it is a member, a quorum needs all the others.
 		return s.leave(c, leader, remove, s.sentence("the lost replica leaves first"))
 	case s.reported(s.Add) == nil:
 		return Step{Text: s.sentence(s.Add.HostID + " makes a replica")} // the topology tells it to
@@ -95,15 +95,16 @@ func (c *Cell) Next(s *Slot, move *Move) Step {
 		}
 		return s.ask(leader, Promote, add, s.sentence(s.Add.HostID+" gets its vote"))
 	case len(members.Voters) <= len(s.Replicas) && s.Remove.HostID != s.Add.HostID:
-		// Another voter has made way. Without the old replica the slot would have too few, so that needs its own change.
+		// Another voter was removed (makeWay). Without the old replica the slot would have too few, so replacing it
+		// needs a separate change.
 		return s.settle(members, s.sentence(s.Remove.HostID+" stays, because another replica is gone"))
 	default:
 		return s.leave(c, leader, remove, s.sentence(s.Remove.HostID+" leaves"))
 	}
 }
 
-// left returns the only replica that the catalog has if the others were given up (PlanForcedRecovery) and it does not
-// know that yet, or nil.
+// left returns the surviving replica of a forced recovery (PlanForcedRecovery) if the catalog lists only that replica
+// but its raft configuration still has other voters. Otherwise it returns nil.
 func (s *Slot) left() *replicas.Status {
 	if s.Changing() || len(s.Replicas) != 1 {
 		return nil
@@ -134,7 +135,7 @@ func (s *Slot) begin(m *Move) Step {
 	return Step{Command: &catalog.Command{Kind: catalog.KindBeginChange, Change: change}, Text: text}
 }
 
-// settle tells the catalog who is left after the change.
+// settle returns the step that ends the change, by recording the group's voters in the catalog.
 func (s *Slot) settle(members *replicas.Configuration, text string) Step {
 	change := catalog.SlotChange{Slot: s.Number, Add: s.Add, Remove: s.Remove}
 	for _, r := range s.Placed() {
@@ -151,8 +152,8 @@ func (s *Slot) ask(leader *replicas.Status, action Action, member replicas.Membe
 		Text: text}
 }
 
-// leave returns the step by which a member leaves its group. A leader hands over first, which takes milliseconds. An
-// election would take a second.
+// leave returns the step by which a member leaves its group. A leader first transfers its leadership, which takes
+// milliseconds. An election would take a second.
 func (s *Slot) leave(c *Cell, leader *replicas.Status, name replicas.MemberName, text string) Step {
 	if name != replicas.NameOf(leader.HostID, leader.Number) {
 		return s.ask(leader, Remove, name, text)
@@ -163,9 +164,9 @@ func (s *Slot) leave(c *Cell, leader *replicas.Status, name replicas.MemberName,
 	return Step{Text: text + "; no other replica can lead yet"}
 }
 
-// mayNotVote returns what a new replica waits for before it votes, or "". With its vote four replicas decide, and three
-// must agree. So all that are alive must be able to, but for the one that leaves: its disk may be full, and the other
-// three suffice.
+// mayNotVote returns why a new replica cannot be promoted to voter yet, or "". After the promotion the group has four
+// voters and a quorum of three. So all live voters must be responsive, except the one that leaves: its disk may be
+// full, and the other three suffice.
 func (c *Cell) mayNotVote(s *Slot, leader *replicas.Status) string {
 	if s.Close < c.SettleTime {
 		if f := follower(leader, nameOf(s.Add)); f != nil && f.Lag > CaughtUpLagMax {
@@ -187,9 +188,9 @@ func (c *Cell) mayNotVote(s *Slot, leader *replicas.Status) string {
 	return ""
 }
 
-// UnreachableVoters returns the voters of a slot with a leader that are silent or lost, if a majority would need the
-// vote of a new replica because of them. Two of three voters are a majority, and two of four are not. If the new
-// replica died then, the slot would have no leader, and could not take the vote back.
+// UnreachableVoters returns the voters that are down or lost, if because of them a quorum would depend on the new
+// replica after its promotion. The slot must have a leader. Two of three voters are a majority, but two of four are
+// not. If the new replica died then, the slot would have no leader, and could not undo the promotion.
 func (c *Cell) UnreachableVoters(s *Slot) (missed []catalog.Replica) {
 	leader := s.Leader()
 	for _, r := range s.Replicas {
@@ -205,9 +206,10 @@ func (c *Cell) UnreachableVoters(s *Slot) (missed []catalog.Replica) {
 	return missed
 }
 
-// makeWay returns the step before a new replica can vote in a slot that misses voters. A voter that is not expected
-// back leaves. That loses nothing: the removal is committed only when most of the others have all entries before it.
-// The voter has stayed while the new replica copied, because it might have come back with what another disk has lost.
+// makeWay returns the step that must precede a promotion in a slot with unreachable voters: it removes a voter that is
+// not expected back. That loses nothing, because the removal commits only when a majority of the others has all earlier
+// entries. The voter was kept while the new replica copied, because it might have come back with entries that another
+// disk has lost.
 func (c *Cell) makeWay(s *Slot, leader *replicas.Status, missed []catalog.Replica) Step {
 	for _, r := range missed {
 		if c.isLost(s, r) || c.isDead(r.HostID) || c.host(r.HostID).Decided.State == catalog.Leaving {
@@ -220,9 +222,9 @@ func (c *Cell) makeWay(s *Slot, leader *replicas.Status, missed []catalog.Replic
 
 func (s *Slot) name() string { return cmp.Or(s.Name, fmt.Sprintf("slot %d", s.Number)) }
 
-// sentence says what moves, and then how far it is.
+// sentence returns the status text of the slot's change, followed by its state.
 func (s *Slot) sentence(state string) string {
-	if s.Remove == (catalog.Replica{}) || s.Remove.HostID == s.Add.HostID { // which has lost the one before
+	if s.Remove == (catalog.Replica{}) || s.Remove.HostID == s.Add.HostID { // the host has lost its previous replica
 		return fmt.Sprintf("%s gets a replica on %s: %s", s.name(), s.Add.HostID, state)
 	}
 	return fmt.Sprintf("%s moves from %s to %s: %s", s.name(), s.Remove.HostID, s.Add.HostID, state)

@@ -11,25 +11,25 @@ import (
 	"chasqui/node/replicas"
 )
 
-// changesPerHost bounds the changes under way that a host takes part in. Each copies a slot over the network and to a
-// disk.
+// changesPerHost bounds the concurrent membership changes that a host takes part in. Each copies a slot over the
+// network and to a disk.
 const changesPerHost = 2
 
-// waitsForOthers is what a move waits for whose hosts have enough to do.
+// waitsForOthers is the Move.Waits of a move whose hosts have reached changesPerHost.
 const waitsForOthers = "other slots move first"
 
-// Move is a replica that a slot should get.
+// Move is a planned membership change of a slot: it adds one replica, and may remove one.
 type Move struct {
 	Slot uint16
 	// To is the host that should get the replica. It is "" if that cannot begin yet; Waits then says why.
 	To string
-	// Remove is the replica that should go for it, if any.
+	// Remove is the replica that the new one replaces, if any.
 	Remove catalog.Replica
-	// Reason says why, and Waits what stands in the way. Both are parts of a sentence.
+	// Reason says why the move is needed, and Waits what blocks it. Both are sentence fragments for status texts.
 	Reason, Waits string
 }
 
-// InitialAssignment spreads slots over hosts when a cluster begins. A slot has one replica in each zone while there are
+// InitialAssignment spreads slots over hosts of a new cluster. A slot has one replica in each zone while there are
 // enough zones. The hosts hold about as many replicas as one another, and are preferred as leader about as often.
 func InitialAssignment(hosts []*catalog.Host, slots, wanted int) catalog.Assignment {
 	sorted := slices.SortedFunc(slices.Values(hosts), func(a, b *catalog.Host) int { return strings.Compare(a.ID, b.ID) })
@@ -81,7 +81,7 @@ func (c *Cell) Add(numbers []uint16) (assignment catalog.Assignment, waits strin
 	return assignment, ""
 }
 
-// planner counts what hosts hold when all changes under way and all planned moves are done.
+// planner counts what hosts hold once all changes in progress and all planned moves have completed.
 type planner struct {
 	*Cell
 	held, partitions map[string]int // replicas, and partitions in them
@@ -89,12 +89,12 @@ type planner struct {
 	moves            []Move
 }
 
-// Plan returns the moves that the cell needs, at most one for each slot. Those with a host to go to may begin at once.
-// A slot that is changing has none.
+// Plan returns the moves that the cell needs, at most one for each slot. Moves with a destination may begin at once. A
+// slot that is changing has none.
 //
-// What is lost or missing is replaced first, then what is on dead hosts, then what must leave, then what shares a zone
-// while another zone has none. Only if nothing of this is left to do, hosts with few replicas take some from hosts with
-// many.
+// The priorities are: lost or missing replicas, replicas on dead hosts, replicas on leaving hosts, and replicas that
+// share a zone while another zone has none. Only when none of these is left does Plan rebalance replicas from hosts
+// with many to hosts with few.
 func (c *Cell) Plan() []Move {
 	p := &planner{Cell: c, held: map[string]int{}, partitions: map[string]int{}, busy: map[string]int{}}
 	for i := range c.Slots {
@@ -127,8 +127,8 @@ func (c *Cell) Plan() []Move {
 	return p.moves
 }
 
-// isMissed reports whether a host is silent that holds replicas and was not drained. Until it is back or replaced, no
-// copies are made only for an even share.
+// isMissed reports whether a host that holds replicas is down without having been drained. Until it is back or
+// replaced, replicas are not rebalanced.
 func (p *planner) isMissed(h Host) bool {
 	return !h.Alive && p.held[h.ID] > 0 && h.Decided.State != catalog.Drained
 }
@@ -174,7 +174,7 @@ func (p *planner) leaving(s *Slot) (catalog.Replica, string, bool) {
 	return catalog.Replica{}, "", false
 }
 
-// crowded returns a replica that shares its zone with another one, if a zone with fewer replicas has room.
+// crowded returns a replica that shares its zone with another one, if a zone with fewer replicas can take it.
 func (p *planner) crowded(s *Slot) (catalog.Replica, string, bool) {
 	var worst catalog.Replica
 	for _, r := range s.Replicas {
@@ -202,8 +202,8 @@ func (c *Cell) inZone(s *Slot, zone string, without catalog.Replica) (n int) {
 	return n
 }
 
-// destination returns the best host for a replica that takes the place of another one, or nil if no host can take it.
-// It prefers zones without a replica of the slot, then hosts with few replicas, then those with few partitions.
+// destination returns the best host for a replica that replaces remove, or nil if no host can take it. It prefers zones
+// without a replica of the slot, then hosts with few replicas, then those with few partitions.
 func (p *planner) destination(s *Slot, remove catalog.Replica) *Host {
 	var best *Host
 	for i := range p.Hosts {
@@ -251,7 +251,7 @@ func (p *planner) plan(s *Slot, m Move) {
 }
 
 // unready returns why no change of a slot can begin, or "". Replicas that start or rejoin come first: they may still
-// ask for members that a change would take away.
+// need members that a change would remove.
 func (c *Cell) unready(s *Slot, remove catalog.Replica) string {
 	if s.Leader() == nil {
 		return "no replica leads"
@@ -293,8 +293,9 @@ func (p *planner) balance() bool {
 	return false
 }
 
-// share returns the replica of a host that should go to another one, or nil. No slot may get more replicas into one
-// zone by that. Of several, the one is chosen after which the numbers of partitions differ least.
+// share picks the replica to move from one host to another; best is nil if there is none. The move must not put more of
+// a slot's replicas into one zone. Among the candidates, it picks the one that best evens out the hosts' partition
+// counts.
 func (p *planner) share(from, to *Host) (best *Slot, replica catalog.Replica) {
 	surplus, bestRest := p.partitions[from.ID]-p.partitions[to.ID], 0
 	for i := range p.Slots {
@@ -314,9 +315,9 @@ func (p *planner) share(from, to *Host) (best *Slot, replica catalog.Replica) {
 	return best, replica
 }
 
-// ReplacementBlocker returns why no silent host may be replaced, or "". If many hosts are silent at once, more likely
-// the network has failed than all of them, and copies would only make it worse. Silent hosts that hold nothing do not
-// count: they were replaced.
+// ReplacementBlocker returns why the replicas of unreachable hosts must not be replaced now, or "". If many hosts are
+// unreachable at once, a network failure is more likely than that all have failed, and copying would make it worse.
+// Unreachable hosts without replicas do not count: they were already replaced.
 func (c *Cell) ReplacementBlocker() string {
 	silent, all, zones := 0, 0, map[string][]bool{} // of the hosts in each zone, whether they are silent
 	for i := range c.Hosts {
@@ -332,7 +333,7 @@ func (c *Cell) ReplacementBlocker() string {
 	if 3*silent > all {
 		return fmt.Sprintf("%d of %d hosts are silent", silent, all)
 	}
-	for i := range c.Hosts { // in order, so that the answer is always the same
+	for i := range c.Hosts { // in order, so that the result is deterministic
 		if of := zones[c.Hosts[i].Zone]; len(of) > 1 && !slices.Contains(of, false) {
 			return fmt.Sprintf("all hosts of zone %s are silent", c.Hosts[i].Zone)
 		}

@@ -7,12 +7,13 @@ import (
 	"chasqui/metadata/catalog"
 )
 
-// SpreadVIPs returns the list with a pair of balancers for each address. balancersOf returns the ids of those that can
-// have an address, in order, and the one that has it, or "". If it returns none, the address keeps its pair.
+// SpreadVIPs returns the list with a primary and a secondary balancer for each address. balancersOf returns the ids of
+// the balancers that can serve an address, in order, and its current holder, or "". If there are no such balancers, the
+// address keeps its pair.
 //
-// An address keeps its balancers if they can have it, because a move breaks its clients' connections. Others are chosen
-// so that each balancer is the primary of as many addresses as its neighbours, and stands by for the next: with three
-// of both, the pairs are 1 and 2, 2 and 3, 3 and 1.
+// An address keeps its balancers if they can still serve it, because a move breaks its clients' connections. Others are
+// chosen so that each balancer is the primary of as many addresses as its neighbours, and is the secondary of the next:
+// with three of both, the pairs are 1 and 2, 2 and 3, 3 and 1.
 func SpreadVIPs(list []catalog.VIP, balancersOf func(*catalog.VIP) (able []string, holder string)) []catalog.VIP {
 	// how many addresses each balancer is the primary and the secondary of
 	first, second := map[string]int{}, map[string]int{}
@@ -68,8 +69,8 @@ func SpreadVIPs(list []catalog.VIP, balancersOf func(*catalog.VIP) (able []strin
 	return spread
 }
 
-// leastOf returns the balancer with the lowest count. It looks at those after the given one first, and not at that one
-// itself.
+// leastOf returns the balancer with the lowest count. It skips the balancer after, and breaks ties in favour of the ids
+// that follow it.
 func leastOf(ids []string, count map[string]int, after string) string {
 	start := slices.Index(ids, after) + 1
 	candidates := slices.DeleteFunc(slices.Concat(ids[start:], ids[:start]), func(id string) bool { return id == after })

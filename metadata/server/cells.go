@@ -23,10 +23,11 @@ import (
 // decides which cells get queues.
 
 const (
-	// registerAgain is after what time the leader proposes again what the catalog has refused about a cell.
+	// registerAgain is the delay before the leader retries a cell registration that the catalog rejected.
 	registerAgain = 10 * time.Second
-	// A cell is closed if it has been used to closePercent for closeAfter or is silent for silentAfter. It is opened if it
-	// has been used to no more than openPercent for openAfter. So it does not change all the time.
+	// A cell is closed to new queues when its utilization has been at least closePercent for closeAfter, or when it has
+	// not reported for silentAfter. It is reopened when its utilization has been at most openPercent for openAfter. The
+	// hysteresis prevents flapping.
 	closePercent, openPercent = 75, 60
 	closeAfter, openAfter     = time.Minute, 10 * time.Minute
 	silentAfter               = 30 * time.Second
@@ -44,8 +45,7 @@ type receivedCellReport struct {
 	at time.Time
 }
 
-// record stores a report. One of an earlier manager that still believes that it leads comes too late. It returns false
-// if there are too many cells.
+// record stores a report. It ignores a report from a deposed leader. It returns false if there are too many cells.
 func (c *cellReports) record(report metadata.CellReport, now time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -58,7 +58,7 @@ func (c *cellReports) record(report metadata.CellReport, now time.Time) bool {
 	case c.heard == nil:
 		c.heard = map[string]receivedCellReport{}
 	}
-	if len(report.Topology.Slots) == 0 { // a manager may have just begun to lead, or have forgotten the slots, which go on
+	if len(report.Topology.Slots) == 0 { // the manager is newly elected, or has forgotten slots that still run
 		report.Topology = last.Topology
 	}
 	c.heard[report.Cell.ID] = receivedCellReport{report, now}
@@ -111,10 +111,10 @@ func findCell(cells []catalog.Cell, id string) *catalog.Cell {
 	return nil
 }
 
-// handleCellReport notes the report of a cell. Every metadata host receives it.
+// handleCellReport records the report of a cell. Every metadata host receives it.
 //
-// Managers assign the slots of their cell only if they are told that it has none. After an old answer they could do
-// that twice, and backend hosts would forget what they hold. So that answer is given only after a read barrier.
+// Managers assign the slots of their cell only if they are told that it has none. After a stale response they could do
+// that twice, and backend hosts would forget what they hold. So that response is given only after a read barrier.
 func (s *Server) handleCellReport(ctx context.Context, report *metadata.CellReport) (*metadata.CellResponse, error) {
 	command := catalog.Command{Kind: catalog.KindRegisterCell, Cell: report.Cell}
 	if err := command.Validate(); err != nil {
@@ -148,8 +148,8 @@ func (s *Server) handleCellReport(ctx context.Context, report *metadata.CellRepo
 	return &answer, nil
 }
 
-// checkManager returns an error if the sender of a report does not manage the cell. A false manager would be sent the
-// messages of its queues.
+// checkManager returns an error if the sender of a report does not manage the cell. An impostor would receive the
+// messages of the cell's queues.
 func (s *Server) checkManager(ctx context.Context, report *metadata.CellReport) error {
 	if err := checkSender(ctx, report.Manager); err != nil {
 		return err
@@ -206,12 +206,12 @@ func slotsOf(cell *catalog.Cell, own *metadata.Topology) []metadata.SlotAssignme
 	return slots
 }
 
-// cellDecisions registers, opens and closes cells while this host leads. The next leader begins anew.
+// cellDecisions registers, opens and closes cells while this host leads. Its state is not passed to the next leader.
 type cellDecisions struct {
 	server *Server
-	// tried is when the leader has last proposed what a cell has reported about itself, by its text.
+	// tried is when the leader last proposed each reported cell record, keyed by the record's text.
 	tried map[string]time.Time
-	// since is when a cell began to be as it must be for its next state.
+	// since is when each cell began to meet the condition for its next state.
 	since map[string]time.Time
 }
 
@@ -260,8 +260,8 @@ func (d *cellDecisions) decide(ctx context.Context) {
 	}
 }
 
-// next returns the state that a cell should have, and how long that must be so before it gets it. One cell that answers
-// stays open, however much of it is used. Otherwise new queues could go to one that is dead.
+// next returns the state that a cell should have, and how long the condition must hold before the change. One reachable
+// cell always stays open, however high its utilization. Otherwise new queues could go to a dead cell.
 func (d *cellDecisions) next(cell *catalog.Cell, cells []catalog.Cell,
 	now time.Time) (to catalog.CellState, after time.Duration) {
 	s := d.server
@@ -283,7 +283,7 @@ func (d *cellDecisions) next(cell *catalog.Cell, cells []catalog.Cell,
 	return cell.State, 0
 }
 
-// silence returns how long this host has not heard of a cell.
+// silence returns the time since this host received a report from the cell.
 func (s *Server) silence(cell *catalog.Cell, now time.Time) time.Duration {
 	if cell.ID == catalog.FirstCell {
 		return 0
@@ -303,7 +303,7 @@ func (s *Server) isSilent(slot uint16) bool {
 	})
 }
 
-// useOf says how much of a cell is used, as far as this host knows.
+// useOf returns a cell's utilization, as far as this host knows.
 func (s *Server) useOf(cell *catalog.Cell, now time.Time) metadata.CellUtilization {
 	if cell.ID == catalog.FirstCell {
 		return s.use(now)

@@ -18,7 +18,7 @@ import (
 // long, so that a host does not count as dead after a pause of a second or two (a busy disk, garbage collection).
 const DeadAfter = 6 * metadata.HeartbeatInterval
 
-// groupCatalog is the raft group of the catalog. Metadata hosts have no other group.
+// groupCatalog is the raft group of the catalog. Shards have groups of their own.
 const groupCatalog = 0
 
 // Config is the configuration of one metadata host. Settings of the cluster must be the same on all metadata hosts.
@@ -43,10 +43,10 @@ type Config struct {
 	// Shards is the number of shards of the queues, 0 to catalog.ShardsMax. With 0 all metadata hosts keep all queues. It
 	// is fixed when the slots are assigned. Default 0.
 	Shards int
-	// Zones has the data centers of Members by their ids, so that each shard is in several. Default nil: they are not
-	// known.
+	// Zones maps the ids of Members to their data centers, so that each shard spans several. Default nil: unknown.
 	Zones map[string]string
-	// PassOn makes this host pass on what another one must answer, so that clients need to know only one. Default false.
+	// PassOn makes this host forward requests to the responsible leader, so that clients need to know only one metadata
+	// host. Default false.
 	PassOn bool
 	// Replicas is the number of hosts that hold each slot, 1 to catalog.ReplicasMax. If there are fewer hosts, all of
 	// them hold it. Default 3.
@@ -59,32 +59,31 @@ type Config struct {
 	// switches the rule off. Default 60 s, as in SQS.
 	PurgeCooldown time.Duration
 
-	// RestoreWindow is how long a deleted queue can be restored, at most catalog.RestoreMax. Its messages take room
-	// for the same time. 0 makes deletions final. Default 24 h.
+	// RestoreWindow is how long a deleted queue can be restored, at most catalog.RestoreMax. Its messages occupy disk
+	// space for as long. 0 makes deletions final. Default 24 h.
 	RestoreWindow time.Duration
 
 	// DeadAfter is the time without a heartbeat after which a backend host counts as dead. Default DeadAfter (3 s).
 	DeadAfter time.Duration
-	// ReplaceAfter is the time without a heartbeat after which the replicas of a backend host are made anew on others.
-	// Default 5 min.
+	// ReplaceAfter is the time without a heartbeat after which the replicas of a backend host are re-created on other
+	// hosts. Default 5 min.
 	ReplaceAfter time.Duration
 	// SettleTime is how long a new replica must have kept up with its leader before it votes. Default 10 s.
 	SettleTime time.Duration
-	// Ask asks the leader of a slot to change the members of its group. Package placement says which actions there are.
-	// After any error the action may have been executed. It may be called concurrently. Default nil: replicas stay
-	// where they are.
+	// Ask sends a placement.Action, such as a membership change, to the leader of a slot. After any error the action
+	// may have been executed. It may be called concurrently. Default nil: replicas stay where they are.
 	Ask func(ctx context.Context, address string, step *placement.Step) error
-	// Migrate asks the leader of a slot to let a partition go to another slot, and returns how far the migration is. The
-	// answer may take a second. It may be called concurrently, and repeated after an error. Default nil: partitions stay
-	// where they are.
+	// Migrate asks the leader of a slot to migrate a partition to another slot, and returns the progress. The call may
+	// take a second. It may be called concurrently, and retried after an error. Default nil: partitions never migrate.
 	Migrate func(ctx context.Context, address string, m *catalog.Migration) (Progress, error)
-	// Load asks the leader of a slot how busy that is. known is false if the load is not available now. Needed if Migrate
-	// is set.
+	// Load fetches a slot's request rates from its leader. known is false if the load is not available now. Needed if
+	// Migrate is set.
 	Load func(ctx context.Context, address string, slot uint16) (load placement.SlotLoad, known bool)
-	// Refresh lets the leader of a slot tell a partition the latest settings of its queue, and reports whether the
+	// Refresh makes the leader of a slot apply the queue's latest settings to a partition, and reports whether the
 	// partition can be split at once after that. Needed if Migrate is set.
 	Refresh func(ctx context.Context, address string, q *catalog.Queue, partition uint16) (splittable bool, err error)
-	// MigrateEvery is how often any partition goes to any other slot, for tests. Default 0: never.
+	// MigrateEvery is the interval at which an arbitrary partition migrates to another slot, for tests. Default 0:
+	// never.
 	MigrateEvery time.Duration
 	// ManageInterval is how often the leader looks for hosts to register and slots to assign. It also does so at once
 	// when a heartbeat needs it. Default 500 ms.
@@ -102,7 +101,7 @@ type Config struct {
 	// known. It may be called concurrently. By default none is known, so the level does not rise if there are several
 	// metadata hosts.
 	Supports func(address string) (level.Range, bool)
-	// Started is when the process of this host has started, as the status shows it. By default it is when New is called.
+	// Started is the start time of this process, as shown in the status. The default is the time of the call to New.
 	Started time.Time
 	// Vitals returns this host's part of the status. It may be called concurrently. By default all are zero.
 	Vitals func() hoststatus.Vitals

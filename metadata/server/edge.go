@@ -19,7 +19,7 @@ import (
 type edgeHosts struct {
 	mu    sync.Mutex // guards heard
 	heard map[edgeKey]edgeHeartbeat
-	// logouts are those that frontends have told. They are no part of the views.
+	// logouts collects the logouts that frontends have reported. The views omit them.
 	logouts metadata.Logouts
 }
 
@@ -54,7 +54,8 @@ func (f *edgeHosts) forget(now time.Time) {
 	maps.DeleteFunc(f.heard, func(_ edgeKey, h edgeHeartbeat) bool { return now.Sub(h.at) >= metadata.EdgeKeep })
 }
 
-// demand returns how many frontends were heard after a moment, and what accounts ask of all of them.
+// demand returns the number of frontends with a heartbeat after the given time, and each account's total demand on
+// them.
 func (f *edgeHosts) demand(after time.Time) (count int, total map[string]float64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -85,7 +86,7 @@ func (f *edgeHosts) views(now time.Time) metadata.EdgeViews {
 	return views
 }
 
-// edgeMembers returns the known frontends and balancers, but for those whose keys were taken away: they have left the
+// edgeMembers returns the known frontends and balancers, except those whose keys were revoked: they have left the
 // cluster.
 func (s *Server) edgeMembers(now time.Time) metadata.EdgeViews {
 	return slices.DeleteFunc(s.edge.views(now), func(f metadata.EdgeView) bool {
@@ -108,7 +109,7 @@ func (f *edgeHosts) listed(now time.Time) metadata.EdgeViews {
 	return found
 }
 
-// announce notes the heartbeat of a frontend or a balancer. Every metadata host receives it.
+// announce records the heartbeat of a frontend or a balancer. Every metadata host receives it.
 func (s *Server) announce(ctx context.Context, info *metadata.EdgeInfo) (*metadata.EdgeResponse, error) {
 	if info.ID == "" || info.Role != metadata.RoleFrontend && info.Role != metadata.RoleBalancer {
 		return nil, badRequest(fmt.Errorf("%s %q is neither a frontend nor a balancer with an id", info.Role, info.ID))
@@ -116,7 +117,7 @@ func (s *Server) announce(ctx context.Context, info *metadata.EdgeInfo) (*metada
 	if err := checkSender(ctx, info.ID); err != nil {
 		return nil, err
 	}
-	// a false frontend would get clients
+	// an impostor would be sent clients
 	if peer, _ := ctx.Value(peerKey{}).(rpc.Peer); peer.Role != "" && !peer.Has(info.Role) {
 		return nil, &rpc.RemoteError{Code: rpc.CodeForbidden, Message: fmt.Sprintf("%s %q is no %s", peer.Role,
 			peer.ID, info.Role)}
@@ -131,8 +132,8 @@ func (s *Server) announce(ctx context.Context, info *metadata.EdgeInfo) (*metada
 	return s.answerFrontend(info), nil
 }
 
-// leaderAfter is how long a metadata host must have run before it divides limits. It has then heard all frontends that
-// work.
+// leaderAfter is how long a metadata host must have run before it divides limits. By then it has a heartbeat from every
+// live frontend.
 const leaderAfter = 3 * metadata.EdgeInterval
 
 // answerFrontend divides the limits of accounts among the frontends. Only the leader does so. Otherwise a host that is
@@ -156,9 +157,9 @@ func (s *Server) answerFrontend(info *metadata.EdgeInfo) *metadata.EdgeResponse 
 	return answer
 }
 
-// shareOf returns the part of a limit that a frontend gets. own is what the account asks of it, and total what the
-// account asks of all frontends. While there is enough, each gets what it needs and its part of the rest, for a sudden
-// rise.
+// shareOf returns a frontend's fraction of an account's rate limit. own is the account's demand on that frontend, and
+// total its demand on all frontends. Below the limit, each frontend gets its demand plus an equal part of the
+// remainder, as headroom for bursts.
 func shareOf(own, total, limit float64, frontends int) float64 {
 	if total >= limit {
 		return own / total

@@ -13,7 +13,7 @@ import (
 	"chasqui/node/rpc"
 )
 
-// replica is this host's replica of a raft group, as a group uses it. *replication.Replica is one.
+// replica is this host's replica of a raft group, as a group uses it. *replication.Replica implements it.
 type replica interface {
 	// Propose returns the operation's result once it is committed and applied on this host.
 	Propose(ctx context.Context, operation []byte) (any, error)
@@ -31,7 +31,7 @@ type replica interface {
 
 var _ replica = (*replication.Replica)(nil)
 
-// group is a raft group with a catalog, as this host has it: the root, or a shard of its queues.
+// group is this host's replica of a raft group whose state machine is a catalog: the root, or a shard.
 type group struct {
 	host     node.Host
 	cfg      *Config
@@ -45,7 +45,7 @@ func newGroup(host node.Host, cfg *Config, machine *machine, replica replica) *g
 		trailLog: trailLog{wake: make(chan struct{}, 1)}}
 }
 
-// level returns the level of the catalog, as far as this host knows. That of the root is the installation's.
+// level returns the catalog's level as applied on this host. The root's level is the installation's level.
 func (g *group) level() (level int) {
 	g.machine.read(func(c *catalog.Catalog) { level = c.Level })
 	return level
@@ -104,12 +104,12 @@ func (g *group) barrierWithin(ctx context.Context, limit time.Duration) error {
 	return g.barrier(ctx)
 }
 
-// heardWithin is the time within which a majority of a group must have answered its leader. Otherwise the leader gives
-// no answers without a read barrier.
+// heardWithin is how recently a majority must have responded to the leader for it to serve reads without a read
+// barrier.
 const heardWithin = 2 * time.Second
 
-// hasRecentQuorum reports whether this host leads and a majority has answered it within heardWithin. If so, no other
-// leader can have changed anything longer ago than that.
+// hasRecentQuorum reports whether this host leads and a majority has responded to it within heardWithin. If so, no
+// other leader can have changed anything longer ago than that.
 func (g *group) hasRecentQuorum() bool {
 	status := g.replica.Status()
 	heard := 1 // itself

@@ -22,8 +22,8 @@ func (s *Server) Admit(network *secure.Network, authority *secure.Authority) {
 	s.tasks.Go("replacement of metadata hosts", s.changeMembers)
 }
 
-// knownKeys answers a host that wants to know whose keys it shall accept. The answer is empty if there is nothing
-// newer. It may be some seconds old: hosts ask one metadata host after the other.
+// knownKeys returns the accepted keys to a host that polls for them. The response is empty if there is nothing newer.
+// It may be stale by some seconds: hosts ask the metadata hosts in turn.
 func (s *Server) knownKeys(_ context.Context, body []byte) ([]byte, error) {
 	var request metadata.ChangesRequest
 	if err := msgpack.Decode(body, &request); err != nil {
@@ -35,7 +35,7 @@ func (s *Server) knownKeys(_ context.Context, body []byte) ([]byte, error) {
 	return nil, nil
 }
 
-// listHosts answers operators who want to see all keys. Those that only the file of this host has come last.
+// listHosts lists all keys for operators. Keys that are only in this host's file of pins come last.
 func (s *Server) listHosts(ctx context.Context, request []byte) ([]byte, error) {
 	if err := s.barrier(ctx); err != nil {
 		return nil, err
@@ -72,7 +72,7 @@ func (s *Server) configuredKeys() (keys []catalog.HostKey) {
 	return keys
 }
 
-// Known returns whose keys are accepted, as far as this host has heard, or nil if that is not newer than a version.
+// Known returns the accepted and revoked keys as applied on this host, or nil if their version is not above after.
 func (s *Server) Known(after uint64) *secure.Known {
 	var known *secure.Known
 	s.machine.read(func(c *catalog.Catalog) {
@@ -92,7 +92,7 @@ func (s *Server) Known(after uint64) *secure.Known {
 	return known
 }
 
-// decideOn answers a host that wants to join. It writes to the log only for one that has an invitation, because any
+// decideOn decides on a host's request to join. It writes to the log only for one that has an invitation, because any
 // peer can send the request.
 func (s *Server) decideOn(ctx context.Context, a secure.Applicant) *secure.Admission {
 	host := catalog.HostKey{ID: a.ID, Fingerprint: a.Fingerprint}
@@ -205,7 +205,7 @@ func (s *Server) losesMajority(ctx context.Context, revoked *catalog.HostKey) bo
 	if len(left) == len(pins) {
 		return false
 	}
-	// A host that is away may never be back, so it does not count.
+	// A host that is down may never be back, so it does not count.
 	group := metadata.Status{Members: []metadata.MemberStatus{{Reachable: true, Group: s.replica.Status()}}}
 	needed := slices.ContainsFunc(pins, func(p secure.Pin) bool {
 		return !slices.ContainsFunc(left, func(other secure.Pin) bool { return other.ID == p.ID }) &&

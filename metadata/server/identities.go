@@ -9,9 +9,9 @@ import (
 	"chasqui/node/rpc"
 )
 
-// identityChanges answers frontends, each of which asks every second. A read barrier would be a log entry for each of
-// these questions, and an idle cluster would write to its disks all day. An answer that is some seconds old will do,
-// so the leader only makes sure that no other one has been elected for longer.
+// identityChanges serves frontends, each of which polls every second. A read barrier would add a log entry for each
+// poll, and an idle cluster would write to its disks all day. A response that is stale by a few seconds is acceptable,
+// so the leader only checks that it has had a quorum recently.
 func (s *Server) identityChanges(_ context.Context,
 	request *metadata.ChangesRequest) (*metadata.ChangesResponse, error) {
 	if !s.hasRecentQuorum() {

@@ -12,8 +12,8 @@ import (
 	"chasqui/node/replicas"
 )
 
-// heardMax bounds the number of processes whose heartbeats are remembered. If there are more, the one that has been
-// silent for longest is forgotten.
+// heardMax bounds the number of processes whose heartbeats are kept. Beyond it, the process with the oldest last
+// heartbeat is evicted.
 const heardMax = metadata.BackendsMax - catalog.HostsMax
 
 // liveness remembers the last heartbeat of every backend host, in memory only. It is safe for concurrent use.
@@ -57,7 +57,7 @@ func (l *liveness) recordHeartbeat(info metadata.HeartbeatInfo, now time.Time) (
 	return !known
 }
 
-// dropOldest forgets the process that has been silent for longest. The caller holds l.mu.
+// dropOldest evicts the process with the oldest last heartbeat. The caller holds l.mu.
 func (l *liveness) dropOldest() {
 	var oldest heartbeatKey
 	for key, h := range l.heard {
@@ -93,7 +93,7 @@ func (l *liveness) all() []lastHeartbeat {
 // alive reports whether the heartbeat is recent enough at now.
 func (l *liveness) alive(h lastHeartbeat, now time.Time) bool { return now.Sub(h.at) < l.deadAfter }
 
-// group returns the state of a slot's replica with a number in the heartbeat.
+// group returns the status that the heartbeat reports for the slot's replica with the given number.
 func (h *lastHeartbeat) group(slot int, number uint32) (*replicas.Status, bool) {
 	for i := range h.info.Groups {
 		if h.info.Groups[i].Group == uint32(slot) && h.info.Groups[i].Number == number {

@@ -56,7 +56,7 @@ func (m *machine) empty() *catalog.Catalog {
 	return m.catalog.NewEmpty()
 }
 
-// SetLevel passes on the level of the catalog.
+// SetLevel sets the catalog's level.
 func (m *machine) SetLevel(level int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -70,8 +70,8 @@ func (m *machine) read(f func(c *catalog.Catalog)) {
 	f(m.catalog)
 }
 
-// ReadStopped returns the catalog in the data folder of a metadata host that does not run. If the folder has several
-// replicas, because the loss of an earlier one was accepted, the latest counts.
+// ReadStopped reads the catalog from the data folder of a stopped metadata host. If the folder has several replicas,
+// because the loss of an earlier one was accepted, it uses the latest.
 func ReadStopped(stopped *replication.Stopped) (*catalog.Catalog, replication.ReplicaProgress, error) {
 	m, number, latest := newMachine(), uint32(groupCatalog), stopped.Latest(groupCatalog)
 	for _, held := range stopped.Numbers() {
@@ -83,8 +83,8 @@ func ReadStopped(stopped *replication.Stopped) (*catalog.Catalog, replication.Re
 	return m.catalog, reached, err
 }
 
-// ReadStoppedShard returns a shard of the queues in such a folder. Reached.Index is 0 if it has none of that number.
-// slots is how many the root has.
+// ReadStoppedShard reads a shard from the data folder of a stopped metadata host. The returned Index is 0 if the folder
+// has no shard with that number. slots is the number of slots in the root.
 func ReadStoppedShard(stopped *replication.Stopped, number, slots int) (*catalog.Catalog,
 	replication.ReplicaProgress, error) {
 	m := &machine{catalog: catalog.NewShard(number, slots)}

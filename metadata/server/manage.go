@@ -13,12 +13,11 @@ import (
 	"chasqui/node/replicas"
 )
 
-// heartbeat notes the heartbeat of a backend host, and answers whether the host is accepted. Every metadata host
+// heartbeat records the heartbeat of a backend host, and responds whether the host is accepted. Every metadata host
 // receives heartbeats, so that each of them knows the leaders of the slots.
 //
-// A process that was not accepted before is accepted only after a read barrier, and so is an unknown host refused.
-// Without it the catalog of this host might be out of date: it might lack the host, or that its data folder was
-// replaced.
+// Accepting a new process and rejecting an unknown host both require a read barrier. Without it this host's catalog
+// might be stale: it might lack the host, or the replacement of its data folder.
 func (s *Server) heartbeat(ctx context.Context, info *metadata.HeartbeatInfo) (*metadata.HeartbeatResponse, error) {
 	command := catalog.Command{Kind: catalog.KindRegisterHost, Host: info.Host}
 	if err := command.Validate(); err != nil {
@@ -34,7 +33,7 @@ func (s *Server) heartbeat(ctx context.Context, info *metadata.HeartbeatInfo) (*
 		if s.barrier(ctx) == nil {
 			known, standing, refusal = s.standing(info)
 		} else {
-			// the backend host also asks the other metadata hosts, and asks again
+			// the backend host retries, and also asks the other metadata hosts
 			standing, refusal = metadata.RegistrationPending, ""
 		}
 	}
@@ -53,12 +52,13 @@ func (s *Server) heartbeat(ctx context.Context, info *metadata.HeartbeatInfo) (*
 func (s *Server) wakeManager() {
 	select {
 	case s.wake <- struct{}{}:
-	default: // the manager is about to look anyway
+	default: // a wake-up is already pending
 	}
 }
 
-// manage registers hosts and cells, assigns slots and virtual IPs, and raises the level while this host leads. It
-// always looks for problems. It does no harm if two hosts believe that they lead, because the catalog decides.
+// manage is the manager's loop. It registers hosts and cells, assigns slots and virtual IPs, and raises the level while
+// this host leads. It checks for problems on every host, leader or not. It does no harm if two hosts believe that they
+// lead, because the catalog decides.
 func (s *Server) manage(ctx context.Context) {
 	timer := s.host.Clock.NewTimer(node.UntilAligned(s.host.Clock, s.cfg.ManageInterval))
 	defer timer.Stop()
@@ -82,7 +82,7 @@ func (s *Server) manage(ctx context.Context) {
 			s.useNewSlots(ctx)
 			cells.decide(ctx)
 			vips.assign(ctx)
-			s.noteEvents() // of a leader before this one
+			s.noteEvents() // including those of previous leaders
 		} else {
 			hosts, vips, cells = registration{server: s}, newVIPManager(s), newCellDecisions(s)
 		}
@@ -121,10 +121,10 @@ func (s *Server) note(ctx context.Context, processes []catalog.Process) {
 	}
 }
 
-// view is the part of the catalog that topology and status need, as of one moment.
+// view is a consistent snapshot of the part of the catalog that topology and status need.
 type view struct {
 	version   uint64
-	latest    uint64 // of all changes
+	latest    uint64 // version of the latest change of any kind
 	hosts     []*catalog.Host
 	removed   bool                         // this cell was removed: it has no hosts and no slots any more
 	processes map[string]*catalog.Process  // by host id
@@ -197,7 +197,7 @@ func (s *Server) topology() *metadata.Topology {
 		t.Latest = s.installation.latest(now, s.cfg.DeadAfter)
 	}
 	if s.replica.Status().Leader == "" {
-		t.Latest = 0 // the others may have gone on without this host
+		t.Latest = 0 // without a leader this host's catalog may be stale
 	}
 
 	addresses := make(map[string]string, len(v.hosts))

@@ -18,10 +18,10 @@ import (
 	"chasqui/node/secure"
 )
 
-// The metadata hosts can be replaced too. Operators say with keys who is one: an invited host gets a key with this
-// role, and the key of a lost one is revoked. The leader changes the members of the catalog's raft group until they
-// agree with the keys. It goes by the rules for slots (placement.Cell.Next), so it remembers nothing either, and does
-// no harm if another host leads by now.
+// Metadata hosts can be replaced too. Operators define the membership through keys: an invited host gets a key with the
+// metadata role, and a lost host's key is revoked. The leader changes the members of the catalog's raft group until
+// they match the keys. It follows the rules for slots (placement.Cell.Next), so it keeps no durable state either, and
+// does no harm if another host leads by now.
 
 // membersInterval is how often the leader compares members and keys.
 const membersInterval = time.Second
@@ -82,7 +82,7 @@ func (p *placementState) memberStep(ctx context.Context) placement.Step {
 	return nextMember(cell, staying)
 }
 
-// queryMembers returns the replicas of the catalog on the hosts that answer, first that of the leader.
+// queryMembers returns the status of the catalog's replica on each reachable host, the leader's first.
 func (s *Server) queryMembers(ctx context.Context, keys map[string]string, leader replicas.Status) []replicas.Status {
 	heard := []replicas.Status{leader}
 	for _, f := range leader.Followers {
@@ -101,11 +101,11 @@ func (s *Server) queryMembers(ctx context.Context, keys map[string]string, leade
 	return heard
 }
 
-// IsStandby reports whether this host has joined the metadata hosts, and gets no vote before a silent one is back or
-// removed. It may be so for long, and the host can do nothing about it.
+// IsStandby reports whether this host has joined the metadata hosts but cannot be promoted until an unreachable voter
+// returns or is removed. That can last long, and the host can do nothing about it.
 func (s *Server) IsStandby() bool { return s.standsBy.Load() }
 
-// waitsForVoter asks the leader what IsStandby shall say.
+// waitsForVoter asks the leader for the group's status, and computes the value of IsStandby from it.
 func (s *Server) waitsForVoter(ctx context.Context) bool {
 	own := s.replica.Status()
 	if own.Number == 0 || own.Configuration.Votes(replicas.NameOf(own.HostID, own.Number)) {
@@ -123,7 +123,8 @@ func (s *Server) waitsForVoter(ctx context.Context) bool {
 	return false
 }
 
-// missesVoter reports whether a voter that shall stay keeps others from voting, in a cell that catalogCell has made.
+// missesVoter reports whether an unreachable voter that must stay blocks promotions, in a cell that catalogCell has
+// made.
 func missesVoter(cell *placement.Cell, staying []catalog.Replica) bool {
 	return slices.ContainsFunc(cell.UnreachableVoters(&cell.Slots[0]), func(r catalog.Replica) bool {
 		return slices.Contains(staying, r)
@@ -148,7 +149,7 @@ func nextMember(cell *placement.Cell, staying []catalog.Replica) placement.Step 
 }
 
 // catalogCell describes the metadata hosts and their group as if they were backend hosts with one slot. heard has the
-// replicas on the hosts that answer, first that of the leader. staying are the voters that shall stay.
+// replicas on reachable hosts, the leader's first. staying are the voters that shall stay.
 func catalogCell(keys map[string]string, heard []replicas.Status) (cell *placement.Cell, staying []catalog.Replica) {
 	members := &heard[0].Configuration
 	slot, hosts := placement.Slot{Name: catalogName, Heard: heard}, map[string]placement.Host{}
@@ -193,7 +194,8 @@ func catalogCell(keys map[string]string, heard []replicas.Status) (cell *placeme
 }
 
 // metadataKeys returns the addresses of the metadata hosts that have a key or are invited, by their ids. There are none
-// as long as only files say who is accepted. After that, files still count: the catalog may lack hosts that they have.
+// as long as all keys come from files of pins. After that, files still count: the catalog may lack hosts that they
+// have.
 func (s *Server) metadataKeys() map[string]string {
 	found := map[string]string{}
 	s.machine.read(func(c *catalog.Catalog) {

@@ -11,34 +11,34 @@ import (
 	"chasqui/node"
 )
 
-// The leader carries migrations out: it asks the leader of the slot that a partition leaves, again and again, until the
-// partition has left or stays, and then says so in the catalog. The catalog has all migrations, so any host goes on
-// where the one before it has ended.
+// The leader drives migrations: it polls the leader of the source slot until the partition has left or the migration is
+// aborted, and then records the outcome in the catalog. The catalog holds all migrations, so a new leader resumes where
+// the previous one stopped.
 
 const (
-	// migrationMax is how long a migration may go on without getting any further.
+	// migrationMax is how long a migration may run without progress.
 	migrationMax = 10 * time.Minute
-	// migratePause is the time between two questions if there is no answer.
+	// migratePause is the delay before a failed poll is retried.
 	migratePause = 200 * time.Millisecond
-	// askMigrateTimeout bounds one question. The answer may take a second.
+	// askMigrateTimeout bounds one poll. The response may take a second.
 	askMigrateTimeout = 3 * time.Second
 )
 
-// Progress says how far a migration is in the slot that the partition leaves.
+// Progress is the state of a migration, as the source slot reports it.
 type Progress struct {
-	// Ended means that nothing more happens there. Left says whether the partition has left.
+	// Ended means that the source slot has finished its part. Left is true if the partition has moved.
 	Ended, Left bool
 	// Text says in a few words what is done, or why the partition stays.
 	Text string
 }
 
-// progressTexts has what a status shows of the migrations that this host executes, by their numbers.
+// progressTexts holds the status text of each migration that this host drives, by migration ID.
 type progressTexts struct {
 	mu    sync.Mutex // guards texts
 	texts map[uint64]string
 }
 
-// migrate carries migrations out while this host leads.
+// migrate drives migrations while this host leads.
 func (cs *catalogService) migrate(ctx context.Context) {
 	running := map[uint64]bool{}
 	ended := make(chan uint64, catalog.MigrationsMax)
@@ -67,10 +67,10 @@ func (cs *catalogService) migrate(ctx context.Context) {
 	}
 }
 
-// restlessPartitions is up to how many partitions queues get another one now and then, for tests.
+// restlessPartitions is the number of partitions up to which migrateAny grows queues, for tests.
 const restlessPartitions = 4
 
-// migrateAny lets any partition go to any other slot, or gives its queue another partition.
+// migrateAny migrates a random partition to a random other slot, or adds a partition to its queue. It is for tests.
 func (cs *catalogService) migrateAny(ctx context.Context) {
 	wanted, grow := catalog.Migration{}, false
 	cs.machine.read(func(c *catalog.Catalog) {
@@ -89,7 +89,7 @@ func (cs *catalogService) migrateAny(ctx context.Context) {
 	}
 }
 
-// begin lets a partition go to another slot, or gives its queue another one.
+// begin proposes a migration or, if grow is set, another partition for the queue.
 func (cs *catalogService) begin(ctx context.Context, m *catalog.Migration, grow bool) {
 	kind, text := catalog.KindBeginMigration, "a partition begins to migrate"
 	if grow {
@@ -170,7 +170,7 @@ func (cs *catalogService) runMigration(ctx context.Context, m *catalog.Migration
 		if d.Text != last { // backend hosts of all versions report their progress only as text
 			last, at = d.Text, cs.host.Clock.Now()
 		}
-		if err != nil { // the other slot may have the only copy by now, so that silence ends nothing
+		if err != nil { // the target slot may have the only copy by now, so an error must not abort the migration
 			cs.progress.note(m.ID, "waits for the leader of the slot")
 			_ = node.Wait(ctx, cs.host.Clock, migratePause)
 			continue
@@ -220,7 +220,7 @@ func (cs *catalogService) leaderOf(slot uint16) (address string, err error) {
 	return address, nil
 }
 
-// note notes what a status shows of a migration, or forgets it if there is no text.
+// note sets a migration's status text. An empty text deletes it.
 func (p *progressTexts) note(id uint64, text string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

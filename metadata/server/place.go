@@ -17,17 +17,16 @@ import (
 const (
 	// askLeaderTimeout bounds a request to the leader of a slot. What it asks for is one log entry.
 	askLeaderTimeout = 2 * time.Second
-	// evenInterval is the least time between two leaderships that move only so that each host leads its share.
+	// evenInterval is the minimum time between two leadership transfers that only balance leaders over the hosts.
 	evenInterval = 10 * time.Second
-	// declineKeep is how long a host is given no leadership after it did not take one.
+	// declineKeep is how long a host gets no leadership after a transfer to it has failed.
 	declineKeep = 10 * time.Second
-	// askAgain is how long the manager waits for a leader's next heartbeat before it asks for the same once more.
+	// askAgain is how long the manager waits for a leader's next heartbeat before it repeats a request.
 	askAgain = 2 * metadata.HeartbeatInterval
 )
 
-// place moves replicas and leaderships while this host leads. Package placement decides; this task looks, and carries
-// out. It does no harm if two hosts believe that they lead: the catalog and the leaders of the slots refuse what comes
-// too late.
+// place moves replicas and leaderships while this host leads. Package placement decides; this task observes and
+// executes. It does no harm if two hosts believe that they lead: the catalog and the slots' leaders reject stale steps.
 func (s *Server) place(ctx context.Context) {
 	p := newPlacementState(s)
 	for node.WaitAligned(ctx, s.host.Clock, s.cfg.ManageInterval) == nil {
@@ -46,7 +45,7 @@ func (s *Server) place(ctx context.Context) {
 	}
 }
 
-// sinceByReplica says since when something has been so with replicas.
+// sinceByReplica records, for each replica in some condition, when the condition began.
 type sinceByReplica map[slotMember]time.Time
 
 // slotMember is a replica of a slot. Founding replicas have the same name in all slots.
@@ -55,32 +54,32 @@ type slotMember struct {
 	name replicas.MemberName
 }
 
-// copyProgress says how far a new replica has come, and since when.
+// copyProgress is a new replica's progress, and when it was first observed.
 type copyProgress struct {
 	index uint64
 	free  int64 // bytes on the disk of its host
 	at    time.Time
 }
 
-// copiedBytesMin is by how much the disk of a new replica's host must have filled since the replica last got further.
-// Then the replica still copies: for hours, if the slot stores many messages, and its leader hears nothing of that.
-// Other slots can fill the disk too, but not forever.
+// copiedBytesMin is by how much the free space on a new replica's host must shrink to count as progress. Copying a slot
+// with many messages can take hours, during which the leader sees no progress. Other slots can fill the disk too, but
+// not forever.
 const copiedBytesMin = 1 << 30
 
-// before reports whether a replica has got further since. The room is 0 while its host has not been heard.
+// before reports whether later shows progress over c. free is 0 until the host's first heartbeat.
 func (c copyProgress) before(later copyProgress) bool {
 	return c.index < later.index || later.free > 0 && (c.free == 0 || later.free <= c.free-copiedBytesMin)
 }
 
-// placementState is what the manager notices between two looks. Nothing is wrong if it is lost.
+// placementState is what the manager remembers between rounds. It is soft state: losing it is safe.
 type placementState struct {
 	server   *Server
-	close    sinceByReplica // when new replicas began to lack few entries only
-	absent   sinceByReplica // when hosts that are alive ceased to report replicas
+	close    sinceByReplica // when each new replica caught up
+	absent   sinceByReplica // when live hosts stopped reporting each replica
 	copied   map[slotMember]copyProgress
-	silent   map[string]time.Time // since when this leader has missed hosts, while few are silent
+	silent   map[string]time.Time // since when each host is down; reset while many are down
 	handed   time.Time            // when a leadership was last moved
-	declined map[string]time.Time // when a host did not take one
+	declined map[string]time.Time // when a transfer to each host last failed
 	asked    map[placement.Step]time.Time
 }
 
@@ -112,7 +111,7 @@ func (p *placementState) steps() (steps []placement.Step) {
 	})
 }
 
-// note notes what has been so for how long, and tells the cell.
+// note updates how long each condition has lasted, and stores the durations in cell.
 func (p *placementState) note(cell *placement.Cell, now time.Time) {
 	wereSilent, many := p.silent, cell.ReplacementBlocker() != ""
 	p.silent = map[string]time.Time{}
@@ -148,7 +147,7 @@ func (p *placementState) note(cell *placement.Cell, now time.Time) {
 	}
 }
 
-// keep takes over since when something has been so with a replica, and returns how long that is.
+// keep carries a replica's start time over from before, or starts it now, and returns the elapsed time.
 func (s sinceByReplica) keep(before sinceByReplica, replica slotMember, now time.Time) time.Duration {
 	from, ok := before[replica]
 	if !ok {
@@ -158,8 +157,8 @@ func (s sinceByReplica) keep(before sinceByReplica, replica slotMember, now time
 	return now.Sub(from)
 }
 
-// executeSteps proposes to the catalog, and asks the leaders of slots, all at the same time. What fails is computed
-// again at the next look.
+// executeSteps proposes to the catalog, and asks the leaders of slots, all at the same time. Failed steps are
+// recomputed in the next round.
 func (p *placementState) executeSteps(ctx context.Context, steps []placement.Step) {
 	s := p.server
 	asking := s.host.Tasks.Group()
@@ -236,7 +235,7 @@ func (s *Server) cell(v *view, now time.Time) *placement.Cell {
 	return cell
 }
 
-// addPlacement says in a status what moves, and what stands in the way.
+// addPlacement adds to a status the moves in progress and what blocks them.
 func (s *Server) addPlacement(status *metadata.Status, v *view, now time.Time) {
 	cell := s.cell(v, now)
 	for i := range cell.Hosts {
@@ -254,7 +253,7 @@ func (s *Server) addPlacement(status *metadata.Status, v *view, now time.Time) {
 		status.Placement = append(status.Placement, sentence)
 	}
 	steps := s.steps.Load()
-	if steps == nil { // another host knows how long everything has been so
+	if steps == nil { // only the leader tracks how long conditions have lasted
 		next := cell.Steps()
 		steps = &next
 	}

@@ -13,7 +13,7 @@ import (
 const catalogName = "catalog"
 
 // findProblems returns the problems that this host sees in the cluster. Every metadata host looks for them, so that a
-// new leader knows when each began. If a backend host has never sent a heartbeat, it counts as silent since this
+// new leader knows when each began. If a backend host has never sent a heartbeat, it counts as unreachable since this
 // metadata host started.
 func (s *Server) findProblems(now time.Time) []health.Problem {
 	v := s.view()
@@ -104,8 +104,8 @@ func hostDown(id string, silent time.Duration) health.Problem {
 	return health.Problem{Code: health.HostDown, Subject: id, Text: "it does not answer the other hosts", Age: silent}
 }
 
-// silentHost returns the problems of a silent host that keeps data. Unlike a frontend, it stays in the cluster when its
-// key is revoked.
+// silentHost returns the problems of an unreachable host that stores data. Unlike a frontend, it stays in the cluster
+// when its key is revoked.
 func (s *Server) silentHost(id, role string, silent time.Duration) []health.Problem {
 	problems := []health.Problem{hostDown(id, silent)}
 	if s.isLockedOut(id, role) {

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// reachedInterval is the least time between two notes of how far the journals have come. If a host comes back
-	// without the entries that it stored after the last note, the catalog cannot notice that.
+	// reachedInterval is the minimum time between two updates of the hosts' journal positions (Reached) in the catalog.
+	// If a host comes back without the entries that it stored after the last update, the catalog cannot detect that.
 	reachedInterval = time.Second
 	// askTimeout bounds the request that finds out which host answers at a registered address.
 	askTimeout = 500 * time.Millisecond
@@ -69,10 +69,11 @@ func (s *Server) standing(info *metadata.HeartbeatInfo) (known *catalog.Host, st
 	return known, metadata.RegistrationPending, ""
 }
 
-// recordOf returns what the catalog should have of a host that says what it is. known is what it has.
+// recordOf returns the record that the catalog should have for a host that describes itself as host. known is the
+// current record, or nil.
 //
-// If the name was that of a removed host, the folder counts as made now. Otherwise the folder of the removed host would
-// replace it, should that host come back, and had its folder been made to replace an earlier one.
+// If the id belonged to a removed host, the data folder counts as created now. Otherwise the removed host could come
+// back and displace it, if its own folder was created to replace an earlier one.
 func (s *Server) recordOf(host catalog.Host, known *catalog.Host) catalog.Host {
 	switch {
 	case known == nil:
@@ -90,13 +91,13 @@ func (s *Server) recordOf(host catalog.Host, known *catalog.Host) catalog.Host {
 const (
 	// bootBits is the part of a boot number (package node/identity) that does not count boots.
 	bootBits = 24
-	// unusedReached is how far a journal has come in which no replica was ever (package node/wal).
+	// unusedReached is the position of a journal that has never held a replica (package node/wal).
 	unusedReached = 1
 )
 
 // hasServedOthers reports whether a backend host that the catalog does not know has served before. Its catalog is then
 // lost. A new one would give the ids of old queues to new queues, which would get their messages. The first process on
-// a data folder may have to wait for its registration, and is believed. A host that runs all roles has a journal before
+// a data folder may have to wait for its registration, and is trusted. A host that runs all roles has a journal before
 // it is registered, but it cannot lose the catalog alone.
 func (s *Server) hasServedOthers(info *metadata.HeartbeatInfo) bool {
 	isMember := slices.ContainsFunc(s.cfg.Members, func(m replicas.Member) bool { return m.ID == info.Host.ID })
@@ -114,11 +115,11 @@ func processOf(h *metadata.HeartbeatInfo) *catalog.Process {
 type registration struct {
 	server *Server
 	since  time.Time // when the manager noticed that this host leads
-	noted  time.Time // when it was last noted how far the journals have come
+	noted  time.Time // when the journal positions were last recorded
 }
 
-// register looks at all hosts with a recent heartbeat. It registers those that are new or have changed, and notes
-// their processes and how far their journals have come.
+// register checks all hosts with a recent heartbeat. It registers those that are new or have changed, and records their
+// processes and journal positions.
 func (r *registration) register(ctx context.Context) {
 	s, now := r.server, r.server.host.Clock.Now()
 	if r.since.IsZero() {

@@ -12,19 +12,19 @@ import (
 	"chasqui/node/health"
 )
 
-// The managers of a further cell are hosts like the metadata hosts, and keep no queues. The one that leads tells the
-// metadata hosts about the cell. They say which slots it has, and which level the installation. The cell goes on while
-// they are away.
+// The managers of an additional cell run the same Server as the metadata hosts, but keep no queues. Their leader
+// reports the cell to the metadata hosts, which respond with the cell's slots and the installation's level. The cell
+// keeps working while the metadata hosts are unreachable.
 
-// installation is what the metadata hosts have answered. It is safe for concurrent use.
+// installation caches the metadata hosts' responses to this cell's reports. It is safe for concurrent use.
 type installation struct {
 	mu     sync.Mutex // guards the fields below
 	answer metadata.CellResponse
-	at     time.Time // when the last answer came that had a version of the catalog
+	at     time.Time // arrival of the last response that had a catalog version
 }
 
-// recordInstallation takes an answer of a metadata host. Answers come from several hosts, and some may know less than
-// others.
+// recordInstallation merges a metadata host's response into the cache. Responses come from several hosts, and some may
+// be stale.
 func (s *Server) recordInstallation(answer *metadata.CellResponse) {
 	s.installation.mu.Lock()
 	defer s.installation.mu.Unlock()
@@ -47,7 +47,7 @@ func (i *installation) level() int {
 	return i.answer.Level
 }
 
-// latest returns the latest version of the catalog of queues, or metadata.LatestUnknown if that is old.
+// latest returns the latest version of the catalog of queues, or metadata.LatestUnknown if that is older than keep.
 func (i *installation) latest(now time.Time, keep time.Duration) uint64 {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -132,11 +132,11 @@ func (s *Server) report() *metadata.CellReport {
 	return report
 }
 
-// syncSlow is how long a cell may take to make a write durable before it counts as used up.
+// syncSlow is the median sync latency at which a cell counts as fully utilized.
 const syncSlow = 50 * time.Millisecond
 
-// use says how much of the backend hosts of this cell is used. The resource that is used most counts, on the host that
-// has least of it, for slots are spread over all hosts.
+// use returns this cell's utilization: the highest utilization of any resource on any backend host, because slots are
+// spread over all hosts.
 func (s *Server) use(now time.Time) (most metadata.CellUtilization) {
 	v := s.view()
 	var syncs []time.Duration

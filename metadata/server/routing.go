@@ -13,13 +13,13 @@ import (
 	"chasqui/node/secure"
 )
 
-// Any metadata host takes any request. It answers itself if it leads the group that can, and otherwise passes the
-// request on.
+// Any metadata host accepts any request. It serves the request if it leads the responsible group, and otherwise
+// forwards it.
 
-// handler answers a request of some method.
+// handler serves the requests of one method.
 type handler = func(ctx context.Context, body []byte) ([]byte, error)
 
-// answers returns the handler of a method whose question and answer are records.
+// answers adapts a typed function to a handler: it decodes the request and encodes the response.
 func answers[Q, A any, PQ msgpack.RecordOf[Q], PA msgpack.RecordOf[A]](
 	answer func(context.Context, PQ) (PA, error),
 ) handler {
@@ -36,7 +36,7 @@ func answers[Q, A any, PQ msgpack.RecordOf[Q], PA msgpack.RecordOf[A]](
 	}
 }
 
-// leaderHandlers returns the handlers of what only the leader of a group can answer.
+// leaderHandlers returns the handlers of the methods that only a group's leader can serve.
 func (cs *catalogService) leaderHandlers() map[rpc.Method]handler {
 	return map[rpc.Method]handler{
 		metadata.MethodChange:          cs.changeBy(metadata.MethodChange),
@@ -58,7 +58,7 @@ func (cs *catalogService) leaderHandlers() map[rpc.Method]handler {
 	}
 }
 
-// routingHandler returns the handler of requests that the leader of some group answers, wherever that is.
+// routingHandler returns a handler that routes each request to the leader of the responsible group.
 func (s *Server) routingHandler(method rpc.Method) handler {
 	return func(ctx context.Context, body []byte) ([]byte, error) {
 		ring := s.ring()
@@ -73,11 +73,11 @@ func (s *Server) routingHandler(method rpc.Method) handler {
 	}
 }
 
-// passesOn reports whether clients may send every request to any metadata host. All hosts must know how to pass it on.
+// passesOn reports whether clients may send every request to any metadata host. All hosts must support forwarding.
 func (s *Server) passesOn() bool { return s.cfg.PassOn && s.level() >= feature.Shards }
 
-// answerOrPassOn answers a request that belongs to a shard, or lets another host do that. Without PassOn, clients find
-// the leader of the root themselves.
+// answerOrPassOn serves a request for a shard locally, or forwards it to the shard's leader. Without PassOn, clients
+// find the leader of the root themselves.
 func (s *Server) answerOrPassOn(ctx context.Context, shard int, method rpc.Method, body []byte) ([]byte, error) {
 	answer, err := s.answerHere(ctx, shard, method, body)
 	var refusal *rpc.RemoteError
@@ -118,10 +118,10 @@ func remoteError(err error) error {
 	return &rpc.RemoteError{Code: rpc.CodeUnavailable, Message: err.Error()}
 }
 
-// allowsKey finds in the context of a call the function that says what else its sender may call.
+// allowsKey is the context key of the function that reports which methods the caller may call.
 type allowsKey struct{}
 
-// answerRouted answers a client that knows the shards, or a host that passes a request on.
+// answerRouted serves a request that names its shard: from a shard-aware client, or forwarded by another host.
 func (s *Server) answerRouted(ctx context.Context, body []byte) ([]byte, error) {
 	var request metadata.Routed
 	if err := msgpack.Decode(body, &request); err != nil {
@@ -147,7 +147,7 @@ func (s *Server) answerRouted(ctx context.Context, body []byte) ([]byte, error) 
 	return s.answerHere(ctx, request.Shard, request.Method, request.Body)
 }
 
-// askAll asks all shards, and merges their answers.
+// askAll sends a request to all shards, and merges their responses.
 func (s *Server) askAll(ctx context.Context, shards int, method rpc.Method, body []byte) ([]byte, error) {
 	answers, failures := make([][]byte, shards), make([]error, shards)
 	s.host.Tasks.Each("ask a shard", shards, func(i int) {
@@ -162,8 +162,8 @@ func (s *Server) askAll(ctx context.Context, shards int, method rpc.Method, body
 }
 
 // queueInShards returns the name of a queue that an account has in shards, or "" if it has none. With restorable,
-// deleted queues count too, as long as they can be restored. Without shards the catalog looks itself. A queue that is
-// created at the same moment is not seen.
+// deleted queues count too, as long as they can be restored. Without shards it returns "", because the catalog checks
+// that itself. A queue that is created at the same moment is not seen.
 func (s *Server) queueInShards(ctx context.Context, account string, restorable bool) (name string, err error) {
 	ring := s.ring()
 	if ring == nil {
@@ -188,7 +188,7 @@ func (s *Server) queueInShards(ctx context.Context, account string, restorable b
 	return deleted[0].Name, nil
 }
 
-// topicInShards returns a topic that an account has in any shard, as people call it, or "".
+// topicInShards returns the display name of a topic that an account has in any shard, or "".
 func (s *Server) topicInShards(ctx context.Context, account string) (string, error) {
 	ring := s.ring()
 	if ring == nil {

@@ -27,11 +27,11 @@ type Server struct {
 	caller    metadata.Caller // reaches other hosts
 	liveness  *liveness
 	tasks     *node.Tasks
-	wake      chan struct{} // capacity 1: a heartbeat needs the manager
+	wake      chan struct{} // capacity 1: wakes the manager when a heartbeat needs action
 	started   time.Time
-	network   *secure.Network   // between the hosts; nil if that is plain
+	network   *secure.Network   // authenticates hosts; nil without TLS
 	authority *secure.Authority // nil if hosts join with tokens only
-	problems  *health.List      // the problems of the cluster that this host sees, without its own
+	problems  *health.List      // cluster-wide problems that this host detects, not its own
 
 	mismatches mismatches
 
@@ -39,12 +39,12 @@ type Server struct {
 	shards shards
 
 	edge         edgeHosts
-	reports      cellReports  // of other cells; nothing on hosts that manage one of them
-	installation installation // what the metadata hosts have answered, if this host manages another cell than the first
+	reports      cellReports  // from the other cells; empty on their managers
+	installation installation // latest response of the metadata hosts; only on managers of additional cells
 
-	supported atomic.Pointer[supported] // by every host; nil if one does not support a higher level
+	supported atomic.Pointer[supported] // next level that all hosts support; nil if there is none
 
-	steps      atomic.Pointer[[]placement.Step] // what slots do next, as the leader sees it; nil on other hosts
+	steps      atomic.Pointer[[]placement.Step] // next step of each slot; nil unless this host leads
 	memberStep atomic.Pointer[placement.Step]   // the same for the catalog's own group
 	standsBy   atomic.Bool                      // see IsStandby
 
@@ -61,7 +61,7 @@ func New(host node.Host, server *rpc.Server, caller metadata.Caller, replicas *r
 	group := cfg.Replication
 	group.GroupID, group.Name, group.HostID, group.Members = groupCatalog, cmp.Or(cfg.Cell, catalogName),
 		cfg.HostID, cfg.Members
-	if group.Empty { // it joins the others later
+	if group.Empty { // it joins an existing group later
 		group.Members = nil
 	}
 	group.VerifyAtStart = true // the catalog checks the data folders of backend hosts only
@@ -77,7 +77,7 @@ func New(host node.Host, server *rpc.Server, caller metadata.Caller, replicas *r
 	machine := newMachine()
 	group.Level = func() int { return int(machine.risesTo.Load()) }
 	group.InitialLevel = func() int {
-		if cfg.Cell != "" { // its level follows that of the installation
+		if cfg.Cell != "" { // a cell's level follows the installation's
 			return feature.Cells
 		}
 		if cfg.HoldLevel {
@@ -134,18 +134,17 @@ func newServer(host node.Host, replica replica, caller metadata.Caller, machine 
 	return s
 }
 
-// Close ends the manager and waits for it. Handlers continue to answer until the RPC server and the replica are
-// closed.
+// Close ends the manager and waits for it. Handlers keep serving until the RPC server and the replica are closed.
 func (s *Server) Close() { s.closeOnce.Do(s.tasks.Stop) }
 
-// handlers returns the function that answers each method that this host answers.
+// handlers returns the handler of each method that this host serves.
 func (s *Server) handlers() map[rpc.Method]handler {
 	all := map[rpc.Method]handler{
 		metadata.MethodHeartbeat: answers(s.heartbeat),
 		metadata.MethodStatus:    func(context.Context, []byte) ([]byte, error) { return msgpack.Encode(s.status()), nil },
 		metadata.MethodGiveUp:    s.giveUp,
 	}
-	if s.cfg.Cell != "" { // it knows no queues, and must not say that there are none
+	if s.cfg.Cell != "" { // a cell manager has no queues, and must not report that none exist
 		for _, method := range []rpc.Method{metadata.MethodAdminister, metadata.MethodTopology, metadata.MethodEvents} {
 			all[method] = s.routingHandler(method)
 		}

@@ -12,8 +12,7 @@ import (
 	"chasqui/node/rpc"
 )
 
-// catalogService answers what clients ask of one catalog, the root or a shard, and carries the migrations of its queues
-// out.
+// catalogService serves client requests for one catalog, the root or a shard, and drives the migrations of its queues.
 type catalogService struct {
 	*group
 	server   *Server
@@ -28,13 +27,13 @@ func newCatalogService(server *Server, group *group, shard int) *catalogService 
 	return cs
 }
 
-// read calls f with the catalog as it is now, after everything that was acknowledged before.
+// read calls f with the catalog after a read barrier, so f sees every write that was acknowledged before.
 func (cs *catalogService) read(ctx context.Context, f func(c *catalog.Catalog)) (err error) {
 	if err := cs.barrier(ctx); err != nil {
 		return err
 	}
 	cs.machine.read(func(c *catalog.Catalog) {
-		if c.Ring() != nil { // this host has just started, and had not heard of shards when it took the request
+		if c.Ring() != nil { // this host has just started, and routed the request before it knew of shards
 			err = &rpc.RemoteError{Code: rpc.CodeUnavailable, Message: "the queues are in shards"}
 			return
 		}
@@ -43,7 +42,7 @@ func (cs *catalogService) read(ctx context.Context, f func(c *catalog.Catalog)) 
 	return err
 }
 
-// changeBy returns the handler of commands that come by a method.
+// changeBy returns the handler for the commands that must be sent with the given method.
 func (cs *catalogService) changeBy(method rpc.Method) handler {
 	return func(ctx context.Context, body []byte) ([]byte, error) {
 		command, err := catalog.DecodeCommand(body)
@@ -57,8 +56,8 @@ func (cs *catalogService) changeBy(method rpc.Method) handler {
 	}
 }
 
-// cachedResponse returns the answer to an earlier attempt of the same command, or nil. What is looked up before a
-// command is proposed may have changed since.
+// cachedResponse returns the response to an earlier attempt of the same command, or nil. A retry must not repeat the
+// checks that precede the proposal, because their results may have changed since.
 func (cs *catalogService) cachedResponse(ctx context.Context, command *catalog.Command) (answer []byte, err error) {
 	if err := cs.barrier(ctx); err != nil {
 		return nil, err
@@ -71,8 +70,8 @@ func (cs *catalogService) cachedResponse(ctx context.Context, command *catalog.C
 	return answer, nil
 }
 
-// silentShard is how long the shards have to say whether an account has queues. The client, who waits for two seconds,
-// must still get an answer.
+// silentShard is the timeout for asking the shards whether an account has queues. It leaves time to respond to the
+// client, which waits for two seconds.
 const silentShard = time.Second
 
 // change proposes a client's command. The cool-downs and the longest time to restore a queue come from this host's
@@ -110,7 +109,7 @@ func (cs *catalogService) change(ctx context.Context, command *catalog.Command) 
 			}
 		}
 	case catalog.KindSetDataKey:
-		if command.IfVersion != 0 { // the account's first key says it
+		if command.IfVersion != 0 { // AfterQueues is decided only for the account's first key
 			break
 		}
 		if err := cs.barrier(ctx); err != nil { // this host may not have heard of shards yet
@@ -171,7 +170,7 @@ func (cs *catalogService) getQueue(ctx context.Context, key *metadata.QueueKey) 
 	return result, nil
 }
 
-// whereabouts answers where a queue is.
+// whereabouts returns a queue's current placement, and whether it is migrating.
 func (cs *catalogService) whereabouts(
 	ctx context.Context, request *metadata.LocateQueueRequest,
 ) (*metadata.QueueLocation, error) {
@@ -213,7 +212,7 @@ func (cs *catalogService) listSources(
 	return namesOf(queues, more), nil
 }
 
-// namesOf returns the answer with the names of queues.
+// namesOf returns the response with the names of queues.
 func namesOf(queues []*catalog.Queue, more bool) *metadata.ListResponse {
 	answer := &metadata.ListResponse{More: more}
 	for _, q := range queues {
@@ -222,8 +221,8 @@ func namesOf(queues []*catalog.Queue, more bool) *metadata.ListResponse {
 	return answer
 }
 
-// listPushed answers frontends, each of which asks up to twice a second. So it does without a read barrier, as
-// identityChanges does.
+// listPushed lists the queues whose messages frontends push, or fetch from a source. Each frontend polls up to twice a
+// second, so it skips the read barrier, as identityChanges does.
 func (cs *catalogService) listPushed(_ context.Context, after *metadata.QueueKey) (*metadata.PushedResponse, error) {
 	if !cs.hasRecentQuorum() {
 		return nil, &rpc.RemoteError{Code: rpc.CodeNotLeader, Message: cs.replica.LeaderHint()}
@@ -252,7 +251,7 @@ func (cs *catalogService) records(
 	return &answer, nil
 }
 
-// backups is for the root, also if the queues are in shards.
+// backups returns the record of backups, which the root keeps even if the queues are in shards.
 func (cs *catalogService) backups(ctx context.Context, _ []byte) ([]byte, error) {
 	if err := cs.barrier(ctx); err != nil {
 		return nil, err
@@ -262,7 +261,7 @@ func (cs *catalogService) backups(ctx context.Context, _ []byte) ([]byte, error)
 	return msgpack.Encode(&backups), nil
 }
 
-// subscriptionsAtOnce bounds the subscriptions of one answer. Each can have a large filter policy.
+// subscriptionsAtOnce bounds the subscriptions in one response. Each can have a large filter policy.
 const subscriptionsAtOnce = 20
 
 func (cs *catalogService) subscriptions(ctx context.Context,

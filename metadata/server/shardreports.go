@@ -12,7 +12,8 @@ import (
 	"chasqui/node/replicas"
 )
 
-// The hosts that lead shards tell all other metadata hosts about them. So each can answer backend hosts and operators.
+// The leader of each shard reports to all other metadata hosts, so that any of them can serve backend hosts and
+// operators.
 
 // broadcastShardReports tells the other metadata hosts about the shards that this host leads.
 func (s *Server) broadcastShardReports(ctx context.Context) {
@@ -34,8 +35,8 @@ func (s *Server) broadcastShardReports(ctx context.Context) {
 	}
 }
 
-// reportShards describes the shards that this host leads, notes that it has heard of them, and lets their last changes
-// be logged.
+// reportShards describes the shards that this host leads, records these reports locally, and wakes the shards' audit
+// logs.
 func (s *Server) reportShards() *metadata.ShardReports {
 	reports := &metadata.ShardReports{HostID: s.cfg.HostID}
 	s.shards.mu.Lock()
@@ -50,7 +51,7 @@ func (s *Server) reportShards() *metadata.ShardReports {
 			report.Latest, report.Queues, report.Partitions = c.LastVersion(), c.QueuesForClients(), c.SlotLoad()
 		})
 		reports.Shards = append(reports.Shards, report)
-		cs.noteEvents() // of a leader before this one
+		cs.noteEvents() // including those of previous leaders
 	}
 	s.noteShards(reports)
 	return reports
@@ -62,14 +63,14 @@ func (s *Server) noteShards(reports *metadata.ShardReports) {
 	defer s.shards.mu.Unlock()
 	for _, report := range reports.Shards {
 		number, ok := replicas.ShardOfGroup(report.Group.Group)
-		// one that has led before may still believe that it does
+		// a deposed leader may still believe that it leads
 		if last := s.shards.heard[number]; ok && report.Group.Term >= last.Group.Term {
 			s.shards.heard[number] = receivedShardReport{report, now}
 		}
 	}
 }
 
-// handleShardReport notes what another host says about the shards that it leads.
+// handleShardReport records another host's reports about the shards that it leads.
 func (s *Server) handleShardReport(ctx context.Context, body []byte) ([]byte, error) {
 	reports := new(metadata.ShardReports)
 	if err := msgpack.Decode(body, reports); err != nil {
@@ -117,8 +118,7 @@ func (s *Server) shardVersions(now time.Time) []uint64 {
 	return versions
 }
 
-// shardProblems returns the shards without a leader. This host may have started a moment ago, and not have heard of
-// any.
+// shardProblems returns the shards without a leader. This host may have started a moment ago, and have no reports yet.
 func (s *Server) shardProblems(now time.Time) (problems []health.Problem) {
 	if now.Sub(s.started) < s.cfg.DeadAfter {
 		return nil

@@ -22,21 +22,21 @@ import (
 
 // If the queues are in shards (catalog.Ring), each shard is a raft group of its own, on some of the metadata hosts.
 
-// shards has this host's replicas of shards, and what it has heard of all. It is safe for concurrent use.
+// shards holds this host's shard replicas, and the latest report about every shard. It is safe for concurrent use.
 type shards struct {
 	groups  atomic.Pointer[replication.Groups] // where replicas are started
-	kept    *shardLayout                       // what this host knew when it started; nil if it had heard of no shards
-	others  *metadata.Client                   // passes requests on
-	ignored sync.Once                          // says that Config.Shards is not what the installation has
+	kept    *shardLayout                       // layout loaded at startup; nil if there was none
+	others  *metadata.Client                   // forwards requests
+	ignored sync.Once                          // warns once that Config.Shards has no effect
 
 	mu      sync.Mutex        // guards the fields below
 	running []*catalogService // by number; nil for those on other hosts. Empty until all have been started
 	heard   map[int]receivedShardReport
 }
 
-// shardLayout is what a host must know to start its replicas of shards. It never changes. A host keeps it in a file,
-// and starts them at once when it comes back. It would otherwise wait for other hosts twice: until the root has told it
-// where the shards are, and then for each shard.
+// shardLayout is what a host needs to start its shard replicas. It never changes. A host stores it in a file, so that
+// it can start them immediately after a restart. Otherwise it would wait for other hosts twice: first to learn the
+// layout from the root, and then for each shard.
 type shardLayout struct {
 	Ring  *catalog.Ring
 	Slots int
@@ -54,7 +54,7 @@ func keepLayout(disk node.Disk, layout *shardLayout) error {
 		content...))
 }
 
-// loadLayout returns nil if this host has heard of no shards.
+// loadLayout returns nil if this host has stored no layout.
 func loadLayout(disk node.Disk) (*shardLayout, error) {
 	content, err := identity.ReadFile(disk, layoutName, layoutBytesMax)
 	switch {
@@ -69,9 +69,9 @@ func loadLayout(disk node.Disk) (*shardLayout, error) {
 	return layout, msgpack.Decode(content[8:], layout.Ring)
 }
 
-// lateName is a file in the data folder of a host that had nothing when the other metadata hosts had a catalog already.
-// It has probably lost its disk, although it was not started with --rejoin. If all hosts of a shard are like that, they
-// do not found it: they may have had queues of it. The file stays forever.
+// lateName is a marker file in the data folder of a host that was empty when the other metadata hosts already had a
+// catalog. The host has probably lost its disk, although it was not started with --rejoin. If all hosts of a shard have
+// the marker, they do not bootstrap the shard, because it may have held queues. The file is never removed.
 const lateName = "joined-late"
 
 func noteLate(disk node.Disk) error { return identity.WriteFile(disk, lateName, nil) }
@@ -104,7 +104,7 @@ func (s *shards) init(server *Server) {
 	}
 }
 
-// ring returns where the queues are, or nil if this host has heard of no shards.
+// ring returns the mapping of queues to shards, or nil if this host knows of no shards.
 func (s *Server) ring() (ring *catalog.Ring) {
 	s.machine.read(func(c *catalog.Catalog) { ring = c.Ring() })
 	if ring == nil && s.shards.kept != nil {
@@ -113,7 +113,7 @@ func (s *Server) ring() (ring *catalog.Ring) {
 	return ring
 }
 
-// ringForClients returns what clients are told of the ring.
+// ringForClients returns the ring to publish to clients. It is empty if hosts forward requests.
 func (s *Server) ringForClients() *catalog.Ring {
 	if s.passesOn() {
 		return &catalog.Ring{}
@@ -144,7 +144,7 @@ func (s *Server) withPresentAddresses(members []replicas.Member) []replicas.Memb
 	return members
 }
 
-// checkShards warns of a number of shards that came too late.
+// checkShards warns if Config.Shards differs from the number that was fixed when the installation was created.
 func (s *Server) checkShards() {
 	have := 0
 	if ring := s.ring(); ring != nil {
@@ -158,7 +158,7 @@ func (s *Server) checkShards() {
 	}
 }
 
-// startShards starts this host's replicas of shards once it has heard of them. Only the manager's task calls it.
+// startShards starts this host's replicas of shards once it knows the ring. Only the manager's task calls it.
 func (s *Server) startShards() error {
 	ring, layout := s.ring(), s.shards.kept
 	if ring == nil || s.ShardsStarted() || s.shards.groups.Load() == nil {
@@ -229,7 +229,7 @@ func (s *Server) ShardsStarted() bool {
 	return len(s.shards.running) > 0 || s.ring() == nil
 }
 
-// serviceOf returns this host's part in a shard, or nil if it has none. Shard 0 is the root.
+// serviceOf returns this host's catalogService for a shard, or nil if it has none. Shard 0 is the root.
 func (s *Server) serviceOf(shard int) *catalogService {
 	if shard == 0 {
 		return s.own

@@ -12,7 +12,7 @@ import (
 // metadata.Client.Status asks all of them.
 func (s *Server) status() *metadata.Status {
 	v, now := s.view(), s.host.Clock.Now()
-	s.problems.Replace(s.findProblems(now)) // the last look may be older than the rest of the status
+	s.problems.Replace(s.findProblems(now)) // the last check may be older than the rest of the status
 	status := &metadata.Status{
 		AnsweredBy:     s.cfg.HostID,
 		ExpectBackends: s.cfg.ExpectBackends,
@@ -87,8 +87,8 @@ func (s *Server) backendStatus(v *view) []metadata.BackendStatus {
 	return backends
 }
 
-// hasEnded reports whether a process was heard last before the present one of its host was heard first. A process whose
-// host was removed hears of that, and counts as ended.
+// hasEnded reports whether a process's last heartbeat precedes the first heartbeat of its host's current process. A
+// process whose host was removed is notified of that, and counts as ended.
 func (s *Server) hasEnded(v *view, last *lastHeartbeat) bool {
 	var decided catalog.HostState
 	s.machine.read(func(c *catalog.Catalog) { decided = c.HostState(last.info.Host.ID) })

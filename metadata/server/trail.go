@@ -13,13 +13,13 @@ import (
 	"chasqui/node/secure"
 )
 
-// senderKey is the key of the host that sent a request in its context.
+// senderKey is the context key of the id or address of the host that sent a request.
 type senderKey struct{}
 
-// peerKey finds the rpc.Peer that sent a call in its context.
+// peerKey is the context key of the rpc.Peer that sent a call.
 type peerKey struct{}
 
-// checkSender returns an error unless the sender of a call may speak for the host with this id.
+// checkSender returns an error unless the sender of a call may act on behalf of the host with this id.
 func checkSender(ctx context.Context, id string) error {
 	if peer, known := ctx.Value(peerKey{}).(rpc.Peer); known && !peer.Speaks(id) {
 		return &rpc.RemoteError{Code: rpc.CodeForbidden, Message: fmt.Sprintf("%s %q may not speak for %q",
@@ -28,8 +28,8 @@ func checkSender(ctx context.Context, id string) error {
 	return nil
 }
 
-// withSender returns the context of a call with what it may do, and with the host that sent it: its id if it has proved
-// that, or its address.
+// withSender returns the call's context with the caller's permissions and identity: its id if it is authenticated, or
+// else its address.
 func withSender(call *rpc.Call) context.Context {
 	ctx := context.WithValue(context.WithValue(call.Context(), peerKey{}, call.Peer()), allowsKey{}, call.Allows)
 	if id := call.Peer().ID; id != "" {
@@ -42,7 +42,7 @@ func withSender(call *rpc.Call) context.Context {
 	return context.WithValue(ctx, senderKey{}, host)
 }
 
-// sign completes the actor of a change, so that it leaves an event in any case.
+// sign adds the sender to a command's actor, so that every change leaves an audit event.
 func (g *group) sign(ctx context.Context, command *catalog.Command) {
 	if command.Actor == nil {
 		command.Actor = new(catalog.Actor)
@@ -67,7 +67,7 @@ func verifiedActor(a catalog.Actor, peer rpc.Peer) *catalog.Actor {
 	return a.Bounded()
 }
 
-// events answers operators who look at the audit trail.
+// events returns a page of the audit trail.
 func (cs *catalogService) events(ctx context.Context,
 	request *metadata.EventsRequest) (*metadata.EventsResponse, error) {
 	if err := cs.barrier(ctx); err != nil {
@@ -89,16 +89,16 @@ type trailLog struct {
 	logged atomic.Uint64 // the number of the latest event in the log
 }
 
-// noteEvents lets the log task look for new events. It does not wait: a log that is slow must not hold up changes.
+// noteEvents wakes logEvents. It does not block: a slow log must not delay changes.
 func (g *group) noteEvents() {
 	select {
 	case g.trailLog.wake <- struct{}{}:
-	default: // the task is about to look anyway
+	default: // a wake-up is already pending
 	}
 }
 
 // logEvents logs each event while this host leads. An event leaves the catalog only after EventsMax later ones, so it
-// is in a log by then, unless the log stands still.
+// is in a log by then, unless logging is stalled.
 //
 // Each change tells the other hosts how far the log has come (Command.Logged). If another host becomes the leader, it
 // continues from there. It may repeat the latest events, which have the same eventID.

@@ -19,7 +19,8 @@ import (
 // after a pause of this host.
 const vipFreeFor = 2 * metadata.EdgeInterval
 
-// vipManager gives each virtual IP a pair of balancers while this host leads. The next leader begins anew.
+// vipManager gives each virtual IP a pair of balancers while this host leads. Its state is not passed to the next
+// leader.
 type vipManager struct {
 	server *Server
 	// freeSince has the addresses that no balancer holds, and since when.
@@ -29,7 +30,7 @@ type vipManager struct {
 	failed map[vipAttempt]int64
 }
 
-// vipAttempt says which balancer was to take which address.
+// vipAttempt identifies the assignment of an address to a balancer.
 type vipAttempt struct{ address, balancer string }
 
 func newVIPManager(s *Server) *vipManager {
@@ -61,7 +62,7 @@ func (m *vipManager) assign(ctx context.Context) {
 // pair must stay as it is.
 func (m *vipManager) eligibleBalancers(v *catalog.VIP, balancers []vipBalancer, now time.Time) []string {
 	free := m.isFree(v, balancers, now)
-	// one of the pair may have it, whom only the other one hears
+	// one of the pair may hold it while only its peer can reach it
 	if !free && v.Primary != "" && holderOf(v, balancers) == "" {
 		return nil
 	}

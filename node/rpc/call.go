@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// Call is one request on its way to an answer. It must be answered exactly once, with Reply, ReplyWhenRoom or Fail,
-// from any goroutine, even if its context has ended. A second answer panics. A call that is never answered counts
-// against MaxUnanswered as long as the connection lasts.
+// Call is one request that a Server has received. The handler must complete it exactly once, with Reply, ReplyWhenRoom
+// or Fail, from any goroutine, even if its context is done. A second response panics. A call that never gets a response
+// counts against MaxUnanswered until the connection closes.
 type Call struct {
 	conn     *serverConn
 	id       uint64
@@ -21,18 +21,18 @@ type Call struct {
 	answered atomic.Bool
 
 	// Guarded by conn.mu.
-	abandoned bool                    // a cancel frame came
+	abandoned bool                    // the client sent a cancel frame
 	ctx       context.Context         // nil until Context is called
 	cancel    context.CancelCauseFunc // ends ctx
 }
 
-// Method returns what the request asks for.
+// Method returns the requested method.
 func (c *Call) Method() Method { return c.method }
 
 // Address returns the address that the call came from.
 func (c *Call) Address() string { return c.conn.conn.RemoteAddr().String() }
 
-// Peer returns who calls. It is the zero Peer if the server has no guard.
+// Peer returns the caller's identity. It is the zero Peer if the server has no guard.
 func (c *Call) Peer() Peer { return c.conn.peer }
 
 // Allows reports whether the caller may also call m here.
@@ -53,9 +53,9 @@ func (c *Call) Expired() bool {
 	return !c.deadline.IsZero() && !c.conn.host.Clock.Now().Before(c.deadline)
 }
 
-// Context returns a context that ends at the caller's deadline (up to 5 ms late), when the caller gives the call up,
-// when the connection or the server ends, and when the call is answered. The first call of Context makes it; before
-// that it costs nothing.
+// Context returns a context that is cancelled at the caller's deadline (up to 5 ms late), when the caller cancels the
+// call, when the connection or the server closes, and when the call gets its response. The context is created on first
+// use, so handlers that do not need it pay nothing.
 func (c *Call) Context() context.Context {
 	l := &c.conn.link
 	l.mu.Lock()
@@ -100,17 +100,17 @@ func (c callContext) Err() error {
 	return err
 }
 
-// Reply answers the call with body, which is copied before Reply returns. Reply does not wait for the network. When
-// the caller or the connection is gone, the answer is dropped.
+// Reply responds with body, which is copied before Reply returns. Reply does not wait for the network. If the caller or
+// the connection is gone, the response is dropped.
 func (c *Call) Reply(body []byte) {
 	kind, code, body := c.response(body)
 	c.answer(kind, code, body)
 }
 
-// ReplyWhenRoom answers the call with what encode returns. It is for large answers, many of which may come at once.
-// encode is called when the network can take the answer: at once, or later on another goroutine, or never if the
-// caller's deadline has passed by then. A waiting answer takes no memory but what encode refers to. MaxUnanswered
-// bounds how many wait.
+// ReplyWhenRoom responds with the result of encode once the connection's write buffer has free space ("room"). Use it
+// for large responses, many of which may be ready at once. encode is called at once, or later on another goroutine, or
+// never if the caller's deadline has passed by then. A deferred response holds no memory except what encode refers to.
+// MaxUnanswered bounds the number of deferred responses.
 func (c *Call) ReplyWhenRoom(encode func() []byte) {
 	crowded := false
 	c.end(func() { crowded = c.conn.crowdedLocked() })
@@ -129,7 +129,7 @@ func (c *Call) ReplyWhenRoom(encode func() []byte) {
 	}
 }
 
-// late returns a function that tries to send an answer, and returns itself as long as there is no room.
+// late returns a function that tries to enqueue a response, and returns itself while the write buffer is full.
 func (c *Call) late(kind frameType, code uint16, body []byte) lateFrame {
 	part := Part{Data: body}
 	h := makeHeader(kind, c.id, code, 0, part)
@@ -147,7 +147,7 @@ func (c *Call) late(kind frameType, code uint16, body []byte) lateFrame {
 	return try
 }
 
-// response returns the frame that answers with body.
+// response returns the response frame for body, or an error frame if body is too large.
 func (c *Call) response(body []byte) (frameType, uint16, []byte) {
 	if size, limit := headerBytes+len(body), c.conn.config.MaxFrameBytes; size > limit {
 		return failure(errorf(CodeInternal, "answer of %d bytes, the limit is %d", size, limit))
@@ -155,14 +155,14 @@ func (c *Call) response(body []byte) (frameType, uint16, []byte) {
 	return frameResponse, 0, body
 }
 
-// Fail answers the call with an error. The code and message of a *RemoteError in err's chain are passed on; any other
-// error becomes CodeInternal with its text.
+// Fail responds with an error. The code and message of a *RemoteError in err's chain are passed on; any other error
+// becomes CodeInternal with its text.
 func (c *Call) Fail(err error) {
 	kind, code, body := failure(err)
 	c.answer(kind, code, body)
 }
 
-// failure returns the frame that answers with an error.
+// failure returns the error frame for err.
 func failure(err error) (frameType, uint16, []byte) {
 	remote := &RemoteError{Code: CodeInternal}
 	if !errors.As(err, &remote) {

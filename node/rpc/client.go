@@ -12,12 +12,12 @@ import (
 	"chasqui/node/metrics"
 )
 
-// Method names what a request asks for. Each package has a range of its own, and cmd/chasqui/rights.go lists all that
-// the product has, with who may call them.
+// Method identifies a remote procedure. Each package has its own range of numbers. cmd/chasqui/rights.go lists all
+// methods of the product and the roles that may call them.
 type Method uint16
 
-// Client makes calls. It keeps one connection per address, dialled when first needed and dialled again, with growing
-// pauses, after it is lost. All methods may be called concurrently.
+// Client makes calls. It keeps one connection per address, dialled when first needed and redialled with exponential
+// backoff after it is lost. All methods may be called concurrently.
 type Client struct {
 	host   node.Host
 	config Config
@@ -39,9 +39,9 @@ func NewClient(host node.Host, config Config) *Client {
 	return &Client{host: host, config: config, tasks: host.Tasks.Group(), peers: map[string]*peer{}}
 }
 
-// Call sends a request and waits for its answer or for ctx. body is not kept. The slice returned belongs to the caller.
-// The error is a *RemoteError, or has exactly one of ErrNotSent and ErrUnknown in its chain. If ctx ends first, the
-// server is told, and ends the handler's context too.
+// Call sends a request and waits for its response or for ctx. body is not retained. The slice returned belongs to the
+// caller. The error is a *RemoteError, or has exactly one of ErrNotSent and ErrUnknown in its chain. If ctx ends first,
+// the server is notified, and cancels the handler's context too.
 func (c *Client) Call(ctx context.Context, address string, m Method, body []byte) ([]byte, error) {
 	return c.call(ctx, nil, time.Time{}, address, m, Part{Data: body})
 }
@@ -53,21 +53,22 @@ func (c *Client) CallWithin(ctx context.Context, timeout time.Duration, address 
 	return c.CallParts(ctx, timeout, address, m, Part{Data: body})
 }
 
-// CallParts is CallWithin with a body in parts, one after the other. The client may hold on to immutable parts until
-// they are written or the connection ends, even after CallParts has returned.
+// CallParts is like CallWithin, but the body is the concatenation of the parts. The client may retain immutable parts
+// until they are written or the connection closes, even after CallParts has returned.
 func (c *Client) CallParts(ctx context.Context, timeout time.Duration, address string, m Method,
 	body ...Part) ([]byte, error) {
 	return c.CallWhile(ctx, nil, timeout, address, m, body...)
 }
 
-// CallWhile is CallParts, but ends when gone is closed. The caller then takes the host for silent.
+// CallWhile is like CallParts, but also gives up when gone is closed. The caller closes gone when it considers the host
+// unresponsive.
 func (c *Client) CallWhile(
 	ctx context.Context, gone <-chan struct{}, timeout time.Duration, address string, m Method, body ...Part,
 ) ([]byte, error) {
 	return c.call(ctx, gone, c.host.Clock.Now().Add(timeout), address, m, body...)
 }
 
-// call sends a request and waits for its answer, for the deadline if it is not zero, for ctx and for gone.
+// call sends a request and waits for its response, for the deadline if it is not zero, for ctx and for gone.
 func (c *Client) call(
 	ctx context.Context, gone <-chan struct{}, deadline time.Time, address string, m Method, body ...Part,
 ) (answered []byte, err error) {
@@ -98,7 +99,7 @@ func (c *Client) call(
 			c.waiters.Put(w)
 			return nil, callError(address, m, err)
 		}
-		a = <-w.answer // the answer is on its way to us already
+		a = <-w.answer // the outcome is already being delivered
 	}
 	c.waiters.Put(w)
 	if a.err != nil {
@@ -107,8 +108,8 @@ func (c *Client) call(
 	return a.body, nil
 }
 
-// Close ends all connections and waits until every call's outcome has been delivered. It must not be called from a
-// done function. Closing twice is harmless.
+// Close ends all connections and waits until every call's outcome has been delivered. It must not be called from a done
+// callback. Closing twice is harmless.
 func (c *Client) Close() {
 	c.mu.Lock()
 	c.closed = true
@@ -121,7 +122,7 @@ func (c *Client) Close() {
 	c.tasks.Stop()
 }
 
-// callError adds to an error which call it belongs to. A handler's answer is returned as it is.
+// callError wraps err with the method and address of the call. A handler's RemoteError is returned unchanged.
 func callError(address string, m Method, err error) error {
 	var remote *RemoteError
 	if errors.As(err, &remote) {
@@ -130,8 +131,8 @@ func callError(address string, m Method, err error) error {
 	return fmt.Errorf("call method %d of %s: %w", m, address, err)
 }
 
-// begin hands the request to the connection of its address, which ends it at the deadline; zero means none. An error of
-// begin has ErrNotSent in its chain.
+// begin enqueues the request on the connection to address, which fails the call at the deadline; zero means none. An
+// error of begin has ErrNotSent in its chain.
 func (c *Client) begin(ctx context.Context, deadline time.Time, address string, m Method, call pendingCall,
 	body ...Part) (*clientConn, uint64, error) {
 	refuse := func(cause error) (*clientConn, uint64, error) {
@@ -156,7 +157,7 @@ func (c *Client) begin(ctx context.Context, deadline time.Time, address string, 
 		if err == nil {
 			return conn, id, nil
 		}
-		// A connection that was closed before it took the call is replaced by another, once its end has been noted.
+		// If the connection closed before it accepted the call, record that and retry on a new connection.
 		if !errors.Is(err, errRefusedClosed) {
 			return refuse(err)
 		}
@@ -203,13 +204,13 @@ type answer struct {
 // be sent.
 type waiter struct{ answer chan answer }
 
-// numbers count the calls of a client.
+// numbers holds a client's call metrics.
 type numbers struct {
 	durations metrics.By[metrics.Histogram]
 	failures  metrics.By[atomic.Uint64]
 }
 
-// count counts a call that has ended.
+// count records a finished call in the metrics.
 func (c *Client) count(m Method, began time.Time, err error) {
 	name, peerRole, waits := c.config.Describe(m)
 	c.numbers.durations.Of(name).AddTime(node.Since(c.host.Clock, began))

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// ErrorMessageBytesMax is how much of a RemoteError's message travels; the rest is cut off.
+// ErrorMessageBytesMax is how much of a RemoteError's message is sent; the rest is truncated.
 const ErrorMessageBytesMax = 4096
 
 // Config holds the limits of a Client or a Server. All limits are per connection unless their comment says otherwise.
@@ -13,22 +13,22 @@ type Config struct {
 	// MaxFrameBytes is the largest frame, header included, that is sent or accepted. Default 16 MiB + 64 KiB: the
 	// largest replication batch and room for its header.
 	MaxFrameBytes int
-	// MaxPendingBytes bounds the frames that wait for the network to take them. A client's call above it fails with
-	// ErrNotSent. A server reads no further requests while half of it is taken. It ends the connection when the waiting
-	// answers exceed all of it, because the peer does not read them. Answers of Call.ReplyWhenRoom do not count until
-	// there is room for them. Default 64 MiB.
+	// MaxPendingBytes bounds the write buffer: the frames that wait to be written. A client's call that exceeds it
+	// fails with ErrNotSent. A server stops reading requests while the buffer is half full. It closes the connection
+	// when its responses overflow the buffer, because the peer is not reading them. Responses of Call.ReplyWhenRoom do
+	// not count while they are deferred. Default 64 MiB.
 	MaxPendingBytes int
 
-	// JoinWrites makes a connection take every batch of frames with one Write, and copy large parts for it. That is for
-	// connections which do not gather pieces into one system call, as TLS. Default off.
+	// JoinWrites makes a connection send each batch of frames in a single Write, copying large parts to do so. Use it
+	// for connections without vectored writes, such as TLS. Default off.
 	JoinWrites bool
 
 	// MaxInFlightPerConnection is how many Handle functions run at once for one connection of a Server. Further
 	// requests are left unread (back-pressure on the client's writes), inline ones behind them too. Default 1024.
 	MaxInFlightPerConnection int
-	// MaxUnanswered is how many calls of one connection a Server holds without an answer, inline handlers' included;
-	// a call above it is answered with CodeOverloaded. A Client holds no more calls than that on one connection
-	// either, and fails further ones with ErrNotSent. Default 65536.
+	// MaxUnanswered is how many calls of one connection a Server holds without a response, inline handlers' included; a
+	// call above it is rejected with CodeOverloaded. A Client holds no more calls than that on one connection either,
+	// and fails further ones with ErrNotSent. Default 65536.
 	MaxUnanswered int
 	// MaxConnections is how many connections a Server accepts, and how many addresses a Client keeps connections to.
 	// Default 4096.
@@ -50,9 +50,8 @@ type Config struct {
 	// IdleTimeout is how long a Client keeps a connection that has no calls. Default 5 min.
 	IdleTimeout time.Duration
 
-	// Describe returns the name of a method and the role of the hosts that are called, for the metrics of a Client. waits
-	// says that a call may wait as long as its caller does: then the end of that time is no failure. Default nil: the
-	// Client counts nothing.
+	// Describe returns the metric labels of a method for a Client: its name and the role of the called hosts. waits
+	// marks a long poll, whose timeout does not count as a failure. Default nil: the Client records no metrics.
 	Describe func(m Method) (name, peerRole string, waits bool)
 }
 

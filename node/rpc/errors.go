@@ -9,30 +9,31 @@ import (
 	"syscall"
 )
 
-// Outcomes of a call that brought no answer; test with errors.Is. Exactly one of the two is in the chain of every
-// error that Call and Go give and that is not a [RemoteError].
+// Outcomes of a call that got no response; test with errors.Is. Exactly one of the two is in the chain of every error
+// that Call and Go give and that is not a [RemoteError].
 var (
 	// ErrNotSent means that no handler has seen the request or will see it: the dial was refused, a limit was reached,
-	// the context was over, or the connection broke before the first byte of the request was handed to the kernel.
+	// the context was done, or the connection broke before the first byte of the request was handed to the kernel.
 	ErrNotSent = errors.New("request not sent")
-	// ErrUnknown means that no answer came, and that the request may have been handled or may still be: the connection
-	// was lost after sending, or the deadline passed. It must not be treated as "not done".
+	// ErrUnknown means that no response arrived, and that the request may have been handled or may still be: the
+	// connection was lost after sending, or the deadline passed. It must not be treated as "not done".
 	ErrUnknown = errors.New("outcome unknown")
 )
 
-// Causes found behind ErrNotSent and ErrUnknown.
+// Causes that accompany ErrNotSent and ErrUnknown in an error chain.
 var (
 	// ErrOverloaded means that a limit of Config stopped the request. It only ever comes with ErrNotSent.
 	ErrOverloaded = errors.New("connection overloaded")
 	// ErrClosed means that this side's Client or Server was closed, or the connection dropped on request.
 	ErrClosed = errors.New("closed")
-	// ErrKeyRefused means that a host answers, but does not accept the key of this one. Networks with keys return it.
+	// ErrKeyRefused means that a host is reachable but rejects this host's key. Authenticating networks (package
+	// secure) return it.
 	ErrKeyRefused = errors.New("does not accept the key of this host")
 	// ErrTooOld means that a host runs a later version, which this program does not understand.
 	ErrTooOld = errors.New("this program is too old for the cluster")
 )
 
-// Reasons to end a connection. They are seen in logs and behind ErrNotSent and ErrUnknown.
+// Reasons to close a connection. They appear in logs and as causes of ErrNotSent and ErrUnknown.
 var (
 	errForeignPeer = errors.New("peer does not speak chasqui rpc")
 	errVersion     = errors.New("peer runs a version of chasqui that is too far from this one")
@@ -44,7 +45,7 @@ var (
 	errBackoff     = errors.New("waiting before the next dial")
 )
 
-// Reason says in plain words why a host did not answer, without the calls that the error went through.
+// Reason returns a short, human-readable root cause of a failed call, without the context that wraps err.
 func Reason(err error) string {
 	var number syscall.Errno
 	var lookup *net.DNSError
@@ -63,7 +64,7 @@ func Reason(err error) string {
 	return err.Error()
 }
 
-// Code says how a handler refused a call. Codes from 100 on belong to the service that answers.
+// Code says how a handler refused a call. Codes from 100 on belong to the individual service.
 type Code uint16
 
 // Codes that have the same meaning for every service.
@@ -89,16 +90,16 @@ const (
 	CodeUnavailable Code = 9
 	// CodeConflict means the call contradicts the state of the service.
 	CodeConflict Code = 10
-	// CodeThrottled means the call was not executed because its sender asks for more than it may in a second.
+	// CodeThrottled means the call was not executed because the caller exceeded its rate limit.
 	CodeThrottled Code = 11
 	// CodeForbidden means the call was not executed because this caller may not make it.
 	CodeForbidden Code = 12
 )
 
-// RemoteError is a handler's answer other than a body. Find it with errors.As.
+// RemoteError is an error that a handler returned. Find it with errors.As.
 type RemoteError struct {
 	Code    Code
-	Message string // at most ErrorMessageBytesMax travel
+	Message string // truncated to ErrorMessageBytesMax on the wire
 }
 
 // Error names the code and the message.

@@ -12,7 +12,7 @@ import (
 	"chasqui/node/level"
 )
 
-// A connection starts with a hello of 8 bytes from the client, which the server answers with its own. The client
+// A connection starts with a hello of 8 bytes from the client, which the server responds to with its own. The client
 // sends nothing more before it has seen a good one, so that a refused connection has certainly not carried a request.
 //
 //	 0                        6         7          8
@@ -73,7 +73,7 @@ type frame struct {
 	id          uint64
 	method      uint16
 	remainingMS uint32
-	body        []byte // of its own, never shared; nil if empty
+	body        []byte // not shared with any other frame; nil if empty
 	bodySum     uint32 // its CRC-32C
 }
 
@@ -227,7 +227,7 @@ func readHello(r io.Reader) (theirs level.Range, err error) {
 	return theirs, nil
 }
 
-// guessProtocol returns words for the log that help an operator who pointed the wrong program at this port.
+// guessProtocol returns a log hint for an operator who pointed the wrong program at this port.
 func guessProtocol(first []byte) string {
 	for _, method := range []string{"GET ", "POST ", "PUT ", "HEAD ", "OPTIONS ", "DELETE ", "PRI * HT", "HTTP/1."} {
 		if bytes.HasPrefix(first, []byte(method)) {

@@ -17,8 +17,8 @@ import (
 // readBufferBytes is the size of a connection's read buffer: one read from the kernel takes that many small frames.
 const readBufferBytes = 64 << 10
 
-// link is what both ends of a connection share: the frames that wait to be written (outbox.go), the signs of life, and
-// the alarm for the earliest deadline (pulse.go).
+// link is what both ends of a connection share: the frames that wait to be written (outbox.go), the keepalive counters,
+// and the alarm for the earliest deadline (pulse.go).
 type link struct {
 	host   node.Host
 	config Config
@@ -28,7 +28,7 @@ type link struct {
 	// once.
 	stop func()
 
-	// reads counts reads that brought bytes. holding is true while the reader waits for room instead of reading.
+	// reads counts the reads that returned bytes. holding is true while back-pressure keeps the reader from reading.
 	reads   atomic.Uint64
 	holding atomic.Bool
 
@@ -137,7 +137,7 @@ type outbox struct {
 	pending batch
 	spare   batch // an empty batch that reuses memory; without any while flush writes
 	writing int   // bytes in the Write that is under way, 0 if none
-	// late are a server's answers that found no room in pending, in order.
+	// late holds a server's deferred responses, which did not fit into pending, in order.
 	late []lateFrame
 	// appended is the stream position at the end of pending. handed is the position up to which bytes were given to the
 	// kernel, whether or not it sent them. A frame that starts at or behind handed was certainly not sent.
@@ -145,8 +145,8 @@ type outbox struct {
 	flushes          uint64
 }
 
-// lateFrame appends a frame that had to wait for room. It is called without mu. If it finds no room again, it returns
-// what is to be called next time.
+// lateFrame appends a deferred frame to pending. It is called without mu. If the frame still does not fit, it returns
+// the function to call next time.
 type lateFrame func() lateFrame
 
 // appendLocked adds a frame to pending. ErrOverloaded means that it did not fit and nothing was added; a frame always
@@ -176,7 +176,7 @@ func (l *link) crowdedLocked() bool {
 	return len(l.late) > 0 || l.pending.length+l.writing >= l.config.MaxPendingBytes/2
 }
 
-// appendLater keeps a frame until there is room for it. The frame is dropped if the link closes first.
+// appendLater keeps a frame until pending has space for it. The frame is dropped if the link closes first.
 func (l *link) appendLater(f lateFrame) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -238,7 +238,7 @@ func (l *link) flush(context.Context) {
 	}
 }
 
-// tellRoom makes the server's reader look whether there is room.
+// tellRoom wakes the server's reader to check whether the write buffer has space.
 func (l *link) tellRoom() {
 	select {
 	case l.room <- struct{}{}:
@@ -246,7 +246,7 @@ func (l *link) tellRoom() {
 	}
 }
 
-// waitForRoom blocks while the link is crowded and open.
+// waitForRoom blocks while the link is open and its write buffer is at least half full (crowdedLocked).
 func (l *link) waitForRoom() {
 	for {
 		l.mu.Lock()

@@ -11,10 +11,10 @@ import (
 	"chasqui/node/level"
 )
 
-// peer is what the client remembers of an address.
+// peer is the client's connection and backoff state for one address.
 type peer struct {
 	conn     *clientConn // nil while there is none
-	failures int         // connections in a row that brought no frame
+	failures int         // consecutive connections that received no frame
 	retryAt  time.Time   // no dial before this
 	lastErr  error       // why the last connection ended
 }
@@ -50,8 +50,8 @@ func (c *Client) NewestLevel() (newest int) {
 
 const useTheirs = "Use the version of chasqui that the hosts run"
 
-// Unreadable returns why an answer to a client could not be decoded: ErrTooOld if the client talks to a later version,
-// and else err.
+// Unreadable explains err, a failure to decode a response: it returns ErrTooOld if client is connected to a host of a
+// later version, and err otherwise.
 func Unreadable(client any, err error) error {
 	if c, ok := client.(interface{ NewestLevel() int }); ok && c.NewestLevel() > level.Newest {
 		return fmt.Errorf("%w: it has level %d, and cannot read the answer of a host of level %d. %s", ErrTooOld,
@@ -60,7 +60,7 @@ func Unreadable(client any, err error) error {
 	return err
 }
 
-// Heard returns a number that changes whenever something comes from address. It is 0 while there is no connection.
+// Heard returns a counter that changes whenever bytes arrive from address. It is 0 while there is no connection.
 func (c *Client) Heard(address string) uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -82,8 +82,8 @@ func (c *Client) Drop(address string) {
 	}
 }
 
-// makeRoomLocked makes sure that one more address can be remembered. If there are too many, it forgets one that has
-// neither a connection nor a pause before its next dial.
+// makeRoomLocked ensures that c.peers can hold one more address. At the limit, it evicts an address that has no
+// connection and is not in backoff.
 func (c *Client) makeRoomLocked() error {
 	if len(c.peers) < c.config.MaxConnections {
 		return nil
@@ -98,7 +98,7 @@ func (c *Client) makeRoomLocked() error {
 	return fmt.Errorf("%w: connections to %d addresses", ErrOverloaded, len(c.peers))
 }
 
-// ended notes that a closed connection is gone. It may be called several times for the same one.
+// ended records that a closed connection is gone. It may be called several times for the same one.
 func (c *Client) ended(conn *clientConn) {
 	cause, useful := conn.outcome()
 	c.mu.Lock()
@@ -116,8 +116,8 @@ func (c *Client) ended(conn *clientConn) {
 	p.retryAt = c.host.Clock.Now().Add(c.backoff(p.failures))
 }
 
-// backoff returns the pause after so many failures in a row. It doubles from BackoffMin to BackoffMax, and a random
-// part of up to one half is taken off. So the clients of a host that comes back do not all dial at the same moment.
+// backoff returns the delay after the given number of consecutive failures. It doubles from BackoffMin to BackoffMax,
+// minus up to one half as jitter, so that the clients of a restarted host do not all dial at once.
 func (c *Client) backoff(failures int) time.Duration {
 	full := c.config.BackoffMin
 	for i := 1; i < failures && full < c.config.BackoffMax; i++ {
@@ -129,21 +129,21 @@ func (c *Client) backoff(failures int) time.Duration {
 
 // Go sends a request and returns. done is called exactly once with what Call would return, at most sweepInterval after
 // ctx's deadline. Go respects only the deadline of ctx: if ctx is cancelled after Go has returned, the call goes on.
-// body is not kept. done runs on a goroutine that also serves the other calls of the connection, so it must not block.
-// It never runs on the caller's goroutine before Go returns, unless the client was closed.
+// body is not retained. done runs on a goroutine that also serves the other calls of the connection, so it must not
+// block. It never runs on the caller's goroutine before Go returns, unless the client was closed.
 func (c *Client) Go(ctx context.Context, address string, m Method, body []byte, done func([]byte, error)) {
 	deadline, _ := ctx.Deadline()
 	c.goUntil(ctx, deadline, address, m, Part{Data: body}, done)
 }
 
-// GoWithin is Go with a timeout besides ctx. The timeout may end the call up to sweepInterval late. The client may hold
-// on to an immutable body until it is written or the connection ends, even after done was called.
+// GoWithin is Go with a timeout besides ctx. The timeout may end the call up to sweepInterval late. The client may
+// retain an immutable body until it is written or the connection ends, even after done was called.
 func (c *Client) GoWithin(ctx context.Context, timeout time.Duration, address string, m Method, body Part,
 	done func([]byte, error)) {
 	c.goUntil(ctx, c.host.Clock.Now().Add(timeout), address, m, body, done)
 }
 
-// goUntil is Go with a deadline besides that of ctx; zero means none.
+// goUntil is Go with a deadline in addition to ctx's; zero means none.
 func (c *Client) goUntil(ctx context.Context, deadline time.Time, address string, m Method, body Part,
 	done func([]byte, error)) {
 	if c.config.Describe != nil {

@@ -9,13 +9,13 @@ import (
 // Each end of a link sends something at least once per PingInterval, a ping if there is nothing else. So SilentPings
 // intervals without a byte mean that the peer or the path to it is gone. No answer to a ping is needed, and an end that
 // does not read, because too much waits to be written, still pings. Intervals are counted, and times are not compared.
-// So a process that was stopped for a minute does not take all its peers for dead when it goes on.
+// So a process that was stopped for a minute does not consider all its peers dead when it resumes.
 
-// sweepInterval is the least time between two looks at all calls of a connection for expired ones: deadlines of
-// Client.Go and of Call.Context are late by at most that much.
+// sweepInterval is the minimum time between two scans of a connection for expired calls: deadlines of Client.Go and of
+// Call.Context are late by at most that much.
 const sweepInterval = 5 * time.Millisecond
 
-// watch runs until the link closes. It pings and checks for life once per PingInterval, and calls sweep when the alarm
+// watch runs until the link closes. It pings and checks liveness once per PingInterval, and calls sweep when the alarm
 // is due. sweepLocked is called with mu held, looks at every call, and returns the time of the next alarm (0 for none)
 // and a function to call without the lock. everyInterval is called once per PingInterval. A link whose ctx ends is
 // closed.
@@ -65,7 +65,7 @@ func (l *link) watch(ctx context.Context, sweepLocked func(now time.Duration) (t
 	}
 }
 
-// pulse is watch's memory of the last intervals.
+// pulse is the keepalive state of a link: its counters as of the previous ping interval.
 type pulse struct {
 	link                  *link
 	reads, flushes        uint64
@@ -73,7 +73,8 @@ type pulse struct {
 	silentFor, stalledFor int // intervals
 }
 
-// check looks at one interval that has passed. It returns why the link must be closed, or nil.
+// check evaluates the interval that just ended, and pings if the link was idle. It returns why the link must be closed,
+// or nil.
 func (p *pulse) check() error {
 	l := p.link
 	p.silentFor++

@@ -19,11 +19,11 @@ const (
 	acceptPauseMax = time.Second
 )
 
-// connectionsOfPeerMax is how many connections a known peer may have. A host keeps one. For one more the oldest is
-// closed, so that no peer takes the places of others.
+// connectionsOfPeerMax limits the connections of one authenticated peer. A host normally keeps one. A further
+// connection closes the oldest, so that one peer cannot use up MaxConnections.
 const connectionsOfPeerMax = 16
 
-// Server answers calls. Register handlers before Serve. A handler that is registered later serves only the calls that
+// Server serves calls. Register handlers before Serve. A handler that is registered later serves only the calls that
 // arrive after it. All methods may be called concurrently.
 type Server struct {
 	host     node.Host
@@ -35,7 +35,7 @@ type Server struct {
 	mu        sync.Mutex // guards all below
 	closed    bool
 	listeners map[net.Listener]bool
-	conns     map[*serverConn]uint64 // with the order in which they came
+	conns     map[*serverConn]uint64 // each with its sequence number of arrival
 	accepted  uint64                 // connections so far
 	refusing  bool                   // the last connection was refused for MaxConnections, and logged
 }
@@ -47,8 +47,8 @@ type handler struct {
 	atEnd  func() // see Server.AtEnd; nil for most
 }
 
-// NewServer returns a server without handlers. It panics if config does not validate. Its connections take at most half
-// of the files that the host can have open: the rest is for journals and for other hosts.
+// NewServer returns a server without handlers. It panics if config does not validate. Its connections use at most half
+// of the host's file descriptors: the rest is for journals and for other hosts.
 func NewServer(host node.Host, config Config) *Server {
 	if err := config.Validate(); err != nil {
 		panic(err)
@@ -64,20 +64,20 @@ func NewServer(host node.Host, config Config) *Server {
 	return s
 }
 
-// Protect makes the server ask guard who calls, and what it may call. It must be called before Serve.
+// Protect makes the server use guard to identify callers and authorize their calls. It must be called before Serve.
 func (s *Server) Protect(guard Guard) { s.guard = guard }
 
 // Handle registers f for calls of m. f runs in a task of its own, at most MaxInFlightPerConnection at once for one
-// connection, and not at all for a call that has expired before its turn came. It answers the call once, before or
+// connection, and not at all for a call that has expired before its turn came. It responds to the call once, before or
 // after it returns. A panic in f is not recovered: it ends the process. Registering a method twice panics.
 func (s *Server) Handle(m Method, f func(c *Call)) { s.register(m, handler{f: f}) }
 
-// HandleInline registers f for calls of m. f runs on the reader goroutine of the connection, so the calls of one
-// client arrive in the order in which they were sent, and cost no task. f must not block; it may hand the call to
-// another goroutine to answer.
+// HandleInline registers f for calls of m. f runs on the reader goroutine of the connection, so the calls of one client
+// arrive in the order in which they were sent, and cost no task. f must not block; it may hand the call to another
+// goroutine that responds.
 func (s *Server) HandleInline(m Method, f func(c *Call)) { s.register(m, handler{f: f, inline: true}) }
 
-// AtEnd registers f, which is called when a connection has ended on which m was called. It must be called after m was
+// AtEnd registers f to run whenever a connection closes on which m was called. AtEnd must be called after m was
 // registered, and before Serve. f must not block.
 func (s *Server) AtEnd(m Method, f func()) {
 	s.mu.Lock()
@@ -133,9 +133,9 @@ func (s *Server) Serve(l net.Listener) error {
 	}
 }
 
-// Close ends the listeners and all connections, ends the contexts of the calls under way and waits for the handlers to
-// return. Answers that are not yet written are lost, and the outcome is unknown to their callers. It must not be called
-// from a handler. Closing twice is harmless.
+// Close ends the listeners and all connections, ends the contexts of the calls in flight and waits for the handlers to
+// return. Responses that are not yet written are lost, and the outcome is unknown to their callers. It must not be
+// called from a handler. Closing twice is harmless.
 func (s *Server) Close() {
 	s.mu.Lock()
 	s.closed = true
@@ -197,7 +197,7 @@ func (s *Server) accept(conn net.Conn) {
 	}
 }
 
-// oldestOfLocked returns the oldest connection of a peer if it has as many as it may have, else nil.
+// oldestOfLocked returns the oldest connection of a peer if it has reached connectionsOfPeerMax, else nil.
 func (s *Server) oldestOfLocked(peer Peer) (oldest *serverConn) {
 	if peer == (Peer{}) {
 		return nil

@@ -285,15 +285,15 @@ func (p Peer) Has(role string) bool {
 // Speaks reports whether the peer may speak for the host with this id. On plain connections every peer may.
 func (p Peer) Speaks(id string) bool { return p == Peer{} || p.ID == id }
 
-// Guard says who may call what. Its methods may be called concurrently.
+// Guard authenticates peers and authorizes their calls. Its methods may be called concurrently.
 type Guard interface {
-	// Peer returns who is at the other end of a connection that the server has accepted.
+	// Peer returns the identity of the other end of a connection that the server has accepted.
 	Peer(conn net.Conn) Peer
 	// Allows reports whether peer may call m.
 	Allows(peer Peer, m Method) bool
 }
 
-// refuses returns the answer to a call that peer must not make, nil if it may.
+// refuses returns the error for a call that peer must not make, or nil if the call is allowed.
 func (s *Server) refuses(peer Peer, m Method) error {
 	if s.guard == nil || s.guard.Allows(peer, m) {
 		return nil

@@ -10,11 +10,11 @@ import (
 	"time"
 )
 
-// ErrNoAuthority means that a metadata host cannot read whom to believe. Another one may.
+// ErrNoAuthority means that this metadata host cannot read the CA certificates. Another metadata host may succeed.
 var ErrNoAuthority = errors.New("the authorities cannot be read")
 
-// Authority lets hosts join that have a certificate instead of a token. The certificate is looked at only then. It may
-// end later: the host has a key of its own, which does not.
+// Authority lets hosts join with a CA-signed certificate instead of a token. The certificate is checked only when the
+// host joins. It may expire later, because the host then uses its own key, which never expires.
 type Authority struct {
 	// Domain names the cluster in certificates, which have the URI spiffe://DOMAIN/ROLE/ID.
 	Domain string

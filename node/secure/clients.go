@@ -8,13 +8,13 @@ import (
 	"chasqui/node"
 )
 
-// A host that runs all roles takes clients from the balancers of other hosts at its port between hosts, over
-// connections of their own kind. Only a balancer's key can open one, so the frontend can trust what the peer reports
-// about the client. An address would not do: it may also be that of a client on the balancer's machine.
+// A host that runs all roles accepts client connections from the balancers of other hosts on its inter-host port,
+// marked by this ALPN protocol. Only a balancer's key can open one, so the frontend can trust what the peer reports
+// about the client. Checking the source address would not suffice: a client on the balancer's machine has the same one.
 const clientsProtocol = "chasqui-clients"
 
-// Receive has serve called for each client that a balancer brings. serve must close the connection. It may be called
-// concurrently.
+// Receive registers serve as the handler of the client connections that balancers forward. serve must close the
+// connection. It may be called concurrently.
 func (n *Network) Receive(serve func(ctx context.Context, conn net.Conn)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -34,8 +34,8 @@ func (n *Network) deliverClientConn(ctx context.Context, c *conn) {
 	serve(ctx, c)
 }
 
-// ForClients returns a network for a balancer. It reaches frontends of hosts that run all roles at the port between
-// hosts, and everything else as the host's own network does.
+// ForClients returns the network over which a balancer forwards clients. It dials the frontends of hosts that run all
+// roles over TLS on the inter-host port, and all other addresses over the underlying network.
 func (n *Network) ForClients(port string) node.Network {
 	return clientsNetwork{n.host.Network, n, port}
 }
@@ -43,7 +43,7 @@ func (n *Network) ForClients(port string) node.Network {
 type clientsNetwork struct {
 	node.Network
 	secure *Network
-	port   string // between hosts
+	port   string // the inter-host port
 }
 
 // Dial connects to a frontend.

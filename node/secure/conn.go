@@ -19,7 +19,7 @@ type conn struct {
 	peer    rpc.Peer
 }
 
-// stream is what a conn adds to: a *tls.Conn, or an ownEnd.
+// stream is the transport that a conn wraps: a *tls.Conn, or an ownEnd.
 type stream interface {
 	net.Conn
 	CloseWrite() error
@@ -39,14 +39,14 @@ func (c *conn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Close ends the connection at once. It does not tell the peer so in TLS, which could take as long as the peer does not
-// read. What is sent over these connections has lengths, so a peer notices if something is missing.
+// Close closes the connection at once. It sends no TLS close_notify, which could block for as long as the peer does not
+// read. All messages on these connections are length-prefixed, so the peer detects truncation.
 func (c *conn) Close() error {
 	c.network.forget(c)
 	return c.raw.Close()
 }
 
-// hangUp ends the connection because its peer is not wanted any more.
+// hangUp closes the connection because its peer's key is no longer accepted.
 func (c *conn) hangUp() {
 	if err := c.raw.Close(); err != nil && !errors.Is(err, net.ErrClosed) {
 		c.network.host.Log.Debug("close a connection", "error", err)
@@ -56,7 +56,7 @@ func (c *conn) hangUp() {
 // wireReadBytes is how many encrypted bytes are read at once.
 const wireReadBytes = 64 << 10
 
-// wire is a connection under TLS, which by itself would read each record of 16 KiB with two system calls.
+// wire buffers the connection under TLS, which would otherwise read each 16 KiB record with two system calls.
 type wire struct {
 	net.Conn
 	reader *bufio.Reader

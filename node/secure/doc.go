@@ -1,17 +1,18 @@
-// Package secure encrypts the connections between hosts, and proves to each end who the other is. [Network] wraps
-// another node.Network for that, so what talks over it need not know.
+// Package secure encrypts and mutually authenticates the connections between hosts. [Network] does so by wrapping
+// another node.Network, transparently to its users.
 //
-// As with SSH, there are no authorities: every host has a key of its own ([Key]), and a list of the keys that it
-// accepts ([Pin]). Connections are TLS 1.3. The certificates in them only carry the keys. Their names and dates mean
-// nothing, so nothing expires.
+// As with SSH, there is no certificate authority: every host has its own key ([Key]), and a list of the keys that it
+// accepts ([Pin]). Connections are TLS 1.3. Their certificates only carry the keys. Names and dates in them are
+// ignored, so nothing expires.
 //
-// What it promises:
+// Guarantees:
 //
 //   - Both ends of a connection hold a key that the other has pinned. A host that was dialled holds one that is pinned
-//     for this address. [Network.Peer] says who is at the other end.
-//   - When a pin is taken away, the open connections of its key end at once.
-//   - Strangers cost little: a listener gives a connection away only after the handshake, has a bounded number of
-//     handshakes under way, and gives each a bounded time.
+//     for this address. [Network.Peer] returns the identity of the other end.
+//   - When a pin is removed, the open connections of its key close at once.
+//   - Unauthenticated peers cost little: a listener returns a connection only after the handshake, limits the number of
+//     concurrent handshakes, and gives each a timeout.
 //
-// Reading order: key.go, pins.go, network.go, listener.go, conn.go, follow.go.
+// Reading order: key.go, pins.go, network.go, listener.go, conn.go, follow.go. Then how keys are distributed: known.go,
+// token.go and join.go (joining a cluster), founding.go (bootstrapping one).
 package secure

@@ -12,16 +12,16 @@ import (
 )
 
 const (
-	// followInterval is the time between two looks at a file of pins.
+	// followInterval is the polling interval for a file of pins.
 	followInterval = 30 * time.Second
-	// settleTime is how long the file must stay as it is before it counts: half a file would lock hosts out.
+	// settleTime is how long the file must stay unchanged before it is used: a half-written file would lock hosts out.
 	settleTime = time.Second
 )
 
 var errChanging = errors.New("the file is being changed")
 
-// FollowFile reads the pins from a file again and again, until ctx ends. As long as the file cannot be used, the pins
-// of before count, and the host has a problem.
+// FollowFile periodically reloads the pins from a file, until ctx is done. While the file is unusable, the previous
+// pins stay in effect and the host reports a problem.
 func (n *Network) FollowFile(ctx context.Context, disk node.Disk, name string) {
 	for node.Wait(ctx, n.host.Clock, followInterval) == nil {
 		pins, err := n.readSettled(ctx, disk, name)

@@ -18,11 +18,10 @@ import (
 	"chasqui/node/msgpack"
 )
 
-// Some hosts can found a cluster although they know nothing of each other but their addresses and the secret of one
-// token. Each asks all others, again and again, over connections of their own kind (foundProtocol) with one question
-// and one answer:
+// Hosts can found (bootstrap) a cluster knowing only each other's addresses and the secret of one token. Each polls all
+// others over dedicated connections (foundProtocol), with one request and one response, both a foundingStatus:
 //
-//	| length (4 bytes) | question |  ->  | length (4 bytes) | account |
+//	| length (4 bytes) | request |  ->  | length (4 bytes) | response |
 //
 // Both sides prove that they know the secret, by a MAC over the fingerprints of both keys. So no man in the middle can
 // take part, and the secret is never sent. A host goes through three states, and each has a file:
@@ -33,13 +32,13 @@ import (
 //	has founded  The file is called foundersName. All hosts have confirmed the same keys, so the host may make promises
 //	             to the others.
 //
-// If a host made promises earlier, it could lose its disk and come back under another key, as if it had promised
-// nothing. While one host has not founded, it is therefore safe to empty the disks of all and to begin again.
+// A host that made promises (such as raft votes) earlier could lose its disk and come back under another key, as if it
+// had promised nothing. While one host has not founded, it is therefore safe to wipe the disks of all and start over.
 const (
 	foundProtocol = "chasqui-found"
 	foundingName  = identity.KeyName + identity.FoundingSuffix
 	foundersName  = identity.KeyName + identity.FoundersSuffix
-	// foundingPause is the time between two rounds of questions, and foundingTimeout bounds a question.
+	// foundingPause is the time between two rounds of requests, and foundingTimeout bounds one request.
 	foundingPause   = 250 * time.Millisecond
 	foundingTimeout = 2 * time.Second
 
@@ -52,8 +51,8 @@ const (
 // confirmedMessage is logged before others can hear that the host has confirmed their keys.
 const confirmedMessage = "confirmed the keys of the founders"
 
-// Founding is one host's part in the founding of a cluster. It goes on answering those that come late. Its methods may
-// be called concurrently, but for Run.
+// Founding is one host's state in the bootstrap of a cluster. After the bootstrap it keeps responding to founders that
+// are late. All methods except Run may be called concurrently.
 type Founding struct {
 	network *Network
 	hosts   []Pin // in the same order everywhere; only this host has a fingerprint
@@ -63,14 +62,14 @@ type Founding struct {
 
 	mu        sync.Mutex // guards all below, which only Run changes
 	confirmed []Pin      // nil while the host gathers
-	agreed    []bool     // who has confirmed the same, by host
+	agreed    []bool     // by host: whether it has confirmed the same keys
 	over      bool
 	obstacles []string // why the host must wait for each other one, "" if it need not
 }
 
 // Resume returns a network for the host whose data folder is host.Disk, with the key there and the peers that it knows.
-// If there is no key, it makes one. A host that knows no peer accepts itself, as self says, so that commands on its
-// machine can ask it. The fingerprint of self need not be set.
+// If there is no key, it makes one. A host that knows no peer accepts itself, with the identity in self, so that
+// commands on its machine can ask it. The fingerprint of self need not be set.
 func Resume(host node.Host, self Pin) (*Network, error) {
 	key, err := LoadKey(host, identity.KeyName)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -97,10 +96,10 @@ func Resume(host node.Host, self Pin) (*Network, error) {
 	return network, nil
 }
 
-// Found makes the network take part in founding a cluster, and answer others about it. hosts are the founders without
-// their fingerprints, and self is the index of this one. secret is the token's secret; it may be nil if the host has
-// confirmed before. shared is a file that the first host has, and that all others get. The files are on the disk of the
-// network's host.
+// Found makes the network take part in founding a cluster, and respond to the other founders. hosts are the founders
+// without their fingerprints, and self is the index of this one. secret is the token's secret; it may be nil if the
+// host has confirmed before. shared is a file that the first host has, and that all others get. The files are on the
+// disk of the network's host.
 func (n *Network) Found(hosts []Pin, self int, secret []byte, shared string) (*Founding, error) {
 	if len(hosts) > foundersMax {
 		return nil, fmt.Errorf("%d hosts cannot found a cluster together: %d can", len(hosts), foundersMax)
@@ -196,7 +195,7 @@ func (f *Founding) Run(ctx context.Context) error {
 	}
 }
 
-// set changes what others see of the founding.
+// set runs change under f.mu, because other goroutines read the state.
 func (f *Founding) set(change func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -219,7 +218,8 @@ type foundingStatus struct {
 	key string // the fingerprint of the host's key, which the connection has proved
 }
 
-// askAll asks all other founders and returns their accounts. Those are nil that cannot be had or believed.
+// askAll queries all other founders and returns their statuses. The status of an unreachable or unauthenticated founder
+// is nil.
 func (f *Founding) askAll(ctx context.Context) []*foundingStatus {
 	accounts := make([]*foundingStatus, len(f.hosts))
 	for i := range f.hosts {
@@ -275,7 +275,7 @@ var errReplaced = errors.New("it knows another key of a host than this one does:
 	"cluster was founded. Stop all of them. If none has a file " + foundersName +
 	" in its data folder, empty all these folders and begin again")
 
-// advance takes the next step for which the accounts suffice. Others hear of it once it is durable.
+// advance moves to the next state if the founders' statuses allow it. The new state is durable before others see it.
 func (f *Founding) advance(accounts []*foundingStatus) error {
 	if f.confirmed == nil {
 		return f.confirm(accounts)
@@ -368,8 +368,8 @@ func (f *Founding) proves(proof []byte, does, id, own, other string) bool {
 	return len(f.secret) > 0 && hmac.Equal(proof, proofOf(f.secret, does, id, own, other))
 }
 
-// answer returns this host's account for one that asks. A stranger learns only whether the cluster is founded. The
-// secret counts for nothing then.
+// answer returns this host's status to a peer. An unauthenticated peer learns only whether the cluster is founded. Once
+// it is founded, the secret no longer authenticates a peer.
 func (f *Founding) answer(question *foundingStatus) *foundingStatus {
 	f.mu.Lock()
 	confirmed, over := f.confirmed, f.over
@@ -399,12 +399,12 @@ func (n *Network) askFounder(ctx context.Context, address string,
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = raw.Close() }() // which has nothing to say after the answer
+	defer func() { _ = raw.Close() }() // the response is complete, so an error is harmless
 	if err := raw.SetDeadline(n.host.Clock.Now().Add(foundingTimeout)); err != nil {
 		return nil, err
 	}
 	config := n.config.Clone()
-	config.NextProtos, config.VerifyConnection = []string{foundProtocol}, nil // the account says whether to believe him
+	config.NextProtos, config.VerifyConnection = []string{foundProtocol}, nil // the proof in the response authenticates it
 	c := tls.Client(newWire(raw), config)
 	if err := c.HandshakeContext(ctx); err != nil {
 		return nil, fmt.Errorf("TLS handshake: %w", err)
@@ -419,7 +419,7 @@ func (n *Network) askFounder(ctx context.Context, address string,
 	return a, err
 }
 
-// answerFounder answers a question on a connection.
+// answerFounder serves one request of another founder.
 func (n *Network) answerFounder(conn *tls.Conn) error {
 	n.mu.Lock()
 	f := n.founding

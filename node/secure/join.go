@@ -16,16 +16,15 @@ import (
 	"chasqui/node/rpc"
 )
 
-// An unknown host joins over a connection of its own kind, which carries one question and one answer:
+// An unknown host joins over a dedicated connection, which carries one request and one response:
 //
 //	host -> metadata host:  | length (4 bytes) | Applicant |
 //	metadata host -> host:  | length (4 bytes) | Admission |
 //
-// The connection says in ALPN that it is for this (joinProtocol). Only then does a metadata host accept an unknown key.
+// The connection is marked by the ALPN protocol joinProtocol. Only then does a metadata host accept an unknown key.
 const (
 	joinProtocol = "chasqui-join"
-	// joinTimeout bounds the time of a metadata host for an answer, and joinPause is that between two attempts of the
-	// host.
+	// joinTimeout bounds the time that a metadata host has to respond, and joinPause is the delay between two attempts.
 	joinTimeout = 5 * time.Second
 	joinPause   = 500 * time.Millisecond
 
@@ -40,10 +39,11 @@ type Applicant struct {
 	// Secret is a token's secret. The connection proves that the host has the key with the Fingerprint.
 	Secret []byte
 	// Fingerprint is sent by a host that has no token but a certificate. It is the key that the host will use, and the
-	// connection proves that it has that of the certificate.
+	// connection proves that it has the certificate's key.
 	Fingerprint string
 
-	// From is the IP address of the host, and Certificates are what it has shown, its own first. They are not sent.
+	// From is the IP address of the host, and Certificates is the chain that it presented, leaf first. They are not
+	// sent.
 	From         string
 	Certificates []*x509.Certificate
 }
@@ -58,21 +58,21 @@ func (a *Applicant) Fields(f *msgpack.Fields) {
 	f.String(&a.Fingerprint, textBytesMax)
 }
 
-// Verdict says what became of an application.
+// Verdict is the decision on a request to join.
 type Verdict uint8
 
 const (
 	// Admitted means that the cluster knows the host now.
 	Admitted Verdict = 1
-	// Undecided means that this metadata host cannot tell, and another may, or the same later.
+	// Undecided means that this metadata host cannot decide. Try another one, or retry later.
 	Undecided Verdict = 2
 	// Declined means that the token is not valid for this host.
 	Declined Verdict = 3
-	// NeedsNewKey means that the key of the host was revoked. With another the token is still valid.
+	// NeedsNewKey means that the key of the host was revoked. The token is still valid with a new key.
 	NeedsNewKey Verdict = 4
 )
 
-// Admission is the answer to an Applicant.
+// Admission is the response to an Applicant.
 type Admission struct {
 	Verdict Verdict
 	Reason  string
@@ -87,15 +87,15 @@ func (a *Admission) Fields(f *msgpack.Fields) {
 	f.Record(&a.Known)
 }
 
-// Admit lets unknown hosts apply here. decide may be called concurrently, and its context ends with the patience of the
-// host.
+// Admit lets unknown hosts ask this host to join the cluster. decide may be called concurrently, and its context
+// expires after joinTimeout.
 func (n *Network) Admit(decide func(ctx context.Context, a Applicant) *Admission) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.admit = decide
 }
 
-// answer answers one question on a connection that is for nothing else.
+// answer serves the single request of a joinProtocol or foundProtocol connection.
 func (n *Network) answer(ctx context.Context, conn *tls.Conn) error {
 	if err := conn.SetDeadline(n.host.Clock.Now().Add(joinTimeout)); err != nil {
 		return err
@@ -126,8 +126,8 @@ func (n *Network) answer(ctx context.Context, conn *tls.Conn) error {
 // ErrKeyRevoked means that a host needs another key to join.
 var ErrKeyRevoked = errors.New("the key of this host was revoked")
 
-// Join asks the metadata hosts of a token to accept a key, until one has decided or ctx ends. It returns whom the
-// cluster accepts. The same host may join again with the same key, for it may not have received the answer.
+// Join asks the token's metadata hosts to accept key, until one has decided or ctx is done. It returns the keys that
+// the cluster accepts. Join is idempotent for the same host and key, because the response may have been lost.
 func Join(ctx context.Context, host node.Host, key *Key, token *Token) (*Known, error) {
 	network, a := New(host, key, token.Metadata), &Applicant{Peer: token.Peer, Address: token.Address,
 		Secret: token.Secret}
@@ -139,7 +139,7 @@ func Join(ctx context.Context, host node.Host, key *Key, token *Token) (*Known, 
 		for _, m := range token.Metadata {
 			admission, err := network.apply(ctx, m.Address, a)
 			switch {
-			case err != nil && ctx.Err() != nil && !first: // broken off: the reason before says more
+			case err != nil && ctx.Err() != nil && !first: // cancelled: the previous error is more informative
 			case err != nil:
 				reason = err
 			case admission.Verdict == Admitted:

@@ -32,7 +32,7 @@ type Key struct {
 	certificate tls.Certificate
 }
 
-// MakeKey draws a new key and writes it to a file, in place of what the file held. It is durable on return.
+// MakeKey generates a key and writes it to the named file, replacing any previous content. It is durable on return.
 func MakeKey(host node.Host, name string) (*Key, error) {
 	seed := make([]byte, ed25519.SeedSize)
 	if _, err := host.Random.Read(seed); err != nil {
@@ -73,7 +73,7 @@ func LoadKey(host node.Host, name string) (*Key, error) {
 // noExpiry is the date that means "never" in a certificate (RFC 5280, section 4.1.2.5).
 var noExpiry = time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC)
 
-// newKey makes the certificate that carries the key.
+// newKey wraps the private key in a self-signed certificate.
 func newKey(host node.Host, private ed25519.PrivateKey) (*Key, error) {
 	template := x509.Certificate{SerialNumber: big.NewInt(1), NotBefore: time.Unix(0, 0), NotAfter: noExpiry}
 	der, err := x509.CreateCertificate(host.Random, &template, &template, private.Public(), private)

@@ -17,7 +17,7 @@ const (
 	KnownMax = 4096
 	// knownBytesMax bounds an encoded Known.
 	knownBytesMax = 4 << 20
-	// knownInterval is the time between two questions about who is known.
+	// knownInterval is the interval at which the metadata service is polled for keys.
 	knownInterval = 2 * time.Second
 	// unknownPeerPause is the least time between two lookups of an unknown peer.
 	unknownPeerPause = time.Second
@@ -26,10 +26,10 @@ const (
 	secretBytesMax = 32
 )
 
-// Known is what the metadata service says of the keys of a cluster. A host accepts the pins in its own file and these,
-// but no revoked key.
+// Known is the cluster's list of accepted and revoked keys, as the metadata service distributes it. A host accepts
+// these pins and its configured ones, except for revoked keys.
 type Known struct {
-	// Version grows with every change. It is 0 if there was none: then the files of pins say everything.
+	// Version grows with every change. It is 0 if there was none: then only the configured pins apply.
 	Version uint64
 	Pins    []Pin
 	// Revoked has the fingerprints of keys that must not be accepted any more.
@@ -67,8 +67,8 @@ func pin(f *msgpack.Fields, p *Pin) {
 	f.String(&p.Fingerprint, textBytesMax)
 }
 
-// Store is the file in which a host keeps what it knows, so that it can start while no metadata host answers. It lies
-// beside the host's key.
+// Store is the file in which a host caches its Known, so that it can start while no metadata host is reachable. It is
+// next to the host's key.
 type Store struct {
 	Disk node.Disk
 	Name string
@@ -89,7 +89,7 @@ func (s Store) Save(known *Known) error {
 	return identity.WriteFile(s.Disk, s.Name, msgpack.Encode(known))
 }
 
-// PersistTo makes the network begin with what a host knew when it ended, and keep in the same file what it learns.
+// PersistTo initializes the network with known, if that is not nil, and saves all later updates to store.
 func (n *Network) PersistTo(store Store, known *Known) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -100,15 +100,16 @@ func (n *Network) PersistTo(store Store, known *Known) {
 	}
 }
 
-// SetKeySource tells the network how to find out who is known: ask returns what is newer than a version, nil if nothing
-// is. The network asks when it meets an address or a key that it does not know, and Follow asks again and again.
+// SetKeySource sets the function that fetches the cluster's keys: ask returns a Known that is newer than the given
+// version, or nil if there is none. The network calls it when it meets an unknown address or key, and Follow calls it
+// periodically.
 func (n *Network) SetKeySource(ask func(ctx context.Context, after uint64) (*Known, error)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.ask = ask
 }
 
-// Follow keeps up with who is known, until ctx ends.
+// Follow polls the key source until ctx is done.
 func (n *Network) Follow(ctx context.Context) {
 	for {
 		n.RefreshKeys(ctx)
@@ -119,8 +120,8 @@ func (n *Network) Follow(ctx context.Context) {
 }
 
 // refreshForUnknownPeer refreshes the known keys because the host has met an unknown peer, which may have joined a
-// moment ago. Strangers must not keep the metadata hosts busy, so it does nothing if it has asked for this reason
-// within the last unknownPeerPause.
+// moment ago. Unauthenticated peers must not be able to overload the metadata hosts, so it does nothing if it has asked
+// for this reason within the last unknownPeerPause.
 func (n *Network) refreshForUnknownPeer(ctx context.Context) {
 	now := n.host.Clock.Now()
 	n.mu.Lock()
@@ -143,7 +144,7 @@ func (n *Network) refreshForUnknownPeer(ctx context.Context) {
 	}
 }
 
-// RefreshKeys asks who is known, now. The connections that are no longer allowed end at once.
+// RefreshKeys queries the key source now. Connections that are no longer allowed close at once.
 func (n *Network) RefreshKeys(ctx context.Context) {
 	n.mu.Lock()
 	ask, after := n.ask, n.known.Version
@@ -164,8 +165,8 @@ func (n *Network) RefreshKeys(ctx context.Context) {
 	}
 }
 
-// take replaces what was known before, unless that is as new, and keeps it in the file. If that fails, the host goes
-// on; should it start again while no metadata host answers, it knows less.
+// take installs known if it is newer than the current version, and saves it. A failed save is not fatal: the host only
+// has stale keys if it restarts while no metadata host is reachable.
 func (n *Network) take(known *Known) {
 	n.mu.Lock()
 	news := known.Version > n.known.Version
@@ -176,7 +177,7 @@ func (n *Network) take(known *Known) {
 	}
 	n.mu.Unlock()
 	if news {
-		n.host.Problems.Clear(health.KeyRefused, "") // the host may have joined; if not, it comes again
+		n.host.Problems.Clear(health.KeyRefused, "") // the host may have joined; if not, the problem recurs
 		n.save()
 	}
 }

@@ -14,21 +14,22 @@ import (
 )
 
 const (
-	// greetingsMax is how many connections of a listener may be in their handshake, or wait for Accept. For one more, the
-	// oldest is closed: an honest handshake takes milliseconds, so it ends before its turn comes.
+	// greetingsMax limits a listener's "greetings": connections that are in their handshake or wait for Accept. A
+	// further connection closes the oldest. A legitimate handshake takes milliseconds, so it completes before it
+	// becomes the oldest.
 	greetingsMax = 256
-	// greetingsShare is which part of the files that the host can have open greetings may take at most.
+	// greetingsShare limits greetings to 1/greetingsShare of the host's file descriptors.
 	greetingsShare = 8
 	// greetingTimeout bounds a handshake. It is longer than the time for which rpc waits for it at the other end.
 	greetingTimeout = 2 * time.Second
 )
 
-// listener accepts connections in one task and shakes hands in a task for each. So a peer that is slow, or never says
-// anything, blocks no other peer.
+// listener accepts connections in one task and runs each handshake in its own task, so that a slow or idle peer blocks
+// no other peer.
 type listener struct {
 	net.Listener
 	network  *Network
-	most     int // greetings at a time
+	most     int // limit on concurrent greetings
 	tasks    *node.Tasks
 	accepted chan accepted
 
@@ -62,7 +63,7 @@ func (n *Network) Listen(address string) (net.Listener, error) {
 	return l, nil
 }
 
-// Accept waits for a connection whose peer has proved who it is.
+// Accept waits for a connection from an authenticated peer.
 func (l *listener) Accept() (net.Conn, error) {
 	select {
 	case a := <-l.accepted:
@@ -134,7 +135,7 @@ func (l *listener) close(raw net.Conn) {
 	}
 }
 
-// handshake shakes hands with a peer and hands the connection over.
+// handshake authenticates a peer and dispatches the connection by its ALPN protocol.
 func (l *listener) handshake(ctx context.Context, raw net.Conn) {
 	defer l.end(raw)
 	host := l.network.host
@@ -172,8 +173,9 @@ func (l *listener) handshake(ctx context.Context, raw net.Conn) {
 	}
 }
 
-// refused tells operators of a host with a key that is not pinned. It may be one of theirs. A revoked key is refused as
-// they want it. Whatever else goes wrong in a handshake can be caused by any peer, and would fill a log.
+// refused reports a peer with an unpinned key as a problem, because it may be one of the operators' own hosts. A
+// revoked key is no problem: operators want it refused. Any peer can cause the other handshake errors, so reporting
+// them would flood the log.
 func (l *listener) refused(raw net.Conn, err error) {
 	l.network.host.Log.Debug("refused a connection", "from", raw.RemoteAddr().String(), "error", err)
 	var stranger *unknownKeyError

@@ -18,26 +18,26 @@ import (
 
 // Network makes connections between hosts that have pinned each other's keys. Its methods may be called concurrently.
 type Network struct {
-	host   node.Host // with the network that carries the connections
+	host   node.Host // its Network is the underlying transport
 	config *tls.Config
-	key    string // of this host, as a fingerprint
+	key    string // this host's fingerprint
 
 	saving  sync.Mutex  // held while the store is written; taken before mu
-	unsaved atomic.Bool // the last attempt at that has failed
+	unsaved atomic.Bool // the last write of the store failed
 
 	mu            sync.Mutex    // guards all below
-	file          []Pin         // that the host was given
-	known         Known         // what the metadata service says
-	store         Store         // keeps it; empty if nothing does
+	file          []Pin         // configured pins; see SetPins
+	known         Known         // pins and revocations from the metadata service
+	store         Store         // persists known; zero if it is not persisted
 	unknownPeerAt time.Time     // when the metadata service was last asked about an unknown peer
-	answered      chan struct{} // closed when that question has its answer
+	answered      chan struct{} // closed when that lookup has finished
 	ask           func(ctx context.Context, after uint64) (*Known, error)
-	pins          map[string][]Pin                            // of both, without revoked keys, by fingerprint
-	conns         map[*conn]bool                              // that are open
-	own           *listener                                   // of this host; nil if it takes no calls
+	pins          map[string][]Pin                            // file and known, minus revoked keys, by fingerprint
+	conns         map[*conn]bool                              // open connections
+	own           *listener                                   // this host's listener; nil if it has none
 	admit         func(context.Context, Applicant) *Admission // nil if hosts cannot join here
 	founding      *Founding                                   // nil if the host has founded no cluster
-	receive       func(context.Context, net.Conn)             // takes clients; nil if none can come here
+	receive       func(context.Context, net.Conn)             // serves forwarded clients; nil if there is no handler
 }
 
 var (
@@ -51,11 +51,11 @@ func New(host node.Host, key *Key, pins []Pin) *Network {
 	n.config = &tls.Config{
 		MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{key.certificate},
 		Rand: host.Random, Time: host.Clock.Now,
-		// Names, dates and authorities mean nothing. VerifyConnection, which every handshake calls, looks at the key.
+		// Names, dates and issuers are ignored. VerifyConnection, which every handshake calls, checks the key.
 		ClientAuth: tls.RequireAnyClientCert, InsecureSkipVerify: true,
 		VerifyConnection: func(state tls.ConnectionState) error { return n.verify(state, "") },
 		NextProtos:       []string{joinProtocol, foundProtocol, clientsProtocol},
-		// A resumed session would say who the peer was when it began.
+		// A resumed session would keep the identity from its first handshake, which may have been revoked since.
 		SessionTicketsDisabled:      true,
 		DynamicRecordSizingDisabled: true,
 	}
@@ -63,7 +63,7 @@ func New(host node.Host, key *Key, pins []Pin) *Network {
 	return n
 }
 
-// SetPins replaces the pins that the host was given. The connections that are no longer allowed end at once.
+// SetPins replaces the configured pins. Connections that are no longer allowed close at once.
 func (n *Network) SetPins(pins []Pin) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -71,14 +71,14 @@ func (n *Network) SetPins(pins []Pin) {
 	n.mergeLocked()
 }
 
-// ConfiguredPins returns the pins that the host was given.
+// ConfiguredPins returns the pins passed to New or SetPins, without those from the metadata service.
 func (n *Network) ConfiguredPins() []Pin {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.file
 }
 
-// mergeLocked works out whom the host accepts, and ends the connections of others.
+// mergeLocked recomputes the accepted pins, and closes the connections of all other keys.
 func (n *Network) mergeLocked() {
 	n.pins = make(map[string][]Pin, len(n.file)+len(n.known.Pins))
 	for _, p := range slices.Concat(n.file, n.known.Pins) {
@@ -95,7 +95,7 @@ func (n *Network) mergeLocked() {
 	}
 }
 
-// Self returns who this host is in the eyes of those who know what it knows.
+// Self returns the identity for which this host's own key is pinned. ok is false if the key is not pinned.
 func (n *Network) Self() (self rpc.Peer, ok bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -144,9 +144,9 @@ func (n *Network) MetadataHosts() (addresses []string) {
 	return slices.Compact(addresses)
 }
 
-// PresentMetadataHosts returns the addresses of the metadata hosts that a host should use: those of given that are
-// still known, and those of metadata hosts that are not among them, because they have joined since. It returns given if
-// the host knows no keys, or only its own, as one that founds a cluster.
+// PresentMetadataHosts returns the addresses of the metadata hosts that a host should use: the given addresses that are
+// still pinned, followed by the metadata hosts that have joined since. It returns given if the host knows no keys, or
+// only its own, as while it founds a cluster.
 func (n *Network) PresentMetadataHosts(given []string) (addresses []string) {
 	pins, uses := n.MetadataPins(), map[string]bool{}
 	if len(given) > 0 && !slices.ContainsFunc(pins, func(p Pin) bool { return p.Fingerprint != n.key }) {
@@ -221,7 +221,7 @@ func (e *unknownKeyError) Error() string {
 	return fmt.Sprintf("the key %s is not pinned", e.key)
 }
 
-// findLocked returns who has a key. If the other host was dialled, the key must be pinned for that address.
+// findLocked returns the owner of a key. If the other host was dialled, the key must be pinned for that address.
 func (n *Network) findLocked(key, dialled string) (rpc.Peer, error) {
 	for _, pin := range n.pins[key] {
 		if dialled == "" || pin.Address == dialled {
@@ -296,7 +296,7 @@ func (n *Network) knows(address string) bool {
 	return false
 }
 
-// handshake shakes hands over raw and returns the connection. If it returns an error, it has closed raw.
+// handshake runs the TLS handshake over raw and returns the connection. If it returns an error, it has closed raw.
 func (n *Network) handshake(ctx context.Context, raw net.Conn, encrypted *tls.Conn, dialled string) (net.Conn, error) {
 	err := encrypted.HandshakeContext(ctx)
 	if err == nil {
@@ -312,8 +312,8 @@ func (n *Network) handshake(ctx context.Context, raw net.Conn, encrypted *tls.Co
 	return nil, err
 }
 
-// add remembers a connection. The pins may have changed since the handshake looked at them; from now on SetPins sees
-// the connection.
+// add registers a connection. The pins may have changed since the handshake checked them; from now on SetPins sees the
+// connection.
 func (n *Network) add(c *conn) (err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -330,7 +330,7 @@ func (n *Network) forget(c *conn) {
 	delete(n.conns, c)
 }
 
-// Peer returns who is at the other end of a connection of this network.
+// Peer returns the authenticated identity of the other end of a connection, which must come from this Network.
 func (n *Network) Peer(of net.Conn) rpc.Peer { return of.(*conn).peer }
 
 // Copy moves bytes from src to dst until src ends.

@@ -36,7 +36,7 @@ const (
 	ManagerRoles = Manager + "+" + AllRoles
 )
 
-// Pin says whose a key is. In a file of pins each has a line:
+// Pin binds a key to an identity and an address. A file of pins has one line for each:
 //
 //	# id        role      address          fingerprint of the key
 //	metadata-1  metadata  10.0.0.1:9351    SHA256:47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU

@@ -18,7 +18,7 @@ type ownEnd struct {
 // RemoteAddr returns the address that was dialled, at both ends.
 func (e ownEnd) RemoteAddr() net.Addr { return e.address }
 
-// CloseWrite ends both directions, because a pipe has no halves.
+// CloseWrite ends both directions, because net.Pipe has no half-close.
 func (e ownEnd) CloseWrite() error { return e.Close() }
 
 type ownAddress string

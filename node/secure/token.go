@@ -25,12 +25,12 @@ const (
 
 // Token lets a host or an operator join a cluster, once. The first peer that presents it is accepted as that host.
 type Token struct {
-	// Peer and Address are those that the key of the host will be pinned for.
+	// Peer and Address are the identity and address for which the host's key will be pinned.
 	rpc.Peer
 	Address string
 	// Secret proves the invitation. The catalog has only its hash.
 	Secret []byte
-	// Metadata are the metadata hosts. So the host knows whom it tells the secret.
+	// Metadata holds the pins of the metadata hosts, so that the host can authenticate them before it sends the secret.
 	Metadata []Pin
 	// Certificate takes the place of a secret if an authority vouches for the host (see Authority). It is not part of the
 	// text.
@@ -52,7 +52,7 @@ func HashSecret(secret []byte) []byte {
 	return sum[:]
 }
 
-// Fingerprint identifies the token without giving it away.
+// Fingerprint identifies the token without revealing its secret.
 func (t *Token) Fingerprint() []byte {
 	if t.Certificate != nil {
 		return HashSecret([]byte(fingerprint(t.Certificate.Leaf)))
