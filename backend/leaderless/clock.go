@@ -6,24 +6,59 @@ import (
 	"chasqui/node"
 )
 
-// wrongMs is how far a clock must be from most others to be wrong.
-const wrongMs = 60 * 1000
+// A message is stamped with the time of one host, and expires by the clocks of a majority. So a host whose time is
+// behind accepts messages that expire too early, and a host must follow the majority forward at once. It follows the
+// majority backward only if it is far ahead.
+//
+// A host tells the others the later of its steady clock and its wall clock. The steady clock is late after the machine
+// was suspended, and the wall clock after an operator has set it back.
+
+const (
+	// wrongMs is how far a clock must be from most others to be wrong.
+	wrongMs = 60 * 1000
+	// lateMax is how far a host's time may be behind that of a majority.
+	lateMax = 2 * time.Second
+)
 
 // ms returns what the host's clock would show at a time if it was right. Messages are sent, hidden and delayed by that.
 func (m *Member) ms(at time.Time) int64 { return at.UnixMilli() + m.aheadMs }
 
-// checkClock compares the host's clock with those of two others or more.
+// checkClock compares the host's time with the clocks of the others, and corrects it.
 func (m *Member) checkClock(now time.Time) {
+	m.readWall(now)
 	if clocks := m.roster.clocks(now); len(clocks) >= 3 {
 		if right := clocks[len(clocks)/2]; max(right-m.ms(now), m.ms(now)-right) > wrongMs {
 			m.aheadMs = right - now.UnixMilli()
 		}
 	}
+	if reached, ok := m.roster.clock(now); ok && reached-m.ms(now) > lateMax.Milliseconds() {
+		m.aheadMs = reached - now.UnixMilli()
+	}
+}
+
+// readWall notes how far the wall clock is ahead of the steady clock, and whether it has just leapt.
+func (m *Member) readWall(now time.Time) {
+	steady, ok := m.host.Clock.(*steadyClock)
+	if !ok {
+		return
+	}
+	lead := max(0, steady.Clock.Now().Round(0).Sub(now.Round(0))) // Round(0) leaves out the monotonic clock
+	if lead-m.roster.wallLead > lateMax {
+		m.leaptAt = now
+	}
+	m.roster.wallLead = lead
+}
+
+// timeUnknown reports whether the wall clock has just leapt, and the others have not confirmed that yet. All machines
+// may have been suspended. What the host knows of the others' clocks is then outdated, until their next heartbeats.
+func (m *Member) timeUnknown(now time.Time) bool {
+	m.readWall(now)
+	return !m.leaptAt.IsZero() && now.Sub(m.leaptAt) < silentAfter &&
+		m.roster.ownClock(now)-m.ms(now) > lateMax.Milliseconds()
 }
 
 // steadyClock shows the time of the wall clock when it was made, and goes on by the monotonic clock. If an operator
 // changes the wall clock by a year, messages that are hidden or delayed for some seconds must not stay so for a year.
-// After a machine was suspended it is late. checkClock corrects that.
 type steadyClock struct {
 	node.Clock
 	start time.Time

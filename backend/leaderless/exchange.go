@@ -49,7 +49,7 @@ func (m *Member) beat() {
 // says returns what this host tells others.
 func (m *Member) says(now time.Time) *beat {
 	b := &beat{
-		from: m.Self, boot: m.boot, nowMs: now.UnixMilli(), stored: m.disk.stored,
+		from: m.Self, boot: m.boot, nowMs: m.roster.ownClock(now), stored: m.disk.stored,
 		status: m.roster.status, rows: m.roster.rows, full: m.full,
 	}
 	for _, name := range slices.Sorted(maps.Keys(m.peers)) {

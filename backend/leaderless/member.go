@@ -52,10 +52,11 @@ type Member struct {
 	disk    disk       // what its log has of them
 	roster  roster     // who is there
 	peers   map[string]*peer
-	boot    Boot  // 0 until the host has heard others, or none for a while
-	aheadMs int64 // how far the clocks of most members are ahead of this host's; 0 unless that is wrong
-	full    bool  // what Config.Full said last
-	turn    int   // counts receives, so that they begin with another boot each time
+	boot    Boot      // 0 until the host has heard others, or none for a while
+	aheadMs int64     // how far the clocks of most members are ahead of this host's; 0 unless that is wrong
+	leaptAt time.Time // when the wall clock last leapt forward
+	full    bool      // what Config.Full said last
+	turn    int       // counts receives, so that they begin with another boot each time
 	waits   []*wait
 	polls   map[uint64][]*poll
 	arrival *arrival // nil if there is none
@@ -232,11 +233,13 @@ func (m *Member) CheckServing() error {
 }
 
 func (m *Member) serves(forwarded bool) error {
-	switch {
+	switch now := m.host.Clock.Now(); {
 	case m.boot != 0 && !slices.Contains(m.roster.members, m.Self):
 		return unavailable("this host has left the slot")
-	case !forwarded && m.roster.lags(m.host.Clock.Now()):
+	case !forwarded && m.roster.lags(now):
 		return unavailable("this host does not know yet what others know")
+	case m.timeUnknown(now):
+		return unavailable("the clock of this host has just leapt")
 	}
 	return nil
 }

@@ -35,6 +35,8 @@ type roster struct {
 	handsOut  bool
 	startedAt time.Time
 	booted    bool // it may hand messages out
+	// wallLead is how far the wall clock of this host is ahead of its steady clock, 0 if it is behind.
+	wallLead time.Duration
 }
 
 // voice is what a host said last.
@@ -262,9 +264,12 @@ func (r *roster) agreed(now time.Time) bool {
 	return true
 }
 
+// ownClock returns the time that this host tells the others: see clock.go.
+func (r *roster) ownClock(now time.Time) int64 { return now.Add(r.wallLead).UnixMilli() }
+
 // clocks returns what the clocks of the members that this host hears show, the latest first.
 func (r *roster) clocks(now time.Time) []int64 {
-	clocks := []int64{now.UnixMilli()}
+	clocks := []int64{r.ownClock(now)}
 	for _, host := range r.members {
 		if host != r.self && r.hears(host, now) {
 			clocks = append(clocks, now.Add(r.voices[host].ahead).UnixMilli())

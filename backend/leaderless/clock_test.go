@@ -1,0 +1,57 @@
+package leaderless
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"chasqui/node"
+)
+
+// wallClock always shows one time.
+type wallClock struct {
+	node.Clock
+	now time.Time
+}
+
+func (c wallClock) Now() time.Time { return c.now }
+
+// woken returns a member whose wall clock is ahead of its steady clock, which shows now.
+func woken(now time.Time, slept time.Duration, members ...string) *Member {
+	m := &Member{Config: Config{Self: "a"}, roster: newRoster("a", now)}
+	m.host.Clock, m.roster.members = &steadyClock{Clock: wallClock{now: now.Add(slept)}}, members
+	return m
+}
+
+// Otherwise the hosts would stamp messages with the time before the sleep, and a restart would end their retention.
+func TestSuspendedHostsFollowTheirWallClocks(t *testing.T) {
+	now := time.Unix(1000, 0)
+	for _, slept := range []time.Duration{10 * time.Second, 5 * 24 * time.Hour} {
+		for _, members := range [][]string{{"a"}, {"a", "b"}, {"a", "b", "c"}} {
+			t.Run(fmt.Sprint(slept, members), func(t *testing.T) {
+				m, other := woken(now, slept, members...), woken(now, slept)
+				m.roster.hear(&beat{from: "b", nowMs: now.UnixMilli()}, now) // from before the sleep
+				require.True(t, m.timeUnknown(now))
+
+				other.checkClock(now)
+				m.roster.hear(&beat{from: "b", nowMs: other.says(now).nowMs}, now)
+				m.checkClock(now)
+				require.Equal(t, now.Add(slept).UnixMilli(), m.ms(now))
+				require.False(t, m.timeUnknown(now))
+			})
+		}
+	}
+}
+
+func TestOneWallClockThatLeapsIsNotFollowed(t *testing.T) {
+	now := time.Unix(1000, 0)
+	for _, leap := range []time.Duration{365 * 24 * time.Hour, -365 * 24 * time.Hour} {
+		m := woken(now, leap, "a", "b", "c")
+		m.roster.hear(&beat{from: "b", nowMs: now.UnixMilli()}, now)
+		m.checkClock(now)
+		require.Equal(t, now.UnixMilli(), m.ms(now))
+		require.False(t, m.timeUnknown(now.Add(silentAfter)), "the host serves again")
+	}
+}
