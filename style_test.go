@@ -14,19 +14,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Words have one meaning each, and docs/glossary.md has most of them. Older code uses these in several:
-//
-//   - closed: a partition is closed while its queue is deleted and can be restored. But a run is complete, and a server
-//     has stopped.
-//   - open: a message is open when it is in memory, where receives find it. But load a run from the disk or a log, and
-//     decrypt a message.
-//   - place: a share of a limit, such as one of the 8,192 requests at a time. But a position in an order, and an offset
-//     in a log.
-//   - settle: a message that moves to another queue is set aside in its source, transferred, and then settled: removed
-//     from the source. But decide, complete, agree on.
-//   - take: a receive takes a message, which is then hidden from other consumers. But accept a request, need room,
-//     replace a host.
-
 // habits are choices between two ways that are equally good, so that there is one. CONTRIBUTING.md has the rest.
 var habits = []struct {
 	never *regexp.Regexp
