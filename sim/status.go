@@ -31,6 +31,7 @@ const (
 type statusSays struct {
 	Verdict  string
 	Problems []finding
+	silent   bool // the exit code reports no problem
 }
 
 type finding struct{ Code, Severity, Subject, Text string }
@@ -44,8 +45,9 @@ func (r *run) checksStatus() bool { return len(r.consoles) > 0 && r.scenario.Ver
 
 // askStatus runs the command. ok is false if it has printed no status.
 func (r *run) askStatus() (status statusSays, ok bool) {
-	said := r.consoles[len(r.consoles)-1].Run(r.operator, []string{"status", "-o", "json"}, 0).Said
-	_, text, _ := strings.Cut("\n"+said, "\n{\n")
+	end := r.consoles[len(r.consoles)-1].Run(r.operator, []string{"status", "-o", "json"}, 0)
+	status.silent = end.Exited && end.Code == exitStopped
+	_, text, _ := strings.Cut("\n"+end.Said, "\n{\n")
 	return status, json.NewDecoder(strings.NewReader("{"+text)).Decode(&status) == nil
 }
 
@@ -56,8 +58,8 @@ func (r *run) monitorStatus() {
 		return
 	}
 	saysWell := func() bool {
-		status, _ := r.askStatus()
-		return status.Verdict == "All is well" || status.Verdict == "All hosts are well"
+		status, ok := r.askStatus()
+		return !ok && status.silent || status.Verdict == "All is well" || status.Verdict == "All hosts are well"
 	}
 	r.operator.Go("troubles", func() {
 		starts, since := 0, time.Duration(0)
