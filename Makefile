@@ -127,7 +127,7 @@ reach: sim-build ## show which code drawn seeds run, and mark the rest in bin/re
 choices: bin/sim ## measure the choices of docs/design-interview.md in the simulator: ONLY="backend order" for some
 	bin/sim choices $(ONLY)
 	@[ -n "$(ONLY)" ] || go test -run - -bench 'DecodeSend|Verify/kept|Decide|Seal|Bill|Handshake' \
-		./frontend/protocol ./frontend/auth ./frontend/policy ./frontend/seal ./frontend/bills ./frontend/tlsproxy
+		./frontend/protocol ./frontend/auth ./frontend/policy ./frontend/encryption ./frontend/bills ./frontend/tlsproxy
 
 playground: bin/sim ## make bin/playground: a page in which people break a cluster in their browser, and the lessons
 	GOOS=wasip1 GOARCH=wasm go build -trimpath -ldflags=-s -o bin/playground.wasm ./cmd/playground

@@ -19,12 +19,12 @@ import (
 type Identities interface {
 	// Key returns an access key that can be used now, or an *auth.Error.
 	Key(id string) (*auth.Key, error)
-	// Continues returns an *auth.Error if the access key that has signed a request can no longer be used.
-	Continues(p auth.Principal) error
+	// CheckKeyValid returns an *auth.Error if the access key that has signed a request can no longer be used.
+	CheckKeyValid(p auth.Principal) error
 	// Session returns the access key of a session that can be used now, given by its id and token, or an *auth.Error.
 	Session(id, token string) (*auth.Key, error)
-	// Holder returns the name of the owner of an access key, also if the key cannot be used, or "" if there is none.
-	Holder(id, token string) string
+	// KeyOwnerName returns the name of the owner of an access key, also if the key cannot be used, or "" if there is none.
+	KeyOwnerName(id, token string) string
 	// User returns the policies and tags of a user or a role. ok is false if that is gone or disabled.
 	User(account, name string) (policies []*policy.Policy, tags map[string]string, ok bool)
 	// Organisation returns the organisation of an account, or "".
@@ -34,18 +34,18 @@ type Identities interface {
 	// Find returns the record of an account or, unless user is "", of a user, and nil if there is none. It knows also
 	// those that were made a moment ago. Error: metadata.ErrUnavailable.
 	Find(ctx context.Context, account, user string) (*catalog.Identity, error)
-	// Renew returns when all changes are known that were answered before the call. Error: metadata.ErrUnavailable.
-	Renew(ctx context.Context) error
-	// Fresh returns nil if the known identities are recent enough to decide about an action. Otherwise it returns a
+	// Refresh returns when all changes are known that were answered before the call. Error: metadata.ErrUnavailable.
+	Refresh(ctx context.Context) error
+	// CheckFresh returns nil if the known identities are recent enough to decide about an action. Otherwise it returns a
 	// metadata.ErrUnavailable. If the metadata service does not answer, actions on messages are allowed for longer
 	// than others.
-	Fresh(onMessages bool) error
+	CheckFresh(onMessages bool) error
 }
 
-// Protect makes the server require signatures, and decide by policies what each caller may do. Without it every
+// EnableAuth makes the server require signatures, and decide by policies what each caller may do. Without it every
 // request is served, and the access key is only used as an account number. It must be called before the first
 // request.
-func (s *Server) Protect(identities Identities) {
+func (s *Server) EnableAuth(identities Identities) {
 	s.identities = identities
 }
 
@@ -62,12 +62,12 @@ func (s *Server) authorizeOnMessages(ctx context.Context, c *caller, request pro
 	if err != nil {
 		return err
 	}
-	refusal := s.permit(c, record)
+	refusal := s.authorizeRequest(c, record)
 	if refusal == nil {
-		c.permitted = record
+		c.authorizedQueue = record
 		return nil
 	}
-	err = s.reconsider(ctx, &c.work, refusal)
+	err = s.checkStaleRecord(ctx, &c.requestState, refusal)
 	if errors.Is(err, partitions.ErrChanged) {
 		return s.authorizeOnMessages(ctx, c, request)
 	}
@@ -77,16 +77,16 @@ func (s *Server) authorizeOnMessages(ctx context.Context, c *caller, request pro
 // authorizeSend returns an error if the caller may not send to a queue. With Config.CreateQueues a send creates a
 // missing queue, which the caller must be allowed to do as well.
 func (s *Server) authorizeSend(ctx context.Context, c *caller, request protocol.Request) error {
-	c.describeSchedule(request)
+	c.setScheduleCondition(request)
 	err := s.authorizeOnMessages(ctx, c, request)
 	if !s.config.CreateQueues || !errors.Is(err, metadata.ErrNoSuchQueue) {
 		return err
 	}
-	account, name, _ := c.resolve(c.url)
+	account, name, _ := c.parseQueueURL(c.url)
 	if account != c.account {
 		return err
 	}
-	return cmp.Or(s.permitNew(c, "CreateQueue", name), s.permitNew(c, "SendMessage", name))
+	return cmp.Or(s.authorizeByName(c, "CreateQueue", name), s.authorizeByName(c, "SendMessage", name))
 }
 
 // authorizeOnQueue decides about other actions on a queue.
@@ -95,21 +95,21 @@ func (s *Server) authorizeOnQueue(ctx context.Context, c *caller, _ protocol.Req
 	if err != nil {
 		return err
 	}
-	return s.permit(c, record)
+	return s.authorizeRequest(c, record)
 }
 
 // knownQueue returns the catalog's record of the queue that a request names.
 func (s *Server) knownQueue(ctx context.Context, c *caller) (*catalog.Queue, error) {
-	account, name, err := c.resolve(c.url)
+	account, name, err := c.parseQueueURL(c.url)
 	if err != nil {
 		return nil, err
 	}
-	return s.lookupsFor(&c.work, account).catalog.GetQueue(ctx, account, name)
+	return s.lookupsFor(&c.requestState, account).catalog.GetQueue(ctx, account, name)
 }
 
 func (s *Server) authorizeTag(ctx context.Context, c *caller, request protocol.Request) error {
 	tags := request.(*protocol.TagQueueRequest).Tags
-	c.describeTags(tags)
+	c.setTagConditions(tags)
 	settings, err := settingsIn(tags)
 	if err != nil {
 		return err
@@ -131,8 +131,8 @@ func (s *Server) authorizeUntag(ctx context.Context, c *caller, request protocol
 
 func (s *Server) authorizeDelete(ctx context.Context, c *caller, request protocol.Request) error {
 	err := s.authorizeOnQueue(ctx, c, request)
-	if account, name, _ := c.resolve(c.url); errors.Is(err, metadata.ErrNoSuchQueue) && c.invocation != "" &&
-		account == c.account && s.permitNew(c, "DeleteQueue", name) == nil {
+	if account, name, _ := c.parseQueueURL(c.url); errors.Is(err, metadata.ErrNoSuchQueue) && c.invocationID != "" &&
+		account == c.account && s.authorizeByName(c, "DeleteQueue", name) == nil {
 		return nil // an earlier attempt may have deleted it; the catalog knows
 	}
 	return err
@@ -150,19 +150,19 @@ func (s *Server) authorizeSet(ctx context.Context, c *caller, request protocol.R
 	if err := s.permitServices(c, record, attributes); err != nil {
 		return err
 	}
-	return s.permit(c, record)
+	return s.authorizeRequest(c, record)
 }
 
 func (s *Server) authorizeCreate(ctx context.Context, c *caller, request protocol.Request) error {
 	q := request.(*protocol.CreateQueueRequest)
-	c.describeTags(q.Tags)
+	c.setTagConditions(q.Tags)
 	attributes, err := withSettings(q)
 	if err != nil {
 		return err
 	}
-	err = s.permitNew(c, "CreateQueue", q.QueueName)
+	err = s.authorizeByName(c, "CreateQueue", q.QueueName)
 	if err == nil && len(q.Tags) > 0 {
-		err = s.permitNew(c, "TagQueue", q.QueueName)
+		err = s.authorizeByName(c, "TagQueue", q.QueueName)
 	}
 	if err == nil {
 		err = s.permitLog(ctx, c, attributes)
@@ -174,7 +174,7 @@ func (s *Server) authorizeCreate(ctx context.Context, c *caller, request protoco
 }
 
 func (s *Server) authorizeList(_ context.Context, c *caller, _ protocol.Request) error {
-	return s.permitNew(c, "ListQueues", "")
+	return s.authorizeByName(c, "ListQueues", "")
 }
 
 func (s *Server) authorizeSearch(ctx context.Context, c *caller, request protocol.Request) error {
@@ -183,11 +183,11 @@ func (s *Server) authorizeSearch(ctx context.Context, c *caller, request protoco
 		return missingParameter("QueueName")
 	}
 	account := cmp.Or(q.OwnerAccount, c.account)
-	record, err := s.lookupsFor(&c.work, account).catalog.GetQueue(ctx, account, q.QueueName)
+	record, err := s.lookupsFor(&c.requestState, account).catalog.GetQueue(ctx, account, q.QueueName)
 	if err != nil {
 		return err
 	}
-	err = s.permit(c, record)
+	err = s.authorizeRequest(c, record)
 	var refusal *apierror.Error
 	if errors.As(err, &refusal) && refusal.Kind == apierror.AccessDenied && account != c.account {
 		return errQueueDoesNotExist // do not reveal the queues of others
@@ -216,7 +216,7 @@ func (s *Server) authorizeSource(ctx context.Context, c *caller, arn string) err
 	if err != nil {
 		return err
 	}
-	return s.permit(c, source)
+	return s.authorizeRequest(c, source)
 }
 
 // authorizeMove decides about the start of a move task. The task receives, deletes and sends messages, so the caller
@@ -231,7 +231,7 @@ func (s *Server) authorizeMove(ctx context.Context, c *caller, request protocol.
 		return err
 	}
 	for _, action := range []string{"StartMessageMoveTask", "ReceiveMessage", "DeleteMessage", "GetQueueAttributes"} {
-		if err := s.decide(c, action, source); err != nil {
+		if err := s.authorize(c, action, source); err != nil {
 			return err
 		}
 	}
@@ -243,7 +243,7 @@ func (s *Server) authorizeMove(ctx context.Context, c *caller, request protocol.
 		if err != nil {
 			return err
 		}
-		return s.decide(c, "SendMessage", target)
+		return s.authorize(c, "SendMessage", target)
 	}
 	for after := ""; ; {
 		names, next, err := s.catalog.ListSources(ctx, source.Account, source.Name, after, listedMax)
@@ -262,7 +262,7 @@ func (s *Server) authorizeMove(ctx context.Context, c *caller, request protocol.
 }
 
 // sourcesAtOnce is how many records a request reads at the same time. Others must find places too.
-const sourcesAtOnce = recordPlaces / 2
+const sourcesAtOnce = ownLookupsMax / 2
 
 // authorizeReturns returns an error unless the caller may send to all of some queues.
 func (s *Server) authorizeReturns(ctx context.Context, c *caller, account string, names []string) error {
@@ -273,7 +273,7 @@ func (s *Server) authorizeReturns(ctx context.Context, c *caller, account string
 			defer recoverInto(&errs[i])
 			var target *catalog.Queue
 			if target, errs[i] = s.catalog.GetQueue(ctx, account, name); errs[i] == nil {
-				errs[i] = s.decide(c, "SendMessage", target)
+				errs[i] = s.authorize(c, "SendMessage", target)
 			}
 		})
 		if !started {

@@ -51,7 +51,7 @@ func (f *fixedIdentities) set(change func()) {
 	change()
 }
 
-func (f *fixedIdentities) Renew(context.Context) error {
+func (f *fixedIdentities) Refresh(context.Context) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.renew != nil {
@@ -60,7 +60,7 @@ func (f *fixedIdentities) Renew(context.Context) error {
 	return nil
 }
 
-func (f *fixedIdentities) Fresh(onMessages bool) error {
+func (f *fixedIdentities) CheckFresh(onMessages bool) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.outage && !onMessages {
@@ -78,14 +78,14 @@ func (f *fixedIdentities) Key(id string) (*auth.Key, error) {
 	return f.keys[id], nil
 }
 
-func (f *fixedIdentities) Holder(id, _ string) string {
+func (f *fixedIdentities) KeyOwnerName(id, _ string) string {
 	if key, err := f.Key(id); err == nil {
-		return key.Holder()
+		return key.OwnerName()
 	}
 	return ""
 }
 
-func (f *fixedIdentities) Continues(p auth.Principal) error {
+func (f *fixedIdentities) CheckKeyValid(p auth.Principal) error {
 	_, err := f.Key(p.KeyID())
 	return err
 }
@@ -182,7 +182,7 @@ func protect(w *world, s *testServer) (identities *fixedIdentities, root, ann, f
 		"ROOT": auth.NewKey("ROOT", "secret-1", testAccount, ""), "ANN": auth.NewKey("ANN", "secret-2", testAccount, "ann"),
 		"FOREIGN": auth.NewKey("FOREIGN", "secret-3", foreignAccount, ""),
 	}, policies: map[string]*policy.Policy{testAccount + "/ann": nil}, uniqueID: "CHSU1"}
-	s.Protect(identities)
+	s.EnableAuth(identities)
 	now := w.host.Clock.Now()
 	return identities, signer{testServer: s, id: "ROOT", secret: "secret-1", at: now}, signer{testServer: s, id: "ANN",
 			secret: "secret-2", at: now},
@@ -421,15 +421,15 @@ func TestTheSourcesOfAMoveAreReadTogether(t *testing.T) {
 // A long policy must not hold up requests to other queues.
 func TestAPolicyIsParsedOutsideOfTheLock(t *testing.T) {
 	cache, parsed := new(policyCache), 0
-	cache.known = map[uint64]cachedPolicy{1: {text: "a", load: func() *policy.Policy {
+	cache.byQueueID = map[uint64]cachedPolicy{1: {text: "a", load: func() *policy.Policy {
 		require.True(t, cache.mu.TryLock())
 		cache.mu.Unlock()
 		parsed++
 		return nil
 	}}}
-	cache.of(&catalog.Queue{ID: 1, Attributes: catalog.Attributes{Policy: "a"}})
+	cache.get(&catalog.Queue{ID: 1, Attributes: catalog.Attributes{Policy: "a"}})
 	require.Equal(t, 1, parsed)
-	require.NotNil(t, cache.of(&catalog.Queue{ID: 1, Attributes: catalog.Attributes{Policy: "b"}}))
+	require.NotNil(t, cache.get(&catalog.Queue{ID: 1, Attributes: catalog.Attributes{Policy: "b"}}))
 	require.Equal(t, 1, parsed, "the policy was changed")
 }
 

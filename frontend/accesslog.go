@@ -44,19 +44,20 @@ const (
 	linesPerSecond = 1
 )
 
-// logged bounds the lines of the access log, unless it has all requests.
-type logged struct{ failures, mistakes *rate.Limiter }
+// logLimiters bounds the lines of the access log, unless it has all requests.
+type logLimiters struct{ failures, mistakes *rate.Limiter }
 
-func newLogged() logged {
-	return logged{rate.NewLimiter(linesPerSecond, linesBurst), rate.NewLimiter(linesPerSecond, linesBurst)}
+func newLogLimiters() logLimiters {
+	return logLimiters{rate.NewLimiter(linesPerSecond, linesBurst), rate.NewLimiter(linesPerSecond, linesBurst)}
 }
 
-// done notes what became of a request whose answer has so many bytes. known is how the client was told of err. Both are
-// nil if the request was carried out, or some entries of a batch.
-func (s *Server) done(ctx context.Context, c *caller, action *protocol.Action, known *apierror.Error, err error,
+// recordRequest notes what became of a request whose answer has so many bytes. known is how the client was told of err.
+// Both are nil if the request was carried out, or some entries of a batch.
+func (s *Server) recordRequest(ctx context.Context, c *caller, action *protocol.Action, known *apierror.Error,
+	err error,
 	bytes int) {
-	if err == nil && c.partial != nil {
-		err, known = c.partial, apiErrorOf(c.partial)
+	if err == nil && c.partialErr != nil {
+		err, known = c.partialErr, apiErrorOf(c.partialErr)
 	}
 	var took time.Duration
 	if !c.began.IsZero() {
@@ -67,12 +68,12 @@ func (s *Server) done(ctx context.Context, c *caller, action *protocol.Action, k
 	if of, ok := usageOf(action); ok && (known == nil || outcome == "unavailable" || outcome == "fault") {
 		s.served.note(of, c.targetNamed, err)
 	}
-	s.noteClient(c, action, cmp.Or(known, c.rejected), err)
-	s.logRequest(ctx, &c.work, c.queueNamed, action, known, err, took)
+	s.trackClientErrors(c, action, cmp.Or(known, c.entryErr), err)
+	s.logRequest(ctx, &c.requestState, c.queueNamed, action, known, err, took)
 }
 
 // logRequest logs what became of a request, if that is wanted.
-func (s *Server) logRequest(ctx context.Context, w *work, named queueNamer, action *protocol.Action,
+func (s *Server) logRequest(ctx context.Context, w *requestState, named queueNamer, action *protocol.Action,
 	known *apierror.Error,
 	err error, took time.Duration) {
 	level := slog.LevelInfo
@@ -132,8 +133,8 @@ func (s *Server) logsError(known *apierror.Error, err error) bool {
 	return s.logged.failures.AllowN(s.host.Clock.Now(), 1)
 }
 
-// numbers count what a server answers. What else it shows is state that it has anyway.
-type numbers struct {
+// requestMetrics count what a server answers. What else it shows is state that it has anyway.
+type requestMetrics struct {
 	requests, errors, rateLimited, authFailures metrics.By[atomic.Uint64]
 	durations                                   metrics.By[metrics.Histogram]
 	bytesIn, bytesOut                           atomic.Uint64
@@ -142,15 +143,16 @@ type numbers struct {
 // noAction is the label of requests that name no action of the API.
 const noAction = "none"
 
-// count counts a request; see Server.done. took is 0 if the request was refused before its body had come.
-func (n *numbers) count(c *caller, action *protocol.Action, outcome string, known *apierror.Error, err error, bytes int,
+// count counts a request; see Server.recordRequest. took is 0 if the request was refused before its body had come.
+func (n *requestMetrics) count(c *caller, action *protocol.Action, outcome string, known *apierror.Error, err error,
+	bytes int,
 	took time.Duration) {
 	name := noAction
 	if action != nil {
 		name = action.Name
 	}
 	n.requests.Of(name, outcome).Add(1)
-	n.bytesIn.Add(uint64(c.bytes))
+	n.bytesIn.Add(uint64(c.bodyBytes))
 	n.bytesOut.Add(uint64(bytes))
 	if took > 0 {
 		n.durations.Of(name).AddTime(took)

@@ -89,6 +89,6 @@ func TestAChangedQueueIsNoError(t *testing.T) {
 	outdated := *record
 	outdated.Attributes.DelaySeconds++
 	_, err = s.ForServices().Queues("a worker").Receive(t.Context(), &outdated, &protocol.ReceiveMessageRequest{})
-	require.ErrorIs(t, err, extension.ErrChanged)
+	require.ErrorIs(t, err, extension.ErrQueueChanged)
 	require.Empty(t, log.String())
 }

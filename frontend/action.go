@@ -11,20 +11,20 @@ import (
 	"chasqui/metadata/catalog"
 )
 
-// perform carries out a request of a client, unless the server is overloaded: it asks whether the caller may do it, and
+// execute carries out a request of a client, unless the server is overloaded: it asks whether the caller may do it, and
 // calls the method for the action, such as sendMessage.
-func (s *Server) perform(ctx context.Context, c *caller, action *protocol.Action,
+func (s *Server) execute(ctx context.Context, c *caller, action *protocol.Action,
 	request protocol.Request) (protocol.Response, error) {
-	c.asked, c.url, c.name = true, action.QueueURL(request), action.QueueName(request)
+	c.decoded, c.url, c.name = true, action.QueueURL(request), action.QueueName(request)
 	s.setSender(c)
-	return s.admit(ctx, &c.work, c.queueNamed, action, func(ctx context.Context) (protocol.Response, error) {
+	return s.admit(ctx, &c.requestState, c.queueNamed, action, func(ctx context.Context) (protocol.Response, error) {
 		if action.Priority == protocol.PriorityAdministration {
-			c.owner, c.changes = c.queueNamed()
+			c.changedQueueOwner, c.changedQueue = c.queueNamed()
 			ctx = metadata.WithActor(ctx, c.actor(action.Name))
 		}
 		if (s.identities != nil || c.recheck != nil) && c.operator == "" {
 			c.action = action.Name
-			c.permit = func(newer *catalog.Queue) error { return s.permitStill(c, newer) }
+			c.reauthorize = func(newer *catalog.Queue) error { return s.reauthorize(c, newer) }
 		}
 		op, err := s.operationOf(c, action, request)
 		if err != nil {
@@ -40,7 +40,7 @@ func (s *Server) perform(ctx context.Context, c *caller, action *protocol.Action
 		}
 		response, err := op.act(s, ctx, c, request)
 		if err != nil {
-			response, err = s.performAgain(ctx, c, op, request, err)
+			response, err = s.retryIfStale(ctx, c, op, request, err)
 		}
 		if err == nil {
 			s.bill(c, action.Name, response)
@@ -51,7 +51,7 @@ func (s *Server) perform(ctx context.Context, c *caller, action *protocol.Action
 
 // admit carries out a request, unless the server is overloaded, and tells the tracer. Whether anybody has the right to
 // it is the matter of do.
-func (s *Server) admit(ctx context.Context, w *work, named queueNamer, action *protocol.Action,
+func (s *Server) admit(ctx context.Context, w *requestState, named queueNamer, action *protocol.Action,
 	do func(ctx context.Context) (protocol.Response, error)) (response protocol.Response, err error) {
 	if s.tracer != nil {
 		w.traced = s.beginTrace(w)
@@ -73,16 +73,16 @@ func (s *Server) admit(ctx context.Context, w *work, named queueNamer, action *p
 	return do(ctx)
 }
 
-// performAgain tries a failed request once more if the queue has been changed or deleted since this frontend cached it,
+// retryIfStale tries a failed request once more if the queue has been changed or deleted since this frontend cached it,
 // because the name may belong to another queue by now, or to the same one, restored. A receive that has waited for
 // messages of a queue gets none of another queue. Otherwise the error stays.
-func (s *Server) performAgain(ctx context.Context, c *caller, op operation, request protocol.Request,
+func (s *Server) retryIfStale(ctx context.Context, c *caller, op operation, request protocol.Request,
 	failed error) (response protocol.Response, err error) {
-	failed = cmp.Or(s.reconsider(ctx, &c.work, failed), failed)
-	if !isOutdated(failed) {
+	failed = cmp.Or(s.checkStaleRecord(ctx, &c.requestState, failed), failed)
+	if !isStaleRecord(failed) {
 		return nil, failed
 	}
-	c.permitted, c.judgedBy, c.renewed = nil, nil, true
+	c.authorizedQueue, c.unconfirmedRecord, c.recordRefreshed = nil, nil, true
 	if c.action != "" { // whoever may use the old queue may have no right to the new one
 		err = op.authorize(s, ctx, c, request)
 	}
@@ -95,8 +95,8 @@ func (s *Server) performAgain(ctx context.Context, c *caller, op operation, requ
 	return response, err
 }
 
-// isOutdated reports whether a request has failed because the record of its queue is outdated.
-func isOutdated(err error) bool {
+// isStaleRecord reports whether a request has failed because the record of its queue is outdated.
+func isStaleRecord(err error) bool {
 	return errors.Is(err, partitions.ErrReplaced) || errors.Is(err, partitions.ErrChanged)
 }
 

@@ -11,10 +11,10 @@ import (
 	"chasqui/backend/queue"
 	"chasqui/frontend/apierror"
 	"chasqui/frontend/consumers"
+	"chasqui/frontend/encryption"
 	"chasqui/frontend/extension"
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/rates"
-	"chasqui/frontend/seal"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
@@ -33,9 +33,9 @@ type workerQueues struct {
 func (q *workerQueues) Receive(ctx context.Context, record *catalog.Queue,
 	request *protocol.ReceiveMessageRequest) ([]protocol.ReceivedMessage, error) {
 	response, err := q.consume(ctx, keyOf(record), "ReceiveMessage",
-		func(ctx context.Context, w *work, current *catalog.Queue) (protocol.Response, error) {
+		func(ctx context.Context, w *requestState, current *catalog.Queue) (protocol.Response, error) {
 			if current.ID != record.ID || current.Attributes != record.Attributes {
-				return nil, extension.ErrChanged
+				return nil, extension.ErrQueueChanged
 			}
 			return q.s.receiveFrom(ctx, w, current, request, q.consumerOf(current))
 		})
@@ -56,10 +56,10 @@ func (q *workerQueues) ChangeVisibility(ctx context.Context, key metadata.QueueK
 }
 
 func (q *workerQueues) apply(ctx context.Context, key metadata.QueueKey, action string, kind queue.Kind,
-	entries []handled) ([]protocol.FailedEntry, error) {
+	entries []handleEntry) ([]protocol.FailedEntry, error) {
 	var result *protocol.BatchResult
 	_, err := q.consume(ctx, key, action,
-		func(ctx context.Context, w *work, record *catalog.Queue) (_ protocol.Response, err error) {
+		func(ctx context.Context, w *requestState, record *catalog.Queue) (_ protocol.Response, err error) {
 			// Entries keep their errors, which must not count in a second attempt.
 			result, err = q.s.applyBatch(ctx, w, record, action, kind, slices.Clone(entries), q.consumerOf(record))
 			return protocol.Empty{}, err
@@ -72,7 +72,7 @@ func (q *workerQueues) apply(ctx context.Context, key metadata.QueueKey, action 
 
 func (q *workerQueues) Send(ctx context.Context, record *catalog.Queue,
 	messages []protocol.OutgoingMessage) ([]protocol.FailedEntry, error) {
-	response, err := q.produce(ctx, record, func(ctx context.Context, w *work) (protocol.Response, error) {
+	response, err := q.produce(ctx, record, func(ctx context.Context, w *requestState) (protocol.Response, error) {
 		return q.s.storeBatch(ctx, w, record, messages)
 	})
 	if err != nil {
@@ -83,22 +83,22 @@ func (q *workerQueues) Send(ctx context.Context, record *catalog.Queue,
 
 func (q *workerQueues) Import(ctx context.Context, record *catalog.Queue, messages *queue.Fetch,
 	recheck func(*catalog.Queue) error) error {
-	_, err := q.produce(ctx, record, func(ctx context.Context, w *work) (protocol.Response, error) {
-		w.permit = recheck
+	_, err := q.produce(ctx, record, func(ctx context.Context, w *requestState) (protocol.Response, error) {
+		w.reauthorize = recheck
 		_, err := q.s.partitionsFor(w, record).Fetch(ctx, record, messages)
 		return protocol.Empty{}, err
 	})
 	return err
 }
 
-func (q *workerQueues) Encode(record *catalog.Queue, sealer *seal.Sealer, sender string,
+func (q *workerQueues) Encode(record *catalog.Queue, encrypter *encryption.Encrypter, sender string,
 	m *protocol.OutgoingMessage) queue.Send {
-	return q.s.sendOf(&work{account: sender}, record, sealer, m, protocol.BodyDigest(m.Body))
+	return q.s.encodeMessage(&requestState{account: sender}, record, encrypter, m, protocol.BodyDigest(m.Body))
 }
 
 func (q *workerQueues) Append(ctx context.Context, record *catalog.Queue, key string,
 	messages []*protocol.OutgoingMessage) ([]queue.Sent, []error) {
-	return q.s.appendTo(ctx, &work{account: record.Account}, record, key, messages)
+	return q.s.appendTo(ctx, &requestState{account: record.Account}, record, key, messages)
 }
 
 func keyOf(record *catalog.Queue) metadata.QueueKey {
@@ -114,8 +114,8 @@ func (q *workerQueues) consumerOf(record *catalog.Queue) func() *consumers.Consu
 
 // consume runs do with the cached record of a queue, and once more if that is outdated.
 func (q *workerQueues) consume(ctx context.Context, key metadata.QueueKey, action string,
-	do func(context.Context, *work, *catalog.Queue) (protocol.Response, error)) (protocol.Response, error) {
-	return q.run(ctx, key, action, func(ctx context.Context, w *work) (protocol.Response, error) {
+	do func(context.Context, *requestState, *catalog.Queue) (protocol.Response, error)) (protocol.Response, error) {
+	return q.run(ctx, key, action, func(ctx context.Context, w *requestState) (protocol.Response, error) {
 		attempt := func() (protocol.Response, error) {
 			record, err := q.s.cachedRecord(ctx, w, key.Account, key.Name)
 			if err != nil {
@@ -127,10 +127,10 @@ func (q *workerQueues) consume(ctx context.Context, key metadata.QueueKey, actio
 		if failed == nil {
 			return response, nil
 		}
-		if failed = cmp.Or(q.s.reconsider(ctx, w, failed), failed); !isOutdated(failed) {
+		if failed = cmp.Or(q.s.checkStaleRecord(ctx, w, failed), failed); !isStaleRecord(failed) {
 			return nil, failed
 		}
-		w.judgedBy, w.renewed = nil, true
+		w.unconfirmedRecord, w.recordRefreshed = nil, true
 		response, err := attempt()
 		if err != nil && errors.Is(failed, partitions.ErrPartial) {
 			return nil, failed // "no such queue" would say that nothing was done
@@ -139,34 +139,37 @@ func (q *workerQueues) consume(ctx context.Context, key metadata.QueueKey, actio
 	})
 }
 
-// produce runs do, which stores messages by a record. If the record is outdated, the error is extension.ErrChanged.
+// produce runs do, which stores messages by a record. If the record is outdated, the error is
+// extension.ErrQueueChanged.
 func (q *workerQueues) produce(ctx context.Context, record *catalog.Queue,
-	do func(context.Context, *work) (protocol.Response, error)) (protocol.Response, error) {
-	return q.run(ctx, keyOf(record), "SendMessageBatch", func(ctx context.Context, w *work) (protocol.Response, error) {
-		w.judgedBy = record
-		response, err := do(ctx, w)
-		if err != nil {
-			err = cmp.Or(q.s.reconsider(ctx, w, err), err)
-		}
-		if isOutdated(err) {
-			err = extension.ErrChanged
-		}
-		return response, err
-	})
+	do func(context.Context, *requestState) (protocol.Response, error)) (protocol.Response, error) {
+	return q.run(ctx, keyOf(record), "SendMessageBatch",
+		func(ctx context.Context, w *requestState) (protocol.Response, error) {
+			w.unconfirmedRecord = record
+			response, err := do(ctx, w)
+			if err != nil {
+				err = cmp.Or(q.s.checkStaleRecord(ctx, w, err), err)
+			}
+			if isStaleRecord(err) {
+				err = extension.ErrQueueChanged
+			}
+			return response, err
+		})
 }
 
 // run runs do under the limits of a queue's account, and logs it like a request. It turns a panic into an error.
 func (q *workerQueues) run(ctx context.Context, key metadata.QueueKey, actionName string,
-	do func(context.Context, *work) (protocol.Response, error)) (_ protocol.Response, err error) {
+	do func(context.Context, *requestState) (protocol.Response, error)) (_ protocol.Response, err error) {
 	s := q.s
 	action, _ := protocol.ActionNamed(actionName)
 	id := protocol.RandomID(s.host.Random)
-	w := &work{account: key.Account, requestID: id.String(), request: queue.RequestID(id), began: s.host.Clock.Now()}
+	w := &requestState{account: key.Account, requestID: id.String(), binaryID: queue.RequestID(id),
+		began: s.host.Clock.Now()}
 	named := func() (account, name string) { return key.Account, key.Name }
 	defer func() {
 		var known *apierror.Error
-		if err != nil && !errors.Is(err, extension.ErrChanged) { // then it is tried again at once
-			known = failureOf(action, err)
+		if err != nil && !errors.Is(err, extension.ErrQueueChanged) { // then it is tried again at once
+			known = requestError(action, err)
 		}
 		s.logRequest(ctx, w, named, action, known, err, node.Since(s.host.Clock, w.began))
 	}()
@@ -180,18 +183,18 @@ func (q *workerQueues) run(ctx context.Context, key metadata.QueueKey, actionNam
 }
 
 // appendTo implements extension.Appender for the work of a caller or a worker.
-func (s *Server) appendTo(ctx context.Context, w *work, record *catalog.Queue, key string,
+func (s *Server) appendTo(ctx context.Context, w *requestState, record *catalog.Queue, key string,
 	messages []*protocol.OutgoingMessage) (sent []queue.Sent, errs []error) {
 	keyed := *record
 	keyed.Attributes.KmsMasterKeyId = key
-	sealer, err := s.keys.Sealer(ctx, &keyed)
+	encrypter, err := s.keys.Encrypter(ctx, &keyed)
 	if err == nil {
 		sends := make([]queue.Send, len(messages))
 		for i, m := range messages {
 			if s.records.Level() < feature.TopicDedup {
-				m.Once = ""
+				m.DedupScope = ""
 			}
-			sends[i] = s.sendOf(w, record, sealer, m, protocol.BodyDigest(m.Body))
+			sends[i] = s.encodeMessage(w, record, encrypter, m, protocol.BodyDigest(m.Body))
 		}
 		sent, err = s.partitionsFor(w, record).Send(ctx, record, sends)
 	}

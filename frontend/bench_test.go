@@ -18,8 +18,8 @@ import (
 	"chasqui/backend"
 	"chasqui/backend/queue"
 	"chasqui/frontend/auth"
+	"chasqui/frontend/encryption"
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/seal"
 	"chasqui/frontend/services"
 	"chasqui/metadata/catalog"
 )
@@ -84,15 +84,15 @@ func BenchmarkSendMessageBatch(b *testing.B) {
 }
 
 // sealed seals the messages of a result, as they come from a partition.
-func sealed(b *testing.B, keys *seal.DataKeys, record *catalog.Queue, result *queue.Result) {
-	sealer, err := keys.Sealer(b.Context(), record)
+func sealed(b *testing.B, keys *encryption.DataKeys, record *catalog.Queue, result *queue.Result) {
+	encrypter, err := keys.Encrypter(b.Context(), record)
 	if err != nil {
 		b.Fatal(err)
 	}
 	for i := range result.Messages {
 		m := &result.Messages[i]
-		m.DataKey, m.Body = sealer.DataKey(),
-			sealer.Seal(&seal.Message{Body: m.Body, BodyDigest: protocol.BodyDigest(m.Body)})
+		m.DataKey, m.Body = encrypter.DataKey(),
+			encrypter.Encrypt(&encryption.Message{Body: m.Body, BodyDigest: protocol.BodyDigest(m.Body)})
 	}
 }
 
@@ -117,7 +117,7 @@ func benchmarkServer(b *testing.B, action, request string, result queue.Result, 
 	w := newWorld(b)
 	record := &catalog.Queue{ID: 1, Account: testAccount, Version: 1, Slots: []uint16{0},
 		Attributes: catalog.DefaultAttributes(false)}
-	keys := seal.NewDataKeys(w.host, w, w.keyring, nil)
+	keys := encryption.NewDataKeys(w.host, w, w.keyring, nil)
 	defer keys.Close()
 	result.Messages = slices.Clone(result.Messages)
 	if seals {
@@ -130,7 +130,7 @@ func benchmarkServer(b *testing.B, action, request string, result queue.Result, 
 	}
 	defer s.Close()
 	if seals {
-		s.Seal(keys)
+		s.EnableEncryption(keys)
 	}
 	var content body
 	bodyBytes := []byte(request)
@@ -197,12 +197,12 @@ func benchmarkSend(b *testing.B, r *http.Request, text string) {
 		b.Fatal(err)
 	}
 	defer s.Close()
-	keys := seal.NewDataKeys(w.host, w, w.keyring, nil)
+	keys := encryption.NewDataKeys(w.host, w, w.keyring, nil)
 	defer keys.Close()
-	s.Seal(keys)
-	s.Protect(&fixedIdentities{keys: map[string]*auth.Key{"ROOT": auth.NewKey("ROOT", "secret", testAccount, "")}})
+	s.EnableEncryption(keys)
+	s.EnableAuth(&fixedIdentities{keys: map[string]*auth.Key{"ROOT": auth.NewKey("ROOT", "secret", testAccount, "")}})
 	services.Install(s.ForServices(), services.Config{}, w)
-	if record.Attributes.WebhookSecret, err = keys.SealQueueSecret(b.Context(), testAccount, "q", webhookSecret); err !=
+	if record.Attributes.WebhookSecret, err = keys.EncryptQueueSecret(b.Context(), testAccount, "q", webhookSecret); err !=
 		nil {
 		b.Fatal(err)
 	}

@@ -21,7 +21,7 @@ func (s *Server) bill(c *caller, action string, response protocol.Response) {
 	if c.operator != "" || s.records.Level() < feature.Billing {
 		return
 	}
-	asked := queue.RequestCount{Payer: s.payerOf(&c.work), Action: action, Requests: 1}
+	asked := queue.RequestCount{Payer: s.payerOf(&c.requestState), Action: action, Requests: 1}
 	received, receives := response.(*protocol.ReceiveMessageResponse)
 	switch {
 	case c.operation != nil:
@@ -43,7 +43,7 @@ func (s *Server) bill(c *caller, action string, response protocol.Response) {
 }
 
 // payerOf returns the account that pays for a request, with the caller's role if slots count roles apart.
-func (s *Server) payerOf(w *work) string {
+func (s *Server) payerOf(w *requestState) string {
 	if w.role == "" || s.records.Level() < feature.RolePayers {
 		return w.account
 	}

@@ -100,7 +100,7 @@ func TestADeadPartTouchesNoOtherCalls(t *testing.T) {
 				slots := bulkhead.NewSlots(w.host, h, h)
 				s, err := NewServer(w.host, DefaultConfig(), h, cache, slots)
 				require.NoError(t, err)
-				slots.Share(s.Room)
+				slots.SetCapacityFunc(s.FreeCapacity)
 				defer s.Close()
 				server := &testServer{Server: s, t: t}
 				server.create("known")

@@ -21,83 +21,83 @@ import (
 // caller says who sends a request, and by which address it came. A protected server has verified the signature
 // before it sets principal. Any other server takes the access key for an account number, and checks nothing.
 type caller struct {
-	work
+	requestState
 	// principal is whom policies decide about, with the action. Both are set if the server is protected. Conditions also
 	// ask for the header of the request, and for its parameters, which conditions has by their keys.
-	principal  auth.Principal
-	from       *http.Request
-	conditions map[string][]string
-	// permitted is the record for which authorize has decided, if the request is about messages.
-	permitted *catalog.Queue
+	principal   auth.Principal
+	httpRequest *http.Request
+	conditions  map[string][]string
+	// authorizedQueue is the record for which authorize has decided, if the request is about messages.
+	authorizedQueue *catalog.Queue
 	// api is nil for SQS. Otherwise it is the API of a service, which answers the request by operation (extensions.go).
 	api       *extension.API
 	operation extension.Operation
-	// only is a record of the queue that the request is about, whatever queue has its name by now. nil stands for any
-	// queue.
-	only *catalog.Queue
+	// pinnedQueue is a record of the queue that the request is about, whatever queue has its name by now. nil stands for
+	// any queue.
+	pinnedQueue *catalog.Queue
 	// operator names an operator at the web console. No policy applies to operators.
 	operator string
 	// recheck is nil unless a service has authenticated the caller by a secret of the queue. It returns an error if
 	// that does not hold for a record.
 	recheck func(record *catalog.Queue) error
 
-	// base is the scheme and host that queue URLs begin with.
-	base string
-	// queue is the path of the queue that the request was sent to. The request is about this queue unless it names
+	// baseURL is the scheme and host that queue URLs begin with.
+	baseURL string
+	// queuePath is the path of the queue that the request was sent to. The request is about this queue unless it names
 	// another. It is empty if the request was sent to the service.
-	queue string
-	// open says that no access keys are checked. Then any text may stand for the caller's account in a queue's URL:
-	// settings for mocks of SQS often have a placeholder there.
-	open bool
+	queuePath string
+	// authDisabled says that no access keys are checked. Then any text may stand for the caller's account in a queue's
+	// URL: settings for mocks of SQS often have a placeholder there.
+	authDisabled bool
 	// remote is the address of the client with its port.
 	remote string
 	// url and name are what the request says of its queue, as in protocol.Action. asked says that it has been read.
 	url, name string
-	asked     bool
-	// misread is the action of a request whose parameters could not be read.
-	misread *protocol.Action
-	// claimed is the id of the access key in the header of the request. Anybody can write it there.
-	claimed string
-	// changes is the queue that the request would change, and owner the account of this queue.
-	changes, owner string
-	// logged are more attributes for the line in the log that says why the request was refused.
-	logged []any
-	// unanswered says that the client must get no answer, although there is one.
-	unanswered bool
-	// invocation is what all attempts of one call of an SDK have in common, "" if the client is none.
-	invocation string
-	// proven names a caller without an access key who has proven something else, such as a token.
-	proven string
-	// bytes is the size of the request's body.
-	bytes int
+	decoded   bool
+	// undecodedAction is the action of a request whose parameters could not be read.
+	undecodedAction *protocol.Action
+	// claimedKeyID is the id of the access key in the header of the request. Anybody can write it there.
+	claimedKeyID string
+	// changedQueue is the queue that the request would change, and owner the account of this queue.
+	changedQueue, changedQueueOwner string
+	// logAttributes are more attributes for the line in the log that says why the request was refused.
+	logAttributes []any
+	// dropResponse says that the client must get no answer, although there is one.
+	dropResponse bool
+	// invocationID is what all attempts of one call of an SDK have in common, "" if the client is none.
+	invocationID string
+	// clientName names a caller without an access key who has proven something else, such as a token.
+	clientName string
+	// bodyBytes is the size of the request's body.
+	bodyBytes int
 }
 
-// work is what is left of a request once it is known that it may be carried out. Workers have such work too, which no
-// client asks for (background.go).
-type work struct {
+// requestState is what is left of a request once it is known that it may be carried out. Workers have such work too,
+// which no client asks for (background.go).
+type requestState struct {
 	// account is the number of the account that pays, and that sends the messages.
 	account string
 	// sender is the SenderId of the messages, "" if that is the account. role is the role of a caller with a session.
 	sender, role string
 	// action is the name of what policies permit, and permit asks them again when the queue has a newer record. They are
 	// not set if no policy applies.
-	action string
-	permit func(newer *catalog.Queue) error
+	action      string
+	reauthorize func(newer *catalog.Queue) error
 	// requestID is the id that the answer has, and request the same id.
 	requestID string
-	request   queue.RequestID
-	// judgedBy is the cached record by which the request is judged, nil once it is known to be current. renewed says
-	// that the cache has had a current record since the request began.
-	judgedBy *catalog.Queue
-	renewed  bool
-	// unsure says why the current record is not known. Then no entry of a batch can be refused for good.
-	unsure error
-	// polls says that the request waits for messages.
-	polls bool
-	// partial is why some entries of a batch were not carried out, although others were.
-	partial error
-	// rejected is why an entry of a batch did not pass its checks, nil if all did.
-	rejected *apierror.Error
+	binaryID  queue.RequestID
+	// unconfirmedRecord is the cached record by which the request is judged, nil once it is known to be current. renewed
+	// says that the cache has had a current record since the request began.
+	unconfirmedRecord *catalog.Queue
+	recordRefreshed   bool
+	// refreshErr says why the current record is not known. Then no entry of a batch can be refused for good.
+	refreshErr error
+	// longPoll says that the request waits for messages.
+	longPoll bool
+	// partialErr is why some entries of a batch were not carried out, although others were.
+	partialErr error
+	// entryErr is why an entry of a batch did not pass its checks, nil if all did.
+	entryErr *apierror.Error
 	// trace is the place in a trace from which the request comes, which travels with a sent message.
 	trace string
 	// traced is what the tracer will be told, nil without one.
@@ -110,34 +110,34 @@ type work struct {
 	heldMs int64
 }
 
-// callerOf reads a request's header.
-func (s *Server) callerOf(r *http.Request) caller {
-	c := caller{from: r, open: s.identities == nil, base: s.config.PublicURL,
-		work:   work{account: s.config.DefaultAccount, trace: traceOf(r.Header)},
-		remote: r.RemoteAddr, claimed: signingKey(r.Header.Get("Authorization")),
-		invocation: r.Header.Get("Amz-Sdk-Invocation-Id")}
+// newCaller reads a request's header.
+func (s *Server) newCaller(r *http.Request) caller {
+	c := caller{httpRequest: r, authDisabled: s.identities == nil, baseURL: s.config.PublicURL,
+		requestState: requestState{account: s.config.DefaultAccount, trace: traceOf(r.Header)},
+		remote:       r.RemoteAddr, claimedKeyID: signingKey(r.Header.Get("Authorization")),
+		invocationID: r.Header.Get("Amz-Sdk-Invocation-Id")}
 	if s.config.BehindHTTPProxy {
 		c.remote = "" // it is the proxy's
 	}
-	if isAccount(c.claimed) {
-		c.account = c.claimed
+	if isAccount(c.claimedKeyID) {
+		c.account = c.claimedKeyID
 	}
 	if onQueue(r.URL.Path) {
-		c.queue = r.URL.Path
+		c.queuePath = r.URL.Path
 	}
-	if c.base == "" {
+	if c.baseURL == "" {
 		scheme := "http"
-		if connectionOf(r).from().TLS {
+		if connectionOf(r).clientOrigin().TLS {
 			scheme = "https"
 		}
-		c.base = scheme + "://" + r.Host
+		c.baseURL = scheme + "://" + r.Host
 	}
 	return c
 }
 
-// signedBy reads the signer from the parameters of a request, unless the header has already named one. A presigned
-// URL has such parameters, and signatures before version 4 have the access key there.
-func (c *caller) signedBy(s *Server, form *protocol.Form) {
+// setAccountFromForm reads the signer from the parameters of a request, unless the header has already named one. A
+// presigned URL has such parameters, and signatures before version 4 have the access key there.
+func (c *caller) setAccountFromForm(s *Server, form *protocol.Form) {
 	key, _, _ := strings.Cut(form.Text("X-Amz-Credential"), "/")
 	if key == "" {
 		key = form.Text("AWSAccessKeyId")
@@ -161,8 +161,8 @@ func traceOf(header http.Header) string {
 	return ""
 }
 
-// claimOf reads the claim of a request's sender. The result is nil if the server is not protected.
-func (s *Server) claimOf(r *http.Request) (*auth.Claim, *auth.Key, error) {
+// parseCredentials reads the claim of a request's sender. The result is nil if the server is not protected.
+func (s *Server) parseCredentials(r *http.Request) (*auth.Claim, *auth.Key, error) {
 	if s.identities == nil {
 		return nil, nil, nil
 	}
@@ -171,8 +171,8 @@ func (s *Server) claimOf(r *http.Request) (*auth.Claim, *auth.Key, error) {
 		return claim, nil, err
 	}
 	key, err := s.keyOf(claim)
-	if refusedByIdentities(err) || errors.Is(err, metadata.ErrUnavailable) { // perhaps this host has stood still
-		if err := s.identities.Renew(r.Context()); err != nil {
+	if isIdentityError(err) || errors.Is(err, metadata.ErrUnavailable) { // perhaps this host has stood still
+		if err := s.identities.Refresh(r.Context()); err != nil {
 			return claim, nil, err
 		}
 		key, err = s.keyOf(claim)
@@ -188,12 +188,12 @@ func (s *Server) keyOf(claim *auth.Claim) (*auth.Key, error) {
 	return s.identities.Key(claim.KeyID)
 }
 
-// identify finds out who has sent a request, if the server is protected. It returns an error if the signature is wrong,
-// or if there is no room for the request.
-func (s *Server) identify(c *caller, r *http.Request, claim *auth.Claim, key *auth.Key, body []byte) error {
-	c.bytes, c.began = len(body), s.host.Clock.Now()
+// authenticate finds out who has sent a request, if the server is protected. It returns an error if the signature is
+// wrong, or if there is no room for the request.
+func (s *Server) authenticate(c *caller, r *http.Request, claim *auth.Claim, key *auth.Key, body []byte) error {
+	c.bodyBytes, c.began = len(body), s.host.Clock.Now()
 	if claim != nil {
-		if err := claim.For(c.apiName()); err != nil {
+		if err := claim.CheckService(c.apiName()); err != nil {
 			return err
 		}
 		principal, err := claim.Verify(key, sha256.Sum256(body))
@@ -225,10 +225,10 @@ func (s *Server) userID(p auth.Principal) string {
 // changeID returns the id by which the catalog recognises a change of a queue that an SDK asks for again, through
 // whichever frontend. It is zero if the client is no SDK.
 func (c *caller) changeID(action, account, name string) (id catalog.RequestID) {
-	if c.invocation == "" {
+	if c.invocationID == "" {
 		return id
 	}
-	parts := []string{c.account, c.principal.User(), action, account, name, c.invocation}
+	parts := []string{c.account, c.principal.User(), action, account, name, c.invocationID}
 	sum := sha256.Sum256([]byte(strings.Join(parts, "\n")))
 	copy(id[:], sum[:])
 	return id
@@ -247,7 +247,7 @@ func signingKey(header string) string {
 
 // queueURL returns the URL of a queue as this caller can reach it.
 func (c *caller) queueURL(account, name string) string {
-	return strings.TrimSuffix(c.base, "/") + "/" + account + "/" + name
+	return strings.TrimSuffix(c.baseURL, "/") + "/" + account + "/" + name
 }
 
 // queueURLs returns the URLs of several queues of an account.
@@ -268,15 +268,15 @@ func (s *Server) queueARN(account, name string) string {
 // elasticMQFolder stands in the place of the account in URLs of ElasticMQ, which many configurations have written down.
 const elasticMQFolder = "queue"
 
-// resolve returns the account and name of the queue that a QueueUrl names. Only the last two segments of its path
+// parseQueueURL returns the account and name of the queue that a QueueUrl names. Only the last two segments of its path
 // count, so host and port do not matter. A name without a path is one of the caller's queues.
-func (c *caller) resolve(queueURL string) (account, name string, err error) {
-	queueURL = cmp.Or(queueURL, c.queue)
-	if queueURL == "" && c.from != nil && strings.Contains(strings.Trim(c.from.URL.Path, "/"), "/") {
-		if !c.open {
+func (c *caller) parseQueueURL(queueURL string) (account, name string, err error) {
+	queueURL = cmp.Or(queueURL, c.queuePath)
+	if queueURL == "" && c.httpRequest != nil && strings.Contains(strings.Trim(c.httpRequest.URL.Path, "/"), "/") {
+		if !c.authDisabled {
 			return "", "", errNoAccountInPath
 		}
-		queueURL = c.from.URL.Path
+		queueURL = c.httpRequest.URL.Path
 	}
 	if queueURL == "" {
 		return "", "", missingParameter("QueueUrl")
@@ -295,7 +295,7 @@ func (c *caller) resolve(queueURL string) (account, name string, err error) {
 		if !found {
 			account = before
 		}
-		if account == elasticMQFolder || c.open && !isAccount(account) {
+		if account == elasticMQFolder || c.authDisabled && !isAccount(account) {
 			account = c.account
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"chasqui/frontend/places"
+	"chasqui/frontend/connlimit"
 	"chasqui/frontend/proxyheader"
 )
 
@@ -115,7 +115,9 @@ func (c *Config) fit(openMax int) {
 
 // busyMax bounds the requests in flight and the long polls that wait, together. At least a quarter of the connections
 // is idle, so one can always be closed for a health check.
-func (c *Config) busyMax() int { return max(1, int(places.OneSource(int64(c.MaxConnections)))-1) }
+func (c *Config) busyMax() int {
+	return max(1, int(connlimit.PerSourceLimit(int64(c.MaxConnections)))-1)
+}
 
 // Validate returns an error that names the first invalid field.
 func (c *Config) Validate() error {

@@ -11,16 +11,16 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chasqui/frontend/connlimit"
 	"chasqui/frontend/consumers"
-	"chasqui/frontend/places"
 	"chasqui/frontend/proxyheader"
 )
 
 const (
-	// stepBytes is how much of a request or an answer a client must move in a given time. When connections or memory are
-	// short, that time is patience. For answers it is at most Config.WriteTimeout at any time.
-	stepBytes = 64 << 10
-	patience  = time.Second
+	// progressBytes is how much of a request or an answer a client must move in a given time. When connections or memory
+	// are short, that time is patience. For answers it is at most Config.WriteTimeout at any time.
+	progressBytes   = 64 << 10
+	progressTimeout = time.Second
 	// headerLineBytes is the memory that a line of a header takes besides its text, for its place in a map.
 	headerLineBytes = 128
 )
@@ -29,12 +29,12 @@ const (
 //
 // Its place counts the bytes that it holds in memory: those of a request, from their arrival until the answer is
 // written, and those of the answer. The place can be given to others while the connection is idle or slow, but not
-// while a request is worked on. See package places.
+// while a request is worked on. See package connlimit.
 type connection struct {
 	net.Conn
 	server *Server
 	origin proxyheader.Origin
-	place  *places.Place
+	permit *connlimit.Permit
 	// writing says that the client is taking an answer.
 	writing atomic.Bool
 	// dropped is closed when the connection ends for others.
@@ -55,14 +55,14 @@ type connection struct {
 // connect returns a connection that has a place, or nil if there is none.
 func (s *Server) connect(conn net.Conn, origin proxyheader.Origin) *connection {
 	c := &connection{Conn: conn, server: s, origin: origin, dropped: make(chan struct{}), unused: true, idle: true}
-	source := origin.Source()
+	source := origin.ClientPrefix()
 	if s.config.BehindHTTPProxy { // then it is the proxy's
 		source = netip.Prefix{}
 	}
-	if c.place = s.conns.Take(source, c.drop); c.place == nil {
+	if c.permit = s.conns.Acquire(source, c.drop); c.permit == nil {
 		return nil
 	}
-	c.place.Busy(0)
+	c.permit.SetBusy(0)
 	return c
 }
 
@@ -78,7 +78,7 @@ func (c *connection) drop() {
 
 // Read reads bytes from the client, and counts them as held by this connection.
 func (c *connection) Read(p []byte) (int, error) {
-	if c.place.Ended() {
+	if c.permit.Evicted() {
 		return 0, os.ErrDeadlineExceeded
 	}
 	n, err := c.Conn.Read(p)
@@ -95,15 +95,15 @@ func (c *connection) Read(p []byte) (int, error) {
 		c.inHeader = true
 		c.beginStep()
 	}
-	if c.moved += n; c.moved >= stepBytes {
+	if c.moved += n; c.moved >= progressBytes {
 		c.beginStep()
 	}
 	charge := n
 	if c.inHeader {
 		charge += headerLineBytes * bytes.Count(p[:n], []byte("\n"))
 	}
-	c.place.Arrive(charge)
-	if c.place.Ended() {
+	c.permit.AddRequestBytes(charge)
+	if c.permit.Evicted() {
 		return 0, os.ErrDeadlineExceeded
 	}
 	return n, err
@@ -111,22 +111,22 @@ func (c *connection) Read(p []byte) (int, error) {
 
 func (c *connection) beginStep() {
 	c.idle, c.moved = false, 0
-	c.place.Await(patience)
+	c.permit.ExpectProgress(progressTimeout)
 }
 
 // Write sends a part of an answer to the client. The time limit applies to each step of stepBytes.
 func (c *connection) Write(p []byte) (n int, err error) {
 	c.writing.Store(true)
 	defer c.writing.Store(false)
-	before := c.place.Busy(patience)
-	defer func() { c.place.Busy(before) }()
+	before := c.permit.SetBusy(progressTimeout)
+	defer func() { c.permit.SetBusy(before) }()
 	for n < len(p) && err == nil {
-		c.place.Busy(patience)
+		c.permit.SetBusy(progressTimeout)
 		if err := c.Conn.SetWriteDeadline(c.server.host.Clock.Now().Add(c.server.config.WriteTimeout)); err != nil {
 			return n, err
 		}
 		var step int
-		step, err = c.Conn.Write(p[n:min(len(p), n+stepBytes)])
+		step, err = c.Conn.Write(p[n:min(len(p), n+progressBytes)])
 		n += step
 	}
 	return n, err
@@ -160,32 +160,33 @@ func (c *connection) CloseWrite() error {
 
 // Close closes the connection.
 func (c *connection) Close() error {
-	defer c.place.Leave()
+	defer c.permit.Release()
 	return c.Conn.Close()
 }
 
-// changed is called by net/http when the state of a connection changes. A connection is idle when its answer has been
-// written.
-func changed(conn net.Conn, state http.ConnState) {
+// onConnState is called by net/http when the state of a connection changes. A connection is idle when its answer has
+// been written.
+func onConnState(conn net.Conn, state http.ConnState) {
 	if c := conn.(*connection); state == http.StateIdle {
 		c.idle, c.inHeader = true, false
-		c.place.Release()
-		c.place.Busy(0)
+		c.permit.ReleaseBytes()
+		c.permit.SetBusy(0)
 	}
 }
 
 // The receiver of the methods below may be nil, because tests call the server without a connection.
 
-// from returns where the connection comes from.
-func (c *connection) from() proxyheader.Origin {
+// clientOrigin returns where the connection comes from.
+func (c *connection) clientOrigin() proxyheader.Origin {
 	if c == nil {
 		return proxyheader.Origin{}
 	}
 	return c.origin
 }
 
-// awaitBody must be called when a request's header is complete. The body must then come within Config.ReadTimeout.
-func (c *connection) awaitBody() {
+// setBodyDeadline must be called when a request's header is complete. The body must then come within
+// Config.ReadTimeout.
+func (c *connection) setBodyDeadline() {
 	if c == nil {
 		return
 	}
@@ -197,22 +198,23 @@ func (c *connection) awaitBody() {
 	_ = c.Conn.SetReadDeadline(c.server.host.Clock.Now().Add(c.server.config.ReadTimeout))
 }
 
-// complete must be called when a whole request has arrived. It returns false if the connection was dropped before.
-func (c *connection) complete() bool {
+// markRequestRead must be called when a whole request has arrived. It returns false if the connection was dropped
+// before.
+func (c *connection) markRequestRead() bool {
 	if c == nil {
 		return true
 	}
-	c.place.Busy(places.Forever)
-	return !c.place.Ended()
+	c.permit.SetBusy(connlimit.Forever)
+	return !c.permit.Evicted()
 }
 
 // accept must be called when the sender of a request is known. It returns false if there is no room for the request.
-func (c *connection) accept() bool { return c == nil || c.place.Accept() }
+func (c *connection) accept() bool { return c == nil || c.permit.Accept() }
 
-// countAnswer counts the bytes of an answer.
-func (c *connection) countAnswer(n int) {
+// addResponseBytes counts the bytes of an answer.
+func (c *connection) addResponseBytes(n int) {
 	if c != nil {
-		c.place.Answer(n)
+		c.permit.AddResponseBytes(n)
 	}
 }
 
@@ -222,7 +224,7 @@ func (c *connection) pause(ctx context.Context, d time.Duration) {
 	if c == nil {
 		return
 	}
-	c.place.Busy(0)
+	c.permit.SetBusy(0)
 	timer := c.server.host.Clock.NewTimer(d)
 	defer timer.Stop()
 	select {
@@ -246,9 +248,9 @@ func connectionOf(r *http.Request) *connection {
 }
 
 // sourceIn returns the source of the request to which a context belongs.
-func sourceIn(ctx context.Context) *places.Source {
+func sourceIn(ctx context.Context) *connlimit.Source {
 	if c, ok := ctx.Value(connectionKey{}).(*connection); ok {
-		return c.place.Source()
+		return c.permit.Source()
 	}
-	return new(places.Source)
+	return new(connlimit.Source)
 }

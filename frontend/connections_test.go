@@ -161,7 +161,7 @@ func TestUnfinishedBodiesAreDroppedWhenOthersNeedRoom(t *testing.T) {
 		var greedy []*user
 		for range 20 {
 			greedy = append(greedy, begin("10.0.0.1", 50_000))
-			time.Sleep(patience / 100)
+			time.Sleep(progressTimeout / 100)
 		}
 		arriving, accepted := s.conns.Held()
 		require.Greater(t, arriving, int64(1_000_000))
@@ -175,7 +175,7 @@ func TestUnfinishedBodiesAreDroppedWhenOthersNeedRoom(t *testing.T) {
 		require.False(t, dropped(greedy[19]), "the slowest are dropped first")
 
 		slow := begin("10.0.0.3", 50_000)
-		time.Sleep(2 * patience)
+		time.Sleep(2 * progressTimeout)
 		require.Equal(t, 200, s.dial("10.0.0.1").sends(400_000), "now its own are slow")
 		require.False(t, dropped(slow), "they give way, and not that of an address with less")
 		for _, u := range append(greedy, slow) {
@@ -203,7 +203,7 @@ func TestAnswersThatAreNotReadAreDropped(t *testing.T) {
 		refused := s.dial("10.0.0.2")
 		refused.write(receive)
 		require.Equal(t, 503, refused.answer(), "refused before it takes messages")
-		time.Sleep(patience + time.Second)
+		time.Sleep(progressTimeout + time.Second)
 		patient := s.dial("10.0.0.2")
 		patient.write(receive)
 		require.Equal(t, 200, patient.answer())
@@ -223,7 +223,7 @@ func TestASlowButSteadyReaderGetsItsAnswer(t *testing.T) {
 		u := s.dial("10.0.0.1")
 		u.write("GET /" + testAccount + "/q?Action=ReceiveMessage HTTP/1.1\r\nHost: x\r\n\r\n")
 		got := 0
-		for p := make([]byte, stepBytes/2); got < 1<<20; {
+		for p := make([]byte, progressBytes/2); got < 1<<20; {
 			time.Sleep(s.config.WriteTimeout / 3)
 			n, err := u.Read(p)
 			require.NoError(t, err)

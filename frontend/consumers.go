@@ -32,9 +32,9 @@ func (s *Server) countSent(c *caller, record *catalog.Queue, messages int) {
 
 func (s *Server) programOf(c *caller, record *catalog.Queue, sends bool) *consumers.Consumer {
 	slot := record.Slots[0]
-	key := cmp.Or(c.principal.SessionName(), c.claimed) // a program has another key in each session
+	key := cmp.Or(c.principal.SessionName(), c.claimedKeyID) // a program has another key in each session
 	id := consumers.ID{Queue: record.ID, Key: key[:min(len(key), consumers.KeyBytesMax)], Sends: sends}
-	conn := connectionOf(c.from)
+	conn := connectionOf(c.httpRequest)
 	if conn == nil { // somebody at the console
 		return nil
 	}
@@ -42,11 +42,11 @@ func (s *Server) programOf(c *caller, record *catalog.Queue, sends bool) *consum
 	if sends {
 		latest = &conn.sender
 	}
-	if (*latest).Counts(id.Queue, slot, id.Key) {
+	if (*latest).Matches(id.Queue, slot, id.Key) {
 		return *latest
 	}
 	id.Address, _, _ = net.SplitHostPort(c.remote) // "" behind an HTTP proxy
-	*latest = s.consumers.Find(id, slot, cmp.Or(c.from.UserAgent(), c.from.Header.Get("X-Amz-User-Agent")))
+	*latest = s.consumers.Find(id, slot, cmp.Or(c.httpRequest.UserAgent(), c.httpRequest.Header.Get("X-Amz-User-Agent")))
 	return *latest
 }
 

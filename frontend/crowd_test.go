@@ -109,7 +109,7 @@ func startCapped(t *testing.T, capacity int) *testServer {
 	s, err := NewServer(w.host, DefaultConfig(), w, &records{world: w, cache: map[string]*catalog.Queue{}}, slots)
 	require.NoError(t, err)
 	t.Cleanup(s.Close)
-	slots.Share(s.Room)
+	slots.SetCapacityFunc(s.FreeCapacity)
 	server := &testServer{Server: s, t: t}
 	server.create("q")
 	return server

@@ -16,8 +16,8 @@ import (
 	"chasqui/node/level/feature"
 )
 
-// handled is one entry of a request that names messages by their receipt handles.
-type handled struct {
+// handleEntry is one entry of a request that names messages by their receipt handles.
+type handleEntry struct {
 	// id is the id of the entry in its batch. It is empty if the request is no batch.
 	id            string
 	receiptHandle string
@@ -34,7 +34,7 @@ func (s *Server) deleteMessage(ctx context.Context, c *caller,
 	if q.Entry.ReceiptHandle == "" {
 		return nil, missingParameter("ReceiptHandle")
 	}
-	return s.applyToMessage(ctx, c, queue.KindDelete, handled{receiptHandle: q.Entry.ReceiptHandle})
+	return s.applyToMessage(ctx, c, queue.KindDelete, handleEntry{receiptHandle: q.Entry.ReceiptHandle})
 }
 
 // changeMessageVisibility answers ChangeMessageVisibility.
@@ -51,14 +51,14 @@ func (s *Server) changeMessageVisibility(ctx context.Context, c *caller,
 
 // applyToMessage deletes a message or changes its visibility.
 func (s *Server) applyToMessage(ctx context.Context, c *caller, kind queue.Kind,
-	entry handled) (protocol.Response, error) {
+	entry handleEntry) (protocol.Response, error) {
 	record, err := s.queueOf(ctx, c)
 	if err != nil {
 		return nil, err
 	}
-	entries := []handled{entry}
+	entries := []handleEntry{entry}
 	consumerOf := func() *consumers.Consumer { return s.consumerOf(c, record) }
-	if err := s.apply(ctx, &c.work, record, kind, entries, consumerOf); err != nil {
+	if err := s.apply(ctx, &c.requestState, record, kind, entries, consumerOf); err != nil {
 		return nil, err
 	}
 	if err := entries[0].err; err != nil {
@@ -77,10 +77,10 @@ func (s *Server) deleteMessageBatch(ctx context.Context, c *caller,
 	return &protocol.DeleteMessageBatchResponse{BatchResult: *result}, nil
 }
 
-func deleteEntries(given []protocol.DeleteEntry) []handled {
-	entries := make([]handled, len(given))
+func deleteEntries(given []protocol.DeleteEntry) []handleEntry {
+	entries := make([]handleEntry, len(given))
 	for i := range given {
-		entries[i] = handled{id: given[i].ID, receiptHandle: given[i].ReceiptHandle}
+		entries[i] = handleEntry{id: given[i].ID, receiptHandle: given[i].ReceiptHandle}
 	}
 	return entries
 }
@@ -96,8 +96,8 @@ func (s *Server) changeMessageVisibilityBatch(ctx context.Context, c *caller,
 	return &protocol.ChangeMessageVisibilityBatchResponse{BatchResult: *result}, nil
 }
 
-func visibilityEntries(given []protocol.VisibilityEntry) []handled {
-	entries := make([]handled, len(given))
+func visibilityEntries(given []protocol.VisibilityEntry) []handleEntry {
+	entries := make([]handleEntry, len(given))
 	for i := range given {
 		entries[i] = visibilityEntry(&given[i])
 		if !given[i].VisibilityTimeout.Set {
@@ -110,8 +110,8 @@ func visibilityEntries(given []protocol.VisibilityEntry) []handled {
 }
 
 // visibilityEntry returns the entry. It sets its err if the timeout is out of range.
-func visibilityEntry(q *protocol.VisibilityEntry) handled {
-	entry := handled{id: q.ID, receiptHandle: q.ReceiptHandle, failed: q.Failed}
+func visibilityEntry(q *protocol.VisibilityEntry) handleEntry {
+	entry := handleEntry{id: q.ID, receiptHandle: q.ReceiptHandle, failed: q.Failed}
 	seconds := q.VisibilityTimeout.Value
 	if seconds < 0 || seconds > visibilitySecondsMax {
 		entry.err = invalidParameter(strconv.FormatInt(seconds, 10), "VisibilityTimeout", "Must be between 0 and 43200.")
@@ -123,18 +123,18 @@ func visibilityEntry(q *protocol.VisibilityEntry) handled {
 
 // applyToBatch deletes the messages of a batch or changes their visibility.
 func (s *Server) applyToBatch(ctx context.Context, c *caller, action string, kind queue.Kind,
-	entries []handled) (*protocol.BatchResult, error) {
+	entries []handleEntry) (*protocol.BatchResult, error) {
 	record, err := s.queueOf(ctx, c)
 	if err != nil {
 		return nil, err
 	}
 	consumerOf := func() *consumers.Consumer { return s.consumerOf(c, record) }
-	return s.applyBatch(ctx, &c.work, record, action, kind, entries, consumerOf)
+	return s.applyBatch(ctx, &c.requestState, record, action, kind, entries, consumerOf)
 }
 
 // applyBatch is apply for the entries of a batch.
-func (s *Server) applyBatch(ctx context.Context, w *work, record *catalog.Queue, action string, kind queue.Kind,
-	entries []handled, consumerOf func() *consumers.Consumer) (*protocol.BatchResult, error) {
+func (s *Server) applyBatch(ctx context.Context, w *requestState, record *catalog.Queue, action string, kind queue.Kind,
+	entries []handleEntry, consumerOf func() *consumers.Consumer) (*protocol.BatchResult, error) {
 	if err := checkEntryIDs(action, len(entries), func(i int) string { return entries[i].id }); err != nil {
 		return nil, err
 	}
@@ -144,8 +144,8 @@ func (s *Server) applyBatch(ctx context.Context, w *work, record *catalog.Queue,
 	result := new(protocol.BatchResult)
 	for i := range entries {
 		if err := entries[i].err; err != nil {
-			w.rejected = apiErrorOf(err)
-			result.Failed = append(result.Failed, protocol.FailedEntry{ID: entries[i].id, Fault: w.rejected.Fault()})
+			w.entryErr = apiErrorOf(err)
+			result.Failed = append(result.Failed, protocol.FailedEntry{ID: entries[i].id, Fault: w.entryErr.Fault()})
 		} else {
 			result.Successful = append(result.Successful, entries[i].id)
 		}
@@ -156,15 +156,16 @@ func (s *Server) applyBatch(ctx context.Context, w *work, record *catalog.Queue,
 // apply deletes the messages of all entries without an error, or changes their visibility. It sets the errors of
 // entries that are not carried out. If apply itself returns an error, that may be so for all entries. It is safe to
 // repeat them. consumerOf returns what counts deleted messages, or nil.
-func (s *Server) apply(ctx context.Context, w *work, record *catalog.Queue, kind queue.Kind, entries []handled,
+func (s *Server) apply(ctx context.Context, w *requestState, record *catalog.Queue, kind queue.Kind,
+	entries []handleEntry,
 	consumerOf func() *consumers.Consumer) error {
-	receipts := receiptsOf(record)
-	valid := make([]*handled, 0, len(entries))
+	receipts := newReceiptCodec(record)
+	valid := make([]*handleEntry, 0, len(entries))
 	for i := range entries {
 		entry := &entries[i]
 		if entry.err == nil {
-			entry.handle, entry.err = receipts.parse(entry.receiptHandle)
-			unsure := s.reconsider(ctx, w, entry.err)
+			entry.handle, entry.err = receipts.decode(entry.receiptHandle)
+			unsure := s.checkStaleRecord(ctx, w, entry.err)
 			if errors.Is(unsure, partitions.ErrChanged) {
 				return unsure
 			}
@@ -177,7 +178,7 @@ func (s *Server) apply(ctx context.Context, w *work, record *catalog.Queue, kind
 	if len(valid) == 0 {
 		return nil
 	}
-	w.judgedBy = nil // the partitions judge
+	w.unconfirmedRecord = nil // the partitions judge
 	var codes []queue.Code
 	var err error
 	if kind == queue.KindDelete {
@@ -202,14 +203,14 @@ func (s *Server) apply(ctx context.Context, w *work, record *catalog.Queue, kind
 		entry.err = cmp.Or(failed[i], entryError(entry, codes[i]))
 	}
 	if consumer := consumerOf(); consumer != nil && kind == queue.KindDelete {
-		refused := func(entry *handled) bool { return entry.err != nil }
+		refused := func(entry *handleEntry) bool { return entry.err != nil }
 		consumer.Delete(len(slices.DeleteFunc(valid, refused)), w.heldMs, w.began)
 	}
 	return nil
 }
 
 // entryError returns the API's error for a partition's answer to one entry.
-func entryError(entry *handled, code queue.Code) error {
+func entryError(entry *handleEntry, code queue.Code) error {
 	switch code {
 	case queue.OK:
 		return nil

@@ -6,7 +6,7 @@
 //
 //	server.go       listens for connections
 //	arrivals.go     finds out which client a connection comes from
-//	connections.go  limits what clients use: time, and with package places connections and memory
+//	connections.go  limits what clients use: time, and with package connlimit connections and memory
 //	edge.go         reads an HTTP request and writes its answer
 //	accesslog.go    counts it, and logs what became of it
 //	traces.go       joins it to the trace of its client

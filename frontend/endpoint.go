@@ -21,24 +21,24 @@ import (
 // action that the service finally asks for are those of every request.
 func (s *Server) serveEndpoint(w http.ResponseWriter, r *http.Request, endpoint extension.Endpoint) {
 	id := protocol.RandomID(s.host.Random)
-	x := &endpointExchange{s: s, sender: s.callerOf(r)}
-	x.sender.requestID, x.sender.request, x.latest = id.String(), queue.RequestID(id), &x.sender
+	x := &endpointExchange{s: s, sender: s.newCaller(r)}
+	x.sender.requestID, x.sender.binaryID, x.latest = id.String(), queue.RequestID(id), &x.sender
 	header := w.Header()
 	header["x-amzn-RequestId"] = []string{x.sender.requestID}
 	header["Content-Type"] = []string{"application/json"}
-	answer, err := x.answer(endpoint)
+	answer, err := x.handle(endpoint)
 	c, status := x.latest, http.StatusOK
 	var known *apierror.Error
 	if err != nil {
-		known = failureOf(x.action, err)
-		s.refuse(r, c, x.action, known, apierror.Explain(err, known.Message))
-		fault := endpoint.Translate(known).Fault()
+		known = requestError(x.action, err)
+		s.auditRejection(r, c, x.action, known, apierror.Explain(err, known.Message))
+		fault := endpoint.TranslateError(known).Fault()
 		status = fault.Status
 		writeErrorHeaders(header, protocol.JSON{}, &fault)
 		answer = protocol.JSON{}.AppendFault(nil, &fault, c.requestID)
 	}
-	connectionOf(r).countAnswer(len(answer))
-	s.done(r.Context(), c, x.action, known, err, len(answer))
+	connectionOf(r).addResponseBytes(len(answer))
+	s.recordRequest(r.Context(), c, x.action, known, err, len(answer))
 	header["Content-Length"] = []string{strconv.Itoa(len(answer))}
 	w.WriteHeader(status)
 	s.write(w, answer)
@@ -54,17 +54,17 @@ type endpointExchange struct {
 	action *protocol.Action
 }
 
-// answer turns a panic into an error.
-func (x *endpointExchange) answer(endpoint extension.Endpoint) (answer []byte, err error) {
+// handle turns a panic into an error.
+func (x *endpointExchange) handle(endpoint extension.Endpoint) (answer []byte, err error) {
 	defer recoverInto(&err)
-	return endpoint.Answer(x)
+	return endpoint.Handle(x)
 }
 
 func (x *endpointExchange) RequestID() string { return x.sender.requestID }
 func (x *endpointExchange) SetResource(account, name string) {
-	x.sender.owner, x.sender.changes = account, name
+	x.sender.changedQueueOwner, x.sender.changedQueue = account, name
 }
-func (x *endpointExchange) ReadBody() ([]byte, error) { return x.s.readBody(x.sender.from) }
+func (x *endpointExchange) ReadBody() ([]byte, error) { return x.s.readBody(x.sender.httpRequest) }
 
 func (x *endpointExchange) Admit(action *protocol.Action) error {
 	if x.action = action; !x.s.admission.admits(action.Priority) {
@@ -75,9 +75,9 @@ func (x *endpointExchange) Admit(action *protocol.Action) error {
 
 func (x *endpointExchange) Authenticate(account, name string,
 	check func(context.Context, *catalog.Queue) error) (*catalog.Queue, error) {
-	ctx, cancel := context.WithTimeout(x.sender.from.Context(), x.s.config.RequestTimeout)
+	ctx, cancel := context.WithTimeout(x.sender.httpRequest.Context(), x.s.config.RequestTimeout)
 	defer cancel()
-	stranger := &work{action: x.action.Name} // who has no account, and so waits in the places for foreign queues
+	stranger := &requestState{action: x.action.Name} // who has no account, and so waits in the places for foreign queues
 	for {
 		record, err := x.s.cachedRecord(ctx, stranger, account, name)
 		if errors.Is(err, metadata.ErrNoSuchQueue) {
@@ -89,7 +89,7 @@ func (x *endpointExchange) Authenticate(account, name string,
 		if err = check(ctx, record); err == nil {
 			return record, nil
 		}
-		if unsure := x.s.reconsider(ctx, stranger, err); !errors.Is(unsure, partitions.ErrChanged) {
+		if unsure := x.s.checkStaleRecord(ctx, stranger, err); !errors.Is(unsure, partitions.ErrChanged) {
 			return nil, cmp.Or(unsure, err)
 		}
 	}
@@ -97,18 +97,18 @@ func (x *endpointExchange) Authenticate(account, name string,
 
 func (x *endpointExchange) Accept(sender string, bodyBytes int) error {
 	c := &x.sender
-	if !connectionOf(c.from).accept() {
+	if !connectionOf(c.httpRequest).accept() {
 		return errOverloaded
 	}
-	c.bytes, c.began, c.claimed = bodyBytes, x.s.host.Clock.Now(), sender
+	c.bodyBytes, c.began, c.claimedKeyID = bodyBytes, x.s.host.Clock.Now(), sender
 	return nil
 }
 
-func (x *endpointExchange) Perform(ctx context.Context, account string, recheck func(*catalog.Queue) error,
+func (x *endpointExchange) Execute(ctx context.Context, account string, recheck func(*catalog.Queue) error,
 	api *extension.API,
 	action *protocol.Action, request protocol.Request) (protocol.Response, error) {
 	c := x.sender
 	c.account, c.principal, c.recheck, c.api = account, auth.Owner(account), recheck, api
 	x.latest, x.action = &c, action
-	return x.s.perform(ctx, &c, action, request)
+	return x.s.execute(ctx, &c, action, request)
 }

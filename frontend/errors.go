@@ -11,8 +11,8 @@ import (
 	"chasqui/backend/partitions"
 	"chasqui/frontend/apierror"
 	"chasqui/frontend/auth"
+	"chasqui/frontend/encryption"
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/seal"
 	"chasqui/metadata"
 	"chasqui/node/rpc"
 )
@@ -50,7 +50,7 @@ var (
 	errPurgeProtected = apierror.New(apierror.AccessDenied,
 		"The queue is protected against deletion, and so are its messages. To purge it, set its "+
 			"attribute "+protectionAttribute+" to false first.")
-	errForeignPage = apierror.New(apierror.AccessDenied,
+	errCrossOrigin = apierror.New(apierror.AccessDenied,
 		"Web pages may not use this service, unless chasqui was started with --allow-origin for "+
 			"their origin.")
 	errTooManyQueues    = apierror.New(apierror.OverLimit, "There are as many queues as this service allows.")
@@ -114,7 +114,7 @@ func receiptHandleOfAnotherQueue(handle string) error {
 
 // receiptHandleUseless is for a handle that was given out but can no longer be used. SQS answers another code in a
 // batch, and clients rely on it: a consumer that returns messages in batches ignores those that are gone.
-func receiptHandleUseless(entry *handled, reason string) error {
+func receiptHandleUseless(entry *handleEntry, reason string) error {
 	if entry.id != "" {
 		return apierror.New(apierror.ReceiptHandleInvalid, reason)
 	}
@@ -166,7 +166,7 @@ func apiErrorOf(err error) *apierror.Error {
 	var exists *metadata.QueueExistsError
 	var invalid *metadata.InvalidAttributeError
 	var unsigned *auth.Error
-	var key *seal.KMSError
+	var key *encryption.KMSError
 	var locked *partitions.MissingKeysError
 	switch {
 	case errors.Is(err, partitions.ErrPartial):
@@ -176,12 +176,12 @@ func apiErrorOf(err error) *apierror.Error {
 	case errors.As(err, &foreign):
 		return foreign.APIError()
 	case errors.As(err, &unsigned):
-		return refusedSignature(unsigned)
+		return signatureError(unsigned)
 	case errors.As(err, &key):
-		return refusedKey(key)
+		return kmsAPIError(key)
 	case errors.As(err, &locked):
 		return errNoKeyring
-	case errors.Is(err, seal.ErrUnavailable):
+	case errors.Is(err, encryption.ErrUnavailable):
 		return apierror.ErrNotDone
 	case errors.As(err, &decode) && decode.Missing != "":
 		return missingParameter(decode.Missing).(*apierror.Error)
@@ -233,8 +233,8 @@ func apiErrorOf(err error) *apierror.Error {
 	}
 }
 
-// refusedSignature words why nobody knows who sent a request.
-func refusedSignature(err *auth.Error) *apierror.Error {
+// signatureError words why nobody knows who sent a request.
+func signatureError(err *auth.Error) *apierror.Error {
 	switch err.Kind {
 	case auth.UnknownKey:
 		return apierror.New(apierror.UnknownKey, "The security token included in the request is invalid.")
@@ -253,16 +253,16 @@ func refusedSignature(err *auth.Error) *apierror.Error {
 	}
 }
 
-// refusedKey words why a key management service does not let a message be sealed or opened.
-func refusedKey(err *seal.KMSError) *apierror.Error {
+// kmsAPIError words why a key management service does not let a message be sealed or opened.
+func kmsAPIError(err *encryption.KMSError) *apierror.Error {
 	switch err.Kind {
-	case seal.KeyAccessDenied:
+	case encryption.KeyAccessDenied:
 		return apierror.New(apierror.KeyAccessDenied, err.Reason)
-	case seal.KeyDisabled:
+	case encryption.KeyDisabled:
 		return apierror.New(apierror.KeyDisabled, err.Reason)
-	case seal.KeyInvalidState:
+	case encryption.KeyInvalidState:
 		return apierror.New(apierror.KeyInvalidState, err.Reason)
-	case seal.KeyInvalidUsage:
+	case encryption.KeyInvalidUsage:
 		return apierror.New(apierror.KeyInvalidUsage, err.Reason)
 	default:
 		return apierror.New(apierror.KeyNotFound, err.Reason)
@@ -291,9 +291,9 @@ func notDone(err error) *apierror.Error {
 	return apierror.ErrNotDone
 }
 
-// failureOf is like apiErrorOf, for a whole request. Requests that only read, whose actions begin with Get or List,
+// requestError is like apiErrorOf, for a whole request. Requests that only read, whose actions begin with Get or List,
 // cannot have taken effect.
-func failureOf(action *protocol.Action, err error) *apierror.Error {
+func requestError(action *protocol.Action, err error) *apierror.Error {
 	known := apiErrorOf(err)
 	if known == apierror.ErrUnknownOutcome && action != nil && reads(action) {
 		return apierror.ErrNotDone

@@ -81,7 +81,7 @@ func TestCertainRefusalsSaySo(t *testing.T) {
 		for action, want := range map[string]string{"SendMessage": c.writes, "GetQueueAttributes": c.reads,
 			"ListQueues": c.reads} {
 			known, _ := protocol.ActionNamed(action)
-			got := failureOf(known, c.err)
+			got := requestError(known, c.err)
 			require.Equal(t, apierror.Unavailable, got.Kind, c.name)
 			require.Contains(t, got.Message, want, "%s: %s", action, c.name)
 		}

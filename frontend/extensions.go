@@ -9,9 +9,9 @@ import (
 
 	"chasqui/backend"
 	"chasqui/frontend/apierror"
+	"chasqui/frontend/encryption"
 	"chasqui/frontend/extension"
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/seal"
 	"chasqui/metadata/catalog"
 )
 
@@ -26,7 +26,7 @@ func (s *Server) ForServices() *extension.Frontend {
 		Register: s.services.register,
 		Serve:    s.serveEndpoint,
 		Queues:   func(description string) extension.Queues { return &workerQueues{s, description} },
-		Keys:     func() *seal.DataKeys { return s.keys },
+		Keys:     func() *encryption.DataKeys { return s.keys },
 
 		Host: host, Region: s.config.Region, RequestTimeout: s.config.RequestTimeout,
 		Catalog: s.catalog, Records: s.records, Partitions: s.partitions, Consumers: s.consumers,
@@ -175,7 +175,7 @@ func (s *Server) permitServices(c *caller, record *catalog.Queue, attributes []p
 			continue
 		}
 		for _, action := range owned.Actions {
-			if err := s.decide(c, action, record); err != nil {
+			if err := s.authorize(c, action, record); err != nil {
 				return err
 			}
 		}
@@ -198,7 +198,7 @@ func (s *Server) prepareAttributes(ctx context.Context, account, name string, pa
 		if secret == nil || *secret == "" {
 			continue
 		}
-		sealed, err := s.keys.SealQueueSecret(ctx, account, name, *secret)
+		sealed, err := s.keys.EncryptQueueSecret(ctx, account, name, *secret)
 		if err != nil {
 			return err
 		}
@@ -250,10 +250,10 @@ func (c *caller) decode(action *protocol.Action, form *protocol.Form) (protocol.
 	return c.api.Decode(action, form)
 }
 
-// translate returns an error, which may be nil, as the clients of the caller's API know it.
-func (c *caller) translate(known *apierror.Error) *apierror.Error {
-	if known == nil || c.api == nil || c.api.Translate == nil {
+// translateError returns an error, which may be nil, as the clients of the caller's API know it.
+func (c *caller) translateError(known *apierror.Error) *apierror.Error {
+	if known == nil || c.api == nil || c.api.TranslateError == nil {
 		return known
 	}
-	return c.api.Translate(known)
+	return c.api.TranslateError(known)
 }

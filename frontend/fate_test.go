@@ -22,8 +22,8 @@ import (
 	"chasqui/backend/queue"
 	"chasqui/frontend/apierror"
 	"chasqui/frontend/bulkhead"
+	"chasqui/frontend/encryption"
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/seal"
 	"chasqui/frontend/services/push"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
@@ -59,7 +59,7 @@ var allErrors = map[string]errorRow{
 	"apierror.MissingParameter": {final, ofKind(apierror.MissingParameter)},
 	"apierror.InvalidContents":  {final, errInvalidContents},
 	"apierror.BatchTooLong":     {final, batchTooLong(1)},
-	"apierror.Unsupported":      {final, errGroupSend},
+	"apierror.Unsupported":      {final, errSendToConsumerGroup},
 	"protocol.AttributeError":   {final, &protocol.AttributeError{Reason: "a text"}},
 	// A push cannot delete the message any more.
 	"apierror.ReceiptHandleInvalid": {final, receiptHandleInvalid("h")},
@@ -69,10 +69,11 @@ var allErrors = map[string]errorRow{
 	"apierror.AccessDenied":      {final, ofKind(apierror.AccessDenied)},
 
 	// Vault, OpenBao, AWS KMS and the keyring.
-	"push.ApplicationError":       {fate: foreign},
-	"seal.KMSError":               {waits, &seal.KMSError{Kind: seal.KeyAccessDenied, Reason: "permission denied"}},
-	"seal.ErrUnavailable":         {waits, seal.ErrUnavailable},
-	"seal.ErrNotOpened":           {waits, seal.ErrNotOpened},
+	"push.ApplicationError": {fate: foreign},
+	"encryption.KMSError": {waits, &encryption.KMSError{Kind: encryption.KeyAccessDenied,
+		Reason: "permission denied"}},
+	"encryption.ErrUnavailable":   {waits, encryption.ErrUnavailable},
+	"encryption.ErrCannotDecrypt": {waits, encryption.ErrCannotDecrypt},
 	"partitions.MissingKeysError": {waits, &partitions.MissingKeysError{DataKeys: []uint64{99}}},
 	"apierror.KeyNotFound":        {waits, ofKind(apierror.KeyNotFound)},
 	"apierror.KeyAccessDenied":    {waits, ofKind(apierror.KeyAccessDenied)},
@@ -121,7 +122,7 @@ var allErrors = map[string]errorRow{
 	"an error without a name":    {waits, errors.New("a text")},
 
 	// These only wrap other errors, or make the caller read a record again.
-	"partitions.PartialError": {fate: foreign}, "extension.ErrChanged": {fate: foreign},
+	"partitions.PartialError": {fate: foreign}, "extension.ErrQueueChanged": {fate: foreign},
 	"extension.ErrNoDeadLetterQueue": {fate: foreign},
 	// The form and the signature of a client's request.
 	"apierror.EmptyBatch": {fate: foreign}, "apierror.TooManyEntries": {fate: foreign},
@@ -177,8 +178,8 @@ func TestEveryErrorHasARow(t *testing.T) {
 	}
 	exported := regexp.MustCompile(`(?m)^(?:var |\t)(Err[A-Z]\w*) += |^func \(\w* ?\*?([A-Z]\w*)\) Error\(\) string`)
 	for _, folder := range []string{
-		"protocol", "seal", "extension", "services/push", "bulkhead", "../backend", "../backend/partitions", "../metadata",
-		"../node", "../node/rpc",
+		"protocol", "encryption", "extension", "services/push", "bulkhead", "../backend", "../backend/partitions",
+		"../metadata", "../node", "../node/rpc",
 	} {
 		for _, name := range declared(t, folder, exported) {
 			names = append(names, filepath.Base(folder)+"."+name)
@@ -338,14 +339,14 @@ func (m *moody) Unwrap(ctx context.Context, record *catalog.DataKey) ([]byte, er
 // TestMessagesOfATopicWaitForAKeyService has the key of a subscriber and of its dead-letter queue fail for a short
 // time, in each way in which a service can refuse.
 func TestMessagesOfATopicWaitForAKeyService(t *testing.T) {
-	for kind := seal.KeyNotFound; kind <= seal.KeyInvalidUsage; kind++ {
+	for kind := encryption.KeyNotFound; kind <= encryption.KeyInvalidUsage; kind++ {
 		synctest.Test(t, func(t *testing.T) {
 			w, c, topic := newTopic(t, "t.fifo", "ContentBasedDeduplication", "true")
-			service, refusal := new(moody), error(&seal.KMSError{Kind: kind, Reason: "the token has expired"})
+			service, refusal := new(moody), error(&encryption.KMSError{Kind: kind, Reason: "the token has expired"})
 			service.err.Store(&refusal)
-			keys := seal.NewDataKeys(w.host, w, w.keyring, map[string]seal.KMS{"alias/k": service})
+			keys := encryption.NewDataKeys(w.host, w, w.keyring, map[string]encryption.KMS{"alias/k": service})
 			t.Cleanup(keys.Close)
-			c.Seal(keys)
+			c.EnableEncryption(keys)
 			url := c.create("q.fifo", "FifoQueue", "true", "KmsMasterKeyId", "alias/k")
 			c.create("dead.fifo", "FifoQueue", "true", "KmsMasterKeyId", "alias/k")
 			_, arn := c.subscribeQueue(topic, "q.fifo", rawAndDeadLetter("dead.fifo")...)
@@ -458,7 +459,7 @@ func TestAFailureOfTheFrontendMakesNoDeadLetter(t *testing.T) {
 func (w *world) loseKeyring(t *testing.T) {
 	t.Helper()
 	var err error
-	w.keyring, err = seal.NewKeyring(w.host.Random)
+	w.keyring, err = encryption.NewKeyring(w.host.Random)
 	require.NoError(t, err)
 	keys, _ := w.catalog.AllDataKeys("", "", 100)
 	for _, key := range keys {

@@ -20,10 +20,10 @@ func FuzzQueueName(f *testing.F) {
 	f.Fuzz(func(t *testing.T, name string) {
 		valid := len(name) <= 80 && queueName.MatchString(name)
 		require.Equal(t, valid, validQueueName(name), "%q", name)
-		c := &caller{work: work{account: testAccount}, base: "http://h:1"}
+		c := &caller{requestState: requestState{account: testAccount}, baseURL: "http://h:1"}
 		for _, url := range []string{c.queueURL(testAccount, name), "/" + testAccount + "/" + name,
 			"https://other/" + testAccount + "/" + name + "/"} {
-			account, found, err := c.resolve(url)
+			account, found, err := c.parseQueueURL(url)
 			if valid {
 				require.NoError(t, err)
 				require.Equal(t, []string{testAccount, name}, []string{account, found})

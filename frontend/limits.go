@@ -5,7 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"chasqui/frontend/places"
+	"chasqui/frontend/connlimit"
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/rates"
 	"chasqui/metadata/catalog"
@@ -42,7 +42,7 @@ var admitPercent = [...]int64{
 // enter counts a request and returns true, or returns false if the request must be refused. After true the caller
 // must call leave.
 func (l *admission) enter(priority protocol.Priority, account string) bool {
-	all, own, room := l.inFlight.Add(1), l.count(account, 1), l.room()
+	all, own, room := l.inFlight.Add(1), l.count(account, 1), l.capacity()
 	crowded := priority != protocol.PriorityDelete && all > room*crowdedPercent/100 && own > room/2 && own < all
 	l.problems.NoteConnectionUsage(int(all), int(l.limit(priority)), "requests in flight")
 	if all > l.limit(priority) || crowded {
@@ -71,14 +71,14 @@ func (l *admission) admits(priority protocol.Priority) bool {
 }
 
 func (l *admission) limit(priority protocol.Priority) int64 {
-	return max(1, l.room()*admitPercent[priority]/100)
+	return max(1, l.capacity()*admitPercent[priority]/100)
 }
 
-// room returns how many requests can be in flight beside the long polls that wait.
-func (l *admission) room() int64 { return min(l.maxInFlight, l.maxBusy-l.longPolls.Load()) }
+// capacity returns how many requests can be in flight beside the long polls that wait.
+func (l *admission) capacity() int64 { return min(l.maxInFlight, l.maxBusy-l.longPolls.Load()) }
 
-// Room returns how many more requests can be answered now.
-func (s *Server) Room() int { return int(s.admission.room() - s.admission.inFlight.Load()) }
+// FreeCapacity returns how many more requests can be answered now.
+func (s *Server) FreeCapacity() int { return int(s.admission.capacity() - s.admission.inFlight.Load()) }
 
 func (l *admission) leave(account string) {
 	l.inFlight.Add(-1)
@@ -87,11 +87,11 @@ func (l *admission) leave(account string) {
 
 // park counts a request as waiting instead of in flight and returns true, or returns false if there are too many.
 // After true the caller must call unpark.
-func (l *admission) park(from *places.Source, account string) bool {
+func (l *admission) park(from *connlimit.Source, account string) bool {
 	all, own := l.longPolls.Add(1), from.LongPolls.Add(1)
-	l.problems.NoteConnectionUsage(int(own), int(places.OneSource(l.maxLongPolls)), "long polls of one address")
+	l.problems.NoteConnectionUsage(int(own), int(connlimit.PerSourceLimit(l.maxLongPolls)), "long polls of one address")
 	l.problems.NoteConnectionUsage(int(all), int(l.maxLongPolls), "long polls")
-	if all > l.maxLongPolls || own > places.OneSource(l.maxLongPolls) {
+	if all > l.maxLongPolls || own > connlimit.PerSourceLimit(l.maxLongPolls) {
 		l.longPolls.Add(-1)
 		from.LongPolls.Add(-1)
 		return false
@@ -100,7 +100,7 @@ func (l *admission) park(from *places.Source, account string) bool {
 	return true
 }
 
-func (l *admission) unpark(from *places.Source, account string) {
+func (l *admission) unpark(from *connlimit.Source, account string) {
 	l.inFlight.Add(1)
 	l.count(account, 1)
 	l.longPolls.Add(-1)
@@ -110,8 +110,8 @@ func (l *admission) unpark(from *places.Source, account string) {
 // fifoQuota is how many sends, and as many receives, SQS accepts in a second for a FIFO queue.
 const fifoQuota = 300
 
-// LimitBy makes the server keep to the limits of accounts. It must be called before the first request.
-func (s *Server) LimitBy(rates *rates.Rates) { s.rates = rates }
+// SetRateLimits makes the server keep to the limits of accounts. It must be called before the first request.
+func (s *Server) SetRateLimits(rates *rates.Rates) { s.rates = rates }
 
 // throttle returns errThrottled if the caller's account asks for more than it may. Requests that finish work are never
 // refused: they make room. An anonymous caller uses up a limit for its address, which is as high as that of the
@@ -122,13 +122,13 @@ func (s *Server) throttle(ctx context.Context, c *caller, action *protocol.Actio
 	}
 	payer := rates.Payer{Account: c.account}
 	if c.account == "" {
-		account, _, _ := c.resolve(c.url) // a request that names no queue has no limit, and is refused soon
+		account, _, _ := c.parseQueueURL(c.url) // a request that names no queue has no limit, and is refused soon
 		payer = rates.Payer{Account: account, Anonymous: true}
 		if prefix := sourceIn(ctx).Prefix; prefix.IsValid() { // an HTTP proxy hides it
 			payer.Address = prefix.String()
 		}
 	}
-	if !s.rates.Allow(payer, meter.Cost(c.bytes)) {
+	if !s.rates.Allow(payer, meter.Cost(c.bodyBytes)) {
 		return errThrottled
 	}
 	return nil

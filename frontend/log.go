@@ -17,7 +17,7 @@ import (
 // Logs and their consumer groups (package backend/queue, log.go).
 
 var (
-	errGroupSend = apierror.New(apierror.Unsupported, "The queue is a consumer group: send to its log ("+
+	errSendToConsumerGroup = apierror.New(apierror.Unsupported, "The queue is a consumer group: send to its log ("+
 		logAttribute+").")
 	errSeekAtCreation = apierror.InvalidAttribute(seekAttribute,
 		"A new consumer group begins where "+startAttribute+" says.")
@@ -41,14 +41,14 @@ func (s *Server) permitLog(ctx context.Context, c *caller, attributes []protocol
 }
 
 func (s *Server) permitReading(ctx context.Context, c *caller, account, name string) error {
-	log, err := s.lookupsFor(&c.work, account).catalog.GetQueue(ctx, account, name)
+	log, err := s.lookupsFor(&c.requestState, account).catalog.GetQueue(ctx, account, name)
 	if errors.Is(err, metadata.ErrNoSuchQueue) || errors.Is(err, metadata.ErrInvalidRequest) {
 		return nil // the catalog refuses the request and gives the reason
 	}
 	if err != nil {
 		return fmt.Errorf("look up the log: %w", err)
 	}
-	return s.decide(c, "ReceiveMessage", log)
+	return s.authorize(c, "ReceiveMessage", log)
 }
 
 // permitSeek returns an error unless the caller may take a queue to another place in its log. That removes what is in
@@ -57,7 +57,7 @@ func (s *Server) permitSeek(ctx context.Context, c *caller, record *catalog.Queu
 	if !slices.ContainsFunc(attributes, func(p protocol.Pair) bool { return p.Name == seekAttribute }) {
 		return nil
 	}
-	if err := s.decide(c, "PurgeQueue", record); err != nil {
+	if err := s.authorize(c, "PurgeQueue", record); err != nil {
 		return err
 	}
 	return s.permitReading(ctx, c, record.Account, cmp.Or(record.Attributes.Log, record.Name))
@@ -81,7 +81,7 @@ func (s *Server) seek(ctx context.Context, c *caller, record *catalog.Queue, cha
 	if err != nil {
 		return err
 	}
-	if err := s.partitionsFor(&c.work, record).Seek(ctx, record, to); err != nil {
+	if err := s.partitionsFor(&c.requestState, record).Seek(ctx, record, to); err != nil {
 		return partitions.WrapPartial(err)
 	}
 	return nil

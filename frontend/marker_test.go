@@ -153,7 +153,7 @@ func (m *fifoMove) look() bool {
 	asked := time.Now().Unix()
 	m.set(m.here, "ChasquiSourceLook", fmt.Sprint(asked))
 	for m.sourceOf(m.here).Looked != asked {
-		require.Less(m.t, time.Now().Unix()-asked, int64(source.LookTimeMax/time.Second))
+		require.Less(m.t, time.Now().Unix()-asked, int64(source.EmptyCheckTimeMax/time.Second))
 		m.produce(time.Second, time.Second, 8)
 	}
 	return m.sourceOf(m.here).Empty
@@ -219,7 +219,7 @@ func TestALookEndsByItself(t *testing.T) {
 		m := newFIFOMove(t)
 		m.produce(time.Minute, time.Second, 8)
 		require.True(t, m.look())
-		m.produce(source.LookTime, time.Second, 8)
+		m.produce(source.EmptyCheckTime, time.Second, 8)
 		time.Sleep(10 * time.Second)
 		require.False(t, m.sourceOf(m.here).Empty)
 		require.Len(t, m.drain(m.here), m.sent)

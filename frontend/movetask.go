@@ -91,7 +91,7 @@ func (s *Server) startMessageMoveTask(ctx context.Context, c *caller,
 	if repeated := c.changeID("StartMessageMoveTask", source.Account, source.Name); repeated != (catalog.RequestID{}) {
 		id = queue.TaskID(protocol.NewMessageID(repeated))
 	}
-	id, err = s.partitionsFor(&c.work, source).StartTask(ctx, source, id, target, int(rate))
+	id, err = s.partitionsFor(&c.requestState, source).StartTask(ctx, source, id, target, int(rate))
 	if err != nil {
 		return nil, err
 	}
@@ -148,7 +148,7 @@ func (s *Server) cancelMessageMoveTask(ctx context.Context, c *caller,
 	if err != nil {
 		return nil, err
 	}
-	moved, err := s.partitionsFor(&c.work, source).CancelTask(ctx, source, id)
+	moved, err := s.partitionsFor(&c.requestState, source).CancelTask(ctx, source, id)
 	if err != nil {
 		return nil, err
 	}
@@ -169,7 +169,7 @@ func (s *Server) listMessageMoveTasks(ctx context.Context, c *caller,
 	if err != nil {
 		return nil, err
 	}
-	tasks, err := s.partitionsFor(&c.work, source).Tasks(ctx, source)
+	tasks, err := s.partitionsFor(&c.requestState, source).Tasks(ctx, source)
 	if err != nil {
 		return nil, err
 	}

@@ -12,9 +12,9 @@ import (
 
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
+	"chasqui/frontend/encryption"
 	"chasqui/frontend/peek"
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/seal"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node/rpc"
@@ -70,21 +70,21 @@ func (s *Server) PeekOne(ctx context.Context, record *catalog.Queue, partition i
 
 // readable opens messages.
 func (s *Server) readable(ctx context.Context, record *catalog.Queue, found []partitions.Peeked) ([]Peeked, error) {
-	opener, err := s.openerFor(ctx, record, found)
+	decrypter, err := s.decrypterFor(ctx, record, found)
 	if err != nil {
 		return nil, err
 	}
-	receipts := receiptsOf(record)
+	receipts := newReceiptCodec(record)
 	messages := make([]Peeked, len(found))
 	for i := range found {
 		p := &messages[i]
 		p.Peeked = found[i]
 		if !queue.IsSpilled(p.Seq) {
-			p.ReceiptHandle = receipts.handle(partitions.Handle{Partition: p.Partition, Handle: p.ToDelete})
+			p.ReceiptHandle = receipts.encode(partitions.Handle{Partition: p.Partition, Handle: p.ToDelete})
 		}
-		if opener != nil && !opener.Accepts(p.DataKey) {
+		if decrypter != nil && !decrypter.Accepts(p.DataKey) {
 			p.Locked = true
-		} else if _, ok := s.open(opener, record, &p.Message); !ok {
+		} else if _, ok := s.decrypt(decrypter, record, &p.Message); !ok {
 			p.Locked = true
 		}
 		if p.Locked {
@@ -102,29 +102,29 @@ func (s *Server) readable(ctx context.Context, record *catalog.Queue, found []pa
 	return messages, nil
 }
 
-// openerFor returns what opens messages, with all data keys that can be had. It is nil if messages are not sealed.
-func (s *Server) openerFor(ctx context.Context, record *catalog.Queue,
-	found []partitions.Peeked) (*seal.Opener, error) {
+// decrypterFor returns what opens messages, with all data keys that can be had. It is nil if messages are not sealed.
+func (s *Server) decrypterFor(ctx context.Context, record *catalog.Queue,
+	found []partitions.Peeked) (*encryption.Decrypter, error) {
 	if s.keys == nil {
 		return nil, nil
 	}
-	opener, err := s.keys.Opener(ctx, record)
+	decrypter, err := s.keys.Decrypter(ctx, record)
 	if err != nil {
 		return nil, err
 	}
 	var locked []uint64
 	for i := range found {
-		if key := found[i].DataKey; !opener.Accepts(key) && !slices.Contains(locked, key) {
+		if key := found[i].DataKey; !decrypter.Accepts(key) && !slices.Contains(locked, key) {
 			locked = append(locked, key)
 		}
 	}
 	if len(locked) == 0 {
-		return opener, nil
+		return decrypter, nil
 	}
 	if _, err := s.keys.Unlock(ctx, record, locked); err != nil {
-		return opener, nil // the messages are shown as locked
+		return decrypter, nil // the messages are shown as locked
 	}
-	return s.keys.Opener(ctx, record)
+	return s.keys.Decrypter(ctx, record)
 }
 
 // peekBytesMax bounds the bodies and attributes in one answer to an operator. Only a first message that is larger by
@@ -191,13 +191,13 @@ func (s *Server) salvagedFor(
 	if err != nil {
 		return nil, err
 	}
-	opener, err := s.openerFor(ctx, record, found)
+	decrypter, err := s.decrypterFor(ctx, record, found)
 	if err != nil {
 		return nil, err
 	}
 	messages := make([]peek.Message, len(found))
 	for i := range found {
-		messages[i] = Stored(found[i].Peeked, opener)
+		messages[i] = Stored(found[i].Peeked, decrypter)
 		messages[i].Partition = request.Partition
 	}
 	s.host.Log.Info("an operator saves what is left of damaged messages",
@@ -205,15 +205,15 @@ func (s *Server) salvagedFor(
 	return messages, nil
 }
 
-// Stored returns a message that was found on the disk of a backend host, as operators see it. It is locked if opener
-// does not open it. opener may be nil.
-func Stored(found queue.Peeked, opener *seal.Opener) peek.Message {
+// Stored returns a message that was found on the disk of a backend host, as operators see it. It is locked if decrypter
+// does not open it. decrypter may be nil.
+func Stored(found queue.Peeked, decrypter *encryption.Decrypter) peek.Message {
 	m := Peeked{Peeked: partitions.Peeked{Peeked: found}}
 	var err error
 	if m.DataKey != 0 {
-		var opened seal.Message
-		if err = errLocked; opener != nil {
-			opened, err = opener.Open(m.DataKey, bytes.Clone(m.Body))
+		var opened encryption.Message
+		if err = errLocked; decrypter != nil {
+			opened, err = decrypter.Decrypt(m.DataKey, bytes.Clone(m.Body))
 		}
 		m.Body, m.Message.Attributes, m.DedupID = opened.Body, opened.Attributes, opened.DeduplicationID
 	}
@@ -238,7 +238,7 @@ func Shown(found *Peeked) peek.Message {
 	if found.Locked {
 		return m
 	}
-	m.Body, m.DeduplicationID = string(found.Body), withoutOnce(found.DedupID)
+	m.Body, m.DeduplicationID = string(found.Body), trimDedupScope(found.DedupID)
 	for _, a := range found.Attributes {
 		attribute := peek.Attribute{Name: a.Name, DataType: a.DataType}
 		if strings.HasPrefix(a.DataType, "Binary") {

@@ -44,7 +44,7 @@ func (s *Server) addPermission(ctx context.Context, c *caller,
 		if err := s.checkPermission(ctx, q); err != nil {
 			return err
 		}
-		if document.Labelled(q.Label) >= 0 {
+		if document.IndexOfLabel(q.Label) >= 0 {
 			return invalidParameter(q.Label, "Label", "Already exists.")
 		}
 		if document.Version == "" {
@@ -65,7 +65,7 @@ func (s *Server) removePermission(ctx context.Context, c *caller,
 		return nil, missingParameter("Label")
 	}
 	return s.changePolicy(ctx, c, q.QueueURL, func(_ string, document *policy.Document) error {
-		at := document.Labelled(q.Label)
+		at := document.IndexOfLabel(q.Label)
 		if at < 0 {
 			return invalidParameter(q.Label, "Label", "can't find label.")
 		}
@@ -113,7 +113,7 @@ func (s *Server) checkPermission(ctx context.Context, q *protocol.AddPermissionR
 // between, it begins again.
 func (s *Server) changePolicy(ctx context.Context, c *caller, queueURL string,
 	change func(arn string, document *policy.Document) error) (protocol.Response, error) {
-	account, name, err := c.resolve(queueURL)
+	account, name, err := c.parseQueueURL(queueURL)
 	if err != nil {
 		return nil, err
 	}

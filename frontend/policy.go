@@ -127,7 +127,7 @@ func (s *Server) shownPolicy(text string) string {
 
 // find returns the record of an account or, unless user is "", of a user, and nil if there is none.
 func (s *Server) find(ctx context.Context, account, user string) (*catalog.Identity, error) {
-	return within(ctx, s.changing, func() (*catalog.Identity, error) {
+	return withPermit(ctx, s.changing, func() (*catalog.Identity, error) {
 		return s.identities.Find(ctx, account, user)
 	})
 }

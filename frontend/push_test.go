@@ -362,7 +362,7 @@ func TestPushedRequestsAreSigned(t *testing.T) {
 		record, err := w.GetQueue(t.Context(), testAccount, "q")
 		require.NoError(t, err)
 		require.False(t, strings.Contains(record.Attributes.PushSecret, secret), "it is sealed")
-		opened, err := w.frontend(t).keys.OpenSetting(t.Context(), record, "PushSecret")
+		opened, err := w.frontend(t).keys.DecryptSetting(t.Context(), record, "PushSecret")
 		require.NoError(t, err)
 		require.Equal(t, secret, opened)
 	})

@@ -263,7 +263,8 @@ func TestAPlaceholderForTheAccount(t *testing.T) {
 	root.may("CreateQueue", document{"QueueName": "q"})
 	require.Contains(t, root.mayNot("SendMessage", document{"QueueUrl": "/my-account/q", "MessageBody": "a"}),
 		"QueueDoesNotExist")
-	toPath := &caller{work: work{account: testAccount}, from: httptest.NewRequest(http.MethodPost, "/my-account/q", nil)}
-	_, _, err := toPath.resolve("")
+	toPath := &caller{requestState: requestState{account: testAccount},
+		httpRequest: httptest.NewRequest(http.MethodPost, "/my-account/q", nil)}
+	_, _, err := toPath.parseQueueURL("")
 	require.ErrorIs(t, err, errNoAccountInPath)
 }

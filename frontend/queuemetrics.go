@@ -25,18 +25,18 @@ const scrapesMax = 4
 // the id and the secret of an access key come by HTTP Basic, and therefore only by TLS. The key must have the right to
 // GetQueueAttributes of a queue; the queue's own policy is not asked.
 func (s *Server) serveQueueMetrics(w http.ResponseWriter, r *http.Request) {
-	c := s.callerOf(r)
+	c := s.newCaller(r)
 	c.requestID = protocol.RandomID(s.host.Random).String()
 	nowMs := s.host.Clock.Now().UnixMilli()
 	page, err := s.queueMetrics(r, &c, nowMs)
 	if err == nil {
-		connectionOf(r).countAnswer(page.Cap())
+		connectionOf(r).addResponseBytes(page.Cap())
 		w.Header().Set("Content-Type", queuemetrics.ContentType)
 		s.write(w, page.Bytes())
 		return
 	}
-	known := failureOf(nil, err)
-	s.refuse(r, &c, nil, known, err)
+	known := requestError(nil, err)
+	s.auditRejection(r, &c, nil, known, err)
 	fault := known.Fault()
 	if errors.As(err, new(*auth.Error)) {
 		w.Header().Set("WWW-Authenticate", `Basic realm="id and secret of an access key"`)
@@ -56,7 +56,7 @@ func (s *Server) queueMetrics(r *http.Request, c *caller, nowMs int64) (*bytes.B
 		return nil, invalidParameterText(err.Error())
 	}
 	if s.identities != nil {
-		if !connectionOf(r).from().TLS {
+		if !connectionOf(r).clientOrigin().TLS {
 			return nil, errMetricsNeedTLS
 		}
 		id, secret, _ := r.BasicAuth()
@@ -64,7 +64,7 @@ func (s *Server) queueMetrics(r *http.Request, c *caller, nowMs int64) (*bytes.B
 		if err != nil {
 			return nil, err
 		}
-		if c.principal, err = key.Owner(secret); err != nil {
+		if c.principal, err = key.VerifySecret(secret); err != nil {
 			return nil, err
 		}
 		c.account = c.principal.Account()
@@ -99,8 +99,8 @@ func (s *Server) queueMetrics(r *http.Request, c *caller, nowMs int64) (*bytes.B
 }
 
 // showsMetrics reports whether the caller may see the series of a queue of its account. It does not ask for new rights,
-// as permitNew does, because a page may leave out thousands of queues.
+// as authorizeByName does, because a page may leave out thousands of queues.
 func (s *Server) showsMetrics(c *caller, queue string) bool {
 	return s.identities == nil ||
-		s.decideAtOnce(c, "GetQueueAttributes", &catalog.Queue{Account: c.account, Name: queue}) == nil
+		s.evaluatePolicies(c, "GetQueueAttributes", &catalog.Queue{Account: c.account, Name: queue}) == nil
 }

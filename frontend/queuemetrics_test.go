@@ -31,7 +31,7 @@ func TestCustomersScrapeTheirOwnQueues(t *testing.T) {
 			`{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"sqs:GetQueueAttributes","Resource":"arn:aws:sqs:*:*:bills"}}`, policy.OfUser,
 		)
 		require.NoError(t, err)
-		s.Protect(&fixedIdentities{keys: map[string]*auth.Key{
+		s.EnableAuth(&fixedIdentities{keys: map[string]*auth.Key{
 			"ROOT": auth.NewKey("ROOT", "secret-1", testAccount, ""), "ANN": auth.NewKey("ANN", "secret-2", testAccount, "ann"),
 			"FOREIGN": auth.NewKey("FOREIGN", "secret-3", foreignAccount, ""),
 		}, policies: map[string]*policy.Policy{testAccount + "/ann": onlyBills}, renew: func() {

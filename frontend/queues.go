@@ -71,7 +71,7 @@ func (s *Server) createQueue(ctx context.Context, c *caller,
 		return nil, renamed(err)
 	}
 	s.records.Store(record)
-	if err := s.partitionsFor(&c.work, record).Join(ctx, record); err != nil {
+	if err := s.partitionsFor(&c.requestState, record).Join(ctx, record); err != nil {
 		return nil, err
 	}
 	return &protocol.QueueURLResponse{QueueURL: c.queueURL(record.Account, record.Name)}, nil
@@ -145,7 +145,7 @@ func (s *Server) getQueueURL(ctx context.Context, c *caller,
 	if !validQueueName(q.QueueName) || !isAccount(account) {
 		return nil, errQueueDoesNotExist
 	}
-	record, err := s.lookupsFor(&c.work, account).catalog.GetQueue(ctx, account, q.QueueName)
+	record, err := s.lookupsFor(&c.requestState, account).catalog.GetQueue(ctx, account, q.QueueName)
 	if err != nil {
 		return nil, err
 	}
@@ -181,7 +181,7 @@ func (s *Server) listDeadLetterSourceQueues(ctx context.Context, c *caller,
 	if err != nil {
 		return nil, err
 	}
-	lookups := s.lookupsFor(&c.work, record.Account)
+	lookups := s.lookupsFor(&c.requestState, record.Account)
 	names, next, err := lookups.catalog.ListSources(ctx, record.Account, record.Name, after, limit)
 	if err != nil {
 		return nil, err
@@ -219,7 +219,7 @@ func (s *Server) deleteQueue(ctx context.Context, c *caller,
 	if s.config.NoDeleteQueue {
 		return nil, errNoDeleteQueue
 	}
-	account, name, err := c.resolve(q.QueueURL)
+	account, name, err := c.parseQueueURL(q.QueueURL)
 	if err != nil {
 		return nil, err
 	}
@@ -229,7 +229,7 @@ func (s *Server) deleteQueue(ctx context.Context, c *caller,
 	if err != nil {
 		return nil, err
 	}
-	if err := s.partitionsFor(&c.work, record).Drop(ctx, record); err != nil {
+	if err := s.partitionsFor(&c.requestState, record).Drop(ctx, record); err != nil {
 		return nil, partitions.WrapPartial(err)
 	}
 	return protocol.Empty{}, nil
@@ -254,7 +254,7 @@ func (s *Server) purgeQueue(ctx context.Context, c *caller, q *protocol.PurgeQue
 		return nil, err
 	}
 	s.records.Store(record)
-	err = s.partitionsFor(&c.work, record).Purge(ctx, record)
+	err = s.partitionsFor(&c.requestState, record).Purge(ctx, record)
 	if errors.Is(err, partitions.ErrReplaced) {
 		// The catalog has the queue as purged, but perhaps only some partitions are. If the queue is restored, the
 		// others have their messages again.
@@ -298,19 +298,19 @@ func (s *Server) getQueueAttributes(ctx context.Context, c *caller,
 	shown.Attributes.Policy = s.shownPolicy(record.Attributes.Policy)
 	v := view{record: &shown, arn: s.queueARN(record.Account, record.Name), nowMs: s.host.Clock.Now().UnixMilli()}
 	if slices.ContainsFunc(q.AttributeNames, needsStats) {
-		if v.stats, err = s.partitionsFor(&c.work, record).Stats(ctx, record); err != nil {
+		if v.stats, err = s.partitionsFor(&c.requestState, record).Stats(ctx, record); err != nil {
 			return nil, err
 		}
 	}
-	if slices.Contains(q.AttributeNames, consumersAttribute) && (c.open || c.operator != "" ||
+	if slices.Contains(q.AttributeNames, consumersAttribute) && (c.authDisabled || c.operator != "" ||
 		c.account == record.Account) {
 		if v.consumers, err = s.describeConsumers(ctx, record, &v.stats); err != nil {
 			return nil, err
 		}
 	}
 	if slices.Contains(q.AttributeNames, schedulesAttribute) {
-		if !c.open && c.operator == "" {
-			if err := s.decide(c, "ReceiveMessage", record); err != nil {
+		if !c.authDisabled && c.operator == "" {
+			if err := s.authorize(c, "ReceiveMessage", record); err != nil {
 				return nil, err
 			}
 		}
@@ -326,7 +326,7 @@ func (s *Server) getQueueAttributes(ctx context.Context, c *caller,
 // older settings afterwards, even if it has them in its cache.
 func (s *Server) setQueueAttributes(ctx context.Context, c *caller,
 	q *protocol.SetQueueAttributesRequest) (protocol.Response, error) {
-	account, name, err := c.resolve(q.QueueURL)
+	account, name, err := c.parseQueueURL(q.QueueURL)
 	if err != nil {
 		return nil, err
 	}
@@ -379,7 +379,7 @@ func (s *Server) change(ctx context.Context, c *caller, request metadata.SetRequ
 		return nil, renamed(err)
 	}
 	s.records.Store(record)
-	if err := s.partitionsFor(&c.work, record).Configure(ctx, record); err != nil {
+	if err := s.partitionsFor(&c.requestState, record).Configure(ctx, record); err != nil {
 		return nil, partitions.WrapPartial(err)
 	}
 	if err := s.seek(ctx, c, record, &request); err != nil {

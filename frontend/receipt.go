@@ -31,9 +31,9 @@ const (
 // receiptEncoding refuses text that it would have written differently (trailing bits, line breaks).
 var receiptEncoding = base64.RawURLEncoding.Strict()
 
-// receipts makes and reads the receipt handles of one queue for one request. Handles share it because preparing the
+// receiptCodec makes and reads the receipt handles of one queue for one request. Handles share it because preparing the
 // key is most of the work. It is not safe for concurrent use.
-type receipts struct {
+type receiptCodec struct {
 	record *catalog.Queue
 	mac    hash.Hash
 	// token and sum have room for one handle and its whole HMAC.
@@ -41,26 +41,26 @@ type receipts struct {
 	sum   [sha256.Size]byte
 }
 
-func receiptsOf(record *catalog.Queue) *receipts {
-	return &receipts{record: record, mac: hmac.New(sha256.New, record.ReceiptKey[:])}
+func newReceiptCodec(record *catalog.Queue) *receiptCodec {
+	return &receiptCodec{record: record, mac: hmac.New(sha256.New, record.ReceiptKey[:])}
 }
 
-// handle returns the handle of one delivery.
-func (r *receipts) handle(handle partitions.Handle) string {
+// encode returns the handle of one delivery.
+func (r *receiptCodec) encode(handle partitions.Handle) string {
 	data := append(r.token[:0], receiptVersion)
 	data = binary.BigEndian.AppendUint64(data, r.record.ID)
 	data = binary.BigEndian.AppendUint16(data, uint16(handle.Partition))
 	data = binary.BigEndian.AppendUint64(data, handle.Seq)
 	data = binary.BigEndian.AppendUint32(data, handle.Receive)
-	copy(r.token[receiptDataBytes:], r.authenticate(data))
+	copy(r.token[receiptDataBytes:], r.computeMAC(data))
 	var text [(receiptBytes*8 + 5) / 6]byte
 	receiptEncoding.Encode(text[:], r.token[:])
 	return string(text[:])
 }
 
-// parse returns what a handle names. A handle that is malformed, forged, or of another queue is an error for the
+// decode returns what a handle names. A handle that is malformed, forged, or of another queue is an error for the
 // client.
-func (r *receipts) parse(text string) (partitions.Handle, error) {
+func (r *receiptCodec) decode(text string) (partitions.Handle, error) {
 	var handle partitions.Handle
 	token, record := r.token[:], r.record
 	if len(text) != receiptEncoding.EncodedLen(receiptBytes) {
@@ -76,7 +76,7 @@ func (r *receipts) parse(text string) (partitions.Handle, error) {
 		return handle, receiptHandleOfAnotherQueue(text)
 	}
 	partition := int(binary.BigEndian.Uint16(data[9:]))
-	if !hmac.Equal(r.authenticate(data), token[receiptDataBytes:]) || partition >= catalog.PartitionsMax {
+	if !hmac.Equal(r.computeMAC(data), token[receiptDataBytes:]) || partition >= catalog.PartitionsMax {
 		return handle, receiptHandleInvalid(text)
 	}
 	handle.Partition = partition
@@ -85,8 +85,8 @@ func (r *receipts) parse(text string) (partitions.Handle, error) {
 	return handle, nil
 }
 
-// authenticate returns the first bytes of the HMAC of a handle's data. They are valid until the next call.
-func (r *receipts) authenticate(data []byte) []byte {
+// computeMAC returns the first bytes of the HMAC of a handle's data. They are valid until the next call.
+func (r *receiptCodec) computeMAC(data []byte) []byte {
 	r.mac.Reset()
 	r.mac.Write(data)
 	return r.mac.Sum(r.sum[:0])[:receiptMACBytes]

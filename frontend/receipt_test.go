@@ -14,10 +14,10 @@ import (
 func TestReceiptHandle(t *testing.T) {
 	record := &catalog.Queue{ID: 7, Slots: make([]uint16, 3), ReceiptKey: [32]byte{1}}
 	want := partitions.Handle{Partition: 2, Handle: queue.Handle{Seq: 1 << 40, Receive: 3}}
-	text := receiptsOf(record).handle(want)
+	text := newReceiptCodec(record).encode(want)
 	// Other versions of this program read handles, so their form must not change by accident.
 	require.Equal(t, "AQAAAAAAAAAHAAIAAAEAAAAAAAAAAAO_MhJTDK5n0g03ODmNZYXA", text)
-	handle, err := receiptsOf(record).parse(text)
+	handle, err := newReceiptCodec(record).decode(text)
 	require.NoError(t, err)
 	require.Equal(t, want, handle)
 
@@ -38,34 +38,34 @@ func TestReceiptHandle(t *testing.T) {
 		"not base64":  {record, strings.Repeat("*", len(text))},
 		"line break":  {record, text[:10] + "\n" + text[10:len(text)-1]},
 	} {
-		_, err := receiptsOf(test.record).parse(test.text)
+		_, err := newReceiptCodec(test.record).decode(test.text)
 		require.Error(t, err, name)
 	}
-	one := receiptsOf(record)
+	one := newReceiptCodec(record)
 	for i := range len(text) {
 		changed := []byte(text)
 		changed[i] ^= 1
-		_, err := one.parse(string(changed))
+		_, err := one.decode(string(changed))
 		require.Error(t, err, "byte %d changed", i)
 	}
-	require.Equal(t, text, one.handle(want), "one handle leaves nothing behind for the next")
+	require.Equal(t, text, one.encode(want), "one handle leaves nothing behind for the next")
 }
 
 // FuzzReceiptHandle checks that only handles that were given out are accepted, and that reading never panics.
 func FuzzReceiptHandle(f *testing.F) {
 	record := &catalog.Queue{ID: 7, Slots: make([]uint16, 3), ReceiptKey: [32]byte{1}}
-	f.Add(receiptsOf(record).handle(partitions.Handle{Partition: 1, Handle: queue.Handle{Seq: 5, Receive: 1}}))
+	f.Add(newReceiptCodec(record).encode(partitions.Handle{Partition: 1, Handle: queue.Handle{Seq: 5, Receive: 1}}))
 	f.Add("AQEB")
 	f.Fuzz(func(t *testing.T, text string) {
-		handle, err := receiptsOf(record).parse(text)
+		handle, err := newReceiptCodec(record).decode(text)
 		if err == nil {
-			require.Equal(t, text, receiptsOf(record).handle(handle))
+			require.Equal(t, text, newReceiptCodec(record).encode(handle))
 		}
 	})
 }
 
 func TestResolve(t *testing.T) {
-	c := &caller{work: work{account: testAccount}}
+	c := &caller{requestState: requestState{account: testAccount}}
 	for url, want := range map[string]string{
 		"http://localhost:9324/000000000001/q":             "000000000001/q",
 		"https://sqs.eu-west-1.example.org/000000000001/q": "000000000001/q",
@@ -84,7 +84,7 @@ func TestResolve(t *testing.T) {
 		"http://localhost/000000000001/.fifo":              "",
 		"//":                                               "",
 	} {
-		account, name, err := c.resolve(url)
+		account, name, err := c.parseQueueURL(url)
 		if want == "" {
 			require.ErrorIs(t, err, errQueueDoesNotExist, url)
 			continue
@@ -92,7 +92,7 @@ func TestResolve(t *testing.T) {
 		require.NoError(t, err, url)
 		require.Equal(t, want, account+"/"+name, url)
 	}
-	_, _, err := c.resolve("")
+	_, _, err := c.parseQueueURL("")
 	require.EqualError(t, err, "MissingRequiredParameterException: The request must contain the parameter QueueUrl.")
 }
 
@@ -102,15 +102,15 @@ func FuzzResolve(f *testing.F) {
 		"x://y/000000000000/z.fifo"} {
 		f.Add(seed)
 	}
-	c := &caller{work: work{account: testAccount}, base: "http://sqs.test/"}
+	c := &caller{requestState: requestState{account: testAccount}, baseURL: "http://sqs.test/"}
 	f.Fuzz(func(t *testing.T, url string) {
-		account, name, err := c.resolve(url)
+		account, name, err := c.parseQueueURL(url)
 		if err != nil {
 			return
 		}
 		require.True(t, isAccount(account))
 		require.True(t, validQueueName(name))
-		again, nameAgain, err := c.resolve(c.queueURL(account, name))
+		again, nameAgain, err := c.parseQueueURL(c.queueURL(account, name))
 		require.NoError(t, err)
 		require.Equal(t, account+"/"+name, again+"/"+nameAgain)
 	})

@@ -13,8 +13,8 @@ import (
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
 	"chasqui/frontend/consumers"
+	"chasqui/frontend/encryption"
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/seal"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
 	"chasqui/node/level/feature"
@@ -27,23 +27,25 @@ func (s *Server) receiveMessage(ctx context.Context, c *caller,
 	if err != nil {
 		return nil, err
 	}
-	response, err := s.receiveFrom(ctx, &c.work, record, q, func() *consumers.Consumer { return s.consumerOf(c, record) })
+	response, err := s.receiveFrom(ctx, &c.requestState, record, q,
+		func() *consumers.Consumer { return s.consumerOf(c, record) })
 	if c.waited > 0 {
-		c.only = record
+		c.pinnedQueue = record
 	}
 	return response, err
 }
 
 // receiveFrom takes messages of a queue. consumerOf returns what counts them, or nil.
-func (s *Server) receiveFrom(ctx context.Context, w *work, record *catalog.Queue, q *protocol.ReceiveMessageRequest,
+func (s *Server) receiveFrom(ctx context.Context, w *requestState, record *catalog.Queue,
+	q *protocol.ReceiveMessageRequest,
 	consumerOf func() *consumers.Consumer) (protocol.Response, error) {
 	receive, wait, err := receiveOf(record, q)
 	if err != nil {
 		return nil, err
 	}
 	receive.NoRedrive = q.Spares && s.records.Level() >= feature.ExplicitFailures
-	w.polls = wait > 0
-	if w.polls {
+	w.longPoll = wait > 0
+	if w.longPoll {
 		from := sourceIn(ctx)
 		if !s.admission.park(from, w.account) {
 			return nil, errOverloaded
@@ -52,14 +54,14 @@ func (s *Server) receiveFrom(ctx context.Context, w *work, record *catalog.Queue
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait+s.config.RequestTimeout)
 	defer cancel()
-	opener, partition, found, err := s.take(ctx, w, record, receive, wait)
+	decrypter, partition, found, err := s.receiveDecryptable(ctx, w, record, receive, wait)
 	if err != nil {
 		return nil, err
 	}
 	if consumer := consumerOf(); consumer != nil {
 		consumer.Receive(len(found), w.waited > 0 || len(found) == 0, w.began.Add(w.waited))
 	}
-	messages, err := s.deliver(record, q, opener, partition, found)
+	messages, err := s.deliver(record, q, decrypter, partition, found)
 	if err != nil {
 		return nil, err
 	}
@@ -104,12 +106,13 @@ const (
 	lockedPause = time.Second
 )
 
-// take receives messages that this server can open. The opener opens them; it is nil if none is sealed.
+// receiveDecryptable receives messages that this server can open. The decrypter opens them; it is nil if none is
+// sealed.
 //
 // The partitions deliver, count and remove only such messages. If there are no others, take gets their data keys first.
 // The caller then learns of a key that cannot be had. If there are, the keys are fetched for later receives.
-func (s *Server) take(ctx context.Context, w *work, record *catalog.Queue, receive *queue.Receive,
-	wait time.Duration) (opener *seal.Opener, partition int, found []queue.Message, err error) {
+func (s *Server) receiveDecryptable(ctx context.Context, w *requestState, record *catalog.Queue, receive *queue.Receive,
+	wait time.Duration) (decrypter *encryption.Decrypter, partition int, found []queue.Message, err error) {
 	reached := s.partitionsFor(w, record)
 	if s.keys == nil {
 		partition, found, err = reached.Receive(ctx, record, receive, wait, &w.waited)
@@ -117,14 +120,14 @@ func (s *Server) take(ctx context.Context, w *work, record *catalog.Queue, recei
 	}
 	began, left := s.host.Clock.Now(), wait
 	for unlocks := 0; unlocks < unlocksMax; left = max(0, wait-node.Since(s.host.Clock, began)) {
-		if opener, err = s.keys.Opener(ctx, record); err != nil {
+		if decrypter, err = s.keys.Decrypter(ctx, record); err != nil {
 			return nil, 0, nil, err
 		}
-		receive.Keys = opener.DataKeys()
+		receive.Keys = decrypter.DataKeys()
 		partition, found, err = reached.Receive(ctx, record, receive, left, &w.waited)
 		var locked *partitions.MissingKeysError
 		if !errors.As(err, &locked) {
-			return opener, partition, found, err
+			return decrypter, partition, found, err
 		}
 		more, err := s.keys.Unlock(ctx, record, locked.DataKeys)
 		switch {
@@ -141,8 +144,8 @@ func (s *Server) take(ctx context.Context, w *work, record *catalog.Queue, recei
 			}
 			w.waited += pause
 		}
-		if w.permit != nil { // the caller may have lost its rights meanwhile
-			if err := w.permit(record); err != nil {
+		if w.reauthorize != nil { // the caller may have lost its rights meanwhile
+			if err := w.reauthorize(record); err != nil {
 				return nil, 0, nil, err
 			}
 		}
@@ -150,16 +153,17 @@ func (s *Server) take(ctx context.Context, w *work, record *catalog.Queue, recei
 	return nil, 0, nil, err
 }
 
-// open opens a received message in place and returns the digest of its body. ok is false if the message is damaged, or
-// is none of those that the server asked for.
-func (s *Server) open(opener *seal.Opener, record *catalog.Queue, m *queue.Message) (digest protocol.Digest, ok bool) {
-	if opener == nil || m.DataKey == 0 && opener.Accepts(0) {
+// decrypt opens a received message in place and returns the digest of its body. ok is false if the message is damaged,
+// or is none of those that the server asked for.
+func (s *Server) decrypt(decrypter *encryption.Decrypter, record *catalog.Queue,
+	m *queue.Message) (digest protocol.Digest, ok bool) {
+	if decrypter == nil || m.DataKey == 0 && decrypter.Accepts(0) {
 		return protocol.BodyDigest(m.Body), m.DataKey == 0
 	}
-	opened, err := opener.Open(m.DataKey, m.Body)
+	opened, err := decrypter.Decrypt(m.DataKey, m.Body)
 	if err != nil {
 		s.host.Log.Error("a message cannot be decrypted, and was skipped", "queue", record.Name, "seq", m.Seq, "error", err)
-		s.keys.Alarm(record, "a message cannot be decrypted: "+err.Error())
+		s.keys.ReportUndecryptable(record, "a message cannot be decrypted: "+err.Error())
 		return protocol.Digest{}, false
 	}
 	m.Body, m.Attributes, m.SystemAttributes, m.DedupID = opened.Body, opened.Attributes, opened.SystemAttributes,
@@ -169,23 +173,24 @@ func (s *Server) open(opener *seal.Opener, record *catalog.Queue, m *queue.Messa
 
 // deliver turns the messages of a partition into those of the answer. They have only the attributes that were asked
 // for. A message that is damaged is left out: it must not keep the others from their consumer.
-func (s *Server) deliver(record *catalog.Queue, q *protocol.ReceiveMessageRequest, opener *seal.Opener, partition int,
+func (s *Server) deliver(record *catalog.Queue, q *protocol.ReceiveMessageRequest, decrypter *encryption.Decrypter,
+	partition int,
 	found []queue.Message) ([]protocol.ReceivedMessage, error) {
 	if len(found) == 0 {
 		return nil, nil
 	}
-	receipts := receiptsOf(record)
+	receipts := newReceiptCodec(record)
 	messages := make([]protocol.ReceivedMessage, 0, len(found))
 	for i := range found {
 		m := &found[i]
-		digest, ok := s.open(opener, record, m)
+		digest, ok := s.decrypt(decrypter, record, m)
 		if !ok {
 			continue
 		}
 		messages = append(messages, protocol.ReceivedMessage{})
 		received := &messages[len(messages)-1]
 		received.MessageID = m.MessageID
-		received.ReceiptHandle = receipts.handle(partitions.Handle{Partition: partition, Handle: m.Handle()})
+		received.ReceiptHandle = receipts.encode(partitions.Handle{Partition: partition, Handle: m.Handle()})
 		received.Body = m.Body
 		received.BodyDigest = digest
 		var err error
@@ -248,7 +253,7 @@ func deduplicationIDIn(record *catalog.Queue, m *queue.Message) string {
 	if record.FIFO && m.SourceARN != "" {
 		return protocol.MessageID(m.MessageID).String()
 	}
-	return withoutOnce(m.DedupID)
+	return trimDedupScope(m.DedupID)
 }
 
 // wanted reports whether one of the patterns selects an attribute. A pattern is a name, "All", ".*", "*", or a prefix

@@ -88,8 +88,8 @@ func newRefusedClients(host node.Host) *refusedClients {
 	return &refusedClients{host: host, streaks: map[clientID][]*streak{}, shown: map[string]time.Time{}}
 }
 
-// noteClient notes what a client got. known is nil if its request was carried out.
-func (s *Server) noteClient(c *caller, action *protocol.Action, known *apierror.Error, err error) {
+// trackClientErrors notes what a client got. known is nil if its request was carried out.
+func (s *Server) trackClientErrors(c *caller, action *protocol.Action, known *apierror.Error, err error) {
 	if known == nil && s.refused.tracked.Load() == 0 || known != nil && !known.Kind.Sender || c.operator != "" {
 		return
 	}
@@ -100,13 +100,13 @@ func (s *Server) noteClient(c *caller, action *protocol.Action, known *apierror.
 		s.noteKey(c, unidentified)
 		return
 	}
-	if !c.asked {
-		action = c.misread
+	if !c.decoded {
+		action = c.undecodedAction
 	}
-	if action == nil || s.identities != nil && c.principal.Anonymous() && c.proven == "" {
+	if action == nil || s.identities != nil && c.principal.Anonymous() && c.clientName == "" {
 		return
 	}
-	who := clientID{account: c.account, user: cmp.Or(c.proven, c.principal.User())}
+	who := clientID{account: c.account, user: cmp.Or(c.clientName, c.principal.User())}
 	_, target := c.targetNamed()
 	what := requestKind{strings.TrimSuffix(action.Name, "Batch"), target}
 	if known == nil {
@@ -114,7 +114,7 @@ func (s *Server) noteClient(c *caller, action *protocol.Action, known *apierror.
 		s.refused.serve(clientID{claimed: c.principal.KeyID()}, requestKind{})
 		return
 	}
-	r := refusal{code: health.ClientRefused, client: c.proven, reason: reasonForOperators(c.api, what, known),
+	r := refusal{code: health.ClientRefused, client: c.clientName, reason: reasonForOperators(c.api, what, known),
 		after: refusedFor}
 	switch {
 	case r.client != "":
@@ -146,13 +146,13 @@ var keyReasons = map[auth.Kind]string{
 
 // noteKey notes a request whose sender could not be identified, if it names an access key that exists.
 func (s *Server) noteKey(c *caller, err *auth.Error) {
-	id, token := c.claimed, c.from.Header.Get("X-Amz-Security-Token")
+	id, token := c.claimedKeyID, c.httpRequest.Header.Get("X-Amz-Security-Token")
 	if id == "" { // a presigned URL
-		query := c.from.URL.Query()
+		query := c.httpRequest.URL.Query()
 		id, _, _ = strings.Cut(query.Get("X-Amz-Credential"), "/")
 		token = query.Get("X-Amz-Security-Token")
 	}
-	holder := s.identities.Holder(id, token)
+	holder := s.identities.KeyOwnerName(id, token)
 	if holder == "" {
 		return
 	}
@@ -174,7 +174,7 @@ func reasonForOperators(api *extension.API, what requestKind, known *apierror.Er
 	}
 	code := known.Kind.Code
 	if slices.Contains(quotesNothing, known.Kind) || known == errNoDeduplication || known == errNeedsDeduplication ||
-		known == errGroupSend || api != nil && api.QuotesNothing != nil && api.QuotesNothing(what.action, code) {
+		known == errSendToConsumerGroup || api != nil && api.IsSafeToLog != nil && api.IsSafeToLog(what.action, code) {
 		return code + ": " + known.Message
 	}
 	if _, reason, ok := cutLast(known.Message, "Reason: "); ok {

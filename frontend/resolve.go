@@ -11,7 +11,7 @@ import (
 	"chasqui/backend/partitions"
 	"chasqui/frontend/apierror"
 	"chasqui/frontend/bulkhead"
-	"chasqui/frontend/seal"
+	"chasqui/frontend/encryption"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
@@ -21,20 +21,20 @@ import (
 // It may come from the cache. If the queue has been changed or replaced since, the partitions refuse the command, and
 // perform repeats the request.
 func (s *Server) queueOf(ctx context.Context, c *caller) (*catalog.Queue, error) {
-	if c.permitted != nil {
-		return c.permitted, nil
+	if c.authorizedQueue != nil {
+		return c.authorizedQueue, nil
 	}
 	record, err := s.cachedQueue(ctx, c)
 	if err != nil || c.action == "" {
 		return record, err
 	}
-	return record, s.permit(c, record) // the queue was missing when authorize looked
+	return record, s.authorizeRequest(c, record) // the queue was missing when authorize looked
 }
 
 // partitionsFor returns what reaches the partitions of a queue for a request.
-func (s *Server) partitionsFor(w *work, record *catalog.Queue) *partitions.Client {
-	caller := partitions.Caller{Call: backend.Call{Request: w.request, PerSecond: s.partitionRate(record),
-		LongPoll: w.polls}, HeldMs: &w.heldMs, Authorize: w.permit}
+func (s *Server) partitionsFor(w *requestState, record *catalog.Queue) *partitions.Client {
+	caller := partitions.Caller{Call: backend.Call{Request: w.binaryID, PerSecond: s.partitionRate(record),
+		LongPoll: w.longPoll}, HeldMs: &w.heldMs, Authorize: w.reauthorize}
 	if w.action != "" {
 		caller.Payer = s.payerOf(w)
 	}
@@ -43,72 +43,72 @@ func (s *Server) partitionsFor(w *work, record *catalog.Queue) *partitions.Clien
 
 // cachedQueue is queueOf for those who decide about the request themselves.
 func (s *Server) cachedQueue(ctx context.Context, c *caller) (*catalog.Queue, error) {
-	account, name, err := c.resolve(c.url)
+	account, name, err := c.parseQueueURL(c.url)
 	if err != nil {
 		return nil, err
 	}
-	record, err := s.cachedRecord(ctx, &c.work, account, name)
-	if err == nil && c.only != nil && c.only.ID != record.ID {
+	record, err := s.cachedRecord(ctx, &c.requestState, account, name)
+	if err == nil && c.pinnedQueue != nil && c.pinnedQueue.ID != record.ID {
 		return nil, fmt.Errorf("queue %s has been replaced: %w", name, metadata.ErrNoSuchQueue)
 	}
 	return record, err
 }
 
 // cachedRecord returns the record of a queue, which may come from the cache, and notes that it judges the work.
-func (s *Server) cachedRecord(ctx context.Context, w *work, account, name string) (*catalog.Queue, error) {
+func (s *Server) cachedRecord(ctx context.Context, w *requestState, account, name string) (*catalog.Queue, error) {
 	record, err := s.lookupsFor(w, account).records.Queue(ctx, account, name)
 	if err != nil {
 		return nil, fmt.Errorf("look up queue %s: %w", name, err)
 	}
-	if !w.renewed {
-		w.judgedBy = record
+	if !w.recordRefreshed {
+		w.unconfirmedRecord = record
 	}
 	return record, nil
 }
 
-// reconsider returns nil if a refusal is final. The cached record by which a request was judged may be outdated:
+// checkStaleRecord returns nil if a refusal is final. The cached record by which a request was judged may be outdated:
 // another frontend may have allowed larger messages a moment ago, or given the client the right. Then the error is
 // partitions.ErrChanged, and perform repeats the request. If the metadata service does not answer, the error says so.
 //
 // Requests for one queue share the question, and those that ask it at a time are limited like other requests that need
 // the metadata service. So refused clients cannot flood it.
-func (s *Server) reconsider(ctx context.Context, w *work, refusal error) error {
+func (s *Server) checkStaleRecord(ctx context.Context, w *requestState, refusal error) error {
 	var rule *apierror.Error // errors of partitions have other types, and partitions refuse outdated records themselves
-	var key *seal.KMSError
+	var key *encryption.KMSError
 	refused := errors.As(refusal, &rule) && rule.Kind.Sender || errors.As(refusal, &key)
-	if refused && w.unsure != nil {
-		return w.unsure
+	if refused && w.refreshErr != nil {
+		return w.refreshErr
 	}
-	record := w.judgedBy
+	record := w.unconfirmedRecord
 	if record == nil || !refused {
 		return nil
 	}
-	w.judgedBy, w.renewed = nil, true
-	newer, err := within(ctx, s.lookupsFor(w, record.Account).waiting, func() (*catalog.Queue, error) {
+	w.unconfirmedRecord, w.recordRefreshed = nil, true
+	newer, err := withPermit(ctx, s.lookupsFor(w, record.Account).waiting, func() (*catalog.Queue, error) {
 		return s.records.Renew(ctx, record.Account, record.Name)
 	})
 	switch {
 	case err != nil:
-		w.unsure = fmt.Errorf("look up queue %s again: %w", record.Name, err)
-		return w.unsure
+		w.refreshErr = fmt.Errorf("look up queue %s again: %w", record.Name, err)
+		return w.refreshErr
 	case newer.ID != record.ID || newer.Version != record.Version:
 		return partitions.ErrChanged
 	}
 	return nil
 }
 
-// targetOf is like queueOf, for sends, which a consumer group refuses. With Config.CreateQueues it creates a missing
+// sendTarget is like queueOf, for sends, which a consumer group refuses. With Config.CreateQueues it creates a missing
 // queue in the caller's own account. That is off by default, because a mistyped name would then create a queue without
 // readers.
-func (s *Server) targetOf(ctx context.Context, c *caller) (*catalog.Queue, error) {
+func (s *Server) sendTarget(ctx context.Context, c *caller) (*catalog.Queue, error) {
 	record, err := s.queueOf(ctx, c)
 	if err == nil && record.IsGroup() {
-		return nil, errGroupSend
+		return nil, errSendToConsumerGroup
 	}
 	if !s.config.CreateQueues || !errors.Is(err, metadata.ErrNoSuchQueue) {
 		return record, err
 	}
-	account, name, resolveErr := c.resolve(c.url)
+	account, name, resolveErr := c.parseQueueURL(c.url)
 	if resolveErr != nil || account != c.account {
 		return nil, err
 	}
@@ -130,14 +130,14 @@ func (s *Server) targetOf(ctx context.Context, c *caller) (*catalog.Queue, error
 // How many requests can wait for the metadata service at a time, by what they wait for. So a service that does not
 // answer leaves the rest of the frontend to requests that do not need it.
 const (
-	// recordPlaces is for records of the caller's own queues, and foreignPlaces for those of other accounts. Anybody can
-	// ask for foreign queues, also without an access key.
-	recordPlaces  = 64
-	foreignPlaces = 8
-	// changePlaces is for changes of queues.
-	changePlaces = 32
-	// renewPlaces is for the latest versions of cached records. Requests for one record share the question.
-	renewPlaces = 1000
+	// ownLookupsMax is for records of the caller's own queues, and foreignLookupsMax for those of other accounts. Anybody
+	// can ask for foreign queues, also without an access key.
+	ownLookupsMax     = 64
+	foreignLookupsMax = 8
+	// changesMax is for changes of queues.
+	changesMax = 32
+	// refreshesMax is for the latest versions of cached records. Requests for one record share the question.
+	refreshesMax = 1000
 )
 
 // lookups finds queues, for requests that wait for the metadata service in the same places.
@@ -147,30 +147,31 @@ type lookups struct {
 	records Records
 }
 
-// lookUpBy gives requests their places. Changes of queues have the same for all clients.
-func (s *Server) lookUpBy(host node.Host, catalog Catalog, records Records) {
-	s.changing, s.renewing = bulkhead.NewPool(host.Clock, changePlaces), bulkhead.NewPool(host.Clock, renewPlaces)
+// initLookups gives requests their places. Changes of queues have the same for all clients.
+func (s *Server) initLookups(host node.Host, catalog Catalog, records Records) {
+	s.changing, s.renewing = bulkhead.NewPool(host.Clock, changesMax), bulkhead.NewPool(host.Clock, refreshesMax)
 	with := func(places int) lookups {
 		waiting := bulkhead.NewPool(host.Clock, places)
 		return lookups{waiting, &boundedCatalog{catalog, waiting, s.changing, host.Random}, &boundedRecords{records, waiting}}
 	}
-	s.lookups, s.foreign = with(recordPlaces), with(foreignPlaces)
+	s.lookups, s.foreign = with(ownLookupsMax), with(foreignLookupsMax)
 }
 
 // lookupsFor returns what finds a queue of an account for a request.
-func (s *Server) lookupsFor(w *work, account string) *lookups {
+func (s *Server) lookupsFor(w *requestState, account string) *lookups {
 	if w.action != "" && w.account != account {
 		return &s.foreign
 	}
 	return &s.lookups
 }
 
-// within calls f with a place of a pool. If there is none, the error is metadata.ErrUnavailable, and nothing was done.
-func within[T any](ctx context.Context, pool *bulkhead.Pool, f func() (T, error)) (result T, err error) {
-	if err := pool.Enter(ctx); err != nil {
+// withPermit calls f with a place of a pool. If there is none, the error is metadata.ErrUnavailable, and nothing was
+// done.
+func withPermit[T any](ctx context.Context, pool *bulkhead.Pool, f func() (T, error)) (result T, err error) {
+	if err := pool.Acquire(ctx); err != nil {
 		return result, fmt.Errorf("%w: %w", metadata.ErrUnavailable, err)
 	}
-	defer pool.Leave()
+	defer pool.Release()
 	return f()
 }
 
@@ -184,7 +185,7 @@ func (b *boundedRecords) Queue(ctx context.Context, account, name string) (*cata
 	if record, ok := b.Cached(account, name); ok {
 		return record, nil
 	}
-	return within(ctx, b.waiting, func() (*catalog.Queue, error) { return b.Records.Queue(ctx, account, name) })
+	return withPermit(ctx, b.waiting, func() (*catalog.Queue, error) { return b.Records.Queue(ctx, account, name) })
 }
 
 // boundedCatalog is a Catalog whose requests need a place. WithdrawPurge needs none, because it ends a change that had
@@ -197,23 +198,23 @@ type boundedCatalog struct {
 
 func (b *boundedCatalog) CreateQueue(ctx context.Context, request metadata.CreateRequest) (*catalog.Queue, error) {
 	_, _ = b.random.Read(request.ReceiptKey[:]) // a Host's Random never fails
-	return within(ctx, b.changing, func() (*catalog.Queue, error) { return b.Catalog.CreateQueue(ctx, request) })
+	return withPermit(ctx, b.changing, func() (*catalog.Queue, error) { return b.Catalog.CreateQueue(ctx, request) })
 }
 
 func (b *boundedCatalog) SetAttributes(ctx context.Context, request metadata.SetRequest) (*catalog.Queue, error) {
-	return within(ctx, b.changing, func() (*catalog.Queue, error) { return b.Catalog.SetAttributes(ctx, request) })
+	return withPermit(ctx, b.changing, func() (*catalog.Queue, error) { return b.Catalog.SetAttributes(ctx, request) })
 }
 
 func (b *boundedCatalog) Delete(ctx context.Context, request metadata.DeleteRequest) (*catalog.Queue, error) {
-	return within(ctx, b.changing, func() (*catalog.Queue, error) { return b.Catalog.Delete(ctx, request) })
+	return withPermit(ctx, b.changing, func() (*catalog.Queue, error) { return b.Catalog.Delete(ctx, request) })
 }
 
 func (b *boundedCatalog) MarkPurged(ctx context.Context, account, name string) (*catalog.Queue, error) {
-	return within(ctx, b.changing, func() (*catalog.Queue, error) { return b.Catalog.MarkPurged(ctx, account, name) })
+	return withPermit(ctx, b.changing, func() (*catalog.Queue, error) { return b.Catalog.MarkPurged(ctx, account, name) })
 }
 
 func (b *boundedCatalog) GetQueue(ctx context.Context, account, name string) (*catalog.Queue, error) {
-	return within(ctx, b.waiting, func() (*catalog.Queue, error) { return b.Catalog.GetQueue(ctx, account, name) })
+	return withPermit(ctx, b.waiting, func() (*catalog.Queue, error) { return b.Catalog.GetQueue(ctx, account, name) })
 }
 
 func (b *boundedCatalog) ListQueues(ctx context.Context, account, prefix, after string,
@@ -232,7 +233,7 @@ func (b *boundedCatalog) ListSources(ctx context.Context, account, deadLetter, a
 
 func (b *boundedCatalog) list(ctx context.Context, ask func() ([]string, string, error)) (names []string,
 	next string, err error) {
-	names, err = within(ctx, b.waiting, func() ([]string, error) {
+	names, err = withPermit(ctx, b.waiting, func() ([]string, error) {
 		names, next, err = ask()
 		return names, err
 	})

@@ -19,8 +19,8 @@ import (
 
 	"chasqui/backend/queue"
 	"chasqui/chaos/sdk"
+	"chasqui/frontend/encryption"
 	"chasqui/frontend/identities"
-	"chasqui/frontend/seal"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
 	"chasqui/node/nodetest"
@@ -65,7 +65,7 @@ func (w *roleWorld) set(user, key string, change func(i *catalog.Identity)) {
 	}
 	w.mu.Unlock()
 	if key != "" {
-		command.Identity.Secret = w.keyring.SealSecret(w.host.Random, command.Identity.IdentityID, "secret")
+		command.Identity.Secret = w.keyring.EncryptSecret(w.host.Random, command.Identity.IdentityID, "secret")
 	}
 	if change != nil {
 		change(&command.Identity)
@@ -88,9 +88,9 @@ func (w *roleWorld) protect(adjust ...func(*setup)) (s *testServer, endpoint str
 func (w *roleWorld) protected(adjust ...func(*setup)) *testServer {
 	known := identities.New(w.host, w, w.keyring)
 	w.t.Cleanup(known.Close)
-	require.NoError(w.t, known.Renew(w.t.Context())) // otherwise the first requests may come too early, and get a 503
+	require.NoError(w.t, known.Refresh(w.t.Context())) // otherwise the first requests may come too early, and get a 503
 	s := w.withServices(w.t, append(adjust, func(c *setup) { c.services.STS.Roles = known })...)
-	s.Protect(known)
+	s.EnableAuth(known)
 	return s
 }
 
@@ -346,7 +346,7 @@ func TestASessionOutlivesTheKeyOfTheKeyring(t *testing.T) {
 	require.NoError(t, err)
 	promoted, err := next.Promoted()
 	require.NoError(t, err)
-	for _, keyring := range []*seal.Keyring{next, promoted} {
+	for _, keyring := range []*encryption.Keyring{next, promoted} {
 		w.keyring = keyring
 		_, endpoint := w.protect()
 		_, err := queuesOf(endpoint, key).ListQueues(t.Context(), nil)

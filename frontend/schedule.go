@@ -20,8 +20,8 @@ import (
 // do not see it, so they can send the message on.
 const scheduleAttribute = protocol.ScheduleAttribute
 
-// scheduledIn returns the attribute of a message that has a schedule, or nil.
-func scheduledIn(m *protocol.OutgoingMessage) *protocol.MessageAttribute {
+// findScheduleAttribute returns the attribute of a message that has a schedule, or nil.
+func findScheduleAttribute(m *protocol.OutgoingMessage) *protocol.MessageAttribute {
 	if at := slices.IndexFunc(m.Attributes, protocol.IsSchedule); at >= 0 {
 		return &m.Attributes[at]
 	}
@@ -48,20 +48,20 @@ func splitSchedule(attribute *protocol.MessageAttribute) (name, expression, zone
 	return strings.TrimSpace(name), strings.TrimSpace(expression), strings.TrimSpace(zone)
 }
 
-// describeSchedule adds the name of the schedule that a send sets to the values that conditions can test. So a policy
-// can forbid schedules, which outlive the caller's rights, and allow other sends. No batch sets a schedule.
-func (c *caller) describeSchedule(request protocol.Request) {
+// setScheduleCondition adds the name of the schedule that a send sets to the values that conditions can test. So a
+// policy can forbid schedules, which outlive the caller's rights, and allow other sends. No batch sets a schedule.
+func (c *caller) setScheduleCondition(request protocol.Request) {
 	if q, ok := request.(*protocol.SendMessageRequest); ok {
-		if attribute := scheduledIn(&q.Message); attribute != nil {
+		if attribute := findScheduleAttribute(&q.Message); attribute != nil {
 			name, _, _ := splitSchedule(attribute)
 			c.conditions = map[string][]string{policy.KeySchedule: {name}}
 		}
 	}
 }
 
-// schedule gives a message its schedule if it has one.
-func (s *Server) schedule(record *catalog.Queue, m *protocol.OutgoingMessage, send *queue.Send) error {
-	attribute := scheduledIn(m)
+// applySchedule gives a message its schedule if it has one.
+func (s *Server) applySchedule(record *catalog.Queue, m *protocol.OutgoingMessage, send *queue.Send) error {
+	attribute := findScheduleAttribute(m)
 	if attribute == nil {
 		return nil
 	}

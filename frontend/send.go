@@ -11,8 +11,8 @@ import (
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
 	"chasqui/frontend/apierror"
+	"chasqui/frontend/encryption"
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/seal"
 	"chasqui/metadata/catalog"
 	"chasqui/node/level/feature"
 )
@@ -23,7 +23,7 @@ func (s *Server) sendMessage(ctx context.Context, c *caller,
 	if len(q.Message.Body) == 0 {
 		return nil, missingParameter("MessageBody")
 	}
-	record, err := s.targetOf(ctx, c)
+	record, err := s.sendTarget(ctx, c)
 	if err != nil {
 		return nil, err
 	}
@@ -33,16 +33,16 @@ func (s *Server) sendMessage(ctx context.Context, c *caller,
 	if messageSize(&q.Message) > record.Attributes.MaximumMessageSize {
 		return nil, tooLarge(record, "One or more parameters are invalid.")
 	}
-	sealer, err := s.keys.Sealer(ctx, record)
+	encrypter, err := s.keys.Encrypter(ctx, record)
 	if err != nil {
 		return nil, err
 	}
 	digest := protocol.BodyDigest(q.Message.Body)
-	send := s.sendOf(&c.work, record, sealer, &q.Message, digest)
-	if err := s.schedule(record, &q.Message, &send); err != nil {
+	send := s.encodeMessage(&c.requestState, record, encrypter, &q.Message, digest)
+	if err := s.applySchedule(record, &q.Message, &send); err != nil {
 		return nil, err
 	}
-	sent, err := s.partitionsFor(&c.work, record).Send(ctx, record, []queue.Send{send})
+	sent, err := s.partitionsFor(&c.requestState, record).Send(ctx, record, []queue.Send{send})
 	if send.Schedule != "" {
 		s.auditSchedule(ctx, c, record, send.Schedule, err)
 	}
@@ -50,18 +50,18 @@ func (s *Server) sendMessage(ctx context.Context, c *caller,
 		return nil, err
 	}
 	s.countSent(c, record, 1)
-	return &protocol.SendMessageResponse{Sent: sentMessage(record, &q.Message, digest, &sent[0])}, nil
+	return &protocol.SendMessageResponse{Sent: newSendResult(record, &q.Message, digest, &sent[0])}, nil
 }
 
 // sendMessageBatch answers SendMessageBatch. An error of the batch refuses all of it. An error of an entry refuses
 // only that entry.
 func (s *Server) sendMessageBatch(ctx context.Context, c *caller,
 	q *protocol.SendMessageBatchRequest) (protocol.Response, error) {
-	record, err := s.targetOf(ctx, c)
+	record, err := s.sendTarget(ctx, c)
 	if err != nil {
 		return nil, err
 	}
-	response, err := s.storeBatch(ctx, &c.work, record, q.Entries)
+	response, err := s.storeBatch(ctx, &c.requestState, record, q.Entries)
 	if stored, ok := response.(*protocol.SendMessageBatchResponse); ok {
 		s.countSent(c, record, len(stored.Successful))
 	}
@@ -69,15 +69,15 @@ func (s *Server) sendMessageBatch(ctx context.Context, c *caller,
 }
 
 // storeBatch stores those of some messages in a queue that follow its rules.
-func (s *Server) storeBatch(ctx context.Context, w *work, record *catalog.Queue,
+func (s *Server) storeBatch(ctx context.Context, w *requestState, record *catalog.Queue,
 	entries []protocol.OutgoingMessage) (protocol.Response, error) {
 	if record.IsGroup() {
-		return nil, errGroupSend
+		return nil, errSendToConsumerGroup
 	}
 	if err := checkSendBatch(record, entries); err != nil {
 		return nil, err
 	}
-	sealer, err := s.keys.Sealer(ctx, record)
+	encrypter, err := s.keys.Encrypter(ctx, record)
 	if err != nil {
 		return nil, err
 	}
@@ -91,21 +91,21 @@ func (s *Server) storeBatch(ctx context.Context, w *work, record *catalog.Queue,
 		if err == nil && messageSize(m) > record.Attributes.MaximumMessageSize {
 			err = tooLarge(record, "One or more parameters cannot be validated.")
 		}
-		if err == nil && scheduledIn(m) != nil {
+		if err == nil && findScheduleAttribute(m) != nil {
 			err = invalidParameterText("A message with a " + scheduleAttribute + " must be sent with SendMessage.")
 		}
 		if err != nil {
-			unsure := s.reconsider(ctx, w, err)
+			unsure := s.checkStaleRecord(ctx, w, err)
 			if errors.Is(unsure, partitions.ErrChanged) {
 				return nil, unsure
 			}
-			w.rejected = apiErrorOf(cmp.Or(unsure, err))
-			response.Failed = append(response.Failed, protocol.FailedEntry{ID: m.ID, Fault: w.rejected.Fault()})
+			w.entryErr = apiErrorOf(cmp.Or(unsure, err))
+			response.Failed = append(response.Failed, protocol.FailedEntry{ID: m.ID, Fault: w.entryErr.Fault()})
 			continue
 		}
 		digest := protocol.BodyDigest(m.Body)
 		messages, digests, sends = append(messages, m), append(digests, digest),
-			append(sends, s.sendOf(w, record, sealer, m, digest))
+			append(sends, s.encodeMessage(w, record, encrypter, m, digest))
 	}
 	if len(sends) == 0 {
 		return response, nil
@@ -122,14 +122,14 @@ func (s *Server) storeBatch(ctx context.Context, w *work, record *catalog.Queue,
 			response.Failed = append(response.Failed, protocol.FailedEntry{ID: messages[i].ID, Fault: fault})
 			continue
 		}
-		response.Successful = append(response.Successful, sentMessage(record, messages[i], digests[i], &sent[i]))
+		response.Successful = append(response.Successful, newSendResult(record, messages[i], digests[i], &sent[i]))
 	}
 	return response, nil
 }
 
 // failedEntries returns the errors of n entries of a batch, if err says that some were carried out. Otherwise err is
 // that of the whole batch. So it is if the queue was deleted meanwhile, because the request is then tried again.
-func (w *work) failedEntries(n int, err error) ([]error, error) {
+func (w *requestState) failedEntries(n int, err error) ([]error, error) {
 	var partial *partitions.PartialError
 	switch {
 	case err == nil:
@@ -137,7 +137,7 @@ func (w *work) failedEntries(n int, err error) ([]error, error) {
 	case errors.Is(err, partitions.ErrReplaced) || !errors.As(err, &partial):
 		return nil, err
 	}
-	w.partial = err
+	w.partialErr = err
 	return partial.Messages, nil
 }
 
@@ -168,9 +168,10 @@ func checkSendBatch(record *catalog.Queue, entries []protocol.OutgoingMessage) e
 	return nil
 }
 
-// sendOf turns a valid message into what a partition stores. It gives the message an ID, and encrypts it unless sealer
-// is nil. digest is that of the body.
-func (s *Server) sendOf(w *work, record *catalog.Queue, sealer *seal.Sealer, m *protocol.OutgoingMessage,
+// encodeMessage turns a valid message into what a partition stores. It gives the message an ID, and encrypts it unless
+// encrypter is nil. digest is that of the body.
+func (s *Server) encodeMessage(w *requestState, record *catalog.Queue, encrypter *encryption.Encrypter,
+	m *protocol.OutgoingMessage,
 	digest protocol.Digest) queue.Send {
 	system := m.SystemAttributes
 	if len(system) == 0 {
@@ -187,36 +188,37 @@ func (s *Server) sendOf(w *work, record *catalog.Queue, sealer *seal.Sealer, m *
 		send.DelayMs = m.DelaySeconds.Value * 1000
 	}
 	copy(send.MessageID[:], m.IDPrefix)
-	content := seal.Message{
+	content := encryption.Message{
 		Body: m.Body, BodyDigest: digest, Attributes: protocol.EncodeAttributes(protocol.WithoutSchedule(m.Attributes)),
-		SystemAttributes: protocol.EncodeAttributes(system), DeduplicationID: deduplicationOf(record, m),
+		SystemAttributes: protocol.EncodeAttributes(system), DeduplicationID: deduplicationID(record, m),
 	}
-	if sealer != nil {
-		sealInto(&send, sealer, &content)
-		if m.Once != "" {
-			send.DedupID, send.PlaintextDedupID = sealer.DeduplicationID(content.DeduplicationID + onceSign + m.Once)
+	if encrypter != nil {
+		encryptInto(&send, encrypter, &content)
+		if m.DedupScope != "" {
+			scoped := content.DeduplicationID + dedupScopeSeparator + m.DedupScope
+			send.DedupID, send.PlaintextDedupID = encrypter.DeduplicationID(scoped)
 		}
 		return send
 	}
 	send.Body, send.Attributes, send.SystemAttributes, send.DedupID = content.Body, content.Attributes,
 		content.SystemAttributes, content.DeduplicationID
-	if m.Once != "" && s.records.Level() >= feature.TopicDedup {
-		send.DedupID += onceSign + m.Once
+	if m.DedupScope != "" && s.records.Level() >= feature.TopicDedup {
+		send.DedupID += dedupScopeSeparator + m.DedupScope
 	}
 	return send
 }
 
-// onceSign separates a deduplication ID from the Once of its message. No ID contains it.
-const onceSign = "\n"
+// dedupScopeSeparator separates a deduplication ID from the Once of its message. No ID contains it.
+const dedupScopeSeparator = "\n"
 
-// withoutOnce returns a stored deduplication ID as the producer gave it.
-func withoutOnce(id string) string {
-	id, _, _ = strings.Cut(id, onceSign)
+// trimDedupScope returns a stored deduplication ID as the producer gave it.
+func trimDedupScope(id string) string {
+	id, _, _ = strings.Cut(id, dedupScopeSeparator)
 	return id
 }
 
-// deduplicationOf returns the deduplication id of a message, which may come from its content.
-func deduplicationOf(record *catalog.Queue, m *protocol.OutgoingMessage) string {
+// deduplicationID returns the deduplication id of a message, which may come from its content.
+func deduplicationID(record *catalog.Queue, m *protocol.OutgoingMessage) string {
 	if record.FIFO && !m.DeduplicationID.Set {
 		sum := sha256.Sum256(m.Body)
 		return hex.EncodeToString(sum[:])
@@ -224,16 +226,16 @@ func deduplicationOf(record *catalog.Queue, m *protocol.OutgoingMessage) string 
 	return m.DeduplicationID.Value
 }
 
-// sealInto seals what a message contains, and puts it into send.
-func sealInto(send *queue.Send, sealer *seal.Sealer, m *seal.Message) {
-	send.DataKey, send.Body = sealer.DataKey(), sealer.Seal(m)
+// encryptInto seals what a message contains, and puts it into send.
+func encryptInto(send *queue.Send, encrypter *encryption.Encrypter, m *encryption.Message) {
+	send.DataKey, send.Body = encrypter.DataKey(), encrypter.Encrypt(m)
 	if m.DeduplicationID != "" {
-		send.DedupID, send.PlaintextDedupID = sealer.DeduplicationID(m.DeduplicationID)
+		send.DedupID, send.PlaintextDedupID = encrypter.DeduplicationID(m.DeduplicationID)
 	}
 }
 
-// sentMessage returns the answer for a stored message.
-func sentMessage(record *catalog.Queue, m *protocol.OutgoingMessage, digest protocol.Digest,
+// newSendResult returns the answer for a stored message.
+func newSendResult(record *catalog.Queue, m *protocol.OutgoingMessage, digest protocol.Digest,
 	sent *queue.Sent) protocol.SentMessage {
 	told := protocol.SentMessage{
 		ID:                     m.ID,

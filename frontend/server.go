@@ -13,10 +13,10 @@ import (
 	"chasqui/backend/partitions"
 	"chasqui/frontend/bills"
 	"chasqui/frontend/bulkhead"
+	"chasqui/frontend/connlimit"
 	"chasqui/frontend/consumers"
-	"chasqui/frontend/places"
+	"chasqui/frontend/encryption"
 	"chasqui/frontend/rates"
-	"chasqui/frontend/seal"
 	"chasqui/frontend/tracing"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
@@ -85,16 +85,16 @@ type Server struct {
 	rates      *rates.Rates // nil while accounts have no limits
 	refusals   refusals
 	// keys seal and open messages. They are nil if messages are not sealed.
-	keys *seal.DataKeys
+	keys *encryption.DataKeys
 	// services has what is built on the queues (extensions.go).
 	services registry
 
 	tasks     *node.Tasks
 	http      *http.Server
-	conns     *places.Places
+	conns     *connlimit.Limiter
 	admission admission
-	logged    logged
-	numbers   numbers
+	logged    logLimiters
+	numbers   requestMetrics
 	served    *clientsServed
 	refused   *refusedClients
 	tracer    tracing.Tracer              // nil if nobody traces requests
@@ -103,8 +103,8 @@ type Server struct {
 	scrapes   atomic.Int64 // of queues, that are being answered
 	// draining says that this frontend is about to stop and should get no new requests.
 	draining atomic.Bool
-	// answers keeps the buffers of answers for reuse.
-	answers sync.Pool
+	// responseBuffers keeps the buffers of answers for reuse.
+	responseBuffers sync.Pool
 }
 
 // NewServer returns a server that is not yet listening.
@@ -118,8 +118,8 @@ func NewServer(host node.Host, config Config, catalog Catalog, records Records,
 		host:     host,
 		config:   config,
 		tasks:    host.Tasks.Group(),
-		conns:    places.New(host.Clock, config.MaxConnections),
-		logged:   newLogged(),
+		conns:    connlimit.New(host.Clock, config.MaxConnections),
+		logged:   newLogLimiters(),
 		served:   newClientsServed(host),
 		refused:  newRefusedClients(host),
 		services: newRegistry(),
@@ -129,14 +129,14 @@ func NewServer(host node.Host, config Config, catalog Catalog, records Records,
 			accounts: map[string]int64{},
 		},
 	}
-	s.lookUpBy(host, catalog, records)
+	s.initLookups(host, catalog, records)
 	s.partitions = partitions.NewClient(host, s.records, backend)
 	within := host
 	within.Tasks = s.tasks
 	s.consumers = consumers.New(within, backend, func() bool { return s.records.Level() >= feature.ConsumerReports })
 	s.bills = bills.New(within, backend, records.Slots)
 	s.conns.BytesMax = config.MaxHeldBytes
-	s.answers.New = func() any { return new(answerBuffer) }
+	s.responseBuffers.New = func() any { return new(responseBuffer) }
 	// net/http starts its own goroutine for each connection. Close and Shutdown end them. The connections themselves
 	// limit the time for bodies and answers (connections.go).
 	s.http = &http.Server{
@@ -147,23 +147,23 @@ func NewServer(host node.Host, config Config, catalog Catalog, records Records,
 		ErrorLog:          slog.NewLogLogger(host.Log.Handler(), slog.LevelWarn),
 		BaseContext:       func(net.Listener) context.Context { return s.tasks.Context() },
 		ConnContext:       withConnection,
-		ConnState:         changed,
+		ConnState:         onConnState,
 	}
 	return s, nil
 }
 
-// Seal makes the server seal all messages before they leave it, and open them only for the answer to a receive. Without
-// it messages are stored as they are, and those that are sealed cannot be received. It must be called before the first
-// request.
-func (s *Server) Seal(keys *seal.DataKeys) {
+// EnableEncryption makes the server seal all messages before they leave it, and open them only for the answer to a
+// receive. Without it messages are stored as they are, and those that are sealed cannot be received. It must be called
+// before the first request.
+func (s *Server) EnableEncryption(keys *encryption.DataKeys) {
 	s.keys = keys
-	s.partitions.OnMissingKeys = keys.UnlockSoon
+	s.partitions.OnMissingKeys = keys.UnlockAsync
 }
 
 // Serve answers requests on the listener until Shutdown or Close is called, and then returns nil. It closes the
 // listener. It may be called for several listeners.
 func (s *Server) Serve(l net.Listener) error {
-	err := s.http.Serve(s.receive(l))
+	err := s.http.Serve(s.newListener(l))
 	if err == http.ErrServerClosed {
 		return nil
 	}

@@ -20,9 +20,10 @@ import (
 func (s *Server) describe(c *caller) *extension.Caller {
 	call := &serviceCall{s: s, c: c}
 	call.described = extension.Caller{
-		Call: call, Account: c.account, Principal: c.principal, UserID: c.sender, ClaimedKey: c.claimed,
-		Operator: c.operator, Action: c.action, Address: c.address(), TLS: connectionOf(c.from).from().TLS, Base: c.base,
-		RequestID: c.requestID, Trace: c.trace, Invocation: c.invocation,
+		Call: call, Account: c.account, Principal: c.principal, UserID: c.sender, ClaimedKey: c.claimedKeyID,
+		Operator: c.operator, Action: c.action, Address: c.address(),
+		TLS: connectionOf(c.httpRequest).clientOrigin().TLS, Base: c.baseURL,
+		RequestID: c.requestID, Trace: c.trace, Invocation: c.invocationID,
 	}
 	return &call.described
 }
@@ -34,7 +35,7 @@ type serviceCall struct {
 	described extension.Caller
 }
 
-func (x *serviceCall) Permit(record *catalog.Queue) error { return x.s.permit(x.c, record) }
+func (x *serviceCall) Permit(record *catalog.Queue) error { return x.s.authorizeRequest(x.c, record) }
 
 func (x *serviceCall) Authorize(api *extension.API, action string, record *catalog.Queue) error {
 	c := x.c
@@ -42,16 +43,18 @@ func (x *serviceCall) Authorize(api *extension.API, action string, record *catal
 		other := *c
 		other.api, c = api, &other
 	}
-	return x.s.decide(c, action, record)
+	return x.s.authorize(c, action, record)
 }
 
 func (x *serviceCall) SetConditions(values map[string][]string) { x.c.conditions = values }
-func (x *serviceCall) SetTagConditions(tags []protocol.Pair)    { x.c.describeTags(tags) }
-func (x *serviceCall) Condition(key string) []string            { return x.s.condition(x.c, key) }
-func (x *serviceCall) SetResource(account, name string)         { x.c.owner, x.c.changes = account, name }
-func (x *serviceCall) SetLogAttributes(attributes []any)        { x.c.logged = attributes }
-func (x *serviceCall) SetClientName(name string)                { x.c.proven = name }
-func (x *serviceCall) DropAnswer(drop bool)                     { x.c.unanswered = drop }
+func (x *serviceCall) SetTagConditions(tags []protocol.Pair)    { x.c.setTagConditions(tags) }
+func (x *serviceCall) Condition(key string) []string            { return x.s.conditionValues(x.c, key) }
+func (x *serviceCall) SetResource(account, name string) {
+	x.c.changedQueueOwner, x.c.changedQueue = account, name
+}
+func (x *serviceCall) SetLogAttributes(attributes []any) { x.c.logAttributes = attributes }
+func (x *serviceCall) SetClientName(name string)         { x.c.clientName = name }
+func (x *serviceCall) DropResponse(drop bool)            { x.c.dropResponse = drop }
 
 func (x *serviceCall) QueueName() string {
 	_, name := x.c.queueNamed()
@@ -63,25 +66,25 @@ func (x *serviceCall) Queue(ctx context.Context) (*catalog.Queue, error) {
 }
 
 func (x *serviceCall) Lookup(ctx context.Context, account, name string) (*catalog.Queue, error) {
-	return x.s.lookupsFor(&x.c.work, account).catalog.GetQueue(ctx, account, name)
+	return x.s.lookupsFor(&x.c.requestState, account).catalog.GetQueue(ctx, account, name)
 }
 
 // Renew gives cached records places of their own, because strangers can ask for any name.
 func (x *serviceCall) Renew(ctx context.Context, account, name string) (*catalog.Queue, error) {
 	s, places := x.s, x.s.renewing
 	if _, known := s.records.Cached(account, name); !known {
-		places = s.lookupsFor(&x.c.work, account).waiting
+		places = s.lookupsFor(&x.c.requestState, account).waiting
 	}
-	return within(ctx, places, func() (*catalog.Queue, error) { return s.records.Renew(ctx, account, name) })
+	return withPermit(ctx, places, func() (*catalog.Queue, error) { return s.records.Renew(ctx, account, name) })
 }
 
 func (x *serviceCall) Partitions(record *catalog.Queue) *partitions.Client {
-	return x.s.partitionsFor(&x.c.work, record)
+	return x.s.partitionsFor(&x.c.requestState, record)
 }
 
 func (x *serviceCall) Append(ctx context.Context, record *catalog.Queue, key string,
 	messages []*protocol.OutgoingMessage) ([]queue.Sent, []error) {
-	return x.s.appendTo(ctx, &x.c.work, record, key, messages)
+	return x.s.appendTo(ctx, &x.c.requestState, record, key, messages)
 }
 
 func (x *serviceCall) CountSent(record *catalog.Queue, messages int) {
@@ -95,9 +98,9 @@ type servicePolicies struct{ s *Server }
 
 func (p servicePolicies) Accounts() extension.Accounts { return p.s.identities }
 func (p servicePolicies) OfRecord(record *catalog.Queue) *policy.Policy {
-	return p.s.policies.of(record)
+	return p.s.policies.get(record)
 }
-func (p servicePolicies) Condition(key string) []string { return p.s.commonCondition(key) }
+func (p servicePolicies) Condition(key string) []string { return p.s.globalConditionValues(key) }
 func (p servicePolicies) Show(text string) string       { return p.s.shownPolicy(text) }
 
 func (p servicePolicies) OfUser(user *policy.Principal) ([]*policy.Policy, error) {
@@ -121,12 +124,12 @@ func (serviceRules) CheckEntryIDs(action string, n int, id func(i int) string) e
 }
 
 func (serviceRules) DeduplicationID(record *catalog.Queue, m *protocol.OutgoingMessage) string {
-	return deduplicationOf(record, m)
+	return deduplicationID(record, m)
 }
 
 func (serviceRules) ParseReceipt(record *catalog.Queue, text string) (partitions.Handle, error) {
-	receipts := receiptsOf(record)
-	return receipts.parse(text)
+	receipts := newReceiptCodec(record)
+	return receipts.decode(text)
 }
 
 func (r serviceRules) SetAttributes(ctx context.Context, record *catalog.Queue, attributes []protocol.Pair) error {

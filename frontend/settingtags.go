@@ -41,7 +41,7 @@ func (s *Server) authorizeSettings(ctx context.Context, c *caller, settings []pr
 	if err != nil {
 		return err
 	}
-	return s.decide(c, "SetQueueAttributes", record)
+	return s.authorize(c, "SetQueueAttributes", record)
 }
 
 // withoutSettings makes a request give those attributes their defaults that the tags to remove have set.

@@ -26,7 +26,7 @@ func (s *Server) listQueueTags(ctx context.Context, c *caller,
 
 // tagQueue answers TagQueue. It replaces tags with the same key, and keeps the others.
 func (s *Server) tagQueue(ctx context.Context, c *caller, q *protocol.TagQueueRequest) (protocol.Response, error) {
-	account, name, err := c.resolve(q.QueueURL)
+	account, name, err := c.parseQueueURL(q.QueueURL)
 	if err != nil {
 		return nil, err
 	}
@@ -52,7 +52,7 @@ func (s *Server) tagQueue(ctx context.Context, c *caller, q *protocol.TagQueueRe
 
 // untagQueue answers UntagQueue. It is no error if a key does not exist.
 func (s *Server) untagQueue(ctx context.Context, c *caller, q *protocol.UntagQueueRequest) (protocol.Response, error) {
-	account, name, err := c.resolve(q.QueueURL)
+	account, name, err := c.parseQueueURL(q.QueueURL)
 	if err != nil {
 		return nil, err
 	}

@@ -27,7 +27,7 @@ func TestAnAccountIsThrottledBeforeAnythingIsDone(t *testing.T) {
 		w := newWorld(t)
 		s := w.frontend(t)
 		s.create("q")
-		s.LimitBy(rates.New(w.host.Clock, fixedLimits{testAccount: {Rate: 2}}))
+		s.SetRateLimits(rates.New(w.host.Clock, fixedLimits{testAccount: {Rate: 2}}))
 		s.ok("SendMessage", document{"QueueUrl": "q", "MessageBody": "a"})
 		w.kinds()
 		require.Equal(t, throttled, s.fails("ReceiveMessage", document{"QueueUrl": "q"}))
@@ -45,7 +45,7 @@ func TestAnAccountIsThrottledBeforeAnythingIsDone(t *testing.T) {
 func TestAnonymousCallersUseUpTheLimitOfOneAccount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newWorld(t).frontend(t, func(c *Config) { c.BehindHTTPProxy = true })
-		s.LimitBy(rates.New(s.host.Clock, fixedLimits{"000000000001": {Rate: 2}, "000000000002": {Rate: 2}}))
+		s.SetRateLimits(rates.New(s.host.Clock, fixedLimits{"000000000001": {Rate: 2}, "000000000002": {Rate: 2}}))
 		action, ok := protocol.ActionNamed("SendMessage")
 		require.True(t, ok)
 		send := func(account string) error {
@@ -61,7 +61,7 @@ func TestAnonymousCallersUseUpTheLimitOfOneAccount(t *testing.T) {
 func TestTheLimitOfAQueueReachesItsPartitions(t *testing.T) {
 	w := newWorld(t)
 	s := w.frontend(t, func(c *Config) { c.FIFOQuota = true })
-	s.LimitBy(rates.New(w.host.Clock, fixedLimits{testAccount: {QueueRate: 1000}, "000000000001": {QueueRate: 100}}))
+	s.SetRateLimits(rates.New(w.host.Clock, fixedLimits{testAccount: {QueueRate: 1000}, "000000000001": {QueueRate: 100}}))
 	for _, c := range []struct {
 		record *catalog.Queue
 		want   float64

@@ -15,7 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"chasqui/frontend/seal"
+	"chasqui/frontend/encryption"
 	"chasqui/frontend/services/sns"
 )
 
@@ -83,10 +83,10 @@ func TestAnHTTPServerGetsNoMoreMessagesThanItWants(t *testing.T) {
 func TestStoredMessagesHaveTheKeyOfTheirTopic(t *testing.T) {
 	w := newWorld(t)
 	c := topicClient{w.withServices(t, withoutSignatures)}
-	services := map[string]seal.KMS{"alias/shop": wrapping{}, "alias/broken": refusing{}}
-	keys := seal.NewDataKeys(w.host, w, w.keyring, services)
+	services := map[string]encryption.KMS{"alias/shop": wrapping{}, "alias/broken": refusing{}}
+	keys := encryption.NewDataKeys(w.host, w, w.keyring, services)
 	t.Cleanup(keys.Close)
-	c.Seal(keys)
+	c.EnableEncryption(keys)
 	const unknown = "Bad Request KMSNotFound: No key of the name alias/missing is known here. " +
 		"Start chasqui with --kms for it."
 	require.Equal(t, unknown, c.refusesTopic(

@@ -363,8 +363,8 @@ func TestAPageHasAHundredTopics(t *testing.T) {
 	})
 	require.NoError(t, err)
 	act := func(action string, request protocol.Request) protocol.Response {
-		op, err := s.installed.Topics.API().Begin(s.describe(&caller{work: work{account: account},
-			from: httptest.NewRequest(http.MethodPost, "/", nil)}), action, request)
+		op, err := s.installed.Topics.API().Begin(s.describe(&caller{requestState: requestState{account: account},
+			httpRequest: httptest.NewRequest(http.MethodPost, "/", nil)}), action, request)
 		require.NoError(t, err)
 		response, err := op.Do(t.Context())
 		require.NoError(t, err)
@@ -651,7 +651,7 @@ func TestMessageGroupsOfATopicDeduplicateForThemselves(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			w, c, topic := newTopic(t, "t.fifo", "ContentBasedDeduplication", "true")
 			if !encrypted {
-				c.Seal(nil)
+				c.EnableEncryption(nil)
 			}
 			c.pushTo(w, nil)
 			url, _ := c.subscribeQueue(topic, "q.fifo", rawDelivery...)
@@ -699,9 +699,9 @@ func TestAPasswordIsForTheServerOnly(t *testing.T) {
 			require.Equal(t, "Basic "+base64.StdEncoding.EncodeToString([]byte("anna:new")), header.Get("Authorization"))
 			return http.StatusOK, nil
 		}
-		fates, err := c.installed.Topics.Feed(t.Context(), subscriptions[0], []protocol.ReceivedMessage{asked}, post)
+		fates, err := c.installed.Topics.Deliver(t.Context(), subscriptions[0], []protocol.ReceivedMessage{asked}, post)
 		require.NoError(t, err)
-		require.Equal(t, []push.Fate{{}}, fates)
+		require.Equal(t, []push.Disposition{{}}, fates)
 	})
 }
 

@@ -8,12 +8,12 @@ import (
 	"chasqui/frontend/tracing"
 )
 
-// TraceBy makes the server tell tracer of its requests. It must be called before Serve. Without a tracer the server
+// SetTracer makes the server tell tracer of its requests. It must be called before Serve. Without a tracer the server
 // only passes on the contexts that clients send.
-func (s *Server) TraceBy(tracer tracing.Tracer) { s.tracer = tracer }
+func (s *Server) SetTracer(tracer tracing.Tracer) { s.tracer = tracer }
 
 // beginTrace gives a request its place in a trace. If the client names none, its messages are traced from here.
-func (s *Server) beginTrace(w *work) *tracing.Request {
+func (s *Server) beginTrace(w *requestState) *tracing.Request {
 	t := &tracing.Request{Parent: tracing.ParseAmazon(w.trace), Began: s.host.Clock.Now()}
 	t.Context = t.Parent
 	if !t.Parent.Valid() {
@@ -29,7 +29,8 @@ func (s *Server) beginTrace(w *work) *tracing.Request {
 
 // endTrace tells the tracer what became of a request. Polls that found nothing are left out: they would be most of all
 // spans. named returns the queue that the request is about.
-func (s *Server) endTrace(w *work, named queueNamer, action *protocol.Action, response protocol.Response, err error) {
+func (s *Server) endTrace(w *requestState, named queueNamer, action *protocol.Action, response protocol.Response,
+	err error) {
 	t := w.traced
 	switch answer := response.(type) {
 	case *protocol.SendMessageResponse:
@@ -46,14 +47,14 @@ func (s *Server) endTrace(w *work, named queueNamer, action *protocol.Action, re
 	t.Action, t.ID, t.Account, t.Ended = action.Name, w.requestID, w.account, s.host.Clock.Now()
 	_, t.Queue = named()
 	if err != nil {
-		known := failureOf(action, err)
+		known := requestError(action, err)
 		t.Error, t.Fault = known.Kind.Type, !known.Kind.Sender
 	}
 	s.tracer.Request(t)
 }
 
 // traceReceived notes the messages that a request has received, after they were opened.
-func (s *Server) traceReceived(w *work, found []queue.Message) {
+func (s *Server) traceReceived(w *requestState, found []queue.Message) {
 	for i := range found {
 		m := &found[i]
 		t := tracing.Message{ID: protocol.MessageID(m.MessageID).String(), SentAt: time.UnixMilli(m.SentMs),

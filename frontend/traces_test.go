@@ -73,7 +73,7 @@ func TestOneTraceJoinsSenderAndReceiver(t *testing.T) {
 		var err error
 		tracer, err = otlp.New(t.Context(), s.host)
 		require.NoError(t, err)
-		s.TraceBy(tracer)
+		s.SetTracer(tracer)
 	})
 	from := func(place string) func(*sqs.Options) {
 		return func(o *sqs.Options) {

@@ -30,10 +30,11 @@ type Visitor struct {
 func (s *Server) Visit(r *http.Request, v *Visitor, name string, body []byte) (status int, answer []byte) {
 	id := protocol.RandomID(s.host.Random)
 	c := &caller{
-		work: work{
-			account: v.Account, requestID: id.String(), request: queue.RequestID(id), began: s.host.Clock.Now(),
+		requestState: requestState{
+			account: v.Account, requestID: id.String(), binaryID: queue.RequestID(id), began: s.host.Clock.Now(),
 		},
-		principal: v.Principal, operator: v.Operator, base: v.Base, from: r, remote: r.RemoteAddr, bytes: len(body),
+		principal: v.Principal, operator: v.Operator, baseURL: v.Base, httpRequest: r, remote: r.RemoteAddr,
+		bodyBytes: len(body),
 	}
 	action, response, err := s.visit(r, c, name, body)
 	if err == nil && c.api != nil {
@@ -42,15 +43,15 @@ func (s *Server) Visit(r *http.Request, v *Visitor, name string, body []byte) (s
 		answer = protocol.JSON{}.AppendResponse(nil, action, response, c.requestID)
 	}
 	if err == nil {
-		s.done(r.Context(), c, action, nil, nil, len(answer))
+		s.recordRequest(r.Context(), c, action, nil, nil, len(answer))
 		return http.StatusOK, answer
 	}
-	known := failureOf(action, err)
-	s.refuse(r, c, action, known, err)
-	known = c.translate(known)
+	known := requestError(action, err)
+	s.auditRejection(r, c, action, known, err)
+	known = c.translateError(known)
 	fault := known.Fault()
 	answer = protocol.JSON{}.AppendFault(nil, &fault, c.requestID)
-	s.done(r.Context(), c, action, known, err, len(answer))
+	s.recordRequest(r.Context(), c, action, known, err, len(answer))
 	return fault.Status, answer
 }
 
@@ -60,8 +61,9 @@ func (s *Server) Permit(r *http.Request, v *Visitor, action string, record *cata
 	if s.identities == nil || v.Operator != "" {
 		return nil
 	}
-	c := &caller{work: work{account: v.Account}, principal: v.Principal, from: r, remote: r.RemoteAddr}
-	return s.decideAtOnce(c, action, record)
+	c := &caller{requestState: requestState{account: v.Account}, principal: v.Principal, httpRequest: r,
+		remote: r.RemoteAddr}
+	return s.evaluatePolicies(c, action, record)
 }
 
 // visit turns a panic into an error.
@@ -83,6 +85,6 @@ func (s *Server) visit(r *http.Request, c *caller, name string,
 	if err != nil {
 		return action, nil, err
 	}
-	response, err = s.perform(r.Context(), c, action, request)
+	response, err = s.execute(r.Context(), c, action, request)
 	return action, response, err
 }

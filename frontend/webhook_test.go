@@ -198,7 +198,7 @@ func TestAWebhookHasNoMoreRightsThanItsQueue(t *testing.T) {
 	url := "http://sqs.test/" + testAccount + "/q"
 	root.may("CreateQueue", document{"QueueName": "q", "Attributes": document{"ChasquiWebhookSecret": webhookSecret}})
 	other := w.withServices(t)
-	other.Protect(identities)
+	other.EnableAuth(identities)
 	require.Equal(t, http.StatusOK, other.posts("q/"+webhookSecret, "a").status)
 	change := func(name, value string) {
 		t.Helper()
@@ -308,7 +308,7 @@ func TestAWebhookIsToldToComeLater(t *testing.T) {
 		w := newWorld(t)
 		s := w.withServices(t)
 		s.create("q", "ChasquiWebhookSecret", webhookSecret)
-		s.LimitBy(rates.New(w.host.Clock, fixedLimits{testAccount: {Rate: 2}}))
+		s.SetRateLimits(rates.New(w.host.Clock, fixedLimits{testAccount: {Rate: 2}}))
 		for range 100 {
 			require.Equal(t, http.StatusForbidden, s.posts("q/"+otherSecret, "a").status)
 		}

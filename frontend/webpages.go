@@ -24,9 +24,9 @@ const (
 	preflightAge = "7200" // seconds; no browser remembers the answer for longer
 )
 
-// admitPage refuses the requests of foreign web pages. For a listed page it sets the header that lets the page read
+// checkOrigin refuses the requests of foreign web pages. For a listed page it sets the header that lets the page read
 // the answer.
-func (s *Server) admitPage(header http.Header, r *http.Request) error {
+func (s *Server) checkOrigin(header http.Header, r *http.Request) error {
 	if !s.config.knowsHost(r.Host) {
 		return foreignHost(hostName(r.Host))
 	}
@@ -34,7 +34,7 @@ func (s *Server) admitPage(header http.Header, r *http.Request) error {
 	if origin == "" {
 		// A request without an origin does not come from a page, or from one that does not read the answer.
 		if site := r.Header.Get("Sec-Fetch-Site"); site != "" && site != "none" && site != "same-origin" {
-			return errForeignPage
+			return errCrossOrigin
 		}
 		return nil
 	}
@@ -50,9 +50,9 @@ func (s *Server) admitPage(header http.Header, r *http.Request) error {
 	return nil
 }
 
-// answerPreflight answers a browser that asks whether a page may send a request. It returns false if r is no such
+// servePreflight answers a browser that asks whether a page may send a request. It returns false if r is no such
 // question.
-func (s *Server) answerPreflight(w http.ResponseWriter, r *http.Request) bool {
+func (s *Server) servePreflight(w http.ResponseWriter, r *http.Request) bool {
 	header := w.Header()
 	if r.Method != http.MethodOptions || header.Get("Access-Control-Allow-Origin") == "" {
 		return false
@@ -112,8 +112,8 @@ func (s *Server) ServePage(path string, page http.HandlerFunc) {
 	s.pages[path] = page
 }
 
-// servePage returns false if there is no such page.
-func (s *Server) servePage(w http.ResponseWriter, r *http.Request) bool {
+// serveExtraPage returns false if there is no such page.
+func (s *Server) serveExtraPage(w http.ResponseWriter, r *http.Request) bool {
 	page := s.pages[r.URL.Path]
 	if page == nil || r.Method != http.MethodGet && r.Method != http.MethodHead {
 		return false

@@ -20,7 +20,7 @@ import (
 	"chasqui/backend"
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
-	"chasqui/frontend/seal"
+	"chasqui/frontend/encryption"
 	"chasqui/frontend/services"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
@@ -53,7 +53,7 @@ type world struct {
 	// ends. It must not change while commands are under way.
 	headless func(command *queue.Command) bool
 	// keyring seals the messages of all frontends, unless it is nil when they start.
-	keyring *seal.Keyring
+	keyring *encryption.Keyring
 	// agreed is the level of the installation, 0 for the newest.
 	agreed atomic.Int64
 	// unreachable makes the metadata service fail.
@@ -85,7 +85,7 @@ func newWorld(t testing.TB) *world {
 	t.Cleanup(host.Tasks.Stop)
 	w := &world{host: host, catalog: catalog.New(), changed: make(chan struct{}), cooldown: 60_000}
 	w.catalog.Level = level.Newest
-	w.keyring, err = seal.NewKeyring(host.Random)
+	w.keyring, err = encryption.NewKeyring(host.Random)
 	require.NoError(t, err)
 	for i := range w.slots {
 		w.slots[i] = queue.NewState()
@@ -516,9 +516,9 @@ func (w *world) frontend(t testing.TB, adjust ...func(*Config)) *testServer {
 	s, err := NewServer(w.host, config, w, &records{world: w, cache: make(map[string]*catalog.Queue)}, w)
 	require.NoError(t, err)
 	if w.keyring != nil {
-		keys := seal.NewDataKeys(w.host, w, w.keyring, nil)
+		keys := encryption.NewDataKeys(w.host, w, w.keyring, nil)
 		t.Cleanup(keys.Close)
-		s.Seal(keys)
+		s.EnableEncryption(keys)
 	}
 	t.Cleanup(s.Close)
 	return &testServer{Server: s, t: t}

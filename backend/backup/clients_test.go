@@ -61,7 +61,7 @@ func (c *cluster) add(all ...catalog.Identity) {
 	c.t.Helper()
 	for _, i := range all {
 		if i.Key != "" {
-			i.Secret = c.keyring.SealSecret(nodetest.RealHostIn(c.t, "operator", "").Random, i.IdentityID,
+			i.Secret = c.keyring.EncryptSecret(nodetest.RealHostIn(c.t, "operator", "").Random, i.IdentityID,
 				keyNamed(i.Key).secret)
 		}
 		require.NoError(c.t, c.catalog.SetIdentity(c.soon(), &i, 0))

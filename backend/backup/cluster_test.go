@@ -20,9 +20,9 @@ import (
 	"chasqui/backend/queue"
 	backendserver "chasqui/backend/server"
 	"chasqui/frontend"
+	"chasqui/frontend/encryption"
 	"chasqui/frontend/identities"
 	"chasqui/frontend/rates"
-	"chasqui/frontend/seal"
 	"chasqui/frontend/services"
 	"chasqui/frontend/services/push"
 	"chasqui/frontend/services/sts"
@@ -54,7 +54,7 @@ func backendAt(n int) string { return fmt.Sprintf("10.0.1.%d:1", n+1) }
 // slot has one replica.
 type cluster struct {
 	t               *testing.T
-	keyring         *seal.Keyring
+	keyring         *encryption.Keyring
 	backends, slots int
 	network         nodetest.MemoryNetwork
 	outside         outside
@@ -72,7 +72,7 @@ type cluster struct {
 
 // newCluster starts a cluster with a new keyring. It must be called in a bubble of synctest.
 func newCluster(t *testing.T, backends, slots int) *cluster {
-	keyring, err := seal.NewKeyring(nodetest.RealHostIn(t, "keyring", "").Random)
+	keyring, err := encryption.NewKeyring(nodetest.RealHostIn(t, "keyring", "").Random)
 	require.NoError(t, err)
 	return (&cluster{t: t, keyring: keyring}).another(backends, slots)
 }
@@ -260,17 +260,17 @@ func (c *cluster) startFrontend() {
 	c.atStop(known.Close)
 	api, err := frontend.NewServer(host, frontend.DefaultConfig(), records, cache, hinderedSlots{slots, c})
 	require.NoError(c.t, err)
-	keys := seal.NewDataKeys(host, records, c.keyring, map[string]seal.KMS{kmsKey: &c.kms})
+	keys := encryption.NewDataKeys(host, records, c.keyring, map[string]encryption.KMS{kmsKey: &c.kms})
 	c.atStop(keys.Close)
 	c.atStop(api.Close)
-	api.Seal(keys)
-	api.Protect(known)
+	api.EnableEncryption(keys)
+	api.EnableAuth(known)
 	installed := services.Install(api.ForServices(),
 		services.Config{Push: true, STS: sts.Config{Roles: known, PlainSessions: true}}, records)
 	limits := rates.New(host.Clock, known)
-	api.LimitBy(limits)
+	api.SetRateLimits(limits)
 	keys.Serve(server)
-	seal.ServeBackups(server, c.keyring)
+	encryption.ServeBackups(server, c.keyring)
 	c.serve(host, server)
 	targets, err := push.ParseTargets([]string{outsideHost + "/32"})
 	require.NoError(c.t, err)
@@ -342,10 +342,10 @@ func (c *cluster) installation(far ...string) *Installation {
 	mover.AllowRestoring = true
 	return &Installation{Reporter: quiet, Host: host, Catalog: records, Slots: slots, Partitions: mover,
 		Keys: func(ctx context.Context, id uint64) ([][]byte, error) {
-			return seal.AskBackupKeys(ctx, client, []string{frontendAt}, id)
+			return encryption.FetchBackupKeys(ctx, client, []string{frontendAt}, id)
 		},
 		Opens: func(ctx context.Context, key *catalog.DataKey) error {
-			_, err := seal.AskRewrap(ctx, client, []string{frontendAt}, key)
+			_, err := encryption.RewrapAt(ctx, client, []string{frontendAt}, key)
 			return err
 		}}
 }
@@ -438,7 +438,7 @@ func (k *fakeKMS) Unwrap(_ context.Context, record *catalog.DataKey) ([]byte, er
 
 func (k *fakeKMS) refusal() error {
 	if k.retired.Load() {
-		return &seal.KMSError{Kind: seal.KeyDisabled, Reason: "the key is retired"}
+		return &encryption.KMSError{Kind: encryption.KeyDisabled, Reason: "the key is retired"}
 	}
 	return nil
 }

@@ -10,8 +10,8 @@ import (
 	"errors"
 )
 
-// key belongs to one backup, and comes from the keyring (frontend/seal, backup.go). It signs the manifest, which has
-// the hashes of all files, and encrypts records with secrets. It is nil if there is no keyring.
+// key belongs to one backup, and comes from the keyring (frontend/encryption, backup.go). It signs the manifest, which
+// has the hashes of all files, and encrypts records with secrets. It is nil if there is no keyring.
 type key []byte
 
 // ErrNotAuthentic means that no key of the keyring has signed the manifest.

@@ -14,7 +14,7 @@ import (
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/accounts"
 	"chasqui/frontend"
-	"chasqui/frontend/seal"
+	"chasqui/frontend/encryption"
 	"chasqui/frontend/services"
 	"chasqui/frontend/services/push"
 	"chasqui/frontend/services/sts"
@@ -91,8 +91,8 @@ func (f *apiFlags) Validate() error {
 }
 
 // services returns the keys of key management services by their names.
-func (f *apiFlags) services(g *cli.Global, network node.Network) (map[string]seal.KMS, error) {
-	services := map[string]seal.KMS{}
+func (f *apiFlags) services(g *cli.Global, network node.Network) (map[string]encryption.KMS, error) {
+	services := map[string]encryption.KMS{}
 	token := func() (string, error) { return "", nil }
 	if f.KmsToken != "" {
 		if _, err := cli.ReadFolder(g, filepath.Dir(f.KmsToken)); err != nil { // an agent may write the file later
@@ -114,11 +114,11 @@ func (f *apiFlags) services(g *cli.Global, network node.Network) (map[string]sea
 }
 
 // newKMS returns the key that a value of --kms stands for.
-func newKMS(network node.Network, key string, token func() (string, error)) (seal.KMS, error) {
+func newKMS(network node.Network, key string, token func() (string, error)) (encryption.KMS, error) {
 	if strings.HasPrefix(key, "arn:") {
 		return newAWSKey(network, key)
 	}
-	return seal.NewTransit(network, key, token)
+	return encryption.NewTransit(network, key, token)
 }
 
 // endpoint returns the URL that clients use for a system that listens on an address, with or without TLS.
@@ -156,7 +156,7 @@ func (f *apiFlags) localContext(endpoint, authority, admin, data string) *cli.Co
 
 // shownConsole returns how to get to the web console. A link that logs a user in is for a person, and must not be in
 // a log.
-func shownConsole(g *cli.Global, host node.Host, admin string, keyring *seal.Keyring, protected bool) string {
+func shownConsole(g *cli.Global, host node.Host, admin string, keyring *encryption.Keyring, protected bool) string {
 	if link := consoleLink(host, admin, keyring, protected, false); g.OnTerminal() || link == consoleURL(admin) {
 		return link
 	}

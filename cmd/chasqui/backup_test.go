@@ -14,7 +14,7 @@ import (
 
 	"chasqui/backend/backup"
 	"chasqui/cmd/chasqui/cli"
-	"chasqui/frontend/seal"
+	"chasqui/frontend/encryption"
 	"chasqui/node/nodetest"
 )
 
@@ -154,7 +154,7 @@ func TestABackupIsCheckedWithoutACluster(t *testing.T) {
 	require.True(t, found.Signed && found.Authentic && found.Restorable)
 
 	host := nodetest.RealHost(t)
-	foreign, err := seal.NewKeyring(host.Random)
+	foreign, err := encryption.NewKeyring(host.Random)
 	require.NoError(t, err)
 	elsewhere := t.TempDir()
 	require.NoError(t, foreign.Save(nodetest.RealHostIn(t, "elsewhere", elsewhere).Disk, keyringFile))

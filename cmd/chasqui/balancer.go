@@ -129,7 +129,7 @@ func (c *balancerCommand) start(p *role) error {
 	p.drain = func(draining bool) drain.State {
 		b.Drain(draining)
 		_, connections := b.Counts()
-		return drain.State{Connections: connections, Kept: b.Holds()}
+		return drain.State{Connections: connections, Kept: b.HeldVIPs()}
 	}
 	b.Start()
 	p.atStop(b.Stop)
@@ -139,7 +139,7 @@ func (c *balancerCommand) start(p *role) error {
 			_, connections := b.Counts()
 			return metadata.EdgeInfo{
 				Role: metadata.RoleBalancer, ID: c.ID, Address: c.VIP, Control: p.control, Zone: c.Zone, Connections: connections,
-				Draining: b.Draining(), Holds: b.Holds(), PID: os.Getpid(), StartedMs: p.started.UnixMilli(),
+				Draining: b.Draining(), Holds: b.HeldVIPs(), PID: os.Getpid(), StartedMs: p.started.UnixMilli(),
 				Problems: p.host.Problems.Problems(), Vitals: vitals(),
 			}
 		}, func(*metadata.EdgeResponse) {}, p.fail)
@@ -150,7 +150,7 @@ func (c *balancerCommand) start(p *role) error {
 
 // describeVIPs says what a balancer does with its virtual IPs.
 func describeVIPs(b *balancer.Balancer) string {
-	switch held := b.Holds(); {
+	switch held := b.HeldVIPs(); {
 	case len(held) == 1:
 		return "holds the VIP " + held[0]
 	case len(held) > 1:

@@ -19,8 +19,8 @@ import (
 	"chasqui/cmd/chasqui/commands/accounts"
 	"chasqui/cmd/chasqui/export"
 	"chasqui/frontend"
+	"chasqui/frontend/encryption"
 	"chasqui/frontend/identities"
-	"chasqui/frontend/seal"
 	"chasqui/frontend/services/console"
 	"chasqui/frontend/services/exam"
 	"chasqui/metadata"
@@ -30,7 +30,7 @@ import (
 
 // serveConsole adds the web console to the pages for those who run the system.
 func (c *frontendCommand) serveConsole(g *cli.Global, p *role, server *frontend.Server, client *metadata.Client,
-	cache *metadata.Cache, slots *backend.Client, keyring *seal.Keyring, known *identities.Set,
+	cache *metadata.Cache, slots *backend.Client, keyring *encryption.Keyring, known *identities.Set,
 	logouts *metadata.Logouts) error {
 	login, err := c.issuerFlags.login(g, p.host)
 	if err != nil {
@@ -90,7 +90,7 @@ func consoleURL(admin string) string {
 }
 
 // consoleLink returns the address of the web console with a token that logs a user in, if it asks for that.
-func consoleLink(host node.Host, admin string, keyring *seal.Keyring, protected, readOnly bool) string {
+func consoleLink(host node.Host, admin string, keyring *encryption.Keyring, protected, readOnly bool) string {
 	if admin == "" || !protected && isLoopback(admin) {
 		return consoleURL(admin)
 	}

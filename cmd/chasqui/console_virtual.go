@@ -6,8 +6,8 @@ import (
 	"chasqui/backend"
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/frontend"
+	"chasqui/frontend/encryption"
 	"chasqui/frontend/identities"
-	"chasqui/frontend/seal"
 	"chasqui/metadata"
 	"chasqui/node"
 )
@@ -17,7 +17,7 @@ import (
 type consoleCommands struct{}
 
 func (*frontendCommand) serveConsole(
-	*cli.Global, *role, *frontend.Server, *metadata.Client, *metadata.Cache, *backend.Client, *seal.Keyring,
+	*cli.Global, *role, *frontend.Server, *metadata.Client, *metadata.Cache, *backend.Client, *encryption.Keyring,
 	*identities.Set, *metadata.Logouts,
 ) error {
 	return nil
@@ -25,4 +25,4 @@ func (*frontendCommand) serveConsole(
 
 func consoleURL(string) string { return "" }
 
-func consoleLink(node.Host, string, *seal.Keyring, bool, bool) string { return "" }
+func consoleLink(node.Host, string, *encryption.Keyring, bool, bool) string { return "" }

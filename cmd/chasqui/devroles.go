@@ -10,8 +10,8 @@ import (
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/launcher"
+	"chasqui/frontend/encryption"
 	"chasqui/frontend/proxyheader"
-	"chasqui/frontend/seal"
 	"chasqui/node"
 	"chasqui/node/localcluster"
 	"chasqui/node/replication"
@@ -31,7 +31,7 @@ type devSystem struct {
 	authority string // the file with certificates that the system may show
 	trusted   proxyheader.Trusted
 	layout    *localcluster.File // of the data folder
-	keyring   *seal.Keyring
+	keyring   *encryption.Keyring
 	admin     *admin // shows all roles
 	stopAdmin func()
 	failed    chan error // receives why a role cannot go on
@@ -55,7 +55,7 @@ func (d *devSystem) Open(host node.Host) (err error) {
 
 // Start implements launcher.Roles.
 func (d *devSystem) Start(
-	ctx context.Context, layout *localcluster.File, keyring *seal.Keyring,
+	ctx context.Context, layout *localcluster.File, keyring *encryption.Keyring,
 ) ([]localcluster.Process, error) {
 	c := d.flags
 	d.layout, d.keyring = layout, keyring

@@ -16,10 +16,10 @@ import (
 	"chasqui/cmd/chasqui/commands/accounts"
 	"chasqui/frontend"
 	"chasqui/frontend/bulkhead"
+	"chasqui/frontend/encryption"
 	"chasqui/frontend/identities"
 	"chasqui/frontend/peek"
 	"chasqui/frontend/rates"
-	"chasqui/frontend/seal"
 	"chasqui/frontend/services"
 	"chasqui/frontend/services/exam"
 	"chasqui/frontend/services/push"
@@ -86,7 +86,7 @@ func (c *frontendCommand) Run(g *cli.Global) error {
 		return err
 	}
 	defer p.stop()
-	var keyring *seal.Keyring
+	var keyring *encryption.Keyring
 	if c.Keyring != "" {
 		if keyring, err = accounts.LoadKeyring(g, c.Keyring); err != nil {
 			return err
@@ -100,7 +100,7 @@ func (c *frontendCommand) Run(g *cli.Global) error {
 
 // start puts a frontend together and returns the first address of its HTTP server. Without a keyring it knows no access
 // keys, and does not seal messages.
-func (c *frontendCommand) start(g *cli.Global, p *role, keyring *seal.Keyring) (address string, err error) {
+func (c *frontendCommand) start(g *cli.Global, p *role, keyring *encryption.Keyring) (address string, err error) {
 	cfg := frontend.DefaultConfig()
 	c.configure(&cfg)
 	cfg.RequestTimeout = c.RequestTimeout
@@ -117,14 +117,14 @@ func (c *frontendCommand) start(g *cli.Global, p *role, keyring *seal.Keyring) (
 		return "", fmt.Errorf("metadata cache: %w", err)
 	}
 	p.atStop(cache.Close)
-	seal.ServeBackups(p.server, keyring)
+	encryption.ServeBackups(p.server, keyring)
 	var known *identities.Set
 	var limits *rates.Rates // nil if the frontend knows no accounts
 	if keyring != nil {
 		known = identities.New(p.host, client, keyring)
 		p.atStop(known.Close)
 		limits = rates.New(p.host.Clock, known)
-		seal.Serve(p.server, p.host.Random, keyring)
+		encryption.Serve(p.server, p.host.Random, keyring)
 	}
 	if err := cfg.Validate(); err != nil {
 		return "", cli.Misconfigured("%w", err)
@@ -135,26 +135,26 @@ func (c *frontendCommand) start(g *cli.Global, p *role, keyring *seal.Keyring) (
 	if err != nil {
 		return "", err
 	}
-	slots.Share(server.Room)
+	slots.SetCapacityFunc(server.FreeCapacity)
 	keyServices, err := c.services(g, p.host.Network)
 	if err != nil {
 		return "", err
 	}
-	keys := seal.NewDataKeys(p.host, client, keyring, keyServices)
+	keys := encryption.NewDataKeys(p.host, client, keyring, keyServices)
 	p.atStop(keys.Close)
 	keys.Serve(p.server)
-	server.Seal(keys)
+	server.EnableEncryption(keys)
 	if keyring == nil {
 		p.run("sealed-messages", func() error { return refuseSealed(p.host, client) })
 	}
 	peek.Serve(p.server, server.PeekFor)
-	server.LimitBy(limits)
+	server.SetRateLimits(limits)
 	if c.Auth == "on" {
 		if known == nil {
 			return "", cli.Misconfigured("--auth on: give the --keyring that opens the secrets of access keys " +
 				"(chasqui keyring --help says more), or --auth off to take any key")
 		}
-		server.Protect(known)
+		server.EnableAuth(known)
 	}
 	issuers, err := c.issuerFlags.open(g, p.host)
 	if err != nil {
@@ -256,7 +256,7 @@ func (c *frontendCommand) startPush(
 	pusher := installed.StartWorkers(p.host, cfg, client, cache)
 	p.atStop(pusher.Close)
 	p.shows(pusher.Metrics)
-	return func() bool { return targets.Any() && pusher.Works() }, nil
+	return func() bool { return targets.Any() && pusher.Active() }, nil
 }
 
 // sealedInterval is how often a frontend without a keyring looks for data keys.

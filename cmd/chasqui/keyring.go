@@ -6,7 +6,7 @@ import (
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/accounts"
-	"chasqui/frontend/seal"
+	"chasqui/frontend/encryption"
 	"chasqui/node/identity"
 )
 
@@ -50,7 +50,7 @@ func (c *keyringCreateCommand) Run(g *cli.Global) error {
 		return err
 	}
 	defer host.Tasks.Stop()
-	keyring, err := seal.NewKeyring(host.Random)
+	keyring, err := encryption.NewKeyring(host.Random)
 	if err == nil {
 		err = keyring.SaveNew(host.Disk, filepath.Base(c.File))
 	}

@@ -5,12 +5,12 @@ package main
 import (
 	"context"
 
-	"chasqui/frontend/seal"
-	"chasqui/frontend/seal/awskms"
+	"chasqui/frontend/encryption"
+	"chasqui/frontend/encryption/awskms"
 	"chasqui/node"
 )
 
 // newAWSKey returns the key of AWS KMS that an ARN names.
-func newAWSKey(network node.Network, arn string) (seal.KMS, error) {
+func newAWSKey(network node.Network, arn string) (encryption.KMS, error) {
 	return awskms.New(context.Background(), network, arn)
 }

@@ -5,11 +5,11 @@ package main
 import (
 	"errors"
 
-	"chasqui/frontend/seal"
+	"chasqui/frontend/encryption"
 	"chasqui/node"
 )
 
 // newAWSKey returns an error: simulated machines have no AWS SDK, and could not reach AWS.
-func newAWSKey(node.Network, string) (seal.KMS, error) {
+func newAWSKey(node.Network, string) (encryption.KMS, error) {
 	return nil, errors.New("keys of AWS KMS cannot be used in a simulation")
 }

@@ -7,8 +7,8 @@ import (
 	"chasqui/backend"
 	"chasqui/backend/leaderless"
 	"chasqui/frontend/balancer"
+	"chasqui/frontend/encryption"
 	"chasqui/frontend/peek"
-	"chasqui/frontend/seal"
 	"chasqui/metadata"
 	"chasqui/node/drain"
 	"chasqui/node/hoststatus"
@@ -82,16 +82,16 @@ var methods = map[rpc.Method]struct{ name, role string }{
 	leaderless.MethodState:   {"leaderless_state", backendHost},
 	leaderless.MethodForward: {"leaderless_forward", backendHost},
 
-	drain.Method:        {"drain", frontendHost},      // only operators ask
-	hoststatus.Method:   {"host_status", backendHost}, // only metadata hosts ask, and only backend hosts
-	balancer.MethodPing: {"balancer_ping", balancerHost},
-	metadata.MethodVIPs: {"balancer_vips", balancerHost},
-	seal.Method:         {"keyring_renew", frontendHost},
-	seal.MethodHolds:    {"keyring_holds", frontendHost},
-	seal.MethodRewrap:   {"keyring_rewrap", frontendHost},
-	seal.MethodBackup:   {"keyring_backup", frontendHost},
-	seal.MethodShare:    {"keyring_share", frontendHost},
-	peek.Method:         {"frontend_peek", frontendHost},
+	drain.Method:            {"drain", frontendHost},      // only operators ask
+	hoststatus.Method:       {"host_status", backendHost}, // only metadata hosts ask, and only backend hosts
+	balancer.MethodPing:     {"balancer_ping", balancerHost},
+	metadata.MethodVIPs:     {"balancer_vips", balancerHost},
+	encryption.Method:       {"keyring_renew", frontendHost},
+	encryption.MethodHolds:  {"keyring_holds", frontendHost},
+	encryption.MethodRewrap: {"keyring_rewrap", frontendHost},
+	encryption.MethodBackup: {"keyring_backup", frontendHost},
+	encryption.MethodShare:  {"keyring_share", frontendHost},
+	peek.Method:             {"frontend_peek", frontendHost},
 }
 
 // describeMethod returns the name of a method and the role of the hosts that this process calls with it.
@@ -190,15 +190,15 @@ var callers = map[rpc.Method][]string{
 
 	drain.Method: {operator},
 	// managers look who answers at a backend host's address
-	hoststatus.Method:   {metadataHost, managerHost, operator, everyRole},
-	balancer.MethodPing: {balancerHost},
-	metadata.MethodVIPs: {balancerHost},
-	peek.Method:         {operator},
-	seal.Method:         {operator},
-	seal.MethodHolds:    {operator},
-	seal.MethodRewrap:   {operator},
-	seal.MethodBackup:   {operator},
-	seal.MethodShare:    {everyRole},
+	hoststatus.Method:       {metadataHost, managerHost, operator, everyRole},
+	balancer.MethodPing:     {balancerHost},
+	metadata.MethodVIPs:     {balancerHost},
+	peek.Method:             {operator},
+	encryption.Method:       {operator},
+	encryption.MethodHolds:  {operator},
+	encryption.MethodRewrap: {operator},
+	encryption.MethodBackup: {operator},
+	encryption.MethodShare:  {everyRole},
 }
 
 // guard lets the other processes of a cluster call what callers says.

@@ -53,7 +53,7 @@ const (
 
 // allSecrets is the table of all secrets. The root's key is first, because the others need it.
 var allSecrets = []secretRow{
-	{name: "access key of the root", origins: []string{"secret.go SealSecret", "rotate.go rewrap"},
+	{name: "access key of the root", origins: []string{"secret.go EncryptSecret", "rotate.go rewrap"},
 		make: func(*keeping) {}, works: func(k *keeping) error { return k.signs(keyIn(k.run("context env")), "") },
 		named:   `of account \d+ is lost: chasqui (key rotate .*)`,
 		replace: func(k *keeping, step string) { k.run(step + " --data " + k.data) }},
@@ -66,13 +66,13 @@ var allSecrets = []secretRow{
 		},
 		works: func(k *keeping) error { return k.signs(k.key, "") },
 		named: `of user ann.* is lost: chasqui (key rotate .*)`, replace: (*keeping).keepKey},
-	{name: "session of a role", origins: []string{"session.go SealSession"}, brief: true,
+	{name: "session of a role", origins: []string{"session.go EncryptSession"}, brief: true,
 		make:  (*keeping).assumeRole,
 		works: func(k *keeping) error { return k.signs(k.session, k.token) }, named: `assume their (roles) again`},
 	{name: "link to the console", origins: []string{"console.go serveConsole", "console.go consoleLink"}, brief: true,
 		make:  func(k *keeping) { k.link = strings.TrimSpace(k.run("console")) },
 		works: (*keeping).logsIn, named: `chasqui (console) prints a new link`},
-	{name: "data key", origins: []string{"kms.go Wrap", "rotate.go Replace", "message.go Seal", "message.go seal"},
+	{name: "data key", origins: []string{"kms.go Wrap", "rotate.go Replace", "message.go Encrypt", "message.go encrypt"},
 		make:  func(k *keeping) { k.run("queue create plain") },
 		works: func(k *keeping) error { return k.arrives("msg send plain", "plain") }},
 	{name: "data key of a key service",
@@ -81,7 +81,8 @@ var allSecrets = []secretRow{
 	{name: "signing key of topics", origins: []string{"signer.go storeNewKey"},
 		make:  func(k *keeping) { k.run("topic create news", "queue create mail", "topic subscribe news mail") },
 		works: func(k *keeping) error { return k.arrives("topic publish news", "mail") }},
-	{name: "push secret", origins: []string{"PushSecret", "extensions.go prepareAttributes", "secret.go SealQueueSecret"},
+	{name: "push secret", origins: []string{"PushSecret", "extensions.go prepareAttributes",
+		"secret.go EncryptQueueSecret"},
 		make: func(k *keeping) {
 			k.run("queue create pushed -a ChasquiPushUrl=" + k.url + "/app -a ChasquiPushSecret=" + pushSecret)
 		},
@@ -104,8 +105,10 @@ var allSecrets = []secretRow{
 }
 
 // unkept are functions that encrypt nothing which a change of the keyring could break.
-var unkept = []string{"keyring.go seal", "secret.go Serve" /* for SealSecret */, "sessions.go Begin", /* SealSession */
-	"send.go sealInto" /* Seal */, "rotate.go Copy", /* a passphrase decrypts it */
+var unkept = []string{"keyring.go encrypt", "secret.go Serve" /* for EncryptSecret */, "sessions.go NewSession",
+	/* EncryptSession */
+	"send.go encryptInto" /* Encrypt */, "rotate.go Export", /* a passphrase decrypts it */
+	"awskms.go Wrap", /* the key service decrypts it */
 	"backup.go BackupKeys" /* a backup is restored with the keyring of its time */}
 
 func replaceWith(secret string) func(*keeping, string) {
@@ -130,7 +133,10 @@ func TestEverySecretHasARow(t *testing.T) {
 			found = append(found, f.Name)
 		}
 	}
-	function, encrypts := regexp.MustCompile(`^func (?:\(.*?\) )?(\w+)`), regexp.MustCompile(`\.(seal|Seal\w*|Derive)\(`)
+	function := regexp.MustCompile(`^func (?:\(.*?\) )?(\w+)`)
+	encrypts := regexp.MustCompile(`\.(encrypt|Seal|Encrypt\w*|Derive)\(`)
+	// These calls encrypt nothing themselves, or only one block of AES for a derived key.
+	harmless := regexp.MustCompile(`\.(Encrypter|EncryptSecretAt|block\.Encrypt)\(|\tblock\.Encrypt\(`)
 	for _, folder := range []string{".", "../../frontend"} {
 		require.NoError(t, filepath.WalkDir(folder, func(file string, _ fs.DirEntry, err error) error {
 			if err != nil || !strings.HasSuffix(file, ".go") || strings.HasSuffix(file, "_test.go") {
@@ -142,7 +148,7 @@ func TestEverySecretHasARow(t *testing.T) {
 				if name := function.FindStringSubmatch(line); name != nil {
 					in = name[1]
 				}
-				if encrypts.MatchString(line) && !strings.Contains(line, ".Sealer(") && !strings.Contains(line, ".Seal(keys)") {
+				if encrypts.MatchString(line) && !harmless.MatchString(line) {
 					found = append(found, filepath.Base(file)+" "+in)
 				}
 			}

@@ -18,7 +18,7 @@ import (
 	"chasqui/cmd/chasqui/commands/accounts"
 	"chasqui/cmd/chasqui/commands/hosts"
 	"chasqui/cmd/chasqui/datadir"
-	"chasqui/frontend/seal"
+	"chasqui/frontend/encryption"
 	"chasqui/node"
 	"chasqui/node/health"
 	"chasqui/node/identity"
@@ -460,7 +460,7 @@ func (m *allRoles) start(ctx context.Context) error {
 // found takes part in founding the cluster until that is done. The first host provides the keyring for all.
 func (m *allRoles) found(ctx context.Context) error {
 	if m.place == 0 {
-		if _, err := seal.Load(m.process.host.Disk, keyringFile); errors.Is(err, fs.ErrNotExist) {
+		if _, err := encryption.Load(m.process.host.Disk, keyringFile); errors.Is(err, fs.ErrNotExist) {
 			if err := m.firstKeyring(); err != nil {
 				return err
 			}
@@ -489,14 +489,14 @@ const keyringPause = time.Second
 
 // keyring returns the keyring of the cluster. A host that was added to the cluster gets it from one of the others. If
 // none has it, a copy that an operator puts back is noticed within keyringPause.
-func (m *allRoles) keyring(ctx context.Context) (*seal.Keyring, error) {
+func (m *allRoles) keyring(ctx context.Context) (*encryption.Keyring, error) {
 	p := m.process
-	if keyring, err := seal.Load(p.host.Disk, keyringFile); !errors.Is(err, fs.ErrNotExist) {
+	if keyring, err := encryption.Load(p.host.Disk, keyringFile); !errors.Is(err, fs.ErrNotExist) {
 		return keyring, err
 	}
 	var outage node.Outage
 	for {
-		keyring, err := seal.Load(p.host.Disk, keyringFile)
+		keyring, err := encryption.Load(p.host.Disk, keyringFile)
 		if errors.Is(err, fs.ErrNotExist) {
 			if keyring, err = m.fetchKeyring(ctx); err == nil {
 				err = keyring.Save(p.host.Disk, keyringFile)
@@ -516,14 +516,14 @@ func (m *allRoles) keyring(ctx context.Context) (*seal.Keyring, error) {
 }
 
 // fetchKeyring asks the other metadata hosts for the keyring.
-func (m *allRoles) fetchKeyring(ctx context.Context) (*seal.Keyring, error) {
+func (m *allRoles) fetchKeyring(ctx context.Context) (*encryption.Keyring, error) {
 	var silent []string
 	for _, address := range m.process.network.PresentMetadataHosts(cli.Texts(m.metadataHosts())) {
 		name, _, _ := net.SplitHostPort(address)
 		if name == m.id {
 			continue
 		}
-		keyring, err := seal.Fetch(ctx, m.process.client, address)
+		keyring, err := encryption.Fetch(ctx, m.process.client, address)
 		if err == nil {
 			return keyring, nil
 		}

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"chasqui/cmd/chasqui/cli"
-	"chasqui/frontend/seal"
+	"chasqui/frontend/encryption"
 	"chasqui/node"
 	"chasqui/node/hoststatus"
 	"chasqui/node/localcluster"
@@ -50,7 +50,7 @@ func (m *allRoles) entrance() string {
 	return localcluster.Socket(m.Data, frontendHost)
 }
 
-func (m *allRoles) startFrontend(ctx context.Context, keyring *seal.Keyring) (*role, error) {
+func (m *allRoles) startFrontend(ctx context.Context, keyring *encryption.Keyring) (*role, error) {
 	p := m.process
 	listen, err := m.clientAddresses(ctx)
 	if err != nil {

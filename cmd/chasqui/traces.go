@@ -31,6 +31,6 @@ func sendTraces(p *role, server *frontend.Server) error {
 			return tracer.Close(ctx)
 		})
 	})
-	server.TraceBy(tracer)
+	server.SetTracer(tracer)
 	return nil
 }

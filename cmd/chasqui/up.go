@@ -9,7 +9,7 @@ import (
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/launcher"
-	"chasqui/frontend/seal"
+	"chasqui/frontend/encryption"
 	"chasqui/node"
 	"chasqui/node/localcluster"
 )
@@ -88,7 +88,7 @@ func (c *upCommand) run(ctx context.Context, g *cli.Global) error {
 	}
 	ready := func(ctx context.Context, host node.Host, file *localcluster.File) error {
 		c.provideKey(ctx, host, g, c.Data)
-		keyring, err := seal.Load(host.Disk, keyringFile)
+		keyring, err := encryption.Load(host.Disk, keyringFile)
 		if err != nil {
 			return err
 		}

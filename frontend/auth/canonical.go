@@ -23,8 +23,8 @@ const (
 // change them.
 var shownHeaders = []string{"content-length", "content-type", "host", "x-amz-date", "x-amz-target"}
 
-// canonical returns the canonical request. The client and the server build this text independently, and its hash is
-// signed.
+// canonicalRequest returns the canonical request. The client and the server build this text independently, and its hash
+// is signed.
 //
 //	POST                               method
 //	/000000000000/orders               path as it came, escaped once more
@@ -36,7 +36,7 @@ var shownHeaders = []string{"content-length", "content-type", "host", "x-amz-dat
 //	e3b0c44298fc1c149afbf4c8996fb...   SHA-256 of the body
 //
 // If shown is true, hashes replace values that might be secret.
-func (c *Claim) canonical(bodySum string, shown bool) ([]byte, error) {
+func (c *Claim) canonicalRequest(bodySum string, shown bool) ([]byte, error) {
 	parameters, err := readQuery(c.request.URL.RawQuery)
 	if err != nil {
 		return nil, err
@@ -169,10 +169,10 @@ func appendHash(text []byte, value string) []byte {
 	return hex.AppendEncode(text, sum[:hashDigits/2])
 }
 
-// explain returns the canonical request for a client whose signature is wrong. The usual cause is a proxy that has
-// changed the Host.
-func (c *Claim) explain(bodySum string) string {
-	text, err := c.canonical(bodySum, true)
+// describeMismatch returns the canonical request for a client whose signature is wrong. The usual cause is a proxy that
+// has changed the Host.
+func (c *Claim) describeMismatch(bodySum string) string {
+	text, err := c.canonicalRequest(bodySum, true)
 	if err != nil {
 		return ""
 	}

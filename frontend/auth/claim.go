@@ -221,8 +221,9 @@ func (c *Claim) signs(header string) bool {
 	return false
 }
 
-// For returns an error if the request is signed for another service than sqs, sns or sts. All are at one address.
-func (c *Claim) For(service string) error {
+// CheckService returns an error if the request is signed for another service than sqs, sns or sts. All are at one
+// address.
+func (c *Claim) CheckService(service string) error {
 	if c.KeyID == "" || strings.HasSuffix(c.scope, "/"+service+"/"+scopeEnd) {
 		return nil
 	}

@@ -20,9 +20,9 @@ const signingKeysMax = 4
 // Signatures are made with a key that is derived from the secret for one day and region. Deriving it takes a third of
 // the time of Verify, so a Key keeps the latest ones. They are freed with the Key.
 type Key struct {
-	principal Principal
-	secret    string
-	signing   atomic.Pointer[[]signingKey]
+	principal   Principal
+	secret      string
+	signingKeys atomic.Pointer[[]signingKey]
 }
 
 // signingKey is the key that signs the requests of one scope.
@@ -45,20 +45,21 @@ func (k *Key) Account() string { return k.principal.account }
 // User returns the user that the key belongs to, as Principal.User does.
 func (k *Key) User() string { return k.principal.user }
 
-// Holder returns the Name of the key's owner.
-func (k *Key) Holder() string { return k.principal.Name() }
+// OwnerName returns the Name of the key's owner.
+func (k *Key) OwnerName() string { return k.principal.Name() }
 
-// Owner returns the owner of the key if secret is the key's. It is for clients that cannot sign. The error is an
+// VerifySecret returns the owner of the key if secret is the key's. It is for clients that cannot sign. The error is an
 // *Error.
-func (k *Key) Owner(secret string) (Principal, error) {
+func (k *Key) VerifySecret(secret string) (Principal, error) {
 	if k.secret == "" || subtle.ConstantTimeCompare([]byte(secret), []byte(k.secret)) != 1 {
 		return Principal{}, &Error{WrongSignature, "The password is not the secret of the access key."}
 	}
 	return k.principal, nil
 }
 
-// Proven returns the owner of the key. It is for a caller that has other proof that the sender has signed with the key.
-func (k *Key) Proven() Principal { return k.principal }
+// Principal returns the owner of the key. It is for a caller that has other proof that the sender has signed with the
+// key.
+func (k *Key) Principal() Principal { return k.principal }
 
 // Verify returns the sender of a request if the owner of the key signed the request with this body. key must be the
 // one that the claim names, or nil if that does not exist. If the claim has no KeyID, the sender is anonymous and key
@@ -77,16 +78,16 @@ func (c *Claim) Verify(key *Key, body [sha256.Size]byte) (Principal, error) {
 	if declared := c.request.Header.Get("X-Amz-Content-Sha256"); declared != "" && declared != bodySum {
 		return Principal{}, &Error{WrongSignature, "X-Amz-Content-Sha256 is not the SHA-256 of the body that arrived."}
 	}
-	text, err := c.canonical(bodySum, false)
+	text, err := c.canonicalRequest(bodySum, false)
 	if err != nil {
 		return Principal{}, err
 	}
 	signing, cached := key.signingKey(c.scope)
 	if !hmac.Equal(c.signatureOf(text, signing), c.signature) {
-		return Principal{}, &Error{WrongSignature, c.explain(bodySum)}
+		return Principal{}, &Error{WrongSignature, c.describeMismatch(bodySum)}
 	}
 	if !cached { // only after a valid signature, so that strangers cannot displace keys that are in use
-		key.keep(c.scope, signing)
+		key.cacheSigningKey(c.scope, signing)
 	}
 	return key.principal, nil
 }
@@ -98,13 +99,13 @@ func (k *Key) Sign(r *http.Request, region string, body []byte, now time.Time) e
 	c := Claim{request: r, date: date, scope: date[:dayBytes] + "/" + region + "/" + service + "/" + scopeEnd,
 		signedHeaders: "host;x-amz-date;x-amz-target"}
 	bodySum := sha256.Sum256(body)
-	text, err := c.canonical(hex.EncodeToString(bodySum[:]), false)
+	text, err := c.canonicalRequest(hex.EncodeToString(bodySum[:]), false)
 	if err != nil {
 		return err
 	}
 	signing, cached := k.signingKey(c.scope)
 	if !cached {
-		k.keep(c.scope, signing)
+		k.cacheSigningKey(c.scope, signing)
 	}
 	r.Header.Set("Authorization", algorithm+" Credential="+k.principal.keyID+"/"+c.scope+", SignedHeaders="+
 		c.signedHeaders+", Signature="+hex.EncodeToString(c.signatureOf(text, signing)))
@@ -119,7 +120,7 @@ func (c *Claim) signatureOf(text, signing []byte) []byte {
 
 // signingKey returns the key for a scope, and whether it was cached.
 func (k *Key) signingKey(scope string) (key []byte, cached bool) {
-	if signing := k.signing.Load(); signing != nil {
+	if signing := k.signingKeys.Load(); signing != nil {
 		for _, s := range *signing {
 			if s.scope == scope {
 				return s.key, true
@@ -133,14 +134,14 @@ func (k *Key) signingKey(scope string) (key []byte, cached bool) {
 	return key, false
 }
 
-// keep puts a signing key before the others, and drops the oldest if there are too many. If two requests do this at
-// once, one of the keys may be lost, and is derived again.
-func (k *Key) keep(scope string, key []byte) {
+// cacheSigningKey puts a signing key before the others, and drops the oldest if there are too many. If two requests do
+// this at once, one of the keys may be lost, and is derived again.
+func (k *Key) cacheSigningKey(scope string, key []byte) {
 	signing := []signingKey{{strings.Clone(scope), key}} // the scope is part of a longer header
-	if others := k.signing.Load(); others != nil {
+	if others := k.signingKeys.Load(); others != nil {
 		signing = append(signing, (*others)[:min(len(*others), signingKeysMax-1)]...)
 	}
-	k.signing.Store(&signing)
+	k.signingKeys.Store(&signing)
 }
 
 // sign returns the HMAC-SHA256 of a text.

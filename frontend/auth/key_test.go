@@ -53,7 +53,7 @@ func TestAPrincipalIsTheOwnerOfTheKey(t *testing.T) {
 func TestSigningKeysAreKeptWithinLimits(t *testing.T) {
 	key := newTestKey()
 	scopes := func() (scopes []string) {
-		if signing := key.signing.Load(); signing != nil {
+		if signing := key.signingKeys.Load(); signing != nil {
 			for _, s := range *signing {
 				scopes = append(scopes, s.scope[len("20261014/"):len("20261014/r0")])
 			}

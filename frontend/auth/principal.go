@@ -1,8 +1,8 @@
 package auth
 
 // Principal is the sender of a request: a user, a session of a role, the root of an account, or an anonymous sender.
-// Only Claim.Verify, Key.Proven and Owner return one that is not anonymous. The zero Principal is anonymous, and may do
-// only what everybody may.
+// Only Claim.Verify, Key.Principal and Owner return one that is not anonymous. The zero Principal is anonymous, and may
+// do only what everybody may.
 type Principal struct {
 	account, user, keyID string
 	session              *Session // of a role

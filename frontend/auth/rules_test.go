@@ -306,8 +306,8 @@ func TestTheScopeIsOfThisServiceAndDay(t *testing.T) {
 	signFor(t, r, hashOf(testBody), "sns", "eu-west-1", testNow)
 	claim, err := Parse(arrive(t, r), testNow)
 	require.NoError(t, err)
-	require.NoError(t, claim.For("sns"))
-	requireKind(t, WrongSignature, claim.For(service), "sqs")
+	require.NoError(t, claim.CheckService("sns"))
+	requireKind(t, WrongSignature, claim.CheckService(service), "sqs")
 }
 
 func TestPresignedURLs(t *testing.T) {

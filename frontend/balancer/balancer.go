@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chasqui/frontend/places"
+	"chasqui/frontend/connlimit"
 	"chasqui/node"
 )
 
@@ -20,16 +20,16 @@ type Balancer struct {
 	host node.Host
 	cfg  Config
 	pool *pool
-	// places has connectionsMax places for clients.
-	places         *places.Places
+	// connLimit has connectionsMax places for clients.
+	connLimit      *connlimit.Limiter
 	connectionsMax int
 	// checkTLS is for health checks; nil without TLS.
 	checkTLS *tls.Config
 	// refusing has a value for each client that is being told why it is refused.
 	refusing chan struct{}
 	// short says that this host lacks a resource, such as file descriptors, and that this was logged.
-	short   atomic.Bool
-	numbers numbers
+	short    atomic.Bool
+	counters numbers
 	// draining says that this balancer is about to stop, and leaves its virtual IPs to others.
 	draining atomic.Bool
 
@@ -52,7 +52,7 @@ func New(host node.Host, cfg Config) (*Balancer, error) {
 	}
 	host.Tasks = host.Tasks.Group()
 	b := &Balancer{
-		host: host, cfg: cfg, pool: newPool(host.Log, cfg), places: places.New(host.Clock, connectionsMax),
+		host: host, cfg: cfg, pool: newPool(host.Log, cfg), connLimit: connlimit.New(host.Clock, connectionsMax),
 		connectionsMax: connectionsMax, refusing: make(chan struct{}, refusalsMax), vips: map[string]*vip{},
 	}
 	if cfg.TLS {
@@ -76,7 +76,7 @@ func (b *Balancer) Start() {
 	if b.cfg.Directory != nil {
 		b.host.Tasks.Go("balancer-directory", b.follow)
 	}
-	b.host.Tasks.Go("balancer-idle", b.endIdle)
+	b.host.Tasks.Go("balancer-idle", b.closeIdleLoop)
 }
 
 // Stop hands the virtual IPs over to the other balancers, closes all connections and waits for the balancer's tasks. It
@@ -172,8 +172,8 @@ func (b *Balancer) all() []*vip {
 	return slices.SortedFunc(maps.Values(b.vips), func(a, b *vip) int { return cmp.Compare(a.name, b.name) })
 }
 
-// Holds returns the addresses of the virtual IPs that this balancer has at the moment.
-func (b *Balancer) Holds() (addresses []string) {
+// HeldVIPs returns the addresses of the virtual IPs that this balancer has at the moment.
+func (b *Balancer) HeldVIPs() (addresses []string) {
 	for _, v := range b.all() {
 		if v.state().Holding {
 			addresses = append(addresses, v.address)

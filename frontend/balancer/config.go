@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"chasqui/frontend/places"
+	"chasqui/frontend/connlimit"
 	"chasqui/frontend/proxyheader"
 )
 
@@ -132,7 +132,7 @@ const checksAtOnce = 16
 
 // ownFiles is how many file descriptors a balancer needs besides those for clients and health checks. Some 10 belong
 // to its process, 32 are for its peer and for requests of its status, and the rest is for refusals.
-const ownFiles = 48 + refusalsMax + 2*places.LeavingMax
+const ownFiles = 48 + refusalsMax + 2*connlimit.ClosingMax
 
 // connectionsFit returns how many client connections a balancer can serve if it may open only openMax files. Each
 // connection needs two. A twentieth of the limit is left for unexpected needs.

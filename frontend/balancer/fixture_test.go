@@ -107,7 +107,7 @@ func (f *fakeFrontend) address() string { return f.listener.Addr().String() }
 
 func (f *fakeFrontend) serve(ctx context.Context, conn net.Conn) {
 	defer conn.Close()
-	origin, err := proxyheader.Trusted{netip.MustParsePrefix("127.0.0.0/8")}.Receive(f.host.Clock, conn, time.Minute)
+	origin, err := proxyheader.Trusted{netip.MustParsePrefix("127.0.0.0/8")}.ReadOrigin(f.host.Clock, conn, time.Minute)
 	if err != nil {
 		return
 	}
@@ -186,7 +186,7 @@ func newBalancer(host node.Host, cfg Config, peer Peer) (*Balancer, error) {
 // only returns the one virtual IP of a balancer that was not stopped.
 func only(b *Balancer) *vip { return b.all()[0] }
 
-func holding(b *Balancer) bool { return len(b.Holds()) > 0 }
+func holding(b *Balancer) bool { return len(b.HeldVIPs()) > 0 }
 
 // addressOf returns the address that a balancer listens on, or nil while it holds no virtual IP.
 func addressOf(b *Balancer) net.Addr {

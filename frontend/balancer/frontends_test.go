@@ -160,7 +160,7 @@ func TestAFrontendCanBeRemovedDuringItsCheck(t *testing.T) {
 		require.NoError(t, err)
 		one := b.pool.upstreams[0]
 		b.pool.remove(one.address)
-		b.report(one, nil)
+		b.reportHealth(one, nil)
 		require.Zero(t, b.pool.size())
 	})
 }

@@ -25,9 +25,9 @@ func (b *Balancer) Metrics(page *metrics.Page) {
 	for _, v := range b.all() {
 		page.AddBool("chasqui_vip_held", v.state().Holding, v.address)
 	}
-	page.Add("chasqui_vip_changes_total", float64(b.numbers.vipChanges.Load()))
+	page.Add("chasqui_vip_changes_total", float64(b.counters.vipChanges.Load()))
 	page.Add("chasqui_frontends", float64(healthy), "healthy")
 	page.Add("chasqui_frontends", float64(b.FrontendCount()-healthy), "unhealthy")
 	page.Add("chasqui_connections", float64(connections))
-	page.AddCounters("chasqui_connections_total", &b.numbers.connections)
+	page.AddCounters("chasqui_connections_total", &b.counters.connections)
 }

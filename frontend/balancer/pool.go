@@ -8,7 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"chasqui/frontend/places"
+	"chasqui/frontend/connlimit"
 )
 
 // pool knows the frontends, their health, and the connections through each. All methods may be called concurrently.
@@ -20,7 +20,7 @@ type pool struct {
 	mu        sync.Mutex // guards the fields below and those of every upstream
 	upstreams []*upstream
 	next      int // index at which the next search starts, so that equal frontends take turns
-	sessions  map[*session]struct{}
+	sessions  map[*clientConn]struct{}
 }
 
 // upstream is one frontend as the balancer sees it. The pool's mu guards it, except for address, which never changes.
@@ -32,30 +32,30 @@ type upstream struct {
 	busy bool
 	// removed says that the frontend is not in the pool any more.
 	removed  bool
-	sessions map[*session]struct{}
+	sessions map[*clientConn]struct{}
 	zone     string
 	// others is how many connections it has through other balancers, as far as is known.
 	others int
-	// spoke says that the frontend has sent bytes since its health was last reported. It needs no lock.
-	spoke atomic.Bool
+	// sentData says that the frontend has sent bytes since its health was last reported. It needs no lock.
+	sentData atomic.Bool
 	// drained says that the frontend was draining when it last answered a check. It needs no lock.
 	drained atomic.Bool
-	// unreached says that a client could not reach the frontend since the latest check began. It needs no lock.
-	unreached atomic.Bool
+	// dialFailed says that a client could not reach the frontend since the latest check began. It needs no lock.
+	dialFailed atomic.Bool
 }
 
 // markAlive notes that the frontend has sent bytes. If its health checks are late then, it is busy, not dead.
 func (u *upstream) markAlive() {
-	if !u.spoke.Load() { // a write is slower, because all connections share the flag, and mostly it is set already
-		u.spoke.Store(true)
+	if !u.sentData.Load() { // a write is slower, because all connections share the flag, and mostly it is set already
+		u.sentData.Store(true)
 	}
 }
 
-// session is one client connection and, once a frontend has been reached, the connection to it. The pool's mu guards
+// clientConn is one client connection and, once a frontend has been reached, the connection to it. The pool's mu guards
 // server, closed and silent.
-type session struct {
+type clientConn struct {
 	vip    *vip // through which the client came
-	place  *places.Place
+	permit *connlimit.Permit
 	client net.Conn
 	server net.Conn
 	closed bool
@@ -68,9 +68,9 @@ type session struct {
 }
 
 // markActive notes that bytes have moved, so that the connections are not taken for idle ones.
-func (s *session) markActive() {
+func (s *clientConn) markActive() {
 	s.moved.Store(true)
-	s.place.Moved()
+	s.permit.MarkActive()
 }
 
 func newPool(log *slog.Logger, cfg Config) *pool {
@@ -78,7 +78,7 @@ func newPool(log *slog.Logger, cfg Config) *pool {
 		log:            log,
 		unhealthyAfter: cfg.UnhealthyAfter,
 		zone:           cfg.Zone,
-		sessions:       map[*session]struct{}{},
+		sessions:       map[*clientConn]struct{}{},
 	}
 	for _, address := range cfg.Frontends {
 		p.add(address)
@@ -94,7 +94,7 @@ func (p *pool) add(address string) *upstream {
 	if known || len(p.upstreams) >= FrontendsMax {
 		return nil
 	}
-	u := &upstream{address: address, sessions: map[*session]struct{}{}}
+	u := &upstream{address: address, sessions: map[*clientConn]struct{}{}}
 	p.upstreams = append(p.upstreams, u)
 	return u
 }
@@ -108,7 +108,7 @@ func (p *pool) remove(address string) (removed bool) {
 			return false
 		}
 		u.removed, u.healthy, u.busy = true, false, false
-		doomed, removed = u.doom(), true
+		doomed, removed = u.closeSessions(), true
 		return true
 	})
 	p.mu.Unlock()
@@ -138,10 +138,10 @@ func (p *pool) size() int {
 }
 
 // open registers a client connection that has a place.
-func (p *pool) open(client net.Conn, place *places.Place, through *vip) *session {
+func (p *pool) open(client net.Conn, place *connlimit.Permit, through *vip) *clientConn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s := &session{client: client, place: place, vip: through}
+	s := &clientConn{client: client, permit: place, vip: through}
 	s.markActive()
 	p.sessions[s] = struct{}{}
 	return s
@@ -150,7 +150,7 @@ func (p *pool) open(client net.Conn, place *places.Place, through *vip) *session
 // acquire reserves a place for s on a healthy frontend that is not in tried. It prefers those of this
 // balancer's zone (zone.go). Then it chooses the one with the fewest connections, and frontends with equally few take
 // turns. If no frontend is healthy, it chooses among the busy ones. It returns nil if there is none.
-func (p *pool) acquire(s *session, tried map[*upstream]bool) *upstream {
+func (p *pool) acquire(s *clientConn, tried map[*upstream]bool) *upstream {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	anyHealthy, preferred := p.healthyLocked() > 0, p.prefersOwnZone()
@@ -175,7 +175,7 @@ func (p *pool) acquire(s *session, tried map[*upstream]bool) *upstream {
 
 // attach gives s its connection to u. If s was closed or u became unhealthy in the meantime, it closes server and
 // returns false.
-func (p *pool) attach(u *upstream, s *session, server net.Conn) bool {
+func (p *pool) attach(u *upstream, s *clientConn, server net.Conn) bool {
 	p.mu.Lock()
 	usable := (u.healthy || u.busy) && !s.closed
 	if usable {
@@ -188,15 +188,15 @@ func (p *pool) attach(u *upstream, s *session, server net.Conn) bool {
 	return usable
 }
 
-// leave removes s from u after a dial that failed, so that another frontend can be tried.
-func (p *pool) leave(u *upstream, s *session) {
+// detach removes s from u after a dial that failed, so that another frontend can be tried.
+func (p *pool) detach(u *upstream, s *clientConn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(u.sessions, s)
 }
 
 // finish closes both connections of s, forgets it and frees its place. u is nil if no frontend was found.
-func (p *pool) finish(u *upstream, s *session) {
+func (p *pool) finish(u *upstream, s *clientConn) {
 	p.mu.Lock()
 	delete(p.sessions, s)
 	if u != nil {
@@ -205,12 +205,12 @@ func (p *pool) finish(u *upstream, s *session) {
 	conns := s.markClosed()
 	p.mu.Unlock()
 	closeConns(conns)
-	s.place.Leave()
+	s.permit.Release()
 }
 
 // markClosed marks s as closed and returns its connections. The caller must close them after it has released the
 // pool's mu.
-func (s *session) markClosed() []net.Conn {
+func (s *clientConn) markClosed() []net.Conn {
 	if s.closed {
 		return nil
 	}
@@ -232,7 +232,7 @@ func (s *session) markClosed() []net.Conn {
 func (p *pool) report(u *upstream, err error) (healthy bool, left int) {
 	p.mu.Lock()
 	was, before := u.healthy, p.healthyLocked()
-	doomed := p.judge(u, err)
+	doomed := p.updateHealth(u, err)
 	is, after, failures := u.healthy, p.healthyLocked(), u.failures
 	p.mu.Unlock()
 	closeConns(doomed)
@@ -249,12 +249,12 @@ func (p *pool) report(u *upstream, err error) (healthy bool, left int) {
 	return is, after
 }
 
-// judge updates u and returns the connections to close. The caller holds mu.
-func (p *pool) judge(u *upstream, err error) (doomed []net.Conn) {
+// updateHealth updates u and returns the connections to close. The caller holds mu.
+func (p *pool) updateHealth(u *upstream, err error) (doomed []net.Conn) {
 	if u.removed {
 		return nil
 	}
-	spoke := u.spoke.Swap(false)
+	spoke := u.sentData.Swap(false)
 	u.busy = false
 	if err == nil {
 		u.healthy, u.failures = true, 0
@@ -273,12 +273,12 @@ func (p *pool) judge(u *upstream, err error) (doomed []net.Conn) {
 		u.busy = !u.drained.Load() // one that is about to stop gets no new connections all the same
 		return nil
 	}
-	return u.doom()
+	return u.closeSessions()
 }
 
-// doom marks the sessions of u as closed and returns their connections. The caller must close them after it has
-// released the pool's mu.
-func (u *upstream) doom() (doomed []net.Conn) {
+// closeSessions marks the sessions of u as closed and returns their connections. The caller must close them after it
+// has released the pool's mu.
+func (u *upstream) closeSessions() (doomed []net.Conn) {
 	for s := range u.sessions {
 		if s.server != nil { // a session that is still dialling tries another frontend
 			doomed = append(doomed, s.markClosed()...)
@@ -287,10 +287,10 @@ func (u *upstream) doom() (doomed []net.Conn) {
 	return doomed
 }
 
-// closeSilent looks for idle sessions. It closes those on which no byte has moved in the given number of searches,
+// closeIdle looks for idle sessions. It closes those on which no byte has moved in the given number of searches,
 // this one included. For a half-closed session one search is enough: either an answer is on its way and moves bytes,
 // or the client has forgotten to close its side.
-func (p *pool) closeSilent(looks int) {
+func (p *pool) closeIdle(looks int) {
 	p.mu.Lock()
 	var doomed []net.Conn
 	for s := range p.sessions {

@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	// acceptPause is the wait after a failed accept. The usual cause is a lack of file descriptors, so the wait gives
+	// acceptBackoff is the wait after a failed accept. The usual cause is a lack of file descriptors, so the wait gives
 	// other connections time to end.
-	acceptPause = 10 * time.Millisecond
-	// idleLooks is how often the balancer looks for idle connections within Config.IdleTimeout.
-	idleLooks = 4
+	acceptBackoff = 10 * time.Millisecond
+	// idleChecks is how often the balancer looks for idle connections within Config.IdleTimeout.
+	idleChecks = 4
 )
 
 // halfCloser is a connection whose sending direction can be ended while it still receives. TCP connections are.
@@ -35,25 +35,25 @@ func (v *vip) accept(ctx context.Context, listener net.Listener) {
 			if ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
 				return
 			}
-			b.noteShortage(fmt.Errorf("accept a client's connection: %w", err))
-			if node.Wait(ctx, b.host.Clock, acceptPause) != nil {
+			b.reportShortage(fmt.Errorf("accept a client's connection: %w", err))
+			if node.Wait(ctx, b.host.Clock, acceptBackoff) != nil {
 				return
 			}
 			continue
 		}
-		place := b.places.Take(proxyheader.Sender(client).Source(), func() { closeConn(client) })
+		place := b.connLimit.Acquire(proxyheader.DirectOrigin(client).ClientPrefix(), func() { closeConn(client) })
 		if place == nil {
 			if !full {
 				b.host.Log.Warn("too many connections: more are refused", "connections_max", b.ConnectionsMax(), "open_files_max",
 					b.host.OpenFilesMax)
 			}
 			full = true
-			b.numbers.connections.Of(refused).Add(1)
+			b.counters.connections.Of(refused).Add(1)
 			b.refuse(client)
 			continue
 		}
 		full = false
-		b.host.Problems.NoteConnectionUsage(b.places.Open(), b.connectionsMax, "connections")
+		b.host.Problems.NoteConnectionUsage(b.connLimit.Open(), b.connectionsMax, "connections")
 		s := b.pool.open(client, place, v)
 		if !v.tasks.Go("balancer-connection", func(ctx context.Context) { b.serve(ctx, s) }) {
 			b.pool.finish(nil, s)
@@ -62,7 +62,7 @@ func (v *vip) accept(ctx context.Context, listener net.Listener) {
 }
 
 // serve finds a frontend for the client of s and moves bytes until one side is done.
-func (b *Balancer) serve(ctx context.Context, s *session) {
+func (b *Balancer) serve(ctx context.Context, s *clientConn) {
 	var u *upstream
 	if header, err := b.proxyHeader(s); err != nil {
 		b.host.Log.Debug("connection refused", "from", s.client.RemoteAddr().String(), "error", err)
@@ -70,28 +70,28 @@ func (b *Balancer) serve(ctx context.Context, s *session) {
 		u = b.connect(ctx, s, header)
 	}
 	if u == nil {
-		b.numbers.connections.Of(unconnected).Add(1)
+		b.counters.connections.Of(unconnected).Add(1)
 	} else {
-		b.numbers.connections.Of(connected).Add(1)
+		b.counters.connections.Of(connected).Add(1)
 		b.relay(u, s)
 	}
 	b.pool.finish(u, s)
 }
 
 // proxyHeader returns the PROXY header that tells a frontend who the client is.
-func (b *Balancer) proxyHeader(s *session) ([]byte, error) {
-	origin, err := b.cfg.TrustedProxies.Receive(b.host.Clock, s.client, b.cfg.IdleTimeout)
+func (b *Balancer) proxyHeader(s *clientConn) ([]byte, error) {
+	origin, err := b.cfg.TrustedProxies.ReadOrigin(b.host.Clock, s.client, b.cfg.IdleTimeout)
 	if err != nil {
 		return nil, err
 	}
-	s.place.BelongsTo(origin.Source())
+	s.permit.SetSource(origin.ClientPrefix())
 	origin.TLS = false // this balancer passes on addresses, and vouches for nothing else
 	return origin.Header()
 }
 
 // connect connects s to a healthy frontend, and tries each at most once. It returns nil if none could be reached. No
 // byte of the client's request has been read yet, so no request is lost if a frontend refuses.
-func (b *Balancer) connect(ctx context.Context, s *session, header []byte) *upstream {
+func (b *Balancer) connect(ctx context.Context, s *clientConn, header []byte) *upstream {
 	tried := map[*upstream]bool{}
 	for {
 		u := b.pool.acquire(s, tried)
@@ -100,29 +100,29 @@ func (b *Balancer) connect(ctx context.Context, s *session, header []byte) *upst
 		}
 		tried[u] = true
 		dialCtx, cancel := context.WithTimeout(ctx, b.cfg.DialTimeout)
-		server, err := reach(dialCtx, b.host.Network, u.address, header)
+		server, err := dialWithHeader(dialCtx, b.host.Network, u.address, header)
 		cancel()
 		if err == nil && b.pool.attach(u, s, server) {
 			return u
 		}
-		b.pool.leave(u, s)
+		b.pool.detach(u, s)
 		if ctx.Err() != nil {
 			return nil
 		}
 		if err != nil {
-			u.unreached.Store(true)
+			u.dialFailed.Store(true)
 		}
 		if isTimeout(err) {
 			continue // the cause may be a burst of connections; health checks find out
 		}
 		if err != nil {
-			b.report(u, err)
+			b.reportHealth(u, err)
 		}
 	}
 }
 
-// reach connects to a server and sends it a PROXY header.
-func reach(ctx context.Context, network node.Network, address string, header []byte) (net.Conn, error) {
+// dialWithHeader connects to a server and sends it a PROXY header.
+func dialWithHeader(ctx context.Context, network node.Network, address string, header []byte) (net.Conn, error) {
 	conn, err := network.Dial(ctx, address)
 	if err != nil {
 		return nil, err
@@ -136,7 +136,7 @@ func reach(ctx context.Context, network node.Network, address string, header []b
 
 // relay copies bytes between a client and its frontend until both directions have ended. If one fails, the other ends
 // too.
-func (b *Balancer) relay(u *upstream, s *session) {
+func (b *Balancer) relay(u *upstream, s *clientConn) {
 	done := make(chan struct{})
 	started := s.vip.tasks.Go("balancer-answers", func(context.Context) {
 		defer close(done)
@@ -154,7 +154,7 @@ func (b *Balancer) relay(u *upstream, s *session) {
 
 // copyOneWay copies from src to dst. At the end of src it closes only the sending side of dst, because an answer may
 // still come in the other direction. After an error it closes both connections.
-func (b *Balancer) copyOneWay(s *session, dst, src net.Conn, moved func()) {
+func (b *Balancer) copyOneWay(s *clientConn, dst, src net.Conn, moved func()) {
 	if b.host.Network.Copy(dst, src, moved) == nil {
 		s.markActive()
 		s.halfClosed.Store(true)
@@ -166,9 +166,9 @@ func (b *Balancer) copyOneWay(s *session, dst, src net.Conn, moved func()) {
 	closeConn(src)
 }
 
-// endIdle closes idle connections until ctx ends.
-func (b *Balancer) endIdle(ctx context.Context) {
-	for node.Wait(ctx, b.host.Clock, b.cfg.IdleTimeout/idleLooks) == nil {
-		b.pool.closeSilent(idleLooks)
+// closeIdleLoop closes idle connections until ctx ends.
+func (b *Balancer) closeIdleLoop(ctx context.Context) {
+	for node.Wait(ctx, b.host.Clock, b.cfg.IdleTimeout/idleChecks) == nil {
+		b.pool.closeIdle(idleChecks)
 	}
 }

@@ -17,7 +17,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"chasqui/frontend/places"
+	"chasqui/frontend/connlimit"
 	"chasqui/frontend/proxyheader"
 	"chasqui/node"
 	"chasqui/node/health"
@@ -380,12 +380,12 @@ func TestABusyFrontendKeepsItsConnections(t *testing.T) {
 		cfg := testConfig()
 		cfg.Frontends = []string{"one:1", "two:1"}
 		host := newHost(t)
-		p, places := newPool(host.Log, cfg), places.New(host.Clock, 2)
+		p, places := newPool(host.Log, cfg), connlimit.New(host.Clock, 2)
 		busy, other := p.upstreams[0], p.upstreams[1]
 		p.report(busy, nil)
-		newSession := func() *session {
+		newSession := func() *clientConn {
 			client, _ := net.Pipe()
-			return p.open(client, places.Take(netip.Prefix{}, nil), nil)
+			return p.open(client, places.Acquire(netip.Prefix{}, nil), nil)
 		}
 		old, young := newSession(), newSession()
 		require.Same(t, busy, p.acquire(old, nil))
@@ -398,7 +398,7 @@ func TestABusyFrontendKeepsItsConnections(t *testing.T) {
 		}
 		require.False(t, old.closed)
 		require.Same(t, busy, p.acquire(young, nil), "better than none")
-		p.leave(busy, young)
+		p.detach(busy, young)
 		busy.drained.Store(true)
 		busy.markAlive()
 		p.report(busy, late)
@@ -416,20 +416,20 @@ func TestABusyFrontendKeepsItsConnections(t *testing.T) {
 func TestAHalfClosedConnectionIsGivenUpSooner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		host := newHost(t)
-		p, places := newPool(host.Log, testConfig()), places.New(host.Clock, 2)
-		newSession := func() *session {
+		p, places := newPool(host.Log, testConfig()), connlimit.New(host.Clock, 2)
+		newSession := func() *clientConn {
 			client, _ := net.Pipe()
-			return p.open(client, places.Take(netip.Prefix{}, nil), nil)
+			return p.open(client, places.Acquire(netip.Prefix{}, nil), nil)
 		}
 		whole, half := newSession(), newSession()
 		half.halfClosed.Store(true)
-		p.closeSilent(3)
+		p.closeIdle(3)
 		require.False(t, half.closed)
-		p.closeSilent(3)
+		p.closeIdle(3)
 		require.True(t, half.closed)
-		p.closeSilent(3)
+		p.closeIdle(3)
 		require.False(t, whole.closed)
-		p.closeSilent(3)
+		p.closeIdle(3)
 		require.True(t, whole.closed)
 	})
 }

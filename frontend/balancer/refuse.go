@@ -33,7 +33,7 @@ func (b *Balancer) refuse(client net.Conn) {
 		return
 	}
 	started := b.host.Tasks.Go("balancer-refusal", func(context.Context) {
-		b.explain(client)
+		b.writeUnavailable(client)
 		closeConn(client)
 		<-b.refusing
 	})
@@ -42,8 +42,8 @@ func (b *Balancer) refuse(client net.Conn) {
 	}
 }
 
-// explain answers a client's first request with status 503.
-func (b *Balancer) explain(client net.Conn) {
+// writeUnavailable answers a client's first request with status 503.
+func (b *Balancer) writeUnavailable(client net.Conn) {
 	if client.SetDeadline(b.host.Clock.Now().Add(refusalTimeout)) != nil {
 		return
 	}

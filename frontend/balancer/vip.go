@@ -277,7 +277,7 @@ func (v *vip) heard(peer State) {
 }
 
 func (v *vip) view() view {
-	b, several := v.b, len(v.b.Holds()) > 1
+	b, several := v.b, len(v.b.HeldVIPs()) > 1
 	b.mu.Lock()
 	frontendAsked, shortSince := b.frontendAsked, b.shortSince
 	b.mu.Unlock()
@@ -341,7 +341,7 @@ func (v *vip) claim() error {
 		v.release()
 		return nil
 	}
-	v.b.numbers.vipChanges.Add(1)
+	v.b.counters.vipChanges.Add(1)
 	host.Log.Info("holding the virtual IP", "vip", listener.Addr().String())
 	v.tasks.Go("balancer-accept", func(ctx context.Context) { v.accept(ctx, listener) })
 	v.keep()
@@ -417,7 +417,7 @@ func (v *vip) letGo() {
 	if listener == nil {
 		return
 	}
-	v.b.numbers.vipChanges.Add(1)
+	v.b.counters.vipChanges.Add(1)
 	if err := listener.Close(); err != nil {
 		v.b.host.Log.Warn("closing the virtual IP's listener", "vip", v.address, "error", err)
 	}

@@ -38,7 +38,7 @@ func TestEachBalancerStandsByForItsNeighbour(t *testing.T) {
 		b.Start()
 		defer b.Stop()
 		eventually(t, "each has its own", func() bool {
-			return len(a.Holds()) == 1 && a.Holds()[0] == first && len(b.Holds()) == 1 && b.Holds()[0] == second
+			return len(a.HeldVIPs()) == 1 && a.HeldVIPs()[0] == first && len(b.HeldVIPs()) == 1 && b.HeldVIPs()[0] == second
 		})
 		eventually(t, "their frontend is checked", func() bool { n, _ := b.Counts(); return n == 1 })
 		c := dial(t, host, second)
@@ -47,7 +47,7 @@ func TestEachBalancerStandsByForItsNeighbour(t *testing.T) {
 
 		toA.peer.Store(nil)
 		a.Stop()
-		eventually(t, "the neighbour takes over", func() bool { return len(b.Holds()) == 2 })
+		eventually(t, "the neighbour takes over", func() bool { return len(b.HeldVIPs()) == 2 })
 		c.send("y")
 		require.Equal(t, "one:y", c.receive(), "clients of the other address do not notice")
 		taken := dial(t, host, first)
@@ -61,12 +61,12 @@ func TestEachBalancerStandsByForItsNeighbour(t *testing.T) {
 		back.Start()
 		defer back.Stop()
 		eventually(t, "they hear each other", func() bool { return b.vips[first].view().condition == peerAnswers })
-		require.Len(t, b.Holds(), 2)
+		require.Len(t, b.HeldVIPs(), 2)
 		v := b.vips[first]
 		v.mu.Lock()
 		v.heardSince, v.heldSince = v.heardSince.Add(-returnAfter), v.heldSince.Add(-returnAfter)
 		v.mu.Unlock()
-		eventually(t, "it gets its address back", func() bool { return len(back.Holds()) == 1 && len(b.Holds()) == 1 })
+		eventually(t, "it gets its address back", func() bool { return len(back.HeldVIPs()) == 1 && len(b.HeldVIPs()) == 1 })
 		taken.requireClosed()
 		c.send("y")
 		require.Equal(t, "one:y", c.receive())
@@ -140,7 +140,7 @@ func TestAVirtualIPGoesToOtherBalancers(t *testing.T) {
 		require.NoError(t, err)
 		b.Start()
 		defer b.Stop()
-		eventually(t, "it holds both", func() bool { n, _ := b.Counts(); return n == 1 && len(b.Holds()) == 2 })
+		eventually(t, "it holds both", func() bool { n, _ := b.Counts(); return n == 1 && len(b.HeldVIPs()) == 2 })
 		stays, ends := dial(t, host, kept), dial(t, host, moved)
 		for _, c := range []*client{stays, ends} {
 			c.send("x")
@@ -148,7 +148,7 @@ func TestAVirtualIPGoesToOtherBalancers(t *testing.T) {
 		}
 		var toPeer link
 		b.setVIPs([]VIP{{kept, kept, Secondary, &toPeer, ""}})
-		require.Equal(t, []string{kept}, b.Holds())
+		require.Equal(t, []string{kept}, b.HeldVIPs())
 		ends.requireClosed()
 		stays.send("y")
 		require.Equal(t, "one:y", stays.receive())

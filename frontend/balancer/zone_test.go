@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"chasqui/frontend/places"
+	"chasqui/frontend/connlimit"
 )
 
 func TestFrontendsOfTheOwnZoneArePreferred(t *testing.T) {
@@ -37,7 +37,7 @@ func TestFrontendsOfTheOwnZoneArePreferred(t *testing.T) {
 				cfg := testConfig()
 				cfg.Zone, cfg.Frontends, cfg.UnhealthyAfter = "z1", []string{here, alsoHere, there}, 1
 				host := newHost(t)
-				p, clients := newPool(host.Log, cfg), places.New(host.Clock, 10)
+				p, clients := newPool(host.Log, cfg), connlimit.New(host.Clock, 10)
 				for _, u := range p.upstreams {
 					p.report(u, nil)
 					p.note(u.address, zones[u.address], c.loads[u.address])
@@ -52,7 +52,7 @@ func TestFrontendsOfTheOwnZoneArePreferred(t *testing.T) {
 				var chosen []string
 				for range c.chosen {
 					client, _ := net.Pipe()
-					chosen = append(chosen, p.acquire(p.open(client, clients.Take(netip.Prefix{}, nil), nil), nil).address)
+					chosen = append(chosen, p.acquire(p.open(client, clients.Acquire(netip.Prefix{}, nil), nil), nil).address)
 				}
 				require.Equal(t, c.chosen, chosen)
 			})

@@ -22,7 +22,7 @@ func TestAPoolServesTheFirstComerFirst(t *testing.T) {
 }
 
 func TestAPoolServesTheLastComerFirstAfterAClientHungUp(t *testing.T) {
-	testOrder(t, (*Pool).hangUp, "second", "first is refused")
+	testOrder(t, (*Pool).recordCancel, "second", "first is refused")
 }
 
 // testOrder lets two requests wait for a place, and gives one of them a place.
@@ -31,14 +31,14 @@ func testOrder(t *testing.T, before func(*Pool), want ...string) {
 		p := NewPool(nodetest.RealHost(t).Clock, 2)
 		before(p)
 		ctx := context.Background()
-		require.NoError(t, p.Enter(ctx))
-		require.NoError(t, p.Enter(ctx))
+		require.NoError(t, p.Acquire(ctx))
+		require.NoError(t, p.Acquire(ctx))
 		var order []string
 		var mu sync.Mutex // guards order
 		var wg sync.WaitGroup
 		enter := func(name string) {
 			wg.Go(func() {
-				if err := p.Enter(ctx); err != nil {
+				if err := p.Acquire(ctx); err != nil {
 					require.ErrorIs(t, err, ErrFull)
 					name += " is refused"
 				}
@@ -50,19 +50,19 @@ func testOrder(t *testing.T, before func(*Pool), want ...string) {
 		}
 		enter("first")
 		enter("second")
-		require.ErrorIs(t, p.Enter(ctx), ErrFull, "two wait, and no more may")
-		p.Leave()
+		require.ErrorIs(t, p.Acquire(ctx), ErrFull, "two wait, and no more may")
+		p.Release()
 		began := time.Now()
 		wg.Wait()
 		require.Equal(t, want, order)
-		require.Equal(t, patience, time.Since(began))
-		p.Leave()
-		p.Leave()
-		require.NoError(t, p.Enter(ctx))
-		require.NoError(t, p.Enter(ctx))
+		require.Equal(t, acquireTimeout, time.Since(began))
+		p.Release()
+		p.Release()
+		require.NoError(t, p.Acquire(ctx))
+		require.NoError(t, p.Acquire(ctx))
 		ended, cancel := context.WithCancel(ctx)
 		cancel()
-		require.ErrorIs(t, p.Enter(ended), context.Canceled)
+		require.ErrorIs(t, p.Acquire(ended), context.Canceled)
 		require.Empty(t, p.waiting)
 	})
 }
@@ -117,7 +117,7 @@ func TestADeadSlotDelaysOnlyItsOwnCalls(t *testing.T) {
 		fake := &fakeSlots{dead: map[uint16]bool{1: true}, calls: map[uint16]int{}, leader: "a"}
 		s := NewSlots(nodetest.RealHost(t), fake, fake)
 		var wg sync.WaitGroup
-		for range 4 * slotPlaces {
+		for range 4 * slotPermitsMax {
 			wg.Go(func() {
 				_, err := s.Do(context.Background(), backend.Call{}, 1, &queue.Command{})
 				require.Error(t, err)
@@ -131,7 +131,7 @@ func TestADeadSlotDelaysOnlyItsOwnCalls(t *testing.T) {
 		}
 		require.Zero(t, time.Since(began))
 		wg.Wait()
-		require.Equal(t, slotPlaces, fake.calls[1], "the others are refused before they are sent")
+		require.Equal(t, slotPermitsMax, fake.calls[1], "the others are refused before they are sent")
 
 		began = time.Now()
 		_, err := s.Do(context.Background(), backend.Call{}, 1, &queue.Command{})
@@ -140,7 +140,7 @@ func TestADeadSlotDelaysOnlyItsOwnCalls(t *testing.T) {
 		require.Zero(t, time.Since(began))
 
 		fake.set(func() { fake.dead[1] = false })
-		time.Sleep(2 * breakerPause)
+		time.Sleep(2 * breakerOpenTime)
 		_, err = s.Stats(context.Background(), 1, queue.PartitionID{})
 		require.NoError(t, err, "the call that looks whether the slot is back")
 		_, err = s.Do(context.Background(), backend.Call{}, 1, &queue.Command{})
@@ -175,7 +175,7 @@ func TestRefusalsAndClientsThatLeaveDoNotOpenABreaker(t *testing.T) {
 				fake.set(func() { fake.dead[1] = true })
 			}
 			ctx, cancel := context.WithCancel(context.Background())
-			time.AfterFunc(slowAnswer/100, cancel)
+			time.AfterFunc(slowResponse/100, cancel)
 			_, err := s.Do(ctx, backend.Call{}, 1, &queue.Command{})
 			require.True(t, errors.Is(err, fake.err) || errors.Is(err, context.Canceled), "call %d: %v", i, err)
 			cancel()
@@ -184,7 +184,7 @@ func TestRefusalsAndClientsThatLeaveDoNotOpenABreaker(t *testing.T) {
 }
 
 func TestRequestsWithLittleTimeLeftDoNotOpenABreaker(t *testing.T) {
-	for left, opens := range map[time.Duration]bool{0: false, slowAnswer / 100: false, slowAnswer: true} {
+	for left, opens := range map[time.Duration]bool{0: false, slowResponse / 100: false, slowResponse: true} {
 		synctest.Test(t, func(t *testing.T) {
 			fake := &fakeSlots{dead: map[uint16]bool{1: true}, calls: map[uint16]int{}}
 			s := NewSlots(nodetest.RealHost(t), fake, fake)

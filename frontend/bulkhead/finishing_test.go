@@ -36,7 +36,7 @@ func TestSendsKeepDeletesOut(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	defer close(next.release)
-	for range 2 * slotPlaces {
+	for range 2 * slotPermitsMax {
 		go s.Do(ctx, backend.Call{}, 0, &queue.Command{Kind: queue.KindSend})
 	}
 	time.Sleep(50 * time.Millisecond)
@@ -48,7 +48,7 @@ func TestASlotWithoutRoomForSendsTakesDeletes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		next := &busySlot{release: make(chan struct{})}
 		s := NewSlots(nodetest.RealHost(t), next, noLeaders{})
-		s.Share(func() int { return 10 })
+		s.SetCapacityFunc(func() int { return 10 })
 		for range 10 {
 			go s.Do(t.Context(), backend.Call{}, 0, &queue.Command{Kind: queue.KindSend})
 		}
@@ -66,7 +66,7 @@ func TestASlotThatAnswersServesACrowd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		next := &busySlot{release: make(chan struct{})}
 		s := NewSlots(nodetest.RealHost(t), next, noLeaders{})
-		s.Share(func() int { return 10 })
+		s.SetCapacityFunc(func() int { return 10 })
 		_, err := s.Do(t.Context(), backend.Call{}, 0, &queue.Command{Kind: queue.KindReceive})
 		require.NoError(t, err)
 		for range 20 {
@@ -78,7 +78,7 @@ func TestASlotThatAnswersServesACrowd(t *testing.T) {
 		synctest.Wait()
 		_, err = s.Do(t.Context(), backend.Call{}, 0, &queue.Command{Kind: queue.KindSend})
 		require.ErrorIs(t, err, ErrFull)
-		time.Sleep(lately)
+		time.Sleep(responsiveWindow)
 		_, err = s.Do(t.Context(), backend.Call{}, 0, &queue.Command{Kind: queue.KindDelete})
 		require.ErrorIs(t, err, ErrFull, "a slot that no longer answers leaves the frontend to the others")
 		close(next.release)

@@ -12,16 +12,16 @@ import (
 func TestASlotWithSlowDisksKeepsItsPlaces(t *testing.T) {
 	for _, latency := range []time.Duration{10 * time.Millisecond, 300 * time.Millisecond, 600 * time.Millisecond} {
 		now := time.Unix(1_000_000, 0)
-		p := newPace(now)
+		p := newAdaptiveLimit(now)
 		now = now.Add(time.Second)
-		places := p.placesAfter(now, 2*time.Second, true) // one hiccup
-		require.Equal(t, slotPlacesMin, places)
+		places := p.update(now, 2*time.Second, true) // one hiccup
+		require.Equal(t, slotPermitsMin, places)
 		for range 10 {
 			now = now.Add(latency)
 			for range places {
-				places = p.placesAfter(now, latency, true)
+				places = p.update(now, latency, true)
 			}
 		}
-		require.Equal(t, slotPlaces, places, latency)
+		require.Equal(t, slotPermitsMax, places, latency)
 	}
 }

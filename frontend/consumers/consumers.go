@@ -141,9 +141,9 @@ func (t *Table) drop(c *Consumer) {
 	delete(t.known, c.ID)
 }
 
-// Counts reports whether c is what Find would return for a queue and an access key, at the address for which it was
+// Matches reports whether c is what Find would return for a queue and an access key, at the address for which it was
 // found.
-func (c *Consumer) Counts(queue uint64, slot uint16, key string) bool {
+func (c *Consumer) Matches(queue uint64, slot uint16, key string) bool {
 	return c != nil && c.Queue == queue && uint16(c.slot.Load()) == slot && c.Key == key && !c.dropped.Load()
 }
 
@@ -163,8 +163,8 @@ func (c *Consumer) Send(messages int, now time.Time) {
 	c.received.Add(uint64(messages))
 }
 
-// Tell keeps how the queue's source is.
-func (c *Consumer) Tell(state *backend.Source, now time.Time) {
+// SetSourceStatus keeps how the queue's source is.
+func (c *Consumer) SetSourceStatus(state *backend.Source, now time.Time) {
 	c.lastMs.Store(now.UnixMilli())
 	c.source.Store(state)
 }

@@ -47,11 +47,11 @@ func TestSlotsLearnWhatTheirConsumersDo(t *testing.T) {
 		id := ID{Queue: 7, Key: header[len(header)-5:], Address: "10.0.0.1"}
 		shop := table.Find(id, 2, "aws-sdk-go-v2/1 "+strings.Repeat("é", 300))
 		idle := table.Find(ID{Queue: 7}, 2, "")
-		require.False(t, shop.Counts(7, 3, "AKIA1"), "the partition has migrated")
+		require.False(t, shop.Matches(7, 3, "AKIA1"), "the partition has migrated")
 		require.Same(t, shop, table.Find(id, 3, "another"))
-		require.True(t, shop.Counts(7, 3, "AKIA1"))
-		require.True(t, idle.Counts(7, 3, ""), "all consumers of the queue go with it")
-		require.False(t, (*Consumer)(nil).Counts(7, 3, "AKIA1"))
+		require.True(t, shop.Matches(7, 3, "AKIA1"))
+		require.True(t, idle.Matches(7, 3, ""), "all consumers of the queue go with it")
+		require.False(t, (*Consumer)(nil).Matches(7, 3, "AKIA1"))
 		other := table.Find(ID{Queue: 8}, 1, "")
 
 		time.Sleep(11 * time.Second)
@@ -86,7 +86,7 @@ func TestSlotsLearnWhatTheirConsumersDo(t *testing.T) {
 		shop.Receive(1, false, time.Now())
 		time.Sleep(2 * time.Minute)
 		require.Len(t, table.Reports(), 1)
-		require.False(t, other.Counts(8, 1, ""), "it is gone")
+		require.False(t, other.Matches(8, 1, ""), "it is gone")
 		host.Tasks.Stop()
 	})
 }
@@ -103,6 +103,6 @@ func TestTheTableIsBoundedWhateverConnects(t *testing.T) {
 		first.lastMs.Store(time.Now().Add(time.Minute).UnixMilli())
 		require.LessOrEqual(t, len(table.known), consumersMax)
 	}
-	require.True(t, first.Counts(7, 0, ""), "it is heard again and again")
+	require.True(t, first.Matches(7, 0, ""), "it is heard again and again")
 	require.Len(t, table.Reports()[0].Found, backend.ConsumersMax)
 }

@@ -72,6 +72,6 @@ type Call interface {
 	// CountSent shows the caller among the programs that use a record, with so many more messages.
 	CountSent(record *catalog.Queue, messages int)
 
-	// DropAnswer says whether the connection is closed instead of answered, although the request is carried out.
-	DropAnswer(drop bool)
+	// DropResponse says whether the connection is closed instead of answered, although the request is carried out.
+	DropResponse(drop bool)
 }

@@ -11,10 +11,10 @@ import (
 // Endpoint answers an HTTP request whose sender has no access key, but knows a secret of a queue. The frontend counts
 // and logs it like a request of the API, and writes errors in JSON.
 type Endpoint struct {
-	// Answer returns the body of the answer, in JSON.
-	Answer func(x Exchange) ([]byte, error)
-	// Translate returns an error as the sender gets it.
-	Translate func(err *apierror.Error) *apierror.Error
+	// Handle returns the body of the answer, in JSON.
+	Handle func(x Exchange) ([]byte, error)
+	// TranslateError returns an error as the sender gets it.
+	TranslateError func(err *apierror.Error) *apierror.Error
 }
 
 // Exchange is the request that an Endpoint answers. The methods are listed in the order in which it calls them. Until
@@ -34,8 +34,8 @@ type Exchange interface {
 	// Accept notes that the sender is authenticated, and returns an error if there is no room for its body. sender
 	// stands for an access key in lists of a queue's senders.
 	Accept(sender string, bodyBytes int) error
-	// Perform carries out an action for the owner of an account. api is nil for SQS. recheck is called with each record
+	// Execute carries out an action for the owner of an account. api is nil for SQS. recheck is called with each record
 	// by which the action is authorized, and its error ends the action. Then Perform may be called again.
-	Perform(ctx context.Context, account string, recheck func(*catalog.Queue) error, api *API, action *protocol.Action,
+	Execute(ctx context.Context, account string, recheck func(*catalog.Queue) error, api *API, action *protocol.Action,
 		request protocol.Request) (protocol.Response, error)
 }

@@ -8,9 +8,9 @@ import (
 	"chasqui/backend/partitions"
 	"chasqui/frontend/apierror"
 	"chasqui/frontend/consumers"
+	"chasqui/frontend/encryption"
 	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/seal"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
@@ -25,7 +25,7 @@ type Frontend struct {
 	// Queues returns the queues for a worker. The list of a queue's consumers shows its description.
 	Queues func(description string) Queues
 	// Keys returns what encrypts messages and secrets, nil if nothing is encrypted.
-	Keys func() *seal.DataKeys
+	Keys func() *encryption.DataKeys
 
 	// Host has tasks that end when the frontend closes.
 	Host node.Host

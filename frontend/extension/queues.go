@@ -7,8 +7,8 @@ import (
 
 	"chasqui/backend/queue"
 	"chasqui/frontend/apierror"
+	"chasqui/frontend/encryption"
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/seal"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 )
@@ -30,8 +30,8 @@ type Queues interface {
 	// Import stores messages that keep the IDs and times which they had elsewhere. If the queue has a newer record,
 	// recheck gets it, unless recheck is nil. Error: ErrChanged, or that of recheck.
 	Import(ctx context.Context, record *catalog.Queue, messages *queue.Fetch, recheck func(*catalog.Queue) error) error
-	// Encode turns a message of a sender into what a partition stores. sealer encrypts it, unless it is nil.
-	Encode(record *catalog.Queue, sealer *seal.Sealer, sender string, m *protocol.OutgoingMessage) queue.Send
+	// Encode turns a message of a sender into what a partition stores. encrypter encrypts it, unless it is nil.
+	Encode(record *catalog.Queue, encrypter *encryption.Encrypter, sender string, m *protocol.OutgoingMessage) queue.Send
 	Appender
 }
 
@@ -44,19 +44,19 @@ type Appender interface {
 		[]queue.Sent, []error)
 }
 
-// ErrChanged means that a record is outdated. The worker must read it again: the messages may have to go to another
-// address, or to none.
-var ErrChanged = errors.New("the queue was changed")
+// ErrQueueChanged means that a record is outdated. The worker must read it again: the messages may have to go to
+// another address, or to none.
+var ErrQueueChanged = errors.New("the queue was changed")
 
-// finalKinds are the errors after which a worker does not try a message again: the faults of the message itself, and
-// those that docs/topics.md names. Every other error waits, also if the API blames the sender for it, as it does for
-// the refusals of a key service. frontend/fate_test.go has the table of all errors.
-var finalKinds = []*apierror.Kind{
+// permanentKinds are the errors after which a worker does not try a message again: the faults of the message itself,
+// and those that docs/topics.md names. Every other error waits, also if the API blames the sender for it, as it does
+// for the refusals of a key service. frontend/fate_test.go has the table of all errors.
+var permanentKinds = []*apierror.Kind{
 	apierror.InvalidParameter, apierror.MissingParameter, apierror.InvalidContents, apierror.Unsupported,
 	apierror.BatchTooLong, apierror.ReceiptHandleInvalid, apierror.QueueDoesNotExist, apierror.AccessDenied,
 }
 
-// IsFinal reports whether an entry of a batch would fail again with this error.
-func IsFinal(fault *protocol.Fault) bool {
-	return slices.ContainsFunc(finalKinds, func(kind *apierror.Kind) bool { return kind.Type == fault.Type })
+// IsPermanent reports whether an entry of a batch would fail again with this error.
+func IsPermanent(fault *protocol.Fault) bool {
+	return slices.ContainsFunc(permanentKinds, func(kind *apierror.Kind) bool { return kind.Type == fault.Type })
 }

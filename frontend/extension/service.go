@@ -59,11 +59,11 @@ type API struct {
 	Decode func(action *protocol.Action, form *protocol.Form) (protocol.Request, error)
 	// Begin returns what answers one request. It must change nothing, because the caller is not authorized yet.
 	Begin func(c *Caller, action string, request protocol.Request) (Operation, error)
-	// Translate returns an error as the clients of the API know it. It may be nil.
-	Translate func(err *apierror.Error) *apierror.Error
-	// QuotesNothing reports whether the text of an error has no value of the request, so that operators may see it. It
+	// TranslateError returns an error as the clients of the API know it. It may be nil.
+	TranslateError func(err *apierror.Error) *apierror.Error
+	// IsSafeToLog reports whether the text of an error has no value of the request, so that operators may see it. It
 	// may be nil.
-	QuotesNothing func(action, code string) bool
+	IsSafeToLog func(action, code string) bool
 	// ResourceName and ResourceARN return how policies name a record of the catalog. They may be nil if the API never
 	// calls Call.Permit and Call.Authorize.
 	ResourceName, ResourceARN func(record *catalog.Queue) string

@@ -125,7 +125,7 @@ func (s *Set) prepare(changed []*catalog.Identity) []*entry {
 	for _, i := range changed {
 		e := &entry{Identity: i}
 		if i.Key != "" && i.DeletedMs == 0 {
-			secret, err := s.keyring.OpenSecret(i)
+			secret, err := s.keyring.DecryptSecret(i)
 			if err == nil {
 				e.key = auth.NewKey(i.Key, secret, i.Account, i.User)
 			} else {

@@ -2,8 +2,8 @@
 // and the policies of the users. So a frontend can check any access key without asking the metadata hosts.
 //
 // A [Set] asks the metadata service for changes every second. A key that is disabled is therefore refused about a
-// second later. Before a client is refused, [Set.Renew] asks at once. [Set.Fresh] says whether the data is recent
-// enough to decide about a request.
+// second later. Before a client is refused, [Set.Refresh] asks at once. [Set.CheckFresh] says whether the data is
+// recent enough to decide about a request.
 package identities
 
 import (
@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"chasqui/frontend/auth"
+	"chasqui/frontend/encryption"
 	"chasqui/frontend/policy"
-	"chasqui/frontend/seal"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
@@ -48,7 +48,7 @@ type Source interface {
 type Set struct {
 	host    node.Host
 	source  Source
-	keyring *seal.Keyring
+	keyring *encryption.Keyring
 	tasks   *node.Tasks
 	awaited chan struct{} // has room for one: a Renew waits for the next request
 
@@ -87,7 +87,7 @@ type renewal struct {
 }
 
 // New returns an empty set, which gets the identities in the background until Close.
-func New(host node.Host, from Source, keyring *seal.Keyring) *Set {
+func New(host node.Host, from Source, keyring *encryption.Keyring) *Set {
 	s := &Set{host: host.With("part", "identities"), source: from, keyring: keyring, tasks: host.Tasks.Group(),
 		awaited: make(chan struct{}, 1)}
 	s.clear()
@@ -98,12 +98,12 @@ func New(host node.Host, from Source, keyring *seal.Keyring) *Set {
 // Close ends the requests for changes, and waits for the one under way.
 func (s *Set) Close() { s.tasks.Stop() }
 
-// Fresh returns nil if the identities are recent enough to decide about a request. Otherwise it returns a
+// CheckFresh returns nil if the identities are recent enough to decide about a request. Otherwise it returns a
 // metadata.ErrUnavailable.
 //
 // The leader of the metadata hosts must have confirmed them within the last 10 s. If no metadata host answers, the
 // known identities can still decide about actions on messages for OutageMax.
-func (s *Set) Fresh(onMessages bool) error {
+func (s *Set) CheckFresh(onMessages bool) error {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.fresh(s.host.Clock.Now(), onMessages)
@@ -137,18 +137,18 @@ func (s *Set) Key(id string) (*auth.Key, error) {
 	return k.key, nil
 }
 
-// Holder returns the name of the owner of an access key, also of a disabled or expired one, or "" if there is no such
-// key. token is that of a session, or "".
-func (s *Set) Holder(id, token string) string {
+// KeyOwnerName returns the name of the owner of an access key, also of a disabled or expired one, or "" if there is no
+// such key. token is that of a session, or "".
+func (s *Set) KeyOwnerName(id, token string) string {
 	if token != "" {
 		if key, _ := s.Session(id, token); key != nil { // also if the session has ended
-			return key.Holder()
+			return key.OwnerName()
 		}
 	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if k := s.keys[id]; k != nil {
-		return auth.NewKey(id, "", k.Account, k.User).Holder()
+		return auth.NewKey(id, "", k.Account, k.User).OwnerName()
 	}
 	return ""
 }
@@ -163,9 +163,9 @@ func (s *Set) User(account, name string) (policies []*policy.Policy, tags map[st
 	return nil, nil, false
 }
 
-// Renew returns when the set has all changes that were answered before the call. Concurrent calls share the requests.
+// Refresh returns when the set has all changes that were answered before the call. Concurrent calls share the requests.
 // Error: metadata.ErrUnavailable.
-func (s *Set) Renew(ctx context.Context) error {
+func (s *Set) Refresh(ctx context.Context) error {
 	s.mu.Lock()
 	if s.next == nil {
 		s.next = &renewal{done: make(chan struct{})}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"chasqui/frontend/auth"
-	"chasqui/frontend/seal"
+	"chasqui/frontend/encryption"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
@@ -25,7 +25,7 @@ const account = "111122223333"
 type service struct {
 	t       *testing.T
 	host    node.Host
-	keyring *seal.Keyring
+	keyring *encryption.Keyring
 
 	mu      sync.Mutex // guards the fields below
 	catalog *catalog.Catalog
@@ -37,7 +37,7 @@ type service struct {
 func newService(t *testing.T) (*service, *Set) {
 	t.Helper()
 	host := nodetest.RealHost(t)
-	keyring, err := seal.NewKeyring(host.Random)
+	keyring, err := encryption.NewKeyring(host.Random)
 	require.NoError(t, err)
 	s := &service{t: t, host: host, keyring: keyring, catalog: catalog.New()}
 	s.set(catalog.Identity{IdentityID: catalog.IdentityID{Account: account}})
@@ -72,7 +72,7 @@ func (s *service) IdentityChanges(ctx context.Context, after uint64) ([]*catalog
 func (s *service) key(user, id string) catalog.Identity {
 	key := catalog.Identity{IdentityID: catalog.IdentityID{Account: account, User: user, Key: id}}
 	var err error
-	key.Secret = s.keyring.SealSecret(s.host.Random, key.IdentityID, "secret of "+id)
+	key.Secret = s.keyring.EncryptSecret(s.host.Random, key.IdentityID, "secret of "+id)
 	require.NoError(s.t, err)
 	return key
 }
@@ -186,17 +186,17 @@ func TestARenewedSetHasEarlierChanges(t *testing.T) {
 		for i := range 20 {
 			user := fmt.Sprint("user-", i)
 			s.set(catalog.Identity{IdentityID: catalog.IdentityID{Account: account, User: user}})
-			require.NoError(t, set.Renew(t.Context()))
+			require.NoError(t, set.Refresh(t.Context()))
 			_, _, ok := set.User(account, user)
 			require.True(t, ok)
 		}
 		require.Less(t, time.Since(began), 20*3*renewInterval/2+time.Millisecond)
 		for time.Since(began) < 10*time.Second {
-			require.NoError(t, set.Renew(t.Context()))
+			require.NoError(t, set.Refresh(t.Context()))
 		}
 		require.LessOrEqual(t, s.asked-before, int(10*time.Second/renewInterval)+20)
 		s.setDown(true)
-		require.Error(t, set.Renew(t.Context()))
+		require.Error(t, set.Refresh(t.Context()))
 	})
 }
 
@@ -248,7 +248,7 @@ func TestActionsOnMessagesContinueDuringAnOutage(t *testing.T) {
 		s, set := newService(t)
 		key := s.key("ann", "ANN")
 		state := func() string {
-			return fmt.Sprint(stateOf(set, "ANN"), " ", set.Fresh(true) == nil, " ", set.Fresh(false) == nil)
+			return fmt.Sprint(stateOf(set, "ANN"), " ", set.CheckFresh(true) == nil, " ", set.CheckFresh(false) == nil)
 		}
 		s.setDown(true)
 		pass(freshFor - time.Second)

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"chasqui/frontend/auth"
+	"chasqui/frontend/encryption"
 	"chasqui/frontend/policy"
-	"chasqui/frontend/seal"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
 )
@@ -42,13 +42,14 @@ func (s *Set) Role(account, name string) (*catalog.Identity, *policy.Policy) {
 	return nil, nil
 }
 
-// Begin gives out a key for a session of a role. by is the user who begins it, without a name if a web identity token
-// does. limits is a policy that limits the rights of the role, or "".
-func (s *Set) Begin(role *catalog.Identity, by auth.Principal, name, limits string, length time.Duration) *SessionKey {
+// NewSession gives out a key for a session of a role. by is the user who begins it, without a name if a web identity
+// token does. limits is a policy that limits the rights of the role, or "".
+func (s *Set) NewSession(role *catalog.Identity, by auth.Principal, name, limits string,
+	length time.Duration) *SessionKey {
 	now := s.host.Clock.Now().UTC()
 	key := &SessionKey{ID: sessionKeyPrefix + randomText(s.host.Random, sessionIDBytes),
 		Secret: randomText(s.host.Random, sessionSecretBytes), End: now.Add(length).Truncate(time.Second)}
-	key.Token = s.keyring.SealSession(s.host.Random, key.ID, &seal.Session{
+	key.Token = s.keyring.EncryptSession(s.host.Random, key.ID, &encryption.Session{
 		Account: role.Account, Role: role.User, RoleID: role.UniqueID, Epoch: role.Trust.Epoch, Name: name,
 		IssuedMs: now.UnixMilli(), EndMs: key.End.UnixMilli(), Policy: limits, Secret: key.Secret,
 		By: catalog.IdentityID{Account: by.Account(), User: by.User()}, ByID: s.UniqueID(by.Account(), by.User()),
@@ -69,7 +70,7 @@ func (s *Set) Session(id, token string) (*auth.Key, error) {
 	key := s.sessions.byToken[token]
 	s.sessions.Unlock()
 	if key == nil {
-		opened, err := s.keyring.OpenSession(id, token)
+		opened, err := s.keyring.DecryptSession(id, token)
 		if err != nil {
 			return nil, &auth.Error{Kind: auth.UnknownKey}
 		}
@@ -82,7 +83,7 @@ func (s *Set) Session(id, token string) (*auth.Key, error) {
 	return key, s.continues(key.Account(), key.User(), key.Session())
 }
 
-func keyOf(id string, opened *seal.Session) *auth.Key {
+func keyOf(id string, opened *encryption.Session) *auth.Key {
 	session := &auth.Session{Name: opened.Name, RoleID: opened.RoleID, Epoch: opened.Epoch,
 		Issued: time.UnixMilli(opened.IssuedMs), End: time.UnixMilli(opened.EndMs),
 		Account: opened.By.Account, User: opened.By.User, UserID: opened.ByID}
@@ -128,9 +129,9 @@ func (s *Set) isStill(session *auth.Session) bool {
 	return u != nil && u.UniqueID == session.UserID && s.enabled(session.Account, session.User)
 }
 
-// Continues returns an error if the access key with which a principal has signed a request can no longer be used. The
-// errors are those of Key.
-func (s *Set) Continues(p auth.Principal) error {
+// CheckKeyValid returns an error if the access key with which a principal has signed a request can no longer be used.
+// The errors are those of Key.
+func (s *Set) CheckKeyValid(p auth.Principal) error {
 	if session := p.Session(); session != nil {
 		return s.continues(p.Account(), p.User(), session)
 	}

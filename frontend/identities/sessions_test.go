@@ -36,8 +36,8 @@ func TestASessionEnds(t *testing.T) {
 			require.ErrorIs(t, err, metadata.ErrUnavailable)
 			return "unavailable"
 		}
-		short, long := set.Begin(role, auth.Principal{}, "pod", "", catalog.SessionMin),
-			set.Begin(role, auth.Principal{}, "pod", "", catalog.SessionMax)
+		short, long := set.NewSession(role, auth.Principal{}, "pod", "", catalog.SessionMin),
+			set.NewSession(role, auth.Principal{}, "pod", "", catalog.SessionMax)
 		require.Equal(t, "works", state(short))
 		require.Equal(t, "unknown access key", state(&SessionKey{ID: long.ID, Token: short.Token}))
 		pass(catalog.SessionMin)

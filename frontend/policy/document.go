@@ -44,8 +44,8 @@ func ReadDocument(text string) (*Document, error) {
 	return document, nil
 }
 
-// Labelled returns the index of the statement with this label, or -1 if there is none.
-func (d *Document) Labelled(label string) int {
+// IndexOfLabel returns the index of the statement with this label, or -1 if there is none.
+func (d *Document) IndexOfLabel(label string) int {
 	return slices.IndexFunc(d.Statement, func(statement json.RawMessage) bool {
 		var one struct{ Sid string }
 		return json.Unmarshal(statement, &one) == nil && one.Sid == label

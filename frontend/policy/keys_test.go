@@ -112,7 +112,7 @@ func TestAStoredTrustPolicyThatIsRefusedTodayStillWorks(t *testing.T) {
 	stored := trustOf("system:serviceaccount:*",
 		`,{"Effect":"Deny","Action":"*","Principal":"*","Condition":{"StringEquals":{"sts:SourceIdentity":"x"}}}`)
 	require.Error(t, Check(stored, OfRole))
-	require.True(t, Trusts(Load(stored, OfRole), nil, &Request{
+	require.True(t, CanAssumeRole(Load(stored, OfRole), nil, &Request{
 		Service: STS, Action: "AssumeRoleWithWebIdentity", Account: trustAccount, Queue: "role/deploy",
 		Principal: Principal{Provider: ProviderARN(trustAccount, "t.example")},
 		Context: func(key string) []string {

@@ -3,8 +3,8 @@ package policy
 // ServiceOfTopics is the principal that queue policies name, so that topics can send.
 const ServiceOfTopics = "sns.amazonaws.com"
 
-// SendOfTopic returns the request by which a topic, given by its ARN and account, sends to a queue.
-func SendOfTopic(topic, topicAccount, account, queue string) *Request {
+// TopicSendRequest returns the request by which a topic, given by its ARN and account, sends to a queue.
+func TopicSendRequest(topic, topicAccount, account, queue string) *Request {
 	return &Request{
 		Principal: Principal{Service: ServiceOfTopics}, Action: "SendMessage", Account: account, Queue: queue,
 		Context: func(key string) []string {

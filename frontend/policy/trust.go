@@ -31,15 +31,17 @@ func ClaimIn(key, name string) string {
 	return ""
 }
 
-// Trusts reports whether a caller may have a session of the role that the request names. trust is the role's trust
-// policy, and own are the policies of a user.
+// CanAssumeRole reports whether a caller may have a session of the role that the request names. trust is the role's
+// trust policy, and own are the policies of a user.
 //
 // The trust policy must always allow it. If it names only the user's account, or that is not the role's account, the
 // user's own policies must allow it as well.
-func Trusts(trust *Policy, own []*Policy, r *Request) bool { return Distrust(trust, own, r) == "" }
+func CanAssumeRole(trust *Policy, own []*Policy, r *Request) bool {
+	return AssumeRoleDenial(trust, own, r) == ""
+}
 
-// Distrust returns why Trusts is false, or "".
-func Distrust(trust *Policy, own []*Policy, r *Request) string {
+// AssumeRoleDenial returns why Trusts is false, or "".
+func AssumeRoleDenial(trust *Policy, own []*Policy, r *Request) string {
 	byTrust, byOwn := trust.evaluate(r, true), verdict{}
 	for _, p := range own {
 		byOwn = byOwn.and(p.evaluate(r, false))

@@ -50,7 +50,7 @@ func TestARoleTrustsOnlyWhomItNames(t *testing.T) {
 		{"an unknown element", users + `user/ann"},"Unless":"x"`, user(trustAccount, "ann"), []*Policy{all}, false},
 	} {
 		test.request.Service, test.request.Account, test.request.Queue = STS, trustAccount, "role/deploy"
-		require.Equal(t, test.want, Trusts(Load(trusting(test.trust), OfRole), test.own, &test.request), test.name)
+		require.Equal(t, test.want, CanAssumeRole(Load(trusting(test.trust), OfRole), test.own, &test.request), test.name)
 	}
 }
 

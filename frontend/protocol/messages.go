@@ -16,7 +16,7 @@ type OutgoingMessage struct {
 	// Once, unless it is "", distinguishes the message from others with the same deduplication id. Only topics set it.
 	// In their own logs it is the message group if each group deduplicates for itself. In the queues of subscribers it
 	// is the sequence number, because the topic has deduplicated already, and its messages may come late.
-	Once string
+	DedupScope string
 	// IDPrefix begins the message id, whose rest is random. Only topics set it, for backups (queue.ForwardedIDPrefix).
 	IDPrefix []byte
 }

@@ -2,8 +2,8 @@
 // connection to the server with a PROXY header, version 2, which has the client's address. HAProxy and the load
 // balancers of clouds send such headers too.
 //
-// Anybody can write such a header. So [Trusted.Receive] reads one only from senders that are known, and these must send
-// one. The format is https://www.haproxy.org/download/3.4/doc/proxy-protocol.txt.
+// Anybody can write such a header. So [Trusted.ReadOrigin] reads one only from senders that are known, and these must
+// send one. The format is https://www.haproxy.org/download/3.4/doc/proxy-protocol.txt.
 package proxyheader
 
 import (
@@ -40,13 +40,13 @@ type Origin struct {
 	Client, Server *net.TCPAddr
 	// TLS says that the client's connection is encrypted up to this host.
 	TLS bool
-	// Check says that a proxy has opened the connection for itself, to check the server's health.
-	Check bool
+	// HealthCheck says that a proxy has opened the connection for itself, to check the server's health.
+	HealthCheck bool
 }
 
-// Source returns the part of the client's address that stands for one customer: all of an IPv4 address, and the first
-// 64 bits of others. It is empty if no client is behind the connection.
-func (o Origin) Source() netip.Prefix {
+// ClientPrefix returns the part of the client's address that stands for one customer: all of an IPv4 address, and the
+// first 64 bits of others. It is empty if no client is behind the connection.
+func (o Origin) ClientPrefix() netip.Prefix {
 	if o.Client == nil {
 		return netip.Prefix{}
 	}
@@ -94,22 +94,22 @@ func (t Trusted) Includes(sender net.Addr) bool {
 // such as ::ffff:203.0.113.7.
 func IP(address *net.TCPAddr) netip.Addr { return address.AddrPort().Addr().Unmap().WithZone("") }
 
-// Sender returns the origin of a connection as if no proxy were on its way.
-func Sender(conn net.Conn) Origin {
+// DirectOrigin returns the origin of a connection as if no proxy were on its way.
+func DirectOrigin(conn net.Conn) Origin {
 	client, _ := conn.RemoteAddr().(*net.TCPAddr)
 	server, _ := conn.LocalAddr().(*net.TCPAddr)
 	return Origin{Client: client, Server: server}
 }
 
-// Receive returns the origin of a connection that was just accepted. If its sender is trusted, Receive reads the
+// ReadOrigin returns the origin of a connection that was just accepted. If its sender is trusted, Receive reads the
 // header, and not a byte more. After an error the connection must be closed. Receive changes the read deadline.
 //
 // The first byte may take as long as idle. A Network Load Balancer of AWS sends the header only together with the
 // client's first bytes, and clients open connections before they need them.
-func (t Trusted) Receive(clock node.Clock, conn net.Conn, idle time.Duration) (Origin, error) {
+func (t Trusted) ReadOrigin(clock node.Clock, conn net.Conn, idle time.Duration) (Origin, error) {
 	sender := conn.RemoteAddr()
 	if !t.Includes(sender) {
-		return Sender(conn), nil
+		return DirectOrigin(conn), nil
 	}
 	if err := conn.SetReadDeadline(clock.Now().Add(idle)); err != nil {
 		return Origin{}, fmt.Errorf("read the PROXY header: %w", err)
@@ -159,7 +159,7 @@ func parse(p []byte) (Origin, error) {
 		return Origin{}, err
 	}
 	if header.Command.IsLocal() {
-		return Origin{Check: true}, nil
+		return Origin{HealthCheck: true}, nil
 	}
 	client, server, ok := header.TCPAddrs()
 	if !ok {
@@ -181,7 +181,7 @@ const tlsVersion = "TLS"
 
 // Header returns the header with which a proxy begins a connection for one with this origin.
 func (o Origin) Header() ([]byte, error) {
-	if o.Check {
+	if o.HealthCheck {
 		return ForCheck, nil
 	}
 	header := proxyproto.HeaderProxyFromAddrs(2, o.Client, o.Server)

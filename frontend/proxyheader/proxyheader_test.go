@@ -41,7 +41,7 @@ func tcp(address string) *net.TCPAddr {
 func receive(t testing.TB, trusted Trusted, from net.Addr, p []byte) (Origin, string, error) {
 	conn := &sent{from: from}
 	conn.Reset(p)
-	origin, err := trusted.Receive(nodetest.RealHost(t).Clock, conn, time.Hour)
+	origin, err := trusted.ReadOrigin(nodetest.RealHost(t).Clock, conn, time.Hour)
 	rest, readErr := io.ReadAll(conn)
 	require.NoError(t, readErr)
 	return origin, string(rest), err
@@ -57,7 +57,7 @@ func TestWhoseHeadersAreBelieved(t *testing.T) {
 	encrypted.TLS = true
 	withTLS, err := encrypted.Header()
 	require.NoError(t, err)
-	check, err := Origin{Check: true}.Header()
+	check, err := Origin{HealthCheck: true}.Header()
 	require.NoError(t, err)
 	local := &net.UnixAddr{Net: "unix"}
 	itself := func(address string) Origin { return Origin{Client: tcp(address), Server: tcp("10.0.0.9:9340")} }
@@ -77,7 +77,7 @@ func TestWhoseHeadersAreBelieved(t *testing.T) {
 		{"a process of this host", local, plain, said, "GET"},
 		{"a process of this host knows of TLS", local, withTLS, encrypted, "GET"},
 		{"another host does not", tcp("10.0.0.1:1"), withTLS, said, "GET"},
-		{"a health check", tcp("10.0.0.1:1"), check, Origin{Check: true}, "GET"},
+		{"a health check", tcp("10.0.0.1:1"), check, Origin{HealthCheck: true}, "GET"},
 		{"a stranger is taken for what it is", tcp("10.0.0.3:1"), nil, itself("10.0.0.3:1"), "GET"},
 		{"a header of a stranger is not read", tcp("10.0.0.3:1"), plain, itself("10.0.0.3:1"), string(plain) + "GET"},
 	} {
@@ -95,7 +95,7 @@ func TestWhoseHeadersAreBelieved(t *testing.T) {
 }
 
 func TestAddressesOfOneCustomerAreOneSource(t *testing.T) {
-	source := func(ip string) netip.Prefix { return Origin{Client: &net.TCPAddr{IP: net.ParseIP(ip)}}.Source() }
+	source := func(ip string) netip.Prefix { return Origin{Client: &net.TCPAddr{IP: net.ParseIP(ip)}}.ClientPrefix() }
 	require.Equal(t, source("10.0.0.1"), source("::ffff:10.0.0.1"))
 	require.NotEqual(t, source("10.0.0.1"), source("10.0.0.2"))
 	require.Equal(t, source("2001:db8::1"), source("2001:db8::ffff:1"))
@@ -103,7 +103,7 @@ func TestAddressesOfOneCustomerAreOneSource(t *testing.T) {
 }
 
 // text is an origin in a form that can be compared.
-func text(o Origin) []any { return []any{o.Client.String(), o.Server.String(), o.TLS, o.Check} }
+func text(o Origin) []any { return []any{o.Client.String(), o.Server.String(), o.TLS, o.HealthCheck} }
 
 func TestHeadersThatAreRefused(t *testing.T) {
 	trusted := Trusted{}
@@ -152,7 +152,7 @@ func TestAHeaderMustArriveInTime(t *testing.T) {
 				time.Sleep(time.Second)
 			}
 		}()
-		_, err := Trusted{}.Receive(clock, there, idle)
+		_, err := Trusted{}.ReadOrigin(clock, there, idle)
 		require.ErrorIs(t, err, os.ErrDeadlineExceeded)
 		require.Equal(t, idle-time.Second+Timeout, time.Since(began))
 		require.NoError(t, there.Close())
@@ -164,7 +164,7 @@ func TestAHeaderMustArriveInTime(t *testing.T) {
 // it returns must survive another header.
 func FuzzHeader(f *testing.F) {
 	for _, o := range []Origin{
-		{Check: true},
+		{HealthCheck: true},
 		{Client: tcp("203.0.113.7:5000"), Server: tcp("198.51.100.1:443"), TLS: true},
 		{Client: tcp("[2001:db8::1]:5000"), Server: tcp("198.51.100.1:443")},
 	} {

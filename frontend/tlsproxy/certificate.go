@@ -45,7 +45,7 @@ type certificate struct {
 
 // configFor returns the configuration for a connection.
 func (c *certificate) configFor(origin proxyheader.Origin) *tls.Config {
-	if origin.Check {
+	if origin.HealthCheck {
 		return c.checks
 	}
 	return c.clients

@@ -18,7 +18,7 @@ import (
 	"net"
 	"time"
 
-	"chasqui/frontend/places"
+	"chasqui/frontend/connlimit"
 	"chasqui/frontend/proxyheader"
 	"chasqui/node"
 	"chasqui/node/health"
@@ -39,7 +39,7 @@ const (
 	// connectionsMost bounds Config.MaxConnections, and keptFiles are the file descriptors that connections leave for
 	// everything else.
 	connectionsMost = 32768
-	keptFiles       = 64 + 2*places.LeavingMax
+	keptFiles       = 64 + 2*connlimit.ClosingMax
 	// acceptPause is the wait after a failed accept, which usually means that there are no file descriptors.
 	acceptPause = 10 * time.Millisecond
 )
@@ -61,7 +61,7 @@ type Proxy struct {
 	config         Config
 	certificates   *certificates
 	handshakes     handshakes
-	places         *places.Places
+	places         *connlimit.Limiter
 	connectionsMax int
 }
 
@@ -73,7 +73,7 @@ func New(host node.Host, config Config, read func(path string) ([]byte, error)) 
 	if host.OpenFilesMax > 0 { // each connection takes two descriptors
 		p.connectionsMax = min(connectionsMost, max(1, (host.OpenFilesMax-keptFiles)/2))
 	}
-	p.places = places.New(host.Clock, p.connectionsMax)
+	p.places = connlimit.New(host.Clock, p.connectionsMax)
 	var err error
 	if p.certificates, err = openCertificates(host, config.Files, read); err != nil {
 		return nil, err
@@ -107,7 +107,7 @@ func (p *Proxy) Serve(l net.Listener) {
 			}
 			continue
 		}
-		place := p.places.Take(proxyheader.Sender(conn).Source(), func() { _ = conn.Close() })
+		place := p.places.Acquire(proxyheader.DirectOrigin(conn).ClientPrefix(), func() { _ = conn.Close() })
 		if place == nil {
 			p.host.Problems.NoteConnectionUsage(p.connectionsMax+1, p.connectionsMax, "connections")
 			_ = conn.Close()
@@ -116,14 +116,14 @@ func (p *Proxy) Serve(l net.Listener) {
 		p.host.Problems.NoteConnectionUsage(p.places.Open(), p.connectionsMax, "connections")
 		if !p.host.Tasks.Go("tls-connection", func(ctx context.Context) { p.serve(ctx, conn, place) }) {
 			_ = conn.Close()
-			place.Leave()
+			place.Release()
 		}
 	}
 }
 
 // serve serves one connection until it ends, or until ctx does.
-func (p *Proxy) serve(ctx context.Context, conn net.Conn, place *places.Place) {
-	defer place.Leave()
+func (p *Proxy) serve(ctx context.Context, conn net.Conn, place *connlimit.Permit) {
+	defer place.Release()
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	client, origin, err := p.greet(ctx, conn, place)
@@ -144,13 +144,14 @@ func (p *Proxy) serve(ctx context.Context, conn net.Conn, place *places.Place) {
 }
 
 // greet finds out where a connection comes from, and carries out the handshake.
-func (p *Proxy) greet(ctx context.Context, conn net.Conn, place *places.Place) (*tls.Conn, proxyheader.Origin, error) {
-	origin, err := p.config.TrustedProxies.Receive(p.host.Clock, conn, handshakeTimeout)
+func (p *Proxy) greet(ctx context.Context, conn net.Conn, place *connlimit.Permit) (*tls.Conn, proxyheader.Origin,
+	error) {
+	origin, err := p.config.TrustedProxies.ReadOrigin(p.host.Clock, conn, handshakeTimeout)
 	if err != nil {
 		return nil, origin, err
 	}
-	place.BelongsTo(origin.Source())
-	done, err := p.handshakes.begin(conn, origin.Source())
+	place.SetSource(origin.ClientPrefix())
+	done, err := p.handshakes.begin(conn, origin.ClientPrefix())
 	if err != nil {
 		return nil, origin, err
 	}
@@ -187,12 +188,12 @@ type halfCloser interface{ CloseWrite() error }
 // requestWriter writes requests to a frontend. It hides the connection's ReadFrom, which would take a larger buffer.
 type requestWriter struct {
 	io.Writer
-	place *places.Place
+	place *connlimit.Permit
 }
 
 // Write writes a piece of a request.
 func (w requestWriter) Write(p []byte) (int, error) {
-	w.place.Moved()
+	w.place.MarkActive()
 	return w.Writer.Write(p)
 }
 
@@ -211,7 +212,7 @@ func (a answers) Write(p []byte) (int, error) {
 }
 
 // relay copies bytes in both directions until the frontend has ended the connection. It does so too if the client has.
-func (p *Proxy) relay(client *tls.Conn, frontend net.Conn, place *places.Place) {
+func (p *Proxy) relay(client *tls.Conn, frontend net.Conn, place *connlimit.Permit) {
 	requests := make(chan struct{})
 	started := p.host.Tasks.Go("tls-requests", func(context.Context) {
 		defer close(requests)
@@ -224,7 +225,7 @@ func (p *Proxy) relay(client *tls.Conn, frontend net.Conn, place *places.Place) 
 	if !started {
 		return
 	}
-	err := p.host.Network.Copy(answers{client, p.host.Clock}, frontend, place.Moved)
+	err := p.host.Network.Copy(answers{client, p.host.Clock}, frontend, place.MarkActive)
 	if err == nil && client.CloseWrite() == nil {
 		err = client.SetReadDeadline(p.host.Clock.Now().Add(lingerTimeout))
 	}

@@ -91,12 +91,12 @@ func (w *world) answer(l net.Listener) {
 		}
 		w.host.Tasks.Go("frontend-connection", func(context.Context) {
 			defer conn.Close()
-			origin, err := proxyheader.Trusted{}.Receive(w.host.Clock, conn, time.Minute)
+			origin, err := proxyheader.Trusted{}.ReadOrigin(w.host.Clock, conn, time.Minute)
 			if err != nil {
 				return
 			}
 			for lines := bufio.NewScanner(conn); lines.Scan(); {
-				fmt.Fprintf(conn, "%s %v %t %t\n", lines.Text(), origin.Client, origin.TLS, origin.Check)
+				fmt.Fprintf(conn, "%s %v %t %t\n", lines.Text(), origin.Client, origin.TLS, origin.HealthCheck)
 			}
 			fmt.Fprintln(conn, "end")
 		})
@@ -159,7 +159,7 @@ func TestBehindABalancer(t *testing.T) {
 	w := newWorld(t, Config{
 		TrustedProxies: proxyheader.Trusted{netip.MustParsePrefix("127.0.0.0/8")}, Files: Files{ClientCA: "authority"},
 	})
-	check, err := proxyheader.Origin{Check: true}.Header()
+	check, err := proxyheader.Origin{HealthCheck: true}.Header()
 	require.NoError(t, err)
 	client, err := w.connect(check, anyCertificate)
 	require.NoError(t, err, "a health check needs no certificate")
@@ -197,7 +197,7 @@ func TestBehindABalancer(t *testing.T) {
 
 func TestAHeaderFromAStrangerIsRefused(t *testing.T) {
 	w := newWorld(t, Config{})
-	check, err := proxyheader.Origin{Check: true}.Header()
+	check, err := proxyheader.Origin{HealthCheck: true}.Header()
 	require.NoError(t, err)
 	_, err = w.connect(check, anyCertificate)
 	require.Error(t, err)

@@ -102,7 +102,7 @@ type Attributes struct {
 	Delivery                     string
 	PushUrl, PushFormat          string
 	PushConcurrency, PushTimeout int // see PushSeconds
-	// PushSecret signs the requests. Package frontend/seal has sealed it. It must never be shown or logged.
+	// PushSecret signs the requests. Package frontend/encryption has sealed it. It must never be shown or logged.
 	PushSecret string
 	// Retention makes a queue a log. RetentionBytes is a number, or "" for any number.
 	Retention       string

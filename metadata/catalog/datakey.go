@@ -31,7 +31,7 @@ type DataKey struct {
 	Account string
 	// KMS names the key that has wrapped this one; "" is the keyring of the frontends.
 	KMS string
-	// Wrapped is the key, wrapped by package frontend/seal.
+	// Wrapped is the key, wrapped by package frontend/encryption.
 	Wrapped []byte
 	// Version grows when the key is wrapped anew, and never repeats in the whole catalog.
 	Version uint64

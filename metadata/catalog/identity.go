@@ -95,7 +95,7 @@ type Identity struct {
 	// Trust says who may have sessions of a role.
 	Trust Trust
 
-	// Secret is the secret of a key, sealed by package frontend/seal. Nothing here can open it.
+	// Secret is the secret of a key, sealed by package frontend/encryption. Nothing here can open it.
 	Secret []byte
 	// ExpiresMs is when a key becomes invalid, in milliseconds since 1970. 0 means never.
 	ExpiresMs int64

@@ -29,7 +29,7 @@ var vital = []part{
 	{"push", []string{"frontend/services/push"}},
 	{"sources", []string{"frontend/services/source"}},
 	{"webhooks", []string{"frontend/services/webhook"}},
-	{"encryption", []string{"frontend/seal"}},
+	{"encryption", []string{"frontend/encryption"}},
 }
 
 func isVital(f *file) bool {

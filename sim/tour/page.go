@@ -211,7 +211,7 @@ func (f *function) isShort() bool { return len(f.Text)-f.body <= shortLines }
 
 // isGeneral reports whether a function serves everything: other data takes another way through it.
 func (f *function) isGeneral() bool {
-	folders := []string{"node/", "backend/queue/sorted/", "frontend/protocol/", "frontend/places/"}
+	folders := []string{"node/", "backend/queue/sorted/", "frontend/protocol/", "frontend/connlimit/"}
 	return !strings.HasPrefix(f.File, "node/replication/") && !strings.HasPrefix(f.File, "node/wal/") &&
 		slices.ContainsFunc(folders, func(folder string) bool { return strings.HasPrefix(f.File, folder) })
 }

@@ -53,7 +53,7 @@ func (c *code) steps(heading string) ([]step, error) {
 			return nil, fmt.Errorf("step %d in %s: %w", i+1, designFile, err)
 		}
 		if len(s.marks) == 0 {
-			return nil, fmt.Errorf("step %d in %s names no function, as in `Server.ServeHTTP` (`frontend/edge.go`)",
+			return nil, fmt.Errorf("step %d in %s names no function, as in `Server.ServeHTTP` (`frontend/handler.go`)",
 				i+1, designFile)
 		}
 		all = append(all, s)

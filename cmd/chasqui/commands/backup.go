@@ -13,7 +13,7 @@ import (
 	"chasqui/backend/partitions"
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
-	"chasqui/frontend/seal"
+	"chasqui/frontend/encryption"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 )
@@ -117,12 +117,12 @@ func install(a *access.Admin, g *cli.Global, given []cli.Address,
 				if err != nil {
 					return nil, err
 				}
-				return seal.AskBackupKeys(ctx, a.RPC, known, id)
+				return encryption.FetchBackupKeys(ctx, a.RPC, known, id)
 			},
 			Opens: func(ctx context.Context, key *catalog.DataKey) error {
 				known, err := frontends(ctx)
 				if err == nil {
-					_, err = seal.AskRewrap(ctx, a.RPC, known, key)
+					_, err = encryption.RewrapAt(ctx, a.RPC, known, key)
 				}
 				return err
 			},

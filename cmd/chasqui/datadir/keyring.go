@@ -6,7 +6,7 @@ import (
 	"io/fs"
 	"path/filepath"
 
-	"chasqui/frontend/seal"
+	"chasqui/frontend/encryption"
 	"chasqui/node"
 	"chasqui/node/identity"
 	"chasqui/node/localcluster"
@@ -14,8 +14,8 @@ import (
 
 // ProvideKeyring returns the keyring in the data folder of dev or up, and makes it at the first start. previous
 // describes the system as it was; nil if there was none.
-func ProvideKeyring(host node.Host, previous *localcluster.File, data string) (*seal.Keyring, error) {
-	keyring, err := seal.Load(host.Disk, identity.KeyringName)
+func ProvideKeyring(host node.Host, previous *localcluster.File, data string) (*encryption.Keyring, error) {
+	keyring, err := encryption.Load(host.Disk, identity.KeyringName)
 	if !errors.Is(err, fs.ErrNotExist) {
 		return keyring, err
 	}
@@ -34,8 +34,8 @@ func MissingKeyring(data string) string {
 }
 
 // MakeKeyring makes a keyring with a new key, and saves it.
-func MakeKeyring(host node.Host, name string) (*seal.Keyring, error) {
-	keyring, err := seal.NewKeyring(host.Random)
+func MakeKeyring(host node.Host, name string) (*encryption.Keyring, error) {
+	keyring, err := encryption.NewKeyring(host.Random)
 	if err != nil {
 		return nil, err
 	}

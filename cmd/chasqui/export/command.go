@@ -17,7 +17,7 @@ import (
 	"chasqui/backend/queue"
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/datadir"
-	"chasqui/frontend/seal"
+	"chasqui/frontend/encryption"
 	"chasqui/metadata/catalog"
 )
 
@@ -61,7 +61,7 @@ Examples:
 // Run exports messages.
 func (c *Command) Run(g *cli.Global) error {
 	e := &exporter{
-		openers: map[string]*seal.Opener{}, files: map[string]*exported{}, written: map[writtenMessage]bool{},
+		openers: map[string]*encryption.Decrypter{}, files: map[string]*exported{}, written: map[writtenMessage]bool{},
 		numbers: map[queue.Target]uint32{}, slots: map[queue.PartitionID]int{}, placed: map[placedReplica]uint16{},
 	}
 	var hosts []*datadir.Stopped

@@ -17,8 +17,8 @@ import (
 	"chasqui/cmd/chasqui/datadir"
 	"chasqui/cmd/chasqui/queuefile"
 	"chasqui/frontend"
+	"chasqui/frontend/encryption"
 	"chasqui/frontend/peek"
-	"chasqui/frontend/seal"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
 )
@@ -47,17 +47,17 @@ type exported struct {
 type exporter struct {
 	host    node.Host // whose disk is the folder for the files
 	shown   *cli.Progress
-	keys    *seal.DataKeys
-	sealed  bool                      // there is no keyring
-	openers map[string]*seal.Opener   // by account
-	catalog *catalog.Catalog          // nil if it was not read from a folder
-	queues  []*catalog.Queue          // of that catalog, also those in shards
-	placed  map[placedReplica]uint16  // the slots of the replicas that the hosts should have
-	files   map[string]*exported      // by name
-	written map[writtenMessage]bool   // the messages that were read
-	numbers map[queue.Target]uint32   // of queues
-	slots   map[queue.PartitionID]int // in which of the slots a partition was found
-	damaged []string                  // what is damaged or missing
+	keys    *encryption.DataKeys
+	sealed  bool                             // there is no keyring
+	openers map[string]*encryption.Decrypter // by account
+	catalog *catalog.Catalog                 // nil if it was not read from a folder
+	queues  []*catalog.Queue                 // of that catalog, also those in shards
+	placed  map[placedReplica]uint16         // the slots of the replicas that the hosts should have
+	files   map[string]*exported             // by name
+	written map[writtenMessage]bool          // the messages that were read
+	numbers map[queue.Target]uint32          // of queues
+	slots   map[queue.PartitionID]int        // in which of the slots a partition was found
+	damaged []string                         // what is damaged or missing
 }
 
 // writtenMessage names a message that was read. queue is the number of the queue in exporter.numbers from which it

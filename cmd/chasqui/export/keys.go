@@ -13,7 +13,7 @@ import (
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/accounts"
 	"chasqui/cmd/chasqui/datadir"
-	"chasqui/frontend/seal"
+	"chasqui/frontend/encryption"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/metadata/server"
@@ -36,8 +36,8 @@ func (c *Command) findKeys(ctx context.Context, g *cli.Global, hosts []*datadir.
 		return nil, err
 	}
 	e.sealed = keyring == nil
-	use := func(keys seal.Store) func() {
-		e.keys = seal.NewDataKeys(e.host, keys, keyring, nil)
+	use := func(keys encryption.Store) func() {
+		e.keys = encryption.NewDataKeys(e.host, keys, keyring, nil)
 		return e.keys.Close
 	}
 	if e.catalog, err = c.readCatalog(g, hosts, e); err != nil {
@@ -179,16 +179,16 @@ var errNoDataKey = errors.New("the catalog has no data key")
 func (foundKeys) SetDataKey(context.Context, *catalog.DataKey, uint64) error { return errNoDataKey }
 
 // opener returns what opens a message, nil if it is not sealed.
-func (e *exporter) opener(ctx context.Context, its *queue.Settings, m *queue.Peeked) (*seal.Opener, error) {
+func (e *exporter) opener(ctx context.Context, its *queue.Settings, m *queue.Peeked) (*encryption.Decrypter, error) {
 	if m.DataKey == 0 || e.openers[its.Account] != nil {
 		return e.openers[its.Account], nil
 	}
 	if e.sealed {
 		return nil, cli.Misused("the messages are sealed: name the keyring of the frontends with --keyring")
 	}
-	opener, err := e.keys.Opener(ctx, &catalog.Queue{Account: its.Account, Name: its.Name})
+	opener, err := e.keys.Decrypter(ctx, &catalog.Queue{Account: its.Account, Name: its.Name})
 	if errors.Is(err, errNoDataKey) {
-		opener, err = new(seal.Opener), nil // which opens nothing
+		opener, err = new(encryption.Decrypter), nil // which opens nothing
 	}
 	if err != nil {
 		return nil, fmt.Errorf("the messages are encrypted, and their keys cannot be read; try --catalog: %w", err)

@@ -9,7 +9,7 @@ import (
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/datadir"
-	"chasqui/frontend/seal"
+	"chasqui/frontend/encryption"
 	"chasqui/node"
 	"chasqui/node/localcluster"
 )
@@ -28,7 +28,7 @@ type Roles interface {
 	// Open takes the addresses that all roles share. If it succeeds, Stop is called in the end.
 	Open(host node.Host) error
 	// Start starts the roles at the ports of the layout, and describes them for cluster.json.
-	Start(ctx context.Context, layout *localcluster.File, keyring *seal.Keyring) ([]localcluster.Process, error)
+	Start(ctx context.Context, layout *localcluster.File, keyring *encryption.Keyring) ([]localcluster.Process, error)
 	// Prepare returns true once clients can use the system, false if ctx ends first. It runs in a task of its own.
 	Prepare(ctx context.Context, host node.Host) bool
 	// Announce tells the user how to reach the system.

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/cmd/chasqui/cli"
-	"chasqui/frontend/seal"
+	"chasqui/frontend/encryption"
 	"chasqui/node"
 	"chasqui/node/localcluster"
 	"chasqui/node/memdisk"
@@ -47,7 +47,7 @@ func (r *failingRoles) Failed() <-chan error                    { return r.faile
 func (r *failingRoles) Stop()                                   { r.note("stop") }
 
 func (r *failingRoles) Start(
-	_ context.Context, layout *localcluster.File, _ *seal.Keyring,
+	_ context.Context, layout *localcluster.File, _ *encryption.Keyring,
 ) ([]localcluster.Process, error) {
 	r.note("start")
 	return layout.Processes, nil

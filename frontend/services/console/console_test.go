@@ -228,7 +228,7 @@ func TestUsersSeeWhatPoliciesAllow(t *testing.T) {
 	f := newFake(time.Now)
 	c := newConsole(t, f, Config{})
 	c.Keys = keys{"USER": auth.NewKey("USER", "s", fakeAccount, "bob")}
-	owner, err := c.Keys.(keys)["USER"].Owner("s")
+	owner, err := c.Keys.(keys)["USER"].VerifySecret("s")
 	require.NoError(t, err)
 	f.permits = func(action, queue string) bool { return action == "GetQueueAttributes" && queue == "orders" }
 	b := &browser{t: t, console: c, cookie: &http.Cookie{Name: cookieName, Value: c.cookieOf(&session{principal: owner})}}
@@ -296,7 +296,7 @@ func TestMessagesAreSavedAsAFile(t *testing.T) {
 	}
 	require.Equal(t, http.StatusBadRequest, b.get("file?name=orders&since=noon").Code)
 	f.permits = func(action, _ string) bool { return action == "GetQueueAttributes" }
-	owner, err := auth.NewKey("USER", "s", fakeAccount, "bob").Owner("s")
+	owner, err := auth.NewKey("USER", "s", fakeAccount, "bob").VerifySecret("s")
 	require.NoError(t, err)
 	b.console.config.Open, b.console.Keys = false, keys{"USER": auth.NewKey("USER", "s", fakeAccount, "bob")}
 	b.cookie = &http.Cookie{Name: cookieName, Value: b.console.cookieOf(&session{principal: owner})}
@@ -360,7 +360,7 @@ func TestALoginHoldsAtEveryFrontend(t *testing.T) {
 	require.True(t, ok)
 	require.True(t, first.Logouts.Ended(ticket.Login, time.Now().Add(sessionKeep)))
 
-	customer := first.cookieOf(&session{principal: known["USER"].Proven()})
+	customer := first.cookieOf(&session{principal: known["USER"].Principal()})
 	require.Equal(t, http.StatusOK, b.send(newPost("logout", "{}")).Code)
 	first.Logouts.Add(second.Logouts.Latest(time.Now())...) // as heartbeats do
 	require.Equal(t, http.StatusUnauthorized, me(first, cookie))
@@ -443,7 +443,7 @@ func TestCountingHoldsUpNothing(t *testing.T) {
 // Old numbers are not shown as if they were new. That is no error, for customers neither.
 func TestOldNumbersAreNotShown(t *testing.T) {
 	c, now := newConsole(t, newFake(time.Now), Config{}), time.Now()
-	owner, err := auth.NewKey("ROOT", "s", fakeAccount, "").Owner("s")
+	owner, err := auth.NewKey("ROOT", "s", fakeAccount, "").VerifySecret("s")
 	require.NoError(t, err)
 	old := &numbers{Counted: now.Add(-2 * numbersValid).UnixMilli()}
 	c.tallies.keep(fakeAccount+" "+fakeAccount+" ", &tally{found: old, next: now.Add(time.Hour)})
@@ -795,7 +795,7 @@ func TestCustomersSeeTheirOwnNotices(t *testing.T) {
 		}
 		return seen
 	}
-	ann, err := auth.NewKey("ANN", "secret", "1", "ann").Owner("secret")
+	ann, err := auth.NewKey("ANN", "secret", "1", "ann").VerifySecret("secret")
 	require.NoError(t, err)
 	require.Equal(t, []string{annSends, "messages wait"}, seenBy(ann))
 	require.Equal(t, []string{annSends, annaSends, "messages wait"}, seenBy(auth.Owner("1")))

@@ -112,8 +112,8 @@ func (c *Console) resume(t *ticket) (*session, error) {
 		if errors.Is(err, metadata.ErrUnavailable) {
 			return nil, err
 		}
-		if err == nil && key.Proven().ARN() == t.Owner {
-			s.principal = key.Proven()
+		if err == nil && key.Principal().ARN() == t.Owner {
+			s.principal = key.Principal()
 			return s, nil
 		}
 	}

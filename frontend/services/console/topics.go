@@ -222,7 +222,7 @@ func (c *Console) whyRefused(q *pageRequest, topic, account, endpoint string) (s
 	case err != nil || c.Keys == nil: // without keys, no policy is needed
 		return "", err
 	}
-	request := policy.SendOfTopic(topic, account, to.Account, to.Name)
+	request := policy.TopicSendRequest(topic, account, to.Account, to.Name)
 	if policy.Decide(policy.Load(record.Attributes.Policy, policy.OfQueue), nil, request).Allowed {
 		return "", nil
 	}

@@ -427,12 +427,12 @@ func (e *Exam) Received(c Call, timeout time.Duration, messages []Received) (los
 	return lost && room, visible
 }
 
-// Fate is what becomes of a delete.
-type Fate int
+// DeleteAction is what becomes of a delete.
+type DeleteAction int
 
 // The fates.
 const (
-	Delete Fate = iota
+	Delete DeleteAction = iota
 	// Keep answers that the message is deleted, and makes it visible instead.
 	Keep
 	// Fail answers that the entry has failed.
@@ -441,10 +441,10 @@ const (
 
 // Deletes returns what must become of each delete of a request. The messages that are not deleted must be made visible
 // after these times.
-func (e *Exam) Deletes(c Call, batch bool, handles []string) (fates []Fate, visible []time.Duration) {
+func (e *Exam) Deletes(c Call, batch bool, handles []string) (fates []DeleteAction, visible []time.Duration) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	fates, visible = make([]Fate, len(handles)), make([]time.Duration, len(handles))
+	fates, visible = make([]DeleteAction, len(handles)), make([]time.Duration, len(handles))
 	s := e.subjectOf(c.Queue)
 	if s == nil {
 		return fates, visible

@@ -57,7 +57,7 @@ func (p *Pusher) secretsOf(ctx context.Context, record *catalog.Queue) (Secrets,
 	if record.Attributes.PushSecret == "" {
 		return nil, nil
 	}
-	text, err := p.frontend.Keys().OpenSetting(ctx, record, "PushSecret")
+	text, err := p.frontend.Keys().DecryptSetting(ctx, record, "PushSecret")
 	if err != nil {
 		return nil, fmt.Errorf("the secret of the queue cannot be decrypted: %w", err)
 	}

@@ -23,10 +23,11 @@ func (e *Egress) Go(name string, request func(ctx context.Context)) bool {
 	return e.requests.Go(name, request)
 }
 
-// Hold waits until there is room for messages of an account, and takes it until Free. It returns false if ctx ends.
-func (e *Egress) Hold(ctx context.Context, account string, bytes int) bool {
+// AcquireBytes waits until there is room for messages of an account, and takes it until Free. It returns false if ctx
+// ends.
+func (e *Egress) AcquireBytes(ctx context.Context, account string, bytes int) bool {
 	return e.memory.take(ctx, account, bytes, 1) > 0
 }
 
-// Free returns room.
-func (e *Egress) Free(account string, bytes int) { e.memory.give(account, bytes) }
+// ReleaseBytes returns room.
+func (e *Egress) ReleaseBytes(account string, bytes int) { e.memory.give(account, bytes) }

@@ -136,15 +136,15 @@ func pushTime(record *catalog.Queue) time.Duration {
 // forward gives messages to a queue elsewhere.
 func (q *queue) forward(ctx context.Context, record *catalog.Queue, messages []protocol.ReceivedMessage) result {
 	done, err := q.remote.Forward(ctx, record, messages, &q.Egress)
-	r := result{outcome: served, again: done.Again, faulty: done.Failed, trouble: err}
+	r := result{outcome: served, again: done.Retry, faulty: done.Failed, trouble: err}
 	for i := range messages {
-		if handle := messages[i].ReceiptHandle; !slices.Contains(done.Taken, handle) {
+		if handle := messages[i].ReceiptHandle; !slices.Contains(done.Accepted, handle) {
 			r.failures = append(r.failures, handle)
 		}
 	}
 	switch {
-	case len(done.Taken) > 0:
-	case done.Again:
+	case len(done.Accepted) > 0:
+	case done.Retry:
 		r.outcome = crowded
 	default:
 		r.outcome = failed
@@ -188,7 +188,7 @@ func (q *queue) post(ctx context.Context, record *catalog.Queue, messages []prot
 	case err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded):
 		return result{outcome: crowded, trouble: fmt.Errorf("no answer within %d seconds", record.Attributes.PushSeconds())}
 	case err != nil:
-		return result{outcome: failed, unsent: IsOwn(err), trouble: withoutURL(err)}
+		return result{outcome: failed, unsent: IsLocalError(err), trouble: withoutURL(err)}
 	}
 	defer response.Body.Close()
 	answer, err := io.ReadAll(io.LimitReader(response.Body, answerBytesMax+1))

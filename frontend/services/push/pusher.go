@@ -60,31 +60,33 @@ type Remote interface {
 
 // Forwarded is what a queue elsewhere has done with messages.
 type Forwarded struct {
-	// Taken has the receipt handles of those that it has, and Failed of those that it refuses because they are at fault.
-	Taken, Failed []string
-	// Again says that some others are not at fault: the queue did not answer, has too much to do, or refuses all.
-	Again bool
+	// Accepted has the receipt handles of those that it has, and Failed of those that it refuses because they are at
+	// fault.
+	Accepted, Failed []string
+	// Retry says that some others are not at fault: the queue did not answer, has too much to do, or refuses all.
+	Retry bool
 }
 
 // Topics gives messages of topics to subscribers. *topics.Service is one.
 type Topics interface {
-	// Feed gives messages of a topic to the subscriber whose queue this is, and says what is to become of each. It calls
-	// post to send one to an HTTP server, which returns the status of the answer.
-	Feed(ctx context.Context, queue *catalog.Queue, messages []protocol.ReceivedMessage, post Post) ([]Fate, error)
-	// FeedRate returns how many messages of a topic the subscriber gets in a second at most, 0 for any number.
-	FeedRate(ctx context.Context, queue *catalog.Queue) (int, error)
+	// Deliver gives messages of a topic to the subscriber whose queue this is, and says what is to become of each. It
+	// calls post to send one to an HTTP server, which returns the status of the answer.
+	Deliver(ctx context.Context, queue *catalog.Queue, messages []protocol.ReceivedMessage, post Post) ([]Disposition,
+		error)
+	// DeliveryRate returns how many messages of a topic the subscriber gets in a second at most, 0 for any number.
+	DeliveryRate(ctx context.Context, queue *catalog.Queue) (int, error)
 }
 
 // Post sends a request to the HTTP server of a queue, and returns the status of the answer.
 type Post func(ctx context.Context, header http.Header, body []byte) (status int, err error)
 
-// Fate says what is to become of a message: it is deleted, or given again after a time.
-type Fate struct {
-	Wait time.Duration
+// Disposition says what is to become of a message: it is deleted, or given again after a time.
+type Disposition struct {
+	RetryAfter time.Duration
 	// Cause says why the message waits. It is an *ApplicationError if the HTTP server of the subscription is at fault.
 	// If the message is deleted, Lasts says how long the cause holds all the same, unless the subscription changes.
-	Cause error
-	Lasts time.Duration
+	Cause     error
+	ReportFor time.Duration
 	// Unsent says that the HTTP server was not asked, so the attempt must not count.
 	Unsent bool
 }
@@ -150,8 +152,8 @@ func (p *Pusher) Close() {
 	p.client.CloseIdleConnections()
 }
 
-// Works reports whether this frontend pushes messages, and others need not do it in its place.
-func (p *Pusher) Works() bool { return p.works.Load() }
+// Active reports whether this frontend pushes messages, and others need not do it in its place.
+func (p *Pusher) Active() bool { return p.works.Load() }
 
 // Metrics adds the number of requests to a page.
 func (p *Pusher) Metrics(page *metrics.Page) { page.AddCounters("chasqui_pushes_total", &p.outcomes) }

@@ -105,7 +105,7 @@ func (q *queue) step(ctx context.Context) error {
 	}
 	rate := 0
 	if record.Attributes.PushFormat == catalog.PushTopic {
-		if rate, err = q.topics.FeedRate(ctx, record); err != nil {
+		if rate, err = q.topics.DeliveryRate(ctx, record); err != nil {
 			return err
 		}
 	}
@@ -128,7 +128,7 @@ func (q *queue) step(ctx context.Context) error {
 	until := q.host.Clock.Now().Add(holdOf(record))
 	messages, err := q.receive(ctx, record, most)
 	q.memory.give(q.key.Account, most*size-sizeOf(messages))
-	if errors.Is(err, extension.ErrChanged) {
+	if errors.Is(err, extension.ErrQueueChanged) {
 		return nil // the next step has the new record
 	}
 	if err != nil {
@@ -324,25 +324,25 @@ func (q *queue) feed(ctx context.Context, record *catalog.Queue, messages []prot
 	post := func(ctx context.Context, header http.Header, body []byte) (int, error) {
 		return q.postTopic(ctx, record, header, body)
 	}
-	fates, err := q.topics.Feed(ctx, record, messages, post)
+	fates, err := q.topics.Deliver(ctx, record, messages, post)
 	// An HTTP server gets one message at a time, and its delivery policy counts the receives.
 	for wait := pause; len(fates) == 1 && fates[0].Unsent; wait = min(2*wait, recognisedWaitMax) {
 		q.waits(fates[0].Cause, wait)
 		if !q.keep(ctx, record, messages, wait, &until) {
 			break
 		}
-		fates, err = q.topics.Feed(ctx, record, messages, post)
+		fates, err = q.topics.Deliver(ctx, record, messages, post)
 	}
 	q.waits(err, holdOf(record))
 	var taken, kept []protocol.ReceivedMessage
 	var waits []time.Duration
 	for i, fate := range fates {
-		if fate.Wait == 0 {
+		if fate.RetryAfter == 0 {
 			taken = append(taken, messages[i])
 		} else {
-			kept, waits = append(kept, messages[i]), append(waits, fate.Wait)
+			kept, waits = append(kept, messages[i]), append(waits, fate.RetryAfter)
 		}
-		q.waits(fate.Cause, cmp.Or(fate.Wait, fate.Lasts))
+		q.waits(fate.Cause, cmp.Or(fate.RetryAfter, fate.ReportFor))
 	}
 	result := served
 	if err != nil || len(kept) > 0 {
@@ -369,7 +369,7 @@ func (q *queue) delete(ctx context.Context, messages []protocol.ReceivedMessage,
 		if err == nil {
 			entries = slices.DeleteFunc(entries, func(entry protocol.DeleteEntry) bool {
 				return !slices.ContainsFunc(failed, func(f protocol.FailedEntry) bool {
-					return f.ID == entry.ID && !extension.IsFinal(&f.Fault)
+					return f.ID == entry.ID && !extension.IsPermanent(&f.Fault)
 				})
 			})
 		}

@@ -71,8 +71,8 @@ func system(m *protocol.ReceivedMessage, name string) string {
 	return m.SystemAttributes[i].Value
 }
 
-// Receives returns how often a message has been received.
-func Receives(m *protocol.ReceivedMessage) int {
+// ReceiveCount returns how often a message has been received.
+func ReceiveCount(m *protocol.ReceivedMessage) int {
 	n, _ := strconv.Atoi(system(m, "ApproximateReceiveCount")) // which is a number
 	return n
 }
@@ -84,7 +84,7 @@ const (
 
 // Backoff returns when a message that could not be pushed is to come again.
 func Backoff(m *protocol.ReceivedMessage, random node.Random) time.Duration {
-	return backoff(Receives(m), float64(random.Uint64()>>11)/(1<<53))
+	return backoff(ReceiveCount(m), float64(random.Uint64()>>11)/(1<<53))
 }
 
 // backoff returns when a message that was received n times is to come again: after 2, 4, 8 seconds and so on. Half of

@@ -23,9 +23,9 @@ const (
 	furtherShown = "further queues and subscriptions"
 )
 
-// IsOwn reports whether a request has failed because of this frontend: it stops, lacks a resource, or may not connect.
-// Such a request counts against no message.
-func IsOwn(err error) bool {
+// IsLocalError reports whether a request has failed because of this frontend: it stops, lacks a resource, or may not
+// connect. Such a request counts against no message.
+func IsLocalError(err error) bool {
 	return errors.Is(err, errForbidden) || errors.Is(err, node.ErrLocalResource) || errors.Is(err, context.Canceled)
 }
 
@@ -38,7 +38,7 @@ func (e *ApplicationError) Error() string { return e.Reason }
 // blame returns why a push has failed, as operators see it. m is nil if no message was sent. The path of the URL may be
 // a secret.
 func blame(record *catalog.Queue, m *protocol.ReceivedMessage, trouble error) error {
-	if IsOwn(trouble) || record.Attributes.PushFormat == catalog.PushSQS {
+	if IsLocalError(trouble) || record.Attributes.PushFormat == catalog.PushSQS {
 		return trouble
 	}
 	reason := "its server"
@@ -59,7 +59,7 @@ func blame(record *catalog.Queue, m *protocol.ReceivedMessage, trouble error) er
 // retryDelay returns how long the queue itself holds a message back that has just failed.
 func retryDelay(record *catalog.Queue, m *protocol.ReceivedMessage) time.Duration {
 	first, most := int64(record.Attributes.RetryDelay), int64(record.Attributes.MaximumRetryDelay)
-	return time.Duration(min(first<<min(max(Receives(m)-1, 0), 32), max(first, most))) * time.Second
+	return time.Duration(min(first<<min(max(ReceiveCount(m)-1, 0), 32), max(first, most))) * time.Second
 }
 
 // waits notes why messages wait until their next attempt, unless cause is nil. Of several causes, the one that holds

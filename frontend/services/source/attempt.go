@@ -14,34 +14,34 @@ import (
 // attempt is a receive from a FIFO source, with its repeats. It has no ID for other sources.
 type attempt struct {
 	id string
-	// over is when the source has ended the requests that were not answered. Until then these may still get messages.
-	over time.Time
+	// expires is when the source has ended the requests that were not answered. Until then these may still get messages.
+	expires time.Time
 }
 
 // nextAttempt returns the attempt of the next receive, and how long that may wait for messages. A new attempt begins
 // only if none is to be repeated, so there are at most receivesMax.
-func (s *source) nextAttempt() (attempt, time.Duration) {
+func (s *fetchLoop) nextAttempt() (attempt, time.Duration) {
 	if !s.client.isFIFO() {
-		return attempt{}, pollTime
+		return attempt{}, longPollTime
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.attempts) == 0 {
-		s.attempts = append(s.attempts, attempt{id: protocol.RandomID(s.Host.Random).String()})
+	if len(s.retryAttempts) == 0 {
+		s.retryAttempts = append(s.retryAttempts, attempt{id: protocol.RandomID(s.Host.Random).String()})
 	}
-	first := s.attempts[0]
-	if s.attempts = s.attempts[1:]; len(s.attempts) > 0 || s.over {
-		return first, pause
+	first := s.retryAttempts[0]
+	if s.retryAttempts = s.retryAttempts[1:]; len(s.retryAttempts) > 0 || s.stopped {
+		return first, retryInterval
 	}
-	return first, pollTime
+	return first, longPollTime
 }
 
-// repeat has an attempt repeated.
-func (s *source) repeat(a attempt) {
+// retryAttempt has an attempt repeated.
+func (s *fetchLoop) retryAttempt(a attempt) {
 	if a.id == "" {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.attempts = append(s.attempts, a)
+	s.retryAttempts = append(s.retryAttempts, a)
 }

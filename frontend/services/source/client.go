@@ -55,8 +55,8 @@ func (f *Fetcher) newClient(queue, region string, key Key) (*client, error) {
 
 func (c *client) isFIFO() bool { return strings.HasSuffix(c.queue, ".fifo") }
 
-// free returns the memory of an answer.
-func (c *client) free(held int) { c.Through.Free(c.Queue.Account, held) }
+// releaseBytes returns the memory of an answer.
+func (c *client) releaseBytes(held int) { c.Egress.ReleaseBytes(c.Queue.Account, held) }
 
 // request is what all requests have. Fields that are not set are left out.
 type request struct {
@@ -76,9 +76,9 @@ type entry struct {
 	ReceiptHandle string
 }
 
-// ask sends a request, and reads the answer. Without an error the caller must free the memory that is held for it.
-func (c *client) ask(ctx context.Context, action string, ask *request, answer any) (held int, err error) {
-	defer func() { c.service.asked(action, err) }()
+// call sends a request, and reads the answer. Without an error the caller must free the memory that is held for it.
+func (c *client) call(ctx context.Context, action string, ask *request, answer any) (held int, err error) {
+	defer func() { c.service.countRequest(action, err) }()
 	ask.QueueURL = c.queue
 	body, err := json.Marshal(ask)
 	if err != nil {
@@ -93,7 +93,7 @@ func (c *client) ask(ctx context.Context, action string, ask *request, answer an
 	if err := c.key.Sign(r, c.region, body, c.Host.Clock.Now()); err != nil {
 		return 0, err
 	}
-	response, err := c.Through.Client().Do(r)
+	response, err := c.Egress.Client().Do(r)
 	if err != nil {
 		return 0, unreachable(err)
 	}
@@ -103,7 +103,7 @@ func (c *client) ask(ctx context.Context, action string, ask *request, answer an
 		size = unknownBytes
 	}
 	held = max(1, 2*int(min(size, answerBytesMax))) // as it came, and decoded
-	if !c.Through.Hold(ctx, c.Queue.Account, held) {
+	if !c.Egress.AcquireBytes(ctx, c.Queue.Account, held) {
 		return 0, errNoMemory
 	}
 	text, err := io.ReadAll(io.LimitReader(response.Body, answerBytesMax+1))
@@ -118,7 +118,7 @@ func (c *client) ask(ctx context.Context, action string, ask *request, answer an
 		err = errNoSQS
 	}
 	if err != nil {
-		c.free(held)
+		c.releaseBytes(held)
 		return 0, err
 	}
 	return held, nil
@@ -132,18 +132,19 @@ type Message struct {
 	protocol.OutgoingMessage
 	// MessageID is that at the source, or a hash of it if it is no UUID.
 	MessageID protocol.MessageID
-	// Copy is the same only if the source returns the same message again (copy.go).
-	Copy     protocol.MessageID
+	// CopyID is the same only if the source returns the same message again (copy.go).
+	CopyID   protocol.MessageID
 	SenderID string
 	SentMs   int64
 	// DeadLetterOf is the name of the queue there from which the message came to the source, if that is a dead-letter
 	// queue.
 	DeadLetterOf string
 	handle       string
-	// Through is not 0 if this is a marker, which proves that the messages of its group here need not wait up to this one.
-	Through uint64
-	// strayed says that this is a marker for another queue, and can be deleted.
-	strayed bool
+	// MarkerSeq is not 0 if this is a marker, which proves that the messages of its group here need not wait up to this
+	// one.
+	MarkerSeq uint64
+	// foreignMarker says that this is a marker for another queue, and can be deleted.
+	foreignMarker bool
 	// Damaged says that the body is not the one that the source has.
 	Damaged bool
 }
@@ -166,23 +167,23 @@ type received struct {
 func (c *client) receive(ctx context.Context, attemptID string, wait time.Duration, there settings) (messages []Message,
 	held int, err error) {
 	// Without room for the answer the source would hide messages in vain.
-	if !c.Through.Hold(ctx, c.Queue.Account, unknownBytes) {
+	if !c.Egress.AcquireBytes(ctx, c.Queue.Account, unknownBytes) {
 		return nil, 0, errNoMemory
 	}
-	c.free(unknownBytes)
+	c.releaseBytes(unknownBytes)
 	var answer struct{ Messages []received }
-	held, err = c.ask(ctx, "ReceiveMessage", &request{
+	held, err = c.call(ctx, "ReceiveMessage", &request{
 		MaxNumberOfMessages: batchMax, WaitTimeSeconds: int(wait / time.Second), AttemptID: attemptID,
 		VisibilityTimeout: int(visibilityTimeout / time.Second),
 		AttributeNames:    []string{"All"}, MessageAttributeNames: []string{"All"},
 	}, &answer)
 	for i := range answer.Messages {
 		if answer.Messages[i].MessageID == "" { // by which repeats are known
-			c.free(held)
+			c.releaseBytes(held)
 			return nil, 0, errNoSQS
 		}
 		m := answer.Messages[i].message()
-		m.Copy = c.copyOf(&answer.Messages[i], there)
+		m.CopyID = c.copyOf(&answer.Messages[i], there)
 		messages = append(messages, m)
 	}
 	return messages, held, err
@@ -228,7 +229,7 @@ func parseID(text string) protocol.MessageID {
 
 // delete deletes messages at the source, and returns those that are gone.
 func (c *client) delete(ctx context.Context, messages []Message) (gone []Message, err error) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	entries := make([]entry, len(messages))
 	for i := range messages {
@@ -238,11 +239,11 @@ func (c *client) delete(ctx context.Context, messages []Message) (gone []Message
 		Successful []struct{ ID string }
 		Failed     []struct{ Code string }
 	}
-	held, err := c.ask(ctx, "DeleteMessageBatch", &request{Entries: entries}, &answer)
+	held, err := c.call(ctx, "DeleteMessageBatch", &request{Entries: entries}, &answer)
 	if err != nil {
 		return nil, err
 	}
-	c.free(held)
+	c.releaseBytes(held)
 	for _, done := range answer.Successful {
 		if i, err := strconv.Atoi(done.ID); err == nil && i >= 0 && i < len(messages) {
 			gone = append(gone, messages[i])
@@ -256,13 +257,13 @@ func (c *client) delete(ctx context.Context, messages []Message) (gone []Message
 
 // attributes returns the attributes of the queue.
 func (c *client) attributes(ctx context.Context) (settings, error) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	var answer struct{ Attributes settings }
-	held, err := c.ask(ctx, "GetQueueAttributes", &request{AttributeNames: []string{"All"}}, &answer)
+	held, err := c.call(ctx, "GetQueueAttributes", &request{AttributeNames: []string{"All"}}, &answer)
 	if err != nil {
 		return nil, err
 	}
-	c.free(held)
+	c.releaseBytes(held)
 	return answer.Attributes, nil
 }

@@ -7,7 +7,7 @@
 // Package push decides which frontend fetches for which queue, and where connections may lead. If two frontends fetch
 // for a moment, each message is still stored once.
 //
-// Read fetcher.go first, then client.go for the requests there, store.go for the queue here, and trouble.go for what
-// can be wrong. FIFO queues also need marker.go, attempt.go and look.go. service.go has what the frontend and package
-// push call.
+// Read fetcher.go first, then client.go for the requests there, store.go for the queue here, and errors.go for what
+// can be wrong. FIFO queues also need marker.go, attempt.go and emptycheck.go. service.go has what the frontend and
+// package push call.
 package source

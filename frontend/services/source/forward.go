@@ -97,7 +97,7 @@ func (c *client) forward(ctx context.Context, left []protocol.ReceivedMessage, f
 		if ask && !known {
 			there, err := c.shown(ctx)
 			if err != nil {
-				result.Again = true
+				result.Retry = true
 				return result, err
 			}
 			withIDs, known = there.deliversOnce(), true
@@ -123,7 +123,7 @@ func (c *client) forward(ctx context.Context, left []protocol.ReceivedMessage, f
 		case final && refused == nil:
 			refused = map[string]*refusal{batch[0].ID: r}
 		case refused == nil: // nothing is known of any
-			result.Again = true
+			result.Retry = true
 			return result, err
 		}
 		left, trouble = later, cmp.Or(err, trouble)
@@ -131,13 +131,13 @@ func (c *client) forward(ctx context.Context, left []protocol.ReceivedMessage, f
 			why, handle := refused[batch[i].ID], next[i].ReceiptHandle
 			switch {
 			case why == nil:
-				result.Taken = append(result.Taken, handle)
+				result.Accepted = append(result.Accepted, handle)
 				continue
 			case why.final:
 				why.message = next[i].MessageID.String()
 				result.Failed = append(result.Failed, handle)
 			default:
-				result.Again = true
+				result.Retry = true
 			}
 			left = slices.DeleteFunc(left, func(m protocol.ReceivedMessage) bool {
 				return ordered && groupOf(&m) == groupOf(&next[i])
@@ -182,11 +182,11 @@ func (c *client) send(ctx context.Context, batch []outgoing) (refused map[string
 			SenderFault bool
 		}
 	}
-	held, err := c.ask(ctx, "SendMessageBatch", &request{Entries: batch}, &answer)
+	held, err := c.call(ctx, "SendMessageBatch", &request{Entries: batch}, &answer)
 	if err != nil {
 		return nil, err
 	}
-	c.free(held)
+	c.releaseBytes(held)
 	refused = map[string]*refusal{}
 	for i := range batch {
 		refused[batch[i].ID] = &refusal{}

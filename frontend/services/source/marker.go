@@ -27,8 +27,8 @@ const (
 	// markerAttribute is the message attribute that only markers have. Its value says for which queue and message.
 	markerAttribute = "ChasquiMarker"
 	markerBody      = "A chasqui that fetches the messages of this queue has put this marker here. It can be deleted."
-	// markInterval is the time between two looks at messages that wait.
-	markInterval = 100 * time.Millisecond
+	// markerInterval is the time between two looks at messages that wait.
+	markerInterval = 100 * time.Millisecond
 	// requestTime is what each request for markers takes of the pace: their send, their receive and their delete. The next
 	// markers wait for that, but no longer than markWaitMax. So they cost ten requests a second, and more only if more
 	// than 30 groups get messages in a second.
@@ -62,7 +62,7 @@ type markers struct {
 var (
 	errMayNotMark = errors.New("messages that are sent here wait: the access key lacks the right sqs:SendMessage, " +
 		"which the source of a FIFO queue needs, or the policy of the source denies it")
-	errMayNotSeal = errors.New("messages that are sent here wait: the access key lacks the right kms:GenerateDataKey " +
+	errMayNotEncrypt = errors.New("messages that are sent here wait: the access key lacks the right kms:GenerateDataKey " +
 		"for the KMS key of the source, which a FIFO queue needs")
 )
 
@@ -89,7 +89,7 @@ func (m *markers) pace(requests int, now time.Time) {
 }
 
 // isMarker reports whether a message is a marker, for any queue.
-func (m *Message) isMarker() bool { return m.Through > 0 || m.strayed }
+func (m *Message) isMarker() bool { return m.MarkerSeq > 0 || m.foreignMarker }
 
 // markerOf returns what the markers for a queue begin with. Another queue that gets its name later has other ones.
 // So does a restored queue, because its messages have other numbers.
@@ -97,42 +97,42 @@ func markerOf(record *catalog.Queue) string {
 	return fmt.Sprintf("%s/%s/%d/", record.Account, record.Name, cmp.Or(record.ImportedMs, record.CreatedMs))
 }
 
-// recognise marks the messages that are markers. Those for another queue are of no use: one that was received too often
-// is in a dead-letter queue, and an earlier queue of this name may have left some.
-func recognise(record *catalog.Queue, messages []Message) {
+// identifyMarkers marks the messages that are markers. Those for another queue are of no use: one that was received too
+// often is in a dead-letter queue, and an earlier queue of this name may have left some.
+func identifyMarkers(record *catalog.Queue, messages []Message) {
 	for i := range messages {
 		m := &messages[i]
 		if len(m.Attributes) != 1 || m.Attributes[0].Name != markerAttribute {
 			continue
 		}
 		if number, own := strings.CutPrefix(string(m.Attributes[0].Value), markerOf(record)); own {
-			m.Through, _ = strconv.ParseUint(number, 10, 64) // which we have written
+			m.MarkerSeq, _ = strconv.ParseUint(number, 10, 64) // which we have written
 		}
-		m.strayed = m.Through == 0 && string(m.Body) == markerBody
+		m.foreignMarker = m.MarkerSeq == 0 && string(m.Body) == markerBody
 	}
 }
 
-// inTurn returns how many of the next messages can be stored together: no more than a client can send in one request,
-// and a marker waits for what is in front of it.
-func inTurn(messages []Message) int {
+// nextBatchLen returns how many of the next messages can be stored together: no more than a client can send in one
+// request, and a marker waits for what is in front of it.
+func nextBatchLen(messages []Message) int {
 	size := 0
 	for i := range messages {
 		size += len(messages[i].Body) + protocol.AttributesSize(messages[i].Attributes)
-		if i > 0 && (size > sendBytesMax || messages[i].Through > 0 && messages[i-1].Through == 0) {
+		if i > 0 && (size > sendBytesMax || messages[i].MarkerSeq > 0 && messages[i-1].MarkerSeq == 0) {
 			return i
 		}
 	}
 	return len(messages)
 }
 
-// mark looks which messages wait here, and sends markers for them.
-func (s *source) mark(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+// sendMarkers looks which messages wait here, and sends markers for them.
+func (s *fetchLoop) sendMarkers(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	s.mu.Lock()
 	after, full := max(s.markers.after, queue.BeforeDeferred), len(s.markers.groups) >= groupsMax
 	now := s.Host.Clock.Now()
-	rests, there := now.Before(s.markers.next) || now.Before(s.next), s.there
+	rests, there := now.Before(s.markers.next) || now.Before(s.retryAt), s.remote
 	s.mu.Unlock()
 	if rests {
 		return
@@ -142,10 +142,11 @@ func (s *source) mark(ctx context.Context) {
 		if err != nil {
 			return // the next look shows them
 		}
-		s.wait(waiting)
+		s.trackWaiting(waiting)
 	}
-	if why := NoMarkers(there); why != "" && s.markersDue() {
-		s.note(marking, errors.New("messages that are sent here wait until the move ends, because of the source: "+why))
+	if why := WhyNoMarkers(there); why != "" && s.markersDue() {
+		s.setStatus(stageMarkers,
+			errors.New("messages that are sent here wait until the move ends, because of the source: "+why))
 		return
 	}
 	for {
@@ -160,13 +161,13 @@ func (s *source) mark(ctx context.Context) {
 		case strings.HasPrefix(r.code, "AccessDenied"):
 			err = errMayNotMark
 		case strings.Contains(r.code, "AccessDenied"): // KmsAccessDenied, or KMS.AccessDeniedException
-			err = errMayNotSeal
+			err = errMayNotEncrypt
 		}
-		s.note(marking, err)
+		s.setStatus(stageMarkers, err)
 		s.markers.rest(s.Host.Clock.Now(), err)
 		for i, group := range groups {
 			if refused == nil || refused[batch[i].ID] != nil {
-				s.markLater(group)
+				s.retryMarker(group)
 			}
 		}
 		if err != nil {
@@ -177,14 +178,14 @@ func (s *source) mark(ctx context.Context) {
 
 // rest has the source left alone for a time after a failure. Only the loop that sends markers uses it.
 func (m *markers) rest(now time.Time, err error) {
-	if m.wait = min(waitMax, max(pause, 2*m.wait)); err == nil {
+	if m.wait = min(backoffMax, max(retryInterval, 2*m.wait)); err == nil {
 		m.wait = 0
 	}
 	m.next = now.Add(m.wait)
 }
 
-// wait notes messages that wait.
-func (s *source) wait(waiting []queue.ReleasedGroup) {
+// trackWaiting notes messages that wait.
+func (s *fetchLoop) trackWaiting(waiting []queue.ReleasedGroup) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.markers.groups == nil {
@@ -198,21 +199,21 @@ func (s *source) wait(waiting []queue.ReleasedGroup) {
 			s.markers.groups[m.Group] = g
 		}
 		// One marker at a time keeps them from piling up behind a backlog. But a message must not wait for two delays.
-		if g.last = m.Through; g.sent == 0 || s.there.delay() > 0 {
+		if g.last = m.Through; g.sent == 0 || s.remote.delay() > 0 {
 			s.markers.need(m.Group, s.Host.Clock.Now())
 		}
 	}
 }
 
 // markersDue reports whether a group needs a marker.
-func (s *source) markersDue() bool {
+func (s *fetchLoop) markersDue() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.markers.due) > 0
 }
 
 // nextMarkers returns the markers to send now, and their groups.
-func (s *source) nextMarkers() (groups []string, batch []outgoing) {
+func (s *fetchLoop) nextMarkers() (groups []string, batch []outgoing) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.Host.Clock.Now()
@@ -238,7 +239,7 @@ func (s *source) nextMarkers() (groups []string, batch []outgoing) {
 		if g.sent == 0 {
 			s.markers.out++
 		}
-		g.sent, g.again, g.dueSince = g.last, now.Add(s.there.delay()+g.wait), time.Time{}
+		g.sent, g.again, g.dueSince = g.last, now.Add(s.remote.delay()+g.wait), time.Time{}
 		groups = append(groups, group)
 		batch = append(batch, outgoing{ID: strconv.Itoa(len(batch)), MessageBody: markerBody, MessageGroupID: group,
 			MessageDeduplicationID: protocol.RandomID(s.Host.Random).String(),
@@ -247,20 +248,20 @@ func (s *source) nextMarkers() (groups []string, batch []outgoing) {
 	}
 	if len(batch) > 0 {
 		s.markers.pace(1, now)
-		s.told.QuietSinceMs = 0
+		s.report.QuietSinceMs = 0
 	}
 	return groups, batch
 }
 
-// markLater has a marker sent again soon that the source did not take.
-func (s *source) markLater(group string) {
+// retryMarker has a marker sent again soon that the source did not take.
+func (s *fetchLoop) retryMarker(group string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.markers.need(group, s.Host.Clock.Now())
 }
 
-// returned notes that markers have come back in one answer, and that the messages before them wait no longer.
-func (s *source) returned(messages []Message) {
+// markersReturned notes that markers have come back in one answer, and that the messages before them wait no longer.
+func (s *fetchLoop) markersReturned(messages []Message) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.Host.Clock.Now()
@@ -273,13 +274,13 @@ func (s *source) returned(messages []Message) {
 			s.markers.back = now
 		}
 		g := s.markers.groups[m.GroupID.Value]
-		if m.Through == 0 || g == nil || m.Through < g.sent {
+		if m.MarkerSeq == 0 || g == nil || m.MarkerSeq < g.sent {
 			continue
 		}
 		if g.sent > 0 {
 			s.markers.out--
 		}
-		if m.Through >= g.last {
+		if m.MarkerSeq >= g.last {
 			delete(s.markers.groups, m.GroupID.Value)
 			continue
 		}
@@ -288,35 +289,35 @@ func (s *source) returned(messages []Message) {
 	}
 }
 
-// collectTime is how long markers may need to come back, beside the source's delay.
-const collectTime = 5 * time.Second
+// drainTime is how long markers may need to come back, beside the source's delay.
+const drainTime = 5 * time.Second
 
-// collect fetches the markers that are at the source when it has ended, or has lost its key. Otherwise consumers there
-// would get them. After the end each receive hides other messages there for a time, so the first that brings no marker
-// is the last.
-func (s *source) collect(ctx context.Context) {
+// drainMarkers fetches the markers that are at the source when it has ended, or has lost its key. Otherwise consumers
+// there would get them. After the end each receive hides other messages there for a time, so the first that brings no
+// marker is the last.
+func (s *fetchLoop) drainMarkers(ctx context.Context) {
 	s.mu.Lock()
-	delay := s.there.delay()
+	delay := s.remote.delay()
 	s.mu.Unlock()
-	until := s.Host.Clock.Now().Add(delay + collectTime)
-	ctx, cancel := context.WithTimeout(ctx, delay+askTimeout)
+	until := s.Host.Clock.Now().Add(delay + drainTime)
+	ctx, cancel := context.WithTimeout(ctx, delay+requestTimeout)
 	defer cancel()
-	for left := s.markersOut(); left > 0 && !s.isCurrent(ctx); left = s.markersOut() {
-		if s.waits() { // which may bring them
-			if node.Wait(ctx, s.Host.Clock, markInterval) != nil {
+	for left := s.markersOut(); left > 0 && !s.refreshRecord(ctx); left = s.markersOut() {
+		if s.hasInFlight() { // which may bring them
+			if node.Wait(ctx, s.Host.Clock, markerInterval) != nil {
 				return
 			}
 			continue
 		}
 		_, err := s.fetch(ctx, s.record)
-		if s.markersOut() >= left && (err != nil || !s.stays(ctx) || s.Host.Clock.Now().After(until)) {
+		if s.markersOut() >= left && (err != nil || !s.sourceUnchanged(ctx) || s.Host.Clock.Now().After(until)) {
 			return
 		}
 	}
 }
 
 // markersOut returns how many groups have a marker at the source.
-func (s *source) markersOut() int {
+func (s *fetchLoop) markersOut() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.markers.out

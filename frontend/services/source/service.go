@@ -92,9 +92,9 @@ func (s *Service) Fetch(ctx context.Context, name metadata.QueueKey, through *pu
 // Forward implements push.Remote.
 func (s *Service) Forward(ctx context.Context, record *catalog.Queue, messages []protocol.ReceivedMessage,
 	through *push.Egress) (push.Forwarded, error) {
-	text, err := s.frontend.Keys().OpenSetting(ctx, record, "PushKey")
+	text, err := s.frontend.Keys().DecryptSetting(ctx, record, "PushKey")
 	if err != nil {
-		return push.Forwarded{Again: true}, fmt.Errorf("the access key for the queue elsewhere cannot be decrypted: %w", err)
+		return push.Forwarded{Retry: true}, fmt.Errorf("the access key for the queue elsewhere cannot be decrypted: %w", err)
 	}
 	key, _ := ParseKey(text) // it was checked when it was set
 	f := s.fetcherOf(metadata.QueueKey{Account: record.Account, Name: record.Name}, through)
@@ -102,7 +102,7 @@ func (s *Service) Forward(ctx context.Context, record *catalog.Queue, messages [
 }
 
 func (s *Service) fetcherOf(name metadata.QueueKey, through *push.Egress) *Fetcher {
-	return &Fetcher{Host: s.frontend.Host, Records: s.frontend.Records, service: s, Queue: name, Through: through}
+	return &Fetcher{Host: s.frontend.Host, Records: s.frontend.Records, service: s, Queue: name, Egress: through}
 }
 
 // Metrics adds the numbers of sources to a page.
@@ -116,7 +116,7 @@ func (s *Service) keyOf(ctx context.Context, record *catalog.Queue) (Key, error)
 	if record.Attributes.SourceKey == "" {
 		return Key{}, nil
 	}
-	text, err := s.frontend.Keys().OpenSetting(ctx, record, "SourceKey")
+	text, err := s.frontend.Keys().DecryptSetting(ctx, record, "SourceKey")
 	if err != nil {
 		return Key{}, fmt.Errorf("the access key for the source cannot be decrypted: %w", err)
 	}

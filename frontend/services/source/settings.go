@@ -11,17 +11,17 @@ import (
 // settings are the attributes of a queue elsewhere. Those that begin with Chasqui are there if it is a chasqui.
 type settings map[string]string
 
-// errChain means that the source has a source itself. If two queues were to fetch from each other, messages would go
-// round endlessly.
-var errChain = errors.New(`the source is a chasqui queue that has a source itself: set its ChasquiSourceUrl to "" first`)
+// errChainedSource means that the source has a source itself. If two queues were to fetch from each other, messages
+// would go round endlessly.
+var errChainedSource = errors.New(`the source is a chasqui queue that has a source itself: set its ChasquiSourceUrl to "" first`)
 
 var errPaused = errors.New("the source is paused, so it returns no messages: resume it, and " +
 	"pause the queue here instead")
 
-// counts returns how many messages the source has, and errChain if it must not be used.
+// counts returns how many messages the source has, and errChainedSource if it must not be used.
 func (s settings) counts() (visible, delayed, inFlight uint64, err error) {
 	if s["ChasquiSourceUrl"] != "" {
-		return 0, 0, 0, errChain
+		return 0, 0, 0, errChainedSource
 	}
 	for end, to := range map[string]*uint64{"": &visible, "Delayed": &delayed, "NotVisible": &inFlight} {
 		if *to, err = strconv.ParseUint(s["ApproximateNumberOfMessages"+end], 10, 64); err != nil {
@@ -40,9 +40,9 @@ func (s settings) delay() time.Duration {
 	return min(delayMax, time.Duration(seconds)*time.Second)
 }
 
-// removes reports whether a receive deletes its messages. Then no message in flight keeps the next receive from
-// overtaking it.
-func (s settings) removes() bool { return s["ChasquiDelivery"] == catalog.DeliverAtMostOnce }
+// deletesOnReceive reports whether a receive deletes its messages. Then no message in flight keeps the next receive
+// from overtaking it.
+func (s settings) deletesOnReceive() bool { return s["ChasquiDelivery"] == catalog.DeliverAtMostOnce }
 
 func (s settings) deliversOnce() bool { return s["ChasquiDelivery"] == catalog.DeliverExactlyOnce }
 
@@ -58,8 +58,8 @@ func (s settings) paused() error {
 	return nil
 }
 
-// NoMarkers returns why a FIFO queue with these attributes must not get markers, or "" if it may.
-func NoMarkers(attributes map[string]string) string {
+// WhyNoMarkers returns why a FIFO queue with these attributes must not get markers, or "" if it may.
+func WhyNoMarkers(attributes map[string]string) string {
 	switch {
 	case attributes["ChasquiPushUrl"] != "":
 		return `it pushes its messages, and would push markers too: set its ChasquiPushUrl to ""`

@@ -15,26 +15,26 @@ import (
 	"chasqui/node/level/feature"
 )
 
-// part is a part of the work that can fail for a reason of its own.
-type part int
+// stage is a part of the work that can fail for a reason of its own.
+type stage int
 
 const (
-	opening part = iota
-	receiving
-	storing
-	refusing
-	deleting
-	sharing
-	counting
-	marking
-	parts
+	stageConnect stage = iota
+	stageReceive
+	stageStore
+	stageReject
+	stageDelete
+	stageShared
+	stageAttributes
+	stageMarkers
+	stageCount
 )
 
-// lapse is how long a trouble with certain messages counts. They come again within that time if they are still at the
-// source.
-const lapse = 2 * visibilityTimeout
+// errorTTL is how long a trouble with certain messages counts. They come again within that time if they are still at
+// the source.
+const errorTTL = 2 * visibilityTimeout
 
-var errRefused = errors.New("some messages stay at the source, because they are too large for a queue here, or " +
+var errUnstorable = errors.New("some messages stay at the source, because they are too large for a queue here, or " +
 	"arrived damaged: receive them there")
 
 var errShared = errors.New("another queue fetches from the source too, so each gets only a part of the messages, and " +
@@ -42,34 +42,34 @@ var errShared = errors.New("another queue fetches from the source too, so each g
 
 // status is what people learn of a source. source.mu guards it.
 type status struct {
-	over     bool // another frontend may fetch by now, or none
-	troubles [parts]error
-	noted    [parts]time.Time
-	outage   node.Outage
-	told     backend.Source
-	look     look
+	stopped    bool // another frontend may fetch by now, or none
+	errs       [stageCount]error
+	updated    [stageCount]time.Time
+	outage     node.Outage
+	report     backend.Source
+	emptyCheck emptyCheck
 }
 
-// note says how a part of the work went.
-func (s *source) note(p part, err error) {
+// setStatus says how a part of the work went.
+func (s *fetchLoop) setStatus(p stage, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if p == storing {
-		s.stores = err == nil
+	if p == stageStore {
+		s.storeOK = err == nil
 	}
-	s.troubles[p], s.noted[p] = err, s.Host.Clock.Now()
-	s.show()
+	s.errs[p], s.updated[p] = err, s.Host.Clock.Now()
+	s.publishStatus()
 }
 
-// show tells people how the source is. s.mu is held.
-func (s *source) show() {
-	if s.over {
+// publishStatus tells people how the source is. s.mu is held.
+func (s *fetchLoop) publishStatus() {
+	if s.stopped {
 		return
 	}
 	var trouble error
-	for p, err := range s.troubles {
-		if slices.Contains([]part{refusing, deleting, sharing}, part(p)) &&
-			node.Since(s.Host.Clock, s.noted[p]) > lapse {
+	for p, err := range s.errs {
+		if slices.Contains([]stage{stageReject, stageDelete, stageShared}, stage(p)) &&
+			node.Since(s.Host.Clock, s.updated[p]) > errorTTL {
 			err = nil
 		}
 		if trouble == nil {
@@ -77,82 +77,82 @@ func (s *source) show() {
 		}
 	}
 	subject := s.Queue.Account + "/" + s.Queue.Name
-	if s.told.Trouble = ""; trouble != nil {
-		s.told.Trouble = trouble.Error()
-		s.Host.Problems.Set(health.SourceFails, subject, s.told.Trouble)
+	if s.report.Trouble = ""; trouble != nil {
+		s.report.Trouble = trouble.Error()
+		s.Host.Problems.Set(health.SourceFails, subject, s.report.Trouble)
 	} else {
 		s.Host.Problems.Clear(health.SourceFails, subject)
 	}
 	s.outage.Record(s.Host, trouble, "messages of a source do not move", "messages of a source move again", "account",
 		s.Queue.Account, "queue", s.Queue.Name)
-	s.service.tell(s.record, s.told)
+	s.service.publishStatus(s.record, s.report)
 }
 
-// arrive notes that messages have come.
-func (s *source) arrive(record *catalog.Queue, messages []Message) {
+// recordArrivals notes that messages have come.
+func (s *fetchLoop) recordArrivals(record *catalog.Queue, messages []Message) {
 	senders := map[string]int{}
 	for i := range messages {
 		switch m := &messages[i]; {
 		case !m.isMarker():
 			senders[m.SenderID]++
-		case m.strayed && m.DeadLetterOf == "" && m.SentMs > s.began.UnixMilli():
-			s.note(sharing, errShared)
+		case m.foreignMarker && m.DeadLetterOf == "" && m.SentMs > s.began.UnixMilli():
+			s.setStatus(stageShared, errShared)
 		}
 	}
 	if len(senders) == 0 {
 		return
 	}
 	for _, sender := range slices.Sorted(maps.Keys(senders)) {
-		s.service.arrived(record, sender, senders[sender])
+		s.service.countArrivals(record, sender, senders[sender])
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.told.LastArrivalMs = s.Host.Clock.Now().UnixMilli()
+	s.report.LastArrivalMs = s.Host.Clock.Now().UnixMilli()
 	s.inUse()
-	s.endLook()
-	s.show()
+	s.endEmptyCheck()
+	s.publishStatus()
 }
 
 // inUse notes that the source has or has had a message that is no marker, or that this is not known. s.mu is held.
-func (s *source) inUse() {
-	if s.told.QuietSinceMs = 0; s.service.level() >= feature.SourceOptions {
-		s.told.IdleSinceMs = s.Host.Clock.Now().UnixMilli()
+func (s *fetchLoop) inUse() {
+	if s.report.QuietSinceMs = 0; s.service.level() >= feature.SourceOptions {
+		s.report.IdleSinceMs = s.Host.Clock.Now().UnixMilli()
 	}
 }
 
-// count asks the source how many messages it has, and what its settings are.
-func (s *source) count(ctx context.Context) error {
-	s.counted = s.Host.Clock.Now()
+// fetchAttributes asks the source how many messages it has, and what its settings are.
+func (s *fetchLoop) fetchAttributes(ctx context.Context) error {
+	s.attributesAt = s.Host.Clock.Now()
 	there, err := s.client.attributes(ctx)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.told.Visible, s.told.Delayed, s.told.InFlight = 0, 0, 0; err == nil {
-		s.there = there
-		s.told.Visible, s.told.Delayed, s.told.InFlight, err = there.counts()
+	if s.report.Visible, s.report.Delayed, s.report.InFlight = 0, 0, 0; err == nil {
+		s.remote = there
+		s.report.Visible, s.report.Delayed, s.report.InFlight, err = there.counts()
 	}
-	s.troubles[counting] = cmp.Or(err, there.paused())
-	zero := err == nil && s.told.Visible+s.told.Delayed+s.told.InFlight == 0
-	mayBeMarkers := s.markers.out > 0 || node.Since(s.Host.Clock, s.markers.back) < 2*countInterval
-	if err != nil || !zero && !mayBeMarkers || s.told.IdleSinceMs == 0 && s.told.QuietSinceMs == 0 {
+	s.errs[stageAttributes] = cmp.Or(err, there.paused())
+	zero := err == nil && s.report.Visible+s.report.Delayed+s.report.InFlight == 0
+	mayBeMarkers := s.markers.out > 0 || node.Since(s.Host.Clock, s.markers.back) < 2*attributesInterval
+	if err != nil || !zero && !mayBeMarkers || s.report.IdleSinceMs == 0 && s.report.QuietSinceMs == 0 {
 		s.inUse()
 	}
 	switch {
 	case !zero || s.markers.out > 0:
-		s.told.QuietSinceMs = 0
-	case s.told.QuietSinceMs == 0:
-		s.told.QuietSinceMs = s.Host.Clock.Now().UnixMilli()
+		s.report.QuietSinceMs = 0
+	case s.report.QuietSinceMs == 0:
+		s.report.QuietSinceMs = s.Host.Clock.Now().UnixMilli()
 	}
-	if s.looked(zero); err == nil && !zero && !mayBeMarkers {
-		s.endLook()
+	if s.recordEmptyCheck(zero); err == nil && !zero && !mayBeMarkers {
+		s.endEmptyCheck()
 	}
-	s.show()
+	s.publishStatus()
 	return err
 }
 
-// leave ends what people see of the source.
-func (s *source) leave() {
+// clearStatus ends what people see of the source.
+func (s *fetchLoop) clearStatus() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.over = true
+	s.stopped = true
 	s.Host.Problems.Clear(health.SourceFails, s.Queue.Account+"/"+s.Queue.Name)
 }

@@ -22,11 +22,11 @@ import (
 // store stores messages of the queue's source, each once, although the source may return them again. The rules for
 // sends do not hold: what the source has taken must not be lost here. deleted has IDs and copies of messages that the
 // source has deleted. refused says of each message whether it can never be stored. After an error store can be
-// repeated, unless that is extension.ErrChanged: the queue has another source, or none.
+// repeated, unless that is extension.ErrQueueChanged: the queue has another source, or none.
 func (s *Service) store(
 	ctx context.Context, record *catalog.Queue, messages []Message, deleted []protocol.MessageID,
 ) (refused []bool, err error) {
-	sealer, err := s.frontend.Keys().Sealer(ctx, record)
+	encrypter, err := s.frontend.Keys().Encrypter(ctx, record)
 	if err != nil {
 		return nil, err
 	}
@@ -41,18 +41,18 @@ func (s *Service) store(
 	blocked := map[string]bool{} // groups of a FIFO queue with a message that is refused
 	for i := range messages {
 		m := &messages[i]
-		if m.Through > 0 {
-			fetch.Released = append(fetch.Released, queue.ReleasedGroup{Group: m.GroupID.Value, Through: m.Through})
+		if m.MarkerSeq > 0 {
+			fetch.Released = append(fetch.Released, queue.ReleasedGroup{Group: m.GroupID.Value, Through: m.MarkerSeq})
 			if copies {
 				fetch.DelayMs = int64(record.Attributes.DelaySeconds) * 1000
 			}
 			continue
 		}
-		send := s.queues.Encode(record, sealer, m.SenderID, &m.OutgoingMessage)
+		send := s.queues.Encode(record, encrypter, m.SenderID, &m.OutgoingMessage)
 		send.MessageID, send.DelayMs = m.MessageID, 0
 		one := queue.Fetched{Send: send, SentMs: m.SentMs}
 		if copies {
-			one.Copy = m.Copy
+			one.Copy = m.CopyID
 		}
 		if one.SourceARN, err = s.deadLetterOf(ctx, record, m.DeadLetterOf); err != nil {
 			return nil, err
@@ -69,8 +69,8 @@ func (s *Service) store(
 	var recheck func(newer *catalog.Queue) error
 	if len(messages) > 0 {
 		recheck = func(newer *catalog.Queue) error {
-			if !IsSame(newer, record) {
-				return extension.ErrChanged
+			if !SameSource(newer, record) {
+				return extension.ErrQueueChanged
 			}
 			return nil
 		}
@@ -119,8 +119,8 @@ func (s *Service) waiting(
 	return waiting, err
 }
 
-// stored says which dead letters were stored in the queue here that fetches from their DeadLetterOf.
-func (s *Service) stored(ctx context.Context, record *catalog.Queue, dead []Message) ([]bool, error) {
+// alreadyStored says which dead letters were stored in the queue here that fetches from their DeadLetterOf.
+func (s *Service) alreadyStored(ctx context.Context, record *catalog.Queue, dead []Message) ([]bool, error) {
 	fetch, stored := &queue.Fetch{}, make([]bool, len(dead))
 	for i := range dead {
 		fetch.Asked = append(fetch.Asked, dead[i].MessageID)
@@ -154,16 +154,16 @@ func (s *Service) stored(ctx context.Context, record *catalog.Queue, dead []Mess
 	}
 }
 
-// arrived counts messages that a sender has sent to the source.
-func (s *Service) arrived(record *catalog.Queue, sender string, messages int) {
+// countArrivals counts messages that a sender has sent to the source.
+func (s *Service) countArrivals(record *catalog.Queue, sender string, messages int) {
 	now := s.frontend.Host.Clock.Now()
 	s.senderToSource(record, "").Send(messages, now)
 	s.senderToSource(record, sender).Send(messages, now)
 }
 
-// tell keeps how the source is, for people.
-func (s *Service) tell(record *catalog.Queue, state backend.Source) {
-	s.senderToSource(record, "").Tell(&state, s.frontend.Host.Clock.Now())
+// publishStatus keeps how the source is, for people.
+func (s *Service) publishStatus(record *catalog.Queue, state backend.Source) {
+	s.senderToSource(record, "").SetSourceStatus(&state, s.frontend.Host.Clock.Now())
 }
 
 // senderToSource returns what counts the messages of a sender, or with "" those of all.
@@ -173,8 +173,8 @@ func (s *Service) senderToSource(record *catalog.Queue, sender string) *consumer
 	return s.frontend.Consumers.Find(id, record.Slots[0], "")
 }
 
-// asked counts a request to a source.
-func (s *Service) asked(action string, err error) {
+// countRequest counts a request to a source.
+func (s *Service) countRequest(action string, err error) {
 	outcome := "served"
 	if err != nil {
 		outcome = "failed"

@@ -34,15 +34,15 @@ type Config struct {
 type Roles interface {
 	// Role returns the record of a role and its trust policy, or nil if the role is gone or disabled.
 	Role(account, name string) (*catalog.Identity, *policy.Policy)
-	// Begin gives out a key for a session of a role that a user begins, or an anonymous caller with a web identity token.
-	// limits is a policy that limits the rights of the role, or "".
-	Begin(role *catalog.Identity, by auth.Principal, name, limits string, length time.Duration) *identities.SessionKey
+	// NewSession gives out a key for a session of a role that a user begins, or an anonymous caller with a web identity
+	// token. limits is a policy that limits the rights of the role, or "".
+	NewSession(role *catalog.Identity, by auth.Principal, name, limits string, length time.Duration) *identities.SessionKey
 	// Organisation returns the organisation of an account, or "".
 	Organisation(account string) string
-	// Renew returns when all changes are known that were answered before the call. Error: metadata.ErrUnavailable.
-	Renew(ctx context.Context) error
-	// Fresh returns nil if the known roles are recent enough to decide about an action.
-	Fresh(onMessages bool) error
+	// Refresh returns when all changes are known that were answered before the call. Error: metadata.ErrUnavailable.
+	Refresh(ctx context.Context) error
+	// CheckFresh returns nil if the known roles are recent enough to decide about an action.
+	CheckFresh(onMessages bool) error
 }
 
 // Handler carries out the actions of STS. Its methods may be called concurrently.
@@ -169,7 +169,7 @@ func (h *Handler) begin(ctx context.Context, c *caller, wanted *Session,
 	}
 	// A session gets the epoch of its role. With an earlier one it would end at once. In an outage of the metadata hosts
 	// sessions begin as long as actions on messages are allowed.
-	if err := h.config.Roles.Renew(ctx); err != nil && h.config.Roles.Fresh(true) != nil {
+	if err := h.config.Roles.Refresh(ctx); err != nil && h.config.Roles.CheckFresh(true) != nil {
 		return nil, err
 	}
 	c.conditions = map[string][]string{policy.KeySessionName: {wanted.Name}}
@@ -190,7 +190,7 @@ func (h *Handler) begin(ctx context.Context, c *caller, wanted *Session,
 		return nil, apierror.Explain(denied, "there is no such role, or it is disabled")
 	}
 	request.QueueTags = role.Tags
-	if !policy.Trusts(trust, own, request) {
+	if !policy.CanAssumeRole(trust, own, request) {
 		return nil, apierror.Explain(denied, whyDistrusted(trust, own, *request))
 	}
 	longest := time.Duration(role.Trust.MaxSessionMs) * time.Millisecond
@@ -202,7 +202,7 @@ func (h *Handler) begin(ctx context.Context, c *caller, wanted *Session,
 	if err := checkSessionPolicy(wanted.Policy); err != nil {
 		return nil, err
 	}
-	key := h.config.Roles.Begin(role, c.Principal, wanted.Name, wanted.Policy, wanted.Length)
+	key := h.config.Roles.NewSession(role, c.Principal, wanted.Name, wanted.Policy, wanted.Length)
 	h.frontend.Host.Log.Log(ctx, node.LevelAudit, "session", append(c.logged,
 		"by", cmp.Or(request.Principal.ARN(), request.Principal.Provider), "key", key.ID, "until", key.End,
 		"address", c.Address)...)
@@ -227,7 +227,7 @@ func whyDistrusted(trust *policy.Policy, own []*policy.Policy, request policy.Re
 		}
 		return values
 	}
-	reason := policy.Distrust(trust, own, &request)
+	reason := policy.AssumeRoleDenial(trust, own, &request)
 	if len(tested) > 0 {
 		reason += "; conditions have tested " + strings.Join(tested, ", ")
 	}

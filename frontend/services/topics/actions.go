@@ -105,7 +105,7 @@ func (s *Service) newTopic(
 	if fifo { // a log, which gives all subscriptions the same order
 		request.Given = append(request.Given, "FifoQueue", "Retention", "MessageRetentionPeriod")
 		request.Attributes.FifoQueue, request.Attributes.Retention = true, catalog.RetainLog
-		request.Attributes.MessageRetentionPeriod = feedSeconds
+		request.Attributes.MessageRetentionPeriod = retentionSeconds
 	}
 	record, err := s.catalog.CreateQueue(ctx, request)
 	var exists *metadata.QueueExistsError
@@ -414,7 +414,7 @@ func (s *Service) addTopicPermission(
 	ctx context.Context, c *Caller, q *sns.AddPermissionRequest,
 ) (protocol.Response, error) {
 	return s.changeTopicPolicy(ctx, c, func(arn string, document *policy.Document) error {
-		if document.Labelled(q.Label) >= 0 {
+		if document.IndexOfLabel(q.Label) >= 0 {
 			return sns.Invalid("Statement already exists")
 		}
 		var actions []string
@@ -433,7 +433,7 @@ func (s *Service) removeTopicPermission(
 	ctx context.Context, c *Caller, q *sns.RemovePermissionRequest,
 ) (protocol.Response, error) {
 	return s.changeTopicPolicy(ctx, c, func(_ string, document *policy.Document) error {
-		if at := document.Labelled(q.Label); at >= 0 {
+		if at := document.IndexOfLabel(q.Label); at >= 0 {
 			document.Statement = slices.Delete(document.Statement, at, at+1)
 		}
 		return nil

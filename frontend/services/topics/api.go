@@ -30,8 +30,8 @@ func (s *Service) newAPI() *extension.API {
 	return &extension.API{
 		Name: policy.SNS, Version: sns.Version, Namespace: sns.Namespace, EventSource: metadata.TopicEventSource,
 		LinkActions: []string{"ConfirmSubscription", "Unsubscribe"}, IsSafeLink: s.isSafeLink, ForVisitors: true,
-		ActionNamed: sns.ActionNamed, Decode: sns.Decode, Begin: s.begin, Translate: translate,
-		QuotesNothing: func(action, code string) bool {
+		ActionNamed: sns.ActionNamed, Decode: sns.Decode, Begin: s.begin, TranslateError: translate,
+		IsSafeToLog: func(action, code string) bool {
 			return action == "Publish" && (code == sns.NotFound || code == sns.InvalidParameter)
 		},
 		ResourceName: func(record *catalog.Queue) string { return s.ARN(record).Topic },

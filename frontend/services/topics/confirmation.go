@@ -16,8 +16,8 @@ import (
 	"chasqui/metadata/catalog"
 )
 
-// isLate reports whether the endpoint has not confirmed a subscription in time.
-func (s *Service) isLate(set settings) bool {
+// confirmationExpired reports whether the endpoint has not confirmed a subscription in time.
+func (s *Service) confirmationExpired(set settings) bool {
 	until, err := time.Parse(time.RFC3339, set[subscriptionUntil])
 	return err == nil && s.host.Clock.Now().After(until)
 }
@@ -50,7 +50,8 @@ func (s *Service) confirmSubscription(
 		return nil, sns.Invalid("Token")
 	}
 	err := s.changeSettings(ctx, arn, func(present settings) error {
-		if s.isLate(present) || subtle.ConstantTimeCompare([]byte(secret), []byte(present[subscriptionToken])) == 0 {
+		if s.confirmationExpired(present) || subtle.ConstantTimeCompare([]byte(secret),
+			[]byte(present[subscriptionToken])) == 0 {
 			return sns.Invalid("Token")
 		}
 		delete(present, subscriptionPending)
@@ -131,7 +132,7 @@ func (s *Service) sendLink(ctx context.Context, c *Caller, one *subscription) er
 	if err != nil {
 		return err
 	}
-	if failed, _ := s.feed(ctx, t, one, []*published{s.newPublished(c, content, message)}); len(failed) > 0 {
+	if failed, _ := s.sendOrEnqueue(ctx, t, one, []*published{s.newPublished(c, content, message)}); len(failed) > 0 {
 		return metadata.ErrUnknownOutcome
 	}
 	return nil

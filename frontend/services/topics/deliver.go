@@ -34,7 +34,7 @@ func outcomeOf(fault *protocol.Fault) deliveryOutcome {
 	switch {
 	case fault.UnknownOutcome:
 		return outcomeUnknown
-	case extension.IsFinal(fault):
+	case extension.IsPermanent(fault):
 		return outcomeRejected
 	}
 	return outcomeFailed
@@ -47,7 +47,7 @@ func (s *Service) deliver(
 	ctx context.Context, source sns.ARN, to queue.Target, messages []protocol.OutgoingMessage,
 ) (outcomes []deliveryOutcome, reason string) {
 	var failed []protocol.FailedEntry
-	record, err := s.feedable(ctx, source, to)
+	record, err := s.authorizedQueue(ctx, source, to)
 	if err == nil {
 		if !record.FIFO && record.Attributes.Delivery != catalog.DeliverExactlyOnce {
 			for i := range messages {
@@ -72,9 +72,9 @@ func (s *Service) deliver(
 	return outcomes, reason
 }
 
-// feedable returns the record of a queue if the queue's policy lets a topic send. Some programs set the policy after
-// they have subscribed, so a refusal needs the latest record.
-func (s *Service) feedable(ctx context.Context, source sns.ARN, to queue.Target) (*catalog.Queue, error) {
+// authorizedQueue returns the record of a queue if the queue's policy lets a topic send. Some programs set the policy
+// after they have subscribed, so a refusal needs the latest record.
+func (s *Service) authorizedQueue(ctx context.Context, source sns.ARN, to queue.Target) (*catalog.Queue, error) {
 	record, err := s.records.Queue(ctx, to.Account, to.Name)
 	accounts := s.frontend.Policies.Accounts()
 	if err != nil || accounts == nil {
@@ -105,7 +105,7 @@ func (s *Service) PolicyAllows(record *catalog.Queue, source sns.ARN) bool {
 // sendOfTopic returns the request by which a topic sends to a queue.
 func (s *Service) sendOfTopic(topic sns.ARN, to *catalog.Queue) *policy.Request {
 	accounts := s.frontend.Policies.Accounts()
-	request := policy.SendOfTopic(topic.String(), topic.Account, to.Account, to.Name)
+	request := policy.TopicSendRequest(topic.String(), topic.Account, to.Account, to.Name)
 	request.QueueTags, request.Organisation = to.Tags, accounts.Organisation(to.Account)
 	ofTopic := request.Context
 	request.Context = func(key string) []string {

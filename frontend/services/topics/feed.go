@@ -24,24 +24,24 @@ import (
 // In the queue of a subscription a message has its original text and attributes, and what the envelope needs as further
 // attributes. No attribute of a message can have their names.
 const (
-	keptKind      = "~Type"
-	keptID        = "~MessageId"
-	keptTime      = "~Timestamp"
-	keptSubject   = "~Subject"
-	keptStructure = "~MessageStructure"
-	keptBase      = "~Base"
-	keptToken     = "~Token"
+	attrKind      = "~Type"
+	attrID        = "~MessageId"
+	attrTime      = "~Timestamp"
+	attrSubject   = "~Subject"
+	attrStructure = "~MessageStructure"
+	attrBaseURL   = "~Base"
+	attrToken     = "~Token"
 )
 
-// Values of keptKind besides "", which is a notification.
+// Values of attrKind besides "", which is a notification.
 const (
 	kindConfirm     = "SubscriptionConfirmation"
 	kindUnsubscribe = "UnsubscribeConfirmation"
 )
 
-// stored returns the message as it is stored in the log of a FIFO topic, or for a subscription of another topic.
+// encode returns the message as it is stored in the log of a FIFO topic, or for a subscription of another topic.
 // perGroup says that each message group of the topic deduplicates for itself.
-func (m *published) stored(fifo, perGroup bool) *protocol.OutgoingMessage {
+func (m *published) encode(fifo, perGroup bool) *protocol.OutgoingMessage {
 	kept := &protocol.OutgoingMessage{
 		Body: m.content.Message, Attributes: slices.Clone(m.Attributes), SystemAttributes: protocol.TraceAttributes(m.trace),
 	}
@@ -52,27 +52,27 @@ func (m *published) stored(fifo, perGroup bool) *protocol.OutgoingMessage {
 			)
 		}
 	}
-	add(keptTime, m.at)
-	add(keptSubject, m.content.Subject.Value)
-	add(keptStructure, m.content.MessageStructure.Value)
-	add(keptBase, m.base)
+	add(attrTime, m.timestamp)
+	add(attrSubject, m.content.Subject.Value)
+	add(attrStructure, m.content.MessageStructure.Value)
+	add(attrBaseURL, m.baseURL)
 	if m.GroupID != "" {
 		kept.GroupID = protocol.Some(m.GroupID)
 	}
 	if fifo {
 		kept.DeduplicationID = protocol.Some(m.DeduplicationID)
 		if perGroup {
-			kept.Once = m.GroupID
+			kept.DedupScope = m.GroupID
 		}
 	} else {
-		add(keptID, m.id) // a log gives messages their ids
+		add(attrID, m.id) // a log gives messages their ids
 		kept.IDPrefix = m.storedID[:]
 	}
 	return kept
 }
 
-// restored returns what was stored for a subscription.
-func (one *subscription) restored(received *protocol.ReceivedMessage) (m *published, err error) {
+// decode returns what was stored for a subscription.
+func (one *subscription) decode(received *protocol.ReceivedMessage) (m *published, err error) {
 	m = &published{
 		content: &sns.Content{Message: received.Body},
 		id:      received.MessageID.String(),
@@ -90,10 +90,10 @@ func (one *subscription) restored(received *protocol.ReceivedMessage) (m *publis
 	optional := func(value string) protocol.Optional[string] {
 		return protocol.Optional[string]{Value: value, Set: value != ""}
 	}
-	m.content.Subject, m.content.MessageStructure = optional(kept[keptSubject]), optional(kept[keptStructure])
-	m.id, m.at, m.base = cmp.Or(kept[keptID], m.id), kept[keptTime], kept[keptBase]
-	if m.at == "" {
-		m = one.returned(received)
+	m.content.Subject, m.content.MessageStructure = optional(kept[attrSubject]), optional(kept[attrStructure])
+	m.id, m.timestamp, m.baseURL = cmp.Or(kept[attrID], m.id), kept[attrTime], kept[attrBaseURL]
+	if m.timestamp == "" {
+		m = one.decodeRedriven(received)
 		attributes = m.Attributes
 	}
 	if m.Message, err = m.content.Check(sns.Limits{BytesMax: queueBytesMax}); err != nil {
@@ -103,7 +103,7 @@ func (one *subscription) restored(received *protocol.ReceivedMessage) (m *publis
 	m.GroupID = systemAttribute(received, "MessageGroupId")
 	m.DeduplicationID = systemAttribute(received, "MessageDeduplicationId")
 	m.sequence = systemAttribute(received, "SequenceNumber")
-	m.kind, m.token = kept[keptKind], kept[keptToken]
+	m.kind, m.token = kept[attrKind], kept[attrToken]
 	return m, nil
 }
 
@@ -115,8 +115,8 @@ func systemAttribute(m *protocol.ReceivedMessage, name string) string {
 	return m.SystemAttributes[i].Value
 }
 
-// wants reports whether the subscription's filter lets a message pass.
-func (one *subscription) wants(m *published) bool {
+// matches reports whether the subscription's filter lets a message pass.
+func (one *subscription) matches(m *published) bool {
 	switch {
 	case one.filter == nil:
 		return true
@@ -130,25 +130,25 @@ func (one *subscription) wants(m *published) bool {
 	return one.filter.MatchesAttributes(attributes)
 }
 
-// feedTimeout is how long a publisher waits for a queue. Then the message is stored for the subscription, and given to
-// the queue later.
-const feedTimeout = time.Second
+// directSendTimeout is how long a publisher waits for a queue. Then the message is stored for the subscription, and
+// given to the queue later.
+const directSendTimeout = time.Second
 
-// feed gives messages to a subscription, and returns those that could not even be stored for it, and why.
-func (s *Service) feed(
+// sendOrEnqueue gives messages to a subscription, and returns those that could not even be stored for it, and why.
+func (s *Service) sendOrEnqueue(
 	ctx context.Context, t *topic, one *subscription, messages []*published,
 ) (failed []*published, err error) {
 	left := messages
 	if one.settings[subscriptionProtocol] == protocolSQS {
-		quick, cancel := context.WithTimeout(ctx, feedTimeout)
+		quick, cancel := context.WithTimeout(ctx, directSendTimeout)
 		defer cancel()
 		left = nil
-		outcomes, reason := s.give(quick, one, one.queue(), messages)
+		outcomes, reason := s.sendToQueue(quick, one, one.queue(), messages)
 		for i, outcome := range outcomes {
 			if outcome.retryable() || outcome == outcomeRejected && one.settings[subscriptionDeadLetter] != "" {
 				left = append(left, messages[i])
 			} else if outcome == outcomeRejected {
-				s.undelivered.note(one.arn.String(), "", reason)
+				s.undelivered.record(one.arn.String(), "", reason)
 			}
 		}
 	}
@@ -158,7 +158,7 @@ func (s *Service) feed(
 	_, errs := t.store(ctx, s.queues, one.record, left)
 	for i, m := range left {
 		if errs[i] == nil || errors.Is(errs[i], metadata.ErrUnknownOutcome) {
-			m.reached.Store(true)
+			m.maybeDelivered.Store(true)
 		}
 		if errs[i] != nil && !errors.Is(errs[i], partitions.ErrReplaced) { // then the subscription has ended meanwhile
 			failed, err = append(failed, m), errs[i]
@@ -172,9 +172,9 @@ func (s *Service) feed(
 	return failed, err
 }
 
-// give sends messages to a queue: that of a subscription, or its dead-letter queue. reason says why the queue did not
-// take the last one that it did not take.
-func (s *Service) give(
+// sendToQueue sends messages to a queue: that of a subscription, or its dead-letter queue. reason says why the queue
+// did not take the last one that it did not take.
+func (s *Service) sendToQueue(
 	ctx context.Context, one *subscription, to queue.Target, messages []*published,
 ) (outcomes []deliveryOutcome, reason string) {
 	outcomes = make([]deliveryOutcome, len(messages))
@@ -186,7 +186,7 @@ func (s *Service) give(
 			place := through - len(entries) + i
 			outcomes[place] = outcome
 			if outcome == outcomeDelivered || outcome == outcomeUnknown {
-				messages[place].reached.Store(true)
+				messages[place].maybeDelivered.Store(true)
 			}
 		}
 		reason = cmp.Or(why, reason)
@@ -194,7 +194,7 @@ func (s *Service) give(
 	}
 	fifo := strings.HasSuffix(to.Name, fifoSuffix)
 	for i, m := range messages {
-		entry, err := s.wrapped(ctx, one, to, m)
+		entry, err := s.queueMessage(ctx, one, to, m)
 		if err != nil {
 			s.host.Log.Warn("a message of a topic cannot be signed now", "subscription", one.arn.String(), "error", err)
 			if len(entries) > 0 {
@@ -221,8 +221,8 @@ func (s *Service) give(
 	return outcomes, reason
 }
 
-// wrapped returns a message as a queue gets it.
-func (s *Service) wrapped(
+// queueMessage returns a message as a queue gets it.
+func (s *Service) queueMessage(
 	ctx context.Context, one *subscription, to queue.Target, m *published,
 ) (protocol.OutgoingMessage, error) {
 	handed := queue.ForwardedIDPrefix(one.record.Name, m.storedID)
@@ -233,7 +233,7 @@ func (s *Service) wrapped(
 	}
 	if fifo { // perhaps the dead-letter queue of a standard topic, which gives no IDs
 		entry.GroupID = protocol.Some(cmp.Or(m.GroupID, m.id))
-		entry.DeduplicationID, entry.Once = protocol.Some(cmp.Or(m.DeduplicationID, m.id)), m.sequence
+		entry.DeduplicationID, entry.DedupScope = protocol.Some(cmp.Or(m.DeduplicationID, m.id)), m.sequence
 	}
 	entry.SystemAttributes = protocol.TraceAttributes(m.trace)
 	if one.isRaw() {
@@ -255,34 +255,34 @@ func (s *Service) envelope(ctx context.Context, one *subscription, m *published)
 	m.once.Do(func() {
 		m.signed = m.Notification(one.settings[subscriptionProtocol])
 		delete(m.signed.MessageAttributes, protocol.ScheduleAttribute) // a message that was stored has lost it too
-		m.signed.MessageId, m.signed.TopicArn, m.signed.Timestamp = m.id, one.arn.OfTopic().String(), m.at
+		m.signed.MessageId, m.signed.TopicArn, m.signed.Timestamp = m.id, one.arn.OfTopic().String(), m.timestamp
 		if m.signed.SequenceNumber = m.sequence; m.sequence == "" {
-			m.err = s.sign(ctx, one, &m.signed, m.base)
+			m.err = s.sign(ctx, one, &m.signed, m.baseURL)
 		}
 	})
 	envelope := m.signed
-	envelope.UnsubscribeURL = one.unsubscribeURL(m.base)
+	envelope.UnsubscribeURL = one.unsubscribeURL(m.baseURL)
 	return envelope, m.err
 }
 
-// askToConfirm sends an endpoint what it needs to confirm a subscription, or to subscribe again.
-func (s *Service) askToConfirm(ctx context.Context, one *subscription) error {
+// requestConfirmation sends an endpoint what it needs to confirm a subscription, or to subscribe again.
+func (s *Service) requestConfirmation(ctx context.Context, one *subscription) error {
 	kind := kindConfirm
 	if one.settings[subscriptionEnded] != "" {
 		kind = kindUnsubscribe
 	}
 	if one.record.FIFO { // its messages come from the log of the topic, and its endpoint is a queue
 		m := &published{
-			id: protocol.RandomID(s.host.Random).String(), at: sns.FormatTimestamp(s.host.Clock.Now()),
-			base: one.settings[subscriptionBase], kind: kind, token: one.token(),
+			id: protocol.RandomID(s.host.Random).String(), timestamp: sns.FormatTimestamp(s.host.Clock.Now()),
+			baseURL: one.settings[subscriptionBaseURL], kind: kind, token: one.token(),
 		}
-		return s.ask(ctx, one, m)
+		return s.sendConfirmation(ctx, one, m)
 	}
 	m := &protocol.OutgoingMessage{Body: []byte(kind), Attributes: []protocol.MessageAttribute{
-		{Name: keptKind, DataType: "String", Value: []byte(kind)},
-		{Name: keptTime, DataType: "String", Value: []byte(sns.FormatTimestamp(s.host.Clock.Now()))},
-		{Name: keptBase, DataType: "String", Value: []byte(one.settings[subscriptionBase])},
-		{Name: keptToken, DataType: "String", Value: []byte(one.token())},
+		{Name: attrKind, DataType: "String", Value: []byte(kind)},
+		{Name: attrTime, DataType: "String", Value: []byte(sns.FormatTimestamp(s.host.Clock.Now()))},
+		{Name: attrBaseURL, DataType: "String", Value: []byte(one.settings[subscriptionBaseURL])},
+		{Name: attrToken, DataType: "String", Value: []byte(one.token())},
 	}}
 	record, err := s.records.Queue(ctx, one.record.Account, one.record.Name) // it may just have been changed
 	if err != nil {
@@ -292,9 +292,10 @@ func (s *Service) askToConfirm(ctx context.Context, one *subscription) error {
 	return errs[0]
 }
 
-// ask sends a queue of another account what it needs to confirm a subscription. After an error it must be repeated.
-func (s *Service) ask(ctx context.Context, one *subscription, m *published) error {
-	envelope, err := s.confirmation(ctx, one, m)
+// sendConfirmation sends a queue of another account what it needs to confirm a subscription. After an error it must be
+// repeated.
+func (s *Service) sendConfirmation(ctx context.Context, one *subscription, m *published) error {
+	envelope, err := s.confirmationEnvelope(ctx, one, m)
 	if err != nil {
 		return err
 	}
@@ -304,49 +305,49 @@ func (s *Service) ask(ctx context.Context, one *subscription, m *published) erro
 	}
 	outcomes, reason := s.deliver(ctx, one.arn.OfTopic(), one.queue(), []protocol.OutgoingMessage{asked})
 	if outcomes[0].retryable() {
-		return unavailable(reason)
+		return unavailableError(reason)
 	}
 	return nil
 }
 
-// unavailable is a metadata.ErrUnavailable with the words of its real cause.
-type unavailable string
+// unavailableError is a metadata.ErrUnavailable with the words of its real cause.
+type unavailableError string
 
-func (u unavailable) Error() string { return string(u) }
-func (unavailable) Unwrap() error   { return metadata.ErrUnavailable }
+func (u unavailableError) Error() string { return string(u) }
+func (unavailableError) Unwrap() error   { return metadata.ErrUnavailable }
 
-// confirmation returns the envelope that askToConfirm has promised.
-func (s *Service) confirmation(ctx context.Context, one *subscription, m *published) (sns.Envelope, error) {
-	envelope := sns.SubscriptionConfirmation(m.base, one.arn.OfTopic(), m.token)
+// confirmationEnvelope returns the envelope that requestConfirmation has promised.
+func (s *Service) confirmationEnvelope(ctx context.Context, one *subscription, m *published) (sns.Envelope, error) {
+	envelope := sns.SubscriptionConfirmation(m.baseURL, one.arn.OfTopic(), m.token)
 	if m.kind == kindUnsubscribe {
-		envelope = sns.UnsubscribeConfirmation(m.base, one.arn, m.token)
+		envelope = sns.UnsubscribeConfirmation(m.baseURL, one.arn, m.token)
 	}
-	envelope.MessageId, envelope.Timestamp = m.id, m.at
-	return envelope, s.sign(ctx, one, &envelope, m.base)
+	envelope.MessageId, envelope.Timestamp = m.id, m.timestamp
+	return envelope, s.sign(ctx, one, &envelope, m.baseURL)
 }
 
-// Feed gives messages from the queue of a subscription to the subscriber, and says what is to become of each. post
+// Deliver gives messages from the queue of a subscription to the subscriber, and says what is to become of each. post
 // sends one to an HTTP server, and returns the status of the answer.
-func (s *Service) Feed(
+func (s *Service) Deliver(
 	ctx context.Context, record *catalog.Queue, messages []protocol.ReceivedMessage, post push.Post,
-) ([]push.Fate, error) {
+) ([]push.Disposition, error) {
 	one, err := s.subscriptionOf(record)
 	if err != nil {
 		return nil, err
 	}
-	if s.isLate(one.settings) {
+	if s.confirmationExpired(one.settings) {
 		return nil, s.deleteRecord(ctx, record.Account, record.Name)
 	}
-	outcomes := make([]push.Fate, len(messages))
+	outcomes := make([]push.Disposition, len(messages))
 	var batch []*published
 	var places []int
 	for i := range messages {
-		m, err := one.restored(&messages[i])
+		m, err := one.decode(&messages[i])
 		switch {
 		case err != nil:
 			return nil, err
 		case m.kind == "" && one.isPending():
-		case m.kind == "" && record.FIFO && !m.returned && !one.wants(m): // the messages of a log are not chosen before
+		case m.kind == "" && record.FIFO && !m.redriven && !one.matches(m): // the messages of a log are not chosen before
 		case m.kind == "" && one.settings[subscriptionProtocol] == protocolSQS:
 			batch, places = append(batch, m), append(places, i)
 		default:
@@ -355,34 +356,34 @@ func (s *Service) Feed(
 	}
 	// held is how long a message of a FIFO topic waits for its dead-letter queue, and what follows waits with it.
 	held := time.Duration(0)
-	given, reason := s.give(ctx, one, one.queue(), batch)
+	given, reason := s.sendToQueue(ctx, one, one.queue(), batch)
 	for i, outcome := range given {
 		received := &messages[places[i]]
 		switch {
 		case held > 0 && outcome != outcomeDelivered:
-			outcomes[places[i]].Wait = held
-		case outcome.retryable() && !s.isOld(received):
-			if outcomes[places[i]] = s.later(received, errors.New(reason)); record.FIFO { // within the deduplication window
-				outcomes[places[i]].Wait = min(outcomes[places[i]].Wait, fifoWaitMax)
+			outcomes[places[i]].RetryAfter = held
+		case outcome.retryable() && !s.expiresSoon(received):
+			if outcomes[places[i]] = s.retryLater(received, errors.New(reason)); record.FIFO { // within the deduplication window
+				outcomes[places[i]].RetryAfter = min(outcomes[places[i]].RetryAfter, fifoRetryMax)
 			}
 		case outcome != outcomeDelivered:
-			if outcomes[places[i]] = s.bury(ctx, one, batch[i], reason); record.FIFO {
-				held = outcomes[places[i]].Wait
+			if outcomes[places[i]] = s.deadLetter(ctx, one, batch[i], reason); record.FIFO {
+				held = outcomes[places[i]].RetryAfter
 			}
 		}
 	}
 	return outcomes, nil
 }
 
-// later returns the result for a message that waits because chasqui or a key service failed. The wait is a quarter of
-// the message's age at most, so that a short failure causes a short delay.
-func (s *Service) later(m *protocol.ReceivedMessage, cause error) push.Fate {
-	return push.Fate{Wait: min(push.Backoff(m, s.host.Random), max(time.Second, s.ageOf(m)/4)), Cause: cause}
+// retryLater returns the result for a message that waits because chasqui or a key service failed. The wait is a quarter
+// of the message's age at most, so that a short failure causes a short delay.
+func (s *Service) retryLater(m *protocol.ReceivedMessage, cause error) push.Disposition {
+	return push.Disposition{RetryAfter: min(push.Backoff(m, s.host.Random), max(time.Second, s.ageOf(m)/4)), Cause: cause}
 }
 
-// isOld reports whether the retention of a message ends soon.
-func (s *Service) isOld(m *protocol.ReceivedMessage) bool {
-	return s.ageOf(m) > (feedSeconds-oldSeconds)*time.Second
+// expiresSoon reports whether the retention of a message ends soon.
+func (s *Service) expiresSoon(m *protocol.ReceivedMessage) bool {
+	return s.ageOf(m) > (retentionSeconds-expiryMarginSeconds)*time.Second
 }
 
 // ageOf returns how long a message has waited for its subscriber.
@@ -394,38 +395,38 @@ func (s *Service) ageOf(m *protocol.ReceivedMessage) time.Duration {
 	return s.host.Clock.Now().Sub(time.UnixMilli(ms))
 }
 
-// fifoWaitMax is how long a message of a FIFO topic waits for the next attempt.
-const fifoWaitMax = time.Minute
+// fifoRetryMax is how long a message of a FIFO topic waits for the next attempt.
+const fifoRetryMax = time.Minute
 
-// oldSeconds is how long before the end of its retention a message goes to the dead-letter queue.
-const oldSeconds = 60 * 60
+// expiryMarginSeconds is how long before the end of its retention a message goes to the dead-letter queue.
+const expiryMarginSeconds = 60 * 60
 
-// bury gives a message to the dead-letter queue of a subscription. Without one the message is lost. reason says why the
-// subscriber does not get it.
-func (s *Service) bury(ctx context.Context, one *subscription, m *published, reason string) push.Fate {
+// deadLetter gives a message to the dead-letter queue of a subscription. Without one the message is lost. reason says
+// why the subscriber does not get it.
+func (s *Service) deadLetter(ctx context.Context, one *subscription, m *published, reason string) push.Disposition {
 	target, err := deadLetterOf(one.settings[subscriptionDeadLetter])
 	if err != nil {
-		s.undelivered.note(one.arn.String(), "", reason)
-		return push.Fate{}
+		s.undelivered.record(one.arn.String(), "", reason)
+		return push.Disposition{}
 	}
-	outcomes, refusal := s.give(ctx, one, target, []*published{m})
+	outcomes, refusal := s.sendToQueue(ctx, one, target, []*published{m})
 	switch {
 	case outcomes[0].retryable():
-		return push.Fate{Wait: buryAgain, Cause: errors.New("dead-letter " + refusal)}
+		return push.Disposition{RetryAfter: deadLetterRetry, Cause: errors.New("dead-letter " + refusal)}
 	case outcomes[0] == outcomeRejected:
-		s.undelivered.note(one.arn.String(), "", reason+"; dead-letter "+refusal)
+		s.undelivered.record(one.arn.String(), "", reason+"; dead-letter "+refusal)
 	default:
-		s.undelivered.note(one.arn.String(), target.Name, reason)
+		s.undelivered.record(one.arn.String(), target.Name, reason)
 	}
-	return push.Fate{}
+	return push.Disposition{}
 }
 
-// unconfirmedShown is how long operators are told that a server has refused the request to confirm. The subscription
-// stays for two days, and nobody can end it.
-const unconfirmedShown = time.Hour
+// unconfirmedReportTime is how long operators are told that a server has refused the request to confirm. The
+// subscription stays for two days, and nobody can end it.
+const unconfirmedReportTime = time.Hour
 
-// buryAgain is when a dead-letter queue that does not answer is tried again.
-const buryAgain = 10 * time.Second
+// deadLetterRetry is when a dead-letter queue that does not answer is tried again.
+const deadLetterRetry = 10 * time.Second
 
 // deliveryPolicyOf is deliveryPolicy for a message. It does without the metadata service if the topic is cached,
 // because each attempt counts.
@@ -437,9 +438,9 @@ func (s *Service) deliveryPolicyOf(ctx context.Context, one *subscription) (*sns
 	return one.deliveryPolicy(&topic{settings: set})
 }
 
-// FeedRate returns how many messages a second the delivery policy of a subscription lets an HTTP server get, 0 for any
-// number.
-func (s *Service) FeedRate(ctx context.Context, record *catalog.Queue) (int, error) {
+// DeliveryRate returns how many messages a second the delivery policy of a subscription lets an HTTP server get, 0 for
+// any number.
+func (s *Service) DeliveryRate(ctx context.Context, record *catalog.Queue) (int, error) {
 	if !catalog.ToHTTP(record.Name) {
 		return 0, nil
 	}
@@ -457,18 +458,18 @@ func (s *Service) FeedRate(ctx context.Context, record *catalog.Queue) (int, err
 // post sends a message to an HTTP server, or a confirmation to any endpoint.
 func (s *Service) post(
 	ctx context.Context, one *subscription, m *published, received *protocol.ReceivedMessage, send push.Post,
-) push.Fate {
+) push.Disposition {
 	if one.settings[subscriptionProtocol] == protocolSQS {
-		if err := s.ask(ctx, one, m); err != nil {
-			return s.later(received, err)
+		if err := s.sendConfirmation(ctx, one, m); err != nil {
+			return s.retryLater(received, err)
 		}
-		return push.Fate{}
+		return push.Disposition{}
 	}
-	unsent := func(cause error) push.Fate {
-		if m.kind == "" && s.isOld(received) {
-			return s.bury(ctx, one, m, cause.Error())
+	unsent := func(cause error) push.Disposition {
+		if m.kind == "" && s.expiresSoon(received) {
+			return s.deadLetter(ctx, one, m, cause.Error())
 		}
-		outcome := s.later(received, cause)
+		outcome := s.retryLater(received, cause)
 		outcome.Unsent = true
 		return outcome
 	}
@@ -480,7 +481,7 @@ func (s *Service) post(
 	if m.kind == "" {
 		envelope, err = s.envelope(ctx, one, m)
 	} else {
-		envelope, err = s.confirmation(ctx, one, m)
+		envelope, err = s.confirmationEnvelope(ctx, one, m)
 	}
 	if err != nil {
 		return unsent(err)
@@ -491,7 +492,7 @@ func (s *Service) post(
 		"X-Amz-Sns-Message-Type": {envelope.Type}, "X-Amz-Sns-Message-Id": {m.id},
 		"X-Amz-Sns-Topic-Arn": {one.arn.OfTopic().String()},
 	}
-	if login := one.settings[subscriptionLogin]; login != "" {
+	if login := one.settings[subscriptionBasicAuth]; login != "" {
 		header.Set("Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(login)))
 	}
 	body := envelope.JSON()
@@ -507,11 +508,11 @@ func (s *Service) post(
 	}
 	status, err := send(ctx, header, body)
 	if err == nil && status >= 200 && status < 300 {
-		return push.Fate{}
+		return push.Disposition{}
 	}
-	reason := serverOf(one.settings[subscriptionEndpoint]) + " answers " + strconv.Itoa(status)
+	reason := redactEndpoint(one.settings[subscriptionEndpoint]) + " answers " + strconv.Itoa(status)
 	if err != nil {
-		reason = serverOf(one.settings[subscriptionEndpoint]) + " cannot be reached: " + err.Error()
+		reason = redactEndpoint(one.settings[subscriptionEndpoint]) + " cannot be reached: " + err.Error()
 	}
 	what := "message " + m.id
 	if m.kind != "" {
@@ -519,19 +520,19 @@ func (s *Service) post(
 	}
 	cause := &push.ApplicationError{Reason: what + " is not delivered: " + reason}
 	refused := status >= 300 && status < 500 && status != http.StatusTooManyRequests
-	wait, again := delivery.HealthyRetryPolicy.Wait(push.Receives(received))
+	wait, again := delivery.HealthyRetryPolicy.Wait(push.ReceiveCount(received))
 	switch {
-	case m.kind == "" && push.IsOwn(err):
+	case m.kind == "" && push.IsLocalError(err):
 		return unsent(err)
-	case m.kind == kindConfirm && push.IsOwn(err): // until the address is allowed, or the subscription ends
-		return s.later(received, errors.New(cause.Reason))
+	case m.kind == kindConfirm && push.IsLocalError(err): // until the address is allowed, or the subscription ends
+		return s.retryLater(received, errors.New(cause.Reason))
 	case again && !refused:
-		return push.Fate{Wait: max(wait, time.Millisecond), Cause: cause}
+		return push.Disposition{RetryAfter: max(wait, time.Millisecond), Cause: cause}
 	case m.kind == kindConfirm && one.isPending():
 		cause.Reason += ". Subscribe again to repeat the request"
-		return push.Fate{Cause: cause, Lasts: unconfirmedShown}
+		return push.Disposition{Cause: cause, ReportFor: unconfirmedReportTime}
 	case m.kind != "":
-		return push.Fate{}
+		return push.Disposition{}
 	}
-	return s.bury(ctx, one, m, reason)
+	return s.deadLetter(ctx, one, m, reason)
 }

@@ -20,18 +20,18 @@ type published struct {
 	content *sns.Content
 	*sns.Message
 	// id is the message's id, at the time when it was published, and sequence its number, if the topic is FIFO.
-	id, at, sequence string
+	id, timestamp, sequence string
 	// storedID is the id that it has, or would have, in the queue of a subscription.
 	storedID protocol.MessageID
-	// base is the scheme and host of this service for the links in the message, and trace the publisher's place in a
+	// baseURL is the scheme and host of this service for the links in the message, and trace the publisher's place in a
 	// trace.
-	base, trace string
-	// kind is what this is instead of a message (askToConfirm), and token confirms the subscription then.
+	baseURL, trace string
+	// kind is what this is instead of a message (requestConfirmation), and token confirms the subscription then.
 	kind, token string
-	// returned says that the message has come back from the dead-letter queue of its subscription.
-	returned bool
-	// reached says that a subscriber may have the message, or may get it later.
-	reached atomic.Bool
+	// redriven says that the message has come back from the dead-letter queue of its subscription.
+	redriven bool
+	// maybeDelivered says that a subscriber may have the message, or may get it later.
+	maybeDelivered atomic.Bool
 
 	once   sync.Once // makes signed
 	signed sns.Envelope
@@ -52,7 +52,7 @@ func (s *Service) publish(ctx context.Context, c *Caller, q *sns.PublishRequest)
 	if err := t.checkEnvelope(m); err != nil {
 		return nil, err
 	}
-	if errs := s.spread(ctx, c, t, []*published{m}); errs[0] != nil {
+	if errs := s.fanOut(ctx, c, t, []*published{m}); errs[0] != nil {
 		return nil, errs[0]
 	}
 	c.CountSent(t.record, 1)
@@ -77,7 +77,7 @@ func (s *Service) publishBatch(ctx context.Context, c *Caller, q *sns.PublishBat
 		}
 	}
 	response := new(sns.PublishBatchResponse)
-	for i, err := range s.spread(ctx, c, t, messages) {
+	for i, err := range s.fanOut(ctx, c, t, messages) {
 		id, m := q.PublishBatchRequestEntries[i].Id, messages[i]
 		if err == nil {
 			response.Successful = append(
@@ -112,7 +112,7 @@ func (t *topic) checkEnvelope(m *published) error {
 		return nil
 	}
 	for _, one := range t.subscriptions {
-		if one.settings[subscriptionProtocol] == protocolSQS && !one.isRaw() && !one.isPending() && one.wants(m) {
+		if one.settings[subscriptionProtocol] == protocolSQS && !one.isRaw() && !one.isPending() && one.matches(m) {
 			return sns.Invalid("Message too long")
 		}
 	}
@@ -123,40 +123,40 @@ func (s *Service) newPublished(c *Caller, content *sns.Content, message *sns.Mes
 	id := protocol.RandomID(s.host.Random)
 	return &published{
 		content: content, Message: message, id: id.String(), storedID: id,
-		at: sns.FormatTimestamp(s.host.Clock.Now()), base: c.Base, trace: c.Trace,
+		timestamp: sns.FormatTimestamp(s.host.Clock.Now()), baseURL: c.Base, trace: c.Trace,
 	}
 }
 
-// feedsAtOnce bounds how many subscriptions of a topic get a message at the same time.
-const feedsAtOnce = 64
+// fanOutMax bounds how many subscriptions of a topic get a message at the same time.
+const fanOutMax = 64
 
-// spread gives messages to all subscriptions of a topic, and returns an error for each that not all of them certainly
+// fanOut gives messages to all subscriptions of a topic, and returns an error for each that not all of them certainly
 // get. It returns when each message is stored in each queue, or will be given to its subscriber later. If other
 // subscribers may have a message, the error says that the outcome is unknown.
 //
 // A FIFO topic is a log, which its subscriptions read in the same order.
-func (s *Service) spread(ctx context.Context, c *Caller, t *topic, messages []*published) []error {
+func (s *Service) fanOut(ctx context.Context, c *Caller, t *topic, messages []*published) []error {
 	if t.record.Restoring { // it may lack subscriptions
 		return slices.Repeat([]error{partitions.ErrRestoring}, len(messages))
 	}
 	if t.record.FIFO {
-		return s.enter(ctx, c, t, messages)
+		return s.appendToLog(ctx, c, t, messages)
 	}
 	errs := make([]error, len(messages))
 	if err := s.checkKey(ctx, t.arn.Account, t.settings[topicKey]); err != nil { // else some would get their messages
 		return slices.Repeat([]error{err}, len(messages))
 	}
 	var mu sync.Mutex // guards errs
-	places := make(chan struct{}, feedsAtOnce)
+	places := make(chan struct{}, fanOutMax)
 	var feeds sync.WaitGroup
 	stopping := false
 	for i, one := range t.subscriptions {
-		chosen := one.choose(messages)
+		chosen := one.filterMessages(messages)
 		if len(chosen) == 0 {
 			continue
 		}
 		feed := func() {
-			failed, err := s.feed(ctx, t, one, chosen)
+			failed, err := s.sendOrEnqueue(ctx, t, one, chosen)
 			mu.Lock()
 			defer mu.Unlock()
 			for i, m := range messages {
@@ -184,28 +184,28 @@ func (s *Service) spread(ctx context.Context, c *Caller, t *topic, messages []*p
 	}
 	feeds.Wait()
 	for i, m := range messages {
-		if stopping || errs[i] != nil && m.reached.Load() {
+		if stopping || errs[i] != nil && m.maybeDelivered.Load() {
 			errs[i] = metadata.ErrUnknownOutcome
 		}
 	}
 	return errs
 }
 
-// choose returns the messages that a subscription wants.
-func (one *subscription) choose(messages []*published) (chosen []*published) {
+// filterMessages returns the messages that a subscription wants.
+func (one *subscription) filterMessages(messages []*published) (chosen []*published) {
 	if one.isPending() {
 		return nil
 	}
 	for _, m := range messages {
-		if one.wants(m) {
+		if one.matches(m) {
 			chosen = append(chosen, m)
 		}
 	}
 	return chosen
 }
 
-// enter puts messages into the log of a FIFO topic. A repeated message gets the id and the number of the first.
-func (s *Service) enter(ctx context.Context, c *Caller, t *topic, messages []*published) []error {
+// appendToLog puts messages into the log of a FIFO topic. A repeated message gets the id and the number of the first.
+func (s *Service) appendToLog(ctx context.Context, c *Caller, t *topic, messages []*published) []error {
 	sent, errs := t.store(ctx, c, t.record, messages)
 	for i := range sent {
 		messages[i].id = protocol.MessageID(sent[i].MessageID).String()
@@ -220,14 +220,14 @@ func (t *topic) store(
 ) ([]queue.Sent, []error) {
 	stored := make([]*protocol.OutgoingMessage, len(messages))
 	for i, m := range messages {
-		stored[i] = m.stored(record.FIFO, t.settings[topicScope] == scopeGroup)
+		stored[i] = m.encode(record.FIFO, t.settings[topicScope] == scopeGroup)
 	}
 	return in.Append(ctx, record, t.settings[topicKey], stored)
 }
 
 // checkKey returns an error if nothing can be encrypted with a key of a KMS.
 func (s *Service) checkKey(ctx context.Context, account, key string) error {
-	_, err := s.frontend.Keys().Sealer(ctx,
+	_, err := s.frontend.Keys().Encrypter(ctx,
 		&catalog.Queue{Account: account, Attributes: catalog.Attributes{KmsMasterKeyId: key}})
 	return err
 }

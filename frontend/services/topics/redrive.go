@@ -121,14 +121,14 @@ func (s *Service) buriedIn(ctx context.Context, deadLetter *catalog.Queue) (foun
 	}
 }
 
-// returned returns a message that has come back from the dead-letter queue, where it was raw or in an envelope.
-func (one *subscription) returned(received *protocol.ReceivedMessage) *published {
+// decodeRedriven returns a message that has come back from the dead-letter queue, where it was raw or in an envelope.
+func (one *subscription) decodeRedriven(received *protocol.ReceivedMessage) *published {
 	m := &published{
 		content: &sns.Content{Message: received.Body}, Message: &sns.Message{Attributes: received.Attributes},
-		id: received.MessageID.String(), base: one.settings[subscriptionBase], returned: true,
+		id: received.MessageID.String(), baseURL: one.settings[subscriptionBaseURL], redriven: true,
 	}
 	sentMs := wholeNumber(systemAttribute(received, "SentTimestamp"))
-	m.at = sns.FormatTimestamp(time.UnixMilli(int64(sentMs)))
+	m.timestamp = sns.FormatTimestamp(time.UnixMilli(int64(sentMs)))
 	var envelope sns.Envelope
 	if json.Unmarshal(received.Body, &envelope) != nil || envelope.Type != "Notification" ||
 		envelope.TopicArn != one.arn.OfTopic().String() {
@@ -141,7 +141,7 @@ func (one *subscription) returned(received *protocol.ReceivedMessage) *published
 	if _, err := content.Check(sns.Limits{BytesMax: queueBytesMax}); err != nil { // it only looks like an envelope
 		return m
 	}
-	m.id, m.at, m.content = envelope.MessageId, envelope.Timestamp, content
+	m.id, m.timestamp, m.content = envelope.MessageId, envelope.Timestamp, content
 	for name, shown := range envelope.MessageAttributes {
 		value := []byte(shown.Value)
 		if strings.HasPrefix(shown.Type, "Binary") {

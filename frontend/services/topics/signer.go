@@ -11,7 +11,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"chasqui/frontend/seal"
+	"chasqui/frontend/encryption"
 	"chasqui/frontend/services/sns"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
@@ -108,13 +108,13 @@ func (s *Service) storedKey(ctx context.Context) (record *catalog.Queue, text st
 	if record, err = s.catalog.GetQueue(ctx, signerAccount, catalog.TopicRecord(signerRecord)); err != nil {
 		return nil, "", err
 	}
-	text, err = s.frontend.Keys().OpenQueueSecret(ctx, signerAccount, signerRecord, record.Attributes.Topic)
+	text, err = s.frontend.Keys().DecryptQueueSecret(ctx, signerAccount, signerRecord, record.Attributes.Topic)
 	return record, text, err
 }
 
 // isMissing reports whether an error of storedKey says that there is no key, or that the key is lost.
 func isMissing(err error) bool {
-	return errors.Is(err, metadata.ErrNoSuchQueue) || errors.Is(err, seal.ErrNotOpened)
+	return errors.Is(err, metadata.ErrNoSuchQueue) || errors.Is(err, encryption.ErrCannotDecrypt)
 }
 
 // storeNewKey stores a new key, in place of a lost key unless lost is nil. If another frontend is faster, its key
@@ -128,7 +128,7 @@ func (s *Service) storeNewKey(ctx context.Context, lost *catalog.Queue) error {
 		return err
 	}
 	text := base64.StdEncoding.EncodeToString(x509.MarshalPKCS1PrivateKey(key))
-	if text, err = s.frontend.Keys().SealQueueSecret(ctx, signerAccount, signerRecord, text); err != nil {
+	if text, err = s.frontend.Keys().EncryptQueueSecret(ctx, signerAccount, signerRecord, text); err != nil {
 		return err
 	}
 	name, given, attributes := catalog.TopicRecord(signerRecord), []string{"Topic"}, catalog.Attributes{Topic: text}

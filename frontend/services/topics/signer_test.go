@@ -6,8 +6,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"chasqui/frontend/encryption"
 	"chasqui/frontend/extension"
-	"chasqui/frontend/seal"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node/nodetest"
@@ -35,7 +35,7 @@ func (c *oneRecord) CreateQueue(_ context.Context, request metadata.CreateReques
 func TestASignerIsAwaitedForALimitedTime(t *testing.T) {
 	s := New(&extension.Frontend{
 		Host: nodetest.RealHost(t), Catalog: new(oneRecord),
-		Queues: func(string) extension.Queues { return nil }, Keys: func() *seal.DataKeys { return nil },
+		Queues: func(string) extension.Queues { return nil }, Keys: func() *encryption.DataKeys { return nil },
 	}, Config{}, nil)
 	s.signer.turn <- struct{}{}
 	ctx, cancel := context.WithCancel(t.Context())

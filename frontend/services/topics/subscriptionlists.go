@@ -74,7 +74,7 @@ func (s *Service) getSubscriptionAttributes(
 	}
 	shown := maps.Clone(one.settings)
 	for _, name := range []string{
-		subscriptionToken, subscriptionUntil, subscriptionBase, subscriptionAsked, subscriptionLogin,
+		subscriptionToken, subscriptionUntil, subscriptionBaseURL, subscriptionAsked, subscriptionBasicAuth,
 	} {
 		delete(shown, name)
 	}

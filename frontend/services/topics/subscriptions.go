@@ -35,12 +35,12 @@ const (
 	// signature has it too, because its endpoint may subscribe again.
 	subscriptionUntil = "Until"
 	subscriptionEnded = "Ended"
-	// subscriptionBase is the scheme and host by which the subscriber has reached this service.
-	subscriptionBase = "Base"
+	// subscriptionBaseURL is the scheme and host by which the subscriber has reached this service.
+	subscriptionBaseURL = "Base"
 	// subscriptionAsked is when an endpoint got a message with a link that has a secret.
 	subscriptionAsked = "Asked"
-	// subscriptionLogin is the user and the password of an HTTPS server. The endpoint is stored without the password.
-	subscriptionLogin = "Login"
+	// subscriptionBasicAuth is the user and the password of an HTTPS server. The endpoint is stored without the password.
+	subscriptionBasicAuth = "Login"
 )
 
 const (
@@ -51,8 +51,8 @@ const (
 	scopeAttribute = "MessageAttributes"
 	// tokenLife is how long a subscription can be confirmed.
 	tokenLife = 48 * time.Hour
-	// feedSeconds is how long a message waits for its subscriber at most.
-	feedSeconds = 14 * 24 * 60 * 60
+	// retentionSeconds is how long a message waits for its subscriber at most.
+	retentionSeconds = 14 * 24 * 60 * 60
 	// feedVisibility is the visibility timeout of such a message. An HTTP server has postSeconds for its answer.
 	feedVisibility = 30
 	postSeconds    = 15
@@ -104,7 +104,7 @@ func (s *Service) subscribeOnce(ctx context.Context, c *Caller, q *sns.Subscribe
 		if known.settings[subscriptionProtocol] != q.Protocol || known.settings[subscriptionEndpoint] != endpoint {
 			continue
 		}
-		if known.settings[subscriptionEnded] != "" || s.isLate(known.settings) {
+		if known.settings[subscriptionEnded] != "" || s.confirmationExpired(known.settings) {
 			if err := s.deleteRecord(ctx, known.record.Account, known.record.Name); err != nil {
 				return nil, err
 			}
@@ -118,9 +118,9 @@ func (s *Service) subscribeOnce(ctx context.Context, c *Caller, q *sns.Subscribe
 		if err := cmp.Or(s.resume(ctx, known), s.partitions.Join(ctx, known.record)); err != nil {
 			return nil, err
 		}
-		if known.settings[subscriptionLogin] != login {
+		if known.settings[subscriptionBasicAuth] != login {
 			err := s.changeSettings(ctx, known.arn, func(present settings) error {
-				present[subscriptionLogin] = login
+				present[subscriptionBasicAuth] = login
 				return nil
 			})
 			if err != nil {
@@ -128,7 +128,7 @@ func (s *Service) subscribeOnce(ctx context.Context, c *Caller, q *sns.Subscribe
 			}
 		}
 		if known.isPending() {
-			if err := s.askToConfirm(ctx, known); err != nil {
+			if err := s.requestConfirmation(ctx, known); err != nil {
 				return nil, err
 			}
 		}
@@ -136,7 +136,7 @@ func (s *Service) subscribeOnce(ctx context.Context, c *Caller, q *sns.Subscribe
 	}
 	set := maps.Clone(given)
 	maps.Copy(set, settings{
-		subscriptionProtocol: q.Protocol, subscriptionEndpoint: endpoint, subscriptionLogin: login,
+		subscriptionProtocol: q.Protocol, subscriptionEndpoint: endpoint, subscriptionBasicAuth: login,
 		subscriptionOwner:     cmp.Or(c.Account, owner),
 		subscriptionPrincipal: cmp.Or(c.ARN, "arn:aws:iam::"+c.Account+":user/anonymous"),
 	})
@@ -145,7 +145,7 @@ func (s *Service) subscribeOnce(ctx context.Context, c *Caller, q *sns.Subscribe
 	} else {
 		s.awaitConfirmation(set)
 	}
-	set[subscriptionBase] = c.Base
+	set[subscriptionBaseURL] = c.Base
 	record, err := s.newSubscription(ctx, t, set)
 	if err != nil {
 		return nil, err
@@ -155,7 +155,7 @@ func (s *Service) subscribeOnce(ctx context.Context, c *Caller, q *sns.Subscribe
 		return nil, err
 	}
 	if one.isPending() {
-		err = s.askToConfirm(ctx, one)
+		err = s.requestConfirmation(ctx, one)
 	}
 	return subscribed(one, q.ReturnSubscriptionArn), err
 }
@@ -290,7 +290,7 @@ var feedGiven = []string{
 func feedAttributes(endpoint string) catalog.Attributes {
 	return catalog.Attributes{
 		PushUrl: endpoint, PushFormat: catalog.PushTopic, PushTimeout: postSeconds, PushConcurrency: feedConcurrency,
-		VisibilityTimeout: feedVisibility, MessageRetentionPeriod: feedSeconds, MaximumMessageSize: queueBytesMax,
+		VisibilityTimeout: feedVisibility, MessageRetentionPeriod: retentionSeconds, MaximumMessageSize: queueBytesMax,
 	}
 }
 
@@ -389,5 +389,5 @@ func (s *Service) unsubscribe(ctx context.Context, c *Caller, q *sns.Unsubscribe
 	if err != nil {
 		return nil, err
 	}
-	return protocol.Empty{}, s.askToConfirm(ctx, one)
+	return protocol.Empty{}, s.requestConfirmation(ctx, one)
 }

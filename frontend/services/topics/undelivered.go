@@ -45,21 +45,21 @@ const (
 
 // What has become of messages, as the metric shows it.
 const (
-	messageLost   = "lost"
-	messageBuried = "dead_letter"
+	messageLost         = "lost"
+	messageDeadLettered = "dead_letter"
 )
 
 func newUndelivered(host node.Host) *undelivered {
 	u := &undelivered{host: host, since: host.Clock.Now(), recent: map[missed]*misses{}}
 	u.counts.Of(messageLost) // Prometheus misses the first one otherwise
-	u.counts.Of(messageBuried)
+	u.counts.Of(messageDeadLettered)
 	return u
 }
 
-// note says that a subscriber did not get a message, and why. The message is in the dead-letter queue; if that is "",
+// record says that a subscriber did not get a message, and why. The message is in the dead-letter queue; if that is "",
 // it is lost.
-func (u *undelivered) note(subscription, deadLetter, reason string) {
-	code, outcome, what := health.TopicRefused, messageBuried, "messages in dead-letter queue "+deadLetter
+func (u *undelivered) record(subscription, deadLetter, reason string) {
+	code, outcome, what := health.TopicRefused, messageDeadLettered, "messages in dead-letter queue "+deadLetter
 	if deadLetter == "" {
 		code, outcome, what = health.TopicLost, messageLost, "lost messages"
 	}
@@ -91,8 +91,8 @@ func (u *undelivered) note(subscription, deadLetter, reason string) {
 	}
 }
 
-// serverOf names the server of a subscription without what only the subscriber should know.
-func serverOf(endpoint string) string {
+// redactEndpoint names the server of a subscription without what only the subscriber should know.
+func redactEndpoint(endpoint string) string {
 	at, err := url.Parse(endpoint)
 	if err != nil { // Subscribe has checked it
 		return "its server"

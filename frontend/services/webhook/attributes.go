@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"chasqui/frontend/apierror"
+	"chasqui/frontend/encryption"
 	"chasqui/frontend/extension"
-	"chasqui/frontend/seal"
 	"chasqui/metadata/catalog"
 )
 
@@ -54,7 +54,7 @@ func (s *Service) latestSecret(ctx context.Context, account, name, text string) 
 			return "", err
 		}
 		present, err := s.secretsOf(ctx, record)
-		switch lost := errors.Is(err, seal.ErrNotOpened); {
+		switch lost := errors.Is(err, encryption.ErrCannotDecrypt); {
 		case lost && len(secrets) == 1:
 			return "", apierror.InvalidAttribute(attributePrefix+"Secret",
 				"The latest secret was lost with a keyring: give a new one.")
@@ -74,7 +74,7 @@ func (s *Service) latestSecret(ctx context.Context, account, name, text string) 
 
 // secretsOf returns the secrets of a queue or topic, the latest first.
 func (s *Service) secretsOf(ctx context.Context, record *catalog.Queue) ([]string, error) {
-	text, err := s.frontend.Keys().OpenSetting(ctx, record, "WebhookSecret")
+	text, err := s.frontend.Keys().DecryptSetting(ctx, record, "WebhookSecret")
 	if err != nil {
 		return nil, fmt.Errorf("the secret of the queue cannot be decrypted: %w", err)
 	}

@@ -11,9 +11,9 @@ import (
 	"chasqui/metadata/catalog"
 )
 
-// Delivery returns the deduplication ID of a delivery, which it has in common with its repeats. It is "" if the sender
-// does not name its deliveries. A repeat may come to a frontend of another version, so the IDs are a format.
-func Delivery(of *catalog.Attributes, header http.Header, body []byte) string {
+// DeliveryID returns the deduplication ID of a delivery, which it has in common with its repeats. It is "" if the
+// sender does not name its deliveries. A repeat may come to a frontend of another version, so the IDs are a format.
+func DeliveryID(of *catalog.Attributes, header http.Header, body []byte) string {
 	if name := cmp.Or(eventIn(of.WebhookFormat, body), header.Get("Webhook-Id"), header.Get("Svix-Id")); name != "" {
 		return digest(name)
 	}

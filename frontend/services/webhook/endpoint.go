@@ -23,8 +23,8 @@ import (
 // secret, they are strangers, with the limits of anonymous callers. From then on it is the way of every SendMessage or
 // Publish, for the account of the queue or topic.
 
-// senderKey stands where an access key would, for people who look at the senders of a queue.
-const senderKey = "webhook"
+// senderName stands where an access key would, for people who look at the senders of a queue.
+const senderName = "webhook"
 
 // errRefused does not say whether there is such a queue. What it wraps makes it count as a wrong signature.
 var errRefused = errors.Join(
@@ -34,7 +34,7 @@ var errRefused = errors.Join(
 
 var errMethod = apierror.New(apierror.WrongMethod, "Only a POST is stored.")
 
-var errChanged = errors.New("the queue takes webhooks in another way now")
+var errSettingsChanged = errors.New("the queue takes webhooks in another way now")
 
 // Service stores what is posted to the addresses of queues and topics. Its methods may be called concurrently.
 type Service struct {
@@ -66,14 +66,14 @@ func (s *Service) route(w http.ResponseWriter, r *http.Request) bool {
 		w.Header().Set("Allow", http.MethodPost)
 	}
 	s.frontend.Serve(w, r, extension.Endpoint{
-		Answer:    func(x extension.Exchange) ([]byte, error) { return s.answer(x, r, to) },
-		Translate: translate,
+		Handle:         func(x extension.Exchange) ([]byte, error) { return s.handle(x, r, to) },
+		TranslateError: translateError,
 	})
 	return true
 }
 
-// translate returns the error that the sender of a webhook gets. Such senders take 403 for final.
-func translate(known *apierror.Error) *apierror.Error {
+// translateError returns the error that the sender of a webhook gets. Such senders take 403 for final.
+func translateError(known *apierror.Error) *apierror.Error {
 	if known.Kind == apierror.Throttled {
 		return apierror.New(apierror.TooManyRequests, known.Message)
 	}
@@ -94,14 +94,14 @@ func isProbe(r *http.Request) bool {
 	return err == io.EOF
 }
 
-// answer sends what was posted, and returns the answer when it is stored.
-func (s *Service) answer(x extension.Exchange, r *http.Request, to Address) ([]byte, error) {
+// handle sends what was posted, and returns the answer when it is stored.
+func (s *Service) handle(x extension.Exchange, r *http.Request, to Address) ([]byte, error) {
 	action, _ := protocol.ActionNamed("SendMessage")
 	if err := x.Admit(action); err != nil {
 		return nil, err
 	}
-	p := &Post{Address: to, Header: r.Header, At: s.frontend.Host.Clock.Now(), Body: sync.OnceValues(x.ReadBody)}
-	if s.isTarget(to) && !p.NameMayBeSecret() {
+	p := &Post{Address: to, Header: r.Header, ReceivedAt: s.frontend.Host.Clock.Now(), Body: sync.OnceValues(x.ReadBody)}
+	if s.isValidAddress(to) && !p.NameMayBeSecret() {
 		x.SetResource(to.Account, to.Name)
 	}
 	if r.Method != http.MethodPost {
@@ -115,15 +115,15 @@ func (s *Service) answer(x extension.Exchange, r *http.Request, to Address) ([]b
 	if err != nil {
 		return nil, err
 	}
-	if err := x.Accept(senderKey, len(body)); err != nil {
+	if err := x.Accept(senderName, len(body)); err != nil {
 		return nil, err
 	}
-	if answer := Challenge(record.Attributes.WebhookFormat, body); answer != nil {
+	if answer := SlackChallenge(record.Attributes.WebhookFormat, body); answer != nil {
 		return answer, nil
 	}
 	for {
 		answer, err := s.send(r.Context(), x, p, record, body)
-		if !errors.Is(err, errChanged) {
+		if !errors.Is(err, errSettingsChanged) {
 			return answer, err
 		}
 		if record, err = s.authenticate(x, p); err != nil {
@@ -135,12 +135,12 @@ func (s *Service) answer(x extension.Exchange, r *http.Request, to Address) ([]b
 // send sends a webhook for the account of the queue or topic whose record has accepted it.
 func (s *Service) send(ctx context.Context, x extension.Exchange, p *Post, record *catalog.Queue,
 	body []byte) ([]byte, error) {
-	message := s.messageOf(p, record, body, x.RequestID())
+	message := s.buildMessage(p, record, body, x.RequestID())
 	recheck := func(newer *catalog.Queue) error { return s.recheck(ctx, p, record, newer) }
 	if topic, _ := catalog.ParseTopicRecord(record.Name); topic == "" {
 		action, _ := protocol.ActionNamed("SendMessage")
 		request := &protocol.SendMessageRequest{QueueURL: "/" + record.Account + "/" + record.Name, Message: message}
-		response, err := x.Perform(ctx, record.Account, recheck, nil, action, request)
+		response, err := x.Execute(ctx, record.Account, recheck, nil, action, request)
 		if err != nil {
 			return nil, err
 		}
@@ -148,15 +148,15 @@ func (s *Service) send(ctx context.Context, x extension.Exchange, p *Post, recor
 	}
 	action, _ := sns.ActionNamed("Publish")
 	request := sns.Publish(s.topics.ARN(record), &message)
-	response, err := x.Perform(ctx, record.Account, recheck, s.topics.API(), action, request)
+	response, err := x.Execute(ctx, record.Account, recheck, s.topics.API(), action, request)
 	if err != nil {
 		return nil, err
 	}
 	return json.Marshal(response)
 }
 
-// isTarget reports whether an address can be that of a queue or a topic.
-func (s *Service) isTarget(to Address) bool {
+// isValidAddress reports whether an address can be that of a queue or a topic.
+func (s *Service) isValidAddress(to Address) bool {
 	topic, subscription := catalog.ParseTopicRecord(to.Name)
 	rules := s.frontend.Rules
 	return rules.IsAccount(to.Account) && rules.IsQueueName(cmp.Or(topic, to.Name)) && subscription == ""
@@ -165,7 +165,7 @@ func (s *Service) isTarget(to Address) bool {
 // authenticate returns the record of the queue or topic to which a webhook is addressed, if its sender knows the
 // secret.
 func (s *Service) authenticate(x extension.Exchange, p *Post) (*catalog.Queue, error) {
-	if !s.isTarget(p.Address) {
+	if !s.isValidAddress(p.Address) {
 		return nil, apierror.Explain(errRefused, "the address is not "+Path+"ACCOUNT/NAME")
 	}
 	return x.Authenticate(p.Account, p.Name, func(ctx context.Context, record *catalog.Queue) error {
@@ -191,7 +191,7 @@ func (s *Service) checkSecret(ctx context.Context, p *Post, record *catalog.Queu
 }
 
 // recheck returns an error if the secret of a webhook has been taken away since a record accepted it, and
-// errChanged if its message was made by old settings.
+// errSettingsChanged if its message was made by old settings.
 func (s *Service) recheck(ctx context.Context, p *Post, accepted, record *catalog.Queue) error {
 	if record.ID == accepted.ID && record.Version == accepted.Version {
 		return nil
@@ -201,22 +201,22 @@ func (s *Service) recheck(ctx context.Context, p *Post, accepted, record *catalo
 	}
 	of, was := &record.Attributes, &accepted.Attributes
 	if of.WebhookFormat != was.WebhookFormat || of.WebhookHeaders != was.WebhookHeaders {
-		return errChanged
+		return errSettingsChanged
 	}
 	return nil
 }
 
-// messageOf returns the message that a webhook becomes. A repeated delivery must have the same deduplication ID. If
+// buildMessage returns the message that a webhook becomes. A repeated delivery must have the same deduplication ID. If
 // the sender does not name its deliveries, only the owner knows whether equal bodies are one delivery, and says so with
 // ContentBasedDeduplication.
-func (s *Service) messageOf(p *Post, record *catalog.Queue, body []byte, requestID string) protocol.OutgoingMessage {
+func (s *Service) buildMessage(p *Post, record *catalog.Queue, body []byte, requestID string) protocol.OutgoingMessage {
 	of := &record.Attributes
 	message := Message(of, p.Header, body, s.frontend.Region)
 	if record.FIFO {
 		message.GroupID = protocol.Some(Group)
 	}
 	if record.FIFO || of.Delivery == catalog.DeliverExactlyOnce {
-		id := Delivery(of, p.Header, body)
+		id := DeliveryID(of, p.Header, body)
 		if id == "" && !of.ContentBasedDeduplication && !topics.Deduplicates(record) {
 			id = requestID
 		}

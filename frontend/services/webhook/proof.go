@@ -56,8 +56,8 @@ type Post struct {
 	Header http.Header
 	// Body returns the body, which is read only when it is needed: that of a stranger is worth no memory.
 	Body func() ([]byte, error)
-	// At is when the request came.
-	At time.Time
+	// ReceivedAt is when the request came.
+	ReceivedAt time.Time
 }
 
 // Check returns why the sender has not shown that it knows one of the secrets, or "" if it has. The reason is for
@@ -250,7 +250,7 @@ func (p *Post) checkTime(seconds string) string {
 	if err != nil {
 		return "the signature has no time in seconds"
 	}
-	if off := p.At.Sub(time.Unix(at, 0)).Abs(); off > clockMax {
+	if off := p.ReceivedAt.Sub(time.Unix(at, 0)).Abs(); off > clockMax {
 		return fmt.Sprintf("the time of the signature is %s from that of this host, at most %s", off.Round(time.Second),
 			clockMax)
 	}

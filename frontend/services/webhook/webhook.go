@@ -49,10 +49,10 @@ func (a Address) String() string {
 // PayloadField has the event if GitHub or Gitea send a form, or Gitea sends a GET.
 const PayloadField = "payload"
 
-// Challenge returns the answer to a body by which Slack tests an address, or nil if the body is a message.
+// SlackChallenge returns the answer to a body by which Slack tests an address, or nil if the body is a message.
 //
 //	{"token": "..", "challenge": "3eZb", "type": "url_verification"}      {"challenge":"3eZb"}
-func Challenge(format string, body []byte) []byte {
+func SlackChallenge(format string, body []byte) []byte {
 	const kind = "url_verification"
 	var test object
 	if signatures[format] != nil || !bytes.Contains(body, []byte(kind)) || json.Unmarshal(body, &test) != nil {

@@ -67,7 +67,7 @@ func TestOnlyTheSenderWithTheSecretPosts(t *testing.T) {
 		"nothing":          {format: catalog.WebhookBody, secret: whsec, header: http.Header{}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			post := Post{Header: test.header, At: at.Add(test.late),
+			post := Post{Header: test.header, ReceivedAt: at.Add(test.late),
 				Body: func() ([]byte, error) { return []byte(test.body), nil }}
 			for _, secrets := range [][]string{{test.secret}, {"0123456789abcdef", test.secret}} {
 				reason, err := post.Check(test.format, secrets)
@@ -90,7 +90,7 @@ func mac(key, text string) []byte {
 // check returns why a request at the second 1000 is refused.
 func check(t *testing.T, format, secret, inAddress, body string, header ...string) string {
 	t.Helper()
-	post := Post{Address: Address{Secret: inAddress}, Header: headerOf(header...), At: time.Unix(1000, 0),
+	post := Post{Address: Address{Secret: inAddress}, Header: headerOf(header...), ReceivedAt: time.Unix(1000, 0),
 		Body: func() ([]byte, error) { return []byte(body), nil }}
 	reason, err := post.Check(format, []string{secret})
 	require.NoError(t, err)
@@ -202,7 +202,7 @@ func TestARepeatHasTheIDThatReleasesGave(t *testing.T) {
 		{catalog.WebhookStripe, "Idempotency-Key", `{"id":"evt_1"}`, "evt_1"},
 		{catalog.WebhookS3, "Idempotency-Key", event, event},
 	} {
-		got := Delivery(&catalog.Attributes{WebhookFormat: test.format}, headerOf(test.header, "k"), []byte(test.body))
+		got := DeliveryID(&catalog.Attributes{WebhookFormat: test.format}, headerOf(test.header, "k"), []byte(test.body))
 		require.Equal(t, fmt.Sprintf("%x", sha256.Sum256([]byte(test.name))), got, test)
 	}
 }

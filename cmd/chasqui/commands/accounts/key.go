@@ -13,8 +13,8 @@ import (
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
+	"chasqui/frontend/encryption"
 	"chasqui/frontend/identities"
-	"chasqui/frontend/seal"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
@@ -85,7 +85,7 @@ func sealSecret(ctx context.Context, f *access.FrontendFlags, admin *access.Admi
 	secret string) (sealed []byte, err error) {
 	err = errors.New("only frontends can seal a secret: give the address of one with --control")
 	for _, address := range append(cli.Texts(f.Control), admin.Frontends()...) {
-		if sealed, err = seal.Ask(ctx, admin.RPC, address, key, secret); err == nil {
+		if sealed, err = encryption.EncryptSecretAt(ctx, admin.RPC, address, key, secret); err == nil {
 			return sealed, nil
 		}
 	}

@@ -10,7 +10,7 @@ import (
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
-	"chasqui/frontend/seal"
+	"chasqui/frontend/encryption"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
 	"chasqui/node/identity"
@@ -34,10 +34,10 @@ type keyringFile struct {
 }
 
 // ReadKeyring reads the keyring in a file that the user has named. The error is fs.ErrNotExist if there is none.
-func ReadKeyring(g *cli.Global, file string) (keyring *seal.Keyring, err error) {
+func ReadKeyring(g *cli.Global, file string) (keyring *encryption.Keyring, err error) {
 	text, err := cli.ReadFile(g, file)
 	if err == nil {
-		keyring, err = seal.Parse(string(text))
+		keyring, err = encryption.Parse(string(text))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read keyring %s: %w", file, err)
@@ -46,13 +46,14 @@ func ReadKeyring(g *cli.Global, file string) (keyring *seal.Keyring, err error) 
 }
 
 // change loads the keyring, has it changed, and writes it back.
-func (f *keyringFile) change(g *cli.Global, next func(node.Host, *seal.Keyring) (*seal.Keyring, error)) error {
+func (f *keyringFile) change(g *cli.Global, next func(node.Host, *encryption.Keyring) (*encryption.Keyring,
+	error)) error {
 	host, err := cli.OpenHost(g, "console", filepath.Dir(f.File))
 	if err != nil {
 		return err
 	}
 	defer host.Tasks.Stop()
-	keyring, err := seal.Load(host.Disk, filepath.Base(f.File))
+	keyring, err := encryption.Load(host.Disk, filepath.Base(f.File))
 	if err != nil {
 		return err
 	}
@@ -82,7 +83,10 @@ Earlier backups need the old key: keep a copy of the old file with them.`
 
 // Run adds a key.
 func (c *keyringAddCommand) Run(g *cli.Global) error {
-	err := c.change(g, func(host node.Host, k *seal.Keyring) (*seal.Keyring, error) { return k.WithNext(host.Random) })
+	err := c.change(g, func(host node.Host, k *encryption.Keyring) (*encryption.Keyring,
+		error) {
+		return k.WithNext(host.Random)
+	})
 	return saidNext(g, err, "the next key is in "+c.File, "rotate "+c.File)
 }
 
@@ -105,8 +109,9 @@ type rewrapping struct {
 
 // rewrap changes the keyring by next, and the catalog by wrap. Before that all frontends must use the first key of the
 // new keyring as least says.
-func (r *rewrapping) rewrap(g *cli.Global, least seal.Use, next func(*seal.Keyring) (*seal.Keyring, error),
-	wrap func(ctx context.Context, admin *access.Admin, random node.Random, known, next *seal.Keyring) error) error {
+func (r *rewrapping) rewrap(g *cli.Global, least encryption.KeyUse,
+	next func(*encryption.Keyring) (*encryption.Keyring, error),
+	wrap func(ctx context.Context, admin *access.Admin, random node.Random, known, next *encryption.Keyring) error) error {
 	ctx, release := cli.UntilSignal()
 	defer release()
 	admin, err := access.Open(g, &r.ClusterFlags)
@@ -119,13 +124,13 @@ func (r *rewrapping) rewrap(g *cli.Global, least seal.Use, next func(*seal.Keyri
 		return cli.Misused("give the addresses of all frontends with --control: a frontend without the new key could not " +
 			"decrypt new messages")
 	}
-	return r.change(g, func(host node.Host, known *seal.Keyring) (*seal.Keyring, error) {
+	return r.change(g, func(host node.Host, known *encryption.Keyring) (*encryption.Keyring, error) {
 		keyring, err := next(known)
 		if err != nil {
 			return nil, err
 		}
 		for _, address := range frontends {
-			use, err := keyring.AskUse(ctx, admin.RPC, address)
+			use, err := keyring.FetchKeyUse(ctx, admin.RPC, address)
 			if err != nil {
 				return nil, err
 			}
@@ -169,7 +174,7 @@ func eachDataKey(ctx context.Context, a *access.Admin, keyrings bool,
 }
 
 // rewrapAll wraps all data keys and all secrets of access keys with the first key of a keyring. It may be repeated.
-func rewrapAll(ctx context.Context, a *access.Admin, random node.Random, keyring *seal.Keyring) error {
+func rewrapAll(ctx context.Context, a *access.Admin, random node.Random, keyring *encryption.Keyring) error {
 	err := eachDataKey(ctx, a, true, func(record *catalog.DataKey) (changed bool, err error) {
 		record.Wrapped, changed, err = keyring.Rewrap(random, record)
 		return changed, err
@@ -187,7 +192,7 @@ func rewrapAll(ctx context.Context, a *access.Admin, random node.Random, keyring
 		}
 		next := *i
 		var changed bool
-		next.Secret, changed, err = keyring.ResealSecret(random, i)
+		next.Secret, changed, err = keyring.ReencryptSecret(random, i)
 		if err != nil && !i.Disabled && !hasExpired(a, i) { // others may remain of a lost keyring
 			return fmt.Errorf("secret of %s: %w. If its keyring is lost: chasqui key delete %s", i, err, i.Key)
 		}
@@ -217,8 +222,8 @@ Examples:
 
 // Run lets the next key take over.
 func (c *keyringRotateCommand) Run(g *cli.Global) error {
-	err := c.rewrap(g, seal.Opens, (*seal.Keyring).Promoted, func(ctx context.Context, admin *access.Admin,
-		random node.Random, _, next *seal.Keyring) error {
+	err := c.rewrap(g, encryption.Opens, (*encryption.Keyring).Promoted, func(ctx context.Context, admin *access.Admin,
+		random node.Random, _, next *encryption.Keyring) error {
 		return rewrapAll(ctx, admin, random, next)
 	})
 	return saidNext(g, err, "everything is wrapped with the new key", "forget "+c.File)
@@ -240,8 +245,8 @@ Example:
 
 // Run removes the old keys.
 func (c *keyringForgetCommand) Run(g *cli.Global) error {
-	err := c.rewrap(g, seal.Seals, (*seal.Keyring).Alone, func(ctx context.Context, admin *access.Admin,
-		random node.Random, known, _ *seal.Keyring) error {
+	err := c.rewrap(g, encryption.Seals, (*encryption.Keyring).FirstOnly, func(ctx context.Context, admin *access.Admin,
+		random node.Random, known, _ *encryption.Keyring) error {
 		return rewrapAll(ctx, admin, random, known) // the keys that are about to be forgotten still open
 	})
 	if err != nil {
@@ -282,7 +287,7 @@ func (c *keyringRewrapCommand) Run(g *cli.Global) error {
 		err := eachDataKey(ctx, admin, false, func(record *catalog.DataKey) (bool, error) {
 			ctx, cancel := context.WithTimeout(ctx, access.AdminTimeout)
 			defer cancel()
-			next, err := seal.AskRewrap(ctx, admin.RPC, frontends, record)
+			next, err := encryption.RewrapAt(ctx, admin.RPC, frontends, record)
 			if err != nil {
 				failures = append(failures, fmt.Errorf("%v under %s: %w", record, record.KMS, err))
 				return false, nil
@@ -346,7 +351,7 @@ func (c *keyringExportCommand) Run(g *cli.Global) error {
 		return err
 	}
 	defer host.Tasks.Stop()
-	content, err := keyring.Copy(host.Random, passphrase)
+	content, err := keyring.Export(host.Random, passphrase)
 	if err != nil {
 		return err
 	}
@@ -386,9 +391,9 @@ func (c *keyringImportCommand) Run(g *cli.Global) error {
 	if err != nil {
 		return fmt.Errorf("read %s: %w", c.Copy, err)
 	}
-	keyring, err := seal.OpenCopy(c.Copy, string(content), passphrase)
+	keyring, err := encryption.Import(c.Copy, string(content), passphrase)
 	if err != nil && saved != passphrase {
-		keyring, err = seal.OpenCopy(c.Copy, string(content), saved)
+		keyring, err = encryption.Import(c.Copy, string(content), saved)
 	}
 	if err != nil {
 		return err
@@ -402,7 +407,7 @@ func (c *keyringImportCommand) Run(g *cli.Global) error {
 }
 
 // LoadKeyring reads the keyring of a frontend.
-func LoadKeyring(g *cli.Global, file string) (*seal.Keyring, error) {
+func LoadKeyring(g *cli.Global, file string) (*encryption.Keyring, error) {
 	keyring, err := ReadKeyring(g, file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, cli.Misconfigured("--keyring %s: there is no such file; copy it from another frontend, or make the "+

@@ -12,7 +12,7 @@ import (
 	"chasqui/backend/partitions"
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
-	"chasqui/frontend/seal"
+	"chasqui/frontend/encryption"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
@@ -47,16 +47,16 @@ backups from before cannot be read: make a new backup
 // Run replaces the data keys that the keyring does not open, and says what else is lost. Each step can be repeated.
 func (c *keyringRenewCommand) Run(g *cli.Global) error {
 	renewed, steps := 0, new(strings.Builder)
-	same := func(k *seal.Keyring) (*seal.Keyring, error) { return k, nil }
-	err := c.rewrap(g, seal.Seals, same, func(ctx context.Context, admin *access.Admin, random node.Random, keyring,
-		_ *seal.Keyring) error {
+	same := func(k *encryption.Keyring) (*encryption.Keyring, error) { return k, nil }
+	err := c.rewrap(g, encryption.Seals, same, func(ctx context.Context, admin *access.Admin, random node.Random, keyring,
+		_ *encryption.Keyring) error {
 		records, err := recordsWithSecrets(ctx, admin)
 		if err != nil {
 			return err
 		}
 		err = eachDataKey(ctx, admin, true, func(record *catalog.DataKey) (bool, error) {
 			_, _, err := keyring.Rewrap(random, record)
-			if !errors.Is(err, seal.ErrNotOpened) {
+			if !errors.Is(err, encryption.ErrCannotDecrypt) {
 				return false, err
 			}
 			renewed++
@@ -154,7 +154,7 @@ func purgeSubscriptions(ctx context.Context, a *access.Admin, account string, re
 
 // disableLostKeys disables the access keys whose secrets are lost, and says how to replace each. An owner with two
 // active keys could get no other.
-func disableLostKeys(ctx context.Context, a *access.Admin, keyring *seal.Keyring, steps io.Writer) error {
+func disableLostKeys(ctx context.Context, a *access.Admin, keyring *encryption.Keyring, steps io.Writer) error {
 	identities, err := allIdentities(ctx, a)
 	if err != nil {
 		return err
@@ -163,7 +163,7 @@ func disableLostKeys(ctx context.Context, a *access.Admin, keyring *seal.Keyring
 		if i.Key == "" || hasExpired(a, i) {
 			continue
 		}
-		if _, err := keyring.OpenSecret(i); err == nil {
+		if _, err := keyring.DecryptSecret(i); err == nil {
 			continue
 		}
 		if !i.Disabled {
@@ -188,14 +188,14 @@ func hasExpired(a *access.Admin, key *catalog.Identity) bool {
 }
 
 // listLostSecrets says how to replace each secret of a queue or a topic that is lost.
-func listLostSecrets(ctx context.Context, a *access.Admin, keyring *seal.Keyring, records []*catalog.Queue,
+func listLostSecrets(ctx context.Context, a *access.Admin, keyring *encryption.Keyring, records []*catalog.Queue,
 	steps io.Writer) error {
-	keys := seal.NewDataKeys(a.Host, a.Client, keyring, nil)
+	keys := encryption.NewDataKeys(a.Host, a.Client, keyring, nil)
 	defer keys.Close()
 	for _, record := range records {
 		for _, name := range secretsOf(record) {
-			_, err := keys.OpenSetting(ctx, record, name)
-			if errors.Is(err, seal.ErrNotOpened) {
+			_, err := keys.DecryptSetting(ctx, record, name)
+			if errors.Is(err, encryption.ErrCannotDecrypt) {
 				fmt.Fprintln(steps, err)
 			} else if err != nil {
 				return err

@@ -71,7 +71,7 @@ type queueSource struct {
 	QuietSinceMs  int64          `json:"quietSinceMs"`
 	Trouble       string         `json:"trouble"`
 	Senders       []sourceSender `json:"senders"`
-	// frontend/services/source/look.go explains these. A service that cannot look has no IdleSinceMs.
+	// frontend/services/source/emptycheck.go explains these. A service that cannot look has no IdleSinceMs.
 	IdleSinceMs int64 `json:"idleSinceMs,omitempty"`
 	Looked      int64 `json:"looked,omitempty"`
 	Empty       bool  `json:"empty,omitempty"`

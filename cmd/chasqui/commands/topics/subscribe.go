@@ -188,7 +188,8 @@ func topicMaySend(text, topic, queue string) bool {
 	if text == "" {
 		return false
 	}
-	request := policy.SendOfTopic(topic, access.AccountInARN(topic), access.AccountInARN(queue), access.QueueName(queue))
+	request := policy.TopicSendRequest(topic, access.AccountInARN(topic), access.AccountInARN(queue),
+		access.QueueName(queue))
 	return policy.Decide(policy.Load(text, policy.OfQueue), nil, request).Allowed
 }
 

@@ -159,7 +159,7 @@ func (x *examinee) send(request protocol.Request, messages []protocol.OutgoingMe
 			sent[i].Number = x.number(partitions.GroupPartition(x.record, m.GroupID.Value), a.SequenceNumber.Value)
 		}
 	}
-	x.c.DropAnswer(x.exam.Sent(x.call(), sent))
+	x.c.DropResponse(x.exam.Sent(x.call(), sent))
 	return response, nil
 }
 
@@ -270,7 +270,7 @@ func (x *examinee) receive(ctx context.Context, q *protocol.ReceiveMessageReques
 		seconds = q.VisibilityTimeout.Value
 	}
 	lost, visible := x.exam.Received(x.call(), time.Duration(seconds)*time.Second, received)
-	x.c.DropAnswer(lost)
+	x.c.DropResponse(lost)
 	for i := range received {
 		if !lost && int64(len(answer.Messages)) < q.MaxNumberOfMessages.Value &&
 			x.exam.Doubles(x.call(), received[i].Handle) {
@@ -316,7 +316,7 @@ func (x *examinee) delete(ctx context.Context, q *protocol.DeleteMessageRequest)
 		x.exam.Deleted(x.call(), q.Entry.ReceiptHandle, err == nil)
 	}
 	if err == nil {
-		x.c.DropAnswer(x.exam.Loses(x.call(), handles))
+		x.c.DropResponse(x.exam.Loses(x.call(), handles))
 	}
 	return response, err
 }
@@ -371,7 +371,7 @@ func (x *examinee) deleteBatch(ctx context.Context, q *protocol.DeleteMessageBat
 			}
 		}
 	}
-	x.c.DropAnswer(x.exam.Loses(x.call(), gone))
+	x.c.DropResponse(x.exam.Loses(x.call(), gone))
 	answer.Successful, answer.Failed = append(
 		answer.Successful, done.Successful...,
 	), append(answer.Failed, done.Failed...)

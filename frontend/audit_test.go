@@ -1,0 +1,190 @@
+package frontend
+
+import (
+	"bufio"
+	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
+	"github.com/stretchr/testify/require"
+
+	"chasqui/frontend/auth"
+	"chasqui/node/nodetest"
+)
+
+func TestChangesNameTheirActor(t *testing.T) {
+	w := newWorld(t)
+	_, root, _, _ := protected(t, w)
+	url := "http://sqs.test/" + testAccount + "/q"
+	root.may("CreateQueue", document{"QueueName": "q"})
+	root.may("CreateQueue", document{"QueueName": "q"}) // changes nothing
+	root.may("AddPermission", document{"QueueUrl": url, "Label": "l", "AWSAccountIds": []string{foreignAccount},
+		"Actions": []string{"SendMessage"}})
+	root.may("TagQueue", document{"QueueUrl": url, "Tags": document{"team": "blue"}})
+	root.may("SendMessage", document{"QueueUrl": url, "MessageBody": "hidden"})
+	answer := root.do("DeleteQueue", document{"QueueUrl": url})
+
+	events, _ := w.catalog.Events(testAccount, 0, 10)
+	var names []string
+	for _, e := range events {
+		names = append(names, e.Name+" "+e.Queue)
+		require.Equal(t, "arn:aws:iam::"+testAccount+":root", e.Actor.ARN)
+		require.Equal(t, "ROOT", e.Actor.KeyID)
+		require.Equal(t, "192.0.2.1", e.Actor.Address)
+	}
+	require.Equal(t, []string{"CreateQueue q", "AddPermission q", "TagQueue q", "DeleteQueue q"}, names)
+	require.Equal(t, answer.header["x-amzn-RequestId"], []string{events[3].Actor.RequestID})
+}
+
+func TestASendThatCreatesAQueueIsRecordedAsItsCreation(t *testing.T) {
+	w := newWorld(t)
+	s := w.frontend(t, func(c *Config) { c.CreateQueues = true })
+	s.ok("SendMessage", document{"QueueUrl": "http://sqs.test/" + testAccount + "/q", "MessageBody": "a"})
+	events, _ := w.catalog.Events(testAccount, 0, 10)
+	require.Len(t, events, 1)
+	require.Equal(t, "CreateQueue", events[0].Name)
+	require.Empty(t, events[0].Actor.ARN, "nobody had to sign")
+	require.NotEmpty(t, events[0].Actor.Address)
+}
+
+func TestRefusalsAreLogged(t *testing.T) {
+	w := newWorld(t)
+	var log bytes.Buffer // all requests come from this goroutine
+	w.host.Log = slog.New(slog.NewTextHandler(&log, nil))
+	_, root, ann, _ := protectedWithServices(t, w)
+	url := "http://sqs.test/" + testAccount + "/q"
+	root.may("CreateQueue", document{"QueueName": "q"})
+	ann.mayNot("SendMessage", document{"QueueUrl": url, "MessageBody": "hidden"})
+	ann.mayNot("GetQueueAttributes", document{"QueueUrl": url})
+	require.NotContains(t, log.String(), "msg=refused", "these change no queue")
+	log.Reset()
+
+	ann.mayNot("SetQueueAttributes", document{"QueueUrl": url, "Attributes": document{"Policy": "hidden"}})
+	line := log.String()
+	require.Contains(t, line, "msg=refused")
+	require.Contains(t, line, "eventName=SetQueueAttributes userIdentity.type=IAMUser userIdentity.arn=arn:aws:iam::"+
+		testAccount+
+		":user/ann userIdentity.accessKeyId=ANN sourceIPAddress=192.0.2.1 requestID=")
+	require.Contains(t, line, "recipientAccountId="+testAccount+
+		" errorCode=AccessDeniedException requestParameters.queueName=q")
+	log.Reset()
+
+	topic := "TopicArn=arn:aws:sns:us-west-2:" + testAccount + ":orders"
+	status, _ := root.Visit(httptest.NewRequest(http.MethodPost, "http://localhost/", nil), &Visitor{Account: testAccount},
+		"DeleteTopic", []byte(topic))
+	require.Equal(t, http.StatusForbidden, status)
+	require.Contains(t, log.String(), "eventSource=sns.amazonaws.com eventName=DeleteTopic")
+	require.Contains(t, log.String(), "requestParameters.topicName=orders")
+	log.Reset()
+
+	forger := ann
+	forger.secret = "hidden"
+	forger.mayNot("SendMessage", document{"QueueUrl": url, "MessageBody": "hidden"})
+	line = log.String()
+	require.Contains(t, line, "eventName=SendMessage userIdentity.type=Unknown userIdentity.accessKeyId=ANN")
+	require.Contains(t, line, "errorCode=InvalidSignatureException")
+	require.NotContains(t, line, "hidden")
+	log.Reset()
+
+	for _, credential := range []string{strings.Repeat("A", 100_000), "ANN, SignedHeaders=host, Signature=hidden",
+		"\xff\xff"} {
+		forger.change = func(r *http.Request) { r.Header.Set("Authorization", "AWS4-HMAC-SHA256 Credential="+credential) }
+		forger.mayNot("SendMessage", document{"QueueUrl": url, "MessageBody": "hidden"})
+	}
+	require.Equal(t, 3, strings.Count(log.String(), "msg=refused"))
+	require.Less(t, log.Len(), 3000, "what a stranger writes in place of a key is not logged")
+	require.NotContains(t, log.String(), "hidden")
+	require.NotContains(t, log.String(), "accessKeyId")
+}
+
+func TestFewRefusalsAreLogged(t *testing.T) {
+	var r refusals
+	unknown := netip.Prefix{}
+	now, logged := time.Unix(0, 0), 0
+	for range refusalsMax + 7 {
+		if ok, _, unlogged := r.next(now, "", unknown); ok {
+			logged++
+			require.Zero(t, unlogged)
+		}
+	}
+	require.Equal(t, refusalsMax, logged)
+	ok, _, _ := r.next(now, "ANN", unknown)
+	require.True(t, ok, "strangers do not hide what a key was refused")
+	ok, _, unlogged := r.next(now.Add(refusalsTime), "", unknown)
+	require.True(t, ok)
+	require.Equal(t, 7, unlogged)
+}
+
+// TestWrongSignaturesWait lets one address try signatures on many connections. It cannot keep the frontend busy, fill
+// the log or take connections from others. Correct signatures from this address are answered at once.
+func TestWrongSignaturesWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const attackers, connectionsMax = 50, 40
+		s := serve(t, func(c *Config) { c.MaxConnections, c.MaxInFlight, c.MaxLongPolls = connectionsMax, 4, 4 })
+		var log nodetest.Output
+		s.host.Log = slog.New(slog.NewTextHandler(&log, nil))
+		s.EnableAuth(&fixedIdentities{keys: map[string]*auth.Key{"ROOT": auth.NewKey("ROOT", "secret", testAccount, "")}})
+		request := func(secret string) string {
+			r := httptest.NewRequest(http.MethodGet, "http://sqs.test/?Action=ListQueues", nil)
+			sum := sha256.Sum256(nil)
+			credentials := aws.Credentials{AccessKeyID: "ROOT", SecretAccessKey: secret}
+			require.NoError(t, v4.NewSigner().SignHTTP(t.Context(), credentials, r, hex.EncodeToString(sum[:]), "sqs",
+				testRegion, time.Now()))
+			return "GET /?Action=ListQueues HTTP/1.1\r\nHost: sqs.test\r\nX-Amz-Date: " + r.Header.Get("X-Amz-Date") +
+				"\r\nAuthorization: " + r.Header.Get("Authorization") + "\r\n\r\n"
+		}
+		var refused atomic.Int64
+		var done sync.WaitGroup
+		began := time.Now()
+		for range attackers {
+			done.Go(func() {
+				for time.Since(began) < refusalsTime/2 {
+					here, there := net.Pipe()
+					s.incoming <- from{there, "10.0.0.1"}
+					u := &user{Conn: here, t: t, reader: bufio.NewReader(here)}
+					for time.Since(began) < refusalsTime/2 && u.ask(request("guess")) == http.StatusForbidden {
+						refused.Add(1)
+					}
+					require.NoError(t, u.Close())
+					time.Sleep(time.Second) // if the connection was given to another
+				}
+			})
+		}
+		time.Sleep(refusalsTime / 4)
+		for _, address := range []string{"10.0.0.1", "10.0.0.2"} {
+			asked := time.Now()
+			require.Equal(t, http.StatusOK, s.dial(address).ask(request("secret")))
+			require.Zero(t, time.Since(asked))
+		}
+		done.Wait()
+		t.Log(refused.Load(), "wrong signatures were refused")
+		require.Less(t, refused.Load(), int64(failuresMax+attackers*(refusalsTime/2/failurePause+1)))
+		require.Equal(t, failuresMax, strings.Count(log.String(), "msg=refused"))
+	})
+}
+
+// TestRefusedChangesDoNotWait has a server that asks for no signatures. Test suites provoke many errors.
+func TestRefusedChangesDoNotWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, began := serve(t), time.Now()
+		client := s.dial("10.0.0.1")
+		refused := "GET /?Action=CreateQueue&QueueName=a.b HTTP/1.1\r\nHost: sqs.test\r\n\r\n"
+		for range 2 * failuresMax {
+			require.Equal(t, http.StatusBadRequest, client.ask(refused))
+		}
+		require.Zero(t, time.Since(began))
+	})
+}

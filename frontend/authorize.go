@@ -1,0 +1,243 @@
+package frontend
+
+import (
+	"errors"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"chasqui/frontend/apierror"
+	"chasqui/frontend/auth"
+	"chasqui/frontend/policy"
+	"chasqui/frontend/protocol"
+	"chasqui/metadata/catalog"
+	"chasqui/node/health"
+)
+
+// authorizeRequest returns an error if the caller may not carry out its action on a queue.
+func (s *Server) authorizeRequest(c *caller, record *catalog.Queue) error {
+	if c.recheck != nil {
+		if err := c.recheck(record); err != nil {
+			return err
+		}
+	}
+	return s.authorize(c, c.action, record)
+}
+
+// authorizeByName returns an error if the caller may not carry out an action on its own account, or on a queue of this
+// account that may not exist yet.
+func (s *Server) authorizeByName(c *caller, action, name string) error {
+	return s.authorize(c, action, &catalog.Queue{Account: c.account, Name: name})
+}
+
+// reauthorize returns an error if the caller may not go on with its request, because the queue has a newer record.
+func (s *Server) reauthorize(c *caller, record *catalog.Queue) error {
+	if c.principal.KeyID() != "" {
+		if err := s.identities.CheckKeyValid(c.principal); err != nil {
+			return err // disabled since the request began
+		}
+	}
+	return s.authorizeRequest(c, record)
+}
+
+// isIdentityError reports whether a refusal may depend on access keys, users or their policies that were changed a
+// moment ago.
+func isIdentityError(err error) bool {
+	var unsigned *auth.Error
+	var refusal *apierror.Error
+	return errors.As(err, &unsigned) && unsigned.Kind == auth.UnknownKey || errors.As(err, &refusal) && refusal.Kind ==
+		apierror.AccessDenied
+}
+
+// authorize returns an error if the policies do not let the caller carry out an action on a queue. Before it refuses,
+// it looks up the latest users and policies.
+func (s *Server) authorize(c *caller, action string, record *catalog.Queue) error {
+	if s.identities == nil { // then only caller.recheck counts
+		return nil
+	}
+	err := s.evaluatePolicies(c, action, record)
+	if c.principal.Account() == "" || !isIdentityError(err) {
+		return err
+	}
+	if err := s.identities.Refresh(c.httpRequest.Context()); err != nil {
+		return err
+	}
+	return s.evaluatePolicies(c, action, record)
+}
+
+// evaluatePolicies is decide with the users and policies that are known.
+func (s *Server) evaluatePolicies(c *caller, action string, record *catalog.Queue) error {
+	known, ok := c.actionNamed(action)
+	if err := s.identities.CheckFresh(ok && known.Priority != protocol.PriorityAdministration); err != nil {
+		return err
+	}
+	request := &policy.Request{
+		Principal: principalOf(c),
+		Action:    strings.TrimSuffix(action, "Batch"),
+		Account:   record.Account,
+		Queue:     record.Name,
+		QueueTags: record.Tags,
+		Context:   func(key string) []string { return s.conditionValues(c, key) },
+
+		Organisation: s.identities.Organisation(record.Account),
+	}
+	if session := c.principal.Session(); session != nil {
+		request.Session = session.Policy
+	}
+	var ofUser []*policy.Policy
+	if request.Principal.User != "" {
+		var err error
+		if ofUser, err = s.userPolicies(&request.Principal); err != nil {
+			return err
+		}
+	}
+	ofQueue := s.policies.get(record)
+	if ofQueue != nil {
+		s.reportUnknownKeys(s.queueARN(record.Account, record.Name), ofQueue)
+	}
+	if c.api != nil {
+		request.Service, request.Queue = c.api.Name, c.api.ResourceName(record)
+	}
+	decision := policy.Decide(ofQueue, ofUser, request)
+	switch {
+	case decision.Allowed:
+		return nil
+	case c.api != nil:
+		return accessDenied(c.principal, strings.ToUpper(c.api.Name)+":"+request.Action, c.api.ResourceARN(record),
+			decision.Reason)
+	}
+	return accessDenied(c.principal, "sqs:"+strings.ToLower(request.Action), s.queueARN(record.Account, record.Name),
+		decision.Reason)
+}
+
+// principalOf returns a caller as policies know him.
+func principalOf(c *caller) policy.Principal {
+	p := policy.Principal{Account: c.principal.Account(), User: c.principal.User()}
+	if session := c.principal.Session(); session != nil {
+		p.Session = session.Name
+	}
+	return p
+}
+
+// userPolicies returns the policies of a user or a role, and adds to the user what policies ask for.
+func (s *Server) userPolicies(user *policy.Principal) (policies []*policy.Policy, err error) {
+	var ok bool
+	if policies, user.Tags, ok = s.identities.User(user.Account, user.User); !ok {
+		return nil, &auth.Error{Kind: auth.UnknownKey} // the user was deleted or disabled after the request began
+	}
+	user.UniqueID = s.identities.UniqueID(user.Account, user.User)
+	s.reportUnknownKeys(user.ARN(), policies...)
+	return policies, nil
+}
+
+// reportUnknownKeys tells operators of stored policies with rules that never apply.
+func (s *Server) reportUnknownKeys(owner string, policies ...*policy.Policy) {
+	for _, p := range policies {
+		if unknown := p.UnknownKeys(); len(unknown) > 0 {
+			s.host.Problems.Note(health.PolicyKeyUnknown, owner, "no request has the condition key "+
+				strings.Join(unknown, " or ")+
+				" of its policy, so a rule with it never applies")
+		}
+	}
+}
+
+// conditionValues returns the values that a request has for a key of a policy's condition, which is in lower case. Few
+// policies have conditions, so nothing is prepared for them.
+func (s *Server) conditionValues(c *caller, key string) []string {
+	value := ""
+	switch key {
+	case "aws:currenttime", "aws:epochtime", "aws:requestedregion":
+		return s.globalConditionValues(key)
+	case "aws:multifactorauthpresent": // at AWS, access keys and sessions from tokens do not have the key
+		if session := c.principal.Session(); session != nil && session.User != "" {
+			value = "false"
+		}
+	case "aws:securetransport":
+		value = strconv.FormatBool(connectionOf(c.httpRequest).clientOrigin().TLS)
+	case "aws:tokenissuetime":
+		if session := c.principal.Session(); session != nil {
+			value = session.Issued.UTC().Format(time.RFC3339)
+		}
+	case "aws:referer":
+		value = c.httpRequest.Referer()
+	case "aws:useragent":
+		value = c.httpRequest.UserAgent()
+	case "aws:sourceip":
+		if !s.config.BehindHTTPProxy {
+			value = addressOf(c.httpRequest.RemoteAddr)
+		}
+	case "aws:principalorgid":
+		value = s.identities.Organisation(c.account)
+	default:
+		return c.conditions[key]
+	}
+	if value == "" {
+		return nil
+	}
+	return []string{value}
+}
+
+// globalConditionValues returns the values of the keys that do not depend on the caller.
+func (s *Server) globalConditionValues(key string) []string {
+	switch key {
+	case "aws:currenttime":
+		return []string{s.host.Clock.Now().UTC().Format(time.RFC3339)}
+	case "aws:epochtime":
+		return []string{strconv.FormatInt(s.host.Clock.Now().Unix(), 10)}
+	case "aws:requestedregion":
+		return []string{s.config.Region}
+	}
+	return nil
+}
+
+// setTagConditions adds the tags that a request sets to the values that conditions can test.
+func (c *caller) setTagConditions(tags []protocol.Pair) {
+	c.conditions = map[string][]string{}
+	for _, tag := range tags {
+		name := "aws:requesttag/" + strings.ToLower(tag.Name)
+		c.conditions[name] = append(c.conditions[name], tag.Value)
+		c.conditions["aws:tagkeys"] = append(c.conditions["aws:tagkeys"], tag.Name)
+	}
+}
+
+// policyCacheMax bounds the parsed policies that a frontend keeps.
+const policyCacheMax = 10_000
+
+// policyCache keeps the parsed policies of queues, so that they need not be parsed for each request. It is safe for
+// concurrent use.
+type policyCache struct {
+	mu        sync.Mutex // guards known
+	byQueueID map[uint64]cachedPolicy
+}
+
+// cachedPolicy is the policy of a queue. The first request that needs it parses it, and only others for the same queue
+// wait.
+type cachedPolicy struct {
+	text string
+	load func() *policy.Policy
+}
+
+// get returns the policy of a queue, or nil if it has none.
+func (p *policyCache) get(record *catalog.Queue) *policy.Policy {
+	text := record.Attributes.Policy
+	if text == "" {
+		return nil
+	}
+	return p.loader(record, text)()
+}
+
+func (p *policyCache) loader(record *catalog.Queue, text string) func() *policy.Policy {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if cached, ok := p.byQueueID[record.ID]; ok && cached.text == text {
+		return cached.load
+	}
+	if len(p.byQueueID) >= policyCacheMax || p.byQueueID == nil {
+		p.byQueueID = make(map[uint64]cachedPolicy)
+	}
+	kind := policyKind(record.Name)
+	load := sync.OnceValue(func() *policy.Policy { return policy.Load(text, kind) })
+	p.byQueueID[record.ID] = cachedPolicy{text, load}
+	return load
+}

@@ -1,0 +1,148 @@
+package encryption
+
+import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+
+	"chasqui/node"
+	"chasqui/node/identity"
+	"chasqui/node/textfile"
+)
+
+const (
+	// fileHead is the first line of a keyring's file. Each further line is a key in base64. nextMark is before the last
+	// key if that is the next one (rotate.go).
+	fileHead     = "chasqui keyring 1"
+	nextMark     = "next "
+	fileBytesMax = 4 << 10
+	// keysMax is the largest number of keys. Two are enough to replace one key by another.
+	keysMax = 16
+)
+
+// ErrCannotDecrypt means that no key of the keyring opens a text. The text is damaged, or was sealed with another
+// keyring or for another access key.
+var ErrCannotDecrypt = errors.New("no key of the keyring opens it")
+
+// Keyring has one or more keys. The first one seals, and all of them open. It may be used concurrently.
+type Keyring struct {
+	keys    [][keyBytes]byte
+	ciphers []*xaes
+	// hasNext says that the last key is to become the first one.
+	hasNext bool
+}
+
+// NewKeyring returns a keyring with one random key.
+func NewKeyring(random node.Random) (*Keyring, error) {
+	var key [keyBytes]byte
+	if _, err := random.Read(key[:]); err != nil {
+		return nil, fmt.Errorf("make a key: %w", err)
+	}
+	return newKeyring([][keyBytes]byte{key}), nil
+}
+
+func newKeyring(keys [][keyBytes]byte) *Keyring {
+	k := &Keyring{keys: keys}
+	for _, key := range keys {
+		k.ciphers = append(k.ciphers, newXAES(key))
+	}
+	return k
+}
+
+// Save writes the keyring to a file, atomically and durably. Only the user that the process runs as can read it.
+func (k *Keyring) Save(disk node.Disk, name string) error {
+	if err := identity.WriteFile(disk, name, []byte(k.text())); err != nil {
+		return fmt.Errorf("write keyring %s: %w", name, err)
+	}
+	return nil
+}
+
+// SaveNew is like Save, but refuses to replace a keyring: something may be sealed with it.
+func (k *Keyring) SaveNew(disk node.Disk, name string) error {
+	if _, err := Load(disk, name); !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("keyring %s exists already, and something may be sealed with it", name)
+	}
+	return k.Save(disk, name)
+}
+
+// text returns the content of the keyring's file.
+func (k *Keyring) text() string {
+	text := fileHead + "\n"
+	for i, key := range k.keys {
+		if k.hasNext && i == len(k.keys)-1 {
+			text += nextMark
+		}
+		text += base64.StdEncoding.EncodeToString(key[:]) + "\n"
+	}
+	return text
+}
+
+// Load reads the file of a keyring. The error is fs.ErrNotExist if there is none.
+func Load(disk node.Disk, name string) (*Keyring, error) {
+	content, err := identity.ReadFile(disk, name, fileBytesMax)
+	if err == nil {
+		var k *Keyring
+		if k, err = Parse(string(textfile.Decode(content))); err == nil {
+			return k, nil
+		}
+	}
+	return nil, fmt.Errorf("read keyring %s: %w", name, err)
+}
+
+// Parse reads the text of a file. Its errors never contain a key.
+func Parse(text string) (*Keyring, error) {
+	lines := slices.Collect(strings.Lines(strings.TrimSpace(text)))
+	if len(lines) < 2 || strings.TrimSpace(lines[0]) != fileHead {
+		return nil, fmt.Errorf("it does not begin with %q and a key", fileHead)
+	}
+	if len(lines)-1 > keysMax {
+		return nil, fmt.Errorf("it has %d keys, at most %d", len(lines)-1, keysMax)
+	}
+	var keys [][keyBytes]byte
+	hasNext := false
+	for i, line := range lines[1:] {
+		if i > 0 && i == len(lines)-2 {
+			line, hasNext = strings.CutPrefix(line, nextMark)
+		}
+		key, err := base64.StdEncoding.DecodeString(strings.TrimSpace(line))
+		if err != nil || len(key) != keyBytes {
+			return nil, fmt.Errorf("line %d is no key of %d bytes in base64", i+2, keyBytes)
+		}
+		keys = append(keys, [keyBytes]byte(key))
+	}
+	k := newKeyring(keys)
+	k.hasNext = hasNext
+	return k, nil
+}
+
+// Derive returns secrets for another purpose, one for each key. The first key's comes first. They tell nothing about
+// the keyring.
+func (k *Keyring) Derive(purpose string) [][]byte {
+	var secrets [][]byte
+	for _, key := range k.keys {
+		mac := hmac.New(sha256.New, key[:])
+		mac.Write([]byte("chasqui derived key: " + purpose))
+		secrets = append(secrets, mac.Sum(nil))
+	}
+	return secrets
+}
+
+// encrypt encrypts a text with the first key. It also authenticates about, which says what the text belongs to.
+func (k *Keyring) encrypt(random node.Random, text, about []byte) []byte {
+	return k.ciphers[0].encrypt(append(begin(random, len(text)), text...), about)
+}
+
+// decrypt decrypts a text that seal encrypted with the same about. Error: ErrCannotDecrypt.
+func (k *Keyring) decrypt(sealed, about []byte) ([]byte, error) {
+	for _, c := range k.ciphers {
+		if text, err := c.decrypt(nil, sealed, about); err == nil {
+			return text, nil
+		}
+	}
+	return nil, ErrCannotDecrypt
+}

@@ -1,0 +1,183 @@
+package encryption
+
+import (
+	"context"
+	"crypto/pbkdf2"
+	"crypto/sha256"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"chasqui/metadata/catalog"
+	"chasqui/node"
+	"chasqui/node/rpc"
+)
+
+// A key of the keyring is replaced in three steps. After each of them the file is copied to all frontends, one after
+// the other, and at any time every frontend opens what the others seal:
+//
+//	keys of the file        what the frontends do
+//	old                     seal and open with old
+//	old, next               also open with next         WithNext
+//	new, old                seal with new               Promoted, after the catalog's texts were wrapped anew
+//	new                     no longer open with old     Alone
+
+// errNoNext and errNoOthers say that the steps were not taken in their order.
+var (
+	errNoNext   = errors.New("the keyring has no next key; chasqui keyring add makes one")
+	errNoOthers = errors.New("the keyring has only the key that it needs")
+)
+
+// WithNext returns the keyring with one more key. This key opens, and seals nothing before it is promoted.
+func (k *Keyring) WithNext(random node.Random) (*Keyring, error) {
+	if k.hasNext {
+		return nil, errors.New("the keyring has a next key already")
+	}
+	if len(k.keys) == keysMax {
+		return nil, fmt.Errorf("the keyring has %d keys, at most %d", len(k.keys), keysMax)
+	}
+	added, err := NewKeyring(random)
+	if err != nil {
+		return nil, err
+	}
+	next := newKeyring(append(slices.Clone(k.keys), added.keys...))
+	next.hasNext = true
+	return next, nil
+}
+
+// Promoted returns the keyring with its next key as the first one.
+func (k *Keyring) Promoted() (*Keyring, error) {
+	if !k.hasNext {
+		return nil, errNoNext
+	}
+	last := len(k.keys) - 1
+	return newKeyring(append([][keyBytes]byte{k.keys[last]}, k.keys[:last]...)), nil
+}
+
+// FirstOnly returns the keyring with its first key only.
+func (k *Keyring) FirstOnly() (*Keyring, error) {
+	if k.hasNext || len(k.keys) == 1 {
+		return nil, errNoOthers
+	}
+	return newKeyring(k.keys[:1]), nil
+}
+
+// Rewrap returns a data key wrapped with the first key of the keyring. changed is false if it is already. Error:
+// ErrCannotDecrypt.
+func (k *Keyring) Rewrap(random node.Random, record *catalog.DataKey) (wrapped []byte, changed bool, err error) {
+	return k.rewrap(random, record.Wrapped, dataKeyAAD(record))
+}
+
+// Replace returns a new data key in place of one that no key of the keyring opens. What was sealed with that one is
+// lost.
+func (k *Keyring) Replace(random node.Random, record *catalog.DataKey) (wrapped []byte) {
+	var key [keyBytes]byte
+	// A Host's Random never fails.
+	_, _ = random.Read(key[:])
+	return k.encrypt(random, key[:], dataKeyAAD(record))
+}
+
+// ReencryptSecret is like Rewrap, for the secret of an access key.
+func (k *Keyring) ReencryptSecret(random node.Random, key *catalog.Identity) (sealed []byte, changed bool, err error) {
+	return k.rewrap(random, key.Secret, accessKeyAAD(key.IdentityID))
+}
+
+func (k *Keyring) rewrap(random node.Random, sealed, about []byte) ([]byte, bool, error) {
+	if _, err := k.ciphers[0].decrypt(nil, sealed, about); err == nil {
+		return sealed, false, nil
+	}
+	text, err := k.decrypt(sealed, about)
+	if err != nil {
+		return nil, false, err
+	}
+	return k.encrypt(random, text, about), true, nil
+}
+
+// MethodHolds is the RPC method of a frontend that says what it does with a key. It carries the key's fingerprint and
+// answers with a Use.
+const MethodHolds rpc.Method = 125
+
+// KeyUse is what a frontend does with a key.
+type KeyUse byte
+
+// The uses. Each one includes those before it.
+const (
+	NotKnown KeyUse = iota
+	Opens
+	Seals
+)
+
+// fingerprint identifies a key and tells nothing about it.
+func fingerprint(key [keyBytes]byte) []byte { return hmacOf(key[:], []byte("fingerprint")) }
+
+func (k *Keyring) use(print []byte) KeyUse {
+	switch slices.IndexFunc(k.keys, func(key [keyBytes]byte) bool { return slices.Equal(fingerprint(key), print) }) {
+	case -1:
+		return NotKnown
+	case 0:
+		return Seals
+	default:
+		return Opens
+	}
+}
+
+// FetchKeyUse returns what the frontend at address does with the first key of the keyring.
+func (k *Keyring) FetchKeyUse(ctx context.Context, client caller, address string) (KeyUse, error) {
+	answer, err := client.Call(ctx, address, MethodHolds, fingerprint(k.keys[0]))
+	if err == nil && len(answer) != 1 {
+		err = fmt.Errorf("an answer of %d bytes", len(answer))
+	}
+	if err != nil {
+		return NotKnown, fmt.Errorf("ask frontend %s for its keys: %w", address, err)
+	}
+	return KeyUse(answer[0]), nil
+}
+
+const (
+	// copyHead is the first line of a copy that a passphrase opens. The second line is in base64: salt 16 | sealed text.
+	copyHead   = "chasqui keyring copy 1"
+	saltBytes  = 16
+	iterations = 600_000 // of PBKDF2 with SHA-256, as OWASP advises
+)
+
+// Export returns the content of a file that only a passphrase opens.
+func (k *Keyring) Export(random node.Random, passphrase string) ([]byte, error) {
+	salt := make([]byte, saltBytes)
+	// A Host's Random never fails.
+	_, _ = random.Read(salt)
+	cipher, err := cipherOf(passphrase, salt)
+	if err != nil {
+		return nil, err
+	}
+	text := k.text()
+	sealed := cipher.encrypt(append(begin(random, len(text)), text...), []byte(copyHead))
+	return []byte(copyHead + "\n" + base64.StdEncoding.EncodeToString(append(salt, sealed...)) + "\n"), nil
+}
+
+// Import reads what Copy returned. name is that of its file.
+func Import(name, content, passphrase string) (*Keyring, error) {
+	head, rest, _ := strings.Cut(strings.TrimSpace(content), "\n")
+	data, err := base64.StdEncoding.DecodeString(strings.TrimSpace(rest))
+	if strings.TrimSpace(head) != copyHead || err != nil || len(data) < saltBytes {
+		return nil, fmt.Errorf("%s is no copy that chasqui keyring export has made", name)
+	}
+	cipher, err := cipherOf(passphrase, data[:saltBytes])
+	if err != nil {
+		return nil, err
+	}
+	text, err := cipher.decrypt(nil, data[saltBytes:], []byte(copyHead))
+	if err != nil {
+		return nil, fmt.Errorf("the passphrase does not open %s, or the file is damaged", name)
+	}
+	return Parse(string(text))
+}
+
+func cipherOf(passphrase string, salt []byte) (*xaes, error) {
+	key, err := pbkdf2.Key(sha256.New, passphrase, salt, iterations, keyBytes)
+	if err != nil {
+		return nil, fmt.Errorf("make a key of the passphrase: %w", err)
+	}
+	return newXAES([keyBytes]byte(key)), nil
+}

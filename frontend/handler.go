@@ -1,0 +1,281 @@
+package frontend
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"net/http"
+	"os"
+	"runtime/debug"
+	"slices"
+	"strconv"
+	"strings"
+
+	"chasqui/backend/queue"
+	"chasqui/frontend/apierror"
+	"chasqui/frontend/auth"
+	"chasqui/frontend/protocol"
+)
+
+// pooledBytesMax bounds the size of a buffer that is kept for later answers.
+const pooledBytesMax = 64 << 10
+
+// responseBuffer is the bytes of an answer.
+type responseBuffer struct{ bytes []byte }
+
+// ServeHTTP answers one request. Errors and panics in it do not affect other requests.
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.ContentLength != 0 {
+		connectionOf(r).setBodyDeadline()
+	}
+	served, err := s.serveNonAPI(w, r)
+	if served {
+		return
+	}
+	header := w.Header()
+	id := protocol.RandomID(s.host.Random)
+	requestID := id.String()
+	codec := codecOf(r)
+	header["Content-Type"] = []string{codec.ContentType()}
+	header["x-amzn-RequestId"] = []string{requestID}
+
+	var action *protocol.Action
+	var response protocol.Response
+	c := s.newCaller(r)
+	c.requestID, c.binaryID = requestID, queue.RequestID(id)
+	if err == nil {
+		action, response, err = s.handleRequest(&c, r, codec)
+	}
+	var failure *apierror.Error
+	if err != nil {
+		failure = requestError(action, err)
+		s.auditRejection(r, &c, action, failure, err)
+	}
+	if c.api != nil {
+		codec, failure = protocol.XML{Namespace: c.api.Namespace}, c.translateError(failure)
+		header["Content-Type"][0] = codec.ContentType()
+	}
+	b := s.responseBuffers.Get().(*responseBuffer)
+	conn, expected := connectionOf(r), 0
+	status := http.StatusOK
+	if failure == nil {
+		if received, ok := response.(*protocol.ReceiveMessageResponse); ok { // it may be large, and needs room first
+			expected = received.SizeHint()
+			conn.addResponseBytes(expected)
+		}
+		b.bytes = codec.AppendResponse(slices.Grow(b.bytes[:0], expected), action, response, requestID)
+	} else {
+		fault := failure.Fault()
+		status = fault.Status
+		writeErrorHeaders(header, codec, &fault)
+		s.services.editErrorHeader(header)
+		b.bytes = codec.AppendFault(b.bytes[:0], &fault, requestID)
+	}
+	conn.addResponseBytes(len(b.bytes) - expected)
+	s.recordRequest(r.Context(), &c, action, failure, err, len(b.bytes))
+	if c.dropResponse {
+		panic(http.ErrAbortHandler) // net/http closes the connection
+	}
+	header["Content-Length"] = []string{strconv.Itoa(len(b.bytes))}
+	w.WriteHeader(status)
+	s.write(w, b.bytes)
+	if cap(b.bytes) <= pooledBytesMax {
+		s.responseBuffers.Put(b)
+	}
+}
+
+// serveNonAPI answers what no SQS client asks: health checks, browsers, collectors of metrics, and the paths of
+// services. The error is why a web page must not use the API.
+func (s *Server) serveNonAPI(w http.ResponseWriter, r *http.Request) (served bool, refused error) {
+	if r.URL.Path == healthPath && r.Method == http.MethodGet {
+		s.serveHealth(w, r)
+		return true, nil
+	}
+	if connectionOf(r).clientOrigin().HealthCheck {
+		http.Error(w, "This connection is for health checks: its PROXY header names no client.", http.StatusForbidden)
+		return true, nil
+	}
+	if route(s.services.publicRoutes, w, r) {
+		return true, nil
+	}
+	if err := s.checkOrigin(w.Header(), r); err != nil {
+		if err == errCrossOrigin && s.services.isSafeLink(r) {
+			err = nil
+		}
+		return false, err
+	}
+	if s.servePreflight(w, r) || s.serveExtraPage(w, r) || route(s.services.routes, w, r) {
+		return true, nil
+	}
+	if r.URL.Path == queueMetricsPath && r.Method == http.MethodGet {
+		s.serveQueueMetrics(w, r)
+		return true, nil
+	}
+	return false, nil
+}
+
+// write sends bytes of an answer. An error means that the client is gone or too slow. net/http then ends the
+// connection, so there is nobody to report the error to.
+func (s *Server) write(w io.Writer, p []byte) {
+	if _, err := w.Write(p); err != nil {
+		s.host.Log.Debug("client did not take its answer", "error", err)
+	}
+}
+
+// codecOf returns the protocol of a request. The type of its body decides, as at AWS. If the body has no such type, a
+// request with a target header is in the JSON protocol. One in the Query protocol may ask for its answer in JSON.
+func codecOf(r *http.Request) protocol.Codec {
+	content := strings.ToLower(r.Header.Get("Content-Type"))
+	switch {
+	case strings.HasPrefix(content, "application/x-amz-json-"):
+		return protocol.JSON{}
+	case r.Header.Get("X-Amz-Target") != "" && !strings.HasPrefix(content, "application/x-www-form-urlencoded"):
+		return protocol.JSON{}
+	case strings.HasPrefix(strings.ToLower(r.Header.Get("Accept")), "application/json"):
+		return protocol.QueryJSON{}
+	}
+	return protocol.Query{}
+}
+
+// handleRequest finds the action, reads the request, checks its signature and carries it out. It turns a panic into an
+// error.
+func (s *Server) handleRequest(c *caller, r *http.Request, codec protocol.Codec) (action *protocol.Action,
+	response protocol.Response, err error) {
+	defer recoverInto(&err)
+	if codec != (protocol.JSON{}) {
+		return s.handleQueryRequest(c, r)
+	}
+	name, ok := protocol.TargetAction(r.Header.Get("X-Amz-Target"))
+	if !ok || r.Method != http.MethodPost {
+		return nil, nil, errUnknownOperation
+	}
+	if action, ok = protocol.ActionNamed(name); !ok || c.queuePath != "" && action.NotOnQueue {
+		return nil, nil, invalidAction(name)
+	}
+	if !s.admission.admits(action.Priority) {
+		return nil, nil, errOverloaded
+	}
+	claim, key, err := s.parseCredentials(r)
+	if err != nil {
+		return action, nil, err
+	}
+	body, err := s.readBody(r)
+	if err != nil {
+		return action, nil, err
+	}
+	if err := s.authenticate(c, r, claim, key, body); err != nil {
+		return action, nil, err
+	}
+	request, err := protocol.JSON{}.Decode(action, body)
+	if err != nil {
+		c.undecodedAction = action
+		return nil, nil, err
+	}
+	response, err = s.execute(r.Context(), c, action, request)
+	return action, response, err
+}
+
+// handleQueryRequest is like answer, for the Query protocol. The name of the action may be in the body. So the body
+// must be read before the action's priority can decide whether an overloaded server refuses the request.
+func (s *Server) handleQueryRequest(c *caller, r *http.Request) (*protocol.Action, protocol.Response, error) {
+	if r.Method != http.MethodPost && r.Method != http.MethodGet {
+		return nil, nil, errUnknownOperation
+	}
+	claim, key, err := s.parseCredentials(r)
+	if err != nil {
+		return nil, nil, err
+	}
+	body, err := s.readBody(r)
+	if err != nil {
+		return nil, nil, err
+	}
+	// ParseForm overwrites its texts, and the signature is that of the body as it came.
+	form, err := protocol.ParseForm([]byte(r.URL.RawQuery), bytes.Clone(body))
+	if err != nil {
+		return nil, nil, err
+	}
+	name := form.Text("Action")
+	if name == "" {
+		return nil, nil, errUnknownOperation
+	}
+	c.api = s.services.apiOf(r, form)
+	action, ok := c.actionNamed(name)
+	if err := s.authenticate(c, r, claim, key, body); err != nil {
+		return action, nil, err
+	}
+	if claim != nil && form.Text("AWSAccessKeyId") != "" { // old SDKs have it in the body
+		return action, nil, &auth.Error{Kind: auth.OldSignature}
+	}
+	if !ok || c.queuePath != "" && action.NotOnQueue {
+		return nil, nil, invalidAction(name)
+	}
+	request, err := c.decode(action, form)
+	if err != nil {
+		c.undecodedAction = action
+		return nil, nil, err
+	}
+	if claim == nil {
+		c.setAccountFromForm(s, form)
+	}
+	response, err := s.execute(r.Context(), c, action, request)
+	return action, response, err
+}
+
+// firstChunkBytes is the size of the buffer for the first piece of a body.
+const firstChunkBytes = 4 << 10
+
+// readBody reads a request's body. It keeps the body in pieces until all of it has come, so an unfinished body takes
+// little more memory than the bytes that have arrived.
+func (s *Server) readBody(r *http.Request) ([]byte, error) {
+	if r.ContentLength > protocol.BodyBytesMax {
+		return nil, errBodyTooLarge
+	}
+	size := int(r.ContentLength)
+	if size < 0 { // a chunked body, whose length is not known before its end
+		size = protocol.BodyBytesMax + 1
+	}
+	conn := connectionOf(r)
+	var pieces [][]byte
+	var err error
+	have := 0
+	for have < size && err == nil {
+		piece := make([]byte, min(size-have, max(firstChunkBytes, min(have, progressBytes))))
+		n := 0
+		for n < len(piece) && err == nil {
+			var read int
+			read, err = r.Body.Read(piece[n:])
+			n += read
+		}
+		pieces = append(pieces, piece[:n])
+		have += n
+	}
+	switch {
+	case !conn.markRequestRead():
+		return nil, errOverloaded
+	case have > protocol.BodyBytesMax:
+		return nil, errBodyTooLarge
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return nil, errBodyTooSlow
+	case err != nil && !errors.Is(err, io.EOF), have < int(r.ContentLength):
+		return nil, errBodyUnreadable
+	case len(pieces) == 1:
+		return pieces[0], nil
+	}
+	return slices.Concat(pieces...), nil
+}
+
+// panicError is a panic that was caught. It is a bug in chasqui, but must not end the frontend.
+type panicError struct {
+	value any
+	stack []byte
+}
+
+// Error says only that there was a panic. The log has the details.
+func (e *panicError) Error() string { return "panic while answering a request" }
+
+// recoverInto, when deferred, turns a panic into an error.
+func recoverInto(err *error) {
+	if value := recover(); value != nil {
+		*err = &panicError{value: value, stack: debug.Stack()}
+	}
+}

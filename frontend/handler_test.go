@@ -1,0 +1,424 @@
+package frontend
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+	"unicode/utf8"
+
+	"chasqui/backend"
+	"chasqui/backend/partitions"
+	"chasqui/backend/queue"
+	"chasqui/frontend/connlimit"
+	"chasqui/frontend/protocol"
+	"chasqui/metadata/catalog"
+	"chasqui/node/rpc"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestAnswerHeaders(t *testing.T) {
+	s := newWorld(t).frontend(t)
+	answer := s.send("CreateQueue", `{"QueueName":"q"}`)
+	require.Equal(t, http.StatusOK, answer.status)
+	require.Equal(t, []string{"application/x-amz-json-1.0"}, answer.header["Content-Type"])
+	require.Equal(t, []string{fmt.Sprint(len(answer.body))}, answer.header["Content-Length"])
+	require.Len(t, answer.header["x-amzn-RequestId"][0], 36)
+	require.Nil(t, answer.header["x-amzn-query-error"])
+
+	void := s.send("SetQueueAttributes", `{"QueueUrl":"q","Attributes":{"DelaySeconds":"0"}}`)
+	require.Equal(t, http.StatusOK, void.status)
+	require.Empty(t, void.body)
+	require.Equal(t, []string{"0"}, void.header["Content-Length"])
+
+	missing := s.send("GetQueueUrl", `{"QueueName":"r"}`)
+	require.Equal(t, []string{"AWS.SimpleQueueService.NonExistentQueue;Sender"}, missing.header["x-amzn-query-error"])
+
+	// The PHP SDK sends requests to the queue's own path.
+	ownPath := s.ask(http.MethodPost, "/"+testAccount+"/q", strings.NewReader(`{"QueueUrl":"q","MessageBody":"a"}`),
+		"X-Amz-Target", "AmazonSQS.SendMessage")
+	require.Equal(t, http.StatusOK, ownPath.status)
+}
+
+func TestRefusedRequests(t *testing.T) {
+	s := newWorld(t).frontend(t)
+	const noTarget = "Not Found UnknownOperationException: The request names no action of this service."
+	require.Equal(t, noTarget, s.failure(s.ask(http.MethodPost, "/", strings.NewReader("{}"), "Content-Type",
+		"application/x-amz-json-1.0")))
+	require.Equal(t, noTarget, s.failure(s.ask(http.MethodPost, "/", strings.NewReader("{}"), "X-Amz-Target",
+		"AmazonSNS.Publish")))
+	require.Equal(t, noTarget, s.failure(s.ask(http.MethodGet, "/", nil, "X-Amz-Target", "AmazonSQS.ListQueues")))
+	require.Equal(t, "Bad Request InvalidAction: The action Boil is not valid for this endpoint.",
+		s.failure(s.send("Boil", "{}")))
+	odd := s.send("B\x9boil", "{}")
+	require.Equal(t, "Bad Request InvalidAction: The action B\ufffdoil is not valid for this endpoint.", s.failure(odd))
+	require.True(t, utf8.Valid(odd.body))
+	require.Equal(t, "Bad Request SerializationException: The request body is not a JSON object.",
+		s.failure(s.send("ListQueues", "QueueNamePrefix=a")))
+	require.Equal(t, "Bad Request SerializationException: STRING_VALUE can not be converted to an integer.",
+		s.failure(s.send("ListQueues", `{"MaxResults":"1"}`)))
+}
+
+// endless is a body that never ends.
+type endless struct{}
+
+func (endless) Read(p []byte) (int, error) {
+	for i := range p {
+		p[i] = ' '
+	}
+	return len(p), nil
+}
+
+func TestBodies(t *testing.T) {
+	s := newWorld(t).frontend(t)
+	const large = "Request Entity Too Large RequestEntityTooLarge: The request body is longer than 4194304 bytes."
+	target := []string{"X-Amz-Target", "AmazonSQS.ListQueues"}
+	announced := strings.Repeat(" ", protocol.BodyBytesMax+1)
+	require.Equal(t, large, s.failure(s.send("ListQueues", announced)))
+	require.Equal(t, large, s.failure(s.ask(http.MethodPost, "/", endless{}, target...)))
+	require.Equal(t, http.StatusOK, s.send("ListQueues", announced[:protocol.BodyBytesMax-2]+"{}").status)
+	chunked := io.MultiReader(strings.NewReader(`{"Max`), strings.NewReader(`Results":1}`))
+	require.Equal(t, http.StatusOK, s.ask(http.MethodPost, "/", chunked, target...).status)
+	broken := io.MultiReader(strings.NewReader(`{`), errorReader{})
+	require.Equal(t, "Bad Request SerializationException: The request body ended too early.",
+		s.failure(s.ask(http.MethodPost, "/", broken, target...)))
+}
+
+type errorReader struct{}
+
+func (errorReader) Read([]byte) (int, error) { return 0, io.ErrUnexpectedEOF }
+
+func TestOutcomesAtTheEdge(t *testing.T) {
+	const unknown = "Service Unavailable ServiceUnavailable: The service could not complete the request in time; it may " +
+		"or may not have taken effect. Try again."
+	const notDone = "Service Unavailable ServiceUnavailable: The service is not available now. The request was not " +
+		"carried out. Try again."
+	const full = "Service Unavailable ServiceUnavailable: The request was not carried out: no room. Try again later."
+	const overloaded = "Service Unavailable ServiceUnavailable: The service has more requests than it can answer. The " +
+		"request was not carried out. Try again."
+	const internal = "Internal Server Error InternalFailure: The request could not be completed because of " +
+		"an internal error."
+	refusal := &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "no room"}
+	for name, test := range map[string]struct {
+		refuse func(slot uint16, command *queue.Command) error
+		send   string // the answer to a batch of sends; "" if it names the entries that failed
+		purge  string // the answer to PurgeQueue, which the catalog notes before the partitions are asked
+	}{
+		"not done": {func(uint16, *queue.Command) error { return fmt.Errorf("slot 1: %w", backend.ErrUnavailable) },
+			notDone, unknown},
+		"full": {func(uint16, *queue.Command) error {
+			return fmt.Errorf("%w: slot 1: %w", backend.ErrUnavailable, refusal)
+		}, full, unknown},
+		"unknown": {func(uint16, *queue.Command) error { return fmt.Errorf("slot 1: %w", backend.ErrUnknownOutcome) },
+			unknown, unknown},
+		"lost, then full": {func(uint16, *queue.Command) error {
+			return fmt.Errorf("%w: slot 1: %w", backend.ErrUnknownOutcome, refusal)
+		}, unknown, unknown},
+		"deadline": {func(uint16, *queue.Command) error { return context.DeadlineExceeded }, unknown, unknown},
+		"other":    {func(uint16, *queue.Command) error { return errors.New("no idea") }, internal, internal},
+		"panic":    {func(uint16, *queue.Command) error { panic("a mistake") }, internal, internal},
+		"one of many": {func(_ uint16, command *queue.Command) error {
+			if command.Partition.Partition == 1 {
+				return backend.ErrUnavailable
+			}
+			return nil
+		}, "", unknown},
+		"one unknown": {func(_ uint16, command *queue.Command) error {
+			if command.Partition.Partition == 1 {
+				return backend.ErrUnknownOutcome
+			}
+			return backend.ErrUnavailable
+		}, unknown, unknown},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			s := w.frontend(t)
+			urls := []string{s.create("q.fifo", "FifoQueue", "true", "ContentBasedDeduplication", "true", "ChasquiPartitions",
+				"4", "DeduplicationScope", "messageGroup")}
+			if !strings.HasPrefix(name, "one ") {
+				urls = append(urls, s.create("q"))
+			}
+			var list []document
+			for i := range 10 {
+				list = append(list, document{"MessageBody": fmt.Sprint(i), "MessageGroupId": fmt.Sprint("g", i)})
+			}
+			w.mu.Lock()
+			w.refuse = test.refuse
+			w.mu.Unlock()
+			for _, url := range urls {
+				batch := document{"QueueUrl": url, "Entries": entries(list...)}
+				if test.send == "" {
+					require.NotEmpty(t, s.ok("SendMessageBatch", batch)["Failed"])
+				} else {
+					require.Equal(t, test.send, s.fails("SendMessageBatch", batch))
+				}
+				require.Equal(t, test.purge, s.fails("PurgeQueue", document{"QueueUrl": url}))
+			}
+			require.Zero(t, s.admission.inFlight.Load())
+		})
+	}
+
+	t.Run("retry after", func(t *testing.T) {
+		w := newWorld(t)
+		s := w.frontend(t)
+		w.unreachable = true
+		answer := s.send("GetQueueUrl", `{"QueueName":"q"}`)
+		require.Equal(t, notDone, s.failure(answer))
+		require.Equal(t, []string{"1"}, answer.header["Retry-After"])
+		require.Equal(t, []string{"1000"}, answer.header["x-amz-retry-after"], "SDKs of AWS look at this one")
+		require.Equal(t, []string{"ServiceUnavailable;Receiver"}, answer.header["x-amzn-query-error"])
+	})
+	t.Run("slot is full", func(t *testing.T) {
+		w := newWorld(t)
+		s := w.frontend(t)
+		s.create("q")
+		s.partitions = partitions.NewClient(w.host, s.records, codeBackend{w, queue.Overloaded})
+		require.Equal(t, overloaded, s.fails("SendMessage", document{"QueueUrl": "q", "MessageBody": "a"}))
+		s.partitions = partitions.NewClient(w.host, s.records, codeBackend{w, queue.StaleSettings})
+		require.Equal(t, notDone, s.fails("SendMessage", document{"QueueUrl": "q", "MessageBody": "a"}))
+		s.partitions = partitions.NewClient(w.host, s.records, codeBackend{w, queue.BadCommand})
+		require.Equal(t, internal, s.fails("SendMessage", document{"QueueUrl": "q", "MessageBody": "a"}))
+		s.partitions = partitions.NewClient(w.host, s.records, codeBackend{w, queue.OverLimit})
+		require.Equal(t,
+			"Forbidden OverLimit: Too many messages are in flight in this queue: receive fewer or delete those that are done.",
+			s.fails("ReceiveMessage", document{"QueueUrl": "q"}))
+		require.Empty(t, s.receive("q", "WaitTimeSeconds", 1))
+	})
+}
+
+// codeBackend answers every command with one code.
+type codeBackend struct {
+	*world
+	code queue.Code
+}
+
+func (b codeBackend) Do(context.Context, backend.Call, uint16, *queue.Command) (*queue.Result, error) {
+	return &queue.Result{Code: b.code}, nil
+}
+
+func TestStaleRecordsAreRefusedAndLoadedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		s, other := w.frontend(t), w.frontend(t)
+		url := s.create("q", "ChasquiPartitions", "2")
+		send := func(s *testServer) { s.ok("SendMessage", document{"QueueUrl": url, "MessageBody": "a"}) }
+		send(other)
+		require.Equal(t, []queue.Kind{queue.KindSend, queue.KindConfigure, queue.KindSend}, w.kinds(),
+			"a partition is configured by its first command")
+		send(other)
+		w.kinds()
+		send(other)
+		require.Equal(t, []queue.Kind{queue.KindSend}, w.kinds())
+
+		// When a change is answered, every partition knows it, so the other frontend notices it with its next
+		// command.
+		s.ok("SetQueueAttributes", document{"QueueUrl": url, "Attributes": document{"MaximumMessageSize": "1024"}})
+		require.Equal(t, []queue.Kind{queue.KindConfigure, queue.KindConfigure}, w.kinds())
+		send(other)
+		require.Equal(t, []queue.Kind{queue.KindSend, queue.KindSend}, w.kinds(), "refused, then done with the newer record")
+
+		// If another frontend deletes a queue and creates it again, the new queue is not mistaken for the old one.
+		old := other.receive(url)[0]["ReceiptHandle"].(string)
+		s.ok("DeleteQueue", document{"QueueUrl": url})
+		time.Sleep(61 * time.Second)
+		s.create("q", "MaximumMessageSize", "2048")
+		send(other)
+		require.Equal(t, []string{"a"}, bodies(s.receive(url)))
+		require.Contains(t, other.fails("DeleteMessage", document{"QueueUrl": url, "ReceiptHandle": old}),
+			"ReceiptHandleIsInvalid")
+	})
+}
+
+func TestOverload(t *testing.T) {
+	w := newWorld(t)
+	s := w.frontend(t, func(c *Config) { c.MaxInFlight, c.MaxLongPolls = 10, 1 })
+	s.create("q")
+	const overloaded = "Service Unavailable ServiceUnavailable: The service has more requests than it can answer. The " +
+		"request was not carried out. Try again."
+	s.admission.inFlight.Store(8)
+	require.Equal(t, overloaded, s.fails("SendMessage", document{"QueueUrl": "q", "MessageBody": "a"}))
+	require.Empty(t, s.receive("q"))
+	s.admission.inFlight.Store(9)
+	require.Equal(t, overloaded, s.fails("ReceiveMessage", document{"QueueUrl": "q"}))
+	require.Contains(t, s.fails("DeleteMessage", document{"QueueUrl": "q", "ReceiptHandle": "x"}),
+		"ReceiptHandleIsInvalid")
+	s.admission.inFlight.Store(10)
+	require.Equal(t, overloaded, s.fails("DeleteMessage", document{"QueueUrl": "q", "ReceiptHandle": "x"}))
+	s.admission.inFlight.Store(0)
+	s.admission.longPolls.Store(1)
+	require.Equal(t, overloaded, s.fails("ReceiveMessage", document{"QueueUrl": "q", "WaitTimeSeconds": 1}))
+	require.Empty(t, s.receive("q"))
+	require.Zero(t, s.admission.inFlight.Load())
+	require.Equal(t, int64(1), s.admission.longPolls.Load())
+}
+
+// Sends and receives need no metadata service. A silent one must not make balancers take all frontends for dead.
+func TestHealth(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		s := w.frontend(t)
+		health := func() string {
+			asked := time.Now()
+			answer := s.ask(http.MethodGet, "/healthz", nil)
+			require.Zero(t, time.Since(asked), "a balancer does not wait for long")
+			synctest.Wait() // for what is asked behind the answer
+			return fmt.Sprint(answer.status, " ", string(answer.body))
+		}
+		w.unreachable, w.unknown = true, true
+		require.Equal(t, "503 metadata service is out of reach\n", health(), "it knows no slot")
+		w.unknown = false
+		time.Sleep(time.Second)
+		health()
+		require.Equal(t, "200 ok, but the metadata service is out of reach\n", health(),
+			"a metadata host has answered others")
+		w.unreachable = false
+		time.Sleep(time.Second)
+		health()
+		require.Equal(t, "200 ok\n", health())
+		w.unreachable = true
+		require.Equal(t, "200 ok\n", health(), "the answer is kept for a second")
+		time.Sleep(time.Second)
+		health()
+		require.Equal(t, "200 ok, but the metadata service is out of reach\n", health())
+		w.unreachable = false
+		time.Sleep(time.Second)
+		health()
+		require.Equal(t, "200 ok\n", health())
+		w.mute.Store(true)
+		for range 3 {
+			time.Sleep(time.Second)
+			require.Equal(t, "200 ok\n", health(), "nobody knows yet that there will be no answer")
+		}
+		time.Sleep(DefaultConfig().RequestTimeout)
+		require.Equal(t, "200 ok, but the metadata service is out of reach\n", health())
+		time.Sleep(5 * time.Second)
+		require.Len(t, s.host.Problems.Problems(), 1)
+		require.EqualValues(t, "metadata-unreachable", s.host.Problems.Problems()[0].Code)
+		w.mute.Store(false)
+		s.Drain(true)
+		require.Equal(t, "503 draining\n", health())
+		s.create("still-answered")
+	})
+}
+
+func TestAFrontendAsksAgainAfterASlowFirstQuestion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		s := w.frontend(t)
+		w.unknown = true
+		w.mute.Store(true)
+		ready, _ := s.Ready(t.Context())
+		require.False(t, ready)
+		w.mute.Store(false)
+		ready, detail := s.Ready(t.Context())
+		require.True(t, ready)
+		require.Equal(t, "ok", detail)
+	})
+}
+
+func TestConfigValidate(t *testing.T) {
+	for name, spoil := range map[string]func(*Config){
+		"account":       func(c *Config) { c.DefaultAccount = "12345678901x" },
+		"region":        func(c *Config) { c.Region = "" },
+		"region's form": func(c *Config) { c.Region = "us:east" },
+		"public URL":    func(c *Config) { c.PublicURL = "sqs.example.org" },
+		"public scheme": func(c *Config) { c.PublicURL = "sqs://sqs.example.org" },
+		"public host":   func(c *Config) { c.PublicURL = "https://:9324" },
+		"public path":   func(c *Config) { c.PublicURL = "https://example.org/sqs" },
+		"timeout":       func(c *Config) { c.RequestTimeout = 0 },
+		"write timeout": func(c *Config) { c.WriteTimeout = 0 },
+		"limit":         func(c *Config) { c.MaxInFlight = 0 },
+		"connections":   func(c *Config) { c.MaxConnections = c.MaxLongPolls },
+	} {
+		config := DefaultConfig()
+		require.NoError(t, config.Validate())
+		spoil(&config)
+		require.Error(t, config.Validate(), name)
+	}
+}
+
+func TestPublicHost(t *testing.T) {
+	for publicURL, want := range map[string]string{
+		"": "", "https://SQS.example.org": "sqs.example.org", "http://10.0.0.1:9324/": "10.0.0.1",
+		"https://[::1]:9324": "::1",
+	} {
+		config := DefaultConfig()
+		config.PublicURL = publicURL
+		require.NoError(t, config.Validate())
+		require.Equal(t, want, config.PublicHost(), publicURL)
+	}
+}
+
+func TestLimitsFitTheHost(t *testing.T) {
+	for _, openMax := range []int{0, 64, 1024, 4096, 20_000, 1 << 20} {
+		config := DefaultConfig()
+		config.fit(openMax)
+		require.NoError(t, config.Validate(), openMax)
+		if openMax > 0 {
+			require.Less(t, config.MaxConnections, openMax)
+		}
+		if openMax >= 20_000 {
+			require.GreaterOrEqual(t, connlimit.PerSourceLimit(int64(config.MaxLongPolls)), int64(8000),
+				"one frontend can serve them all behind one balancer")
+		}
+	}
+}
+
+// TestLimitsAreThoseOfTheDocument has hosts that may open as many files as most containers, as a usual machine, and as
+// a machine of "chasqui serve" must for all limits of a frontend, which has a quarter of them.
+func TestLimitsAreThoseOfTheDocument(t *testing.T) {
+	document, err := os.ReadFile("../docs/limits.md")
+	require.NoError(t, err)
+	for openMax, want := range map[int][3]int{
+		1 << 20:     {32_768, 8192, 16_384},
+		132_096 / 4: {32_768, 8192, 16_384},
+		20_000:      {19_744, 8192, 11_103},
+	} {
+		config := DefaultConfig()
+		config.fit(openMax)
+		require.Equal(t, want, [3]int{config.MaxConnections, config.MaxInFlight, config.MaxLongPolls}, openMax)
+	}
+	for _, row := range []string{
+		"| client connections of a frontend | 32,768 |", "| requests at a time, for each frontend | 8,192 |",
+		"| receives that wait, for each frontend. One address has three quarters at most | 16,384 |", " 132,096 files",
+	} {
+		require.Contains(t, string(document), row)
+	}
+}
+
+func TestServe(t *testing.T) {
+	w := newWorld(t)
+	s := w.frontend(t)
+	listener, err := w.host.Network.Listen("127.0.0.1:0")
+	require.NoError(t, err)
+	served := make(chan error, 1)
+	w.host.Tasks.Go("serve", func(context.Context) { served <- s.Serve(listener) })
+	url := "http://" + listener.Addr().String() + "/healthz"
+	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	for range 3 {
+		response, err := client.Get(url)
+		require.NoError(t, err)
+		require.Equal(t, http.StatusOK, response.StatusCode)
+		require.NoError(t, response.Body.Close())
+	}
+	require.NoError(t, s.Shutdown(t.Context()))
+	require.NoError(t, <-served)
+	_, err = client.Get(url)
+	require.Error(t, err)
+	s.Close()
+	s.Close()
+}
+
+func TestGroupPartitionNeverChanges(t *testing.T) {
+	record := &catalog.Queue{Slots: make([]uint16, 64)}
+	for group, want := range map[string]int{"": 37, "a": 12, "customer-1234": 16} {
+		require.Equal(t, want, partitions.GroupPartition(record, group), group)
+	}
+}
