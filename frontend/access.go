@@ -52,7 +52,7 @@ func (s *Server) EnableAuth(identities Identities) {
 // The methods below are the authorize of operations. As in SQS, they report a missing queue first. Other errors in the
 // request are reported only to a caller with the right.
 
-// authorizeOnMessages returns an error if the caller may not carry out an action on the messages of a queue.
+// authorizeOnMessages returns an error if the caller may not execute an action on the messages of a queue.
 //
 // It uses the cached record of the queue. That is safe, because all partitions are told of a changed policy before the
 // change is answered. They refuse a command with an older record, and the policies of the newer one then decide. A

@@ -26,7 +26,7 @@ type AccessLog string
 const (
 	// LogOff logs none.
 	LogOff AccessLog = "off"
-	// LogErrors logs requests that were not carried out.
+	// LogErrors logs requests that were not executed.
 	LogErrors AccessLog = "errors"
 	// LogSlow also logs those that took longer than slowAfter, not counting the wait of a long poll. It is the default.
 	LogSlow AccessLog = "slow"
@@ -37,7 +37,7 @@ const (
 const (
 	// slowAfter is how long a request may take before LogSlow logs it.
 	slowAfter = time.Second
-	// linesBurst and linesPerSecond bound the lines about requests that the service did not carry out, and also those
+	// linesBurst and linesPerSecond bound the lines about requests that the service did not execute, and also those
 	// about requests that clients should not have sent. Otherwise one broken client could hide the failures, and a service
 	// that refuses all sends, because its disks are full, could fill the disk with its log.
 	linesBurst     = 100
@@ -52,7 +52,7 @@ func newLogLimiters() logLimiters {
 }
 
 // recordRequest notes what became of a request whose answer has so many bytes. known is how the client was told of err.
-// Both are nil if the request was carried out, or some entries of a batch.
+// Both are nil if the request was executed, or some entries of a batch.
 func (s *Server) recordRequest(ctx context.Context, c *caller, action *protocol.Action, known *apierror.Error,
 	err error,
 	bytes int) {
@@ -119,7 +119,7 @@ func (s *Server) logRequest(ctx context.Context, w *requestState, named queueNam
 	s.host.Log.Log(ctx, level, "request", attributes...)
 }
 
-// logsError reports whether a request is logged that was not carried out. If its sender is not known, refuse logs it.
+// logsError reports whether a request is logged that was not executed. If its sender is not known, refuse logs it.
 func (s *Server) logsError(known *apierror.Error, err error) bool {
 	var unidentified *auth.Error
 	switch {
@@ -174,7 +174,7 @@ func (n *requestMetrics) count(c *caller, action *protocol.Action, outcome strin
 	}
 }
 
-// outcomeOf says in a word what became of a request: whose fault it is, if it was not carried out.
+// outcomeOf says in a word what became of a request: whose fault it is, if it was not executed.
 func outcomeOf(ctx context.Context, known *apierror.Error) string {
 	switch {
 	case known == nil:

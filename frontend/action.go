@@ -11,7 +11,7 @@ import (
 	"chasqui/metadata/catalog"
 )
 
-// execute carries out a request of a client, unless the server is overloaded: it asks whether the caller may do it, and
+// execute executes a request of a client, unless the server is overloaded: it asks whether the caller may do it, and
 // calls the method for the action, such as sendMessage.
 func (s *Server) execute(ctx context.Context, c *caller, action *protocol.Action,
 	request protocol.Request) (protocol.Response, error) {
@@ -49,7 +49,7 @@ func (s *Server) execute(ctx context.Context, c *caller, action *protocol.Action
 	})
 }
 
-// admit carries out a request, unless the server is overloaded, and tells the tracer. Whether anybody has the right to
+// admit executes a request, unless the server is overloaded, and tells the tracer. Whether anybody has the right to
 // it is the matter of do.
 func (s *Server) admit(ctx context.Context, w *requestState, named queueNamer, action *protocol.Action,
 	do func(ctx context.Context) (protocol.Response, error)) (response protocol.Response, err error) {
@@ -102,7 +102,7 @@ func isStaleRecord(err error) bool {
 
 // operation is what the server does for the requests of one action.
 type operation struct {
-	// authorize returns an error if the caller may not carry out the request. It is called if the server is protected.
+	// authorize returns an error if the caller may not execute the request. It is called if the server is protected.
 	authorize func(s *Server, ctx context.Context, c *caller, request protocol.Request) error
 	act       method
 }

@@ -15,7 +15,7 @@ import (
 	"chasqui/node/health"
 )
 
-// authorizeRequest returns an error if the caller may not carry out its action on a queue.
+// authorizeRequest returns an error if the caller may not execute the request's action on a queue.
 func (s *Server) authorizeRequest(c *caller, record *catalog.Queue) error {
 	if c.recheck != nil {
 		if err := c.recheck(record); err != nil {
@@ -25,13 +25,13 @@ func (s *Server) authorizeRequest(c *caller, record *catalog.Queue) error {
 	return s.authorize(c, c.action, record)
 }
 
-// authorizeByName returns an error if the caller may not carry out an action on its own account, or on a queue of this
+// authorizeByName returns an error if the caller may not execute an action on its own account, or on a queue of this
 // account that may not exist yet.
 func (s *Server) authorizeByName(c *caller, action, name string) error {
 	return s.authorize(c, action, &catalog.Queue{Account: c.account, Name: name})
 }
 
-// reauthorize returns an error if the caller may not go on with its request, because the queue has a newer record.
+// reauthorize authorizes a running request again after the queue's record has changed.
 func (s *Server) reauthorize(c *caller, record *catalog.Queue) error {
 	if c.principal.KeyID() != "" {
 		if err := s.identities.CheckKeyValid(c.principal); err != nil {
@@ -41,8 +41,7 @@ func (s *Server) reauthorize(c *caller, record *catalog.Queue) error {
 	return s.authorizeRequest(c, record)
 }
 
-// isIdentityError reports whether a refusal may depend on access keys, users or their policies that were changed a
-// moment ago.
+// isIdentityError reports whether err may be caused by a stale cache of access keys, users or their policies.
 func isIdentityError(err error) bool {
 	var unsigned *auth.Error
 	var refusal *apierror.Error
@@ -50,10 +49,10 @@ func isIdentityError(err error) bool {
 		apierror.AccessDenied
 }
 
-// authorize returns an error if the policies do not let the caller carry out an action on a queue. Before it refuses,
-// it looks up the latest users and policies.
+// authorize returns an error if the policies deny the caller an action on a queue. Before it denies, it refreshes the
+// cached users and policies and evaluates them again.
 func (s *Server) authorize(c *caller, action string, record *catalog.Queue) error {
-	if s.identities == nil { // then only caller.recheck counts
+	if s.identities == nil { // authentication is off; only a service's check (caller.recheck) applies
 		return nil
 	}
 	err := s.evaluatePolicies(c, action, record)
@@ -66,7 +65,7 @@ func (s *Server) authorize(c *caller, action string, record *catalog.Queue) erro
 	return s.evaluatePolicies(c, action, record)
 }
 
-// evaluatePolicies is decide with the users and policies that are known.
+// evaluatePolicies evaluates the cached policies of the user and the queue, without a refresh.
 func (s *Server) evaluatePolicies(c *caller, action string, record *catalog.Queue) error {
 	known, ok := c.actionNamed(action)
 	if err := s.identities.CheckFresh(ok && known.Priority != protocol.PriorityAdministration); err != nil {
@@ -111,7 +110,7 @@ func (s *Server) evaluatePolicies(c *caller, action string, record *catalog.Queu
 		decision.Reason)
 }
 
-// principalOf returns a caller as policies know him.
+// principalOf returns the caller as a policy principal.
 func principalOf(c *caller) policy.Principal {
 	p := policy.Principal{Account: c.principal.Account(), User: c.principal.User()}
 	if session := c.principal.Session(); session != nil {
@@ -120,7 +119,7 @@ func principalOf(c *caller) policy.Principal {
 	return p
 }
 
-// userPolicies returns the policies of a user or a role, and adds to the user what policies ask for.
+// userPolicies returns the policies of a user or a role. It also fills in the user's tags and unique ID.
 func (s *Server) userPolicies(user *policy.Principal) (policies []*policy.Policy, err error) {
 	var ok bool
 	if policies, user.Tags, ok = s.identities.User(user.Account, user.User); !ok {
@@ -131,7 +130,7 @@ func (s *Server) userPolicies(user *policy.Principal) (policies []*policy.Policy
 	return policies, nil
 }
 
-// reportUnknownKeys tells operators of stored policies with rules that never apply.
+// reportUnknownKeys warns operators about stored policies with unknown condition keys, whose rules never match.
 func (s *Server) reportUnknownKeys(owner string, policies ...*policy.Policy) {
 	for _, p := range policies {
 		if unknown := p.UnknownKeys(); len(unknown) > 0 {
@@ -142,8 +141,8 @@ func (s *Server) reportUnknownKeys(owner string, policies ...*policy.Policy) {
 	}
 }
 
-// conditionValues returns the values that a request has for a key of a policy's condition, which is in lower case. Few
-// policies have conditions, so nothing is prepared for them.
+// conditionValues returns the request's values for a policy condition key, which is in lower case. Few policies have
+// conditions, so the values are computed on demand.
 func (s *Server) conditionValues(c *caller, key string) []string {
 	value := ""
 	switch key {
@@ -207,12 +206,11 @@ const policyCacheMax = 10_000
 // policyCache keeps the parsed policies of queues, so that they need not be parsed for each request. It is safe for
 // concurrent use.
 type policyCache struct {
-	mu        sync.Mutex // guards known
+	mu        sync.Mutex // guards byQueueID
 	byQueueID map[uint64]cachedPolicy
 }
 
-// cachedPolicy is the policy of a queue. The first request that needs it parses it, and only others for the same queue
-// wait.
+// cachedPolicy is the lazily parsed policy of a queue. Parsing blocks only requests for the same queue.
 type cachedPolicy struct {
 	text string
 	load func() *policy.Policy

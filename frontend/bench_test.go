@@ -83,7 +83,7 @@ func BenchmarkSendMessageBatch(b *testing.B) {
 	benchmarkRequests(b, "SendMessageBatch", request.String(), queue.Result{Sent: make([]queue.Sent, 10)})
 }
 
-// sealed seals the messages of a result, as they come from a partition.
+// encrypted encrypts the messages of a result, as they come from a partition.
 func sealed(b *testing.B, keys *encryption.DataKeys, record *catalog.Queue, result *queue.Result) {
 	encrypter, err := keys.Encrypter(b.Context(), record)
 	if err != nil {
@@ -107,7 +107,7 @@ func BenchmarkReceiveMessage(b *testing.B) {
 }
 
 // benchmarkRequests sends the same request again and again, to which the backend has one result. It does so with
-// messages as they are, and with sealed ones.
+// messages as they are, and with encrypted ones.
 func benchmarkRequests(b *testing.B, action, request string, result queue.Result) {
 	b.Run("plain", func(b *testing.B) { benchmarkServer(b, action, request, result, false) })
 	b.Run("sealed", func(b *testing.B) { benchmarkServer(b, action, request, result, true) })
@@ -154,7 +154,7 @@ func benchmarkServer(b *testing.B, action, request string, result queue.Result, 
 }
 
 // BenchmarkSignedSend measures a frontend alone with what most programs send: one message of 1 KiB in a signed request,
-// which it stores sealed.
+// which it stores encrypted.
 func BenchmarkSignedSend(b *testing.B) {
 	text := `{"QueueUrl":"http://localhost:9324/` + testAccount + `/q","MessageBody":"` + strings.Repeat("lazy dog", 128) +
 		`"}`

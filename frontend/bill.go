@@ -16,7 +16,7 @@ var countedBySlots = map[string]bool{
 	"DeleteMessageBatch": true, "ChangeMessageVisibility": true, "ChangeMessageVisibilityBatch": true,
 }
 
-// bill counts a request that was carried out, unless slots do that. What operators ask for costs nothing.
+// bill counts a request that was executed, unless slots do that. What operators ask for costs nothing.
 func (s *Server) bill(c *caller, action string, response protocol.Response) {
 	if c.operator != "" || s.records.Level() < feature.Billing {
 		return

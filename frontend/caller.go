@@ -18,22 +18,21 @@ import (
 	"chasqui/metadata/catalog"
 )
 
-// caller says who sends a request, and by which address it came. A protected server has verified the signature
-// before it sets principal. Any other server takes the access key for an account number, and checks nothing.
+// caller is the state of one client request, including who sent it. With authentication enabled, principal is set only
+// after the signature was verified. Without it, the access key is used as an account number and is not checked.
 type caller struct {
 	requestState
-	// principal is whom policies decide about, with the action. Both are set if the server is protected. Conditions also
-	// ask for the header of the request, and for its parameters, which conditions has by their keys.
+	// principal is the authenticated sender, and is zero if authentication is disabled. Policy conditions also test the
+	// headers of httpRequest, and the request parameters in conditions.
 	principal   auth.Principal
 	httpRequest *http.Request
 	conditions  map[string][]string
-	// authorizedQueue is the record for which authorize has decided, if the request is about messages.
+	// authorizedQueue is the record against which an action on messages was authorized.
 	authorizedQueue *catalog.Queue
 	// api is nil for SQS. Otherwise it is the API of a service, which answers the request by operation (extensions.go).
 	api       *extension.API
 	operation extension.Operation
-	// pinnedQueue is a record of the queue that the request is about, whatever queue has its name by now. nil stands for
-	// any queue.
+	// pinnedQueue, if set, restricts the request to this queue. It fails if another queue has taken the name.
 	pinnedQueue *catalog.Queue
 	// operator names an operator at the web console. No policy applies to operators.
 	operator string
@@ -62,7 +61,7 @@ type caller struct {
 	changedQueue, changedQueueOwner string
 	// logAttributes are more attributes for the line in the log that says why the request was refused.
 	logAttributes []any
-	// dropResponse says that the client must get no answer, although there is one.
+	// dropResponse closes the connection instead of sending the response. The exam uses it to simulate a lost response.
 	dropResponse bool
 	// invocationID is what all attempts of one call of an SDK have in common, "" if the client is none.
 	invocationID string
@@ -72,29 +71,29 @@ type caller struct {
 	bodyBytes int
 }
 
-// requestState is what is left of a request once it is known that it may be carried out. Workers have such work too,
-// which no client asks for (background.go).
+// requestState is the part of a request that remains after authorization. Background workers, which have no caller, use
+// it too (background.go).
 type requestState struct {
 	// account is the number of the account that pays, and that sends the messages.
 	account string
 	// sender is the SenderId of the messages, "" if that is the account. role is the role of a caller with a session.
 	sender, role string
-	// action is the name of what policies permit, and permit asks them again when the queue has a newer record. They are
-	// not set if no policy applies.
+	// action is the name of the authorized action, and reauthorize checks it again when the queue has a newer record. Both
+	// are unset if no policy applies.
 	action      string
 	reauthorize func(newer *catalog.Queue) error
-	// requestID is the id that the answer has, and request the same id.
+	// requestID is the request ID in the response, and binaryID the same ID as bytes.
 	requestID string
 	binaryID  queue.RequestID
-	// unconfirmedRecord is the cached record by which the request is judged, nil once it is known to be current. renewed
-	// says that the cache has had a current record since the request began.
+	// unconfirmedRecord is the cached record against which the request is validated. It is nil once the record is known to
+	// be current. recordRefreshed says that the cache has had a current record since the request began.
 	unconfirmedRecord *catalog.Queue
 	recordRefreshed   bool
-	// refreshErr says why the current record is not known. Then no entry of a batch can be refused for good.
+	// refreshErr says why the current record could not be fetched. Then no entry of a batch may be rejected permanently.
 	refreshErr error
 	// longPoll says that the request waits for messages.
 	longPoll bool
-	// partialErr is why some entries of a batch were not carried out, although others were.
+	// partialErr is why some entries of a batch were not executed, although others were.
 	partialErr error
 	// entryErr is why an entry of a batch did not pass its checks, nil if all did.
 	entryErr *apierror.Error
@@ -106,7 +105,7 @@ type requestState struct {
 	// because of wrong signatures.
 	began  time.Time
 	waited time.Duration
-	// heldMs is how long consumers have had the messages that the request has deleted.
+	// heldMs is the total time that the messages deleted by this request were in flight.
 	heldMs int64
 }
 

@@ -128,7 +128,7 @@ func TestConditionKeysOfATokenOfAnIssuerWithASlash(t *testing.T) {
 	}
 }
 
-// onTopic carries out an action of SNS, and returns the answer.
+// onTopic executes an action of SNS, and returns the answer.
 func (s signer) onTopic(action string, parameters ...string) (status int, answer string) {
 	s.t.Helper()
 	form := url.Values{"Version": {sns.Version}, "Action": {action}}

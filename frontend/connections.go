@@ -27,8 +27,8 @@ const (
 
 // connection is one connection of a client. net/http reads and writes it.
 //
-// Its place counts the bytes that it holds in memory: those of a request, from their arrival until the answer is
-// written, and those of the answer. The place can be given to others while the connection is idle or slow, but not
+// Its permit counts the bytes that it holds in memory: those of a request, from their arrival until the answer is
+// written, and those of the answer. The permit can be given to others while the connection is idle or slow, but not
 // while a request is worked on. See package connlimit.
 type connection struct {
 	net.Conn
@@ -52,7 +52,7 @@ type connection struct {
 	sender *consumers.Consumer
 }
 
-// connect returns a connection that has a place, or nil if there is none.
+// connect returns a connection that has a permit, or nil if there is none.
 func (s *Server) connect(conn net.Conn, origin proxyheader.Origin) *connection {
 	c := &connection{Conn: conn, server: s, origin: origin, dropped: make(chan struct{}), unused: true, idle: true}
 	source := origin.ClientPrefix()
@@ -66,7 +66,7 @@ func (s *Server) connect(conn net.Conn, origin proxyheader.Origin) *connection {
 	return c
 }
 
-// drop ends the connection, because others need its place or its memory.
+// drop ends the connection, because others need its permit or its memory.
 func (c *connection) drop() {
 	close(c.dropped)
 	if c.writing.Load() {
@@ -219,7 +219,7 @@ func (c *connection) addResponseBytes(n int) {
 }
 
 // pause waits for d before the answer to a request that was refused. Meanwhile the connection can be ended if others
-// need its place or its memory.
+// need its permit or its memory.
 func (c *connection) pause(ctx context.Context, d time.Duration) {
 	if c == nil {
 		return

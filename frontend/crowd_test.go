@@ -98,7 +98,7 @@ func TestLongPollsThatWakeTogetherAreAnswered(t *testing.T) {
 	})
 }
 
-// startCapped starts a frontend with a queue q, whose only slot carries out a number of commands a second.
+// startCapped starts a frontend with a queue q, whose only slot executes a number of commands a second.
 func startCapped(t *testing.T, capacity int) *testServer {
 	w := newWorld(t)
 	w.keyring = nil

@@ -24,7 +24,7 @@ type handleEntry struct {
 	visibilityMs  int64
 	failed        bool // see protocol.VisibilityEntry
 	handle        partitions.Handle
-	// err says why the entry is refused. It is nil if the entry was carried out.
+	// err says why the entry is refused. It is nil if the entry was executed.
 	err error
 }
 
@@ -154,7 +154,7 @@ func (s *Server) applyBatch(ctx context.Context, w *requestState, record *catalo
 }
 
 // apply deletes the messages of all entries without an error, or changes their visibility. It sets the errors of
-// entries that are not carried out. If apply itself returns an error, that may be so for all entries. It is safe to
+// entries that are not executed. If apply itself returns an error, that may be so for all entries. It is safe to
 // repeat them. consumerOf returns what counts deleted messages, or nil.
 func (s *Server) apply(ctx context.Context, w *requestState, record *catalog.Queue, kind queue.Kind,
 	entries []handleEntry,

@@ -155,7 +155,7 @@ func TestAnAcceptedChangeIsNotCalledUndoneByADeletion(t *testing.T) {
 	}
 }
 
-// TestAPartlyStoredBatchIsNotCalledUndone deletes a queue when one of its partitions has carried out its part of a
+// TestAPartlyStoredBatchIsNotCalledUndone deletes a queue when one of its partitions has executed its part of a
 // batch and the other has not.
 func TestAPartlyStoredBatchIsNotCalledUndone(t *testing.T) {
 	w := newWorld(t)

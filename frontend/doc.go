@@ -5,18 +5,18 @@
 // [Server] is the main type. A request passes through these files:
 //
 //	server.go       listens for connections
-//	arrivals.go     finds out which client a connection comes from
-//	connections.go  limits what clients use: time, and with package connlimit connections and memory
-//	edge.go         reads an HTTP request and writes its answer
-//	accesslog.go    counts it, and logs what became of it
-//	traces.go       joins it to the trace of its client
-//	webpages.go     refuses requests of foreign web pages
-//	caller.go       says who sends a request, and which queue a URL names
-//	action.go       calls the method that answers an action
-//	bill.go         counts what the slots do not count, with package bills
-//	limits.go       refuses requests when there are too many, or too many of one account
-//	access.go       says which rights an action needs; decide.go asks the policies
-//	trail.go        says who asks for a change, logs refused changes, and slows down those who guess
+//	listener.go     determines the client address of a connection
+//	connections.go  limits the time, connections and memory of clients, with package connlimit
+//	handler.go      reads an HTTP request and writes the response
+//	accesslog.go    updates the metrics and writes the access log
+//	traces.go       adds the request to the client's trace
+//	webpages.go     rejects cross-origin requests of browsers
+//	caller.go       authenticates the caller, and parses queue URLs
+//	action.go       dispatches to the method of an action
+//	bill.go         counts the billable requests that slots do not count
+//	limits.go       admission control, and the rate limits of accounts
+//	access.go       lists the permissions that an action needs; authorize.go evaluates the policies
+//	audit.go        writes the audit log, and delays clients that guess credentials
 //	resolve.go      finds the record of the queue; package partitions reaches the messages
 //
 // Then each group of actions has its files:
@@ -32,15 +32,15 @@
 // Topics, webhooks and the other services (frontend/services) are built on the queues. This package imports none of
 // them, and a reader of SQS can skip the files that connect them:
 //
-//	extensions.go    has what services have registered (package extension)
-//	servicecalls.go  has what they can ask the server
+//	extensions.go    holds the registered services (package extension)
+//	servicecalls.go  implements the calls from services to the server
 //	endpoint.go      answers requests in the format of a service
-//	background.go    gives workers their way to queues
-//	visit.go         carries out actions for a user of the web console
+//	background.go    gives background workers access to queues
+//	visit.go         executes actions for a user of the web console
 //
 // errors.go turns every error into one of the API. Package apierror has their codes and HTTP statuses.
 //
 // If a send is answered 200, the message is on the disks of a majority of its slot's hosts. If the outcome is
-// unknown, or the work could not be done in time, the answer is 503 and never 400 or 200. Clients repeat a request
+// unknown, or the work could not be done in time, the status is 503 and never 400 or 200. Clients retry a request
 // after a 503.
 package frontend

@@ -92,7 +92,7 @@ func TestMessagesFromBeforeAreReceived(t *testing.T) {
 		"a send is repeated across the upgrade")
 	require.Equal(t, []string{"once"}, bodies(s.receive(fifo)))
 
-	// A frontend without a keyring gets no sealed message, and takes none away.
+	// A frontend without a keyring gets no encrypted message, and takes none away.
 	s.ok("SendMessage", document{"QueueUrl": standard, "MessageBody": "sealed too"})
 	require.Contains(t, before.fails("ReceiveMessage", document{"QueueUrl": standard}), "no keyring")
 	require.Equal(t, []string{"sealed too"}, bodies(s.receive(standard)))
@@ -266,7 +266,7 @@ func TestADeadLetterFromBeforeIsKept(t *testing.T) {
 	})
 }
 
-// TestALongPollWaitsBesideAForgedMessage puts a message that is not sealed into a queue of an account whose messages
+// TestALongPollWaitsBesideAForgedMessage puts a message that is not encrypted into a queue of an account whose messages
 // always were.
 func TestALongPollWaitsBesideAForgedMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -155,7 +155,7 @@ func invalidAction(name string) error {
 	return apierror.New(apierror.InvalidAction, "The action "+name+" is not valid for this endpoint.")
 }
 
-// apiErrorOf turns any error into one of the API. If the service could not carry out the request, that is
+// apiErrorOf turns any error into one of the API. If the service could not execute the request, that is
 // ServiceUnavailable, after which clients repeat the request. The message says whether the request may have taken
 // effect.
 func apiErrorOf(err error) *apierror.Error {
@@ -253,7 +253,7 @@ func signatureError(err *auth.Error) *apierror.Error {
 	}
 }
 
-// kmsAPIError words why a key management service does not let a message be sealed or opened.
+// kmsAPIError words why a key management service does not let a message be encrypted or opened.
 func kmsAPIError(err *encryption.KMSError) *apierror.Error {
 	switch err.Kind {
 	case encryption.KeyAccessDenied:

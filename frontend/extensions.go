@@ -183,7 +183,7 @@ func (s *Server) permitServices(c *caller, record *catalog.Queue, attributes []p
 	return nil
 }
 
-// prepareAttributes lets services refuse or complete the new attributes of a queue, and then seals the secrets.
+// prepareAttributes lets services refuse or complete the new attributes of a queue, and then encrypts the secrets.
 func (s *Server) prepareAttributes(ctx context.Context, account, name string, patch *catalog.Patch) error {
 	for _, owned := range s.services.attributes {
 		if owned.Prepare == nil {

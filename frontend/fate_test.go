@@ -93,7 +93,7 @@ var allErrors = map[string]errorRow{
 	"node.ErrLocalResource":    {waits, node.ErrLocalResource},
 	"node.ErrDiskFull":         {waits, node.ErrDiskFull},
 
-	// Failures of hosts, and changes under way.
+	// Failures of hosts, and changes in flight.
 	"apierror.Unavailable":       {waits, apierror.ErrNotDone},
 	"apierror.InternalFailure":   {waits, apierror.ErrInternal},
 	"backend.ErrUnavailable":     {waits, backend.ErrUnavailable},

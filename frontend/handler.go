@@ -17,10 +17,10 @@ import (
 	"chasqui/frontend/protocol"
 )
 
-// pooledBytesMax bounds the size of a buffer that is kept for later answers.
+// pooledBytesMax bounds the size of a response buffer that is kept for reuse.
 const pooledBytesMax = 64 << 10
 
-// responseBuffer is the bytes of an answer.
+// responseBuffer holds an encoded response. Buffers are pooled.
 type responseBuffer struct{ bytes []byte }
 
 // ServeHTTP answers one request. Errors and panics in it do not affect other requests.
@@ -59,7 +59,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	conn, expected := connectionOf(r), 0
 	status := http.StatusOK
 	if failure == nil {
-		if received, ok := response.(*protocol.ReceiveMessageResponse); ok { // it may be large, and needs room first
+		if received, ok := response.(*protocol.ReceiveMessageResponse); ok { // may be large: reserve memory
 			expected = received.SizeHint()
 			conn.addResponseBytes(expected)
 		}
@@ -84,8 +84,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// serveNonAPI answers what no SQS client asks: health checks, browsers, collectors of metrics, and the paths of
-// services. The error is why a web page must not use the API.
+// serveNonAPI serves requests that are not API calls: health checks, browser requests, metrics scrapes, and the paths
+// of services. If the request is a forbidden cross-origin request, served is false and the error says why.
 func (s *Server) serveNonAPI(w http.ResponseWriter, r *http.Request) (served bool, refused error) {
 	if r.URL.Path == healthPath && r.Method == http.MethodGet {
 		s.serveHealth(w, r)
@@ -114,8 +114,8 @@ func (s *Server) serveNonAPI(w http.ResponseWriter, r *http.Request) (served boo
 	return false, nil
 }
 
-// write sends bytes of an answer. An error means that the client is gone or too slow. net/http then ends the
-// connection, so there is nobody to report the error to.
+// write sends response bytes. An error means that the client is gone or too slow. net/http then closes the connection,
+// so the error is only logged.
 func (s *Server) write(w io.Writer, p []byte) {
 	if _, err := w.Write(p); err != nil {
 		s.host.Log.Debug("client did not take its answer", "error", err)
@@ -137,8 +137,8 @@ func codecOf(r *http.Request) protocol.Codec {
 	return protocol.Query{}
 }
 
-// handleRequest finds the action, reads the request, checks its signature and carries it out. It turns a panic into an
-// error.
+// handleRequest finds the action, reads the body, verifies the signature and executes the request. It turns a panic
+// into an error.
 func (s *Server) handleRequest(c *caller, r *http.Request, codec protocol.Codec) (action *protocol.Action,
 	response protocol.Response, err error) {
 	defer recoverInto(&err)
@@ -189,7 +189,7 @@ func (s *Server) handleQueryRequest(c *caller, r *http.Request) (*protocol.Actio
 	if err != nil {
 		return nil, nil, err
 	}
-	// ParseForm overwrites its texts, and the signature is that of the body as it came.
+	// ParseForm decodes in place, and the signature covers the original body.
 	form, err := protocol.ParseForm([]byte(r.URL.RawQuery), bytes.Clone(body))
 	if err != nil {
 		return nil, nil, err
@@ -221,11 +221,11 @@ func (s *Server) handleQueryRequest(c *caller, r *http.Request) (*protocol.Actio
 	return action, response, err
 }
 
-// firstChunkBytes is the size of the buffer for the first piece of a body.
+// firstChunkBytes is the size of the buffer for the first chunk of a body.
 const firstChunkBytes = 4 << 10
 
-// readBody reads a request's body. It keeps the body in pieces until all of it has come, so an unfinished body takes
-// little more memory than the bytes that have arrived.
+// readBody reads a request's body. It allocates chunks as bytes arrive, so an incomplete body uses little more memory
+// than the client has sent.
 func (s *Server) readBody(r *http.Request) ([]byte, error) {
 	if r.ContentLength > protocol.BodyBytesMax {
 		return nil, errBodyTooLarge

@@ -17,7 +17,7 @@ import (
 	"chasqui/backend/queue"
 )
 
-// capped is a backend that carries out one command after the other, in the order of their arrival. Like a real one it
+// capped is a backend that executes one command after the other, in the order of their arrival. Like a real one it
 // drops a command whose time is over before its turn.
 type capped struct {
 	*world

@@ -68,7 +68,7 @@ func (s *Server) PeekOne(ctx context.Context, record *catalog.Queue, partition i
 	return opened[0], true, nil
 }
 
-// readable opens messages.
+// readable decrypts messages.
 func (s *Server) readable(ctx context.Context, record *catalog.Queue, found []partitions.Peeked) ([]Peeked, error) {
 	decrypter, err := s.decrypterFor(ctx, record, found)
 	if err != nil {
@@ -102,7 +102,8 @@ func (s *Server) readable(ctx context.Context, record *catalog.Queue, found []pa
 	return messages, nil
 }
 
-// decrypterFor returns what opens messages, with all data keys that can be had. It is nil if messages are not sealed.
+// decrypterFor returns what decrypts messages, with all data keys that can be had. It is nil if messages are not
+// encrypted.
 func (s *Server) decrypterFor(ctx context.Context, record *catalog.Queue,
 	found []partitions.Peeked) (*encryption.Decrypter, error) {
 	if s.keys == nil {
@@ -182,8 +183,8 @@ func (s *Server) PeekFor(ctx context.Context, by rpc.Peer, request *peek.Request
 	return messages, nil
 }
 
-// salvagedFor shows what can still be read of a run that no host has whole. A message that does not open may itself be
-// damaged, so it counts as locked.
+// salvagedFor shows what can still be read of a run that no host has whole. A message that does not decrypt may itself
+// be damaged, so it counts as locked.
 func (s *Server) salvagedFor(
 	ctx context.Context, by rpc.Peer, record *catalog.Queue, request *peek.Request,
 ) ([]peek.Message, error) {
@@ -206,7 +207,7 @@ func (s *Server) salvagedFor(
 }
 
 // Stored returns a message that was found on the disk of a backend host, as operators see it. It is locked if decrypter
-// does not open it. decrypter may be nil.
+// does not decrypt it. decrypter may be nil.
 func Stored(found queue.Peeked, decrypter *encryption.Decrypter) peek.Message {
 	m := Peeked{Peeked: partitions.Peeked{Peeked: found}}
 	var err error

@@ -73,7 +73,7 @@ func (s *testServer) document(answer reply) *element {
 	return root
 }
 
-// did carries out an action that must succeed, and returns its result, or nil if the action has none.
+// did executes an action that must succeed, and returns its result, or nil if the action has none.
 func (s *testServer) did(path, action string, parameters ...string) *element {
 	s.t.Helper()
 	answer, root := s.query(path, action, parameters...)

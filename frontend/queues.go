@@ -237,7 +237,7 @@ func (s *Server) deleteQueue(ctx context.Context, c *caller,
 
 // purgeQueue answers PurgeQueue.
 func (s *Server) purgeQueue(ctx context.Context, c *caller, q *protocol.PurgeQueueRequest) (protocol.Response, error) {
-	// If the protection is set while this purge is under way, the purge may still complete.
+	// If the protection is set while this purge is in flight, the purge may still complete.
 	record, err := s.knownQueue(ctx, c)
 	if err != nil {
 		return nil, err

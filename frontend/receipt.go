@@ -31,12 +31,12 @@ const (
 // receiptEncoding refuses text that it would have written differently (trailing bits, line breaks).
 var receiptEncoding = base64.RawURLEncoding.Strict()
 
-// receiptCodec makes and reads the receipt handles of one queue for one request. Handles share it because preparing the
-// key is most of the work. It is not safe for concurrent use.
+// receiptCodec encodes and decodes the receipt handles of one queue during one request. The handles share a codec
+// because initializing the HMAC is most of the work. It is not safe for concurrent use.
 type receiptCodec struct {
 	record *catalog.Queue
 	mac    hash.Hash
-	// token and sum have room for one handle and its whole HMAC.
+	// token and sum are scratch buffers for one handle and its full HMAC.
 	token [receiptBytes]byte
 	sum   [sha256.Size]byte
 }
@@ -58,8 +58,8 @@ func (r *receiptCodec) encode(handle partitions.Handle) string {
 	return string(text[:])
 }
 
-// decode returns what a handle names. A handle that is malformed, forged, or of another queue is an error for the
-// client.
+// decode verifies a receipt handle and returns the delivery that it identifies. It returns a client error if the handle
+// is malformed, forged, or belongs to another queue.
 func (r *receiptCodec) decode(text string) (partitions.Handle, error) {
 	var handle partitions.Handle
 	token, record := r.token[:], r.record

@@ -102,12 +102,12 @@ const (
 	// unlocksMax bounds how often a receive is tried again with more data keys. The partitions name all keys that they
 	// meet, so one more receive is nearly always enough.
 	unlocksMax = 4
-	// lockedPause is the time between two receives of a long poll that finds only messages which nobody can open.
+	// lockedPause is the time between two receives of a long poll that finds only messages which nobody can decrypt.
 	lockedPause = time.Second
 )
 
-// receiveDecryptable receives messages that this server can open. The decrypter opens them; it is nil if none is
-// sealed.
+// receiveDecryptable receives messages that this server can decrypt. The decrypter decrypts them; it is nil if none is
+// encrypted.
 //
 // The partitions deliver, count and remove only such messages. If there are no others, take gets their data keys first.
 // The caller then learns of a key that cannot be had. If there are, the keys are fetched for later receives.
@@ -153,8 +153,8 @@ func (s *Server) receiveDecryptable(ctx context.Context, w *requestState, record
 	return nil, 0, nil, err
 }
 
-// decrypt opens a received message in place and returns the digest of its body. ok is false if the message is damaged,
-// or is none of those that the server asked for.
+// decrypt decrypts a received message in place and returns the digest of its body. ok is false if the message is
+// damaged, or is none of those that the server asked for.
 func (s *Server) decrypt(decrypter *encryption.Decrypter, record *catalog.Queue,
 	m *queue.Message) (digest protocol.Digest, ok bool) {
 	if decrypter == nil || m.DataKey == 0 && decrypter.Accepts(0) {

@@ -65,7 +65,7 @@ type streak struct {
 	// pause is the time without refusals that ended at resumed. The quick retries of an SDK do not shorten it.
 	pause   time.Duration
 	resumed time.Time
-	// served says that some of these requests were carried out meanwhile.
+	// served says that some of these requests were executed meanwhile.
 	served bool
 }
 
@@ -88,7 +88,7 @@ func newRefusedClients(host node.Host) *refusedClients {
 	return &refusedClients{host: host, streaks: map[clientID][]*streak{}, shown: map[string]time.Time{}}
 }
 
-// trackClientErrors notes what a client got. known is nil if its request was carried out.
+// trackClientErrors notes what a client got. known is nil if its request was executed.
 func (s *Server) trackClientErrors(c *caller, action *protocol.Action, known *apierror.Error, err error) {
 	if known == nil && s.refused.tracked.Load() == 0 || known != nil && !known.Kind.Sender || c.operator != "" {
 		return
@@ -183,7 +183,7 @@ func reasonForOperators(api *extension.API, what requestKind, known *apierror.Er
 	return code
 }
 
-// serve notes a request that was carried out. It ends the notice if no such request was refused lately.
+// serve notes a request that was executed. It ends the notice if no such request was refused lately.
 func (r *refusedClients) serve(who clientID, what requestKind) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -140,14 +140,14 @@ const (
 	refreshesMax = 1000
 )
 
-// lookups finds queues, for requests that wait for the metadata service in the same places.
+// lookups finds queues, for requests that wait for the metadata service in the same permits.
 type lookups struct {
 	waiting *bulkhead.Pool
 	catalog Catalog
 	records Records
 }
 
-// initLookups gives requests their places. Changes of queues have the same for all clients.
+// initLookups gives requests their permits. Changes of queues have the same for all clients.
 func (s *Server) initLookups(host node.Host, catalog Catalog, records Records) {
 	s.changing, s.renewing = bulkhead.NewPool(host.Clock, changesMax), bulkhead.NewPool(host.Clock, refreshesMax)
 	with := func(places int) lookups {
@@ -165,7 +165,7 @@ func (s *Server) lookupsFor(w *requestState, account string) *lookups {
 	return &s.lookups
 }
 
-// withPermit calls f with a place of a pool. If there is none, the error is metadata.ErrUnavailable, and nothing was
+// withPermit calls f with a permit of a pool. If there is none, the error is metadata.ErrUnavailable, and nothing was
 // done.
 func withPermit[T any](ctx context.Context, pool *bulkhead.Pool, f func() (T, error)) (result T, err error) {
 	if err := pool.Acquire(ctx); err != nil {
@@ -175,7 +175,7 @@ func withPermit[T any](ctx context.Context, pool *bulkhead.Pool, f func() (T, er
 	return f()
 }
 
-// boundedRecords is a Records whose misses need a place.
+// boundedRecords is a Records whose misses need a permit.
 type boundedRecords struct {
 	Records
 	waiting *bulkhead.Pool
@@ -188,7 +188,7 @@ func (b *boundedRecords) Queue(ctx context.Context, account, name string) (*cata
 	return withPermit(ctx, b.waiting, func() (*catalog.Queue, error) { return b.Records.Queue(ctx, account, name) })
 }
 
-// boundedCatalog is a Catalog whose requests need a place. WithdrawPurge needs none, because it ends a change that had
+// boundedCatalog is a Catalog whose requests need a permit. WithdrawPurge needs none, because it ends a change that had
 // one.
 type boundedCatalog struct {
 	Catalog

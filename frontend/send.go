@@ -17,7 +17,7 @@ import (
 	"chasqui/node/level/feature"
 )
 
-// sendMessage answers SendMessage: it checks the message, and returns when a partition has stored it.
+// sendMessage handles SendMessage: it validates the message, and returns when a partition has stored it.
 func (s *Server) sendMessage(ctx context.Context, c *caller,
 	q *protocol.SendMessageRequest) (protocol.Response, error) {
 	if len(q.Message.Body) == 0 {
@@ -53,8 +53,7 @@ func (s *Server) sendMessage(ctx context.Context, c *caller,
 	return &protocol.SendMessageResponse{Sent: newSendResult(record, &q.Message, digest, &sent[0])}, nil
 }
 
-// sendMessageBatch answers SendMessageBatch. An error of the batch refuses all of it. An error of an entry refuses
-// only that entry.
+// sendMessageBatch handles SendMessageBatch. An invalid batch is rejected as a whole. An invalid entry fails alone.
 func (s *Server) sendMessageBatch(ctx context.Context, c *caller,
 	q *protocol.SendMessageBatchRequest) (protocol.Response, error) {
 	record, err := s.sendTarget(ctx, c)
@@ -68,7 +67,7 @@ func (s *Server) sendMessageBatch(ctx context.Context, c *caller,
 	return response, err
 }
 
-// storeBatch stores those of some messages in a queue that follow its rules.
+// storeBatch validates the entries and stores the valid ones. The response lists the others as failed.
 func (s *Server) storeBatch(ctx context.Context, w *requestState, record *catalog.Queue,
 	entries []protocol.OutgoingMessage) (protocol.Response, error) {
 	if record.IsGroup() {
@@ -95,11 +94,11 @@ func (s *Server) storeBatch(ctx context.Context, w *requestState, record *catalo
 			err = invalidParameterText("A message with a " + scheduleAttribute + " must be sent with SendMessage.")
 		}
 		if err != nil {
-			unsure := s.checkStaleRecord(ctx, w, err)
-			if errors.Is(unsure, partitions.ErrChanged) {
-				return nil, unsure
+			staleErr := s.checkStaleRecord(ctx, w, err)
+			if errors.Is(staleErr, partitions.ErrChanged) {
+				return nil, staleErr
 			}
-			w.entryErr = apiErrorOf(cmp.Or(unsure, err))
+			w.entryErr = apiErrorOf(cmp.Or(staleErr, err))
 			response.Failed = append(response.Failed, protocol.FailedEntry{ID: m.ID, Fault: w.entryErr.Fault()})
 			continue
 		}
@@ -127,8 +126,9 @@ func (s *Server) storeBatch(ctx context.Context, w *requestState, record *catalo
 	return response, nil
 }
 
-// failedEntries returns the errors of n entries of a batch, if err says that some were carried out. Otherwise err is
-// that of the whole batch. So it is if the queue was deleted meanwhile, because the request is then tried again.
+// failedEntries splits err into one error for each of the n entries if the batch succeeded in part. Otherwise it
+// returns err for the whole batch. It also does so if the queue was deleted meanwhile, because the request is then
+// retried.
 func (w *requestState) failedEntries(n int, err error) ([]error, error) {
 	var partial *partitions.PartialError
 	switch {
@@ -168,8 +168,8 @@ func checkSendBatch(record *catalog.Queue, entries []protocol.OutgoingMessage) e
 	return nil
 }
 
-// encodeMessage turns a valid message into what a partition stores. It gives the message an ID, and encrypts it unless
-// encrypter is nil. digest is that of the body.
+// encodeMessage converts a valid message to the form that a partition stores. It assigns the message ID, and encrypts
+// the content unless encrypter is nil. digest is the MD5 of the body.
 func (s *Server) encodeMessage(w *requestState, record *catalog.Queue, encrypter *encryption.Encrypter,
 	m *protocol.OutgoingMessage,
 	digest protocol.Digest) queue.Send {
@@ -208,10 +208,11 @@ func (s *Server) encodeMessage(w *requestState, record *catalog.Queue, encrypter
 	return send
 }
 
-// dedupScopeSeparator separates a deduplication ID from the Once of its message. No ID contains it.
+// dedupScopeSeparator separates a deduplication ID from the message's DedupScope, which only topics set. No ID contains
+// this character.
 const dedupScopeSeparator = "\n"
 
-// trimDedupScope returns a stored deduplication ID as the producer gave it.
+// trimDedupScope returns a stored deduplication ID without its scope, as the producer sent it.
 func trimDedupScope(id string) string {
 	id, _, _ = strings.Cut(id, dedupScopeSeparator)
 	return id
@@ -226,7 +227,7 @@ func deduplicationID(record *catalog.Queue, m *protocol.OutgoingMessage) string 
 	return m.DeduplicationID.Value
 }
 
-// encryptInto seals what a message contains, and puts it into send.
+// encryptInto encrypts the content of a message and stores the ciphertext in send.
 func encryptInto(send *queue.Send, encrypter *encryption.Encrypter, m *encryption.Message) {
 	send.DataKey, send.Body = encrypter.DataKey(), encrypter.Encrypt(m)
 	if m.DeduplicationID != "" {
@@ -234,10 +235,10 @@ func encryptInto(send *queue.Send, encrypter *encryption.Encrypter, m *encryptio
 	}
 }
 
-// newSendResult returns the answer for a stored message.
+// newSendResult returns the response entry for a stored message.
 func newSendResult(record *catalog.Queue, m *protocol.OutgoingMessage, digest protocol.Digest,
 	sent *queue.Sent) protocol.SentMessage {
-	told := protocol.SentMessage{
+	result := protocol.SentMessage{
 		ID:                     m.ID,
 		MessageID:              sent.MessageID,
 		BodyDigest:             digest,
@@ -245,7 +246,7 @@ func newSendResult(record *catalog.Queue, m *protocol.OutgoingMessage, digest pr
 		SystemAttributesDigest: protocol.AttributesDigest(m.SystemAttributes),
 	}
 	if record.FIFO {
-		told.SequenceNumber = protocol.Some(sent.Seq)
+		result.SequenceNumber = protocol.Some(sent.Seq)
 	}
-	return told
+	return result
 }

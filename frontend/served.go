@@ -26,7 +26,7 @@ const (
 	worksAfter = 5 * time.Second
 )
 
-// clientsServed knows what clients got lately: how many of their requests were carried out, and of which queues not.
+// clientsServed knows what clients got lately: how many of their requests were executed, and of which queues not.
 type clientsServed struct {
 	host node.Host
 	// done and failed count requests since the start. What the client did wrong, or asks too often, is in neither.
@@ -74,7 +74,7 @@ type servedSample struct {
 	totals metadata.Served
 }
 
-// note counts a request. failure is nil if it was carried out.
+// note counts a request. failure is nil if it was executed.
 func (s *clientsServed) note(of metadata.Usage, named queueNamer, failure error) {
 	if failure == nil {
 		s.done[of].Add(1)
@@ -140,7 +140,7 @@ func (l *latest) share() health.Share {
 	}
 }
 
-// causeOf says in a few words why a request was not carried out. It repeats nothing that a client has sent.
+// causeOf says in a few words why a request was not executed. It repeats nothing that a client has sent.
 func causeOf(failure error) string {
 	var remote *rpc.RemoteError
 	known := apiErrorOf(failure)
@@ -161,7 +161,7 @@ func causeOf(failure error) string {
 	}
 }
 
-// Served returns how many requests of clients were carried out in the last seconds, and how many were not.
+// Served returns how many requests of clients were executed in the last seconds, and how many were not.
 func (s *Server) Served() metadata.Served { return s.served.lately() }
 
 func (s *clientsServed) lately() metadata.Served {

@@ -67,12 +67,12 @@ var (
 type Server struct {
 	host   node.Host
 	config Config
-	// lookups finds queues of the caller's own account, and foreign those of others. Changes of queues have places of
+	// lookups finds queues of the caller's own account, and foreign those of others. Changes of queues have permits of
 	// their own.
 	lookups
 	foreign  lookups
 	changing *bulkhead.Pool
-	// renewing has the places of requests that wait for the latest version of a cached record.
+	// renewing has the permits of requests that wait for the latest version of a cached record.
 	renewing *bulkhead.Pool
 	// partitions reaches the partitions of queues, which have the messages.
 	partitions *partitions.Client
@@ -84,7 +84,7 @@ type Server struct {
 	policies   policyCache
 	rates      *rates.Rates // nil while accounts have no limits
 	refusals   refusals
-	// keys seal and open messages. They are nil if messages are not sealed.
+	// keys encrypt and decrypt messages. They are nil if messages are not encrypted.
 	keys *encryption.DataKeys
 	// services has what is built on the queues (extensions.go).
 	services registry
@@ -152,9 +152,9 @@ func NewServer(host node.Host, config Config, catalog Catalog, records Records,
 	return s, nil
 }
 
-// EnableEncryption makes the server seal all messages before they leave it, and open them only for the answer to a
-// receive. Without it messages are stored as they are, and those that are sealed cannot be received. It must be called
-// before the first request.
+// EnableEncryption makes the server encrypt all messages before they leave it, and decrypt them only for the answer to
+// a receive. Without it messages are stored as they are, and those that are encrypted cannot be received. It must be
+// called before the first request.
 func (s *Server) EnableEncryption(keys *encryption.DataKeys) {
 	s.keys = keys
 	s.partitions.OnMissingKeys = keys.UnlockAsync

@@ -46,7 +46,7 @@ type topicClient struct{ *testServer }
 const topicAuthorization = "AWS4-HMAC-SHA256 Credential=" + testAccount +
 	"/20250610/us-west-2/sns/aws4_request, SignedHeaders=host, Signature=0"
 
-// topic carries out an action of SNS that must succeed, and returns its result.
+// topic executes an action of SNS that must succeed, and returns its result.
 func (c topicClient) topic(action string, parameters ...string) *element {
 	c.t.Helper()
 	answer, root := c.askTopic(action, parameters...)

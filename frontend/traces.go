@@ -53,7 +53,7 @@ func (s *Server) endTrace(w *requestState, named queueNamer, action *protocol.Ac
 	s.tracer.Request(t)
 }
 
-// traceReceived notes the messages that a request has received, after they were opened.
+// traceReceived notes the messages that a request has received, after they were decrypted.
 func (s *Server) traceReceived(w *requestState, found []queue.Message) {
 	for i := range found {
 		m := &found[i]

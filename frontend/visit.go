@@ -22,7 +22,7 @@ type Visitor struct {
 	Base string
 }
 
-// Visit carries out an action for a visitor. r is the visitor's request to the console, and body the one for the API:
+// Visit executes an action for a visitor. r is the visitor's request to the console, and body the one for the API:
 // in AWS JSON 1.0, or as a form if only the API of a service has the action. Visit returns an HTTP status and the body
 // of the answer, in JSON.
 //
@@ -55,7 +55,7 @@ func (s *Server) Visit(r *http.Request, v *Visitor, name string, body []byte) (s
 	return fault.Status, answer
 }
 
-// Permit returns an error unless the policies, as this frontend knows them, let a visitor carry out an action on a
+// Permit returns an error unless the policies, as this frontend knows them, let a visitor execute an action on a
 // queue.
 func (s *Server) Permit(r *http.Request, v *Visitor, action string, record *catalog.Queue) error {
 	if s.identities == nil || v.Operator != "" {

@@ -50,9 +50,9 @@ type world struct {
 	// refuse, if set, is called before every command. If it returns an error, the command fails with it.
 	refuse func(slot uint16, command *queue.Command) error
 	// headless, if set, reports whether the slot of a command has no leader. The command then fails when its search
-	// ends. It must not change while commands are under way.
+	// ends. It must not change while commands are in flight.
 	headless func(command *queue.Command) bool
-	// keyring seals the messages of all frontends, unless it is nil when they start.
+	// keyring encrypts the messages of all frontends, unless it is nil when they start.
 	keyring *encryption.Keyring
 	// agreed is the level of the installation, 0 for the newest.
 	agreed atomic.Int64
@@ -106,7 +106,7 @@ func (w *world) change(t testing.TB, command *catalog.Command) {
 
 func (w *world) nowMs() int64 { return w.host.Clock.Now().UnixMilli() }
 
-// apply carries out a command of the catalog.
+// apply executes a command of the catalog.
 func (w *world) apply(command *catalog.Command) (*catalog.Queue, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -566,7 +566,7 @@ func (s *testServer) ask(method, path string, body io.Reader, header ...string) 
 // document is a JSON object.
 type document = map[string]any
 
-// ok carries out an action that must succeed, and returns its answer, or nil if that is empty.
+// ok executes an action that must succeed, and returns its answer, or nil if that is empty.
 func (s *testServer) ok(action string, request document) document {
 	s.t.Helper()
 	body, err := json.Marshal(request)

@@ -57,8 +57,8 @@ func (k *Key) VerifySecret(secret string) (Principal, error) {
 	return k.principal, nil
 }
 
-// Principal returns the owner of the key. It is for a caller that has other proof that the sender has signed with the
-// key.
+// Principal returns the owner of the key without verifying anything. The caller must have other proof that the sender
+// holds the key.
 func (k *Key) Principal() Principal { return k.principal }
 
 // Verify returns the sender of a request if the owner of the key signed the request with this body. key must be the
@@ -86,13 +86,13 @@ func (c *Claim) Verify(key *Key, body [sha256.Size]byte) (Principal, error) {
 	if !hmac.Equal(c.signatureOf(text, signing), c.signature) {
 		return Principal{}, &Error{WrongSignature, c.describeMismatch(bodySum)}
 	}
-	if !cached { // only after a valid signature, so that strangers cannot displace keys that are in use
+	if !cached { // only after a valid signature, so that attackers cannot evict keys that are in use
 		key.cacheSigningKey(c.scope, signing)
 	}
 	return key.principal, nil
 }
 
-// Sign signs a request with this body, which another service that speaks SQS gets.
+// Sign signs an outgoing request with this body, for another SQS service.
 func (k *Key) Sign(r *http.Request, region string, body []byte, now time.Time) error {
 	date := now.UTC().Format(dateLayout)
 	r.Header.Set("X-Amz-Date", date)
@@ -134,8 +134,8 @@ func (k *Key) signingKey(scope string) (key []byte, cached bool) {
 	return key, false
 }
 
-// cacheSigningKey puts a signing key before the others, and drops the oldest if there are too many. If two requests do
-// this at once, one of the keys may be lost, and is derived again.
+// cacheSigningKey caches a signing key, and evicts the oldest if the cache is full. If two requests race, one of the
+// keys may be lost, and is derived again.
 func (k *Key) cacheSigningKey(scope string, key []byte) {
 	signing := []signingKey{{strings.Clone(scope), key}} // the scope is part of a longer header
 	if others := k.signingKeys.Load(); others != nil {

@@ -47,7 +47,7 @@ type Config struct {
 	DialTimeout time.Duration
 	// IdleTimeout is the time after which a connection is closed if no byte has moved in either direction (default 20
 	// min). It may take up to a quarter longer. It is longer than the idle limit of frontends, because they know
-	// whether a request is under way.
+	// whether a request is in flight.
 	IdleTimeout time.Duration
 	// MaxConnections bounds the client connections that are served at a time. One more is refused. The host's limit
 	// on open files is a bound in any case. With the default, 0, it is the only one.

@@ -137,7 +137,7 @@ func (p *pool) size() int {
 	return len(p.upstreams)
 }
 
-// open registers a client connection that has a place.
+// open registers a client connection that has a permit.
 func (p *pool) open(client net.Conn, place *connlimit.Permit, through *vip) *clientConn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -195,7 +195,7 @@ func (p *pool) detach(u *upstream, s *clientConn) {
 	delete(u.sessions, s)
 }
 
-// finish closes both connections of s, forgets it and frees its place. u is nil if no frontend was found.
+// finish closes both connections of s, forgets it and frees its permit. u is nil if no frontend was found.
 func (p *pool) finish(u *upstream, s *clientConn) {
 	p.mu.Lock()
 	delete(p.sessions, s)

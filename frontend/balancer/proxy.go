@@ -15,7 +15,7 @@ const (
 	// acceptBackoff is the wait after a failed accept. The usual cause is a lack of file descriptors, so the wait gives
 	// other connections time to end.
 	acceptBackoff = 10 * time.Millisecond
-	// idleChecks is how often the balancer looks for idle connections within Config.IdleTimeout.
+	// idleChecks is how often the balancer checks for idle connections within Config.IdleTimeout.
 	idleChecks = 4
 )
 
@@ -24,8 +24,8 @@ type halfCloser interface{ CloseWrite() error }
 
 var _ halfCloser = (*net.TCPConn)(nil)
 
-// accept takes connections of clients from listener until it is closed, and serves each on a goroutine of its own. It
-// refuses clients if all places are taken.
+// accept accepts client connections until listener is closed, and serves each on its own goroutine. It rejects clients
+// at the connection limit. A vip is a virtual IP of this balancer.
 func (v *vip) accept(ctx context.Context, listener net.Listener) {
 	b := v.b
 	full := false
@@ -41,8 +41,8 @@ func (v *vip) accept(ctx context.Context, listener net.Listener) {
 			}
 			continue
 		}
-		place := b.connLimit.Acquire(proxyheader.DirectOrigin(client).ClientPrefix(), func() { closeConn(client) })
-		if place == nil {
+		permit := b.connLimit.Acquire(proxyheader.DirectOrigin(client).ClientPrefix(), func() { closeConn(client) })
+		if permit == nil {
 			if !full {
 				b.host.Log.Warn("too many connections: more are refused", "connections_max", b.ConnectionsMax(), "open_files_max",
 					b.host.OpenFilesMax)
@@ -54,14 +54,14 @@ func (v *vip) accept(ctx context.Context, listener net.Listener) {
 		}
 		full = false
 		b.host.Problems.NoteConnectionUsage(b.connLimit.Open(), b.connectionsMax, "connections")
-		s := b.pool.open(client, place, v)
+		s := b.pool.open(client, permit, v)
 		if !v.tasks.Go("balancer-connection", func(ctx context.Context) { b.serve(ctx, s) }) {
 			b.pool.finish(nil, s)
 		}
 	}
 }
 
-// serve finds a frontend for the client of s and moves bytes until one side is done.
+// serve finds a frontend for the client of s and relays bytes until one side is done.
 func (b *Balancer) serve(ctx context.Context, s *clientConn) {
 	var u *upstream
 	if header, err := b.proxyHeader(s); err != nil {

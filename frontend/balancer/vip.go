@@ -14,7 +14,7 @@ import (
 )
 
 // announceTimes is how many times in a row a new holder announces the address, because some machines may miss it. A
-// holder must not go on for ever: while two balancers that cannot see each other both hold the address, each
+// holder must not go on forever: while two balancers that cannot see each other both hold the address, each
 // announcement breaks connections.
 const announceTimes = 5
 

@@ -24,7 +24,7 @@ const (
 	countsMax = 20_000
 )
 
-// Hosts reach the leaders of slots. *backend.Client is one.
+// Hosts reach the leaders of slots. *backend.Client implements it.
 type Hosts interface {
 	// Bill adds counts to those of a slot. After backend.ErrUnavailable they are not added.
 	Bill(ctx context.Context, slot uint16, bill *queue.Bill) error

@@ -10,7 +10,7 @@ import (
 	"chasqui/node/nodetest"
 )
 
-// instant answers at once, so that only the way through the slot's places and breaker is measured.
+// instant answers at once, so that only the way through the slot's permits and breaker is measured.
 type instant struct{ *fakeSlots }
 
 func (instant) Do(context.Context, backend.Call, uint16, *queue.Command) (*queue.Result, error) {

@@ -25,7 +25,7 @@ func TestAPoolServesTheLastComerFirstAfterAClientHungUp(t *testing.T) {
 	testOrder(t, (*Pool).recordCancel, "second", "first is refused")
 }
 
-// testOrder lets two requests wait for a place, and gives one of them a place.
+// testOrder lets two requests wait for a permit, and gives one of them a permit.
 func testOrder(t *testing.T, before func(*Pool), want ...string) {
 	synctest.Test(t, func(t *testing.T) {
 		p := NewPool(nodetest.RealHost(t).Clock, 2)

@@ -1,13 +1,14 @@
-// Package bulkhead keeps a slow or dead part of the system from touching requests that do not need it.
+// Package bulkhead isolates requests from a slow or dead part of the system that they do not need.
 //
-// Every request takes a part of a frontend's memory until it is answered. If one slot does not answer, the requests
-// that wait for it would soon fill the frontend, and nobody could use the other slots either. Two things prevent that:
+// Every request uses frontend memory until it completes. Requests that wait for an unresponsive slot would soon fill
+// the frontend and block the other slots too. Two types prevent that.
 //
-//   - A [Pool] bounds how many requests one part works on at a time. Further ones wait for a place, and are refused if
-//     they get none in time.
-//   - [Slots] has a pool and a circuit breaker for each slot. When most calls to a slot get no answer, the breaker
-//     refuses further ones at once, and lets a single call through from time to time to see whether the slot is back.
-//     A slot that gets more than it can do has fewer places, so that its answers come in time (pool.go).
+// [Pool] is a semaphore that limits the concurrent requests to one part. Further requests wait for a permit, and are
+// rejected after a timeout.
 //
-// A refused request was not sent, so the client can be told for certain that it was not carried out.
+// [Slots] has a pool and a circuit breaker for each slot. When most calls to a slot get no response, the breaker
+// rejects calls at once, and lets a single probe through from time to time. An overloaded slot gets fewer permits, so
+// that its responses arrive in time (pool.go).
+//
+// A rejected request was not sent, so the client can be told for certain that it was not executed.
 package bulkhead

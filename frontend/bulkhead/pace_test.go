@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestASlotWithSlowDisksKeepsItsPlaces has a slot that carries out all commands that wait at once. So its latency does
+// TestASlotWithSlowDisksKeepsItsPlaces has a slot that executes all commands that wait at once. So its latency does
 // not depend on their number.
 func TestASlotWithSlowDisksKeepsItsPlaces(t *testing.T) {
 	for _, latency := range []time.Duration{10 * time.Millisecond, 300 * time.Millisecond, 600 * time.Millisecond} {

@@ -12,16 +12,16 @@ import (
 )
 
 const (
-	// acquireTimeout is how long a request waits for a place.
+	// acquireTimeout is how long a request waits for a permit.
 	acquireTimeout = 100 * time.Millisecond
 	// lifoPeriod is how long a pool serves the last comer first after a client has hung up.
 	lifoPeriod = 10 * time.Second
 )
 
-// ErrFull means that a pool had no place in time. Nothing was done.
+// ErrFull means that a pool had no permit in time. Nothing was done.
 var ErrFull = errors.New("too many requests wait for the same part of the system")
 
-// Pool is a number of places for requests. Its methods may be called concurrently.
+// Pool is a number of permits for requests. Its methods may be called concurrently.
 type Pool struct {
 	clock   node.Clock
 	timeout time.Duration
@@ -29,7 +29,7 @@ type Pool struct {
 	mu       sync.Mutex // guards the fields below
 	capacity int
 	taken    int // may be above places after a Resize
-	// waiting has a channel for each request that waits for a place, the oldest first, and at most waitingMax.
+	// waiting has a channel for each request that waits for a permit, the oldest first, and at most waitingMax.
 	waiting    []chan struct{}
 	waitingMax int
 	// lastCancel is when a client did not wait any longer. Such clients need the last comer to be served first: the
@@ -37,12 +37,12 @@ type Pool struct {
 	lastCancel time.Time
 }
 
-// NewPool returns a pool with the given number of places. As many requests can wait for one, for up to 100 ms.
+// NewPool returns a pool with the given number of permits. As many requests can wait for one, for up to 100 ms.
 func NewPool(clock node.Clock, places int) *Pool {
 	return &Pool{clock: clock, timeout: acquireTimeout, capacity: places, waitingMax: places}
 }
 
-// Acquire takes a place, or waits for one. After nil the caller must call Leave. The error is ErrFull, or that of ctx.
+// Acquire takes a permit, or waits for one. After nil the caller must call Leave. The error is ErrFull, or that of ctx.
 func (p *Pool) Acquire(ctx context.Context) error {
 	place, err := p.tryAcquire()
 	if place == nil {
@@ -71,7 +71,7 @@ func (p *Pool) Acquire(ctx context.Context) error {
 	return err
 }
 
-// tryAcquire takes a place and returns nil, or returns the channel that is closed when the caller has got one.
+// tryAcquire takes a permit and returns nil, or returns the channel that is closed when the caller has got one.
 func (p *Pool) tryAcquire() (place chan struct{}, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -87,7 +87,7 @@ func (p *Pool) tryAcquire() (place chan struct{}, err error) {
 	return place, nil
 }
 
-// Release gives a place back.
+// Release gives a permit back.
 func (p *Pool) Release() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -102,7 +102,7 @@ func (p *Pool) recordCancel() {
 	p.lastCancel = p.clock.Now()
 }
 
-// Resize changes the number of places. If there are fewer than before, nobody loses a place that was taken.
+// Resize changes the number of permits. If there are fewer than before, nobody loses a permit that was taken.
 func (p *Pool) Resize(places int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -110,7 +110,7 @@ func (p *Pool) Resize(places int) {
 	p.wakeWaiters()
 }
 
-// wakeWaiters gives free places to requests that wait. The caller holds p.mu.
+// wakeWaiters gives free permits to requests that wait. The caller holds p.mu.
 func (p *Pool) wakeWaiters() {
 	if len(p.waiting) == 0 {
 		return
@@ -127,7 +127,7 @@ func (p *Pool) wakeWaiters() {
 	}
 }
 
-// Metrics adds the places of the pool to a page. target says what the requests wait for.
+// Metrics adds the permits of the pool to a page. target says what the requests wait for.
 func (p *Pool) Metrics(page *metrics.Page, target string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -138,9 +138,9 @@ func (p *Pool) Metrics(page *metrics.Page, target string) {
 const (
 	// slowCall is how long a call to a slot may take, the wait behind other calls included. Without such a bound, a slot
 	// that gets more than it can do works only on calls whose clients are about to give up. It is longer than a slot with
-	// slow disks needs: that one carries out all commands that wait at once, so fewer places would not make it faster.
+	// slow disks needs: that one executes all commands that wait at once, so fewer permits would not make it faster.
 	slowCall = time.Second
-	// fastCall is the time below which a slot gets more places.
+	// fastCall is the time below which a slot gets more permits.
 	fastCall = 750 * time.Millisecond
 	// queueTime is how long calls should take when there were too many.
 	queueTime = 500 * time.Millisecond
@@ -150,10 +150,10 @@ const (
 	rateWindow = time.Second
 )
 
-// adaptiveLimit finds how many calls can be under way to a slot. It is safe for concurrent use.
+// adaptiveLimit finds how many calls can be in flight to a slot. It is safe for concurrent use.
 //
-// When calls become slow, the slot gets as many places as it has answered calls in queueTime. While they are fast, each
-// answer adds a place.
+// When calls become slow, the slot gets as many permits as it has answered calls in queueTime. While they are fast,
+// each answer adds a permit.
 type adaptiveLimit struct {
 	mu      sync.Mutex // guards the fields below
 	permits int
@@ -167,7 +167,7 @@ func newAdaptiveLimit(now time.Time) *adaptiveLimit {
 	return &adaptiveLimit{permits: slotPermitsMax, began: now}
 }
 
-// update takes the end of a call into account, and returns the number of places from now on.
+// update takes the end of a call into account, and returns the number of permits from now on.
 func (p *adaptiveLimit) update(now time.Time, took time.Duration, answered bool) int {
 	p.mu.Lock()
 	defer p.mu.Unlock()

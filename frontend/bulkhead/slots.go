@@ -21,17 +21,15 @@ import (
 )
 
 const (
-	// slotPermitsMax is how many commands of a frontend can be under way to one slot that answers fast. It is above the
-	// number of clients that one frontend serves, because a command that waits here is not in the slot's next log
-	// entry.
+	// slotPermitsMax is how many commands a frontend may have in flight to one fast slot. It exceeds the number of clients
+	// of a frontend, because a command that waits here misses the slot's next log entry.
 	slotPermitsMax = 4096
-	// slotAcquireTimeout is how long a request waits for a place. With the time of a call it is less than the time for
-	// which any SDK waits by default.
+	// slotAcquireTimeout is how long a request waits for a permit. Together with callTimeout it is below the default
+	// timeout of every SDK.
 	slotAcquireTimeout = 2 * time.Second
-	// impatientAfter is the time after which a client that hangs up has waited too long. Others end for reasons of their
-	// own.
+	// A client that cancels after impatientAfter has waited too long. Earlier cancellations have other causes.
 	impatientAfter = 200 * time.Millisecond
-	// callTimeout bounds one call, so that a long poll does not hold its place for as long as it may wait.
+	// callTimeout bounds one call, so that a long poll does not hold its permit for its whole wait time.
 	callTimeout = 5 * time.Second
 	// A breaker opens when half of at least breakerCalls that began within breakerWindow got no answer. The window must
 	// be longer than a call, because a failure is known only when the call ends. The breaker lets a call through after
@@ -39,26 +37,25 @@ const (
 	breakerCalls    = 20
 	breakerWindow   = 2 * callTimeout
 	breakerOpenTime = time.Second
-	// responsiveWindow is how long after its latest answer a slot may use more of the frontend than one that does not
-	// answer.
+	// A slot that has responded within responsiveWindow may use a larger share of the frontend's capacity.
 	responsiveWindow = 250 * time.Millisecond
-	// A healthy slot answers sooner than slowResponse. If a client gives up after that time, the slot is to blame.
+	// A healthy slot responds within slowResponse. A client that gives up later counts as a failure of the slot.
 	slowResponse = time.Second
 )
 
-// Leaders knows the address of the host that leads a slot. *metadata.Cache is one.
+// Leaders knows the address of the host that leads a slot. *metadata.Cache implements it.
 type Leaders interface {
 	SlotLeader(slot uint16) (address string, ok bool)
 }
 
-// Slots passes commands on to slots. Each slot has places and a breaker of its own, so a slot that does not answer
-// delays only its own commands. Its methods may be called concurrently.
+// Slots wraps a Backend. Each slot has its own semaphore and circuit breaker, so an unresponsive slot delays only its
+// own commands. Its methods may be called concurrently.
 type Slots struct {
-	partitions.Backend // whose Wait is used as it is: a long poll that waits needs no place
+	partitions.Backend // Wait is not wrapped: a waiting long poll needs no permit
 
 	host         node.Host
 	leaders      Leaders
-	freeCapacity func() int // see Share; nil is no limit
+	freeCapacity func() int // see SetCapacityFunc; nil means no limit
 
 	mu    sync.Mutex // guards slots
 	slots map[uint16]*slot
@@ -71,18 +68,18 @@ func NewSlots(host node.Host, next partitions.Backend, leaders Leaders) *Slots {
 	return &Slots{Backend: next, host: host, leaders: leaders, slots: make(map[uint16]*slot)}
 }
 
-// SetCapacityFunc bounds the requests that wait for one slot, under way or not, to what room returns: how many more
-// requests the frontend can answer now. So a slot that does not answer takes half of the frontend at most, and the
-// slots of a dead host leave a part to the others. A slot that answers may take two thirds: a crowd of clients is then
-// answered later, and not refused. It must be called before the first command.
-func (s *Slots) SetCapacityFunc(room func() int) { s.freeCapacity = room }
+// SetCapacityFunc limits the pending requests of each slot, queued or in flight, to the frontend's free capacity, which
+// freeCapacity returns. So an unresponsive slot takes at most half of the frontend, and the slots of a dead host leave
+// a part to the others. A responsive slot may take two thirds, so a burst of clients is delayed and not rejected. It
+// must be called before the first command.
+func (s *Slots) SetCapacityFunc(freeCapacity func() int) { s.freeCapacity = freeCapacity }
 
-// slot has the places and the breaker of one slot.
+// slot holds the semaphore and the circuit breaker of one slot.
 type slot struct {
-	pending atomic.Int64 // requests but long polls, those that are under way included
+	pending atomic.Int64 // requests that are queued or in flight, without long polls
 	permits *Pool
 	limit   *adaptiveLimit
-	// lastResponseMs is when the latest answer came, by the host's clock.
+	// lastResponseMs is the time of the latest response, by the host's clock.
 	lastResponseMs atomic.Int64
 	// trippedLeader is the address of the leader for which the breaker opened last.
 	trippedLeader atomic.Pointer[string]
@@ -92,18 +89,18 @@ type slot struct {
 	breaker *gobreaker.TwoStepCircuitBreaker[any]
 }
 
-// What a breaker is told about a call that was no success. These errors do not leave the package.
+// The outcomes of unsuccessful calls, as reported to a breaker. These errors do not leave the package.
 var (
 	errNoResponse   = errors.New("no answer")
 	errInconclusive = errors.New("the call says nothing about the slot")
 )
 
-// Do passes a command on to the next Backend, which sends it. If the slot has no place, or has not answered for a
-// while, the error is backend.ErrUnavailable, and the command was not sent.
+// Do sends a command through the wrapped Backend. If the slot has no free permit or its breaker is open, the error is
+// backend.ErrUnavailable, and the command was not sent.
 func (s *Slots) Do(ctx context.Context, call backend.Call, number uint16,
 	command *queue.Command) (*queue.Result, error) {
-	finishes := command.Kind == queue.KindDelete || command.Kind == queue.KindVisibility
-	p, err := s.acquire(ctx, number, finishes, call.LongPoll)
+	isAck := command.Kind == queue.KindDelete || command.Kind == queue.KindVisibility
+	p, err := s.acquire(ctx, number, isAck, call.LongPoll)
 	if err != nil {
 		return nil, err
 	}
@@ -113,21 +110,21 @@ func (s *Slots) Do(ctx context.Context, call backend.Call, number uint16,
 	return result, err
 }
 
-// Stats is like that of the next Backend, with the errors of Do.
+// Stats implements partitions.Backend. It can fail like Do.
 func (s *Slots) Stats(ctx context.Context, number uint16, partition queue.PartitionID) (queue.Stats, error) {
 	return readOnlyCall(ctx, s, number, func(ctx context.Context) (queue.Stats, error) {
 		return s.Backend.Stats(ctx, number, partition)
 	})
 }
 
-// List is like that of the next Backend, with the errors of Do.
+// List implements partitions.Backend. It can fail like Do.
 func (s *Slots) List(ctx context.Context, number uint16, query *queue.Query) (*backend.ListResponse, error) {
 	return readOnlyCall(ctx, s, number, func(ctx context.Context) (*backend.ListResponse, error) {
 		return s.Backend.List(ctx, number, query)
 	})
 }
 
-// Peek is like that of the next Backend, with the errors of Do.
+// Peek implements partitions.Backend. It can fail like Do.
 func (s *Slots) Peek(ctx context.Context, number uint16, partition queue.PartitionID, after uint64,
 	most int) ([]queue.Peeked, error) {
 	return readOnlyCall(ctx, s, number, func(ctx context.Context) ([]queue.Peeked, error) {
@@ -135,7 +132,7 @@ func (s *Slots) Peek(ctx context.Context, number uint16, partition queue.Partiti
 	})
 }
 
-// readOnlyCall makes a call that changes nothing.
+// readOnlyCall runs a read-only call under the slot's breaker and semaphore.
 func readOnlyCall[T any](ctx context.Context, s *Slots, number uint16,
 	call func(context.Context) (T, error)) (found T, err error) {
 	p, err := s.acquire(ctx, number, false, false)
@@ -148,37 +145,37 @@ func readOnlyCall[T any](ctx context.Context, s *Slots, number uint16,
 	return found, err
 }
 
-// slotCall is a call to a slot.
+// slotCall is one admitted call to a slot.
 type slotCall struct {
 	slot   *slot
 	clock  node.Clock
 	ctx    context.Context // with which the call must be made
 	cancel context.CancelFunc
 	began  time.Time
-	// report tells the breaker the verdict, which is errInconclusive until there is another: the call may panic.
+	// report passes outcome to the breaker. outcome starts as errInconclusive, in case the call panics.
 	report  func(error)
 	outcome error
-	// counted says that the call counts for Share, and placed that it has a place.
+	// counted says that the call is included in slot.pending, and hasPermit that it holds a permit.
 	counted, hasPermit bool
 }
 
-// acquire begins a call if the slot's breaker allows it and there is a place. So a slot that does not answer cannot
-// hold all requests of a frontend. The caller must call leave in the end, and answered before if there was no panic.
+// acquire admits a call if the slot's breaker allows it and a permit is free. So an unresponsive slot cannot tie up all
+// requests of a frontend. The caller must call recordResult, unless the call panics, and then release.
 //
-// finishes says that the call finishes work. It needs no place: if sends kept deletes out, messages that were processed
-// would be delivered again. polls says that it belongs to a long poll. It does not count for Share: the frontend has
-// other places for long polls, and many of them look for messages at the same moment.
-func (s *Slots) acquire(ctx context.Context, number uint16, finishes, polls bool) (p slotCall, err error) {
+// isAck marks a delete or a visibility change. It needs no permit: if sends starved deletes, processed messages would
+// be delivered again. longPoll marks a call of a long poll. It does not count as pending: the frontend limits long
+// polls separately, and many of them wake up at the same moment.
+func (s *Slots) acquire(ctx context.Context, number uint16, isAck, longPoll bool) (p slotCall, err error) {
 	own := s.slot(number)
 	p = slotCall{slot: own, clock: s.host.Clock, ctx: ctx, outcome: errInconclusive}
 	if p.report, err = s.allow(own, number); err != nil {
 		return p, fmt.Errorf("%w: slot %d has not answered for a while: %w", backend.ErrUnavailable, number, err)
 	}
-	if p.counted = !polls && s.tryAddPending(own, finishes); !p.counted && !polls {
+	if p.counted = !longPoll && s.tryAddPending(own, isAck); !p.counted && !longPoll {
 		p.release()
 		return p, fmt.Errorf("%w: slot %d: %w", backend.ErrUnavailable, number, ErrFull)
 	}
-	if !finishes {
+	if !isAck {
 		if err := own.permits.Acquire(ctx); err != nil {
 			p.release()
 			return p, fmt.Errorf("%w: slot %d: %w", backend.ErrUnavailable, number, err)
@@ -192,9 +189,9 @@ func (s *Slots) acquire(ctx context.Context, number uint16, finishes, polls bool
 	return p, nil
 }
 
-// tryAddPending counts a request that waits for a slot, and returns false if there are too many. Then it counts no
-// more.
-func (s *Slots) tryAddPending(own *slot, finishes bool) bool {
+// tryAddPending increments the slot's pending requests. It returns false and changes nothing if the slot has used its
+// share of the frontend.
+func (s *Slots) tryAddPending(own *slot, isAck bool) bool {
 	waiting := own.pending.Add(1)
 	if s.freeCapacity == nil {
 		return true
@@ -203,7 +200,7 @@ func (s *Slots) tryAddPending(own *slot, finishes bool) bool {
 	if s.host.Clock.Now().UnixMilli()-own.lastResponseMs.Load() < responsiveWindow.Milliseconds() {
 		share *= 2
 	}
-	if finishes { // sends must not keep it out
+	if isAck { // sends must not starve it
 		share *= 2
 	}
 	if waiting <= int64(max(1, share)) {
@@ -213,7 +210,7 @@ func (s *Slots) tryAddPending(own *slot, finishes bool) bool {
 	return false
 }
 
-// recordResult takes the end of a call into account.
+// recordResult records the outcome of the call for the breaker, and adjusts the slot's concurrency limit.
 func (p *slotCall) recordResult(err error) {
 	now := p.clock.Now()
 	took := now.Sub(p.began)
@@ -233,7 +230,7 @@ func (p *slotCall) recordResult(err error) {
 	}
 }
 
-// release makes room for the next call.
+// release frees the permit and reports the outcome to the breaker.
 func (p *slotCall) release() {
 	if p.cancel != nil {
 		p.cancel()
@@ -247,7 +244,7 @@ func (p *slotCall) release() {
 	}
 }
 
-// breakerOutcome says what a call means for the breaker. A refusal is an answer, and so a success.
+// breakerOutcome classifies a call for the breaker. A rejection is a response, and so counts as a success.
 func breakerOutcome(ctx context.Context, err error, took time.Duration) error {
 	switch {
 	case errors.Is(err, context.Canceled) && took < slowResponse:
@@ -288,7 +285,7 @@ func (s *Slots) slot(number uint16) *slot {
 	own := s.slots[number]
 	if own == nil {
 		own = &slot{
-			// Share bounds how many requests wait for a place.
+			// SetCapacityFunc bounds how many requests wait for a permit.
 			permits: &Pool{clock: s.host.Clock, timeout: slotAcquireTimeout, capacity: slotPermitsMax, waitingMax: math.MaxInt},
 			limit:   newAdaptiveLimit(s.host.Clock.Now()),
 		}
@@ -320,7 +317,7 @@ func (s *Slots) newBreaker(own *slot, number uint16) *gobreaker.TwoStepCircuitBr
 	})
 }
 
-// Metrics adds the breakers and places of all slots to a page. It leaves out the places of commands that finish work.
+// Metrics adds the breaker state and the permits of all slots to a page. Deletes and visibility changes hold no permit.
 func (s *Slots) Metrics(page *metrics.Page) {
 	s.mu.Lock()
 	slots := maps.Clone(s.slots)

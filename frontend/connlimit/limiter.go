@@ -1,12 +1,10 @@
-// Package connlimit shares out what the clients of a process need: connections, and memory for their bytes. Its main
-// type is
-// [Places].
+// Package connlimit limits the client connections of a process, and the memory that they hold. Its main type is
+// [Limiter].
 //
-// As long as there is room, every client gets what it asks for. When there is none, clients that do little give way,
-// and so do those of a source that has more than others. So nobody can keep others out by opening connections and doing
-// nothing, or little, on them.
+// Below the limits every client is admitted. At a limit, idle and slow connections are evicted, and so are those of a
+// source address that has more than others. So a client cannot lock others out by holding idle connections.
 //
-// Balancers and package tlsproxy use only the first part, for connections. The frontend also counts bytes.
+// Balancers and package tlsproxy limit only connections. The frontend also counts bytes.
 package connlimit
 
 import (
@@ -27,12 +25,12 @@ const (
 	quietAfter = 30 * time.Second
 	// candidatesMax bounds the connections among which one is chosen that gives way. Each time these are others.
 	candidatesMax = 64
-	// ClosingMax bounds the connections that gave their places to others and still have their file descriptors. They come
-	// on top of those that have places.
+	// ClosingMax bounds the connections that gave their permits to others and still have their file descriptors. They come
+	// on top of those that have permits.
 	ClosingMax = 16
 )
 
-// Limiter are the places for the connections of a process. The methods may be called concurrently.
+// Limiter hands out one Permit for each connection of a process. Its methods may be called concurrently.
 type Limiter struct {
 	// BytesMax is the room for requests that are arriving, and also that for all others; see Place.AddRequestBytes. It
 	// must not change after the first Take.
@@ -70,7 +68,7 @@ const (
 	evicted = math.MinInt64
 )
 
-// New returns a number of free places.
+// New returns a Limiter with the given number of permits.
 func New(clock node.Clock, most int) *Limiter {
 	return &Limiter{clock: clock, began: clock.Now(), max: most, sources: map[netip.Prefix]*Source{}}
 }
@@ -79,7 +77,7 @@ func New(clock node.Clock, most int) *Limiter {
 // may share one address. The rest is left for others.
 func PerSourceLimit(limit int64) int64 { return limit - limit/4 }
 
-// Acquire returns a place for a new connection, or nil if it must be refused. The caller must call Leave when the
+// Acquire returns a permit for a new connection, or nil if it must be refused. The caller must call Leave when the
 // connection's file descriptors are free. drop is called at most once, if room is needed for others. It must end this
 // connection, and must not block or call methods of this package.
 func (p *Limiter) Acquire(from netip.Prefix, drop func()) *Permit {
@@ -140,7 +138,7 @@ func (p *Limiter) evictFor(own int) bool {
 
 func (p *Limiter) now() time.Duration { return node.Since(p.clock, p.began) }
 
-// addToSource adds a place to a source.
+// addToSource adds a permit to a source.
 func (p *Limiter) addToSource(place *Permit, prefix netip.Prefix) {
 	s := p.sources[prefix]
 	if s == nil {
@@ -166,7 +164,7 @@ func (p *Limiter) remove(place *Permit) {
 	p.removeFromSource(place)
 }
 
-// Open returns the number of connections that have places.
+// Open returns the number of connections that have permits.
 func (p *Limiter) Open() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()

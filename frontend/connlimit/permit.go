@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Permit is the place of one connection.
+// Permit is the right of one connection to stay open. The Limiter may evict it unless it is busy Forever.
 type Permit struct {
 	limiter *Limiter
 	source  *Source
@@ -78,7 +78,7 @@ func (p *Permit) SetSource(prefix netip.Prefix) {
 	}
 }
 
-// Release gives the place back. Calling it twice is harmless.
+// Release gives the permit back. Calling it twice is harmless.
 func (p *Permit) Release() {
 	p.ReleaseBytes()
 	p.limiter.mu.Lock()

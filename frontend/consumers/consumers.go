@@ -34,7 +34,7 @@ const (
 	clientBytesMax = 200
 )
 
-// Hosts reach the leaders of slots. *backend.Client is one.
+// Hosts reach the leaders of slots. *backend.Client implements it.
 type Hosts interface {
 	ReportConsumers(ctx context.Context, report *backend.ConsumersReport) error
 }

@@ -17,8 +17,8 @@ import (
 const (
 	// loadTimeout bounds the requests for an account's data keys. It does not depend on how long the callers wait.
 	loadTimeout = 3 * time.Second
-	// missingKeyTTL is how long a data key that the keyring does not open is not looked up again. An operator may replace
-	// it.
+	// missingKeyTTL is how long a data key that the keyring does not decrypt is not looked up again. An operator may
+	// replace it.
 	missingKeyTTL = 10 * time.Second
 	// failureTTL is how long a request that has failed is not repeated, and waitersMax bounds the callers that wait for a
 	// key management service. Otherwise one that does not answer would keep the frontend busy.
@@ -34,7 +34,7 @@ const (
 // ErrUnavailable means that a key is needed and cannot be had now.
 var ErrUnavailable = errors.New("the key for the messages is not available")
 
-// Store is where data keys are kept. *metadata.Client is one.
+// Store is where data keys are kept. *metadata.Client implements it.
 type Store interface {
 	DataKeys(ctx context.Context, account string) ([]*catalog.DataKey, error)
 	SetDataKey(ctx context.Context, key *catalog.DataKey, ifVersion uint64) error
@@ -42,9 +42,9 @@ type Store interface {
 
 var _ Store = (*metadata.Client)(nil)
 
-// DataKeys seals and opens messages. It gets the data keys of an account from the catalog when they are first needed,
-// and makes the first one. It keeps them, so known accounts are served while the metadata service is away. Its methods
-// may be called concurrently. To prepare accounts and to seal, nil will do: no account has keys then.
+// DataKeys encrypts and decrypts messages. It gets the data keys of an account from the catalog when they are first
+// needed, and makes the first one. It keeps them, so known accounts are served while the metadata service is away. Its
+// methods may be called concurrently. To prepare accounts and to encrypt, nil will do: no account has keys then.
 type DataKeys struct {
 	host    node.Host
 	store   Store
@@ -54,7 +54,7 @@ type DataKeys struct {
 
 	mu       sync.Mutex // guards the fields below
 	accounts map[string]*account
-	// shared has the requests under way, and those that failed within failureTTL.
+	// shared has the requests in flight, and those that failed within failureTTL.
 	shared map[string]*call
 }
 
@@ -77,7 +77,8 @@ type unwrappedKey struct {
 }
 
 // NewDataKeys returns a DataKeys without any keys. kms has the key management services by the names of their keys; it
-// may be empty. If keyring is nil, messages are not sealed, and accounts whose messages others seal are not served.
+// may be empty. If keyring is nil, messages are not encrypted, and accounts whose messages others encrypt are not
+// served.
 func NewDataKeys(host node.Host, store Store, keyring *Keyring, kms map[string]KMS) *DataKeys {
 	d := &DataKeys{
 		host: host.With("part", "data keys"), store: store, kms: kms, tasks: host.Tasks.Group(),
@@ -89,23 +90,23 @@ func NewDataKeys(host node.Host, store Store, keyring *Keyring, kms map[string]K
 	return d
 }
 
-// Close ends the requests under way and waits for them.
+// Close ends the requests in flight and waits for them.
 func (d *DataKeys) Close() { d.tasks.Stop() }
 
 // Prepare makes sure that an account has a data key. It must be called before the account's first queue is created: the
-// account's messages are then sealed from the first one on. Error: ErrUnavailable.
+// account's messages are then encrypted from the first one on. Error: ErrUnavailable.
 func (d *DataKeys) Prepare(ctx context.Context, account string) error {
 	_, err := d.account(ctx, account)
 	return err
 }
 
-// Decrypter opens the messages of a queue.
+// Decrypter decrypts the messages of a queue.
 type Decrypter struct {
 	unwrapped map[uint64]unwrappedKey
 	ids       []uint64
 }
 
-// Decrypter returns what opens the messages of a queue now, without asking a key management service. Error:
+// Decrypter returns what decrypts the messages of a queue now, without asking a key management service. Error:
 // ErrUnavailable.
 func (d *DataKeys) Decrypter(ctx context.Context, queue *catalog.Queue) (*Decrypter, error) {
 	a, err := d.account(ctx, queue.Account)
@@ -127,15 +128,15 @@ func (d *DataKeys) Decrypter(ctx context.Context, queue *catalog.Queue) (*Decryp
 }
 
 // DataKeys returns the ids of the data keys that the Decrypter has. 0 among them stands for messages that are not
-// sealed.
+// encrypted.
 func (o *Decrypter) DataKeys() []uint64 { return o.ids }
 
-// Accepts reports whether the Decrypter has a data key, or with 0 whether a message need not be sealed. A host that was
-// broken into may deliver messages that nobody asked for.
+// Accepts reports whether the Decrypter has a data key, or with 0 whether a message need not be encrypted. A host that
+// was broken into may deliver messages that nobody asked for.
 func (o *Decrypter) Accepts(dataKey uint64) bool { return slices.Contains(o.ids, dataKey) }
 
-// Decrypt decrypts a message that is sealed with a data key. It does so in the memory of sealed, which the message then
-// uses.
+// Decrypt decrypts a message that is encrypted with a data key. It does so in the memory of sealed, which the message
+// then uses.
 func (o *Decrypter) Decrypt(dataKey uint64, sealed []byte) (Message, error) {
 	key, ok := o.unwrapped[dataKey]
 	if !ok || !o.Accepts(dataKey) {
@@ -208,12 +209,12 @@ func (d *DataKeys) UnlockAsync(queue *catalog.Queue, locked []uint64) {
 	})
 }
 
-// ReportUndecryptable reports messages of a queue that cannot be opened. why must not contain anything of a message.
+// ReportUndecryptable reports messages of a queue that cannot be decrypted. why must not contain anything of a message.
 func (d *DataKeys) ReportUndecryptable(queue *catalog.Queue, why string) {
 	d.host.Problems.Note(health.MessagesLocked, queue.Account+"/"+queue.Name, why)
 }
 
-// missingKeyError returns the error for a data key that the keyring does not open.
+// missingKeyError returns the error for a data key that the keyring does not decrypt.
 func (d *DataKeys) missingKeyError(record *catalog.DataKey) error {
 	err := fmt.Errorf("%w: this frontend's keyring does not open %v", ErrUnavailable, record)
 	d.host.Problems.Note(health.MessagesLocked, record.Account, err.Error())

@@ -186,7 +186,7 @@ func TestALostKeyringIsReplaced(t *testing.T) {
 	})
 }
 
-// TestAFrontendWithoutAKeyringServesNoSealedAccount needs no key for accounts whose messages nobody seals.
+// TestAFrontendWithoutAKeyringServesNoSealedAccount needs no key for accounts whose messages nobody encrypts.
 func TestAFrontendWithoutAKeyringServesNoSealedAccount(t *testing.T) {
 	host := nodetest.RealHost(t)
 	store := newStore(host)
@@ -259,7 +259,7 @@ func TestAKeyManagementServiceGoesAway(t *testing.T) {
 	})
 }
 
-// TestANewDataKeyIsFound receives a message that another frontend has sealed with a key that this one has not seen.
+// TestANewDataKeyIsFound receives a message that another frontend has encrypted with a key that this one has not seen.
 func TestANewDataKeyIsFound(t *testing.T) {
 	host := nodetest.RealHost(t)
 	store, keyring := newStore(host), newKeyringFor(t, host)

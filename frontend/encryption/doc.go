@@ -5,14 +5,14 @@
 // data key, which the keyring wraps and the catalog stores. [DataKeys] gets these keys and gives out a [Encrypter] for
 // sends and an [Decrypter] for receives. A key management service can wrap data keys too ([KMS]).
 //
-// Every text is sealed together with what it belongs to. So it cannot be opened if somebody gives it to another account
-// or to another access key.
+// Every text is encrypted together with what it belongs to. So it cannot be decrypted if somebody gives it to another
+// account or to another access key.
 //
 //	keyring.go   the keys and their file
 //	rotate.go    how a key is replaced, and copies under a passphrase
 //	datakeys.go  data keys, and who may use them for how long
 //	fetch.go     who makes data keys, and gets them from the catalog
-//	message.go   the cipher, and the format of a sealed message
+//	message.go   the cipher, and the format of an encrypted message
 //	kms.go       key management services, and what is done after one of their keys was rotated. transit.go speaks to
 //	             HashiCorp Vault and OpenBao
 //	session.go   temporary keys of roles, which nothing stores

@@ -74,7 +74,7 @@ func TestSecrets(t *testing.T) {
 	_, err = old.decrypt(both.EncryptSecret(host.Random, key.IdentityID, "x"), accessKeyAAD(key.IdentityID))
 	require.ErrorIs(t, err, ErrCannotDecrypt, "the first key seals")
 
-	// A damaged secret cannot be opened, nor one that was given to another key.
+	// A damaged secret cannot be decrypted, nor one that was given to another key.
 	for i := range key.Secret {
 		damaged := key
 		damaged.Secret = bytes.Clone(key.Secret)

@@ -207,7 +207,7 @@ func (d *DataKeys) serviceFailed(record *catalog.DataKey, err error) error {
 	return err
 }
 
-// call is a request under way, for all callers that need its outcome. err is set before done closes, and endedAt if the
+// call is a request in flight, for all callers that need its outcome. err is set before done closes, and endedAt if the
 // request has failed. DataKeys.mu guards callers.
 type call struct {
 	done    chan struct{}
@@ -216,14 +216,14 @@ type call struct {
 	callers int
 }
 
-// busy reports whether a request is under way, or has failed a moment ago.
+// busy reports whether a request is in flight, or has failed a moment ago.
 func (d *DataKeys) busy(name string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.latest(name) != nil
 }
 
-// latest returns the request of a name if it is under way or has failed a moment ago. The caller holds d.mu.
+// latest returns the request of a name if it is in flight or has failed a moment ago. The caller holds d.mu.
 func (d *DataKeys) latest(name string) *call {
 	c := d.shared[name]
 	if c != nil && !c.endedAt.IsZero() && node.Since(d.host.Clock, c.endedAt) >= failureTTL {

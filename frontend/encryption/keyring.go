@@ -25,11 +25,11 @@ const (
 	keysMax = 16
 )
 
-// ErrCannotDecrypt means that no key of the keyring opens a text. The text is damaged, or was sealed with another
+// ErrCannotDecrypt means that no key of the keyring decrypts a text. The text is damaged, or was encrypted with another
 // keyring or for another access key.
 var ErrCannotDecrypt = errors.New("no key of the keyring opens it")
 
-// Keyring has one or more keys. The first one seals, and all of them open. It may be used concurrently.
+// Keyring has one or more keys. The first one encrypts, and all of them open. It may be used concurrently.
 type Keyring struct {
 	keys    [][keyBytes]byte
 	ciphers []*xaes
@@ -62,7 +62,7 @@ func (k *Keyring) Save(disk node.Disk, name string) error {
 	return nil
 }
 
-// SaveNew is like Save, but refuses to replace a keyring: something may be sealed with it.
+// SaveNew is like Save, but refuses to replace a keyring: something may be encrypted with it.
 func (k *Keyring) SaveNew(disk node.Disk, name string) error {
 	if _, err := Load(disk, name); !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("keyring %s exists already, and something may be sealed with it", name)
@@ -137,7 +137,7 @@ func (k *Keyring) encrypt(random node.Random, text, about []byte) []byte {
 	return k.ciphers[0].encrypt(append(begin(random, len(text)), text...), about)
 }
 
-// decrypt decrypts a text that seal encrypted with the same about. Error: ErrCannotDecrypt.
+// decrypt decrypts a text that encrypt encrypted with the same about. Error: ErrCannotDecrypt.
 func (k *Keyring) decrypt(sealed, about []byte) ([]byte, error) {
 	for _, c := range k.ciphers {
 		if text, err := c.decrypt(nil, sealed, about); err == nil {

@@ -54,20 +54,20 @@ type keyringKMS struct {
 	random  node.Random
 }
 
-// Wrap seals a data key with the first key of the keyring.
+// Wrap encrypts a data key with the first key of the keyring.
 func (k keyringKMS) Wrap(_ context.Context, record *catalog.DataKey, key []byte) ([]byte, error) {
 	return k.keyring.encrypt(k.random, key, dataKeyAAD(record)), nil
 }
 
-// Unwrap opens a data key.
+// Unwrap decrypts a data key.
 func (k keyringKMS) Unwrap(_ context.Context, record *catalog.DataKey) ([]byte, error) {
 	return k.keyring.decrypt(record.Wrapped, dataKeyAAD(record))
 }
 
 // MethodRewrap is the RPC method of a frontend that has a key management service wrap a data key anew, with the newest
 // version of the service's key. It carries the data key's record and answers with the wrapped data key. The caller
-// stores that: a frontend may not change data keys. A restoration only wants to know whether the frontend can open the
-// data key, also if its keyring has wrapped it.
+// stores that: a frontend may not change data keys. A restoration only wants to know whether the frontend can decrypt
+// the data key, also if its keyring has wrapped it.
 const MethodRewrap rpc.Method = 127
 
 // Serve makes a frontend's RPC server wrap data keys anew.

@@ -18,7 +18,7 @@ import (
 	"chasqui/node"
 )
 
-// Message is what is sealed of a message. All of it is encrypted together:
+// Message is what is encrypted of a message. All of it is encrypted together:
 //
 //	MD5 of the body 16 | length, attributes | length, system attributes | length, deduplication id | body
 //
@@ -33,7 +33,7 @@ type Message struct {
 	DeduplicationID string
 }
 
-// Encrypter seals the messages of one request to a queue.
+// Encrypter encrypts the messages of one request to a queue.
 type Encrypter struct {
 	random node.Random
 	queue  uint64
@@ -43,8 +43,8 @@ type Encrypter struct {
 	earlier bool
 }
 
-// Encrypter returns what seals messages for a queue now. It is nil if messages are not sealed. Errors: ErrUnavailable,
-// *KMSError.
+// Encrypter returns what encrypts messages for a queue now. It is nil if messages are not encrypted. Errors:
+// ErrUnavailable, *KMSError.
 func (d *DataKeys) Encrypter(ctx context.Context, queue *catalog.Queue) (*Encrypter, error) {
 	a, first, err := d.firstKey(ctx, queue.Account)
 	if err != nil || first == nil {
@@ -61,14 +61,14 @@ func (d *DataKeys) Encrypter(ctx context.Context, queue *catalog.Queue) (*Encryp
 	return s, nil
 }
 
-// DataKey returns the id of the data key that seals.
+// DataKey returns the id of the data key that encrypts.
 func (s *Encrypter) DataKey() uint64 { return s.key.id }
 
 // Encrypt encrypts a message.
 func (s *Encrypter) Encrypt(m *Message) []byte { return s.key.encrypt(s.random, m) }
 
 // DeduplicationID returns what stands for a deduplication id in the queue. earlier is what stood for it before the
-// messages of the account were sealed. It is empty if no send from before that time can be repeated any more.
+// messages of the account were encrypted. It is empty if no send from before that time can be repeated any more.
 func (s *Encrypter) DeduplicationID(id string) (sealed, earlier string) {
 	if s.earlier {
 		earlier = id
@@ -78,7 +78,7 @@ func (s *Encrypter) DeduplicationID(id string) (sealed, earlier string) {
 
 var withoutKeys = new(account)
 
-// account returns the data keys of an account, from memory if they are known. If the keyring does not open the first
+// account returns the data keys of an account, from memory if they are known. If the keyring does not decrypt the first
 // one, it looks now and then whether an operator has replaced that.
 func (d *DataKeys) account(ctx context.Context, name string) (*account, error) {
 	if d == nil {
@@ -93,7 +93,7 @@ func (d *DataKeys) account(ctx context.Context, name string) (*account, error) {
 }
 
 // firstKey returns the data keys of an account, and the first one ready for use. That is nil if messages are not
-// sealed. Error: ErrUnavailable.
+// encrypted. Error: ErrUnavailable.
 func (d *DataKeys) firstKey(ctx context.Context, name string) (*account, *dataKey, error) {
 	a, err := d.account(ctx, name)
 	if err != nil || a.first == nil {
@@ -207,7 +207,7 @@ func (k *dataKey) deduplicationID(queue uint64, id string) string {
 	return base64.RawURLEncoding.EncodeToString(sum[:deduplicationBytes])
 }
 
-// A sealed text has 41 bytes more than the text itself:
+// An encrypted text has 41 bytes more than the text itself:
 //
 //	version 1 | nonce 24 | ciphertext | tag 16
 const (
@@ -267,7 +267,7 @@ func (x *xaes) gcm(nonce []byte) (gcm cipher.AEAD, rest []byte) {
 	return gcm, nonce[half:nonceBytes]
 }
 
-// begin returns the head of a sealed text, with room for a text of this length behind it.
+// begin returns the head of an encrypted text, with room for a text of this length behind it.
 func begin(random node.Random, length int) []byte {
 	sealed := make([]byte, headBytes, headBytes+length+tagBytes)
 	sealed[0] = version
@@ -283,8 +283,8 @@ func (x *xaes) encrypt(text, about []byte) []byte {
 	return gcm.Seal(text[:headBytes], nonce, text[headBytes:], about)
 }
 
-// decrypt decrypts what seal has encrypted with the same about, and appends the text to to. It may decrypt in place, if
-// to is sealed[headBytes:headBytes].
+// decrypt decrypts what encrypt has encrypted with the same about, and appends the text to to. It may decrypt in place,
+// if to is sealed[headBytes:headBytes].
 func (x *xaes) decrypt(to, sealed, about []byte) ([]byte, error) {
 	if len(sealed) < headBytes+tagBytes || sealed[0] != version {
 		return nil, errDamaged

@@ -56,7 +56,7 @@ func TestDeduplicationIDs(t *testing.T) {
 	require.NotEqual(t, key.deduplicationID(1, "id"), key.deduplicationID(2, "id"), "queues cannot be compared")
 }
 
-// FuzzOpen opens any bytes, and reads any text that was sealed.
+// FuzzOpen decrypts any bytes, and reads any text that was encrypted.
 func FuzzOpen(f *testing.F) {
 	random, key := nodetest.RealHost(f).Random, testKey(7, "111122223333")
 	f.Add([]byte{})

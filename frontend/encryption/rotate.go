@@ -16,12 +16,12 @@ import (
 )
 
 // A key of the keyring is replaced in three steps. After each of them the file is copied to all frontends, one after
-// the other, and at any time every frontend opens what the others seal:
+// the other, and at any time every frontend decrypts what the others seal:
 //
 //	keys of the file        what the frontends do
-//	old                     seal and open with old
+//	old                     encrypt and decrypt with old
 //	old, next               also open with next         WithNext
-//	new, old                seal with new               Promoted, after the catalog's texts were wrapped anew
+//	new, old                encrypt with new               Promoted, after the catalog's texts were wrapped anew
 //	new                     no longer open with old     Alone
 
 // errNoNext and errNoOthers say that the steps were not taken in their order.
@@ -30,7 +30,7 @@ var (
 	errNoOthers = errors.New("the keyring has only the key that it needs")
 )
 
-// WithNext returns the keyring with one more key. This key opens, and seals nothing before it is promoted.
+// WithNext returns the keyring with one more key. This key decrypts, and encrypts nothing before it is promoted.
 func (k *Keyring) WithNext(random node.Random) (*Keyring, error) {
 	if k.hasNext {
 		return nil, errors.New("the keyring has a next key already")
@@ -70,8 +70,8 @@ func (k *Keyring) Rewrap(random node.Random, record *catalog.DataKey) (wrapped [
 	return k.rewrap(random, record.Wrapped, dataKeyAAD(record))
 }
 
-// Replace returns a new data key in place of one that no key of the keyring opens. What was sealed with that one is
-// lost.
+// Replace returns a new data key in place of one that no key of the keyring decrypts. What was encrypted with that one
+// is lost.
 func (k *Keyring) Replace(random node.Random, record *catalog.DataKey) (wrapped []byte) {
 	var key [keyBytes]byte
 	// A Host's Random never fails.
@@ -136,13 +136,14 @@ func (k *Keyring) FetchKeyUse(ctx context.Context, client caller, address string
 }
 
 const (
-	// copyHead is the first line of a copy that a passphrase opens. The second line is in base64: salt 16 | sealed text.
+	// copyHead is the first line of a copy that a passphrase decrypts. The second line is in base64: salt 16 | encrypted
+	// text.
 	copyHead   = "chasqui keyring copy 1"
 	saltBytes  = 16
 	iterations = 600_000 // of PBKDF2 with SHA-256, as OWASP advises
 )
 
-// Export returns the content of a file that only a passphrase opens.
+// Export returns the content of a file that only a passphrase decrypts.
 func (k *Keyring) Export(random node.Random, passphrase string) ([]byte, error) {
 	salt := make([]byte, saltBytes)
 	// A Host's Random never fails.

@@ -11,7 +11,8 @@ import (
 	"chasqui/node/nodetest"
 )
 
-// TestAKeyIsReplaced takes every step. The keyrings of two steps, one after the other, must open what each other seals.
+// TestAKeyIsReplaced takes every step. The keyrings of two steps, one after the other, must open what each other
+// encrypts.
 func TestAKeyIsReplaced(t *testing.T) {
 	host := nodetest.RealHostIn(t, "frontend", t.TempDir())
 	old := newKeyringFor(t, host)

@@ -18,11 +18,11 @@ import (
 // SecretBytesMax bounds the secret of an access key. Secrets that chasqui creates have 40 bytes.
 const SecretBytesMax = 1 << 10
 
-// Method is the RPC method of a frontend that seals the secret of an access key. It carries a request and answers
-// with the sealed secret.
+// Method is the RPC method of a frontend that encrypts the secret of an access key. It carries a request and answers
+// with the encrypted secret.
 const Method rpc.Method = 110
 
-// EncryptSecret seals the secret of an access key.
+// EncryptSecret encrypts the secret of an access key.
 func (k *Keyring) EncryptSecret(random node.Random, key catalog.IdentityID, secret string) []byte {
 	return k.encrypt(random, []byte(secret), accessKeyAAD(key))
 }
@@ -42,7 +42,7 @@ func accessKeyAAD(key catalog.IdentityID) []byte {
 	return []byte("access key\n" + key.Key + "\n" + key.Account + "\n" + key.User)
 }
 
-// request asks a frontend to seal a secret.
+// request asks a frontend to encrypt a secret.
 type request struct {
 	key    catalog.IdentityID
 	secret string
@@ -57,8 +57,8 @@ func (r *request) Fields(f *msgpack.Fields) {
 	f.String(&r.secret, SecretBytesMax)
 }
 
-// Serve makes a frontend's RPC server seal secrets for others, and say which keys it has. There is no method that opens
-// secrets.
+// Serve makes a frontend's RPC server encrypt secrets for others, and say which keys it has. There is no method that
+// decrypts secrets.
 func Serve(server *rpc.Server, random node.Random, keyring *Keyring) {
 	server.Handle(MethodHolds, func(call *rpc.Call) { call.Reply([]byte{byte(keyring.use(call.Body()))}) })
 	server.Handle(Method, func(call *rpc.Call) {
@@ -93,7 +93,7 @@ type caller interface {
 	Call(ctx context.Context, address string, m rpc.Method, body []byte) ([]byte, error)
 }
 
-// EncryptSecretAt has the frontend at address seal the secret of an access key, and returns the sealed secret.
+// EncryptSecretAt has the frontend at address encrypt the secret of an access key, and returns the encrypted secret.
 func EncryptSecretAt(ctx context.Context, client caller, address string, key catalog.IdentityID, secret string) ([]byte,
 	error) {
 	sealed, err := client.Call(ctx, address, Method, msgpack.Encode(&request{key, secret}))
@@ -103,13 +103,13 @@ func EncryptSecretAt(ctx context.Context, client caller, address string, key cat
 	return sealed, nil
 }
 
-// queueSecretPrefix begins the secret of a queue if it is sealed. That of an account without data keys is stored as it
-// is.
+// queueSecretPrefix begins the secret of a queue if it is encrypted. That of an account without data keys is stored as
+// it is.
 const queueSecretPrefix = "sealed:"
 
-// EncryptQueueSecret seals a secret that a customer has given to a queue, with the first data key of the account. The
-// same secret gives the same text: when a client creates a queue again, the catalog must see whether the attributes are
-// the same. Error: ErrUnavailable.
+// EncryptQueueSecret encrypts a secret that a customer has given to a queue, with the first data key of the account.
+// The same secret gives the same text: when a client creates a queue again, the catalog must see whether the attributes
+// are the same. Error: ErrUnavailable.
 func (d *DataKeys) EncryptQueueSecret(ctx context.Context, account, queue, secret string) (string, error) {
 	_, key, err := d.firstKey(ctx, account)
 	if err != nil || key == nil {
@@ -123,7 +123,7 @@ func (d *DataKeys) EncryptQueueSecret(ctx context.Context, account, queue, secre
 	return queueSecretPrefix + base64.StdEncoding.EncodeToString(key.cipher.encrypt(append(sealed, secret...), about)), nil
 }
 
-// DecryptQueueSecret returns the secret of a queue that EncryptQueueSecret has sealed. Errors: ErrUnavailable, and
+// DecryptQueueSecret returns the secret of a queue that EncryptQueueSecret has encrypted. Errors: ErrUnavailable, and
 // ErrCannotDecrypt if the secret is lost: the account's data key has been replaced since.
 func (d *DataKeys) DecryptQueueSecret(ctx context.Context, account, queue, text string) (string, error) {
 	encoded, isSealed := strings.CutPrefix(text, queueSecretPrefix)

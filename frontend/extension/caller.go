@@ -38,9 +38,9 @@ type Caller struct {
 
 // Call is what a service can do for one request. Only one goroutine may use it at a time.
 type Call interface {
-	// Permit returns an error unless the caller may carry out Caller.Action on a record.
+	// Permit returns an error unless the caller may execute Caller.Action on a record.
 	Permit(record *catalog.Queue) error
-	// Authorize returns an error unless the policies let the caller carry out an action of an API on a record.
+	// Authorize returns an error unless the policies let the caller execute an action of an API on a record.
 	Authorize(api *API, action string, record *catalog.Queue) error
 	// SetConditions sets the parameters of the request that conditions of policies can test, by keys in lower case.
 	// SetTagConditions does so for the tags that the request sets.
@@ -72,6 +72,6 @@ type Call interface {
 	// CountSent shows the caller among the programs that use a record, with so many more messages.
 	CountSent(record *catalog.Queue, messages int)
 
-	// DropResponse says whether the connection is closed instead of answered, although the request is carried out.
+	// DropResponse says whether the connection is closed instead of answered, although the request is executed.
 	DropResponse(drop bool)
 }

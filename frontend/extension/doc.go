@@ -1,5 +1,5 @@
-// Package extension is the seam between the frontend and the services that are built on it. Both import this package,
-// and neither imports the other. So package frontend serves the SQS API without knowing which services exist.
+// Package extension is the interface between the frontend and the services that are built on it. Both import this
+// package, and neither imports the other. So package frontend serves the SQS API without knowing which services exist.
 //
 //	service.go   [Service]: what a service adds to a frontend, such as an API, paths and attributes of queues
 //	caller.go    [Caller]: what a service can do during a request of a client

@@ -34,7 +34,7 @@ type Exchange interface {
 	// Accept notes that the sender is authenticated, and returns an error if there is no room for its body. sender
 	// stands for an access key in lists of a queue's senders.
 	Accept(sender string, bodyBytes int) error
-	// Execute carries out an action for the owner of an account. api is nil for SQS. recheck is called with each record
+	// Execute executes an action for the owner of an account. api is nil for SQS. recheck is called with each record
 	// by which the action is authorized, and its error ends the action. Then Perform may be called again.
 	Execute(ctx context.Context, account string, recheck func(*catalog.Queue) error, api *API, action *protocol.Action,
 		request protocol.Request) (protocol.Response, error)

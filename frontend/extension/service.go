@@ -21,7 +21,7 @@ type Service struct {
 	Route, PublicRoute Route
 	// Attributes are attributes of queues to which the service gives a meaning.
 	Attributes Attributes
-	// Middleware runs around each action of SQS that a client is allowed to carry out.
+	// Middleware runs around each action of SQS that a client is allowed to execute.
 	Middleware Middleware
 	// EditErrorHeader may change the header of an error's answer.
 	EditErrorHeader func(header http.Header)
@@ -71,10 +71,10 @@ type API struct {
 
 // Operation answers one request of an API. If a record turns out to be outdated, Authorize and Do are called again.
 type Operation interface {
-	// Authorize returns an error if the caller may not carry out the request. It is called before the caller's rate
+	// Authorize returns an error if the caller may not execute the request. It is called before the caller's rate
 	// limit is checked, and only if Caller.Action is set.
 	Authorize(ctx context.Context) error
-	// Do carries out the request.
+	// Do executes the request.
 	Do(ctx context.Context) (protocol.Response, error)
 	// Target returns what the request is about, for notices to operators. The name is "" if there is nothing, and must
 	// be short.

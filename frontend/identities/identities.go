@@ -39,7 +39,7 @@ const (
 	OutageMax = 15 * time.Minute
 )
 
-// Source is where a Set gets changes from. *metadata.Client is one.
+// Source is where a Set gets changes from. *metadata.Client implements it.
 type Source interface {
 	IdentityChanges(ctx context.Context, after uint64) (changed []*catalog.Identity, more bool, err error)
 }
@@ -95,7 +95,7 @@ func New(host node.Host, from Source, keyring *encryption.Keyring) *Set {
 	return s
 }
 
-// Close ends the requests for changes, and waits for the one under way.
+// Close ends the requests for changes, and waits for the one in flight.
 func (s *Set) Close() { s.tasks.Stop() }
 
 // CheckFresh returns nil if the identities are recent enough to decide about a request. Otherwise it returns a

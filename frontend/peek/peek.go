@@ -1,5 +1,5 @@
-// Package peek lets operators look at messages without receiving them. The hosts that store messages have them sealed,
-// so operators ask a frontend, which can open them: [Serve] is its part, and [Ask] that of the operator.
+// Package peek lets operators look at messages without receiving them. The hosts that store messages have them
+// encrypted, so operators ask a frontend, which can open them: [Serve] is its part, and [Ask] that of the operator.
 package peek
 
 import (

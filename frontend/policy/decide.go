@@ -46,7 +46,7 @@ func (p *Principal) isRole() bool { return strings.HasPrefix(p.User, rolePrefix)
 func (p *Principal) anonymous() bool { return p.Account == "" }
 func (p *Principal) root() bool      { return p.Account != "" && p.User == "" }
 
-// Request is an action that a principal wants to carry out.
+// Request is an action that a principal wants to execute.
 type Request struct {
 	Principal Principal
 	// Action is the name of an action. A batch counts as the action on single messages.

@@ -1,4 +1,4 @@
-// Package policy decides whether a caller may carry out an action on a queue. It uses the policies of the queue and
+// Package policy decides whether a caller may execute an action on a queue. It uses the policies of the queue and
 // of the caller. They are written in the policy language of AWS IAM. docs/sqs-behaviour.md has the rules and their
 // evidence.
 //

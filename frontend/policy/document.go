@@ -52,7 +52,7 @@ func (d *Document) IndexOfLabel(label string) int {
 	})
 }
 
-// Allow adds a statement that lets accounts carry out actions, which begin with the service and a colon.
+// Allow adds a statement that lets accounts execute actions, which begin with the service and a colon.
 func (d *Document) Allow(label string, accounts, actions []string, resource string) error {
 	var principals []string
 	for _, account := range accounts {

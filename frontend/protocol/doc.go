@@ -1,5 +1,5 @@
 // Package protocol reads the requests of the SQS API and writes the answers. It knows all actions, their parameters
-// and results, and how these are encoded. It knows nothing about queues: package frontend carries out the actions.
+// and results, and how these are encoded. It knows nothing about queues: package frontend executes the actions.
 //
 // A [Request] or [Response] is a plain struct, and is the same in both wire protocols. [JSON] is AWS JSON 1.0, which
 // every SDK since November 2023 speaks. [Query] takes form parameters and answers with XML. Older SDKs and tools

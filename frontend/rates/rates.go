@@ -22,7 +22,7 @@ import (
 // demandWindow is the time over which a demand is measured.
 const demandWindow = time.Second
 
-// Limits knows the limits of accounts. *identities.Set is one.
+// Limits knows the limits of accounts. *identities.Set implements it.
 type Limits interface {
 	Limits(account string) catalog.Limits
 }
@@ -77,7 +77,7 @@ func (r *Rates) Limits(account string) catalog.Limits {
 	return r.limits.Limits(account)
 }
 
-// Allow reports whether a request that costs so many units (meter.Cost) may be carried out now.
+// Allow reports whether a request that costs so many units (meter.Cost) may be executed now.
 func (r *Rates) Allow(payer Payer, cost int) bool {
 	limit := float64(r.Limits(payer.Account).Rate)
 	if limit == 0 {

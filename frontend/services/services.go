@@ -3,10 +3,10 @@
 //
 //	topics    the API of SNS; sns has the form of its requests, and filter its filter policies
 //	push      sends the messages of queues to HTTP servers, and runs the workers of topics and sources
-//	source    fetches messages from queues elsewhere, and forwards messages there
-//	webhook   stores what other programs post
-//	sts       gives out sessions of roles; webtoken checks the tokens of issuers
-//	exam      tests consumers with what SQS is allowed to do
+//	source    fetches messages from remote SQS queues, and forwards messages to them
+//	webhook   stores incoming webhooks as messages
+//	sts       issues temporary credentials for roles; webtoken verifies OpenID Connect tokens
+//	exam      tests consumers by injecting faults that SQS permits, such as duplicates
 //	console   the web console, which has its own address and calls the frontend like a client
 package services
 
@@ -35,7 +35,7 @@ type Config struct {
 	TopicSignatures string
 	// STS says who gets sessions of roles.
 	STS sts.Config
-	// Exam is nil but for "chasqui exam".
+	// Exam is nil except under "chasqui exam".
 	Exam *exam.Exam
 	// ConsoleURL is the address of the web console. A browser that opens the address of the API is led there. If it is
 	// empty, the browser gets the error of the API.
@@ -84,7 +84,7 @@ func (s *Set) Metrics(page *metrics.Page) {
 	s.Topics.Metrics(page)
 }
 
-// redirectBrowsers sends a browser to another URL if it opens the address of the API, also by a link on a foreign page.
+// redirectBrowsers sends a browser to another URL if it opens the address of the API, also by a link on another site.
 func redirectBrowsers(to string) extension.Route {
 	return func(w http.ResponseWriter, r *http.Request) bool {
 		if r.Method != http.MethodGet || r.URL.Path != "/" || r.URL.RawQuery != "" ||

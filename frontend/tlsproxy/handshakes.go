@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// handshakesMax bounds the handshakes that are under way. One more ends the oldest.
+	// handshakesMax bounds the handshakes that are in flight. One more ends the oldest.
 	handshakesMax = 1024
 	// handshakesEach is how many of them one customer may have.
 	handshakesEach = handshakesMax / 16
@@ -17,7 +17,7 @@ const (
 
 var errHandshakes = errors.New("the client has too many unfinished handshakes")
 
-// handshakes are the connections on which the handshake is under way. The methods may be called concurrently.
+// handshakes are the connections on which the handshake is in flight. The methods may be called concurrently.
 type handshakes struct {
 	mu   sync.Mutex // guards open
 	open []*handshake

@@ -143,7 +143,7 @@ func (p *Proxy) serve(ctx context.Context, conn net.Conn, place *connlimit.Permi
 	p.relay(client, frontend, place)
 }
 
-// greet finds out where a connection comes from, and carries out the handshake.
+// greet finds out where a connection comes from, and executes the handshake.
 func (p *Proxy) greet(ctx context.Context, conn net.Conn, place *connlimit.Permit) (*tls.Conn, proxyheader.Origin,
 	error) {
 	origin, err := p.config.TrustedProxies.ReadOrigin(p.host.Clock, conn, handshakeTimeout)

@@ -4,7 +4,7 @@ import "time"
 
 // Tracer makes spans of requests. Its methods may be called concurrently, and must not block.
 type Tracer interface {
-	// Request is called with each request after it was carried out or has failed. The Tracer must not keep it.
+	// Request is called with each request after it was executed or has failed. The Tracer must not keep it.
 	Request(*Request)
 }
 

@@ -2,7 +2,7 @@
 // requests for a moment, and seldom does. An [Exam] lets that happen to messages which a seed chooses, records what
 // follows, and finds the mistakes that can be proven. Only "chasqui exam" has one.
 //
-// The package decides and does nothing: package intercept tells it of each request, and carries out what
+// The package decides and does nothing: package intercept tells it of each request, and executes what
 // it decides. So the tests need no server.
 //
 // Reading order: surprise.go (what can happen, and to which message), step.go (a surprise as people write it), trace.go

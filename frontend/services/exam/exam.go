@@ -233,7 +233,7 @@ func (e *Exam) Sent(c Call, messages []Sent) (lost bool) {
 	return lost
 }
 
-// Refuses reports whether a request must be answered 503, without being carried out. handles are those that the request
+// Refuses reports whether a request must be answered 503, without being executed. handles are those that the request
 // names, none if it is a receive. The messages of a delete must be made visible on a standard queue, and so must those
 // that [Exam.Deletes] has spared: otherwise the tests would wait for the visibility timeout.
 func (e *Exam) Refuses(c Call, handles []string) bool {
@@ -294,7 +294,7 @@ func (s *subject) fails(c Call, kind Surprise, handles []string) bool {
 	return begins
 }
 
-// Empties reports whether a receive must be answered without messages, and not be carried out. short says that it does
+// Empties reports whether a receive must be answered without messages, and not be executed. short says that it does
 // not wait for messages.
 func (e *Exam) Empties(c Call, short bool) bool {
 	e.mu.Lock()
@@ -475,7 +475,7 @@ func (e *Exam) Deletes(c Call, batch bool, handles []string) (fates []DeleteActi
 	return fates, visible
 }
 
-// Loses reports whether the answer to deletes that were carried out must get lost.
+// Loses reports whether the answer to deletes that were executed must get lost.
 func (e *Exam) Loses(c Call, handles []string) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -505,7 +505,7 @@ func (e *Exam) Copies(c Call, handle string) (after time.Duration, due bool) {
 	return max(0, life.copyAt.Sub(c.At)), true
 }
 
-// Deleted records a delete that was carried out, or that the queue has refused.
+// Deleted records a delete that was executed, or that the queue has refused.
 func (e *Exam) Deleted(c Call, handle string, done bool) {
 	happened := deleted
 	if !done {

@@ -45,7 +45,7 @@ func (s *subject) followed() (all []uint64) {
 
 // wentOn finds consumers that gave up a delete, and then began to delete a later message of the same answer and group.
 // That is a fault once the earlier message has come again, and a doubt before: the delete may yet be repeated. Deletes
-// that were under way together prove nothing, because the consumer did not know of the failure.
+// that were in flight together prove nothing, because the consumer did not know of the failure.
 func (s *subject) wentOn() (faults []fault, doubt string) {
 	runs := s.runs()
 	first, last := map[delivery]int{}, map[delivery]int{} // the events of their deletes

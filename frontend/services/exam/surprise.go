@@ -17,7 +17,7 @@ const (
 	// Copy lets a message be received twice at the same time, and once more after the first delete
 	// (SQSDeveloperGuide/standard-queues-at-least-once-delivery.html).
 	Copy
-	// LostReceive carries out a receive and loses the answer
+	// LostReceive executes a receive and loses the answer
 	// (SQSDeveloperGuide/avoiding-inconsistent-message-processing.html).
 	LostReceive
 	// LostSend does the same to a send (SQSDeveloperGuide/single-producer-single-consumer.html). On a standard queue the
@@ -41,7 +41,7 @@ const (
 	// EmptyReceive answers a receive after this message without messages, although there are some. Only short polling
 	// permits that (SQSDeveloperGuide/sqs-short-and-long-polling.html).
 	EmptyReceive
-	// LostDelete carries out a delete and loses the answer.
+	// LostDelete executes a delete and loses the answer.
 	LostDelete
 	// RefusedReceive refuses the next receive after this message.
 	RefusedReceive
@@ -181,7 +181,7 @@ type Sending struct {
 	Fails bool
 }
 
-// Sends returns what the exam has for the messages of a send, before it is carried out.
+// Sends returns what the exam has for the messages of a send, before it is executed.
 func (e *Exam) Sends(c Call, batch bool, bodies [][]byte) []Sending {
 	e.mu.Lock()
 	defer e.mu.Unlock()

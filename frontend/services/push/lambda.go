@@ -79,7 +79,7 @@ func lambdaRequest(region string, queue *catalog.Queue, messages []protocol.Rece
 	return &request{messages: messages, id: fmt.Sprintf("%x", ids.Sum(nil)[:16]), header: header, body: body}, nil
 }
 
-// lambdaFailures returns which messages are to be kept, by the answer of a function that was carried out. ok is false
+// lambdaFailures returns which messages are to be kept, by the answer of a function that was executed. ok is false
 // if that is all of them, because the function has failed or its answer makes no sense.
 //
 // Lambda says with a header that a function has failed. Its emulator in containers does not, and answers with the

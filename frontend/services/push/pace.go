@@ -22,7 +22,7 @@ const (
 // String returns the outcome as metrics show it.
 func (o outcome) String() string { return [...]string{"served", "failed", "crowded"}[o] }
 
-// pace decides how many requests of a queue may be under way at a time. It begins with one, adds one for each that is
+// pace decides how many requests of a queue may be in flight at a time. It begins with one, adds one for each that is
 // served, and halves their number if the server is crowded. The owner guards it.
 type pace struct {
 	limit    int
@@ -34,7 +34,7 @@ type pace struct {
 // proven reports whether the server has served the last request.
 func (p *pace) proven() bool { return p.limit > 0 && p.failures == 0 }
 
-// free returns how many requests may begin, of which at most most may be under way. If it is none, wait is the time
+// free returns how many requests may begin, of which at most most may be in flight. If it is none, wait is the time
 // until one may begin; it is 0 if another one must end first.
 func (p *pace) free(now time.Time, most int) (n int, wait time.Duration) {
 	if p.failures < failuresMax {

@@ -32,7 +32,7 @@ const (
 	silentAfter = 5 * time.Second
 	// roundTimeout bounds each question of a round.
 	roundTimeout = 5 * time.Second
-	// CloseTimeout is how long Close waits for requests under way.
+	// CloseTimeout is how long Close waits for requests in flight.
 	CloseTimeout = 3 * time.Second
 )
 
@@ -67,7 +67,7 @@ type Forwarded struct {
 	Retry bool
 }
 
-// Topics gives messages of topics to subscribers. *topics.Service is one.
+// Topics gives messages of topics to subscribers. *topics.Service implements it.
 type Topics interface {
 	// Deliver gives messages of a topic to the subscriber whose queue this is, and says what is to become of each. It
 	// calls post to send one to an HTTP server, which returns the status of the answer.
@@ -91,13 +91,13 @@ type Disposition struct {
 	Unsent bool
 }
 
-// Catalog says which queues and hosts there are. *metadata.Client is one.
+// Catalog says which queues and hosts there are. *metadata.Client implements it.
 type Catalog interface {
 	ListPushed(ctx context.Context) ([]metadata.QueueKey, error)
 	Topology(ctx context.Context) (*metadata.Topology, error)
 }
 
-// Records has the settings of queues. *metadata.Cache is one.
+// Records has the settings of queues. *metadata.Cache implements it.
 type Records interface {
 	Queue(ctx context.Context, account, name string) (*catalog.Queue, error)
 }
@@ -143,7 +143,7 @@ func New(host node.Host, config Config, catalog Catalog, records Records, f *ext
 	return p
 }
 
-// Close ends the work. Requests under way have CloseTimeout to end; the messages of others are pushed again, by another
+// Close ends the work. Requests in flight have CloseTimeout to end; the messages of others are pushed again, by another
 // frontend.
 func (p *Pusher) Close() {
 	p.loops.Stop()

@@ -95,7 +95,7 @@ type destination struct {
 	version  uint64
 }
 
-// waiting returns why messages wait, or nil. An attempt under way has not ended the cause yet.
+// waiting returns why messages wait, or nil. An attempt in flight has not ended the cause yet.
 func (q *queue) waiting() error {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -1,5 +1,5 @@
 // Package sns has the API of Amazon SNS, as far as it needs no topic: the form of requests and answers, the rules for
-// what a request may contain, and the texts that subscribers get. Package frontend carries out the actions.
+// what a request may contain, and the texts that subscribers get. Package frontend executes the actions.
 //
 //   - [ActionNamed] and [Decode] read a request, which is a plain struct of requests.go. [protocol.XML] writes the
 //     answer, which is a struct of responses.go, or an [Error].

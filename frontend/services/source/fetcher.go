@@ -21,27 +21,28 @@ const (
 	longPollTime = 20 * time.Second
 	// receiveTimeout bounds a receive, with the time in which a slow network brings ten large messages.
 	receiveTimeout = 45 * time.Second
-	// storeTimeout is when a store is given up, after its receive began. From then until the end of the visibilityTimeout
-	// no other client has the messages, so a late store is over before another one gets them.
+	// storeTimeout is the deadline for storing messages, counted from the start of their receive. It is well below
+	// visibilityTimeout, so a late store has ended before another client can receive the same messages.
 	storeTimeout      = 80 * time.Second
 	visibilityTimeout = 2 * time.Minute
-	// requestTimeout bounds each other request.
+	// requestTimeout bounds all other requests to the source.
 	requestTimeout = 15 * time.Second
 	// attributesInterval is how often the source is asked how many messages it has.
 	attributesInterval = time.Minute
-	// retryInterval is the wait between two looks at the settings of a queue, and between two attempts to store.
+	// retryInterval is the time between two checks of a queue's settings, and between two attempts to store.
 	retryInterval = time.Second
-	// backoffMax bounds the wait after a failure, which begins with pause and doubles.
+	// backoffMax caps the backoff after failures, which starts at retryInterval and doubles.
 	backoffMax = time.Minute
 	// receivesMax bounds the receives from one source at a time.
 	receivesMax = 32
-	// deletedBatchMax bounds the IDs in a command that says what the source has deleted, and deletedMax those that wait
-	// for one. Others are remembered for longer than they must be.
+	// The local queue remembers the IDs of fetched messages until it learns that the source has deleted them.
+	// deletedBatchMax bounds the deleted IDs in one command, and deletedPendingMax those that wait to be sent. IDs beyond
+	// that are only remembered longer than necessary.
 	deletedBatchMax   = 100
 	deletedPendingMax = 10_000
 )
 
-// Fetcher fetches the messages of one queue's source.
+// Fetcher moves messages into a local queue from its source, a remote SQS queue.
 type Fetcher struct {
 	Host    node.Host
 	Records push.Records
@@ -62,26 +63,31 @@ func (f *Fetcher) Run(ctx context.Context) {
 	}
 }
 
-// fetchLoop is a source of the queue, with one address and key.
+// fetchLoop fetches from one source URL with one access key. A message is deleted at the source only after the local
+// queue has stored it.
+//
+// For a FIFO queue the loop also sends markers: messages that travel through the source and prove that all older
+// messages of their group have arrived (marker.go). An empty check pauses the markers to find out whether the source is
+// drained (emptycheck.go).
 type fetchLoop struct {
 	*Fetcher
-	record       *catalog.Queue // the latest. Only run and what it leaves behind change it, and hold mu then
-	client       *client        // nil until there is a key
+	record       *catalog.Queue // the latest; only run and its cleanup task write it, under mu
+	client       *client        // nil until remote is a key
 	began        time.Time
-	attributesAt time.Time     // when count was called last
-	usable       bool          // count has found that the source may be used
-	receiveDone  chan struct{} // has room for one: a receive has ended
-	// sourceCtx ends when the queue has another source, or none.
+	attributesAt time.Time     // time of the last fetchAttributes
+	usable       bool          // fetchAttributes has found the source usable
+	receiveDone  chan struct{} // capacity 1; signals that a receive has ended
+	// sourceCtx is canceled after the queue's source was changed or removed.
 	sourceCtx context.Context
 
 	mu              sync.Mutex           // guards the fields below
-	inFlight, limit int                  // receives under way, and how many may be
-	failures        int                  // in a row
-	retryAt         time.Time            // when the source may be asked again after a failure
-	storeOK         bool                 // the queue here has taken what it got last
-	deletedIDs      []protocol.MessageID // what the queue here has not been told yet
-	retryAttempts   []attempt            // receives to repeat
-	remote          settings             // of the source, as count has found them
+	inFlight, limit int                  // receives in flight, and their limit
+	failures        int                  // consecutive failures
+	retryAt         time.Time            // end of the backoff
+	storeOK         bool                 // the last store in the local queue succeeded
+	deletedIDs      []protocol.MessageID // deleted at the source, not yet reported to the local queue
+	retryAttempts   []attempt            // FIFO receives to retry with the same attempt ID
+	remote          settings             // the source's attributes, from fetchAttributes
 	markers         markers
 	status
 }
@@ -100,25 +106,25 @@ func (s *fetchLoop) run(ctx context.Context) {
 	}
 	s.clearStatus()
 	s.Egress.Go("end of a source", func(ctx context.Context) {
-		// Another frontend may fetch from here now, or the queue may have another key or none. Then the answers to receives
-		// under way are still of use. If these were cut off, their messages would be hidden, and nearer to a dead letter.
+		// Another frontend may have taken over, or the key may have changed. Receives in flight still finish. If they were
+		// canceled, their messages would stay invisible at the source, and be one receive closer to its dead-letter queue.
 		for s.hasInFlight() && s.sourceUnchanged(ctx) && node.Wait(ctx, s.Host.Clock, retryInterval) == nil {
 		}
 		s.drainMarkers(ctx)
 		end()
-		_ = s.flushDeletedIDs(ctx, s.record) // which need not succeed
+		_ = s.flushDeletedIDs(ctx, s.record) // best effort
 	})
 }
 
-// hasInFlight reports whether receives are under way.
+// hasInFlight reports whether receives are in flight.
 func (s *fetchLoop) hasInFlight() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.inFlight > 0
 }
 
-// refreshRecord gets the queue's latest record, and reports whether its source is still this one. While the metadata
-// service is away, it is.
+// refreshRecord loads the queue's latest record, and reports whether the source and the key are unchanged. While the
+// metadata service is unreachable, it assumes that they are.
 func (s *fetchLoop) refreshRecord(ctx context.Context) bool {
 	latest, err := s.Records.Queue(ctx, s.Queue.Account, s.Queue.Name)
 	if err != nil {
@@ -145,7 +151,7 @@ func SameSource(a, b *catalog.Queue) bool {
 		a.Attributes.SourceRegion == b.Attributes.SourceRegion
 }
 
-// startReceive lets a receive begin, and returns false if there may be none now.
+// startReceive starts a receive in the background. It returns false if none may start now.
 func (s *fetchLoop) startReceive(ctx context.Context) (began bool) {
 	if s.client == nil && s.initClient(ctx) != nil {
 		return false
@@ -166,7 +172,7 @@ func (s *fetchLoop) startReceive(ctx context.Context) (began bool) {
 			return false
 		}
 	}
-	if busy >= limit || busy > 0 && !stores { // those that are under way try it
+	if busy >= limit || busy > 0 && !stores { // the receives in flight test the local queue
 		return false
 	}
 	// A receive counts at the source, and may bring messages to its dead-letter queue.
@@ -184,7 +190,7 @@ func (s *fetchLoop) startReceive(ctx context.Context) (began bool) {
 	return true
 }
 
-// waitForWork waits until a receive ends, or for the next look at the queue.
+// waitForWork waits until a receive ends, or until the queue must be checked again.
 func (s *fetchLoop) waitForWork(ctx context.Context) {
 	wait := retryInterval
 	if s.record.FIFO {
@@ -199,14 +205,14 @@ func (s *fetchLoop) waitForWork(ctx context.Context) {
 	}
 }
 
-// ErrNoKey is the trouble of a queue that has a source, and no key for it. StopTime and the source's delay after its
-// key was removed, the last receive has ended, and the markers are collected.
+// ErrNoKey is reported for a queue that has a source but no access key for it.
 var ErrNoKey = errors.New("set ChasquiSourceKey: without an access key for the source no message moves")
 
-// StopTime is explained at ErrNoKey.
+// StopTime, plus the source's delivery delay, is how long after the removal of the key the last receive has ended and
+// the markers are drained.
 const StopTime = longPollTime + requestTimeout + 5*retryInterval
 
-// initClient makes the client.
+// initClient decrypts the access key and creates the client for the source.
 func (s *fetchLoop) initClient(ctx context.Context) error {
 	key, err := s.service.keyOf(ctx, s.record)
 	if err == nil && key == (Key{}) {
@@ -219,7 +225,7 @@ func (s *fetchLoop) initClient(ctx context.Context) error {
 	return err
 }
 
-// concurrencyChange says how many receives at a time are worth it.
+// concurrencyChange says how to adjust the limit of concurrent receives.
 type concurrencyChange int
 
 const (
@@ -228,7 +234,7 @@ const (
 	increase   concurrencyChange = 1
 )
 
-// finishReceive notes how a receive has ended.
+// finishReceive records the result of a receive and adjusts the concurrency limit.
 func (s *fetchLoop) finishReceive(t concurrencyChange, err error) {
 	if err != nil {
 		s.backOff()
@@ -249,7 +255,7 @@ func (s *fetchLoop) finishReceive(t concurrencyChange, err error) {
 	}
 }
 
-// backOff leaves the source alone for a time after a failure, longer each time. Receives that fail together count once.
+// backOff starts an exponential backoff after a failure. Receives that fail together count once.
 func (s *fetchLoop) backOff() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -259,7 +265,7 @@ func (s *fetchLoop) backOff() {
 	}
 }
 
-// fetch moves the next messages.
+// fetch receives one batch from the source, stores it locally, and deletes it at the source.
 func (s *fetchLoop) fetch(ctx context.Context, record *catalog.Queue) (t concurrencyChange, err error) {
 	began := s.Host.Clock.Now()
 	bounded, cancel := context.WithTimeout(ctx, storeTimeout)
@@ -268,10 +274,10 @@ func (s *fetchLoop) fetch(ctx context.Context, record *catalog.Queue) (t concurr
 	defer stop()
 	defer context.AfterFunc(s.sourceCtx, stop)()
 	s.mu.Lock()
-	there := s.remote
+	remote := s.remote
 	s.mu.Unlock()
 	attempt, wait := s.nextAttempt()
-	messages, held, err := s.client.receive(waiting, attempt.id, wait, there)
+	messages, held, err := s.client.receive(waiting, attempt.id, wait, remote)
 	s.setStatus(stageReceive, err)
 	if err != nil {
 		attempt.expires = began.Add(longPollTime + requestTimeout)
@@ -305,8 +311,8 @@ func (s *fetchLoop) fetch(ctx context.Context, record *catalog.Queue) (t concurr
 	return t, err
 }
 
-// storeInOrder stores the messages of an answer, and returns those that the source may delete. On a FIFO queue, what
-// comes behind a message that cannot be stored must wait. Other groups go on.
+// storeInOrder stores a received batch, and returns the messages that may be deleted at the source. On a FIFO queue, a
+// message that cannot be stored blocks the rest of its group. Other groups continue.
 func (s *fetchLoop) storeInOrder(ctx context.Context, record *catalog.Queue, left []Message) (done []Message,
 	err error) {
 	for len(left) > 0 && err == nil {
@@ -326,8 +332,8 @@ func (s *fetchLoop) storeInOrder(ctx context.Context, record *catalog.Queue, lef
 	return done, err
 }
 
-// storeWithRetry stores messages here, and tries that again until ctx ends. It returns those that the source may
-// delete.
+// storeWithRetry stores messages in the local queue, and retries until ctx ends. It returns the messages that may be
+// deleted at the source.
 func (s *fetchLoop) storeWithRetry(ctx context.Context, record *catalog.Queue, messages []Message) (done []Message,
 	err error) {
 	for {
@@ -354,10 +360,10 @@ func (s *fetchLoop) storeWithRetry(ctx context.Context, record *catalog.Queue, m
 	}
 }
 
-// filterRedundant separates messages that are to be stored from markers that have strayed, and from those that another
-// queue here has: the source may have put them into this dead-letter queue because it did not get their deletes.
+// filterRedundant separates the messages to store from redundant ones: markers of other queues, and messages that
+// another local queue already has. The source may have dead-lettered the latter because their deletes got lost.
 func (s *fetchLoop) filterRedundant(ctx context.Context, record *catalog.Queue, messages []Message) (fresh,
-	needless []Message,
+	redundant []Message,
 	err error) {
 	var dead []Message
 	for i := range messages {
@@ -377,44 +383,45 @@ func (s *fetchLoop) filterRedundant(ctx context.Context, record *catalog.Queue, 
 			is, stored = stored[0], stored[1:]
 		}
 		if is {
-			needless = append(needless, messages[i])
+			redundant = append(redundant, messages[i])
 		} else {
 			fresh = append(fresh, messages[i])
 		}
 	}
-	return fresh, needless, nil
+	return fresh, redundant, nil
 }
 
-// storeBatch gives messages to the queue here, and tells it what the source has deleted.
+// storeBatch stores messages in the local queue. The same command reports the IDs that the source has deleted.
 func (s *fetchLoop) storeBatch(ctx context.Context, record *catalog.Queue, messages []Message) (refused []bool,
 	err error) {
 	s.mu.Lock()
 	n := min(len(s.deletedIDs), deletedBatchMax)
-	told := slices.Clone(s.deletedIDs[:n])
+	ids := slices.Clone(s.deletedIDs[:n])
 	s.deletedIDs = slices.Delete(s.deletedIDs, 0, n)
 	s.mu.Unlock()
 	if len(messages)+n == 0 {
-		told = make([]protocol.MessageID, 1) // which no message has
+		ids = make([]protocol.MessageID, 1) // a zero ID, so that the command is not empty
 	}
-	if refused, err = s.service.store(ctx, record, messages, told); err != nil {
-		s.queueDeletedIDs(told)
+	if refused, err = s.service.store(ctx, record, messages, ids); err != nil {
+		s.queueDeletedIDs(ids)
 	}
 	return refused, err
 }
 
-// queueDeletedIDs has the queue here told later that the source has deleted messages.
+// queueDeletedIDs buffers the IDs of messages that the source has deleted, for the next command to the local queue.
 func (s *fetchLoop) queueDeletedIDs(deleted []protocol.MessageID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.deletedIDs = append(s.deletedIDs, deleted[:min(len(deleted), deletedPendingMax-len(s.deletedIDs))]...)
 }
 
-// flushDeletedIDs tells the queue here what the source has deleted, or only finds out whether it takes messages.
+// flushDeletedIDs reports the buffered IDs to the local queue. Unless the last store succeeded, it also tests whether
+// the queue accepts messages.
 func (s *fetchLoop) flushDeletedIDs(ctx context.Context, record *catalog.Queue) error {
 	s.mu.Lock()
-	needless := s.storeOK && len(s.deletedIDs) == 0
+	redundant := s.storeOK && len(s.deletedIDs) == 0
 	s.mu.Unlock()
-	if needless {
+	if redundant {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)

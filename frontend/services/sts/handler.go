@@ -45,7 +45,7 @@ type Roles interface {
 	CheckFresh(onMessages bool) error
 }
 
-// Handler carries out the actions of STS. Its methods may be called concurrently.
+// Handler executes the actions of STS. Its methods may be called concurrently.
 type Handler struct {
 	frontend *extension.Frontend
 	config   Config

@@ -1,5 +1,5 @@
 // Package sts is the part of AWS STS that chasqui has. It tells callers who they are, and gives them sessions of roles.
-// [Handler] carries out the actions (handler.go, webidentity.go). The other files have the form of requests and
+// [Handler] executes the actions (handler.go, webidentity.go). The other files have the form of requests and
 // answers.
 package sts
 

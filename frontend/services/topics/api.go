@@ -148,7 +148,7 @@ func (s *Service) setConditions(c *Caller, request protocol.Request) {
 	}
 }
 
-// authorizeOnTopic returns an error if the caller may not carry out an action on the topic that the request names, or
+// authorizeOnTopic returns an error if the caller may not execute an action on the topic that the request names, or
 // whose subscription it names. A missing topic is left to the action.
 func authorizeOnTopic(ctx context.Context, c *Caller) error {
 	account, name := c.Of.Account, catalog.TopicRecord(c.Of.Topic)
@@ -166,7 +166,7 @@ func authorizeOnTopic(ctx context.Context, c *Caller) error {
 	return c.Permit(record)
 }
 
-// authorizeInOwnAccount returns an error unless the caller's account lets the caller carry out the action on a record
+// authorizeInOwnAccount returns an error unless the caller's account lets the caller execute the action on a record
 // that may not exist, or with "" on the account itself.
 func (s *Service) authorizeInOwnAccount(c *Caller, name string) error {
 	return c.Authorize(s.api, c.Action, &catalog.Queue{Account: c.Account, Name: name})

@@ -4,7 +4,7 @@
 //
 // [Service] answers requests that the frontend has read, and reaches queues through package extension:
 //
-//	api.go                registers the API, and says who may carry out its actions
+//	api.go                registers the API, and says who may execute its actions
 //	actions.go            creates, shows and changes topics
 //	subscriptions.go      creates and ends subscriptions
 //	confirmation.go       asks endpoints whether they want to subscribe

@@ -21,8 +21,9 @@ import (
 	"chasqui/metadata/catalog"
 )
 
-// In the queue of a subscription a message has its original text and attributes, and what the envelope needs as further
-// attributes. No attribute of a message can have their names.
+// Each subscription has an internal queue for messages that are not delivered yet. A message there keeps its body and
+// attributes. These extra attributes hold the fields of its envelope, the JSON object of SNS that subscribers get.
+// Clients cannot use these names.
 const (
 	attrKind      = "~Type"
 	attrID        = "~MessageId"
@@ -39,8 +40,8 @@ const (
 	kindUnsubscribe = "UnsubscribeConfirmation"
 )
 
-// encode returns the message as it is stored in the log of a FIFO topic, or for a subscription of another topic.
-// perGroup says that each message group of the topic deduplicates for itself.
+// encode returns the message as it is stored in the log of a FIFO topic, or in the internal queue of a standard topic's
+// subscription. perGroup says that the topic deduplicates within each message group.
 func (m *published) encode(fifo, perGroup bool) *protocol.OutgoingMessage {
 	kept := &protocol.OutgoingMessage{
 		Body: m.content.Message, Attributes: slices.Clone(m.Attributes), SystemAttributes: protocol.TraceAttributes(m.trace),
@@ -71,8 +72,8 @@ func (m *published) encode(fifo, perGroup bool) *protocol.OutgoingMessage {
 	return kept
 }
 
-// decode returns what was stored for a subscription.
-func (one *subscription) decode(received *protocol.ReceivedMessage) (m *published, err error) {
+// decode is the inverse of encode. It also decodes messages that were moved back from a dead-letter queue.
+func (sub *subscription) decode(received *protocol.ReceivedMessage) (m *published, err error) {
 	m = &published{
 		content: &sns.Content{Message: received.Body},
 		id:      received.MessageID.String(),
@@ -93,7 +94,7 @@ func (one *subscription) decode(received *protocol.ReceivedMessage) (m *publishe
 	m.content.Subject, m.content.MessageStructure = optional(kept[attrSubject]), optional(kept[attrStructure])
 	m.id, m.timestamp, m.baseURL = cmp.Or(kept[attrID], m.id), kept[attrTime], kept[attrBaseURL]
 	if m.timestamp == "" {
-		m = one.decodeRedriven(received)
+		m = sub.decodeRedriven(received)
 		attributes = m.Attributes
 	}
 	if m.Message, err = m.content.Check(sns.Limits{BytesMax: queueBytesMax}); err != nil {
@@ -116,46 +117,47 @@ func systemAttribute(m *protocol.ReceivedMessage, name string) string {
 }
 
 // matches reports whether the subscription's filter lets a message pass.
-func (one *subscription) matches(m *published) bool {
+func (sub *subscription) matches(m *published) bool {
 	switch {
-	case one.filter == nil:
+	case sub.filter == nil:
 		return true
-	case filterScope(one.settings) == filter.MessageBody:
-		return one.filter.MatchesBody(m.Text(one.settings[subscriptionProtocol]))
+	case filterScope(sub.settings) == filter.MessageBody:
+		return sub.filter.MatchesBody(m.Text(sub.settings[subscriptionProtocol]))
 	}
 	attributes := make([]filter.Attribute, len(m.Attributes))
 	for i, a := range m.Attributes {
 		attributes[i] = filter.Attribute{Name: a.Name, DataType: a.DataType, Value: string(a.Value)}
 	}
-	return one.filter.MatchesAttributes(attributes)
+	return sub.filter.MatchesAttributes(attributes)
 }
 
-// directSendTimeout is how long a publisher waits for a queue. Then the message is stored for the subscription, and
-// given to the queue later.
+// directSendTimeout is how long Publish waits for a subscriber's queue. Then the message goes to the internal queue of
+// the subscription, and is delivered later.
 const directSendTimeout = time.Second
 
-// sendOrEnqueue gives messages to a subscription, and returns those that could not even be stored for it, and why.
+// sendOrEnqueue sends messages directly to a subscriber's queue if it can, and stores the rest in the internal queue of
+// the subscription. It returns the messages that could not be stored either, and the error.
 func (s *Service) sendOrEnqueue(
-	ctx context.Context, t *topic, one *subscription, messages []*published,
+	ctx context.Context, t *topic, sub *subscription, messages []*published,
 ) (failed []*published, err error) {
 	left := messages
-	if one.settings[subscriptionProtocol] == protocolSQS {
+	if sub.settings[subscriptionProtocol] == protocolSQS {
 		quick, cancel := context.WithTimeout(ctx, directSendTimeout)
 		defer cancel()
 		left = nil
-		outcomes, reason := s.sendToQueue(quick, one, one.queue(), messages)
+		outcomes, reason := s.sendToQueue(quick, sub, sub.queue(), messages)
 		for i, outcome := range outcomes {
-			if outcome.retryable() || outcome == outcomeRejected && one.settings[subscriptionDeadLetter] != "" {
+			if outcome.retryable() || outcome == outcomeRejected && sub.settings[subscriptionDeadLetter] != "" {
 				left = append(left, messages[i])
 			} else if outcome == outcomeRejected {
-				s.undelivered.record(one.arn.String(), "", reason)
+				s.undelivered.record(sub.arn.String(), "", reason)
 			}
 		}
 	}
 	if len(left) == 0 {
 		return nil, nil
 	}
-	_, errs := t.store(ctx, s.queues, one.record, left)
+	_, errs := t.store(ctx, s.queues, sub.record, left)
 	for i, m := range left {
 		if errs[i] == nil || errors.Is(errs[i], metadata.ErrUnknownOutcome) {
 			m.maybeDelivered.Store(true)
@@ -166,27 +168,26 @@ func (s *Service) sendOrEnqueue(
 	}
 	if err != nil {
 		s.host.Log.Warn(
-			"messages of a topic cannot be stored for a subscription", "subscription", one.arn.String(), "error", err,
+			"messages of a topic cannot be stored for a subscription", "subscription", sub.arn.String(), "error", err,
 		)
 	}
 	return failed, err
 }
 
-// sendToQueue sends messages to a queue: that of a subscription, or its dead-letter queue. reason says why the queue
-// did not take the last one that it did not take.
+// sendToQueue sends messages to the subscriber's queue or to the dead-letter queue. reason describes the last failure.
 func (s *Service) sendToQueue(
-	ctx context.Context, one *subscription, to queue.Target, messages []*published,
+	ctx context.Context, sub *subscription, to queue.Target, messages []*published,
 ) (outcomes []deliveryOutcome, reason string) {
 	outcomes = make([]deliveryOutcome, len(messages))
 	var entries []protocol.OutgoingMessage
 	size := 0
 	flush := func(through int) {
-		given, why := s.deliver(ctx, one.arn.OfTopic(), to, entries)
+		given, why := s.deliver(ctx, sub.arn.OfTopic(), to, entries)
 		for i, outcome := range given {
-			place := through - len(entries) + i
-			outcomes[place] = outcome
+			index := through - len(entries) + i
+			outcomes[index] = outcome
 			if outcome == outcomeDelivered || outcome == outcomeUnknown {
-				messages[place].maybeDelivered.Store(true)
+				messages[index].maybeDelivered.Store(true)
 			}
 		}
 		reason = cmp.Or(why, reason)
@@ -194,9 +195,9 @@ func (s *Service) sendToQueue(
 	}
 	fifo := strings.HasSuffix(to.Name, fifoSuffix)
 	for i, m := range messages {
-		entry, err := s.queueMessage(ctx, one, to, m)
+		entry, err := s.queueMessage(ctx, sub, to, m)
 		if err != nil {
-			s.host.Log.Warn("a message of a topic cannot be signed now", "subscription", one.arn.String(), "error", err)
+			s.host.Log.Warn("a message of a topic cannot be signed now", "subscription", sub.arn.String(), "error", err)
 			if len(entries) > 0 {
 				flush(i)
 			}
@@ -221,11 +222,11 @@ func (s *Service) sendToQueue(
 	return outcomes, reason
 }
 
-// queueMessage returns a message as a queue gets it.
+// queueMessage converts a published message to the message that a queue receives: raw, or in an envelope.
 func (s *Service) queueMessage(
-	ctx context.Context, one *subscription, to queue.Target, m *published,
+	ctx context.Context, sub *subscription, to queue.Target, m *published,
 ) (protocol.OutgoingMessage, error) {
-	handed := queue.ForwardedIDPrefix(one.record.Name, m.storedID)
+	handed := queue.ForwardedIDPrefix(sub.record.Name, m.storedID)
 	entry := protocol.OutgoingMessage{DeduplicationID: protocol.Some(m.id), IDPrefix: handed[:]}
 	fifo := strings.HasSuffix(to.Name, fifoSuffix)
 	if m.GroupID != "" && m.sequence == "" { // a standard queue gets no group from a FIFO topic
@@ -236,55 +237,55 @@ func (s *Service) queueMessage(
 		entry.DeduplicationID, entry.DedupScope = protocol.Some(cmp.Or(m.DeduplicationID, m.id)), m.sequence
 	}
 	entry.SystemAttributes = protocol.TraceAttributes(m.trace)
-	if one.isRaw() {
-		// A topic sets no schedule, and a queue would refuse the message for good.
+	if sub.isRaw() {
+		// A topic must not create a schedule, and the queue would reject the message permanently.
 		entry.Body, entry.Attributes = m.Text(protocolSQS), protocol.WithoutSchedule(m.Attributes)
 		valid := protocol.ValidText(entry.Body) && protocol.CheckAttributes(entry.Attributes) == nil
-		if valid || one.queue() == to {
+		if valid || sub.queue() == to {
 			return entry, nil
 		}
 		entry.Attributes = nil // no queue takes it like this, so the dead-letter queue gets the JSON object
 	}
-	envelope, err := s.envelope(ctx, one, m)
+	envelope, err := s.envelope(ctx, sub, m)
 	entry.Body = envelope.JSON()
 	return entry, err
 }
 
 // envelope returns the JSON object that a subscriber gets. All subscriptions of queues have the same signature.
-func (s *Service) envelope(ctx context.Context, one *subscription, m *published) (sns.Envelope, error) {
+func (s *Service) envelope(ctx context.Context, sub *subscription, m *published) (sns.Envelope, error) {
 	m.once.Do(func() {
-		m.signed = m.Notification(one.settings[subscriptionProtocol])
+		m.signed = m.Notification(sub.settings[subscriptionProtocol])
 		delete(m.signed.MessageAttributes, protocol.ScheduleAttribute) // a message that was stored has lost it too
-		m.signed.MessageId, m.signed.TopicArn, m.signed.Timestamp = m.id, one.arn.OfTopic().String(), m.timestamp
+		m.signed.MessageId, m.signed.TopicArn, m.signed.Timestamp = m.id, sub.arn.OfTopic().String(), m.timestamp
 		if m.signed.SequenceNumber = m.sequence; m.sequence == "" {
-			m.err = s.sign(ctx, one, &m.signed, m.baseURL)
+			m.err = s.sign(ctx, sub, &m.signed, m.baseURL)
 		}
 	})
 	envelope := m.signed
-	envelope.UnsubscribeURL = one.unsubscribeURL(m.baseURL)
+	envelope.UnsubscribeURL = sub.unsubscribeURL(m.baseURL)
 	return envelope, m.err
 }
 
 // requestConfirmation sends an endpoint what it needs to confirm a subscription, or to subscribe again.
-func (s *Service) requestConfirmation(ctx context.Context, one *subscription) error {
+func (s *Service) requestConfirmation(ctx context.Context, sub *subscription) error {
 	kind := kindConfirm
-	if one.settings[subscriptionEnded] != "" {
+	if sub.settings[subscriptionEnded] != "" {
 		kind = kindUnsubscribe
 	}
-	if one.record.FIFO { // its messages come from the log of the topic, and its endpoint is a queue
+	if sub.record.FIFO { // its messages come from the log of the topic, and its endpoint is a queue
 		m := &published{
 			id: protocol.RandomID(s.host.Random).String(), timestamp: sns.FormatTimestamp(s.host.Clock.Now()),
-			baseURL: one.settings[subscriptionBaseURL], kind: kind, token: one.token(),
+			baseURL: sub.settings[subscriptionBaseURL], kind: kind, token: sub.token(),
 		}
-		return s.sendConfirmation(ctx, one, m)
+		return s.sendConfirmation(ctx, sub, m)
 	}
 	m := &protocol.OutgoingMessage{Body: []byte(kind), Attributes: []protocol.MessageAttribute{
 		{Name: attrKind, DataType: "String", Value: []byte(kind)},
 		{Name: attrTime, DataType: "String", Value: []byte(sns.FormatTimestamp(s.host.Clock.Now()))},
-		{Name: attrBaseURL, DataType: "String", Value: []byte(one.settings[subscriptionBaseURL])},
-		{Name: attrToken, DataType: "String", Value: []byte(one.token())},
+		{Name: attrBaseURL, DataType: "String", Value: []byte(sub.settings[subscriptionBaseURL])},
+		{Name: attrToken, DataType: "String", Value: []byte(sub.token())},
 	}}
-	record, err := s.records.Queue(ctx, one.record.Account, one.record.Name) // it may just have been changed
+	record, err := s.records.Queue(ctx, sub.record.Account, sub.record.Name) // it may just have been changed
 	if err != nil {
 		return err
 	}
@@ -294,81 +295,82 @@ func (s *Service) requestConfirmation(ctx context.Context, one *subscription) er
 
 // sendConfirmation sends a queue of another account what it needs to confirm a subscription. After an error it must be
 // repeated.
-func (s *Service) sendConfirmation(ctx context.Context, one *subscription, m *published) error {
-	envelope, err := s.confirmationEnvelope(ctx, one, m)
+func (s *Service) sendConfirmation(ctx context.Context, sub *subscription, m *published) error {
+	envelope, err := s.confirmationEnvelope(ctx, sub, m)
 	if err != nil {
 		return err
 	}
 	asked := protocol.OutgoingMessage{ID: "0", Body: envelope.JSON(), DeduplicationID: protocol.Some(m.id)}
-	if strings.HasSuffix(one.queue().Name, fifoSuffix) {
+	if strings.HasSuffix(sub.queue().Name, fifoSuffix) {
 		asked.GroupID = protocol.Some(m.id)
 	}
-	outcomes, reason := s.deliver(ctx, one.arn.OfTopic(), one.queue(), []protocol.OutgoingMessage{asked})
+	outcomes, reason := s.deliver(ctx, sub.arn.OfTopic(), sub.queue(), []protocol.OutgoingMessage{asked})
 	if outcomes[0].retryable() {
 		return unavailableError(reason)
 	}
 	return nil
 }
 
-// unavailableError is a metadata.ErrUnavailable with the words of its real cause.
+// unavailableError is a metadata.ErrUnavailable with the text of the underlying cause.
 type unavailableError string
 
 func (u unavailableError) Error() string { return string(u) }
 func (unavailableError) Unwrap() error   { return metadata.ErrUnavailable }
 
-// confirmationEnvelope returns the envelope that requestConfirmation has promised.
-func (s *Service) confirmationEnvelope(ctx context.Context, one *subscription, m *published) (sns.Envelope, error) {
-	envelope := sns.SubscriptionConfirmation(m.baseURL, one.arn.OfTopic(), m.token)
+// confirmationEnvelope returns the signed envelope for a request that requestConfirmation has enqueued.
+func (s *Service) confirmationEnvelope(ctx context.Context, sub *subscription, m *published) (sns.Envelope, error) {
+	envelope := sns.SubscriptionConfirmation(m.baseURL, sub.arn.OfTopic(), m.token)
 	if m.kind == kindUnsubscribe {
-		envelope = sns.UnsubscribeConfirmation(m.baseURL, one.arn, m.token)
+		envelope = sns.UnsubscribeConfirmation(m.baseURL, sub.arn, m.token)
 	}
 	envelope.MessageId, envelope.Timestamp = m.id, m.timestamp
-	return envelope, s.sign(ctx, one, &envelope, m.baseURL)
+	return envelope, s.sign(ctx, sub, &envelope, m.baseURL)
 }
 
-// Deliver gives messages from the queue of a subscription to the subscriber, and says what is to become of each. post
-// sends one to an HTTP server, and returns the status of the answer.
+// Deliver implements push.Topics. It delivers messages from the internal queue of a subscription, and returns for each
+// whether to delete or to retry it. post sends one HTTP request and returns the response status.
 func (s *Service) Deliver(
 	ctx context.Context, record *catalog.Queue, messages []protocol.ReceivedMessage, post push.Post,
 ) ([]push.Disposition, error) {
-	one, err := s.subscriptionOf(record)
+	sub, err := s.subscriptionOf(record)
 	if err != nil {
 		return nil, err
 	}
-	if s.confirmationExpired(one.settings) {
+	if s.confirmationExpired(sub.settings) {
 		return nil, s.deleteRecord(ctx, record.Account, record.Name)
 	}
 	outcomes := make([]push.Disposition, len(messages))
 	var batch []*published
-	var places []int
+	var indexes []int
 	for i := range messages {
-		m, err := one.decode(&messages[i])
+		m, err := sub.decode(&messages[i])
 		switch {
 		case err != nil:
 			return nil, err
-		case m.kind == "" && one.isPending():
-		case m.kind == "" && record.FIFO && !m.redriven && !one.matches(m): // the messages of a log are not chosen before
-		case m.kind == "" && one.settings[subscriptionProtocol] == protocolSQS:
-			batch, places = append(batch, m), append(places, i)
+		case m.kind == "" && sub.isPending():
+		case m.kind == "" && record.FIFO && !m.redriven && !sub.matches(m): // FIFO topics filter on delivery
+		case m.kind == "" && sub.settings[subscriptionProtocol] == protocolSQS:
+			batch, indexes = append(batch, m), append(indexes, i)
 		default:
-			outcomes[i] = s.post(ctx, one, m, &messages[i], post)
+			outcomes[i] = s.post(ctx, sub, m, &messages[i], post)
 		}
 	}
-	// held is how long a message of a FIFO topic waits for its dead-letter queue, and what follows waits with it.
+	// held is the retry delay of a FIFO message whose dead-letter queue is unavailable. Later messages wait as long.
 	held := time.Duration(0)
-	given, reason := s.sendToQueue(ctx, one, one.queue(), batch)
+	given, reason := s.sendToQueue(ctx, sub, sub.queue(), batch)
 	for i, outcome := range given {
-		received := &messages[places[i]]
+		received := &messages[indexes[i]]
 		switch {
 		case held > 0 && outcome != outcomeDelivered:
-			outcomes[places[i]].RetryAfter = held
+			outcomes[indexes[i]].RetryAfter = held
 		case outcome.retryable() && !s.expiresSoon(received):
-			if outcomes[places[i]] = s.retryLater(received, errors.New(reason)); record.FIFO { // within the deduplication window
-				outcomes[places[i]].RetryAfter = min(outcomes[places[i]].RetryAfter, fifoRetryMax)
+			if outcomes[indexes[i]] = s.retryLater(received, errors.New(reason)); record.FIFO {
+				// The retry must come within the deduplication window.
+				outcomes[indexes[i]].RetryAfter = min(outcomes[indexes[i]].RetryAfter, fifoRetryMax)
 			}
 		case outcome != outcomeDelivered:
-			if outcomes[places[i]] = s.deadLetter(ctx, one, batch[i], reason); record.FIFO {
-				held = outcomes[places[i]].RetryAfter
+			if outcomes[indexes[i]] = s.deadLetter(ctx, sub, batch[i], reason); record.FIFO {
+				held = outcomes[indexes[i]].RetryAfter
 			}
 		}
 	}
@@ -401,41 +403,41 @@ const fifoRetryMax = time.Minute
 // expiryMarginSeconds is how long before the end of its retention a message goes to the dead-letter queue.
 const expiryMarginSeconds = 60 * 60
 
-// deadLetter gives a message to the dead-letter queue of a subscription. Without one the message is lost. reason says
-// why the subscriber does not get it.
-func (s *Service) deadLetter(ctx context.Context, one *subscription, m *published, reason string) push.Disposition {
-	target, err := deadLetterOf(one.settings[subscriptionDeadLetter])
+// deadLetter sends a message to the dead-letter queue of a subscription. Without such a queue the message is dropped.
+// reason says why delivery failed.
+func (s *Service) deadLetter(ctx context.Context, sub *subscription, m *published, reason string) push.Disposition {
+	target, err := deadLetterOf(sub.settings[subscriptionDeadLetter])
 	if err != nil {
-		s.undelivered.record(one.arn.String(), "", reason)
+		s.undelivered.record(sub.arn.String(), "", reason)
 		return push.Disposition{}
 	}
-	outcomes, refusal := s.sendToQueue(ctx, one, target, []*published{m})
+	outcomes, refusal := s.sendToQueue(ctx, sub, target, []*published{m})
 	switch {
 	case outcomes[0].retryable():
 		return push.Disposition{RetryAfter: deadLetterRetry, Cause: errors.New("dead-letter " + refusal)}
 	case outcomes[0] == outcomeRejected:
-		s.undelivered.record(one.arn.String(), "", reason+"; dead-letter "+refusal)
+		s.undelivered.record(sub.arn.String(), "", reason+"; dead-letter "+refusal)
 	default:
-		s.undelivered.record(one.arn.String(), target.Name, reason)
+		s.undelivered.record(sub.arn.String(), target.Name, reason)
 	}
 	return push.Disposition{}
 }
 
-// unconfirmedReportTime is how long operators are told that a server has refused the request to confirm. The
-// subscription stays for two days, and nobody can end it.
+// unconfirmedReportTime is how long operators see that a server has rejected the confirmation request. The pending
+// subscription stays for two days, and cannot be deleted.
 const unconfirmedReportTime = time.Hour
 
-// deadLetterRetry is when a dead-letter queue that does not answer is tried again.
+// deadLetterRetry is the retry delay after a dead-letter queue was unavailable.
 const deadLetterRetry = 10 * time.Second
 
-// deliveryPolicyOf is deliveryPolicy for a message. It does without the metadata service if the topic is cached,
-// because each attempt counts.
-func (s *Service) deliveryPolicyOf(ctx context.Context, one *subscription) (*sns.DeliveryPolicy, error) {
-	set, err := s.cachedSettings(ctx, one)
+// deliveryPolicyOf returns the effective delivery policy of a subscription. It uses the cached topic if possible,
+// because a failed lookup would use up a delivery attempt.
+func (s *Service) deliveryPolicyOf(ctx context.Context, sub *subscription) (*sns.DeliveryPolicy, error) {
+	set, err := s.cachedSettings(ctx, sub)
 	if err != nil {
 		return nil, err
 	}
-	return one.deliveryPolicy(&topic{settings: set})
+	return sub.deliveryPolicy(&topic{settings: set})
 }
 
 // DeliveryRate returns how many messages a second the delivery policy of a subscription lets an HTTP server get, 0 for
@@ -444,11 +446,11 @@ func (s *Service) DeliveryRate(ctx context.Context, record *catalog.Queue) (int,
 	if !catalog.ToHTTP(record.Name) {
 		return 0, nil
 	}
-	one, err := s.subscriptionOf(record)
+	sub, err := s.subscriptionOf(record)
 	if err != nil {
 		return 0, err
 	}
-	delivery, err := s.deliveryPolicyOf(ctx, one)
+	delivery, err := s.deliveryPolicyOf(ctx, sub)
 	if err != nil || delivery.ThrottlePolicy == nil {
 		return 0, err
 	}
@@ -457,31 +459,31 @@ func (s *Service) DeliveryRate(ctx context.Context, record *catalog.Queue) (int,
 
 // post sends a message to an HTTP server, or a confirmation to any endpoint.
 func (s *Service) post(
-	ctx context.Context, one *subscription, m *published, received *protocol.ReceivedMessage, send push.Post,
+	ctx context.Context, sub *subscription, m *published, received *protocol.ReceivedMessage, send push.Post,
 ) push.Disposition {
-	if one.settings[subscriptionProtocol] == protocolSQS {
-		if err := s.sendConfirmation(ctx, one, m); err != nil {
+	if sub.settings[subscriptionProtocol] == protocolSQS {
+		if err := s.sendConfirmation(ctx, sub, m); err != nil {
 			return s.retryLater(received, err)
 		}
 		return push.Disposition{}
 	}
 	unsent := func(cause error) push.Disposition {
 		if m.kind == "" && s.expiresSoon(received) {
-			return s.deadLetter(ctx, one, m, cause.Error())
+			return s.deadLetter(ctx, sub, m, cause.Error())
 		}
 		outcome := s.retryLater(received, cause)
 		outcome.Unsent = true
 		return outcome
 	}
-	delivery, err := s.deliveryPolicyOf(ctx, one)
+	delivery, err := s.deliveryPolicyOf(ctx, sub)
 	if err != nil {
 		return unsent(err)
 	}
 	var envelope sns.Envelope
 	if m.kind == "" {
-		envelope, err = s.envelope(ctx, one, m)
+		envelope, err = s.envelope(ctx, sub, m)
 	} else {
-		envelope, err = s.confirmationEnvelope(ctx, one, m)
+		envelope, err = s.confirmationEnvelope(ctx, sub, m)
 	}
 	if err != nil {
 		return unsent(err)
@@ -490,29 +492,29 @@ func (s *Service) post(
 		"User-Agent": {"Amazon Simple Notification Service Agent"}, "Content-Type": {"text/plain; charset=UTF-8"},
 		"Accept-Encoding": {"gzip,deflate"}, "Connection": {"Keep-Alive"},
 		"X-Amz-Sns-Message-Type": {envelope.Type}, "X-Amz-Sns-Message-Id": {m.id},
-		"X-Amz-Sns-Topic-Arn": {one.arn.OfTopic().String()},
+		"X-Amz-Sns-Topic-Arn": {sub.arn.OfTopic().String()},
 	}
-	if login := one.settings[subscriptionBasicAuth]; login != "" {
+	if login := sub.settings[subscriptionBasicAuth]; login != "" {
 		header.Set("Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(login)))
 	}
 	body := envelope.JSON()
 	if m.kind != kindConfirm {
-		header.Set("X-Amz-Sns-Subscription-Arn", one.arn.String())
+		header.Set("X-Amz-Sns-Subscription-Arn", sub.arn.String())
 	}
 	if m.kind == "" {
 		header.Set("Content-Type", delivery.RequestPolicy.HeaderContentType)
-		if one.isRaw() {
+		if sub.isRaw() {
 			header.Set("X-Amz-Sns-Rawdelivery", isTrue)
-			body = m.Text(one.settings[subscriptionProtocol])
+			body = m.Text(sub.settings[subscriptionProtocol])
 		}
 	}
 	status, err := send(ctx, header, body)
 	if err == nil && status >= 200 && status < 300 {
 		return push.Disposition{}
 	}
-	reason := redactEndpoint(one.settings[subscriptionEndpoint]) + " answers " + strconv.Itoa(status)
+	reason := redactEndpoint(sub.settings[subscriptionEndpoint]) + " answers " + strconv.Itoa(status)
 	if err != nil {
-		reason = redactEndpoint(one.settings[subscriptionEndpoint]) + " cannot be reached: " + err.Error()
+		reason = redactEndpoint(sub.settings[subscriptionEndpoint]) + " cannot be reached: " + err.Error()
 	}
 	what := "message " + m.id
 	if m.kind != "" {
@@ -528,11 +530,11 @@ func (s *Service) post(
 		return s.retryLater(received, errors.New(cause.Reason))
 	case again && !refused:
 		return push.Disposition{RetryAfter: max(wait, time.Millisecond), Cause: cause}
-	case m.kind == kindConfirm && one.isPending():
+	case m.kind == kindConfirm && sub.isPending():
 		cause.Reason += ". Subscribe again to repeat the request"
 		return push.Disposition{Cause: cause, ReportFor: unconfirmedReportTime}
 	case m.kind != "":
 		return push.Disposition{}
 	}
-	return s.deadLetter(ctx, one, m, reason)
+	return s.deadLetter(ctx, sub, m, reason)
 }

@@ -31,7 +31,7 @@ func (c *oneRecord) CreateQueue(_ context.Context, request metadata.CreateReques
 	return c.record, nil
 }
 
-// TestASignerIsAwaitedForALimitedTime has one request look for the signing key for ever.
+// TestASignerIsAwaitedForALimitedTime has one request look for the signing key forever.
 func TestASignerIsAwaitedForALimitedTime(t *testing.T) {
 	s := New(&extension.Frontend{
 		Host: nodetest.RealHost(t), Catalog: new(oneRecord),

@@ -19,14 +19,14 @@ import (
 	"chasqui/metadata/catalog"
 )
 
-// Services that can only send a POST send messages to an address for webhooks. Until they have shown that they know its
-// secret, they are strangers, with the limits of anonymous callers. From then on it is the way of every SendMessage or
-// Publish, for the account of the queue or topic.
+// A webhook sender POSTs to the webhook address of a queue or topic. Until it has proven that it knows the secret, it
+// has the limits of an anonymous caller. Then the request runs as a normal SendMessage or Publish of the owner's
+// account.
 
-// senderName stands where an access key would, for people who look at the senders of a queue.
+// senderName replaces the access key in the list of a queue's senders.
 const senderName = "webhook"
 
-// errRefused does not say whether there is such a queue. What it wraps makes it count as a wrong signature.
+// errRefused does not reveal whether the queue exists. The wrapped auth.Error makes it count as a wrong signature.
 var errRefused = errors.Join(
 	apierror.New(apierror.AccessDenied, "There is no such address for webhooks, or its secret or signature is wrong."),
 	&auth.Error{Kind: auth.WrongSignature},
@@ -47,7 +47,7 @@ func New(f *extension.Frontend, topics *topics.Service) *Service { return &Servi
 
 // Extension returns what webhooks add to a frontend.
 func (s *Service) Extension() extension.Service {
-	// Foreign web pages do not know the secret, so any host name will do.
+	// The secret protects against cross-origin requests, so the route accepts any Host header.
 	return extension.Service{PublicRoute: s.route, Attributes: s.attributes()}
 }
 
@@ -72,7 +72,7 @@ func (s *Service) route(w http.ResponseWriter, r *http.Request) bool {
 	return true
 }
 
-// translateError returns the error that the sender of a webhook gets. Such senders take 403 for final.
+// translateError turns throttling into status 429, because webhook senders do not retry a 403.
 func translateError(known *apierror.Error) *apierror.Error {
 	if known.Kind == apierror.Throttled {
 		return apierror.New(apierror.TooManyRequests, known.Message)
@@ -94,7 +94,7 @@ func isProbe(r *http.Request) bool {
 	return err == io.EOF
 }
 
-// handle sends what was posted, and returns the answer when it is stored.
+// handle authenticates a webhook, stores it as a message, and returns the response body.
 func (s *Service) handle(x extension.Exchange, r *http.Request, to Address) ([]byte, error) {
 	action, _ := protocol.ActionNamed("SendMessage")
 	if err := x.Admit(action); err != nil {
@@ -155,7 +155,7 @@ func (s *Service) send(ctx context.Context, x extension.Exchange, p *Post, recor
 	return json.Marshal(response)
 }
 
-// isValidAddress reports whether an address can be that of a queue or a topic.
+// isValidAddress reports whether an address is a well-formed name of a queue or a topic.
 func (s *Service) isValidAddress(to Address) bool {
 	topic, subscription := catalog.ParseTopicRecord(to.Name)
 	rules := s.frontend.Rules
@@ -190,8 +190,8 @@ func (s *Service) checkSecret(ctx context.Context, p *Post, record *catalog.Queu
 	return apierror.Explain(errRefused, reason)
 }
 
-// recheck returns an error if the secret of a webhook has been taken away since a record accepted it, and
-// errSettingsChanged if its message was made by old settings.
+// recheck validates a webhook against a newer record. It returns an error if the secret was revoked, and
+// errSettingsChanged if the message was built with outdated settings.
 func (s *Service) recheck(ctx context.Context, p *Post, accepted, record *catalog.Queue) error {
 	if record.ID == accepted.ID && record.Version == accepted.Version {
 		return nil
@@ -206,9 +206,8 @@ func (s *Service) recheck(ctx context.Context, p *Post, accepted, record *catalo
 	return nil
 }
 
-// buildMessage returns the message that a webhook becomes. A repeated delivery must have the same deduplication ID. If
-// the sender does not name its deliveries, only the owner knows whether equal bodies are one delivery, and says so with
-// ContentBasedDeduplication.
+// buildMessage converts a webhook to a message. A redelivery must get the same deduplication ID. If the sender provides
+// no delivery ID, equal bodies are duplicates only if the owner has set ContentBasedDeduplication.
 func (s *Service) buildMessage(p *Post, record *catalog.Queue, body []byte, requestID string) protocol.OutgoingMessage {
 	of := &record.Attributes
 	message := Message(of, p.Header, body, s.frontend.Region)

@@ -46,7 +46,7 @@ type issuer struct {
 	// key that was not known.
 	read, asked time.Time
 	err         error
-	// reading closes when the attempt under way ends. It is nil if there is none.
+	// reading closes when the attempt in flight ends. It is nil if there is none.
 	reading chan struct{}
 	waiters int
 }
@@ -75,7 +75,7 @@ func (i *issuer) follow(ctx context.Context) {
 	}
 }
 
-// begin begins to read the keys, unless that is under way. The caller holds mu.
+// begin begins to read the keys, unless that is in flight. The caller holds mu.
 func (i *issuer) begin() {
 	if i.reading != nil {
 		return

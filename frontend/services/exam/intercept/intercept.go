@@ -1,5 +1,5 @@
 // Package intercept connects an exam to a frontend. It tells the exam of each request to a queue under examination, and
-// carries out what the exam decides.
+// executes what the exam decides.
 package intercept
 
 import (
@@ -223,7 +223,7 @@ func (x *examinee) attributes(q *protocol.GetQueueAttributesRequest) (protocol.R
 	return answer, nil
 }
 
-// take carries out a receive. One that waits does not end without messages because the exam holds some back.
+// take executes a receive. One that waits does not end without messages because the exam holds some back.
 func (x *examinee) take(q protocol.ReceiveMessageRequest, waits bool) (protocol.Response, error) {
 	if most := &q.MaxNumberOfMessages; most.Value <= receivedMax { // more are refused
 		most.Value = x.exam.Room(x.call(), most.Value)
