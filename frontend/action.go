@@ -83,7 +83,7 @@ func (s *Server) retryIfStale(ctx context.Context, c *caller, op operation, requ
 		return nil, failed
 	}
 	c.authorizedQueue, c.unconfirmedRecord, c.recordRefreshed = nil, nil, true
-	if c.action != "" { // whoever may use the old queue may have no right to the new one
+	if c.action != "" { // a permission for the old queue may not cover the new one
 		err = op.authorize(s, ctx, c, request)
 	}
 	if err == nil {

@@ -93,15 +93,15 @@ func isKeyID(text string) bool {
 }
 
 // A server logs at most refusalsMax refusals of each access key within refusalsTime, and as many of all senders that it
-// cannot identify. So nobody can fill a disk with them, and a stranger cannot hide those of a stolen key.
+// cannot identify. So no client can fill a disk with them, and an attacker cannot hide those of a stolen key.
 const (
 	refusalsMax  = 100
 	refusalsTime = time.Minute
 )
 
-// Whoever sends wrong signatures makes the server work for nothing: it must read and hash each body. When an address
-// has failed failuresMax times within refusalsTime, its further failures are answered after failurePause, and are not
-// logged. Correct signatures from the same address are served as always.
+// A client that sends wrong signatures makes the server work for nothing: it must read and hash each body. When an
+// address has failed failuresMax times within refusalsTime, its further failures are answered after failurePause, and
+// are not logged. Correct signatures from the same address are served as always.
 const (
 	failuresMax  = 20
 	failurePause = 2 * time.Second

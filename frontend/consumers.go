@@ -35,7 +35,7 @@ func (s *Server) programOf(c *caller, record *catalog.Queue, sends bool) *consum
 	key := cmp.Or(c.principal.SessionName(), c.claimedKeyID) // a program has another key in each session
 	id := consumers.ID{Queue: record.ID, Key: key[:min(len(key), consumers.KeyBytesMax)], Sends: sends}
 	conn := connectionOf(c.httpRequest)
-	if conn == nil { // somebody at the console
+	if conn == nil { // a user of the console
 		return nil
 	}
 	latest := &conn.consumer

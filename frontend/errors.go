@@ -233,7 +233,7 @@ func apiErrorOf(err error) *apierror.Error {
 	}
 }
 
-// signatureError words why nobody knows who sent a request.
+// signatureError returns the API error for a request that failed authentication.
 func signatureError(err *auth.Error) *apierror.Error {
 	switch err.Kind {
 	case auth.UnknownKey:

@@ -20,7 +20,7 @@ import (
 	"chasqui/node/rpc"
 )
 
-// Peeked is a message that somebody looks at without receiving it.
+// Peeked is a message that a user views without receiving it.
 type Peeked struct {
 	// Peeked has the body as the producer sent it.
 	partitions.Peeked

@@ -97,7 +97,7 @@ type Server struct {
 	numbers   requestMetrics
 	served    *clientsServed
 	refused   *refusedClients
-	tracer    tracing.Tracer              // nil if nobody traces requests
+	tracer    tracing.Tracer              // nil if tracing is off
 	pages     map[string]http.HandlerFunc // besides SQS, by their paths
 	probe     probe
 	scrapes   atomic.Int64 // of queues, that are being answered

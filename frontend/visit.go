@@ -10,7 +10,7 @@ import (
 	"chasqui/metadata/catalog"
 )
 
-// Visitor is somebody who uses the API by way of the web console, which has found out who it is.
+// Visitor is a user whom the web console has authenticated, and for whom it calls the API.
 type Visitor struct {
 	// Principal is the owner of the access key that the visitor logged in with.
 	Principal auth.Principal

@@ -192,7 +192,7 @@ func (c *Claim) checkHeaders() error {
 	if !c.signs("host") {
 		return malformed("SignedHeaders must contain host.")
 	}
-	// These headers decide what the request does. Without this check, somebody between the client and the server
+	// These headers decide what the request does. Without this check, an attacker between the client and the server
 	// could add them. Content-Type cannot be required, because the AWS SDK for JavaScript v2 and curl do not sign it.
 	for _, name := range []string{"X-Amz-Content-Sha256", "X-Amz-Date", "X-Amz-Security-Token", "X-Amz-Target"} {
 		if given := c.request.Header[name]; len(given) > 1 || len(given) == 1 && !c.signs(strings.ToLower(name)) {

@@ -14,7 +14,7 @@ const (
 	// take to answer.
 	directoryInterval = time.Second
 	directoryTimeout  = 3 * time.Second
-	// forgetAfter is how long nobody must have heard of a frontend before it leaves the pool.
+	// forgetAfter is how long a frontend must have been silent before it leaves the pool.
 	forgetAfter = 5 * time.Minute
 )
 

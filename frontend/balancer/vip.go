@@ -337,7 +337,7 @@ func (v *vip) claim() error {
 	}
 	v.mu.Unlock()
 	if ended {
-		_ = listener.Close() // nobody has connected yet
+		_ = listener.Close() // no client has connected yet
 		v.release()
 		return nil
 	}

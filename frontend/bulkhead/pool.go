@@ -102,7 +102,7 @@ func (p *Pool) recordCancel() {
 	p.lastCancel = p.clock.Now()
 }
 
-// Resize changes the number of permits. If there are fewer than before, nobody loses a permit that was taken.
+// Resize changes the number of permits. If there are fewer than before, permits that are held stay valid.
 func (p *Pool) Resize(places int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

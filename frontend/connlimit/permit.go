@@ -27,7 +27,7 @@ func (p *Permit) MarkActive() { p.ExpectProgress(quietAfter) }
 // be ended for others. Await changes nothing while the connection is busy Forever.
 func (p *Permit) ExpectProgress(d time.Duration) {
 	if was := p.busyUntil.Load(); was != int64(Forever) && was != evicted {
-		p.busyUntil.CompareAndSwap(was, int64(p.limiter.now()+d)) // if this fails, somebody else knows better
+		p.busyUntil.CompareAndSwap(was, int64(p.limiter.now()+d)) // if this fails, a concurrent update wins
 	}
 }
 
@@ -92,8 +92,8 @@ func (p *Permit) Release() {
 	}
 }
 
-// kind is a kind of bytes. Each has its own room, so that nobody without an access key can take memory from those who
-// have one.
+// kind is a kind of bytes. Each has its own room, so that no client without an access key can take memory from those
+// who have one.
 type kind int
 
 // held is the bytes of each kind that a connection, a source or all of them hold.

@@ -132,7 +132,7 @@ func (d *DataKeys) Decrypter(ctx context.Context, queue *catalog.Queue) (*Decryp
 func (o *Decrypter) DataKeys() []uint64 { return o.ids }
 
 // Accepts reports whether the Decrypter has a data key, or with 0 whether a message need not be encrypted. A host that
-// was broken into may deliver messages that nobody asked for.
+// was broken into may deliver messages that were not requested.
 func (o *Decrypter) Accepts(dataKey uint64) bool { return slices.Contains(o.ids, dataKey) }
 
 // Decrypt decrypts a message that is encrypted with a data key. It does so in the memory of sealed, which the message

@@ -5,8 +5,8 @@
 // data key, which the keyring wraps and the catalog stores. [DataKeys] gets these keys and gives out a [Encrypter] for
 // sends and an [Decrypter] for receives. A key management service can wrap data keys too ([KMS]).
 //
-// Every text is encrypted together with what it belongs to. So it cannot be decrypted if somebody gives it to another
-// account or to another access key.
+// Every text is encrypted together with what it belongs to. So it cannot be decrypted if an attacker gives it to
+// another account or to another access key.
 //
 //	keyring.go   the keys and their file
 //	rotate.go    how a key is replaced, and copies under a passphrase

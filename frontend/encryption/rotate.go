@@ -16,7 +16,7 @@ import (
 )
 
 // A key of the keyring is replaced in three steps. After each of them the file is copied to all frontends, one after
-// the other, and at any time every frontend decrypts what the others seal:
+// the other, and at any time every frontend decrypts what the others encrypt:
 //
 //	keys of the file        what the frontends do
 //	old                     encrypt and decrypt with old

@@ -74,7 +74,7 @@ func Serve(server *rpc.Server, random node.Random, keyring *Keyring) {
 // MethodShare is the RPC method of a host that runs all roles, by which later hosts of this kind get the keyring.
 const MethodShare rpc.Method = 128
 
-// Share gives the keyring to whoever may call MethodShare.
+// Share gives the keyring to every host that may call MethodShare.
 func (k *Keyring) Share(server *rpc.Server) {
 	server.Handle(MethodShare, func(call *rpc.Call) { call.Reply([]byte(k.text())) })
 }

@@ -20,7 +20,7 @@ type Session struct {
 	IssuedMs, EndMs int64
 	// Policy limits the rights of the role, unless it is empty.
 	Policy string
-	// Secret is that of the access key.
+	// Secret is the secret of the access key.
 	Secret string
 	// By is the user who began the session, with the unique ID. There is none if it was begun with a web identity token.
 	By   catalog.IdentityID

@@ -29,7 +29,7 @@ type Frontend struct {
 
 	// Host has tasks that end when the frontend closes.
 	Host node.Host
-	// Region is that of all ARNs, and RequestTimeout bounds a request.
+	// Region is the region in all ARNs, and RequestTimeout bounds a request.
 	Region         string
 	RequestTimeout time.Duration
 

@@ -48,7 +48,7 @@ type API struct {
 	LinkActions []string
 	// IsSafeLink reports whether a request that a foreign web page has caused may be answered. It may be nil.
 	IsSafeLink func(r *http.Request) bool
-	// Namespace is that of the XML in answers, and EventSource names the API in the audit trail.
+	// Namespace is the XML namespace of responses, and EventSource names the API in the audit trail.
 	Namespace, EventSource string
 	// ForVisitors says that frontend.Server.Visit offers the actions.
 	ForVisitors bool

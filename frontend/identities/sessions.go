@@ -115,7 +115,7 @@ func (s *Set) continues(account, role string, session *auth.Session) error {
 	switch {
 	case r == nil || r.UniqueID != session.RoleID || !s.enabled(account, role):
 		return &auth.Error{Kind: auth.UnknownKey}
-	case session.User != "" && !s.isStill(session): // whoever takes all rights from a user means these too
+	case session.User != "" && !s.isStill(session): // disabling a user revokes their sessions
 		return &auth.Error{Kind: auth.UnknownKey}
 	case r.Trust.Epoch > session.Epoch, !now.Before(session.End.Add(sessionGrace)):
 		return &auth.Error{Kind: auth.ExpiredKey}

@@ -54,12 +54,12 @@ type Request struct {
 	// Session is the policy of the caller's session, nil if that has none. It allows nothing by itself, and limits what
 	// all other policies allow.
 	Session *Policy
-	// Service is that of the action: SNS, STS, or "" for SQS.
+	// Service is the service of the action: SNS, STS, or "" for SQS.
 	Service string
 	// Account and Queue name the queue or the topic. For STS they name a role, with role/ before its name. Queue is "" for
 	// actions on the account, such as ListQueues.
 	Account, Queue string
-	// Organisation is that of the queue's account, "" if it is in none.
+	// Organisation is the organisation of the queue's account, "" if it is in none.
 	Organisation string
 	// QueueTags are the tags of the queue, topic or role.
 	QueueTags map[string]string

@@ -8,7 +8,7 @@ import (
 // XML writes answers of the other APIs, whose only protocol is Query. It writes the fields of a Response by their
 // names.
 type XML struct {
-	// Namespace is that of the API's documents.
+	// Namespace is the XML namespace of the API's documents.
 	Namespace string
 }
 

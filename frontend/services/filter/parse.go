@@ -129,7 +129,7 @@ func Parse(text string, scope Scope) (*Policy, error) {
 // node is a JSON value. Objects keep the order of their members, because the first error is the one to report.
 type node struct {
 	kind jsontext.Kind
-	// text is that of a string without quotes, and the JSON text of another simple value.
+	// text is the content of a string without quotes, and the JSON text of another simple value.
 	text  string
 	names []string
 	items []node

@@ -38,7 +38,7 @@ const (
 
 // Config says how a Pusher works.
 type Config struct {
-	// Region is that of all queues, in their ARNs.
+	// Region is the region in the ARNs of all queues.
 	Region string
 	// Targets are the addresses that messages may be pushed to.
 	Targets Targets

@@ -134,7 +134,7 @@ func (q *queue) step(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if len(messages) == 0 { // another consumer was faster, or nobody can open them now
+	if len(messages) == 0 { // another consumer was faster, or they cannot be decrypted now
 		return node.Wait(ctx, q.host.Clock, pause)
 	}
 	if rate > 0 {

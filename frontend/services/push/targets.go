@@ -60,7 +60,7 @@ func prefixes(list string) (all []netip.Prefix) {
 
 var (
 	// delicate are addresses that a wide range does not allow: this machine, its links, and the metadata services of
-	// clouds that have other addresses. Whoever reaches those can get the machine's credentials.
+	// clouds that have other addresses. A client that reaches those can get the machine's credentials.
 	delicate = prefixes("0.0.0.0/8 127.0.0.0/8 169.254.0.0/16 224.0.0.0/4 255.255.255.255/32 ::/127 fe80::/10 ff00::/8 " +
 		"168.63.129.16/32 100.100.100.200/32 fd00:ec2::254/128 fd20:ce::254/128")
 	// reserved are addresses that do not lead into the internet, besides the private ones (IANA's special-purpose

@@ -6,10 +6,10 @@ import (
 	"chasqui/frontend/protocol"
 )
 
-// Version is that of the API, which requests name in the parameter Version.
+// Version is the API version, which requests name in the parameter Version.
 const Version = "2010-03-31"
 
-// Namespace is that of answers (protocol.XML).
+// Namespace is the XML namespace of responses (protocol.XML).
 const Namespace = "http://sns.amazonaws.com/doc/" + Version + "/"
 
 const administration = protocol.PriorityAdministration

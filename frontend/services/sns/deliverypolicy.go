@@ -12,7 +12,7 @@ import (
 	"strings"
 )
 
-// DeliveryPolicy is that of an HTTP subscription. What it leaves open comes from its topic.
+// DeliveryPolicy is the delivery policy of an HTTP subscription. What it leaves open comes from its topic.
 type DeliveryPolicy struct {
 	HealthyRetryPolicy *RetryPolicy    `json:"healthyRetryPolicy"`
 	SicklyRetryPolicy  *RetryPolicy    `json:"sicklyRetryPolicy"` // has no effect

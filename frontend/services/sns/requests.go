@@ -44,7 +44,7 @@ type UntagResourceRequest struct {
 // ListTagsRequest asks for the tags of a topic.
 type ListTagsRequest struct{ ResourceArn string }
 
-// ARN is that of a topic.
+// ARN returns the ARN of the topic.
 func (q ListTagsRequest) ARN() (ARN, error) { return ParseTopicARN("ResourceArn", q.ResourceArn) }
 
 // AddPermissionRequest adds a statement to a topic's policy that allows the accounts to use the actions.
@@ -86,7 +86,7 @@ type UnsubscribeRequest struct {
 // SubscriptionRequest names a subscription, for GetSubscriptionAttributes.
 type SubscriptionRequest struct{ SubscriptionArn string }
 
-// ARN is that of a subscription.
+// ARN returns the ARN of the subscription.
 func (q SubscriptionRequest) ARN() (ARN, error) { return ParseSubscriptionARN(q.SubscriptionArn) }
 
 // ListByTopicRequest asks for a page of a topic's subscriptions.

@@ -10,9 +10,9 @@ const (
 	Service = "sts"
 	// EventSource names the service in the audit trail.
 	EventSource = "sts.amazonaws.com"
-	// Version is that of the API, which requests name in the parameter Version.
+	// Version is the API version, which requests name in the parameter Version.
 	Version = "2011-06-15"
-	// Namespace is that of answers (protocol.XML).
+	// Namespace is the XML namespace of responses (protocol.XML).
 	Namespace = "https://sts.amazonaws.com/doc/" + Version + "/"
 )
 

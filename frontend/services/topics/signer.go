@@ -170,6 +170,6 @@ func (s *Service) serveCertificate(w http.ResponseWriter, r *http.Request) {
 		http.NotFound(w, r)
 	default:
 		w.Header().Set("Content-Type", "application/x-pem-file")
-		_, _ = w.Write(signer.Certificate) // nobody is left to hear of an error
+		_, _ = w.Write(signer.Certificate) // an error means that the client is gone
 	}
 }
