@@ -17,7 +17,7 @@ import (
 	"chasqui/node/rpc"
 )
 
-// twoHosts is a slot whose hosts are reached through pipes. Nobody answers at any other address.
+// twoHosts is a slot whose hosts are reached through pipes. No other address responds.
 type twoHosts struct {
 	node.Network
 	oneHost

@@ -1,18 +1,18 @@
-// Package backup copies all that an installation has to a folder or a bucket while it serves, and restores it into an
-// empty one.
+// Package backup makes an online backup of an installation in a folder or a bucket, and restores it into an empty
+// installation.
 //
-// [Installation.Take] makes a backup. No slot removes a message that it has handed on until all slots are captured
-// (backend/queue/pausemoves.go), so each message is in the backup. [Installation.Restore] creates the queues anew, and
-// moves the messages into them as the slots do with dead letters. Each file is an origin, and the place of a message in
-// it is the number of its move. So nothing is stored twice if a restoration is repeated. A queue opens for clients when
-// it has all its messages (metadata/catalog/backup.go).
+// [Installation.Take] makes a backup. Until all slots are captured, no slot removes a message that it has moved to
+// another queue (backend/queue/pausemoves.go), so no message is missed. [Installation.Restore] recreates the queues,
+// and transfers the messages into them as slots do with dead letters. Each file acts as the origin of the moves, and a
+// message's position in the file is its move number. So a repeated restore stores nothing twice. A queue opens for
+// clients when it has all its messages (metadata/catalog/backup.go).
 //
 //	manifest.json     what belongs to the backup, with sizes, SHA-256 and a signature; written last
 //	ID-queues         records of queues, topics, subscriptions, identities and data keys
 //	ID-slot-0 ...     the messages of a slot
 //	ID-log-7-0 ...    the messages that a partition of a log keeps
 //
-// Without its manifest a folder is no backup. Messages and secrets are encrypted, and the keyring is not there.
+// A folder without a manifest is not a backup. Messages and secrets are encrypted, and the keyring is not included.
 //
 // Reading order: take.go and save.go make a backup, survey.go reads it, and restore.go, queues.go, lane.go and logs.go
 // restore it. manifest.go, catalog.go, keys.go and store.go have the format. Package backend/backup/s3 has the [Store]

@@ -21,16 +21,16 @@ const (
 	manifestBytesMax = 1 << 30
 )
 
-// Manifest says what belongs to a backup.
+// Manifest lists the contents of a backup. It is written last, so every file that it lists is complete.
 type Manifest struct {
 	Format int `json:"format"`
-	// ID is a random number, which the moves of a restoration have in their origin.
+	// ID is a random number. It is part of the origin of a restore's moves.
 	ID uint64 `json:"id,string"`
-	// What was acknowledged before Began and not deleted before Captured is in the backup.
+	// Every message that was acknowledged before Began and not deleted before Captured is in the backup.
 	Began    time.Time `json:"began"`
 	Captured time.Time `json:"captured"`
-	// Ready is when short delays and the memory of deduplication IDs have ended. Earlier versions wait for it, because
-	// they restore no short delays.
+	// Ready is when short delays and deduplication intervals have ended. Earlier versions wait for it, because they do not
+	// restore short delays.
 	Ready    time.Time `json:"ready"`
 	Queues   int       `json:"queues"`
 	Messages int64     `json:"messages"`
@@ -41,7 +41,7 @@ type Manifest struct {
 	Catalog File   `json:"catalog"`
 	Slots   []File `json:"slots"`
 	Logs    []Log  `json:"logs,omitempty"`
-	// Arrived says of partitions with messages on their way to other queues up to which move these have arrived there.
+	// Arrived has, for each partition with moves in flight, the latest move that has reached its target.
 	Arrived []Arrived `json:"arrived,omitempty"`
 	// Signature authenticates all other fields, and so all files; see keys.go. It is "" without a keyring.
 	Signature string `json:"signature,omitempty"`
@@ -70,7 +70,7 @@ func (f *File) slot() (slot uint16, ok bool) {
 	return slot, err == nil
 }
 
-// Reader says how many messages of the file a queue has passed.
+// Reader is a queue's offset in a log file: the number of messages that it has passed.
 type Reader struct {
 	Queue  uint64 `json:"queue"`
 	Passed uint64 `json:"passed"`

@@ -16,12 +16,12 @@ import (
 	"chasqui/node"
 )
 
-// RestoreOptions are what the operator of a restoration decides.
+// RestoreOptions are the operator's choices for a restore.
 type RestoreOptions struct {
-	// TakeOver makes the installation the successor of the one that is lost: identities come back, and queues push and
-	// fetch as before. Without it the installation is a copy.
+	// TakeOver makes the installation the successor of the lost one: identities are restored, and queues push and fetch as
+	// before. Without it the installation is a copy.
 	TakeOver bool
-	// Again goes on with a restoration of this backup that was interrupted, so the installation may have queues.
+	// Again resumes an interrupted restore of this backup, so the installation may have queues.
 	Again bool
 	// Early does not wait until deduplication from before the backup has ended.
 	Early bool
@@ -32,30 +32,30 @@ type RestoreOptions struct {
 	AcceptLoss bool
 }
 
-// RestoreResult is what a restoration has done.
+// RestoreResult describes the outcome of a restore.
 type RestoreResult struct {
 	Manifest *Manifest
 	// Messages is how many messages of the backup are in the queues now, and Emptied the queues whose messages were left
 	// out because they are delivered at most once.
 	Messages int64
 	Emptied  []string
-	// Unpushed are the queues whose messages were pushed, and are not any more.
+	// Unpushed are the queues that were restored without their push settings.
 	Unpushed []string
-	// Unfetched are the queues that had a source, and have none any more.
+	// Unfetched are the queues that were restored without their external source.
 	Unfetched []string
-	// Unfed are HTTP servers that got the messages of a topic, and do not any more.
+	// Unfed are the HTTP subscribers that no longer get the messages of their topics.
 	Unfed []string
 	// Ended are logs and consumer groups that begin behind all restored messages, because they deliver at most once.
 	// Prolonged are logs that have got a longer retention, because much of it would have ended since the backup.
 	Ended, Prolonged []string
-	// Queues is how many queues are open, and Identities how many identities this run has brought back.
+	// Queues is how many queues are open, and Identities how many identities this run has restored.
 	Queues, Identities int
-	// Failures are the queues that are not whole, or not there. Damaged says that some files cannot be read.
+	// Failures are the queues that are incomplete or missing. Damaged is true if some files cannot be read.
 	Failures []Failure
 	Damaged  bool
 }
 
-// Restore restores a backup into an empty installation. A queue that fails stops no other.
+// Restore restores a backup into an empty installation. The failure of one queue does not stop the others.
 func (in *Installation) Restore(ctx context.Context, store Store, choices RestoreOptions) (*RestoreResult, error) {
 	r := &restoring{Installation: in, choices: choices}
 	if err := r.prepare(ctx, store); err != nil {
@@ -78,7 +78,7 @@ func (in *Installation) Restore(ctx context.Context, store Store, choices Restor
 	return &r.done, nil
 }
 
-// restoring is a restoration in progress. Queues are known by their ids in the backup.
+// restoring is a restore in progress. Its maps are keyed by the queue IDs in the backup.
 type restoring struct {
 	*Installation
 	backup  *Backup
@@ -87,7 +87,7 @@ type restoring struct {
 	sharded bool
 	// before is what the catalog knew of this restoration when this run began.
 	before *catalog.Backups
-	// filled are the queues that earlier runs have given all their messages, and taken those whose names others have.
+	// filled are the queues that earlier runs have completed, and taken those whose names other queues use.
 	filled, taken map[uint64]bool
 	// accepted are those that open without the messages of damaged files.
 	accepted map[uint64]bool
@@ -180,13 +180,13 @@ func (r *restoring) checkQueues(ctx context.Context, shards []int,
 	return present, err
 }
 
-// note notes a step in the catalog.
+// note records a step of the restore in the catalog.
 func (r *restoring) note(ctx context.Context, note catalog.BackupNote) error {
 	note.Backup = r.backup.ID
 	return r.persist(ctx, patience, func(ctx context.Context) error { return r.Catalog.NoteBackup(ctx, note) })
 }
 
-// begin notes that the restoration begins, or learns what earlier runs have done.
+// begin records the start of the restore, or loads the progress of earlier runs.
 func (r *restoring) begin(ctx context.Context) (err error) {
 	if !r.choices.Again || r.before.Restored != r.backup.ID {
 		if err := r.note(ctx, catalog.BackupNote{Step: catalog.RestoreBegun}); err != nil {
@@ -209,7 +209,7 @@ func (r *restoring) begin(ctx context.Context) (err error) {
 	return nil
 }
 
-// noteFilled notes which queues need no more messages. Later runs leave these alone, also if they are deleted by then.
+// noteFilled records which queues need no more messages. Later runs skip them, even if they are deleted by then.
 func (r *restoring) noteFilled(ctx context.Context) error {
 	r.spreadFaults()
 	filled := make([]byte, (len(r.backup.queues)+7)/8)
@@ -224,7 +224,8 @@ func (r *restoring) noteFilled(ctx context.Context) error {
 // identityLag is how long frontends take to learn of a change of identities. They ask each second.
 const identityLag = 2 * time.Second
 
-// restoreIdentities brings back those that no earlier run has. From then on programs get 503 instead of 403.
+// restoreIdentities restores the identities that no earlier run has restored. From then on clients get 503 instead of
+// 403.
 func (r *restoring) restoreIdentities(ctx context.Context) error {
 	all := r.backup.identities
 	if r.choices.TakeOver && len(all) > 0 {
@@ -255,8 +256,8 @@ func (r *restoring) restoreIdentities(ctx context.Context) error {
 	return nil
 }
 
-// wait waits until no queue would recognise a repeat of a send from before the backup, because the restored ones do not
-// either.
+// wait waits until the deduplication interval of all sends from before the backup has ended, because the restored
+// queues do not recognise retries of them.
 func (r *restoring) wait(ctx context.Context) error {
 	left := r.backup.Captured.Add(deduplicated).Sub(r.Host.Clock.Now())
 	if left <= 0 || r.choices.Early || !slices.ContainsFunc(r.backup.queues, deduplicates) {
@@ -267,7 +268,7 @@ func (r *restoring) wait(ctx context.Context) error {
 	return node.Wait(ctx, r.Host.Clock, left)
 }
 
-// end tells status that the restoration has ended, unless a queue stays closed.
+// end records the end of the restore for the status command, unless a queue stays closed.
 func (r *restoring) end(ctx context.Context) error {
 	for id, q := range r.present {
 		if q.Restoring && r.faults[id] != errDeleted {
@@ -301,8 +302,8 @@ func (r *restoring) usable(q *catalog.Queue) *catalog.Queue {
 	return r.present[q.ID]
 }
 
-// spreadFaults keeps queues closed that need others. A log gets its messages together with its consumer groups, and a
-// topic whose subscription is closed or missing would lose what is published.
+// spreadFaults keeps queues closed that depend on a faulty one. A log gets its messages together with its consumer
+// groups, and a topic whose subscription is closed or missing would lose what is published.
 func (r *restoring) spreadFaults() {
 	spread := func(from, to *catalog.Queue) {
 		fault := r.faults[from.ID]

@@ -127,8 +127,8 @@ func (t *taking) saveSlots(ctx context.Context, slots []uint16) error {
 	})
 }
 
-// awaitPlace waits until a slot can be read. Meanwhile it asks for nothing now and then, because hosts forget captures
-// that nobody reads.
+// awaitPlace acquires a permit to read a slot. While it waits it sends periodic empty reads, because hosts discard idle
+// captures.
 func (t *taking) awaitPlace(ctx context.Context, places chan struct{}, slot uint16) error {
 	for {
 		timer := t.Host.Clock.NewTimer(backend.CaptureKeep / 4)

@@ -12,10 +12,10 @@ import (
 	"io"
 )
 
-// Store is where one backup lies.
+// Store holds the files of one backup.
 type Store interface {
-	// Create returns a writer for a file that is not there. The file is whole and durable once Close has returned nil. The
-	// writer must be closed.
+	// Create returns a writer for a new file. The file is complete and durable once Close has returned nil. The writer
+	// must be closed.
 	Create(ctx context.Context, name string) (io.WriteCloser, error)
 	// Open returns a reader for a file. The error is fs.ErrNotExist if it is not there.
 	Open(ctx context.Context, name string) (io.ReadCloser, error)
@@ -30,7 +30,7 @@ const fileBuffer = 256 << 10
 // file.
 const filesAtOnce = 32
 
-// fileWriter writes records, each behind its length as a varint, and remembers what the manifest says of the file.
+// fileWriter writes records, each prefixed with its length as a varint, and computes the file's entry in the manifest.
 type fileWriter struct {
 	File
 	to     io.WriteCloser
@@ -62,7 +62,7 @@ func (w *fileWriter) add(record []byte) error {
 	return nil
 }
 
-// close ends the file. err is why it is given up, or nil.
+// close closes the file. err is the reason for abandoning it, or nil.
 func (w *fileWriter) close(err error) error {
 	if err == nil {
 		err = w.buffer.Flush()
@@ -77,10 +77,10 @@ func (w *fileWriter) close(err error) error {
 	return nil
 }
 
-// errDamaged means that a file is not what the manifest says.
+// errDamaged means that a file does not match the manifest.
 var errDamaged = errors.New("it is damaged or incomplete")
 
-// recordBytesMax is more than any record has.
+// recordBytesMax is an upper limit for the size of a record.
 const recordBytesMax = 8 << 20
 
 // each calls use with every record of a file, until it returns an error. Only at its end is it known whether the file

@@ -25,21 +25,21 @@ const (
 	withholdFor = 2 * stepTimeout
 	// discardTimeout bounds the removal of the files of an attempt.
 	discardTimeout = 30 * time.Second
-	// attemptsMax is how often a backup begins anew, with a pause of attemptPause.
+	// attemptsMax limits the attempts at a backup, which are attemptPause apart.
 	attemptsMax  = 20
 	attemptPause = time.Second
-	// deduplicated is for how long queues remember deduplication IDs, and a minute for clocks that differ.
+	// deduplicated is how long queues remember deduplication IDs, plus a minute for clock skew.
 	deduplicated = queue.DedupMs*time.Millisecond + time.Minute
 )
 
 // TakeResult is a backup that was made.
 type TakeResult struct {
 	*Manifest
-	// Lacks says what is missing in it, or not as it should be. It is nil if the backup is complete.
+	// Lacks describes what is missing or wrong in the backup. It is nil if the backup is complete.
 	Lacks error `json:"-"`
 }
 
-// Take makes a backup in an unused store. If a host dies that has captured a slot, it begins anew.
+// Take makes a backup in an unused store. It starts over if a host that has captured a slot dies.
 func (in *Installation) Take(ctx context.Context, store Store) (*TakeResult, error) {
 	shards, err := in.check(ctx)
 	if err != nil {
@@ -81,8 +81,7 @@ type taking struct {
 	parts map[uint16][]queue.PartitionID
 
 	mu sync.Mutex // guards the fields below, and manifest.Messages, manifest.Ready and manifest.Logs
-	// arrived has the latest move that has arrived from each partition, and aside those from which messages are on their
-	// way.
+	// arrived has the latest move that has arrived from each partition. aside has the partitions with moves in flight.
 	arrived map[queue.PartitionID]uint64
 	aside   map[queue.PartitionID]bool
 }
@@ -125,7 +124,7 @@ func (t *taking) run(ctx context.Context) error {
 	return nil
 }
 
-// askForKey gets the key of the backup. If all frontends are away, a backup without it is better than none.
+// askForKey fetches the key of the backup. If no frontend is reachable, a backup without a key is better than none.
 func (t *taking) askForKey(ctx context.Context) {
 	if err := t.persist(ctx, stepTimeout, func(ctx context.Context) error {
 		keys, err := t.Keys(ctx, t.id)
@@ -139,13 +138,13 @@ func (t *taking) askForKey(ctx context.Context) {
 	}
 }
 
-// capture has all slots withhold, then captures them, and lets them go on.
+// capture pauses moves in all slots, captures the slots, and resumes the moves.
 func (t *taking) capture(ctx context.Context) ([]uint16, error) {
 	slots, err := t.Catalog.Slots(ctx)
 	if err != nil {
 		return nil, err
 	}
-	// A slot that does not hear this goes on after withholdFor.
+	// A slot that misses this command resumes after withholdFor.
 	defer t.Host.Tasks.Each("let moves go on", len(slots), func(i int) { _ = t.withhold(ctx, slots[i], 0) })
 	if err := t.each(ctx, "withhold moves", len(slots), func(ctx context.Context, i int) error {
 		return t.withhold(ctx, slots[i], withholdFor)
@@ -160,7 +159,7 @@ func (t *taking) capture(ctx context.Context) ([]uint16, error) {
 		return nil, err
 	}
 	now, err := t.Catalog.Slots(ctx)
-	if err == nil && !slices.Equal(now, slots) { // messages may have gone to a new one before the others withheld
+	if err == nil && !slices.Equal(now, slots) { // messages may have moved to a new slot before the pause
 		err = errors.New("the installation has got other slots meanwhile")
 	}
 	return slots, err
@@ -178,8 +177,8 @@ func (t *taking) withhold(ctx context.Context, slot uint16, d time.Duration) err
 	return err
 }
 
-// readCatalog reads the records. Each comes after those that name it: messages, then queues, then data keys and
-// identities. So what is named is there, unless it was deleted.
+// readCatalog reads the records. Each kind is read after what refers to it: messages, then queues, then data keys and
+// identities. So every reference resolves, unless its target was deleted.
 func (t *taking) readCatalog(ctx context.Context, _ []uint16) error {
 	if err := t.eachQueue(ctx, t.shards, func(q *catalog.Queue) error {
 		if q.Restoring {
@@ -214,7 +213,7 @@ func (t *taking) readKeys(ctx context.Context) error {
 	}
 }
 
-// readIdentities follows the changes to their end, so it gets the identities of one moment.
+// readIdentities reads the change feed to its end, which gives a consistent view of the identities.
 func (t *taking) readIdentities(ctx context.Context) error {
 	all := map[catalog.IdentityID]*catalog.Identity{}
 	for after, more := uint64(0), true; more; {

@@ -16,31 +16,31 @@ import (
 )
 
 const (
-	// forwardTimeout bounds a command that another host executes for this one.
+	// forwardTimeout limits a command that is forwarded to another host.
 	forwardTimeout = time.Second
-	// barrenElsewhere is for how long other hosts are asked rather than one that had nothing.
+	// barrenElsewhere is how long a host is avoided after a forwarded receive came back empty.
 	barrenElsewhere = time.Second
-	// fairAfterMs is by how much the oldest message of another host must be older than that of this one to come first.
+	// fairAfterMs is how much older another host's oldest message must be than this host's to be delivered first.
 	fairAfterMs = 1000
 )
 
-// task is a command while it is executed.
+// task is the state of a command in progress.
 type task struct {
 	command *queue.Command
 	result  *queue.Result
 	last    Dot      // the last operation that it made, 0 if none
-	must    []string // hosts that must have seen it
-	relaxed bool     // if fewer hosts are there than copies are wanted, these suffice
-	// hosts that must execute a part; for visibility changes, with the places of these in the command
+	must    []string // hosts that must apply that operation
+	relaxed bool     // if too few hosts are reachable, fewer copies suffice
+	// the hosts to forward a part to; for visibility changes, with the indexes of their changes in the command
 	elsewhere map[string][]int
 	forwarded bool // another host has executed a part
-	fair      bool // a receive asks another host first, although there are messages here
+	fair      bool // the receive is forwarded first, although there are messages here
 }
 
-// Do executes a command on a leaderless queue, and returns when enough hosts have the outcome on disk. A receive
-// does not wait for that, and commands other than sends accept fewer copies if fewer hosts can be reached. forwarded
-// says that another host has passed the command on. The error is a *rpc.RemoteError; with CodeUnknownOutcome the
-// command may have taken effect.
+// Do executes a command on a leaderless queue, and returns when enough hosts have the outcome on disk. A receive does
+// not wait for that, and commands other than sends accept fewer copies if fewer hosts are reachable. forwarded is true
+// if the command comes from another host. The error is a *rpc.RemoteError; with CodeUnknownOutcome the command may have
+// taken effect.
 func (m *Member) Do(ctx context.Context, c *queue.Command, forwarded bool) (*queue.Result, error) {
 	if c.Check() != nil {
 		return &queue.Result{Code: queue.BadCommand}, nil
@@ -82,8 +82,8 @@ func (m *Member) Do(ctx context.Context, c *queue.Command, forwarded bool) (*que
 	return t.result, nil
 }
 
-// receiveHere executes a receive for which the host that was asked first has given nothing, or an error. Until this
-// host has caught up after its start, it does not say that a queue is empty which has messages there.
+// receiveHere executes a receive locally after the forwarded one came back empty or failed. Until this host has caught
+// up after its start, it returns that failure rather than an empty result.
 func (m *Member) receiveHere(t *task, failed error) (*queue.Result, error) {
 	here := &task{command: t.command, result: &queue.Result{}}
 	m.mu.Lock()
@@ -101,7 +101,7 @@ func (m *Member) receiveHere(t *task, failed error) (*queue.Result, error) {
 	return here.result, nil
 }
 
-// awaitBoot waits until this host has a boot, unless clients should ask another one meanwhile.
+// awaitBoot waits until this host has a boot. It fails at once if clients should use another host meanwhile.
 func (m *Member) awaitBoot(ctx context.Context, forwarded bool) error {
 	select {
 	case <-m.booted:
@@ -121,7 +121,7 @@ func (m *Member) awaitBoot(ctx context.Context, forwarded bool) error {
 	}
 }
 
-// partly returns the error of a command of which a part may have been done.
+// partly turns err into an unknown outcome if a part of the command may have taken effect.
 func (t *task) partly(err error) error {
 	if t.last == 0 && !t.forwarded {
 		return err
@@ -135,7 +135,7 @@ func unavailable(reason string) *rpc.RemoteError {
 	return &rpc.RemoteError{Code: rpc.CodeUnavailable, Message: reason}
 }
 
-// await makes a command wait until enough hosts have what it did. It returns nil if it did nothing that must be kept.
+// await registers a waiter for the command's last operation. It returns nil if there is nothing to wait for.
 func (m *Member) await(t *task) *wait {
 	if t.last == 0 {
 		return nil
@@ -152,7 +152,7 @@ func (m *Member) await(t *task) *wait {
 	return w
 }
 
-// giveUp ends a wait without success.
+// giveUp cancels a waiter, and returns an unknown outcome.
 func (m *Member) giveUp(w *wait, reason string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -160,7 +160,7 @@ func (m *Member) giveUp(w *wait, reason string) error {
 	return &rpc.RemoteError{Code: rpc.CodeUnknownOutcome, Message: reason}
 }
 
-// execute executes what this host can do of a command.
+// execute executes the local part of a command.
 func (m *Member) execute(t *task, forwarded bool) error {
 	c, now := t.command, m.host.Clock.Now()
 	q := m.machine.queue(c.Partition.Queue)
@@ -186,7 +186,7 @@ func (m *Member) execute(t *task, forwarded bool) error {
 	return nil
 }
 
-// dispatch executes a command of the queue's users.
+// dispatch executes a command whose settings version has been checked.
 func (m *Member) dispatch(t *task, q *contents, now time.Time, forwarded bool) error {
 	c := t.command
 	if c.Kind == queue.KindSend || c.Kind == queue.KindTransfer {
@@ -209,7 +209,7 @@ func (m *Member) dispatch(t *task, q *contents, now time.Time, forwarded bool) e
 		t.must, t.relaxed = m.roster.members, true
 		t.elsewhere = map[string][]int{}
 		for name := range m.peers {
-			// it may have accepted messages that have not come here
+			// it may have accepted messages that have not arrived here
 			if !forwarded && m.roster.hears(name, now) && m.peers[name].boot != 0 {
 				t.elsewhere[name] = nil
 			}
@@ -217,7 +217,7 @@ func (m *Member) dispatch(t *task, q *contents, now time.Time, forwarded bool) e
 	case queue.KindTransfer:
 		return m.takeBack(t, now)
 	case queue.KindMoveTask:
-		if c.MoveTask.Operation != queue.TaskList { // a leaderless queue is no dead-letter queue, so it has none
+		if c.MoveTask.Operation != queue.TaskList { // a leaderless queue is never a dead-letter queue, so it has no tasks
 			t.result.Code = queue.BadCommand
 		}
 	default:
@@ -226,7 +226,7 @@ func (m *Member) dispatch(t *task, q *contents, now time.Time, forwarded bool) e
 	return nil
 }
 
-// fullHost returns the first of the other hosts that can be heard and has no memory for more messages, or "".
+// fullHost returns the first reachable peer that is out of memory for messages, or "".
 func (m *Member) fullHost(now time.Time) string {
 	for _, name := range m.roster.members {
 		if p := m.peers[name]; p != nil && p.full && m.roster.hears(name, now) {
@@ -236,7 +236,7 @@ func (m *Member) fullHost(now time.Time) string {
 	return ""
 }
 
-// configure makes, changes, deletes or restores a queue.
+// configure creates, changes, deletes or restores a queue.
 func (m *Member) configure(t *task, q *contents, now time.Time) {
 	c, old := t.command, &q.settings
 	var changed settings
@@ -296,15 +296,15 @@ func (m *Member) keep(b Boot, id uint64, sentMs int64, sent *queue.Send) (Dot, e
 	o := operation{kind: kindSend, queue: id}
 	o.message.sentMs, o.message.visibleAtMs, o.message.send = sentMs, sentMs+sent.DelayMs, sent
 	data := o.encode()
-	kept, err := decode(data) // the command's memory is much larger
+	kept, err := decode(data) // a copy, so that the command's much larger buffer is not retained
 	if err != nil {
 		return 0, err
 	}
 	return m.apply(b, kept, data), nil
 }
 
-// receive hands out visible messages that this host hands out. If there are none, it names the host that has most of
-// them.
+// receive delivers the visible messages for which this host is responsible. If there are none, it marks the command to
+// be forwarded to the host that has the most.
 func (m *Member) receive(t *task, q *contents, now time.Time, forwarded bool) error {
 	if q.stats().InFlight >= queue.InFlightMax {
 		t.result.Code = queue.OverLimit
@@ -358,7 +358,7 @@ func (m *Member) receive(t *task, q *contents, now time.Time, forwarded bool) er
 	}
 	q.barren = now
 	if !forwarded && len(elsewhere) > 0 {
-		// A host that had nothing just now may know more than this one of what has become of the messages.
+		// A host that just came back empty may have newer information about these messages than this one.
 		had := func(host string) int {
 			if now.Sub(q.elsewhere[host]) < barrenElsewhere {
 				return 0
@@ -373,8 +373,9 @@ func (m *Member) receive(t *task, q *contents, now time.Time, forwarded bool) er
 	return nil
 }
 
-// longestWaiting returns another host if one has a message that is much older than all that this one hands out. A
-// client always asks the same host, and would otherwise get those of the others only when there are no more here.
+// longestWaiting returns the host that should serve a receive: another one if it has a message that is much older than
+// all that this one delivers. A client always uses the same host, and would otherwise get the others' messages only
+// when none are left here.
 func (m *Member) longestWaiting(q *contents, boots []Boot, now time.Time) string {
 	here, there, longest := int64(math.MaxInt64), int64(math.MaxInt64), m.Self
 	for _, b := range boots {
@@ -394,8 +395,8 @@ func (m *Member) longestWaiting(q *contents, boots []Boot, now time.Time) string
 	return longest
 }
 
-// handOut hides a message and returns it as its receiver gets it. The response does not wait until the disk has that:
-// at worst the message is delivered again.
+// handOut hides a message and returns it as its consumer gets it. The response does not wait for the disk: at worst the
+// message is delivered again.
 func (m *Member) handOut(q *contents, stored message, c *queue.Command, now time.Time) queue.Message {
 	nowMs := m.ms(now)
 	h := hold{receives: stored.receives + 1, visibleAtMs: nowMs + c.Receive.VisibilityMs, firstReceiveMs: nowMs,
@@ -415,8 +416,8 @@ func (m *message) delivery() queue.Message {
 	}
 }
 
-// remove deletes messages. Any host can do it. The one that hands a message out must know before the client does, or it
-// would hand it out again.
+// remove deletes messages, which any host can do. The host that delivers a message must apply the delete before the
+// client gets its response, or it would deliver the message again.
 func (m *Member) remove(t *task, q *contents, now time.Time) {
 	t.relaxed = true
 	t.result.Codes = make([]queue.Code, len(t.command.Deletes))
@@ -424,7 +425,7 @@ func (m *Member) remove(t *task, q *contents, now time.Time) {
 		d := Dot(handle.Seq)
 		if stored, _ := q.get(d); handle.Receive == queue.AnyReceipt && stored.receives > 0 &&
 			stored.visibleAtMs > m.ms(now) {
-			t.result.Codes[i] = queue.HandleExpired // a consumer works on it
+			t.result.Codes[i] = queue.HandleExpired // it is in flight
 			continue
 		}
 		// If it is gone, the first attempt to delete it may not be stored yet.
@@ -435,7 +436,8 @@ func (m *Member) remove(t *task, q *contents, now time.Time) {
 	}
 }
 
-// changeVisibility changes visibility timeouts, of the messages that this host hands out: deadlines count by its clock.
+// changeVisibility changes visibility timeouts. Changes to messages that another host delivers are forwarded, because
+// deadlines use the delivering host's clock.
 func (m *Member) changeVisibility(t *task, q *contents, now time.Time, forwarded bool) error {
 	t.relaxed = true
 	t.result.Codes = make([]queue.Code, len(t.command.Changes))
@@ -470,7 +472,7 @@ func (m *Member) changeOne(t *task, stored *message, visibilityMs, nowMs int64) 
 	return queue.OK
 }
 
-// forward has other hosts do what only they can do, and adds their answers to the result.
+// forward sends other hosts their parts of a command, and adds their responses to the result.
 func (m *Member) forward(ctx context.Context, t *task) error {
 	for _, host := range slices.Sorted(maps.Keys(t.elsewhere)) {
 		part := *t.command
@@ -502,7 +504,7 @@ func (m *Member) forward(ctx context.Context, t *task) error {
 			*t.result = result
 			places = nil
 		}
-		if result.Code != queue.OK { // the caller settles that and tries again, also at hosts that are done
+		if result.Code != queue.OK { // the caller handles the code and retries, also on hosts that are done
 			return nil
 		}
 		for k, i := range places {
@@ -513,7 +515,7 @@ func (m *Member) forward(ctx context.Context, t *task) error {
 	return nil
 }
 
-// forwarded returns the error of a command that another host should have executed.
+// forwarded converts the error of a forwarded command into a *rpc.RemoteError.
 func forwarded(host string, err error) error {
 	var refusal *rpc.RemoteError
 	if errors.As(err, &refusal) {

@@ -6,31 +6,31 @@ import (
 	"time"
 )
 
-// A command is answered when enough hosts have its last operation, and a host may leave when the others have what it
-// has.
+// A command completes when enough hosts have its last operation. A host may leave the slot when the others have all its
+// data.
 
 const (
-	// relaxAfter is how long a command other than a send waits for more hosts than can be reached.
+	// relaxAfter is how long a command other than a send waits for copies on unreachable hosts.
 	relaxAfter = 100 * time.Millisecond
-	// pastInterval is how long operations may be on their way while a host leaves. There are always some.
+	// pastInterval is the replication lag that is tolerated while a host leaves. Some operations are always in flight.
 	pastInterval = time.Second
-	// copiesKept is how many other disks must have what a host has before it leaves, if there are so many.
+	// copiesKept is how many other disks must have a host's data before it leaves, if the slot has that many.
 	copiesKept = 2
 )
 
 // wait is a command that waits until enough hosts have its last operation.
 type wait struct {
 	at Dot
-	// copies is how many hosts must have it on disk. must are those that must have seen it, as long as they serve.
+	// copies is how many hosts must have it on disk. The hosts in must have to apply it, as long as they serve.
 	copies int
 	must   []string
-	// relaxAt is when fewer copies suffice if fewer hosts are there, and those that must have seen it but do not serve
-	// are not waited for. Zero is never.
+	// relaxAt is the deadline after which copies is capped at the number of reachable hosts, and hosts in must that do not
+	// serve are no longer waited for. Zero means never.
 	relaxAt time.Time
 	done    chan struct{}
 }
 
-// settle ends the waits of commands that enough hosts have.
+// settle releases the waiting commands that are sufficiently replicated.
 func (m *Member) settle(now time.Time) {
 	m.waits = slices.DeleteFunc(m.waits, func(w *wait) bool {
 		settled := m.settled(w, now)
@@ -55,7 +55,7 @@ func (m *Member) settled(w *wait, now time.Time) bool {
 		}
 		if slices.Contains(w.must, name) && !p.seen.covers(w.at) && !m.roster.rows[name].seen.covers(w.at) &&
 			(m.roster.serves(name, now) || m.roster.alive(name, now) && now.Before(w.relaxAt)) {
-			// Those that do not serve may have to catch up for long.
+			// A host that does not serve may take long to catch up, so it is waited for only until relaxAt.
 			return false
 		}
 	}
@@ -66,15 +66,14 @@ func (m *Member) settled(w *wait, now time.Time) bool {
 	return copies >= need
 }
 
-// leaving is what hosts that leave must have brought to the others.
+// leaving tracks which operations must be replicated before a host may leave the slot.
 type leaving struct {
-	// past is what any member that is there had seen one to two intervals of pastInterval ago, and recent what it had
-	// seen since.
+	// past covers what any live member had applied one to two pastIntervals ago. recent is the sample after it.
 	past, recent vector
-	at           time.Time // when to look again
+	at           time.Time // when to take the next sample
 }
 
-// noteSeen looks at what the members have seen.
+// noteSeen samples what the live members have applied, once per pastInterval.
 func (m *Member) noteSeen(now time.Time) {
 	l := &m.leaving
 	if now.Before(l.at) {
@@ -82,29 +81,29 @@ func (m *Member) noteSeen(now time.Time) {
 	}
 	l.past, l.recent, l.at = l.recent, maps.Clone(m.machine.seen), now.Add(pastInterval)
 	for name, row := range m.roster.rows {
-		if m.roster.alive(name, now) { // what only a dead host has seen cannot be waited for
+		if m.roster.alive(name, now) { // operations that only a dead host has would never arrive
 			l.recent.raise(row.seen)
 		}
 	}
 }
 
-// HasLeft reports whether this host has left the slot, and the others have all that it has.
+// HasLeft reports whether this host is no longer a member of the slot, and the others have all its data on disk.
 func (m *Member) HasLeft() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return len(m.peers) > 0 && !slices.Contains(m.roster.members, m.Self) && m.kept(m.machine.seen, m.Self)
 }
 
-// MayLeave reports whether the other members have on disk what was seen a while ago. A host that leaves still brings
-// them the rest. It returns true if the host cannot be heard.
+// MayLeave reports whether the other members have on disk all operations but the most recent, which the leaving host
+// still ships to them. It returns true if the host is unreachable.
 func (m *Member) MayLeave(host string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return !m.roster.hears(host, m.host.Clock.Now()) || m.leaving.past != nil && m.kept(m.leaving.past, host)
 }
 
-// kept reports whether operations stay on enough disks without a host. Members that cannot be heard are not waited for,
-// as two others suffice: one of them may be dead, and only replaced when the host has left.
+// kept reports whether operations are on enough disks, not counting the host without. Unreachable members are not
+// waited for if two others have them: such a member may be dead, and is only replaced after the host has left.
 func (m *Member) kept(operations vector, without string) bool {
 	now, copies, others := m.host.Clock.Now(), 0, 0
 	for _, name := range m.roster.members {

@@ -13,8 +13,8 @@ import (
 	"chasqui/node"
 )
 
-// A message that was received too often moves to the dead-letter queue, which has a leader. The host that hands the
-// message out sets it aside and moves it.
+// A message that was received too often moves to the dead-letter queue, which has a leader. The host that is
+// responsible for delivering the message hides it and moves it.
 //
 //	the host                                  the dead-letter queue
 //	1. hides the message, for hiddenFor
@@ -22,19 +22,20 @@ import (
 //	                                          2. stores it, unless it has had this move
 //	3. deletes it
 //
-// If the host dies in between, another one hands the message out after hiddenFor, and moves it, perhaps once more. So
-// there may be two copies, and only around a host that was given up.
+// If the host dies in between, another one takes over after hiddenFor and moves the message, perhaps a second time. So
+// there may be two copies, but only when a host was declared down.
 
 const (
 	// hiddenFor is how long other hosts wait for the one that moves a message.
 	hiddenFor = 2 * time.Second
-	// asideMax is how many messages may be on their way, and how many a receive hides at most. Those beyond it wait,
-	// hidden for crowdedFor.
+	// asideMax limits the moves in flight, and the messages that one receive hides. Messages beyond the limit are hidden
+	// for crowdedFor.
 	asideMax   = 1000
 	crowdedFor = 10 * time.Second
-	// transferTimeout bounds one transfer. A queue that did not take one gets the next after transferAgain.
+	// transferTimeout limits one transfer. transferAgain is the backoff after a failed one.
 	transferTimeout, transferAgain = 10 * time.Second, time.Second
-	// missingFor is how long consumers get what they have received too often, because the dead-letter queue did not exist.
+	// missingFor is how long moves are suspended after the dead-letter queue was found not to exist. Consumers get the
+	// messages meanwhile.
 	missingFor = time.Minute
 )
 
@@ -43,8 +44,8 @@ type Mover interface {
 	Transfer(ctx context.Context, messages []queue.PendingMove) (through uint64, returned bool, err error)
 }
 
-// asideMessage is a message on its way to a dead-letter queue. begun is the operation with which the move began: the
-// target knows the move by it.
+// asideMessage is a message that is being moved to a dead-letter queue. begun is the operation that began the move, by
+// which the target deduplicates it.
 type asideMessage struct {
 	queue      uint64
 	dot, begun Dot
@@ -94,8 +95,8 @@ func (m *Member) hide(id uint64, stored *message, until time.Time) Dot {
 	return m.do(&operation{kind: kindHold, queue: id, target: stored.dot, hold: h})
 }
 
-// keepHidden hides messages on their way for longer, and forgets those that have been deleted. It looks twice within
-// hiddenFor.
+// keepHidden extends the time for which moving messages are hidden, and forgets those that have been deleted. It runs
+// twice per hiddenFor.
 func (m *Member) keepHidden(now time.Time) {
 	if now.Before(m.moves.hideAt) {
 		return
@@ -151,8 +152,8 @@ func (m *Member) transferAll(ctx context.Context) {
 	}
 }
 
-// nextTransfer returns the first messages that go to one queue. A target ignores what comes behind a later move of the
-// same origin, so they are in order.
+// nextTransfer returns the next batch of moves to one queue. They are in order, because a target ignores a move that
+// arrives after a later one of the same origin.
 func (m *Member) nextTransfer(failed map[queue.Target]bool) (batch []queue.PendingMove) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -173,13 +174,14 @@ func (m *Member) nextTransfer(failed map[queue.Target]bool) (batch []queue.Pendi
 	return batch
 }
 
-// originOf returns the partition as which a target knows the moves of a boot. No real partition has its number.
+// originOf returns the pseudo partition that a target sees as the origin of a boot's moves. No real partition has its
+// number.
 func (m *Member) originOf(begun Dot) queue.PartitionID {
 	return queue.PartitionID{Queue: uint64(begun.boot())<<16 | uint64(m.Slot), Partition: queue.Leaderless}
 }
 
-// settleTransfer ends moves that began with the first one, up to a number. returned says that the target does not
-// exist: then consumers get the messages again.
+// settleTransfer completes the moves with the origin and target of first, up to the number through. returned is true if
+// the target does not exist: the messages then become visible again.
 func (m *Member) settleTransfer(first *queue.PendingMove, through uint64, returned bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

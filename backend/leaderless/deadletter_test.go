@@ -71,7 +71,7 @@ func TestAMessageThatWasReceivedTooOftenMovesOnce(t *testing.T) {
 		c.configureWith(redrive)
 		c.send("host-0", "a", "b")
 		c.send("host-2", "c")
-		for range 2 * 3 { // from any host, and nobody deletes
+		for range 2 * 3 { // from any host, without deleting
 			c.receive("host-1", time.Millisecond)
 		}
 		nobody := func() bool {

@@ -13,12 +13,12 @@ import (
 	"chasqui/node/wal"
 )
 
-// The log of a member has operations, in the order in which they came here, and now and then a snapshot in parts. What
-// comes before the snapshot's first part is removed when its last one is there.
+// A member's log has operations in the order in which they were applied here, and periodic snapshots, which are split
+// into parts. Once the last part is written, the entries before the first part are removed.
 //
 //	[operations] [part 0] [operations] [part 1] [operations] [part 2, last] [operations] ...
 //
-// Operations between the parts may be in the snapshot already. They are told by their dots.
+// Operations between the parts may already be in the snapshot. Replay recognises them by their dots.
 
 // Kinds of entries.
 const (
@@ -27,35 +27,36 @@ const (
 )
 
 const (
-	// entryShare is about how much of the largest entry that is possible an entry takes, if that is not more than
-	// partBytes: one in entryShare. The rest is room for one more message.
+	// entryShare limits an entry to about 1/entryShare of the maximum entry size, or to partBytes if that is less. The
+	// rest is headroom for one more message.
 	entryShare = 4
-	// snapshotAfter is how many entries the log must have got, at least, before a snapshot replaces it. They must also
-	// take twice what is in memory.
+	// snapshotAfter is the minimum number of new log entries before a snapshot is taken. They must also be twice as large
+	// as the state in memory.
 	snapshotAfter = 300
-	// rewriteRate bounds the snapshots that only let the journal use space again, in bytes a second.
+	// rewriteRate limits the snapshots whose only purpose is to free journal space, in bytes per second.
 	rewriteRate = 1 << 20
-	// waitingMax bounds the operations that wait for the disk, in bytes. Above it nothing new is taken.
+	// waitingMax limits the operations that wait for the disk, in bytes. Above it, sends and shipments are rejected.
 	waitingMax = 64 << 20
-	// fullPause is how long a member waits when the disk is full.
+	// fullPause is the backoff when the disk is full.
 	fullPause = 100 * time.Millisecond
 )
 
-// disk is what is known of a member's log.
+// disk tracks the state of a member's log. stored falls behind written for the boots in merged, until the next snapshot
+// is complete.
 type disk struct {
 	unstored []encoded     // applied, and not in the log yet
 	written  vector        // the last operations that are in the log
-	stored   vector        // what a restart would bring back
-	merged   map[Boot]bool // boots of which a merge has brought more than is in the log
+	stored   vector        // what a restart would recover
+	merged   map[Boot]bool // boots that a merge has advanced beyond the log
 	snapshot *snapshot     // being written
 	due      bool          // a snapshot must be written
-	rewrite  time.Time     // before which no snapshot is due for the journal's sake alone
+	rewrite  time.Time     // the earliest time for another snapshot that only frees journal space
 	grown    int64         // bytes since the last snapshot
 	entries  int           // the same in entries
 	waiting  int64         // bytes of unstored
 }
 
-// recover reads the log.
+// recover rebuilds the state from the latest snapshot and the log.
 func (m *Member) recover() error {
 	first, last := m.Log.FirstIndex(), m.Log.LastIndex()
 	begin, end, err := m.latestSnapshot(first, last)
@@ -134,8 +135,8 @@ func decodeEntry(data []byte) (part, error) {
 	return p, r.Finish()
 }
 
-// replay executes the operations of an entry that the snapshot does not have. Some may be missing before them, if
-// the host ended while it stored a merge. It has not told any other host that it has those behind the gap.
+// replay applies the operations of an entry that are not in the snapshot. If the host crashed while it stored a merge,
+// there may be a gap. Operations after the gap are skipped, which is safe because they were never reported as stored.
 func (m *machine) replay(data []byte) error {
 	r := msgpack.NewReader(data)
 	for r.Len() > 0 && r.Err() == nil {
@@ -143,7 +144,7 @@ func (m *machine) replay(data []byte) error {
 		if r.Err() != nil || at.number() != m.seen[at.boot()]+1 {
 			continue
 		}
-		data = slices.Clone(data) // the others of the entry may be forgotten sooner
+		data = slices.Clone(data) // a copy, so that it does not keep the whole entry in memory
 		o, err := decode(data)
 		if err != nil {
 			return err
@@ -153,7 +154,7 @@ func (m *machine) replay(data []byte) error {
 	return r.Finish()
 }
 
-// merged notes that a merge has changed the state. Until a snapshot is stored, a restart would bring back the old one.
+// merged schedules a snapshot after a merge. Until it is stored, a restart would recover the old state.
 func (m *Member) merged(before vector) {
 	for b, n := range m.machine.seen {
 		if n > before[b] {
@@ -164,7 +165,7 @@ func (m *Member) merged(before vector) {
 	signal(m.store)
 }
 
-// rewrite has a snapshot stored if only that lets the journal use space again: pinned says so.
+// rewrite schedules a snapshot if pinned is true, which means that this log keeps the journal from reusing space.
 func (m *Member) rewrite(now time.Time, pinned bool) {
 	if pinned && m.disk.snapshot == nil && !now.Before(m.disk.rewrite) {
 		m.disk.due, m.disk.rewrite = true, now.Add(
@@ -174,7 +175,7 @@ func (m *Member) rewrite(now time.Time, pinned bool) {
 	}
 }
 
-// storeAll stores what is applied, until ctx ends.
+// storeAll writes applied operations to the log until ctx ends.
 func (m *Member) storeAll(ctx context.Context) {
 	for {
 		select {
@@ -253,7 +254,7 @@ func entriesOf(operations []encoded, bytes int) []wal.Entry {
 	return entries
 }
 
-// append adds entries to the log. While the disk is full it tries again: others count on this host to skip nothing.
+// append appends entries to the log. It retries while the disk is full, because peers rely on a log without gaps.
 func (m *Member) append(ctx context.Context, entries []wal.Entry) error {
 	for len(entries) > 0 {
 		err := m.Log.Append(entries)
@@ -270,7 +271,7 @@ func (m *Member) append(ctx context.Context, entries []wal.Entry) error {
 	return nil
 }
 
-// note notes what is on the disk now, and reports whether what comes before the snapshot can be removed.
+// note records a completed write, and reports whether the entries before the snapshot can be removed.
 func (m *Member) note(operations []encoded, snapshot *snapshot, last bool, entries int, bytes int64) (whole bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -287,7 +288,7 @@ func (m *Member) note(operations []encoded, snapshot *snapshot, last bool, entri
 			signal(p.more)
 		}
 	}
-	if whole = last && d.snapshot == snapshot; whole { // otherwise a merge has come in between
+	if whole = last && d.snapshot == snapshot; whole { // otherwise a merge has superseded the snapshot
 		d.snapshot, d.merged = nil, map[Boot]bool{}
 		d.stored.raise(snapshot.seen)
 		d.stored.raise(d.written)

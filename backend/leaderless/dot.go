@@ -8,12 +8,12 @@ import (
 	"chasqui/node/msgpack"
 )
 
-// Boot names a series of operations of one host. The host begins one when it starts, and another if the numbers run
-// out. It is drawn at random, from 1 to bootMax.
+// Boot identifies a sequence of operations of one host, like an epoch. The host begins a new boot when it starts, and
+// when the operation numbers run out. It is chosen at random, from 1 to bootMax.
 type Boot uint32
 
-// Dot names an operation by its boot and its number there, from 1 upwards. A message has the dot of the operation that
-// sent it, so no two hosts need to agree on a number. Clients see it as the message's sequence number.
+// Dot identifies an operation by its boot and its number in that boot, from 1 upwards. A message has the dot of the
+// operation that sent it, so hosts need not coordinate their numbers. Clients see it as the message's sequence number.
 //
 //	0 | boot (27 bits) | number (36 bits)
 type Dot uint64
@@ -32,20 +32,21 @@ func (d Dot) number() uint64 { return uint64(d) & numberMax }
 // String returns "boot/number", for logs and tests.
 func (d Dot) String() string { return fmt.Sprintf("%d/%d", d.boot(), d.number()) }
 
-// vector has an operation's number for each boot. It stands for that operation and all earlier ones.
+// vector is a version vector. For each boot it has an operation number, which stands for that operation and all earlier
+// ones.
 type vector map[Boot]uint64
 
-// covers reports whether the vector has come to an operation.
+// covers reports whether the vector includes an operation.
 func (v vector) covers(d Dot) bool { return v[d.boot()] >= d.number() }
 
-// raise raises each number to that in another vector, if that is greater.
+// raise sets v to the element-wise maximum of both vectors.
 func (v vector) raise(other vector) {
 	for b, n := range other {
 		v[b] = max(v[b], n)
 	}
 }
 
-// has reports whether the vector has come as far as another one.
+// has reports whether v includes every operation that other includes.
 func (v vector) has(other vector) bool {
 	for b, n := range other {
 		if v[b] < n {
@@ -58,7 +59,7 @@ func (v vector) has(other vector) bool {
 // boots returns the boots in order, so that nothing depends on the order of a map.
 func (v vector) boots() []Boot { return slices.Sorted(maps.Keys(v)) }
 
-// vectorMax bounds a vector from another host. Boots are forgotten after bootKept.
+// vectorMax limits the size of a decoded vector. Boots are forgotten after bootKept.
 const vectorMax = 1 << 16
 
 func (v vector) encode(w *msgpack.Writer) {

@@ -13,17 +13,17 @@ import (
 )
 
 const (
-	// shipBytes is about how many bytes of operations travel at a time.
+	// shipBytes is the approximate size limit of a shipment, which is a batch of operations for a peer.
 	shipBytes = 1 << 20
-	// shipTimeout is how long a host waits for the answer to a shipment, which waits for no disk.
+	// shipTimeout limits the wait for the response to a shipment, which needs no disk access.
 	shipTimeout = 2 * time.Second
-	// arrivalPatience is how long a host waits for the next part of a state before it takes another one's.
+	// arrivalPatience is how long a host waits for the next part of a snapshot before it accepts one from another host.
 	arrivalPatience = 5 * time.Second
-	// shipPause is the pause after one that was not answered.
+	// shipPause is the backoff after a failed shipment.
 	shipPause = 50 * time.Millisecond
 )
 
-// beat tells all others what this host knows of who is there.
+// beat sends a heartbeat to all peers.
 func (m *Member) beat() {
 	now := m.host.Clock.Now()
 	m.mu.Lock()
@@ -46,7 +46,7 @@ func (m *Member) beat() {
 	}
 }
 
-// says returns what this host tells others.
+// says returns this host's heartbeat.
 func (m *Member) says(now time.Time) *beat {
 	b := &beat{
 		from: m.Self, boot: m.boot, nowMs: m.roster.ownClock(now), stored: m.disk.stored,
@@ -60,8 +60,8 @@ func (m *Member) says(now time.Time) *beat {
 	return b
 }
 
-// HandleHeartbeat takes in the beat of another host, the body of a MethodBeat request or answer, and returns the answer
-// to it.
+// HandleHeartbeat processes a peer's heartbeat, which is the body of a MethodBeat request or response, and returns this
+// host's heartbeat.
 func (m *Member) HandleHeartbeat(body []byte) (answer []byte, err error) {
 	said, err := decodeBeat(body)
 	if err != nil {
@@ -73,15 +73,15 @@ func (m *Member) HandleHeartbeat(body []byte) (answer []byte, err error) {
 	before := m.roster.status[m.Self]
 	m.roster.hear(said, now)
 	if p := m.peers[said.from]; p != nil {
-		if p.boot != said.boot { // it was started again, and may have lost what was not on its disk
+		if p.boot != said.boot { // it has restarted, and may have lost what was not on its disk
 			p.boot, p.seen, p.stored = said.boot, vector{}, vector{}
 		}
 		p.full = said.full
 		p.stored.raise(said.stored)
 		p.seen.raise(said.rows[said.from].seen)
 		signal(p.more)
-		// With two other clocks the host knows whether its own is wrong. If some hosts are away, tick does not wait for them
-		// for long.
+		// With two other clocks the host can tell whether its own is wrong. If some hosts are down, tick begins the boot
+		// after a short wait.
 		if m.boot == 0 && (len(m.roster.members) < 3 || len(m.roster.clocks(now)) >= 3) {
 			m.checkClock(now)
 			m.start(now)
@@ -93,7 +93,7 @@ func (m *Member) HandleHeartbeat(body []byte) (answer []byte, err error) {
 	return m.says(now).encode(m.Slot), nil
 }
 
-// relay finds out which hosts lack operations of others that do not reach them.
+// relay detects peers that are stuck behind on a boot, and wakes their shipping tasks after relayAfter.
 func (m *Member) relay(now time.Time) {
 	for _, p := range m.peers {
 		for b, n := range m.machine.seen {
@@ -110,22 +110,22 @@ func (m *Member) relay(now time.Time) {
 	}
 }
 
-// brings reports whether this host should bring a peer the operations of a boot: its own at once, and those of others
-// if they do not come.
+// brings reports whether this host should ship the operations of a boot to a peer: its own at once, and those of other
+// hosts if the peer has been stuck for relayAfter.
 func (m *Member) brings(p *peer, b Boot, now time.Time) bool {
 	late, ok := p.behind[b]
 	return m.accepts(b) || ok && now.Sub(late.since) >= relayAfter
 }
 
-// mayBeForgotten reports whether a peer that has seen nothing of a boot may have forgotten it already. It must not get
-// that again.
+// mayBeForgotten reports whether a peer that reports no operation of a boot may have already expired that boot. It must
+// not get the operations again.
 func (m *Member) mayBeForgotten(p *peer, b Boot, now time.Time) bool {
 	began := m.machine.origins[b]
 	old := func(ms int64) bool { return ms != 0 && m.ms(now)-ms > (bootKept-24*time.Hour).Milliseconds() }
 	return p.seen[b] == 0 && !m.runs(b, began.host) && (old(m.machine.endOf(b)) || old(began.ms) && m.lacksBoots(now))
 }
 
-// isBlank reports whether a peer has seen nothing of others, because it has an empty disk.
+// isBlank reports whether a peer has no operations of other hosts, because its disk is empty.
 func (m *Member) isBlank(p *peer) bool {
 	for b := range p.seen {
 		if b != p.boot && m.machine.origins[b].host != p.name {
@@ -135,8 +135,8 @@ func (m *Member) isBlank(p *peer) bool {
 	return true
 }
 
-// lacksBoots reports whether a host that serves has seen a boot of which this one does not know who began it. This host
-// may have been away for long.
+// lacksBoots reports whether a serving peer has a boot whose origin is unknown here. This host may then have been down
+// for a long time.
 func (m *Member) lacksBoots(now time.Time) bool {
 	for name := range m.peers {
 		if !m.roster.serves(name, now) {
@@ -151,7 +151,8 @@ func (m *Member) lacksBoots(now time.Time) bool {
 	return false
 }
 
-// ship brings a peer what it lacks, and tells it what is on this host's disk, until the peer is no member any more.
+// ship sends a peer the operations that it is missing, and reports what is on this host's disk, until the peer leaves
+// the slot.
 func (m *Member) ship(ctx context.Context, p *peer) {
 	for {
 		select {
@@ -183,10 +184,10 @@ func (m *Member) ship(ctx context.Context, p *peer) {
 	}
 }
 
-// errAddress means that the topology does not say where a host is.
+// errAddress means that the topology has no address for a host.
 var errAddress = errors.New("the host's address is not known")
 
-// bring sends a peer something, and takes in what it has.
+// bring sends a peer a shipment or a snapshot, and records the progress in its response.
 func (m *Member) bring(ctx context.Context, p *peer, method rpc.Method, body []byte) error {
 	if method == MethodState {
 		return m.bringState(ctx, p)
@@ -211,7 +212,7 @@ func (m *Member) call(ctx context.Context, p *peer, method rpc.Method, body []by
 	return decodeProgress(answer)
 }
 
-// learn takes in what a peer has.
+// learn records a peer's progress.
 func (m *Member) learn(p *peer, has progress) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -219,13 +220,13 @@ func (m *Member) learn(p *peer, has progress) {
 	m.settle(m.host.Clock.Now())
 }
 
-// next returns what to send to a peer next. ok is false if there is nothing. MethodState stands for the whole state.
+// next returns the next request for a peer. ok is false if there is none. MethodState means that it needs a snapshot.
 func (m *Member) next(p *peer) (body []byte, method rpc.Method, ok bool) {
 	now := m.host.Clock.Now()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.peers[p.name] != p || !m.roster.hears(p.name, now) {
-		return nil, 0, false // its next beat is heard, and signals
+		return nil, 0, false // its next heartbeat wakes the task again
 	}
 	s := shipment{from: m.Self, stored: m.disk.stored}
 	left := shipBytes
@@ -258,7 +259,7 @@ func (m *Member) next(p *peer) (body []byte, method rpc.Method, ok bool) {
 	return s.encode(m.Slot), MethodShip, true
 }
 
-// bringState sends a peer all that this host knows, because its log does not reach back to what the peer lacks.
+// bringState sends a peer a snapshot, because the operations that it is missing are no longer retained.
 func (m *Member) bringState(ctx context.Context, p *peer) error {
 	m.mu.Lock()
 	s := m.machine.snapshot()
@@ -279,7 +280,7 @@ func (m *Member) bringState(ctx context.Context, p *peer) error {
 	}
 }
 
-// HandleShip answers MethodShip: it executes the operations of other hosts that are the next ones of their boots.
+// HandleShip serves MethodShip. It applies each shipped operation that is the next one of its boot.
 func (m *Member) HandleShip(body []byte) (answer []byte, err error) {
 	s, err := decodeShipment(body)
 	if err != nil {
@@ -288,7 +289,7 @@ func (m *Member) HandleShip(body []byte) (answer []byte, err error) {
 	decoded := make([]*operation, len(s.operations))
 	for i := range s.operations {
 		o := &s.operations[i]
-		o.data = slices.Clone(o.data) // the others of the shipment may be forgotten sooner
+		o.data = slices.Clone(o.data) // a copy, so that it does not keep the whole shipment in memory
 		if decoded[i], err = decode(o.data); err != nil {
 			return nil, err
 		}
@@ -318,16 +319,16 @@ func (m *Member) HandleShip(body []byte) (answer []byte, err error) {
 
 func (m *Member) has() []byte { return (&progress{m.machine.seen, m.disk.stored}).encode() }
 
-// errWaiting means that more waits for the disk than may be in memory.
+// errWaiting means that more than waitingMax bytes are waiting for the disk.
 var errWaiting = &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "this host's disk is full or too slow"}
 
-// errArrival means that another host brings its state, which may have all that is missing.
+// errArrival means that a snapshot from another host is in progress, which may have all that is missing.
 var errArrival = &rpc.RemoteError{Code: rpc.CodeUnavailable, Message: "another host brings its state"}
 
-// errPart means that a part of a state does not follow the one before. The sender begins anew.
+// errPart means that a snapshot part is out of order. The sender starts over.
 var errPart = &rpc.RemoteError{Code: rpc.CodeConflict, Message: "this part of the state does not follow the last one"}
 
-// HandleState answers MethodState: it collects the parts of another host's state, and merges them when all are there.
+// HandleState serves MethodState. It collects the parts of a peer's snapshot, and merges it after the last one.
 func (m *Member) HandleState(body []byte) (answer []byte, err error) {
 	s, err := decodePart(body)
 	if err != nil {

@@ -7,8 +7,9 @@ import (
 // expiryInterval is how often a host looks for expired messages and boots.
 const expiryInterval = 10 * time.Second
 
-// trim forgets operations that all members have on disk. Above RecentBytes it keeps none for hosts that are away, and
-// above four times that none for others. It never forgets what is not on this host's disk.
+// trim discards the retained operations that all members have on disk. Above RecentBytes it retains none for
+// unreachable hosts, and above four times that none for lagging ones. It never discards an operation that is not on
+// this host's disk.
 func (m *Member) trim(now time.Time) {
 	for b := range m.machine.recent {
 		everywhere := m.disk.stored[b]
@@ -34,7 +35,7 @@ func (m *Member) trim(now time.Time) {
 // Bytes returns about how much memory the messages take. The figure is up to tickInterval old.
 func (m *Member) Bytes() int64 { return m.used.Load() }
 
-// measure notes what Bytes returns.
+// measure updates the result of Bytes.
 func (m *Member) measure() {
 	used := m.machine.bytes + m.machine.recentBytes
 	if m.arrival != nil {
@@ -43,8 +44,8 @@ func (m *Member) measure() {
 	m.used.Store(used)
 }
 
-// expire removes what has been kept for as long as it may, by more than half of all clocks. A single clock that runs
-// ahead must not decide: what one host removes, others remove when they get its state.
+// expire removes the messages, queues and boots that have expired by a majority of the clocks. A single fast clock must
+// not decide, because a removal spreads to other hosts with a snapshot.
 func (m *Member) expire(now time.Time) {
 	clock, ok := m.roster.clock(now)
 	if !ok {
@@ -64,7 +65,7 @@ func (m *Member) expire(now time.Time) {
 			over = append(over, b)
 		}
 	}
-	for _, b := range over { // only now, because endOf begins anew after each
+	for _, b := range over { // after the loop, because each removal clears the cache of endOf
 		m.machine.forgetBoot(b)
 		delete(m.goal.seen, b) // no host stores it any more
 	}

@@ -17,7 +17,7 @@ type message struct {
 	send *queue.Send // never changes
 }
 
-// messageBytes is about what a message takes beside its body, attributes and names.
+// messageBytes estimates the memory of a message apart from its body, attributes and names.
 const messageBytes = 400
 
 func (m *message) bytes() int64 {
@@ -52,7 +52,7 @@ func sizeInSQS(s *queue.Send) uint64 {
 	return uint64(len(s.Body) + len(s.Attributes))
 }
 
-// place is where a message stands in an index by time.
+// place is a message's key in an index by time.
 type place struct {
 	ms  int64
 	dot Dot
@@ -62,14 +62,14 @@ func comparePlaces(a, b *place) int {
 	return cmp.Or(cmp.Compare(a.ms, b.ms), cmp.Compare(a.dot, b.dot))
 }
 
-// line has the messages of a queue, by their dots and by time. What is hidden, by a delay or a consumer, becomes
-// visible when advance is called.
+// line holds the messages of a queue, indexed by dot and by time. Each message is in exactly one of hidden and visible.
+// A new or changed message starts in hidden, and only advance moves it to visible.
 type line struct {
 	messages *sorted.Set[message]
-	// visible are by the boot that sent them, in order of sentMs, because which host hands a message out depends on who
-	// accepted it.
+	// visible has a non-empty index for each sending boot, ordered by sentMs, because the host that accepted a message
+	// determines which host delivers it.
 	visible map[Boot]*sorted.Set[place]
-	// hidden are in order of visibleAtMs. delayed says how many of them no consumer has received.
+	// hidden is ordered by visibleAtMs. delayed counts the messages in it that were never received.
 	hidden  *sorted.Set[place]
 	delayed int
 	size    int64 // of bodies and attributes
@@ -119,7 +119,7 @@ func (l *line) remove(d Dot) (message, bool) {
 	return m, ok
 }
 
-// hide places a message among the hidden ones, where it stays until its time has come.
+// hide adds a message to the hidden index.
 func (l *line) hide(m *message) {
 	l.hidden.ReplaceOrInsert(place{m.visibleAtMs, m.dot})
 	if m.receives == 0 {
@@ -142,7 +142,7 @@ func (l *line) unplace(m *message) {
 	}
 }
 
-// advance makes the messages visible whose time has come.
+// advance makes the messages visible that are due.
 func (l *line) advance(nowMs int64) {
 	for {
 		first, ok := l.hidden.Min()

@@ -9,27 +9,27 @@ import (
 	"chasqui/backend/queue"
 )
 
-// machine is what one host knows of all leaderless queues of a slot. It needs no order between hosts, only that of each
-// boot's own operations. Then all machines that have seen the same are equal (Wuu and Bernstein, PODC 1984; arXiv
-// 1210.3368).
+// machine is one host's state of all leaderless queues of a slot. The operations of each boot must be applied in order,
+// but different boots may interleave freely. Machines that have applied the same operations then converge (Wuu and
+// Bernstein, PODC 1984; arXiv 1210.3368).
 //
 // A message that is seen and not stored was deleted. So nothing is kept of deleted messages.
 //
 // It is not safe for concurrent use.
 type machine struct {
-	// seen has the operations whose effects are in the machine.
+	// seen covers the operations that have been applied.
 	seen    vector
 	origins map[Boot]origin
-	ended   map[Boot]int64 // when the next boot of the same host began; nil if endOf must find that out
+	ended   map[Boot]int64 // when the next boot of the same host began; nil until endOf computes it
 	recent  map[Boot]*tail
 	queues  map[uint64]*contents
 	early   map[Dot]early
-	// bytes is about what messages take, and recentBytes what the logs take. They share the bodies of messages, which
-	// count twice.
+	// bytes estimates the memory of the messages, and recentBytes the memory of the retained operations. They share the
+	// message bodies, which count twice.
 	bytes, recentBytes int64
 }
 
-// early is what was done with a message whose send is not seen yet.
+// early is the effect of receives and deletes that arrived before the send of their message.
 type early struct {
 	removed bool
 	hold    hold
@@ -39,13 +39,13 @@ func (e early) join(other early) early {
 	return early{e.removed || other.removed, e.hold.join(other.hold)}
 }
 
-// origin says which host began a boot, and when.
+// origin records which host began a boot, and when.
 type origin struct {
 	host string
 	ms   int64
 }
 
-// tail is the end of a boot's log, up to what is seen.
+// tail holds the latest operations of a boot. It has no gaps, and ends at the last applied operation.
 type tail struct {
 	first      uint64 // the number of the first operation
 	operations [][]byte
@@ -56,7 +56,7 @@ func newMachine() *machine {
 		early: map[Dot]early{}}
 }
 
-// queue returns a queue, which may be known only by its messages so far.
+// queue returns a queue, and creates it if needed. Its messages may arrive before its settings.
 func (m *machine) queue(id uint64) *contents {
 	q := m.queues[id]
 	if q == nil {
@@ -66,7 +66,7 @@ func (m *machine) queue(id uint64) *contents {
 	return q
 }
 
-// apply executes the next operation of a boot. data is its encoding, which is kept.
+// apply applies the next operation of a boot. data is its encoding, which is retained.
 func (m *machine) apply(b Boot, o *operation, data []byte) Dot {
 	m.seen[b]++
 	at := dotOf(b, m.seen[b])
@@ -111,7 +111,7 @@ func (m *machine) apply(b Boot, o *operation, data []byte) Dot {
 	return at
 }
 
-// keep adds an operation to the log.
+// keep appends an operation to the tail of its boot.
 func (m *machine) keep(at Dot, data []byte) {
 	t := m.recent[at.boot()]
 	if t == nil {
@@ -122,8 +122,8 @@ func (m *machine) keep(at Dot, data []byte) {
 	m.recentBytes += int64(len(data))
 }
 
-// since returns operations of a boot behind a number, as many as fit into so many bytes, but at least one if there is
-// any. ok is false if the log does not reach back so far.
+// since returns the operations of a boot after number, limited to bytes, but at least one if there is any. ok is false
+// if the first of them is no longer retained.
 func (m *machine) since(b Boot, number uint64, bytes int) (operations [][]byte, ok bool) {
 	if number >= m.seen[b] {
 		return nil, true
@@ -141,7 +141,7 @@ func (m *machine) since(b Boot, number uint64, bytes int) (operations [][]byte, 
 	return rest[:n], true
 }
 
-// forget removes the operations of a boot up to a number from the log.
+// forget removes the operations up to number from the tail of a boot.
 func (m *machine) forget(b Boot, number uint64) {
 	t := m.recent[b]
 	if t == nil || number < t.first {
@@ -157,8 +157,8 @@ func (m *machine) forget(b Boot, number uint64) {
 	}
 }
 
-// merge takes over all that another host knows, when that host's log no longer reaches back to what is seen here. It
-// must take effect as a whole: seen says of each message that is missing that it was deleted.
+// merge merges another host's snapshot, which is sent when that host no longer retains the operations that are missing
+// here. It must be atomic, because a missing message that seen covers counts as deleted.
 func (m *machine) merge(other *machine) {
 	for id, theirs := range other.queues {
 		ours := m.queue(id)
@@ -201,7 +201,7 @@ func (m *machine) merge(other *machine) {
 	for b, n := range other.seen {
 		if n > m.seen[b] {
 			m.forget(b, m.seen[b])
-			m.seen[b] = n // the log begins anew behind it
+			m.seen[b] = n // the tail restarts after n
 		}
 	}
 	for id, theirs := range other.queues {
@@ -213,13 +213,13 @@ func (m *machine) merge(other *machine) {
 type contents struct {
 	machine  *machine
 	settings settings
-	purged   vector         // what purging hosts had seen
-	counters queue.Counters // what hosts have done, as far as this one has seen; requests are not counted
+	purged   vector         // covers the purged messages
+	counters queue.Counters // for the operations applied here; requests are not counted
 	bytes    int64          // the queue's part of machine.bytes
-	lastMs   int64          // the latest send or receive that was seen
+	lastMs   int64          // the time of the latest applied send or receive
 	lapses   uint64         // messages that expired unread since this host has started
 	lapsedMs int64          // when the latest one did
-	// barren is when a receive last found nothing here, and elsewhere when it found nothing at other hosts.
+	// barren is when a receive last came back empty here, and elsewhere the same for each other host.
 	barren    time.Time
 	elsewhere map[string]time.Time
 	line
@@ -229,7 +229,7 @@ func newContents(m *machine) *contents {
 	return &contents{machine: m, purged: vector{}, elsewhere: map[string]time.Time{}, line: newLine()}
 }
 
-// learn takes over settings, if they are later.
+// learn adopts settings if they are newer.
 func (q *contents) learn(s *settings) {
 	if !s.later(&q.settings) {
 		return
@@ -255,19 +255,20 @@ func (q *contents) remove(d Dot) bool {
 	return ok
 }
 
-// clear removes all messages, in the same time however many there are.
+// clear removes all messages in constant time.
 func (q *contents) clear() {
 	q.machine.bytes -= q.bytes
 	q.bytes, q.line = 0, newLine()
 }
 
-// purge removes the messages up to those that a host had seen, also those that come later.
+// purge removes the messages that upTo covers, including those that have yet to arrive here.
 func (q *contents) purge(upTo vector) {
 	q.purged.raise(upTo)
 	q.removeAll(func(m *message) bool { return q.purged.covers(m.dot) })
 }
 
-// removeAll removes many messages. The host must not be silent for as long as it takes to remove a million one by one.
+// removeAll removes the messages for which gone is true. If that is most of them it rebuilds the indexes, because
+// removing a million one by one would hold up heartbeats.
 func (q *contents) removeAll(gone func(*message) bool) {
 	var removed, left []message
 	q.messages.Ascend(func(m message) bool {
@@ -294,9 +295,9 @@ func (q *contents) removeAll(gone func(*message) bool) {
 // retention.
 const expiredMax = 10_000
 
-// expire removes the visible messages that were sent longer ago than the queue keeps them, and all of a queue that
-// cannot be restored any more. It reports whether the queue can be forgotten. nowMs is the host's own time, which
-// decides what is visible.
+// expire removes the visible messages whose retention is over, and all messages of a deleted queue that can no longer
+// be restored. It reports whether the queue itself can be removed. clockMs is the majority's time. nowMs is the host's
+// own time, which decides what is visible.
 func (q *contents) expire(clockMs, nowMs int64) (forgotten bool) {
 	s := &q.settings
 	if s.dropAtMs != 0 && s.dropAtMs <= clockMs {
@@ -335,15 +336,15 @@ func (q *contents) expire(clockMs, nowMs int64) (forgotten bool) {
 	return false
 }
 
-// lapse counts a message that expires, if no consumer has received it.
+// lapse counts an expiring message if it was never received.
 func (q *contents) lapse(m *message, clockMs int64) {
 	if m.receives == 0 {
 		q.lapses, q.lapsedMs = q.lapses+1, clockMs
 	}
 }
 
-// unhide makes messages visible that are hidden for longer than any client can ask for. A host has hidden them whose
-// clock was wrong.
+// unhide makes messages visible that are hidden for longer than any client can request. They were hidden by a host with
+// a wrong clock.
 func (q *contents) unhide(nowMs int64) {
 	for {
 		last, ok := q.hidden.Max()
@@ -384,7 +385,7 @@ func (m *machine) endOf(b Boot) int64 {
 	return m.ended[b]
 }
 
-// forgetBoot forgets a boot of which no message is left.
+// forgetBoot removes all records of a boot that has no messages left.
 func (m *machine) forgetBoot(b Boot) {
 	m.forget(b, m.seen[b])
 	delete(m.seen, b)

@@ -15,86 +15,90 @@ import (
 )
 
 const (
-	// tickInterval is how often a host looks who is there, and which messages have become visible or expired.
+	// tickInterval is how often a host checks which peers are alive, and which messages have become visible or expired.
 	tickInterval = 100 * time.Millisecond
-	// relayAfter is how long a host lets others bring their operations to a third one, before it passes them on itself.
+	// relayAfter is how long a host waits for a peer to get a third host's operations directly, before it relays them.
 	relayAfter = 500 * time.Millisecond
 )
 
-// Config says what a Member is and what it uses of its host.
+// Config holds the identity, limits and dependencies of a Member.
 type Config struct {
 	// Self is the id of this host, and Slot the slot.
 	Self string
 	Slot uint16
-	// RecentBytes bounds the operations that are kept for hosts that are away. One that lacks more gets the whole state.
-	// While hosts that are there need them, there may be four times as many.
+	// RecentBytes limits the operations that are retained for unreachable hosts. A host that lags further gets a snapshot.
+	// While reachable hosts need the operations, the limit is four times as high.
 	RecentBytes int64
-	// Mover moves messages to dead-letter queues. Default nil: they stay.
+	// Mover moves messages to dead-letter queues. Default nil: they are not moved.
 	Mover Mover
-	// Full reports whether this host has no memory for more messages. No other host takes any then, because each
-	// message comes here too. It must be false below feature.HostFull. Default nil: never.
+	// Full reports whether this host is out of memory for messages. All other hosts then reject sends too, because every
+	// message is replicated here. It must be false below feature.HostFull. Default nil: never.
 	Full func() bool
 	replication.NonRaftLog
 }
 
-// Member is this host's part of the leaderless queues of one slot. Its exported methods may be called concurrently.
+// Member is this host's replica of the leaderless queues of one slot. Its exported methods may be called concurrently.
+//
+// Every operation is applied in memory first, and then written to the log and shipped to the peers in the background.
+// So disk.stored never covers an operation that this host has not applied.
 type Member struct {
 	Config
 	host   node.Host
 	tasks  *node.Tasks
 	booted chan struct{} // closed when boot is set
-	store  chan struct{} // capacity 1: there is something for the journal
-	moving chan struct{} // capacity 1: there is something for a dead-letter queue
+	store  chan struct{} // capacity 1: wakes the journal writer
+	moving chan struct{} // capacity 1: wakes the mover of dead letters
 	used   atomic.Int64  // what Bytes returns
 
 	mu      sync.Mutex // guards the fields below; never held while waiting
-	machine *machine   // the messages that this host knows
-	disk    disk       // what its log has of them
-	roster  roster     // who is there
+	machine *machine   // the in-memory state
+	disk    disk       // how much of that state is in the log
+	roster  roster     // which hosts are alive, and which one delivers a message
 	peers   map[string]*peer
-	boot    Boot      // 0 until the host has heard others, or none for a while
-	aheadMs int64     // how far the clocks of most members are ahead of this host's; 0 unless that is wrong
-	leaptAt time.Time // when the wall clock last leapt forward
-	full    bool      // what Config.Full said last
-	turn    int       // counts receives, so that they begin with another boot each time
+	boot    Boot      // 0 until the host has heard from its peers, or has given up waiting
+	aheadMs int64     // how far most members' clocks are ahead of this host's; 0 unless its clock is wrong
+	leaptAt time.Time // when the wall clock last jumped forward
+	full    bool      // the latest result of Config.Full
+	turn    int       // counts receives, so that they rotate through the boots
 	waits   []*wait
 	polls   map[uint64][]*poll
-	arrival *arrival // nil if there is none
+	arrival *arrival // the incoming snapshot, or nil
 	leaving leaving
 	moves   moves
 	backups backups
 	goal    goal
-	beatAt  time.Time // of the next beat
-	expires time.Time // when to look for expired messages
+	beatAt  time.Time // when the next heartbeat is due
+	expires time.Time // when to check for expired messages
 }
 
-// peer is another host of the slot.
+// peer is another host of the slot, and its replication progress. seen has the operations that it is known to have
+// applied, and stored those on its disk. Both are reset when it reports a new boot.
 type peer struct {
 	name         string
 	boot         Boot
 	seen, stored vector
 	full         bool
 	more         chan struct{} // capacity 1: there may be something to ship
-	tell         bool          // it has sent operations that are on this disk now
+	tell         bool          // it must be told that more operations are on this host's disk
 	behind       map[Boot]lag
-	state        vector // of the state that it is being sent, nil if none
+	state        vector // of the snapshot that it is being sent, nil if none
 }
 
-// arrival is the state of another host, of which parts have come.
+// arrival is a partly received snapshot of another host.
 type arrival struct {
 	from    string
 	machine *machine
-	next    uint64    // part
-	at      time.Time // of the last one
+	next    uint64    // the number of the next part
+	at      time.Time // when the latest part arrived
 }
 
-// lag says since when a host lacks operations of a boot that another host made, and gets no more of them.
+// lag records since when a peer has been stuck at an operation number of a boot.
 type lag struct {
 	number uint64
 	since  time.Time
 }
 
-// Start starts a member with what its log has. It serves when SetMembers was called.
+// Start recovers a member from its log and starts it. It serves once SetMembers has been called.
 func Start(host node.Host, config Config) (*Member, error) {
 	host.Clock = &steadyClock{host.Clock, host.Clock.Now()}
 	m := &Member{
@@ -116,11 +120,11 @@ func Start(host node.Host, config Config) (*Member, error) {
 	return m, nil
 }
 
-// Close stops the member. Commands that wait end with an error.
+// Close stops the member. Pending commands fail.
 func (m *Member) Close() { m.tasks.Stop() }
 
-// SetMembers says which hosts have the slot. A host that is no longer among them hands nothing out, and brings the
-// others what they lack.
+// SetMembers sets the hosts of the slot. A host that is no longer among them stops delivering messages, but still ships
+// the operations that the others are missing.
 func (m *Member) SetMembers(hosts []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -143,12 +147,12 @@ func (m *Member) SetMembers(hosts []string) {
 	m.beatAt = time.Time{}
 }
 
-// do executes an operation of this host. The caller holds mu.
+// do applies a new operation of this host. The caller holds mu.
 func (m *Member) do(o *operation) Dot {
 	return m.apply(m.boot, o, o.encode())
 }
 
-// apply executes the next operation of a boot, and has it stored and passed on.
+// apply applies the next operation of a boot and queues it for the log. This host's own operations are shipped at once.
 func (m *Member) apply(b Boot, o *operation, data []byte) Dot {
 	at := m.machine.apply(b, o, data)
 	m.disk.unstored, m.disk.waiting = append(m.disk.unstored, encoded{at, data}), m.disk.waiting+int64(len(data))
@@ -168,7 +172,7 @@ func signal(c chan struct{}) {
 	}
 }
 
-// watch passes time.
+// watch calls tick periodically until ctx ends.
 func (m *Member) watch(ctx context.Context) {
 	for {
 		m.tick()
@@ -178,13 +182,13 @@ func (m *Member) watch(ctx context.Context) {
 	}
 }
 
-// tick does what is due. Each step knows when it is.
+// tick runs the periodic work. Each step checks for itself whether it is due.
 func (m *Member) tick() {
 	now := m.host.Clock.Now()
 	pinned, full := m.Pinned(), m.Full != nil && m.Full()
 	m.mu.Lock()
 	m.full = full
-	// If other hosts were there, they would have been heard by now.
+	// Any live peer would have sent a heartbeat by now.
 	if m.boot == 0 && len(m.roster.members) > 0 && (len(m.roster.members) == 1 || now.Sub(m.roster.startedAt) >=
 		silentAfter) {
 		m.start(now)
@@ -194,7 +198,7 @@ func (m *Member) tick() {
 	m.relay(now)
 	m.trim(now)
 	m.measure()
-	if m.roster.handsOut && !now.Before(m.expires) { // what has changed while this host was away may allow more
+	if m.roster.handsOut && !now.Before(m.expires) { // changes that this host missed may have extended the retention
 		m.expires = now.Add(expiryInterval)
 		m.expire(now)
 	}
@@ -211,21 +215,21 @@ func (m *Member) tick() {
 	}
 }
 
-// goal is what a host had seen when it caught up with the others after its start.
+// goal is what a host had applied when it caught up with its peers after starting.
 type goal struct {
-	seen    vector // nil before
-	reached bool   // all of it was on the disk once
+	seen    vector // nil until then
+	reached bool   // all of it has been on the disk at some time
 }
 
-// Ready reports whether this host has once had on its disk all that the others knew, since it started.
+// Ready reports whether this host, since it started, has caught up with its peers and stored the result on disk.
 func (m *Member) Ready() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.goal.reached
 }
 
-// CheckServing returns an error if clients should ask another host. This one may have lost its disk, and would say that
-// queues are empty.
+// CheckServing returns an error if clients should use another host. This one may have lost its disk, and would report
+// queues as empty.
 func (m *Member) CheckServing() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -244,7 +248,8 @@ func (m *Member) serves(forwarded bool) error {
 	return nil
 }
 
-// look finds out who is there, and what has been waiting for that. It reports whether the others should know.
+// look updates the clock correction and the roster, and releases the commands that were waiting for a change. It
+// reports whether the peers need a heartbeat.
 func (m *Member) look(now time.Time) (changed bool) {
 	m.checkClock(now)
 	m.roster.note(maps.Clone(m.machine.seen))

@@ -12,14 +12,14 @@ type kind uint8
 
 const (
 	kindBegin    kind = iota + 1 // a host begins a boot
-	kindSettings                 // a queue is made, changed, deleted or restored
+	kindSettings                 // a queue is created, changed, deleted or restored
 	kindSend                     // a message is stored
 	kindHold                     // a message is received, or its visibility timeout changed
 	kindRemove                   // a message is deleted
 	kindPurge                    // a queue is emptied
 )
 
-// operation is one entry in the log of a boot. Which fields count depends on the kind.
+// operation is one entry in the log of a boot. The kind determines which fields are used.
 type operation struct {
 	kind  kind
 	queue uint64 // of all but kindBegin
@@ -34,7 +34,7 @@ type operation struct {
 	target Dot // of kindHold and kindRemove
 	hold   hold
 
-	upTo vector // of kindPurge: what its host had seen
+	upTo vector // of kindPurge: what the purging host had applied
 }
 
 // encode returns the operation as it is in journals and on the wire, in msgpack:
@@ -108,20 +108,20 @@ func finish(r *msgpack.Reader, k kind) error {
 	return nil
 }
 
-// settings are what is known of a queue. Of two, those of the later version stay.
+// settings are the replicated settings of a queue. Dropped settings win a conflict, and otherwise the higher version.
 type settings struct {
 	version uint64
-	// dropAtMs is when the messages of a deleted queue go, 0 if it is not deleted. dropped says that they are gone for
-	// good.
+	// dropAtMs is when the messages of a deleted queue are removed, 0 if it is not deleted. dropped is true if the queue
+	// can no longer be restored.
 	dropAtMs int64
 	dropped  bool
 	// partition is queue.Leaderless or queue.Asynchronous.
 	partition uint16
-	// fromCatalog is what the catalog says of the queue.
+	// fromCatalog are the queue's settings in the catalog.
 	fromCatalog queue.Settings
 }
 
-// later reports whether these settings replace others.
+// later reports whether s supersedes than.
 func (s *settings) later(than *settings) bool {
 	if s.dropped != than.dropped {
 		return s.dropped
@@ -148,8 +148,8 @@ func decodeSettings(r *msgpack.Reader) settings {
 	return s
 }
 
-// hold says how often a message was received, and until when it is hidden. If hosts disagree, the greater hold stays.
-// Hosts that were apart may hand a message out twice, and then count one receive.
+// hold is the delivery state of a message: how often it was received, and until when it is hidden. The greater hold
+// wins a conflict. Hosts that could not reach each other may both deliver a message, which then counts as one receive.
 type hold struct {
 	receives, changes uint32
 	visibleAtMs       int64

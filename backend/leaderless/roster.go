@@ -7,57 +7,59 @@ import (
 )
 
 const (
-	// beatInterval is how often a host tells the others that it is there.
+	// beatInterval is the time between heartbeats.
 	beatInterval = 200 * time.Millisecond
-	// silentAfter is how long a host is thought to be there after its last beat. Then others hand out what it has
-	// accepted.
+	// silentAfter is how long a host counts as alive after its last heartbeat. Then others take over the delivery of the
+	// messages that it accepted.
 	silentAfter = time.Second
-	// aloneAfter is how long a host that hears no other host waits before it hands messages out.
+	// aloneAfter is how long a host that hears from no peer waits before it delivers messages.
 	aloneAfter = 5 * time.Second
 )
 
-// roster decides which host hands out a message: the first that has caught up, in a ring that begins at the host that
-// accepted it. So two hosts hand out the same message only if one of them was given up, or comes back.
+// roster is the failure detector, and decides which host delivers a message: the first live host that has caught up, in
+// a ring that begins at the host that accepted the message. So two hosts deliver the same message only if one of them
+// was declared down, or is rejoining.
 //
 // A host that was silent, or has just started, may not know what others did with its messages. It catches up with all
-// that it hears, and hands messages out again when these know that it has.
+// reachable peers, and resumes delivery once they have acknowledged that. So handsOut implies that its own status is
+// caughtUp.
 //
-// It knows nothing of messages, and passes no time by itself. It is not safe for concurrent use.
+// The roster knows nothing of messages, and reads no clock. It is not safe for concurrent use.
 type roster struct {
 	self    string
 	members []string // of the slot, in the order of the ring
 	voices  map[string]*voice
 	status  map[string]status
 	rows    map[string]row
-	// need is what this host must have seen to have caught up, as far as any host still has it.
+	// need is what this host must apply to catch up, as far as any live host still has it.
 	need vector
-	// handsOut says that this host hands messages out. startedAt is when it was started.
+	// handsOut is true while this host delivers messages. startedAt is when it was started.
 	handsOut  bool
 	startedAt time.Time
-	booted    bool // it may hand messages out
+	booted    bool // it has a boot, without which it cannot deliver
 	// wallLead is how far the wall clock of this host is ahead of its steady clock, 0 if it is behind.
 	wallLead time.Duration
 }
 
-// voice is what a host said last.
+// voice is the latest heartbeat from a peer.
 type voice struct {
 	at    time.Time
-	ahead time.Duration // of its clock before this one's
+	ahead time.Duration // how far its clock is ahead of this host's
 	hears []string
-	asked bool // it has said what it has seen since this host last began to catch up
+	asked bool // it has reported its vector since this host last began to catch up
 }
 
-// status says whether a host has caught up with the others. It hands messages out once they know. Others may say that a
-// host has not, but only the host itself says that it has. The greater number counts.
+// status records whether a host has caught up with its peers. It delivers messages once they know. Any host may clear
+// caughtUp, but only the host itself sets it. Of two statuses, the one with the greater number wins.
 type status struct {
 	number   uint64
 	caughtUp bool
 }
 
-// row is what a host knew at some moment of its own time. Hosts pass on those of others.
+// row is one host's view at some logical time of its own. Hosts gossip each other's rows.
 type row struct {
-	at    uint64            // grows from row to row of a host
-	knows map[string]uint64 // the numbers of statuses
+	at    uint64            // increases with each row of a host
+	knows map[string]uint64 // the status number that it knows for each host
 	seen  vector
 }
 
@@ -66,7 +68,7 @@ func newRoster(self string, now time.Time) roster {
 		need: vector{}, startedAt: now, booted: true}
 }
 
-// setMembers says which hosts have the slot, in the order of the ring. What others say is forgotten and ignored.
+// setMembers sets the hosts of the slot, in ring order. Other hosts are forgotten, and their heartbeats ignored.
 func (r *roster) setMembers(members []string) {
 	r.members = members
 	other := func(host string) bool { return host != r.self && !slices.Contains(members, host) }
@@ -75,13 +77,13 @@ func (r *roster) setMembers(members []string) {
 	maps.DeleteFunc(r.rows, func(host string, _ row) bool { return other(host) })
 }
 
-// hears reports whether a host has been heard lately.
+// hears reports whether a host's last heartbeat is more recent than silentAfter. It is true for this host.
 func (r *roster) hears(host string, now time.Time) bool {
 	v := r.voices[host]
 	return host == r.self || v != nil && now.Sub(v.at) < silentAfter
 }
 
-// alive reports whether this host hears another one, or hears one that does.
+// alive reports whether a host is heard by this one, directly or through one peer.
 func (r *roster) alive(host string, now time.Time) bool {
 	if r.hears(host, now) {
 		return true
@@ -94,12 +96,12 @@ func (r *roster) alive(host string, now time.Time) bool {
 	return false
 }
 
-// serves reports whether another host is there and has caught up, so that clients may ask it.
+// serves reports whether another host is alive and has caught up, so that clients may use it.
 func (r *roster) serves(host string, now time.Time) bool {
 	return r.status[host].caughtUp && r.alive(host, now)
 }
 
-// lags reports whether this host lacks something of what others know, or hands nothing out yet, and another one serves.
+// lags reports whether this host is still catching up or has no boot yet, while another one serves.
 func (r *roster) lags(now time.Time) bool {
 	return !r.status[r.self].caughtUp && (!r.booted || !r.knows(now)) && r.othersServe(now)
 }
@@ -108,7 +110,7 @@ func (r *roster) othersServe(now time.Time) bool {
 	return slices.ContainsFunc(r.members, func(host string) bool { return host != r.self && r.serves(host, now) })
 }
 
-// first returns the host that hands out what a host has accepted. ok is false if no host does at the moment.
+// first returns the host that delivers the messages that a host has accepted. ok is false if none does at the moment.
 func (r *roster) first(accepted string, now time.Time) (host string, ok bool) {
 	at, _ := slices.BinarySearch(r.members, accepted)
 	for i := range r.members {
@@ -123,7 +125,7 @@ func (r *roster) first(accepted string, now time.Time) (host string, ok bool) {
 	return "", false
 }
 
-// note brings this host's own row up to date. seen must not change afterwards.
+// note updates this host's own row. seen must not be modified afterwards.
 func (r *roster) note(seen vector) {
 	own := row{at: r.rows[r.self].at + 1, knows: make(map[string]uint64, len(r.status)), seen: seen}
 	for host, s := range r.status {
@@ -132,7 +134,7 @@ func (r *roster) note(seen vector) {
 	r.rows[r.self] = own
 }
 
-// stop makes this host catch up before it hands anything out again.
+// stop suspends delivery until this host has caught up again.
 func (r *roster) stop(number uint64) {
 	r.status[r.self], r.handsOut = status{number: number}, false
 	for _, v := range r.voices {
@@ -140,7 +142,7 @@ func (r *roster) stop(number uint64) {
 	}
 }
 
-// hear takes in what another host says.
+// hear processes a peer's heartbeat.
 func (r *roster) hear(b *beat, now time.Time) {
 	if !slices.Contains(r.members, b.from) {
 		return
@@ -166,7 +168,7 @@ func (r *roster) hear(b *beat, now time.Time) {
 	for host, theirs := range b.status {
 		switch {
 		case theirs.number <= r.status[host].number || !slices.Contains(r.members, host) && host != r.self:
-		case host == r.self: // it was given up, or they remember it from before it was started
+		case host == r.self: // it was declared down, or the status is from before its restart
 			r.stop(theirs.number + 1)
 		default:
 			r.status[host] = theirs
@@ -178,8 +180,8 @@ func (r *roster) hear(b *beat, now time.Time) {
 	}
 }
 
-// tick gives hosts up that are silent, and lets this one hand messages out when it may. It reports whether anything has
-// changed that others should know.
+// tick declares silent hosts down, and enables delivery on this one when that is safe. It reports whether a status has
+// changed, which the peers should be told.
 func (r *roster) tick(now time.Time) (changed bool) {
 	for _, host := range r.members {
 		if s := r.status[host]; host != r.self && s.caughtUp && !r.alive(host, now) {
@@ -203,7 +205,7 @@ func (r *roster) tick(now time.Time) (changed bool) {
 	return changed
 }
 
-// ready reports whether this host has caught up with all that it hears.
+// ready reports whether this host has caught up with all reachable peers.
 func (r *roster) ready(now time.Time) bool {
 	asked := false
 	for _, host := range r.members {
@@ -221,8 +223,8 @@ func (r *roster) ready(now time.Time) bool {
 	return r.knows(now)
 }
 
-// knows reports whether this host has seen all that others had seen when it first heard them. It need not wait for what
-// only a lost disk had.
+// knows reports whether this host has applied all that its peers had applied when it began to catch up. Operations that
+// no live host has, such as those on a lost disk, are not waited for.
 func (r *roster) knows(now time.Time) bool {
 	seen := r.rows[r.self].seen
 	for b, need := range r.need {
@@ -239,7 +241,7 @@ func (r *roster) knows(now time.Time) bool {
 	return true
 }
 
-// lastHeard is when this host last heard another one, or was started.
+// lastHeard returns the time of the latest heartbeat from any peer, or else the start time.
 func (r *roster) lastHeard() time.Time {
 	last := r.startedAt
 	for _, v := range r.voices {
@@ -250,8 +252,8 @@ func (r *roster) lastHeard() time.Time {
 	return last
 }
 
-// agreed reports whether all that are there know that this host has caught up, and it has seen all that they had seen
-// when they said so.
+// agreed reports whether all live peers know that this host has caught up, and it has applied all that they had applied
+// when they acknowledged that.
 func (r *roster) agreed(now time.Time) bool {
 	own := r.rows[r.self]
 	for _, host := range r.members {
@@ -264,10 +266,10 @@ func (r *roster) agreed(now time.Time) bool {
 	return true
 }
 
-// ownClock returns the time that this host tells the others: see clock.go.
+// ownClock returns the time that this host reports in heartbeats: see clock.go.
 func (r *roster) ownClock(now time.Time) int64 { return now.Add(r.wallLead).UnixMilli() }
 
-// clocks returns what the clocks of the members that this host hears show, the latest first.
+// clocks returns the current times of this host and its reachable peers, the latest first.
 func (r *roster) clocks(now time.Time) []int64 {
 	clocks := []int64{r.ownClock(now)}
 	for _, host := range r.members {
@@ -280,8 +282,7 @@ func (r *roster) clocks(now time.Time) []int64 {
 	return clocks
 }
 
-// clock returns a time that more than half of the members' clocks have reached. ok is false if this host hears too few
-// of them.
+// clock returns a time that a majority of the members' clocks have reached. ok is false if no majority is reachable.
 func (r *roster) clock(now time.Time) (ms int64, ok bool) {
 	clocks := r.clocks(now)
 	half := len(r.members) / 2

@@ -117,7 +117,7 @@ func (c *crowd) step(faults bool) {
 	}
 }
 
-// lookForSplit notes an excuse if somebody goes on who was given up.
+// lookForSplit records an excuse if a host that was declared down is still running.
 func (c *crowd) lookForSplit() {
 	for _, a := range c.hosts {
 		for _, b := range c.hosts {

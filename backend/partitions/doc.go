@@ -1,11 +1,11 @@
-// Package partitions routes requests to the partitions of a queue: it chooses the right ones, tells them the queue's
-// settings, and sends requests to several at the same time. Frontends use it, and so do administrators' commands and
+// Package partitions routes requests to the partitions of a queue: it chooses the partitions, keeps their settings up
+// to date, and fans requests out to several concurrently. It is used by frontends, by administrative commands, and by
 // slots that move messages to other queues.
 //
-// The catalog's record of a queue names the slot of each partition. A caller may hold an old record. Every command
-// therefore carries the version of the settings that its sender knows, and a partition with another version refuses
-// it. [Client] then updates the older side, and sends the command again.
+// A queue's record in the catalog lists the slot of each partition. A caller may hold a stale record. So every command
+// carries the settings version that its sender knows, and a partition with a different version rejects it. [Client]
+// then updates the stale side and retries.
 //
-// Sometimes only some partitions of a queue can execute their part of a request. The error then contains
-// [ErrPartial], so that no caller believes that nothing was done.
+// A request may succeed on only some of the partitions. The error then wraps [ErrPartial], so that the caller does not
+// assume that the request had no effect.
 package partitions

@@ -91,9 +91,9 @@ func joinErrors(failures []error) error {
 	return failed
 }
 
-// WrapPartial returns err as the error of a request of which a part has been done. It wraps an error in ErrPartial if
-// the request could not be executed now, or if its outcome is unknown. An error that says what is wrong with the
-// request stays as it is, and so does nil.
+// WrapPartial returns err as the error of a partly executed request. It wraps err in ErrPartial if the rest failed
+// temporarily, has an unknown outcome, or found the queue replaced. Other errors, such as those of an invalid request,
+// and nil are returned unchanged.
 func WrapPartial(err error) error {
 	if errors.Is(err, ErrReplaced) || isRefusal(err) || isUnknown(err) {
 		return fmt.Errorf("%w: %w", ErrPartial, err)
@@ -121,8 +121,8 @@ func isUnknown(err error) bool {
 	}
 }
 
-// PartialError is the error of a request to several messages of which some were executed. It wraps an ErrPartial if
-// the others may yet be.
+// PartialError is the error of a batch request that succeeded for only some of its messages. It wraps ErrPartial if the
+// others may still succeed.
 type PartialError struct {
 	// Messages has the error of each message, nil for those that were executed.
 	Messages []error

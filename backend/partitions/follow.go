@@ -13,11 +13,12 @@ import (
 	"chasqui/node"
 )
 
-// doAndFollow executes a command on one partition of a queue, wherever the partition is.
+// doAndFollow executes a command on one partition of a queue, and retries with a newer record if the partition has
+// moved.
 func (c *Client) doAndFollow(
 	ctx context.Context, record *catalog.Queue, partition int, command *queue.Command,
 ) (*queue.Result, error) {
-	if partition >= len(record.Slots) { // a handle may come from a partition that the queue has got since
+	if partition >= len(record.Slots) { // a handle may come from a partition that was added since
 		var err error
 		if record, err = c.awaitNewRecord(ctx, record); err != nil {
 			return nil, err
@@ -37,13 +38,13 @@ func (c *Client) doAndFollow(
 	}
 }
 
-// currentRecord returns the record of a queue as it is known now, if the caller may go on with it.
+// currentRecord returns the latest known record of a queue, and authorizes the caller against it.
 func (c *Client) currentRecord(ctx context.Context, record *catalog.Queue) (*catalog.Queue, error) {
 	newer, err := c.records.Queue(ctx, record.Account, record.Name)
 	return c.permitted(record, newer, err)
 }
 
-// permitted returns a newer record of a queue if the caller may go on with it.
+// permitted returns newer if it describes the same queue as record, and authorizes the caller against it.
 func (c *Client) permitted(record, newer *catalog.Queue, err error) (*catalog.Queue, error) {
 	if newer, err = sameQueue(record, newer, err); err == nil && c.caller.Authorize != nil {
 		err = c.caller.Authorize(newer)
@@ -51,7 +52,7 @@ func (c *Client) permitted(record, newer *catalog.Queue, err error) (*catalog.Qu
 	return newer, err
 }
 
-// sameQueue returns a newer record unless it belongs to another queue. err is what the search for it returned.
+// sameQueue returns newer, or ErrReplaced if the queue was deleted or replaced. err is the error of looking it up.
 func sameQueue(record, newer *catalog.Queue, err error) (*catalog.Queue, error) {
 	switch {
 	case errors.Is(err, metadata.ErrNoSuchQueue):
@@ -66,14 +67,15 @@ func sameQueue(record, newer *catalog.Queue, err error) (*catalog.Queue, error) 
 }
 
 const (
-	// misroutedPause is how often a command looks where its partition is. All commands of a process wait for the same
-	// moments, so they share one lookup.
+	// misroutedPause is the interval at which a misrouted command reloads its record. All commands of a process wake at
+	// the same instants, so they share one lookup.
 	misroutedPause = 20 * time.Millisecond
-	// misroutedChecks is how often it looks before it tries the partition again although the catalog says nothing new.
+	// misroutedChecks is the number of lookups after which the partition is retried although the record is unchanged.
 	misroutedChecks = 12
 )
 
-// awaitNewRecord returns the record of a queue of which a partition is not where the record says, or is about to leave.
+// awaitNewRecord waits a short time for a newer record, after a partition has moved or while it is moving. It may
+// return an unchanged record.
 func (c *Client) awaitNewRecord(ctx context.Context, record *catalog.Queue) (*catalog.Queue, error) {
 	newer := record
 	for looks := 0; looks < misroutedChecks && newer.Version == record.Version && newer.AsOf <= record.AsOf; looks++ {

@@ -11,7 +11,7 @@ import (
 	"chasqui/metadata/catalog"
 )
 
-// Handle names one receive of one message of a queue.
+// Handle identifies one receive of one message of a queue.
 type Handle struct {
 	Partition int
 	queue.Handle
@@ -86,9 +86,9 @@ func (c *Client) onMessages(ctx context.Context, record *catalog.Queue, n int, p
 	return codes, joinMessageErrors(failed)
 }
 
-// follow executes a command on a message that has left its partition because the queue got another one. It asks all
-// that were split from it. Only one of them can have the message. The others answer as if it were deleted. With counts
-// one of them counts the request, and otherwise none does.
+// follow executes a command on a message that has left its partition in a split. It tries all partitions that were
+// split from that one. At most one of them has the message, and the others respond as if it were deleted. If counts is
+// true, one of them counts the request, and otherwise none does.
 func (c *Client) follow(ctx context.Context, record *catalog.Queue, from int, counts bool,
 	add func(*queue.Command)) (queue.Code, error) {
 	newer, err := c.records.Renew(ctx, record.Account, record.Name)

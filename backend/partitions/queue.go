@@ -11,11 +11,11 @@ import (
 	"chasqui/node"
 )
 
-// Configure tells all partitions of a queue its settings, after the catalog has created, changed or restored it. From
-// then on no frontend can use older settings that it has cached.
+// Configure sends a queue's settings to all its partitions, after the catalog has created, changed or restored it. From
+// then on no frontend can use older cached settings.
 //
-// A partition that could not be told learns the settings with its next command. If the queue was restored and the
-// partition gets no command, it drops its messages when the time to restore the queue is over.
+// An unreachable partition gets the settings with its next command. If the queue was restored and the partition gets no
+// command, it drops its messages when the time to restore the queue is over.
 //
 // It is no error if the queue is deleted meanwhile, because it was deleted with these settings.
 func (c *Client) Configure(ctx context.Context, record *catalog.Queue) error {
@@ -24,8 +24,8 @@ func (c *Client) Configure(ctx context.Context, record *catalog.Queue) error {
 	}))
 }
 
-// Join tells all partitions of a new consumer group where to begin. A creation is answered only then, so the group gets
-// all that is sent later. Other queues need nothing.
+// Join sets the start position of all partitions of a new consumer group. The creation is acknowledged only afterwards,
+// so the group gets every message that is sent later. For other queues Join does nothing.
 func (c *Client) Join(ctx context.Context, record *catalog.Queue) error {
 	if !record.IsGroup() {
 		return nil
@@ -36,9 +36,8 @@ func (c *Client) Join(ctx context.Context, record *catalog.Queue) error {
 	return nil
 }
 
-// configurePartition tells a partition its settings. If it serves no client, because it migrates or is split,
-// configurePartition waits until it does: it could go on with the settings that it had, and with frontends that know no
-// others.
+// configurePartition sends a partition its settings. If the partition is being migrated or split, it waits until the
+// partition serves again. Otherwise it could resume with its old settings, and accept frontends that have cached them.
 func (c *Client) configurePartition(ctx context.Context, record *catalog.Queue, partition int) error {
 	for {
 		result, err := c.attempt(ctx, record, partition, configureCommand(record))
@@ -67,8 +66,7 @@ func (c *Client) Drop(ctx context.Context, record *catalog.Queue) error {
 	}))
 }
 
-// unlessReplaced returns the error of a command that told partitions about their queue. It is no error if the queue
-// was deleted meanwhile.
+// unlessReplaced returns err, or nil if err means that the queue was deleted meanwhile.
 func unlessReplaced(err error) error {
 	if errors.Is(err, ErrReplaced) {
 		return nil
@@ -81,14 +79,14 @@ func (c *Client) Purge(ctx context.Context, record *catalog.Queue) error {
 	return c.onAll(ctx, record, &queue.Command{Kind: queue.KindPurge})
 }
 
-// Seek takes a log or one of its consumer groups to another place in the log (queue.Seek).
+// Seek moves a log or one of its consumer groups to another position in the log (queue.Seek).
 func (c *Client) Seek(ctx context.Context, record *catalog.Queue, toMs int64) error {
 	return c.onAll(ctx, record, &queue.Command{Kind: queue.KindSeek,
 		Seek: &queue.Seek{ToMs: toMs, Version: record.Version}})
 }
 
-// onAll executes a command on all partitions. A partition that was split before it got the command has refused the
-// older settings. So a newer record is known by now, and the new partition gets the command too.
+// onAll executes a command on all partitions. A partition that was split before it got the command has rejected the
+// stale settings. So a newer record is cached by now, and the new partition gets the command too.
 func (c *Client) onAll(ctx context.Context, record *catalog.Queue, command *queue.Command) error {
 	for done := 0; done < len(record.Slots); {
 		if err := c.onPartitions(ctx, record, done, command); err != nil {
@@ -103,7 +101,7 @@ func (c *Client) onAll(ctx context.Context, record *catalog.Queue, command *queu
 	return nil
 }
 
-// onPartitions executes a command on the partitions from one on.
+// onPartitions executes a command on the partitions whose index is at least from.
 func (c *Client) onPartitions(ctx context.Context, record *catalog.Queue, from int, command *queue.Command) error {
 	return c.each(all(record)[from:], func(partition int) error {
 		_, err := c.doAndFollow(ctx, record, partition, command)
@@ -111,8 +109,8 @@ func (c *Client) onPartitions(ctx context.Context, record *catalog.Queue, from i
 	})
 }
 
-// BeginAtEnd makes a partition of a consumer group that begins behind the messages which its log has now, whatever
-// place the group was created with. If the partition is there already, it stays as it is.
+// BeginAtEnd creates a partition of a consumer group at the current end of its log, regardless of the group's start
+// position. An existing partition is left unchanged.
 func (c *Client) BeginAtEnd(ctx context.Context, group *catalog.Queue, partition int) error {
 	for {
 		command := configureCommand(group)

@@ -16,19 +16,19 @@ import (
 
 // Receive takes messages from one of the queue's partitions. If there are none, it waits up to wait for some.
 //
-// Receive looks for messages in each partition in turn. If all are empty, it waits at all of them without taking
-// anything, until one has a message. Then it checks that the caller may still receive, and looks again. So only one
-// receive is in progress at any time. If there were two, both might bring messages, and those of the second would be in
-// flight although no client receives them.
+// Receive tries each partition in turn. If all are empty, it long-polls all of them without taking anything, until one
+// has a message. Then it checks that the caller is still authorized, and tries again. So only one receive command is in
+// flight at any time. If there were two, both might return messages, and those of the second would be in flight
+// although no client gets them.
 //
-// If a partition cannot be reached, the others are tried all the same. If they are empty, and there is time left,
-// Receive waits at them, and now and then tries again to reach the first one.
+// If a partition is unreachable, the others are still tried. If they are empty and there is time left, Receive
+// long-polls them, and periodically retries the unreachable one.
 //
 // If too many messages are in flight, a caller that waits finds the queue empty. Other callers get ErrOverLimit. If
 // there are messages, but only such that receive.Keys cannot decrypt, the error is a *MissingKeysError. None of them
 // was received.
 //
-// *waited grows by the time in which Receive only waits for messages.
+// The time that Receive spends waiting for messages is added to *waited.
 func (c *Client) Receive(
 	ctx context.Context, record *catalog.Queue, receive *queue.Receive, wait time.Duration, waited *time.Duration,
 ) (partition int, messages []queue.Message, err error) {
@@ -76,7 +76,7 @@ func (c *Client) Receive(
 	}
 }
 
-// finding is what a receive has found when it has looked into the partitions of a queue once.
+// finding is the result of one scan of a queue's partitions.
 type finding struct {
 	// messages come from the first partition that had some. The fields below are about the partitions before it.
 	messages  []queue.Message
@@ -84,14 +84,14 @@ type finding struct {
 	empty     []int
 	// locked are the data keys of messages that the receiver cannot decrypt.
 	locked []uint64
-	// moving says that a partition migrates or is split, and serves no client at the moment.
+	// moving is true if a partition is being migrated or split, and serves no client at the moment.
 	moving bool
-	// unavailable is the error of a partition that certainly gave nothing.
+	// unavailable is the error of a partition on which the receive certainly had no effect.
 	unavailable error
 }
 
-// scanPartitions tries to receive from each partition in turn, from start on, until one brings messages. patient says
-// that the caller waits for messages.
+// scanPartitions tries to receive from each partition in turn, beginning at start, until one returns messages. patient
+// is true for a long poll.
 func (c *Client) scanPartitions(
 	ctx context.Context, record *catalog.Queue, start int, receive *queue.Receive, patient bool,
 ) (found finding, err error) {
@@ -117,11 +117,11 @@ func (c *Client) scanPartitions(
 	return found, nil
 }
 
-// reachAgain is how long a receive waits at other partitions before it tries again to reach one.
+// reachAgain is how long a receive long-polls the other partitions before it retries an unreachable one.
 const reachAgain = time.Second
 
-// waitForMessages returns when it is worth looking again, or when the time left is over. It returns the newest record
-// of the queue, with which the caller may still receive.
+// waitForMessages returns when another scan may find messages, or when the time left is over. It returns the newest
+// record of the queue, after authorizing the caller against it.
 func (c *Client) waitForMessages(
 	ctx context.Context, record *catalog.Queue, found *finding, most int, left time.Duration, waited *time.Duration,
 ) (*catalog.Queue, error) {
@@ -144,8 +144,8 @@ func (c *Client) waitForMessages(
 	return c.currentRecord(ctx, record)
 }
 
-// replayAttempt returns the messages that an earlier receive with the same attempt ID has brought, or none if there was
-// no such receive. A partition that cannot be reached now is left out.
+// replayAttempt returns the messages of an earlier receive with the same attempt ID, or none if there was no such
+// receive. Unreachable partitions are skipped.
 func (c *Client) replayAttempt(
 	ctx context.Context, record *catalog.Queue, receive *queue.Receive,
 ) (partition int, messages []queue.Message, err error) {
@@ -168,9 +168,10 @@ func (c *Client) replayAttempt(
 	return 0, nil, nil
 }
 
-// receiveFrom takes messages from one partition. patient says that the caller waits for messages: it then gets none
-// instead of ErrOverLimit. An attempt that may have brought messages before waits for its partition if that serves
-// no client. Other receives get queue.Misrouted, because other partitions may have messages.
+// receiveFrom receives from one partition. patient is true for a long poll, which gets an empty result instead of
+// ErrOverLimit. If the partition is being migrated or split, a receive with an attempt ID waits for it, because an
+// earlier attempt may have taken messages there. Other receives get queue.Misrouted, because other partitions may have
+// messages.
 func (c *Client) receiveFrom(
 	ctx context.Context, record *catalog.Queue, partition int, command *queue.Command, patient bool,
 ) (*queue.Result, error) {
@@ -195,12 +196,12 @@ func (c *Client) receiveFrom(
 	return result, nil
 }
 
-// Await returns when a receive is worth trying, or when the time is over. It takes no message.
+// Await returns when a receive may find messages, or when wait is over. It takes no message.
 func (c *Client) Await(ctx context.Context, record *catalog.Queue, wait time.Duration) error {
 	return c.waitAt(ctx, record, all(record), 1, wait)
 }
 
-// waitAt returns when a receive is worth trying at one of some partitions, or when the time left is over.
+// waitAt returns when a receive may find messages in one of the partitions, or when the time left is over.
 func (c *Client) waitAt(
 	ctx context.Context, record *catalog.Queue, partitions []int, most int, left time.Duration,
 ) error {

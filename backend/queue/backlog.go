@@ -187,7 +187,7 @@ func (m *State) NextReload(id PartitionID) (PendingReload, bool) {
 	return PendingReload{Partition: id, Segment: r.export(p.log.segmentsID()), log: true, offset: p.next()}, true
 }
 
-// Command returns the command that reloads the segment. records are those of the segment, or nil if it is still active.
+// Command returns the command that reloads the segment. records are its records, or nil if it is still active.
 func (o *PendingReload) Command(records []byte) Command {
 	if o.log {
 		return Command{Partition: o.Partition, Kind: KindLoad, Load: &Load{Offset: o.offset, Segment: o.Segment.ID.Number,
@@ -210,7 +210,7 @@ func (m *State) FirstSegment(id PartitionID) (Segment, bool) {
 	return first.export(id), true
 }
 
-// ReloadCommand returns the command that reloads the segment. records are those of the segment, or nil if it is still
+// ReloadCommand returns the command that reloads the segment. records are its records, or nil if it is still
 // active.
 func (r *Segment) ReloadCommand(records []byte) Command {
 	return Command{Partition: r.ID.Partition, Kind: KindReload, Reload: &Reload{Segment: r.ID.Number, Records: records}}

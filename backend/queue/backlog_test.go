@@ -49,7 +49,7 @@ func TestSpilledMessagesDoNotWaitForOthers(t *testing.T) {
 	}
 }
 
-// What spills must not open again at once for the consumers of the partition, however large the messages are.
+// Spilled messages must not be reloaded at once for the consumers of the partition, however large the messages are.
 func TestSpillingAndReloadingDoNotUndoEachOther(t *testing.T) {
 	id := PartitionID{Queue: 1}
 	for _, size := range []int{100, 100 << 10, 1 << 20} {

@@ -28,7 +28,7 @@ type Bill struct{ Asked []RequestCount }
 
 // RequestCount says how many requests for an action an account has to pay for.
 type RequestCount struct {
-	// Account and Name are those of the queue, or of the record of the topic. Name is empty if the request was about none.
+	// Account and Name identify the queue, or the record of the topic. Name is empty if the request concerned neither.
 	Account, Name string
 	// Payer is the account that pays. It may be OtherPayers or a RolePayer.
 	Payer, Action string

@@ -20,7 +20,7 @@ type backupRun struct {
 	deleted map[string]bool
 }
 
-// try executes a command on the source or the target, and reports whether moves did not rest.
+// try executes a command on the source or the target, and reports whether moves were not paused.
 func (b *backupRun) try(m *State, c Command) bool {
 	c.Partition, c.SettingsVersion = sourceID, b.version
 	if m == b.target {

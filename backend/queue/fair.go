@@ -16,7 +16,7 @@ import (
 //  2. if the receive may deliver more, those of noisy tenants: each from the tenant with the fewest in flight.
 //
 // A message without a group is its own tenant, and quiet. Nothing is dropped, throttled or locked. If there is only
-// one tenant, or none is noisy, the order is that of any standard queue.
+// one tenant, or none is noisy, the order is the same as in any standard queue.
 //
 // There are two ways to be noisy. Either the tenant has at least noisyInFlight messages in flight and more than a
 // tenth of those of the partition. Or it has used more than a tenth of the recent processing time, which is the time

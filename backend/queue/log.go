@@ -85,7 +85,7 @@ type Load struct {
 	// differs, the command does nothing.
 	Offset  int64
 	Segment uint64
-	// Records are those of the segment. They are not needed if it is still active.
+	// Records are the segment's records. They are not needed if it is still active.
 	Records []byte
 }
 

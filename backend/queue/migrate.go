@@ -329,7 +329,7 @@ type Migrant struct {
 	Migration uint64
 	State     MigrantState
 	SinceMs   int64
-	// Account and Name are those of the partition's queue. They are not known of an Arriving one.
+	// Account and Name identify the partition's queue. They are unknown for an Arriving partition.
 	Account, Name string
 }
 

@@ -15,7 +15,7 @@ import (
 
 // walk is a random walk through migrations of one partition between three slots. The states are real. The catalog, the
 // clients and the leaders that carry migrations out are as simple as possible: every command lies in flight until the
-// walk picks it, perhaps more than once, and whoever sent it may be gone by then.
+// walk picks it, perhaps more than once, and its sender may be gone by then.
 type walk struct {
 	*testing.T
 	random *rand.Rand
@@ -48,7 +48,7 @@ type walkClient struct {
 	at      int
 	session uint64
 	seq     uint64
-	text    string // of the message that is in progress, or ""
+	text    string // of the message that is being sent, or ""
 	next    int
 	acked   []string
 }
@@ -282,7 +282,7 @@ func (w *walk) step() {
 	case n < 933:
 		w.end(w.migration, false)
 	case n < 940:
-		w.settings = w.change() // somebody has set an attribute
+		w.settings = w.change() // a client has set an attribute
 	case n < 950:
 		w.send(w.at, Command{Kind: KindSpill, Spill: &Spill{MaxMessages: 2}}, nil)
 	case n < 960: // a replica begins with a snapshot

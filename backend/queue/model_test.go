@@ -479,7 +479,7 @@ func (r *modelRun) step() {
 	}
 }
 
-// purge removes everything. Expired messages of a spilled segment count only once the segment is opened, or has expired
+// purge removes everything. Expired messages of a spilled segment count only once it is reloaded, or has expired
 // as a whole. After a purge neither happens.
 func (r *modelRun) purge() {
 	r.apply(Command{Kind: KindExpire})
@@ -501,7 +501,7 @@ func (r *modelRun) send() {
 		s := Send{Body: binary.BigEndian.AppendUint64(nil, r.seq),
 			DelayMs: rapid.SampledFrom([]int64{0, 0, 0, 1, 5000}).Draw(r.T, "delay")}
 		if r.model.fifo && r.kept.partitions[PartitionID{Queue: 1}].spilled != nil {
-			s.DelayMs = 0 // a message that is still delayed when it reloads gets the delay of its queue
+			s.DelayMs = 0 // a message that is still delayed when it is reloaded gets the delay of its queue
 		}
 		s.MessageID[0] = byte(r.seq)
 		if r.model.fifo {

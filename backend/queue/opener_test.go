@@ -51,7 +51,7 @@ func TestReceiversGetWhatTheyCanOpen(t *testing.T) {
 	}
 }
 
-// TestAReceivePassesOverPassedMaxMessages bounds the work of a receive while nobody has a data key.
+// TestAReceivePassesOverPassedMaxMessages bounds the work of a receive while a data key is unavailable.
 func TestAReceivePassesOverPassedMaxMessages(t *testing.T) {
 	for locked, delivered := range map[int]int{SkippedMax - 1: 1, SkippedMax: 0} {
 		m := NewState()

@@ -98,7 +98,7 @@ type StartedMove struct{ Number, Seq uint64 }
 
 // Sent is the outcome of one Send.
 type Sent struct {
-	// MessageID and Seq are those of the stored message. For a duplicate they are those of the original.
+	// MessageID and Seq identify the stored message. For a duplicate they identify the original.
 	MessageID [16]byte
 	Seq       uint64
 	// Duplicate says that nothing was stored, because the deduplication ID was accepted within the last DedupMs.

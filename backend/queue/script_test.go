@@ -57,7 +57,7 @@ type script struct {
 	earlier bool
 	// payer is the account that pays ("payer=2"), empty for the queue's own.
 	payer string
-	// reloaded is the latest segment that was opened.
+	// reloaded is the latest segment that was reloaded.
 	reloaded Reload
 }
 
@@ -342,7 +342,7 @@ func (s *script) stats() []string {
 		stats.Visible, stats.InFlight, stats.Delayed, s.kept.Receivable(s.partition, s.nowMs), next)}
 }
 
-// segments prints the segments of the line, each with its messages.
+// segments prints the spilled segments, each with its messages.
 func (s *script) segments() []string {
 	p := s.kept.partition(s.partition)
 	if p.spilled == nil && p.spilledDelayed == nil {

@@ -49,7 +49,7 @@ type Spill struct {
 type Reload struct {
 	// Segment is the number of the segment, 0 if it is still active.
 	Segment uint64
-	// Records are those of the segment. There are none if the segment is still active, because all replicas have them in
+	// Records are the segment's records. There are none if it is still active, because all replicas have them in
 	// memory.
 	Records []byte
 }

@@ -34,7 +34,7 @@ func farState(t *testing.T, messages int) (state *State, disk map[SegmentID][]by
 	return state, disk
 }
 
-// A segment that opens too late has lost no message, so a backup or an export before that must have them all.
+// A segment reloaded too late has lost no message, so a backup or an export before that must have them all.
 func TestOverdueMessagesOnTheDiskDoNotExpire(t *testing.T) {
 	state, disk := farState(t, 4)
 	state.AdvanceTime(5000 * hourMs)

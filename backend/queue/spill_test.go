@@ -24,7 +24,7 @@ type spilledPair struct {
 	nowMs           int64
 }
 
-// TestSpillsChangeNoResult gives random commands to a pair, and opens all messages before a command that looks at some.
+// TestSpillsChangeNoResult gives random commands to a pair, and reloads all messages before a command that reads some.
 // Both states must give the same results, and be equal in the end.
 func TestSpillsChangeNoResult(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
@@ -51,7 +51,7 @@ func (p *spilledPair) step(c Command) {
 	switch {
 	case c.Kind > KindMoveTask:
 		return
-	case c.Kind == KindConfigure: // a message that is still delayed when it reloads gets the delay of its queue
+	case c.Kind == KindConfigure: // a message that is still delayed when reloaded gets the delay of its queue
 		c.Settings.DelayMs = 0
 		if c.Partition.Queue == 1 {
 			c.Settings.Flow.MaxDelayMs = LongDelayMsMax
@@ -161,7 +161,7 @@ func (p *spilledPair) spill(c *Command) {
 	p.plain.ApplyCommand(p.nowMs, &Command{Partition: c.Partition, Kind: KindExpire})
 }
 
-// openDue opens the delayed segments with messages that are due by a time.
+// openDue reloads the delayed segments with messages that are due by a time.
 func (p *spilledPair) openDue(byMs int64) {
 	for _, due := range p.spilling.DueSegments(byMs, math.MaxInt) {
 		p.reload(&due.Segment)
@@ -177,7 +177,7 @@ func (p *spilledPair) reloadAll() {
 	}
 }
 
-// A spilled state takes some commands late, or twice, or with other bytes.
+// A state that spills gets some commands late, or twice, or with other bytes.
 func TestAReloadLoadsOnlyTheFirstSegment(t *testing.T) {
 	l := newLimitTest(t, false)
 	l.machine.Level = feature.Migration

@@ -14,7 +14,7 @@ import (
 // PartitionStats is everything that lists and metrics show of a partition.
 type PartitionStats struct {
 	ID PartitionID
-	// Account, Name, Partitions and FIFO are those of the queue. Account and Name are empty, and Partitions is 0, if the
+	// Account, Name, Partitions and FIFO describe the queue. Account and Name are empty, and Partitions is 0, if the
 	// partition has had no command since an earlier program created it.
 	Account, Name string
 	Partitions    uint16

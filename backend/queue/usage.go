@@ -35,7 +35,7 @@ const hourMs = 60 * 60 * 1000
 // UsageRecord says what one account has to pay for in one partition and hour.
 type UsageRecord struct {
 	Partition PartitionID
-	// Account and Name are those of the queue. They are empty if the partition has not learned them yet.
+	// Account and Name identify the queue. They are empty if the partition has not learned them yet.
 	Account, Name string
 	// Payer is the account that pays. It may be OtherPayers or a RolePayer.
 	Payer string

@@ -114,7 +114,7 @@ func List(disk node.Disk, name string) ([]Stored, error) {
 	return segments, err
 }
 
-// IsFile reports whether a name is that of a segment store's file.
+// IsFile reports whether name is the name of a segment store's file.
 func IsFile(name string) bool {
 	_, ok := fileNumber(path.Base(name))
 	return ok

@@ -184,7 +184,7 @@ type combination struct {
 	left    int // how many bytes may still be hashed
 }
 
-// fits tries all contents of the disputes. hash is that of the records before from.
+// fits tries all contents of the disputes. hash covers the records before from.
 func (c *combination) fits(hash xxhash.Digest, from int, disputes []dispute) bool {
 	to := len(c.records)
 	if len(disputes) > 0 {

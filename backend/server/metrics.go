@@ -45,8 +45,8 @@ func (n *serverMetrics) countRejection(forMemory bool) {
 	}
 }
 
-// Metrics adds the numbers of the host to a page. Queues and messages are those of the slots that the host leads, so
-// that the sum over all hosts has each once.
+// Metrics adds the host's metrics to a page. Queues and messages are counted only for the slots that the host leads, so
+// that the sum over all hosts counts each once.
 func (s *Server) Metrics(page *metrics.Page) {
 	page.Add("chasqui_message_memory_used_bytes", float64(s.stateBytes()))
 	page.Add("chasqui_message_memory_limit_bytes", float64(s.cfg.MaxStateBytes))

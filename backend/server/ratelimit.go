@@ -10,31 +10,30 @@ import (
 	"chasqui/node/meter"
 )
 
-// metersMax is how many meters a host keeps. When there are more, it forgets those that are idle, or all.
+// metersMax limits the meters of a host. At the limit it evicts the idle ones, or all if none is idle.
 const metersMax = 20_000
 
-// rateLimits count the commands for partitions that have a limit. They are in memory only, so a new leader begins with
-// new ones. It is safe for concurrent use.
+// rateLimits has the meters of the partitions that have a rate limit. They are in memory only, so a new leader starts
+// with fresh ones. It is safe for concurrent use.
 type rateLimits struct {
 	mu    sync.Mutex // guards known
 	known map[meterKey]*meter.Meter
 }
 
-// meterKey names a meter. Sends and receives have meters of their own, so that producers do not keep consumers from
-// their work.
+// meterKey identifies a meter. Sends and receives have separate meters, so that producers cannot starve consumers.
 type meterKey struct {
 	partition queue.PartitionID
 	kind      queue.Kind
 }
 
-// allow reports whether a command with a limit may be executed now. It says yes if the command was sent before and
-// may have been executed: its client must learn what became of it. It also says yes if this host does not lead,
-// because another one counts then.
+// allow reports whether a rate-limited command may be executed now. A retry is always allowed: the first attempt may
+// have been executed, and the client must learn its outcome. So is any command on a follower, because the leader counts
+// it.
 func (m *rateLimits) allow(request *backend.Execute, leads func() bool, now time.Time) bool {
 	return request.Retry || !leads() || m.of(request, now).Allow(now, meter.Cost(len(request.Command)))
 }
 
-// recordResult takes the result of a command with a limit into account.
+// recordResult adjusts the meter for the result of a rate-limited command.
 func (m *rateLimits) recordResult(request *backend.Execute, result *queue.Result, now time.Time) {
 	if result.Code.Rejected() {
 		m.refund(request, now)
@@ -43,13 +42,13 @@ func (m *rateLimits) recordResult(request *backend.Execute, result *queue.Result
 	}
 }
 
-// refund undoes allow for a command that the state machine has refused. Its sender tells the partition the queue's
-// settings, or loads them, and sends the command again.
+// refund undoes allow for a command that the state machine has rejected. The client updates the partition's settings or
+// its own, and retries.
 func (m *rateLimits) refund(request *backend.Execute, now time.Time) {
 	m.of(request, now).Return(now, meter.Cost(len(request.Command)))
 }
 
-// charge counts the size of the messages that a receive has taken. It was not known before.
+// charge counts the size of the messages that a receive has returned, which allow could not know.
 func (m *rateLimits) charge(request *backend.Execute, taken []queue.Message, now time.Time) {
 	size := 0
 	for i := range taken {

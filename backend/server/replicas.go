@@ -22,28 +22,29 @@ const (
 	deleteAfter = time.Hour
 	// deleteInterval is how often the host looks for such data.
 	deleteInterval = time.Minute
-	// hearingMax is how old the last answer of the metadata service may be for its topology to say who belongs to a slot.
+	// hearingMax is how long after the last response of the metadata service its topology is trusted for slot membership.
 	hearingMax = 10 * time.Second
 )
 
-// Placement says which replicas a slot shall have.
+// Placement lists the replicas that a slot should have.
 type Placement struct {
 	Slot uint16
 	// Members are the hosts of these replicas, each once. The first is preferred as leader, so a topology that rotates
 	// them spreads the leaders.
 	Members []replication.Member
-	// Replicas are all that shall exist, also one that is about to leave.
+	// Replicas are all replicas that should exist, including one that is about to be removed.
 	Replicas []replicas.Placed
-	// Changed says that a replica was added or removed since the slot was founded. A host then never forms the group anew.
+	// Changed is true if a replica was added or removed since the slot was created. A host then never bootstraps the
+	// group.
 	Changed bool
 }
 
-// placement is what the latest topology says about the replicas of all slots. It does not change.
+// placement has the replicas of all slots in the latest topology. It is immutable.
 type placement map[uint16][]replicas.Placed
 
-// Ensure makes this host's replicas those of a topology. It starts those that are missing, and stops those that no slot
-// names any more. Their data is deleted an hour later. Each topology must be newer than the one before, and calls must
-// not overlap. It returns an error if the host has data of another cell, which others would then take for lost.
+// Ensure reconciles this host's replicas with a topology. It starts those that are missing, and stops those that no
+// slot lists any more. Their data is deleted an hour later. Each topology must be newer than the one before, and calls
+// must not overlap. It returns an error if the host has data of another cell, which others would then consider lost.
 func (s *Server) Ensure(slots []Placement) error {
 	named := make(placement, len(slots))
 	for _, p := range slots {
@@ -83,9 +84,9 @@ func cellSlotOf(number uint32) (slot uint16, ok bool) {
 	return uint16(number - firstGroup), IsSlot(number)
 }
 
-// mine returns the replica that this host shall have. Replicas of a data folder that this one has replaced do not
-// count, because the group removes them. But if this folder has their data, it is the same folder, and an operator has
-// accepted the loss of its latest data. The latest replica counts: it replaces an earlier one of this host.
+// mine returns the replica of a slot that this host should run. Replicas of an earlier data folder are ignored, because
+// the group removes them. But if this folder has their data, it is the same folder, and an operator has accepted the
+// loss of its latest data. If several match, the latest wins: it replaces an earlier one of this host.
 func (s *Server) mine(slot uint16, placed []replicas.Placed) (replicas.MemberName, bool) {
 	held := s.replicas.StoredReplicas()
 	for _, r := range slices.Backward(placed) {
@@ -97,8 +98,8 @@ func (s *Server) mine(slot uint16, placed []replicas.Placed) (replicas.MemberNam
 	return "", false
 }
 
-// LostReplicas returns how many slots name a replica that this host had in a data folder before this one. Their groups
-// replace it by a replica in this folder, one after the other.
+// LostReplicas returns how many slots list a replica from an earlier data folder of this host. Their groups replace
+// these by replicas in this folder, one at a time.
 func (s *Server) LostReplicas() (lost int) {
 	placed := s.placed.Load()
 	if placed == nil {
@@ -117,7 +118,7 @@ func (s *Server) LostReplicas() (lost int) {
 	return lost
 }
 
-// stopRemoved stops the replicas that this host shall not have any more.
+// stopRemoved stops the replicas that this host should no longer run.
 func (s *Server) stopRemoved(named placement) {
 	var removed []*slot.Slot
 	s.mu.Lock()
@@ -140,8 +141,8 @@ func (s *Server) stopRemoved(named placement) {
 	}
 }
 
-// noteUnnamed notes since when the data of a replica is not needed. It is needed as long as the replica's slot names
-// it, because until then the group may still count on it.
+// noteUnnamed records since when the data of a replica has been unneeded. It is needed as long as the slot lists the
+// replica, because the group may still rely on it.
 func (s *Server) noteUnnamed(named placement) {
 	needed := make(map[uint32]bool)
 	for number, placed := range named {
@@ -204,23 +205,23 @@ func (s *Server) configure(p *Placement, mine replicas.MemberName) (group replic
 	}
 	group.Preferred = p.Members[0].ID == s.group.HostID
 	if p.Changed {
-		// A founding replica that was lost with its disk cannot rejoin, because the members that it would ask are not the
-		// first ones any more. The manager replaces it.
+		// An initial replica that was lost with its disk cannot rejoin, because the members that it would ask are no longer
+		// the initial ones. The manager replaces it.
 		lost := group.Rejoin && mine.Number() == 0 && !holds
 		group.Empty, group.Rejoin = true, false
 		return group, !lost, nil
 	}
 	group.Members = p.Members
-	// A slot that the cell got later was made for the data folders that its hosts had then. So this one has forgotten
-	// nothing of it, although it may have replaced an earlier folder.
+	// A slot that was added to the cell later was created for the data folders that its hosts had then. So this folder has
+	// lost none of its data, even if it has replaced an earlier folder.
 	isFirst := slices.Contains(p.Replicas, replicas.Placed{Name: mine})
 	group.Rejoin = group.Rejoin && !holds && isFirst
 	return group, true, nil
 }
 
-// admits reports whether a replica may speak in a slot although this host's log does not know it. The topology says so,
-// unless the metadata service is unreachable: then the topology may be as old as the log. Other backend hosts are
-// believed then, because the slot could otherwise stay without a leader until the service is back.
+// admits reports whether to accept raft messages from a replica that this host's log does not list. The topology
+// decides, unless the metadata service is unreachable: the topology may then be as stale as the log. In that case other
+// backend hosts are trusted, because the slot could otherwise stay without a leader until the service is back.
 func (s *Server) admits(slot uint16, name replicas.MemberName) bool {
 	if heard := s.heardAt.Load(); heard == nil || node.Since(s.host.Clock, *heard) > hearingMax {
 		return true
@@ -229,7 +230,7 @@ func (s *Server) admits(slot uint16, name replicas.MemberName) bool {
 	return placed != nil && slices.ContainsFunc((*placed)[slot], func(r replicas.Placed) bool { return r.Name == name })
 }
 
-// watchRemoved deletes, now and then, the data of removed replicas.
+// watchRemoved periodically deletes the data of removed replicas.
 func (s *Server) watchRemoved(ctx context.Context) {
 	for node.WaitAligned(ctx, s.host.Clock, deleteInterval) == nil {
 		s.deleteRemoved()

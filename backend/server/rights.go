@@ -12,12 +12,12 @@ import (
 // The catalog changes between two heartbeats.
 const settingsAheadMax = 1000
 
-// shardAheadMax is the same for a shard, whose versions come here on a longer way.
+// shardAheadMax is the same for a shard, whose versions take longer to reach this host.
 const shardAheadMax = 10 * settingsAheadMax
 
-// ObserveVersion tells the server a version that the catalog has reached, at every answer of the metadata service. It
-// is 0 if the host that answers may be cut off from the others. known is false if that host manages this one, and has
-// not heard of the catalog for a while. Calls must not overlap.
+// ObserveVersion records a version that the catalog has reached. It is called for every response of the metadata
+// service. version is 0 if the responding host may be cut off from the others. known is false if that host manages this
+// one, but has had no contact with the catalog for a while. Calls must not overlap.
 func (s *Server) ObserveVersion(version uint64, known bool) {
 	if version == 0 {
 		return
@@ -41,14 +41,14 @@ type shardVersions struct {
 	known [queue.ShardsMax + 1]shardVersion
 }
 
-// shardVersion is the greatest version that was heard, and when one was last heard.
+// shardVersion is the highest version that was reported for a shard, and the time of the latest report.
 type shardVersion struct {
 	version uint64
 	at      time.Time
 }
 
-// ObserveShardVersions tells the server the versions that the shards of the catalog have reached, at every answer of
-// the metadata service. Shard 1 comes first. A version is 0 if the answering host does not know it.
+// ObserveShardVersions records the versions that the shards of the catalog have reached. It is called for every
+// response of the metadata service. Shard 1 comes first. A version is 0 if the responding host does not know it.
 func (s *Server) ObserveShardVersions(versions []uint64) {
 	now := s.host.Clock.Now()
 	s.shards.mu.Lock()
@@ -60,8 +60,7 @@ func (s *Server) ObserveShardVersions(versions []uint64) {
 	}
 }
 
-// catalogVersionOf returns the version that the part of the catalog with a queue has reached, or 0 if that is not
-// known.
+// catalogVersionOf returns the latest version of the catalog or shard that holds a queue, or 0 if it is unknown.
 func (s *Server) catalogVersionOf(id uint64) uint64 {
 	shard := queue.ShardOf(id)
 	if shard == 0 {
@@ -75,11 +74,11 @@ func (s *Server) catalogVersionOf(id uint64) uint64 {
 	return 0
 }
 
-// Level returns the level of the installation, as far as this host has heard.
+// Level returns the highest level of the installation that was reported to this host.
 func (s *Server) Level() int { return int(s.level.Load()) }
 
-// ObserveLevel tells the server a level that the installation has reached (package level). The slots that this host
-// leads follow. Calls must not overlap.
+// ObserveLevel records a level that the installation has reached (package level). The slots that this host leads are
+// raised to it. Calls must not overlap.
 func (s *Server) ObserveLevel(level int) {
 	s.level.Store(max(int64(level), s.level.Load()))
 }

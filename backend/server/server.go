@@ -29,26 +29,27 @@ type Server struct {
 	host     node.Host
 	replicas *replication.Groups
 	cfg      Config
-	group    replication.Config // what all slots have in common
+	group    replication.Config // the settings that all slots share
 	mover    slot.Mover         // moves messages to other queues; nil if they are not moved
-	migrator slot.Migrator      // lets partitions migrate; nil if they do not
+	migrator slot.Migrator      // migrates partitions; nil if they do not migrate
 
 	rateLimits      rateLimits
 	metrics         serverMetrics
 	consumerReports consumerReports
 	activity        atomic.Pointer[activity.Recorder] // nil before the first round
-	watched         atomic.Pointer[watched]           // the same
-	logLimiter      *meter.Meter                      // bounds the log lines about commands
+	watched         atomic.Pointer[watched]           // nil before the first round
+	logLimiter      *meter.Meter                      // rate-limits the log lines about commands
 	latest          atomic.Uint64                     // version of the catalog; see ObserveVersion
-	knownAt         atomic.Pointer[time.Time]         // when it was last heard
+	knownAt         atomic.Pointer[time.Time]         // when that version was last confirmed
 	shards          shardVersions                     // the same for shards of the catalog
 	level           atomic.Int64                      // of the installation; see ObserveLevel
-	heardAt         atomic.Pointer[time.Time]         // when the metadata service was heard last; nil if never
+	heardAt         atomic.Pointer[time.Time]         // when the metadata service last responded; nil if never
 	placed          atomic.Pointer[placement]         // nil before the first topology
 	usedBytes       atomic.Int64                      // what stateBytes last returned
 	tasks           *node.Tasks
 
-	// members are by slot. The map does not change: every send reads it. membersMu is held while another one is made.
+	// members has the leaderless replicas by slot. The map is copy-on-write, because every send reads it. Writers hold
+	// membersMu.
 	members       atomic.Pointer[map[uint16]*leaderless.Member]
 	membersMu     sync.Mutex
 	membersClosed bool // guarded by membersMu
@@ -57,19 +58,19 @@ type Server struct {
 
 	mu      sync.RWMutex // guards the fields below
 	slots   map[uint16]*slot.Slot
-	unnamed map[uint32]time.Time // since when a replica with data on this host is in no topology, by its number
+	unnamed map[uint32]time.Time // by replica number: since when no topology has listed a replica stored here
 	closed  bool
 }
 
 // Config holds a backend host's limits.
 type Config struct {
-	// MaxStateBytes bounds the memory for the messages of all slots together. When half of it is used up, long backlogs go
-	// to the disk. When all of it is, the host refuses sends and nothing else, so that consumers can make room. 0 is no
-	// bound. Default 8 GiB.
+	// MaxStateBytes limits the memory for the messages of all slots together. Above half of it, long backlogs are spilled
+	// to the disk. Above all of it, the host rejects sends but nothing else, so that consumers can free memory. 0 means no
+	// limit. Default 8 GiB.
 	MaxStateBytes int64
-	// Backlog says what else goes to the disk. Its functions are set by New. Default 65,536 resident messages, segments of
-	// 512, and files of 64 MiB. With this default or more, the resident messages are bounded only once all messages take
-	// plentyBytes, or an eighth of MaxStateBytes if that is less.
+	// Backlog configures when else messages are spilled. Its functions are set by New. Default 65,536 resident messages,
+	// segments of 512, and files of 64 MiB. With this default or more, the limit on resident messages applies only once
+	// all messages take plentyBytes, or an eighth of MaxStateBytes if that is less.
 	Backlog slot.Backlog
 	// Replication holds the settings that all slots share: HostID, timeouts and limits. The rest is set for each
 	// slot. Rejoin says that the host's data folder replaces a lost one. The host then rejoins every slot of which
@@ -84,8 +85,8 @@ type Config struct {
 // residentMax is the default of Backlog.ResidentMax.
 const residentMax = 65_536
 
-// plentyBytes is how much of the messages stays in memory however long a backlog is. Small loads then need no trip to
-// the disk. More would be in each snapshot, which costs a flood half of its rate.
+// plentyBytes is the memory use below which no backlog is spilled, however long it is. Small loads then need no disk
+// reads. A higher value would enlarge each snapshot, which halves the throughput of a burst of sends.
 const plentyBytes = 256 << 20
 
 // DefaultConfig returns the defaults. The caller must set Replication.HostID.
@@ -158,8 +159,8 @@ func IsSlot(number uint32) bool {
 // groupOf returns the raft group of a slot.
 func groupOf(slot uint16) uint32 { return firstGroup + uint32(slot) }
 
-// NumberOf returns the number by which a host knows its replica of a slot: its own if it was added later, and else that
-// of the slot's group.
+// NumberOf returns the number of a host's replica of a slot: added if the replica was added later, and otherwise the
+// number of the slot's raft group.
 func NumberOf(slot uint16, added uint32) uint32 { return cmp.Or(added, groupOf(slot)) }
 
 // Status returns the status of every slot's replica on this host, in order; Group is the slot's number.
@@ -188,8 +189,8 @@ func (s *Server) Close() {
 	}
 }
 
-// slotFor returns the slot that a request is for. err is what decoding the request returned. If it cannot be answered
-// here, slotFor fails the call and returns nil.
+// slotFor returns the slot that a request is for. err is the error of decoding the request. If the request cannot be
+// served here, slotFor fails the call and returns nil.
 func (s *Server) slotFor(call *rpc.Call, number uint16, err error) *slot.Slot {
 	if err != nil {
 		call.Fail(badRequest(err))
@@ -266,7 +267,7 @@ func (s *Server) refresh(call *rpc.Call, m *backend.Migration) (*backend.Refresh
 	return &backend.RefreshResponse{Splittable: splittable}, remoteError(slot, err)
 }
 
-// load says how busy a slot is.
+// load serves MethodLoad, which reports how busy a slot is. Only the leader responds.
 func (s *Server) load(call *rpc.Call) {
 	number, err := backend.DecodeLoadRequest(call.Body())
 	slot := s.slotFor(call, number, err)
@@ -301,7 +302,7 @@ func (s *Server) measure() {
 // memoryLowPercent is how much of MaxStateBytes may be in use before operators are warned.
 const memoryLowPercent = 85
 
-// Memory returns the memory that messages take, and that above which sends are refused, 0 if there is no limit.
+// Memory returns the memory that messages use, and the limit above which sends are rejected, 0 if there is none.
 func (s *Server) Memory() (used, most int64) { return s.stateBytes(), s.cfg.MaxStateBytes }
 
 // CheckMemory measures the messages of all slots, and notes a problem if they come near MaxStateBytes. It must be

@@ -276,9 +276,9 @@ func TestAFullHostRefusesSendsOnly(t *testing.T) {
 	require.NoError(t, send())
 }
 
-// TestARepeatedReceiveFindsWhatTheFirstTook repeats a receive whose answer was lost, as after a change of leaders.
-// All messages are in flight because of this receive. If the repeat were answered "nothing to receive", nobody would
-// get them until their visibility timeout ends. The simulator found this in the scenario flapping-leader.
+// TestARepeatedReceiveFindsWhatTheFirstTook retries a receive whose response was lost, as after a change of leaders.
+// All messages are in flight because of this receive. If the retry came back empty, no consumer would get them until
+// their visibility timeout ends. The simulator found this in the scenario flapping-leader.
 func TestARepeatedReceiveFindsWhatTheFirstTook(t *testing.T) {
 	w := newWorld(t)
 	w.configure(1, false)

@@ -185,7 +185,7 @@ func (r *auditedRun) migrate(id queue.PartitionID) {
 	r.version++
 	migration, from := r.version, r.at[id]
 	r.apply(id, queue.Command{Kind: queue.KindMigrate, Migrate: &queue.Migrate{Step: queue.Freeze, Migration: migration}})
-	r.step() // whoever comes now is sent away
+	r.step() // commands that arrive now are rejected
 	rest := r.machines[from].UnitSnapshot(id, migration)
 	if rest == nil {
 		return
@@ -268,7 +268,7 @@ func (r *auditedRun) step() {
 // spill spills or reloads, as a leader may at any time.
 func (r *auditedRun) spill(id queue.PartitionID) {
 	if r.settings[id] == nil {
-		return // nobody has used it
+		return // it was never used
 	}
 	if first, ok := r.machines[r.at[id]].FirstSegment(id); ok && r.IntN(2) == 0 {
 		r.apply(id, first.ReloadCommand(first.Records))
@@ -289,7 +289,7 @@ func (r *auditedRun) send(id queue.PartitionID) {
 	r.apply(id, queue.Command{Kind: queue.KindSend, Sends: []queue.Send{send}})
 }
 
-// read uses the log: somebody sends to it, a reader receives or goes elsewhere, or the leader brings a segment.
+// read uses the log: a producer sends to it, a reader receives or seeks, or the leader loads a segment.
 func (r *auditedRun) read() {
 	id := []queue.PartitionID{auditedLog, auditedGroup}[r.IntN(2)]
 	switch r.IntN(6) {
