@@ -12,7 +12,7 @@ import (
 	"chasqui/node/msgpack"
 )
 
-// records is what a backup has besides messages.
+// records is the content of a backup other than messages.
 type records struct {
 	queues     []*catalog.Queue
 	keys       []*catalog.DataKey
@@ -34,7 +34,7 @@ func (r *records) index() {
 
 func nameOf(q *catalog.Queue) queue.Target { return queue.Target{Account: q.Account, Name: q.Name} }
 
-// shown returns the name of a queue for people.
+// shown returns the display name of a queue, with its account.
 func shown(q *catalog.Queue) string { return q.Account + "/" + catalog.DisplayName(q.Name) }
 
 // parent returns the log of a consumer group, or the topic of a subscription. needs is false for other queues.
@@ -49,14 +49,14 @@ func (r *records) parent(q *catalog.Queue) (parent *catalog.Queue, needs bool) {
 	return r.byName[queue.Target{Account: q.Account, Name: catalog.TopicRecord(topic)}], true
 }
 
-// isOrphan reports whether a queue needs a record that is not there. The catalog is read page by page, so that one was
-// made after the backup had begun, or deleted before it ended. The same is then true of the queue.
+// isOrphan reports whether a queue's parent is missing. The catalog is read page by page, so the parent was created
+// after the backup began, or deleted before it ended. The same is then true of the queue.
 func (r *records) isOrphan(q *catalog.Queue) bool {
 	parent, needs := r.parent(q)
 	return needs && parent == nil
 }
 
-// isFeed reports whether a record is the subscription of a queue.
+// isFeed reports whether a record is a subscription that delivers to a queue.
 func isFeed(q *catalog.Queue) bool {
 	_, id := catalog.ParseTopicRecord(q.Name)
 	return id != "" && !catalog.ToHTTP(q.Name)
@@ -172,7 +172,7 @@ func (r *records) write(w *fileWriter, k key) (err error) {
 
 // read reads all records. Without a key it gets only the public parts of encrypted ones.
 func (r *records) read(ctx context.Context, store Store, file *File, k key) error {
-	var all [][]byte // none is believed before the end of the file
+	var all [][]byte // none is trusted until the checksum is verified
 	if err := file.each(ctx, store, func(record []byte) error {
 		all = append(all, record)
 		return nil

@@ -18,7 +18,7 @@ type Folder struct {
 	name string
 }
 
-// NewFolder returns the Store in a folder. It makes none: Create does.
+// NewFolder returns the Store in a folder. The folder is not created until the first Create.
 func NewFolder(disk node.Disk, name string) *Folder { return &Folder{disk: disk, name: name} }
 
 // Create makes a file, and the folder if it is not there.
@@ -73,10 +73,10 @@ type folderFile struct {
 	buffer *bufio.Writer
 }
 
-// Write writes bytes behind those before.
+// Write implements io.Writer.
 func (f *folderFile) Write(p []byte) (int, error) { return f.buffer.Write(p) }
 
-// Close makes the file durable, and the folder, which may be new.
+// Close syncs the file, and the folder, which may be new.
 func (f *folderFile) Close() error {
 	err := f.buffer.Flush()
 	if err == nil {

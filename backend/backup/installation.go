@@ -15,15 +15,16 @@ import (
 	"chasqui/node/level/feature"
 )
 
-// Reporter tells the operator what goes on. Its functions may be called concurrently.
+// Reporter reports progress to the operator. Its functions may be called concurrently.
 type Reporter struct {
 	// Say prints a sentence.
 	Say func(text string)
-	// Count says how many things a step has done, and of how many if that is not 0. step is such as "messages saved".
+	// Count reports how many items a step has done, and the total if that is not 0. An example of step is "messages
+	// saved".
 	Count func(step string, done, of int64)
 }
 
-// Installation is what a backup is made of, or restored into.
+// Installation has the clients of the installation that is backed up or restored into.
 type Installation struct {
 	Reporter
 	Host    node.Host
@@ -33,7 +34,7 @@ type Installation struct {
 	Partitions *partitions.Client
 	// Keys returns the keys that the frontends have for a backup, none if they have no keyring.
 	Keys func(ctx context.Context, backup uint64) ([][]byte, error)
-	// Opens returns an error if the frontends cannot open a data key.
+	// Opens returns an error if the frontends cannot decrypt a data key.
 	Opens func(ctx context.Context, key *catalog.DataKey) error
 }
 
@@ -79,7 +80,7 @@ func (in *Installation) eachQueue(ctx context.Context, shards []int, use func(*c
 	return nil
 }
 
-// each calls do with 0 to n-1 at the same time. The first error ends the others, and is returned.
+// each calls do with 0 to n-1 concurrently. The first error cancels the other calls, and is returned.
 func (in *Installation) each(ctx context.Context, name string, n int, do func(ctx context.Context, i int) error) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
@@ -91,7 +92,7 @@ func (in *Installation) each(ctx context.Context, name string, n int, do func(ct
 	return context.Cause(ctx)
 }
 
-// some is each for many, of which it does no more than filesAtOnce at the same time.
+// some is like each, but runs at most filesAtOnce calls at a time.
 func (in *Installation) some(ctx context.Context, name string, n int, do func(ctx context.Context, i int) error) error {
 	var next atomic.Int64
 	return in.each(ctx, name, min(n, filesAtOnce), func(ctx context.Context, _ int) error {
@@ -105,14 +106,14 @@ func (in *Installation) some(ctx context.Context, name string, n int, do func(ct
 }
 
 const (
-	// patience is how long a step is tried again that fails because hosts are away.
+	// patience is how long a step is retried while hosts are unreachable.
 	patience = 5 * time.Minute
-	// tryTimeout bounds one try, and tryPause is the time between two.
+	// tryTimeout limits one attempt, and tryPause is the backoff between attempts.
 	tryTimeout = 10 * time.Second
 	tryPause   = 500 * time.Millisecond
 )
 
-// isRefusal reports whether another try would end with the same error.
+// isRefusal reports whether an error is permanent, so that a retry would fail too.
 func isRefusal(err error) bool {
 	for _, refusal := range []error{
 		errDeleted, partitions.ErrReplaced, partitions.ErrInvalid, metadata.ErrNoSuchQueue, metadata.ErrQueueExists,
@@ -125,7 +126,7 @@ func isRefusal(err error) bool {
 	return false
 }
 
-// persist calls try until it succeeds, is refused, or a time has passed.
+// persist calls try until it succeeds, fails permanently, or the duration most has passed.
 func (in *Installation) persist(ctx context.Context, most time.Duration, try func(ctx context.Context) error) error {
 	for until := in.Host.Clock.Now().Add(most); ; {
 		limited, cancel := context.WithTimeout(ctx, min(most, tryTimeout))
@@ -138,7 +139,7 @@ func (in *Installation) persist(ctx context.Context, most time.Duration, try fun
 	}
 }
 
-// noteMade lets status and metrics know how old the latest backup is.
+// noteMade records the backup in the catalog, so that status and metrics can show its age.
 func (in *Installation) noteMade(ctx context.Context, m *Manifest) error {
 	return in.persist(ctx, silenceMax, func(ctx context.Context) error {
 		return in.Catalog.NoteBackup(ctx, catalog.BackupNote{Step: catalog.BackupMade, Backup: m.ID,

@@ -10,7 +10,7 @@ import (
 	"errors"
 )
 
-// key belongs to one backup, and comes from the keyring (frontend/encryption, backup.go). It signs the manifest, which
+// key is the key of one backup, derived from the keyring (frontend/encryption, backup.go). It signs the manifest, which
 // has the hashes of all files, and encrypts records with secrets. It is nil if there is no keyring.
 type key []byte
 
@@ -46,7 +46,7 @@ func signer(keys [][]byte, m *Manifest) (key, error) {
 	return nil, ErrNotAuthentic
 }
 
-// cipher returns AES-GCM. The nonce of a record is the id of its queue, which a backup has once.
+// cipher returns AES-GCM. The nonce of a record is the id of its queue, which is unique within a backup.
 func (k key) cipher() (cipher.AEAD, error) {
 	block, err := aes.NewCipher(k.derive("records", nil))
 	if err != nil {

@@ -25,8 +25,8 @@ func (r *restoring) restoreSlots(ctx context.Context) error {
 	})
 }
 
-// leaderlessOrigin returns the origin of messages for queues without a leader. Their numbers leave none out, so a run
-// that fills other such queues than the run before needs another origin.
+// leaderlessOrigin returns the origin of messages for leaderless queues. Their numbers must be consecutive, so a run
+// that fills a different set of such queues than the previous run needs a different origin.
 func (r *restoring) leaderlessOrigin() uint64 {
 	origin := r.backup.ID
 	for _, q := range r.backup.queues {
@@ -64,11 +64,11 @@ func (r *restoring) once(q *catalog.Queue) bool {
 // empties reports whether the messages of a queue are left out, because consumers may have got them since the backup.
 func (r *restoring) empties(q *catalog.Queue) bool { return r.once(q) && !r.choices.AtMostOnce }
 
-// lane moves the messages of one file, in their order.
+// lane transfers the messages of one file to their queues, in order and in batches.
 type lane struct {
 	*restoring
-	// A partition stores no message of an origin behind one with a higher number. So messages that may come in different
-	// runs have different origins: undelivered is for those that a queue which delivers at most once always gets.
+	// A partition ignores a message that arrives after a higher number of the same origin. So messages that may be
+	// restored in different runs have different origins: undelivered is for those that an at-most-once queue always gets.
 	origin, undelivered, leaderless queue.PartitionID
 
 	number  uint64              // of the latest message
@@ -76,7 +76,7 @@ type lane struct {
 	waiting []queue.PendingMove // at most queue.BatchMax, all for one queue and of one origin
 }
 
-// add takes a message of the file of a slot.
+// add restores one record of a slot's file.
 func (l *lane) add(ctx context.Context, record []byte) error {
 	saved, err := l.next(record)
 	if saved == nil {
@@ -92,7 +92,7 @@ func (l *lane) add(ctx context.Context, record []byte) error {
 	switch {
 	case !l.once(to):
 	case moved.Schedule != "":
-		if origin = l.undelivered; !due.After(l.Host.Clock.Now()) { // the lost installation may have served this time
+		if origin = l.undelivered; !due.After(l.Host.Clock.Now()) { // the lost installation may have delivered it
 			moved.DelayMs = queue.LongDelayMsMax
 		}
 	case moved.DelayMs > 0 && due.UnixMilli() > l.before.RestoredMs && !waitsForSource(to, &moved):
@@ -118,8 +118,8 @@ func (r *restoring) count(q *catalog.Queue) {
 	r.holding[q.ID] = true
 }
 
-// next returns the message of a record. It returns nil for a copy of one that its subscription still has: the
-// subscription gives it to the queue again, in the order of its group.
+// next decodes the message of a record. It returns nil for a copy of a message that its subscription still has: the
+// subscription delivers it to the queue again, in the order of its group.
 func (l *lane) next(record []byte) (*queue.PendingMove, error) {
 	saved, err := readMessage(record)
 	if err != nil {
@@ -134,8 +134,8 @@ func (l *lane) next(record []byte) (*queue.PendingMove, error) {
 	return saved, nil
 }
 
-// targetOf returns the queue, as the backup has it, that gets a message in this run, or nil if none does. What was on
-// its way to another queue goes there, unless it had arrived.
+// targetOf returns the backup's record of the queue that gets a message in this run, or nil if none does. A message
+// that was being moved goes to its target, unless it had already arrived there.
 func (l *lane) targetOf(from *catalog.Queue, saved *queue.PendingMove) *catalog.Queue {
 	to := from
 	if saved.Moved.Number > 0 {
@@ -162,8 +162,8 @@ func waitsForSource(to *catalog.Queue, moved *queue.Moved) bool {
 	return to.FIFO && moved.DelayMs == queue.SourceWaitMs
 }
 
-// move moves the message that has the latest number to a queue. It transfers those before if this one does not fit to
-// them.
+// move adds the current message to the batch for a queue. It first flushes the batch if that is full, or has a
+// different target or origin.
 func (l *lane) move(ctx context.Context, origin queue.PartitionID, to *catalog.Queue, moved queue.Moved) error {
 	if !to.HasLeader() {
 		origin = l.leaderless
@@ -179,7 +179,7 @@ func (l *lane) move(ctx context.Context, origin queue.PartitionID, to *catalog.Q
 	if (moved.Schedule == "" || moved.DelayMs != queue.LongDelayMsMax) && !waitsForSource(to, &moved) {
 		m.Moved.DelayMs = max(0, l.dueOf(&moved).Sub(l.Host.Clock.Now()).Milliseconds())
 	}
-	if !to.HasLeader() { // the hosts of a slot know them by numbers that leave none out
+	if !to.HasLeader() { // leaderless queues need consecutive numbers in each slot
 		present := l.usable(to)
 		if present == nil {
 			return nil
@@ -191,7 +191,7 @@ func (l *lane) move(ctx context.Context, origin queue.PartitionID, to *catalog.Q
 	return nil
 }
 
-// flush transfers the messages that wait.
+// flush transfers the pending batch.
 func (l *lane) flush(ctx context.Context) error {
 	for len(l.waiting) > 0 {
 		var through uint64
@@ -210,7 +210,7 @@ func (l *lane) flush(ctx context.Context) error {
 	return nil
 }
 
-// giveUp drops the messages that wait, because their queue has failed.
+// giveUp drops the pending batch, because its queue has failed.
 func (l *lane) giveUp(err error) error {
 	to := l.backup.byName[l.waiting[0].Target]
 	if !to.HasLeader() {

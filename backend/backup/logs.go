@@ -13,15 +13,15 @@ import (
 	"chasqui/metadata/catalog"
 )
 
-// Each partition of a log has a file of its own, with the messages that the log keeps. Its readers, which are the
-// consumer groups and the log's own queue, are places in the file:
+// Each partition of a log has its own file, with the messages that the log retains. Its readers, which are the consumer
+// groups and the log's own queue, are offsets in the file:
 //
 //	[1][2][3][4][5][6][7]
 //	      ^        ^     ^
 //	      billing  log   reports
 //
-// A restoration brings the messages back in order, and makes each group when its place has come. What the readers had
-// taken from the log is in the files of the slots, like the messages of any other queue.
+// A restore stores the messages in order, and creates each group when it reaches the group's offset. Messages that the
+// readers had already taken from the log are in the files of the slots, like the messages of any other queue.
 
 // saveLog writes the messages of a partition of a log.
 func (t *taking) saveLog(ctx context.Context, slot uint16, id queue.PartitionID) error {
@@ -42,7 +42,7 @@ func (t *taking) saveLog(ctx context.Context, slot uint16, id queue.PartitionID)
 }
 
 const (
-	// logParts is into how many parts the retention of a log is divided at least. Only whole parts are removed.
+	// logParts is the minimum number of parts into which a log's retention is divided. Only whole parts are removed.
 	logParts = 64
 	// logKeepsMax is the longest retention that a log can have.
 	logKeepsMax = 365 * 24 * time.Hour
@@ -56,7 +56,8 @@ func (r *restoring) prolong(a *catalog.Attributes) {
 	}
 }
 
-// restoreLogs brings back all logs, with their consumer groups. It comes before what these had taken from the logs.
+// restoreLogs restores all logs with their consumer groups. It runs before restoreSlots, which restores the messages
+// that the groups had taken from the logs.
 func (r *restoring) restoreLogs(ctx context.Context) error {
 	logs := r.backup.Logs
 	if err := r.some(ctx, "restore a log", len(logs), func(ctx context.Context, i int) error {
@@ -70,7 +71,7 @@ func (r *restoring) restoreLogs(ctx context.Context) error {
 		if group == nil || !q.IsGroup() || r.filled[q.ID] {
 			continue
 		}
-		// A partition that had not heard of the group begins where the group was created to begin.
+		// A partition on which the group did not exist yet uses the group's original start position.
 		if err := r.fail(q, r.persist(ctx, patience, func(ctx context.Context) error {
 			return r.Partitions.Configure(ctx, group)
 		})); err != nil {
@@ -80,8 +81,8 @@ func (r *restoring) restoreLogs(ctx context.Context) error {
 	return nil
 }
 
-// restoreLog brings back one partition of a log, and makes each group when its place has come. What an earlier attempt
-// has done is not done again.
+// restoreLog restores one partition of a log, and creates each group when it reaches the group's offset. It skips what
+// an earlier attempt has done.
 func (r *restoring) restoreLog(ctx context.Context, file *Log) error {
 	log := r.backup.byID[file.Queue]
 	if r.usable(log) == nil || r.backup.damaged[file.Name] != nil {

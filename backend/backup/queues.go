@@ -22,7 +22,7 @@ var (
 	errSharded = errors.New("an installation with shards (--shards) has no logs and no FIFO topics")
 )
 
-// orDeleted returns errDeleted for all errors that mean it.
+// orDeleted returns errDeleted if err means that the queue was deleted, and otherwise err.
 func orDeleted(err error) error {
 	if errors.Is(err, partitions.ErrReplaced) || errors.Is(err, metadata.ErrNoSuchQueue) {
 		return errDeleted
@@ -30,13 +30,12 @@ func orDeleted(err error) error {
 	return err
 }
 
-// markBytes is how many bytes of a queue's key for receipts say from which backup the queue comes. The others are
-// enough for a secret.
+// markBytes is how many bytes of a queue's receipt key identify the backup that the queue comes from. The remaining
+// bytes are enough for a secret.
 const markBytes = 8
 
-// mark returns a key for receipts with the mark of a backup in place of its last bytes. The mark depends on the others,
-// so only a reader who knows the key and the backup can see it. It is stored together with the queue, before any
-// message is.
+// mark returns a receipt key whose last bytes are replaced by the mark of a backup. The mark is a hash of the other
+// bytes and the backup's ID, so it can be recognised only with both. It is stored with the queue, before any message.
 func mark(key [32]byte, backup uint64) [32]byte {
 	secret := key[:len(key)-markBytes]
 	sum := sha256.Sum256(binary.BigEndian.AppendUint64(slices.Clone(secret), backup))
@@ -48,8 +47,7 @@ func isMarked(q *catalog.Queue, backup uint64) bool {
 	return mark(q.ReceiptKey, backup) == q.ReceiptKey
 }
 
-// eachOf calls do with the queues of the backup, some at a time, and first with those of the lowest rank. Ranks are 0
-// to 2.
+// eachOf calls do for the queues of the backup, several at a time, in ascending order of rank. Ranks are 0 to 2.
 func (r *restoring) eachOf(ctx context.Context, step string, rank func(*catalog.Queue) int,
 	do func(context.Context, *catalog.Queue) error) error {
 	var ranks [3][]*catalog.Queue
@@ -68,10 +66,10 @@ func (r *restoring) eachOf(ctx context.Context, step string, rank func(*catalog.
 	return nil
 }
 
-// bringAll makes the data keys and the queues.
+// bringAll restores the data keys and creates the queues.
 func (r *restoring) bringAll(ctx context.Context) error {
-	// Accounts that had queues before their first data key have messages that are not encrypted. The catalog must see that
-	// here too.
+	// Accounts that had queues before their first data key have unencrypted messages. The order is kept, so that this
+	// catalog knows that too.
 	foreign := map[string]error{}
 	for _, key := range r.backup.keys {
 		if err := r.bringKey(ctx, key, !key.AfterQueues, foreign); err != nil {
@@ -102,7 +100,7 @@ func (r *restoring) bringAll(ctx context.Context) error {
 	return nil
 }
 
-// bringKey stores a data key under its id, if store is set. It adds the account to foreign if that has another key.
+// bringKey stores a data key under its id, if store is set. It adds the account to foreign if it has a different key.
 func (r *restoring) bringKey(ctx context.Context, key *catalog.DataKey, store bool, foreign map[string]error) error {
 	// A key of an earlier run may have been wrapped anew since. A key of this installation may have the same id.
 	continued := r.choices.Again && slices.ContainsFunc(r.backup.queues, func(q *catalog.Queue) bool {
@@ -125,8 +123,8 @@ func (r *restoring) bringKey(ctx context.Context, key *catalog.DataKey, store bo
 	})
 }
 
-// bring creates a queue as it was, with another key for receipts, unless an earlier run has. fault is why its account
-// can have none.
+// bring recreates a queue with a new receipt key, unless an earlier run has. fault is why its account cannot be
+// restored, or nil.
 func (r *restoring) bring(ctx context.Context, q *catalog.Queue, fault error) error {
 	parent, needs := r.backup.parent(q)
 	r.mu.Lock()
@@ -157,7 +155,7 @@ func (r *restoring) bring(ctx context.Context, q *catalog.Queue, fault error) er
 	like.ReceiptKey = mark(like.ReceiptKey, r.backup.ID)
 	return r.persist(ctx, patience, func(ctx context.Context) error {
 		made, err := r.Catalog.ImportQueue(ctx, &like)
-		if errors.Is(err, metadata.ErrQueueExists) { // an answer may have been lost, and the addresses are parked
+		if errors.Is(err, metadata.ErrQueueExists) { // a response may have been lost; the URLs are suspended
 			made, err = r.Catalog.GetQueue(ctx, q.Account, q.Name)
 		}
 		if err == nil && !isMarked(made, r.backup.ID) {
@@ -170,14 +168,14 @@ func (r *restoring) bring(ctx context.Context, q *catalog.Queue, fault error) er
 	})
 }
 
-// keep notes the present record of a queue.
+// keep stores the current record of a queue.
 func (r *restoring) keep(q, present *catalog.Queue) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.present[q.ID] = present
 }
 
-// openAll lets clients use the queues that are whole. Each opens after those that it gives messages to.
+// openAll opens the complete queues for clients. Each opens after the queues that it forwards messages to.
 func (r *restoring) openAll(ctx context.Context) error {
 	// A queue whose policy names an organisation would refuse its topic until the frontends know the accounts.
 	if left := r.settled.Sub(r.Host.Clock.Now()); left > 0 {
@@ -202,7 +200,7 @@ func (r *restoring) openAll(ctx context.Context) error {
 	return err
 }
 
-// open opens a queue, or gives an open one what an earlier run has held back.
+// open opens a queue, or gives an open one the attributes that an earlier run has withheld.
 func (r *restoring) open(ctx context.Context, q *catalog.Queue) error {
 	present := r.usable(q)
 	if present == nil {
@@ -232,8 +230,8 @@ func (r *restoring) open(ctx context.Context, q *catalog.Queue) error {
 	})
 }
 
-// opening returns the attributes that a queue gets when it opens. A copy must not act on the world, so it only feeds
-// its own queues. An address that an operator has set or removed is not parked any more, and stays as it is.
+// opening returns the attributes that a queue gets when it opens. A copy must have no external effects, so it only
+// pushes to its own queues. A URL that an operator has set or removed is no longer suspended, and is left unchanged.
 func (r *restoring) opening(q, present *catalog.Queue) (patch catalog.Patch) {
 	a, pushes := &q.Attributes, r.choices.TakeOver
 	if isFeed(q) {
@@ -257,7 +255,7 @@ func (r *restoring) opening(q, present *catalog.Queue) (patch catalog.Patch) {
 	return patch
 }
 
-// describe notes in what an open queue differs from that of the backup.
+// describe adds to the result how an open queue differs from the queue in the backup.
 func (r *restoring) describe(q, present *catalog.Queue) {
 	d, name := &r.done, shown(q)
 	d.Queues++

@@ -14,8 +14,8 @@ import (
 	"chasqui/node/msgpack"
 )
 
-// silenceMax is how long a backup waits for the host that has captured a slot. It may be cut off for a while. If it is
-// lost, the backup begins anew.
+// silenceMax is how long a backup waits for the host that has captured a slot, which may be briefly unreachable. If the
+// host is lost, the backup starts over.
 const silenceMax = time.Minute
 
 // locate asks the captures which partitions they have.
@@ -163,7 +163,7 @@ func (t *taking) saveSlot(ctx context.Context, w *fileWriter, slot uint16) error
 	return nil
 }
 
-// savePartition writes the messages of a partition. It calls look with each part before.
+// savePartition writes the messages of a partition. It calls look with each part before writing it.
 func (t *taking) savePartition(ctx context.Context, w *fileWriter, slot uint16, id queue.PartitionID,
 	look func(*queue.CapturedPart)) error {
 	for next := (&queue.CaptureCursor{}); next != nil; {
@@ -192,7 +192,7 @@ func (t *taking) readCapture(ctx context.Context, slot uint16, id queue.Partitio
 	return t.Slots.ReadCapture(ctx, slot, t.id, id, from)
 }
 
-// note takes in what the manifest says of a part.
+// note updates the manifest and the moves in flight for a part.
 func (t *taking) note(part *queue.CapturedPart) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

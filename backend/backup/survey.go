@@ -15,7 +15,7 @@ import (
 	"chasqui/node/msgpack"
 )
 
-// Backup is a backup whose files were read once.
+// Backup is a backup whose files have all been read and checked.
 type Backup struct {
 	*Manifest
 	records
@@ -26,7 +26,8 @@ type Backup struct {
 	damaged map[string]error
 	// sealedWith has the ids of the queues with messages that a data key encrypts, by the id of the key.
 	sealedWith map[uint64]map[uint64]bool
-	// handed has the subscriptions that may have given a message to their queue without deleting it yet.
+	// handed has, by forwarded message, the subscriptions that may have delivered it to their queue without deleting it
+	// yet.
 	handed map[queue.ForwardedPrefix]*catalog.Queue
 }
 
@@ -112,7 +113,7 @@ func readMessage(record []byte) (*queue.PendingMove, error) {
 	return saved, nil
 }
 
-// Failure is a queue, a topic or a subscription that does not come back whole. It may also be a file.
+// Failure is a queue, a topic, a subscription or a file that cannot be restored completely.
 type Failure struct {
 	Name  string `json:"name"`
 	Cause string `json:"cause"`
@@ -121,7 +122,7 @@ type Failure struct {
 // errOrphan is the fault of a record that earlier versions could save.
 var errOrphan = errors.New("its topic or log is not in the backup, because that was made or deleted during the backup")
 
-// faults returns the queues that cannot come back whole in any installation, by their ids.
+// faults returns the queues that no installation can restore completely, by their ids.
 func (b *Backup) faults() map[uint64]error {
 	faults, slots := map[uint64]error{}, map[uint16]error{}
 	for i := range b.Slots {
@@ -148,7 +149,7 @@ func (b *Backup) faults() map[uint64]error {
 	return faults
 }
 
-// failures returns faults of queues by name, and then the damaged files that are the fault of none.
+// failures lists the faults of queues by name, followed by the damaged files that no queue's fault mentions.
 func (b *Backup) failures(faults map[uint64]error) (list []Failure) {
 	named := map[string]bool{}
 	for _, q := range b.queues {
@@ -169,7 +170,7 @@ func (b *Backup) users(key *catalog.DataKey) []uint64 {
 	return slices.Sorted(maps.Keys(b.sealedWith[key.ID]))
 }
 
-// Summary says what is in a backup, and what the hosts need for it.
+// Summary describes the contents of a backup, and the configuration that hosts need to restore it.
 type Summary struct {
 	Queues        int   `json:"queues"`
 	Topics        int   `json:"topics"`
@@ -253,8 +254,8 @@ func (b *Backup) Summary(opens func(*catalog.DataKey) error) (*Summary, error) {
 
 const leftOut = "it could not be backed up"
 
-// locked returns the queues with messages that cannot be decrypted, by their ids. A key without messages may be lost.
-// The error says that the keyring is another one.
+// locked returns the queues with messages that cannot be decrypted, by their ids. The loss of a key without messages is
+// ignored. An error means that the keyring is the wrong one.
 func (b *Backup) locked(opens func(*catalog.DataKey) error) (locked map[uint64]error, err error) {
 	locked = map[uint64]error{}
 	fits := b.Authentic

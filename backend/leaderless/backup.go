@@ -16,12 +16,12 @@ import (
 	"chasqui/node"
 )
 
-// A backup (package backend/backup) captures the queues at one host, when that has seen all that the others had seen.
-// It reads them page by page.
+// A backup (package backend/backup) captures the queues on one host, once that host has caught up with the others. It
+// then reads them page by page.
 //
-// A restoration brings messages back as operations of a boot of their own, which no host has begun. The number of an
-// operation is the number of the message in the backup. So all hosts know what they have had, whichever of them a
-// message comes to, and however often.
+// A restore stores the messages as operations of a dedicated boot, which belongs to no host. The number of an operation
+// follows from the number of the message in the backup. So duplicates are detected, whichever host gets a message and
+// however often.
 
 // capture is what a backup reads.
 type capture struct {
@@ -31,24 +31,25 @@ type capture struct {
 	usedAt time.Time
 }
 
-// backups is what this host does for backups.
+// backups is this host's state for backups and restores.
 type backups struct {
 	captured *capture      // what the latest backup reads, nil if none does
-	restores map[Boot]bool // the boots with messages of a backup that came to this host
+	restores map[Boot]bool // the boots whose restored messages were sent to this host
 }
 
-// endCapture forgets what a backup does not read any more.
+// endCapture discards the capture if it has been idle for backend.CaptureKeep.
 func (m *Member) endCapture(now time.Time) {
 	if c := m.backups.captured; c != nil && now.Sub(c.usedAt) > backend.CaptureKeep {
 		m.backups.captured = nil
 	}
 }
 
-// capturePause is how often a host looks whether it has caught up with the others.
+// capturePause is how often Capture checks whether this host has caught up.
 const capturePause = 20 * time.Millisecond
 
-// Capture captures the queues for a backup, with all that any host had seen when the call began. It replaces
-// an earlier capture. More than half of the hosts must be there. What only others have is missing.
+// Capture captures the queues for a backup, including all that any reachable host had applied when the call began. It
+// replaces an earlier capture. A majority of the hosts must be reachable. Operations that only unreachable hosts have
+// are missing.
 func (m *Member) Capture(ctx context.Context, backup uint64) error {
 	now := m.host.Clock.Now()
 	m.mu.Lock()
@@ -84,7 +85,7 @@ func (m *Member) Capture(ctx context.Context, backup uint64) error {
 	return nil
 }
 
-// captureFrom captures the queues if this host has seen enough.
+// captureFrom captures the queues if this host has applied all of goal, and reports whether it has.
 func (m *Member) captureFrom(backup uint64, goal vector) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -137,8 +138,8 @@ func (m *Member) ReadCapture(
 	return part, true
 }
 
-// restored is the host that is said to have begun the boots of backups. No host has such an id, so the first one of the
-// slot hands their messages out.
+// restored is the pseudo host that owns the boots of backups. No host has this id, so the first host of the ring
+// delivers their messages.
 const restored = "(backup)"
 
 // bootFrom returns the boot with the messages of a file of a backup.
@@ -147,8 +148,7 @@ func bootFrom(origin queue.PartitionID) Boot {
 	return Boot(xxhash.Sum64(name)%bootMax) + 1
 }
 
-// takeBack stores messages of a backup that no host has stored yet. Their numbers begin at 1 in each slot, and leave
-// none out.
+// takeBack stores the messages of a backup, skipping duplicates. Their numbers are consecutive from 1 in each slot.
 func (m *Member) takeBack(t *task, now time.Time) error {
 	transfer := t.command.Transfer
 	b := bootFrom(transfer.Origin)
@@ -165,7 +165,7 @@ func (m *Member) takeBack(t *task, now time.Time) error {
 	}
 	for i := range transfer.Messages {
 		moved := &transfer.Messages[i]
-		at := dotOf(b, moved.Number+1) // behind the beginning
+		at := dotOf(b, moved.Number+1) // operation 1 is kindBegin
 		known := m.machine.seen.covers(at)
 		if !known && m.machine.seen[b]+1 != at.number() {
 			return unavailable("the messages before have not come here yet")

@@ -16,8 +16,8 @@ const (
 	steadyAfter = 5 * time.Minute
 )
 
-// start begins the first boot of this run. If the host has started very often lately, and others serve, it must run for
-// a while first: all hosts remember each boot for weeks.
+// start begins the first boot of this process. If the host has restarted very often recently, and others serve, it must
+// run for a while first, because all hosts remember each boot for weeks.
 func (m *Member) start(now time.Time) {
 	lately := 0
 	for _, began := range m.machine.origins {
@@ -31,8 +31,8 @@ func (m *Member) start(now time.Time) {
 	}
 }
 
-// begin begins a boot. Its id is one that no host has been heard of. Two hosts that draw the same id at the same moment
-// would take each other's messages for their own; that happens once in 100 million times.
+// begin begins a boot, with a random id that no host is known to use. Two hosts that choose the same id at the same
+// moment would mistake each other's messages for their own. The chance of that is about 1 in 100 million.
 func (m *Member) begin() {
 	taken := maps.Clone(m.machine.seen)
 	for _, row := range m.roster.rows {
@@ -50,12 +50,12 @@ func (m *Member) begin() {
 	m.do(&operation{kind: kindBegin, host: m.Self, beganMs: ms})
 }
 
-// accepts reports whether the operations of a boot come to this host first.
+// accepts reports whether the operations of a boot originate on this host.
 func (m *Member) accepts(b Boot) bool {
 	return m.machine.origins[b].host == m.Self || m.backups.restores[b]
 }
 
-// runs reports whether a boot is known to be the present one of its host.
+// runs reports whether a boot is known to be the current one of its host.
 func (m *Member) runs(b Boot, host string) bool {
 	p := m.peers[host]
 	return b == m.boot || p != nil && p.boot == b

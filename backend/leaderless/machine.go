@@ -13,7 +13,7 @@ import (
 // but different boots may interleave freely. Machines that have applied the same operations then converge (Wuu and
 // Bernstein, PODC 1984; arXiv 1210.3368).
 //
-// A message that is seen and not stored was deleted. So nothing is kept of deleted messages.
+// A message that seen covers and that is not stored has been deleted. So deleted messages need no tombstones.
 //
 // It is not safe for concurrent use.
 type machine struct {

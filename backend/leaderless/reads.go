@@ -9,8 +9,8 @@ import (
 	"chasqui/backend/queue"
 )
 
-// barrenPause is how long a host delivers nothing after a receive that found nothing although messages seemed to be
-// visible: another host has handed them out just now.
+// barrenPause is how long no long poll is woken for messages after a receive came back empty although messages seemed
+// visible: another host has just delivered them.
 const barrenPause = 20 * time.Millisecond
 
 // poll is a long poll that waits for messages.
@@ -20,8 +20,8 @@ type poll struct {
 	ready   chan struct{}
 }
 
-// Wait returns true when a receive of max messages is worth trying, and false when ctx has ended. version is the
-// version of the settings that the caller knows: if they change, a receive is worth trying.
+// Wait long-polls a queue. It returns true when a receive of max messages should be tried, and false when ctx has
+// ended. version is the caller's settings version: Wait also returns true if the queue's differs.
 func (m *Member) Wait(ctx context.Context, queueID, version uint64, max int) bool {
 	p := &poll{version: version, max: max, ready: make(chan struct{})}
 	m.mu.Lock()
@@ -153,8 +153,8 @@ func (q *contents) peek(after Dot, most int, nowMs int64) (found []queue.Peeked,
 // it.
 const peekBytesMax = 1 << 20
 
-// Unshipped returns how many messages that this host has accepted are on no other disk, and for how long the oldest of
-// them. If this host's disk is lost, so are they. Only an asynchronous queue has acknowledged them.
+// Unshipped returns how many messages that this host has accepted are on no other disk, and the age of the oldest. They
+// are lost if this host's disk is. Only an asynchronous queue acknowledges such messages.
 func (m *Member) Unshipped() (messages int, age time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -6,10 +6,9 @@ import (
 	"chasqui/node/wal"
 )
 
-// Restore makes a new log for a member whose own has lost entries. logs are what is left of those of several members.
-// What each of them has seen is put together as when they bring each other their state (machine.merge), and operations
-// that are lost in one log are taken from the others. The new log is a snapshot, which Restore hands to add entry by
-// entry.
+// Restore builds a new log for a member whose log has lost entries. logs are the remains of several members' logs.
+// Their snapshots are merged (machine.merge), and operations that one log has lost are taken from the others. The new
+// log is a snapshot, which Restore passes to add entry by entry.
 func Restore(logs []*wal.Group, add func(kind uint8, data []byte) error) error {
 	m := newMachine()
 	for _, log := range logs {
@@ -21,7 +20,7 @@ func Restore(logs []*wal.Group, add func(kind uint8, data []byte) error) error {
 			m.merge(latest)
 		}
 	}
-	// The operations behind a gap in one log can follow only when those in the gap have come from another.
+	// The operations after a gap in one log can be applied only when another log has filled the gap.
 	for grown := true; grown; {
 		before := maps.Clone(m.seen)
 		for _, log := range logs {
@@ -66,7 +65,7 @@ func eachEntry(log *wal.Group, visit func(*wal.Entry) error) error {
 	return nil
 }
 
-// latestWhole returns the latest snapshot in a log of which no part is lost, nil if there is none.
+// latestWhole returns the latest complete snapshot in a log, or nil if there is none.
 func latestWhole(log *wal.Group) (latest *machine, err error) {
 	var reading *machine
 	next := uint64(0)

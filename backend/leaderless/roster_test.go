@@ -117,7 +117,7 @@ func (c *crowd) step(faults bool) {
 	}
 }
 
-// lookForSplit records an excuse if a host that was declared down is still running.
+// lookForSplit records an excuse if a host delivers messages although another one has declared it down.
 func (c *crowd) lookForSplit() {
 	for _, a := range c.hosts {
 		for _, b := range c.hosts {

@@ -10,19 +10,18 @@ import (
 	"chasqui/node/msgpack"
 )
 
-// snapshot is all that a machine knew at one moment. It is made without copying messages, and read in parts while the
-// machine goes on.
+// snapshot is a copy-on-write image of a machine. It is read in parts while the machine keeps changing.
 type snapshot struct {
 	seen    vector
 	origins map[Boot]origin
 	early   map[Dot]early
 	queues  []queueSnapshot
 
-	parts uint64 // that were read
-	dots  []Dot  // of early, that no part has yet
-	index uint64 // of the log entry with the first one
-	queue int    // that the next part begins with
-	after Dot    // the last message that was read of it
+	parts uint64 // how many have been read
+	dots  []Dot  // the keys of early that are not in a part yet
+	index uint64 // of the log entry with the first part
+	queue int    // the index of the queue that the next part begins with
+	after Dot    // the last message that was read of that queue
 }
 
 type queueSnapshot struct {
@@ -101,7 +100,7 @@ func (s *snapshot) next(bytes int) (part []byte, last bool) {
 	return w.Finish(), true
 }
 
-// earlyInRecord is how many messages that are not seen are in one record.
+// earlyInRecord is how many entries of machine.early are written to one record.
 const earlyInRecord = 1024
 
 func (s *snapshot) encodeHead(w *msgpack.Writer) {
@@ -123,7 +122,7 @@ func (s *snapshot) encodeHead(w *msgpack.Writer) {
 	}
 }
 
-// earlyMax bounds the messages in one record whose sends are not seen yet. Earlier versions have all of them in one.
+// earlyMax limits the entries of machine.early in a decoded record. Earlier versions write all of them to one record.
 const earlyMax = 1 << 24
 
 // load adds a part of a snapshot to a machine, which was empty before the first part.
@@ -167,7 +166,7 @@ func (m *machine) load(part []byte) error {
 	return nil
 }
 
-// own gives a message memory of its own.
+// own copies the bytes of a message, so that it does not keep the snapshot part in memory.
 func own(s *queue.Send) {
 	s.Body, s.Attributes, s.SystemAttributes = slices.Clone(s.Body), slices.Clone(s.Attributes),
 		slices.Clone(s.SystemAttributes)

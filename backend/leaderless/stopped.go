@@ -10,15 +10,15 @@ import (
 	"chasqui/node/wal"
 )
 
-// Stopped is what hosts that do not run have of the queues of one slot. Nothing changes it.
+// Stopped is a read-only view of one slot's leaderless queues, read from the disks of stopped hosts.
 type Stopped struct {
-	// UpTo is the time of the latest send or receive that they know, or of a start.
+	// UpTo is the time of the latest send, receive or host start in the logs.
 	UpTo    time.Time
 	machine *machine
 }
 
-// ReadStopped reads the logs of such hosts. A message that one of them has and another one has seen and not stored was
-// deleted. The error says which logs are damaged. If others are whole, a damaged one is not used.
+// ReadStopped reads and merges the logs of stopped hosts. A message counts as deleted if any host has applied its send
+// and no longer stores it. The error reports the damaged logs. A damaged log is used only if no intact one has data.
 func ReadStopped(logs []*wal.Group) (*Stopped, error) {
 	s := &Stopped{machine: newMachine()}
 	var damaged error
@@ -42,7 +42,7 @@ func ReadStopped(logs []*wal.Group) (*Stopped, error) {
 	return s, damaged
 }
 
-// note takes in the latest time that a machine knows.
+// note raises UpTo to the latest time in a machine.
 func (s *Stopped) note(m *machine) {
 	latest := s.UpTo.UnixMilli()
 	for _, began := range m.origins {

@@ -12,24 +12,24 @@ import (
 
 // RPC methods between the hosts of a slot. Bodies are msgpack, and begin with the slot.
 const (
-	// MethodBeat: slot, beat -> beat. It says who is there, and never waits for a disk.
+	// MethodBeat: slot, beat -> beat. It is the heartbeat, and never waits for a disk.
 	MethodBeat rpc.Method = 80
 	// MethodShip: slot, host, vector on disk, (dot, operation) ... -> vector seen, vector on disk.
 	MethodShip rpc.Method = 81
 	// MethodState: slot, host, number of the part from 0, last, part of a snapshot -> as MethodShip. The last part makes
 	// the receiver merge.
 	MethodState rpc.Method = 82
-	// MethodForward: as backend.MethodExecute, for a command that only the host that hands a message out can execute.
+	// MethodForward: as backend.MethodExecute, for a command that only the host that delivers a message can execute.
 	MethodForward rpc.Method = 83
 )
 
 // hostsMax bounds the hosts in a beat.
 const hostsMax = 64
 
-// beat is what a host says all the time.
+// beat is a heartbeat.
 type beat struct {
 	from   string
-	boot   Boot // 0 before it has begun
+	boot   Boot // 0 before its first boot since it started
 	nowMs  int64
 	stored vector // what is on its disk
 	hears  []string
@@ -182,7 +182,7 @@ func decodePart(body []byte) (*part, error) {
 	return p, nil
 }
 
-// progress is the answer to MethodShip and MethodState: what a host has seen, and what it has on its disk.
+// progress is the response to MethodShip and MethodState: what a host has applied, and what it has on its disk.
 type progress struct{ seen, stored vector }
 
 func (p *progress) encode() []byte {

@@ -46,8 +46,8 @@ func (c *Client) Activity(ctx context.Context, question *backend.ActivityRequest
 // notableMax is how many queues NotableQueues finds by each column.
 const notableMax = 200
 
-// NotableQueues returns the selected queues which a person may have to look at: those with the oldest messages, those
-// with the most, and those that were used last. total is over all queues of the account.
+// NotableQueues returns the selected queues that may need attention: those with the oldest messages, those with the
+// most, and those that were used last. total is over all queues of the account.
 func NotableQueues(ctx context.Context, from QueueObserver, slots []uint16,
 	selection Selection) (found []QueueStats, total queue.Sum, err error) {
 	seen := map[uint64]bool{}
@@ -66,7 +66,7 @@ func NotableQueues(ctx context.Context, from QueueObserver, slots []uint16,
 	return found, total, nil
 }
 
-// ReadByGroups reports whether only the consumer groups of a log receive its messages. Then none of them waits.
+// ReadByGroups reports whether only the consumer groups of a log receive its messages, which are then no backlog.
 func ReadByGroups(visible int, oldestSentMs int64) bool { return visible > 0 && oldestSentMs == 0 }
 
 // FormatCount formats a number with commas as thousands separators.

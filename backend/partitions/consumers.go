@@ -45,12 +45,11 @@ func (c *Client) Consumers(ctx context.Context, record *catalog.Queue) ([]backen
 	}), nil
 }
 
-// idleMin is the part of their requests for messages that consumers make in vain, from which on they are not the reason
-// why messages wait.
+// idleMin is the share of empty receives from which consumers are not considered the bottleneck.
 const idleMin = 0.1
 
-// DescribeCapacity says in a sentence how long the consumers of a queue need for a message, and how many more would
-// keep up with what is sent. course is how the queue has done meanwhile. The sentence is "" if there are no consumers.
+// DescribeCapacity returns a sentence on how long the consumers of a queue need for a message, and how many more would
+// keep up with the producers. course is the queue's trend over the same time. It returns "" if there are no consumers.
 func DescribeCapacity(consumers []backend.Consumer, course *QueueTrend) string {
 	var all backend.QueueWork
 	for _, work := range backend.WorkOf(consumers) { // of one queue
@@ -72,7 +71,7 @@ func DescribeCapacity(consumers []backend.Consumer, course *QueueTrend) string {
 		course.Visible == 0 {
 		return need
 	}
-	// Each does its share of what is done, and has no time left.
+	// All consumers are saturated, so throughput is proportional to their number.
 	switch more := int(math.Ceil(float64(active) * (float64(course.Sent)/float64(course.Deleted) - 1))); {
 	case more <= 0:
 		return need + ", and keep up"

@@ -75,9 +75,9 @@ func (c *Client) AllQueues(ctx context.Context, slots []uint16, selection Select
 	return queues, err
 }
 
-// TopQueues returns statistics of the selected queues that come first by a column, at most most of them, which may be 1
-// to queue.PageMax. total is over all selected queues. The slots sort and add up, so little travels however many queues
-// there are. slots and the error are as for AllQueues. The column cannot be queue.ByID.
+// TopQueues returns statistics of the selected queues that sort first by a column, up to the limit most, which may be 1
+// to queue.PageMax. total is over all selected queues. The slots sort and add up, so responses stay small however many
+// queues there are. slots and the error are as for AllQueues. The column cannot be queue.ByID.
 func (c *Client) TopQueues(ctx context.Context, slots []uint16, selection Selection, by queue.Column,
 	most int) (first []QueueStats, total queue.Sum, err error) {
 	found, total, err := c.list(ctx, slots, queue.Query{
@@ -122,7 +122,7 @@ func (q *QueueStats) whole() *queue.PartitionStats {
 		LastMs: q.LastMs}
 }
 
-// list asks all slots at the same time. A list by ids goes on until a slot has no more partitions.
+// list queries all slots concurrently. A query that is sorted by id is paged to its end.
 func (c *Client) list(ctx context.Context, slots []uint16, query queue.Query) (found []queue.PartitionStats,
 	total queue.Sum, err error) {
 	var mu sync.Mutex // guards found and total
@@ -165,15 +165,15 @@ func sum(found []queue.PartitionStats) []QueueStats {
 	return queues
 }
 
-// Peeked is a message as it lies in a queue.
+// Peeked is a stored message, with its partition.
 type Peeked struct {
 	Partition int
 	queue.Peeked
 }
 
-// Peek returns messages of a queue without receiving them: at most most, about the oldest first. Nothing changes. To go
-// on, give in after the sequence number of the last message that came from each partition; it may be nil. most is 1 to
-// queue.PeekMax. Encrypted messages stay encrypted.
+// Peek returns messages of a queue without receiving or changing them, roughly the oldest first, up to the limit most,
+// which is 1 to queue.PeekMax. after is the cursor: the sequence number of the last message from each partition, or nil
+// for the first page. Encrypted messages stay encrypted.
 func (c *Client) Peek(ctx context.Context, record *catalog.Queue, after map[int]uint64, most int) ([]Peeked, error) {
 	heads := make([][]queue.Peeked, len(record.Slots))
 	err := c.each(all(record), func(partition int) error {
@@ -225,8 +225,8 @@ type Group struct {
 	queue.GroupStats
 }
 
-// Groups returns the message groups of a queue that a person should know of, at most most, which may be 1 to
-// queue.GroupsMax; see queue.State.Groups. spentMs is the time that consumers have spent on all messages.
+// Groups returns the notable message groups of a queue, up to the limit most, which may be 1 to queue.GroupsMax; see
+// queue.State.Groups. spentMs is the time that consumers have spent on all messages.
 func (c *Client) Groups(ctx context.Context, record *catalog.Queue,
 	most int) (found []Group, spentMs int64, err error) {
 	var mu sync.Mutex // guards spentMs and groups
@@ -256,13 +256,13 @@ func (c *Client) Groups(ctx context.Context, record *catalog.Queue,
 	return found[:min(len(found), most)], spentMs, nil
 }
 
-// HistoryReader asks the hosts of a slot what they remember. *backend.Client implements it.
+// HistoryReader reads the history of a message from the hosts of a slot. *backend.Client implements it.
 type HistoryReader interface {
 	History(ctx context.Context, slot uint16, partition queue.PartitionID, message [16]byte) ([]history.Event, error)
 }
 
-// History returns the life of a message in a queue, as far as hosts remember it. If some partitions cannot be asked,
-// there may be events and an error.
+// History returns the events of a message in a queue that the hosts still have. If some partitions are unreachable, it
+// may return both events and an error.
 func History(ctx context.Context, hosts HistoryReader, record *catalog.Queue,
 	message [16]byte) (life []history.Event, err error) {
 	for partition, slot := range record.Slots {
@@ -273,7 +273,7 @@ func History(ctx context.Context, hosts HistoryReader, record *catalog.Queue,
 	return life, err
 }
 
-// LostSegment is a part of a queue's backlog that no host has whole.
+// LostSegment is a part of a queue's backlog of which no host has an intact copy.
 type LostSegment struct {
 	Partition int
 	backend.LostSegment

@@ -9,7 +9,8 @@ import (
 	"chasqui/metadata/catalog"
 )
 
-// Migrator is what backend hosts need to let partitions migrate (package slot). Its methods may be called concurrently.
+// Migrator gives backend hosts the access to the catalog and to other slots that migrations need (package slot). Its
+// methods may be called concurrently.
 type Migrator struct {
 	Catalog *metadata.Client
 	Backend Backend

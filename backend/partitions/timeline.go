@@ -19,7 +19,7 @@ type TimelineEvent struct {
 	Text string
 }
 
-// Registry knows the queues. *metadata.Client implements it.
+// Registry looks up queues in the catalog. *metadata.Client implements it.
 type Registry interface {
 	GetQueue(ctx context.Context, account, name string) (*catalog.Queue, error)
 	ListSources(
@@ -30,8 +30,8 @@ type Registry interface {
 // lifeQueuesMax is how many queues are asked about one message.
 const lifeQueuesMax = 20
 
-// Timeline returns the life of a message as far as hosts remember it: in a queue, in the dead-letter queue to which it
-// went, and in the queues from which it may have come. If some hosts cannot be asked, there may be events and an
+// Timeline returns the events of a message that the hosts still have: in a queue, in the dead-letter queue to which it
+// went, and in the queues from which it may have come. If some hosts are unreachable, it may return both events and an
 // error.
 func Timeline(
 	ctx context.Context, queues Registry, hosts HistoryReader, account, name string, message [16]byte,
@@ -77,7 +77,7 @@ func Timeline(
 type MessageOutcomes struct {
 	// Deleted messages were processed, and Dead ones went to the dead-letter queue. The others are still in the queue.
 	Deleted, Dead int
-	// DeadMs is when the first of them died, in milliseconds since 1970, or 0.
+	// DeadMs is when the first of them was dead-lettered, in milliseconds since 1970, or 0.
 	DeadMs int64
 }
 

@@ -25,7 +25,7 @@ func (c *Client) Transfer(ctx context.Context, messages []queue.PendingMove) (th
 	target := messages[0].Target
 	for range retriesMax {
 		record, err := c.records.Queue(ctx, target.Account, target.Name)
-		// one without a leader has got the name
+		// a leaderless queue with the target's name counts as a missing target
 		if errors.Is(err, metadata.ErrNoSuchQueue) || err == nil && !record.HasLeader() &&
 			!messages[0].Partition.FromBackup() {
 			return lastOf(messages, func(m *queue.PendingMove) bool { return m.Target == target }), true, nil
@@ -71,11 +71,11 @@ func (c *Client) Transfer(ctx context.Context, messages []queue.PendingMove) (th
 		backend.ErrUnavailable, target.Name)
 }
 
-// clocksApart is how much the times of a slot and of the catalog may differ.
+// clocksApart is the tolerated clock skew between a slot and the catalog.
 const clocksApart = 2 * time.Second
 
-// isYounger reports whether a message goes back to a queue that was made after the message had come from one of this
-// name.
+// isYounger reports whether a message is going back to a queue that was created after the message left a queue of the
+// same name.
 func isYounger(record *catalog.Queue, m *queue.PendingMove) bool {
 	return m.ArrivedMs != 0 && record.CreatedMs > m.ArrivedMs+clocksApart.Milliseconds()
 }
@@ -93,10 +93,10 @@ func lastOf(messages []queue.PendingMove, belongs func(*queue.PendingMove) bool)
 }
 
 // targetPartition returns the partition that a message moves to. On a FIFO queue that is the partition of its group.
-// On other queues messages take the partitions in turn. Only those take part that the queue had at first: a transfer
-// that is repeated must go to the same one, or its message would be stored twice.
+// Other queues use round robin, but only over their initial partitions: a retried transfer must go to the same
+// partition, or its message would be stored twice.
 func targetPartition(record *catalog.Queue, m *queue.PendingMove) int {
-	if partition, ok := m.Partition.ToLog(); ok { // its readers have their places there
+	if partition, ok := m.Partition.ToLog(); ok { // its readers have their offsets there
 		return int(partition)
 	}
 	if record.FIFO {

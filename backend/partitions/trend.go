@@ -25,27 +25,27 @@ type QueueTrend struct {
 	Missed                 uint64
 	ExpiredMs, RetentionMs int64
 
-	// Over is the time over which the fields below were counted. It is 0 if nothing is known of the time before.
+	// Over is the period over which the fields below were counted. It is 0 if there is no history.
 	Over time.Duration
 	// Growth is by how many messages the queue has grown.
 	Growth int
 	// Sent, Received and Deleted count messages.
 	Sent, Received, Deleted uint64
 
-	// Consumers is how many were heard in the last hour, and HeardMs when one was heard last, 0 if none was.
+	// Consumers is how many consumers were active in the last hour, and HeardMs when one last was, or 0.
 	Consumers int
 	HeardMs   int64
 	// Served says that messages were received several times in the last ten minutes.
 	Served bool
-	// Pause is how long messages wait at times until some are received. It is the second longest such time in ten minutes,
-	// because the longest may be an earlier stop of the consumer.
+	// Pause is the usual gap between receives while messages are waiting. It is the second longest gap in ten minutes,
+	// because the longest may be an earlier outage of the consumer.
 	Pause time.Duration
 
-	// DeadLetters is how many of the Receives of ten minutes ended in the dead-letter queue. Recovered says that so many
-	// messages were received since the last one that more dead letters would be there if the cause were.
+	// DeadLetters is how many of the Receives of ten minutes ended in the dead-letter queue. Recovered is true if so many
+	// messages were received since the last dead letter that there would be more if the cause persisted.
 	DeadLetters, Receives uint64
 	Recovered             bool
-	// Stuck is an old message that was received often. It is looked for only if messages come back.
+	// Stuck is an old message that was received often. It is only searched for if messages are redelivered.
 	Stuck queue.Message
 	// returned counts the Receives that have not ended in a delete or a dead letter.
 	returned int
@@ -53,19 +53,19 @@ type QueueTrend struct {
 }
 
 const (
-	// trendStep and trendSteps say over which time queues are watched. Hosts note changes as often.
+	// trendStep and trendSteps define the observed period. Hosts record changes once per trendStep.
 	trendStep, trendSteps = 10 * time.Second, 60
-	// rateSteps are the latest of them, over which present rates are counted.
+	// rateSteps is how many of the latest steps the current rates are counted over.
 	rateSteps = 6
 	// servedMin is the least number of steps with receives that show that a queue has regular consumers.
 	servedMin = 3
-	// recoveredAfter is how many dead letters must be missing until their cause counts as repaired.
+	// recoveredAfter is how many expected dead letters must fail to appear before their cause counts as repaired.
 	recoveredAfter = 3
-	// failureStep and failureSteps say how far back the beginning of a longer failure is looked for, and failuresMax in
-	// how many queues.
+	// failureStep and failureSteps define how far back the start of a longer failure is searched for. failuresMax limits
+	// the queues for which that is done.
 	failureStep, failureSteps = 2 * time.Minute, 720
 	failuresMax               = 50
-	// stuckMax is in how many queues a stuck message is looked for. The first queues have the oldest messages.
+	// stuckMax limits the queues that are searched for a stuck message. The first queues have the oldest messages.
 	stuckMax = 10
 	// blockedAfter is the age of the oldest message at which a FIFO queue may be blocked by a message in flight.
 	blockedAfter = 5 * time.Minute
@@ -73,8 +73,8 @@ const (
 	failedMin = 5
 )
 
-// QueueTrends returns how each of some queues has done lately. Without an answer of hosts that remember the past,
-// nothing is known but the present, and the error says why.
+// QueueTrends returns the recent trend of each queue in found. If the hosts do not return the activity history, the
+// trends have only current values, and the error says why.
 func QueueTrends(
 	ctx context.Context, from QueueObserver, slots []uint16, nowMs int64, found []QueueStats,
 ) ([]QueueTrend, error) {
@@ -92,7 +92,7 @@ func QueueTrends(
 	}
 	work, _ := from.Work(ctx, slots) // without it, the time of the latest receives must do
 	var courses []QueueTrend
-	var failing []uint64 // for longer than that
+	var failing []uint64 // queues whose failure may predate the observed period
 	at, peeks := map[uint64]int{}, 0
 	for i := range found {
 		q := &found[i]
@@ -139,13 +139,13 @@ func (c *QueueTrend) mayBeStuck(nowMs int64) bool {
 	return c.Name != "" && !c.HasDeadLetters && c.Visible+c.InFlight > 0 && (c.returned > c.InFlight || old)
 }
 
-// activityUntil asks for steps of which the last one has not ended.
+// activityUntil returns a request for steps, the last of which contains nowMs.
 func activityUntil(nowMs int64, step time.Duration, steps int) *backend.ActivityRequest {
 	ms := step.Milliseconds()
 	return &backend.ActivityRequest{FromMs: max(0, (nowMs/ms+1-int64(steps))*ms), Step: step, Steps: steps}
 }
 
-// watch counts what has happened in the steps of a request. Of an idle queue there are no changes.
+// watch fills in the trend from the steps of an activity response. An idle queue has no changes.
 func (c *QueueTrend) watch(watched []time.Duration, changes []queue.Change, asked *backend.ActivityRequest) {
 	c.failure = failureOf(changes, asked)
 	visible := c.Visible
@@ -192,7 +192,7 @@ func (c *QueueTrend) watch(watched []time.Duration, changes []queue.Change, aske
 	c.Recovered = c.DeadLetters*sinceDead >= recoveredAfter*max(dying, 1)
 }
 
-// aheadOf returns how long before the last step of a request the hosts are, because they have not watched it yet.
+// aheadOf returns how far the hosts' latest recorded step is behind the last step of a request.
 func aheadOf(watched []time.Duration, asked *backend.ActivityRequest) int64 {
 	for ago := range watched {
 		if watched[len(watched)-1-ago] > 0 {
@@ -202,7 +202,7 @@ func aheadOf(watched []time.Duration, asked *backend.ActivityRequest) int64 {
 	return 0 // no host remembers anything
 }
 
-// failure is the latest time in which messages were received, and left the queue only as dead letters.
+// failure is the latest period in which messages were received, but left the queue only as dead letters.
 type failure struct {
 	// FailsFromMs is when it began, and Tries how many messages were received since.
 	FailsFromMs int64
@@ -230,7 +230,7 @@ func failureOf(changes []queue.Change, asked *backend.ActivityRequest) (f failur
 	return f
 }
 
-// Fails reports whether so many messages came back that it would be very unlikely if some were still processed.
+// Fails reports whether so many messages in a row were redelivered that consumers very likely process none.
 func (c *QueueTrend) Fails() bool {
 	perMessage := uint64(1)
 	if c.done > 0 {

@@ -15,17 +15,17 @@ import (
 	"chasqui/node/rpc"
 )
 
-// activityFolder has what the host remembers of its queues. Nothing depends on it.
+// activityFolder has the activity history of the host's queues. Nothing depends on it.
 const activityFolder = "past"
 
-// watched is what a host has noted last of its queues.
+// watched is the state at the end of the latest round, which is one sampling interval.
 type watched struct {
 	at time.Time // when the latest round ended
 	// leaderless has the queues without a leader as they were then.
 	leaderless map[queue.PartitionID]queue.PartitionStats
 }
 
-// watchQueues notes in each round what has happened to the queues of this host, until ctx ends.
+// watchQueues records the activity of this host's queues once per round, until ctx ends.
 func (s *Server) watchQueues(ctx context.Context) {
 	started := s.host.Clock.Now()
 	defer func() {
@@ -36,7 +36,7 @@ func (s *Server) watchQueues(ctx context.Context) {
 	for node.WaitAligned(ctx, s.host.Clock, activity.Interval) == nil {
 		now := s.host.Clock.Now().Round(activity.Interval)
 		from := now.Add(-2 * activity.Interval)
-		if from.Before(started) { // what a replica executes anew after a restart was counted before
+		if from.Before(started) { // commands that are replayed after a restart were counted before
 			from = started
 		}
 		next := &watched{now, map[queue.PartitionID]queue.PartitionStats{}}
@@ -44,7 +44,7 @@ func (s *Server) watchQueues(ctx context.Context) {
 			return of.TakeChanges(from.UnixMilli(), activity.ChangesMax)
 		})
 		s.watched.Store(next)
-		if len(round.Slots) == 0 || s.replicas.Space().State != replication.SpaceFine { // then the disk is for messages
+		if len(round.Slots) == 0 || s.replicas.Space().State != replication.SpaceFine { // keep the space for messages
 			continue
 		}
 		if s.activity.Load() == nil {
@@ -59,8 +59,8 @@ func (s *Server) watchQueues(ctx context.Context) {
 	}
 }
 
-// round returns what has happened in some slots until a time. It notes the queues without a leader in next. changes
-// returns those of the others.
+// round returns the activity of some slots until next.at. It stores the statistics of the leaderless queues in next.
+// changes returns the activity of the other queues.
 func (s *Server) round(slots []*slot.Slot, next *watched, over time.Duration,
 	changes func(*slot.Slot) ([]queue.Change, bool)) *activity.Round {
 	round, members, before := &activity.Round{AtMs: next.at.UnixMilli(), Over: over}, s.leaderlessMembers(),
@@ -84,18 +84,18 @@ func (s *Server) round(slots []*slot.Slot, next *watched, over time.Duration,
 	return round
 }
 
-// presentRound returns what has happened in some slots since the latest round. While that one is being written, an
-// answer lacks it.
+// presentRound returns the activity of some slots since the latest round. While that round is being written, it is
+// missing from responses.
 func (s *Server) presentRound(slots []*slot.Slot) *activity.Round {
 	before, now := s.watched.Load(), s.host.Clock.Now()
-	over := max(time.Second, now.Sub(before.at).Round(time.Second)) // hosts tell each other whole seconds
+	over := max(time.Second, now.Sub(before.at).Round(time.Second)) // the wire format has whole seconds
 	next := &watched{now, map[queue.PartitionID]queue.PartitionStats{}}
 	return s.round(slots, next, over, func(of *slot.Slot) ([]queue.Change, bool) {
 		return of.Changes(before.at.Add(-activity.Interval).UnixMilli(), activity.ChangesMax)
 	})
 }
 
-// changesOf compares the queues without a leader of a slot with what was known of them, and adds them to present.
+// changesOf returns how the leaderless queues in found differ from known, and adds them to present.
 func changesOf(known, present map[queue.PartitionID]queue.PartitionStats,
 	found []queue.PartitionStats) (changes []queue.Change) {
 	messages := func(s *queue.PartitionStats) int { return s.Visible + s.InFlight + s.Delayed }
@@ -116,7 +116,7 @@ func changesOf(known, present map[queue.PartitionID]queue.PartitionStats,
 	return changes
 }
 
-// serveActivity answers how busy queues were, as far as this host remembers. It need not lead their slots.
+// serveActivity returns the activity history that this host has of some queues. It need not lead their slots.
 func (s *Server) serveActivity(call *rpc.Call, q *backend.ActivityRequest) (*backend.ActivityResponse, error) {
 	answer := &backend.ActivityResponse{Host: s.host.Name}
 	parts := map[uint16]*backend.SlotActivity{}

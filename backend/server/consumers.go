@@ -26,7 +26,7 @@ type report struct {
 	consumers []backend.Consumer
 }
 
-// note keeps a report in place of the last one, and drops those of frontends that are gone.
+// note replaces a frontend's previous report, and drops the expired reports of the slot.
 func (b *consumerReports) note(r *backend.ConsumersReport, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -79,7 +79,7 @@ func (s *Server) giveUp(call *rpc.Call, q *backend.LostRequest) (*backend.GiveUp
 }
 
 func lostError(target *slot.Slot, err error) error {
-	if errors.Is(err, slot.ErrTooEarly) { // another attempt makes no sense
+	if errors.Is(err, slot.ErrTooEarly) { // a retry would fail too
 		return badRequest(err)
 	}
 	return remoteError(target, err)
@@ -101,7 +101,7 @@ func (s *Server) capture(call *rpc.Call, q *backend.CaptureRequest) (*backend.Em
 		return nil, err
 	}
 	err = target.Capture(call.Context(), q.Backup)
-	if errors.Is(err, slot.ErrNotCaptured) { // another attempt makes no sense
+	if errors.Is(err, slot.ErrNotCaptured) { // a retry would fail too
 		return nil, badRequest(err)
 	}
 	return &backend.EmptyResponse{}, remoteError(target, err)

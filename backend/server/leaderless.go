@@ -18,9 +18,9 @@ import (
 )
 
 // A slot's leaderless queues (package backend/leaderless) are on the hosts that have its replicas. They do not need the
-// slot's leader. It only shows them in lists, so that each is there once.
+// slot's leader, except that only the leader lists them, so that each is listed once.
 
-// handleLeaderless registers what the hosts of a slot say to each other about its leaderless queues.
+// handleLeaderless registers the RPCs between the hosts of a slot for its leaderless queues.
 func (s *Server) handleLeaderless(server *rpc.Server) {
 	for method, answer := range map[rpc.Method]func(*leaderless.Member, []byte) ([]byte, error){
 		leaderless.MethodBeat: (*leaderless.Member).HandleHeartbeat, leaderless.MethodShip: (*leaderless.Member).HandleShip,
@@ -68,15 +68,15 @@ func (s *Server) handleLeaderless(server *rpc.Server) {
 	})
 }
 
-// mayForward reports whether a host may have this one execute a command: what only the host that hands a message out
-// can do, and purges.
+// mayForward reports whether a peer may forward a command. Only hosts of the slot may, and only receives, visibility
+// changes and purges.
 func (s *Server) mayForward(peer rpc.Peer, request *backend.Execute) bool {
 	kind := queue.KindOf(request.Command)
 	return (peer == rpc.Peer{} || slices.Contains(s.hostsOf(request.Slot), peer.ID)) &&
 		(kind == queue.KindReceive || kind == queue.KindVisibility || kind == queue.KindPurge)
 }
 
-// placedMember returns what has the leaderless queues of a slot, or an error if this host does not have the slot.
+// placedMember returns the Member of a slot, or an error if this host does not have the slot.
 func (s *Server) placedMember(slot uint16) (*leaderless.Member, error) {
 	member, err := s.member(slot, true)
 	if err == nil && member == nil {
@@ -124,9 +124,8 @@ func (s *Server) member(slot uint16, ifPlaced bool) (*leaderless.Member, error) 
 	return member, nil
 }
 
-// recentShare is the part of the memory for messages that the slots of a host may use for operations that other hosts
-// lack while they are down: one in recentShare. There may be four times as many for slow hosts. Each slot gets its part
-// when it starts.
+// recentShare limits the operations that a host's slots retain for hosts that are down to 1/recentShare of the memory
+// for messages. For slow hosts the limit is four times as high. Each slot gets its share when it starts.
 const recentShare = 16
 
 func (s *Server) recentBytes() int64 {
@@ -154,7 +153,7 @@ func (s *Server) hostsOf(slot uint16) []string {
 	return hosts
 }
 
-// ensureMembers starts what has data, and tells all which hosts there are now.
+// ensureMembers starts the members that have data on disk, and updates the host lists of all members.
 func (s *Server) ensureMembers() error {
 	for _, number := range s.replicas.NonRaftLogNumbers() {
 		if _, err := s.member(uint16(number-replicas.FirstNonRaftLog), false); err != nil {

@@ -33,7 +33,7 @@ const (
 	// countShare is the share of a processor that counting may take: 1 in countShare. With 100,000 queues the slots are
 	// counted every 15 seconds or so.
 	countShare = 100
-	// countTimeout is how long a scrape waits for new counts. If they take longer, it gets those before.
+	// countTimeout is how long a scrape waits for new counts. If they take longer, it gets the previous ones.
 	countTimeout = 25 * time.Millisecond
 )
 
@@ -139,7 +139,7 @@ func (s *Server) ServeQueueMetrics(w http.ResponseWriter, r *http.Request) {
 	nowMs := s.host.Clock.Now().UnixMilli()
 	rows, err := s.led(ctx, &filter, nowMs)
 	if err != nil {
-		http.Error(w, err.Error(), http.StatusServiceUnavailable) // a part would look as if the other queues were gone
+		http.Error(w, err.Error(), http.StatusServiceUnavailable) // a partial response would hide queues
 		return
 	}
 	w.Header().Set("Content-Type", queuemetrics.ContentType)

@@ -15,14 +15,14 @@ import (
 const (
 	// silenceMax is how long a read may wait for the next byte.
 	silenceMax = 30 * time.Second
-	// triesMax bounds the connections in a row that bring nothing.
+	// triesMax limits the consecutive connections that return no data.
 	triesMax = 5
 )
 
 var errSilent = errors.New("the service sends nothing")
 
-// object reads an object, and then those with the rest of the file. A restoration reads at the pace of its cluster, so
-// a connection may end before the object does. The next one then goes on where it was.
+// object reads an object and then its continuations. A restore reads only as fast as its cluster accepts messages, so a
+// connection may end before the object does. The next connection resumes at the same offset.
 type object struct {
 	*Bucket
 	ctx      context.Context // an io.Reader has no other way to get one
@@ -33,7 +33,7 @@ type object struct {
 	giveUp   context.CancelCauseFunc // ends the connection
 }
 
-// connect asks for what was not read yet.
+// connect requests the unread rest of the object.
 func (o *object) connect() error {
 	request := &sdk.GetObjectInput{Bucket: &o.bucket, Key: &o.key, IfMatch: o.etag}
 	if o.at > 0 {
@@ -52,7 +52,7 @@ func (o *object) connect() error {
 	return nil
 }
 
-// Read reads on, over several connections if it must.
+// Read implements io.Reader. It reconnects if needed.
 func (o *object) Read(p []byte) (n int, err error) {
 	for range triesMax {
 		if o.at == o.size {
@@ -80,7 +80,7 @@ func (o *object) Read(p []byte) (n int, err error) {
 	return 0, fmt.Errorf("after %d of %d bytes: %w", o.at, o.size, err)
 }
 
-// follow goes on with the object that has the rest of the file, or returns io.EOF.
+// follow switches to the object that continues the file, or returns io.EOF.
 func (o *object) follow() error {
 	if o.size != int64(o.partsMax)*partBytes {
 		return io.EOF

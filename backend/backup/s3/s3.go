@@ -27,8 +27,8 @@ const (
 	partBytes = 8 << 20
 	// partsMax is how many parts S3 takes.
 	partsMax = 10_000
-	// more is added to the name of an object that is full, for the one with the rest of the file. The writer does not know
-	// the size of a file when it begins, so the parts cannot be chosen to fit.
+	// more is the suffix of the object that continues a full object. The size of a file is not known in advance, so the
+	// part size cannot be chosen to fit.
 	more = ".more"
 )
 
@@ -41,8 +41,8 @@ type Bucket struct {
 
 var _ backup.Store = (*Bucket)(nil)
 
-// Open returns the Bucket of a place: BUCKET/PREFIX. Region, credentials and endpoint come from where the AWS command
-// line has them.
+// Open returns the Bucket for place, which is BUCKET/PREFIX. Region, credentials and endpoint are found as the AWS CLI
+// finds them.
 func Open(ctx context.Context, place string) (*Bucket, error) {
 	cfg, err := config.LoadDefaultConfig(ctx)
 	if err != nil {
@@ -119,9 +119,9 @@ type upload struct {
 	ctx    context.Context // an io.Writer has no other way to get one
 	key    string
 	buffer bytes.Buffer
-	id     *string // of the upload in parts, nil if there is none
+	id     *string // of the multipart upload, nil if there is none
 	parts  []types.CompletedPart
-	rest   *upload // what the object has no room for, nil if there is nothing
+	rest   *upload // the continuation once this object is full, or nil
 	err    error
 }
 
@@ -186,8 +186,7 @@ func (u *upload) part() error {
 	return nil
 }
 
-// Close completes the object, after those with the rest of the file. If anything has failed, it gives back the room of
-// the parts.
+// Close completes the object, after its continuations. If anything has failed, it aborts the upload to free the parts.
 func (u *upload) Close() error {
 	if u.rest != nil {
 		u.err = u.rest.Close()
