@@ -15,7 +15,7 @@ func TestTightProgramsDoTheSame(t *testing.T) {
 	require.NoError(t, err)
 	for _, args := range [][]string{
 		{"controlflow"}, {"hello", "a"}, {"timers"}, {"random"}, {"fail"}, {"panic"}, {"deadlock"}, {"files"},
-		{"order"}, {"yield", "100"}, {"sleep", "100"}, {"disk", "100"}, {"send", "100"}, {"receive", "100"},
+		{"masks"}, {"order"}, {"yield", "100"}, {"sleep", "100"}, {"disk", "100"}, {"send", "100"}, {"receive", "100"},
 	} {
 		t.Run(args[0], func(t *testing.T) {
 			type course struct {

@@ -49,6 +49,7 @@ const (
 	opI32Sub       = 0x6b
 	opI64Add       = 0x7c
 	opI64And       = 0x83
+	opI64Or        = 0x84
 	opI32WrapI64   = 0xa7
 	opI64ExtendU   = 0xad // i64.extend_i32_u
 	opLastPlain    = 0xc4

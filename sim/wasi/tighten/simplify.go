@@ -62,6 +62,12 @@ func (s *simplified) add(i instruction) {
 			return
 		}
 	}
+	// The compiler of wazero 1.12 turns "0 < x&y" before a branch into a test of x&y, and forgets that the operands have
+	// changed places. It leaves (x&y)|0 alone.
+	mayBeMasked := a.op == opI64And || a.op == opLocalGet && b.op == opI64Const && b.value == 0
+	if mayBeMasked && i.op > opI64Ne && i.op <= opI64GeU {
+		*s = append(*s, instruction{op: opI64Const}, instruction{op: opI64Or})
+	}
 	*s = append(*s, i)
 }
 
