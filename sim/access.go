@@ -66,23 +66,12 @@ func (r *run) makeKey(env workload.Env) func() *workload.Key {
 		return nil
 	}
 	var key *workload.Key
-	// Keys that end do not count among the two that an owner can have, so any number of attempts is possible.
-	command := []string{"key", "create", "--root", "--ttl=24h", "--output=json", "--control=" + rpcs(&r.scenario.Topology,
-		scenario.RoleFrontend)}
 	env.Go("key", func() {
 		r.addVIPs(env)
-		for key == nil {
-			end := r.consoles[len(r.consoles)-1].Run(env, command, 0)
-			var made struct{ Key, Secret string }
-			if at := strings.IndexByte(end.Said, '{'); end.Code == exitStopped && at >= 0 {
-				if err := json.NewDecoder(strings.NewReader(end.Said[at:])).Decode(&made); err != nil {
-					r.world.Fail(fmt.Errorf("an access key was made, but cannot be read: %w", err))
-					return
-				}
-				key = &workload.Key{ID: made.Key, Secret: made.Secret}
-			}
-			env.Sleep(keyRetry)
+		if key = r.createKey(env, 24*time.Hour); key == nil {
+			return
 		}
+		env.Sleep(keyRetry)
 		limit := []string{"account", "set", "000000000000", fmt.Sprintf("--queue-rate=%d", r.scenario.Topology.QueueRate)}
 		for limited := r.scenario.Topology.QueueRate == 0; !limited; env.Sleep(keyRetry) {
 			limited = r.consoles[len(r.consoles)-1].Run(env, limit, 0).Code == exitStopped
@@ -90,6 +79,26 @@ func (r *run) makeKey(env workload.Env) func() *workload.Key {
 		r.makeRole(env)
 	})
 	return func() *workload.Key { return key }
+}
+
+// createKey types the command that makes an access key, until it succeeds. Keys that expire do not count among the two
+// that an owner can have, so any number of attempts is possible. It returns nil if the run has failed.
+func (r *run) createKey(env workload.Env, life time.Duration) *workload.Key {
+	command := []string{"key", "create", "--root", "--ttl=" + life.String(), "--output=json",
+		"--control=" + rpcs(&r.scenario.Topology, scenario.RoleFrontend)}
+	for ; ; env.Sleep(keyRetry) {
+		end := r.consoles[len(r.consoles)-1].Run(env, command, 0)
+		at := strings.IndexByte(end.Said, '{')
+		if end.Code != exitStopped || at < 0 {
+			continue
+		}
+		var made struct{ Key, Secret string }
+		if err := json.NewDecoder(strings.NewReader(end.Said[at:])).Decode(&made); err != nil {
+			r.world.Fail(fmt.Errorf("an access key was made, but cannot be read: %w", err))
+			return nil
+		}
+		return &workload.Key{ID: made.Key, Secret: made.Secret}
+	}
 }
 
 // revokedTime is how long a disabled key may still be accepted.

@@ -145,6 +145,15 @@ func (r *run) beginSession(env workload.Env, number int) (*workload.Key, error) 
 		Unforged: true}, nil
 }
 
+// newSession has the operator begin a session, and tries until it succeeds.
+func (r *run) newSession() *workload.Key {
+	for ; ; r.operator.Sleep(keyRetry) {
+		if key, err := r.beginSession(r.operator, -1); err == nil {
+			return key
+		}
+	}
+}
+
 // sessionState is what a request with the key of a session shows.
 type sessionState int
 
@@ -173,10 +182,7 @@ func (r *run) revokeSessions() {
 	if r.role == "" {
 		return
 	}
-	key, err := r.beginSession(r.operator, -1)
-	for ; err != nil; key, err = r.beginSession(r.operator, -1) {
-		r.operator.Sleep(keyRetry)
-	}
+	key := r.newSession()
 	for r.consoles[len(r.consoles)-1].Run(r.operator, []string{"role", "revoke", r.role}, 0).Code != exitStopped {
 		r.operator.Sleep(keyRetry)
 	}

@@ -156,6 +156,11 @@ func (k *shrinker) aids() error {
 			return err
 		}
 	}
+	if k.best.Scenario.Sleeps > 0 {
+		if _, err := k.keep(func(s *scenario.Scenario) { s.Sleeps = 0 }); err != nil {
+			return err
+		}
+	}
 	if k.best.Scenario.Yields {
 		if _, err := k.keep(func(s *scenario.Scenario) { s.Yields = false }); err != nil {
 			return err

@@ -34,9 +34,10 @@ var otherRules = []string{
 	"drains", "sends-again", "unexpected-exit", "impossible-answer", "metrics-true", "applied-alike", "calm-log",
 	"no-storm", "schedule-once",
 	"one-vip-holder", "vip-held", "own-zone", "drained-gets-nothing", // sim/balancing.go
-	"miscounted",                            // sim/usage.go
-	"consumers-true",                        // sim/consumers.go
-	"status-true",                           // sim/status.go
+	"miscounted",                        // sim/usage.go
+	"consumers-true",                    // sim/consumers.go
+	"status-true",                       // sim/status.go
+	"deadlines-kept", "memory-released", // sim/sleep.go
 	"past-true",                             // sim/past.go
 	"backed-up-once",                        // sim/backups.go
 	"replicas-placed", "stopped-host-leads", // sim/hosts.go

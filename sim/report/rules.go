@@ -71,6 +71,8 @@ var ruleWords = map[string]string{
 	"metrics-true":        "The metrics of the hosts must say what clients have seen.",
 	"valid-refused":       "A valid request must be carried out.",
 	"status-true":         "The status must say so while clients fail or messages stand still, and not afterwards.",
+	"deadlines-kept":      "Delays, timeouts, retention and keys must end on time, however long the hosts have slept.",
+	"memory-released":     "When all deadlines have passed, the hosts must not hold old messages.",
 	"consumers-true":      "The consumers that the service shows must have done what clients did.",
 	"past-true":           "What hosts remember of their queues must be what clients did.",
 	"impossible-answer":   "An answer must be one that a correct service can give.",

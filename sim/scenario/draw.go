@@ -36,6 +36,8 @@ const (
 	shardsChance             = 0.4 // of the seeds with one cell
 	passOnChance             = 0.4
 	backupsChance            = 0.25
+	sleepsChance             = 0.4
+	sleepsMax                = 4
 	cellFaultsMax            = 4
 	backlogChance            = 0.6
 	// In a part of the seeds the data centers are in different cities.
@@ -138,13 +140,15 @@ func (d *drawer) work() {
 		workload.DrawWebhooks(plan, world.Stream(seed, "draw/webhooks"))
 	}
 	if random := world.Stream(seed, "draw/queues"); random.Float64() < networkChance {
-		plan.Network = workload.DrawNetwork(random,
-			workload.Offers{Logs: d.Topology.Shards == 0, Keys: d.Topology.Protected, All: !released})
+		plan.Network = workload.DrawNetwork(random, d.Offers())
 	}
 	if d.Workload.Network.NeedsApplication() {
 		d.Recovery += pushTime
 	}
 	d.Topology.Applications = d.applications()
+	if random := world.Stream(seed, "draw/sleeps"); random.Float64() < sleepsChance {
+		d.Sleeps = 1 + random.IntN(sleepsMax)
+	}
 }
 
 // drawRelease makes a scenario that begins with a release. It has only what the first one knows.

@@ -47,7 +47,7 @@ func Named(name string) (*Scenario, error) {
 	}
 	s.Topology.Protected = s.Topology.QueueRate > 0
 	s.Topology.Applications = s.applications()
-	s.Topology.Consoles = s.consoles()
+	s.Topology.Consoles = max(s.Topology.Consoles, s.consoles())
 	for _, f := range s.Faults {
 		s.FaultyPhase = max(s.FaultyPhase, f.At+f.For+time.Second)
 	}

@@ -57,6 +57,7 @@ var manyRuns = Topology{SnapshotEntries: 100, OpenMessages: 16}
 
 // besidesFaults has what is special about scenarios besides their faults.
 var besidesFaults = map[string]Scenario{
+	"a-year": {Sleeps: 5, Topology: Topology{SnapshotEntries: 40, Consoles: 1}},
 	"arriving": {
 		Recovery: recoveryTime + sourceTime,
 		Topology: Topology{SnapshotEntries: 100},

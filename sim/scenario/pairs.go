@@ -14,6 +14,7 @@ func (s *Scenario) Features() []string {
 		"access-keys": t.Protected, "host-keys": t.Secured, "serve": t.Together, "virtual-ips": t.VIPs > 0,
 		"cells": t.Cells > 1, "shards": t.Shards > 0, "migrations": t.MigrateEvery > 0, "backlog": t.OpenMessages > 0,
 		"backups": s.BackupEvery > 0, "next-version": s.Versions == VersionNext, "release": released,
+		"sleeps": s.Sleeps > 0,
 	} {
 		if has {
 			names = append(names, name)

@@ -54,6 +54,9 @@ type Scenario struct {
 	// BackupEvery is the time between two backups that an operator makes while there are faults; 0 is none. The last one
 	// is restored in the end.
 	BackupEvery time.Duration `json:"backup_every,omitempty"`
+	// Sleeps is how often all hosts sleep at the end of the run, each time for minutes or months. Unless it is 0, one
+	// more sleep follows that outlasts all deadlines.
+	Sleeps int `json:"sleeps,omitempty"`
 }
 
 // The other versions of the program that a run can have.
@@ -97,7 +100,7 @@ func (s *Scenario) Validate() error {
 		{"topology.open_messages", s.Topology.OpenMessages, 0, 1 << 20},
 		{"topology.run_messages", s.Topology.RunMessages, 0, 512},
 		{"topology.trailing_bytes", int(s.Topology.TrailingBytes), 0, 1 << 30},
-		{"topology.cooldown_seconds", s.Topology.CooldownSeconds, 0, 60},
+		{"topology.cooldown_seconds", s.Topology.CooldownSeconds, 0, 60}, {"sleeps", s.Sleeps, 0, 20},
 	} {
 		if field.value < field.min || field.value > field.max {
 			return fmt.Errorf("scenario: %s is %d: %d to %d are possible", field.name, field.value, field.min, field.max)
@@ -137,6 +140,12 @@ func (s *Scenario) Validate() error {
 		}
 	}
 	return nil
+}
+
+// Offers returns the features that the cluster has for clients.
+func (s *Scenario) Offers() workload.Offers {
+	_, released := ReleaseOf(s.Versions)
+	return workload.Offers{Logs: s.Topology.Shards == 0, Keys: s.Topology.Protected, All: !released}
 }
 
 // MovesHosts reports whether an operator adds, drains or removes backend hosts or cells, adds slots, or replaces

@@ -48,6 +48,15 @@ func (h *Host) Drift(ppm int64) {
 // JumpWall sets the host's wall clock forward (or back) by d. Its monotonic clock does not notice.
 func (h *Host) JumpWall(d time.Duration) { h.clock.wallAhead += int64(d) }
 
+// JumpMonotonic sets both clocks of the host forward by d, as a virtual machine finds them after it was frozen. The
+// timers of its program may be due then.
+func (h *Host) JumpMonotonic(d time.Duration) {
+	h.clock.base += int64(d)
+	if h.guest != nil {
+		h.wakeBy(h.w.now)
+	}
+}
+
 // WallSkew returns how far the host's wall clock is ahead of true time.
 func (h *Host) WallSkew() time.Duration {
 	return time.Duration(h.clock.wall(h.w.now) - Epoch - h.w.now)

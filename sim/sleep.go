@@ -1,0 +1,237 @@
+package sim
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"chasqui/sim/scenario"
+	"chasqui/sim/workload"
+	"chasqui/sim/world"
+)
+
+// The faults of a run last half a minute, and many deadlines take days. So a run can end with sleeps: all clocks leap
+// forward at once, by minutes or by months, while the time of the world stands still. Each host sleeps in its own way,
+// and one host fails soon after they wake. Between two sleeps a client checks the deadlines (workload.Aging).
+
+const (
+	// ruleDeadlines: delays, timeouts, retention, deduplication, restore windows, schedules, keys and sessions end on
+	// time, however long the hosts have slept.
+	ruleDeadlines = "deadlines-kept"
+	// ruleReleased: when all deadlines have passed, hosts hold no messages and nothing that they kept about them.
+	ruleReleased = "memory-released"
+)
+
+const (
+	// sleepMin is the shortest sleep, and lastSleep outlasts every deadline of a run.
+	sleepMin  = time.Minute
+	lastSleep = 400 * 24 * time.Hour
+	// nearDeadline is how long before or after a deadline an aimed sleep ends. Waking and checking take a part of it.
+	nearDeadline = 45 * time.Second
+	// wakeSlack is how far the service's time may be from the clients' besides the faults of clocks.
+	wakeSlack = 3 * time.Second
+	// wakeFaultsWithin is how soon after a sleep a host fails.
+	wakeFaultsWithin = 3 * time.Second
+	// awakeMax bounds the time of the world between two sleeps, and releasedWithin that after the last one.
+	awakeMax       = 10 * time.Minute
+	releasedWithin = 90 * time.Second
+	// emptyQueueBytesMax is the memory of a queue without messages, which has three partitions at most on average.
+	// idleBytesMax is what a host may need besides: the bills, sessions and scheduled messages of the last minutes.
+	emptyQueueBytesMax = 7 << 10
+	idleBytesMax       = 48 << 10
+	// sessionLife is how long a session lasts by default.
+	sessionLife = time.Hour
+)
+
+// sleeper lets the hosts of a run sleep. Its methods run on one thread of the operator.
+type sleeper struct {
+	*run
+	random *rand.Rand
+	slack  time.Duration
+	slept  time.Duration // in all
+	// expiring are the access keys and sessions that have not been seen to end yet.
+	expiring []expiringKey
+}
+
+// expiringKey is a key that ends between two times.
+type expiringKey struct {
+	what     string
+	key      *workload.Key
+	from, to time.Time
+}
+
+// checkSleeps lets the hosts sleep as often as the scenario says, and then beyond all deadlines.
+func (r *run) checkSleeps() error {
+	if r.scenario.Sleeps == 0 || !r.workload.Drained() || len(r.result.Violations) > 0 {
+		return nil
+	}
+	s := &sleeper{run: r, random: r.world.Stream("sleeps"), slack: wakeSlack + r.scenario.ClockBound()}
+	done := false
+	r.operator.Go("sleeps", func() {
+		if err := s.sleepAll(); err != nil {
+			r.result.Violate(r.world.Now(), ruleDeadlines, err.Error()) // also in a restored cluster
+		} else {
+			s.checkReleased()
+		}
+		done = true
+	})
+	limit := time.Duration(r.scenario.Sleeps+1) * awakeMax
+	err := r.world.Run(r.world.Now()+limit, func() bool { return done })
+	if err == nil && !done {
+		r.result.Violate(r.world.Now(), ruleDeadlines, fmt.Sprintf("the checks between sleeps take more than %v", limit))
+	}
+	return err
+}
+
+// sleepAll returns the first deadline that was not kept.
+func (s *sleeper) sleepAll() error {
+	options := workload.AgingOptions{Env: s.operator, Endpoint: endpoint, Slack: s.slack, Offers: s.scenario.Offers()}
+	// In released versions, the time of a queue without a leader is late after a suspension.
+	options.Leaderless = options.Offers.All && s.scenario.KeepsLeaderless("")
+	if len(s.consoles) > 0 {
+		options.Restore = func(queue string) workload.Ending {
+			return s.consoles[len(s.consoles)-1].Run(s.operator, []string{"queue", "restore", queue}, 0)
+		}
+	}
+	if s.scenario.Topology.Protected {
+		options.Key = s.createKey(s.operator, 10*lastSleep)
+	}
+	aging := workload.NewAging(options)
+	defer func() { s.checked[ruleDeadlines] += aging.Checks }()
+	for i := range s.scenario.Sleeps + 1 {
+		if err := aging.Send(); err != nil {
+			return err
+		}
+		s.addExpiringKeys()
+		asleep, length := s.operator.Time(), lastSleep
+		if i < s.scenario.Sleeps {
+			length = s.drawSleep(aging.Deadlines())
+		}
+		s.world.After(0, func() { s.sleep(length) })
+		s.operator.Sleep(time.Millisecond)
+		if err := aging.Check(asleep); err != nil {
+			return err
+		}
+		if err := s.checkKeys(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// drawSleep returns the length of a sleep. Most sleeps end just before or just after a deadline, often the next one.
+func (s *sleeper) drawSleep(deadlines []time.Time) time.Duration {
+	for _, k := range s.expiring {
+		deadlines = append(deadlines, k.to)
+	}
+	if len(deadlines) == 0 || s.random.IntN(4) == 0 {
+		return workload.DrawSpan(s.random, sleepMin, workload.AgingMax)
+	}
+	slices.SortFunc(deadlines, time.Time.Compare)
+	deadline := deadlines[min(s.random.IntN(len(deadlines)), s.random.IntN(len(deadlines)))]
+	off := []time.Duration{-nearDeadline, nearDeadline / 3}[s.random.IntN(2)]
+	return max(sleepMin, deadline.Sub(s.operator.Time())+off).Round(time.Second)
+}
+
+// sleep moves all clocks forward. Wall clocks that a fault has set are right again afterwards.
+func (s *sleeper) sleep(length time.Duration) {
+	s.slept += length
+	text := fmt.Sprintf("all hosts sleep for %v", length)
+	s.world.Fault(text)
+	s.addTimelineEvent(nil, "phase", text)
+	same, servers := s.random.IntN(2) == 0, s.servers()
+	way := s.random.IntN(3)
+	for _, m := range servers {
+		if !same {
+			way = s.random.IntN(3)
+		}
+		switch way {
+		case 0: // suspended like a laptop: the monotonic clock stands still
+		case 1: // frozen like a virtual machine: all timers are due afterwards
+			m.host.JumpMonotonic(length)
+		case 2:
+			m.host.Crash(world.CrashPower)
+		}
+	}
+	for _, m := range s.members {
+		m.host.JumpWall(s.slept - m.host.WallSkew())
+	}
+	victim, how := servers[s.random.IntN(len(servers))], []world.CrashKind{world.CrashKill, world.CrashPower}
+	s.world.After(time.Duration(s.random.Int64N(int64(wakeFaultsWithin))), func() {
+		victim.host.Crash(how[s.random.IntN(len(how))])
+	})
+}
+
+// addExpiringKeys makes an access key and a session, unless some still wait for their end.
+func (s *sleeper) addExpiringKeys() {
+	if !s.scenario.Topology.Protected || len(s.expiring) > 0 {
+		return
+	}
+	add := func(what string, life time.Duration, create func() *workload.Key) {
+		from := s.operator.Time()
+		if key := create(); key != nil {
+			s.expiring = append(s.expiring,
+				expiringKey{what, key, from.Add(life - s.slack), s.operator.Time().Add(life + s.slack)})
+		}
+	}
+	life := workload.DrawSpan(s.random, sleepMin, workload.AgingMax)
+	add("an access key", life, func() *workload.Key { return s.createKey(s.operator, life) })
+	if s.role != "" && !s.restored { // the backup may be older than the role
+		add("a session", sessionLife, s.newSession)
+	}
+}
+
+// checkKeys returns an error if a key is refused before its end, or accepted after it.
+func (s *sleeper) checkKeys() error {
+	var alive []expiringKey
+	for _, k := range s.expiring {
+		start, state := s.operator.Time(), s.stateOf(s.operator, k.key)
+		if state != sessionUnknown {
+			s.checked[ruleDeadlines]++
+		}
+		switch {
+		case state == sessionWorks && start.After(k.to):
+			return fmt.Errorf("%s is accepted at %v, although it ended before %v", k.what, start, k.to)
+		case state == sessionRefused && s.operator.Time().Before(k.from):
+			return fmt.Errorf("%s is refused at %v, although it ends after %v", k.what, start, k.from)
+		case state != sessionRefused:
+			alive = append(alive, k)
+		}
+	}
+	s.expiring = alive
+	return nil
+}
+
+// checkReleased waits until the backend hosts have released the memory of all that has expired.
+func (s *sleeper) checkReleased() {
+	s.checked[ruleReleased]++
+	for until := s.operator.Now() + releasedWithin; ; s.operator.Sleep(releasedWithin / 18) {
+		wrong := s.lookAtMemory()
+		if wrong == "" {
+			return
+		}
+		if s.operator.Now() > until {
+			s.result.Violate(s.world.Now(), ruleReleased, wrong)
+			return
+		}
+	}
+}
+
+// lookAtMemory describes a host that holds too much, or returns "". It skips hosts that a fault keeps away.
+func (s *sleeper) lookAtMemory() string {
+	queues, most, name := 0.0, 0.0, ""
+	for _, m := range s.ofRole(scenario.RoleBackend) {
+		if metrics, err := s.scrape(m); err == nil {
+			queues += metrics.sum("chasqui_queues", "")
+			if used := metrics.sum("chasqui_message_memory_used_bytes", ""); used > most {
+				most, name = used, m.spec.Name
+			}
+		}
+	}
+	if most > idleBytesMax+queues*emptyQueueBytesMax {
+		return fmt.Sprintf("%v after all deadlines have passed, %s counts %.0f bytes of memory for %.0f queues",
+			releasedWithin, name, most, queues)
+	}
+	return ""
+}
