@@ -48,7 +48,7 @@ func powerOffAtCall(_ *run, a *activeFault) bool { return crashAtCall(a, world.C
 func crashAtCall(a *activeFault, how world.CrashKind) bool {
 	for _, m := range a.on {
 		m.host.CrashAtCall(uint64(a.Arg), how)
-		m.crashesAtCall = a.Kind
+		m.scheduledCrash = a.Kind
 	}
 	return false
 }

@@ -36,9 +36,9 @@ type member struct {
 	startedAt       time.Duration
 	stopRequested   bool // it was asked to end, at stopRequestedAt
 	stopRequestedAt time.Duration
-	// crashesAtCall is the fault that is to end the program at one of its calls.
-	crashesAtCall scenario.FaultKind
-	line          []byte // of its standard error output, incomplete
+	// scheduledCrash is the fault that is to end the program at one of its calls.
+	scheduledCrash scenario.FaultKind
+	line           []byte // of its standard error output, incomplete
 
 	// What was noticed about it.
 	confirmed bool          // it has confirmed the keys of the founders

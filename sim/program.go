@@ -176,9 +176,9 @@ func (r *run) crashed(m *member, how world.CrashKind) {
 	if how == world.CrashPower {
 		text = "loses power"
 	}
-	if m.crashesAtCall != "" {
-		r.effective[m.crashesAtCall]++
-		m.crashesAtCall = ""
+	if m.scheduledCrash != "" {
+		r.effective[m.scheduledCrash]++
+		m.scheduledCrash = ""
 		text += " at a system call"
 	}
 	r.addTimelineEvent([]*member{m}, "crash", m.spec.Name+" "+text)

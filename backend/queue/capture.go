@@ -89,8 +89,8 @@ func (c *Capture) Read(
 		return part, nil
 	}
 	if from == (CaptureCursor{}) {
-		part.LastSeq, part.Arrivals = p.lastSeq, make(map[PartitionID]uint64, len(p.arrivals))
-		for origin, latest := range p.arrivals {
+		part.LastSeq, part.Arrivals = p.lastSeq, make(map[PartitionID]uint64, len(p.lastMoveByOrigin))
+		for origin, latest := range p.lastMoveByOrigin {
 			part.Arrivals[origin] = latest.number
 		}
 	}
@@ -246,8 +246,8 @@ func (p *partitionState) save(m *message, nowMs int64) PendingMove {
 	}
 	saved.Moved = m.toMoved(&move{})
 	saved.Moved.SentMs, saved.Moved.Receives = m.reportedSentMs(), m.earlierReceives()+m.receives
-	if m.content.origin != nil {
-		saved.Moved.SourceARN = m.content.origin.sourceARN
+	if m.content.previousQueue != nil {
+		saved.Moved.SourceARN = m.content.previousQueue.sourceARN
 	}
 	if m.receives == 0 && !(p.settings.FIFO && m.deferred()) {
 		saved.Moved.DelayMs = max(0, m.visibleAtMs-nowMs)

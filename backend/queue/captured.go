@@ -37,9 +37,9 @@ func (c *Capture) Partitions() (all []CapturedPartition) {
 		p := &c.snapshot.partitions[i]
 		unit := p.settings.unit(p.id)
 		one := CapturedPartition{Partition: p.id, Unit: unit.Queue, Migration: migrations[unit],
-			Empty: p.messages.Len()+len(p.segmentLists())+len(p.arrivals) == 0 && c.logs[p.id] == nil}
+			Empty: p.messages.Len()+len(p.segmentLists())+len(p.lastMoveByOrigin) == 0 && c.logs[p.id] == nil}
 		all = append(all, one)
-		for one.Fetched = range slices.Chunk(p.fetched.undeleted(c.snapshot.nowMs), fetchDeletedMax) {
+		for one.Fetched = range slices.Chunk(p.sourceIDs.undeleted(c.snapshot.nowMs), fetchDeletedMax) {
 			one.Empty = true
 			all = append(all, one)
 		}

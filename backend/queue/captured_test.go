@@ -36,7 +36,7 @@ func TestABackupFindsAPartitionThatMigrates(t *testing.T) {
 		for _, slot := range w.random.Perm(3) {
 			capture := w.slots[slot].Capture(7)
 			for _, c := range capture.Partitions() {
-				if several += countOf(newest != nil); newest == nil || c.Newer(newest) {
+				if several += boolToInt(newest != nil); newest == nil || c.Newer(newest) {
 					newest, in = &c, capture
 				}
 			}

@@ -66,8 +66,8 @@ func (m *State) totalsOf(p *partition) totals {
 
 // recordBaseline must be called before a command changes a partition.
 func (m *State) recordBaseline(p *partition) {
-	if p.changeRound != m.changes.round {
-		p.changeRound = m.changes.round
+	if p.monitoredInterval != m.changes.round {
+		p.monitoredInterval = m.changes.round
 		m.changes.before = append(m.changes.before, m.totalsOf(p))
 	}
 }
@@ -123,7 +123,7 @@ func (m *State) HasDeadLetters(id uint64) bool {
 	for partition := range uint16(sharesMax) {
 		if p := m.partitions[PartitionID{id, partition}]; p != nil {
 			if oldest, ok := p.messages.Min(); ok {
-				return oldest.content.origin != nil && oldest.content.origin.sourceARN != ""
+				return oldest.content.previousQueue != nil && oldest.content.previousQueue.sourceARN != ""
 			}
 		}
 	}

@@ -36,7 +36,7 @@ func (m *State) configure(id PartitionID, settings Settings) *Result {
 	p.dropAtMs = 0 // these settings are newer than the deletion, so the queue was restored
 	p.applySettings(settings, m.Level)
 	m.applySplits(p)
-	m.reopenLog(p)
+	m.undeleteLog(p)
 	return &Result{}
 }
 
@@ -46,7 +46,7 @@ func (m *State) add(p *partition) {
 	if m.attachToLog(p); p.log != nil {
 		p.offset = p.log.start() // a new reader has not missed what the log removed before
 		p.seek(p.settings.Log.StartMs)
-		m.reopenLog(p)
+		m.undeleteLog(p)
 	}
 }
 
@@ -59,7 +59,7 @@ func (p *partition) applySettings(settings Settings, level int) {
 	p.expireMessages()
 	switch {
 	case before.HasSource && !settings.HasSource:
-		p.fetched.endSource()
+		p.sourceIDs.endSource()
 		p.releaseSourceWaiters(level)
 	case settings.DelayMs != before.DelayMs && !settings.HasSource:
 		p.reapplyDelay(level)
@@ -69,7 +69,7 @@ func (p *partition) applySettings(settings Settings, level int) {
 // followsQueueDelay reports whether a delayed message is subject to the current delay of its FIFO queue. Other messages
 // keep the delay with which they were stored.
 func (s *Settings) followsQueueDelay(m *message, level int) bool {
-	return !s.HasSource && (m.content.logOrigin == nil || level < feature.LogMessageDelay)
+	return !s.HasSource && (m.content.fromLog == nil || level < feature.LogMessageDelay)
 }
 
 // reapplyDelay applies a FIFO queue's new delay to its delayed messages, counted from their send. Messages that have
@@ -107,13 +107,14 @@ func (p *partition) purge() {
 	fresh.lastSeq = p.lastSeq
 	fresh.stableOrderFromMs = p.stableOrderFromMs
 	fresh.lastSegment = p.lastSegment
-	fresh.lastMove, fresh.arrivals, fresh.tasks = p.lastMove, p.arrivals, p.tasks
-	fresh.payers, fresh.fence, fresh.splitState, fresh.rateClockUs = p.payers, p.fence, p.splitState, p.rateClockUs
-	fresh.changeRound, fresh.deadLetters = p.changeRound, p.deadLetters
-	fresh.expiryStats, fresh.fetched = p.expiryStats, p.fetched
+	fresh.lastMove, fresh.lastMoveByOrigin, fresh.tasks = p.lastMove, p.lastMoveByOrigin, p.tasks
+	fresh.payers, fresh.rateClockUs = p.payers, p.rateClockUs
+	fresh.lastMigration, fresh.splitState = p.lastMigration, p.splitState
+	fresh.monitoredInterval, fresh.deadLetters = p.monitoredInterval, p.deadLetters
+	fresh.expiryStats, fresh.sourceIDs = p.expiryStats, p.sourceIDs
 	if p.log != nil {
 		p.skipRemoved() // counts the unread messages that the log has already removed
-		fresh.logReader = logReader{log: p.log, offset: p.log.end(), missed: p.missed, seekVersion: p.seekVersion}
+		fresh.logReader = logReader{log: p.log, offset: p.log.end(), missed: p.missed, lastSeekVersion: p.lastSeekVersion}
 		fresh.dedup = p.dedup
 	}
 	fresh.schedules = p.schedules

@@ -135,7 +135,7 @@ func (p *partition) payer(account string) *payer {
 	roles := 0
 	for i := range p.payers {
 		_, role := SplitPayer(p.payers[i].account)
-		roles += countOf(role != "")
+		roles += boolToInt(role != "")
 	}
 	switch owner, role := SplitPayer(account); {
 	case role != "" && roles >= rolesMax && owner == p.settings.Account:

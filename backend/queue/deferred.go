@@ -26,7 +26,7 @@ func (m *message) deferred() bool { return m.seq >= deferredSeqBit }
 // until delayMs after its send.
 func (p *partition) releaseDeferred(m message, delayMs int64) {
 	c := *m.content
-	c.origin = &origin{sentMs: m.reportedSentMs()}
+	c.previousQueue = &origin{sentMs: m.reportedSentMs()}
 	if at := scheduleOf(p.schedules, m.seq); at >= 0 {
 		p.fireSchedule(at, m, &c)
 	} else {
@@ -65,7 +65,7 @@ func (l *lookAhead) countDeferred() {
 			continue
 		}
 		m := l.p.mustGet(at.seq)
-		copies := countOf(scheduleOf(l.p.schedules, at.seq) >= 0) // the schedule waits on
+		copies := boolToInt(scheduleOf(l.p.schedules, at.seq) >= 0) // the schedule waits on
 		l.delayed += copies
 		if at.visibleAtMs+l.p.settings.RetentionMs <= l.nowMs {
 			copies--

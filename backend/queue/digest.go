@@ -34,7 +34,7 @@ func (p *partition) hash() uint64 {
 	if len(p.tasks) > 0 {
 		h = mix(mix(h, uint64(p.tasks[0].Status)), p.tasks[0].Moved)
 	}
-	for origin, a := range p.arrivals {
+	for origin, a := range p.lastMoveByOrigin {
 		sum += mix(h, mix(mix(origin.Queue, uint64(origin.Partition)), a.number))
 	}
 	for i := range p.payers {
@@ -116,7 +116,7 @@ func (t *Totals) addPartition(p *partition) {
 	t.add(p.messages.Len(), messageCost, p.bytes)
 	t.add(p.dedup.entries.Len(), dedupCost, p.dedup.bytes)
 	t.add(p.attempts.entries.Len(), attemptCost, 0)
-	t.add(len(p.fetched.ids), fetchedCost, 0)
+	t.add(len(p.sourceIDs.ids), fetchedCost, 0)
 	t.add(len(p.tenants), tenantCost, 0)
 }
 

@@ -141,7 +141,7 @@ func (p *partition) fetch(f *Fetch) *Result {
 	if p.log != nil || p.settings.FIFO && slices.ContainsFunc(f.Messages, lacksGroup) {
 		return &Result{Code: BadCommand}
 	}
-	known := &p.fetched
+	known := &p.sourceIDs
 	for _, id := range f.Deleted {
 		if known.has(id) {
 			known.deleted(id, p.advancedMs)
@@ -153,7 +153,7 @@ func (p *partition) fetch(f *Fetch) *Result {
 	room := len(f.Messages) + len(f.Known)
 	for i := range f.Messages {
 		m := &f.Messages[i]
-		room += countOf(m.hasCopy() && m.Copy != m.MessageID)
+		room += boolToInt(m.hasCopy() && m.Copy != m.MessageID)
 	}
 	if !known.makeRoom(room, p.advancedMs) {
 		return &Result{Code: Overloaded}
@@ -185,7 +185,7 @@ func (p *partition) storeFetched(m *Fetched) uint64 {
 	c := &content{}
 	c.set(&m.Send, p.internSender(m.SenderID))
 	if m.SentMs != 0 || m.SourceARN != "" {
-		c.origin = &origin{sentMs: cmp.Or(m.SentMs, p.advancedMs), sourceARN: m.SourceARN}
+		c.previousQueue = &origin{sentMs: cmp.Or(m.SentMs, p.advancedMs), sourceARN: m.SourceARN}
 	}
 	arrived := p.newMessage(c, 0)
 	p.enqueue(&arrived)
@@ -340,15 +340,15 @@ func (l *restorer) readFetched(r *msgpack.Reader) {
 	var one fetched
 	r.BytesInto(one.id[:])
 	one.untilMs = r.Int64()
-	one.source = uint32(countOf(r.Bool()))
+	one.source = uint32(boolToInt(r.Bool()))
 	switch {
 	case r.Err() != nil:
 	case l.partition == nil:
 		r.Fail("fetched message without a partition")
-	case l.partition.fetched.had(one.id):
+	case l.partition.sourceIDs.had(one.id):
 		r.Fail("fetched message %x comes twice", one.id)
 	default:
-		l.partition.fetched.source = 1
-		l.partition.fetched.remember(one)
+		l.partition.sourceIDs.source = 1
+		l.partition.sourceIDs.remember(one)
 	}
 }

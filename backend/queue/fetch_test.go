@@ -63,7 +63,7 @@ func (f *fetching) fetch(ids ...byte) (stored int) {
 		fetch.Messages = append(fetch.Messages, Fetched{SentMs: 7, Send: Send{MessageID: [16]byte{id}, Body: []byte("m")}})
 	}
 	for _, sent := range f.apply(&Command{Kind: KindFetch, Fetch: fetch}).Sent {
-		stored += countOf(!sent.Duplicate)
+		stored += boolToInt(!sent.Duplicate)
 	}
 	return stored
 }

@@ -79,9 +79,9 @@ type splitState struct {
 	splitSeq uint64
 }
 
-// ensureSplitOff makes the partition that a command with settings is for, if it has to be split from another one. It
+// splitFromParentIfNew creates the partition of a command with settings by splitting its parent, if it has one. It
 // returns false if that has to wait.
-func (m *State) ensureSplitOff(c *Command) bool {
+func (m *State) splitFromParentIfNew(c *Command) bool {
 	settings := c.settings()
 	if settings == nil || m.partitions[c.Partition] != nil {
 		return true
@@ -124,7 +124,7 @@ func (m *State) splitOff(p *partition, layout *Layout) {
 	last := layout.Partitions - 1
 	next := newPartition(PartitionID{Queue: p.id.Queue, Partition: last}, p.settings, p.advancedMs, &m.memory)
 	next.stableOrderFromMs, next.dropAtMs = p.stableOrderFromMs, p.dropAtMs
-	next.fence, next.splits, next.arrivals = p.fence, p.splits, maps.Clone(p.arrivals)
+	next.lastMigration, next.splits, next.lastMoveByOrigin = p.lastMigration, p.splits, maps.Clone(p.lastMoveByOrigin)
 	next.tasks = p.shareTasks()
 	if p.settings.FIFO {
 		p.splitMessages(next, layout)
@@ -178,7 +178,7 @@ func (p *partition) splitAttempts(next *partition) {
 		gone := 0
 		for _, handle := range a.delivered {
 			_, ok := next.get(handle.Seq)
-			gone += countOf(ok)
+			gone += boolToInt(ok)
 		}
 		if gone > 0 {
 			p.attempts.remove(a)

@@ -29,8 +29,8 @@ func lessTimeKey(a, b timeKey) bool { return compareTimeKeys(&a, &b) < 0 }
 
 // countFresh counts a message of a standard queue that becomes visible (by is 1), or is no longer (by is -1).
 func (p *partition) countFresh(m *message, by int) {
-	p.fresh += by * countOf(m.fresh())
-	p.unread += by * countOf(m.receives == 0)
+	p.fresh += by * boolToInt(m.fresh())
+	p.unread += by * boolToInt(m.receives == 0)
 }
 
 func (p *partition) get(seq uint64) (message, bool) { return p.messages.Get(message{seq: seq}) }

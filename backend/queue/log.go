@@ -277,8 +277,8 @@ type logReader struct {
 	offset, skipMs int64
 	// missed counts the messages that the log has removed before the reader came to them.
 	missed uint64
-	// seekVersion is the Version of the latest seek.
-	seekVersion uint64
+	// lastSeekVersion is the Version of the latest seek.
+	lastSeekVersion uint64
 	// cursor says where the next message is in a segment. It is no part of the state.
 	cursor struct {
 		place, offset int64
@@ -302,9 +302,9 @@ func (m *State) attachToLog(p *partition) {
 	p.log = l
 }
 
-// reopenLog reopens the log's own partition if it still counts as deleted. A deleted log has no groups. So if one of
+// undeleteLog restores the log's own partition if it still counts as deleted. A deleted log has no groups. So if one of
 // them gets newer settings, the log was restored, and its own partition has not been told yet.
-func (m *State) reopenLog(p *partition) {
+func (m *State) undeleteLog(p *partition) {
 	if p.log == nil {
 		return
 	}
@@ -333,8 +333,8 @@ func (p *partition) executeSeek(c *Command) *Result {
 	if p.log == nil {
 		return &Result{Code: BadCommand}
 	}
-	if c.Seek.Version >= p.seekVersion {
-		p.seekVersion = c.Seek.Version
+	if c.Seek.Version >= p.lastSeekVersion {
+		p.lastSeekVersion = c.Seek.Version
 		p.seek(c.Seek.ToMs)
 	}
 	return &Result{}
@@ -455,7 +455,7 @@ func (p *partition) skipRemoved() {
 
 // take makes a message of the log one of the partition's own.
 func (p *partition) take(m *message) {
-	m.content.logOrigin = &logOrigin{seq: m.seq, sentMs: m.sentMs}
+	m.content.fromLog = &logOrigin{seq: m.seq, sentMs: m.sentMs}
 	p.lastSeq++
 	m.seq, m.sentMs, m.visibleAtMs = p.lastSeq, p.advancedMs, max(m.visibleAtMs, p.advancedMs)
 	p.put(m)
@@ -520,7 +520,7 @@ func (p *partition) peekNext(after uint64, read *Segment, add func(m *message, h
 			if at < offset || m.sentMs < p.skipMs {
 				continue
 			}
-			m.content.logOrigin = &logOrigin{seq: m.seq, sentMs: m.sentMs}
+			m.content.fromLog = &logOrigin{seq: m.seq, sentMs: m.sentMs}
 			if m.seq = NotLoadedBit | uint64(at); !add(&m, Handle{m.seq, AnyReceipt}) {
 				return nil
 			}
@@ -595,7 +595,8 @@ func (l *restorer) readReading(r *msgpack.Reader) {
 		return
 	}
 	if r.Err() == nil {
-		l.partition.offset, l.partition.skipMs, l.partition.missed, l.partition.seekVersion = offset, skipMs, missed, sought
+		l.partition.offset, l.partition.skipMs = offset, skipMs
+		l.partition.missed, l.partition.lastSeekVersion = missed, sought
 	}
 }
 

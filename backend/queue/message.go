@@ -33,10 +33,10 @@ type content struct {
 	sizeBytes uint32
 	// attributes is nil for a message without any.
 	attributes *attributes
-	// origin is nil for a message that has been in no other queue.
-	origin *origin
-	// logOrigin is nil for a message that does not come from a log (log.go).
-	logOrigin *logOrigin
+	// previousQueue is nil for a message that has been in no other queue.
+	previousQueue *origin
+	// fromLog is nil for a message that does not come from a log (log.go).
+	fromLog *logOrigin
 	// extent says which log entry's memory the bytes are in. It is nil if the content has its own memory.
 	extent *extent
 }
@@ -119,8 +119,8 @@ func (m *message) timeKey() timeKey {
 
 // reportedSentMs returns when the producer sent the message, as consumers are told.
 func (m *message) reportedSentMs() int64 {
-	if m.content.logOrigin != nil {
-		return m.content.logOrigin.sentMs
+	if m.content.fromLog != nil {
+		return m.content.fromLog.sentMs
 	}
 	return m.originalSentMs()
 }
@@ -135,11 +135,11 @@ func (m *message) toDelivered() Message {
 		SentMs: m.reportedSentMs(), FirstReceiveMs: m.firstReceiveMs, EarlierReceives: m.earlierReceives(),
 		SizeBytes: m.content.reportedSize(),
 	}
-	if m.content.logOrigin != nil {
-		delivered.Sequence = m.content.logOrigin.seq
+	if m.content.fromLog != nil {
+		delivered.Sequence = m.content.fromLog.seq
 	}
-	if m.content.origin != nil {
-		delivered.SourceARN = m.content.origin.sourceARN
+	if m.content.previousQueue != nil {
+		delivered.SourceARN = m.content.previousQueue.sourceARN
 	}
 	return delivered
 }

@@ -149,9 +149,9 @@ func (c *Command) settings() *Settings {
 	return c.Settings
 }
 
-// checkPlacement activates the migrant that a command is for, if the command's settings are new enough. It returns the
+// checkMigration activates the migrant that a command is for, if the command's settings are new enough. It returns the
 // result for a command that may not be executed here, or else nil.
-func (m *State) checkPlacement(c *Command) *Result {
+func (m *State) checkMigration(c *Command) *Result {
 	settings := c.settings()
 	if settings == nil {
 		if c.Kind == KindDrop { // the queue never comes back
@@ -202,7 +202,7 @@ func (m *State) freeze(unit PartitionID, migration uint64) *Result {
 	switch {
 	case own == nil:
 		return &Result{Code: NeedSettings}
-	case own.fence >= migration || own.log != nil && !own.ownsLog() || own.splitPending():
+	case own.lastMigration >= migration || own.log != nil && !own.ownsLog() || own.splitPending():
 		return &Result{Code: Misrouted}
 	}
 	members := m.UnitMembers(unit)
@@ -248,7 +248,7 @@ func (m *State) activateMigrant(unit PartitionID, migrating *migrant) {
 		m.partitions[p.id] = p
 		m.trackWork(p.id)
 		if p.id == unit {
-			p.fence = max(p.fence, migrating.migration)
+			p.lastMigration = max(p.lastMigration, migrating.migration)
 		}
 	}
 }
@@ -352,7 +352,7 @@ func (m *State) Migrants() []Migrant {
 // Fence returns the number of the latest migration that cannot freeze a partition any more.
 func (m *State) Fence(id PartitionID) uint64 {
 	if p := m.partitions[id]; p != nil {
-		return p.fence
+		return p.lastMigration
 	}
 	return 0
 }

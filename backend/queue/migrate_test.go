@@ -108,7 +108,7 @@ func (w *walk) deliver(i int) {
 	w.store(w.slots[f.slot])
 	open := 0
 	for _, s := range w.slots {
-		open += countOf(s.partitions[walked] != nil)
+		open += boolToInt(s.partitions[walked] != nil)
 	}
 	require.LessOrEqual(w, open, 1, "two slots serve the partition")
 }

@@ -73,7 +73,7 @@ func (m *model) expire(nowMs int64) {
 	}
 	m.messages = slices.DeleteFunc(m.messages, func(x modelMessage) bool {
 		expired := x.seq < deferredSeqBit && x.sentMs+m.retentionMs <= nowMs
-		m.lapses += uint64(countOf(expired && x.receives == 0))
+		m.lapses += uint64(boolToInt(expired && x.receives == 0))
 		return expired
 	})
 	m.dedup = slices.DeleteFunc(m.dedup, func(x modelDedup) bool { return x.sentMs+DedupMs <= nowMs })
@@ -486,7 +486,7 @@ func (r *modelRun) purge() {
 	if line := r.kept.partitions[PartitionID{Queue: 1}].spilled; line != nil {
 		folded := 0
 		for _, x := range r.model.messages {
-			folded += countOf(x.spilled)
+			folded += boolToInt(x.spilled)
 		}
 		r.model.lapses -= uint64(line.messages - folded)
 	}
@@ -633,7 +633,7 @@ func (r *modelRun) checkReads() {
 	later.expire(r.nowMs)
 	folded := 0 // messages in segments that still count
 	for _, x := range later.messages {
-		folded += countOf(x.spilled && x.visibleMs <= r.nowMs)
+		folded += boolToInt(x.spilled && x.visibleMs <= r.nowMs)
 	}
 	// Otherwise the counts are estimates.
 	if line := r.kept.partitions[id].spilled; line == nil || line.messages == folded {

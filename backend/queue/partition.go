@@ -90,8 +90,8 @@ type partition struct {
 	closedSegments []Segment
 	// lastSender is the sender ID of the latest send, shared by all consecutive messages of one sender.
 	lastSender string
-	// changeRound is the latest monitoring round in which the partition got a command; see changes.go.
-	changeRound uint64
+	// monitoredInterval is the latest monitoring round in which the partition got a command; see changes.go.
+	monitoredInterval uint64
 	// deadLetters counts the messages that have begun to move to the dead-letter queue since this replica has the
 	// partition.
 	deadLetters uint64
@@ -112,24 +112,24 @@ type partitionState struct {
 	advancedMs int64
 	tiers
 	// dedup is used only by queues that deduplicate, and attempts only by FIFO queues.
-	dedup    dedupTable
-	attempts attemptTable
-	fetched  fetchedTable
+	dedup     dedupTable
+	attempts  attemptTable
+	sourceIDs fetchedTable
 	// lastMove is the latest move number assigned, and moves holds the messages that are marked for a move. These stay in
 	// messages, because their retention continues, and are in no other index.
 	lastMove uint64
 	moves    *sorted.Set[move]
 	// tasks are the message move tasks, the newest first. The slice is never changed in place.
 	tasks []TaskState
-	// arrivals has the latest move that arrived from each partition of another queue.
-	arrivals map[PartitionID]arrival
+	// lastMoveByOrigin has the latest move that arrived from each partition of another queue.
+	lastMoveByOrigin map[PartitionID]arrival
 	// payers has the usage counters of each paying account; see counters.go.
 	payers []payer
 	// lastSegment is the latest number that a segment was given.
 	lastSegment uint64
-	// fence is the number of the latest migration that has ended here, so that its late commands are rejected; see
+	// lastMigration is the number of the latest migration that has ended here, so that its late commands are rejected; see
 	// migrate.go.
-	fence uint64
+	lastMigration uint64
 	splitState
 	// schedules are by seq. The slice is never changed in place.
 	schedules []schedule
@@ -146,7 +146,7 @@ func newPartition(id PartitionID, settings Settings, nowMs int64, memory *entryM
 		partitionState: partitionState{
 			id: id, settings: settings, stableOrderFromMs: stableOrderNever, advancedMs: nowMs,
 			tiers: tiers{messages: sorted.New(compareMessages)}, dedup: newDedupTable(), attempts: newAttemptTable(),
-			moves: sorted.New(compareMoves), arrivals: map[PartitionID]arrival{}, fairness: newFairness(),
+			moves: sorted.New(compareMoves), lastMoveByOrigin: map[PartitionID]arrival{}, fairness: newFairness(),
 		},
 		ready: sorted.New(compareTimeKeys), hidden: sorted.New(compareTimeKeys), aged: sorted.New(compareTimeKeys),
 		groups: map[string]*messageGroup{}, extents: sorted.New(compareExtents), memory: memory,
@@ -171,7 +171,7 @@ func (p *partition) advance(nowMs int64) {
 	p.expireMessages()
 	p.dedup.expire(nowMs)
 	p.attempts.expire(nowMs)
-	p.fetched.expire(nowMs)
+	p.sourceIDs.expire(nowMs)
 }
 
 // stableOrderNever is the partition.stableOrderFromMs of a partition that has seen only commands of older releases. In
@@ -249,7 +249,7 @@ func (p *partition) retentionStartMs(m *message) int64 {
 // the messages of a group must expire in their order, nor does it for a message from a backup, or for a dead letter
 // that was fetched: no consumer here has received that before.
 func (p *partition) isAged(m *message) bool {
-	from := m.content.origin
+	from := m.content.previousQueue
 	return !p.settings.FIFO && from != nil && from.sourceARN != "" && from.receives > 0
 }
 

@@ -93,14 +93,14 @@ func (w *movePause) hash() uint64 {
 	if w.backup == 0 {
 		return 0
 	}
-	return mix(w.backup, uint64(w.untilMs)) + uint64(countOf(w.all))
+	return mix(w.backup, uint64(w.untilMs)) + uint64(boolToInt(w.all))
 }
 
 func (w *movePause) write(out *chunkWriter) {
 	if w.backup == 0 {
 		return
 	}
-	out.encode(recordMovePause, 2+countOf(w.all), func(record *msgpack.Writer) {
+	out.encode(recordMovePause, 2+boolToInt(w.all), func(record *msgpack.Writer) {
 		record.Uint64(w.backup)
 		record.Int64(w.untilMs)
 		if w.all {

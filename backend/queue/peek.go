@@ -174,7 +174,7 @@ const (
 // handle of a message in a delayed segment.
 func (p *Peeked) EncodeTo(w *msgpack.Writer) {
 	inSegment := p.Seq >= DelayedSegmentBits
-	w.ArrayLen(peekedValues + countOf(p.Schedule != "") + handleValues*countOf(inSegment))
+	w.ArrayLen(peekedValues + boolToInt(p.Schedule != "") + handleValues*boolToInt(inSegment))
 	w.Uint64(uint64(p.State))
 	w.Int64(p.VisibleAtMs)
 	p.Message.encode(w)

@@ -79,7 +79,7 @@ func (m *State) NextExpiry(id PartitionID) (int64, bool) {
 	if p.hasWaitersToRelease() {
 		return 0, true
 	}
-	if untilMs, ok := p.fetched.nextMs(); ok {
+	if untilMs, ok := p.sourceIDs.nextMs(); ok {
 		nextMs = min(nextMs, untilMs)
 	}
 	return nextMs, nextMs != math.MaxInt64
@@ -181,7 +181,7 @@ func (p *partition) lookAhead(nowMs int64) *lookAhead {
 			return false
 		}
 		l.bytes -= int64(oldest.content.size())
-		l.unread += uint64(countOf(oldest.unread()))
+		l.unread += uint64(boolToInt(oldest.unread()))
 		if oldest.move != 0 {
 			return true
 		}
@@ -198,7 +198,7 @@ func (p *partition) lookAhead(nowMs int64) *lookAhead {
 		}
 		m := p.mustGet(at.seq)
 		l.bytes -= int64(m.content.size())
-		l.unread += uint64(countOf(m.unread()))
+		l.unread += uint64(boolToInt(m.unread()))
 		if m.move == 0 {
 			l.total--
 			if m.hidden(nowMs) {
@@ -250,8 +250,8 @@ func (l *lookAhead) oldestSentMs() int64 {
 			return false
 		}
 		sentMs := m.sentMs
-		if m.content.logOrigin != nil {
-			sentMs = m.content.logOrigin.sentMs
+		if m.content.fromLog != nil {
+			sentMs = m.content.fromLog.sentMs
 		}
 		oldest = cmp.Or(oldest, sentMs)
 		if l.p.settings.FIFO || m.receives < poisonReceives {

@@ -147,7 +147,7 @@ func (filter *ReceiveFilter) accepts(m *message) bool {
 		return filter.CanDecrypt(m.content.dataKey)
 	}
 	_, ok := filter.task.targetOf(m)
-	filter.skipped += countOf(!ok)
+	filter.skipped += boolToInt(!ok)
 	return ok
 }
 

@@ -223,7 +223,7 @@ func (m *message) toMoved(by *move) Moved {
 	}
 	if by.sourceARN != "" {
 		moved.SentMs, moved.Receives, moved.SourceARN = m.originalSentMs(), m.earlierReceives()+m.receives, by.sourceARN
-		if m.content.origin != nil && m.content.origin.sourceARN == "" && m.sentMs-moved.SentMs > DelayMsMax {
+		if m.content.previousQueue != nil && m.content.previousQueue.sourceARN == "" && m.sentMs-moved.SentMs > DelayMsMax {
 			moved.SentMs = m.sentMs // it was deferred: its retention began when it was due, and continues there
 		}
 	}

@@ -266,7 +266,7 @@ func (l *restorer) readPartition(r *msgpack.Reader, values int) {
 		p.lastSegment = r.Uint64()
 	}
 	if values > partitionRecordValues+segmentValues {
-		p.fence, p.splitState = r.Uint64(), splitState{splits: r.Uint16(), splitSeq: r.Uint64()}
+		p.lastMigration, p.splitState = r.Uint64(), splitState{splits: r.Uint16(), splitSeq: r.Uint64()}
 	}
 	switch {
 	case r.Err() != nil:
@@ -337,7 +337,7 @@ func (p *partition) decodeMessage(r *msgpack.Reader, values int) message {
 		m.content = &content{}
 		m.content.set(&s, p.internSender(s.SenderID))
 		m.content.detach()
-		m.content.origin, m.content.logOrigin = from, of
+		m.content.previousQueue, m.content.fromLog = from, of
 	}
 	return m
 }
@@ -403,7 +403,7 @@ func (l *restorer) readArrival(r *msgpack.Reader) {
 	case l.partition == nil:
 		r.Fail("arrival without a partition")
 	default:
-		l.partition.arrivals[id] = a
+		l.partition.lastMoveByOrigin[id] = a
 	}
 }
 

@@ -116,7 +116,8 @@ const (
 func (m *Message) encode(w *msgpack.Writer) {
 	logged := m.Sequence != 0
 	moved := m.EarlierReceives != 0 || m.SourceARN != "" || logged
-	w.ArrayLen(messageValues + movedValues*countOf(moved) + keyValues*countOf(m.DataKey != 0 || logged) + countOf(logged))
+	w.ArrayLen(messageValues + movedValues*boolToInt(moved) + keyValues*boolToInt(m.DataKey != 0 || logged) +
+		boolToInt(logged))
 	w.Bytes(m.MessageID[:])
 	w.Uint64(m.Seq)
 	w.Uint64(uint64(m.Receive))

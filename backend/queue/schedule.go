@@ -100,7 +100,7 @@ func scheduleOf(schedules []schedule, seq uint64) int {
 func (p *partition) fireSchedule(at int, m message, c *content) {
 	p.schedules = slices.Clone(p.schedules)
 	p.schedules[at].firedMs = m.visibleAtMs
-	c.origin = nil
+	c.previousQueue = nil
 	due := uint64(m.visibleAtMs)
 	first, second := binary.BigEndian.Uint64(c.messageID[:8]), binary.BigEndian.Uint64(c.messageID[8:])
 	binary.BigEndian.PutUint64(c.messageID[:8], mix(first, due))

@@ -352,7 +352,7 @@ func (s *script) segments() []string {
 	list := func(r segment) bool {
 		messages, err := p.decode(r.records)
 		require.NoError(s.t, err)
-		line := strings.Repeat("far ", countOf(r.position >= delayedPositionBit)) + fmt.Sprintf("run %d:", r.number)
+		line := strings.Repeat("far ", boolToInt(r.position >= delayedPositionBit)) + fmt.Sprintf("run %d:", r.number)
 		for _, m := range messages {
 			line += " " + string(m.content.body)
 		}

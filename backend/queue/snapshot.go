@@ -25,7 +25,7 @@ import (
 //	  segment   as below; the latest segments have their records
 //	partition   queue, partition, settings, last seq, advanced ms, drop at ms, last move, stable order from ms; if it has
 //	            spilled messages, followed by the latest segment; after a migration in the slot or a split,
-//	            followed by the latest segment, fence, splits, latest number at the last split
+//	            followed by the latest segment, last migration, splits, latest number at the last split
 //	  message   seq, sent ms, visible at ms, first receive ms, last receive ms, receives, message id, body, attributes,
 //	            system attributes, sender id, group, dedup id; of one that has been in other queues, followed by
 //	            original sent ms, earlier receives, source ARN; if encrypted, then followed by data key; of one
@@ -165,8 +165,9 @@ func (p *partition) capture() partitionState {
 	state.tiers = p.tiers.clone()
 	state.dedup = dedupTable{entries: p.dedup.entries.Clone()}
 	state.attempts = attemptTable{entries: p.attempts.entries.Clone()}
-	state.fetched = p.fetched.capture()
-	state.moves, state.arrivals, state.payers = p.moves.Clone(), maps.Clone(p.arrivals), slices.Clone(p.payers)
+	state.sourceIDs = p.sourceIDs.capture()
+	state.moves, state.payers = p.moves.Clone(), slices.Clone(p.payers)
+	state.lastMoveByOrigin = maps.Clone(p.lastMoveByOrigin)
 	if state.fairness.loads = nil; p.fairness.loads.Len() > 0 { // on few partitions
 		state.fairness.loads = p.fairness.loads.Clone()
 	}
@@ -214,7 +215,7 @@ func (s *Snapshot) WriteTo(to io.Writer) (int64, error) {
 		if floor == 0 {
 			continue
 		}
-		out.encode(recordFloor, 1+countOf(shard > 0), func(w *msgpack.Writer) {
+		out.encode(recordFloor, 1+boolToInt(shard > 0), func(w *msgpack.Writer) {
 			w.Uint64(floor)
 			if shard > 0 {
 				w.Uint64(uint64(shard))
@@ -260,9 +261,9 @@ func (s *sessionState) write(out *chunkWriter) {
 }
 
 func (p *partitionState) write(out *chunkWriter, stored bool) {
-	placed := p.fence > 0 || p.splitState != splitState{}
-	out.encode(recordPartition, partitionRecordValues+segmentValues*countOf(p.lastSegment > 0 || placed)+fenceValues*
-		countOf(placed), func(w *msgpack.Writer) {
+	placed := p.lastMigration > 0 || p.splitState != splitState{}
+	out.encode(recordPartition, partitionRecordValues+segmentValues*boolToInt(p.lastSegment > 0 || placed)+fenceValues*
+		boolToInt(placed), func(w *msgpack.Writer) {
 		p.id.encode(w)
 		p.settings.EncodeTo(w)
 		w.Uint64(p.lastSeq)
@@ -274,7 +275,7 @@ func (p *partitionState) write(out *chunkWriter, stored bool) {
 			w.Uint64(p.lastSegment)
 		}
 		if placed {
-			w.Uint64(p.fence)
+			w.Uint64(p.lastMigration)
 			w.Uint64(uint64(p.splitState.splits))
 			w.Uint64(p.splitState.splitSeq)
 		}
@@ -302,7 +303,7 @@ func (p *partitionState) write(out *chunkWriter, stored bool) {
 		})
 		return true
 	})
-	p.fetched.write(out)
+	p.sourceIDs.write(out)
 	p.moves.Ascend(func(m move) bool {
 		out.encode(recordMove, 5, func(w *msgpack.Writer) {
 			w.Uint64(m.number)
@@ -313,11 +314,11 @@ func (p *partitionState) write(out *chunkWriter, stored bool) {
 		})
 		return true
 	})
-	for _, id := range slices.SortedFunc(maps.Keys(p.arrivals), PartitionID.Compare) {
+	for _, id := range slices.SortedFunc(maps.Keys(p.lastMoveByOrigin), PartitionID.Compare) {
 		out.encode(recordArrival, 4, func(w *msgpack.Writer) {
 			id.encode(w)
-			w.Uint64(p.arrivals[id].number)
-			w.Int64(p.arrivals[id].atMs)
+			w.Uint64(p.lastMoveByOrigin[id].number)
+			w.Int64(p.lastMoveByOrigin[id].atMs)
 		})
 	}
 	for i := range p.tasks {
@@ -354,7 +355,7 @@ func (p *partitionState) write(out *chunkWriter, stored bool) {
 			w.Int64(p.offset)
 			w.Int64(p.skipMs)
 			w.Uint64(p.missed)
-			w.Uint64(p.seekVersion)
+			w.Uint64(p.lastSeekVersion)
 		})
 	}
 }
@@ -369,10 +370,10 @@ func (p *partitionState) writeLoad(out *chunkWriter, l tenantLoad) {
 }
 
 // The number of values in these records. A partition had olderPartitionRecordValues before version 4, and
-// oldestPartitionRecordValues in version 1. One that has spilled messages has segmentValues more, and one with a fence
-// both of these. A message that has been in other queues has originRecordValues more, and then an encrypted one has
-// keyValues more. One with a size has keyValues and sizeValues more, whether it is encrypted or not. One from a log has
-// loggedRecordValues.
+// oldestPartitionRecordValues in version 1. One that has spilled messages has segmentValues more, and one with a
+// lastMigration both of these. A message that has been in other queues has originRecordValues more, and then an
+// encrypted one has keyValues more. One with a size has keyValues and sizeValues more, whether it is encrypted or not.
+// One from a log has loggedRecordValues.
 const (
 	partitionRecordValues       = 8
 	segmentValues               = 1
@@ -389,10 +390,10 @@ const (
 // recordValues returns how many values encode writes.
 func (m *message) recordValues() int {
 	values := messageRecordValues
-	if m.content.logOrigin != nil {
+	if m.content.fromLog != nil {
 		return loggedRecordValues
 	}
-	if m.content.origin != nil {
+	if m.content.previousQueue != nil {
 		values += originRecordValues
 	}
 	switch {
@@ -419,7 +420,7 @@ func (m *message) encode(w *msgpack.Writer) {
 	w.String(m.content.senderID)
 	w.String(m.content.group)
 	w.String(m.content.dedupID)
-	if l := m.content.logOrigin; l != nil {
+	if l := m.content.fromLog; l != nil {
 		w.Int64(l.sentMs)
 		w.Uint64(0)
 		w.String("")
@@ -428,7 +429,7 @@ func (m *message) encode(w *msgpack.Writer) {
 		w.Uint64(l.seq)
 		return
 	}
-	if o := m.content.origin; o != nil {
+	if o := m.content.previousQueue; o != nil {
 		w.Int64(o.sentMs)
 		w.Uint64(uint64(o.receives))
 		w.String(o.sourceARN)

@@ -98,7 +98,7 @@ func (p *partition) releaseSourceWaiters(level int) {
 		return len(next) < releaseMax
 	})
 	for _, m := range next {
-		p.releaseWaiter(m, p.settings.DelayMs*int64(countOf(level >= feature.SourceCopies)))
+		p.releaseWaiter(m, p.settings.DelayMs*int64(boolToInt(level >= feature.SourceCopies)))
 	}
 }
 
@@ -123,7 +123,7 @@ func (p *partition) isDuplicateOfLocal(m *Fetched) bool {
 			}
 		}
 		sent, ok := p.dedup.find(p.dedupKey(&m.Send, id))
-		if ok && near(sent.sentMs) && !p.fetched.has(sent.messageID) && !(m.hasCopy() && p.fetched.had(sent.messageID)) {
+		if ok && near(sent.sentMs) && !p.sourceIDs.has(sent.messageID) && !(m.hasCopy() && p.sourceIDs.had(sent.messageID)) {
 			return true
 		}
 	}

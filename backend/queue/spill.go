@@ -322,7 +322,7 @@ func (p *partition) spilledStats(nowMs int64) Stats {
 
 // write adds the segment to a snapshot, or only a reference to it.
 func (r *segment) write(out *chunkWriter, named bool) {
-	out.encode(recordSegment, segmentRecordValues-countOf(named), func(w *msgpack.Writer) {
+	out.encode(recordSegment, segmentRecordValues-boolToInt(named), func(w *msgpack.Writer) {
 		w.Uint64(r.number)
 		w.Uint64(uint64(r.messages))
 		w.Int64(r.bytes)

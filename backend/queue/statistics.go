@@ -180,7 +180,7 @@ func (l *List) Step(m *State, nowMs int64) bool {
 		}
 		described := m.describe(p, nowMs)
 		l.found = append(l.found, described)
-		l.sum.Add(&Sum{Queues: countOf(id.Partition == 0), Stats: described.Stats, Counters: described.Counters})
+		l.sum.Add(&Sum{Queues: boolToInt(id.Partition == 0), Stats: described.Stats, Counters: described.Counters})
 	}
 	l.ids = l.ids[step:]
 	if len(l.found) > 2*PageMax {
@@ -218,7 +218,7 @@ func (by Column) Compare(a, b *PartitionStats) int {
 	case ByLast:
 		order = cmp.Compare(b.LastMs, a.LastMs)
 	case ByAge:
-		empty := func(s *PartitionStats) int { return countOf(s.OldestSentMs == 0) }
+		empty := func(s *PartitionStats) int { return boolToInt(s.OldestSentMs == 0) }
 		order = cmp.Or(cmp.Compare(empty(a), empty(b)), cmp.Compare(a.OldestSentMs, b.OldestSentMs))
 	default:
 		order = cmp.Compare(by.sortKey(b), by.sortKey(a))
@@ -276,7 +276,7 @@ const partitionStatsValues, expiryValues = 16, 3
 //	groups in flight, last ms, task ms, task runs, counters; with a retention, followed by missed, retention ms,
 //	expired ms
 func (s *PartitionStats) EncodeTo(w *msgpack.Writer) {
-	w.ArrayLen(partitionStatsValues + expiryValues*countOf(s.RetentionMs > 0))
+	w.ArrayLen(partitionStatsValues + expiryValues*boolToInt(s.RetentionMs > 0))
 	s.ID.encode(w)
 	w.String(s.Account)
 	w.String(s.Name)

@@ -84,8 +84,8 @@ func (p *partition) transfer(t *Transfer) *Result {
 		return &Result{Code: BadCommand}
 	}
 	p.forgetArrivals()
-	last, known := p.arrivals[t.Origin]
-	if !known && len(p.arrivals) >= OriginsMax {
+	last, known := p.lastMoveByOrigin[t.Origin]
+	if !known && len(p.lastMoveByOrigin) >= OriginsMax {
 		return &Result{Code: Overloaded}
 	}
 	for i := range t.Messages {
@@ -107,7 +107,7 @@ func (p *partition) transfer(t *Transfer) *Result {
 			continue
 		}
 		if m.SourceARN != "" || m.SentMs != 0 {
-			c.origin = &origin{sentMs: m.SentMs, receives: m.Receives, sourceARN: m.SourceARN}
+			c.previousQueue = &origin{sentMs: m.SentMs, receives: m.Receives, sourceARN: m.SourceARN}
 		}
 		if m.Schedule != "" {
 			p.startSchedule(&m.Send, c)
@@ -117,7 +117,7 @@ func (p *partition) transfer(t *Transfer) *Result {
 		p.enqueue(&arrived)
 	}
 	last.atMs = p.advancedMs
-	p.arrivals[t.Origin] = last
+	p.lastMoveByOrigin[t.Origin] = last
 	return &Result{}
 }
 
@@ -140,13 +140,13 @@ const bootKeptMs = 24 * 60 * 60 * 1000
 // forgetArrivals forgets an origin from which nothing has arrived for twice the longest retention. Every message that
 // it had at the latest arrival has expired, so no old move can arrive again.
 func (p *partition) forgetArrivals() {
-	for id, a := range p.arrivals {
+	for id, a := range p.lastMoveByOrigin {
 		keptMs := int64(2 * RetentionMsMax)
 		if id.Partition == Leaderless {
 			keptMs = bootKeptMs
 		}
 		if a.atMs+keptMs <= p.advancedMs {
-			delete(p.arrivals, id)
+			delete(p.lastMoveByOrigin, id)
 		}
 	}
 }
@@ -155,27 +155,27 @@ func (p *partition) forgetArrivals() {
 // of the forgotten one be on its way for the second time, it arrives twice.
 func (p *partition) evictOldestOrigin(origin PartitionID) {
 	p.forgetArrivals()
-	if _, known := p.arrivals[origin]; known || len(p.arrivals) < OriginsMax {
+	if _, known := p.lastMoveByOrigin[origin]; known || len(p.lastMoveByOrigin) < OriginsMax {
 		return
 	}
-	delete(p.arrivals, slices.MinFunc(slices.Collect(maps.Keys(p.arrivals)), func(a, b PartitionID) int {
-		return cmp.Or(cmp.Compare(p.arrivals[a].atMs, p.arrivals[b].atMs), cmp.Compare(a.Queue, b.Queue),
+	delete(p.lastMoveByOrigin, slices.MinFunc(slices.Collect(maps.Keys(p.lastMoveByOrigin)), func(a, b PartitionID) int {
+		return cmp.Or(cmp.Compare(p.lastMoveByOrigin[a].atMs, p.lastMoveByOrigin[b].atMs), cmp.Compare(a.Queue, b.Queue),
 			cmp.Compare(a.Partition, b.Partition))
 	}))
 }
 
 // originalSentMs returns when the producer sent the message, to this queue or another.
 func (m *message) originalSentMs() int64 {
-	if m.content.origin != nil {
-		return m.content.origin.sentMs
+	if m.content.previousQueue != nil {
+		return m.content.previousQueue.sentMs
 	}
 	return m.sentMs
 }
 
 // earlierReceives returns how often the message was received in other queues.
 func (m *message) earlierReceives() uint32 {
-	if m.content.origin != nil {
-		return m.content.origin.receives
+	if m.content.previousQueue != nil {
+		return m.content.previousQueue.receives
 	}
 	return 0
 }

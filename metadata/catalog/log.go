@@ -109,8 +109,8 @@ func (c *Catalog) findLogForGroup(account string, patch *Patch, group *Attribute
 	return log, nil
 }
 
-// checkDelay returns the Result that refuses a new delay of a consumer group: only the delay of its log has an effect.
-func (c *Catalog) checkDelay(before int, next *Attributes) *Result {
+// checkGroupDelay rejects a new delay of a consumer group: only the delay of its log has an effect.
+func (c *Catalog) checkGroupDelay(before int, next *Attributes) *Result {
 	if c.Level < feature.NoGroupDelay || !next.isConsumerGroup() || next.DelaySeconds == before || next.DelaySeconds == 0 {
 		return nil
 	}

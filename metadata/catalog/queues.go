@@ -122,7 +122,7 @@ func (c *Catalog) checkNewQueue(account string, a *Attributes) *Result {
 		return &Result{Code: InvalidAttribute, Attribute: attributeNamePartitions,
 			Detail: "a FIFO queue with several partitions needs DeduplicationScope messageGroup"}
 	}
-	return cmp.Or(c.checkDelay(0, a), c.checkSource(&Queue{Account: account}, a))
+	return cmp.Or(c.checkGroupDelay(0, a), c.checkSource(&Queue{Account: account}, a))
 }
 
 // setAttributes changes the given attributes and tags, and leaves the others as they are.
@@ -156,7 +156,7 @@ func (c *Catalog) setAttributes(command *Command) *Result {
 	if name, reason := next.Attributes.checkPartitions(len(q.Slots)); name != "" {
 		return &Result{Code: InvalidAttribute, Attribute: name, Detail: reason}
 	}
-	if rejection := c.checkDelay(q.Attributes.DelaySeconds, &next.Attributes); rejection != nil {
+	if rejection := c.checkGroupDelay(q.Attributes.DelaySeconds, &next.Attributes); rejection != nil {
 		return rejection
 	}
 	if rejection := c.checkSource(q, &next.Attributes); rejection != nil {

@@ -21,7 +21,7 @@ func (w *writer) buildFrame() error {
 		if len(w.frame.records) > 0 || len(w.waiting) == 0 && len(w.toRelocate) == 0 {
 			return nil
 		}
-		if len(w.waiting) == 0 && w.journal.budget.reservedBytes() > 0 {
+		if len(w.waiting) == 0 && w.journal.reservations.reservedBytes() > 0 {
 			// Requests that have just been handed in may need all the room. Their frame plans the relocation again.
 			w.toRelocate = nil
 			return nil
@@ -225,7 +225,7 @@ func (w *writer) flushCompactions() error {
 		return err
 	}
 	w.publish()
-	w.journal.budget.release(0, w.freeBytes())
+	w.journal.reservations.release(0, w.freeBytes())
 	w.freeSegments()
 	return nil
 }
@@ -298,7 +298,7 @@ func (w *writer) addRelocations() {
 				id.index, "error", err)
 			continue
 		}
-		if len(w.frame.buffer)+recordHeaderBytes+len(e.Data)+int(j.budget.reservedBytes()) > w.frame.capacity {
+		if len(w.frame.buffer)+recordHeaderBytes+len(e.Data)+int(j.reservations.reservedBytes()) > w.frame.capacity {
 			return // the room is promised to others; a later frame has more, or the next segment
 		}
 		if !w.addRecord(record{

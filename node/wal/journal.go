@@ -40,8 +40,8 @@ type Journal struct {
 
 	syncs metrics.Histogram // of frames and watermarks
 
-	enqueueMu sync.Mutex // held while a request is counted in budget and put into queue
-	budget    spaceBudget
+	enqueueMu    sync.Mutex // held while a request is counted in reservations and put into queue
+	reservations spaceBudget
 
 	poisonMu sync.Mutex // guards the fields below
 	failing  bool       // poison is under way or done
@@ -97,15 +97,15 @@ func Open(host node.Host, dir string, cfg Config) (*Journal, error) {
 	}
 	j := &Journal{
 		host: host, dir: dir, cfg: cfg, lock: lock,
-		tasks:   host.Tasks.Group(),
-		queue:   make(chan *request, cfg.QueueDepth),
-		closing: make(chan struct{}),
-		dead:    make(chan struct{}),
-		grown:   make(chan struct{}, 1),
-		stopped: make(chan struct{}),
-		index:   newIndex(cfg.CacheBytes),
-		budget:  spaceBudget{asyncBytesMax: cfg.AsyncBytesMax},
-		files:   map[uint64]*segment{},
+		tasks:        host.Tasks.Group(),
+		queue:        make(chan *request, cfg.QueueDepth),
+		closing:      make(chan struct{}),
+		dead:         make(chan struct{}),
+		grown:        make(chan struct{}, 1),
+		stopped:      make(chan struct{}),
+		index:        newIndex(cfg.CacheBytes),
+		reservations: spaceBudget{asyncBytesMax: cfg.AsyncBytesMax},
+		files:        map[uint64]*segment{},
 	}
 	if err := j.start(); err != nil {
 		j.tasks.Stop()
@@ -244,7 +244,7 @@ func (j *Journal) NearlyFull() bool {
 	j.mu.RLock()
 	size := j.segments[len(j.segments)-1].size
 	j.mu.RUnlock()
-	return j.budget.available() < size/tightShare
+	return j.reservations.available() < size/tightShare
 }
 
 // PinningGroups returns the groups, sorted, whose entries keep the oldest segment from being freed. It returns none

@@ -27,12 +27,12 @@ func TestRelocationLeavesTheRoomToRequests(t *testing.T) {
 		require.NoError(t, busy.Append([]Entry{{Index: last, Term: 1, Data: data}}))
 	}
 	const handedIn = 2 * segmentBytesMin
-	j.budget.reserve(handedIn, false)
+	j.reservations.reserve(handedIn, false)
 	require.NoError(t, busy.CompactTo(last-1))
 	require.NoError(t, lone.SetHardState(HardState{Term: 2}))
 	oldest, _ := segments()
 	require.Equal(t, uint64(1), oldest, "nothing is copied")
-	j.budget.release(handedIn, 0)
+	j.reservations.release(handedIn, 0)
 	require.NoError(t, lone.SetHardState(HardState{Term: 3}))
 	require.Eventually(t, func() bool {
 		oldest, _ := segments()

@@ -82,7 +82,7 @@ type request struct {
 	index   uint64    // of TruncateAfter and CompactTo
 	state   HardState // of SetHardState
 	entries []Entry   // of Append; those already durable are cut off the front
-	bytes   int64     // the most that its frames can take, as counted in the budget
+	bytes   int64     // the most that its frames can take, as counted in Journal.reservations
 	// acceptedAsync is true if the caller continues as if the request were stored, so it must not be rejected.
 	acceptedAsync bool
 	err           error         // the result; written before done is closed
@@ -112,7 +112,7 @@ func (j *Journal) enqueue(r *request, async bool) error {
 	r.bytes = r.bytesMax()
 	j.enqueueMu.Lock() // so that requests are counted in the order in which they are served
 	defer j.enqueueMu.Unlock()
-	r.acceptedAsync = j.budget.reserve(r.bytes, async)
+	r.acceptedAsync = j.reservations.reserve(r.bytes, async)
 	select {
 	case j.queue <- r:
 		return nil

@@ -77,7 +77,7 @@ func newWriter(j *Journal, monitor *diskMonitor, a *allocator, tail recoveredTai
 			return nil, err
 		}
 	}
-	j.budget.release(0, w.freeBytes())
+	j.reservations.release(0, w.freeBytes())
 	return w, nil
 }
 
@@ -187,7 +187,7 @@ func (w *writer) sendReplies() {
 			return // the callers get that error
 		}
 	}
-	w.journal.budget.release(released, w.freeBytes())
+	w.journal.reservations.release(released, w.freeBytes())
 	for _, a := range w.replies {
 		a.to.err = a.err
 		close(a.to.done)
