@@ -64,7 +64,7 @@ func (c *Client) callMonitored(
 	if expectsReply {
 		defer c.endCall(monitor)
 	}
-	return c.rpc.CallWhile(ctx, abort, timeout, address, method, body)
+	return c.rpc.CallWhile(ctx, abort, timeout, address, method, body) // gives up when abort is closed
 }
 
 // beginCall returns the monitor of a host, and a channel that is closed when the call must be aborted. If expectsReply
@@ -99,8 +99,9 @@ func (c *Client) endCall(monitor *hostMonitor) {
 	monitor.pendingReplies--
 }
 
-// monitorHost monitors a host until no reply is pending. It counts checks instead of comparing times, so that a process
-// that was suspended for a while does not consider all hosts dead.
+// monitorHost monitors a host while a reply is pending, and after that while the host is silent, for up to
+// idleChecksMax checks. It counts checks instead of comparing times, so that a process that was suspended for a while
+// does not consider all hosts dead.
 func (c *Client) monitorHost(ctx context.Context, address string, monitor *hostMonitor) {
 	// Heard returns a counter that grows whenever something arrives from the host.
 	traffic, silent := c.rpc.Heard(address), 0
@@ -112,6 +113,7 @@ func (c *Client) monitorHost(ctx context.Context, address string, monitor *hostM
 		traffic = now // less than before if there is a new connection
 		if silent == 1 {
 			probe := rpc.Part{Data: encodeHistoryRequest(0, queue.PartitionID{}, [16]byte{})} // the history of no message
+			// An asynchronous call with a timeout. Its reply matters only as traffic.
 			c.rpc.GoWithin(ctx, attemptTimeout, address, MethodHistory, probe, func([]byte, error) {})
 		}
 		if c.checkSilence(monitor, silent, before) {

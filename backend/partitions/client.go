@@ -230,7 +230,7 @@ func (c *Client) attempt(
 	case queue.QueueDropped:
 		c.records.Invalidate(record.Account, record.Name, record.Version+1)
 		return nil, ErrReplaced
-	case queue.Overloaded:
+	case queue.Overloaded: // *backend.Client reports this as an error instead, but a Backend need not
 		return nil, ErrOverloaded
 	case queue.BadCommand:
 		return nil, fmt.Errorf("%v on partition %v: %w", command.Kind, command.Partition, ErrInvalid)
@@ -253,9 +253,9 @@ func useDefaults(c *queue.Command, record *catalog.Queue) {
 // the replication mode.
 func IDOf(record *catalog.Queue, partition int) queue.PartitionID {
 	switch record.Attributes.Replication {
-	case catalog.ReplicateLeaderless:
+	case catalog.ReplicateLeaderless: // acknowledged when two hosts have the message on disk
 		partition = queue.Leaderless
-	case catalog.ReplicateAsynchronous:
+	case catalog.ReplicateAsynchronous: // leaderless too, but acknowledged when one host has it
 		partition = queue.Asynchronous
 	}
 	return queue.PartitionID{Queue: record.ID, Partition: uint16(partition)}

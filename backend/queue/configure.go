@@ -36,7 +36,7 @@ func (m *State) configure(id PartitionID, settings Settings) *Result {
 	p.dropAtMs = 0 // these settings are newer than the deletion, so the queue was restored
 	p.applySettings(settings, m.Level)
 	m.applySplits(p)
-	m.undeleteLog(p)
+	m.undeleteLog(p) // if p reads a soft-deleted message log, its newer settings show that the log was restored
 	return &Result{}
 }
 
@@ -53,13 +53,13 @@ func (m *State) add(p *partition) {
 // applySettings gives the partition new settings, and applies the new retention and delay to its messages.
 func (p *partition) applySettings(settings Settings, level int) {
 	before := p.settings
-	settings.AsOf = 0
+	settings.AsOf = 0 // the catalog version at which the sender read them; only checkMigration needs it
 	p.settings = settings
 	p.applyFlowChange(&before.Flow)
 	p.expireMessages()
 	switch {
 	case before.HasSource && !settings.HasSource:
-		p.sourceIDs.endSource()
+		p.sourceIDs.endSource() // sourceIDs has the IDs of the messages that were fetched from the external source
 		p.releaseSourceWaiters(level)
 	case settings.DelayMs != before.DelayMs && !settings.HasSource:
 		p.reapplyDelay(level)
@@ -78,7 +78,7 @@ func (s *Settings) followsQueueDelay(m *message, level int) bool {
 func (p *partition) reapplyDelay(level int) {
 	var delayed []message
 	p.hidden.Ascend(func(at timeKey) bool {
-		if !at.delayed || at.seq >= deferredSeqBit {
+		if !at.delayed || at.seq >= deferredSeqBit { // this bit marks the seq of a deferred message
 			return true
 		}
 		if m := p.mustGet(at.seq); p.settings.followsQueueDelay(&m, level) {
@@ -100,7 +100,7 @@ func (p *partition) reapplyDelay(level int) {
 // Schedules stay, because they are not part of the backlog. A reader of a message log skips to the log's end. The log
 // keeps its messages, so it also keeps the deduplication IDs.
 func (p *partition) purge() {
-	p.releaseAllEntryMemory()
+	p.releaseAllEntryMemory() // the messages no longer pin the buffers of their raft entries
 	fresh := newPartition(p.id, p.settings, p.advancedMs, p.memory)
 	// Counters, and the state of moves, billing, migrations and external sources, survive. partition.go describes each
 	// field.
@@ -110,10 +110,11 @@ func (p *partition) purge() {
 	fresh.lastMove, fresh.lastMoveByOrigin, fresh.tasks = p.lastMove, p.lastMoveByOrigin, p.tasks
 	fresh.payers, fresh.rateClockUs = p.payers, p.rateClockUs
 	fresh.lastMigration, fresh.splitState = p.lastMigration, p.splitState
-	fresh.monitoredInterval, fresh.deadLetters = p.monitoredInterval, p.deadLetters
+	fresh.monitoredInterval, fresh.deadLetters = p.monitoredInterval, p.deadLetters // for monitoring
 	fresh.expiryStats, fresh.sourceIDs = p.expiryStats, p.sourceIDs
 	if p.log != nil {
 		p.skipRemoved() // counts the unread messages that the log has already removed
+		// lastSeekVersion is the settings version of the latest seek, so that it is not applied again.
 		fresh.logReader = logReader{log: p.log, offset: p.log.end(), missed: p.missed, lastSeekVersion: p.lastSeekVersion}
 		fresh.dedup = p.dedup
 	}

@@ -2,10 +2,10 @@
 // type is [State], the state of one slot: the queue partitions that are placed in the slot, and the client sessions
 // that make retries safe.
 //
-// All writes go through [State.Apply], which takes commands and a time and returns results. This package uses no clock,
-// lock, goroutine, disk, network or random number, and no result depends on the order of a Go map. So every replica
-// that applies the same commands in the same order has the same state and returns the same results, as raft requires.
-// It also means that plain function calls can test everything here.
+// All writes go through [State.ApplyCommand], which takes a command and a time and returns a result. This package uses
+// no clock, lock, goroutine, disk, network or random number, and no result depends on the order of a Go map. So every
+// replica that applies the same commands in the same order has the same state and returns the same results, as raft
+// requires. It also means that plain function calls can test everything here.
 //
 // A message is in one of three states. Two numbers determine which: the time from which it is visible, and its receive
 // count.
@@ -40,7 +40,8 @@
 //   - Deferred messages (deferred.go): messages whose delay may exceed SQS's 15 minutes are kept apart until they are
 //     due. A schedule (schedule.go) is a deferred message that recurs.
 //   - Message logs (log.go): a message log is a queue that keeps its messages, like a Kafka topic. It is unrelated to
-//     the raft log. Its readers, or consumer groups, are queues with an offset in it. An SNS topic is such a log.
+//     the raft log. Its readers, or consumer groups, are queues with an offset in it. A seek sets that offset.
+//     An SNS FIFO topic keeps its messages in such a log until all its subscriptions have read them.
 //   - External sources (fetch.go, sourcewait.go): a queue can import the messages of a queue in another system, while
 //     its users switch to chasqui.
 //   - Migration (migrate.go, import.go) takes a partition to another slot. A migrant is the copy in either slot, which

@@ -32,8 +32,9 @@ func (k *SoftDelete) check() error {
 	return checkRange("keep", k.KeepMs, 1, KeepMsMax)
 }
 
-// softDelete marks partition id as deleted but restorable, and creates it first if it does not exist. Late commands for
-// the deleted queue must be rejected, and a tombstone would also reject the commands for the restored queue.
+// softDelete marks partition id as deleted but restorable, and creates it first if it does not exist, so that it can
+// reject late commands for the deleted queue. A tombstone cannot do that job, because it would also reject commands
+// after a restore.
 func (m *State) softDelete(id PartitionID, deletion *SoftDelete) *Result {
 	p := m.partitions[id]
 	switch {
@@ -67,7 +68,7 @@ func (m *State) drop(id PartitionID) *Result {
 	if p := m.partitions[id]; p != nil {
 		p.releaseAllEntryMemory()
 		m.detachFromLog(p)
-		m.flushUsage(m.nowMs/hourMs, p)
+		m.flushUsage(m.nowMs/hourMs, p) // for billing
 		delete(m.partitions, id)
 	}
 	if !m.isDropped(id) {

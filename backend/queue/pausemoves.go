@@ -24,6 +24,9 @@ import (
 //
 // An external source is not part of a backup. It returns a message until the message is deleted there.
 //
+// Freeze stops a migrating partition in its old slot, and Discard removes the copy there. KindImport stores its data
+// in the new slot.
+//
 // A slot rejects a capture if the pause has expired, or if another backup has replaced it. Test scripts, logs and
 // package feature call the pause "withhold".
 

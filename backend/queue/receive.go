@@ -22,7 +22,7 @@ func (p *partition) receive(r *Receive) *Result {
 	if p.settings.FIFO {
 		return p.receiveFIFO(r)
 	}
-	if p.fairness.inFlight >= InFlightMax {
+	if p.fairness.inFlight >= InFlightMax { // fairness counts all messages in flight, also those of no tenant
 		return &Result{Code: OverLimit}
 	}
 	filter := r.Filter()

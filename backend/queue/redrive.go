@@ -48,8 +48,10 @@ type Redrive struct {
 }
 
 // Target names a queue that messages move to. If the queue is deleted and recreated under the same name, messages move
-// to the new queue. But a message that came from the old queue is not redriven to the new one (PendingMove.ArrivedMs).
-// Deleting the old queue deleted every copy in it, except in the rare case described above.
+// to the new queue. The exception is a dead letter that a move task returns to its source queue: it does not go to a
+// queue that was created after the dead letter arrived (PendingMove.ArrivedMs). A move that is retried after the
+// recreation leaves no duplicate, because the first copy was deleted with the old queue, unless that queue is restored
+// (see above).
 type Target struct{ Account, Name string }
 
 // move is the pending move of one message. Moves are executed in the order of their numbers.
@@ -165,7 +167,7 @@ type FinishMoves struct {
 func (m *State) executeFinishMoves(p *partition, c *Command) *Result {
 	p.finishMoves(c.FinishMoves)
 	if !c.Legacy {
-		p.completeTask(m.Level >= feature.MoveTaskSkips)
+		p.completeTask(m.Level >= feature.MoveTaskSkips) // ends the move task if no message is left that it can move
 	}
 	return &Result{}
 }
@@ -201,6 +203,7 @@ func (p *partition) pendingMoves(limit int) []PendingMove {
 		}
 		m := p.mustGet(mv.seq)
 		pending := PendingMove{Partition: p.id, Target: mv.target, Moved: m.toMoved(&mv)}
+		// The task returns messages to their sources.
 		if mv.sourceARN == "" && len(p.tasks) > 0 && p.tasks[0].Target == (Target{}) {
 			pending.ArrivedMs = m.sentMs
 		}
@@ -223,8 +226,10 @@ func (m *message) toMoved(by *move) Moved {
 	}
 	if by.sourceARN != "" {
 		moved.SentMs, moved.Receives, moved.SourceARN = m.originalSentMs(), m.earlierReceives()+m.receives, by.sourceARN
+		// previousQueue has the original send time of a message that was moved or deferred. The retention of a deferred
+		// message began when it became due (sentMs), so the dead-letter queue counts from that time too.
 		if m.content.previousQueue != nil && m.content.previousQueue.sourceARN == "" && m.sentMs-moved.SentMs > DelayMsMax {
-			moved.SentMs = m.sentMs // it was deferred: its retention began when it was due, and continues there
+			moved.SentMs = m.sentMs
 		}
 	}
 	return moved

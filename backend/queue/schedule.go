@@ -100,10 +100,10 @@ func scheduleOf(schedules []schedule, seq uint64) int {
 func (p *partition) fireSchedule(at int, m message, c *content) {
 	p.schedules = slices.Clone(p.schedules)
 	p.schedules[at].firedMs = m.visibleAtMs
-	c.previousQueue = nil
+	c.previousQueue = nil // the copy counts as sent now, not when the schedule was created
 	due := uint64(m.visibleAtMs)
 	first, second := binary.BigEndian.Uint64(c.messageID[:8]), binary.BigEndian.Uint64(c.messageID[8:])
-	binary.BigEndian.PutUint64(c.messageID[:8], mix(first, due))
+	binary.BigEndian.PutUint64(c.messageID[:8], mix(first, due)) // mix hashes two numbers
 	binary.BigEndian.PutUint64(c.messageID[8:], mix(second, due))
 	c.messageID[6], c.messageID[8] = c.messageID[6]&0x0f|0x80, c.messageID[8]&0x3f|0x80 // a UUID of version 8
 	parked := m

@@ -194,7 +194,7 @@ func (m *State) replayResult(cached *cachedResult) *Result {
 	}
 	var locked []string // message groups of which another consumer has a message
 	for _, handle := range cached.delivered {
-		message, ok := m.findAcrossSplits(p, handle.Seq)
+		message, ok := m.findAcrossSplits(p, handle.Seq) // also searches the partitions that were split from p
 		switch {
 		case !ok || message.move != 0 || slices.Contains(locked, message.content.group):
 		case message.receives == handle.Receive && message.visibleAtMs >= hiddenMs:

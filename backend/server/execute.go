@@ -259,6 +259,7 @@ func (s *Server) hasUnknownVersion(request *backend.Execute) bool {
 	if c.SoftDelete != nil {
 		version = max(version, c.SoftDelete.Settings.Version)
 	}
+	// A host learns catalog versions from heartbeats, so settings may be somewhat ahead, and more so from a shard.
 	if queue.ShardOf(c.Partition.Queue) > 0 {
 		return version > latest+shardAheadMax
 	}
@@ -271,7 +272,7 @@ func (s *Server) overloadReason(target *slot.Slot, request *backend.Execute) str
 		return ""
 	}
 	reason := s.checkCapacity(target)
-	if reason == "" && request.Kind == queue.KindImport && target.HasWriteBacklog() {
+	if reason == "" && request.Kind == queue.KindImport && target.HasWriteBacklog() { // many segments await their write
 		return "the disk has enough to do"
 	}
 	return reason
@@ -290,7 +291,7 @@ func addsMessages(request *backend.Execute) bool {
 // checkCapacity returns the reason why a slot accepts no more messages, or "" if it accepts them.
 func (s *Server) checkCapacity(slot *slot.Slot) string {
 	if s.memoryExceeded() {
-		s.host.Problems.Note(health.MemoryFull, "", memoryFull)
+		s.host.Problems.Note(health.MemoryFull, "", memoryFull) // reports a health problem, which expires by itself
 		return memoryFull
 	}
 	if err := slot.Replica().CheckDiskSpace(); err != nil {

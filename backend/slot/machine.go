@@ -87,7 +87,8 @@ func (s *Slot) afterCommand(now int64, command *queue.Command, result *queue.Res
 	}
 }
 
-// mayStartMove reports whether a command may have marked messages for a move, or started a move task.
+// mayStartMove reports whether a command should wake the task that moves messages: a receive, or the start of a move
+// task. A visibility change with Failed can start a move too, which the task finds on its next timer tick.
 func mayStartMove(c *queue.Command) bool {
 	return c.Kind == queue.KindReceive || c.Kind == queue.KindMoveTask && c.MoveTask != nil && c.MoveTask.Operation ==
 		queue.TaskStart
@@ -132,6 +133,7 @@ func (s *Slot) computeSize() (partitions int) {
 	s.sizeStale = false
 	s.stateBytes.Store(totals.Memory)
 	s.snapshotBytes.Store(totals.Encoded)
+	// Longest is the largest number of resident messages that wait in one partition.
 	if s.limits.shouldSpill(totals.Longest) || s.limits.MemoryHalfFull() {
 		signal(s.backlog.spillWake)
 	}
@@ -159,7 +161,7 @@ func (m *machine) Snapshot() (replication.Snapshot, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	captured, err := m.state.Snapshot()
-	return snapshot{captured, m.store}, err
+	return snapshot{captured, m.store}, err // store has the segments on disk to which the snapshot refers
 }
 
 // Restore replaces the state. Long polls on this host will soon learn that another host is the leader.

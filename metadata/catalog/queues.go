@@ -36,13 +36,14 @@ func (c *Catalog) createQueue(command *Command) *Result {
 		}
 		return &Result{Queue: q}
 	}
-	if rejection := c.checkTopic(command); rejection != nil {
+	if rejection := c.checkTopic(command); rejection != nil { // for example, a subscription's topic must exist
 		return rejection
 	}
 	if t := c.lastDeleted(command.Account, command.Name); t != nil && c.nowMs < t.DeletedMs+command.CooldownMs &&
 		!BelongsToTopic(command.Name) {
 		return &Result{Code: DeletedRecently}
 	}
+	// Patch holds the attributes that the request gives: Given has their names, and Values their values.
 	fifo := command.Patch.has(attributeNameFifoQueue) && command.Patch.Values.FifoQueue
 	attributes := command.Patch.applyTo(DefaultAttributes(fifo))
 	if name, reason := attributes.check(); name != "" {
@@ -52,6 +53,7 @@ func (c *Catalog) createQueue(command *Command) *Result {
 	if rejection := c.checkNewQueue(command.Account, &attributes); rejection != nil && !imported {
 		return rejection
 	}
+	// Imported has the other fields of a queue from a backup, such as the splits by which it has gained partitions.
 	if !command.Imported.validFor(&attributes) {
 		return &Result{Code: InvalidAttribute, Attribute: attributeNamePartitions, Detail: "the queue cannot have grown so"}
 	}
@@ -95,7 +97,7 @@ func (c *Catalog) createQueue(command *Command) *Result {
 		Version:       c.nextVersion(),
 		FIFO:          attributes.FifoQueue,
 		DedupPerGroup: attributes.DeduplicationScope == ScopeMessageGroup,
-		ReceiptKey:    command.ReceiptKey,
+		ReceiptKey:    command.ReceiptKey, // the secret that signs receipt handles
 	}
 	if imported {
 		command.Imported.applyTo(q)
@@ -110,8 +112,8 @@ func (c *Catalog) createQueue(command *Command) *Result {
 		q.Slots = c.placePartitions(q)
 	}
 	c.putQueue(q)
-	c.updateCounts(q, 1)
-	c.bumpTopicVersion(q)
+	c.updateCounts(q, 1)  // slotLoad, the number of topics, and the log's list of consumer groups
+	c.bumpTopicVersion(q) // if q is a subscription, cached records of its topic become stale
 	return &Result{Queue: q}
 }
 

@@ -70,10 +70,10 @@ func NewGroups(host node.Host, server *rpc.Server, client *rpc.Client, journal *
 		snapshotPermit: make(chan struct{}, 1), tasks: host.Tasks.Group(),
 	}
 	n.space.groups = n
-	journal.SetSpaceProvider(n.space.releaseReserve)
-	n.tasks.Go("room on the disk", n.space.run) // monitors free space
+	journal.SetSpaceProvider(n.space.releaseReserve) // on a full disk the journal may take the reserved space
+	n.tasks.Go("room on the disk", n.space.run)      // monitors free space
 	n.tasks.Go("note what is committed", n.persistCommitIndexes)
-	n.tasks.Go("finish deletions", n.finishDeletions)
+	n.tasks.Go("finish deletions", n.finishDeletions) // of replicas, after an error or a crash
 	n.tasks.Go("ask for leaders that are missed", n.probeSilentLeaders)
 	server.Handle(MethodAppend, n.handleAppend)
 	server.AtEnd(MethodAppend, n.onLeaderDisconnect) // called when such a connection closes
@@ -365,7 +365,7 @@ func (n *Groups) screenVoteRequest(call *rpc.Call) (v voteRequest, running *raft
 		call.Fail(err)
 		return v, nil
 	}
-	denial, err, refused := r.refuseVote(logEnd{v.lastTerm, v.lastIndex})
+	denial, err, refused := r.refuseVote(logEnd{v.lastTerm, v.lastIndex}) // for example during a rejoin
 	switch {
 	case !refused:
 		return v, running

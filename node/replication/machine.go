@@ -149,7 +149,7 @@ func (f *fsm) Apply(log *raft.Log) any {
 	}
 	defer f.lastApplied.Store(log.Index)
 	if to, ok := decodeLevel(log.Data); ok {
-		if to > f.groupLevel() && f.prepareLevel(to) == nil {
+		if to > f.groupLevel() && f.prepareLevel(to) == nil { // checks support for it, and persists it
 			f.setLevel(to)
 		}
 		return nil

@@ -99,6 +99,7 @@ const (
 func (t *transport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, req *raft.AppendEntriesRequest,
 	resp *raft.AppendEntriesResponse) error {
 	if isHeartbeat(req) {
+		// Delay the heartbeat a little, so that the heartbeats of all groups are sent together.
 		t.groups.heartbeats.wait(t.groups.host.Clock, t.cfg.HeartbeatTimeout/heartbeatDelayDivisor, t.done)
 	}
 	t.logLeadership(req.Term)
@@ -185,7 +186,7 @@ func (t *transport) RequestPreVote(id raft.ServerID, _ raft.ServerAddress, req *
 	if t.mayCampaign != nil && !t.mayCampaign() {
 		return errRejoining
 	}
-	t.staggerCampaign(t.logs.members.latest().Voters)
+	t.staggerCampaign(t.logs.members.latest().Voters) // each voter waits for a different time, to avoid split votes
 	body, err := t.callWithClock(id, MethodPreVote, t.cfg.HeartbeatTimeout,
 		rpc.Part{Data: encodeVoteRequest(t.replicaNumber(id), voteRequest{
 			header: req.RPCHeader, term: req.Term, lastIndex: req.LastLogIndex, lastTerm: req.LastLogTerm,

@@ -69,7 +69,7 @@ func newWriter(j *Journal, monitor *diskMonitor, a *allocator, tail recoveredTai
 	}
 	w.watermark = tail.watermark
 	if w.current == nil {
-		first, err := a.prepare(j.tasks.Context())
+		first, err := a.prepare(j.tasks.Context()) // allocates a segment file
 		if err != nil {
 			return nil, err
 		}
@@ -77,6 +77,8 @@ func newWriter(j *Journal, monitor *diskMonitor, a *allocator, tail recoveredTai
 			return nil, err
 		}
 	}
+	// Each queued request reserves its bytes in the current segment, so that AppendAsync can promise that it fits. release
+	// returns reserved bytes (none yet), and sets the free space.
 	j.reservations.release(0, w.freeBytes())
 	return w, nil
 }
@@ -146,7 +148,7 @@ func (w *writer) commit() {
 	}
 	w.sendReplies()
 	w.freeSegments()
-	w.planRelocation()
+	w.planRelocation() // may fill toRelocate
 }
 
 // rejectWaiting fails the waiting requests with a non-fatal error: there is no space. Hard states are still stored, as
@@ -338,6 +340,7 @@ func (w *diskMonitor) do(what string, operation func() error) (time.Duration, er
 	w.set("")
 	if elapsed > w.journal.cfg.SlowWrite {
 		w.journal.host.Log.Warn("the disk is slow", "operation", what, "took", elapsed)
+		// Report a health problem, which expires by itself.
 		w.journal.host.Problems.Note(health.SyncSlow, w.journal.dir, fmt.Sprintf("%s took %v", what,
 			elapsed.Round(time.Millisecond)))
 	}
