@@ -234,7 +234,7 @@ func (p *policyCache) loader(record *catalog.Queue, text string) func() *policy.
 	if len(p.byQueueID) >= policyCacheMax || p.byQueueID == nil {
 		p.byQueueID = make(map[uint64]cachedPolicy)
 	}
-	kind := policyKind(record.Name)
+	kind := queueOrTopicPolicy(record.Name)
 	load := sync.OnceValue(func() *policy.Policy { return policy.Load(text, kind) })
 	p.byQueueID[record.ID] = cachedPolicy{text, load}
 	return load

@@ -17,10 +17,10 @@ import (
 )
 
 const (
-	// progressBytes is how much of a request or an answer a client must move in a given time. When connections or memory
+	// transferChunkBytes is how much of a request or an answer a client must move in a given time. When connections or memory
 	// are short, that time is patience. For answers it is at most Config.WriteTimeout at any time.
-	progressBytes   = 64 << 10
-	progressTimeout = time.Second
+	transferChunkBytes = 64 << 10
+	progressTimeout    = time.Second
 	// headerLineBytes is the memory that a line of a header takes besides its text, for its place in a map.
 	headerLineBytes = 128
 )
@@ -95,7 +95,7 @@ func (c *connection) Read(p []byte) (int, error) {
 		c.inHeader = true
 		c.beginStep()
 	}
-	if c.moved += n; c.moved >= progressBytes {
+	if c.moved += n; c.moved >= transferChunkBytes {
 		c.beginStep()
 	}
 	charge := n
@@ -126,7 +126,7 @@ func (c *connection) Write(p []byte) (n int, err error) {
 			return n, err
 		}
 		var step int
-		step, err = c.Conn.Write(p[n:min(len(p), n+progressBytes)])
+		step, err = c.Conn.Write(p[n:min(len(p), n+transferChunkBytes)])
 		n += step
 	}
 	return n, err

@@ -223,7 +223,7 @@ func TestASlowButSteadyReaderGetsItsAnswer(t *testing.T) {
 		u := s.dial("10.0.0.1")
 		u.write("GET /" + testAccount + "/q?Action=ReceiveMessage HTTP/1.1\r\nHost: x\r\n\r\n")
 		got := 0
-		for p := make([]byte, progressBytes/2); got < 1<<20; {
+		for p := make([]byte, transferChunkBytes/2); got < 1<<20; {
 			time.Sleep(s.config.WriteTimeout / 3)
 			n, err := u.Read(p)
 			require.NoError(t, err)

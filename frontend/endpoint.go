@@ -31,7 +31,7 @@ func (s *Server) serveEndpoint(w http.ResponseWriter, r *http.Request, endpoint 
 	var known *apierror.Error
 	if err != nil {
 		known = requestError(x.action, err)
-		s.auditRejection(r, c, x.action, known, apierror.Explain(err, known.Message))
+		s.auditRejection(r, c, x.action, known, apierror.WithLogReason(err, known.Message))
 		fault := endpoint.TranslateError(known).Fault()
 		status = fault.Status
 		writeErrorHeaders(header, protocol.JSON{}, &fault)
@@ -95,7 +95,7 @@ func (x *endpointExchange) Authenticate(account, name string,
 	}
 }
 
-func (x *endpointExchange) Accept(sender string, bodyBytes int) error {
+func (x *endpointExchange) MarkAuthenticated(sender string, bodyBytes int) error {
 	c := &x.sender
 	if !connectionOf(c.httpRequest).accept() {
 		return errOverloaded

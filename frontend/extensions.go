@@ -40,13 +40,13 @@ type registry struct {
 	operations map[string]operation
 	parsers    map[string]extension.Parser
 
-	apis                 []*extension.API
-	routes, publicRoutes []extension.Route
-	attributes           []extension.Attributes
-	computed             []extension.Computed
-	errorHeaders         []func(http.Header)
-	moveTargets          extension.MoveTargets                        // may be nil
-	source               func(*catalog.Queue, []backend.Consumer) any // may be nil
+	apis                    []*extension.API
+	routes, anyOriginRoutes []extension.Route
+	attributes              []extension.Attributes
+	computed                []extension.Computed
+	errorHeaders            []func(http.Header)
+	moveTargets             extension.MoveTargets                        // may be nil
+	source                  func(*catalog.Queue, []backend.Consumer) any // may be nil
 }
 
 func newRegistry() registry {
@@ -60,8 +60,8 @@ func (r *registry) register(service extension.Service) {
 	if service.Route != nil {
 		r.routes = append(r.routes, service.Route)
 	}
-	if service.PublicRoute != nil {
-		r.publicRoutes = append(r.publicRoutes, service.PublicRoute)
+	if service.AnyOriginRoute != nil {
+		r.anyOriginRoutes = append(r.anyOriginRoutes, service.AnyOriginRoute)
 	}
 	r.attributes = append(r.attributes, service.Attributes)
 	r.computed = append(r.computed, service.Attributes.Computed...)
@@ -127,10 +127,10 @@ func (r *registry) actionForVisitors(name string) (*extension.API, *protocol.Act
 	return nil, nil
 }
 
-// isSafeLink reports whether a request that a foreign web page has caused may be answered.
-func (r *registry) isSafeLink(request *http.Request) bool {
+// allowsCrossOrigin reports whether a request that a foreign web page has caused may be answered.
+func (r *registry) allowsCrossOrigin(request *http.Request) bool {
 	return slices.ContainsFunc(r.apis, func(api *extension.API) bool {
-		return api.IsSafeLink != nil && api.IsSafeLink(request)
+		return api.AllowsCrossOrigin != nil && api.AllowsCrossOrigin(request)
 	})
 }
 

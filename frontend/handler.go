@@ -95,16 +95,16 @@ func (s *Server) serveNonAPI(w http.ResponseWriter, r *http.Request) (served boo
 		http.Error(w, "This connection is for health checks: its PROXY header names no client.", http.StatusForbidden)
 		return true, nil
 	}
-	if route(s.services.publicRoutes, w, r) {
+	if route(s.services.anyOriginRoutes, w, r) {
 		return true, nil
 	}
 	if err := s.checkOrigin(w.Header(), r); err != nil {
-		if err == errCrossOrigin && s.services.isSafeLink(r) {
+		if err == errCrossOrigin && s.services.allowsCrossOrigin(r) {
 			err = nil
 		}
 		return false, err
 	}
-	if s.servePreflight(w, r) || s.serveExtraPage(w, r) || route(s.services.routes, w, r) {
+	if s.servePreflight(w, r) || s.serveRegisteredPage(w, r) || route(s.services.routes, w, r) {
 		return true, nil
 	}
 	if r.URL.Path == queueMetricsPath && r.Method == http.MethodGet {
@@ -149,7 +149,7 @@ func (s *Server) handleRequest(c *caller, r *http.Request, codec protocol.Codec)
 	if !ok || r.Method != http.MethodPost {
 		return nil, nil, errUnknownOperation
 	}
-	if action, ok = protocol.ActionNamed(name); !ok || c.queuePath != "" && action.NotOnQueue {
+	if action, ok = protocol.ActionNamed(name); !ok || c.queuePath != "" && action.RejectsQueuePath {
 		return nil, nil, invalidAction(name)
 	}
 	if !s.admission.admits(action.Priority) {
@@ -206,7 +206,7 @@ func (s *Server) handleQueryRequest(c *caller, r *http.Request) (*protocol.Actio
 	if claim != nil && form.Text("AWSAccessKeyId") != "" { // old SDKs have it in the body
 		return action, nil, &auth.Error{Kind: auth.OldSignature}
 	}
-	if !ok || c.queuePath != "" && action.NotOnQueue {
+	if !ok || c.queuePath != "" && action.RejectsQueuePath {
 		return nil, nil, invalidAction(name)
 	}
 	request, err := c.decode(action, form)
@@ -239,7 +239,7 @@ func (s *Server) readBody(r *http.Request) ([]byte, error) {
 	var err error
 	have := 0
 	for have < size && err == nil {
-		piece := make([]byte, min(size-have, max(firstChunkBytes, min(have, progressBytes))))
+		piece := make([]byte, min(size-have, max(firstChunkBytes, min(have, transferChunkBytes))))
 		n := 0
 		for n < len(piece) && err == nil {
 			var read int

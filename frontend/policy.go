@@ -50,7 +50,7 @@ func (s *Server) checkPolicy(ctx context.Context, account, name, text string) (s
 	if text == "" {
 		return text, nil
 	}
-	parsed, err := policy.Parse(text, policyKind(name))
+	parsed, err := policy.Parse(text, queueOrTopicPolicy(name))
 	if s.identities == nil { // no policy counts, and each may be stored
 		if err != nil {
 			s.host.Log.Warn("with --auth on this policy of a queue would be refused", "queue", name, "error", err)
@@ -89,7 +89,7 @@ func (s *Server) checkPolicy(ctx context.Context, account, name, text string) (s
 		}
 		return arn + "#" + uniqueIDs[user]
 	})
-	if parsed, err = policy.Parse(named, policyKind(name)); err != nil {
+	if parsed, err = policy.Parse(named, queueOrTopicPolicy(name)); err != nil {
 		return "", apierror.InvalidAttribute("Policy", err.Error())
 	}
 	if p := parsed.WithoutID(); p != nil && uniqueIDs[catalog.IdentityID{Account: p.Account, User: p.User}] != "" {
@@ -98,8 +98,8 @@ func (s *Server) checkPolicy(ctx context.Context, account, name, text string) (s
 	return named, nil
 }
 
-// policyKind returns the kind of the policy in the record with a name.
-func policyKind(record string) policy.Kind {
+// queueOrTopicPolicy returns the kind of the policy in the record with a name.
+func queueOrTopicPolicy(record string) policy.Kind {
 	if topic, _ := catalog.ParseTopicRecord(record); topic != "" {
 		return policy.OfTopic
 	}
@@ -112,7 +112,7 @@ func PolicyRefusal(record *catalog.Queue) error {
 	if record.Attributes.Policy == "" {
 		return nil
 	}
-	return policy.Check(record.Attributes.Policy, policyKind(record.Name))
+	return policy.Check(record.Attributes.Policy, queueOrTopicPolicy(record.Name))
 }
 
 // shownPolicy returns a stored policy as clients see it. As at AWS, a user who is gone is shown by the unique ID.

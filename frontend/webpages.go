@@ -112,8 +112,8 @@ func (s *Server) ServePage(path string, page http.HandlerFunc) {
 	s.pages[path] = page
 }
 
-// serveExtraPage returns false if there is no such page.
-func (s *Server) serveExtraPage(w http.ResponseWriter, r *http.Request) bool {
+// serveRegisteredPage returns false if there is no such page.
+func (s *Server) serveRegisteredPage(w http.ResponseWriter, r *http.Request) bool {
 	page := s.pages[r.URL.Path]
 	if page == nil || r.Method != http.MethodGet && r.Method != http.MethodHead {
 		return false

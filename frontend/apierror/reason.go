@@ -23,8 +23,8 @@ func (e *explained) Unwrap() error { return e.error }
 // LogReason implements Explained.
 func (e *explained) LogReason() string { return e.reason }
 
-// Explain gives an error a reason for the log, unless Explain has given it one before.
-func Explain(err error, reason string) error {
+// WithLogReason gives an error a reason for the log, unless Explain has given it one before.
+func WithLogReason(err error, reason string) error {
 	if _, has := errors.AsType[*explained](err); has {
 		return err
 	}

@@ -35,7 +35,7 @@ func (v *vip) accept(ctx context.Context, listener net.Listener) {
 			if ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
 				return
 			}
-			b.reportShortage(fmt.Errorf("accept a client's connection: %w", err))
+			b.reportResourceShortage(fmt.Errorf("accept a client's connection: %w", err))
 			if node.Wait(ctx, b.host.Clock, acceptBackoff) != nil {
 				return
 			}

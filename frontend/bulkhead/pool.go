@@ -136,10 +136,10 @@ func (p *Pool) Metrics(page *metrics.Page, target string) {
 }
 
 const (
-	// slowCall is how long a call to a slot may take, the wait behind other calls included. Without such a bound, a slot
+	// latencyTarget is how long a call to a slot may take, the wait behind other calls included. Without such a bound, a slot
 	// that gets more than it can do works only on calls whose clients are about to give up. It is longer than a slot with
 	// slow disks needs: that one executes all commands that wait at once, so fewer permits would not make it faster.
-	slowCall = time.Second
+	latencyTarget = time.Second
 	// fastCall is the time below which a slot gets more permits.
 	fastCall = 750 * time.Millisecond
 	// queueTime is how long calls should take when there were too many.
@@ -178,7 +178,7 @@ func (p *adaptiveLimit) update(now time.Time, took time.Duration, answered bool)
 		p.perSecond, p.responses, p.began = float64(p.responses)/passed.Seconds(), 0, now
 	}
 	switch {
-	case took > slowCall:
+	case took > latencyTarget:
 		enough := max(p.perSecond, float64(p.responses)) * queueTime.Seconds()
 		p.permits = min(p.permits, max(slotPermitsMin, int(enough)))
 	case answered && took < fastCall:

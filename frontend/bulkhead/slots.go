@@ -27,8 +27,8 @@ const (
 	// slotAcquireTimeout is how long a request waits for a permit. Together with callTimeout it is below the default
 	// timeout of every SDK.
 	slotAcquireTimeout = 2 * time.Second
-	// A client that cancels after impatientAfter has waited too long. Earlier cancellations have other causes.
-	impatientAfter = 200 * time.Millisecond
+	// A client that cancels after lateCancelAfter has waited too long. Earlier cancellations have other causes.
+	lateCancelAfter = 200 * time.Millisecond
 	// callTimeout bounds one call, so that a long poll does not hold its permit for its whole wait time.
 	callTimeout = 5 * time.Second
 	// A breaker opens when half of at least breakerCalls that began within breakerWindow got no answer. The window must
@@ -220,10 +220,10 @@ func (p *slotCall) recordResult(err error) {
 	if !p.hasPermit {
 		return
 	}
-	late := errors.Is(err, context.Canceled) && took > impatientAfter
+	late := errors.Is(err, context.Canceled) && took > lateCancelAfter
 	if late {
 		p.slot.permits.recordCancel()
-		took = max(took, slowCall+1)
+		took = max(took, latencyTarget+1)
 	}
 	if p.outcome != errInconclusive || late {
 		p.slot.permits.Resize(p.slot.limit.update(now, took, p.outcome == nil))

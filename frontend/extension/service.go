@@ -16,9 +16,9 @@ import (
 type Service struct {
 	// API is another API at the address of SQS.
 	API *API
-	// Route answers requests for the service's own paths, unless a foreign web page has sent them. PublicRoute also
+	// Route answers requests for the service's own paths, unless a foreign web page has sent them. AnyOriginRoute also
 	// gets those, and requests for any host name.
-	Route, PublicRoute Route
+	Route, AnyOriginRoute Route
 	// Attributes are attributes of queues to which the service gives a meaning.
 	Attributes Attributes
 	// Middleware runs around each action of SQS that a client is allowed to execute.
@@ -46,8 +46,8 @@ type API struct {
 	// A request that is not signed for Name belongs to the API if it has this Version, or one of the LinkActions.
 	Version     string
 	LinkActions []string
-	// IsSafeLink reports whether a request that a foreign web page has caused may be answered. It may be nil.
-	IsSafeLink func(r *http.Request) bool
+	// AllowsCrossOrigin reports whether a request that a foreign web page has caused may be answered. It may be nil.
+	AllowsCrossOrigin func(r *http.Request) bool
 	// Namespace is the XML namespace of responses, and EventSource names the API in the audit trail.
 	Namespace, EventSource string
 	// ForVisitors says that frontend.Server.Visit offers the actions.

@@ -10,8 +10,8 @@ type Action struct {
 	Priority Priority
 	// Void actions have no result.
 	Void bool
-	// NotOnQueue actions are not valid on the path of a queue.
-	NotOnQueue bool
+	// RejectsQueuePath actions are not valid on the path of a queue.
+	RejectsQueuePath bool
 	// QueueURL and QueueName return what a request says of its queue: its URL, or only its name, or neither.
 	QueueURL, QueueName func(Request) string
 
@@ -77,7 +77,7 @@ func (a *Action) void() *Action {
 }
 
 func (a *Action) notOnQueue() *Action {
-	a.NotOnQueue = true
+	a.RejectsQueuePath = true
 	return a
 }
 

@@ -63,7 +63,7 @@ func Install(f *extension.Frontend, config Config, subscriptions topics.Subscrip
 	f.Register(s.sources.Extension())
 	f.Register(webhook.New(f, s.Topics).Extension())
 	if config.ConsoleURL != "" {
-		f.Register(extension.Service{PublicRoute: redirectBrowsers(config.ConsoleURL)})
+		f.Register(extension.Service{AnyOriginRoute: redirectBrowsers(config.ConsoleURL)})
 	}
 	if config.Exam != nil {
 		f.Register(intercept.Extension(f, config.Exam))

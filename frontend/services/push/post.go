@@ -188,7 +188,7 @@ func (q *queue) post(ctx context.Context, record *catalog.Queue, messages []prot
 	case err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded):
 		return result{outcome: crowded, trouble: fmt.Errorf("no answer within %d seconds", record.Attributes.PushSeconds())}
 	case err != nil:
-		return result{outcome: failed, unsent: IsLocalError(err), trouble: withoutURL(err)}
+		return result{outcome: failed, unsent: IsFrontendFault(err), trouble: withoutURL(err)}
 	}
 	defer response.Body.Close()
 	answer, err := io.ReadAll(io.LimitReader(response.Body, answerBytesMax+1))

@@ -87,8 +87,8 @@ type Disposition struct {
 	// If the message is deleted, Lasts says how long the cause holds all the same, unless the subscription changes.
 	Cause     error
 	ReportFor time.Duration
-	// Unsent says that the HTTP server was not asked, so the attempt must not count.
-	Unsent bool
+	// NotAnAttempt says that the HTTP server was not asked, so the attempt must not count.
+	NotAnAttempt bool
 }
 
 // Catalog says which queues and hosts there are. *metadata.Client implements it.

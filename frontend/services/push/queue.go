@@ -326,7 +326,7 @@ func (q *queue) feed(ctx context.Context, record *catalog.Queue, messages []prot
 	}
 	fates, err := q.topics.Deliver(ctx, record, messages, post)
 	// An HTTP server gets one message at a time, and its delivery policy counts the receives.
-	for wait := pause; len(fates) == 1 && fates[0].Unsent; wait = min(2*wait, recognisedWaitMax) {
+	for wait := pause; len(fates) == 1 && fates[0].NotAnAttempt; wait = min(2*wait, recognisedWaitMax) {
 		q.waits(fates[0].Cause, wait)
 		if !q.keep(ctx, record, messages, wait, &until) {
 			break

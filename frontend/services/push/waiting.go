@@ -23,9 +23,9 @@ const (
 	furtherShown = "further queues and subscriptions"
 )
 
-// IsLocalError reports whether a request has failed because of this frontend: it stops, lacks a resource, or may not
+// IsFrontendFault reports whether a request has failed because of this frontend: it stops, lacks a resource, or may not
 // connect. Such a request counts against no message.
-func IsLocalError(err error) bool {
+func IsFrontendFault(err error) bool {
 	return errors.Is(err, errForbidden) || errors.Is(err, node.ErrLocalResource) || errors.Is(err, context.Canceled)
 }
 
@@ -38,7 +38,7 @@ func (e *ApplicationError) Error() string { return e.Reason }
 // blame returns why a push has failed, as operators see it. m is nil if no message was sent. The path of the URL may be
 // a secret.
 func blame(record *catalog.Queue, m *protocol.ReceivedMessage, trouble error) error {
-	if IsLocalError(trouble) || record.Attributes.PushFormat == catalog.PushSQS {
+	if IsFrontendFault(trouble) || record.Attributes.PushFormat == catalog.PushSQS {
 		return trouble
 	}
 	reason := "its server"

@@ -132,8 +132,8 @@ type Message struct {
 	protocol.OutgoingMessage
 	// MessageID is that at the source, or a hash of it if it is no UUID.
 	MessageID protocol.MessageID
-	// CopyID is the same only if the source returns the same message again (copy.go).
-	CopyID   protocol.MessageID
+	// DedupKey is the same only if the source returns the same message again (copy.go).
+	DedupKey protocol.MessageID
 	SenderID string
 	SentMs   int64
 	// DeadLetterOf is the name of the queue there from which the message came to the source, if that is a dead-letter
@@ -183,7 +183,7 @@ func (c *client) receive(ctx context.Context, attemptID string, wait time.Durati
 			return nil, 0, errNoSQS
 		}
 		m := answer.Messages[i].message()
-		m.CopyID = c.copyOf(&answer.Messages[i], there)
+		m.DedupKey = c.dedupKeyOf(&answer.Messages[i], there)
 		messages = append(messages, m)
 	}
 	return messages, held, err

@@ -13,8 +13,8 @@ import (
 // a log give one message to their dead-letter queue, a group reads its log again, or a message has moved to another
 // chasqui and back. Its receipt handles tell these copies apart (frontend/receipt.go has their format).
 
-// copyOf returns what is the same each time that the source returns a message, and differs for all its other messages.
-func (c *client) copyOf(r *received, there settings) protocol.MessageID {
+// dedupKeyOf returns what is the same each time that the source returns a message, and differs for all its other messages.
+func (c *client) dedupKeyOf(r *received, there settings) protocol.MessageID {
 	id, more := parseID(r.MessageID), r.Attributes["DeadLetterQueueSourceArn"]
 	if id.String() != r.MessageID { // other sources may count from 1 too
 		more += c.queue

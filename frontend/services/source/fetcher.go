@@ -167,7 +167,7 @@ func (s *fetchLoop) startReceive(ctx context.Context) (began bool) {
 	}
 	if !s.usable || node.Since(s.Host.Clock, s.attributesAt) >= attributesInterval {
 		err := s.fetchAttributes(ctx)
-		if s.usable = err == nil || s.usable && !errors.Is(err, errChainedSource); !s.usable {
+		if s.usable = err == nil || s.usable && !errors.Is(err, errSourceHasSource); !s.usable {
 			s.backOff()
 			return false
 		}
@@ -300,7 +300,7 @@ func (s *fetchLoop) fetch(ctx context.Context, record *catalog.Queue) (t concurr
 	if t = decrease; quick && (len(messages) == batchMax || len(messages) >= batchMax/2 && !messages[0].isMarker()) {
 		t = increase
 	}
-	s.recordArrivals(record, messages)
+	s.recordReceived(record, messages)
 	done, err := s.storeInOrder(bounded, record, messages)
 	if len(done) > 0 {
 		err = cmp.Or(err, s.deleteAtSource(ctx, done))
@@ -440,7 +440,7 @@ func (s *fetchLoop) deleteAtSource(ctx context.Context, messages []Message) erro
 	s.setStatus(stageDelete, err)
 	for i := range gone {
 		if m := &gone[i]; !m.isMarker() {
-			s.queueDeletedIDs(slices.Compact([]protocol.MessageID{m.MessageID, m.CopyID}))
+			s.queueDeletedIDs(slices.Compact([]protocol.MessageID{m.MessageID, m.DedupKey}))
 		}
 	}
 	return err

@@ -11,17 +11,17 @@ import (
 // settings are the attributes of a queue elsewhere. Those that begin with Chasqui are there if it is a chasqui.
 type settings map[string]string
 
-// errChainedSource means that the source has a source itself. If two queues were to fetch from each other, messages
+// errSourceHasSource means that the source has a source itself. If two queues were to fetch from each other, messages
 // would go round endlessly.
-var errChainedSource = errors.New(`the source is a chasqui queue that has a source itself: set its ChasquiSourceUrl to "" first`)
+var errSourceHasSource = errors.New(`the source is a chasqui queue that has a source itself: set its ChasquiSourceUrl to "" first`)
 
 var errPaused = errors.New("the source is paused, so it returns no messages: resume it, and " +
 	"pause the queue here instead")
 
-// counts returns how many messages the source has, and errChainedSource if it must not be used.
+// counts returns how many messages the source has, and errSourceHasSource if it must not be used.
 func (s settings) counts() (visible, delayed, inFlight uint64, err error) {
 	if s["ChasquiSourceUrl"] != "" {
-		return 0, 0, 0, errChainedSource
+		return 0, 0, 0, errSourceHasSource
 	}
 	for end, to := range map[string]*uint64{"": &visible, "Delayed": &delayed, "NotVisible": &inFlight} {
 		if *to, err = strconv.ParseUint(s["ApproximateNumberOfMessages"+end], 10, 64); err != nil {

@@ -88,8 +88,8 @@ func (s *fetchLoop) publishStatus() {
 	s.service.publishStatus(s.record, s.report)
 }
 
-// recordArrivals notes that messages have come.
-func (s *fetchLoop) recordArrivals(record *catalog.Queue, messages []Message) {
+// recordReceived notes that messages have come.
+func (s *fetchLoop) recordReceived(record *catalog.Queue, messages []Message) {
 	senders := map[string]int{}
 	for i := range messages {
 		switch m := &messages[i]; {

@@ -52,7 +52,7 @@ func (s *Service) store(
 		send.MessageID, send.DelayMs = m.MessageID, 0
 		one := queue.Fetched{Send: send, SentMs: m.SentMs}
 		if copies {
-			one.Copy = m.CopyID
+			one.Copy = m.DedupKey
 		}
 		if one.SourceARN, err = s.deadLetterOf(ctx, record, m.DeadLetterOf); err != nil {
 			return nil, err

@@ -187,15 +187,15 @@ func (h *Handler) begin(ctx context.Context, c *caller, wanted *Session,
 	role, trust := h.config.Roles.Role(wanted.Account, wanted.Role)
 	denied := &Error{Code: AccessDenied, Message: "Not authorized to perform sts:" + c.Action}
 	if role == nil {
-		return nil, apierror.Explain(denied, "there is no such role, or it is disabled")
+		return nil, apierror.WithLogReason(denied, "there is no such role, or it is disabled")
 	}
 	request.QueueTags = role.Tags
 	if !policy.CanAssumeRole(trust, own, request) {
-		return nil, apierror.Explain(denied, whyDistrusted(trust, own, *request))
+		return nil, apierror.WithLogReason(denied, whyDistrusted(trust, own, *request))
 	}
 	longest := time.Duration(role.Trust.MaxSessionMs) * time.Millisecond
 	if wanted.Asked && wanted.Length > longest {
-		return nil, apierror.Explain(errTooLong, fmt.Sprintf("the client asks for %s, and the role's --max-session is %s",
+		return nil, apierror.WithLogReason(errTooLong, fmt.Sprintf("the client asks for %s, and the role's --max-session is %s",
 			wanted.Length, longest))
 	}
 	wanted.Length = min(wanted.Length, longest)

@@ -26,7 +26,7 @@ var actions = byName(
 func byName(list ...*protocol.Action) map[string]*protocol.Action {
 	named := make(map[string]*protocol.Action, len(list))
 	for _, action := range list {
-		action.NotOnQueue = true
+		action.RejectsQueuePath = true
 		named[action.Name] = action
 	}
 	return named

@@ -75,5 +75,5 @@ func refusedToken(c *caller, err error) error {
 		c.log("claimed_issuer", apierror.Shorten(refused.Issuer), "claimed_subject",
 			apierror.Shorten(refused.Subject))
 	}
-	return apierror.Explain(&Error{Code: code, Message: refused.Reason}, refused.Error())
+	return apierror.WithLogReason(&Error{Code: code, Message: refused.Reason}, refused.Error())
 }

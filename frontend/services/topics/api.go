@@ -29,7 +29,7 @@ func (s *Service) Extension() extension.Service {
 func (s *Service) newAPI() *extension.API {
 	return &extension.API{
 		Name: policy.SNS, Version: sns.Version, Namespace: sns.Namespace, EventSource: metadata.TopicEventSource,
-		LinkActions: []string{"ConfirmSubscription", "Unsubscribe"}, IsSafeLink: s.isSafeLink, ForVisitors: true,
+		LinkActions: []string{"ConfirmSubscription", "Unsubscribe"}, AllowsCrossOrigin: s.allowsCrossOrigin, ForVisitors: true,
 		ActionNamed: sns.ActionNamed, Decode: sns.Decode, Begin: s.begin, TranslateError: translate,
 		IsSafeToLog: func(action, code string) bool {
 			return action == "Publish" && (code == sns.NotFound || code == sns.InvalidParameter)
@@ -235,9 +235,9 @@ func translate(known *apierror.Error) *apierror.Error {
 	return (&sns.Error{Code: code, Message: known.Message}).APIError()
 }
 
-// isSafeLink reports whether a request opens a link of a topic's message: mail and chat are web pages too. Such a link
+// allowsCrossOrigin reports whether a request opens a link of a topic's message: mail and chat are web pages too. Such a link
 // has a secret, which other pages do not know, or does no harm.
-func (s *Service) isSafeLink(r *http.Request) bool {
+func (s *Service) allowsCrossOrigin(r *http.Request) bool {
 	form, err := protocol.ParseForm([]byte(r.URL.RawQuery))
 	if err != nil || r.Method != http.MethodGet {
 		return false

@@ -55,7 +55,7 @@ func (s *Service) confirmSubscription(
 			return sns.Invalid("Token")
 		}
 		delete(present, subscriptionPending)
-		delete(present, subscriptionEnded)
+		delete(present, subscriptionUnsubscribed)
 		delete(present, subscriptionUntil)
 		if q.AuthenticateOnUnsubscribe && c.Signed {
 			present[subscriptionProven] = isTrue

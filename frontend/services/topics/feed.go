@@ -269,7 +269,7 @@ func (s *Service) envelope(ctx context.Context, sub *subscription, m *published)
 // requestConfirmation sends an endpoint what it needs to confirm a subscription, or to subscribe again.
 func (s *Service) requestConfirmation(ctx context.Context, sub *subscription) error {
 	kind := kindConfirm
-	if sub.settings[subscriptionEnded] != "" {
+	if sub.settings[subscriptionUnsubscribed] != "" {
 		kind = kindUnsubscribe
 	}
 	if sub.record.FIFO { // its messages come from the log of the topic, and its endpoint is a queue
@@ -472,7 +472,7 @@ func (s *Service) post(
 			return s.deadLetter(ctx, sub, m, cause.Error())
 		}
 		outcome := s.retryLater(received, cause)
-		outcome.Unsent = true
+		outcome.NotAnAttempt = true
 		return outcome
 	}
 	delivery, err := s.deliveryPolicyOf(ctx, sub)
@@ -524,9 +524,9 @@ func (s *Service) post(
 	refused := status >= 300 && status < 500 && status != http.StatusTooManyRequests
 	wait, again := delivery.HealthyRetryPolicy.Wait(push.ReceiveCount(received))
 	switch {
-	case m.kind == "" && push.IsLocalError(err):
+	case m.kind == "" && push.IsFrontendFault(err):
 		return unsent(err)
-	case m.kind == kindConfirm && push.IsLocalError(err): // until the address is allowed, or the subscription ends
+	case m.kind == kindConfirm && push.IsFrontendFault(err): // until the address is allowed, or the subscription ends
 		return s.retryLater(received, errors.New(cause.Reason))
 	case again && !refused:
 		return push.Disposition{RetryAfter: max(wait, time.Millisecond), Cause: cause}

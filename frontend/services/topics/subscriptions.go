@@ -33,8 +33,8 @@ const (
 	subscriptionToken = "Token"
 	// subscriptionUntil is when a subscription is removed unless its endpoint confirms it. One that was ended without a
 	// signature has it too, because its endpoint may subscribe again.
-	subscriptionUntil = "Until"
-	subscriptionEnded = "Ended"
+	subscriptionUntil        = "Until"
+	subscriptionUnsubscribed = "Ended"
 	// subscriptionBaseURL is the scheme and host by which the subscriber has reached this service.
 	subscriptionBaseURL = "Base"
 	// subscriptionAsked is when an endpoint got a message with a link that has a secret.
@@ -104,7 +104,7 @@ func (s *Service) subscribeOnce(ctx context.Context, c *Caller, q *sns.Subscribe
 		if known.settings[subscriptionProtocol] != q.Protocol || known.settings[subscriptionEndpoint] != endpoint {
 			continue
 		}
-		if known.settings[subscriptionEnded] != "" || s.confirmationExpired(known.settings) {
+		if known.settings[subscriptionUnsubscribed] != "" || s.confirmationExpired(known.settings) {
 			if err := s.deleteRecord(ctx, known.record.Account, known.record.Name); err != nil {
 				return nil, err
 			}
@@ -343,7 +343,7 @@ func (s *Service) subscriptionNamed(ctx context.Context, c *Caller, arn sns.ARN)
 		return nil, err
 	}
 	one, err := s.subscriptionOf(record)
-	if err == nil && one.settings[subscriptionEnded] != "" {
+	if err == nil && one.settings[subscriptionUnsubscribed] != "" {
 		return nil, errNoSubscription
 	}
 	return one, err
@@ -382,7 +382,7 @@ func (s *Service) unsubscribe(ctx context.Context, c *Caller, q *sns.Unsubscribe
 	}
 	err = s.changeSettings(ctx, c.Of, func(present settings) error {
 		s.awaitConfirmation(present)
-		present[subscriptionEnded] = isTrue
+		present[subscriptionUnsubscribed] = isTrue
 		one.settings = maps.Clone(present)
 		return nil
 	})

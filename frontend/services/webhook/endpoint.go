@@ -48,7 +48,7 @@ func New(f *extension.Frontend, topics *topics.Service) *Service { return &Servi
 // Extension returns what webhooks add to a frontend.
 func (s *Service) Extension() extension.Service {
 	// The secret protects against cross-origin requests, so the route accepts any Host header.
-	return extension.Service{PublicRoute: s.route, Attributes: s.attributes()}
+	return extension.Service{AnyOriginRoute: s.route, Attributes: s.attributes()}
 }
 
 // route answers a request to an address for webhooks.
@@ -115,7 +115,7 @@ func (s *Service) handle(x extension.Exchange, r *http.Request, to Address) ([]b
 	if err != nil {
 		return nil, err
 	}
-	if err := x.Accept(senderName, len(body)); err != nil {
+	if err := x.MarkAuthenticated(senderName, len(body)); err != nil {
 		return nil, err
 	}
 	if answer := SlackChallenge(record.Attributes.WebhookFormat, body); answer != nil {
@@ -166,11 +166,11 @@ func (s *Service) isValidAddress(to Address) bool {
 // secret.
 func (s *Service) authenticate(x extension.Exchange, p *Post) (*catalog.Queue, error) {
 	if !s.isValidAddress(p.Address) {
-		return nil, apierror.Explain(errRefused, "the address is not "+Path+"ACCOUNT/NAME")
+		return nil, apierror.WithLogReason(errRefused, "the address is not "+Path+"ACCOUNT/NAME")
 	}
 	return x.Authenticate(p.Account, p.Name, func(ctx context.Context, record *catalog.Queue) error {
 		if record == nil {
-			return apierror.Explain(errRefused, "there is no such queue or topic")
+			return apierror.WithLogReason(errRefused, "there is no such queue or topic")
 		}
 		x.SetResource(p.Account, p.Name)
 		return s.checkSecret(ctx, p, record)
@@ -183,11 +183,11 @@ func (s *Service) checkSecret(ctx context.Context, p *Post, record *catalog.Queu
 	if err != nil {
 		return err
 	}
-	reason, err := p.Check(record.Attributes.WebhookFormat, secrets)
+	reason, err := p.VerifySender(record.Attributes.WebhookFormat, secrets)
 	if reason == "" {
 		return err
 	}
-	return apierror.Explain(errRefused, reason)
+	return apierror.WithLogReason(errRefused, reason)
 }
 
 // recheck validates a webhook against a newer record. It returns an error if the secret was revoked, and
@@ -212,7 +212,7 @@ func (s *Service) buildMessage(p *Post, record *catalog.Queue, body []byte, requ
 	of := &record.Attributes
 	message := Message(of, p.Header, body, s.frontend.Region)
 	if record.FIFO {
-		message.GroupID = protocol.Some(Group)
+		message.GroupID = protocol.Some(FIFOGroupID)
 	}
 	if record.FIFO || of.Delivery == catalog.DeliverExactlyOnce {
 		id := DeliveryID(of, p.Header, body)

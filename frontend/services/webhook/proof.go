@@ -60,9 +60,9 @@ type Post struct {
 	ReceivedAt time.Time
 }
 
-// Check returns why the sender has not shown that it knows one of the secrets, or "" if it has. The reason is for
+// VerifySender returns why the sender has not shown that it knows one of the secrets, or "" if it has. The reason is for
 // operators, and has no secret. An error is that of Body.
-func (p *Post) Check(format string, secrets []string) (reason string, err error) {
+func (p *Post) VerifySender(format string, secrets []string) (reason string, err error) {
 	signed := signatures[format]
 	switch {
 	case len(secrets) == 0:

@@ -69,8 +69,8 @@ func SlackChallenge(format string, body []byte) []byte {
 const (
 	// encodingAttribute says that the body of a message is in base64, because SQS does not allow the bytes that came.
 	encodingAttribute = "ChasquiEncoding"
-	// Group is the message group of all webhooks to a FIFO queue, because they come in one order.
-	Group = "webhook"
+	// FIFOGroupID is the message group of all webhooks to a FIFO queue, because they come in one order.
+	FIFOGroupID = "webhook"
 )
 
 // describing are the headers without which a body that is no text cannot be read.

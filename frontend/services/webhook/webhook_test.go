@@ -70,11 +70,11 @@ func TestOnlyTheSenderWithTheSecretPosts(t *testing.T) {
 			post := Post{Header: test.header, ReceivedAt: at.Add(test.late),
 				Body: func() ([]byte, error) { return []byte(test.body), nil }}
 			for _, secrets := range [][]string{{test.secret}, {"0123456789abcdef", test.secret}} {
-				reason, err := post.Check(test.format, secrets)
+				reason, err := post.VerifySender(test.format, secrets)
 				require.NoError(t, err)
 				require.Equal(t, test.want, reason == "", reason)
 			}
-			reason, err := post.Check(test.format, nil)
+			reason, err := post.VerifySender(test.format, nil)
 			require.NoError(t, err)
 			require.NotEmpty(t, reason, "without a secret there is no address")
 		})
@@ -92,7 +92,7 @@ func check(t *testing.T, format, secret, inAddress, body string, header ...strin
 	t.Helper()
 	post := Post{Address: Address{Secret: inAddress}, Header: headerOf(header...), ReceivedAt: time.Unix(1000, 0),
 		Body: func() ([]byte, error) { return []byte(body), nil }}
-	reason, err := post.Check(format, []string{secret})
+	reason, err := post.VerifySender(format, []string{secret})
 	require.NoError(t, err)
 	return reason
 }
@@ -170,7 +170,7 @@ func TestOnlyNewContentIsObjectCreatedAndHasASize(t *testing.T) {
 func TestTheBodyOfAStrangerIsNotRead(t *testing.T) {
 	post := Post{Header: http.Header{}, Address: Address{Secret: "guess"},
 		Body: func() ([]byte, error) { return nil, errors.New("it was read") }}
-	reason, err := post.Check(catalog.WebhookBody, []string{"0123456789abcdef"})
+	reason, err := post.VerifySender(catalog.WebhookBody, []string{"0123456789abcdef"})
 	require.NoError(t, err)
 	require.NotEmpty(t, reason)
 }
