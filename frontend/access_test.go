@@ -433,7 +433,7 @@ func TestAPolicyIsParsedOutsideOfTheLock(t *testing.T) {
 	require.Equal(t, 1, parsed, "the policy was changed")
 }
 
-// Otherwise the rights would be those of whoever gets the name later.
+// Otherwise the rights would pass to a later user of that name.
 func TestAPolicyNamesOnlyThoseWhoExist(t *testing.T) {
 	w := newWorld(t)
 	identities, root, _, _ := protected(t, w)

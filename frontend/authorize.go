@@ -17,7 +17,7 @@ import (
 
 // authorizeRequest returns an error if the caller may not execute the request's action on a queue.
 func (s *Server) authorizeRequest(c *caller, record *catalog.Queue) error {
-	if c.recheck != nil {
+	if c.recheck != nil { // a service's own check, such as a webhook's secret
 		if err := c.recheck(record); err != nil {
 			return err
 		}
@@ -68,6 +68,7 @@ func (s *Server) authorize(c *caller, action string, record *catalog.Queue) erro
 // evaluatePolicies evaluates the cached policies of the user and the queue, without a refresh.
 func (s *Server) evaluatePolicies(c *caller, action string, record *catalog.Queue) error {
 	known, ok := c.actionNamed(action)
+	// While the metadata service is down, stale identities may still authorize actions on messages for a time.
 	if err := s.identities.CheckFresh(ok && known.Priority != protocol.PriorityAdministration); err != nil {
 		return err
 	}

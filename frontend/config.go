@@ -21,7 +21,7 @@ type Config struct {
 	PublicURL string
 
 	// TrustedProxies are the addresses of balancers and other proxies that begin each connection with a PROXY header. They
-	// must, and nobody else may.
+	// must, and no other client may.
 	TrustedProxies proxyheader.Trusted
 	// BehindHTTPProxy says that an HTTP proxy sends all requests. So the addresses of clients are not known. Policies
 	// cannot test them, and no limit is for one address.
@@ -58,7 +58,7 @@ type Config struct {
 	MaxHeaderBytes int
 	// MaxHeldBytes bounds the bytes of requests and answers that are in memory at one time. Requests whose signature
 	// could not be checked yet have as much room of their own. When there is none left, slow clients are dropped, and
-	// so are those of addresses that have more than others. Then all but small requests are refused with 503.
+	// so are clients at addresses that have more than others. Then all but small requests are refused with 503.
 	MaxHeldBytes int64
 
 	// MaxInFlight bounds the requests that are answered at one time, not counting long polls that wait. More requests

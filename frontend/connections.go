@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// transferChunkBytes is how much of a request or an answer a client must move in a given time. When connections or memory
-	// are short, that time is patience. For answers it is at most Config.WriteTimeout at any time.
+	// transferChunkBytes is how much of a request or an answer a client must move in a given time. When connections or
+	// memory are short, that time is patience. For answers it is at most Config.WriteTimeout at any time.
 	transferChunkBytes = 64 << 10
 	progressTimeout    = time.Second
 	// headerLineBytes is the memory that a line of a header takes besides its text, for its place in a map.

@@ -142,8 +142,8 @@ func TestUnfinishedRequestsTakeNoPlace(t *testing.T) {
 	})
 }
 
-// Whoever has no access key can fill only the room for requests that are still arriving. One address must share that
-// with all others. When there is no more room, the slowest bodies are dropped.
+// A client without an access key can fill only the room for requests that are still arriving. One address must share
+// that with all others. When there is no more room, the slowest bodies are dropped.
 func TestUnfinishedBodiesAreDroppedWhenOthersNeedRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := serve(t, func(c *Config) { c.MaxHeldBytes = 1 << 20 })

@@ -14,8 +14,8 @@ import (
 	"chasqui/node/level/feature"
 )
 
-// consumerOf returns what counts the messages that a caller receives and deletes, or nil if the caller is nobody who
-// consumes. Nearly always the connection has it from the request before, so that no lock is needed.
+// consumerOf returns what counts the messages that a caller receives and deletes, or nil if the caller is not a
+// consumer. Nearly always the connection has it from the request before, so that no lock is needed.
 func (s *Server) consumerOf(c *caller, record *catalog.Queue) *consumers.Consumer {
 	return s.programOf(c, record, false)
 }
@@ -100,7 +100,7 @@ func (s *Server) describeConsumers(ctx context.Context, record *catalog.Queue, s
 	if courses, err := partitions.QueueTrends(ctx, s.partitions, record.Slots, s.host.Clock.Now().UnixMilli(),
 		[]partitions.QueueStats{
 			{ID: record.ID, Stats: *stats},
-		}); err == nil && len(courses) > 0 { // otherwise nobody can say how many more are needed
+		}); err == nil && len(courses) > 0 { // otherwise it is unknown how many more are needed
 		course = courses[0]
 	}
 	shown := consumersView{Summary: partitions.DescribeCapacity(found, &course), Consumers: []consumerView{},

@@ -174,7 +174,7 @@ func TestADamagedMessageIsLeftOut(t *testing.T) {
 	require.NotEmpty(t, w.host.Problems.Problems())
 }
 
-// refusing is a key management service that lets nobody use its keys.
+// refusing is a key management service that denies all use of its keys.
 type refusing struct{}
 
 func (refusing) Wrap(context.Context, *catalog.DataKey, []byte) ([]byte, error) {

@@ -18,7 +18,7 @@ import (
 )
 
 // serveEndpoint answers a request whose format and credentials only a service understands. The limits, the log and the
-// action that the service finally asks for are those of every request.
+// action that the service finally asks for are handled as for any request.
 func (s *Server) serveEndpoint(w http.ResponseWriter, r *http.Request, endpoint extension.Endpoint) {
 	id := protocol.RandomID(s.host.Random)
 	x := &endpointExchange{s: s, sender: s.newCaller(r)}

@@ -51,7 +51,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		failure = requestError(action, err)
 		s.auditRejection(r, &c, action, failure, err)
 	}
-	if c.api != nil {
+	if c.api != nil { // the request is for a service's API (SNS, STS), not for SQS
 		codec, failure = protocol.XML{Namespace: c.api.Namespace}, c.translateError(failure)
 		header["Content-Type"][0] = codec.ContentType()
 	}
@@ -73,7 +73,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	conn.addResponseBytes(len(b.bytes) - expected)
 	s.recordRequest(r.Context(), &c, action, failure, err, len(b.bytes))
-	if c.dropResponse {
+	if c.dropResponse { // injected fault: the response is lost
 		panic(http.ErrAbortHandler) // net/http closes the connection
 	}
 	header["Content-Length"] = []string{strconv.Itoa(len(b.bytes))}
@@ -95,15 +95,16 @@ func (s *Server) serveNonAPI(w http.ResponseWriter, r *http.Request) (served boo
 		http.Error(w, "This connection is for health checks: its PROXY header names no client.", http.StatusForbidden)
 		return true, nil
 	}
-	if route(s.services.anyOriginRoutes, w, r) {
+	if route(s.services.anyOriginRoutes, w, r) { // exempt from the cross-origin check, such as webhooks
 		return true, nil
 	}
 	if err := s.checkOrigin(w.Header(), r); err != nil {
 		if err == errCrossOrigin && s.services.allowsCrossOrigin(r) {
-			err = nil
+			err = nil // such as an SNS link to confirm or unsubscribe, opened from a mail
 		}
 		return false, err
 	}
+	// Registered pages imitate the health and statistics pages of LocalStack and ElasticMQ.
 	if s.servePreflight(w, r) || s.serveRegisteredPage(w, r) || route(s.services.routes, w, r) {
 		return true, nil
 	}
@@ -155,7 +156,7 @@ func (s *Server) handleRequest(c *caller, r *http.Request, codec protocol.Codec)
 	if !s.admission.admits(action.Priority) {
 		return nil, nil, errOverloaded
 	}
-	claim, key, err := s.parseCredentials(r)
+	claim, key, err := s.parseCredentials(r) // claim is the parsed, not yet verified signature
 	if err != nil {
 		return action, nil, err
 	}
@@ -175,7 +176,7 @@ func (s *Server) handleRequest(c *caller, r *http.Request, codec protocol.Codec)
 	return action, response, err
 }
 
-// handleQueryRequest is like answer, for the Query protocol. The name of the action may be in the body. So the body
+// handleQueryRequest is like handleRequest, for the Query protocol. The action's name may be in the body. So the body
 // must be read before the action's priority can decide whether an overloaded server refuses the request.
 func (s *Server) handleQueryRequest(c *caller, r *http.Request) (*protocol.Action, protocol.Response, error) {
 	if r.Method != http.MethodPost && r.Method != http.MethodGet {
@@ -215,7 +216,7 @@ func (s *Server) handleQueryRequest(c *caller, r *http.Request) (*protocol.Actio
 		return nil, nil, err
 	}
 	if claim == nil {
-		c.setAccountFromForm(s, form)
+		c.setAccountFromForm(s, form) // presigned URLs and old signatures have the access key in the parameters
 	}
 	response, err := s.execute(r.Context(), c, action, request)
 	return action, response, err
@@ -224,8 +225,8 @@ func (s *Server) handleQueryRequest(c *caller, r *http.Request) (*protocol.Actio
 // firstChunkBytes is the size of the buffer for the first chunk of a body.
 const firstChunkBytes = 4 << 10
 
-// readBody reads a request's body. It allocates chunks as bytes arrive, so an incomplete body uses little more memory
-// than the client has sent.
+// readBody reads a request's body. It allocates chunks, which grow up to transferChunkBytes, as bytes arrive. So an
+// incomplete body uses little more memory than the client has sent.
 func (s *Server) readBody(r *http.Request) ([]byte, error) {
 	if r.ContentLength > protocol.BodyBytesMax {
 		return nil, errBodyTooLarge
@@ -250,7 +251,7 @@ func (s *Server) readBody(r *http.Request) ([]byte, error) {
 		have += n
 	}
 	switch {
-	case !conn.markRequestRead():
+	case !conn.markRequestRead(): // the connection was evicted to free resources
 		return nil, errOverloaded
 	case have > protocol.BodyBytesMax:
 		return nil, errBodyTooLarge

@@ -9,7 +9,7 @@ import (
 	"chasqui/frontend/policy"
 )
 
-// Whoever reads a log by a consumer group, or by going back, must be allowed to receive from the log.
+// A caller that reads a log through a consumer group, or by seeking, must be allowed to receive from the log.
 func TestReadersMayReceiveFromTheLog(t *testing.T) {
 	identities, root, ann, _ := protected(t, newWorld(t))
 	url := "http://sqs.test/" + testAccount + "/"

@@ -20,8 +20,8 @@ import (
 	"chasqui/metadata/catalog"
 )
 
-// movedValues are those of attributes of which the table knows none, or none that shows enough. The test itself sets
-// those without a value.
+// movedValues are test values for attributes of which the table knows none, or none that shows enough. The test itself
+// sets those without a value.
 var movedValues = map[string][]string{
 	"DelaySeconds": {"20", "45"}, "ReceiveRate": {"100/m"}, "KmsMasterKeyId": {"alias/aws/sqs"},
 	"Policy":             {`{"Statement":{"Effect":"Allow","Principal":"*","Action":"sqs:SendMessage","Resource":"*"}}`},

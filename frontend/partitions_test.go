@@ -127,7 +127,7 @@ func TestABatchNamesTheEntriesThatFailed(t *testing.T) {
 	}
 }
 
-// A partition that migrates serves nobody. It may go on where it is, with the settings that it had.
+// A partition that migrates serves no requests. It may go on where it is, with the settings that it had.
 func TestAChangeWaitsForAPartitionThatMigrates(t *testing.T) {
 	w := newWorld(t)
 	s := w.frontend(t)

@@ -24,7 +24,7 @@ import (
 type Peeked struct {
 	// Peeked has the body as the producer sent it.
 	partitions.Peeked
-	// Attributes are those of the producer, and System those that a receive would bring.
+	// Attributes were set by the producer. System has the system attributes that a receive would return.
 	Attributes []protocol.MessageAttribute
 	System     []protocol.Pair
 	// ReceiptHandle deletes the message, unless a consumer works on it. Messages of a backlog on the disks have none.
@@ -34,7 +34,7 @@ type Peeked struct {
 }
 
 // Peek returns messages of a queue without receiving them; see partitions.Client.Peek. The caller must have made sure
-// that somebody may see them.
+// that the user may see them.
 func (s *Server) Peek(ctx context.Context, record *catalog.Queue, after map[int]uint64, most int) ([]Peeked, error) {
 	found, err := s.partitions.Peek(ctx, record, after, most)
 	if err != nil {

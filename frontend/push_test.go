@@ -392,7 +392,7 @@ func TestPushAttributes(t *testing.T) {
 		"Attributes": document{"ChasquiDelivery": "atMostOnce", pushURLAttribute: "http://shop/"}}), "would lose a message")
 }
 
-// TestWhoeverSetsAnAddressMayReceive checks that nobody gets messages by a push that he could not receive himself.
+// TestWhoeverSetsAnAddressMayReceive checks that a user cannot push messages that they may not receive.
 func TestWhoeverSetsAnAddressMayReceive(t *testing.T) {
 	identities, root, ann, _ := protectedWithServices(t, newWorld(t), allowPush)
 	root.may("CreateQueue", document{"QueueName": "q"})

@@ -28,7 +28,7 @@ const (
 	receiptBytes     = receiptDataBytes + receiptMACBytes
 )
 
-// receiptEncoding refuses text that it would have written differently (trailing bits, line breaks).
+// receiptEncoding rejects nonzero trailing bits. It ignores line breaks; the length checks in decode reject those.
 var receiptEncoding = base64.RawURLEncoding.Strict()
 
 // receiptCodec encodes and decodes the receipt handles of one queue during one request. The handles share a codec

@@ -102,7 +102,7 @@ const (
 	// unlocksMax bounds how often a receive is tried again with more data keys. The partitions name all keys that they
 	// meet, so one more receive is nearly always enough.
 	unlocksMax = 4
-	// lockedPause is the time between two receives of a long poll that finds only messages which nobody can decrypt.
+	// lockedPause is the time between two receives of a long poll that finds only messages which cannot be decrypted.
 	lockedPause = time.Second
 )
 

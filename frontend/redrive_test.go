@@ -214,7 +214,7 @@ func TestARepeatCompletesAnIncompleteMoveTask(t *testing.T) {
 		require.Equal(t, "0", s.attribute(dead, "ApproximateNumberOfMessages"))
 		require.Equal(t, "8", s.attribute(source, "ApproximateNumberOfMessages"))
 
-		// If nobody repeats the start, the task must not be reported as completed.
+		// If the start is not retried, the task must not be reported as completed.
 		for len(s.receive(source, "VisibilityTimeout", 1)) > 0 {
 		}
 		time.Sleep(time.Second)

@@ -372,7 +372,7 @@ func TestARoleDoesNotTrustANamesake(t *testing.T) {
 	require.Contains(t, endedCodes, codeOf(t, err))
 }
 
-// TestARevokedSessionEndsBesideALockedMessage: a poll that meets only messages which nobody can open waits by itself.
+// TestARevokedSessionEndsBesideALockedMessage: a poll that meets only undecryptable messages waits by itself.
 func TestARevokedSessionEndsBesideALockedMessage(t *testing.T) {
 	w := newRoleWorld(t)
 	_, endpoint := w.protect()

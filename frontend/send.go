@@ -70,7 +70,7 @@ func (s *Server) sendMessageBatch(ctx context.Context, c *caller,
 // storeBatch validates the entries and stores the valid ones. The response lists the others as failed.
 func (s *Server) storeBatch(ctx context.Context, w *requestState, record *catalog.Queue,
 	entries []protocol.OutgoingMessage) (protocol.Response, error) {
-	if record.IsGroup() {
+	if record.IsGroup() { // a consumer group only reads from its log
 		return nil, errSendToConsumerGroup
 	}
 	if err := checkSendBatch(record, entries); err != nil {
@@ -94,7 +94,7 @@ func (s *Server) storeBatch(ctx context.Context, w *requestState, record *catalo
 			err = invalidParameterText("A message with a " + scheduleAttribute + " must be sent with SendMessage.")
 		}
 		if err != nil {
-			staleErr := s.checkStaleRecord(ctx, w, err)
+			staleErr := s.checkStaleRecord(ctx, w, err) // newer settings of the queue may allow the entry
 			if errors.Is(staleErr, partitions.ErrChanged) {
 				return nil, staleErr
 			}
@@ -187,7 +187,7 @@ func (s *Server) encodeMessage(w *requestState, record *catalog.Queue, encrypter
 	if m.DelaySeconds.Set && !record.FIFO {
 		send.DelayMs = m.DelaySeconds.Value * 1000
 	}
-	copy(send.MessageID[:], m.IDPrefix)
+	copy(send.MessageID[:], m.IDPrefix) // only topics set it, so that backups recognize a forwarded message
 	content := encryption.Message{
 		Body: m.Body, BodyDigest: digest, Attributes: protocol.EncodeAttributes(protocol.WithoutSchedule(m.Attributes)),
 		SystemAttributes: protocol.EncodeAttributes(system), DeduplicationID: deduplicationID(record, m),
@@ -227,7 +227,8 @@ func deduplicationID(record *catalog.Queue, m *protocol.OutgoingMessage) string 
 	return m.DeduplicationID.Value
 }
 
-// encryptInto encrypts the content of a message and stores the ciphertext in send.
+// encryptInto encrypts the content of a message and stores the ciphertext in send. DedupID is hashed. PlaintextDedupID
+// is set only shortly after encryption was turned on, to match the retry of an earlier send.
 func encryptInto(send *queue.Send, encrypter *encryption.Encrypter, m *encryption.Message) {
 	send.DataKey, send.Body = encrypter.DataKey(), encrypter.Encrypt(m)
 	if m.DeduplicationID != "" {

@@ -61,7 +61,7 @@ func TestTopicsAsRecordedOnAWS(t *testing.T) {
 	}
 }
 
-// recordedRegion and recordedAccount are those of the recordings.
+// recordedRegion and recordedAccount were used in the recordings.
 const (
 	recordedRegion  = "us-east-1"
 	recordedAccount = "111111111111"
@@ -75,7 +75,7 @@ type replayer struct {
 	// answers are all texts of our answers, and last is the latest answer.
 	answers []string
 	last    any
-	// messages are those of receives whose answers the recording has together, later.
+	// messages come from receives whose answers the recording has together, later.
 	messages []any
 
 	mu    sync.Mutex // guards posts

@@ -305,7 +305,7 @@ func TestStrangersEndNoSubscription(t *testing.T) {
 			address, err := url.Parse(link)
 			require.NoError(t, err)
 			s := topicClient{w.withServices(t, allowPush, withoutSignatures)}
-			s.identities = nobody{}
+			s.identities = noOrganisations{}
 			return s.ask(http.MethodGet, address.RequestURI(), nil, "Authorization", "", "Sec-Fetch-Site", "cross-site").status
 		}
 		subscribed := func() []string {
@@ -424,7 +424,7 @@ func TestAQueueDecidesWhoSends(t *testing.T) {
 		return &catalog.Queue{ID: uint64(len(policy)), Account: testAccount, Name: "q", Attributes: attributes}
 	}
 	s := newWorld(t).withServices(t)
-	s.identities = nobody{}
+	s.identities = noOrganisations{}
 	topic := sns.ARN{Region: testRegion, Account: testAccount, Topic: "orders"}
 	allow := `{"Statement":{"Effect":"Allow","Principal":{"Service":"sns.amazonaws.com"},"Action":"sqs:SendMessage","Condition":{"ArnEquals":{"aws:SourceArn":"%s"}}}}`
 	require.False(t, s.installed.Topics.PolicyAllows(record(""), topic), "a subscription gives no right")
@@ -432,10 +432,10 @@ func TestAQueueDecidesWhoSends(t *testing.T) {
 	require.False(t, s.installed.Topics.PolicyAllows(record(fmt.Sprintf(allow, topic.String()+"2")), topic))
 }
 
-// nobody is an installation without organisations.
-type nobody struct{ Identities }
+// noOrganisations is an installation without organisations.
+type noOrganisations struct{ Identities }
 
-func (nobody) Organisation(string) string { return "" }
+func (noOrganisations) Organisation(string) string { return "" }
 
 // TestALateQueueGetsEachMessageOfAFIFOTopic publishes the same text twice, with six minutes in between, while the queue
 // is away.

@@ -67,7 +67,7 @@ func (s *Server) servePreflight(w http.ResponseWriter, r *http.Request) bool {
 }
 
 // knowsHost reports whether requests may name this host. Addresses are safe, because a page that was loaded from this
-// address came from this service. Names that nobody can register are safe too. Containers reach their host by such
+// address came from this service. Names that cannot be registered are safe too. Containers reach their host by such
 // names.
 func (c *Config) knowsHost(host string) bool {
 	if len(c.AllowHosts) == 0 || slices.Contains(c.AllowHosts, AnyHost) {

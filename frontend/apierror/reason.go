@@ -23,7 +23,7 @@ func (e *explained) Unwrap() error { return e.error }
 // LogReason implements Explained.
 func (e *explained) LogReason() string { return e.reason }
 
-// WithLogReason gives an error a reason for the log, unless Explain has given it one before.
+// WithLogReason gives an error a reason for the log, unless it has one already.
 func WithLogReason(err error, reason string) error {
 	if _, has := errors.AsType[*explained](err); has {
 		return err

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// FuzzParse reads requests of strangers. They may pass Parse, but nobody finds a signature without the secret.
+// FuzzParse parses untrusted requests. They may pass Parse, but none may verify without the secret.
 func FuzzParse(f *testing.F) {
 	signed := newRequest(f, testBody)
 	signRequest(f, signed, testBody, testNow)

@@ -61,7 +61,9 @@ func (k *Key) VerifySecret(secret string) (Principal, error) {
 // holds the key.
 func (k *Key) Principal() Principal { return k.principal }
 
-// Verify returns the sender of a request if the owner of the key signed the request with this body. key must be the
+// Verify checks a Claim: the access key and signature that a request presents, parsed but not yet verified.
+//
+// It returns the sender of a request if the owner of the key signed the request with this body. key must be the
 // one that the claim names, or nil if that does not exist. If the claim has no KeyID, the sender is anonymous and key
 // is ignored. Errors are of type *Error.
 func (c *Claim) Verify(key *Key, body [sha256.Size]byte) (Principal, error) {

@@ -121,7 +121,7 @@ func (b *Balancer) tellPeers(vips map[string]*vip) {
 	told.Wait()
 }
 
-// Drain makes the balancer leave its virtual IPs to the others, or take part again. It keeps one as long as nobody else
+// Drain makes the balancer leave its virtual IPs to the others, or take part again. It keeps one as long as no peer
 // can take it.
 func (b *Balancer) Drain(draining bool) {
 	if b.draining.Swap(draining) != draining {

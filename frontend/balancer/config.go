@@ -30,7 +30,7 @@ type Config struct {
 	Frontends []string
 	// Directory, if it is not nil, knows the frontends and virtual IPs that come and go while the balancer runs.
 	Directory Directory
-	// TLS says that the addresses are those of proxies that end TLS for the frontends.
+	// TLS says that the addresses belong to proxies that end TLS for the frontends.
 	TLS bool
 	// TrustedProxies are the addresses of balancers in front of this one. They must begin each connection with a PROXY
 	// header.

@@ -84,7 +84,7 @@ func (b *Balancer) ask(ctx context.Context) (*Listing, error) {
 	return b.cfg.Directory.List(ctx)
 }
 
-// update changes the pool after an answer of the directory. silent has how long nobody has heard of each frontend, and
+// update changes the pool after an answer of the directory. silent has how long each frontend has been silent, and
 // passed is the time since the answer before.
 func (b *Balancer) update(silent map[string]time.Duration, known map[string]Frontend, passed time.Duration) {
 	for address := range silent {

@@ -73,7 +73,7 @@ func TestFrontendsComeAndGo(t *testing.T) {
 		after(0, map[string]time.Duration{second: 0}, nil, given, second)
 		after(time.Minute, map[string]time.Duration{third: 0}, nil, given, second, third)
 		after(time.Hour, nil, errors.New("no answer"), given, second, third)
-		after(time.Hour, nil, nil, given, second, third) // a metadata host that has just started knows nobody
+		after(time.Hour, nil, nil, given, second, third) // a metadata host that has just started knows no frontend
 		after(2*time.Minute, map[string]time.Duration{third: 0}, nil, given, second, third)
 		after(5*time.Minute, map[string]time.Duration{third: 0}, nil, third)
 		after(0, map[string]time.Duration{second: time.Minute, third: LockedOut}, nil, second)

@@ -41,6 +41,7 @@ func (v *vip) accept(ctx context.Context, listener net.Listener) {
 			}
 			continue
 		}
+		// The limiter calls the callback to evict the connection. DirectOrigin is the TCP peer, which may be a proxy.
 		permit := b.connLimit.Acquire(proxyheader.DirectOrigin(client).ClientPrefix(), func() { closeConn(client) })
 		if permit == nil {
 			if !full {
@@ -70,7 +71,7 @@ func (b *Balancer) serve(ctx context.Context, s *clientConn) {
 		u = b.connect(ctx, s, header)
 	}
 	if u == nil {
-		b.counters.connections.Of(unconnected).Add(1)
+		b.counters.connections.Of(unconnected).Add(1) // Of selects the counter by its label
 	} else {
 		b.counters.connections.Of(connected).Add(1)
 		b.relay(u, s)
@@ -84,8 +85,8 @@ func (b *Balancer) proxyHeader(s *clientConn) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.permit.SetSource(origin.ClientPrefix())
-	origin.TLS = false // this balancer passes on addresses, and vouches for nothing else
+	s.permit.SetSource(origin.ClientPrefix()) // connections are limited per IPv4 address or IPv6 /64
+	origin.TLS = false                        // this balancer passes on addresses, and vouches for nothing else
 	return origin.Header()
 }
 

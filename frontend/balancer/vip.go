@@ -143,8 +143,8 @@ func (v *vip) hold(ctx context.Context) {
 	}
 }
 
-// await is node.Wait, but acts at once when the peer lets go of the address. Clients would otherwise find nobody for
-// most of a round.
+// await is node.Wait, but acts at once when the peer lets go of the address. Clients would otherwise reach no balancer
+// for most of a round.
 func (v *vip) await(ctx context.Context, d time.Duration) error {
 	timer := v.b.host.Clock.NewTimer(d)
 	defer timer.Stop()

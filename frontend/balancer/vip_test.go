@@ -42,7 +42,7 @@ func (l *link) Ping(_ context.Context, self State) (State, error) {
 	return state, nil
 }
 
-// freeAddress returns an address on which nobody listens.
+// freeAddress returns an address with no listener.
 func freeAddress(t *testing.T, host node.Host) string {
 	t.Helper()
 	listener := listen(t, host)
@@ -229,8 +229,8 @@ type peerFunc func(self State) (State, error)
 
 func (f peerFunc) Ping(_ context.Context, self State) (State, error) { return f(self) }
 
-// Clients follow whoever announced the address last. If that was the peer, and it falls silent, they must hear of the
-// one that is left.
+// Clients follow the balancer that announced the address last. If that was the peer, and it falls silent, they must
+// hear of the one that is left.
 func TestAVIPIsAnnouncedAgainWhenItsOtherHolderFallsSilent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		host := newHost(t)

@@ -11,7 +11,7 @@ import (
 	"chasqui/node/health"
 )
 
-// vipConfig is testConfig for a balancer whose virtual IPs are those of a directory.
+// vipConfig is testConfig for a balancer whose virtual IPs come from a directory.
 func vipConfig(id string, frontend *fakeFrontend, vips ...VIP) (Config, *fakeDirectory) {
 	cfg, directory := testConfig(frontend), &fakeDirectory{vips: vips}
 	cfg.ID, cfg.VIP, cfg.Directory = id, VIP{}, directory

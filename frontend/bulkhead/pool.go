@@ -136,7 +136,7 @@ func (p *Pool) Metrics(page *metrics.Page, target string) {
 }
 
 const (
-	// latencyTarget is how long a call to a slot may take, the wait behind other calls included. Without such a bound, a slot
+	// latencyTarget is how long a call to a slot may take, including queueing. Without such a bound, a slot
 	// that gets more than it can do works only on calls whose clients are about to give up. It is longer than a slot with
 	// slow disks needs: that one executes all commands that wait at once, so fewer permits would not make it faster.
 	latencyTarget = time.Second

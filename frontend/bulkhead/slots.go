@@ -223,7 +223,7 @@ func (p *slotCall) recordResult(err error) {
 	late := errors.Is(err, context.Canceled) && took > lateCancelAfter
 	if late {
 		p.slot.permits.recordCancel()
-		took = max(took, latencyTarget+1)
+		took = max(took, latencyTarget+1) // a latency above the target shrinks the adaptive limit
 	}
 	if p.outcome != errInconclusive || late {
 		p.slot.permits.Resize(p.slot.limit.update(now, took, p.outcome == nil))
@@ -325,7 +325,7 @@ func (s *Slots) Metrics(page *metrics.Page) {
 	for _, number := range slices.Sorted(maps.Keys(slots)) {
 		own, target := slots[number], fmt.Sprintf("slot-%d", number)
 		own.mu.Lock()
-		state := own.breaker.State() // its numbers are those of the metric
+		state := own.breaker.State() // the metric uses gobreaker's numbering
 		own.mu.Unlock()
 		page.Add("chasqui_breaker_state", float64(state), target)
 		page.Add("chasqui_breaker_trips_total", float64(own.trips.Load()), target)

@@ -1,8 +1,8 @@
 // Package connlimit limits the client connections of a process, and the memory that they hold. Its main type is
 // [Limiter].
 //
-// Below the limits every client is admitted. At a limit, idle and slow connections are evicted, and so are those of a
-// source address that has more than others. So a client cannot lock others out by holding idle connections.
+// Below the limits every client is admitted. At a limit, idle and slow connections are evicted, as are connections from
+// a source address that has more than others. So a client cannot lock others out by holding idle connections.
 //
 // Balancers and package tlsproxy limit only connections. The frontend also counts bytes.
 package connlimit

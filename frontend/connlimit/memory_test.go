@@ -54,8 +54,8 @@ func TestASourceWithMoreThanItsShareGivesWay(t *testing.T) {
 	})
 }
 
-// Many addresses that each send a little, and slowly, keep nobody out. One that sends much gets nothing from those that
-// send little.
+// Many addresses that each send a little, and slowly, lock no client out. One that sends much gets nothing from those
+// that send little.
 func TestSlowSendersGiveWay(t *testing.T) {
 	withMemory(t, func(p *Limiter) {
 		var slow []*sender

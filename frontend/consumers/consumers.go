@@ -91,7 +91,7 @@ type mark struct {
 	counts
 }
 
-// Find returns what counts a consumer. slot is that of the queue's first partition, and client the program as it calls
+// Find returns what counts a consumer. slot holds the queue's first partition, and client the program as it calls
 // itself.
 func (t *Table) Find(id ID, slot uint16, client string) *Consumer {
 	t.mu.Lock()

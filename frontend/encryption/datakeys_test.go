@@ -186,7 +186,7 @@ func TestALostKeyringIsReplaced(t *testing.T) {
 	})
 }
 
-// TestAFrontendWithoutAKeyringServesNoSealedAccount needs no key for accounts whose messages nobody encrypts.
+// TestAFrontendWithoutAKeyringServesNoSealedAccount needs no key for accounts whose messages are not encrypted.
 func TestAFrontendWithoutAKeyringServesNoSealedAccount(t *testing.T) {
 	host := nodetest.RealHost(t)
 	store := newStore(host)

@@ -157,7 +157,7 @@ func (k *Keyring) Export(random node.Random, passphrase string) ([]byte, error) 
 	return []byte(copyHead + "\n" + base64.StdEncoding.EncodeToString(append(salt, sealed...)) + "\n"), nil
 }
 
-// Import reads what Copy returned. name is that of its file.
+// Import reads what Copy returned. name is the file's name.
 func Import(name, content, passphrase string) (*Keyring, error) {
 	head, rest, _ := strings.Cut(strings.TrimSpace(content), "\n")
 	data, err := base64.StdEncoding.DecodeString(strings.TrimSpace(rest))

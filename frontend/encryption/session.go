@@ -12,7 +12,7 @@ import (
 // Session is the temporary key of a role. Nothing stores it: the client brings it back with each request as its session
 // token, which only frontends can decrypt.
 type Session struct {
-	// Account and Role are those of the role's record, whose User is Role. RoleID and Epoch are those that it had.
+	// Account and Role identify the role's record, whose User is Role. RoleID and Epoch are copied from that record.
 	Account, Role, RoleID string
 	Epoch                 uint64
 	// Name is the one that was given to the session.

@@ -66,7 +66,7 @@ func (t *Transit) Unwrap(ctx context.Context, record *catalog.DataKey) ([]byte, 
 	return answer.Data.Plaintext, err
 }
 
-// ask sends a request and reads the answer into answer. Its errors are those of a KMS.
+// ask sends a request and reads the answer into answer. It returns the errors that KMS specifies.
 func (t *Transit) ask(ctx context.Context, verb string, fields map[string]string, record *catalog.DataKey,
 	answer any) error {
 	token, err := t.token()

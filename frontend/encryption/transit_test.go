@@ -14,7 +14,7 @@ import (
 	"chasqui/node/nodetest"
 )
 
-// TestTransit talks to a service whose answers are those of the transit engine in HashiCorp Vault 1.21.
+// TestTransit talks to a service that responds like the transit engine in HashiCorp Vault 1.21.
 func TestTransit(t *testing.T) {
 	status, refusal := http.StatusOK, ""
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

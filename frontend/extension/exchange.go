@@ -31,8 +31,8 @@ type Exchange interface {
 	Authenticate(account, name string, check func(context.Context, *catalog.Queue) error) (*catalog.Queue, error)
 	// ReadBody reads the body. It may be called once, also by check.
 	ReadBody() ([]byte, error)
-	// MarkAuthenticated notes that the sender is authenticated, and returns an error if there is no room for its body. sender
-	// stands for an access key in lists of a queue's senders.
+	// MarkAuthenticated notes that the sender is authenticated, and returns an error if there is no room for its body.
+	// sender stands for an access key in lists of a queue's senders.
 	MarkAuthenticated(sender string, bodyBytes int) error
 	// Execute executes an action for the owner of an account. api is nil for SQS. recheck is called with each record
 	// by which the action is authorized, and its error ends the action. Then Perform may be called again.

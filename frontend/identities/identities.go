@@ -138,7 +138,7 @@ func (s *Set) Key(id string) (*auth.Key, error) {
 }
 
 // KeyOwnerName returns the name of the owner of an access key, also of a disabled or expired one, or "" if there is no
-// such key. token is that of a session, or "".
+// such key. token is a session token, or "".
 func (s *Set) KeyOwnerName(id, token string) string {
 	if token != "" {
 		if key, _ := s.Session(id, token); key != nil { // also if the session has ended

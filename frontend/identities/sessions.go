@@ -130,7 +130,7 @@ func (s *Set) isStill(session *auth.Session) bool {
 }
 
 // CheckKeyValid returns an error if the access key with which a principal has signed a request can no longer be used.
-// The errors are those of Key.
+// It returns the same errors as Key.
 func (s *Set) CheckKeyValid(p auth.Principal) error {
 	if session := p.Session(); session != nil {
 		return s.continues(p.Account(), p.User(), session)

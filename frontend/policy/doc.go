@@ -4,8 +4,8 @@
 //
 // [Parse] reads a policy, and [Decide] decides about one [Request]. Both are pure functions. Parse refuses unknown
 // elements, because an ignored element might be the one that limits an Allow. A stored policy may have an unknown
-// element, for example if a later version of chasqui stored it. Such an Allow matches nobody, and such a Deny matches
-// everybody.
+// element, for example if a later version of chasqui stored it. Such an Allow matches no caller, and such a Deny
+// matches every caller.
 //
 // Seen on AWS: StringEqualsIgnoreCase folds all letters, not only ASCII. A date can also be a number of seconds since
 // 1970. Variables need the version 2012-10-17, and can have a default value: ${aws:PrincipalTag/team, 'none'}. ${*} is

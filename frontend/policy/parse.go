@@ -50,8 +50,8 @@ func Check(text string, kind Kind) error {
 	return p.Refusal()
 }
 
-// Load reads a stored policy. If Parse would refuse a statement, it counts as unknown: an Allow then matches nobody,
-// and a Deny matches everybody. A text that is no policy at all is treated in the same way.
+// Load reads a stored policy. If Parse would refuse a statement, it counts as unknown: an Allow then matches no caller,
+// and a Deny matches every caller. A text that is no policy at all is treated in the same way.
 func Load(text string, kind Kind) *Policy {
 	p, err := parse(text, kind)
 	if err == nil {

@@ -98,7 +98,7 @@ func (s *statement) checkTrust() error {
 type subjectForm struct{ prefix, ends, wildcards string }
 
 var (
-	// projectForms are those of GitHub and GitLab. No stored policy breaks them.
+	// projectForms are the subject formats of GitHub and GitLab. No stored policy breaks them.
 	projectForms = []subjectForm{{"repo:", "/@", "*?"}, {"project_path:", "/", "*?"}}
 	// subjectForms hold for new policies.
 	subjectForms = []subjectForm{

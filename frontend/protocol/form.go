@@ -142,7 +142,7 @@ func (f *Form) Text(name string) string {
 // formReader reads values from a form. It keeps the first error.
 type formReader struct {
 	err error
-	// entry says that the text which is read is that of an entry of a batch.
+	// entry says that the text being read belongs to a batch entry.
 	entry bool
 }
 

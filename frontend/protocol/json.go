@@ -62,7 +62,7 @@ type jsonReader struct {
 	pos   int
 	depth int
 	err   error
-	// content says that the text which is read is that of a message, or of an entry of a batch.
+	// content says that the text being read belongs to a message or a batch entry.
 	content bool
 }
 

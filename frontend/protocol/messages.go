@@ -156,7 +156,7 @@ func NewMessageID(random [16]byte) MessageID {
 	return random
 }
 
-// RandomID returns a random one, for a message, a request or a task. The source is that of a Host, which never fails.
+// RandomID returns a random one, for a message, a request or a task. source is a Host's Random, which never fails.
 func RandomID(source io.Reader) MessageID {
 	var random [16]byte
 	_, _ = source.Read(random[:])

@@ -2,8 +2,8 @@ package protocol
 
 import "cmp"
 
-// QueryJSON answers requests in the Query protocol with JSON. The shape is that of the service's first JSON answers,
-// not that of the JSON protocol: members without a value are null, and maps are lists of names and values.
+// QueryJSON answers requests in the Query protocol with JSON. The format follows the service's first JSON responses,
+// not the JSON protocol: members without a value are null, and maps are lists of names and values.
 type QueryJSON struct{}
 
 var _ Codec = QueryJSON{}

@@ -176,7 +176,7 @@ func parse(p []byte) (Origin, error) {
 // ForCheck is the header of a connection that a proxy opens for a health check. It must not be changed.
 var ForCheck = append(bytes.Clone(proxyproto.SIGV2), byte(proxyproto.LOCAL), byte(proxyproto.UNSPEC), 0, 0)
 
-// tlsVersion is what headers say of the version of TLS. The protocol demands some text, and nobody here reads it.
+// tlsVersion is what headers say of the version of TLS. The protocol demands some text, but chasqui never reads it.
 const tlsVersion = "TLS"
 
 // Header returns the header with which a proxy begins a connection for one with this origin.

@@ -31,7 +31,7 @@ type Config struct {
 	// Push says that frontends may connect to servers outside. Otherwise no queue can be pushed or have a source, and no
 	// HTTP server can subscribe to a topic.
 	Push bool
-	// TopicSignatures is topics.Config.Signatures.
+	// TopicSignatures says how SNS messages are signed (topics.Config.Signatures).
 	TopicSignatures string
 	// STS says who gets sessions of roles.
 	STS sts.Config
@@ -71,7 +71,7 @@ func Install(f *extension.Frontend, config Config, subscriptions topics.Subscrip
 	return s
 }
 
-// StartWorkers begins to push messages, to fetch them from sources, and to give those of topics to subscribers. The
+// StartWorkers begins to push messages, to fetch them from sources, and to deliver topics' messages to subscribers. The
 // work ends when the Pusher is closed.
 func (s *Set) StartWorkers(host node.Host, config push.Config, catalog push.Catalog,
 	records push.Records) *push.Pusher {

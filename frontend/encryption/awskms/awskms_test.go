@@ -21,7 +21,7 @@ const (
 	byAlias = account + "alias/orders"
 )
 
-// TestKey talks to a service whose answers are those of local-kms, an emulator of AWS KMS, or of the documentation.
+// TestKey talks to a service that responds like local-kms, an emulator of AWS KMS, or as documented.
 func TestKey(t *testing.T) {
 	var request map[string]any
 	status, answer := http.StatusOK, ""

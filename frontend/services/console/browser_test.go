@@ -270,7 +270,7 @@ func everyDialog(p *tab) {
 	}
 }
 
-// Somebody reads a message that a consumer deletes.
+// A user reads a message that a consumer deletes.
 func leavesWhileRead(p *tab) {
 	p.open("queues/000000000000/orders/0-1", hasText+"('SenderId') && "+hasText+"('card declined')")
 	p.fake.mu.Lock()
@@ -347,7 +347,7 @@ func queueWithItsDeadLetters(p *tab) {
 	require.Contains(p, p.fake.queues, "bills-dead.fifo")
 }
 
-// Somebody looks for a message by a field, by a text, and by its ID.
+// A user looks for a message by a field, by a text, and by its ID.
 func messagesAreFound(p *tab) {
 	search := func(text string) {
 		p.Helper()
@@ -389,7 +389,7 @@ func messagesStayText(p *tab) {
 	}
 }
 
-// Somebody without a mouse makes a queue, sends a message, and purges and deletes the queue.
+// A user without a mouse makes a queue, sends a message, and purges and deletes the queue.
 func keyboardIsEnough(p *tab) {
 	p.open("queues", hasText+"('thumbnails')")
 	p.reach("Create a queue")
@@ -420,7 +420,7 @@ func keyboardIsEnough(p *tab) {
 	require.Equal(p, []string{"CreateQueue", "SendMessage", "PurgeQueue", "DeleteQueue"}, p.fake.actions)
 }
 
-// Somebody without a mouse finds a queue, changes it, deletes a message of it, deletes and restores it, and sends dead
+// A user without a mouse finds a queue, changes it, deletes a message of it, deletes and restores it, and sends dead
 // letters back.
 func keyboardIsEnoughForTheRest(p *tab) {
 	enter := func(text string) {
@@ -481,7 +481,7 @@ func keyboardIsEnoughForTheRest(p *tab) {
 	}, p.fake.actions)
 }
 
-// Somebody without a mouse makes a topic, subscribes a queue that gets a policy for it, publishes, and deletes the
+// A user without a mouse makes a topic, subscribes a queue that gets a policy for it, publishes, and deletes the
 // topic.
 func topicFeedsQueue(p *tab) {
 	enter := func(text string) {
@@ -557,7 +557,7 @@ func deadHost(p *tab) {
 	p.until(hasText + "('slot-0, slot-3, slot-6 led by others')")
 }
 
-// A page that was green says what is wrong, also when nobody can count the messages.
+// A page that was green says what is wrong, also when the messages cannot be counted.
 func troubleWithoutNumbers(p *tab) {
 	change := func(change func()) {
 		p.fake.mu.Lock()
@@ -637,7 +637,7 @@ func sentBackUnchanged(p *tab) {
 		`{"lines":{"DataType":"String","StringValue":"a\nb=c"},"weight":{"DataType":"Number.kg","StringValue":"1.5"},"bytes":{"DataType":"Binary","BinaryValue":"YWJj"}}`, string(sent.MessageAttributes))
 }
 
-// What nobody has edited stays as it was: the types of attributes, their bytes and the ends of lines. A body that looks
+// What was not edited stays as it was: the types of attributes, their bytes and the ends of lines. A body that looks
 // like the name of a file must stay one when its command is pasted into a shell.
 func sentAgain(p *tab) {
 	p.fake.mu.Lock()
@@ -727,7 +727,7 @@ func editsOnlyWhatIsTyped(p *tab) {
 	require.Equal(p, text, attribute)
 }
 
-// Somebody pastes the link into the window that asks for it. The browser does not load the page again then.
+// A user pastes the link into the window that asks for it. The browser does not load the page again then.
 func pastedLink(p *tab) {
 	p.console.config.Open, p.console.config.Secrets = false, [][]byte{[]byte("secret")}
 	p.console.config.Playground, p.console.Exam = os.DirFS(p.TempDir()), func() string { return "" }

@@ -65,7 +65,7 @@ func newPost(path, body string) *http.Request {
 	return r
 }
 
-// Whoever has not logged in cannot make the process read megabytes.
+// A client that has not logged in cannot make the process read megabytes.
 func TestStrangersSendLittle(t *testing.T) {
 	b := &browser{t: t, console: newConsole(t, newFake(time.Now), Config{Secrets: [][]byte{[]byte("secret")}})}
 	large := strings.Repeat("x", loginBytesMax+1)

@@ -6,8 +6,8 @@
 // a resource once as JSON, or again each second as server-sent events, for as long as the page is open. The console
 // queries no host otherwise.
 //
-// The console has no way of its own to change anything. Its actions are those of the SQS API, and go the same way as
-// those of any client (frontend.Server.Visit), with the same rights, limits and audit trail.
+// The console has no way of its own to change anything. It executes actions of the SQS API on the same path as
+// any client (frontend.Server.Visit), with the same rights, limits and audit trail.
 //
 // Reading order: console.go (requests), login.go and link.go (who may come in), live.go (resources), then a file for
 // each page: overview.go with tally.go, queues.go, messages.go, deadletters.go, installation.go, activity.go with

@@ -42,8 +42,8 @@ type Login struct {
 	// Secret is one that all frontends have. It must be another than those of Config.Secrets: browsers see what is made
 	// with it, and could make a login link of that.
 	Secret []byte
-	// Operators are the claims of which an operator has one, as name=value. Viewers are those of operators who can change
-	// nothing.
+	// Operators are the claims of which an operator has one, as name=value. Viewers are the claims of read-only
+	// operators.
 	Operators, Viewers []string
 }
 

@@ -93,7 +93,7 @@ func (c *Console) overview(q *pageRequest) (any, error) {
 }
 
 // diagnose returns the status of the cluster, the recent request counts and the diagnosis. If no metadata host answers,
-// the status is empty, and the counts and failures are those of this frontend.
+// the status is empty, and the counts and failures cover only this frontend.
 func (c *Console) diagnose(q *pageRequest) (*metadata.Status, metadata.Served, *diagnosis.Diagnosis, error) {
 	status, err := c.Cluster.Status(q.r.Context())
 	if err != nil && !errors.Is(err, metadata.ErrUnavailable) {

@@ -16,7 +16,7 @@ const excerptMax = 40
 // Exam examines the consumers of some queues. Its methods may be called concurrently.
 type Exam struct {
 	names []string
-	// The surprises are those of the seed, or only these steps.
+	// The surprises are derived from seed, or restricted to the steps in only.
 	seed   uint64
 	only   []Step
 	chosen bool

@@ -11,7 +11,7 @@ import (
 // stepsMax bounds the steps of a plan.
 const stepsMax = 100
 
-// Step is one surprise for one message. Its text is that of the flag --only: copy:7, or copy:orders:7+40ms.
+// Step is one surprise for one message. It is written as in the flag --only: copy:7, or copy:orders:7+40ms.
 type Step struct {
 	Surprise Surprise
 	Queue    string // empty if the exam has only one

@@ -61,7 +61,7 @@ const (
 type kind struct {
 	name  string // in a step
 	title string // in a report
-	// promises are those of the queues to which it happens.
+	// promises lists the guarantees of the queues to which it applies.
 	promises []Promise
 	// remedy says what a program does that is prepared for the surprise.
 	remedy string

@@ -14,7 +14,7 @@ type Attribute struct {
 	Value    string
 }
 
-// value is a simple value. Its kind is that of its JSON text.
+// value is a simple value. Its kind is its JSON type.
 type value struct {
 	kind   jsontext.Kind
 	text   string  // if the kind is '"'

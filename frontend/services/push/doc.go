@@ -6,7 +6,7 @@
 // and must not lose one.
 //
 // A failure of chasqui or of a key service brings no message nearer to the dead-letter queue. Operators see why
-// messages wait, whoever is at fault (waiting.go).
+// messages wait, whichever side is at fault (waiting.go).
 //
 // The frontends that are well share the queues. Each queue has one of them (pusher.go). If two take the same queue for
 // a moment, the application gets twice as many requests at a time, and nothing worse.

@@ -95,7 +95,7 @@ func lambdaFailures(answer []byte, header http.Header,
 		ErrorType, ErrorMessage any
 		BatchItemFailures       []struct{ ItemIdentifier string }
 	}
-	// otherwise the function returns something that nobody asked for
+	// otherwise the function returns a result that is ignored
 	if bytes.HasPrefix(bytes.TrimSpace(answer), []byte("{")) {
 		if json.Unmarshal(answer, &result) != nil || result.ErrorType != nil || result.ErrorMessage != nil {
 			return nil, false

@@ -89,7 +89,7 @@ func (q *queue) follows(record *catalog.Queue) {
 	}
 }
 
-// destination says where the messages of a queue go. version is that of a subscription.
+// destination says where the messages of a queue go. version is a subscription's version.
 type destination struct {
 	url, key string
 	version  uint64

@@ -83,7 +83,7 @@ func (p *RetryPolicy) Wait(retry int) (time.Duration, bool) {
 	return time.Duration(seconds * float64(time.Second)), true
 }
 
-// check returns an error in the words of AWS. name is that of the policy.
+// check returns an error in the words of AWS. name is the policy's name.
 func (p *RetryPolicy) check(name string) error {
 	if p == nil {
 		return nil

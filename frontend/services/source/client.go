@@ -163,7 +163,7 @@ type received struct {
 	}
 }
 
-// receive waits for messages, and hides them from others for visibilityTimeout. held is their memory.
+// receive waits for messages, and hides them from others for visibilityTimeout. held is the memory reserved for them.
 func (c *client) receive(ctx context.Context, attemptID string, wait time.Duration, there settings) (messages []Message,
 	held int, err error) {
 	// Without room for the answer the source would hide messages in vain.

@@ -13,7 +13,7 @@ import (
 // a log give one message to their dead-letter queue, a group reads its log again, or a message has moved to another
 // chasqui and back. Its receipt handles tell these copies apart (frontend/receipt.go has their format).
 
-// dedupKeyOf returns what is the same each time that the source returns a message, and differs for all its other messages.
+// dedupKeyOf returns a key that is equal for all receives of a message, and unique among the source's messages.
 func (c *client) dedupKeyOf(r *received, there settings) protocol.MessageID {
 	id, more := parseID(r.MessageID), r.Attributes["DeadLetterQueueSourceArn"]
 	if id.String() != r.MessageID { // other sources may count from 1 too

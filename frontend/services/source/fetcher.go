@@ -48,7 +48,8 @@ type Fetcher struct {
 	Records push.Records
 	service *Service
 	Queue   metadata.QueueKey
-	Egress  *push.Egress
+	// Egress has the HTTP client for outbound requests. Its Go method runs them as tasks that shutdown waits for.
+	Egress *push.Egress
 }
 
 // Run fetches messages until ctx ends. Meanwhile the queue may have no source, or another one.
@@ -72,7 +73,7 @@ func (f *Fetcher) Run(ctx context.Context) {
 type fetchLoop struct {
 	*Fetcher
 	record       *catalog.Queue // the latest; only run and its cleanup task write it, under mu
-	client       *client        // nil until remote is a key
+	client       *client        // nil until the queue has an access key for the source
 	began        time.Time
 	attributesAt time.Time     // time of the last fetchAttributes
 	usable       bool          // fetchAttributes has found the source usable
@@ -89,6 +90,7 @@ type fetchLoop struct {
 	retryAttempts   []attempt            // FIFO receives to retry with the same attempt ID
 	remote          settings             // the source's attributes, from fetchAttributes
 	markers         markers
+	// status has the last error of each stage (connect, receive, store and so on), for operators.
 	status
 }
 
@@ -172,10 +174,11 @@ func (s *fetchLoop) startReceive(ctx context.Context) (began bool) {
 			return false
 		}
 	}
-	if busy >= limit || busy > 0 && !stores { // the receives in flight test the local queue
+	// After a failed store, start no further receive: those in flight will show whether storing works again.
+	if busy >= limit || busy > 0 && !stores {
 		return false
 	}
-	// A receive counts at the source, and may bring messages to its dead-letter queue.
+	// Test the local queue first: a receive raises the receive counts at the source, and may dead-letter messages.
 	if !stores && s.flushDeletedIDs(ctx, s.record) != nil {
 		return false
 	}
@@ -208,8 +211,8 @@ func (s *fetchLoop) waitForWork(ctx context.Context) {
 // ErrNoKey is reported for a queue that has a source but no access key for it.
 var ErrNoKey = errors.New("set ChasquiSourceKey: without an access key for the source no message moves")
 
-// StopTime, plus the source's delivery delay, is how long after the removal of the key the last receive has ended and
-// the markers are drained.
+// StopTime is how long fetching may continue after the access key was removed: the last receive must end, and the
+// markers must be drained. For a FIFO queue, add the source's DelaySeconds, which delays the markers.
 const StopTime = longPollTime + requestTimeout + 5*retryInterval
 
 // initClient decrypts the access key and creates the client for the source.
@@ -276,15 +279,15 @@ func (s *fetchLoop) fetch(ctx context.Context, record *catalog.Queue) (t concurr
 	s.mu.Lock()
 	remote := s.remote
 	s.mu.Unlock()
-	attempt, wait := s.nextAttempt()
-	messages, held, err := s.client.receive(waiting, attempt.id, wait, remote)
+	attempt, wait := s.nextAttempt() // attempt.id is the ReceiveRequestAttemptId of SQS
+	messages, reservedBytes, err := s.client.receive(waiting, attempt.id, wait, remote)
 	s.setStatus(stageReceive, err)
 	if err != nil {
 		attempt.expires = began.Add(longPollTime + requestTimeout)
 		s.retryAttempt(attempt)
 		return resetToOne, err
 	}
-	defer s.client.releaseBytes(held)
+	defer s.client.releaseBytes(reservedBytes)
 	quick := node.Since(s.Host.Clock, began) < retryInterval
 	if len(messages) == 0 {
 		if began.Before(attempt.expires) {
@@ -365,7 +368,7 @@ func (s *fetchLoop) storeWithRetry(ctx context.Context, record *catalog.Queue, m
 func (s *fetchLoop) filterRedundant(ctx context.Context, record *catalog.Queue, messages []Message) (fresh,
 	redundant []Message,
 	err error) {
-	var dead []Message
+	var dead []Message // dead letters; DeadLetterOf names the remote queue that they came from
 	for i := range messages {
 		if messages[i].DeadLetterOf != "" && !messages[i].foreignMarker {
 			dead = append(dead, messages[i])
@@ -431,7 +434,8 @@ func (s *fetchLoop) flushDeletedIDs(ctx context.Context, record *catalog.Queue) 
 	return err
 }
 
-// deleteAtSource deletes stored messages at the source. Those that stay there come again, and are then deleted again.
+// deleteAtSource deletes stored messages at the source. If a delete fails, the message is received and deleted again.
+// It reports the ID of each deleted message, and its DedupKey, which tells apart source messages with the same ID.
 func (s *fetchLoop) deleteAtSource(ctx context.Context, messages []Message) error {
 	gone, err := s.client.delete(ctx, messages)
 	if len(gone) > 0 {

@@ -18,7 +18,7 @@ type View struct {
 	// QuietSinceMs is 0 unless the source has had no messages since then.
 	QuietSinceMs int64  `json:"quietSinceMs"`
 	Trouble      string `json:"trouble"`
-	// These are those of backend.Source.
+	// These fields mirror backend.Source.
 	IdleSinceMs int64 `json:"idleSinceMs,omitempty"`
 	Looked      int64 `json:"looked,omitempty"`
 	Empty       bool  `json:"empty,omitempty"`

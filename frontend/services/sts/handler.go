@@ -195,8 +195,9 @@ func (h *Handler) begin(ctx context.Context, c *caller, wanted *Session,
 	}
 	longest := time.Duration(role.Trust.MaxSessionMs) * time.Millisecond
 	if wanted.Asked && wanted.Length > longest {
-		return nil, apierror.WithLogReason(errTooLong, fmt.Sprintf("the client asks for %s, and the role's --max-session is %s",
-			wanted.Length, longest))
+		return nil, apierror.WithLogReason(errTooLong,
+			fmt.Sprintf("the client asks for %s, and the role's --max-session is %s",
+				wanted.Length, longest))
 	}
 	wanted.Length = min(wanted.Length, longest)
 	if err := checkSessionPolicy(wanted.Policy); err != nil {

@@ -13,7 +13,7 @@ import (
 )
 
 // assumeRoleWithWebIdentity answers AssumeRoleWithWebIdentity, by which a program with a token of an issuer gets a
-// session of a role that trusts whoever the token is for.
+// session of a role that trusts the token's subject.
 func (h *Handler) assumeRoleWithWebIdentity(ctx context.Context, c *caller,
 	q *WebRequest) (protocol.Response, error) {
 	wanted, err := q.Session()

@@ -29,7 +29,8 @@ func (s *Service) Extension() extension.Service {
 func (s *Service) newAPI() *extension.API {
 	return &extension.API{
 		Name: policy.SNS, Version: sns.Version, Namespace: sns.Namespace, EventSource: metadata.TopicEventSource,
-		LinkActions: []string{"ConfirmSubscription", "Unsubscribe"}, AllowsCrossOrigin: s.allowsCrossOrigin, ForVisitors: true,
+		LinkActions: []string{"ConfirmSubscription", "Unsubscribe"}, AllowsCrossOrigin: s.allowsCrossOrigin,
+		ForVisitors: true,
 		ActionNamed: sns.ActionNamed, Decode: sns.Decode, Begin: s.begin, TranslateError: translate,
 		IsSafeToLog: func(action, code string) bool {
 			return action == "Publish" && (code == sns.NotFound || code == sns.InvalidParameter)
@@ -48,7 +49,7 @@ type Caller struct {
 	Topic *catalog.Queue
 	// ARN names the caller's user. It is "" if the caller is not known.
 	ARN string
-	// Known says that a signature was verified, and Signed that there is an access key, perhaps one that nobody checks.
+	// Known says that a signature was verified, and Signed that there is an access key, perhaps an unverified one.
 	Known, Signed bool
 	// DoubtsLinks says that a link without a secret only makes the service send the endpoint a whole one.
 	DoubtsLinks bool
@@ -235,8 +236,8 @@ func translate(known *apierror.Error) *apierror.Error {
 	return (&sns.Error{Code: code, Message: known.Message}).APIError()
 }
 
-// allowsCrossOrigin reports whether a request opens a link of a topic's message: mail and chat are web pages too. Such a link
-// has a secret, which other pages do not know, or does no harm.
+// allowsCrossOrigin reports whether a request opens a link of a topic's message: mail and chat are web pages too. Such
+// a link has a secret, which other pages do not know, or does no harm.
 func (s *Service) allowsCrossOrigin(r *http.Request) bool {
 	form, err := protocol.ParseForm([]byte(r.URL.RawQuery))
 	if err != nil || r.Method != http.MethodGet {

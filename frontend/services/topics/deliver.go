@@ -41,7 +41,7 @@ func outcomeOf(fault *protocol.Fault) deliveryOutcome {
 }
 
 // deliver stores messages of a topic in a queue, if the queue's policy lets the topic send. The queue's rules and
-// limits are those of every send, and its account pays. Only a queue that deduplicates gets the deduplication IDs.
+// limits apply as for any send, and its account pays. Only a queue that deduplicates gets the deduplication IDs.
 // reason describes the last failure, and is "" if all messages were stored.
 func (s *Service) deliver(
 	ctx context.Context, source sns.ARN, to queue.Target, messages []protocol.OutgoingMessage,

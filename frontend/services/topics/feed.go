@@ -226,8 +226,9 @@ func (s *Service) sendToQueue(
 func (s *Service) queueMessage(
 	ctx context.Context, sub *subscription, to queue.Target, m *published,
 ) (protocol.OutgoingMessage, error) {
-	handed := queue.ForwardedIDPrefix(sub.record.Name, m.storedID)
-	entry := protocol.OutgoingMessage{DeduplicationID: protocol.Some(m.id), IDPrefix: handed[:]}
+	// The ID begins with a prefix derived from the original's, so that backups recognize the forwarded message.
+	idPrefix := queue.ForwardedIDPrefix(sub.record.Name, m.storedID)
+	entry := protocol.OutgoingMessage{DeduplicationID: protocol.Some(m.id), IDPrefix: idPrefix[:]}
 	fifo := strings.HasSuffix(to.Name, fifoSuffix)
 	if m.GroupID != "" && m.sequence == "" { // a standard queue gets no group from a FIFO topic
 		entry.GroupID = protocol.Some(m.GroupID)
@@ -238,13 +239,13 @@ func (s *Service) queueMessage(
 	}
 	entry.SystemAttributes = protocol.TraceAttributes(m.trace)
 	if sub.isRaw() {
-		// A topic must not create a schedule, and the queue would reject the message permanently.
+		// A topic must not create a schedule (a recurring message), and the queue would reject the message permanently.
 		entry.Body, entry.Attributes = m.Text(protocolSQS), protocol.WithoutSchedule(m.Attributes)
 		valid := protocol.ValidText(entry.Body) && protocol.CheckAttributes(entry.Attributes) == nil
 		if valid || sub.queue() == to {
 			return entry, nil
 		}
-		entry.Attributes = nil // no queue takes it like this, so the dead-letter queue gets the JSON object
+		entry.Attributes = nil // no queue takes it like this, so the dead-letter queue gets the envelope
 	}
 	envelope, err := s.envelope(ctx, sub, m)
 	entry.Body = envelope.JSON()
@@ -355,14 +356,14 @@ func (s *Service) Deliver(
 			outcomes[i] = s.post(ctx, sub, m, &messages[i], post)
 		}
 	}
-	// held is the retry delay of a FIFO message whose dead-letter queue is unavailable. Later messages wait as long.
-	held := time.Duration(0)
+	// blockedFor is the retry delay of a FIFO message whose dead-letter queue is unavailable. Later messages wait as long.
+	blockedFor := time.Duration(0)
 	given, reason := s.sendToQueue(ctx, sub, sub.queue(), batch)
 	for i, outcome := range given {
 		received := &messages[indexes[i]]
 		switch {
-		case held > 0 && outcome != outcomeDelivered:
-			outcomes[indexes[i]].RetryAfter = held
+		case blockedFor > 0 && outcome != outcomeDelivered:
+			outcomes[indexes[i]].RetryAfter = blockedFor
 		case outcome.retryable() && !s.expiresSoon(received):
 			if outcomes[indexes[i]] = s.retryLater(received, errors.New(reason)); record.FIFO {
 				// The retry must come within the deduplication window.
@@ -370,15 +371,15 @@ func (s *Service) Deliver(
 			}
 		case outcome != outcomeDelivered:
 			if outcomes[indexes[i]] = s.deadLetter(ctx, sub, batch[i], reason); record.FIFO {
-				held = outcomes[indexes[i]].RetryAfter
+				blockedFor = outcomes[indexes[i]].RetryAfter
 			}
 		}
 	}
 	return outcomes, nil
 }
 
-// retryLater returns the result for a message that waits because chasqui or a key service failed. The wait is a quarter
-// of the message's age at most, so that a short failure causes a short delay.
+// retryLater returns the result for a message that waits because chasqui or a key service failed. The wait is capped at
+// a quarter of the message's age or a second, whichever is longer, so that a short failure causes a short delay.
 func (s *Service) retryLater(m *protocol.ReceivedMessage, cause error) push.Disposition {
 	return push.Disposition{RetryAfter: min(push.Backoff(m, s.host.Random), max(time.Second, s.ageOf(m)/4)), Cause: cause}
 }
@@ -397,7 +398,7 @@ func (s *Service) ageOf(m *protocol.ReceivedMessage) time.Duration {
 	return s.host.Clock.Now().Sub(time.UnixMilli(ms))
 }
 
-// fifoRetryMax is how long a message of a FIFO topic waits for the next attempt.
+// fifoRetryMax caps the retry delay of a FIFO topic's message.
 const fifoRetryMax = time.Minute
 
 // expiryMarginSeconds is how long before the end of its retention a message goes to the dead-letter queue.
@@ -472,7 +473,7 @@ func (s *Service) post(
 			return s.deadLetter(ctx, sub, m, cause.Error())
 		}
 		outcome := s.retryLater(received, cause)
-		outcome.NotAnAttempt = true
+		outcome.NotAnAttempt = true // no request was sent, so the retry policy does not count it
 		return outcome
 	}
 	delivery, err := s.deliveryPolicyOf(ctx, sub)
@@ -520,6 +521,8 @@ func (s *Service) post(
 	if m.kind != "" {
 		what = "the request to confirm"
 	}
+	// An ApplicationError blames the subscriber's server. A frontend fault is a shutdown, a lack of resources, or an
+	// address to which the operator forbids connections.
 	cause := &push.ApplicationError{Reason: what + " is not delivered: " + reason}
 	refused := status >= 300 && status < 500 && status != http.StatusTooManyRequests
 	wait, again := delivery.HealthyRetryPolicy.Wait(push.ReceiveCount(received))

@@ -40,7 +40,7 @@ type Service struct {
 	config   Config
 	api      *extension.API
 	frontend *extension.Frontend
-	// These are those of the frontend.
+	// These fields come from the frontend.
 	host       node.Host
 	catalog    extension.Catalog
 	records    extension.Records
@@ -54,7 +54,7 @@ type Service struct {
 	undelivered *undelivered
 }
 
-// New returns a Service, whose tasks are those of the frontend.
+// New returns a Service that runs its tasks in the frontend's task group.
 func New(f *extension.Frontend, config Config, subscriptions Subscriptions) *Service {
 	s := &Service{
 		config: config, frontend: f, host: f.Host, catalog: f.Catalog, records: f.Records, partitions: f.Partitions,
@@ -155,7 +155,7 @@ func (t *topic) limits() sns.Limits {
 	}
 }
 
-// Deduplicates reports whether a record is that of a topic that tells its messages apart by their text.
+// Deduplicates reports whether a record belongs to a topic with content-based deduplication.
 func Deduplicates(record *catalog.Queue) bool {
 	found, err := settingsOf(record)
 	return err == nil && found[topicDeduplicates] == isTrue

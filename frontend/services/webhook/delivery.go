@@ -40,7 +40,7 @@ func eventIn(format string, body []byte) string {
 		if json.Unmarshal(body, &event) != nil {
 			return ""
 		}
-		// Any other id is that of a thing, such as a customer, about which there are many deliveries.
+		// Any other id identifies an object, such as a customer, about which there are many deliveries.
 		if id, _ := event["id"].(string); strings.HasPrefix(id, "evt_") || event["object"] == "event" {
 			return id
 		}

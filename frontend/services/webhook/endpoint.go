@@ -97,10 +97,11 @@ func isProbe(r *http.Request) bool {
 // handle authenticates a webhook, stores it as a message, and returns the response body.
 func (s *Service) handle(x extension.Exchange, r *http.Request, to Address) ([]byte, error) {
 	action, _ := protocol.ActionNamed("SendMessage")
-	if err := x.Admit(action); err != nil {
+	if err := x.Admit(action); err != nil { // admission control: fails if the frontend is overloaded
 		return nil, err
 	}
 	p := &Post{Address: to, Header: r.Header, ReceivedAt: s.frontend.Host.Clock.Now(), Body: sync.OnceValues(x.ReadBody)}
+	// SetResource names the queue in the audit log. Skip it if the sender may have put the secret in place of the name.
 	if s.isValidAddress(to) && !p.NameMayBeSecret() {
 		x.SetResource(to.Account, to.Name)
 	}
@@ -118,6 +119,7 @@ func (s *Service) handle(x extension.Exchange, r *http.Request, to Address) ([]b
 	if err := x.MarkAuthenticated(senderName, len(body)); err != nil {
 		return nil, err
 	}
+	// Slack verifies a new address with a challenge, which is echoed and not stored.
 	if answer := SlackChallenge(record.Attributes.WebhookFormat, body); answer != nil {
 		return answer, nil
 	}

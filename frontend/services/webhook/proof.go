@@ -60,8 +60,8 @@ type Post struct {
 	ReceivedAt time.Time
 }
 
-// VerifySender returns why the sender has not shown that it knows one of the secrets, or "" if it has. The reason is for
-// operators, and has no secret. An error is that of Body.
+// VerifySender returns why the sender has not shown that it knows one of the secrets, or "" if it has. The reason is
+// for operators, and has no secret. An error comes from Body.
 func (p *Post) VerifySender(format string, secrets []string) (reason string, err error) {
 	signed := signatures[format]
 	switch {

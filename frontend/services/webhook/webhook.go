@@ -19,7 +19,7 @@ import (
 // Path begins the path of an address for webhooks. A proxy may have added something before it.
 const Path = "/webhook/"
 
-// Address is where a service posts. Name is that of a queue, or of a topic's record. The secret can also come in a
+// Address is where a service posts. Name names a queue or a topic's record. The secret can also come in a
 // header, and signed webhooks have none here.
 //
 //	/webhook/000000000000/orders/4yZ0...      the queue orders

@@ -68,7 +68,7 @@ type Attempt struct {
 	State, Nonce, Verifier string
 }
 
-// Begin returns the address where the browser goes. challenge is that of the attempt's Verifier (RFC 7636). Error:
+// Begin returns the address where the browser goes. challenge is derived from the attempt's Verifier (RFC 7636). Error:
 // *Error.
 func (l *Login) Begin(ctx context.Context, a *Attempt, challenge string) (string, error) {
 	leave, err := l.enter()

@@ -38,7 +38,7 @@ const (
 	Invalid Kind = iota
 	// Expired tokens were valid.
 	Expired
-	// Unavailable means that the issuer's keys cannot be had now, so nobody can tell.
+	// Unavailable means that the issuer's keys cannot be fetched now, so the token cannot be verified.
 	Unavailable
 )
 

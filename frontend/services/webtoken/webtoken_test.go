@@ -230,7 +230,7 @@ func TestKeysInAFile(t *testing.T) {
 	require.Zero(t, from.Fetches())
 }
 
-// TestAWithdrawnKeySignsNoMore: a thief of such a key must not get sessions, also if nobody else has asked since.
+// TestAWithdrawnKeySignsNoMore: a thief of such a key must not get sessions, even as the first caller since.
 func TestAWithdrawnKeySignsNoMore(t *testing.T) {
 	from := start(t)
 	synctest.Test(t, func(t *testing.T) {

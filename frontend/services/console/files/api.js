@@ -7,7 +7,7 @@ const PATIENCE = 30000; // for one answer
 const silent = 'The console does not answer. The page retries every few seconds.';
 
 // watch calls take with what a resource shows, whenever that changes, until the returned function is called. It calls fail with an
-// error if the server has trouble or does not answer. Nobody is asked while the page is hidden.
+// error if the server has trouble or does not answer. No request is sent while the page is hidden.
 export function watch(path, take, fail) {
   let stream = null, timer = 0, turn = 0, ended = false;
   const stop = () => {

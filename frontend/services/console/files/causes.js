@@ -99,7 +99,7 @@ const namesMax = 200; // of what messages can be grouped by
 // which says what part of a queue a sample is. Of a backlog on the disks it is the beginning.
 const which = (messages) => (messages[0]?.handle ? 'the latest' : 'the oldest');
 
-// names are those of the fields that more than one message has.
+// names lists the fields that more than one message has.
 function names(messages) {
   const seen = new Map();
   for (const m of messages) for (const name of m.values.keys()) seen.set(name, (seen.get(name) ?? 0) + 1);
@@ -139,7 +139,7 @@ function outcome(account, sent) {
 }
 
 const atOnce = 5; // messages that are sent back: browsers have six connections to a host
-let latest = ''; // value that somebody has given, for the others after a first one
+let latest = ''; // value that the user has given, for the others after a first one
 
 // change gives the messages with a trait another value, and sends them back.
 function change(queue, trait, { common: { dead }, more, messages: sampled }, done) {

@@ -1,4 +1,4 @@
-// Messages that nobody could process: where they are, and the way back.
+// Messages that no consumer could process: where they are, and the way back.
 import { html, each } from './page/template.js';
 import { count, lasting, many, rate } from './words.js';
 import { load, act } from './api.js';
@@ -83,7 +83,7 @@ export function sendBack(queue, messages, done) {
   });
 }
 
-// remove deletes some messages for ever.
+// remove deletes some messages permanently.
 export function remove(queue, messages, done) {
   let gone = 0; // of the messages, also if it is tried again
   openForm({

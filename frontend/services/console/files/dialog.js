@@ -6,7 +6,7 @@ import { html, render } from './page/template.js';
 // run does the work. It gets the values of the form and a function report(text) that shows how far it is. When run is done, the dialog
 // closes, and what run returned is shown, or called if it is a function. If run fails, the dialog says why, and stays.
 //
-// Somebody may close the dialog earlier. report returns false from then on, and run goes on unless it looks at that. The promise that
+// The user may close the dialog earlier. report returns false from then on, and run goes on unless it looks at that. The promise that
 // openForm returns is kept when the dialog is closed.
 export function openForm({ title, fields, submit, danger = false, wide = false, ready = () => true, run }) {
   const dialog = document.body.appendChild(document.createElement('dialog'));

@@ -145,7 +145,7 @@ async function enter() {
   }
 }
 
-// enterWhenSeen tries again, but not while nobody looks.
+// enterWhenSeen tries again, but not while the page is hidden.
 function enterWhenSeen() {
   if (document.hidden) document.addEventListener('visibilitychange', enterWhenSeen, { once: true });
   else enter();

@@ -64,7 +64,7 @@ function attributes({ attributes: own, system }) {
   return html`<section><h2>Attributes</h2>${rows.length ? html`<dl class="pairs">${each(rows, ([name]) => name, ([name, value, type]) => html`<div><dt>${name}<small>${type}</small></dt><dd>${value}</dd></div>`)}</dl>` : html`<p class="soft">None.</p>`}</section>`;
 }
 
-// left says what became of a message while somebody reads it.
+// left says what became of a message while the user reads it.
 function left({ life: events, handle }) {
   if (!handle) return 'It has just left the backlog on the disks, and is shown as it was.';
   const end = events?.at(-1);
@@ -123,7 +123,7 @@ function indented(json) {
     } else text += (before && '{[,'.includes(before) ? line() : '') + (part === ':' ? ': ' : part);
     if ('{['.includes(part)) depth++;
     before = part;
-    if (text.length > 4 * json.length + 65536) return json; // thousands of brackets, which nobody reads
+    if (text.length > 4 * json.length + 65536) return json; // thousands of brackets, which are unreadable
   }
   return text;
 }

@@ -57,7 +57,7 @@ type Story struct {
 	Unfinished bool
 }
 
-// Shorten finds out which steps of a failed run are needed. Its error is that of the tests.
+// Shorten finds out which steps of a failed run are needed. Any error comes from tests.
 func Shorten(found *Run, tests Tests) (*Story, error) {
 	s := &shortener{found: found, tests: tests, known: map[string]*result{}, tries: 1, best: found.Steps}
 	err := s.shorten()
@@ -159,7 +159,7 @@ func (s *shortener) acquit() {
 	switch alone := s.of(nil); {
 	case alone.mostly() || alone.Failed > 0 && !s.story.Proven:
 		s.best, s.story = nil, Story{Without: alone.Tally}
-	case s.confirmed != "" && s.confirmed != exam.StepsText(s.best): // the counts are those of other steps
+	case s.confirmed != "" && s.confirmed != exam.StepsText(s.best): // the counts belong to other steps
 		s.story = Story{With: s.of(s.best).Tally}
 	}
 }
