@@ -110,7 +110,8 @@ func (p *partition) purge() {
 	fresh.lastMove, fresh.lastMoveByOrigin, fresh.tasks = p.lastMove, p.lastMoveByOrigin, p.tasks
 	fresh.payers, fresh.rateClockUs = p.payers, p.rateClockUs
 	fresh.lastMigration, fresh.splitState = p.lastMigration, p.splitState
-	fresh.monitoredInterval, fresh.deadLetters = p.monitoredInterval, p.deadLetters // for monitoring
+	// Monitoring needs the number of its latest round in which the partition got a command, and the dead letter counts.
+	fresh.monitoredInterval, fresh.deadLetters = p.monitoredInterval, p.deadLetters
 	fresh.expiryStats, fresh.sourceIDs = p.expiryStats, p.sourceIDs
 	if p.log != nil {
 		p.skipRemoved() // counts the unread messages that the log has already removed

@@ -2,10 +2,10 @@
 // type is [State], the state of one slot: the queue partitions that are placed in the slot, and the client sessions
 // that make retries safe.
 //
-// All writes go through [State.ApplyCommand], which takes a command and a time and returns a result. This package uses
-// no clock, lock, goroutine, disk, network or random number, and no result depends on the order of a Go map. So every
-// replica that applies the same commands in the same order has the same state and returns the same results, as raft
-// requires. It also means that plain function calls can test everything here.
+// Only log entries change the state: [State.AdvanceTime] gets their time, and [State.ApplyCommand] takes a command
+// and returns a result. This package uses no clock, lock, goroutine, disk, network or random number, and no result
+// depends on the order of a Go map. So every replica that applies the same commands in the same order has the same
+// state and returns the same results, as raft requires. It also means that plain function calls can test everything.
 //
 // A message is in one of three states. Two numbers determine which: the time from which it is visible, and its receive
 // count.

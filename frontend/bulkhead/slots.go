@@ -29,7 +29,7 @@ const (
 	slotAcquireTimeout = 2 * time.Second
 	// A client that cancels after lateCancelAfter has waited too long. Earlier cancellations have other causes.
 	lateCancelAfter = 200 * time.Millisecond
-	// callTimeout bounds one call, so that a long poll does not hold its permit for its whole wait time.
+	// callTimeout bounds one call. A long poll's request has a far later deadline, and must not hold a permit so long.
 	callTimeout = 5 * time.Second
 	// A breaker opens when half of at least breakerCalls that began within breakerWindow got no answer. The window must
 	// be longer than a call, because a failure is known only when the call ends. The breaker lets a call through after

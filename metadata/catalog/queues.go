@@ -117,7 +117,8 @@ func (c *Catalog) createQueue(command *Command) *Result {
 	return &Result{Queue: q}
 }
 
-// checkNewQueue returns a rejection if the attributes are valid only for queues that earlier versions created, or nil.
+// checkNewQueue returns a rejection if a new queue cannot have these attributes, or nil. Some of them stay valid for
+// queues that earlier versions created.
 func (c *Catalog) checkNewQueue(account string, a *Attributes) *Result {
 	if c.Level >= feature.GroupScopeRequired && a.FifoQueue && a.Partitions > 1 &&
 		a.DeduplicationScope != ScopeMessageGroup && a.Log == "" {
@@ -170,6 +171,7 @@ func (c *Catalog) setAttributes(command *Command) *Result {
 	if next.Tags = changedTags(next.Tags, command); len(next.Tags) > TagsMax {
 		return &Result{Code: TooManyTags}
 	}
+	// The first is SQS's MessageRetentionPeriod. RetentionPeriod is how long a message log keeps messages.
 	if patch.has(attributeNameRetention) || patch.has("RetentionPeriod") {
 		next.ImportDurationMs = 0 // it extended the retention of an imported queue
 	}

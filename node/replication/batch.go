@@ -293,8 +293,8 @@ func dropExpired(batch []Operation, now time.Time) []Operation {
 }
 
 // nextTimestamp returns the replicated time (clock.go) for the next entry. Before a group's first operation it also
-// sets the group's initial level. ok is false if this host is not the leader, or if its wall clock has just been
-// stepped.
+// sets the group's initial level. ok is false if that fails, or if this host knows too few clocks, as just after its
+// wall clock was stepped.
 func (r *Replica) nextTimestamp() (timestamp int64, ok bool) {
 	now := r.groups.clocks.now()
 	if !r.clock.initialized() {

@@ -12,9 +12,9 @@ import (
 )
 
 // Every log entry carries the time at which its leader proposed it, and state machines know no other time. A wrong time
-// deletes data: an entry from next year would expire every message. So no single host's clock is trusted. Responses to
-// raft's messages carry the responder's clock reading, and a leader keeps its timestamps within clockTolerance of the
-// latest time that the clocks of a majority of the voters have reached. This is raft's rule for the commit index,
+// deletes data: an entry from next year would expire every message. So no single host's clock is trusted. Each response
+// to a raft message carries the responder's clock. The leader finds the latest time that a majority of these clocks
+// have reached, and keeps its timestamps within clockTolerance of that time. This is raft's rule for the commit index,
 // applied to clocks. It has the same limit: if the clocks of a majority are wrong, they are trusted.
 //
 // A new leader already knows the clocks of a majority, because vote responses carry readings too. These may be just two

@@ -66,7 +66,7 @@ func (m *published) encode(fifo, perGroup bool) *protocol.OutgoingMessage {
 			kept.DedupScope = m.GroupID
 		}
 	} else {
-		add(attrID, m.id) // a log gives messages their ids
+		add(attrID, m.id) // on a FIFO topic the log keeps the id instead
 		kept.IDPrefix = m.storedID[:]
 	}
 	return kept
