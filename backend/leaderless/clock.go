@@ -30,6 +30,8 @@ func (m *Member) checkClock(now time.Time) {
 		if right := clocks[len(clocks)/2]; max(right-m.ms(now), m.ms(now)-right) > wrongMs {
 			m.aheadMs = right - now.UnixMilli()
 		}
+	} else if len(clocks) == len(m.roster.members) && m.ms(now)-clocks[0] > wrongMs { // all wall clocks are back
+		m.aheadMs = clocks[0] - now.UnixMilli()
 	}
 	if reached, ok := m.roster.clock(now); ok && reached-m.ms(now) > lateMax.Milliseconds() {
 		m.aheadMs = reached - now.UnixMilli()
@@ -38,11 +40,11 @@ func (m *Member) checkClock(now time.Time) {
 
 // readWall notes how far the wall clock is ahead of the steady clock, and whether it has just leapt.
 func (m *Member) readWall(now time.Time) {
-	steady, ok := m.host.Clock.(*steadyClock)
+	clock, ok := m.host.Clock.(interface{ wallLead() time.Duration })
 	if !ok {
 		return
 	}
-	lead := max(0, steady.Clock.Now().Round(0).Sub(now.Round(0))) // Round(0) leaves out the monotonic clock
+	lead := max(0, clock.wallLead())
 	if lead-m.roster.wallLead > lateMax {
 		m.leaptAt = now
 	}
@@ -65,3 +67,9 @@ type steadyClock struct {
 }
 
 func (c *steadyClock) Now() time.Time { return c.start.Add(c.Clock.Now().Sub(c.start)) }
+
+// wallLead returns how far the wall clock is ahead. It reads both clocks at once, so that a pause is no leap.
+func (c *steadyClock) wallLead() time.Duration {
+	now := c.Clock.Now()
+	return now.Round(0).Sub(c.start.Round(0)) - now.Sub(c.start) // Round(0) leaves out the monotonic clock
+}

@@ -10,18 +10,18 @@ import (
 	"chasqui/node"
 )
 
-// wallClock always shows one time.
-type wallClock struct {
+// leadingClock is a steady clock whose wall clock is ahead by lead.
+type leadingClock struct {
 	node.Clock
-	now time.Time
+	lead time.Duration
 }
 
-func (c wallClock) Now() time.Time { return c.now }
+func (c leadingClock) wallLead() time.Duration { return c.lead }
 
 // woken returns a member whose wall clock is ahead of its steady clock, which shows now.
 func woken(now time.Time, slept time.Duration, members ...string) *Member {
 	m := &Member{Config: Config{Self: "a"}, roster: newRoster("a", now)}
-	m.host.Clock, m.roster.members = &steadyClock{Clock: wallClock{now: now.Add(slept)}}, members
+	m.host.Clock, m.roster.members = leadingClock{lead: slept}, members
 	return m
 }
 
@@ -54,4 +54,14 @@ func TestOneWallClockThatLeapsIsNotFollowed(t *testing.T) {
 		require.Equal(t, now.UnixMilli(), m.ms(now))
 		require.False(t, m.timeUnknown(now.Add(silentAfter)), "the host serves again")
 	}
+}
+
+// Otherwise new messages would outlive their retention by the leap.
+func TestTheOnlyHostFollowsItsWallClockBack(t *testing.T) {
+	now := time.Unix(1000, 0)
+	m := woken(now, 365*24*time.Hour, "a")
+	m.checkClock(now)
+	m.host.Clock = leadingClock{}
+	m.checkClock(now)
+	require.Equal(t, now.UnixMilli(), m.ms(now))
 }
