@@ -187,15 +187,16 @@ func (s *sleeper) checkKeys() error {
 	var alive []expiringKey
 	for _, k := range s.expiring {
 		start, state := s.operator.Time(), s.stateOf(s.operator, k.key)
-		if state != sessionUnknown {
-			s.checked[ruleDeadlines]++
+		for ; state == sessionUnknown; state = s.stateOf(s.operator, k.key) { // checkSleeps bounds the time
+			s.operator.Sleep(keyRetry)
 		}
+		s.checked[ruleDeadlines]++
 		switch {
 		case state == sessionWorks && start.After(k.to):
 			return fmt.Errorf("%s is accepted at %v, although it ended before %v", k.what, start, k.to)
 		case state == sessionRefused && s.operator.Time().Before(k.from):
 			return fmt.Errorf("%s is refused at %v, although it ends after %v", k.what, start, k.from)
-		case state != sessionRefused:
+		case state == sessionWorks:
 			alive = append(alive, k)
 		}
 	}
@@ -228,6 +229,9 @@ func (s *sleeper) lookAtMemory() string {
 				most, name = used, m.spec.Name
 			}
 		}
+	}
+	if most == 0 { // even empty queues need memory
+		return "no backend host reports the memory that it uses"
 	}
 	if most > idleBytesMax+queues*emptyQueueBytesMax {
 		return fmt.Sprintf("%v after all deadlines have passed, %s counts %.0f bytes of memory for %.0f queues",
