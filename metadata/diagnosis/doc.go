@@ -9,5 +9,5 @@
 //     findings of several hosts or slots (incidents.go).
 //  3. [Diagnosis.Verdict] picks the most urgent fact as the headline (verdict.go). It also considers the queues that
 //     need attention, which [Concerns] finds in their trends (queues.go).
-//  4. text.go renders incidents and verdicts.
+//  4. text.go renders incidents, concerns and verdicts.
 package diagnosis

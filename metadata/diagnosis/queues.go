@@ -3,10 +3,8 @@ package diagnosis
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"math"
 	"slices"
-	"strconv"
 	"time"
 
 	"chasqui/backend/partitions"
@@ -44,36 +42,52 @@ const (
 	expiresBefore, expiredShown = 0.25, 24 * time.Hour
 )
 
-// Concern is the reason why a queue needs attention. Its sentence is split into parts, so that the console can link the
-// queue and format the time: Before, Queue, After, When, Since, Rest. When and Since are left out if Since is 0.
+// concernKind is what is wrong with the progress of a queue.
+type concernKind int
+
+const (
+	progressNormal   concernKind = iota // the concern is only about expiry
+	queuePaused                         // receives are paused
+	consumersStopped                    // the queue had consumers, and they no longer receive
+	groupBlocked                        // a stuck message blocks its FIFO group
+	allMessagesFail                     // messages are received, but none is deleted
+	noConsumer                          // messages wait, and none is received
+	backlogGrows                        // consumers are slower than producers
+	backlogOld                          // the oldest message has waited for behindAfter
+	backlogLong                         // the backlog needs behindAfter to drain
+	manyDeadLetters                     // many receives end in the dead-letter queue
+	messageStuck                        // one message is redelivered repeatedly
+)
+
+// Concern is the reason why a queue needs attention. [Concern.String] and [Concern.MarshalJSON] render it.
+//
+// Invariant: if kind is progressNormal, then either expired is positive or expiresSoon is true.
 type Concern struct {
-	Account string `json:"account"`
-	Queue   string `json:"queue"`
-	Before  string `json:"before"`
-	After   string `json:"after"`
-	When    string `json:"when"`
-	Since   int64  `json:"since"` // Unix milliseconds, 0 if the start is unknown
-	Rest    string `json:"rest"`
+	Account, Queue string
 
-	// rank and waiting, the number of visible messages, order concerns.
-	rank, waiting int
+	kind        concernKind
+	sinceMs     int64 // the start, or the latest expiry if kind is progressNormal; 0 if unknown
+	waiting     int   // visible messages
+	withAccount bool  // several accounts have concerns, and queue names are unique only within an account
+
+	consumers   int           // consumersStopped
+	age         time.Duration // queuePaused, noConsumer, backlogOld: of the oldest message
+	drainTime   time.Duration // backlogLong
+	growth      float64       // backlogGrows: messages per second
+	deadPercent float64       // manyDeadLetters: of all receives
+	stuck       queue.Message // groupBlocked, messageStuck
+
+	expired     int  // messages that expired unread; 0 if the latest expiry is older than expiredShown
+	expiresSoon bool // the oldest message expires in expiresIn; false if expired is positive
+	expiresIn   time.Duration
 }
 
-// String returns the sentence, with the time in the local zone.
-func (c *Concern) String() string {
-	text := c.Before + c.Queue + c.After
-	if c.Since != 0 {
-		text += c.When + time.UnixMilli(c.Since).Format(time.TimeOnly)
-	}
-	return text + c.Rest
-}
-
-// start returns Since as a time, or nil if the start is unknown.
-func (c *Concern) start() *time.Time {
-	if c.Since == 0 {
+// start returns sinceMs as a time, or nil if the start is unknown.
+func (c Concern) start() *time.Time {
+	if c.sinceMs == 0 {
 		return nil
 	}
-	start := time.UnixMilli(c.Since)
+	start := time.UnixMilli(c.sinceMs)
 	return &start
 }
 
@@ -88,10 +102,32 @@ const (
 	rankLost  // unread messages have expired, and the queue is well again
 )
 
+var kindRanks = [...]int{
+	consumersStopped: rankStalled,
+	groupBlocked:     rankStalled,
+	allMessagesFail:  rankStalled,
+	backlogGrows:     rankGrows,
+	queuePaused:      rankIdle,
+	noConsumer:       rankIdle,
+	backlogOld:       rankBehind,
+	backlogLong:      rankBehind,
+	manyDeadLetters:  rankFails,
+	messageStuck:     rankFails,
+	progressNormal:   rankLost,
+}
+
+// rank returns the urgency of the concern.
+func (c Concern) rank() int {
+	if c.expiresSoon || c.expired > 0 && c.kind != progressNormal {
+		return rankLosing
+	}
+	return kindRanks[c.kind]
+}
+
 // Concerns returns at most one concern for each queue, the most urgent first.
 func Concerns(nowMs int64, trends []partitions.QueueTrend) []Concern {
 	var found []Concern
-	several := false // whether several accounts have concerns; queue names are unique only within an account
+	several := false // whether several accounts have concerns
 	for i := range trends {
 		if c, ok := concernOf(&trends[i], nowMs-trends[i].AheadMs); ok {
 			c.Account, c.Queue, c.waiting = trends[i].Account, trends[i].Name, trends[i].Visible
@@ -100,13 +136,11 @@ func Concerns(nowMs int64, trends []partitions.QueueTrend) []Concern {
 		}
 	}
 	for i := range found {
-		if several {
-			found[i].Before = found[i].Account + "/"
-		}
+		found[i].withAccount = several
 	}
 	slices.SortFunc(found, func(a, b Concern) int {
 		return cmp.Or(
-			cmp.Compare(a.rank, b.rank), cmp.Compare(b.waiting, a.waiting), cmp.Compare(a.Queue, b.Queue),
+			cmp.Compare(a.rank(), b.rank()), cmp.Compare(b.waiting, a.waiting), cmp.Compare(a.Queue, b.Queue),
 			cmp.Compare(a.Account, b.Account),
 		)
 	})
@@ -118,44 +152,27 @@ func concernOf(c *partitions.QueueTrend, nowMs int64) (found Concern, ok bool) {
 	if c.HasDeadLetters {
 		return found, false
 	}
-	found, ok = progressConcern(c, nowMs)
-	leftMs, losses := c.OldestSentMs+c.RetentionMs-nowMs, ""
-	lost := c.Missed > 0 && nowMs-c.ExpiredMs < expiredShown.Milliseconds()
+	found = progressConcern(c, nowMs)
+	leftMs := c.OldestSentMs + c.RetentionMs - nowMs
 	waits := c.Visible > 0 && c.OldestSentMs > 0 && c.RetentionMs > 0
 	switch {
-	case lost && !ok:
-		expired := count(int(c.Missed)) + " messages"
-		if c.Missed == 1 {
-			expired = "1 message"
+	case c.Missed > 0 && nowMs-c.ExpiredMs < expiredShown.Milliseconds():
+		found.expired = int(c.Missed)
+		if found.kind == progressNormal {
+			found.sinceMs = c.ExpiredMs
 		}
-		return Concern{After: ": " + expired + " expired unread", When: ", the latest at ", Since: c.ExpiredMs,
-			rank: rankLost}, true
-	case lost:
-		losses = fmt.Sprintf(", and %s expired unread", count(int(c.Missed)))
 	case waits && float64(leftMs) < expiresBefore*float64(c.RetentionMs):
-		losses = ", and the oldest expires in " + partitions.FormatDuration(max(0, time.Duration(leftMs)*time.Millisecond))
-		if !ok {
-			found.After = ": " + waiting(c.Visible)
-		}
+		found.expiresSoon, found.expiresIn = true, max(0, time.Duration(leftMs)*time.Millisecond)
 	default:
-		return found, ok
-	}
-	if found.rank = rankLosing; found.Since != 0 {
-		found.Rest += losses
-	} else {
-		found.After += losses
+		return found, found.kind != progressNormal
 	}
 	return found, true
 }
 
 // progressConcern checks the consumers, the growth and the backlog of a queue. A backlog is measured by its age and by
 // the time needed to drain it.
-func progressConcern(c *partitions.QueueTrend, nowMs int64) (Concern, bool) {
-	seconds, wait := c.Over.Seconds(), waiting(c.Visible)
-	rest := ""
-	if c.Visible > 0 {
-		rest = ", " + wait
-	}
+func progressConcern(c *partitions.QueueTrend, nowMs int64) Concern {
+	seconds := c.Over.Seconds()
 	// how long the oldest message has waited, and how long the newest one will
 	age, left := time.Duration(0), time.Duration(0)
 	if c.Visible > 0 && !partitions.ReadByGroups(c.Visible, c.OldestSentMs) {
@@ -168,67 +185,27 @@ func progressConcern(c *partitions.QueueTrend, nowMs int64) (Concern, bool) {
 	alone := min(age, time.Duration(nowMs-c.HeardMs)*time.Millisecond) // without a consumer
 	stuck := c.Stuck.Receive >= stuckReceives && nowMs-c.Stuck.FirstReceiveMs >= stuckAfter.Milliseconds()
 	switch {
-	case c.Paused && c.Visible == 0:
-		return Concern{After: " is paused", rank: rankIdle}, true
 	case c.Paused:
-		return Concern{
-			After: fmt.Sprintf(" is paused: %s, the oldest for %s", wait, partitions.FormatDuration(age)), rank: rankIdle,
-		}, true
+		return Concern{kind: queuePaused, age: age}
 	case c.HeardMs > 0 && (c.Served && alone >= stoppedAfter+c.Pause || c.InFlight == 0 && alone >= idleAfter):
-		consumer := "consumer"
-		if c.Consumers > 1 {
-			consumer = "consumers"
-		}
-		return Concern{
-			After: ": its " + consumer + " stopped", When: " at ", Since: c.HeardMs, Rest: rest, rank: rankStalled,
-		}, true
+		return Concern{kind: consumersStopped, sinceMs: c.HeardMs, consumers: c.Consumers}
 	case stuck && c.FIFO:
-		return stuckConcern(c, fmt.Sprintf(": group %q waits for message %s", c.Stuck.Group,
-			queue.RequestID(c.Stuck.MessageID)), rankStalled), true
+		return Concern{kind: groupBlocked, sinceMs: c.Stuck.FirstReceiveMs, stuck: c.Stuck}
 	case c.Fails() && (c.Received > 0 || c.Visible > 0):
-		return Concern{After: ": every message fails", When: " since ", Since: c.FailsFromMs, Rest: rest, rank: rankStalled},
-			true
+		return Concern{kind: allMessagesFail, sinceMs: c.FailsFromMs}
 	case seconds > 0 && c.Received == 0 && c.InFlight == 0 && alone >= idleAfter:
-		return Concern{After: fmt.Sprintf(" has no consumer: %s, the oldest for %s", wait, partitions.FormatDuration(age)),
-			rank: rankIdle}, true
+		return Concern{kind: noConsumer, age: age}
 	case max(age, left) >= growsAfter && float64(c.Growth) > growsMin*float64(c.Sent) && perSecond >= 0.1:
-		return Concern{After: fmt.Sprintf(" grows by %s a second, %s", rate(perSecond), wait), rank: rankGrows}, true
+		return Concern{kind: backlogGrows, growth: perSecond}
 	case age >= behindAfter:
-		return Concern{After: fmt.Sprintf(" is %s behind, %s", partitions.FormatDuration(age), wait),
-			rank: rankBehind}, true
+		return Concern{kind: backlogOld, age: age}
 	case left >= behindAfter:
-		return Concern{After: fmt.Sprintf(" needs %s for the %s that wait", partitions.FormatDuration(left),
-			count(c.Visible)),
-			rank: rankBehind}, true
+		return Concern{kind: backlogLong, drainTime: left}
 	case c.DeadLetters >= deadMin && float64(c.DeadLetters) >= deadShareMin*float64(c.Receives) && !c.Recovered:
-		share := 100 * float64(c.DeadLetters) / float64(max(c.Receives, c.DeadLetters))
-		return Concern{After: fmt.Sprintf(": %.0f %% of receives end in dead letters", share), rank: rankFails}, true
+		percent := 100 * float64(c.DeadLetters) / float64(max(c.Receives, c.DeadLetters))
+		return Concern{kind: manyDeadLetters, deadPercent: percent}
 	case stuck:
-		return stuckConcern(c, fmt.Sprintf(": consumers fail at message %s", queue.RequestID(c.Stuck.MessageID)),
-			rankFails), true
+		return Concern{kind: messageStuck, sinceMs: c.Stuck.FirstReceiveMs, stuck: c.Stuck}
 	}
-	return Concern{}, false
-}
-
-// stuckConcern returns the concern about a message that is redelivered repeatedly.
-func stuckConcern(c *partitions.QueueTrend, what string, rank int) Concern {
-	return Concern{After: what, When: " since ", Since: c.Stuck.FirstReceiveMs, rank: rank,
-		Rest: fmt.Sprintf(" (received %d times: delete it in the console, or set a dead-letter queue)", c.Stuck.Receive)}
-}
-
-func count(n int) string { return partitions.FormatCount(n) }
-
-// waiting says how many messages wait.
-func waiting(n int) string {
-	if n == 1 {
-		return "1 waits"
-	}
-	return count(n) + " wait"
-}
-
-func rate(perSecond float64) string {
-	if perSecond < 10 {
-		return strconv.FormatFloat(math.Round(perSecond*10)/10, 'f', -1, 64)
-	}
-	return count(int(math.Round(perSecond)))
+	return Concern{kind: progressNormal}
 }

@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"context"
+	"encoding/json"
 	"testing"
 	"time"
 
@@ -136,6 +137,20 @@ func TestConcernsNameTheAccountIfThereAreSeveral(t *testing.T) {
 	one, other := QueueTrend{Account: "1", Name: "q", Paused: true}, QueueTrend{Account: "2", Name: "q", Paused: true}
 	require.Equal(t, "q is paused", Concerns(0, []QueueTrend{one})[0].String())
 	require.Equal(t, "2/q is paused", Concerns(0, []QueueTrend{one, other})[1].String())
+}
+
+// The console's scripts read these fields. The clause about expiry follows the time, if there is one.
+func TestTheJSONOfConcernsHasThePartsOfTheSentence(t *testing.T) {
+	encoded, err := json.Marshal(Concerns(100_000, []QueueTrend{
+		{Account: "1", Name: "a", Served: true, HeardMs: 5, Visible: 2, OldestSentMs: 1, Missed: 3, ExpiredMs: 9},
+		{Account: "2", Name: "b", Paused: true, Missed: 4, ExpiredMs: 9},
+	}))
+	require.NoError(t, err)
+	require.JSONEq(t, `[
+		{"account": "1", "queue": "a", "before": "1/", "after": ": its consumer stopped", "when": " at ", "since": 5,
+			"rest": ", 2 wait, and 3 expired unread"},
+		{"account": "2", "queue": "b", "before": "2/", "after": " is paused, and 4 expired unread", "when": "", "since": 0,
+			"rest": ""}]`, string(encoded))
 }
 
 // TestAClockThatIsAheadStopsNoConsumer asks from a machine whose clock differs from that of the hosts.

@@ -2,10 +2,16 @@ package diagnosis
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
+	"math"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
+	"chasqui/backend/partitions"
+	"chasqui/backend/queue"
 	"chasqui/metadata"
 	"chasqui/node/health"
 )
@@ -22,6 +28,9 @@ const (
 	remedyAskOperators = "The operators of the service see the cause."
 	remedyRetry        = "Clients may repeat their requests. " + remedyAskOperators
 )
+
+// remedyStuckFormat follows the sentence about a stuck message. Its argument is the receive count.
+const remedyStuckFormat = " (received %d times: delete it in the console, or set a dead-letter queue)"
 
 // placesShown is the number of hosts, slots or queues that an incident lists.
 const placesShown = 3
@@ -40,7 +49,7 @@ func (v Verdict) Text() string {
 	case RequestsFail:
 		return failuresText(&v.served)
 	case QueueStalled:
-		return v.concern.Before + v.concern.Queue + v.concern.After
+		return v.concern.sentence().headline()
 	case HostProblems:
 		return countText(v.count, "One problem", "problems")
 	case Notices:
@@ -57,7 +66,7 @@ func (v Verdict) Text() string {
 // When returns the words between Text and the time Since. "" stands for " since ".
 func (v Verdict) When() string {
 	if v.Kind == QueueStalled && v.Since != nil {
-		return v.concern.When
+		return v.concern.sentence().When
 	}
 	return ""
 }
@@ -144,11 +153,11 @@ func placesText(findings []Finding, withAccount bool) string {
 	for _, f := range findings[:min(len(findings), placesShown)] {
 		place := cmp.Or(strings.TrimSpace(f.Host+" "+f.Subject), "the cluster")
 		if f.Code.FailsRequests() {
-			_, queue, _ := strings.Cut(f.Subject, "/")
+			_, name, _ := strings.Cut(f.Subject, "/")
 			if withAccount {
-				queue = f.Subject
+				name = f.Subject
 			}
-			place = cmp.Or(queue, "many queues")
+			place = cmp.Or(name, "many queues")
 		}
 		places = append(places, place)
 	}
@@ -156,4 +165,113 @@ func placesText(findings []Finding, withAccount bool) string {
 		places = append(places, fmt.Sprintf("%d more", more))
 	}
 	return strings.Join(places, ", ")
+}
+
+// concernSentence is the text of a concern. It is split into parts, so that the console can link the queue and format
+// the time: Before, Queue, After, When, Since, Rest. When and Since are left out if Since is 0.
+type concernSentence struct {
+	Account string `json:"account"`
+	Queue   string `json:"queue"`
+	Before  string `json:"before"`
+	After   string `json:"after"`
+	When    string `json:"when"`
+	Since   int64  `json:"since"` // Unix milliseconds, 0 if the start is unknown
+	Rest    string `json:"rest"`
+}
+
+// headline returns the parts before the time.
+func (s concernSentence) headline() string { return s.Before + s.Queue + s.After }
+
+// String returns the sentence, with the time in the local zone.
+func (c Concern) String() string {
+	s := c.sentence()
+	if s.Since == 0 {
+		return s.headline() + s.Rest
+	}
+	return s.headline() + s.When + time.UnixMilli(s.Since).Format(time.TimeOnly) + s.Rest
+}
+
+// MarshalJSON encodes the parts of the sentence, for the console.
+func (c Concern) MarshalJSON() ([]byte, error) { return json.Marshal(c.sentence()) }
+
+// sentence renders the concern.
+func (c Concern) sentence() concernSentence {
+	s := concernSentence{Account: c.Account, Queue: c.Queue, Since: c.sinceMs}
+	if c.withAccount {
+		s.Before = c.Account + "/"
+	}
+	count, duration := partitions.FormatCount, partitions.FormatDuration
+	waiting, backlog := count(c.waiting)+" wait", ""
+	if c.waiting == 1 {
+		waiting = "1 waits"
+	}
+	if c.waiting > 0 {
+		backlog = ", " + waiting
+	}
+	switch c.kind {
+	case progressNormal:
+		s.After = ": " + waiting
+		if c.expired > 0 {
+			expired := count(c.expired) + " messages"
+			if c.expired == 1 {
+				expired = "1 message"
+			}
+			s.After, s.When = ": "+expired+" expired unread", ", the latest at "
+			return s
+		}
+	case queuePaused:
+		s.After = " is paused"
+		if c.waiting != 0 {
+			s.After += fmt.Sprintf(": %s, the oldest for %s", waiting, duration(c.age))
+		}
+	case consumersStopped:
+		s.After, s.When, s.Rest = ": its consumer stopped", " at ", backlog
+		if c.consumers > 1 {
+			s.After = ": its consumers stopped"
+		}
+	case groupBlocked:
+		s.After = fmt.Sprintf(": group %q waits for message %s", c.stuck.Group, queue.RequestID(c.stuck.MessageID))
+		s.When, s.Rest = " since ", fmt.Sprintf(remedyStuckFormat, c.stuck.Receive)
+	case allMessagesFail:
+		s.After, s.When, s.Rest = ": every message fails", " since ", backlog
+	case noConsumer:
+		s.After = fmt.Sprintf(" has no consumer: %s, the oldest for %s", waiting, duration(c.age))
+	case backlogGrows:
+		s.After = fmt.Sprintf(" grows by %s a second, %s", rateText(c.growth), waiting)
+	case backlogOld:
+		s.After = fmt.Sprintf(" is %s behind, %s", duration(c.age), waiting)
+	case backlogLong:
+		s.After = fmt.Sprintf(" needs %s for the %s that wait", duration(c.drainTime), count(c.waiting))
+	case manyDeadLetters:
+		s.After = fmt.Sprintf(": %.0f %% of receives end in dead letters", c.deadPercent)
+	case messageStuck:
+		s.After = fmt.Sprintf(": consumers fail at message %s", queue.RequestID(c.stuck.MessageID))
+		s.When, s.Rest = " since ", fmt.Sprintf(remedyStuckFormat, c.stuck.Receive)
+	}
+	if s.Since == 0 {
+		s.After += c.expiryText()
+	} else {
+		s.Rest += c.expiryText()
+	}
+	return s
+}
+
+// expiryText returns the clause about unread messages that have expired or will expire soon, or "" if there are none.
+func (c Concern) expiryText() string {
+	switch {
+	case c.expired > 0:
+		return ", and " + partitions.FormatCount(c.expired) + " expired unread"
+	case c.expiresSoon:
+		return ", and the oldest expires in " + partitions.FormatDuration(c.expiresIn)
+	default:
+		return ""
+	}
+}
+
+// rateText formats a rate, with one decimal if it is below 10.
+func rateText(perSecond float64) string {
+	if perSecond < 10 {
+		return strconv.FormatFloat(math.Round(perSecond*10)/10, 'f', -1, 64)
+	}
+	return partitions.FormatCount(int(math.Round(perSecond)))
 }

@@ -79,7 +79,7 @@ func (d *Diagnosis) Verdict(served metadata.Served, concerns []Concern) Verdict 
 			Since: cmp.Or(d.lastLeaderLoss(), failures.since, problems.since)}
 	case failures.count > 0:
 		return Verdict{Kind: RequestsFail, Severity: failures.severity, Since: failures.since, served: served}
-	case len(concerns) > 0 && concerns[0].rank <= rankStalled:
+	case len(concerns) > 0 && concerns[0].rank() <= rankStalled:
 		return Verdict{Kind: QueueStalled, Severity: health.Warning, Since: concerns[0].start(), concern: &concerns[0]}
 	case problems.count == 1:
 		return Verdict{Kind: HostProblems, Severity: problems.severity, Since: problems.since, count: 1}

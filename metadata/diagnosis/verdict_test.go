@@ -78,9 +78,9 @@ func TestTheWorstIsTheVerdict(t *testing.T) {
 		d := newDiagnosis()
 		d.AddStatus(&metadata.Status{Slots: make([]metadata.SlotStatus, 2)})
 		d.AddProblems("host", c.problems...)
-		concerns := slices.Repeat([]Concern{{rank: rankIdle}}, c.queues)
+		concerns := slices.Repeat([]Concern{{kind: noConsumer}}, c.queues)
 		if c.stalled {
-			concerns = append([]Concern{{Queue: "orders", After: ": every message fails", rank: rankStalled}}, concerns...)
+			concerns = append([]Concern{{Queue: "orders", kind: allMessagesFail}}, concerns...)
 		}
 		got := d.Verdict(c.served, concerns)
 		require.Equal(t, c.want, got.Text())
