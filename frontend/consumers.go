@@ -96,14 +96,14 @@ func (s *Server) describeConsumers(ctx context.Context, record *catalog.Queue, s
 	if err != nil {
 		return "", err
 	}
-	course := partitions.QueueTrend{}
-	if courses, err := partitions.QueueTrends(ctx, s.partitions, record.Slots, s.host.Clock.Now().UnixMilli(),
+	trend := partitions.QueueTrend{}
+	if trends, err := partitions.QueueTrends(ctx, s.partitions, record.Slots, s.host.Clock.Now().UnixMilli(),
 		[]partitions.QueueStats{
 			{ID: record.ID, Stats: *stats},
-		}); err == nil && len(courses) > 0 { // otherwise it is unknown how many more are needed
-		course = courses[0]
+		}); err == nil && len(trends) > 0 { // otherwise it is unknown how many more are needed
+		trend = trends[0]
 	}
-	shown := consumersView{Summary: partitions.DescribeCapacity(found, &course), Consumers: []consumerView{},
+	shown := consumersView{Summary: partitions.DescribeCapacity(found, &trend), Consumers: []consumerView{},
 		Source: s.services.describeSource(record, found)}
 	for i := range found {
 		c := &found[i]

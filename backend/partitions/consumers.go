@@ -49,8 +49,8 @@ func (c *Client) Consumers(ctx context.Context, record *catalog.Queue) ([]backen
 const idleMin = 0.1
 
 // DescribeCapacity returns a sentence on how long the consumers of a queue need for a message, and how many more would
-// keep up with the producers. course is the queue's trend over the same time. It returns "" if there are no consumers.
-func DescribeCapacity(consumers []backend.Consumer, course *QueueTrend) string {
+// keep up with the producers. trend is the queue's trend over the same time. It returns "" if there are no consumers.
+func DescribeCapacity(consumers []backend.Consumer, trend *QueueTrend) string {
 	var all backend.QueueWork
 	for _, work := range backend.WorkOf(consumers) { // of one queue
 		all = work
@@ -67,12 +67,12 @@ func DescribeCapacity(consumers []backend.Consumer, course *QueueTrend) string {
 		return fmt.Sprintf("%s messages, and has deleted none", number(active, "consumer receives", "consumers receive"))
 	}
 	need := fmt.Sprintf("%s %s for a message", number(active, "consumer needs", "consumers need"), short(all.PerMessage()))
-	if float64(all.Idle) >= idleMin*float64(all.Receives) || course.Over == 0 || course.Deleted == 0 ||
-		course.Visible == 0 {
+	if float64(all.Idle) >= idleMin*float64(all.Receives) || trend.Over == 0 || trend.Deleted == 0 ||
+		trend.Visible == 0 {
 		return need
 	}
 	// All consumers are saturated, so throughput is proportional to their number.
-	switch more := int(math.Ceil(float64(active) * (float64(course.Sent)/float64(course.Deleted) - 1))); {
+	switch more := int(math.Ceil(float64(active) * (float64(trend.Sent)/float64(trend.Deleted) - 1))); {
 	case more <= 0:
 		return need + ", and keep up"
 	case more == 1:

@@ -17,26 +17,26 @@ func TestASentenceSaysWhatConsumersNeed(t *testing.T) {
 	fails := backend.Consumer{Lately: backend.Work{Over: time.Minute, Received: 9, Receives: 9}}
 	waits := backend.Consumer{Lately: backend.Work{Over: time.Minute, Receives: 3, Idle: 3}}
 	other := func(c backend.Consumer) backend.Consumer { c.Address = "another"; return c }
-	course := func(sent uint64) *QueueTrend {
+	trend := func(sent uint64) *QueueTrend {
 		return &QueueTrend{Visible: 9, Over: time.Minute, Sent: sent, Deleted: 300}
 	}
 	for _, c := range []struct {
 		consumers []backend.Consumer
-		course    *QueueTrend
+		trend     *QueueTrend
 		want      string
 	}{
-		{nil, course(450), ""},
-		{[]backend.Consumer{{}}, course(450), ""},
-		{[]backend.Consumer{busy, other(busy), {}}, course(450),
+		{nil, trend(450), ""},
+		{[]backend.Consumer{{}}, trend(450), ""},
+		{[]backend.Consumer{busy, other(busy), {}}, trend(450),
 			"2 consumers need 0.4 s for a message; one more would keep up"},
-		{[]backend.Consumer{busy, other(busy)}, course(1500), "2 consumers need 0.4 s for a message; 8 more would keep up"},
-		{[]backend.Consumer{busy, other(busy)}, course(200), "2 consumers need 0.4 s for a message, and keep up"},
-		{[]backend.Consumer{busy, other(idle)}, course(1500), "2 consumers need 0.4 s for a message; 8 more would keep up"},
-		{[]backend.Consumer{idle}, course(1500), "1 consumer needs 0.4 s for a message"},
+		{[]backend.Consumer{busy, other(busy)}, trend(1500), "2 consumers need 0.4 s for a message; 8 more would keep up"},
+		{[]backend.Consumer{busy, other(busy)}, trend(200), "2 consumers need 0.4 s for a message, and keep up"},
+		{[]backend.Consumer{busy, other(idle)}, trend(1500), "2 consumers need 0.4 s for a message; 8 more would keep up"},
+		{[]backend.Consumer{idle}, trend(1500), "1 consumer needs 0.4 s for a message"},
 		{[]backend.Consumer{busy, other(busy)}, &QueueTrend{}, "2 consumers need 0.4 s for a message"},
-		{[]backend.Consumer{fails}, course(1500), "1 consumer receives messages, and has deleted none"},
-		{[]backend.Consumer{waits, other(waits)}, course(0), "2 consumers wait for messages"},
+		{[]backend.Consumer{fails}, trend(1500), "1 consumer receives messages, and has deleted none"},
+		{[]backend.Consumer{waits, other(waits)}, trend(0), "2 consumers wait for messages"},
 	} {
-		require.Equal(t, c.want, DescribeCapacity(c.consumers, c.course))
+		require.Equal(t, c.want, DescribeCapacity(c.consumers, c.trend))
 	}
 }

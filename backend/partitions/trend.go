@@ -91,7 +91,7 @@ func QueueTrends(
 		known = &backend.Activity{}
 	}
 	work, _ := from.Work(ctx, slots) // without it, the time of the latest receives must do
-	var courses []QueueTrend
+	var trends []QueueTrend
 	var failing []uint64 // queues whose failure may predate the observed period
 	at, peeks := map[uint64]int{}, 0
 	for i := range found {
@@ -113,23 +113,23 @@ func QueueTrends(
 		longer := c.FailsFromMs < question.FromMs+rateSteps*trendStep.Milliseconds()
 		if c.Fails() && c.done == 0 && longer && len(failing) < failuresMax {
 			failing = append(failing, q.ID)
-			at[q.ID] = len(courses)
+			at[q.ID] = len(trends)
 		}
-		courses = append(courses, c)
+		trends = append(trends, c)
 	}
 	if len(failing) == 0 {
-		return courses, err
+		return trends, err
 	}
 	question = activityUntil(nowMs, failureStep, failureSteps)
 	question.Slots, question.Queues = slots, failing
 	if known, err := from.Activity(ctx, question); err == nil { // otherwise they seem to fail since ten minutes ago
 		for id, of := range known.Queues {
 			if i, ok := at[id]; ok {
-				courses[i].FailsFromMs = failureOf(of.Changes, question).FailsFromMs
+				trends[i].FailsFromMs = failureOf(of.Changes, question).FailsFromMs
 			}
 		}
 	}
-	return courses, err
+	return trends, err
 }
 
 // mayBeStuck reports whether a message may come back again and again. With a long visibility timeout it does not do so

@@ -183,8 +183,8 @@ func (c *Console) queue(q *pageRequest) (any, error) {
 		}
 	}
 	view.queueView, view.Expired, view.ExpiredAt = c.view(view.Now, &counts), counts.Missed, counts.ExpiredMs
-	courses, _ := partitions.QueueTrends(q.r.Context(), c.Queues, slotsOf(record), view.Now, found) // as for the overview
-	if concerns := diagnosis.Concerns(view.Now, courses); len(concerns) > 0 {
+	trends, _ := partitions.QueueTrends(q.r.Context(), c.Queues, slotsOf(record), view.Now, found) // as for the overview
+	if concerns := diagnosis.Concerns(view.Now, trends); len(concerns) > 0 {
 		view.Concern = &concerns[0]
 	}
 	view.History = c.graphOf(q, c.Records.Slots(), &graphed{

@@ -134,10 +134,10 @@ func (c *Console) count(q *pageRequest) (*numbers, error) {
 	if err != nil {
 		return nil, err
 	}
-	courses, _ := partitions.QueueTrends(ctx, c.Queues, slots, nowMs, notable) // without the past it judges by age
+	trends, _ := partitions.QueueTrends(ctx, c.Queues, slots, nowMs, notable) // without the past it judges by age
 	without := map[uint64]*partitions.QueueStats{}
-	for i := range courses {
-		if courses[i].HasDeadLetters { // of any account
+	for i := range trends {
+		if trends[i].HasDeadLetters { // of any account
 			without[notable[i].ID] = &notable[i]
 		}
 	}
@@ -160,7 +160,7 @@ func (c *Console) count(q *pageRequest) (*numbers, error) {
 	found.History = c.graphOf(q, slots, &graphed{
 		account: account, without: slices.Sorted(maps.Keys(without)), visible: found.Totals.Visible,
 	})
-	found.Concerns = append([]diagnosis.Concern{}, diagnosis.Concerns(nowMs, courses)...)
+	found.Concerns = append([]diagnosis.Concern{}, diagnosis.Concerns(nowMs, trends)...)
 	rows := c.rows(nowMs, notable)
 	found.Busiest = firstRows(rows, func(v *queueView) float64 { return v.Sent + v.Received })
 	// Dead letters always age, so their queues may be the first ones. They have a list of their own.
