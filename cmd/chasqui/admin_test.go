@@ -6,12 +6,9 @@ import (
 	"bytes"
 	"context"
 	"io"
-	"io/fs"
 	"net/http"
 	"os"
-	"path"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	dto "github.com/prometheus/client_model/go"
@@ -21,7 +18,6 @@ import (
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/node/identity"
-	"chasqui/node/metrics"
 	"chasqui/node/replicas"
 )
 
@@ -45,40 +41,6 @@ func scrape(t *testing.T, address string) map[string]*dto.MetricFamily {
 	families, err := parser.TextToMetricFamilies(bytes.NewBufferString(text))
 	require.NoError(t, err)
 	return families
-}
-
-func TestEveryMethodHasANameInMetrics(t *testing.T) {
-	names := map[string]bool{}
-	for method := range callers {
-		require.NotEmpty(t, methods[method].name, "name method %d in metrics.go", method)
-		names[methods[method].name] = true
-	}
-	require.Len(t, names, len(methods))
-}
-
-// TestEveryMetricIsShown looks for the names of the table in the product's source.
-func TestEveryMetricIsShown(t *testing.T) {
-	page := metrics.NewPage()
-	addRuntime(page)
-	var text bytes.Buffer
-	_, err := page.WriteTo(&text)
-	require.NoError(t, err)
-	require.NoError(t, fs.WalkDir(os.DirFS("../.."), ".", func(name string, entry fs.DirEntry, err error) error {
-		switch {
-		case err != nil:
-			return err
-		case entry.IsDir() && (name == "bin" || name == ".git" || name == "sim" || name == "node/metrics"):
-			return fs.SkipDir
-		case path.Ext(name) != ".go" || strings.HasSuffix(name, "_test.go"):
-			return nil
-		}
-		source, err := os.ReadFile(path.Join("../..", name))
-		text.Write(source)
-		return err
-	}))
-	for _, m := range metrics.Table {
-		require.True(t, bytes.Contains(text.Bytes(), []byte(m.Name)), m.Name)
-	}
 }
 
 // A script waits for /readyz, and then reads the key.
@@ -112,12 +74,12 @@ func TestABackendHostIsNotReadyBeforeItIsAccepted(t *testing.T) {
 	p, err := line.Backend.open(&line.Global)
 	require.NoError(t, err)
 	defer p.stop()
-	status, _ := get(t, p.admin.address(), "/livez")
+	status, _ := get(t, p.admin.Address(), "/livez")
 	require.Equal(t, http.StatusOK, status)
-	status, text := get(t, p.admin.address(), "/readyz")
+	status, text := get(t, p.admin.Address(), "/readyz")
 	require.Equal(t, http.StatusServiceUnavailable, status)
 	require.Equal(t, "b: waits to be accepted by the metadata service\n", text)
-	status, _ = get(t, p.admin.address(), "/metrics/queues")
+	status, _ = get(t, p.admin.Address(), "/metrics/queues")
 	require.Equal(t, http.StatusOK, status)
 }
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -216,7 +215,7 @@ For the AWS command line and every AWS SDK:
 // guardLoopback lets an installation that only this machine reaches be known by the usual names only. A web page could
 // have another that leads here.
 func (f *apiFlags) guardLoopback(listen string) {
-	if len(f.AllowHost) == 0 && isLoopback(listen) {
+	if len(f.AllowHost) == 0 && cli.IsLoopback(listen) {
 		f.AllowHost = []string{"localhost"}
 	}
 }
@@ -225,25 +224,12 @@ func (f *apiFlags) guardLoopback(listen string) {
 // by mistake.
 func (f *apiFlags) chooseAuth(listen, otherwise string) error {
 	f.Auth = cmp.Or(f.Auth, otherwise)
-	if f.Auth == "off" && !f.AllowAnyone && !isLoopback(listen) {
+	if f.Auth == "off" && !f.AllowAnyone && !cli.IsLoopback(listen) {
 		return fmt.Errorf("--listen %s: other machines can reach this address, and without keys their programs can "+
 			"read and delete every message: "+
 			"add --auth on, or --allow-anyone if that is what you want", listen)
 	}
 	return nil
-}
-
-// isLoopback reports whether only this machine reaches a server that listens on an address.
-func isLoopback(listen string) bool {
-	if strings.HasPrefix(listen, node.LocalPrefix) {
-		return true
-	}
-	host, _, err := net.SplitHostPort(listen)
-	if err != nil {
-		return false
-	}
-	address, err := netip.ParseAddr(host)
-	return host == "localhost" || err == nil && address.IsLoopback()
 }
 
 // catalogFlags are the times that the metadata hosts keep: flags of metadata, and of dev, up and serve for the metadata

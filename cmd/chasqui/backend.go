@@ -13,6 +13,7 @@ import (
 	"chasqui/backend/partitions"
 	"chasqui/backend/server"
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/cpu"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
@@ -159,13 +160,13 @@ func (c *backendCommand) start(p *role) (*server.Server, error) {
 	p.atStop(mover.Close)
 	service.SetMovers(mover, &partitions.Migrator{Catalog: catalogClient, Backend: slots})
 
-	vitals, busy := vitalsOf(replicas), newBusyness(p.host.Clock)
+	vitals, busy := vitalsOf(replicas), cpu.NewUsage(p.host.Clock)
 	describe := func() metadata.HeartbeatInfo {
 		service.CheckMemory()
 		vitals := vitals()
 		vitals.MemoryBytes, vitals.MemoryMax = service.Memory()
 		if service.Level() >= feature.Cells { // earlier versions do not know it
-			vitals.Busy = busy.percent()
+			vitals.Busy = busy.Percent()
 		}
 		return metadata.HeartbeatInfo{
 			Host: self, Boot: p.folder.Boot, Reached: replicas.JournalSequence(),
@@ -184,7 +185,7 @@ func (c *backendCommand) start(p *role) (*server.Server, error) {
 		service.ObserveLevel(topology.Level)
 	})
 	p.shows(service.Metrics)
-	p.admin.withQueues(service.ServeQueueMetrics)
+	p.admin.SetQueueMetrics(service.ServeQueueMetrics)
 	p.serve(self.Address, p.judged(func() (healthy, whole bool, detail string) {
 		behind := max(replicas.NotReady(), service.MembersNotReady())
 		return judgeBackend(registrar.Accepted(), service.Status(), behind, service.LostReplicas())

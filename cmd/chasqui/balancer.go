@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/directory"
 	"chasqui/frontend/balancer"
 	"chasqui/metadata"
 	"chasqui/node/drain"
@@ -37,7 +38,7 @@ type balancerCommand struct {
 	cli.KeyFlags   `embed:""`
 	adminFlags     `embed:""`
 
-	own string // as in directory
+	own string // see directory.Config.Own
 }
 
 // Help is shown by chasqui balancer --help.
@@ -98,7 +99,9 @@ func (c *balancerCommand) start(p *role) error {
 	}
 	hosts := p.metadataHosts(c.Metadata)
 	if hosts != nil {
-		cfg.Directory = newDirectory(p, c.ID, cfg.Frontends, c.own, hosts)
+		cfg.Directory = directory.New(p.host, p.client, p.server, directory.Config{
+			ID: c.ID, Given: cfg.Frontends, Own: c.own, Metadata: hosts, Pins: p.network,
+		})
 	}
 	if c.VIP != "" {
 		cfg.VIP = balancer.VIP{Address: c.VIP, Priority: balancer.Primary}

@@ -42,8 +42,8 @@ func (c *frontendCommand) serveConsole(g *cli.Global, p *role, server *frontend.
 	if p.admin == nil {
 		return nil
 	}
-	config := console.Config{Open: c.Auth == "off" && isLoopback(p.admin.address()), Account: c.Account, Region: c.Region,
-		Endpoint: c.Endpoint}
+	config := console.Config{Open: c.Auth == "off" && cli.IsLoopback(p.admin.Address()), Account: c.Account,
+		Region: c.Region, Endpoint: c.Endpoint}
 	if keyring != nil {
 		config.Secrets = keyring.Derive(consoleSecret)
 		if login != nil {
@@ -74,7 +74,7 @@ func (c *frontendCommand) serveConsole(g *cli.Global, p *role, server *frontend.
 	if err != nil {
 		return err
 	}
-	p.admin.pages.Handle(console.Path, pages)
+	p.admin.Mux().Handle(console.Path, pages)
 	return nil
 }
 
@@ -91,7 +91,7 @@ func consoleURL(admin string) string {
 
 // consoleLink returns the address of the web console with a token that logs a user in, if it asks for that.
 func consoleLink(host node.Host, admin string, keyring *encryption.Keyring, protected, readOnly bool) string {
-	if admin == "" || !protected && isLoopback(admin) {
+	if admin == "" || !protected && cli.IsLoopback(admin) {
 		return consoleURL(admin)
 	}
 	return console.Link(keyring.Derive(consoleSecret)[0], "http://"+admin, cli.Operator(), readOnly,

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chasqui/cmd/chasqui/adminserver"
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/launcher"
 	"chasqui/frontend/encryption"
@@ -32,7 +33,7 @@ type devSystem struct {
 	trusted   proxyheader.Trusted
 	layout    *localcluster.File // of the data folder
 	keyring   *encryption.Keyring
-	admin     *admin // shows all roles
+	admin     *adminserver.Server // shows all roles
 	stopAdmin func()
 	failed    chan error // receives why a role cannot go on
 	roles     []*role    // each of a process of its own
@@ -49,7 +50,7 @@ func (d *devSystem) Open(host node.Host) (err error) {
 	if d.flags.Certificate == "" {
 		roles--
 	}
-	d.admin, d.stopAdmin, err = openAdmin(host, d.flags.Admin, "--admin", roles)
+	d.admin, d.stopAdmin, err = adminserver.Open(host, d.flags.Admin, "--admin", roles)
 	return err
 }
 
@@ -62,7 +63,7 @@ func (d *devSystem) Start(
 	if err := d.startRoles(ctx); err != nil {
 		return nil, err
 	}
-	d.local = c.localContext(c.endpoint(d.clientsAt, c.Certificate != ""), d.authority, d.admin.address(), c.Data)
+	d.local = c.localContext(c.endpoint(d.clientsAt, c.Certificate != ""), d.authority, d.admin.Address(), c.Data)
 	return d.processes(), nil
 }
 
@@ -81,7 +82,7 @@ func (d *devSystem) Prepare(ctx context.Context, host node.Host) bool {
 // Announce implements launcher.Roles.
 func (d *devSystem) Announce(host node.Host) error {
 	c := d.flags
-	console := shownConsole(d.global, host, d.admin.address(), d.keyring, c.Auth == "on")
+	console := shownConsole(d.global, host, d.admin.Address(), d.keyring, c.Auth == "on")
 	if err := c.printEndpoint(host, d.global, d.clientsAt, d.local, console); err != nil {
 		return err
 	}
@@ -204,7 +205,7 @@ func (d *devSystem) processes() []localcluster.Process {
 			address = d.clientsAt
 		}
 		processes = append(processes, localcluster.Process{Role: p.role, ID: p.host.Name, Address: address,
-			RPC: p.rpcAddress(), Admin: d.admin.address(), PID: os.Getpid()})
+			RPC: p.rpcAddress(), Admin: d.admin.Address(), PID: os.Getpid()})
 	}
 	return processes
 }

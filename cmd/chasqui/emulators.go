@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"chasqui/backend/partitions"
+	"chasqui/cmd/chasqui/adminserver"
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/frontend"
 	"chasqui/metadata"
@@ -42,10 +43,10 @@ func (c *frontendCommand) serveLikeEmulators(
 			_, _ = w.Write([]byte(text + "\n")) // an error means that the client is gone
 		})
 	}
-	p.admin.handle("GET /statistics/queues", func(w http.ResponseWriter, r *http.Request) {
+	p.admin.Handle("GET /statistics/queues", func(w http.ResponseWriter, r *http.Request) {
 		list, err := statisticsOf(r.Context(), client, queues, c.Account)
 		if err != nil {
-			answer(w, http.StatusServiceUnavailable, err.Error()+"\n")
+			adminserver.WriteText(w, http.StatusServiceUnavailable, err.Error()+"\n")
 			return
 		}
 		w.Header().Set("Content-Type", "application/json")

@@ -165,7 +165,7 @@ func (c *frontendCommand) start(g *cli.Global, p *role, keyring *encryption.Keyr
 	}
 	ofServices := c.servicesConfig()
 	ofServices.STS.Roles, ofServices.STS.Issuers, ofServices.Exam = known, issuers, c.exam
-	ofServices.ConsoleURL = cmp.Or(c.Console, consoleURL(p.admin.address()))
+	ofServices.ConsoleURL = cmp.Or(c.Console, consoleURL(p.admin.Address()))
 	installed := services.Install(server.ForServices(), ofServices, client)
 	if c.complete != nil {
 		queues := partitions.NewClient(p.host, cache, backends)
@@ -251,7 +251,7 @@ func (c *frontendCommand) startPush(
 	if err != nil {
 		return nil, err
 	}
-	cfg := push.Config{Region: c.Region, Targets: targets, Hosts: append([]string{p.admin.address()}, hosts()...),
+	cfg := push.Config{Region: c.Region, Targets: targets, Hosts: append([]string{p.admin.Address()}, hosts()...),
 		Draining: server.Draining}
 	pusher := installed.StartWorkers(p.host, cfg, client, cache)
 	p.atStop(pusher.Close)

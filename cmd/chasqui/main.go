@@ -2,10 +2,16 @@
 // balancer), a cluster in one process for development (dev), a cluster of real processes on one machine (up), and the
 // commands that look at one (status) or use one (queue, msg, dlq).
 //
-// This folder has flags and wiring, no behaviour: flags.go lists the commands, each role has a file of its own that
-// puts its parts together, process.go has what all of them share. The commands that use a service are in package
-// commands, and what all commands need is in package cli. The other packages have one job each: launcher (dev and up),
-// testrun (the tests of users), examiner (exam), status, export, repair, and datadir (the layout of data folders).
+// This folder has flags and wiring. flags.go lists the commands, and each role has a file of its own that puts its
+// parts together, starts them in order and reports its health. process.go has what all roles share, and serve*.go
+// starts all of them on one host. Help, the manual page and configuration files are made from the flags, so they are
+// here too.
+//
+// The commands that use a service are in package commands, and what all commands need is in package cli. The other
+// packages have one job each: launcher (dev and up), testrun (the tests of users), examiner (exam), status, export,
+// repair, queuefile (files that declare queues), datadir (the layout of data folders), adminserver (the HTTP server
+// at --admin), directory (the frontends and virtual IPs of a balancer), rights (who may call which RPC method), and cpu
+// (the use of processors).
 //
 // Flags of the commands that run something can also be given as environment variables (CHASQUI_ and the flag's name in
 // capitals, with underscores) or in a YAML file named by --config; the flag wins over the variable, the variable over
@@ -21,6 +27,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/cpu"
 	"chasqui/node"
 )
 
@@ -40,7 +47,7 @@ const gcPercent = 200
 var beforeServing = func() {}
 
 func main() {
-	beforeServing = quietMonitor
+	beforeServing = cpu.QuietMonitor
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
 	}

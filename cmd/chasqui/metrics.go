@@ -1,15 +1,10 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"log/slog"
-	"runtime"
-	"strconv"
 	"strings"
 	"sync/atomic"
-
-	library "github.com/VictoriaMetrics/metrics"
 
 	"chasqui/node"
 	"chasqui/node/metrics"
@@ -20,20 +15,6 @@ func (p *process) describe(page *metrics.Page) {
 	version, revision := versionOf()
 	page.Add("chasqui_build_info", 1, version, revision, p.role)
 	page.AddCounters("chasqui_log_records_total", &p.logged)
-}
-
-// addRuntime adds what Go and the operating system know about the process. The library knows more than the table has.
-func addRuntime(page *metrics.Page) {
-	var text bytes.Buffer
-	library.WriteProcessMetrics(&text)
-	library.WriteFDMetrics(&text)
-	for line := range strings.Lines(text.String()) {
-		name, number, _ := strings.Cut(strings.TrimSpace(line), " ")
-		if value, err := strconv.ParseFloat(number, 64); err == nil && page.Has(name) {
-			page.Add(name, value)
-		}
-	}
-	page.Add("go_info", 1, runtime.Version())
 }
 
 // countLines returns a log that counts its lines by level.

@@ -12,8 +12,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chasqui/cmd/chasqui/adminserver"
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/cpu"
 	"chasqui/cmd/chasqui/datadir"
+	"chasqui/cmd/chasqui/rights"
 	"chasqui/metadata"
 	"chasqui/node"
 	"chasqui/node/drain"
@@ -37,7 +40,7 @@ type process struct {
 	folder  *identity.Folder // nil without a data folder
 	started time.Time
 	failed  chan error                // receives why the process cannot go on
-	admin   *admin                    // shows the process; "dev" has one for all
+	admin   *adminserver.Server       // shows the process; "dev" has one for all
 	logged  metrics.By[atomic.Uint64] // lines of the log, by level
 	// book knows where other hosts answer.
 	book *addressBook
@@ -100,14 +103,14 @@ func openProcess(g *cli.Global, o processOptions) (*process, error) {
 		p.stop()
 		return nil, err
 	}
-	admin, stop, err := openAdmin(host, o.admin, "--admin", 1)
+	admin, stop, err := adminserver.Open(host, o.admin, "--admin", 1)
 	if err != nil {
 		p.stop()
 		return nil, err
 	}
 	p.admin = admin
 	p.atStop(stop)
-	if _, stop, err = openAdmin(host, g.Pprof, "--pprof", 0); err != nil {
+	if _, stop, err = adminserver.Open(host, g.Pprof, "--pprof", 0); err != nil {
 		p.stop()
 		return nil, err
 	}
@@ -119,7 +122,7 @@ func openProcess(g *cli.Global, o processOptions) (*process, error) {
 // openRPC listens for RPC and makes both ends of it. Only they use the network that knows the other hosts.
 func (p *process) openRPC(g *cli.Global, o processOptions) error {
 	inside, config := p.host, rpc.DefaultConfig()
-	config.Describe = p.describeMethod
+	config.Describe = func(m rpc.Method) (name, peerRole string, waits bool) { return rights.Describe(p.role, m) }
 	var err error
 	if p.network, err = o.keys.Open(g, p.host, rpc.Peer{Role: o.role, ID: o.id}, cmp.Or(o.address, o.listen)); err != nil {
 		return err
@@ -141,7 +144,7 @@ func (p *process) openRPC(g *cli.Global, o processOptions) error {
 	p.server = rpc.NewServer(inside, config)
 	if p.network != nil {
 		self, _ := p.network.Self() // which Open has found
-		p.server.Protect(guard{p.network, self, o.managers})
+		p.server.Protect(rights.Guard{Network: p.network, Self: self, Managers: o.managers})
 	}
 	drain.Serve(p.server, p.drain)
 	p.atStop(p.closeServer)
@@ -257,7 +260,7 @@ func (p *process) close(part string, f func() error) {
 func untilSignal() (ctx context.Context, release func()) {
 	ctx, stop := cli.UntilSignal()
 	tasks := node.NewTasks(ctx)
-	fitCores(tasks)
+	cpu.FitCores(tasks)
 	return ctx, func() {
 		tasks.Stop()
 		stop()

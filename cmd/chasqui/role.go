@@ -5,9 +5,23 @@ import (
 	"os"
 	"sync/atomic"
 
+	"chasqui/cmd/chasqui/adminserver"
 	"chasqui/node"
 	"chasqui/node/drain"
 	"chasqui/node/hoststatus"
+	"chasqui/node/localcluster"
+)
+
+// The names of the roles.
+const (
+	metadataHost = localcluster.Metadata
+	managerHost  = localcluster.Manager
+	backendHost  = localcluster.Backend
+	frontendHost = localcluster.Frontend
+	balancerHost = localcluster.Balancer
+	tlsHost      = localcluster.TLS
+	// everyRole is the role of hosts that run all roles (chasqui serve).
+	everyRole = localcluster.AllRoles
 )
 
 // role is one role of a process. The process stops it before its own parts, and its own stop leaves the process as it
@@ -53,13 +67,13 @@ func (r *role) serve(address string, health func(ctx context.Context) (healthy b
 	if !first {
 		return
 	}
-	p.admin.add(r)
+	p.admin.Add(adminserver.Process{Name: r.host.Name, Ready: r.ready, Metrics: p.show})
 	hoststatus.Serve(p.server, func(ctx context.Context) hoststatus.Status {
 		healthy, detail := health(ctx)
 		return hoststatus.Status{
 			Role: p.role, ID: p.host.Name, Address: address, PID: os.Getpid(), StartedMs: p.started.UnixMilli(),
 			Healthy: healthy, Detail: detail, Problems: p.host.Problems.Problems(),
-			Admin: p.admin.reachedBeside(p.control),
+			Admin: p.admin.AdvertisedAddress(p.control),
 		}
 	})
 	p.run("rpc-server", func() error { return p.server.Serve(p.rpcAt) })

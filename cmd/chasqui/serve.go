@@ -262,7 +262,7 @@ func refuseLoopback(host node.Host, flag, address string) error {
 		return nil // the listener reports the error later
 	}
 	at := listener.Addr().String()
-	if err := listener.Close(); err != nil || !isLoopback(at) {
+	if err := listener.Close(); err != nil || !cli.IsLoopback(at) {
 		return err
 	}
 	return cli.Misconfigured("%s %s: on this machine the name leads to %s, where other machines cannot reach it "+
@@ -367,7 +367,7 @@ func (m *allRoles) prepare() error {
 		}
 	}
 	file := localcluster.New(m.clientsReach(), m.Slots, os.Getpid(), []localcluster.Process{{
-		Role: everyRole, ID: m.id, Address: m.clientsReach(), RPC: m.address(m.id), Admin: p.admin.address(),
+		Role: everyRole, ID: m.id, Address: m.clientsReach(), RPC: m.address(m.id), Admin: p.admin.Address(),
 		PID: os.Getpid(),
 	}})
 	file.Keyring, file.Secured, file.Metadata = true, true, cli.Texts(m.metadataHosts())
@@ -558,7 +558,7 @@ func (m *allRoles) tell(ctx context.Context) error {
 	}
 	contexts, err := m.global.OpenContexts(true)
 	if err == nil {
-		err = contexts.Save(cli.LocalContext, m.localContext(m.endpoint(), m.authority, p.admin.address(), m.Data))
+		err = contexts.Save(cli.LocalContext, m.localContext(m.endpoint(), m.authority, p.admin.Address(), m.Data))
 	}
 	if err != nil {
 		p.host.Log.Info("commands on this machine need --data to find the cluster", "error", err)
@@ -569,7 +569,7 @@ func (m *allRoles) tell(ctx context.Context) error {
 			cli.Quote(m.Data) + "\n"
 	}
 	// the link of that command logs a user in, so it must not be in the log of a service
-	if admin := p.admin.address(); admin != "" {
+	if admin := p.admin.Address(); admin != "" {
 		next += "Look at it in a browser: " + os.Args[0] + " console --keyring " +
 			cli.Quote(filepath.Join(m.Data, keyringFile)) +
 			" --admin " + admin + "\n"

@@ -182,7 +182,7 @@ func (m *allRoles) clientAddresses(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return addresses, nil // its name leads elsewhere, perhaps to a router
 	}
-	if isLoopback(listener.Addr().String()) { // on the machine itself, where programs use the name too
+	if cli.IsLoopback(listener.Addr().String()) { // on the machine itself, where programs use the name too
 		addresses = append(addresses, m.clientsReach())
 	}
 	return addresses, listener.Close()

@@ -12,7 +12,7 @@ import (
 	"chasqui/node/metrics"
 )
 
-// Method identifies a remote procedure. Each package has its own range of numbers. cmd/chasqui/rights.go lists all
+// Method identifies a remote procedure. Each package has its own range of numbers. cmd/chasqui/rights lists all
 // methods of the product and the roles that may call them.
 type Method uint16
 

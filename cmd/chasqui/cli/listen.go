@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
+	"strings"
 
 	"chasqui/node"
 )
@@ -31,4 +33,17 @@ func TryListen(host node.Host, address, flag string) error {
 		return fmt.Errorf("try %s: %w", address, err)
 	}
 	return nil
+}
+
+// IsLoopback reports whether only this machine reaches a server that listens on an address.
+func IsLoopback(listen string) bool {
+	if strings.HasPrefix(listen, node.LocalPrefix) {
+		return true
+	}
+	host, _, err := net.SplitHostPort(listen)
+	if err != nil {
+		return false
+	}
+	address, err := netip.ParseAddr(host)
+	return host == "localhost" || err == nil && address.IsLoopback()
 }

@@ -1,4 +1,5 @@
-package main
+// Package cpu measures the processor time of this process, and tunes the Go runtime to use less of it.
+package cpu
 
 import (
 	"context"
@@ -20,13 +21,13 @@ const (
 	limitInterval = 10 * time.Second
 )
 
-// fitCores lets no more threads run Go code at a time (GOMAXPROCS) than the process has work for.
+// FitCores lets no more threads run Go code at a time (GOMAXPROCS) than the process has work for.
 //
 // Each time a goroutine becomes ready, the runtime wakes an idle thread that looks for more work. A process that needs
 // less than a core gains nothing by that, and pays a fifth of its processor time for it, more on a machine that it
 // shares. It gets no more cores for threads that only wait for a processor: three servers on one machine would then
 // need a tenth to a fifth more processor time for the same rate.
-func fitCores(tasks *node.Tasks) {
+func FitCores(tasks *node.Tasks) {
 	if runtime.NumCPU() > 1 && os.Getenv("GOMAXPROCS") == "" {
 		tasks.Go("fit cores", fitCoresUntil)
 	}

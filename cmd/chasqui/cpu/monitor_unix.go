@@ -1,6 +1,6 @@
 //go:build unix
 
-package main
+package cpu
 
 import (
 	"fmt"
@@ -10,13 +10,13 @@ import (
 	"syscall"
 )
 
-// quietMonitor starts the program again, in the same process, with a GODEBUG that has schedtrace. Go reads it only at
+// QuietMonitor starts the program again, in the same process, with a GODEBUG that has schedtrace. Go reads it only at
 // the start.
 //
 // Otherwise each request that finds the process idle wakes the runtime's monitor thread too, which then looks around
 // every 20 µs: a fifth to a third of the processor time for single messages. With a trace to write, the thread wakes by
 // itself every 10 ms. The trace is one line on standard error in 24 days.
-func quietMonitor() {
+func QuietMonitor() {
 	own := os.Getenv("GODEBUG")
 	if strings.Contains(own, "schedtrace=") {
 		return

@@ -1,4 +1,5 @@
-package main
+// Package rights lists the internal RPC methods: which roles may call each, and its name in metrics.
+package rights
 
 import (
 	"net"
@@ -94,11 +95,11 @@ var methods = map[rpc.Method]struct{ name, role string }{
 	peek.Method:             {"frontend_peek", frontendHost},
 }
 
-// describeMethod returns the name of a method and the role of the hosts that this process calls with it.
-func (p *process) describeMethod(m rpc.Method) (name, peerRole string, waits bool) {
+// Describe returns the name of a method, and the role of the hosts that a process with ownRole calls with it.
+func Describe(ownRole string, m rpc.Method) (name, peerRole string, waits bool) {
 	method := methods[m]
 	if method.role == sameRole {
-		method.role = p.role
+		method.role = ownRole
 	}
 	return method.name, method.role, m == backend.MethodWait
 }
@@ -201,34 +202,34 @@ var callers = map[rpc.Method][]string{
 	encryption.MethodShare:  {everyRole},
 }
 
-// guard lets the other processes of a cluster call what callers says.
-type guard struct {
-	network *secure.Network
-	self    rpc.Peer // this process
-	// managers are the addresses of those that manage the cell of a backend host; none if the metadata hosts do.
-	managers []string
+// Guard lets the other processes of a cluster call what callers says.
+type Guard struct {
+	Network *secure.Network
+	Self    rpc.Peer // this process
+	// Managers are the addresses of those that manage the cell of a backend host; none if the metadata hosts do.
+	Managers []string
 }
 
-var _ rpc.Guard = guard{}
+var _ rpc.Guard = Guard{}
 
 // Peer returns who is at the other end of a connection.
-func (g guard) Peer(conn net.Conn) rpc.Peer { return g.network.Peer(conn) }
+func (g Guard) Peer(conn net.Conn) rpc.Peer { return g.Network.Peer(conn) }
 
 // Allows reports whether a peer may call a method here.
-func (g guard) Allows(peer rpc.Peer, m rpc.Method) bool {
+func (g Guard) Allows(peer rpc.Peer, m rpc.Method) bool {
 	return slices.ContainsFunc(callers[m], func(role string) bool {
 		switch role {
 		case sameRole:
 			return slices.ContainsFunc([]string{backendHost, metadataHost, managerHost}, func(role string) bool {
-				return peer.Has(role) && g.self.Has(role)
+				return peer.Has(role) && g.Self.Has(role)
 			})
 		case ownManager:
-			if len(g.managers) == 0 {
+			if len(g.Managers) == 0 {
 				return peer.Has(metadataHost)
 			}
 			manager := rpc.Peer{Role: managerHost, ID: peer.ID} // a machine of "serve" has more roles
-			return peer.Has(managerHost) && slices.ContainsFunc(g.network.Addresses(manager), func(address string) bool {
-				return slices.Contains(g.managers, address)
+			return peer.Has(managerHost) && slices.ContainsFunc(g.Network.Addresses(manager), func(address string) bool {
+				return slices.Contains(g.Managers, address)
 			})
 		case everyRole:
 			return peer.Has(backendHost) && peer.Has(frontendHost)

@@ -1,4 +1,4 @@
-package main
+package rights
 
 import (
 	"go/ast"
@@ -20,7 +20,7 @@ import (
 // TestEveryMethodSaysWhoMayCallIt looks for constants of the type rpc.Method in the product's source.
 func TestEveryMethodSaysWhoMayCallIt(t *testing.T) {
 	known, others := map[rpc.Method]string{}, []string{"chaos", "sim", "bin", ".git"}
-	err := fs.WalkDir(os.DirFS("../.."), ".", func(name string, entry fs.DirEntry, err error) error {
+	err := fs.WalkDir(os.DirFS("../../.."), ".", func(name string, entry fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
@@ -29,7 +29,7 @@ func TestEveryMethodSaysWhoMayCallIt(t *testing.T) {
 		case entry.IsDir() || path.Ext(name) != ".go" || strings.HasSuffix(name, "_test.go"):
 			return nil
 		}
-		file, err := parser.ParseFile(token.NewFileSet(), path.Join("../..", name), nil, parser.SkipObjectResolution)
+		file, err := parser.ParseFile(token.NewFileSet(), path.Join("../../..", name), nil, parser.SkipObjectResolution)
 		if err != nil {
 			return err
 		}
@@ -87,7 +87,16 @@ func TestRights(t *testing.T) {
 		{"metadata", "backend+frontend+balancer", 1, false},
 		{"metadata+backend+frontend+balancer+operator", "metadata", 112, true},
 	} {
-		require.Equal(t, c.allowed, guard{self: rpc.Peer{Role: c.server}}.Allows(rpc.Peer{Role: c.role, ID: "x"}, c.method),
+		require.Equal(t, c.allowed, Guard{Self: rpc.Peer{Role: c.server}}.Allows(rpc.Peer{Role: c.role, ID: "x"}, c.method),
 			"%+v", c)
 	}
+}
+
+func TestEveryMethodHasANameInMetrics(t *testing.T) {
+	names := map[string]bool{}
+	for method := range callers {
+		require.NotEmpty(t, methods[method].name, "name method %d in rights.go", method)
+		names[methods[method].name] = true
+	}
+	require.Len(t, names, len(methods))
 }

@@ -1,4 +1,6 @@
-package main
+// Package directory tells a balancer which frontends exist and which virtual IPs are its own. It gets both from the
+// metadata service, and stores them on disk so that the balancer can start while that service is unreachable.
+package directory
 
 import (
 	"cmp"
@@ -24,9 +26,9 @@ import (
 	"chasqui/node/secure"
 )
 
-// directory is the metadata service as a balancer.Directory. Frontends say themselves where they can be reached. So
-// a holder of the key of a frontend could have clients sent anywhere, unless the balancer looks at the pins.
-type directory struct {
+// Directory implements balancer.Directory with the metadata service. Frontends announce their own addresses. So a
+// holder of the key of a frontend could have clients sent anywhere, unless the balancer checks the pins.
+type Directory struct {
 	host   node.Host // its disk is nil if nothing is kept
 	id     string    // of this balancer
 	client interface {
@@ -46,25 +48,35 @@ type directory struct {
 	latest atomic.Pointer[catalog.VIPs]
 }
 
-var _ balancer.Directory = (*directory)(nil)
+var _ balancer.Directory = (*Directory)(nil)
 
-// newDirectory returns the directory of the balancer called id, which begins with what an earlier process has kept.
-func newDirectory(p *role, id string, given []string, own string, metadataHosts metadata.Hosts) *directory {
-	d := &directory{
-		host: p.host, id: id, client: metadata.NewClient(p.host, p.client, metadataHosts), given: given, own: own,
-		pins:  p.network,
-		reach: func(address string) balancer.Peer { return balancer.NewPeer(p.client, address) },
+// Config describes the balancer that a Directory serves.
+type Config struct {
+	ID       string
+	Given    []string // addresses of frontends from the command line
+	Own      string   // the address of Given[0] for balancers on other hosts, "" if it has none
+	Metadata metadata.Hosts
+	Pins     *secure.Network // nil if the network is plain
+}
+
+// New returns a directory that begins with what an earlier process has stored. It registers a handler on server, from
+// which other balancers fetch the latest virtual IPs.
+func New(host node.Host, client *rpc.Client, server *rpc.Server, cfg Config) *Directory {
+	d := &Directory{
+		host: host, id: cfg.ID, client: metadata.NewClient(host, client, cfg.Metadata), given: cfg.Given, own: cfg.Own,
+		pins:  cfg.Pins,
+		reach: func(address string) balancer.Peer { return balancer.NewPeer(client, address) },
 		other: func(ctx context.Context, address string) (*catalog.VIPs, error) {
-			return metadata.FetchVIPs(ctx, p.client, address)
+			return metadata.FetchVIPs(ctx, client, address)
 		},
 	}
-	metadata.HandleVIPs(p.server, d.latest.Load)
+	metadata.HandleVIPs(server, d.latest.Load)
 	d.begin()
 	return d
 }
 
 // begin takes over what an earlier process has kept.
-func (d *directory) begin() {
+func (d *Directory) begin() {
 	if d.host.Disk == nil {
 		return
 	}
@@ -87,7 +99,7 @@ const (
 // List returns the frontends that balancers may use, and the virtual IPs of this balancer. One without a pin is locked
 // out. If no metadata host answers, it returns an error too, and no frontends but those that an earlier process has
 // kept.
-func (d *directory) List(ctx context.Context) (*balancer.Listing, error) {
+func (d *Directory) List(ctx context.Context) (*balancer.Listing, error) {
 	asking, cancel := context.WithTimeout(ctx, metadataWait)
 	defer cancel()
 	topology, err := d.client.Topology(asking)
@@ -102,7 +114,7 @@ func (d *directory) List(ctx context.Context) (*balancer.Listing, error) {
 	return listing, nil
 }
 
-func (d *directory) frontends(topology *metadata.Topology) map[string]balancer.Frontend {
+func (d *Directory) frontends(topology *metadata.Topology) map[string]balancer.Frontend {
 	known := make(map[string]balancer.Frontend, len(topology.Edge))
 	for _, f := range topology.Edge {
 		if f.Role == metadata.RoleFrontend && d.accepts(&f) {
@@ -123,7 +135,7 @@ func (d *directory) frontends(topology *metadata.Topology) map[string]balancer.F
 
 // nearest returns the address under which this balancer knows a frontend. Under two, it would have two shares of the
 // clients.
-func (d *directory) nearest(address string) string {
+func (d *Directory) nearest(address string) string {
 	if d.own != "" && address == d.own {
 		return d.given[0]
 	}
@@ -132,7 +144,7 @@ func (d *directory) nearest(address string) string {
 
 // accepts reports whether the address of a frontend can be believed. It must be on the frontend's own host. Sockets of
 // this host are believed only if they are on the command line.
-func (d *directory) accepts(f *metadata.EdgeView) bool {
+func (d *Directory) accepts(f *metadata.EdgeView) bool {
 	local := strings.HasPrefix(f.Address, node.LocalPrefix)
 	if f.Address == "" || local && !slices.Contains(d.given, f.Address) {
 		return false
@@ -142,7 +154,7 @@ func (d *directory) accepts(f *metadata.EdgeView) bool {
 	})
 }
 
-func (d *directory) pinned(f *metadata.EdgeView) []string {
+func (d *Directory) pinned(f *metadata.EdgeView) []string {
 	return d.pins.Addresses(rpc.Peer{Role: metadata.RoleFrontend, ID: f.ID})
 }
 
@@ -184,7 +196,7 @@ type keptVIP struct {
 
 // keep takes over what is new in a topology, and writes it down. A metadata host that is behind, or has just started,
 // may know less than the one that was asked before.
-func (d *directory) keep(topology *metadata.Topology, listing *balancer.Listing) {
+func (d *Directory) keep(topology *metadata.Topology, listing *balancer.Listing) {
 	next := keptEdge{Format: edgeFormat, Frontends: map[string]string{}, VIPsVersion: d.known.VIPsVersion,
 		VIPs: d.known.VIPs, Balancers: map[string]string{}}
 	for address, f := range listing.Frontends {
@@ -238,7 +250,7 @@ func (d *directory) keep(topology *metadata.Topology, listing *balancer.Listing)
 // Without that, two balancers would hold an address as long as the cut lasts. Other balancers know, and the first with
 // a later list is believed. What it says is not kept, and adds no address, so a balancer in foreign hands does little
 // harm.
-func (d *directory) yield(ctx context.Context) {
+func (d *Directory) yield(ctx context.Context) {
 	for _, id := range slices.Sorted(maps.Keys(d.known.Balancers)) {
 		asking, cancel := context.WithTimeout(ctx, otherWait)
 		list, err := d.other(asking, d.known.Balancers[id])
@@ -258,7 +270,7 @@ func (d *directory) yield(ctx context.Context) {
 // kept returns what is known without the metadata service, nil if that is nothing. The frontends are those that an
 // earlier process has kept. If the metadata service has answered this one, there are none, because the balancer knows
 // them better.
-func (d *directory) kept() *balancer.Listing {
+func (d *Directory) kept() *balancer.Listing {
 	if d.known.Format == 0 {
 		return nil
 	}
@@ -288,7 +300,7 @@ func readEdge(disk node.Disk) (*keptEdge, error) {
 }
 
 // vips returns the virtual IPs of this balancer. A peer whose address is not known counts as one that does not answer.
-func (d *directory) vips() (vips []balancer.VIP) {
+func (d *Directory) vips() (vips []balancer.VIP) {
 	for _, kept := range d.known.VIPs {
 		vip := balancer.VIP{Name: kept.Address, Address: kept.Address, Priority: balancer.Secondary}
 		if kept.Primary {

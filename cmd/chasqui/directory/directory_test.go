@@ -1,4 +1,4 @@
-package main
+package directory
 
 import (
 	"context"
@@ -58,7 +58,7 @@ func TestBalancersBelieveFrontendsOnlyAboutTheirOwnHost(t *testing.T) {
 	}
 	topology.Edge = append(topology.Edge, metadata.EdgeView{EdgeInfo: metadata.EdgeInfo{Role: metadata.RoleBalancer,
 		ID: "other", Address: "10.0.0.4:9324"}})
-	d := &directory{host: host, client: topology, reach: reachNamed, given: []string{"unix:/run/given"},
+	d := &Directory{host: host, client: topology, reach: reachNamed, given: []string{"unix:/run/given"},
 		pins: secure.New(host, key, pins)}
 	known, err := d.List(t.Context())
 	require.NoError(t, err)
@@ -89,8 +89,8 @@ func TestBalancersBelieveFrontendsOnlyAboutTheirOwnHost(t *testing.T) {
 
 func TestABalancerStartsWithWhatAnEarlierProcessKnew(t *testing.T) {
 	host := nodetest.RealHost(t)
-	start := func(topology *fixedTopology) *directory {
-		d := &directory{host: host, id: "b1", client: topology, reach: reachNamed, other: nobodyKnows}
+	start := func(topology *fixedTopology) *Directory {
+		d := &Directory{host: host, id: "b1", client: topology, reach: reachNamed, other: nobodyKnows}
 		d.begin()
 		return d
 	}
@@ -164,7 +164,7 @@ func TestABalancerThatIsCutOffGivesUpWhatOthersHave(t *testing.T) {
 			ID: id, Control: id + ":1"}})
 	}
 	others := map[string]*catalog.VIPs{}
-	d := &directory{host: nodetest.RealHost(t), id: "b1", client: topology, reach: reachNamed,
+	d := &Directory{host: nodetest.RealHost(t), id: "b1", client: topology, reach: reachNamed,
 		other: func(_ context.Context, address string) (*catalog.VIPs, error) {
 			if others[address] == nil {
 				return nil, errors.New("no answer")

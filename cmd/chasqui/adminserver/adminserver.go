@@ -1,0 +1,294 @@
+// Package adminserver is the HTTP server at the address of --admin: liveness, readiness, metrics and Go's profiles.
+// Roles add pages of their own, such as the web console.
+package adminserver
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/pprof"
+	"net/netip"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	library "github.com/VictoriaMetrics/metrics"
+
+	"chasqui/cmd/chasqui/cli"
+	"chasqui/node"
+	"chasqui/node/metrics"
+)
+
+const (
+	// headerTimeout bounds how long the header of a request may take to arrive, readTimeout all of it, and
+	// idleTimeout the pause between two of them. What is streamed as an answer may take longer.
+	headerTimeout = 5 * time.Second
+	readTimeout   = 10 * time.Second
+	idleTimeout   = 5 * time.Second
+	// connectionsMax bounds the connections, which take file descriptors from the service. One more is closed at
+	// once. Pages of the console that are shown live take 100 at most, so there is always room for those who ask whether
+	// the process lives.
+	connectionsMax = 200
+	// connectionsShare is which part of the files that the process can have open they may take at most.
+	connectionsShare = 8
+)
+
+// Process is a chasqui process as the server shows it. "dev" runs several in one operating system process.
+type Process struct {
+	Name string
+	// Ready reports whether the process can do its work, with a line of detail for /readyz.
+	Ready func(ctx context.Context) (ready bool, detail string)
+	// Metrics adds the metrics of the process to a page.
+	Metrics func(page *metrics.Page)
+}
+
+// Server is the HTTP server for operators. It uses no TLS. Clients of the service never need it. A nil Server serves no
+// requests, and all its methods but Mux may be called.
+type Server struct {
+	listener net.Listener
+	pages    *http.ServeMux
+	roles    int // that the operating system process runs
+
+	mu        sync.Mutex       // guards the fields below
+	processes []Process        // that have started
+	queues    http.HandlerFunc // answers with the series of queues; nil without a backend host
+}
+
+// Open serves on an address, which came from the given flag, for a number of roles. Without roles it shows only
+// Go's profiles. stop ends it. The result is nil if there is no address.
+func Open(host node.Host, address, flag string, roles int) (s *Server, stop func(), err error) {
+	if address == "" {
+		return nil, func() {}, nil
+	}
+	listener, err := cli.Listen(host, address, flag)
+	if err != nil {
+		return nil, nil, err
+	}
+	s = &Server{listener: listener, pages: http.NewServeMux(), roles: roles}
+	if roles > 0 {
+		s.Handle("GET /livez", func(w http.ResponseWriter, _ *http.Request) { WriteText(w, http.StatusOK, "ok\n") })
+		s.Handle("GET /readyz", s.showReady)
+		s.Handle("GET /metrics", s.showMetrics)
+		s.Handle("GET /metrics/queues", s.showQueues)
+	}
+	s.Handle("/debug/pprof/", onlyHere(pprof.Index))
+	s.Handle("/debug/pprof/profile", onlyHere(pprof.Profile))
+	s.Handle("/debug/pprof/symbol", onlyHere(pprof.Symbol))
+	s.Handle("/debug/pprof/trace", onlyHere(pprof.Trace))
+	most := connectionsMax
+	if host.OpenFilesMax > 0 {
+		most = min(most, max(1, host.OpenFilesMax/connectionsShare))
+	}
+	server := &http.Server{Handler: s.pages, ReadHeaderTimeout: headerTimeout, ReadTimeout: readTimeout,
+		IdleTimeout: idleTimeout}
+	host.Tasks.Go("admin", func(context.Context) {
+		if err := server.Serve(&boundedListener{Listener: listener, most: int64(most)}); !errors.Is(err,
+			http.ErrServerClosed) {
+			host.Log.Error("the admin address is not served any more", "address", address, "error", err)
+		}
+	})
+	return s, func() {
+		if err := server.Close(); err != nil {
+			host.Log.Warn("closing the admin address", "error", err)
+		}
+	}, nil
+}
+
+// Handle adds a page. A pattern is as for http.ServeMux. At an address that only this machine reaches, the page answers
+// only under a name of this machine: a foreign web page in a browser here may have a name that leads here, and could
+// read it.
+func (s *Server) Handle(pattern string, page http.HandlerFunc) {
+	if s == nil {
+		return
+	}
+	s.pages.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
+		if cli.IsLoopback(s.Address()) && !cli.IsLoopback(r.Host) {
+			WriteText(w, http.StatusForbidden,
+				"This address answers only as localhost or by a loopback address, with its port.\n")
+			return
+		}
+		page(w, r)
+	})
+}
+
+// Mux returns the router, for a handler that does not want the check of the host name that Handle makes.
+func (s *Server) Mux() *http.ServeMux { return s.pages }
+
+// Address returns where the server listens, or "" if it does not.
+func (s *Server) Address() string {
+	if s == nil {
+		return ""
+	}
+	return s.listener.Addr().String()
+}
+
+// AdvertisedAddress returns where other machines reach the server, or "" if it does not listen. If it listens on
+// all addresses of this machine, that is at the host of beside, another address of the process.
+func (s *Server) AdvertisedAddress(beside string) string {
+	at := s.Address()
+	listens, err := netip.ParseAddrPort(at)
+	host, _, unclear := net.SplitHostPort(beside)
+	if err != nil || unclear != nil || !listens.Addr().IsUnspecified() {
+		return at
+	}
+	return net.JoinHostPort(host, strconv.Itoa(int(listens.Port())))
+}
+
+// Add registers a process that has started.
+func (s *Server) Add(p Process) {
+	if s == nil {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.processes = append(s.processes, p)
+}
+
+// started returns the processes that have started, and whether these are all.
+func (s *Server) started() (processes []Process, all bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.processes), len(s.processes) == s.roles
+}
+
+// showReady answers 200 if every role can do its work, and 503 otherwise, with a line for each.
+func (s *Server) showReady(w http.ResponseWriter, r *http.Request) {
+	processes, ready := s.started()
+	var text bytes.Buffer
+	if !ready {
+		text.WriteString("starting\n")
+	}
+	for _, p := range processes {
+		able, detail := p.Ready(r.Context())
+		ready = ready && able
+		fmt.Fprintf(&text, "%s: %s\n", p.Name, detail)
+	}
+	status := http.StatusOK
+	if !ready {
+		status = http.StatusServiceUnavailable
+	}
+	WriteText(w, status, text.String())
+}
+
+// showMetrics answers with the numbers of all roles.
+func (s *Server) showMetrics(w http.ResponseWriter, _ *http.Request) {
+	page := metrics.NewPage()
+	addRuntime(page)
+	processes, _ := s.started()
+	for _, p := range processes {
+		if s.roles > 1 {
+			page.Of(p.Name)
+		}
+		p.Metrics(page)
+	}
+	var text bytes.Buffer
+	if _, err := page.WriteTo(&text); err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+		return
+	}
+	w.Header().Set("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
+	_, _ = w.Write(text.Bytes()) // an error means that the client is gone
+}
+
+// addRuntime adds what Go and the operating system know about the process. The library knows more than the table has.
+func addRuntime(page *metrics.Page) {
+	var text bytes.Buffer
+	library.WriteProcessMetrics(&text)
+	library.WriteFDMetrics(&text)
+	for line := range strings.Lines(text.String()) {
+		name, number, _ := strings.Cut(strings.TrimSpace(line), " ")
+		if value, err := strconv.ParseFloat(number, 64); err == nil && page.Has(name) {
+			page.Add(name, value)
+		}
+	}
+	page.Add("go_info", 1, runtime.Version())
+}
+
+// SetQueueMetrics sets the handler of /metrics/queues.
+func (s *Server) SetQueueMetrics(page http.HandlerFunc) {
+	if s == nil {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.queues = page
+}
+
+// showQueues answers with the series of the queues that a backend host leads. Other roles have none, so that Prometheus
+// can ask all hosts alike.
+func (s *Server) showQueues(w http.ResponseWriter, r *http.Request) {
+	_, all := s.started()
+	s.mu.Lock()
+	page := s.queues
+	s.mu.Unlock()
+	switch {
+	case page != nil:
+		page(w, r)
+	case !all:
+		WriteText(w, http.StatusServiceUnavailable, "starting\n")
+	default:
+		WriteText(w, http.StatusOK, "")
+	}
+}
+
+// WriteText writes a response in plain text.
+func WriteText(w http.ResponseWriter, status int, text string) {
+	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	w.WriteHeader(status)
+	_, _ = w.Write([]byte(text)) // an error means that the client is gone
+}
+
+// onlyHere lets only programs on this machine use a page. A web page in a browser on this machine may have a name that
+// leads here, so the name must be one of this machine too.
+func onlyHere(page http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		from, err := netip.ParseAddrPort(r.RemoteAddr)
+		if err != nil || !from.Addr().Unmap().IsLoopback() || !cli.IsLoopback(r.Host) {
+			WriteText(w, http.StatusForbidden, "This page is only for programs on the same machine, by a loopback address.\n")
+			return
+		}
+		page(w, r)
+	}
+}
+
+// boundedListener closes new connections while there are most.
+type boundedListener struct {
+	net.Listener
+	most int64
+	open atomic.Int64
+}
+
+// Accept waits for a connection that there is room for.
+func (l *boundedListener) Accept() (net.Conn, error) {
+	for {
+		conn, err := l.Listener.Accept()
+		if err != nil {
+			return nil, err
+		}
+		if l.open.Add(1) <= l.most {
+			return &countedConn{Conn: conn, open: &l.open}, nil
+		}
+		l.open.Add(-1)
+		_ = conn.Close()
+	}
+}
+
+// countedConn is a connection of a boundedListener.
+type countedConn struct {
+	net.Conn
+	open *atomic.Int64
+	once sync.Once
+}
+
+// Close closes the connection. net/http may do so twice.
+func (c *countedConn) Close() error {
+	c.once.Do(func() { c.open.Add(-1) })
+	return c.Conn.Close()
+}
