@@ -38,6 +38,10 @@
 //	background.go    gives background workers access to queues
 //	visit.go         executes actions for a user of the web console
 //
+// Some knowledge of services remains. needService (attributes.go) lists their attributes, to reject them if the service
+// is absent. Topics are stored as queues, so ListQueues hides them, policy.go tells their policies apart, and send.go
+// scopes their deduplication IDs. The console calls visit.go, so that its users get the API's rights, limits and audit.
+//
 // errors.go turns every error into one of the API. Package apierror has their codes and HTTP statuses.
 //
 // If a send is answered 200, the message is on the disks of a majority of its slot's hosts. If the outcome is
