@@ -129,18 +129,21 @@ func (d *drawer) work() {
 		workload.DrawLeaderless(plan, world.Stream(seed, "draw/leaderless"), requestsPerSecondDefault, d.disksStay())
 	}
 	_, released := ReleaseOf(d.Versions) // it may not know the following
+	source := false
 	if !released {
 		workload.DrawFlow(plan, world.Stream(seed, "draw/flow"))
 		if slices.ContainsFunc(plan.Keepers, func(k workload.Keeper) bool { return k.Flow }) {
 			d.Recovery += flowTime
 		}
-		if workload.DrawSource(plan, world.Stream(seed, "draw/source")) {
-			d.Recovery += sourceTime
-		}
+		source = workload.DrawSource(plan, world.Stream(seed, "draw/source"))
 		workload.DrawWebhooks(plan, world.Stream(seed, "draw/webhooks"))
 	}
 	if random := world.Stream(seed, "draw/queues"); random.Float64() < networkChance {
 		plan.Network = workload.DrawNetwork(random, d.Offers())
+	}
+	// If the response of a source is lost, a FIFO queue waits for the visibility timeout there, which is two minutes.
+	if source || slices.ContainsFunc(plan.Network.Edges, func(e workload.Edge) bool { return e.Source != nil }) {
+		d.Recovery += sourceTime
 	}
 	if d.Workload.Network.NeedsApplication() {
 		d.Recovery += pushTime

@@ -144,7 +144,7 @@ func (a *Aging) receiveAll(q *agingQueue, url string) {
 	}
 }
 
-// received judges the delivery of a message. An unknown ID is that of a copy from a send that was repeated.
+// received judges the delivery of a message. An unknown ID belongs to a copy from a send that was repeated.
 func (a *Aging) received(q *agingQueue, id string, at span, hold time.Duration) {
 	i := slices.IndexFunc(q.messages, func(m *agingMessage) bool { return m.id == id })
 	if i < 0 {
