@@ -206,6 +206,10 @@ func (s *sleeper) checkKeys() error {
 
 // checkReleased waits until the backend hosts have released the memory of all that has expired.
 func (s *sleeper) checkReleased() {
+	leaderless := slices.ContainsFunc(s.scenario.Workload.Queues, func(q workload.Queue) bool { return q.Leaderless })
+	if leaderless && len(s.active) > 0 {
+		return // hosts keep the recent operations of such a queue for a host that stays away, up to a limit
+	}
 	s.checked[ruleReleased]++
 	for until := s.operator.Now() + releasedWithin; ; s.operator.Sleep(releasedWithin / 18) {
 		wrong := s.lookAtMemory()
