@@ -248,11 +248,17 @@ func (c *Client) Topology(ctx context.Context) (*Topology, error) {
 	return c.topology(body, err)
 }
 
+// CurrentTopology is Topology as a linearizable read. A metadata host that has just started, or has not caught up, may
+// know an earlier level and no shards. Error: ErrUnavailable.
+func (c *Client) CurrentTopology(ctx context.Context) (*Topology, error) {
+	body, err := c.callLeader(ctx, MethodTopology, []byte{1})
+	return c.topology(body, err)
+}
+
 // Slots returns the numbers of all slots. The read is linearizable, because a metadata host that has just started may
 // know no slots, and a caller that queries all slots must not miss any. Error: ErrUnavailable.
 func (c *Client) Slots(ctx context.Context) ([]uint16, error) {
-	body, err := c.callLeader(ctx, MethodTopology, []byte{1})
-	topology, err := c.topology(body, err)
+	topology, err := c.CurrentTopology(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -262,8 +268,7 @@ func (c *Client) Slots(ctx context.Context) ([]uint16, error) {
 // Cells returns the records of all cells, or none if there is only one. The read is linearizable. Error:
 // ErrUnavailable.
 func (c *Client) Cells(ctx context.Context) (cells []catalog.Cell, err error) {
-	body, err := c.callLeader(ctx, MethodTopology, []byte{1})
-	topology, err := c.topology(body, err)
+	topology, err := c.CurrentTopology(ctx)
 	if err != nil {
 		return nil, err
 	}

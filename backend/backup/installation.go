@@ -41,7 +41,7 @@ type Installation struct {
 // check returns an error if the installation cannot be backed up or restored, and otherwise the shards that have its
 // queues: 0 alone if there are none.
 func (in *Installation) check(ctx context.Context) (shards []int, err error) {
-	topology, err := in.Catalog.Topology(ctx)
+	topology, err := in.Catalog.CurrentTopology(ctx)
 	switch {
 	case err != nil:
 		return nil, err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -155,4 +156,24 @@ func TestABackupOfALaterFormatIsRefused(t *testing.T) {
 			require.ErrorContains(t, err, refusal)
 		}
 	}
+}
+
+// laggingHost answers reads of the topology that any metadata host may answer, as one does that has not caught up.
+type laggingHost struct{ metadata.Caller }
+
+// Call makes a call.
+func (l laggingHost) Call(ctx context.Context, address string, m rpc.Method, body []byte) ([]byte, error) {
+	if m == metadata.MethodTopology && len(body) == 0 {
+		return msgpack.Encode(&metadata.Topology{Level: 1}), nil
+	}
+	return l.Caller.Call(ctx, address, m, body)
+}
+
+func TestAMetadataHostThatLagsStopsNoBackup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, 1)
+		in := c.installation()
+		in.Catalog = metadata.NewClient(in.Host, laggingHost{c.client(in.Host)}, metadata.At(metadataAt))
+		c.take(in)
+	})
 }

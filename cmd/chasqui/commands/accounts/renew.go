@@ -81,7 +81,7 @@ func (c *keyringRenewCommand) Run(g *cli.Global) error {
 
 // recordsWithSecrets returns the queues of all accounts that have a secret, and all topics and subscriptions.
 func recordsWithSecrets(ctx context.Context, a *access.Admin) (found []*catalog.Queue, err error) {
-	topology, err := a.Client.Topology(ctx)
+	topology, err := a.Client.CurrentTopology(ctx)
 	if err != nil {
 		return nil, err
 	}
