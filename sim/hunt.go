@@ -18,6 +18,8 @@ type Hunt struct {
 	// Needs are kinds of faults of which a scenario must have one; seeds that draw none of them are passed over, for the
 	// bug cannot show there. Empty means that every seed will do.
 	Needs []string
+	// Features are those that a scenario must all have (scenario.Scenario.Features). Other seeds are passed over too.
+	Features []string
 	// Draw makes the scenario of a seed; nil means Draw of this package.
 	Draw func(seed uint64) *scenario.Scenario
 	// First is the first seed. SeedsMax bounds the number of seeds that are run, and CPU the processor time: none is
@@ -73,8 +75,12 @@ func (h *Hunt) Run(program *wasi.Program) (*Catch, error) {
 	return catch, broken
 }
 
-// cannotShow reports whether a scenario has none of the kinds of faults of which the bug needs one.
+// cannotShow reports whether a scenario lacks a feature or a fault that the bug needs.
 func (h *Hunt) cannotShow(s *scenario.Scenario) bool {
+	has := s.Features()
+	if slices.ContainsFunc(h.Features, func(name string) bool { return !slices.Contains(has, name) }) {
+		return true
+	}
 	if len(h.Needs) == 0 {
 		return false
 	}

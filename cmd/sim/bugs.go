@@ -21,6 +21,8 @@ import (
 
 type bugsCommand struct {
 	Names     []string      `arg:"" optional:"" help:"Bugs to hunt; all if left out."`
+	Group     string        `help:"Hunt the bugs of this group in drawn seeds, also those that have a test." placeholder:"NAME"`
+	EverySeed bool          `help:"Also run the seeds that lack a feature or a fault that the bug needs."`
 	List      bool          `help:"Only list the bugs, each with its part of the product and the rule or test that must find it."`
 	Markdown  bool          `help:"Only print a table of the bugs in Markdown."`
 	Source    string        `help:"The product's source, which the bugs are planted in." default:"." type:"path"`
@@ -30,19 +32,25 @@ type bugsCommand struct {
 	Keep      string        `help:"Folder for the runs that found a bug." default:"sim-failures/bugs"`
 	SkipFound string        `help:"Leave out the bugs that this output of an earlier hunt (-o json) says were found." type:"existingfile" placeholder:"FILE"`
 	Output    string        `help:"Form of the output." enum:"text,json" default:"text" short:"o"`
+
+	// grouped is the program of the Group, once it is loaded.
+	grouped *loaded
 }
 
 // Help is shown by sim bugs --help.
 func (*bugsCommand) Help() string {
 	return `Builds the product once for each bug with a few lines of it wrong, and runs seeds until the bug is found by a rule that is
-meant to find it. It shows that the simulator and its rules can fail. A bug that shows only under some faults is hunted in
-the seeds that draw one of them. Times are of processors, and of running seeds: building is not in them.
+meant to find it. It shows that the simulator and its rules can fail. A bug that shows only with some features or faults is
+hunted in the seeds that draw them. Times are of processors, and of running seeds: building is not in them.
+
+With --group one build serves all bugs. A bug of the group that only a test finds counts as not found.
 
 Examples:
 
     sim bugs --list
     sim bugs acknowledge-before-fsync
     sim bugs --cpu 3m -o json > hunt.jsonl
+    sim bugs --group undone
     sim bugs --skip-found hunt.jsonl`
 }
 
@@ -78,7 +86,17 @@ func (c *bugsCommand) Run(cli *commands) error {
 		return err
 	}
 	if c.List {
+		for i := 0; i < len(chosen) && c.Group != ""; i++ {
+			chosen[i].Test = "" // only rules count
+		}
 		return listBugs(os.Stdout, chosen)
+	}
+	if c.Group != "" {
+		var stop func()
+		if c.grouped, stop, err = cli.loadGroup(c.Source, c.Group); err != nil {
+			return err
+		}
+		defer stop()
 	}
 	all, missed := []hunted{}, 0
 	for _, bug := range chosen {
@@ -116,7 +134,7 @@ func (c *bugsCommand) Run(cli *commands) error {
 func listBugs(w io.Writer, all []bugs.Bug) error {
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	for _, bug := range all {
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", bug.Name, bug.Part(), orNothing(bug.Rule+bug.Test), bug.Description)
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", bug.Name, bug.Part(), orNothing(bug.Finder()), bug.Description)
 	}
 	return table.Flush()
 }
@@ -148,10 +166,18 @@ func (c *bugsCommand) chosen() ([]bugs.Bug, error) {
 	if err != nil {
 		return nil, err
 	}
+	if c.Group != "" {
+		if all, err = bugs.InGroup(c.Group); err != nil {
+			return nil, &exitError{exitUsage, err.Error()}
+		}
+	}
 	if len(c.Names) > 0 {
 		all = nil
 		for _, name := range c.Names {
 			bug, err := bugs.Named(name)
+			if err == nil && c.Group != "" && bug.Group != c.Group {
+				err = fmt.Errorf("%s is not in the group %s", name, c.Group)
+			}
 			if err != nil {
 				return nil, &exitError{exitUsage, err.Error()}
 			}
@@ -189,16 +215,27 @@ func foundIn(file string) (map[string]bool, error) {
 }
 
 func (c *bugsCommand) hunt(cli *commands, bug bugs.Bug) (*hunted, error) {
-	if bug.Test != "" {
+	switch {
+	case c.grouped != nil && bug.Rule == "":
+		return &hunted{Bug: bug.Name, Part: bug.Part(), Meant: bug.Test, Shows: "only a test"}, nil
+	case c.grouped != nil:
+		return c.runSeeds(c.grouped.with(bug.Name), bug)
+	case bug.Test != "":
 		return c.test(bug)
 	}
-	program, stop, err := cli.loadBugged(c.Source, bug.Name)
+	program, stop, err := cli.loadBug(c.Source, bug)
 	if err != nil {
 		return nil, err
 	}
 	defer stop()
-	hunt := sim.Hunt{
-		Rules: bug.Rules(), Needs: bug.Needs, First: c.First, CPU: c.CPU, Workers: c.Workers, Stuck: stuck,
+	return c.runSeeds(program, bug)
+}
+
+// runSeeds hunts a bug that a program has.
+func (c *bugsCommand) runSeeds(program *loaded, bug bugs.Bug) (_ *hunted, err error) {
+	hunt := sim.Hunt{Rules: bug.Rules(), First: c.First, CPU: c.CPU, Workers: c.Workers, Stuck: stuck}
+	if !c.EverySeed {
+		hunt.Needs, hunt.Features = bug.Needs, bug.Features
 	}
 	h := &hunted{Bug: bug.Name, Part: bug.Part(), Meant: bug.Rule, Shows: "drawn seeds"}
 	if bug.Scenario != "" {
@@ -250,7 +287,50 @@ func (c *commands) loadWith(bug string) (program *loaded, stop func(), err error
 	if err != nil {
 		return nil, nil, &exitError{exitUsage, err.Error()}
 	}
-	return c.loadBugged(".", planted.Name)
+	return c.loadBug(".", planted)
+}
+
+// loadBug builds the product with a bug. A bug of a group always gets the program of its group, because a run repeats
+// itself only with the same program.
+func (c *commands) loadBug(source string, bug bugs.Bug) (program *loaded, stop func(), err error) {
+	if bug.Group == "" {
+		return c.loadBugged(source, bug.Name)
+	}
+	if program, stop, err = c.loadGroup(source, bug.Group); err != nil {
+		return nil, nil, err
+	}
+	return program.with(bug.Name), stop, nil
+}
+
+// loadGroup builds the product with all bugs of a group switched off, and loads it. The machine code is kept.
+func (c *commands) loadGroup(source, group string) (program *loaded, stop func(), err error) {
+	all, err := bugs.InGroup(group)
+	if err != nil {
+		return nil, nil, err
+	}
+	var names []string
+	for _, bug := range all {
+		names = append(names, bug.Name)
+	}
+	work, err := os.MkdirTemp("", "chasqui-bugs-")
+	if err != nil {
+		return nil, nil, fmt.Errorf("make a folder to build in: %w", err)
+	}
+	defer os.RemoveAll(work)
+	grouped := *c
+	if grouped.Program, err = beside("chasqui-group-" + group + ".wasm"); err != nil {
+		return nil, nil, err
+	}
+	if err := bugs.BuildSwitched(source, work, grouped.Program, names...); err != nil {
+		return nil, nil, err
+	}
+	return grouped.load()
+}
+
+// with switches on one bug in the program of a group, and all others off.
+func (l *loaded) with(bug string) *loaded {
+	l.Env = []string{bugs.SwitchVariable + "=" + bug}
+	return l
 }
 
 // loadBugged builds the product with some patches of package bugs, and loads it.

@@ -1,6 +1,7 @@
 package bugs
 
 import (
+	"cmp"
 	"embed"
 	"fmt"
 	"path"
@@ -45,6 +46,10 @@ type Bug struct {
 	// Needs are the kinds of faults (package sim names them) of which one must be on for the bug to show; empty if it
 	// shows without any. A patch may name a group of kinds: see faultGroups.
 	Needs []string
+	// Features are those that a seed must all have for the bug to show, as scenario.Scenario.Features names them.
+	Features []string
+	// Group names a set of bugs that are hunted together, in drawn seeds. It is empty for most bugs.
+	Group string
 	// Rule is the rule, of package linearizability or of package sim, that is meant to find it. It is empty for an aid,
 	// which must never be found.
 	Rule string
@@ -53,7 +58,7 @@ type Bug struct {
 	// Scenario is the name of the scenario of package sim that shows it, if drawn ones seldom do.
 	Scenario string
 	// Test is the name of the test that finds it instead of the simulator, which would need too many seeds. Such a bug
-	// has no Rule.
+	// has a Rule only for the hunt of its Group.
 	Test string
 	// Package is the folder of the Test: that of the first hunk, unless the header says "Test: NAME in FOLDER".
 	Package string
@@ -61,6 +66,9 @@ type Bug struct {
 
 // Rules returns the rules that the bug breaks. The one that is meant to find it comes first.
 func (b *Bug) Rules() []string { return append([]string{b.Rule}, b.Also...) }
+
+// Finder returns the name of the test that must find the bug, or else of the rule. An aid has neither.
+func (b *Bug) Finder() string { return cmp.Or(b.Test, b.Rule) }
 
 // Hunk replaces some lines of a file.
 type Hunk struct {
@@ -131,6 +139,18 @@ func All() ([]Bug, error) {
 			return nil, fmt.Errorf("%s: %w", file.Name(), err)
 		}
 		all = append(all, bug)
+	}
+	return all, nil
+}
+
+// InGroup returns the bugs of a group in order of names. It fails if there are none.
+func InGroup(group string) ([]Bug, error) {
+	all, err := All()
+	if err != nil {
+		return nil, err
+	}
+	if all = slices.DeleteFunc(all, func(b Bug) bool { return b.Group != group }); len(all) == 0 {
+		return nil, fmt.Errorf("no bug is in the group %q", group)
 	}
 	return all, nil
 }

@@ -66,8 +66,7 @@ func TestTheCatalogue(t *testing.T) {
 		require.Regexp(t, `\.$`, bug.Description, bug.Name)
 		require.Equal(t, slices.Contains(noBugs, bug.Name), bug.Aid(), "%s: only aids and variants have no rule", bug.Name)
 		for _, rule := range append(slices.Clone(bug.Also), bug.Rule) {
-			require.True(t, bug.Aid() || bug.Test != "" || slices.Contains(rules, rule), "%s: there is no rule %q",
-				bug.Name, rule)
+			require.True(t, rule == "" || slices.Contains(rules, rule), "%s: there is no rule %q", bug.Name, rule)
 		}
 		named, err := Named(bug.Name)
 		require.NoError(t, err)

@@ -25,6 +25,23 @@
 // between them are for readers of the file. Only the field Rule is required. It is "none" for an aid, which is no bug
 // but makes bugs easier to meet. A bug that the simulator seldom meets has a Test instead, which finds it.
 //
+// A hunt passes over the seeds in which a bug cannot show. "Needs one of" names kinds of faults, and "Needs all of"
+// names features, such as backups or webhook.
+//
+// # Groups
+//
+// "Group: undone" marks the bugs that undo a real fix of a loss, a repeat, a wrong order or a stop. They measure
+// whether drawn seeds would have found such faults first:
+//
+//	bin/sim bugs --group undone --list   # the bugs, each with the rule that should find it
+//	bin/sim bugs --group undone          # hunt each for ten minutes of processor time
+//
+// Such a bug has a Test. It also has a Rule, unless no drawn seed can meet it. Then it counts as not found. With
+// --every-seed the hunt passes over no seed.
+//
+// One program has all bugs of a group, each behind a switch ([BuildSwitched]), because a build costs as much as several
+// seeds. So their patches may change only imports and the bodies of functions.
+//
 // # How to add a bug
 //
 //  1. Make the mistake in the product's source.

@@ -1,6 +1,7 @@
 package bugs_test
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -35,5 +36,20 @@ func TestEveryFaultIsNeededByABug(t *testing.T) {
 		default:
 			require.True(t, needed[kind], "no bug needs %s", kind)
 		}
+	}
+}
+
+// TestTheCatalogueNeedsOnlyWhatSeedsDraw matters because a hunt passes over all other seeds.
+func TestTheCatalogueNeedsOnlyWhatSeedsDraw(t *testing.T) {
+	all, err := bugs.All()
+	require.NoError(t, err)
+	for seed := uint64(1); seed <= 1000 && len(all) > 0; seed++ {
+		has := scenario.Draw(seed).Features()
+		all = slices.DeleteFunc(all, func(b bugs.Bug) bool {
+			return !slices.ContainsFunc(b.Features, func(name string) bool { return !slices.Contains(has, name) })
+		})
+	}
+	for _, bug := range all {
+		t.Errorf("%s: no seed has all of %v", bug.Name, bug.Features)
 	}
 }

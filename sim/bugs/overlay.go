@@ -28,36 +28,9 @@ const (
 // flag of the go command, whose path it returns. moduleDir is the product's folder. Errors: ErrDoesNotFit, an unknown
 // name, or the disk's.
 func Overlay(moduleDir, workDir string, names ...string) (overlayJSON string, err error) {
-	moduleDir, err = filepath.Abs(moduleDir)
-	if err != nil {
-		return "", fmt.Errorf("find the product's folder: %w", err)
-	}
-	workDir, err = filepath.Abs(workDir)
-	if err != nil {
-		return "", fmt.Errorf("find the folder to work in: %w", err)
-	}
-	o := overlay{moduleDir: moduleDir, workDir: workDir, Replace: map[string]string{}}
-	all, err := All()
+	o, err := newOverlay(moduleDir, workDir, names)
 	if err != nil {
 		return "", err
-	}
-	for _, name := range names {
-		bug, err := among(all, name)
-		if err != nil {
-			return "", err
-		}
-		for _, hunk := range bug.Hunks {
-			if err := o.apply(hunk); err != nil {
-				return "", fmt.Errorf("bug %s: %w", name, err)
-			}
-		}
-		for _, file := range bug.Compiles {
-			test := filepath.Join(moduleDir, filepath.FromSlash(file))
-			if _, err := os.Stat(test); err != nil {
-				return "", fmt.Errorf("bug %s: %w", name, err)
-			}
-			o.Replace[strings.TrimSuffix(test, "_test.go")+"_of_tests.go"] = test
-		}
 	}
 	return o.write()
 }
@@ -68,48 +41,106 @@ type overlay struct {
 	Replace map[string]string
 
 	moduleDir, workDir string
+	all                []Bug
 	changed            int  // number of files written to workDir
 	raft               bool // whether the overlay has hashicorp/raft
 }
 
+// newOverlay plants bugs.
+func newOverlay(moduleDir, workDir string, names []string) (o *overlay, err error) {
+	o = &overlay{Replace: map[string]string{}}
+	if o.moduleDir, err = filepath.Abs(moduleDir); err != nil {
+		return nil, fmt.Errorf("find the product's folder: %w", err)
+	}
+	if o.workDir, err = filepath.Abs(workDir); err != nil {
+		return nil, fmt.Errorf("find the folder to work in: %w", err)
+	}
+	if o.all, err = All(); err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		bug, err := among(o.all, name)
+		if err != nil {
+			return nil, err
+		}
+		for _, hunk := range bug.Hunks {
+			if err := o.apply(hunk); err != nil {
+				return nil, fmt.Errorf("bug %s: %w", name, err)
+			}
+		}
+		for _, file := range bug.Compiles {
+			test := filepath.Join(o.moduleDir, filepath.FromSlash(file))
+			if _, err := os.Stat(test); err != nil {
+				return nil, fmt.Errorf("bug %s: %w", name, err)
+			}
+			o.Replace[strings.TrimSuffix(test, "_test.go")+"_of_tests.go"] = test
+		}
+	}
+	return o, nil
+}
+
 func (o *overlay) apply(hunk Hunk) error {
+	path, err := o.pathOf(hunk)
+	if err != nil {
+		return err
+	}
+	return o.change(path, hunk.Old, hunk.New)
+}
+
+// pathOf returns the path under which the compiler sees the file of a hunk.
+func (o *overlay) pathOf(hunk Hunk) (string, error) {
 	file := hunk.File
 	if inRaft, ok := strings.CutPrefix(file, raftModule+"/"); ok {
 		if err := o.addRaft(); err != nil {
-			return err
+			return "", err
 		}
 		file = raftFolder + "/" + inRaft
 	}
-	return o.change(filepath.Join(o.moduleDir, filepath.FromSlash(file)), hunk.Old, hunk.New)
+	return filepath.Join(o.moduleDir, filepath.FromSlash(file)), nil
 }
 
 // change replaces lines of a file that are in it once.
 func (o *overlay) change(path, old, becomes string) error {
-	source, replaced := o.Replace[path]
-	if !replaced {
-		source = path
-	}
-	original, err := os.ReadFile(source)
+	text, err := o.read(path)
 	if err != nil {
-		return fmt.Errorf("read the file to change (if it has moved, change its path in the patch): %w", err)
+		return err
 	}
+	if text, err = replaceOnce(path, text, old, becomes); err != nil {
+		return err
+	}
+	return o.replace(path, text)
+}
+
+// read returns a file with the changes so far.
+func (o *overlay) read(path string) (string, error) {
+	text, err := os.ReadFile(cmp.Or(o.Replace[path], path))
+	if err != nil {
+		return "", fmt.Errorf("read the file to change (if it has moved, change its path in the patch): %w", err)
+	}
+	return string(text), nil
+}
+
+func replaceOnce(path, text, old, becomes string) (string, error) {
 	// Both begin with the end of the line before, so that only whole lines match.
-	text, old := "\n"+string(original), "\n"+old
+	text, old = "\n"+text, "\n"+old
 	at := strings.Index(text, old)
 	if at < 0 {
-		return fmt.Errorf("%w: %s lacks these lines:%s", ErrDoesNotFit, path, old)
+		return "", fmt.Errorf("%w: %s lacks these lines:%s", ErrDoesNotFit, path, old)
 	}
 	if at != strings.LastIndex(text, old) {
-		return fmt.Errorf("%w: %s has these lines more than once, so the patch needs more context:%s",
+		return "", fmt.Errorf("%w: %s has these lines more than once, so the patch needs more context:%s",
 			ErrDoesNotFit, path, old)
 	}
-	text = text[1:at+1] + becomes + text[at+len(old):]
-	if filepath.Dir(source) != o.workDir {
-		source = filepath.Join(o.workDir, fmt.Sprintf("%d-%s", o.changed, filepath.Base(path)))
+	return text[1:at+1] + becomes + text[at+len(old):], nil
+}
+
+// replace has the compiler read a text instead of a file.
+func (o *overlay) replace(path, text string) error {
+	if filepath.Dir(o.Replace[path]) != o.workDir {
+		o.Replace[path] = filepath.Join(o.workDir, fmt.Sprintf("%d-%s", o.changed, filepath.Base(path)))
 		o.changed++
-		o.Replace[path] = source
 	}
-	if err := os.WriteFile(source, []byte(text), 0o644); err != nil {
+	if err := os.WriteFile(o.Replace[path], []byte(text), 0o644); err != nil {
 		return fmt.Errorf("write a changed file: %w", err)
 	}
 	return nil

@@ -40,6 +40,10 @@ func (b *Bug) readHeader(header string) error {
 					b.Needs = append(b.Needs, kind)
 				}
 			}
+		case "Needs all of":
+			b.Features = strings.Split(value, ", ")
+		case "Group":
+			b.Group = value
 		case "Scenario":
 			b.Scenario = value
 		case "Rule":
@@ -51,12 +55,17 @@ func (b *Bug) readHeader(header string) error {
 		case "Compiles":
 			b.Compiles = strings.Split(value, ", ")
 		default:
-			return fmt.Errorf("the header has the field %q, want Needs one of, Scenario, Rule, Also, Test or Compiles", key)
+			return fmt.Errorf("the header has the field %q, want Group, Needs one of, Needs all of, Scenario, Rule, Also, "+
+				"Test or Compiles", key)
 		}
 	}
 	switch {
-	case (b.Rule == "") == (b.Test == ""):
-		return errors.New("the header has no Rule and no Test, or both")
+	case b.Rule == "" && b.Test == "":
+		return errors.New("the header has no Rule and no Test")
+	case b.Group == "" && b.Rule != "" && b.Test != "":
+		return errors.New("the header has a Rule and a Test, and no Group")
+	case b.Group != "" && b.Scenario != "":
+		return errors.New("a bug of a Group is hunted in drawn seeds, and has no Scenario")
 	case b.Rule == "none":
 		b.Rule = ""
 	}

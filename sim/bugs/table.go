@@ -21,7 +21,7 @@ func Markdown() (string, error) {
 	for _, bug := range all {
 		if !bug.Aid() {
 			fmt.Fprintf(&page, "| [%s](../sim/bugs/patches/%s.patch) | %s | %s | %s |\n",
-				bug.Name, bug.Name, strings.ReplaceAll(bug.Description, "|", `\|`), bug.Part(), bug.Rule+bug.Test)
+				bug.Name, bug.Name, strings.ReplaceAll(bug.Description, "|", `\|`), bug.Part(), bug.Finder())
 		}
 	}
 	return page.String(), nil

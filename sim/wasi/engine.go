@@ -54,6 +54,8 @@ type Program struct {
 	// Ended, if not nil, is called with the memory of each instance that has ended or was killed, before the memory is
 	// freed. It may not keep the memory. Instances that run side by side call it at the same time.
 	Ended func(memory []byte)
+	// Env is added to the environment of each instance.
+	Env []string
 
 	engine   *Engine
 	compiled wazero.CompiledModule

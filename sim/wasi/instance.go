@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"iter"
 	"runtime/debug"
+	"slices"
 
 	"github.com/tetratelabs/wazero"
 	"github.com/tetratelabs/wazero/api"
@@ -71,7 +72,7 @@ var unwind = sys.NewExitError(ExitKilled)
 // Start makes an instance whose first Resume begins with the program's first instruction. It fails if there is no
 // memory for it, or if the program imports what this package does not offer.
 func (p *Program) Start(machine Machine, opts Options) (*Instance, error) {
-	i := &Instance{program: p, machine: machine, args: cStrings(opts.Args), env: cStrings(opts.Env)}
+	i := &Instance{program: p, machine: machine, args: cStrings(opts.Args), env: cStrings(slices.Concat(opts.Env, p.Env))}
 	pages := min(opts.MemoryLimitPages, maximumMemoryPages)
 	pages = cmp.Or(pages, defaultMemoryPages)
 	allocator := &memoryAllocator{limitBytes: uint64(pages) * pageBytes}
