@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
@@ -14,8 +15,11 @@ import (
 )
 
 // In some runs an operator makes backups while faults happen. At the end of the run all machines get empty disks, and
-// the last backup is restored on them. Then the queues of the history are emptied and compared with what the clients
-// of the first cluster know. The network goes on, as after a take-over, and the ledger judges it as before.
+// one backup is restored on them. Then the queues of the history are emptied and compared with what the clients of the
+// first cluster know. The network goes on, as after a take-over, and the ledger judges it as before.
+//
+// The operator's commands often lose packets, so that their steps reach the hosts at different times. The operator may
+// also interrupt the restoration, and repeat it.
 
 // ruleBackup: a message that was acknowledged before a backup began, and not deleted before it ended, is there once
 // after the restoration. One that was deleted before is not there, and none is there twice.
@@ -32,6 +36,14 @@ const (
 	restoredTime = 5 * time.Minute
 	// delayMost is the longest delay that producers draw. Delays go on after a restoration.
 	delayMost = 8 * time.Second
+	// interruptedChance is the share of restorations whose first command is killed, after at most interruptedWithin.
+	interruptedChance = 0.5
+	interruptedWithin = 2 * time.Second
+	// lossyChance is the share of commands that lose packets during their first lossyTime. In each lossyStep, the packets
+	// to a share of the hosts (lateChance) are then late by up to lateMax.
+	lossyChance, lateChance = 0.7, 0.3
+	lossyTime, lossyStep    = 2 * time.Second, 50 * time.Millisecond
+	lateMax                 = time.Second
 )
 
 // savedBackup is a backup, and when it was made.
@@ -40,6 +52,8 @@ type savedBackup struct {
 	began, ended int64
 	// signed is false if no frontend has answered. Such a backup cannot take over.
 	signed bool
+	// keyed says that the clients' access key is valid in it, if they need one.
+	keyed bool
 }
 
 // backupOperator returns the console of the operator who makes backups. It is the last one but for that of the access
@@ -57,21 +71,66 @@ func (r *run) makeBackups(env workload.Env) {
 	if r.scenario.BackupEvery == 0 {
 		return
 	}
+	random := r.world.Stream("backups")
 	env.Go("backups", func() {
-		for n := 1; env.Now() < r.scenario.FaultyPhase-backupQuiet || r.lastBackup == nil; n++ {
+		for !r.workload.Created() && !r.workload.Drained() { // collect reads all queues
+			env.Sleep(keyRetry)
+		}
+		for n := 1; env.Now() < r.scenario.FaultyPhase-backupQuiet || len(r.backups) == 0; n++ {
 			env.Sleep(r.scenario.BackupEvery)
-			next := savedBackup{name: fmt.Sprintf("backup-%d", n), began: int64(env.Now())}
-			end := r.backupOperator().Run(env, []string{"backup", next.name}, backupPatience)
+			next := savedBackup{name: fmt.Sprintf("backup-%d", n), began: int64(env.Now()),
+				keyed: r.key == nil || r.key() != nil}
+			end := r.runLossy(env, random, []string{"backup", next.name}, backupPatience)
 			if end.Exited && (end.Code == exitStopped || end.Code == exitIncomplete) {
 				next.ended, next.signed = int64(env.Now()), !strings.Contains(end.Said, "not signed")
-				r.lastBackup = &next
+				next.keyed = next.keyed && !r.workload.Drained()
+				r.backups = append(r.backups, next)
 			}
 		}
 		r.backupsDone = true
 	})
 }
 
-// checkBackupRestores restores the last backup on empty disks, and looks what is there.
+// runLossy runs a command of the operator who makes backups. The command may lose packets at first.
+func (r *run) runLossy(env workload.Env, random *rand.Rand, command []string, patience time.Duration) workload.Ending {
+	c, until := r.backupOperator(), env.Now()+lossyTime
+	var step func()
+	step = func() {
+		lossy := r.world.Now() < until
+		for _, m := range r.servers() {
+			late := time.Duration(0)
+			if lossy && random.Float64() < lateChance {
+				late = time.Duration(random.Int64N(int64(lateMax)))
+			}
+			r.world.Lag(c.member.host, m.host, late)
+		}
+		if lossy {
+			r.world.After(lossyStep, step)
+		}
+	}
+	if random.Float64() < lossyChance {
+		r.world.After(0, step)
+	}
+	end := c.Run(env, command, patience)
+	until = 0
+	return end
+}
+
+// chooseBackup returns the backup to restore. A run has time for one restoration, so it takes the backup with the most
+// messages of the network to judge. Of equal ones it takes the latest.
+func (r *run) chooseBackup() *savedBackup {
+	chosen, most := &r.backups[len(r.backups)-1], -1
+	for i := range r.backups {
+		b := &r.backups[i]
+		if count := r.workload.UnderWay(time.Duration(b.began), time.Duration(b.ended)); b.signed && b.keyed &&
+			count >= most {
+			chosen, most = b, count
+		}
+	}
+	return chosen
+}
+
+// checkBackupRestores restores a backup on empty disks, and looks what is there.
 func (r *run) checkBackupRestores() error {
 	if r.scenario.BackupEvery == 0 || !r.workload.Drained() {
 		return nil
@@ -84,16 +143,17 @@ func (r *run) checkBackupRestores() error {
 		r.reportViolation(ruleBackup, fmt.Sprintf("no backup has succeeded within %v after the faults", restoredTime))
 		return nil
 	}
-	r.addTimelineEvent(nil, "operator", "all machines get empty disks, and "+r.lastBackup.name+" is restored")
+	r.backup = r.chooseBackup()
+	r.addTimelineEvent(nil, "operator", "all machines get empty disks, and "+r.backup.name+" is restored")
 	r.checkResponses(outcome.RuleAnswer, outcome.RuleSchedule)
 	r.verifyJournals()
 	r.restored = true
 	for len(r.active) > 0 { // the new machines have none of the faults that have stayed
 		r.lift(r.active[0])
 	}
-	takesOver := r.lastBackup.signed && len(r.scenario.Workload.Whole().Nodes) > 0
+	takesOver := r.backup.signed && len(r.scenario.Workload.Whole().Nodes) > 0
 	if takesOver {
-		r.workload.Rewind(time.Duration(r.lastBackup.began), time.Duration(r.lastBackup.ended))
+		r.workload.Rewind(time.Duration(r.backup.began), time.Duration(r.backup.ended))
 	}
 	for _, m := range r.servers() {
 		m.host.Crash(world.CrashPower)
@@ -109,11 +169,16 @@ func (r *run) checkBackupRestores() error {
 	var found map[string]int
 	said, key := "", r.makeKey(r.operator)
 	r.operator.Go("restoration", func() {
-		r.restore(takesOver, &said)
-		if takesOver {
-			r.workload.Resume(key)
+		signs := r.awaitCluster(key)
+		if takesOver && r.backup.keyed {
+			r.workload.Reconnect(r.key) // programs keep their keys
+		} else if takesOver {
+			r.workload.Reconnect(key)
 		}
-		found = r.collect(key)
+		if r.restore(takesOver, &said); takesOver {
+			r.workload.Resume()
+		}
+		found = r.collect(signs)
 	})
 	done := func() bool { return found != nil && (!takesOver || r.workload.Arrived()) }
 	if err := r.world.Run(r.world.Now()+restoredTime, done); err != nil {
@@ -135,13 +200,31 @@ func (r *run) checkBackupRestores() error {
 	return err
 }
 
+// awaitCluster waits until the new cluster answers, and returns its access key, or nil if it needs none.
+func (r *run) awaitCluster(key func() *workload.Key) (signs *workload.Key) {
+	for ; ; r.operator.Sleep(keyRetry) {
+		if key != nil {
+			if signs = key(); signs == nil {
+				continue
+			}
+		}
+		if _, err := workload.Call(r.operator, "await", endpoint, signs, "ListQueues", struct{}{}, 0); err == nil {
+			return signs
+		}
+	}
+}
+
 // restore restores the backup. said gets the last words of each attempt.
 func (r *run) restore(takesOver bool, said *string) {
-	command := []string{"restore", r.lastBackup.name, "--early", fmt.Sprintf("--take-over=%t", takesOver),
+	command := []string{"restore", r.backup.name, "--early", fmt.Sprintf("--take-over=%t", takesOver),
 		"--control=" + rpcs(&r.scenario.Topology, scenario.RoleFrontend)}
-	for ; ; command = append(command[:5:5], "--again") {
-		end := r.backupOperator().Run(r.operator, command, 0)
-		if *said = lastLine(end.Said); end.Code == exitStopped {
+	random, patience := r.world.Stream("restoration"), time.Duration(0)
+	if random.Float64() < interruptedChance {
+		patience = time.Duration(1 + random.Int64N(int64(interruptedWithin)))
+	}
+	for ; ; command, patience = append(command[:5:5], "--again"), 0 {
+		end := r.runLossy(r.operator, random, command, patience)
+		if *said = lastLine(end.Said); end.Exited && end.Code == exitStopped {
 			return
 		}
 		r.operator.Sleep(restorePause)
@@ -150,7 +233,7 @@ func (r *run) restore(takesOver bool, said *string) {
 
 // collect counts the messages that come from the queues of the history, by their ids. The backup may have a queue
 // as it was during a pause.
-func (r *run) collect(key func() *workload.Key) map[string]int {
+func (r *run) collect(signs *workload.Key) map[string]int {
 	found, names := map[string]int{}, []string(nil)
 	for i := range r.scenario.Workload.Queues {
 		switch q := &r.scenario.Workload.Queues[i]; {
@@ -160,11 +243,6 @@ func (r *run) collect(key func() *workload.Key) map[string]int {
 		default:
 			names = append(names, q.Name)
 		}
-	}
-	var signs *workload.Key
-	for key != nil && signs == nil {
-		r.operator.Sleep(keyRetry)
-		signs = key()
 	}
 	r.operator.Sleep(delayMost)
 	for _, name := range names {
@@ -241,13 +319,13 @@ func (r *run) compareBackup(history []linearizability.Operation, found map[strin
 		case n > 1 && strict:
 			r.reportViolation(ruleBackup, fmt.Sprintf("message %s of %s is there %d times after the restoration",
 				op.MessageID, op.Queue, n))
-		case n == 0 && op.Return < r.lastBackup.began && (!mayBeDeleted || at > r.lastBackup.ended):
+		case n == 0 && op.Return < r.backup.began && (!mayBeDeleted || at > r.backup.ended):
 			r.reportViolation(ruleBackup,
 				fmt.Sprintf("message %s of %s was there from before %s began until after it ended, and is not in it", op.MessageID,
-					op.Queue, r.lastBackup.name))
-		case n == 1 && isGone && left < r.lastBackup.began && strict:
+					op.Queue, r.backup.name))
+		case n == 1 && isGone && left < r.backup.began && strict:
 			r.reportViolation(ruleBackup, fmt.Sprintf("message %s of %s was deleted before %s began, and is in it", op.MessageID,
-				op.Queue, r.lastBackup.name))
+				op.Queue, r.backup.name))
 		}
 	}
 }

@@ -76,8 +76,8 @@ var apart = []struct {
 }{
 	{"shards", "cells fifo-topic group seek cell-removed slots-added", "the product refuses them together"},
 	{"leaderless", "cell-removed", "a queue without a leader stays in its cell, so the product refuses the removal"},
-	{"release", "backups backlog-rot deleted-subscriber deleted-topic fifo-topic forward http-subscriber key-service " +
-		"long-delays pause receive-rate retry-delays schedule source subscription webhook",
+	{"release", "backups backlog-rot deleted-subscriber deleted-topic fifo-source fifo-topic forward http-subscriber " +
+		"key-service long-delays pause receive-rate retry-delays schedule source subscription webhook",
 		"releases lack it, or have known bugs in it"},
 	{"release", "next-version", "a run has two versions at most"},
 

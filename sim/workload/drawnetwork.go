@@ -44,7 +44,26 @@ func DrawNetwork(random *rand.Rand, offers Offers) Network {
 	if d.NeedsKey() {
 		d.KeysAway = float64(d.pick(0, 50, 50, 100)) / 100
 	}
+	d.habits()
 	return d.Network
+}
+
+// habits draws what leaves the shape of the network as it is.
+func (d *networkDrawing) habits() {
+	for i := range d.Edges {
+		switch e := &d.Edges[i]; e.Kind {
+		case SendEdge, WebhookEdge:
+			e.Twins = d.perhaps(0.7, 0.1)
+		case ConsumeEdge:
+			e.RestMs = d.pick(0, 2000, 6000)
+			n := d.node(e.From)
+			plain := n.Kind == QueueNode && !n.deduplicates() && e.DeadLetter == "" &&
+				!slices.ContainsFunc(d.Edges, func(in Edge) bool {
+					return in.DeadLetter == n.Name || in.To == n.Name && (in.Kind == GroupEdge || in.Kind == SourceEdge)
+				})
+			n.AtMostOnce = plain && d.rich(0.5)
+		}
+	}
 }
 
 // rich is true with a probability if the cluster can do everything.

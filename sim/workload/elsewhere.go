@@ -12,6 +12,9 @@ import (
 // deduplicationTime is how long a FIFO queue of SQS recognises a repeat.
 const deduplicationTime = 5 * time.Minute
 
+// regionElsewhere has the queues at the ends of ForwardEdges. Their URLs do not name it.
+const regionElsewhere = "eu-north-1"
+
 // askElsewhere gives a request of the SQS API to the queue that it names: a source, or the end of a ForwardEdge.
 func (a *application) askElsewhere(env Env, header http.Header, body []byte) (status int, answer any) {
 	var ask sourceRequest
@@ -25,6 +28,8 @@ func (a *application) askElsewhere(env Env, header http.Header, body []byte) (st
 	switch {
 	case e == nil || e.Kind != ForwardEdge || !hasSourceKey(header):
 		return a.wrong(env, "a request for %q, and its key has no such queue", ask.QueueURL)
+	case !strings.Contains(header.Get("Authorization"), "/"+regionElsewhere+"/sqs/"):
+		return a.wrong(env, "a request for %q in another region: %s", ask.QueueURL, header.Get("Authorization"))
 	case a.fails(e.Refused / 2): // none of these is the fault of a message
 		return []int{503, 400, 403, 400}[e.number%4], refusal{[]string{"ServiceUnavailable", "ThrottlingException",
 			"AccessDenied", "KmsDisabled"}[e.number%4]}

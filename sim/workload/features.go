@@ -36,9 +36,11 @@ func (p *Plan) Features() (names []string) {
 		add("deleted-topic", n.Kind == TopicNode && n.Clear > 0)
 		add("deleted-subscriber", n.DeletedMs > 0)
 		add("key-service", n.Key)
+		add("at-most-once", n.AtMostOnce)
 	}
 	for _, e := range network.Edges {
 		add(string(e.Kind), e.Kind != SendEdge && e.Kind != ConsumeEdge)
+		add("fifo-source", e.Kind == SourceEdge && network.node(e.To).fifo())
 		add("http-subscriber", e.Kind == SubscriptionEdge && e.To == "")
 		add("seek", e.Kind == ConsumeEdge && e.Change > 0)
 	}

@@ -84,7 +84,13 @@ type message struct {
 	offeredAt, keptAt time.Duration
 	// acknowledged says that it is owed, and repeated that it may have been sent twice.
 	acknowledged, repeated bool
-	passages               map[*edge]*passage
+	// atSource says that its producer has sent it to a source.
+	atSource bool
+	// twins is how many more messages with the same body its producer has sent on purpose. Each must arrive.
+	twins int
+	// optional says that the restored backup may lack it. Then it is not owed and has no order, but still comes once.
+	optional bool
+	passages map[*edge]*passage
 }
 
 // passage is what has become of the copies of a message at one way out.
@@ -161,10 +167,12 @@ func (l *ledger) acknowledge(m *message, id string, keptAt time.Duration) {
 
 // review works out whether a message is owed.
 func (l *ledger) review(m *message) {
-	if at := m.lacks(m.way.to, tally{map[*edge]int{}, map[*node]*edge{}}); at != nil && m.acknowledged {
-		m.Queue, l.owed[m.Token] = at.From, m
-	} else {
-		delete(l.owed, m.Token)
+	delete(l.owed, m.Token)
+	spent := map[*edge]int{}
+	for range 1 + m.twins {
+		if at := m.lacks(m.way.to, tally{spent, map[*node]*edge{}}); at != nil && m.acknowledged && !m.optional {
+			m.Queue, l.owed[m.Token] = at.From, m
+		}
 	}
 }
 
@@ -224,7 +232,7 @@ func (m *message) lacks(n *node, t tally) *edge {
 	for _, e := range n.out {
 		lacking := e
 		switch {
-		case !e.judges(m) || e.stops(m), e.to != nil && e.to.deleted && e.dead == nil:
+		case !e.judges(m) || e.stops(m), e.to != nil && e.to.deleted && e.dead == nil, n.AtMostOnce:
 			continue
 		case e.to != nil:
 			lacking = m.lacksBehind(e, e.to, t)
@@ -296,19 +304,19 @@ func (l *ledger) see(e *edge, a arrival) (wrong string) {
 	if a.first {
 		p.firsts++
 	}
-	switch copies := max(len(p.ids), p.firsts); {
+	switch copies, most := max(len(p.ids), p.firsts), len(routes)*(1+m.twins); {
 	case len(routes) == 0:
 		wrong = fmt.Sprintf("%s came from %s, and nothing leads it from there to here", a.token, entry.Name)
 	case !slices.ContainsFunc(routes, func(r route) bool { return r.wrapped == (a.topic != "") }):
 		wrong = fmt.Sprintf("%s came in the wrong form: in an envelope is %t", a.token, a.topic != "")
 	case a.topic != "" && a.topic != topicARN(entry.Name): // no edge leads from a node to a topic
 		wrong = fmt.Sprintf("%s came from %s in an envelope of %s", a.token, entry.Name, a.topic)
-	case once && copies > len(routes):
+	case once && copies > most:
 		wrong = fmt.Sprintf("%s came %d times from %s, as %v, and may come %d times", a.token, copies, entry.Name, p.ids,
-			len(routes))
-	case once && len(routes) == 1 && p.gone:
+			most)
+	case once && most == 1 && p.gone:
 		wrong = a.token + " was deleted before the backup began, and came again after the restoration"
-	case len(routes) > 1 || !routes[0].ordered || p.seen:
+	case len(routes) > 1 || !routes[0].ordered || p.seen || m.optional:
 	case m.number < e.newest[m.stream]:
 		wrong = fmt.Sprintf("%s came after message %d of its producer and message group", a.token, e.newest[m.stream])
 	default:
@@ -347,7 +355,7 @@ func (l *ledger) sought(e *edge, now time.Duration) {
 }
 
 // rewind notes that the cluster is replaced by a backup, which was made between two times. What the cluster had before
-// the backup began must arrive from now on, unless it had arrived when the backup ended.
+// the backup began must arrive from now on, unless it had arrived when the backup ended. So must what returns.
 func (l *ledger) rewind(began, ended time.Duration) {
 	for _, e := range l.edges {
 		if e.touchedAt >= began {
@@ -358,8 +366,8 @@ func (l *ledger) rewind(began, ended time.Duration) {
 		e.ticks = ticks{}
 	}
 	for _, m := range l.messages {
-		if m.keptAt >= began {
-			m.offeredAt = -1 // before every edge, so none judges it
+		if m.optional = m.keptAt >= began && !m.returns(ended); m.repeated && m.returns(ended) {
+			m.offeredAt = -1 // so that no edge judges it: a restored queue does not recognise repeats
 		}
 		for _, p := range m.passages {
 			taken := slices.DeleteFunc(p.takenAt, func(at time.Duration) bool { return at > ended })
@@ -367,6 +375,24 @@ func (l *ledger) rewind(began, ended time.Duration) {
 		}
 	}
 	l.reviewAll()
+}
+
+// returns reports whether a message is at its source again after rewind, because the source had it when the cluster was
+// lost, or got it later.
+func (m *message) returns(lostAt time.Duration) bool {
+	return m.atSource && m.keptAt > lostAt && m.way.since != never
+}
+
+// underWay counts the messages that a restoration of a backup would have to bring, or the sources after it.
+func (l *ledger) underWay(began, ended time.Duration) (count int) {
+	for _, m := range l.messages {
+		for e, p := range m.passages {
+			if m.acknowledged && m.offeredAt < began && e.touchedAt < began && len(p.takenAt) > 0 && p.takenAt[0] > ended {
+				count++
+			}
+		}
+	}
+	return count
 }
 
 // sorted returns messages in the order of their sends.

@@ -87,13 +87,21 @@ func TestTheLedgerJudgesANetwork(t *testing.T) {
 		"send 1, change, b 1 y":                "",
 		"send 1, change, send 2, b 1 y, b 2 z": "owed at a.fifo",
 
-		"send 1, backup, a 1 x, b 1 y, restore":               "owed at a.fifo",
-		"send 1, backup, a 1 x, b 1 y, restore, a 1 z, b 1 y": "",
-		"send 1, a 1 x, b 1 y, backup, restore":               "",
-		"backup, send 1, restore":                             "",
-		"send 1, a 1 x, delete 1, backup, restore, a 1 x":     "deleted before the backup began",
-		"send 1, b 1 y, backup, change, restore":              "",
-		"send 1, a 1 x, b 1 y, seek":                          "owed at a.fifo",
+		"send 1, backup, a 1 x, b 1 y, restore":                "owed at a.fifo",
+		"send 1, backup, a 1 x, b 1 y, restore, a 1 z, b 1 y":  "",
+		"send 1, a 1 x, b 1 y, backup, restore":                "",
+		"backup, send 1, restore":                              "",
+		"send 1, a 1 x, delete 1, backup, restore, a 1 x":      "deleted before the backup began",
+		"send 1, b 1 y, backup, change, restore":               "",
+		"backup, send 1, restore, a 1 x, a 1 y":                "came 2 times",
+		"send 1, backup, send 2, restore, a 2 y, a 1 x, b 1 x": "",
+		"backup, fetch 1, restore":                             "owed at a.fifo",
+		"fetch 1, a 1 x, b 1 y, backup, restore":               "",
+
+		"twins 1, a 1 x, b 1 x, b 1 y":        "owed at a.fifo",
+		"twins 1, a 1 x, a 1 y, b 1 x, b 1 y": "",
+		"twins 1, a 1 x, a 1 y, a 1 z":        "came 3 times",
+		"send 1, a 1 x, b 1 y, seek":          "owed at a.fifo",
 	} {
 		l := newLedger(shop())
 		exits := map[string]*edge{"a": l.edges[1], "b": l.edges[2], "c": l.edges[3], "dead": l.edges[4]}
@@ -102,8 +110,12 @@ func TestTheLedgerJudgesANetwork(t *testing.T) {
 		for i, step := range strings.Split(script, ", ") {
 			words, now := append(strings.Fields(step), "", ""), time.Duration(i+1)*time.Second
 			switch token := words[1]; words[0] {
-			case "send":
-				l.acknowledge(l.offer(token, stream{way: l.edges[0]}, int(token[0]-'0'), now), "", now)
+			case "send", "fetch", "twins":
+				m := l.offer(token, stream{way: l.edges[0]}, int(token[0]-'0'), now)
+				if m.atSource = words[0] == "fetch"; words[0] == "twins" {
+					m.twins = 1
+				}
+				l.acknowledge(m, "", now)
 			case "first":
 				wrong += l.see(exits["a"], arrival{token: token, first: true})
 			case "wrapped":

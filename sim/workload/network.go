@@ -43,6 +43,8 @@ type Node struct {
 	Exact        bool `json:"exact,omitempty"`
 	Partitions   int  `json:"partitions,omitempty"`
 	DelaySeconds int  `json:"delaySeconds,omitempty"`
+	// AtMostOnce has a standard queue delete what a consumer receives. Its messages are not owed.
+	AtMostOnce bool `json:"atMostOnce,omitempty"`
 	// Key has the messages encrypted with a key of the key service (KeyName).
 	Key bool `json:"key,omitempty"`
 	// KeeperMs is the mean time between two actions of its thread; 0 is none. The thread reads the node, and changes its
@@ -92,6 +94,10 @@ type Edge struct {
 	// Change is the share of a keeper's actions that end a subscription and begin it again, change its filter, or
 	// replace a schedule. For the consumer of a group it is the share of receives after which the group goes back.
 	Change float64 `json:"change,omitempty"`
+	// RestMs is the mean time for which a consumer stays away after it has emptied its queue, as a batch job does.
+	RestMs int `json:"restMs,omitempty"`
+	// Twins is the share of messages that a way in sends a second time on purpose, as a new message with the same body.
+	Twins float64 `json:"twins,omitempty"`
 	// Signed has pushes signed.
 	Signed bool `json:"signed,omitempty"`
 	// Refused is the share of messages that a way out refuses, and Silent that of requests that it does not answer.
@@ -224,5 +230,5 @@ func (n *Network) validateEdge(e *Edge) error {
 			return err
 		}
 	}
-	return shares(e.Change, e.Refused, e.Silent, e.Poison)
+	return shares(e.Change, e.Refused, e.Silent, e.Poison, e.Twins)
 }

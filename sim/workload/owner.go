@@ -170,6 +170,9 @@ func (o *owner) queueAttributes() map[string]string {
 	if o.Exact {
 		q.Delivery = linearizability.DeliveredExactlyOnce
 	}
+	if o.AtMostOnce {
+		q.Delivery = linearizability.DeliveredAtMostOnce
+	}
 	more := map[string]string{}
 	for _, e := range o.out {
 		if e.to == nil {
@@ -181,6 +184,7 @@ func (o *owner) queueAttributes() map[string]string {
 		switch {
 		case e.Kind == ForwardEdge:
 			more["ChasquiPushFormat"], more["ChasquiPushKey"] = "sqs", sourceKeyID+":"+sourceSecret
+			more["ChasquiPushRegion"] = regionElsewhere
 		case e.Kind == PushEdge && e.Format != "":
 			more["ChasquiPushFormat"] = e.Format
 		}

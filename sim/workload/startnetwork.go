@@ -1,6 +1,10 @@
 package workload
 
-import "time"
+import (
+	"maps"
+	"slices"
+	"time"
+)
 
 // startNetwork starts a thread for each node, each way in and each consumer.
 func (r *Run) startNetwork() {
@@ -30,7 +34,7 @@ func (r *Run) startAt(name string, n *node, awaited bool, loop func(t *thread)) 
 	if awaited {
 		r.begins(&r.producers)
 	}
-	mortal := n.DeletedMs > 0 || n.Kind == TopicNode && n.Clear > 0 || r.restored && !awaited
+	mortal := n.DeletedMs > 0 || n.Kind == TopicNode && n.Clear > 0 || r.restored
 	r.start(name, &Queue{Name: n.Name, Exempt: mortal}, func(t *thread) {
 		if t.drains = true; awaited {
 			defer r.ended(&r.producers)
@@ -39,27 +43,59 @@ func (r *Run) startAt(name string, n *node, awaited bool, loop func(t *thread)) 
 	})
 }
 
+// Created reports whether all queues of the history are there.
+func (r *Run) Created() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return !slices.ContainsFunc(slices.Collect(maps.Values(r.creating)), func(threads int) bool { return threads > 0 })
+}
+
+// UnderWay counts the messages of the network that were sent before one time, and arrived after another.
+func (r *Run) UnderWay(from, to time.Duration) int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.ledger.underWay(from, to)
+}
+
 // Rewind says that the cluster of a run that has drained and ended is lost, and that a backup will take over from it.
-// The backup was made between the two times. Outstanding then has the messages of the network that must arrive again.
+// The backup was made between the two times, and the sources get back what they have deleted since. Outstanding then has
+// the messages of the network that must arrive again.
 func (r *Run) Rewind(began, ended time.Duration) {
 	r.with(func(l *ledger) {
 		r.restored, r.now = true, draining
 		r.producers++ // until Resume
 		l.rewind(began, ended)
+		for _, s := range r.sources {
+			for _, m := range s.messages {
+				if m.message != nil && m.in == s && m.message.returns(ended) {
+					m.deleted, m.hiddenUntil = false, 0
+				}
+			}
+		}
 	})
 }
 
-// Resume lets the network go on in the restored cluster, with another Options.Key. Each way in that the backup has
-// brings one more message.
-func (r *Run) Resume(key func() *Key) {
+// Reconnect lets the producers of the network go on with an Options.Key. They do not wait for the restoration. Each way
+// in that the backup has brings one more message.
+func (r *Run) Reconnect(key func() *Key) {
 	r.options.Key = key
+	r.restartSenders(false)
+}
+
+// Resume lets the rest of the network go on, after Reconnect and the restoration.
+func (r *Run) Resume() {
+	r.restartSenders(true)
+	r.startConsumers("restored-")
+	r.ended(&r.producers)
+}
+
+// restartSenders starts the threads of the schedules, or of the other ways in.
+func (r *Run) restartSenders(schedules bool) {
 	for _, s := range r.senders {
-		if s.since != never {
+		if s.since != never && (s.Kind == ScheduleEdge) == schedules {
 			r.startAt(s.name+"-restored", s.to, true, s.run)
 		}
 	}
-	r.startConsumers("restored-")
-	r.ended(&r.producers)
 }
 
 // Arrived reports whether all messages have arrived that must after Rewind. The consumers go on until Stop.

@@ -17,6 +17,10 @@ const (
 	senderBatched = 0.2
 	// movingProducers stand behind a source. Two share a message group, and change to the queue here at different times.
 	movingProducers, movingGroups = 4, 2
+	// A producer that changes to the queue here restarts. It has not seen the answers to some of its last unsureMax sends,
+	// and repeats them. senderUnsure is their share.
+	unsureMax    = 3
+	senderUnsure = 0.5
 )
 
 // sender brings messages into the network along one edge. It sends a message again until it is acknowledged, and only
@@ -25,6 +29,8 @@ type sender struct {
 	*edge
 	name string
 	sent int
+	// unsure has the last messages that each producer has sent to a FIFO source.
+	unsure [movingProducers][]offered
 }
 
 // run ends with a message that is acknowledged after the end of all faults.
@@ -49,6 +55,8 @@ func (s *sender) run(t *thread) {
 type offered struct {
 	outgoing
 	*message
+	// name is that of its delivery, if it is a webhook.
+	name string
 }
 
 // next makes the next message.
@@ -65,7 +73,7 @@ func (s *sender) next(t *thread) offered {
 	case WebhookEdge: // all webhooks are one message group
 		of.index, id = 0, stripeID(s.sent, o.token)
 	}
-	o.body = newContent(t, o.token, id, s.BodyBytesMax)
+	o.name, o.body = o.token, newContent(t, o.token, id, s.BodyBytesMax)
 	if s.to.fifo() {
 		o.group = "group-" + strconv.Itoa(group)
 	}
@@ -76,37 +84,31 @@ func (s *sender) next(t *thread) offered {
 	return o
 }
 
-// send makes one request.
+// send sends the next message, or a batch.
 func (s *sender) send(t *thread) {
 	messages := []offered{s.next(t)}
-	if m := messages[0]; s.Kind == SourceEdge && t.env.Now() < time.Duration((1+m.index)*s.ChangeMs)*time.Millisecond {
-		added := t.run.sources[s.To].store(t.env, m.outgoing)
-		added.message = m.message
-		t.run.with(func(l *ledger) { l.acknowledge(m.message, added.id, never) })
+	first := messages[0]
+	if s.Kind == SourceEdge && t.env.Now() < time.Duration((1+first.index)*s.ChangeMs)*time.Millisecond {
+		s.sendToSource(t, first)
 		return
 	}
+	s.repeatUnsure(t, first.index)
 	for batched := s.Kind == SendEdge && t.chance(senderBatched); batched && len(messages) < senderGroups; {
 		messages = append(messages, s.next(t))
 	}
-	repeated := func() {
-		t.run.with(func(*ledger) {
-			for _, m := range messages {
-				m.repeated = true
-			}
-		})
+	// A service that names its deliveries by their bodies cannot send a twin.
+	twin := t.chance(s.Twins) && s.Format != "github" && s.Format != "stripe"
+	if twin {
+		t.run.with(func(*ledger) { first.twins++ })
 	}
-	t.client.doubts = repeated
-	defer func() { t.client.doubts = nil }()
-	var ids []string
-	if !t.insist(func() (r reply) {
-		if ids, r = s.request(t, messages); r.outcome == linearizability.OK && len(ids) < len(messages) {
-			r.outcome = linearizability.Unknown // some entries have failed
+	ids, ok := s.insistOn(t, messages)
+	if ok && twin {
+		if first.name += "-twin"; first.explicit {
+			first.dedupID += "-twin"
 		}
-		if r.outcome == linearizability.Unknown {
-			repeated()
-		}
-		return r
-	}) {
+		_, ok = s.insistOn(t, []offered{first})
+	}
+	if !ok {
 		return
 	}
 	t.run.with(func(l *ledger) {
@@ -116,14 +118,61 @@ func (s *sender) send(t *thread) {
 	})
 }
 
+// sendToSource sends a message of a producer that has not changed to the queue here yet.
+func (s *sender) sendToSource(t *thread, m offered) {
+	added := t.run.sources[s.To].store(t.env, m.outgoing)
+	added.message = m.message
+	t.run.with(func(l *ledger) {
+		m.atSource = true
+		l.acknowledge(m.message, added.id, never)
+	})
+	if last := s.unsure[m.index]; s.to.fifo() {
+		s.unsure[m.index] = append(last[max(0, len(last)+1-unsureMax):], m)
+	}
+}
+
+// repeatUnsure has a producer repeat some sends here that it has made at the source.
+func (s *sender) repeatUnsure(t *thread, producer int) {
+	for _, m := range s.unsure[producer] {
+		if t.run.phase() == producing && t.chance(senderUnsure) {
+			t.run.with(func(*ledger) { m.repeated = true })
+			s.insistOn(t, []offered{m})
+		}
+	}
+	s.unsure[producer] = nil
+}
+
+// insistOn sends messages until they are acknowledged, and returns their ids. ok is false if the thread must end before.
+func (s *sender) insistOn(t *thread, messages []offered) (ids []string, ok bool) {
+	repeated := func() {
+		t.run.with(func(*ledger) {
+			for _, m := range messages {
+				m.repeated = true
+			}
+		})
+	}
+	t.client.doubts = repeated
+	defer func() { t.client.doubts = nil }()
+	ok = t.insist(func() (r reply) {
+		if ids, r = s.request(t, messages); r.outcome == linearizability.OK && len(ids) < len(messages) {
+			r.outcome = linearizability.Unknown // some entries have failed
+		}
+		if r.outcome == linearizability.Unknown {
+			repeated()
+		}
+		return r
+	})
+	return ids, ok
+}
+
 // request sends messages, and returns the ids of those that are acknowledged.
 func (s *sender) request(t *thread, messages []offered) (ids []string, r reply) {
 	var answer batchAnswer
 	switch {
 	case s.Kind == WebhookEdge:
 		answer.Successful = make([]sentAnswer, 1)
-		r = t.postTo(s.to, &webhook{format: s.Format, number: messages[0].number}, &messages[0].outgoing,
-			&answer.Successful[0])
+		r = t.postTo(s.to, &webhook{format: s.Format, name: messages[0].name, number: messages[0].number},
+			&messages[0].outgoing, &answer.Successful[0])
 	case s.to.Kind == TopicNode:
 		answer.Successful, r = t.publish(s.to, messages)
 	case len(messages) == 1:

@@ -72,15 +72,25 @@ func (t *thread) consume(e *edge) {
 		return
 	}
 	for deleted := false; t.working() && !deleted; t.run.with(func(*ledger) { deleted = e.from.deleted }) {
-		t.consumeOnce(e)
+		if t.consumeOnce(e) < batchMost {
+			t.rest(time.Duration(e.RestMs) * time.Millisecond)
+		}
 		if t.run.phase() == producing && t.chance(e.Change) {
 			t.seek(e)
 		}
 	}
 }
 
-// consumeOnce receives, deletes what it takes, and hands the other messages back or leaves them.
-func (t *thread) consumeOnce(e *edge) {
+// rest waits for a random time, but not beyond the end of production.
+func (t *thread) rest(mean time.Duration) {
+	for end := t.env.Now() + t.jitter(mean); t.env.Now() < end && t.run.phase() == producing; {
+		t.env.Sleep(idlePause)
+	}
+}
+
+// consumeOnce receives, deletes what it takes, and hands the other messages back or leaves them. It returns how many
+// messages it has got.
+func (t *thread) consumeOnce(e *edge) int {
 	var answer receiveAnswer
 	began := t.env.Now()
 	r := t.call("ReceiveMessage", receiveRequest{QueueURL: t.url, MaxNumberOfMessages: batchMost,
@@ -88,7 +98,7 @@ func (t *thread) consumeOnce(e *edge) {
 		MessageAttributeNames: []string{"All"}}, seconds(drainWaitSeconds), &answer)
 	if r.outcome != linearizability.OK {
 		t.env.Sleep(t.jitter(idlePause))
-		return
+		return 0
 	}
 	done, back := batchRequest[handleRequest]{QueueURL: t.url}, batchRequest[handleRequest]{QueueURL: t.url}
 	var tokens []string
@@ -124,6 +134,7 @@ func (t *thread) consumeOnce(e *edge) {
 	if len(answer.Messages) > 0 && t.run.phase() == producing {
 		t.env.Sleep(t.exponential(readerThink))
 	}
+	return len(answer.Messages)
 }
 
 // seek has a consumer group go back to the oldest message.

@@ -19,9 +19,9 @@ import (
 type webhook struct {
 	// target is the account and the name of the queue or topic.
 	target, format string
-	// token and number name the delivery. Without a number it has no name.
-	token  string
-	number int
+	// token is that of the message. name and number name the delivery. Without a number it has no name.
+	token, name string
+	number      int
 }
 
 // webhookFormats are the values of ChasquiWebhookFormat.
@@ -80,9 +80,9 @@ func (w *webhook) appendHeader(b []byte, endpoint string, e exchange, now time.T
 	named := w.number == 0
 	switch w.format {
 	case "standard":
-		add("Webhook-Id", "%s", w.token)
+		add("Webhook-Id", "%s", w.name)
 		add("Webhook-Timestamp", "%s", seconds)
-		add("Webhook-Signature", "%s", standardSignature(key, w.token, seconds, e.body))
+		add("Webhook-Signature", "%s", standardSignature(key, w.name, seconds, e.body))
 		named = true
 	case "github": // each app gets another body for one event
 		add("X-GitHub-Delivery", "event-%d", w.number/2)
@@ -95,7 +95,7 @@ func (w *webhook) appendHeader(b []byte, endpoint string, e exchange, now time.T
 		add("Authorization", "Bearer %s", secret)
 	}
 	if !named {
-		add("Idempotency-Key", "%s", w.token)
+		add("Idempotency-Key", "%s", w.name)
 	}
 	if marks(w.token) != nil {
 		add(markAttribute, "%s", w.token)
