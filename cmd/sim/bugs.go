@@ -64,11 +64,13 @@ type hunted struct {
 	Meant string   `json:"meant"`
 	// Faults lists the kinds of faults that the bug needs and that occurred in the run that found it.
 	Faults []string `json:"faults,omitempty"`
-	Seeds  int      `json:"seeds"`
-	Seed   uint64   `json:"seed,omitempty"` // that found it
-	CPUMs  int64    `json:"cpu_ms"`
-	Shows  string   `json:"shows_in"`
-	Replay string   `json:"replay,omitempty"`
+	// Breach is the first violation of that run. It tells whether the run has failed because of the bug.
+	Breach string `json:"breach,omitempty"`
+	Seeds  int    `json:"seeds"`
+	Seed   uint64 `json:"seed,omitempty"` // that found it
+	CPUMs  int64  `json:"cpu_ms"`
+	Shows  string `json:"shows_in"`
+	Replay string `json:"replay,omitempty"`
 }
 
 // Run hunts bugs.
@@ -109,6 +111,9 @@ func (c *bugsCommand) Run(cli *commands) error {
 			return fmt.Errorf("%s: %w", bug.Name, err)
 		}
 		fmt.Fprintf(os.Stderr, "    found: %s, after %d seeds and %.0f s\n", yesOrNo(h.Found), h.Seeds, h.cpu().Seconds())
+		if h.Breach != "" {
+			fmt.Fprintf(os.Stderr, "    seed %d: %.300s\n", h.Seed, h.Breach)
+		}
 		if !h.Found {
 			missed++
 		}
@@ -254,6 +259,9 @@ func (c *bugsCommand) runSeeds(program *loaded, bug bugs.Bug) (_ *hunted, err er
 		return h, nil
 	}
 	h.Found, h.Seed, h.Rules = true, catch.Found.Scenario.Seed, catch.Found.Rules()
+	if all := catch.Found.Violations; len(all) > 0 {
+		h.Breach = all[0].Text
+	}
 	for _, f := range catch.Found.Happened {
 		if slices.Contains(bug.Needs, string(f.Kind)) {
 			h.Faults = append(h.Faults, string(f.Kind))
