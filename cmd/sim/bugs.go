@@ -64,7 +64,7 @@ type hunted struct {
 	Meant string   `json:"meant"`
 	// Faults lists the kinds of faults that the bug needs and that occurred in the run that found it.
 	Faults []string `json:"faults,omitempty"`
-	// Breach is the first violation of that run. It tells whether the run has failed because of the bug.
+	// Breach is the first violation of that run. A run can also fail for another reason than the bug.
 	Breach string `json:"breach,omitempty"`
 	Seeds  int    `json:"seeds"`
 	Seed   uint64 `json:"seed,omitempty"` // that found it

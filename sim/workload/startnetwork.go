@@ -58,8 +58,8 @@ func (r *Run) UnderWay(from, to time.Duration) int {
 }
 
 // Rewind says that the cluster of a run that has drained and ended is lost, and that a backup will take over from it.
-// The backup was made between the two times, and the sources get back what they have deleted since. Outstanding then has
-// the messages of the network that must arrive again.
+// The backup was made between the two times, and the sources get back what they have deleted since. Outstanding then
+// has the messages of the network that must arrive again.
 func (r *Run) Rewind(began, ended time.Duration) {
 	r.with(func(l *ledger) {
 		r.restored, r.now = true, draining

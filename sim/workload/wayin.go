@@ -142,7 +142,7 @@ func (s *sender) repeatUnsure(t *thread, producer int) {
 	s.unsure[producer] = nil
 }
 
-// insistOn sends messages until they are acknowledged, and returns their ids. ok is false if the thread must end before.
+// insistOn sends messages until they are acknowledged, and returns their ids. ok is false if the thread must end.
 func (s *sender) insistOn(t *thread, messages []offered) (ids []string, ok bool) {
 	repeated := func() {
 		t.run.with(func(*ledger) {
