@@ -95,6 +95,8 @@ type requestState struct {
 	longPoll bool
 	// partialErr is why some entries of a batch were not executed, although others were.
 	partialErr error
+	// executed has the results of the entries that an earlier attempt of the request has executed (batch.go).
+	executed map[batchEntry]any
 	// entryErr is why an entry of a batch did not pass its checks, nil if all did.
 	entryErr *apierror.Error
 	// trace is the place in a trace from which the request comes, which travels with a sent message.

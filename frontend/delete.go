@@ -179,23 +179,10 @@ func (s *Server) apply(ctx context.Context, w *requestState, record *catalog.Que
 		return nil
 	}
 	w.unconfirmedRecord = nil // the partitions judge
-	var codes []queue.Code
-	var err error
-	if kind == queue.KindDelete {
-		handles := make([]partitions.Handle, len(valid))
-		for i, entry := range valid {
-			handles[i] = entry.handle
-		}
-		codes, err = s.partitionsFor(w, record).Delete(ctx, record, handles)
-	} else {
-		changes := make([]partitions.VisibilityChange, len(valid))
-		for i, entry := range valid {
-			changes[i] = partitions.VisibilityChange{Handle: entry.handle, VisibilityMs: entry.visibilityMs,
-				Failed: entry.failed && s.records.Level() >= feature.ExplicitFailures}
-		}
-		codes, err = s.partitionsFor(w, record).ChangeVisibility(ctx, record, changes)
-	}
-	failed, err := w.failedEntries(len(codes), err)
+	codes, failed, err := executeEntries(w, record, valid, func(i int) string { return valid[i].id },
+		func(entries []*handleEntry) ([]queue.Code, error) {
+			return s.applyHandles(ctx, w, record, kind, entries)
+		})
 	if err != nil {
 		return err
 	}
@@ -207,6 +194,24 @@ func (s *Server) apply(ctx context.Context, w *requestState, record *catalog.Que
 		consumer.Delete(len(slices.DeleteFunc(valid, refused)), w.heldMs, w.began)
 	}
 	return nil
+}
+
+// applyHandles sends entries with valid handles to their partitions.
+func (s *Server) applyHandles(ctx context.Context, w *requestState, record *catalog.Queue, kind queue.Kind,
+	entries []*handleEntry) ([]queue.Code, error) {
+	if kind == queue.KindDelete {
+		handles := make([]partitions.Handle, len(entries))
+		for i, entry := range entries {
+			handles[i] = entry.handle
+		}
+		return s.partitionsFor(w, record).Delete(ctx, record, handles)
+	}
+	changes := make([]partitions.VisibilityChange, len(entries))
+	for i, entry := range entries {
+		changes[i] = partitions.VisibilityChange{Handle: entry.handle, VisibilityMs: entry.visibilityMs,
+			Failed: entry.failed && s.records.Level() >= feature.ExplicitFailures}
+	}
+	return s.partitionsFor(w, record).ChangeVisibility(ctx, record, changes)
 }
 
 // entryError returns the API's error for a partition's answer to one entry.

@@ -199,6 +199,44 @@ func TestAPartlyStoredBatchIsNotCalledUndone(t *testing.T) {
 		"the part that was done is a duplicate now")
 }
 
+// TestARetriedBatchLeavesOutWhatWasExecuted has one partition say that the queue is deleted, as it does just before a
+// restore. Partitions bill each entry that reaches them.
+func TestARetriedBatchLeavesOutWhatWasExecuted(t *testing.T) {
+	w := newWorld(t)
+	s := w.frontend(t)
+	url := s.create("q", "ChasquiDelivery", "exactlyOnce", "ChasquiPartitions", "2")
+	batch := func(action string, kind queue.Kind, entries []document) {
+		var commands, executed atomic.Int64
+		w.refuse = func(_ uint16, c *queue.Command) error {
+			if c.Kind == kind && commands.Add(1) == 2 {
+				return partitions.ErrReplaced
+			}
+			executed.Add(int64(len(c.Sends) + len(c.Deletes) + len(c.Changes)))
+			return nil
+		}
+		answer := s.ok(action, document{"QueueUrl": url, "Entries": entries})
+		w.refuse = nil
+		require.Len(t, answer["Successful"], len(entries), action)
+		require.EqualValues(t, 3, commands.Load(), action)
+		require.EqualValues(t, len(entries), executed.Load(), action)
+	}
+	var sends, handles []document
+	for i := range 10 {
+		id := strconv.Itoa(i)
+		sends = append(sends, document{"Id": id, "MessageBody": id, "MessageDeduplicationId": id})
+	}
+	require.Empty(t, s.receive(url)) // both partitions know their settings
+	batch("SendMessageBatch", queue.KindSend, sends)
+	for range 2 {
+		for _, m := range s.receive(url, "MaxNumberOfMessages", 10) {
+			handles = append(handles, document{"Id": m["Body"], "ReceiptHandle": m["ReceiptHandle"], "VisibilityTimeout": 9})
+		}
+	}
+	require.Len(t, handles, len(sends))
+	batch("ChangeMessageVisibilityBatch", queue.KindVisibility, handles)
+	batch("DeleteMessageBatch", queue.KindDelete, handles)
+}
+
 func TestALongPollEndsWithItsQueueWhichMayBeRestored(t *testing.T) {
 	w := newWorld(t)
 	s, other := w.frontend(t), w.frontend(t)

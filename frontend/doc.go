@@ -24,6 +24,7 @@
 //	send.go         SendMessage, SendMessageBatch; their rules are in validate.go
 //	receive.go      ReceiveMessage; receipt handles are in receipt.go
 //	delete.go       DeleteMessage and ChangeMessageVisibility, and their batches
+//	batch.go        what becomes of a batch that only some partitions have executed
 //	queues.go       CreateQueue, ListQueues, PurgeQueue and others; see also tags.go
 //	attributes.go   the attributes of queues; policy.go has those that are JSON
 //	permission.go   AddPermission, RemovePermission

@@ -109,8 +109,10 @@ func (s *Server) storeBatch(ctx context.Context, w *requestState, record *catalo
 	if len(sends) == 0 {
 		return response, nil
 	}
-	sent, err := s.partitionsFor(w, record).Send(ctx, record, sends)
-	failed, err := w.failedEntries(len(sent), err)
+	sent, failed, err := executeEntries(w, record, sends, func(i int) string { return messages[i].ID },
+		func(sends []queue.Send) ([]queue.Sent, error) {
+			return s.partitionsFor(w, record).Send(ctx, record, sends)
+		})
 	if err != nil {
 		return nil, err
 	}
@@ -124,21 +126,6 @@ func (s *Server) storeBatch(ctx context.Context, w *requestState, record *catalo
 		response.Successful = append(response.Successful, newSendResult(record, messages[i], digests[i], &sent[i]))
 	}
 	return response, nil
-}
-
-// failedEntries splits err into one error for each of the n entries if the batch succeeded in part. Otherwise it
-// returns err for the whole batch. It also does so if the queue was deleted meanwhile, because the request is then
-// retried.
-func (w *requestState) failedEntries(n int, err error) ([]error, error) {
-	var partial *partitions.PartialError
-	switch {
-	case err == nil:
-		return make([]error, n), nil
-	case errors.Is(err, partitions.ErrReplaced) || !errors.As(err, &partial):
-		return nil, err
-	}
-	w.partialErr = err
-	return partial.Messages, nil
 }
 
 // checkSendBatch returns an error if the whole batch must be refused.
