@@ -40,11 +40,7 @@ func (m *Member) checkClock(now time.Time) {
 
 // readWall notes how far the wall clock is ahead of the steady clock, and whether it has just leapt.
 func (m *Member) readWall(now time.Time) {
-	clock, ok := m.host.Clock.(interface{ wallLead() time.Duration })
-	if !ok {
-		return
-	}
-	lead := max(0, clock.wallLead())
+	lead := max(0, m.wallLead())
 	if lead-m.roster.wallLead > lateMax {
 		m.leaptAt = now
 	}

@@ -6,22 +6,12 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"chasqui/node"
 )
-
-// leadingClock is a steady clock whose wall clock is ahead by lead.
-type leadingClock struct {
-	node.Clock
-	lead time.Duration
-}
-
-func (c leadingClock) wallLead() time.Duration { return c.lead }
 
 // woken returns a member whose wall clock is ahead of its steady clock, which shows now.
 func woken(now time.Time, slept time.Duration, members ...string) *Member {
 	m := &Member{Config: Config{Self: "a"}, roster: newRoster("a", now)}
-	m.host.Clock, m.roster.members = leadingClock{lead: slept}, members
+	m.wallLead, m.roster.members = func() time.Duration { return slept }, members
 	return m
 }
 
@@ -61,7 +51,7 @@ func TestTheOnlyHostFollowsItsWallClockBack(t *testing.T) {
 	now := time.Unix(1000, 0)
 	m := woken(now, 365*24*time.Hour, "a")
 	m.checkClock(now)
-	m.host.Clock = leadingClock{}
+	m.wallLead = func() time.Duration { return 0 }
 	m.checkClock(now)
 	require.Equal(t, now.UnixMilli(), m.ms(now))
 }

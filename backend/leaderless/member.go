@@ -43,12 +43,14 @@ type Config struct {
 // So disk.stored never covers an operation that this host has not applied.
 type Member struct {
 	Config
-	host   node.Host
-	tasks  *node.Tasks
-	booted chan struct{} // closed when boot is set
-	store  chan struct{} // capacity 1: wakes the journal writer
-	moving chan struct{} // capacity 1: wakes the mover of dead letters
-	used   atomic.Int64  // what Bytes returns
+	host node.Host
+	// wallLead returns how far the wall clock is ahead of host.Clock, which is a steadyClock.
+	wallLead func() time.Duration
+	tasks    *node.Tasks
+	booted   chan struct{} // closed when boot is set
+	store    chan struct{} // capacity 1: wakes the journal writer
+	moving   chan struct{} // capacity 1: wakes the mover of dead letters
+	used     atomic.Int64  // what Bytes returns
 
 	mu      sync.Mutex // guards the fields below; never held while waiting
 	machine *machine   // the in-memory state
@@ -100,9 +102,10 @@ type lag struct {
 
 // Start recovers a member from its log and starts it. It serves once SetMembers has been called.
 func Start(host node.Host, config Config) (*Member, error) {
-	host.Clock = &steadyClock{host.Clock, host.Clock.Now()}
+	clock := &steadyClock{host.Clock, host.Clock.Now()}
+	host.Clock = clock
 	m := &Member{
-		Config: config, host: host, tasks: host.Tasks.Group(), booted: make(chan struct{}),
+		Config: config, host: host, wallLead: clock.wallLead, tasks: host.Tasks.Group(), booted: make(chan struct{}),
 		store: make(chan struct{}, 1), moving: make(chan struct{}, 1),
 		machine: newMachine(), roster: newRoster(config.Self, host.Clock.Now()), peers: map[string]*peer{},
 		polls:   map[uint64][]*poll{},

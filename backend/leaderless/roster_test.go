@@ -258,8 +258,7 @@ func TestOneClockDoesNotDecide(t *testing.T) {
 func TestAClockThatIsFarBehindIsCorrected(t *testing.T) {
 	now := time.Unix(1000, 0)
 	right := now.Add(365 * 24 * time.Hour).UnixMilli()
-	m := &Member{roster: newRoster("a", now)}
-	m.roster.members = []string{"a", "b", "c"}
+	m := woken(now, 0, "a", "b", "c")
 	m.roster.hear(&beat{from: "b", nowMs: right}, now)
 	m.checkClock(now)
 	require.Equal(t, now.UnixMilli(), m.ms(now))
@@ -301,7 +300,8 @@ func TestAHostThatEndsAgainAndAgainBeginsFewBoots(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		now := time.Now()
 		m := &Member{Config: Config{Self: "a"}, host: newHost(t), roster: newRoster("a", now), machine: newMachine(),
-			booted: make(chan struct{}), store: make(chan struct{}, 1)}
+			wallLead: func() time.Duration { return 0 },
+			booted:   make(chan struct{}), store: make(chan struct{}, 1)}
 		for i := range bootsMax {
 			m.machine.apply(Boot(i+1), &operation{kind: kindBegin, host: "a",
 				beganMs: now.Add(-time.Duration(i) * time.Second).UnixMilli()}, nil)
