@@ -200,14 +200,19 @@ check: lint wasm race failpoints test test-all ## everything that must pass, wit
 bin/bench:
 	go build -o bin/bench ./cmd/bench
 
+# measure runs a program of package bench, with a usual number of rounds. STEADY=10m is how long steady loads last, and
+# ROUND_TRIP=5ms delays the packets between hosts.
+measure = $(if $(ROUND_TRIP),unshare -rn) $(1) --rounds $(or $(ROUNDS),$(2)) --only "$(ONLY)" \
+	$(if $(STEADY),--steady $(STEADY)) $(if $(ROUND_TRIP),--round-trip $(ROUND_TRIP))
+
 bench: build bin/bench ## measure what users run, three machines of "chasqui serve": ROUNDS=3 ONLY="one by one"
-	bin/bench --rounds $(or $(ROUNDS),3) --only "$(ONLY)"
+	$(call measure,bin/bench,3)
 
 compare: build bin/bench ## measure this version and another one in turns: make compare AGAINST=COMMIT ROUNDS=5 ONLY="one by one"
 	@set -e; commit=$$(git rev-parse --short=8 "$(AGAINST)^{commit}"); old=bin/chasqui-$$commit; \
 	if [ ! -e $$old ]; then source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; git archive $$commit | tar -x -C "$$source"; \
 	out=$$(pwd)/$$old; (cd "$$source" && go build -buildvcs=false -o "$$out" ./cmd/chasqui); fi; \
-	bin/bench bin/chasqui $$old --rounds $(or $(ROUNDS),5) --only "$(ONLY)"
+	$(call measure,bin/bench bin/chasqui $$old,5)
 
 # FAUXQS is an emulator of SQS, the last version for Node.js 20.
 FAUXQS := fauxqs@1.9.2
@@ -217,7 +222,7 @@ bin/.npm/node_modules/fauxqs:
 # RabbitMQ is measured where Debian's package rabbitmq-server is installed.
 peers: build bin/.npm/node_modules/fauxqs ## measure this version and other message queues in turns: ROUNDS=3 ONLY="one by one"
 	cd chaos/peers && go build -o ../../bin/peers . && go build -o ../../bin/nats-server github.com/nats-io/nats-server/v2
-	bin/peers --rounds $(or $(ROUNDS),3) --only "$(ONLY)"
+	$(call measure,bin/peers,3)
 
 queues: build bin/bench ## make a million queues, use some, and measure that: make queues COUNT=100000
 	bin/bench queues --count $(or $(COUNT),1000000)

@@ -33,6 +33,8 @@ type Service interface {
 	Connect(queue string, number, batch, bodyBytes int) (load.Client, error)
 	// PIDs are the processes of the servers.
 	PIDs() []int
+	// Internal are addresses with all the ports at which the servers reach each other.
+	Internal() []string
 	Stop()
 }
 
@@ -40,6 +42,9 @@ type Service interface {
 type Options struct {
 	Rounds int    `help:"How many turns each system has. Medians are reported." default:"3"`
 	Only   string `help:"Do only the work whose name contains this, such as \"128 clients\" or idle." default:""`
+
+	Steady    time.Duration `help:"How long a steady load lasts." default:"30s"`
+	RoundTrip time.Duration `help:"Delay packets between hosts by this much there and back. It needs unshare -rn."`
 }
 
 // work is what a system does in a turn: it takes messages, and then hands them out. Its queue is empty at the end, so
@@ -51,6 +56,11 @@ type work struct {
 	attempts int
 	// late are messages that are sent while all others wait, and measured by themselves.
 	late int
+	// every is the time between two sends of a steady load, and duration how long it lasts. Without them, each client
+	// sends again when it has its answer.
+	every, duration time.Duration
+	// atLeader connects all clients to the machine that leads the queue.
+	atLeader bool
 }
 
 // works take two to five seconds in each direction on two cores, less for a single client, and more for a backlog or a
@@ -59,7 +69,10 @@ var works = []work{
 	{name: "batches of 10, 16 clients", clients: 16, batch: 10, messages: 50_000},
 	{name: "batches of 10, 128 clients", clients: 128, batch: 10, messages: 100_000},
 	{name: "one by one, 64 clients", clients: 64, batch: 1, messages: 20_000},
-	{name: "one by one, one client", clients: 1, batch: 1, messages: 1500},
+	{name: "one by one, one client", clients: 1, batch: 1, messages: 5000},
+	{name: "steady, 500 batches of 10 a second", clients: steadyReceivers + 63, batch: 10, every: time.Second / 500},
+	{name: "500 batches a second at the leader's machine", clients: steadyReceivers + 63, batch: 10,
+		every: time.Second / 500, atLeader: true},
 	{name: "one by one, 1,500 programs with an SDK", clients: 1500, batch: 1, messages: 60_000, attempts: sdkAttempts},
 	{name: "one by one, 3,000 programs with an SDK", clients: 3000, batch: 1, messages: 60_000, attempts: sdkAttempts},
 	{name: "one by one, 4,500 clients without a pause", clients: 4500, batch: 1, messages: 60_000},
@@ -94,9 +107,15 @@ func Run(ctx context.Context, o Options, systems []System, out, progress io.Writ
 	if o.Rounds < 1 {
 		return fmt.Errorf("--rounds %d: must be at least 1", o.Rounds)
 	}
+	if o.RoundTrip < 0 {
+		return fmt.Errorf("--round-trip %v: must not be negative", o.RoundTrip)
+	}
 	var chosen []work
 	for _, w := range works {
 		if strings.Contains(w.name, o.Only) {
+			if w.duration = o.Steady; w.duration < w.every {
+				return fmt.Errorf("--steady %v: must be at least %v", o.Steady, w.every)
+			}
 			chosen = append(chosen, w)
 		}
 	}
@@ -111,9 +130,15 @@ func Run(ctx context.Context, o Options, systems []System, out, progress io.Writ
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	r := runner{systems: systems, progress: progress}
 	defer r.stop()
+	if o.RoundTrip > 0 {
+		if r.network, err = newSlowNetwork(o.RoundTrip); err != nil {
+			return err
+		}
+	}
 	if err := r.start(ctx, dir); err != nil {
 		return err
 	}
+	reportNetwork := r.probeNetwork(ctx)
 	var phases []phase
 	for _, w := range chosen {
 		of, err := r.measure(ctx, w, o.Rounds)
@@ -122,7 +147,7 @@ func Run(ctx context.Context, o Options, systems []System, out, progress io.Writ
 		}
 		phases = append(phases, of...)
 	}
-	return write(out, systems, phases)
+	return errors.Join(reportNetwork(out), write(out, systems, phases))
 }
 
 // runner measures systems that run side by side. One of them has work, and the others are idle.
@@ -130,6 +155,30 @@ type runner struct {
 	systems  []System
 	services []Service
 	progress io.Writer
+	network  *slowNetwork // nil without a delay
+}
+
+// probeNetwork measures how long the delay between hosts really is, until the returned function writes the result.
+func (r *runner) probeNetwork(ctx context.Context) (report func(out io.Writer) error) {
+	if r.network == nil {
+		return func(io.Writer) error { return nil }
+	}
+	ctx, stop := context.WithCancel(ctx)
+	var roundTrip time.Duration
+	probed := make(chan error, 1)
+	go func() {
+		var err error
+		roundTrip, err = r.network.probe(ctx)
+		probed <- err
+	}()
+	return func(out io.Writer) error {
+		stop()
+		if err := <-probed; err != nil {
+			return fmt.Errorf("measure the round trip: %w", err)
+		}
+		_, err := fmt.Fprintf(out, "A round trip between hosts took %s (median).\n\n", show(median, roundTrip.Seconds()))
+		return err
+	}
 }
 
 func (r *runner) start(ctx context.Context, dir string) error {
@@ -147,6 +196,13 @@ func (r *runner) start(ctx context.Context, dir string) error {
 			return fmt.Errorf("start %s: %w", system.Name, err)
 		}
 		r.services = append(r.services, service)
+		for _, address := range service.Internal() {
+			if r.network != nil {
+				if err := r.network.delay(address); err != nil {
+					return err
+				}
+			}
+		}
 	}
 	return pause(ctx, settling)
 }
@@ -198,11 +254,14 @@ func (w work) directions() []direction {
 	if w.clients == 0 {
 		return nil
 	}
-	all := []direction{{"send", w.messages, load.Client.Send}}
-	if w.late > 0 {
-		all = append(all, direction{"send the last of", w.late, load.Client.Send})
+	if w.every > 0 {
+		return []direction{{name: "send"}, {name: "from send to receive"}}
 	}
-	return append(all, direction{"receive and delete", 0, load.Client.ReceiveDelete})
+	all := []direction{{"send", w.messages, load.Send}}
+	if w.late > 0 {
+		all = append(all, direction{"send the last of", w.late, load.Send})
+	}
+	return append(all, direction{"receive and delete", 0, load.ReceiveDelete})
 }
 
 // do does the work once, and returns the figures of each direction.
@@ -216,13 +275,24 @@ func (w work) do(ctx context.Context, service Service, progress io.Writer) ([]fi
 		return nil, err
 	}
 	clients := make([]load.Client, w.clients)
+	first, step := 0, 1
+	if w.atLeader {
+		leader, err := findLeader(ctx, service, queue)
+		if err != nil {
+			return nil, err
+		}
+		first, step = leader, machines
+	}
 	for i := range clients {
-		client, err := service.Connect(queue, i, w.batch, bodyBytes)
+		client, err := service.Connect(queue, first+i*step, w.batch, bodyBytes)
 		if err != nil {
 			return nil, err
 		}
 		defer client.Close()
 		clients[i] = client
+	}
+	if w.every > 0 {
+		return w.doSteady(ctx, service, queue, clients, progress)
 	}
 	var all []figures
 	sent := 0
@@ -245,17 +315,27 @@ func (w work) do(ctx context.Context, service Service, progress io.Writer) ([]fi
 			return nil, fmt.Errorf("%s: no message was acknowledged: %w", direction.name, result.Err)
 		}
 		sent += result.Messages // when they are received, no direction follows
-		resident, err := residentBytes(service.PIDs())
+		of, err := figuresOf(result, after-before, service)
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, figures{
-			rate: result.PerSecond(), median: result.P50.Seconds(), tail: result.P99.Seconds(),
-			processor: (after - before).Seconds() / float64(result.Messages),
-			failures:  float64(result.Errors) / float64(result.Errors+result.Requests), memory: float64(resident),
-		})
+		all = append(all, of)
 	}
 	return all, nil
+}
+
+// timesOf returns the figures that say how long requests took.
+func timesOf(r load.Result) figures {
+	return figures{median: r.P50.Seconds(), tail: r.P99.Seconds(), farTail: r.P999.Seconds(), slowest: r.Slowest.Seconds()}
+}
+
+// figuresOf returns all figures of a result, for which the servers have used some processor time.
+func figuresOf(r load.Result, used time.Duration, service Service) (figures, error) {
+	resident, err := residentBytes(service.PIDs())
+	f := timesOf(r)
+	f[rate], f[processor] = r.PerSecond(), used.Seconds()/float64(r.Messages)
+	f[failures], f[memory] = float64(r.Errors)/float64(r.Errors+r.Requests), float64(resident)
+	return f, err
 }
 
 // pause waits for d, or until ctx ends, which is an error.

@@ -24,11 +24,12 @@ type pretended struct {
 
 func (p *pretended) CreateQueue(string) error { *p.turns = append(*p.turns, p.name); return nil }
 func (p *pretended) PIDs() []int              { return nil }
+func (p *pretended) Internal() []string       { return nil }
 func (p *pretended) Stop()                    {}
 
 func (p *pretended) Connect(string, int, int, int) (load.Client, error) { return p, nil }
 
-func (p *pretended) Send() (int, error) {
+func (p *pretended) Send(time.Time) (int, error) {
 	time.Sleep(p.request)
 	if p.failed == nil {
 		p.waiting++
@@ -36,7 +37,7 @@ func (p *pretended) Send() (int, error) {
 	return 1, p.failed
 }
 
-func (p *pretended) ReceiveDelete() (int, error) {
+func (p *pretended) ReceiveDelete(func(time.Time)) (int, error) {
 	time.Sleep(p.request)
 	if p.waiting == 0 {
 		return 0, errors.New("the queue has been emptied")
@@ -60,6 +61,7 @@ func TestSystemsAreComparedInTurns(t *testing.T) {
 		systems := []System{fast.system(), slow.system()}
 		require.NoError(t, Run(t.Context(), Options{Rounds: 2, Only: "one client"}, systems, &out, io.Discard))
 		require.Equal(t, []string{"fast", "slow", "slow", "fast"}, turns)
+		before, _, _ := strings.Cut(out.String(), "| 99.9th percentile")
 		require.Equal(t, `| messages a second                          |  fast | slow |               ratio |
 |---|--:|--:|--:|
 | send, one by one, one client               | 1,000 |  250 | 4.00 (4.00 to 4.00) |
@@ -75,7 +77,7 @@ func TestSystemsAreComparedInTurns(t *testing.T) {
 | send, one by one, one client               | 1 ms | 4 ms | 0.25 (0.25 to 0.25) |
 | receive and delete, one by one, one client | 1 ms | 4 ms | 0.25 (0.25 to 0.25) |
 
-`, out.String())
+`, before)
 	})
 }
 
@@ -106,10 +108,10 @@ func TestOneSystemHasOneTable(t *testing.T) {
 	var out strings.Builder
 	require.NoError(t, write(&out, make([]System, 1), phases))
 	require.Equal(t,
-		`|      | messages a second | median time | 99th percentile | processor time of a message | failed requests | memory of the servers |
-|---|--:|--:|--:|--:|--:|--:|
-| send |            22,400 |      6.1 ms |          100 ms |                     58.4 µs |          3.12 % |                812 MB |
-| idle |                   |             |                 |                      127 ms |                 |                       |
+		`|      | messages a second | median time | 99th percentile | 99.9th percentile | slowest | processor time of a message | failed requests | memory of the servers |
+|---|--:|--:|--:|--:|--:|--:|--:|--:|
+| send |            22,400 |      6.1 ms |          100 ms |                   |         |                     58.4 µs |          3.12 % |                812 MB |
+| idle |                   |             |                 |                   |         |                      127 ms |                 |                       |
 
 `, out.String())
 }

@@ -11,19 +11,22 @@ import (
 
 // figures are what a phase came to, in the order of columns. Times are in seconds, and 0 stands for what was not
 // measured.
-type figures [6]float64
+type figures [len(columns)]float64
 
 const (
 	rate = iota
 	median
 	tail
+	farTail
+	slowest
 	processor
 	failures // the part of the requests
 	memory   // of the servers at the end, in bytes
 )
 
 var columns = [...]string{
-	rate: "messages a second", median: "median time", tail: "99th percentile", processor: "processor time of a message",
+	rate: "messages a second", median: "median time", tail: "99th percentile", farTail: "99.9th percentile",
+	slowest: "slowest", processor: "processor time of a message",
 	failures: "failed requests", memory: "memory of the servers",
 }
 

@@ -17,6 +17,8 @@ type Result struct {
 	Elapsed  time.Duration // until the last acknowledgement
 	P50      time.Duration // of a request
 	P99      time.Duration
+	P999     time.Duration
+	Slowest  time.Duration
 	// Gap is the longest time between two acknowledged requests of any clients.
 	Gap time.Duration
 }
@@ -31,8 +33,9 @@ func (r Result) PerSecond() float64 {
 
 // String renders the result as one line.
 func (r Result) String() string {
-	text := fmt.Sprintf("%-34s %7d messages, %6.0f a second, median %7.2f ms, 99 %% %7.2f ms",
-		r.Name, r.Messages, r.PerSecond(), r.P50.Seconds()*1000, r.P99.Seconds()*1000)
+	text := fmt.Sprintf("%-34s %7d messages, %6.0f a second, median %7.2f ms, 99 %% %7.2f, 99.9 %% %7.2f, "+
+		"slowest %7.2f", r.Name, r.Messages, r.PerSecond(), r.P50.Seconds()*1000, r.P99.Seconds()*1000,
+		r.P999.Seconds()*1000, r.Slowest.Seconds()*1000)
 	if r.Errors > 0 {
 		text += fmt.Sprintf(", %d errors, the last: %v", r.Errors, r.Err)
 	}
@@ -66,6 +69,13 @@ func (r *recorder) done(begin time.Time, messages int) (total int) {
 	return r.messages
 }
 
+// total returns how many messages were acknowledged so far.
+func (r *recorder) total() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.messages
+}
+
 func (r *recorder) failed(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -81,10 +91,10 @@ func (r *recorder) result(name string) Result {
 		if len(r.latencies) == 0 {
 			return 0
 		}
-		return r.latencies[int(share*float64(len(r.latencies)))]
+		return r.latencies[min(int(share*float64(len(r.latencies))), len(r.latencies)-1)]
 	}
 	return Result{
 		Name: name, Messages: r.messages, Requests: len(r.latencies), Errors: r.errors, Err: r.err,
-		Elapsed: r.last.Sub(r.start), P50: at(0.5), P99: at(0.99), Gap: r.gap,
+		Elapsed: r.last.Sub(r.start), P50: at(0.5), P99: at(0.99), P999: at(0.999), Slowest: at(1), Gap: r.gap,
 	}
 }

@@ -9,12 +9,19 @@ import (
 
 // Client is one of the clients of a phase. It sends the next request when the last one is answered.
 type Client interface {
-	// Send sends the messages of one request, and returns how many were acknowledged.
-	Send() (messages int, err error)
+	// Send sends the messages of one request, and returns how many were acknowledged. It passes due to Stamp.
+	Send(due time.Time) (messages int, err error)
 	// ReceiveDelete receives the messages of one answer and deletes them. It returns 0 if there was none for a second.
-	ReceiveDelete() (messages int, err error)
+	// It passes each body and arrived to ReadStamp, before it deletes.
+	ReceiveDelete(arrived func(due time.Time)) (messages int, err error)
 	Close()
 }
+
+// Send is a request for Run.
+func Send(c Client) (messages int, err error) { return c.Send(time.Now()) }
+
+// ReceiveDelete is a request for Run.
+func ReceiveDelete(c Client) (messages int, err error) { return c.ReceiveDelete(nil) }
 
 // Options say when a phase ends, and how fast it is.
 type Options struct {

@@ -57,6 +57,11 @@ func (s SQS) Client(url string, number, batch, bodyBytes int) Client {
 		entry := `"MessageBody":"` + string(body) + `"`
 		c.sendAction, c.send = "SendMessageBatch", entries(c.url, batch, func(int) string { return entry })
 	}
+	for rest, found := c.send, true; found; {
+		if _, rest, found = bytes.Cut(rest, []byte(`"MessageBody":"`)); found {
+			c.bodies = append(c.bodies, rest[:bodyBytes])
+		}
+	}
 	return c
 }
 
@@ -67,7 +72,7 @@ func (s SQS) Send(ctx context.Context, name, url string, clients, bodyBytes int,
 		all[i] = s.Client(url, i, 1, bodyBytes)
 		defer all[i].Close()
 	}
-	return Run(ctx, name, o, all, Client.Send)
+	return Run(ctx, name, o, all, Send)
 }
 
 // client is a Client with prepared requests.
@@ -77,10 +82,14 @@ type client struct {
 	batch         int
 	sendAction    string
 	send, receive []byte
+	bodies        [][]byte // in send
 }
 
 // Send implements Client.
-func (c *client) Send() (int, error) {
+func (c *client) Send(due time.Time) (int, error) {
+	for _, body := range c.bodies {
+		Stamp(body, due)
+	}
 	body, err := c.call(c.sendAction, c.send)
 	if err != nil {
 		return 0, err
@@ -92,10 +101,15 @@ func (c *client) Send() (int, error) {
 }
 
 // ReceiveDelete implements Client.
-func (c *client) ReceiveDelete() (int, error) {
+func (c *client) ReceiveDelete(arrived func(time.Time)) (int, error) {
 	body, err := c.call("ReceiveMessage", c.receive)
 	if err != nil {
 		return 0, err
+	}
+	for rest, found := body, arrived != nil; found; {
+		if _, rest, found = bytes.Cut(rest, []byte(`"Body":"`)); found {
+			ReadStamp(rest, arrived)
+		}
 	}
 	received := Handles(body)
 	if len(received) == 0 {

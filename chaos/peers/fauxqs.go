@@ -11,12 +11,13 @@ import (
 const fauxqsScript = `const [module, host, port] = process.argv.slice(1);
 import(module).then(({ buildApp }) => buildApp({ logger: false }).listen({ host, port: Number(port) }));`
 
-// fauxqs is an emulator of SQS for tests, which has all messages in its memory.
-type fauxqs struct {
+// sqsServer is a process with the API of SQS that accepts any key.
+type sqsServer struct {
 	*servers
 	*bench.SQS
 }
 
+// startFauxqs starts an emulator of SQS for tests, which has all messages in its memory.
 func startFauxqs(program string, s *servers) (bench.Service, error) {
 	free, err := addresses(1)
 	if err != nil {
@@ -29,7 +30,11 @@ func startFauxqs(program string, s *servers) (bench.Service, error) {
 	if err := s.start(nil, "node", "-e", fauxqsScript, program, host, port); err != nil {
 		return nil, err
 	}
-	api := load.SQS{Endpoints: free, Key: load.Key{ID: "any", Secret: "any"}}
-	f := fauxqs{servers: s, SQS: &bench.SQS{API: api}}
+	return awaitSQS(s, free)
+}
+
+func awaitSQS(s *servers, endpoints []string) (bench.Service, error) {
+	api := load.SQS{Endpoints: endpoints, Key: load.Key{ID: "any", Secret: "any"}}
+	f := sqsServer{servers: s, SQS: &bench.SQS{API: api}}
 	return f, s.awaitReady(func() error { return f.CreateQueue("ready") })
 }

@@ -28,10 +28,18 @@ func run() error {
 		NATSServer    string `name:"nats-server" help:"The NATS server." default:"bin/nats-server"`
 		RabbitMQ      string `name:"rabbitmq" help:"Its server." default:"/usr/lib/rabbitmq/bin/rabbitmq-server"`
 		Fauxqs        string `help:"This emulator of SQS." default:"bin/.npm/node_modules/fauxqs/dist/app.js"`
+		ServeNothing  string `hidden:""`
 		bench.Options `embed:""`
 	}
 	const description = "Give chasqui and other message queues the same work in turns."
 	kong.Parse(&o, kong.Name("peers"), kong.Description(description))
+	if o.ServeNothing != "" {
+		return serveNothing(o.ServeNothing)
+	}
+	self, err := os.Executable()
+	if err != nil {
+		return err
+	}
 	ctx, release := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer release()
 	chasqui, err := bench.Chasqui(o.Chasqui)
@@ -46,6 +54,7 @@ func run() error {
 		{"NATS JetStream", o.NATSServer, startJetStream},
 		{"RabbitMQ", o.RabbitMQ, startRabbitMQ},
 		{"fauxqs", o.Fauxqs, startFauxqs},
+		{"a server that does nothing", self, startNothing},
 	} {
 		program, err := filepath.Abs(peer.program)
 		if err != nil {

@@ -39,6 +39,7 @@ func startJetStream(program string, s *servers) (bench.Service, error) {
 	}
 	j := &jetStream{servers: s, addresses: free[:hosts]}
 	routes := free[hosts:]
+	s.internal = routes
 	for i := range hosts {
 		config := filepath.Join(s.dir, fmt.Sprintf("server-%d.conf", i))
 		text := fmt.Sprintf(natsConfig, i, j.addresses[i], filepath.Join(s.dir, fmt.Sprint(i)), routes[i],
@@ -113,7 +114,8 @@ type natsClient struct {
 func (c *natsClient) Close() { c.connection.Close() }
 
 // Send implements load.Client.
-func (c *natsClient) Send() (int, error) {
+func (c *natsClient) Send(due time.Time) (int, error) {
+	load.Stamp(c.body, due)
 	var sent []jetstream.PubAckFuture
 	for range c.batch {
 		one, err := c.stream.PublishAsync(c.queue, c.body)
@@ -136,7 +138,7 @@ func (c *natsClient) Send() (int, error) {
 }
 
 // ReceiveDelete implements load.Client. The server confirms each acknowledgement, as SQS does a delete.
-func (c *natsClient) ReceiveDelete() (int, error) {
+func (c *natsClient) ReceiveDelete(arrived func(time.Time)) (int, error) {
 	received, err := c.consumer.Fetch(c.batch, jetstream.FetchMaxWait(receiveWait))
 	if err != nil {
 		return 0, err
@@ -147,6 +149,7 @@ func (c *natsClient) ReceiveDelete() (int, error) {
 	count := 0
 	for message := range received.Messages() {
 		count++
+		load.ReadStamp(message.Data(), arrived)
 		go func() { acknowledged <- message.DoubleAck(ctx) }()
 	}
 	err = received.Error()

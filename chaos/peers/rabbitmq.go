@@ -46,6 +46,7 @@ func startRabbitMQ(program string, s *servers) (bench.Service, error) {
 	if err := s.start(environment, "epmd"); err != nil {
 		return nil, err
 	}
+	s.internal = free[hosts : 2*hosts]
 	r := &rabbitMQ{servers: s, addresses: free[:hosts]}
 	for i := range hosts {
 		data := filepath.Join(s.dir, rabbitNode(i))
@@ -121,7 +122,8 @@ type rabbitClient struct {
 func (c *rabbitClient) Close() { _ = c.connection.Close() } // nothing is under way
 
 // Send implements load.Client.
-func (c *rabbitClient) Send() (int, error) {
+func (c *rabbitClient) Send(due time.Time) (int, error) {
+	load.Stamp(c.body, due)
 	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 	defer cancel()
 	message := amqp.Publishing{DeliveryMode: amqp.Persistent, Body: c.body}
@@ -142,7 +144,7 @@ func (c *rabbitClient) Send() (int, error) {
 }
 
 // ReceiveDelete implements load.Client. RabbitMQ does not confirm acknowledgements.
-func (c *rabbitClient) ReceiveDelete() (count int, err error) {
+func (c *rabbitClient) ReceiveDelete(arrived func(time.Time)) (count int, err error) {
 	if c.received == nil {
 		if c.received, err = c.channel.Consume(c.queue, "", false, false, false, false, nil); err != nil {
 			return 0, err
@@ -159,6 +161,7 @@ func (c *rabbitClient) ReceiveDelete() (count int, err error) {
 			if count == 0 {
 				wait = time.After(restWait)
 			}
+			load.ReadStamp(one.Body, arrived)
 			last, count = one, count+1
 		case <-wait:
 			if count == 0 {

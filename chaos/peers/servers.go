@@ -24,8 +24,9 @@ const (
 
 // servers are the processes of a peer.
 type servers struct {
-	dir     string // for their data and logs
-	running []*procs.Process
+	dir      string // for their data and logs
+	running  []*procs.Process
+	internal []string
 }
 
 // addresses returns free addresses of 127.0.0.1.
@@ -56,6 +57,9 @@ func (s *servers) start(environment []string, command ...string) error {
 func (s *servers) awaitReady(try func() error) error {
 	return s.running[len(s.running)-1].Await(readyTimeout, try)
 }
+
+// Internal implements bench.Service.
+func (s *servers) Internal() []string { return s.internal }
 
 // PIDs implements bench.Service.
 func (s *servers) PIDs() []int {

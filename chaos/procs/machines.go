@@ -115,6 +115,9 @@ func (m *Machines) Endpoints() []string {
 	return all
 }
 
+// Internal returns where the others reach the first machine. All machines have this port.
+func (m *Machines) Internal() []string { return []string{net.JoinHostPort(m.Names[0], m.cluster)} }
+
 // Start starts a machine, with further flags.
 func (m *Machines) Start(name string, flags ...string) error {
 	arguments := slices.Concat([]string{
@@ -155,6 +158,12 @@ func (m *Machines) RootKey() (key [2]string, err error) {
 		return key, err
 	}
 	return readRootKey(m.Data(m.Names[0]))
+}
+
+// Administer runs a command as the administrator of the first machine. RootKey must have been called.
+func (m *Machines) Administer(words ...string) error {
+	_, err := m.run(append(words, "--data", m.Data(m.Names[0]))...)
+	return err
 }
 
 // PIDs returns the ids of all processes.

@@ -1,0 +1,80 @@
+package bench
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"chasqui/chaos/load"
+)
+
+const (
+	// steadyReceivers keep up with a steady load, also over a slow network.
+	steadyReceivers = 30
+	// machines is how many servers a replicated system has. Clients take them in turn, by their numbers.
+	machines = 3
+	// leaderProbes is how many sends show how fast a machine answers.
+	leaderProbes = 20
+	// growAfter is when the queue of a steady load gets one more partition, if the load lasts twice as long.
+	growAfter = 2 * time.Minute
+)
+
+// findLeader returns the number of the machine that answers a send soonest. It leaves the queue empty.
+func findLeader(ctx context.Context, service Service, queue string) (leader int, err error) {
+	var best time.Duration
+	for machine := range machines {
+		client, err := service.Connect(queue, machine, 1, bodyBytes)
+		if err != nil {
+			return 0, err
+		}
+		o, clients := load.Options{Messages: leaderProbes, Duration: directionMax}, []load.Client{client}
+		sent := load.Run(ctx, "send", o, clients, load.Send)
+		received := load.Run(ctx, "receive", o, clients, load.ReceiveDelete)
+		client.Close()
+		if received.Messages < leaderProbes {
+			return 0, errors.Join(errors.New("cannot find the leader"), sent.Err, received.Err)
+		}
+		if machine == 0 || sent.P50 < best {
+			leader, best = machine, sent.P50
+		}
+	}
+	return leader, nil
+}
+
+// grower is a Service that can give a queue one more partition.
+type grower interface {
+	Grow(queue string) error
+}
+
+// doSteady sends at a steady rate while consumers keep up, and returns the figures of sends and of their arrival.
+func (w work) doSteady(ctx context.Context, service Service, queue string, clients []load.Client,
+	progress io.Writer) ([]figures, error) {
+	grown := make(chan error, 1)
+	if g, ok := service.(grower); ok && w.duration >= growAfter*2 {
+		defer time.AfterFunc(growAfter, func() { grown <- g.Grow(queue) }).Stop()
+	} else {
+		grown <- nil
+	}
+	before, err := processorTime(service.PIDs())
+	if err != nil {
+		return nil, err
+	}
+	sent, received := load.Steady(ctx, w.every, w.duration, clients[steadyReceivers:], clients[:steadyReceivers])
+	after, err := processorTime(service.PIDs())
+	if err := errors.Join(ctx.Err(), err); err != nil {
+		return nil, err
+	}
+	if err := <-grown; err != nil {
+		return nil, err
+	}
+	fmt.Fprintf(progress, "  %v\n  %v\n", sent, received)
+	if sent.Messages == 0 {
+		return nil, fmt.Errorf("no message was acknowledged: %w", sent.Err)
+	}
+	of, err := figuresOf(sent, after-before, service)
+	arrival := timesOf(received)
+	arrival[failures] = float64(max(0, sent.Messages-received.Messages)) / float64(sent.Messages)
+	return []figures{of, arrival}, err
+}
