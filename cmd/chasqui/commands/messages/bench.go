@@ -7,8 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -25,6 +27,7 @@ type BenchCommand struct {
 	Clients int           `help:"How many clients send, and how many others receive, 1 to 256." default:"8"`
 	Batch   int           `help:"Messages in one request, 1 to 10." default:"10"`
 	Size    int           `help:"Size of a message in bytes, up to 102400." default:"1024"`
+	Rate    int           `help:"Send this many messages a second, and count times from when each was due. 0 sends as fast as answers come."`
 
 	Attribute      map[string]string `help:"Attribute of the queue that is measured; may be given several times." short:"a" mapsep:"none" placeholder:"NAME=VALUE" complete:"attribute"`
 	access.Service `embed:""`
@@ -35,10 +38,14 @@ func (*BenchCommand) Help() string {
 	return `It creates a queue, sends messages to it, receives and deletes them, and deletes the queue. Others who use the service
 notice the load. The clients are in this process, so measure a large cluster from several machines.
 
+With --rate, a stall counts for each send that it delays, as it does for your programs. The table then also has the time
+from send to receive. If all clients wait for answers, a send waits for a client: raise --clients for slow networks.
+
 Examples:
 
     chasqui bench
     chasqui bench --clients 1 --batch 1             # how long one client waits for one message
+    chasqui bench --rate 5000 --for 1m              # how long the slowest sends take under a steady load
     chasqui bench --for 1m --size 65536 -o json
     chasqui bench -a ChasquiReplication=leaderless      # attributes of the queue that is measured`
 }
@@ -46,13 +53,14 @@ Examples:
 const (
 	benchClientsMax = 256
 	benchSizeMax    = 100 << 10 // ten of them are as much as a request may have
+	benchRateMax    = 10_000_000
 	benchWait       = time.Second
+	// benchStampBytes is the length of the time at the beginning of a body, with --rate.
+	benchStampBytes = 16
 )
 
 // benchSide is what senders or receivers have done. It is safe for concurrent use.
 type benchSide struct {
-	clock node.Clock
-
 	mu        sync.Mutex // guards the fields below
 	messages  int
 	latencies []time.Duration
@@ -61,8 +69,7 @@ type benchSide struct {
 }
 
 // note counts a request that took some time.
-func (s *benchSide) note(began time.Time, messages int, err error) {
-	took := node.Since(s.clock, began)
+func (s *benchSide) note(took time.Duration, messages int, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err != nil {
@@ -79,6 +86,8 @@ type benchLine struct {
 	PerSecond float64 `json:"messages_per_second"`
 	P50Ms     float64 `json:"request_p50_ms"`
 	P99Ms     float64 `json:"request_p99_ms"`
+	P999Ms    float64 `json:"request_p999_ms"`
+	MaxMs     float64 `json:"request_max_ms"`
 	Errors    int     `json:"errors"`
 }
 
@@ -88,10 +97,11 @@ func (s *benchSide) line(name string, elapsed time.Duration) benchLine {
 		if len(s.latencies) == 0 {
 			return 0
 		}
-		return float64(s.latencies[int(share*float64(len(s.latencies)))].Microseconds()) / 1000
+		place := min(int(share*float64(len(s.latencies))), len(s.latencies)-1)
+		return float64(s.latencies[place].Microseconds()) / 1000
 	}
 	return benchLine{Name: name, PerSecond: float64(s.messages) / elapsed.Seconds(), P50Ms: at(0.5), P99Ms: at(0.99),
-		Errors: s.errors}
+		P999Ms: at(0.999), MaxMs: at(1), Errors: s.errors}
 }
 
 // Run measures.
@@ -100,10 +110,16 @@ func (c *BenchCommand) Run(g *cli.Global) (err error) {
 		name      string
 		value     int
 		low, high int
-	}{{"clients", c.Clients, 1, benchClientsMax}, {"batch", c.Batch, 1, batchMax}, {"size", c.Size, 1, benchSizeMax}} {
+	}{
+		{"clients", c.Clients, 1, benchClientsMax}, {"batch", c.Batch, 1, batchMax}, {"size", c.Size, 1, benchSizeMax},
+		{"rate", c.Rate, 0, benchRateMax},
+	} {
 		if flag.value < flag.low || flag.value > flag.high {
 			return cli.Misused("--%s %d: %d to %d are possible", flag.name, flag.value, flag.low, flag.high)
 		}
+	}
+	if c.Rate > 0 && c.Size < benchStampBytes {
+		return cli.Misused("--size %d: with --rate, a message needs %d bytes for its time", c.Size, benchStampBytes)
 	}
 	ctx, release := cli.UntilSignal()
 	defer release()
@@ -125,65 +141,103 @@ func (c *BenchCommand) Run(g *cli.Global) (err error) {
 		}
 	}()
 	fmt.Fprintf(g.Stderr, "%d clients send to %s, and %d receive, for %v\n", c.Clients, name, c.Clients, c.For)
-	began := host.Clock.Now()
-	sent, received, deleted := benchSide{clock: host.Clock}, benchSide{clock: host.Clock}, benchSide{clock: host.Clock}
-	c.load(ctx, connection, made.QueueUrl, &sent, &received, &deleted)
-	elapsed := node.Since(host.Clock, began)
-	if sent.messages == 0 && sent.err != nil {
-		return connection.Explain("send to "+name, sent.err)
+	run := &benchRun{BenchCommand: c, connection: connection, url: made.QueueUrl, clock: host.Clock,
+		began: host.Clock.Now()}
+	run.load(ctx)
+	elapsed := node.Since(host.Clock, run.began)
+	if run.sent.messages == 0 && run.sent.err != nil {
+		return connection.Explain("send to "+name, run.sent.err)
+	}
+	lines := []benchLine{run.sent.line("send", elapsed), run.received.line("receive", elapsed),
+		run.deleted.line("delete", elapsed)}
+	if c.Rate > 0 {
+		lines = append(lines, run.arrived.line("send to receive", elapsed))
 	}
 	var rows [][]string
-	lines := []benchLine{sent.line("send", elapsed), received.line("receive", elapsed), deleted.line("delete", elapsed)}
 	for _, l := range lines {
-		rows = append(rows, []string{l.Name, fmt.Sprintf("%.0f", l.PerSecond), fmt.Sprintf("%.1f ms", l.P50Ms),
-			fmt.Sprintf("%.1f ms", l.P99Ms), fmt.Sprint(l.Errors)})
+		row := []string{l.Name, fmt.Sprintf("%.0f", l.PerSecond)}
+		for _, ms := range []float64{l.P50Ms, l.P99Ms, l.P999Ms, l.MaxMs} {
+			row = append(row, fmt.Sprintf("%.1f ms", ms))
+		}
+		rows = append(rows, append(row, fmt.Sprint(l.Errors)))
 	}
-	return cli.Show(g.Stdout, c.Output, lines, []string{"", "MESSAGES/S", "REQUEST P50", "P99", "ERRORS"}, rows)
+	return cli.Show(g.Stdout, c.Output, lines,
+		[]string{"", "MESSAGES/S", "REQUEST P50", "P99", "P99.9", "SLOWEST", "ERRORS"}, rows)
+}
+
+// benchRun is the state that all clients of a measurement share.
+type benchRun struct {
+	*BenchCommand
+	connection *access.Connection
+	url        *string
+	clock      node.Clock
+	began      time.Time
+	requests   atomic.Int64 // to send, that clients have taken on
+
+	sent, received, deleted, arrived benchSide
 }
 
 // load sends, receives and deletes until the time is over or ctx ends.
-func (c *BenchCommand) load(ctx context.Context, connection *access.Connection, url *string, sent, received,
-	deleted *benchSide) {
-	ctx, cancel := context.WithTimeout(ctx, c.For)
+func (r *benchRun) load(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, r.For)
 	defer cancel()
-	batch := &sqs.SendMessageBatchInput{QueueUrl: url}
-	body := strings.Repeat("x", c.Size)
-	for i := range c.Batch {
+	clients := node.NewTasks(ctx)
+	defer clients.Stop()
+	for range r.Clients {
+		clients.Go("send", r.send)
+		clients.Go("receive", r.receive)
+	}
+	<-ctx.Done()
+}
+
+func (r *benchRun) send(ctx context.Context) {
+	filler := strings.Repeat("x", r.Size)
+	body := filler
+	batch := &sqs.SendMessageBatchInput{QueueUrl: r.url}
+	for i := range r.Batch {
 		batch.Entries = append(batch.Entries, types.SendMessageBatchRequestEntry{Id: aws.String(fmt.Sprint(i)),
 			MessageBody: &body})
 	}
-	clients := node.NewTasks(ctx)
-	defer clients.Stop()
-	for range c.Clients {
-		clients.Go("send", func(ctx context.Context) {
-			for ctx.Err() == nil {
-				began := sent.clock.Now()
-				answer, err := connection.SendMessageBatch(ctx, batch)
-				if err == nil {
-					err = access.BatchError("sent", answer.Failed)
-				}
-				if ctx.Err() == nil {
-					sent.note(began, c.Batch, err)
-				}
+	for ctx.Err() == nil {
+		due := r.clock.Now()
+		if r.Rate > 0 {
+			before := (r.requests.Add(1) - 1) * int64(r.Batch)
+			after := time.Duration(float64(before) / float64(r.Rate) * float64(time.Second))
+			due, body = r.began.Add(after), fmt.Sprintf("%0*x", benchStampBytes, int64(after))+filler[benchStampBytes:]
+			if node.Wait(ctx, r.clock, due.Sub(r.clock.Now())) != nil {
+				return
 			}
-		})
-		clients.Go("receive", func(ctx context.Context) {
-			for ctx.Err() == nil {
-				began := sent.clock.Now()
-				messages, err := receive(ctx, connection, url, c.Batch, benchWait, nil)
-				if ctx.Err() != nil {
-					return
-				}
-				received.note(began, len(messages), err)
-				if len(messages) == 0 {
-					continue
-				}
-				began = sent.clock.Now()
-				if err := deleteMessages(ctx, connection, url, messages); ctx.Err() == nil {
-					deleted.note(began, len(messages), err)
-				}
-			}
-		})
+		}
+		answer, err := r.connection.SendMessageBatch(ctx, batch)
+		if err == nil {
+			err = access.BatchError("sent", answer.Failed)
+		}
+		if ctx.Err() == nil {
+			r.sent.note(node.Since(r.clock, due), r.Batch, err)
+		}
 	}
-	<-ctx.Done()
+}
+
+func (r *benchRun) receive(ctx context.Context) {
+	for ctx.Err() == nil {
+		began := r.clock.Now()
+		messages, err := receive(ctx, r.connection, r.url, r.Batch, benchWait, nil)
+		if ctx.Err() != nil {
+			return
+		}
+		r.received.note(node.Since(r.clock, began), len(messages), err)
+		if len(messages) == 0 {
+			continue
+		}
+		began = r.clock.Now()
+		for _, m := range messages {
+			if body := aws.ToString(m.Body); r.Rate > 0 {
+				after, err := strconv.ParseInt(body[:min(len(body), benchStampBytes)], 16, 64)
+				r.arrived.note(began.Sub(r.began)-time.Duration(after), 1, err)
+			}
+		}
+		if err := deleteMessages(ctx, r.connection, r.url, messages); ctx.Err() == nil {
+			r.deleted.note(node.Since(r.clock, began), len(messages), err)
+		}
+	}
 }
