@@ -2,7 +2,6 @@ package replication
 
 import (
 	"context"
-	"encoding/binary"
 	"fmt"
 	"hash/crc32"
 	"slices"
@@ -12,7 +11,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"chasqui/node"
-	"chasqui/node/checksum"
 )
 
 // Operation is a command for the state machine, with its completion callback.
@@ -93,14 +91,17 @@ func (r *Replica) submitAndWait(ctx context.Context, op Operation) (any, error) 
 // anyway.
 const enqueueTimeout = 3 * time.Second
 
-// batcher collects operations into log entries. At most one entry is in flight, and meanwhile the next batch fills up.
-// Operations are proposed in the order in which they were added, and each one is completed exactly once.
+// batcher collects operations into log entries. While an entry is in flight, the next batch fills up. Operations are
+// proposed in the order in which they were added, and each one is completed exactly once.
 //
 // One large entry in flight measured better than several smaller ones, because the cost of an entry hardly depends on
 // its size. For the same reason the batcher lingers after an entry has completed, until as many callers as before have
 // submitted their next operation. Without that, callers that wait for their responses would split into two cohorts that
 // wait for each other. The batcher lingers no longer than the last entry took, and no longer than Config.Linger. A
 // single caller never waits.
+//
+// Entries overlap only if followers are far (pipeline.go), and only by their time on the wire. So processors and disks
+// still work on about one entry at a time.
 type batcher struct {
 	replica *Replica
 
@@ -108,8 +109,19 @@ type batcher struct {
 	pending []Operation
 	bytes   int // total encoded size of pending
 	closed  bool
-	wake    chan struct{} // capacity 1; signals that pending is not empty
+	wake    chan struct{} // capacity 1; signals that an operation was added, or that an entry has completed
+
+	inFlight int           // entries that are proposed and not completed
+	took     time.Duration // how long the last entry took
+	expect   int           // operations expected for the next batch
 }
+
+const (
+	// entriesInFlightMax bounds the entries that overlap.
+	entriesInFlightMax = 8
+	// entriesPerRoundTrip is how many entries start within a round trip at most.
+	entriesPerRoundTrip = 4
+)
 
 func newBatcher(r *Replica) *batcher { return &batcher{replica: r, wake: make(chan struct{}, 1)} }
 
@@ -136,27 +148,77 @@ func (b *batcher) signal() {
 	}
 }
 
-// run proposes the pending operations, one batch at a time, until ctx is done.
+// run proposes the pending operations until ctx is done.
 func (b *batcher) run(ctx context.Context) {
-	clock := b.replica.groups.host.Clock
-	expect := 0              // operations expected for the next batch
-	took := time.Duration(0) // how long the last entry took
-	fullSince := time.Time{} // since when the journal has been nearly full
-	for b.waitForWork(ctx) {
-		b.linger(ctx, expect, min(took, b.replica.cfg.Linger))
+	r := b.replica
+	proposals := make(chan *proposal, entriesInFlightMax)
+	completing := r.tasks.Go(r.cfg.Name+" completer", func(context.Context) { b.complete(proposals) })
+	var start, fullSince time.Time // of the last entry; since when the journal has been nearly full
+	for completing && b.waitForWork(ctx) && b.waitForTurn(ctx, start) {
 		fullSince = b.waitForSpace(ctx, fullSince)
-		batch := b.nextBatch()
-		start := clock.Now()
-		b.replica.propose(batch)
-		took = node.Since(clock, start)
-		queued, _ := b.pendingSize()
-		expect = len(batch) + queued
+		start = r.groups.host.Clock.Now()
+		if p := r.propose(b.nextBatch(), start); p != nil {
+			b.mu.Lock()
+			b.inFlight++
+			b.mu.Unlock()
+			proposals <- p
+		}
 	}
+	close(proposals)
 	b.mu.Lock()
 	rest := b.pending
 	b.pending, b.bytes, b.closed = nil, 0, true
 	b.mu.Unlock()
 	failAll(rest, ErrClosed)
+}
+
+// complete completes the proposals in order, until the channel is closed.
+func (b *batcher) complete(proposals <-chan *proposal) {
+	for p := range proposals {
+		b.replica.complete(p)
+		b.mu.Lock()
+		b.inFlight--
+		b.took, b.expect = node.Since(b.replica.groups.host.Clock, p.start), len(p.batch)+len(b.pending)
+		if len(b.pending) > 0 {
+			b.signal()
+		}
+		b.mu.Unlock()
+	}
+}
+
+// waitForTurn waits until the next entry may start. The last one started at start. It returns false if ctx is done.
+func (b *batcher) waitForTurn(ctx context.Context, start time.Time) bool {
+	clock := b.replica.groups.host.Clock
+	var overlap node.Timer
+	for {
+		b.mu.Lock()
+		inFlight, took, expect := b.inFlight, b.took, b.expect
+		b.mu.Unlock()
+		if inFlight == 0 {
+			b.linger(ctx, expect, min(took, b.replica.cfg.Linger))
+			return true
+		}
+		var due <-chan time.Time
+		if roundTrip := b.replica.currentRaft().transport.farMajority(); roundTrip > 0 && inFlight < entriesInFlightMax {
+			left := max(took-roundTrip, roundTrip/entriesPerRoundTrip) - node.Since(clock, start)
+			if left <= 0 {
+				return true
+			}
+			if overlap == nil {
+				overlap = clock.NewTimer(left)
+				defer overlap.Stop()
+			} else {
+				overlap.Reset(left)
+			}
+			due = overlap.C()
+		}
+		select {
+		case <-b.wake:
+		case <-due:
+		case <-ctx.Done():
+			return false
+		}
+	}
 }
 
 func (b *batcher) pendingSize() (operations, bytes int) {
@@ -252,24 +314,36 @@ func (b *batcher) nextBatch() []Operation {
 	return batch
 }
 
-// propose makes one log entry of a batch, waits until it is committed and applied, and completes every operation.
-func (r *Replica) propose(batch []Operation) {
-	start := r.groups.host.Clock.Now()
+// proposal is a batch whose entry is in flight. It holds applyMu for reading.
+type proposal struct {
+	batch  []Operation
+	start  time.Time
+	future raft.ApplyFuture
+}
+
+// propose passes a batch to raft as one log entry. It returns nil if it has failed all operations instead.
+func (r *Replica) propose(batch []Operation, start time.Time) *proposal {
 	if batch = dropExpired(batch, start); len(batch) == 0 {
-		return
+		return nil
 	}
 	timestamp, ok := r.nextTimestamp()
 	if !ok {
 		failAll(batch, ErrNotLeader)
-		return
+		return nil
 	}
-	response, err := r.applyEntry(encodeEntry(timestamp, batch))
+	return &proposal{batch, start, r.beginEntry(encodeEntry(timestamp, batch))}
+}
+
+// complete waits until the entry of a proposal is committed and applied, and completes every operation.
+func (r *Replica) complete(p *proposal) {
+	batch := p.batch
+	response, err := r.awaitEntry(p.future)
 	if err != nil {
 		failAll(batch, proposeError(err))
 		return
 	}
 	results := response.([]any)
-	r.metrics.commits.AddTime(node.Since(r.groups.host.Clock, start))
+	r.metrics.commits.AddTime(node.Since(r.groups.host.Clock, p.start))
 	r.metrics.batches.AddNumber(len(results))
 	for i := range batch {
 		if batch[i].barrier {
@@ -331,13 +405,20 @@ func encodeEntry(timestamp int64, batch []Operation) raft.Log {
 	return raft.Log{Data: data, Extensions: checksumExtension(sum)}
 }
 
-// applyEntry passes an entry to raft and waits for the state machine's response. There is no timeout, but it does not
-// block forever: raft responds when the entry is committed or leadership is lost. If a leader's disk hangs, the
-// journal's watchdog terminates the process.
-func (r *Replica) applyEntry(entry raft.Log) (any, error) {
+// applyEntry passes an entry to raft and waits for the state machine's response.
+func (r *Replica) applyEntry(entry raft.Log) (any, error) { return r.awaitEntry(r.beginEntry(entry)) }
+
+// beginEntry passes an entry to raft. awaitEntry must follow.
+func (r *Replica) beginEntry(entry raft.Log) raft.ApplyFuture {
 	r.applyMu.RLock()
+	return r.currentRaft().raft.ApplyLog(entry, enqueueTimeout)
+}
+
+// awaitEntry waits for the state machine's response. There is no timeout, but it does not block forever: raft responds
+// when the entry is committed or leadership is lost. If a leader's disk hangs, the journal's watchdog terminates the
+// process.
+func (r *Replica) awaitEntry(future raft.ApplyFuture) (any, error) {
 	defer r.applyMu.RUnlock()
-	future := r.currentRaft().raft.ApplyLog(entry, enqueueTimeout)
 	if err := future.Error(); err != nil {
 		return nil, err
 	}
@@ -353,39 +434,4 @@ func failAll(operations []Operation, err error) {
 	for i := range operations {
 		operations[i].Done(nil, err)
 	}
-}
-
-// The CRC-32C of an entry's data is computed once on the leader, where the data is encoded, and verified once by every
-// follower, as part of the RPC frame in which it arrives. In between it stays with the entry. The CRCs of the RPC
-// frames and of the journal's records are derived from it. So data that is corrupted in memory does not get a new CRC
-// that matches the corruption. raft carries the CRC in the entry's Extensions field. It is neither sent nor stored
-// separately. raft's internal entries have none.
-
-const checksumBytes = 4
-
-// checksumExtension returns the Extensions of an entry whose data has this CRC. A CRC of 0 means unknown.
-func checksumExtension(sum uint32) []byte {
-	if sum == 0 {
-		return nil
-	}
-	return binary.LittleEndian.AppendUint32(nil, sum)
-}
-
-// checksumOf returns the CRC of an entry's data, 0 if it is not known.
-func checksumOf(l *raft.Log) uint32 {
-	if len(l.Extensions) != checksumBytes {
-		return 0
-	}
-	return binary.LittleEndian.Uint32(l.Extensions)
-}
-
-// deriveChecksum sets the CRC of an append request's entry, if the request has exactly one. The entry's data is then
-// the end of the body, so its CRC follows from the CRC of the body and the CRC of the bytes before the data.
-func deriveChecksum(r *raft.AppendEntriesRequest, body []byte, bodySum uint32) {
-	if len(r.Entries) != 1 {
-		return
-	}
-	entry := r.Entries[0]
-	before := crc32.Checksum(body[:len(body)-len(entry.Data)], castagnoli)
-	entry.Extensions = checksumExtension(checksum.Combine(before, bodySum, int64(len(entry.Data))))
 }

@@ -163,6 +163,15 @@ type cutNetwork struct {
 	mu    sync.Mutex
 	cut   bool
 	conns map[net.Conn]bool
+	far   bool
+}
+
+// slow returns a connection with the network's latency.
+func (n *cutNetwork) slow(c net.Conn) net.Conn {
+	if n.far {
+		return newFarConn(c)
+	}
+	return slowConn{c}
 }
 
 var errCut = errors.New("network is cut")
@@ -195,7 +204,7 @@ func (n *cutNetwork) Dial(ctx context.Context, address string) (net.Conn, error)
 	if err != nil {
 		return nil, err
 	}
-	return slowConn{c}, n.admit(c)
+	return n.slow(c), n.admit(c)
 }
 
 func (n *cutNetwork) Listen(address string) (net.Listener, error) {
@@ -215,7 +224,7 @@ func (l cutListener) Accept() (net.Conn, error) {
 			return nil, err
 		}
 		if l.network.admit(c) == nil {
-			return slowConn{c}, nil
+			return l.network.slow(c), nil
 		}
 	}
 }
@@ -252,6 +261,7 @@ type testHost struct {
 type testCluster struct {
 	cfg     Config
 	network nodetest.MemoryNetwork
+	far     bool // a round trip takes farTrip
 
 	mu    sync.Mutex // guards hosts while some run
 	hosts []*testHost
@@ -301,7 +311,7 @@ func (h *testHost) start() {
 	if h.fail != nil {
 		host.Fail = h.fail
 	}
-	h.network = &cutNetwork{Network: host.Network, conns: make(map[net.Conn]bool)}
+	h.network = &cutNetwork{Network: host.Network, conns: make(map[net.Conn]bool), far: h.cluster.far}
 	host.Network = h.network
 	host.Log = slog.New(slog.NewMultiHandler(host.Log.Handler(), slog.NewJSONHandler(&h.lines, nil)))
 	h.tasks = host.Tasks

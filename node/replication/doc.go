@@ -4,7 +4,7 @@
 // A [Groups] holds what all raft groups of one process share: the connections and the journal. [Groups.Start] starts
 // this host's [Replica] of one group, and [Replica.Submit] submits an operation to it. Operations are batched into log
 // entries (batch.go). An entry is stored in the journal, replicated, committed, and applied to the [StateMachine] of
-// every host. The caller of Submit gets its operation's result.
+// every host. The caller of Submit gets its operation's result. On a far network, entries overlap (pipeline.go).
 //
 // If an operation completes without an error, it is on the disks of a majority and applied on this host. ErrNotLeader,
 // ErrOverloaded, ErrExpired and ErrClosed mean that it was certainly not proposed. Any other error is

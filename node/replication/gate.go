@@ -37,7 +37,7 @@ import (
 //   - A follower's response to an append leaves the host only when everything that its log held at the time of the
 //     response is durable (Groups.handleAppend).
 //   - The leader's raft sees a follower's acknowledgement only when everything that the leader's own log held when it
-//     sent the append is durable (transport.AppendEntries).
+//     sent the append is durable (transport.finishAppend).
 //
 // raft counts the leader's own copy as stored at once. That is harmless if a majority needs at least one other host.
 // The acknowledgement of another host counts only when the leader's own copy is durable, so whatever is committed is
@@ -52,6 +52,11 @@ import (
 // A new leader may replace the entry while the gate holds the acknowledgement back. Then the acknowledgement goes to
 // the deposed leader, with the old term, and has no effect. The new leader was elected by a majority without that
 // entry, so the entry cannot have been committed with this acknowledgement either.
+//
+// A pipeline (pipeline.go) changes neither wait. Each append takes its own note of the leader's log when it is sent,
+// and raft sees the responses in the order of the appends, up to the first failure. So an append without entries
+// confirms only entries whose acknowledgement has passed the gate. A follower may get an append again, or late, as on
+// any network.
 //
 // Terms and votes are durable before raft continues, as without the gate. Two other steps wait for the log as well: a
 // snapshot, which would otherwise end after the durable log and leave a gap (snapshotStore.Create), and the end of a

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
+	"chasqui/node/level/feature"
 	"chasqui/node/memdisk"
 )
 
@@ -56,15 +57,17 @@ func (d *heldDisk) hold(held bool) {
 // TestNothingCommitsBeforeItIsDurableOnAMajority delays the disks of a leader, or of its followers. Entries reach all
 // hosts, and heartbeats go on, but nothing is acknowledged until the disks have synced.
 func TestNothingCommitsBeforeItIsDurableOnAMajority(t *testing.T) {
-	for name, holdLeader := range map[string]bool{"the leader's disk is held": true,
-		"the followers' disks are held": false} {
+	for name, test := range map[string]struct{ holdLeader, far bool }{
+		"the leader's disk is held": {true, false}, "the followers' disks are held": {false, false},
+		"the leader's disk, in a pipeline": {true, true}, "the followers' disks, in a pipeline": {false, true},
+	} {
 		runVirtual(t, name, func(t *testing.T) {
-			c := layTestCluster(t, 3, testConfig())
+			c, holdLeader := layFarCluster(t, feature.PipelinedAppends), test.holdLeader
+			c.far = test.far
 			for _, h := range c.hosts {
 				h.disk = newHeldDisk()
-				h.start()
 			}
-			leader := c.leader(t)
+			leader := c.startAll(t)
 			_, err := leader.propose("before")
 			require.NoError(t, err)
 			c.requireEqualStates(t, []string{"before"})

@@ -290,6 +290,7 @@ func (n *Groups) handleAppend(call *rpc.Call) {
 	committed := req.LeaderCommitIndex
 	clampCommitIndex(req)
 	deriveChecksum(req, call.Body(), call.BodyChecksum())
+	r.awaitPrevious(call.Context(), req)
 	result, err := running.transport.deliver(call.Context(), raft.RPC{Command: req})
 	if err != nil {
 		call.Fail(err)

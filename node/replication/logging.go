@@ -49,6 +49,7 @@ var levels = map[string]slog.Level{
 	"failed to contact":                                          slog.LevelDebug,
 	"failed to heartbeat to":                                     slog.LevelDebug,
 	"failed to appendEntries to":                                 slog.LevelDebug,
+	"failed to pipeline appendEntries":                           slog.LevelDebug,
 	"failed to make requestVote RPC":                             slog.LevelDebug,
 	"failed to send snapshot to":                                 slog.LevelDebug,
 	// a follower was away for so long that it gets a snapshot instead

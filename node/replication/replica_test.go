@@ -313,8 +313,7 @@ func TestACutLeaderAnswersUnknownAndNotDone(t *testing.T) {
 	})
 }
 
-// Heartbeats must take raft's main loop (hashicorp/raft #695), appends must not be pipelined (#612), and leadership
-// must not be transferred (#696).
+// Heartbeats must take raft's main loop (hashicorp/raft #695), and leadership must not be transferred (#696).
 func TestTransportAvoidsTheTraps(t *testing.T) {
 	cfg := testConfig()
 	cfg.HostID, cfg.Members = "a", []Member{{ID: "a"}}
@@ -329,8 +328,6 @@ func TestTransportAvoidsTheTraps(t *testing.T) {
 	_, err := tr.deliver(context.Background(), raft.RPC{Command: &raft.AppendEntriesRequest{Term: 1}})
 	require.NoError(t, err)
 	<-answered
-	_, err = tr.AppendEntriesPipeline("b", "b")
-	require.ErrorIs(t, err, raft.ErrPipelineReplicationNotSupported)
 	require.Error(t, tr.TimeoutNow("b", "b", nil, nil))
 	var _ raft.WithPreVote = tr
 	r := &Replica{groups: &Groups{host: emptyHost(t)}, cfg: cfg}

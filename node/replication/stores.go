@@ -44,8 +44,9 @@ type logStore struct {
 	// without raft's knowledge. Guarded by writeMu.
 	partialAppend bool
 
-	mu      sync.RWMutex    // guards pending
+	mu      sync.RWMutex    // guards the fields below
 	pending []pendingAppend // oldest first, contiguous
+	grown   chan struct{}   // closed by the next append; nil if no goroutine waits for it
 }
 
 // pendingAppend holds entries that the journal has accepted and that may not be durable yet.
@@ -77,10 +78,27 @@ func (s *logStore) LastIndex() (uint64, error) { return s.lastIndex(), nil }
 func (s *logStore) lastIndex() uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
+	return s.lastIndexLocked()
+}
+
+func (s *logStore) lastIndexLocked() uint64 {
 	if n := len(s.pending); n > 0 {
 		return s.pending[n-1].last()
 	}
 	return s.group.LastIndex()
+}
+
+// growth returns nil if the log reaches an index, and otherwise a channel that the next append closes.
+func (s *logStore) growth(index uint64) <-chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.lastIndexLocked() >= index {
+		return nil
+	}
+	if s.grown == nil {
+		s.grown = make(chan struct{})
+	}
+	return s.grown
 }
 
 // IsMonotonic makes raft empty the log when a snapshot is installed, instead of leaving a gap or, worse, an entry at
@@ -197,6 +215,10 @@ func (s *logStore) append(entries []wal.Entry, gated bool) error {
 	}
 	if pending != nil {
 		s.pending = append(s.pending, pendingAppend{entries, pending})
+	}
+	if s.grown != nil {
+		close(s.grown)
+		s.grown = nil
 	}
 	return nil
 }

@@ -13,7 +13,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"chasqui/node"
 	"chasqui/node/rpc"
+	"chasqui/node/wal"
 )
 
 // transport implements raft.Transport for one group. A member's MemberName serves as both its raft.ServerID and its
@@ -30,6 +32,11 @@ type transport struct {
 	// mayCampaign returns false while the replica must not request votes. If it is nil, the replica may always campaign.
 	mayCampaign func() bool
 
+	// mayPipeline returns false while a follower may run a version that does not expect a pipeline.
+	mayPipeline func() bool
+	// majorityRoundTrip is the time.Duration in which a majority answers this leader's heartbeats at best.
+	majorityRoundTrip atomic.Int64
+
 	// progressed signals that a follower has responded. Its capacity is 1.
 	progressed chan struct{}
 
@@ -44,6 +51,8 @@ type peerProgress struct {
 	term    uint64     // the term in which it acknowledged match
 	contact time.Time  // when it last responded
 	space   SpaceState // how full its disk is
+
+	roundTrip time.Duration // estimated from its heartbeats; 0 before the first
 }
 
 var (
@@ -69,12 +78,6 @@ func (t *transport) DecodePeer(b []byte) raft.ServerAddress                   { 
 // appendEntries concurrently with that loop, and can let a deposed leader write an entry stamped with the new term
 // (hashicorp/raft #695).
 func (t *transport) SetHeartbeatHandler(func(raft.RPC)) {}
-
-// AppendEntriesPipeline is disabled: a pipeline can stall permanently after a rejected append (hashicorp/raft #612),
-// and with one batch in flight it gains nothing measurable.
-func (t *transport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
-	return nil, raft.ErrPipelineReplicationNotSupported
-}
 
 // TimeoutNow is disabled: raft's own leadership transfer can leave a later leader rejecting every write (hashicorp/raft
 // #696). Replica.HandOver transfers leadership without it.
@@ -103,20 +106,42 @@ func (t *transport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, req *r
 		t.groups.heartbeats.wait(t.groups.host.Clock, t.cfg.HeartbeatTimeout/heartbeatDelayDivisor, t.done)
 	}
 	t.logLeadership(req.Term)
-	if err := t.withholdRemoval(MemberName(id), req); err != nil {
+	if err := t.trimAppend(id, req); err != nil {
 		return err
 	}
-	req.Entries = limitEntryBytes(req.Entries)
 	localAppend := t.logs.lastPending() // covers all entries of the request
-	timeout := t.cfg.AppendTimeout
+	start := t.groups.host.Clock.Now()
+	body, err := t.callWithClock(id, MethodAppend, t.appendTimeout(req), t.encodeAppend(id, req)...)
+	if err == nil {
+		err = t.finishAppend(id, req, resp, body, localAppend)
+	}
+	if err == nil && isHeartbeat(req) {
+		t.recordRoundTrip(MemberName(id), node.Since(t.groups.host.Clock, start))
+	}
+	return err
+}
+
+// trimAppend removes the entries from req that must not be sent with it.
+func (t *transport) trimAppend(id raft.ServerID, req *raft.AppendEntriesRequest) error {
+	err := t.withholdRemoval(MemberName(id), req)
+	req.Entries = limitEntryBytes(req.Entries)
+	return err
+}
+
+func (t *transport) appendTimeout(req *raft.AppendEntriesRequest) time.Duration {
 	if len(req.Entries) == 0 {
-		timeout = 2 * t.cfg.HeartbeatTimeout
+		return 2 * t.cfg.HeartbeatTimeout
 	}
-	body, err := t.callWithClock(id, MethodAppend, timeout, encodeAppendRequest(t.replicaNumber(id), req,
-		t.matchIndex(MemberName(id), req.Term))...)
-	if err != nil {
-		return err
-	}
+	return t.cfg.AppendTimeout
+}
+
+func (t *transport) encodeAppend(id raft.ServerID, req *raft.AppendEntriesRequest) []rpc.Part {
+	return encodeAppendRequest(t.replicaNumber(id), req, t.matchIndex(MemberName(id), req.Term))
+}
+
+// finishAppend decodes the body of a response into resp. An acknowledgement waits for localAppend.
+func (t *transport) finishAppend(id raft.ServerID, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+	body []byte, localAppend *wal.Pending) error {
 	space, err := decodeAppendResponse(body, resp)
 	if err != nil {
 		return fmt.Errorf("answer of %s to an append: %w", id, err)

@@ -23,9 +23,11 @@ var traps = []struct{ trap, avoided, test string }{
 	{"pre-vote is silently off with a custom transport", "RequestPreVote", "TestTransportAvoidsTheTraps"},
 	{
 		"#612: a pipeline stops for good after a rejected append",
-		"ErrPipelineReplicationNotSupported",
-		"TestTransportAvoidsTheTraps",
+		"an append fails instead of waiting, pipeline.go",
+		"TestAPipelineWithoutAConsumerDoesNotBlock",
 	},
+	{"a pipeline lets no follower catch up", "errBehind", "TestAFollowerCatchesUpAfterAFullPipeline"},
+	{"a pipeline ignores errors", "they count as rejections", "TestReplicationGoesOnAfterAPipelineFails"},
 	{"NotifyCh blocks the main loop", "not used", "TestTransportAvoidsTheTraps"},
 	{"#696: a transfer of leadership blocks a later leader", "HandOver instead", "TestLeadershipIsHandedOver"},
 	{

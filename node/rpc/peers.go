@@ -133,19 +133,25 @@ func (c *Client) backoff(failures int) time.Duration {
 // block. It never runs on the caller's goroutine before Go returns, unless the client was closed.
 func (c *Client) Go(ctx context.Context, address string, m Method, body []byte, done func([]byte, error)) {
 	deadline, _ := ctx.Deadline()
-	c.goUntil(ctx, deadline, address, m, Part{Data: body}, done)
+	c.goUntil(ctx, deadline, address, m, done, Part{Data: body})
 }
 
 // GoWithin is Go with a timeout besides ctx. The timeout may end the call up to sweepInterval late. The client may
 // retain an immutable body until it is written or the connection ends, even after done was called.
 func (c *Client) GoWithin(ctx context.Context, timeout time.Duration, address string, m Method, body Part,
 	done func([]byte, error)) {
-	c.goUntil(ctx, c.host.Clock.Now().Add(timeout), address, m, body, done)
+	c.GoParts(ctx, timeout, address, m, done, body)
+}
+
+// GoParts is like GoWithin, but the body is the concatenation of the parts.
+func (c *Client) GoParts(ctx context.Context, timeout time.Duration, address string, m Method,
+	done func([]byte, error), body ...Part) {
+	c.goUntil(ctx, c.host.Clock.Now().Add(timeout), address, m, done, body...)
 }
 
 // goUntil is Go with a deadline in addition to ctx's; zero means none.
-func (c *Client) goUntil(ctx context.Context, deadline time.Time, address string, m Method, body Part,
-	done func([]byte, error)) {
+func (c *Client) goUntil(ctx context.Context, deadline time.Time, address string, m Method, done func([]byte, error),
+	body ...Part) {
 	if c.config.Describe != nil {
 		began, told := c.host.Clock.Now(), done
 		done = func(body []byte, err error) {
@@ -159,7 +165,7 @@ func (c *Client) goUntil(ctx context.Context, deadline time.Time, address string
 		}
 		done(body, err)
 	}
-	_, _, err := c.begin(ctx, deadline, address, m, pendingCall{done: wrapped}, body)
+	_, _, err := c.begin(ctx, deadline, address, m, pendingCall{done: wrapped}, body...)
 	if err == nil {
 		return
 	}

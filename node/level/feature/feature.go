@@ -134,4 +134,7 @@ const (
 	Logouts = 9
 	// TopicsKeepAccount refuses the deletion of an account that has topics.
 	TopicsKeepAccount = 9
+	// PipelinedAppends lets a leader send an append before the previous one is acknowledged. Earlier followers reject
+	// an append whose handler overtakes that of the previous one.
+	PipelinedAppends = 9
 )

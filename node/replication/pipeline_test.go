@@ -1,0 +1,189 @@
+package replication
+
+import (
+	"errors"
+	"net"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
+
+	"chasqui/node/level/feature"
+)
+
+// farTrip is the round trip of a far cluster.
+const farTrip = 10 * time.Millisecond
+
+// farConn is a connection on which many bytes can be on their way at a time.
+type farConn struct {
+	net.Conn
+	chunks chan farChunk
+	rest   []byte
+}
+
+type farChunk struct {
+	data []byte
+	due  time.Time
+}
+
+func newFarConn(conn net.Conn) *farConn {
+	c := &farConn{Conn: conn, chunks: make(chan farChunk, 1<<12)}
+	go func() {
+		defer close(c.chunks)
+		for buffer := make([]byte, 1<<14); ; {
+			n, err := conn.Read(buffer)
+			if err != nil {
+				return
+			}
+			c.chunks <- farChunk{slices.Clone(buffer[:n]), time.Now().Add(farTrip / 2)}
+		}
+	}()
+	return c
+}
+
+func (c *farConn) Read(p []byte) (int, error) {
+	if len(c.rest) == 0 {
+		chunk, open := <-c.chunks
+		if !open {
+			return 0, net.ErrClosed
+		}
+		time.Sleep(time.Until(chunk.due))
+		c.rest = chunk.data
+	}
+	n := copy(p, c.rest)
+	c.rest = c.rest[n:]
+	return n, nil
+}
+
+// layFarCluster is layTestCluster with three hosts that are far from each other, at a level.
+func layFarCluster(t *testing.T, level int) *testCluster {
+	cfg := testConfig()
+	cfg.InitialLevel = func() int { return level }
+	c := layTestCluster(t, 3, cfg)
+	c.far = true
+	return c
+}
+
+// startAll starts the hosts, and returns the leader when it knows the round trip.
+func (c *testCluster) startAll(t *testing.T) *testHost {
+	for _, h := range c.hosts {
+		h.start()
+	}
+	leader := c.leader(t)
+	time.Sleep(c.cfg.HeartbeatTimeout)
+	return leader
+}
+
+// stream submits an operation each millisecond. It returns the operations, and the median time that they took.
+func (h *testHost) stream(t *testing.T, first, count int) (operations []string, median time.Duration) {
+	var all sync.WaitGroup
+	times := make([]time.Duration, count)
+	for i := range count {
+		operations = append(operations, strconv.Itoa(first+i))
+		start := time.Now()
+		all.Add(1)
+		h.replica.Submit(Operation{Data: []byte(operations[i]), Done: func(_ any, err error) {
+			defer all.Done()
+			if times[i] = time.Since(start); err != nil {
+				t.Errorf("operation %d: %v", first+i, err)
+			}
+		}})
+		time.Sleep(time.Millisecond)
+	}
+	all.Wait()
+	slices.Sort(times)
+	return operations, times[count/2]
+}
+
+func TestEntriesOverlapOnAFarNetwork(t *testing.T) {
+	for level, overlap := range map[int]bool{feature.PipelinedAppends: true, feature.PipelinedAppends - 1: false} {
+		runVirtual(t, strconv.Itoa(level), func(t *testing.T) {
+			c := layFarCluster(t, level)
+			operations, median := c.startAll(t).stream(t, 0, 300)
+			require.Equal(t, overlap, median <= farTrip*12/10, "the median is %v", median)
+			c.requireEqualStates(t, operations)
+		})
+	}
+}
+
+func TestEntriesDoNotOverlapOnANearNetwork(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := layFarCluster(t, feature.PipelinedAppends)
+		c.far = false
+		require.Zero(t, c.startAll(t).replica.currentRaft().transport.farMajority())
+	})
+}
+
+// Both followers refuse an append while more are on their way, and reject those. raft's own pipeline stops there.
+func TestReplicationGoesOnAfterAPipelineFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := layFarCluster(t, feature.PipelinedAppends)
+		var appends atomic.Int64
+		c.cfg.CheckBackpressure = func() error {
+			if appends.Add(1)%50 < 2 {
+				return errors.New("not now")
+			}
+			return nil
+		}
+		operations, _ := c.startAll(t).stream(t, 0, 1000)
+		require.Greater(t, appends.Load(), int64(200))
+		c.requireEqualStates(t, operations)
+	})
+}
+
+// The follower misses more appends than a pipeline holds. Then no new entry comes that would make raft send.
+func TestAFollowerCatchesUpAfterAFullPipeline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := layFarCluster(t, feature.PipelinedAppends)
+		for _, h := range c.hosts {
+			h.disk = newHeldDisk()
+		}
+		leader := c.startAll(t)
+		slow := c.hosts[(slices.Index(c.hosts, leader)+1)%3]
+		before, _ := leader.stream(t, 0, 20)
+		slow.disk.(*heldDisk).hold(true)
+		operations, median := leader.stream(t, 20, 20*pipelineDepth)
+		slow.disk.(*heldDisk).hold(false)
+		require.LessOrEqual(t, median, farTrip*12/10)
+		start := time.Now()
+		c.requireEqualStates(t, append(before, operations...))
+		require.Less(t, time.Since(start), time.Second)
+	})
+}
+
+func TestAPipelineWithoutAConsumerDoesNotBlock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := layFarCluster(t, feature.PipelinedAppends)
+		leader := c.startAll(t)
+		p, err := leader.replica.currentRaft().transport.AppendEntriesPipeline(raft.ServerID(leader.id), "")
+		require.NoError(t, err)
+		for range pipelineDepth {
+			_, err = p.AppendEntries(&raft.AppendEntriesRequest{}, nil)
+			require.NoError(t, err)
+		}
+		_, err = p.AppendEntries(&raft.AppendEntriesRequest{}, nil)
+		require.ErrorIs(t, err, errBehind)
+	})
+}
+
+func TestAnAppendWaitsForTheOneThatItHasOvertaken(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		leader := newTestCluster(t, 1, testConfig()).leader(t)
+		waits := func(ahead uint64) time.Duration {
+			start := time.Now()
+			leader.replica.awaitPrevious(t.Context(),
+				&raft.AppendEntriesRequest{PrevLogEntry: leader.replica.logs.lastIndex() + ahead})
+			return time.Since(start)
+		}
+		require.Zero(t, waits(0))
+		require.Equal(t, overtakenWait, waits(1))
+		time.AfterFunc(time.Millisecond, func() { _, _ = leader.propose("overtaken") })
+		require.Equal(t, time.Millisecond, waits(1))
+	})
+}
