@@ -304,3 +304,25 @@ func TestAPartitionThatMigratesKeepsItsEntriesUntilItHasLeft(t *testing.T) {
 		require.Equal(t, c.Kind == KindSend || len(m.migrants) > 0, m.memory.unused > 0, c.Kind)
 	}
 }
+
+// Otherwise the last messages of a batch would be copied just before they are deleted.
+func TestABatchOfDeletesCopiesNoMessage(t *testing.T) {
+	r := newRegions(t, 1)
+	id := PartitionID{Queue: 0}
+	sends, deletes := &Command{Partition: id, Kind: KindSend}, &Command{Partition: id, Kind: KindDelete}
+	for range BatchMax {
+		sends.Sends = append(sends.Sends, Send{Body: make([]byte, 50_000)})
+	}
+	r.apply(sends)
+	received := r.apply(&Command{Partition: id, Kind: KindReceive, Receive: &Receive{Max: BatchMax, VisibilityMs: 100}})
+	for _, m := range received[0].Messages {
+		deletes.Deletes = append(deletes.Deletes, m.Handle())
+	}
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	r.apply(deletes)
+	runtime.ReadMemStats(&after)
+	require.Len(t, deletes.Deletes, BatchMax)
+	require.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(150_000))
+	require.Zero(t, r.machine.memory.unused)
+}

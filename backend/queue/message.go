@@ -1,6 +1,9 @@
 package queue
 
-import "cmp"
+import (
+	"cmp"
+	"slices"
+)
 
 // message is one stored message: its state, and a pointer to its content. It is a value in the partition's set, and a
 // change of state replaces it there. No snapshot ever sees such a change: the set copies pages that it shares with a
@@ -163,7 +166,7 @@ func mix(a, b uint64) uint64 {
 
 // A message's bytes arrive in a log entry and stay in the entry's memory, because copying them would cost as much as
 // the rest of a send. So the memory of an entry is in use as long as one message in it is left. One small message
-// could thus keep a megabyte. To prevent that, the remaining messages are copied to their own memory as soon as they
+// could thus keep a megabyte. To prevent that, the remaining messages are copied to their own memory when they
 // use less than half of the entry. The entry's memory is then free. (Log-structured memory works the same way: Rumble
 // et al., FAST 2014.) Slabs would need the copy too.
 //
@@ -182,6 +185,9 @@ const borrowBytesMin = 256
 type entryMemories struct {
 	// open is the memory of the entry that is being applied, nil between entries.
 	open *entryMemory
+	// sparse are the entries that have become less than half used while open is applied. They are compacted at its
+	// end, because a batch of deletes usually removes their other messages too.
+	sparse []*entryMemory
 	// unused is how many bytes of all entries are kept although no message uses them.
 	unused int64
 }
@@ -223,6 +229,10 @@ func (m *State) EndEntry() {
 		m.memory.unused += int64(r.bytes - r.used)
 		m.memory.compact(r)
 	}
+	for _, sparse := range m.memory.sparse {
+		m.memory.compact(sparse)
+	}
+	m.memory.sparse = slices.Delete(m.memory.sparse, 0, len(m.memory.sparse))
 }
 
 // retainEntryMemory decides where the bytes of c, the content of message seq, stay: in the memory of the log entry if
@@ -270,17 +280,24 @@ func (p *partition) releaseAllEntryMemory() {
 
 // release says that some bytes of r are no longer used.
 func (y *entryMemories) release(r *entryMemory, bytes int) {
+	wasSparse := r.isSparse()
 	r.used -= bytes
 	if r == y.open {
 		return // more messages may come; EndEntry calls compact
 	}
 	y.unused += int64(bytes)
-	y.compact(r)
+	if y.open == nil {
+		y.compact(r)
+	} else if r.isSparse() && !wasSparse {
+		y.sparse = append(y.sparse, r)
+	}
 }
+
+func (r *entryMemory) isSparse() bool { return r.used*2 < r.bytes }
 
 // compact copies the messages out of an entry's memory if less than half of it is used.
 func (y *entryMemories) compact(r *entryMemory) {
-	if r.used*2 >= r.bytes {
+	if !r.isSparse() {
 		return
 	}
 	for _, e := range r.extents {
