@@ -222,8 +222,8 @@ func (s *Server) handleQueryRequest(c *caller, r *http.Request) (*protocol.Actio
 	return action, response, err
 }
 
-// firstChunkBytes is the size of the buffer for the first chunk of a body.
-const firstChunkBytes = 4 << 10
+// firstChunkBytes bounds the buffer for the first chunk of a body. Ten messages of 1 KiB fit, and are not copied again.
+const firstChunkBytes = 16 << 10
 
 // readBody reads a request's body. It allocates chunks, which grow up to transferChunkBytes, as bytes arrive. So an
 // incomplete body uses little more memory than the client has sent.

@@ -98,6 +98,10 @@ func run(args []string, stdout, stderr io.Writer, exit func(int)) error {
 			return misused(command, cli.Misused("%q: %w", arg, cli.ErrNotUTF8))
 		}
 	}
+	if isServer(command) {
+		// The other commands would be half of all objects that each cycle of the garbage collector marks.
+		parser.Model.Children = []*kong.Node{command}
+	}
 	err = ctx.Run(&line.Global)
 	if isServer(command) {
 		return unfit(err) // whose exit code says whether it may be started again
