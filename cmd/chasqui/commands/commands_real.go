@@ -10,8 +10,8 @@ import (
 	"chasqui/cmd/chasqui/commands/topics"
 )
 
-// Commands are the commands of this package. They speak SQS with the AWS SDK, which would double the size of the binary
-// that the simulator runs: that one has only what administrators do (commands_virtual.go).
+// Commands are the commands of this package. They make a binary larger and slower to start. So the binary that the
+// simulator runs has only what administrators do (commands_virtual.go).
 type Commands struct {
 	Queue    queues.Command             `cmd:"" help:"Manage queues."`
 	Msg      messages.Command           `cmd:"" help:"Send, receive, look at, delete and move messages."`

@@ -10,7 +10,8 @@ import (
 
 // Commands has what the simulator's administrators run: see commands_real.go.
 type Commands struct {
-	Queue queues.Command `cmd:"" help:"Restore queues."`
+	Queue queues.Command     `cmd:"" help:"Restore, migrate and grow queues."`
+	Move  queues.MoveCommand `cmd:"" help:"Move queues from another service."`
 
 	Cell       hosts.CellCommand       `cmd:"" help:"Manage cells."`
 	VIP        hosts.VIPCommand        `cmd:"" name:"vip" help:"Add, remove and list the addresses that balancers hold for clients."`

@@ -1,5 +1,3 @@
-//go:build !wasip1
-
 package access
 
 import (
@@ -14,7 +12,6 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/service/sns"
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
 	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
 	"github.com/aws/smithy-go"
@@ -32,7 +29,7 @@ const AttemptsMax = 3
 // Connection is a client of the service. Its methods return errors that say what to do.
 type Connection struct {
 	*sqs.Client
-	Topics   *sns.Client
+	Topics   *topicsClient
 	endpoint string
 }
 
@@ -44,15 +41,12 @@ func (s *Service) Connect(wait time.Duration) *Connection {
 		client.Transport = s.Transport
 	}
 	keys := aws.CredentialsProviderFunc(func(context.Context) (aws.Credentials, error) { return credentials, nil })
-	ofTopics := EndpointOfTopics(s.Endpoint)
 	return &Connection{
 		endpoint: s.Endpoint,
 		Client: sqs.New(sqs.Options{
 			BaseEndpoint: &s.Endpoint, Region: s.Region, Credentials: keys, HTTPClient: client, RetryMaxAttempts: AttemptsMax,
 		}),
-		Topics: sns.New(sns.Options{
-			BaseEndpoint: &ofTopics, Region: s.Region, Credentials: keys, HTTPClient: client, RetryMaxAttempts: AttemptsMax,
-		}),
+		Topics: s.connectTopics(keys, client),
 	}
 }
 
@@ -160,9 +154,6 @@ type Attempts struct {
 
 // Watch is an option of the request.
 func (a *Attempts) Watch(o *sqs.Options) { a.Retryer, o.Retryer = o.Retryer, a }
-
-// WatchTopic is Watch for a request of SNS.
-func (a *Attempts) WatchTopic(o *sns.Options) { a.Retryer, o.Retryer = o.Retryer, a }
 
 // IsErrorRetryable is asked after each attempt that brought an error.
 func (a *Attempts) IsErrorRetryable(err error) bool {

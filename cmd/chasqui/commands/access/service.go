@@ -1,5 +1,3 @@
-//go:build !wasip1
-
 package access
 
 import (
@@ -120,7 +118,7 @@ func (s *Service) complete(g *cli.Global, context *cli.Context) error {
 
 // Trust makes the certificates in files good enough for the service. An empty name stands for no file.
 func (s *Service) Trust(g *cli.Global, files ...string) error {
-	s.Transport = &http.Transport{Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: queuesAtOnce}
+	s.Transport = newTransport(g)
 	files = slices.DeleteFunc(files, func(file string) bool { return file == "" })
 	if len(files) == 0 {
 		return nil

@@ -1,5 +1,3 @@
-//go:build !wasip1
-
 package queues
 
 import (
@@ -89,6 +87,8 @@ const (
 	// logAttribute belongs to a consumer group, and retentionAttribute to a log.
 	logAttribute, retentionAttribute = ourPrefix + "Log", ourPrefix + "Retention"
 	protectionAttribute              = ourPrefix + "DeletionProtection"
+	// consumersAttribute tells who receives from a queue, and how far its move is.
+	consumersAttribute = ourPrefix + "Consumers"
 )
 
 // changesAtOnce is how many queues are created or changed at a time. A frontend of chasqui takes 32 changes in all.

@@ -111,11 +111,10 @@ func (c *resumeCommand) Run(g *cli.Global, q *Command) error {
 	return cli.Show(g.Stdout, q.Output, line, nil, [][]string{{"resumed " + line.Name}})
 }
 
-// consumersAttribute is the attribute in which chasqui tells who receives from a queue, and expiredAttribute the one
-// that counts what was not received in time.
-const consumersAttribute, expiredAttribute = ourPrefix + "Consumers", ourPrefix + "MessagesExpired"
+// expiredAttribute counts what was not received in time.
+const expiredAttribute = ourPrefix + "MessagesExpired"
 
-// queueConsumers is its value.
+// queueConsumers is the value of consumersAttribute.
 type queueConsumers struct {
 	Summary   string          `json:"summary"`
 	Consumers []queueConsumer `json:"consumers"`
