@@ -34,6 +34,9 @@ func (r *run) otherFiles(p scenario.Host) map[string][]byte {
 	}
 	files := map[string][]byte{}
 	maps.Copy(files, r.hostFiles(p))
+	if p.Role == scenario.RoleConsole {
+		maps.Copy(files, r.consoleFiles(p))
+	}
 	if p.Role == scenario.RoleFrontend && r.scenario.Topology.Protected {
 		files[keyringName], files[issuerName] = r.keyring(), r.issuerKeys()
 		files[keyTokenName] = []byte(workload.KeyToken + "\n")
@@ -76,7 +79,9 @@ func (r *run) makeKey(env workload.Env) func() *workload.Key {
 		for limited := r.scenario.Topology.QueueRate == 0; !limited; env.Sleep(keyRetry) {
 			limited = r.consoles[len(r.consoles)-1].Run(env, limit, 0).Code == exitStopped
 		}
-		r.makeRole(env)
+		if r.scenario.Errand != scenario.ErrandKeyring { // which ends sessions
+			r.makeRole(env)
+		}
 	})
 	return func() *workload.Key { return key }
 }

@@ -2,9 +2,12 @@ package sim
 
 import (
 	"fmt"
+	"maps"
+	"math/rand/v2"
 	"slices"
 	"time"
 
+	"chasqui/sim/disk"
 	"chasqui/sim/outcome"
 	"chasqui/sim/scenario"
 	"chasqui/sim/wasi"
@@ -17,7 +20,8 @@ import (
 type console struct {
 	run    *run
 	member *member
-	busy   bool // a command runs
+	random *rand.Rand // for mistakes
+	busy   bool       // a command runs
 	said   []byte
 	end    *world.End // of the latest command, nil as long as it runs
 }
@@ -36,11 +40,25 @@ func (c *console) Run(env workload.Env, arguments []string, patience time.Durati
 	return c.runWith(env, arguments, keyFlags(&c.run.scenario.Topology), patience)
 }
 
-// runWith is like Run, with other flags for the key. It waits until the command before has ended.
+// runWith is like Run, with other flags for the key.
 func (c *console) runWith(env workload.Env, arguments, keys []string, patience time.Duration) workload.Ending {
 	args := append([]string{"chasqui"}, arguments...)
-	args = append(args, "--metadata="+rpcs(&c.run.scenario.Topology, scenario.RoleMetadata))
-	args = append(args, keys...)
+	what, isChange := changeOf(arguments)
+	if !what.alone {
+		args = append(args, "--metadata="+rpcs(&c.run.scenario.Topology, scenario.RoleMetadata))
+		args = append(args, keys...)
+	}
+	if isChange && c.run.scenario.Mistakes {
+		return c.fumble(env, &what, args, patience)
+	}
+	end, _ := c.execute(env, args, patience, 0)
+	return end
+}
+
+// execute runs a command line once, when the command before has ended. Unless killAt is 0, the command is interrupted
+// at that system call.
+func (c *console) execute(env workload.Env, args []string, patience time.Duration,
+	killAt uint64) (end workload.Ending, interrupted bool) {
 	for c.busy {
 		env.Sleep(consoleLook)
 	}
@@ -49,7 +67,11 @@ func (c *console) runWith(env workload.Env, arguments, keys []string, patience t
 	c.said, c.end = nil, nil
 	w, started := c.run.world, env.Now()
 	// Programs are begun and ended by events of the world, and not on the thread of another host.
-	w.After(0, func() { c.boot(args) })
+	w.After(0, func() {
+		if c.boot(args); killAt > 0 {
+			c.member.host.CrashAtCall(killAt, world.CrashKill)
+		}
+	})
 	killed := false
 	for c.end == nil {
 		env.Sleep(consoleLook)
@@ -58,7 +80,8 @@ func (c *console) runWith(env workload.Env, arguments, keys []string, patience t
 			w.After(0, func() { c.member.host.Crash(world.CrashKill) })
 		}
 	}
-	return workload.Ending{Exited: c.end.Crash == world.CrashNone, Code: int(c.end.Code), Said: string(c.said)}
+	end = workload.Ending{Exited: c.end.Crash == world.CrashNone, Code: int(c.end.Code), Said: string(c.said)}
+	return end, killAt > 0 && !end.Exited && !killed
 }
 
 func (c *console) boot(args []string) {
@@ -85,6 +108,9 @@ func (c *console) ended(_ *world.Host, end world.End) {
 	if c.run.finished {
 		return
 	}
+	if c.member.files != nil {
+		c.member.files.Crash(c.random, disk.EverythingKept)
+	}
 	how := fmt.Sprintf("ends with code %d", end.Code)
 	if end.Crash != world.CrashNone {
 		how = "is killed"
@@ -94,4 +120,30 @@ func (c *console) ended(_ *world.Host, end world.End) {
 			excerpt(end.Detail)))
 	}
 	c.run.addTimelineEvent([]*member{c.member}, "log", "the command "+how+": "+lastLine(string(c.said)))
+}
+
+// mover returns the number of the console on which an operator types "chasqui move". It comes before that of the
+// backups.
+func mover(s *scenario.Scenario) int {
+	at := thief(s)
+	if s.Topology.Secured {
+		at++
+	}
+	if s.MovesHosts() {
+		at++
+	}
+	return at
+}
+
+// consoleFiles returns the files that the commands on a console read.
+func (r *run) consoleFiles(p scenario.Host) map[string][]byte {
+	files, s := map[string][]byte{}, r.scenario
+	consoles := s.Topology.Of(scenario.RoleConsole)
+	if s.Workload.Network.NeedsMover() && p == consoles[mover(s)] {
+		files = workload.MoveFiles(applicationAddress(&s.Topology))
+	}
+	if s.Errand != "" && p == consoles[len(consoles)-1] {
+		maps.Copy(files, r.errandFiles())
+	}
+	return files
 }

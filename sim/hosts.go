@@ -148,6 +148,10 @@ func removeCell(r *run, a *activeFault) bool {
 			end := r.hostOperator().Run(r.operator, command, 2*removePatience)
 			return end.Exited && end.Code == exitStopped
 		}
+		if r.scenario.Mistakes { // the operator has second thoughts
+			do("cell", "evacuate", name, "--wait=1s")
+			do("cell", "open", name)
+		}
 		succeeded := do("cell", "evacuate", name, "--wait="+removePatience.String()) && r.readUsage(r.hostOperator(),
 			"--cell="+name)
 		if succeeded && !do("cell", "remove", name) {

@@ -18,7 +18,7 @@ const ruleMetadata = "metadata-replaced"
 const replacedTime = 3 * time.Minute
 
 // replaceMetadata has an operator replace metadata hosts, one after the other. None is lost before the cluster can do
-// without it, as far as its command says.
+// without it, as far as its command says. If the fault has an Arg, the first replacement dies too.
 func replaceMetadata(r *run, a *activeFault) bool {
 	if r.operatorBusy {
 		return false
@@ -35,19 +35,44 @@ func replaceMetadata(r *run, a *activeFault) bool {
 				r.operator.Sleep(guestPause)
 			}
 		}
-		for i, lost := range a.on {
-			until("host", "may-stop", lost.spec.Name)
+		lose := func(m *member) {
 			r.world.After(0, func() {
-				lost.presence, lost.removing = removed, true
-				lost.host.Crash(world.CrashPower)
+				m.presence, m.removing = removed, true
+				m.host.Crash(world.CrashPower)
 			})
-			joins := next[i]
+		}
+		invite := func() *member {
+			joins := next[0]
+			next = next[1:]
 			said := until("host", "invite", joins.spec.Name, joins.spec.Role, joins.spec.RPC())
 			r.world.After(0, func() {
 				joins.token, joins.presence = strings.TrimSpace(said[strings.LastIndex(said, tokenPrefix):]), present
 				r.bootAfter(joins, 0)
 			})
-			until("host", "remove", lost.spec.Name, "--wait="+removePatience.String())
+			return joins
+		}
+		for i, lost := range a.on {
+			until("host", "may-stop", lost.spec.Name)
+			lose(lost)
+			joins, gone := invite(), []*member{lost}
+			if i == 0 && a.Arg > 0 {
+				dies := joins
+				r.operator.Go("death of a replacement", func() {
+					r.operator.Sleep(time.Duration(a.Arg) * time.Millisecond)
+					lose(dies)
+				})
+				if a.Arg%2 == 0 { // otherwise the replacement dies before the operator comes to the removal
+					r.hostOperator().Run(r.operator, []string{"host", "remove", lost.spec.Name, fmt.Sprintf("--wait=%dms", a.Arg)},
+						removePatience)
+				}
+				for dies.presence != removed {
+					r.operator.Sleep(guestPause)
+				}
+				joins, gone = invite(), append(gone, dies)
+			}
+			for _, m := range gone {
+				until("host", "remove", m.spec.Name, "--wait="+removePatience.String())
+			}
 			r.world.After(0, func() {
 				r.effective[a.Kind]++
 				r.addTimelineEvent([]*member{joins}, "operator", fmt.Sprintf("%s has taken the place of %s", joins.spec.Name,

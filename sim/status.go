@@ -152,12 +152,13 @@ func (r *run) checkStatus() error {
 	return err
 }
 
-// noiseIn returns a finding about clients or messages whose cause has ended, or "". The key stays disabled,
+// noiseIn returns a finding about clients or messages whose cause has ended, or "". The keys stay disabled,
 // and a move task that has failed is not started again.
 func (r *run) noiseIn(findings []finding) string {
 	for _, f := range findings {
 		felt := f.Code == "sends-fail" || f.Code == "receives-fail" || f.Severity == "notice"
-		if felt && f.Subject != "move task" && (r.key == nil || !r.isOfDisabledKey(f)) {
+		ofErrand := strings.Contains(f.Subject, errandMark) || strings.Contains(f.Subject, errandAccount)
+		if felt && f.Subject != "move task" && !ofErrand && (r.key == nil || !r.isOfDisabledKey(f)) {
 			return fmt.Sprintf("the status still says %s %s: %s", f.Code, f.Subject, f.Text)
 		}
 	}

@@ -38,6 +38,7 @@ var otherRules = []string{
 	"consumers-true",                    // sim/consumers.go
 	"status-true",                       // sim/status.go
 	"deadlines-kept", "memory-released", // sim/sleep.go
+	"command-repeats", "command-works", // sim/mistakes.go, sim/errands.go
 	"past-true",                             // sim/past.go
 	"backed-up-once",                        // sim/backups.go
 	"replicas-placed", "stopped-host-leads", // sim/hosts.go

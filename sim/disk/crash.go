@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"math/rand/v2"
 	"path"
@@ -67,15 +68,21 @@ func (d *Disk) Restore(image *Image) {
 	d.probes[ProbeRestored]++
 }
 
-// Put writes a file, all of it durable, as an operator who prepares the host does. The host must be down.
+// Put writes a file, all of it durable, as an operator who prepares the host does. It replaces a file of that name.
 func (d *Disk) Put(name string, data []byte) error {
 	file, err := d.stored.Create(name)
+	if errors.Is(err, fs.ErrExist) && d.stored.Remove(name) == nil {
+		file, err = d.stored.Create(name)
+	}
 	if err != nil {
 		return err
 	}
 	_, err = file.WriteAt(data, 0)
 	return errors.Join(err, file.Sync(), file.Close(), d.stored.SyncDir("."))
 }
+
+// Get returns the content of a file.
+func (d *Disk) Get(name string) ([]byte, error) { return d.stored.Contents(name) }
 
 // PutImage writes what another disk had into a new folder, all of it durable. The host must be down.
 func (d *Disk) PutImage(folder string, image *Image) error {

@@ -71,6 +71,8 @@ var ruleWords = map[string]string{
 	"metrics-true":        "The metrics of the hosts must say what clients have seen.",
 	"valid-refused":       "A valid request must be carried out.",
 	"status-true":         "The status must say so while clients fail or messages stand still, and not afterwards.",
+	"command-repeats":     "A command that has succeeded must do so again, or say that its work is done.",
+	"command-works":       "An operator's command must succeed in the end, and have its effect.",
 	"deadlines-kept":      "Delays, timeouts, retention and keys must end on time, however long the hosts have slept.",
 	"memory-released":     "When all deadlines have passed, the hosts must not hold old messages.",
 	"consumers-true":      "The consumers that the service shows must have done what clients did.",

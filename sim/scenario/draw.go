@@ -107,6 +107,9 @@ func Draw(seed uint64) *Scenario {
 	d.shards()
 	d.work()
 	_, released := ReleaseOf(s.Versions)
+	if !released {
+		d.operators()
+	}
 	for i := range s.Faults {
 		switch f := &s.Faults[i]; {
 		case !released || f.Kind != FullDisk:
@@ -247,7 +250,9 @@ func (d *drawer) metadata() {
 	}
 	f := Fault{Kind: MetadataReplaced, At: d.between(firstFault, d.FaultyPhase).Round(time.Millisecond),
 		On: []string{d.pick(RoleMetadata)}}
-	d.Topology.SpareMetadata = 1
+	if d.Topology.SpareMetadata = 1; d.random.IntN(2) == 0 {
+		d.Topology.SpareMetadata, f.Arg = 2, d.lasting().Milliseconds()
+	}
 	d.Faults = append(d.Faults, f)
 	slices.SortStableFunc(d.Faults, func(a, b Fault) int { return int(a.At - b.At) })
 }

@@ -195,7 +195,7 @@ var faultSorts = []FaultSort{
 		Description: "an operator evacuates the last cell, and its machines are switched off for good"},
 	{Kind: SlotsAdded, Everywhere: true, Description: "an operator gives each cell Arg more slots"},
 	{Kind: MetadataReplaced, Description: "metadata hosts are lost one after the other, with their names, and an " +
-		"operator lets others take their places"},
+		"operator lets others take their places; with an Arg, the first of these dies after Arg milliseconds"},
 	// Disks.
 	{Kind: Wipe, Lasts: true, Description: "a machine dies and comes back with an empty disk, to rejoin"},
 	{Kind: OldDisk, Lasts: true, Description: "a machine comes back with the disk it had Arg milliseconds into the run"},

@@ -57,6 +57,10 @@ type Scenario struct {
 	// Sleeps is how often all hosts sleep at the end of the run, each time for minutes or months. Unless it is 0, one
 	// more sleep follows that outlasts all deadlines.
 	Sleeps int `json:"sleeps,omitempty"`
+	// Mistakes has operators interrupt and repeat the commands that change something.
+	Mistakes bool `json:"mistakes,omitempty"`
+	// Errand names some commands that an operator types, such as ErrandUser; empty is none.
+	Errand string `json:"errand,omitempty"`
 }
 
 // The other versions of the program that a run can have.
@@ -118,6 +122,9 @@ func (s *Scenario) Validate() error {
 	if s.Workload.Network.NeedsKey() && !s.Topology.Protected {
 		return errors.New("scenario: a node of the network has a key, and that needs topology.protected")
 	}
+	if s.Errand != "" && !slices.Contains(s.errands(), s.Errand) {
+		return fmt.Errorf("scenario: errand is %q: this cluster can have %q", s.Errand, s.errands())
+	}
 	if s.FaultyPhase <= 0 || s.FaultyPhase > PhaseMax || s.Recovery <= 0 || s.Recovery > PhaseMax {
 		return fmt.Errorf("scenario: phases of %v and %v: up to %v each are possible", s.FaultyPhase, s.Recovery, PhaseMax)
 	}
@@ -176,6 +183,9 @@ func (s *Scenario) consoles() int {
 	}
 	if s.MovesHosts() {
 		consoles++ // that of their operator
+	}
+	if s.Workload.Network.NeedsMover() {
+		consoles++ // that of who moves a queue
 	}
 	if s.BackupEvery > 0 {
 		consoles++ // that of who makes backups

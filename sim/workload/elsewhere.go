@@ -21,10 +21,14 @@ func (a *application) askElsewhere(env Env, header http.Header, body []byte) (st
 	if err := json.Unmarshal(body, &ask); err != nil {
 		return a.wrong(env, "a request for a queue that cannot be read: %v", err)
 	}
+	action := strings.TrimPrefix(header.Get("X-Amz-Target"), targetPrefix)
+	if hasOldKey(header) {
+		return a.showElsewhere(env, action, &ask)
+	}
 	if s := a.run.sources[path.Base(ask.QueueURL)]; s != nil && s.url == ask.QueueURL {
 		return s.answer(env, header, &ask)
 	}
-	e, action := a.run.edgeAt(ask.QueueURL), strings.TrimPrefix(header.Get("X-Amz-Target"), targetPrefix)
+	e := a.run.edgeAt(ask.QueueURL)
 	switch {
 	case e == nil || e.Kind != ForwardEdge || !hasSourceKey(header):
 		return a.wrong(env, "a request for %q, and its key has no such queue", ask.QueueURL)

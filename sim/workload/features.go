@@ -42,6 +42,7 @@ func (p *Plan) Features() (names []string) {
 		add(string(e.Kind), e.Kind != SendEdge && e.Kind != ConsumeEdge)
 		add("fifo-source", e.Kind == SourceEdge && network.node(e.To).fifo())
 		add("http-subscriber", e.Kind == SubscriptionEdge && e.To == "")
+		add("move-command", e.Typed)
 		add("seek", e.Kind == ConsumeEdge && e.Change > 0)
 	}
 	slices.Sort(names)

@@ -88,6 +88,8 @@ type Edge struct {
 	// Source is the queue elsewhere, and ChangeMs when the first of its producers changes to the queue here.
 	Source   *Source `json:"source,omitempty"`
 	ChangeMs int     `json:"changeMs,omitempty"`
+	// Typed has an operator make the way from a source, or that to a queue elsewhere, with "chasqui move".
+	Typed bool `json:"typed,omitempty"`
 	// Raw has a subscriber get messages as they were published. Filter is one of the policies in filters.
 	Raw    bool   `json:"raw,omitempty"`
 	Filter string `json:"filter,omitempty"`
@@ -215,6 +217,8 @@ func (n *Network) validateEdge(e *Edge) error {
 		return fmt.Errorf("a message cannot come every %d ms", e.EveryMs)
 	case (e.Kind == SourceEdge) != (e.Source != nil):
 		return errors.New("an edge from a source, and no other, has a source")
+	case e.Typed && (!n.mayType(e) || slices.ContainsFunc(n.Edges, func(o Edge) bool { return o.Typed && o != *e })):
+		return errors.New("one edge can be typed: from a source to a queue that is not exact, or to a queue elsewhere")
 	case e.Kind == SubscriptionEdge && strings.HasSuffix(e.To, fifoSuffix) && !n.node(e.From).fifo():
 		return errors.New("a standard topic cannot feed a FIFO queue")
 	case e.Filter != "" && !filtered:

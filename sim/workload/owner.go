@@ -152,12 +152,13 @@ func (o *owner) makeQueue() bool {
 	}
 	o.thread.url = answer.QueueURL
 	for _, e := range o.in {
-		if e.Kind == ScheduleEdge && !o.schedule(e) {
+		if e.Kind == ScheduleEdge && !o.schedule(e) || e.Kind == SourceEdge && e.Typed && !o.startMove(e) {
 			return false
 		}
 	}
 	o.made()
-	return true
+	typed := slices.IndexFunc(o.out, func(e *edge) bool { return e.Typed })
+	return typed < 0 || o.moveBack(o.out[typed])
 }
 
 // pushTimeoutSeconds is as long as the visibility timeout allows.
@@ -177,6 +178,9 @@ func (o *owner) queueAttributes() map[string]string {
 	for _, e := range o.out {
 		if e.to == nil {
 			q.DeadLetter, q.MaxReceives = e.DeadLetter, e.MaxReceives
+		}
+		if e.Typed {
+			continue
 		}
 		if e.outside() {
 			more["ChasquiPushUrl"], more["ChasquiPushTimeout"] = o.run.addressOf(e), strconv.Itoa(pushTimeoutSeconds)
@@ -198,7 +202,9 @@ func (o *owner) queueAttributes() map[string]string {
 		case WebhookEdge:
 			maps.Copy(more, webhookAttributes(e.Format))
 		case SourceEdge:
-			maps.Copy(more, o.run.sources[o.Name].attributes())
+			if !e.Typed {
+				maps.Copy(more, o.run.sources[o.Name].attributes())
+			}
 		case ScheduleEdge:
 			q.LongDelays = true
 		case GroupEdge:

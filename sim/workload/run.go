@@ -32,6 +32,8 @@ type Options struct {
 	Endpoint string
 	// Console returns the console of the plan's i-th administrator. It may be nil if the plan has none.
 	Console func(administrator int) Console
+	// Mover is the console with MoveFiles. It may be nil unless Network.NeedsMover.
+	Mover Console
 	// Application starts a server that has serve called for each connection, and returns its address. It may be nil
 	// unless Plan.NeedsApplication.
 	Application func(serve func(net.Conn)) (address string, err error)
@@ -110,7 +112,8 @@ func Start(options Options) (*Run, error) {
 	if err := options.Plan.Validate(); err != nil {
 		return nil, fmt.Errorf("plan: %w", err)
 	}
-	if len(options.Plan.Administrators) > 0 && options.Console == nil {
+	if len(options.Plan.Administrators) > 0 && options.Console == nil ||
+		options.Plan.Network.NeedsMover() && options.Mover == nil {
 		return nil, errors.New("the plan has administrators, and there are no consoles for them")
 	}
 	r := &Run{options: options, recorder: options.Recorder, network: options.Plan.Whole(),

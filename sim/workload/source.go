@@ -156,6 +156,7 @@ func (s *source) store(env Env, m outgoing) *sourced {
 // sourceRequest has the fields of all actions that a source knows.
 type sourceRequest struct {
 	QueueURL                                                string `json:"QueueUrl"`
+	QueueName                                               string
 	MaxNumberOfMessages, WaitTimeSeconds, VisibilityTimeout int
 	AttributeNames, MessageAttributeNames                   []string
 	Entries                                                 []sourceEntry

@@ -17,6 +17,9 @@ func (r *Run) startNetwork() {
 			r.senders = append(r.senders, s)
 			r.startAt(s.name, e.to, true, s.run)
 		}
+		if e.Typed && e.Kind == SourceEdge {
+			r.startAt("operator-"+e.To, e.to, true, func(t *thread) { t.disturbMove(e) })
+		}
 	}
 	r.startConsumers("reader-")
 }

@@ -1,0 +1,147 @@
+package sim
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"chasqui/sim/workload"
+)
+
+// In some runs (Scenario.Mistakes) operators make mistakes with the commands that change something: they kill a command
+// and type it again, or repeat a command that has succeeded. The callers of the console notice neither. So the rules
+// about the effect of a command also judge that the end is the same as after one run.
+
+// ruleRepeated: a command that has succeeded does so again, or says that its work is done, or that it got no answer.
+const ruleRepeated = "command-repeats"
+
+// change describes a command that changes something.
+type change struct {
+	// done is in the refusal that says that the work is done. refusals are in other ones that a repeat may get.
+	done     string
+	refusals []string
+	// perishes is set if the result holds only for a moment, or until the next run.
+	perishes bool
+	// adds is set if each run is meant to make one more thing, and whole if a run cannot finish an interrupted one.
+	adds, whole bool
+	// alone is set if the command does not ask the metadata hosts.
+	alone bool
+}
+
+const saysExists, saysGone = " exists", "there is no "
+
+// changes has all commands that change something and that operators type on a console.
+var changes = map[string]change{
+	"account create": {done: saysExists}, "account set": {}, "account import": {},
+	"account disable": {}, "account enable": {}, "account delete": {done: saysGone},
+	"user create": {done: saysExists}, "user disable": {}, "user enable": {}, "user delete": {done: saysGone},
+	"role create": {done: saysExists}, "role set": {}, "role revoke": {},
+	"role disable": {}, "role enable": {}, "role delete": {done: saysGone},
+	"key create": {adds: true}, "key disable": {}, "key enable": {}, "key delete": {done: saysGone},
+	"key rotate":    {done: "has an end already", whole: true}, // the secret of the new key is shown only once
+	"policy attach": {}, "policy detach": {done: "has no policy"},
+
+	"keyring add":    {done: "has a next key already", alone: true},
+	"keyring rotate": {done: "has no next key"},
+	"keyring forget": {done: "has only the key that it needs"},
+	"keyring rewrap": {refusals: []string{"not all data keys are wrapped again"}}, // the key service fails
+
+	"host invite": {perishes: true}, "host revoke": {}, "host remove": {},
+	"host drain": {perishes: true}, "host undrain": {},
+	"cell grow": {}, "cell evacuate": {}, "cell open": {}, "cell remove": {},
+	"vip add": {}, "vip remove": {done: saysGone},
+
+	"queue migrate": {done: " already", refusals: []string{"stays in slot"}}, // the cluster moves partitions too
+	"queue grow":    {adds: true},
+	"queue restore": {adds: true, whole: true}, // workload.Administrator makes the mistakes, and records each run
+	"move start":    {alone: true}, "move end": {alone: true}, "move back": {alone: true},
+
+	"backup":  {refusals: []string{"each backup needs its own folder"}},
+	"restore": {refusals: []string{"Use --again"}},
+}
+
+// changeOf looks a command up. ok is false if it changes nothing.
+func changeOf(arguments []string) (c change, ok bool) {
+	if c, ok = changes[arguments[0]]; !ok && len(arguments) > 1 {
+		c, ok = changes[arguments[0]+" "+arguments[1]]
+	}
+	return c, ok
+}
+
+func succeeded(end workload.Ending) bool { return end.Exited && end.Code == exitStopped }
+
+// refuses reports whether a command has failed for another reason than a missing answer.
+func refuses(end workload.Ending) bool {
+	return end.Exited && (end.Code == exitError || end.Code == exitNotFound)
+}
+
+// isDone reports whether a command has succeeded, or says that an earlier run has.
+func (c *change) isDone(end workload.Ending) bool {
+	return succeeded(end) || refuses(end) && c.done != "" && strings.Contains(lastLine(end.Said), c.done)
+}
+
+// puzzles reports whether a repeat was refused without a good reason.
+func (c *change) puzzles(end workload.Ending) bool {
+	return refuses(end) && !c.isDone(end) &&
+		!slices.ContainsFunc(c.refusals, func(text string) bool { return strings.Contains(end.Said, text) })
+}
+
+const (
+	// A command is killed at a system call between these two. Most commands make some 160 calls, so half of the
+	// moments are before that.
+	killCallFirst, killCallLast = 70, 7000
+	// repeatPause is the longest time before an operator types a command again.
+	repeatPause = 500 * time.Millisecond
+	// refusedAtOnce is a time in which no request runs into a timeout.
+	refusedAtOnce = time.Second
+)
+
+// fumble carries out a command line, and makes one of the mistakes in two of three cases.
+func (c *console) fumble(env workload.Env, what *change, line []string, patience time.Duration) workload.Ending {
+	mistake, killAt := c.random.IntN(3), uint64(0)
+	if mistake == 1 && !what.whole {
+		killAt = uint64(killCallFirst * math.Pow(killCallLast/killCallFirst, math.Pow(c.random.Float64(), 3)))
+	}
+	first, interrupted := c.execute(env, line, patience, killAt)
+	again := func(why string) (end workload.Ending, took time.Duration) {
+		env.Sleep(time.Duration(c.random.Int64N(int64(repeatPause))))
+		c.run.addTimelineEvent([]*member{c.member}, "operator", fmt.Sprintf("%q %s, and is typed again", words(line), why))
+		began := env.Now()
+		end, _ = c.execute(env, line, patience, 0)
+		return end, env.Now() - began
+	}
+	if interrupted {
+		end, _ := again("was interrupted")
+		if what.isDone(end) {
+			end.Code = exitStopped
+		}
+		return end
+	}
+	if mistake == 0 || !succeeded(first) || what.adds {
+		return first
+	}
+	c.run.checked[ruleRepeated]++
+	end, _ := again("has succeeded")
+	if what.puzzles(end) { // a host that has just been elected may not know of the first run yet
+		var took time.Duration
+		if end, took = again("was refused"); what.puzzles(end) && took < refusedAtOnce {
+			c.run.result.Violate(env.Now(), ruleRepeated, fmt.Sprintf("%q has succeeded, and a repeat ends with code %d: %s",
+				words(line), end.Code, lastLine(end.Said)))
+		}
+	}
+	if what.perishes {
+		return end
+	}
+	return first
+}
+
+// words returns a command line up to its first flag.
+func words(line []string) string {
+	flag := slices.IndexFunc(line, func(word string) bool { return strings.HasPrefix(word, "-") })
+	if flag >= 0 {
+		line = line[:flag]
+	}
+	return strings.Join(line, " ")
+}

@@ -1,0 +1,52 @@
+package scenario
+
+import (
+	"chasqui/sim/workload"
+	"chasqui/sim/world"
+)
+
+// The errands of operators: see Scenario.Errand.
+const (
+	ErrandAccount    = "account"    // an account is imported, disabled, enabled and deleted
+	ErrandUser       = "user"       // the same for a user, who gets a policy and loses it
+	ErrandKey        = "key"        // an access key is disabled, enabled and replaced
+	ErrandRole       = "role"       // a role is made, changed, disabled, enabled and deleted
+	ErrandKeyring    = "keyring"    // the key of the keyring is replaced
+	ErrandRewrap     = "rewrap"     // the key service wraps its data keys anew
+	ErrandPartitions = "partitions" // queues of the network grow and migrate
+	ErrandVIP        = "vip"        // a virtual IP is removed, and added again
+)
+
+const mistakesChance, errandChance = 0.35, 0.4
+
+// errands returns those that the cluster can have.
+func (s *Scenario) errands() (possible []string) {
+	t := &s.Topology
+	if t.Consoles == 0 || t.Together {
+		return nil
+	}
+	if t.Protected {
+		possible = append(possible, ErrandAccount, ErrandUser, ErrandKey, ErrandRole, ErrandKeyring)
+	}
+	if s.Workload.Network.NeedsKey() {
+		possible = append(possible, ErrandRewrap)
+	}
+	if len(s.Workload.Network.Nodes) > 0 && t.Cells <= 1 { // the first slots are not always those of an open cell
+		possible = append(possible, ErrandPartitions)
+	}
+	if t.VIPs > 0 {
+		possible = append(possible, ErrandVIP)
+	}
+	return possible
+}
+
+// operators draws what operators do besides the faults.
+func (d *drawer) operators() {
+	workload.DrawMove(&d.Workload.Network, world.Stream(d.Seed, "draw/move"), d.FaultyPhase)
+	d.Topology.Consoles = max(1, d.consoles())
+	random := world.Stream(d.Seed, "draw/operators")
+	d.Mistakes = random.Float64() < mistakesChance
+	if possible := d.errands(); random.Float64() < errandChance && len(possible) > 0 {
+		d.Errand = possible[random.IntN(len(possible))]
+	}
+}
