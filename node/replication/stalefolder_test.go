@@ -45,6 +45,26 @@ func TestAFollowerWithAnOldDiskEndsItself(t *testing.T) {
 	})
 }
 
+// A follower ends a snapshot while raft replaces the uncommitted end of its log. Between the removal of that end and
+// the append, the compaction reaches the last entry. That is no leader who lacks committed entries.
+func TestACompactionUpToTheLastEntryEndsNoHost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, testConfig())
+		leader := c.leader(t)
+		follower, _ := c.others(leader)
+		propose(t, leader, "before")
+		c.requireEqualStates(t, []string{"before"})
+		require.NoError(t, follower.replica.Snapshot())
+		logs := follower.replica.logs
+		first, err := logs.FirstIndex()
+		require.NoError(t, err)
+		require.Equal(t, logs.lastIndex(), follower.replica.snapshots.NewestIndex())
+		require.NoError(t, logs.DeleteRange(first, logs.lastIndex()))
+		propose(t, leader, "after")
+		c.requireEqualStates(t, []string{"before", "after"})
+	})
+}
+
 func indexOf(c *testCluster, host *testHost) int {
 	for i, h := range c.hosts {
 		if h == host {

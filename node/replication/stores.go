@@ -36,6 +36,9 @@ type logStore struct {
 	// checkTruncate, if not nil, returns an error if the entries from an index on must not be removed. all is true if that
 	// is the whole log.
 	checkTruncate func(from uint64, all bool) error
+	// covered, if not nil, reports whether a snapshot of this replica has the entries up to an index, and none of a leader
+	// is being installed.
+	covered func(index uint64) bool
 
 	// writeMu is held while the log is modified, so that the log does not grow between DeleteRange's bounds check and the
 	// removal.
@@ -264,6 +267,9 @@ func (s *logStore) DeleteRange(lo, hi uint64) error {
 	switch {
 	case last == 0 || hi < first || lo > last:
 		return nil
+	case hi >= last && lo <= first && s.covered != nil && s.covered(hi):
+		// A compaction. raft has just removed a conflicting suffix, and still counts it among the entries that stay.
+		return s.group.CompactTo(min(last-1, s.oldestSnapshot()))
 	case hi >= last:
 		if s.checkTruncate != nil {
 			if err := s.checkTruncate(lo, lo <= first); err != nil {
