@@ -282,7 +282,10 @@ func (e *errand) handOutKeyring() bool {
 }
 
 // rewrap has the key service wrap the data keys anew. The ledger judges their messages.
-func (e *errand) rewrap() { e.try("keyring", "rewrap", e.control()) }
+func (e *errand) rewrap() {
+	e.operator.Sleep(errandSpread) // the first messages make the data keys
+	e.try("keyring", "rewrap", e.control())
+}
 
 // partitions moves a partition of a queue of the network, and adds one. The product refuses that for some queues. The
 // ledger judges the messages.

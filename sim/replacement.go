@@ -61,12 +61,10 @@ func replaceMetadata(r *run, a *activeFault) bool {
 					r.operator.Sleep(time.Duration(a.Arg) * time.Millisecond)
 					lose(dies)
 				})
-				if a.Arg%2 == 0 { // otherwise the replacement dies before the operator comes to the removal
-					r.hostOperator().Run(r.operator, []string{"host", "remove", lost.spec.Name, fmt.Sprintf("--wait=%dms", a.Arg)},
-						removePatience)
-				}
-				for dies.presence != removed {
-					r.operator.Sleep(guestPause)
+				// With an odd Arg, the replacement dies before the operator comes to the removal.
+				remove := []string{"host", "remove", lost.spec.Name, fmt.Sprintf("--wait=%dms", a.Arg)}
+				for waits := a.Arg%2 == 1; dies.presence != removed; r.operator.Sleep(guestPause) {
+					waits = waits || succeeded(r.hostOperator().Run(r.operator, remove, removePatience))
 				}
 				joins, gone = invite(), append(gone, dies)
 			}

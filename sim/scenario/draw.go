@@ -19,6 +19,7 @@ const (
 	sourceTime               = 60 * time.Second // for so long a frontend leaves a source alone that has failed often
 	pushTime                 = 60 * time.Second // for so long a push may wait that has failed often
 	flowTime                 = 60 * time.Second // a limited rate gives a slow consumer one message at a time
+	replacementTime          = 20 * time.Second // for about so long a metadata host takes the place of another
 	segmentBytes             = 1 << 20
 	shortTransferChance      = 0.2
 	requestsPerSecondDefault = 50
@@ -251,7 +252,7 @@ func (d *drawer) metadata() {
 	f := Fault{Kind: MetadataReplaced, At: d.between(firstFault, d.FaultyPhase).Round(time.Millisecond),
 		On: []string{d.pick(RoleMetadata)}}
 	if d.Topology.SpareMetadata = 1; d.random.IntN(2) == 0 {
-		d.Topology.SpareMetadata, f.Arg = 2, d.lasting().Milliseconds()
+		d.Topology.SpareMetadata, f.Arg = 2, d.between(time.Second, replacementTime).Milliseconds()
 	}
 	d.Faults = append(d.Faults, f)
 	slices.SortStableFunc(d.Faults, func(a, b Fault) int { return int(a.At - b.At) })

@@ -6,7 +6,7 @@ const SPEEDS = [[0, 'paused'], [0.02, '1/50'], [0.1, '1/10'], [0.3, '1/3'], [1, 
 function status() {
   const hosts = run.seen?.Hosts.filter((host) => host.Role !== 'client').length;
   switch (run.phase) {
-    case 'loading': return 'The program is loading: 13 MB.';
+    case 'loading': return 'The program is loading: 14 MB.';
     case 'starting': return 'The cluster starts. It takes some seconds until the first messages arrive.';
     case 'running': return run.mistake ? 'This program has a mistake, on purpose.' : run.repeats ? 'This run repeats an earlier one, exactly.' : `${hosts} hosts run the unmodified program.`;
     case 'ending': return 'All faults end. The cluster gets time to recover, and then every promise is checked.';
