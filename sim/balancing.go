@@ -115,7 +115,7 @@ func (r *run) checkAllVIPsHeld() error {
 			return err
 		}
 		if !held() {
-			r.reportViolation(ruleHeld, fmt.Sprintf("nobody holds the virtual IP %s, though %s is there", ip,
+			r.reportViolation(ruleHeld, fmt.Sprintf("no balancer holds the virtual IP %s, though %s is there", ip,
 				balancers[0].Name()))
 		}
 	}

@@ -76,7 +76,7 @@ func (r *run) lookAtMetrics() string {
 		}
 		for _, gauge := range []string{"chasqui_requests_in_flight", "chasqui_long_polls"} {
 			if value := metrics.sum(gauge, ""); value != 0 {
-				return fmt.Sprintf("%s of %s is %v, and nobody asks for anything", gauge, m.spec.Name, value)
+				return fmt.Sprintf("%s of %s is %v, and no client asks for anything", gauge, m.spec.Name, value)
 			}
 		}
 		for _, action := range countedActions {

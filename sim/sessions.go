@@ -113,7 +113,7 @@ func (r *run) useSessions(env workload.Env) {
 		}
 		for use := 0; use < sessionUses && !r.healed; use++ {
 			if r.stateOf(env, key) == sessionRefused {
-				r.reportViolation(outcome.RuleAnswer, "a session of a role is refused although nobody has ended it")
+				r.reportViolation(outcome.RuleAnswer, "a session of a role is refused although no operator has ended it")
 			}
 			env.Sleep(sessionPause)
 		}

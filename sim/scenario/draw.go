@@ -144,9 +144,8 @@ func (d *drawer) work() {
 	}
 	if random := world.Stream(seed, "draw/queues"); random.Float64() < networkChance {
 		plan.Network = workload.DrawNetwork(random, d.Offers())
-		d.untimeWebhooks()
 	}
-	// If the response of a source is lost, a FIFO queue waits for the visibility timeout there, which is two minutes.
+	// A source gets a minute more. With recoveryTime, that covers the visibility timeout there after a lost response.
 	if source || slices.ContainsFunc(plan.Network.Edges, func(e workload.Edge) bool { return e.Source != nil }) {
 		d.Recovery += sourceTime
 	}
@@ -156,20 +155,6 @@ func (d *drawer) work() {
 	d.Topology.Applications = d.applications()
 	if random := world.Stream(seed, "draw/sleeps"); random.Float64() < sleepsChance {
 		d.Sleeps = 1 + random.IntN(sleepsMax)
-	}
-}
-
-// untimeWebhooks replaces the formats of webhooks that sign the time, if the clock of a frontend leaps. That frontend
-// must refuse them. Clocks leap only on hosts with data, which are frontends if each machine has all roles.
-func (d *drawer) untimeWebhooks() {
-	leaps := func(f Fault) bool { return f.Kind == WallJump && max(f.Arg, -f.Arg) == leap.Milliseconds() }
-	if !d.Topology.Together || !slices.ContainsFunc(d.Faults, leaps) {
-		return
-	}
-	for i := range d.Workload.Network.Edges {
-		if e := &d.Workload.Network.Edges[i]; e.Format == "standard" || e.Format == "stripe" {
-			e.Format = "github"
-		}
 	}
 }
 

@@ -284,3 +284,11 @@ func (s *Scenario) ClockBound() time.Duration {
 	}
 	return bound
 }
+
+// FrontendClockLeaps reports whether the clock of a frontend may be wrong by more than a minute.
+func (s *Scenario) FrontendClockLeaps() bool {
+	isFrontend := func(name string) bool { return s.Topology.Together || strings.HasPrefix(name, RoleFrontend) }
+	return slices.ContainsFunc(s.Faults, func(f Fault) bool {
+		return f.Kind == WallJump && max(f.Arg, -f.Arg) > time.Minute.Milliseconds() && slices.ContainsFunc(f.On, isFrontend)
+	})
+}

@@ -270,7 +270,7 @@ func (p *Plan) Validate() error {
 		case q.VisibilitySeconds < 1:
 			return fmt.Errorf("queue %s: visibility timeout is %d s, must be at least 1", q.Name, q.VisibilitySeconds)
 		case !consumed[q.Name]:
-			return fmt.Errorf("queue %s: nobody consumes it", q.Name)
+			return fmt.Errorf("queue %s: it has no consumer", q.Name)
 		}
 		names[q.Name] = true
 	}

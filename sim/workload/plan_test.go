@@ -75,7 +75,7 @@ func TestPlansThatCannotBe(t *testing.T) {
 			p.Queues = append(p.Queues, p.Queues[0])
 		},
 		"queue q: visibility timeout is 0 s, must be at least 1": func(p *Plan) { p.Queues[0].VisibilitySeconds = 0 },
-		"queue q: nobody consumes it":                            func(p *Plan) { p.Consumers = nil },
+		"queue q: it has no consumer":                            func(p *Plan) { p.Consumers = nil },
 		`queue q: dead-letter queue "r" is no other queue of the kind`: func(p *Plan) {
 			p.Queues[0].DeadLetter, p.Queues[0].MaxReceives = "r", 1
 		},

@@ -51,6 +51,8 @@ type Options struct {
 	Lacks Lacks
 	// Leave has a request that did not succeed tried again on a new connection, which may lead to another host.
 	Leave bool
+	// ClockLeaps says that the clock of a frontend may be far off. That frontend must refuse webhooks that sign the time.
+	ClockLeaps bool
 	// Plan is what is to be done. It must not be changed while the run goes on.
 	Plan Plan
 	// Recorder takes down the history.

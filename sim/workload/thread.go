@@ -102,8 +102,11 @@ func (t *thread) ask(action string, body []byte, wait time.Duration) reply {
 	if r.outcome == linearizability.Failed && r.code == noSuchQueue && t.url != "" && !t.mortal {
 		t.violation("%s was told that the queue does not exist, after its creation was acknowledged", action)
 	}
-	// Webhooks are not told whether a queue exists.
-	if r.code == accessDenied && (t.client.webhook == nil || !t.mortal) {
+	switch hook := t.client.webhook; {
+	case r.code != accessDenied:
+	case hook != nil && hook.signsTime() && t.run.options.ClockLeaps:
+		t.client.close() // the next attempt may reach another frontend
+	case hook == nil || !t.mortal: // webhooks are not told whether a queue exists
 		t.violation("%s was refused, although it came from an address that the queue's policy allows", action)
 	}
 	return r

@@ -27,6 +27,9 @@ type webhook struct {
 // webhookFormats are the values of ChasquiWebhookFormat.
 var webhookFormats = []string{"body", "s3", "standard", "github", "stripe"}
 
+// signsTime reports whether the signature covers the time, which the receiver compares with its own clock.
+func (w *webhook) signsTime() bool { return w.format == "standard" || w.format == "stripe" }
+
 // standardSecret has the form of Standard Webhooks, and standardKey is what it stands for. Other formats use its text.
 const (
 	standardKey    = "0123456789abcdef01234567"
