@@ -51,26 +51,14 @@ type issuer struct {
 	waiters int
 }
 
-// follow reads the keys again and again, until ctx ends.
+// follow reads the keys again and again, until ctx ends. It looks every retryAfter, because an attempt for a request
+// can fail at any time.
 func (i *issuer) follow(ctx context.Context) {
-	for {
+	for node.Wait(ctx, i.host.Clock, retryAfter) == nil {
 		i.mu.Lock()
-		reading := i.reading
-		i.mu.Unlock()
-		if reading != nil {
-			<-reading
+		if i.err != nil || node.Since(i.host.Clock, i.read) > renewEvery-retryAfter {
+			i.begin()
 		}
-		i.mu.Lock()
-		pause := renewEvery
-		if i.err != nil {
-			pause = retryAfter
-		}
-		i.mu.Unlock()
-		if node.Wait(ctx, i.host.Clock, pause) != nil {
-			return
-		}
-		i.mu.Lock()
-		i.begin()
 		i.mu.Unlock()
 	}
 }

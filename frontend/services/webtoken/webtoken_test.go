@@ -215,6 +215,30 @@ func TestKeysThatCannotBeReadAreAProblem(t *testing.T) {
 	})
 }
 
+// The first reading succeeds, so the next regular one is an hour away when a request causes one that fails.
+func TestAReadingThatFailsForARequestIsRepeatedWithinAMinute(t *testing.T) {
+	from := start(t)
+	synctest.Test(t, func(t *testing.T) {
+		host, down := nodetest.RealHost(t), new(atomic.Bool)
+		issuers := New(host, "sts.amazonaws.com", []Source{FromFile(from.URL(), func() ([]byte, error) {
+			if down.Load() {
+				return nil, io.ErrUnexpectedEOF
+			}
+			return json.Marshal(from.Keys())
+		})})
+		time.Sleep(time.Second)
+		down.Store(true)
+		require.NoError(t, from.Rotate())
+		text, err := from.Token(subject)
+		require.NoError(t, err)
+		require.Contains(t, verify(t, issuers, text), "The issuer's keys cannot be read.")
+		require.NotEmpty(t, host.Problems.Problems())
+		down.Store(false)
+		time.Sleep(retryAfter + time.Second)
+		require.Empty(t, host.Problems.Problems())
+	})
+}
+
 // TestKeysInAFile also replaces them.
 func TestKeysInAFile(t *testing.T) {
 	from := start(t)
