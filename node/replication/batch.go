@@ -33,10 +33,19 @@ func (r *Replica) currentRaft() *raftInstance {
 	return r.running
 }
 
+// entrySlackBytes is more than an entry of the journal has besides the data of its only operation.
+const entrySlackBytes = 128
+
 // Submit submits an operation to the group. It does not block: op.Done receives the outcome.
 func (r *Replica) Submit(op Operation) {
 	err := error(ErrNotLeader)
-	if r.currentRaft() != nil && !r.fsm.halted.Load() {
+	switch {
+	case r.currentRaft() == nil || r.fsm.halted.Load():
+	case int64(len(op.Data)) > r.groups.journal.SegmentBytes()/2-entrySlackBytes:
+		// raft gives up the leadership when it cannot store an entry, and the caller would try each next leader.
+		err = fmt.Errorf("%w: %d bytes do not fit into half a segment of the journal (--segment-bytes)", ErrOverloaded,
+			len(op.Data))
+	default:
 		err = r.batcher.add(op)
 	}
 	if err != nil {

@@ -276,6 +276,18 @@ func TestSubmitRefusesWithoutRoomOrTime(t *testing.T) {
 	})
 }
 
+func TestAnOperationThatTheJournalCannotHoldDoesNotDeposeTheLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		leader := newTestCluster(t, 1, testConfig()).leader(t).replica
+		half := leader.groups.journal.SegmentBytes() / 2
+		_, err := leader.Propose(t.Context(), make([]byte, half))
+		require.ErrorIs(t, err, ErrOverloaded)
+		require.ErrorContains(t, err, "--segment-bytes")
+		_, err = leader.Propose(t.Context(), make([]byte, half-entrySlackBytes))
+		require.NoError(t, err)
+	})
+}
+
 func TestMeaningOfRaftErrors(t *testing.T) {
 	for _, c := range []struct {
 		raft error
