@@ -281,7 +281,8 @@ func TestATopicTakesWebhooks(t *testing.T) {
 		s := topicClient{w.withServices(t, allowPush)}
 		s.pushTo(w, nil)
 		for _, suffix := range []string{"", ".fifo"} {
-			given := []string{"Name", "news" + suffix}
+			name := strings.Repeat("n", 256-len(suffix)) + suffix // longer than the name of a queue can be
+			given := []string{"Name", name}
 			if suffix != "" {
 				given = append(given, withAttributes("FifoTopic", "true")...)
 			}
@@ -292,9 +293,9 @@ func TestATopicTakesWebhooks(t *testing.T) {
 			}
 			set("ChasquiWebhookSecret", webhookSecret)
 			set("ChasquiWebhookHeaders", "X-Kind")
-			answer := s.posts("~news"+suffix+"/"+webhookSecret, "a", "X-Kind", "b")
+			answer := s.posts("~"+name+"/"+webhookSecret, "a", "X-Kind", "b")
 			require.Equal(t, http.StatusOK, answer.status, "%s", answer.body)
-			require.Equal(t, http.StatusForbidden, s.posts("~news"+suffix+"/"+otherSecret, "a").status)
+			require.Equal(t, http.StatusForbidden, s.posts("~"+name+"/"+otherSecret, "a").status)
 			time.Sleep(time.Minute)
 			got := s.receive(url, "MessageAttributeNames", []string{"All"})
 			require.Equal(t, []string{"a"}, bodies(got), topic)

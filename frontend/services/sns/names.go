@@ -22,6 +22,11 @@ func CheckTopicName(name string, fifo bool) error {
 	return nil
 }
 
+// IsTopicName reports whether a topic of either type can have this name.
+func IsTopicName(name string) bool {
+	return CheckTopicName(name, strings.HasSuffix(name, fifoSuffix)) == nil
+}
+
 // ARN names a topic, or one of its subscriptions.
 type ARN struct {
 	Region, Account, Topic string

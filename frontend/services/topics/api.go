@@ -107,7 +107,7 @@ func (op *operation) Do(ctx context.Context) (protocol.Response, error) {
 }
 
 func (op *operation) Target() (account, name string) {
-	if of := op.caller.Of; op.service.frontend.Rules.IsQueueName(of.Topic) {
+	if of := op.caller.Of; sns.IsTopicName(of.Topic) {
 		return of.Account, of.Topic
 	}
 	return "", ""

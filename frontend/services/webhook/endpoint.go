@@ -1,7 +1,6 @@
 package webhook
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -161,7 +160,7 @@ func (s *Service) send(ctx context.Context, x extension.Exchange, p *Post, recor
 func (s *Service) isValidAddress(to Address) bool {
 	topic, subscription := catalog.ParseTopicRecord(to.Name)
 	rules := s.frontend.Rules
-	return rules.IsAccount(to.Account) && rules.IsQueueName(cmp.Or(topic, to.Name)) && subscription == ""
+	return rules.IsAccount(to.Account) && (rules.IsQueueName(to.Name) || sns.IsTopicName(topic)) && subscription == ""
 }
 
 // authenticate returns the record of the queue or topic to which a webhook is addressed, if its sender knows the
