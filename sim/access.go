@@ -38,8 +38,14 @@ func (r *run) otherFiles(p scenario.Host) map[string][]byte {
 		maps.Copy(files, r.consoleFiles(p))
 	}
 	if p.Role == scenario.RoleFrontend && r.scenario.Topology.Protected {
-		files[keyringName], files[issuerName] = r.keyring(), r.issuerKeys()
+		files[keyringName], files[issuerName] = r.keyring(), r.issuerKeys(1)
 		files[keyTokenName] = []byte(workload.KeyToken + "\n")
+	}
+	if p.Role == scenario.RoleFrontend && r.scenario.Topology.Issuer {
+		files[authorityName] = authority().file()
+	}
+	if p.Role == scenario.RoleConsole && r.scenario.Topology.Issuer {
+		files[trustName] = r.trustPolicy()
 	}
 	return files
 }
@@ -89,7 +95,12 @@ func (r *run) makeKey(env workload.Env) func() *workload.Key {
 // createKey types the command that makes an access key, until it succeeds. Keys that expire do not count among the two
 // that an owner can have, so any number of attempts is possible. It returns nil if the run has failed.
 func (r *run) createKey(env workload.Env, life time.Duration) *workload.Key {
-	command := []string{"key", "create", "--root", "--ttl=" + life.String(), "--output=json",
+	return r.createKeyOf(env, "--root", life)
+}
+
+// createKeyOf is createKey for a user.
+func (r *run) createKeyOf(env workload.Env, owner string, life time.Duration) *workload.Key {
+	command := []string{"key", "create", owner, "--ttl=" + life.String(), "--output=json",
 		"--control=" + rpcs(&r.scenario.Topology, scenario.RoleFrontend)}
 	for ; ; env.Sleep(keyRetry) {
 		end := r.consoles[len(r.consoles)-1].Run(env, command, 0)
@@ -136,7 +147,7 @@ func (r *run) revokeKey() error {
 		r.checkRefusedKey()
 		looked = true
 	})
-	return r.world.Run(r.world.Now()+(2+statusTries)*revokedTime+trailTime, func() bool { return looked })
+	return r.world.Run(r.world.Now()+(2+statusTries)*revokedTime+trailTime+2*fetchedWithin, func() bool { return looked })
 }
 
 // clientAddresses returns where requests come from. The policies of all queues refuse others, which only protected

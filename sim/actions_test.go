@@ -11,9 +11,7 @@ import (
 )
 
 // uncalled says why no simulated client calls an action.
-var uncalled = map[string]string{
-	`"AssumeRole"`: "it needs a role with --trust-policy, and commands read such files past the simulated disk",
-}
+var uncalled = map[string]string{}
 
 // TestEveryActionHasACaller compares the tables of actions with what simulated clients ask for. "make reach" shows
 // whether seeds get that far.
@@ -40,7 +38,7 @@ func TestEveryActionHasACaller(t *testing.T) {
 	}{
 		{"../frontend/protocol/action.go", strings.Replace(read("workload/*.go"), sns, "", 1), 23},
 		{"../frontend/services/sns/action.go", sns, 19},
-		{"../frontend/services/sts/sts.go", read("sessions.go"), 3},
+		{"../frontend/services/sts/sts.go", read("sessions.go", "issuer.go"), 3},
 	} {
 		actions := row.FindAllStringSubmatch(read(api.table), -1)
 		require.GreaterOrEqual(t, len(actions), api.least, "the table in %s has another form", api.table)

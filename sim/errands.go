@@ -224,10 +224,11 @@ func (e *errand) accessKey() {
 func (e *errand) role() {
 	const refused = "it is refused"
 	twoHours := func() string {
-		token, err := e.webToken(e.operator.Time())
-		if err != nil {
-			return err.Error()
+		serial := 1
+		if e.issuer != nil {
+			serial = e.issuer.serial
 		}
+		token := e.webToken(serial, serial, e.claims(e.operator.Time()))
 		form := url.Values{"Action": {"AssumeRoleWithWebIdentity"}, "Version": {stsVersion}, "DurationSeconds": {"7200"},
 			"RoleArn": {sessionTarget + errandProgram}, "RoleSessionName": {"run"}, "WebIdentityToken": {token}}
 		switch status, body, err := workload.Post(e.operator, "errand", endpoint, form.Encode()); status {
@@ -239,7 +240,7 @@ func (e *errand) role() {
 			return fmt.Sprintf("%d %s %v", status, body, err)
 		}
 	}
-	e.do("role", "create", errandProgram, "--trust="+issuerURL, "--subject=program")
+	e.do("role", "create", errandProgram, "--trust="+e.issuerURL(), "--subject=program")
 	e.do("role", "set", errandProgram, "--max-session=2h")
 	e.await(accepted, twoHours)
 	e.do("role", "disable", errandProgram)

@@ -102,7 +102,10 @@ func (r *run) boot(m *member) {
 	// The previous version may not know the flag. To make an RSA key takes a simulated host long.
 	env := []string{"TZ=UTC", "GOGC=" + collectAt, raiseAfter, "CHASQUI_TOPIC_SIGNATURES=off"}
 	if r.scenario.Topology.Protected { // the previous version may not know the flags
-		env = append(env, "CHASQUI_ISSUER_KEYS="+issuerURL+"=/data/"+issuerName, "CHASQUI_PLAIN_SESSIONS=true")
+		env = append(append(env, r.issuerVariables()...), "CHASQUI_PLAIN_SESSIONS=true")
+	}
+	if r.admitsCertificates() {
+		env = append(env, "CHASQUI_AUTHORITY="+authorityDomain+"=/data/"+authorityName)
 	}
 	for _, application := range r.scenario.Topology.Of(scenario.RoleApplication) {
 		env = append(env, "CHASQUI_PUSH_ALLOW="+application.IP+"/32") // the previous version may not know the flag

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -12,7 +13,6 @@ import (
 	"errors"
 	"fmt"
 	"math/big"
-	"net/http"
 	"net/url"
 	"strings"
 	"time"
@@ -25,7 +25,6 @@ import (
 // issuer, and exchanges them for sessions of a role. No host stores these, so they must work while hosts fail.
 
 const (
-	issuerURL = "https://issuer.test"
 	// issuerName is the file with the issuer's public key on the frontends.
 	issuerName    = "issuer-keys"
 	sessionTarget = "arn:aws:iam::000000000000:role/"
@@ -35,60 +34,54 @@ const (
 	sessionPause = 300 * time.Millisecond
 )
 
-// issuerKey returns the key of the issuer.
-func (r *run) issuerKey() *ecdsa.PrivateKey {
-	secret, stream := make([]byte, 32), r.world.Stream("issuer")
+// issuerKey returns the issuer's key of a number. The issuer never has the key 0.
+func (r *run) issuerKey(serial int) *ecdsa.PrivateKey {
+	secret, stream := make([]byte, 32), r.world.Stream(fmt.Sprint("issuer/key-", serial))
 	for i := 1; i < len(secret); i++ { // the first byte is 0, so that the number is below the order of the curve
 		secret[i] = byte(stream.Uint32())
 	}
-	key, err := ecdsa.ParseRawPrivateKey(elliptic.P256(), secret)
-	if err != nil {
-		panic("sim: make the key of an issuer: " + err.Error())
-	}
-	return key
+	return must(ecdsa.ParseRawPrivateKey(elliptic.P256(), secret))
 }
 
-// issuerKeys returns the issuer's public key as a JSON Web Key Set.
-func (r *run) issuerKeys() []byte {
-	point, err := r.issuerKey().PublicKey.Bytes() // 4 | x 32 | y 32
-	if err != nil {
-		panic("sim: write the key of an issuer: " + err.Error())
-	}
-	return fmt.Appendf(nil, `{"keys":[{"kty":"EC","crv":"P-256","alg":"ES256","kid":"1","x":"%s","y":"%s"}]}`,
+// issuerKeys returns one public key of the issuer as a JSON Web Key Set.
+func (r *run) issuerKeys(serial int) []byte {
+	point := must(r.issuerKey(serial).PublicKey.Bytes()) // 4 | x 32 | y 32
+	return fmt.Appendf(nil, `{"keys":[{"kty":"EC","crv":"P-256","alg":"ES256","kid":"%d","x":"%s","y":"%s"}]}`, serial,
 		base64.RawURLEncoding.EncodeToString(point[1:33]), base64.RawURLEncoding.EncodeToString(point[33:]))
 }
 
-// webToken returns a token for the program. The clocks of hosts differ.
-func (r *run) webToken(now time.Time) (string, error) {
-	claims, err := json.Marshal(map[string]any{"iss": issuerURL, "sub": "program", "aud": "sts.amazonaws.com",
-		"iat": now.Add(-time.Hour).Unix(), "exp": now.Add(time.Hour).Unix()})
-	if err != nil {
-		return "", fmt.Errorf("write a token: %w", err)
-	}
-	text := base64.RawURLEncoding.EncodeToString([]byte(`{"alg":"ES256","kid":"1"}`)) + "." +
-		base64.RawURLEncoding.EncodeToString(claims)
-	sum := sha256.Sum256([]byte(text))
-	signed, err := r.issuerKey().Sign(nil, sum[:], crypto.SHA256) // without random numbers it is always the same
-	if err != nil {
-		return "", fmt.Errorf("sign a token: %w", err)
-	}
-	var parts struct{ R, S *big.Int }
-	if _, err := asn1.Unmarshal(signed, &parts); err != nil {
-		return "", fmt.Errorf("sign a token: %w", err)
-	}
-	signature := append(parts.R.FillBytes(make([]byte, 32)), parts.S.FillBytes(make([]byte, 32))...)
-	return text + "." + base64.RawURLEncoding.EncodeToString(signature), nil
+// claims returns what a valid token of the program says. The clocks of hosts differ.
+func (r *run) claims(now time.Time) map[string]any {
+	return map[string]any{"iss": r.issuerURL(), "sub": "program", "aud": "sts.amazonaws.com",
+		"iat": now.Add(-time.Hour).Unix(), "exp": now.Add(time.Hour).Unix()}
 }
 
-// makeRole has an administrator make the role. The answer of an attempt may be lost, so each has another name. Before
-// all hosts have the later of two versions there can be none. A guest records its own requests only.
+// webToken returns a token that names one key, and is signed with one.
+func (r *run) webToken(named, signing int, claims map[string]any) string {
+	text := base64.RawURLEncoding.EncodeToString(fmt.Appendf(nil, `{"alg":"ES256","kid":"%d"}`, named)) + "." +
+		base64.RawURLEncoding.EncodeToString(must(json.Marshal(claims)))
+	sum := sha256.Sum256([]byte(text))
+	signed := must(r.issuerKey(signing).Sign(nil, sum[:], crypto.SHA256)) // without random numbers it is always the same
+	var parts struct{ R, S *big.Int }
+	must(asn1.Unmarshal(signed, &parts))
+	signature := append(parts.R.FillBytes(make([]byte, 32)), parts.S.FillBytes(make([]byte, 32))...)
+	return text + "." + base64.RawURLEncoding.EncodeToString(signature)
+}
+
+// makeRole has an administrator make the role. The answer of an attempt may be lost, so each has another name. Beside
+// a released version there can be none. A guest records its own requests only.
 func (r *run) makeRole(env workload.Env) {
-	if r.scenario.Versions != "" || r.options.Guest != nil {
+	if !r.scenario.Offers().All || r.options.Guest != nil {
 		return
+	}
+	trust := []string{"--trust=" + r.issuerURL(), "--subject=program"}
+	if r.issuer != nil {
+		r.issuer.makeUser(env)
+		trust = []string{"--trust-policy=/data/" + trustName}
 	}
 	for attempt := 1; r.role == "" && !r.healed; attempt++ {
 		name := fmt.Sprintf("program-%d", attempt)
-		command := []string{"role", "create", name, "--trust=" + issuerURL, "--subject=program"}
+		command := append([]string{"role", "create", name}, trust...)
 		if r.consoles[len(r.consoles)-1].Run(env, command, 0).Code == exitStopped {
 			r.role = name
 			env.Go("sessions", func() { r.useSessions(env) })
@@ -101,8 +94,8 @@ func (r *run) makeRole(env workload.Env) {
 // useSessions begins sessions and uses them as long as hosts fail.
 func (r *run) useSessions(env workload.Env) {
 	for number := 0; !r.healed; number++ {
-		key, err := r.beginSession(env, number)
-		if err != nil {
+		key := r.beginSession(env, number)
+		if key == nil {
 			env.Sleep(sessionPause)
 			continue
 		}
@@ -120,35 +113,57 @@ func (r *run) useSessions(env workload.Env) {
 	}
 }
 
-// beginSession exchanges a token for the key of a session.
-func (r *run) beginSession(env workload.Env, number int) (*workload.Key, error) {
-	token, err := r.webToken(env.Time())
-	if err != nil {
-		return nil, err
+// beginSession returns the key of a new session, or nil.
+func (r *run) beginSession(env workload.Env, number int) *workload.Key {
+	name := fmt.Sprintf("session-%d", number)
+	if r.issuer != nil {
+		return r.issuer.beginAny(env, name)
 	}
-	form := url.Values{"Action": {"AssumeRoleWithWebIdentity"}, "Version": {stsVersion},
-		"RoleArn": {sessionTarget + r.role}, "RoleSessionName": {"run"}, "WebIdentityToken": {token}}
-	status, body, err := workload.Post(env, fmt.Sprintf("session-%d", number), endpoint, form.Encode())
-	if err != nil {
-		return nil, err
+	key, _ := askForSession(env, name, endpoint, nil, r.tokenForm(r.webToken(1, 1, r.claims(env.Time()))))
+	return key
+}
+
+func (r *run) sessionForm(action string) url.Values {
+	return url.Values{"Action": {action}, "Version": {stsVersion}, "RoleArn": {sessionTarget + r.role},
+		"RoleSessionName": {"run"}}
+}
+
+func (r *run) tokenForm(token string) url.Values {
+	form := r.sessionForm("AssumeRoleWithWebIdentity")
+	form.Set("WebIdentityToken", token)
+	return form
+}
+
+// askForSession sends a form, which is signed unless signer is nil. It returns the key of a session, or the answer if
+// that blames the caller or the issuer. After other failures it returns neither.
+func askForSession(env workload.Env, name, host string, signer *workload.Key, form url.Values) (key *workload.Key,
+	refusal string) {
+	var body []byte
+	var err error
+	if signer == nil {
+		_, body, _ = workload.Post(env, name, host, form.Encode()) // the body says what has happened
+	} else if body, err = workload.CallSTS(env, name, host, signer, form); errors.Is(err, workload.ErrRefused) {
+		body = []byte(err.Error())
 	}
-	if status != http.StatusOK {
-		return nil, fmt.Errorf("the service answers %d: %s", status, body)
-	}
+	type credentials struct{ AccessKeyId, SecretAccessKey, SessionToken string }
 	var answer struct {
-		Key struct{ AccessKeyId, SecretAccessKey, SessionToken string } `xml:"AssumeRoleWithWebIdentityResult>Credentials"`
+		ByToken credentials `xml:"AssumeRoleWithWebIdentityResult>Credentials"`
+		ByUser  credentials `xml:"AssumeRoleResult>Credentials"`
 	}
-	if err := xml.Unmarshal(body, &answer); err != nil {
-		return nil, fmt.Errorf("read the key of a session: %w", err)
+	_ = xml.Unmarshal(body, &answer) // an error has no key
+	if got := cmp.Or(answer.ByToken, answer.ByUser); got.SessionToken != "" {
+		return &workload.Key{ID: got.AccessKeyId, Secret: got.SecretAccessKey, Token: got.SessionToken, Unforged: true}, ""
 	}
-	return &workload.Key{ID: answer.Key.AccessKeyId, Secret: answer.Key.SecretAccessKey, Token: answer.Key.SessionToken,
-		Unforged: true}, nil
+	if text := string(body); strings.Contains(text, "<Type>Sender<") && !strings.Contains(text, "<Code>Request") {
+		return nil, text // but not RequestThrottled and RequestTimeout
+	}
+	return nil, ""
 }
 
 // newSession has the operator begin a session, and tries until it succeeds.
 func (r *run) newSession() *workload.Key {
 	for ; ; r.operator.Sleep(keyRetry) {
-		if key, err := r.beginSession(r.operator, -1); err == nil {
+		if key := r.beginSession(r.operator, -1); key != nil {
 			return key
 		}
 	}
@@ -181,6 +196,9 @@ func (r *run) stateOf(env workload.Env, key *workload.Key) sessionState {
 func (r *run) revokeSessions() {
 	if r.role == "" {
 		return
+	}
+	if r.issuer != nil {
+		r.issuer.checkFrontends()
 	}
 	key := r.newSession()
 	for r.consoles[len(r.consoles)-1].Run(r.operator, []string{"role", "revoke", r.role}, 0).Code != exitStopped {

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -16,8 +17,8 @@ import (
 // and one host fails soon after they wake. Between two sleeps a client checks the deadlines (workload.Aging).
 
 const (
-	// ruleDeadlines: delays, timeouts, retention, deduplication, restore windows, schedules, keys and sessions end on
-	// time, however long the hosts have slept.
+	// ruleDeadlines: delays, timeouts, retention, deduplication, restore windows, schedules, keys, sessions and
+	// certificates end on time, however long the hosts have slept.
 	ruleDeadlines = "deadlines-kept"
 	// ruleReleased: when all deadlines have passed, hosts hold no messages and nothing that they kept about them.
 	ruleReleased = "memory-released"
@@ -36,6 +37,8 @@ const (
 	// awakeMax bounds the time of the world between two sleeps, and releasedWithin that after the last one.
 	awakeMax       = 10 * time.Minute
 	releasedWithin = 90 * time.Second
+	// arrivedWithin is how long the messages of the network may take after the other checks of a sleep.
+	arrivedWithin = 2 * time.Minute
 	// emptyQueueBytesMax is the memory of a queue without messages, which has three partitions at most on average.
 	// idleBytesMax is what a host may need besides: the bills, sessions and scheduled messages of the last minutes.
 	emptyQueueBytesMax = 7 << 10
@@ -52,6 +55,10 @@ type sleeper struct {
 	slept  time.Duration // in all
 	// expiring are the access keys and sessions that have not been seen to end yet.
 	expiring []expiringKey
+	// certifiedUntil is when the certificates of operators end. It is zero if there are none, or they were seen to end.
+	certifiedUntil time.Time
+	// parked says that the network has had messages across a sleep.
+	parked bool
 }
 
 // expiringKey is a key that ends between two times.
@@ -66,6 +73,7 @@ func (r *run) checkSleeps() error {
 	if r.scenario.Sleeps == 0 || !r.workload.Drained() || len(r.result.Violations) > 0 {
 		return nil
 	}
+	r.workload.Stop() // the consumers of a restored cluster
 	s := &sleeper{run: r, random: r.world.Stream("sleeps"), slack: wakeSlack + r.scenario.ClockBound()}
 	done := false
 	r.operator.Go("sleeps", func() {
@@ -89,6 +97,7 @@ func (s *sleeper) sleepAll() error {
 	options := workload.AgingOptions{Env: s.operator, Endpoint: endpoint, Slack: s.slack, Offers: s.scenario.Offers()}
 	// In released versions, the time of a queue without a leader is late after a suspension.
 	options.Leaderless = options.Offers.All && s.scenario.KeepsLeaderless("")
+	options.KeyService = s.scenario.Workload.Network.NeedsKey()
 	if len(s.consoles) > 0 {
 		options.Restore = func(queue string) workload.Ending {
 			return s.consoles[len(s.consoles)-1].Run(s.operator, []string{"queue", "restore", queue}, 0)
@@ -99,31 +108,75 @@ func (s *sleeper) sleepAll() error {
 	}
 	aging := workload.NewAging(options)
 	defer func() { s.checked[ruleDeadlines] += aging.Checks }()
+	if err := s.certifyOperators(); err != nil {
+		return err
+	}
 	for i := range s.scenario.Sleeps + 1 {
 		if err := aging.Send(); err != nil {
 			return err
 		}
 		s.addExpiringKeys()
-		asleep, length := s.operator.Time(), lastSleep
+		length := lastSleep
 		if i < s.scenario.Sleeps {
 			length = s.drawSleep(aging.Deadlines())
 		}
-		s.world.After(0, func() { s.sleep(length) })
+		ends := s.operator.Time().Add(length)
+		parks := length < workload.KeptFor && s.park(options.Key)
+		asleep := s.operator.Time()
+		s.world.After(0, func() { s.sleep(max(sleepMin, ends.Sub(asleep).Round(time.Second))) })
 		s.operator.Sleep(time.Millisecond)
+		if parks {
+			s.workload.Wake()
+		}
 		if err := aging.Check(asleep); err != nil {
 			return err
 		}
-		if err := s.checkKeys(); err != nil {
+		if err := cmp.Or(s.checkKeys(), s.checkOperators()); err != nil {
 			return err
+		}
+		if parks && !s.awaitNetwork() {
+			return fmt.Errorf("messages of the network have not arrived %v after a sleep of %v: %+v", arrivedWithin, length,
+				s.workload.Outstanding())
 		}
 	}
 	return nil
+}
+
+// park leaves messages in the network before one sleep of a run, and reports whether it has done so.
+func (s *sleeper) park(key *workload.Key) bool {
+	if s.parked || s.restored || !s.scenario.Offers().All || len(s.scenario.Workload.Whole().Nodes) == 0 {
+		return false
+	}
+	s.parked = true
+	if key == nil {
+		s.workload.Park(nil)
+	} else {
+		s.workload.Park(func() *workload.Key { return key })
+	}
+	for s.workload.Running() > 0 { // checkSleeps bounds the time
+		s.operator.Sleep(keyRetry)
+	}
+	return true
+}
+
+// awaitNetwork waits until the threads of the network have ended, and reports whether they did so in time.
+func (s *sleeper) awaitNetwork() bool {
+	for until := s.operator.Now() + arrivedWithin; s.workload.Running() > 0; s.operator.Sleep(keyRetry) {
+		if s.operator.Now() > until {
+			return false
+		}
+	}
+	s.checked[ruleDeadlines]++
+	return true
 }
 
 // drawSleep returns the length of a sleep. Most sleeps end just before or just after a deadline, often the next one.
 func (s *sleeper) drawSleep(deadlines []time.Time) time.Duration {
 	for _, k := range s.expiring {
 		deadlines = append(deadlines, k.to)
+	}
+	if !s.certifiedUntil.IsZero() {
+		deadlines = append(deadlines, s.certifiedUntil)
 	}
 	if len(deadlines) == 0 || s.random.IntN(4) == 0 {
 		return workload.DrawSpan(s.random, sleepMin, workload.AgingMax)

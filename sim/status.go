@@ -158,9 +158,18 @@ func (r *run) noiseIn(findings []finding) string {
 	for _, f := range findings {
 		felt := f.Code == "sends-fail" || f.Code == "receives-fail" || f.Severity == "notice"
 		ofErrand := strings.Contains(f.Subject, errandMark) || strings.Contains(f.Subject, errandAccount)
-		if felt && f.Subject != "move task" && !ofErrand && (r.key == nil || !r.isOfDisabledKey(f)) {
+		if felt && f.Subject != "move task" && !ofErrand && !r.provoked(f) && (r.key == nil || !r.isOfDisabledKey(f)) {
 			return fmt.Sprintf("the status still says %s %s: %s", f.Code, f.Subject, f.Text)
 		}
 	}
 	return ""
+}
+
+// provoked reports whether a notice is about requests that clients make in order to be refused. These are rare, and
+// such a notice stays for twice the time between two refusals.
+func (r *run) provoked(f finding) bool {
+	features := r.scenario.Features()
+	limits := slices.Contains(features, "limits") || slices.Contains(features, "largest-message")
+	return limits && (f.Code == "client-refused" || f.Code == "client-throttled") ||
+		r.issuer != nil && (f.Code == "client-refused" || f.Code == "client-denied")
 }

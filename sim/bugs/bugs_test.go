@@ -36,6 +36,7 @@ var otherRules = []string{
 	"one-vip-holder", "vip-held", "own-zone", "drained-gets-nothing", // sim/balancing.go
 	"miscounted",                        // sim/usage.go
 	"consumers-true",                    // sim/consumers.go
+	"sessions-trusted",                  // sim/issuer.go
 	"status-true",                       // sim/status.go
 	"deadlines-kept", "memory-released", // sim/sleep.go
 	"command-repeats", "command-works", // sim/mistakes.go, sim/errands.go

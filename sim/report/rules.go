@@ -74,6 +74,7 @@ var ruleWords = map[string]string{
 	"command-repeats":     "A command that has succeeded must do so again, or say that its work is done.",
 	"command-works":       "An operator's command must succeed in the end, and have its effect.",
 	"deadlines-kept":      "Delays, timeouts, retention and keys must end on time, however long the hosts have slept.",
+	"sessions-trusted":    "Only a valid token or a trusted user gets a session, and gets it when nothing fails.",
 	"memory-released":     "When all deadlines have passed, the hosts must not hold old messages.",
 	"consumers-true":      "The consumers that the service shows must have done what clients did.",
 	"past-true":           "What hosts remember of their queues must be what clients did.",

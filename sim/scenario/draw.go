@@ -21,10 +21,12 @@ const (
 	flowTime                 = 60 * time.Second // a limited rate gives a slow consumer one message at a time
 	replacementTime          = 20 * time.Second // for about so long a metadata host takes the place of another
 	segmentBytes             = 1 << 20
+	largestSegmentBytes      = 4 << 20 // a journal with smaller segments refuses the largest message
 	shortTransferChance      = 0.2
 	requestsPerSecondDefault = 50
 	yieldsChance             = 0.3
 	protectedChance          = 0.5
+	issuerChance             = 0.4 // of the protected seeds
 	vipsChance               = 0.3
 	networkChance            = 0.85
 	securedChance            = 0.1 // a handshake takes a simulated host 100 times as long as a real one
@@ -144,6 +146,12 @@ func (d *drawer) work() {
 	}
 	if random := world.Stream(seed, "draw/queues"); random.Float64() < networkChance {
 		plan.Network = workload.DrawNetwork(random, d.Offers())
+		if !released {
+			workload.DrawExtremes(&plan.Network, world.Stream(seed, "draw/extremes"))
+		}
+	}
+	if slices.ContainsFunc(plan.Network.Edges, func(e workload.Edge) bool { return e.Largest }) {
+		d.Topology.SegmentBytes = largestSegmentBytes
 	}
 	// A source gets a minute more. With recoveryTime, that covers the visibility timeout there after a lost response.
 	if source || slices.ContainsFunc(plan.Network.Edges, func(e workload.Edge) bool { return e.Source != nil }) {
@@ -152,6 +160,7 @@ func (d *drawer) work() {
 	if d.Workload.Network.NeedsApplication() {
 		d.Recovery += pushTime
 	}
+	d.Topology.Issuer = d.Topology.Protected && !released && world.Stream(seed, "draw/issuer").Float64() < issuerChance
 	d.Topology.Applications = d.applications()
 	if random := world.Stream(seed, "draw/sleeps"); random.Float64() < sleepsChance {
 		d.Sleeps = 1 + random.IntN(sleepsMax)

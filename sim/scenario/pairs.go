@@ -14,7 +14,7 @@ func (s *Scenario) Features() []string {
 		"access-keys": t.Protected, "host-keys": t.Secured, "serve": t.Together, "virtual-ips": t.VIPs > 0,
 		"cells": t.Cells > 1, "shards": t.Shards > 0, "migrations": t.MigrateEvery > 0, "backlog": t.OpenMessages > 0,
 		"backups": s.BackupEvery > 0, "next-version": s.Versions == VersionNext, "release": released,
-		"sleeps": s.Sleeps > 0, "mistakes": s.Mistakes, "errands": s.Errand != "",
+		"sleeps": s.Sleeps > 0, "mistakes": s.Mistakes, "errands": s.Errand != "", "issuer": t.Issuer,
 	} {
 		if has {
 			names = append(names, name)
@@ -78,7 +78,7 @@ var apart = []struct {
 	{"leaderless", "cell-removed", "a queue without a leader stays in its cell, so the product refuses the removal"},
 	{"release", "backups backlog-rot deleted-subscriber deleted-topic fifo-source fifo-topic forward http-subscriber " +
 		"key-service long-delays pause receive-rate retry-delays schedule source subscription webhook " +
-		"errands mistakes move-command",
+		"errands mistakes move-command issuer largest-message limits",
 		"releases lack it, or have known bugs in it"},
 	{"release", "next-version", "a run has two versions at most"},
 
@@ -88,7 +88,7 @@ var apart = []struct {
 	{"shards", "metadata-replaced", unable},
 	{"serve", "access-keys backups cells host-keys key-service migrations next-version release restored-queues shards " +
 		"virtual-ips backlog-rot bit-rot cell-removed exchange host-added host-drained host-removed metadata-replaced " +
-		"errands mistakes move-command misdirected-write no-peer old-disk slots-added stale-vip wipe", unable},
+		"errands issuer mistakes move-command misdirected-write no-peer old-disk slots-added stale-vip wipe", unable},
 }
 
 const unable = "the simulator cannot run them together"

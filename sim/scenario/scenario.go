@@ -125,6 +125,9 @@ func (s *Scenario) Validate() error {
 	if s.Errand != "" && !slices.Contains(s.errands(), s.Errand) {
 		return fmt.Errorf("scenario: errand is %q: this cluster can have %q", s.Errand, s.errands())
 	}
+	if s.Topology.Issuer && !s.Topology.Protected {
+		return errors.New("scenario: topology.issuer needs topology.protected")
+	}
 	if s.FaultyPhase <= 0 || s.FaultyPhase > PhaseMax || s.Recovery <= 0 || s.Recovery > PhaseMax {
 		return fmt.Errorf("scenario: phases of %v and %v: up to %v each are possible", s.FaultyPhase, s.Recovery, PhaseMax)
 	}

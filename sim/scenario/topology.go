@@ -45,6 +45,9 @@ type Topology struct {
 	Applications int `json:"applications,omitempty"`
 	// Protected frontends ask for signatures. An administrator makes the access key that all clients use.
 	Protected bool `json:"protected,omitempty"`
+	// Issuer has the frontends fetch the keys of an issuer of tokens, which fails at times, instead of reading them from a
+	// file. A user assumes the role too. It needs Protected.
+	Issuer bool `json:"issuer,omitempty"`
 	// Secured hosts talk over TLS and know one another by their keys. An attacker steals a balancer's key and works
 	// with it on a console, which comes before the last one.
 	Secured bool `json:"secured,omitempty"`

@@ -20,6 +20,8 @@ import (
 //   - At all other times the message is delivered.
 //   - A deduplication ID is recognised for five minutes, and no longer.
 //   - A deleted queue can be restored for a day, with its messages, and no longer.
+//   - A FIFO topic delivers no duplicate. A message whose subscriber keeps failing goes to the dead-letter queue in the
+//     last hour of 14 days.
 //   - A schedule sends one message for all runs that were missed.
 //
 // One thread uses an Aging. Its requests are not in the history.
@@ -32,6 +34,7 @@ type Aging struct {
 	random  *rand.Rand
 	queues  []*agingQueue
 	daily   *dailySchedule // nil if the cluster offers no schedules
+	topic   *agingTopic    // nil if it offers no FIFO topics
 	serial  int            // makes names unique
 	failure error          // the first broken rule; no request is made after it
 }
@@ -45,6 +48,8 @@ type AgingOptions struct {
 	Offers Offers
 	// Leaderless says that a queue without a leader would keep all its messages.
 	Leaderless bool
+	// KeyService says that the frontends have a key service, so that they cannot use a key of another name.
+	KeyService bool
 	// Slack is how far the clocks of the service may be from the clock of Env.
 	Slack time.Duration
 	// Restore tries once to restore a deleted queue. If it is nil, no queue is deleted.
@@ -92,6 +97,9 @@ func NewAging(options AgingOptions) *Aging {
 	if a.Offers.All {
 		a.startSchedule()
 	}
+	if a.Offers.All && a.Offers.Logs {
+		a.startTopic()
+	}
 	return a
 }
 
@@ -104,6 +112,11 @@ func (a *Aging) Deadlines() (deadlines []time.Time) {
 			if m.dedupID != "" {
 				deadlines = append(deadlines, m.sent.to.Add(dedupWindow))
 			}
+		}
+	}
+	if a.topic != nil && a.topic.dead != nil {
+		for _, m := range a.topic.dead.messages {
+			deadlines = append(deadlines, m.due.from, m.due.to)
 		}
 	}
 	return slices.DeleteFunc(deadlines, a.Env.Time().After)
@@ -119,6 +132,9 @@ func (a *Aging) Send() error {
 		if a.Restore != nil && !q.isDeleted() && !q.log && !q.leaderless && a.random.IntN(4) == 0 {
 			q.deleted = a.deleteQueue(q.url)
 		}
+	}
+	if a.topic != nil {
+		a.publish(nil)
 	}
 	return a.failure
 }
@@ -141,6 +157,9 @@ func (a *Aging) Check(asleep time.Time) error {
 	if a.daily != nil {
 		a.checkSchedule(asleep, awake)
 	}
+	if a.topic != nil {
+		a.checkTopic()
+	}
 	return a.failure
 }
 
@@ -159,13 +178,19 @@ func (a *Aging) since(start time.Time) span {
 // do repeats a request until it succeeds, or fails with one of the accepted codes. doubtful says that an earlier
 // attempt may have taken effect too.
 func (a *Aging) do(action string, request, answer any, accepted ...string) (at span, doubtful bool) {
+	return a.repeat(action, encode(request), json.Unmarshal, answer, accepted...)
+}
+
+// repeat is do for a request of any API. answer may be nil.
+func (a *Aging) repeat(action string, body []byte, decode func([]byte, any) error, answer any,
+	accepted ...string) (at span, doubtful bool) {
 	start := a.Env.Time()
-	body, err := json.Marshal(request)
+	var err error
 	for ; err == nil && a.failure == nil; a.Env.Sleep(agingPause) {
 		r := a.asker.call(action, body, seconds(collectWait))
 		doubtful = doubtful || r.doubtful || r.outcome == linearizability.Unknown
 		if r.outcome == linearizability.OK && answer != nil {
-			err = json.Unmarshal(r.body, answer)
+			err = decode(r.body, answer)
 		}
 		if r.outcome == linearizability.OK || slices.Contains(accepted, r.code) {
 			break
@@ -200,6 +225,14 @@ func (a *Aging) name(prefix string) string {
 // DrawSpan draws whole seconds from least to most, each order of magnitude equally often.
 func DrawSpan(random *rand.Rand, least, most time.Duration) time.Duration {
 	return time.Duration(float64(least) * math.Pow(float64(most)/float64(least), random.Float64())).Round(time.Second)
+}
+
+// drawUpTo is DrawSpan, but often draws the limit itself.
+func (a *Aging) drawUpTo(least, most time.Duration) time.Duration {
+	if a.random.IntN(5) == 0 {
+		return most
+	}
+	return DrawSpan(a.random, least, most)
 }
 
 func inSeconds(d time.Duration) string { return strconv.Itoa(int(d.Seconds())) }

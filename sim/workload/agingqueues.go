@@ -15,6 +15,7 @@ type agingQueue struct {
 	fifo, log, leaderless bool
 	retention, delayMax   time.Duration
 	messages              []*agingMessage
+	byBody                bool // a topic gives it messages, so the client knows them by their bodies
 	deleted               span // zero while the queue exists
 }
 
@@ -34,10 +35,10 @@ func (m *agingMessage) available(at span) bool {
 // drawQueues creates a queue of each kind that the cluster offers.
 func (a *Aging) drawQueues() {
 	add := func(q agingQueue) {
-		q.retention = DrawSpan(a.random, time.Minute, retentionMax)
+		q.retention = a.drawUpTo(time.Minute, retentionMax)
 		q.attributes["MessageRetentionPeriod"] = inSeconds(q.retention)
 		if q.log {
-			q.retention = DrawSpan(a.random, time.Minute, AgingMax)
+			q.retention = a.drawUpTo(time.Minute, AgingMax)
 			q.attributes["ChasquiRetentionPeriod"] = inSeconds(q.retention)
 		}
 		if q.delayMax > shortDelayMax {
@@ -66,7 +67,7 @@ func (a *Aging) sendTo(q *agingQueue) {
 	for range agingBatch {
 		delay, dedupID := time.Duration(0), ""
 		if q.delayMax > 0 && a.random.IntN(2) == 0 {
-			delay = DrawSpan(a.random, time.Minute, q.delayMax)
+			delay = a.drawUpTo(time.Minute, q.delayMax)
 		}
 		if q.fifo {
 			dedupID = a.name("id-")
@@ -104,28 +105,39 @@ func (a *Aging) repeatSend(q *agingQueue) {
 	if first.dedupID == "" {
 		return
 	}
-	second, ends := a.send(q, 0, first.dedupID), first.sent.add(dedupWindow)
+	if second := a.send(q, 0, first.dedupID); !a.isRepeat(q.name, first, second) {
+		first.dedupID, q.messages = "", append(q.messages, second)
+	}
+}
+
+// isRepeat reports whether a queue or a topic has taken the second message for a duplicate of the first, and judges it.
+func (a *Aging) isRepeat(name string, first, second *agingMessage) bool {
+	ends := first.sent.add(dedupWindow)
 	if second.id == first.id {
 		a.expect(!ends.before(second.sent), "%s: a deduplication ID that was first sent %v is still recognised %v",
-			q.name, first.sent, second.sent)
-		return
+			name, first.sent, second.sent)
+		return true
 	}
 	a.expect(!second.sent.before(ends), "%s: a deduplication ID that was first sent %v is forgotten %v",
-		q.name, first.sent, second.sent)
-	first.dedupID, q.messages = "", append(q.messages, second)
+		name, first.sent, second.sent)
+	return false
 }
 
 // receiveAll receives from url until all available messages of q have come, and deletes none. So the messages are
 // hidden for a drawn time.
 func (a *Aging) receiveAll(q *agingQueue, url string) {
-	hold := DrawSpan(a.random, agingPatience, visibilityMax)
+	hold := a.drawUpTo(agingPatience, visibilityMax)
 	request := receiveRequest{QueueURL: url, MaxNumberOfMessages: 10, WaitTimeSeconds: collectWait,
 		VisibilityTimeout: new(int(hold.Seconds()))}
 	for start := a.Env.Time(); a.failure == nil; {
 		var answer receiveAnswer
 		at, doubtful := a.do("ReceiveMessage", request, &answer)
 		for i := range answer.Messages {
-			a.received(q, answer.Messages[i].MessageID, at, hold)
+			id := answer.Messages[i].MessageID
+			if q.byBody {
+				id = answer.Messages[i].Body
+			}
+			a.received(q, id, at, hold)
 		}
 		if doubtful { // an attempt without a response may have hidden any message
 			for _, m := range q.messages {

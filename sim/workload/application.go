@@ -88,9 +88,12 @@ func (a *application) answer(env Env, request *http.Request, body []byte) (statu
 	case e.Format == lambdaFormat:
 		status, answer = a.invoked(env, e, body)
 	default:
-		d := delivery{id: request.Header.Get("X-Aws-Sqsd-Msgid"), body: string(body)}
-		if value := request.Header.Get("X-Aws-Sqsd-Attr-" + markAttribute); value != "" {
-			d.attributes = map[string]attributeValue{markAttribute: {DataType: "String", StringValue: value}}
+		d := delivery{id: request.Header.Get("X-Aws-Sqsd-Msgid"), body: string(body),
+			attributes: map[string]attributeValue{}}
+		for header, values := range request.Header {
+			if name, ok := strings.CutPrefix(header, "X-Aws-Sqsd-Attr-"); ok {
+				d.attributes[name] = attributeValue{DataType: "String", StringValue: values[0]}
+			}
 		}
 		_, taken, poison := a.run.deliver(e, d, env.Now(), a.random, true)
 		status = a.statusOf(taken, poison)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"math/rand/v2"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 )
@@ -89,8 +90,10 @@ func BodiesIn(p []byte) []string {
 }
 
 // markedSuffix ends the tokens of messages that have a message attribute, markAttribute, with the token as its value.
+// With fullSuffix they have as many attributes as there can be, with the longest names.
 const (
 	markedSuffix  = "+"
+	fullSuffix    = "*" + markedSuffix
 	markAttribute = "Token"
 )
 
@@ -99,7 +102,12 @@ func marks(token string) map[string]attributeValue {
 	if !strings.HasSuffix(token, markedSuffix) {
 		return nil
 	}
-	return map[string]attributeValue{markAttribute: {DataType: "String", StringValue: token}}
+	attributes := map[string]attributeValue{markAttribute: {DataType: "String", StringValue: token}}
+	for i := 1; i < attributesMax && strings.HasSuffix(token, fullSuffix); i++ {
+		name := "X" + stretched(strconv.Itoa(i), attributeNameMax-1) // as HTTP writes it in a header
+		attributes[name] = attributes[markAttribute]
+	}
+	return attributes
 }
 
 // marksDigest is the digest of a message's attributes as SQS defines it: of name, type and value with their lengths,

@@ -16,6 +16,8 @@ type content struct {
 	From   struct{ Country, IP string }
 	// Text is a body as body.go has them.
 	Text string
+	// Pad has only the letter x.
+	Pad string `json:",omitempty"`
 }
 
 // newContent returns the body of a message. All fields say whether the message is marked.
@@ -59,7 +61,7 @@ func unpack(body string, attributes map[string]attributeValue) (token, topic str
 	var c content
 	err = json.Unmarshal([]byte(body), &c)
 	token, whole := tokenOf(c.Text)
-	if err != nil || !whole || !maps.Equal(attributes, marks(token)) {
+	if err != nil || !whole || strings.Trim(c.Pad, "x") != "" || !maps.Equal(attributes, marks(token)) {
 		return "", "", fmt.Errorf("a message came that was not sent: %.200q with attributes %v", body, attributes)
 	}
 	return token, topic, nil
@@ -80,6 +82,10 @@ var filters = map[string]bool{
 	`{"Token":[{"anything-but":["a","b"]}]}`:             true,
 	`{"Token":[{"anything-but":{"prefix":"consumer"}}]}`: true,
 	`{"$or":[{"Token":[{"suffix":"+"}]},{"Other":[5]}]}`: true,
+
+	// These have as many keys and combinations as there can be. A nested value counts twice.
+	`{` + absentKeys(4) + `"Token":` + filterOf(combinationsMax, `{"suffix":"+"}`) + `}`:    true,
+	`{` + absentKeys(4) + `"From":{"Country":` + filterOf(combinationsMax/2, `"FR"`) + `}}`: false,
 
 	markedInBody:              true,
 	`{"Marked":[false,null]}`: false,

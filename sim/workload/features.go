@@ -37,12 +37,14 @@ func (p *Plan) Features() (names []string) {
 		add("deleted-subscriber", n.DeletedMs > 0)
 		add("key-service", n.Key)
 		add("at-most-once", n.AtMostOnce)
+		add("limits", n.Limits)
 	}
 	for _, e := range network.Edges {
 		add(string(e.Kind), e.Kind != SendEdge && e.Kind != ConsumeEdge)
 		add("fifo-source", e.Kind == SourceEdge && network.node(e.To).fifo())
 		add("http-subscriber", e.Kind == SubscriptionEdge && e.To == "")
 		add("move-command", e.Typed)
+		add("largest-message", e.Largest)
 		add("seek", e.Kind == ConsumeEdge && e.Change > 0)
 	}
 	slices.Sort(names)

@@ -167,7 +167,7 @@ func (k *keeper) try(t *thread, limit int) {
 	m.body = newBody(m.token, limit, t.random)
 	sent := t.send([]outgoing{m})[0]
 	switch {
-	case fits && sent.outcome == linearizability.Failed && sent.code == "InvalidParameterValueException":
+	case fits && sent.outcome == linearizability.Failed && sent.code == invalidValue:
 		t.violation("a message of %d bytes was refused after %s was set to %d", len(m.body), limitAttribute, limit)
 	case !fits && sent.outcome == linearizability.OK:
 		t.violation("a message of %d bytes was accepted after %s was set to %d", len(m.body), limitAttribute,

@@ -35,6 +35,8 @@ type ledger struct {
 	// with an id. A send that is a duplicate is acknowledged with the id of the first one.
 	received map[string]bool
 	tokens   map[string][]string
+	// slept says that messages stay across a sleep, which can outlast the deduplication of what topics and sources repeat.
+	slept bool
 }
 
 // never is a time after all others.
@@ -296,6 +298,7 @@ func (l *ledger) see(e *edge, a arrival) (wrong string) {
 	}
 	entry, p := m.way.to, m.at(e)
 	once := m.way.Kind != ScheduleEdge && (entry.deduplicates() || !m.repeated)
+	once = once && (!l.slept || entry.Kind != TopicNode && m.way.Kind != SourceEdge)
 	routes := m.routes(entry, route{once: once, ordered: entry.fifo()}, e)
 	once = !slices.ContainsFunc(routes, func(r route) bool { return !r.once })
 	if !slices.Contains(p.ids, a.id) {

@@ -54,6 +54,8 @@ type Node struct {
 	Clear float64 `json:"clear,omitempty"`
 	// DeletedMs is when a queue is deleted, though topics still feed it; 0 is never.
 	DeletedMs int `json:"deletedMs,omitempty"`
+	// Limits has its keeper, its producer and its consumer use values at their limits, and beyond (limits.go).
+	Limits bool `json:"limits,omitempty"`
 }
 
 // EdgeKind says how messages go along an edge.
@@ -83,6 +85,8 @@ type Edge struct {
 	EveryMs int `json:"everyMs,omitempty"`
 	// BodyBytesMax is about the size of the largest body of a way in.
 	BodyBytesMax int `json:"bodyBytesMax,omitempty"`
+	// Largest has a producer make one request with as many bytes of messages as there can be.
+	Largest bool `json:"largest,omitempty"`
 	// Format is the ChasquiWebhookFormat or the ChasquiPushFormat.
 	Format string `json:"format,omitempty"`
 	// Source is the queue elsewhere, and ChangeMs when the first of its producers changes to the queue here.
@@ -215,6 +219,8 @@ func (n *Network) validateEdge(e *Edge) error {
 		return errors.New("no such edge is between such nodes")
 	case e.From == "" && e.EveryMs < 1, e.Kind == ScheduleEdge && (e.EveryMs < 2000 || e.EveryMs%1000 != 0):
 		return fmt.Errorf("a message cannot come every %d ms", e.EveryMs)
+	case e.Largest && e.Kind != SendEdge:
+		return errors.New("only a producer sends the largest message")
 	case (e.Kind == SourceEdge) != (e.Source != nil):
 		return errors.New("an edge from a source, and no other, has a source")
 	case e.Typed && (!n.mayType(e) || slices.ContainsFunc(n.Edges, func(o Edge) bool { return o.Typed && o != *e })):

@@ -33,8 +33,7 @@ func (t *thread) insist(request func() reply) bool {
 		if r.outcome == linearizability.OK {
 			return true
 		}
-		invalid := strings.HasPrefix(r.code, "Invalid") && r.code != "InvalidClientTokenId" || // a new key may be unknown
-			r.code == "NotFound" && !t.mortal
+		invalid := blamesRequest(r.code) || r.code == "NotFound" && !t.mortal
 		if r.outcome == linearizability.Failed && invalid && !refused {
 			t.violation("a valid request was refused: %s", r.body)
 			refused = true
@@ -120,6 +119,8 @@ func (o *owner) keep() {
 		o.replaceTopic()
 	case clears:
 		o.purge()
+	case o.Limits:
+		o.tryLimits()
 	case o.Kind == TopicNode:
 		o.lookAtTopic()
 	default:
@@ -146,7 +147,7 @@ func (o *owner) made() {
 
 func (o *owner) makeQueue() bool {
 	var answer createAnswer
-	request := createRequest{QueueName: o.Name, Attributes: o.queueAttributes()}
+	request := createRequest{QueueName: o.Name, Attributes: o.queueAttributes(), Tags: o.firstTags()}
 	if !o.insist(func() reply { return o.call("CreateQueue", request, 0, &answer) }) {
 		return false
 	}
@@ -213,10 +214,11 @@ func (o *owner) queueAttributes() map[string]string {
 			topics = append(topics, topicARN(e.From))
 		}
 	}
-	if len(topics) > 0 && o.run.options.Key != nil {
-		more["Policy"] = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"Service":` +
-			`"sns.amazonaws.com"},"Action":"sqs:SendMessage","Resource":"*","Condition":{"ArnEquals":{"aws:SourceArn":` +
-			string(encode(topics)) + `}}}]}`
+	switch {
+	case o.Limits:
+		more["Policy"] = paddedPolicy(statementsMax, policyBytesMax, allowTopics(append(topics, topicARN("other"))))
+	case len(topics) > 0 && o.run.options.Key != nil:
+		more["Policy"] = policyOf(allowTopics(topics))
 	}
 	if o.Kind == LogNode {
 		more["ChasquiRetention"] = "log"
@@ -226,6 +228,16 @@ func (o *owner) queueAttributes() map[string]string {
 	}
 	maps.Copy(more, q.Attributes(arn("")))
 	return more
+}
+
+func policyOf(statement string) string {
+	return `{"Version":"2012-10-17","Statement":[` + statement + `]}`
+}
+
+// allowTopics returns a statement that lets the topics with these ARNs send.
+func allowTopics(topics []string) string {
+	return `{"Effect":"Allow","Principal":{"Service":"sns.amazonaws.com"},"Action":"sqs:SendMessage","Resource":"*",` +
+		`"Condition":{"ArnEquals":{"aws:SourceArn":` + string(encode(topics)) + `}}}`
 }
 
 // purge empties the queue. A purge that is refused because of the one before has no effect.

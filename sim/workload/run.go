@@ -99,7 +99,8 @@ type Run struct {
 	violations []string
 	troubles   troubles
 	started    int // threads so far
-	// restored says that the cluster was replaced by a backup, and arrived that the network has drained once more.
+	// restored says that the network goes on after the run, from a backup or across a sleep. arrived says that it has
+	// drained once more.
 	restored, arrived bool
 }
 
@@ -296,7 +297,7 @@ func (r *Run) settle() {
 	if r.now != producing && r.producers == 0 && r.movers == 0 && len(r.ledger.owed) == 0 &&
 		(r.restored || len(r.undrained()) == 0) {
 		r.arrived, r.done = r.restored, true
-		if !r.restored { // otherwise the consumers go on, for copies that must not be there
+		if !r.restored || r.ledger.slept { // otherwise the consumers go on, for copies that must not be there
 			r.now = over
 		}
 	}

@@ -107,3 +107,28 @@ func (r *Run) Arrived() bool {
 	defer r.mu.Unlock()
 	return r.arrived
 }
+
+// KeptFor is less than the retention of every node.
+const KeptFor = 3 * day
+
+// Park has each way in bring one more message, after the run has drained and ended. No consumer runs, so the messages
+// stay in their queues while the cluster sleeps. They are all sent when Running returns 0.
+func (r *Run) Park(key func() *Key) {
+	r.options.Key = key
+	r.with(func(l *ledger) {
+		l.slept, r.restored, r.now = true, true, draining
+		r.producers++ // until all have started
+	})
+	for _, s := range r.senders {
+		if s.Kind != ScheduleEdge {
+			r.startAt(s.name+"-parked", s.to, true, s.run)
+		}
+	}
+	r.ended(&r.producers)
+}
+
+// Wake starts the consumers after Park and a sleep of less than KeptFor. They end when nothing is Outstanding.
+func (r *Run) Wake() {
+	r.with(func(*ledger) { r.now = draining })
+	r.startConsumers("woken-")
+}

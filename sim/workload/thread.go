@@ -28,6 +28,8 @@ type thread struct {
 	drains bool
 	// wary says that a request of insist may still arrive, although the thread has gone on.
 	wary bool
+	// exceeds says that the present request is beyond a limit, so its failure is no trouble.
+	exceeds bool
 }
 
 // open are operations that have begun: one, or the entries of a batch.
@@ -92,7 +94,8 @@ func (t *thread) read(action string, r *reply, answer any) {
 func (t *thread) ask(action string, body []byte, wait time.Duration) reply {
 	r := t.client.call(action, body, wait)
 	t.run.requests(&r)
-	if t.client.webhook == nil && (strings.HasPrefix(action, "SendMessage") || action == "ReceiveMessage") {
+	moves := strings.HasPrefix(action, "SendMessage") || action == "ReceiveMessage"
+	if moves && t.client.webhook == nil && !t.exceeds {
 		answered := r.outcome != linearizability.OK && bytes.Contains(r.body, []byte(r.code))
 		t.run.noteAttempt("requests of "+t.name, t.env.Now(), answered, clientGapMax)
 	}

@@ -31,15 +31,21 @@ type topicMessage struct {
 	SequenceNumber string
 }
 
-// sns returns a function that makes a request to SNS. The parameters are names and values. answer may be nil.
-func (t *thread) sns(answer *topicAnswer, action string, parameters ...string) func() reply {
+// topicForm returns a request to SNS. The parameters are names and values.
+func topicForm(action string, parameters []string) []byte {
 	form := url.Values{"Action": {action}, "Version": {"2010-03-31"}}
 	for i := 0; i < len(parameters); i += 2 {
 		form.Set(parameters[i], parameters[i+1])
 	}
+	return []byte(form.Encode())
+}
+
+// sns returns a function that makes a request to SNS. answer may be nil.
+func (t *thread) sns(answer *topicAnswer, action string, parameters ...string) func() reply {
+	form := topicForm(action, parameters)
 	return func() reply {
 		t.client.form = "sns"
-		r := t.ask(action, []byte(form.Encode()), 0)
+		r := t.ask(action, form, 0)
 		t.client.form = ""
 		if r.outcome == linearizability.OK && answer != nil {
 			*answer = topicAnswer{}
@@ -72,10 +78,11 @@ func (t *thread) publish(topic *node, messages []offered) (sent []sentAnswer, r 
 		}
 		if len(messages) > 1 {
 			action, place = "PublishBatch", fmt.Sprintf("PublishBatchRequestEntries.member.%d.", i+1)
-			add("Id", entryID(i))
+			add("Id", m.entry(i).ID)
 		}
 		if m.number%2 == 0 || marks(m.token) != nil { // an HTTP server gets no attributes with a structure
 			add("Message", m.body)
+			add("Subject", m.subject)
 		} else {
 			add("MessageStructure", "json")
 			add("Message", string(encode(map[string]string{"default": m.body, "email": "not for these subscribers"})))
@@ -83,10 +90,11 @@ func (t *thread) publish(topic *node, messages []offered) (sent []sentAnswer, r 
 		}
 		add("MessageGroupId", m.group)
 		add("MessageDeduplicationId", m.dedupID)
-		for name, value := range marks(m.token) {
-			add("MessageAttributes.entry.1.Name", name)
-			add("MessageAttributes.entry.1.Value.DataType", value.DataType)
-			add("MessageAttributes.entry.1.Value.StringValue", value.StringValue)
+		for j, name := range slices.Sorted(maps.Keys(m.attributes)) {
+			entry := fmt.Sprintf("MessageAttributes.entry.%d.", j+1)
+			add(entry+"Name", name)
+			add(entry+"Value.DataType", m.attributes[name].DataType)
+			add(entry+"Value.StringValue", m.attributes[name].StringValue)
 		}
 	}
 	var answer topicAnswer
@@ -99,14 +107,12 @@ func (t *thread) publish(topic *node, messages []offered) (sent []sentAnswer, r 
 
 // makeTopic makes the topic and its subscriptions.
 func (o *owner) makeTopic() bool {
-	attributes := map[string]string{}
-	if o.fifo() {
-		attributes["FifoTopic"] = "true"
-	}
+	attributes := o.kindAttributes("FifoTopic")
 	if o.Key {
 		attributes["KmsMasterKeyId"] = KeyName
 	}
-	if !o.insist(o.sns(nil, "CreateTopic", append(entries(attributes), "Name", o.Name)...)) {
+	request := slices.Concat(entries(attributes), tagParameters(o.firstTags()), []string{"Name", o.Name})
+	if !o.insist(o.sns(nil, "CreateTopic", request...)) {
 		return false
 	}
 	for _, e := range o.out {

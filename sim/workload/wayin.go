@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"chasqui/linearizability"
@@ -15,6 +16,8 @@ const (
 	// senderMarked is the share of marked messages, and senderBatched the share of requests that are batches.
 	senderMarked  = 0.5
 	senderBatched = 0.2
+	// senderFull is the share of the marked messages for a node with Limits that have all attributes.
+	senderFull = 0.2
 	// movingProducers stand behind a source. Two share a message group, and change to the queue here at different times.
 	movingProducers, movingGroups = 4, 2
 	// A producer that changes to the queue here restarts. It has not seen the answers to some of its last unsureMax sends,
@@ -31,6 +34,8 @@ type sender struct {
 	sent int
 	// unsure has the last messages that each producer has sent to a FIFO source.
 	unsure [movingProducers][]offered
+	// filled says that it has made its largest request.
+	filled bool
 }
 
 // run ends with a message that is acknowledged after the end of all faults.
@@ -56,45 +61,90 @@ type offered struct {
 	outgoing
 	*message
 	// name is that of its delivery, if it is a webhook.
-	name string
+	name       string
+	attributes map[string]attributeValue
+	// subject is for topics. entryIDBytes is the length of its ID in a batch, or 0 for a short one.
+	subject      string
+	entryIDBytes int
 }
 
-// next makes the next message.
-func (s *sender) next(t *thread) offered {
-	s.sent++
-	o := offered{outgoing: outgoing{token: fmt.Sprintf("%s/%d", s.name, s.sent)}}
-	if t.chance(senderMarked) {
-		o.token += markedSuffix
+// entry returns the message as the i-th entry of a batch.
+func (o *offered) entry(i int) sendRequest {
+	e := sendRequest{ID: stretched(entryID(i), max(len(entryID(i)), o.entryIDBytes)), sendFields: o.fields()}
+	e.MessageAttributes = o.attributes
+	return e
+}
+
+// groups returns the number of the sender's message groups, which is the size of its batches.
+func (s *sender) groups() int {
+	if s.limited() {
+		return batchMost
 	}
-	of, group, id := stream{s.edge, s.sent % senderGroups}, s.sent%senderGroups, ""
+	return senderGroups
+}
+
+// next makes the next message. marked says that it must have attributes, and so no structure of SNS around its body.
+func (s *sender) next(t *thread, marked bool) offered {
+	s.sent++
+	token := fmt.Sprintf("%s/%d", s.name, s.sent)
+	switch {
+	case !t.chance(senderMarked) && !marked:
+	case s.limited() && t.chance(senderFull):
+		token += fullSuffix
+	default:
+		token += markedSuffix
+	}
+	of, group, id := stream{s.edge, s.sent % s.groups()}, s.sent%s.groups(), ""
 	switch s.Kind {
 	case SourceEdge:
 		of.index, group = s.sent%movingProducers, s.sent%movingGroups
 	case WebhookEdge: // all webhooks are one message group
-		of.index, id = 0, stripeID(s.sent, o.token)
+		of.index, id = 0, stripeID(s.sent, token)
 	}
-	o.name, o.body = o.token, newContent(t, o.token, id, s.BodyBytesMax)
+	o := s.dress(t, token, id, group)
+	t.run.with(func(l *ledger) { o.message = l.offer(token, of, s.sent, t.env.Now()) })
+	return o
+}
+
+// dress returns a message with all that its node needs. id is for newContent.
+func (s *sender) dress(t *thread, token, id string, group int) offered {
+	o := offered{outgoing: outgoing{token: token, body: newContent(t, token, id, s.BodyBytesMax)},
+		name: token, attributes: marks(token)}
 	if s.to.fifo() {
 		o.group = "group-" + strconv.Itoa(group)
 	}
 	if s.to.deduplicates() {
-		o.dedupID, o.explicit = "id-"+o.token, true
+		o.dedupID, o.explicit = "id-"+token, true
 	}
-	t.run.with(func(l *ledger) { o.message = l.offer(o.token, of, s.sent, t.env.Now()) })
+	if s.limited() {
+		o.stretch()
+	}
 	return o
 }
 
 // send sends the next message, or a batch.
 func (s *sender) send(t *thread) {
-	messages := []offered{s.next(t)}
+	if s.limited() && t.run.phase() == producing && t.chance(beyondShare) {
+		s.exceed(t)
+	}
+	fills := s.Largest && !s.filled && s.sent >= largestAfter && t.run.phase() == producing
+	messages := []offered{s.next(t, fills)}
 	first := messages[0]
 	if s.Kind == SourceEdge && t.env.Now() < time.Duration((1+first.index)*s.ChangeMs)*time.Millisecond {
 		s.sendToSource(t, first)
 		return
 	}
 	s.repeatUnsure(t, first.index)
-	for batched := s.Kind == SendEdge && t.chance(senderBatched); batched && len(messages) < senderGroups; {
-		messages = append(messages, s.next(t))
+	share := senderBatched * senderGroups / float64(s.groups()) // larger batches are rarer
+	if fills {
+		share = 0.5
+	}
+	for batched := s.Kind == SendEdge && t.chance(share); batched && len(messages) < s.groups(); {
+		messages = append(messages, s.next(t, fills))
+	}
+	if fills {
+		s.filled = true
+		s.fill(t, messages)
 	}
 	// A service that names its deliveries by their bodies cannot send a twin.
 	twin := t.chance(s.Twins) && s.Format != "github" && s.Format != "stripe"
@@ -104,7 +154,7 @@ func (s *sender) send(t *thread) {
 	ids, ok := s.insistOn(t, messages)
 	if ok && twin {
 		if first.name += "-twin"; first.explicit {
-			first.dedupID += "-twin"
+			first.dedupID = strings.TrimPrefix(first.dedupID, "xxxxx") + "-twin" // a stretched ID keeps its length
 		}
 		_, ok = s.insistOn(t, []offered{first})
 	}
@@ -177,11 +227,12 @@ func (s *sender) request(t *thread, messages []offered) (ids []string, r reply) 
 		answer.Successful, r = t.publish(s.to, messages)
 	case len(messages) == 1:
 		answer.Successful = make([]sentAnswer, 1)
-		r = t.call("SendMessage", sendRequest{QueueURL: t.url, sendFields: messages[0].fields()}, 0, &answer.Successful[0])
+		request := sendRequest{QueueURL: t.url, sendFields: messages[0].entry(0).sendFields}
+		r = t.call("SendMessage", request, 0, &answer.Successful[0])
 	default:
 		request := batchRequest[sendRequest]{QueueURL: t.url}
 		for i := range messages {
-			request.Entries = append(request.Entries, sendRequest{ID: entryID(i), sendFields: messages[i].fields()})
+			request.Entries = append(request.Entries, messages[i].entry(i))
 		}
 		r = t.call("SendMessageBatch", request, 0, &answer)
 	}

@@ -50,7 +50,7 @@ func (r *Run) deliver(e *edge, d delivery, now time.Duration, random *rand.Rand,
 		switch {
 		case m == nil:
 			return
-		case m.way.Kind != ScheduleEdge:
+		case m.way.Kind != ScheduleEdge || l.slept:
 		case e.Kind != ConsumeEdge || e.from != m.way.to:
 			m.way.ticks.inRow++
 		case d.first:
@@ -99,6 +99,9 @@ func (t *thread) consumeOnce(e *edge) int {
 	if r.outcome != linearizability.OK {
 		t.env.Sleep(t.jitter(idlePause))
 		return 0
+	}
+	if e.from.Limits && len(answer.Messages) > 0 && t.run.phase() == producing && t.chance(beyondShare) {
+		t.exceedReceive(answer.Messages[0].ReceiptHandle)
 	}
 	done, back := batchRequest[handleRequest]{QueueURL: t.url}, batchRequest[handleRequest]{QueueURL: t.url}
 	var tokens []string

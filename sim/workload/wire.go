@@ -5,6 +5,7 @@ package workload
 type createRequest struct {
 	QueueName  string
 	Attributes map[string]string `json:",omitempty"`
+	Tags       map[string]string `json:"tags,omitempty"`
 }
 
 type createAnswer struct {
