@@ -384,9 +384,12 @@ func (s *Service) retryLater(m *protocol.ReceivedMessage, cause error) push.Disp
 	return push.Disposition{RetryAfter: min(push.Backoff(m, s.host.Random), max(time.Second, s.ageOf(m)/4)), Cause: cause}
 }
 
-// expiresSoon reports whether the retention of a message ends soon.
+// expiresSoon reports whether the retention of a message ends soon. A message waits for one retention in the log of a
+// FIFO topic, and for one in the queue of its subscription. If it seems older, the clock of this frontend is ahead, and
+// one failed attempt would lose a new message.
 func (s *Service) expiresSoon(m *protocol.ReceivedMessage) bool {
-	return s.ageOf(m) > (retentionSeconds-expiryMarginSeconds)*time.Second
+	age := s.ageOf(m)
+	return age > (retentionSeconds-expiryMarginSeconds)*time.Second && age < 2*retentionSeconds*time.Second
 }
 
 // ageOf returns how long a message has waited for its subscriber.

@@ -1,0 +1,24 @@
+package topics
+
+import (
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"chasqui/frontend/protocol"
+	"chasqui/node/nodetest"
+)
+
+func TestAClockThatIsFarAheadEndsNoRetries(t *testing.T) {
+	const day = 24 * time.Hour
+	s := &Service{host: nodetest.RealHost(t)}
+	for age, expires := range map[time.Duration]bool{
+		13 * day: false, 14*day - time.Minute: true, 20 * day: true, 365 * day: false,
+	} {
+		sent := strconv.FormatInt(s.host.Clock.Now().Add(-age).UnixMilli(), 10)
+		m := &protocol.ReceivedMessage{SystemAttributes: []protocol.Pair{{Name: "SentTimestamp", Value: sent}}}
+		require.Equal(t, expires, s.expiresSoon(m), "%v", age)
+	}
+}
