@@ -134,7 +134,9 @@ func (s *sender) send(t *thread) {
 		s.sendToSource(t, first)
 		return
 	}
-	s.repeatUnsure(t, first.index)
+	if s.Kind == SourceEdge {
+		s.repeatUnsure(t, first.index)
+	}
 	share := senderBatched * senderGroups / float64(s.groups()) // larger batches are rarer
 	if fills {
 		share = 0.5
