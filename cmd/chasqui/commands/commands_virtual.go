@@ -10,7 +10,7 @@ import (
 
 // Commands has what the simulator's administrators run: see commands_real.go.
 type Commands struct {
-	Queue queues.Command     `cmd:"" help:"Restore, migrate and grow queues."`
+	Queue queues.Command     `cmd:"" help:"Restore, migrate and grow queues, and change their webhooks."`
 	Move  queues.MoveCommand `cmd:"" help:"Move queues from another service."`
 
 	Cell       hosts.CellCommand       `cmd:"" help:"Manage cells."`

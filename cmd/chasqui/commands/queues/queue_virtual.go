@@ -2,9 +2,13 @@
 
 package queues
 
-// Command has only the commands about queues that the SQS API has no action for.
+import "chasqui/cmd/chasqui/commands/access"
+
+// Command has only the commands about queues that do more than one action of the SQS API does.
 type Command struct {
-	Output  string         `help:"Output format: table or json." short:"o" enum:"table,json" default:"table"`
+	access.Service `embed:""`
+
+	Webhook webhookCommand `cmd:"" help:"Create a webhook URL that posts messages to a queue."`
 	Restore restoreCommand `cmd:"" help:"Restore a deleted queue with its messages."`
 	Migrate migrateCommand `cmd:"" help:"Migrate a partition to another slot."`
 	Grow    growCommand    `cmd:"" help:"Add a partition to a queue."`
