@@ -23,7 +23,7 @@ var untyped = map[string]string{
 	`exam|cell add`: "it needs real processes, or machines of chasqui serve with an operator",
 	`(host|queue) give-up|keyring renew`: "it is for the loss of all copies or of the keyring, and no seed loses " +
 		"these",
-	`queue (create|set|pause|resume|webhook|apply|purge|delete)|msg (send|receive|delete|cancel|move)|bench|log seek|` +
+	`queue (create|set|pause|resume|apply|purge|delete)|msg (send|receive|delete|cancel|move)|bench|log seek|` +
 		`topic (create|subscribe|unsubscribe|publish|webhook|delete)|dlq (redrive|cancel)|schedule (create|rm)`: "it " +
 		"is a client of SQS or SNS that the simulated program lacks. Simulated clients call the actions themselves",
 }

@@ -139,7 +139,7 @@ func mover(s *scenario.Scenario) int {
 func (r *run) consoleFiles(p scenario.Host) map[string][]byte {
 	files, s := map[string][]byte{}, r.scenario
 	consoles := s.Topology.Of(scenario.RoleConsole)
-	if s.Workload.Network.NeedsMover() && p == consoles[mover(s)] {
+	if s.Workload.Network.NeedsMover() && s.Topology.Applications > 0 && p == consoles[mover(s)] {
 		files = workload.MoveFiles(applicationAddress(&s.Topology))
 	}
 	if s.Errand != "" && p == consoles[len(consoles)-1] {

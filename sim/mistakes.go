@@ -56,6 +56,7 @@ var changes = map[string]change{
 	"queue migrate": {done: " already", refusals: []string{"stays in slot"}}, // the cluster moves partitions too
 	"queue grow":    {adds: true},
 	"queue restore": {adds: true, whole: true}, // workload.Administrator makes the mistakes, and records each run
+	"queue webhook": {alone: true},             // only with --headers, which makes no new secret
 	"move start":    {alone: true}, "move end": {alone: true}, "move back": {alone: true},
 
 	"backup":  {refusals: []string{"each backup needs its own folder"}},

@@ -42,6 +42,8 @@ func (s *Scenario) errands() (possible []string) {
 
 // operators draws what operators do besides the faults.
 func (d *drawer) operators() {
+	workload.DrawSources(&d.Workload.Network, world.Stream(d.Seed, "draw/sources"), d.Topology.Shards > 0)
+	workload.DrawNewHeaders(&d.Workload.Network, world.Stream(d.Seed, "draw/headers"))
 	workload.DrawMove(&d.Workload.Network, world.Stream(d.Seed, "draw/move"), d.FaultyPhase)
 	d.Topology.Consoles = max(1, d.consoles())
 	random := world.Stream(d.Seed, "draw/operators")

@@ -23,6 +23,11 @@ func (o *Organisation) Apply(s *Scenario) {
 		if has := s.Features(); slices.Contains(has, "group") || slices.Contains(has, "fifo-topic") {
 			s.Workload.Network = workload.Network{}
 		}
+		for _, e := range s.Workload.Network.Edges {
+			if e.Source != nil {
+				e.Source.Contested = false // a shard does not know the sources of the others
+			}
+		}
 	}
 	s.Topology.PassOn = s.Topology.PassOn || o.PassOn
 	if o.Cells > 1 {

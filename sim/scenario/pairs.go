@@ -80,6 +80,9 @@ var apart = []struct {
 		"key-service long-delays pause receive-rate retry-delays schedule source subscription webhook " +
 		"errands mistakes move-command issuer largest-message limits",
 		"releases lack it, or have known bugs in it"},
+	{"release serve", "damaged-at-fifo-source forwarded-copies source-of-chasqui source-of-dead-letters webhook-command",
+		unable},
+	{"shards", "forwarded-copies", "the product refuses logs with shards"},
 	{"release", "next-version", "a run has two versions at most"},
 
 	{"next-version release", "metadata-replaced old-disk slots-added", unable},

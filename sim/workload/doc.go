@@ -22,7 +22,7 @@
 //	thread.go, messages.go         actions of the history, each recorded
 //	producer.go, consumer.go, keeper.go, mover.go, administrator.go    the users of the history
 //	owner.go, topics.go, wayin.go, webhook.go, schedule.go, wayout.go  the users of the network
-//	application.go, source.go, elsewhere.go, keyservice.go             the servers that the service calls
+//	application.go, source*.go, elsewhere.go, keyservice.go            the servers that the service calls
 //	aging.go, agingqueues.go       a client that watches long deadlines pass
 //
 // A new way in or out is a kind of edge. It needs a row in ends (network.go), the attributes that make it (owner.go),

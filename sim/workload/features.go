@@ -42,6 +42,11 @@ func (p *Plan) Features() (names []string) {
 	for _, e := range network.Edges {
 		add(string(e.Kind), e.Kind != SendEdge && e.Kind != ConsumeEdge)
 		add("fifo-source", e.Kind == SourceEdge && network.node(e.To).fifo())
+		add("source-of-chasqui", e.Source != nil && e.Source.Chasqui)
+		add("source-of-dead-letters", e.Source != nil && e.Source.DeadLetters)
+		add("damaged-at-fifo-source", e.Source != nil && e.Source.Damaged > 0 && network.node(e.To).fifo())
+		add("forwarded-copies", network.forwardsCopies(&e))
+		add("webhook-command", e.NewHeaders > 0)
 		add("http-subscriber", e.Kind == SubscriptionEdge && e.To == "")
 		add("move-command", e.Typed)
 		add("largest-message", e.Largest)

@@ -52,9 +52,9 @@ func DrawMove(n *Network, random *rand.Rand, faulty time.Duration) {
 	}
 }
 
-// NeedsMover reports whether an operator types "chasqui move".
+// NeedsMover reports whether an operator types "chasqui move" or "chasqui queue webhook".
 func (n *Network) NeedsMover() bool {
-	return slices.ContainsFunc(n.Edges, func(e Edge) bool { return e.Typed })
+	return slices.ContainsFunc(n.Edges, func(e Edge) bool { return e.Typed || e.NewHeaders > 0 })
 }
 
 // mayType reports whether the command can make an edge. A queue that delivers exactly once takes no source once the
@@ -156,6 +156,11 @@ func (a *application) showElsewhere(env Env, action string, ask *sourceRequest) 
 		attributes := map[string]string{"QueueArn": arn(path.Base(url)), "VisibilityTimeout": "30"}
 		if strings.HasSuffix(name, fifoSuffix) {
 			attributes["FifoQueue"] = "true"
+		}
+		if e.Kind == SourceEdge { // as the manual advises, it admits no new senders
+			attributes["Policy"] = `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Principal":"*",` +
+				`"Action":"sqs:SendMessage","Resource":"` + attributes["QueueArn"] + `","Condition":{"ArnNotLike":` +
+				`{"aws:PrincipalArn":"arn:aws:iam::` + account + `:user/old-*"}}}]}`
 		}
 		return http.StatusOK, attributesAnswer{attributes}
 	}

@@ -94,6 +94,8 @@ type Edge struct {
 	ChangeMs int     `json:"changeMs,omitempty"`
 	// Typed has an operator make the way from a source, or that to a queue elsewhere, with "chasqui move".
 	Typed bool `json:"typed,omitempty"`
+	// NewHeaders is how often an operator changes the headers of a queue's webhook, while its sender goes on.
+	NewHeaders int `json:"newHeaders,omitempty"`
 	// Raw has a subscriber get messages as they were published. Filter is one of the policies in filters.
 	Raw    bool   `json:"raw,omitempty"`
 	Filter string `json:"filter,omitempty"`

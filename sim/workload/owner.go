@@ -82,6 +82,7 @@ func (o *owner) own() {
 	if o.thread.url = ""; o.Kind == TopicNode && !o.makeTopic() || o.Kind != TopicNode && !o.makeQueue() {
 		return
 	}
+	o.contest()
 	deletedAt := time.Duration(o.DeletedMs) * time.Millisecond
 	for o.KeeperMs > 0 || deletedAt > 0 {
 		o.env.Sleep(o.exponential(max(awaitPause, time.Duration(o.KeeperMs)*time.Millisecond)))

@@ -32,7 +32,7 @@ type Options struct {
 	Endpoint string
 	// Console returns the console of the plan's i-th administrator. It may be nil if the plan has none.
 	Console func(administrator int) Console
-	// Mover is the console with MoveFiles. It may be nil unless Network.NeedsMover.
+	// Mover is the console with MoveFiles, also for webhooks. It may be nil unless Network.NeedsMover.
 	Mover Console
 	// Application starts a server that has serve called for each connection, and returns its address. It may be nil
 	// unless Plan.NeedsApplication.

@@ -36,6 +36,19 @@ type Source struct {
 	// MaxReceives is after how many receives a message moves to the source's dead-letter queue; 0 is never. The queue here
 	// then has a dead-letter queue too.
 	MaxReceives int `json:"maxReceives,omitempty"`
+
+	// The other fields are for the sources of a network.
+
+	// Chasqui makes it a queue of another chasqui. Its receipt handles say where a message is, and twins have one ID.
+	Chasqui bool `json:"chasqui,omitempty"`
+	// DeadLetters makes it the dead-letter queue of a consumer group there. So its messages can have the same IDs as those
+	// of other sources. It needs Chasqui.
+	DeadLetters bool `json:"deadLetters,omitempty"`
+	// Damaged is the share of messages that are followed by one with a wrong digest, in a message group of its own. That
+	// one must stay at the source, and hold up no other.
+	Damaged float64 `json:"damaged,omitempty"`
+	// Contested has the owner of the queue try to give the source to a second queue.
+	Contested bool `json:"contested,omitempty"`
 }
 
 const (
@@ -78,7 +91,7 @@ func (s *Source) validate(p *Producer, plan *Plan) error {
 }
 
 func (s *Source) shares() error {
-	return shares(s.Refused, s.Slow, s.Silent, s.Empty, s.Repeated, s.Forgotten)
+	return shares(s.Refused, s.Slow, s.Silent, s.Empty, s.Repeated, s.Forgotten, s.Damaged)
 }
 
 // source is the service of a Source.
@@ -92,6 +105,8 @@ type source struct {
 	dead      *source
 	origin    string
 	messages  []*sourced // the deleted and moved ones too, because a delete may be repeated
+	handles   map[string]*sourced
+	damaged   int
 	counts    map[string]string
 	countedAt time.Duration
 }
@@ -113,11 +128,15 @@ type sourced struct {
 	heldUntil time.Duration
 	// accepted says that a delete was, and deleted that the message is gone.
 	accepted, deleted bool
+	// number is its place in the source, and keptAt when the first delete was accepted, or never.
+	number  uint64
+	keptAt  time.Duration
+	damaged bool
 }
 
 // newSource returns the source of a queue.
 func (r *Run) newSource(given *Source, queue string) *source {
-	return &source{Source: given, fifo: strings.HasSuffix(queue, fifoSuffix), run: r,
+	return &source{Source: given, fifo: strings.HasSuffix(queue, fifoSuffix), run: r, handles: map[string]*sourced{},
 		random: r.options.Env(0).Random("workload/source/" + queue), url: "http://" + r.address + "/" + account + "/" + queue}
 }
 
@@ -138,7 +157,7 @@ func (s *source) send(t *thread, messages []outgoing) {
 // left returns the messages of producers that are still there. The source must be empty in the end.
 func (s *source) left() (messages []Missing) {
 	for _, m := range s.messages {
-		if !m.deleted && m.in == s && m.marks == nil {
+		if !m.deleted && m.in == s && m.marks == nil && !m.damaged {
 			messages = append(messages, Missing{Queue: s.url, MessageID: m.id, Token: m.token})
 		}
 	}
@@ -147,7 +166,7 @@ func (s *source) left() (messages []Missing) {
 
 func (s *source) store(env Env, m outgoing) *sourced {
 	id := fmt.Sprintf("%016x%016x", s.random.Uint64(), s.random.Uint64())
-	added := &sourced{outgoing: m, in: s, sentMs: env.Time().UnixMilli(),
+	added := &sourced{outgoing: m, in: s, sentMs: env.Time().UnixMilli(), number: uint64(len(s.messages)), keptAt: never,
 		id: strings.Join([]string{id[:8], id[8:12], id[12:16], id[16:20], id[20:]}, "-")}
 	s.messages = append(s.messages, added)
 	return added
@@ -171,7 +190,7 @@ type sourceEntry struct {
 // answer carries out a request. The status is 0 if there shall be no answer.
 func (s *source) answer(env Env, header http.Header, ask *sourceRequest) (status int, answer any) {
 	for i := range ask.Entries {
-		if m := s.find(ask.Entries[i].ReceiptHandle); m != nil {
+		if m := s.handles[ask.Entries[i].ReceiptHandle]; m != nil {
 			m.heldUntil = 0 // a delete shows that it is stored
 		}
 	}
@@ -207,7 +226,7 @@ func (s *source) answer(env Env, header http.Header, ask *sourceRequest) (status
 	}
 	if got, ok := answer.(receiveAnswer); ok {
 		for i := range got.Messages {
-			s.find(got.Messages[i].ReceiptHandle).heldUntil = env.Now() + seconds(ask.VisibilityTimeout)
+			s.handles[got.Messages[i].ReceiptHandle].heldUntil = env.Now() + seconds(ask.VisibilityTimeout)
 		}
 	}
 	return http.StatusOK, answer
@@ -258,16 +277,18 @@ func (s *source) hand(m *sourced, now time.Duration, ask *sourceRequest) receive
 	if !s.fails(s.Repeated) {
 		m.hiddenUntil = now + min(seconds(ask.VisibilityTimeout), sourceHidden)
 	}
-	out := receivedMessage{MessageID: m.id, ReceiptHandle: m.id + "/" + strconv.Itoa(m.receives), Body: m.body,
-		BodyDigest: digest(m.body)}
+	out := receivedMessage{MessageID: m.id, ReceiptHandle: s.handleOf(m), Body: m.body, BodyDigest: digest(m.body)}
+	if s.handles[out.ReceiptHandle] = m; m.damaged {
+		out.BodyDigest = digest("")
+	}
 	if slices.Contains(ask.AttributeNames, "All") {
 		out.Attributes = map[string]string{"SentTimestamp": strconv.FormatInt(m.sentMs, 10), "SenderId": "AIDASENDER",
 			"ApproximateReceiveCount": strconv.Itoa(m.receives)}
 		if m.group != "" {
 			out.Attributes["MessageGroupId"] = m.group
 		}
-		if s.origin != "" {
-			out.Attributes["DeadLetterQueueSourceArn"] = s.origin
+		if origin := s.originOf(m); origin != "" {
+			out.Attributes["DeadLetterQueueSourceArn"] = origin
 		}
 		if s.fifo {
 			out.Attributes["MessageDeduplicationId"] = m.dedupID
@@ -279,15 +300,6 @@ func (s *source) hand(m *sourced, now time.Duration, ask *sourceRequest) receive
 		out.MessageAttributes, out.AttributesDigest = marks(m.token), marksDigest(m.token)
 	}
 	return out
-}
-
-// find returns the message of a receipt handle, nil if there is none.
-func (s *source) find(handle string) *sourced {
-	id, _, _ := strings.Cut(handle, "/")
-	if i := slices.IndexFunc(s.messages, func(m *sourced) bool { return m.id == id }); i >= 0 {
-		return s.messages[i]
-	}
-	return nil
 }
 
 // mark stores the markers of a frontend.
@@ -308,11 +320,11 @@ func (s *source) mark(env Env, entries []sourceEntry) any {
 func (s *source) delete(now time.Duration, entries []sourceEntry) any {
 	var answer batchAnswer
 	for _, e := range entries {
-		m := s.find(e.ReceiptHandle)
+		m := s.handles[e.ReceiptHandle]
 		if m == nil {
 			return refusal{"ReceiptHandleIsInvalid"}
 		}
-		if s.fifo && !m.deleted && (m.hiddenUntil <= now || e.ReceiptHandle != m.id+"/"+strconv.Itoa(m.receives)) {
+		if s.fifo && !m.deleted && (m.hiddenUntil <= now || e.ReceiptHandle != s.handleOf(m)) {
 			answer.Failed = append(answer.Failed, failedAnswer{ID: e.ID, Code: "ReceiptHandleIsInvalid", SenderFault: true})
 			continue
 		}
@@ -322,11 +334,7 @@ func (s *source) delete(now time.Duration, entries []sourceEntry) any {
 				MessageID: m.id, BodyDigest: digest(m.body), AttributesDigest: marksDigest(m.token)}})
 		}
 		m.deleted = m.deleted || !s.fails(s.Forgotten) && m.in == s
-		s.run.with(func(*ledger) {
-			if m.message != nil {
-				m.message.keptAt = min(m.message.keptAt, now)
-			}
-		})
+		s.kept(m, now)
 		answer.Successful = append(answer.Successful, sentAnswer{ID: e.ID})
 	}
 	return answer

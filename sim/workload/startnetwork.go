@@ -17,6 +17,9 @@ func (r *Run) startNetwork() {
 			r.senders = append(r.senders, s)
 			r.startAt(s.name, e.to, true, s.run)
 		}
+		if e.NewHeaders > 0 {
+			r.startAt("webmaster-"+e.To, e.to, true, func(t *thread) { t.changeHeaders(e) })
+		}
 		if e.Typed && e.Kind == SourceEdge {
 			r.startAt("operator-"+e.To, e.to, true, func(t *thread) { t.disturbMove(e) })
 		}
@@ -69,11 +72,7 @@ func (r *Run) Rewind(began, ended time.Duration) {
 		r.producers++ // until Resume
 		l.rewind(began, ended)
 		for _, s := range r.sources {
-			for _, m := range s.messages {
-				if m.message != nil && m.in == s && m.message.returns(ended) {
-					m.deleted, m.hiddenUntil = false, 0
-				}
-			}
+			s.rewind(l, began, ended)
 		}
 	})
 }

@@ -96,6 +96,11 @@ func (t *thread) publish(topic *node, messages []offered) (sent []sentAnswer, r 
 			add(entry+"Value.DataType", m.attributes[name].DataType)
 			add(entry+"Value.StringValue", m.attributes[name].StringValue)
 		}
+		if len(m.attributes) == 1 && m.number%5 == 0 && !topic.Limits { // subscribers get the message without it
+			add("MessageAttributes.entry.2.Name", "ChasquiSchedule")
+			add("MessageAttributes.entry.2.Value.DataType", "String")
+			add("MessageAttributes.entry.2.Value.StringValue", "published; @every 2s")
+		}
 	}
 	var answer topicAnswer
 	r = t.sns(&answer, action, request...)()

@@ -172,11 +172,13 @@ func (s *sender) send(t *thread) {
 
 // sendToSource sends a message of a producer that has not changed to the queue here yet.
 func (s *sender) sendToSource(t *thread, m offered) {
-	added := t.run.sources[s.To].store(t.env, m.outgoing)
-	added.message = m.message
+	twin := s.Source.Chasqui && t.chance(s.Twins)
+	id := t.run.sources[s.To].take(t.env, m, twin)
 	t.run.with(func(l *ledger) {
-		m.atSource = true
-		l.acknowledge(m.message, added.id, never)
+		if m.atSource = true; twin {
+			m.twins++
+		}
+		l.acknowledge(m.message, id, never)
 	})
 	if last := s.unsure[m.index]; s.to.fifo() {
 		s.unsure[m.index] = append(last[max(0, len(last)+1-unsureMax):], m)
@@ -223,8 +225,11 @@ func (s *sender) request(t *thread, messages []offered) (ids []string, r reply) 
 	switch {
 	case s.Kind == WebhookEdge:
 		answer.Successful = make([]sentAnswer, 1)
-		r = t.postTo(s.to, &webhook{format: s.Format, name: messages[0].name, number: messages[0].number},
-			&messages[0].outgoing, &answer.Successful[0])
+		w := &webhook{format: s.Format, name: messages[0].name, number: messages[0].number}
+		if t.run.phase() == producing && t.chance(otherMethodShare) {
+			w.method = otherMethods[t.random.IntN(len(otherMethods))]
+		}
+		r = t.postTo(s.to, w, &messages[0].outgoing, &answer.Successful[0])
 	case s.to.Kind == TopicNode:
 		answer.Successful, r = t.publish(s.to, messages)
 	case len(messages) == 1:

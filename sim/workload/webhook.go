@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
+	"math/rand/v2"
 	"net/http"
 	"slices"
 	"strconv"
@@ -22,7 +23,15 @@ type webhook struct {
 	// token is that of the message. name and number name the delivery. Without a number it has no name.
 	token, name string
 	number      int
+	// method is "" for POST.
+	method string
 }
+
+// otherMethods are what a sender with a wrong setting uses, in otherMethodShare of the requests. It takes success to
+// mean that the message is stored, and otherwise tries again.
+var otherMethods = []string{http.MethodGet, http.MethodGet, http.MethodPut, http.MethodPatch, http.MethodDelete}
+
+const otherMethodShare = 0.05
 
 // webhookFormats are the values of ChasquiWebhookFormat.
 var webhookFormats = []string{"body", "s3", "standard", "github", "stripe"}
@@ -41,6 +50,24 @@ const (
 func webhookAttributes(format string) map[string]string {
 	return map[string]string{"ChasquiWebhookSecret": standardSecret, "ChasquiWebhookHeaders": markAttribute,
 		"ChasquiWebhookFormat": cmp.Or(format, "body")}
+}
+
+// DrawNewHeaders has an operator change the webhook of one queue in a part of the networks.
+func DrawNewHeaders(n *Network, random *rand.Rand) {
+	i := slices.IndexFunc(n.Edges, func(e Edge) bool { return e.Kind == WebhookEdge && n.node(e.To).Kind != TopicNode })
+	if i >= 0 && random.IntN(3) == 0 {
+		n.Edges[i].NewHeaders = 1 + random.IntN(3)
+	}
+}
+
+// changeHeaders adds headers that the sender does not have. So its messages stay the same, and its secret must go on.
+func (t *thread) changeHeaders(e *edge) {
+	for i := 0; i < e.NewHeaders && t.await(e.to); i++ {
+		if t.env.Sleep(t.jitter(movePause)); t.run.phase() != producing {
+			return
+		}
+		t.typeMove("queue", "webhook", e.To, fmt.Sprintf("--headers=%s,X-Kind-%d", markAttribute, i))
+	}
 }
 
 // posted reports whether a queue gets webhooks.
@@ -78,7 +105,8 @@ func (w *webhook) appendHeader(b []byte, endpoint string, e exchange, now time.T
 	if e.forged {
 		secret, key = "a-guess", "a-guess"
 	}
-	b = fmt.Appendf(b, "POST /webhook/%s HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n", w.target, endpoint, len(e.body))
+	b = fmt.Appendf(b, "%s /webhook/%s HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n", cmp.Or(w.method, http.MethodPost),
+		w.target, endpoint, len(e.body))
 	add := func(name, format string, values ...any) { b = fmt.Appendf(b, name+": "+format+"\r\n", values...) }
 	named := w.number == 0
 	switch w.format {
