@@ -125,7 +125,7 @@ func keyFlags(t *scenario.Topology) []string {
 const thiefPause = 4 * time.Second
 
 // startStolenKeyClient has an attacker with the key of a balancer try to make an account, again and again. In between
-// the attacker invites guests.
+// the attacker invites guests. The last guest comes after the faults have ended.
 func (r *run) startStolenKeyClient(env workload.Env) {
 	if !r.scenario.Topology.Secured {
 		return
@@ -139,7 +139,10 @@ func (r *run) startStolenKeyClient(env workload.Env) {
 				r.reportViolation(ruleStolenKey, "the key of a balancer was enough to make an account")
 			}
 			if attempt%2 == 0 {
-				r.host(env, fmt.Sprintf("guest-%d", attempt/2))
+				last := env.Now() > r.scenario.FaultyPhase
+				if r.host(env, fmt.Sprintf("guest-%d", attempt/2)); last {
+					return
+				}
 			}
 		}
 	})

@@ -43,8 +43,8 @@ const (
 	// idleBytesMax is what a host may need besides: the bills, sessions and scheduled messages of the last minutes.
 	emptyQueueBytesMax = 7 << 10
 	idleBytesMax       = 48 << 10
-	// sessionLife is how long a session lasts by default.
-	sessionLife = time.Hour
+	// sessionLife is how long a session lasts by default, and sessionGrace how much longer its key is accepted.
+	sessionLife, sessionGrace = time.Hour, time.Minute
 )
 
 // sleeper lets the hosts of a run sleep. Its methods run on one thread of the operator.
@@ -221,17 +221,17 @@ func (s *sleeper) addExpiringKeys() {
 	if !s.scenario.Topology.Protected || len(s.expiring) > 0 {
 		return
 	}
-	add := func(what string, life time.Duration, create func() *workload.Key) {
+	add := func(what string, life, grace time.Duration, create func() *workload.Key) {
 		from := s.operator.Time()
 		if key := create(); key != nil {
 			s.expiring = append(s.expiring,
-				expiringKey{what, key, from.Add(life - s.slack), s.operator.Time().Add(life + s.slack)})
+				expiringKey{what, key, from.Add(life - s.slack), s.operator.Time().Add(life + grace + s.slack)})
 		}
 	}
 	life := workload.DrawSpan(s.random, sleepMin, workload.AgingMax)
-	add("an access key", life, func() *workload.Key { return s.createKey(s.operator, life) })
+	add("an access key", life, 0, func() *workload.Key { return s.createKey(s.operator, life) })
 	if s.role != "" && !s.restored { // the backup may be older than the role
-		add("a session", sessionLife, s.newSession)
+		add("a session", sessionLife, sessionGrace, s.newSession)
 	}
 }
 
