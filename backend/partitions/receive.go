@@ -186,7 +186,7 @@ func (c *Client) receiveFrom(
 	switch {
 	case err != nil:
 		return &queue.Result{}, err
-	case result.Code == queue.OverLimit && patient:
+	case result.Code == queue.OverLimit && patient, result.Code == queue.MovesPaused:
 		return &queue.Result{}, nil
 	case result.Code == queue.OverLimit:
 		return &queue.Result{}, ErrOverLimit

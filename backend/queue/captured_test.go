@@ -72,8 +72,10 @@ func TestOnlySubscriptionsKeepWhatIsDeletedDuringABackup(t *testing.T) {
 	for name, want := range map[string]Code{"orders": OK, "~~news~1": MovesPaused} {
 		_, apply := backedUp(t, Settings{Name: name})
 		apply(Command{Kind: KindSend, Sends: []Send{{Body: []byte("a")}}})
+		receive := Command{Kind: KindReceive, Receive: &Receive{Max: 1, VisibilityMs: 1000}}
+		got := apply(receive).Messages
 		require.Equal(t, OK, apply(withholdAll).Code)
-		got := apply(Command{Kind: KindReceive, Receive: &Receive{Max: 1, VisibilityMs: 1000}}).Messages
+		require.Equal(t, want, apply(receive).Code, name)
 		remove := Command{Kind: KindDelete, Deletes: []Handle{got[0].Handle()}}
 		require.Equal(t, want, apply(remove).Code, name)
 		apply(Command{Kind: KindPauseMoves, PauseMoves: &PauseMoves{Backup: 7}})

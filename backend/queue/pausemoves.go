@@ -18,9 +18,12 @@ import (
 //
 //	transfer                            what is paused                 how the duplicate is detected
 //	to or from a dead-letter queue      KindTransfer, KindFinishMoves  the move number (redrive.go)
-//	from a subscription to its queue    KindDelete                     the prefix of the ID (ForwardedIDPrefix)
+//	from a subscription to its queue    KindReceive, KindDelete        the prefix of the ID (ForwardedIDPrefix)
 //	with a migrating partition          the steps Freeze and Discard   the partition's ID (CapturedPartition)
 //	from an external source             nothing                        the IDs that the queue remembers (fetch.go)
+//
+// A restore looks for copies only of those messages that a subscription has received. So a subscription must not
+// receive a message after its own capture, and deliver it before the capture of its queue.
 //
 // An external source is not part of a backup. It returns a message until the message is deleted there.
 //
@@ -69,7 +72,7 @@ func (m *State) blockedByBackup(c *Command) bool {
 		return false
 	}
 	switch c.Kind {
-	case KindDelete:
+	case KindReceive, KindDelete:
 		p := m.partitions[c.Partition]
 		return m.movePause.all && p != nil && p.settings.BelongsToTopic
 	case KindMigrate:
