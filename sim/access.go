@@ -18,9 +18,12 @@ import (
 const keyringName, keyTokenName = "keyring", "vault-token"
 
 // keyring returns the file that all protected frontends share.
-func (r *run) keyring() []byte {
+func (r *run) keyring() []byte { return r.drawKeyring("keyring") }
+
+// drawKeyring returns the same keyring for each name.
+func (r *run) drawKeyring(name string) []byte {
 	key := make([]byte, 32)
-	secrets := r.world.Stream("keyring")
+	secrets := r.world.Stream(name)
 	for i := range key {
 		key[i] = byte(secrets.Uint32())
 	}

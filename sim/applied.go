@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"chasqui/linearizability"
@@ -38,6 +39,9 @@ func (r *run) noteApplied(m *member, fields map[string]string) {
 	if !known {
 		r.applied[at] = len(r.entries)
 		r.entries = append(r.entries, entry)
+		if r.backupStep != nil && strings.Contains(entry.Commands, "withhold/") {
+			r.backupStep()
+		}
 		return
 	}
 	r.checked[outcome.RuleAppliedAlike]++

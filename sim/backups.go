@@ -1,6 +1,8 @@
 package sim
 
 import (
+	"encoding/json"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -19,7 +21,7 @@ import (
 // first cluster know. The network goes on, as after a take-over, and the ledger judges it as before.
 //
 // The operator's commands often lose packets, so that their steps reach the hosts at different times. The operator may
-// also interrupt the restoration, and repeat it.
+// also interrupt the restoration, and repeat it. Scenario.Mishaps has what else happens to the operator.
 
 // ruleBackup: a message that was acknowledged before a backup began, and not deleted before it ended, is there once
 // after the restoration. One that was deleted before is not there, and none is there twice.
@@ -44,6 +46,8 @@ const (
 	lossyChance, lateChance = 0.7, 0.3
 	lossyTime, lossyStep    = 2 * time.Second, 50 * time.Millisecond
 	lateMax                 = time.Second
+	// stallMax is the longest time for which links stall during a backup. A longer one makes the backup start again.
+	stallMax = 4 * time.Second
 )
 
 // savedBackup is a backup, and when it was made.
@@ -80,7 +84,11 @@ func (r *run) makeBackups(env workload.Env) {
 			env.Sleep(r.scenario.BackupEvery)
 			next := savedBackup{name: fmt.Sprintf("backup-%d", n), began: int64(env.Now()),
 				keyed: r.key == nil || r.key() != nil}
-			end := r.runLossy(env, random, []string{"backup", next.name}, backupPatience)
+			run := r.runLossy
+			if r.scenario.Has(scenario.MishapStall) {
+				run = r.runStalled
+			}
+			end := run(env, random, []string{"backup", next.name}, backupPatience)
 			if end.Exited && (end.Code == exitStopped || end.Code == exitIncomplete) {
 				next.ended, next.signed = int64(env.Now()), !strings.Contains(end.Said, "not signed")
 				next.keyed = next.keyed && !r.workload.Drained()
@@ -114,6 +122,26 @@ func (r *run) runLossy(env workload.Env, random *rand.Rand, command []string, pa
 	end := c.Run(env, command, patience)
 	until = 0
 	return end
+}
+
+// runStalled makes a backup. After one of its steps in the slots, the links to half of the hosts stall for a while.
+func (r *run) runStalled(env workload.Env, random *rand.Rand, command []string,
+	patience time.Duration) workload.Ending {
+	c, steps := r.backupOperator(), 1+random.IntN(2*r.scenario.Topology.Slots)
+	r.backupStep = func() {
+		if steps--; steps != 0 {
+			return
+		}
+		stall := time.Duration(random.Int64N(int64(stallMax)))
+		for _, m := range r.servers() {
+			if random.IntN(2) == 0 {
+				r.world.After(0, func() { r.world.Clog(c.member.host, m.host) })
+				r.world.After(stall, func() { r.world.Unclog(c.member.host, m.host) })
+			}
+		}
+	}
+	defer func() { r.backupStep = nil }()
+	return c.Run(env, command, patience)
 }
 
 // chooseBackup returns the backup to restore. A run has time for one restoration, so it takes the backup with the most
@@ -170,10 +198,11 @@ func (r *run) checkBackupRestores() error {
 	said, key := "", r.makeKey(r.operator)
 	r.operator.Go("restoration", func() {
 		signs := r.awaitCluster(key)
-		if takesOver && r.backup.keyed {
-			r.workload.Reconnect(r.key) // programs keep their keys
-		} else if takesOver {
-			r.workload.Reconnect(key)
+		if r.backup.keyed {
+			key = r.key // programs keep their keys
+		}
+		if takesOver { // a copy has no source, for whose messages new ones would wait
+			r.workload.Reconnect(key, !r.scenario.Has(scenario.MishapCopy))
 		}
 		if r.restore(takesOver, &said); takesOver {
 			r.workload.Resume()
@@ -214,21 +243,70 @@ func (r *run) awaitCluster(key func() *workload.Key) (signs *workload.Key) {
 	}
 }
 
-// restore restores the backup. said gets the last words of each attempt.
+// restore restores the backup, and does what the manual says about each mishap. said gets the last words of each
+// attempt.
 func (r *run) restore(takesOver bool, said *string) {
-	command := []string{"restore", r.backup.name, "--early", fmt.Sprintf("--take-over=%t", takesOver),
-		"--control=" + rpcs(&r.scenario.Topology, scenario.RoleFrontend)}
 	random, patience := r.world.Stream("restoration"), time.Duration(0)
 	if random.Float64() < interruptedChance {
 		patience = time.Duration(1 + random.Int64N(int64(interruptedWithin)))
 	}
-	for ; ; command, patience = append(command[:5:5], "--again"), 0 {
-		end := r.runLossy(r.operator, random, command, patience)
-		if *said = lastLine(end.Said); end.Exited && end.Code == exitStopped {
-			return
+	passive, again := !takesOver || r.scenario.Has(scenario.MishapCopy), false
+	until := func(code int, flags ...string) {
+		r.workload.SetPassive(passive)
+		for {
+			if again {
+				r.operator.Sleep(restorePause)
+			}
+			command := append([]string{"restore", r.backup.name, "--early", fmt.Sprintf("--take-over=%t", !passive),
+				fmt.Sprintf("--again=%t", again), "--control=" + rpcs(&r.scenario.Topology, scenario.RoleFrontend)}, flags...)
+			end := r.runLossy(r.operator, random, command, patience)
+			if *said, again, patience = lastLine(end.Said), true, 0; end.Exited && end.Code == code {
+				return
+			}
 		}
-		r.operator.Sleep(restorePause)
 	}
+	if r.scenario.Has(scenario.MishapDamage) {
+		accepts, repair := r.scenario.Has(scenario.MishapLoss), r.damageBackup(random)
+		r.workload.Damaged(accepts)
+		if until(exitIncomplete); accepts {
+			until(exitIncomplete, "--accept-loss")
+		}
+		repair()
+	}
+	if until(exitStopped); passive && takesOver {
+		r.operator.Sleep(restorePause) // in which the copy must do nothing
+		passive = false
+		until(exitStopped)
+	}
+	r.workload.SetPassive(false)
+}
+
+// damageBackup changes a byte in a file with messages, or adds one. It returns a function that brings a good copy.
+func (r *run) damageBackup(random *rand.Rand) (repair func()) {
+	files, names := r.backupOperator().member.files, []string(nil)
+	manifest, err := files.Get(r.backup.name + "/manifest.json")
+	var listed struct{ Slots, Logs []struct{ Name string } }
+	if err = errors.Join(err, json.Unmarshal(manifest, &listed)); err != nil {
+		r.world.Fail(fmt.Errorf("read the manifest of %s: %w", r.backup.name, err))
+		return func() {}
+	}
+	for _, file := range slices.Concat(listed.Slots, listed.Logs) {
+		names = append(names, r.backup.name+"/"+file.Name)
+	}
+	name := names[random.IntN(len(names))]
+	good, err := files.Get(name)
+	if err != nil {
+		r.world.Fail(fmt.Errorf("read %s: %w", name, err))
+	}
+	bad := slices.Clone(good)
+	if at := random.IntN(len(bad) + 1); at < len(bad) {
+		bad[at] ^= 1 << random.IntN(8)
+	} else {
+		bad = append(bad, 1)
+	}
+	r.addTimelineEvent(nil, "operator", name+" is damaged")
+	r.put(files, name, map[string][]byte{name: bad})
+	return func() { r.put(files, name, map[string][]byte{name: good}) }
 }
 
 // collect counts the messages that come from the queues of the history, by their ids. The backup may have a queue

@@ -20,9 +20,8 @@ var untyped = map[string]string{
 	`.* (ls|show)|status|top|audit|usage|dns-records|export|man|version|completion|config check|host may-stop|` +
 		`queue export|move status|msg (peek|tail|trace)|console`: "it changes nothing",
 	`context .*|host key|keyring (create|export|import)`: "it changes only files, which no running host has",
-	`exam|cell add`: "it needs real processes, or machines of chasqui serve with an operator",
-	`(host|queue) give-up|keyring renew`: "it is for the loss of all copies or of the keyring, and no seed loses " +
-		"these",
+	`exam|cell add`:        "it needs real processes, or machines of chasqui serve with an operator",
+	`(host|queue) give-up`: "it is for the loss of all copies, and no seed loses these",
 	`queue (create|set|pause|resume|apply|purge|delete)|msg (send|receive|delete|cancel|move)|bench|log seek|` +
 		`topic (create|subscribe|unsubscribe|publish|webhook|delete)|dlq (redrive|cancel)|schedule (create|rm)`: "it " +
 		"is a client of SQS or SNS that the simulated program lacks. Simulated clients call the actions themselves",

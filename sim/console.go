@@ -114,7 +114,8 @@ func (c *console) ended(_ *world.Host, end world.End) {
 	how := fmt.Sprintf("ends with code %d", end.Code)
 	if end.Crash != world.CrashNone {
 		how = "is killed"
-	} else if !slices.Contains([]uint32{exitStopped, exitError, exitNotFound, exitUnavailable, exitUnknown}, end.Code) {
+	} else if !slices.Contains([]uint32{exitStopped, exitError, exitNotFound, exitUnavailable, exitUnknown,
+		exitIncomplete}, end.Code) {
 		c.run.reportViolation(outcome.RuleExit, fmt.Sprintf("a command on %s ended with code %d: %s", c.member.spec.Name,
 			end.Code,
 			excerpt(end.Detail)))
@@ -144,6 +145,9 @@ func (r *run) consoleFiles(p scenario.Host) map[string][]byte {
 	}
 	if s.Errand != "" && p == consoles[len(consoles)-1] {
 		maps.Copy(files, r.errandFiles())
+	}
+	if s.Has(scenario.MishapKeyring) && p == consoles[len(consoles)-1] {
+		files[keyringName] = r.drawKeyring(nextKeyring)
 	}
 	return files
 }

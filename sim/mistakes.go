@@ -46,6 +46,7 @@ var changes = map[string]change{
 	"keyring add":    {done: "has a next key already", alone: true},
 	"keyring rotate": {done: "has no next key"},
 	"keyring forget": {done: "has only the key that it needs"},
+	"keyring renew":  {},
 	"keyring rewrap": {refusals: []string{"not all data keys are wrapped again"}}, // the key service fails
 
 	"host invite": {perishes: true}, "host revoke": {}, "host remove": {},

@@ -110,7 +110,8 @@ func (r *run) boot(m *member) {
 	for _, application := range r.scenario.Topology.Of(scenario.RoleApplication) {
 		env = append(env, "CHASQUI_PUSH_ALLOW="+application.IP+"/32") // the previous version may not know the flag
 		if r.scenario.Workload.Network.NeedsKey() {
-			env = append(env, "CHASQUI_KMS="+workload.KeyName+"=http://"+application.IP+workload.KeyPath,
+			env = append(env, "CHASQUI_KMS="+workload.KeyName+"=http://"+application.IP+workload.KeyPath+
+				","+workload.TrialKeyName+"=http://"+application.IP+workload.TrialKeyPath,
 				"CHASQUI_KMS_TOKEN=/data/"+keyTokenName)
 		}
 	}

@@ -161,6 +161,11 @@ func (k *shrinker) aids() error {
 			return err
 		}
 	}
+	if len(k.best.Scenario.Mishaps) > 0 {
+		if _, err := k.keep(func(s *scenario.Scenario) { s.Mishaps = nil }); err != nil {
+			return err
+		}
+	}
 	if k.best.Scenario.Yields {
 		if _, err := k.keep(func(s *scenario.Scenario) { s.Yields = false }); err != nil {
 			return err

@@ -9,6 +9,7 @@ import (
 
 	"chasqui/linearizability"
 	"chasqui/sim/outcome"
+	"chasqui/sim/workload"
 )
 
 // After a run an operator asks for the audit trail, with the product's own command. It is compared with what clients
@@ -75,7 +76,7 @@ func (r *run) readAuditTrail() error {
 		r.reportViolation(outcome.RuleAnswer, "the audit trail could not be read for "+trailTime.String())
 		return nil
 	}
-	made, unknown := 0, []string{""} // to the history
+	made, unknown := 0, []string{"", workload.TrialQueue} // to the history
 	for _, node := range r.scenario.Workload.Whole().Nodes {
 		unknown = append(unknown, node.Name)
 	}

@@ -112,6 +112,7 @@ func Draw(seed uint64) *Scenario {
 	_, released := ReleaseOf(s.Versions)
 	if !released {
 		d.operators()
+		d.mishaps()
 	}
 	for i := range s.Faults {
 		switch f := &s.Faults[i]; {

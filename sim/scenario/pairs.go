@@ -8,7 +8,7 @@ import (
 
 // Features names what a scenario has besides faults, in order of names.
 func (s *Scenario) Features() []string {
-	t, names := &s.Topology, s.Workload.Features()
+	t, names := &s.Topology, append(s.Workload.Features(), s.Mishaps...)
 	_, released := ReleaseOf(s.Versions)
 	for name, has := range map[string]bool{
 		"access-keys": t.Protected, "host-keys": t.Secured, "serve": t.Together, "virtual-ips": t.VIPs > 0,
@@ -89,6 +89,7 @@ var apart = []struct {
 	{"next-version", "backups backlog-rot", unable},
 	{"backups", "exchange metadata-replaced", unable},
 	{"shards", "metadata-replaced", unable},
+	{MishapKeyring, "backups exchange move-command next-version release serve sleeps", unable},
 	{"serve", "access-keys backups cells host-keys key-service migrations next-version release restored-queues shards " +
 		"virtual-ips backlog-rot bit-rot cell-removed exchange host-added host-drained host-removed metadata-replaced " +
 		"errands issuer mistakes move-command misdirected-write no-peer old-disk slots-added stale-vip wipe", unable},
@@ -96,7 +97,16 @@ var apart = []struct {
 
 const unable = "the simulator cannot run them together"
 
+// ofBackups are features that only runs with backups have.
+var ofBackups = []string{MishapStall, MishapCopy, MishapDamage, MishapLoss, "retired-key"}
+
 func whyApart(a, b string) string {
+	if slices.Contains(ofBackups, a) {
+		return whyApart("backups", b)
+	}
+	if slices.Contains(ofBackups, b) {
+		return whyApart(a, "backups")
+	}
 	for _, row := range apart {
 		some, others := strings.Fields(row.some), strings.Fields(row.others)
 		if slices.Contains(some, a) && slices.Contains(others, b) || slices.Contains(some, b) && slices.Contains(others, a) {

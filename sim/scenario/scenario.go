@@ -54,6 +54,8 @@ type Scenario struct {
 	// BackupEvery is the time between two backups that an operator makes while there are faults; 0 is none. The last one
 	// is restored in the end.
 	BackupEvery time.Duration `json:"backup_every,omitempty"`
+	// Mishaps are what happens to the backups, their restoration and the keyring, such as MishapDamage.
+	Mishaps []string `json:"mishaps,omitempty"`
 	// Sleeps is how often all hosts sleep at the end of the run, each time for minutes or months. Unless it is 0, one
 	// more sleep follows that outlasts all deadlines.
 	Sleeps int `json:"sleeps,omitempty"`
@@ -121,6 +123,9 @@ func (s *Scenario) Validate() error {
 	}
 	if s.Workload.Network.NeedsKey() && !s.Topology.Protected {
 		return errors.New("scenario: a node of the network has a key, and that needs topology.protected")
+	}
+	if err := s.validateMishaps(); err != nil {
+		return err
 	}
 	if s.Errand != "" && !slices.Contains(s.errands(), s.Errand) {
 		return fmt.Errorf("scenario: errand is %q: this cluster can have %q", s.Errand, s.errands())

@@ -49,6 +49,7 @@ func (r *Run) edgeAt(url string) *edge {
 // serve answers the requests of one connection.
 func (a *application) serve(conn net.Conn) {
 	defer conn.Close()
+	ofCopy := a.run.isPassive() // an older connection may be one of the lost cluster
 	for reader := bufio.NewReader(conn); ; {
 		request, err := http.ReadRequest(reader)
 		if err != nil {
@@ -59,6 +60,10 @@ func (a *application) serve(conn net.Conn) {
 			return
 		}
 		request.RemoteAddr = conn.RemoteAddr().String()
+		if ofCopy && a.run.isPassive() && !strings.HasPrefix(request.URL.Path, transitPath) {
+			a.wrong(a.run.options.Outside(), "a request from a copy: %s %.200s", request.URL, body)
+			return
+		}
 		status, result := a.answer(a.run.options.Outside(), request, body)
 		if status == 0 {
 			return

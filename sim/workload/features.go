@@ -30,6 +30,7 @@ func (p *Plan) Features() (names []string) {
 	}
 	add("move-tasks", len(p.Movers) > 0)
 	add("restored-queues", len(p.Administrators) > 0)
+	add("retired-key", p.Network.Trial)
 	network := p.Whole()
 	for _, n := range network.Nodes {
 		add("fifo-topic", n.Kind == TopicNode && n.fifo())

@@ -7,14 +7,21 @@ import (
 	"net/http"
 	"strings"
 	"time"
+
+	"chasqui/linearizability"
 )
 
-// The application has the transit engine of HashiCorp Vault, with one key.
+// The application has the transit engine of HashiCorp Vault, with two keys.
 const (
 	// KeyName is the KmsMasterKeyId of nodes with a key. Frontends find the key at KeyPath, and need KeyToken for it.
 	KeyName  = "alias/network"
 	KeyPath  = transitPath + "keys/network"
 	KeyToken = "hvs.the-token-of-all-frontends"
+
+	// TrialQueue is the queue of Network.Trial, and TrialKeyName its key.
+	TrialQueue   = "trial"
+	TrialKeyName = "alias/" + TrialQueue
+	TrialKeyPath = transitPath + "keys/" + TrialQueue
 
 	transitPath = "/v1/transit/"
 	// keysAwayMean is the mean time for which the key service refuses a frontend.
@@ -52,11 +59,40 @@ func (a *application) useKey(env Env, request *http.Request, body []byte) (statu
 	}
 	prefix := "vault:v1:" + base64.StdEncoding.EncodeToString([]byte(ask.About)) + "."
 	plaintext, fits := strings.CutPrefix(ask.Ciphertext, prefix)
-	switch verb := strings.TrimPrefix(request.URL.Path, transitPath); {
-	case verb == "encrypt/network":
+	retired := false
+	a.run.with(func(*ledger) { retired = a.run.retired })
+	switch verb, key, _ := strings.Cut(strings.TrimPrefix(request.URL.Path, transitPath), "/"); {
+	case key != "network" && key != TrialQueue:
+	case key == TrialQueue && retired:
+		return http.StatusBadRequest, map[string]any{"errors": []string{"encryption key not found"}}
+	case verb == "encrypt":
 		return http.StatusOK, map[string]any{"data": map[string]string{"ciphertext": prefix + ask.Plaintext}}
-	case verb == "decrypt/network" && fits:
+	case verb == "decrypt" && fits:
 		return http.StatusOK, map[string]any{"data": map[string]string{"plaintext": plaintext}}
 	}
 	return a.wrong(env, "%s with %s, which the key service refuses", request.URL.Path, body)
+}
+
+// tryKey sends a message to a queue with a key of its own, and deletes the queue. Later backups do not need the key,
+// unless a request without an answer makes the queue again.
+func (t *thread) tryKey() {
+	var made createAnswer
+	do := func(action string, request, answer any) bool {
+		return t.insist(func() reply {
+			r := t.call(action, request, 0, answer)
+			if r.code == noSuchQueue && action == "DeleteQueue" {
+				r.outcome = linearizability.OK
+			}
+			return r
+		})
+	}
+	create := createRequest{QueueName: TrialQueue, Attributes: map[string]string{"KmsMasterKeyId": TrialKeyName}}
+	if !do("CreateQueue", create, &made) {
+		return
+	}
+	mayReturn := t.wary
+	if do("SendMessage", sendRequest{QueueURL: made.QueueURL, sendFields: sendFields{MessageBody: "a trial"}}, nil) &&
+		do("DeleteQueue", queueRequest{QueueURL: made.QueueURL}, nil) && !mayReturn {
+		t.run.with(func(*ledger) { t.run.triedAt = t.env.Now() })
+	}
 }

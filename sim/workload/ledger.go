@@ -37,6 +37,9 @@ type ledger struct {
 	tokens   map[string][]string
 	// slept says that messages stay across a sleep, which can outlast the deduplication of what topics and sources repeat.
 	slept bool
+	// damaged says that a file of the restored backup came later than the others, so subscriptions may repeat messages.
+	// mixed says that its queues were open before, so messages are only owed.
+	damaged, mixed bool
 }
 
 // never is a time after all others.
@@ -92,6 +95,8 @@ type message struct {
 	twins int
 	// optional says that the restored backup may lack it. Then it is not owed and has no order, but still comes once.
 	optional bool
+	// refed says that a subscription may give it to a restored queue that has it already.
+	refed    bool
 	passages map[*edge]*passage
 }
 
@@ -268,7 +273,7 @@ func (m *message) routes(n *node, before route, exit *edge) (found []route) {
 		}
 		switch {
 		case e.Kind == SubscriptionEdge && e.to != nil:
-			r.once, r.ordered = r.once && e.to.deduplicates(), r.ordered && e.to.fifo()
+			r.once, r.ordered = r.once && e.to.deduplicates() && !m.refed, r.ordered && e.to.fifo()
 		case e.Kind == ForwardEdge:
 			r.once = r.once && n.fifo()
 		case e.Kind == PushEdge && e.dead != nil: // a request can arrive after its message was given up
@@ -299,7 +304,8 @@ func (l *ledger) see(e *edge, a arrival) (wrong string) {
 	entry, p := m.way.to, m.at(e)
 	once := m.way.Kind != ScheduleEdge && (entry.deduplicates() || !m.repeated)
 	once = once && (!l.slept || entry.Kind != TopicNode && m.way.Kind != SourceEdge)
-	routes := m.routes(entry, route{once: once, ordered: entry.fifo()}, e)
+	m.refed = m.refed || l.damaged
+	routes := m.routes(entry, route{once: once && !l.mixed, ordered: entry.fifo() && !l.mixed}, e)
 	once = !slices.ContainsFunc(routes, func(r route) bool { return !r.once })
 	if !slices.Contains(p.ids, a.id) {
 		p.ids = append(p.ids, a.id)
@@ -368,7 +374,9 @@ func (l *ledger) rewind(began, ended time.Duration) {
 		clear(e.stored)
 		e.ticks = ticks{}
 	}
+	l.doubtDeletes(began)
 	for _, m := range l.messages {
+		m.refed = m.way.to.Kind == TopicNode && !m.way.to.fifo() // a publish may have stored it in both
 		if m.optional = m.keptAt >= began && !m.returns(ended); m.repeated && m.returns(ended) {
 			m.offeredAt = -1 // so that no edge judges it: a restored queue does not recognise repeats
 		}
@@ -378,6 +386,39 @@ func (l *ledger) rewind(began, ended time.Duration) {
 		}
 	}
 	l.reviewAll()
+}
+
+// laterDeliveries is how many deliveries in a message group show that a subscription has deleted an earlier message. It
+// delivers the next messages only after that delete, or together with the message once more.
+const laterDeliveries = 2
+
+// doubtDeletes forgets the deletes of those messages that a subscription may still have had when a backup began. They
+// come again, because a restored queue does not recognise repeats.
+func (l *ledger) doubtDeletes(began time.Duration) {
+	var doubted []*passage
+	all := sorted(l.messages)
+	for i, m := range all {
+		if m.way.to.Kind != TopicNode {
+			continue
+		}
+		for e, p := range m.passages {
+			at, later := p.deletedAt, 0
+			for _, next := range all[i+1:] {
+				if later == laterDeliveries || at >= began {
+					break
+				}
+				if q := next.passages[e]; next.stream == m.stream && next.offeredAt > at && q != nil && q.deletedAt < began {
+					at, later = q.deletedAt, later+1
+				}
+			}
+			if later < laterDeliveries {
+				doubted = append(doubted, p)
+			}
+		}
+	}
+	for _, p := range doubted {
+		p.deletedAt = never
+	}
 }
 
 // returns reports whether a message is at its source again after rewind, because the source had it when the cluster was

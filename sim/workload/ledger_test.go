@@ -87,16 +87,23 @@ func TestTheLedgerJudgesANetwork(t *testing.T) {
 		"send 1, change, b 1 y":                "",
 		"send 1, change, send 2, b 1 y, b 2 z": "owed at a.fifo",
 
-		"send 1, backup, a 1 x, b 1 y, restore":                "owed at a.fifo",
-		"send 1, backup, a 1 x, b 1 y, restore, a 1 z, b 1 y":  "",
-		"send 1, a 1 x, b 1 y, backup, restore":                "",
-		"backup, send 1, restore":                              "",
-		"send 1, a 1 x, delete 1, backup, restore, a 1 x":      "deleted before the backup began",
-		"send 1, b 1 y, backup, change, restore":               "",
-		"backup, send 1, restore, a 1 x, a 1 y":                "came 2 times",
-		"send 1, backup, send 2, restore, a 2 y, a 1 x, b 1 x": "",
-		"backup, fetch 1, restore":                             "owed at a.fifo",
-		"fetch 1, a 1 x, b 1 y, backup, restore":               "",
+		"send 1, backup, a 1 x, b 1 y, restore":                  "owed at a.fifo",
+		"send 1, backup, a 1 x, b 1 y, restore, a 1 z, b 1 y":    "",
+		"send 1, a 1 x, b 1 y, backup, restore":                  "",
+		"backup, send 1, restore":                                "",
+		"send 1, a 1 x, b 1 y, delete 1, backup, restore, a 1 x": "", // the subscription's delete was lost
+		"send 1, b 1 y, backup, change, restore":                 "",
+		"backup, send 1, restore, a 1 x, a 1 y":                  "came 2 times",
+		"send 1, backup, send 2, restore, a 2 y, a 1 x, b 1 x":   "",
+		"backup, fetch 1, restore":                               "owed at a.fifo",
+		"fetch 1, a 1 x, b 1 y, backup, restore":                 "",
+
+		"send 1, a 1 x, delete 1, send 2, delete 2, send 3, delete 3, backup, restore, a 1 x": "deleted before the backup",
+
+		"send 1, b 1 y, backup, restore, damage, a 1 x, a 1 y":                "",
+		"send 1, send 2, backup, restore, damage, a 2 y, a 1 x":               "came after message 2",
+		"send 1, send 2, backup, restore, accept, a 2 y, a 1 x, b 1 x, b 2 y": "",
+		"send 1, backup, restore, accept, a 1 x":                              "owed at b.fifo",
 
 		"twins 1, a 1 x, b 1 x, b 1 y":        "owed at a.fifo",
 		"twins 1, a 1 x, a 1 y, b 1 x, b 1 y": "",
@@ -132,6 +139,8 @@ func TestTheLedgerJudgesANetwork(t *testing.T) {
 				l.sought(exits["a"], now)
 			case "backup":
 				backupAt = now
+			case "damage", "accept":
+				l.damaged, l.mixed = true, words[0] == "accept"
 			case "restore":
 				l.rewind(backupAt, backupAt)
 			default:

@@ -22,6 +22,8 @@ type Network struct {
 	Edges []Edge `json:"edges,omitempty"`
 	// KeysAway is the share of frontends that the key service refuses at first, for some seconds.
 	KeysAway float64 `json:"keysAway,omitempty"`
+	// Trial has somebody try out a queue with a key of its own, delete the queue, and retire the key.
+	Trial bool `json:"trial,omitempty"`
 }
 
 // NodeKind says what a node is. A consumer group is a queue with an edge from a log.
@@ -135,7 +137,7 @@ func (n *Network) NeedsApplication() bool {
 
 // NeedsKey reports whether the frontends must know the key KeyName.
 func (n *Network) NeedsKey() bool {
-	return slices.ContainsFunc(n.Nodes, func(n Node) bool { return n.Key })
+	return n.Trial || slices.ContainsFunc(n.Nodes, func(n Node) bool { return n.Key })
 }
 
 // node returns the node of a name, or nil.

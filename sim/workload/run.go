@@ -102,6 +102,11 @@ type Run struct {
 	// restored says that the network goes on after the run, from a backup or across a sleep. arrived says that it has
 	// drained once more.
 	restored, arrived bool
+	// triedAt is when the queue of Network.Trial was gone for good, or 0. retired says that its key is gone too.
+	triedAt time.Duration
+	retired bool
+	// passive says that the cluster is a copy, which must not push or fetch.
+	passive bool
 }
 
 // violationsMax bounds the violations that are kept; a service that violates often is judged by the first ones.

@@ -25,6 +25,9 @@ func (r *Run) startNetwork() {
 		}
 	}
 	r.startConsumers("reader-")
+	if r.network.Trial {
+		r.start(TrialQueue, &Queue{Name: TrialQueue, Exempt: true}, (*thread).tryKey)
+	}
 }
 
 func (r *Run) startConsumers(prefix string) {
@@ -70,6 +73,7 @@ func (r *Run) Rewind(began, ended time.Duration) {
 	r.with(func(l *ledger) {
 		r.restored, r.now = true, draining
 		r.producers++ // until Resume
+		r.retired = r.triedAt > 0 && r.triedAt < began
 		l.rewind(began, ended)
 		for _, s := range r.sources {
 			s.rewind(l, began, ended)
@@ -77,11 +81,27 @@ func (r *Run) Rewind(began, ended time.Duration) {
 	})
 }
 
-// Reconnect lets the producers of the network go on with an Options.Key. They do not wait for the restoration. Each way
-// in that the backup has brings one more message.
-func (r *Run) Reconnect(key func() *Key) {
-	r.options.Key = key
-	r.restartSenders(false)
+// Damaged says that a file of the backup is restored later than the others. accepted says that its queues open before.
+func (r *Run) Damaged(accepted bool) {
+	r.with(func(l *ledger) { l.damaged, l.mixed = true, accepted })
+}
+
+// SetPassive says whether the cluster is a copy, which must not push or fetch.
+func (r *Run) SetPassive(passive bool) {
+	r.with(func(*ledger) { r.passive = passive })
+}
+
+func (r *Run) isPassive() (passive bool) {
+	r.with(func(*ledger) { passive = r.passive })
+	return passive
+}
+
+// Reconnect gives the network an Options.Key. If early is set, its producers go on without waiting for the restoration:
+// each way in that the backup has brings one more message.
+func (r *Run) Reconnect(key func() *Key, early bool) {
+	if r.options.Key = key; early {
+		r.restartSenders(false)
+	}
 }
 
 // Resume lets the rest of the network go on, after Reconnect and the restoration.

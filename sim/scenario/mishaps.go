@@ -1,0 +1,64 @@
+package scenario
+
+import (
+	"fmt"
+	"slices"
+
+	"chasqui/sim/world"
+)
+
+// The mishaps of operators: see Scenario.Mishaps. All but the last one need backups.
+const (
+	MishapStall  = "stalled-backup" // some links of the operator stall in the middle of each backup
+	MishapCopy   = "copy"           // the backup is restored as a copy, which takes over later
+	MishapDamage = "damaged-backup" // a file is damaged, and the operator finds a good copy after the first restoration
+	MishapLoss   = "accepted-loss"  // with MishapDamage: the operator accepts the loss before the good copy is found
+
+	MishapKeyring = "lost-keyring" // the keyring is lost in the end, and the operator renews it
+)
+
+// Has reports whether the run has a mishap.
+func (s *Scenario) Has(mishap string) bool { return slices.Contains(s.Mishaps, mishap) }
+
+func (s *Scenario) validateMishaps() error {
+	known := []string{MishapStall, MishapCopy, MishapDamage, MishapLoss, MishapKeyring}
+	for _, mishap := range s.Mishaps {
+		switch {
+		case !slices.Contains(known, mishap):
+			return fmt.Errorf("scenario: mishaps has %q: %q are possible", mishap, known)
+		case mishap == MishapKeyring && !s.canLoseKeyring():
+			return fmt.Errorf("scenario: the mishap %s needs topology.protected and a network, and cannot come with "+
+				"backups, sleeps, versions, moves, the errand %s or faults that stay", mishap, ErrandKeyring)
+		case mishap != MishapKeyring && s.BackupEvery == 0:
+			return fmt.Errorf("scenario: the mishap %s needs backup_every", mishap)
+		case mishap == MishapLoss && !s.Has(MishapDamage):
+			return fmt.Errorf("scenario: the mishap %s needs %s", mishap, MishapDamage)
+		}
+	}
+	return nil
+}
+
+// canLoseKeyring reports whether the run can end with the loss of the keyring.
+func (s *Scenario) canLoseKeyring() bool {
+	network := &s.Workload.Network
+	return s.Topology.Protected && len(network.Nodes) > 0 && !network.NeedsMover() && s.BackupEvery == 0 &&
+		s.Sleeps == 0 && s.Versions == "" && s.Errand != ErrandKeyring &&
+		!slices.ContainsFunc(s.Faults, func(f Fault) bool { return f.Stays })
+}
+
+// mishaps draws what happens to backups and to the keyring.
+func (d *drawer) mishaps() {
+	random := world.Stream(d.Seed, "draw/mishaps")
+	add := func(mishap string, chance float64, possible bool) {
+		if random.Float64() < chance && possible {
+			d.Mishaps = append(d.Mishaps, mishap)
+		}
+	}
+	backups, network := d.BackupEvery > 0, &d.Workload.Network
+	add(MishapStall, 0.5, backups)
+	add(MishapCopy, 0.25, backups && network.NeedsApplication())
+	add(MishapDamage, 0.3, backups)
+	add(MishapLoss, 0.5, d.Has(MishapDamage))
+	network.Trial = random.IntN(2) == 0 && backups && network.NeedsKey()
+	add(MishapKeyring, 0.8, d.canLoseKeyring())
+}

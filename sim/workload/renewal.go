@@ -1,0 +1,94 @@
+package workload
+
+import (
+	"maps"
+	"slices"
+	"strings"
+)
+
+// This file has what the network does around the loss of the keyring, after the run has drained and ended. The order
+// is SendDoomed, the loss and the renewal, Repair, SendAgain and Resume.
+
+// SendDoomed has the ways into topics, or the other ones, bring one more message. No consumer takes it.
+func (r *Run) SendDoomed(key func() *Key, topics bool) {
+	r.options.Key = key
+	r.with(func(*ledger) { r.restored, r.now, r.producers = true, draining, 1 }) // until Resume
+	for _, s := range r.senders {
+		if s.Kind != ScheduleEdge && (s.to.Kind == TopicNode) == topics {
+			r.startAt(s.name+"-doomed", s.to, true, s.run)
+		}
+	}
+}
+
+// Busy reports whether SendDoomed or Repair is still at work.
+func (r *Run) Busy() (busy bool) {
+	r.with(func(*ledger) { busy = r.producers > 1 })
+	return busy
+}
+
+// Repair gives up all messages so far. The owners set their secrets and schedules again, and purge their queues.
+func (r *Run) Repair(key func() *Key) {
+	r.options.Key = key
+	r.with(func(l *ledger) {
+		for _, m := range l.messages {
+			m.optional, m.offeredAt = true, -1 // so that no edge judges it
+		}
+		for _, e := range l.edges {
+			e.ticks = ticks{}
+		}
+		for _, s := range r.sources {
+			for _, m := range s.messages {
+				m.deleted = m.deleted || m.damaged // somebody has taken it away meanwhile
+			}
+		}
+		l.reviewAll()
+	})
+	for _, n := range r.ledger.nodes {
+		if !n.deleted {
+			r.startAt("repairer-"+n.Name, n, true, func(t *thread) { (&owner{node: n, thread: t}).repair() })
+		}
+	}
+}
+
+func (o *owner) repair() {
+	// As "chasqui queue webhook" does, the owner lets the latest secret stay valid.
+	const webhookSecret, secrets = "ChasquiWebhookSecret", standardSecret + " *"
+	if !o.await(o.node) {
+		return
+	}
+	for _, e := range o.in {
+		switch {
+		case e.Kind == ScheduleEdge:
+			o.schedule(e)
+		case e.Kind == WebhookEdge && o.Kind == TopicNode:
+			o.insist(o.setTopic(webhookSecret, secrets))
+		}
+	}
+	if o.Kind == TopicNode {
+		return
+	}
+	attributes := o.queueAttributes()
+	if attributes[webhookSecret] != "" {
+		attributes[webhookSecret] = secrets
+	}
+	for _, name := range slices.Sorted(maps.Keys(attributes)) {
+		if strings.HasSuffix(name, "Secret") || strings.HasSuffix(name, "Key") {
+			request := setAttributesRequest{QueueURL: o.thread.url, Attributes: map[string]string{name: attributes[name]}}
+			o.insist(func() reply { return o.call("SetQueueAttributes", request, 0, nil) })
+		}
+	}
+	o.insist(func() reply { return o.call("PurgeQueue", queueRequest{QueueURL: o.thread.url}, 0, nil) })
+}
+
+// SendAgain has each way in bring a message in each of its message groups.
+func (r *Run) SendAgain() {
+	for _, s := range r.senders {
+		if s.Kind != ScheduleEdge {
+			r.startAt(s.name+"-renewed", s.to, true, func(t *thread) {
+				for range senderGroups {
+					s.run(t)
+				}
+			})
+		}
+	}
+}
