@@ -102,8 +102,9 @@ func (d *Disk) PutImage(folder string, image *Image) error {
 	return errors.Join(errs...)
 }
 
-// Wipe empties the disk. The host must be down.
+// Wipe replaces the disk by an empty one, which has no failure waiting for its next call. The host must be down.
 func (d *Disk) Wipe() {
+	d.failSyncs, d.failWrites, d.failReads, d.misdirect, d.stale = 0, 0, 0, 0, 0
 	d.replace(memdisk.New())
 	d.damages = nil
 	d.probes[ProbeWiped]++

@@ -92,7 +92,7 @@ func (t *thread) tryKey() {
 	}
 	mayReturn := t.wary
 	if do("SendMessage", sendRequest{QueueURL: made.QueueURL, sendFields: sendFields{MessageBody: "a trial"}}, nil) &&
-		do("DeleteQueue", queueRequest{QueueURL: made.QueueURL}, nil) && !mayReturn {
+		do("DeleteQueue", queueRequest(made), nil) && !mayReturn {
 		t.run.with(func(*ledger) { t.run.triedAt = t.env.Now() })
 	}
 }
