@@ -64,9 +64,11 @@ func (t *transport) recordRoundTrip(id MemberName, took time.Duration) {
 	t.peers[id] = p
 	roundTrips := make([]time.Duration, 0, membersMax)
 	for _, voter := range voters {
-		roundTrips = append(roundTrips, t.peers[voter].roundTrip) // 0 for the leader, and before the first answer
+		if voter == t.cfg.member() || p.contact.Sub(t.peers[voter].contact) < t.cfg.HeartbeatTimeout { // it answers
+			roundTrips = append(roundTrips, t.peers[voter].roundTrip) // 0 for the leader
+		}
 	}
-	if slices.Sort(roundTrips); len(voters) > 0 {
+	if slices.Sort(roundTrips); len(roundTrips) > len(voters)/2 {
 		t.majorityRoundTrip.Store(int64(roundTrips[len(voters)/2]))
 	}
 }

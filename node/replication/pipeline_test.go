@@ -112,6 +112,15 @@ func TestEntriesOverlapOnAFarNetwork(t *testing.T) {
 	}
 }
 
+func TestEntriesOverlapWhileAFollowerIsDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := layFarCluster(t, feature.PipelinedAppends)
+		c.hosts = c.hosts[:2]
+		_, median := c.startAll(t).stream(t, 0, 300)
+		require.LessOrEqual(t, median, farTrip*12/10)
+	})
+}
+
 func TestEntriesDoNotOverlapOnANearNetwork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := layFarCluster(t, feature.PipelinedAppends)
