@@ -88,12 +88,21 @@ func (r *mover) run(ctx context.Context) {
 // runMoves executes the pending moves, and returns after what time to look again.
 func (r *mover) runMoves(ctx context.Context) time.Duration {
 	s := r.slot
+	current := false
 	for s.replica.IsLeader() && ctx.Err() == nil {
 		s.mu.Lock()
 		tasks, outgoing, rests := s.state.Tasks(), s.state.PendingMoves(), s.state.MovesPaused()
 		s.mu.Unlock()
 		if rests {
 			return pausedInterval
+		}
+		if len(outgoing) > 0 && !current {
+			// A new leader may still replay its log. It would see moves that were finished long ago, and their target
+			// may have forgotten them.
+			if current = s.replica.ReadBarrier(ctx) == nil; !current {
+				return failedInterval
+			}
+			continue
 		}
 		failed, waits := false, ""
 		unknown := map[queue.Target]bool{} // each would be searched for again, while messages for other queues wait
