@@ -39,9 +39,9 @@ type bugsCommand struct {
 
 // Help is shown by sim bugs --help.
 func (*bugsCommand) Help() string {
-	return `Builds the product once for each bug with a few lines of it wrong, and runs seeds until the bug is found by a rule that is
-meant to find it. It shows that the simulator and its rules can fail. A bug that shows only with some features or faults is
-hunted in the seeds that draw them. Times are of processors, and of running seeds: building is not in them.
+	return `Builds the product with one planted bug, and runs seeds until the bug's rule finds it. That shows that the
+simulator's rules can fail. A bug that needs certain features or faults is hunted only in the seeds that draw them.
+The times are processor times of seeds, without the build.
 
 With --group one build serves all bugs. A bug of the group that only a test finds counts as not found.
 

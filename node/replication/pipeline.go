@@ -19,8 +19,8 @@ import (
 // is full, and raft then goes back to one append at a time, from the last acknowledged entry.
 
 const (
-	// farRoundTrip is the round trip from which on a follower is far. Below it, smaller entries cost more processor
-	// time than the overlap saves.
+	// farRoundTrip is the shortest round trip of a far follower. It is about as long as the hosts work on an entry, so a
+	// nearer follower leaves little to overlap.
 	farRoundTrip = 500 * time.Microsecond
 	// roundTripInertia lets the estimate of a round trip grow by a sixteenth with each slower heartbeat.
 	roundTripInertia = 16
@@ -126,7 +126,7 @@ type pipelinedAppend struct {
 func (a *pipelinedAppend) Start() time.Time                    { return a.start }
 func (a *pipelinedAppend) Request() *raft.AppendEntriesRequest { return a.req }
 
-// Error returns the error of the call. raft does not ask for it.
+// Error waits for the call, and returns its error. raft calls only Response.
 func (a *pipelinedAppend) Error() error {
 	<-a.answered
 	return a.err
