@@ -195,6 +195,10 @@ func (b *batcher) complete(proposals <-chan *proposal) {
 	}
 }
 
+// waitsForNetwork reports whether a round trip is at least a third of the time that an entry took. Otherwise the hosts
+// are busy, which also slows their heartbeats, and smaller entries would only cost more processor time.
+func waitsForNetwork(took, roundTrip time.Duration) bool { return roundTrip > 0 && 3*roundTrip >= took }
+
 // waitForTurn waits until the next entry may start. The last one started at start. It returns false if ctx is done.
 func (b *batcher) waitForTurn(ctx context.Context, start time.Time) bool {
 	clock := b.replica.groups.host.Clock
@@ -208,7 +212,8 @@ func (b *batcher) waitForTurn(ctx context.Context, start time.Time) bool {
 			return true
 		}
 		var due <-chan time.Time
-		if roundTrip := b.replica.currentRaft().transport.farMajority(); roundTrip > 0 && inFlight < entriesInFlightMax {
+		roundTrip := b.replica.currentRaft().transport.farMajority()
+		if inFlight < entriesInFlightMax && waitsForNetwork(took, roundTrip) {
 			left := max(took-roundTrip, roundTrip/entriesPerRoundTrip) - node.Since(clock, start)
 			if left <= 0 {
 				return true

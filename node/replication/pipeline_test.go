@@ -121,6 +121,13 @@ func TestEntriesOverlapWhileAFollowerIsDown(t *testing.T) {
 	})
 }
 
+// Heartbeats of busy hosts on loopback take more than farRoundTrip.
+func TestEntriesDoNotOverlapOnBusyHosts(t *testing.T) {
+	require.False(t, waitsForNetwork(5*time.Millisecond, 2*farRoundTrip))
+	require.True(t, waitsForNetwork(3*time.Millisecond, 2*farRoundTrip))
+	require.False(t, waitsForNetwork(0, 0))
+}
+
 func TestEntriesDoNotOverlapOnANearNetwork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := layFarCluster(t, feature.PipelinedAppends)
