@@ -194,6 +194,9 @@ func (m *Member) dispatch(t *task, q *contents, now time.Time, forwarded bool) e
 			reason := "the messages in the memory of " + host + " have reached its limit, so sends are refused"
 			return &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: reason}
 		}
+		if err := m.checkFits(c); err != nil {
+			return err
+		}
 	}
 	switch c.Kind {
 	case queue.KindSend:

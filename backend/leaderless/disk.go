@@ -8,8 +8,10 @@ import (
 	"slices"
 	"time"
 
+	"chasqui/backend/queue"
 	"chasqui/node"
 	"chasqui/node/msgpack"
+	"chasqui/node/rpc"
 	"chasqui/node/wal"
 )
 
@@ -30,6 +32,8 @@ const (
 	// entryShare limits an entry to about 1/entryShare of the maximum entry size, or to partBytes if that is less. The
 	// rest is headroom for one more message.
 	entryShare = 4
+	// messageSlackBytes is more than an entry needs for a message besides its body and attributes.
+	messageSlackBytes = 4 << 10
 	// snapshotAfter is the minimum number of new log entries before a snapshot is taken. They must also be twice as large
 	// as the state in memory.
 	snapshotAfter = 300
@@ -175,6 +179,28 @@ func (m *Member) rewrite(now time.Time, pinned bool) {
 	}
 }
 
+// entryRoom returns the size at which an entry takes no further message.
+func (m *Member) entryRoom() int { return min(partBytes, m.EntryBytes/entryShare) }
+
+// checkFits refuses a command with a message that may not fit into an entry. An operation is applied and shipped before
+// it is written, so the journal's refusal would end every host of the slot.
+func (m *Member) checkFits(c *queue.Command) error {
+	largest := int64(0)
+	for i := range c.Sends {
+		largest = max(largest, sizeOf(&c.Sends[i]))
+	}
+	if c.Kind == queue.KindTransfer {
+		for i := range c.Transfer.Messages {
+			largest = max(largest, sizeOf(&c.Transfer.Messages[i].Send))
+		}
+	}
+	if limit := int64(m.EntryBytes - m.entryRoom() - messageSlackBytes); largest > limit {
+		return &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: fmt.Sprintf(
+			"a message has %d bytes, and the segments of the journal take %d (--segment-bytes)", largest, limit)}
+	}
+	return nil
+}
+
 // storeAll writes applied operations to the log until ctx ends.
 func (m *Member) storeAll(ctx context.Context) {
 	for {
@@ -186,6 +212,9 @@ func (m *Member) storeAll(ctx context.Context) {
 		for more := true; more; {
 			var err error
 			if more, err = m.storeSome(ctx); err != nil {
+				if errors.Is(err, wal.ErrTooLarge) { // the message was accepted with larger segments, here or elsewhere
+					err = fmt.Errorf("start this host with larger segments (--segment-bytes): %w", err)
+				}
 				if ctx.Err() == nil && !errors.Is(err, wal.ErrClosed) {
 					m.host.Fail(fmt.Errorf("the leaderless queues of slot %d cannot be stored: %w", m.Slot, err))
 				}
@@ -208,7 +237,7 @@ func (m *Member) storeSome(ctx context.Context) (more bool, err error) {
 	m.mu.Unlock()
 
 	next := m.Log.LastIndex() + 1
-	room := min(partBytes, m.EntryBytes/entryShare)
+	room := m.entryRoom()
 	entries := entriesOf(operations, room)
 	last := false
 	if snapshot != nil {

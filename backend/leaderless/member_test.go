@@ -619,3 +619,26 @@ func TestNoHostTakesMessagesForAFullOne(t *testing.T) {
 		})
 	})
 }
+
+func TestAMessageThatIsTooLargeForTheJournalEndsNoHost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		c.configure()
+		c.send("host-0", "a")
+		m := c.running["host-0"].member
+		small := queue.Send{Body: make([]byte, m.entryRoom()-100)} // leaves its entry open for the next message
+		largest := queue.Send{Body: make([]byte, m.EntryBytes-m.entryRoom()-messageSlackBytes)}
+		large := queue.Send{Body: make([]byte, m.EntryBytes-1000)}
+		for _, command := range []queue.Command{
+			{Kind: queue.KindSend, Sends: []queue.Send{small, large}},
+			{Kind: queue.KindTransfer, Transfer: &queue.Transfer{Origin: queue.BackupOrigin(7, 1),
+				Messages: []queue.Moved{{Number: 1, Send: small}, {Number: 2, Send: large}}}},
+		} {
+			_, err := c.try("host-0", command)
+			require.ErrorContains(t, err, "--segment-bytes")
+		}
+		result := c.do("host-0", queue.Command{Kind: queue.KindSend, Sends: []queue.Send{small, largest}})
+		require.Equal(t, queue.OK, result.Code)
+		eventually(t, func() bool { return slices.Equal([]int{3, 3, 3}, c.counts()) })
+	})
+}
