@@ -4,15 +4,19 @@ package main
 
 import (
 	"encoding/json"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"testing"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
 	"github.com/stretchr/testify/require"
+
+	"chasqui/cmd/chasqui/cli"
 )
 
 // TestAProtectedSystem asks for signatures. Its first key is in a file; users get theirs, and what they may do, by
@@ -84,7 +88,28 @@ func TestAProtectedSystem(t *testing.T) {
 		"CreateAccessKey", "UpdateAccessKey", "CreateAccessKey", "UpdateAccessKey", "UpdateUser"}, names)
 	require.Regexp(t, `root \(CHSQ\w+\) +127.0.0.1 +CreateQueue +queue hello`, run("audit --by root --queue hello"))
 	require.NotContains(t, run("audit --by ann"), "CreateQueue")
+	interruptRotation(t, next[0], data)
 	s.stop()
+}
+
+// interruptRotation rotates a key while the output is closed, and then does what the repeated command says.
+func interruptRotation(t *testing.T, key, data string) {
+	rotate := "key rotate " + key + " -o json --data " + data
+	reader, closed := io.Pipe()
+	require.NoError(t, reader.Close())
+	line := commandLine{Global: cli.Global{Stdout: closed, Stderr: io.Discard}}
+	parser, err := newParser(&line, func(int) {})
+	require.NoError(t, err)
+	command, err := parser.Parse(words(rotate))
+	require.NoError(t, err)
+	require.ErrorIs(t, command.Run(&line.Global), io.ErrClosedPipe)
+	require.Regexp(t, key+` +active`, runCommand(t, "key ls --data "+data), "the old key has no end")
+
+	step := regexp.MustCompile(`chasqui (key delete \w+)`).FindStringSubmatch(runCommand(t, rotate))
+	require.NotNil(t, step)
+	require.NotContains(t, step[1], key)
+	require.Contains(t, runCommand(t, step[1]+" --data "+data), "deleted")
+	require.Contains(t, runCommand(t, rotate), `"secret"`)
 }
 
 // TestAKeyringIsRotated replaces the key of a running system, and exports it. Access keys and messages from before stay

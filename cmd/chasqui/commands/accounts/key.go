@@ -247,18 +247,22 @@ func (c *keyRotateCommand) Run(g *cli.Global) error {
 		if next.File == "" && !next.shows(g) {
 			return errNoTerminal
 		}
+		if err := checkNoSuccessor(ctx, g, admin, old); err != nil {
+			return err
+		}
 		key, err := next.create(ctx, g, admin, old.Key)
 		if err != nil {
 			return err
+		}
+		// The old key gets its end last. If the command is interrupted before, the owner still has a key that works.
+		if err := next.showKey(g, key); err != nil {
+			return fmt.Errorf("key %s is made, but cannot be shown: delete it, and repeat the command: %w", key.ID, err)
 		}
 		end := admin.Host.Clock.Now().Add(c.Grace).UnixMilli()
 		_, err = changeIdentity(ctx, admin, what, is, func(i *catalog.Identity) error {
 			i.ExpiresMs = end
 			return nil
 		})
-		if err := next.showKey(g, key); err != nil {
-			return err
-		}
 		if err != nil {
 			return fmt.Errorf(
 				"there is a new key, but the old one did not get an end; disable the old one when no program uses it "+
@@ -268,6 +272,25 @@ func (c *keyRotateCommand) Run(g *cli.Global) error {
 		}
 		return nil
 	})
+}
+
+// checkNoSuccessor returns an error if the owner of an active key has a second one, and so no room for a third. An
+// interrupted rotation may have left it.
+func checkNoSuccessor(ctx context.Context, g *cli.Global, admin *access.Admin, old *catalog.Identity) error {
+	all, err := allIdentities(ctx, admin)
+	if err != nil || old.Disabled {
+		return err
+	}
+	for _, i := range all {
+		if i.Account == old.Account && i.User == old.User && i.Key != "" && i.Key != old.Key && !i.Disabled &&
+			i.ExpiresMs == 0 {
+			return fmt.Errorf("%s has a second active key already, %s, made at %s. If you have its secret, give it to "+
+				"all programs, then: chasqui key disable %s. If an interrupted command has not shown the secret: chasqui "+
+				"key delete %s, then rotate again", catalog.IdentityID{Account: i.Account, User: i.User}, i.Key,
+				cli.TimeFor(g.Stderr, time.UnixMilli(i.CreatedMs).UTC()), old.Key, i.Key)
+		}
+	}
+	return nil
 }
 
 // FirstRootKey makes the account of a new cluster on this machine, and a key for its root. The key is written to the
