@@ -189,6 +189,9 @@ func (s *Server) deliver(record *catalog.Queue, q *protocol.ReceiveMessageReques
 		}
 		messages = append(messages, protocol.ReceivedMessage{})
 		received := &messages[len(messages)-1]
+		if m.ReceivedMs != 0 {
+			received.QueueTime, received.LocalTime = time.UnixMilli(m.ReceivedMs), s.host.Clock.Now()
+		}
 		received.MessageID = m.MessageID
 		received.ReceiptHandle = receipts.encode(partitions.Handle{Partition: partition, Handle: m.Handle()})
 		received.Body = m.Body

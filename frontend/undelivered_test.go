@@ -6,10 +6,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"chasqui/frontend/services/sns"
@@ -104,4 +106,47 @@ func TestLostMessagesAreAProblemForADay(t *testing.T) {
 		time.Sleep(2 * time.Hour)
 		require.Empty(t, w.host.Problems.Problems())
 	})
+}
+
+// TestAFrontendWhoseClockIsAheadGivesUpNoNewMessage has a frontend that cannot connect for a minute.
+func TestAFrontendWhoseClockIsAheadGivesUpNoNewMessage(t *testing.T) {
+	const lead = 20 * 24 * time.Hour
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		time.Sleep(lead) // replicated time does not run backwards
+		w.lead.Store(int64(lead))
+		c := topicClient{w.withServices(t, allowPush, withoutSignatures)}
+		topic := c.topic("CreateTopic", "Name", "orders").get(t, "TopicArn")
+		url, _ := c.subscribeQueue(topic, "far", rawDelivery...)
+		c.pushTo(w, nil)
+		w.cutOff(t, "far", 1)
+		c.topic("Publish", "TopicArn", topic, "Message", "m")
+		time.Sleep(time.Minute)
+		w.setRefuse(nil)
+		time.Sleep(time.Minute)
+		require.Equal(t, []string{"m"}, bodies(c.receive(url)))
+	})
+}
+
+// TestAWrongClockEndsNoWaitForAConfirmation has a wrong clock at Subscribe, or at the delivery of the request.
+func TestAWrongClockEndsNoWaitForAConfirmation(t *testing.T) {
+	const day = 24 * time.Hour
+	for _, test := range []struct {
+		subscriber, pusher, later time.Duration
+		asked                     int32
+	}{{subscriber: -3 * day, asked: 1}, {pusher: 3 * day, asked: 1}, {later: 3 * day, asked: 0}} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t)
+			w.lead.Store(int64(test.subscriber))
+			c := topicClient{w.withServices(t, allowPush, withoutSignatures)}
+			topic := c.topic("CreateTopic", "Name", "orders").get(t, "TopicArn")
+			c.topic("Subscribe", "TopicArn", topic, "Protocol", "http", "Endpoint", "http://shop/orders")
+			time.Sleep(test.pusher - test.subscriber + test.later)
+			w.lead.Store(int64(test.pusher))
+			var asked atomic.Int32
+			c.pushTo(w, func(http.ResponseWriter, *http.Request) { asked.Add(1) })
+			time.Sleep(time.Minute)
+			assert.Equal(t, test.asked, asked.Load(), "%+v", test)
+		})
+	}
 }

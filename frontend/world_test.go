@@ -70,6 +70,8 @@ type world struct {
 	mute atomic.Bool
 	// short makes pushers lack what they need for a new connection.
 	short atomic.Bool
+	// lead is how far the clock of the frontends is ahead of the replicated time.
+	lead atomic.Int64
 }
 
 var (
@@ -104,7 +106,9 @@ func (w *world) change(t testing.TB, command *catalog.Command) {
 	require.NoError(t, err)
 }
 
-func (w *world) nowMs() int64 { return w.host.Clock.Now().UnixMilli() }
+func (w *world) nowMs() int64 {
+	return w.host.Clock.Now().Add(-time.Duration(w.lead.Load())).UnixMilli()
+}
 
 // apply executes a command of the catalog.
 func (w *world) apply(command *catalog.Command) (*catalog.Queue, error) {

@@ -194,6 +194,8 @@ func everyResult() []Result {
 		{Code: Misrouted},
 		{Code: MovesPaused},
 		{Codes: []Code{OK}, HeldMs: 400},
+		{Messages: []Message{{Seq: 5, Receive: 2, ReceivedMs: 7}, {Seq: 6, Receive: 1, ReceivedMs: 7}}},
+		{Messages: []Message{{Seq: 5, Receive: 2, ReceivedMs: 7}}, MissingKeys: []uint64{300}},
 	}
 }
 

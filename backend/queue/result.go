@@ -118,6 +118,9 @@ type Message struct {
 	SenderID, Group, DedupID           string
 	// SentMs and FirstReceiveMs are replicated times, in milliseconds since 1970.
 	SentMs, FirstReceiveMs int64
+	// ReceivedMs is the replicated time of the result, so all its messages have the same. Only the receiver of a
+	// subscription gets it, from feature.ReceiveTime on. Otherwise it is 0.
+	ReceivedMs int64
 	// EarlierReceives is how often the message was received in other queues, and SourceARN names the last of these.
 	EarlierReceives uint32
 	SourceARN       string

@@ -12,7 +12,8 @@ const resultVersion = 1
 // Encode returns the result as it travels from the leader to the frontend, in msgpack:
 //
 //	version | [code, sent, messages, codes]; of a list of move tasks, followed by tasks; of a receive that has passed
-//	          over messages, followed by nil, locked; of a delete, followed by nil, nil, held ms if that is above 0
+//	          over messages, followed by nil, locked; of a delete, followed by nil, nil, held ms if that is above 0;
+//	          of a receive that tells its time, followed by nil, locked or nil, nil, received ms
 //
 //	sent       [[message id, seq, duplicate, code], ...]
 //	messages   [[message id, seq, receive, body, attributes, system attributes, sender id, group, dedup id,
@@ -27,7 +28,10 @@ const resultVersion = 1
 func (res *Result) Encode() []byte {
 	w := msgpack.NewWriter()
 	w.Uint64(resultVersion)
+	timed := len(res.Messages) > 0 && res.Messages[0].ReceivedMs != 0
 	switch {
+	case timed:
+		w.ArrayLen(8)
 	case res.HeldMs > 0:
 		w.ArrayLen(7)
 	case len(res.MissingKeys) > 0:
@@ -45,6 +49,15 @@ func (res *Result) Encode() []byte {
 	}
 	encodeCodes(w, res.Codes)
 	switch {
+	case timed:
+		w.Nil()
+		if len(res.MissingKeys) > 0 {
+			encodeKeys(w, res.MissingKeys)
+		} else {
+			w.Nil()
+		}
+		w.Nil()
+		w.Int64(res.Messages[0].ReceivedMs)
 	case res.HeldMs > 0:
 		w.Nil()
 		w.Nil()
@@ -148,7 +161,7 @@ func DecodeResult(b []byte) (Result, error) {
 	if version := r.Uint64(); version != resultVersion {
 		r.Fail("result of version %d, this program reads version %d", version, resultVersion)
 	}
-	values := r.ArrayLen(7)
+	values := r.ArrayLen(8)
 	if values < 4 {
 		r.Fail("result with %d values", values)
 	}
@@ -161,6 +174,18 @@ func DecodeResult(b []byte) (Result, error) {
 	}
 	res.Codes = decodeCodes(&r)
 	switch values {
+	case 8:
+		tasks := r.Nil()
+		if !r.Nil() {
+			res.MissingKeys = decodeKeys(&r)
+		}
+		held, receivedMs := r.Nil(), r.Int64()
+		if !tasks || !held || receivedMs == 0 || len(res.Messages) == 0 {
+			r.Fail("a time in an answer that is not that to a receive")
+		}
+		for i := range res.Messages {
+			res.Messages[i].ReceivedMs = receivedMs
+		}
 	case 7:
 		if tasks, locked := r.Nil(), r.Nil(); !tasks || !locked {
 			r.Fail("tasks or data keys in the answer to a delete")

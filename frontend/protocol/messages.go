@@ -1,6 +1,9 @@
 package protocol
 
-import "io"
+import (
+	"io"
+	"time"
+)
 
 // OutgoingMessage is a message that a producer sends.
 type OutgoingMessage struct {
@@ -206,6 +209,9 @@ type ReceivedMessage struct {
 	// Attributes has the ones that were asked for. AttributesDigest covers these, and is absent if there are none.
 	Attributes       []MessageAttribute
 	AttributesDigest Optional[Digest]
+	// QueueTime is the replicated time of the queue at the receive, and LocalTime the frontend's. Only messages of a
+	// subscription can have them. They are not sent to clients.
+	QueueTime, LocalTime time.Time
 }
 
 // ReceiveMessageResponse is the answer of ReceiveMessage.

@@ -16,10 +16,14 @@ import (
 	"chasqui/metadata/catalog"
 )
 
-// confirmationExpired reports whether the endpoint has not confirmed a subscription in time.
-func (s *Service) confirmationExpired(set settings) bool {
-	until, err := time.Parse(time.RFC3339, set[subscriptionUntil])
-	return err == nil && s.host.Clock.Now().After(until)
+// confirmationExpired reports whether the endpoint has not confirmed a subscription in time. The wait begins at a
+// time of the catalog, because the frontend that wrote subscriptionUntil may have had a wrong clock.
+func confirmationExpired(record *catalog.Queue, set settings, now time.Time) bool {
+	sinceMs := record.CreatedMs
+	if set[subscriptionUnsubscribed] != "" { // an ended subscription cannot be changed
+		sinceMs = record.ModifiedMs
+	}
+	return set[subscriptionUntil] != "" && now.Sub(time.UnixMilli(sinceMs)) > tokenLife
 }
 
 // awaitConfirmation lets a subscription wait for its endpoint.
@@ -49,8 +53,15 @@ func (s *Service) confirmSubscription(
 	if !ok {
 		return nil, sns.Invalid("Token")
 	}
-	err := s.changeSettings(ctx, arn, func(present settings) error {
-		if s.confirmationExpired(present) || subtle.ConstantTimeCompare([]byte(secret),
+	record, err := s.catalog.GetQueue(ctx, arn.Account, catalog.SubscriptionRecord(arn.Topic, arn.Subscription))
+	if errors.Is(err, metadata.ErrNoSuchQueue) {
+		return nil, sns.Invalid("Token")
+	}
+	if err != nil {
+		return nil, err
+	}
+	err = s.changeSettings(ctx, arn, func(present settings) error {
+		if confirmationExpired(record, present, s.host.Clock.Now()) || subtle.ConstantTimeCompare([]byte(secret),
 			[]byte(present[subscriptionToken])) == 0 {
 			return sns.Invalid("Token")
 		}

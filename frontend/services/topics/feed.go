@@ -19,6 +19,7 @@ import (
 	"chasqui/frontend/services/sns"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
+	"chasqui/node"
 )
 
 // Each subscription has an internal queue for messages that are not delivered yet. A message there keeps its body and
@@ -337,7 +338,7 @@ func (s *Service) Deliver(
 	if err != nil {
 		return nil, err
 	}
-	if s.confirmationExpired(sub.settings) {
+	if len(messages) > 0 && confirmationExpired(record, sub.settings, s.queueTime(&messages[0])) {
 		return nil, s.deleteRecord(ctx, record.Account, record.Name)
 	}
 	outcomes := make([]push.Disposition, len(messages))
@@ -385,8 +386,8 @@ func (s *Service) retryLater(m *protocol.ReceivedMessage, cause error) push.Disp
 }
 
 // expiresSoon reports whether the retention of a message ends soon. A message waits for one retention in the log of a
-// FIFO topic, and for one in the queue of its subscription. If it seems older, the clock of this frontend is ahead, and
-// one failed attempt would lose a new message.
+// FIFO topic, and for one in the queue of its subscription. If it seems older, a clock is wrong, and one failed
+// attempt would lose a new message.
 func (s *Service) expiresSoon(m *protocol.ReceivedMessage) bool {
 	age := s.ageOf(m)
 	return age > (retentionSeconds-expiryMarginSeconds)*time.Second && age < 2*retentionSeconds*time.Second
@@ -398,7 +399,16 @@ func (s *Service) ageOf(m *protocol.ReceivedMessage) time.Duration {
 	if err != nil {
 		return 0
 	}
-	return s.host.Clock.Now().Sub(time.UnixMilli(ms))
+	return s.queueTime(m).Sub(time.UnixMilli(ms))
+}
+
+// queueTime returns the present time of the queue that a message is from. The clock of this frontend may be wrong, so
+// it only measures how long the message was held. Before feature.ReceiveTime, queues do not tell their time.
+func (s *Service) queueTime(m *protocol.ReceivedMessage) time.Time {
+	if m.QueueTime.IsZero() {
+		return s.host.Clock.Now()
+	}
+	return m.QueueTime.Add(node.Since(s.host.Clock, m.LocalTime))
 }
 
 // fifoRetryMax caps the retry delay of a FIFO topic's message.

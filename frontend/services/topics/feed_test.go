@@ -22,3 +22,14 @@ func TestAClockThatIsFarAheadEndsNoRetries(t *testing.T) {
 		require.Equal(t, expires, s.expiresSoon(m), "%v", age)
 	}
 }
+
+func TestAMessageAgesWhileItIsHeld(t *testing.T) {
+	s := &Service{host: nodetest.RealHost(t)}
+	m := &protocol.ReceivedMessage{
+		SystemAttributes: []protocol.Pair{{Name: "SentTimestamp", Value: "0"}},
+		QueueTime:        time.Unix(retentionSeconds-2*expiryMarginSeconds, 0), LocalTime: s.host.Clock.Now(),
+	}
+	require.False(t, s.expiresSoon(m))
+	m.LocalTime = m.LocalTime.Add(-90 * time.Minute)
+	require.True(t, s.expiresSoon(m))
+}

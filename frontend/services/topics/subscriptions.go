@@ -32,7 +32,7 @@ const (
 	// subscriptionToken is the secret that confirms the subscription.
 	subscriptionToken = "Token"
 	// subscriptionUntil is when a subscription is removed unless its endpoint confirms it. One that was ended without a
-	// signature has it too, because its endpoint may subscribe again.
+	// signature has it too, because its endpoint may subscribe again. Only earlier versions read the time.
 	subscriptionUntil        = "Until"
 	subscriptionUnsubscribed = "Ended"
 	// subscriptionBaseURL is the scheme and host by which the subscriber has reached this service.
@@ -104,7 +104,8 @@ func (s *Service) subscribeOnce(ctx context.Context, c *Caller, q *sns.Subscribe
 		if known.settings[subscriptionProtocol] != q.Protocol || known.settings[subscriptionEndpoint] != endpoint {
 			continue
 		}
-		if known.settings[subscriptionUnsubscribed] != "" || s.confirmationExpired(known.settings) {
+		if known.settings[subscriptionUnsubscribed] != "" ||
+			confirmationExpired(known.record, known.settings, s.host.Clock.Now()) {
 			if err := s.deleteRecord(ctx, known.record.Account, known.record.Name); err != nil {
 				return nil, err
 			}

@@ -137,4 +137,6 @@ const (
 	// PipelinedAppends lets a leader send an append before the previous one is acknowledged. Earlier followers reject
 	// an append whose handler overtakes that of the previous one.
 	PipelinedAppends = 9
+	// ReceiveTime adds Message.ReceivedMs to the answer to a receive from a subscription.
+	ReceiveTime = 9
 )
