@@ -5,12 +5,15 @@ import (
 	"time"
 )
 
-// UntilAligned returns how long periodic work with an interval must wait: until the next multiple of the interval by
-// the wall clock, or the one after it if that is less than half an interval away. So all periodic work of a process is
-// due at the same moments. A process that wakes up for all of it at once spends half as much on an idle cluster as one
-// that wakes up for each part.
+// phaseDivisor shifts periodic work by a seventh of its interval, which keeps the usual intervals apart.
+const phaseDivisor = 7
+
+// UntilAligned returns how long periodic work with an interval must wait: until its next turn by the wall clock, or the
+// turn after it if that is less than half an interval away. All work with the same interval has the same turns, so a
+// process wakes up once for it, which halves the cost of an idle cluster. Other intervals have other turns, because all
+// periodic work at once would delay requests by milliseconds.
 func UntilAligned(clock Clock, interval time.Duration) time.Duration {
-	wait := interval - time.Duration(clock.Now().UnixNano())%interval
+	wait := interval - (time.Duration(clock.Now().UnixNano())-interval/phaseDivisor)%interval
 	if wait < interval/2 {
 		wait += interval
 	}

@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,13 +15,28 @@ import (
 func TestPeriodicWorkIsDueTogether(t *testing.T) {
 	clock := nodetest.RealHost(t).Clock
 	synctest.Test(t, func(*testing.T) {
-		time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second + 300*time.Millisecond)))
+		time.Sleep(node.UntilAligned(clock, time.Second) + 300*time.Millisecond)
 		require.Equal(t, 700*time.Millisecond, node.UntilAligned(clock, time.Second))
-		require.Equal(t, 200*time.Millisecond, node.UntilAligned(clock, 250*time.Millisecond))
 		time.Sleep(300 * time.Millisecond)
 		require.Equal(t, 1400*time.Millisecond, node.UntilAligned(clock, time.Second),
 			"less than half an interval would be too soon")
 		time.Sleep(1400 * time.Millisecond)
 		require.Equal(t, time.Second, node.UntilAligned(clock, time.Second))
 	})
+}
+
+func TestWorkWithOtherIntervalsIsDueAtOtherTimes(t *testing.T) {
+	clock := nodetest.RealHost(t).Clock
+	var turns []time.Time
+	for _, ms := range []time.Duration{200, 500, 1000, 2000} {
+		synctest.Test(t, func(*testing.T) { // each begins at the same time
+			for end := time.Now().Add(time.Minute); time.Now().Before(end); turns = append(turns, time.Now()) {
+				time.Sleep(node.UntilAligned(clock, ms*time.Millisecond))
+			}
+		})
+	}
+	slices.SortFunc(turns, time.Time.Compare)
+	for i := range turns[1:] {
+		require.Greater(t, turns[i+1].Sub(turns[i]), 10*time.Millisecond)
+	}
 }
