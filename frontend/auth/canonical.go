@@ -15,6 +15,8 @@ const (
 	parametersMax = 2000
 	// explanationBytesMax bounds the part of the canonical request that a client with a wrong signature gets.
 	explanationBytesMax = 4 << 10
+	// usualRequestBytes is room for the canonical request of an SDK.
+	usualRequestBytes = 1024
 	// hashDigits is how many digits of a value's hash are shown.
 	hashDigits = 16
 )
@@ -23,8 +25,8 @@ const (
 // change them.
 var shownHeaders = []string{"content-length", "content-type", "host", "x-amz-date", "x-amz-target"}
 
-// canonicalRequest returns the canonical request. The client and the server build this text independently, and its hash
-// is signed.
+// canonicalRequest appends the canonical request to text. The client and the server build it independently, and its
+// hash is signed.
 //
 //	POST                               method
 //	/000000000000/orders               path as it came, escaped once more
@@ -36,12 +38,11 @@ var shownHeaders = []string{"content-length", "content-type", "host", "x-amz-dat
 //	e3b0c44298fc1c149afbf4c8996fb...   SHA-256 of the body
 //
 // If shown is true, hashes replace values that might be secret.
-func (c *Claim) canonicalRequest(bodySum string, shown bool) ([]byte, error) {
+func (c *Claim) canonicalRequest(text []byte, bodySum string, shown bool) ([]byte, error) {
 	parameters, err := readQuery(c.request.URL.RawQuery)
 	if err != nil {
 		return nil, err
 	}
-	text := make([]byte, 0, 1024)
 	text = append(append(text, c.request.Method...), '\n')
 	text = append(appendEscaped(text, rawPath(c.request.URL), unreserved+"/"), '\n')
 	text = append(appendParameters(text, parameters, shown), '\n')
@@ -172,7 +173,7 @@ func appendHash(text []byte, value string) []byte {
 // describeMismatch returns the canonical request for a client whose signature is wrong. The usual cause is a proxy that
 // has changed the Host.
 func (c *Claim) describeMismatch(bodySum string) string {
-	text, err := c.canonicalRequest(bodySum, true)
+	text, err := c.canonicalRequest(nil, bodySum, true)
 	if err != nil {
 		return ""
 	}

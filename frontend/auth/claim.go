@@ -69,8 +69,9 @@ func Parse(r *http.Request, now time.Time) (*Claim, error) {
 
 // read reads a claim and returns an error if it is malformed. check decides whether this service accepts it.
 func read(r *http.Request) (*Claim, error) {
-	fields, err := findCredential(r)
-	if err != nil || fields == nil {
+	fields := map[string]string{} // on the stack
+	err := findCredential(r, fields)
+	if err != nil || len(fields) == 0 {
 		return new(Claim), err
 	}
 	c := &Claim{request: r, date: fields["Date"], signedHeaders: fields["SignedHeaders"]}
@@ -102,22 +103,20 @@ func read(r *http.Request) (*Claim, error) {
 	return c, c.checkHeaders()
 }
 
-// findCredential returns the fields of the only credential of a request, or nil if it has none. Their names are those
-// in a presigned URL, without X-Amz-. A request with any part of a credential is never anonymous.
-func findCredential(r *http.Request) (map[string]string, error) {
-	fields, err := presigned(r.URL.RawQuery)
+// findCredential fills in the fields of the only credential of a request, if it has one. Their names are those in a
+// presigned URL, without X-Amz-. A request with any part of a credential is never anonymous.
+func findCredential(r *http.Request, fields map[string]string) error {
+	err := presigned(r.URL.RawQuery, fields)
 	headers := r.Header["Authorization"]
 	switch {
-	case err != nil:
-		return nil, err
-	case len(headers) == 0:
-		return fields, nil
-	case len(headers) > 1 || fields != nil:
-		return nil, malformed("A request must have one Authorization header, or the parameters of a presigned " +
+	case err != nil || len(headers) == 0:
+		return err
+	case len(headers) > 1 || len(fields) > 0:
+		return malformed("A request must have one Authorization header, or the parameters of a presigned " +
 			"URL, and not both.")
 	}
 	scheme, rest, _ := strings.Cut(headers[0], " ")
-	fields = map[string]string{"Algorithm": scheme}
+	fields["Algorithm"] = scheme
 	if dates := r.Header["X-Amz-Date"]; len(dates) == 1 {
 		fields["Date"] = dates[0]
 	}
@@ -125,38 +124,34 @@ func findCredential(r *http.Request) (map[string]string, error) {
 		name, value, _ := strings.Cut(strings.TrimSpace(field), "=")
 		_, repeated := fields[name]
 		if repeated || name != "Credential" && name != "SignedHeaders" && name != "Signature" {
-			return nil, malformed("The Authorization header must be: " + algorithm +
+			return malformed("The Authorization header must be: " + algorithm +
 				" Credential=..., SignedHeaders=..., Signature=...")
 		}
 		fields[name] = value
 	}
-	return fields, nil
+	return nil
 }
 
-// presigned returns the fields of a credential in a URL, with names without X-Amz-. It returns nil if there are none.
-func presigned(query string) (map[string]string, error) {
+// presigned fills in the fields of a credential in a URL, with names without X-Amz-.
+func presigned(query string, fields map[string]string) error {
 	parameters, err := readQuery(query)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	var fields map[string]string
 	for _, p := range parameters {
 		if strings.EqualFold(p.name, "AWSAccessKeyId") {
-			return nil, &Error{Kind: OldSignature}
+			return &Error{Kind: OldSignature}
 		}
 		if !isCredential(p.name) {
 			continue
 		}
 		name := p.name[len("X-Amz-"):]
 		if _, repeated := fields[name]; repeated {
-			return nil, malformed("The parameter " + p.name + " occurs twice.")
-		}
-		if fields == nil {
-			fields = make(map[string]string)
+			return malformed("The parameter " + p.name + " occurs twice.")
 		}
 		fields[name] = p.value
 	}
-	return fields, nil
+	return nil
 }
 
 // isCredential reports whether a parameter of a URL is part of a credential. A name in other upper or lower case

@@ -5,8 +5,10 @@ import (
 	"crypto/sha256"
 	"crypto/subtle"
 	"encoding/hex"
+	"hash"
 	"net/http"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -22,13 +24,14 @@ const signingKeysMax = 4
 type Key struct {
 	principal   Principal
 	secret      string
-	signingKeys atomic.Pointer[[]signingKey]
+	signingKeys atomic.Pointer[[]*signingKey]
 }
 
 // signingKey is the key that signs the requests of one scope.
 type signingKey struct {
 	scope string
-	key   []byte
+	// macs has HMACs with the key. To make one takes longer than to sign with it.
+	macs sync.Pool
 }
 
 // NewKey returns the access key with an id. It belongs to a user of an account, or to the account's root if user is "".
@@ -80,7 +83,7 @@ func (c *Claim) Verify(key *Key, body [sha256.Size]byte) (Principal, error) {
 	if declared := c.request.Header.Get("X-Amz-Content-Sha256"); declared != "" && declared != bodySum {
 		return Principal{}, &Error{WrongSignature, "X-Amz-Content-Sha256 is not the SHA-256 of the body that arrived."}
 	}
-	text, err := c.canonicalRequest(bodySum, false)
+	text, err := c.canonicalRequest(make([]byte, 0, usualRequestBytes), bodySum, false)
 	if err != nil {
 		return Principal{}, err
 	}
@@ -89,7 +92,7 @@ func (c *Claim) Verify(key *Key, body [sha256.Size]byte) (Principal, error) {
 		return Principal{}, &Error{WrongSignature, c.describeMismatch(bodySum)}
 	}
 	if !cached { // only after a valid signature, so that attackers cannot evict keys that are in use
-		key.cacheSigningKey(c.scope, signing)
+		key.cacheSigningKey(signing)
 	}
 	return key.principal, nil
 }
@@ -101,13 +104,13 @@ func (k *Key) Sign(r *http.Request, region string, body []byte, now time.Time) e
 	c := Claim{request: r, date: date, scope: date[:dayBytes] + "/" + region + "/" + service + "/" + scopeEnd,
 		signedHeaders: "host;x-amz-date;x-amz-target"}
 	bodySum := sha256.Sum256(body)
-	text, err := c.canonicalRequest(hex.EncodeToString(bodySum[:]), false)
+	text, err := c.canonicalRequest(nil, hex.EncodeToString(bodySum[:]), false)
 	if err != nil {
 		return err
 	}
 	signing, cached := k.signingKey(c.scope)
 	if !cached {
-		k.cacheSigningKey(c.scope, signing)
+		k.cacheSigningKey(signing)
 	}
 	r.Header.Set("Authorization", algorithm+" Credential="+k.principal.keyID+"/"+c.scope+", SignedHeaders="+
 		c.signedHeaders+", Signature="+hex.EncodeToString(c.signatureOf(text, signing)))
@@ -115,31 +118,41 @@ func (k *Key) Sign(r *http.Request, region string, body []byte, now time.Time) e
 }
 
 // signatureOf returns the signature of a canonical request.
-func (c *Claim) signatureOf(text, signing []byte) []byte {
+func (c *Claim) signatureOf(text []byte, signing *signingKey) []byte {
 	sum := sha256.Sum256(text)
-	return sign(signing, algorithm+"\n"+c.date+"\n"+c.scope+"\n"+hex.EncodeToString(sum[:]))
+	signed := make([]byte, 0, len(algorithm)+len(c.date)+len(c.scope)+3+hex.EncodedLen(len(sum)))
+	for _, line := range []string{algorithm, c.date, c.scope} {
+		signed = append(append(signed, line...), '\n')
+	}
+	mac := signing.macs.Get().(hash.Hash)
+	defer signing.macs.Put(mac)
+	mac.Reset()
+	mac.Write(hex.AppendEncode(signed, sum[:]))
+	return mac.Sum(signed[:0])
 }
 
 // signingKey returns the key for a scope, and whether it was cached.
-func (k *Key) signingKey(scope string) (key []byte, cached bool) {
-	if signing := k.signingKeys.Load(); signing != nil {
-		for _, s := range *signing {
+func (k *Key) signingKey(scope string) (signing *signingKey, cached bool) {
+	if known := k.signingKeys.Load(); known != nil {
+		for _, s := range *known {
 			if s.scope == scope {
-				return s.key, true
+				return s, true
 			}
 		}
 	}
-	key = []byte("AWS4" + k.secret)
+	key := []byte("AWS4" + k.secret)
 	for part := range strings.SplitSeq(scope, "/") {
 		key = sign(key, part)
 	}
-	return key, false
+	signing = &signingKey{scope: strings.Clone(scope)} // the scope is part of a longer header
+	signing.macs.New = func() any { return hmac.New(sha256.New, key) }
+	return signing, false
 }
 
 // cacheSigningKey caches a signing key, and evicts the oldest if the cache is full. If two requests race, one of the
 // keys may be lost, and is derived again.
-func (k *Key) cacheSigningKey(scope string, key []byte) {
-	signing := []signingKey{{strings.Clone(scope), key}} // the scope is part of a longer header
+func (k *Key) cacheSigningKey(newest *signingKey) {
+	signing := []*signingKey{newest}
 	if others := k.signingKeys.Load(); others != nil {
 		signing = append(signing, (*others)[:min(len(*others), signingKeysMax-1)]...)
 	}
