@@ -27,7 +27,7 @@ import (
 var open = []string{
 	"node/real", "node/virtual", "node/nodetest", "sim", "cmd/sim", "cmd/docs", "cmd/judge", "chaos", "examples",
 	"cmd/chasqui/examiner", "cmd/chasqui/testrun", // run the tests of users
-	"cmd/chasqui/cpu/cores.go", // looks after the scheduler of a real process
+	"cmd/chasqui/cpu/cores.go", "cmd/chasqui/cpu/sweep.go", // look after the scheduler of a real process
 }
 
 // exceptions are the single uses allowed elsewhere, by file and what is used, each with its reason. One that is not

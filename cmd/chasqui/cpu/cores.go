@@ -38,11 +38,16 @@ func fitCoresUntil(ctx context.Context) {
 	ticks := time.NewTicker(coresInterval)
 	defer ticks.Stop()
 	most, at, used := coresLimit(), time.Now(), cli.ProcessorTime()
-	cores, looked := most, at
+	cores, looked, sweep := most, at, sweeps(ctx)
 	for {
 		select {
 		case <-ctx.Done():
 			return
+		case <-sweep:
+			if cores == 1 {
+				pollDuringSweep()
+			}
+			continue
 		case <-ticks.C:
 		}
 		now, total := time.Now(), cli.ProcessorTime()
