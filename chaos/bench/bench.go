@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -41,7 +42,7 @@ type Service interface {
 // Options of a run. The struct tags are for the flag parser kong.
 type Options struct {
 	Rounds int    `help:"How many turns each system has. Medians are reported." default:"3"`
-	Only   string `help:"Do only the work whose name contains this, such as \"128 clients\" or idle." default:""`
+	Only   string `help:"Do only the work whose name contains this, such as \"128 clients|idle\"." default:""`
 
 	Steady    time.Duration `help:"How long a steady load lasts." default:"30s"`
 	RoundTrip time.Duration `help:"Delay packets between hosts by this much there and back. It needs unshare -rn."`
@@ -112,7 +113,8 @@ func Run(ctx context.Context, o Options, systems []System, out, progress io.Writ
 	}
 	var chosen []work
 	for _, w := range works {
-		if strings.Contains(w.name, o.Only) {
+		named := func(part string) bool { return strings.Contains(w.name, part) }
+		if slices.ContainsFunc(strings.Split(o.Only, "|"), named) {
 			if w.duration = o.Steady; w.duration < w.every {
 				return fmt.Errorf("--steady %v: must be at least %v", o.Steady, w.every)
 			}

@@ -59,7 +59,7 @@ func TestSystemsAreComparedInTurns(t *testing.T) {
 		fast := &pretended{name: "fast", request: time.Millisecond, turns: &turns}
 		slow := &pretended{name: "slow", request: 4 * time.Millisecond, turns: &turns}
 		systems := []System{fast.system(), slow.system()}
-		require.NoError(t, Run(t.Context(), Options{Rounds: 2, Only: "one client"}, systems, &out, io.Discard))
+		require.NoError(t, Run(t.Context(), Options{Rounds: 2, Only: "one client|nothing"}, systems, &out, io.Discard))
 		require.Equal(t, []string{"fast", "slow", "slow", "fast"}, turns)
 		before, _, _ := strings.Cut(out.String(), "| 99.9th percentile")
 		require.Equal(t, `| messages a second                          |  fast | slow |               ratio |
