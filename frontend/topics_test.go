@@ -666,9 +666,13 @@ func TestMessageGroupsOfATopicDeduplicateForThemselves(t *testing.T) {
 			publish("10 EUR", "anna", "berta", "anna")
 			time.Sleep(time.Minute)
 			got := c.receive(url, "AttributeNames", []string{"All"})
-			require.Equal(t, []string{"5 EUR", "10 EUR", "10 EUR"}, bodies(got))
-			sum := sha256.Sum256([]byte("10 EUR"))
-			require.Equal(t, hex.EncodeToString(sum[:]), got[1]["Attributes"].(document)["MessageDeduplicationId"])
+			groups, texts := map[any][]string{}, bodies(got) // groups have no order among each other
+			for i, message := range got {
+				attributes, sum := message["Attributes"].(document), sha256.Sum256([]byte(texts[i]))
+				groups[attributes["MessageGroupId"]] = append(groups[attributes["MessageGroupId"]], texts[i])
+				require.Equal(t, hex.EncodeToString(sum[:]), attributes["MessageDeduplicationId"])
+			}
+			require.Equal(t, map[any][]string{"anna": {"5 EUR", "10 EUR"}, "berta": {"10 EUR"}}, groups)
 		})
 	}
 }

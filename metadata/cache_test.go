@@ -371,7 +371,7 @@ func TestTopologyRefresh(t *testing.T) {
 
 		// The topology is refreshed in the background, also after an outage.
 		s.set(func() { s.topology = topologyOf(1, "1", 2, "a", "b") })
-		time.Sleep(DefaultCacheConfig().TopologyInterval)
+		time.Sleep(DefaultCacheConfig().TopologyInterval * 3 / 2)
 		synctest.Wait()
 		leader, _ := c.SlotLeader(0)
 		require.Equal(t, "b", leader)

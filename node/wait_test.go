@@ -22,13 +22,15 @@ func TestPeriodicWorkIsDueTogether(t *testing.T) {
 			"less than half an interval would be too soon")
 		time.Sleep(1400 * time.Millisecond)
 		require.Equal(t, time.Second, node.UntilAligned(clock, time.Second))
+		time.Sleep(node.UntilAligned(clock, 10*time.Second))
+		require.Equal(t, time.Now().Round(10*time.Second), time.Now().Round(0))
 	})
 }
 
 func TestWorkWithOtherIntervalsIsDueAtOtherTimes(t *testing.T) {
 	clock := nodetest.RealHost(t).Clock
 	var turns []time.Time
-	for _, ms := range []time.Duration{200, 500, 1000, 2000} {
+	for _, ms := range []time.Duration{200, 500, 1000, 2000, 10_000} {
 		synctest.Test(t, func(*testing.T) { // each begins at the same time
 			for end := time.Now().Add(time.Minute); time.Now().Before(end); turns = append(turns, time.Now()) {
 				time.Sleep(node.UntilAligned(clock, ms*time.Millisecond))

@@ -46,6 +46,7 @@ func newService(t *testing.T) (*service, *Set) {
 		Policies: map[string]string{"all": `{"Statement":[{"Effect":"Allow","Action":"sqs:*","Resource":"*"}]}`}})
 	s.set(s.key("ann", "ANN"))
 	s.set(s.key("", "ROOT"))
+	time.Sleep(node.UntilAligned(host.Clock, interval))
 	set := New(host, s, keyring)
 	t.Cleanup(set.Close)
 	synctest.Wait()
