@@ -153,6 +153,27 @@ func TestReplicationGoesOnAfterAPipelineFails(t *testing.T) {
 	})
 }
 
+// The only follower takes an append so late that it rejects the next one. No further entry makes raft send again.
+func TestAnAppendThatCameTooEarlyIsSentAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := layFarCluster(t, feature.PipelinedAppends)
+		var late atomic.Bool
+		c.hosts, c.cfg.CommitTimeout = c.hosts[:2], time.Second
+		c.cfg.CheckBackpressure = func() error {
+			if late.Swap(false) {
+				time.Sleep(2 * overtakenWait)
+			}
+			return nil
+		}
+		leader := c.startAll(t)
+		leader.stream(t, 0, 50)
+		late.Store(true)
+		start := time.Now()
+		leader.stream(t, 50, 5)
+		require.Less(t, time.Since(start), c.cfg.CommitTimeout/2)
+	})
+}
+
 // The follower misses more appends than a pipeline holds. Then no new entry comes that would make raft send.
 func TestAFollowerCatchesUpAfterAFullPipeline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
