@@ -31,6 +31,9 @@ func FitCores(tasks *node.Tasks) {
 	if runtime.NumCPU() > 1 && os.Getenv("GOMAXPROCS") == "" {
 		tasks.Go("fit cores", fitCoresUntil)
 	}
+	if runtime.GOARCH != "wasm" { // which has no sockets to look at
+		tasks.Go("poll during sweeps", pollDuringSweeps)
+	}
 }
 
 func fitCoresUntil(ctx context.Context) {
@@ -38,16 +41,11 @@ func fitCoresUntil(ctx context.Context) {
 	ticks := time.NewTicker(coresInterval)
 	defer ticks.Stop()
 	most, at, used := coresLimit(), time.Now(), cli.ProcessorTime()
-	cores, looked, sweep := most, at, sweeps(ctx)
+	cores, looked := most, at
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-sweep:
-			if cores == 1 {
-				pollDuringSweep()
-			}
-			continue
 		case <-ticks.C:
 		}
 		now, total := time.Now(), cli.ProcessorTime()

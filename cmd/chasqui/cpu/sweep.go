@@ -40,11 +40,23 @@ func sweeps(ctx context.Context) <-chan struct{} {
 	return began
 }
 
-// pollDuringSweep keeps looking at the network for about as long as a sweep takes.
-func pollDuringSweep() {
-	for end := time.Now().Add(time.Duration(pollNetwork()>>20) * sweepTimePerMiB); time.Now().Before(end); {
-		time.Sleep(pollInterval)
-		pollNetwork()
+// pollDuringSweeps looks at the network for about as long as each sweep takes, while the process has one thread.
+func pollDuringSweeps(ctx context.Context) {
+	needed := func() bool { return ctx.Err() == nil && runtime.GOMAXPROCS(0) == 1 }
+	for began := sweeps(ctx); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-began:
+		}
+		if !needed() {
+			continue
+		}
+		end := time.Now().Add(time.Duration(pollNetwork()>>20) * sweepTimePerMiB)
+		for needed() && time.Now().Before(end) {
+			time.Sleep(pollInterval)
+			pollNetwork()
+		}
 	}
 }
 
