@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"encoding/hex"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,6 +12,8 @@ import (
 
 // drainMax bounds how long receivers go on after the last send.
 const drainMax = 30 * time.Second
+
+var errOverdue = errors.New("no client was free for the send")
 
 // Steady sends a request every so often, whether earlier ones are answered or not, and lets receivers take the
 // messages. All times count from the moment at which a send was due, so a stall counts for each send that it delays.
@@ -25,8 +28,12 @@ func Steady(ctx context.Context, every, duration time.Duration, senders, receive
 		sending.Go(func() {
 			for ctx.Err() == nil {
 				after := time.Duration(next.Add(1)) * every
-				if after > duration || time.Since(sends.start) > duration+drainMax {
+				if after > duration {
 					return
+				}
+				if time.Since(sends.start) > duration+drainMax {
+					sends.failed(errOverdue)
+					continue
 				}
 				due := sends.start.Add(after)
 				pause(ctx, time.Until(due))

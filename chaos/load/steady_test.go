@@ -48,3 +48,12 @@ func TestAStallCountsForEachSendThatItDelays(t *testing.T) {
 		require.Equal(t, []time.Duration{3 * ms, 103 * ms}, []time.Duration{received.P50, received.Slowest})
 	})
 }
+
+func TestSendsThatAreNeverMadeCountAsErrors(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &stalling{bodies: make(chan []byte, 50_000)}
+		sent, _ := Steady(t.Context(), time.Second/50_000, time.Second, []Client{s}, nil)
+		require.ErrorIs(t, sent.Err, errOverdue)
+		require.Equal(t, 50_000, sent.Messages+sent.Errors)
+	})
+}

@@ -4,6 +4,10 @@ package main
 
 import (
 	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -31,4 +35,27 @@ func TestBenchKeepsARate(t *testing.T) {
 	}
 	require.Contains(t, runCommand(t, "bench --rate 1 --size 15"), "needs 16 bytes")
 	require.Contains(t, runCommand(t, "bench --rate=-1"), "--rate -1")
+}
+
+// The server answers no send, so half of them wait for more than half of the time.
+func TestBenchShowsAStallThatLastsToTheEnd(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		if strings.HasSuffix(r.Header.Get("X-Amz-Target"), "Queue") {
+			fmt.Fprint(w, `{"QueueUrl":"q"}`)
+			return
+		}
+		<-r.Context().Done()
+	}))
+	defer server.Close()
+	var lines []struct {
+		Median  float64 `json:"request_p50_ms"`
+		Slowest float64 `json:"request_max_ms"`
+	}
+	command := "bench --rate 1000 --clients 1 --for 400ms -o json --endpoint " + server.URL
+	_, output, _ := strings.Cut(runCommand(t, command), "[")
+	require.NoError(t, json.NewDecoder(strings.NewReader("["+output)).Decode(&lines))
+	require.GreaterOrEqual(t, lines[0].Slowest, 400.0)
+	require.InDelta(t, 0.5, lines[0].Median/lines[0].Slowest, 0.25)
+	require.Contains(t, runCommand(t, "bench --for 0s"), "--for 0s")
 }

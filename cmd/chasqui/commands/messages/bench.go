@@ -55,6 +55,8 @@ const (
 	benchSizeMax    = 100 << 10 // ten of them are as much as a request may have
 	benchRateMax    = 10_000_000
 	benchWait       = time.Second
+	// benchOverdueMax bounds the sends that count as late because no client was free for them before the end.
+	benchOverdueMax = 1_000_000
 	// benchStampBytes is the length of the time at the beginning of a body, with --rate.
 	benchStampBytes = 16
 )
@@ -117,6 +119,9 @@ func (c *BenchCommand) Run(g *cli.Global) (err error) {
 		if flag.value < flag.low || flag.value > flag.high {
 			return cli.Misused("--%s %d: %d to %d are possible", flag.name, flag.value, flag.low, flag.high)
 		}
+	}
+	if c.For <= 0 {
+		return cli.Misused("--for %v: must be more than 0", c.For)
 	}
 	if c.Rate > 0 && c.Size < benchStampBytes {
 		return cli.Misused("--size %d: with --rate, a message needs %d bytes for its time", c.Size, benchStampBytes)
@@ -182,12 +187,26 @@ func (r *benchRun) load(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, r.For)
 	defer cancel()
 	clients := node.NewTasks(ctx)
-	defer clients.Stop()
 	for range r.Clients {
 		clients.Go("send", r.send)
 		clients.Go("receive", r.receive)
 	}
 	<-ctx.Done()
+	end := node.Since(r.clock, r.began)
+	clients.Stop()
+	for i := 0; r.Rate > 0 && i < benchOverdueMax; i++ {
+		after := r.nextDue()
+		if after >= end {
+			break
+		}
+		r.sent.note(end-after, 0, nil)
+	}
+}
+
+// nextDue returns how long after the beginning the next send is due.
+func (r *benchRun) nextDue() time.Duration {
+	before := (r.requests.Add(1) - 1) * int64(r.Batch)
+	return time.Duration(float64(before) / float64(r.Rate) * float64(time.Second))
 }
 
 func (r *benchRun) send(ctx context.Context) {
@@ -201,8 +220,7 @@ func (r *benchRun) send(ctx context.Context) {
 	for ctx.Err() == nil {
 		due := r.clock.Now()
 		if r.Rate > 0 {
-			before := (r.requests.Add(1) - 1) * int64(r.Batch)
-			after := time.Duration(float64(before) / float64(r.Rate) * float64(time.Second))
+			after := r.nextDue()
 			due, body = r.began.Add(after), fmt.Sprintf("%0*x", benchStampBytes, int64(after))+filler[benchStampBytes:]
 			if node.Wait(ctx, r.clock, due.Sub(r.clock.Now())) != nil {
 				return
@@ -214,6 +232,8 @@ func (r *benchRun) send(ctx context.Context) {
 		}
 		if ctx.Err() == nil {
 			r.sent.note(node.Since(r.clock, due), r.Batch, err)
+		} else if r.Rate > 0 { // it counts with its time so far, or a stall at the end would not show
+			r.sent.note(node.Since(r.clock, due), 0, nil)
 		}
 	}
 }
