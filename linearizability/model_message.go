@@ -86,6 +86,8 @@ type messageModel struct {
 	names   []string
 	holdsOf []bitset
 	rivals  []bitset
+	// sure are the messages that one of the certain steps stores.
+	sure bitset
 }
 
 // model returns the specification for porcupine.
@@ -203,6 +205,9 @@ func (m *messageModel) store(s messageState, step *messageStep) (messageState, b
 	}
 	if !s.stored.without(below(i)).empty() || !s.stored.both(m.rivals[i]).without(s.forgotten).empty() {
 		return s, false
+	}
+	if !m.sure.both(below(i)).without(s.stored).empty() {
+		return s, false // the skipped message could never be stored, and the search would try all subsets of a batch
 	}
 	s.stored = s.stored.with(bit(i))
 	return m.hold(s, i, step.hold), true

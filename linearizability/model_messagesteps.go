@@ -65,6 +65,9 @@ func (w *messageWindow) addSends(i int, t *track) {
 			step.hold = w.newHold(i)
 		}
 		w.add(c.op, c.op.Call, to, step)
+		if to < forever {
+			w.sure = w.sure.with(bit(i))
+		}
 		if step.hold >= 0 && w.outlives(t, c.op.Call, delay) {
 			began := to
 			if len(t.creators) > 1 {

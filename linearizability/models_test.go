@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"html"
 	"slices"
+	"strconv"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -95,6 +96,19 @@ func TestTheBudgetOfAWindowEndsTheSearch(t *testing.T) {
 	b.window.end(40, &messageStep{kind: stepEnd})
 	b.specification = &b.messageModel
 	require.Equal(t, undecided, b.window.decide())
+}
+
+// The sends were called in the reverse order of their sequence numbers, so each wrong order is tried first.
+func TestManySendsAtOnceAreJudged(t *testing.T) {
+	const messages = 40
+	var h []Operation
+	for i := range messages {
+		h = append(h, send(fifo, int64(i), 100, "m"+strconv.Itoa(i), strconv.Itoa(messages-i)))
+		h[i].ID = i
+	}
+	windows := windowsOf(h, &newChecker(h, Options{}).options)
+	require.Len(t, windows, 1)
+	require.Equal(t, legal, windows[0].decide())
 }
 
 func TestViolationsOfModelsSpeakPlainly(t *testing.T) {

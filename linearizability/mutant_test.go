@@ -136,8 +136,11 @@ func TestWeakerModelsAreNoticed(t *testing.T) {
 		"fences": func(m *messageModel, _ *messageState, step *messageStep) {
 			m.fifo = m.fifo && step.kind != stepRemove
 		},
+		"numbers": func(m *messageModel, s *messageState, step *messageStep) {
+			m.sure = bitset{}
+			forgetNumbers(s, step)
+		},
 		"sends":         func(_ *messageModel, s *messageState, step *messageStep) { forgetSends(s, step) },
-		"numbers":       func(_ *messageModel, s *messageState, step *messageStep) { forgetNumbers(s, step) },
 		"receive count": func(_ *messageModel, _ *messageState, step *messageStep) { forgetCounts(step) },
 	} {
 		names, _ := missed(modelMutators, weakJudge(func(w *window) {
