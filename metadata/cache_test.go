@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chasqui/metadata/catalog"
+	"chasqui/node"
 	"chasqui/node/nodetest"
 	"chasqui/node/replicas"
 
@@ -370,8 +371,10 @@ func TestTopologyRefresh(t *testing.T) {
 		require.Equal(t, []uint16{0}, c.Slots())
 
 		// The topology is refreshed in the background, also after an outage.
+		time.Sleep(node.UntilAligned(c.host.Clock, DefaultCacheConfig().TopologyInterval))
+		synctest.Wait()
 		s.set(func() { s.topology = topologyOf(1, "1", 2, "a", "b") })
-		time.Sleep(DefaultCacheConfig().TopologyInterval * 3 / 2)
+		time.Sleep(DefaultCacheConfig().TopologyInterval)
 		synctest.Wait()
 		leader, _ := c.SlotLeader(0)
 		require.Equal(t, "b", leader)
