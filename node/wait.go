@@ -8,13 +8,13 @@ import (
 const (
 	// phaseDivisor shifts periodic work by a seventh of its interval, which keeps the usual intervals apart.
 	phaseDivisor = 7
-	// unshiftedInterval and its multiples are not shifted, because the history of queues names its rounds by round times.
+	// unshiftedInterval and its multiples are not shifted: the history of queues expects samples at multiples of 10 s.
 	unshiftedInterval = 10 * time.Second
 )
 
 // UntilAligned returns how long periodic work with an interval must wait: until its next turn by the wall clock, or the
 // turn after it if that is less than half an interval away. All work with the same interval has the same turns, so a
-// process wakes up once for it, which halves the cost of an idle cluster. Other intervals have other turns, because all
+// process wakes up once for it, which makes an idle cluster cheaper. Other intervals have other turns, because all
 // periodic work at once would delay requests by milliseconds.
 func UntilAligned(clock Clock, interval time.Duration) time.Duration {
 	phase := interval % unshiftedInterval / phaseDivisor

@@ -293,7 +293,6 @@ func (b *batcher) waitForSpace(ctx context.Context, since time.Time) time.Time {
 		if since.IsZero() {
 			since = groups.host.Clock.Now()
 		}
-		// WaitAligned sleeps until a multiple of the interval, so that the periodic timers of a process fire together.
 		if node.Since(groups.host.Clock, since) > spaceWaitMax ||
 			node.WaitAligned(ctx, groups.host.Clock, spacePollInterval) != nil {
 			return since

@@ -144,8 +144,8 @@ func (a *pipelinedAppend) Response() *raft.AppendEntriesResponse {
 		err = t.finishAppend(a.id, a.req, a.resp, body, a.localAppend)
 	}
 	if err == nil && !a.resp.Success && a.resp.Term == a.req.Term {
-		// It has overtaken the previous append, which the follower has acknowledged by now. After a rejection raft would
-		// send nothing until the next entry or CommitTimeout.
+		// This append has overtaken the previous one, which the follower has acknowledged by now. After a rejection raft
+		// would send nothing until the next entry or CommitTimeout.
 		body, err = t.callWithClock(a.id, MethodAppend, t.appendTimeout(a.req), t.encodeAppend(a.id, a.req)...)
 		if err == nil {
 			err = t.finishAppend(a.id, a.req, a.resp, body, a.localAppend)

@@ -232,7 +232,7 @@ func (r *benchRun) send(ctx context.Context) {
 		}
 		if ctx.Err() == nil {
 			r.sent.note(node.Since(r.clock, due), r.Batch, err)
-		} else if r.Rate > 0 { // it counts with its time so far, or a stall at the end would not show
+		} else if r.Rate > 0 { // an unanswered send counts with its time so far, so that a stall at the end shows
 			r.sent.note(node.Since(r.clock, due), 0, nil)
 		}
 	}
