@@ -158,6 +158,38 @@ func TestEachVirtualIPHasAHolder(t *testing.T) {
 	}
 }
 
+// readsOf is a disk whose reads all have one result.
+type readsOf int64
+
+func (result readsOf) Do(abi.DiskOp, uint32, int64, string, []byte) (int64, world.PendingDisk) {
+	return int64(result), nil
+}
+
+func TestAStartingHostMayReadItsLogs(t *testing.T) {
+	for name, test := range map[string]struct {
+		age    time.Duration
+		result readsOf
+		storm  bool
+	}{
+		"replay":        {2500 * time.Millisecond, 1, false},
+		"failing reads": {2500 * time.Millisecond, -readsOf(abi.InputOutput), true},
+		"later":         {12500 * time.Millisecond, 1, true},
+	} {
+		const boot = 20 * time.Second
+		r := testRun()
+		r.monitorEventRate()
+		host := r.world.AddHost(world.HostSpec{Name: "reader", IP: "10.9.9.9", Disk: test.result})
+		r.world.At(boot, func() { host.BootNative() })
+		r.world.At(boot+test.age, func() {
+			for range eventsMax + 200 {
+				host.Disk(abi.DiskRead, 1, 0, "", nil)
+			}
+		})
+		require.NoError(t, r.world.Run(2*boot, nil))
+		require.Equal(t, test.storm, len(r.result.Violations) == 1, name)
+	}
+}
+
 func TestStormsAreSeen(t *testing.T) {
 	for name, test := range map[string]struct{ events, done int }{"rest": {eventsMax / 2, 0},
 		"storm": {eventsMax + 200, 0}, "work": {eventsMax + 200, 10}} {

@@ -19,10 +19,12 @@ const (
 
 // monitorEventRate looks at every second of the run how much has happened in it.
 func (r *run) monitorEventRate() {
-	last, before, calls := r.world.Trace().Count(), r.recorder.Done(), uint64(0)
+	// A host that starts reads each entry of its logs, so these reads grow with the length of the run.
+	events := func() uint64 { return r.world.Trace().Count() - r.world.StartupReads() }
+	last, before, calls := events(), r.recorder.Done(), uint64(0)
 	var look func()
 	look = func() {
-		now := r.world.Trace().Count()
+		now := events()
 		done := r.recorder.Done()
 		most := uint64(eventsMax*max(1, r.scenario.Topology.Cells) + eventsPerDone*(done-before))
 		r.checked[outcome.RuleStorm]++

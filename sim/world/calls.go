@@ -77,6 +77,9 @@ func (h *Host) Disk(op abi.DiskOp, handle uint32, offset int64, name string, dat
 		if op == abi.DiskRead || op == abi.DiskList {
 			hash = hashBytes(data)
 		}
+		if op == abi.DiskRead && result > 0 && h.w.now-h.bootedAt < int64(startupTime) {
+			h.w.startupReads++
+		}
 		h.w.trace.add(h.localNow(), TraceDisk, h.index, uint64(op)<<56^uint64(result), hash^uint64(offset))
 		return result
 	}

@@ -26,6 +26,7 @@ type Host struct {
 
 	guest       Guest
 	incarnation uint64 // of the program: counts boots
+	bootedAt    int64
 	spent       int64  // time the running program's calls have cost since it was resumed
 	calls       uint64 // of all programs so far
 	killAt      uint64 // the value of calls at which the program is killed; 0: none
@@ -179,6 +180,7 @@ func (h *Host) begin() {
 		broken("%s is booted while it runs", h.name)
 	}
 	h.incarnation++
+	h.bootedAt = h.w.now
 	h.random = h.w.Stream(fmt.Sprintf("host/%s/%d", h.name, h.incarnation))
 	h.ids = uint32(h.random.Uint64()>>40) + 1
 	h.busyUntil, h.deadline, h.killAt, h.dark = 0, never, 0, false

@@ -6,10 +6,14 @@ import (
 	"os"
 	"runtime"
 	"runtime/debug"
+	"runtime/metrics"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"chasqui/node"
 )
 
 var garbage []byte
@@ -33,6 +37,28 @@ func TestEachSweepIsNoticedAtItsBeginning(t *testing.T) {
 		require.Greater(t, pollNetwork(), uint64(garbageBytes/2), "most of the garbage is still there")
 		<-over
 	}
+}
+
+func TestAProcessWithOneThreadPollsAfterACycle(t *testing.T) {
+	t.Setenv("GOMAXPROCS", "1") // FitCores leaves the number alone
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	tasks := node.NewTasks(t.Context())
+	defer tasks.Stop()
+	FitCores(tasks)
+	// Nothing else stops the world in this test, apart from the collector.
+	polls := func() (count uint64) {
+		stops := []metrics.Sample{{Name: "/sched/pauses/total/other:seconds"}}
+		metrics.Read(stops)
+		for _, n := range stops[0].Value.Float64Histogram().Counts {
+			count += n
+		}
+		return count
+	}
+	before := polls()
+	require.Eventually(t, func() bool {
+		runtime.GC()
+		return polls() > before
+	}, 10*time.Second, time.Millisecond)
 }
 
 func TestABusyThreadLooksAtTheNetwork(t *testing.T) {
