@@ -41,9 +41,6 @@ type chasqui struct {
 	*procs.Machines
 }
 
-// Grow implements grower.
-func (c chasqui) Grow(queue string) error { return c.Administer("queue", "grow", queue) }
-
 // SQS is the part of a Service that all services with the API of SQS have in common.
 type SQS struct {
 	API  load.SQS

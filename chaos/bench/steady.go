@@ -17,8 +17,6 @@ const (
 	machines = 3
 	// leaderProbes is how many sends show how fast a machine answers.
 	leaderProbes = 20
-	// growAfter is when the queue of a steady load gets one more partition, if the load lasts twice as long.
-	growAfter = 2 * time.Minute
 )
 
 // findLeader returns the number of the machine that answers a send soonest. It leaves the queue empty.
@@ -43,20 +41,9 @@ func findLeader(ctx context.Context, service Service, queue string) (leader int,
 	return leader, nil
 }
 
-// grower is a Service that can give a queue one more partition.
-type grower interface {
-	Grow(queue string) error
-}
-
 // doSteady sends at a steady rate while consumers keep up, and returns the figures of sends and of their arrival.
 func (w work) doSteady(ctx context.Context, service Service, queue string, clients []load.Client,
 	progress io.Writer) ([]figures, error) {
-	grown := make(chan error, 1)
-	if g, ok := service.(grower); ok && w.duration >= growAfter*2 {
-		defer time.AfterFunc(growAfter, func() { grown <- g.Grow(queue) }).Stop()
-	} else {
-		grown <- nil
-	}
 	before, err := processorTime(service.PIDs())
 	if err != nil {
 		return nil, err
@@ -64,9 +51,6 @@ func (w work) doSteady(ctx context.Context, service Service, queue string, clien
 	sent, received := load.Steady(ctx, w.every, w.duration, clients[steadyReceivers:], clients[:steadyReceivers])
 	after, err := processorTime(service.PIDs())
 	if err := errors.Join(ctx.Err(), err); err != nil {
-		return nil, err
-	}
-	if err := <-grown; err != nil {
 		return nil, err
 	}
 	fmt.Fprintf(progress, "  %v\n  %v\n", sent, received)

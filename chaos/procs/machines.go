@@ -160,12 +160,6 @@ func (m *Machines) RootKey() (key [2]string, err error) {
 	return readRootKey(m.Data(m.Names[0]))
 }
 
-// Administer runs a command as the administrator of the first machine. RootKey must have been called.
-func (m *Machines) Administer(words ...string) error {
-	_, err := m.run(append(words, "--data", m.Data(m.Names[0]))...)
-	return err
-}
-
 // PIDs returns the ids of all processes.
 func (m *Machines) PIDs() []int {
 	var all []int
