@@ -3,6 +3,7 @@ package frontend
 import (
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -64,6 +65,33 @@ func TestALongPollWaitsBehindADeadPartition(t *testing.T) {
 		}
 		require.Equal(t, "200 true", <-received)
 		require.Less(t, time.Since(began), 12*time.Second)
+	})
+}
+
+func TestALongPollGoesStraightToThePartitionThatWokeIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		s := w.frontend(t)
+		url := s.create("q", "ChasquiPartitions", "8")
+		var receives atomic.Int64
+		w.mu.Lock()
+		w.refuse = func(_ uint16, c *queue.Command) error {
+			if c.Kind == queue.KindReceive {
+				receives.Add(1)
+			}
+			return nil
+		}
+		w.mu.Unlock()
+		for range 8 {
+			received := make(chan []byte)
+			go func() { received <- s.send("ReceiveMessage", `{"QueueUrl":"`+url+`","WaitTimeSeconds":20}`).body }()
+			time.Sleep(time.Second)
+			receives.Store(0)
+			s.ok("SendMessage", document{"QueueUrl": url, "MessageBody": "late"})
+			require.Contains(t, string(<-received), "late")
+			require.EqualValues(t, 1, receives.Load())
+			s.ok("SendMessage", document{"QueueUrl": url, "MessageBody": "out of step", "DelaySeconds": 900})
+		}
 	})
 }
 

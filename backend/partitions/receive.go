@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"chasqui/backend"
@@ -17,9 +18,9 @@ import (
 // Receive takes messages from one of the queue's partitions. If there are none, it waits up to wait for some.
 //
 // Receive tries each partition in turn. If all are empty, it long-polls all of them without taking anything, until one
-// has a message. Then it checks that the caller is still authorized, and tries again. So only one receive command is in
-// flight at any time. If there were two, both might return messages, and those of the second would be in flight
-// although no client gets them.
+// has a message. Then it checks that the caller is still authorized, and tries again, beginning with that partition. So
+// only one receive command is in flight at any time. If there were two, both might return messages, and those of the
+// second would be in flight although no client gets them.
 //
 // If a partition is unreachable, the others are still tried. If they are empty and there is time left, Receive
 // long-polls them, and periodically retries the unreachable one.
@@ -68,9 +69,14 @@ func (c *Client) Receive(
 		case left <= 0 || c.waitCtx.Err() != nil:
 			return 0, nil, nil
 		default:
-			record, err = c.waitForMessages(ctx, record, &found, receive.Max, left, waited)
+			var ready int
+			record, ready, err = c.waitForMessages(ctx, record, &found, receive.Max, left, waited)
 			if err != nil || c.waitCtx.Err() != nil {
 				return 0, nil, err
+			}
+			// The messages of the other partitions are meant for the receives that those partitions have woken.
+			if ready != noPartition && receive.AttemptID == "" {
+				start = ready
 			}
 		}
 	}
@@ -121,27 +127,27 @@ func (c *Client) scanPartitions(
 const reachAgain = time.Second
 
 // waitForMessages returns when another scan may find messages, or when the time left is over. It returns the newest
-// record of the queue, after authorizing the caller against it.
+// record of the queue, after authorizing the caller against it, and the result of waitAt.
 func (c *Client) waitForMessages(
 	ctx context.Context, record *catalog.Queue, found *finding, most int, left time.Duration, waited *time.Duration,
-) (*catalog.Queue, error) {
+) (_ *catalog.Queue, ready int, err error) {
 	// The partitions may know newer settings than this record. A wait with older settings would end at once, every
 	// time.
-	record, err := c.currentRecord(ctx, record)
-	if err != nil {
-		return nil, err
+	if record, err = c.currentRecord(ctx, record); err != nil {
+		return nil, noPartition, err
 	}
 	at := all(record)
 	if found.unavailable != nil {
 		at, left = found.empty, min(left, reachAgain)
 	}
 	began := c.clock.Now()
-	err = c.waitAt(ctx, record, at, most, left)
+	ready, err = c.waitAt(ctx, record, at, most, left)
 	*waited += node.Since(c.clock, began)
 	if err = cmp.Or(err, ctx.Err()); err != nil { // the context ends if the client is gone
-		return nil, err
+		return nil, noPartition, err
 	}
-	return c.currentRecord(ctx, record)
+	record, err = c.currentRecord(ctx, record)
+	return record, ready, err
 }
 
 // replayAttempt returns the messages of an earlier receive with the same attempt ID, or none if there was no such
@@ -198,19 +204,28 @@ func (c *Client) receiveFrom(
 
 // Await returns when a receive may find messages, or when wait is over. It takes no message.
 func (c *Client) Await(ctx context.Context, record *catalog.Queue, wait time.Duration) error {
-	return c.waitAt(ctx, record, all(record), 1, wait)
+	_, err := c.waitAt(ctx, record, all(record), 1, wait)
+	return err
 }
 
-// waitAt returns when a receive may find messages in one of the partitions, or when the time left is over.
+const noPartition = -1
+
+// waitAt returns the first of the partitions in which a receive may find messages, or noPartition when the time left is
+// over.
 func (c *Client) waitAt(
 	ctx context.Context, record *catalog.Queue, partitions []int, most int, left time.Duration,
-) error {
+) (ready int, err error) {
+	var first sync.Once
+	ready = noPartition
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(c.waitCtx, cancel)()
-	return c.each(partitions, func(partition int) error {
+	err = c.each(partitions, func(partition int) error {
 		id := IDOf(record, partition)
 		found, err := c.backend.Wait(ctx, record.Slots[partition], id, record.Version, most, left)
+		if found {
+			first.Do(func() { ready = partition })
+		}
 		if found || err != nil {
 			cancel() // one partition is enough, so the waits at the others end
 		}
@@ -219,4 +234,5 @@ func (c *Client) waitAt(
 		}
 		return nil
 	})
+	return ready, err
 }

@@ -154,6 +154,25 @@ func (e *endless) AfterFunc(func()) (stop func() bool) {
 	}
 }
 
+// A woken consumer needs some time to receive. A second consumer that was woken for the same message would find nothing.
+func TestANewLongPollWakesNoSecondOneForTheSameMessage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startAlone(t)
+		settings := &queue.Settings{Name: "q", Version: 1, RetentionMs: 60_000}
+		s.do(t, queue.Command{Kind: queue.KindConfigure, Settings: settings})
+		poll := func() { s.Wait(t.Context(), partition, 1, 1, func(bool, error) {}) }
+		poll()
+		poll()
+		s.do(t, queue.Command{Kind: queue.KindSend, SettingsVersion: 1, Sends: []queue.Send{{Body: []byte("a")}}})
+		synctest.Wait()
+		require.Equal(t, 1, s.Waiting())
+		poll()
+		require.Equal(t, 2, s.Waiting())
+		time.Sleep(recheckInterval * 3 / 2)
+		require.Equal(t, 1, s.Waiting(), "the first consumer has not received the message, so the next one is woken")
+	})
+}
+
 // The context of a call ends after its answer. If a woken long poll still waited for that, each would take the lock of
 // the slot once more.
 func TestAWokenLongPollDoesNotWaitForTheEndOfItsContext(t *testing.T) {

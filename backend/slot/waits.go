@@ -157,6 +157,9 @@ func (s *Slot) park(w *waiter) []*waiter {
 	}
 	w.element = p.queue.PushBack(w)
 	s.requestReload(w.partition)
+	if p.queue.Len() > 1 {
+		return nil // enough waiters were woken for the messages that are there, and the next check is scheduled
+	}
 	return s.wake(nil, w.partition, p, now)
 }
 
