@@ -69,8 +69,13 @@ func (s *Slot) apply(now int64, operations [][]byte) (results []any, woken []*wa
 func (s *Slot) afterCommand(now int64, command *queue.Command, result *queue.Result) {
 	s.history.Record(now, command, result)
 	s.waits.markDirty(command.Partition)
+	if command.Kind == queue.KindConfigure && command.Settings != nil {
+		for _, parent := range command.Settings.SplitFrom { // a new partition gives its settings to its parents
+			s.waits.markDirty(queue.PartitionID{Queue: command.Partition.Queue, Partition: parent})
+		}
+	}
 	switch command.Kind {
-	case queue.KindSend:
+	case queue.KindSend, queue.KindTransfer: // a transfer may restore messages to a log
 		for _, reader := range s.state.LogReaders(command.Partition) {
 			s.waits.markDirty(reader)
 		}

@@ -63,7 +63,12 @@ func startFull(t *testing.T, target Mover, full func() bool) *Slot {
 // do executes a command as the host's server does.
 func (s *Slot) do(t *testing.T, command queue.Command) *queue.Result {
 	t.Helper()
-	command.Partition = partition
+	return s.doAt(t, partition, command)
+}
+
+func (s *Slot) doAt(t *testing.T, id queue.PartitionID, command queue.Command) *queue.Result {
+	t.Helper()
+	command.Partition = id
 	answer := make(chan *queue.Result, 1)
 	s.replica.Submit(replication.Operation{Data: command.Encode(), Done: func(result any, err error) {
 		require.NoError(t, err)
@@ -154,7 +159,7 @@ func (e *endless) AfterFunc(func()) (stop func() bool) {
 	}
 }
 
-// A woken consumer needs some time to receive. A second consumer that was woken for the same message would find nothing.
+// A woken consumer needs some time to receive. A second one that was woken for the same message would find nothing.
 func TestANewLongPollWakesNoSecondOneForTheSameMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startAlone(t)
@@ -170,6 +175,44 @@ func TestANewLongPollWakesNoSecondOneForTheSameMessage(t *testing.T) {
 		require.Equal(t, 2, s.Waiting())
 		time.Sleep(recheckInterval * 3 / 2)
 		require.Equal(t, 1, s.Waiting(), "the first consumer has not received the message, so the next one is woken")
+	})
+}
+
+// A long poll that began before the split does not wait at the new partition, and would miss its messages.
+func TestASplitWakesTheLongPollsOfTheParent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startAlone(t)
+		settings := queue.Settings{Name: "q.fifo", Version: 1, RetentionMs: 60_000, FIFO: true, Partitions: 1}
+		configure := queue.Command{Kind: queue.KindConfigure, Settings: &settings}
+		require.Equal(t, queue.OK, s.do(t, configure).Code)
+		s.Wait(t.Context(), partition, 1, 1, func(bool, error) {})
+		require.Equal(t, 1, s.Waiting())
+		settings.Version, settings.Partitions, settings.SplitFrom = 2, 2, []uint16{0}
+		require.Equal(t, queue.OK, s.doAt(t, queue.PartitionID{Queue: 1, Partition: 1}, configure).Code)
+		synctest.Wait()
+		require.Zero(t, s.Waiting())
+	})
+}
+
+func TestARestoredMessageOfALogWakesTheLongPollOfAGroup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, group := startAlone(t), queue.PartitionID{Queue: 2}
+		time.Sleep(time.Minute) // the level rises
+		settings := queue.Settings{Name: "log", Version: 1, RetentionMs: 60_000,
+			Log: queue.LogSettings{Queue: partition.Queue, RetentionMs: 60_000}}
+		configure := queue.Command{Kind: queue.KindConfigure, Settings: &settings}
+		require.Equal(t, queue.OK, s.do(t, configure).Code)
+		settings.Name, settings.Log.RetentionMs = "group", 0
+		require.Equal(t, queue.OK, s.doAt(t, group, configure).Code)
+		s.Wait(t.Context(), group, 1, 1, func(bool, error) {})
+		require.Equal(t, 1, s.Waiting())
+		restore := queue.Command{Kind: queue.KindTransfer, SettingsVersion: 1, Transfer: &queue.Transfer{
+			Origin:   queue.LogOrigin(1, 0),
+			Messages: []queue.Moved{{Send: queue.Send{Body: []byte("a")}, Number: 1, SentMs: s.replica.NowMs()}},
+		}}
+		require.Equal(t, queue.OK, s.do(t, restore).Code)
+		synctest.Wait()
+		require.Zero(t, s.Waiting())
 	})
 }
 
