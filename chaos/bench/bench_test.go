@@ -98,6 +98,10 @@ func TestARunNeedsWork(t *testing.T) {
 	require.ErrorContains(t, err, "names no binary")
 }
 
+func TestTwoRoundsDoNotReportTheBetterOne(t *testing.T) {
+	require.Equal(t, "2.50 (2.00 to 3.00)", ratio([]float64{30, 20}, []float64{10, 10}))
+}
+
 func TestOneSystemHasOneTable(t *testing.T) {
 	sent := []figures{
 		{rate: 22_411, median: 0.0061, tail: 0.0321, processor: 58.4e-6, failures: 0.0312, memory: 812e6},

@@ -82,7 +82,10 @@ func values(rounds []figures, column int) []float64 {
 }
 
 // middle returns the median.
-func middle(of []float64) float64 { return slices.Sorted(slices.Values(of))[len(of)/2] }
+func middle(of []float64) float64 {
+	sorted := slices.Sorted(slices.Values(of))
+	return (sorted[(len(of)-1)/2] + sorted[len(of)/2]) / 2
+}
 
 // ratio divides round by round.
 func ratio(of, by []float64) string {
