@@ -130,7 +130,7 @@ func (s *naiveSlot) receive(p *naivePartition, c *appliedCommand) error {
 		return fmt.Errorf("%d messages, %d were asked for", len(c.out), c.receive.max)
 	}
 	if offered := p.offered(nowMs); len(c.out) == 0 && len(offered) > 0 && len(c.asides) < naiveAsidesMax &&
-		!p.mayBeEmpty(nowMs) && !c.locked {
+		!p.mayBeEmpty(nowMs) && !c.locked && c.receive.max > 0 { // with 0 it asks only for the repeat of an attempt
 		return fmt.Errorf("no message, though %s (%d) is visible", offered[0].id, offered[0].seq)
 	}
 	for _, got := range c.out {
@@ -198,6 +198,9 @@ func (p *naivePartition) receiveAgain(nowMs int64, c *appliedCommand) (bool, err
 			p.attempts = slices.Delete(p.attempts, i, i+1)
 			return false, nil
 		}
+	}
+	if c.locked && len(c.out) == 0 {
+		return true, nil // the receiver cannot decrypt them
 	}
 	if !slices.Equal(a.got, c.out) {
 		return true, fmt.Errorf("a repeated attempt got %s, at first %s", listed(c.out, nil), listed(a.got, nil))

@@ -75,7 +75,8 @@
 //     that was not refused.
 //   - corrupted: it has the body, group and time of sending that belong to its MessageID, and its digest is right.
 //   - response: an answer is complete, holds no more messages than asked for, and none twice.
-//   - handle-reuse: every receipt handle is given out once, except to repeats of one receive attempt.
+//   - handle-reuse: every receipt handle is given out once, except to repeats of one receive attempt. A repeat gets the
+//     same handles while the first request holds its messages.
 //   - message-id: two messages never share a MessageID.
 //   - purged-returns: a message acknowledged before a purge, or before its queue was deleted, is not received after
 //     that returned.

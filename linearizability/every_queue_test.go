@@ -73,6 +73,14 @@ func TestContent(t *testing.T) {
 			send(fifo, 0, 5, "a", "1"), with(receive(fifo, 10, 20, got("a", 1, "1")), attempting),
 			with(receive(fifo, 30, 40, got("a", 1, "1")), attempting),
 		}},
+		{name: "nothing for a repeated attempt", broken: []Rule{HandleReuse}, history: []Operation{
+			send(fifo, 0, 5, "a", "1"), with(receive(fifo, 10, 20, got("a", 1, "1")), attempting),
+			with(receive(fifo, 30, 40), attempting),
+		}},
+		{name: "a repeat without an answer keeps the handle valid", history: []Operation{
+			send(fifo, 0, 5, "a", "1"), with(receive(fifo, 10, 20, got("a", 1, "1")), attempting, hiding(2)),
+			with(receive(fifo, 1500, 1600), attempting, hiding(2), unknown), remove(fifo, 3000, 3010, "a", 1),
+		}},
 		{name: "one MessageID for two messages", broken: []Rule{SharedMessageID}, history: []Operation{
 			send(plain, 0, 5, "a", ""), send(plain, 0, 5, "b", "", answered("ma", "")),
 		}},

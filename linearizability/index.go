@@ -48,6 +48,8 @@ type queue struct {
 	handles map[string]*receipt
 	// receives are the answered ones, in order of Call.
 	receives []*Operation
+	// attempts has the receives that may have taken effect by their attempt IDs, in order of Call.
+	attempts map[string][]*Operation
 	// phantoms are the receives whose result no client saw, or saw only in part: of unknown outcome, tried again, or
 	// longer than what they took was held.
 	phantoms counter
@@ -170,7 +172,7 @@ func (c *checker) queueNamed(name string) *queue {
 		name: name, fifo: isFIFO(name), exact: isFIFO(name), partitions: 1, stays: map[string][]*message{},
 		delayMin: forever, retentionMin: forever,
 		byID: map[string]*message{}, bodies: map[string][]*Operation{}, keys: map[string][]*Operation{},
-		handles: map[string]*receipt{},
+		handles: map[string]*receipt{}, attempts: map[string][]*Operation{},
 	}
 	given, ok := c.options.Queues[name]
 	if ok {
@@ -254,6 +256,9 @@ func (q *queue) addReceive(op *Operation, outlives bool) {
 		if !outlives {
 			hidden--
 		}
+	}
+	if op.possible() && op.AttemptID != "" {
+		q.attempts[op.AttemptID] = append(q.attempts[op.AttemptID], op)
 	}
 	if op.possible() && hidden > 0 {
 		q.phantoms.add(op.Call, hidden)

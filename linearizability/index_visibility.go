@@ -97,11 +97,22 @@ func (r *receipt) heldUntilAtMost(limit int64) int64 {
 		_, hides = r.hides(change)
 		until = max(until, change.Return+hides)
 	}
-	for _, repeat := range r.repeats { // a repeated attempt starts the timeout again
+	for _, repeat := range r.repeats {
 		if repeat.op.Call <= limit {
 			_, hides = r.hides(repeat.op)
 			until = max(until, repeat.op.Return+hides)
 		}
+	}
+	// Each request with the attempt ID starts the timeout again, also one whose answer was lost.
+	for _, op := range r.message.queue.attempts[r.op.AttemptID] {
+		if op.Call > limit {
+			break
+		}
+		if !op.settled() {
+			return forever
+		}
+		_, hides = r.hides(op)
+		until = max(until, op.Return+hides)
 	}
 	return until
 }

@@ -121,7 +121,8 @@ func (w *messageWindow) addTakes() {
 		ending := step.ending
 		step.ending = bitset{}
 		w.add(op, op.Call, op.Return, *step)
-		w.addHoldEnd(step.message, ending, op.Call, op.Return, timeout(op))
+		// Each request with the attempt ID begins the holds anew, also one whose answer was lost.
+		w.addHoldEnd(step.message, ending, op.Call, max(op.Return, w.queue.attempts[op.AttemptID]), timeout(op))
 	}
 }
 
@@ -208,10 +209,21 @@ func (w *messageWindow) addChanges(i int, t *track) {
 			}
 			w.add(op, op.Call, to, step)
 			if step.hold >= 0 && w.outlives(t, op.Call, timeout(op)) {
+				if w.repeatsLate(t, op.Handle) {
+					to = forever
+				}
 				w.addHoldEnd(i, bit(step.hold), op.Call, to, timeout(op))
 			}
 		}
 	}
+}
+
+// repeatsLate reports whether a request of the attempt that got a handle may come at any time. It is still a repeat
+// after a change of the visibility timeout, if the change has left the deadline as it was.
+func (w *messageWindow) repeatsLate(t *track, handle string) bool {
+	return slices.ContainsFunc(t.receipts, func(r trackReceipt) bool {
+		return r.out.Handle == handle && w.queue.attempts[r.op.AttemptID] == forever
+	})
 }
 
 // addForgetting adds the end of a message's deduplication interval where it matters.

@@ -53,6 +53,7 @@ type trackedQueue struct {
 	byHandle map[string]*track
 	sends    map[string][]*Operation // that may have taken effect, by body
 	keys     map[string][]*Operation // the same of FIFO queues, by deduplication ID
+	attempts map[string]int64        // by attempt ID: until when a receive with it may take effect
 	clears   []*Operation            // purges and deletions that may have taken effect
 	loose    bool                    // it has no leader, or gets dead letters of such a queue
 	restored bool                    // deletions remove nothing
@@ -101,7 +102,7 @@ func newTrackedQueue(name string, options *Options) *trackedQueue {
 	q := &trackedQueue{
 		name: name, fifo: isFIFO(name), delay: forever, keeps: int64(defaultRetention),
 		byID: map[string]*track{}, byHandle: map[string]*track{}, sends: map[string][]*Operation{},
-		keys: map[string][]*Operation{},
+		keys: map[string][]*Operation{}, attempts: map[string]int64{},
 	}
 	if given, ok := options.Queues[name]; ok {
 		q.delay, q.keeps = int64(given.Delay), int64(cmp.Or(given.Retention, defaultRetention))
@@ -137,6 +138,9 @@ func (q *trackedQueue) gather(op *Operation) {
 			t.answered = append(t.answered, op)
 		}
 	case Receive:
+		if op.AttemptID != "" {
+			q.attempts[op.AttemptID] = max(q.attempts[op.AttemptID], op.reach().to)
+		}
 		for i := range op.Messages {
 			out := &op.Messages[i]
 			t := q.track(out.MessageID)

@@ -8,6 +8,7 @@ import "slices"
 func (c *checker) checkContent(q *queue) {
 	for _, op := range q.receives {
 		c.checkResponse(q, op)
+		c.checkRepeat(q, op)
 	}
 	for _, op := range q.unnamed {
 		c.judged(Response)
@@ -84,6 +85,35 @@ func (c *checker) checkHandle(r *receipt) {
 	c.broken(HandleReuse, []int{first.op.ID, r.op.ID},
 		"the receives at %s and %s gave out the same receipt handle, for %s",
 		at(first.op.Call), at(r.op.Call), titles)
+}
+
+// checkRepeat checks that the repeat of a receive attempt gets the same handles, if the first request certainly still
+// held its messages. A partition that is unreachable or has been split cannot tell.
+func (c *checker) checkRepeat(q *queue, op *Operation) {
+	attempt := q.attempts[op.AttemptID]
+	if len(attempt) < 2 || attempt[1] != op || !q.fifo || q.once || q.restored || len(q.pauses) > 0 {
+		return
+	}
+	first := attempt[0]
+	if !first.settled() || !op.settled() || len(first.Messages) == 0 || first.Return > op.Call ||
+		op.Return+c.slack >= first.Call+min(timeout(first), deduplicationInterval) ||
+		c.options.Migrates || c.options.disturbs(first.Call, op.Return) {
+		return
+	}
+	for i := range first.Messages {
+		m := q.handles[first.Messages[i].Handle].message
+		if len(m.deletes) > 0 && m.deletes[0].Call <= op.Return ||
+			q.clears.begin(m.bornFrom) <= op.Return || m.bornFrom+q.retentionMin-c.slack <= op.Return ||
+			m.changes.wildBefore(op.Return) || len(m.changes.during(first.Call, op.Return)) > 0 {
+			return
+		}
+	}
+	c.judged(HandleReuse)
+	if !slices.EqualFunc(first.Messages, op.Messages, func(a, b Message) bool { return a.Handle == b.Handle }) {
+		c.broken(HandleReuse, []int{first.ID, op.ID},
+			"the receive at %s repeats the attempt of %s, which still held its messages, and got other receipt handles",
+			at(op.Call), at(first.Call))
+	}
 }
 
 // checkBody checks that a received message was sent, and carries what was sent.

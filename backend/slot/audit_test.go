@@ -382,6 +382,9 @@ func TestTheNaiveQueueAgreesOnSplits(t *testing.T) {
 				do(layout.Of(key), queue.Command{Kind: queue.KindSend, Sends: []queue.Send{send}})
 			case 5, 6:
 				receive := &queue.Receive{Max: 1 + r.IntN(4), VisibilityMs: 3000, AttemptID: []string{"", "a", "b"}[r.IntN(3)]}
+				if receive.Max == 4 && receive.AttemptID == "b" && settings.FIFO {
+					receive.Max = 0 // only the repeat
+				}
 				for _, m := range do(partition, queue.Command{Kind: queue.KindReceive, Receive: receive}).Messages {
 					r.handles[id(partition)] = append(r.handles[id(partition)], m.Handle())
 				}
