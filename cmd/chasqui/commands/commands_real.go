@@ -11,7 +11,7 @@ import (
 )
 
 // Commands are the commands of this package. They make a binary larger and slower to start. So the binary that the
-// simulator runs has only what administrators do (commands_virtual.go).
+// simulator runs has only what its operators need (commands_virtual.go).
 type Commands struct {
 	Queue    queues.Command             `cmd:"" help:"Manage queues."`
 	Msg      messages.Command           `cmd:"" help:"Send, receive, look at, delete and move messages."`

@@ -5,6 +5,7 @@ package commands
 import (
 	"chasqui/cmd/chasqui/commands/accounts"
 	"chasqui/cmd/chasqui/commands/hosts"
+	"chasqui/cmd/chasqui/commands/messages"
 	"chasqui/cmd/chasqui/commands/queues"
 )
 
@@ -12,6 +13,7 @@ import (
 type Commands struct {
 	Queue queues.Command     `cmd:"" help:"Restore, migrate and grow queues, and change their webhooks."`
 	Move  queues.MoveCommand `cmd:"" help:"Move queues from another service."`
+	Msg   messages.Command   `cmd:"" help:"Look at messages, and trace them."`
 
 	Cell       hosts.CellCommand       `cmd:"" help:"Manage cells."`
 	VIP        hosts.VIPCommand        `cmd:"" name:"vip" help:"Add, remove and list the addresses that balancers hold for clients."`

@@ -1,5 +1,3 @@
-//go:build !wasip1
-
 // Package messages has the commands that send, receive, show and move messages, those of dead-letter queues too.
 package messages
 
