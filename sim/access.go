@@ -84,15 +84,37 @@ func (r *run) makeKey(env workload.Env) func() *workload.Key {
 			return
 		}
 		env.Sleep(keyRetry)
-		limit := []string{"account", "set", "000000000000", fmt.Sprintf("--queue-rate=%d", r.scenario.Topology.QueueRate)}
-		for limited := r.scenario.Topology.QueueRate == 0; !limited; env.Sleep(keyRetry) {
-			limited = r.consoles[len(r.consoles)-1].Run(env, limit, 0).Code == exitStopped
-		}
+		r.limitQueues(env)
 		if r.scenario.Errand != scenario.ErrandKeyring { // which ends sessions
 			r.makeRole(env)
 		}
 	})
 	return func() *workload.Key { return key }
+}
+
+// limitQueues has an administrator set Topology.QueueRate, and lift the limit when its time is over.
+func (r *run) limitQueues(env workload.Env) {
+	t := &r.scenario.Topology
+	if t.QueueRate == 0 {
+		return
+	}
+	set := func(rate int) {
+		command := []string{"account", "set", "000000000000", fmt.Sprintf("--queue-rate=%d", rate)}
+		for done := false; !done; env.Sleep(keyRetry) {
+			done = succeeded(r.consoles[len(r.consoles)-1].Run(env, command, 0))
+		}
+	}
+	r.throttles = t.QueueRateFor > 0
+	if set(t.QueueRate); !r.throttles {
+		return
+	}
+	env.Go("queue-rate", func() {
+		for end := env.Now() + t.QueueRateFor; env.Now() < end && !r.healed; {
+			env.Sleep(keyRetry)
+		}
+		set(0)
+		r.throttles = false
+	})
 }
 
 // createKey types the command that makes an access key, until it succeeds. Keys that expire do not count among the two

@@ -18,17 +18,18 @@ import (
 // untyped says why no simulated operator types some commands. Each key is a regular expression.
 var untyped = map[string]string{
 	`.* (ls|show)|status|top|audit|usage|dns-records|export|man|version|completion|config check|host may-stop|` +
-		`queue export|move status|msg (peek|tail|trace)|console`: "it changes nothing",
+		`queue export|move status|msg tail|console`: "it changes nothing",
 	`context .*|host key|keyring (create|export|import)`: "it changes only files, which no running host has",
-	`exam|cell add`:        "it needs real processes, or machines of chasqui serve with an operator",
-	`(host|queue) give-up`: "it is for the loss of all copies, and no seed loses these",
-	`queue (create|set|pause|resume|apply|purge|delete)|msg (send|receive|delete|cancel|move)|bench|log seek|` +
+	`exam|cell add`:                         "it needs real processes, or machines of chasqui serve with an operator",
+	`(host|queue) give-up`:                  "it is for the loss of all copies, and no seed loses these",
+	`msg (send|receive|delete|cancel|move)`: "it is a client of SQS. Simulated clients call the actions themselves",
+	`queue (create|set|pause|resume|apply|purge|delete)|bench|log seek|` +
 		`topic (create|subscribe|unsubscribe|publish|webhook|delete)|dlq (redrive|cancel)|schedule (create|rm)`: "it " +
 		"is a client of SQS or SNS that the simulated program lacks. Simulated clients call the actions themselves",
 }
 
 // TestEveryCommandHasACaller compares the program's table of commands with what simulated operators type. Each such
-// command must be in the table of their mistakes too, unless it runs on the host that it changes.
+// command must be in the table of their mistakes too, unless it only looks, or runs on the host that it changes.
 func TestEveryCommandHasACaller(t *testing.T) {
 	var callers string
 	for _, folder := range []string{".", "workload"} {
@@ -55,7 +56,8 @@ func TestEveryCommandHasACaller(t *testing.T) {
 		quoted := `"` + strings.ReplaceAll(command, " ", `", "`) + `"`
 		require.True(t, regexp.MustCompile(`([{(]|"chasqui", |\w, |}, )`+quoted).MatchString(callers),
 			"%q needs either a simulated caller or a reason", command)
-		require.True(t, fumbled || command == "repair", "%q is not in the table of mistakes.go", command)
+		looks := command == "msg peek" || command == "msg trace"
+		require.True(t, fumbled || looks || command == "repair", "%q is not in the table of mistakes.go", command)
 	}
 	for command := range changes {
 		require.Contains(t, all, command)

@@ -69,10 +69,12 @@ func (r *run) monitorStatus() {
 			for _, m := range r.ofRole(scenario.RoleFrontend) {
 				starts += int(m.host.Incarnation())
 			}
-			if starts != before {
+			// Requests above a limit fail now and then, which the status need not tell.
+			anew := starts != before || r.throttles
+			if anew {
 				since = r.operator.Now()
 			}
-			return starts != before
+			return anew
 		}
 		for looks := 0; looks < statusLooksMax && !r.workload.Drained(); r.operator.Sleep(statusPause) {
 			from := r.operator.Now()
@@ -171,5 +173,6 @@ func (r *run) provoked(f finding) bool {
 	features := r.scenario.Features()
 	limits := slices.Contains(features, "limits") || slices.Contains(features, "largest-message")
 	return limits && (f.Code == "client-refused" || f.Code == "client-throttled") ||
+		r.scenario.Topology.QueueRateFor > 0 && f.Code == "client-throttled" ||
 		r.issuer != nil && (f.Code == "client-refused" || f.Code == "client-denied")
 }

@@ -40,6 +40,7 @@ var otherRules = []string{
 	"status-true",                       // sim/status.go
 	"deadlines-kept", "memory-released", // sim/sleep.go
 	"command-repeats", "command-works", // sim/mistakes.go, sim/errands.go
+	"views-true",                            // sim/views.go
 	"past-true",                             // sim/past.go
 	"backed-up-once",                        // sim/backups.go
 	"replicas-placed", "stopped-host-leads", // sim/hosts.go

@@ -77,6 +77,7 @@ var ruleWords = map[string]string{
 	"sessions-trusted":    "Only a valid token or a trusted user gets a session, and gets it when nothing fails.",
 	"memory-released":     "When all deadlines have passed, the hosts must not hold old messages.",
 	"consumers-true":      "The consumers that the service shows must have done what clients did.",
+	"views-true":          "A peek and a trace must show what clients did.",
 	"past-true":           "What hosts remember of their queues must be what clients did.",
 	"impossible-answer":   "An answer must be one that a correct service can give.",
 	"one-leader-per-term": "The hosts that keep the same data must have at most one leader in a term.",

@@ -142,6 +142,7 @@ func (d *drawer) work() {
 		if slices.ContainsFunc(plan.Keepers, func(k workload.Keeper) bool { return k.Flow }) {
 			d.Recovery += flowTime
 		}
+		workload.DrawFIFO(plan, world.Stream(seed, "draw/fifo"))
 		source = workload.DrawSource(plan, world.Stream(seed, "draw/source"))
 		workload.DrawWebhooks(plan, world.Stream(seed, "draw/webhooks"))
 	}

@@ -1,6 +1,8 @@
 package scenario
 
 import (
+	"time"
+
 	"chasqui/sim/workload"
 	"chasqui/sim/world"
 )
@@ -17,7 +19,10 @@ const (
 	ErrandVIP        = "vip"        // a virtual IP is removed, and added again
 )
 
-const mistakesChance, errandChance = 0.35, 0.4
+const (
+	mistakesChance, errandChance, viewsChance = 0.35, 0.4, 0.3
+	queueRateChance                           = 0.3 // of the seeds with access keys
+)
 
 // errands returns those that the cluster can have.
 func (s *Scenario) errands() (possible []string) {
@@ -50,5 +55,11 @@ func (d *drawer) operators() {
 	d.Mistakes = random.Float64() < mistakesChance
 	if possible := d.errands(); random.Float64() < errandChance && len(possible) > 0 {
 		d.Errand = possible[random.IntN(len(possible))]
+	}
+	d.Views = world.Stream(d.Seed, "draw/views").Float64() < viewsChance
+	// A backup would keep the limit, and the restored cluster might not drain in time.
+	if random := world.Stream(d.Seed, "draw/queue-rate"); random.Float64() < queueRateChance && d.Topology.Protected &&
+		d.BackupEvery == 0 {
+		d.Topology.QueueRate, d.Topology.QueueRateFor = 2<<random.IntN(3), time.Duration(4+random.IntN(12))*time.Second
 	}
 }

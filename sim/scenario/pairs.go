@@ -15,6 +15,7 @@ func (s *Scenario) Features() []string {
 		"cells": t.Cells > 1, "shards": t.Shards > 0, "migrations": t.MigrateEvery > 0, "backlog": t.OpenMessages > 0,
 		"backups": s.BackupEvery > 0, "next-version": s.Versions == VersionNext, "release": released,
 		"sleeps": s.Sleeps > 0, "mistakes": s.Mistakes, "errands": s.Errand != "", "issuer": t.Issuer,
+		"queue-rate": t.QueueRate > 0, "views": s.Views,
 	} {
 		if has {
 			names = append(names, name)
@@ -78,7 +79,7 @@ var apart = []struct {
 	{"leaderless", "cell-removed", "a queue without a leader stays in its cell, so the product refuses the removal"},
 	{"release", "backups backlog-rot deleted-subscriber deleted-topic fifo-source fifo-topic forward http-subscriber " +
 		"key-service long-delays pause receive-rate retry-delays schedule source subscription webhook " +
-		"errands mistakes move-command issuer largest-message limits",
+		"errands mistakes move-command issuer largest-message limits attempt-ids changed-delay queue-rate views",
 		"releases lack it, or have known bugs in it"},
 	{"release serve", "damaged-at-fifo-source forwarded-copies source-of-chasqui source-of-dead-letters webhook-command",
 		unable},
@@ -87,12 +88,13 @@ var apart = []struct {
 
 	{"next-version release", "metadata-replaced old-disk slots-added", unable},
 	{"next-version", "backups backlog-rot", unable},
-	{"backups", "exchange metadata-replaced", unable},
+	{"backups", "exchange metadata-replaced queue-rate", unable},
 	{"shards", "metadata-replaced", unable},
 	{MishapKeyring, "backups exchange move-command next-version release serve sleeps", unable},
 	{"serve", "access-keys backups cells host-keys key-service migrations next-version release restored-queues shards " +
 		"virtual-ips backlog-rot bit-rot cell-removed exchange host-added host-drained host-removed metadata-replaced " +
-		"errands issuer mistakes move-command misdirected-write no-peer old-disk slots-added stale-vip wipe", unable},
+		"errands issuer mistakes move-command misdirected-write no-peer old-disk slots-added stale-vip wipe " +
+		"queue-rate views", unable},
 }
 
 const unable = "the simulator cannot run them together"

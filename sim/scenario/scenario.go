@@ -63,6 +63,8 @@ type Scenario struct {
 	Mistakes bool `json:"mistakes,omitempty"`
 	// Errand names some commands that an operator types, such as ErrandUser; empty is none.
 	Errand string `json:"errand,omitempty"`
+	// Views has an operator peek at queues and trace messages.
+	Views bool `json:"views,omitempty"`
 }
 
 // The other versions of the program that a run can have.

@@ -54,6 +54,8 @@ type Topology struct {
 	// QueueRate is how many sends, and as many receives, each queue accepts in a second; 0 for any number. It needs
 	// Protected.
 	QueueRate int `json:"queue_rate,omitempty"`
+	// QueueRateFor, if it is not 0, has the operator lift that limit after so long, or when the faults end.
+	QueueRateFor time.Duration `json:"queue_rate_for,omitempty"`
 	// Together has the cluster founded by as many hosts as Metadata says, each with all roles in one process. Balancers,
 	// Frontends and Backends count for nothing then.
 	Together bool `json:"together,omitempty"`

@@ -72,6 +72,9 @@ func tokenOf(body string) (string, bool) {
 	return token, true
 }
 
+// TokenOf returns what histories have as the body of a message; false if no producer has made the body.
+func TokenOf(body string) (string, bool) { return tokenOf(body) }
+
 // BodiesIn returns the tokens of all bodies whose beginning is in some bytes.
 func BodiesIn(p []byte) []string {
 	var tokens []string

@@ -2,6 +2,7 @@ package workload
 
 import (
 	"cmp"
+	"fmt"
 	"time"
 
 	"chasqui/linearizability"
@@ -31,7 +32,8 @@ const lateMax = 20
 // consumer receives and deletes until the queues are drained.
 type consumer struct {
 	*Consumer
-	late []lateDelete
+	late     []lateDelete
+	attempts int
 }
 
 // lateDelete is a message whose handle will have expired when it is used.
@@ -71,7 +73,7 @@ func (c *consumer) work(t *thread) {
 			t.delete([]received{m})
 		}
 	}
-	messages, outcome := t.receive(c.Max, c.WaitSeconds, c.VisibilitySeconds)
+	messages, outcome := c.receive(t)
 	if len(messages) == 0 {
 		if outcome != linearizability.OK || c.WaitSeconds == 0 {
 			t.env.Sleep(t.jitter(idlePause))
@@ -119,6 +121,23 @@ func (c *consumer) work(t *thread) {
 			c.delete(t, extended)
 		}
 	}
+}
+
+// receive receives in the consumer's way. A repeat may come too late for the messages of the first request.
+func (c *consumer) receive(t *thread) ([]received, linearizability.Outcome) {
+	if c.Repeat == 0 {
+		return t.receive(c.Max, c.WaitSeconds, c.VisibilitySeconds)
+	}
+	c.attempts++
+	attempt := fmt.Sprintf("%s/%d", t.name, c.attempts)
+	messages, outcome := t.receiveAs(attempt, c.Max, c.WaitSeconds, c.VisibilitySeconds)
+	if outcome == linearizability.Unknown || len(messages) > 0 && t.chance(c.Repeat) {
+		c.think(t)
+		if again, end := t.receiveAs(attempt, c.Max, 0, c.VisibilitySeconds); len(again) > 0 {
+			return again, end
+		}
+	}
+	return messages, outcome
 }
 
 func (c *consumer) think(t *thread) {

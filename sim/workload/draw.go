@@ -301,6 +301,23 @@ func DrawFlow(plan *Plan, random *rand.Rand) {
 	}
 }
 
+// repeatChance is the share of the consumers of FIFO queues that repeat receives.
+const repeatChance = 0.4
+
+// DrawFIFO gives attempt IDs to some consumers of FIFO queues, and lets keepers change the delays of these queues.
+func DrawFIFO(plan *Plan, random *rand.Rand) {
+	d := drawing{random: random}
+	for i := range plan.Consumers {
+		if c := &plan.Consumers[i]; plan.queue(c.Queue).FIFO() {
+			c.Repeat = d.perhaps(repeatChance, 0.4)
+		}
+	}
+	for i := range plan.Keepers {
+		k := &plan.Keepers[i]
+		k.Delay = k.Change > 0 && plan.delayable(plan.queue(k.Queue))
+	}
+}
+
 // scheduledChance is the share of plans with a schedule.
 const scheduledChance = 0.4
 

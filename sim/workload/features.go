@@ -23,7 +23,11 @@ func (p *Plan) Features() (names []string) {
 		add(string(SourceEdge), producer.Source != nil)
 		add(string(WebhookEdge), producer.Posts)
 	}
+	for _, c := range p.Consumers {
+		add("attempt-ids", c.Repeat > 0)
+	}
 	for _, k := range p.Keepers {
+		add("changed-delay", k.Delay)
 		add("purge", k.Purge > 0)
 		add("pause", k.Pause > 0)
 		add("receive-rate", k.Flow)

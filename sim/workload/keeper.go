@@ -62,6 +62,9 @@ func (k *keeper) run(t *thread) {
 			if k.Flow {
 				maps.Copy(attributes, k.draw(t))
 			}
+			if k.Delay && t.run.knownToAll(k.Queue) { // CreateQueue with the first delay would be refused
+				attributes["DelaySeconds"] = strconv.Itoa(t.random.IntN(t.queue.DelaySeconds + 1))
+			}
 			r := t.change(linearizability.SetAttributes, "SetQueueAttributes", setAttributesRequest{QueueURL: t.url,
 				Attributes: attributes}, attributes)
 			if r.outcome == linearizability.Failed && r.code == invalidAttribute {

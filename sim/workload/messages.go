@@ -113,7 +113,14 @@ type received struct {
 
 // receive asks for messages. It returns those that came, and the outcome.
 func (t *thread) receive(most, waitSeconds, visibilitySeconds int) ([]received, linearizability.Outcome) {
-	request := receiveRequest{QueueURL: t.url, MaxNumberOfMessages: most, WaitTimeSeconds: waitSeconds}
+	return t.receiveAs("", most, waitSeconds, visibilitySeconds)
+}
+
+// receiveAs is receive with an attempt ID, which may be empty.
+func (t *thread) receiveAs(attempt string, most, waitSeconds,
+	visibilitySeconds int) ([]received, linearizability.Outcome) {
+	request := receiveRequest{QueueURL: t.url, MaxNumberOfMessages: most, WaitTimeSeconds: waitSeconds,
+		AttemptID: attempt}
 	if !t.run.options.Lacks.Attributes {
 		request.MessageSystemAttributeNames, request.MessageAttributeNames = []string{"All"}, []string{"All"}
 	}
@@ -124,7 +131,7 @@ func (t *thread) receive(most, waitSeconds, visibilitySeconds int) ([]received, 
 	}
 	called := t.env.Now()
 	o := t.begin(linearizability.Operation{Kind: linearizability.Receive, Max: most, WaitSeconds: waitSeconds,
-		VisibilitySeconds: visibilitySeconds})
+		VisibilitySeconds: visibilitySeconds, AttemptID: attempt})
 	var answer receiveAnswer
 	// A try without an answer may have received messages, which are in flight with no consumer to delete them.
 	unanswered := func() {

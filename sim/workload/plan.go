@@ -190,6 +190,9 @@ type Consumer struct {
 	// Stray is the share of receives after which it tries to delete a message of another queue with a handle that it got,
 	// which must be refused. It is not among the shares that add up.
 	Stray float64 `json:"stray,omitempty"`
+	// Repeat, if it is not 0, gives each receive from a FIFO queue an attempt ID. The consumer repeats the receives
+	// without an answer, and this share of those that brought messages. It is not among the shares that add up.
+	Repeat float64 `json:"repeat,omitempty"`
 }
 
 // Keeper is a thread that looks after a queue. The shares are of its actions, 0 to 1, and add up to at most 1; the rest
@@ -210,6 +213,9 @@ type Keeper struct {
 	// Flow makes each change set how fast consumers get messages too, and on standard queues how many of a message
 	// group may be in flight. The queue must be paced.
 	Flow bool `json:"flow,omitempty"`
+	// Delay makes changes set the queue's delay too, never above Queue.DelaySeconds. The queue is a FIFO queue whose
+	// messages stay (Plan.stays).
+	Delay bool `json:"delay,omitempty"`
 	// Purge empties the queue, which must be Exempt.
 	Purge float64 `json:"purge,omitempty"`
 	// Replace deletes the queue, which must be Exempt, and makes it anew under its name.
@@ -300,6 +306,9 @@ func (p *Plan) Validate() error {
 		}
 		if p.Keepers[i].Limits && !p.limitable(p.Keepers[i].Queue) {
 			return fmt.Errorf("keeper %d: it cannot set the largest message of queue %s", i, p.Keepers[i].Queue)
+		}
+		if p.Keepers[i].Delay && !p.delayable(p.queue(p.Keepers[i].Queue)) {
+			return fmt.Errorf("keeper %d: it cannot change the delay of queue %s", i, p.Keepers[i].Queue)
 		}
 		if p.Keepers[i].Pause > 0 && !p.pausable(p.Keepers[i].Queue) {
 			return fmt.Errorf("keeper %d: it cannot pause queue %s", i, p.Keepers[i].Queue)
@@ -405,6 +414,9 @@ func (p *Plan) pausable(queue string) bool {
 	q := p.queue(queue)
 	return keepers == 1 && !q.Leaderless && p.stays(q) && !p.administered(queue)
 }
+
+// delayable reports whether keepers may change the delay of a queue, which then counts for the messages that wait.
+func (p *Plan) delayable(q *Queue) bool { return q.FIFO() && q.DelaySeconds > 0 && p.stays(q) }
 
 // stays reports whether every message stays in the queue until a consumer deletes it.
 func (p *Plan) stays(q *Queue) bool {
@@ -513,7 +525,7 @@ func (c *Consumer) validate(queue *Queue) error {
 	case c.Forget+c.Release+c.Extend+c.Late > 1:
 		return fmt.Errorf("shares add up to %v, must be at most 1", c.Forget+c.Release+c.Extend+c.Late)
 	}
-	return shares(c.Forget, c.Release, c.Extend, c.Late, c.Again, c.Stray)
+	return shares(c.Forget, c.Release, c.Extend, c.Late, c.Again, c.Stray, c.Repeat)
 }
 
 func (k *Keeper) validate(queue *Queue) error {

@@ -274,6 +274,13 @@ func (r *Run) created(queue string) {
 	r.creating[queue]--
 }
 
+// knownToAll reports whether all threads that use a queue have heard that it is there.
+func (r *Run) knownToAll(queue string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.creating[queue] == 0
+}
+
 // mayDelete reports whether an administrator may delete a queue: messages are produced, and all who use it know that it
 // was made, so that no client tries to make it once more.
 func (r *Run) mayDelete(queue string) bool {

@@ -64,6 +64,7 @@ type receiveRequest struct {
 	VisibilityTimeout           *int     `json:",omitempty"`
 	MessageSystemAttributeNames []string `json:",omitempty"`
 	MessageAttributeNames       []string `json:",omitempty"`
+	AttemptID                   string   `json:"ReceiveRequestAttemptId,omitempty"`
 }
 
 type receiveAnswer struct {

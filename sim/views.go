@@ -1,0 +1,176 @@
+package sim
+
+import (
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"chasqui/linearizability"
+	"chasqui/sim/scenario"
+	"chasqui/sim/workload"
+)
+
+// In some runs (Scenario.Views) an operator looks at queues that are in use. The rules about messages and the audit
+// judge that a look changes nothing.
+
+// ruleViews: "chasqui msg peek" and "chasqui msg trace" show what clients have done.
+const ruleViews = "views-true"
+
+const (
+	// viewRounds is how often the operator peeks and traces, and peekedMax how many messages a peek asks for.
+	viewRounds, peekedMax = 3, 100
+	// viewPatience is how long a command may keep other operators from the console.
+	viewPatience = 3 * time.Second
+)
+
+// view is one command about a queue.
+type view struct {
+	*run
+	queue string
+	// began is on the recorder's clock, and history is from after the command.
+	began   int64
+	history []linearizability.Operation
+	// stays says that the queue has a leader, and that messages neither move to it nor away. whole says that the
+	// command cannot have missed anything.
+	stays, whole bool
+}
+
+func (r *run) startViews() {
+	if !r.scenario.Views || r.lastOperator() == nil {
+		return
+	}
+	random := r.world.Stream("views")
+	r.operator.Go("views", func() {
+		for range viewRounds {
+			r.operator.Sleep(time.Duration(random.Int64N(int64(2 * r.scenario.FaultyPhase / viewRounds))))
+			if op := r.drawReceive(random); op != nil && !r.healed {
+				r.peek(op.Queue)
+				r.trace(op.Queue, &op.Messages[0])
+			}
+		}
+	})
+}
+
+// drawReceive returns a receive that has brought messages, or nil if there is none yet.
+func (r *run) drawReceive(random *rand.Rand) *linearizability.Operation {
+	receives := slices.DeleteFunc(r.recorder.History(), func(op linearizability.Operation) bool {
+		return len(op.Messages) == 0
+	})
+	if len(receives) == 0 {
+		return nil
+	}
+	return &receives[random.IntN(len(receives))]
+}
+
+// look types a command, and decodes the JSON that begins with a line of its output. It returns nil if there is none.
+func (r *run) look(queue string, command []string, firstLine string, shown any) *view {
+	v := &view{run: r, queue: queue, began: r.tick()}
+	end := r.lastOperator().Run(r.operator, append(command, "--output=json"), viewPatience)
+	_, text, _ := strings.Cut("\n"+end.Said, "\n"+firstLine+"\n")
+	if !end.Exited || json.NewDecoder(strings.NewReader(firstLine+text)).Decode(shown) != nil {
+		return nil
+	}
+	r.checked[ruleViews]++
+	v.history = r.recorder.History()
+	queues := r.scenario.Workload.Described()
+	q := queues[queue]
+	v.stays = !q.Leaderless && q.DeadLetter == "" && q.Delivery != linearizability.DeliveredAtMostOnce
+	for _, other := range queues {
+		v.stays = v.stays && other.DeadLetter != queue && !slices.Contains(other.MovesTo, queue)
+	}
+	v.whole = v.stays && succeeded(end) && !q.Undrained && !q.Restored && r.scenario.Topology.MigrateEvery == 0 &&
+		!slices.ContainsFunc(r.scenario.Faults, func(f scenario.Fault) bool { return f.At <= r.world.Now() })
+	return v
+}
+
+func (v *view) wrong(format string, values ...any) {
+	v.reportViolation(ruleViews, v.queue+": "+fmt.Sprintf(format, values...))
+}
+
+// before reports whether an operation on the queue had succeeded when the command began.
+func (v *view) before(op *linearizability.Operation) bool {
+	return op.Queue == v.queue && op.Outcome == linearizability.OK && op.Return < v.began
+}
+
+// deletes reports whether a client has asked for the delete of a message, and whether the delete had succeeded when the
+// command began.
+func (v *view) deletes(id string) (asked, done bool) {
+	for i := range v.history {
+		if op := &v.history[i]; op.Kind == linearizability.Delete && op.MessageID == id {
+			asked, done = true, done || v.before(op)
+		}
+	}
+	return asked, done
+}
+
+// peeked is what the rule reads of a message. Locked says that the frontend cannot decrypt it.
+type peeked struct {
+	ID, Body string
+	Locked   bool
+}
+
+func (r *run) peek(queue string) {
+	t := &r.scenario.Topology
+	service := "http://" + vipAddress(vipsOf(t)[0])
+	var shown struct{ Messages []peeked }
+	v := r.look(queue, []string{"msg", "peek", service + "/000000000000/" + queue, fmt.Sprint("--count=", peekedMax),
+		"--endpoint=" + service, "--timeout=1s", "--control=" + rpcs(t, scenario.RoleFrontend)}, "{", &shown)
+	if v == nil {
+		return
+	}
+	seen := map[string]bool{}
+	for i := range shown.Messages {
+		seen[shown.Messages[i].ID] = true
+		v.checkPeeked(&shown.Messages[i])
+	}
+	// A message may go from the disk to the memory between two pages. One of a source may not have been fetched yet.
+	plan := &r.scenario.Workload
+	fetched := func(p workload.Producer) bool { return p.Queue == queue && p.Source != nil }
+	if !v.whole || len(shown.Messages) == peekedMax || t.OpenMessages > 0 ||
+		slices.ContainsFunc(plan.Queues, func(q workload.Queue) bool { return q.Name == queue && q.LongDelays }) ||
+		slices.ContainsFunc(plan.Producers, fetched) {
+		return
+	}
+	for i := range v.history {
+		if op := &v.history[i]; op.Kind == linearizability.Send && v.before(op) && !seen[op.MessageID] {
+			if asked, _ := v.deletes(op.MessageID); !asked {
+				v.wrong("a peek lacks message %s, which was sent before and not deleted", op.MessageID)
+			}
+		}
+	}
+}
+
+func (v *view) checkPeeked(m *peeked) {
+	token, intact := workload.TokenOf(m.Body)
+	sent := slices.ContainsFunc(v.history, func(op linearizability.Operation) bool {
+		return op.Kind == linearizability.Send && op.Body == token && (op.Queue == v.queue || !v.stays) &&
+			(op.Outcome != linearizability.Failed || op.Tries > 1)
+	})
+	if !m.Locked && (!intact || !sent) {
+		v.wrong("a peek shows message %s with the body %.60q, which was not sent", m.ID, m.Body)
+	}
+	if _, done := v.deletes(m.ID); done && v.stays {
+		v.wrong("a peek shows message %s, which was deleted before", m.ID)
+	}
+}
+
+// trace follows a message that was received.
+func (r *run) trace(queue string, m *linearizability.Message) {
+	var events []struct{ Event string }
+	v := r.look(queue, []string{"msg", "trace", queue, m.MessageID}, "[", &events)
+	if v == nil {
+		return
+	}
+	has := func(event string) bool { return slices.Contains(events, struct{ Event string }{event}) }
+	asked, done := v.deletes(m.MessageID)
+	if has("deleted") && !asked {
+		v.wrong("the trace of message %s has a delete that no client has asked for", m.MessageID)
+	}
+	if v.whole && (done && !has("deleted") || !has(fmt.Sprint("received, receive count ", m.ReceiveCount))) {
+		v.wrong("the trace of message %s lacks its receive number %d, or its delete: %v",
+			m.MessageID, m.ReceiveCount, events)
+	}
+}
