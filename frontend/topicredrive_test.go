@@ -48,6 +48,28 @@ func TestDeadLettersReturnToTheirSubscriber(t *testing.T) {
 	}
 }
 
+// A dead-letter queue that deduplicates must not take a message that fails once more for a repeat.
+func TestADeadLetterThatFailsAgainIsKept(t *testing.T) {
+	for _, raw := range []string{"true", "false"} {
+		synctest.Test(t, func(t *testing.T) {
+			w, c, topic := newTopic(t, "orders")
+			dead := c.create("dead", "ChasquiDelivery", "exactlyOnce")
+			got := c.subscribeServer(w, topic, answering(http.StatusNotFound), withAttributes(
+				"RawMessageDelivery", raw, "RedrivePolicy", `{"deadLetterTargetArn":"`+arnOf("dead")+`"}`,
+			)...)
+			c.topic("Publish", "TopicArn", topic, "Message", "m")
+			time.Sleep(time.Minute)
+			for attempts := 2; attempts <= 3; attempts++ {
+				c.ok("StartMessageMoveTask", document{"SourceArn": arnOf("dead")})
+				require.NoError(t, w.move())
+				time.Sleep(time.Minute)
+				require.Len(t, got(), attempts)
+				require.Equal(t, "1", c.attribute(dead, "ApproximateNumberOfMessages"))
+			}
+		})
+	}
+}
+
 // TestADeadLetterQueueOfSeveralSubscriptionsNeedsADestination names the wrong and the right one.
 func TestADeadLetterQueueOfSeveralSubscriptionsNeedsADestination(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

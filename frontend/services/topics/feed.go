@@ -234,6 +234,9 @@ func (s *Service) queueMessage(
 	if m.GroupID != "" && m.sequence == "" { // a standard queue gets no group from a FIFO topic
 		entry.GroupID = protocol.Some(m.GroupID)
 	}
+	if m.redriven && to != sub.queue() { // the dead-letter queue may remember m.id from the last failure
+		entry.DeduplicationID = protocol.Some(m.storedID.String())
+	}
 	if fifo { // perhaps the dead-letter queue of a standard topic, which gives no IDs
 		entry.GroupID = protocol.Some(cmp.Or(m.GroupID, m.id))
 		entry.DeduplicationID, entry.DedupScope = protocol.Some(cmp.Or(m.DeduplicationID, m.id)), m.sequence
