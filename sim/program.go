@@ -99,8 +99,10 @@ func (r *run) boot(m *member) {
 	if m.other && r.release.Level == 1 {
 		args = knownBefore(m.spec.Role, args)
 	}
-	// The previous version may not know the flag. To make an RSA key takes a simulated host long.
-	env := []string{"TZ=UTC", "GOGC=" + collectAt, raiseAfter, "CHASQUI_TOPIC_SIGNATURES=off"}
+	env := []string{"TZ=UTC", "GOGC=" + collectAt, raiseAfter}
+	if !r.scenario.Workload.Network.Signatures { // RSA is slow in WebAssembly
+		env = append(env, "CHASQUI_TOPIC_SIGNATURES=off") // the previous version may not know the flag
+	}
 	if r.scenario.Topology.Protected { // the previous version may not know the flags
 		env = append(append(env, r.issuerVariables()...), "CHASQUI_PLAIN_SESSIONS=true")
 	}

@@ -172,7 +172,8 @@ func (r *run) noiseIn(findings []finding) string {
 func (r *run) provoked(f finding) bool {
 	features := r.scenario.Features()
 	limits := slices.Contains(features, "limits") || slices.Contains(features, "largest-message")
+	strangers := r.issuer != nil || slices.Contains(features, "stray-webhooks")
 	return limits && (f.Code == "client-refused" || f.Code == "client-throttled") ||
 		r.scenario.Topology.QueueRateFor > 0 && f.Code == "client-throttled" ||
-		r.issuer != nil && (f.Code == "client-refused" || f.Code == "client-denied")
+		strangers && (f.Code == "client-refused" || f.Code == "client-denied")
 }

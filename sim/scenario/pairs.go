@@ -79,7 +79,8 @@ var apart = []struct {
 	{"leaderless", "cell-removed", "a queue without a leader stays in its cell, so the product refuses the removal"},
 	{"release", "backups backlog-rot deleted-subscriber deleted-topic fifo-source fifo-topic forward http-subscriber " +
 		"key-service long-delays pause receive-rate retry-delays schedule source subscription webhook " +
-		"errands mistakes move-command issuer largest-message limits attempt-ids changed-delay queue-rate views",
+		"errands mistakes move-command issuer largest-message limits attempt-ids changed-delay queue-rate views " +
+		"stray-webhooks subscription-redrive topic-signatures",
 		"releases lack it, or have known bugs in it"},
 	{"release serve", "damaged-at-fifo-source forwarded-copies source-of-chasqui source-of-dead-letters webhook-command",
 		unable},

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -133,12 +134,14 @@ func (a *application) statusOf(taken, poison bool) int {
 
 // notified is an HTTP subscriber.
 func (a *application) notified(env Env, e *edge, header http.Header, body []byte) (status int) {
-	if header.Get("X-Amz-Sns-Message-Type") == "SubscriptionConfirmation" {
+	if slices.Contains([]string{"SubscriptionConfirmation", "UnsubscribeConfirmation"},
+		header.Get("X-Amz-Sns-Message-Type")) {
 		var asked envelope
 		if err := json.Unmarshal(body, &asked); err != nil || asked.Token == "" {
 			status, _ = a.wrong(env, "a confirmation without a token: %s", body)
 			return status
 		}
+		a.run.noteSignature(string(body))
 		a.run.with(func(*ledger) { e.confirmation = asked.Token })
 		return http.StatusOK
 	}

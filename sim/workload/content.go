@@ -43,6 +43,9 @@ func encode(value any) []byte {
 type envelope struct {
 	Type, TopicArn, Message, Token string
 	MessageAttributes              map[string]struct{ Type, Value string }
+
+	MessageID, Subject, SubscribeURL, Timestamp, SequenceNumber string
+	Signature, SignatureVersion, SigningCertURL                 string
 }
 
 // unpack returns the token of a message of the network. If the message came in an envelope, it also returns the ARN of
@@ -57,6 +60,9 @@ func unpack(body string, attributes map[string]attributeValue) (token, topic str
 		for name, value := range around.MessageAttributes {
 			attributes[name] = attributeValue{DataType: value.Type, StringValue: value.Value}
 		}
+	}
+	if body, err = fromBucketEvent(body); err != nil {
+		return "", "", err
 	}
 	var c content
 	err = json.Unmarshal([]byte(body), &c)

@@ -35,6 +35,7 @@ func (p *Plan) Features() (names []string) {
 	add("move-tasks", len(p.Movers) > 0)
 	add("restored-queues", len(p.Administrators) > 0)
 	add("retired-key", p.Network.Trial)
+	add("topic-signatures", p.Network.Signatures)
 	network := p.Whole()
 	for _, n := range network.Nodes {
 		add("fifo-topic", n.Kind == TopicNode && n.fifo())
@@ -53,6 +54,8 @@ func (p *Plan) Features() (names []string) {
 		add("forwarded-copies", network.forwardsCopies(&e))
 		add("webhook-command", e.NewHeaders > 0)
 		add("http-subscriber", e.Kind == SubscriptionEdge && e.To == "")
+		add("stray-webhooks", e.Strays > 0)
+		add("subscription-redrive", e.Redrive)
 		add("move-command", e.Typed)
 		add("largest-message", e.Largest)
 		add("seek", e.Kind == ConsumeEdge && e.Change > 0)

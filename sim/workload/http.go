@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
 	"chasqui/sim/sign"
@@ -39,6 +40,8 @@ type connection struct {
 	form string
 	// webhook is the next request, if it has no signature and only says what to post and where.
 	webhook *webhook
+	// link is the path and the query of the next request, if that is a GET without a signature.
+	link string
 
 	addresses  []string
 	lookedUpAt time.Duration
@@ -143,6 +146,13 @@ const (
 func (c *connection) appendHeader(b []byte, e exchange) []byte {
 	if c.webhook != nil {
 		return c.webhook.appendHeader(b, c.endpoint, e, c.env.Time())
+	}
+	if c.link != "" {
+		b = fmt.Appendf(b, "GET %s HTTP/1.1\r\nHost: %s\r\n", c.link, c.endpoint)
+		if strings.HasPrefix(c.link, "/?") { // somebody clicks on it in a web page
+			b = append(b, "Sec-Fetch-Site: cross-site\r\n"...)
+		}
+		return append(b, "\r\n"...)
 	}
 	now := c.env.Time().UTC()
 	b = append(b, "POST / HTTP/1.1\r\nHost: "...)

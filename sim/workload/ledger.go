@@ -2,6 +2,7 @@ package workload
 
 import (
 	"cmp"
+	"crypto/x509"
 	"fmt"
 	"maps"
 	"math"
@@ -40,6 +41,9 @@ type ledger struct {
 	// damaged says that a file of the restored backup came later than the others, so subscriptions may repeat messages.
 	// mixed says that its queues were open before, so messages are only owed.
 	damaged, mixed bool
+	// certificates has those of topics by their paths, and unverified the envelopes that wait for one.
+	certificates map[string]*x509.Certificate
+	unverified   []envelope
 }
 
 // never is a time after all others.
@@ -114,7 +118,7 @@ type passage struct {
 
 func newLedger(network *Network) *ledger {
 	l := &ledger{messages: map[string]*message{}, owed: map[string]*message{}, received: map[string]bool{},
-		tokens: map[string][]string{}}
+		tokens: map[string][]string{}, certificates: map[string]*x509.Certificate{}}
 	named := map[string]*node{}
 	for i := range network.Nodes {
 		n := &node{Node: &network.Nodes[i], madeAt: never}
@@ -274,6 +278,8 @@ func (m *message) routes(n *node, before route, exit *edge) (found []route) {
 		switch {
 		case e.Kind == SubscriptionEdge && e.to != nil:
 			r.once, r.ordered = r.once && e.to.deduplicates() && !m.refed, r.ordered && e.to.fifo()
+		case e.Redrive: // only an envelope keeps the ID of a dead letter
+			r.once = r.once && !e.Raw
 		case e.Kind == ForwardEdge:
 			r.once = r.once && n.fifo()
 		case e.Kind == PushEdge && e.dead != nil: // a request can arrive after its message was given up

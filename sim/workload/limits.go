@@ -257,6 +257,8 @@ func absentKeys(count int) (text string) {
 // tryLimits makes one change of the node that is at a limit, or beyond.
 func (o *owner) tryLimits() {
 	switch dice := o.random.IntN(5); {
+	case o.Kind == TopicNode && o.chance(0.5):
+		o.trySettings()
 	case dice < 2:
 		o.tryTags()
 	case dice == 2 && o.Kind == TopicNode:
@@ -276,6 +278,77 @@ func (o *owner) tryLimits() {
 			"SubscriptionArn", o.out[o.random.IntN(len(o.out))].subscription, "AttributeName", "FilterPolicy",
 			"AttributeValue", filter))
 	}
+}
+
+// topicSettings returns attributes that must not change where the messages of a topic arrive. The subscriptions
+// override its DeliveryPolicy, with which they would lose messages.
+func (n *Node) topicSettings() map[string]string {
+	settings := map[string]string{"SignatureVersion": "2", "TracingConfig": "Active",
+		"MaximumMessageSize": strconv.Itoa(topicBytesMax), "DisplayName": stretched("", 100),
+		"DeliveryPolicy": `{"http":{"defaultHealthyRetryPolicy":{"minDelayTarget":1,"maxDelayTarget":1,"numRetries":0}}}`}
+	if n.fifo() {
+		settings["FifoThroughputScope"], settings["ContentBasedDeduplication"] = "MessageGroup", "false"
+	}
+	return settings
+}
+
+// settingsTried is how many invalid requests trySettings makes.
+const settingsTried = 4
+
+// trySettings makes some invalid requests about a topic and a subscription. Each is invalid whenever it arrives.
+func (o *owner) trySettings() {
+	if len(o.out) == 0 {
+		return
+	}
+	const wrong = "not-valid"
+	e, topic := o.out[o.random.IntN(len(o.out))], topicARN(o.Name)
+	ofTopic := func(name, value string) []string {
+		return []string{"SetTopicAttributes", "TopicArn", topic, "AttributeName", name, "AttributeValue", value}
+	}
+	ofSubscription := func(name, value string) []string {
+		return []string{"SetSubscriptionAttributes", "SubscriptionArn", e.subscription, "AttributeName", name,
+			"AttributeValue", value}
+	}
+	subscribe := func(protocol, endpoint string, attributes map[string]string) []string {
+		return append([]string{"Subscribe", "TopicArn", topic, "Protocol", protocol, "Endpoint", endpoint},
+			entries(attributes)...)
+	}
+	create := func(name, value string) []string {
+		attributes := o.kindAttributes("FifoTopic")
+		attributes[name] = value
+		return append([]string{"CreateTopic", "Name", o.Name}, entries(attributes)...)
+	}
+	requests := [][]string{
+		ofTopic("Policy", wrong), ofTopic("DeliveryPolicy", wrong), ofTopic("SignatureVersion", wrong),
+		ofTopic("TracingConfig", wrong), ofTopic("ContentBasedDeduplication", wrong), ofTopic("FifoThroughputScope", wrong),
+		ofTopic("MaximumMessageSize", "1023"), ofTopic("DisplayName", stretched(wrong, 101)), ofTopic("FifoTopic", "true"),
+		ofTopic(wrong, "true"), create("SignatureVersion", wrong),
+		ofSubscription("RawMessageDelivery", wrong), ofSubscription("FilterPolicyScope", wrong),
+		ofSubscription("DeliveryPolicy", wrong), ofSubscription("RedrivePolicy", wrong),
+		ofSubscription("RedrivePolicy", `{"deadLetterTargetArn":"`+wrong+`"}`),
+		ofSubscription("RedrivePolicy", `{"deadLetterTargetArn":"`+arn(wrong)+`","maxReceiveCount":1}`),
+		subscribe("sqs", wrong, nil), subscribe("http", wrong, nil), subscribe(wrong, arn(wrong), nil),
+		subscribe("sqs", arn(wrong), map[string]string{"RawMessageDelivery": wrong}),
+		{"ConfirmSubscription", "TopicArn", topic, "Token", wrong},
+		{"ConfirmSubscription", "TopicArn", topic, "Token", stretched("", 128)},
+		{"ListTopics", "NextToken", wrong}, {"ListSubscriptionsByTopic", "TopicArn", topic, "NextToken", wrong},
+	}
+	if !o.fifo() {
+		requests = append(requests, subscribe("sqs", arn(wrong+fifoSuffix), nil))
+	}
+	if o.Clear == 0 { // these contradict what is there
+		requests = append(requests, create("TracingConfig", "PassThrough"))
+		if e.Change == 0 && e.to != nil {
+			requests = append(requests,
+				subscribe("sqs", arn(e.To), map[string]string{"RawMessageDelivery": strconv.FormatBool(!e.Raw)}))
+		}
+	}
+	for _, i := range o.random.Perm(len(requests))[:settingsTried] {
+		request := requests[i]
+		o.refuses(fmt.Sprintf("%.60q", request), invalidParameter, o.sns(nil, request[0], request[1:]...))
+	}
+	o.lacks(wrong, o.sns(nil, "GetTopicAttributes", "TopicArn", topic))
+	o.lacks(wrong, o.sns(nil, "GetSubscriptionAttributes", "SubscriptionArn", e.subscription))
 }
 
 // kindAttributes returns the attribute with this name if the node keeps the order of messages.

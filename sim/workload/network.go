@@ -24,6 +24,8 @@ type Network struct {
 	KeysAway float64 `json:"keysAway,omitempty"`
 	// Trial has somebody try out a queue with a key of its own, delete the queue, and retire the key.
 	Trial bool `json:"trial,omitempty"`
+	// Signatures has standard topics sign their envelopes, and subscribers verify them.
+	Signatures bool `json:"signatures,omitempty"`
 }
 
 // NodeKind says what a node is. A consumer group is a queue with an edge from a log.
@@ -98,6 +100,8 @@ type Edge struct {
 	Typed bool `json:"typed,omitempty"`
 	// NewHeaders is how often an operator changes the headers of a queue's webhook, while its sender goes on.
 	NewHeaders int `json:"newHeaders,omitempty"`
+	// Strays is the share of webhooks before which a request comes that must store nothing.
+	Strays float64 `json:"strays,omitempty"`
 	// Raw has a subscriber get messages as they were published. Filter is one of the policies in filters.
 	Raw    bool   `json:"raw,omitempty"`
 	Filter string `json:"filter,omitempty"`
@@ -118,6 +122,8 @@ type Edge struct {
 	// DeadLetter is the queue that gets what does not pass the edge in MaxReceives attempts.
 	DeadLetter  string `json:"deadLetter,omitempty"`
 	MaxReceives int    `json:"maxReceives,omitempty"`
+	// Redrive has the keeper of a topic send the dead letters of a subscription to the subscriber again.
+	Redrive bool `json:"redrive,omitempty"`
 }
 
 const fifoSuffix = ".fifo"
@@ -237,6 +243,8 @@ func (n *Network) validateEdge(e *Edge) error {
 		return errors.New("only a consumer group can go back")
 	case e.Poison > 0 && e.DeadLetter == "", e.To == "" && e.DeadLetter != "" && e.MaxReceives < 1:
 		return errors.New("poison needs a dead-letter queue, and that needs a number of receives")
+	case e.Redrive && (e.DeadLetter == "" || !n.mayRedrive(e)):
+		return errors.New("only a subscription that stays, with a dead-letter queue of its own, can get dead letters back")
 	case e.Refused+e.Silent > 1:
 		return fmt.Errorf("shares add up to %v, must be at most 1", e.Refused+e.Silent)
 	case e.Source != nil:
@@ -244,5 +252,5 @@ func (n *Network) validateEdge(e *Edge) error {
 			return err
 		}
 	}
-	return shares(e.Change, e.Refused, e.Silent, e.Poison, e.Twins)
+	return shares(e.Change, e.Refused, e.Silent, e.Poison, e.Twins, e.Strays)
 }

@@ -102,6 +102,10 @@ func (o *owner) own() {
 // may still arrive.
 func (o *owner) keep() {
 	o.changes++
+	if o.Kind == TopicNode {
+		o.fetchCertificate()
+		o.redrive()
+	}
 	for _, e := range slices.Concat(o.in, o.out) {
 		switch mine := e.Kind == ScheduleEdge || e.Kind == SubscriptionEdge && e.from == o.node; {
 		case !mine || o.wary || !o.chance(e.Change):

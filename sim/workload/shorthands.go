@@ -100,7 +100,8 @@ const shortKeeperMs = 1000
 
 // Whole returns the plan's network together with all short forms.
 func (p *Plan) Whole() *Network {
-	n := &Network{slices.Clone(p.Network.Nodes), slices.Clone(p.Network.Edges), p.Network.KeysAway, p.Network.Trial}
+	n := new(p.Network)
+	n.Nodes, n.Edges = slices.Clone(n.Nodes), slices.Clone(n.Edges)
 	add := func(node Node, edges ...Edge) { n.Nodes, n.Edges = append(n.Nodes, node), append(n.Edges, edges...) }
 	consumed := func(node Node, edges ...Edge) {
 		node.Kind = QueueNode

@@ -113,6 +113,9 @@ func (t *thread) publish(topic *node, messages []offered) (sent []sentAnswer, r 
 // makeTopic makes the topic and its subscriptions.
 func (o *owner) makeTopic() bool {
 	attributes := o.kindAttributes("FifoTopic")
+	if o.Limits {
+		maps.Copy(attributes, o.topicSettings())
+	}
 	if o.Key {
 		attributes["KmsMasterKeyId"] = KeyName
 	}
@@ -175,12 +178,8 @@ func (o *owner) subscribe(e *edge) bool {
 	request := o.sns(&answer, "Subscribe", append(entries(attributes), "TopicArn", topicARN(o.Name), "Protocol", protocol,
 		"Endpoint", endpoint, "ReturnSubscriptionArn", "true")...)
 	for o.insist(request) {
-		for end := o.env.Now() + confirmationPatience; e.to == nil && o.env.Now() < end; o.env.Sleep(awaitPause) {
-			token := ""
-			if o.run.with(func(*ledger) { token, e.confirmation = e.confirmation, "" }); token != "" {
-				o.sns(&confirmed, "ConfirmSubscription", "TopicArn", topicARN(o.Name), "Token", token)()
-				break
-			}
+		if token := o.awaitToken(e); token != "" {
+			o.sns(&confirmed, "ConfirmSubscription", "TopicArn", topicARN(o.Name), "Token", token)()
 		}
 		// The answer to a confirmation can be lost, and no token follows then.
 		if e.to != nil || confirmed.Confirmed == answer.Subscribed || o.isConfirmed(answer.Subscribed) {
@@ -194,6 +193,16 @@ func (o *owner) subscribe(e *edge) bool {
 	return false
 }
 
+// awaitToken returns the next token that an HTTP server gets, or "" if none comes soon.
+func (o *owner) awaitToken(e *edge) (token string) {
+	for end := o.env.Now() + confirmationPatience; e.to == nil && o.env.Now() < end; o.env.Sleep(awaitPause) {
+		if o.run.with(func(*ledger) { token, e.confirmation = e.confirmation, "" }); token != "" {
+			break
+		}
+	}
+	return token
+}
+
 func (o *owner) isConfirmed(subscription string) bool {
 	r := o.sns(nil, "GetSubscriptionAttributes", "SubscriptionArn", subscription)()
 	return r.outcome == linearizability.OK &&
@@ -203,9 +212,39 @@ func (o *owner) isConfirmed(subscription string) bool {
 // subscribeAgain ends a subscription, and makes it anew.
 func (o *owner) subscribeAgain(e *edge) {
 	o.run.with(func(l *ledger) { l.unsettle(e) })
-	if o.insist(o.sns(nil, "Unsubscribe", "SubscriptionArn", e.subscription)) {
+	if e.to == nil && o.chance(0.5) && o.leaveAndReturn(e) {
+		o.run.with(func(l *ledger) { l.settle(o.env.Now(), e) })
+	} else if o.insist(o.sns(nil, "Unsubscribe", "SubscriptionArn", e.subscription)) {
 		o.subscribe(e)
 	}
+}
+
+// leaveAndReturn ends the subscription of an HTTP server by a link, and resumes it by the link that the server gets
+// then. It returns false if that is not certain, or if the first request may still arrive.
+func (o *owner) leaveAndReturn(e *edge) bool {
+	click := func(action string, parameters ...string) reply {
+		r := o.open(action, "/?"+string(topicForm(action, parameters)))
+		if r.code == "AuthorizationError" || strings.HasPrefix(r.code, "AccessDenied") {
+			o.violation("the link for %s was refused: %s", action, r.body)
+		}
+		return r
+	}
+	if r := click("Unsubscribe", "SubscriptionArn", e.subscription); r.outcome != linearizability.OK || r.doubtful {
+		return false
+	}
+	if o.isConfirmed(e.subscription) {
+		o.violation("%s goes on after its link has ended it", e.subscription)
+	}
+	token := o.awaitToken(e)
+	return token != "" &&
+		click("ConfirmSubscription", "TopicArn", topicARN(o.Name), "Token", token).outcome == linearizability.OK
+}
+
+// open opens a link at the endpoint.
+func (t *thread) open(action, link string) reply {
+	t.client.link = link
+	defer func() { t.client.link = "" }()
+	return t.client.call(action, nil, 0)
 }
 
 // changeFilter gives a subscription another filter of the same scope.

@@ -127,6 +127,9 @@ func (s *sender) send(t *thread) {
 	if s.limited() && t.run.phase() == producing && t.chance(beyondShare) {
 		s.exceed(t)
 	}
+	if s.Strays > 0 && t.run.phase() == producing && t.chance(s.Strays) {
+		s.stray(t)
+	}
 	fills := s.Largest && !s.filled && s.sent >= largestAfter && t.run.phase() == producing
 	messages := []offered{s.next(t, fills)}
 	first := messages[0]
@@ -226,6 +229,7 @@ func (s *sender) request(t *thread, messages []offered) (ids []string, r reply) 
 	case s.Kind == WebhookEdge:
 		answer.Successful = make([]sentAnswer, 1)
 		w := &webhook{format: s.Format, name: messages[0].name, number: messages[0].number}
+		w.event = s.Format == "s3" && w.number%3 > 0 && s.to.Kind != TopicNode // filters do not look into an event
 		if t.run.phase() == producing && t.chance(otherMethodShare) {
 			w.method = otherMethods[t.random.IntN(len(otherMethods))]
 		}

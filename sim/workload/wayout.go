@@ -40,7 +40,8 @@ func (r *Run) deliver(e *edge, d delivery, now time.Duration, random *rand.Rand,
 		poison = poisonous(token, e.Poison)
 		taken = taken && !poison && random.Float64() >= e.Refused
 	}
-	if e.Kind != ConsumeEdge {
+	r.noteSignature(d.body)
+	if e.Kind != ConsumeEdge && !e.Redrive { // nothing fails while a message is a dead letter
 		r.noteAttempt(fmt.Sprintf("deliveries of %s from %s by edge %d", token, e.From, e.number), now, !taken, never)
 	}
 	wrong := ""
