@@ -309,3 +309,21 @@ func TestDeadLettersOfAnotherService(t *testing.T) {
 			}},
 	})
 }
+
+// The retry delay counts from the first request of an attempt, and the visibility timeout from the last one.
+func TestARepeatedAttemptWithARetryDelay(t *testing.T) {
+	options := Options{Queues: map[string]Queue{fifo: {RetryDelay: 3 * time.Second}}}
+	history := func(repeat, again int64) []Operation {
+		return []Operation{
+			send(fifo, 0, 5, "a", "1"), with(receive(fifo, 10, 20, got("a", 1, "1")), attempting, hiding(2)),
+			with(receive(fifo, repeat, repeat+10, got("a", 1, "1")), attempting, hiding(2)),
+			receive(fifo, again, again+10, got("a", 2, "1")),
+		}
+	}
+	early := []Rule{FIFOHoldOverlap}
+	runScripts(t, []script{
+		{name: "after both", options: options, history: history(800, 3100)},
+		{name: "within the retry delay", options: options, history: history(800, 2900), broken: early},
+		{name: "within the timeout of the repeat", options: options, history: history(1800, 3100), broken: early},
+	})
+}

@@ -63,8 +63,12 @@ func (r *receipt) hides(op *Operation) (least, most int64) {
 func (r *receipt) heldUntilAtLeast(next *Operation, slack int64) int64 {
 	hides, _ := r.hides(r.op)
 	until := r.op.Call + hides
+	retry, _ := r.hides(&Operation{})
+	if attempt := r.message.queue.attempts[r.op.AttemptID]; len(attempt) > 0 {
+		// A repeated attempt begins the visibility timeout again, but not the retry delay.
+		until = max(r.op.Call+timeout(r.op), attempt[0].Call+retry)
+	}
 	if r.message.changes.wildBefore(next.Return) {
-		retry, _ := r.hides(&Operation{})
 		until = min(until, r.op.Call+max(r.message.changes.wildLeast, retry))
 	}
 	orderly := !r.message.changes.wildBefore(next.Return)
