@@ -28,6 +28,7 @@ type reserveFile struct {
 	want  int64      // length that the file should have; 0 before the first look at it
 	bytes int64      // length that it has
 	had   int64      // length before a snapshot took it
+	lent  bool       // a snapshot has taken it, and is still being written
 }
 
 func newReserve(disk node.Disk, dir string) *reserveFile {
@@ -35,10 +36,13 @@ func newReserve(disk node.Disk, dir string) *reserveFile {
 }
 
 // adapt makes the file as long as the next snapshots need it, and returns its length. On a full disk it may be shorter.
+// It does not grow while it is lent: the snapshot may have freed the room for its other files (fsmSnapshot.Persist).
 func (r *reserveFile) adapt(snapshots int64) (int64, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.needs = snapshots
+	if r.needs = snapshots; r.lent {
+		return r.bytes, nil
+	}
 	err := r.refill()
 	return r.bytes, err
 }
@@ -55,6 +59,7 @@ func (r *reserveFile) size() int64 {
 func (r *reserveFile) regain() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.lent = false
 	if least := r.least(); r.want > 2*least {
 		r.want = least
 	}
@@ -133,7 +138,9 @@ func (r *reserveFile) create(name string) (node.File, error) {
 		return nil, err
 	}
 	r.had, r.bytes = r.bytes, 0
-	return r.disk.Open(name)
+	file, err := r.disk.Open(name)
+	r.lent = err == nil
+	return file, err
 }
 
 // release makes the file shorter until n bytes of the disk are free, and calls take, which fills them.

@@ -239,6 +239,30 @@ func TestSmallSnapshotsGoIntoTheReserve(t *testing.T) {
 	})
 }
 
+// A snapshot on a full disk frees the reserve's room for its other files. A measurement at that moment must leave it.
+func TestTheReserveLeavesASnapshotItsRoom(t *testing.T) {
+	disk := memdisk.New()
+	reserve := newReserve(disk, ".")
+	_, err := reserve.adapt(0)
+	require.NoError(t, err)
+	disk.SetCapacity(disk.Used())
+
+	file, err := reserve.create("snapshot")
+	require.NoError(t, err)
+	require.NoError(t, file.Truncate(0))
+	_, err = reserve.adapt(0)
+	require.NoError(t, err)
+	_, err = file.WriteAt(make([]byte, reserveBytes/2), 0)
+	require.NoError(t, err)
+
+	require.NoError(t, reserve.regain())
+	require.EqualValues(t, reserveBytes/2, reserve.size())
+	disk.SetCapacity(4 * reserveBytes)
+	size, err := reserve.adapt(0)
+	require.NoError(t, err)
+	require.EqualValues(t, reserveBytes, size)
+}
+
 // TestAFullDiskIsNoEnd has a new host, whose segments are still growing, and another program that takes each byte that
 // the host gives up. The host writes many times what its journal holds, with snapshots larger than the least reserve,
 // and starts again and again.
