@@ -43,7 +43,7 @@ func (s *Slot) mostDelayed() (id queue.PartitionID, rest int, dueMs int64) {
 
 // reloadDelayed reloads segments of messages with long delays in time, until ctx ends.
 func (s *Slot) reloadDelayed(ctx context.Context) {
-	for pause := s.limits.Ahead / 4; node.Wait(ctx, s.host.Clock, pause) == nil; {
+	for pause := s.limits.Ahead / 4; node.WaitAligned(ctx, s.host.Clock, pause) == nil; {
 		if pause = s.limits.Ahead / 4; s.limits.MemoryFull() { // segments may be late because they wait for room
 			pause = min(pause, time.Second)
 		}
