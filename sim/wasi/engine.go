@@ -59,6 +59,7 @@ type Program struct {
 
 	engine   *Engine
 	compiled wazero.CompiledModule
+	data     *initialData // nil if the module has its data itself
 }
 
 // Compile compiles a binary built for wasip1. It fails for what is not a WebAssembly module with the entry point
@@ -68,7 +69,18 @@ func (e *Engine) Compile(wasm []byte) (*Program, error) {
 	if err != nil {
 		return nil, fmt.Errorf("compile program: %w", err)
 	}
-	return e.CompileAsItIs(tight)
+	tight, data, err := tighten.TakeData(tight)
+	if err != nil {
+		return nil, fmt.Errorf("compile program: %w", err)
+	}
+	p, err := e.CompileAsItIs(tight)
+	if err != nil || len(data) == 0 {
+		return p, err
+	}
+	if p.data, err = newInitialData(data); err != nil {
+		return nil, errors.Join(fmt.Errorf("keep the data of the program: %w", err), p.compiled.Close(context.Background()))
+	}
+	return p, nil
 }
 
 // CompileAsItIs is Compile without the faster form.

@@ -103,7 +103,17 @@ func (p *Program) instantiate(ctx context.Context, allocator *memoryAllocator) (
 		}
 	}()
 	config := wazero.NewModuleConfig().WithName("").WithStartFunctions()
-	return p.engine.runtime.InstantiateModule(ctx, p.compiled, config)
+	if module, err = p.engine.runtime.InstantiateModule(ctx, p.compiled, config); err != nil || p.data == nil {
+		return module, err
+	}
+	memory, ok := module.Memory().Read(0, p.data.size)
+	if !ok {
+		return nil, errors.Join(errors.New("its data is larger than its memory"), module.Close(ctx))
+	}
+	if err := p.data.place(memory); err != nil {
+		return nil, errors.Join(fmt.Errorf("place its data: %w", err), module.Close(ctx))
+	}
+	return module, nil
 }
 
 // cStrings returns copies of s, each ended by a zero byte.

@@ -39,3 +39,19 @@ func (m *linearMemory) Reallocate(size uint64) []byte {
 
 // Free leaves the memory to the garbage collector.
 func (m *linearMemory) Free() { m.bytes = nil }
+
+// initialData is what the memory of each instance of a program begins with.
+type initialData struct {
+	bytes []byte
+	size  uint32
+}
+
+func newInitialData(data []byte) (*initialData, error) {
+	return &initialData{bytes: data, size: uint32(len(data))}, nil
+}
+
+// place puts the data into the first bytes of an instance's memory.
+func (d *initialData) place(memory []byte) error {
+	copy(memory, d.bytes)
+	return nil
+}

@@ -1,5 +1,5 @@
 // Package tighten rewrites a program that Go compiled for WebAssembly into one that does the same and of which an
-// engine makes shorter and faster machine code. [Rewrite] is all of it.
+// engine makes shorter and faster machine code. [Rewrite] does that. [TakeData] lets it start sooner.
 //
 // Go's compiler makes little of WebAssembly's control flow. So that a goroutine can stop in the middle of any function,
 // every basic block has a number, a function begins with a jump table over all of them, and every jump, however short,

@@ -13,6 +13,7 @@ const (
 	headerBytes     = 8 // magic number and version
 	sectionImport   = 2
 	sectionCode     = 10
+	sectionData     = 11
 	sectionCustom   = 0
 	importFunction  = 0
 	namesOfFunction = 1
@@ -21,7 +22,7 @@ const (
 // errMalformed means that bytes are not the module they claim to be.
 var errMalformed = errors.New("malformed WebAssembly")
 
-// reader takes bytes apart. It panics with errMalformed at their end; Rewrite and parse recover that.
+// reader takes bytes apart. It panics with errMalformed at their end; its users recover that.
 type reader struct {
 	bytes []byte
 	at    int
@@ -82,16 +83,19 @@ func appendInt64(b []byte, v int64) []byte {
 	}
 }
 
+// recoverMalformed is deferred, and turns the panic of a reader into an error.
+func recoverMalformed(err *error) {
+	if r := recover(); r != nil {
+		if r != any(errMalformed) {
+			panic(r)
+		}
+		*err = fmt.Errorf("rewrite program: %w", errMalformed)
+	}
+}
+
 // Rewrite returns a module that does what the given one does. It fails if that is not a module.
 func Rewrite(wasm []byte) (rewritten []byte, err error) {
-	defer func() {
-		if r := recover(); r != nil {
-			if r != any(errMalformed) {
-				panic(r)
-			}
-			err = fmt.Errorf("rewrite program: %w", errMalformed)
-		}
-	}()
+	defer recoverMalformed(&err)
 	r := &reader{bytes: wasm}
 	rewritten = append(make([]byte, 0, len(wasm)), r.take(headerBytes)...)
 	known := findLandmarks(wasm)

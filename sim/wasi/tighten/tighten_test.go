@@ -242,3 +242,27 @@ func TestMalformedModules(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, cutOff, string(same))
 }
+
+func TestTakeData(t *testing.T) {
+	const before, after = "\x00asm\x01\x00\x00\x00" + "\x01\x01t", "\x00\x01c"
+	segment := func(address int64, data string) string {
+		return string(append(appendInt64([]byte{0, opI32Const}, address), opEnd, byte(len(data)))) + data
+	}
+	module := func(second string) []byte {
+		section := "\x02" + segment(4, "ab") + second
+		return []byte(before + string([]byte{sectionData, byte(len(section))}) + section + after)
+	}
+	given := module(segment(1, "c"))
+	rest, data, err := TakeData(given)
+	require.NoError(t, err)
+	require.Equal(t, before+after, string(rest))
+	require.Equal(t, "\x00c\x00\x00ab", string(data))
+	require.Equal(t, module(segment(1, "c")), given)
+
+	for name, second := range map[string]string{
+		"negative": segment(-1, "c"), "far away": segment(dataMax+1, "c"), "passive": "\x01\x01c", "missing": "",
+	} {
+		_, _, err := TakeData(module(second))
+		require.ErrorIs(t, err, errMalformed, name)
+	}
+}
