@@ -86,8 +86,7 @@ func (c *console) execute(env workload.Env, args []string, patience time.Duratio
 
 func (c *console) boot(args []string) {
 	err := c.member.host.Boot(func(h *world.Host) (world.Guest, error) {
-		return c.run.program.Start(h, wasi.Options{Args: args, Env: []string{"TZ=UTC", "GOGC=" + collectAt},
-			MemoryLimitPages: memoryPages})
+		return c.run.program.Start(h, wasi.Options{Args: args, Env: environment(), MemoryLimitPages: memoryPages})
 	})
 	if err != nil {
 		c.run.world.Fail(err)

@@ -64,6 +64,11 @@ func (r *run) bootAfter(m *member, d time.Duration) {
 // guest's work under load, and heaps are a few MiB.
 const collectAt = "800"
 
+// environment returns the variables that each process has.
+func environment() []string {
+	return []string{"TZ=UTC", "GOGC=" + collectAt, bugs.OneCommandVariable + "=1"}
+}
+
 // memoryPages bounds a program's memory, in pages of 64 KiB: 512 MiB.
 const memoryPages = 8192
 
@@ -99,7 +104,7 @@ func (r *run) boot(m *member) {
 	if m.other && r.release.Level == 1 {
 		args = knownBefore(m.spec.Role, args)
 	}
-	env := []string{"TZ=UTC", "GOGC=" + collectAt, raiseAfter}
+	env := append(environment(), raiseAfter)
 	if !r.scenario.Workload.Network.Signatures { // RSA is slow in WebAssembly
 		env = append(env, "CHASQUI_TOPIC_SIGNATURES=off") // the previous version may not know the flag
 	}
