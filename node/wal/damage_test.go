@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"chasqui/node"
 	"chasqui/node/memdisk"
 )
 
@@ -444,6 +445,44 @@ func TestOneDamagedEntryCastsNoDoubtOnOtherGroups(t *testing.T) {
 			require.Equal(t, c.lost, lost)
 			require.NoError(t, j.Close())
 		})
+	}
+}
+
+// A repair counts a host among the majority if its journal knows where its logs ended.
+func TestAJournalThatIsRefusedDoesNotPassForWhole(t *testing.T) {
+	whole := memdisk.New()
+	j := openOn(t, whole, smallConfig())
+	rng := rand.New(rand.NewPCG(4, 7))
+	for _, id := range []uint32{0, 1, 0, 1} {
+		require.NoError(t, j.Group(id).Append(entriesFrom(rng, j.Group(id).LastIndex()+1, 1, 3000)))
+	}
+	crashed := whole.CrashKeepingEverything() // before the watermark covers the last frames
+	require.NoError(t, j.Close())
+	name := segmentPath(testDir, 1)
+	frames := framesIn(t, crashed, name, j)
+	for what, harm := range map[string]func(disk *memdisk.Disk){
+		"all headers": func(disk *memdisk.Disk) {
+			for _, file := range disk.Files() {
+				if path.Ext(file.Name) == ".wal" && file.Size > 0 {
+					require.NoError(t, disk.Corrupt(file.Name, 0, make([]byte, segmentHeaderBytes)))
+				}
+			}
+		},
+		"the frame before a torn one": func(disk *memdisk.Disk) {
+			lost, torn := frames[len(frames)-2], frames[len(frames)-1]
+			require.NoError(t, disk.Corrupt(name, int64(lost.offset), make([]byte, lost.bytes())))
+			flip(t, disk, name, int64(torn.offset)+frameHeaderBytes+int64(torn.length)-1)
+		},
+	} {
+		disk := crashed.CrashKeepingEverything()
+		harm(disk)
+		_, err := Open(hostOn(t, disk), testDir, smallConfig())
+		require.ErrorIs(t, err, node.ErrDamaged, what)
+		stopped, damage, err := OpenStopped(hostOn(t, disk), testDir)
+		require.NoError(t, err, what)
+		require.Error(t, damage, what)
+		require.False(t, stopped.KnowsEnd(0), what)
+		require.NoError(t, stopped.Close())
 	}
 }
 

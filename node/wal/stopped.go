@@ -58,15 +58,9 @@ func (g *Group) MatchesDamaged(entry Entry) bool {
 
 // salvage builds the index from all frames that verify, and returns what is wrong with the others.
 func (j *Journal) salvage() (damage error) {
-	for _, s := range j.segments { // each header has the journal's id, without which no frame verifies
-		block, err := (&segmentReader{segment: s}).at(0, blockBytes)
-		if err != nil {
-			continue
-		}
-		if header, bad := decodeSegmentHeader(block); bad == nil {
-			j.id, j.salt = header.journal, saltOf(header.journal)
-			break
-		}
+	if err := j.salvageID(); err != nil {
+		j.ends = map[uint32]bool{}
+		return err
 	}
 	last := uint64(0) // the number of the last frame
 	for _, s := range j.segments {
@@ -102,15 +96,46 @@ func (j *Journal) salvage() (damage error) {
 				j.ends = map[uint32]bool{}
 			}
 		}
+		if passed.sequence > last+1 { // that frame may be torn, but those before it were durable
+			damage = errors.Join(damage, fmt.Errorf("%s: what was before frame %d is damaged or missing", s.name,
+				passed.sequence))
+			if !passed.all(last, passed.sequence, 0) {
+				j.ends = map[uint32]bool{}
+			}
+		}
 	}
 	return errors.Join(damage, j.index.recount())
 }
 
+// salvageID takes the journal's id from any header. Without it no frame verifies, so any frame is damage.
+func (j *Journal) salvageID() error {
+	for _, s := range j.segments {
+		block, err := (&segmentReader{segment: s}).at(0, blockBytes)
+		if err != nil {
+			continue
+		}
+		if header, bad := decodeSegmentHeader(block); bad == nil {
+			j.id, j.salt = header.journal, saltOf(header.journal)
+			return nil
+		}
+	}
+	for _, s := range j.segments {
+		_, found, err := scan(s, framesStart, func(offset int64, b []byte) bool {
+			return looksLikeFrame(s.id, uint64(offset), b)
+		})
+		if found || err != nil {
+			return errors.Join(err, fmt.Errorf("%s: the headers of all segments are damaged, so no frame can be read", s.name))
+		}
+	}
+	return nil
+}
+
 // salvaged says what was found of the damaged frames behind a good one.
 type salvaged struct {
-	frames  uint64
-	end     int64 // of the last one
-	unknown bool  // a record is lost, and what it did is not known
+	frames   uint64
+	end      int64  // of the last one
+	sequence uint64 // of the last one whose header verifies
+	unknown  bool   // a record is lost, and what it did is not known
 }
 
 // all reports whether it is known what all frames did up to the one with a number, which ends at an offset.
@@ -130,7 +155,7 @@ func (j *Journal) salvageFrame(reader *segmentReader, start int64, found *salvag
 	h, bad := decodeFrameHeader(j.salt, s.id, uint64(start), block)
 	offset, limit := start+frameHeaderBytes, s.size
 	if bad == nil {
-		limit = min(limit, offset+int64(h.length))
+		limit, found.sequence = min(limit, offset+int64(h.length)), h.sequence
 	}
 	for offset+recordHeaderBytes <= limit {
 		head, err := reader.at(offset, recordHeaderBytes)
