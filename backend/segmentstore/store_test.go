@@ -61,6 +61,28 @@ func TestStoredSegmentsSurviveALossOfPower(t *testing.T) {
 	require.Greater(t, len(names), 2, "a full file ends")
 }
 
+func TestAFolderIsMendedWithWhatAnotherHasWhole(t *testing.T) {
+	disks := []*memdisk.Disk{memdisk.New(), memdisk.New()}
+	runs := []queue.Segment{segmentOf(1, 800), segmentOf(2, 800), segmentOf(3, 800)}
+	var hosts []node.Host
+	for i, disk := range disks {
+		s := open(t, disk)
+		require.NoError(t, s.Put(runs[:2+i]))
+		require.NoError(t, disk.Corrupt(path.Join(dir, fileName(1)), s.locations[runs[i].ID].offset, []byte("rot")))
+		hosts = append(hosts, s.host)
+	}
+	before := disks[1].Files()
+	require.NoError(t, Mend(hosts[0], dir, hosts[1], "snapshots/group-2"))
+	require.NoError(t, Mend(hosts[0], dir, hosts[1], dir))
+	require.Equal(t, before, disks[1].Files())
+	s := open(t, disks[0].CrashLosingEverythingUnsynced())
+	for i := range runs {
+		records, err := s.Get(&runs[i])
+		require.NoError(t, err)
+		require.Equal(t, runs[i].Records, records)
+	}
+}
+
 func TestADamagedSegmentIsMissing(t *testing.T) {
 	disk := memdisk.New()
 	s := open(t, disk)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"chasqui/node"
 	"chasqui/node/replicas"
 	"chasqui/node/wal"
 )
@@ -50,6 +51,9 @@ type Repair struct {
 	// RestoreNonRaftLog restores a log that is not raft's. logs are all copies, the host's own first. It calls add with
 	// the new entries.
 	RestoreNonRaftLog func(logs []*wal.Group, add func(kind uint8, data []byte) error) error
+	// MendFiles, if not nil, completes the files that a state machine keeps in the new folder of a replica. It is called
+	// with the folder of each other copy.
+	MendFiles func(host node.Host, dir string, other node.Host, otherDir string) error
 
 	numbers []uint32 // of all replicas and logs that the host had; Plan sets it
 }
@@ -145,8 +149,9 @@ func (r *Repair) findNumbers() []uint32 {
 
 // restored is what a replica gets.
 type restored struct {
-	from     *remnant // whose files the replica gets
-	snapshot string   // the name of its file, "" if the log begins with the first entry
+	from     *remnant   // whose files the replica gets
+	copies   []*remnant // from is one of them
+	snapshot string     // the name of its file, "" if the log begins with the first entry
 	log      joinedLog
 	state    wal.HardState
 }
@@ -170,7 +175,7 @@ func (r *Repair) plan(copies []*remnant) (to *restored, err error) {
 
 // planFrom is plan with the snapshot of one of the copies.
 func (r *Repair) planFrom(from *remnant, copies []*remnant) (*restored, error) {
-	to, own := &restored{from: from}, copies[0]
+	to, own := &restored{from: from, copies: copies}, copies[0]
 	begin, members, err := from.host.readableSnapshot(from.number)
 	if err != nil {
 		return to, err

@@ -42,7 +42,7 @@ func (r *Repair) Write(host node.Host, journalDir, snapshotsDir string, planned 
 		if planned[i].Left != nil {
 			continue
 		}
-		if err := write(host, group, snapshotDir(snapshotsDir, number), planned[i].restored); err != nil {
+		if err := r.write(host, group, snapshotDir(snapshotsDir, number), planned[i].restored); err != nil {
 			return fmt.Errorf("restore replica %d: %w", number, err)
 		}
 	}
@@ -53,9 +53,17 @@ func (r *Repair) Write(host node.Host, journalDir, snapshotsDir string, planned 
 const writeBytes = 1 << 20
 
 // write writes a replica to the new folder.
-func write(host node.Host, group *wal.Group, dir string, its *restored) error {
+func (r *Repair) write(host node.Host, group *wal.Group, dir string, its *restored) error {
 	if err := its.copyFiles(host.Disk, dir); err != nil {
 		return err
+	}
+	for _, other := range its.copies {
+		if other == its.from || r.MendFiles == nil {
+			continue
+		}
+		if err := r.MendFiles(host, dir, other.host.host, other.host.Folder(other.number)); err != nil {
+			return err
+		}
 	}
 	var entries []wal.Entry
 	for index, size := its.log.before+1, 0; index <= its.log.LastIndex(); index++ {

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"chasqui/backend/leaderless"
+	"chasqui/backend/segmentstore"
 	"chasqui/backend/server"
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/datadir"
@@ -80,6 +81,7 @@ func (c *Command) Run(g *cli.Global) error {
 	}
 	repair := &replication.Repair{
 		Damaged: hosts[0], Others: hosts[1:], AcceptLoss: c.AcceptLoss, RestoreNonRaftLog: leaderless.Restore,
+		MendFiles: segmentstore.Mend,
 	}
 	planned := repair.Plan()
 	refused, verdict := c.judge(planned)
