@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cespare/xxhash/v2"
+
 	"chasqui/backend/queue"
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/datadir"
@@ -138,7 +140,7 @@ func (e *exporter) declare() error {
 // file returns what is said of a queue's file. upTo and entry say how far the copy is complete from which messages will
 // be added.
 func (e *exporter) file(its *queue.Settings, upTo time.Time, entry uint64) *exported {
-	name := path.Join(its.Account, its.Name+".jsonl")
+	name := fileName(its.Account, its.Name)
 	file := e.files[name]
 	if file == nil {
 		file = &exported{Account: its.Account, Queue: its.Name, UpTo: upTo, Entry: entry}
@@ -148,6 +150,20 @@ func (e *exporter) file(its *queue.Settings, upTo time.Time, entry uint64) *expo
 		file.UpTo, file.Entry = upTo, entry
 	}
 	return file
+}
+
+// nameBytesMax is the longest name of a file that file systems accept.
+const nameBytesMax = 255
+
+// fileName returns the name of a queue's file. The names of topics and subscriptions may be too long for one. A hash
+// then takes the place of their end.
+func fileName(account, queue string) string {
+	name := queue + ".jsonl"
+	if len(name) > nameBytesMax {
+		end := fmt.Sprintf("~%016x.jsonl", xxhash.Sum64String(queue))
+		name = queue[:nameBytesMax-len(end)] + end
+	}
+	return path.Join(account, name)
 }
 
 // numberOf returns the number of a queue, or of the one from which a message has come.
@@ -203,7 +219,7 @@ func (e *exporter) add(ctx context.Context, file *exported, its *queue.Settings,
 	if err := e.shown.Show(len(e.written), 0); err != nil {
 		return err
 	}
-	file.File = path.Join(file.Account, file.Queue+".jsonl")
+	file.File = fileName(file.Account, file.Queue)
 	return e.write(file.File, lines.Bytes())
 }
 

@@ -4,10 +4,13 @@ package export
 
 import (
 	"io"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"chasqui/backend/queue"
 	backend "chasqui/backend/server"
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/datadir"
@@ -25,6 +28,23 @@ func TestAnIncompleteExportFails(t *testing.T) {
 		require.NoError(t, command.tell(global, &exporter{}))
 		require.Equal(t, cli.Reported(cli.ExitFailed), command.tell(global, &exporter{damaged: []string{"a file"}}), form)
 	}
+}
+
+func TestTopicsWithTheLongestNamesGetFiles(t *testing.T) {
+	e := &exporter{host: nodetest.RealHostIn(t, "export", t.TempDir()), files: map[string]*exported{},
+		written: map[writtenMessage]bool{}, numbers: map[queue.Target]uint32{}}
+	var err error
+	e.shown, err = cli.NewProgress(&cli.Global{Stdout: io.Discard, Stderr: io.Discard}, "exported")
+	require.NoError(t, err)
+	defer e.shown.Stop()
+	topic := strings.Repeat("t", 256)
+	for _, name := range []string{"~" + topic, "~~" + topic + "~1", "~~" + topic + "~2"} {
+		its := &queue.Settings{Account: "000000000000", Name: name}
+		require.NoError(t, e.add(t.Context(), e.file(its, time.Time{}, 1), its, make([]queue.Peeked, 1), nil))
+	}
+	names, err := e.host.Disk.List("000000000000")
+	require.NoError(t, err)
+	require.Len(t, names, 3)
 }
 
 // stoppedHostWith returns a host that does not run. It has a replica with so many log entries.
