@@ -6,15 +6,32 @@ import (
 	"chasqui/node/wal"
 )
 
-// Restore builds a new log for a member whose log has lost entries. logs are the remains of several members' logs.
-// Their snapshots are merged (machine.merge), and operations that one log has lost are taken from the others. The new
-// log is a snapshot, which Restore passes to add entry by entry.
+// Restore builds a new log for a member whose log has lost entries. logs are the remains of several members' logs. The
+// new log is a snapshot, which Restore passes to add entry by entry.
 func Restore(logs []*wal.Group, add func(kind uint8, data []byte) error) error {
+	m, err := salvage(logs)
+	if err != nil || len(m.seen) == 0 {
+		return err
+	}
+	snapshot := m.snapshot()
+	for last := false; !last; {
+		var data []byte
+		data, last = encodeEntry(snapshot, partBytes)
+		if err := add(entryPart, data); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// salvage returns what damaged logs have together. Their snapshots are merged (machine.merge), and operations that one
+// log has lost are taken from the others. After an error the machine has what was read before.
+func salvage(logs []*wal.Group) (*machine, error) {
 	m := newMachine()
 	for _, log := range logs {
 		latest, err := latestWhole(log)
 		if err != nil {
-			return err
+			return m, err
 		}
 		if latest != nil {
 			m.merge(latest)
@@ -31,23 +48,12 @@ func Restore(logs []*wal.Group, add func(kind uint8, data []byte) error) error {
 				return m.replay(entry.Data)
 			})
 			if err != nil {
-				return err
+				return m, err
 			}
 		}
 		grown = !maps.Equal(before, m.seen)
 	}
-	if len(m.seen) == 0 {
-		return nil
-	}
-	snapshot := m.snapshot()
-	for last := false; !last; {
-		var data []byte
-		data, last = encodeEntry(snapshot, partBytes)
-		if err := add(entryPart, data); err != nil {
-			return err
-		}
-	}
-	return nil
+	return m, nil
 }
 
 // eachEntry calls visit with the entries of a log that are not lost.

@@ -1,6 +1,8 @@
 package leaderless
 
 import (
+	"bytes"
+	"slices"
 	"testing"
 	"testing/synctest"
 
@@ -54,6 +56,48 @@ func TestALogIsRestoredFromTwo(t *testing.T) {
 			}
 			require.Equal(t, whole.machine.seen, m.machine.seen)
 			require.Equal(t, whole.queue(testQueue).all(), m.machine.queue(testQueue).all())
+		}
+	})
+}
+
+// The third host is lost. It was the only one that had all messages whole.
+func TestWhatIsLeftOfADamagedLogIsRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		c.configure()
+		c.send("host-1", "early")
+		c.send("host-1", "rotten")
+		eventually(t, func() bool { return slices.Equal([]int{2, 2, 2}, c.counts()) })
+		c.stop("host-0")
+		c.send("host-1", "late")
+		c.stop("host-1")
+		c.stop("host-2")
+		var logs []*wal.Group
+		for _, name := range []string{"host-1", "host-0"} {
+			host := newHost(t)
+			host.Disk = c.disks[name]
+			for _, file := range c.disks[name].Files() {
+				content, _ := c.disks[name].Contents(file.Name) // a folder has none
+				if at := bytes.Index(content, []byte("rotten")); at >= 0 && name == "host-1" {
+					require.NoError(t, c.disks[name].Corrupt(file.Name, int64(at), []byte("?")))
+				}
+			}
+			journal, _, err := wal.OpenStopped(host, "journal")
+			require.NoError(t, err)
+			defer journal.Close()
+			logs = append(logs, journal.Group(1))
+		}
+		for i, want := range [][]string{{"early"}, {"early", "rotten", "late"}} {
+			stopped, damage := ReadStopped(logs[:i+1])
+			require.Error(t, damage)
+			var bodies []string
+			require.NoError(t, stopped.Each(func(_ *queue.Settings, found []queue.Peeked) error {
+				for i := range found {
+					bodies = append(bodies, string(found[i].Body))
+				}
+				return nil
+			}))
+			require.Equal(t, want, bodies)
 		}
 	})
 }

@@ -18,26 +18,25 @@ type Stopped struct {
 }
 
 // ReadStopped reads and merges the logs of stopped hosts. A message counts as deleted if any host has applied its send
-// and no longer stores it. The error reports the damaged logs. A damaged log is used only if no intact one has data.
+// and no longer stores it. The error reports the damaged logs. What is left of them is read too.
 func ReadStopped(logs []*wal.Group) (*Stopped, error) {
 	s := &Stopped{machine: newMachine()}
 	var damaged error
-	var rest *machine // of the longest damaged log
 	for _, log := range logs {
 		m := &Member{machine: newMachine()}
 		m.Log = log
 		if err := m.recover(); err != nil {
-			if damaged = errors.Join(damaged, err); rest == nil || m.machine.bytes > rest.bytes {
-				rest = m.machine
-			}
+			damaged = errors.Join(damaged, err)
 			continue
 		}
 		s.note(m.machine)
 		s.machine.merge(m.machine)
 	}
-	if len(s.machine.seen) == 0 && rest != nil {
+	if damaged != nil {
+		rest, err := salvage(logs)
 		s.note(rest)
-		s.machine = rest
+		s.machine.merge(rest)
+		damaged = errors.Join(damaged, err)
 	}
 	return s, damaged
 }
