@@ -98,7 +98,7 @@ func consoleLink(host node.Host, admin string, keyring *encryption.Keyring, prot
 		host.Clock.Now())
 }
 
-// consoleCommands are the commands that a simulated machine lacks.
+// consoleCommands are the commands that a simulated machine lacks, but for export.
 type consoleCommands struct {
 	Console consoleCommand `cmd:"" help:"Print a link to the web console that logs you in."`
 	Export  export.Command `cmd:"" help:"Disaster recovery: write the messages of a stopped host to files."`

@@ -5,6 +5,7 @@ package main
 import (
 	"chasqui/backend"
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/export"
 	"chasqui/frontend"
 	"chasqui/frontend/encryption"
 	"chasqui/frontend/identities"
@@ -14,7 +15,10 @@ import (
 
 // A simulated machine has no web console.
 
-type consoleCommands struct{}
+// consoleCommands has the one command of console.go that simulated operators type.
+type consoleCommands struct {
+	Export export.Command `cmd:"" help:"Disaster recovery: write the messages of a stopped host to files."`
+}
 
 func (*frontendCommand) serveConsole(
 	*cli.Global, *role, *frontend.Server, *metadata.Client, *metadata.Cache, *backend.Client, *encryption.Keyring,

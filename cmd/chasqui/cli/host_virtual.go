@@ -8,6 +8,7 @@ import (
 	"io"
 	"path"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"chasqui/node"
@@ -15,9 +16,17 @@ import (
 	"chasqui/node/virtual"
 )
 
-// OpenHost returns the simulator's machine, on which this process runs, as a host. Its disk belongs to this process
-// alone, so the name of the data folder does not matter.
+// OpenHost returns the simulator's machine, on which this process runs, as a host. Its disk is the whole disk of
+// the machine, unless data is a folder below simulatedData.
 func OpenHost(g *Global, name, data string) (node.Host, error) {
+	host, err := openHost(g, name, data)
+	if below, ok := host.Disk.(folder); ok {
+		err = errors.Join(below.MakeDir("."), below.disk.SyncDir(path.Dir(below.path)))
+	}
+	return host, err
+}
+
+func openHost(g *Global, name, data string) (node.Host, error) {
 	if g.LocalAddress != "" {
 		return node.Host{}, fmt.Errorf("--local-address %s: a simulated machine has one address", g.LocalAddress)
 	}
@@ -26,32 +35,30 @@ func OpenHost(g *Global, name, data string) (node.Host, error) {
 	if err != nil {
 		return node.Host{}, fmt.Errorf("open host %s: %w", name, err)
 	}
+	if below, ok := strings.CutPrefix(path.Clean(data), simulatedData+"/"); ok {
+		host.Disk = folder{host.Disk, below}
+	}
 	return host, nil
 }
 
 // Operator returns who runs this command. Simulated machines have no users.
 func Operator() string { return "operator@simulated" }
 
-// OpenFolder returns the simulated machine's disk.
+// OpenFolder returns the disk of OpenHost, and makes no folder.
 func OpenFolder(g *Global, data string) (node.Disk, error) {
-	host, err := OpenHost(g, "console", data)
+	host, err := openHost(g, "console", data)
 	return host.Disk, err
 }
 
 // simulatedData is the data folder of all processes. It is the whole disk.
 const simulatedData = "/data"
 
-// ReadFolder is OpenFolder, but the folder may be one below the simulated machine's data folder.
+// ReadFolder is OpenFolder, but a relative name is one below simulatedData.
 func ReadFolder(g *Global, data string) (node.Disk, error) {
-	disk, err := OpenFolder(g, data)
 	if !filepath.IsAbs(data) {
 		data = filepath.Join(simulatedData, data)
 	}
-	below, err2 := filepath.Rel(simulatedData, data)
-	if err = errors.Join(err, err2); err != nil || below == "." {
-		return disk, err
-	}
-	return folder{disk, below}, nil
+	return OpenFolder(g, data)
 }
 
 // folder is a part of a disk.
