@@ -223,7 +223,11 @@ func (r *run) checkBackupRestores() error {
 			fmt.Sprintf("the network is not drained %v after the restoration began, and %d messages "+
 				"have not arrived: %+v", restoredTime, len(missing), missing[:min(len(missing), 5)]))
 	}
-	r.compareBackup(r.recorder.History(), found)
+	r.compareCopy(r.recorder.History(), found, &copied{
+		rule: ruleBackup, name: r.backup.name, began: r.backup.began, ended: r.backup.ended, keeps: r.custody,
+		// Around a host that dies, messages without a leader may come back, or have two consumers.
+		exact: func(queue string) bool { return !r.scenario.Workload.Described()[queue].Leaderless },
+	})
 	err := r.world.Run(r.world.Now()+settleTime, nil) // for copies that must not be there
 	r.checkResponses(ruleBackup, ruleBackup)
 	return err
@@ -343,12 +347,14 @@ func (r *run) collect(signs *workload.Key) map[string]int {
 
 // custody reports whether a queue and all to which its messages move keep what they have until it is deleted. A
 // backup does not have a deleted queue that an administrator restores later.
-func (r *run) custody(name string) bool {
+func (r *run) custody(name string) bool { return r.custodyWith(name, r.scenario.KeepsLeaderless) }
+
+func (r *run) custodyWith(name string, keepsLeaderless func(queue string) bool) bool {
 	queues := r.scenario.Workload.Described()
 	seen := []string{name}
 	for i := 0; i < len(seen); i++ {
 		q := queues[seen[i]]
-		if q.Undrained || q.Restored || q.Leaderless && !r.scenario.KeepsLeaderless(seen[i]) || q.Delivery ==
+		if q.Undrained || q.Restored || q.Leaderless && !keepsLeaderless(seen[i]) || q.Delivery ==
 			linearizability.DeliveredAtMostOnce {
 			return false
 		}
@@ -361,9 +367,16 @@ func (r *run) custody(name string) bool {
 	return true
 }
 
-// compareBackup compares the messages that were restored with the clients' history.
-func (r *run) compareBackup(history []linearizability.Operation, found map[string]int) {
-	queues := r.scenario.Workload.Described()
+// copied describes a backup or an export, and when it was made.
+type copied struct {
+	rule, name   string
+	began, ended int64
+	// keeps reports whether it has all messages of a queue, and exact whether it has none twice and none that was deleted.
+	keeps, exact func(queue string) bool
+}
+
+// compareCopy compares the messages that were found in a copy, by their ids, with the clients' history.
+func (r *run) compareCopy(history []linearizability.Operation, found map[string]int, c *copied) {
 	deleted := map[string]int64{} // when a delete that may have had an effect began
 	gone := map[string]int64{}    // when one was acknowledged
 	for i := range history {
@@ -386,24 +399,23 @@ func (r *run) compareBackup(history []linearizability.Operation, found map[strin
 	}
 	for i := range history {
 		op := &history[i]
-		if op.Kind != linearizability.Send || op.Outcome != linearizability.OK || !r.custody(op.Queue) {
+		if op.Kind != linearizability.Send || op.Outcome != linearizability.OK || !c.keeps(op.Queue) {
 			continue
 		}
-		strict := !queues[op.Queue].Leaderless // around a host that dies, the others may come back, or have two consumers
+		strict := c.exact(op.Queue)
 		at, mayBeDeleted := deleted[op.MessageID]
 		left, isGone := gone[op.MessageID]
-		r.checked[ruleBackup]++
+		r.checked[c.rule]++
 		switch n := found[op.MessageID]; {
 		case n > 1 && strict:
-			r.reportViolation(ruleBackup, fmt.Sprintf("message %s of %s is there %d times after the restoration",
-				op.MessageID, op.Queue, n))
-		case n == 0 && op.Return < r.backup.began && (!mayBeDeleted || at > r.backup.ended):
-			r.reportViolation(ruleBackup,
+			r.reportViolation(c.rule, fmt.Sprintf("message %s of %s is %d times in %s", op.MessageID, op.Queue, n, c.name))
+		case n == 0 && op.Return < c.began && (!mayBeDeleted || at > c.ended):
+			r.reportViolation(c.rule,
 				fmt.Sprintf("message %s of %s was there from before %s began until after it ended, and is not in it", op.MessageID,
-					op.Queue, r.backup.name))
-		case n == 1 && isGone && left < r.backup.began && strict:
-			r.reportViolation(ruleBackup, fmt.Sprintf("message %s of %s was deleted before %s began, and is in it", op.MessageID,
-				op.Queue, r.backup.name))
+					op.Queue, c.name))
+		case n == 1 && isGone && left < c.began && strict:
+			r.reportViolation(c.rule, fmt.Sprintf("message %s of %s was deleted before %s began, and is in it", op.MessageID,
+				op.Queue, c.name))
 		}
 	}
 }

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"slices"
+	"strings"
 
 	"chasqui/sim/disk"
 	"chasqui/sim/outcome"
@@ -21,10 +22,18 @@ func wipe(r *run, a *activeFault) bool {
 	return len(a.on) > 0
 }
 
-// replaceDisk does what an operator does whom a program asks to.
+// replaceDisk does what an operator does whom a program asks to. The keys stay, which a founder has made itself.
 func (r *run) replaceDisk(m *member) {
 	r.addTimelineEvent([]*member{m}, "operator", m.spec.Name+" gets an empty disk and rejoins")
+	keys := map[string][]byte{}
+	for _, file := range m.disk.Files() {
+		if m.spec.Role == scenario.RoleServe &&
+			(strings.HasPrefix(file.Name, hostKeyName) || file.Name == pinsName || file.Name == keyringName) {
+			keys[file.Name], _ = m.disk.Get(file.Name) // it is listed
+		}
+	}
 	r.wipe(m)
+	r.put(m.disk, m.spec.Name, keys)
 	m.rejoin = true
 }
 
@@ -99,6 +108,14 @@ func rotBacklog(r *run, a *activeFault) bool {
 		}
 	}
 	return slices.ContainsFunc(rotten, func(damages []disk.Damage) bool { return len(damages) > 0 })
+}
+
+func hang(d *disk.Disk, atSnapshot int64) {
+	if atSnapshot > 0 {
+		d.HangAtSnapshot()
+	} else {
+		d.Hang()
+	}
 }
 
 // harmOf returns what a fault of a disk may do.

@@ -44,6 +44,9 @@ func (r *run) serveLine(m *member) []string {
 		"--admin=" + m.spec.Admin(), fmt.Sprintf("--slots=%d", t.Slots), fmt.Sprintf("--zone=zone-%d", m.spec.Zone+1),
 		"--apply-log", "--auth=off", "--allow-anyone",
 	}
+	if m.rejoin {
+		args = append(args, "--rejoin")
+	}
 	return append(args, replicaArgs(t)...)
 }
 

@@ -18,11 +18,10 @@ type member struct {
 	image *disk.Image
 
 	presence presence
-	held     int     // faults that keep it without power
-	removing bool    // an operator has asked for its removal
-	harm     harm    // of its disk
-	losesAll bool    // the next loss of power takes everything with it that was not synced, and not by chance only a part
-	repair   *repair // of its damaged disk; nil if there is none
+	held     int  // faults that keep it without power
+	removing bool // an operator has asked for its removal
+	harm     harm // of its disk
+	losesAll bool // the next loss of power takes everything with it that was not synced, and not by chance only a part
 
 	// Its next program, and how that is started.
 	booting *world.Event // nil unless it is about to start
@@ -74,9 +73,8 @@ const (
 type program uint8
 
 const (
-	server   program = iota // the roles of the host
-	inviter                 // the command that makes the token for founders; see founding.go
-	repairer                // the command that repairs the host's disk; see repair.go
+	server  program = iota // the roles of the host
+	inviter                // the command that makes the token for founders; see founding.go
 )
 
 // member returns the host of that name, or nil.

@@ -45,9 +45,6 @@ const (
 
 // bootAfter starts a host's program after d, unless it is held off, runs, or is about to start.
 func (r *run) bootAfter(m *member, d time.Duration) {
-	if m.repair != nil && m.repair.other == nil {
-		return // it would refuse its data again
-	}
 	if !m.spec.Serves() || m.off() || m.booting != nil || m.host.Running() || r.finished || r.mustWait(m) {
 		return
 	}
@@ -77,10 +74,7 @@ const readTime = 500 * time.Millisecond
 
 // nextProgram returns what a host runs next.
 func (r *run) nextProgram(m *member) program {
-	switch {
-	case m.repair != nil && m.repair.other != nil:
-		return repairer
-	case m.spec.Role == scenario.RoleServe && r.token == "":
+	if m.spec.Role == scenario.RoleServe && r.token == "" {
 		return inviter
 	}
 	return server
@@ -91,8 +85,6 @@ func (r *run) boot(m *member) {
 	switch m.runs = r.nextProgram(m); {
 	case m.runs == inviter:
 		args = []string{"chasqui", "host", "invite", "--found"}
-	case m.runs == repairer:
-		args = r.repairLine(m)
 	case m.spec.Role == scenario.RoleServe:
 		args = r.serveLine(m)
 	default:
@@ -174,8 +166,6 @@ func (r *run) ended(m *member, end world.End) {
 		r.crashed(m, end.Crash)
 	case m.runs == inviter:
 		r.invited(m, end)
-	case m.runs == repairer:
-		r.repaired(m, end)
 	default:
 		r.exited(m, end)
 	}
@@ -219,11 +209,11 @@ func (r *run) exited(m *member, end world.End) {
 	case end.Code == exitError && m.removing && strings.Contains(end.Detail, "was removed from the cluster"):
 		m.presence = removed // the operator was not told that it was done
 	case end.Code == exitFailed && badDisk:
-	case end.Code == exitDamaged && r.repairs(m):
-		return
 	case end.Code == exitDamaged && badDisk, end.Code == exitError && badDisk &&
 		strings.Contains(end.Detail, "--rejoin"):
-		r.replaceDisk(m)
+		if !r.repairs(m) {
+			r.replaceDisk(m)
+		}
 	case end.Code == exitError && badDisk:
 	case end.Code == exitError && m.blank() && m.disk.LacksRoom() && strings.Contains(end.Detail, "needed to begin"):
 		// A new folder needs more room than one that is in use.

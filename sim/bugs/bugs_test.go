@@ -40,7 +40,8 @@ var otherRules = []string{
 	"status-true",                       // sim/status.go
 	"deadlines-kept", "memory-released", // sim/sleep.go
 	"command-repeats", "command-works", // sim/mistakes.go, sim/errands.go
-	"views-true",                            // sim/views.go
+	"views-true",                  // sim/views.go
+	"repair-works", "export-true", // sim/repair.go, sim/export.go
 	"past-true",                             // sim/past.go
 	"backed-up-once",                        // sim/backups.go
 	"replicas-placed", "stopped-host-leads", // sim/hosts.go

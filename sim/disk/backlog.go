@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"slices"
 
+	"github.com/cespare/xxhash/v2"
+
 	"chasqui/backend/queue"
 	"chasqui/backend/segmentstore"
 )
@@ -75,6 +77,12 @@ func runsOf(disks []*Disk) [][]runCopy {
 			first.Segment.Partition.Compare(second.Segment.Partition), cmp.Compare(first.Sum, second.Sum))
 	})
 	return runs
+}
+
+// isWhole reports whether a copy has the bytes that were written. A crash may have torn it.
+func (c *runCopy) isWhole(d *Disk) bool {
+	content, end := d.content(c.file), c.Offset+int64(c.Size)
+	return c.Size > 0 && end <= int64(len(content)) && xxhash.Sum64(content[c.Offset:end]) == c.Sum
 }
 
 // isDamaged reports whether a byte of a copy is damaged.

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -60,6 +61,24 @@ type Image struct{ stored *memdisk.Disk }
 
 // Image returns a copy of everything that readers see, as a backup would hold it.
 func (d *Disk) Image() *Image { return &Image{stored: d.stored.CrashKeepingEverything()} }
+
+// ImageOf is Image for one folder, which becomes the whole disk.
+func (d *Disk) ImageOf(folder string) (*Image, error) {
+	part := &Disk{stored: memdisk.New()}
+	var errs []error
+	for _, file := range d.stored.Files() {
+		switch name, inside := strings.CutPrefix(file.Name, folder+"/"); {
+		case inside && file.Folder:
+			errs = append(errs, part.stored.MakeDir(name))
+		case inside:
+			errs = append(errs, part.Put(name, d.content(file.Name)))
+		}
+	}
+	return part.Image(), errors.Join(errs...)
+}
+
+// WasTorn reports whether a loss of power has ever left a part of what was not synced.
+func (d *Disk) WasTorn() bool { return d.probes[ProbeTornWrite]+d.probes[ProbeReordered] > 0 }
 
 // Restore puts an old image in the place of what is on the disk, all of it durable. The host must be down.
 func (d *Disk) Restore(image *Image) {

@@ -60,6 +60,8 @@ type Disk struct {
 
 	slow       float64 // factor on all times; at most 1 if the disk is not slow
 	hung       bool
+	hangsLater bool     // when a snapshot gets its name
+	flaky      int      // one in so many calls fails; 0 if none does
 	held       []func() // what to call when the disk does not hang any more
 	full       bool
 	failSyncs  int
@@ -94,6 +96,9 @@ func New(rng *rand.Rand, cfg Config) *Disk {
 // operation, a write or a changed name, they see from now on, even if its caller hears of it later. data is not kept.
 func (d *Disk) Do(op abi.DiskOp, number uint32, offset int64, name string, data []byte) (int64, world.PendingDisk) {
 	h := d.handles[number]
+	if d.flakes(op) {
+		return failed(abi.InputOutput), nil
+	}
 	switch op {
 	case abi.DiskClose, abi.DiskSize:
 		if h == nil || h.file == nil {
@@ -200,6 +205,7 @@ func (d *Disk) doName(op abi.DiskOp, name string, data []byte) (int64, error) {
 		lock, err := d.stored.Lock(name)
 		return d.handle(&handle{lock: lock}, err)
 	case abi.DiskRename:
+		d.hung = d.hung || d.hangsLater && isSnapshot(string(data))
 		return 0, d.stored.Rename(name, string(data))
 	case abi.DiskRemove:
 		return 0, d.stored.Remove(name)

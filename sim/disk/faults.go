@@ -6,6 +6,7 @@ import (
 
 	"chasqui/node"
 	"chasqui/node/memdisk"
+	"chasqui/node/virtual/abi"
 )
 
 // sectorBytes is the unit that a device writes whole or not at all.
@@ -19,9 +20,12 @@ func (d *Disk) Slow(factor float64) { d.slow = factor }
 // unlock, which do not reach the device.
 func (d *Disk) Hang() { d.hung = true }
 
+// HangAtSnapshot is Hang from the moment in which the next snapshot gets its name.
+func (d *Disk) HangAtSnapshot() { d.hangsLater = true }
+
 // Unhang ends Hang. Operations that waited end, in the order in which they were held.
 func (d *Disk) Unhang() {
-	d.hung = false
+	d.hung, d.hangsLater = false, false
 	held := d.held
 	d.held = nil
 	for _, release := range held {
@@ -38,6 +42,22 @@ func (d *Disk) FailWrites(n int) { d.failWrites = n }
 
 // FailReads makes the next n reads fail.
 func (d *Disk) FailReads(n int) { d.failReads = n }
+
+// Flaky makes one in n calls fail without an effect, of those that read, list, make, rename or remove. 0 ends it.
+func (d *Disk) Flaky(n int) { d.flaky = n }
+
+// flakes reports whether a call fails because of Flaky.
+func (d *Disk) flakes(op abi.DiskOp) bool {
+	switch op {
+	case abi.DiskClose, abi.DiskUnlock, abi.DiskWrite, abi.DiskSync, abi.DiskSyncDir:
+		return false
+	}
+	if d.flaky <= 0 || d.rng.IntN(d.flaky) > 0 {
+		return false
+	}
+	d.probes[ProbeReadError]++
+	return true
+}
 
 // Full leaves the disk so many bytes.
 func (d *Disk) Full(bytesFree int64) {

@@ -7,7 +7,7 @@ const (
 	ProbeHang               // operations that a hung disk held
 	ProbeSyncError          // syncs that failed
 	ProbeWriteError         // writes and truncates that failed
-	ProbeReadError          // reads that failed
+	ProbeReadError          // reads that failed, and other calls of a flaky disk
 	ProbeFull               // writes and truncates refused because the disk was made full, and askings for its free space
 	ProbeMisdirected        // writes that went elsewhere
 	ProbeStaleRead          // reads that returned something old

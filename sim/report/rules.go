@@ -78,6 +78,8 @@ var ruleWords = map[string]string{
 	"memory-released":     "When all deadlines have passed, the hosts must not hold old messages.",
 	"consumers-true":      "The consumers that the service shows must have done what clients did.",
 	"views-true":          "A peek and a trace must show what clients did.",
+	"repair-works":        "A repair must make a new folder if each log entry is whole on one of the hosts.",
+	"export-true":         "An export must have each message that was acknowledged and not deleted, as it was sent.",
 	"past-true":           "What hosts remember of their queues must be what clients did.",
 	"impossible-answer":   "An answer must be one that a correct service can give.",
 	"one-leader-per-term": "The hosts that keep the same data must have at most one leader in a term.",

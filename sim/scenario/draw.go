@@ -50,7 +50,8 @@ const (
 
 // Draw makes the scenario of a seed: a cluster, a workload, and faults of a few kinds that the seed picks (some seeds
 // have none). What it draws stays within what the product promises to survive: the disks of at most one backend host
-// and one metadata host are damaged, and then only those may stay broken.
+// and one metadata host are damaged, and then only those may stay broken. Or two of a role are damaged so that a repair
+// loses nothing (folders.go).
 func Draw(seed uint64) *Scenario {
 	if world.Stream(seed, "draw/releases").Float64() < releaseChance {
 		return drawRelease(seed)
@@ -79,7 +80,9 @@ func Draw(seed uint64) *Scenario {
 	s.FaultyPhase = d.between(faultyMin, faultyMax).Round(time.Millisecond)
 	d.faults()
 	if s.Topology.Together {
+		d.folders()
 		d.work()
+		d.rescues()
 		return s // it has no administrators, for only its founders have keys
 	}
 	if workload.DrawAdministrators(&s.Workload, world.Stream(seed, "draw/administrators")) {
@@ -108,7 +111,9 @@ func Draw(seed uint64) *Scenario {
 	}
 	d.random = world.Stream(seed, "draw/shards")
 	d.shards()
+	d.folders()
 	d.work()
+	d.rescues()
 	_, released := ReleaseOf(s.Versions)
 	if !released {
 		d.operators()

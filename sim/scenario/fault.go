@@ -69,7 +69,7 @@ func (f *Fault) validate(names map[string]bool) error {
 }
 
 // ending are the kinds of faults that end programs.
-var ending = []FaultKind{Kill, KillAtCall, Power, PowerAtCall, Stop, Exchange, Wipe, OldDisk}
+var ending = []FaultKind{Kill, KillAtCall, Power, PowerAtCall, Stop, Exchange, Wipe, OldDisk, FolderRot}
 
 // String tells the fault in a few words.
 func (f *Fault) String() string {
@@ -122,6 +122,8 @@ const (
 	StaleRead   FaultKind = "stale-read"
 	LyingDisk   FaultKind = "lying-disk"
 	BacklogRot  FaultKind = "backlog-rot"
+	FolderRot   FaultKind = "folder-rot"
+	FlakyDisk   FaultKind = "flaky-disk"
 	WallJump    FaultKind = "wall-jump"
 	ClockDrift  FaultKind = "clock-drift"
 	StaleVIP    FaultKind = "stale-vip"
@@ -202,11 +204,15 @@ var faultSorts = []FaultSort{
 	{Kind: FsyncError, Description: "the next sync fails"},
 	{Kind: WriteError, Description: "the next write fails"},
 	{Kind: SlowDisk, Lasts: true, Description: "the disk is Arg times as slow"},
-	{Kind: HungDisk, Lasts: true, Description: "the disk does not answer"},
+	{Kind: HungDisk, Lasts: true, Description: "the disk does not answer; with an Arg, from its next snapshot on"},
+	{Kind: FlakyDisk, Lasts: true, Description: "one in Arg calls fails that read, list, make, rename or remove files"},
 	{Kind: FullDisk, Lasts: true, Description: "Arg bytes are free on the disk"},
 	// With an Arg, so many bits flip among those that the journal got last.
 	{Kind: BitRot, Description: "a bit of the disk flips"},
 	{Kind: BacklogRot, Description: "the latest Arg parts of long backlogs rot on all disks, on each at other bytes"},
+	// Arg is a disk.Decay.
+	{Kind: FolderRot, Lasts: true, Description: "two machines are off, and their data rots in different places, so " +
+		"that an operator must repair one; on a single machine, the newest snapshot of a replica rots"},
 	{Kind: Misdirected, Description: "the next write goes elsewhere"},
 	{Kind: StaleRead, Description: "the next Arg reads return what was there before the last write: beyond the model"},
 	{Kind: LyingDisk, Lasts: true, Description: "syncs succeed without doing anything: beyond the model"},

@@ -15,7 +15,7 @@ func (s *Scenario) Features() []string {
 		"cells": t.Cells > 1, "shards": t.Shards > 0, "migrations": t.MigrateEvery > 0, "backlog": t.OpenMessages > 0,
 		"backups": s.BackupEvery > 0, "next-version": s.Versions == VersionNext, "release": released,
 		"sleeps": s.Sleeps > 0, "mistakes": s.Mistakes, "errands": s.Errand != "", "issuer": t.Issuer,
-		"queue-rate": t.QueueRate > 0, "views": s.Views,
+		"queue-rate": t.QueueRate > 0, "views": s.Views, "export": s.ExportAt > 0,
 	} {
 		if has {
 			names = append(names, name)

@@ -65,6 +65,10 @@ type Scenario struct {
 	Errand string `json:"errand,omitempty"`
 	// Views has an operator peek at queues and trace messages.
 	Views bool `json:"views,omitempty"`
+	// Haste has an operator let two damaged hosts rejoin on empty folders, and only then repair one of them.
+	Haste bool `json:"haste,omitempty"`
+	// ExportAt is when an operator copies the data folders, and exports their messages; 0 is never.
+	ExportAt time.Duration `json:"export_at,omitempty"`
 }
 
 // The other versions of the program that a run can have.
