@@ -160,7 +160,7 @@ func (r *run) chooseBackup() *savedBackup {
 
 // checkBackupRestores restores a backup on empty disks, and looks what is there.
 func (r *run) checkBackupRestores() error {
-	if r.scenario.BackupEvery == 0 || !r.workload.Drained() {
+	if r.scenario.BackupEvery == 0 || !r.workload.Drained() || !r.needs(ruleBackup) {
 		return nil
 	}
 	r.checked[ruleBackup]++

@@ -31,6 +31,7 @@ type Batch struct {
 	// Stuck is Options.Stuck.
 	Stuck func(seed uint64, host string)
 
+	sought   []string                        // see Options
 	stop     func() bool                     // asked, if not nil, after each report
 	passOver func(s *scenario.Scenario) bool // asked, if not nil, of each seed's scenario before it is run
 }
@@ -115,7 +116,7 @@ func (b *Batch) Run(program *wasi.Program, report func(seed uint64, result *outc
 	for range max(b.Workers, 1) {
 		workers.Go(func() {
 			for place, s := take(); s != nil; place, s = take() {
-				result, err := RunTwice(s, program, b.Once, Options{Stuck: b.Stuck})
+				result, err := RunTwice(s, program, b.Once, Options{Stuck: b.Stuck, sought: b.sought})
 				hand(place, seedRun{s.Seed, result, err})
 			}
 		})

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"errors"
 	"slices"
 	"time"
 
@@ -51,7 +52,7 @@ func (h *Hunt) Run(program *wasi.Program) (*Catch, error) {
 	var broken error
 	stop := false
 	batch := Batch{First: h.First, Seeds: h.SeedsMax, Workers: h.Workers, Draw: h.Draw, Once: true, Stuck: h.Stuck}
-	batch.stop, batch.passOver = func() bool { return stop }, h.cannotShow
+	batch.sought, batch.stop, batch.passOver = h.Rules, func() bool { return stop }, h.cannotShow
 	batch.Run(program, func(_ uint64, result *outcome.Result, err error) {
 		if err != nil {
 			broken, stop = err, true
@@ -87,4 +88,32 @@ func (h *Hunt) cannotShow(s *scenario.Scenario) bool {
 	return !slices.ContainsFunc(s.Kinds(), func(kind scenario.FaultKind) bool {
 		return slices.Contains(h.Needs, string(kind))
 	})
+}
+
+// errFound ends a run that has broken one of Options.sought.
+var errFound = errors.New("a sought rule is broken")
+
+// needs reports whether the caller wants to know about one of some rules.
+func (r *run) needs(rules ...string) bool {
+	sought := r.options.sought
+	return len(sought) == 0 || slices.ContainsFunc(rules, func(rule string) bool { return slices.Contains(sought, rule) })
+}
+
+// watchSought ends the run within a second after a sought rule is broken. It does not affect the run until then.
+func (r *run) watchSought() {
+	if len(r.options.sought) == 0 {
+		return
+	}
+	switch {
+	case !r.restored:
+		r.checkResponses(outcome.RuleAnswer, outcome.RuleSchedule)
+	case r.backup != nil:
+		r.checkResponses(ruleBackup, ruleBackup)
+	}
+	if broken := r.result.Rules(); len(broken) > 0 && r.needs(broken...) {
+		r.cutShort = true
+		r.world.Fail(errFound)
+		return
+	}
+	r.world.Aside(r.world.Now()+progressEvery, r.watchSought)
 }

@@ -17,6 +17,9 @@ func (r *run) finishResult() {
 	for _, m := range r.members {
 		res.Hosts = append(res.Hosts, m.spec.Name)
 	}
+	if r.cutShort {
+		return
+	}
 	if !r.restored { // otherwise that was done before
 		r.checkResponses(outcome.RuleAnswer, outcome.RuleSchedule)
 		r.verifyJournals()

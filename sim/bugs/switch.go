@@ -12,8 +12,19 @@ import (
 	"slices"
 )
 
-// SwitchVariable is the environment variable that names the one bug which a program of BuildSwitched has.
+// SwitchVariable is the environment variable that names the bugs which a program of BuildSwitched has, with commas
+// between them. Of several bugs that change one function, only one has an effect there.
 const SwitchVariable = "PLANTED_BUG"
+
+// switchFile goes into each package that has a bug. It needs the names of the package and of the variable.
+const switchFile = `package %s
+import ("os"; "strings")
+var plantedBugs = func() map[string]bool {
+	on := map[string]bool{}
+	for name := range strings.SplitSeq(os.Getenv(%q), ",") { on[name] = true }
+	return on
+}()
+`
 
 // errNoSwitch means that a patch changes more than imports and the bodies of functions.
 var errNoSwitch = errors.New("a bug of a group may change only imports and the bodies of functions")
@@ -36,7 +47,7 @@ type insertion struct {
 
 // switchedOverlay is Overlay with the Aids, and with bugs behind switches. A function that a bug changes begins with
 //
-//	if plantedBug == "NAME" { return func() RESULTS { THE CHANGED BODY }() }
+//	if plantedBugs["NAME"] { return func() RESULTS { THE CHANGED BODY }() }
 func switchedOverlay(moduleDir, workDir string, names []string) (overlayJSON string, err error) {
 	o, err := newOverlay(moduleDir, workDir, Aids())
 	if err != nil {
@@ -93,7 +104,7 @@ func (o *overlay) findSwitches(bug *Bug, insertions map[string][]insertion) erro
 	return nil
 }
 
-// insert changes a file, and gives its package the variable plantedBug.
+// insert changes a file, and gives its package the variable plantedBugs.
 func (o *overlay) insert(path string, insertions []insertion) error {
 	text, err := o.read(path)
 	if err != nil {
@@ -107,7 +118,7 @@ func (o *overlay) insert(path string, insertions []insertion) error {
 	for _, one := range insertions {
 		text = text[:one.at] + one.text + text[one.at:]
 	}
-	variable := fmt.Sprintf("package %s\nimport \"os\"\nvar plantedBug = os.Getenv(%q)\n", file.Name, SwitchVariable)
+	variable := fmt.Sprintf(switchFile, file.Name, SwitchVariable)
 	return errors.Join(o.replace(path, text), o.replace(filepath.Join(filepath.Dir(path), "plantedbug.go"), variable))
 }
 
@@ -144,7 +155,7 @@ func switches(name, right, wrong string) (insertions []insertion, err error) {
 			call = fmt.Sprintf("return func() %s %s()", after.of(results), after.of(changed.Body))
 		}
 		insertions = append(insertions, insertion{offset(old.Body.Lbrace) + 1,
-			fmt.Sprintf(" if plantedBug == %q { %s };", name, call)})
+			fmt.Sprintf(" if plantedBugs[%q] { %s };", name, call)})
 	}
 	return insertions, nil
 }

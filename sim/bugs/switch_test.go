@@ -10,8 +10,8 @@ import (
 func TestASwitchRunsTheChangedBody(t *testing.T) {
 	const right = "package a\nconst c = 1\nfunc f(x int) (y int) { return x }\nfunc g() { f(1) }\n"
 	for change, want := range map[[2]string][]insertion{
-		{"return x", "return -x"}:        {{45, ` if plantedBug == "b" { return func() (y int) { return -x }() };`}},
-		{"f(1)", "f(2)"}:                 {{67, ` if plantedBug == "b" { func() { f(2) }(); return };`}},
+		{"return x", "return -x"}:        {{45, ` if plantedBugs["b"] { return func() (y int) { return -x }() };`}},
+		{"f(1)", "f(2)"}:                 {{67, ` if plantedBugs["b"] { func() { f(2) }(); return };`}},
 		{"a\n", "a\nimport \"io\"\n"}:    {{9, `; import "io"`}},
 		{"c = 1", "c = 2"}:               nil,
 		{"x int", "x, z int"}:            nil,
