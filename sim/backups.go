@@ -46,8 +46,6 @@ const (
 	lossyChance, lateChance = 0.7, 0.3
 	lossyTime, lossyStep    = 2 * time.Second, 50 * time.Millisecond
 	lateMax                 = time.Second
-	// stallMax is the longest time for which links stall during a backup. A longer one makes the backup start again.
-	stallMax = 4 * time.Second
 )
 
 // savedBackup is a backup, and when it was made.
@@ -82,12 +80,13 @@ func (r *run) makeBackups(env workload.Env) {
 		}
 		for n := 1; env.Now() < r.scenario.FaultyPhase-backupQuiet || len(r.backups) == 0; n++ {
 			env.Sleep(r.scenario.BackupEvery)
-			next := savedBackup{name: fmt.Sprintf("backup-%d", n), began: int64(env.Now()),
-				keyed: r.key == nil || r.key() != nil}
 			run := r.runLossy
 			if r.scenario.Has(scenario.MishapStall) {
+				r.prepareStall(env, random)
 				run = r.runStalled
 			}
+			next := savedBackup{name: fmt.Sprintf("backup-%d", n), began: int64(env.Now()),
+				keyed: r.key == nil || r.key() != nil}
 			end := run(env, random, []string{"backup", next.name}, backupPatience)
 			if end.Exited && (end.Code == exitStopped || end.Code == exitIncomplete) {
 				next.ended, next.signed = int64(env.Now()), !strings.Contains(end.Said, "not signed")
@@ -124,34 +123,14 @@ func (r *run) runLossy(env workload.Env, random *rand.Rand, command []string, pa
 	return end
 }
 
-// runStalled makes a backup. After one of its steps in the slots, the links to half of the hosts stall for a while.
-func (r *run) runStalled(env workload.Env, random *rand.Rand, command []string,
-	patience time.Duration) workload.Ending {
-	c, steps := r.backupOperator(), 1+random.IntN(2*r.scenario.Topology.Slots)
-	r.backupStep = func() {
-		if steps--; steps != 0 {
-			return
-		}
-		stall := time.Duration(random.Int64N(int64(stallMax)))
-		for _, m := range r.servers() {
-			if random.IntN(2) == 0 {
-				r.world.After(0, func() { r.world.Clog(c.member.host, m.host) })
-				r.world.After(stall, func() { r.world.Unclog(c.member.host, m.host) })
-			}
-		}
-	}
-	defer func() { r.backupStep = nil }()
-	return c.Run(env, command, patience)
-}
-
 // chooseBackup returns the backup to restore. A run has time for one restoration, so it takes the backup with the most
-// messages of the network to judge. Of equal ones it takes the latest.
+// messages of the network to judge, and the most migrations. Of equal ones it takes the latest.
 func (r *run) chooseBackup() *savedBackup {
 	chosen, most := &r.backups[len(r.backups)-1], -1
 	for i := range r.backups {
 		b := &r.backups[i]
-		if count := r.workload.UnderWay(time.Duration(b.began), time.Duration(b.ended)); b.signed && b.keyed &&
-			count >= most {
+		count := (1 + r.workload.UnderWay(time.Duration(b.began), time.Duration(b.ended))) * (1 + r.migrationsDuring(b))
+		if b.signed && b.keyed && count >= most {
 			chosen, most = b, count
 		}
 	}
@@ -160,7 +139,7 @@ func (r *run) chooseBackup() *savedBackup {
 
 // checkBackupRestores restores a backup on empty disks, and looks what is there.
 func (r *run) checkBackupRestores() error {
-	if r.scenario.BackupEvery == 0 || !r.workload.Drained() || !r.needs(ruleBackup) {
+	if r.scenario.BackupEvery == 0 || !r.workload.Drained() {
 		return nil
 	}
 	r.checked[ruleBackup]++
@@ -179,21 +158,14 @@ func (r *run) checkBackupRestores() error {
 	for len(r.active) > 0 { // the new machines have none of the faults that have stayed
 		r.lift(r.active[0])
 	}
+	if err := r.restoreIntoUsed(); err != nil {
+		return err
+	}
 	takesOver := r.backup.signed && len(r.scenario.Workload.Whole().Nodes) > 0
 	if takesOver {
 		r.workload.Rewind(time.Duration(r.backup.began), time.Duration(r.backup.ended))
 	}
-	for _, m := range r.servers() {
-		m.host.Crash(world.CrashPower)
-		if m.disk != nil {
-			r.wipe(m)
-		}
-		m.rejoin, m.removing, m.presence = false, false, present
-		if m.spec.Spare {
-			m.presence = spare
-		}
-		r.bootAfter(m, 0)
-	}
+	r.replaceMachines()
 	var found map[string]int
 	said, key := "", r.makeKey(r.operator)
 	r.operator.Go("restoration", func() {
@@ -231,6 +203,21 @@ func (r *run) checkBackupRestores() error {
 	err := r.world.Run(r.world.Now()+settleTime, nil) // for copies that must not be there
 	r.checkResponses(ruleBackup, ruleBackup)
 	return err
+}
+
+// replaceMachines restarts all machines with empty disks.
+func (r *run) replaceMachines() {
+	for _, m := range r.servers() {
+		m.host.Crash(world.CrashPower)
+		if m.disk != nil {
+			r.wipe(m)
+		}
+		m.rejoin, m.removing, m.presence = false, false, present
+		if m.spec.Spare {
+			m.presence = spare
+		}
+		r.bootAfter(m, 0)
+	}
 }
 
 // awaitCluster waits until the new cluster answers, and returns its access key, or nil if it needs none.

@@ -83,6 +83,9 @@ func (r *run) renewKeyring(waits *string) {
 	r.workload.Repair(newKey())
 	await("new secrets, schedules and purges", r.workload.Busy)
 	r.workload.SendAgain()
+	await("sends with the new keyring", r.workload.Busy)
+	r.operator.Sleep(restorePause)
+	r.workload.RepairPushes()
 	r.workload.Resume()
 	*waits = ""
 }

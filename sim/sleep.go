@@ -39,6 +39,8 @@ const (
 	releasedWithin = 90 * time.Second
 	// arrivedWithin is how long the messages of the network may take after the other checks of a sleep.
 	arrivedWithin = 2 * time.Minute
+	// endedWithin is how long the end of a move may take, with the messages that are sent meanwhile.
+	endedWithin = 6 * time.Minute
 	// emptyQueueBytesMax is the memory of a queue without messages, which has three partitions at most on average.
 	// idleBytesMax is what a host may need besides: the bills, sessions and scheduled messages of the last minutes.
 	emptyQueueBytesMax = 7 << 10
@@ -79,7 +81,7 @@ func (r *run) checkSleeps() error {
 	r.operator.Go("sleeps", func() {
 		if err := s.sleepAll(); err != nil {
 			r.result.Violate(r.world.Now(), ruleDeadlines, err.Error()) // also in a restored cluster
-		} else {
+		} else if r.needs(ruleReleased) {
 			s.checkReleased()
 		}
 		done = true
@@ -106,12 +108,23 @@ func (s *sleeper) sleepAll() error {
 	if s.scenario.Topology.Protected {
 		options.Key = s.createKey(s.operator, 10*lastSleep)
 	}
+	first := 0
+	if s.endMove(options.Key) {
+		first = 1 // it has had its own sleeps
+		if !s.awaitNetwork(endedWithin) {
+			return fmt.Errorf("messages have not arrived %v after the end of a move began: %+v", endedWithin,
+				s.workload.Outstanding())
+		}
+	}
+	if !s.needs(ruleDeadlines, ruleReleased) {
+		return nil
+	}
 	aging := workload.NewAging(options)
 	defer func() { s.checked[ruleDeadlines] += aging.Checks }()
 	if err := s.certifyOperators(); err != nil {
 		return err
 	}
-	for i := range s.scenario.Sleeps + 1 {
+	for i := first; i <= s.scenario.Sleeps; i++ {
 		if err := aging.Send(); err != nil {
 			return err
 		}
@@ -134,7 +147,7 @@ func (s *sleeper) sleepAll() error {
 		if err := cmp.Or(s.checkKeys(), s.checkOperators()); err != nil {
 			return err
 		}
-		if parks && !s.awaitNetwork() {
+		if parks && !s.awaitNetwork(arrivedWithin) {
 			return fmt.Errorf("messages of the network have not arrived %v after a sleep of %v: %+v", arrivedWithin, length,
 				s.workload.Outstanding())
 		}
@@ -148,20 +161,48 @@ func (s *sleeper) park(key *workload.Key) bool {
 		return false
 	}
 	s.parked = true
-	if key == nil {
-		s.workload.Park(nil)
-	} else {
-		s.workload.Park(func() *workload.Key { return key })
-	}
-	for s.workload.Running() > 0 { // checkSleeps bounds the time
-		s.operator.Sleep(keyRetry)
-	}
+	s.workload.Park(always(key))
+	s.awaitThreads()
 	return true
 }
 
+// always returns the workload.Options.Key of a key, which may be nil.
+func always(key *workload.Key) func() *workload.Key {
+	if key == nil {
+		return nil
+	}
+	return func() *workload.Key { return key }
+}
+
+// endMove begins to end a move, if the run has one. All hosts are suspended whenever the operator must wait.
+func (s *sleeper) endMove(key *workload.Key) bool {
+	if s.restored || len(s.consoles) == 0 || !s.scenario.Offers().All {
+		return false
+	}
+	s.awaitThreads()
+	console := s.consoles[len(s.consoles)-1]
+	if s.scenario.Workload.Network.NeedsMover() {
+		console = s.consoles[mover(s.scenario)]
+	}
+	return s.workload.EndMove(always(key), console, func(length time.Duration) {
+		s.world.After(0, func() {
+			s.addTimelineEvent(nil, "phase", fmt.Sprintf("all hosts are suspended for %v", length))
+			s.leap(length)
+		})
+	})
+}
+
+// leap puts all wall clocks forward. Those that a fault has set are right again afterwards.
+func (s *sleeper) leap(length time.Duration) {
+	s.slept += length
+	for _, m := range s.members {
+		m.host.JumpWall(s.slept - m.host.WallSkew())
+	}
+}
+
 // awaitNetwork waits until the threads of the network have ended, and reports whether they did so in time.
-func (s *sleeper) awaitNetwork() bool {
-	for until := s.operator.Now() + arrivedWithin; s.workload.Running() > 0; s.operator.Sleep(keyRetry) {
+func (s *sleeper) awaitNetwork(within time.Duration) bool {
+	for until := s.operator.Now() + within; s.workload.Running() > 0; s.operator.Sleep(keyRetry) {
 		if s.operator.Now() > until {
 			return false
 		}
@@ -187,9 +228,8 @@ func (s *sleeper) drawSleep(deadlines []time.Time) time.Duration {
 	return max(sleepMin, deadline.Sub(s.operator.Time())+off).Round(time.Second)
 }
 
-// sleep moves all clocks forward. Wall clocks that a fault has set are right again afterwards.
+// sleep moves all clocks forward.
 func (s *sleeper) sleep(length time.Duration) {
-	s.slept += length
 	text := fmt.Sprintf("all hosts sleep for %v", length)
 	s.world.Fault(text)
 	s.addTimelineEvent(nil, "phase", text)
@@ -207,9 +247,7 @@ func (s *sleeper) sleep(length time.Duration) {
 			m.host.Crash(world.CrashPower)
 		}
 	}
-	for _, m := range s.members {
-		m.host.JumpWall(s.slept - m.host.WallSkew())
-	}
+	s.leap(length)
 	victim, how := servers[s.random.IntN(len(servers))], []world.CrashKind{world.CrashKill, world.CrashPower}
 	s.world.After(time.Duration(s.random.Int64N(int64(wakeFaultsWithin))), func() {
 		victim.host.Crash(how[s.random.IntN(len(how))])

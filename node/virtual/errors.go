@@ -29,6 +29,7 @@ var errnoErrors = map[abi.Errno]error{
 	abi.DiskFull:     node.ErrDiskFull,
 	abi.Locked:       node.ErrLocked,
 	abi.InputOutput:  syscall.EIO,
+	abi.NoPort:       node.ErrLocalResource,
 }
 
 // errorOf returns the error for the negative result of a call.

@@ -37,7 +37,8 @@
 //	bin/sim bugs --group undone          # hunt each for ten minutes of processor time
 //
 // Such a bug has a Test. It also has a Rule, unless no drawn seed can meet it. Then it counts as not found. With
-// --every-seed the hunt passes over no seed.
+// --every-seed the hunt passes over no seed. A hunt ends a run as soon as a rule of the bug is broken, and leaves out
+// the restoration and the sleeps unless their rules are among those of the bug.
 //
 // One program has all bugs of a group, each behind a switch ([BuildSwitched]), because a build costs as much as several
 // seeds. So their patches may change only imports and the bodies of functions.

@@ -7,21 +7,23 @@ import (
 	"chasqui/sim/world"
 )
 
-// The mishaps of operators: see Scenario.Mishaps. All but the last one need backups.
+// The mishaps of operators: see Scenario.Mishaps. All but the last two need backups.
 const (
 	MishapStall  = "stalled-backup" // some links of the operator stall in the middle of each backup
 	MishapCopy   = "copy"           // the backup is restored as a copy, which takes over later
 	MishapDamage = "damaged-backup" // a file is damaged, and the operator finds a good copy after the first restoration
 	MishapLoss   = "accepted-loss"  // with MishapDamage: the operator accepts the loss before the good copy is found
+	MishapUsed   = "used-cluster"   // somebody has sent a message to the new cluster before the restoration
 
 	MishapKeyring = "lost-keyring" // the keyring is lost in the end, and the operator renews it
+	MishapCalm    = "calm"         // after all faults, frontends lack ports, and the keys of sources change
 )
 
 // Has reports whether the run has a mishap.
 func (s *Scenario) Has(mishap string) bool { return slices.Contains(s.Mishaps, mishap) }
 
 func (s *Scenario) validateMishaps() error {
-	known := []string{MishapStall, MishapCopy, MishapDamage, MishapLoss, MishapKeyring}
+	known := []string{MishapStall, MishapCopy, MishapDamage, MishapLoss, MishapUsed, MishapKeyring, MishapCalm}
 	for _, mishap := range s.Mishaps {
 		switch {
 		case !slices.Contains(known, mishap):
@@ -29,7 +31,12 @@ func (s *Scenario) validateMishaps() error {
 		case mishap == MishapKeyring && !s.canLoseKeyring():
 			return fmt.Errorf("scenario: the mishap %s needs topology.protected and a network, and cannot come with "+
 				"backups, sleeps, versions, moves, the errand %s or faults that stay", mishap, ErrandKeyring)
-		case mishap != MishapKeyring && s.BackupEvery == 0:
+		case mishap == MishapCalm && !s.canEndCalmly():
+			return fmt.Errorf("scenario: the mishap %s needs an application, and cannot come with backups, versions, the "+
+				"mishap %s or faults that stay", mishap, MishapKeyring)
+		case mishap == MishapUsed && !s.Topology.Protected:
+			return fmt.Errorf("scenario: the mishap %s needs topology.protected", mishap)
+		case mishap != MishapKeyring && mishap != MishapCalm && s.BackupEvery == 0:
 			return fmt.Errorf("scenario: the mishap %s needs backup_every", mishap)
 		case mishap == MishapLoss && !s.Has(MishapDamage):
 			return fmt.Errorf("scenario: the mishap %s needs %s", mishap, MishapDamage)
@@ -46,7 +53,13 @@ func (s *Scenario) canLoseKeyring() bool {
 		!slices.ContainsFunc(s.Faults, func(f Fault) bool { return f.Stays })
 }
 
-// mishaps draws what happens to backups and to the keyring.
+// canEndCalmly reports whether the run can end with a healthy cluster that calls the application.
+func (s *Scenario) canEndCalmly() bool {
+	return s.Workload.Network.NeedsApplication() && s.BackupEvery == 0 && s.Versions == "" && !s.Has(MishapKeyring) &&
+		!slices.ContainsFunc(s.Faults, func(f Fault) bool { return f.Stays })
+}
+
+// mishaps draws what happens to backups, to the keyring and to the ports of frontends.
 func (d *drawer) mishaps() {
 	random := world.Stream(d.Seed, "draw/mishaps")
 	add := func(mishap string, chance float64, possible bool) {
@@ -61,4 +74,9 @@ func (d *drawer) mishaps() {
 	add(MishapLoss, 0.5, d.Has(MishapDamage))
 	network.Trial = random.IntN(2) == 0 && backups && network.NeedsKey()
 	add(MishapKeyring, 0.8, d.canLoseKeyring())
+	if d.Has(MishapKeyring) { // the keyring protects the key of the signatures too
+		network.Sign()
+	}
+	add(MishapUsed, 0.15, backups && d.Topology.Protected)
+	add(MishapCalm, 0.7, d.canEndCalmly())
 }

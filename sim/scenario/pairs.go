@@ -80,7 +80,7 @@ var apart = []struct {
 	{"release", "backups backlog-rot deleted-subscriber deleted-topic fifo-source fifo-topic forward http-subscriber " +
 		"key-service long-delays pause receive-rate retry-delays schedule source subscription webhook " +
 		"errands mistakes move-command issuer largest-message limits attempt-ids changed-delay queue-rate views " +
-		"stray-webhooks subscription-redrive topic-signatures",
+		"stray-webhooks subscription-redrive topic-signatures webhook-github webhook-s3 webhook-standard webhook-stripe",
 		"releases lack it, or have known bugs in it"},
 	{"release serve", "damaged-at-fifo-source forwarded-copies source-of-chasqui source-of-dead-letters webhook-command",
 		unable},
@@ -92,6 +92,7 @@ var apart = []struct {
 	{"backups", "exchange metadata-replaced queue-rate", unable},
 	{"shards", "metadata-replaced", unable},
 	{MishapKeyring, "backups exchange move-command next-version release serve sleeps", unable},
+	{MishapCalm, "backups exchange lost-keyring next-version release serve", unable},
 	{"serve", "access-keys backups cells host-keys key-service migrations next-version release restored-queues shards " +
 		"virtual-ips backlog-rot bit-rot cell-removed exchange host-added host-drained host-removed metadata-replaced " +
 		"errands issuer mistakes move-command misdirected-write no-peer old-disk slots-added stale-vip wipe " +
@@ -101,7 +102,7 @@ var apart = []struct {
 const unable = "the simulator cannot run them together"
 
 // ofBackups are features that only runs with backups have.
-var ofBackups = []string{MishapStall, MishapCopy, MishapDamage, MishapLoss, "retired-key"}
+var ofBackups = []string{MishapStall, MishapCopy, MishapDamage, MishapLoss, MishapUsed, "retired-key"}
 
 func whyApart(a, b string) string {
 	if slices.Contains(ofBackups, a) {

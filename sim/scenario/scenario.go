@@ -54,7 +54,7 @@ type Scenario struct {
 	// BackupEvery is the time between two backups that an operator makes while there are faults; 0 is none. The last one
 	// is restored in the end.
 	BackupEvery time.Duration `json:"backup_every,omitempty"`
-	// Mishaps are what happens to the backups, their restoration and the keyring, such as MishapDamage.
+	// Mishaps are what happens to the backups, their restoration, the keyring and ports, such as MishapDamage.
 	Mishaps []string `json:"mishaps,omitempty"`
 	// Sleeps is how often all hosts sleep at the end of the run, each time for minutes or months. Unless it is 0, one
 	// more sleep follows that outlasts all deadlines.

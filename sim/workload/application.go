@@ -96,6 +96,7 @@ func (a *application) answer(env Env, request *http.Request, body []byte) (statu
 	default:
 		d := delivery{id: request.Header.Get("X-Aws-Sqsd-Msgid"), body: string(body),
 			attributes: map[string]attributeValue{}}
+		d.receives, _ = strconv.Atoi(request.Header.Get("X-Aws-Sqsd-Receive-Count"))
 		for header, values := range request.Header {
 			if name, ok := strings.CutPrefix(header, "X-Aws-Sqsd-Attr-"); ok {
 				d.attributes[name] = attributeValue{DataType: "String", StringValue: values[0]}
@@ -161,6 +162,7 @@ func (a *application) invoked(env Env, e *edge, body []byte) (status int, answer
 	var event struct {
 		Records []struct {
 			MessageID, Body   string
+			Attributes        map[string]string
 			MessageAttributes map[string]attributeValue
 		}
 	}
@@ -170,6 +172,7 @@ func (a *application) invoked(env Env, e *edge, body []byte) (status int, answer
 	var failures []map[string]string
 	for _, m := range event.Records {
 		d := delivery{id: m.MessageID, body: m.Body, attributes: m.MessageAttributes}
+		d.receives, _ = strconv.Atoi(m.Attributes["ApproximateReceiveCount"])
 		if _, taken, _ := a.run.deliver(e, d, env.Now(), a.random, failures == nil || !e.from.fifo()); !taken {
 			failures = append(failures, map[string]string{"itemIdentifier": m.MessageID})
 		}

@@ -53,7 +53,9 @@ func (d *networkDrawing) habits() {
 	for i := range d.Edges {
 		switch e := &d.Edges[i]; e.Kind {
 		case SendEdge, WebhookEdge:
-			e.Twins = d.perhaps(0.7, 0.1)
+			if e.Twins = d.perhaps(0.7, 0.1); e.Kind == WebhookEdge { // its format decides what a repeat is
+				e.Twins += 0.1
+			}
 		case ConsumeEdge:
 			e.RestMs = d.pick(0, 2000, 6000)
 			n := d.node(e.From)

@@ -52,6 +52,7 @@ func (p *Plan) Features() (names []string) {
 		add("source-of-dead-letters", e.Source != nil && e.Source.DeadLetters)
 		add("damaged-at-fifo-source", e.Source != nil && e.Source.Damaged > 0 && network.node(e.To).fifo())
 		add("forwarded-copies", network.forwardsCopies(&e))
+		add("webhook-"+e.Format, e.Kind == WebhookEdge && e.Format != "" && e.Format != "body")
 		add("webhook-command", e.NewHeaders > 0)
 		add("http-subscriber", e.Kind == SubscriptionEdge && e.To == "")
 		add("stray-webhooks", e.Strays > 0)

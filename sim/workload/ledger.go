@@ -38,6 +38,8 @@ type ledger struct {
 	tokens   map[string][]string
 	// slept says that messages stay across a sleep, which can outlast the deduplication of what topics and sources repeat.
 	slept bool
+	// calm says that no host fails while the next messages are under way (calm.go).
+	calm bool
 	// damaged says that a file of the restored backup came later than the others, so subscriptions may repeat messages.
 	// mixed says that its queues were open before, so messages are only owed.
 	damaged, mixed bool
@@ -100,7 +102,9 @@ type message struct {
 	// optional says that the restored backup may lack it. Then it is not owed and has no order, but still comes once.
 	optional bool
 	// refed says that a subscription may give it to a restored queue that has it already.
-	refed    bool
+	refed bool
+	// calm says that it must not lose an attempt (calm.go).
+	calm     bool
 	passages map[*edge]*passage
 }
 
@@ -165,7 +169,7 @@ func (l *ledger) turnedUp(token, id string) {
 // offer notes a message that is about to enter the network.
 func (l *ledger) offer(token string, of stream, number int, now time.Duration) *message {
 	m := &message{Missing: Missing{Token: token}, stream: of, number: number, offeredAt: now, keptAt: never,
-		passages: map[*edge]*passage{}}
+		calm: l.calm, passages: map[*edge]*passage{}}
 	l.messages[token] = m
 	return m
 }
@@ -203,7 +207,7 @@ func (e *edge) stops(m *message) bool { return e.judges(m) && !passes(e.filter, 
 // any number of attempts. Between queues, only a refusal counts.
 func (e *edge) mayBury(m *message) bool {
 	switch {
-	case e.dead == nil:
+	case e.dead == nil, m.calm && e.outside():
 		return false
 	case e.Kind == ForwardEdge:
 		return m.at(e).refused

@@ -7,7 +7,7 @@ import (
 )
 
 // This file has what the network does around the loss of the keyring, after the run has drained and ended. The order
-// is SendDoomed, the loss and the renewal, Repair, SendAgain and Resume.
+// is SendDoomed, the loss and the renewal, Repair, SendAgain, RepairPushes and Resume.
 
 // SendDoomed has the ways into topics, or the other ones, bring one more message. No consumer takes it.
 func (r *Run) SendDoomed(key func() *Key, topics bool) {
@@ -20,13 +20,14 @@ func (r *Run) SendDoomed(key func() *Key, topics bool) {
 	}
 }
 
-// Busy reports whether SendDoomed or Repair is still at work.
+// Busy reports whether SendDoomed, Repair or SendAgain is still at work.
 func (r *Run) Busy() (busy bool) {
 	r.with(func(*ledger) { busy = r.producers > 1 })
 	return busy
 }
 
 // Repair gives up all messages so far. The owners set their secrets and schedules again, and purge their queues.
+// They forget the secrets of pushes.
 func (r *Run) Repair(key func() *Key) {
 	r.options.Key = key
 	r.with(func(l *ledger) {
@@ -37,9 +38,7 @@ func (r *Run) Repair(key func() *Key) {
 			e.ticks = ticks{}
 		}
 		for _, s := range r.sources {
-			for _, m := range s.messages {
-				m.deleted = m.deleted || m.damaged // somebody has taken it away meanwhile
-			}
+			s.removeDamaged()
 		}
 		l.reviewAll()
 	})
@@ -72,7 +71,7 @@ func (o *owner) repair() {
 		attributes[webhookSecret] = secrets
 	}
 	for _, name := range slices.Sorted(maps.Keys(attributes)) {
-		if strings.HasSuffix(name, "Secret") || strings.HasSuffix(name, "Key") {
+		if name == webhookSecret || strings.HasSuffix(name, "Key") {
 			request := setAttributesRequest{QueueURL: o.thread.url, Attributes: map[string]string{name: attributes[name]}}
 			o.insist(func() reply { return o.call("SetQueueAttributes", request, 0, nil) })
 		}
@@ -88,6 +87,19 @@ func (r *Run) SendAgain() {
 				for range senderGroups {
 					s.run(t)
 				}
+			})
+		}
+	}
+}
+
+// RepairPushes has the owners set the secrets of pushes again. Messages must have waited for them.
+func (r *Run) RepairPushes() {
+	for _, e := range r.ledger.edges {
+		if e.Signed && !e.from.deleted {
+			r.startAt("signer-"+e.From, e.from, true, func(t *thread) {
+				t.await(e.from)
+				request := setAttributesRequest{QueueURL: t.url, Attributes: map[string]string{"ChasquiPushSecret": standardSecret}}
+				t.insist(func() reply { return t.call("SetQueueAttributes", request, 0, nil) })
 			})
 		}
 	}

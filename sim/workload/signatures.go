@@ -25,13 +25,17 @@ const (
 
 // DrawSignatures switches signatures on in a part of the networks.
 func DrawSignatures(n *Network, random *rand.Rand) {
+	if random.Float64() < signaturesChance {
+		n.Sign()
+	}
+}
+
+// Sign switches signatures on, if the network has envelopes that can have them.
+func (n *Network) Sign() {
 	signs := func(topic string) bool {
 		return slices.ContainsFunc(n.Edges, func(e Edge) bool {
 			return e.Kind == SubscriptionEdge && e.From == topic && !e.Raw && !n.node(topic).fifo()
 		})
-	}
-	if random.Float64() >= signaturesChance {
-		return
 	}
 	for i := range n.Edges {
 		if e := &n.Edges[i]; e.From == "" && signs(e.To) {

@@ -49,6 +49,8 @@ type Source struct {
 	Damaged float64 `json:"damaged,omitempty"`
 	// Contested has the owner of the queue try to give the source to a second queue.
 	Contested bool `json:"contested,omitempty"`
+	// DelaySeconds delays all its messages, and so the markers of a FIFO queue too.
+	DelaySeconds int `json:"delaySeconds,omitempty"`
 }
 
 const (
@@ -109,6 +111,14 @@ type source struct {
 	damaged   int
 	counts    map[string]string
 	countedAt time.Duration
+	// countsFresh says that the counts are not old any more.
+	countsFresh bool
+	attempts    map[string]attempt
+	// pollsEnded counts the calls of EndPolls.
+	pollsEnded int
+	producers  whereTo
+	// showsOnce says that its attributes have ChasquiDelivery atMostOnce, and deletesOnReceive that it acts so.
+	showsOnce, deletesOnReceive bool
 }
 
 // sourced is a message that was sent to a source.
@@ -137,7 +147,8 @@ type sourced struct {
 // newSource returns the source of a queue.
 func (r *Run) newSource(given *Source, queue string) *source {
 	return &source{Source: given, fifo: strings.HasSuffix(queue, fifoSuffix), run: r, handles: map[string]*sourced{},
-		random: r.options.Env(0).Random("workload/source/" + queue), url: "http://" + r.address + "/" + account + "/" + queue}
+		attempts: map[string]attempt{}, random: r.options.Env(0).Random("workload/source/" + queue),
+		url: "http://" + r.address + "/" + account + "/" + queue}
 }
 
 // attributes are what the queue here needs to fetch the messages.
@@ -168,6 +179,9 @@ func (s *source) store(env Env, m outgoing) *sourced {
 	id := fmt.Sprintf("%016x%016x", s.random.Uint64(), s.random.Uint64())
 	added := &sourced{outgoing: m, in: s, sentMs: env.Time().UnixMilli(), number: uint64(len(s.messages)), keptAt: never,
 		id: strings.Join([]string{id[:8], id[8:12], id[12:16], id[16:20], id[20:]}, "-")}
+	if s.DelaySeconds > 0 {
+		added.hiddenUntil = env.Now() + seconds(s.DelaySeconds)
+	}
 	s.messages = append(s.messages, added)
 	return added
 }
@@ -175,6 +189,7 @@ func (s *source) store(env Env, m outgoing) *sourced {
 // sourceRequest has the fields of all actions that a source knows.
 type sourceRequest struct {
 	QueueURL                                                string `json:"QueueUrl"`
+	ReceiveRequestAttemptID                                 string `json:"ReceiveRequestAttemptId"`
 	QueueName                                               string
 	MaxNumberOfMessages, WaitTimeSeconds, VisibilityTimeout int
 	AttributeNames, MessageAttributeNames                   []string
@@ -200,6 +215,7 @@ func (s *source) answer(env Env, header http.Header, ask *sourceRequest) (status
 	if s.fails(s.Refused) {
 		return http.StatusBadRequest, refusal{"ThrottlingException"}
 	}
+	pollsEnded := s.pollsEnded
 	if s.fails(s.Slow) {
 		env.Sleep(time.Duration(s.random.ExpFloat64() * float64(sourceLate)))
 	}
@@ -207,7 +223,7 @@ func (s *source) answer(env Env, header http.Header, ask *sourceRequest) (status
 	case !hasSourceKey(header):
 		answer = refusal{"InvalidClientTokenId"}
 	case action == "ReceiveMessage" && ask.MaxNumberOfMessages <= batchMost && ask.WaitTimeSeconds <= 20:
-		answer = s.receive(env, ask)
+		answer = s.receive(env, ask, pollsEnded)
 	case action == "DeleteMessageBatch" && len(ask.Entries) > 0 && len(ask.Entries) <= batchMost:
 		answer = s.delete(env.Now(), ask.Entries)
 	case action == "SendMessageBatch" && s.fifo && len(ask.Entries) > 0 && len(ask.Entries) <= batchMost:
@@ -220,6 +236,9 @@ func (s *source) answer(env Env, header http.Header, ask *sourceRequest) (status
 	if wrong, ok := answer.(refusal); ok {
 		s.run.violation(fmt.Sprintf("a frontend asks a source for what it must refuse: %s, %+v", wrong.Type, *ask))
 		return http.StatusBadRequest, answer
+	}
+	if s.deletesOnReceive { // answers can overtake each other
+		env.Sleep(time.Duration(s.random.Int64N(int64(answersSpread))))
 	}
 	if s.fails(s.Silent) {
 		return 0, nil
@@ -246,12 +265,15 @@ func (s *source) fails(share float64) bool {
 	return s.run.phase() == producing && s.random.Float64() < share
 }
 
-// receive waits for messages.
-func (s *source) receive(env Env, ask *sourceRequest) (answer receiveAnswer) {
+// receive waits for messages. pollsEnded is that of the source when the request came.
+func (s *source) receive(env Env, ask *sourceRequest, pollsEnded int) (answer receiveAnswer) {
 	if s.fails(s.Empty) {
 		return answer
 	}
-	for until := env.Now() + seconds(ask.WaitTimeSeconds); ; env.Sleep(sourceLook) {
+	for began := env.Now(); pollsEnded == s.pollsEnded; env.Sleep(sourceLook) {
+		if repeated, ok := s.repeat(ask, began, env.Now()); ok {
+			return repeated
+		}
 		locked := map[string]bool{} // groups of a FIFO queue, behind a message in flight
 		for _, m := range s.messages {
 			switch {
@@ -265,17 +287,34 @@ func (s *source) receive(env Env, ask *sourceRequest) (answer receiveAnswer) {
 				answer.Messages = append(answer.Messages, s.hand(m, env.Now(), ask))
 			}
 		}
-		if len(answer.Messages) > 0 || env.Now() >= until {
-			return answer
+		if len(answer.Messages) > 0 || env.Now() >= began+seconds(ask.WaitTimeSeconds) {
+			break
 		}
 	}
+	s.remember(ask, answer, env.Now())
+	return answer
+}
+
+// hide begins the visibility timeout of a message.
+func (s *source) hide(m *sourced, now time.Duration, ask *sourceRequest) {
+	most := sourceHidden
+	if s.fifo && m.message != nil && m.message.calm {
+		most = calmHidden
+	}
+	m.hiddenUntil = now + min(seconds(ask.VisibilityTimeout), most)
 }
 
 // hand returns a message as a receive gets it, and hides it.
 func (s *source) hand(m *sourced, now time.Duration, ask *sourceRequest) receivedMessage {
-	m.receives++
+	if m.receives++; s.fifo {
+		s.run.countAttempts(m.message, m.receives, s.url)
+	}
 	if !s.fails(s.Repeated) {
-		m.hiddenUntil = now + min(seconds(ask.VisibilityTimeout), sourceHidden)
+		s.hide(m, now, ask)
+	}
+	if s.deletesOnReceive && !m.damaged {
+		m.deleted = true
+		s.kept(m, now)
 	}
 	out := receivedMessage{MessageID: m.id, ReceiptHandle: s.handleOf(m), Body: m.body, BodyDigest: digest(m.body)}
 	if s.handles[out.ReceiptHandle] = m; m.damaged {
@@ -342,19 +381,25 @@ func (s *source) delete(now time.Duration, entries []sourceEntry) any {
 
 // count returns how many messages there were up to a minute ago.
 func (s *source) count(now time.Duration) attributesAnswer {
-	if s.counts == nil || now-s.countedAt > sourceCounts {
-		visible, inFlight := 0, 0
+	if s.counts == nil || s.countsFresh || now-s.countedAt > sourceCounts {
+		visible, delayed, inFlight := 0, 0, 0
 		for _, m := range s.messages {
 			switch {
 			case m.deleted || m.in != s:
 			case m.hiddenUntil <= now:
 				visible++
+			case m.receives == 0:
+				delayed++
 			default:
 				inFlight++
 			}
 		}
 		s.countedAt, s.counts = now, map[string]string{"ApproximateNumberOfMessages": strconv.Itoa(visible),
-			"ApproximateNumberOfMessagesNotVisible": strconv.Itoa(inFlight), "ApproximateNumberOfMessagesDelayed": "0"}
+			"ApproximateNumberOfMessagesNotVisible": strconv.Itoa(inFlight),
+			"ApproximateNumberOfMessagesDelayed":    strconv.Itoa(delayed), "DelaySeconds": strconv.Itoa(s.DelaySeconds)}
+	}
+	if delete(s.counts, "ChasquiDelivery"); s.showsOnce {
+		s.counts["ChasquiDelivery"] = "atMostOnce"
 	}
 	return attributesAnswer{s.counts}
 }

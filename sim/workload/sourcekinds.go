@@ -51,6 +51,11 @@ func DrawSources(n *Network, random *rand.Rand, shards bool) {
 			e.Source.Damaged, e.Source.Contested = d.perhaps(0.4, 0.4), !shards && d.chance(0.5)
 		}
 	}
+	for _, e := range n.Edges {
+		if e.Source != nil && n.node(e.To).fifo() {
+			e.Source.DelaySeconds = d.pick(0, 1, 2)
+		}
+	}
 }
 
 // logOf returns the log of a consumer group, and "" for other nodes.
@@ -162,10 +167,11 @@ func (s *source) kept(m *sourced, now time.Duration) {
 
 // rewind brings back what was deleted after a backup, which was made between two times. It follows ledger.rewind.
 func (s *source) rewind(l *ledger, began, ended time.Duration) {
+	s.removeDamaged()
 	for _, m := range s.messages {
 		switch {
-		case m.damaged: // somebody has taken it away meanwhile
-			m.deleted = true
+		case m.marks != nil && m.keptAt > ended:
+			m.deleted, m.hiddenUntil = false, 0
 		case m.message == nil || m.in != s || !m.message.returns(ended):
 		case m.keptAt > ended:
 			m.deleted, m.hiddenUntil = false, 0

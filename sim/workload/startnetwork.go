@@ -97,7 +97,7 @@ func (r *Run) isPassive() (passive bool) {
 }
 
 // Reconnect gives the network an Options.Key. If early is set, its producers go on without waiting for the restoration:
-// each way in that the backup has brings one more message.
+// each way in that the backup has brings one more message, and so does each producer behind a source.
 func (r *Run) Reconnect(key func() *Key, early bool) {
 	if r.options.Key = key; early {
 		r.restartSenders(false)
@@ -115,7 +115,12 @@ func (r *Run) Resume() {
 func (r *Run) restartSenders(schedules bool) {
 	for _, s := range r.senders {
 		if s.since != never && (s.Kind == ScheduleEdge) == schedules {
-			r.startAt(s.name+"-restored", s.to, true, s.run)
+			r.startAt(s.name+"-restored", s.to, true, func(t *thread) {
+				s.run(t)
+				for i := 1; i < movingProducers && s.Kind == SourceEdge; i++ {
+					s.run(t)
+				}
+			})
 		}
 	}
 }

@@ -133,7 +133,7 @@ func (s *sender) send(t *thread) {
 	fills := s.Largest && !s.filled && s.sent >= largestAfter && t.run.phase() == producing
 	messages := []offered{s.next(t, fills)}
 	first := messages[0]
-	if s.Kind == SourceEdge && t.env.Now() < time.Duration((1+first.index)*s.ChangeMs)*time.Millisecond {
+	if s.Kind == SourceEdge && s.sendsThere(t, first.index) {
 		s.sendToSource(t, first)
 		return
 	}

@@ -25,6 +25,8 @@ type delivery struct {
 	// first says that it was not received before, and sentMs is its SentTimestamp. Only consumers know them.
 	first  bool
 	sentMs int64
+	// receives is the receive count of a pushed message.
+	receives int
 }
 
 // deliver has the ledger judge a message that has come to a way out, and decides whether the way out takes it. A
@@ -44,11 +46,10 @@ func (r *Run) deliver(e *edge, d delivery, now time.Duration, random *rand.Rand,
 	if e.Kind != ConsumeEdge && !e.Redrive { // nothing fails while a message is a dead letter
 		r.noteAttempt(fmt.Sprintf("deliveries of %s from %s by edge %d", token, e.From, e.number), now, !taken, never)
 	}
-	wrong := ""
+	wrong, m := "", (*message)(nil)
 	r.with(func(l *ledger) {
 		wrong = l.see(e, arrival{token: token, id: d.id, topic: topic, first: d.first})
-		m := l.messages[token]
-		switch {
+		switch m = l.messages[token]; {
 		case m == nil:
 			return
 		case m.way.Kind != ScheduleEdge || l.slept:
@@ -61,6 +62,7 @@ func (r *Run) deliver(e *edge, d delivery, now time.Duration, random *rand.Rand,
 			l.take(e, token, now)
 		}
 	})
+	r.countAttempts(m, d.receives, e.From)
 	if wrong != "" {
 		r.violation(fmt.Sprintf("%v %s from %s: %s", now, e.Kind, e.From, wrong))
 	}

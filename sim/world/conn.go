@@ -280,10 +280,13 @@ func (h *Host) Dial(address string) (uint32, abi.Errno) {
 		return 0, abi.Invalid
 	}
 	w := h.w
+	target := w.links.route(h, ip)
+	if target != nil && w.links.at(h, target).portless {
+		return 0, abi.NoPort
+	}
 	w.conns++
 	e := &end{host: h, remote: address}
 	h.keep(e)
-	target := w.links.route(h, ip)
 	if target == nil {
 		id, incarnation := e.id, h.incarnation
 		w.schedule(h.localNow()+int64(unreachableAfter), func() {

@@ -42,6 +42,9 @@ type link struct {
 	clogged bool
 	slow    time.Duration // added to the latency
 	largest int           // what a packet may have in bytes, 0 for any size
+	// congestion is added to the latency too. portless says that no connection can be opened.
+	congestion time.Duration
+	portless   bool
 }
 
 func (l *links) init(w *World) {
@@ -74,7 +77,7 @@ func (l *links) latency(from, to *Host, size int) int64 {
 		base = c.Near
 	}
 	jitter := int64(l.random.ExpFloat64() * float64(c.Jitter))
-	return int64(base) + int64(l.at(from, to).slow) + jitter + int64(size)*int64(c.PerKiB)/1024
+	return int64(base) + int64(l.at(from, to).slow+l.at(from, to).congestion) + jitter + int64(size)*int64(c.PerKiB)/1024
 }
 
 // Cut stops all packets from one host to another; the other direction is a link of its own. A host is never cut off
@@ -108,6 +111,14 @@ func (w *World) Unclog(from, to *Host) {
 
 // Lag adds d to the latency from one host to another.
 func (w *World) Lag(from, to *Host, d time.Duration) { w.links.at(from, to).slow = d }
+
+// Congest is like Lag, and adds to it.
+func (w *World) Congest(from, to *Host, d time.Duration) { w.links.at(from, to).congestion = d }
+
+// ExhaustPorts says whether a host lacks free ports for new connections to another one.
+func (w *World) ExhaustPorts(from, to *Host, exhausted bool) {
+	w.links.at(from, to).portless = exhausted
+}
 
 // Limit loses packets of more than largest bytes from one host to another, until it is called with 0. TCP then repeats
 // such a packet in vain, and what was sent after it waits. Real networks do that if a host does not hear that its

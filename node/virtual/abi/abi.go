@@ -98,6 +98,7 @@ const (
 	DiskFull                      // no room
 	Locked                        // another holder has the lock
 	InputOutput                   // the device failed
+	NoPort                        // no port is free for a connection
 )
 
 // LocalPrefix begins the address of a socket that only this machine reaches.
