@@ -150,3 +150,35 @@ func TestAWrongClockEndsNoWaitForAConfirmation(t *testing.T) {
 		})
 	}
 }
+
+// TestOnlyTheTimeOfTheCatalogEndsAToken subscribes again and confirms, three days later by the clock of the frontend.
+func TestOnlyTheTimeOfTheCatalogEndsAToken(t *testing.T) {
+	const later = 3 * 24 * time.Hour
+	for _, passes := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t)
+			c := topicClient{w.withServices(t, allowPush, withoutSignatures)}
+			topic := c.topic("CreateTopic", "Name", "orders").get(t, "TopicArn")
+			tokens := make(chan string, 2)
+			c.pushTo(w, func(_ http.ResponseWriter, r *http.Request) {
+				var asked struct{ Token string }
+				assert.NoError(t, json.NewDecoder(r.Body).Decode(&asked))
+				tokens <- asked.Token
+			})
+			subscribe := func() string {
+				return c.topic("Subscribe", "TopicArn", topic, "Protocol", "http", "Endpoint", "http://shop/orders",
+					"ReturnSubscriptionArn", "true").get(t, "SubscriptionArn")
+			}
+			first := subscribe()
+			confirm := []string{"TopicArn", topic, "Token", <-tokens}
+			if time.Sleep(later); passes {
+				require.Contains(t, c.refusesTopic("ConfirmSubscription", confirm...), "Token")
+				require.NotEqual(t, first, subscribe())
+				return
+			}
+			w.lead.Store(int64(later))
+			require.Equal(t, first, subscribe())
+			require.Equal(t, first, c.topic("ConfirmSubscription", confirm...).get(t, "SubscriptionArn"))
+		})
+	}
+}

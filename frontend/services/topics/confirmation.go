@@ -26,6 +26,26 @@ func confirmationExpired(record *catalog.Queue, set settings, now time.Time) boo
 	return set[subscriptionUntil] != "" && now.Sub(time.UnixMilli(sinceMs)) > tokenLife
 }
 
+// hasExpired is confirmationExpired for the present. The clock of this frontend may be far ahead, so the catalog must
+// agree. The catalog tells its time only with a change, so the topic gets the settings that it has.
+func (s *Service) hasExpired(ctx context.Context, record *catalog.Queue, set settings) (bool, error) {
+	if !confirmationExpired(record, set, s.host.Clock.Now()) {
+		return false, nil
+	}
+	name, _ := catalog.ParseTopicRecord(record.Name)
+	topic, err := s.catalog.GetQueue(ctx, record.Account, catalog.TopicRecord(name))
+	if err == nil {
+		topic, err = s.catalog.SetAttributes(metadata.WithActor(ctx, nil), metadata.SetRequest{
+			Account: topic.Account, Name: topic.Name, IfVersion: topic.Version, Given: []string{"Topic"},
+			Attributes: catalog.Attributes{Topic: topic.Attributes.Topic},
+		})
+	}
+	if err != nil { // nothing has changed, whatever the outcome
+		return false, unavailableError("the time of the catalog is not known: " + err.Error())
+	}
+	return confirmationExpired(record, set, time.UnixMilli(topic.ModifiedMs)), nil
+}
+
 // awaitConfirmation lets a subscription wait for its endpoint.
 func (s *Service) awaitConfirmation(set settings) {
 	var secret [32]byte
@@ -61,8 +81,12 @@ func (s *Service) confirmSubscription(
 		return nil, err
 	}
 	err = s.changeSettings(ctx, arn, func(present settings) error {
-		if confirmationExpired(record, present, s.host.Clock.Now()) || subtle.ConstantTimeCompare([]byte(secret),
-			[]byte(present[subscriptionToken])) == 0 {
+		if subtle.ConstantTimeCompare([]byte(secret), []byte(present[subscriptionToken])) == 0 {
+			return sns.Invalid("Token")
+		}
+		if expired, err := s.hasExpired(ctx, record, present); err != nil {
+			return err
+		} else if expired {
 			return sns.Invalid("Token")
 		}
 		delete(present, subscriptionPending)

@@ -104,8 +104,11 @@ func (s *Service) subscribeOnce(ctx context.Context, c *Caller, q *sns.Subscribe
 		if known.settings[subscriptionProtocol] != q.Protocol || known.settings[subscriptionEndpoint] != endpoint {
 			continue
 		}
-		if known.settings[subscriptionUnsubscribed] != "" ||
-			confirmationExpired(known.record, known.settings, s.host.Clock.Now()) {
+		expired, err := s.hasExpired(ctx, known.record, known.settings)
+		if err != nil {
+			return nil, err
+		}
+		if expired || known.settings[subscriptionUnsubscribed] != "" {
 			if err := s.deleteRecord(ctx, known.record.Account, known.record.Name); err != nil {
 				return nil, err
 			}
