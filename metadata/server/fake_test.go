@@ -213,6 +213,8 @@ func (r *fakeReplica) IsLeader() bool {
 	return r.cluster.leader == r.self
 }
 
+func (*fakeReplica) NowMs() int64 { return fakeNow }
+
 func (r *fakeReplica) LeaderHint() string {
 	r.cluster.mu.Lock()
 	defer r.cluster.mu.Unlock()

@@ -21,6 +21,8 @@ type replica interface {
 	ReadBarrier(ctx context.Context) error
 	IsLeader() bool
 	LeaderHint() string
+	// NowMs returns the time of the group, which no single clock decides.
+	NowMs() int64
 	Status() replicas.Status
 	// The rest changes the members of the group, as package replication says.
 	AddLearner(ctx context.Context, name replicas.MemberName, index uint64) error

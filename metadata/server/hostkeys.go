@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
@@ -147,8 +148,12 @@ func (s *Server) checkCertificate(a *secure.Applicant, host *catalog.HostKey) (r
 		return &secure.Admission{Verdict: secure.Undecided,
 			Reason: "it was started without --authority, so no certificate counts there"}
 	}
+	// The clock of this host may be wrong, and only the leader knows the time of the group well.
+	if !s.replica.IsLeader() {
+		return &secure.Admission{Verdict: secure.Undecided, Reason: "it does not lead the metadata hosts"}
+	}
 	var err error
-	host.Certificate, err = s.authority.Certify(a, s.host.Clock.Now())
+	host.Certificate, err = s.authority.Certify(a, time.UnixMilli(s.replica.NowMs()))
 	switch {
 	case errors.Is(err, secure.ErrNoAuthority):
 		return &secure.Admission{Verdict: secure.Undecided, Reason: err.Error()}

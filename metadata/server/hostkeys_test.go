@@ -2,7 +2,12 @@ package server
 
 import (
 	"context"
+	"crypto/ed25519"
+	"crypto/x509"
+	"encoding/pem"
 	"fmt"
+	"math/big"
+	"net/url"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -54,6 +59,31 @@ func TestMostMetadataHostsKeepTheirKeys(t *testing.T) {
 		joined := leader.decideOn(ctx, secure.Applicant{Peer: invited, Secret: token.Secret, Fingerprint: "SHA256:new"})
 		require.Equal(t, secure.Admitted, joined.Verdict, joined.Reason)
 		require.NoError(t, client.Revoke(ctx, "meta-2", ""))
+	})
+}
+
+// TestTheTimeOfTheGroupJudgesACertificate has hosts whose clocks are years behind the time of their group.
+func TestTheTimeOfTheGroupJudgesACertificate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		c.admit(c.servers[0])
+		key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
+		verdict := func(s *Server, validAt time.Time) secure.Verdict {
+			own := &x509.Certificate{SerialNumber: big.NewInt(1), NotBefore: validAt.Add(-time.Hour),
+				NotAfter: validAt.Add(time.Hour), URIs: []*url.URL{{Scheme: "spiffe", Host: "test", Path: "/operator/ana"}}}
+			raw, err := x509.CreateCertificate(nil, own, own, key.Public(), key)
+			require.NoError(t, err)
+			own, err = x509.ParseCertificate(raw)
+			require.NoError(t, err)
+			s.authority = &secure.Authority{Domain: "test", Read: func() ([]byte, error) {
+				return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: raw}), nil
+			}}
+			return s.decideOn(t.Context(), secure.Applicant{Peer: rpc.Peer{Role: secure.Operator, ID: "ana"},
+				Fingerprint: "SHA256:ana", Certificates: []*x509.Certificate{own}}).Verdict
+		}
+		require.Equal(t, secure.Declined, verdict(c.servers[0], time.Now()))
+		require.Equal(t, secure.Undecided, verdict(c.servers[1], time.Now()))
+		require.Equal(t, secure.Admitted, verdict(c.servers[0], time.UnixMilli(fakeNow)))
 	})
 }
 
