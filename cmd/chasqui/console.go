@@ -13,54 +13,18 @@ import (
 	"path/filepath"
 	"time"
 
-	"chasqui/backend"
-	"chasqui/backend/partitions"
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/accounts"
 	"chasqui/cmd/chasqui/export"
-	"chasqui/frontend"
 	"chasqui/frontend/encryption"
-	"chasqui/frontend/identities"
 	"chasqui/frontend/services/console"
 	"chasqui/frontend/services/exam"
-	"chasqui/metadata"
 	"chasqui/node"
 	"chasqui/node/localcluster"
 )
 
-// serveConsole adds the web console to the pages for those who run the system.
-func (c *frontendCommand) serveConsole(g *cli.Global, p *role, server *frontend.Server, client *metadata.Client,
-	cache *metadata.Cache, slots *backend.Client, keyring *encryption.Keyring, known *identities.Set,
-	logouts *metadata.Logouts) error {
-	login, err := c.issuerFlags.login(g, p.host)
-	if err != nil {
-		return err
-	}
-	if login != nil && (p.admin == nil || keyring == nil) {
-		return cli.Misconfigured("--login-issuer: there is no web console without --admin and a keyring")
-	}
-	if p.admin == nil {
-		return nil
-	}
-	config := console.Config{Open: c.Auth == "off" && cli.IsLoopback(p.admin.Address()), Account: c.Account,
-		Region: c.Region, Endpoint: c.Endpoint}
-	if keyring != nil {
-		config.Secrets = keyring.Derive(consoleSecret)
-		if login != nil {
-			config.Login = &console.Login{Issuer: login, Secret: keyring.Derive("console login at an issuer")[0],
-				Operators: c.LoginOperators, Viewers: c.LoginViewers}
-		}
-	} else if !config.Open {
-		p.host.Log.Info("there is no web console: a login needs a --keyring")
-		return nil
-	}
-	queues := partitions.NewClient(p.host, cache, slots)
-	p.atStop(queues.Close)
-	sources := console.Sources{API: server, Cluster: client, Records: cache, Queues: queues,
-		Messages: server, Lives: slots, Logouts: logouts}
-	if known != nil {
-		sources.Keys = known
-	}
+// addToConsole gives the web console the report of an exam and the playground, if there are any.
+func (c *frontendCommand) addToConsole(config *console.Config, sources *console.Sources) {
 	if c.exam != nil {
 		sources.Exam = func() string { return exam.Text(c.exam.Report()) }
 	}
@@ -70,23 +34,6 @@ func (c *frontendCommand) serveConsole(g *cli.Global, p *role, server *frontend.
 			config.Playground = os.DirFS(folder)
 		}
 	}
-	pages, err := console.New(p.host, config, sources)
-	if err != nil {
-		return err
-	}
-	p.admin.Mux().Handle(console.Path, pages)
-	return nil
-}
-
-// consoleSecret is the purpose of the keys that authenticate login links.
-const consoleSecret = "console login"
-
-// consoleURL returns the address of the web console of a process whose pages for operators are at an address.
-func consoleURL(admin string) string {
-	if admin == "" {
-		return ""
-	}
-	return "http://" + admin + console.Path
 }
 
 // consoleLink returns the address of the web console with a token that logs a user in, if it asks for that.
