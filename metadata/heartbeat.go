@@ -1,7 +1,6 @@
 package metadata
 
 import (
-	"fmt"
 	"math"
 
 	"chasqui/metadata/catalog"
@@ -48,22 +47,6 @@ const (
 )
 
 const registrationStateMax = RegistrationOutdated
-
-// String returns the name of the state.
-func (s RegistrationState) String() string {
-	switch s {
-	case RegistrationPending:
-		return "pending"
-	case RegistrationAccepted:
-		return "accepted"
-	case RegistrationRefused:
-		return "refused"
-	case RegistrationOutdated:
-		return "outdated"
-	default:
-		return fmt.Sprintf("standing %d", uint8(s))
-	}
-}
 
 // HeartbeatResponse is a metadata host's answer to a heartbeat.
 type HeartbeatResponse struct {

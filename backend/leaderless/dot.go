@@ -1,7 +1,6 @@
 package leaderless
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 
@@ -28,9 +27,6 @@ func dotOf(b Boot, number uint64) Dot { return Dot(b)<<numberBits | Dot(number) 
 
 func (d Dot) boot() Boot     { return Boot(d >> numberBits) }
 func (d Dot) number() uint64 { return uint64(d) & numberMax }
-
-// String returns "boot/number", for logs and tests.
-func (d Dot) String() string { return fmt.Sprintf("%d/%d", d.boot(), d.number()) }
 
 // vector is a version vector. For each boot it has an operation number, which stands for that operation and all earlier
 // ones.

@@ -64,3 +64,6 @@ func (q *contents) checkIndexes() error {
 		selfcheck.Same("bytes of bodies and attributes", q.size, size),
 	)
 }
+
+// String returns "boot/number", for the errors of checks.
+func (d Dot) String() string { return fmt.Sprintf("%d/%d", d.boot(), d.number()) }
