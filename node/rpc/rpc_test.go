@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"chasqui/node/level"
 )
 
 func within(t *testing.T, d time.Duration) context.Context {
@@ -190,6 +192,8 @@ func TestDropAndClose(t *testing.T) {
 		return <-p.held
 	}
 	call := hold()
+	require.Equal(t, methodHold, call.Method())
+	require.Equal(t, level.Newest, p.client.NewestLevel())
 	p.client.Drop(p.address)
 	require.ErrorIs(t, <-result, ErrUnknown)
 	<-call.Context().Done()
