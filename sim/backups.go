@@ -176,7 +176,10 @@ func (r *run) checkBackupRestores() error {
 		if takesOver { // a copy has no source, for whose messages new ones would wait
 			r.workload.Reconnect(key, !r.scenario.Has(scenario.MishapCopy))
 		}
-		if r.restore(takesOver, &said); takesOver {
+		restoring := true
+		r.deleteDuringRestore(signs, &restoring)
+		r.restore(takesOver, &said)
+		if restoring = false; takesOver {
 			r.workload.Resume()
 		}
 		found = r.collect(signs)
@@ -259,10 +262,14 @@ func (r *run) restore(takesOver bool, said *string) {
 	if r.scenario.Has(scenario.MishapDamage) {
 		accepts, repair := r.scenario.Has(scenario.MishapLoss), r.damageBackup(random)
 		r.workload.Damaged(accepts)
+		r.checkBackup(exitIncomplete)
 		if until(exitIncomplete); accepts {
 			until(exitIncomplete, "--accept-loss")
 		}
 		repair()
+	}
+	if r.scenario.Views {
+		r.checkBackup(exitStopped)
 	}
 	if until(exitStopped); passive && takesOver {
 		r.operator.Sleep(restorePause) // in which the copy must do nothing
@@ -270,6 +277,46 @@ func (r *run) restore(takesOver bool, said *string) {
 		until(exitStopped)
 	}
 	r.workload.SetPassive(false)
+}
+
+// deleteDuringRestore has an operator who makes mistakes delete a queue as soon as the restoration has made it. The
+// restoration must go on with the others.
+func (r *run) deleteDuringRestore(key *workload.Key, restoring *bool) {
+	queues := r.scenario.Workload.Queues
+	at := slices.IndexFunc(queues, func(q workload.Queue) bool { return q.Exempt })
+	if !r.scenario.Mistakes || at < 0 {
+		return
+	}
+	r.operator.Go("deletion", func() {
+		for request := map[string]string{"QueueUrl": "/000000000000/" + queues[at].Name}; *restoring; {
+			if _, err := workload.Call(r.operator, "deletion", endpoint, key, "DeleteQueue", request, 0); err == nil {
+				r.addTimelineEvent(nil, "operator", queues[at].Name+" is deleted")
+				return
+			}
+			r.operator.Sleep(lossyStep)
+		}
+	})
+}
+
+// checkBackup has the operator read the backup without the cluster. The command must foresee how the restoration ends,
+// and find all queues.
+func (r *run) checkBackup(code int) {
+	command := []string{"restore", r.backup.name, "--check", "--output=json"}
+	if r.scenario.Topology.Protected && r.backup.signed && r.scenario.Errand != scenario.ErrandKeyring {
+		r.put(r.backupOperator().member.files, keyringName, map[string][]byte{keyringName: r.keyring()})
+		command = append(command, "--signed-with=/data/"+keyringName)
+	}
+	end := r.backupOperator().Run(r.operator, command, 0)
+	var found struct{ Queues int }
+	_, text, _ := strings.Cut("\n"+end.Said, "\n{\n")
+	err := json.NewDecoder(strings.NewReader("{" + text)).Decode(&found)
+	least := len(slices.DeleteFunc(slices.Clone(r.scenario.Workload.Queues), func(q workload.Queue) bool {
+		return !r.custody(q.Name)
+	}))
+	if r.checked[ruleBackup]++; end.Code != code || err != nil || found.Queues < least {
+		r.reportViolation(ruleBackup, fmt.Sprintf("a check of %s should find %d queues or more, and end with code %d. It "+
+			"ends with %d: %s", r.backup.name, least, code, end.Code, excerpt(end.Said)))
+	}
 }
 
 // damageBackup changes a byte in a file with messages, or adds one. It returns a function that brings a good copy.

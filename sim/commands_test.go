@@ -17,9 +17,9 @@ import (
 
 // untyped says why no simulated operator types some commands. Each key is a regular expression.
 var untyped = map[string]string{
-	`.* (ls|show)|status|top|audit|usage|dns-records|man|version|completion|config check|host may-stop|` +
+	`.* (ls|show)|status|top|audit|usage|dns-records|man|version|completion|config check|` +
 		`queue export|move status|msg tail|console`: "it changes nothing",
-	`context .*|host key|keyring (create|export|import)`: "it changes only files, which no running host has",
+	`context .*|host key|keyring create`:    "it changes only files, which no running host has",
 	`exam|cell add`:                         "it needs real processes, or machines of chasqui serve with an operator",
 	`(host|queue) give-up`:                  "it is for the loss of all copies, and no seed loses these",
 	`msg (send|receive|delete|cancel|move)`: "it is a client of SQS. Simulated clients call the actions themselves",
@@ -56,7 +56,7 @@ func TestEveryCommandHasACaller(t *testing.T) {
 		quoted := `"` + strings.ReplaceAll(command, " ", `", "`) + `"`
 		require.True(t, regexp.MustCompile(`([{(]|"chasqui", |\w, |}, )`+quoted).MatchString(callers),
 			"%q needs either a simulated caller or a reason", command)
-		looks := command == "msg peek" || command == "msg trace" || command == "export"
+		looks := command == "msg peek" || command == "msg trace" || command == "export" || command == "host may-stop"
 		require.True(t, fumbled || looks || command == "repair", "%q is not in the table of mistakes.go", command)
 	}
 	for command := range changes {

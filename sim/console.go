@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chasqui/sim/disk"
+	"chasqui/sim/knobs"
 	"chasqui/sim/outcome"
 	"chasqui/sim/scenario"
 	"chasqui/sim/wasi"
@@ -86,7 +87,8 @@ func (c *console) execute(env workload.Env, args []string, patience time.Duratio
 
 func (c *console) boot(args []string) {
 	err := c.member.host.Boot(func(h *world.Host) (world.Guest, error) {
-		return c.run.program.Start(h, wasi.Options{Args: args, Env: environment(), MemoryLimitPages: memoryPages})
+		env := append(environment(), knobs.PassphraseRounds.Set(100))
+		return c.run.program.Start(h, wasi.Options{Args: args, Env: env, MemoryLimitPages: memoryPages})
 	})
 	if err != nil {
 		c.run.world.Fail(err)

@@ -45,7 +45,7 @@ func (r *run) lookAtConsumers() (wrong string, asked bool) {
 		key = r.key()
 	}
 	// A frontend that is cut off cannot report, and clients that are done do not tell it that a partition has migrated.
-	complete := len(r.active) == 0 && r.scenario.Topology.MigrateEvery == 0
+	complete := len(r.active) == 0 && !r.scenario.Topology.Migrates()
 	for _, m := range r.ofRole(scenario.RoleFrontend) {
 		complete = complete && m.host.Incarnation() == 1 // otherwise it has forgotten some
 	}

@@ -120,6 +120,7 @@ func (e *errand) await(want string, look func() string) {
 // The files of errands on the last console, and the identities in them. The names of all have errandMark.
 const (
 	accountFile, userFile, policyFile = "account.json", "user.json", "policy.json"
+	passphraseFile                    = "passphrase"
 
 	errandMark                  = "ERRAND"
 	errandAccount               = "222233334444"
@@ -134,7 +135,7 @@ func (r *run) errandFiles() map[string][]byte {
 		accountFile: fmt.Appendf(nil, `{"accounts":[{"id":%q,%s}]}`, errandAccount, keys),
 		userFile:    fmt.Appendf(nil, `{"accounts":[{"id":"000000000000","users":[{"name":%q,%s}]}]}`, errandProgram, keys),
 		policyFile:  []byte(`{"Statement":[{"Effect":"Allow","Action":"sqs:ListQueues","Resource":"*"}]}`),
-		keyringName: r.keyring(),
+		keyringName: r.keyring(), passphraseFile: []byte("correct horse battery staple\n"),
 	}
 }
 
@@ -179,6 +180,7 @@ func (e *errand) awaitGone(name string, list ...string) {
 func (e *errand) account() {
 	request := e.use(errandKeyID, errandSecret)
 	e.do("account", "import", "--file=/data/"+accountFile, e.control())
+	e.do("account", "set", errandAccount, "--rate=1000") // which leaves room for the operator
 	e.await(accepted, request)
 	e.do("account", "disable", errandAccount)
 	e.await(unknownKey, request)
@@ -255,11 +257,23 @@ func (e *errand) role() {
 // about messages judge it. Earlier backups need the old key.
 func (e *errand) keyring() {
 	const file = "/data/" + keyringName
+	e.copyKeyring()
 	if e.try("keyring", "add", file) && e.handOutKeyring() &&
 		e.try("keyring", "rotate", file, e.control()) && e.handOutKeyring() &&
 		e.scenario.BackupEvery == 0 && e.try("keyring", "forget", file, e.control()) {
 		e.handOutKeyring()
 	}
+}
+
+// copyKeyring exports the keyring, and imports the copy. The result must be the same keyring.
+func (e *errand) copyKeyring() {
+	const imported, passphrase = "imported", "--passphrase=/data/" + passphraseFile
+	e.do("keyring", "export", "/data/"+keyringName, "/data/copy", passphrase)
+	e.do("keyring", "import", "/data/copy", "/data/"+imported, passphrase)
+	e.await(string(e.run.keyring()), func() string {
+		text, _ := e.console().member.files.Get(imported) // without the file, it is not the keyring
+		return string(text)
+	})
 }
 
 // handOutKeyring copies the keyring to all frontends and restarts them. That is a fault, so the result is false if

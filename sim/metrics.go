@@ -103,7 +103,9 @@ func compareRequests(action string, answered int, seen workload.Requests, comple
 }
 
 // scrape reads the metrics of a host.
-func (r *run) scrape(m *member) (shown, error) {
+func (r *run) scrape(m *member) (shown, error) { return r.scrapePath(m, "/metrics") }
+
+func (r *run) scrapePath(m *member, path string) (shown, error) {
 	conn, err := r.operator.Dial(m.spec.Admin(), askTimeout)
 	if err != nil {
 		return nil, err
@@ -112,7 +114,7 @@ func (r *run) scrape(m *member) (shown, error) {
 	if err := conn.SetDeadline(r.operator.Time().Add(askTimeout)); err != nil {
 		return nil, err
 	}
-	if _, err := io.WriteString(conn, "GET /metrics HTTP/1.1\r\nHost: "+m.spec.Admin()+
+	if _, err := io.WriteString(conn, "GET "+path+" HTTP/1.1\r\nHost: "+m.spec.Admin()+
 		"\r\nConnection: close\r\n\r\n"); err != nil {
 		return nil, err
 	}

@@ -46,6 +46,8 @@ var changes = map[string]change{
 	"keyring add":    {done: "has a next key already", alone: true},
 	"keyring rotate": {done: "has no next key"},
 	"keyring forget": {done: "has only the key that it needs"},
+	"keyring export": {alone: true},
+	"keyring import": {done: saysExists, alone: true},
 	"keyring renew":  {},
 	"keyring rewrap": {refusals: []string{"not all data keys are wrapped again"}}, // the key service fails
 

@@ -51,6 +51,7 @@ func (r *run) checkQueueStatistics() {
 		said, calm, witnessed = said+slot.all, calm+slot.calm, witnessed && slot.witnesses >= witnessesMin
 	}
 	least, most := r.sends(r.scenario.FaultyPhase+pastSlack, until-pastSlack) // recall permits a gap of pastSlack
+	most += uint64(r.workload.EpisodeMessages())
 	r.checked[rulePast]++
 	if said > most && len(r.scenario.Workload.Whole().Nodes) == 0 {
 		r.reportViolation(

@@ -96,7 +96,7 @@ func (r *run) boot(m *member) {
 	if m.other && r.release.Level == 1 {
 		args = knownBefore(m.spec.Role, args)
 	}
-	env := append(environment(), raiseAfter)
+	env := append(append(environment(), raiseAfter), r.knobs()...)
 	if !r.scenario.Workload.Network.Signatures { // RSA is slow in WebAssembly
 		env = append(env, "CHASQUI_TOPIC_SIGNATURES=off") // the previous version may not know the flag
 	}
@@ -107,7 +107,11 @@ func (r *run) boot(m *member) {
 		env = append(env, "CHASQUI_AUTHORITY="+authorityDomain+"=/data/"+authorityName)
 	}
 	for _, application := range r.scenario.Topology.Of(scenario.RoleApplication) {
-		env = append(env, "CHASQUI_PUSH_ALLOW="+application.IP+"/32") // the previous version may not know the flag
+		allowed := application.IP + "/32"
+		if r.scenario.Seed%2 == 1 && r.scenario.Versions == "" { // a wide range, as operators give it
+			allowed = "public," + application.IP + "/16"
+		}
+		env = append(env, "CHASQUI_PUSH_ALLOW="+allowed) // the previous version may not know the flag
 		if r.scenario.Workload.Network.NeedsKey() {
 			env = append(env, "CHASQUI_KMS="+workload.KeyName+"=http://"+application.IP+workload.KeyPath+
 				","+workload.TrialKeyName+"=http://"+application.IP+workload.TrialKeyPath,

@@ -171,7 +171,8 @@ func (r *run) noiseIn(findings []finding) string {
 // such a notice stays for twice the time between two refusals.
 func (r *run) provoked(f finding) bool {
 	features := r.scenario.Features()
-	limits := slices.Contains(features, "limits") || slices.Contains(features, "largest-message")
+	limits := slices.Contains(features, "limits") || slices.Contains(features, "largest-message") ||
+		slices.Contains(features, "episodes")
 	strangers := r.issuer != nil || slices.Contains(features, "stray-webhooks")
 	return limits && (f.Code == "client-refused" || f.Code == "client-throttled") ||
 		r.scenario.Topology.QueueRateFor > 0 && f.Code == "client-throttled" ||

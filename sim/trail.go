@@ -76,6 +76,7 @@ func (r *run) readAuditTrail() error {
 		r.reportViolation(outcome.RuleAnswer, "the audit trail could not be read for "+trailTime.String())
 		return nil
 	}
+	r.auditTrailCut = r.shortensTrail() && len(events) >= smallTrail
 	made, unknown := 0, []string{"", workload.TrialQueue} // to the history
 	for _, node := range r.scenario.Workload.Whole().Nodes {
 		unknown = append(unknown, node.Name)
@@ -86,7 +87,7 @@ func (r *run) readAuditTrail() error {
 			made++
 		}
 		queue := e.RequestParameters.QueueName
-		if slices.Contains(unknown, queue) { // changes of topics name none
+		if slices.Contains(unknown, queue) || strings.HasPrefix(queue, workload.EpisodePrefix) { // topics name none
 			continue
 		}
 		number, err := strconv.ParseUint(e.EventID, 10, 64)
@@ -98,7 +99,7 @@ func (r *run) readAuditTrail() error {
 			Key: e.UserIdentity.AccessKeyID,
 		})
 	}
-	if r.key != nil && made != 1 {
+	if r.key != nil && made != 1 && (made > 1 || !r.auditTrailCut) {
 		r.reportViolation(string(linearizability.Unrecorded),
 			"the access key of the clients was made once, and "+strconv.Itoa(made)+
 				" records say so")
@@ -116,12 +117,30 @@ func (r *run) checkAuditTrail() {
 		key = r.key().ID
 	}
 	history := slices.Clone(r.result.History)
+	kept := r.trailKeptSince(history)
 	for i := range history {
-		if history[i].Return > r.auditTrailAt { // its record may be younger than the trail
+		// Its record may be younger than the trail, or older. A repeated creation has that of the first.
+		if op := &history[i]; op.Return > r.auditTrailAt || op.Call < kept ||
+			r.auditTrailCut && op.Kind == linearizability.CreateQueue {
 			history[i].Outcome = linearizability.Unknown
 		}
 	}
 	r.add(linearizability.Trail(r.auditTrail, history, key), linearizability.TrailRules()...)
+}
+
+// trailKeptSince returns a time since which the trail must have the records of all requests.
+func (r *run) trailKeptSince(history []linearizability.Operation) int64 {
+	if !r.auditTrailCut {
+		return 0
+	}
+	for _, record := range r.auditTrail {
+		for i := range history {
+			if op := &history[i]; op.RequestID != "" && op.RequestID == record.RequestID {
+				return op.Return
+			}
+		}
+	}
+	return r.auditTrailAt
 }
 
 // add adds the verdict about some rules to the result.

@@ -3,6 +3,7 @@ package sim
 import (
 	"encoding/json"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -16,7 +17,8 @@ import (
 // In some runs (Scenario.Views) an operator looks at queues that are in use. The rules about messages and the audit
 // judge that a look changes nothing.
 
-// ruleViews: "chasqui msg peek" and "chasqui msg trace" show what clients have done.
+// ruleViews: "chasqui msg peek", "chasqui msg trace", the web console and the metrics of queues (pages.go) show what
+// clients have done.
 const ruleViews = "views-true"
 
 const (
@@ -36,6 +38,10 @@ type view struct {
 	// stays says that the queue has a leader, and that messages neither move to it nor away. whole says that the
 	// command cannot have missed anything.
 	stays, whole bool
+	// exact says that counts are those of one moment since began.
+	exact bool
+	// report gets each breach.
+	report func(string)
 }
 
 func (r *run) startViews() {
@@ -44,11 +50,12 @@ func (r *run) startViews() {
 	}
 	random := r.world.Stream("views")
 	r.operator.Go("views", func() {
-		for range viewRounds {
+		for round := range viewRounds {
 			r.operator.Sleep(time.Duration(random.Int64N(int64(2 * r.scenario.FaultyPhase / viewRounds))))
 			if op := r.drawReceive(random); op != nil && !r.healed {
 				r.peek(op.Queue)
 				r.trace(op.Queue, &op.Messages[0])
+				r.readPages(op, round, false, r.reportView)
 			}
 		}
 	})
@@ -67,27 +74,38 @@ func (r *run) drawReceive(random *rand.Rand) *linearizability.Operation {
 
 // look types a command, and decodes the JSON that begins with a line of its output. It returns nil if there is none.
 func (r *run) look(queue string, command []string, firstLine string, shown any) *view {
-	v := &view{run: r, queue: queue, began: r.tick()}
+	began := r.tick()
 	end := r.lastOperator().Run(r.operator, append(command, "--output=json"), viewPatience)
 	_, text, _ := strings.Cut("\n"+end.Said, "\n"+firstLine+"\n")
 	if !end.Exited || json.NewDecoder(strings.NewReader(firstLine+text)).Decode(shown) != nil {
 		return nil
 	}
+	return r.viewSince(queue, began, succeeded(end))
+}
+
+// viewSince returns the view of an answer that has just come. complete says that the answer names no missing part.
+func (r *run) viewSince(queue string, began int64, complete bool) *view {
 	r.checked[ruleViews]++
-	v.history = r.recorder.History()
+	v := &view{run: r, queue: queue, began: began, history: r.recorder.History(), report: r.reportView}
 	queues := r.scenario.Workload.Described()
 	q := queues[queue]
 	v.stays = !q.Leaderless && q.DeadLetter == "" && q.Delivery != linearizability.DeliveredAtMostOnce
 	for _, other := range queues {
 		v.stays = v.stays && other.DeadLetter != queue && !slices.Contains(other.MovesTo, queue)
 	}
-	v.whole = v.stays && succeeded(end) && !q.Undrained && !q.Restored && r.scenario.Topology.MigrateEvery == 0 &&
-		!slices.ContainsFunc(r.scenario.Faults, func(f scenario.Fault) bool { return f.At <= r.world.Now() })
+	v.whole = v.stays && complete && !q.Undrained && !q.Restored && !r.scenario.Topology.Migrates() && r.calm()
 	return v
 }
 
+// calm reports whether no fault has begun so far.
+func (r *run) calm() bool {
+	return !slices.ContainsFunc(r.scenario.Faults, func(f scenario.Fault) bool { return f.At <= r.world.Now() })
+}
+
+func (r *run) reportView(text string) { r.reportViolation(ruleViews, text) }
+
 func (v *view) wrong(format string, values ...any) {
-	v.reportViolation(ruleViews, v.queue+": "+fmt.Sprintf(format, values...))
+	v.report(v.queue + ": " + fmt.Sprintf(format, values...))
 }
 
 // before reports whether an operation on the queue had succeeded when the command began.
@@ -104,6 +122,48 @@ func (v *view) deletes(id string) (asked, done bool) {
 		}
 	}
 	return asked, done
+}
+
+// fetches reports whether the queue has a source. It gets a message some time after the send, and perhaps twice.
+func (v *view) fetches() bool {
+	return slices.ContainsFunc(v.scenario.Workload.Producers, func(p workload.Producer) bool {
+		return p.Queue == v.queue && p.Source != nil
+	})
+}
+
+// sends returns how many messages the queue had certainly got when the command began, and how many it can have got by
+// now. Unless group is "", only those of that message group count.
+func (v *view) sends(group string) (least, most int) {
+	if v.fetches() {
+		return 0, math.MaxInt
+	}
+	stored := map[string]bool{}
+	for i := range v.history {
+		op := &v.history[i]
+		if op.Kind != linearizability.Send || op.Queue != v.queue || group != "" && op.Group != group {
+			continue
+		}
+		if most += max(op.Tries, 1); v.before(op) && op.MessageID != "" {
+			stored[op.MessageID] = true
+		}
+	}
+	return len(stored), most
+}
+
+// checkCount judges how many messages the queue is said to have.
+func (v *view) checkCount(who string, count int) {
+	least, most := v.sends("")
+	asked, done := map[string]bool{}, map[string]bool{}
+	for i := range v.history {
+		if op := &v.history[i]; op.Kind == linearizability.Delete && op.Queue == v.queue {
+			if asked[op.MessageID] = true; v.before(op) {
+				done[op.MessageID] = true
+			}
+		}
+	}
+	if least, most = least-len(asked), most-len(done); count < least || count > most {
+		v.wrong("%d messages are in the queue, say %s, and clients have left %d to %d", count, who, least, most)
+	}
 }
 
 // peeked is what the rule reads of a message. Locked says that the frontend cannot decrypt it.
@@ -128,10 +188,9 @@ func (r *run) peek(queue string) {
 	}
 	// A message may go from the disk to the memory between two pages. One of a source may not have been fetched yet.
 	plan := &r.scenario.Workload
-	fetched := func(p workload.Producer) bool { return p.Queue == queue && p.Source != nil }
 	if !v.whole || len(shown.Messages) == peekedMax || t.OpenMessages > 0 ||
 		slices.ContainsFunc(plan.Queues, func(q workload.Queue) bool { return q.Name == queue && q.LongDelays }) ||
-		slices.ContainsFunc(plan.Producers, fetched) {
+		v.fetches() {
 		return
 	}
 	for i := range v.history {

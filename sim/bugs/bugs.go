@@ -10,20 +10,21 @@ import (
 )
 
 // Aids are patches that every program for the simulator is built with. They do nothing unless the environment of the
-// program asks for it: Yields needs YieldsVariable, Failpoints GO_FAILPOINTS, SelfChecks selfcheck.Variable, and
-// OneCommand OneCommandVariable.
+// program asks for it: Yields needs YieldsVariable, Failpoints GO_FAILPOINTS, SelfChecks selfcheck.Variable,
+// OneCommand OneCommandVariable, and Knobs a knobs.Knob.
 const (
 	Yields         = "raft-yields"
 	YieldsVariable = "RAFT_YIELDS"
 	Failpoints     = "failpoints"
 	SelfChecks     = "self-checks"
+	Knobs          = "knobs"
 
 	OneCommand         = "one-command"
 	OneCommandVariable = "ONE_COMMAND"
 )
 
 // Aids returns the names of the aids.
-func Aids() []string { return []string{Yields, Failpoints, SelfChecks, OneCommand} }
+func Aids() []string { return []string{Yields, Failpoints, SelfChecks, OneCommand, Knobs} }
 
 // NextVersion is a patch that makes the next version of the program: with one level more (package node/level), and a
 // result that depends on it.

@@ -40,6 +40,7 @@ var otherRules = []string{
 	"status-true",                       // sim/status.go
 	"deadlines-kept", "memory-released", // sim/sleep.go
 	"command-repeats", "command-works", // sim/mistakes.go, sim/errands.go
+	"may-stop-true",               // sim/maystop.go
 	"views-true",                  // sim/views.go
 	"repair-works", "export-true", // sim/repair.go, sim/export.go
 	"past-true",                             // sim/past.go

@@ -75,7 +75,8 @@ func rankOf(rule string) int {
 		return 2
 	case strings.HasPrefix(rule, "applied-"), strings.HasPrefix(rule, "porcupine-"), rule == "equal-state",
 		rule == "journal-verifies", rule == "metrics-true", rule == "indexes-true",
-		rule == "consumers-true", rule == "past-true", rule == "status-true", rule == "views-true":
+		rule == "consumers-true", rule == "past-true", rule == "status-true", rule == "views-true",
+		rule == "may-stop-true":
 		return 1 // no client need have seen it: what one saw tells more
 	}
 	return 0

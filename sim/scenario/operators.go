@@ -1,6 +1,7 @@
 package scenario
 
 import (
+	"slices"
 	"time"
 
 	"chasqui/sim/workload"
@@ -21,7 +22,9 @@ const (
 
 const (
 	mistakesChance, errandChance, viewsChance = 0.35, 0.4, 0.3
-	queueRateChance                           = 0.3 // of the seeds with access keys
+	restartsChance, smallLimitsChance         = 0.12, 0.2
+	rebalanceChance                           = 0.25 // of the seeds with migrations
+	queueRateChance                           = 0.3  // of the seeds with access keys
 )
 
 // errands returns those that the cluster can have.
@@ -57,6 +60,15 @@ func (d *drawer) operators() {
 		d.Errand = possible[random.IntN(len(possible))]
 	}
 	d.Views = world.Stream(d.Seed, "draw/views").Float64() < viewsChance
+	random = world.Stream(d.Seed, "draw/rare")
+	d.SmallLimits = random.Float64() < smallLimitsChance
+	if random.Float64() < restartsChance {
+		d.Restarts = []string{RoleBackend, RoleMetadata}[random.IntN(2)]
+	}
+	if random.Float64() < rebalanceChance && d.Topology.MigrateEvery > 0 { // the leader waits while a partition migrates
+		d.Topology.Rebalances, d.Topology.MigrateEvery = true, 0
+	}
+	workload.DrawEpisodes(&d.Workload, random, d.disksStay() && !slices.Contains(d.Kinds(), CellRemoved), d.Sleeps > 0)
 	// A backup would keep the limit, and the restored cluster might not drain in time.
 	if random := world.Stream(d.Seed, "draw/queue-rate"); random.Float64() < queueRateChance && d.Topology.Protected &&
 		d.BackupEvery == 0 {

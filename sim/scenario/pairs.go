@@ -12,10 +12,11 @@ func (s *Scenario) Features() []string {
 	_, released := ReleaseOf(s.Versions)
 	for name, has := range map[string]bool{
 		"access-keys": t.Protected, "host-keys": t.Secured, "serve": t.Together, "virtual-ips": t.VIPs > 0,
-		"cells": t.Cells > 1, "shards": t.Shards > 0, "migrations": t.MigrateEvery > 0, "backlog": t.OpenMessages > 0,
+		"cells": t.Cells > 1, "shards": t.Shards > 0, "migrations": t.Migrates(), "backlog": t.OpenMessages > 0,
 		"backups": s.BackupEvery > 0, "next-version": s.Versions == VersionNext, "release": released,
 		"sleeps": s.Sleeps > 0, "mistakes": s.Mistakes, "errands": s.Errand != "", "issuer": t.Issuer,
-		"queue-rate": t.QueueRate > 0, "views": s.Views, "export": s.ExportAt > 0,
+		"queue-rate": t.QueueRate > 0, "views": s.Views, "restarts": s.Restarts != "", "small-limits": s.SmallLimits,
+		"rebalancing": t.Rebalances, "export": s.ExportAt > 0,
 	} {
 		if has {
 			names = append(names, name)
@@ -84,6 +85,7 @@ var apart = []struct {
 		"releases lack it, or have known bugs in it"},
 	{"release serve", "damaged-at-fifo-source forwarded-copies source-of-chasqui source-of-dead-letters webhook-command",
 		unable},
+	{"release serve", "episodes rebalancing restarts small-limits", unable},
 	{"shards", "forwarded-copies", "the product refuses logs with shards"},
 	{"release", "next-version", "a run has two versions at most"},
 

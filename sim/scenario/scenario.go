@@ -63,8 +63,12 @@ type Scenario struct {
 	Mistakes bool `json:"mistakes,omitempty"`
 	// Errand names some commands that an operator types, such as ErrandUser; empty is none.
 	Errand string `json:"errand,omitempty"`
-	// Views has an operator peek at queues and trace messages.
+	// Views has an operator peek at queues, trace messages, and read metrics of queues and the web console.
 	Views bool `json:"views,omitempty"`
+	// Restarts is RoleBackend or RoleMetadata if an operator stops such hosts in the end, as far as they may stop.
+	Restarts string `json:"restarts,omitempty"`
+	// SmallLimits lets the metadata hosts keep only a few audit records and heartbeats.
+	SmallLimits bool `json:"small_limits,omitempty"`
 	// Haste has an operator let two damaged hosts rejoin on empty folders, and only then repair one of them.
 	Haste bool `json:"haste,omitempty"`
 	// ExportAt is when an operator copies the data folders, and exports their messages; 0 is never.
@@ -135,6 +139,10 @@ func (s *Scenario) Validate() error {
 	}
 	if s.Errand != "" && !slices.Contains(s.errands(), s.Errand) {
 		return fmt.Errorf("scenario: errand is %q: this cluster can have %q", s.Errand, s.errands())
+	}
+	if s.Restarts != "" && (s.Restarts != RoleBackend && s.Restarts != RoleMetadata || s.Topology.Consoles == 0) {
+		return fmt.Errorf("scenario: restarts is %q: %s and %s are possible, with a console", s.Restarts, RoleBackend,
+			RoleMetadata)
 	}
 	if s.Topology.Issuer && !s.Topology.Protected {
 		return errors.New("scenario: topology.issuer needs topology.protected")
@@ -262,7 +270,7 @@ func (s *Scenario) HistoryOptions(clockBound time.Duration, drained bool) linear
 		StrictMetadata: true,
 		Queues:         s.Workload.Described(),
 	}
-	options.Migrates = s.Topology.MigrateEvery > 0
+	options.Migrates = s.Topology.Migrates()
 	for name, q := range options.Queues {
 		// Queues get more partitions when these migrate. And if little of a backlog is open, a message of a free group may be
 		// far behind others.

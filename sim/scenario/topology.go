@@ -80,6 +80,8 @@ type Topology struct {
 	CooldownSeconds int `json:"cooldown_seconds,omitempty"`
 	// MigrateEvery is how often any partition goes to any other slot; 0 is never.
 	MigrateEvery time.Duration `json:"migrate_every,omitempty"`
+	// Rebalances lets a few requests make a slot too busy, so that its partitions migrate or split.
+	Rebalances bool `json:"rebalances,omitempty"`
 }
 
 // The ports on which hosts answer internal calls, and frontends those of clients.
@@ -194,3 +196,6 @@ func (t *Topology) Of(role string) []Host {
 	}
 	return all
 }
+
+// Migrates reports whether the cluster moves and splits partitions by itself.
+func (t *Topology) Migrates() bool { return t.MigrateEvery > 0 || t.Rebalances }

@@ -2,6 +2,7 @@
 package sign
 
 import (
+	"cmp"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
@@ -13,6 +14,8 @@ import (
 // benchmarks must not spend what the cluster lacks: it takes half the time of the SDK's. It is for one connection.
 type Signer struct {
 	ID, Secret, Region string
+	// Path is that of the requests. Empty stands for /.
+	Path string
 
 	scope string
 	root  []byte // the signing key of the scope: a day, the region and a service
@@ -21,7 +24,7 @@ type Signer struct {
 // TimeFormat is the layout of X-Amz-Date.
 const TimeFormat = "20060102T150405Z"
 
-// Authorization returns the header that makes a request to a service a signed one. The request is a POST of the path /.
+// Authorization returns the header that makes a request to a service a signed one. The request is a POST.
 // headers are the names and values of those to sign, in small letters and in the order of their names, with x-amz-date.
 func (s *Signer) Authorization(service string, headers [][2]string, body []byte, now time.Time) string {
 	date := now.UTC().Format(TimeFormat)
@@ -40,8 +43,8 @@ func (s *Signer) Authorization(service string, headers [][2]string, body []byte,
 		lines.WriteString(header[0] + ":" + header[1] + "\n")
 	}
 	hash := sha256.Sum256(body)
-	canonical := sha256.Sum256([]byte("POST\n/\n\n" + lines.String() + "\n" + names.String() + "\n" +
-		hex.EncodeToString(hash[:])))
+	canonical := sha256.Sum256([]byte("POST\n" + cmp.Or(s.Path, "/") + "\n\n" + lines.String() + "\n" +
+		names.String() + "\n" + hex.EncodeToString(hash[:])))
 	signature := hmacOf(s.root, "AWS4-HMAC-SHA256\n"+date+"\n"+s.scope+"\n"+hex.EncodeToString(canonical[:]))
 	return "AWS4-HMAC-SHA256 Credential=" + s.ID + "/" + s.scope + ", SignedHeaders=" + names.String() + ", Signature=" +
 		hex.EncodeToString(signature)

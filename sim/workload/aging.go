@@ -30,13 +30,13 @@ type Aging struct {
 	// Checks counts the comparisons of a result with a deadline.
 	Checks int
 
-	asker   asker
-	random  *rand.Rand
-	queues  []*agingQueue
-	daily   *dailySchedule // nil if the cluster offers no schedules
-	topic   *agingTopic    // nil if it offers no FIFO topics
-	serial  int            // makes names unique
-	failure error          // the first broken rule; no request is made after it
+	asker    asker
+	random   *rand.Rand
+	queues   []*agingQueue
+	schedule *cronSchedule // nil if the cluster offers no schedules
+	topic    *agingTopic   // nil if it offers no FIFO topics
+	serial   int           // makes names unique
+	failure  error         // the first broken rule; no request is made after it
 }
 
 // AgingOptions describe the cluster that an [Aging] uses.
@@ -154,7 +154,7 @@ func (a *Aging) Check(asleep time.Time) error {
 			a.repeatSend(q)
 		}
 	}
-	if a.daily != nil {
+	if a.schedule != nil {
 		a.checkSchedule(asleep, awake)
 	}
 	if a.topic != nil {

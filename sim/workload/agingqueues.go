@@ -213,34 +213,39 @@ func (a *Aging) restore(q *agingQueue) bool {
 	return false
 }
 
-// dailySchedule is a schedule that runs once a day, at a whole hour.
-type dailySchedule struct {
+// cronSchedule is a schedule that runs once a day, or once an hour.
+type cronSchedule struct {
 	url     string
-	hour    time.Duration // after midnight in UTC
+	period  time.Duration
+	offset  time.Duration // after the beginning of a period in UTC
 	checked time.Time     // when the client last began to empty the queue
 	late    int           // messages that the client did not wait for then, and that may still come
 }
 
 // runsBetween reports whether the schedule has a run between two times.
-func (s *dailySchedule) runsBetween(from, to time.Time) bool {
-	return to.Add(-s.hour).Truncate(day).Add(s.hour).After(from)
+func (s *cronSchedule) runsBetween(from, to time.Time) bool {
+	return to.Add(-s.offset).Truncate(s.period).Add(s.offset).After(from)
 }
 
 func (a *Aging) startSchedule() {
-	hour := a.random.IntN(24)
-	a.daily = &dailySchedule{hour: time.Duration(hour) * time.Hour, checked: a.Env.Time(),
+	at := a.random.IntN(24)
+	period, unit, times := day, time.Hour, "0 %d * * *"
+	if at%3 == 0 {
+		period, unit, times = time.Hour, time.Minute, "%d * * * 1-7"
+	}
+	a.schedule = &cronSchedule{period: period, offset: time.Duration(at) * unit, checked: a.Env.Time(),
 		url: a.createQueue("aging-daily", map[string]string{"ChasquiMaximumDelay": inSeconds(AgingMax),
 			"MessageRetentionPeriod": inSeconds(retentionMax)})}
-	rule := attributeValue{DataType: "String", StringValue: fmt.Sprintf("daily; 0 %d * * *", hour)}
-	a.do("SendMessage", sendRequest{QueueURL: a.daily.url, sendFields: sendFields{MessageBody: Canary + "daily",
+	rule := attributeValue{DataType: "String", StringValue: fmt.Sprintf("daily; "+times, at)}
+	a.do("SendMessage", sendRequest{QueueURL: a.schedule.url, sendFields: sendFields{MessageBody: Canary + "daily",
 		MessageAttributes: map[string]attributeValue{"ChasquiSchedule": rule}}}, nil)
 }
 
 // checkSchedule empties the queue of the schedule. The runs between asleep and awake were missed, and must have left
 // one message, whose retention counts from the first of them. The client was awake before and is awake after them, each
-// time for much less than a day.
+// time for less than a period.
 func (a *Aging) checkSchedule(asleep, awake time.Time) {
-	s, start, least, most := a.daily, a.Env.Time(), 0, a.daily.late
+	s, start, least, most := a.schedule, a.Env.Time(), 0, a.schedule.late
 	if s.runsBetween(asleep.Add(a.Slack), awake.Add(-a.Slack)) {
 		if most++; awake.Sub(asleep) < retentionMax-day {
 			least = 1
@@ -267,7 +272,7 @@ func (a *Aging) checkSchedule(asleep, awake time.Time) {
 			most++
 		}
 	}
-	a.expect(least <= len(seen) && len(seen) <= most, "a schedule for %v after each midnight has sent %d messages "+
-		"after a sleep %v, instead of %d to %d", s.hour, len(seen), span{asleep, awake}, least, most)
+	a.expect(least <= len(seen) && len(seen) <= most, "a schedule for %v into every %v has sent %d messages "+
+		"after a sleep %v, instead of %d to %d", s.offset, s.period, len(seen), span{asleep, awake}, least, most)
 	s.checked, s.late = start, min(1, most-len(seen))
 }

@@ -32,6 +32,7 @@ func (p *Plan) Features() (names []string) {
 		add("pause", k.Pause > 0)
 		add("receive-rate", k.Flow)
 	}
+	add("episodes", len(p.Episodes) > 0)
 	add("move-tasks", len(p.Movers) > 0)
 	add("restored-queues", len(p.Administrators) > 0)
 	add("retired-key", p.Network.Trial)

@@ -20,6 +20,8 @@ type Plan struct {
 	Movers    []Mover    `json:"movers,omitempty"`
 	// Administrators need a console each (Options.Console).
 	Administrators []Administrator `json:"administrators,omitempty"`
+	// Episodes have queues and topics of their own.
+	Episodes []Episode `json:"episodes,omitempty"`
 	// Network has the queues that are not in the history, and the topics. The fields after it are short forms of
 	// networks. Some edges need an application (Options.Application).
 	Network   Network     `json:"network,omitzero"`
@@ -263,6 +265,11 @@ const (
 
 // Validate returns an error that names the first thing that cannot be so.
 func (p *Plan) Validate() error {
+	for i, e := range p.Episodes {
+		if episodes[e] == nil || slices.Contains(p.Episodes[:i], e) {
+			return fmt.Errorf("episode %q is unknown, or there twice", e)
+		}
+	}
 	consumed := make(map[string]bool)
 	for i := range p.Consumers {
 		consumed[p.Consumers[i].Queue] = true

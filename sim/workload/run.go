@@ -53,6 +53,10 @@ type Options struct {
 	Leave bool
 	// ClockLeaps says that the clock of a frontend may be far off. That frontend must refuse webhooks that sign the time.
 	ClockLeaps bool
+	// Logs says that the cluster can have logs and FIFO topics. Only episodes ask.
+	Logs bool
+	// Calm reports whether no fault has happened so far. If it is nil, episodes assume that one has.
+	Calm func() bool
 	// Plan is what is to be done. It must not be changed while the run goes on.
 	Plan Plan
 	// Recorder takes down the history.
@@ -85,7 +89,7 @@ type Run struct {
 	done      bool // drained, once and for all
 	batches   int
 	producers int // producers that have not ended
-	movers    int // movers that have not ended
+	movers    int // movers and episodes that have not ended
 	threads   int // threads that have not ended
 	// creating counts, by queue, the threads that have not yet heard that it is there; kept says that queues are not
 	// deleted any more by administrators.
@@ -105,6 +109,8 @@ type Run struct {
 	// triedAt is when the queue of Network.Trial was gone for good, or 0. retired says that its key is gone too.
 	triedAt time.Duration
 	retired bool
+	// episodeSends counts the requests of episodes that may have brought a message.
+	episodeSends int
 	// passive says that the cluster is a copy, which must not push or fetch.
 	passive bool
 }
@@ -185,6 +191,7 @@ func Start(options Options) (*Run, error) {
 		})
 	}
 	r.startNetwork()
+	r.startEpisodes()
 	return r, nil
 }
 

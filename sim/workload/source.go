@@ -119,6 +119,8 @@ type source struct {
 	producers  whereTo
 	// showsOnce says that its attributes have ChasquiDelivery atMostOnce, and deletesOnReceive that it acts so.
 	showsOnce, deletesOnReceive bool
+	// pushes says that it is shown as a queue that pushes its messages. Markers must then wait.
+	pushes bool
 }
 
 // sourced is a message that was sent to a source.
@@ -400,6 +402,9 @@ func (s *source) count(now time.Duration) attributesAnswer {
 	}
 	if delete(s.counts, "ChasquiDelivery"); s.showsOnce {
 		s.counts["ChasquiDelivery"] = "atMostOnce"
+	}
+	if delete(s.counts, "ChasquiPushUrl"); s.pushes {
+		s.counts["ChasquiPushUrl"] = s.url
 	}
 	return attributesAnswer{s.counts}
 }

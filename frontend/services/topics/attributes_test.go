@@ -26,3 +26,8 @@ func TestTheManualHasEachAttribute(t *testing.T) {
 	}
 	require.Contains(t, string(text), idle+"and all with `Feedback` in")
 }
+
+func TestCompletionOffersWhatHasAnEffect(t *testing.T) {
+	require.Contains(t, AttributeNames(), topicKey)
+	require.NotContains(t, AttributeNames(), topicFIFO, "the name of a topic decides it")
+}

@@ -1,0 +1,39 @@
+// Package knobs lets a simulated run shrink limits of the product that it would never reach.
+//
+// The patch knobs of package sim/bugs puts a call of [Value] in the place of each such limit. The product itself has
+// only the constants.
+package knobs
+
+import (
+	"os"
+	"strconv"
+)
+
+// Knob is the variable of the environment that changes one limit.
+type Knob string
+
+// The knobs. Durations are in nanoseconds.
+const (
+	HotRate          Knob = "KNOB_HOT_RATE"          // requests a second from which a slot can be too busy
+	HotFor           Knob = "KNOB_HOT_FOR"           // how long it must be so
+	BalanceInterval  Knob = "KNOB_BALANCE_INTERVAL"  // how often the metadata hosts look at that
+	Heard            Knob = "KNOB_HEARD"             // the processes whose heartbeats they keep
+	Events           Knob = "KNOB_EVENTS"            // the audit records that they keep of an account
+	EmptyCheckTime   Knob = "KNOB_EMPTY_CHECK_TIME"  // how long a frontend looks whether a source is empty
+	PassphraseRounds Knob = "KNOB_PASSPHRASE_ROUNDS" // the work that makes a key of a passphrase
+)
+
+// Set returns the entry of an environment that turns the knob.
+func (k Knob) Set(value int64) string { return string(k) + "=" + strconv.FormatInt(value, 10) }
+
+// Value returns the value of a knob in this program, or usual if it is not turned.
+func Value[T ~int | ~int64](k Knob, usual T) T {
+	if text := os.Getenv(string(k)); text != "" {
+		value, err := strconv.ParseInt(text, 10, 64)
+		if err != nil {
+			panic(err)
+		}
+		return T(value)
+	}
+	return usual
+}

@@ -1,0 +1,212 @@
+package workload
+
+import (
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"chasqui/linearizability"
+)
+
+// Episode is something rare that one client does beside all others, on queues of its own. The client knows what must
+// come of each step, and judges the service itself. It demands less after a request without an answer, which may still
+// arrive.
+type Episode string
+
+// The episodes.
+const (
+	MissingTarget    Episode = "missing-target"     // the destination of a running move task is deleted
+	MissingDead      Episode = "missing-dead"       // a dead-letter queue is deleted, and another is named later
+	BarredSubscriber Episode = "barred-subscriber"  // a queue gets nothing of a topic until its owner agrees
+	Purges           Episode = "purges"             // a queue is purged again and again, and then deleted
+	LeaderlessPurges Episode = "leaderless-purges"  // the same for a queue without a leader
+	Refusals         Episode = "refusals"           // settings are asked for that do not go together
+	Upload           Episode = "upload"             // a webhook brings a body that is no text
+	EmptyCheck       Episode = "source-empty-check" // a source is looked at as before the end of a move
+)
+
+// EpisodePrefix begins the names of the queues and topics of episodes.
+const EpisodePrefix = "episode-"
+
+var episodes = map[Episode]func(*episode){
+	MissingTarget: (*episode).missingTarget, MissingDead: (*episode).missingDead,
+	BarredSubscriber: (*episode).barredSubscriber, Purges: (*episode).purges, LeaderlessPurges: (*episode).purges,
+	Refusals: (*episode).refusals, Upload: (*episode).upload, EmptyCheck: (*episode).emptyCheck,
+}
+
+const (
+	// episodeChance is the share of plans that have an episode, for each of them.
+	episodeChance = 0.15
+	// episodeStart is the mean time at which an episode begins.
+	episodeStart = 4 * time.Second
+	// episodePatience is how long after the end of production one step of an episode may take.
+	episodePatience = 40 * time.Second
+)
+
+// DrawEpisodes gives a plan some episodes. leaderless says that a queue without a leader would keep its messages.
+// endsMove says that a move may end, for which EmptyCheckTime is too short.
+func DrawEpisodes(plan *Plan, random *rand.Rand, leaderless, endsMove bool) {
+	for _, e := range []Episode{MissingTarget, MissingDead, BarredSubscriber, Purges, LeaderlessPurges, Refusals, Upload} {
+		if random.Float64() < episodeChance && (e != LeaderlessPurges || leaderless) {
+			plan.Episodes = append(plan.Episodes, e)
+		}
+	}
+	possible := !endsMove && slices.ContainsFunc(plan.Network.Edges, func(e Edge) bool { return e.checksEmpty() })
+	if possible && random.IntN(2) == 0 {
+		plan.Episodes = append(plan.Episodes, EmptyCheck)
+	}
+}
+
+// episode is the client of an Episode.
+type episode struct {
+	*thread
+	kind Episode
+	// suffix is fifoSuffix if the episode uses FIFO queues.
+	suffix string
+	sent   int
+}
+
+func (r *Run) startEpisodes() {
+	for _, kind := range r.options.Plan.Episodes {
+		r.begins(&r.movers)
+		r.start(EpisodePrefix+string(kind), &Queue{Name: EpisodePrefix + string(kind), Exempt: true}, func(t *thread) {
+			defer r.ended(&r.movers)
+			t.drains = true
+			t.client.tried = func(action string, succeeded bool) {
+				if r.tried(action, succeeded); slices.Contains([]string{"SendMessage", "Publish", "Subscribe", "webhook"}, action) {
+					r.with(func(*ledger) { r.episodeSends++ })
+				}
+			}
+			t.env.Sleep(t.jitter(episodeStart))
+			episodes[kind](&episode{thread: t, kind: kind})
+		})
+	}
+}
+
+// EpisodeMessages returns how many messages all queues together can have stored for episodes. A message passes three
+// queues at most.
+func (r *Run) EpisodeMessages() (most int) {
+	r.with(func(*ledger) { most = 3 * r.episodeSends })
+	return most
+}
+
+// mayBeFIFO lets half of the episodes use FIFO queues.
+func (e *episode) mayBeFIFO() {
+	if e.chance(0.5) {
+		e.suffix = fifoSuffix
+	}
+}
+
+// named returns the name of one of the episode's queues.
+func (e *episode) named(role string) string { return e.queue.Name + "-" + role + e.suffix }
+
+// do repeats a request until it succeeds.
+func (e *episode) do(action string, request, answer any) bool {
+	return e.insist(func() reply { return e.call(action, request, 0, answer) })
+}
+
+// make creates a queue with attributes, which are names and values, and returns its URL.
+func (e *episode) make(role string, attributes ...string) string {
+	request := createRequest{QueueName: e.named(role), Attributes: pairs(attributes)}
+	if e.suffix != "" {
+		request.Attributes["FifoQueue"] = "true"
+	}
+	var made createAnswer
+	e.do("CreateQueue", request, &made)
+	return made.QueueURL
+}
+
+func pairs(list []string) map[string]string {
+	m := map[string]string{}
+	for i := 0; i < len(list); i += 2 {
+		m[list[i]] = list[i+1]
+	}
+	return m
+}
+
+// remove deletes a queue. It reports whether the service has said that it has done all of it.
+func (e *episode) remove(url string) (whole bool) {
+	e.insist(func() reply {
+		r := e.call("DeleteQueue", queueRequest{QueueURL: url}, 0, nil)
+		if whole = r.outcome == linearizability.OK; r.code == noSuchQueue {
+			r.outcome = linearizability.OK
+		}
+		return r
+	})
+	return whole
+}
+
+// body returns a body that no other message has.
+func (e *episode) body() string {
+	e.sent++
+	return Canary + e.name + strings.Repeat("+", e.sent)
+}
+
+// put sends some messages, and returns their bodies.
+func (e *episode) put(url string, count int) (bodies []string) {
+	for range count {
+		fields := sendFields{MessageBody: e.body()}
+		if e.suffix != "" {
+			fields.MessageGroupID, fields.MessageDeduplicationID = "group", fields.MessageBody
+		}
+		e.do("SendMessage", sendRequest{QueueURL: url, sendFields: fields}, nil)
+		bodies = append(bodies, fields.MessageBody)
+	}
+	return bodies
+}
+
+// peer receives messages, which come again after two seconds.
+func (e *episode) peer(url string) []receivedMessage {
+	var answer receiveAnswer
+	request := receiveRequest{QueueURL: url, MaxNumberOfMessages: batchMost, WaitTimeSeconds: 1, VisibilityTimeout: new(2)}
+	if r := e.call("ReceiveMessage", request, time.Second, &answer); r.outcome != linearizability.OK {
+		e.env.Sleep(e.jitter(idlePause))
+	}
+	return answer.Messages
+}
+
+// take receives and deletes messages, and returns their bodies.
+func (e *episode) take(url string) (bodies []string) {
+	for _, m := range e.peer(url) {
+		bodies = append(bodies, m.Body)
+		e.call("DeleteMessage", handleRequest{QueueURL: url, ReceiptHandle: m.ReceiptHandle}, 0, nil)
+	}
+	return bodies
+}
+
+// until repeats a step until it reports success. It is a violation if that takes too long after the faults.
+func (e *episode) until(what string, step func() bool) bool {
+	for since := e.env.Now(); e.working(); {
+		if step() {
+			return true
+		}
+		if e.run.phase() == producing {
+			since = e.env.Now()
+		} else if e.env.Now()-since > episodePatience {
+			e.violation("the client has waited in vain for %s", what)
+			break
+		}
+	}
+	return false
+}
+
+// expect calls take until all of some messages have come. In a FIFO queue they must keep their order.
+func (e *episode) expect(what string, bodies []string, take func() []string) bool {
+	bodies = slices.Clone(bodies)
+	return e.until(what, func() bool {
+		for _, body := range take() {
+			at := slices.Index(bodies, body)
+			if at > 0 && e.suffix != "" {
+				e.violation("of %s, %s has come before %s", what, body, bodies[0])
+			}
+			if at >= 0 {
+				bodies = slices.Delete(bodies, at, at+1)
+			}
+		}
+		return len(bodies) == 0
+	})
+}
+
+// from returns a function that takes messages from a queue.
+func (e *episode) from(url string) func() []string { return func() []string { return e.take(url) } }
