@@ -51,7 +51,7 @@ func rotFolders(r *run, a *activeFault) bool {
 	case len(a.on) != 2 || r.repair != nil || !disk.RotFolders(r.random, a.on[0].disk, a.on[1].disk, how):
 		return false
 	default:
-		first := r.random.IntN(2)
+		first := r.random.IntN(3) / 2 // mostly the one that has lost more
 		r.repair = &repair{hosts: [2]*member{a.on[first], a.on[1-first]}, certain: true,
 			doubtful: how == disk.DecayFrames || how == disk.DecayHeaders || how == disk.DecaySnapshots ||
 				slices.ContainsFunc(a.on, func(m *member) bool { return m.rejoin || m.disk.WasTorn() })}

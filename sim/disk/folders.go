@@ -146,6 +146,7 @@ func RotFolders(rng *rand.Rand, first, second *Disk, how Decay) bool {
 	default:
 		d.rotJournal(how == DecayFrames)
 	}
+	both[0].rotLeaderless()
 	if how == DecayRuns {
 		both[0].rotRuns()
 	}
@@ -200,6 +201,22 @@ func (d *decay) rotJournal(wholeFrames bool) {
 		for _, e := range lost {
 			delete(d.whole, e.entryKey)
 		}
+	}
+}
+
+// rotLeaderless damages one of the late entries of queues without a leader, which are few among the others.
+func (d *decay) rotLeaderless() {
+	var late []Damage
+	for _, f := range d.frames[:len(d.frames)-1] {
+		for _, e := range f.entries {
+			if e.group >= replicas.FirstNonRaftLog && e.follows && e.length > 0 {
+				late = append(late[max(0, len(late)-lateFrames):], Damage{File: f.file, Offset: e.offset, Length: e.length})
+			}
+		}
+	}
+	if len(late) > 0 {
+		at := late[d.rng.IntN(len(late))]
+		d.flip(at.File, at.Offset, at.Length)
 	}
 }
 
