@@ -199,7 +199,7 @@ func (s *naiveSlot) execute(c *appliedCommand) error {
 	if slices.Contains([]string{"overloaded", "bad-command", "withheld"}, c.code) {
 		return nil // refused as a whole: limits of the service, and moves that wait for a backup
 	}
-	if c.kind == "withhold" || c.kind == "bill" {
+	if c.kind == "withhold" || c.kind == "bill" || c.kind == "skip" {
 		return nil // no partition notices it
 	}
 	switch c.kind {

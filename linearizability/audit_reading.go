@@ -82,7 +82,7 @@ func (c *appliedCommand) readInput(r *appliedReader, entries [][]string) {
 			c.fetch.read(r, entry)
 		}
 		return
-	case "purge", "expire", "fold", "unfold", "load", "withhold", "give-up", "bill":
+	case "purge", "expire", "fold", "unfold", "load", "withhold", "give-up", "bill", "skip":
 		return
 	}
 	if len(entries) == 0 {

@@ -9,7 +9,7 @@ func (m *State) configure(id PartitionID, settings Settings) *Result {
 		if len(m.partitions) >= PartitionsMax {
 			return &Result{Code: Overloaded}
 		}
-		p = newPartition(id, settings, m.nowMs, &m.memory)
+		p = m.createPartition(id, settings, m.nowMs)
 		m.add(p)
 		m.applySplits(p)
 		return &Result{}

@@ -8,7 +8,7 @@ package queue
 // sum over its messages up to date. Sessions and tombstones are not included, because replicas may release their
 // memory at different times.
 func (m *State) Digest() uint64 {
-	sum := m.versionFloors.hash() + m.movePause.hash()
+	sum := m.versionFloors.hash() + m.movePause.hash() + m.skipped
 	for a, requests := range m.requestCounts {
 		sum += mix(a.hash(), requests)
 	}

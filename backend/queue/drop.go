@@ -43,7 +43,7 @@ func (m *State) softDelete(id PartitionID, deletion *SoftDelete) *Result {
 	case p == nil && len(m.partitions) >= PartitionsMax:
 		return &Result{Code: Overloaded}
 	case p == nil:
-		p = newPartition(id, deletion.Settings, m.nowMs, &m.memory)
+		p = m.createPartition(id, deletion.Settings, m.nowMs)
 		p.dropAtMs = m.nowMs + deletion.KeepMs
 		m.add(p)
 	case p.softDeleted() && p.settings.Version == deletion.Settings.Version:

@@ -122,7 +122,7 @@ func (p *partition) keyOf(group, dedupID string) string {
 // splitOff moves what belongs to the last partition of a layout there.
 func (m *State) splitOff(p *partition, layout *Layout) {
 	last := layout.Partitions - 1
-	next := newPartition(PartitionID{Queue: p.id.Queue, Partition: last}, p.settings, p.advancedMs, &m.memory)
+	next := m.createPartition(PartitionID{Queue: p.id.Queue, Partition: last}, p.settings, p.advancedMs)
 	next.stableOrderFromMs, next.dropAtMs = p.stableOrderFromMs, p.dropAtMs
 	next.lastMigration, next.splits, next.lastMoveByOrigin = p.lastMigration, p.splits, maps.Clone(p.lastMoveByOrigin)
 	next.tasks = p.shareTasks()
@@ -141,7 +141,7 @@ func (m *State) splitOff(p *partition, layout *Layout) {
 	p.dedup, next.dedup = own, others
 	// Both go on with numbers that no other partition of the queue uses, so a handle from before the split names one
 	// message only.
-	p.lastSeq, next.lastSeq = 2*uint64(p.splits)<<splitShift, (2*uint64(p.splits)+1)<<splitShift
+	p.lastSeq, next.lastSeq = 2*uint64(p.splits)<<splitShift+m.skipped, (2*uint64(p.splits)+1)<<splitShift+m.skipped
 	m.partitions[next.id] = next
 	m.trackWork(next.id)
 }

@@ -195,6 +195,9 @@ func (l *restorer) record(data []byte) error {
 		if l.delayed = l.partition != nil; !l.delayed {
 			r.Fail("far runs without a partition")
 		}
+	case recordSkipped:
+		expect(1)
+		l.state.skipped = r.Uint64()
 	case recordMovePause:
 		expect(2, 3)
 		l.state.movePause = movePause{backup: r.Uint64(), untilMs: r.Int64(), all: values > 3 && r.Bool()}

@@ -50,6 +50,7 @@ import (
 //	  schedule  seq of its message, rule, the time of the latest copy if the next one is not known, else 0
 //	  reader    offset in the log, skip ms, missed, version of the latest seek; only if the partition reads a log
 //	move pause  backup, until ms, maybe all; none if moves are not paused
+//	skipped     numbers that a new partition leaves out; none if there are none
 //	floor       version of the catalog; if that has shards, followed by the number of the shard; none if the version is 0
 //	migrant     queue, partition, migration, state, since ms; its partitions are above if it has any
 //	  part      a part of what arrives
@@ -91,6 +92,7 @@ const (
 	recordExpiryStats
 	recordFetched
 	recordRequestCount
+	recordSkipped
 )
 
 // Snapshot is the content of a State at one moment. WriteTo may run while the State applies further commands.
@@ -107,6 +109,7 @@ type Snapshot struct {
 	migrants       []migrantState
 	versionFloors  versionFloors
 	movePause      movePause
+	skipped        uint64
 }
 
 // sessionState and tombstone hold what a snapshot has of each.
@@ -135,6 +138,7 @@ func (m *State) Snapshot() (*Snapshot, error) {
 		partitions:     make([]partitionState, 0, len(m.partitions)),
 		versionFloors:  m.versionFloors,
 		movePause:      m.movePause,
+		skipped:        m.skipped,
 	}
 	for id, open := range m.sessions {
 		if !open.expired(m.nowMs) {
@@ -211,6 +215,9 @@ func (s *Snapshot) WriteTo(to io.Writer) (int64, error) {
 		s.partitions[i].write(out, s.segmentsOnDisk)
 	}
 	s.movePause.write(out)
+	if s.skipped > 0 {
+		out.encode(recordSkipped, 1, func(w *msgpack.Writer) { w.Uint64(s.skipped) })
+	}
 	for shard, floor := range s.versionFloors {
 		if floor == 0 {
 			continue

@@ -220,11 +220,11 @@ func (s *Server) authorize(peer rpc.Peer, request *backend.Execute) error {
 
 // mayExecute reports whether a peer's role allows a kind of command. Backend hosts send only moved messages, settings,
 // and the data of migrating partitions (KindImport), and no other role sends the latter. No peer sends KindMigrate,
-// KindGiveUp (discard a damaged segment) or KindSchedule: the slot's leader proposes them itself. Only operators make
+// KindGiveUp (discard a damaged segment), KindSchedule or KindSkip: the slot proposes them itself. Only operators make
 // backups, and only frontends report requests for billing.
 func mayExecute(peer rpc.Peer, kind queue.Kind) bool {
 	switch kind {
-	case queue.KindMigrate, queue.KindGiveUp, queue.KindSchedule:
+	case queue.KindMigrate, queue.KindGiveUp, queue.KindSchedule, queue.KindSkip:
 		return false
 	case queue.KindImport:
 		return peer.Has("backend")

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chasqui/backend"
+	"chasqui/backend/queue"
 	"chasqui/backend/slot"
 	"chasqui/node"
 	"chasqui/node/replicas"
@@ -289,7 +290,8 @@ func (s *Server) membership(call *rpc.Call) {
 		err = replica.HandOver(call.Context(), m.Member)
 	case backend.ForceSingleMember:
 		if err = fmt.Errorf("%w: this host has %s", replication.ErrChanged, replica.Name()); replica.Name() == m.Member {
-			err = replica.ForceSingleMember(call.Context(), m.Index)
+			skip := queue.Command{Kind: queue.KindSkip}
+			err = replica.ForceSingleMember(call.Context(), m.Index, skip.Encode())
 		}
 	}
 	if err != nil {

@@ -18,7 +18,10 @@ import (
 // ForceSingleMember makes this replica the only member of its group. It returns ErrChanged, and changes nothing, if the
 // group has another configuration than that of entry index, or could elect a leader. It may continue for a while after
 // ctx is done, because it writes a snapshot.
-func (r *Replica) ForceSingleMember(ctx context.Context, index uint64) error {
+//
+// The state machine gets the operations first where the lost entries were, before any new one. After a crash and
+// another call it may get them twice.
+func (r *Replica) ForceSingleMember(ctx context.Context, index uint64, first ...[]byte) error {
 	if !r.forceMu.TryLock() {
 		return fmt.Errorf("%w: it is about to go on alone", ErrChanged)
 	}
@@ -42,7 +45,7 @@ func (r *Replica) ForceSingleMember(ctx context.Context, index uint64) error {
 	if changed := r.fsm.lastApplied.Load(); r.snapshots.NewestIndex() < changed {
 		return fmt.Errorf("%w: there is no snapshot up to entry %d yet", ErrChanged, changed)
 	}
-	err := r.replace("it goes on alone", func() error { return r.writeSingleMemberConfig(members) })
+	err := r.replace("it goes on alone", func() error { return r.writeSingleMemberConfig(members, first) })
 	if err != nil {
 		r.groups.host.Fail(err) // raft does not run any more
 	}
@@ -50,7 +53,7 @@ func (r *Replica) ForceSingleMember(ctx context.Context, index uint64) error {
 }
 
 // writeSingleMemberConfig makes the new configuration durable. raft does not run.
-func (r *Replica) writeSingleMemberConfig(members *Configuration) error {
+func (r *Replica) writeSingleMemberConfig(members *Configuration, first [][]byte) error {
 	if err := r.logs.flush(); err != nil {
 		return err
 	}
@@ -64,6 +67,15 @@ func (r *Replica) writeSingleMemberConfig(members *Configuration) error {
 		"last_entry", last, "term", term)
 	self := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(r.name),
 		Address: raft.ServerAddress(r.name)}}}
-	return r.logs.StoreLog(&raft.Log{Index: last + 1, Term: term, Type: raft.LogConfiguration,
-		Data: raft.EncodeConfiguration(self)})
+	// The configuration comes last, so that a torn write cannot let the group go on without the operations.
+	var entries []*raft.Log
+	for _, operation := range first {
+		entry := encodeEntry(0, []Operation{{Data: operation}}) // which leaves the replicated time as it is
+		entries = append(entries, &entry)
+	}
+	entries = append(entries, &raft.Log{Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(self)})
+	for i, entry := range entries {
+		entry.Index, entry.Term = last+1+uint64(i), term
+	}
+	return r.logs.StoreLogs(entries)
 }

@@ -22,10 +22,12 @@ func TestAGroupGoesOnWithOneCopy(t *testing.T) {
 		other.stop()
 		require.ErrorIs(t, kept.replica.ForceSingleMember(t.Context(), index+1), ErrChanged,
 			"that was meant for other members")
-		eventually(t, "it goes on", func() bool { return kept.replica.ForceSingleMember(t.Context(), index) == nil })
+		eventually(t, "it goes on", func() bool {
+			return kept.replica.ForceSingleMember(t.Context(), index, []byte("first")) == nil
+		})
 		eventually(t, "it leads", kept.replica.IsLeader)
 		propose(t, kept, "c")
-		want := []string{"a", "b", "c"}
+		want := []string{"a", "b", "first", "c"}
 		require.Equal(t, want, kept.machine.list())
 
 		kept.stop()

@@ -139,4 +139,6 @@ const (
 	PipelinedAppends = 9
 	// ReceiveTime adds Message.ReceivedMs to the answer to a receive from a subscription.
 	ReceiveTime = 9
+	// SkippedNumbers lets a slot that goes on with one copy leave out the numbers that its lost entries may have used.
+	SkippedNumbers = 9
 )
