@@ -21,7 +21,6 @@ var untyped = map[string]string{
 		`queue export|move status|msg tail|console`: "it changes nothing",
 	`context .*|host key|keyring create`:    "it changes only files, which no running host has",
 	`exam|cell add`:                         "it needs real processes, or machines of chasqui serve with an operator",
-	`(host|queue) give-up`:                  "it is for the loss of all copies, and no seed loses these",
 	`msg (send|receive|delete|cancel|move)`: "it is a client of SQS. Simulated clients call the actions themselves",
 	`queue (create|set|pause|resume|apply|purge|delete)|bench|log seek|` +
 		`topic (create|subscribe|unsubscribe|publish|webhook|delete)|dlq (redrive|cancel)|schedule (create|rm)`: "it " +

@@ -116,7 +116,7 @@ func (c *console) ended(_ *world.Host, end world.End) {
 	if end.Crash != world.CrashNone {
 		how = "is killed"
 	} else if !slices.Contains([]uint32{exitStopped, exitError, exitNotFound, exitUnavailable, exitUnknown,
-		exitIncomplete}, end.Code) {
+		exitIncomplete}, end.Code) && !wantsConsent(string(c.said)) {
 		c.run.reportViolation(outcome.RuleExit, fmt.Sprintf("a command on %s ended with code %d: %s", c.member.spec.Name,
 			end.Code,
 			excerpt(end.Detail)))

@@ -105,6 +105,7 @@ func (r *run) watchSought() {
 		return
 	}
 	switch {
+	case r.loss != nil && r.loss.forks:
 	case !r.restored:
 		r.checkResponses(outcome.RuleAnswer, outcome.RuleSchedule)
 	case r.backup != nil:

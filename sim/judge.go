@@ -21,7 +21,9 @@ func (r *run) finishResult() {
 		return
 	}
 	if !r.restored { // otherwise that was done before
-		r.checkResponses(outcome.RuleAnswer, outcome.RuleSchedule)
+		if r.loss == nil || !r.loss.forks { // schedules go on, and a loss meets them too
+			r.checkResponses(outcome.RuleAnswer, outcome.RuleSchedule)
+		}
 		r.verifyJournals()
 	}
 	r.checked[outcome.RuleAnswer] = res.Stats.Requests

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"bufio"
+	"bytes"
 	"fmt"
 	"io"
 	"net/http"
@@ -106,6 +107,16 @@ func compareRequests(action string, answered int, seen workload.Requests, comple
 func (r *run) scrape(m *member) (shown, error) { return r.scrapePath(m, "/metrics") }
 
 func (r *run) scrapePath(m *member, path string) (shown, error) {
+	page, err := r.askAdmin(m, path)
+	if err != nil {
+		return nil, err
+	}
+	parser := expfmt.NewTextParser(model.LegacyValidation)
+	return parser.TextToMetricFamilies(bytes.NewReader(page))
+}
+
+// askAdmin reads a page at a host's address for health and metrics. Each status but 200 is an error.
+func (r *run) askAdmin(m *member, path string) ([]byte, error) {
 	conn, err := r.operator.Dial(m.spec.Admin(), askTimeout)
 	if err != nil {
 		return nil, err
@@ -125,8 +136,7 @@ func (r *run) scrapePath(m *member, path string) (shown, error) {
 	if answer.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("%s answers %s", m.spec.Name, answer.Status)
 	}
-	parser := expfmt.NewTextParser(model.LegacyValidation)
-	return parser.TextToMetricFamilies(answer.Body)
+	return io.ReadAll(answer.Body)
 }
 
 // sum adds up the values of a metric, of all lines whose labels have these values, one after the other.

@@ -54,6 +54,7 @@ var changes = map[string]change{
 	"host invite": {perishes: true}, "host revoke": {}, "host remove": {},
 	"host drain": {perishes: true}, "host undrain": {},
 	"cell grow": {}, "cell evacuate": {}, "cell open": {}, "cell remove": {},
+	"host give-up": {done: saysNoLoss, refusals: []string{"try again", "start it again"}}, "queue give-up": {},
 	"vip add": {}, "vip remove": {done: saysGone},
 
 	"queue migrate": {done: " already", refusals: []string{"stays in slot"}}, // the cluster moves partitions too

@@ -26,10 +26,13 @@ func (o observer) Violate(rule, text string) { o.run.reportViolation(rule, text)
 
 // observe looks at a line that a program has logged.
 func (r *run) observe(m *member, line string) {
-	if r.restored {
+	if r.restored && r.loss == nil {
 		return
 	}
 	fields := witness.Fields(line)
+	if r.loss != nil && r.loss.note(m, fields) || r.restored {
+		return
+	}
 	if r.outgrown(m) && (fields["msg"] == "applied" || fields["msg"] == "state digest") { // in other formats
 		return
 	}

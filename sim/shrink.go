@@ -161,6 +161,11 @@ func (k *shrinker) aids() error {
 			return err
 		}
 	}
+	if k.best.Scenario.Loss != "" {
+		if _, err := k.keep(func(s *scenario.Scenario) { s.Loss, s.Topology.Replacements = "", 0 }); err != nil {
+			return err
+		}
+	}
 	if len(k.best.Scenario.Mishaps) > 0 {
 		if _, err := k.keep(func(s *scenario.Scenario) { s.Mishaps = nil }); err != nil {
 			return err

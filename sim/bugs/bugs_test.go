@@ -43,8 +43,9 @@ var otherRules = []string{
 	"may-stop-true",               // sim/maystop.go
 	"views-true",                  // sim/views.go
 	"repair-works", "export-true", // sim/repair.go, sim/export.go
-	"past-true",                             // sim/past.go
-	"backed-up-once",                        // sim/backups.go
+	"past-true",                     // sim/past.go
+	"backed-up-once",                // sim/backups.go
+	"loss-bounded", "loss-overcome", // sim/losses.go
 	"replicas-placed", "stopped-host-leads", // sim/hosts.go
 	"earlier-refused",                         // sim/versions.go
 	"indexes-true",                            // sim/program.go

@@ -91,3 +91,29 @@ func (d *Disk) isDamaged(c *runCopy) bool {
 		return damage.File == c.file && damage.Offset < c.Offset+int64(c.Size) && damage.Offset+damage.Length > c.Offset
 	})
 }
+
+// RunsOf returns the numbers of the runs that some disks have of a queue, in order.
+func RunsOf(disks []*Disk, queue uint64) (numbers []uint64) {
+	for _, copies := range slices.Backward(runsOf(disks)) {
+		if id := copies[0].Segment; id.Partition.Queue == queue {
+			numbers = append(numbers, id.Number)
+		}
+	}
+	return slices.Compact(numbers)
+}
+
+// RotRun flips the bits of mask in one byte of each copy that the disk has of a run. share is the part of the run
+// before that byte, from 0 to below 1.
+func (d *Disk) RotRun(queue, number uint64, share float64, mask byte) {
+	for _, copies := range runsOf([]*Disk{d}) {
+		for _, c := range copies {
+			if c.Segment.Partition.Queue != queue || c.Segment.Number != number {
+				continue
+			}
+			offset := c.Offset + int64(share*float64(c.Size))
+			if content, err := d.stored.Contents(c.file); err == nil && offset < int64(len(content)) {
+				d.overwrite(Damage{Kind: DamageRot, File: c.file, Offset: offset, Length: 1}, []byte{content[offset] ^ mask})
+			}
+		}
+	}
+}

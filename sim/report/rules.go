@@ -74,6 +74,8 @@ var ruleWords = map[string]string{
 	"command-repeats":     "A command that has succeeded must do so again, or say that its work is done.",
 	"command-works":       "An operator's command must succeed in the end, and have its effect.",
 	"deadlines-kept":      "Delays, timeouts, retention and keys must end on time, however long the hosts have slept.",
+	"loss-bounded":        "Only what an operator has given up may be lost or come again.",
+	"loss-overcome":       "After a permanent loss, the commands of the manual must make the cluster healthy again.",
 	"sessions-trusted":    "Only a valid token or a trusted user gets a session, and gets it when nothing fails.",
 	"memory-released":     "When all deadlines have passed, the hosts must not hold old messages.",
 	"consumers-true":      "The consumers that the service shows must have done what clients did.",

@@ -118,6 +118,7 @@ func Draw(seed uint64) *Scenario {
 	if !released {
 		d.operators()
 		d.mishaps()
+		d.loss()
 	}
 	for i := range s.Faults {
 		switch f := &s.Faults[i]; {

@@ -147,10 +147,10 @@ func (s *Scenario) allowsHaste() bool {
 		return false
 	}
 	if slices.ContainsFunc(s.Topology.Of(RoleBackend), func(h Host) bool { return h.Name == rot.On[0] }) {
-		return len(s.Topology.Of(RoleBackend)) == 3 &&
+		return len(s.Topology.Of(RoleBackend))-s.Topology.Replacements == 3 &&
 			!slices.ContainsFunc(s.Workload.Queues, func(q workload.Queue) bool { return q.Leaderless })
 	}
-	return len(s.Topology.Of(RoleMetadata)) == 3
+	return s.Topology.Metadata == 3 && !slices.Contains(s.Kinds(), MetadataReplaced)
 }
 
 // rescues draws what operators do with the folders of stopped hosts.

@@ -16,7 +16,7 @@ func (s *Scenario) Features() []string {
 		"backups": s.BackupEvery > 0, "next-version": s.Versions == VersionNext, "release": released,
 		"sleeps": s.Sleeps > 0, "mistakes": s.Mistakes, "errands": s.Errand != "", "issuer": t.Issuer,
 		"queue-rate": t.QueueRate > 0, "views": s.Views, "restarts": s.Restarts != "", "small-limits": s.SmallLimits,
-		"rebalancing": t.Rebalances, "export": s.ExportAt > 0,
+		"rebalancing": t.Rebalances, "export": s.ExportAt > 0, s.Loss: s.Loss != "",
 	} {
 		if has {
 			names = append(names, name)
@@ -88,6 +88,12 @@ var apart = []struct {
 	{"release serve", "episodes rebalancing restarts small-limits", unable},
 	{"shards", "forwarded-copies", "the product refuses logs with shards"},
 	{"release", "next-version", "a run has two versions at most"},
+	{"lost-backlog lost-catalog", "lost-cell lost-hosts lost-metadata-host", oneLoss},
+	{"lost-backlog", "lost-catalog", oneLoss}, {"lost-cell lost-hosts", "lost-metadata-host", oneLoss},
+	{"lost-cell", "lost-hosts cell-removed", oneLoss},
+	{"lost-catalog lost-metadata-host", "metadata-replaced", oneLoss},
+	{"shards", "lost-cell lost-metadata-host", "the product refuses them together"},
+	{"release serve", "lost-backlog lost-catalog lost-cell lost-hosts lost-metadata-host", unable},
 
 	{"next-version release", "metadata-replaced old-disk slots-added", unable},
 	{"next-version", "backups backlog-rot", unable},
@@ -101,7 +107,10 @@ var apart = []struct {
 		"queue-rate views", unable},
 }
 
-const unable = "the simulator cannot run them together"
+const (
+	unable  = "the simulator cannot run them together"
+	oneLoss = "a run loses one thing permanently, and nothing that an operator has replaced or removed"
+)
 
 // ofBackups are features that only runs with backups have.
 var ofBackups = []string{MishapStall, MishapCopy, MishapDamage, MishapLoss, MishapUsed, "retired-key"}

@@ -59,6 +59,8 @@ type Scenario struct {
 	// Sleeps is how often all hosts sleep at the end of the run, each time for minutes or months. Unless it is 0, one
 	// more sleep follows that outlasts all deadlines.
 	Sleeps int `json:"sleeps,omitempty"`
+	// Loss says what is lost permanently when all else is over, such as LossHosts; empty is nothing.
+	Loss string `json:"loss,omitempty"`
 	// Mistakes has operators interrupt and repeat the commands that change something.
 	Mistakes bool `json:"mistakes,omitempty"`
 	// Errand names some commands that an operator types, such as ErrandUser; empty is none.
@@ -107,7 +109,7 @@ func (s *Scenario) Validate() error {
 	}{
 		{"topology.balancers", s.Topology.Balancers, 1, 4}, {"topology.frontends", s.Topology.Frontends, 1, 16},
 		{"topology.metadata", s.Topology.Metadata, 1, 7}, {"topology.backends", s.Topology.Backends, 1, 16},
-		{"topology.spares", s.Topology.Spares, 0, 8},
+		{"topology.spares", s.Topology.Spares, 0, 8}, {"topology.replacements", s.Topology.Replacements, 0, 8},
 		{"topology.spare_metadata", s.Topology.SpareMetadata, 0, 4}, {"topology.vips", s.Topology.VIPs, 0, 4},
 		{"topology.applications", s.Topology.Applications, s.applications(), 1},
 		{"topology.clients", s.Topology.Clients, 1, 16}, {"topology.consoles", s.Topology.Consoles, s.consoles(), 16},
@@ -135,6 +137,9 @@ func (s *Scenario) Validate() error {
 		return errors.New("scenario: a node of the network has a key, and that needs topology.protected")
 	}
 	if err := s.validateMishaps(); err != nil {
+		return err
+	}
+	if err := s.validateLoss(); err != nil {
 		return err
 	}
 	if s.Errand != "" && !slices.Contains(s.errands(), s.Errand) {

@@ -29,6 +29,8 @@ type Topology struct {
 	Backends  int `json:"backends"`
 	// Spares are further backend hosts, which do not run before a fault adds them.
 	Spares int `json:"spares,omitempty"`
+	// Replacements are backend hosts that take the places of those that Scenario.Loss takes away.
+	Replacements int `json:"replacements,omitempty"`
 	// SpareMetadata are metadata hosts that take the places of lost ones. They need Secured.
 	SpareMetadata int `json:"spare_metadata,omitempty"`
 	Clients       int `json:"clients"`
@@ -158,6 +160,8 @@ func (t *Topology) Hosts() []Host {
 		groups = append(groups, group{RoleManager, cellBackends, from, cell}, group{RoleBackend, cellBackends,
 			t.Backends + t.Spares + from, cell})
 	}
+	groups = append(groups, group{role: RoleBackend, count: t.Replacements,
+		from: t.Backends + t.Spares + cellBackends*max(0, t.Cells-1)})
 	var all []Host
 	for kind, group := range groups {
 		for i := range group.count {
@@ -165,7 +169,7 @@ func (t *Topology) Hosts() []Host {
 			all = append(all, Host{
 				Role: group.role, Name: fmt.Sprintf("%s-%d", group.role, group.from+i+1), Zone: zone, Cell: group.cell,
 				IP: fmt.Sprintf("10.%d.%d.%d", zone+1, kind+1, i+1),
-				Spare: group.cell == 0 && (group.role == RoleBackend && i >= t.Backends ||
+				Spare: group.cell == 0 && (group.role == RoleBackend && group.from+i >= t.Backends ||
 					group.role == RoleMetadata && i >= t.Metadata),
 			})
 		}

@@ -108,6 +108,11 @@ func (w *Witness) Ended(host string) {
 	}
 }
 
+// Forget forgets the states of a group behind an index, because an operator has given these entries up.
+func (w *Witness) Forget(group string, index uint64) {
+	maps.DeleteFunc(w.digests, func(at place, _ digest) bool { return at.group == group && at.index > index })
+}
+
 // Leader returns the host that leads a group, empty if none is known.
 func (w *Witness) Leader(group string) string { return w.leaders[group].host }
 

@@ -1,0 +1,279 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"chasqui/sim/scenario"
+	"chasqui/sim/witness"
+	"chasqui/sim/workload"
+	"chasqui/sim/world"
+)
+
+// The losses of machines and disks. losses.go has the rules.
+
+const (
+	// behindMax bounds the time for which a replica falls behind. Its host must not be replaced meanwhile.
+	behindMax = replaceAfter - 2*time.Second
+	// lastMoment is the time in which hosts are lost once the client has begun its last sends.
+	lastMoment = 40 * time.Millisecond
+	// hostSilent and cellSilent are how long the commands refuse to believe in a loss.
+	hostSilent, cellSilent = 10 * time.Second, 30 * time.Second
+	// returnsFor is how long lost hosts run again after they were locked out.
+	returnsFor = 3 * time.Second
+)
+
+// fillStock makes queues of all kinds, with some messages.
+func (l *loss) fillStock(partitions int) (kinds []workload.StockKind) {
+	kinds = []workload.StockKind{workload.StockStandard, workload.StockFIFO, workload.StockFailing}
+	if l.scenario.Offers().Logs {
+		kinds = append(kinds, workload.StockLog)
+	}
+	l.stock = workload.NewStock(l.operator, endpoint, l.key, partitions, kinds...)
+	l.stock.Send(2)
+	return kinds
+}
+
+// loseUnderLoad has the client send and consume, and calls lose during its last sends. meanwhile may be nil. The result
+// waits until the queues work again, and has the client go on.
+func (l *loss) loseUnderLoad(meanwhile, lose func()) (goOn func()) {
+	worked, sends, done, until := false, false, false, l.operator.Now()+behindMax
+	l.operator.Go("stock", func() {
+		l.stock.Send(2)
+		l.stock.Work(l.fate)
+		for worked = true; !sends; {
+			l.operator.Sleep(consoleLook)
+		}
+		l.stock.Send(1)
+		done = true
+	})
+	for !worked && l.operator.Now() < until {
+		l.operator.Sleep(consoleLook)
+	}
+	if meanwhile != nil && worked && l.operator.Now() < until-lossPause {
+		meanwhile()
+	}
+	sends = true
+	l.operator.Sleep(l.upTo(lastMoment))
+	lose()
+	return func() {
+		for l.waits = "the client"; !done; {
+			l.operator.Sleep(keyRetry)
+		}
+		l.stock.Send(2)
+		l.stock.Work(l.fate)
+	}
+}
+
+// migrate asks for the migration of one of the client's queues, and waits for a moment.
+func (l *loss) migrate(kinds []workload.StockKind, slot int) {
+	l.do("queue", "migrate", string(kinds[l.random.IntN(len(kinds))]), fmt.Sprintf("--to=%d", slot), "--wait=1s")
+}
+
+// loseHosts loses two hosts of a slot with messages of the client. The third is up to date, cut off, or down.
+func (l *loss) loseHosts() {
+	l.forks = true
+	kinds := l.fillStock(1 + l.random.IntN(2))
+	_, sent := l.homesOf(l.stock.Messages[l.random.IntN(len(l.stock.Messages))])
+	at := slices.IndexFunc(l.before.Slots, func(s placedSlot) bool { return witness.SlotGroup(s.Slot) == sent.group })
+	ids := l.before.Slots[max(0, at)].hosts()
+	l.random.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
+	lost, third := l.targetHosts(ids[:2]), l.targetHosts(ids[2:])
+	cut := &activeFault{Fault: scenario.Fault{Kind: scenario.Cut}, on: third, and: lost}
+	if l.random.IntN(4) == 0 {
+		l.refuse("they run", ids[:2])
+	}
+	way := l.random.IntN(3)
+	switch way {
+	case 1:
+		l.now("is cut off from two hosts", third, func(*member) { cutOff(l.run, cut) })
+	case 2:
+		l.now("is down", third, l.switchOff)
+	}
+	var meanwhile func()
+	if l.random.IntN(2) == 0 {
+		meanwhile = func() { l.migrate(kinds, l.before.Slots[l.random.IntN(len(l.before.Slots))].Slot) }
+	}
+	goOn := l.loseUnderLoad(meanwhile, func() { l.now("is lost", lost, l.switchOff) })
+	l.operator.Sleep(hostSilent)
+	switch way {
+	case 1:
+		l.world.After(0, func() { heal(l.run, cut) })
+	case 2:
+		l.refuse("no copy of a slot is left", ids)
+		l.now("is back", third, l.switchOn)
+		l.operator.Sleep(lossPause)
+	}
+	needed := l.giveUpHosts(ids[:2])
+	goOn()
+	spares := slices.DeleteFunc(l.ofRole(scenario.RoleBackend), func(m *member) bool { return m.presence != spare })
+	for i, m := range spares[len(spares)-len(lost):] {
+		m.spec.Cell, m.spec.Zone = lost[i].spec.Cell, lost[i].spec.Zone
+		l.now("takes the place of "+lost[i].spec.Name, []*member{m}, l.switchOn)
+	}
+	for _, id := range needed {
+		l.until("host", "remove", id, "--wait="+removePatience.String())
+	}
+	if l.random.IntN(2) == 0 { // they are locked out, so they must not take these messages
+		lost[0].removing, lost[1].removing = true, true
+		l.now("is started by mistake", lost, l.switchOn)
+		l.operator.Sleep(returnsFor)
+		l.stock.Send(1)
+		l.now("is switched off", lost, l.switchOff)
+	}
+	l.drain()
+}
+
+func giveUpLine(ids []string, accept bool) []string {
+	line := slices.Concat([]string{"host", "give-up"}, ids, []string{"--output=json"})
+	if accept {
+		line = append(line, "--accept-loss="+strings.Join(ids, ","))
+	}
+	return line
+}
+
+// refuse demands that some hosts cannot be given up.
+func (l *loss) refuse(why string, ids []string) {
+	l.checked[ruleLossBounded]++
+	if succeeded(l.do(giveUpLine(ids, true)...)) {
+		l.violate(ruleLossBounded, "%s are given up, although %s", ids, why)
+	}
+}
+
+// survivor is a row of the table that "chasqui host give-up" prints.
+type survivor struct {
+	Slot  int
+	Keeps string
+	Entry uint64 `json:"last_entry"`
+}
+
+// giveUpHosts looks at what would be lost, and accepts it. It returns the hosts that must still be removed.
+func (l *loss) giveUpHosts(ids []string) (needed []string) {
+	var shown, accepted struct{ Slots []survivor }
+	for decode(l.do(giveUpLine(ids, false)...).Said, &shown); len(shown.Slots) == 0; {
+		l.operator.Sleep(lossPause)
+		decode(l.do(giveUpLine(ids, false)...).Said, &shown)
+	}
+	for _, row := range shown.Slots {
+		group := witness.SlotGroup(row.Slot)
+		if reached := l.reached[[2]string{row.Keeps, group}]; reached > row.Entry {
+			l.violate(ruleLossBounded, "the last entry of %s on %s is said to be %d, but it has applied entry %d", group,
+				row.Keeps, row.Entry, reached)
+		}
+		l.drop(group, row.Entry)
+	}
+	l.crashSoon(lossPause)
+	for ; ; l.operator.Sleep(lossPause) {
+		end := l.do(giveUpLine(ids, true)...)
+		if strings.Contains(end.Said, saysNoLoss) { // an earlier attempt has come so far
+			return ids
+		}
+		if !succeeded(end) {
+			continue
+		}
+		decode(end.Said, &accepted)
+		for _, row := range accepted.Slots {
+			if !slices.Contains(shown.Slots, row) {
+				l.violate(ruleLossBounded, "the operator has accepted %v, and the command does %v", shown.Slots, row)
+			}
+		}
+		return slices.DeleteFunc(slices.Clone(ids), func(id string) bool {
+			return !strings.Contains(end.Said, "chasqui host remove "+id)
+		})
+	}
+}
+
+const (
+	// saysNoLoss is in the refusal to give up hosts without which all slots can go on.
+	saysNoLoss = "nothing needs to be lost"
+	// saysTorn comes before the queues that keep a lost cell from being removed.
+	saysTorn = "delete these queues: "
+)
+
+// loseCell loses all machines of the second cell, with at least one queue of the client.
+func (l *loss) loseCell() {
+	l.forks = true
+	var slots []int
+	for _, slot := range l.before.Slots {
+		if l.member(slot.hosts()[0]).spec.Cell == 1 {
+			slots = append(slots, slot.Slot)
+		}
+	}
+	kinds, name := l.fillStock(1), scenario.CellName(1)
+	l.migrate(kinds, slots[l.random.IntN(len(slots))])
+	remove := []string{"cell", "remove", name, "--accept-loss=" + name}
+	if l.random.IntN(4) == 0 && succeeded(l.do(remove...)) {
+		l.violate(ruleLossBounded, "%s is given up, although its machines run", name)
+	}
+	lost := slices.DeleteFunc(l.servers(), func(m *member) bool { return m.spec.Cell != 1 })
+	goOn := l.loseUnderLoad(nil, func() { l.now("is lost", lost, l.switchOff) })
+	for _, slot := range slots {
+		l.drop(witness.SlotGroup(slot), 0)
+	}
+	l.operator.Sleep(cellSilent)
+	l.crashSoon(lossPause)
+	for ; ; l.operator.Sleep(lossPause) {
+		end := l.do(remove...)
+		if succeeded(end) {
+			break
+		}
+		if _, torn, found := strings.Cut(lastLine(end.Said), saysTorn); found {
+			for path := range strings.SplitSeq(torn, ", ") {
+				if err := workload.DeleteQueue(l.operator, endpoint, l.key, path); err != nil {
+					l.waits += fmt.Sprintf("; delete %s: %v", path, err)
+				}
+			}
+		}
+	}
+	goOn()
+	l.drain()
+}
+
+// loseCatalog gives two metadata hosts empty disks, and starts all three without --rejoin. Nothing may be lost.
+func (l *loss) loseCatalog() {
+	l.fillStock(1 + l.random.IntN(2))
+	hosts := l.ofRole(scenario.RoleMetadata)
+	l.random.Shuffle(len(hosts), func(i, j int) { hosts[i], hosts[j] = hosts[j], hosts[i] })
+	l.operator.Sleep(time.Second) // the third host gets the new queues too
+	goOn := l.loseUnderLoad(nil, func() {
+		l.now("is stopped", hosts[2:], func(m *member) { m.presence = removed; m.host.Crash(world.CrashKill) })
+		l.now("loses its disk", hosts[:2], func(m *member) {
+			l.switchOff(m)
+			l.wipe(m)
+			m.rejoin = false
+		})
+	})
+	for _, m := range slices.Backward(hosts) {
+		l.operator.Sleep(l.upTo(time.Second))
+		l.now("is started", []*member{m}, l.switchOn)
+	}
+	goOn()
+	l.drain()
+}
+
+// loseMetadataHost loses the machine of a metadata host, and another one takes its place (docs/cluster.md). The new
+// host is ready before it votes. In the end the catalog works without one more of the founders. Nothing may be lost.
+func (l *loss) loseMetadataHost() {
+	l.fillStock(1)
+	hosts := l.ofRole(scenario.RoleMetadata)
+	founders, joins := hosts[:len(hosts)-1], hosts[len(hosts)-1]
+	l.random.Shuffle(len(founders), func(i, j int) { founders[i], founders[j] = founders[j], founders[i] })
+	goOn := l.loseUnderLoad(nil, func() { l.now("is lost", founders[:1], l.switchOff) })
+	said := l.until("host", "invite", joins.spec.Name, joins.spec.Role, joins.spec.RPC())
+	joins.token = strings.TrimSpace(said[strings.LastIndex(said, tokenPrefix):])
+	l.now("takes the place of "+founders[0].spec.Name, []*member{joins}, l.switchOn)
+	goOn()
+	for l.waits = "the readiness of " + joins.spec.Name; ; l.operator.Sleep(time.Second) {
+		if _, err := l.askAdmin(joins, "/readyz"); err == nil {
+			break
+		}
+	}
+	l.crashSoon(lossPause)
+	l.until("host", "remove", founders[0].spec.Name, "--wait="+removePatience.String())
+	l.now("is down", founders[1:2], l.switchOff)
+	l.stock.CheckSettings()
+	l.now("is back", founders[1:2], l.switchOn)
+	l.drain()
+}
