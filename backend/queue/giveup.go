@@ -81,10 +81,21 @@ func (s Salvage) Readable(segment *Segment, copies [][]byte) []Peeked {
 		if !tie {
 			m := &best.message
 			state := m.state(s.p.advancedMs)
-			found = append(found, Peeked{Message: m.toDelivered(), State: state, VisibleAtMs: m.visibleAtMs})
+			read := Peeked{Message: m.toDelivered(), State: state, VisibleAtMs: m.visibleAtMs}
+			read.SentMs, read.VisibleAtMs = s.possible(read.SentMs, segment), s.possible(read.VisibleAtMs, segment)
+			found = append(found, read)
 		}
 	}
 	return found
+}
+
+// possible returns a time of a damaged record, or the segment's oldest time if no message can have it. A time beyond
+// the year 9999 has no text form, and would keep all messages of the segment from being saved.
+func (s Salvage) possible(ms int64, segment *Segment) int64 {
+	if ms < 0 || ms > s.p.advancedMs+LongDelayMsMax {
+		return segment.OldestMs
+	}
+	return ms
 }
 
 // scan calls visit with each message that damaged records have, and with its bytes. Where none begins, it looks for the

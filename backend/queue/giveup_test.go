@@ -2,9 +2,11 @@ package queue
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -92,5 +94,24 @@ func TestMessagesOfADamagedSegmentAreRead(t *testing.T) {
 			}
 			require.Equal(t, c.want, bodies)
 		})
+	}
+}
+
+// "chasqui queue give-up" must save the readable messages first, so no wrong byte may keep them from being written.
+func TestDamagedMessagesHavePossibleTimes(t *testing.T) {
+	const nowMs = 1_800_000_000_000
+	l := newLimitTest(t, false)
+	l.machine.Level = feature.GiveUpRuns
+	l.apply(nowMs, Command{Kind: KindSend, Sends: []Send{{Body: []byte("a")}}})
+	l.apply(nowMs, Command{Kind: KindSpill, Spill: &Spill{MaxMessages: 1}})
+	run := slices.Collect(l.machine.Segments().All())[0]
+	salvage, _ := l.machine.Salvage(run.ID.Partition)
+	for at := range run.Records {
+		records := bytes.Clone(run.Records)
+		records[at] ^= 0x40
+		for _, m := range salvage.Readable(&run, [][]byte{records}) {
+			_, err := json.Marshal([]time.Time{time.UnixMilli(m.SentMs), time.UnixMilli(m.VisibleAtMs)})
+			require.NoError(t, err, "byte %d", at)
+		}
 	}
 }
