@@ -14,7 +14,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"chasqui/metadata"
 	"chasqui/metadata/catalog"
+	"chasqui/node/nodetest"
 	"chasqui/node/real"
 )
 
@@ -151,4 +153,19 @@ func TestAConnectionServesSeveralMessagesOfATopic(t *testing.T) {
 		require.Equal(t, http.StatusOK, status)
 	}
 	require.EqualValues(t, 1, connections.Load())
+}
+
+// oneName is a name service in which each name stands for one address. It makes no connection.
+type oneName struct{ address netip.AddrPort }
+
+func (n oneName) Dial(_ context.Context, _ string, check func(netip.AddrPort) error) (net.Conn, error) {
+	return nil, check(n.address)
+}
+
+func TestAHostWithANameIsKnownByItsAddress(t *testing.T) {
+	want := netip.MustParseAddrPort("10.1.0.7:9352")
+	p := &Pusher{host: nodetest.RealHost(t), config: Config{Hosts: []string{"backend.test:9352"}},
+		names: map[string][]netip.AddrPort{}}
+	p.host.External = oneName{want}
+	require.Equal(t, []netip.AddrPort{want}, p.addresses(t.Context(), &metadata.Topology{}))
 }
