@@ -61,7 +61,7 @@ func TestStoredSegmentsSurviveALossOfPower(t *testing.T) {
 	require.Greater(t, len(names), 2, "a full file ends")
 }
 
-func TestAFolderIsMendedWithWhatAnotherHasWhole(t *testing.T) {
+func TestAFolderIsRepairedWithWhatAnotherHasWhole(t *testing.T) {
 	disks := []*memdisk.Disk{memdisk.New(), memdisk.New()}
 	runs := []queue.Segment{segmentOf(1, 800), segmentOf(2, 800), segmentOf(3, 800)}
 	var hosts []node.Host
@@ -72,8 +72,8 @@ func TestAFolderIsMendedWithWhatAnotherHasWhole(t *testing.T) {
 		hosts = append(hosts, s.host)
 	}
 	before := disks[1].Files()
-	require.NoError(t, Mend(hosts[0], dir, hosts[1], "snapshots/group-2"))
-	require.NoError(t, Mend(hosts[0], dir, hosts[1], dir))
+	require.NoError(t, Repair(hosts[0], dir, hosts[1], "snapshots/group-2"))
+	require.NoError(t, Repair(hosts[0], dir, hosts[1], dir))
 	require.Equal(t, before, disks[1].Files())
 	s := open(t, disks[0].CrashLosingEverythingUnsynced())
 	for i := range runs {

@@ -51,9 +51,9 @@ type Repair struct {
 	// RestoreNonRaftLog restores a log that is not raft's. logs are all copies, the host's own first. It calls add with
 	// the new entries.
 	RestoreNonRaftLog func(logs []*wal.Group, add func(kind uint8, data []byte) error) error
-	// MendFiles, if not nil, completes the files that a state machine keeps in the new folder of a replica. It is called
-	// with the folder of each other copy.
-	MendFiles func(host node.Host, dir string, other node.Host, otherDir string) error
+	// RepairFiles, if not nil, completes the files that a state machine keeps in the new folder of a replica. It is
+	// called with the folder of each other copy.
+	RepairFiles func(host node.Host, dir string, other node.Host, otherDir string) error
 
 	numbers []uint32 // of all replicas and logs that the host had; Plan sets it
 }

@@ -58,10 +58,10 @@ func (r *Repair) write(host node.Host, group *wal.Group, dir string, its *restor
 		return err
 	}
 	for _, other := range its.copies {
-		if other == its.from || r.MendFiles == nil {
+		if other == its.from || r.RepairFiles == nil {
 			continue
 		}
-		if err := r.MendFiles(host, dir, other.host.host, other.host.Folder(other.number)); err != nil {
+		if err := r.RepairFiles(host, dir, other.host.host, other.host.Folder(other.number)); err != nil {
 			return err
 		}
 	}

@@ -81,7 +81,7 @@ func (c *Command) Run(g *cli.Global) error {
 	}
 	repair := &replication.Repair{
 		Damaged: hosts[0], Others: hosts[1:], AcceptLoss: c.AcceptLoss, RestoreNonRaftLog: leaderless.Restore,
-		MendFiles: segmentstore.Mend,
+		RepairFiles: segmentstore.Repair,
 	}
 	planned := repair.Plan()
 	refused, verdict := c.judge(planned)

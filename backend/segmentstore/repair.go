@@ -10,13 +10,13 @@ import (
 	"chasqui/node"
 )
 
-// mendBytes is about how much Mend stores at a time, and the size of the files that it makes.
-const mendBytes = 4 << 20
+// repairBytes is about how much Repair stores at a time, and the size of the files that it makes.
+const repairBytes = 4 << 20
 
-// Mend gives a folder the segments that it lacks or cannot read, as far as the folder of another replica has them
+// Repair gives a folder the segments that it lacks or cannot read, as far as the folder of another replica has them
 // whole. They are durable on return. No host may run on either folder, and the other one does not change. The first
 // Sweep removes the segments that are not needed.
-func Mend(host node.Host, dir string, other node.Host, otherDir string) error {
+func Repair(host node.Host, dir string, other node.Host, otherDir string) error {
 	if _, err := other.Disk.List(otherDir); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -24,7 +24,7 @@ func Mend(host node.Host, dir string, other node.Host, otherDir string) error {
 	if err != nil {
 		return err
 	}
-	to, err := Open(host, dir, mendBytes)
+	to, err := Open(host, dir, repairBytes)
 	if err != nil {
 		return err
 	}
@@ -42,7 +42,7 @@ func Mend(host node.Host, dir string, other node.Host, otherDir string) error {
 			if segment.Records, err = from.Get(&segment); err != nil {
 				continue // a further replica may have it
 			}
-			if found, size = append(found, segment), size+segment.Size; size < mendBytes {
+			if found, size = append(found, segment), size+segment.Size; size < repairBytes {
 				continue
 			}
 			if err := to.Put(found); err != nil {
