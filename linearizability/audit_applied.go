@@ -56,6 +56,10 @@ type appliedCommand struct {
 	givenUp uint64         // give-up: how many messages
 	opened  []int          // receive, load: the messages of the log from the first to before the second were opened
 	locked  bool           // receive: it has passed over messages that the receiver cannot decrypt
+	pause   struct {
+		backup uint64
+		forMs  int64
+	}
 }
 
 // appliedSettings holds the settings of one queue.

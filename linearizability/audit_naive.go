@@ -12,6 +12,7 @@ import (
 
 // naiveSlot is the state of one group of replicas.
 type naiveSlot struct {
+	pause      naivePause
 	nowMs      int64
 	partitions map[string]*naivePartition
 	dropped    map[string]bool
@@ -199,8 +200,8 @@ func (s *naiveSlot) execute(c *appliedCommand) error {
 	if slices.Contains([]string{"overloaded", "bad-command", "withheld"}, c.code) {
 		return nil // refused as a whole: limits of the service, and moves that wait for a backup
 	}
-	if c.kind == "withhold" || c.kind == "bill" || c.kind == "skip" {
-		return nil // no partition notices it
+	if err := s.withhold(c); err != nil || c.kind == "withhold" || c.kind == "bill" || c.kind == "skip" {
+		return err // no partition notices these
 	}
 	switch c.kind {
 	case "migrate":

@@ -82,7 +82,7 @@ func (c *appliedCommand) readInput(r *appliedReader, entries [][]string) {
 			c.fetch.read(r, entry)
 		}
 		return
-	case "purge", "expire", "fold", "unfold", "load", "withhold", "give-up", "bill", "skip":
+	case "purge", "expire", "fold", "unfold", "load", "give-up", "bill", "skip":
 		return
 	}
 	if len(entries) == 0 {
@@ -121,6 +121,8 @@ func (c *appliedCommand) readInput(r *appliedReader, entries [][]string) {
 			only, "operation", &c.task.operation, "id", &c.task.id, "rateMilli", &c.task.rateMilli, "targeted",
 			&c.task.targeted,
 		)
+	case "withhold":
+		r.fields(only, "backup", &c.pause.backup, "forMs", &c.pause.forMs)
 	case "seek":
 		r.fields(only, "toMs", &c.seek.toMs, "version", &c.seek.version)
 	case "migrate":

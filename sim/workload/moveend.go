@@ -16,7 +16,7 @@ const (
 	// endPatience is for how long the operator repeats "chasqui move end". One command can take longer.
 	endPatience = 80 * time.Second
 	// endSendPause is the mean time between two sends meanwhile.
-	endSendPause = 400 * time.Millisecond
+	endSendPause = 250 * time.Millisecond
 )
 
 // whereTo says where the producers behind a source send.

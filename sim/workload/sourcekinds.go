@@ -53,7 +53,7 @@ func DrawSources(n *Network, random *rand.Rand, shards bool) {
 	}
 	for _, e := range n.Edges {
 		if e.Source != nil && n.node(e.To).fifo() {
-			e.Source.DelaySeconds = d.pick(0, 1, 2)
+			e.Source.DelaySeconds = d.pick(0, 2, 2)
 		}
 	}
 }
