@@ -51,8 +51,9 @@ type loss struct {
 	// dropped are the entries that the operator has given up, at the time droppedAt.
 	dropped   []lossEntry
 	droppedAt time.Duration
-	// forks says that logs may go on in another way, which the audit cannot follow.
-	forks bool
+	// forks says that logs may go on in another way, and givenUp that a part of a backlog is gone. The audit can follow
+	// neither.
+	forks, givenUp bool
 }
 
 // lossEntry is an entry of a slot's log. seen is when a host has first applied it, and atMs its time in the log.
@@ -155,7 +156,8 @@ func (l *loss) note(m *member, fields map[string]string) (hidden bool) {
 		l.seen[at] = true
 		l.log = append(l.log, lossEntry{at, l.world.Now(), atMs, strings.Split(fields["commands"], ";")})
 	}
-	return l.forks
+	l.givenUp = l.givenUp || strings.Contains(fields["commands"], "give-up/")
+	return l.forks || l.givenUp
 }
 
 // drop notes that the entries of a group behind an index are given up.
