@@ -8,6 +8,7 @@ import (
 
 	"chasqui/sim/bugs"
 	"chasqui/sim/disk"
+	"chasqui/sim/onecommand"
 	"chasqui/sim/outcome"
 	"chasqui/sim/scenario"
 	"chasqui/sim/selfcheck"
@@ -63,7 +64,7 @@ const collectAt = "800"
 
 // environment returns the variables that each process has.
 func environment() []string {
-	return []string{"TZ=UTC", "GOGC=" + collectAt, bugs.OneCommandVariable + "=1"}
+	return []string{"TZ=UTC", "GOGC=" + collectAt, onecommand.Variable + "=1"}
 }
 
 // memoryPages bounds a program's memory, in pages of 64 KiB: 512 MiB.

@@ -11,16 +11,14 @@ import (
 
 // Aids are patches that every program for the simulator is built with. They do nothing unless the environment of the
 // program asks for it: Yields needs YieldsVariable, Failpoints GO_FAILPOINTS, SelfChecks selfcheck.Variable,
-// OneCommand OneCommandVariable, and Knobs a knobs.Knob.
+// OneCommand onecommand.Variable, and Knobs a knobs.Knob.
 const (
 	Yields         = "raft-yields"
 	YieldsVariable = "RAFT_YIELDS"
 	Failpoints     = "failpoints"
 	SelfChecks     = "self-checks"
 	Knobs          = "knobs"
-
-	OneCommand         = "one-command"
-	OneCommandVariable = "ONE_COMMAND"
+	OneCommand     = "one-command"
 )
 
 // Aids returns the names of the aids.

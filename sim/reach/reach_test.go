@@ -10,6 +10,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"chasqui/sim/bugs"
 )
 
 const (
@@ -130,6 +132,27 @@ func TestLaterRunsAddToAProfileOfTheSameProgram(t *testing.T) {
 	require.Equal(t, []uint64{1, 2}, later.seeds)
 	require.ErrorIs(t, profile("other", 1, 0, 0, 0).Load(path), ErrOtherProgram)
 	require.ErrorIs(t, profile("one", 1, 0).Load(path), ErrOtherProgram)
+}
+
+func TestTheAidsAddNoBlocks(t *testing.T) {
+	source, err := filepath.Abs("../..")
+	require.NoError(t, err)
+	overlayJSON, err := bugs.Overlay(source, t.TempDir(), bugs.Aids()...)
+	require.NoError(t, err)
+	var overlay struct{ Replace map[string]string }
+	require.NoError(t, readJSON(overlayJSON, &overlay))
+	tool, err := findCoverTool()
+	require.NoError(t, err)
+	checked := 0
+	for path, patched := range overlay.Replace {
+		name, _ := filepath.Rel(source, path)
+		if _, err := os.Stat(path); err == nil && isIn(name, counted...) {
+			_, _, err := tool.instrument(name, path, patched)
+			require.NoError(t, err, name)
+			checked++
+		}
+	}
+	require.Positive(t, checked)
 }
 
 func TestAnAidMustNotAddBlocks(t *testing.T) {

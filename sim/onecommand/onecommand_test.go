@@ -1,0 +1,33 @@
+package onecommand
+
+import (
+	"os"
+	"testing"
+
+	"github.com/alecthomas/kong"
+	"github.com/stretchr/testify/require"
+)
+
+type line struct {
+	Status struct{} `cmd:""`
+	More   struct {
+		DNSRecords struct{} `cmd:"" name:"dns-records"`
+	} `embed:""`
+}
+
+func TestOnlyTheNamedCommandIsKnown(t *testing.T) {
+	defer func(args []string) { os.Args = args }(os.Args)
+	known := func(command string) (names []string) {
+		os.Args = []string{"chasqui", command}
+		for _, child := range kong.Must(&line{}, Only[line]()).Model.Children {
+			names = append(names, child.Name)
+		}
+		return names
+	}
+	all := []string{"status", "dns-records"}
+	require.Equal(t, all, known("status"))
+	t.Setenv(Variable, "1")
+	require.Equal(t, all[:1], known("status"))
+	require.Equal(t, all[1:], known("dns-records"))
+	require.Equal(t, all, known("--help"))
+}
