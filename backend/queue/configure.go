@@ -11,6 +11,9 @@ func (m *State) configure(id PartitionID, settings Settings) *Result {
 		}
 		p = m.createPartition(id, settings, m.nowMs)
 		m.add(p)
+		if m.versionFloors.inDoubt(id) && m.unconfirm(p) {
+			return &Result{Code: Misrouted}
+		}
 		m.applySplits(p)
 		return &Result{}
 	}

@@ -54,6 +54,8 @@ const (
 	// Discard removes an obsolete migrant. The result is Misrouted if the migrant is not in the state that the
 	// command names.
 	Discard
+	// Confirm lets an Unconfirmed migrant serve. The result is Misrouted for any other migrant.
+	Confirm
 )
 
 // Migrate is a step of a migration. Only the leader of the slot proposes it.
@@ -62,13 +64,13 @@ type Migrate struct {
 	// Migration is the number of the migration, which is the version of the catalog at which it began.
 	Migration uint64
 	// AsOf is the version of the catalog in which the partition is not here, and State the state of the obsolete migrant
-	// (Discard). If that has changed since, nothing happens.
+	// (Discard). If that has changed since, nothing happens. For Confirm, AsOf is a version in which it is here.
 	AsOf  uint64
 	State MigrantState
 }
 
 func (s *Migrate) check() error {
-	if s.Step < Freeze || s.Step > Discard || s.Migration == 0 {
+	if s.Step < Freeze || s.Step > Confirm || s.Migration == 0 {
 		return fmt.Errorf("step %d of migration %d", s.Step, s.Migration)
 	}
 	return nil
@@ -86,6 +88,8 @@ const (
 	Arriving
 	// Arrived partitions are complete.
 	Arrived
+	// Unconfirmed partitions may have left the slot in entries that are lost; see skip.go.
+	Unconfirmed
 )
 
 // The catalog of queues may have shards, each of which counts versions by itself (package metadata/catalog, ring.go).
@@ -101,11 +105,16 @@ func ShardOf(queue uint64) int { return int(min(queue>>ShardBits, ShardsMax)) }
 // versionFloors has the version of each shard of the catalog from which settings may create a partition.
 type versionFloors [ShardsMax + 1]uint64
 
-func (f *versionFloors) of(id PartitionID) uint64 { return f[ShardOf(id.Queue)] }
+// floorInDoubt is a bit of a floor. It says that lost entries may have raised the floor; see skip.go.
+const floorInDoubt = 1 << 63
 
+func (f *versionFloors) of(id PartitionID) uint64 { return f[ShardOf(id.Queue)] &^ floorInDoubt }
+
+func (f *versionFloors) inDoubt(id PartitionID) bool { return f[ShardOf(id.Queue)]&floorInDoubt != 0 }
+
+// raise takes a version that the leader has just read from the catalog, which ends a doubt.
 func (f *versionFloors) raise(id PartitionID, version uint64) {
-	floor := &f[ShardOf(id.Queue)]
-	*floor = max(*floor, version)
+	f[ShardOf(id.Queue)] = max(f.of(id), version)
 }
 
 func (f *versionFloors) hash() uint64 {
@@ -162,7 +171,8 @@ func (m *State) checkMigration(c *Command) *Result {
 	unit := settings.unit(c.Partition)
 	migrating := m.migrants[unit]
 	switch {
-	case migrating != nil && migrating.state != Arriving && settings.PlacementVersion > migrating.migration:
+	case migrating != nil && migrating.state != Arriving && migrating.state != Unconfirmed &&
+		settings.PlacementVersion > migrating.migration:
 		m.activateMigrant(unit, migrating)
 	case migrating != nil, m.partitions[c.Partition] == nil &&
 		max(settings.AsOf, settings.Version) < m.versionFloors.of(c.Partition):
@@ -181,8 +191,11 @@ func (m *State) migrate(unit PartitionID, c *Migrate) *Result {
 		return &Result{Code: Misrouted}
 	}
 	switch {
-	case c.Step == Discard && migrating.state != c.State:
+	case c.Step == Discard && migrating.state != c.State, c.Step == Confirm && migrating.state != Unconfirmed:
 		return &Result{Code: Misrouted}
+	case c.Step == Confirm:
+		m.activateMigrant(unit, migrating)
+		m.versionFloors.raise(unit, c.AsOf)
 	case c.Step == Discard:
 		m.discard(unit)
 		m.versionFloors.raise(unit, c.AsOf)
@@ -331,6 +344,7 @@ type Migrant struct {
 	SinceMs   int64
 	// Account and Name identify the partition's queue. They are unknown for an Arriving partition.
 	Account, Name string
+	splits        int // how many of Settings.SplitFrom it has dealt with
 }
 
 // Migrants returns the migrants of the slot in order.
@@ -341,7 +355,7 @@ func (m *State) Migrants() []Migrant {
 		one := Migrant{Unit: unit, Migration: migrating.migration, State: migrating.state, SinceMs: migrating.sinceMs}
 		for _, p := range migrating.partitions {
 			if p.id == unit {
-				one.Account, one.Name = p.settings.Account, p.settings.Name
+				one.Account, one.Name, one.splits = p.settings.Account, p.settings.Name, int(p.splits)
 			}
 		}
 		list = append(list, one)
@@ -425,7 +439,7 @@ func (a *migrantState) write(out *chunkWriter, stored bool) {
 func (l *restorer) readMigrant(r *msgpack.Reader) {
 	unit := decodePartitionID(r)
 	migrating := &migrant{migration: r.Uint64(), state: MigrantState(r.Uint8()), sinceMs: r.Int64()}
-	whole := migrating.state == Frozen || migrating.state == Released || migrating.state == Arrived
+	whole := slices.Contains([]MigrantState{Frozen, Released, Arrived, Unconfirmed}, migrating.state)
 	switch {
 	case r.Err() != nil:
 	case l.state.migrants[unit] != nil || !whole && migrating.state != Arriving ||

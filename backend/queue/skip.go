@@ -1,5 +1,7 @@
 package queue
 
+import "slices"
+
 // If an operator gives up most hosts of a slot, the end of its log may be lost. The numbers that these entries have
 // given out are still in use elsewhere:
 //
@@ -8,6 +10,11 @@ package queue
 //     repeats, and store nothing.
 //
 // So the log goes on with KindSkip, and all partitions leave out more numbers than the lost entries can have used.
+//
+// A partition may also have migrated away in the lost entries. Its copy here would store the sends of a frontend with
+// an old record, and no consumer would look for them. So all partitions become Unconfirmed migrants (migrate.go), which
+// serve again when the leader has asked the catalog. So does a new partition, until the first answer about its shard of
+// the catalog has raised the floor above all old records.
 
 // skipLength is how many numbers a KindSkip leaves out. The numbers after a split (splitShift) have room for 256 skips.
 const skipLength = 1 << 32
@@ -22,8 +29,27 @@ func (m *State) skip() *Result {
 		for _, p := range migrating.partitions {
 			p.skip(skipLength)
 		}
+		if migrating.state != Arriving {
+			migrating.state, migrating.sinceMs = Unconfirmed, m.nowMs
+		}
+	}
+	for _, p := range m.partitions {
+		m.unconfirm(p)
+	}
+	for shard := range m.versionFloors {
+		m.versionFloors[shard] |= floorInDoubt
 	}
 	return &Result{}
+}
+
+// unconfirm takes a partition out of service, with its consumer groups, and reports whether it has done so. A partition
+// without a name has never migrated, because a migration begins with new settings.
+func (m *State) unconfirm(p *partition) bool {
+	if p.settings.unit(p.id) != p.id || p.settings.Name == "" {
+		return false
+	}
+	m.detachUnit(p.id, &migrant{migration: max(1, p.lastMigration), state: Unconfirmed, sinceMs: m.nowMs})
+	return true
 }
 
 func (p *partition) skip(numbers uint64) {
@@ -36,4 +62,10 @@ func (m *State) createPartition(id PartitionID, settings Settings, nowMs int64) 
 	p := newPartition(id, settings, nowMs, &m.memory)
 	p.skip(m.skipped)
 	return p
+}
+
+// OwesSplit reports whether a migrant still has the messages of a partition that some settings split from it.
+func (m *Migrant) OwesSplit(c *Command) bool {
+	s := c.settings()
+	return s.exactlyOnce() && slices.Contains(s.SplitFrom[min(m.splits, len(s.SplitFrom)):], m.Unit.Partition)
 }

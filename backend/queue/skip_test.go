@@ -22,7 +22,11 @@ func TestNumbersOfLostEntriesAreNotUsedAgain(t *testing.T) {
 		Redrive: Redrive{MaxReceives: 1, Target: Target{"000000000000", "dead"}, SourceARN: "arn"}}}
 	// use sends a message, and receives it until it moves.
 	use := func(m *State, id PartitionID) StartedMove {
-		apply(m, id, configure)
+		configure.Partition = id
+		m.Apply(1, [][]byte{configure.Encode()})
+		for _, migrant := range m.Migrants() {
+			apply(m, migrant.Unit, Command{Kind: KindMigrate, Migrate: &Migrate{Step: Confirm, Migration: migrant.Migration}})
+		}
 		apply(m, id, Command{Kind: KindSend, Sends: []Send{{Body: []byte("a")}}})
 		apply(m, id, Command{Kind: KindReceive, Receive: &Receive{Max: 1}})
 		return apply(m, id, Command{Kind: KindReceive, Receive: &Receive{Max: 1}}).MovesStarted[0]
@@ -44,4 +48,57 @@ func TestNumbersOfLostEntriesAreNotUsedAgain(t *testing.T) {
 		require.Greater(t, after.Seq, before.Seq, "an old receipt handle would delete the message")
 		require.Greater(t, after.Number, before.Number, "the dead-letter queue would not store the message")
 	}
+}
+
+// Any partition may have migrated away in the lost entries, also one that this copy has never heard of.
+func TestNoPartitionServesAfterLostEntriesUntilItIsConfirmed(t *testing.T) {
+	stays, left, frozen, unknown := PartitionID{Queue: 1}, PartitionID{Queue: 2}, PartitionID{Queue: 3},
+		PartitionID{Queue: 4}
+	m := NewState()
+	m.SetLevel(feature.SkippedNumbers)
+	code := func(id PartitionID, c Command) Code {
+		c.Partition, c.SettingsVersion = id, 1
+		return m.Apply(1, [][]byte{c.Encode()})[0].(*Result).Code
+	}
+	configure := func(id PartitionID, asOf uint64) Code {
+		return code(id, Command{Kind: KindConfigure, Settings: &Settings{Name: "q", Version: 1, PlacementVersion: 1,
+			AsOf: asOf, RetentionMs: RetentionMsMax}})
+	}
+	send := func(id PartitionID) Code {
+		return code(id, Command{Kind: KindSend, Sends: []Send{{Body: []byte("a")}}})
+	}
+	step := func(id PartitionID, s Migrate) Code { return code(id, Command{Kind: KindMigrate, Migrate: &s}) }
+	for _, id := range []PartitionID{stays, left, frozen} {
+		require.Equal(t, OK, configure(id, 1))
+		require.Equal(t, OK, send(id))
+	}
+	require.Equal(t, OK, step(frozen, Migrate{Step: Freeze, Migration: 5}))
+	require.Equal(t, OK, code(PartitionID{}, Command{Kind: KindSkip}))
+	digest := m.Digest()
+	require.NoError(t, m.Restore(bytes.NewReader(snapshotOf(t, m))))
+	m.SetLevel(feature.SkippedNumbers)
+	require.Equal(t, digest, m.Digest())
+
+	require.Equal(t, Misrouted, step(frozen, Migrate{Step: Unfreeze, Migration: 5}), "its release may be lost")
+	for _, id := range []PartitionID{stays, left, frozen, unknown} {
+		require.Equal(t, Misrouted, configure(id, 1), id)
+		require.Equal(t, NeedSettings, send(id), id)
+	}
+	require.Len(t, m.Migrants(), 4)
+
+	require.Equal(t, OK, step(stays, Migrate{Step: Confirm, Migration: 1, AsOf: 9}))
+	require.Equal(t, OK, send(stays))
+	require.Equal(t, 2, m.partitions[stays].messages.Len())
+	require.Equal(t, OK, step(left, Migrate{Step: Discard, Migration: 1, AsOf: 9, State: Unconfirmed}))
+	require.Equal(t, Misrouted, configure(left, 8))
+	require.Equal(t, Misrouted, configure(PartitionID{Queue: 5}, 8))
+	require.Equal(t, OK, configure(PartitionID{Queue: 5}, 9), "the doubt has ended")
+}
+
+func TestAMigrantOwesTheSplitsThatItHasNotMade(t *testing.T) {
+	grown := &Command{Settings: &Settings{FIFO: true, SplitFrom: []uint16{0, 1}}}
+	require.True(t, (&Migrant{}).OwesSplit(grown))
+	require.False(t, (&Migrant{splits: 1}).OwesSplit(grown))
+	require.True(t, (&Migrant{Unit: PartitionID{Partition: 1}, splits: 1}).OwesSplit(grown))
+	require.False(t, (&Migrant{splits: 3}).OwesSplit(grown))
 }

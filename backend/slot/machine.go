@@ -79,7 +79,7 @@ func (s *Slot) afterCommand(now int64, command *queue.Command, result *queue.Res
 		for _, reader := range s.state.LogReaders(command.Partition) {
 			s.waits.markDirty(reader)
 		}
-	case queue.KindMigrate:
+	case queue.KindMigrate, queue.KindSkip:
 		s.waits.markAllDirty() // long polls on a partition that migrates must retry at its new slot
 		signal(s.migrantsWake)
 	case queue.KindImport:
@@ -88,6 +88,7 @@ func (s *Slot) afterCommand(now int64, command *queue.Command, result *queue.Res
 		s.requestReload(command.Partition)  // of spilled messages, if few are left in memory
 		if result.Code == queue.Misrouted { // this partition's parent may have to reload its segments before it can be split
 			s.requestReload(s.state.SplitParent(command))
+			signal(s.migrantsWake) // or the partition is new and unconfirmed
 		}
 	}
 }

@@ -35,6 +35,9 @@ const (
 	frozenMax = 5 * time.Second
 	// releasedKeep is how long a copy stays after the partition has left, for clients that repeat a receive.
 	releasedKeep = time.Minute
+	// unconfirmedKeep is the same if the slot has lost the entries of the migration. The other slot may have lost them
+	// too, and then an operator can export this copy.
+	unconfirmedKeep = 24 * time.Hour
 	// migrantInterval is how often the leader looks after migrants.
 	migrantInterval = 500 * time.Millisecond
 	// progressWait is how long a question for the progress waits for the end.
@@ -411,9 +414,17 @@ func (s *Slot) maintainMigrant(ctx context.Context, m *queue.Migrant) error {
 		return err
 	}
 	where, err := s.migrator.Locate(ctx, m.Unit, m.Account, m.Name)
+	confirm := queue.Migrate{Step: queue.Confirm, Migration: m.Migration, AsOf: where.AsOf}
 	switch {
 	case err != nil:
 		return err
+	case m.State == queue.Unconfirmed && (where.Configure == nil || where.Slot == s.number):
+		_, err = s.propose(ctx, m.Unit, confirm)
+	case m.State == queue.Unconfirmed && m.OwesSplit(where.Configure):
+		// A part of its messages may belong here. With the latest settings it splits, and refuses old records.
+		if _, err = s.propose(ctx, m.Unit, confirm); err == nil {
+			_, err = s.replica.Propose(ctx, where.Configure.Encode())
+		}
 	case where.Migrates || where.AsOf < m.Migration:
 		return nil
 	case m.State != queue.Arriving && where.Configure == nil:
@@ -421,7 +432,7 @@ func (s *Slot) maintainMigrant(ctx context.Context, m *queue.Migrant) error {
 		_, err = s.replica.Propose(ctx, gone.Encode())
 	case m.State != queue.Arriving && where.Slot == s.number:
 		_, err = s.replica.Propose(ctx, where.Configure.Encode())
-	case m.State == queue.Released && age < releasedKeep:
+	case m.State == queue.Released && age < releasedKeep, m.State == queue.Unconfirmed && age < unconfirmedKeep:
 	default:
 		_, err = s.propose(ctx, m.Unit, queue.Migrate{Step: queue.Discard, Migration: m.Migration, AsOf: where.AsOf,
 			State: m.State})
