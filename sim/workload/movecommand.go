@@ -69,7 +69,10 @@ func (t *thread) typeMove(command ...string) Ending {
 	if err != nil {
 		return Ending{}
 	}
-	command = append(command, "--contexts="+moveFolder, "--endpoint=http://"+addresses[t.random.IntN(len(addresses))])
+	if t.run.network.NeedsMover() { // other consoles may have no disk
+		command = append(command, "--contexts="+moveFolder)
+	}
+	command = append(command, "--endpoint=http://"+addresses[t.random.IntN(len(addresses))])
 	if key := t.client.key; key != nil {
 		command = append(command, "--access-key="+key.ID, "--secret-key="+key.Secret)
 	}
