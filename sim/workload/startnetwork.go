@@ -114,7 +114,9 @@ func (r *Run) Resume() {
 // restartSenders starts the threads of the schedules, or of the other ways in.
 func (r *Run) restartSenders(schedules bool) {
 	for _, s := range r.senders {
-		if s.since != never && (s.Kind == ScheduleEdge) == schedules {
+		// A backup from before the end of "move back" has the queue without its way out, at which a schedule would show.
+		unseen := slices.ContainsFunc(s.to.out, func(e *edge) bool { return e.Typed && e.since == never })
+		if s.since != never && (s.Kind == ScheduleEdge) == schedules && (!schedules || !unseen) {
 			r.startAt(s.name+"-restored", s.to, true, func(t *thread) {
 				s.run(t)
 				for i := 1; i < movingProducers && s.Kind == SourceEdge; i++ {
