@@ -83,8 +83,8 @@ var apart = []struct {
 		"errands mistakes move-command issuer largest-message limits attempt-ids changed-delay queue-rate views " +
 		"stray-webhooks subscription-redrive topic-signatures webhook-github webhook-s3 webhook-standard webhook-stripe",
 		"releases lack it, or have known bugs in it"},
-	{"release serve", "damaged-at-fifo-source forwarded-copies source-of-chasqui source-of-dead-letters webhook-command",
-		unable},
+	{"release serve", "damaged-at-fifo-source source-of-chasqui source-of-dead-letters webhook-command", unable},
+	{"release", "forwarded-copies", unable},
 	{"release serve", "episodes rebalancing restarts small-limits", unable},
 	{"shards", "forwarded-copies", "the product refuses logs with shards"},
 	{"release", "next-version", "a run has two versions at most"},
@@ -99,7 +99,7 @@ var apart = []struct {
 	{"next-version", "backups backlog-rot", unable},
 	{"backups", "exchange metadata-replaced queue-rate", unable},
 	{"shards", "metadata-replaced", unable},
-	{MishapKeyring, "backups exchange move-command next-version release serve sleeps", unable},
+	{MishapKeyring, "backups exchange move-command next-version release serve sleeps webhook-command", unable},
 	{MishapCalm, "backups exchange lost-keyring next-version release serve", unable},
 	{"serve", "access-keys backups cells host-keys key-service migrations next-version release restored-queues shards " +
 		"virtual-ips backlog-rot bit-rot cell-removed exchange host-added host-drained host-removed metadata-replaced " +

@@ -11,9 +11,9 @@ import (
 // TestSeedsMeetEveryPair fails if a draw keeps two things apart without a reason, or if a reason is out of date.
 func TestSeedsMeetEveryPair(t *testing.T) {
 	if testing.Short() {
-		t.Skip("draws 10,000 seeds")
+		t.Skip("draws 100,000 seeds, because a few features are in one seed of 200")
 	}
-	unmet := Unmet(1, 10_000)
+	unmet := Unmet(1, 100_000)
 	for _, p := range unmet {
 		require.NotEmpty(t, p.Apart, "no seed has %s together with %s", p.Feature, p.Other)
 	}
