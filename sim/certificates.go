@@ -68,7 +68,9 @@ func (s *sleeper) certifyOperators() error {
 	s.certifiedUntil = s.operator.Time().Add(workload.DrawSpan(s.random, 5*time.Minute, workload.AgingMax))
 	signer, console := authority(), s.consoles[len(s.consoles)-1].member
 	for _, m := range s.ofRole(scenario.RoleMetadata) {
-		s.put(m.disk, m.spec.Name, map[string][]byte{authorityName: signer.file()})
+		if !m.blank() { // a new host refuses a folder with such a file
+			s.put(m.disk, m.spec.Name, map[string][]byte{authorityName: signer.file()})
+		}
 	}
 	for _, name := range []string{"early", "late"} {
 		id := &url.URL{Scheme: "spiffe", Host: authorityDomain, Path: "/operator/" + name}

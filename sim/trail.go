@@ -90,6 +90,11 @@ func (r *run) readAuditTrail() error {
 		if slices.Contains(unknown, queue) || strings.HasPrefix(queue, workload.EpisodePrefix) { // topics name none
 			continue
 		}
+		// The host that rebalances asks a shard as any caller does, and so leaves a record.
+		if t := &r.scenario.Topology; t.Rebalances && t.Shards > 0 &&
+			(e.EventName == "MigratePartition" || e.EventName == "AddPartition") {
+			continue
+		}
 		number, err := strconv.ParseUint(e.EventID, 10, 64)
 		if err != nil {
 			return err
