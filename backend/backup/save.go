@@ -44,7 +44,9 @@ func (t *taking) choose(slots []uint16, contents [][]queue.CapturedPartition) {
 	for i, slot := range slots {
 		for j := range contents[i] {
 			c := &contents[i][j]
-			if other, ok := newest[c.Partition]; c.Unit == c.Partition.Queue && (!ok || c.Newer(other.CapturedPartition)) {
+			other, ok := newest[c.Partition]
+			if c.Unit == c.Partition.Queue && (!ok || c.Newer(other.CapturedPartition) ||
+				c.Migration == other.Migration && t.isPlaced(c.Partition, slot)) {
 				newest[c.Partition] = place{slot, c}
 			}
 		}
@@ -70,6 +72,13 @@ func (t *taking) choose(slots []uint16, contents [][]queue.CapturedPartition) {
 			t.parts[q.Slots[0]] = append(t.parts[q.Slots[0]], partitions.IDOf(q, 0))
 		}
 	}
+}
+
+// isPlaced reports whether the catalog has a partition in a slot. That decides between two copies that look alike: a
+// slot that has lost a migration may repeat a split, and then has a partition that no client uses.
+func (t *taking) isPlaced(id queue.PartitionID, slot uint16) bool {
+	q := t.byID[id.Queue]
+	return q != nil && int(id.Partition) < len(q.Slots) && q.Slots[id.Partition] == slot
 }
 
 // saveCatalog writes the records.

@@ -125,6 +125,16 @@ func TestTheNewestCopyOfAPartitionIsSaved(t *testing.T) {
 	}
 }
 
+// After "chasqui host give-up" a slot may have an unused copy of a partition that serves elsewhere.
+func TestTheCatalogDecidesBetweenTwoCopiesThatServe(t *testing.T) {
+	id := queue.PartitionID{Queue: 1}
+	unused := []queue.CapturedPartition{{Partition: id, Unit: 1, Empty: true}}
+	attempt := &taking{records: records{queues: []*catalog.Queue{{ID: 1, Name: "q", Slots: []uint16{1}}}}}
+	attempt.index()
+	attempt.choose([]uint16{0, 1, 2}, [][]queue.CapturedPartition{unused, {{Partition: id, Unit: 1}}, unused})
+	require.Equal(t, map[uint16][]queue.PartitionID{1: {id}}, attempt.parts)
+}
+
 // A restoration waits for no delay. What is left of each delay goes on in the queue.
 func TestDelaysGoOn(t *testing.T) {
 	host := nodetest.RealHost(t)
