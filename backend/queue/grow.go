@@ -60,11 +60,16 @@ func (s *Settings) layout(grown int) *Layout {
 // splitParent returns the partition from which this one was split, or false if it was there from the beginning or is
 // one of a plain queue.
 func (s *Settings) splitParent(partition uint16) (of uint16, ok bool) {
-	at := int(partition) - int(s.Partitions) + len(s.SplitFrom)
+	at := s.splitIndex(partition)
 	if !s.exactlyOnce() || at < 0 || at >= len(s.SplitFrom) {
 		return 0, false
 	}
 	return s.SplitFrom[at], true
+}
+
+// splitIndex returns the position in SplitFrom of the split that made a partition.
+func (s *Settings) splitIndex(partition uint16) int {
+	return int(partition) - int(s.Partitions) + len(s.SplitFrom)
 }
 
 // splitShift is by how many bits the number of a split is shifted in the sequence numbers after it.
@@ -87,7 +92,7 @@ func (m *State) splitFromParentIfNew(c *Command) bool {
 		return true
 	}
 	of, ok := settings.splitParent(c.Partition.Partition)
-	if !ok {
+	if !ok || m.lostAfterSplit(c.Partition, settings) {
 		return true
 	}
 	told := *c
@@ -142,6 +147,9 @@ func (m *State) splitOff(p *partition, layout *Layout) {
 	// Both go on with numbers that no other partition of the queue uses, so a handle from before the split names one
 	// message only.
 	p.lastSeq, next.lastSeq = 2*uint64(p.splits)<<splitShift+m.skipped, (2*uint64(p.splits)+1)<<splitShift+m.skipped
+	if m.skipped > 0 && (m.partitions[next.id] != nil || m.migrants[next.id] != nil) {
+		return // p repeats a split that was made in another slot, because its own migration is lost (skip.go)
+	}
 	m.partitions[next.id] = next
 	m.trackWork(next.id)
 }

@@ -194,6 +194,9 @@ func (m *State) migrate(unit PartitionID, c *Migrate) *Result {
 	case c.Step == Discard && migrating.state != c.State, c.Step == Confirm && migrating.state != Unconfirmed:
 		return &Result{Code: Misrouted}
 	case c.Step == Confirm:
+		// A migration under way must not freeze it: the other slot may have a complete copy from the lost entries, and
+		// would keep that one.
+		migrating.migration = max(migrating.migration, c.AsOf)
 		m.activateMigrant(unit, migrating)
 		m.versionFloors.raise(unit, c.AsOf)
 	case c.Step == Discard:

@@ -1,6 +1,9 @@
 package queue
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // If an operator gives up most hosts of a slot, the end of its log may be lost. The numbers that these entries have
 // given out are still in use elsewhere:
@@ -60,8 +63,28 @@ func (p *partition) skip(numbers uint64) {
 // createPartition returns an empty partition. The lost entries may have made it before, so it skips as others did.
 func (m *State) createPartition(id PartitionID, settings Settings, nowMs int64) *partition {
 	p := newPartition(id, settings, nowMs, &m.memory)
+	if _, ok := settings.splitParent(id.Partition); ok && m.skipped > 0 { // as after its split (splitOff)
+		p.lastSeq = (2*uint64(settings.splitIndex(id.Partition)+1) + 1) << splitShift
+	}
 	p.skip(m.skipped)
 	return p
+}
+
+// lostAfterSplit reports whether a missing partition cannot come from a split any more, because its nearest ancestor
+// here has made that split before. It has then migrated here in the lost entries, and begins empty.
+func (m *State) lostAfterSplit(id PartitionID, settings *Settings) bool {
+	for m.skipped > 0 {
+		of, ok := settings.splitParent(id.Partition)
+		if !ok {
+			break
+		}
+		split := settings.splitIndex(id.Partition)
+		id.Partition = of
+		if p := cmp.Or(m.partitions[id], m.migratingPartition(id)); p != nil {
+			return int(p.splits) > split
+		}
+	}
+	return false
 }
 
 // OwesSplit reports whether a migrant still has the messages of a partition that some settings split from it.

@@ -95,6 +95,67 @@ func TestNoPartitionServesAfterLostEntriesUntilItIsConfirmed(t *testing.T) {
 	require.Equal(t, OK, configure(PartitionID{Queue: 5}, 9), "the doubt has ended")
 }
 
+// afterSkip is a slot with partitions of a FIFO queue whose partition 1 was split from 0.
+type afterSkip struct {
+	*testing.T
+	*State
+}
+
+func (s afterSkip) do(partition uint16, c Command) *Result {
+	c.Partition, c.SettingsVersion = PartitionID{Queue: 1, Partition: partition}, 1
+	return s.Apply(1, [][]byte{c.Encode()})[0].(*Result)
+}
+
+func (s afterSkip) configure(partition uint16) Code {
+	return s.do(partition, Command{Kind: KindConfigure, Settings: &Settings{Name: "q.fifo", Version: 1, AsOf: 9,
+		FIFO: true, Partitions: 2, SplitFrom: []uint16{0}, RetentionMs: RetentionMsMax}}).Code
+}
+
+func (s afterSkip) step(partition uint16, step Migrate) Code {
+	return s.do(partition, Command{Kind: KindMigrate, Migrate: &step}).Code
+}
+
+// skipWithout returns a slot that has lost the entries in which one of the two partitions came back to it.
+func skipWithout(t *testing.T, lost uint16) afterSkip {
+	s := afterSkip{t, NewState()}
+	s.SetLevel(feature.SkippedNumbers)
+	require.Equal(t, OK, s.configure(0))
+	require.Equal(t, OK, s.step(lost, Migrate{Step: Freeze, Migration: 2}))
+	require.Equal(t, OK, s.step(lost, Migrate{Step: Discard, Migration: 2, State: Frozen, AsOf: 3}))
+	require.Equal(t, OK, s.do(0, Command{Kind: KindSkip}).Code)
+	return s
+}
+
+func TestALostParentDoesNotReplaceItsChild(t *testing.T) {
+	s := skipWithout(t, 0)
+	child := s.migratingPartition(PartitionID{Queue: 1, Partition: 1})
+	require.Equal(t, Misrouted, s.configure(0))
+	require.Equal(t, OK, s.step(0, Migrate{Step: Confirm, Migration: 1, AsOf: 9}))
+	require.Equal(t, OK, s.configure(0))
+	require.NoError(t, NewState().Restore(bytes.NewReader(snapshotOf(t, s.State))), "while the child is unconfirmed")
+
+	s = skipWithout(t, 0)
+	require.Equal(t, OK, s.step(1, Migrate{Step: Confirm, Migration: 1, AsOf: 9}))
+	child = s.partitions[child.id]
+	require.Equal(t, OK, s.configure(0))
+	require.Same(t, child, s.partitions[child.id])
+}
+
+func TestALostChildBeginsEmpty(t *testing.T) {
+	s := skipWithout(t, 1)
+	require.Equal(t, OK, s.step(0, Migrate{Step: Confirm, Migration: 1, AsOf: 9}))
+	require.Equal(t, OK, s.configure(1))
+	require.Equal(t, uint64(3<<splitShift+skipLength), s.partitions[PartitionID{Queue: 1, Partition: 1}].lastSeq)
+}
+
+// The other slot may have all of it from the lost entries. It would ignore a second copy, with the sends since then.
+func TestAMigrationFromBeforeTheConfirmationCannotGoOn(t *testing.T) {
+	s := skipWithout(t, 1)
+	require.Equal(t, OK, s.step(0, Migrate{Step: Confirm, Migration: 1, AsOf: 9}))
+	require.Equal(t, Misrouted, s.step(0, Migrate{Step: Freeze, Migration: 9}))
+	require.Equal(t, OK, s.step(0, Migrate{Step: Freeze, Migration: 10}))
+}
+
 func TestAMigrantOwesTheSplitsThatItHasNotMade(t *testing.T) {
 	grown := &Command{Settings: &Settings{FIFO: true, SplitFrom: []uint16{0, 1}}}
 	require.True(t, (&Migrant{}).OwesSplit(grown))
