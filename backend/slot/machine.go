@@ -79,7 +79,10 @@ func (s *Slot) afterCommand(now int64, command *queue.Command, result *queue.Res
 		for _, reader := range s.state.LogReaders(command.Partition) {
 			s.waits.markDirty(reader)
 		}
-	case queue.KindMigrate, queue.KindSkip:
+	case queue.KindSkip:
+		s.unconfirmedSince = s.host.Clock.Now()
+		fallthrough
+	case queue.KindMigrate:
 		s.waits.markAllDirty() // long polls on a partition that migrates must retry at its new slot
 		signal(s.migrantsWake)
 	case queue.KindImport:

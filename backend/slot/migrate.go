@@ -414,15 +414,16 @@ func (s *Slot) maintainMigrant(ctx context.Context, m *queue.Migrant) error {
 		return err
 	}
 	where, err := s.migrator.Locate(ctx, m.Unit, m.Account, m.Name)
-	confirm := queue.Migrate{Step: queue.Confirm, Migration: m.Migration, AsOf: where.AsOf}
 	switch {
 	case err != nil:
 		return err
-	case m.State == queue.Unconfirmed && (where.Configure == nil || where.Slot == s.number):
-		_, err = s.propose(ctx, m.Unit, confirm)
-	case m.State == queue.Unconfirmed && m.OwesSplit(where.Configure):
-		// A part of its messages may belong here. With the latest settings it splits, and refuses old records.
-		if _, err = s.propose(ctx, m.Unit, confirm); err == nil {
+	case m.State == queue.Unconfirmed &&
+		(where.Configure == nil || where.Slot == s.number || m.OwesSplit(where.Configure)):
+		// If it owes a split, a part of its messages may belong here. With the latest settings it splits, and refuses old
+		// records. Any partition may also have missed a change or the deletion of its queue.
+		var code queue.Code
+		code, err = s.propose(ctx, m.Unit, queue.Migrate{Step: queue.Confirm, Migration: m.Migration, AsOf: where.AsOf})
+		if err == nil && code == queue.OK && where.Configure != nil {
 			_, err = s.replica.Propose(ctx, where.Configure.Encode())
 		}
 	case where.Migrates || where.AsOf < m.Migration:
@@ -432,10 +433,18 @@ func (s *Slot) maintainMigrant(ctx context.Context, m *queue.Migrant) error {
 		_, err = s.replica.Propose(ctx, gone.Encode())
 	case m.State != queue.Arriving && where.Slot == s.number:
 		_, err = s.replica.Propose(ctx, where.Configure.Encode())
-	case m.State == queue.Released && age < releasedKeep, m.State == queue.Unconfirmed && age < unconfirmedKeep:
+	case m.State == queue.Released && age < releasedKeep, m.State == queue.Unconfirmed && s.keepsUnconfirmed():
 	default:
 		_, err = s.propose(ctx, m.Unit, queue.Migrate{Step: queue.Discard, Migration: m.Migration, AsOf: where.AsOf,
 			State: m.State})
 	}
 	return err
+}
+
+// keepsUnconfirmed reports whether unconfirmedKeep has not passed yet. The age of a migrant cannot tell, because it
+// includes the time for which the slot had no leader. A restart of the host begins the time again.
+func (s *Slot) keepsUnconfirmed() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return node.Since(s.host.Clock, s.unconfirmedSince) < unconfirmedKeep
 }
