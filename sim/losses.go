@@ -211,12 +211,21 @@ func (l *loss) fate(m *workload.StockMessage) (lost, returns bool) {
 		for _, command := range e.commands {
 			kind, partition := commandOf(command)
 			here := slices.Contains(homes, partition)
-			lost = lost || names(command, m) && (kind == "send" || kind == "transfer") || here && kind == "bring"
+			lost = lost || names(command, m) && (kind == "send" || kind == "transfer") ||
+				here && kind == "bring" && isLastPart(command)
 			returns = returns || names(command, m) ||
 				here && kind == "delete" && m.DeleteFrom <= e.seen && e.seen <= m.DeleteTo
 		}
 	}
 	return lost, returns
+}
+
+// isLastPart reports whether a command completes the import of a partition. Without it the partition has not migrated.
+func isLastPart(command string) bool {
+	var part, parts int
+	_, numbers, _ := strings.Cut(command, "part=")
+	_, err := fmt.Sscanf(numbers, "%d:parts=%d", &part, &parts)
+	return err == nil && part+1 == parts
 }
 
 // drain demands all messages that are not lost.
