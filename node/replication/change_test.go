@@ -229,6 +229,29 @@ func TestALearnerDoesNotCount(t *testing.T) {
 	})
 }
 
+// The replacement of a dead member restarts while it is a learner. One member does not respond, so its term jumps.
+func TestALearnerWithAMuchHigherTermCostsOneElection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := changingConfig()
+		cfg.VerifyAtStart = true
+		c := newTestCluster(t, 3, cfg)
+		propose(t, c.leader(t), "a")
+		c.hosts[2].stop()
+		learner := c.add(t)
+		c.change(t, "add a learner", func(leader *Replica, ctx context.Context) error {
+			return leader.AddLearner(ctx, learner.name(), 0)
+		})
+		eventually(t, "the learner has everything", func() bool { return len(learner.machine.list()) == 1 })
+		learner.stop()
+		learner.start()
+		time.Sleep(2*membersTimeout + campaigns)
+		require.Greater(t, learner.replica.Status().Term, uint64(termJump))
+		require.Equal(t, learner.replica.Status().Term, c.leader(t).replica.Status().Term)
+		propose(t, c.leader(t), "b")
+		eventually(t, "the learner follows", func() bool { return len(learner.machine.list()) == 2 })
+	})
+}
+
 // A configuration counts as soon as a replica has it, but may be replaced until it is committed.
 func TestAnUncommittedChangeIsTakenBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

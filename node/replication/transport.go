@@ -152,7 +152,20 @@ func (t *transport) finishAppend(id raft.ServerID, req *raft.AppendEntriesReques
 		}
 	}
 	t.recordProgress(MemberName(id), req, resp, space)
+	if resp.Term > req.Term+1 {
+		t.adoptTerm(id, resp.Term)
+	}
 	return nil
+}
+
+// adoptTerm raises the term of this replica to that of a member. A leader of hashicorp/raft steps down when a response
+// has a higher term, but keeps its own. A learner never campaigns, so after its term has jumped (stalefolder.go) it
+// would depose a thousand leaders, one for each term. Only requests set raft's term, so raft gets one for a vote, which
+// it refuses because of the empty log.
+func (t *transport) adoptTerm(member raft.ServerID, term uint64) {
+	request := &raft.RequestVoteRequest{Term: term, LeadershipTransfer: true,
+		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, Addr: []byte(member)}}
+	_, _ = t.deliver(t.groups.host.Tasks.Context(), raft.RPC{Command: request}) // it fails only if raft has stopped
 }
 
 // withholdRemoval drops from req the entry that removes the receiver from the group, and all later entries. It returns

@@ -55,6 +55,7 @@ var traps = []struct{ trap, avoided, test string }{
 		"the host ends, change.go",
 		"TestAChangeThatFindsNoRoomEndsTheHost",
 	},
+	{"a deposed leader does not adopt a learner's term", "adoptTerm", "TestALearnerWithAMuchHigherTermCostsOneElection"},
 	{"a learner that is told to campaign can win", "checkCampaign", "TestOnlyAVoterTakesOver"},
 	{
 		"#697: a snapshot over a longer log is installed for ever",
