@@ -236,6 +236,11 @@ func TestDelayCountDeadLettersAndPolls(t *testing.T) {
 		{name: "an empty poll that missed a message", broken: []Rule{EmptyLongPoll}, history: []Operation{
 			send(plain, 0, 10, "a", ""), empty(10, 1000, 1), receive(plain, 1000, 1001, got("a", 1, "")),
 		}},
+		{name: "an empty poll of a queue with a limited rate", history: []Operation{
+			{Kind: SetAttributes, Queue: plain, Outcome: OK, Return: 1,
+				Attributes: map[string]string{"ChasquiReceiveRate": "3/h"}},
+			send(plain, 0, 10, "a", ""), empty(10, 1000, 1), receive(plain, 1000, 1001, got("a", 1, "")),
+		}},
 		{name: "an empty short poll", history: []Operation{send(plain, 0, 10, "a", ""), receive(plain, 10, 20)}},
 		{name: "an empty poll of two partitions", options: two, history: []Operation{send(plain, 0, 10, "a", ""),
 			empty(10, 1010, 1)}},

@@ -27,6 +27,8 @@ type queue struct {
 	delayMin, delayMax, retentionMin int64
 	// pauses are the changes of pausedAttribute that may have taken effect, in order of Call.
 	pauses []*Operation
+	// limited says that the queue may have had a limit on deliveries, which lets a poll end without a visible message.
+	limited bool
 	// retryFirst and retryMost are how long a message that comes back is away at least, in nanoseconds (Queue.RetryDelay).
 	retryFirst, retryMost int64
 	// perQueue and perGroup say which deduplication scopes the queue may have had.
@@ -212,6 +214,7 @@ func (c *checker) addFirst(q *queue, op *Operation) {
 		if _, ok := op.Attributes[pausedAttribute]; ok && op.possible() {
 			q.pauses = append(q.pauses, op)
 		}
+		q.limited = q.limited || op.possible() && limitsDeliveries(op.Attributes)
 	case PurgeQueue, DeleteQueue:
 		q.addClear(op)
 	case Send:

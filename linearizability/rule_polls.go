@@ -12,7 +12,7 @@ const pollNotice = 1 * second
 
 // checkPolls applies empty-long-poll.
 func (c *checker) checkPolls(q *queue) {
-	if q.partitions > 1 || len(q.from) > 0 || len(q.pauses) > 0 {
+	if q.partitions > 1 || len(q.from) > 0 || len(q.pauses) > 0 || q.limited {
 		return
 	}
 	offers := c.offersOf(q)
@@ -44,6 +44,11 @@ func (c *checker) checkPolls(q *queue) {
 			"%s could be received from %s to %s at least, and the poll of %d s from %s to %s came back empty",
 			missed.message.title(), at(missed.from), at(missed.to), op.WaitSeconds, at(op.Call), at(op.Return))
 	}
+}
+
+// limitsDeliveries reports whether attributes limit the rate of deliveries, or the messages in flight of a group.
+func limitsDeliveries(attributes map[string]string) bool {
+	return attributes["ChasquiReceiveRate"] != "" || cmp.Or(attributes["ChasquiGroupConcurrency"], "0") != "0"
 }
 
 // disturbed reports whether the operation overlaps a time in which answers may be out of date.
