@@ -25,7 +25,8 @@ const (
 func (r *run) checkMayStop() error {
 	// The command cannot know that two followers do not reach each other, or that the disk of one hangs now and then.
 	hidden := func(a *activeFault) bool { return a.Kind != scenario.Power }
-	if r.scenario.Restarts == "" || !r.workload.Drained() || slices.ContainsFunc(r.active, hidden) {
+	if r.scenario.Restarts == "" || r.lastOperator() == nil || !r.workload.Drained() ||
+		slices.ContainsFunc(r.active, hidden) {
 		return nil
 	}
 	done := false
