@@ -209,10 +209,10 @@ func (l *loss) loseCell() {
 	}
 	lost := slices.DeleteFunc(l.servers(), func(m *member) bool { return m.spec.Cell != 1 })
 	goOn := l.loseUnderLoad(nil, func() { l.now("is lost", lost, l.switchOff) })
+	l.operator.Sleep(cellSilent) // the cell's last answers may still be on their way
 	for _, slot := range slots {
 		l.drop(witness.SlotGroup(slot), 0)
 	}
-	l.operator.Sleep(cellSilent)
 	l.crashSoon(lossPause)
 	for ; ; l.operator.Sleep(lossPause) {
 		end := l.do(remove...)
