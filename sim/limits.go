@@ -32,5 +32,5 @@ func (r *run) knobs() []string {
 	return env
 }
 
-// shortensTrail reports whether the oldest audit records go. With shards, nobody could tell which ones are due.
+// shortensTrail reports whether the oldest audit records go. With shards, no rule can tell which ones are due.
 func (r *run) shortensTrail() bool { return r.scenario.SmallLimits && r.scenario.Topology.Shards == 0 }

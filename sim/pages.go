@@ -141,7 +141,7 @@ func (r *run) readPages(op *linearizability.Operation, round int, last bool, wro
 	if !g.login(g.customer) {
 		// The clock of the frontend may be wrong, and it may have another keyring.
 		if last && r.scenario.ClockBound() == 0 && r.scenario.Errand != scenario.ErrandKeyring {
-			wrong(g.at.spec.Name + " lets nobody log in")
+			wrong(g.at.spec.Name + " refuses each login")
 		}
 		return
 	}
@@ -237,7 +237,7 @@ func (g *reading) readMessages() {
 	var fates struct{ Deleted int }
 	if v := g.page(&life, "life?name=%s&id=%s", g.queue, id); v != nil && v.whole {
 		if asked, _ := v.deletes(id); !asked && life.At == "" {
-			v.wrong("the console does not find message %s, which nobody has deleted", id)
+			v.wrong("the console does not find message %s, which no client has deleted", id)
 		}
 	}
 	if v := g.page(&fates, "fates?name=%s&ids=%s&since=%d", g.queue, id, g.operator.Now()/time.Second); v != nil {
@@ -259,7 +259,7 @@ func (g *reading) readLists() {
 			return op.Kind == linearizability.DeleteQueue && op.Queue == g.queue
 		}
 		if slices.Contains(queues.Deleted, named{g.queue}) && !slices.ContainsFunc(v.history, deletes) {
-			v.wrong("the console offers to restore the queue, which nobody has deleted")
+			v.wrong("the console offers to restore the queue, which no client has deleted")
 		}
 	}
 	if v := g.page(&topics, "topics"); v != nil && g.last {

@@ -9,7 +9,7 @@ import (
 	"chasqui/sim/workload"
 )
 
-// With scenario.MishapUsed, somebody tries out the new cluster before the restoration. It then has a data key of its
+// With scenario.MishapUsed, a client tries out the new cluster before the restoration. It then has a data key of its
 // own, with which the messages of the backup cannot be decrypted. The operator repeats the refused command with
 // --again, and then follows its advice to begin with empty disks.
 

@@ -13,7 +13,7 @@ const (
 	MishapCopy   = "copy"           // the backup is restored as a copy, which takes over later
 	MishapDamage = "damaged-backup" // a file is damaged, and the operator finds a good copy after the first restoration
 	MishapLoss   = "accepted-loss"  // with MishapDamage: the operator accepts the loss before the good copy is found
-	MishapUsed   = "used-cluster"   // somebody has sent a message to the new cluster before the restoration
+	MishapUsed   = "used-cluster"   // a client has sent a message to the new cluster before the restoration
 
 	MishapKeyring = "lost-keyring" // the keyring is lost in the end, and the operator renews it
 	MishapCalm    = "calm"         // after all faults, frontends lack ports, and the keys of sources change

@@ -136,7 +136,7 @@ func (t *thread) tryWayBack(s *sender) {
 	t.startMove(s.edge)
 }
 
-// removeDamaged says that somebody has taken away the messages that cannot be stored.
+// removeDamaged says that the operator has removed the messages that cannot be stored.
 func (s *source) removeDamaged() {
 	for _, m := range s.messages {
 		m.deleted = m.deleted || m.damaged

@@ -180,7 +180,7 @@ func (s *Stock) receive(q *stockQueue, wait int, fate Fate) (found []receivedMes
 		s.Checks++
 		m := s.bodies[got.Body]
 		if m == nil || m.queue != q || got.MessageID != m.ID && !m.Doubtful {
-			s.fail("%s delivers message %s with the body %q, which nobody has sent there", q.kind, got.MessageID, got.Body)
+			s.fail("%s delivers message %s with the body %q, which was not sent there", q.kind, got.MessageID, got.Body)
 			continue
 		}
 		if got.MessageID == m.ID && m.DeleteTo > 0 {
