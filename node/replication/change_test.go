@@ -236,6 +236,9 @@ func TestALearnerWithAMuchHigherTermCostsOneElection(t *testing.T) {
 		cfg.VerifyAtStart = true
 		c := newTestCluster(t, 3, cfg)
 		propose(t, c.leader(t), "a")
+		for _, h := range c.hosts {
+			eventually(t, "each member has started", func() bool { return len(h.machine.list()) == 1 })
+		}
 		c.hosts[2].stop()
 		learner := c.add(t)
 		c.change(t, "add a learner", func(leader *Replica, ctx context.Context) error {
@@ -249,6 +252,16 @@ func TestALearnerWithAMuchHigherTermCostsOneElection(t *testing.T) {
 		require.Equal(t, learner.replica.Status().Term, c.leader(t).replica.Status().Term)
 		propose(t, c.leader(t), "b")
 		eventually(t, "the learner follows", func() bool { return len(learner.machine.list()) == 2 })
+	})
+}
+
+// A response with a higher term arrives after raft's main loop has ended. raft waits for the goroutine that has it.
+func TestAHigherTermDoesNotBlockAShutdown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := testConfig()
+		tr := newTransport(nil, &cfg, nil)
+		time.AfterFunc(time.Second, tr.stop)
+		tr.adoptTerm("b", termJump) // synctest fails the test if this blocks forever
 	})
 }
 

@@ -46,7 +46,7 @@ func (t *transport) sendSnapshot(id raft.ServerID, req *raft.InstallSnapshotRequ
 	transfer := t.groups.host.Random.Uint64()
 	chunk := make([]byte, snapshotChunkBytes)
 	var offset uint64
-	for f := byte(chunkFirst | chunkAsks); !t.stopping.Load(); f &^= chunkFirst {
+	for f := byte(chunkFirst | chunkAsks); t.running.Err() == nil; f &^= chunkFirst {
 		n, timeout := 0, snapshotLastTimeout
 		if f&chunkLast == 0 {
 			var err error

@@ -28,7 +28,10 @@ type transport struct {
 	consumer chan raft.RPC
 	done     chan struct{}
 	close    sync.Once
-	stopping atomic.Bool // raft is shutting down, and waits for snapshot transfers to end
+	// running is cancelled before raft shuts down. raft closes done only after its goroutines have ended, so they must
+	// not wait for done alone.
+	running context.Context
+	stop    context.CancelFunc
 	// mayCampaign returns false while the replica must not request votes. If it is nil, the replica may always campaign.
 	mayCampaign func() bool
 
@@ -62,8 +65,10 @@ var (
 )
 
 func newTransport(n *Groups, cfg *Config, logs *logStore) *transport {
+	running, stop := context.WithCancel(context.Background())
 	return &transport{
 		groups: n, cfg: cfg, logs: logs, consumer: make(chan raft.RPC), done: make(chan struct{}),
+		running: running, stop: stop,
 		progressed: make(chan struct{}, 1), peers: make(map[MemberName]peerProgress),
 	}
 }
@@ -165,7 +170,7 @@ func (t *transport) finishAppend(id raft.ServerID, req *raft.AppendEntriesReques
 func (t *transport) adoptTerm(member raft.ServerID, term uint64) {
 	request := &raft.RequestVoteRequest{Term: term, LeadershipTransfer: true,
 		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, Addr: []byte(member)}}
-	_, _ = t.deliver(t.groups.host.Tasks.Context(), raft.RPC{Command: request}) // it fails only if raft has stopped
+	_, _ = t.deliver(t.running, raft.RPC{Command: request}) // it fails only if raft has stopped
 }
 
 // withholdRemoval drops from req the entry that removes the receiver from the group, and all later entries. It returns
