@@ -113,7 +113,8 @@ type fifoMove struct {
 	old         *oldService
 	here, there string
 	sent        int
-	requests    atomic.Int64
+	// requests counts the source's responses. Up to 32 more long polls wait there, as the scheduler has it.
+	requests atomic.Int64
 }
 
 // newFIFOMove gives both queues the attributes.
@@ -125,7 +126,6 @@ func newFIFOMove(t *testing.T, attributes ...string) *fifoMove {
 	var counts [2]string // the older ones first
 	var counted time.Time
 	m.old.faults = func(action string, response http.ResponseWriter, serve func() *httptest.ResponseRecorder) bool {
-		m.requests.Add(1)
 		pause(w, 40*time.Millisecond)
 		if action != "GetQueueAttributes" {
 			return false
@@ -136,7 +136,10 @@ func newFIFOMove(t *testing.T, attributes ...string) *fifoMove {
 		_, err := response.Write([]byte(cmp.Or(counts[0], counts[1])))
 		return err == nil
 	}
-	m.pushTo(w, m.old.ServeHTTP)
+	m.pushTo(w, func(response http.ResponseWriter, request *http.Request) {
+		m.old.ServeHTTP(response, request)
+		m.requests.Add(1)
+	})
 	return m
 }
 
@@ -285,12 +288,13 @@ func TestMarkersArePaced(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				const seconds = 20
 				m := newFIFOMove(t)
-				m.produce(2*time.Second, time.Second/time.Duration(test.perSecond), test.groups)
+				// The count begins and ends without markers under way. Otherwise it would depend on where it cuts a round.
+				time.Sleep(2 * time.Second)
 				m.requests.Store(0)
 				m.produce(seconds*time.Second, time.Second/time.Duration(test.perSecond), test.groups)
-				require.LessOrEqual(t, int(m.requests.Load()), seconds*test.requests+3, "with a round that has begun")
 				time.Sleep(3 * time.Second)
 				require.Equal(t, "0", m.attribute(m.here, "ApproximateNumberOfMessagesDelayed"))
+				require.LessOrEqual(t, int(m.requests.Load()), seconds*test.requests+3, "with the last round")
 			})
 		})
 	}
