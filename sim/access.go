@@ -30,22 +30,58 @@ func (r *run) drawKeyring(name string) []byte {
 	return []byte("chasqui keyring 1\n" + base64.StdEncoding.EncodeToString(key) + "\n")
 }
 
+// giveKeyring replaces the keyring of all frontends.
+func (r *run) giveKeyring(keyring []byte) {
+	r.latestKeyring = keyring
+	for _, m := range r.ofRole(scenario.RoleFrontend) {
+		r.put(m.files, m.spec.Name, map[string][]byte{keyringName: keyring})
+	}
+}
+
+// settingsFolder has the files that an operator makes for a machine of "chasqui serve". Its disk is its data folder,
+// and a new data folder may have no other folder than this.
+const settingsFolder = "lost+found/"
+
+// setting returns the name of a file that an operator makes for frontends.
+func (r *run) setting(name string) string {
+	if r.scenario.Topology.Together {
+		return settingsFolder + name
+	}
+	return name
+}
+
+// frontendFiles returns the files that a host needs for the role of a frontend.
+func (r *run) frontendFiles(p scenario.Host) map[string][]byte {
+	files, t := map[string][]byte{}, &r.scenario.Topology
+	if !p.Has(scenario.RoleFrontend) {
+		return files
+	}
+	if r.providesKeyring() {
+		files[r.setting(keyringName)] = r.latestKeyring
+	}
+	if t.Protected {
+		files[r.setting(issuerName)], files[r.setting(keyTokenName)] = r.issuerKeys(1), []byte(workload.KeyToken+"\n")
+	}
+	if t.Issuer {
+		files[r.setting(authorityName)] = authority().file()
+	}
+	return files
+}
+
+// providesKeyring reports whether the operator makes the keyring. Otherwise "chasqui serve" makes one.
+func (r *run) providesKeyring() bool {
+	return r.scenario.Topology.Protected || r.scenario.Topology.Together && r.scenario.BackupEvery > 0
+}
+
 // otherFiles returns what is on the disk of a host that keeps no data.
 func (r *run) otherFiles(p scenario.Host) map[string][]byte {
 	if p.Role == scenario.RoleClient || p.Role == scenario.RoleApplication {
 		return nil
 	}
-	files := map[string][]byte{}
+	files := r.frontendFiles(p)
 	maps.Copy(files, r.hostFiles(p))
 	if p.Role == scenario.RoleConsole {
 		maps.Copy(files, r.consoleFiles(p))
-	}
-	if p.Role == scenario.RoleFrontend && r.scenario.Topology.Protected {
-		files[keyringName], files[issuerName] = r.keyring(), r.issuerKeys(1)
-		files[keyTokenName] = []byte(workload.KeyToken + "\n")
-	}
-	if p.Role == scenario.RoleFrontend && r.scenario.Topology.Issuer {
-		files[authorityName] = authority().file()
 	}
 	if p.Role == scenario.RoleConsole && r.scenario.Topology.Issuer {
 		files[trustName] = r.trustPolicy()
@@ -73,6 +109,7 @@ func (r *run) addVIPs(env workload.Env) {
 // makeKey has an administrator make the access key for all clients, with the product's own command. The function that
 // it returns says what the key is, as soon as there is one. It is nil if the frontends are not protected.
 func (r *run) makeKey(env workload.Env) func() *workload.Key {
+	r.addCells(env)
 	if !r.scenario.Topology.Protected {
 		env.Go("vips", func() { r.addVIPs(env) })
 		return nil
@@ -98,23 +135,24 @@ func (r *run) limitQueues(env workload.Env) {
 	if t.QueueRate == 0 {
 		return
 	}
-	set := func(rate int) {
-		command := []string{"account", "set", "000000000000", fmt.Sprintf("--queue-rate=%d", rate)}
-		for done := false; !done; env.Sleep(keyRetry) {
-			done = succeeded(r.consoles[len(r.consoles)-1].Run(env, command, 0))
-		}
-	}
 	r.throttles = t.QueueRateFor > 0
-	if set(t.QueueRate); !r.throttles {
+	if r.setQueueRate(env, t.QueueRate); !r.throttles {
 		return
 	}
 	env.Go("queue-rate", func() {
 		for end := env.Now() + t.QueueRateFor; env.Now() < end && !r.healed; {
 			env.Sleep(keyRetry)
 		}
-		set(0)
+		r.setQueueRate(env, 0)
 		r.throttles = false
 	})
+}
+
+func (r *run) setQueueRate(env workload.Env, rate int) {
+	command := []string{"account", "set", "000000000000", fmt.Sprintf("--queue-rate=%d", rate)}
+	for done := false; !done; env.Sleep(keyRetry) {
+		done = succeeded(r.consoles[len(r.consoles)-1].Run(env, command, 0))
+	}
 }
 
 // createKey types the command that makes an access key, until it succeeds. Keys that expire do not count among the two

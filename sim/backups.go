@@ -62,7 +62,7 @@ type savedBackup struct {
 // key.
 func (r *run) backupOperator() *console {
 	at := len(r.consoles) - 1
-	if t := &r.scenario.Topology; t.Protected || t.Secured || t.VIPs > 0 {
+	if r.scenario.Topology.HasAdministrator() {
 		at--
 	}
 	return r.consoles[at]
@@ -179,6 +179,9 @@ func (r *run) checkBackupRestores() error {
 		restoring := true
 		r.deleteDuringRestore(signs, &restoring)
 		r.restore(takesOver, &said)
+		if r.scenario.Topology.QueueRateFor > 0 { // the backup may have the limit
+			r.setQueueRate(r.operator, 0)
+		}
 		if restoring = false; takesOver {
 			r.workload.Resume()
 		}
@@ -208,14 +211,15 @@ func (r *run) checkBackupRestores() error {
 	return err
 }
 
-// replaceMachines restarts all machines with empty disks.
+// replaceMachines restarts all machines with empty disks, and with the later of two versions.
 func (r *run) replaceMachines() {
 	for _, m := range r.servers() {
 		m.host.Crash(world.CrashPower)
 		if m.disk != nil {
 			r.wipe(m)
 		}
-		m.rejoin, m.removing, m.presence = false, false, present
+		m.rejoin, m.invited, m.removing, m.presence, m.other = false, false, false, present, r.isLater()
+		m.token, m.harm, m.image = "", unharmed, nil
 		if m.spec.Spare {
 			m.presence = spare
 		}

@@ -46,7 +46,7 @@ func (r *run) disturbs(a *activeFault, explicit []*member) {
 	touched := a.Kind.Everywhere()
 	inOrder := a.Kind == scenario.Stop || a.Kind == scenario.Exchange || a.Kind == scenario.HostDrained
 	for _, m := range append(explicit, a.on...) {
-		touched = touched || m.spec.Role == scenario.RoleBalancer || m.spec.Role == scenario.RoleFrontend && !inOrder
+		touched = touched || m.spec.Has(scenario.RoleBalancer) || m.spec.Role == scenario.RoleFrontend && !inOrder
 	}
 	if !touched {
 		return
@@ -61,7 +61,7 @@ func (r *run) disturbs(a *activeFault, explicit []*member) {
 
 // checkVIPHolders looks, at the end of a run, who holds each virtual IP.
 func (r *run) checkVIPHolders() {
-	balancers := r.ofRole(scenario.RoleBalancer)
+	balancers := r.present(scenario.RoleBalancer)
 	for _, m := range balancers {
 		for _, other := range balancers {
 			if !m.host.Running() || r.cuts[[2]int{m.index, other.index}] > 0 {

@@ -26,6 +26,9 @@ func (r *run) checkCalm() error {
 	if !r.scenario.Has(scenario.MishapCalm) || !r.workload.Drained() || len(r.result.Violations) > 0 {
 		return nil
 	}
+	if err := r.completeUpgrade(); err != nil { // which would restart hosts meanwhile
+		return err
+	}
 	done := false
 	r.operator.Go("calm", func() {
 		r.awaitThreads()

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 
+	"chasqui/sim/scenario"
 	"chasqui/sim/workload"
 	"chasqui/sim/world"
 )
@@ -15,11 +16,15 @@ const ruleCanary = "canary"
 // its disk. Every body, attribute and deduplication id of the workload contains workload.Canary. It returns nil where
 // messages may be read.
 func (r *run) listenForCanary(m *member) func(from *world.Host, p []byte) {
-	if !r.scenario.Topology.Protected || !m.spec.KeepsData() {
+	if !r.scenario.Topology.Protected && !r.scenario.Topology.Together || !m.spec.KeepsData() {
 		return nil
 	}
 	heard := false
-	return func(_ *world.Host, p []byte) {
+	return func(from *world.Host, p []byte) {
+		// The frontend of "chasqui serve" gets messages from outside, and from the balancer beside it.
+		if m.spec.Role == scenario.RoleServe && from != nil && (from == m.host || !r.member(from.Name()).spec.Serves()) {
+			return
+		}
 		r.checked[ruleCanary]++
 		if !heard && bytes.Contains(p, []byte(workload.Canary)) {
 			heard = true // told once for each host

@@ -69,21 +69,13 @@ func commandLine(t *scenario.Topology, p scenario.Host, rejoin bool) []string {
 			args = append(args, "--cell="+scenario.CellName(p.Cell), "--metadata="+rpcs(t, scenario.RoleMetadata))
 			break
 		}
-		if t.MigrateEvery > 0 {
-			args = append(args, "--migrate-every="+t.MigrateEvery.String())
-		}
+		args = append(args, catalogArgs(t)...)
 		if t.Shards > 0 {
 			var zones []string
 			for _, m := range t.Of(p.Role) {
 				zones = append(zones, fmt.Sprintf("%s=%d", m.Name, m.Zone))
 			}
-			args = append(args, fmt.Sprintf("--shards=%d", t.Shards), "--member-zones="+strings.Join(zones, ","))
-		}
-		if t.PassOn {
-			args = append(args, "--pass-on")
-		}
-		if t.CooldownSeconds > 0 {
-			args = append(args, fmt.Sprintf("--cooldown=%ds", t.CooldownSeconds))
+			args = append(args, "--member-zones="+strings.Join(zones, ","))
 		}
 	case scenario.RoleBackend:
 		args = append(args, "--listen="+p.RPC(), "--metadata="+rpcs(t, scenario.RoleMetadata),
@@ -130,6 +122,23 @@ func commandLine(t *scenario.Topology, p scenario.Host, rejoin bool) []string {
 	}
 	if rejoin {
 		args = append(args, "--rejoin")
+	}
+	return args
+}
+
+// catalogArgs are flags that only metadata hosts have.
+func catalogArgs(t *scenario.Topology) (args []string) {
+	if t.MigrateEvery > 0 {
+		args = append(args, "--migrate-every="+t.MigrateEvery.String())
+	}
+	if t.Shards > 0 {
+		args = append(args, fmt.Sprintf("--shards=%d", t.Shards))
+	}
+	if t.PassOn {
+		args = append(args, "--pass-on")
+	}
+	if t.CooldownSeconds > 0 {
+		args = append(args, fmt.Sprintf("--cooldown=%ds", t.CooldownSeconds))
 	}
 	return args
 }

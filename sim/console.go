@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"chasqui/sim/disk"
@@ -45,7 +46,12 @@ func (c *console) Run(env workload.Env, arguments []string, patience time.Durati
 func (c *console) runWith(env workload.Env, arguments, keys []string, patience time.Duration) workload.Ending {
 	args := append([]string{"chasqui"}, arguments...)
 	what, isChange := changeOf(arguments)
-	if !what.alone {
+	switch {
+	case what.alone:
+	case c.run.scenario.Topology.Together:
+		args = slices.DeleteFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "--control=") })
+		args = append(args, onMachine)
+	default:
 		args = append(args, "--metadata="+rpcs(&c.run.scenario.Topology, scenario.RoleMetadata))
 		args = append(args, keys...)
 	}
@@ -65,6 +71,9 @@ func (c *console) execute(env workload.Env, args []string, patience time.Duratio
 	}
 	c.busy = true
 	defer func() { c.busy = false }()
+	if slices.Contains(args, onMachine) {
+		c.logIn(env)
+	}
 	c.said, c.end = nil, nil
 	w, started := c.run.world, env.Now()
 	// Programs are begun and ended by events of the world, and not on the thread of another host.
@@ -88,11 +97,21 @@ func (c *console) execute(env workload.Env, args []string, patience time.Duratio
 func (c *console) boot(args []string) {
 	err := c.member.host.Boot(func(h *world.Host) (world.Guest, error) {
 		env := append(environment(), knobs.PassphraseRounds.Set(100))
-		return c.run.program.Start(h, wasi.Options{Args: args, Env: env, MemoryLimitPages: memoryPages})
+		return c.program().Start(h, wasi.Options{Args: args, Env: env, MemoryLimitPages: memoryPages})
 	})
 	if err != nil {
 		c.run.world.Fail(err)
 	}
+}
+
+// program returns this version. Backups need the version of the hosts, which may be the next one.
+func (c *console) program() *wasi.Program {
+	r := c.run
+	if r.scenario.BackupEvery > 0 && c == r.backupOperator() && r.isLater() && r.other() != nil &&
+		(r.level > r.earlierLevel() || r.backup != nil) {
+		return r.other()
+	}
+	return r.program
 }
 
 func (c *console) output(_ *world.Host, _ int32, p []byte) {

@@ -13,11 +13,16 @@ import (
 // wipe has machines come back with empty disks.
 func wipe(r *run, a *activeFault) bool {
 	a.on = withDisks(a.on)
+	if r.scenario.Topology.Together && (!r.founded() || len(r.consoles) == 0) { // the manual says to begin again
+		a.on = nil
+	}
 	for _, m := range a.on {
 		m.held++
 		m.host.Crash(world.CrashPower)
 		r.wipe(m)
-		m.rejoin = true
+		if m.rejoin = true; m.spec.Role == scenario.RoleServe {
+			r.reinvite(m)
+		}
 	}
 	return len(a.on) > 0
 }
@@ -27,14 +32,13 @@ func (r *run) replaceDisk(m *member) {
 	r.addTimelineEvent([]*member{m}, "operator", m.spec.Name+" gets an empty disk and rejoins")
 	keys := map[string][]byte{}
 	for _, file := range m.disk.Files() {
-		if m.spec.Role == scenario.RoleServe &&
-			(strings.HasPrefix(file.Name, hostKeyName) || file.Name == pinsName || file.Name == keyringName) {
+		if m.spec.Role == scenario.RoleServe && isOwnFile(file.Name) {
 			keys[file.Name], _ = m.disk.Get(file.Name) // it is listed
 		}
 	}
 	r.wipe(m)
 	r.put(m.disk, m.spec.Name, keys)
-	m.rejoin = true
+	m.rejoin, m.invited = true, false
 }
 
 // oldDisk has machines come back with the disks that they had at an earlier time.
@@ -56,7 +60,9 @@ func withDisks(hosts []*member) []*member {
 }
 
 // isData reports whether a file is one that a host wrote. The keys are not: who loses them gets them from a backup.
-func isData(file string) bool { return file != hostKeyName && file != pinsName }
+func isData(file string) bool {
+	return file != hostKeyName && file != pinsName && !strings.HasPrefix(file, settingsFolder)
+}
 
 // blank reports whether a host has a disk without data, as a new host has. A program writes its identity before all
 // else.

@@ -287,8 +287,8 @@ func (e *errand) handOutKeyring() bool {
 		if err != nil {
 			e.world.Fail(err)
 		}
+		e.giveKeyring(keyring)
 		for _, m := range e.ofRole(scenario.RoleFrontend) {
-			e.put(m.files, m.spec.Name, map[string][]byte{keyringName: keyring})
 			e.begin(&scenario.Fault{At: e.world.Now(), Kind: scenario.Kill, On: []string{m.spec.Name}})
 		}
 	})

@@ -77,11 +77,7 @@ func (r *run) export() {
 		args = append(args, "--catalog="+f.path())
 	}
 	if r.scenario.Topology.Protected {
-		keyring, err := r.ofRole(scenario.RoleFrontend)[0].files.Get(keyringName)
-		if err != nil {
-			r.world.Fail(fmt.Errorf("copy the keyring: %w", err))
-		}
-		r.put(bench.disk, bench.name, map[string][]byte{keyringName: keyring})
+		r.put(bench.disk, bench.name, map[string][]byte{keyringName: r.latestKeyring})
 		args = append(args, "--keyring=/data/"+keyringName)
 	}
 	bench.execute(ruleExport, args, func(end workload.Ending) {

@@ -1,7 +1,9 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -25,29 +27,46 @@ const (
 
 // mustWait reports whether a host cannot start yet because there is no token. It is started later.
 func (r *run) mustWait(m *member) bool {
-	if m.spec.Role != scenario.RoleServe || r.token != "" || m.index == 0 {
+	hasToken := m.token != "" || (r.token != "" || m.index == 0) && !m.spec.Joins()
+	if m.spec.Role != scenario.RoleServe || hasToken && !m.awaitsToken {
 		return false
 	}
 	r.world.After(tokenPause, func() { r.bootAfter(m, 0) })
 	return true
 }
 
-// serveLine returns the arguments of a founder's program.
+// serveLine returns the arguments of a machine's program.
 func (r *run) serveLine(m *member) []string {
 	t := &r.scenario.Topology
-	var hosts []string
-	for _, p := range t.Of(scenario.RoleServe) {
-		hosts = append(hosts, p.IP)
-	}
+	_, port, _ := strings.Cut(m.spec.HTTP(), ":")
 	args := []string{
-		"chasqui", "serve", "--hosts=" + strings.Join(hosts, ","), "--join=" + r.token, "--listen=" + m.spec.HTTP(),
-		"--admin=" + m.spec.Admin(), fmt.Sprintf("--slots=%d", t.Slots), fmt.Sprintf("--zone=zone-%d", m.spec.Zone+1),
-		"--apply-log", "--auth=off", "--allow-anyone",
+		"chasqui", "serve", "--hosts=" + strings.Join(firstMachines(t, 0), ","), "--join=" + cmp.Or(m.token, r.token),
+		"--listen=:" + port, "--admin=" + m.spec.Admin(), fmt.Sprintf("--slots=%d", t.Slots),
+		fmt.Sprintf("--zone=zone-%d", m.spec.Zone+1), "--apply-log", "--replace-after=" + replaceAfter.String(),
 	}
-	if m.rejoin {
+	if cell := m.spec.Cell; cell > 0 {
+		args = append(args, "--cell="+scenario.CellName(cell)+"="+strings.Join(firstMachines(t, cell), ","))
+	}
+	if !t.Protected {
+		args = append(args, "--auth=off", "--allow-anyone")
+	}
+	if r.providesKeyring() {
+		args = append(args, "--keyring=/data/"+r.setting(keyringName))
+	}
+	if m.rejoin && !m.invited {
 		args = append(args, "--rejoin")
 	}
-	return append(args, replicaArgs(t)...)
+	return slices.Concat(args, catalogArgs(t), replicaArgs(t))
+}
+
+// firstMachines returns the names of the machines that found a cell.
+func firstMachines(t *scenario.Topology, cell int) (names []string) {
+	for _, p := range t.InCell(scenario.RoleServe, cell) {
+		if !p.Spare {
+			names = append(names, p.Name)
+		}
+	}
+	return names
 }
 
 // invited takes the end of the command that makes the token, and starts the first host.
@@ -72,7 +91,7 @@ func (r *run) observeFounding(m *member, line string, fields map[string]string) 
 	case fields["msg"] == "metadata host serves":
 		r.checked[ruleFounded]++
 		for _, other := range r.ofRole(scenario.RoleServe) {
-			if !other.confirmed {
+			if !other.confirmed && !other.spec.Joins() {
 				r.reportViolation(ruleFounded,
 					fmt.Sprintf("%s takes part in the catalog, and %s has not confirmed who the founders are",
 						m.spec.Name, other.spec.Name))

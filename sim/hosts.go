@@ -54,7 +54,9 @@ func addHost(r *run, a *activeFault) bool {
 	added := false
 	for _, m := range a.on {
 		if m.presence == spare {
-			m.presence, added = present, true
+			if m.presence, added = present, true; m.spec.Joins() {
+				r.inviteMachine(m)
+			}
 			r.bootAfter(m, 0)
 		}
 	}

@@ -76,15 +76,15 @@ func (r *run) issuerURL() string {
 	if !r.scenario.Topology.Issuer {
 		return "https://issuer.test"
 	}
-	return "https://" + r.scenario.Topology.Of(scenario.RoleClient)[0].IP // hosts resolve no names
+	return "https://" + r.scenario.Topology.Of(scenario.RoleClient)[0].IP // hosts resolve no names of servers outside
 }
 
 // issuerVariables tell frontends where the keys of the issuer are.
 func (r *run) issuerVariables() []string {
 	if !r.scenario.Topology.Issuer {
-		return []string{"CHASQUI_ISSUER_KEYS=" + r.issuerURL() + "=/data/" + issuerName}
+		return []string{"CHASQUI_ISSUER_KEYS=" + r.issuerURL() + "=/data/" + r.setting(issuerName)}
 	}
-	return []string{"CHASQUI_ISSUER=" + r.issuerURL(), "CHASQUI_ISSUER_CA=/data/" + authorityName}
+	return []string{"CHASQUI_ISSUER=" + r.issuerURL(), "CHASQUI_ISSUER_CA=/data/" + r.setting(authorityName)}
 }
 
 // trustPolicy returns a policy that trusts the tokens of the program, and its user.

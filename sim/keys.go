@@ -110,7 +110,13 @@ func (r *run) put(d *disk.Disk, host string, files map[string][]byte) {
 func (r *run) wipe(m *member) {
 	m.disk.Wipe()
 	r.recount(m, outcome.OnDisk)
+	r.prepareDisk(m)
+}
+
+// prepareDisk puts on an empty disk what a host needs for its start.
+func (r *run) prepareDisk(m *member) {
 	r.put(m.disk, m.spec.Name, r.hostFiles(m.spec))
+	r.put(m.disk, m.spec.Name, r.frontendFiles(m.spec))
 }
 
 // keyFlags say how a program proves to others who it is.

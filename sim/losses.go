@@ -15,8 +15,8 @@ import (
 	"chasqui/sim/world"
 )
 
-// Some runs end with a permanent loss (Scenario.Loss), after all else has been judged. A client with queues of its own
-// works meanwhile (workload.Stock), and the operator does what docs/disaster.md says. The hosts log each entry that
+// Some runs end with permanent losses (Scenario.Losses), after all else has been judged. A client with queues of its
+// own works meanwhile (workload.Stock), and the operator does what docs/disaster.md says. The hosts log each entry that
 // they apply. So the simulator knows which messages are in what the operator has given up, and demands all others.
 
 const (
@@ -38,6 +38,7 @@ const (
 // loss is the operator and the client of such an end. Its methods run on threads of the operator.
 type loss struct {
 	*run
+	name   string
 	random *rand.Rand
 	key    *workload.Key
 	stock  *workload.Stock
@@ -70,9 +71,9 @@ type lossStatus struct {
 	Problems []finding
 }
 
-// checkLoss lets the loss happen.
-func (r *run) checkLoss() error {
-	if r.scenario.Loss == "" || !r.workload.Drained() || len(r.result.Violations) > 0 ||
+// checkLosses lets the losses happen.
+func (r *run) checkLosses() error {
+	if len(r.scenario.Losses) == 0 || !r.workload.Drained() || len(r.result.Violations) > 0 ||
 		!r.needs(ruleLossBounded, ruleLossOvercome) {
 		return nil
 	}
@@ -83,7 +84,25 @@ func (r *run) checkLoss() error {
 	for len(r.active) > 0 { // the loss takes more than the product promises to survive already
 		r.lift(r.active[0])
 	}
-	l := &loss{run: r, random: r.world.Stream("loss"), seen: map[logPosition]bool{}, reached: map[[2]string]uint64{}}
+	if r.release.Level > 0 { // it lacks the commands
+		if err := r.completeUpgrade(); err != nil {
+			return err
+		}
+	}
+	for _, name := range r.scenario.Losses {
+		if err := r.checkLoss(name); err != nil || len(r.result.Violations) > 0 {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *run) checkLoss(name string) error {
+	l := &loss{run: r, name: name, random: r.world.Stream(name), seen: map[logPosition]bool{},
+		reached: map[[2]string]uint64{}}
+	if r.loss != nil {
+		l.forks, l.givenUp = r.loss.forks, r.loss.givenUp
+	}
 	r.loss = l
 	done := false
 	r.operator.Go("loss", func() {
@@ -108,7 +127,7 @@ func (r *run) checkLoss() error {
 
 // violate reports a broken rule, also in a restored cluster.
 func (l *loss) violate(rule, format string, values ...any) {
-	l.result.Violate(l.world.Now(), rule, l.scenario.Loss+": "+fmt.Sprintf(format, values...))
+	l.result.Violate(l.world.Now(), rule, l.name+": "+fmt.Sprintf(format, values...))
 }
 
 func (l *loss) happen() {
@@ -124,7 +143,7 @@ func (l *loss) happen() {
 	}
 	l.checked[ruleLossOvercome]++
 	l.waits = "the client"
-	switch l.scenario.Loss {
+	switch l.name {
 	case scenario.LossHosts:
 		l.loseHosts()
 	case scenario.LossCell:

@@ -46,8 +46,8 @@ const snapshotTime = 2 * time.Second
 // loseBacklog damages the oldest parts of a backlog. Hosts repair a part that their log still has.
 func (l *loss) loseBacklog() {
 	t, kind := &l.scenario.Topology, []workload.StockKind{workload.StockFIFO, workload.StockStandard}[l.random.IntN(2)]
-	b := &backlogLoss{loss: l, queue: string(kind), rotten: map[uint64]float64{}, saved: map[string]string{}}
-	l.stock = workload.NewStock(l.operator, endpoint, l.key, 1, kind)
+	b := &backlogLoss{loss: l, queue: l.queueOf(kind), rotten: map[uint64]float64{}, saved: map[string]string{}}
+	l.stock = workload.NewStock(l.operator, endpoint, l.key, l.queueOf(""), 1, kind)
 	l.stock.Send(t.OpenMessages + 2*t.RunMessages + t.SnapshotEntries)
 	l.operator.Sleep(snapshotTime)
 	b.rot()
@@ -78,7 +78,7 @@ func (b *backlogLoss) rot() {
 	if _, err := fmt.Sscanf(strings.Join(homes, " "), "queue=%d", &queue); err != nil {
 		b.world.Fail(fmt.Errorf("find the queue of the backlog in %q: %w", homes, err))
 	}
-	hosts, disks := b.ofRole(scenario.RoleBackend), []*disk.Disk(nil)
+	hosts, disks := b.present(scenario.RoleBackend), []*disk.Disk(nil)
 	for _, m := range hosts {
 		disks = append(disks, m.disk)
 	}

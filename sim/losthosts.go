@@ -25,13 +25,16 @@ const (
 	returnsFor = 3 * time.Second
 )
 
+// queueOf returns the name of a queue of the client. Each loss has other queues.
+func (l *loss) queueOf(kind workload.StockKind) string { return l.name + "-" + string(kind) }
+
 // fillStock makes queues of all kinds, with some messages.
 func (l *loss) fillStock(partitions int) (kinds []workload.StockKind) {
 	kinds = []workload.StockKind{workload.StockStandard, workload.StockFIFO, workload.StockFailing}
 	if l.scenario.Offers().Logs {
 		kinds = append(kinds, workload.StockLog)
 	}
-	l.stock = workload.NewStock(l.operator, endpoint, l.key, partitions, kinds...)
+	l.stock = workload.NewStock(l.operator, endpoint, l.key, l.queueOf(""), partitions, kinds...)
 	l.stock.Send(2)
 	return kinds
 }
@@ -69,7 +72,7 @@ func (l *loss) loseUnderLoad(meanwhile, lose func()) (goOn func()) {
 
 // migrate asks for the migration of one of the client's queues, and waits for a moment.
 func (l *loss) migrate(kinds []workload.StockKind, slot int) {
-	l.do("queue", "migrate", string(kinds[l.random.IntN(len(kinds))]), fmt.Sprintf("--to=%d", slot), "--wait=1s")
+	l.do("queue", "migrate", l.queueOf(kinds[l.random.IntN(len(kinds))]), fmt.Sprintf("--to=%d", slot), "--wait=1s")
 }
 
 // loseHosts loses two hosts of a slot with messages of the client. The third is up to date, cut off, or down.
@@ -221,6 +224,7 @@ func (l *loss) loseCell() {
 		}
 		if _, torn, found := strings.Cut(lastLine(end.Said), saysTorn); found {
 			for path := range strings.SplitSeq(torn, ", ") {
+				l.stock.Abandon(path)
 				if err := workload.DeleteQueue(l.operator, endpoint, l.key, path); err != nil {
 					l.waits += fmt.Sprintf("; delete %s: %v", path, err)
 				}
@@ -234,7 +238,7 @@ func (l *loss) loseCell() {
 // loseCatalog gives two metadata hosts empty disks, and starts all three without --rejoin. Nothing may be lost.
 func (l *loss) loseCatalog() {
 	l.fillStock(1 + l.random.IntN(2))
-	hosts := l.ofRole(scenario.RoleMetadata)
+	hosts := l.present(scenario.RoleMetadata)
 	l.random.Shuffle(len(hosts), func(i, j int) { hosts[i], hosts[j] = hosts[j], hosts[i] })
 	l.operator.Sleep(time.Second) // the third host gets the new queues too
 	goOn := l.loseUnderLoad(nil, func() {
@@ -258,11 +262,10 @@ func (l *loss) loseCatalog() {
 func (l *loss) loseMetadataHost() {
 	l.fillStock(1)
 	hosts := l.ofRole(scenario.RoleMetadata)
-	founders, joins := hosts[:len(hosts)-1], hosts[len(hosts)-1]
+	founders, joins := l.present(scenario.RoleMetadata), hosts[len(hosts)-1]
 	l.random.Shuffle(len(founders), func(i, j int) { founders[i], founders[j] = founders[j], founders[i] })
 	goOn := l.loseUnderLoad(nil, func() { l.now("is lost", founders[:1], l.switchOff) })
-	said := l.until("host", "invite", joins.spec.Name, joins.spec.Role, joins.spec.RPC())
-	joins.token = strings.TrimSpace(said[strings.LastIndex(said, tokenPrefix):])
+	joins.token = tokenIn(l.until(inviteLine(joins.spec)...))
 	l.now("takes the place of "+founders[0].spec.Name, []*member{joins}, l.switchOn)
 	goOn()
 	for l.waits = "the readiness of " + joins.spec.Name; ; l.operator.Sleep(time.Second) {

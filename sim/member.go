@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"time"
 
 	"chasqui/sim/disk"
@@ -27,7 +28,10 @@ type member struct {
 	booting *world.Event // nil unless it is about to start
 	other   bool         // it runs the other version
 	rejoin  bool         // it is told that its disk was lost
+	invited bool         // it has lost its key too, and needs no --rejoin with its token
 	token   string       // with which it joins the cluster; "" if the others know its key from the beginning
+	// awaitsToken says that an operator is about to invite it again.
+	awaitsToken bool
 
 	// Its latest program.
 	runs            program
@@ -116,4 +120,9 @@ func (r *run) servers() []*member {
 		}
 	}
 	return all
+}
+
+// present returns the hosts with a role that belong to the installation now.
+func (r *run) present(role string) []*member {
+	return slices.DeleteFunc(r.ofRole(role), func(m *member) bool { return m.presence != present })
 }

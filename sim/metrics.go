@@ -133,10 +133,11 @@ func (r *run) askAdmin(m *member, path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if answer.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("%s answers %s", m.spec.Name, answer.Status)
+	page, err := io.ReadAll(answer.Body)
+	if err == nil && answer.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("%s answers %s: %s", m.spec.Name, answer.Status, excerpt(string(page)))
 	}
-	return io.ReadAll(answer.Body)
+	return page, err
 }
 
 // sum adds up the values of a metric, of all lines whose labels have these values, one after the other.

@@ -53,7 +53,7 @@ var changes = map[string]change{
 
 	"host invite": {perishes: true}, "host revoke": {}, "host remove": {},
 	"host drain": {perishes: true}, "host undrain": {},
-	"cell grow": {}, "cell evacuate": {}, "cell open": {}, "cell remove": {},
+	"cell add": {perishes: true}, "cell grow": {}, "cell evacuate": {}, "cell open": {}, "cell remove": {},
 	"host give-up": {done: saysNoLoss, refusals: []string{"try again", "start it again"}}, "queue give-up": {},
 	"vip add": {}, "vip remove": {done: saysGone},
 

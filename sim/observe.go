@@ -53,8 +53,7 @@ func (r *run) observe(m *member, line string) {
 	if fields["level"] == "ERROR" {
 		r.checked[outcome.RuleCalmLog]++
 		// A balancer without a healthy frontend cannot do its work.
-		balances := m.spec.Role == scenario.RoleBalancer || m.spec.Role == scenario.RoleServe
-		if m.harm == unharmed && !balances && !r.outdated(m) && !r.outgrown(m) {
+		if m.harm == unharmed && !m.spec.Has(scenario.RoleBalancer) && !r.outdated(m) && !r.outgrown(m) {
 			r.reportViolation(outcome.RuleCalmLog, fmt.Sprintf("%s logs an error, and nothing is wrong with it: %s", m.spec.Name,
 				excerpt(line)))
 		}

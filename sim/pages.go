@@ -131,7 +131,7 @@ func (g *reading) page(shown any, format string, values ...any) *view {
 
 // readPages reads the metrics of the backends, and the console of one frontend.
 func (r *run) readPages(op *linearizability.Operation, round int, last bool, wrong func(string)) {
-	frontends := r.ofRole(scenario.RoleFrontend)
+	frontends := r.present(scenario.RoleFrontend)
 	g := &reading{browser: browser{run: r, at: frontends[round%len(frontends)]}, queue: op.Queue, message: &op.Messages[0],
 		customer: round%3 == 1, last: last, wrong: wrong}
 	g.readQueueMetrics()

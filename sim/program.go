@@ -116,7 +116,7 @@ func (r *run) boot(m *member) {
 		if r.scenario.Workload.Network.NeedsKey() {
 			env = append(env, "CHASQUI_KMS="+workload.KeyName+"=http://"+application.IP+workload.KeyPath+
 				","+workload.TrialKeyName+"=http://"+application.IP+workload.TrialKeyPath,
-				"CHASQUI_KMS_TOKEN=/data/"+keyTokenName)
+				"CHASQUI_KMS_TOKEN=/data/"+r.setting(keyTokenName))
 		}
 	}
 	if t := &r.scenario.Topology; t.OpenMessages > 0 { // the previous version may not know the flags
@@ -126,7 +126,7 @@ func (r *run) boot(m *member) {
 			"CHASQUI_OPEN_AHEAD=100ms", // the delays of the workload are a few seconds
 		)
 	}
-	if before := r.earlierLevel(); before > 0 { // a cluster of the earlier version gets the later one
+	if before := r.earlierLevel(); before > 0 && r.backup == nil { // a cluster of the earlier version gets the later one
 		env = append(env, fmt.Sprintf("CHASQUI_FOUND_LEVEL=%d", before))
 	}
 	if r.scenario.Yields {

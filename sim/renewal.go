@@ -25,6 +25,9 @@ func (r *run) checkRenewal() error {
 	if !r.scenario.Has(scenario.MishapKeyring) || !r.workload.Drained() || len(r.result.Violations) > 0 {
 		return nil
 	}
+	if err := r.completeUpgrade(); err != nil { // releases have known bugs in the renewal
+		return err
+	}
 	r.checkResponses(outcome.RuleAnswer, outcome.RuleSchedule)
 	r.verifyJournals()
 	r.restored = true
@@ -70,8 +73,8 @@ func (r *run) renewKeyring(waits *string) {
 	r.world.After(0, func() {
 		for _, m := range r.ofRole(scenario.RoleFrontend) {
 			m.host.Crash(world.CrashKill)
-			r.put(m.files, m.spec.Name, map[string][]byte{keyringName: r.drawKeyring(nextKeyring)})
 		}
+		r.giveKeyring(r.drawKeyring(nextKeyring))
 	})
 	command := []string{"keyring", "renew", "/data/" + keyringName, "--accept-loss",
 		"--control=" + rpcs(&r.scenario.Topology, scenario.RoleFrontend)}

@@ -33,6 +33,14 @@ func replaceMetadata(r *run, a *activeFault) bool {
 					return end.Said
 				}
 				r.operator.Sleep(guestPause)
+				if !r.upgradeFor(end) {
+					continue
+				}
+				for _, m := range r.ofRole(scenario.RoleMetadata) {
+					if m.presence == removed { // the level would wait for it
+						r.hostOperator().Run(r.operator, []string{"host", "revoke", m.spec.Name}, 0)
+					}
+				}
 			}
 		}
 		lose := func(m *member) {
@@ -44,9 +52,9 @@ func replaceMetadata(r *run, a *activeFault) bool {
 		invite := func() *member {
 			joins := next[0]
 			next = next[1:]
-			said := until("host", "invite", joins.spec.Name, joins.spec.Role, joins.spec.RPC())
+			said := until(inviteLine(joins.spec)...)
 			r.world.After(0, func() {
-				joins.token, joins.presence = strings.TrimSpace(said[strings.LastIndex(said, tokenPrefix):]), present
+				joins.token, joins.presence = tokenIn(said), present
 				r.bootAfter(joins, 0)
 			})
 			return joins

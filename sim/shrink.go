@@ -161,8 +161,8 @@ func (k *shrinker) aids() error {
 			return err
 		}
 	}
-	if k.best.Scenario.Loss != "" {
-		if _, err := k.keep(func(s *scenario.Scenario) { s.Loss, s.Topology.Replacements = "", 0 }); err != nil {
+	if len(k.best.Scenario.Losses) > 0 {
+		if _, err := k.keep(func(s *scenario.Scenario) { s.Losses, s.Topology.Replacements = nil, 0 }); err != nil {
 			return err
 		}
 	}

@@ -329,8 +329,21 @@ func (s *sleeper) lookAtMemory() string {
 		return "no backend host reports the memory that it uses"
 	}
 	if most > idleBytesMax+queues*emptyQueueBytesMax {
-		return fmt.Sprintf("%v after all deadlines have passed, %s counts %.0f bytes of memory for %.0f queues",
-			releasedWithin, name, most, queues)
+		return fmt.Sprintf("%v after all deadlines have passed, %s counts %.0f bytes of memory for %.0f queues. "+
+			"These have messages: %s", releasedWithin, name, most, queues, s.queuesWithMessages())
 	}
 	return ""
+}
+
+// queuesWithMessages returns the names of such queues, and their counts.
+func (s *sleeper) queuesWithMessages() (names []string) {
+	for _, m := range s.ofRole(scenario.RoleBackend) {
+		metrics, _ := s.scrapePath(m, "/metrics/queues?active=1h") // a host that is away has none
+		for _, line := range metrics["chasqui_queue_messages"].GetMetric() {
+			if count := line.GetGauge().GetValue(); count > 0 {
+				names = append(names, fmt.Sprint(line.Label, count))
+			}
+		}
+	}
+	return names
 }

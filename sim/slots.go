@@ -29,6 +29,7 @@ func addSlots(r *run, a *activeFault) bool {
 				if end.Exited && end.Code == exitStopped || leaves {
 					break
 				}
+				r.upgradeFor(end)
 				r.operator.Sleep(growRetry)
 			}
 		}

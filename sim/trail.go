@@ -91,7 +91,7 @@ func (r *run) readAuditTrail() error {
 			continue
 		}
 		// The host that rebalances asks a shard as any caller does, and so leaves a record.
-		if t := &r.scenario.Topology; t.Rebalances && t.Shards > 0 &&
+		if t := &r.scenario.Topology; t.Rebalances && t.Shards > 0 && e.UserIdentity.Type == "Service" &&
 			(e.EventName == "MigratePartition" || e.EventName == "AddPartition") {
 			continue
 		}

@@ -1,12 +1,15 @@
 package sim
 
 import (
+	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"chasqui/node/level"
 	"chasqui/sim/scenario"
 	"chasqui/sim/wasi"
+	"chasqui/sim/workload"
 )
 
 // Hosts of one run can have programs of two versions (Scenario.Versions). An operator gives a host the other one, or
@@ -78,8 +81,7 @@ func (r *run) exchange(hosts []*member) {
 // outdated reports whether a host runs, or ran last, the earlier of two versions although the level has risen above its
 // own.
 func (r *run) outdated(m *member) bool {
-	earlier := m.ran == (r.scenario.Versions != scenario.VersionNext)
-	return r.scenario.Versions != "" && earlier && r.level > r.earlierLevel()
+	return r.scenario.Versions != "" && m.ran != r.isLater() && r.level > r.earlierLevel()
 }
 
 // opensRelease reports whether hosts begin with a release that cannot work together with this version, which then
@@ -119,4 +121,43 @@ func (r *run) checkVersions() {
 				m.spec.Name+" goes on with the earlier version, though the others use what only the later one knows")
 		}
 	}
+}
+
+// ruleUpgraded: the level rises within upgradeTime when all hosts run the later version.
+const ruleUpgraded, upgradeTime = "level-rises", time.Minute
+
+// isLater says what member.other is for the later of two versions.
+func (r *run) isLater() bool { return r.scenario.Versions == scenario.VersionNext }
+
+// completeUpgrade gives all hosts the later version, and waits until the level has risen. No fault must be left.
+func (r *run) completeUpgrade() error {
+	if r.other() == nil || r.restored {
+		return nil
+	}
+	r.addTimelineEvent(nil, "operator", "all hosts get the later version")
+	r.exchange(slices.DeleteFunc(r.servers(), func(m *member) bool { return m.other == r.isLater() }))
+	r.checked[ruleUpgraded]++
+	risen := func() bool { return r.level > r.earlierLevel() }
+	if err := r.world.Run(r.world.Now()+upgradeTime, risen); err != nil {
+		return err
+	}
+	if !risen() {
+		r.reportViolation(ruleUpgraded, fmt.Sprintf("all hosts have had the later version for %v, and the level is still %d",
+			upgradeTime, r.level))
+	}
+	return r.world.Run(r.world.Now()+frontendRestartTime, nil)
+}
+
+// upgradeFor gives the next host the later version, if a command was refused because of the level. It reports whether
+// that was the reason.
+func (r *run) upgradeFor(end workload.Ending) bool {
+	if !strings.Contains(end.Said, "and the installation has level") {
+		return false
+	}
+	r.world.After(0, func() {
+		hosts := slices.DeleteFunc(r.servers(), func(m *member) bool { return m.other == r.isLater() })
+		r.exchange(hosts[:min(len(hosts), 1)])
+	})
+	r.operator.Sleep(2 * restartAfter)
+	return true
 }

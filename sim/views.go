@@ -175,6 +175,9 @@ type peeked struct {
 func (r *run) peek(queue string) {
 	t := &r.scenario.Topology
 	service := "http://" + vipAddress(vipsOf(t)[0])
+	if t.Together && t.VIPs == 0 {
+		service = "http://" + t.Of(scenario.RoleFrontend)[0].HTTP()
+	}
 	var shown struct{ Messages []peeked }
 	v := r.look(queue, []string{"msg", "peek", service + "/000000000000/" + queue, fmt.Sprint("--count=", peekedMax),
 		"--endpoint=" + service, "--timeout=1s", "--control=" + rpcs(t, scenario.RoleFrontend)}, "{", &shown)

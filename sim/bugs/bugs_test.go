@@ -47,7 +47,8 @@ var otherRules = []string{
 	"backed-up-once",                // sim/backups.go
 	"loss-bounded", "loss-overcome", // sim/losses.go
 	"replicas-placed", "stopped-host-leads", // sim/hosts.go
-	"earlier-refused",                         // sim/versions.go
+	"hosts-ready",                    // sim/ready.go
+	"earlier-refused", "level-rises", // sim/versions.go
 	"indexes-true",                            // sim/program.go
 	"canary",                                  // sim/canary.go
 	"stolen-key", "used-token", "revoked-key", // sim/keys.go

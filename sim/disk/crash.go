@@ -87,8 +87,15 @@ func (d *Disk) Restore(image *Image) {
 	d.probes[ProbeRestored]++
 }
 
-// Put writes a file, all of it durable, as an operator who prepares the host does. It replaces a file of that name.
+// Put writes a file, all of it durable, as an operator who prepares the host does. It replaces a file of that name,
+// and makes its folder.
 func (d *Disk) Put(name string, data []byte) error {
+	dir := path.Dir(name)
+	if dir != "." {
+		if err := d.stored.MakeDir(dir); err != nil && !errors.Is(err, fs.ErrExist) {
+			return err
+		}
+	}
 	file, err := d.stored.Create(name)
 	if errors.Is(err, fs.ErrExist) && d.stored.Remove(name) == nil {
 		file, err = d.stored.Create(name)
@@ -97,7 +104,15 @@ func (d *Disk) Put(name string, data []byte) error {
 		return err
 	}
 	_, err = file.WriteAt(data, 0)
-	return errors.Join(err, file.Sync(), file.Close(), d.stored.SyncDir("."))
+	return errors.Join(err, file.Sync(), file.Close(), d.stored.SyncDir(dir), d.stored.SyncDir("."))
+}
+
+// Remove removes a file durably, as an operator does.
+func (d *Disk) Remove(name string) error {
+	if err := d.stored.Remove(name); err != nil {
+		return err
+	}
+	return d.stored.SyncDir(path.Dir(name))
 }
 
 // Get returns the content of a file.

@@ -87,6 +87,8 @@ var ruleWords = map[string]string{
 	"impossible-answer":   "An answer must be one that a correct service can give.",
 	"one-leader-per-term": "The hosts that keep the same data must have at most one leader in a term.",
 	"equal-state":         "All replicas must be in the same state at the same place of their log.",
+	"hosts-ready":         "When the faults are over, each host must become ready again.",
+	"level-rises":         "When all hosts have the later version, they must begin to use it.",
 	"earlier-refused": "When the hosts use what only the later version knows, the earlier one must not " +
 		"take part any more.",
 	"old-folder-refused": "A backend with a data folder that another has replaced must not serve.",

@@ -111,6 +111,10 @@ func (f *facts) cluster() string {
 	text := fmt.Sprintf("The cluster: %s, %s, %s and %s in %s; %s.", count(t.Balancers, "balancer"),
 		count(t.Frontends, "frontend"),
 		count(t.Metadata, "metadata host"), count(t.Backends, "backend"), count(t.Zones, "zone"), count(t.Slots, "slot"))
+	if t.Together {
+		text = fmt.Sprintf("The cluster: %s with all roles in %s; %s.", count(t.Metadata, "machine"), count(t.Zones, "zone"),
+			count(t.Slots, "slot"))
+	}
 	if f.foreign() {
 		text = fmt.Sprintf("The service: %s.", count(max(1, len(f.servers())), "host"))
 	}

@@ -32,7 +32,7 @@ const (
 	securedChance            = 0.1 // a handshake takes a simulated host 100 times as long as a real one
 	mixedChance              = 0.25
 	releaseChance            = 0.02
-	togetherChance           = 0.1
+	togetherChance           = 0.15
 	migrateChance            = 0.5
 	cellsChance              = 0.2
 	slotsChance              = 0.2
@@ -75,24 +75,21 @@ func Draw(seed uint64) *Scenario {
 	}
 	s.Network = drawNetwork(world.Stream(seed, "draw/network"))
 	s.Workload = workload.Draw(world.Stream(seed, "draw/workload"), requestsPerSecondDefault)
+	if edge := world.Stream(seed, "draw/edge"); edge.Float64() < vipsChance {
+		s.Topology.VIPs, s.Topology.Zoned = 1+edge.IntN(3), edge.IntN(2) == 0
+	}
+	if s.Topology.Together && s.Topology.VIPs > 0 { // the balancers that share an address must be in one zone
+		s.Topology.Zones, s.Topology.Zoned = 1, true
+	}
 	d := &drawer{Scenario: s, random: world.Stream(seed, "draw/faults")}
 	s.Yields = d.random.Float64() < yieldsChance
 	s.FaultyPhase = d.between(faultyMin, faultyMax).Round(time.Millisecond)
 	d.faults()
-	if s.Topology.Together {
-		d.folders()
-		d.work()
-		d.rescues()
-		return s // it has no administrators, for only its founders have keys
-	}
 	if workload.DrawAdministrators(&s.Workload, world.Stream(seed, "draw/administrators")) {
 		s.Topology.CooldownSeconds = 0
 	}
 	s.Topology.Protected = world.Stream(seed, "draw/access").Float64() < protectedChance
-	s.Topology.Secured = world.Stream(seed, "draw/keys").Float64() < securedChance
-	if edge := world.Stream(seed, "draw/edge"); edge.Float64() < vipsChance {
-		s.Topology.VIPs, s.Topology.Zoned = 1+edge.IntN(3), edge.IntN(2) == 0
-	}
+	s.Topology.Secured = world.Stream(seed, "draw/keys").Float64() < securedChance && !s.Topology.Together
 	d.random = world.Stream(seed, "draw/cells")
 	d.cells()
 	d.random = world.Stream(seed, "draw/backups")
@@ -117,9 +114,10 @@ func Draw(seed uint64) *Scenario {
 	_, released := ReleaseOf(s.Versions)
 	if !released {
 		d.operators()
-		d.mishaps()
-		d.loss()
 	}
+	d.restarts()
+	d.mishaps()
+	d.losses()
 	for i := range s.Faults {
 		switch f := &s.Faults[i]; {
 		case !released || f.Kind != FullDisk:
@@ -251,7 +249,10 @@ func (d *drawer) slots() {
 // metadata has a metadata host replaced in the seeds that can have it: hosts have keys, no other disk is lost, and no
 // operator is busy with other hosts.
 func (d *drawer) metadata() {
-	if !d.Topology.Secured || d.MovesHosts() || d.BackupEvery > 0 || !d.disksStay() {
+	if !d.Topology.HasHostKeys() || len(d.Faults) == 0 || d.MovesHosts() || !d.disksStay() {
+		return
+	}
+	if d.Topology.Together && d.random.IntN(2) == 0 {
 		return
 	}
 	f := Fault{Kind: MetadataReplaced, At: d.between(firstFault, d.FaultyPhase).Round(time.Millisecond),
@@ -274,7 +275,9 @@ func (d *drawer) shards() {
 		return
 	}
 	d.Topology.Shards = 1 + d.random.IntN(4)
-	d.Topology.Metadata = []int{3, 3, 5}[d.random.IntN(3)]
+	if d.random.IntN(3) == 2 && !d.Topology.Together {
+		d.Topology.Metadata = 5
+	}
 	for i := range d.Faults {
 		for _, names := range [][]string{d.Faults[i].On, d.Faults[i].And} {
 			if at := slices.Index(names, LeaderPrefix+witness.CatalogGroup); at >= 0 && d.random.IntN(3) > 0 {
@@ -294,12 +297,11 @@ func (d *drawer) backups() {
 // versions lets a part of the seeds run two versions of the program. Some hosts begin with the other one. In half of
 // these seeds all hosts get it, one after the other, so that the level may rise. Others go there and back at any time.
 func (d *drawer) versions() {
-	if d.random.Float64() >= mixedChance || slices.Contains(d.Kinds(), OldDisk) || d.BackupEvery > 0 ||
-		slices.Contains(d.Kinds(), SlotsAdded) || slices.Contains(d.Kinds(), MetadataReplaced) {
+	if d.random.Float64() >= mixedChance {
 		return
 	}
 	d.Versions = VersionNext
-	if d.random.IntN(2) == 0 {
+	if d.random.IntN(2) == 0 && d.BackupEvery == 0 { // the backups of releases have known bugs
 		releases := beside()
 		d.Versions = releases[world.Stream(d.Seed, "draw/release").IntN(len(releases))].Name()
 	}

@@ -45,7 +45,7 @@ func (d *drawer) faults() {
 	}
 	quiet := d.random.Float64() < quietChance
 	possible := slices.DeleteFunc(slices.Clone(drawnKinds), func(k drawnKind) bool {
-		return d.Topology.Together && (k.damages || k.oneRole)
+		return d.Topology.Together && d.Topology.VIPs == 0 && k.ofVIPs
 	})
 	var kinds []drawnKind
 	for _, k := range possible {
@@ -79,9 +79,9 @@ func (d *drawer) faults() {
 	slices.SortStableFunc(d.Faults, func(a, b Fault) int { return int(a.At - b.At) })
 }
 
-// rottenBacklog lets parts of long backlogs rot on all hosts, once. The earlier version cannot put them together.
+// rottenBacklog lets parts of long backlogs rot on all hosts, once. Releases cannot put them together.
 func (d *drawer) rottenBacklog() {
-	possible := d.Topology.OpenMessages > 0 && !d.Topology.Together && d.Versions == ""
+	possible := d.Topology.OpenMessages > 0 && d.Offers().All
 	if d.random.Float64() >= rottenBacklogChance || !possible {
 		return
 	}
@@ -183,7 +183,7 @@ type drawnKind struct {
 	kind    FaultKind
 	damages bool // the disk of a victim: data is lost or wrong
 	lasts   bool // it has a duration though nothing lifts it
-	oneRole bool // it needs hosts that have one role each
+	ofVIPs  bool // clients must use a virtual IP
 	draw    func(d *drawer, f *Fault)
 }
 
@@ -223,14 +223,16 @@ var drawnKinds = []drawnKind{
 		f.On, f.At, f.Arg = d.victim(), oldDiskAt, oldDiskImage.Milliseconds()
 	}},
 	{kind: Stop, draw: func(d *drawer, f *Fault) { f.On = d.target() }},
-	{kind: HostAdded, oneRole: true, draw: func(d *drawer, f *Fault) {
+	{kind: HostAdded, draw: func(d *drawer, f *Fault) {
 		d.Topology.Spares = 1
 		f.On = []string{d.spare()}
 	}},
-	{kind: HostDrained, oneRole: true, draw: func(d *drawer, f *Fault) { f.On = []string{d.pick(RoleBackend)} }},
-	{kind: HostRemoved, oneRole: true, draw: func(d *drawer, f *Fault) {
+	{kind: HostDrained, draw: func(d *drawer, f *Fault) { f.On = []string{d.pick(RoleBackend)} }},
+	{kind: HostRemoved, draw: func(d *drawer, f *Fault) {
 		f.On = []string{d.pick(RoleBackend)}
-		d.Topology.Spares = 1
+		if d.Topology.Spares = 1; d.Topology.Together { // three metadata hosts must be left
+			f.On = []string{d.spare()}
+		}
 		d.Faults = append(d.Faults, Fault{At: firstFault, Kind: HostAdded, On: []string{d.spare()}})
 	}},
 	{kind: Pause, lasts: true, draw: func(d *drawer, f *Fault) { f.On = d.target() }},
@@ -259,15 +261,18 @@ var drawnKinds = []drawnKind{
 		}
 	}},
 	{kind: ClockDrift, draw: func(d *drawer, f *Fault) { f.On, f.Arg = d.target(), d.random.Int64N(10_000)-5000 }},
-	{kind: StaleVIP, oneRole: true, draw: func(d *drawer, f *Fault) {
+	{kind: StaleVIP, ofVIPs: true, draw: func(d *drawer, f *Fault) {
 		f.On = d.all(RoleClient)[:1]
 		d.Faults = append(d.Faults, Fault{At: f.At + f.For/4, For: f.For / 2, Kind: Power, On: []string{VIPHolder}})
 	}},
-	{kind: NoPeer, oneRole: true, draw: func(*drawer, *Fault) {}},
+	{kind: NoPeer, ofVIPs: true, draw: func(*drawer, *Fault) {}},
 }
 
 // spare is the backend host that was not there from the beginning.
-func (d *drawer) spare() string { return fmt.Sprintf("%s-%d", RoleBackend, d.Topology.Backends+1) }
+func (d *drawer) spare() string {
+	hosts := d.Topology.Of(RoleBackend)
+	return hosts[slices.IndexFunc(hosts, func(h Host) bool { return h.Spare })].Name
+}
 
 // readAgain repeats a damage and, in half of the cases, restarts its victim soon: that is when journals are read.
 func (d *drawer) readAgain(f *Fault, more int) {
@@ -298,7 +303,7 @@ func (d *drawer) part() string {
 	case 0:
 		return LeaderPrefix + witness.CatalogGroup
 	case 1:
-		if d.Topology.Together {
+		if d.Topology.Together && d.Topology.VIPs == 0 {
 			return d.pick(RoleFrontend)
 		}
 		return VIPHolder

@@ -8,7 +8,7 @@ import (
 	"chasqui/sim/world"
 )
 
-// The permanent losses with which a run can end: see Scenario.Loss.
+// The permanent losses with which a run can end: see Scenario.Losses.
 const (
 	LossHosts        = "lost-hosts"         // two of the three hosts of a slot
 	LossCell         = "lost-cell"          // all machines of the second cell
@@ -20,56 +20,58 @@ const (
 // lostHosts is how many backend hosts LossHosts takes away.
 const lostHosts = 2
 
+// thirdCellChance is the share of the seeds with the removal of a cell that have another cell to lose.
+const thirdCellChance = 0.2
+
 // snapshotSoon is the most entries that a run sends to get a snapshot. Until then the log has all messages.
 const snapshotSoon = 40
 
-// losses are in the order in which a seed tries them. Each chance is among the seeds that can have the loss.
+// losses are in the order in which they happen. Each chance is among the seeds that can have the loss.
 var losses = []struct {
 	name   string
 	chance float64
 	needs  string
 	fits   func(s *Scenario) bool
 }{
-	{LossCell, 0.55, "two cells that stay", func(s *Scenario) bool {
-		return s.Topology.Cells == 2 && !slices.Contains(s.Kinds(), CellRemoved)
-	}},
-	{LossMetadataHost, 0.7, "topology.secured, and no shards or other replacement", func(s *Scenario) bool {
-		return s.Topology.Secured && s.Topology.Shards == 0 && !slices.Contains(s.Kinds(), MetadataReplaced)
+	{LossCell, 0.55, "a second cell that stays", func(s *Scenario) bool {
+		return s.Topology.Cells > 2 || s.Topology.Cells == 2 && !slices.Contains(s.Kinds(), CellRemoved)
 	}},
 	{LossBacklog, 0.33, fmt.Sprint("topology.open_messages, and snapshot_entries of 1 to ", snapshotSoon),
 		func(s *Scenario) bool {
 			t := &s.Topology
 			return t.OpenMessages > 0 && t.SnapshotEntries > 0 && t.SnapshotEntries <= snapshotSoon
 		}},
-	{LossHosts, 0.1, "three backend hosts", func(s *Scenario) bool { return s.Topology.Backends >= 3 }},
-	{LossCatalog, 0.08, "three metadata hosts that stay", func(s *Scenario) bool {
-		return s.Topology.Metadata == 3 && s.Topology.SpareMetadata == 0
+	{LossHosts, 0.1, "three backend hosts with single roles", func(s *Scenario) bool {
+		return s.Topology.Backends >= 3 && !s.Topology.Together
+	}},
+	{LossCatalog, 0.08, "three metadata hosts that stay, with single roles", func(s *Scenario) bool {
+		return s.Topology.Metadata == 3 && !s.Topology.Together && !slices.Contains(s.Kinds(), MetadataReplaced)
+	}},
+	{LossMetadataHost, 0.4, "hosts with keys, and no shards", func(s *Scenario) bool {
+		return s.Topology.HasHostKeys() && s.Topology.Shards == 0
 	}},
 }
 
-// canLose reports whether the run has an operator with all commands for losses.
-func (s *Scenario) canLose() bool {
-	_, released := ReleaseOf(s.Versions)
-	return !released && !s.Topology.Together && s.Topology.Consoles > 0
-}
+// Loses reports whether the run ends with a loss.
+func (s *Scenario) Loses(loss string) bool { return slices.Contains(s.Losses, loss) }
 
-func (s *Scenario) validateLoss() error {
-	var known []string
+func (s *Scenario) validateLosses() error {
+	var known, found []string
 	for _, loss := range losses {
 		switch known = append(known, loss.name); {
-		case loss.name != s.Loss:
-		case !s.canLose() || !loss.fits(s):
-			return fmt.Errorf("scenario: the loss %s needs a console, single roles, no release, and %s", s.Loss, loss.needs)
-		case s.Loss == LossHosts && s.Topology.Replacements < lostHosts:
-			return fmt.Errorf("scenario: the loss %s needs %d topology.replacements", s.Loss, lostHosts)
-		case s.Loss == LossMetadataHost && s.Topology.SpareMetadata != 1:
-			return fmt.Errorf("scenario: the loss %s needs topology.spare_metadata of 1", s.Loss)
-		default:
-			return nil
+		case !s.Loses(loss.name):
+			continue
+		case s.Topology.Consoles == 0 || !loss.fits(s):
+			return fmt.Errorf("scenario: the loss %s needs a console, and %s", loss.name, loss.needs)
+		case loss.name == LossHosts && s.Topology.Replacements < lostHosts:
+			return fmt.Errorf("scenario: the loss %s needs %d topology.replacements", loss.name, lostHosts)
+		case loss.name == LossMetadataHost && s.Topology.SpareMetadata == 0:
+			return fmt.Errorf("scenario: the loss %s needs topology.spare_metadata", loss.name)
 		}
+		found = append(found, loss.name)
 	}
-	if s.Loss != "" {
-		return fmt.Errorf("scenario: loss is %q: %q are possible", s.Loss, known)
+	if !slices.Equal(found, s.Losses) {
+		return fmt.Errorf("scenario: losses is %q: %q are possible, in this order", s.Losses, known)
 	}
 	return nil
 }
@@ -77,21 +79,24 @@ func (s *Scenario) validateLoss() error {
 // endsWith returns what is special about a short run that ends with a loss.
 func endsWith(loss string, t Topology) Scenario {
 	t.Consoles = 1
-	return Scenario{Loss: loss, Mistakes: true, Topology: t, FaultyPhase: time.Second}
+	return Scenario{Losses: []string{loss}, Mistakes: true, Topology: t, FaultyPhase: time.Second}
 }
 
-// loss draws what is lost in the end.
-func (d *drawer) loss() {
-	random := world.Stream(d.Seed, "draw/loss")
+// losses draws what is lost in the end.
+func (d *drawer) losses() {
+	random, t := world.Stream(d.Seed, "draw/loss"), &d.Topology
+	if slices.Contains(d.Kinds(), CellRemoved) && random.Float64() < thirdCellChance {
+		t.Cells++ // which is the one that is removed
+	}
 	for _, loss := range losses {
-		if random.Float64() < loss.chance && d.Loss == "" && d.canLose() && loss.fits(d.Scenario) {
-			d.Loss = loss.name
+		if random.Float64() < loss.chance && loss.fits(d.Scenario) {
+			d.Losses = append(d.Losses, loss.name)
 		}
 	}
-	switch d.Loss {
-	case LossHosts:
-		d.Topology.Replacements = lostHosts
-	case LossMetadataHost:
-		d.Topology.SpareMetadata = 1
+	if d.Loses(LossHosts) {
+		t.Replacements = lostHosts
+	}
+	if d.Loses(LossMetadataHost) {
+		t.SpareMetadata++
 	}
 }

@@ -30,10 +30,9 @@ func (s *Scenario) validateMishaps() error {
 			return fmt.Errorf("scenario: mishaps has %q: %q are possible", mishap, known)
 		case mishap == MishapKeyring && !s.canLoseKeyring():
 			return fmt.Errorf("scenario: the mishap %s needs topology.protected and a network, and cannot come with "+
-				"backups, sleeps, versions, moves, the errand %s or faults that stay", mishap, ErrandKeyring)
+				"backups, the errand %s or faults that stay", mishap, ErrandKeyring)
 		case mishap == MishapCalm && !s.canEndCalmly():
-			return fmt.Errorf("scenario: the mishap %s needs an application, and cannot come with backups, versions, the "+
-				"mishap %s or faults that stay", mishap, MishapKeyring)
+			return fmt.Errorf("scenario: the mishap %s needs an application, and cannot come with faults that stay", mishap)
 		case mishap == MishapUsed && !s.Topology.Protected:
 			return fmt.Errorf("scenario: the mishap %s needs topology.protected", mishap)
 		case mishap != MishapKeyring && mishap != MishapCalm && s.BackupEvery == 0:
@@ -47,16 +46,18 @@ func (s *Scenario) validateMishaps() error {
 
 // canLoseKeyring reports whether the run can end with the loss of the keyring.
 func (s *Scenario) canLoseKeyring() bool {
-	network := &s.Workload.Network
-	return s.Topology.Protected && len(network.Nodes) > 0 && !network.NeedsMover() && s.BackupEvery == 0 &&
-		s.Sleeps == 0 && s.Versions == "" && s.Errand != ErrandKeyring &&
-		!slices.ContainsFunc(s.Faults, func(f Fault) bool { return f.Stays })
+	return s.Topology.Protected && len(s.Workload.Network.Nodes) > 0 && s.BackupEvery == 0 && s.Errand != ErrandKeyring &&
+		s.endsWhole()
+}
+
+// endsWhole reports whether all faults end.
+func (s *Scenario) endsWhole() bool {
+	return !slices.ContainsFunc(s.Faults, func(f Fault) bool { return f.Stays })
 }
 
 // canEndCalmly reports whether the run can end with a healthy cluster that calls the application.
 func (s *Scenario) canEndCalmly() bool {
-	return s.Workload.Network.NeedsApplication() && s.BackupEvery == 0 && s.Versions == "" && !s.Has(MishapKeyring) &&
-		!slices.ContainsFunc(s.Faults, func(f Fault) bool { return f.Stays })
+	return s.Workload.Network.NeedsApplication() && s.endsWhole()
 }
 
 // mishaps draws what happens to backups, to the keyring and to the ports of frontends.
@@ -73,10 +74,10 @@ func (d *drawer) mishaps() {
 	add(MishapDamage, 0.3, backups)
 	add(MishapLoss, 0.5, d.Has(MishapDamage))
 	network.Trial = random.IntN(2) == 0 && backups && network.NeedsKey()
-	add(MishapKeyring, 0.8, d.canLoseKeyring())
-	if d.Has(MishapKeyring) { // the keyring protects the key of the signatures too
+	add(MishapKeyring, 0.4, d.canLoseKeyring())
+	if d.Has(MishapKeyring) && d.Offers().All { // the keyring protects the key of the signatures too
 		network.Sign()
 	}
 	add(MishapUsed, 0.15, backups && d.Topology.Protected)
-	add(MishapCalm, 0.7, d.canEndCalmly())
+	add(MishapCalm, 0.4, d.canEndCalmly())
 }

@@ -30,7 +30,7 @@ const (
 // errands returns those that the cluster can have.
 func (s *Scenario) errands() (possible []string) {
 	t := &s.Topology
-	if t.Consoles == 0 || t.Together {
+	if t.Consoles == 0 {
 		return nil
 	}
 	if t.Protected {
@@ -62,16 +62,18 @@ func (d *drawer) operators() {
 	d.Views = world.Stream(d.Seed, "draw/views").Float64() < viewsChance
 	random = world.Stream(d.Seed, "draw/rare")
 	d.SmallLimits = random.Float64() < smallLimitsChance
-	if random.Float64() < restartsChance {
-		d.Restarts = []string{RoleBackend, RoleMetadata}[random.IntN(2)]
-	}
 	if random.Float64() < rebalanceChance && d.Topology.MigrateEvery > 0 { // the leader waits while a partition migrates
 		d.Topology.Rebalances, d.Topology.MigrateEvery = true, 0
 	}
 	workload.DrawEpisodes(&d.Workload, random, d.disksStay() && !slices.Contains(d.Kinds(), CellRemoved), d.Sleeps > 0)
-	// A backup would keep the limit, and the restored cluster might not drain in time.
-	if random := world.Stream(d.Seed, "draw/queue-rate"); random.Float64() < queueRateChance && d.Topology.Protected &&
-		d.BackupEvery == 0 {
+	if random := world.Stream(d.Seed, "draw/queue-rate"); random.Float64() < queueRateChance && d.Topology.Protected {
 		d.Topology.QueueRate, d.Topology.QueueRateFor = 2<<random.IntN(3), time.Duration(4+random.IntN(12))*time.Second
+	}
+}
+
+// restarts draws which hosts an operator stops in the end.
+func (d *drawer) restarts() {
+	if random := world.Stream(d.Seed, "draw/restarts"); random.Float64() < restartsChance {
+		d.Restarts = []string{RoleBackend, RoleMetadata}[random.IntN(2)]
 	}
 }

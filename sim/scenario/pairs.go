@@ -8,15 +8,15 @@ import (
 
 // Features names what a scenario has besides faults, in order of names.
 func (s *Scenario) Features() []string {
-	t, names := &s.Topology, append(s.Workload.Features(), s.Mishaps...)
+	t, names := &s.Topology, slices.Concat(s.Workload.Features(), s.Mishaps, s.Losses)
 	_, released := ReleaseOf(s.Versions)
 	for name, has := range map[string]bool{
-		"access-keys": t.Protected, "host-keys": t.Secured, "serve": t.Together, "virtual-ips": t.VIPs > 0,
+		"access-keys": t.Protected, "host-keys": t.HasHostKeys(), "serve": t.Together, "virtual-ips": t.VIPs > 0,
 		"cells": t.Cells > 1, "shards": t.Shards > 0, "migrations": t.Migrates(), "backlog": t.OpenMessages > 0,
 		"backups": s.BackupEvery > 0, "next-version": s.Versions == VersionNext, "release": released,
 		"sleeps": s.Sleeps > 0, "mistakes": s.Mistakes, "errands": s.Errand != "", "issuer": t.Issuer,
 		"queue-rate": t.QueueRate > 0, "views": s.Views, "restarts": s.Restarts != "", "small-limits": s.SmallLimits,
-		"rebalancing": t.Rebalances, "export": s.ExportAt > 0, s.Loss: s.Loss != "",
+		"rebalancing": t.Rebalances, "export": s.ExportAt > 0,
 	} {
 		if has {
 			names = append(names, name)
@@ -76,41 +76,21 @@ func Unmet(first uint64, seeds int) (unmet []Pair) {
 var apart = []struct {
 	some, others, why string
 }{
-	{"shards", "cells fifo-topic group seek cell-removed slots-added", "the product refuses them together"},
+	{"shards", "cells fifo-topic group seek forwarded-copies cell-removed slots-added lost-cell lost-metadata-host " +
+		"metadata-replaced", "the product refuses them together"},
 	{"leaderless", "cell-removed", "a queue without a leader stays in its cell, so the product refuses the removal"},
+	{MishapKeyring, "backups", "the product refuses a backup whose keyring is lost"},
+	{"lost-catalog", "metadata-replaced", "only the metadata hosts that founded a cluster can recover from this loss"},
+	{"serve", "lost-catalog lost-hosts", "the product refuses to go on without two of its first three machines"},
 	{"release", "backups backlog-rot deleted-subscriber deleted-topic fifo-source fifo-topic forward http-subscriber " +
 		"key-service long-delays pause receive-rate retry-delays schedule source subscription webhook " +
 		"errands mistakes move-command issuer largest-message limits attempt-ids changed-delay queue-rate views " +
-		"stray-webhooks subscription-redrive topic-signatures webhook-github webhook-s3 webhook-standard webhook-stripe",
+		"stray-webhooks subscription-redrive topic-signatures webhook-github webhook-s3 webhook-standard webhook-stripe " +
+		"damaged-at-fifo-source source-of-chasqui source-of-dead-letters webhook-command forwarded-copies",
 		"releases lack it, or have known bugs in it"},
-	{"release serve", "damaged-at-fifo-source source-of-chasqui source-of-dead-letters webhook-command", unable},
-	{"release", "forwarded-copies", unable},
-	{"release serve", "episodes rebalancing restarts small-limits", unable},
-	{"shards", "forwarded-copies", "the product refuses logs with shards"},
+	{"release", "episodes rebalancing small-limits", "the durations and limits of a release cannot be shrunk"},
 	{"release", "next-version", "a run has two versions at most"},
-	{"lost-backlog lost-catalog", "lost-cell lost-hosts lost-metadata-host", oneLoss},
-	{"lost-backlog", "lost-catalog", oneLoss}, {"lost-cell lost-hosts", "lost-metadata-host", oneLoss},
-	{"lost-cell", "lost-hosts cell-removed", oneLoss},
-	{"lost-catalog lost-metadata-host", "metadata-replaced", oneLoss},
-	{"shards", "lost-cell lost-metadata-host", "the product refuses them together"},
-	{"release serve", "lost-backlog lost-catalog lost-cell lost-hosts lost-metadata-host", unable},
-
-	{"next-version release", "metadata-replaced old-disk slots-added", unable},
-	{"next-version", "backups backlog-rot", unable},
-	{"backups", "exchange metadata-replaced queue-rate", unable},
-	{"shards", "metadata-replaced", unable},
-	{MishapKeyring, "backups exchange move-command next-version release serve sleeps webhook-command", unable},
-	{MishapCalm, "backups exchange lost-keyring next-version release serve", unable},
-	{"serve", "access-keys backups cells host-keys key-service migrations next-version release restored-queues shards " +
-		"virtual-ips backlog-rot bit-rot cell-removed exchange host-added host-drained host-removed metadata-replaced " +
-		"errands issuer mistakes move-command misdirected-write no-peer old-disk slots-added stale-vip wipe " +
-		"queue-rate views", unable},
 }
-
-const (
-	unable  = "the simulator cannot run them together"
-	oneLoss = "a run loses one thing permanently, and nothing that an operator has replaced or removed"
-)
 
 // ofBackups are features that only runs with backups have.
 var ofBackups = []string{MishapStall, MishapCopy, MishapDamage, MishapLoss, MishapUsed, "retired-key"}

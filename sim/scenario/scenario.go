@@ -59,8 +59,8 @@ type Scenario struct {
 	// Sleeps is how often all hosts sleep at the end of the run, each time for minutes or months. Unless it is 0, one
 	// more sleep follows that outlasts all deadlines.
 	Sleeps int `json:"sleeps,omitempty"`
-	// Loss says what is lost permanently when all else is over, such as LossHosts; empty is nothing.
-	Loss string `json:"loss,omitempty"`
+	// Losses say what is lost permanently when all else is over, such as LossHosts, one after the other.
+	Losses []string `json:"losses,omitempty"`
 	// Mistakes has operators interrupt and repeat the commands that change something.
 	Mistakes bool `json:"mistakes,omitempty"`
 	// Errand names some commands that an operator types, such as ErrandUser; empty is none.
@@ -139,7 +139,7 @@ func (s *Scenario) Validate() error {
 	if err := s.validateMishaps(); err != nil {
 		return err
 	}
-	if err := s.validateLoss(); err != nil {
+	if err := s.validateLosses(); err != nil {
 		return err
 	}
 	if s.Errand != "" && !slices.Contains(s.errands(), s.Errand) {
@@ -148,6 +148,9 @@ func (s *Scenario) Validate() error {
 	if s.Restarts != "" && (s.Restarts != RoleBackend && s.Restarts != RoleMetadata || s.Topology.Consoles == 0) {
 		return fmt.Errorf("scenario: restarts is %q: %s and %s are possible, with a console", s.Restarts, RoleBackend,
 			RoleMetadata)
+	}
+	if t := &s.Topology; t.Together && (t.Secured || t.Replacements > 0) {
+		return errors.New("scenario: topology.together excludes secured and replacements: its hosts make their own keys")
 	}
 	if s.Topology.Issuer && !s.Topology.Protected {
 		return errors.New("scenario: topology.issuer needs topology.protected")
@@ -217,7 +220,7 @@ func (s *Scenario) consoles() int {
 	if s.BackupEvery > 0 {
 		consoles++ // that of who makes backups
 	}
-	if s.Topology.Protected || s.Topology.Secured || s.Topology.VIPs > 0 {
+	if s.Topology.HasAdministrator() {
 		consoles++ // the last one, which must not be the thief's
 	}
 	return consoles

@@ -29,9 +29,9 @@ type Topology struct {
 	Backends  int `json:"backends"`
 	// Spares are further backend hosts, which do not run before a fault adds them.
 	Spares int `json:"spares,omitempty"`
-	// Replacements are backend hosts that take the places of those that Scenario.Loss takes away.
+	// Replacements are backend hosts that take the places of those that Scenario.Losses take away.
 	Replacements int `json:"replacements,omitempty"`
-	// SpareMetadata are metadata hosts that take the places of lost ones. They need Secured.
+	// SpareMetadata are metadata hosts that take the places of lost ones. They need Secured or Together.
 	SpareMetadata int `json:"spare_metadata,omitempty"`
 	Clients       int `json:"clients"`
 	// Cells is the number of cells; 0 is one. Backends and Slots describe the first cell, and each further one has
@@ -59,7 +59,7 @@ type Topology struct {
 	// QueueRateFor, if it is not 0, has the operator lift that limit after so long, or when the faults end.
 	QueueRateFor time.Duration `json:"queue_rate_for,omitempty"`
 	// Together has the cluster founded by as many hosts as Metadata says, each with all roles in one process. Balancers,
-	// Frontends and Backends count for nothing then.
+	// Frontends and Backends count for nothing then. Spares and the hosts of further cells have all roles but metadata.
 	Together bool `json:"together,omitempty"`
 	Zones    int  `json:"zones"`
 	// VIPs is how many virtual IPs an administrator gives to the balancers. With 0 they have one, by their command lines.
@@ -101,6 +101,8 @@ type Host struct {
 	Spare bool
 	// Cell is the cell number of a manager or a backend host, from 0.
 	Cell int
+	// Later is set for a host of RoleServe that is no metadata host.
+	Later bool
 }
 
 // cellBackends is the number of backend hosts, and of managers, of each cell but the first.
@@ -116,11 +118,15 @@ func (p Host) Serves() bool {
 
 // Has reports whether the host has a role.
 func (p Host) Has(role string) bool {
-	return p.Role == role || p.Role == RoleServe && (role == RoleMetadata || role == RoleBackend || role == RoleFrontend)
+	if p.Role != RoleServe {
+		return p.Role == role
+	}
+	return role == RoleMetadata && !p.Later || role == RoleManager && p.Cell > 0 ||
+		slices.Contains([]string{RoleServe, RoleBackend, RoleFrontend, RoleBalancer}, role)
 }
 
 // Joins reports whether the host joins with a token, and has no key before.
-func (p Host) Joins() bool { return p.Spare && p.Role == RoleMetadata }
+func (p Host) Joins() bool { return p.Spare && p.Has(RoleMetadata) || p.Later }
 
 // KeepsData reports whether the host stores what it has promised.
 func (p Host) KeepsData() bool {
@@ -139,38 +145,50 @@ func (p Host) Admin() string { return fmt.Sprintf("%s:%d", p.IP, adminPort) }
 // SlotCount returns the number of slots of all cells in the beginning.
 func (t *Topology) SlotCount() int { return t.Slots * max(1, t.Cells) }
 
+// hostGroup is hosts of one role. The numbers in their names begin after from.
+type hostGroup struct {
+	role              string
+	count, from, cell int
+	// spares is how many of the last ones are spare.
+	spares int
+	later  bool
+}
+
+func (t *Topology) groups() []hostGroup {
+	others := []hostGroup{{role: RoleClient, count: t.Clients}, {role: RoleConsole, count: t.Consoles},
+		{role: RoleApplication, count: t.Applications}}
+	if t.Together {
+		groups := slices.Concat([]hostGroup{{role: RoleServe, count: t.Metadata}}, others,
+			[]hostGroup{{role: RoleServe, count: t.Spares, from: t.Metadata, spares: t.Spares, later: true}})
+		from := t.Metadata + t.Spares
+		for cell := 1; cell < t.Cells; cell, from = cell+1, from+cellBackends {
+			groups = append(groups, hostGroup{role: RoleServe, count: cellBackends, from: from, cell: cell, later: true})
+		}
+		return append(groups, hostGroup{role: RoleServe, count: t.SpareMetadata, from: from, spares: t.SpareMetadata})
+	}
+	groups := append([]hostGroup{
+		{role: RoleMetadata, count: t.Metadata + t.SpareMetadata, spares: t.SpareMetadata},
+		{role: RoleBackend, count: t.Backends + t.Spares, spares: t.Spares},
+		{role: RoleFrontend, count: t.Frontends}, {role: RoleBalancer, count: t.Balancers},
+	}, others...)
+	from := t.Backends + t.Spares
+	for cell := 1; cell < t.Cells; cell, from = cell+1, from+cellBackends {
+		groups = append(groups,
+			hostGroup{role: RoleManager, count: cellBackends, from: cellBackends * (cell - 1), cell: cell},
+			hostGroup{role: RoleBackend, count: cellBackends, from: from, cell: cell})
+	}
+	return append(groups, hostGroup{role: RoleBackend, count: t.Replacements, from: from, spares: t.Replacements})
+}
+
 // Hosts lays the hosts out over the zones, those of each role round robin.
 func (t *Topology) Hosts() []Host {
-	type group struct {
-		role              string
-		count, from, cell int
-	}
-	groups := []group{
-		{role: RoleMetadata, count: t.Metadata + t.SpareMetadata}, {role: RoleBackend, count: t.Backends + t.Spares},
-		{role: RoleFrontend, count: t.Frontends}, {role: RoleBalancer, count: t.Balancers},
-		{role: RoleClient, count: t.Clients}, {role: RoleConsole, count: t.Consoles},
-		{role: RoleApplication, count: t.Applications},
-	}
-	if t.Together {
-		groups = []group{{role: RoleServe, count: t.Metadata}, {role: RoleClient, count: t.Clients},
-			{role: RoleConsole, count: t.Consoles}, {role: RoleApplication, count: t.Applications}}
-	}
-	for cell := 1; cell < t.Cells; cell++ {
-		from := cellBackends * (cell - 1)
-		groups = append(groups, group{RoleManager, cellBackends, from, cell}, group{RoleBackend, cellBackends,
-			t.Backends + t.Spares + from, cell})
-	}
-	groups = append(groups, group{role: RoleBackend, count: t.Replacements,
-		from: t.Backends + t.Spares + cellBackends*max(0, t.Cells-1)})
 	var all []Host
-	for kind, group := range groups {
+	for kind, group := range t.groups() {
 		for i := range group.count {
 			zone := i % t.Zones
 			all = append(all, Host{
 				Role: group.role, Name: fmt.Sprintf("%s-%d", group.role, group.from+i+1), Zone: zone, Cell: group.cell,
-				IP: fmt.Sprintf("10.%d.%d.%d", zone+1, kind+1, i+1),
-				Spare: group.cell == 0 && (group.role == RoleBackend && group.from+i >= t.Backends ||
-					group.role == RoleMetadata && i >= t.Metadata),
+				IP: fmt.Sprintf("10.%d.%d.%d", zone+1, kind+1, i+1), Spare: i >= group.count-group.spares, Later: group.later,
 			})
 		}
 	}
@@ -203,3 +221,11 @@ func (t *Topology) Of(role string) []Host {
 
 // Migrates reports whether the cluster moves and splits partitions by itself.
 func (t *Topology) Migrates() bool { return t.MigrateEvery > 0 || t.Rebalances }
+
+// HasHostKeys reports whether hosts know one another by their keys.
+func (t *Topology) HasHostKeys() bool { return t.Secured || t.Together }
+
+// HasAdministrator reports whether the cluster needs commands before it is complete. The last console is for them.
+func (t *Topology) HasAdministrator() bool {
+	return t.Protected || t.Secured || t.VIPs > 0 || t.Together && t.Cells > 1
+}

@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 )
@@ -28,7 +29,7 @@ func (r *Run) EndPolls() {
 // there. All messages have arrived when Running returns 0.
 func (r *Run) SendCalmly(key func() *Key) {
 	// A receive that needs the key service may count, although that service cannot be reached.
-	r.with(func(l *ledger) { l.calm = !r.network.NeedsKey() })
+	r.with(func(l *ledger) { l.calm, r.calmAt = !r.network.NeedsKey(), cmp.Or(r.calmAt, r.options.Env(0).Now()) })
 	for _, s := range r.sources {
 		s.producers = sendThere
 	}
@@ -76,9 +77,15 @@ func (r *Run) SendBacklogs(wait time.Duration) {
 	r.startConsumers("backlog-")
 }
 
-// EndCalm says that later messages may meet faults again.
+// EndCalm says that messages may meet faults again, and that the network may go on once more.
 func (r *Run) EndCalm() {
-	r.with(func(l *ledger) { l.calm = false })
+	r.with(func(l *ledger) {
+		l.calm, l.slept = false, false
+		for _, m := range l.messages {
+			// A source does not get such a message back after a restoration, because it would overtake older ones.
+			m.calm, m.atSource = false, m.atSource && m.offeredAt < r.calmAt
+		}
+	})
 	for _, s := range r.sources {
 		s.producers, s.showsOnce, s.deletesOnReceive = sendHere, false, false
 	}

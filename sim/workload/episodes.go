@@ -74,7 +74,7 @@ func (r *Run) startEpisodes() {
 			defer r.ended(&r.movers)
 			t.drains = true
 			t.client.tried = func(action string, succeeded bool) {
-				if r.tried(action, succeeded); slices.Contains([]string{"SendMessage", "Publish", "Subscribe", "webhook"}, action) {
+				if r.tried(action, succeeded); slices.Contains([]string{"SendMessage", "Publish", "Subscribe"}, action) {
 					r.with(func(*ledger) { r.episodeSends++ })
 				}
 			}

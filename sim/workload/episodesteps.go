@@ -177,7 +177,7 @@ func (e *episode) upload() {
 	e.do("CreateQueue", createRequest{QueueName: e.named("queue"), Attributes: webhookAttributes("")}, &made)
 	body := append([]byte(e.body()), 0, 0xff)
 	e.client.webhook = &webhook{target: account + "/" + e.named("queue"), token: e.body()}
-	e.insist(func() reply { return e.ask("webhook", body, 0) })
+	e.insist(func() reply { return e.ask("SendMessage", body, 0) }) // as which the service counts it
 	e.client.webhook = nil
 	e.expect("an upload", []string{base64.StdEncoding.EncodeToString(body)}, e.from(made.QueueURL))
 }

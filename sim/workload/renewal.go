@@ -12,7 +12,7 @@ import (
 // SendDoomed has the ways into topics, or the other ones, bring one more message. No consumer takes it.
 func (r *Run) SendDoomed(key func() *Key, topics bool) {
 	r.options.Key = key
-	r.with(func(*ledger) { r.restored, r.now, r.producers = true, draining, 1 }) // until Resume
+	r.with(func(*ledger) { r.restored, r.arrived, r.now, r.producers = true, false, draining, 1 }) // until Resume
 	for _, s := range r.senders {
 		if s.Kind != ScheduleEdge && (s.to.Kind == TopicNode) == topics {
 			r.startAt(s.name+"-doomed", s.to, true, s.run)

@@ -111,6 +111,8 @@ type Run struct {
 	retired bool
 	// episodeSends counts the requests of episodes that may have brought a message.
 	episodeSends int
+	// calmAt is when SendCalmly was first called, or 0.
+	calmAt time.Duration
 	// passive says that the cluster is a copy, which must not push or fetch.
 	passive bool
 }

@@ -71,7 +71,7 @@ func (r *Run) UnderWay(from, to time.Duration) int {
 // has the messages of the network that must arrive again.
 func (r *Run) Rewind(began, ended time.Duration) {
 	r.with(func(l *ledger) {
-		r.restored, r.now = true, draining
+		r.restored, r.arrived, r.now = true, false, draining
 		r.producers++ // until Resume
 		r.retired = r.triedAt > 0 && r.triedAt < began
 		l.rewind(began, ended)

@@ -25,12 +25,13 @@ type Stock struct {
 	Checks int
 
 	asker    asker
+	prefix   string // of the names of its queues
 	queues   []*stockQueue
 	bodies   map[string]*StockMessage
 	failures []string
 }
 
-// StockKind is a kind of queue, and the name of the queue to which a Stock sends.
+// StockKind is a kind of queue, and the end of the name of the queue to which a Stock sends.
 type StockKind string
 
 // The kinds of queues.
@@ -67,6 +68,8 @@ type stockQueue struct {
 	// to is the URL for sends, and from that for consumers.
 	to, from    string
 	hiddenUntil time.Duration
+	// abandoned says that an operator has deleted one of the queues.
+	abandoned bool
 	// kept is the receipt handle of the message keptOf, on which a slow consumer works.
 	kept   string
 	keptOf *StockMessage
@@ -81,9 +84,9 @@ const (
 	stockRetention = "86461"
 )
 
-// NewStock creates the queues. The standard queue gets so many partitions.
-func NewStock(env Env, endpoint string, key *Key, partitions int, kinds ...StockKind) *Stock {
-	s := &Stock{asker: newAsker(env, endpoint, key, "stock"), bodies: map[string]*StockMessage{}}
+// NewStock creates the queues, whose names begin with prefix. The standard queue gets so many partitions.
+func NewStock(env Env, endpoint string, key *Key, prefix string, partitions int, kinds ...StockKind) *Stock {
+	s := &Stock{asker: newAsker(env, endpoint, key, prefix+"stock"), prefix: prefix, bodies: map[string]*StockMessage{}}
 	for _, kind := range kinds {
 		q := &stockQueue{kind: kind, latest: map[string]int{}}
 		switch name := string(kind); kind {
@@ -95,7 +98,7 @@ func NewStock(env Env, endpoint string, key *Key, partitions int, kinds ...Stock
 			q.from = q.to
 		case StockLog:
 			q.to = s.create(name, "ChasquiRetention", "log")
-			q.from = s.create("stock-group", "ChasquiLog", name, "ChasquiStart", "earliest")
+			q.from = s.create("stock-group", "ChasquiLog", prefix+name, "ChasquiStart", "earliest")
 		case StockFailing:
 			q.from = s.create("stock-dead")
 			q.to = s.create(name, "RedrivePolicy",
@@ -106,9 +109,17 @@ func NewStock(env Env, endpoint string, key *Key, partitions int, kinds ...Stock
 	return s
 }
 
-// until repeats a request until it succeeds. doubtful says that an earlier attempt may have taken effect too.
-func (s *Stock) until(action string, request, answer any) (doubtful bool) {
-	for body := encode(request); ; s.asker.env.Sleep(agingPause) {
+// Abandon says that an operator has deleted a queue, perhaps one of the client's. Its messages are not demanded then.
+func (s *Stock) Abandon(path string) {
+	for _, q := range s.queues {
+		q.abandoned = q.abandoned || strings.HasSuffix(q.to, "/"+path) || strings.HasSuffix(q.from, "/"+path)
+	}
+}
+
+// until repeats a request until it succeeds, or q is abandoned. q may be nil. doubtful says that an earlier attempt may
+// have taken effect too.
+func (s *Stock) until(q *stockQueue, action string, request, answer any) (doubtful bool) {
+	for body := encode(request); q == nil || !q.abandoned; s.asker.env.Sleep(agingPause) {
 		r := s.asker.call(action, body, seconds(collectWait))
 		doubtful = doubtful || r.doubtful || r.outcome == linearizability.Unknown
 		if r.outcome == linearizability.OK && json.Unmarshal(r.body, answer) == nil {
@@ -117,6 +128,7 @@ func (s *Stock) until(action string, request, answer any) (doubtful bool) {
 		}
 		s.Waits = fmt.Sprintf("%s %s: %s %s", action, body, r.code, r.body)
 	}
+	return false
 }
 
 // create makes a queue. settings are names and values by turns.
@@ -126,13 +138,13 @@ func (s *Stock) create(name string, settings ...string) (url string) {
 		attributes[pair[0]] = pair[1]
 	}
 	var created createAnswer
-	s.until("CreateQueue", createRequest{QueueName: name, Attributes: attributes}, &created)
+	s.until(nil, "CreateQueue", createRequest{QueueName: s.prefix + name, Attributes: attributes}, &created)
 	return created.QueueURL
 }
 
 func (s *Stock) attribute(url, name string) string {
 	var answer attributesAnswer
-	s.until("GetQueueAttributes", getAttributesRequest{QueueURL: url, AttributeNames: []string{name}}, &answer)
+	s.until(nil, "GetQueueAttributes", getAttributesRequest{QueueURL: url, AttributeNames: []string{name}}, &answer)
 	return answer.Attributes[name]
 }
 
@@ -155,7 +167,10 @@ func (s *Stock) Send(count int) {
 				fields.MessageGroupID, fields.MessageDeduplicationID = m.group, fmt.Sprintf("%04d", m.number)
 			}
 			var answer sentAnswer
-			m.Doubtful = s.until("SendMessage", sendRequest{QueueURL: q.to, sendFields: fields}, &answer) && m.group == ""
+			m.Doubtful = s.until(q, "SendMessage", sendRequest{QueueURL: q.to, sendFields: fields}, &answer) && m.group == ""
+			if q.abandoned {
+				continue
+			}
 			m.ID, m.Sent = answer.MessageID, s.asker.env.Now()
 			s.Messages, s.bodies[m.Body] = append(s.Messages, m), m
 		}
@@ -167,13 +182,13 @@ func (s *Stock) receive(q *stockQueue, wait int, fate Fate) (found []receivedMes
 	var answer receiveAnswer
 	if q.kind == StockFailing { // the second receive moves what the first one has brought
 		for range 2 {
-			s.until("ReceiveMessage", receiveRequest{QueueURL: q.to, MaxNumberOfMessages: 10, VisibilityTimeout: new(0)},
+			s.until(q, "ReceiveMessage", receiveRequest{QueueURL: q.to, MaxNumberOfMessages: 10, VisibilityTimeout: new(0)},
 				&struct{}{})
 		}
 	}
 	request := receiveRequest{QueueURL: q.from, MaxNumberOfMessages: 10, WaitTimeSeconds: wait,
 		VisibilityTimeout: new(stockHold)}
-	if s.until("ReceiveMessage", request, &answer) {
+	if s.until(q, "ReceiveMessage", request, &answer) {
 		s.hide(q)
 	}
 	for _, got := range answer.Messages {
@@ -250,7 +265,7 @@ func (s *Stock) Drain(fate Fate) (missing *StockMessage) {
 		}
 	}
 	for _, m := range s.Messages {
-		if lost, _ := fate(m); !m.Arrived && !lost {
+		if lost, _ := fate(m); !m.Arrived && !lost && !m.queue.abandoned {
 			return m
 		}
 	}
@@ -265,6 +280,9 @@ func (m *StockMessage) String() string {
 // CheckSettings demands that the queues still have their settings, and that a new queue is empty.
 func (s *Stock) CheckSettings() {
 	for _, q := range s.queues {
+		if q.abandoned {
+			continue
+		}
 		if got := s.attribute(q.from, "MessageRetentionPeriod"); got != stockRetention {
 			s.fail("%s has the retention %q instead of %s", q.from, got, stockRetention)
 		}

@@ -161,6 +161,20 @@ func (w *World) SetName(name string, addresses ...string) { w.links.names[name] 
 // Resolve returns the addresses of a name.
 func (w *World) Resolve(name string) []string { return slices.Clone(w.links.names[name]) }
 
+// withIP replaces the name of a host in an address by its IP address. An address with only a port means all addresses.
+func (w *World) withIP(address string) string {
+	name, port, _ := strings.Cut(address, ":")
+	if name == "" {
+		return "0.0.0.0:" + port
+	}
+	for _, h := range w.hosts {
+		if h.Name() == name {
+			return h.ip + ":" + port
+		}
+	}
+	return address
+}
+
 // route returns the host that packets to ip go to, or nil.
 func (l *links) route(from *Host, ip string) *Host {
 	if isLoopback(ip) {
@@ -180,7 +194,7 @@ func (l *links) route(from *Host, ip string) *Host {
 // Listen begins to accept connections.
 func (h *Host) Listen(address string) (uint32, abi.Errno) {
 	h.enter()
-	ip, port, ok := splitAddress(address)
+	ip, port, ok := splitAddress(h.w.withIP(address))
 	if !ok {
 		return 0, abi.Invalid
 	}

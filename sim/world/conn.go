@@ -275,6 +275,7 @@ func (h *Host) dropConnections(tell bool) {
 // Dial begins a connection.
 func (h *Host) Dial(address string) (uint32, abi.Errno) {
 	h.enter()
+	address = h.w.withIP(address)
 	ip, port, ok := splitAddress(address)
 	if !ok || port == 0 && !isLocal(ip) {
 		return 0, abi.Invalid

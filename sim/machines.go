@@ -1,0 +1,129 @@
+package sim
+
+import (
+	"errors"
+	"io/fs"
+	"slices"
+	"strings"
+
+	"chasqui/sim/scenario"
+	"chasqui/sim/workload"
+)
+
+// What an operator does with machines of "chasqui serve" once they have founded their cluster, as in docs/cluster.md.
+
+const (
+	// machineFolder is where a console has the files of the machine to which the operator has logged in.
+	machineFolder = "machine"
+	// A machine has foundersName when the cluster is founded, and clusterName for the commands that run on it.
+	foundersName, clusterName = hostKeyName + ".founders", "cluster.json"
+)
+
+// isOwnFile reports whether a machine has made a file for itself or for commands. All its other files are data.
+func isOwnFile(name string) bool {
+	return strings.HasPrefix(name, hostKeyName) || name == pinsName || name == keyringName
+}
+
+// has reports whether a host's disk has a file.
+func (m *member) has(name string) bool {
+	_, err := m.disk.Get(name)
+	return err == nil
+}
+
+// founded reports whether all founders know that they have founded the cluster, or did so before they lost their disks.
+func (r *run) founded() bool {
+	return !slices.ContainsFunc(r.ofRole(scenario.RoleMetadata), func(m *member) bool {
+		return !m.spec.Joins() && !m.rejoin && !m.has(foundersName)
+	})
+}
+
+// soundMachine returns a metadata host that has all its files, or nil. It prefers a host that runs.
+func (r *run) soundMachine() (found *member) {
+	for _, m := range r.ofRole(scenario.RoleMetadata) {
+		if m.presence != removed && m.harm != damaged && m.image == nil && !m.invited && !m.spec.Joins() &&
+			m.has(foundersName) && m.has(clusterName) && (found == nil || !found.host.Running()) {
+			found = m
+		}
+	}
+	return found
+}
+
+// onMachine lets a command find the cluster as on one of the first three machines.
+const onMachine = "--data=/data/" + machineFolder
+
+// logIn prepares such a command. A simulated host runs only one program, so the console gets the files that the command
+// reads on the machine. The operator has taken away the file with the last root key.
+func (c *console) logIn(env workload.Env) {
+	m := c.run.soundMachine()
+	for ; m == nil; m = c.run.soundMachine() {
+		env.Sleep(tokenPause)
+	}
+	files := map[string][]byte{}
+	for _, file := range m.disk.Files() {
+		if isOwnFile(file.Name) || file.Name == clusterName {
+			files[machineFolder+"/"+file.Name], _ = m.disk.Get(file.Name) // it is listed
+		}
+	}
+	c.run.put(c.member.files, c.member.spec.Name, files)
+	if err := c.member.files.Remove(machineFolder + "/root-key"); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		c.run.world.Fail(err)
+	}
+}
+
+// inviteLine returns the command that prints the token for a host.
+func inviteLine(p scenario.Host) []string {
+	switch {
+	case p.Role != scenario.RoleServe:
+		return []string{"host", "invite", p.Name, p.Role, p.RPC()}
+	case p.Spare && !p.Later:
+		return []string{"host", "invite", p.Name, "--role=metadata+all"}
+	}
+	return []string{"host", "invite", p.Name, "--role=all"}
+}
+
+// tokenIn returns the last token in the output of a command.
+func tokenIn(said string) string {
+	return strings.Fields(said[strings.LastIndex(said, tokenPrefix):])[0]
+}
+
+// insist repeats a command on the last console until it succeeds, and returns its output.
+func (r *run) insist(env workload.Env, command ...string) (said string) {
+	for ; ; env.Sleep(keyRetry) {
+		if end := r.consoles[len(r.consoles)-1].Run(env, command, 0); succeeded(end) {
+			return end.Said
+		}
+	}
+}
+
+// inviteMachine gets a token for a machine that waits for one.
+func (r *run) inviteMachine(m *member) {
+	r.operator.Go("invitation", func() { m.token = tokenIn(r.insist(r.operator, inviteLine(m.spec)...)) })
+}
+
+// reinvite has the key of a machine revoked whose disk is lost, and starts the machine with a new token.
+func (r *run) reinvite(m *member) {
+	m.invited = true
+	if m.awaitsToken {
+		return
+	}
+	m.awaitsToken = true
+	r.operator.Go("invitation", func() {
+		r.insist(r.operator, "host", "revoke", m.spec.Name)
+		m.token, m.awaitsToken = tokenIn(r.insist(r.operator, inviteLine(m.spec)...)), false
+	})
+}
+
+// addCells gets the tokens for the machines of all further cells.
+func (r *run) addCells(env workload.Env) {
+	t := &r.scenario.Topology
+	for cell := 1; cell < t.Cells && t.Together; cell++ {
+		env.Go("cell", func() {
+			names := firstMachines(t, cell)
+			said := r.insist(env, append([]string{"cell", "add", scenario.CellName(cell)}, names...)...)
+			for _, name := range slices.Backward(names) {
+				r.member(name).token = tokenIn(said)
+				said = said[:strings.LastIndex(said, tokenPrefix)]
+			}
+		})
+	}
+}
