@@ -70,9 +70,10 @@ func (r *restoring) eachOf(ctx context.Context, step string, rank func(*catalog.
 func (r *restoring) bringAll(ctx context.Context) error {
 	// Accounts that had queues before their first data key have unencrypted messages. The order is kept, so that this
 	// catalog knows that too.
-	foreign := map[string]error{}
+	// Only the first key of an account waits. Otherwise an early send would make its own key for a key service.
+	foreign, waits := map[string]error{}, func(key *catalog.DataKey) bool { return key.AfterQueues && key.KMS == "" }
 	for _, key := range r.backup.keys {
-		if err := r.bringKey(ctx, key, !key.AfterQueues, foreign); err != nil {
+		if err := r.bringKey(ctx, key, !waits(key), foreign); err != nil {
 			return err
 		}
 	}
@@ -85,7 +86,7 @@ func (r *restoring) bringAll(ctx context.Context) error {
 		return err
 	}
 	for _, key := range r.backup.keys {
-		if key.AfterQueues {
+		if waits(key) {
 			if err := r.bringKey(ctx, key, true, foreign); err != nil {
 				return err
 			}

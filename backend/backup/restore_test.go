@@ -326,6 +326,28 @@ func TestARetiredKeyConcernsOnlyItsMessages(t *testing.T) {
 	}
 }
 
+// A producer does not wait for the restoration. Its send must not make another data key for the key service.
+func TestAnEarlySendLeavesTheDataKeysOfTheBackup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lost := newCluster(t, 1, 2).withRoot()
+		lost.create("sealed", "KmsMasterKeyId", kmsKey)
+		lost.send("sealed", "a")
+		store, c := lost.lose()
+		in, status := c.withRoot().installation(), 0
+		in.Count = func(step string, _, _ int64) {
+			if step == "queues created" {
+				status, _ = c.try(root, "SendMessage", "sealed", sending("sealed", "early"))
+			}
+		}
+		done, err := in.Restore(t.Context(), store, RestoreOptions{Early: true})
+		require.NoError(t, err)
+		require.Equal(t, http.StatusServiceUnavailable, status)
+		require.Empty(t, done.Failures)
+		time.Sleep(identityLag)
+		require.Equal(t, []string{"a"}, bodiesOf(c.drain("sealed")))
+	})
+}
+
 func TestAnotherDataKeyStaysRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lost := newCluster(t, 1, 2).withRoot()

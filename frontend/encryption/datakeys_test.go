@@ -361,3 +361,22 @@ func TestAKeyOfAServiceIsRotated(t *testing.T) {
 		require.Equal(t, "m", string(m.Body))
 	})
 }
+
+// The restoration of an account with unencrypted messages brings its first key after its queues.
+func TestAQueueThatIsBeingRestoredMakesNoFirstKey(t *testing.T) {
+	host := nodetest.RealHost(t)
+	store, keyring, queue := newStore(host), newKeyringFor(t, host), queueWith("")
+	d, other := NewDataKeys(host, store, keyring, nil), NewDataKeys(host, store, keyring, nil)
+	defer d.Close()
+	defer other.Close()
+	queue.Restoring = true
+	_, err := d.Encrypter(t.Context(), queue)
+	require.ErrorIs(t, err, ErrUnavailable)
+	_, err = d.Decrypter(t.Context(), queue)
+	require.ErrorIs(t, err, ErrUnavailable)
+	require.Empty(t, store.catalog.DataKeys(shop))
+
+	require.NoError(t, other.Prepare(t.Context(), shop))
+	_, err = d.Encrypter(t.Context(), queue)
+	require.NoError(t, err)
+}

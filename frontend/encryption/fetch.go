@@ -72,6 +72,22 @@ func (d *DataKeys) read(ctx context.Context, name string) error {
 	return nil
 }
 
+// awaitRestore returns ErrUnavailable for a queue that is being restored, if its account has no data key yet. The
+// restoration may bring that key after the queues, and would fail if a request had made another one.
+func (d *DataKeys) awaitRestore(ctx context.Context, queue *catalog.Queue) error {
+	if !queue.Restoring || d == nil || d.keyring == nil || d.known(queue.Account) != nil {
+		return nil
+	}
+	records, err := d.store.DataKeys(ctx, queue.Account)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrUnavailable, err)
+	}
+	if !slices.ContainsFunc(records, isFirst) {
+		return fmt.Errorf("%w: the queue is being restored from a backup", ErrUnavailable)
+	}
+	return nil
+}
+
 func isFirst(record *catalog.DataKey) bool { return record.KMS == "" }
 
 // create makes a data key and stores it wrapped. If another frontend has been faster, its key counts. create returns
