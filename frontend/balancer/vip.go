@@ -129,13 +129,15 @@ func (v *vip) hold(ctx context.Context) {
 	defer v.b.pool.closeAll(v)
 	defer v.letGo()
 	defer v.b.host.Problems.Clear(health.VIPNotTaken, v.address)
-	clock, interval := v.b.host.Clock, v.b.cfg.PingInterval
+	clock, interval, reported := v.b.host.Clock, v.b.cfg.PingInterval, ""
+	defer func() { v.reportPeer(reported) }()
 	for {
 		started, pause := clock.Now(), node.UntilAligned(clock, interval)
 		v.askPeer(ctx)
 		if ctx.Err() != nil {
 			return
 		}
+		reported = v.reportPeer(reported)
 		v.act()
 		if v.await(ctx, pause-node.Since(clock, started)) != nil {
 			return
@@ -231,13 +233,23 @@ func (v *vip) askPeer(ctx context.Context) {
 	}
 	host.Log.Warn("the peer balancer does not answer", "vip", v.address, "peer", id, "missed",
 		v.b.cfg.SilentAfter, "error", err)
-	host.Problems.Set(health.HostDown, id, "it does not answer the other balancer")
+}
+
+// reportPeer reports the peer as down while it is silent. before is the peer that was reported last, and the result is
+// the one that is reported now. Both may be "". A host that is no longer the peer would never be heard again.
+func (v *vip) reportPeer(before string) (silent string) {
 	v.mu.Lock()
-	back := v.condition == peerAnswers
-	v.mu.Unlock()
-	if back { // its own question came in this moment, and heard had nothing to clear yet
-		host.Problems.Clear(health.HostDown, id)
+	if v.condition == peerSilent && !v.ended {
+		silent = v.peerState.ID
 	}
+	v.mu.Unlock()
+	if before != "" && before != silent {
+		v.b.host.Problems.Clear(health.HostDown, before)
+	}
+	if silent != "" {
+		v.b.host.Problems.Set(health.HostDown, silent, "it does not answer the other balancer")
+	}
+	return silent
 }
 
 // heard notes the state that the peer has reported, in an answer or in its own ping. So if the network passes

@@ -1,6 +1,7 @@
 package balancer
 
 import (
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -158,6 +159,35 @@ func TestAVirtualIPGoesToOtherBalancers(t *testing.T) {
 		require.True(t, shared)
 		require.Equal(t, State{VIP: kept, ID: "a", Priority: Secondary, Holding: true}, state)
 	})
+}
+
+// A peer has died, and an operator removes it. It never answers again, so only its replacement can end the problem.
+func TestAFormerPeerIsNotReportedAsDown(t *testing.T) {
+	for _, stays := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			host := newHost(t)
+			address, peer := freeAddress(t, host), &link{}
+			cfg, _ := vipConfig("a", startFrontend(t, host, "one"), VIP{address, address, Primary, peer, "b"})
+			b, err := New(host, cfg)
+			require.NoError(t, err)
+			b.Start()
+			defer b.Stop()
+			down := func() bool {
+				return slices.ContainsFunc(host.Problems.Problems(), func(p health.Problem) bool {
+					return p.Code == health.HostDown && p.Subject == "b"
+				})
+			}
+			eventually(t, "it holds the address", holds(b))
+			b.HandlePing(State{VIP: address, ID: "b", Priority: Secondary})
+			eventually(t, "the peer is reported", down)
+			if stays {
+				b.setVIPs([]VIP{{address, address, Primary, nil, ""}})
+			} else {
+				b.setVIPs(nil)
+			}
+			eventually(t, "the former peer is not reported", func() bool { return !down() })
+		})
+	}
 }
 
 // The holder's former peer still takes the holder for its own. It gets answers, but nothing changes for the holder: not
