@@ -6,10 +6,12 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"chasqui/backend/history"
 	"chasqui/backend/queue"
+	"chasqui/node/rpc"
 )
 
 // Wait blocks until a receive of max messages from a partition is worth trying, and then returns true. It returns
@@ -50,12 +52,7 @@ func (c *Client) History(ctx context.Context, slot uint16, id queue.PartitionID,
 		members = c.topology.SlotMembers(slot)
 	}
 	for _, address := range members {
-		answer, failed := c.rpc.CallWithin(ctx, attemptTimeout, address, MethodHistory,
-			encodeHistoryRequest(slot, id, message))
-		var events []history.Event
-		if failed == nil {
-			events, failed = history.Decode(answer)
-		}
+		events, failed := c.historyAt(ctx, address, encodeHistoryRequest(slot, id, message))
 		if failed != nil {
 			err = errors.Join(err, failed)
 			continue
@@ -69,6 +66,20 @@ func (c *Client) History(ctx context.Context, slot uint16, id queue.PartitionID,
 		return life, nil
 	}
 	return nil, fmt.Errorf("%w: slot %d: %w", ErrUnavailable, slot, cmp.Or(err, errNoHosts))
+}
+
+// historyAt asks one host for located events. An earlier version refuses that request, and gets the one without.
+func (c *Client) historyAt(ctx context.Context, address string, request []byte) ([]history.Event, error) {
+	answer, err := c.rpc.CallWithin(ctx, attemptTimeout, address, MethodHistory, append(slices.Clip(request), 1))
+	refusal := (*rpc.RemoteError)(nil)
+	located := !errors.As(err, &refusal) || refusal.Code != rpc.CodeBadRequest
+	if !located {
+		answer, err = c.rpc.CallWithin(ctx, attemptTimeout, address, MethodHistory, request)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return history.Decode(answer, located)
 }
 
 // errNoHosts means that the topology has no hosts for a slot.
@@ -150,10 +161,10 @@ func encodeHistoryRequest(slot uint16, id queue.PartitionID, message [16]byte) [
 }
 
 // DecodeHistoryRequest reads the body of a MethodHistory request.
-func DecodeHistoryRequest(b []byte) (slot uint16, id queue.PartitionID, message [16]byte, err error) {
-	if len(b) != historyBytes {
-		return 0, queue.PartitionID{}, message, errMessage
+func DecodeHistoryRequest(b []byte) (slot uint16, id queue.PartitionID, message [16]byte, located bool, err error) {
+	if located = len(b) == historyBytes+1 && b[historyBytes] == 1; !located && len(b) != historyBytes {
+		return 0, queue.PartitionID{}, message, false, errMessage
 	}
 	slot, id, err = DecodeStatsRequest(b[:statsRequestBytes])
-	return slot, id, [16]byte(b[statsRequestBytes:]), err
+	return slot, id, [16]byte(b[statsRequestBytes:]), located, err
 }

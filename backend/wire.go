@@ -21,8 +21,8 @@ const (
 	// a log has missed messages, followed by their number (8); if the partition is not found, perhaps followed by
 	// queue.Stats.Floor (8).
 	MethodStats rpc.Method = 62
-	// MethodHistory: slot(2) partition(10) message id(16) -> events, as package history encodes them. Every replica
-	// answers.
+	// MethodHistory: slot(2) partition(10) message id(16) [1] -> events, as package history encodes them. The last
+	// byte asks for located events. Every replica answers.
 	MethodHistory rpc.Method = 70
 )
 

@@ -40,4 +40,6 @@ func TestARequestIsFoundAtItsBackendHost(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, life, 1)
 	require.Equal(t, []any{history.Sent, queue.RequestID{1}}, []any{life[0].Kind, life[0].Request})
+	_, seq := life[0].Location()
+	require.EqualValues(t, 1, seq, "by which the console finds the message")
 }

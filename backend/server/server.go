@@ -283,12 +283,12 @@ func (s *Server) load(call *rpc.Call) {
 }
 
 func (s *Server) history(call *rpc.Call) {
-	number, partition, message, err := backend.DecodeHistoryRequest(call.Body())
+	number, partition, message, located, err := backend.DecodeHistoryRequest(call.Body())
 	slot := s.slotFor(call, number, err)
 	if slot == nil {
 		return
 	}
-	call.Reply(history.Encode(slot.History(partition, message)))
+	call.Reply(history.Encode(slot.History(partition, message), located))
 }
 
 func (s *Server) measure() {
