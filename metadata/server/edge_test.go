@@ -13,6 +13,7 @@ import (
 	"chasqui/frontend/rates"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
+	"chasqui/node/health"
 	"chasqui/node/msgpack"
 	"chasqui/node/nodetest"
 )
@@ -69,6 +70,18 @@ func TestFrontendsAreListedUntilTheyAreSilentForLong(t *testing.T) {
 		one := metadata.EdgeInfo{Role: metadata.RoleFrontend, ID: "too many"}
 		_, err := c.Call(context.Background(), metaAddress(1), metadata.MethodAnnounce, msgpack.Encode(&one))
 		require.ErrorContains(t, err, "256 frontends and balancers")
+	})
+}
+
+func TestOfASilentFrontendOnlyLossesAreShown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		defer c.servers[0].Close()
+		problems := []health.Problem{{Code: health.DeliveryWaits}, {Code: health.TopicLost}}
+		c.tell(0, metadata.EdgeInfo{Role: metadata.RoleFrontend, ID: "a", Problems: problems})
+		require.Equal(t, problems, c.servers[0].status().Edge[0].Problems)
+		time.Sleep(DeadAfter)
+		require.Equal(t, problems[1:], c.servers[0].status().Edge[0].Problems)
 	})
 }
 

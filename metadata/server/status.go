@@ -3,9 +3,11 @@ package server
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
+	"chasqui/node/health"
 )
 
 // status describes the cluster as this host sees it. Of the metadata hosts it describes only itself, because
@@ -21,7 +23,7 @@ func (s *Server) status() *metadata.Status {
 		LevelNote:      s.levelNote(now),
 		Members:        []metadata.MemberStatus{s.memberStatus()},
 		Backends:       s.backendStatus(&v),
-		Edge:           s.edgeMembers(now),
+		Edge:           s.edgeStatus(now),
 		VIPs:           v.vips,
 		Problems:       s.problems.Problems(),
 		BackupMs:       v.backups.LatestMs,
@@ -33,6 +35,20 @@ func (s *Server) status() *metadata.Status {
 	s.addPlacement(status, &v, now)
 	status.Cells = s.cellStatus(now)
 	return status
+}
+
+// edgeStatus returns the frontends and balancers. Of a silent one it keeps only the losses that it has reported: its
+// other problems may have ended long ago.
+func (s *Server) edgeStatus(now time.Time) metadata.EdgeViews {
+	views := s.edgeMembers(now)
+	for i := range views {
+		if view := &views[i]; view.AgeMs >= s.cfg.DeadAfter.Milliseconds() {
+			view.Problems = slices.DeleteFunc(slices.Clone(view.Problems), func(p health.Problem) bool {
+				return !p.Code.IsPastLoss()
+			})
+		}
+	}
+	return views
 }
 
 func (s *Server) memberStatus() metadata.MemberStatus {
