@@ -225,6 +225,7 @@ func (r *run) replaceMachines() {
 		}
 		r.bootAfter(m, 0)
 	}
+	r.publishFrontends()
 }
 
 // awaitCluster waits until the new cluster answers, and returns its access key, or nil if it needs none.

@@ -275,6 +275,7 @@ func (l *loss) loseMetadataHost() {
 	}
 	l.crashSoon(lossPause)
 	l.until("host", "remove", founders[0].spec.Name, "--wait="+removePatience.String())
+	l.publishFrontends()
 	l.now("is down", founders[1:2], l.switchOff)
 	l.stock.CheckSettings()
 	l.now("is back", founders[1:2], l.switchOn)

@@ -233,11 +233,14 @@ func (g *reading) readMessages() {
 		}
 	}
 	id := g.message.MessageID
-	var life struct{ At string }
+	var life struct {
+		At   string
+		Life []struct{ Text string }
+	}
 	var fates struct{ Deleted int }
 	if v := g.page(&life, "life?name=%s&id=%s", g.queue, id); v != nil && v.whole {
 		if asked, _ := v.deletes(id); !asked && life.At == "" {
-			v.wrong("the console does not find message %s, which no client has deleted", id)
+			v.wrong("the console does not find message %s, which no client has deleted: %v", id, life.Life)
 		}
 	}
 	if v := g.page(&fates, "fates?name=%s&ids=%s&since=%d", g.queue, id, g.operator.Now()/time.Second); v != nil {

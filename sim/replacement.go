@@ -81,6 +81,7 @@ func replaceMetadata(r *run, a *activeFault) bool {
 			}
 			r.world.After(0, func() {
 				r.effective[a.Kind]++
+				r.publishFrontends()
 				r.addTimelineEvent([]*member{joins}, "operator", fmt.Sprintf("%s has taken the place of %s", joins.spec.Name,
 					lost.spec.Name))
 			})

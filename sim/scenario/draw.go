@@ -42,6 +42,7 @@ const (
 	sleepsChance             = 0.4
 	sleepsMax                = 4
 	cellFaultsMax            = 4
+	serveCellsLevel          = 8 // of the first release whose "chasqui serve" has further cells
 	backlogChance            = 0.6
 	// In a part of the seeds the data centers are in different cities.
 	distantChance = 0.1
@@ -302,7 +303,9 @@ func (d *drawer) versions() {
 	}
 	d.Versions = VersionNext
 	if d.random.IntN(2) == 0 && d.BackupEvery == 0 { // the backups of releases have known bugs
-		releases := beside()
+		releases := slices.DeleteFunc(beside(), func(r Release) bool {
+			return d.Topology.Together && d.Topology.Cells > 1 && r.Level < serveCellsLevel
+		})
 		d.Versions = releases[world.Stream(d.Seed, "draw/release").IntN(len(releases))].Name()
 	}
 	all := d.random.IntN(2) == 0

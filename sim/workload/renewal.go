@@ -70,6 +70,17 @@ func (o *owner) repair() {
 	if attributes[webhookSecret] != "" {
 		attributes[webhookSecret] = secrets
 	}
+	key := sourceKeyID + ":" + sourceSecret
+	for _, e := range o.out {
+		if e.Typed { // "chasqui move back" has set it
+			attributes["ChasquiPushKey"] = key
+		}
+	}
+	for _, e := range o.in {
+		if e.Typed && e.Kind == SourceEdge {
+			attributes["ChasquiSourceKey"] = key
+		}
+	}
 	for _, name := range slices.Sorted(maps.Keys(attributes)) {
 		if name == webhookSecret || strings.HasSuffix(name, "Key") {
 			request := setAttributesRequest{QueueURL: o.thread.url, Attributes: map[string]string{name: attributes[name]}}
