@@ -40,14 +40,19 @@ func (r *run) giveKeyring(keyring []byte) {
 
 // settingsFolder has the files that an operator makes for a machine of "chasqui serve". Its disk is its data folder,
 // and a new data folder may have no other folder than this.
-const settingsFolder = "lost+found/"
+const settingsFolder = "lost+found"
 
 // setting returns the name of a file that an operator makes for frontends.
 func (r *run) setting(name string) string {
-	if r.scenario.Topology.Together {
-		return settingsFolder + name
+	switch {
+	case !r.scenario.Topology.Together:
+		return name
+	case r.release.Level == 0:
+		return settingsFolder + "/" + name
+	case name == keyringName:
+		return name
 	}
-	return name
+	return settingsFolder // a simulated release reads no file in a folder, and needs only the keys of the issuer
 }
 
 // frontendFiles returns the files that a host needs for the role of a frontend.
@@ -60,7 +65,10 @@ func (r *run) frontendFiles(p scenario.Host) map[string][]byte {
 		files[r.setting(keyringName)] = r.latestKeyring
 	}
 	if t.Protected {
-		files[r.setting(issuerName)], files[r.setting(keyTokenName)] = r.issuerKeys(1), []byte(workload.KeyToken+"\n")
+		files[r.setting(issuerName)] = r.issuerKeys(1)
+	}
+	if r.scenario.Workload.Network.NeedsKey() {
+		files[r.setting(keyTokenName)] = []byte(workload.KeyToken + "\n")
 	}
 	if t.Issuer {
 		files[r.setting(authorityName)] = authority().file()

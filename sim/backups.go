@@ -225,6 +225,9 @@ func (r *run) replaceMachines() {
 		}
 		r.bootAfter(m, 0)
 	}
+	for _, m := range r.members {
+		r.remove(m, knownName) // with the hosts that have replaced others in the lost cluster
+	}
 	r.publishFrontends()
 }
 

@@ -22,6 +22,8 @@ import (
 const (
 	hostKeyName = "host-key"
 	pinsName    = "pins"
+	// knownName has the keys of which a host has learnt since.
+	knownName = hostKeyName + ".known"
 	// identityName is the file by which a data folder belongs to its host.
 	identityName = "identity"
 	// ownKeyName is the key of the thief as an operator. He is one too.
@@ -103,6 +105,16 @@ func (r *run) put(d *disk.Disk, host string, files map[string][]byte) {
 		if err := d.Put(name, files[name]); err != nil {
 			r.world.Fail(fmt.Errorf("prepare the disk of %s: %w", host, err))
 		}
+	}
+}
+
+// remove removes a file from the disk of a host, if it is there.
+func (r *run) remove(m *member, name string) {
+	if !m.has(name) {
+		return
+	}
+	if err := m.files.Remove(name); err != nil {
+		r.world.Fail(fmt.Errorf("remove %s from the disk of %s: %w", name, m.spec.Name, err))
 	}
 }
 

@@ -1,8 +1,6 @@
 package sim
 
 import (
-	"errors"
-	"io/fs"
 	"slices"
 	"strings"
 
@@ -26,7 +24,10 @@ func isOwnFile(name string) bool {
 
 // has reports whether a host's disk has a file.
 func (m *member) has(name string) bool {
-	_, err := m.disk.Get(name)
+	if m.files == nil {
+		return false
+	}
+	_, err := m.files.Get(name)
 	return err == nil
 }
 
@@ -65,9 +66,7 @@ func (c *console) logIn(env workload.Env) {
 		}
 	}
 	c.run.put(c.member.files, c.member.spec.Name, files)
-	if err := c.member.files.Remove(machineFolder + "/root-key"); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		c.run.world.Fail(err)
-	}
+	c.run.remove(c.member, machineFolder+"/root-key")
 }
 
 // inviteLine returns the command that prints the token for a host.

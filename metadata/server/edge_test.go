@@ -79,9 +79,9 @@ func TestOfASilentFrontendOnlyLossesAreShown(t *testing.T) {
 		defer c.servers[0].Close()
 		problems := []health.Problem{{Code: health.DeliveryWaits}, {Code: health.TopicLost}}
 		c.tell(0, metadata.EdgeInfo{Role: metadata.RoleFrontend, ID: "a", Problems: problems})
-		require.Equal(t, problems, c.servers[0].status().Edge[0].Problems)
+		require.EqualValues(t, problems, c.servers[0].status().Edge[0].Problems)
 		time.Sleep(DeadAfter)
-		require.Equal(t, problems[1:], c.servers[0].status().Edge[0].Problems)
+		require.EqualValues(t, problems[1:], c.servers[0].status().Edge[0].Problems)
 	})
 }
 
