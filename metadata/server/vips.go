@@ -139,7 +139,8 @@ func (s *Server) vipBalancers(assigned []catalog.VIP, now time.Time) []vipBalanc
 			found[b.ID] = vipBalancer{b, b.AgeMs >= s.cfg.DeadAfter.Milliseconds()}
 		}
 	}
-	maps.DeleteFunc(found, func(_ string, b vipBalancer) bool { return b.Address != "" }) // it has only that one
+	// A balancer with an address has only that one. A balancer without a key will not come back.
+	maps.DeleteFunc(found, func(id string, b vipBalancer) bool { return b.Address != "" || s.isLockedOut(id, b.Role) })
 	return slices.SortedFunc(maps.Values(found), func(a, b vipBalancer) int { return strings.Compare(a.ID, b.ID) })
 }
 
