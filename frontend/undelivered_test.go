@@ -171,13 +171,17 @@ func TestOnlyTheTimeOfTheCatalogEndsAToken(t *testing.T) {
 			}
 			first := subscribe()
 			confirm := []string{"TopicArn", topic, "Token", <-tokens}
+			if !passes { // before the sleep, because replicated time does not run backwards
+				w.lead.Store(int64(later))
+			}
 			if time.Sleep(later); passes {
 				require.Contains(t, c.refusesTopic("ConfirmSubscription", confirm...), "Token")
 				require.NotEqual(t, first, subscribe())
 				return
 			}
-			w.lead.Store(int64(later))
 			require.Equal(t, first, subscribe())
+			time.Sleep(time.Minute)
+			require.Len(t, tokens, 1, "the endpoint is asked again")
 			require.Equal(t, first, c.topic("ConfirmSubscription", confirm...).get(t, "SubscriptionArn"))
 		})
 	}
