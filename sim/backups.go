@@ -218,7 +218,7 @@ func (r *run) replaceMachines() {
 		if m.disk != nil {
 			r.wipe(m)
 		}
-		m.rejoin, m.invited, m.removing, m.presence, m.other = false, false, false, present, r.isLater()
+		m.rejoin, m.invited, m.removing, m.presence, m.other = false, false, false, present, r.otherIsLater()
 		m.token, m.harm, m.image = "", unharmed, nil
 		if m.spec.Spare {
 			m.presence = spare

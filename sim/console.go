@@ -107,7 +107,7 @@ func (c *console) boot(args []string) {
 // program returns this version. Backups need the version of the hosts, which may be the next one.
 func (c *console) program() *wasi.Program {
 	r := c.run
-	if r.scenario.BackupEvery > 0 && c == r.backupOperator() && r.isLater() && r.other() != nil &&
+	if r.scenario.BackupEvery > 0 && c == r.backupOperator() && r.otherIsLater() && r.other() != nil &&
 		(r.level > r.earlierLevel() || r.backup != nil) {
 		return r.other()
 	}

@@ -81,7 +81,7 @@ func (r *run) exchange(hosts []*member) {
 // outdated reports whether a host runs, or ran last, the earlier of two versions although the level has risen above its
 // own.
 func (r *run) outdated(m *member) bool {
-	return r.scenario.Versions != "" && m.ran != r.isLater() && r.level > r.earlierLevel()
+	return r.scenario.Versions != "" && m.ran != r.otherIsLater() && r.level > r.earlierLevel()
 }
 
 // opensRelease reports whether hosts begin with a release that cannot work together with this version, which then
@@ -126,8 +126,8 @@ func (r *run) checkVersions() {
 // ruleUpgraded: the level rises within upgradeTime when all hosts run the later version.
 const ruleUpgraded, upgradeTime = "level-rises", time.Minute
 
-// isLater says what member.other is for the later of two versions.
-func (r *run) isLater() bool { return r.scenario.Versions == scenario.VersionNext }
+// otherIsLater reports whether the other version is the later one.
+func (r *run) otherIsLater() bool { return r.scenario.Versions == scenario.VersionNext }
 
 // completeUpgrade gives all hosts the later version, and waits until the level has risen. No fault must be left.
 func (r *run) completeUpgrade() error {
@@ -135,7 +135,7 @@ func (r *run) completeUpgrade() error {
 		return nil
 	}
 	r.addTimelineEvent(nil, "operator", "all hosts get the later version")
-	r.exchange(slices.DeleteFunc(r.servers(), func(m *member) bool { return m.other == r.isLater() }))
+	r.exchange(slices.DeleteFunc(r.servers(), func(m *member) bool { return m.other == r.otherIsLater() }))
 	r.checked[ruleUpgraded]++
 	risen := func() bool { return r.level > r.earlierLevel() }
 	if err := r.world.Run(r.world.Now()+upgradeTime, risen); err != nil {
@@ -155,7 +155,7 @@ func (r *run) upgradeFor(end workload.Ending) bool {
 		return false
 	}
 	r.world.After(0, func() {
-		hosts := slices.DeleteFunc(r.servers(), func(m *member) bool { return m.other == r.isLater() })
+		hosts := slices.DeleteFunc(r.servers(), func(m *member) bool { return m.other == r.otherIsLater() })
 		r.exchange(hosts[:min(len(hosts), 1)])
 	})
 	r.operator.Sleep(2 * restartAfter)
