@@ -196,12 +196,13 @@ func (m *allRoles) outwardAddress(ctx context.Context) (string, error) {
 	_, port, _ := net.SplitHostPort(m.Listen)
 	host := m.process.host
 	for {
-		for _, name := range m.Hosts {
-			if name == m.id {
+		// The hosts of --hosts may all have been replaced.
+		for _, address := range m.process.network.PresentMetadataHosts(cli.Texts(m.metadataHosts())) {
+			if address == m.address(m.id) {
 				continue
 			}
 			soon, cancel := context.WithTimeout(ctx, outwardTimeout) // the system itself tries for two minutes
-			conn, err := host.Network.Dial(soon, m.address(name))
+			conn, err := host.Network.Dial(soon, address)
 			cancel()
 			if err != nil {
 				continue
