@@ -174,7 +174,7 @@ func (m *Member) takeBack(t *task, now time.Time) error {
 			continue
 		}
 		id := t.command.Partition.Queue
-		if _, err := m.keep(b, id, moved.SentMs, &moved.Send); err != nil {
+		if _, err := m.keep(b, id, moved.SentMs, moved.SentMs, &moved.Send); err != nil {
 			return err
 		}
 		if moved.Receives > 0 {

@@ -23,6 +23,22 @@ const (
 // ms returns what the host's clock would show at a time if it was right. Messages are sent, hidden and delayed by that.
 func (m *Member) ms(at time.Time) int64 { return at.UnixMilli() + m.aheadMs }
 
+// sentMs returns the time at which the retention of a new message begins. If no majority confirms the host's time, it
+// is the latest time that the host knows of: the host cannot tell which clock is wrong, and a message had better stay
+// too long than expire as soon as the majority is back.
+func (m *Member) sentMs(q *contents, now time.Time) int64 {
+	own, clocks, agree := m.ms(now), m.roster.clocks(now), 0
+	for _, clock := range clocks {
+		if max(clock-own, own-clock) <= wrongMs {
+			agree++
+		}
+	}
+	if latest := max(clocks[0], q.lastMs); agree <= len(m.roster.members)/2 && latest-own > wrongMs {
+		return latest
+	}
+	return own
+}
+
 // checkClock compares the host's time with the clocks of the others, and corrects it.
 func (m *Member) checkClock(now time.Time) {
 	m.readWall(now)

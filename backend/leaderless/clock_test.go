@@ -55,3 +55,28 @@ func TestTheOnlyHostFollowsItsWallClockBack(t *testing.T) {
 	m.checkClock(now)
 	require.Equal(t, now.UnixMilli(), m.ms(now))
 }
+
+// Otherwise a host whose clock is behind would accept messages that expire as soon as the third host is back.
+func TestRetentionBeginsAtTheLatestTimeUnlessAMajorityAgrees(t *testing.T) {
+	const year = 365 * 24 * time.Hour
+	now := time.Unix(1e9, 0)
+	for name, c := range map[string]struct {
+		peers      []time.Duration // how far the clocks of the reachable peers are ahead
+		last, want time.Duration   // the same for the queue's latest message, and for the new one
+	}{
+		"one peer is ahead":               {peers: []time.Duration{year}, want: year},
+		"one peer is behind":              {peers: []time.Duration{-year}},
+		"one peer agrees":                 {peers: []time.Duration{time.Second}, last: year},
+		"a majority agrees":               {peers: []time.Duration{year, 0}, last: year},
+		"alone":                           {last: time.Second},
+		"alone, and behind its own queue": {last: year, want: year},
+	} {
+		m := woken(now, 0, "a", "b", "c")
+		for i, ahead := range c.peers {
+			m.roster.hear(&beat{from: m.roster.members[i+1], nowMs: now.Add(ahead).UnixMilli()}, now)
+		}
+		m.checkClock(now)
+		q := &contents{lastMs: now.Add(c.last).UnixMilli()}
+		require.Equal(t, now.Add(c.want).UnixMilli(), m.sentMs(q, now), name)
+	}
+}

@@ -282,22 +282,24 @@ func (m *Member) send(t *task, now time.Time) error {
 	if need := min(t.command.Partition.RequiredCopies(), len(m.peers)+1); there < need {
 		return unavailable(fmt.Sprintf("%d hosts must store a message, and %d can be reached", need, there))
 	}
+	id := t.command.Partition.Queue
+	sentMs := m.sentMs(m.machine.queue(id), now)
 	for i := range t.command.Sends {
 		sent := &t.command.Sends[i]
 		var err error
-		if t.last, err = m.keep(m.boot, t.command.Partition.Queue, m.ms(now), sent); err != nil {
+		if t.last, err = m.keep(m.boot, id, sentMs, m.ms(now), sent); err != nil {
 			return err
 		}
 		t.result.Sent = append(t.result.Sent, queue.Sent{MessageID: sent.MessageID, Seq: uint64(t.last)})
 	}
-	m.wake(t.command.Partition.Queue, now)
+	m.wake(id, now)
 	return nil
 }
 
-// keep stores a message with the next operation of a boot.
-func (m *Member) keep(b Boot, id uint64, sentMs int64, sent *queue.Send) (Dot, error) {
+// keep stores a message with the next operation of a boot. Its delay begins at fromMs.
+func (m *Member) keep(b Boot, id uint64, sentMs, fromMs int64, sent *queue.Send) (Dot, error) {
 	o := operation{kind: kindSend, queue: id}
-	o.message.sentMs, o.message.visibleAtMs, o.message.send = sentMs, sentMs+sent.DelayMs, sent
+	o.message.sentMs, o.message.visibleAtMs, o.message.send = sentMs, fromMs+sent.DelayMs, sent
 	data := o.encode()
 	kept, err := decode(data) // a copy, so that the command's much larger buffer is not retained
 	if err != nil {
