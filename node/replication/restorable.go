@@ -3,7 +3,6 @@ package replication
 import (
 	"errors"
 	"fmt"
-	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,26 +15,32 @@ import (
 // A replica starts from its newest snapshot and the log behind it. If that snapshot is damaged, an older one will do,
 // but only if the log goes on from there and reaches as far as the newest snapshot did. Otherwise raft would panic
 // because it misses an entry, or start with less than this host has acknowledged. restorable hides such snapshots from
-// raft, and requireRestorable says what is wrong if none is left.
+// raft, and says what is wrong if none is left.
 type restorable struct {
 	*snapshotStore
-	logs *logStore
+	replica *Replica
 }
 
-// List returns the snapshots from which this host may start, newest first.
+// List returns the snapshots from which this host may start, newest first. It fails if the state of the replica was in
+// a snapshot that is missing or cannot be read. The list that raft gets must be the one that was checked, because a
+// disk may fail one read and not the one before.
 func (s restorable) List() ([]*raft.SnapshotMeta, error) {
-	metas, err := s.snapshotStore.List()
+	metas, unreadable, err := s.list()
 	if err != nil {
 		return nil, err
 	}
-	first, err := s.logs.FirstIndex()
+	first, err := s.replica.logs.FirstIndex()
 	if err != nil {
 		return nil, err
 	}
-	last, latest := s.logs.lastIndex(), s.latestIndex()
-	return slices.DeleteFunc(metas, func(m *raft.SnapshotMeta) bool {
+	last, latest := s.replica.logs.lastIndex(), s.latestIndex()
+	metas = slices.DeleteFunc(metas, func(m *raft.SnapshotMeta) bool {
 		return first > m.Index+1 || m.Index < latest && last < latest
-	}), nil
+	})
+	if len(metas) == 0 {
+		return nil, s.replica.requireWholeLog(first, unreadable)
+	}
+	return metas, nil
 }
 
 // snapshotIndex returns the log index in a snapshot's file name.
@@ -48,16 +53,9 @@ func snapshotIndex(name string) uint64 {
 	return index
 }
 
-// requireRestorable returns an error if the state of this replica was in a snapshot that is missing or cannot be read.
-func (r *Replica) requireRestorable() error {
-	usable, err := r.restorable().List()
-	if err != nil || len(usable) > 0 {
-		return err
-	}
-	first, err := r.logs.FirstIndex()
-	if err != nil {
-		return err
-	}
+// requireWholeLog returns an error if a replica without a snapshot has lost a part of its state. first is the first
+// index of its log.
+func (r *Replica) requireWholeLog(first uint64, unreadable []error) error {
 	lost := max(r.snapshots.latestIndex(), max(first, 1)-1)
 	state := r.group.HardState()
 	emptied := r.logs.lastIndex() == 0 && state.Term > 1 && r.recovery.Load() == stateIntact
@@ -72,33 +70,19 @@ func (r *Replica) requireRestorable() error {
 		upTo = fmt.Sprintf(" up to log entry %d", lost)
 	}
 	return fmt.Errorf("this host's copy of %s%s was in a snapshot, and %s holds none to start from: %w",
-		r.cfg.Name, upTo, r.snapshots.dir, r.snapshots.whyUnreadable())
+		r.cfg.Name, upTo, r.snapshots.dir, whyUnreadable(unreadable))
 }
 
-func (r *Replica) restorable() restorable { return restorable{r.snapshots, r.logs} }
-
-// whyUnreadable returns what is wrong with the snapshots. It is a node.ErrDamaged unless another program or another
-// user could read them.
-func (s *snapshotStore) whyUnreadable() error {
-	names, err := s.host.Disk.List(s.dir)
-	if err != nil {
-		return err
-	}
-	var reasons []error
-	for _, name := range names {
-		if !strings.HasSuffix(name, snapshotSuffix) {
-			continue
-		}
-		if _, err := s.readMeta(name); err != nil {
-			err = fmt.Errorf("%s: %w", path.Join(s.dir, name), err)
-			if !errors.Is(err, node.ErrDamaged) {
-				return err
-			}
-			reasons = append(reasons, err)
+// whyUnreadable returns what is wrong with the snapshots. It is a node.ErrDamaged unless another program, another user
+// or another try could read them.
+func whyUnreadable(unreadable []error) error {
+	for _, err := range unreadable {
+		if !errors.Is(err, node.ErrDamaged) {
+			return err
 		}
 	}
-	if len(reasons) == 0 {
+	if len(unreadable) == 0 {
 		return fmt.Errorf("%w: the file is gone", node.ErrDamaged)
 	}
-	return errors.Join(reasons...)
+	return errors.Join(unreadable...)
 }

@@ -2,8 +2,10 @@ package replication
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
@@ -176,4 +178,44 @@ func TestAnInterruptedFormationIsCompleted(t *testing.T) {
 		_, stop := startAlone(t, host.Disk, wal.DefaultConfig().SegmentBytes, singleConfig(), &logMachine{})
 		stop()
 	})
+}
+
+// flakyDisk fails to open snapshots, except for the first few times.
+type flakyDisk struct {
+	node.Disk
+	opens *atomic.Int32 // how many more succeed
+}
+
+func (d flakyDisk) Open(name string) (node.File, error) {
+	if strings.HasSuffix(name, snapshotSuffix) && d.opens.Add(-1) < 0 {
+		return nil, errors.New("I/O error")
+	}
+	return d.Disk.Open(name)
+}
+
+// Otherwise raft could get another list of snapshots than the one that was checked. It would panic, or start empty.
+func TestAReadErrorAtTheStartIsNoDamageAndLosesNothing(t *testing.T) {
+	whole := memdisk.New()
+	var all []string
+	synctest.Test(t, func(t *testing.T) { all = compactedReplica(t, whole) })
+	for opens, started := int32(0), false; !started && !t.Failed(); opens++ {
+		runVirtual(t, fmt.Sprint(opens), func(t *testing.T) {
+			disk := flakyDisk{whole.CrashKeepingEverything(), new(atomic.Int32)}
+			disk.opens.Store(opens)
+			host := hostOn(t, disk)
+			journal, err := wal.Open(host, "journal", wal.DefaultConfig())
+			require.NoError(t, err)
+			defer func() { require.NoError(t, journal.Close()) }()
+			n := newNodeWithoutNetwork(host, journal)
+			defer n.Close()
+			machine := &logMachine{}
+			replica, err := n.Start(singleConfig(), machine)
+			if started = err == nil; !started {
+				require.NotErrorIs(t, err, node.ErrDamaged)
+				return
+			}
+			eventually(t, "a leader", func() bool { return replica.ReadBarrier(t.Context()) == nil })
+			require.Equal(t, all, machine.list())
+		})
+	}
 }

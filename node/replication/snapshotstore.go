@@ -153,12 +153,17 @@ func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 
 // List returns the snapshots whose header and trailer verify, newest first. Others are logged and passed over.
 func (s *snapshotStore) List() ([]*raft.SnapshotMeta, error) {
+	metas, _, err := s.list()
+	return metas, err
+}
+
+// list also returns the error of each snapshot that it passed over.
+func (s *snapshotStore) list() (metas []*raft.SnapshotMeta, unreadable []error, err error) {
 	names, err := s.host.Disk.List(s.dir)
 	if err != nil {
-		return nil, fmt.Errorf("list snapshots in %s: %w", s.dir, err)
+		return nil, nil, fmt.Errorf("list snapshots in %s: %w", s.dir, err)
 	}
 	slices.Reverse(names) // names sort by index, then term
-	var metas []*raft.SnapshotMeta
 	latest := uint64(0)
 	for _, name := range names {
 		if !strings.HasSuffix(name, snapshotSuffix) {
@@ -168,6 +173,7 @@ func (s *snapshotStore) List() ([]*raft.SnapshotMeta, error) {
 		meta, err := s.readMeta(name)
 		if err != nil {
 			s.host.Log.Error("snapshot is unreadable and passed over", "snapshot", path.Join(s.dir, name), "error", err)
+			unreadable = append(unreadable, fmt.Errorf("%s: %w", path.Join(s.dir, name), err))
 			continue
 		}
 		metas = append(metas, meta)
@@ -178,7 +184,7 @@ func (s *snapshotStore) List() ([]*raft.SnapshotMeta, error) {
 	if n := min(len(metas), snapshotsKept); n > 0 {
 		s.oldest, s.newest, s.newestSize = metas[n-1].Index, metas[0].Index, metas[0].Size
 	}
-	return metas, nil
+	return metas, unreadable, nil
 }
 
 func (s *snapshotStore) readMeta(name string) (*raft.SnapshotMeta, error) {
