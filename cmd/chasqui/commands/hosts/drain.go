@@ -91,6 +91,7 @@ type hostRoles struct {
 	votes         bool               // on the catalog
 	answers       bool               // as a metadata host
 	otherMetadata int                // metadata hosts that answer and stay, and vote if this one answers
+	voterMissing  bool               // too few metadata hosts vote, and another one is about to
 	keepMetadata  error              // why no metadata host can leave, nil if one can
 	edge          *metadata.EdgeView // nil if it is neither frontend nor balancer
 	manages       string             // the further cell that it manages, or ""
@@ -121,6 +122,9 @@ func rolesOf(ctx context.Context, a *access.Admin, id string) (roles hostRoles, 
 		// A host that works must not lose its vote before another one can vote in its place.
 		if m.Reachable && m.ID != id && !leaves && (status.VotesOnCatalog(m) || !roles.answers) {
 			roles.otherMetadata++
+		}
+		if m.Reachable && m.ID != id && !status.VotesOnCatalog(m) && len(status.CatalogVoters()) < metadata.MembersMin {
+			roles.voterMissing = true
 		}
 	}
 	if i := slices.IndexFunc(status.Edge, func(e metadata.EdgeView) bool { return e.ID == id }); i >= 0 {

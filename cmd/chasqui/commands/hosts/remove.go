@@ -60,7 +60,11 @@ func (c *removeCommand) remove(ctx context.Context, admin *access.Admin, progres
 	if err := revoke(ctx, admin, c.ID); err != nil {
 		return err
 	}
-	if roles.votes {
+	replaced, err := roles.isReplaced(ctx, admin, c.ID)
+	if err != nil {
+		return err
+	}
+	if replaced {
 		if err := awaitSuccessor(ctx, admin, progress, &c.leavingFlags); err != nil {
 			return err
 		}
@@ -71,6 +75,23 @@ func (c *removeCommand) remove(ctx context.Context, admin *access.Admin, progres
 	ctx, cancel := context.WithTimeout(ctx, access.AdminTimeout)
 	defer cancel()
 	return roles.manager.SetHostState(ctx, c.ID, catalog.Removed)
+}
+
+// isReplaced reports whether another metadata host takes the place of a host whose key is revoked. A lost host leaves
+// the catalog before its successor votes, so a repeated command may find it only among the former hosts.
+func (r *hostRoles) isReplaced(ctx context.Context, admin *access.Admin, id string) (bool, error) {
+	if r.votes || !r.voterMissing {
+		return r.votes, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, access.AdminTimeout)
+	defer cancel()
+	keys, err := admin.Client.HostKeys(ctx)
+	if err != nil {
+		return false, err
+	}
+	return slices.ContainsFunc(keys.Former, func(k *catalog.HostKey) bool {
+		return k.ID == id && rpc.Peer{Role: k.Role}.Has(secure.MetadataHost)
+	}), nil
 }
 
 // mayLeave returns why a host cannot be removed, or nil. It knows what the last steps would refuse, so that no replica

@@ -412,3 +412,15 @@ func TestRevokeSaysHowAMetadataHostReturns(t *testing.T) {
 			said.String())
 	})
 }
+
+// Otherwise the operator would think that the cluster can lose another metadata host.
+func TestARepeatedRemoveWaitsForTheSuccessor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := after(t, "a b c d", loses("d"), hostRevoke("d"))
+		m.voters = []string{"a", "b"} // c still copies the catalog
+		require.ErrorContains(t, hostRemove("d")(t.Context(), m), "no metadata host has taken the place of d")
+		require.NoError(t, hostRemove("e")(t.Context(), m))
+		m.voters = []string{"a", "b", "c"}
+		require.NoError(t, hostRemove("d")(t.Context(), m))
+	})
+}
