@@ -77,6 +77,7 @@ func TestTheEndOfAMove(t *testing.T) {
 		"busy": fmt.Sprintf(`{"url":"u","fetched":70,"perSecond":2.5,"lastArrivalMs":%d,"senders":[`+
 			`{"senderId":"AROAEXAMPLE:checkout\u001b","perSecond":2.5,"lastMs":%[1]d}]}`, ago(0)),
 		"done": fmt.Sprintf(`{"url":"u","fetched":9,"quietSinceMs":%d}`, ago(6*time.Minute)),
+		"fast": fmt.Sprintf(`{"url":"u","quietSinceMs":%d}`, ago(-time.Hour)),
 		"full": `{"url":"u","visible":3,"delayed":2,"inFlight":1}`,
 		"late": fmt.Sprintf(`{"url":"u","quietSinceMs":%d}`, ago(4*time.Minute)),
 		"new":  `null`,
@@ -92,6 +93,7 @@ func TestTheEndOfAMove(t *testing.T) {
 		`away .* the access key of the source has ended`, `busy +0 +0 +0 +70 +2\.5 +messages arrive`,
 		`dead .* dead letters of done come here, so its move ends first`, `done +0 +0 +0 +9 +0\.0 +yes`, `full +3 +1 +2 +0 +0\.0 +the old queue has messages`,
 		`late .* unused for 4m\d*s?, which must be 5m`, `new .* not known yet: look again in a minute`,
+		`fast .* the clock of the frontend that reads the old queue is ahead: correct it`,
 		`"AROAEXAMPLE:checkout\\x1b" +busy +2\.5 +` + now.UTC().Format(time.RFC3339),
 	} {
 		require.Regexp(t, `(?m)^`+line+`$`, shown)
@@ -105,7 +107,7 @@ func TestTheEndOfAMove(t *testing.T) {
 	require.Contains(t, ended, "error: 2 of 5 moves did not end. The first: messages arrive")
 	require.Empty(t, service.sources["done"])
 	require.Equal(t, "ended  busy\n", runCommand(t, "move end busy --force"))
-	require.Contains(t, runCommand(t, "move end --prefix="), "4 of 4 moves did not end")
+	require.Contains(t, runCommand(t, "move end --prefix="), "5 of 5 moves did not end")
 	for command, code := range map[string]int{
 		"move end": cli.ExitMisused, "move end missing": cli.ExitNotFound, "move end late": cli.ExitFailed,
 	} {

@@ -3,6 +3,7 @@ package workload
 import (
 	"bytes"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -90,7 +91,7 @@ func (t *thread) endMove(s *sender, leap func(time.Duration)) {
 	t.awaitQuiet(leap)
 	for until := t.env.Now() + endPatience; t.working(); t.awaitQuiet(leap) {
 		end := t.typeMove("move", "end", s.To)
-		if end.Exited && end.Code == 0 {
+		if end.Exited && end.Code == 0 || t.run.options.ClockLeaps && strings.Contains(end.Said, "is ahead: correct it") {
 			return
 		}
 		if t.env.Now() > until {

@@ -182,6 +182,8 @@ func (s *queueSource) obstacle(now time.Time) string {
 	case s.onlyMarkers(now):
 	case s.Trouble != "":
 		return s.Trouble
+	case -quiet > quietPeriod:
+		return "the clock of the frontend that reads the old queue is ahead: correct it"
 	case s.Visible+s.InFlight+s.Delayed > 0 && (s.IdleSinceMs == 0 || !s.hasMarkers()):
 		return "the old queue has messages"
 	case s.Visible+s.InFlight+s.Delayed > 0:
