@@ -272,6 +272,11 @@ func (l *loss) loseCell() {
 			}
 		}
 	}
+	if t := &l.scenario.Topology; t.Together || t.Secured { // only their hosts have keys
+		for _, m := range lost {
+			l.until("host", "remove", m.spec.Name, "--wait="+removePatience.String())
+		}
+	}
 	goOn()
 	l.drain()
 }

@@ -328,7 +328,8 @@ func (c *cellRemoveCommand) lose(ctx context.Context, g *cli.Global, admin *acce
 		return err
 	}
 	return cli.Show(g.Stdout, c.Output, map[string]any{"cell": c.ID, "state": "removed", "lost": true}, nil,
-		[][]string{{c.ID + " is removed. Its queues are empty, and work again in other cells"}})
+		[][]string{{c.ID + " is removed. Its queues are empty, and work again in other cells. " +
+			"Lock out each of its machines: chasqui host remove NAME"}})
 }
 
 // silence returns for how long the metadata host that has described a cell has waited for word of its managers.
