@@ -3,6 +3,7 @@ package frontend
 import (
 	"encoding/json"
 	"net/http"
+	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -124,6 +125,31 @@ func TestDeadLettersReturnInOrder(t *testing.T) {
 		}
 		require.Equal(t, []string{"1", "2"}, bodies(c.receive(late)))
 	})
+}
+
+// A dead letter that returns gets a new sequence number, which may be the one that it had in the log of the topic.
+func TestADeadLetterOfAFIFOTopicThatFailsAgainIsKept(t *testing.T) {
+	for earlier := range 4 {
+		synctest.Test(t, func(t *testing.T) {
+			w, c, topic := newTopic(t, "t.fifo", "ContentBasedDeduplication", "true")
+			c.pushTo(w, nil)
+			dead := c.create("dead.fifo", "FifoQueue", "true")
+			c.subscribeQueue(topic, "other.fifo")
+			for i := range earlier {
+				c.topic("Publish", "TopicArn", topic, "Message", strconv.Itoa(i), "MessageGroupId", "g")
+			}
+			c.topic("Subscribe", append(
+				rawAndDeadLetter("dead.fifo"), "TopicArn", topic, "Protocol", "sqs", "Endpoint", arnOf("none.fifo"))...)
+			c.topic("Publish", "TopicArn", topic, "Message", "m", "MessageGroupId", "g")
+			time.Sleep(time.Minute)
+			for range 3 {
+				c.ok("StartMessageMoveTask", document{"SourceArn": arnOf("dead.fifo")})
+				require.NoError(t, w.move())
+				time.Sleep(time.Minute)
+				require.Equal(t, "1", c.attribute(dead, "ApproximateNumberOfMessages"), "after %d messages", earlier)
+			}
+		})
+	}
 }
 
 // TestWhatOnlyLooksLikeAnEnvelopeReturnsAsItIs has a dead letter that no topic would accept as a message.

@@ -241,6 +241,9 @@ func (s *Service) queueMessage(
 		entry.GroupID = protocol.Some(cmp.Or(m.GroupID, m.id))
 		entry.DeduplicationID, entry.DedupScope = protocol.Some(cmp.Or(m.DeduplicationID, m.id)), m.sequence
 	}
+	if fifo && m.redriven { // its sequence number is not from the topic's log, and may be the one that it had there
+		entry.DedupScope = m.storedID.String()
+	}
 	entry.SystemAttributes = protocol.TraceAttributes(m.trace)
 	if sub.isRaw() {
 		// A topic must not create a schedule (a recurring message), and the queue would reject the message permanently.
