@@ -102,12 +102,17 @@ func (r *run) checkExport() {
 	wrong := func(format string, values ...any) {
 		r.reportViolation(ruleExport, fmt.Sprintf("the export of %v: ", e.at)+fmt.Sprintf(format, values...))
 	}
+	history, queues := r.recorder.History(), r.scenario.Workload.Described()
+	if !slices.ContainsFunc(history, func(op linearizability.Operation) bool {
+		return op.Kind == linearizability.CreateQueue && op.Outcome == linearizability.OK && op.Return < int64(e.at)
+	}) && e.end.Code == exitError {
+		return // the cluster may not have been founded yet
+	}
 	_, text, _ := strings.Cut("\n"+e.end.Said, "\n{\n")
 	if json.NewDecoder(strings.NewReader("{"+text)).Decode(e) != nil || e.end.Code > exitError {
 		wrong("the command ends with code %d: %s", e.end.Code, excerpt(e.end.Said))
 		return
 	}
-	history, queues := r.recorder.History(), r.scenario.Workload.Described()
 	sends := map[string]*linearizability.Operation{}
 	for i := range history {
 		if op := &history[i]; op.Kind == linearizability.Send && op.Call <= int64(e.at)+int64(time.Millisecond) &&

@@ -3,6 +3,7 @@ package sim
 import (
 	"encoding/base64"
 	"maps"
+	"strings"
 
 	"chasqui/sim/scenario"
 	"chasqui/sim/workload"
@@ -32,6 +33,22 @@ func (r *run) giveKeyring(keyring []byte) {
 	r.latestKeyring = keyring
 	for _, m := range r.ofRole(scenario.RoleFrontend) {
 		r.put(m.files, m.spec.Name, map[string][]byte{keyringName: keyring})
+	}
+}
+
+// restoreKeyring gives a host the keyring of another frontend, if its last words say that its own has rotted.
+func (r *run) restoreKeyring(m *member, lastWords string) {
+	_, rest, _ := strings.Cut(lastWords, "read keyring ")
+	name, _, _ := strings.Cut(rest, ":")
+	for _, other := range r.ofRole(scenario.RoleFrontend) {
+		if name == "" || other == m || other.files == nil {
+			continue
+		}
+		if keyring, err := other.files.Get(name); err == nil {
+			r.addTimelineEvent([]*member{m}, "operator", m.spec.Name+" gets the keyring of "+other.spec.Name)
+			r.put(m.files, m.spec.Name, map[string][]byte{name: keyring})
+			return
+		}
 	}
 }
 

@@ -209,6 +209,7 @@ func (i *issuer) begin(env workload.Env, name string, m *member, asUser bool) *w
 			view.serial = max(view.serial, serial)
 		}
 	case refusal == "" || serial != i.serial || i.restored: // a backup may be older than the role
+	case i.scenario.ClockLeapsOn(m.spec.Name): // tokens and signatures have times
 	case known:
 		i.reportViolation(ruleSessions, fmt.Sprintf("%s refuses an %s like one that it has accepted: %s", m.spec.Name, action,
 			refusal))

@@ -148,10 +148,13 @@ func (b *backlogLoss) giveUp() bool {
 	if len(hopes) == 0 || b.random.IntN(2) == 0 { // an impatient operator must be refused
 		b.files++
 		file := fmt.Sprintf("rescued-%d.jsonl", b.files)
-		var done struct{ Lost []lostPart }
-		decode(b.do(append(line, "--yes", "--save=/data/"+file)...).Said, &done)
-		if !slices.ContainsFunc(done.Lost, func(part lostPart) bool { return len(part.Hopes) > 0 }) {
-			b.accept(done.Lost) // the hosts may have found another part meanwhile
+		said := b.do(append(line, "--yes", "--save=/data/"+file)...).Said
+		for output := range strings.SplitAfterSeq(said, "\n}\n") { // of each run, if the operator has repeated the command
+			var done struct{ Lost []lostPart }
+			decode(output, &done)
+			if !slices.ContainsFunc(done.Lost, func(part lostPart) bool { return len(part.Hopes) > 0 }) {
+				b.accept(done.Lost) // the hosts may have found another part meanwhile
+			}
 		}
 		b.readSaved(file)
 	}

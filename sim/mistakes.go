@@ -26,6 +26,8 @@ type change struct {
 	perishes bool
 	// adds is set if each run is meant to make one more thing, and whole if a run cannot finish an interrupted one.
 	adds, whole bool
+	// proceeds is set if a repeat may find more work. The caller then gets the output of both runs.
+	proceeds bool
 	// alone is set if the command does not ask the metadata hosts.
 	alone bool
 }
@@ -54,10 +56,11 @@ var changes = map[string]change{
 	"host invite": {perishes: true}, "host revoke": {}, "host remove": {},
 	"host drain": {perishes: true}, "host undrain": {},
 	"cell add": {}, "cell grow": {}, "cell evacuate": {}, "cell open": {}, "cell remove": {},
-	"host give-up": {done: saysNoLoss, refusals: []string{"try again", "start it again"}}, "queue give-up": {},
-	"vip add": {}, "vip remove": {done: saysGone},
+	"host give-up": {done: saysNoLoss, refusals: []string{"try again", "start it again"}},
+	"vip add":      {}, "vip remove": {done: saysGone},
 
 	"queue migrate": {done: " already", refusals: []string{"stays in slot"}}, // the cluster moves partitions too
+	"queue give-up": {proceeds: true},                                        // hosts find a damaged part only when the one before it is gone
 	"queue grow":    {adds: true},
 	"queue restore": {adds: true, whole: true}, // workload.Administrator makes the mistakes, and records each run
 	"queue webhook": {alone: true},             // only with --headers, which makes no new secret
@@ -138,6 +141,9 @@ func (c *console) fumble(env workload.Env, what *change, line []string, patience
 	}
 	if what.perishes || strings.Contains(end.Said, saysWithdrawn) {
 		return end
+	}
+	if what.proceeds && succeeded(end) {
+		first.Said += "\n" + end.Said
 	}
 	return first
 }

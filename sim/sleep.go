@@ -41,9 +41,10 @@ const (
 	arrivedWithin = 2 * time.Minute
 	// endedWithin is how long the end of a move may take, with the messages that are sent meanwhile.
 	endedWithin = 6 * time.Minute
-	// emptyQueueBytesMax is the memory of a queue without messages, which has three partitions at most on average.
+	// emptyQueueBytesMax is the memory of a queue without messages that has up to queuePartitions partitions.
 	// idleBytesMax is what a host may need besides: the bills, sessions and scheduled messages of the last minutes.
 	emptyQueueBytesMax = 7 << 10
+	queuePartitions    = 3
 	idleBytesMax       = 48 << 10
 	// sessionLife is how long a session lasts by default, and sessionGrace how much longer its key is accepted.
 	sessionLife, sessionGrace = time.Hour, time.Minute
@@ -328,11 +329,29 @@ func (s *sleeper) lookAtMemory() string {
 	if most == 0 { // even empty queues need memory
 		return "no backend host reports the memory that it uses"
 	}
-	if most > idleBytesMax+queues*emptyQueueBytesMax {
-		return fmt.Sprintf("%v after all deadlines have passed, %s counts %.0f bytes of memory for %.0f queues. "+
-			"These have messages: %s", releasedWithin, name, most, queues, s.queuesWithMessages())
+	if most <= idleBytesMax+queues*emptyQueueBytesMax {
+		return ""
+	}
+	if partitions := s.countPartitions(); most > idleBytesMax+partitions/queuePartitions*emptyQueueBytesMax {
+		return fmt.Sprintf("%v after all deadlines have passed, %s counts %.0f bytes of memory for %.0f queues and %.0f "+
+			"partitions. These have messages: %s", releasedWithin, name, most, queues, partitions, s.queuesWithMessages())
 	}
 	return ""
+}
+
+// countPartitions returns how many partitions the status shows. Queues grow, and topics have partitions too.
+func (s *sleeper) countPartitions() (count float64) {
+	if len(s.consoles) == 0 {
+		return 0
+	}
+	var status struct {
+		Slots []struct{ Partitions float64 }
+	}
+	decode(s.consoles[len(s.consoles)-1].Run(s.operator, []string{"status", "--output=json"}, 0).Said, &status)
+	for _, slot := range status.Slots {
+		count += slot.Partitions
+	}
+	return count
 }
 
 // queuesWithMessages returns the names of such queues, and their counts.

@@ -283,7 +283,9 @@ func (c *bugsCommand) runSeeds(program *loaded, bug bugs.Bug) (_ *hunted, err er
 		if err != nil {
 			return nil, fmt.Errorf("run seed %d without the bug: %w", h.Seed, err)
 		}
-		h.Found, h.Unplanted = control.Found == nil, control.Found != nil
+		if h.Found, h.Unplanted = control.Found == nil, control.Found != nil; h.Unplanted {
+			catch = control // the run to look at
+		}
 	}
 	if all := catch.Found.Violations; len(all) > 0 {
 		h.Breach = all[0].Text

@@ -122,6 +122,14 @@ func Draw(seed uint64) *Scenario {
 	d.restarts()
 	d.mishaps()
 	d.losses()
+	if released && slices.ContainsFunc(s.Kinds(), func(k FaultKind) bool { return slices.Contains(damaging, k) }) {
+		// A released manager gives a new replica its vote beside a lost one. The slot stops if that replica then dies.
+		s.Faults = slices.DeleteFunc(s.Faults, func(f Fault) bool {
+			return f.Stays && slices.ContainsFunc(s.Topology.Of(RoleBackend), func(h Host) bool {
+				return h.Spare && f.hits([]string{h.Name})
+			})
+		})
+	}
 	for i := range s.Faults {
 		switch f := &s.Faults[i]; {
 		case !released || f.Kind != FullDisk:
@@ -281,6 +289,11 @@ func (d *drawer) shards() {
 	d.Topology.Shards = 1 + d.random.IntN(4)
 	if d.random.IntN(3) == 2 && !d.Topology.Together {
 		d.Topology.Metadata = 5
+		for i := range d.Faults { // a host that stays deaf does not hear the further hosts either
+			if f := &d.Faults[i]; f.Stays && f.Kind == CutOneWay && len(f.And) == 1 {
+				f.On = d.everybodyBut(f.And[0])
+			}
+		}
 	}
 	for i := range d.Faults {
 		for _, names := range [][]string{d.Faults[i].On, d.Faults[i].And} {

@@ -1,7 +1,9 @@
 package scenario
 
 import (
+	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"chasqui/sim/workload"
@@ -25,6 +27,7 @@ const (
 	restartsChance, smallLimitsChance         = 0.12, 0.2
 	rebalanceChance                           = 0.25 // of the seeds with migrations
 	queueRateChance                           = 0.3  // of the seeds with access keys
+	floodChance                               = 0.7  // of the seeds in which one disk is full early
 )
 
 // errands returns those that the cluster can have.
@@ -66,6 +69,7 @@ func (d *drawer) operators() {
 		d.Topology.Rebalances, d.Topology.MigrateEvery = true, 0
 	}
 	workload.DrawEpisodes(&d.Workload, random, d.disksStay() && !slices.Contains(d.Kinds(), CellRemoved), d.Sleeps > 0)
+	d.flood(world.Stream(d.Seed, "draw/flood"))
 	if random := world.Stream(d.Seed, "draw/queue-rate"); random.Float64() < queueRateChance && d.Topology.Protected {
 		d.Topology.QueueRate, d.Topology.QueueRateFor = 2<<random.IntN(3), time.Duration(4+random.IntN(12))*time.Second
 	}
@@ -75,5 +79,17 @@ func (d *drawer) operators() {
 func (d *drawer) restarts() {
 	if random := world.Stream(d.Seed, "draw/restarts"); random.Float64() < restartsChance {
 		d.Restarts = []string{RoleBackend, RoleMetadata}[random.IntN(2)]
+	}
+}
+
+// flood lets one disk stay full in some runs, while a client sends more than the host has kept room for.
+func (d *drawer) flood(random *rand.Rand) {
+	at := slices.IndexFunc(d.Faults, func(f Fault) bool {
+		return f.Kind == FullDisk && len(f.On) == 1 && !strings.HasPrefix(f.On[0], RoleMetadata) && f.At < d.FaultyPhase/2
+	})
+	if at >= 0 && random.Float64() < floodChance {
+		f := &d.Faults[at]
+		f.For = d.FaultyPhase - f.At
+		d.Workload.Episodes = append(d.Workload.Episodes, workload.Flood)
 	}
 }

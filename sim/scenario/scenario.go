@@ -318,8 +318,16 @@ func (s *Scenario) ClockBound() time.Duration {
 
 // FrontendClockLeaps reports whether the clock of a frontend may be wrong by more than a minute.
 func (s *Scenario) FrontendClockLeaps() bool {
-	isFrontend := func(name string) bool { return s.Topology.Together || strings.HasPrefix(name, RoleFrontend) }
+	return s.clockLeaps(func(name string) bool { return s.Topology.Together || strings.HasPrefix(name, RoleFrontend) })
+}
+
+// ClockLeapsOn reports whether the clock of one machine may be wrong by more than a minute.
+func (s *Scenario) ClockLeapsOn(machine string) bool {
+	return s.clockLeaps(func(name string) bool { return name == machine })
+}
+
+func (s *Scenario) clockLeaps(on func(name string) bool) bool {
 	return slices.ContainsFunc(s.Faults, func(f Fault) bool {
-		return f.Kind == WallJump && max(f.Arg, -f.Arg) > time.Minute.Milliseconds() && slices.ContainsFunc(f.On, isFrontend)
+		return f.Kind == WallJump && max(f.Arg, -f.Arg) > time.Minute.Milliseconds() && slices.ContainsFunc(f.On, on)
 	})
 }

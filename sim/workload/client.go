@@ -123,7 +123,7 @@ func (c *client) try(e exchange, r *reply) (result effect, again bool) {
 		return done, false
 	case status >= 400 && status < 500:
 		r.code = errorCode(status, body)
-		if isOutOfTime(body) { // the next try may reach another frontend
+		if IsOutOfTime(body) { // the next try may reach another frontend
 			c.close()
 			return none, true
 		}
@@ -137,8 +137,8 @@ func (c *client) try(e exchange, r *reply) (result effect, again bool) {
 	}
 }
 
-// isOutOfTime reports whether an answer refuses the time of a signature.
-func isOutOfTime(body []byte) bool {
+// IsOutOfTime reports whether an answer refuses the time of a signature.
+func IsOutOfTime(body []byte) bool {
 	return bytes.Contains(body, []byte("Signature expired: ")) ||
 		bytes.Contains(body, []byte("Signature not yet current: "))
 }

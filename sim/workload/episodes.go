@@ -25,6 +25,7 @@ const (
 	Refusals         Episode = "refusals"           // settings are asked for that do not go together
 	Upload           Episode = "upload"             // a webhook brings a body that is no text
 	EmptyCheck       Episode = "source-empty-check" // a source is looked at as before the end of a move
+	Flood            Episode = "flood"              // large messages pile up while hosts fail
 )
 
 // EpisodePrefix begins the names of the queues and topics of episodes.
@@ -34,12 +35,14 @@ var episodes = map[Episode]func(*episode){
 	MissingTarget: (*episode).missingTarget, MissingDead: (*episode).missingDead,
 	BarredSubscriber: (*episode).barredSubscriber, Purges: (*episode).purges, LeaderlessPurges: (*episode).purges,
 	Refusals: (*episode).refusals, Upload: (*episode).upload, EmptyCheck: (*episode).emptyCheck,
-	Resubscribes: (*episode).resubscribes,
+	Resubscribes: (*episode).resubscribes, Flood: (*episode).flood,
 }
 
 const (
 	// episodeChance is the share of plans that have an episode, for each of them.
 	episodeChance = 0.15
+	// rareEpisodeChance is the same for an episode that few plans can have.
+	rareEpisodeChance = 0.7
 	// episodeStart is the mean time at which an episode begins.
 	episodeStart = 4 * time.Second
 	// episodePatience is how long after the end of production one step of an episode may take.
@@ -51,7 +54,8 @@ const (
 func DrawEpisodes(plan *Plan, random *rand.Rand, leaderless, endsMove bool) {
 	for _, e := range []Episode{MissingTarget, MissingDead, BarredSubscriber, Purges, LeaderlessPurges, Refusals, Upload,
 		Resubscribes} {
-		if random.Float64() < episodeChance && (e != LeaderlessPurges || leaderless) {
+		dice := random.Float64()
+		if e != LeaderlessPurges && dice < episodeChance || e == LeaderlessPurges && leaderless && dice < rareEpisodeChance {
 			plan.Episodes = append(plan.Episodes, e)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"chasqui/linearizability"
@@ -196,6 +197,27 @@ func (e *episode) purges() {
 			return e.call("SendMessage", sendRequest{QueueURL: url, sendFields: sendFields{MessageBody: e.body()}}, 0, nil)
 		})
 	}
+}
+
+// A flood has at most floodMessages, with floodPause between two. A restore stores ten of them in one entry, which
+// must fit into half of the smallest segment.
+const floodMessages, floodBytes, floodPause = 600, 20 << 10, 20 * time.Millisecond
+
+// flood: a host whose disk is full uses up all the room that it has kept, and each acknowledged message still arrives.
+func (e *episode) flood() {
+	url, padding := e.make("queue"), strings.Repeat("x", floodBytes)
+	var stored []string
+	for ; e.sent < floodMessages && e.run.phase() == producing; e.env.Sleep(e.jitter(floodPause)) {
+		request := sendRequest{QueueURL: url, sendFields: sendFields{MessageBody: e.body() + padding}}
+		if e.call("SendMessage", request, 0, nil).outcome == linearizability.OK {
+			stored = append(stored, request.MessageBody)
+		}
+	}
+	for e.run.phase() == producing {
+		e.env.Sleep(awaitPause)
+	}
+	e.expect("the messages of a flood", stored, e.from(url))
+	e.remove(url)
 }
 
 // calm reports whether it is certain that no fault has happened so far.

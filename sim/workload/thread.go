@@ -96,7 +96,7 @@ func (t *thread) read(action string, r *reply, answer any) {
 // ask makes a request, and notes answers that no request may get.
 func (t *thread) ask(action string, body []byte, wait time.Duration) reply {
 	r := t.client.call(action, body, wait)
-	if t.run.options.ClockLeaps && isOutOfTime(r.body) { // until the balancers have noticed
+	if t.run.options.ClockLeaps && IsOutOfTime(r.body) { // until the balancers have noticed
 		r.code = "out of time"
 	}
 	t.run.requests(&r)
