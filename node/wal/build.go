@@ -298,7 +298,7 @@ func (w *writer) addRelocations() {
 				id.index, "error", err)
 			continue
 		}
-		if len(w.frame.buffer)+recordHeaderBytes+len(e.Data)+int(j.reservations.reservedBytes()) > w.frame.capacity {
+		if !j.reservations.claim(int64(recordHeaderBytes+len(e.Data)), int64(w.frame.capacity-len(w.frame.buffer))) {
 			return // the room is promised to others; a later frame has more, or the next segment
 		}
 		if !w.addRecord(record{

@@ -179,6 +179,18 @@ func (m *spaceBudget) reserve(bytes int64, wanted bool) bool {
 	return wanted && m.reserved <= min(m.free, m.asyncBytesMax)
 }
 
+// claim takes bytes for a copied entry out of the room that a frame has left, unless requests need them. They are not
+// free any more, although the frame is still to be written: an append may be accepted meanwhile.
+func (m *spaceBudget) claim(bytes, room int64) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.reserved+bytes > room {
+		return false
+	}
+	m.free -= bytes + frameHeaderBytes
+	return true
+}
+
 // release releases the reservations of completed requests, and updates the free space.
 func (m *spaceBudget) release(bytes, free int64) {
 	m.mu.Lock()
