@@ -1,6 +1,7 @@
 package partitions
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,9 +33,11 @@ func (c *Client) doAndFollow(
 		if err != nil || result.Code != queue.Misrouted {
 			return result, err
 		}
-		if record, err = c.awaitNewRecord(ctx, record); err != nil {
+		newer, err := c.awaitNewRecord(ctx, record)
+		if err := cmp.Or(err, checkUnchanged(command, record, newer)); err != nil {
 			return nil, err
 		}
+		record = newer
 	}
 }
 

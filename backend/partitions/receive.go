@@ -63,9 +63,14 @@ func (c *Client) Receive(
 			(len(found.empty) == 0 || errors.Is(found.unavailable, backend.ErrThrottled) || left <= 0):
 			return 0, nil, found.unavailable
 		case found.moving:
-			if record, err = c.awaitNewRecord(ctx, record); err != nil {
+			newer, err := c.awaitNewRecord(ctx, record)
+			if err == nil && *waited == 0 && newer.Attributes != record.Attributes {
+				err = ErrChanged // the caller would treat the messages as its old record says
+			}
+			if err != nil {
 				return 0, nil, err
 			}
+			record = newer
 		case left <= 0 || c.waitCtx.Err() != nil:
 			return 0, nil, nil
 		default:
