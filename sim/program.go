@@ -3,6 +3,7 @@ package sim
 import (
 	"bytes"
 	"fmt"
+	"regexp"
 	"strings"
 	"time"
 
@@ -191,6 +192,9 @@ func (r *run) crashed(m *member, how world.CrashKind) {
 	r.bootAfter(m, restartAfter)
 }
 
+// damagedAtStart matches the last words of a host that must end with exitDamaged, or it would be restarted for ever.
+var damagedAtStart = regexp.MustCompile(`error="start .*data is damaged or missing`)
+
 // exited judges the end of a server that it brought about itself, and does what an operator does about it.
 func (r *run) exited(m *member, end world.End) {
 	r.addTimelineEvent(
@@ -215,7 +219,7 @@ func (r *run) exited(m *member, end world.End) {
 		m.presence = removed // the operator was not told that it was done
 	case end.Code == exitError && strings.Contains(end.Detail, "no metadata host could say") &&
 		(m.startedAt < r.scenario.FaultyPhase || len(r.active) > 0): // a host tries to join only for some time
-	case end.Code == exitFailed && badDisk:
+	case end.Code == exitFailed && badDisk && !(r.release.Level == 0 && damagedAtStart.MatchString(end.Detail)):
 	case end.Code == exitDamaged && badDisk, end.Code == exitError && badDisk &&
 		strings.Contains(end.Detail, "--rejoin"):
 		if !r.repairs(m) {

@@ -127,6 +127,7 @@ func openReplicas(
 		return nil, err
 	}
 	p.replicas = replication.NewGroups(p.host, p.server, p.client, journal, datadir.Snapshots, resolve)
+	p.replicas.OnDamage = p.fail
 	p.atStop(p.replicas.Close)
 	p.shows(journal.Metrics, p.replicas.Metrics)
 	return p.replicas, nil

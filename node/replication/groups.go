@@ -30,6 +30,10 @@ const (
 // Groups holds what all replicas of one process share: one connection per peer, one journal, one folder of snapshots.
 // Its methods may be called concurrently.
 type Groups struct {
+	// OnDamage, unless it is nil, is called instead of Host.Fail if a replica that has waited for the other members
+	// cannot start because its files are damaged. It must end the host, and must be set before the first Start.
+	OnDamage func(error)
+
 	host            node.Host
 	client          *rpc.Client
 	journal         *wal.Journal

@@ -97,7 +97,7 @@ func (r *Replica) verifyWithMembers(ctx context.Context) {
 			r.wouldBootstrap(heard))
 		if !lost && (all || enough) {
 			if err := r.startAfterVerification(heard, all); err != nil && ctx.Err() == nil {
-				r.groups.host.Fail(fmt.Errorf("start %s: %w", r.cfg.Name, err))
+				r.failToStart(err)
 			}
 			return
 		}
@@ -116,6 +116,15 @@ func (r *Replica) verifyWithMembers(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// failToStart ends the host. Another start does not help against damage, so the operator must learn what does.
+func (r *Replica) failToStart(err error) {
+	fail := r.groups.host.Fail
+	if errors.Is(err, node.ErrDamaged) && r.groups.OnDamage != nil {
+		fail = r.groups.OnDamage
+	}
+	fail(fmt.Errorf("start %s: %w", r.cfg.Name, err))
 }
 
 // wouldBootstrap reports whether this replica would bootstrap the group: neither it nor any member that has responded
