@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"math/rand/v2"
 	"os"
+	"path"
 	"runtime"
 	"strings"
 	"sync/atomic"
@@ -195,6 +196,26 @@ func TestHungDiskEndsTheHost(t *testing.T) {
 	close(release)
 	require.NoError(t, j.Close())
 	require.Zero(t, j.Group(1).HardState().Term, "a write that was given up as unknown became visible")
+}
+
+// Otherwise the frontend of such a host would keep the queues that it pushes, and could not read its files.
+func TestHungDiskEndsAHostThatWritesNothing(t *testing.T) {
+	disk := memdisk.New()
+	host, ended := failingHost(t, disk)
+	cfg := smallConfig()
+	cfg.WriteDeadline = 50 * time.Millisecond
+	j, err := Open(host, testDir, cfg)
+	require.NoError(t, err)
+	var why error
+	disk.SetFault(func(op memdisk.Op) error {
+		if op.Kind == memdisk.OpOpen && path.Base(op.Name) == lockName {
+			why = <-ended
+		}
+		return nil
+	})
+	j.CheckFolder()
+	require.ErrorContains(t, why, "the disk hangs: a look at")
+	require.NoError(t, j.Close())
 }
 
 // TestAPauseIsNotTakenForAHungDisk lets hours pass between any two looks at the clock, as on a host that is suspended.

@@ -18,6 +18,8 @@ import (
 
 // Journal is the log of all raft groups of one host. All methods may be called concurrently.
 type Journal struct {
+	folderWatch *diskMonitor // for CheckFolder
+
 	host  node.Host
 	dir   string
 	cfg   Config
@@ -118,13 +120,16 @@ func Open(host node.Host, dir string, cfg Config) (*Journal, error) {
 const lockName = "lock"
 
 // CheckFolder terminates the host if the journal's folder was deleted. Writes and syncs succeed all the same, because
-// the files are open.
+// the files are open. It also terminates a host whose disk hangs while nothing is written. One task at a time calls it.
 func (j *Journal) CheckFolder() {
-	file, err := j.host.Disk.Open(path.Join(j.dir, lockName))
-	switch {
-	case err == nil:
-		_ = file.Close() // nothing was written
-	case errors.Is(err, fs.ErrNotExist):
+	_, err := j.folderWatch.do("a look at "+j.dir, func() error {
+		file, err := j.host.Disk.Open(path.Join(j.dir, lockName))
+		if err == nil {
+			_ = file.Close() // nothing was written
+		}
+		return err
+	})
+	if errors.Is(err, fs.ErrNotExist) {
 		j.poison(fmt.Errorf("the folder was deleted: %w", err))
 	}
 }
@@ -150,6 +155,7 @@ func (j *Journal) start() error {
 		return err
 	}
 	writerWatch, allocatorWatch := newDiskMonitor(j), newDiskMonitor(j)
+	j.folderWatch = newDiskMonitor(j)
 	a := newAllocator(j, allocatorWatch, tail.spares, tail.nextID)
 	w, err := newWriter(j, writerWatch, a, tail)
 	if err != nil {
@@ -159,7 +165,7 @@ func (j *Journal) start() error {
 	j.stats.Sequence = w.sequence
 	j.mu.Unlock()
 	j.tasks.Go("wal allocator", a.run)
-	j.tasks.Go("wal watchdog", func(ctx context.Context) { watchdog(ctx, j, writerWatch, allocatorWatch) })
+	j.tasks.Go("wal watchdog", func(ctx context.Context) { watchdog(ctx, j, writerWatch, allocatorWatch, j.folderWatch) })
 	if !j.tasks.Go("wal writer", w.run) {
 		return fmt.Errorf("the host is stopping: %w", ErrClosed)
 	}
