@@ -62,3 +62,18 @@ func TestAFrontendWithAWrongClockGetsNoClients(t *testing.T) {
 		})
 	}
 }
+
+// The balancer shares the machine with the wrong clock, so its own clock must not break the tie.
+func TestAWrongClockStaysWrongWhenAThirdFrontendDies(t *testing.T) {
+	right, wrong := 365*24*time.Hour, time.Duration(0)
+	own, other, third := new(upstream), new(upstream), new(upstream)
+	p := &pool{upstreams: []*upstream{own, other, third}}
+	require.NoError(t, p.compareClock(other, &right))
+	require.NoError(t, p.compareClock(third, &right))
+	require.ErrorIs(t, p.compareClock(own, &wrong), errClock)
+
+	require.NoError(t, p.compareClock(third, nil))
+	require.ErrorIs(t, p.compareClock(own, &wrong), errClock)
+	require.NoError(t, p.compareClock(other, &right))
+	require.NoError(t, p.compareClock(own, &right), "it is repaired")
+}

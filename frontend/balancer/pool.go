@@ -39,6 +39,7 @@ type upstream struct {
 	others int
 	// clockAhead is how far its clock was ahead of this host's at the latest check, or nil if that is not known.
 	clockAhead *time.Duration
+	outvoted   bool // a majority has found that clock wrong
 	// sentData says that the frontend has sent bytes since its health was last reported. It needs no lock.
 	sentData atomic.Bool
 	// drained says that the frontend was draining when it last answered a check. It needs no lock.
