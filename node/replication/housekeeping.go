@@ -46,7 +46,11 @@ func (r *Replica) housekeeping(ctx context.Context) {
 		var failed error
 		if r.snapshotDue() {
 			if err := r.Snapshot(); err != nil && ctx.Err() == nil && !r.snapshots.abandoned() {
-				r.groups.host.Log.Error("snapshot not taken; the log keeps growing", "group", r.cfg.Name, "error", err)
+				log := r.groups.host.Log.Error
+				if errors.Is(err, node.ErrDiskFull) { // the disk has just filled up, and the next try uses the reserve
+					log = r.groups.host.Log.Warn
+				}
+				log("snapshot not taken; the log keeps growing", "group", r.cfg.Name, "error", err)
 				failed = err
 			}
 		}
