@@ -62,7 +62,7 @@ func (r *run) export() {
 	}
 	random := r.world.Stream("export")
 	random.Shuffle(len(stores), func(i, j int) { stores[i], stores[j] = stores[j], stores[i] })
-	if len(stores) < 3 {
+	if len(stores) < 3 || r.repair != nil && r.repair.hosts[0].rejoin { // the only copy may be in a folder set aside
 		return
 	}
 	if e.sound && random.IntN(4) > 0 {

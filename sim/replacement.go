@@ -76,6 +76,9 @@ func replaceMetadata(r *run, a *activeFault) bool {
 				}
 				joins, gone = invite(), append(gone, dies)
 			}
+			for _, m := range gone[1:] { // replicas that move to a dead host wait until it is removed too
+				r.hostOperator().Run(r.operator, []string{"host", "remove", m.spec.Name, "--wait=1s"}, removePatience)
+			}
 			for _, m := range gone {
 				until("host", "remove", m.spec.Name, "--wait="+removePatience.String())
 			}

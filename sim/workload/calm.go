@@ -18,6 +18,10 @@ const calmHidden = 40 * time.Second
 // in the end. It then has a backlog of calmBacklog messages, and its answers are late by up to answersSpread.
 const calmBacklog, answersSpread = 60, 300 * time.Millisecond
 
+// markersDrain is how long a frontend still receives with an earlier key, besides the source's delay, to get its
+// markers back. The manual says that messages may change their order meanwhile.
+const markersDrain = 5 * time.Second
+
 // EndPolls lets the sources answer all receives that are under way. Some may be those of frontends that have died.
 func (r *Run) EndPolls() {
 	for _, s := range r.sources {
@@ -66,7 +70,7 @@ func (r *Run) SendBacklogs(wait time.Duration) {
 	for _, s := range r.senders {
 		if s.Kind == SourceEdge && r.sources[s.To].showsOnce {
 			r.startAt(s.name+"-backlog", s.to, true, func(t *thread) {
-				t.env.Sleep(wait)
+				t.env.Sleep(wait + markersDrain + seconds(s.Source.DelaySeconds))
 				r.sources[s.To].deletesOnReceive = true
 				for range calmBacklog {
 					s.send(t)
