@@ -60,7 +60,8 @@ var changes = map[string]change{
 	"vip add":      {}, "vip remove": {done: saysGone},
 
 	"queue migrate": {done: " already", refusals: []string{"stays in slot"}}, // the cluster moves partitions too
-	"queue give-up": {proceeds: true},                                        // hosts find a damaged part only when the one before it is gone
+	// Hosts find a damaged part only when the part before it is gone.
+	"queue give-up": {proceeds: true},
 	"queue grow":    {adds: true},
 	"queue restore": {adds: true, whole: true}, // workload.Administrator makes the mistakes, and records each run
 	"queue webhook": {alone: true},             // only with --headers, which makes no new secret
