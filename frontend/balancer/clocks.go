@@ -9,8 +9,9 @@ import (
 
 // A frontend whose clock is far off refuses every signed request, and cannot know that the clients are right. So the
 // balancer compares the Date headers of the health checks, and a frontend that is far from the median is unhealthy.
-// A tie is broken by the latest verdict of a majority, and otherwise by the balancer's own clock, which is wrong too if
-// it shares the machine. The frontend with the median is healthy, so some frontend always is left.
+// In a tie, the median is the clock that is closer to the time on which a majority agreed last. The balancer's own
+// clock only serves until then, because it may share a machine with the wrong frontend. The frontend with the median is
+// healthy, so some frontend always is left.
 
 // clockOffMax is how far the clock of a frontend may be from the median. Signatures fail from 15 minutes on, and the
 // clocks of clients need the rest.
@@ -27,29 +28,23 @@ func (p *pool) compareClock(u *upstream, ahead *time.Duration) error {
 	if u.clockAhead = ahead; ahead == nil {
 		return nil
 	}
-	var clocks, trusted []time.Duration
+	var clocks []time.Duration
 	for _, other := range p.upstreams {
-		if other.clockAhead == nil {
-			continue
+		if other.clockAhead != nil {
+			clocks = append(clocks, *other.clockAhead)
 		}
-		if clocks = append(clocks, *other.clockAhead); !other.outvoted {
-			trusted = append(trusted, *other.clockAhead)
-		}
-	}
-	votes := len(clocks)
-	if votes%2 == 0 && len(trusted) > 0 {
-		clocks = trusted
 	}
 	slices.Sort(clocks)
-	median := clocks[len(clocks)/2]
-	if len(clocks)%2 == 0 && clocks[len(clocks)/2-1].Abs() < median.Abs() {
-		median = clocks[len(clocks)/2-1]
+	lower, median := clocks[(len(clocks)-1)/2], clocks[len(clocks)/2]
+	if (lower - p.agreedAhead).Abs() < (median - p.agreedAhead).Abs() {
+		median = lower
 	}
-	off := (*ahead - median).Abs()
-	if votes > 1 {
-		u.outvoted = off > clockOffMax && (u.outvoted || votes%2 == 1)
+	votes := len(clocks)
+	near := slices.DeleteFunc(clocks, func(c time.Duration) bool { return (c - median).Abs() > clockOffMax })
+	if len(near) > max(1, votes/2) {
+		p.agreedAhead = median
 	}
-	if off > clockOffMax {
+	if off := (*ahead - median).Abs(); off > clockOffMax {
 		return fmt.Errorf("%w: %w by %v", errUnwell, errClock, off.Round(time.Minute))
 	}
 	return nil

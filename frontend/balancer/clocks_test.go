@@ -64,16 +64,24 @@ func TestAFrontendWithAWrongClockGetsNoClients(t *testing.T) {
 }
 
 // The balancer shares the machine with the wrong clock, so its own clock must not break the tie.
-func TestAWrongClockStaysWrongWhenAThirdFrontendDies(t *testing.T) {
+func TestAWrongClockStaysWrongWhenAllButOneOtherFrontendDie(t *testing.T) {
 	right, wrong := 365*24*time.Hour, time.Duration(0)
-	own, other, third := new(upstream), new(upstream), new(upstream)
-	p := &pool{upstreams: []*upstream{own, other, third}}
-	require.NoError(t, p.compareClock(other, &right))
-	require.NoError(t, p.compareClock(third, &right))
-	require.ErrorIs(t, p.compareClock(own, &wrong), errClock)
+	for dying := 1; dying <= 3; dying++ {
+		p := new(pool)
+		for range 2 + dying {
+			p.upstreams = append(p.upstreams, new(upstream))
+		}
+		own, other := p.upstreams[0], p.upstreams[1]
+		for _, u := range p.upstreams[1:] {
+			require.NoError(t, p.compareClock(u, &right))
+		}
+		require.ErrorIs(t, p.compareClock(own, &wrong), errClock)
 
-	require.NoError(t, p.compareClock(third, nil))
-	require.ErrorIs(t, p.compareClock(own, &wrong), errClock)
-	require.NoError(t, p.compareClock(other, &right))
-	require.NoError(t, p.compareClock(own, &right), "it is repaired")
+		for _, u := range p.upstreams[2:] {
+			require.NoError(t, p.compareClock(u, nil))
+		}
+		require.ErrorIs(t, p.compareClock(own, &wrong), errClock, "%d have died", dying)
+		require.NoError(t, p.compareClock(other, &right))
+		require.NoError(t, p.compareClock(own, &right), "the clock is repaired")
+	}
 }

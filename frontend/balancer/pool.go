@@ -22,6 +22,8 @@ type pool struct {
 	upstreams []*upstream
 	next      int // index at which the next search starts, so that equal frontends take turns
 	sessions  map[*clientConn]struct{}
+	// agreedAhead is how far the clocks of most frontends were ahead of this host's when they agreed last.
+	agreedAhead time.Duration
 }
 
 // upstream is one frontend as the balancer sees it. The pool's mu guards it, except for address, which never changes.
@@ -39,7 +41,6 @@ type upstream struct {
 	others int
 	// clockAhead is how far its clock was ahead of this host's at the latest check, or nil if that is not known.
 	clockAhead *time.Duration
-	outvoted   bool // a majority has found that clock wrong
 	// sentData says that the frontend has sent bytes since its health was last reported. It needs no lock.
 	sentData atomic.Bool
 	// drained says that the frontend was draining when it last answered a check. It needs no lock.
