@@ -180,19 +180,6 @@ func TestAnInterruptedFormationIsCompleted(t *testing.T) {
 	})
 }
 
-// flakyDisk fails to open snapshots, except for the first few times.
-type flakyDisk struct {
-	node.Disk
-	opens *atomic.Int32 // how many more succeed
-}
-
-func (d flakyDisk) Open(name string) (node.File, error) {
-	if strings.HasSuffix(name, snapshotSuffix) && d.opens.Add(-1) < 0 {
-		return nil, errors.New("I/O error")
-	}
-	return d.Disk.Open(name)
-}
-
 // Otherwise raft could get another list of snapshots than the one that was checked. It would panic, or start empty.
 func TestAReadErrorAtTheStartIsNoDamageAndLosesNothing(t *testing.T) {
 	whole := memdisk.New()
@@ -200,8 +187,13 @@ func TestAReadErrorAtTheStartIsNoDamageAndLosesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { all = compactedReplica(t, whole) })
 	for opens, started := int32(0), false; !started && !t.Failed(); opens++ {
 		runVirtual(t, fmt.Sprint(opens), func(t *testing.T) {
-			disk := flakyDisk{whole.CrashKeepingEverything(), new(atomic.Int32)}
-			disk.opens.Store(opens)
+			disk, opened := whole.CrashKeepingEverything(), new(atomic.Int32)
+			disk.SetFault(func(op memdisk.Op) error {
+				if op.Kind == memdisk.OpOpen && strings.HasSuffix(op.Name, snapshotSuffix) && opened.Add(1) > opens {
+					return errors.New("I/O error")
+				}
+				return nil
+			})
 			host := hostOn(t, disk)
 			journal, err := wal.Open(host, "journal", wal.DefaultConfig())
 			require.NoError(t, err)

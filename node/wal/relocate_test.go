@@ -1,7 +1,6 @@
 package wal
 
 import (
-	"bytes"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -9,7 +8,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"chasqui/node"
 	"chasqui/node/memdisk"
 )
 
@@ -45,44 +43,24 @@ func TestRelocationLeavesTheRoomToRequests(t *testing.T) {
 	require.NoError(t, j.Close())
 }
 
-// watchedDisk calls a function before each write to a file that it has created.
-type watchedDisk struct {
-	node.Disk
-	before func(p []byte, offset int64)
-}
-
-type watchedFile struct {
-	node.File
-	before func(p []byte, offset int64)
-}
-
-func (d watchedDisk) Create(name string) (node.File, error) {
-	file, err := d.Disk.Create(name)
-	return watchedFile{file, d.before}, err
-}
-
-func (f watchedFile) WriteAt(p []byte, offset int64) (int, error) {
-	f.before(p, offset)
-	return f.File.WriteAt(p, offset)
-}
-
 // Otherwise an append could be accepted for the room that the copies take, and a full disk would end the host.
 func TestRoomForCopiesIsNotPromisedWhileTheyAreWritten(t *testing.T) {
-	var journal atomic.Pointer[Journal]
-	var copies atomic.Int64
-	cfg := smallConfig()
+	const loneBytes = 48 << 10
+	disk, cfg := memdisk.New(), smallConfig()
 	cfg.SegmentBytes, cfg.RelocateBytes = 256<<10, 64<<10
-	lone := bytes.Repeat([]byte("lone"), 12<<10)
-	disk := watchedDisk{memdisk.New(), func(p []byte, offset int64) {
-		if j := journal.Load(); j != nil && bytes.Contains(p, lone) {
-			copies.Add(1)
-			assert.LessOrEqual(t, j.reservations.available(), cfg.SegmentBytes-offset-int64(len(lone)))
-		}
-	}}
 	j := openOn(t, disk, cfg)
-	require.NoError(t, j.Group(1).Append([]Entry{{Index: 1, Term: 1, Data: lone}}))
-	journal.Store(j)
-	for last := uint64(1); copies.Load() == 0; last++ {
+	require.NoError(t, j.Group(1).Append([]Entry{{Index: 1, Term: 1, Data: make([]byte, loneBytes)}}))
+	var copied atomic.Bool
+	disk.SetFault(func(op memdisk.Op) error {
+		// Only the frame with the copy has about that length.
+		if op.Kind == memdisk.OpWrite && op.Len >= loneBytes && op.Len < loneBytes+16<<10 {
+			assert.LessOrEqual(t, j.reservations.available(), cfg.SegmentBytes-op.Offset-loneBytes)
+			copied.Store(true)
+		}
+		return nil
+	})
+	for last := uint64(1); !copied.Load(); last++ {
+		require.Less(t, last, uint64(10_000), "the lone entry is never copied")
 		require.NoError(t, j.Group(2).Append([]Entry{{Index: last, Term: 1, Data: make([]byte, 8<<10)}}))
 		require.NoError(t, j.Group(2).CompactTo(last-1))
 	}
