@@ -296,7 +296,9 @@ func (c *bugsCommand) runSeeds(program *loaded, bug bugs.Bug) (_ *hunted, err er
 		}
 	}
 	folder := filepath.Join(c.Keep, bug.Name)
-	h.Replay = replayOf(folder, 0) + " --bug " + bug.Name
+	if h.Replay = replayOf(folder, 0); !h.Unplanted {
+		h.Replay += " --bug " + bug.Name
+	}
 	if err := report.Write(folder, catch.Found, h.Replay); err != nil {
 		return nil, fmt.Errorf("keep the run: %w", err)
 	}
