@@ -149,7 +149,7 @@ func (b *backlogLoss) giveUp() bool {
 		b.files++
 		file := fmt.Sprintf("rescued-%d.jsonl", b.files)
 		said := b.do(append(line, "--yes", "--save=/data/"+file)...).Said
-		for output := range strings.SplitAfterSeq(said, "\n}\n") { // of each run, if the operator has repeated the command
+		for output := range strings.SplitAfterSeq(said, "\n}\n") { // the operator may have repeated the command
 			var done struct{ Lost []lostPart }
 			decode(output, &done)
 			if !slices.ContainsFunc(done.Lost, func(part lostPart) bool { return len(part.Hopes) > 0 }) {

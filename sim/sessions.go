@@ -184,7 +184,8 @@ func (r *run) stateOf(env workload.Env, key *workload.Key) sessionState {
 	switch {
 	case err == nil, strings.Contains(err.Error(), "AccessDenied"):
 		return sessionWorks
-	case r.scenario.FrontendClockLeaps() && workload.IsOutOfTime([]byte(err.Error())): // until the balancers have noticed
+	case r.scenario.FrontendClockLeaps() && workload.IsOutOfTime([]byte(err.Error())):
+		// The balancers have not noticed the wrong clock yet.
 	case errors.Is(err, workload.ErrRefused) && !strings.Contains(err.Error(), "ServiceUnavailable") &&
 		!strings.Contains(err.Error(), "RequestThrottled"):
 		return sessionRefused

@@ -333,8 +333,9 @@ func (s *sleeper) lookAtMemory() string {
 		return ""
 	}
 	if partitions := s.countPartitions(); most > idleBytesMax+partitions/queuePartitions*emptyQueueBytesMax {
-		return fmt.Sprintf("%v after all deadlines have passed, %s counts %.0f bytes of memory for %.0f queues and %.0f "+
-			"partitions. These have messages: %s", releasedWithin, name, most, queues, partitions, s.queuesWithMessages())
+		return fmt.Sprintf("%v after all deadlines have passed, %s counts %.0f bytes of memory for %.0f queues "+
+			"and %.0f partitions. These have messages: %s",
+			releasedWithin, name, most, queues, partitions, s.queuesWithMessages())
 	}
 	return ""
 }

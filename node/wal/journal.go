@@ -165,7 +165,9 @@ func (j *Journal) start() error {
 	j.stats.Sequence = w.sequence
 	j.mu.Unlock()
 	j.tasks.Go("wal allocator", a.run)
-	j.tasks.Go("wal watchdog", func(ctx context.Context) { watchdog(ctx, j, writerWatch, allocatorWatch, j.folderWatch) })
+	j.tasks.Go("wal watchdog", func(ctx context.Context) {
+		watchdog(ctx, j, writerWatch, allocatorWatch, j.folderWatch)
+	})
 	if !j.tasks.Go("wal writer", w.run) {
 		return fmt.Errorf("the host is stopping: %w", ErrClosed)
 	}

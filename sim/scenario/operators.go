@@ -85,7 +85,8 @@ func (d *drawer) restarts() {
 // flood lets one disk stay full in some runs, while a client sends more than the host has kept room for.
 func (d *drawer) flood(random *rand.Rand) {
 	at := slices.IndexFunc(d.Faults, func(f Fault) bool {
-		return f.Kind == FullDisk && len(f.On) == 1 && !strings.HasPrefix(f.On[0], RoleMetadata) && f.At < d.FaultyPhase/2
+		return f.Kind == FullDisk && len(f.On) == 1 && !strings.HasPrefix(f.On[0], RoleMetadata) &&
+			f.At < d.FaultyPhase/2
 	})
 	if at >= 0 && random.Float64() < floodChance {
 		f := &d.Faults[at]

@@ -25,7 +25,7 @@ const (
 	Refusals         Episode = "refusals"           // settings are asked for that do not go together
 	Upload           Episode = "upload"             // a webhook brings a body that is no text
 	EmptyCheck       Episode = "source-empty-check" // a source is looked at as before the end of a move
-	Flood            Episode = "flood"              // large messages pile up while hosts fail
+	Flood            Episode = "flood"              // messages pile up while a disk is full
 )
 
 // EpisodePrefix begins the names of the queues and topics of episodes.
@@ -54,8 +54,11 @@ const (
 func DrawEpisodes(plan *Plan, random *rand.Rand, leaderless, endsMove bool) {
 	for _, e := range []Episode{MissingTarget, MissingDead, BarredSubscriber, Purges, LeaderlessPurges, Refusals, Upload,
 		Resubscribes} {
-		dice := random.Float64()
-		if e != LeaderlessPurges && dice < episodeChance || e == LeaderlessPurges && leaderless && dice < rareEpisodeChance {
+		chance := episodeChance
+		if e == LeaderlessPurges {
+			chance = rareEpisodeChance
+		}
+		if random.Float64() < chance && (e != LeaderlessPurges || leaderless) {
 			plan.Episodes = append(plan.Episodes, e)
 		}
 	}

@@ -91,7 +91,8 @@ func (t *thread) endMove(s *sender, leap func(time.Duration)) {
 	t.awaitQuiet(leap)
 	for until := t.env.Now() + endPatience; t.working(); t.awaitQuiet(leap) {
 		end := t.typeMove("move", "end", s.To)
-		if end.Exited && end.Code == 0 || t.run.options.ClockLeaps && strings.Contains(end.Said, "is ahead: correct it") {
+		blamesClock := t.run.options.ClockLeaps && strings.Contains(end.Said, "is ahead: correct it")
+		if end.Exited && end.Code == 0 || blamesClock {
 			return
 		}
 		if t.env.Now() > until {

@@ -241,7 +241,7 @@ func (s *Service) queueMessage(
 		entry.GroupID = protocol.Some(cmp.Or(m.GroupID, m.id))
 		entry.DeduplicationID, entry.DedupScope = protocol.Some(cmp.Or(m.DeduplicationID, m.id)), m.sequence
 	}
-	if fifo && m.redriven { // its sequence number is not from the topic's log, and may be the one that it had there
+	if fifo && m.redriven { // a returned message has a new sequence number, which may equal its old one by chance
 		entry.DedupScope = m.storedID.String()
 	}
 	entry.SystemAttributes = protocol.TraceAttributes(m.trace)
