@@ -61,7 +61,8 @@ type vip struct {
 	missedSince time.Time
 	// returnWait is how long the peer must answer before it is offered the address as its primary; see returnAfter.
 	returnWait time.Duration
-	// contested says that the peer has reported that it holds the address, while this balancer holds it too.
+	// contested says that the peer may have announced the address while this balancer held it: the peer has reported
+	// that it holds the address too, or was out of reach for a while.
 	contested bool
 	// unannounced is how many times the address is still to be announced.
 	unannounced int
@@ -269,8 +270,8 @@ func (v *vip) heard(peer State) {
 	if v.condition != peerAnswers || v.peerState.Holding != peer.Holding {
 		v.freeSince = now
 	}
+	v.contested = v.listener != nil && (v.contested || peer.Holding || v.missed > 0)
 	v.condition, v.peerState, v.missed = peerAnswers, peer, 0
-	v.contested = v.listener != nil && (v.contested || peer.Holding)
 	if peer.Holding {
 		v.returnWait = returnAfter
 	}

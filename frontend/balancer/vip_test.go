@@ -260,6 +260,29 @@ func TestAVIPIsAnnouncedAgainWhenItsOtherHolderFallsSilent(t *testing.T) {
 	})
 }
 
+// A peer that was out of reach may have taken the address, and may have been restarted since. Then it never reports that
+// it held the address, but clients still follow its announcement.
+func TestAVIPIsAnnouncedAgainWhenItsPeerReturns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		host := newHost(t)
+		config, _ := pairConfigs(t, host)
+		config.VIP.Address = "127.0.0.1:0"
+		machine := &countingAddresses{VirtualIPs: host.VirtualIPs}
+		host.VirtualIPs = machine
+		var heard atomic.Bool
+		start(t, host, config, peerFunc(func(State) (State, error) {
+			if heard.Load() {
+				return State{ID: "balancer-2", Priority: Secondary}, nil
+			}
+			return State{}, errors.New("no answer")
+		}))
+		eventually(t, "the address is announced", func() bool { return machine.announced.Load() == announceTimes })
+		heard.Store(true)
+		time.Sleep(time.Minute)
+		require.EqualValues(t, 2*announceTimes, machine.announced.Load())
+	})
+}
+
 // A balancer that hears no other host is cut off itself. It must not attract clients, because it would not receive
 // their requests.
 func TestABalancerThatHearsNoHostDoesNotTakeTheVIP(t *testing.T) {
