@@ -53,7 +53,8 @@ func (r *run) serveLine(m *member) []string {
 	if r.providesKeyring() {
 		args = append(args, "--keyring=/data/"+r.setting(keyringName))
 	}
-	if m.rejoin && !m.invited {
+	// A spare machine that runs a release does not conclude from its token that it may have lost a disk.
+	if m.rejoin && (!m.invited || m.spec.Spare && m.other && r.release.Level > 0) {
 		args = append(args, "--rejoin")
 	}
 	return slices.Concat(args, catalogArgs(t), replicaArgs(t))

@@ -123,12 +123,31 @@ func (r *run) addCells(env workload.Env) {
 	t := &r.scenario.Topology
 	for cell := 1; cell < t.Cells && t.Together; cell++ {
 		env.Go("cell", func() {
-			names := firstMachines(t, cell)
-			said := r.insist(env, append([]string{"cell", "add", scenario.CellName(cell)}, names...)...)
-			for _, name := range slices.Backward(names) {
-				r.member(name).token = tokenIn(said)
-				said = said[:strings.LastIndex(said, tokenPrefix)]
+			for name, token := range r.managerTokens(env, cell) {
+				r.member(name).token = token
 			}
 		})
 	}
+}
+
+// managerTokens runs "cell add", and returns the tokens of the machines that have not joined yet, by name.
+func (r *run) managerTokens(env workload.Env, cell int) map[string]string {
+	names, tokens := firstMachines(&r.scenario.Topology, cell), map[string]string{}
+	said := r.insist(env, append([]string{"cell", "add", scenario.CellName(cell)}, names...)...)
+	for _, name := range slices.Backward(names) {
+		at := strings.LastIndex(said, "On "+name)
+		if strings.Contains(said[at:], tokenPrefix) {
+			tokens[name] = tokenIn(said[at:])
+		}
+		said = said[:at]
+	}
+	return tokens
+}
+
+// reinviteManager follows the advice of a manager that has lost its disk before its cell was registered.
+func (r *run) reinviteManager(m *member) {
+	m.awaitsToken = true
+	r.operator.Go("invitation", func() {
+		m.token, m.awaitsToken = r.managerTokens(r.operator, m.spec.Cell)[m.spec.Name], false
+	})
 }

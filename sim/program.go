@@ -219,6 +219,8 @@ func (r *run) exited(m *member, end world.End) {
 		m.presence = removed // the operator was not told that it was done
 	case end.Code == exitError && strings.Contains(end.Detail, "no metadata host could say") &&
 		(m.startedAt < r.scenario.FaultyPhase || len(r.active) > 0): // a host tries to join only for some time
+	case end.Code == exitError && m.invited && strings.Contains(end.Detail, "the token is not for a manager"):
+		r.reinviteManager(m)
 	case end.Code == exitFailed && badDisk && !(r.release.Level == 0 && damagedAtStart.MatchString(end.Detail)):
 	case end.Code == exitDamaged && badDisk, end.Code == exitError && badDisk &&
 		strings.Contains(end.Detail, "--rejoin"):
