@@ -186,3 +186,29 @@ func TestOnlyTheTimeOfTheCatalogEndsAToken(t *testing.T) {
 		})
 	}
 }
+
+// A frontend that cannot learn the time of the catalog does not know whether a token has expired. The SDK must repeat
+// the request.
+func TestATokenIsNotRefusedWhileTheTimeOfTheCatalogIsUnknown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		c := topicClient{w.withServices(t, allowPush, withoutSignatures)}
+		topic := c.topic("CreateTopic", "Name", "orders").get(t, "TopicArn")
+		var asked struct{ Token string }
+		c.pushTo(w, func(_ http.ResponseWriter, r *http.Request) {
+			assert.NoError(t, json.NewDecoder(r.Body).Decode(&asked))
+		})
+		c.topic("Subscribe", "TopicArn", topic, "Protocol", "http", "Endpoint", "http://shop/orders")
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		confirm := []string{"TopicArn", topic, "Token", asked.Token}
+		const later = 3 * 24 * time.Hour
+		w.lead.Store(int64(later))
+		time.Sleep(later)
+
+		w.readOnly.Store(true)
+		require.Contains(t, c.refusesTopic("ConfirmSubscription", confirm...), "Service Unavailable")
+		w.readOnly.Store(false)
+		c.topic("ConfirmSubscription", confirm...)
+	})
+}

@@ -68,6 +68,8 @@ type world struct {
 
 	// mute makes the metadata service leave calls of Refresh without an answer.
 	mute atomic.Bool
+	// readOnly makes the metadata service fail changes of attributes.
+	readOnly atomic.Bool
 	// short makes pushers lack what they need for a new connection.
 	short atomic.Bool
 	// lead is how far the clock of the frontends is ahead of the replicated time.
@@ -151,6 +153,9 @@ func (w *world) CreateQueue(ctx context.Context, r metadata.CreateRequest) (*cat
 }
 
 func (w *world) SetAttributes(ctx context.Context, r metadata.SetRequest) (*catalog.Queue, error) {
+	if w.readOnly.Load() {
+		return nil, metadata.ErrUnavailable
+	}
 	return w.apply(&catalog.Command{Actor: metadata.ActorOf(ctx), Kind: catalog.KindSetAttributes,
 		Account: r.Account, Name: r.Name,
 		Patch: catalog.Patch{Given: r.Given, Values: r.Attributes}, Tags: r.Tags, RemoveTags: r.RemoveTags,

@@ -1,6 +1,7 @@
 package slot
 
 import (
+	"errors"
 	"io"
 	"slices"
 
@@ -129,11 +130,8 @@ func (m *stoppedMachine) Apply(now int64, operations [][]byte) []any {
 	return results
 }
 
-// Snapshot is never called, because nothing is replicated.
-func (m *stoppedMachine) Snapshot() (replication.Snapshot, error) {
-	captured, err := m.state.Snapshot()
-	return snapshot{captured, m.store}, err
-}
+// Snapshot refuses, because it would write to the folder.
+func (*stoppedMachine) Snapshot() (replication.Snapshot, error) { return nil, errors.ErrUnsupported }
 
 // Restore replaces the state.
 func (m *stoppedMachine) Restore(r io.Reader) error { return m.state.Restore(r) }

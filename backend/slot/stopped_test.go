@@ -2,6 +2,7 @@ package slot
 
 import (
 	"encoding/binary"
+	"errors"
 	"testing"
 	"testing/synctest"
 
@@ -50,5 +51,7 @@ func TestAStoppedSlotStillHasItsBacklog(t *testing.T) {
 		}))
 		require.Equal(t, uint64(messages), next)
 		require.Zero(t, stopped.Unread)
+		_, err = (*stoppedMachine)(stopped).Snapshot()
+		require.ErrorIs(t, err, errors.ErrUnsupported)
 	})
 }

@@ -341,6 +341,36 @@ func TestRefusedRequests(t *testing.T) {
 	require.Equal(t, uint64(15), g.LastIndex())
 }
 
+// Smaller segments may be too small for the groups that a journal has. It then refuses what needs a new segment, and
+// loses nothing.
+func TestSegmentsThatAreTooSmallForTheGroupsLoseNothing(t *testing.T) {
+	disk, large := memdisk.New(), smallConfig()
+	large.SegmentBytes *= 8
+	j, groups := openOn(t, disk, large), uint32(large.groupsMax())
+	for id := range groups {
+		require.NoError(t, j.Group(id).SetHardState(HardState{Term: 1, VotedFor: make([]byte, votedForBytesMax)}))
+	}
+	require.NoError(t, j.Close())
+
+	j = openOn(t, disk, smallConfig())
+	next := func() error {
+		return j.Group(0).Append([]Entry{{Index: j.Group(0).LastIndex() + 1, Data: make([]byte, segmentBytesMin/4)}})
+	}
+	err := next()
+	for err == nil {
+		err = next()
+	}
+	require.ErrorIs(t, err, ErrTooManyGroups)
+	require.ErrorIs(t, next(), ErrTooManyGroups)
+	last := j.Group(0).LastIndex()
+	require.NoError(t, j.Close())
+
+	j = openOn(t, disk, large)
+	require.Equal(t, last, j.Group(0).LastIndex())
+	require.Equal(t, uint64(1), j.Group(groups-1).HardState().Term)
+	require.NoError(t, next())
+}
+
 func TestConfigIsChecked(t *testing.T) {
 	require.NoError(t, DefaultConfig().Validate())
 	for i, change := range []func(*Config){
