@@ -268,7 +268,7 @@ func (c *bugsCommand) runSeeds(program *loaded, bug bugs.Bug) (_ *hunted, err er
 	slices.Sort(h.Rules)
 	for _, other := range catch.Others {
 		folder := filepath.Join(c.Keep, fmt.Sprintf("%s-seed-%d", bug.Name, other.Scenario.Seed))
-		if err := report.Write(folder, other, replayOf(folder, 0)+" --bug "+bug.Name); err != nil {
+		if err := report.Write(folder, other, "bin/sim replay "+quote(folder)+" --bug "+bug.Name); err != nil {
 			return nil, fmt.Errorf("keep the run: %w", err)
 		}
 		h.Others = append(h.Others, folder)
@@ -296,8 +296,10 @@ func (c *bugsCommand) runSeeds(program *loaded, bug bugs.Bug) (_ *hunted, err er
 		}
 	}
 	folder := filepath.Join(c.Keep, bug.Name)
-	if h.Replay = replayOf(folder, 0); !h.Unplanted {
+	if h.Replay = "bin/sim replay " + quote(folder); !h.Unplanted {
 		h.Replay += " --bug " + bug.Name
+	} else if bug.Group != "" {
+		h.Replay += " --bug " + bug.Group
 	}
 	if err := report.Write(folder, catch.Found, h.Replay); err != nil {
 		return nil, fmt.Errorf("keep the run: %w", err)
@@ -320,6 +322,12 @@ func (c *bugsCommand) test(bug bugs.Bug) (*hunted, error) {
 func (c *commands) loadWith(bug string) (program *loaded, stop func(), err error) {
 	if bug == "" {
 		return c.load()
+	}
+	if _, err := bugs.InGroup(bug); err == nil {
+		if program, stop, err = c.loadGroup(".", bug); err != nil {
+			return nil, nil, err
+		}
+		return program.with(""), stop, nil
 	}
 	planted, err := bugs.Named(bug)
 	if err != nil {

@@ -38,6 +38,9 @@ func (c *buildCommand) Run() (err error) {
 	}
 	var planted []string
 	if c.Bug != "" {
+		if _, err := bugs.Named(c.Bug); err != nil {
+			return &exitError{exitUsage, err.Error()}
+		}
 		planted = append(planted, c.Bug)
 	}
 	return bugs.Build(c.Source, work, c.Out, planted...)

@@ -12,10 +12,10 @@ import (
 )
 
 type explainCommand struct {
-	Folder string `arg:"" optional:"" help:"The folder of a kept failure; without it, the scenarios and the kinds of faults are listed." type:"path"`
-	Seed   uint64 `help:"Print the scenario that this seed draws, as JSON, without running it."`
-	Seeds  int    `help:"List the pairs of features, and of a feature and a fault, that a batch of so many seeds does not meet."`
-	First  uint64 `default:"1" help:"First seed of that batch."`
+	Folder string  `arg:"" optional:"" help:"The folder of a kept failure; without it, the scenarios and the kinds of faults are listed." type:"path"`
+	Seed   *uint64 `help:"Print the scenario that this seed draws, as JSON, without running it."`
+	Seeds  *int    `help:"List the pairs of features, and of a feature and a fault, that a batch of so many seeds does not meet."`
+	First  uint64  `default:"1" help:"First seed of that batch."`
 }
 
 // Help is shown by sim explain --help.
@@ -31,12 +31,14 @@ func (*explainCommand) Help() string {
 // Run explains.
 func (c *explainCommand) Run() error {
 	switch {
-	case c.Seed != 0:
-		return scenario.Draw(c.Seed).Write(os.Stdout)
-	case c.Seeds > 0:
+	case c.Seed != nil && *c.Seed < 1, c.Seeds != nil && *c.Seeds < 1:
+		return &exitError{exitUsage, "--seed and --seeds must be at least 1"}
+	case c.Seed != nil:
+		return scenario.Draw(*c.Seed).Write(os.Stdout)
+	case c.Seeds != nil:
 		table := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
 		fmt.Fprintln(table, "FEATURE\tNOT WITH\tWHY")
-		for _, p := range scenario.Unmet(c.First, c.Seeds) {
+		for _, p := range scenario.Unmet(c.First, *c.Seeds) {
 			fmt.Fprintf(table, "%s\t%s\t%s\n", p.Feature, p.Other, cmp.Or(p.Apart, "other seeds have it"))
 		}
 		return table.Flush()
@@ -54,7 +56,8 @@ func (c *explainCommand) Run() error {
 	}
 	story, err := os.Open(filepath.Join(c.Folder, "story.md"))
 	if err != nil {
-		return &exitError{exitUsage, err.Error()}
+		return &exitError{exitUsage, fmt.Sprintf("%v: name the folder of a kept failure. \"sim replay NAME\" tells the "+
+			"story of a scenario", err)}
 	}
 	defer story.Close()
 	if _, err := io.Copy(os.Stdout, story); err != nil {

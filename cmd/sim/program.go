@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 
+	"chasqui/node/textfile"
 	"chasqui/sim/outcome"
 	"chasqui/sim/scenario"
 	"chasqui/sim/wasi"
@@ -174,7 +175,7 @@ func scenarioOf(seed uint64, from string) (*scenario.Scenario, error) {
 	if filepath.Ext(from) == ".txt" {
 		read = scenario.ReadText
 	}
-	s, err := read(file)
+	s, err := read(textfile.Reader(file))
 	if err != nil {
 		return nil, &exitError{exitUsage, fmt.Sprintf("%s: %v", from, err)}
 	}

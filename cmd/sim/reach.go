@@ -70,9 +70,7 @@ func (c *reachCommand) Run(cli *commands) error {
 		defer stop()
 		program.Ended = profile.Collect
 		run := runCommand{First: c.First, Seeds: c.Seeds, Workers: c.Workers, Once: true, Keep: c.Keep, Output: "text"}
-		run.replay = func(seed uint64) string { // a seed belongs to one binary
-			return fmt.Sprintf("bin/sim --program %s replay --seed %d", quote(wasm), seed)
-		}
+		run.replay = func(seed uint64) string { return marked.replayOf("", seed, "") }
 		run.judged = func(seed uint64) error { profile.AddSeed(seed); return profile.Save(file) }
 		verdict = run.batch(program)
 		fmt.Println()

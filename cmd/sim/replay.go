@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -15,7 +16,7 @@ import (
 type replayCommand struct {
 	From string `arg:"" optional:"" help:"A scenario: its name (see: sim explain), a file, or the folder of a kept failure."`
 	Seed uint64 `help:"The seed, if there is no file; for a scenario with a name, another than 1."`
-	Bug  string `help:"Build the product with this bug planted (see: sim bugs --list), from the source in this folder."`
+	Bug  string `help:"Build the product with this bug planted (see: sim bugs --list), from the source in this folder. The name of a group gives its program with all bugs off."`
 	Logs bool   `help:"Print what the programs log."`
 	Once bool   `help:"Do not run it a second time to compare."`
 	Keep string `help:"Folder for the story, the picture and the history, whatever the verdict." placeholder:"DIR"`
@@ -63,23 +64,23 @@ func (c *replayCommand) Run(cli *commands) error {
 	if err != nil {
 		return err
 	}
-	if c.Bug != "" {
-		bug, err := bugs.Named(c.Bug)
-		if err != nil {
-			return err
-		}
+	if bug, err := bugs.Named(c.Bug); err == nil { // no rule is sought without a bug, or with a group
 		result.Sought = bug.Rules()
 	}
-	replay := replayOf(c.From, c.Seed)
-	if flags := c.Flags(); flags != "" && c.From == "" { // make does not take them
-		replay = fmt.Sprintf("bin/sim replay --seed %d%s", c.Seed, flags)
-	} else {
-		replay += flags
+	flags := c.Flags()
+	if c.Bug != "" {
+		flags += " --bug " + c.Bug
 	}
+	replay := cli.replayOf(c.From, c.Seed, flags)
 	if err := report.Story(os.Stdout, result, replay); err != nil {
 		return err
 	}
 	fmt.Println(result.Line(replay))
+	if script, err := os.ReadFile(filepath.Join(c.From, report.ReplayFile)); err == nil && c.From != "" &&
+		!strings.Contains(string(script), fmt.Sprintf("%016x", result.Hash)) {
+		fmt.Fprintf(os.Stderr, "sim: this run differs from the kept run: the program or the scenario has changed. "+
+			"%s has the command of the kept run\n", filepath.Join(c.From, report.ReplayFile))
+	}
 	if c.Keep != "" {
 		if err := report.Write(c.Keep, result, replay); err != nil {
 			return err
@@ -93,15 +94,20 @@ func (c *replayCommand) Run(cli *commands) error {
 }
 
 // replayOf is the command that runs a scenario again: that of a seed, a file, or a name, which may have a seed of its
-// own.
-func replayOf(from string, seed uint64) string {
-	switch {
-	case from == "":
-		return fmt.Sprintf("make sim SEED=%d", seed)
-	case seed != 0:
-		return fmt.Sprintf("bin/sim replay %s --seed %d", quote(from), seed)
+// own. Each of the flags begins with a space.
+func (c *commands) replayOf(from string, seed uint64, flags string) string {
+	if c.Program != "" { // a seed belongs to one binary
+		flags += " --program " + quote(c.Program)
 	}
-	return "bin/sim replay " + quote(from)
+	switch {
+	case from == "" && flags == "":
+		return fmt.Sprintf("make sim SEED=%d", seed)
+	case from == "":
+		return fmt.Sprintf("bin/sim replay --seed %d%s", seed, flags)
+	case seed != 0:
+		return fmt.Sprintf("bin/sim replay %s --seed %d%s", quote(from), seed, flags)
+	}
+	return "bin/sim replay " + quote(from) + flags
 }
 
 // quote makes a word that shells take as it is.

@@ -7,10 +7,13 @@ import (
 )
 
 func TestReplayCommandsCanBePasted(t *testing.T) {
-	require.Equal(t, "make sim SEED=7", replayOf("", 7))
-	require.Equal(t, "bin/sim replay split-brain --seed 7", replayOf("split-brain", 7))
-	require.Equal(t, "bin/sim replay sim-failures/seed-7", replayOf("sim-failures/seed-7", 0))
-	require.Equal(t, `bin/sim replay '/tmp/it'\''s here; rm -rf x'`, replayOf("/tmp/it's here; rm -rf x", 0))
+	other := commands{Program: "a b.wasm"}
+	require.Equal(t, "bin/sim replay --seed 7 --bug x --program 'a b.wasm'", other.replayOf("", 7, " --bug x"))
+	var cli commands
+	require.Equal(t, "make sim SEED=7", cli.replayOf("", 7, ""))
+	require.Equal(t, "bin/sim replay split-brain --seed 7", cli.replayOf("split-brain", 7, ""))
+	require.Equal(t, "bin/sim replay sim-failures/seed-7", cli.replayOf("sim-failures/seed-7", 0, ""))
+	require.Equal(t, `bin/sim replay '/tmp/it'\''s here; rm -rf x'`, cli.replayOf("/tmp/it's here; rm -rf x", 0, ""))
 }
 
 func TestScenariosComeFromSeedsNamesAndFiles(t *testing.T) {

@@ -56,6 +56,9 @@ func (c *runCommand) Run(cli *commands) error {
 		}
 		c.First, c.Seeds, c.For = c.Chosen[0], len(c.Chosen), 0
 	}
+	if c.Seeds < 0 || c.For < 0 || c.StopAt < 0 || c.Workers < 1 {
+		return &exitError{exitUsage, "--seeds, --for and --stop-at must be at least 0, and --workers at least 1"}
+	}
 	if c.Seeds == 0 && c.For == 0 {
 		return &exitError{exitUsage, "give --seeds or --for: a batch needs an end"}
 	}
@@ -64,7 +67,7 @@ func (c *runCommand) Run(cli *commands) error {
 		return err
 	}
 	defer stop()
-	c.replay = func(seed uint64) string { return replayOf(c.Scenario, seed) }
+	c.replay = func(seed uint64) string { return cli.replayOf(c.Scenario, seed, "") }
 	return c.batch(program)
 }
 

@@ -59,7 +59,7 @@ func (c *shrinkCommand) Run(cli *commands) error {
 	if best == nil {
 		return &exitError{exitUsage, fmt.Sprintf("this scenario does not break %s with this program", rule)}
 	}
-	replay := replayOf(c.Keep, 0)
+	replay := cli.replayOf(c.Keep, 0, "")
 	if c.Bug != "" {
 		replay += " --bug " + c.Bug
 	}

@@ -168,12 +168,10 @@ func Named(name string) (Bug, error) {
 }
 
 func among(all []Bug, name string) (Bug, error) {
-	names := make([]string, len(all))
-	for i, bug := range all {
+	for _, bug := range all {
 		if bug.Name == name {
 			return bug, nil
 		}
-		names[i] = bug.Name
 	}
-	return Bug{}, fmt.Errorf("there is no bug called %q; there are: %s", name, strings.Join(names, ", "))
+	return Bug{}, fmt.Errorf("there is no bug called %q: \"sim bugs --list\" names all", name)
 }
