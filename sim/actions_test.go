@@ -1,9 +1,12 @@
 package sim
 
 import (
-	"os"
-	"path/filepath"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -16,35 +19,50 @@ var uncalled = map[string]string{}
 // TestEveryActionHasACaller compares the tables of actions with what simulated clients ask for. "make reach" shows
 // whether seeds get that far.
 func TestEveryActionHasACaller(t *testing.T) {
-	read := func(patterns ...string) (text string) {
-		for _, pattern := range patterns {
-			names, err := filepath.Glob(pattern)
-			require.NoError(t, err)
-			for _, name := range names {
-				if !strings.HasSuffix(name, "_test.go") {
-					source, err := os.ReadFile(name)
-					require.NoError(t, err)
-					text += string(source)
+	const sns = "workload/topics.go"
+	sqs := slices.DeleteFunc(sourcesIn(t, "workload"), func(name string) bool { return name == sns })
+	for _, api := range []struct {
+		table   string
+		callers []string
+		least   int
+	}{
+		{"../frontend/protocol/action.go", sqs, 23},
+		{"../frontend/services/sns/action.go", []string{sns}, 19},
+		{"../frontend/services/sts/sts.go", []string{"sessions.go", "issuer.go"}, 3},
+	} {
+		actions := slices.DeleteFunc(textsGiven(t, `^(action|protocol\.FormAction\[\w+\])$`, api.table),
+			regexp.MustCompile(`^[^A-Z]|\W`).MatchString)
+		require.GreaterOrEqual(t, len(actions), api.least, "the table in %s has another form", api.table)
+		called := textsGiven(t, `.`, api.callers...)
+		for _, action := range actions {
+			require.Equal(t, uncalled[action] == "", slices.Contains(called, action),
+				"%s of %s needs either a simulated caller or a reason", action, api.table)
+		}
+	}
+}
+
+// textsGiven returns the strings that files pass to some functions, or assign. The pattern must match the name of the
+// function, or ":=". Strings that are only compared do not count: simulated servers know the actions too.
+func textsGiven(t *testing.T, pattern string, names ...string) (texts []string) {
+	wanted := regexp.MustCompile(pattern)
+	for _, name := range names {
+		file, err := parser.ParseFile(token.NewFileSet(), name, nil, 0)
+		require.NoError(t, err)
+		for n := range ast.Preorder(file) {
+			var to string
+			var values []ast.Expr
+			switch n := n.(type) {
+			case *ast.CallExpr:
+				to, values = types.ExprString(n.Fun), n.Args
+			case *ast.AssignStmt:
+				to, values = ":=", n.Rhs
+			}
+			for _, value := range values {
+				if text, ok := value.(*ast.BasicLit); ok && text.Kind == token.STRING && wanted.MatchString(to) {
+					texts = append(texts, strings.Trim(text.Value, `"`))
 				}
 			}
 		}
-		return text
 	}
-	row := regexp.MustCompile(`(?m)^\t(?:void\()?(?:action|protocol\.FormAction\[\w+\])\(("\w+")`)
-	sns := read("workload/topics.go")
-	for _, api := range []struct {
-		table, callers string
-		least          int
-	}{
-		{"../frontend/protocol/action.go", strings.Replace(read("workload/*.go"), sns, "", 1), 23},
-		{"../frontend/services/sns/action.go", sns, 19},
-		{"../frontend/services/sts/sts.go", read("sessions.go", "issuer.go"), 3},
-	} {
-		actions := row.FindAllStringSubmatch(read(api.table), -1)
-		require.GreaterOrEqual(t, len(actions), api.least, "the table in %s has another form", api.table)
-		for _, action := range actions {
-			require.Equal(t, uncalled[action[1]] == "", strings.Contains(api.callers, action[1]),
-				"%s of %s needs either a simulated caller or a reason", action[1], api.table)
-		}
-	}
+	return texts
 }

@@ -208,7 +208,8 @@ func TestNondeterminismIsCaught(t *testing.T) {
 func TestTheBinaryDoesNotDependOnItsFolder(t *testing.T) {
 	product(t)
 	elsewhere := t.TempDir()
-	for _, folder := range []string{"backend", "cmd", "frontend", "metadata", "node", "sim/selfcheck"} {
+	for _, folder := range []string{"backend", "cmd", "frontend", "metadata", "node", "sim/selfcheck", "sim/knobs",
+		"sim/onecommand"} {
 		require.NoError(t, os.CopyFS(filepath.Join(elsewhere, folder), os.DirFS(filepath.Join("..", folder))))
 	}
 	for _, name := range []string{"go.mod", "go.sum"} {
