@@ -19,9 +19,9 @@ import (
 var untyped = map[string]string{
 	`.* (ls|show)|status|top|audit|usage|dns-records|man|version|completion|config check|` +
 		`queue export|move status|msg tail|console`: "it changes nothing",
-	`context .*|host key|keyring create`:    "it changes only files, which no running host has",
-	`exam`:                                  "it needs real processes",
-	`msg (send|receive|delete|cancel|move)`: "it is a client of SQS. Simulated clients call the actions themselves",
+	`context .*|host key|keyring create`: "it changes only files, which no running host has",
+	`exam`:                               "it needs real processes",
+	`msg (send|receive|delete|cancel)`:   "it is a client of SQS. Simulated clients call the actions themselves",
 	`queue (create|set|pause|resume|apply|purge|delete)|bench|log seek|` +
 		`topic (create|subscribe|unsubscribe|publish|webhook|delete)|dlq (redrive|cancel)|schedule (create|rm)`: "it " +
 		"is a client of SQS or SNS that the simulated program lacks. Simulated clients call the actions themselves",

@@ -65,6 +65,7 @@ var changes = map[string]change{
 	"queue grow":    {adds: true},
 	"queue restore": {adds: true, whole: true}, // workload.Administrator makes the mistakes, and records each run
 	"queue webhook": {alone: true},             // only with --headers, which makes no new secret
+	"msg move":      {alone: true, proceeds: true},
 	"move start":    {alone: true}, "move end": {alone: true}, "move back": {alone: true},
 
 	"backup":  {refusals: []string{"each backup needs its own folder"}},

@@ -114,6 +114,9 @@ func (a *Aging) Deadlines() (deadlines []time.Time) {
 			}
 		}
 	}
+	if a.schedule != nil {
+		deadlines = append(deadlines, a.schedule.lastRun(a.Env.Time()).Add(a.schedule.period))
+	}
 	if a.topic != nil && a.topic.dead != nil {
 		for _, m := range a.topic.dead.messages {
 			deadlines = append(deadlines, m.due.from, m.due.to)

@@ -222,10 +222,13 @@ type cronSchedule struct {
 	late    int           // messages that the client did not wait for then, and that may still come
 }
 
-// runsBetween reports whether the schedule has a run between two times.
-func (s *cronSchedule) runsBetween(from, to time.Time) bool {
-	return to.Add(-s.offset).Truncate(s.period).Add(s.offset).After(from)
+// lastRun returns the time of the latest run that is not after a time.
+func (s *cronSchedule) lastRun(at time.Time) time.Time {
+	return at.Add(-s.offset).Truncate(s.period).Add(s.offset)
 }
+
+// runsBetween reports whether the schedule has a run between two times.
+func (s *cronSchedule) runsBetween(from, to time.Time) bool { return s.lastRun(to).After(from) }
 
 func (a *Aging) startSchedule() {
 	at := a.random.IntN(24)
@@ -233,7 +236,11 @@ func (a *Aging) startSchedule() {
 	if at%3 == 0 {
 		period, unit, times = time.Hour, time.Minute, "%d * * * 1-7"
 	}
-	a.schedule = &cronSchedule{period: period, offset: time.Duration(at) * unit, checked: a.Env.Time(),
+	offset := time.Duration(at) * unit
+	if at%4 > 0 { // this zone has no summer time
+		times, offset = times+"; Asia/Kolkata", (offset+day-5*time.Hour-30*time.Minute)%period
+	}
+	a.schedule = &cronSchedule{period: period, offset: offset, checked: a.Env.Time(),
 		url: a.createQueue("aging-daily", map[string]string{"ChasquiMaximumDelay": inSeconds(AgingMax),
 			"MessageRetentionPeriod": inSeconds(retentionMax)})}
 	rule := attributeValue{DataType: "String", StringValue: fmt.Sprintf("daily; "+times, at)}

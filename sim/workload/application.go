@@ -69,12 +69,22 @@ func (a *application) serve(conn net.Conn) {
 		if status == 0 {
 			return
 		}
-		answer := encode(result)
-		if _, err := fmt.Fprintf(conn, "HTTP/1.1 %d -\r\nContent-Length: %d\r\n\r\n%s", status, len(answer),
-			answer); err != nil {
+		if _, err := conn.Write(response(status, result)); err != nil {
 			return
 		}
 	}
+}
+
+// rawAnswer is an answer that need not be JSON. Each line of its header ends with CRLF.
+type rawAnswer struct{ header, body string }
+
+// response returns an answer as HTTP.
+func response(status int, answer any) []byte {
+	raw, ok := answer.(rawAnswer)
+	if !ok {
+		raw.body = string(encode(answer))
+	}
+	return fmt.Appendf(nil, "HTTP/1.1 %d -\r\n%sContent-Length: %d\r\n\r\n%s", status, raw.header, len(raw.body), raw.body)
 }
 
 // answer carries out a request. The status is 0 if there shall be no answer.
@@ -90,20 +100,25 @@ func (a *application) answer(env Env, request *http.Request, body []byte) (statu
 	case e.Signed && !signedByStandard(request.Header, body):
 		return a.wrong(env, "a push from %s without its signature: %v", e.From, request.Header)
 	case e.Kind == SubscriptionEdge:
-		status = a.notified(env, e, request.Header, body)
+		status, answer = a.notified(env, e, request.Header, body)
 	case e.Format == lambdaFormat:
 		status, answer = a.invoked(env, e, body)
 	default:
 		d := delivery{id: request.Header.Get("X-Aws-Sqsd-Msgid"), body: string(body),
 			attributes: map[string]attributeValue{}}
 		d.receives, _ = strconv.Atoi(request.Header.Get("X-Aws-Sqsd-Receive-Count"))
+		for name, value := range marksOf(body) {
+			if value.BinaryValue != "" { // no header has it
+				d.attributes[name] = value
+			}
+		}
 		for header, values := range request.Header {
 			if name, ok := strings.CutPrefix(header, "X-Aws-Sqsd-Attr-"); ok {
 				d.attributes[name] = attributeValue{DataType: "String", StringValue: values[0]}
 			}
 		}
 		_, taken, poison := a.run.deliver(e, d, env.Now(), a.random, true)
-		status = a.statusOf(taken, poison)
+		status, answer = a.statusOf(e, taken, poison)
 	}
 	if a.fails(e.Silent) {
 		return 0, nil
@@ -122,60 +137,49 @@ func (a *application) wrong(env Env, format string, values ...any) (status int, 
 	return http.StatusBadRequest, refusal{"InvalidParameterValue"}
 }
 
-// statusOf returns the answer to a message. A topic takes the refusal of poison as final.
-func (a *application) statusOf(taken, poison bool) int {
+// statusOf returns the answer to a message. A topic takes the statuses from 300 to 499 as final, except for 429. So
+// only poison gets them there.
+func (a *application) statusOf(e *edge, taken, poison bool) (status int, answer any) {
+	statuses := []int{500, 500, 502, 503, 504, 429}
 	switch {
 	case taken:
-		return http.StatusOK
-	case poison && a.random.IntN(2) == 0:
-		return http.StatusUnprocessableEntity
+		statuses = []int{200, 200, 202}
+	case (poison || e.Kind == PushEdge) && a.random.IntN(2) == 0:
+		statuses = []int{302, 307, 400, 404, 422}
 	}
-	return []int{500, 500, 503, 429}[a.random.IntN(4)]
+	switch status = statuses[a.random.IntN(len(statuses))]; {
+	case status/100 == 3:
+		return status, rawAnswer{header: "Location: /moved\r\n"} // a request for it is a violation
+	case status == http.StatusTooManyRequests && a.random.IntN(2) == 0:
+		return status, rawAnswer{header: "Retry-After: 1\r\n"}
+	}
+	return status, nil
+}
+
+// marksOf returns the attributes with which a body was sent.
+func marksOf(body []byte) map[string]attributeValue {
+	var c content
+	_ = json.Unmarshal(body, &c) // deliver reports a damaged body
+	token, _ := tokenOf(c.Text)
+	return marks(token)
 }
 
 // notified is an HTTP subscriber.
-func (a *application) notified(env Env, e *edge, header http.Header, body []byte) (status int) {
+func (a *application) notified(env Env, e *edge, header http.Header, body []byte) (status int, answer any) {
 	if slices.Contains([]string{"SubscriptionConfirmation", "UnsubscribeConfirmation"},
 		header.Get("X-Amz-Sns-Message-Type")) {
 		var asked envelope
 		if err := json.Unmarshal(body, &asked); err != nil || asked.Token == "" {
-			status, _ = a.wrong(env, "a confirmation without a token: %s", body)
-			return status
+			return a.wrong(env, "a confirmation without a token: %s", body)
 		}
 		a.run.noteSignature(string(body))
 		a.run.with(func(*ledger) { e.confirmation = asked.Token })
-		return http.StatusOK
+		return http.StatusOK, nil
 	}
 	d := delivery{id: header.Get("X-Amz-Sns-Message-Id"), body: string(body)}
 	if e.Raw { // which has no place for attributes
-		var c content
-		_ = json.Unmarshal(body, &c) // deliver reports a damaged body
-		token, _ := tokenOf(c.Text)
-		d.attributes = marks(token)
+		d.attributes = marksOf(body)
 	}
 	_, taken, poison := a.run.deliver(e, d, env.Now(), a.random, true)
-	return a.statusOf(taken, poison)
-}
-
-// invoked is a function of AWS Lambda. After a failure on a FIFO queue it fails all that follows, as AWS demands.
-func (a *application) invoked(env Env, e *edge, body []byte) (status int, answer any) {
-	var event struct {
-		Records []struct {
-			MessageID, Body   string
-			Attributes        map[string]string
-			MessageAttributes map[string]attributeValue
-		}
-	}
-	if err := json.Unmarshal(body, &event); err != nil {
-		return a.wrong(env, "an event that cannot be read: %v", err)
-	}
-	var failures []map[string]string
-	for _, m := range event.Records {
-		d := delivery{id: m.MessageID, body: m.Body, attributes: m.MessageAttributes}
-		d.receives, _ = strconv.Atoi(m.Attributes["ApproximateReceiveCount"])
-		if _, taken, _ := a.run.deliver(e, d, env.Now(), a.random, failures == nil || !e.from.fifo()); !taken {
-			failures = append(failures, map[string]string{"itemIdentifier": m.MessageID})
-		}
-	}
-	return http.StatusOK, map[string]any{"batchItemFailures": failures}
+	return a.statusOf(e, taken, poison)
 }

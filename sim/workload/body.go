@@ -2,6 +2,7 @@ package workload
 
 import (
 	"bytes"
+	"encoding/base64"
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
@@ -93,7 +94,7 @@ func BodiesIn(p []byte) []string {
 }
 
 // markedSuffix ends the tokens of messages that have a message attribute, markAttribute, with the token as its value.
-// With fullSuffix they have as many attributes as there can be, with the longest names.
+// With fullSuffix they have as many attributes as there can be, with the longest names, and one is binary.
 const (
 	markedSuffix  = "+"
 	fullSuffix    = "*" + markedSuffix
@@ -108,7 +109,10 @@ func marks(token string) map[string]attributeValue {
 	attributes := map[string]attributeValue{markAttribute: {DataType: "String", StringValue: token}}
 	for i := 1; i < attributesMax && strings.HasSuffix(token, fullSuffix); i++ {
 		name := "X" + stretched(strconv.Itoa(i), attributeNameMax-1) // as HTTP writes it in a header
-		attributes[name] = attributes[markAttribute]
+		if attributes[name] = attributes[markAttribute]; i == 1 {
+			value := base64.StdEncoding.EncodeToString([]byte("\x00\xff" + token))
+			attributes[name] = attributeValue{DataType: "Binary", BinaryValue: value}
+		}
 	}
 	return attributes
 }

@@ -50,7 +50,8 @@ func TestBodiesAreFoundInBytes(t *testing.T) {
 func TestMarks(t *testing.T) {
 	require.Empty(t, marks("producer-1/1.0"))
 	require.Empty(t, marksDigest("producer-1/1.0"))
-	require.Equal(t, map[string]attributeValue{markAttribute: {"String", "producer-1/1.0+"}}, marks("producer-1/1.0+"))
+	require.Equal(t, map[string]attributeValue{markAttribute: {DataType: "String", StringValue: "producer-1/1.0+"}},
+		marks("producer-1/1.0+"))
 	require.Len(t, marksDigest("producer-1/1.0+"), 32)
 }
 

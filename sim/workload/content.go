@@ -59,6 +59,9 @@ func unpack(body string, attributes map[string]attributeValue) (token, topic str
 		body, attributes = around.Message, map[string]attributeValue{}
 		for name, value := range around.MessageAttributes {
 			attributes[name] = attributeValue{DataType: value.Type, StringValue: value.Value}
+			if value.Type == "Binary" {
+				attributes[name] = attributeValue{DataType: value.Type, BinaryValue: value.Value}
+			}
 		}
 	}
 	if body, err = fromBucketEvent(body); err != nil {

@@ -66,6 +66,12 @@ func (d *networkDrawing) habits() {
 			n.AtMostOnce = plain && d.rich(0.5)
 		}
 	}
+	for _, e := range d.Edges {
+		if e.Kind == ScheduleEdge && d.chance(0.4) { // a queue can have several
+			e.EveryMs = 1000 * d.pick(2, 3, 4)
+			d.Edges = append(d.Edges, e)
+		}
+	}
 }
 
 // rich is true with a probability if the cluster can do everything.

@@ -26,6 +26,8 @@ const (
 	Upload           Episode = "upload"             // a webhook brings a body that is no text
 	EmptyCheck       Episode = "source-empty-check" // a source is looked at as before the end of a move
 	Flood            Episode = "flood"              // messages pile up while a disk is full
+	GroupScopes      Episode = "group-scopes"       // message groups of a FIFO topic use the same deduplication IDs
+	TypedMove        Episode = "typed-move"         // an operator moves messages with "chasqui msg move"
 )
 
 // EpisodePrefix begins the names of the queues and topics of episodes.
@@ -35,7 +37,8 @@ var episodes = map[Episode]func(*episode){
 	MissingTarget: (*episode).missingTarget, MissingDead: (*episode).missingDead,
 	BarredSubscriber: (*episode).barredSubscriber, Purges: (*episode).purges, LeaderlessPurges: (*episode).purges,
 	Refusals: (*episode).refusals, Upload: (*episode).upload, EmptyCheck: (*episode).emptyCheck,
-	Resubscribes: (*episode).resubscribes, Flood: (*episode).flood,
+	Resubscribes: (*episode).resubscribes, Flood: (*episode).flood, GroupScopes: (*episode).groupScopes,
+	TypedMove: (*episode).typedMove,
 }
 
 const (
@@ -65,6 +68,12 @@ func DrawEpisodes(plan *Plan, random *rand.Rand, leaderless, endsMove bool) {
 	possible := !endsMove && slices.ContainsFunc(plan.Network.Edges, func(e Edge) bool { return e.checksEmpty() })
 	if possible && random.IntN(2) == 0 {
 		plan.Episodes = append(plan.Episodes, EmptyCheck)
+	}
+	if random.Float64() < episodeChance {
+		plan.Episodes = append(plan.Episodes, GroupScopes)
+	}
+	if plan.Network.NeedsMover() && random.Float64() < 2*episodeChance {
+		plan.Episodes = append(plan.Episodes, TypedMove)
 	}
 }
 

@@ -100,6 +100,61 @@ func (e *episode) makeTopic() (topic string, publish func(count int) (bodies []s
 	}
 }
 
+// groupScopes: each message group deduplicates for itself, so equal IDs in different groups are no repeats.
+func (e *episode) groupScopes() {
+	if !e.run.options.Logs { // a FIFO topic is one
+		return
+	}
+	topic := topicARN(e.named("topic") + fifoSuffix)
+	e.insist(e.sns(nil, "CreateTopic", append(entries(pairs([]string{"FifoTopic", "true", "FifoThroughputScope",
+		"MessageGroup"})), "Name", e.named("topic")+fifoSuffix)...))
+	attributes := []string{"Policy", policyOf(allowTopics([]string{topic}))}
+	if e.mayBeFIFO(); e.suffix != "" {
+		attributes = append(attributes, "DeduplicationScope", "messageGroup")
+	}
+	url := e.make("subscriber", attributes...)
+	e.insist(e.sns(nil, "Subscribe", append(entries(map[string]string{"RawMessageDelivery": "true"}), "TopicArn", topic,
+		"Protocol", "sqs", "Endpoint", arn(e.named("subscriber")))...))
+	for _, group := range []string{"a", "b", "c"} { // one at a time, because groups have no order among them
+		body := e.body()
+		e.insist(e.sns(nil, "Publish", "TopicArn", topic, "Message", body, "MessageGroupId", group,
+			"MessageDeduplicationId", "shared"))
+		e.expect("the message of group "+group, []string{body}, e.from(url))
+	}
+}
+
+// typedRequestsMax bounds the requests of each action that "msg move" makes for the messages of typedMove.
+const typedRequestsMax = 40
+
+// typedMove: however the command ends, each message reaches the target or stays in the source. The client only counts
+// those that stay, because a killed command leaves them hidden for a minute.
+func (e *episode) typedMove() {
+	if !e.run.network.NeedsMover() {
+		return
+	}
+	e.mayBeFIFO()
+	source, target := e.make("source"), e.make("target")
+	missing := e.put(source, batchMost+2)
+	for range typedRequestsMax { // frontends count the requests of the command too, and no client sees them
+		for _, action := range []string{"ReceiveMessage", "SendMessageBatch", "DeleteMessageBatch"} {
+			e.run.tried(action, false)
+		}
+	}
+	e.typeMove("msg", "move", e.named("source"), e.named("target"), "--parallel="+strconv.Itoa(1+e.random.IntN(2)))
+	request := getAttributesRequest{QueueURL: source, AttributeNames: []string{"All"}}
+	e.until(`the messages that "msg move" has taken`, func() bool {
+		moved := e.take(target)
+		missing = slices.DeleteFunc(missing, func(body string) bool { return slices.Contains(moved, body) })
+		var answer attributesAnswer
+		e.call("GetQueueAttributes", request, 0, &answer)
+		visible, _ := strconv.Atoi(answer.Attributes["ApproximateNumberOfMessages"]) // 0 without an answer
+		hidden, _ := strconv.Atoi(answer.Attributes["ApproximateNumberOfMessagesNotVisible"])
+		return len(missing) <= visible+hidden
+	})
+	e.remove(source)
+	e.remove(target)
+}
+
 // resubscribes: a program subscribes at each of its starts, and the queue keeps its one subscription.
 func (e *episode) resubscribes() {
 	topic, publish := e.makeTopic()

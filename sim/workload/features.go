@@ -56,6 +56,8 @@ func (p *Plan) Features() (names []string) {
 		add("webhook-"+e.Format, e.Kind == WebhookEdge && e.Format != "" && e.Format != "body")
 		add("webhook-command", e.NewHeaders > 0)
 		add("http-subscriber", e.Kind == SubscriptionEdge && e.To == "")
+		add("fifo-forward", e.Kind == ForwardEdge && network.node(e.From).fifo())
+		add("function", e.Kind == PushEdge && e.Format == lambdaFormat)
 		add("stray-webhooks", e.Strays > 0)
 		add("subscription-redrive", e.Redrive)
 		add("move-command", e.Typed)

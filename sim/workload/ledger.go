@@ -73,8 +73,9 @@ type edge struct {
 	// touchedAt is when it was last made, changed or sought. An earlier backup has it in another state.
 	touchedAt time.Duration
 	filter    string
-	// newest has the greatest number that has come out here, for each stream of messages with an order.
-	newest map[stream]int
+	// newest has the greatest number that has come out here, for each stream of messages with an order. newestTaken has
+	// the greatest number that the application has accepted.
+	newest, newestTaken map[stream]int
 	// subscription is its ARN, and confirmation the token that the application has last got for it.
 	subscription, confirmation string
 	// stored has when the queue elsewhere has stored each deduplication id.
@@ -113,6 +114,7 @@ type message struct {
 // passage is what has become of the copies of a message at one way out.
 type passage struct {
 	seen, refused bool
+	ordered       bool // its last arrival had to keep the order of its stream
 	ids           []string
 	firsts        int // receives that were the first ones of a copy
 	takenAt       []time.Duration
@@ -133,7 +135,8 @@ func newLedger(network *Network) *ledger {
 	for i := range network.Edges {
 		given := &network.Edges[i]
 		e := &edge{Edge: given, number: i, from: named[given.From], to: named[given.To], dead: named[given.DeadLetter],
-			since: -1, touchedAt: never, filter: given.Filter, newest: map[stream]int{}, stored: map[string]time.Duration{}}
+			since: -1, touchedAt: never, filter: given.Filter, newest: map[stream]int{}, newestTaken: map[stream]int{},
+			stored: map[string]time.Duration{}}
 		if e.Kind == SubscriptionEdge {
 			e.since = never
 		}
@@ -325,6 +328,7 @@ func (l *ledger) see(e *edge, a arrival) (wrong string) {
 	if a.first {
 		p.firsts++
 	}
+	p.ordered = len(routes) == 1 && routes[0].ordered && !m.optional
 	switch copies, most := max(len(p.ids), p.firsts), len(routes)*(1+m.twins); {
 	case len(routes) == 0:
 		wrong = fmt.Sprintf("%s came from %s, and nothing leads it from there to here", a.token, entry.Name)
@@ -337,7 +341,7 @@ func (l *ledger) see(e *edge, a arrival) (wrong string) {
 			most)
 	case once && most == 1 && p.gone:
 		wrong = a.token + " was deleted before the backup began, and came again after the restoration"
-	case len(routes) > 1 || !routes[0].ordered || p.seen || m.optional:
+	case !p.ordered || p.seen:
 	case m.number < e.newest[m.stream]:
 		wrong = fmt.Sprintf("%s came after message %d of its producer and message group", a.token, e.newest[m.stream])
 	default:
@@ -347,12 +351,24 @@ func (l *ledger) see(e *edge, a arrival) (wrong string) {
 	return wrong
 }
 
-// take notes that a way out has accepted a message that it has seen.
-func (l *ledger) take(e *edge, token string, now time.Duration) {
-	if m := l.messages[token]; m != nil {
-		m.at(e).takenAt = append(m.at(e).takenAt, now)
-		l.review(m)
+// take notes that a way out has accepted a message that it has seen, and returns what is wrong with that, or "". The
+// service must not let a message overtake an earlier one that the application has refused. A consumer gets several
+// messages of a group at once, and decides itself.
+func (l *ledger) take(e *edge, token string, now time.Duration) (wrong string) {
+	m := l.messages[token]
+	if m == nil {
+		return ""
 	}
+	switch p, newest := m.at(e), e.newestTaken[m.stream]; {
+	case e.Kind == ConsumeEdge || !p.ordered || p.refused || len(p.takenAt) > 0:
+	case m.number < newest:
+		wrong = fmt.Sprintf("%s was accepted after message %d of its producer and message group", token, newest)
+	default:
+		e.newestTaken[m.stream] = m.number
+	}
+	m.at(e).takenAt = append(m.at(e).takenAt, now)
+	l.review(m)
+	return wrong
 }
 
 // unsettle notes that a change of some edges begins, and settle that it has ended.
@@ -383,6 +399,7 @@ func (l *ledger) rewind(began, ended time.Duration) {
 			e.since = never
 		}
 		clear(e.newest)
+		clear(e.newestTaken)
 		clear(e.stored)
 		e.ticks = ticks{}
 	}

@@ -78,6 +78,10 @@ func TestTheLedgerJudgesANetwork(t *testing.T) {
 		"send 1, send 2, a 2 y, a 1 x":        "came after message 2",
 		"send 1, send 2, a 1 x, a 2 y, a 1 x": "owed at b.fifo",
 
+		"send 1, send 2, fail b 1, b 2 y, b 1 x":        "was accepted after message 2",
+		"send 1, send 2, fail b 1, b 1 x, b 2 y, b 1 x": "owed at a.fifo",
+		"send 1, send 2, fail a 1, a 2 y, a 1 x":        "owed at b.fifo", // a consumer decides on the order itself
+
 		"send 1, b 1 y, dead 1 x":                          "",
 		"send 1, dead 1 x, dead 1 y":                       "came 2 times", // the queue elsewhere has refused nothing
 		"send 1, refuse 1, dead 1 x":                       "owed at b.fifo",
@@ -127,6 +131,8 @@ func TestTheLedgerJudgesANetwork(t *testing.T) {
 				wrong += l.see(exits["a"], arrival{token: token, first: true})
 			case "wrapped":
 				wrong += l.see(exits["a"], arrival{token: token, topic: topicARN(cmp.Or(words[2], l.nodes[0].Name))})
+			case "fail":
+				wrong += l.see(exits[token], arrival{token: words[2], id: "x"})
 			case "unraw":
 				l.edges[5].Raw = false
 			case "refuse":
@@ -145,7 +151,7 @@ func TestTheLedgerJudgesANetwork(t *testing.T) {
 				l.rewind(backupAt, backupAt)
 			default:
 				wrong += l.see(exits[words[0]], arrival{token: token, id: words[2]})
-				l.take(exits[words[0]], token, now)
+				wrong += l.take(exits[words[0]], token, now)
 			}
 		}
 		if owed := sorted(l.owed); wrong == "" && len(owed) > 0 {

@@ -2,6 +2,7 @@ package workload
 
 import (
 	"cmp"
+	"encoding/base64"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -191,7 +192,8 @@ func pad(messages []offered, bytes int) {
 	for i := range messages {
 		bytes -= len(messages[i].body)
 		for name, value := range messages[i].attributes {
-			bytes -= len(name) + len(value.DataType) + len(value.StringValue)
+			binary := base64.RawStdEncoding.DecodedLen(len(strings.TrimRight(value.BinaryValue, "=")))
+			bytes -= len(name) + len(value.DataType) + len(value.StringValue) + binary
 		}
 	}
 	last := &messages[len(messages)-1]

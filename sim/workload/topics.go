@@ -95,6 +95,7 @@ func (t *thread) publish(topic *node, messages []offered) (sent []sentAnswer, r 
 			add(entry+"Name", name)
 			add(entry+"Value.DataType", m.attributes[name].DataType)
 			add(entry+"Value.StringValue", m.attributes[name].StringValue)
+			add(entry+"Value.BinaryValue", m.attributes[name].BinaryValue)
 		}
 		if len(m.attributes) == 1 && m.number%5 == 0 && !topic.Limits { // subscribers get the message without it
 			add("MessageAttributes.entry.2.Name", "ChasquiSchedule")

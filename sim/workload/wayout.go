@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -59,7 +60,7 @@ func (r *Run) deliver(e *edge, d delivery, now time.Duration, random *rand.Rand,
 			m.way.tick(time.Duration(d.sentMs) * time.Millisecond)
 		}
 		if m.at(e).refused = m.at(e).refused || poison; taken {
-			l.take(e, token, now)
+			wrong = cmp.Or(wrong, l.take(e, token, now))
 		}
 	})
 	r.countAttempts(m, d.receives, e.From)

@@ -46,7 +46,8 @@ type sendFields struct {
 
 type attributeValue struct {
 	DataType    string
-	StringValue string
+	StringValue string `json:",omitempty"`
+	BinaryValue string `json:",omitempty"` // in base64
 }
 
 type sentAnswer struct {
