@@ -56,8 +56,8 @@ func (c *explainCommand) Run() error {
 	}
 	story, err := os.Open(filepath.Join(c.Folder, "story.md"))
 	if err != nil {
-		return &exitError{exitUsage, fmt.Sprintf("%v: name the folder of a kept failure. \"sim replay NAME\" tells the "+
-			"story of a scenario", err)}
+		return &exitError{exitUsage, fmt.Sprintf("%v: name the folder of a kept failure. "+
+			"\"sim replay NAME\" tells the story of a scenario", err)}
 	}
 	defer story.Close()
 	if _, err := io.Copy(os.Stdout, story); err != nil {

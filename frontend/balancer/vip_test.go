@@ -260,8 +260,8 @@ func TestAVIPIsAnnouncedAgainWhenItsOtherHolderFallsSilent(t *testing.T) {
 	})
 }
 
-// A peer that was out of reach may have taken the address, and may have been restarted since. Then it never reports that
-// it held the address, but clients still follow its announcement.
+// A peer that was out of reach may have taken the address, and may have been restarted since. Then it never reports
+// that it held the address, but clients still follow its announcement.
 func TestAVIPIsAnnouncedAgainWhenItsPeerReturns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		host := newHost(t)

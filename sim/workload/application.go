@@ -84,7 +84,8 @@ func response(status int, answer any) []byte {
 	if !ok {
 		raw.body = string(encode(answer))
 	}
-	return fmt.Appendf(nil, "HTTP/1.1 %d -\r\n%sContent-Length: %d\r\n\r\n%s", status, raw.header, len(raw.body), raw.body)
+	return fmt.Appendf(nil, "HTTP/1.1 %d -\r\n%sContent-Length: %d\r\n\r\n%s", status, raw.header, len(raw.body),
+		raw.body)
 }
 
 // answer carries out a request. The status is 0 if there shall be no answer.
