@@ -56,6 +56,10 @@ func textsGiven(t *testing.T, pattern string, names ...string) (texts []string) 
 				to, values = types.ExprString(n.Fun), n.Args
 			case *ast.AssignStmt:
 				to, values = ":=", n.Rhs
+			case *ast.KeyValueExpr: // a parameter in url.Values
+				if list, ok := n.Value.(*ast.CompositeLit); ok && types.ExprString(n.Key) == `"Action"` {
+					to, values = ":=", list.Elts
+				}
 			}
 			for _, value := range values {
 				if text, ok := value.(*ast.BasicLit); ok && text.Kind == token.STRING && wanted.MatchString(to) {

@@ -80,7 +80,7 @@ func TestTheCatalogue(t *testing.T) {
 		require.Equal(t, bug, named)
 	}
 	_, err := Named("none")
-	require.ErrorContains(t, err, "handle-not-fenced")
+	require.ErrorContains(t, err, "sim bugs --list")
 }
 
 // TestTheCatalogueNamesTestsThatExist matters because "go test -run" passes if no test has the name.

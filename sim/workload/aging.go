@@ -159,6 +159,7 @@ func (a *Aging) Check(asleep time.Time) error {
 	}
 	if a.schedule != nil {
 		a.checkSchedule(asleep, awake)
+		a.checkNextRun()
 	}
 	if a.topic != nil {
 		a.checkTopic()

@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strconv"
@@ -282,4 +283,17 @@ func (a *Aging) checkSchedule(asleep, awake time.Time) {
 	a.expect(least <= len(seen) && len(seen) <= most, "a schedule for %v into every %v has sent %d messages "+
 		"after a sleep %v, instead of %d to %d", s.offset, s.period, len(seen), span{asleep, awake}, least, most)
 	s.checked, s.late = start, min(1, most-len(seen))
+}
+
+// checkNextRun judges the time that the service names for the next run. It names none while it sends a message. The
+// first run is late by as much as its send has taken.
+func (a *Aging) checkNextRun() {
+	var answer attributesAnswer
+	a.do("GetQueueAttributes", getAttributesRequest{QueueURL: a.schedule.url,
+		AttributeNames: []string{"ChasquiSchedules"}}, &answer)
+	var listed []struct{ Next time.Time }
+	err := json.Unmarshal([]byte(answer.Attributes["ChasquiSchedules"]), &listed)
+	a.expect(err == nil && len(listed) == 1 && (listed[0].Next.IsZero() ||
+		a.schedule.runsBetween(listed[0].Next.Add(-agingPatience-a.Slack), listed[0].Next.Add(a.Slack))),
+		"a schedule for %v into every %v is shown as %v", a.schedule.offset, a.schedule.period, answer.Attributes)
 }
