@@ -352,9 +352,20 @@ func (l *loss) now(text string, hosts []*member, do func(m *member)) {
 	l.operator.Sleep(time.Millisecond)
 }
 
+// unsyncedFor bounds how long a healthy disk takes to store an entry. A follower applies an entry that two other hosts
+// have stored, and does not wait for its own disk.
+const unsyncedFor = 100 * time.Millisecond
+
+// switchOff takes the power from a host. Its latest entries may be lost, although it has applied them.
 func (l *loss) switchOff(m *member) {
 	m.presence = removed
 	m.host.Crash(world.CrashPower)
+	for _, e := range l.log {
+		replica := [2]string{m.spec.Name, e.group}
+		if e.seen > l.world.Now()-unsyncedFor && l.reached[replica] >= e.index {
+			l.reached[replica] = e.index - 1
+		}
+	}
 }
 
 func (l *loss) switchOn(m *member) {
