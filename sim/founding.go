@@ -53,7 +53,7 @@ func (r *run) serveLine(m *member) []string {
 	if r.providesKeyring() {
 		args = append(args, "--keyring=/data/"+r.setting(keyringName))
 	}
-	// A spare machine that runs a release does not conclude from its token that it may have lost a disk.
+	// Released versions need the flag on a spare machine too, although it has a new token.
 	if m.rejoin && (!m.invited || m.spec.Spare && m.other && r.release.Level > 0) {
 		args = append(args, "--rejoin")
 	}

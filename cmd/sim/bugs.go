@@ -268,7 +268,7 @@ func (c *bugsCommand) runSeeds(program *loaded, bug bugs.Bug) (_ *hunted, err er
 	slices.Sort(h.Rules)
 	for _, other := range catch.Others {
 		folder := filepath.Join(c.Keep, fmt.Sprintf("%s-seed-%d", bug.Name, other.Scenario.Seed))
-		if err := report.Write(folder, other, "bin/sim replay "+quote(folder)+" --bug "+bug.Name); err != nil {
+		if err := report.Write(folder, other, replayWith(folder, bug.Name)); err != nil {
 			return nil, fmt.Errorf("keep the run: %w", err)
 		}
 		h.Others = append(h.Others, folder)
@@ -296,10 +296,8 @@ func (c *bugsCommand) runSeeds(program *loaded, bug bugs.Bug) (_ *hunted, err er
 		}
 	}
 	folder := filepath.Join(c.Keep, bug.Name)
-	if h.Replay = "bin/sim replay " + quote(folder); !h.Unplanted {
-		h.Replay += " --bug " + bug.Name
-	} else if bug.Group != "" {
-		h.Replay += " --bug " + bug.Group
+	if h.Replay = replayWith(folder, bug.Name); h.Unplanted {
+		h.Replay = replayWith(folder, bug.Group)
 	}
 	if err := report.Write(folder, catch.Found, h.Replay); err != nil {
 		return nil, fmt.Errorf("keep the run: %w", err)

@@ -16,7 +16,7 @@ import (
 type replayCommand struct {
 	From string `arg:"" optional:"" help:"A scenario: its name (see: sim explain), a file, or the folder of a kept failure."`
 	Seed uint64 `help:"The seed, if there is no file; for a scenario with a name, another than 1."`
-	Bug  string `help:"Build the product with this bug planted (see: sim bugs --list), from the source in this folder. The name of a group gives its program with all bugs off."`
+	Bug  string `help:"Build the source in this folder with this bug planted (see: sim bugs --list)."`
 	Logs bool   `help:"Print what the programs log."`
 	Once bool   `help:"Do not run it a second time to compare."`
 	Keep string `help:"Folder for the story, the picture and the history, whatever the verdict." placeholder:"DIR"`
@@ -33,6 +33,7 @@ func (*replayCommand) Help() string {
     sim replay split-brain --keep out
     sim replay two-metadata-hosts-away --shards 8
     sim replay scenario.json --logs
+    sim replay sim-failures/seed-7 --bug undone    the program of a group, with all its bugs off
 
 You can write a failure of your own. If this is in the file mine.txt, run "sim replay mine.txt --keep out":
 
@@ -76,8 +77,7 @@ func (c *replayCommand) Run(cli *commands) error {
 		return err
 	}
 	fmt.Println(result.Line(replay))
-	if script, err := os.ReadFile(filepath.Join(c.From, report.ReplayFile)); err == nil && c.From != "" &&
-		!strings.Contains(string(script), fmt.Sprintf("%016x", result.Hash)) {
+	if differsFromKept(c.From, result.Hash) {
 		fmt.Fprintf(os.Stderr, "sim: this run differs from the kept run: the program or the scenario has changed. "+
 			"%s has the command of the kept run\n", filepath.Join(c.From, report.ReplayFile))
 	}
@@ -108,6 +108,17 @@ func (c *commands) replayOf(from string, seed uint64, flags string) string {
 		return fmt.Sprintf("bin/sim replay %s --seed %d%s", quote(from), seed, flags)
 	}
 	return "bin/sim replay " + quote(from) + flags
+}
+
+// replayWith is the command that runs a kept run again with a planted bug, or with the program of a group.
+func replayWith(folder, bug string) string {
+	return "bin/sim replay " + quote(folder) + " --bug " + bug
+}
+
+// differsFromKept reports whether a folder has a kept run, and that run had another hash.
+func differsFromKept(folder string, hash uint64) bool {
+	script, err := os.ReadFile(filepath.Join(folder, report.ReplayFile))
+	return folder != "" && err == nil && !strings.Contains(string(script), fmt.Sprintf("%016x", hash))
 }
 
 // quote makes a word that shells take as it is.

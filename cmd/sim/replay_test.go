@@ -1,9 +1,16 @@
 package main
 
 import (
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"chasqui/sim/outcome"
+	"chasqui/sim/report"
+	"chasqui/sim/scenario"
 )
 
 func TestReplayCommandsCanBePasted(t *testing.T) {
@@ -32,4 +39,36 @@ func TestScenariosComeFromSeedsNamesAndFiles(t *testing.T) {
 	require.ErrorAs(t, err, &exit)
 	_, err = scenarioOf(0, t.TempDir())
 	require.ErrorAs(t, err, &exit, "a folder without config.json")
+}
+
+func TestAReplayKnowsWhetherItDiffersFromTheKeptRun(t *testing.T) {
+	folder, kept := t.TempDir(), &outcome.Result{Scenario: scenario.Draw(7), Hash: 0xabc}
+	require.False(t, differsFromKept(folder, kept.Hash), "nothing is kept yet")
+	require.NoError(t, report.Write(folder, kept, "make sim SEED=7"))
+	require.False(t, differsFromKept(folder, kept.Hash))
+	require.True(t, differsFromKept(folder, kept.Hash+1))
+}
+
+func TestAScenarioFileMayHaveAByteOrderMark(t *testing.T) {
+	var drawn strings.Builder
+	require.NoError(t, scenario.Draw(7).Write(&drawn))
+	for name, text := range map[string]string{"a.json": drawn.String(), "a.txt": scenario.TextExample} {
+		read := func(text string) *scenario.Scenario {
+			file := filepath.Join(t.TempDir(), name)
+			require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
+			s, err := scenarioOf(0, file)
+			require.NoError(t, err, name)
+			return s
+		}
+		require.Equal(t, read(text), read("\ufeff"+strings.ReplaceAll(text, "\n", "\r\n")), name)
+	}
+}
+
+func TestCountsBelowTheirLimitsAreRefused(t *testing.T) {
+	for _, c := range []runCommand{{Workers: 1, Seeds: -1}, {Workers: 1, For: -1}, {Workers: 1, StopAt: -1}, {}} {
+		require.ErrorContains(t, c.Run(&commands{}), "must be at least", "%+v", c)
+	}
+	for _, c := range []explainCommand{{Seed: new(uint64(0))}, {Seeds: new(0)}} {
+		require.ErrorContains(t, c.Run(), "must be at least")
+	}
 }

@@ -229,26 +229,31 @@ type peerFunc func(self State) (State, error)
 
 func (f peerFunc) Ping(_ context.Context, self State) (State, error) { return f(self) }
 
+// holdAlone starts a primary, and waits until it has announced the address. Its peer answers only while heard is set.
+func holdAlone(t *testing.T, peerHolds bool) (primary *Balancer, machine *countingAddresses, heard *atomic.Bool) {
+	host := newHost(t)
+	config, _ := pairConfigs(t, host)
+	config.VIP.Address = "127.0.0.1:0"
+	machine, heard = &countingAddresses{VirtualIPs: host.VirtualIPs}, new(atomic.Bool)
+	host.VirtualIPs = machine
+	primary = start(t, host, config, peerFunc(func(State) (State, error) {
+		if heard.Load() {
+			return State{ID: "balancer-2", Priority: Secondary, Holding: peerHolds}, nil
+		}
+		return State{}, errors.New("no answer")
+	}))
+	eventually(t, "the address is announced", func() bool { return machine.announced.Load() == announceTimes })
+	return primary, machine, heard
+}
+
 // Clients follow the balancer that announced the address last. If that was the peer, and it falls silent, they must
 // hear of the one that is left.
 func TestAVIPIsAnnouncedAgainWhenItsOtherHolderFallsSilent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		host := newHost(t)
-		config, _ := pairConfigs(t, host)
-		config.VIP.Address = "127.0.0.1:0"
-		machine := &countingAddresses{VirtualIPs: host.VirtualIPs}
-		host.VirtualIPs = machine
-		var heard atomic.Bool
-		primary := start(t, host, config, peerFunc(func(State) (State, error) {
-			if heard.Load() {
-				return State{ID: "balancer-2", Priority: Secondary, Holding: true}, nil
-			}
-			return State{}, errors.New("no answer")
-		}))
-		eventually(t, "the address is announced", func() bool { return machine.announced.Load() == announceTimes })
+		primary, machine, heard := holdAlone(t, true)
 		heard.Store(true)
 		eventually(t, "the peer is heard", func() bool {
-			v := primary.vips[config.VIP.Name]
+			v := primary.vips[""]
 			v.mu.Lock()
 			defer v.mu.Unlock()
 			return v.contested
@@ -264,19 +269,7 @@ func TestAVIPIsAnnouncedAgainWhenItsOtherHolderFallsSilent(t *testing.T) {
 // that it held the address, but clients still follow its announcement.
 func TestAVIPIsAnnouncedAgainWhenItsPeerReturns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		host := newHost(t)
-		config, _ := pairConfigs(t, host)
-		config.VIP.Address = "127.0.0.1:0"
-		machine := &countingAddresses{VirtualIPs: host.VirtualIPs}
-		host.VirtualIPs = machine
-		var heard atomic.Bool
-		start(t, host, config, peerFunc(func(State) (State, error) {
-			if heard.Load() {
-				return State{ID: "balancer-2", Priority: Secondary}, nil
-			}
-			return State{}, errors.New("no answer")
-		}))
-		eventually(t, "the address is announced", func() bool { return machine.announced.Load() == announceTimes })
+		_, machine, heard := holdAlone(t, false)
 		heard.Store(true)
 		time.Sleep(time.Minute)
 		require.EqualValues(t, 2*announceTimes, machine.announced.Load())

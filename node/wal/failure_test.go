@@ -357,7 +357,7 @@ func TestSegmentsThatAreTooSmallForTheGroupsLoseNothing(t *testing.T) {
 		return j.Group(0).Append([]Entry{{Index: j.Group(0).LastIndex() + 1, Data: make([]byte, segmentBytesMin/4)}})
 	}
 	err := next()
-	for err == nil {
+	for appends := 0; err == nil && appends < 1000; appends++ {
 		err = next()
 	}
 	require.ErrorIs(t, err, ErrTooManyGroups)

@@ -106,8 +106,8 @@ func (e *episode) groupScopes() {
 		return
 	}
 	topic := topicARN(e.named("topic") + fifoSuffix)
-	e.insist(e.sns(nil, "CreateTopic", append(entries(pairs([]string{"FifoTopic", "true", "FifoThroughputScope",
-		"MessageGroup"})), "Name", e.named("topic")+fifoSuffix)...))
+	e.insist(e.sns(nil, "CreateTopic", append(entries(map[string]string{"FifoTopic": "true",
+		"FifoThroughputScope": "MessageGroup"}), "Name", e.named("topic")+fifoSuffix)...))
 	attributes := []string{"Policy", policyOf(allowTopics([]string{topic}))}
 	if e.mayBeFIFO(); e.suffix != "" {
 		attributes = append(attributes, "DeduplicationScope", "messageGroup")

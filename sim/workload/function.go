@@ -16,7 +16,7 @@ var crashes = []rawAnswer{
 }
 
 // invoked is a function of AWS Lambda. It may crash at its first message. After a failure on a FIFO queue it accepts
-// nothing that follows. AWS demands that it names all those messages, but it may forget those of the failed group.
+// nothing that follows. It must name all these messages as failed, but may forget the later ones of a failed group.
 func (a *application) invoked(env Env, e *edge, body []byte) (status int, answer any) {
 	var event struct {
 		Records []struct {
