@@ -169,13 +169,15 @@ func (c *metadataCommand) start(g *cli.Global, p *role) error {
 	cfg.Started, cfg.Vitals, cfg.Supports = p.started, vitalsOf(groups), p.client.Supports
 	cfg.RaiseAfter, cfg.HoldLevel, cfg.FoundLevel = c.RaiseAfter, c.HoldLevel, c.FoundLevel
 	cfg.MigrateEvery = c.MigrateEvery
+	if c.cell == "" {
+		cfg.Network, cfg.Authority = p.network, c.authority(g)
+	}
 	service, err := server.New(p.host, p.server, p.client, groups, cfg)
 	if err != nil {
 		return err
 	}
 	p.atStop(service.Close)
-	if p.network != nil && c.cell == "" {
-		service.Admit(p.network, c.authority(g))
+	if cfg.Network != nil {
 		p.follow(func(ctx context.Context, after uint64) (*secure.Known, error) {
 			known, others := service.Known(after), c.others(p)
 			if known != nil || service.KnowsLeader() || len(others()) == 0 {

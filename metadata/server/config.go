@@ -12,6 +12,7 @@ import (
 	"chasqui/node/level"
 	"chasqui/node/replicas"
 	"chasqui/node/replication"
+	"chasqui/node/secure"
 )
 
 // DeadAfter is the default time without a heartbeat after which a backend host counts as dead. It is six heartbeats
@@ -34,6 +35,10 @@ type Config struct {
 	Members []replicas.Member
 	// Replication has the timing and limits of the raft group. New sets its GroupID, Name, HostID and Members.
 	Replication replication.Config
+	// Network authenticates hosts, and lets new hosts join with a token. It is nil without TLS, and if Cell is set.
+	Network *secure.Network
+	// Authority vouches for hosts that join without a token. Default nil: hosts need a token.
+	Authority *secure.Authority
 
 	// ExpectBackends is the number of backend hosts that must have registered before slots are assigned. They are
 	// assigned to all hosts that are registered then. Default 3.

@@ -96,7 +96,7 @@ func (s *Server) edgeMembers(now time.Time) metadata.EdgeViews {
 
 // isLockedOut reports whether the cluster accepts no key of a host.
 func (s *Server) isLockedOut(id, role string) bool {
-	return s.network != nil && len(s.network.Addresses(rpc.Peer{Role: role, ID: id})) == 0
+	return s.cfg.Network != nil && len(s.cfg.Network.Addresses(rpc.Peer{Role: role, ID: id})) == 0
 }
 
 // listed returns the known hosts, with what balancers need of them. Those without a key are among them, because

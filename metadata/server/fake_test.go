@@ -18,6 +18,7 @@ import (
 	"chasqui/node/replicas"
 	"chasqui/node/replication"
 	"chasqui/node/rpc"
+	"chasqui/node/secure"
 
 	"github.com/stretchr/testify/require"
 )
@@ -61,6 +62,12 @@ func newCluster(t *testing.T, hosts int, change func(*Config)) *cluster {
 		host.Log = slog.New(slog.NewTextHandler(io.MultiWriter(c.logs[i], t.Output()), nil)).With("host", cfg.HostID)
 		s := newServer(host, &fakeReplica{cluster: c, self: i, machine: m}, c, m, cfg)
 		c.set(func() { c.servers = append(c.servers, s) }) // its tasks look at them
+		if cfg.Network != nil {
+			cfg.Network.SetKeySource(func(_ context.Context, after uint64) (*secure.Known, error) {
+				return s.Known(after), nil
+			})
+			cfg.Network = nil // it belongs to the first host
+		}
 	}
 	t.Cleanup(func() {
 		for _, s := range c.servers {

@@ -15,14 +15,6 @@ import (
 	"chasqui/node/secure"
 )
 
-// Admit lets hosts join the cluster over the network between hosts: those with a token and, unless authority is nil,
-// those for whom it vouches. It must be called before clients can reach the Server.
-func (s *Server) Admit(network *secure.Network, authority *secure.Authority) {
-	s.network, s.authority = network, authority
-	network.Admit(s.decideOn)
-	s.tasks.Go("replacement of metadata hosts", s.changeMembers)
-}
-
 // knownKeys returns the accepted keys to a host that polls for them. The response is empty if there is nothing newer.
 // It may be stale by some seconds: hosts ask the metadata hosts in turn.
 func (s *Server) knownKeys(_ context.Context, body []byte) ([]byte, error) {
@@ -65,8 +57,8 @@ func (s *Server) listHosts(ctx context.Context, request []byte) ([]byte, error) 
 
 // configuredKeys returns the keys in the file of this host.
 func (s *Server) configuredKeys() (keys []catalog.HostKey) {
-	if s.network != nil {
-		for _, p := range s.network.ConfiguredPins() {
+	if s.cfg.Network != nil {
+		for _, p := range s.cfg.Network.ConfiguredPins() {
 			keys = append(keys, catalog.HostKey{ID: p.ID, Role: p.Role, Address: p.Address, Fingerprint: p.Fingerprint})
 		}
 	}
@@ -117,7 +109,7 @@ func (s *Server) decideOn(ctx context.Context, a secure.Applicant) *secure.Admis
 	s.noteEvents()
 	switch result.Code {
 	case catalog.OK:
-		s.network.RefreshKeys(ctx) // the host comes back at once
+		s.cfg.Network.RefreshKeys(ctx) // the host comes back at once
 		return &secure.Admission{Verdict: secure.Admitted, Known: *s.Known(0)}
 	case catalog.KeyRevoked:
 		return &secure.Admission{Verdict: secure.NeedsNewKey, Reason: result.Detail}
@@ -147,7 +139,7 @@ func (s *Server) checkToken(a *secure.Applicant, host *catalog.HostKey) (refusal
 
 // checkCertificate completes the record of a host with a certificate, unless the authority does not vouch for it.
 func (s *Server) checkCertificate(a *secure.Applicant, host *catalog.HostKey) (refusal *secure.Admission) {
-	if s.authority == nil {
+	if s.cfg.Authority == nil {
 		return &secure.Admission{Verdict: secure.Undecided,
 			Reason: "it was started without --authority, so no certificate counts there"}
 	}
@@ -156,7 +148,7 @@ func (s *Server) checkCertificate(a *secure.Applicant, host *catalog.HostKey) (r
 		return &secure.Admission{Verdict: secure.Undecided, Reason: "it does not lead the metadata hosts"}
 	}
 	var err error
-	host.Certificate, err = s.authority.Certify(a, time.UnixMilli(s.replica.NowMs()))
+	host.Certificate, err = s.cfg.Authority.Certify(a, time.UnixMilli(s.replica.NowMs()))
 	switch {
 	case errors.Is(err, secure.ErrNoAuthority):
 		return &secure.Admission{Verdict: secure.Undecided, Reason: err.Error()}
@@ -170,7 +162,7 @@ func (s *Server) checkCertificate(a *secure.Applicant, host *catalog.HostKey) (r
 // completeHostKeys adds to an operator's command what only this host knows: the operator's identity, and the keys that
 // it was given. It refuses a revocation after which the cluster, or the operator, would be locked out.
 func (s *Server) completeHostKeys(ctx context.Context, command *catalog.Command) (refusal string) {
-	if s.network == nil {
+	if s.cfg.Network == nil {
 		return "the hosts of this cluster talk without TLS (--plain-cluster), so hosts have no keys"
 	}
 	peer, _ := ctx.Value(peerKey{}).(rpc.Peer)
@@ -186,7 +178,7 @@ func (s *Server) completeHostKeys(ctx context.Context, command *catalog.Command)
 	}
 	command.HostKeys = append(command.HostKeys[:1], given...)
 	if command.Kind == catalog.KindRevokeHost && (subject.ID == peer.ID ||
-		s.network.IsOnlyKey(peer, subject.Fingerprint)) {
+		s.cfg.Network.IsOnlyKey(peer, subject.Fingerprint)) {
 		return "this is your own key, and without it you could not undo that: ask another operator"
 	}
 	if command.Kind == catalog.KindRevokeHost && s.losesMajority(ctx, subject) {
@@ -199,8 +191,8 @@ func (s *Server) completeHostKeys(ctx context.Context, command *catalog.Command)
 // losesMajority reports whether most metadata hosts would be silent or without an accepted key after a revocation. The
 // catalog might never have a leader again, so no invitation could change that.
 func (s *Server) losesMajority(ctx context.Context, revoked *catalog.HostKey) bool {
-	s.network.RefreshKeys(ctx) // an earlier leader may have revoked others a moment ago
-	pins := s.network.MetadataPins()
+	s.cfg.Network.RefreshKeys(ctx) // an earlier leader may have revoked others a moment ago
+	pins := s.cfg.Network.MetadataPins()
 	left := slices.DeleteFunc(slices.Clone(pins), func(p secure.Pin) bool {
 		return p.ID == revoked.ID || p.Fingerprint == revoked.Fingerprint
 	})

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"context"
 	"crypto/ed25519"
 	"crypto/x509"
 	"encoding/pem"
@@ -19,32 +18,33 @@ import (
 	"chasqui/node/health"
 	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
+	"chasqui/node/nodetest"
 	"chasqui/node/replicas"
 	"chasqui/node/rpc"
 	"chasqui/node/secure"
 )
 
-// admit gives a host the network of a cluster that all metadata hosts have founded.
-func (c *cluster) admit(s *Server) *secure.Network {
-	key, err := secure.MakeKey(c.host, "key")
-	require.NoError(c.t, err)
-	var pins []secure.Pin
-	for i, m := range s.cfg.Members {
-		pins = append(pins, secure.Pin{Peer: rpc.Peer{Role: secure.FounderRoles, ID: m.ID}, Address: m.Address,
-			Fingerprint: fmt.Sprintf("SHA256:%d", i)})
+// withTLS configures the network of a cluster that all metadata hosts have founded.
+func withTLS(t *testing.T) func(*Config) {
+	return func(cfg *Config) {
+		host := nodetest.RealHost(t)
+		key, err := secure.MakeKey(host, "key")
+		require.NoError(t, err)
+		var pins []secure.Pin
+		for i, m := range cfg.Members {
+			pins = append(pins, secure.Pin{Peer: rpc.Peer{Role: secure.FounderRoles, ID: m.ID}, Address: m.Address,
+				Fingerprint: fmt.Sprintf("SHA256:%d", i)})
+		}
+		cfg.Network = secure.New(host, key, pins)
 	}
-	network := secure.New(c.host, key, pins)
-	network.SetKeySource(func(_ context.Context, after uint64) (*secure.Known, error) { return s.Known(after), nil })
-	s.Admit(network, nil)
-	return network
 }
 
 // TestMostMetadataHostsKeepTheirKeys has three hosts that have founded a cluster. An operator revokes two of them.
 func TestMostMetadataHostsKeepTheirKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 3, nil)
+		c := newCluster(t, 3, withTLS(t))
 		leader := c.servers[0]
-		network := c.admit(leader)
+		network := leader.cfg.Network
 
 		client, ctx := c.client(), t.Context()
 		require.NoError(t, client.Revoke(ctx, "meta-1", ""))
@@ -65,8 +65,7 @@ func TestMostMetadataHostsKeepTheirKeys(t *testing.T) {
 // TestTheTimeOfTheGroupJudgesACertificate has hosts whose clocks are years behind the time of their group.
 func TestTheTimeOfTheGroupJudgesACertificate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 3, nil)
-		c.admit(c.servers[0])
+		c := newCluster(t, 3, withTLS(t))
 		key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 		verdict := func(s *Server, validAt time.Time) secure.Verdict {
 			own := &x509.Certificate{SerialNumber: big.NewInt(1), NotBefore: validAt.Add(-time.Hour),
@@ -75,7 +74,7 @@ func TestTheTimeOfTheGroupJudgesACertificate(t *testing.T) {
 			require.NoError(t, err)
 			own, err = x509.ParseCertificate(raw)
 			require.NoError(t, err)
-			s.authority = &secure.Authority{Domain: "test", Read: func() ([]byte, error) {
+			s.cfg.Authority = &secure.Authority{Domain: "test", Read: func() ([]byte, error) {
 				return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: raw}), nil
 			}}
 			return s.decideOn(t.Context(), secure.Applicant{Peer: rpc.Peer{Role: secure.Operator, ID: "ana"},
@@ -90,16 +89,14 @@ func TestTheTimeOfTheGroupJudgesACertificate(t *testing.T) {
 // TestARemovedHostIsForgotten has a balancer that was drained and stopped, and a frontend whose key was taken away.
 func TestARemovedHostIsForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 1, nil)
+		c := newCluster(t, 1, withTLS(t))
 		c.ready()
-		key, err := secure.MakeKey(c.host, "key")
-		require.NoError(t, err)
 		pin := func(role, id string) secure.Pin {
 			return secure.Pin{Peer: rpc.Peer{Role: role, ID: id}, Address: id + ":1", Fingerprint: "SHA256:" + id}
 		}
 		pins := []secure.Pin{pin(secure.AllRoles, "d.example"), pin(metadata.RoleBalancer, "balancer-1")}
-		network := secure.New(c.host, key, pins)
-		c.servers[0].Admit(network, nil)
+		network := c.servers[0].cfg.Network
+		network.SetPins(pins)
 		c.tell(0, metadata.EdgeInfo{Role: metadata.RoleFrontend, ID: "d.example"})
 		c.tell(0, metadata.EdgeInfo{Role: metadata.RoleBalancer, ID: "balancer-1", Draining: true})
 		time.Sleep(DeadAfter)
@@ -120,9 +117,8 @@ func TestARemovedHostIsForgotten(t *testing.T) {
 // The command of an earlier program fails if an answer has fields that it does not know.
 func TestEarlierProgramsCanListTheKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 3, nil)
+		c := newCluster(t, 3, withTLS(t))
 		c.setLevel(feature.IdempotentHostCommands)
-		c.admit(c.servers[0])
 		client, ctx := c.client(), t.Context()
 		require.NoError(t, client.Revoke(ctx, "meta-1", ""))
 		first := &secure.Token{Peer: rpc.Peer{Role: secure.ManagerRoles, ID: "d"}, Address: "d:1", Secret: []byte("1")}
@@ -148,9 +144,10 @@ func TestEarlierProgramsCanListTheKeys(t *testing.T) {
 
 func TestACellThatLacksAManagerIsAProblem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newInstallation(t)
+		c := newCluster(t, 2, withTLS(t))
+		c.ready()
+		c.setLevel(feature.Cells)
 		leader := c.servers[0]
-		c.admit(leader)
 		for id, role := range map[string]string{"d": secure.ManagerRoles, "e": secure.AllRoles} {
 			token := &secure.Token{Peer: rpc.Peer{Role: role, ID: id}, Address: id + ":1", Secret: []byte(id)}
 			require.NoError(t, c.client().Invite(t.Context(), token, time.Hour))

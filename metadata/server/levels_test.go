@@ -171,9 +171,9 @@ func TestALockedOutHostDoesNotHoldTheLevel(t *testing.T) {
 		c := newCluster(t, 3, func(cfg *Config) {
 			cfg.Slots, cfg.ExpectBackends, cfg.Replication.Supports = 1, 1, both
 			cfg.Supports = func(address string) (level.Range, bool) { return both, address != metaAddress(2) }
+			withTLS(t)(cfg)
 		})
 		leader := c.servers[0]
-		c.admit(leader)
 		c.beatWith(2, 2)
 		time.Sleep(time.Second) // this host gets the slot
 		c.beat(catalog.Host{ID: "meta-2", Incarnation: 9, Address: metaAddress(2)})

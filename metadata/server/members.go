@@ -112,7 +112,7 @@ func (s *Server) waitsForVoter(ctx context.Context) bool {
 		return false
 	}
 	keys := map[string]string{}
-	for _, pin := range s.network.MetadataPins() { // the catalog of this host may be empty
+	for _, pin := range s.cfg.Network.MetadataPins() { // the catalog of this host may be empty
 		keys[pin.ID] = pin.Address
 	}
 	for _, id := range slices.Sorted(maps.Keys(keys)) {
@@ -206,8 +206,8 @@ func (s *Server) metadataKeys() map[string]string {
 			}
 		}
 	})
-	if len(found) > 0 && s.network != nil {
-		for _, pin := range s.network.MetadataPins() {
+	if len(found) > 0 && s.cfg.Network != nil {
+		for _, pin := range s.cfg.Network.MetadataPins() {
 			found[pin.ID] = cmp.Or(found[pin.ID], pin.Address)
 		}
 	}
@@ -232,7 +232,7 @@ func (s *Server) KnowsLeader() bool { return s.replica.Status().Leader != "" }
 
 // presentMembers returns the metadata hosts that vote, with their addresses.
 func (s *Server) presentMembers() (members []replicas.Member) {
-	if s.network == nil || s.cfg.Cell != "" {
+	if s.cfg.Network == nil || s.cfg.Cell != "" {
 		return s.cfg.Members
 	}
 	for _, name := range s.replica.Status().Configuration.Voters {
@@ -240,7 +240,7 @@ func (s *Server) presentMembers() (members []replicas.Member) {
 		if at := slices.IndexFunc(s.cfg.Members, func(m replicas.Member) bool { return m.ID == id }); at >= 0 {
 			given = s.cfg.Members[at].Address
 		}
-		members = append(members, replicas.Member{ID: id, Address: s.network.MetadataAddress(id, given)})
+		members = append(members, replicas.Member{ID: id, Address: s.cfg.Network.MetadataAddress(id, given)})
 	}
 	if len(members) == 0 { // this host has not heard of the group yet
 		return s.cfg.Members

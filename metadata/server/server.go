@@ -17,21 +17,18 @@ import (
 	"chasqui/node/msgpack"
 	"chasqui/node/replication"
 	"chasqui/node/rpc"
-	"chasqui/node/secure"
 )
 
 // Server is one metadata host. It is a member of the raft group that replicates the catalog. While it leads, it also
 // manages the backend cluster.
 type Server struct {
-	*group                    // the root
-	caller    metadata.Caller // reaches other hosts
-	liveness  *liveness
-	tasks     *node.Tasks
-	wake      chan struct{} // capacity 1: wakes the manager when a heartbeat needs action
-	started   time.Time
-	network   *secure.Network   // authenticates hosts; nil without TLS
-	authority *secure.Authority // nil if hosts join with tokens only
-	problems  *health.List      // cluster-wide problems that this host detects, not its own
+	*group                   // the root
+	caller   metadata.Caller // reaches other hosts
+	liveness *liveness
+	tasks    *node.Tasks
+	wake     chan struct{} // capacity 1: wakes the manager when a heartbeat needs action
+	started  time.Time
+	problems *health.List // cluster-wide problems that this host detects, not its own
 
 	mismatches mismatches
 
@@ -130,6 +127,10 @@ func newServer(host node.Host, replica replica, caller metadata.Caller, machine 
 		reporting := s.host
 		reporting.Tasks = s.tasks // so that Close ends the reports
 		metadata.StartCellReports(reporting, caller, cfg.Installation, s.report, s.recordInstallation)
+	}
+	if cfg.Network != nil {
+		cfg.Network.Admit(s.decideOn)
+		s.tasks.Go("replacement of metadata hosts", s.changeMembers)
 	}
 	return s
 }

@@ -145,7 +145,7 @@ func (cs *catalogService) change(ctx context.Context, command *catalog.Command) 
 	}
 	cs.noteEvents()
 	if command.Kind == catalog.KindRevokeHost {
-		cs.server.network.RefreshKeys(ctx)
+		cs.server.cfg.Network.RefreshKeys(ctx)
 	}
 	if result.Code == catalog.NotReady {
 		return nil, &rpc.RemoteError{Code: rpc.CodeUnavailable, Message: result.Detail}

@@ -119,21 +119,21 @@ func TestVirtualIPsFollowTheBalancers(t *testing.T) {
 // An operator removes a dead balancer. Its address must not go without a standby until the balancer is forgotten.
 func TestARemovedBalancerLeavesItsPair(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 3, nil)
+		c := newCluster(t, 3, withTLS(t))
 		defer c.closeAll()
+		var pins []secure.Pin
+		for _, id := range []string{"b1", "b2", "b3"} {
+			pins = append(pins, secure.Pin{Peer: rpc.Peer{Role: metadata.RoleBalancer, ID: id}, Address: id + ":1",
+				Fingerprint: id})
+		}
+		network := c.servers[0].cfg.Network
+		network.SetPins(pins)
 		all := newBalancers("b1", "b2", "b3")
 		c.addVIPs(1)
 		require.Equal(t, []string{"B1 b2"}, all.after(c, 5*time.Second))
 		all["b1"].dead = true
 		require.Equal(t, []string{"B2 b1"}, all.after(c, 8*time.Second))
-		var pins []secure.Pin
-		for _, id := range []string{"b2", "b3"} {
-			pins = append(pins, secure.Pin{Peer: rpc.Peer{Role: metadata.RoleBalancer, ID: id}, Address: id + ":1",
-				Fingerprint: id})
-		}
-		key, err := secure.MakeKey(c.host, "key")
-		require.NoError(t, err)
-		c.servers[0].Admit(secure.New(c.host, key, pins), nil)
+		network.SetPins(pins[1:])
 		require.Equal(t, []string{"B2 b3"}, all.after(c, 3*time.Second))
 	})
 }
