@@ -19,6 +19,7 @@ const (
 	sourceTime               = 60 * time.Second // for so long a frontend leaves a source alone that has failed often
 	pushTime                 = 60 * time.Second // for so long a push may wait that has failed often
 	flowTime                 = 60 * time.Second // a limited rate gives a slow consumer one message at a time
+	distantFlowTime          = 2 * time.Minute  // and between distant zones the consumer needs 360 ms for each
 	replacementTime          = 20 * time.Second // for about so long a metadata host takes the place of another
 	segmentBytes             = 1 << 20
 	largestSegmentBytes      = 4 << 20 // a journal with smaller segments refuses the largest message
@@ -157,6 +158,9 @@ func (d *drawer) work() {
 		workload.DrawFlow(plan, world.Stream(seed, "draw/flow"))
 		if slices.ContainsFunc(plan.Keepers, func(k workload.Keeper) bool { return k.Flow }) {
 			d.Recovery += flowTime
+			if d.Network.Far == distant {
+				d.Recovery += distantFlowTime
+			}
 		}
 		workload.DrawFIFO(plan, world.Stream(seed, "draw/fifo"))
 		source = workload.DrawSource(plan, world.Stream(seed, "draw/source"))
