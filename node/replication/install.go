@@ -1,11 +1,13 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -281,16 +283,21 @@ func (n *Groups) incomingTransfer(
 		activity: make(chan struct{}, 1), whole: make(chan struct{}), finished: make(chan struct{}),
 	}
 	n.receiving[number] = in
-	mustRestart := replica.installBegins(req.LastLogIndex)
+	// Delayed appends may reach raft before the snapshot does. The log stands still only once raft reads the snapshot.
+	mustRestart := false
+	checked := checkedReader{reader, sync.OnceValue(func() error {
+		mustRestart = replica.installBegins(last.index)
+		return replica.checkSnapshot(last)
+	})}
 	n.host.Tasks.Go("install snapshot", func(ctx context.Context) {
 		if before != nil {
 			<-before.finished // so that installing is about the snapshot that raft installs, and about no other
 		}
 		replica.installing.Store(req.LastLogIndex)
-		in.response, in.err = running.transport.deliver(ctx, raft.RPC{Command: req, Reader: reader})
+		in.response, in.err = running.transport.deliver(ctx, raft.RPC{Command: req, Reader: checked})
 		replica.installing.Store(0)
 		// Whatever raft did not read must not block the chunks that still arrive.
-		reader.CloseWithError(errors.New("raft has answered"))
+		reader.CloseWithError(cmp.Or(in.err, errors.New("raft has answered")))
 		close(in.finished)
 		if resp, ok := in.response.(*raft.InstallSnapshotResponse); ok && resp.Success && mustRestart {
 			replica.restart("a snapshot replaced a longer log")
@@ -300,6 +307,19 @@ func (n *Groups) incomingTransfer(
 		n.watchTransfer(ctx, number, in)
 	})
 	return in, nil
+}
+
+// checkedReader reads only if check returns no error.
+type checkedReader struct {
+	reader io.Reader
+	check  func() error
+}
+
+func (r checkedReader) Read(p []byte) (int, error) {
+	if err := r.check(); err != nil {
+		return 0, err
+	}
+	return r.reader.Read(p)
 }
 
 // restored reports whether the state and the log of the replica end with a snapshot that it has on its disk. Then it is

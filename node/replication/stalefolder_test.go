@@ -115,6 +115,35 @@ func TestAStaleEntryIsNotCommitted(t *testing.T) {
 	})
 }
 
+// A snapshot arrives while a delayed append waits for raft. The append commits entries beyond the snapshot.
+func TestASnapshotThatAnAppendOvertakesIsRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := testConfig()
+		cfg.Supports.Oldest = 1 // the level of this group is never raised
+		h := layTestCluster(t, 3, cfg).hosts[1]
+		h.start()
+		h.number = h.replica.cfg.number()
+		beginSnapshot(t, h, 1, 2) // raft is busy until the next transfer begins
+		delayed := &raft.AppendEntriesRequest{Term: 1, PrevLogEntry: 1, PrevLogTerm: 1, LeaderCommitIndex: 3,
+			RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("host-0")}}
+		for i := range uint64(2) {
+			delayed.Entries = append(delayed.Entries, &raft.Log{Index: 2 + i, Term: 1, Type: raft.LogNoop})
+		}
+		appended := make(chan error, 1)
+		go func() {
+			_, err := h.replica.currentRaft().transport.deliver(t.Context(), raft.RPC{Command: delayed})
+			appended <- err
+		}()
+		synctest.Wait()
+		require.Zero(t, h.replica.Status().CommitIndex)
+
+		snapshot := &raft.InstallSnapshotRequest{Term: 1, LastLogIndex: 2, LastLogTerm: 1, Size: 100}
+		_, err := tryChunk(t, h, 2, chunkFirst, snapshot, []byte{1})
+		require.NoError(t, <-appended)
+		require.ErrorContains(t, err, "a snapshot up to entry 2 is too old: 3 are committed here")
+	})
+}
+
 // oldCopyCluster commits "kept" on all hosts and then "acknowledged" on two of them while the third is away, stops all,
 // and puts back the disk that the follower of the two had before.
 func oldCopyCluster(t *testing.T) (leader, old, away *testHost) {

@@ -87,6 +87,15 @@ func sendChunk(
 	t *testing.T, h *testHost, transfer uint64, flags byte, req *raft.InstallSnapshotRequest, content []byte,
 ) []byte {
 	t.Helper()
+	answer, err := tryChunk(t, h, transfer, flags, req, content)
+	require.NoError(t, err)
+	return answer
+}
+
+// tryChunk is sendChunk for a chunk that may be refused.
+func tryChunk(
+	t *testing.T, h *testHost, transfer uint64, flags byte, req *raft.InstallSnapshotRequest, content []byte,
+) ([]byte, error) {
 	sender := []byte("host-0")
 	req.RPCHeader = raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: sender, Addr: sender}
 	req.SnapshotVersion, req.Configuration = raft.SnapshotVersionMax, raft.EncodeConfiguration(raft.Configuration{})
@@ -99,7 +108,5 @@ func sendChunk(
 	e.bytes(content)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	answer, err := h.client.Call(ctx, h.address.Load().(string), MethodSnapshot, e.b)
-	require.NoError(t, err)
-	return answer
+	return h.client.Call(ctx, h.address.Load().(string), MethodSnapshot, e.b)
 }
