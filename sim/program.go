@@ -218,7 +218,8 @@ func (r *run) exited(m *member, end world.End) {
 	case end.Code == exitError && m.removing && strings.Contains(end.Detail, "was removed from the cluster"):
 		m.presence = removed // the operator was not told that it was done
 	case end.Code == exitError && strings.Contains(end.Detail, "no metadata host could say") &&
-		(m.startedAt < r.scenario.FaultyPhase || len(r.active) > 0): // a host tries to join only for some time
+		(m.startedAt < max(r.scenario.FaultyPhase, r.liftedAt) || len(r.active) > 0):
+		// A host tries to join only for some time.
 	case end.Code == exitError && m.invited && strings.Contains(end.Detail, "the token is not for a manager"):
 		r.reinviteManager(m)
 	case end.Code == exitError && m.invitedBeforeSleep && strings.Contains(end.Detail, "chasqui host invite"):

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"chasqui/sim/scenario"
@@ -311,10 +312,20 @@ func (s *sleeper) checkReleased() {
 			return
 		}
 		if s.operator.Now() > until {
-			s.result.Violate(s.world.Now(), ruleReleased, wrong)
+			if !s.releaseRepeatedDeadLetters() {
+				s.result.Violate(s.world.Now(), ruleReleased, wrong)
+			}
 			return
 		}
 	}
+}
+
+// releaseRepeatedDeadLetters recognizes a known bug of the releases up to level 8. A leader that replays its log after
+// months transfers dead letters again (TestAFinishedMoveIsNotTransferredAgain).
+func (s *sleeper) releaseRepeatedDeadLetters() bool {
+	return s.release.Level > 0 && s.release.Level <= 8 &&
+		slices.ContainsFunc(s.ofRole(scenario.RoleBackend), func(m *member) bool { return m.ran }) &&
+		slices.ContainsFunc(s.queuesWithMessages(), func(q string) bool { return strings.Contains(q, `"dead-`) })
 }
 
 // lookAtMemory describes a host that holds too much, or returns "". It skips hosts that a fault keeps away.
