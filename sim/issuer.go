@@ -108,8 +108,14 @@ func (r *run) startIssuer(host world.Native) error {
 	until := func(end time.Time) certified {
 		return certify("issuer", &x509.Certificate{IPAddresses: []net.IP{net.ParseIP(ip)}}, end, signer)
 	}
+	expiry := host.Time().Add(-time.Hour)
+	for _, f := range r.scenario.Faults { // the certificate must have expired on every clock
+		if f.Kind == scenario.WallJump {
+			expiry = expiry.Add(time.Duration(min(f.Arg, 0)) * time.Millisecond)
+		}
+	}
 	i := &issuer{run: r, random: r.world.Stream("issuer/states"), serial: 1, views: map[string]*frontendView{},
-		valid: until(signer.NotAfter), expired: until(host.Time().Add(-time.Hour))}
+		valid: until(signer.NotAfter), expired: until(expiry)}
 	r.issuer = i
 	host.Go("issuer", func() {
 		for ; !r.healed; host.Sleep(time.Duration(i.random.Int64N(int64(issuerPhaseMax)))) {
