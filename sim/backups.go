@@ -33,12 +33,19 @@ const (
 	// backupQuiet is the time before the end of the faults in which no more backups are made, so that the last one has met
 	// some.
 	backupQuiet = 5 * time.Second
+	// outageChance is the share of backups during which consumers and sources are down, from outageLead before. Then
+	// queues have backlogs, and fetched messages are in two places.
+	outageChance, outageLead = 0.5, 1500 * time.Millisecond
+	// distantChance is the share of restorations whose requests are all late, by at most distantMax. A restoration makes
+	// about restoreRequests, one after the other. Without that delay, clients hardly meet a half-restored cluster.
+	distantChance, distantMax, restoreRequests = 0.6, 200 * time.Millisecond, 50
 	// restorePause is the time between two attempts at a restoration, and restoredTime how long all of it may take.
 	restorePause = 2 * time.Second
 	restoredTime = 5 * time.Minute
 	// delayMost is the longest delay that producers draw. Delays go on after a restoration.
 	delayMost = 8 * time.Second
-	// interruptedChance is the share of restorations whose first command is killed, after at most interruptedWithin.
+	// interruptedChance is the share of restorations whose first command is killed, after at most interruptedWithin
+	// and the delay of its requests.
 	interruptedChance = 0.5
 	interruptedWithin = 2 * time.Second
 	// lossyChance is the share of commands that lose packets during their first lossyTime. In each lossyStep, the packets
@@ -79,7 +86,9 @@ func (r *run) makeBackups(env workload.Env) {
 			env.Sleep(keyRetry)
 		}
 		for n := 1; env.Now() < r.scenario.FaultyPhase-backupQuiet || len(r.backups) == 0; n++ {
-			env.Sleep(r.scenario.BackupEvery)
+			env.Sleep(max(0, r.scenario.BackupEvery-outageLead))
+			r.workload.SetOutage(random.Float64() < outageChance)
+			env.Sleep(min(r.scenario.BackupEvery, outageLead))
 			run := r.runLossy
 			if r.scenario.Has(scenario.MishapStall) {
 				r.prepareStall(env, random)
@@ -88,6 +97,7 @@ func (r *run) makeBackups(env workload.Env) {
 			next := savedBackup{name: fmt.Sprintf("backup-%d", n), began: int64(env.Now()),
 				keyed: r.key == nil || r.key() != nil}
 			end := run(env, random, []string{"backup", next.name}, backupPatience)
+			r.workload.SetOutage(false)
 			if end.Exited && (end.Code == exitStopped || end.Code == exitIncomplete) {
 				next.ended, next.signed = int64(env.Now()), !strings.Contains(end.Said, "not signed")
 				next.keyed = next.keyed && !r.workload.Drained()
@@ -253,8 +263,15 @@ func (r *run) awaitCluster(key func() *workload.Key) (signs *workload.Key) {
 // attempt.
 func (r *run) restore(takesOver bool, said *string) {
 	random, patience := r.world.Stream("restoration"), time.Duration(0)
+	var late time.Duration
+	if random.Float64() < distantChance {
+		late = time.Duration(random.Int64N(int64(distantMax)))
+	}
+	for _, m := range r.servers() {
+		r.world.Congest(r.backupOperator().member.host, m.host, late)
+	}
 	if random.Float64() < interruptedChance {
-		patience = time.Duration(1 + random.Int64N(int64(interruptedWithin)))
+		patience = time.Duration(1 + random.Int64N(int64(interruptedWithin+restoreRequests*late)))
 	}
 	passive, again := !takesOver || r.scenario.Has(scenario.MishapCopy), false
 	until := func(code int, flags ...string) {

@@ -14,7 +14,11 @@ const (
 
 // longDelay sends the message that LostDelay looks for.
 func (e *episode) longDelay() {
-	url := e.make("queue", "ChasquiMaximumDelay", inSeconds(longDelayTime))
+	attributes := []string{"ChasquiMaximumDelay", inSeconds(longDelayTime)}
+	if e.chance(0.5) { // such a queue is restored with only the messages that no consumer can have got
+		attributes = append(attributes, "ChasquiDelivery", "atMostOnce")
+	}
+	url := e.make("queue", attributes...)
 	fields := sendFields{MessageBody: e.body(), DelaySeconds: new(int(longDelayTime.Seconds()))}
 	if e.do("SendMessage", sendRequest{QueueURL: url, sendFields: fields}, nil) {
 		e.run.with(func(*ledger) { e.run.delayedAt = e.env.Now() })

@@ -120,6 +120,8 @@ type Run struct {
 	calmAt time.Duration
 	// passive says that the cluster is a copy, which must not push or fetch.
 	passive bool
+	// outage says that consumers of the network and sources are down.
+	outage bool
 }
 
 // violationsMax bounds the violations that are kept; a service that violates often is judged by the first ones.

@@ -228,7 +228,7 @@ func (s *source) answer(env Env, header http.Header, ask *sourceRequest) (status
 			m.heldUntil = 0 // a delete shows that it is stored
 		}
 	}
-	if s.fails(s.Refused) {
+	if s.run.inOutage() || s.fails(s.Refused) {
 		return http.StatusServiceUnavailable, refusal{"ServiceUnavailable"}
 	}
 	if s.fails(s.Refused) {

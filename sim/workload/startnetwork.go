@@ -96,6 +96,16 @@ func (r *Run) isPassive() (passive bool) {
 	return passive
 }
 
+// SetOutage says whether the network's consumers and all sources are down. No outage outlasts production.
+func (r *Run) SetOutage(outage bool) {
+	r.with(func(*ledger) { r.outage = outage })
+}
+
+func (r *Run) inOutage() (outage bool) {
+	r.with(func(*ledger) { outage = r.outage && r.now == producing })
+	return outage
+}
+
 // Reconnect gives the network an Options.Key. If early is set, its producers go on without waiting for the restoration:
 // each way in that the backup has brings one more message for each of its orders.
 func (r *Run) Reconnect(key func() *Key, early bool) {

@@ -76,6 +76,9 @@ func (t *thread) consume(e *edge) {
 		return
 	}
 	for deleted := false; t.working() && !deleted; t.run.with(func(*ledger) { deleted = e.from.deleted }) {
+		for t.run.inOutage() {
+			t.env.Sleep(idlePause)
+		}
 		if t.consumeOnce(e) < batchMost {
 			t.rest(time.Duration(e.RestMs) * time.Millisecond)
 		}
