@@ -3,7 +3,7 @@ package sim
 import (
 	"encoding/base64"
 	"maps"
-	"strings"
+	"regexp"
 
 	"chasqui/sim/scenario"
 	"chasqui/sim/workload"
@@ -36,17 +36,23 @@ func (r *run) giveKeyring(keyring []byte) {
 	}
 }
 
-// restoreKeyring gives a host the keyring of another frontend, if its last words say that its own has rotted.
-func (r *run) restoreKeyring(m *member, lastWords string) {
-	_, rest, _ := strings.Cut(lastWords, "read keyring ")
-	name, _, _ := strings.Cut(rest, ":")
+// rottenKeys matches the last words of a host whose keyring or file of public keys has rotted.
+var rottenKeys = regexp.MustCompile(`(?:read keyring|If the file is damaged, copy) ([^ :]+)`)
+
+// restoreKeys gives a host another frontend's copy of the file that its last words name.
+func (r *run) restoreKeys(m *member, lastWords string) {
+	match := rottenKeys.FindStringSubmatch(lastWords)
+	if match == nil {
+		return
+	}
+	name := match[1]
 	for _, other := range r.ofRole(scenario.RoleFrontend) {
-		if name == "" || other == m || other.files == nil {
+		if other == m || other.files == nil {
 			continue
 		}
-		if keyring, err := other.files.Get(name); err == nil {
-			r.addTimelineEvent([]*member{m}, "operator", m.spec.Name+" gets the keyring of "+other.spec.Name)
-			r.put(m.files, m.spec.Name, map[string][]byte{name: keyring})
+		if content, err := other.files.Get(name); err == nil {
+			r.addTimelineEvent([]*member{m}, "operator", m.spec.Name+" gets the file "+name+" of "+other.spec.Name)
+			r.put(m.files, m.spec.Name, map[string][]byte{name: content})
 			return
 		}
 	}

@@ -231,7 +231,7 @@ func (r *run) exited(m *member, end world.End) {
 			r.replaceDisk(m)
 		}
 	case end.Code == exitError && badDisk:
-		r.restoreKeyring(m, end.Detail)
+		r.restoreKeys(m, end.Detail)
 	case end.Code == exitError && m.blank() && m.disk.LacksRoom() && strings.Contains(end.Detail, "needed to begin"):
 		// A new folder needs more room than one that is in use.
 	case end.Code == exitError && strings.Contains(end.Detail, "make segment 1: disk full") && m.disk.LacksRoom():

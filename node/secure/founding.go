@@ -80,12 +80,12 @@ func Resume(host node.Host, self Pin) (*Network, error) {
 	}
 	pins, err := ReadPins(host.Disk, foundersName)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
+		return nil, adviseCopy(err, foundersName)
 	}
 	store := Store{Disk: host.Disk, Name: identity.KeyName + identity.KnownSuffix}
 	known, err := store.Load()
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("read the keys that this host knows: %w", err)
+		return nil, adviseCopy(fmt.Errorf("read the keys that this host knows: %w", err), store.Name)
 	}
 	if len(pins) == 0 && known == nil {
 		self.Fingerprint = key.Fingerprint
@@ -94,6 +94,11 @@ func Resume(host node.Host, self Pin) (*Network, error) {
 	network := New(host, key, pins)
 	network.PersistTo(store, known)
 	return network, nil
+}
+
+// adviseCopy says how to replace a file of public keys. A rejoin would not help, because it keeps these files.
+func adviseCopy(err error, name string) error {
+	return fmt.Errorf("%w. If the file is damaged, copy %s from another of the first three machines", err, name)
 }
 
 // Found makes the network take part in founding a cluster, and respond to the other founders. hosts are the founders

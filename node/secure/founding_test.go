@@ -370,6 +370,28 @@ func TestAHostThatHasForgottenTheFoundingIsRefused(t *testing.T) {
 	})
 }
 
+func TestADamagedFileOfPublicKeysIsCopiedFromAnotherFounder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFounders(t)
+		for i := range f.hosts {
+			require.NoError(t, f.start(i, "secret", 0))
+		}
+		f.requireFounded()
+		knownName := identity.KeyName + identity.KnownSuffix
+		require.NoError(t, Store{Disk: f.disks[0], Name: knownName}.Save(&Known{Version: 1}))
+		for _, name := range []string{foundersName, knownName} {
+			f.stop(2)
+			require.NoError(t, identity.WriteFile(f.disks[2], name, []byte("rot")))
+			require.ErrorContains(t, f.start(2, "secret", 0), "copy "+name+" from")
+			whole, err := identity.ReadFile(f.disks[0], name, knownBytesMax)
+			require.NoError(t, err)
+			require.NoError(t, identity.WriteFile(f.disks[2], name, whole))
+			require.NoError(t, f.start(2, "secret", 0))
+			require.NoError(t, <-f.hosts[2].ended)
+		}
+	})
+}
+
 // Only who is at the address of a founder, and knows the token, is taken for it.
 func TestStrangersDoNotFoundTheCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
