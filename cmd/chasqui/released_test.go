@@ -30,16 +30,7 @@ var release = flag.Bool("release", false, "write "+releasedFile+" anew, for a re
 
 // corrected has what is not as it was released, on purpose: what the test below calls missing, and the reason. Tell
 // users in docs/upgrading.md, under "What scripts and units must change".
-var corrected = map[string]string{
-	"chasqui account import --file: takes several":       oneFile,
-	"chasqui keyring export --passphrase: takes several": oneFile,
-	"chasqui keyring import --passphrase: takes several": oneFile,
-	"chasqui policy attach --file: takes several":        oneFile,
-	"chasqui role create --trust-policy: takes several":  oneFile,
-	"chasqui role set --trust-policy: takes several":     oneFile,
-}
-
-const oneFile = "the flag has always read one file; its bytes counted as several values"
+var corrected = map[string]string{}
 
 // needs ends the names of lines that say what must be given. It may become less, and not more.
 const needs = " needs"
