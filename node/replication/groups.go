@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"path"
@@ -202,9 +203,8 @@ func (n *Groups) Close() {
 	n.closed = true
 	n.mu.Unlock()
 	n.tasks.Stop()
-	for _, r := range n.allReplicas() {
-		r.Close()
-	}
+	all := n.allReplicas()
+	n.host.Tasks.Each("stop a replica", len(all), func(i int) { all[i].Close() }) // each may wait for an entry
 }
 
 func (n *Groups) address(cfg *Config, id string) (string, error) {
@@ -294,13 +294,11 @@ func (n *Groups) handleAppend(call *rpc.Call) {
 	committed := req.LeaderCommitIndex
 	clampCommitIndex(req)
 	deriveChecksum(req, call.Body(), call.BodyChecksum())
-	r.awaitPrevious(call.Context(), req)
-	result, err := running.transport.deliver(call.Context(), raft.RPC{Command: req})
+	resp, err := r.deliverAppend(call.Context(), running, req)
 	if err != nil {
 		call.Fail(err)
 		return
 	}
-	resp := result.(*raft.AppendEntriesResponse)
 	if acknowledgesEntries(req, resp) {
 		if err := waitDurable(r.logs.lastPending()); err != nil {
 			call.Fail(err)
@@ -311,6 +309,26 @@ func (n *Groups) handleAppend(call *rpc.Call) {
 		r.readiness.recordAppend(req, committed) // tracks whether the replica has caught up, for /readyz
 	}
 	call.Reply(n.clocks.appendClock(encodeAppendResponse(resp, n.Space().State)))
+}
+
+// deliverAppend passes an append to raft, and returns raft's response.
+func (r *Replica) deliverAppend(ctx context.Context, in *raftInstance,
+	req *raft.AppendEntriesRequest) (*raft.AppendEntriesResponse, error) {
+	rest := skipCovered(req, r.appliedSnapshot(in))
+	r.awaitPrevious(ctx, rest)
+	result, err := in.transport.deliver(ctx, raft.RPC{Command: rest})
+	if err != nil {
+		return nil, err
+	}
+	resp := result.(*raft.AppendEntriesResponse)
+	if couldNotStore(req, resp) {
+		// raft has ignored the commit index too. But only a snapshot of committed entries makes room in the journal.
+		commit := *req
+		commit.Entries = nil
+		clampCommitIndex(&commit)
+		_, err = r.deliverAppend(ctx, in, &commit)
+	}
+	return resp, err
 }
 
 // checkAppend returns an error if the replica must reject an append: its state machine cannot keep up, or it has lost

@@ -20,7 +20,7 @@ func (r *Replica) housekeeping(ctx context.Context) {
 	clock := r.groups.host.Clock
 	timer := clock.NewTimer(node.UntilAligned(clock, r.cfg.CheckInterval))
 	defer timer.Stop()
-	slow := !r.cfg.Preferred
+	slow, firstTerm := !r.cfg.Preferred, r.group.HardState().Term
 	var followers []FollowerStatus
 	for {
 		select {
@@ -32,7 +32,8 @@ func (r *Replica) housekeeping(ctx context.Context) {
 			return
 		}
 		r.endRejoin()
-		if _, known := r.Leader(); slow && known {
+		// A candidate with a slow disk may lose election after election. Each vote for it makes this replica wait anew.
+		if _, known := r.Leader(); slow && (known || r.group.HardState().Term > firstTerm) {
 			slow = false
 			r.endSlowStart()
 		}
@@ -121,6 +122,10 @@ func (r *Replica) Snapshot() error {
 	if in == nil {
 		return nil // it has no state
 	}
+	if !r.snapshotting.TryLock() {
+		return nil // a leader's snapshot is about to replace the state
+	}
+	defer r.snapshotting.Unlock()
 	running := in.raft
 	// At least one, because logStore.DeleteRange takes the removal of all entries for the installation of a snapshot,
 	// and then keeps none for an older snapshot.

@@ -6,12 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strconv"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"chasqui/node"
 	"chasqui/node/rpc"
 )
 
@@ -41,6 +41,8 @@ const (
 	snapshotAskInterval = time.Second
 	// snapshotIdleTimeout frees raft's main loop, which waits for the next chunk, when the sender is gone.
 	snapshotIdleTimeout = 10 * time.Second
+	// snapshotStallTimeout replaces snapshotIdleTimeout if a candidate or a later leader needs that loop.
+	snapshotStallTimeout = 2 * time.Second
 )
 
 func (t *transport) sendSnapshot(id raft.ServerID, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse,
@@ -109,6 +111,7 @@ func (d *decoder) installHeader() *raft.InstallSnapshotRequest {
 type incomingSnapshot struct {
 	from     rpc.Peer
 	transfer uint64
+	term     uint64 // of the sender
 	pipe     *io.PipeWriter
 	activity chan struct{} // a chunk arrived
 	whole    chan struct{} // closed when all chunks are here
@@ -155,11 +158,14 @@ func (n *Groups) takeChunk(call *rpc.Call) ([]byte, error) {
 		return nil, &rpc.RemoteError{Code: rpc.CodeBadRequest, Message: err.Error()}
 	}
 	if req != nil {
+		if answer, err := n.screenSnapshot(call, number, req, f&chunkAsks != 0); answer != nil || err != nil {
+			return answer, err
+		}
 		if err := n.prepareInstall(call, number, MemberName(req.ID), req.LastLogIndex); err != nil {
 			return nil, err
 		}
 	}
-	in, err := n.incomingTransfer(call, number, transfer, offset, req, f&chunkAsks != 0)
+	in, err := n.incomingTransfer(call, number, transfer, offset, req)
 	if err != nil {
 		return nil, err
 	}
@@ -188,6 +194,22 @@ func (n *Groups) takeChunk(call *rpc.Call) ([]byte, error) {
 	return n.awaitInstall(call, number, in, f&chunkAsks != 0)
 }
 
+// screenSnapshot answers in place of raft if the replica has all that a snapshot covers (overlap.go), or if the sender
+// is deposed. It returns neither an answer nor an error if the transfer may begin.
+func (n *Groups) screenSnapshot(call *rpc.Call, number uint32, req *raft.InstallSnapshotRequest,
+	asks bool) ([]byte, error) {
+	r, in, err := n.targetReplica(call, number, req.RPCHeader, nil)
+	if err != nil {
+		return nil, err
+	}
+	last, term := logEnd{req.LastLogTerm, req.LastLogIndex}, in.raft.CurrentTerm()
+	if asks && (req.Term < term || r.holds(in, last)) {
+		answer := &raft.InstallSnapshotResponse{Term: term, Success: req.Term >= term}
+		return encodeInstallResponse(answer), r.logs.flush()
+	}
+	return nil, r.checkSnapshot(last)
+}
+
 // awaitInstall returns raft's answer to a whole snapshot. If the sender asks again, the answer is empty as long as this
 // host gets on.
 func (n *Groups) awaitInstall(call *rpc.Call, number uint32, in *incomingSnapshot, asks bool) ([]byte, error) {
@@ -207,12 +229,15 @@ func (n *Groups) awaitInstall(call *rpc.Call, number uint32, in *incomingSnapsho
 	if in.err != nil {
 		return nil, in.err
 	}
-	resp := in.response.(*raft.InstallSnapshotResponse)
+	return encodeInstallResponse(in.response.(*raft.InstallSnapshotResponse)), nil
+}
+
+func encodeInstallResponse(resp *raft.InstallSnapshotResponse) []byte {
 	e := encoder{}
 	e.header(resp.RPCHeader)
 	e.u64(resp.Term)
 	e.u8(flags(resp.Success, false))
-	return e.b, nil
+	return e.b
 }
 
 // checkInstallProgress returns an error if nothing of the snapshot was read for snapshotLastTimeout.
@@ -235,10 +260,9 @@ func (n *Groups) checkInstallProgress(number uint32, in *incomingSnapshot) error
 }
 
 // incomingTransfer finds the transfer a chunk belongs to, or starts it with the first chunk. A new transfer for a
-// replica ends an older one, unless that is whole: its sender is gone or has begun again. If the replica has restored
-// the snapshot already, the transfer is over before it begins.
+// replica ends an older one, unless that is whole: its sender is gone or has begun again.
 func (n *Groups) incomingTransfer(
-	call *rpc.Call, number uint32, transfer, offset uint64, req *raft.InstallSnapshotRequest, asks bool,
+	call *rpc.Call, number uint32, transfer, offset uint64, req *raft.InstallSnapshotRequest,
 ) (*incomingSnapshot, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -253,33 +277,21 @@ func (n *Groups) incomingTransfer(
 	if replica == nil || n.closed || replica.snapshots.abandoned() {
 		return nil, errNoSuchReplica
 	}
-	if err := replica.checkSender(call, req.RPCHeader); err != nil {
-		return nil, err
-	}
 	running := replica.currentRaft()
 	if running == nil {
 		return nil, errNotAccepting
 	}
 	last := logEnd{req.LastLogTerm, req.LastLogIndex}
-	if err := replica.checkSnapshot(last); err != nil {
-		return nil, err
-	}
 	before := in
 	if before != nil && before.isWhole() && !before.isFinished() {
 		return nil, &rpc.RemoteError{Code: rpc.CodeUnavailable, Message: "this host still installs the snapshot before"}
-	}
-	if term := running.raft.CurrentTerm(); asks && req.Term >= term && running.restored(last) {
-		over := make(chan struct{})
-		close(over)
-		answer := &raft.InstallSnapshotResponse{Term: term, Success: true}
-		return &incomingSnapshot{whole: over, finished: over, response: answer}, nil
 	}
 	if before != nil {
 		before.pipe.CloseWithError(errors.New("a newer transfer began"))
 	}
 	reader, writer := io.Pipe()
 	in = &incomingSnapshot{
-		from: call.Peer(), transfer: transfer, pipe: writer,
+		from: call.Peer(), transfer: transfer, term: req.Term, pipe: writer,
 		activity: make(chan struct{}, 1), whole: make(chan struct{}), finished: make(chan struct{}),
 	}
 	n.receiving[number] = in
@@ -293,9 +305,14 @@ func (n *Groups) incomingTransfer(
 		if before != nil {
 			<-before.finished // so that installing is about the snapshot that raft installs, and about no other
 		}
-		replica.installing.Store(req.LastLogIndex)
-		in.response, in.err = running.transport.deliver(ctx, raft.RPC{Command: req, Reader: checked})
-		replica.installing.Store(0)
+		if replica.snapshotting.TryLock() {
+			replica.installing.Store(req.LastLogIndex)
+			in.response, in.err = running.transport.deliver(ctx, raft.RPC{Command: req, Reader: checked})
+			replica.installing.Store(0)
+			replica.snapshotting.Unlock()
+		} else {
+			in.err = errors.New("this host still writes a snapshot of its own")
+		}
 		// Whatever raft did not read must not block the chunks that still arrive.
 		reader.CloseWithError(cmp.Or(in.err, errors.New("raft has answered")))
 		close(in.finished)
@@ -304,7 +321,7 @@ func (n *Groups) incomingTransfer(
 		}
 	})
 	n.host.Tasks.Go("watch snapshot transfer", func(ctx context.Context) {
-		n.watchTransfer(ctx, number, in)
+		n.watchTransfer(ctx, number, in, running.transport)
 	})
 	return in, nil
 }
@@ -322,15 +339,6 @@ func (r checkedReader) Read(p []byte) (int, error) {
 	return r.reader.Read(p)
 }
 
-// restored reports whether the state and the log of the replica end with a snapshot that it has on its disk. Then it is
-// certain that its leader can go on behind the snapshot.
-func (in *raftInstance) restored(snapshot logEnd) bool {
-	stats := in.raft.Stats() // of the snapshot that raft has restored or taken last
-	return in.raft.LastIndex() == snapshot.index &&
-		stats["last_snapshot_index"] == strconv.FormatUint(snapshot.index, 10) &&
-		stats["last_snapshot_term"] == strconv.FormatUint(snapshot.term, 10)
-}
-
 // endTransfer ends the transfer to a replica that stops. raft would otherwise wait for the rest of it.
 func (n *Groups) endTransfer(number uint32) {
 	n.mu.Lock()
@@ -342,18 +350,24 @@ func (n *Groups) endTransfer(number uint32) {
 
 // watchTransfer ends a transfer if the sender falls silent before all chunks are here. It forgets the transfer
 // snapshotIdleTimeout after raft's answer, for which the sender may still ask.
-func (n *Groups) watchTransfer(ctx context.Context, number uint32, in *incomingSnapshot) {
-	timer := n.host.Clock.NewTimer(snapshotIdleTimeout)
+func (n *Groups) watchTransfer(ctx context.Context, number uint32, in *incomingSnapshot, t *transport) {
+	timer, active := n.host.Clock.NewTimer(snapshotIdleTimeout), n.host.Clock.Now()
 	defer timer.Stop()
-	whole, finished, idle := in.whole, in.finished, timer.C()
+	whole, finished, idle, arrivals := in.whole, in.finished, timer.C(), t.arrivals
 	for over := false; !over; {
 		select {
 		case <-in.activity:
 			timer.Reset(snapshotIdleTimeout)
+			active = n.host.Clock.Now()
+		case message := <-arrivals:
+			req, isAppend := message.(*raft.AppendEntriesRequest)
+			if (!isAppend || req.Term > in.term) && node.Since(n.host.Clock, active) >= snapshotStallTimeout {
+				in.pipe.CloseWithError(errors.New("the sender is silent, and another member wants to lead"))
+			}
 		case <-whole:
-			whole, idle = nil, nil // raft has everything and will answer
+			whole, idle, arrivals = nil, nil, nil // raft has everything and will answer
 		case <-finished:
-			whole, finished, idle = nil, nil, timer.C()
+			whole, finished, idle, arrivals = nil, nil, timer.C(), nil
 			timer.Reset(snapshotIdleTimeout)
 		case <-idle:
 			in.pipe.CloseWithError(fmt.Errorf("no chunk for %s", snapshotIdleTimeout))

@@ -128,8 +128,12 @@ func (a *pipelinedAppend) Request() *raft.AppendEntriesRequest { return a.req }
 
 // Error waits for the call, and returns its error. raft calls only Response.
 func (a *pipelinedAppend) Error() error {
-	<-a.answered
-	return a.err
+	select {
+	case <-a.answered:
+		return a.err
+	case <-a.transport.running.Done():
+		return ErrClosed
+	}
 }
 
 // Response waits for the follower, and for the leader's disk (gate.go). It reports each failure as a rejection, which

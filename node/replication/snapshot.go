@@ -195,7 +195,14 @@ func (r *snapshotReader) readBlock() error {
 	return nil
 }
 
-func (r *snapshotReader) Close() error { return r.file.Close() }
+// Close may be called twice: by transport.InstallSnapshot, and by raft.
+func (r *snapshotReader) Close() error {
+	file := r.file
+	if *r = (snapshotReader{err: ErrClosed}); file == nil {
+		return nil
+	}
+	return file.Close()
+}
 
 // Snapshot captures the state and the time it has reached.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {

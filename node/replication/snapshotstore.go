@@ -38,6 +38,7 @@ type snapshotStore struct {
 	mu         sync.Mutex // guards the fields below
 	oldest     uint64     // index of the oldest snapshot kept
 	newest     uint64     // index of the newest
+	newestTerm uint64     // of its last entry
 	newestSize int64      // bytes of the newest's contents
 	latest     uint64     // the greatest index that a file's name has, readable or not
 }
@@ -99,6 +100,13 @@ func (s *snapshotStore) NewestIndex() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.newest
+}
+
+// newestEnd returns the last entry of the newest snapshot, zero if there is none.
+func (s *snapshotStore) newestEnd() logEnd {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return logEnd{s.newestTerm, s.newest}
 }
 
 // NewestSize returns the bytes of the newest snapshot's contents.
@@ -180,9 +188,9 @@ func (s *snapshotStore) list() (metas []*raft.SnapshotMeta, unreadable []error, 
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.oldest, s.newest, s.newestSize, s.latest = 0, 0, 0, latest
+	s.oldest, s.newest, s.newestTerm, s.newestSize, s.latest = 0, 0, 0, 0, latest
 	if n := min(len(metas), snapshotsKept); n > 0 {
-		s.oldest, s.newest, s.newestSize = metas[n-1].Index, metas[0].Index, metas[0].Size
+		s.oldest, s.newest, s.newestTerm, s.newestSize = metas[n-1].Index, metas[0].Index, metas[0].Term, metas[0].Size
 	}
 	return metas, unreadable, nil
 }

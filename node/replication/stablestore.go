@@ -3,7 +3,6 @@ package replication
 import (
 	"errors"
 	"fmt"
-	"sync"
 
 	"github.com/hashicorp/raft"
 
@@ -19,7 +18,7 @@ type stableStore struct {
 	// fail terminates the host. If a term cannot be stored, the replica can neither follow nor vote, and raft panics.
 	fail func(error)
 
-	mu             sync.Mutex // guards stagedVoteTerm
+	mu             fifoLock // held while the hard state is written; guards stagedVoteTerm
 	stagedVoteTerm uint64
 }
 

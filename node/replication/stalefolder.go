@@ -302,7 +302,7 @@ func (r *Replica) votingSuspended() bool {
 // uncommitted entries: without space for their replacements, raft would lose track of the end of the log.
 func (r *Replica) checkTruncate(from uint64, all bool) error {
 	committed := r.committed()
-	if committed < from && !all && r.groups.Space().State == SpaceFull {
+	if committed < from && (!all || r.installing.Load() == 0) && r.groups.Space().State == SpaceFull {
 		return fmt.Errorf("entries from %d on must be replaced, and there is no room for the new ones: %w", from,
 			node.ErrDiskFull)
 	}
@@ -327,10 +327,14 @@ func (r *Replica) refuseLoss(from, to uint64) error {
 }
 
 // checkSnapshot returns an error if a leader's snapshot that ends at last must not be installed, because it would
-// replace later entries that are committed. raft itself does not check that.
+// replace later entries that are committed, or that a leader may count as stored here. raft does not check that.
 func (r *Replica) checkSnapshot(last logEnd) error {
 	committed := r.committed()
 	if last.index >= committed {
+		if in := r.currentRaft(); r.holds(in, last) && in.raft.LastIndex() > last.index {
+			return &rpc.RemoteError{Code: rpc.CodeConflict,
+				Message: fmt.Sprintf("a snapshot up to entry %d is too old: the log goes on from there", last.index)}
+		}
 		return nil
 	}
 	if own, err := r.logs.get(last.index); err == nil && own.Term != last.term {

@@ -28,6 +28,12 @@ type logStore struct {
 	// oldestSnapshot returns the index of the oldest retained snapshot, or 0 if there is none. Compaction stops there, so
 	// that the host can start even if every newer snapshot is unreadable (hashicorp/raft #85).
 	oldestSnapshot func() uint64
+	// newestSnapshot, if not nil, returns the index of the newest snapshot, or 0 if there is none.
+	newestSnapshot func() uint64
+	// isInstalling, if not nil, reports whether a leader's snapshot is being installed.
+	isInstalling func() bool
+	// fail terminates the host.
+	fail func(error)
 	// members tracks the raft configurations (memberships) in the log.
 	members *members
 	// initialScanDone is set once raft has read the whole log after its snapshot, which it does at startup. From then on
@@ -43,9 +49,11 @@ type logStore struct {
 	// writeMu is held while the log is modified, so that the log does not grow between DeleteRange's bounds check and the
 	// removal.
 	writeMu fifoLock
-	// partialAppend is true if the disk became full during an append of several entries. Some of them may be in the log
-	// without raft's knowledge. Guarded by writeMu.
-	partialAppend bool
+	// unknownFrom is the first index of an append during which the disk became full, or 0. Some of its entries may be in
+	// the log without raft's knowledge. They are hidden from raft, and the next append removes them.
+	unknownFrom atomic.Uint64
+	// replacing is true between raft's removal of conflicting entries and its next append. Guarded by writeMu.
+	replacing bool
 
 	mu      sync.RWMutex    // guards the fields below
 	pending []pendingAppend // oldest first, contiguous
@@ -110,7 +118,7 @@ func (s *logStore) IsMonotonic() bool { return true }
 
 func (s *logStore) GetLog(index uint64, log *raft.Log) error {
 	entry, err := s.get(index)
-	if errors.Is(err, wal.ErrNotFound) {
+	if from := s.unknownFrom.Load(); errors.Is(err, wal.ErrNotFound) || from > 0 && index >= from {
 		return raft.ErrLogNotFound
 	}
 	if err != nil {
@@ -171,17 +179,19 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 	}
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
-	if s.partialAppend && entries[0].Index <= s.lastIndex() {
-		first, err := s.FirstIndex()
-		if err == nil {
-			err = s.truncateFrom(first, entries[0].Index)
-		}
-		if err != nil {
-			return fmt.Errorf("remove entries of which raft does not know: %w", err)
-		}
+	if err := s.prepareAppend(entries[0].Index); err != nil {
+		return err
 	}
 	err := s.append(entries, gated)
-	s.partialAppend = errors.Is(err, node.ErrDiskFull) && (s.partialAppend || len(entries) > 1)
+	if err != nil && s.replacing {
+		// raft still counts the removed entries as its own. It would confirm them to a leader, and campaign with them.
+		s.fail(fmt.Errorf("entry %d of group %d cannot be stored: make room on the disk: %w", entries[0].Index,
+			s.group.ID(), err))
+	}
+	s.replacing = false
+	if errors.Is(err, node.ErrDiskFull) && s.lastIndex() >= entries[0].Index {
+		s.unknownFrom.Store(entries[0].Index)
+	}
 	if len(entries) == 1 && len(configurations) == 0 && errors.Is(err, node.ErrDiskFull) {
 		return fmt.Errorf("%w: %w", errNotStored, err)
 	}
@@ -193,6 +203,23 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 	}
 	return nil
 }
+
+// prepareAppend returns an error if the log cannot go on at an index.
+func (s *logStore) prepareAppend(index uint64) error {
+	if from := s.unknownFrom.Load(); from > 0 {
+		if err := s.truncateFrom(s.group.FirstIndex(), from); err != nil {
+			return fmt.Errorf("remove entries of which raft does not know: %w", err)
+		}
+	}
+	// An empty journal takes any index, and raft does not check an append without a previous entry (skipCovered).
+	if s.newestSnapshot != nil && s.lastIndex() == 0 && index <= s.newestSnapshot() {
+		return fmt.Errorf("entry %d: %w", index, errOvertaken)
+	}
+	return nil
+}
+
+// errOvertaken means that an append has waited for raft while raft installed a later snapshot.
+var errOvertaken = errors.New("a snapshot has overtaken the entry")
 
 // errNotStored means that an entry is in no log. It is not in the local log, because the journal stores a single entry
 // atomically. It is not in other logs, because raft stores an entry before it sends it. The error does not apply to an
@@ -264,6 +291,9 @@ func (s *logStore) DeleteRange(lo, hi uint64) error {
 		return err
 	}
 	last := s.lastIndex()
+	if from := s.unknownFrom.Load(); from > 0 && hi == from-1 {
+		hi = last // raft means all of the suffix
+	}
 	switch {
 	case last == 0 || hi < first || lo > last:
 		return nil
@@ -276,7 +306,9 @@ func (s *logStore) DeleteRange(lo, hi uint64) error {
 				return err
 			}
 		}
-		return s.truncateFrom(first, lo)
+		err := s.truncateFrom(first, lo)
+		s.replacing = err == nil && s.isInstalling != nil && !s.isInstalling()
+		return err
 	case lo <= first:
 		return s.group.CompactTo(min(hi, s.oldestSnapshot()))
 	default:
@@ -324,11 +356,15 @@ func (s *logStore) truncateFrom(first, from uint64) error {
 	all := from <= first
 	var err error
 	if all {
-		err = s.group.Reset()
+		// raft goes on if the log stays after a snapshot, and could never append again. A compaction needs no room.
+		if err = s.group.Reset(); errors.Is(err, node.ErrDiskFull) {
+			err = s.group.CompactTo(s.lastIndex())
+		}
 	} else {
 		err = s.group.TruncateAfter(from - 1)
 	}
 	if err == nil {
+		s.unknownFrom.Store(0)
 		s.members.truncateFrom(from, all)
 	}
 	return err

@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
 	"chasqui/node"
@@ -40,6 +40,14 @@ type transport struct {
 	// majorityRoundTrip is the time.Duration in which a majority answers this leader's heartbeats at best.
 	majorityRoundTrip atomic.Int64
 
+	// Failed calls are repeated with the help of these (retry.go).
+	leadership *leadership
+	committed  func() uint64
+	snapshots  raft.SnapshotStore
+	log        hclog.Logger
+	// arrivals passes on each message for raft while a snapshot is received (Groups.watchTransfer).
+	arrivals chan any
+
 	// progressed signals that a follower has responded. Its capacity is 1.
 	progressed chan struct{}
 
@@ -68,7 +76,8 @@ func newTransport(n *Groups, cfg *Config, logs *logStore) *transport {
 	running, stop := context.WithCancel(context.Background())
 	return &transport{
 		groups: n, cfg: cfg, logs: logs, consumer: make(chan raft.RPC), done: make(chan struct{}),
-		running: running, stop: stop,
+		running: running, stop: stop, arrivals: make(chan any),
+		leadership: new(leadership), committed: func() uint64 { return 0 },
 		progressed: make(chan struct{}, 1), peers: make(map[MemberName]peerProgress),
 	}
 }
@@ -116,10 +125,13 @@ func (t *transport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, req *r
 	}
 	localAppend := t.logs.lastPending() // covers all entries of the request
 	start := t.groups.host.Clock.Now()
-	body, err := t.callWithClock(id, MethodAppend, t.appendTimeout(req), t.encodeAppend(id, req)...)
-	if err == nil {
-		err = t.finishAppend(id, req, resp, body, localAppend)
-	}
+	err := t.repeatAppend(id, req, resp, func() error {
+		body, err := t.callWithClock(id, MethodAppend, t.appendTimeout(req), t.encodeAppend(id, req)...)
+		if err != nil {
+			return err
+		}
+		return t.finishAppend(id, req, resp, body, localAppend)
+	})
 	if err == nil && isHeartbeat(req) {
 		t.recordRoundTrip(MemberName(id), node.Since(t.groups.host.Clock, start))
 	}
@@ -246,12 +258,6 @@ var (
 	errWithheld  = errors.New("this member is removed and gets no more entries")
 )
 
-// InstallSnapshot streams a snapshot; see install.go.
-func (t *transport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress, req *raft.InstallSnapshotRequest,
-	resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	return t.sendSnapshot(id, req, resp, data)
-}
-
 // Close unblocks all waiting calls. The rpc client is shared and stays open.
 func (t *transport) Close() error {
 	t.close.Do(func() { close(t.done) })
@@ -290,12 +296,16 @@ func (t *transport) callParts(id raft.ServerID, method rpc.Method, timeout time.
 	if err != nil {
 		return nil, err
 	}
-	return t.groups.client.CallParts(t.groups.host.Tasks.Context(), timeout, address, method, body...)
+	return t.groups.client.CallWhile(t.groups.host.Tasks.Context(), t.running.Done(), timeout, address, method, body...)
 }
 
 // deliver passes a message to raft's main loop and waits for the response. The channel is unbuffered, so a message
 // whose sender has timed out is dropped before raft sees it.
 func (t *transport) deliver(ctx context.Context, message raft.RPC) (any, error) {
+	select {
+	case t.arrivals <- message.Command:
+	default:
+	}
 	answer := make(chan raft.RPCResponse, 1)
 	message.RespChan = answer
 	select {
