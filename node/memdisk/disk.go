@@ -36,7 +36,8 @@ type Disk struct {
 	capacity int64
 	used     int64 // the sum of the lengths of all files that have a name
 	fault    func(Op) error
-	losses   Losses // of the crash that made this disk
+	copying  []OpKind // see SetCopyOnWrite
+	losses   Losses   // of the crash that made this disk
 }
 
 var _ node.Disk = (*Disk)(nil)
@@ -245,10 +246,10 @@ func (d *Disk) enter(op Op, names ...string) error {
 		return err
 	}
 	d.mu.Lock()
-	fault := d.fault
+	fault, full := d.fault, d.roomToCopy(op)
 	d.mu.Unlock()
-	if fault == nil {
-		return nil
+	if fault == nil || full != nil {
+		return full
 	}
 	if err := fault(op); err != nil {
 		return pathError(op.Kind.String(), op.Name, err)

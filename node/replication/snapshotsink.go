@@ -142,7 +142,8 @@ func (k *snapshotSink) finish() error {
 	}
 	failpoint.Inject("replication/beforeSnapshotDirSync", nil)
 	if err := k.store.host.Disk.SyncDir(k.store.dir); err != nil {
-		return fmt.Errorf("sync snapshot folder: %w", err)
+		// A crash may lose the name, so no log must be cut because of this snapshot.
+		return errors.Join(fmt.Errorf("sync snapshot folder: %w", err), k.store.host.Disk.Remove(final))
 	}
 	return k.file.Close()
 }

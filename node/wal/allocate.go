@@ -44,6 +44,7 @@ type allocator struct {
 	taken  time.Time  // when the writer took the last segment
 	flood  bool       // it took the one before less than floodInterval earlier
 	asking chan error // of the writer that waits; nil if none does
+	unsure bool       // a change of a name or a header has failed
 
 	mu     sync.Mutex // guards the fields below
 	freed  []*segment // oldest first, under their old names
@@ -125,12 +126,23 @@ func (a *allocator) run(ctx context.Context) {
 			a.deliver(ctx, s)
 			now := a.journal.host.Clock.Now()
 			a.flood, a.taken = now.Sub(a.taken) < floodInterval, now
-		case errors.Is(err, node.ErrDiskFull):
+		case a.mayRetry(err):
 			a.waitForSpace(ctx, err)
 		case ctx.Err() == nil:
 			a.journal.poison(err)
 		}
 	}
+}
+
+// mayRetry reports whether err is a full disk that has left the files as they were. A file system that copies on write
+// may also lack the room to rename or remove a file. If the allocator went on after that, the ids could get a gap.
+func (a *allocator) mayRetry(err error) bool { return errors.Is(err, node.ErrDiskFull) && !a.unsure }
+
+// change changes a name or a header under the watchdog.
+func (a *allocator) change(what string, operation func() error) error {
+	_, err := a.monitor.do(what, operation)
+	a.unsure = a.unsure || err != nil
+	return err
 }
 
 // deliver offers a segment until the writer takes it, and removes freed ones meanwhile.
@@ -205,8 +217,7 @@ func (a *allocator) prepare(ctx context.Context) (*segment, error) {
 		return nil, fmt.Errorf("make segment %d: %w", a.nextID, err)
 	}
 	if err := a.writeHeader(s); err != nil {
-		return nil, errors.Join(fmt.Errorf("write header of %s: %w", s.name, err), s.file.Close(),
-			removeFile(a.journal, s.name))
+		return nil, errors.Join(fmt.Errorf("write header of %s: %w", s.name, err), s.file.Close())
 	}
 	a.nextID = s.id + 1
 	return s, a.trim()
@@ -227,9 +238,9 @@ func (a *allocator) obtain(ctx context.Context) (*segment, error) {
 	}
 	s, err := a.create(ctx, size, a.journal.keepFree.Load())
 	switch {
-	case errors.Is(err, node.ErrDiskFull) && freed != nil:
+	case a.mayRetry(err) && freed != nil:
 		return a.recycle(freed)
-	case errors.Is(err, node.ErrDiskFull) && a.asking != nil:
+	case a.mayRetry(err) && a.asking != nil:
 		return a.borrow(ctx)
 	case freed != nil:
 		return s, errors.Join(err, a.remove(freed))
@@ -242,7 +253,7 @@ func (a *allocator) obtain(ctx context.Context) (*segment, error) {
 func (a *allocator) borrow(ctx context.Context) (s *segment, err error) {
 	size := a.journal.cfg.smallBytes()
 	lend := a.journal.spaceProvider.Load()
-	if s, err = a.create(ctx, size, a.journal.keepFree.Load()); !errors.Is(err, node.ErrDiskFull) || lend == nil {
+	if s, err = a.create(ctx, size, a.journal.keepFree.Load()); !a.mayRetry(err) || lend == nil {
 		return s, err
 	}
 	return s, (*lend)(size, func() error {
@@ -279,10 +290,9 @@ func (a *allocator) trim() error {
 
 // remove removes a segment's file.
 func (a *allocator) remove(s *segment) error {
-	_, err := a.monitor.do("removal of "+s.name, func() error {
+	return a.change("removal of "+s.name, func() error {
 		return errors.Join(s.file.Close(), removeFile(a.journal, s.name))
 	})
-	return err
 }
 
 // removeFile removes a file of the journal's folder, durably.
@@ -297,7 +307,7 @@ func removeFile(j *Journal, name string) error {
 // the header's id is never above the name's.
 func (a *allocator) recycle(s *segment) (*segment, error) {
 	next := &segment{id: a.nextID, name: segmentPath(a.journal.dir, a.nextID), size: s.size, file: s.file}
-	_, err := a.monitor.do("renaming of "+s.name, func() error {
+	err := a.change("renaming of "+s.name, func() error {
 		if err := a.journal.host.Disk.Rename(s.name, next.name); err != nil {
 			return err
 		}
@@ -309,7 +319,7 @@ func (a *allocator) recycle(s *segment) (*segment, error) {
 // writeHeader makes the header of a prepared segment durable, and its name.
 func (a *allocator) writeHeader(s *segment) error {
 	header := segmentHeader{journal: a.journal.id, segment: s.id, size: s.size}
-	_, err := a.monitor.do("writing the header of "+s.name, func() error {
+	return a.change("writing the header of "+s.name, func() error {
 		if _, err := s.file.WriteAt(header.encode(), 0); err != nil {
 			return err
 		}
@@ -318,7 +328,6 @@ func (a *allocator) writeHeader(s *segment) error {
 		}
 		return a.journal.host.Disk.SyncDir(a.journal.dir)
 	})
-	return err
 }
 
 // create makes a new file that reads as zeros, and leaves keep bytes of the disk free. After an error nothing is left
@@ -342,7 +351,7 @@ func (a *allocator) create(ctx context.Context, size, keep int64) (*segment, err
 		fill = a.extend
 	}
 	if err := fill(ctx, s); err != nil {
-		return nil, errors.Join(err, s.file.Close(), removeFile(a.journal, s.name))
+		return nil, errors.Join(err, a.remove(s))
 	}
 	return s, nil
 }

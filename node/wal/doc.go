@@ -33,7 +33,8 @@
 // fatal. The spare segment is allocated in advance, so the journal notices the full disk while no data is at risk, and
 // calls return node.ErrDiskFull until there is space. The end of each segment is reserved for compactions, which free
 // space, and for some hard states, so that replicas can still take part in elections. A freed segment is then reused as
-// the next one, whatever its size.
+// the next one, whatever its size. A file system that copies on write allows no such reserve. There a full disk fails a
+// write or a sync, which is fatal, and Open returns node.ErrDiskFull until there is space.
 //
 // # Files
 //
