@@ -182,6 +182,13 @@ type Disk interface {
 	Lock(name string) (io.Closer, error)
 }
 
+// CopyingDisk is a Disk whose file system may copy on write, and can exempt single files from that.
+type CopyingDisk interface {
+	// KeepInPlace makes later overwrites of a file need no room. It may replace the file atomically by a copy, so the
+	// file must not be open, and SyncDir must precede the next write. After an error the file is as it was.
+	KeepInPlace(name string) error
+}
+
 // File is an open file. ReadAt and WriteAt may be called concurrently on ranges that do not overlap. Nothing is
 // durable before Sync returns nil.
 type File interface {
@@ -191,7 +198,8 @@ type File interface {
 	// Size returns the file's length in bytes.
 	Size() (int64, error)
 	// Truncate sets the file's length. Added bytes read as zero. Their space on the disk is taken at once, so a later
-	// write to them cannot fail with ErrDiskFull.
+	// write to them cannot fail with ErrDiskFull, unless the file system copies on write. There every change and every
+	// sync can.
 	Truncate(size int64) error
 	// Sync makes the file's bytes and length durable (fdatasync).
 	Sync() error

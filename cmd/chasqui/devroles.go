@@ -169,6 +169,7 @@ func (d *devSystem) open(o processOptions) (*role, error) {
 	o.listen, o.listenFlag, o.sharers = d.layout.Find(o.id).RPC, "--listen", cmp.Or(o.sharers, devRoles)
 	key, pins := localcluster.KeyFiles(o.id, d.flags.Data)
 	o.keys = &cli.KeyFlags{HostKey: key, Pins: pins}
+	o.sharedAdmin = d.admin
 	flags := *d.global
 	if len(d.roles) > 0 {
 		flags.Pprof = "" // the first role's profiles cover all roles
@@ -177,7 +178,7 @@ func (d *devSystem) open(o processOptions) (*role, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.failed, p.admin = d.failed, d.admin
+	p.failed = d.failed
 	r := p.as(o.role)
 	d.roles = append(d.roles, r)
 	return r, nil

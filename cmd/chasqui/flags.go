@@ -57,11 +57,12 @@ func run(args []string, stdout, stderr io.Writer, exit func(int)) error {
 		return fmt.Errorf("command line: %w", err)
 	}
 	args = outputBehind(parser.Model.Node, args)
+	var restarter *cli.Restarter
 	// Another argument may have the name of such a command. That does no harm.
 	if slices.ContainsFunc(parser.Model.Children, func(c *kong.Node) bool {
 		return isServer(c) && slices.Contains(args, c.Name)
 	}) {
-		beforeServing()
+		restarter = beforeServing()
 	}
 	ctx, err := parser.Parse(askingForHelp(args))
 	var wrong *kong.ParseError
@@ -102,7 +103,14 @@ func run(args []string, stdout, stderr io.Writer, exit func(int)) error {
 		// The other commands would be half of all objects that each cycle of the garbage collector marks.
 		parser.Model.Children = []*kong.Node{command}
 	}
+	if isServer(command) && waitsForRoom(command.Name, &line) {
+		line.Restarter = restarter
+	}
 	err = ctx.Run(&line.Global)
+	if errors.Is(err, errStoppedWaiting) {
+		return nil
+	}
+	line.Restarter.IfDiskFull(err)
 	if isServer(command) {
 		return unfit(err) // whose exit code says whether it may be started again
 	}

@@ -44,10 +44,13 @@ const gcPercent = 200
 
 // beforeServing prepares the process for a command that runs a server, before anything is read that can be read only
 // once. Tests run servers within their own process, and leave that as it is.
-var beforeServing = func() {}
+var beforeServing = func() *cli.Restarter { return nil }
 
 func main() {
-	beforeServing = cpu.QuietMonitor
+	beforeServing = func() *cli.Restarter {
+		cpu.QuietMonitor()
+		return cli.NewRestarter()
+	}
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
 	}

@@ -45,8 +45,9 @@ type process struct {
 	// book knows where other hosts answer.
 	book *addressBook
 	// replicas is nil until a role opens them.
-	replicas *replication.Groups
-	follows  bool // the keys of the cluster
+	replicas  *replication.Groups
+	follows   bool // the keys of the cluster
+	restarter *cli.Restarter
 	stops
 
 	mu      sync.Mutex                 // guards all below
@@ -70,6 +71,8 @@ type processOptions struct {
 	address string
 	// admin is the address for those who run the system, empty for none.
 	admin string
+	// sharedAdmin shows the process if it has no such address.
+	sharedAdmin *adminserver.Server
 	// managers are the addresses of the managers of a backend host's cell, if the metadata hosts do not manage it.
 	managers []string
 	// sharers is how many processes, this one included, share one of the operating system; 0 means 1.
@@ -89,6 +92,7 @@ func openProcess(g *cli.Global, o processOptions) (*process, error) {
 	}
 	host.OpenFilesMax /= max(1, o.sharers)
 	p := &process{host: host, role: o.role, started: host.Clock.Now(), failed: make(chan error, 1), book: new(addressBook)}
+	p.restarter = g.Restarter
 	p.host.Log = countLines(host.Log, &p.logged)
 	host = p.host
 	p.atStop(host.Tasks.Stop)
@@ -108,7 +112,7 @@ func openProcess(g *cli.Global, o processOptions) (*process, error) {
 		p.stop()
 		return nil, err
 	}
-	p.admin = admin
+	p.admin = cmp.Or(admin, o.sharedAdmin)
 	p.atStop(stop)
 	if _, stop, err = adminserver.Open(host, g.Pprof, "--pprof", 0); err != nil {
 		p.stop()
@@ -116,6 +120,10 @@ func openProcess(g *cli.Global, o processOptions) (*process, error) {
 	}
 	p.atStop(stop)
 	p.shows(p.describe, p.client.Metrics)
+	if cause := p.restarter.Cause(); cause != "" && o.data != "" {
+		defer p.stop()
+		return nil, p.awaitRoom(cause)
+	}
 	return p, nil
 }
 
@@ -274,6 +282,7 @@ func (p *process) await() error {
 	p.tellManager()
 	select {
 	case <-ctx.Done():
+		p.restarter.Cancel()
 		p.host.Log.Info("stopping")
 		return nil
 	case err := <-p.failed:

@@ -111,6 +111,9 @@ func openReplicas(
 	if err := cfg.Validate(); err != nil {
 		return nil, cli.Misconfigured("%w", err)
 	}
+	if err := datadir.KeepInPlace(p.host); err != nil {
+		p.host.Log.Warn("files are still copied on write, so this host cannot work on a full disk", "error", err)
+	}
 	journal, err := wal.Open(p.host, datadir.Journal, cfg)
 	if err != nil {
 		return nil, fmt.Errorf("open the journal: %w", err)

@@ -214,8 +214,8 @@ var kinds = map[Code]kind{
 	DiskLow: {severity: Warning,
 		remedy: "Free room on the disk or enlarge it. What consumers delete frees room with the next snapshots."},
 	DiskFull: {severity: Critical,
-		remedy: "Free room on the disk or enlarge it. Consumers are not affected, and what they delete frees room " +
-			"with the next snapshots."},
+		remedy: "Free room on the disk or enlarge it. Unless the host waits for room, consumers are not affected, " +
+			"and what they delete frees room with the next snapshots."},
 	SyncSlow: {severity: Warning, after: 10 * time.Second,
 		remedy: "Look for other programs that use this disk, and for faults of the disk itself. " +
 			"Every acknowledged message waits for it."},

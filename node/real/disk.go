@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -25,6 +26,9 @@ const (
 type disk struct {
 	root *os.Root
 	held held // locks of systems without flock
+	// claimed is true once a lock was taken, as a host does in its data folder. Other folders, such as those of
+	// backups, reserve no room, and their files keep the checksums of the file system.
+	claimed atomic.Bool
 }
 
 var _ node.Disk = (*disk)(nil)
@@ -116,6 +120,9 @@ func (d *disk) open(op, name string, flags int) (node.File, error) {
 	if err != nil {
 		return nil, translate(err)
 	}
+	if flags&os.O_CREATE != 0 && d.claimed.Load() {
+		_ = keepInPlace(f) // the file works without the flag, and KeepInPlace reports the cause at the next start
+	}
 	return &file{f: f}, nil
 }
 
@@ -125,7 +132,7 @@ func (d *disk) Rename(from, to string) error {
 		return err
 	}
 	if err := inherit(d.root, from, to); err != nil {
-		return err
+		return translate(err)
 	}
 	return translate(patiently(func() error { return d.root.Rename(from, to) }))
 }
@@ -135,7 +142,7 @@ func (d *disk) Remove(name string) error {
 	if err := checkName("remove", name); err != nil {
 		return err
 	}
-	return patiently(func() error { return d.root.Remove(name) })
+	return translate(patiently(func() error { return d.root.Remove(name) }))
 }
 
 // MakeDir makes a folder and those above it.
@@ -203,6 +210,7 @@ func (d *disk) Lock(name string) (io.Closer, error) {
 	if err != nil {
 		return nil, translate(err)
 	}
+	d.claimed.Store(true)
 	return d.lock(f, name)
 }
 

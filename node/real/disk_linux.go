@@ -36,10 +36,18 @@ func inherit(root *os.Root, from, to string) error {
 // length. It costs half as much as fsync when a file is overwritten in place.
 func syncData(f *os.File) error {
 	if err := onDescriptor(f, fdatasync); err != nil {
+		// Linux keeps pages that it could not write, and calls them clean. The next process would read them, and take
+		// them for stored.
+		if evictErr := onDescriptor(f, evict); evictErr != nil {
+			err = errors.Join(err, evictErr)
+		}
 		return &os.PathError{Op: "fdatasync", Path: f.Name(), Err: err}
 	}
 	return nil
 }
+
+// evict removes the clean pages of a file from the page cache.
+func evict(fd int) error { return unix.Fadvise(fd, 0, 0, unix.FADV_DONTNEED) }
 
 // extend makes a file longer. The added blocks are allocated and read as zeros, without being written.
 func extend(f *os.File, from, to int64) error {

@@ -19,3 +19,6 @@ type direct struct{}
 func (*direct) write(f *os.File, p []byte, offset int64) (int, error) { return f.WriteAt(p, offset) }
 func (*direct) read(f *os.File, p []byte, offset int64) (int, error)  { return f.ReadAt(p, offset) }
 func (*direct) close() error                                          { return nil }
+
+// keepInPlace does nothing: only Linux has a flag against copy-on-write.
+func keepInPlace(*os.File) error { return nil }

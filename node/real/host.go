@@ -52,6 +52,8 @@ type Options struct {
 	// Fail replaces what Host.Fail does; nil means to log the error and end the process with ExitFailed,
 	// ExitUnsupported or ExitDeleted.
 	Fail func(err error)
+	// BeforeExit, unless it is nil, is called by the default Fail before the process ends. It need not return.
+	BeforeExit func(err error)
 }
 
 // New returns the real machine as a host. It fails if the data folder cannot be made or opened. Stop of the host's
@@ -83,7 +85,7 @@ func New(opts Options) (node.Host, error) {
 		Fail:         opts.Fail,
 	}
 	if host.Fail == nil {
-		host.Fail = exitOn(host.Log)
+		host.Fail = exitOn(host.Log, opts.BeforeExit)
 	}
 	if opts.DataDir != "" {
 		disk, err := openDisk(opts.DataDir, !opts.OldDataDir && !opts.ReadOnly)
@@ -100,7 +102,7 @@ func New(opts Options) (node.Host, error) {
 
 // exitOn returns a Fail that ends the process without running deferred calls or flushing anything, because the contents
 // of its memory must not be trusted any more.
-func exitOn(log *slog.Logger) func(error) {
+func exitOn(log *slog.Logger, before func(error)) func(error) {
 	return func(err error) {
 		log.Error("host ends itself: continuing would break a promise", "error", err)
 		var unsupported level.Unsupported
@@ -110,6 +112,9 @@ func exitOn(log *slog.Logger) func(error) {
 		if errors.Is(err, fs.ErrNotExist) {
 			log.Error(`its data was deleted while it ran: see "A disk is lost" in docs/disaster.md`)
 			os.Exit(ExitDeleted)
+		}
+		if before != nil {
+			before(err)
 		}
 		os.Exit(ExitFailed)
 	}

@@ -33,6 +33,9 @@ func (readOnly) Remove(name string) error { return refuse("remove", name) }
 // SyncDir is refused.
 func (readOnly) SyncDir(dir string) error { return refuse("sync", dir) }
 
+// KeepInPlace is refused.
+func (readOnly) KeepInPlace(name string) error { return refuse("replace", name) }
+
 // MakeDir returns an error unless the folder is there.
 func (d readOnly) MakeDir(name string) error {
 	_, err := d.List(name)

@@ -29,6 +29,8 @@ type Global struct {
 
 	Stdin          io.Reader `kong:"-"`
 	Stdout, Stderr io.Writer `kong:"-"`
+	// Restarter is nil unless the process is a server and nothing else.
+	Restarter *Restarter `kong:"-"`
 }
 
 // OnTerminal reports whether a person sees what is printed, rather than a file or a program.

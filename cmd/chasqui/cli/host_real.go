@@ -59,6 +59,7 @@ func readFile(_ *Global, path string) ([]byte, error) { return real.ReadFile(pat
 
 func newHost(g *Global, o real.Options) (node.Host, error) {
 	o.LocalAddress, o.LogLevel, o.LogFormat, o.LogOutput = g.LocalAddress, g.LogLevel, g.LogFormat, g.Stderr
+	o.BeforeExit = g.Restarter.IfDiskFull
 	host, err := real.New(o)
 	if err != nil {
 		return node.Host{}, fmt.Errorf("open host %s: %w", o.Name, err)
