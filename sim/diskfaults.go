@@ -3,6 +3,7 @@ package sim
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"chasqui/sim/disk"
 	"chasqui/sim/outcome"
@@ -131,7 +132,8 @@ func harmOf(f *scenario.Fault) harm {
 	switch {
 	case f.Kind == scenario.Misdirected, f.Kind == scenario.StaleRead, f.Kind == scenario.LyingDisk:
 		return damaged
-	case f.Kind == scenario.FullDisk && f.Arg >= scenario.RoomLeast:
+	case f.Kind == scenario.SlowSync && f.Arg < time.Second.Milliseconds(),
+		f.Kind == scenario.FullDisk && f.Arg >= scenario.RoomLeast:
 		return unharmed
 	}
 	return troubled

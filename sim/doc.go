@@ -14,7 +14,7 @@
 // programs are started), cluster.go (who restarts what), faults.go (how faults are carried out), console.go (what
 // administrators type), mistakes.go (how they interrupt and repeat it), observe.go (what the hosts' logs tell),
 // invariants.go (what must hold all along), judge.go, live.go (who disturbs a run by hand), sleep.go (months pass),
-// machines.go (chasqui serve).
+// machines.go (chasqui serve), liveness.go (faults that do not heal).
 //
 // Below are sim/world (time, network, hosts), sim/disk (disks that fail), sim/wasi (the hypervisor), sim/workload (the
 // clients), sim/outcome (what a run has shown), sim/bugs (deliberate bugs that must be found), sim/selfcheck (hosts

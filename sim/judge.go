@@ -63,7 +63,7 @@ var diskProbes = map[string]scenario.FaultKind{
 	"slow": scenario.SlowDisk, "hang": scenario.HungDisk, "sync error": scenario.FsyncError,
 	"write error": scenario.WriteError, "full": scenario.FullDisk, "misdirected write": scenario.Misdirected,
 	"stale read": scenario.StaleRead, "rot": scenario.BitRot, "lie": scenario.LyingDisk,
-	"read error": scenario.FlakyDisk,
+	"read error": scenario.FlakyDisk, "delayed sync": scenario.SlowSync,
 }
 
 // probes adds to the faults that happened those whose effect the disks and the network have counted.

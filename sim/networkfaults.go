@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"chasqui/sim/scenario"
+	"chasqui/sim/world"
 )
 
 // cutOff cuts the links between the two sides of a fault, in both directions.
@@ -69,7 +70,7 @@ func (r *run) cutLink(from, to *member, by int) {
 func (r *run) countHeld(a *activeFault) {
 	switch a.Kind {
 	case scenario.Cut, scenario.CutOneWay, scenario.Ring, scenario.ZoneOutage, scenario.Clog, scenario.SmallOnly,
-		scenario.NoPeer:
+		scenario.NoPeer, scenario.ClosedPort, scenario.NoNewConnections:
 	default:
 		return
 	}
@@ -181,6 +182,24 @@ func (r *run) setLimit(a *activeFault, largest int) {
 		r.world.Limit(one.host, other.host, largest)
 		r.world.Limit(other.host, one.host, largest)
 	})
+}
+
+// firewall is the effect of a rule that drops packets from the other side to the hosts of a fault.
+func firewall(drop func(w *world.World, from, to *world.Host, drops bool)) effect {
+	set := func(r *run, a *activeFault, drops bool) {
+		a.eachPair(func(one, other *member) { drop(r.world, other.host, one.host, drops) })
+	}
+	return effect{
+		begin: func(r *run, a *activeFault) bool {
+			a.held = r.world.HeldPackets()
+			set(r, a, true)
+			return false
+		},
+		lift: func(r *run, a *activeFault) {
+			set(r, a, false)
+			r.countHeld(a)
+		},
+	}
 }
 
 func clog(r *run, a *activeFault) bool {

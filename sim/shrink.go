@@ -31,7 +31,7 @@ func (k *shrinker) shrink(s *scenario.Scenario) (*outcome.Result, error) {
 	}
 	k.best = first
 	for _, step := range []func() error{
-		k.lateFaults, k.faults, k.phase, k.aids, k.workload,
+		k.lateFaults, k.faults, k.phase, k.aids, k.ending, k.workload,
 		k.faults, k.phase, // what was needed beside the rest may not be any more
 	} {
 		if err := step(); err != nil {
@@ -173,6 +173,30 @@ func (k *shrinker) aids() error {
 	}
 	if k.best.Scenario.Yields {
 		if _, err := k.keep(func(s *scenario.Scenario) { s.Yields = false }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// ending takes away the ending with staying faults, or else single faults of it.
+func (k *shrinker) ending() error {
+	if k.best.Scenario.Liveness == nil {
+		return nil
+	}
+	if gone, err := k.keep(func(s *scenario.Scenario) { s.Liveness = nil }); gone || err != nil {
+		return err
+	}
+	for i := range slices.Backward(k.best.Scenario.Liveness.Faults()) {
+		if _, err := k.keep(func(s *scenario.Scenario) {
+			l := *s.Liveness
+			if at := i - len(l.Before); at >= 0 {
+				l.Staying = slices.Concat(l.Staying[:at], l.Staying[at+1:])
+			} else {
+				l.Before = slices.Concat(l.Before[:i], l.Before[i+1:])
+			}
+			s.Liveness = &l
+		}); err != nil {
 			return err
 		}
 	}

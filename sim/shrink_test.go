@@ -68,3 +68,22 @@ func TestShrinkingKeepsWhatMatters(t *testing.T) {
 	require.NoError(t, err)
 	require.Nil(t, best)
 }
+
+func TestShrinkingKeepsTheStayingFaultThatMatters(t *testing.T) {
+	cut := scenario.Fault{Kind: scenario.Cut, On: []string{"backend-1"}}
+	port := scenario.Fault{Kind: scenario.ClosedPort, On: cut.On}
+	s := scenario.Steady()
+	s.Liveness = &scenario.Liveness{Before: []scenario.Fault{cut}, Staying: []scenario.Fault{cut, port, cut}}
+	k := &shrinker{rule: outcome.RuleServes, left: 100, progress: func(int, int, bool) {}, passed: map[string]bool{},
+		run: func(s *scenario.Scenario) (*outcome.Result, error) {
+			result := &outcome.Result{Scenario: s}
+			if slices.Contains(s.Kinds(), port.Kind) {
+				result.Violations = []outcome.Violation{{Rule: outcome.RuleServes}}
+			}
+			return result, nil
+		}}
+	best, err := k.shrink(s)
+	require.NoError(t, err)
+	require.Equal(t, []scenario.Fault{port}, best.Scenario.Liveness.Faults())
+	require.Len(t, s.Liveness.Faults(), 4, "the scenario that was given is as it was")
+}

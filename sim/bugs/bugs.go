@@ -91,10 +91,10 @@ var (
 	powerCuts = []string{"power", "power-at-call", "power-all"}
 	// separations keep a leader from its followers long enough for an election.
 	separations = []string{"cut", "cut-one-way", "ring", "zone-outage", "pause", "half-open", "lag", "clog",
-		"small-only", "slow-cpu"}
+		"small-only", "slow-cpu", "closed-port", "no-new-connections"}
 	// lostAnswers leave a caller without the answer to something that was done.
 	lostAnswers = slices.Concat(restarts, separations, []string{"reset", "one-way-close", "slow-disk",
-		"hung-disk", "wipe"})
+		"slow-sync", "hung-disk", "wipe"})
 )
 
 // faultGroups are the names by which a patch needs one of several kinds of faults.

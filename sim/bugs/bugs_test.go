@@ -47,6 +47,7 @@ var otherRules = []string{
 	"backed-up-once",                // sim/backups.go
 	"loss-bounded", "loss-overcome", // sim/losses.go
 	"replicas-placed", "stopped-host-leads", // sim/hosts.go
+	"majority-serves", "leaders-settle", "replicas-catch-up", // sim/liveness.go
 	"hosts-ready",                    // sim/ready.go
 	"earlier-refused", "level-rises", // sim/versions.go
 	"indexes-true",                            // sim/program.go

@@ -57,6 +57,7 @@ type Disk struct {
 	lastHandle uint32
 	life       uint64 // of the handles; counts crashes
 	syncing    int    // syncs that have begun and not ended
+	syncDelay  time.Duration
 
 	slow       float64 // factor on all times; at most 1 if the disk is not slow
 	hung       bool

@@ -3,6 +3,7 @@ package disk
 import (
 	"errors"
 	"io"
+	"time"
 
 	"chasqui/node"
 	"chasqui/node/memdisk"
@@ -15,6 +16,9 @@ const sectorBytes = 512
 // Slow makes every operation take factor times as long, also those that otherwise end at once. A factor of 1 ends it.
 // Operations under way keep their time.
 func (d *Disk) Slow(factor float64) { d.slow = factor }
+
+// DelaySyncs adds a time to each sync. 0 ends it.
+func (d *Disk) DelaySyncs(by time.Duration) { d.syncDelay = by }
 
 // Hang stops the disk: no operation ends, not even one under way (see Pending.Ends), except for close, size, free and
 // unlock, which do not reach the device.

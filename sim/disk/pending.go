@@ -92,6 +92,10 @@ func (d *Disk) beginSync(flush *memdisk.Flush) *Pending {
 		after = between(d, d.cfg.TailMin, d.cfg.TailMax)
 		d.probes[ProbeSlowSync]++
 	}
+	if d.syncDelay > 0 {
+		after += d.syncDelay
+		d.probes[ProbeDelayedSync]++
+	}
 	d.syncing++
 	return d.later(&Pending{flush: flush, after: after + d.transfer(flush.Bytes())})
 }

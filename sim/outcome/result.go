@@ -38,6 +38,13 @@ const (
 	RuleRefused = "valid-refused"
 	// RuleMetrics is broken if what hosts show of themselves is not what happened.
 	RuleMetrics = "metrics-true"
+	// RuleServes is broken if a frontend that reaches a healthy majority does not serve in time, or stops serving.
+	RuleServes = "majority-serves"
+	// RuleLeaders is broken if a host then leads although another has better links or a faster disk, or if a leader moves
+	// without a reason.
+	RuleLeaders = "leaders-settle"
+	// RuleCatchesUp is broken if a replica stays behind when no fault is left, and no client makes a snapshot due.
+	RuleCatchesUp = "replicas-catch-up"
 	// RuleAppliedAlike is broken if two replicas applied an entry differently.
 	RuleAppliedAlike = "applied-alike"
 	// RuleCalmLog is broken if a host logs an ERROR although it can do its work.
@@ -156,7 +163,7 @@ func (r *Result) Verdict() Verdict {
 	verdict := Liveness
 	for _, v := range r.Violations {
 		switch v.Rule {
-		case RuleDrains, RuleSendsAgain:
+		case RuleDrains, RuleSendsAgain, RuleServes, RuleLeaders, RuleCatchesUp:
 		case RuleExit:
 			return Crashed
 		default:

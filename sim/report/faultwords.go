@@ -39,6 +39,10 @@ var faultWords = map[scenario.FaultKind]faultWord{
 		"Packets to and from %s are on time again."},
 	scenario.SmallOnly: {"Large packets between %s are lost.",
 		"Small ones arrive, so the hosts hear each other and cannot send much.", "Large packets between %s arrive again."},
+	scenario.ClosedPort: {"A firewall drops the connections to %s.", "Connections in the other direction work.",
+		"Connections to %s work again."},
+	scenario.NoNewConnections: {"A firewall drops new connections to %s.", "Connections that are open work.",
+		"New connections to %s work again."},
 	scenario.Clog: {"Packets from %s are held back.", "Later they arrive together, and in another order.",
 		"The packets from %s are let go."},
 
@@ -75,6 +79,7 @@ var faultWords = map[scenario.FaultKind]faultWord{
 	scenario.FsyncError: {"The disk of %s reports an error.", "Nobody can know which of the last writes are on it.", ""},
 	scenario.WriteError: {"The disk of %s refuses a write.", "What should be stored is not.", ""},
 	scenario.SlowDisk:   {"Disk writes are slow on %s.", "Everything that must be stored takes longer.", ""},
+	scenario.SlowSync:   {"Syncs are slow on %s.", "Everything that must be durable takes longer.", ""},
 	scenario.HungDisk: {"The disk of %s does not answer.", "What waits for it waits on. The rest of the host works.",
 		""},
 	scenario.FullDisk:   {"The disk of %s is full.", "Nothing more can be stored there.", ""},

@@ -88,6 +88,9 @@ var ruleWords = map[string]string{
 	"one-leader-per-term": "The hosts that keep the same data must have at most one leader in a term.",
 	"equal-state":         "All replicas must be in the same state at the same place of their log.",
 	"hosts-ready":         "When the faults are over, each host must become ready again.",
+	"majority-serves":     "Frontends that reach a healthy majority must serve within 10 seconds, and keep serving.",
+	"leaders-settle":      "A host that reaches the others and whose disk keeps up must lead, and leaders must not flap.",
+	"replicas-catch-up":   "When the faults are over, each replica must catch up, also without load.",
 	"level-rises":         "When all hosts have the later version, they must begin to use it.",
 	"earlier-refused": "When the hosts use what only the later version knows, the earlier one must not " +
 		"take part any more.",

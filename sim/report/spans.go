@@ -59,7 +59,7 @@ func reachOf(kind scenario.FaultKind) reach {
 func twoSided(kind scenario.FaultKind) bool {
 	return slices.Contains([]scenario.FaultKind{scenario.Cut, scenario.CutOneWay, scenario.ZoneOutage, scenario.ResetAll,
 		scenario.HalfOpen, scenario.OneWayClose,
-		scenario.Lag, scenario.Clog, scenario.SmallOnly}, kind)
+		scenario.Lag, scenario.Clog, scenario.SmallOnly, scenario.ClosedPort, scenario.NoNewConnections}, kind)
 }
 
 // findSpans pairs the faults that the story tells of with the scenario's, and their begins with their ends.
@@ -90,8 +90,8 @@ func (f *facts) findSpans() {
 					// it has no end in the story
 					s.to = min(m.At+fault.For, f.end)
 				}
-				if fault.Kind == scenario.Pause && !f.result.Real { // it ends with the other faults
-					s.to = min(s.to, max(m.At, f.result.Scenario.FaultyPhase))
+				if fault.Kind == scenario.Pause && !f.result.Real && m.At <= f.result.Scenario.FaultyPhase {
+					s.to = min(s.to, f.result.Scenario.FaultyPhase) // it ends with the other faults
 				}
 				open[text] = append(open[text], len(f.spans))
 			}
@@ -115,6 +115,11 @@ func (f *facts) take(planned map[string][]int, text string, at time.Duration) *s
 		}
 	}
 	if best < 0 {
+		for _, fault := range f.result.Scenario.Liveness.Faults() { // whose times are not known in advance
+			if fault.String() == text {
+				return &fault
+			}
+		}
 		return nil
 	}
 	fault := &f.result.Scenario.Faults[planned[text][best]]

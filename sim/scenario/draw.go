@@ -140,6 +140,7 @@ func Draw(seed uint64) *Scenario {
 			f.Arg %= RoomLeast // which is enough for neither version
 		}
 	}
+	d.liveness()
 	return s
 }
 

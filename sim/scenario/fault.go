@@ -101,6 +101,7 @@ const (
 	Lag         FaultKind = "lag"
 	Clog        FaultKind = "clog"
 	SmallOnly   FaultKind = "small-only"
+	ClosedPort  FaultKind = "closed-port"
 	Kill        FaultKind = "kill"
 	KillAtCall  FaultKind = "kill-at-call"
 	Power       FaultKind = "power"
@@ -115,6 +116,7 @@ const (
 	FsyncError  FaultKind = "fsync-error"
 	WriteError  FaultKind = "write-error"
 	SlowDisk    FaultKind = "slow-disk"
+	SlowSync    FaultKind = "slow-sync"
 	HungDisk    FaultKind = "hung-disk"
 	FullDisk    FaultKind = "full-disk"
 	BitRot      FaultKind = "bit-rot"
@@ -134,6 +136,7 @@ const (
 	CellRemoved FaultKind = "cell-removed"
 	SlotsAdded  FaultKind = "slots-added"
 
+	NoNewConnections FaultKind = "no-new-connections"
 	MetadataReplaced FaultKind = "metadata-replaced"
 	// Failpoint is counted like a fault: a program stopped or slept at a marked place of its code. Scenario.Failpoints has
 	// them.
@@ -173,6 +176,8 @@ var faultSorts = []FaultSort{
 	{Kind: Lag, Lasts: true, Description: "packets take Arg milliseconds longer"},
 	{Kind: Clog, Lasts: true, Description: "packets are held back and let go in another order"},
 	{Kind: SmallOnly, Lasts: true, Description: "packets of more than Arg bytes are lost, as with a wrong MTU"},
+	{Kind: ClosedPort, Lasts: true, Description: "a firewall drops incoming connections, and outgoing ones work"},
+	{Kind: NoNewConnections, Lasts: true, Description: "a firewall drops new incoming connections, and open ones work"},
 	// Machines and their programs.
 	{Kind: Kill, Description: "a process is killed and started again"},
 	{Kind: KillAtCall, Description: "a process is killed at its Arg-th system call"},
@@ -204,6 +209,7 @@ var faultSorts = []FaultSort{
 	{Kind: FsyncError, Description: "the next sync fails"},
 	{Kind: WriteError, Description: "the next write fails"},
 	{Kind: SlowDisk, Lasts: true, Description: "the disk is Arg times as slow"},
+	{Kind: SlowSync, Lasts: true, Description: "each sync takes Arg milliseconds longer"},
 	{Kind: HungDisk, Lasts: true, Description: "the disk does not answer; with an Arg, from its next snapshot on"},
 	{Kind: FlakyDisk, Lasts: true, Description: "one in Arg calls fails that read, list, make, rename or remove files"},
 	{Kind: FullDisk, Lasts: true, Description: "Arg bytes are free on the disk"},

@@ -68,14 +68,16 @@ var besidesFaults = map[string]Scenario{
 		Topology: Topology{Frontends: 8}, // each stays with one backend host, and some should be with backend-1
 		Workload: threeKinds(true),
 	},
-	"backlog": {Topology: manyRuns, Workload: backlogs()},
-	"backups": {BackupEvery: 3 * time.Second, Topology: Topology{SnapshotEntries: 300}, Workload: backedUp()},
+	"backlog":     {Topology: manyRuns, Workload: backlogs()},
+	"backups":     {BackupEvery: 3 * time.Second, Topology: Topology{SnapshotEntries: 300}, Workload: backedUp()},
+	"broken-link": staysBroken(Fault{Kind: Cut, On: []string{"serve-1"}, And: []string{"serve-2"}}),
 	"cells": {
 		Topology: Topology{SnapshotEntries: 100, OpenMessages: 16, MigrateEvery: time.Second, Cells: 2},
 		Workload: backlogs(),
 	},
 	"clock-ahead":                   {Workload: longJobs()},
 	"clock-set-back":                {Workload: threeKinds(true)},
+	"closed-port":                   staysBroken(Fault{Kind: ClosedPort, On: []string{"serve-1"}}),
 	"cluster-away":                  {Workload: shared()},
 	"damaged-journals":              {Topology: manyRuns, Workload: threeKinds(false)},
 	"disk-lost-under-a-wrong-clock": {Topology: Topology{Secured: true}},
@@ -176,7 +178,8 @@ var besidesFaults = map[string]Scenario{
 			{Queue: "slow.fifo", Max: 3, WaitSeconds: 5, ThinkMs: 50, Late: 0.3},
 		}, 4),
 	}},
-	"slow-disk": {Workload: threeKinds(false)},
+	"slow-disk":   {Workload: threeKinds(false)},
+	"slow-leader": staysBroken(Fault{Kind: SlowSync, On: []string{"serve-1"}, Arg: 400}),
 	"source": {
 		Recovery: recoveryTime + sourceTime,
 		Topology: Topology{SnapshotEntries: 100},

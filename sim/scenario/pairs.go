@@ -22,6 +22,9 @@ func (s *Scenario) Features() []string {
 			names = append(names, name)
 		}
 	}
+	if s.Liveness != nil {
+		names = append(names, s.Liveness.feature())
+	}
 	slices.Sort(names)
 	return names
 }
@@ -88,6 +91,8 @@ var apart = []struct {
 		"damaged-at-fifo-source source-of-chasqui source-of-dead-letters webhook-command forwarded-copies fifo-forward",
 		"releases lack it, or have known bugs in it"},
 	{"release", "episodes rebalancing small-limits", "the durations and limits of a release cannot be shrunk"},
+	{"core still-leaders", "catch-up", "a run has one ending with staying faults"},
+	{"still-leaders", "core closed-port no-new-connections", "leaders must move under such faults"},
 	{"release", "next-version", "a run has two versions, and one is the present program"},
 }
 

@@ -86,12 +86,13 @@ func TestTheSeedsOfTheGateMixVersions(t *testing.T) {
 	require.NoError(t, err)
 	found := regexp.MustCompile(`(?m)^seeds=\(([\d ]+)\)`).FindStringSubmatch(string(gate))
 	require.NotNil(t, found, "the gate has no list of seeds")
-	var versions []string
+	var versions, features []string
 	for _, word := range strings.Fields(found[1]) {
 		seed, err := strconv.ParseUint(word, 10, 64)
 		require.NoError(t, err)
-		versions = append(versions, Draw(seed).Versions)
+		versions, features = append(versions, Draw(seed).Versions), append(features, Draw(seed).Features()...)
 	}
+	require.Subset(t, features, []string{"backups", "core", "catch-up", "still-leaders"})
 	wanted := []string{"", VersionNext}
 	for _, release := range Releases() {
 		wanted = append(wanted, release.Name())

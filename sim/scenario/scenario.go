@@ -78,6 +78,8 @@ type Scenario struct {
 	Haste bool `json:"haste,omitempty"`
 	// ExportAt is when an operator copies the data folders, and exports their messages; 0 is never.
 	ExportAt time.Duration `json:"export_at,omitempty"`
+	// Liveness, if not nil, is an ending with faults that do not heal.
+	Liveness *Liveness `json:"liveness,omitempty"`
 }
 
 // The other versions of the program that a run can have.
@@ -176,6 +178,9 @@ func (s *Scenario) validateFields() error {
 	if err := s.validateLosses(); err != nil {
 		return err
 	}
+	if err := s.validateLiveness(); err != nil {
+		return err
+	}
 	if s.Errand != "" && !slices.Contains(s.errands(), s.Errand) {
 		return fmt.Errorf("scenario: errand is %q: this cluster can have %q", s.Errand, s.errands())
 	}
@@ -271,8 +276,8 @@ func (s *Scenario) applications() int {
 // Kinds returns the kinds of faults that the scenario has.
 func (s *Scenario) Kinds() []FaultKind {
 	var kinds []FaultKind
-	for i := range s.Faults {
-		kinds = append(kinds, s.Faults[i].Kind)
+	for _, f := range slices.Concat(s.Faults, s.Liveness.Faults()) {
+		kinds = append(kinds, f.Kind)
 	}
 	if len(s.Failpoints) > 0 {
 		kinds = append(kinds, Failpoint)

@@ -27,8 +27,10 @@ func TestDrawnScenariosAreValidAndVaried(t *testing.T) {
 		if len(s.Workload.Administrators) > 0 {
 			administered++
 		}
+		for _, kind := range s.Kinds() {
+			kinds[kind]++
+		}
 		for _, f := range s.Faults {
-			kinds[f.Kind]++
 			if f.Stays {
 				staying++
 			}

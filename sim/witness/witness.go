@@ -44,6 +44,7 @@ type (
 	leadership struct {
 		host string
 		term uint64
+		over bool // the host has stepped down
 	}
 	// term is one raft term of a group, and place one entry of its log.
 	term struct {
@@ -88,6 +89,10 @@ func (w *Witness) Line(host, line string) error {
 	case text == "leads":
 		w.reporter.Moment(host, "leads", fmt.Sprintf("%s leads %s in term %s", host, fields["group"], fields["term"]))
 	case text == "leadership changed" && fields["leader"] == "false":
+		if now := w.leaders[fields["group"]]; now.host == host {
+			now.over = true
+			w.leaders[fields["group"]] = now
+		}
 		w.reporter.Moment(host, "follows", host+" no longer leads "+fields["group"])
 	case text == "holding the virtual IP":
 		w.reporter.Moment(host, "vip", host+" holds the virtual IP")
@@ -116,6 +121,11 @@ func (w *Witness) Forget(group string, index uint64) {
 // Leader returns the host that leads a group, empty if none is known.
 func (w *Witness) Leader(group string) string { return w.leaders[group].host }
 
+// Term returns the term in which that host was elected, and whether it has stepped down since.
+func (w *Witness) Term(group string) (number uint64, over bool) {
+	return w.leaders[group].term, w.leaders[group].over
+}
+
 // Checked returns how often each rule had something to judge.
 func (w *Witness) Checked() map[string]int { return maps.Clone(w.checked) }
 
@@ -128,7 +138,7 @@ func (w *Witness) leads(host, group string, number uint64) {
 	}
 	w.terms[key] = host
 	if now := w.leaders[group]; number >= now.term {
-		w.leaders[group] = leadership{host, number}
+		w.leaders[group] = leadership{host: host, term: number}
 	}
 }
 

@@ -87,6 +87,10 @@ func (f *flow) arrive(p packet) {
 }
 
 func (f *flow) passes(p packet) bool {
+	k, ofDialler := f.w.links.at(f.from.host, f.to.host), f.number%2 == 0
+	if k.dropsIncoming && ofDialler || k.dropsNew && p.kind == packetOpen {
+		return false
+	}
 	return f.w.links.passes(f.from.host, f.to.host, len(p.data)) && f.to.host.answers()
 }
 

@@ -45,6 +45,8 @@ type link struct {
 	// congestion is added to the latency too. portless says that no connection can be opened.
 	congestion time.Duration
 	portless   bool
+	// The receiver has a firewall: see DropIncoming and DropNew.
+	dropsIncoming, dropsNew bool
 }
 
 func (l *links) init(w *World) {
@@ -128,6 +130,19 @@ func (w *World) Limit(from, to *Host, largest int) {
 		w.links.at(from, to).largest = largest
 		w.links.release(from, to)
 	}
+}
+
+// DropIncoming says whether a host drops the packets of all connections that another host opens to it, or has opened.
+// Its own connections to that host work.
+func (w *World) DropIncoming(from, to *Host, drops bool) {
+	w.links.at(from, to).dropsIncoming = drops
+	w.links.release(from, to)
+}
+
+// DropNew is like DropIncoming, but spares the connections that are open.
+func (w *World) DropNew(from, to *Host, drops bool) {
+	w.links.at(from, to).dropsNew = drops
+	w.links.release(from, to)
 }
 
 // HeldPackets returns how many packets were ever held back, by a cut, a clog or a machine without power.

@@ -171,6 +171,24 @@ func TestBytesArriveInOrder(t *testing.T) {
 	})
 }
 
+func TestAFirewallDropsOnlyIncomingConnections(t *testing.T) {
+	p := newPair(t, 1)
+	p.in(t, func(n Native) {
+		p.DropIncoming(p.server, p.client, true)
+		conn := dial(t, n)
+		say(t, conn, "outgoing connections work")
+		p.DropNew(p.client, p.server, true)
+		say(t, conn, "open connections work")
+		_, err := n.Dial(echoAddress, time.Second)
+		require.Error(t, err)
+		p.DropIncoming(p.client, p.server, true)
+		began := n.Now()
+		p.After(time.Second, func() { p.DropIncoming(p.client, p.server, false) })
+		say(t, conn, "this waits for the end of the rule")
+		require.Greater(t, n.Now()-began, time.Second)
+	})
+}
+
 func TestANativeProgramServes(t *testing.T) {
 	p := newPair(t, 1)
 	server := p.AddHost(HostSpec{Name: "native", IP: "10.0.0.3"}).BootNative()

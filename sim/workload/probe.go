@@ -1,0 +1,87 @@
+package workload
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+)
+
+// Probe is a client that finds out whether one frontend serves. It tries each request once. One thread at a time uses
+// a Probe. Its requests are not in the history.
+type Probe struct{ client *client }
+
+const (
+	// probeBytes is the size of a probe's messages, and of all its tags. A link that loses large packets stops both.
+	probeBytes, tagBytes = 2000, 200
+	// probeWait is how long a receive waits, in seconds.
+	probeWait = 2
+)
+
+// pinned is a client host on which each name leads to one address.
+type pinned struct {
+	Env
+	address string
+}
+
+// Lookup returns that address.
+func (p pinned) Lookup(string) ([]string, error) { return []string{p.address}, nil }
+
+// NewProbe returns a client of the frontend at an address. Its name chooses its random numbers.
+func NewProbe(env Env, name, endpoint, address string, key *Key) *Probe {
+	return &Probe{newAsker(pinned{env, address}, endpoint, key, name+"/"+address).client}
+}
+
+// Close closes the connection.
+func (p *Probe) Close() { p.client.close() }
+
+func (p *Probe) ask(action string, request, answer any) error {
+	e := exchange{action: action, body: encode(request), wait: seconds(probeWait), try: 1,
+		invocation: p.client.newInvocation()}
+	var r reply
+	if result, _ := p.client.try(e, &r); result != done {
+		return fmt.Errorf("%s: %s %s", action, r.code, r.body)
+	}
+	if answer == nil {
+		return nil
+	}
+	return json.Unmarshal(r.body, answer)
+}
+
+// Create makes a queue with one partition.
+func (p *Probe) Create(queue string) error {
+	return p.ask("CreateQueue", createRequest{QueueName: queue}, nil)
+}
+
+func pathOf(queue string) string { return "/" + account + "/" + queue }
+
+// UseSlot sends a message, and returns its ID. Then it receives and deletes a message. Several probes can share the
+// queue: each receive follows a send, so a message is there.
+func (p *Probe) UseSlot(queue string) (id string, err error) {
+	url, fields := pathOf(queue), sendFields{MessageBody: Canary + strings.Repeat("x", probeBytes)}
+	var sent sentAnswer
+	if err := p.ask("SendMessage", sendRequest{QueueURL: url, sendFields: fields}, &sent); err != nil {
+		return "", err
+	}
+	var got receiveAnswer
+	request := receiveRequest{QueueURL: url, MaxNumberOfMessages: 1, WaitTimeSeconds: probeWait}
+	if err := p.ask("ReceiveMessage", request, &got); err != nil {
+		return "", err
+	}
+	if len(got.Messages) == 0 {
+		return "", fmt.Errorf("ReceiveMessage: nothing comes after the send of %s", sent.MessageID)
+	}
+	handle := handleRequest{QueueURL: url, ReceiptHandle: got.Messages[0].ReceiptHandle}
+	return sent.MessageID, p.ask("DeleteMessage", handle, nil)
+}
+
+// UseCatalog changes the record of a queue, and reads from all shards of the catalog.
+func (p *Probe) UseCatalog(queue string) error {
+	tags := map[string]string{}
+	for i := range probeBytes / tagBytes {
+		tags[fmt.Sprint("probe-", i)] = p.client.newInvocation() + strings.Repeat("x", tagBytes)
+	}
+	if err := p.ask("TagQueue", map[string]any{"QueueUrl": pathOf(queue), "Tags": tags}, nil); err != nil {
+		return err
+	}
+	return p.ask("ListQueues", map[string]string{"QueueNamePrefix": queue}, nil)
+}
