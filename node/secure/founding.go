@@ -124,8 +124,8 @@ func (n *Network) Found(hosts []Pin, self int, secret []byte, shared string) (*F
 			return nil, err
 		}
 		if was := addressesOf(pins); was != addressesOf(hosts) {
-			return nil, fmt.Errorf("the cluster was founded by %s, which must stay so, and in this order: not %s", was,
-				addressesOf(hosts))
+			return nil, adviseCopy(fmt.Errorf("the cluster was founded by %s, which must stay so, and in this order: not %s",
+				was, addressesOf(hosts)), name)
 		}
 		f.confirmed, f.over = pins, name == foundersName
 		n.SetPins(pins)

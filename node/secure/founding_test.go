@@ -444,5 +444,6 @@ func TestFoundersMustAgreeOnTheirList(t *testing.T) {
 		slices.Reverse(f.pins)
 		_, err := f.hosts[0].network.Found(f.pins, 2, nil, sharedName)
 		require.ErrorContains(t, err, "the cluster was founded by a:9350,b:9350,c:9350")
+		require.ErrorContains(t, err, "If the file is damaged, copy "+foundersName, "a flipped bit looks the same")
 	})
 }
