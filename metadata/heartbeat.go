@@ -2,6 +2,7 @@ package metadata
 
 import (
 	"math"
+	"slices"
 
 	"chasqui/metadata/catalog"
 	"chasqui/node/hoststatus"
@@ -23,7 +24,8 @@ type HeartbeatInfo struct {
 	// Accepted is true if this process was accepted before. A new process may only be accepted by a metadata host that
 	// is sure to know the latest registrations. A lagging host might accept a data folder that has been replaced.
 	Accepted bool
-	// Groups has the state of every slot's replica on the host. Its Group is the slot's number.
+	// Groups has the state of every slot's replica on the host. Its Group is the slot's number, and its LastTerm is 0
+	// below feature.LastTerms.
 	Groups []replicas.Status
 	// Problems are the present problems of the host.
 	Problems hoststatus.Problems
@@ -65,7 +67,8 @@ const (
 
 // Fields implements msgpack.Record.
 func (h *HeartbeatInfo) Fields(f *msgpack.Fields) {
-	later := f.Begin(9, h.ClockMs != 0)
+	hasLastTerms := slices.ContainsFunc(h.Groups, func(s replicas.Status) bool { return s.LastTerm != 0 })
+	later := f.Begin(9, h.ClockMs != 0, hasLastTerms)
 	f.Record(&h.Host)
 	f.Uint64(&h.Boot)
 	f.Uint64(&h.Reached)
@@ -77,6 +80,11 @@ func (h *HeartbeatInfo) Fields(f *msgpack.Fields) {
 	f.Record(&h.Vitals)
 	if later > 0 {
 		f.Int64(&h.ClockMs)
+	}
+	if later > 1 { // not in replicaStatusFields, so that the commands of earlier versions can still read a Status
+		for i := range f.Len(len(h.Groups), len(h.Groups)) {
+			f.Uint64(&h.Groups[i].LastTerm)
+		}
 	}
 }
 

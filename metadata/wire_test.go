@@ -23,7 +23,8 @@ func TestRecords(t *testing.T) {
 		Configuration: replicas.Configuration{Index: 3, Committed: true, Voters: []replicas.MemberName{"b#65536", "c"},
 			Learners: []replicas.MemberName{"d"}},
 		Followers: []replicas.FollowerStatus{{ID: "c", Number: 65537, Match: 9, Lag: 10, AgeMs: 11}}}
-	digested := group
+	digested, leaderless := group, group
+	leaderless.LastTerm = 3
 	digested.Digest = replicas.StateDigest{Index: 7, Hash: 1<<63 + 5}
 	problems := hoststatus.Problems{{Code: health.DiskFull, Subject: "s", Text: "t", Age: time.Second},
 		{Code: health.DiskLow}}
@@ -60,6 +61,7 @@ func TestRecords(t *testing.T) {
 		{&EdgeInfo{Role: RoleFrontend, ID: "f", Logouts: Logins{1, 1 << 63}}, new(EdgeInfo)},
 		{&EdgeResponse{Leads: true, Logouts: Logins{1}}, new(EdgeResponse)},
 		{&DeletedResponse{{ID: 1, Name: "q", Deleted: time.UnixMilli(2), Until: time.UnixMilli(3)}}, new(DeletedResponse)},
+		{&HeartbeatInfo{Host: host, Groups: []replicas.Status{group, leaderless}}, new(HeartbeatInfo)},
 		{&ChangesRequest{After: 7}, new(ChangesRequest)},
 		{&ChangesResponse{Changed: []*catalog.Identity{{IdentityID: catalog.IdentityID{Account: "1", Key: "k"}, Version: 5,
 			Secret: []byte{1}}}, More: true}, new(ChangesResponse)},

@@ -16,6 +16,7 @@ import (
 	"chasqui/backend/slot"
 	"chasqui/node"
 	"chasqui/node/health"
+	"chasqui/node/level/feature"
 	"chasqui/node/meter"
 	"chasqui/node/msgpack"
 	"chasqui/node/replicas"
@@ -169,6 +170,9 @@ func (s *Server) Status() []replication.Status {
 	slots := slices.DeleteFunc(s.replicas.Replicas(), func(r replication.Status) bool { return !IsSlot(r.Group) })
 	for i := range slots {
 		slots[i].Group -= firstGroup
+		if s.Level() < feature.LastTerms {
+			slots[i].LastTerm = 0
+		}
 	}
 	return slots
 }

@@ -66,18 +66,13 @@ func (c *Cell) PlanForcedRecovery(hosts []string) (lost []SurvivingReplica, refu
 			return nil, fmt.Sprintf("no host that answers has a whole copy of slot %d: start one of %s again", s.Number,
 				strings.Join(hostsOf(placed), ", "))
 		}
-		latest := slices.MaxFunc(whole, func(a, b catalog.Replica) int {
-			return cmp.Compare(s.reported(a).Configuration.Index, s.reported(b).Configuration.Index)
-		})
-		members := &s.reported(latest).Configuration
+		keep := s.mostCurrent(whole)
+		members := &s.reported(keep).Configuration
 		// A replica that was removed while its host was down does not know that it has no vote.
 		whole = slices.DeleteFunc(whole, func(r catalog.Replica) bool { return !members.Votes(nameOf(r)) })
 		if len(whole) > len(members.Voters)/2 {
 			return nil, fmt.Sprintf("slot %d is about to elect a leader: try again in a moment", s.Number)
 		}
-		keep := slices.MaxFunc(whole, func(a, b catalog.Replica) int {
-			return cmp.Compare(s.reported(a).LastIndex, s.reported(b).LastIndex)
-		})
 		lost = append(lost, SurvivingReplica{Slot: s, Keep: keep, Status: s.reported(keep)})
 	}
 	if len(lost) == 0 && c.needs(hosts) {
@@ -85,6 +80,28 @@ func (c *Cell) PlanForcedRecovery(hosts []string) (lost []SurvivingReplica, refu
 			strings.Join(hosts, " and "))
 	}
 	return lost, ""
+}
+
+// mostCurrent returns the replica that raft would elect: its last entry has the highest term, and then the highest
+// index. The log of a deposed leader may be longer, and yet lack acknowledged entries.
+//
+// Below feature.LastTerms the commit index stands in for the term, because a deposed leader has committed less than the
+// followers of its successor. A restarted replica does not know its commit index, so then only the length is left.
+func (s *Slot) mostCurrent(whole []catalog.Replica) catalog.Replica {
+	haveTerms, haveCommits := true, true
+	for _, r := range whole {
+		haveTerms = haveTerms && s.reported(r).LastTerm > 0
+		haveCommits = haveCommits && s.reported(r).CommitIndex > 0
+	}
+	return slices.MaxFunc(whole, func(one, other catalog.Replica) int {
+		a, b, order := s.reported(one), s.reported(other), 0
+		if haveTerms {
+			order = cmp.Compare(a.LastTerm, b.LastTerm)
+		} else if haveCommits {
+			order = cmp.Compare(a.CommitIndex, b.CommitIndex)
+		}
+		return cmp.Or(order, cmp.Compare(a.LastIndex, b.LastIndex))
+	})
 }
 
 // clockAheadMax is how far the clock of a surviving replica may be ahead of most other clocks.

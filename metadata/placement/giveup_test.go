@@ -45,6 +45,7 @@ func TestGiveUp(t *testing.T) {
 		}, "slot 0 is about to elect a leader"},
 		{"one is lost, and another has left the group and does not know it", []int{0}, []string{"h0"}, func(c *Cell) {
 			c.Slots[0].Heard[0].Role = replicas.RoleFollower
+			c.Slots[0].Heard[1].LastIndex = c.Slots[0].Heard[0].LastIndex + 99
 			c.Slots[0].Heard[1].Configuration = replicas.Configuration{Index: 99, Voters: []replicas.MemberName{"h0", "h2"}}
 		}, "h2"},
 		{"nothing is left", []int{0, 1, 2}, []string{"h0", "h1", "h2"}, nil,
@@ -89,6 +90,37 @@ func TestGiveUp(t *testing.T) {
 			require.Equal(t, uint16(0), lost[0].Number)
 			require.Equal(t, test.want, lost[0].Keep.HostID)
 		})
+	}
+}
+
+func TestTheSurvivorWithTheLatestLogIsKept(t *testing.T) {
+	type log struct{ term, last, commit, configuration uint64 }
+	for name, test := range map[string]struct{ kept, other log }{
+		"one term":                                {log{2, 20, 10, 1}, log{2, 15, 14, 1}},
+		"a deposed leader":                        {log{3, 15, 0, 1}, log{2, 20, 10, 1}},
+		"a deposed leader that removed the other": {log{3, 15, 14, 1}, log{2, 20, 10, 20}},
+		"no terms, and a deposed leader":          {log{0, 15, 14, 1}, log{0, 20, 10, 1}},
+		"one term is unknown":                     {log{0, 15, 14, 1}, log{2, 20, 10, 1}},
+		"no terms, and a restart":                 {log{0, 20, 0, 1}, log{0, 15, 14, 1}},
+	} {
+		for kept := range 2 {
+			c := cellOf("aaaaa", []int{0, 1, 2, 3, 4})
+			for i := 2; i < 5; i++ {
+				c.Hosts[i].Alive, c.Hosts[i].Silent = false, time.Minute
+			}
+			s := &c.Slots[0]
+			s.Heard = s.Heard[:2]
+			for i, its := range map[int]log{kept: test.kept, 1 - kept: test.other} {
+				r := &s.Heard[i]
+				r.Role, r.LastTerm, r.LastIndex, r.CommitIndex = replicas.RoleCandidate, its.term, its.last, its.commit
+				if r.Configuration.Index = its.configuration; its.configuration > 1 {
+					r.Configuration.Voters = slices.Delete(slices.Clone(r.Configuration.Voters), kept, kept+1)
+				}
+			}
+			lost, refusal := c.PlanForcedRecovery([]string{"h2", "h3", "h4"})
+			require.Empty(t, refusal, name)
+			require.Equal(t, s.Heard[kept].HostID, lost[0].Keep.HostID, name)
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"slices"
@@ -115,7 +116,8 @@ func (s *Server) describeSurvivingSlot(r *placement.SurvivingReplica) metadata.S
 			if !ok || placed == r.Keep || placed.HostID != h.info.Host.ID {
 				continue
 			}
-			if group.LastIndex > r.Status.LastIndex {
+			// A longer log that ends in an earlier term has only entries more that were never acknowledged.
+			if group.LastIndex > r.Status.LastIndex && cmp.Or(group.LastTerm, group.Term) >= r.Status.LastTerm {
 				known.Ahead = max(known.Ahead, group.LastIndex-r.Status.LastIndex)
 			}
 			if at := h.at.UTC().Truncate(time.Second); at.After(known.LastHeard) {

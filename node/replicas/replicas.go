@@ -46,6 +46,8 @@ type Status struct {
 	Followers     []FollowerStatus // on the leader, in order of id, learners included
 	Digest        StateDigest      // the newest of this replica's state
 	Level         int              // of the group, as far as this replica has applied it; 0 if it is not known
+	// LastTerm is the term of the entry LastIndex, or 0 if it is not known. Only a replica without a leader reports it.
+	LastTerm uint64
 }
 
 // FollowerStatus is what the leader knows of a follower.

@@ -44,7 +44,7 @@ func TestLogsAreJoinedByIndexAndTerm(t *testing.T) {
 				for _, one := range c.copies {
 					copies = append(copies, one)
 				}
-				joined := joinLogs(copies, 0)
+				joined := joinLogs(copies, logEnd{})
 				var got terms
 				for index := uint64(1); index <= joined.LastIndex(); index++ {
 					entry, err := joined.Get(index)
@@ -57,6 +57,25 @@ func TestLogsAreJoinedByIndexAndTerm(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestTheLogOfADeposedLeaderDoesNotContinueASnapshot(t *testing.T) {
+	copies := []storedLog{terms{1, 2, 2, 2, 2}}
+	require.EqualValues(t, 3, joinLogs(copies, logEnd{term: 3, index: 3}).LastIndex())
+	require.EqualValues(t, 5, joinLogs(copies, logEnd{term: 2, index: 3}).LastIndex())
+}
+
+func TestAReplicaWithoutALeaderReportsItsLastTerm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, testConfig())
+		leader := c.leader(t)
+		propose(t, leader, "operation")
+		term := leader.replica.Status().Term
+		a, b := c.others(leader)
+		a.stop()
+		b.stop()
+		eventually(t, "it reports the term", func() bool { return leader.replica.Status().LastTerm == term })
+	})
 }
 
 // What is left of a copy is read in any case, even if another copy has later entries and a gap before them.
@@ -80,7 +99,7 @@ func TestACopyIsReadAsFarAsItReaches(t *testing.T) {
 		reached, err := stopped(1, 1).Read(7, &machine, stopped(4, 2))
 		require.NoError(t, err)
 		require.Equal(t, []string{"1", "2"}, machine.list())
-		require.Equal(t, ReplicaProgress{Index: 2, NowMs: 1, Last: 5}, reached)
+		require.Equal(t, ReplicaProgress{Index: 2, Term: 1, NowMs: 1, Last: 5}, reached)
 	})
 }
 

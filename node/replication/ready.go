@@ -102,8 +102,9 @@ type joinedLog struct {
 	from   []storedLog // the copy that has the entry; nil if it is certain of none
 }
 
-// joinLogs joins the entries behind an index, up to the last entry of the copy that raft would elect.
-func joinLogs(copies []storedLog, before uint64) joinedLog {
+// joinLogs joins the entries behind a snapshot, up to the last entry of the copy that raft would elect.
+func joinLogs(copies []storedLog, snapshot logEnd) joinedLog {
+	before := snapshot.index
 	var last wal.Entry
 	matches := make([]bool, len(copies)) // the copy has an entry of the log that is at least as late as the present one
 	for i, one := range copies {
@@ -120,7 +121,7 @@ func joinLogs(copies []storedLog, before uint64) joinedLog {
 		}
 	}
 	joined := joinedLog{before: before}
-	if last.Index == 0 {
+	if last.Index == 0 || last.Term < snapshot.term { // the log of a deposed leader does not continue the snapshot
 		return joined
 	}
 	joined.from = make([]storedLog, last.Index-before)

@@ -153,6 +153,7 @@ type restored struct {
 	copies   []*remnant // from is one of them
 	snapshot string     // the name of its file, "" if the log begins with the first entry
 	log      joinedLog
+	last     logEnd
 	state    wal.HardState
 }
 
@@ -165,7 +166,7 @@ func (r *Repair) plan(copies []*remnant) (to *restored, err error) {
 		if failed == nil && !r.AcceptLoss {
 			return next, nil
 		}
-		further := failed == nil && (err != nil || to != nil && next.log.LastIndex() > to.log.LastIndex())
+		further := failed == nil && (err != nil || to != nil && to.last.before(next.last))
 		if to == nil || further || errors.Is(failed, ErrPossibleLoss) {
 			to, err = next, failed
 		}
@@ -185,6 +186,7 @@ func (r *Repair) planFrom(from *remnant, copies []*remnant) (*restored, error) {
 	if err != nil {
 		return to, err
 	}
+	to.last = last
 	if changed != nil {
 		members = *changed
 	}
@@ -229,7 +231,7 @@ func (to *restored) join(
 	for _, one := range copies {
 		logs = append(logs, one.log)
 	}
-	to.log, last = joinLogs(logs, snapshot.index), snapshot
+	to.log, last = joinLogs(logs, snapshot), snapshot
 	missing := slices.Index(to.log.from, nil)
 	if missing >= 0 && acceptLoss && snapshot.index+uint64(missing) > 0 {
 		to.log.from = to.log.from[:missing]

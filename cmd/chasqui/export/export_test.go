@@ -14,6 +14,7 @@ import (
 	backend "chasqui/backend/server"
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/datadir"
+	"chasqui/metadata/catalog"
 	"chasqui/node/identity"
 	"chasqui/node/memdisk"
 	"chasqui/node/nodetest"
@@ -85,4 +86,16 @@ func TestTheCopyWithTheLatestMessagesComesFirst(t *testing.T) {
 	require.Equal(t, [][]uint32{{founding}, {added}}, numbers(&exporter{}), "nobody knows that they are of one slot")
 	placed := map[placedReplica]uint16{{"a", founding}: 2, {"b", added}: 2}
 	require.Equal(t, [][]uint32{{founding, added}}, numbers(&exporter{placed: placed}))
+}
+
+func TestTheLongerCatalogOfADeposedLeaderIsNotExported(t *testing.T) {
+	ends := []replication.ReplicaProgress{{Term: 2, Index: 20}, {Term: 3, Index: 15}, {Term: 3, Index: 14}}
+	var read []*catalog.Catalog
+	latest, err := latestCatalog([]*datadir.Stopped{{}, {}, {}},
+		func(*replication.Stopped) (*catalog.Catalog, replication.ReplicaProgress, error) {
+			read = append(read, new(catalog.Catalog))
+			return read[len(read)-1], ends[len(read)-1], nil
+		})
+	require.NoError(t, err)
+	require.Same(t, read[1], latest)
 }

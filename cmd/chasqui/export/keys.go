@@ -128,13 +128,13 @@ func (e *exporter) place(known *catalog.Catalog) {
 func latestCatalog(hosts []*datadir.Stopped, read func(*replication.Stopped) (*catalog.Catalog,
 	replication.ReplicaProgress,
 	error)) (latest *catalog.Catalog, failed error) {
-	index := uint64(0)
+	var furthest replication.ReplicaProgress
 	for _, host := range hosts {
 		found, reached, err := read(host.Replicas)
 		if err != nil {
 			failed = errors.Join(failed, fmt.Errorf("read the catalog: %w", err))
-		} else if reached.Index > index {
-			latest, index = found, reached.Index
+		} else if furthest.Before(reached) {
+			latest, furthest = found, reached
 		}
 	}
 	return latest, failed

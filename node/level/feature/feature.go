@@ -144,3 +144,9 @@ const (
 	// HeartbeatClocks adds the clock of a backend host to its heartbeats.
 	HeartbeatClocks = 9
 )
+
+// Level 10.
+const (
+	// LastTerms adds the terms of the replicas' last entries to the heartbeats of a backend host.
+	LastTerms = 10
+)
