@@ -168,5 +168,5 @@ func (s *Slot) noteMissing(segment *queue.Segment, err error) {
 	if errors.As(err, &left) && len(left.possibleHolders) > 0 {
 		text += ". " + strings.Join(left.possibleHolders, "; ")
 	}
-	s.host.Problems.Note(health.MessagesMissing, account+"/"+name, text)
+	s.host.Problems.Note(health.MessagesMissing, account+"/"+name, text+s.describeSetAside())
 }

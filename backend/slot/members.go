@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"chasqui/node"
 	"chasqui/node/msgpack"
 	"chasqui/node/replicas"
+	"chasqui/node/rpc"
 )
 
 // Replicas of a slot fetch segments from one another. The requests and responses are
@@ -23,6 +25,7 @@ import (
 //	[queue, partition, number, sum]   the records, or nil if the state of the replica does not have the segment
 //	[queue, partition, number, sum,   why the replica may yet have the whole segment, or ""; what it can read of
 //	 true]                            the records, which may be wrong. Only from feature.GiveUpRuns on; see remains.go
+//	[]                                the names of the voters, one a line; see incomplete.go
 //
 // The first lists the segments that the state has after a position, at most segmentsListedMax. A position means nothing
 // to another replica.
@@ -36,6 +39,9 @@ const (
 	segmentBytesMax = 8 << 20
 	// prefetchKeep is for how long segments are kept that no snapshot has named after all.
 	prefetchKeep = time.Hour
+	// If a question for a segment fails after silentAfter or more, its member is not asked for silentPause. Otherwise
+	// each lost segment would cost a timeout.
+	silentAfter, silentPause = 500 * time.Millisecond, 2 * time.Second
 )
 
 // prefetch is what a replica has got before an install.
@@ -51,6 +57,10 @@ type prefetch struct {
 func (s *Slot) answer(_ context.Context, question []byte) ([]byte, error) {
 	r := msgpack.NewReader(question)
 	values := r.ArrayLen(5)
+	if values == 0 {
+		<-s.started
+		return s.answerVoters(), r.Finish()
+	}
 	segment := queue.Segment{ID: queue.SegmentID{Partition: queue.PartitionID{Queue: r.Uint64(), Partition: r.Uint16()}}}
 	if values >= 4 {
 		segment.ID.Number, segment.Sum = r.Uint64(), r.Uint64()
@@ -132,7 +142,7 @@ func (s *Slot) ask(ctx context.Context, of replicas.MemberName, segment *queue.S
 	w.Uint64(uint64(segment.ID.Partition.Partition))
 	w.Uint64(segment.ID.Number)
 	w.Uint64(segment.Sum)
-	records, err := s.replica.QueryPeer(ctx, of, w.Body())
+	records, err := s.query(ctx, of, w.Body())
 	if err != nil || len(records) == 0 {
 		return nil, err
 	}
@@ -140,6 +150,31 @@ func (s *Slot) ask(ctx context.Context, of replicas.MemberName, segment *queue.S
 		return nil, fmt.Errorf("%s has other messages in run %d of %s", of, segment.ID.Number, segment.ID.Partition)
 	}
 	return records, nil
+}
+
+// query asks another member for a segment, unless that member has just been silent.
+func (s *Slot) query(ctx context.Context, of replicas.MemberName, question []byte) ([]byte, error) {
+	began := s.host.Clock.Now()
+	s.mu.Lock()
+	maps.DeleteFunc(s.silent, func(_ replicas.MemberName, at time.Time) bool { return began.Sub(at) >= silentPause })
+	_, silent := s.silent[of]
+	s.mu.Unlock()
+	if silent {
+		return nil, fmt.Errorf("%s has not answered the previous question", of)
+	}
+	answer, err := s.replica.QueryPeer(ctx, of, question)
+	if now := s.host.Clock.Now(); err != nil && !isRefusal(err) && ctx.Err() == nil && now.Sub(began) >= silentAfter {
+		s.mu.Lock()
+		s.silent[of] = now
+		s.mu.Unlock()
+	}
+	return answer, err
+}
+
+// isRefusal reports whether a member has answered that it cannot give a segment.
+func isRefusal(err error) bool {
+	var remote *rpc.RemoteError
+	return errors.As(err, &remote) && remote.Code == rpc.CodeUnavailable
 }
 
 // fetch gets the records of a segment from the other members.
@@ -218,6 +253,8 @@ func (s *Slot) get(ctx context.Context, from replicas.MemberName, index uint64, 
 
 func (s *Slot) getSegments(ctx context.Context, from replicas.MemberName) (index uint64, err error) {
 	var after queue.Segment
+	var lacking []queue.Segment
+	listed := map[queue.SegmentID]uint64{}
 	for first := true; ; first = false {
 		var w msgpack.Writer
 		w.ArrayLen(3)
@@ -236,31 +273,46 @@ func (s *Slot) getSegments(ctx context.Context, from replicas.MemberName) (index
 			index = newest
 		}
 		if len(segments) == 0 {
-			return index, nil
+			break
+		}
+		for i := range segments {
+			listed[segments[i].ID] = segments[i].Sum
 		}
 		for batch := range slices.Chunk(segments, storedAtOnce) {
-			if err := s.getRecords(ctx, from, batch); err != nil {
+			lost, err := s.getRecords(ctx, from, batch)
+			if err != nil {
 				return 0, err
 			}
+			lacking = append(lacking, lost...)
 		}
 		after = segments[len(segments)-1]
 	}
+	if len(lacking) > 0 {
+		return index, s.prepareWithout(ctx, from, lacking, listed)
+	}
+	return index, nil
 }
 
 // getRecords gets the records of those segments that this host lacks, and stores them. It asks the member from first,
-// and then the others. It skips segments that the state no longer refers to.
-func (s *Slot) getRecords(ctx context.Context, from replicas.MemberName, segments []queue.Segment) error {
+// and then the others. It skips segments that the state no longer refers to. It returns the segments that the member
+// from cannot read, and that no other host has given either.
+func (s *Slot) getRecords(
+	ctx context.Context, from replicas.MemberName, segments []queue.Segment,
+) (lost []queue.Segment, err error) {
 	var found []queue.Segment
 	for i := range segments {
 		if s.store.Complete(segments[i]) {
 			continue
 		}
 		records, err := s.ask(ctx, from, &segments[i])
+		refused := isRefusal(err)
 		if err != nil {
 			records, err = s.fetch(ctx, &segments[i])
 		}
-		if err != nil {
-			return err
+		if refused && errors.Is(err, segmentstore.ErrMissing) {
+			lost = append(lost, segments[i])
+		} else if err != nil {
+			return nil, err
 		}
 		if records != nil {
 			segment := segments[i]
@@ -268,7 +320,7 @@ func (s *Slot) getRecords(ctx context.Context, from replicas.MemberName, segment
 			found = append(found, segment)
 		}
 	}
-	return s.put(found)
+	return lost, s.put(found)
 }
 
 // keepsAll reports whether the segment store has segments that the state does not name yet.

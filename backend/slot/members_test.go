@@ -32,8 +32,8 @@ func startThree(t *testing.T) (slots []*Slot, disks []*memdisk.Disk) {
 	return slots, disks
 }
 
-// startOn starts the hosts of a slot on their disks. The functions stop one host each.
-func startOn(t *testing.T, disks []*memdisk.Disk) (slots []*Slot, stop []func()) {
+// startOn starts the hosts of a slot on their disks. The functions stop one host each. A host without a disk is down.
+func startOn(t *testing.T, disks []*memdisk.Disk, adjust ...func(*replication.Config)) (slots []*Slot, stop []func()) {
 	t.Helper()
 	addresses := map[string]string{}
 	config := replication.DefaultConfig()
@@ -48,6 +48,11 @@ func startOn(t *testing.T, disks []*memdisk.Disk) (slots []*Slot, stop []func())
 		require.NoError(t, err)
 		addresses[id] = listener.Addr().String()
 		begin = append(begin, func() {
+			if disks[i] == nil {
+				require.NoError(t, listener.Close())
+				slots, stop = append(slots, nil), append(stop, nil)
+				return
+			}
 			journal, err := wal.Open(host, "journal", wal.DefaultConfig())
 			require.NoError(t, err)
 			server, client := rpc.NewServer(host, rpc.DefaultConfig()), rpc.NewClient(host, rpc.DefaultConfig())
@@ -55,7 +60,11 @@ func startOn(t *testing.T, disks []*memdisk.Disk) (slots []*Slot, stop []func())
 				return addresses[id], true
 			})
 			host.Tasks.Go("serve", func(context.Context) { _ = server.Serve(listener) })
+			config := config
 			config.HostID, config.Preferred = id, i == 0
+			for _, change := range adjust {
+				change(&config)
+			}
 			never := func() bool { return false }
 			s, err := Start(
 				host, groups, 0, config, nil, nil,
@@ -176,7 +185,9 @@ func TestASnapshotNeedsOneGoodCopy(t *testing.T) {
 		_, err := follower.store.Get(&runs[i])
 		require.ErrorIs(t, err, segmentstore.ErrMissing)
 	}
-	require.NoError(t, follower.getRecords(t.Context(), leader.replica.Name(), runs))
+	lost, err := follower.getRecords(t.Context(), leader.replica.Name(), runs)
+	require.NoError(t, err)
+	require.Empty(t, lost)
 	for i := range runs {
 		_, err := follower.store.Get(&runs[i])
 		require.NoError(t, err)

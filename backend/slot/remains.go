@@ -122,7 +122,7 @@ func (s *Slot) askRemains(ctx context.Context, of replicas.MemberName, segment *
 	w.Uint64(segment.ID.Number)
 	w.Uint64(segment.Sum)
 	w.Bool(true)
-	answer, err := s.replica.QueryPeer(ctx, of, w.Body())
+	answer, err := s.query(ctx, of, w.Body())
 	r := msgpack.NewReader(answer)
 	left := damagedCopy{of: of, mayHave: r.String(reasonBytesMax), records: r.Bytes(segmentBytesMax)}
 	if err != nil || r.Finish() != nil {

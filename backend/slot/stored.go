@@ -23,7 +23,8 @@ import (
 //   - A segment is deleted when the state no longer names it and the entry that removed it is durable here. Older
 //     snapshots do not count, because the log behind them has that entry, and with it the messages.
 //   - A replica installs a snapshot only when it has every segment that the leader names (members.go). Until then it
-//     keeps its own state, which may be the second copy of an acknowledged message.
+//     keeps its own state, which may be the second copy of an acknowledged message. If no host that answers has a
+//     segment, incomplete.go makes an exception to this rule and to the second.
 //   - No segment is believed unless its checksum is right, neither from the disk nor from another host.
 
 const (

@@ -65,21 +65,29 @@ func (r *Repair) write(host node.Host, group *wal.Group, dir string, its *restor
 			return err
 		}
 	}
+	if err := copyEntries(group, its.log.Get, its.log.before+1, its.log.LastIndex()); err != nil {
+		return err
+	}
+	return group.SetHardState(its.state)
+}
+
+// copyEntries appends the entries from first to last to a log. They are durable on return.
+func copyEntries(group *wal.Group, get func(index uint64) (wal.Entry, error), first, last uint64) error {
 	var entries []wal.Entry
-	for index, size := its.log.before+1, 0; index <= its.log.LastIndex(); index++ {
-		entry, err := its.log.Get(index)
+	for index, size := first, 0; index <= last; index++ {
+		entry, err := get(index)
 		if err != nil {
 			return err
 		}
 		entries, size = append(entries, entry), size+len(entry.Data)
-		if size >= writeBytes || index == its.log.LastIndex() {
+		if size >= writeBytes || index == last {
 			if err := group.Append(entries); err != nil {
 				return err
 			}
 			entries, size = nil, 0
 		}
 	}
-	return group.SetHardState(its.state)
+	return nil
 }
 
 // copyFiles copies a replica's folder, but only one of its snapshots.

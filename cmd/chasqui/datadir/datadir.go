@@ -12,11 +12,12 @@ import (
 	"chasqui/node"
 	"chasqui/node/identity"
 	"chasqui/node/localcluster"
+	"chasqui/node/replication"
 )
 
 const (
 	// Journal and Snapshots are folders in the data folder of a host with replicas.
-	Journal   = "journal"
+	Journal   = replication.JournalDir
 	Snapshots = "snapshots"
 	// ReserveBytes is what a host needs on top of its first journal segments: identity, snapshots, room to begin.
 	ReserveBytes = 16 << 20
