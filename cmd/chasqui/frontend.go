@@ -101,6 +101,7 @@ func (c *frontendCommand) Run(g *cli.Global) error {
 // start puts a frontend together and returns the first address of its HTTP server. Without a keyring it knows no access
 // keys, and does not seal messages.
 func (c *frontendCommand) start(g *cli.Global, p *role, keyring *encryption.Keyring) (address string, err error) {
+	p.drainWait.Store(int64(c.DrainWait))
 	cfg := frontend.DefaultConfig()
 	c.configure(&cfg)
 	cfg.RequestTimeout = c.RequestTimeout

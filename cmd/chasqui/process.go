@@ -49,6 +49,8 @@ type process struct {
 	follows   bool // the keys of the cluster
 	restarter *cli.Restarter
 	stops
+	stopping  *node.Tasks  // limit the time of the stop; nil before it begins
+	drainWait atomic.Int64 // the time.Duration for which a frontend delays the stop
 
 	mu      sync.Mutex                 // guards all below
 	sources []func(page *metrics.Page) // add the numbers of the process to a page
@@ -283,9 +285,11 @@ func (p *process) await() error {
 	select {
 	case <-ctx.Done():
 		p.restarter.Cancel()
+		p.limitStop()
 		p.host.Log.Info("stopping")
 		return nil
 	case err := <-p.failed:
+		p.limitStop()
 		return err
 	}
 }

@@ -48,7 +48,7 @@ func (p *process) as(name string) *role {
 	if p.role == everyRole {
 		r.host.OpenFilesMax /= rolesMax
 	}
-	p.atStop(r.stop)
+	p.atStop(r.stops.stop)
 	return r
 }
 

@@ -453,7 +453,7 @@ func (m *allRoles) start(ctx context.Context) error {
 	if err := m.startBalancer(); err != nil {
 		return err
 	}
-	p.atStop(frontend.stop) // before the balancer, which brings its last answers to clients
+	p.atStop(frontend.stops.stop) // before the balancer, which brings its last answers to clients
 	return m.tell(ctx)
 }
 
