@@ -391,6 +391,7 @@ func (n *Groups) screenVoteRequest(call *rpc.Call) (v voteRequest, running *raft
 	denial, err, refused := r.refuseVote(logEnd{v.lastTerm, v.lastIndex}) // for example during a rejoin
 	switch {
 	case !refused:
+		running.doubtLeader(call.Context())
 		return v, running
 	case err != nil:
 		call.Fail(err)
@@ -398,6 +399,17 @@ func (n *Groups) screenVoteRequest(call *rpc.Call) (v voteRequest, running *raft
 		call.Reply(n.clocks.appendClock(denial))
 	}
 	return v, nil
+}
+
+// doubtLeader makes a candidate that knows a leader a follower, which forgets a silent leader. A candidate of raft
+// learns of a leader from a snapshot, never forgets that leader, and so refuses its vote to all others.
+func (in *raftInstance) doubtLeader(ctx context.Context) {
+	term := in.raft.CurrentTerm()
+	if _, leader := in.raft.LeaderWithID(); leader != "" && in.raft.State() == raft.Candidate {
+		heartbeat := &raft.AppendEntriesRequest{Term: term,
+			RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader), Addr: []byte(leader)}}
+		_, _ = in.transport.deliver(ctx, raft.RPC{Command: heartbeat}) // if it fails, so does the request for the vote
+	}
 }
 
 // errNotAccepting is the response to a message while raft is stopping, not yet running, or too busy to take it.

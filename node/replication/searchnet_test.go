@@ -97,6 +97,7 @@ type searchLink struct {
 // searchCall is a request that waits for its answer.
 type searchCall struct {
 	fault   string
+	chunk   bool   // of a snapshot
 	entries logEnd // the leader's term, and the index of the last entry
 }
 
@@ -181,6 +182,8 @@ func (c *searchConn) sendFrame(frame []byte) {
 	case call.fault == "repeat-requests" && isRequest:
 		c.send(frame, 0)
 		c.send(frame, lateBy)
+	case call.chunk:
+		c.send(frame, time.Duration(c.process.run.plan.setting("chunk-ms"))*time.Millisecond/2)
 	default:
 		c.send(frame, 0)
 	}
@@ -195,6 +198,7 @@ func (c *searchConn) inspect(method rpc.Method, body []byte) (call searchCall) {
 		}
 		call.entries = logEnd{req.Term, req.PrevLogEntry + uint64(len(req.Entries))}
 	case MethodSnapshot, MethodVote, MethodCampaign:
+		call.chunk = method == MethodSnapshot
 	default:
 		return call
 	}

@@ -57,6 +57,7 @@ func drawPlan(seed uint64) searchPlan {
 		{"members", members, 0}, {"latency-ms", one(0, 0, 2, 15), 0}, {"trailing-bytes", one(0, 0, 200, 200_000), 0},
 		{"state-bytes", one(0, 0, 0, snapshotChunkBytes), 0}, {"restore-ms", one(0, 10, 300), 0},
 		{"verify-at-start", one(0, 0, 1), 0}, {"snapshot-every", one(0, 0, 2, 3, 7), 0},
+		{"chunk-ms", one(0, 400), 0},
 	}
 	unlucky := rng.IntN(members)
 	host := func() int { return one(unlucky, rng.IntN(members+1)) }
@@ -81,7 +82,18 @@ func drawPlan(seed uint64) searchPlan {
 			at += 1 + rng.IntN(one(4, 8, 24))
 		}
 	}
-	ending := searchStep{drawOne(rng, "heal-all", "heal-majority"), rng.IntN(30), 0}
+	// Often one host comes back just before another host fails.
+	last := one(0, rng.IntN(members))
+	if rng.IntN(3) > 0 {
+		steps = append(steps, searchPlan{
+			{"mend-disk", unlucky, 0}, {"mend-links", unlucky, 0}, {"start", unlucky, 0},
+			{"wait", rng.IntN(one(10, 300, 2000)), 0},
+			drawOne(rng, searchStep{"crash", last, 0}, searchStep{"fill", last, 0}, searchStep{"slow", last, 400},
+				searchStep{drawOne(rng, "cut", "mute", "deafen"), last, one(last, host())},
+				searchStep{drawOne(rng, "close-port", "lose-large"), last, one(last, host())}),
+		}...)
+	}
+	ending := drawOne(rng, searchStep{"heal-all", host(), 0}, searchStep{"heal-majority", last, rng.IntN(30)})
 	return append(slices.Concat(settings, steps), ending)
 }
 

@@ -98,12 +98,12 @@ func (r *searchRun) caughtUp() bool {
 	})
 }
 
-// healMajority heals a drawn majority, and all other faults stay. Each host gets a client. The clients of one healthy
-// majority must never wait for longer than serveWithin.
-func (r *searchRun) healMajority(draw int) {
+// healMajority heals a drawn majority without one host, and all other faults stay. Each host gets a client. The clients
+// of one healthy majority must never wait for longer than serveWithin.
+func (r *searchRun) healMajority(without *searchHost, draw int) {
 	var healed []*searchHost
 	for _, i := range rand.New(rand.NewPCG(uint64(draw), 0)).Perm(r.used) {
-		if !r.isMajority(healed) {
+		if !r.isMajority(healed) && i != without.number {
 			healed = append(healed, r.hosts[i])
 		}
 	}

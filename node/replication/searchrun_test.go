@@ -80,7 +80,8 @@ func (r *searchRun) take(s searchStep) {
 	}
 	h, leader := r.hosts[s.a%r.used], r.leader()
 	switch s.verb {
-	case "members", "latency-ms", "trailing-bytes", "state-bytes", "restore-ms", "verify-at-start", "snapshot-every":
+	case "members", "latency-ms", "trailing-bytes", "state-bytes", "restore-ms", "verify-at-start", "snapshot-every",
+		"chunk-ms":
 	case "wait":
 		time.Sleep(time.Duration(s.a) * time.Millisecond)
 	case "write":
@@ -131,7 +132,7 @@ func (r *searchRun) take(s searchStep) {
 	case "heal-all":
 		r.healAll(h)
 	case "heal-majority":
-		r.healMajority(s.a)
+		r.healMajority(h, s.b)
 	default:
 		r.breaks("bad-plan", "there is no step %q", s.verb)
 	}
