@@ -96,6 +96,61 @@ var traps = []struct{ trap, avoided, test string }{
 		"TestAHostThatForgotDoesNotHelpAStaleLeader",
 	},
 	{"a follower commits up to its last entry, even a stale one", "clampCommitIndex", "TestAStaleEntryIsNotCommitted"},
+	{
+		"a snapshot erases the acknowledged entries behind it",
+		"it is not installed, overlap.go",
+		"TestNoSnapshotErasesAnEntry, TestASnapshotLeavesTheEntriesBehindIt",
+	},
+	{
+		"every rejection lowers nextIndex, also that of a full disk",
+		"errNotTaken",
+		"TestAFollowerCatchesUpAfterItsDiskWasFull",
+	},
+	{
+		"a follower rejects an append whose previous entry is only in its snapshot",
+		"skipCovered",
+		"TestTheFirstAnswerAfterASnapshotIsLost, TestAnAppendMayBeginInsideTheSnapshot",
+	},
+	{
+		"the pause after failed calls grows to 10 s",
+		"retry.go",
+		"TestAFollowerThatWasLongAwayCatchesUpAtOnce",
+	},
+	{
+		"a follower that cannot store ignores the commit index",
+		"deliverAppend",
+		"TestAFullFollowerLearnsWhatIsCommitted",
+	},
+	{
+		"a follower confirms entries of an append that failed",
+		"logStore.unknownFrom",
+		"TestEntriesOfAFailedAppendAreNotConfirmed",
+	},
+	{
+		"removed entries still count if their replacements cannot be stored",
+		"checkTruncate, or else the host ends",
+		"TestAHostEndsIfItRemovedEntriesAndCannotReplaceThem",
+	},
+	{
+		"the old log stays beside a snapshot after a crash or an error",
+		"dropReplacedLog; a compaction needs no room",
+		"TestALogThatContradictsTheSnapshotIsRemoved, TestASnapshotEmptiesAFullJournal",
+	},
+	{
+		"the snapshot that ends last counts as the newest",
+		"Replica.snapshotting",
+		"TestAnOwnSnapshotDoesNotUndoTheSnapshotOfTheLeader",
+	},
+	{
+		"a stalled snapshot blocks votes, and a candidate never forgets its sender",
+		"snapshotStallTimeout, doubtLeader",
+		"TestAReplicaVotesWhenTheSenderOfASnapshotIsGone",
+	},
+	{
+		"an entry waits for ever if followers answer only heartbeats",
+		"Replica.stop ends the calls",
+		"TestALeaderStopsAlthoughItsEntryCannotCommit",
+	},
 	{"AppendEntries has no deadline", "transport.go", "TestAnAppendToASilentPeerEnds"},
 	{
 		"a slow state machine blocks the main loop",

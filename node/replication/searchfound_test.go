@@ -1,0 +1,25 @@
+package replication
+
+import "testing"
+
+// Each plan here breaks a rule of the search if one protection is missing.
+
+func TestNoSnapshotErasesAnEntry(t *testing.T) {
+	requirePlan(t, "members 3; snapshot-every 2; fill 1; crash 2 9; write 1; write 8 100000; heal-all 2")
+}
+
+func TestAFollowerCatchesUpAfterItsDiskWasFull(t *testing.T) {
+	requirePlan(t, "members 3; write 3; compact; write 3; fill 1; write 9 100000; wait 25000; heal-all 2")
+}
+
+func TestTheFirstAnswerAfterASnapshotIsLost(t *testing.T) {
+	requirePlan(t, "members 3; stop 1; write 5; compact; write 5; lose-answers 1 2; start 1; wait 4000; heal-all 2")
+}
+
+func TestALeaderStopsAlthoughItsEntryCannotCommit(t *testing.T) {
+	requirePlan(t, "members 3; fill 1; fill 2; write 9 100000; stop 0; heal-all 2")
+}
+
+func TestASlowCandidateDoesNotHoldUpHostsThatStart(t *testing.T) {
+	requirePlan(t, "members 3; wait 1500; stop 1; stop 2; wait 1500; slow 0 400; heal-majority 0")
+}
