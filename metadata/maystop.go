@@ -53,12 +53,7 @@ func (s *Status) StopObstacle(id string) (obstacle string) {
 	groups := s.controlPlaneGroups()
 	for i := range s.Slots {
 		slot := &s.Slots[i]
-		var group []replicas.Status
-		for _, r := range slot.Replicas {
-			if r.Heard {
-				group = append(group, r.Group)
-			}
-		}
+		group := slot.heard()
 		hasReplica := slices.ContainsFunc(slot.Replicas, func(r ReplicaStatus) bool { return r.HostID == id })
 		if hasReplica && leaderOf(group) == nil {
 			return fmt.Sprintf("slot-%d has no leader", slot.Slot)

@@ -67,6 +67,10 @@ func (d *Diagnosis) AddStatus(status *metadata.Status) {
 	for i := range status.Edge {
 		d.AddProblems(status.Edge[i].ID, status.Edge[i].Problems...)
 	}
+	for _, p := range status.LagProblems() {
+		p.Age = UnknownAge
+		d.AddProblems("", p)
+	}
 	if difference := status.Disagreement(); difference != "" {
 		d.AddProblems("", health.Problem{Code: health.StateMismatch, Subject: "catalog", Text: difference,
 			Age: UnknownAge})

@@ -114,7 +114,7 @@ const (
 	NoLeader Code = "no-leader"
 	// ReplicaMissing: a group has fewer working replicas than it should have.
 	ReplicaMissing Code = "replica-missing"
-	// FollowerLags: a replica is far behind its leader and does not catch up.
+	// FollowerLags: a replica is far behind its leader, or does not catch up.
 	FollowerLags Code = "follower-lags"
 	// LeaderDoubted: a host says that it leads a group, and that this host has lost data. Another host knows of no such
 	// leader.
@@ -311,7 +311,8 @@ var kinds = map[Code]kind{
 	ReplicaMissing: {severity: Critical, ofSubject: true,
 		remedy: "Bring back the missing host, or wait if it is copying its data. " + remedyLostDisk},
 	FollowerLags: {severity: Warning, after: 30 * time.Second, ofSubject: true,
-		remedy: "Look at the disk, the processor and the network of the host that is behind."},
+		remedy: "Keep the other hosts running. If the lag does not shrink, look at the disk, the processor and the " +
+			"network of the host that is behind."},
 	StateMismatch: {severity: Critical, ofSubject: true,
 		remedy: "Keep the data folders of all replicas: a host is broken, or chasqui has a bug. " +
 			"Move the data folder of the replica that differs away, and start its host with --rejoin."},
