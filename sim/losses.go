@@ -69,6 +69,10 @@ type lossEntry struct {
 type lossStatus struct {
 	placement
 	Problems []finding
+	Metadata []struct {
+		ID        string
+		LastIndex uint64 `json:"last_index"`
+	}
 }
 
 // checkLosses lets the losses happen.

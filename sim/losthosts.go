@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -25,6 +26,8 @@ const (
 	clockAhead = 15 * 24 * time.Hour
 	// returnsFor is how long lost hosts run again after they were locked out.
 	returnsFor = 3 * time.Second
+	// shardsCatchUp is how long the replica of a shard may stay behind after a fault. The status shows no small lag.
+	shardsCatchUp = 15 * time.Second
 )
 
 // queueOf returns the name of a queue of the client. Each loss has other queues.
@@ -296,12 +299,13 @@ func (l *loss) loseCell() {
 	l.drain()
 }
 
-// loseCatalog gives two metadata hosts empty disks, and starts all three without --rejoin. Nothing may be lost.
+// loseCatalog gives two metadata hosts empty disks, and starts all three without --rejoin. Nothing may be lost that
+// the third host has, and the status must say that more may be lost.
 func (l *loss) loseCatalog() {
 	l.fillStock(1 + l.random.IntN(2))
 	hosts := l.present(scenario.RoleMetadata)
 	l.random.Shuffle(len(hosts), func(i, j int) { hosts[i], hosts[j] = hosts[j], hosts[i] })
-	l.operator.Sleep(time.Second) // the third host gets the new queues too
+	kept := l.awaitCatalog(hosts[2])
 	goOn := l.loseUnderLoad(nil, func() {
 		l.now("is stopped", hosts[2:], func(m *member) { m.presence = removed; m.host.Crash(world.CrashKill) })
 		l.now("loses its disk", hosts[:2], func(m *member) {
@@ -310,12 +314,41 @@ func (l *loss) loseCatalog() {
 			m.rejoin = false
 		})
 	})
+	l.logChecker.Forget(witness.CatalogGroup, kept) // the hosts keep writing entries of their own
 	for _, m := range slices.Backward(hosts) {
 		l.operator.Sleep(l.upTo(time.Second))
 		l.now("is started", []*member{m}, l.switchOn)
 	}
 	goOn()
 	l.drain()
+	rewound := finding{Code: "catalog-rewound"}
+	l.before.Problems = append(l.before.Problems, rewound)
+	for ; ; l.operator.Sleep(lossLook) {
+		status, _ := l.look()
+		if slices.ContainsFunc(status.Problems, func(f finding) bool { return f.Code == rewound.Code }) {
+			return
+		}
+		l.waits = "a status that says " + rewound.Code
+	}
+}
+
+// awaitCatalog waits until a metadata host has all entries that the catalog has now, and returns the last one's index.
+func (l *loss) awaitCatalog(m *member) (index uint64) {
+	if l.scenario.Topology.Shards > 0 {
+		l.operator.Sleep(shardsCatchUp)
+	}
+	for has := uint64(0); has == 0 || has < index; l.operator.Sleep(time.Second) { // which lets its disk store them
+		status, _ := l.look()
+		latest := uint64(0)
+		for _, host := range status.Metadata {
+			if latest = max(latest, host.LastIndex); host.ID == m.spec.Name {
+				has = host.LastIndex
+			}
+		}
+		index = cmp.Or(index, latest)
+		l.waits = fmt.Sprintf("entry %d of the catalog on %s", index, m.spec.Name)
+	}
+	return index
 }
 
 // loseMetadataHost loses the machine of a metadata host, and another one takes its place (docs/cluster.md). The new

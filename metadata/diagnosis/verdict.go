@@ -64,7 +64,7 @@ func (d *Diagnosis) Verdict(served metadata.Served, concerns []Concern) Verdict 
 		switch {
 		case incident.Code.FailsRequests():
 			failures.add(&incident)
-		case incident.Code.IsPastLoss():
+		case incident.Code.IsPastLoss() && incident.Code != health.CatalogRewound:
 			losses.add(&incident)
 		case incident.Severity != health.Notice:
 			problems.add(&incident)

@@ -44,6 +44,7 @@ func TestTheWorstIsTheVerdict(t *testing.T) {
 		severity health.Severity
 	}{
 		{want: "All is well"},
+		{problems: problems(health.CatalogRewound), want: "One problem", severity: health.Warning},
 		{served: metadata.Served{{Done: 9, Failed: 1}}, want: "All is well"}, // SDKs have repeated it
 		{queues: 1, want: "One queue needs attention", severity: health.Warning},
 		{queues: 2, want: "2 queues need attention", severity: health.Warning},

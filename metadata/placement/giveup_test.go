@@ -96,8 +96,8 @@ func TestGiveUp(t *testing.T) {
 func TestTheSurvivorWithTheLatestLogIsKept(t *testing.T) {
 	type log struct{ term, last, commit, configuration uint64 }
 	for name, test := range map[string]struct{ kept, other log }{
-		"one term":                                {log{2, 20, 10, 1}, log{2, 15, 14, 1}},
-		"a deposed leader":                        {log{3, 15, 0, 1}, log{2, 20, 10, 1}},
+		"one term":         {log{2, 20, 10, 1}, log{2, 15, 14, 1}},
+		"a deposed leader": {log{3, 15, 0, 1}, log{2, 20, 10, 1}},
 		"a deposed leader that removed the other": {log{3, 15, 14, 1}, log{2, 20, 10, 20}},
 		"no terms, and a deposed leader":          {log{0, 15, 14, 1}, log{0, 20, 10, 1}},
 		"one term is unknown":                     {log{0, 15, 14, 1}, log{2, 20, 10, 1}},

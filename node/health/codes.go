@@ -28,6 +28,8 @@ const (
 	// DataLost: so many replicas of a group have lost their data that none of them can learn it from the others. The
 	// group is unavailable.
 	DataLost Code = "data-lost"
+	// CatalogRewound: the catalog or a shard continues from so few copies that acknowledged changes may be lost.
+	CatalogRewound Code = "catalog-rewound"
 	// ConnectionsLow: the host nearly serves as many clients as it can.
 	ConnectionsLow Code = "connections-low"
 	// ConnectionsFull: clients are refused because the host serves as many as it can.
@@ -234,6 +236,9 @@ var kinds = map[Code]kind{
 	DataLost: {severity: Critical, after: 10 * time.Second, remedy: "Keep all old data folders of these hosts, also " +
 		"damaged ones: chasqui repair makes a new one from them. See \"Several hosts have lost their data\" in " +
 		"docs/disaster.md."},
+	CatalogRewound: {severity: Warning, ofSubject: true, keep: lossKeep,
+		remedy: "Create no queues until you have checked that \"chasqui audit\" has the latest changes. " +
+			"See \"The catalog is lost\" in docs/disaster.md."},
 	ConnectionsLow:  {severity: Warning, remedy: remedyConnections},
 	ConnectionsFull: {severity: Critical, remedy: remedyConnections},
 	Shortage: {severity: Critical,
@@ -362,7 +367,7 @@ func (c Code) Severity() Severity {
 // Keep returns how long problems of the code stay after they were last noted.
 func (c Code) Keep() time.Duration { return cmp.Or(kinds[c].keep, noteKeep) }
 
-// IsPastLoss reports whether the code describes a past loss of messages, rather than a current condition.
+// IsPastLoss reports whether the code describes a past loss of data, rather than a current condition.
 func (c Code) IsPastLoss() bool { return kinds[c].keep == lossKeep }
 
 // Unhealthy reports whether problems of the code make the cluster unhealthy.

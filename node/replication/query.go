@@ -41,6 +41,9 @@ type memberState struct {
 // blank reports whether the replica holds nothing but, perhaps, the first configuration.
 func (m memberState) blank() bool { return m.term <= 1 && m.last.index <= 1 && !m.leads }
 
+// isEmpty reports whether the replica has no entry after the first configuration. It may have heard of a term.
+func (m memberState) isEmpty() bool { return m.last.index <= 1 }
+
 func (m memberState) encode() []byte {
 	e := encoder{}
 	e.u64(m.term)

@@ -178,6 +178,34 @@ func (r *Replica) reportDataLost(answers map[string]memberState, all bool) {
 	r.groups.host.Problems.Note(health.DataLost, r.cfg.Name, text)
 }
 
+// reportRewind is for an empty replica that is about to vote without having rejoined. It warns if the group has run
+// before, and the members with data are too few to share a member with every majority. No host can tell then whether
+// acknowledged entries are missing.
+func (r *Replica) reportRewind(answers map[string]memberState) {
+	latest, holders := "", 0
+	for _, id := range slices.Sorted(maps.Keys(answers)) {
+		m := answers[id]
+		if m.leads { // a majority follows it without this replica
+			return
+		}
+		if m.isEmpty() {
+			continue
+		}
+		if holders++; answers[latest].last.before(m.last) {
+			latest = id
+		}
+	}
+	if members := len(r.members.latest().Voters); holders == 0 || members-holders <= members/2 {
+		return
+	}
+	host, last := r.groups.host, answers[latest].last.index
+	host.Log.Warn("a group continues from the data of a minority, so its latest changes may be lost",
+		"group", r.cfg.Name, "from", latest, "last_entry", last)
+	host.Problems.Note(health.CatalogRewound, r.cfg.Name, fmt.Sprintf("at %s most of its hosts were empty or away, and "+
+		"it continued from entry %d of %s. If that host was behind, later changes are lost",
+		host.Clock.Now().UTC().Format(time.RFC3339), last, latest))
+}
+
 // decideRejoin decides how to proceed from the responses of the other members. If form is true, the replica bootstraps
 // the group, and otherwise it rejoins the group with the mark. ok is false if more responses are needed.
 func decideRejoin(members int, answers []memberState) (mark rejoinMark, form, ok bool) {

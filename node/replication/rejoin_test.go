@@ -3,6 +3,7 @@ package replication
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -418,4 +419,34 @@ func TestTheMarkIsDurableAndDamageToItIsFound(t *testing.T) {
 	require.NoError(t, r.removeMark())
 	_, err = disk.CrashLosingEverythingUnsynced().Contents(r.markName())
 	require.Error(t, err, "removed for good")
+}
+
+func TestAGroupDoesNotGoBackInTimeSilently(t *testing.T) {
+	for lost := range 3 {
+		runVirtual(t, fmt.Sprint(lost, " disks are lost"), func(t *testing.T) {
+			cfg := testConfig()
+			cfg.VerifyAtStart, cfg.BootstrapNeedsAll = true, true
+			c := newTestCluster(t, 3, cfg)
+			propose(t, c.leader(t), "a")
+			c.requireEqualStates(t, []string{"a"})
+			c.hosts[2].stop()
+			propose(t, c.leader(t), "b")
+			for i, h := range c.hosts[:2] {
+				if h.stop(); i < lost {
+					h.disk = memdisk.New()
+				}
+			}
+			for _, h := range c.hosts {
+				h.start()
+			}
+			leader, warnings := c.leader(t), 0
+			propose(t, leader, "c")
+			for _, h := range c.hosts {
+				warnings += len(named(t, &h.lines,
+					"a group continues from the data of a minority, so its latest changes may be lost"))
+			}
+			require.Equal(t, lost == 2, len(leader.machine.list()) < 3)
+			require.Equal(t, lost == 2, warnings > 0)
+		})
+	}
 }

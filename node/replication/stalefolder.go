@@ -152,9 +152,14 @@ func (r *Replica) hasLostAll(heard map[string]memberState) bool {
 
 // startAfterVerification starts raft with the responses of other members. all is true if every member has responded.
 func (r *Replica) startAfterVerification(heard map[string]memberState, all bool) error {
-	if own, err := r.localState(); err != nil {
+	own, err := r.localState()
+	if err != nil {
 		return err
-	} else if own.blank() && r.cfg.OnLateJoin != nil && !r.wouldBootstrap(heard) {
+	}
+	if own.isEmpty() && !r.cfg.Empty {
+		r.reportRewind(heard)
+	}
+	if own.blank() && r.cfg.OnLateJoin != nil && !r.wouldBootstrap(heard) {
 		// The callback must precede the first entry. After that, the host looks as if it had been there from the beginning.
 		if err := r.cfg.OnLateJoin(); err != nil {
 			return err
