@@ -18,6 +18,10 @@ type runCopy struct {
 	segmentstore.Stored
 }
 
+// rotCopiesMin is how many copies a run must have to rot. Another fault may take one disk away for ever, and only two
+// damaged copies together have every byte.
+const rotCopiesMin = 3
+
 // RotRuns damages the latest runs of messages that several disks have (package backend/segmentstore), at most so many:
 // one byte in each copy. No two copies are damaged at the same byte, and none twice. It returns the damage to each
 // disk.
@@ -25,7 +29,7 @@ func RotRuns(rng *rand.Rand, disks []*Disk, most int) [][]Damage {
 	damages := make([][]Damage, len(disks))
 	for _, copies := range runsOf(disks) {
 		damaged := func(c runCopy) bool { return disks[c.disk].isDamaged(&c) }
-		if len(copies) < 2 || copies[0].Size < len(copies) || slices.ContainsFunc(copies, damaged) {
+		if len(copies) < rotCopiesMin || copies[0].Size < len(copies) || slices.ContainsFunc(copies, damaged) {
 			continue
 		}
 		if most--; most < 0 {

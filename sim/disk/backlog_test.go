@@ -34,6 +34,7 @@ func TestRunsRotOnEachDiskAtOtherBytes(t *testing.T) {
 		require.NoError(t, s.Put(runs))
 		disks, shelves = append(disks, d), append(shelves, s)
 	}
+	require.Equal(t, make([][]Damage, 2), RotRuns(rng, disks[:2], 2), "the loss of one disk would lose messages")
 	damages := RotRuns(rng, disks, 2)
 	for i := range disks {
 		require.Len(t, damages[i], 2)
