@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"chasqui/metadata/catalog"
+	"chasqui/node/health"
 	"chasqui/node/msgpack"
 	"chasqui/node/replicas"
 	"chasqui/node/rpc"
@@ -96,6 +97,16 @@ func mergeStatus(addresses []string, answers []*Status, failures []error) (*Stat
 	}
 	merged := *best
 	merged.Members = members
+	for i, answer := range answers {
+		if failures[i] != nil || answer == best {
+			continue
+		}
+		for _, p := range answer.Problems {
+			if p.Code == health.LinkBroken { // only the host at its end knows
+				merged.Problems = append(merged.Problems, p)
+			}
+		}
+	}
 	return &merged, nil
 }
 

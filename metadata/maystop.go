@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"chasqui/node/health"
 	"chasqui/node/replicas"
 )
 
@@ -67,9 +68,27 @@ func (s *Status) StopObstacle(id string) (obstacle string) {
 			return group[0].Name + " has no leader"
 		case leader != nil && losesQuorumWithout(group, leader, id):
 			return leader.Name + " would stop without it: too few others follow their leader closely"
+		case leader != nil && votes(leader, id):
+			if link, ok := s.brokenLinkWithout(leader, id); ok {
+				return fmt.Sprintf("%s may stop without it: %s cannot call %s", leader.Name, link.From, link.To)
+			}
 		}
 	}
 	return ""
+}
+
+// brokenLinkWithout returns a broken link between two voters of a group, neither of which is the host id.
+func (s *Status) brokenLinkWithout(leader *replicas.Status, id string) (_ health.Link, ok bool) {
+	reported := [][]health.Problem{s.Problems}
+	for i := range s.Backends {
+		reported = append(reported, s.Backends[i].Problems)
+	}
+	for _, p := range slices.Concat(reported...) {
+		if link := p.Link(); link.From != id && link.To != id && votes(leader, link.From) && votes(leader, link.To) {
+			return link, true
+		}
+	}
+	return health.Link{}, false
 }
 
 // controlPlaneGroups returns what the metadata hosts and the managers of cells report of each of their groups.

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/metadata/catalog"
+	"chasqui/node/health"
 	"chasqui/node/msgpack"
 	"chasqui/node/nodetest"
 	"chasqui/node/replicas"
@@ -56,6 +57,25 @@ func TestARemovedCellHasNoManagers(t *testing.T) {
 	require.NoError(t, err)
 	require.Empty(t, status.Cells[0].Managers)
 	require.Len(t, status.Cells[1].Managers, 1)
+}
+
+// The leader hears both followers, and only one of them knows that it cannot call the other.
+func TestTheHostThatBridgesABrokenLinkMustNotStop(t *testing.T) {
+	leader := replicas.Status{
+		Name: "catalog", HostID: "a", Role: replicas.RoleLeader,
+		Configuration: replicas.Configuration{Voters: []replicas.MemberName{"a", "b", "c"}},
+		Followers:     []replicas.FollowerStatus{{ID: "b", Match: 9}, {ID: "c", Match: 9}},
+	}
+	broken := health.Problem{Code: health.LinkBroken, Text: health.Link{From: "b", To: "c"}.Text("c:9350", "silent")}
+	status, err := NewClient(nodetest.RealHost(t), statuses{
+		"a": {Members: []MemberStatus{{ID: "a", Reachable: true, Group: leader}}},
+		"b": {Members: []MemberStatus{{ID: "b"}}, Problems: []health.Problem{broken}},
+	}, At("a", "b")).Status(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, "catalog may stop without it: b cannot call c", status.StopObstacle("a"))
+	for _, id := range []string{"b", "c", "d"} {
+		require.Empty(t, status.StopObstacle(id))
+	}
 }
 
 func TestTheLastFrontendIsKnown(t *testing.T) {

@@ -33,6 +33,8 @@ type Finding struct {
 
 	// replicaHosts are the hosts that a health.ReplicaMissing finding names. It is nil for other codes.
 	replicaHosts []string
+	// link is set for health.LinkBroken.
+	link health.Link
 	// failure is set if Code.FailsRequests.
 	failure health.RequestFailure
 	// redacted is true if the cause of the failure was removed for a customer.
@@ -48,6 +50,8 @@ type Diagnosis struct {
 	// status is empty, and not nil, if no metadata host has answered.
 	status   *metadata.Status
 	findings []Finding
+	// answered has the IDs of the hosts that have answered the caller.
+	answered []string
 }
 
 // New returns a diagnosis without findings. now is the time of the local clock. hostID returns the ID of the host with
@@ -82,7 +86,7 @@ func (d *Diagnosis) AddStatus(status *metadata.Status) {
 func (d *Diagnosis) AddProblems(reporter string, problems ...health.Problem) {
 	for _, p := range problems {
 		f := Finding{Code: p.Code, Severity: p.Code.Severity(), Host: reporter, Subject: p.Subject, Text: p.Text,
-			Remedy: p.Code.Remedy(), replicaHosts: p.ReplicaHosts(), failure: p.RequestFailure()}
+			Remedy: p.Code.Remedy(), replicaHosts: p.ReplicaHosts(), failure: p.RequestFailure(), link: p.Link()}
 		if p.Code.FailsRequests() || f.Severity == health.Notice {
 			f.Host = "" // several frontends may report the problem
 		}
@@ -117,7 +121,7 @@ func earlier(a, b *time.Time) bool { return a != nil && (b == nil || a.Before(*b
 
 // Findings returns a copy of the findings, the most severe first. The result is not nil.
 func (d *Diagnosis) Findings() []Finding {
-	findings := append([]Finding{}, d.findings...)
+	findings := d.withRunningHosts()
 	remedies := d.retiredHostRemedies()
 	for i, f := range findings {
 		if remedy := remedies[f.Host]; remedy != "" && f.Code == health.HostDown {

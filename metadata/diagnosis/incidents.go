@@ -80,7 +80,7 @@ func (d *Diagnosis) Incidents() []Incident {
 // downHosts returns the IDs of the hosts that have a health.HostDown finding.
 func (d *Diagnosis) downHosts() map[string]bool {
 	down := map[string]bool{}
-	for _, f := range d.findings {
+	for _, f := range d.withRunningHosts() {
 		if f.Code == health.HostDown && f.Host != "" {
 			down[f.Host] = true
 		}

@@ -20,6 +20,9 @@ import (
 const (
 	remedyHostLeaving = "Wait: the host is being removed, and other hosts take over its replicas."
 	remedyHostRemoved = "Nothing: the host was removed, and its data folder is not accepted again."
+	remedyHostRuns    = "The host runs, and answers this command. Unless it has just started, repair the network " +
+		"between it and the other hosts. Its log names the addresses that it does not reach."
+	remedyRepairLink = "The host runs. Repair the link to it (link-broken)."
 )
 
 // Texts for customers, who do not see causes.

@@ -15,6 +15,11 @@ func (c *Cell) mayLead(leader *replicas.Status, name replicas.MemberName) bool {
 	return h != nil && h.takes() && !h.Declines && isCurrent(leader, name)
 }
 
+// mayRelieve is mayLead for a transfer that only balances leaders.
+func (c *Cell) mayRelieve(leader *replicas.Status, name replicas.MemberName) bool {
+	return c.mayLead(leader, name) && !c.host(name.HostID()).Slow
+}
+
 // successor returns the member that should lead after the present leader: the most current voter on a host that takes
 // leaderships, or "" if there is none.
 func (c *Cell) successor(leader *replicas.Status) (best replicas.MemberName) {
@@ -61,7 +66,7 @@ func (c *Cell) HandOvers() (steps []Step) {
 			continue
 		}
 		for _, name := range leader.Configuration.Voters {
-			if more := leads[leader.HostID] - leads[name.HostID()]; more > most && c.mayLead(leader, name) {
+			if more := leads[leader.HostID] - leads[name.HostID()]; more > most && c.mayRelieve(leader, name) {
 				most = more
 				steps = []Step{s.ask(leader, HandOver, name,
 					fmt.Sprintf("%s takes the lead of slot %d, because %s leads more slots", name.HostID(), s.Number, leader.HostID))}
@@ -87,7 +92,7 @@ func (c *Cell) passOn(leads map[string]int) []Step {
 			for _, name := range leader.Configuration.Voters {
 				from, to := leader.HostID, name.HostID()
 				switch more := leads[from] - leads[to]; {
-				case s.Changing() || from == to || !c.mayLead(leader, name):
+				case s.Changing() || from == to || !c.mayRelieve(leader, name):
 				case more > 0 && onChain[from]:
 					return []Step{s.ask(leader, HandOver, name,
 						fmt.Sprintf("%s takes the lead of slot %d, so that %s can relieve another host", to, s.Number, from))}

@@ -12,6 +12,7 @@ import (
 	"chasqui/node"
 	"chasqui/node/health"
 	"chasqui/node/replicas"
+	"chasqui/node/replication"
 )
 
 const (
@@ -164,7 +165,7 @@ func (p *placementState) executeSteps(ctx context.Context, steps []placement.Ste
 	asking := s.host.Tasks.Group()
 	defer asking.Stop()
 	failed := make(chan *placement.Step, len(steps)) // nil for one that was executed
-	asked, now := 0, s.host.Clock.Now()
+	asked, now, handed := 0, s.host.Clock.Now(), p.handed
 	maps.DeleteFunc(p.asked, func(_ placement.Step, at time.Time) bool { return now.Sub(at) >= askAgain })
 	for _, step := range steps {
 		if step.Action != 0 && asking.Go("ask the leader of a slot", func(context.Context) { failed <- s.ask(ctx, &step) }) {
@@ -183,6 +184,7 @@ func (p *placementState) executeSteps(ctx context.Context, steps []placement.Ste
 	for range asked {
 		if step := <-failed; step != nil && step.Action == placement.HandOver {
 			p.declined[step.Member.HostID()] = s.host.Clock.Now()
+			p.handed = handed // or a host with a broken link would use up every turn, and the others stay uneven
 		}
 	}
 }
@@ -219,6 +221,7 @@ func (s *Server) cell(v *view, now time.Time) *placement.Cell {
 			host.Full = slices.ContainsFunc(last.info.Problems, func(p health.Problem) bool {
 				return p.Code == health.DiskFull || p.Code == health.DiskLow
 			})
+			host.Slow = last.info.Vitals.LastSync >= replication.SlowCommit
 			host.Free = last.info.Vitals.FreeBytes
 			for _, group := range last.info.Groups {
 				if host.Alive && int(group.Group) < len(heard) {

@@ -19,6 +19,11 @@ func (s *Server) findProblems(now time.Time) []health.Problem {
 	v := s.view()
 	problems := slices.Concat(s.catalogProblems(), s.hostProblems(&v, now), s.vipProblems(v.vips.List, now),
 		s.cellProblems(now), s.shardProblems(now))
+	for _, own := range s.host.Problems.Problems() {
+		if own.Code == health.LinkBroken { // no heartbeat carries the problems of a metadata host
+			problems = append(problems, own)
+		}
+	}
 	if v.backups.Unfinished {
 		problems = append(problems, health.Problem{Code: health.RestoreUnfinished,
 			Text: "the restoration of a backup has not ended, so clients cannot use some or all of its queues"})

@@ -105,6 +105,8 @@ const (
 const (
 	// HostDown: a host does not answer.
 	HostDown Code = "host-down"
+	// LinkBroken: a host runs, and another host of one of its groups cannot call it. The subject names both.
+	LinkBroken Code = "link-broken"
 	// HostRevoked: the key of a host was revoked, and the host still belongs to the cluster.
 	HostRevoked Code = "host-revoked"
 	// NotReady: a host runs and cannot do its work yet, or no longer.
@@ -297,6 +299,10 @@ var kinds = map[Code]kind{
 	PolicyKeyUnknown: {severity: Warning,
 		remedy: "Correct the key, which may be misspelt, or remove the rule from the policy."},
 	HostDown: {severity: Warning, ofSubject: true, remedy: "Start the host again. If it ends again, read its log."},
+	// The other hosts notice a crash or a start some seconds apart.
+	LinkBroken: {severity: Critical, after: 4 * time.Second, ofSubject: true,
+		remedy: "Repair the network between the two hosts: look at firewalls for this port, at routes and the MTU, " +
+			"and whether the host still has this address. Until then, stop no other host."},
 	HostRevoked: {severity: Warning, ofSubject: true, remedy: "Do not start the host: no other host accepts its key. " +
 		"Remove it (chasqui host remove), or invite it again (chasqui host invite)."},
 	NotReady: {severity: Warning, ofSubject: true,

@@ -6,7 +6,7 @@ import (
 )
 
 // On the wire a problem has only a code, a subject, a text and an age, in this version and in all released versions.
-// The details of three codes therefore travel inside the text. This file is the codec for these texts: reporters
+// The details of four codes therefore travel inside the text. This file is the codec for these texts: reporters
 // encode with it, and package metadata/diagnosis decodes each problem once, on arrival. No other code may parse the
 // text of a problem. The wording is a wire format and must not change.
 //
@@ -14,6 +14,7 @@ import (
 //	ReceivesFail    Most receives fail: CAUSE.
 //	ReplicaMissing  1 of 3 replicas work: HOST and HOST does not answer the leader
 //	ReplicaMissing  only HOST has a copy; other hosts get one as soon as they are there
+//	LinkBroken      HOST runs, but HOST cannot call it at ADDRESS: CAUSE
 
 // Share is the fraction of requests that fail. It is coarse, so that several frontends report the same value.
 type Share int
@@ -94,4 +95,25 @@ func (p Problem) ReplicaHosts() []string {
 		return []string{strings.TrimSuffix(host, soleSuffix)}
 	}
 	return nil
+}
+
+// Link is the direction in which calls fail in a LinkBroken problem. Its ends are host IDs.
+type Link struct{ From, To string }
+
+const linkRuns, linkFails = " runs, but ", " cannot call it at "
+
+// Subject returns the subject of the problem.
+func (l Link) Subject() string { return l.From + " to " + l.To }
+
+// Text encodes the link as the text of the problem.
+func (l Link) Text(address, cause string) string {
+	return l.To + linkRuns + l.From + linkFails + address + ": " + cause
+}
+
+// Link decodes the text of a LinkBroken problem. It returns the zero value for other codes.
+func (p Problem) Link() (l Link) {
+	if ends, _, ok := strings.Cut(p.Text, linkFails); ok && p.Code == LinkBroken {
+		l.To, l.From, _ = strings.Cut(ends, linkRuns)
+	}
+	return l
 }

@@ -238,6 +238,7 @@ type testHost struct {
 	address atomic.Value // string
 	network *cutNetwork
 	lines   nodetest.Output
+	wrap    func(node.Network) node.Network // nil leaves its network as it is
 
 	guard  rpc.Guard   // of its server; nil for none
 	rejoin bool        // start with Config.Rejoin
@@ -310,6 +311,9 @@ func (h *testHost) start() {
 	host.Disk = h.disk
 	if h.fail != nil {
 		host.Fail = h.fail
+	}
+	if h.wrap != nil {
+		host.Network = h.wrap(host.Network)
 	}
 	h.network = &cutNetwork{Network: host.Network, conns: make(map[net.Conn]bool), far: h.cluster.far}
 	host.Network = h.network

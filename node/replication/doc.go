@@ -12,7 +12,8 @@
 // which the state machine detects duplicates.
 //
 // A group is bootstrapped with its initial members. Membership can change while the group runs (change.go, members.go),
-// and leadership can be transferred (handover.go).
+// and leadership can be transferred (handover.go). It moves by itself to a host with better links or a better disk
+// (links.go, fitness.go).
 //
 // Replicas compare hashes of their states to detect divergence (digest.go).
 //

@@ -2,7 +2,6 @@ package replication
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -58,8 +57,7 @@ func (n *Groups) probeSilentLeaders(ctx context.Context) {
 			}
 			probed[address] = true
 			n.client.GoWithin(ctx, timeout, address, MethodProcessID, rpc.Part{}, func(_ []byte, err error) {
-				var refusal *rpc.RemoteError
-				if err != nil && !errors.As(err, &refusal) {
+				if !isAnswer(err) {
 					n.onLeaderDisconnect()
 				}
 			})

@@ -23,7 +23,7 @@ const (
 	MethodPreVote     rpc.Method = 3
 	MethodSnapshot    rpc.Method = 4
 	MethodMemberState rpc.Method = 5 // at startup (stalefolder.go, rejoin.go)
-	MethodProcessID   rpc.Method = 6
+	MethodProcessID   rpc.Method = 6 // also probes (probe.go)
 	MethodCampaign    rpc.Method = 7 // leadership transfer (handover.go)
 	MethodQuery       rpc.Method = 8 // between state machines (query.go)
 )
@@ -48,6 +48,7 @@ type Groups struct {
 	reserve        *reserveFile // disk space that is set aside for snapshots
 	space          spaceMonitor
 	heartbeats     heartbeatBatcher
+	links          links
 	tasks          *node.Tasks
 	resolve        func(hostID string) (address string, ok bool)
 
@@ -75,11 +76,13 @@ func NewGroups(host node.Host, server *rpc.Server, client *rpc.Client, journal *
 		snapshotPermit: make(chan struct{}, 1), tasks: host.Tasks.Group(),
 	}
 	n.space.groups = n
+	n.links = links{groups: n, peers: make(map[string]*link)}
 	journal.SetSpaceProvider(n.space.releaseReserve) // on a full disk the journal may take the reserved space
 	n.tasks.Go("room on the disk", n.space.run)      // monitors free space
 	n.tasks.Go("note what is committed", n.persistCommitIndexes)
 	n.tasks.Go("finish deletions", n.finishDeletions) // of replicas, after an error or a crash
 	n.tasks.Go("ask for leaders that are missed", n.probeSilentLeaders)
+	n.tasks.Go("probe links", n.links.run)
 	server.Handle(MethodAppend, n.handleAppend)
 	server.AtEnd(MethodAppend, n.onLeaderDisconnect) // called when such a connection closes
 	server.Handle(MethodVote, n.handleVote)

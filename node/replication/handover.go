@@ -23,7 +23,7 @@ import (
 // handOverLag is how many entries the follower may lack when the leader stops proposing.
 const handOverLag = 16
 
-// HandOver lets another member lead: the given voter, or the most current one if the name is empty. On return this
+// HandOver lets another member lead: the given voter, or the best one if the name is empty. On return this
 // replica does not lead any more. Operations that wait meanwhile get ErrNotLeader and can be sent to the next leader.
 // ErrNotLeader and ErrChanged mean that nothing was done. After any other error the group may have another leader soon.
 func (r *Replica) HandOver(ctx context.Context, to MemberName) error {
@@ -53,6 +53,26 @@ func (r *Replica) HandOver(ctx context.Context, to MemberName) error {
 			return fmt.Errorf("hand over %s: %s has not got the latest entries in time: %w", r.cfg.Name, to, ctx.Err())
 		}
 	}
+	return r.askToCampaign(ctx, in, to, term, end)
+}
+
+// forceHandOver is HandOver for a leader whose entries may be stuck. If it cannot finish them in time, the follower
+// campaigns all the same. That is an election like any other, so these entries have an unknown outcome.
+func (r *Replica) forceHandOver(ctx context.Context, in *raftInstance, to MemberName) error {
+	term, end, _ := r.leadership.current()
+	orderly, cancel := context.WithTimeout(ctx, r.cfg.HeartbeatTimeout)
+	defer cancel()
+	if err := r.HandOver(orderly, to); !errors.Is(err, context.DeadlineExceeded) {
+		return err
+	}
+	ctx, cancel = context.WithTimeout(ctx, 2*r.cfg.HeartbeatTimeout)
+	defer cancel()
+	return r.askToCampaign(ctx, in, to, term, end)
+}
+
+// askToCampaign tells a follower to campaign, and waits for the end of this host's leadership in term.
+func (r *Replica) askToCampaign(ctx context.Context, in *raftInstance, to MemberName, term uint64,
+	end <-chan struct{}) error {
 	e := encoder{}
 	e.u32(to.NumberIn(r.cfg.GroupID))
 	e.header(raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(r.name), Addr: []byte(r.name)})
@@ -106,8 +126,11 @@ func (r *Replica) stopProposing(ctx context.Context) error {
 	}
 }
 
-// successor returns the voter that can lead next: the given one, or else the most current one that answers.
+// successor returns the voter that can lead next: the given one, or else the fittest one that has caught up.
 func (r *Replica) successor(in *raftInstance, to MemberName) (MemberName, error) {
+	if rank := r.ranking.of(to); rank.isUnfit() && !rank.isFitter() {
+		return "", fmt.Errorf("%w: %s has a broken link or a slow disk, or had one a moment ago", ErrChanged, to)
+	}
 	last := in.raft.LastIndex()
 	current := slices.DeleteFunc(r.followers(in, last), func(f FollowerStatus) bool {
 		return r.isLearner(f) || isUnreachable(&f) || f.Lag > handOverLag || to != "" && f.Name() != to
@@ -116,7 +139,9 @@ func (r *Replica) successor(in *raftInstance, to MemberName) (MemberName, error)
 		return "", fmt.Errorf("%w: %s is not a voter that has caught up", ErrChanged,
 			cmp.Or(string(to), "none of the others"))
 	}
-	best := slices.MaxFunc(current, func(a, b FollowerStatus) int { return cmp.Compare(a.Match, b.Match) })
+	best := slices.MaxFunc(current, func(a, b FollowerStatus) int {
+		return cmp.Or(r.ranking.of(a.Name()).compare(r.ranking.of(b.Name())), cmp.Compare(a.Match, b.Match))
+	})
 	return best.Name(), nil
 }
 

@@ -153,12 +153,6 @@ func (r *Replica) processOf(ctx context.Context, id string) (uint64, error) {
 	return process, d.end()
 }
 
-func (n *Groups) handleProcessID(call *rpc.Call) {
-	e := encoder{}
-	e.u64(n.processID)
-	call.Reply(e.b)
-}
-
 // localState returns this replica's response to a member's query.
 func (r *Replica) localState() (memberState, error) {
 	state := r.recovery.Load()

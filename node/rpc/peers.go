@@ -70,6 +70,9 @@ func (c *Client) Heard(address string) uint64 {
 	return 0
 }
 
+// Separate returns a client with the same host and limits, and with connections of its own. The caller must close it.
+func (c *Client) Separate() *Client { return NewClient(c.host, c.config) }
+
 // Drop closes the connection to address, if there is one, and forgets everything about the address. Its calls fail with
 // ErrUnknown or ErrNotSent. A later call dials at once.
 func (c *Client) Drop(address string) {

@@ -18,7 +18,9 @@ import (
 
 // Journal is the log of all raft groups of one host. All methods may be called concurrently.
 type Journal struct {
-	folderWatch *diskMonitor // for CheckFolder
+	folderWatch *diskMonitor  // for CheckFolder
+	writerWatch *diskMonitor  // for Latency
+	measure     chan struct{} // see Measure
 
 	host  node.Host
 	dir   string
@@ -155,7 +157,7 @@ func (j *Journal) start() error {
 		return err
 	}
 	writerWatch, allocatorWatch := newDiskMonitor(j), newDiskMonitor(j)
-	j.folderWatch = newDiskMonitor(j)
+	j.folderWatch, j.writerWatch, j.measure = newDiskMonitor(j), writerWatch, make(chan struct{})
 	a := newAllocator(j, allocatorWatch, tail.spares, tail.nextID)
 	w, err := newWriter(j, writerWatch, a, tail)
 	if err != nil {

@@ -106,6 +106,8 @@ func (w *writer) serve(ctx context.Context) {
 		select {
 		case r := <-w.journal.queue:
 			w.waiting = append(w.waiting, r)
+		case <-w.journal.measure:
+			w.syncWatermark()
 		case <-w.idle.C():
 			w.flushIdle()
 		case <-ctx.Done():
@@ -299,9 +301,13 @@ func (w *writer) flushIdle() {
 			return
 		}
 	}
-	if w.journal.poisoned() != nil || w.watermark.end == w.end {
-		return
+	if w.journal.poisoned() == nil && w.watermark.end != w.end {
+		w.syncWatermark()
 	}
+}
+
+// syncWatermark writes the watermark and makes it durable.
+func (w *writer) syncWatermark() {
 	if err := w.writeWatermark(); err != nil {
 		return // poisoned: serve returns
 	}
@@ -327,17 +333,18 @@ type diskMonitor struct {
 	mu        sync.Mutex // guards the fields below
 	operation string     // describes the operation in progress; "" if there is none
 	ticks     int        // watchdog ticks since the operation started
+
+	began  time.Time                       // of the operation in progress
+	recent [recentOperations]time.Duration // how long the latest operations took
 }
 
 func newDiskMonitor(j *Journal) *diskMonitor { return &diskMonitor{journal: j} }
 
 // do runs a disk operation under the watchdog, and returns how long it took.
 func (w *diskMonitor) do(what string, operation func() error) (time.Duration, error) {
-	start := w.journal.host.Clock.Now()
-	w.set(what)
+	w.begin(what)
 	err := operation()
-	elapsed := node.Since(w.journal.host.Clock, start)
-	w.set("")
+	elapsed := w.end()
 	if elapsed > w.journal.cfg.SlowWrite {
 		w.journal.host.Log.Warn("the disk is slow", "operation", what, "took", elapsed)
 		// Report a health problem, which expires by itself.
@@ -347,8 +354,16 @@ func (w *diskMonitor) do(what string, operation func() error) (time.Duration, er
 	return elapsed, err
 }
 
-func (w *diskMonitor) set(what string) {
+func (w *diskMonitor) begin(what string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.operation, w.ticks = what, 0
+	w.operation, w.ticks, w.began = what, 0, w.journal.host.Clock.Now()
+}
+
+func (w *diskMonitor) end() (elapsed time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	copy(w.recent[1:], w.recent[:])
+	w.operation, w.recent[0] = "", node.Since(w.journal.host.Clock, w.began)
+	return w.recent[0]
 }

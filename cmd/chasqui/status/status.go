@@ -145,6 +145,9 @@ func (c *Command) askHosts(host node.Host, client *rpc.Client, r *Report) {
 	})
 	for i, line := range r.Hosts {
 		r.diagnosis.AddProblems(line.ID, problems[i]...)
+		if line.Answers {
+			r.diagnosis.AddAnswer(line.ID)
+		}
 	}
 }
 

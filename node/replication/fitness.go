@@ -1,0 +1,183 @@
+package replication
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"chasqui/node/health"
+)
+
+// raft keeps a leader as long as a majority answers it, even if no client can call it or each commit waits for its
+// disk. So in each round of probes (links.go) a replica compares the other voters with itself. A voter is fitter
+//
+//  1. if it would commit much sooner, because the slower of the two has a slow disk, or else
+//  2. if calls work in both directions between it and more of the voters.
+//
+// A leader hands over to a voter that stays fitter, and refuses to hand over to a voter that is less fit. A fault that
+// hits all alike makes no voter fitter: a dead host, slow disks everywhere, or a frontend that is cut off.
+
+const (
+	// SlowCommit is the time from which a disk is slow. An election needs four syncs within a heartbeat timeout, so a
+	// voter with such commits does not get the leadership either.
+	SlowCommit = 100 * time.Millisecond
+	// slowFactor is how many times longer a slow disk must take than another to count as slower.
+	slowFactor = 4
+	// fitterRounds is how long a voter must be fitter. Hosts notice the same event up to five rounds apart.
+	fitterRounds = 6
+	// unfitRounds is how long a voter gets no leadership after it was less fit, because its fault may come and go.
+	unfitRounds = 60
+)
+
+// fitness says how well a voter would lead.
+type fitness struct {
+	links  int           // the other voters that it can call, and that can call it
+	commit time.Duration // how long an entry waits for disks; never if the voter has no majority with room
+}
+
+// fitnessOf returns the fitness of a host, which must have a report. A disk without a report counts as fast.
+func fitnessOf(host string, voters []MemberName, reports map[string]*hostReport) fitness {
+	latency := func(host string) time.Duration {
+		switch report := reports[host]; {
+		case report == nil:
+			return 0
+		case report.full:
+			return never
+		default:
+			return report.latency
+		}
+	}
+	var others []time.Duration
+	for _, voter := range voters {
+		if reports[host].links[voter.HostID()] == linkBoth {
+			others = append(others, latency(voter.HostID()))
+		}
+	}
+	f := fitness{links: len(others), commit: never}
+	if needed := len(voters) / 2; needed > 0 && len(others) >= needed {
+		slices.Sort(others)
+		f.commit = max(latency(host), others[needed-1]) // a commit always waits for the leader's disk (gate.go)
+	}
+	return f
+}
+
+func isSlower(a, b time.Duration) bool { return a >= SlowCommit && a/slowFactor > b }
+
+// beats reports whether f is fitter than other.
+func (f fitness) beats(other fitness) bool {
+	return f.commit < SlowCommit && (isSlower(other.commit, f.commit) || f.links > other.links)
+}
+
+// ranking remembers how the other voters compare with this replica. Followers keep it too, so that a new leader knows
+// at once. Its methods may be called concurrently.
+type ranking struct {
+	yields atomic.Bool // a handover is in progress
+
+	mu     sync.Mutex // guards voters
+	voters map[MemberName]rank
+}
+
+// rank compares one voter with this replica.
+type rank struct {
+	fitness
+	// fitter and weaker count the rounds in which it was fitter, and less fit; see tally.
+	fitter, weaker int
+	barred         int // the rounds that are left of unfitRounds
+}
+
+// tally counts up to fitterRounds while a condition holds, and twice as fast down while it does not. So a condition
+// that holds most of the time reaches the top, and noise does not.
+func tally(count int, holds bool) int {
+	if holds {
+		return min(count+1, fitterRounds)
+	}
+	return max(count-2, 0)
+}
+
+func (k rank) isFitter() bool { return k.fitter == fitterRounds }
+
+// isUnfit begins a little before the top, because a former leader may have begun to count earlier.
+func (k rank) isUnfit() bool { return k.barred > 0 || k.weaker >= fitterRounds-2 }
+
+// compare orders possible leaders, the worst first.
+func (k rank) compare(other rank) int {
+	return cmp.Or(cmp.Compare(k.fitter-k.weaker, other.fitter-other.weaker), cmp.Compare(k.links, other.links))
+}
+
+func (g *ranking) of(voter MemberName) rank {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.voters[voter]
+}
+
+func (g *ranking) forget(voter MemberName) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	delete(g.voters, voter)
+}
+
+// update counts one round, and reports whether a voter is fitter than own.
+func (g *ranking) update(own fitness, voters []MemberName, reports map[string]*hostReport) (beaten bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	before := g.voters
+	g.voters = make(map[MemberName]rank, len(voters))
+	for _, voter := range voters {
+		k := before[voter]
+		if k.fitness = own; reports[voter.HostID()] != nil { // otherwise it is down, or runs an earlier version
+			k.fitness = fitnessOf(voter.HostID(), voters, reports)
+		}
+		k.fitter, k.weaker = tally(k.fitter, k.beats(own)), tally(k.weaker, own.beats(k.fitness))
+		if k.barred = max(k.barred-1, 0); k.weaker == fitterRounds {
+			k.barred = unfitRounds
+		}
+		g.voters[voter], beaten = k, beaten || k.isFitter()
+	}
+	return beaten
+}
+
+// compareVoters counts one round, and hands the leadership over if another voter is fitter.
+func (r *Replica) compareVoters(reports map[string]*hostReport) {
+	voters := r.members.latest().Voters
+	own := fitnessOf(r.cfg.HostID, voters, reports)
+	if !r.ranking.update(own, voters, reports) || !r.IsLeader() || r.ranking.yields.Swap(true) {
+		return
+	}
+	r.tasks.Go(r.cfg.Name+" yield", func(ctx context.Context) {
+		defer r.ranking.yields.Store(false)
+		in := r.currentRaft()
+		to, err := r.successor(in, "")
+		if err != nil || !r.ranking.of(to).isFitter() {
+			return // the fitter voter has not caught up yet
+		}
+		log := r.groups.host.Log.With("group", r.cfg.Name, "to", to)
+		log.Warn("gives up the leadership, because another host has better links or a better disk",
+			"links", own.links, "its_links", r.ranking.of(to).links, "sync", reports[r.cfg.HostID].latency)
+		if err := r.forceHandOver(ctx, in, to); err != nil && ctx.Err() == nil {
+			log.Warn("no other member leads yet; trying again", "error", err)
+			r.ranking.forget(to) // so the next attempt comes later, or goes to another voter
+		}
+	})
+}
+
+// compareDisks counts one round, and tells operators if the disk stays slower than that of another host. It takes and
+// returns the tally. While any disk is slow, an idle journal is measured again, or an old write would decide.
+func (n *Groups) compareDisks(slowRounds int, own time.Duration, peers map[string]*hostReport) int {
+	fastest, slowest := own, time.Duration(0)
+	for _, report := range peers {
+		fastest, slowest = min(fastest, report.latency), max(slowest, report.latency, own)
+	}
+	if slowest >= SlowCommit && n.Space().State != SpaceFull {
+		n.journal.Measure()
+	}
+	if slowRounds = tally(slowRounds, isSlower(own, fastest)); slowRounds == fitterRounds {
+		n.host.Problems.Note(health.SyncSlow, n.journal.Dir(), fmt.Sprintf(
+			"a write to this disk takes %v, and %v on another host",
+			own.Round(time.Millisecond), fastest.Round(time.Millisecond/10)))
+	}
+	return slowRounds
+}

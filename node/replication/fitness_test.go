@@ -1,0 +1,233 @@
+package replication
+
+import (
+	"context"
+	"net"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"chasqui/node"
+	"chasqui/node/health"
+	"chasqui/node/memdisk"
+)
+
+// loss says which packets of the connections from one host to another are lost.
+type loss int
+
+const (
+	allPackets loss = iota + 1
+	newConnections
+	largePackets
+)
+
+// faultyCluster has default timings, links that lose packets, and disks that can be slow.
+type faultyCluster struct {
+	*testCluster
+	losses sync.Map // from the caller's id and the address that it calls to a loss
+	delays map[*testHost]*atomic.Int64
+}
+
+func newFaultyCluster(t *testing.T, size int) *faultyCluster {
+	cfg := DefaultConfig()
+	cfg.GroupID, cfg.Name = 7, "test"
+	c := &faultyCluster{testCluster: layTestCluster(t, size, cfg), delays: map[*testHost]*atomic.Int64{}}
+	for _, h := range c.hosts {
+		delay := new(atomic.Int64)
+		c.delays[h] = delay
+		h.disk.(*memdisk.Disk).SetFault(func(op memdisk.Op) error {
+			if op.Kind == memdisk.OpSync {
+				time.Sleep(time.Duration(delay.Load()))
+			}
+			return nil
+		})
+		h.wrap = func(n node.Network) node.Network { return lossyNetwork{n, c, h.id} }
+		h.start()
+	}
+	require.Equal(t, c.hosts[0], c.leader(t))
+	time.Sleep(5 * time.Second)
+	return c
+}
+
+func (c *faultyCluster) lose(what loss, to int, from ...int) {
+	for _, i := range from {
+		c.losses.Store(c.hosts[i].id+c.hosts[to].address.Load().(string), what)
+	}
+}
+
+func (c *faultyCluster) slow(delay time.Duration, hosts ...int) {
+	for _, i := range hosts {
+		c.delays[c.hosts[i]].Store(int64(delay))
+	}
+}
+
+// work lets clients ask every host for a while, as frontends that look for the leader.
+func (c *faultyCluster) work(d time.Duration) {
+	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(200 * time.Millisecond) {
+		for _, h := range c.hosts {
+			if h.running && h.replica.LeaderHint() == "" {
+				h.replica.Submit(Operation{Data: []byte("work"), Done: func(any, error) {}})
+			}
+		}
+	}
+}
+
+// problems returns the texts of all problems of links and disks.
+func (c *faultyCluster) problems() string {
+	var texts []string
+	for _, h := range c.hosts {
+		for _, p := range h.node.host.Problems.Problems() {
+			if p.Code == health.LinkBroken || p.Code == health.SyncSlow {
+				texts = append(texts, h.id+": "+p.Text)
+			}
+		}
+	}
+	return strings.Join(texts, "\n")
+}
+
+type lossyNetwork struct {
+	node.Network
+	cluster *faultyCluster
+	id      string
+}
+
+func (n lossyNetwork) Dial(ctx context.Context, address string) (net.Conn, error) {
+	loses := func(what loss) bool {
+		now, _ := n.cluster.losses.Load(n.id + address)
+		return now == what
+	}
+	conn, err := n.Network.Dial(ctx, address)
+	return &lossyConn{conn, loses, loses(newConnections)}, err
+}
+
+// lossyConn delivers nothing after a lost packet, as TCP does.
+type lossyConn struct {
+	net.Conn
+	loses func(loss) bool
+	stuck bool
+}
+
+func (c *lossyConn) Write(p []byte) (int, error) {
+	if c.stuck = c.stuck || c.loses(allPackets) || len(p) > 1400 && c.loses(largePackets); c.stuck {
+		return len(p), nil
+	}
+	return c.Conn.Write(p)
+}
+
+// host-0 leads at first.
+func TestTheFittestHostLeadsAndKeepsLeading(t *testing.T) {
+	const either = "host-1 host-2"
+	for name, test := range map[string]struct {
+		size           int
+		fault          func(c *faultyCluster)
+		leaders, names string
+	}{
+		"closed port": {3, func(c *faultyCluster) { c.lose(allPackets, 0, 1, 2) }, either,
+			`host-0 runs, but host-1 cannot call it at 127.0.0.1:\d+: it is silent`},
+		"new connections": {3, func(c *faultyCluster) { c.lose(newConnections, 0, 1, 2) }, either,
+			"host-0 runs, but host-2 .*: new connections fail"},
+		"large packets": {3, func(c *faultyCluster) { c.lose(largePackets, 0, 1, 2) }, either,
+			"host-0 runs, but host-1 .*: large packets are lost"},
+		"one link": {3, func(c *faultyCluster) { c.lose(allPackets, 0, 1); c.lose(allPackets, 1, 0) }, "host-2",
+			"(?s)host-1 runs, but host-0 .*host-0 runs, but host-1"},
+		"inwards":  {3, func(c *faultyCluster) { c.lose(allPackets, 0, 2) }, "host-1", "host-0 runs, but host-2"},
+		"outwards": {3, func(c *faultyCluster) { c.lose(allPackets, 2, 0) }, "host-1", "host-2 runs, but host-0"},
+		"two links of five": {5, func(c *faultyCluster) { c.lose(allPackets, 0, 1); c.lose(allPackets, 2, 4) }, "host-3",
+			"host-2 runs, but host-4"},
+		"slow disk": {3, func(c *faultyCluster) { c.slow(400*time.Millisecond, 0) }, either,
+			"^host-0: a write to this disk takes 400ms"},
+		"very slow disk": {3, func(c *faultyCluster) { c.slow(2500*time.Millisecond, 0) }, either, "^host-0: .*2.5s"},
+		"slow disk with the best links": {5, func(c *faultyCluster) {
+			c.slow(400*time.Millisecond, 0)
+			c.lose(allPackets, 4, 1, 2, 3)
+		}, "host-1 host-2 host-3", "host-0: a write"},
+	} {
+		runVirtual(t, name, func(t *testing.T) {
+			c := newFaultyCluster(t, test.size)
+			test.fault(c)
+			c.work(7 * time.Second) // clients need the rest of 10 s to find the leader
+			id, ok := c.hosts[1].replica.Leader()
+			require.True(t, ok)
+			require.Contains(t, test.leaders, id)
+			leader := c.leader(t)
+			term := leader.replica.Status().Term
+			for range 6 {
+				require.ErrorIs(t, leader.replica.HandOver(t.Context(), c.hosts[0].name()), ErrChanged)
+				c.work(10 * time.Second)
+			}
+			require.Equal(t, term, c.leader(t).replica.Status().Term)
+			require.Regexp(t, test.names, c.problems())
+
+			c.losses.Clear()
+			c.slow(0, 0)
+			time.Sleep(time.Minute) // without clients
+			require.Empty(t, c.problems())
+			require.NoError(t, c.leader(t).replica.HandOver(t.Context(), c.hosts[0].name()))
+		})
+	}
+}
+
+func TestALeaderStaysIfNoOtherHostIsFitter(t *testing.T) {
+	for name, fault := range map[string]func(t *testing.T, c *faultyCluster){
+		"all disks are slow":       func(_ *testing.T, c *faultyCluster) { c.slow(400*time.Millisecond, 0, 1, 2) },
+		"most disks are slow":      func(_ *testing.T, c *faultyCluster) { c.slow(400*time.Millisecond, 0, 1) },
+		"a link between followers": func(_ *testing.T, c *faultyCluster) { c.lose(allPackets, 1, 2) },
+		"a follower's port":        func(_ *testing.T, c *faultyCluster) { c.lose(allPackets, 1, 0, 2) },
+		"a follower's firewall":    func(_ *testing.T, c *faultyCluster) { c.lose(newConnections, 1, 0, 2) },
+		"one slow sync, then no work": func(t *testing.T, c *faultyCluster) {
+			c.slow(time.Second, 0)
+			propose(t, c.hosts[0], "slow")
+			c.slow(0, 0)
+			time.Sleep(time.Minute)
+			require.Empty(t, c.problems())
+		},
+		"a follower restarts": func(t *testing.T, c *faultyCluster) {
+			for pause := time.Second; pause < 15*time.Second; pause += 1300 * time.Millisecond {
+				c.hosts[1].stop()
+				c.work(pause)
+				require.Empty(t, c.problems(), "a host that is down has no broken link")
+				c.hosts[1].start()
+				c.work(pause)
+			}
+		},
+	} {
+		runVirtual(t, name, func(t *testing.T) {
+			c := newFaultyCluster(t, 3)
+			term := c.hosts[0].replica.Status().Term
+			fault(t, c)
+			c.work(time.Minute)
+			require.True(t, c.hosts[0].replica.IsLeader())
+			require.Equal(t, term, c.hosts[0].replica.Status().Term)
+		})
+	}
+}
+
+func TestAHostWhoseFaultComesAndGoesGetsNoLeadership(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newFaultyCluster(t, 3)
+		for range 3 {
+			c.lose(allPackets, 1, 2)
+			c.work(8 * time.Second)
+			c.losses.Clear()
+			c.work(20 * time.Second)
+			require.ErrorIs(t, c.hosts[0].replica.HandOver(t.Context(), c.hosts[1].name()), ErrChanged)
+		}
+	})
+}
+
+// Earlier versions answer a probe with their process id alone.
+func TestAHostWithoutAReportIsNeitherFitterNorWeaker(t *testing.T) {
+	require.Nil(t, decodeProbeResponse(make([]byte, 8)))
+	for _, own := range []fitness{{links: 2}, {commit: never}} {
+		var g ranking
+		for range 2 * fitterRounds {
+			require.False(t, g.update(own, []MemberName{"old"}, nil))
+		}
+		require.False(t, g.of("old").isUnfit())
+	}
+}
