@@ -46,7 +46,7 @@ type Host struct {
 	Silent time.Duration
 	// Full is true if its disk has little or no free space. It gets neither replicas nor leaderships.
 	Full bool
-	// Slow is true if its disk is slow. An election may then fail, so it gets no leadership only for the balance.
+	// Slow is true if its disk is slow. An election then takes long, so balancing gives it no leadership.
 	Slow bool
 	// Free is the free space on its disk in bytes, from its latest heartbeat.
 	Free int64

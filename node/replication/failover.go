@@ -105,6 +105,32 @@ func (r *Replica) checkLeaderTimeout() {
 	}
 }
 
+// electionSyncs is how many syncs an election may take. The candidate and a voter each store the term and the vote, and
+// each of these writes may wait for an earlier one.
+const electionSyncs = 8
+
+// adaptElections gives an election the time that slow disks need, or every candidate would give up before the votes
+// arrive. sync is how long the disks of this host and of a majority take.
+func (r *Replica) adaptElections(sync time.Duration) {
+	in := r.currentRaft()
+	if in == nil {
+		return
+	}
+	timeout := func(conf raft.ReloadableConfig) time.Duration {
+		return max(conf.HeartbeatTimeout, electionSyncs*min(sync, r.cfg.AppendTimeout).Truncate(SlowCommit))
+	}
+	if conf := in.raft.ReloadableConfig(); conf.ElectionTimeout == timeout(conf) {
+		return
+	}
+	err := r.configure(in.raft, func(conf *raft.ReloadableConfig) { conf.ElectionTimeout = timeout(*conf) })
+	if err != nil {
+		r.groups.host.Log.Error("cannot set the election timeout", "group", r.cfg.Name, "error", err)
+	}
+	if sync < SlowCommit {
+		r.checkLeaderTimeout() // the disks have recovered, and a candidate must not wait for its long timer
+	}
+}
+
 // configure changes settings of a running raft.
 func (r *Replica) configure(running *raft.Raft, change func(*raft.ReloadableConfig)) error {
 	r.configuring.Lock()

@@ -22,8 +22,8 @@ import (
 // hits all alike makes no voter fitter: a dead host, slow disks everywhere, or a frontend that is cut off.
 
 const (
-	// SlowCommit is the time from which a disk is slow. An election needs four syncs within a heartbeat timeout, so a
-	// voter with such commits does not get the leadership either.
+	// SlowCommit is the time from which a disk is slow. An election then takes seconds, so no leadership moves to a
+	// voter with such commits.
 	SlowCommit = 100 * time.Millisecond
 	// slowFactor is how many times longer a slow disk must take than another to count as slower.
 	slowFactor = 4
@@ -144,6 +144,11 @@ func (g *ranking) update(own fitness, voters []MemberName, reports map[string]*h
 func (r *Replica) compareVoters(reports map[string]*hostReport) {
 	voters := r.members.latest().Voters
 	own := fitnessOf(r.cfg.HostID, voters, reports)
+	if own.commit < never {
+		r.adaptElections(own.commit)
+	} else {
+		r.adaptElections(reports[r.cfg.HostID].latency)
+	}
 	if !r.ranking.update(own, voters, reports) || !r.IsLeader() || r.ranking.yields.Swap(true) {
 		return
 	}

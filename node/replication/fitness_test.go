@@ -231,3 +231,20 @@ func TestAHostWithoutAReportIsNeitherFitterNorWeaker(t *testing.T) {
 		require.False(t, g.of("old").isUnfit())
 	}
 }
+
+// A new segment of the journal needs several syncs, and so does a vote.
+func TestAGroupWhoseDisksAreAllSlowKeepsALeader(t *testing.T) {
+	for _, delay := range []time.Duration{200 * time.Millisecond, 450 * time.Millisecond} {
+		runVirtual(t, delay.String(), func(t *testing.T) {
+			c := newFaultyCluster(t, 3)
+			term := c.hosts[0].replica.Status().Term
+			c.slow(delay, 0, 1, 2)
+			for range 30 {
+				propose(t, c.hosts[0], strings.Repeat("x", 512<<10))
+			}
+			require.Equal(t, term, c.leader(t).replica.Status().Term)
+			c.hosts[0].stop()
+			eventually(t, "a leader", func() bool { return c.hosts[1].replica.IsLeader() || c.hosts[2].replica.IsLeader() })
+		})
+	}
+}

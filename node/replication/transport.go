@@ -224,7 +224,7 @@ func (t *transport) RequestVote(id raft.ServerID, _ raft.ServerAddress, req *raf
 	if t.mayCampaign != nil && !t.mayCampaign() {
 		return errRejoining
 	}
-	body, err := t.callWithClock(id, MethodVote, t.cfg.HeartbeatTimeout,
+	body, err := t.callWithClock(id, MethodVote, t.cfg.AppendTimeout, // a vote waits for the disk too
 		rpc.Part{Data: encodeVoteRequest(t.replicaNumber(id), voteRequest{
 			header: req.RPCHeader, term: req.Term, lastIndex: req.LastLogIndex, lastTerm: req.LastLogTerm,
 			leadershipTransferRequested: req.LeadershipTransfer,
