@@ -70,6 +70,12 @@ func pause(_ *run, a *activeFault) bool {
 	return true
 }
 
+func resume(_ *run, a *activeFault) {
+	for _, m := range a.on {
+		m.host.Resume()
+	}
+}
+
 func slowDown(_ *run, a *activeFault) bool {
 	for _, m := range a.on {
 		m.host.Slow(int(a.Arg))

@@ -28,6 +28,8 @@ const (
 	servesWithin = 10 * time.Second
 	// staysFor covers two rounds of the balancing of leaders.
 	staysFor = 22 * time.Second
+	// startedWithin bounds the time in which a program stops, and is started again.
+	startedWithin = 30 * time.Second
 	// preparedWithin bounds the making of the access key and the queues.
 	preparedWithin = time.Minute
 	// livenessTime bounds the ending, without the time of its first faults.
@@ -83,10 +85,10 @@ func (l *liveness) happen() {
 		l.run.addTimelineEvent(nil, "operator", "a majority of each group is healthy, and the next faults stay")
 		for _, f := range l.plan.Staying {
 			f.For = scenario.PhaseMax
-			l.run.inject(&f)
+			l.inject(f)
 		}
 	})
-	kept := l.judge()
+	kept := l.holds(outcome.RuleServes, l.awaitCore()) && l.judge()
 	if l.inWorld(l.heal); kept {
 		l.holds(outcome.RuleCatchesUp, l.awaitReplicas())
 	}
@@ -106,19 +108,28 @@ func (l *liveness) inWorld(do func()) {
 	l.env.Sleep(time.Millisecond)
 }
 
+// inject lets a fault begin. A pause can be lifted here, like the other faults.
+func (l *liveness) inject(f scenario.Fault) {
+	e := effects[f.Kind]
+	if f.Kind == scenario.Pause {
+		e.lift = resume
+	}
+	l.run.inject(&f, e)
+}
+
 // heal ends all faults.
 func (l *liveness) heal() {
 	l.run.liftAll()
 	l.run.balancerFaultsEnd = max(l.run.balancerFaultsEnd, l.run.world.Now())
-	for _, m := range l.run.servers() {
-		m.host.Resume()
-	}
 }
 
 // disturb lets the first faults happen. The load makes replicas fall behind, and snapshots due.
 func (l *liveness) disturb() {
 	for _, f := range l.plan.Before {
-		l.run.world.After(f.At, func() { l.run.inject(&f) })
+		if f.At+f.For >= l.plan.At { // heal ends it, so there is no gap before a staying fault
+			f.For = scenario.PhaseMax
+		}
+		l.run.world.After(f.At, func() { l.inject(f) })
 	}
 	l.startProbes(l.frontends(), busyPause, l.env.Now()+l.plan.At)
 	l.env.Sleep(l.plan.At + time.Millisecond)
@@ -129,6 +140,19 @@ func (l *liveness) frontends() []*member {
 	return slices.DeleteFunc(l.run.present(scenario.RoleFrontend), func(m *member) bool {
 		return m.removing || l.run.scenario.Topology.Protected && l.run.scenario.ClockLeapsOn(m.spec.Name)
 	})
+}
+
+// awaitCore waits until the programs of the core have been started. One may still be stopping, or have just ended.
+func (l *liveness) awaitCore() error {
+	until := l.env.Now() + startedWithin
+	for _, m := range l.run.servers() {
+		for !m.off() && !m.removing && stayingFaults(l.plan.Staying).healthy(m) && (!m.host.Running() || m.stopRequested) {
+			if l.env.Sleep(leaderLook); l.env.Now() > until {
+				return fmt.Errorf("%s has not started again within %v", m.spec.Name, startedWithin)
+			}
+		}
+	}
+	return nil
 }
 
 // judge watches frontends and leaders under the staying faults, and reports whether they have kept the rules.
