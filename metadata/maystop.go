@@ -70,7 +70,7 @@ func (s *Status) StopObstacle(id string) (obstacle string) {
 			return leader.Name + " would stop without it: too few others follow their leader closely"
 		case leader != nil && votes(leader, id):
 			if link, ok := s.brokenLinkWithout(leader, id); ok {
-				return fmt.Sprintf("%s may stop without it: %s cannot call %s", leader.Name, link.From, link.To)
+				return fmt.Sprintf("%s depends on it, because %s cannot call %s", leader.Name, link.From, link.To)
 			}
 		}
 	}
