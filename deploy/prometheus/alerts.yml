@@ -43,6 +43,12 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "{{ $labels.group }} lacks a replica. If it loses another one, it stops."}
 
+      - alert: LinkBroken
+        expr: chasqui_link_broken == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations: {summary: "{{ $labels.host }} cannot call {{ $labels.peer }}, although both run."}
+
       # A rolling restart of three hosts makes up to 3 changes.
       - alert: LeaderChanges
         expr: max by (installation, group) (increase(chasqui_raft_leader_changes_total[15m])) >= 4

@@ -204,6 +204,16 @@ tests:
         expr: *firing
         exp_samples: [{labels: '{alertname="MessagesLost",severity="critical"}', value: 1}]
 
+  - name: a link breaks for a moment, and then for good
+    interval: 1m
+    input_series:
+      - {series: 'chasqui_link_broken{installation="shop",host="backend-2",peer="backend-1"}', values: '0 1 0x3 1x10'}
+    promql_expr_test:
+      - {eval_time: 10m, expr: *firing}
+      - eval_time: 12m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="LinkBroken",severity="critical"}', value: 1}]
+
   - name: a clock goes away from the others; it alone is named
     interval: 1m
     input_series:

@@ -116,6 +116,8 @@ var Table = []Metric{
 		"Log entries that a follower lacks, as its leader knows"},
 	{"chasqui_raft_leader_changes_total", Counter, Groups, []string{"group"},
 		"How often the group got a leader that this host had not known before"},
+	{"chasqui_link_broken", Gauge, Groups, []string{"peer"},
+		"1 if this host cannot call another host of its groups, although that host runs"},
 	{"chasqui_commit_duration_seconds", Distribution, Groups, []string{"group"}, "Time until a log entry of the " +
 		"leader was committed and applied. A host with over 16 groups has one histogram for all"},
 	{"chasqui_batch_commands", Distribution, Groups, []string{"group"}, "Commands in a log entry of the leader"},

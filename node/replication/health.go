@@ -152,6 +152,7 @@ func (n *Groups) Metrics(page *metrics.Page) {
 	page.Add("chasqui_disk_free_bytes", float64(space.Free))
 	page.Add("chasqui_disk_needed_bytes", float64(space.Needed))
 	n.clocks.addOffsets(page)
+	n.links.addMetrics(page)
 }
 
 func (c *replicaMetrics) add(page *metrics.Page, group string) {

@@ -10,6 +10,7 @@ import (
 
 	"chasqui/node"
 	"chasqui/node/health"
+	"chasqui/node/metrics"
 	"chasqui/node/rpc"
 )
 
@@ -51,6 +52,7 @@ type links struct {
 type link struct {
 	// failure says why calls do not work, or is "". Any probe can set it, and only a full probe clears it.
 	failure     string
+	broken      bool // there is a failure although the other host runs
 	answers     bool // to the latest short probe
 	suspect     bool // since the latest full probe began
 	short, full bool // a probe is in flight
@@ -103,8 +105,8 @@ func (l *links) beginRound(self string, addresses map[string]string) (probes []f
 			l.peers[id] = k
 		}
 		reached, missed := l.askOthers(id)
-		runs := reached || l.round-k.calledAt <= freshRounds
-		if ends := (health.Link{From: self, To: id}); k.failure != "" && runs {
+		k.broken = k.failure != "" && (reached || l.round-k.calledAt <= freshRounds)
+		if ends := (health.Link{From: self, To: id}); k.broken {
 			problems.Set(health.LinkBroken, ends.Subject(), ends.Text(address, k.failure))
 		} else {
 			problems.Clear(health.LinkBroken, ends.Subject())
@@ -229,4 +231,12 @@ func (l *links) ownReport() *hostReport {
 		}
 	}
 	return own
+}
+
+func (l *links) addMetrics(page *metrics.Page) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, id := range slices.Sorted(maps.Keys(l.peers)) {
+		page.AddBool("chasqui_link_broken", l.peers[id].broken, id)
+	}
 }
