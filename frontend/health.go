@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"chasqui/frontend/reach"
 	"chasqui/node/health"
 )
 
@@ -99,7 +100,14 @@ func (s *Server) Ready(ctx context.Context) (ready bool, detail string) {
 	}
 }
 
-// serveHealth answers 200 if this frontend is ready, and 503 otherwise.
+// MonitorReach starts to probe which queues this frontend can serve. It must be called at most once.
+func (s *Server) MonitorReach(leaders, leaderless reach.Probe) *reach.Monitor {
+	s.tasks.Go("reach", func(ctx context.Context) { s.reach.Run(ctx, s.host, leaders, leaderless) })
+	return &s.reach
+}
+
+// serveHealth answers 200 if this frontend is ready, and 503 otherwise. Its reach is only a header, because balancers
+// must keep using it if no other frontend reaches more.
 func (s *Server) serveHealth(w http.ResponseWriter, r *http.Request) {
 	status := http.StatusOK
 	ready, detail := s.Ready(r.Context())
@@ -108,6 +116,7 @@ func (s *Server) serveHealth(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Connection", "close") // a balancer may keep the connection otherwise, and drains would wait for it
 	}
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	w.Header().Set(reach.Header, s.reach.Reach().String())
 	w.WriteHeader(status)
 	s.write(w, []byte(detail+"\n"))
 }

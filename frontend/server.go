@@ -17,6 +17,7 @@ import (
 	"chasqui/frontend/consumers"
 	"chasqui/frontend/encryption"
 	"chasqui/frontend/rates"
+	"chasqui/frontend/reach"
 	"chasqui/frontend/tracing"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
@@ -100,6 +101,7 @@ type Server struct {
 	tracer    tracing.Tracer              // nil if tracing is off
 	pages     map[string]http.HandlerFunc // besides SQS, by their paths
 	probe     probe
+	reach     reach.Monitor
 	scrapes   atomic.Int64 // of queues, that are being answered
 	// draining says that this frontend is about to stop and should get no new requests.
 	draining atomic.Bool

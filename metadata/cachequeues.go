@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -59,6 +60,19 @@ const agedAfter = 12 * time.Hour
 func (c *Cache) Cached(account, name string) (q *catalog.Queue, ok bool) {
 	q, aged, ok := c.cached(QueueKey{Account: account, Name: name})
 	return q, ok && !aged
+}
+
+// LeaderlessSlots returns the slots of the cached queues that need no leader, in order.
+func (c *Cache) LeaderlessSlots() (slots []uint16) {
+	c.queues.mu.Lock()
+	defer c.queues.mu.Unlock()
+	for element := c.queues.recent.Front(); element != nil; element = element.Next() {
+		if q := element.Value.(*queueEntry).queue; !q.HasLeader() {
+			slots = append(slots, q.Slots...)
+		}
+	}
+	slices.Sort(slots)
+	return slices.Compact(slots)
 }
 
 // cached returns a record from memory, and starts a background refresh if the record is stale. aged is true if the

@@ -124,6 +124,12 @@ func (c *balancerCommand) start(p *role) error {
 	}
 	b.Register(p.server)
 	p.shows(b.Metrics)
+	p.serves = func(context.Context) (bool, string) {
+		if !b.Serving() {
+			return false, "reaches no frontend that can serve a queue"
+		}
+		return true, describeVIPs(b)
+	}
 	p.serve(cmp.Or(c.VIP, c.Control), func(context.Context) (bool, string) {
 		healthy, connections := b.Counts()
 		return healthy > 0, fmt.Sprintf("%s; %d of %d frontends healthy, %d of %d connections", describeVIPs(b), healthy,

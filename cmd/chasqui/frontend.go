@@ -203,6 +203,10 @@ func (c *frontendCommand) start(g *cli.Global, p *role, keyring *encryption.Keyr
 		}
 		return server.Ready(ctx)
 	}
+	reach := server.MonitorReach(
+		func(ctx context.Context) bool { return backends.ReachesLeader(ctx, cache.Slots()) },
+		func(ctx context.Context) bool { return backends.ReachesLeaderless(ctx, cache.LeaderlessSlots()) })
+	p.serves = func(context.Context) (bool, string) { return reach.Serving() }
 	p.drain = func(draining bool) drain.State {
 		server.Drain(draining)
 		return drain.State{Connections: server.Connections()}

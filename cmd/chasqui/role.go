@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"sync/atomic"
 
@@ -10,6 +11,7 @@ import (
 	"chasqui/node/drain"
 	"chasqui/node/hoststatus"
 	"chasqui/node/localcluster"
+	"chasqui/node/replicas"
 )
 
 // The names of the roles.
@@ -35,6 +37,8 @@ type role struct {
 	health func(ctx context.Context) (healthy bool, detail string)
 	// ready is like health, for /readyz. It is health unless it is set before serve.
 	ready func(ctx context.Context) (ready bool, detail string)
+	// serves says whether a role that is ready can serve something at the moment; nil if readiness says all.
+	serves func(ctx context.Context) (serves bool, detail string)
 	// drain takes the role out of service, or back; nil if that changes nothing.
 	drain func(draining bool) drain.State
 }
@@ -67,7 +71,7 @@ func (r *role) serve(address string, health func(ctx context.Context) (healthy b
 	if !first {
 		return
 	}
-	p.admin.Add(adminserver.Process{Name: r.host.Name, Ready: r.ready, Metrics: p.show})
+	p.admin.Add(adminserver.Process{Name: r.host.Name, Ready: r.ready, Serving: r.serving, Metrics: p.show})
 	hoststatus.Serve(p.server, func(ctx context.Context) hoststatus.Status {
 		healthy, detail := health(ctx)
 		return hoststatus.Status{
@@ -78,6 +82,14 @@ func (r *role) serve(address string, health func(ctx context.Context) (healthy b
 	})
 	p.run("rpc-server", func() error { return p.server.Serve(p.rpcAt) })
 	r.atStop(p.closeServer)
+}
+
+// serving answers /servingz. It includes readiness, so that a rolling restart can wait for this check alone.
+func (r *role) serving(ctx context.Context) (serving bool, detail string) {
+	if ready, detail := r.ready(ctx); !ready || r.serves == nil {
+		return ready, detail
+	}
+	return r.serves(ctx)
 }
 
 // judged takes the judgement of a role that stores data, and returns the health for serve. Such a role is ready when it
@@ -96,10 +108,25 @@ func (r *role) judged(judge func() (healthy, whole bool, detail string)) (health
 		_, ready, detail := look()
 		return ready, detail
 	}
+	r.serves = func(context.Context) (bool, string) {
+		knows, detail := knowsLeader(r.replicas.Replicas())
+		return knows || r.process.role == everyRole, detail // a frontend beside the role may serve through other hosts
+	}
 	return func(context.Context) (bool, string) {
 		healthy, _, detail := look()
 		return healthy, detail
 	}
+}
+
+// knowsLeader reports whether a host takes part in some group that works, or has no replica.
+func knowsLeader(groups []replicas.Status) (knows bool, detail string) {
+	led := 0
+	for _, group := range groups {
+		if group.Leader != "" {
+			led++
+		}
+	}
+	return led > 0 || len(groups) == 0, fmt.Sprintf("%d of %d replicas have a leader", led, len(groups))
 }
 
 // stops are what undoes a start.

@@ -132,6 +132,9 @@ func (c *serveCommand) run(g *cli.Global) error {
 	whole.ready = func(ctx context.Context) (bool, string) {
 		return m.judge(func(r *role) (bool, string) { return r.ready(ctx) })
 	}
+	whole.serves = func(ctx context.Context) (bool, string) {
+		return m.judge(func(r *role) (bool, string) { return r.serving(ctx) })
+	}
 	whole.serve(m.address(m.id), func(ctx context.Context) (bool, string) {
 		return m.judge(func(r *role) (bool, string) { return r.health(ctx) })
 	})

@@ -12,7 +12,9 @@ import (
 	"time"
 
 	"chasqui/cmd/chasqui/cli"
+	"chasqui/frontend/balancer"
 	"chasqui/frontend/proxyheader"
+	"chasqui/frontend/reach"
 	"chasqui/frontend/tlsproxy"
 	"chasqui/node/localcluster"
 )
@@ -145,6 +147,9 @@ func (c *tlsCommand) Run(g *cli.Global) error {
 	return p.await()
 }
 
+// reachTimeout is how long the frontend of a proxy may take to say what it can serve.
+const reachTimeout = 2 * time.Second
+
 // start starts a proxy and returns the address of its listener.
 func (c *tlsCommand) start(g *cli.Global, p *role) (proxy *tlsproxy.Proxy, address string, err error) {
 	p.metadataHosts(nil)
@@ -177,6 +182,15 @@ func (c *tlsCommand) start(g *cli.Global, p *role) (proxy *tlsproxy.Proxy, addre
 		p.atStop(func() { p.close("TLS listener", listener.Close) })
 	}
 	p.shows(proxy.Metrics)
+	p.serves = func(ctx context.Context) (bool, string) {
+		ctx, cancel := context.WithTimeout(ctx, reachTimeout)
+		defer cancel()
+		reached, err := balancer.AskReach(ctx, p.host.Network, c.Frontend)
+		if err != nil {
+			return false, err.Error()
+		}
+		return reached != reach.Nothing, "its frontend " + reached.Describe()
+	}
 	p.serve(address, func(context.Context) (bool, string) {
 		connections, ends := proxy.Status()
 		return true, fmt.Sprintf("%d connections; the certificate ends at %s", connections, ends.UTC().Format(time.DateOnly))

@@ -97,6 +97,18 @@ func TestKubernetesKnowsAllThatTheChartSays(t *testing.T) {
 	require.YAMLEq(t, "serve: {join: I, max-memory: 2048, no-delete-queue: true}", r.settings.StringData["shop-3"])
 }
 
+// A pod that can serve nothing loses its clients, and is not restarted. Other pods and operators still reach it.
+func TestOnlyClientsAvoidAPodThatCannotServe(t *testing.T) {
+	r, err := render(t, values{"token": "T"})
+	require.NoError(t, err)
+	container := r.hosts.Spec.Template.Spec.Containers[0]
+	require.Equal(t, "/readyz?servingz", container.ReadinessProbe.HTTPGet.Path)
+	require.Equal(t, "/livez", container.LivenessProbe.HTTPGet.Path)
+	for _, service := range r.services {
+		require.Equal(t, service.Name != "shop", service.Spec.PublishNotReadyAddresses, service.Name)
+	}
+}
+
 func TestPodsGetCredentials(t *testing.T) {
 	r, err := render(t, values{"token": "T", "environment": "s3", "serviceAccount": "backups"})
 	require.NoError(t, err)

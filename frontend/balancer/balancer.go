@@ -17,9 +17,10 @@ import (
 // Balancer is a TCP proxy between clients and frontends. It shares each of its virtual IPs with another balancer. Its
 // methods may be called concurrently.
 type Balancer struct {
-	host node.Host
-	cfg  Config
-	pool *pool
+	host    node.Host
+	cfg     Config
+	pool    *pool
+	created time.Time
 	// connLimit has connectionsMax places for clients.
 	connLimit      *connlimit.Limiter
 	connectionsMax int
@@ -54,6 +55,7 @@ func New(host node.Host, cfg Config) (*Balancer, error) {
 	b := &Balancer{
 		host: host, cfg: cfg, pool: newPool(host.Log, cfg), connLimit: connlimit.New(host.Clock, connectionsMax),
 		connectionsMax: connectionsMax, refusing: make(chan struct{}, refusalsMax), vips: map[string]*vip{},
+		created: host.Clock.Now(),
 	}
 	if cfg.TLS {
 		b.checkTLS = newCheckTLS()

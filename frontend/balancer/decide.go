@@ -30,6 +30,10 @@ const (
 	returnMax   = 24 * time.Hour
 )
 
+// yieldAfter is how long a balancer that can serve nothing keeps its virtual IP from a peer that may do better. The two
+// notice the start and the end of a general outage at different moments.
+const yieldAfter = time.Second
+
 // State is what one balancer tells the other about itself and a virtual IP.
 type State struct {
 	// VIP is VIP.Name of the virtual IP.
@@ -38,7 +42,7 @@ type State struct {
 	Priority Priority
 	// Holding says that this balancer listens on the VIP.
 	Holding bool
-	// Draining says that this balancer is about to stop, and leaves the VIP to the other.
+	// Draining says that this balancer is about to stop or can serve nothing, and leaves the VIP to the other.
 	Draining bool
 }
 
@@ -76,6 +80,10 @@ type view struct {
 	self State
 	// several says that this balancer holds other virtual IPs too.
 	several bool
+	// stranded says that this balancer has no frontend that can serve a queue. outdone is for how long that has been so
+	// while the peer has not said the same.
+	stranded bool
+	outdone  time.Duration
 	// condition says whether peer is up to date.
 	condition peerCondition
 	// peer is the last state that the peer reported. It has no meaning unless the peer answers.
@@ -107,8 +115,9 @@ const (
 
 // Reasons for both the holder and the balancer that stands by.
 const (
-	hearsNobody = "neither the peer nor any frontend answers"
-	lockedOut   = "the peer does not accept the key of this balancer"
+	hearsNobody   = "neither the peer nor any frontend answers"
+	servesNothing = "this balancer reaches no frontend that can serve a queue"
+	lockedOut     = "the peer does not accept the key of this balancer"
 )
 
 // decide says what to do about the VIP. It says why if the VIP is to be released, or is left alone although the peer
@@ -116,10 +125,15 @@ const (
 // A claim is only an attempt: the operating system refuses it while another process listens on the address.
 //
 // A balancer that cannot hear any other host must not hold the VIP. Its announcements may still get out, and clients
-// would then connect to a host that never receives them.
+// would then connect to a host that never receives them. The same holds for a balancer that hears only frontends
+// which are cut off with it. If both balancers say that they can serve nothing, the VIP stays where it is.
 func decide(v view) (do step, why string) {
 	if v.self.Holding {
 		return decideToKeep(v)
+	}
+	if v.stranded && (v.condition == peerSilent && !v.deaf ||
+		v.condition == peerAnswers && !v.peer.Holding && !v.peer.Draining) {
+		return stay, servesNothing
 	}
 	switch v.condition {
 	case peerAbsent:
@@ -154,11 +168,13 @@ func decideToKeep(v view) (do step, why string) {
 		return release, hearsNobody
 	case v.condition == peerRefuses:
 		return release, lockedOut
+	case v.stranded && v.outdone >= yieldAfter && !v.paused && (v.condition == peerSilent || v.condition == peerAnswers):
+		return release, servesNothing
 	case v.condition != peerAnswers:
 		return stay, ""
 	case v.peer.Holding && v.peer.outranks(v.self):
 		return release, "the peer holds it too and ranks higher"
-	case v.self.Draining && !v.peer.Draining:
+	case v.self.Draining && !v.peer.Draining && !v.stranded:
 		return release, "this balancer is about to stop, and the peer can take it"
 	case v.several && v.self.Priority == Secondary && v.peer.outranks(v.self) && v.steady >= v.returnWait:
 		return release, "its primary is back, and this balancer has another one"

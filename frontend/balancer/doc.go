@@ -20,7 +20,8 @@
 // When a frontend becomes unhealthy, its connections are closed, and the clients' SDKs repeat their requests on new
 // ones. A frontend that answers clients but is late with checks is busy. It keeps its connections, and gets new ones
 // only if no other frontend is healthy. A frontend whose clock is far from those of the others is unhealthy too
-// (clocks.go).
+// (clocks.go). A frontend that is cut off from the backend hosts gets no clients while another one is not, and a
+// balancer that has only such frontends leaves the VIP to its peer (reach.go).
 //
 // Frontends can come and go while a balancer runs. The metadata service knows them by their heartbeats, and the
 // balancer asks it every second (frontends.go).

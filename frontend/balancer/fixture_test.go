@@ -63,6 +63,7 @@ type fakeFrontend struct {
 	host     node.Host
 	listener net.Listener
 	sick     atomic.Bool
+	cutOff   atomic.Bool
 	draining atomic.Bool
 	clients  atomic.Int64
 	mu       sync.Mutex // guards conns
@@ -116,6 +117,9 @@ func (f *fakeFrontend) serve(ctx context.Context, conn net.Conn) {
 		line := lines.Text()
 		if strings.HasPrefix(line, "GET /healthz ") {
 			status, text := "200 OK", "ok\n"
+			if f.cutOff.Load() {
+				status += "\r\nChasqui-Reach: nothing"
+			}
 			if f.sick.Load() {
 				status, text = "503 Service Unavailable", "sick\n"
 			}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"chasqui/frontend/connlimit"
+	"chasqui/frontend/reach"
 )
 
 // pool knows the frontends, their health, and the connections through each. All methods may be called concurrently.
@@ -33,6 +34,9 @@ type upstream struct {
 	failures int // failed checks and dials since the last success
 	// busy says that the frontend still answers clients, and is not healthy only because it is late with checks.
 	busy bool
+	// reach is what it reached at its last successful check, and outdone for how many checks others have reached more.
+	reach   reach.Reach
+	outdone int
 	// removed says that the frontend is not in the pool any more.
 	removed  bool
 	sessions map[*clientConn]struct{}
@@ -158,13 +162,13 @@ func (p *pool) open(client net.Conn, place *connlimit.Permit, through *vip) *cli
 func (p *pool) acquire(s *clientConn, tried map[*upstream]bool) *upstream {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	anyHealthy, preferred := p.healthyLocked() > 0, p.prefersOwnZone()
+	candidate, preferred := p.candidates(), p.prefersOwnZone()
 	var best *upstream
 	bestAt := 0
 	for i := range p.upstreams {
 		at := (p.next + i) % len(p.upstreams)
 		u := p.upstreams[at]
-		if !u.healthy && (anyHealthy || !u.busy) || tried[u] || s.closed {
+		if !candidate(u) || tried[u] || s.closed {
 			continue
 		}
 		if best == nil || p.before(u, best, preferred) {

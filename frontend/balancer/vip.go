@@ -69,6 +69,10 @@ type vip struct {
 	// looked is when this balancer last decided about the address. wentOn is when it last did so after its own process
 	// had been paused. It could not hear any frontend during the pause.
 	looked, wentOn time.Time
+	// stranded is Balancer.stranded at the last decision. matchedAt is the last decision at which this balancer could
+	// serve, or its peer could not take over.
+	stranded  bool
+	matchedAt time.Time
 	// claimError is the error of the last claim, nil if it succeeded.
 	claimError error
 }
@@ -121,7 +125,7 @@ func (v *vip) state() State {
 
 func (v *vip) stateLocked() State {
 	return State{VIP: v.name, ID: v.b.cfg.ID, Priority: v.priority, Holding: v.listener != nil,
-		Draining: v.b.draining.Load()}
+		Draining: v.b.draining.Load() || v.stranded}
 }
 
 // hold pings the peer, and acts on what is known of it, until ctx ends.
@@ -291,6 +295,7 @@ func (v *vip) heard(peer State) {
 
 func (v *vip) view() view {
 	b, several := v.b, len(v.b.HeldVIPs()) > 1
+	stranded := b.stranded()
 	b.mu.Lock()
 	frontendAsked, shortSince := b.frontendAsked, b.shortSince
 	b.mu.Unlock()
@@ -300,7 +305,12 @@ func (v *vip) view() view {
 		v.wentOn = b.host.Clock.Now()
 	}
 	v.looked = b.host.Clock.Now()
+	if v.stranded = stranded; !stranded || v.condition == peerAnswers && v.peerState.Draining {
+		v.matchedAt = v.looked
+	}
 	seen := view{
+		stranded:      stranded,
+		outdone:       v.looked.Sub(v.matchedAt),
 		self:          v.stateLocked(),
 		several:       several,
 		condition:     v.condition,

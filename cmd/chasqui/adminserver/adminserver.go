@@ -45,6 +45,8 @@ type Process struct {
 	Name string
 	// Ready reports whether the process can do its work, with a line of detail for /readyz.
 	Ready func(ctx context.Context) (ready bool, detail string)
+	// Serving is like Ready, for /servingz: the process is ready, and can serve some queue at the moment.
+	Serving func(ctx context.Context) (serving bool, detail string)
 	// Metrics adds the metrics of the process to a page.
 	Metrics func(page *metrics.Page)
 }
@@ -75,6 +77,7 @@ func Open(host node.Host, address, flag string, roles int) (s *Server, stop func
 	if roles > 0 {
 		s.Handle("GET /livez", func(w http.ResponseWriter, _ *http.Request) { WriteText(w, http.StatusOK, "ok\n") })
 		s.Handle("GET /readyz", s.showReady)
+		s.Handle("GET /servingz", s.showServing)
 		s.Handle("GET /metrics", s.showMetrics)
 		s.Handle("GET /metrics/queues", s.showQueues)
 	}
@@ -158,15 +161,30 @@ func (s *Server) started() (processes []Process, all bool) {
 	return slices.Clone(s.processes), len(s.processes) == s.roles
 }
 
-// showReady answers 200 if every role can do its work, and 503 otherwise, with a line for each.
+// showReady says whether every role can do its work. /readyz?servingz is /servingz for a caller that does not know the
+// version of this program: releases without that check ignore the query, where the path would get 404.
 func (s *Server) showReady(w http.ResponseWriter, r *http.Request) {
+	if r.URL.Query().Has("servingz") {
+		s.showServing(w, r)
+		return
+	}
+	s.showCheck(w, func(p Process) (bool, string) { return p.Ready(r.Context()) })
+}
+
+// showServing says whether clients should come here.
+func (s *Server) showServing(w http.ResponseWriter, r *http.Request) {
+	s.showCheck(w, func(p Process) (bool, string) { return p.Serving(r.Context()) })
+}
+
+// showCheck answers 200 if every role passes a check, and 503 otherwise, with a line for each.
+func (s *Server) showCheck(w http.ResponseWriter, check func(Process) (passes bool, detail string)) {
 	processes, ready := s.started()
 	var text bytes.Buffer
 	if !ready {
 		text.WriteString("starting\n")
 	}
 	for _, p := range processes {
-		able, detail := p.Ready(r.Context())
+		able, detail := check(p)
 		ready = ready && able
 		fmt.Fprintf(&text, "%s: %s\n", p.Name, detail)
 	}

@@ -72,8 +72,10 @@ spec:
             - {name: cluster, containerPort: 9350}
             - {name: admin, containerPort: 9325}
           # A pod is ready when it has everything that the others have. An update must not stop the next pod before.
+          # It must also be able to serve some queue. The path is /servingz in a form that older images answer as /readyz.
           readinessProbe:
-            httpGet: {path: /readyz, port: admin}
+            httpGet: {path: "/readyz?servingz", port: admin}
+            failureThreshold: 2
             periodSeconds: 2
             timeoutSeconds: 5
           # This asks nobody else, so a cluster without a majority is not started again and again.

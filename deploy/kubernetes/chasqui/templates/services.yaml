@@ -23,13 +23,14 @@ spec:
   ports:
     - {name: cluster, port: 9350}
 ---
-# For the web console.
+# For the web console. It must explain an outage, in which no pod is ready.
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ .Release.Name }}-console
   labels: {app.kubernetes.io/name: chasqui, app.kubernetes.io/instance: {{ .Release.Name }}}
 spec:
+  publishNotReadyAddresses: true
   selector: {app.kubernetes.io/name: chasqui, app.kubernetes.io/instance: {{ .Release.Name }}}
   ports:
     - {name: console, port: 9325, targetPort: admin}

@@ -1,0 +1,58 @@
+package main
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/aws/aws-sdk-go-v2/service/sqs"
+	"github.com/stretchr/testify/require"
+)
+
+func TestAMachineThatCanServeNothingFailsOnlyServingz(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits twice until a machine notices that it is alone")
+	}
+	const a, b, c = "127.0.0.1", "127.0.0.2", "127.0.0.3"
+	s, admin := newServed(t), freeAddress(t)
+	token := "--join=" + strings.TrimSpace(runCommand(t, "host invite --found"))
+	s.start(a, token, "--auth=off", "--admin="+admin)
+	s.start(b, token, "--auth=off")
+	s.start(c, token, "--auth=off")
+	s.await(b)
+	s.await(c)
+	s.awaitCheck(a, admin+"/servingz", http.StatusOK, "reaches the leader")
+	s.kill(b)
+	s.kill(c)
+	s.awaitCheck(a, admin+"/servingz", http.StatusServiceUnavailable, "can serve no queue")
+	s.awaitCheck(a, admin+"/readyz?servingz", http.StatusServiceUnavailable, "can serve no queue")
+	s.awaitCheck(a, admin+"/readyz", http.StatusOK, "")
+	s.awaitCheck(a, admin+"/livez", http.StatusOK, "")
+	s.start(b, "--auth=off")
+	s.await(b)
+	s.awaitCheck(a, admin+"/servingz", http.StatusOK, "reaches the leader")
+
+	client := s.system(a, [2]string{"any", "any"})
+	made, err := client.sqs.CreateQueue(client.context(), &sqs.CreateQueueInput{
+		QueueName: new("clicks"), Attributes: map[string]string{"ChasquiReplication": "asynchronous"},
+	})
+	require.NoError(t, err)
+	send := func() {
+		_, err := client.sqs.SendMessage(client.context(),
+			&sqs.SendMessageInput{QueueUrl: made.QueueUrl, MessageBody: new("click")})
+		require.NoError(t, err)
+	}
+	send()
+	s.kill(b)
+	s.awaitCheck(a, admin+"/servingz", http.StatusOK, "only queues without a leader")
+	send()
+}
+
+func TestEachRoleOfDevPassesServingz(t *testing.T) {
+	command := devOf(t, "--admin="+freeAddress(t))
+	defer start(t, command.Listen, command.run).stop()
+	require.Eventually(t, func() bool {
+		status, text := get(t, command.Admin, "/servingz")
+		return status == http.StatusOK && strings.Count(text, "replicas have a leader") == 2
+	}, patience, readyPause)
+}
