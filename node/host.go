@@ -93,6 +93,13 @@ type Network interface {
 	Copy(dst, src net.Conn, onProgress func()) error
 }
 
+// ChangingNetwork is a Network whose machine can lose an IP address while it runs, for example by DHCP. A listener on
+// such an address gets neither an error nor a connection.
+type ChangingNetwork interface {
+	// Lacks reports whether this machine certainly does not have an address. It sends no packet.
+	Lacks(ip netip.Addr) bool
+}
+
 // ExternalDialer connects to user-supplied addresses. These may name any machine that this one can reach, so the
 // destination must be checked (server-side request forgery). Dial may be called concurrently.
 type ExternalDialer interface {

@@ -110,6 +110,9 @@ func run(args []string, stdout, stderr io.Writer, exit func(int)) error {
 	if errors.Is(err, errStoppedWaiting) {
 		return nil
 	}
+	if errors.Is(err, errAddressChanged) {
+		return errors.Join(err, line.Restarter.Restart())
+	}
 	line.Restarter.IfDiskFull(err)
 	if isServer(command) {
 		return unfit(err) // whose exit code says whether it may be started again

@@ -190,6 +190,7 @@ func (c *frontendCommand) start(g *cli.Global, p *role, keyring *encryption.Keyr
 			at = listener.Addr().String() // with the port, if the system has chosen it
 		}
 		address = cmp.Or(address, at)
+		p.watchEntrance(at)
 		p.run("frontend-server", func() error { return server.Serve(listener) })
 	}
 	c.Endpoint = cmp.Or(c.Endpoint, c.endpoint(address, false))

@@ -146,6 +146,7 @@ func (p *process) openRPC(g *cli.Global, o processOptions) error {
 	if p.control = cmp.Or(o.address, o.listen); strings.HasSuffix(p.control, ":0") {
 		p.control = p.rpcAddress()
 	}
+	p.watchAddress(p.rpcAddress())
 	p.client = rpc.NewClient(inside, config)
 	p.atStop(p.client.Close)
 	if o.role != metadataHost && o.role != managerHost && o.role != backendHost {

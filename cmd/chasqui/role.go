@@ -39,6 +39,8 @@ type role struct {
 	ready func(ctx context.Context) (ready bool, detail string)
 	// serves says whether a role that is ready can serve something at the moment; nil if readiness says all.
 	serves func(ctx context.Context) (serves bool, detail string)
+	// entrancesLost has a test for each address of clients; see watchEntrance.
+	entrancesLost []func() bool
 	// drain takes the role out of service, or back; nil if that changes nothing.
 	drain func(draining bool) drain.State
 }
@@ -86,6 +88,9 @@ func (r *role) serve(address string, health func(ctx context.Context) (healthy b
 
 // serving answers /servingz. It includes readiness, so that a rolling restart can wait for this check alone.
 func (r *role) serving(ctx context.Context) (serving bool, detail string) {
+	if r.unreachable() {
+		return false, "this machine no longer has the address for clients"
+	}
 	if ready, detail := r.ready(ctx); !ready || r.serves == nil {
 		return ready, detail
 	}

@@ -117,6 +117,7 @@ func (m *allRoles) startTLS(listen []string) error {
 		}
 	})
 	p.shows(func(page *metrics.Page) { addCertificate(p.host, page, admin) })
+	role.watchEntrance(listen[0])
 	role.serve(listen[0], func(ctx context.Context) (bool, string) {
 		status, err := hoststatus.Ask(ctx, client, control)
 		if err != nil {
@@ -177,6 +178,7 @@ func (m *allRoles) clientAddresses(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+	m.followAddress(own)
 	addresses := []string{own}
 	listener, err := m.process.host.Network.Listen(m.clientsReach())
 	if err != nil {

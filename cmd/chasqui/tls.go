@@ -175,6 +175,7 @@ func (c *tlsCommand) start(g *cli.Global, p *role) (proxy *tlsproxy.Proxy, addre
 			return nil, "", err
 		}
 		address = cmp.Or(address, listener.Addr().String())
+		p.watchEntrance(listener.Addr().String())
 		p.run("tls-proxy", func() error {
 			proxy.Serve(listener)
 			return nil

@@ -36,6 +36,8 @@ const (
 	ConnectionsFull Code = "connections-full"
 	// Shortage: the host lacks file descriptors, ports, memory or a name service, and so cannot reach others.
 	Shortage Code = "shortage"
+	// AddressLost: the host listens on an IP address that its machine no longer has. The subject is the address.
+	AddressLost Code = "address-lost"
 	// CertificateRefused: the files of a certificate have changed, and what they have cannot be used.
 	CertificateRefused Code = "certificate-refused"
 	// CertificateEnds: the last third of a certificate's time has begun.
@@ -243,6 +245,8 @@ var kinds = map[Code]kind{
 			"See \"The catalog is lost\" in docs/disaster.md."},
 	ConnectionsLow:  {severity: Warning, remedy: remedyConnections},
 	ConnectionsFull: {severity: Critical, remedy: remedyConnections},
+	AddressLost: {severity: Critical, remedy: "Give the machine its old address back. To keep the new one, see " +
+		"\"A machine gets another address\" in docs/cluster.md."},
 	Shortage: {severity: Critical,
 		remedy: "Remove the cause named above: raise the limit on open files (ulimit -n, LimitNOFILE), widen " +
 			"the range of ports, or repair the name service."},

@@ -58,6 +58,15 @@ func (n network) Dial(ctx context.Context, address string) (net.Conn, error) {
 	return conn, nil
 }
 
+// Lacks implements node.ChangingNetwork. It binds a socket, because a service may be forbidden to list the interfaces.
+func (network) Lacks(ip netip.Addr) bool {
+	socket, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(ip, 0)))
+	if err == nil {
+		_ = socket.Close() // nothing was sent
+	}
+	return errors.Is(err, syscall.EADDRNOTAVAIL)
+}
+
 // outside is TCP for addresses that users name.
 type outside struct{ names *names }
 
