@@ -36,6 +36,7 @@ type memberState struct {
 	leads   bool
 	rejoins bool
 	twin    bool
+	at      time.Time // when the response arrived
 }
 
 // blank reports whether the replica holds nothing but, perhaps, the first configuration.
@@ -102,7 +103,9 @@ func (r *Replica) queryMember(ctx context.Context, of MemberName) (memberState, 
 	if err != nil {
 		return memberState{}, err
 	}
-	return decodeMemberState(body)
+	m, err := decodeMemberState(body)
+	m.at = r.groups.host.Clock.Now()
+	return m, err
 }
 
 func (n *Groups) handleMemberState(call *rpc.Call) {

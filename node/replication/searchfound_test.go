@@ -23,3 +23,9 @@ func TestALeaderStopsAlthoughItsEntryCannotCommit(t *testing.T) {
 func TestASlowCandidateDoesNotHoldUpHostsThatStart(t *testing.T) {
 	requirePlan(t, "members 3; wait 1500; stop 1; stop 2; wait 1500; slow 0 400; heal-majority 0")
 }
+
+func TestHostsThatStartDoNotWaitLongForALongerLog(t *testing.T) {
+	for _, fault := range []string{"start 2; wait 700; crash 0", "lose-large 0"} {
+		requirePlan(t, "members 3; verify-at-start 1; stop 1; stop 2; write 1 2000; "+fault+"; heal-majority 0")
+	}
+}

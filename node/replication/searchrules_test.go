@@ -16,7 +16,7 @@ const (
 	serveWithin = 10 * time.Second
 	searchPoll  = 50 * time.Millisecond
 	// clientPause keeps the load of an ending so low that no snapshot comes to help.
-	clientPause = 500 * time.Millisecond
+	clientPause = 250 * time.Millisecond
 )
 
 // checkHistory checks that all replicas apply the same operations, each once. An operation is acknowledged only after
@@ -163,6 +163,8 @@ func (h *searchHost) longestWait() (longest time.Duration) {
 				make([]byte, packetBytes))
 			if err == nil {
 				longest, served = max(longest, time.Since(served)), time.Now()
+			} else if own := h.replica(); own != nil {
+				own.LeaderHint() // as a frontend does, which makes the replica probe its leader
 			}
 		}
 	}

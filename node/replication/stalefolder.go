@@ -40,10 +40,15 @@ import (
 const (
 	// membersTimeout is how long a replica waits for further members once a majority has responded.
 	membersTimeout = 3 * time.Second
-	// peerLogEndTimeout is how long a replica restricts its votes by a reported log end, after the last response of a
-	// member that has that log. The last entries of that log may never have been committed, and the group must make
-	// progress.
-	peerLogEndTimeout = 10 * time.Second
+	// peerLogEndTimeout is how long a replica restricts its votes by a reported log end, while no member with that log
+	// leads. The last entries of that log may never have been committed, and the group must serve within 10 s, an
+	// election included.
+	peerLogEndTimeout = 8 * time.Second
+	// unfitPeerTimeout replaces peerLogEndTimeout if the members with that log cannot lead. They win elections
+	// meanwhile, and each costs some seconds.
+	unfitPeerTimeout = 4 * time.Second
+	// doubtTimeout is how long a replica that seems to have lost entries does not vote.
+	doubtTimeout = 10 * time.Second
 	// duplicateTimeout is how long another process must respond at this host's address before it counts as a duplicate of
 	// this host.
 	duplicateTimeout = time.Second
@@ -175,36 +180,76 @@ func (r *Replica) startAfterVerification(heard map[string]memberState, all bool)
 			r.peerLogEnd = m.last
 		}
 	}
+	now, waited := r.groups.host.Clock.Now(), peerLogEndTimeout
+	for _, m := range heard {
+		if m.last == r.peerLogEnd {
+			waited = min(waited, now.Sub(m.at))
+		}
+	}
 	if !all {
+		waited = max(waited, membersTimeout)
 		term += termJump + r.groups.host.Random.Uint64()%termJump
 	}
 	if err := r.stable.enterTerm(term, string(r.name)); err != nil {
 		return fmt.Errorf("store the term of the others: %w", err)
 	}
-	r.setPeerLogEndDeadline(r.groups.host.Clock.Now().Add(peerLogEndTimeout))
+	r.setPeerLogEndDeadline(now.Add(peerLogEndTimeout - waited))
 	r.setRecoveryState(stateIntact)
 	if err := r.run(); err != nil {
 		return err
 	}
-	r.tasks.Go(r.cfg.Name+" heeds what it was told", r.trackPeerLogEnd)
+	if !all {
+		r.endSlowStart() // it has waited for the preferred leader already
+	}
+	r.tasks.Go(r.cfg.Name+" heeds what it was told", func(ctx context.Context) {
+		r.trackPeerLogEnd(ctx, heard, now.Add(-waited))
+	})
 	return nil
 }
 
-// trackPeerLogEnd keeps querying which members still have the log up to peerLogEnd, until the replica has all of it
-// itself.
-func (r *Replica) trackPeerLogEnd(ctx context.Context) {
-	for node.Wait(ctx, r.groups.host.Clock, time.Second) == nil {
+// trackPeerLogEnd moves the deadline of peerLogEnd, until the replica has all of that log itself. Only a leader extends
+// the deadline: a member that responds and crashes, again and again, would hold up a healthy majority for ever.
+func (r *Replica) trackPeerLogEnd(ctx context.Context, heard map[string]memberState, since time.Time) {
+	for node.Wait(ctx, r.groups.host.Clock, probeInterval) == nil {
 		last, err := r.lastEntry()
 		if err != nil || !r.isBehindPeerLog(last) {
 			return
 		}
+		r.endSlowStart() // so that an election follows the deadline soon
 		answers, _, _ := r.queryMembers(ctx)
-		for _, m := range answers {
-			if !m.last.before(r.peerLogEnd) {
-				r.setPeerLogEndDeadline(r.groups.host.Clock.Now().Add(peerLogEndTimeout))
+		maps.Copy(heard, answers)
+		timeout := unfitPeerTimeout
+		for _, id := range slices.Sorted(maps.Keys(heard)) {
+			if m := heard[id]; !m.last.before(r.peerLogEnd) && !r.cannotLead(ctx, MemberName(id)) {
+				if timeout = peerLogEndTimeout; answers[id].leads {
+					since = m.at
+				}
 			}
 		}
+		r.setPeerLogEndDeadline(since.Add(timeout))
 	}
+}
+
+// cannotLead reports whether a member takes connections, and could not pass its log on. The probes of links.go would
+// notice that some seconds too late.
+func (r *Replica) cannotLead(ctx context.Context, member MemberName) bool {
+	address, err := r.groups.address(&r.cfg, member.HostID())
+	if err != nil {
+		return false
+	}
+	client := r.groups.client.Separate()
+	defer client.Close()
+	probe := encodeProbe(r.cfg.HostID, fullProbeBytes)
+	body, err := client.CallWithin(ctx, fullProbeTimeout, address, MethodProcessID, probe)
+	report := decodeProbeResponse(body)
+	if report == nil {
+		return errors.Is(err, rpc.ErrUnknown) // large packets are lost. Earlier versions give no report
+	}
+	voters := r.members.latest().Voters
+	reached := slices.DeleteFunc(slices.Clone(voters), func(voter MemberName) bool {
+		return voter != member && voter != r.name && report.links[voter.HostID()] == linkDown
+	})
+	return len(reached) <= len(voters)/2 || report.full || isSlower(report.latency, r.groups.journal.Latency())
 }
 
 func (r *Replica) setPeerLogEndDeadline(end time.Time) { r.peerLogEndUntil.Store(&end) }
@@ -275,7 +320,7 @@ func (r *Replica) verifyLeaderTerm(term uint64) error {
 	if unheard == "" {
 		return nil
 	}
-	until := r.groups.host.Clock.Now().Add(peerLogEndTimeout)
+	until := r.groups.host.Clock.Now().Add(doubtTimeout)
 	r.noVoteUntil.Store(&until)
 	r.groups.host.Problems.Note(health.LeaderDoubted, r.cfg.Name,
 		fmt.Sprintf("a host says that it leads in term %d, of which %s has not heard", term, unheard))
