@@ -80,11 +80,21 @@ func (s stayingFaults) mustServe(frontend *member, group []*member) bool {
 		})
 }
 
-// misleads returns why a host must not lead a group, or nil. A link that fails only for new connections or large
-// packets does no harm until these are needed, and then the probes notice it.
+// evident leaves the hidden faults out. A link that fails only for new connections or large packets does no harm until
+// these are needed, and then the probes notice it.
+func (s stayingFaults) evident() stayingFaults {
+	return s.without(scenario.NoNewConnections).without(scenario.SmallOnly)
+}
+
+// hideFrom reports whether a link of a host within a group has only a hidden fault.
+func (s stayingFaults) hideFrom(host *member, group []*member) bool {
+	return slices.ContainsFunc(group, func(m *member) bool { return !s.linked(host, m) && s.evident().linked(host, m) })
+}
+
+// misleads returns why a host must not lead a group, or nil.
 func (s stayingFaults) misleads(leader *member, group []*member) error {
 	other := s.better(leader, group)
-	if other == nil || s.without(scenario.NoNewConnections).without(scenario.SmallOnly).better(leader, group) == nil {
+	if other == nil || s.evident().better(leader, group) == nil {
 		return nil
 	}
 	return fmt.Errorf("%s leads, although %s has better links or a faster disk", leader.spec.Name, other.spec.Name)

@@ -151,6 +151,10 @@ func (l *liveness) checkLeader(group string, leader *member, earlier []reign) er
 		return faults.misleads(leader, l.groups[group])
 	}
 	before := earlier[len(earlier)-1].host
+	// A leader may notice a hidden fault late, also just after the balancer has chosen it. A third move is flapping.
+	if leader != before && len(earlier) <= 2 && faults.hideFrom(before, l.groups[group]) {
+		return faults.misleads(leader, l.groups[group])
+	}
 	if slices.ContainsFunc(earlier, func(r reign) bool { return r.host == leader }) {
 		return fmt.Errorf("%s is elected again, after %s", leader.spec.Name, before.spec.Name)
 	}
@@ -163,7 +167,7 @@ func (l *liveness) checkLeader(group string, leader *member, earlier []reign) er
 	if len(members) > 1 && !slices.Equal(members, l.groups[group]) { // a replica moves to another host
 		return nil
 	}
-	if !evens && faults.works(before) && faults.better(before, l.groups[group]) == nil {
+	if !evens && faults.works(before) {
 		return fmt.Errorf("%s takes the lead from %s without a reason", leader.spec.Name, before.spec.Name)
 	}
 	return faults.misleads(leader, l.groups[group])

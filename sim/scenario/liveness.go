@@ -108,6 +108,9 @@ func (d *drawer) liveness() {
 		for _, outsider := range d.outsiders() {
 			d.leaveBroken(outsider)
 		}
+		if l := d.Liveness; !d.Topology.Together && d.random.IntN(3) == 0 { // it then has no connections and no caches
+			l.Before = append(l.Before, Fault{Kind: Power, At: l.At, On: []string{d.pick(RoleFrontend)}})
+		}
 	case chance < coreChance+catchUpChance:
 		d.Liveness = d.faultsBefore(1 + d.random.IntN(faultsBeforeMax))
 		d.Liveness.CatchUp = true
