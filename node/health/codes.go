@@ -302,7 +302,8 @@ var kinds = map[Code]kind{
 	SecretLost: {severity: Warning, remedy: "Set the secret again, with the command named above."},
 	PolicyKeyUnknown: {severity: Warning,
 		remedy: "Correct the key, which may be misspelt, or remove the rule from the policy."},
-	HostDown: {severity: Warning, ofSubject: true, remedy: "Start the host again. If it ends again, read its log."},
+	HostDown: {severity: Warning, ofSubject: true, remedy: "Start the host again. If it ends again, read its log. " +
+		"If it runs, look at firewalls, routes and the MTU between it and the other hosts."},
 	// The other hosts notice a crash or a start some seconds apart.
 	LinkBroken: {severity: Critical, after: 4 * time.Second, ofSubject: true,
 		remedy: "Repair the network between the two hosts: look at firewalls for this port, at routes and the MTU, " +

@@ -51,13 +51,17 @@ func fitnessOf(host string, voters []MemberName, reports map[string]*hostReport)
 			return report.latency
 		}
 	}
+	f := fitness{commit: never}
 	var others []time.Duration
 	for _, voter := range voters {
-		if reports[host].links[voter.HostID()] == linkBoth {
+		state := reports[host].links[voter.HostID()]
+		if state == linkBoth { // a lossy link does not count, or the leadership would follow each of its outages
+			f.links++
+		}
+		if state&linkBoth == linkBoth {
 			others = append(others, latency(voter.HostID()))
 		}
 	}
-	f := fitness{links: len(others), commit: never}
 	if needed := len(voters) / 2; needed > 0 && len(others) >= needed {
 		slices.Sort(others)
 		f.commit = max(latency(host), others[needed-1]) // a commit always waits for the leader's disk (gate.go)
@@ -132,7 +136,8 @@ func (g *ranking) update(own fitness, voters []MemberName, reports map[string]*h
 			k.fitness = fitnessOf(voter.HostID(), voters, reports)
 		}
 		k.fitter, k.weaker = tally(k.fitter, k.beats(own)), tally(k.weaker, own.beats(k.fitness))
-		if k.barred = max(k.barred-1, 0); k.weaker == fitterRounds {
+		relapses := k.barred > 0 && (k.weaker > 0 || reports[voter.HostID()] == nil)
+		if k.barred = max(k.barred-1, 0); k.weaker == fitterRounds || relapses {
 			k.barred = unfitRounds
 		}
 		g.voters[voter], beaten = k, beaten || k.isFitter()

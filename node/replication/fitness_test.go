@@ -210,9 +210,9 @@ func TestALeaderStaysIfNoOtherHostIsFitter(t *testing.T) {
 func TestAHostWhoseFaultComesAndGoesGetsNoLeadership(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newFaultyCluster(t, 3)
-		for range 3 {
+		for _, outage := range []time.Duration{8 * time.Second, time.Second} {
 			c.lose(allPackets, 1, 2)
-			c.work(8 * time.Second)
+			c.work(outage)
 			c.losses.Clear()
 			c.work(20 * time.Second)
 			require.ErrorIs(t, c.hosts[0].replica.HandOver(t.Context(), c.hosts[1].name()), ErrChanged)
@@ -247,4 +247,26 @@ func TestAGroupWhoseDisksAreAllSlowKeepsALeader(t *testing.T) {
 			eventually(t, "a leader", func() bool { return c.hosts[1].replica.IsLeader() || c.hosts[2].replica.IsLeader() })
 		})
 	}
+}
+
+// The links to host-2 fail in turn, so each of the other hosts has the better links for a while.
+func TestLeadersDoNotFollowTheOutagesOfALossyHost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newFaultyCluster(t, 3)
+		outages := func(n int) uint64 {
+			for i := range 2 * n {
+				c.lose(allPackets, 2, i%2)
+				c.work(5 * time.Second)
+				c.losses.Clear()
+				c.work(3 * time.Second)
+			}
+			return c.leader(t).replica.Status().Term
+		}
+		term := outages(lossyOutages)
+		require.Equal(t, term, outages(5))
+		require.ErrorIs(t, c.leader(t).replica.HandOver(t.Context(), c.hosts[2].name()), ErrChanged)
+		require.Regexp(t, "host-2 runs, but host-0 .*: calls fail again and again", c.problems())
+		time.Sleep(time.Minute)
+		require.Empty(t, c.problems())
+	})
 }

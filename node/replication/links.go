@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -36,6 +37,9 @@ const (
 	suspectRounds   = 2
 	// freshRounds is how long a report or a call of another host describes the present.
 	freshRounds = 3
+	// A link is lossy after lossyOutages outages, until no probe has failed for lossyRounds.
+	lossyOutages = 3
+	lossyRounds  = 60
 )
 
 // links probes the other hosts of all groups of a process. Its methods may be called concurrently.
@@ -52,13 +56,32 @@ type links struct {
 type link struct {
 	// failure says why calls do not work, or is "". Any probe can set it, and only a full probe clears it.
 	failure     string
-	broken      bool // there is a failure although the other host runs
+	broken      bool // there is a fault although the other host runs
 	answers     bool // to the latest short probe
 	suspect     bool // since the latest full probe began
 	short, full bool // a probe is in flight
 	report      *hostReport
 	// The rounds in which the latest full probe began, the report arrived, and a probe of the other host arrived.
 	testedAt, reportedAt, calledAt int
+
+	// outages counts how often probes of one process began to fail. The latest probe failed in the round failedAt.
+	outages, failedAt int
+	process           uint64
+}
+
+// fail records a failed probe. begins is true if the previous probe of its kind has worked.
+func (k *link) fail(round int, begins bool, why string) {
+	if k.failure, k.failedAt = why, round; begins {
+		k.outages++
+	}
+}
+
+// fault says what is wrong with the link, or is "".
+func (k *link) fault() string {
+	if k.outages >= lossyOutages {
+		return cmp.Or(k.failure, "calls fail again and again")
+	}
+	return k.failure
 }
 
 // run probes the other hosts, and lets each replica compare them, until ctx ends.
@@ -105,9 +128,12 @@ func (l *links) beginRound(self string, addresses map[string]string) (probes []f
 			l.peers[id] = k
 		}
 		reached, missed := l.askOthers(id)
-		k.broken = k.failure != "" && (reached || l.round-k.calledAt <= freshRounds)
+		if l.round-k.failedAt > lossyRounds {
+			k.outages = 0
+		}
+		k.broken = k.fault() != "" && (reached || l.round-k.calledAt <= freshRounds)
 		if ends := (health.Link{From: self, To: id}); k.broken {
-			problems.Set(health.LinkBroken, ends.Subject(), ends.Text(address, k.failure))
+			problems.Set(health.LinkBroken, ends.Subject(), ends.Text(address, k.fault()))
 		} else {
 			problems.Clear(health.LinkBroken, ends.Subject())
 		}
@@ -132,7 +158,7 @@ func (l *links) askOthers(id string) (reached, missed bool) {
 	for _, k := range l.peers {
 		if report := l.freshReport(k); report != nil {
 			state, known := report.links[id]
-			reached, missed = reached || state > linkDown, missed || known && state == linkDown
+			reached, missed = reached || state&linkOut != 0, missed || known && state&linkOut == 0
 		}
 	}
 	return reached, missed
@@ -151,10 +177,13 @@ func (l *links) probeShort(ctx context.Context, k *link, self, address string) {
 	l.groups.client.GoWithin(ctx, shortProbeTimeout, address, MethodProcessID, request, func(body []byte, err error) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		if k.short, k.answers = false, isAnswer(err); !k.answers {
-			k.failure = rpc.Reason(err)
+		if !isAnswer(err) {
+			k.fail(l.round, k.answers, rpc.Reason(err))
 		}
-		k.report, k.reportedAt = decodeProbeResponse(body), l.round
+		k.short, k.answers, k.report, k.reportedAt = false, isAnswer(err), decodeProbeResponse(body), l.round
+		if process := (&decoder{b: body}).u64(); err == nil && process != k.process {
+			k.process, k.outages = process, 0 // a restart is no fault of the link
+		}
 	})
 }
 
@@ -170,9 +199,9 @@ func (l *links) probeFull(k *link, self, address string) {
 		case isAnswer(err):
 			k.failure = ""
 		case errors.Is(err, rpc.ErrNotSent):
-			k.failure = "new connections fail (" + rpc.Reason(err) + ")"
+			k.fail(l.round, k.failure == "", "new connections fail ("+rpc.Reason(err)+")")
 		default:
-			k.failure = "large packets are lost"
+			k.fail(l.round, k.failure == "", "large packets are lost")
 		}
 	})
 }
@@ -221,14 +250,17 @@ func (l *links) ownReport() *hostReport {
 	defer l.mu.Unlock()
 	own.links = make(map[string]linkState, len(l.peers))
 	for id, k := range l.peers {
-		switch {
-		case k.failure != "" || !k.answers:
-			own.links[id] = linkDown
-		case k.report != nil && k.report.links[l.self] == linkDown:
-			own.links[id] = linkOut
-		default:
-			own.links[id] = linkBoth
+		state, back := linkState(0), linkOut // an earlier version does not say whether it can call back
+		if k.failure == "" && k.answers {
+			state |= linkOut
 		}
+		if k.outages >= lossyOutages {
+			state |= linkLossyOut
+		}
+		if k.report != nil {
+			back = k.report.links[l.self] & (linkOut | linkLossyOut)
+		}
+		own.links[id] = state | back<<1
 	}
 	return own
 }

@@ -23,13 +23,16 @@ type hostReport struct {
 	links   map[string]linkState // by host id
 }
 
-// linkState says in which directions calls work between the reporting host and another host.
+// linkState has flags for the calls of the reporting host to another host (out), and for the calls back (in).
 type linkState byte
 
 const (
-	linkDown linkState = iota // the reporting host cannot call the other
-	linkOut                   // only the reporting host can call the other
-	linkBoth
+	linkOut linkState = 1 << iota // calls work now
+	linkIn
+	linkLossyOut // calls have failed again and again
+	linkLossyIn
+
+	linkBoth = linkOut | linkIn
 )
 
 // reportedLinksMax bounds the links in a report. A cell has fewer hosts.

@@ -247,7 +247,7 @@ func (r *Replica) cannotLead(ctx context.Context, member MemberName) bool {
 	}
 	voters := r.members.latest().Voters
 	reached := slices.DeleteFunc(slices.Clone(voters), func(voter MemberName) bool {
-		return voter != member && voter != r.name && report.links[voter.HostID()] == linkDown
+		return voter != member && voter != r.name && report.links[voter.HostID()]&linkOut == 0
 	})
 	return len(reached) <= len(voters)/2 || report.full || isSlower(report.latency, r.groups.journal.Latency())
 }
