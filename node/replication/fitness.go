@@ -15,7 +15,7 @@ import (
 // raft keeps a leader as long as a majority answers it, even if no client can call it or each commit waits for its
 // disk. So in each round of probes (links.go) a replica compares the other voters with itself. A voter is fitter
 //
-//  1. if it would commit much sooner, because the slower of the two has a slow disk, or else
+//  1. if it would commit much sooner, because the commits of this replica wait for a slow disk, or else
 //  2. if calls work in both directions between it and more of the voters.
 //
 // A leader hands over to a voter that stays fitter, and refuses to hand over to a voter that is less fit. A fault that

@@ -86,7 +86,7 @@ func drawPlan(seed uint64) searchPlan {
 	last := one(0, rng.IntN(members))
 	if rng.IntN(3) > 0 {
 		steps = append(steps, searchPlan{
-			{"mend-disk", unlucky, 0}, {"mend-links", unlucky, 0}, {"start", unlucky, 0},
+			{"heal-disk", unlucky, 0}, {"heal-links", unlucky, 0}, {"start", unlucky, 0},
 			{"wait", rng.IntN(one(10, 300, 2000)), 0},
 			drawOne(rng, searchStep{"crash", last, 0}, searchStep{"fill", last, 0}, searchStep{"slow", last, 400},
 				searchStep{drawOne(rng, "cut", "mute", "deafen"), last, one(last, host())},
@@ -107,10 +107,10 @@ func drawFaults(rng *rand.Rand, h, other int) []searchPlan {
 		{lost}, {late}, {crash, start},
 		{{drawOne(rng, "stop", "crash"), h, 0}, start},
 		{{"stop", h, 0}, drawOne(rng, lost, late, crash), start},
-		{{"fill", h, drawOne(rng, 0, 0, 1)}, {"mend-disk", h, 0}},
-		{{"slow", h, drawOne(rng, 20, 100, 400)}, {"mend-disk", h, 0}},
-		{{"cut", h, other}, {"mend-links", h, 0}},
-		{{drawOne(rng, "mute", "deafen", "close-port", "lose-large"), h, other}, {"mend-links", h, 0}},
+		{{"fill", h, drawOne(rng, 0, 0, 1)}, {"heal-disk", h, 0}},
+		{{"slow", h, drawOne(rng, 20, 100, 400)}, {"heal-disk", h, 0}},
+		{{"cut", h, other}, {"heal-links", h, 0}},
+		{{drawOne(rng, "mute", "deafen", "close-port", "lose-large"), h, other}, {"heal-links", h, 0}},
 		{{"lead", h, 0}},
 		{{"add", 0, 0}, {"promote", 0, 0}, {"remove", h, 0}},
 	}

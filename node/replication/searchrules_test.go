@@ -62,8 +62,8 @@ func (r *searchRun) describe() (text string) {
 // heal ends the faults of some hosts, and of the links between them.
 func (r *searchRun) heal(hosts []*searchHost) {
 	for _, h := range hosts {
-		h.mendDisk()
-		h.mendLinks(hosts)
+		h.healDisk()
+		h.healLinks(hosts)
 		h.messages.Store(nil)
 		h.crashIn.Store(0)
 	}

@@ -113,8 +113,8 @@ func (r *searchRun) take(s searchStep) {
 		h.disk.Load().SetCapacity(int64(s.b) * h.disk.Load().Used())
 	case "slow":
 		h.syncMs.Store(int64(s.b))
-	case "mend-disk":
-		h.mendDisk()
+	case "heal-disk":
+		h.healDisk()
 	case "cut":
 		r.breakRoutes(h, s.b, losesAll, losesAll)
 	case "mute":
@@ -125,8 +125,8 @@ func (r *searchRun) take(s searchStep) {
 		r.breakRoutes(h, s.b, 0, losesDials)
 	case "lose-large":
 		r.breakRoutes(h, s.b, losesLarge, losesLarge)
-	case "mend-links":
-		h.mendLinks(r.hosts[:])
+	case "heal-links":
+		h.healLinks(r.hosts[:])
 	case "lose-requests", "lose-answers", "delay-requests", "delay-answers", "repeat-requests":
 		h.messages.Store(&messageFault{s.verb, s.b})
 	case "heal-all":
@@ -148,14 +148,14 @@ func (r *searchRun) breakRoutes(h *searchHost, other int, out, in routeFault) {
 	}
 }
 
-func (h *searchHost) mendLinks(peers []*searchHost) {
+func (h *searchHost) healLinks(peers []*searchHost) {
 	for _, peer := range peers {
 		h.routes[peer.number].Store(0)
 		peer.routes[h.number].Store(0)
 	}
 }
 
-func (h *searchHost) mendDisk() {
+func (h *searchHost) healDisk() {
 	h.disk.Load().SetCapacity(1 << 40)
 	h.full.Store(false)
 	h.syncMs.Store(0)

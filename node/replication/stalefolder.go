@@ -208,7 +208,7 @@ func (r *Replica) startAfterVerification(heard map[string]memberState, all bool)
 }
 
 // trackPeerLogEnd moves the deadline of peerLogEnd, until the replica has all of that log itself. Only a leader extends
-// the deadline: a member that responds and crashes, again and again, would hold up a healthy majority for ever.
+// the deadline: a member that responds and crashes, again and again, would permanently stop a healthy majority.
 func (r *Replica) trackPeerLogEnd(ctx context.Context, heard map[string]memberState, since time.Time) {
 	for node.Wait(ctx, r.groups.host.Clock, probeInterval) == nil {
 		last, err := r.lastEntry()

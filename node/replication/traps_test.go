@@ -147,7 +147,7 @@ var traps = []struct{ trap, avoided, test string }{
 		"TestAReplicaVotesWhenTheSenderOfASnapshotIsGone",
 	},
 	{
-		"an entry waits for ever if followers answer only heartbeats",
+		"an entry gets no response if followers answer only heartbeats",
 		"Replica.stop ends the calls",
 		"TestALeaderStopsAlthoughItsEntryCannotCommit",
 	},

@@ -18,7 +18,7 @@ type runCopy struct {
 	segmentstore.Stored
 }
 
-// rotCopiesMin is how many copies a run must have to rot. Another fault may take one disk away for ever, and only two
+// rotCopiesMin is how many copies a run must have to rot. Another fault may destroy one disk, and only two
 // damaged copies together have every byte.
 const rotCopiesMin = 3
 

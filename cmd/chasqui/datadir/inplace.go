@@ -10,7 +10,7 @@ import (
 )
 
 // KeepInPlace exempts the files that a host overwrites from copy-on-write. New files are exempt already. Those of an
-// earlier release or of a copied folder are not, and the journal would reuse them forever. The folder must be claimed,
+// earlier release or of a copied folder are not, and the journal would keep reusing them. The folder must be claimed,
 // and its journal must not be open yet. wal.Open makes the new names durable.
 func KeepInPlace(host node.Host) error {
 	disk, ok := host.Disk.(node.CopyingDisk)
