@@ -63,7 +63,10 @@ func (r *Replica) housekeeping(ctx context.Context) {
 // endSlowStart sets the timeout after which this replica campaigns to what it is for all.
 func (r *Replica) endSlowStart() {
 	if err := r.configure(r.currentRaft().raft, func(conf *raft.ReloadableConfig) {
-		conf.HeartbeatTimeout, conf.ElectionTimeout = r.cfg.HeartbeatTimeout, r.cfg.HeartbeatTimeout
+		if conf.ElectionTimeout == conf.HeartbeatTimeout { // otherwise slow disks need it longer (adaptElections)
+			conf.ElectionTimeout = r.cfg.HeartbeatTimeout
+		}
+		conf.HeartbeatTimeout = r.cfg.HeartbeatTimeout
 	}); err != nil {
 		r.groups.host.Log.Error("cannot set the heartbeat timeout", "group", r.cfg.Name, "error", err)
 	}

@@ -189,9 +189,7 @@ func (l *links) probeShort(ctx context.Context, k *link, self, address string) {
 
 func (l *links) probeFull(k *link, self, address string) {
 	l.groups.tasks.Go("probe a new connection", func(ctx context.Context) {
-		client := l.groups.client.Separate()
-		defer client.Close()
-		_, err := client.CallWithin(ctx, fullProbeTimeout, address, MethodProcessID, encodeProbe(self, fullProbeBytes))
+		_, err := l.groups.sendFullProbe(ctx, self, address)
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		switch k.full = false; {
@@ -204,6 +202,13 @@ func (l *links) probeFull(k *link, self, address string) {
 			k.fail(l.round, k.failure == "", "large packets are lost")
 		}
 	})
+}
+
+// sendFullProbe sends a large probe on a new connection, and returns the response.
+func (n *Groups) sendFullProbe(ctx context.Context, self, address string) ([]byte, error) {
+	client := n.client.Separate()
+	defer client.Close()
+	return client.CallWithin(ctx, fullProbeTimeout, address, MethodProcessID, encodeProbe(self, fullProbeBytes))
 }
 
 // isAnswer reports whether the other host has responded to a call, if only with a refusal.

@@ -237,10 +237,7 @@ func (r *Replica) cannotLead(ctx context.Context, member MemberName) bool {
 	if err != nil {
 		return false
 	}
-	client := r.groups.client.Separate()
-	defer client.Close()
-	probe := encodeProbe(r.cfg.HostID, fullProbeBytes)
-	body, err := client.CallWithin(ctx, fullProbeTimeout, address, MethodProcessID, probe)
+	body, err := r.groups.sendFullProbe(ctx, r.cfg.HostID, address)
 	report := decodeProbeResponse(body)
 	if report == nil {
 		return errors.Is(err, rpc.ErrUnknown) // large packets are lost. Earlier versions give no report

@@ -22,8 +22,8 @@ func (j *Journal) Latency() time.Duration {
 	return longest
 }
 
-// Measure makes an idle journal write and sync its watermark again, so that Latency describes the present. It does not
-// wait for the disk.
+// Measure makes the journal write and sync its watermark again, so that Latency describes the present. The journal
+// skips that if it has written a frame since the previous call. Measure does not wait for the disk.
 func (j *Journal) Measure() {
 	select {
 	case j.measure <- struct{}{}:

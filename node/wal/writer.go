@@ -27,6 +27,7 @@ type writer struct {
 	current     *segment
 	end         int64  // where the next frame goes
 	sequence    uint64 // of the last frame
+	measured    uint64 // sequence at the latest Journal.Measure
 	previousCRC uint32 // CRC of the last frame's header
 
 	waiting            []*request            // dequeued, not completed; the first may be partly stored
@@ -107,7 +108,10 @@ func (w *writer) serve(ctx context.Context) {
 		case r := <-w.journal.queue:
 			w.waiting = append(w.waiting, r)
 		case <-w.journal.measure:
-			w.syncWatermark()
+			if w.measured == w.sequence {
+				w.syncWatermark()
+			}
+			w.measured = w.sequence
 		case <-w.idle.C():
 			w.flushIdle()
 		case <-ctx.Done():
