@@ -99,6 +99,9 @@ var attributes = slices.Concat(
 		{name: logExpiredAttribute, stats: true, named: true, show: func(v *view) string {
 			return strconv.FormatUint(v.stats.Missed, 10)
 		}},
+		{name: ourPrefix + "StoredBytes", stats: true, named: true, show: func(v *view) string {
+			return strconv.FormatInt(v.stats.Bytes, 10)
+		}},
 		{name: consumersAttribute, stats: true, named: true, show: func(v *view) string { return v.consumers }},
 		{name: schedulesAttribute, named: true, show: func(v *view) string { return v.schedules }},
 		{name: originsAttribute, named: true, show: func(v *view) string { return v.origins }},

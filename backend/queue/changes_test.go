@@ -51,7 +51,7 @@ func TestChangesAreThoseSinceTheLastCall(t *testing.T) {
 	m.AdvanceTime(nowMs)
 	require.Empty(t, take(0, 10), "a message that comes back without a command counts with the next one")
 	apply(orders, receive) // one was received before and goes to the dead-letter queue
-	require.Equal(t, []Change{{Partition: orders, Received: 2, DeadLetters: 1, Visible: -2, Messages: -1}}, take(0, 10))
+	require.Equal(t, []Change{{Partition: orders, Received: 2, DeadLetters: 1, Visible: -2}}, take(0, 10))
 
 	apply(orders, send)
 	apply(others, send)

@@ -486,8 +486,7 @@ func (p *partition) lagStats() Stats {
 	if p.ownsLog() && p.counters().Received == 0 {
 		sentMs = 0 // no consumer waits for them: the log is only for its groups
 	}
-	return Stats{Missed: missed, Visible: lag,
-		Bytes: int64(float64(p.log.segments.bytes) * float64(lag) / float64(p.log.segments.messages)), OldestSentMs: sentMs}
+	return Stats{Missed: missed, Visible: lag, OldestSentMs: sentMs}
 }
 
 // peekNext calls add with the next messages of the log, or with those behind a number that it gave one, until add

@@ -147,8 +147,10 @@ func (m *State) partition(id PartitionID) *partition { return m.partitions[id] }
 type lookAhead struct {
 	p     *partition
 	nowMs int64
-	// inFlight, delayed, total and bytes are the counts at nowMs. Messages that are marked for a move count only in bytes.
+	// inFlight, delayed, total and bytes are the counts at nowMs. Messages that are marked for a move count only in bytes
+	// and in moving.
 	inFlight, delayed, total int
+	moving                   int
 	bytes                    int64
 	// firstSeq is the sequence number of the first message left. All lower ones have expired by nowMs. On a standard
 	// queue some higher ones may have expired too.
@@ -168,7 +170,7 @@ type lookAhead struct {
 func (p *partition) lookAhead(nowMs int64) *lookAhead {
 	l := &lookAhead{
 		p: p, nowMs: nowMs, inFlight: p.fairness.inFlight, delayed: p.delayed, total: p.messages.Len() - p.moves.Len(),
-		bytes: p.bytes, firstSeq: math.MaxUint64,
+		moving: p.moves.Len(), bytes: p.bytes, firstSeq: math.MaxUint64,
 	}
 	p.hidden.AscendLessThan(timeKey{visibleAtMs: nowMs + 1}, func(at timeKey) bool {
 		l.appeared = append(l.appeared, at)
@@ -183,6 +185,7 @@ func (p *partition) lookAhead(nowMs int64) *lookAhead {
 		l.bytes -= int64(oldest.content.size())
 		l.unread += uint64(boolToInt(p.undelivered(&oldest)))
 		if oldest.move != 0 {
+			l.moving--
 			return true
 		}
 		l.expired = append(l.expired, oldest)
@@ -199,7 +202,9 @@ func (p *partition) lookAhead(nowMs int64) *lookAhead {
 		m := p.mustGet(at.seq)
 		l.bytes -= int64(m.content.size())
 		l.unread += uint64(boolToInt(p.undelivered(&m)))
-		if m.move == 0 {
+		if m.move != 0 {
+			l.moving--
+		} else {
 			l.total--
 			if m.hidden(nowMs) {
 				l.unhide(m.receives == 0)

@@ -16,7 +16,7 @@ import (
 //
 //	1. a receive marks the message for a
 //	   move: it gets a move number, and is
-//	   not delivered or counted any more
+//	   in flight until step 3
 //	                                        2. KindTransfer stores it, and remembers the
 //	                                           origin's move number; later transfers with
 //	                                           that number or a lower one store nothing

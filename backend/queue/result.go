@@ -150,12 +150,12 @@ func (m *Message) Handle() Handle { return Handle{Seq: m.Seq, Receive: m.Receive
 
 // Stats are the counts of one partition at one time.
 type Stats struct {
-	// Visible, InFlight and Delayed count messages by state.
+	// Visible, InFlight and Delayed count messages by state. A message on its way to another queue is in flight.
 	Visible, InFlight, Delayed int
 	// OldestSentMs is when the oldest message came into the queue, 0 if there is none. On a standard queue, messages that
 	// were received three times do not count as long as there are others.
 	OldestSentMs int64
-	// Bytes is the size of all bodies and attributes.
+	// Bytes is the size of all stored bodies and attributes. A log counts for its own queue, and not for its groups.
 	Bytes int64
 	// Missed counts the messages that expired unread, or that a log has removed before the partition came to them.
 	Missed uint64

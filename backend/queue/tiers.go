@@ -113,10 +113,13 @@ func (p *partition) stats(nowMs int64) Stats {
 		lag := p.lagStats()
 		stats.Add(&lag)
 	}
+	if p.ownsLog() {
+		stats.Bytes += p.log.segments.bytes
+	}
 	if p.messages.Len() > 0 { // lists look at very many partitions, and most are empty
 		later := p.lookAhead(nowMs)
 		stats.Add(&Stats{
-			Visible: later.visible(), InFlight: later.inFlight, Delayed: later.delayed,
+			Visible: later.visible(), InFlight: later.inFlight + later.moving, Delayed: later.delayed,
 			OldestSentMs: later.oldestSentMs(), Bytes: later.bytes, Missed: later.expiredUnread(),
 		})
 	}

@@ -52,6 +52,8 @@ var table = []series{
 		value: func(r *Row, _ int64) float64 { return float64(r.Visible) }},
 	{name: "messages", labels: `,state="in_flight"`, value: func(r *Row, _ int64) float64 { return float64(r.InFlight) }},
 	{name: "messages", labels: `,state="delayed"`, value: func(r *Row, _ int64) float64 { return float64(r.Delayed) }},
+	{name: "stored_bytes", kind: "gauge", help: "Size of the stored messages, without their replicas",
+		value: func(r *Row, _ int64) float64 { return float64(r.Bytes) }},
 	{name: "oldest_message_age_seconds", kind: "gauge",
 		help: "Age of the oldest message; one that was received three times does not count on a standard queue",
 		value: func(r *Row, nowMs int64) float64 {
@@ -145,6 +147,6 @@ func ParseFilter(parameters url.Values) (f Filter, err error) {
 
 // Wants reports whether a row is shown.
 func (f *Filter) Wants(r *Row, nowMs int64) bool {
-	return r.Queue != "" && (f.Active == 0 || r.Visible+r.InFlight+r.Delayed > 0 || nowMs-r.LastMs <
-		f.Active.Milliseconds())
+	return r.Queue != "" && (f.Active == 0 || r.Visible+r.InFlight+r.Delayed > 0 || r.Bytes > 0 ||
+		nowMs-r.LastMs < f.Active.Milliseconds())
 }

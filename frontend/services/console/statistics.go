@@ -41,6 +41,7 @@ type queueView struct {
 	InFlight int    `json:"inFlight"`
 	Delayed  int    `json:"delayed"`
 	Oldest   int64  `json:"oldest"`
+	Bytes    int64  `json:"bytes"`
 	Groups   int    `json:"groups"` // of a FIFO queue, with messages in flight
 	rates
 	Spark []int `json:"spark,omitempty"`
@@ -60,7 +61,7 @@ func (c *Console) view(nowMs int64, q *partitions.QueueStats) queueView {
 	return queueView{
 		id:      q.ID,
 		Account: q.Account, Name: q.Name, FIFO: q.FIFO, Visible: q.Visible, InFlight: q.InFlight, Delayed: q.Delayed,
-		Oldest: q.OldestSentMs, Groups: q.GroupsInFlight, rates: s.now(),
+		Oldest: q.OldestSentMs, Bytes: q.Bytes, Groups: q.GroupsInFlight, rates: s.now(),
 	}
 }
 

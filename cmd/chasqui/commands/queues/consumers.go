@@ -5,15 +5,12 @@ package queues
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"strconv"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
-	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
-	"github.com/aws/smithy-go"
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
@@ -133,22 +130,17 @@ type queueConsumer struct {
 // useOf returns who receives from a queue, and how many messages expired unread. The first is nil, or the second "", if
 // the service does not tell: SQS does not, and others tell the owner only.
 func useOf(ctx context.Context, c *access.Connection, url *string) (by *queueConsumers, expired string, err error) {
-	got, err := c.GetQueueAttributes(ctx, &sqs.GetQueueAttributesInput{
-		QueueUrl: url, AttributeNames: []types.QueueAttributeName{consumersAttribute, expiredAttribute},
-	})
-	if refusal := smithy.APIError(nil); errors.As(err, &refusal) && refusal.ErrorCode() == "InvalidAttributeName" {
-		return nil, "", nil
-	}
+	got, err := ownAttributes(ctx, c, url, consumersAttribute, expiredAttribute)
 	if err != nil {
-		return nil, "", c.Explain(access.QueueName(*url), err)
+		return nil, "", err
 	}
-	if text, told := got.Attributes[consumersAttribute]; told {
+	if text, told := got[consumersAttribute]; told {
 		by = new(queueConsumers)
 		if err := json.Unmarshal([]byte(text), by); err != nil {
 			return nil, "", fmt.Errorf("read the consumers of the queue: %w", err)
 		}
 	}
-	return by, got.Attributes[expiredAttribute], nil
+	return by, got[expiredAttribute], nil
 }
 
 // print prints the consumers as a table below what stands there.

@@ -71,11 +71,13 @@ type queueLine struct {
 	Visible  string `json:"visible,omitempty"`
 	InFlight string `json:"in_flight,omitempty"`
 	Delayed  string `json:"delayed,omitempty"`
+	// StoredBytes is missing if the service does not tell it.
+	StoredBytes string `json:"stored_bytes,omitempty"`
 }
 
 type listCommand struct {
 	Prefix            string `arg:"" optional:"" help:"Name prefix."`
-	Counts            bool   `help:"Count each queue's messages." env:"CHASQUI_COUNTS"`
+	Counts            bool   `help:"Count each queue's messages and bytes." env:"CHASQUI_COUNTS"`
 	Deleted           bool   `help:"List deleted queues that can be restored, for administrators." env:"CHASQUI_DELETED"`
 	access.AdminFlags `embed:""`
 }
@@ -110,15 +112,15 @@ func (c *listCommand) Run(g *cli.Global, selected *kong.Context, q *Command) err
 	lines := []queueLine{}
 	header, rows := []string{"QUEUE"}, [][]string(nil)
 	if c.Counts {
-		header = []string{"QUEUE", "VISIBLE", "IN FLIGHT", "DELAYED"}
+		header = []string{"QUEUE", "VISIBLE", "IN FLIGHT", "DELAYED", "STORED"}
 	}
-	count := connection.Count
+	count := countEach(connection)
 	if c.Counts && len(urls) > 0 && q.ServedBy(g, selected, &c.ClusterFlags) {
 		if known := c.countAll(ctx, g, urls[0]); known != nil {
 			count = known
 		}
 	}
-	counted := make([]access.Counts, len(urls))
+	counted := make([]counts, len(urls))
 	if c.Counts {
 		err := access.ForEach(ctx, urls, func(ctx context.Context, i int) (err error) {
 			counted[i], err = count(ctx, urls[i])
@@ -133,42 +135,12 @@ func (c *listCommand) Run(g *cli.Global, selected *kong.Context, q *Command) err
 		row := []string{line.Name}
 		if c.Counts {
 			line.Visible, line.InFlight, line.Delayed = counted[i][0], counted[i][1], counted[i][2]
-			row = append(row, counted[i][:]...)
+			line.StoredBytes = counted[i][3]
+			row = append(row, line.Visible, line.InFlight, line.Delayed, readableSize(line.StoredBytes))
 		}
 		lines, rows = append(lines, line), append(rows, row)
 	}
 	return cli.Show(g.Stdout, q.Output, map[string]any{"queues": lines}, header, rows)
-}
-
-// countAll asks the cluster for the counts of all queues of an account, which one of its queues names. It returns a
-// function that knows them, or nil if the cluster cannot tell all of them.
-func (c *listCommand) countAll(ctx context.Context, g *cli.Global,
-	url string) func(context.Context, string) (access.Counts, error) {
-	admin, err := access.Open(g, &c.ClusterFlags)
-	if err != nil {
-		return nil
-	}
-	defer admin.Close()
-	ctx, cancel := context.WithTimeout(ctx, access.CountTimeout)
-	defer cancel()
-	found, err := admin.Queues(ctx, access.AccountOf(url), c.Prefix)
-	if err != nil {
-		return nil
-	}
-	known := make(map[string]access.Counts, len(found))
-	for i := range found {
-		if found[i].Name == "" {
-			return nil // an earlier program made the queue, and it has not been used since
-		}
-		known[found[i].Name] = access.Counts{strconv.Itoa(found[i].Visible), strconv.Itoa(found[i].InFlight),
-			strconv.Itoa(found[i].Delayed)}
-	}
-	return func(_ context.Context, url string) (access.Counts, error) {
-		if of, ok := known[access.QueueName(url)]; ok {
-			return of, nil
-		}
-		return access.Counts{"0", "0", "0"}, nil // no slot has anything of a queue that was never used
-	}
 }
 
 type createCommand struct {
@@ -249,6 +221,11 @@ func (c *showCommand) Run(g *cli.Global, q *Command) error {
 	if attributes[logAttribute] != "" || expired != "" && expired != "0" {
 		attributes[expiredAttribute] = expired
 	}
+	stored, err := ownAttributes(ctx, connection, url, storedAttribute)
+	if err != nil {
+		return err
+	}
+	maps.Copy(attributes, stored)
 	tags, err := connection.ListQueueTags(ctx, &sqs.ListQueueTagsInput{QueueUrl: url})
 	if err != nil {
 		return connection.Explain(c.Name, err)
@@ -284,6 +261,8 @@ func readable(w io.Writer, name, value string) string {
 	ends := func(end string) bool { return strings.HasSuffix(name, end) }
 	switch {
 	case err != nil:
+	case name == storedAttribute:
+		return readableSize(value)
 	case ends("Timestamp"):
 		return cli.TimeFor(w, time.Unix(seconds, 0))
 	case ends("Timeout"), ends("Seconds"), ends("Period"), ends("Delay"):

@@ -19,6 +19,7 @@ import (
 	"chasqui/frontend/diagnosis"
 	"chasqui/metadata"
 	"chasqui/node"
+	"chasqui/node/bytesize"
 	"chasqui/node/rpc"
 )
 
@@ -57,14 +58,15 @@ const (
 
 // topLine is a queue in the table.
 type topLine struct {
-	Name       string  `json:"name"`
-	Visible    int     `json:"visible"`
-	InFlight   int     `json:"in_flight"`
-	Delayed    int     `json:"delayed"`
-	AgeSeconds int64   `json:"oldest_age_seconds"`
-	Sent       float64 `json:"sent_per_second"`
-	Received   float64 `json:"received_per_second"`
-	Deleted    float64 `json:"deleted_per_second"`
+	Name        string  `json:"name"`
+	Visible     int     `json:"visible"`
+	InFlight    int     `json:"in_flight"`
+	Delayed     int     `json:"delayed"`
+	AgeSeconds  int64   `json:"oldest_age_seconds"`
+	Sent        float64 `json:"sent_per_second"`
+	Received    float64 `json:"received_per_second"`
+	Deleted     float64 `json:"deleted_per_second"`
+	StoredBytes int64   `json:"stored_bytes"`
 
 	// measured says that the rates are known, and byGroups that only the consumer groups of a log receive the messages.
 	measured, byGroups bool
@@ -135,7 +137,7 @@ func (c *TopCommand) show(ctx context.Context, g *cli.Global, clock node.Clock, 
 		}
 		header, rows := topColumns, topRows(lines)
 		if terminal {
-			header, rows = cli.Fit(columns-1, topColumns, topShort, rows)
+			header, rows = fitTop(columns-1, rows)
 		}
 		switch {
 		case once && !first:
@@ -155,10 +157,23 @@ func (c *TopCommand) show(ctx context.Context, g *cli.Global, clock node.Clock, 
 	}
 }
 
-var topColumns = []string{"QUEUE", "VISIBLE", "IN FLIGHT", "DELAYED", "OLDEST", "SENT/S", "RECEIVED/S", "DELETED/S"}
+var topColumns = []string{"QUEUE", "VISIBLE", "IN FLIGHT", "DELAYED", "OLDEST", "SENT/S", "RECEIVED/S", "DELETED/S",
+	"STORED"}
 
 // topShort are the same titles for a narrow terminal.
-var topShort = []string{"QUEUE", "VISIBLE", "FLIGHT", "DELAYED", "OLDEST", "SENT/S", "RECV/S", "DEL/S"}
+var topShort = []string{"QUEUE", "VISIBLE", "FLIGHT", "DELAYED", "OLDEST", "SENT/S", "RECV/S", "DEL/S", "STORED"}
+
+// fitTop returns the table for a terminal. It leaves out the last column before it shortens names.
+func fitTop(columns int, rows [][]string) ([]string, [][]string) {
+	shown := len(topColumns)
+	if slices.ContainsFunc(cli.Table(topShort, rows), func(line string) bool { return len(line) > columns }) {
+		shown--
+	}
+	for i := range rows {
+		rows[i] = rows[i][:shown]
+	}
+	return cli.Fit(columns, topColumns[:shown], topShort[:shown], rows)
+}
 
 // topHeader is the number of lines above the queues.
 const topHeader = 3
@@ -179,7 +194,7 @@ func topRows(lines []topLine) (rows [][]string) {
 		if l.measured {
 			row = append(row[:5], rate(l.Sent), rate(l.Received), rate(l.Deleted))
 		}
-		rows = append(rows, row)
+		rows = append(rows, append(row, bytesize.Size(l.StoredBytes).String()))
 	}
 	return rows
 }
@@ -221,7 +236,7 @@ func (t *top) look(ctx context.Context, now time.Time, count int) ([]topLine, st
 		q := &found[i]
 		lines[i] = topLine{
 			Name: q.Name, Visible: q.Visible, InFlight: q.InFlight, Delayed: q.Delayed, measured: t.before != nil,
-			byGroups: partitions.ReadByGroups(q.Visible, q.OldestSentMs),
+			byGroups: partitions.ReadByGroups(q.Visible, q.OldestSentMs), StoredBytes: q.Bytes,
 		}
 		if q.OldestSentMs > 0 {
 			lines[i].AgeSeconds = max(0, now.UnixMilli()-q.OldestSentMs) / 1000

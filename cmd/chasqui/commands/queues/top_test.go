@@ -54,7 +54,8 @@ func (f *fakeQueues) Work(context.Context, []uint16) (map[uint64]backend.QueueWo
 func TestTopCountsFromOneLookToTheNext(t *testing.T) {
 	now := time.Unix(1000, 0)
 	stats := func(id uint64, name string, visible int, sent, received uint64) partitions.QueueStats {
-		return partitions.QueueStats{ID: id, Name: name, Stats: queue.Stats{Visible: visible, OldestSentMs: 910_000},
+		return partitions.QueueStats{ID: id, Name: name,
+			Stats:    queue.Stats{Visible: visible, Bytes: int64(visible) << 10, OldestSentMs: 910_000},
 			Counters: queue.Counters{Sent: sent, Received: received}}
 	}
 	queues := &fakeQueues{stats: []partitions.QueueStats{stats(1, "quiet", 9, 100, 100), stats(2, "busy", 1, 100, 100),
@@ -62,7 +63,7 @@ func TestTopCountsFromOneLookToTheNext(t *testing.T) {
 	look := &top{queues: queues, by: "rate"}
 	lines, _, err := look.look(t.Context(), now, 10)
 	require.NoError(t, err)
-	require.Equal(t, "quiet  9        0          0        1m30s   ...     ...         ...",
+	require.Equal(t, "quiet  9        0          0        1m30s   ...     ...         ...        9KiB",
 		cli.Table(topColumns, topRows(lines))[2], "nothing is measured yet")
 	require.Equal(t, []string{"quiet grows by 20 a second, 9 wait"}, look.attention(3))
 
@@ -74,10 +75,10 @@ func TestTopCountsFromOneLookToTheNext(t *testing.T) {
 	require.Equal(t, queue.ByLast, queues.by)
 	require.Equal(t, "4 queues by rate; messages: 109 visible, 0 in flight, 0 delayed", total)
 	require.Equal(t, []string{
-		"QUEUE  VISIBLE  IN FLIGHT  DELAYED  OLDEST  SENT/S  RECEIVED/S  DELETED/S",
-		"busy   1        0          0        1m32s   20      10          0",
-		"deep   99       0          0        1m32s   0       0           0",
-		"quiet  9        0          0        1m32s   0       0           0",
+		"QUEUE  VISIBLE  IN FLIGHT  DELAYED  OLDEST  SENT/S  RECEIVED/S  DELETED/S  STORED",
+		"busy   1        0          0        1m32s   20      10          0          1KiB",
+		"deep   99       0          0        1m32s   0       0           0          99KiB",
+		"quiet  9        0          0        1m32s   0       0           0          9KiB",
 	}, cli.Table(topColumns, topRows(lines)))
 
 	require.Contains(t, cli.Table(topColumns, topRows([]topLine{{Name: "log", Visible: 2000, byGroups: true}}))[1],

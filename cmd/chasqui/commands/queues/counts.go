@@ -1,0 +1,95 @@
+//go:build !wasip1
+
+package queues
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"sync/atomic"
+
+	"github.com/aws/aws-sdk-go-v2/service/sqs"
+	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
+	"github.com/aws/smithy-go"
+
+	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/commands/access"
+	"chasqui/node/bytesize"
+)
+
+const storedAttribute = ourPrefix + "StoredBytes"
+
+// counts are the visible, in-flight and delayed messages of a queue, and its stored bytes or "".
+type counts [4]string
+
+// counter returns the counts of a queue. It may be called concurrently.
+type counter func(ctx context.Context, url string) (counts, error)
+
+// countEach returns a counter that asks the service for each queue.
+func countEach(c *access.Connection) counter {
+	const inFlight, delayed = visibleAttribute + "NotVisible", visibleAttribute + "Delayed"
+	var withoutBytes atomic.Bool
+	return func(ctx context.Context, url string) (counts, error) {
+		if !withoutBytes.Load() {
+			got, err := ownAttributes(ctx, c, &url, visibleAttribute, inFlight, delayed, storedAttribute)
+			if got != nil || err != nil {
+				return counts{got[visibleAttribute], got[inFlight], got[delayed], got[storedAttribute]}, err
+			}
+			withoutBytes.Store(true)
+		}
+		got, err := c.Count(ctx, url)
+		return counts{got[0], got[1], got[2]}, err
+	}
+}
+
+// countAll asks the cluster for the counts of all queues of an account, which one of its queues names. It returns a
+// counter that knows them, or nil if the cluster cannot tell all of them.
+func (c *listCommand) countAll(ctx context.Context, g *cli.Global, url string) counter {
+	admin, err := access.Open(g, &c.ClusterFlags)
+	if err != nil {
+		return nil
+	}
+	defer admin.Close()
+	ctx, cancel := context.WithTimeout(ctx, access.CountTimeout)
+	defer cancel()
+	found, err := admin.Queues(ctx, access.AccountOf(url), c.Prefix)
+	if err != nil {
+		return nil
+	}
+	known := make(map[string]counts, len(found))
+	for i := range found {
+		if found[i].Name == "" {
+			return nil // an earlier program made the queue, and it has not been used since
+		}
+		known[found[i].Name] = counts{strconv.Itoa(found[i].Visible), strconv.Itoa(found[i].InFlight),
+			strconv.Itoa(found[i].Delayed), strconv.FormatInt(found[i].Bytes, 10)}
+	}
+	return func(_ context.Context, url string) (counts, error) {
+		if of, ok := known[access.QueueName(url)]; ok {
+			return of, nil
+		}
+		return counts{"0", "0", "0", "0"}, nil // no slot has anything of a queue that was never used
+	}
+}
+
+// ownAttributes asks for attributes that SQS does not have. It returns nil if the service does not know all names.
+func ownAttributes(ctx context.Context, c *access.Connection, url *string,
+	names ...types.QueueAttributeName) (map[string]string, error) {
+	got, err := c.GetQueueAttributes(ctx, &sqs.GetQueueAttributesInput{QueueUrl: url, AttributeNames: names})
+	if refusal := smithy.APIError(nil); errors.As(err, &refusal) && refusal.ErrorCode() == "InvalidAttributeName" {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, c.Explain(access.QueueName(*url), err)
+	}
+	return got.Attributes, nil
+}
+
+// readableSize returns a number of bytes with a unit, or "-" if the number is missing.
+func readableSize(number string) string {
+	bytes, err := strconv.ParseInt(number, 10, 64)
+	if err != nil {
+		return "-"
+	}
+	return bytesize.Size(bytes).String()
+}
