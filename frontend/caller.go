@@ -36,6 +36,8 @@ type caller struct {
 	pinnedQueue *catalog.Queue
 	// operator names an operator at the web console. No policy applies to operators.
 	operator string
+	// visitAction is the action that a visitor of the web console has asked for. It is "" for all other callers.
+	visitAction string
 	// recheck is nil unless a service has authenticated the caller by a secret of the queue. It returns an error if
 	// that does not hold for a record.
 	recheck func(record *catalog.Queue) error

@@ -34,6 +34,11 @@ func (s *Server) deleteMessage(ctx context.Context, c *caller,
 	if q.Entry.ReceiptHandle == "" {
 		return nil, missingParameter("ReceiptHandle")
 	}
+	if c.visitAction != "" {
+		if done, err := s.removeForVisitor(ctx, c, q.Entry.ReceiptHandle); done || err != nil {
+			return protocol.Empty{}, err
+		}
+	}
 	return s.applyToMessage(ctx, c, queue.KindDelete, handleEntry{receiptHandle: q.Entry.ReceiptHandle})
 }
 

@@ -39,6 +39,8 @@ type Catalog interface {
 	// deadLetter.
 	ListSources(ctx context.Context, account, deadLetter, after string, limit int) (names []string, next string, err error)
 	MarkPurged(ctx context.Context, account, name string) (*catalog.Queue, error)
+	// NoteRemoval adds the removal of a message to the audit trail.
+	NoteRemoval(ctx context.Context, record *catalog.Queue, removal catalog.Removal) error
 	// WithdrawPurge undoes the MarkPurged that returned record, so that the purge can be repeated at once.
 	WithdrawPurge(ctx context.Context, record *catalog.Queue) error
 }

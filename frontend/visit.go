@@ -34,7 +34,10 @@ func (s *Server) Visit(r *http.Request, v *Visitor, name string, body []byte) (s
 			account: v.Account, requestID: id.String(), binaryID: queue.RequestID(id), began: s.host.Clock.Now(),
 		},
 		principal: v.Principal, operator: v.Operator, baseURL: v.Base, httpRequest: r, remote: r.RemoteAddr,
-		bodyBytes: len(body),
+		bodyBytes: len(body), visitAction: name,
+	}
+	if name == deadLetterAction {
+		name = "DeleteMessage"
 	}
 	action, response, err := s.visit(r, c, name, body)
 	if err == nil && c.api != nil {

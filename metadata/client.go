@@ -121,6 +121,14 @@ func (c *Client) WithdrawPurge(ctx context.Context, record *catalog.Queue) error
 	return err
 }
 
+// NoteRemoval adds the removal of a message to the audit trail. It needs feature.Removals.
+func (c *Client) NoteRemoval(ctx context.Context, record *catalog.Queue, removal catalog.Removal) error {
+	_, err := c.change(ctx, "note the removal of a message from", &catalog.Command{
+		Kind: catalog.KindNoteRemoval, Account: record.Account, Name: record.Name, Removal: removal,
+	})
+	return err
+}
+
 func (c *Client) change(ctx context.Context, verb string, command *catalog.Command) (*catalog.Queue, error) {
 	if err := c.prepare(ctx, command); err != nil {
 		return nil, fmt.Errorf("%s queue: %w", verb, err)

@@ -162,6 +162,13 @@ func (l *Log) Record(atMs int64, c *queue.Command, result *queue.Result) {
 		for _, move := range result.MovesStarted {
 			add(DeadLettered, unknown, move.Seq, uint32(move.Number))
 		}
+	case queue.KindRemove:
+		if !c.Remove.DeadLetter && slices.Contains(result.Codes, queue.OK) {
+			add(Deleted, unknown, c.Remove.Seq, queue.AnyReceipt)
+		}
+		for _, move := range result.MovesStarted {
+			add(DeadLettered, unknown, move.Seq, uint32(move.Number))
+		}
 	case queue.KindTransfer:
 		for i := range c.Transfer.Messages {
 			// The number of the move tells a message that comes back from a transfer that is repeated.

@@ -27,6 +27,14 @@ func (c *Client) Delete(ctx context.Context, record *catalog.Queue, handles []Ha
 		})
 }
 
+// Remove takes a received message out of a queue that has a leader. The code is that of queue.KindRemove.
+func (c *Client) Remove(ctx context.Context, record *catalog.Queue, partition int,
+	remove queue.Remove) (queue.Code, error) {
+	codes, err := c.onMessages(ctx, record, 1, func(int) int { return partition },
+		func(command *queue.Command, _ int) { command.Kind, command.Remove = queue.KindRemove, &remove })
+	return codes[0], err
+}
+
 // VisibilityChange sets the visibility timeout of a message of a queue.
 type VisibilityChange struct {
 	Handle

@@ -115,6 +115,8 @@ func (p *partition) updateCounters(c *Command, result *Result, messages int) {
 			return
 		}
 		n.Deleted, n.DeleteRequests = uint64(messages-p.messages.Len()), 1
+	case KindRemove:
+		n.Deleted = uint64(messages - p.messages.Len())
 	case KindVisibility:
 		n.VisibilityRequests = 1
 	default:

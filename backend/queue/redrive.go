@@ -110,6 +110,11 @@ func (p *partition) deadLetterIfExhausted(m message) []StartedMove {
 	if !p.receivesExhausted(&m) {
 		return nil
 	}
+	return p.deadLetterNow(m)
+}
+
+// deadLetterNow is deadLetter for a message that may be in flight.
+func (p *partition) deadLetterNow(m message) []StartedMove {
 	visible := m
 	visible.visibleAtMs = p.advancedMs
 	p.update(m, visible)

@@ -94,6 +94,8 @@ func (t *appliedText) input(c *queue.Command) {
 			t.entry("seq", change.Handle.Seq, "receive", change.Handle.Receive, "visibilityMs", change.VisibilityMs)
 			t.further(change.Failed, "failed", true)
 		}
+	case queue.KindRemove:
+		t.entry("seq", c.Remove.Seq, "deadLetter", c.Remove.DeadLetter)
 	case queue.KindTransfer:
 		t.entry("origin", fmt.Sprintf("%d.%d", c.Transfer.Origin.Queue, c.Transfer.Origin.Partition))
 		for i := range c.Transfer.Messages {

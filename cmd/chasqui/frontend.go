@@ -149,6 +149,7 @@ func (c *frontendCommand) start(g *cli.Global, p *role, keyring *encryption.Keyr
 		p.run("sealed-messages", func() error { return refuseSealed(p.host, client) })
 	}
 	peek.Serve(p.server, server.PeekFor)
+	peek.ServeRemovals(p.server, server.RemoveFor)
 	server.SetRateLimits(limits)
 	if c.Auth == "on" {
 		if known == nil {

@@ -70,6 +70,12 @@ func (w *World) MarkPurged(ctx context.Context, account, name string) (*catalog.
 		Name: name, CooldownMs: 60_000})
 }
 
+func (w *World) NoteRemoval(ctx context.Context, record *catalog.Queue, removal catalog.Removal) error {
+	_, err := w.Apply(&catalog.Command{Actor: metadata.ActorOf(ctx), Kind: catalog.KindNoteRemoval,
+		Account: record.Account, Name: record.Name, Removal: removal})
+	return err
+}
+
 func (w *World) WithdrawPurge(ctx context.Context, record *catalog.Queue) error {
 	_, err := w.Apply(&catalog.Command{Actor: metadata.ActorOf(ctx), Kind: catalog.KindMarkPurged, Account: record.Account,
 		Name: record.Name, IfVersion: record.Version})

@@ -67,13 +67,15 @@ const (
 	KindNoteBackup   Kind = 30
 	KindImportQueue  Kind = 31
 	KindFinishImport Kind = 32
+	// KindNoteRemoval only leaves an Event: an operator has taken a message out of a queue.
+	KindNoteRemoval Kind = 33
 )
 
 // Command is one change of the catalog. Only the fields that Kind needs are set. The others are zero.
 type Command struct {
 	RequestID RequestID
 	Kind      Kind
-	// Account and Name name the queue (kinds 1 to 4, 7, 31 and 32).
+	// Account and Name name the queue (kinds 1 to 4, 7, and 31 to 33).
 	Account, Name string
 	// Patch has the given attributes. CreateQueue applies them to the defaults, and SetAttributes to the present
 	// ones.
@@ -131,6 +133,8 @@ type Command struct {
 	// attributes and tags.
 	Note     BackupNote
 	Imported ImportedFields
+	// Removal is what NoteRemoval records.
+	Removal Removal
 }
 
 const (
@@ -151,6 +155,8 @@ func (c *Command) Level() int {
 		}
 	}
 	switch {
+	case c.Kind == KindNoteRemoval:
+		return feature.Removals
 	case c.Imported.ExtensionMs != 0:
 		return max(level, feature.RetentionExtensions)
 	case c.Kind >= KindNoteBackup:
@@ -178,7 +184,7 @@ func (c *Command) Level() int {
 func (c *Command) Queue() (account, name string, ok bool) {
 	switch c.Kind {
 	case KindCreateQueue, KindSetAttributes, KindDeleteQueue, KindMarkPurged, KindRestoreQueue, KindImportQueue,
-		KindFinishImport:
+		KindFinishImport, KindNoteRemoval:
 		return c.Account, c.Name, true
 	case KindBeginMigration, KindGrowQueue:
 		return c.Migration.Account, c.Migration.Name, true

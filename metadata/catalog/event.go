@@ -173,6 +173,8 @@ func (e *Event) describeQueue(command *Command) {
 		if command.IfVersion != 0 {
 			e.Name = "WithdrawPurge"
 		}
+	case KindNoteRemoval:
+		e.Name, e.Changed = command.Removal.Describe()
 	case KindRestoreQueue:
 		e.Name = "RestoreQueue"
 	case KindBeginMigration:

@@ -111,6 +111,10 @@ var kinds = map[Kind]kind{
 		field:    func(f *msgpack.Fields, c *Command) { f.Record(&c.Imported) },
 		validate: (*Command).validateQueue, apply: (*Catalog).createQueue,
 	},
+	KindNoteRemoval: {
+		field:    func(f *msgpack.Fields, c *Command) { f.Record(&c.Removal) },
+		validate: (*Command).validateQueue, apply: (*Catalog).noteRemoval,
+	},
 	KindFinishImport: {
 		field:    noField,
 		validate: (*Command).validateQueue, apply: (*Catalog).setAttributes,

@@ -120,7 +120,7 @@ func (cs *catalogService) change(ctx context.Context, command *catalog.Command) 
 		cancel()
 		command.DataKey.AfterQueues = name != "" || err != nil // a shard that does not answer may have some
 	case catalog.KindSetAttributes, catalog.KindRestoreQueue, catalog.KindSetIdentity, catalog.KindSetVIPs,
-		catalog.KindNoteBackup, catalog.KindImportQueue, catalog.KindFinishImport:
+		catalog.KindNoteBackup, catalog.KindImportQueue, catalog.KindFinishImport, catalog.KindNoteRemoval:
 		command.CooldownMs = 0
 	case catalog.KindSetHostState, catalog.KindBeginMigration, catalog.KindChangeCell: // the catalog decides
 	case catalog.KindGrowQueue:

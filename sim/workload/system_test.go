@@ -139,6 +139,12 @@ func (s *system) Delete(_ context.Context, r metadata.DeleteRequest) (*catalog.Q
 		Deletion: catalog.Deletion{RestoreMs: restoreMs}})
 }
 
+func (s *system) NoteRemoval(_ context.Context, record *catalog.Queue, removal catalog.Removal) error {
+	_, err := s.change(&catalog.Command{Kind: catalog.KindNoteRemoval, Account: record.Account, Name: record.Name,
+		Removal: removal})
+	return err
+}
+
 func (s *system) MarkPurged(_ context.Context, account, name string) (*catalog.Queue, error) {
 	return s.change(&catalog.Command{Kind: catalog.KindMarkPurged, Account: account, Name: name, CooldownMs: cooldownMs})
 }

@@ -96,6 +96,7 @@ var methods = map[rpc.Method]struct{ name, role string }{
 	encryption.MethodBackup: {"keyring_backup", frontendHost},
 	encryption.MethodShare:  {"keyring_share", frontendHost},
 	peek.Method:             {"frontend_peek", frontendHost},
+	peek.MethodRemove:       {"frontend_remove", frontendHost},
 }
 
 // Describe returns the name of a method, and the role of the hosts that a process with ownRole calls with it.
@@ -201,6 +202,7 @@ var callers = map[rpc.Method][]string{
 	balancer.MethodPing:     {balancerHost},
 	metadata.MethodVIPs:     {balancerHost},
 	peek.Method:             {operator},
+	peek.MethodRemove:       {operator},
 	encryption.Method:       {operator},
 	encryption.MethodHolds:  {operator},
 	encryption.MethodRewrap: {operator},

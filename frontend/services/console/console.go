@@ -267,7 +267,7 @@ var actions = map[string]bool{
 	"CreateQueue": false, "SetQueueAttributes": false, "TagQueue": false, "UntagQueue": false, "SendMessage": false,
 	"DeleteMessage": false, "StartMessageMoveTask": false, "CancelMessageMoveTask": false, "PurgeQueue": true,
 	"DeleteQueue": true, "CreateTopic": false, "Subscribe": false, "Unsubscribe": false, "Publish": false,
-	"SetSubscriptionAttributes": false, "DeleteTopic": true,
+	"SetSubscriptionAttributes": false, "DeleteTopic": true, "DeadLetterMessage": false,
 }
 
 // serveAction executes an action of a user.

@@ -172,4 +172,8 @@ const (
 	// DeadLetterOrigins makes the dead letters of a subscription name it, and lets a move task choose by the origin of
 	// each message (queue.Returns).
 	DeadLetterOrigins = 10
+	// Removals lets operators take a message in flight out of its queue, and records that in the audit trail.
+	Removals = 10
+	// LateDeletes tells frontends, and their reports about consumers, which deletes came after the visibility timeout.
+	LateDeletes = 10
 )

@@ -27,7 +27,7 @@ import (
 	"chasqui/node/textfile"
 )
 
-// Command are the commands about messages. All but trace go through the SQS API.
+// Command are the commands about messages. All but trace and remove go through the SQS API.
 type Command struct {
 	access.Service `embed:""`
 
@@ -36,6 +36,7 @@ type Command struct {
 	Peek    peekCommand    `cmd:"" help:"Show messages without receiving them."`
 	Tail    tailCommand    `cmd:"" help:"Show new messages as they arrive, without receiving them."`
 	Delete  deleteCommand  `cmd:"" help:"Delete received messages."`
+	Remove  removeCommand  `cmd:"" help:"Delete a stuck message by its ID, or move it to the dead-letter queue."`
 	Cancel  cancelCommand  `cmd:"" help:"Cancel messages that are still delayed."`
 	Move    moveCommand    `cmd:"" help:"Move messages to another queue."`
 	Trace   traceCommand   `cmd:"" help:"Show the history of a message."`

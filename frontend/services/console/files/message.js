@@ -50,6 +50,7 @@ export function messagePage(view, account, name, partition, seq) {
           ${queue?.sources.length && !gone && message.handle ? html`<button disabled=${!ready || message.locked} @click=${() => sendBack(queue, [whole], () => {})}>Send back, edited…</button>`
             : html`<button disabled=${!ready || message.locked} @click=${() => sendMessage(queue, whole)}>Send again, edited…</button>`}
           <button disabled=${!ready || message.locked} @click=${() => copy(command(queue, whole))}>Copy as aws command</button>
+          ${queue?.attributes.RedrivePolicy && message.receives ? html`<button disabled=${!ready || gone || !message.handle} @click=${() => deadLetter(queue, message)}>Move to dead letters…</button>` : ''}
           <button disabled=${!ready || gone || !message.handle} @click=${() => remove(queue, message)}>Delete…</button></span></div>
         <p>${gone ? left(message) : state(message)}${message.locked ? ' This frontend does not have the key to decrypt it.' : ''}</p>
         ${ready ? html`<section><div class="head"><h2>Body</h2><span class="soft">${size(message.size)}</span><span class="choice" role="group" aria-label="Form of the body">${each(forms, (f) => f, (f) => html`<button aria-pressed=${String(f === form)} @click=${() => { form = f; view.draw(); }}>${f}</button>`)}</span></div>
@@ -153,6 +154,17 @@ async function copy(text) {
   } catch {
     openForm({ title: 'Copy this', submit: 'Close', wide: true, fields: () => html`<p><textarea rows="6" readonly autofocus .value=${text}></textarea></p>`, run: async () => {} });
   }
+}
+
+function deadLetter(queue, message) {
+  openForm({
+    title: 'Move this message to the dead-letter queue?', submit: 'Move it',
+    fields: () => html`<p>Consumers of this queue do not get it again, unless you send it back.</p>`,
+    async run() {
+      await act('DeadLetterMessage', { QueueUrl: queue.url, ReceiptHandle: message.handle }, queue);
+      return 'Moved.';
+    },
+  });
 }
 
 function remove(queue, message) {

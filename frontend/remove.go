@@ -1,0 +1,147 @@
+package frontend
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"chasqui/backend/partitions"
+	"chasqui/backend/queue"
+	"chasqui/frontend/apierror"
+	"chasqui/frontend/peek"
+	"chasqui/frontend/protocol"
+	"chasqui/metadata"
+	"chasqui/metadata/catalog"
+	"chasqui/node"
+	"chasqui/node/level/feature"
+	"chasqui/node/rpc"
+)
+
+// People can take a stuck message away from its consumers, in the console or with a command. Clients of the API cannot.
+
+// deadLetterAction is DeleteMessage for a visitor who wants the message in the dead-letter queue.
+const deadLetterAction = "DeadLetterMessage"
+
+// removeSearchMax is how many of a queue's oldest messages are searched for an ID.
+const removeSearchMax = queue.InFlightMax
+
+// removeForVisitor removes a received message by the handle of a peek. done is false if an ordinary delete will do.
+func (s *Server) removeForVisitor(ctx context.Context, c *caller, receipt string) (done bool, err error) {
+	record, err := s.queueOf(ctx, c)
+	if err != nil {
+		return false, err
+	}
+	handle, err := newReceiptCodec(record).decode(receipt)
+	if err != nil {
+		return false, err
+	}
+	client, deadLetter := s.partitionsFor(&c.requestState, record), c.visitAction == deadLetterAction
+	m, found, err := client.PeekOne(ctx, record, handle.Partition, handle.Seq)
+	switch {
+	case err != nil:
+		return false, err
+	case found && handle.Handle == m.ToDelete && (m.Receive > 0 || deadLetter):
+		err = s.remove(ctx, client, c.actor(c.visitAction), record, &m, deadLetter)
+	case deadLetter:
+		err = errMessageChanged
+	default:
+		return false, nil
+	}
+	if refusal := peek.Refusal(""); errors.As(err, &refusal) {
+		err = apierror.New(apierror.Unsupported, "Not done: "+string(refusal)+".")
+	}
+	return true, err
+}
+
+// RemoveFor removes a message for an operator of another host. peek.ServeRemovals calls it.
+func (s *Server) RemoveFor(ctx context.Context, by rpc.Peer, request *peek.Removal) error {
+	if err := s.learnLevel(ctx); err != nil {
+		return err
+	}
+	record, err := s.records.Renew(ctx, request.Account, request.Queue) // its dead-letter queue may be new
+	if errors.Is(err, metadata.ErrNoSuchQueue) {
+		return fmt.Errorf("%w: account %s has no queue %s", peek.ErrNoMessage, request.Account, request.Queue)
+	}
+	if err != nil {
+		return fmt.Errorf("look up queue %s: %w", request.Queue, err)
+	}
+	actor := &catalog.Actor{Operator: cmp.Or(request.Operator, by.ID), Host: by.ID}
+	after := map[int]uint64{}
+	for read := 0; read < removeSearchMax; {
+		page, err := s.partitions.Peek(ctx, record, after, queue.PeekMax)
+		if err != nil {
+			return err
+		}
+		if len(page) == 0 {
+			break
+		}
+		for i := range page {
+			m := &page[i]
+			if protocol.MessageID(m.MessageID).String() == request.ID {
+				return s.remove(ctx, s.partitions, actor, record, m, request.DeadLetter)
+			}
+			after[m.Partition] = m.Seq
+		}
+		read += len(page)
+	}
+	return fmt.Errorf("%w: %s is not among the oldest messages of queue %s", peek.ErrNoMessage, request.ID, record.Name)
+}
+
+const errMessageChanged peek.Refusal = "the message has just been received, deleted or moved. Try again"
+
+// remove deletes a message or moves it to the dead-letter queue, and records who did so.
+func (s *Server) remove(ctx context.Context, client *partitions.Client, actor *catalog.Actor, record *catalog.Queue,
+	m *partitions.Peeked, deadLetter bool) error {
+	var code queue.Code
+	var err error
+	switch {
+	case m.Schedule != "":
+		return peek.Refusal("the message is a schedule, which chasqui schedule rm ends")
+	case m.Seq&queue.NotLoadedBit != 0 && record.LogID != 0:
+		return peek.Refusal("no consumer has reached this message of the log yet")
+	case deadLetter && record.Attributes.RedrivePolicy == "":
+		return peek.Refusal("the queue has no dead-letter queue")
+	case deadLetter && m.Receive == 0:
+		return peek.Refusal("no consumer has received the message, so it is not a dead letter")
+	case m.Receive > 0 && record.HasLeader() && s.records.Level() >= feature.Removals:
+		code, err = client.Remove(ctx, record, m.Partition, queue.Remove{Seq: m.Seq, DeadLetter: deadLetter})
+	case deadLetter:
+		return peek.Refusal(fmt.Sprintf("this needs a queue with a leader, in a cluster of level %d", feature.Removals))
+	default:
+		handle := partitions.Handle{Partition: m.Partition, Handle: m.ToDelete}
+		if m.State == queue.StateInFlight {
+			handle.Handle = m.Handle() // that of its consumer
+		}
+		var codes []queue.Code
+		codes, err = client.Delete(ctx, record, []partitions.Handle{handle})
+		code = codes[0]
+	}
+	if err == nil && code != queue.OK {
+		return errMessageChanged
+	}
+	s.auditRemoval(ctx, actor, record, catalog.Removal{MessageID: m.MessageID, DeadLetter: deadLetter}, err)
+	return err
+}
+
+// auditRemoval logs a removal that was or may have been made. The stored trail gets only the removals of operators:
+// a consumer could push all other events out of it.
+func (s *Server) auditRemoval(ctx context.Context, actor *catalog.Actor, record *catalog.Queue,
+	removal catalog.Removal, failure error) {
+	if failure != nil && apiErrorOf(failure) != apierror.ErrUnknownOutcome {
+		return
+	}
+	event := catalog.Event{TimeMs: s.host.Clock.Now().UnixMilli(), Queue: record.Name,
+		IdentityID: catalog.IdentityID{Account: record.Account}, Actor: *actor.Bounded()}
+	event.Name, event.Changed = removal.Describe()
+	line := metadata.RecordOf(&event)
+	if failure != nil {
+		line.ErrorCode = apierror.ErrUnknownOutcome.Kind.Type
+	}
+	s.host.Log.Log(ctx, node.LevelAudit, "audit", "", line)
+	if failure == nil && actor.Operator != "" && s.records.Level() >= feature.Removals {
+		if err := s.catalog.NoteRemoval(metadata.WithActor(ctx, actor), record, removal); err != nil {
+			s.host.Log.Warn("the removal of a message is in this log, but may not be in the audit trail", "error", err)
+		}
+	}
+}

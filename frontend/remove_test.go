@@ -1,0 +1,78 @@
+package frontend
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"chasqui/frontend/frontendtest"
+	"chasqui/frontend/peek"
+	"chasqui/node/level/feature"
+	"chasqui/node/rpc"
+)
+
+func TestPeopleRemoveAMessageInFlightAndClientsDoNot(t *testing.T) {
+	for _, c := range []struct {
+		name, action, event, refusal string
+		level                        int64
+	}{
+		{name: "q", action: "DeleteMessage", event: "RemoveMessage"},
+		{name: "q.fifo", action: "DeleteMessage", event: "RemoveMessage"},
+		{name: "q.fifo", action: "DeleteMessage", level: feature.Removals - 1},
+		{name: "q", action: deadLetterAction, event: deadLetterAction},
+		{name: "q.fifo", action: deadLetterAction, event: deadLetterAction},
+		{name: "q", action: deadLetterAction, level: feature.Removals - 1, refusal: "level 10"},
+	} {
+		t.Run(c.name+" "+c.action, func(t *testing.T) {
+			w := newWorld(t)
+			w.Agreed.Store(c.level)
+			s := w.frontend(t)
+			var kind []string
+			if strings.HasSuffix(c.name, ".fifo") {
+				kind = []string{"FifoQueue", "true", "ContentBasedDeduplication", "true"}
+			}
+			dead := s.Create("dead-"+c.name, kind...)
+			url := s.Create(c.name,
+				append(kind, "VisibilityTimeout", "3600", "RedrivePolicy", frontendtest.RedriveTo("dead-"+c.name, 99))...)
+			s.OK("SendMessage", document{"QueueUrl": url, "MessageBody": "bad", "MessageGroupId": "g"})
+			require.Len(t, s.Receive(url), 1)
+			s.OK("SendMessage", document{"QueueUrl": url, "MessageBody": "good", "MessageGroupId": "g"})
+			look := &peek.Request{Account: testAccount, Queue: c.name, Most: 5}
+			found, err := s.PeekFor(t.Context(), rpc.Peer{}, look)
+			require.NoError(t, err)
+			request := document{"QueueUrl": url, "ReceiptHandle": found[0].ReceiptHandle}
+			require.Contains(t, s.Fails("DeleteMessage", request), "has expired")
+
+			body, err := json.Marshal(request)
+			require.NoError(t, err)
+			visit := func() (int, []byte) {
+				return s.Visit(httptest.NewRequest(http.MethodPost, "/", nil),
+					&Visitor{Operator: "alice@host", Account: testAccount}, c.action, body)
+			}
+			status, answer := visit()
+			if c.refusal != "" {
+				require.Contains(t, string(answer), c.refusal)
+				return
+			}
+			require.Equal(t, http.StatusOK, status, "%s", answer)
+			require.NoError(t, w.Move())
+			left, err := s.PeekFor(t.Context(), rpc.Peer{}, look)
+			require.NoError(t, err)
+			require.Len(t, left, 1)
+			require.Equal(t, []string{"good"}, frontendtest.Bodies(s.Receive(url)))
+			require.Equal(t, c.action == deadLetterAction, len(s.Receive(dead)) == 1)
+			status, _ = visit()
+			require.Equal(t, c.action == "DeleteMessage", status == http.StatusOK, "the message is gone")
+
+			if events, _ := w.Catalog.Events(testAccount, 0, 10); c.event != "" {
+				last := events[len(events)-1]
+				require.Equal(t, []string{c.event, "alice@host", found[0].ID},
+					[]string{last.Name, last.Actor.Operator, last.Changed["messageId"]})
+			}
+		})
+	}
+}
