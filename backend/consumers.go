@@ -101,6 +101,10 @@ type Work struct {
 	Held              time.Duration
 	// Receives counts requests for messages, and Idle those that had to wait or found none.
 	Receives, Idle uint64
+	// Lateness may go further back than Over, because the deletes of long work are rare. Timeout is the visibility
+	// timeout that the queue had at the latest of these deletes.
+	Lateness queue.Lateness
+	Timeout  time.Duration
 }
 
 // Add adds what others did in the same time.
@@ -111,6 +115,8 @@ func (w *Work) Add(other *Work) {
 	w.Held += other.Held
 	w.Receives += other.Receives
 	w.Idle += other.Idle
+	w.Lateness.Add(other.Lateness)
+	w.Timeout = max(w.Timeout, other.Timeout)
 }
 
 // QueueWork is what all consumers of a queue did lately.
@@ -140,7 +146,7 @@ func WorkOf(consumers []Consumer) map[uint64]QueueWork {
 		if !known {
 			of.Known++
 		}
-		if c.Lately.Receives+c.Lately.Deleted > 0 {
+		if c.Lately.Receives+c.Lately.Deleted+c.Lately.Lateness.Late > 0 {
 			of.Add(&c.Lately)
 			if !works {
 				of.Consumers++
@@ -163,7 +169,7 @@ func (w Work) PerMessage() time.Duration {
 
 // Fields writes or reads the consumer.
 func (c *Consumer) Fields(f *msgpack.Fields) {
-	later := f.Begin(13, c.Sends, c.Source != nil)
+	later := f.Begin(13, c.Sends, c.Source != nil, c.Lately.Lateness != queue.Lateness{})
 	f.Uint64(&c.Queue)
 	f.Cut(&c.Key, consumerBytesMax)
 	f.Cut(&c.Address, consumerBytesMax)
@@ -180,8 +186,12 @@ func (c *Consumer) Fields(f *msgpack.Fields) {
 	if later > 0 {
 		f.Bool(&c.Sends)
 	}
-	if later > 1 {
+	switch {
+	case later == 2:
 		msgpack.Pointer(f, &c.Source)
+	case later > 2: // a program that deletes has no source
+		f.Record(&c.Lately.Lateness)
+		f.Duration(&c.Lately.Timeout, time.Second)
 	}
 }
 

@@ -34,10 +34,11 @@ var troubles = []struct {
 }{
 	{"two of three backend hosts are frozen", "No queue works", 10 * time.Second, freeze("backend-1", "backend-2"),
 		false},
-	{"a consumer fails at every message", "orders: every message fails", 10 * time.Second, consumes("orders", fails),
+	{"a consumer fails at every message", "orders: every message has failed", 10 * time.Second, consumes("orders", fails),
 		false},
 	{"a consumer stops", "billing: its consumer stopped", 35 * time.Second, consumes("billing", stops), false},
-	{"unread messages reach their retention", "forgotten: 1 waits, and the oldest expires in ", 55 * time.Second, forget,
+	{"unread messages reach their retention",
+		"forgotten: 1 message waits, and the oldest expires in ", 55 * time.Second, forget,
 		false},
 	{"an HTTP subscriber answers 500", "Subscribers did not get messages", 10 * time.Second, refuse, true},
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
 	"chasqui/frontend/apierror"
 	"chasqui/frontend/auth"
@@ -111,8 +112,8 @@ type requestState struct {
 	// because of wrong signatures.
 	began  time.Time
 	waited time.Duration
-	// heldMs is the total time that the messages deleted by this request were in flight.
-	heldMs int64
+	// timing says how long the consumer has had the messages that this request deletes.
+	timing partitions.DeleteTiming
 }
 
 // newCaller reads a request's header.

@@ -126,7 +126,7 @@ func (s *Server) describeConsumers(ctx context.Context, record *catalog.Queue, s
 			continue
 		}
 		one := consumerView{programView: program, Received: c.Received, Deleted: c.Deleted}
-		if c.Lately.Deleted > 0 && c.Lately.Held > 0 { // queues without a leader do not tell it
+		if c.Lately.Deleted > 0 && c.Lately.Held > 0 {
 			seconds := c.Lately.PerMessage().Seconds()
 			one.Seconds = &seconds
 		}

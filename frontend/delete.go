@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
@@ -196,7 +197,8 @@ func (s *Server) apply(ctx context.Context, w *requestState, record *catalog.Que
 	}
 	if consumer := consumerOf(); consumer != nil && kind == queue.KindDelete {
 		refused := func(entry *handleEntry) bool { return entry.err != nil }
-		consumer.Delete(len(slices.DeleteFunc(valid, refused)), w.heldMs, w.began)
+		consumer.Delete(len(slices.DeleteFunc(valid, refused)), w.timing.HeldMs, w.began)
+		consumer.NoteLate(w.timing.Lateness, time.Duration(record.Attributes.VisibilityTimeout)*time.Second)
 	}
 	return nil
 }

@@ -34,7 +34,7 @@ func (s *Server) queueOf(ctx context.Context, c *caller) (*catalog.Queue, error)
 // partitionsFor returns what reaches the partitions of a queue for a request.
 func (s *Server) partitionsFor(w *requestState, record *catalog.Queue) *partitions.Client {
 	caller := partitions.Caller{Call: backend.Call{Request: w.binaryID, PerSecond: s.partitionRate(record),
-		LongPoll: w.longPoll}, HeldMs: &w.heldMs, Authorize: w.reauthorize}
+		LongPoll: w.longPoll}, Timing: &w.timing, Authorize: w.reauthorize}
 	if w.action != "" {
 		caller.Payer = s.payerOf(w)
 	}

@@ -433,6 +433,10 @@ func (m *Member) remove(t *task, q *contents, now time.Time) {
 			t.result.Codes[i] = queue.HandleExpired // it is in flight
 			continue
 		}
+		if stored, _ := q.get(d); m.TimesDeletes != nil && m.TimesDeletes() {
+			t.result.TimeDelete(handle, queue.OK, queue.Deliveries{Count: stored.receives,
+				FirstMs: stored.firstReceiveMs, LastMs: stored.lastReceiveMs, VisibleAtMs: stored.visibleAtMs}, m.ms(now))
+		}
 		// If it is gone, the first attempt to delete it may not be stored yet.
 		t.last = m.do(&operation{kind: kindRemove, queue: t.command.Partition.Queue, target: d})
 		if host, ok := m.roster.first(m.machine.origins[d.boot()].host, now); ok {

@@ -36,6 +36,8 @@ type Config struct {
 	// Full reports whether this host is out of memory for messages. All other hosts then reject sends too, because every
 	// message is replicated here. It must be false below feature.HostFull. Default nil: never.
 	Full func() bool
+	// TimesDeletes reports whether all hosts know feature.LateDeletes. It may be nil.
+	TimesDeletes func() bool
 	// Budget counts the memory of the messages. Default nil: a budget of its own.
 	Budget *budget.Host
 	replication.NonRaftLog

@@ -102,9 +102,8 @@ type Caller struct {
 	// because the queue's policy may have changed. It returns an error if the caller is no longer allowed to make the
 	// request.
 	Authorize func(record *catalog.Queue) error
-	// HeldMs, if it is not nil, accumulates the time from receive to delete of the messages that Delete removes.
-	// Partitions may add to it concurrently.
-	HeldMs *int64
+	// Timing, if it is not nil, accumulates how long consumers have had the messages of Delete.
+	Timing *DeleteTiming
 }
 
 // Client routes requests to the partitions of queues. Its methods may be called concurrently.

@@ -55,6 +55,9 @@ func DescribeCapacity(consumers []backend.Consumer, trend *QueueTrend) string {
 	for _, work := range backend.WorkOf(consumers) { // of one queue
 		all = work
 	}
+	if late, ok := trend.LateDeletes(); ok {
+		return fmt.Sprintf("%s; a timeout of %.0f s would do", late, late.Enough.Seconds())
+	}
 	active := all.Consumers
 	switch {
 	case active == 0:
@@ -64,7 +67,8 @@ func DescribeCapacity(consumers []backend.Consumer, trend *QueueTrend) string {
 	case all.Deleted > 0 && all.Held == 0:
 		return number(active, "consumer receives messages", "consumers receive messages")
 	case all.Deleted == 0:
-		return fmt.Sprintf("%s messages, and has deleted none", number(active, "consumer receives", "consumers receive"))
+		return number(active, "consumer receives messages, and has", "consumers receive messages, and have") +
+			" deleted none"
 	}
 	need := fmt.Sprintf("%s %s for a message", number(active, "consumer needs", "consumers need"), short(all.PerMessage()))
 	if float64(all.Idle) >= idleMin*float64(all.Receives) || trend.Over == 0 || trend.Deleted == 0 ||
@@ -73,6 +77,8 @@ func DescribeCapacity(consumers []backend.Consumer, trend *QueueTrend) string {
 	}
 	// All consumers are saturated, so throughput is proportional to their number.
 	switch more := int(math.Ceil(float64(active) * (float64(trend.Sent)/float64(trend.Deleted) - 1))); {
+	case more <= 0 && active == 1:
+		return need + ", and keeps up"
 	case more <= 0:
 		return need + ", and keep up"
 	case more == 1:
@@ -117,6 +123,11 @@ func (c *Client) Published(ctx context.Context, slots []uint16) (map[uint64]floa
 		perSecond[found[i].Queue] += float64(found[i].Lately.Received) / max(1, found[i].Lately.Over.Seconds())
 	}
 	return perSecond, err
+}
+
+// Programs returns all programs that have sent, published or received within an hour, once for each queue and frontend.
+func (c *Client) Programs(ctx context.Context, slots []uint16) ([]backend.Consumer, error) {
+	return c.reported(ctx, slots)
 }
 
 // reported returns what frontends say about the queues of some slots.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"sync/atomic"
+	"sync"
 
 	"chasqui/backend"
 	"chasqui/backend/queue"
@@ -15,6 +15,12 @@ import (
 type Handle struct {
 	Partition int
 	queue.Handle
+}
+
+// DeleteTiming has the sums of queue.Result.HeldMs and Lateness.
+type DeleteTiming struct {
+	HeldMs int64
+	queue.Lateness
 }
 
 // Delete removes messages. It returns a code for each handle: queue.OK, or queue.HandleExpired if the handle is
@@ -66,6 +72,7 @@ func (c *Client) onMessages(ctx context.Context, record *catalog.Queue, n int, p
 		targets[i] = partitionOf(i)
 	}
 	codes, failed := make([]queue.Code, n), make([]error, n)
+	var mu sync.Mutex // guards the caller's Timing
 	c.forTargets(targets, failed, func(partition int) error {
 		var command queue.Command
 		for i, target := range targets {
@@ -80,8 +87,11 @@ func (c *Client) onMessages(ctx context.Context, record *catalog.Queue, n int, p
 		if result.Code == queue.MovesPaused {
 			return fmt.Errorf("%w: %w", backend.ErrUnavailable, backend.ErrMovesPaused)
 		}
-		if c.caller.HeldMs != nil {
-			atomic.AddInt64(c.caller.HeldMs, result.HeldMs)
+		if timing := c.caller.Timing; timing != nil {
+			mu.Lock()
+			timing.HeldMs += result.HeldMs
+			timing.Add(result.Lateness)
+			mu.Unlock()
 		}
 		return scatter(codes, targets, partition, result.Codes)
 	})

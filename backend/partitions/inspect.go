@@ -33,6 +33,8 @@ type QueueStats struct {
 	// RetentionMs is how long a message is kept, 0 if that is not known, and ExpiredMs when one expired unread last, 0 if
 	// none has.
 	RetentionMs, ExpiredMs int64
+	// RetainedFromMs is the earliest of all partitions; see queue.PartitionStats.
+	RetainedFromMs int64
 }
 
 // add adds the statistics of a partition. Some partitions of a queue may not know its name yet.
@@ -46,6 +48,9 @@ func (q *QueueStats) add(s *queue.PartitionStats) {
 	q.GroupsInFlight += s.GroupsInFlight
 	q.LastMs = max(q.LastMs, s.LastMs)
 	q.RetentionMs, q.ExpiredMs = max(q.RetentionMs, s.RetentionMs), max(q.ExpiredMs, s.ExpiredMs)
+	if s.RetainedFromMs != 0 && (q.RetainedFromMs == 0 || s.RetainedFromMs < q.RetainedFromMs) {
+		q.RetainedFromMs = s.RetainedFromMs
+	}
 	q.TaskMs, q.TaskRuns = max(q.TaskMs, s.TaskMs), q.TaskRuns || s.TaskRuns
 }
 

@@ -24,6 +24,8 @@ type QueueTrend struct {
 	// message is kept, 0 if that is not known.
 	Missed                 uint64
 	ExpiredMs, RetentionMs int64
+	// RetainedFromMs is when the retention of the oldest dead letter began, 0 if OldestSentMs says it.
+	RetainedFromMs int64
 
 	// Over is the period over which the fields below were counted. It is 0 if there is no history.
 	Over time.Duration
@@ -35,6 +37,8 @@ type QueueTrend struct {
 	// Consumers is how many consumers were active in the last hour, and HeardMs when one last was, or 0.
 	Consumers int
 	HeardMs   int64
+	// Work is what the consumers did lately.
+	Work backend.Work
 	// Served says that messages were received several times in the last ten minutes.
 	Served bool
 	// Pause is the usual gap between receives while messages are waiting. It is the second longest gap in ten minutes,
@@ -99,7 +103,8 @@ func QueueTrends(
 		c := QueueTrend{Account: q.Account, Name: q.Name, Visible: q.Visible, InFlight: q.InFlight,
 			OldestSentMs: q.OldestSentMs,
 			Consumers:    work[q.ID].Known, HeardMs: work[q.ID].LastMs,
-			Missed: q.Missed, ExpiredMs: q.ExpiredMs, RetentionMs: q.RetentionMs}
+			Missed: q.Missed, ExpiredMs: q.ExpiredMs, RetentionMs: q.RetentionMs, RetainedFromMs: q.RetainedFromMs,
+			Work: work[q.ID].Work}
 		of := known.Queues[q.ID]
 		if of == nil {
 			of = &backend.QueueActivity{}

@@ -196,6 +196,7 @@ func everyResult() []Result {
 		{Codes: []Code{OK}, HeldMs: 400},
 		{Messages: []Message{{Seq: 5, Receive: 2, ReceivedMs: 7}, {Seq: 6, Receive: 1, ReceivedMs: 7}}},
 		{Messages: []Message{{Seq: 5, Receive: 2, ReceivedMs: 7}}, MissingKeys: []uint64{300}},
+		{Codes: []Code{OK}, HeldMs: 400, Lateness: Lateness{Late: 3, Refused: 2, Gone: 1, LongestMs: 300}},
 	}
 }
 

@@ -181,9 +181,8 @@ func (p *partition) delete(handles []Handle) *Result {
 	for i, handle := range handles {
 		m, ok := p.get(handle.Seq)
 		result.Codes[i] = p.deleteOne(handle, m, ok)
-		if ok && result.Codes[i] == OK && m.receives > 0 {
-			result.HeldMs += p.advancedMs - m.lastReceiveMs
-		}
+		result.TimeDelete(handle, result.Codes[i],
+			Deliveries{m.receives, m.firstReceiveMs, m.lastReceiveMs, m.visibleAtMs}, p.advancedMs)
 	}
 	return result
 }

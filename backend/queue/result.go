@@ -74,9 +74,10 @@ type Result struct {
 	Messages []Message
 	// Codes has one entry for each handle of a delete, or for each visibility change.
 	Codes []Code
-	// HeldMs is the sum, over the messages that a delete removed, of the time since their latest receive. It is not cached
-	// for a retry.
-	HeldMs int64
+	// HeldMs is the sum, over the messages of a delete, of the time since the receive that the handle names. Neither it
+	// nor Lateness is cached for a retry.
+	HeldMs   int64
+	Lateness Lateness
 	// Tasks has the partition's move tasks, the newest first, for TaskList.
 	Tasks []TaskState
 	// MissingKeys has the data keys of messages that a receive has skipped, because the receiver did not name these

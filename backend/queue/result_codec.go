@@ -13,6 +13,7 @@ const resultVersion = 1
 //
 //	version | [code, sent, messages, codes]; of a list of move tasks, followed by tasks; of a receive that has passed
 //	          over messages, followed by nil, locked; of a delete, followed by nil, nil, held ms if that is above 0;
+//	          of a late delete, followed by nil, nil, held ms, nil, lateness;
 //	          of a receive that tells its time, followed by nil, locked or nil, nil, received ms
 //
 //	sent       [[message id, seq, duplicate, code], ...]
@@ -32,6 +33,8 @@ func (res *Result) Encode() []byte {
 	switch {
 	case timed:
 		w.ArrayLen(8)
+	case res.Lateness != Lateness{}:
+		w.ArrayLen(9)
 	case res.HeldMs > 0:
 		w.ArrayLen(7)
 	case len(res.MissingKeys) > 0:
@@ -58,10 +61,14 @@ func (res *Result) Encode() []byte {
 		}
 		w.Nil()
 		w.Int64(res.Messages[0].ReceivedMs)
-	case res.HeldMs > 0:
+	case res.HeldMs > 0 || res.Lateness != Lateness{}:
 		w.Nil()
 		w.Nil()
 		w.Int64(res.HeldMs)
+		if res.Lateness != (Lateness{}) {
+			w.Nil()
+			w.Value(new(res.Lateness))
+		}
 	case len(res.MissingKeys) > 0:
 		w.Nil()
 		encodeKeys(w, res.MissingKeys)
@@ -161,7 +168,7 @@ func DecodeResult(b []byte) (Result, error) {
 	if version := r.Uint64(); version != resultVersion {
 		r.Fail("result of version %d, this program reads version %d", version, resultVersion)
 	}
-	values := r.ArrayLen(8)
+	values := r.ArrayLen(9)
 	if values < 4 {
 		r.Fail("result with %d values", values)
 	}
@@ -186,11 +193,18 @@ func DecodeResult(b []byte) (Result, error) {
 		for i := range res.Messages {
 			res.Messages[i].ReceivedMs = receivedMs
 		}
-	case 7:
+	case 7, 9:
 		if tasks, locked := r.Nil(), r.Nil(); !tasks || !locked {
 			r.Fail("tasks or data keys in the answer to a delete")
 		}
 		res.HeldMs = r.Int64()
+		if values == 9 {
+			untimed, late := r.Nil(), new(Lateness)
+			if r.Value(late); !untimed || *late == (Lateness{}) {
+				r.Fail("a time, or no lateness, in the answer to a late delete")
+			}
+			res.Lateness = *late
+		}
 	case 6:
 		if !r.Nil() {
 			r.Fail("tasks in the answer to a receive")

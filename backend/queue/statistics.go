@@ -30,6 +30,9 @@ type PartitionStats struct {
 	TaskRuns bool
 	// RetentionMs is how long a message is kept, and ExpiredMs when a message expired unread last, 0 if none has.
 	RetentionMs, ExpiredMs int64
+	// RetainedFromMs is the earliest original send among the dead letters whose retention counts from that time, 0 if
+	// there are none.
+	RetainedFromMs int64
 }
 
 // Column is a column of a list of partitions.
@@ -259,6 +262,9 @@ func (m *State) describe(p *partition, nowMs int64) PartitionStats {
 	case p.countsExpiries() && described.Missed > p.expiredUnread+p.missed: // no command has removed the messages yet
 		described.ExpiredMs = nowMs
 	}
+	if oldest, ok := p.aged.Min(); ok && m.Level >= feature.DeadLetterAges {
+		described.RetainedFromMs = oldest.visibleAtMs
+	}
 	if s.FIFO {
 		described.GroupsInFlight = min(described.InFlight, len(p.groups)-p.ready.Len())
 	}
@@ -274,9 +280,9 @@ const partitionStatsValues, expiryValues = 16, 3
 //
 //	queue, partition, account, name, partitions, fifo, visible, in flight, delayed, oldest sent ms, bytes,
 //	groups in flight, last ms, task ms, task runs, counters; with a retention, followed by missed, retention ms,
-//	expired ms
+//	expired ms, and maybe retained from ms
 func (s *PartitionStats) EncodeTo(w *msgpack.Writer) {
-	w.ArrayLen(partitionStatsValues + expiryValues*boolToInt(s.RetentionMs > 0))
+	w.ArrayLen(partitionStatsValues + (expiryValues+boolToInt(s.RetainedFromMs != 0))*boolToInt(s.RetentionMs > 0))
 	s.ID.encode(w)
 	w.String(s.Account)
 	w.String(s.Name)
@@ -292,13 +298,16 @@ func (s *PartitionStats) EncodeTo(w *msgpack.Writer) {
 		w.Uint64(s.Missed)
 		w.Int64(s.RetentionMs)
 		w.Int64(s.ExpiredMs)
+		if s.RetainedFromMs != 0 {
+			w.Int64(s.RetainedFromMs)
+		}
 	}
 }
 
 // DecodeFrom reads what EncodeTo wrote.
 func (s *PartitionStats) DecodeFrom(r *msgpack.Reader) {
-	values := r.ArrayLen(partitionStatsValues + expiryValues)
-	if values != partitionStatsValues && values != partitionStatsValues+expiryValues {
+	values := r.ArrayLen(partitionStatsValues + expiryValues + 1)
+	if values != partitionStatsValues && values < partitionStatsValues+expiryValues {
 		r.Fail("statistics of %d values", values)
 	}
 	s.ID = decodePartitionID(r)
@@ -309,6 +318,9 @@ func (s *PartitionStats) DecodeFrom(r *msgpack.Reader) {
 	s.Counters.decode(r)
 	if values > partitionStatsValues {
 		s.Missed, s.RetentionMs, s.ExpiredMs = r.Uint64(), r.Int64(), r.Int64()
+	}
+	if values > partitionStatsValues+expiryValues {
+		s.RetainedFromMs = r.Int64()
 	}
 }
 

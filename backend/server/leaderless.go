@@ -109,8 +109,10 @@ func (s *Server) member(slot uint16, ifPlaced bool) (*leaderless.Member, error) 
 	}
 	member, err := leaderless.Start(s.host, leaderless.Config{
 		Self: s.group.HostID, Slot: slot, RecentBytes: s.recentBytes(), Mover: s.mover, Budget: s.budget,
-		Full:       func() bool { return s.Level() >= feature.HostFull && s.budget.Above(100) },
-		NonRaftLog: s.replicas.NonRaftLog(replicas.FirstNonRaftLog | uint32(slot)),
+		Full: func() bool { return s.Level() >= feature.HostFull && s.budget.Above(100) },
+
+		TimesDeletes: func() bool { return s.Level() >= feature.LateDeletes },
+		NonRaftLog:   s.replicas.NonRaftLog(replicas.FirstNonRaftLog | uint32(slot)),
 	})
 	if err != nil {
 		return nil, err

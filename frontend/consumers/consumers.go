@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"chasqui/backend"
+	"chasqui/backend/queue"
 	"chasqui/node"
 )
 
@@ -28,6 +29,8 @@ const (
 	keep = time.Hour
 	// lately is about the time of backend.Consumer.Lately. It is half of that at least.
 	lately = time.Minute
+	// latePeriodMax bounds how long late deletes are collected. They are reported for at most twice as long.
+	latePeriodMax = 30 * time.Minute
 	// KeyBytesMax bounds ID.Key. Without signatures the id of an access key can be any text.
 	KeyBytesMax = 128
 	// clientBytesMax bounds what is kept of a program's description of itself.
@@ -68,9 +71,9 @@ type ID struct {
 }
 
 // counts are totals since the frontend knows a consumer; see backend.Work.
-type counts struct{ received, deleted, heldMs, receives, idle uint64 }
+type counts struct{ received, deleted, heldMs, receives, idle, gone, refused uint64 }
 
-// Consumer counts what one program does. Its methods may be called concurrently, and take no lock.
+// Consumer counts what one program does. Its methods may be called concurrently. Only late deletes take a lock.
 type Consumer struct {
 	ID
 	client  string
@@ -81,6 +84,13 @@ type Consumer struct {
 
 	lastMs                                    atomic.Int64
 	received, deleted, heldMs, receives, idle atomic.Uint64
+
+	lateMu sync.Mutex // guards the four fields below
+	// late has the late deletes of two periods. The second period began at lateSince.
+	late      [2]queue.Lateness
+	lateSince time.Time
+	lateTotal queue.Lateness
+	timeout   time.Duration
 
 	// marks are what was counted at two earlier times, the oldest first. Table.mu guards them.
 	marks [2]mark
@@ -176,6 +186,18 @@ func (c *Consumer) Delete(messages int, heldMs int64, now time.Time) {
 	c.heldMs.Add(uint64(heldMs))
 }
 
+// NoteLate adds the lateness of the deletes that Delete has counted. timeout is the queue's visibility timeout.
+func (c *Consumer) NoteLate(late queue.Lateness, timeout time.Duration) {
+	if late == (queue.Lateness{}) {
+		return
+	}
+	c.lateMu.Lock()
+	defer c.lateMu.Unlock()
+	c.late[1].Add(late)
+	c.lateTotal.Add(late)
+	c.timeout = timeout
+}
+
 // report tells the slots about their consumers until ctx ends.
 func (t *Table) report(ctx context.Context) {
 	for node.Wait(ctx, t.host.Clock, backend.ConsumersInterval) == nil {
@@ -229,17 +251,34 @@ func (t *Table) Reports() (reports []backend.ConsumersReport) {
 
 // at describes the consumer at a time. Table.mu is held.
 func (c *Consumer) at(now time.Time) backend.Consumer {
-	total := counts{c.received.Load(), c.deleted.Load(), c.heldMs.Load(), c.receives.Load(), c.idle.Load()}
+	c.lateMu.Lock()
+	defer c.lateMu.Unlock()
+	total := counts{c.received.Load(), c.deleted.Load(), c.heldMs.Load(), c.receives.Load(), c.idle.Load(),
+		c.lateTotal.Gone, c.lateTotal.Refused}
 	before := c.marks[0]
 	if now.Sub(c.marks[1].at) >= lately/2 {
 		c.marks = [2]mark{c.marks[1], {now, total}}
+	}
+	late := c.late[0]
+	late.Add(c.late[1])
+	// A single worker must get through several messages in one period.
+	if now.Sub(c.lateSince) >= min(max(lately/2, 3*time.Duration(late.LongestMs)*time.Millisecond), latePeriodMax) {
+		c.late, c.lateSince = [2]queue.Lateness{c.late[1]}, now
 	}
 	return backend.Consumer{
 		Queue: c.Queue, Key: c.Key, Address: c.Address, Sends: c.Sends, Client: c.client, LastMs: c.lastMs.Load(),
 		Source: c.source.Load(), Received: total.received, Deleted: total.deleted, Lately: backend.Work{
 			Over: now.Sub(before.at), Received: total.received - before.received, Deleted: total.deleted - before.deleted,
-			Held:     time.Duration(total.heldMs-before.heldMs) * time.Millisecond,
+			Held: total.heldSince(&before.counts), Lateness: late, Timeout: c.timeout,
 			Receives: total.receives - before.receives, Idle: total.idle - before.idle,
 		},
 	}
+}
+
+// heldSince returns backend.Work.Held. The measured time includes refused deletes, and lacks the deletes of messages
+// that were gone, so it is scaled to the number of deleted messages.
+func (c *counts) heldSince(before *counts) time.Duration {
+	deleted := float64(c.deleted - before.deleted)
+	timed := deleted + float64(c.refused-before.refused) - float64(c.gone-before.gone)
+	return time.Duration(float64(c.heldMs-before.heldMs)*deleted/max(1, timed)) * time.Millisecond
 }

@@ -57,6 +57,8 @@ const (
 	backlogLong                         // the backlog needs behindAfter to drain
 	manyDeadLetters                     // many receives end in the dead-letter queue
 	messageStuck                        // one message is redelivered repeatedly
+	deletesLate                         // consumers need longer than the visibility timeout
+	deadLettersWait                     // a dead-letter queue has messages, which is a concern only if they expire
 )
 
 // Concern is the reason why a queue needs attention. [Concern.String] and [Concern.MarshalJSON] render it.
@@ -70,12 +72,14 @@ type Concern struct {
 	waiting     int   // visible messages
 	withAccount bool  // several accounts have concerns, and queue names are unique only within an account
 
-	consumers   int           // consumersStopped
-	age         time.Duration // queuePaused, noConsumer, backlogOld: of the oldest message
-	drainTime   time.Duration // backlogLong
-	growth      float64       // backlogGrows: messages per second
-	deadPercent float64       // manyDeadLetters: of all receives
-	stuck       queue.Message // groupBlocked, messageStuck
+	consumers   int                    // consumersStopped
+	age         time.Duration          // queuePaused, noConsumer, backlogOld: of the oldest message
+	drainTime   time.Duration          // backlogLong
+	growth      float64                // backlogGrows: messages per second
+	deadPercent float64                // manyDeadLetters: of all receives
+	stuck       queue.Message          // groupBlocked, messageStuck
+	late        partitions.LateDeletes // deletesLate
+	retention   time.Duration          // deadLettersWait
 
 	expired     int  // messages that expired unread; 0 if the latest expiry is older than expiredShown
 	expiresSoon bool // the oldest message expires in expiresIn; false if expired is positive
@@ -106,6 +110,8 @@ var kindRanks = [...]int{
 	consumersStopped: rankStalled,
 	groupBlocked:     rankStalled,
 	allMessagesFail:  rankStalled,
+	deletesLate:      rankStalled,
+	deadLettersWait:  rankLosing,
 	backlogGrows:     rankGrows,
 	queuePaused:      rankIdle,
 	noConsumer:       rankIdle,
@@ -149,19 +155,22 @@ func Concerns(nowMs int64, trends []partitions.QueueTrend) []Concern {
 
 // concernOf returns the progress concern of a queue, extended by unread messages that have expired or will expire soon.
 func concernOf(c *partitions.QueueTrend, nowMs int64) (found Concern, ok bool) {
-	if c.HasDeadLetters {
-		return found, false
+	leftMs := min(c.OldestSentMs, cmp.Or(c.RetainedFromMs, c.OldestSentMs)) + c.RetentionMs - nowMs
+	soon := c.Visible > 0 && c.OldestSentMs > 0 && c.RetentionMs > 0 &&
+		float64(leftMs) < expiresBefore*float64(c.RetentionMs)
+	switch {
+	case !c.HasDeadLetters:
+		found = progressConcern(c, nowMs)
+	case soon:
+		found = Concern{kind: deadLettersWait, retention: time.Duration(c.RetentionMs) * time.Millisecond}
 	}
-	found = progressConcern(c, nowMs)
-	leftMs := c.OldestSentMs + c.RetentionMs - nowMs
-	waits := c.Visible > 0 && c.OldestSentMs > 0 && c.RetentionMs > 0
 	switch {
 	case c.Missed > 0 && nowMs-c.ExpiredMs < expiredShown.Milliseconds():
 		found.expired = int(c.Missed)
 		if found.kind == progressNormal {
 			found.sinceMs = c.ExpiredMs
 		}
-	case waits && float64(leftMs) < expiresBefore*float64(c.RetentionMs):
+	case soon:
 		found.expiresSoon, found.expiresIn = true, max(0, time.Duration(leftMs)*time.Millisecond)
 	default:
 		return found, found.kind != progressNormal
@@ -184,13 +193,18 @@ func progressConcern(c *partitions.QueueTrend, nowMs int64) Concern {
 	perSecond := float64(c.Growth) / max(seconds, 1)
 	alone := min(age, time.Duration(nowMs-c.HeardMs)*time.Millisecond) // without a consumer
 	stuck := c.Stuck.Receive >= stuckReceives && nowMs-c.Stuck.FirstReceiveMs >= stuckAfter.Milliseconds()
+	late, isLate := c.LateDeletes()
 	switch {
 	case c.Paused:
 		return Concern{kind: queuePaused, age: age}
+	case isLate: // a slow consumer also seems to have stopped, and its message to be stuck
+		return Concern{kind: deletesLate, late: late}
 	case c.HeardMs > 0 && (c.Served && alone >= stoppedAfter+c.Pause || c.InFlight == 0 && alone >= idleAfter):
 		return Concern{kind: consumersStopped, sinceMs: c.HeardMs, consumers: c.Consumers}
 	case stuck && c.FIFO:
 		return Concern{kind: groupBlocked, sinceMs: c.Stuck.FirstReceiveMs, stuck: c.Stuck}
+	case stuck && c.Visible+c.InFlight == 1:
+		return Concern{kind: messageStuck, sinceMs: c.Stuck.FirstReceiveMs, stuck: c.Stuck}
 	case c.Fails() && (c.Received > 0 || c.Visible > 0):
 		return Concern{kind: allMessagesFail, sinceMs: c.FailsFromMs}
 	case seconds > 0 && c.Received == 0 && c.InFlight == 0 && alone >= idleAfter:

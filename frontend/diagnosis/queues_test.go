@@ -33,43 +33,43 @@ func TestConcernsSayWhatAPersonShouldKnow(t *testing.T) {
 		{"grows", QueueTrend{
 			Visible: 25_650, OldestSentMs: ago(20 * time.Minute), Over: time.Minute, Growth: 1200, Sent: 6000, Received: 4800,
 			Deleted: 4800,
-		}, "q grows by 20 a second, 25,650 wait"},
+		}, "q grows by 20 a second, 25,650 messages wait"},
 		{"a burst", QueueTrend{Visible: 900, OldestSentMs: ago(9 * time.Second), Over: time.Minute, Growth: 900, Sent: 6000,
 			Received: 5100, Deleted: 5100}, ""},
 		{"a burst that will take an hour", QueueTrend{
 			Visible: 6000, OldestSentMs: ago(9 * time.Second), Over: time.Minute, Growth: 5900, Sent: 6000,
 			Received: 100, Deleted: 100,
-		}, "q grows by 98 a second, 6,000 wait"},
+		}, "q grows by 98 a second, 6,000 messages wait"},
 		{"swings", QueueTrend{
 			Visible: 4000, OldestSentMs: ago(2 * time.Minute), Over: time.Minute, Growth: 100, Sent: 6000, Received: 5900,
 			Deleted: 5900,
 		}, ""},
 		{"no consumer", QueueTrend{Visible: 260, OldestSentMs: ago(3 * time.Hour), Over: time.Minute, Growth: 5, Sent: 5},
-			"q has no consumer: 260 wait, the oldest for 3 h"},
+			"q has no consumer: 260 messages wait, the oldest for 3 h"},
 		{"paused", QueueTrend{
 			Visible: 260, OldestSentMs: ago(3 * time.Hour), Paused: true, Over: time.Minute, Growth: 60, Sent: 60,
-		}, "q is paused: 260 wait, the oldest for 3 h"},
+		}, "q is paused: 260 messages wait, the oldest for 3 h"},
 		{"paused for a moment", QueueTrend{
 			Visible: 260, OldestSentMs: ago(4 * time.Minute), Paused: true, Over: time.Minute, Growth: 60, Sent: 60,
-		}, "q is paused: 260 wait, the oldest for 4 min"},
+		}, "q is paused: 260 messages wait, the oldest for 4 min"},
 		{"paused and empty", QueueTrend{Paused: true}, "q is paused"},
-		{"every message fails", withTries(QueueTrend{
+		{"every message has failed", withTries(QueueTrend{
 			Visible: 40, InFlight: 3, OldestSentMs: ago(time.Minute), HeardMs: now, Over: time.Minute, Growth: 60, Sent: 70,
 			Received: 200, DeadLetters: 10, Receives: 5000,
-		}, 200, ago(time.Minute)), "q: every message fails since " + clock(ago(time.Minute)) + ", 40 wait"},
+		}, 200, ago(time.Minute)), "q: every message has failed since " + clock(ago(time.Minute)) + ", 40 messages wait"},
 		{"all failed, and none is left to try", withTries(QueueTrend{HeardMs: now, Over: time.Minute}, 200, 0), ""},
 		{"messages leave when they are received", QueueTrend{Over: time.Minute, Sent: 70, Received: 70}, ""},
 		{"all are being worked on", QueueTrend{InFlight: 70, Over: time.Minute, Growth: 70, Sent: 70, Received: 70}, ""},
 		{"one message without a consumer", QueueTrend{Visible: 1, OldestSentMs: ago(5 * time.Minute), Over: time.Minute},
-			"q has no consumer: 1 waits, the oldest for 5 min"},
+			"q has no consumer: 1 message waits, the oldest for 5 min"},
 		{"the only consumer has stopped", QueueTrend{
 			Served: true, Consumers: 1, HeardMs: ago(32 * time.Second), Visible: 40, InFlight: 1, OldestSentMs: ago(
 				time.Minute),
 			Over: time.Minute, Growth: 40, Sent: 60, Received: 20, Deleted: 20,
-		}, "q: its consumer stopped at " + clock(ago(32*time.Second)) + ", 40 wait"},
+		}, "q: its consumer stopped at " + clock(ago(32*time.Second)) + ", 40 messages wait"},
 		{"all consumers stopped when nothing was to do", QueueTrend{
 			Consumers: 2, HeardMs: ago(20 * time.Minute), Visible: 1, OldestSentMs: ago(5 * time.Minute), Over: time.Minute,
-		}, "q: its consumers stopped at " + clock(ago(20*time.Minute)) + ", 1 waits"},
+		}, "q: its consumers stopped at " + clock(ago(20*time.Minute)) + ", 1 message waits"},
 		{"consumers stopped, and a message has come just now", QueueTrend{
 			Served: true, HeardMs: ago(20 * time.Minute), Visible: 1, OldestSentMs: ago(5 * time.Second), Over: time.Minute,
 		}, ""},
@@ -81,33 +81,36 @@ func TestConcernsSayWhatAPersonShouldKnow(t *testing.T) {
 			Over: time.Minute}, ""},
 		{"old, although it shrinks", QueueTrend{
 			Visible: 700, OldestSentMs: ago(3 * 24 * time.Hour), Over: time.Minute, Growth: -600, Received: 600, Deleted: 600,
-		}, "q is 3 days behind, 700 wait"},
+		}, "q is 3 days behind, 700 messages wait"},
 		{"nothing is known of before", QueueTrend{Visible: 700, OldestSentMs: ago(2 * time.Hour)},
-			"q is 2 h behind, 700 wait"},
+			"q is 2 h behind, 700 messages wait"},
 		{"long, although nothing is old", QueueTrend{
 			Visible: 1_200_000, OldestSentMs: ago(30 * time.Minute), Over: time.Minute, Growth: -60, Sent: 6000, Received: 6060,
 			Deleted: 6060,
-		}, "q needs 3 h for the 1,200,000 that wait"},
+		}, "q needs 3 h to catch up, 1,200,000 messages wait"},
 		{"a log that only its groups read", QueueTrend{Visible: 2_000_000, Over: time.Minute, Growth: 6000, Sent: 6000}, ""},
 		{"fails", QueueTrend{Over: time.Minute, DeadLetters: 12, Receives: 100}, "q: 12 % of receives end in dead letters"},
 		{"does not fail any more", QueueTrend{Over: time.Minute, DeadLetters: 12, Receives: 100, Recovered: true}, ""},
 		{"fails now and then", QueueTrend{Over: time.Minute, DeadLetters: 50, Receives: 10_000}, ""},
 		{"unread messages will expire", QueueTrend{Visible: 200, OldestSentMs: ago(80 * time.Hour),
 			RetentionMs: 96 * 3_600_000,
-			Over:        time.Minute}, "q has no consumer: 200 wait, the oldest for 3 days, and the oldest expires in 16 h"},
+			Over:        time.Minute},
+			"q has no consumer: 200 messages wait, the oldest for 3 days, and the oldest expires in 16 h"},
 		{"messages will expire whose consumer has stopped", QueueTrend{
 			Served: true, HeardMs: ago(50 * time.Second), Visible: 200, OldestSentMs: ago(50 * time.Second),
 			RetentionMs: 60_000, Over: time.Minute,
-		}, "q: its consumer stopped at " + clock(ago(50*time.Second)) + ", 200 wait, and the oldest expires in 10 s"},
+		}, "q: its consumer stopped at " + clock(ago(50*time.Second)) +
+			", 200 messages wait, and the oldest expires in 10 s"},
 		{"a short retention", QueueTrend{Visible: 2, OldestSentMs: ago(50 * time.Second), HeardMs: now, RetentionMs: 60_000},
-			"q: 2 wait, and the oldest expires in 10 s"},
+			"q: 2 messages wait, and the oldest expires in 10 s"},
 		{"unread messages have expired", QueueTrend{Missed: 200, ExpiredMs: ago(23 * time.Hour), RetentionMs: 60_000},
 			"q: 200 messages expired unread, the latest at " + clock(ago(23*time.Hour))},
 		{"unread messages have expired long ago", QueueTrend{Missed: 200, ExpiredMs: ago(25 * time.Hour)}, ""},
 		{"more will expire", QueueTrend{Visible: 3, Missed: 200, ExpiredMs: ago(time.Hour), RetentionMs: 7_200_000,
 			OldestSentMs: ago(time.Hour), Over: time.Minute},
-			"q has no consumer: 3 wait, the oldest for 60 min, and 200 expired unread"},
-		{"dead letters expire", QueueTrend{HasDeadLetters: true, Missed: 200, ExpiredMs: ago(time.Hour)}, ""},
+			"q has no consumer: 3 messages wait, the oldest for 60 min, and 200 expired unread"},
+		{"dead letters expire", QueueTrend{HasDeadLetters: true, Missed: 200, ExpiredMs: ago(time.Hour)},
+			"q: 200 messages expired unread, the latest at " + clock(ago(time.Hour))},
 		{"empty", QueueTrend{Over: time.Minute, Sent: 100, Received: 100, Deleted: 100}, ""},
 	} {
 		c.Name = "q"
@@ -148,7 +151,7 @@ func TestTheJSONOfConcernsHasThePartsOfTheSentence(t *testing.T) {
 	require.NoError(t, err)
 	require.JSONEq(t, `[
 		{"account": "1", "queue": "a", "before": "1/", "after": ": its consumer stopped", "when": " at ", "since": 5,
-			"rest": ", 2 wait, and 3 expired unread"},
+			"rest": ", 2 messages wait, and 3 expired unread"},
 		{"account": "2", "queue": "b", "before": "2/", "after": " is paused, and 4 expired unread", "when": "", "since": 0,
 			"rest": ""}]`, string(encoded))
 }
@@ -193,14 +196,16 @@ func (o observed) MostReceived(context.Context, string, string) (queue.Message, 
 func TestAMessageThatComesBackIsNamed(t *testing.T) {
 	const now = int64(1_000_000_000_000)
 	const id, since = "ab000000-0000-0000-0000-000000000000", now - 600_000
-	rest := " since " + clock(since) + " (received 23 times: delete it in the console, or set a dead-letter queue)"
+	rest := " since " + clock(since) + " (received 23 times). If the message is at fault, delete it in the " +
+		`console or with "chasqui msg remove q ` + id + `". If the queue has a dead-letter queue, ` +
+		"--dead-letter moves the message there."
 	for _, c := range []struct {
 		fifo     bool
 		receives uint32
 		want     string
 	}{
-		{true, 23, `q: group "g" waits for message ` + id + rest},
-		{false, 23, "q: consumers fail at message " + id + rest},
+		{true, 23, `q: group "g" has been blocked by message ` + id + rest},
+		{false, 23, "q: consumers have failed on message " + id + rest},
 		{true, stuckReceives - 1, ""},
 	} {
 		from := observed{consumer: backend.QueueWork{Known: 1, LastMs: now},
@@ -277,13 +282,13 @@ func TestTheTrendOfAQueue(t *testing.T) {
 				return fails
 			}
 			return done
-		}, "every message fails since " + clock(nowMs+1-100_000)},
+		}, "every message has failed since " + clock(nowMs+1-100_000)},
 		{"all die", func(ago int) queue.Change {
 			if ago < 10 {
 				return dies
 			}
 			return done
-		}, "every message fails since " + clock(nowMs+1-100_000)},
+		}, "every message has failed since " + clock(nowMs+1-100_000)},
 		{"the first is processed again", func(ago int) queue.Change {
 			if ago == 0 {
 				return done
@@ -304,13 +309,13 @@ func TestTheTrendOfAQueue(t *testing.T) {
 				return queue.Change{Received: 10, Deleted: 1, Messages: -1}
 			}
 			return queue.Change{Received: 10}
-		}, "needs 2 h for the 400 that wait"},
+		}, "needs 2 h to catch up, 400 messages wait"},
 		{"all have failed since yesterday", func(ago int) queue.Change {
 			if ago <= 3000 {
 				return fails
 			}
 			return done
-		}, "every message fails since " + clock(nowMs+1-30_000_000)},
+		}, "every message has failed since " + clock(nowMs+1-30_000_000)},
 	} {
 		from := observed{changes: func(asked *backend.ActivityRequest, step int) (sum queue.Change) {
 			each := int(asked.Step / (10 * time.Second))

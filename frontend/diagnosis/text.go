@@ -32,9 +32,6 @@ const (
 	remedyRetry        = "Clients may repeat their requests. " + remedyAskOperators
 )
 
-// remedyStuckFormat follows the sentence about a stuck message. Its argument is the receive count.
-const remedyStuckFormat = " (received %d times: delete it in the console, or set a dead-letter queue)"
-
 // placesShown is the number of hosts, slots or queues that an incident lists.
 const placesShown = 3
 
@@ -67,12 +64,15 @@ func (v Verdict) Text() string {
 	}
 }
 
-// When returns the words between Text and the time Since. "" stands for " since ".
+// When returns the words between Text and the time Since.
 func (v Verdict) When() string {
-	if v.Kind == QueueStalled && v.Since != nil {
+	switch {
+	case v.Since == nil:
+		return ""
+	case v.Kind == QueueStalled:
 		return v.concern.sentence().When
 	}
-	return ""
+	return ", starting at "
 }
 
 // countText returns singular if n is 1, and otherwise n followed by plural.
@@ -205,9 +205,9 @@ func (c Concern) sentence() concernSentence {
 		s.Before = c.Account + "/"
 	}
 	count, duration := partitions.FormatCount, partitions.FormatDuration
-	waiting, backlog := count(c.waiting)+" wait", ""
+	waiting, backlog := count(c.waiting)+" messages wait", ""
 	if c.waiting == 1 {
-		waiting = "1 waits"
+		waiting = "1 message waits"
 	}
 	if c.waiting > 0 {
 		backlog = ", " + waiting
@@ -234,10 +234,10 @@ func (c Concern) sentence() concernSentence {
 			s.After = ": its consumers stopped"
 		}
 	case groupBlocked:
-		s.After = fmt.Sprintf(": group %q waits for message %s", c.stuck.Group, queue.RequestID(c.stuck.MessageID))
-		s.When, s.Rest = " since ", fmt.Sprintf(remedyStuckFormat, c.stuck.Receive)
+		s.After = fmt.Sprintf(": group %q has been blocked by message %s", c.stuck.Group, queue.RequestID(c.stuck.MessageID))
+		s.When, s.Rest = " since ", fmt.Sprintf(" (received %d times)", c.stuck.Receive)
 	case allMessagesFail:
-		s.After, s.When, s.Rest = ": every message fails", " since ", backlog
+		s.After, s.When, s.Rest = ": every message has failed", " since ", backlog
 	case noConsumer:
 		s.After = fmt.Sprintf(" has no consumer: %s, the oldest for %s", waiting, duration(c.age))
 	case backlogGrows:
@@ -245,17 +245,24 @@ func (c Concern) sentence() concernSentence {
 	case backlogOld:
 		s.After = fmt.Sprintf(" is %s behind, %s", duration(c.age), waiting)
 	case backlogLong:
-		s.After = fmt.Sprintf(" needs %s for the %s that wait", duration(c.drainTime), count(c.waiting))
+		s.After = fmt.Sprintf(" needs %s to catch up, %s", duration(c.drainTime), waiting)
 	case manyDeadLetters:
 		s.After = fmt.Sprintf(": %.0f %% of receives end in dead letters", c.deadPercent)
+	case deletesLate:
+		s.After = ": " + c.late.String()
+	case deadLettersWait:
+		s.After = ": " + strings.Replace(waiting, "message", "dead letter", 1)
 	case messageStuck:
-		s.After = fmt.Sprintf(": consumers fail at message %s", queue.RequestID(c.stuck.MessageID))
-		s.When, s.Rest = " since ", fmt.Sprintf(remedyStuckFormat, c.stuck.Receive)
+		s.After = fmt.Sprintf(": consumers have failed on message %s", queue.RequestID(c.stuck.MessageID))
+		s.When, s.Rest = " since ", fmt.Sprintf(" (received %d times)", c.stuck.Receive)
 	}
 	if s.Since == 0 {
 		s.After += c.expiryText()
 	} else {
 		s.Rest += c.expiryText()
+	}
+	if remedy := remedies[c.kind]; remedy != nil {
+		s.Rest += ". " + remedy.text(c)
 	}
 	return s
 }

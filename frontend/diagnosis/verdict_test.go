@@ -28,7 +28,7 @@ func newDiagnosis() *Diagnosis {
 
 // Failed requests come first, then stalled queues, then all other problems.
 func TestTheWorstIsTheVerdict(t *testing.T) {
-	const stalled = "orders: every message fails"
+	const stalled = "orders: every message has failed"
 	problems := func(codes ...health.Code) (list []health.Problem) {
 		for i, code := range codes {
 			list = append(list, health.Problem{Code: code, Subject: []string{"slot-0", "slot-1"}[i%2], Text: string(code)})

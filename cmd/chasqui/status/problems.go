@@ -1,7 +1,6 @@
 package status
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -45,7 +44,7 @@ func (r *Report) headline() string {
 	case verdict.Since == nil:
 		return verdict.Text()
 	}
-	return verdict.Text() + cmp.Or(verdict.When(), " since ") + since(*verdict.Since, r.now)
+	return verdict.Text() + verdict.When() + since(*verdict.Since, r.now)
 }
 
 // since says when something began, and how long ago that is.

@@ -21,6 +21,7 @@ type attentionReport struct {
 	Account string `json:"account"`
 	Queue   string `json:"queue"`
 	Text    string `json:"text"`
+	Code    string `json:"code,omitempty"`
 }
 
 // askQueues finds the queues that need attention. It ignores errors, because hosts that do not answer have findings of
@@ -42,7 +43,8 @@ func (c *Command) askQueues(host node.Host, client *rpc.Client, service *metadat
 	found, err := diagnosis.CurrentConcerns(ctx, queues, slots, partitions.Selection{}, host.Clock.Now())
 	r.queuesChecked, r.concerns = err == nil, found
 	for i := range found {
-		r.Attention = append(r.Attention, attentionReport{found[i].Account, found[i].Queue, found[i].String()})
+		r.Attention = append(r.Attention,
+			attentionReport{found[i].Account, found[i].Queue, found[i].String(), found[i].Code()})
 	}
 }
 

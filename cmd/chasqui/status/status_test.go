@@ -225,7 +225,7 @@ func TestANoticeReplacesAllIsWellAndMakesNothingUnhealthy(t *testing.T) {
 	denied := hoststatus.Problems{{Code: health.ClientDenied, Subject: "1/user/ann", Text: "refused"}}
 	r := testReport(metadata.Status{}, map[string]hoststatus.Status{"frontend-1": {Healthy: true, Problems: denied}})
 	require.Contains(t, r.problems(cli.Painter(io.Discard)), "NOTICE client-denied: 1/user/ann, since ")
-	require.Contains(t, r.Verdict, "Clients are refused since ")
+	require.Contains(t, r.Verdict, "Clients are refused, starting at ")
 	require.True(t, r.Healthy)
 	require.True(t, r.Hosts[1].Healthy)
 }

@@ -176,4 +176,6 @@ const (
 	Removals = 10
 	// LateDeletes tells frontends, and their reports about consumers, which deletes came after the visibility timeout.
 	LateDeletes = 10
+	// DeadLetterAges adds PartitionStats.RetainedFromMs to lists of partitions.
+	DeadLetterAges = 10
 )

@@ -1,0 +1,77 @@
+package diagnosis
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"chasqui/backend/queue"
+)
+
+const (
+	// defaultAccount is the account of commands without --account.
+	defaultAccount = "000000000000"
+	// retentionMax is the longest retention of a dead-letter queue.
+	retentionMax = 14 * 24 * time.Hour
+)
+
+// remedy is the advice for one kind of concern.
+type remedy struct {
+	// code names the kind for scripts, like a health.Code.
+	code string
+	text func(Concern) string
+}
+
+var remedies = map[concernKind]*remedy{
+	groupBlocked:    {"group-blocked", Concern.remedyStuck},
+	messageStuck:    {"message-stuck", Concern.remedyStuck},
+	deletesLate:     {"deletes-late", Concern.remedyLate},
+	deadLettersWait: {"dead-letters-expire", Concern.remedyDeadLetters},
+}
+
+// ConcernCodes returns the codes of all concerns that come with advice, in order.
+func ConcernCodes() (codes []string) {
+	for _, r := range remedies {
+		codes = append(codes, r.code)
+	}
+	slices.Sort(codes)
+	return codes
+}
+
+// Code names the kind of a concern that comes with advice. It is "" for other concerns.
+func (c Concern) Code() string {
+	if r := remedies[c.kind]; r != nil {
+		return r.code
+	}
+	return ""
+}
+
+func (c Concern) remedyStuck() string {
+	command := fmt.Sprintf("chasqui msg remove %s %s", c.Queue, queue.RequestID(c.stuck.MessageID))
+	if c.Account != "" && c.Account != defaultAccount {
+		command += " --account " + c.Account
+	}
+	return fmt.Sprintf("If the message is at fault, delete it in the console or with %q. "+
+		"If the queue has a dead-letter queue, --dead-letter moves the message there.", command)
+}
+
+func (c Concern) remedyLate() string {
+	const harm = "Messages may be processed several times. "
+	seconds := int(c.late.Enough.Seconds())
+	switch {
+	case c.late.OwnTimeout():
+		return harm + fmt.Sprintf("The queue's timeout is long enough. Unless you have just raised it, "+
+			"consumers ask for a shorter timeout: have them ask for %d s.", seconds)
+	case c.late.Enough <= max(c.late.Longest, c.late.Timeout):
+		return harm + "No timeout is long enough: split the work into several messages."
+	}
+	return harm + fmt.Sprintf(`Raise the timeout with "chasqui queue set %s VisibilityTimeout=%d".`, c.Queue, seconds)
+}
+
+func (c Concern) remedyDeadLetters() string {
+	text := fmt.Sprintf(`Fix the consumers and run "chasqui dlq redrive %s"`, c.Queue)
+	if c.retention <= retentionMax*3/4 { // otherwise the warning would stay
+		text += fmt.Sprintf(`, or gain time with "chasqui queue set %s MessageRetentionPeriod=14d"`, c.Queue)
+	}
+	return text + fmt.Sprintf(`. If you do not need the dead letters, run "chasqui queue purge %s".`, c.Queue)
+}
