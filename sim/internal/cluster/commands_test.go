@@ -21,6 +21,7 @@ var untyped = map[string]string{
 		`queue export|move status|msg tail|console`: "it changes nothing",
 	`context .*|host key|keyring create`: "it changes only files, which no running host has",
 	`exam`:                               "it needs real processes",
+	`msg remove`:                         "the judges know only the deletes of clients. Drills in cmd/chasqui run it",
 	`msg (send|receive|delete|cancel)`:   "it is a client of SQS. Simulated clients call the actions themselves",
 	`queue (create|set|pause|resume|purge|delete)|bench|log seek|` +
 		`topic (create|subscribe|unsubscribe|publish|webhook|delete)|dlq cancel|schedule (create|rm)`: "it " +
