@@ -48,15 +48,19 @@ type appliedCommand struct {
 	fetch     appliedFetch     // fetch
 
 	// What it has done.
-	out     []appliedMsg   // send, receive: messages
-	codes   []string       // delete, visibility: one for each handle
-	tasks   []appliedTask  // move-task: what a list shows
-	asides  []appliedAside // receive, move-task: what was set aside to move
-	folded  []uint64       // fold, unfold: the messages
-	givenUp uint64         // give-up: how many messages
-	opened  []int          // receive, load: the messages of the log from the first to before the second were opened
-	locked  bool           // receive: it has passed over messages that the receiver cannot decrypt
-	pause   struct {
+	out    []appliedMsg   // send, receive: messages
+	codes  []string       // delete, visibility: one for each handle
+	tasks  []appliedTask  // move-task: what a list shows
+	asides []appliedAside // receive, move-task: what was set aside to move
+	folded []uint64       // fold, unfold: the messages
+	// ownSegments says that a fold is for a tenant or for short delays.
+	ownSegments bool
+	// evicted and inlined are the messages whose bodies have left the memory, or have come back.
+	evicted, inlined []uint64
+	givenUp          uint64 // give-up: how many messages
+	opened           []int  // receive, load: the messages of the log from the first to before the second were opened
+	locked           bool   // receive: it has passed over messages that the receiver cannot decrypt
+	pause            struct {
 		backup uint64
 		forMs  int64
 	}

@@ -54,6 +54,7 @@ type naivePartition struct {
 	pacedUs        int64            // until when the deliveries take that flow.everyUs counts
 	fetched        map[string]int64 // until when messages of the queue's source are known
 	fetchedBefore  map[string]int64 // the same of earlier sources, and of messages with copies
+	hadOwnSegments bool             // of a tenant or of short delays
 	naiveSplits
 	naiveReading
 }
@@ -68,9 +69,20 @@ type naiveMsg struct {
 	byTask     bool         // its move is a task's
 	came       appliedMoved // from a queue whose dead-letter queue this is, if it has a source
 	folded     bool         // it is on the disk, where no receive finds it
-	schedule   string       // the name of the schedule that it is
-	servedMs   int64        // when the schedule sent its latest copy, while it rests
+	foldedAs   foldedAs
+	evicted    bool   // its body is on the disk
+	schedule   string // the name of the schedule that it is
+	servedMs   int64  // when the schedule sent its latest copy, while it rests
 }
+
+// foldedAs says in which segments a folded message is.
+type foldedAs int
+
+const (
+	inLine foldedAs = iota // new messages go behind it
+	ofTenant
+	ofDelays
+)
 
 // naiveSend is an accepted send that counts for deduplication.
 type naiveSend struct {
@@ -241,7 +253,7 @@ func (s *naiveSlot) execute(c *appliedCommand) error {
 	switch {
 	case c.kind == "expire":
 		return want(c.code, "ok")
-	case c.kind == "fold" || c.kind == "unfold":
+	case c.kind == "fold" || c.kind == "unfold" || c.kind == "evict" || c.kind == "inline":
 		return p.fold(p.timeMs, c)
 	case c.kind == "give-up" && c.givenUp > 0:
 		return errGivenUp

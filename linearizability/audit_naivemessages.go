@@ -64,12 +64,30 @@ func (p *naivePartition) store(nowMs int64, m *naiveMsg) {
 
 // anyFolded reports whether messages are folded that do not wait apart. Messages that wait apart hold up no others.
 func (p *naivePartition) anyFolded() bool {
-	return slices.ContainsFunc(p.messages, func(m *naiveMsg) bool { return m.folded && m.seq < naiveApart })
+	return slices.ContainsFunc(p.messages, func(m *naiveMsg) bool {
+		return m.folded && m.seq < naiveApart && m.foldedAs == inLine
+	})
+}
+
+func (p *naivePartition) foldsAs(m *naiveMsg, nowMs int64) foldedAs {
+	switch {
+	case !p.fifo && m.visibleMs > nowMs:
+		return ofDelays
+	case !p.fifo && m.group != "":
+		return ofTenant
+	}
+	return inLine
 }
 
 // fold folds or unfolds messages. Which ones is up to the leader, within these rules.
 func (p *naivePartition) fold(nowMs int64, c *appliedCommand) error {
+	for i, seq := range slices.Concat(c.evicted, c.inlined) {
+		if m := p.find(seq); m != nil {
+			m.evicted = i < len(c.evicted)
+		}
+	}
 	folds := c.kind == "fold"
+	p.hadOwnSegments = p.hadOwnSegments || c.ownSegments
 	for _, seq := range c.folded {
 		m := p.find(seq)
 		switch {
@@ -82,10 +100,11 @@ func (p *naivePartition) fold(nowMs int64, c *appliedCommand) error {
 				m.visibleMs = max(m.visibleMs, nowMs+1)
 			}
 			continue
-		case m.folded == folds || folds && (m.receive > 0 || m.move > 0 || !p.fifo && (m.group != "" || m.visibleMs > nowMs)):
+		case m.folded == folds || folds && (m.receive > 0 || m.move > 0 || (p.foldsAs(m, nowMs) != inLine) != c.ownSegments):
 			return fmt.Errorf("%s (%d) was moved by a %s, after %d receives", m.id, m.seq, c.kind, m.receive)
 		}
-		if m.folded = folds; !folds && m.visibleMs > nowMs && p.delay != behindMs {
+		m.folded, m.foldedAs = folds, p.foldsAs(m, nowMs)
+		if !folds && p.fifo && m.visibleMs > nowMs && p.delay != behindMs {
 			m.visibleMs = m.sentMs + p.delay
 		}
 	}
@@ -291,6 +310,11 @@ func (p *naivePartition) each(c *appliedCommand, do func(m *naiveMsg, handle app
 		answer := "nothing"
 		if i < len(c.codes) {
 			answer = c.codes[i]
+		}
+		// An operator's delete must not report a folded message as gone. It may fail for a message that is gone.
+		if m == nil && c.kind == "delete" && handle.receive >= naiveAnyReceive && p.hadOwnSegments &&
+			(p.find(handle.seq) != nil || answer == "handle-expired") {
+			expected = "handle-expired"
 		}
 		if answer != expected {
 			return fmt.Errorf("the handle of receive %d of message %d was answered %s, must be %s", handle.receive, handle.seq,

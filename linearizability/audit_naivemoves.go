@@ -248,7 +248,7 @@ func (p *naivePartition) endTask() {
 // empty reports whether a task has nothing left to move.
 func (p *naivePartition) empty(nowMs int64) bool {
 	return len(p.offered(nowMs)) == 0 && !p.anyFolded() && !slices.ContainsFunc(
-		p.messages, func(m *naiveMsg) bool { return m.move > 0 },
+		p.messages, func(m *naiveMsg) bool { return m.move > 0 || m.folded && m.foldedAs == ofTenant },
 	)
 }
 

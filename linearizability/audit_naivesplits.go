@@ -97,7 +97,9 @@ func (p *naivePartition) keyOf(group, dedup string) string {
 
 // split carries out the splits that a partition's settings ask for, unless a message is folded or set aside.
 func (s *naiveSlot) split(name string, p *naivePartition) {
-	busy := p.anyFolded() || slices.ContainsFunc(p.messages, func(m *naiveMsg) bool { return m.move > 0 })
+	busy := p.anyFolded() || slices.ContainsFunc(p.messages, func(m *naiveMsg) bool {
+		return m.move > 0 || p.fifo && m.evicted
+	})
 	for p.unsplit() {
 		if p.grown[p.splits] != numberOf(name) {
 			p.splits++

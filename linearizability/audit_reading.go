@@ -82,7 +82,10 @@ func (c *appliedCommand) readInput(r *appliedReader, entries [][]string) {
 			c.fetch.read(r, entry)
 		}
 		return
-	case "purge", "expire", "fold", "unfold", "load", "give-up", "bill", "skip":
+	case "fold":
+		c.ownSegments = len(entries) > 0
+		return
+	case "purge", "expire", "evict", "inline", "unfold", "load", "give-up", "bill", "skip":
 		return
 	}
 	if len(entries) == 0 {
@@ -188,6 +191,14 @@ func (c *appliedCommand) readOutput(r *appliedReader, entry []string) {
 		var aside appliedAside
 		r.fields(entry[1:], "move", &aside.number, "seq", &aside.seq)
 		c.asides = append(c.asides, aside)
+		return
+	case "evicted":
+		c.evicted = append(c.evicted, 0)
+		r.fields(entry[1:], "seq", &c.evicted[len(c.evicted)-1])
+		return
+	case "inlined":
+		c.inlined = append(c.inlined, 0)
+		r.fields(entry[1:], "seq", &c.inlined[len(c.inlined)-1])
 		return
 	case "locked":
 		c.locked = true

@@ -1,72 +1,13 @@
 package queue
 
 import (
-	"cmp"
 	"iter"
-	"maps"
 	"math"
 	"slices"
 )
 
 // Package slot decides when to spill and reload messages, and stores the segments. This file has the queries that it
 // needs. Like other reads, they change no replicated state.
-
-// SpillLimits bounds the waiting messages of a partition that stay resident: at most Messages, and about Bytes.
-// MinMessages stay however large they are. Otherwise segments would be reloaded for consumers and spilled again without
-// end.
-type SpillLimits struct {
-	Messages, MinMessages int
-	Bytes                 int64
-}
-
-// SpillCandidate returns the partition that should spill, and how many of its messages. It is the one whose resident
-// messages take the most memory, of those in which more messages wait than may stay. keep says how many may, and false
-// for a partition that is left out. n is 0 if there is none. SpillCandidate looks at every partition.
-func (m *State) SpillCandidate(keep func(PartitionID) (SpillLimits, bool)) (id PartitionID, n int) {
-	bytes := int64(-1)
-	for candidate, p := range m.partitions {
-		waiting := p.waiting()
-		if waiting == 0 || p.splitPending() || p.bytes < bytes || p.bytes == bytes && candidate.Compare(id) > 0 {
-			continue
-		}
-		most, spills := keep(candidate)
-		if !spills {
-			continue
-		}
-		stay := most.Messages
-		if p.bytes > 0 {
-			stay = max(most.MinMessages, int(min(int64(stay), most.Bytes*int64(p.messages.Len())/p.bytes)))
-		}
-		if waiting > stay {
-			id, n, bytes = candidate, waiting-stay, p.bytes
-		}
-	}
-	return id, n
-}
-
-// spillableBytesMin is the least memory that is worth a segment, which needs some memory itself.
-const spillableBytesMin = 4 << 10
-
-// Spillable returns the selected partitions for which a KindSpill frees the most memory, up to the limit. That is the
-// memory of waiting messages and of the active segment. Consumers would reload the waiting messages, so a partition
-// with consumers qualifies only if its active segment is the larger part. Spillable looks at every partition.
-func (m *State) Spillable(limit int, selects, hasConsumers func(PartitionID) bool) []PartitionID {
-	frees := map[PartitionID]int64{}
-	for id, p := range m.partitions {
-		waiting := int64(p.waiting()) * (messageCost.memory + p.bytes/int64(max(1, p.messages.Len())))
-		bytes := waiting
-		if p.spilled != nil {
-			bytes += int64(p.spilled.active.size)
-		}
-		if bytes >= spillableBytesMin && !p.splitPending() && (bytes >= 2*waiting || !hasConsumers(id)) && selects(id) {
-			frees[id] = bytes
-		}
-	}
-	ids := slices.SortedFunc(maps.Keys(frees), func(a, b PartitionID) int {
-		return cmp.Or(cmp.Compare(frees[b], frees[a]), a.Compare(b))
-	})
-	return ids[:min(limit, len(ids))]
-}
 
 // SplitPending reports whether a partition must reload all its segments, so that it can be split.
 func (m *State) SplitPending(id PartitionID) bool {
@@ -115,17 +56,24 @@ func (m *State) NeedsReload(id PartitionID, ahead int, search bool) bool {
 	case waiting < BatchMax*(ahead-1): // of large messages, less than one would do
 		return true
 	default:
-		return search && p.isSearching()
+		return search && p.isSearching() || p.isOvertaken()
 	}
+}
+
+// isOvertaken reports whether the next message for consumers belongs behind the first segment.
+func (p *partition) isOvertaken() bool {
+	next, ok := p.ready.Min()
+	if !ok || !next.delayed || next.grouped {
+		return false
+	}
+	m := p.mustGet(next.seq)
+	return p.overtakes(&m)
 }
 
 // needsLogSegment reports whether a partition needs the next segment of its log. Receives load the recent ones
 // themselves.
 func (p *partition) needsLogSegment(ahead int, search bool) bool {
-	if p.lag() == 0 {
-		return false
-	}
-	if _, recent, _ := p.log.at(p.next()); recent {
+	if p.lag() == 0 || p.canRefill() {
 		return false
 	}
 	waiting := p.unread
@@ -138,7 +86,7 @@ func (p *partition) needsLogSegment(ahead int, search bool) bool {
 	case waiting < (ahead-1)*SegmentMessagesMax && p.bytes < int64(ahead*segmentBytesMax):
 		return true
 	default:
-		return search && waiting < searchMax && p.isSearching()
+		return search && p.isSearching()
 	}
 }
 
@@ -183,17 +131,20 @@ func (m *State) ReceivableInMemory(id PartitionID, nowMs int64) int {
 	return min(open, p.deliveryAllowance(later.nowMs))
 }
 
-// IsSearching reports whether segments of a partition are reloaded although enough messages wait, because consumers or
-// a move task cannot have them.
-func (m *State) IsSearching(id PartitionID) bool {
+// LockedWindow returns how many resident messages a FIFO partition has, if consumers find no new message among them
+// while more messages are on the disk, and otherwise 0. full says that the window is as large as it can be.
+func (m *State) LockedWindow(id PartitionID) (messages int, full bool) {
 	p := m.partition(id)
-	return p != nil && p.waiting() > 0 && p.isSearching()
+	if !m.HasSegments(id) || !p.settings.FIFO || p.waiting() <= p.delayed || !p.isSearching() {
+		return 0, false
+	}
+	return p.failed(), p.failed() >= failedMax
 }
 
 // HasSegments reports whether a partition has messages that only a command of the leader can make resident.
 func (m *State) HasSegments(id PartitionID) bool {
 	p := m.partition(id)
-	return p != nil && (p.spilled != nil || p.lag() > 0 && !p.canRefill())
+	return p != nil && (p.spilledVisible() > 0 || p.lag() > 0 && !p.canRefill())
 }
 
 // PendingReload is a segment to reload for the consumers of a partition. The segment may be one of a log that the
@@ -203,15 +154,26 @@ type PendingReload struct {
 	Segment   Segment
 	log       bool
 	offset    int64
+	// headers says that the bodies stay in the segment.
+	headers bool
+}
+
+func (m *State) pendingReload(p *partition, r *segment) PendingReload {
+	return PendingReload{Partition: p.id, Segment: r.export(p.id), headers: p.evicts(m.Level)}
+}
+
+// Memory returns about how much memory the reload takes.
+func (o *PendingReload) Memory() int64 {
+	return int64(o.Segment.Messages*HeaderBytes + o.Segment.Size*boolToInt(!o.headers))
 }
 
 // NextReload returns the next segment to reload for a partition, or false if there is none. If the segment is
 // still active, it has no number.
 func (m *State) NextReload(id PartitionID) (PendingReload, bool) {
-	if first, ok := m.FirstSegment(id); ok {
-		return PendingReload{Partition: id, Segment: first}, true
-	}
 	p := m.partition(id)
+	if first, ok := m.FirstSegment(id); ok {
+		return PendingReload{Partition: id, Segment: first, headers: first.ID.Number != 0 && p.evicts(m.Level)}, true
+	}
 	if p == nil || p.lag() == 0 {
 		return PendingReload{}, false
 	}
@@ -225,7 +187,13 @@ func (o *PendingReload) Command(records []byte) Command {
 		return Command{Partition: o.Partition, Kind: KindLoad, Load: &Load{Offset: o.offset, Segment: o.Segment.ID.Number,
 			Records: records}}
 	}
-	return o.Segment.ReloadCommand(records)
+	c := o.Segment.ReloadCommand(records)
+	if o.headers && o.Segment.Sum != 0 {
+		if headers, err := headersOf(o.Segment.ID, records); err == nil { // otherwise the state refuses the records
+			c.Reload.Records, c.Reload.Sum = headers, o.Segment.Sum
+		}
+	}
+	return c
 }
 
 // FirstSegment returns the first segment of a partition's segment list, or false if there is no segment list. If the

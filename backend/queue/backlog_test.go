@@ -38,8 +38,8 @@ func TestSpilledMessagesDoNotWaitForOthers(t *testing.T) {
 			for range 5 {
 				l.apply(2000, Command{Kind: KindSpill, Spill: &Spill{MaxMessages: 10}})
 			}
-			_, rest := l.machine.SpillCandidate(func(PartitionID) (SpillLimits, bool) { return SpillLimits{}, true })
-			require.Zero(t, rest, "the others stay")
+			require.Empty(t, l.machine.Relief(func(PartitionID) (Keep, bool) { return Keep{Segment: 1, FreesMin: 1}, true }),
+				"the others stay")
 			require.True(t, l.machine.NeedsReload(id, 1, false))
 			first, ok := l.machine.FirstSegment(id)
 			require.True(t, ok)
@@ -59,12 +59,12 @@ func TestSpillingAndReloadingDoNotUndoEachOther(t *testing.T) {
 			for range 40 {
 				l.apply(1, Command{Kind: KindSend, Sends: []Send{{Body: make([]byte, size)}}})
 			}
-			_, rest := l.machine.SpillCandidate(func(PartitionID) (SpillLimits, bool) {
-				return SpillLimits{Messages: 20, Bytes: 2 << 20, MinMessages: BatchMax}, true
+			commands := l.machine.Relief(func(PartitionID) (Keep, bool) {
+				return Keep{Messages: 20, Bytes: 2 << 20, Segment: 1}, true
 			})
-			require.Positive(t, rest)
-			for range rest {
-				l.apply(1, Command{Kind: KindSpill, Spill: &Spill{MaxMessages: 1}})
+			require.NotEmpty(t, commands)
+			for _, c := range commands {
+				l.apply(1, c)
 			}
 			require.False(t, l.machine.NeedsReload(id, 2, true))
 		})

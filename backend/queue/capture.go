@@ -50,6 +50,12 @@ func (m *State) CaptureStopped() *Capture {
 // Segments returns the closed segments that the capture names or has.
 func (c *Capture) Segments() SegmentLists { return c.snapshot.Segments() }
 
+// BodySegment is State.BodySegment for the messages that Read returns.
+func (c *Capture) BodySegment(id SegmentID) (Segment, bool) {
+	r, ok := c.partitions[id.Partition].bodySegment(id.Number)
+	return r.export(id.Partition), ok
+}
+
 // CapturedPart is a part of a partition as a backup gets it.
 type CapturedPart struct {
 	// Messages are in the order in which consumers get those of a message group. If one is marked for a move, Moved.Number
@@ -96,7 +102,7 @@ func (c *Capture) Read(
 	}
 	// which knows the rules of the queue, and has nothing else
 	reader := newPartition(id, p.settings, c.snapshot.nowMs, &entryMemories{})
-	reader.lastSeq = p.lastSeq
+	reader.lastSeq, reader.bodies = p.lastSeq, p.bodies
 	if from.Spilled {
 		return part, p.readSpilled(reader, part, from.At, records)
 	}

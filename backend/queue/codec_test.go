@@ -164,10 +164,21 @@ func everyLater() []Command {
 	}
 }
 
+func everyEvicted() []Command {
+	id := PartitionID{Queue: 7}
+	return []Command{
+		{Partition: id, Kind: KindEvict, Evict: &Evict{MaxMessages: 512, Log: true}},
+		{Partition: id, Kind: KindInline, Inline: &Inline{[]InlinedBody{{Seq: 5, Data: []byte("data")}}}},
+		{Partition: id, Kind: KindSpill, Spill: &Spill{MaxMessages: 512, DueMs: 3000, Short: true}},
+		{Partition: id, Kind: KindSpill, Spill: &Spill{MaxMessages: 512, Tenant: "t", FromMs: 3000, FromSeq: 5}},
+		{Partition: id, Kind: KindReload, Reload: &Reload{Segment: 300, Records: []byte("headers"), Sum: 1 << 63}},
+	}
+}
+
 // allCommands has what all levels have.
 func allCommands() []Command {
 	return slices.Concat(everyCommand(), everySealed(), everyCounted(), everySpill(), everyLogged(), everyMigrated(),
-		everyWithheld(), everyGivenUp(), everyLater())
+		everyWithheld(), everyGivenUp(), everyLater(), everyEvicted())
 }
 
 func everyResult() []Result {

@@ -33,7 +33,8 @@ func (m *State) configure(id PartitionID, settings Settings) *Result {
 			p.settings.BelongsToTopic = settings.BelongsToTopic
 		}
 		return &Result{}
-	case settings.FIFO != p.settings.FIFO || settings.Log.Queue != p.settings.Log.Queue:
+	case settings.FIFO != p.settings.FIFO || settings.Log.Queue != p.settings.Log.Queue,
+		settings.Delivery == AtMostOnce && p.bodies != nil:
 		return &Result{Code: BadCommand}
 	}
 	p.dropAtMs = 0 // these settings are newer than the deletion, so the queue was restored

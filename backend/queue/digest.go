@@ -73,7 +73,7 @@ func (a *migrant) hash(unit PartitionID) uint64 {
 type Totals struct {
 	Partitions, Tombstones, Sessions, KeptResults, Segments int
 	// Messages is the number of all messages, also of those in segments. Longest is the largest number of resident ones
-	// that wait in one partition.
+	// in one partition.
 	Messages, Longest int
 	// Bytes is the size of all bodies and attributes. Unused is how many more bytes of memory resident ones keep in use,
 	// because they stay in the log entries that brought them: what is around the messages in these entries, and
@@ -102,6 +102,9 @@ var (
 	tombstoneCost    = cost{64, 16}
 	requestCountCost = cost{256, 72}
 	segmentCost      = cost{256, 48} // also in the index of what is on the disk
+	detailsCost      = cost{128, 0}
+	pinCost          = cost{32, 0}
+	bodyRefCost      = cost{48, bodyRefBytes}
 )
 
 // add counts so many rows that have so many bytes of their own.
@@ -113,7 +116,9 @@ func (t *Totals) add(rows int, c cost, bytes int64) {
 func (t *Totals) addPartition(p *partition) {
 	t.Messages += p.messages.Len()
 	t.Bytes += p.bytes
-	t.add(p.messages.Len(), messageCost, p.bytes)
+	t.add(p.messages.Len(), messageCost, p.residentBytes())
+	t.add(p.evicted, bodyRefCost, 0)
+	t.add(len(p.backlogs.byGroup), detailsCost, 0)
 	t.add(p.dedup.entries.Len(), dedupCost, p.dedup.bytes)
 	t.add(p.attempts.entries.Len(), attemptCost, 0)
 	t.add(len(p.sourceIDs.ids), fetchedCost, 0)
@@ -129,8 +134,12 @@ func (t *Totals) addLog(l *messageLog) {
 }
 
 func (t *Totals) addLine(l *segmentList) {
-	t.Messages += l.messages
-	t.Bytes += l.bytes
+	if l.first().details != ofBodies {
+		t.Messages += l.messages
+		t.Bytes += l.bytes
+	}
+	t.Memory += l.detailBytes
+	t.Encoded += l.detailBytes / 2
 	t.Segments += l.segments.Len()
 	t.Memory += l.heldBytes
 	t.Encoded += l.heldBytes // a snapshot has to be preceded by them
@@ -146,7 +155,7 @@ func (m *State) Totals() Totals {
 		totals.add(open.results.Len(), cachedResultCost, open.removedBytes)
 	}
 	for _, p := range m.partitions {
-		totals.Longest = max(totals.Longest, p.waiting(), p.delayed)
+		totals.Longest = max(totals.Longest, p.messages.Len())
 		totals.addPartition(p)
 	}
 	for _, l := range m.logs {

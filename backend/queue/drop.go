@@ -50,7 +50,7 @@ func (m *State) softDelete(id PartitionID, deletion *SoftDelete) *Result {
 		return &Result{}
 	case deletion.Settings.Version <= p.settings.Version:
 		return &Result{Code: StaleSettings} // the queue has been restored since
-	case deletion.Settings.FIFO != p.settings.FIFO:
+	case deletion.Settings.FIFO != p.settings.FIFO, deletion.Settings.Delivery == AtMostOnce && p.bodies != nil:
 		return &Result{Code: BadCommand}
 	}
 	m.recordBaseline(p)

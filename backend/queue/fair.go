@@ -50,6 +50,8 @@ type tenant struct {
 	// while the tenant has as many messages in flight as Flow.GroupInFlightMax allows.
 	readyKey timeKey
 	unlisted bool
+	// reloaded is the last key that a reload has brought. It is only a hint for relief.go.
+	reloaded timeKey
 }
 
 // tenantLoad says how busy a tenant keeps the consumers. It exists from the first message of the group in flight
@@ -106,6 +108,7 @@ func (p *partition) removeReady(at timeKey, group string) bool {
 		return false
 	}
 	_, ok := t.ready.Delete(at)
+	p.backlogs.touch(group)
 	p.reindexTenant(t)
 	return ok
 }

@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"iter"
 	"maps"
 	"slices"
 
@@ -23,13 +24,25 @@ type GiveUp struct{ Segment, Sum uint64 }
 func (p *partition) giveUp(c *GiveUp) *Result {
 	for _, l := range p.segmentLists() {
 		if lost, ok := l.byNumber(c.Segment); ok && lost.sum == c.Sum {
-			l.segments.Delete(lost)
-			l.count(&lost, -1)
-			p.dropEmptyLists()
+			p.removeSegment(l.segmentList, &lost)
+			p.unpin(lost.pins()...)
+			for _, m := range referringTo(lost.number, p.messages.Ascend) { // spilled headers go when they are reloaded
+				p.remove(m)
+			}
 			return &Result{GivenUp: lost.messages}
 		}
 	}
 	return &Result{}
+}
+
+// referringTo returns the messages whose bodies are in the segment with a number.
+func referringTo(number uint64, messages iter.Seq[message]) (found []message) {
+	for m := range messages {
+		if m.content.evicted != nil && m.content.evicted.Segment.Number == number {
+			found = append(found, m)
+		}
+	}
+	return found
 }
 
 // Salvage looks for messages in what is left of a partition's damaged segments. It does not change with the state.
@@ -42,8 +55,29 @@ func (m *State) Salvage(id PartitionID) (s Salvage, ok bool) {
 		return Salvage{}, false
 	}
 	return Salvage{&partition{partitionState: partitionState{
-		id: id, settings: p.settings, lastSeq: p.lastSeq, advancedMs: p.advancedMs,
+		id: id, settings: p.settings, lastSeq: p.lastSeq, advancedMs: p.advancedMs, tiers: p.tiers.clone(),
 	}}}, true
+}
+
+// ReadableBodies is Readable for a body segment. Each body has a checksum, so one whole copy of it is enough. records
+// returns the records of a segment with spilled headers.
+func (s Salvage) ReadableBodies(of *Segment, copies [][]byte, records func(*Segment) ([]byte, error)) (found []Peeked) {
+	headers := referringTo(of.ID.Number, s.p.messages.Ascend)
+	for _, l := range s.p.segmentLists() {
+		for r := range l.ascend {
+			if slices.ContainsFunc(r.pins(), func(one pin) bool { return one.segment == of.ID.Number }) {
+				spilled, _ := s.p.read(&r, s.p.id, records) // if it is damaged too, its messages are not readable
+				headers = append(headers, referringTo(of.ID.Number, slices.Values(spilled))...)
+			}
+		}
+	}
+	for _, m := range headers {
+		read := Peeked{Message: m.toDelivered(), State: m.state(s.p.advancedMs), VisibleAtMs: m.visibleAtMs}
+		if slices.ContainsFunc(copies, func(left []byte) bool { return read.SetBody(read.evicted.In(left, 0)) }) {
+			found = append(found, read)
+		}
+	}
+	return found
 }
 
 // Readable returns the messages of a segment that can still be read. copies are what hosts have left of its records. If
@@ -101,17 +135,21 @@ func (s Salvage) possible(ms int64, segment *Segment) int64 {
 // scan calls visit with each message that damaged records have, and with its bytes. Where none begins, it looks for the
 // next one.
 func (p *partition) scan(segment *Segment, records []byte, visit func(m message, record []byte)) {
-	before := uint64(0)
+	before, timeOf := uint64(0), p.retentionStartMs
+	if segment.Delayed() {
+		timeOf = func(m *message) int64 { return m.visibleAtMs }
+	}
 	for at := 0; at < len(records); {
 		r := msgpack.NewReader(records[at:])
 		values := r.ArrayLen(recordValuesMax)
-		if r.Err() != nil || r.Uint64() != recordMessage {
+		kind := r.Uint64()
+		if r.Err() != nil || kind != recordMessage && kind != recordHeader {
 			at++
 			continue
 		}
-		m := p.decodeMessage(&r, values-1)
+		m := p.decodeMessage(&r, kind, values-1)
 		if r.Err() != nil || m.seq <= before || m.seq&^deferredSeqBit > p.lastSeq || m.receives > 0 ||
-			p.retentionStartMs(&m) < segment.OldestMs || p.retentionStartMs(&m) > segment.NewestMs {
+			timeOf(&m) < segment.OldestMs || timeOf(&m) > segment.NewestMs {
 			at++
 			continue
 		}

@@ -114,6 +114,7 @@ func (p *partition) findTenants(first *firstGroups, nowMs int64) (spentMs int64)
 	p.fairness.loads.Ascend(func(l tenantLoad) bool {
 		g := GroupStats{Group: l.group, Waiting: back[l.group], InFlight: l.inFlight - back[l.group]}
 		g.SpentMs = l.spent.recent(nowMs, g.InFlight)
+		g.Waiting += p.backlogs.messagesOf(l.group)
 		if t := p.tenants[l.group]; t != nil {
 			g.Waiting += t.ready.Len()
 		}
@@ -129,9 +130,18 @@ func (p *partition) findTenants(first *firstGroups, nowMs int64) (spentMs int64)
 			break
 		}
 		if !p.fairness.loads.Has(tenantLoad{group: name}) {
-			if g := (GroupStats{Group: name, Waiting: t.ready.Len()}); first.wants(&g) {
+			if g := (GroupStats{Group: name, Waiting: t.ready.Len() + p.backlogs.messagesOf(name)}); first.wants(&g) {
 				first.add(g)
 			}
+		}
+	}
+	for name, t := range p.backlogs.byGroup {
+		if looked++; looked > groupStatsScanMax {
+			break
+		}
+		g := GroupStats{Group: name, Waiting: t.messages}
+		if p.tenants[name] == nil && !p.fairness.loads.Has(tenantLoad{group: name}) && first.wants(&g) {
+			first.add(g)
 		}
 	}
 	if p.fairness.loads.Len() == 0 {

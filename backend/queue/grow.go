@@ -18,7 +18,7 @@ import (
 // deduplication IDs. (Messages of a standard queue may stay where they are.) From that entry on, the old partition
 // refuses senders with older settings, and messages that belong to the new one. Later the new partition may migrate.
 //
-// A split waits until no message of the partition is spilled or on its way to another queue. Until then the new
+// A split waits until no message of the partition is spilled, evicted or marked for a move. Until then the new
 // partition does not exist, receives return Misrouted, and nothing more is spilled or marked for a move. The metadata
 // service splits a partition only if it need not wait (Splittable), so such a wait is rare and short.
 
@@ -238,8 +238,11 @@ const splitRowsMax = 1_000_000
 // Splittable reports whether a partition can be split at once.
 func (m *State) Splittable(id PartitionID) bool {
 	p := m.partitions[id]
-	return p != nil && !p.splitPending() && p.spilled == nil && p.moves.Len() == 0 && p.messages.Len()+
-		p.dedup.entries.Len() <= splitRowsMax
+	return p != nil && !p.splitPending() && !p.splitMustWait() && p.messages.Len()+p.dedup.entries.Len() <= splitRowsMax
+}
+
+func (p *partition) splitMustWait() bool {
+	return p.moves.Len() > 0 || p.spilled != nil || p.splitWaitsForBodies()
 }
 
 // PartitionLoad says how much a partition is used, with those that migrate together with it.

@@ -40,5 +40,15 @@ func (m *State) ResidentMemory(id PartitionID) int64 {
 	if p == nil {
 		return 0
 	}
-	return p.bytes + int64(p.messages.Len())*messageCost.memory
+	return p.residentMemory()
+}
+
+// ResidentMessages returns the number of resident messages in a partition that exists.
+func (m *State) ResidentMessages(id PartitionID) int { return m.partition(id).messages.Len() }
+
+// HeaderBytes is about how much memory a resident message takes without its body.
+const HeaderBytes = 560
+
+func (p *partition) residentMemory() int64 {
+	return p.residentBytes() + int64(p.messages.Len())*messageCost.memory + int64(p.evicted)*bodyRefCost.memory
 }

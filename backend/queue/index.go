@@ -71,6 +71,7 @@ func (p *partition) add(m *message) {
 func (p *partition) put(m *message) {
 	p.messages.ReplaceOrInsert(*m)
 	p.bytes += int64(m.content.size())
+	p.countBody(m, 1)
 	p.digest += m.digest()
 	if p.isAged(m) {
 		p.aged.ReplaceOrInsert(agedKey(m))
@@ -107,6 +108,12 @@ func (p *partition) update(old, changed message) {
 
 // remove removes a stored message.
 func (p *partition) remove(m message) {
+	p.takeOut(m)
+	p.releaseBody(&m)
+}
+
+// takeOut removes a message from the resident ones. An evicted body stays.
+func (p *partition) takeOut(m message) {
 	if m.move != 0 {
 		p.moves.Delete(move{number: m.move})
 	} else {
@@ -126,6 +133,7 @@ func (p *partition) discard(m message) {
 	p.messages.Delete(m)
 	p.digest -= m.digest()
 	p.bytes -= int64(m.content.size())
+	p.countBody(&m, -1)
 	p.releaseEntryMemory(m.content)
 	if m.move == 0 {
 		p.removeFromGroup(&m)

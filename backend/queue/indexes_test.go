@@ -32,6 +32,7 @@ func (m *State) checkIndexes() (work int, err error) {
 		moving := m.partitions[p.id] != nil && (p.moves.Len() > 0 || p.runningTask() != nil)
 		if err := cmp.Or(
 			p.checkIndexes(messages), p.checkMoves(messages), p.checkKeys(), p.checkExtents(messages, usedOf),
+			p.checkBodies(messages), p.checkTenantBacklogs(),
 			selfcheck.Same("noted as moving", noted, moving),
 		); err != nil {
 			return 0, fmt.Errorf("partition %v: %w", p.id, err)
@@ -69,6 +70,8 @@ func (p *partition) checkIndexes(messages []message) error {
 		selfcheck.Same("fresh messages", p.fresh, want.fresh),
 		selfcheck.Same("unread messages", p.unread, want.unread),
 		selfcheck.Same("bytes", p.bytes, want.bytes),
+		selfcheck.Same("evicted bodies", p.evicted, want.evicted),
+		selfcheck.Same("evicted bytes", p.evictedBytes, want.evictedBytes),
 		selfcheck.Same("digest", p.digest, want.digest),
 		checkGroups("message groups", p.groups, want.groups, func(got, want *messageGroup) error {
 			return cmp.Or(selfcheck.Same("name", got.name, want.name), selfcheck.SameList("messages", got.seqs, want.seqs),
@@ -84,6 +87,50 @@ func (p *partition) checkIndexes(messages []message) error {
 		}),
 		p.checkLoads(want),
 	)
+}
+
+// checkBodies compares the counts of the body segments with the references to them.
+func (p *partition) checkBodies(messages []message) error {
+	want := map[uint64]pin{}
+	add := func(pins ...pin) {
+		for _, one := range pins {
+			want[one.segment] = pin{one.segment, want[one.segment].messages + one.messages, want[one.segment].bytes + one.bytes}
+		}
+	}
+	for _, m := range messages {
+		switch {
+		case p.bodyGivenUp(&m):
+			return fmt.Errorf("the body of message %d is in no segment", m.seq)
+		case m.content.evicted != nil:
+			add(m.content.evicted.pin())
+		case m.seq < p.evictFrom[boolToInt(m.deferred())] && scheduleOf(p.schedules, m.seq) < 0:
+			return fmt.Errorf("an eviction would skip message %d", m.seq)
+		}
+	}
+	for _, l := range p.segmentLists() { // body segments come last
+		for r := range l.ascend {
+			if add(r.pins()...); r.details == ofBodies && want[r.number] != (pin{r.number, r.messages, r.bytes}) {
+				return fmt.Errorf("segment %d has %d bodies of %d bytes, want %v", r.number, r.messages, r.bytes, want[r.number])
+			}
+		}
+	}
+	return nil
+}
+
+// checkTenantBacklogs compares the index of the tenants' segments with the segments.
+func (p *partition) checkTenantBacklogs() error {
+	var want partition
+	if p.spilledTenants != nil {
+		for r := range p.spilledTenants.ascend {
+			want.addTenantSegment(r)
+		}
+	}
+	return checkGroups("spilled tenants", p.backlogs.byGroup, want.backlogs.byGroup, func(got, want *tenantBacklog) error {
+		_, needed := p.neededSegment(got, 0)
+		return cmp.Or(selfcheck.Same("messages", got.messages, want.messages),
+			selfcheck.SameList("segments", got.segments, want.segments),
+			selfcheck.Same("overlooked", needed && !slices.Contains(p.backlogs.changed, got), false))
+	})
 }
 
 // checkGroups compares two indexes by message group.

@@ -108,8 +108,8 @@ const (
 	// refillStep is how many messages a receive loads before it checks again whether it needs more. refillMax is about
 	// its limit.
 	refillStep, refillMax = 32, 1024
-	// searchMax limits the resident messages of a FIFO reader that looks for a message group which consumers can receive
-	// from.
+	// searchMax limits the resident messages up to which the receives of a FIFO reader look for a message group that is
+	// not locked. Beyond it the leader loads segments, if memory allows.
 	searchMax = 16_384
 	// NotLoadedBit is a bit in the numbers that Peek gives to messages which are still only in the log. The other bits are
 	// the offset.
@@ -428,8 +428,7 @@ func (p *partition) loadFromLog(from *segment, most int) error {
 	r := msgpack.NewReader(from.records[p.cursor.at:])
 	for ; r.Len() > 0 && most > 0; p.cursor.offset++ {
 		values := r.ArrayLen(recordValuesMax)
-		r.Uint64() // the kind of the record, which is a message
-		m := p.decodeMessage(&r, values-1)
+		m := p.decodeMessage(&r, r.Uint64(), values-1)
 		if r.Err() != nil {
 			return r.Err()
 		}
@@ -514,8 +513,7 @@ func (p *partition) peekNext(after uint64, read *Segment, add func(m *message, h
 		records := msgpack.NewReader(r.records)
 		for at := r.position; records.Len() > 0; at++ {
 			values := records.ArrayLen(recordValuesMax)
-			records.Uint64()
-			m := p.decodeMessage(&records, values-1)
+			m := p.decodeMessage(&records, records.Uint64(), values-1)
 			if records.Err() != nil {
 				return nil
 			}

@@ -42,6 +42,8 @@ type content struct {
 	fromLog *logOrigin
 	// extent says which log entry's memory the bytes are in. It is nil if the content has its own memory.
 	extent *extent
+	// evicted is nil unless the body and the attributes are in a segment instead (evict.go).
+	evicted *BodyRef
 }
 
 // attributes are a message's attributes and system attributes, as encoded by the frontend.
@@ -52,10 +54,15 @@ type attributes struct {
 // set copies the fields of s, which includes references to its bytes. senderID is a string equal to s.SenderID that
 // several contents may share.
 func (c *content) set(s *Send, senderID string) {
-	*c = content{messageID: s.MessageID, body: s.Body, senderID: senderID, group: s.Group, dedupID: s.DedupID,
+	*c = content{messageID: s.MessageID, senderID: senderID, group: s.Group, dedupID: s.DedupID,
 		dataKey: s.DataKey, sizeBytes: s.SizeBytes}
-	if len(s.Attributes)+len(s.SystemAttributes) > 0 {
-		c.attributes = &attributes{s.Attributes, s.SystemAttributes}
+	c.setBody(s.Body, s.Attributes, s.SystemAttributes)
+}
+
+func (c *content) setBody(body, ofMessage, system []byte) {
+	c.body, c.evicted = body, nil
+	if len(ofMessage)+len(system) > 0 {
+		c.attributes = &attributes{ofMessage, system}
 	}
 }
 
@@ -74,8 +81,11 @@ func (c *content) detach() {
 	c.extent = nil
 }
 
-// size returns the number of bytes in the body and the attributes.
+// size returns the number of bytes in the body and the attributes, wherever they are.
 func (c *content) size() int {
+	if c.evicted != nil {
+		return int(c.evicted.size)
+	}
 	size := len(c.body)
 	if c.attributes != nil {
 		size += len(c.attributes.attributes) + len(c.attributes.system)
@@ -87,6 +97,9 @@ func (c *content) size() int {
 func (c *content) reportedSize() int {
 	if c.sizeBytes != 0 {
 		return int(c.sizeBytes)
+	}
+	if c.evicted != nil {
+		return int(c.evicted.size - c.evicted.systemSize)
 	}
 	attributes, _ := c.encodedAttributes()
 	return len(c.body) + len(attributes)
@@ -136,7 +149,7 @@ func (m *message) toDelivered() Message {
 		Body: m.content.body, Attributes: attributes, SystemAttributes: system,
 		SenderID: m.content.senderID, Group: m.content.group, DedupID: m.content.dedupID, DataKey: m.content.dataKey,
 		SentMs: m.reportedSentMs(), FirstReceiveMs: m.firstReceiveMs, EarlierReceives: m.earlierReceives(),
-		SizeBytes: m.content.reportedSize(),
+		SizeBytes: m.content.reportedSize(), evicted: m.content.evicted,
 	}
 	if m.content.fromLog != nil {
 		delivered.Sequence = m.content.fromLog.seq

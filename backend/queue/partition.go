@@ -75,6 +75,9 @@ type partition struct {
 	unread int
 	// bytes is the size of all content data.
 	bytes int64
+	evictionIndex
+	reliefHints
+	backlogs tenantBacklogs
 	// digest is the sum of all messages' digests; see State.Digest.
 	digest uint64
 	// groups holds the groups that have messages (FIFO only). tenants holds the groups that have visible messages

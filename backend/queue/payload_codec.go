@@ -43,6 +43,7 @@ func (t *Transfer) Fields(f *msgpack.Fields) {
 
 // Fields are number, sent ms, receives, source ARN, the message as in a send.
 func (m *Moved) Fields(f *msgpack.Fields) {
+	m.evicted.mustBeRead()
 	f.Begin(5)
 	f.Uint64(&m.Number)
 	f.Int64(&m.SentMs)
@@ -75,16 +76,44 @@ func (t *MoveTask) Fields(f *msgpack.Fields) {
 }
 
 func (o *Spill) Fields(f *msgpack.Fields) {
-	later := f.Begin(1, o.DueMs > 0)
+	tenant := o.Tenant != ""
+	later := f.Begin(1, o.DueMs > 0, o.Short, tenant, tenant, tenant)
 	if msgpack.Number(f, &o.MaxMessages, SegmentMessagesMax); later > 0 {
 		f.Int64(&o.DueMs)
+	}
+	if later > 1 {
+		f.Bool(&o.Short)
+	}
+	if later > 2 {
+		f.String(&o.Tenant, NameBytesMax)
+		f.Int64(&o.FromMs)
+		f.Uint64(&o.FromSeq)
 	}
 }
 
 func (u *Reload) Fields(f *msgpack.Fields) {
-	f.Begin(2)
+	later := f.Begin(2, u.Sum != 0)
 	f.Uint64(&u.Segment)
-	f.Shared(&u.Records, recordBytesMax)
+	if f.Shared(&u.Records, recordBytesMax); later > 0 {
+		f.Uint64(&u.Sum)
+	}
+}
+
+func (e *Evict) Fields(f *msgpack.Fields) {
+	f.Begin(2)
+	msgpack.Number(f, &e.MaxMessages, SegmentMessagesMax)
+	f.Bool(&e.Log)
+}
+
+func (n *Inline) Fields(f *msgpack.Fields) {
+	f.Begin(1)
+	msgpack.Records(f, &n.Bodies, SegmentMessagesMax)
+}
+
+func (b *InlinedBody) Fields(f *msgpack.Fields) {
+	f.Begin(2)
+	f.Uint64(&b.Seq)
+	f.Shared(&b.Data, recordBytesMax)
 }
 
 func (s *Seek) Fields(f *msgpack.Fields) {

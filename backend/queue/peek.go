@@ -101,12 +101,9 @@ func (m *State) PeekStored(id PartitionID, after uint64, limit int, nowMs int64,
 	return found, missing
 }
 
-// peekSegments is peek for the messages of the segment list.
+// peekSegments is peek for the messages of the segment list and of tenants.
 func (p *partition) peekSegments(after uint64, nowMs int64, read *Segment,
 	add func(m *message, handle Handle) bool) (missing *Segment) {
-	if p.spilled == nil {
-		return nil
-	}
 	seqAt := func(place int64, at int) uint64 { // positions may be below 0
 		return SpilledBit | uint64(delayedPositionBit+place)<<segmentIndexBits | uint64(at)
 	}
@@ -114,7 +111,7 @@ func (p *partition) peekSegments(after uint64, nowMs int64, read *Segment,
 	if read != nil { // those before it had nothing
 		next = max(next, seqAt(read.Position, 0))
 	}
-	p.spilled.ascend(func(r segment) bool {
+	visit := func(l *segmentList, r segment) bool {
 		if r.number == 0 { // it is active, and will get this position
 			r.position = end
 		}
@@ -124,14 +121,21 @@ func (p *partition) peekSegments(after uint64, nowMs int64, read *Segment,
 		var stored []message
 		stored, missing = p.peekSegment(&r, read)
 		for i, m := range stored {
-			handle, expired := Handle{m.seq, AnyReceipt}, p.spilledExpired(p.spilled, &m, nowMs)
+			handle, expired := Handle{m.seq, AnyReceipt}, p.spilledExpired(l, &m, nowMs)
 			if m.seq = seqAt(r.position, i); m.seq >= next && !expired && !add(&m, handle) {
 				return false
 			}
 		}
 		return stored != nil
-	})
-	return missing
+	}
+	for l := range p.visibleLists {
+		for r := range l.ascend {
+			if !visit(l, r) {
+				return missing
+			}
+		}
+	}
+	return nil
 }
 
 // peekSegment returns the messages of a segment that is in memory or the one that was read, and none if they cannot be
@@ -210,6 +214,9 @@ func (m *State) PeekSpilled(id PartitionID, nowMs int64, records func(*Segment) 
 	}
 	nowMs = max(nowMs, m.nowMs)
 	for _, l := range p.segmentLists() {
+		if l.segmentList == p.bodies {
+			continue
+		}
 		l.ascend(func(r segment) bool {
 			var stored []message
 			if stored, err = p.read(&r, id, records); err != nil {

@@ -192,7 +192,7 @@ func (p *partition) deleteOne(handle Handle, m message, ok bool) Code {
 	// An operator's handle is AnyReceipt, or has inSegmentBit if the message was spilled when it was inspected.
 	anyReceive := handle.Receive >= inSegmentBit
 	switch {
-	case !ok && anyReceive && (p.spilled != nil || handle.Seq > p.lastSeq):
+	case !ok && anyReceive && (p.hasSpilled() || handle.Seq > p.lastSeq):
 		return HandleExpired
 	case !ok && handle.Seq <= p.splitSeq: // the message is older than the latest split
 		return Misrouted

@@ -224,7 +224,7 @@ func (p *partition) pendingMoves(limit int) []PendingMove {
 func (m *message) toMoved(by *move) Moved {
 	attributes, system := m.content.encodedAttributes()
 	moved := Moved{
-		Number: by.number,
+		Number: by.number, evicted: m.content.evicted,
 		Send: Send{
 			MessageID: m.content.messageID, Body: m.content.body, Attributes: attributes,
 			SystemAttributes: system, SenderID: m.content.senderID,

@@ -66,7 +66,7 @@ func (p *partition) misplaced(c *Command) bool {
 func (m *State) applySplits(p *partition) {
 	for p.splitPending() {
 		own := p.settings.SplitFrom[p.splits] == p.id.Partition
-		if own && (p.moves.Len() > 0 || p.spilled != nil) {
+		if own && p.splitMustWait() {
 			return
 		}
 		if p.splits++; own {

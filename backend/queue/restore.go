@@ -64,6 +64,8 @@ type restorer struct {
 	lastMove uint64
 	// delayed says that the next segments have delayed messages.
 	delayed bool
+	// details belong to the next segment.
+	details *segmentDetails
 	// migrant is the one that the next records belong to, and arriving the segment list of its next segments.
 	migrant  *migrant
 	arriving *segmentList
@@ -104,8 +106,17 @@ func (l *restorer) record(data []byte) error {
 		expect(partitionRecordValues, partitionRecordValues+segmentValues, partitionRecordValues+segmentValues+fenceValues,
 			olderPartitionRecordValues, oldestPartitionRecordValues)
 		l.readPartition(&r, values-1)
-	case recordMessage:
-		l.readMessage(&r, values-1)
+	case recordMessage, recordHeader:
+		l.readMessage(&r, kind, values-1)
+	case recordSegmentDetails:
+		expect(1)
+		l.details = &segmentDetails{}
+		r.Value(l.details)
+	case recordHorizon:
+		expect(2)
+		if tenants, ms := r.Bool(), r.Int64(); l.partition == nil || !l.partition.restoreHorizon(tenants, ms) {
+			r.Fail("a horizon without segments")
+		}
 	case recordDedup:
 		expect(5)
 		l.readDedup(&r)
@@ -284,13 +295,13 @@ func (l *restorer) readPartition(r *msgpack.Reader, values int) {
 	}
 }
 
-func (l *restorer) readMessage(r *msgpack.Reader, values int) {
+func (l *restorer) readMessage(r *msgpack.Reader, kind uint64, values int) {
 	p := l.partition
 	if p == nil {
 		r.Fail("message without a partition")
 		return
 	}
-	m := p.decodeMessage(r, values)
+	m := p.decodeMessage(r, kind, values)
 	switch {
 	case r.Err() != nil:
 	case m.seq&^deferredSeqBit > p.lastSeq || !p.follows(&m):
@@ -301,7 +312,20 @@ func (l *restorer) readMessage(r *msgpack.Reader, values int) {
 }
 
 // decodeMessage reads what message.encode wrote. The message gets its own memory.
-func (p *partition) decodeMessage(r *msgpack.Reader, values int) message {
+func (p *partition) decodeMessage(r *msgpack.Reader, kind uint64, values int) message {
+	m, _, _ := p.decodeShared(r, kind, values)
+	if r.Err() == nil {
+		m.content.detach()
+	}
+	return m
+}
+
+// decodeShared is decodeMessage for a message that shares the memory of r. It also returns how many bytes the encoded
+// body and attributes take, and how many bytes r had behind them.
+func (p *partition) decodeShared(r *msgpack.Reader, kind uint64, values int) (m message, data, behind int) {
+	if kind != recordMessage && kind != recordHeader {
+		r.Fail("a record of kind %d in a run", kind)
+	}
 	fromLog := values == loggedRecordValues
 	moved := values >= messageRecordValues+originRecordValues
 	if moved {
@@ -313,14 +337,21 @@ func (p *partition) decodeMessage(r *msgpack.Reader, values int) message {
 	if values < messageRecordValues || values > messageRecordValues+keyValues+sizeValues {
 		r.Fail("message with %d values", values)
 	}
-	m := message{
+	m = message{
 		seq: r.Uint64(), sentMs: r.Int64(), visibleAtMs: r.Int64(),
 		firstReceiveMs: r.Int64(), lastReceiveMs: r.Int64(), receives: r.Uint32(),
 	}
 	var s Send
 	r.BytesInto(s.MessageID[:])
-	s.Body, s.Attributes, s.SystemAttributes = r.Bytes(BodyBytesMax), r.Bytes(AttributesBytesMax),
-		r.Bytes(SystemAttributesBytesMax)
+	before := r.Len()
+	s.Body, s.Attributes, s.SystemAttributes = readBody(r)
+	behind = r.Len()
+	var evicted *BodyRef
+	if kind == recordHeader {
+		if evicted, s.Body = decodeBodyRef(p.id, s.Body), nil; evicted == nil {
+			r.Fail("message %d has a damaged reference", m.seq)
+		}
+	}
 	s.SenderID, s.Group, s.DedupID = r.String(NameBytesMax), r.String(NameBytesMax), r.String(NameBytesMax)
 	var from *origin
 	if moved {
@@ -339,10 +370,9 @@ func (p *partition) decodeMessage(r *msgpack.Reader, values int) message {
 	if r.Err() == nil {
 		m.content = &content{}
 		m.content.set(&s, p.internSender(s.SenderID))
-		m.content.detach()
-		m.content.previousQueue, m.content.fromLog = from, of
+		m.content.previousQueue, m.content.fromLog, m.content.evicted = from, of, evicted
 	}
-	return m
+	return m, before - behind, behind
 }
 
 func (l *restorer) readDedup(r *msgpack.Reader) {
@@ -485,6 +515,7 @@ func (l *restorer) readSegment(r *msgpack.Reader, values int) {
 		oldestMs: r.Int64(),
 		newestMs: r.Int64(), sum: r.Uint64()}
 	segment.size = int(r.UintMax(recordBytesMax))
+	segment.details, l.details = l.details, nil
 	named := values < segmentRecordValues
 	if !named {
 		segment.records = bytes.Clone(r.Bytes(recordBytesMax))

@@ -90,6 +90,9 @@ type Result struct {
 	// that were loaded from a message log, also for observers only.
 	SpilledSeqs   []uint64
 	LoadedFromLog *LogRange
+	// EvictedSeqs and InlinedSeqs have the numbers of the messages whose bodies have left the memory or have come back,
+	// also for observers only.
+	EvictedSeqs, InlinedSeqs []uint64
 	// GivenUp is how many messages KindGiveUp has discarded, also for observers only.
 	GivenUp int
 }
@@ -132,6 +135,8 @@ type Message struct {
 	Sequence uint64
 	// SizeBytes is the size of the message as SQS counts it. It is not sent to clients.
 	SizeBytes int
+
+	evicted *BodyRef // see Evictable
 }
 
 // detach copies the message's bytes to their own memory. So a message that only a session keeps does not keep the

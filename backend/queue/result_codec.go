@@ -134,6 +134,7 @@ const (
 )
 
 func (m *Message) encode(w *msgpack.Writer) {
+	m.evicted.mustBeRead()
 	logged := m.Sequence != 0
 	moved := m.EarlierReceives != 0 || m.SourceARN != "" || logged
 	w.ArrayLen(messageValues + movedValues*boolToInt(moved) + keyValues*boolToInt(m.DataKey != 0 || logged) +

@@ -168,7 +168,7 @@ func (s *script) line(fields []string) []string {
 		if first, ok := s.kept.FirstSegment(s.partition); ok && len(plain) == 0 {
 			s.reloaded = Reload{Segment: first.ID.Number, Records: first.Records}
 		}
-		if due := s.kept.DueSegments(duration("due", 0), 1); len(due) > 0 {
+		if due := s.kept.dueBy(duration("due", 0), 1); len(due) > 0 {
 			s.reloaded = Reload{Segment: due[0].Segment.ID.Number, Records: due[0].Segment.Records}
 		}
 		return s.apply(Command{Kind: KindReload, Reload: &s.reloaded})

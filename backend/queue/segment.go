@@ -60,6 +60,75 @@ type segment struct {
 	sum     uint64
 	size    int
 	records []byte
+	// details is nil for most segments.
+	details *segmentDetails
+}
+
+// segmentDetails do not change once the segment is closed.
+type segmentDetails struct {
+	// bodies says that this is a body segment (evict.go). messages and bytes then count the references to it.
+	bodies bool
+	// tenant is the group of all messages in a segment of spill_tenants.go, and first the key of the first one.
+	tenant string
+	first  timeKey
+	// pins are the references of the messages whose bodies are evicted.
+	pins []pin
+}
+
+var ofBodies = &segmentDetails{bodies: true}
+
+// Fields implements msgpack.Record.
+func (d *segmentDetails) Fields(f *msgpack.Fields) {
+	f.Begin(5)
+	f.Bool(&d.bodies)
+	f.String(&d.tenant, NameBytesMax)
+	f.Int64(&d.first.visibleAtMs)
+	f.Uint64(&d.first.seq)
+	msgpack.List(f, &d.pins, SegmentMessagesMax, func(f *msgpack.Fields, one *pin) {
+		f.Begin(3)
+		f.Uint64(&one.segment)
+		msgpack.Number(f, &one.messages, SegmentMessagesMax)
+		f.Int64(&one.bytes)
+	})
+}
+
+func (r *segment) pins() []pin {
+	if r.details == nil {
+		return nil
+	}
+	return r.details.pins
+}
+
+// addPin notes a reference. No evicted message joins an active segment, so no snapshot shares the details yet.
+func (r *segment) addPin(one pin) {
+	if r.details == nil {
+		r.details = &segmentDetails{}
+	}
+	if pins := r.pins(); len(pins) > 0 && pins[len(pins)-1].segment == one.segment {
+		pins[len(pins)-1].messages++
+		pins[len(pins)-1].bytes += one.bytes
+	} else {
+		r.details.pins = append(pins, one)
+	}
+}
+
+// selection collects the messages for one segment.
+type selection struct {
+	limit, bytes int
+	messages     []message
+}
+
+// add adds a message if it fits, and reports whether there may be room for another.
+func (s *selection) add(m message) bool {
+	if s.bytes += m.content.size(); len(s.messages) == s.limit || len(s.messages) > 0 && s.bytes > segmentBytesMax {
+		return false
+	}
+	s.messages = append(s.messages, m)
+	return len(s.messages) < s.limit
+}
+
+func sortBySeq(messages []message) {
+	slices.SortFunc(messages, func(a, b message) int { return cmp.Compare(a.seq, b.seq) })
 }
 
 func compareSegments(a, b *segment) int { return cmp.Compare(a.position, b.position) }
@@ -79,8 +148,11 @@ func (r *segment) add(m *message, retentionStartMs int64) {
 	var w msgpack.Writer
 	w.Reset(r.records)
 	w.ArrayLen(m.recordValues() + 1)
-	w.Uint64(recordMessage)
+	w.Uint64(m.recordKind())
 	m.encode(&w)
+	if m.content.evicted != nil {
+		r.addPin(m.content.evicted.pin())
+	}
 	r.records = w.Body()
 	r.size = len(r.records)
 	if r.messages == 0 {
@@ -128,10 +200,7 @@ func (p *partition) decode(records []byte) ([]message, error) {
 	before := uint64(0)
 	for r.Len() > 0 && r.Err() == nil {
 		values := r.ArrayLen(recordValuesMax)
-		if kind := r.Uint64(); kind != recordMessage {
-			r.Fail("a record of kind %d in a run", kind)
-		}
-		m := p.decodeMessage(&r, values-1)
+		m := p.decodeMessage(&r, r.Uint64(), values-1)
 		if r.Err() == nil && (m.seq <= before || m.seq&^deferredSeqBit > p.lastSeq || m.receives > 0 || p.messages.Has(m)) {
 			r.Fail("message %d after %d in a run, the last seq is %d", m.seq, before, p.lastSeq)
 		}

@@ -1,6 +1,9 @@
 package queue
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // executeSend handles KindSend. A reader of a message log gets messages only from the log, so it rejects sends.
 func (p *partition) executeSend(c *Command) *Result {
@@ -14,15 +17,22 @@ func (p *partition) executeSend(c *Command) *Result {
 func (p *partition) send(sends []Send) *Result {
 	result := newSendResult(len(sends))
 	contents := make([]content, len(sends)) // one allocation, which is freed with the last message
+	large := slices.ContainsFunc(sends, func(s Send) bool { return s.storedSize() >= borrowBytesMin })
 	for i := range sends {
+		c := &contents[i]
+		if large && (sends[i].storedSize() < borrowBytesMin || sends[i].DelayMs > 0 || sends[i].Schedule != "") {
+			c = new(content) // the message may not be in an extent, and would keep the bodies of the others in memory
+		}
 		if p.settings.exactlyOnce() {
-			result.Sent[i] = p.storeOnce(&sends[i], &contents[i])
+			result.Sent[i] = p.storeOnce(&sends[i], c)
 		} else {
-			result.Sent[i] = p.store(&sends[i], &contents[i])
+			result.Sent[i] = p.store(&sends[i], c)
 		}
 	}
 	return result
 }
+
+func (s *Send) storedSize() int { return len(s.Body) + len(s.Attributes) + len(s.SystemAttributes) }
 
 // exactlyOnce reports whether the queue deduplicates sends and rejects outdated receipt handles.
 func (s *Settings) exactlyOnce() bool { return s.FIFO || s.Delivery == ExactlyOnce }

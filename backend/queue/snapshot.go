@@ -31,6 +31,7 @@ import (
 //	            original sent ms, earlier receives, source ARN; if encrypted, then followed by data key; of one
 //	            with a size, then followed by data key (0 if unencrypted), size; of one from a log, followed by all
 //	            of these, of which original sent ms is when it was sent to the log, and its number there
+//	  header    like a message, but with a reference in the place of its body (body.go); from level 10 on
 //	  payer     account, totals, those of this hour
 //	  dedup     seq, sent ms, message id, group, dedup id
 //	  attempt   id, received ms, visible at ms, [[seq, receive], ...]
@@ -46,6 +47,9 @@ import (
 //	  list      messages of a segment, horizon ms; only behind segments
 //	  delayed   nothing; the segments behind it have messages with long delays
 //	  segment   as above
+//	  details   [bodies, tenant, visible at ms and seq of its first message, [[segment, messages, bytes], ...]], before
+//	            each segment that has some; from level 10 on
+//	  horizon   of tenants or else of short delays, horizon ms; behind such segments
 //	  rate      clock us; only if the queue has a receive rate, and something was delivered
 //	  expired   messages that expired unread, when the latest did; only if there are any, from level 8 on
 //	  schedule  seq of its message, rule, the time of the latest copy if the next one is not known, else 0
@@ -94,6 +98,9 @@ const (
 	recordFetched
 	recordRequestCount
 	recordSkipped
+	recordHeader
+	recordSegmentDetails
+	recordHorizon
 )
 
 // Snapshot is the content of a State at one moment. WriteTo may run while the State applies further commands.
@@ -289,7 +296,7 @@ func (p *partitionState) write(out *chunkWriter, stored bool) {
 		}
 	})
 	p.messages.Ascend(func(m message) bool {
-		out.encode(recordMessage, m.recordValues(), m.encode)
+		out.encode(m.recordKind(), m.recordValues(), m.encode)
 		return true
 	})
 	p.dedup.entries.Ascend(func(entry dedupEntry) bool {
@@ -398,6 +405,13 @@ const (
 	loggedRecordValues          = messageRecordValues + originRecordValues + keyValues + sizeValues + 1
 )
 
+func (m *message) recordKind() uint64 {
+	if m.content.evicted != nil {
+		return recordHeader
+	}
+	return recordMessage
+}
+
 // recordValues returns how many values encode writes.
 func (m *message) recordValues() int {
 	values := messageRecordValues
@@ -424,10 +438,7 @@ func (m *message) encode(w *msgpack.Writer) {
 	w.Int64(m.lastReceiveMs)
 	w.Uint64(uint64(m.receives))
 	w.Bytes(m.content.messageID[:])
-	attributes, system := m.content.encodedAttributes()
-	w.Bytes(m.content.body)
-	w.Bytes(attributes)
-	w.Bytes(system)
+	m.content.writeBody(w)
 	w.String(m.content.senderID)
 	w.String(m.content.group)
 	w.String(m.content.dedupID)

@@ -6,6 +6,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"chasqui/backend/queue/sorted"
+	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -26,11 +27,11 @@ import (
 // resident messages. Only the tail of a FIFO message group is spilled, and later messages are appended behind it. So
 // the order is preserved.
 //
-// Messages of tenants stay resident (fair.go), because one tenant's spilled backlog would make the others wait. So do
-// the delayed messages of a standard queue.
+// The delayed messages of a standard queue and those of its tenants have segments of their own (spill_delayed.go,
+// spill_tenants.go), because other messages must not wait for them.
 //
 // A slot with a disk (State.SegmentsOnDisk) stores the closed segments there. Then neither the state nor its snapshots
-// contain their messages, and KindReload carries them.
+// contain their messages, and KindReload carries their headers (evict.go).
 //
 // Flags, logs, metrics and test scripts use older words: run for segment, fold and unfold for spill and reload, and
 // open for resident.
@@ -43,15 +44,24 @@ type Spill struct {
 	// DueMs spills messages with long delays instead, which are due then or later; see spill_delayed.go. It is 0 for all
 	// others.
 	DueMs int64
+	// Short lets DueMs spill messages with short delays too.
+	Short bool
+	// Tenant spills the messages of this tenant instead, from the message that has been visible since FromMs and has the
+	// number FromSeq; see spill_tenants.go.
+	Tenant  string
+	FromMs  int64
+	FromSeq uint64
 }
 
-// Reload is a command to reload the first segment of a segment list, or any delayed segment.
+// Reload is a command to reload the first segment of a segment list, or any segment of delays or of a tenant.
 type Reload struct {
 	// Segment is the number of the segment, 0 if it is still active.
 	Segment uint64
 	// Records are the segment's records. There are none if it is still active, because all replicas have them in
 	// memory.
 	Records []byte
+	// Sum is the checksum of the segment if Records has only headers, and otherwise 0.
+	Sum uint64
 }
 
 // segmentList is the spilled part of a partition's backlog, as an ordered list of segments. In tiers it is never empty.
@@ -70,6 +80,10 @@ type segmentList struct {
 	messages                      int
 	bytes, recordBytes, heldBytes int64
 	digest                        uint64
+	// detailBytes is the memory of the segments' details.
+	detailBytes int64
+	// short says that a list of delayed segments may have messages with short delays.
+	short bool
 }
 
 func newSegmentList(limit int, horizonMs int64) *segmentList {
@@ -92,6 +106,9 @@ func (l *segmentList) count(r *segment, sign int) {
 	l.bytes += int64(sign) * r.bytes
 	l.recordBytes += int64(sign * r.size)
 	l.heldBytes += int64(sign * len(r.records))
+	if d := r.details; d != nil && !d.bodies {
+		l.detailBytes += int64(sign) * (detailsCost.memory + int64(len(d.tenant)) + int64(len(d.pins))*pinCost.memory)
+	}
 	if r.number != 0 {
 		l.digest += uint64(sign) * mix(r.number, r.sum)
 	}
@@ -112,6 +129,14 @@ func (l *segmentList) add(r segment, first bool) segment {
 func (l *segmentList) insert(r segment) {
 	l.count(&r, 1)
 	l.segments.ReplaceOrInsert(r)
+}
+
+// at returns the closed segment at a position. The list may be nil.
+func (l *segmentList) at(position int64) (segment, bool) {
+	if l == nil {
+		return segment{}, false
+	}
+	return l.segments.Get(segment{position: position})
 }
 
 // first returns the first segment, which may be the active one.
@@ -185,20 +210,23 @@ func (p *partition) closeSegment(r segment, first bool) {
 const spillScanMax = 8 * SegmentMessagesMax
 
 // executeSpill handles KindSpill.
-func (*State) executeSpill(p *partition, c *Command) *Result {
-	if c.Spill.DueMs > 0 {
-		return p.spillDelayed(c.Spill.MaxMessages, c.Spill.DueMs)
+func (m *State) executeSpill(p *partition, c *Command) *Result {
+	switch {
+	case c.Spill.DueMs > 0:
+		return p.spillDelayed(c.Spill)
+	case c.Spill.Tenant != "":
+		return p.spillTenant(c.Spill)
 	}
-	return p.spill(c.Spill.MaxMessages)
+	return p.spill(c.Spill.MaxMessages, m.Level)
 }
 
 // spill makes a segment of the newest resident messages, up to the limit, and puts it before the segment list. The
 // result names them.
-func (p *partition) spill(limit int) *Result {
+func (p *partition) spill(limit, level int) *Result {
 	if p.spilled != nil && p.spilled.active.messages > 0 {
 		p.closeActiveSegment()
 	}
-	spilled := p.newest(limit)
+	spilled := p.nextToSpill(limit, level)
 	if len(spilled) == 0 {
 		return &Result{}
 	}
@@ -211,10 +239,36 @@ func (p *partition) spill(limit int) *Result {
 		r.add(&spilled[i], p.retentionStartMs(&spilled[i]))
 	}
 	for _, m := range slices.Backward(spilled) { // each is then the last of its group
-		p.remove(m)
+		p.takeOut(m)
 	}
-	p.closeSegment(r, true)
+	first := level < feature.EvictedBodies || !p.overtakes(&spilled[0])
+	p.closeSegment(r, first)
 	return &Result{SpilledSeqs: seqsOf(spilled)}
+}
+
+// overtakes reports whether a resident message belongs behind the first segment. That happens on a standard queue when
+// its delay ends.
+func (p *partition) overtakes(m *message) bool {
+	delayed := m.visibleAtMs > m.originalSentMs() && !p.isAged(m)
+	return !p.settings.FIFO && delayed && m.sentMs > p.spilled.first().newestMs
+}
+
+// nextToSpill returns the messages for a segment of the segment list, in order. On a standard queue many newer messages
+// may be delayed or belong to tenants, so it first looks among the visible ones.
+func (p *partition) nextToSpill(limit, level int) []message {
+	found, scanned := selection{limit: limit}, 0
+	if level >= feature.EvictedBodies && !p.settings.FIFO {
+		p.ready.Descend(func(at timeKey) bool {
+			m := p.mustGet(at.seq)
+			scanned++
+			return (!p.canSpill(&m) || found.add(m)) && scanned < spillScanMax
+		})
+	}
+	if len(found.messages) == 0 {
+		return p.newest(limit)
+	}
+	sortBySeq(found.messages)
+	return found.messages
 }
 
 func seqsOf(messages []message) []uint64 {
@@ -249,64 +303,90 @@ func (p *partition) newest(limit int) []message {
 	return found
 }
 
-// reload makes the messages of the first segment resident. It changes nothing if that is another one, because a command
-// may come late or twice. The active segment has number 0, and needs no records.
+// reloadable returns the segment with a number and its list, or false if it cannot be reloaded now.
+func (p *partition) reloadable(number uint64) (*segmentList, segment, bool) {
+	if p.spilled != nil && p.spilled.first().number == number {
+		return p.spilled, p.spilled.first(), true
+	}
+	if r, ok := p.spilledTenants.at(tenantPositionBit | int64(number)); ok {
+		return p.spilledTenants, r, true
+	}
+	r, ok := p.spilledDelayed.byNumber(number)
+	return p.spilledDelayed, r, ok
+}
+
+// reload makes the messages of a segment resident. It changes nothing if the segment cannot be reloaded, because a
+// command may come late or twice. The active segment has number 0, and needs no records.
 func (p *partition) reload(u *Reload, level int) *Result {
-	if far, ok := p.spilledDelayed.byNumber(u.Segment); ok {
-		return p.reloadDelayed(far, u.Records)
-	}
-	if p.spilled == nil {
-		return &Result{}
-	}
-	first := p.spilled.first()
+	l, r, ok := p.reloadable(u.Segment)
 	switch {
-	case u.Segment != first.number:
+	case !ok:
 		return &Result{}
 	case u.Segment == 0:
-		u = &Reload{Records: first.records}
-	case first.sum != xxhash.Sum64(u.Records):
+		u = &Reload{Records: r.records}
+	case u.Sum != 0 && (u.Sum != r.sum || p.settings.Delivery == AtMostOnce):
+		return &Result{Code: BadCommand}
+	case u.Sum == 0 && r.sum != xxhash.Sum64(u.Records):
 		return &Result{Code: BadCommand}
 	}
 	reloaded, err := p.decode(u.Records)
-	if err != nil {
+	if err != nil || len(reloaded) != r.messages {
 		return &Result{Code: BadCommand}
 	}
-	horizonMs := p.spilled.horizonMs
-	p.spilled.removeFirst()
-	p.dropEmptyLists()
-	for _, m := range reloaded {
-		if p.retentionStartMs(&m) <= horizonMs {
-			p.countExpired(1)
-			continue
-		}
-		if m.hidden(p.advancedMs) && p.settings.followsQueueDelay(&m, level) {
-			m.visibleAtMs = m.sentMs + p.settings.DelayMs
-		}
-		p.put(&m)
+	if l == p.spilled {
+		p.seqAtReload = p.lastSeq
 	}
-	return &Result{SpilledSeqs: seqsOf(reloaded)}
+	ofTenant := l == p.spilledTenants
+	p.removeSegment(l, &r)
+	p.keepBodies(r, reloaded)
+	for i := range reloaded {
+		m := &reloaded[i]
+		p.reloadMessage(m, l.horizonMs, level)
+		if t := p.tenants[m.content.group]; ofTenant && t != nil && lessTimeKey(t.reloaded, m.timeKey()) {
+			t.reloaded = m.timeKey()
+		}
+	}
+	result := &Result{SpilledSeqs: seqsOf(reloaded)}
+	if u.Sum != 0 {
+		result.EvictedSeqs = result.SpilledSeqs
+	}
+	return result
 }
 
-// expireSegments removes the segments at the front of the segment list of which all messages have expired.
-func (p *partition) expireSegments() {
-	l := p.spilled
+// reloadMessage makes a message of a segment resident, unless it is gone.
+func (p *partition) reloadMessage(m *message, horizonMs int64, level int) {
+	switch {
+	case p.bodyGivenUp(m):
+		return
+	case m.deferred():
+		m.visibleAtMs = max(m.visibleAtMs, p.advancedMs+1)
+	case p.retentionStartMs(m) <= horizonMs:
+		p.countExpired(1)
+		p.releaseBody(m)
+		return
+	case p.settings.FIFO && m.hidden(p.advancedMs) && p.settings.followsQueueDelay(m, level):
+		m.visibleAtMs = m.sentMs + p.settings.DelayMs
+	}
+	p.put(m)
+}
+
+// expireSegments removes the segments at the front of a segment list of which all messages have expired.
+func (p *partition) expireSegments(l *segmentList) {
 	l.horizonMs = max(l.horizonMs, p.advancedMs-p.settings.RetentionMs)
 	for l.messages > 0 && l.first().newestMs <= l.horizonMs {
-		p.countExpired(l.first().messages)
-		l.removeFirst()
+		first := l.first()
+		p.countExpired(first.messages)
+		p.removeSegment(l, &first)
+		p.unpin(first.pins()...)
 	}
-	p.dropEmptyLists()
 }
 
-// spilledStats returns estimated counts of the spilled messages at nowMs. All count as visible, also those that
-// a FIFO queue still delays.
-func (p *partition) spilledStats(nowMs int64) Stats {
-	if p.spilled == nil {
-		return Stats{}
-	}
-	stats := Stats{Visible: p.spilled.messages, Bytes: p.spilled.bytes}
-	horizonMs := max(p.spilled.horizonMs, nowMs-p.settings.RetentionMs)
-	p.spilled.ascend(func(r segment) bool {
+// spilledStats returns estimated counts of the messages of a segment list at nowMs. All count as visible, also those
+// that a FIFO queue still delays.
+func (p *partition) spilledStats(l *segmentList, nowMs int64) Stats {
+	stats := Stats{Visible: l.messages, Bytes: l.bytes}
+	horizonMs := max(l.horizonMs, nowMs-p.settings.RetentionMs)
+	l.ascend(func(r segment) bool {
 		gone := r.countSentBy(horizonMs)
 		stats.Visible -= gone
 		stats.Bytes -= r.bytes * int64(gone) / int64(r.messages)
@@ -322,6 +402,9 @@ func (p *partition) spilledStats(nowMs int64) Stats {
 
 // write adds the segment to a snapshot, or only a reference to it.
 func (r *segment) write(out *chunkWriter, named bool) {
+	if r.details != nil {
+		out.encode(recordSegmentDetails, 1, func(w *msgpack.Writer) { w.Value(r.details) })
+	}
 	out.encode(recordSegment, segmentRecordValues-boolToInt(named), func(w *msgpack.Writer) {
 		w.Uint64(r.number)
 		w.Uint64(uint64(r.messages))

@@ -1,10 +1,8 @@
 package queue
 
 import (
-	"cmp"
+	"math"
 	"slices"
-
-	"github.com/cespare/xxhash/v2"
 )
 
 // Messages with long delays (deferred.go) can be many, and wait for years. So the slot's leader spills those that are
@@ -15,6 +13,8 @@ import (
 //	                          <- KindReload                                           KindSpill with a DueMs ->
 //
 // They come back as they were. If that happens too late, because the slot had no leader, they are due at that moment.
+//
+// Spill.Short adds the other delayed messages of a standard queue. Their retention goes on in the segment.
 
 const (
 	// delayParts limits the range of due times in a segment: all are in the last 1/delayParts of the time until its last
@@ -35,8 +35,10 @@ const (
 	inSegmentBit = 1 << 31
 )
 
-// Delayed reports whether the messages of the segment have long delays. Its times are then those at which they are due.
-func (r *Segment) Delayed() bool { return r.Position >= delayedPositionBit }
+// Delayed reports whether the messages of the segment are delayed. Its times are then those at which they are due.
+func (r *Segment) Delayed() bool {
+	return r.Position >= delayedPositionBit && r.Position < tenantPositionBit
+}
 
 // byNumber returns the closed segment with a number.
 func (l *segmentList) byNumber(number uint64) (found segment, ok bool) {
@@ -52,50 +54,57 @@ func (l *segmentList) byNumber(number uint64) (found segment, ok bool) {
 	return found, ok
 }
 
-// spillDelayed makes a segment of the resident messages that are due last, up to the limit, unless they are due before
-// dueMs.
-func (p *partition) spillDelayed(limit int, dueMs int64) *Result {
-	spilled := p.dueLast(limit, dueMs)
+// spillDelayed makes a segment of the resident messages that are due last.
+func (p *partition) spillDelayed(c *Spill) *Result {
+	spilled := p.dueLast(c)
 	if len(spilled) == 0 {
 		return &Result{}
 	}
 	var r segment
 	for i := range spilled {
-		r.add(&spilled[i], p.retentionStartMs(&spilled[i]))
-		p.remove(spilled[i])
+		r.add(&spilled[i], spilled[i].visibleAtMs)
+		p.takeOut(spilled[i])
 	}
 	p.lastSegment++
 	r.close(p.lastSegment)
 	r = p.addDelayedSegment(r)
+	if l := p.spilledDelayed; c.Short && !l.short {
+		l.short, l.horizonMs = true, p.advancedMs-p.settings.RetentionMs
+	}
 	p.closedSegments = append(p.closedSegments, r.export(p.id))
 	return &Result{SpilledSeqs: seqsOf(spilled)}
 }
 
-// dueLast returns the messages for a delayed segment, in order of their numbers.
-func (p *partition) dueLast(limit int, dueMs int64) (found []message) {
-	if p.settings.FIFO { // they are behind a source, and may be next at any time
-		return nil
+// descendDelayed calls visit with the delayed messages that a command may spill, the last first, until it returns
+// false.
+func (p *partition) descendDelayed(c *Spill, visit func(message) bool) {
+	if p.settings.FIFO { // deferred messages are behind a source, and may be next at any time
+		return
 	}
-	scanned, bytes := 0, 0
+	scanned := 0
 	p.hidden.Descend(func(at timeKey) bool {
-		if scanned++; at.visibleAtMs < dueMs || scanned > spillScanMax {
+		if scanned++; at.visibleAtMs < c.DueMs || scanned > spillScanMax {
 			return false
 		}
-		if at.seq < deferredSeqBit || scheduleOf(p.schedules, at.seq) >= 0 {
+		if at.seq < deferredSeqBit && (!c.Short || !at.delayed || p.log != nil) || scheduleOf(p.schedules, at.seq) >= 0 {
 			return true
 		}
 		m := p.mustGet(at.seq)
-		if bytes += m.content.size(); len(found) > 0 && bytes > segmentBytesMax {
-			return false
-		}
-		if len(found) == 0 {
-			dueMs = max(dueMs, at.visibleAtMs-(at.visibleAtMs-p.advancedMs)/delayParts)
-		}
-		found = append(found, m)
-		return len(found) < limit
+		return p.spilledExpired(p.spilledDelayed, &m, at.visibleAtMs) || visit(m)
 	})
-	slices.SortFunc(found, func(a, b message) int { return cmp.Compare(a.seq, b.seq) })
-	return found
+}
+
+// dueLast returns the messages for a delayed segment, in order of their numbers.
+func (p *partition) dueLast(c *Spill) []message {
+	found, fromMs := selection{limit: c.MaxMessages}, int64(0)
+	p.descendDelayed(c, func(m message) bool {
+		if len(found.messages) == 0 {
+			fromMs = m.visibleAtMs - (m.visibleAtMs-p.advancedMs)/delayParts
+		}
+		return m.visibleAtMs >= fromMs && found.add(m)
+	})
+	sortBySeq(found.messages)
+	return found.messages
 }
 
 // addDelayedSegment adds a closed segment, and returns it with its position.
@@ -111,71 +120,46 @@ func (p *partition) addDelayedSegment(r segment) segment {
 	return r
 }
 
-// reloadDelayed reloads a delayed segment.
-func (p *partition) reloadDelayed(r segment, records []byte) *Result {
-	reloaded, err := p.decode(records)
-	if err != nil || r.sum != xxhash.Sum64(records) {
-		return &Result{Code: BadCommand}
-	}
-	p.spilledDelayed.segments.Delete(r)
-	p.spilledDelayed.count(&r, -1)
-	p.dropEmptyLists()
-	for i := range reloaded {
-		m := &reloaded[i]
-		m.visibleAtMs = max(m.visibleAtMs, p.advancedMs+1)
-		p.add(m)
-	}
-	return &Result{SpilledSeqs: seqsOf(reloaded)}
-}
-
-// spilledExpired reports whether the retention of a message in a segment is over at nowMs. In a delayed segment it has
-// not begun.
+// spilledExpired reports whether a message in a segment list is gone at nowMs. The list may be nil. The retention of a
+// deferred message has not begun.
 func (p *partition) spilledExpired(l *segmentList, m *message, nowMs int64) bool {
-	return !m.deferred() && (p.retentionStartMs(m) <= l.horizonMs || p.expired(m, nowMs))
-}
-
-// DelayedSpillCandidate returns the partition with the most resident messages that have long delays, and by how many
-// they are more than may stay. spills says which partitions are asked. n is 0 if there is none, or none that is due at
-// dueMs or later.
-func (m *State) DelayedSpillCandidate(stay int, dueMs int64, spills func(PartitionID) bool) (id PartitionID, n int) {
-	for candidate, p := range m.partitions {
-		more := p.delayed - len(p.schedules) - stay
-		if more <= 0 || more < n || more == n && candidate.Compare(id) > 0 || !spills(candidate) ||
-			len(p.dueLast(1, dueMs)) == 0 {
-			continue
-		}
-		id, n = candidate, more
-	}
-	return id, n
+	return p.bodyGivenUp(m) || !m.deferred() && (l != nil && p.retentionStartMs(m) <= l.horizonMs || p.expired(m, nowMs))
 }
 
 // DueSegments returns the delayed segments with messages that are due by a time, up to the limit. Partitions take
-// turns.
-func (m *State) DueSegments(byMs int64, limit int) (due []PendingReload) {
+// turns. dueBy returns this time for a partition, which may have short delays. soonMs is when the first segment of any
+// partition with short delays is due.
+func (m *State) DueSegments(
+	dueBy func(id PartitionID, short bool) int64, hasRoom func(PartitionID) bool, limit int,
+) (due []PendingReload, soonMs int64) {
 	var waiting []PartitionID
+	soonMs = math.MaxInt64
 	for id, p := range m.partitions {
-		if p.spilledDelayed != nil {
-			waiting = append(waiting, id)
+		if l := p.spilledDelayed; l != nil {
+			if waiting = append(waiting, id); l.short {
+				soonMs = min(soonMs, l.first().oldestMs/1000*1000)
+			}
 		}
 	}
 	slices.SortFunc(waiting, PartitionID.Compare)
 	var turns [][]PendingReload // the first segment of each partition, the second ones, and so on
 	for _, id := range waiting {
-		turn := 0
-		m.partitions[id].spilledDelayed.segments.Ascend(func(r segment) bool {
-			if r.oldestMs/1000 > byMs/1000 || turn == limit {
+		p := m.partitions[id]
+		turn, byMs := 0, dueBy(id, p.spilledDelayed.short)
+		p.spilledDelayed.segments.Ascend(func(r segment) bool {
+			if r.oldestMs/1000 > byMs/1000 || turn == limit || turn == 0 && !hasRoom(id) {
 				return false
 			}
 			if turn == len(turns) {
 				turns = append(turns, nil)
 			}
-			turns[turn] = append(turns[turn], PendingReload{Partition: id, Segment: r.export(id)})
+			turns[turn] = append(turns[turn], m.pendingReload(p, &r))
 			turn++
 			return true
 		})
 	}
 	due = slices.Concat(turns...)
-	return due[:min(len(due), limit)]
+	return due[:min(len(due), limit)], soonMs
 }
 
 // SegmentsToDelete returns the delayed segments that have messages which a command deletes, as Peek has named these.
@@ -189,7 +173,7 @@ func (m *State) SegmentsToDelete(c *Command) (segments []PendingReload) {
 		if r, ok := p.spilledDelayed.byNumber(number); ok && !slices.ContainsFunc(
 			segments, func(o PendingReload) bool { return o.Segment.ID.Number == number },
 		) {
-			segments = append(segments, PendingReload{Partition: p.id, Segment: r.export(p.id)})
+			segments = append(segments, m.pendingReload(p, &r))
 		}
 	}
 	return segments
@@ -203,7 +187,7 @@ func delayedPeekSeq(position int64, at int) uint64 {
 // peekDelayed calls add with the messages of delayed segments behind a number that Peek gave one, until add returns
 // false. It stops at a segment that is neither in memory nor the one that was read, and returns that.
 func (p *partition) peekDelayed(
-	after uint64, read *Segment, add func(m *message, handle Handle) bool,
+	after uint64, nowMs int64, read *Segment, add func(m *message, handle Handle) bool,
 ) (missing *Segment) {
 	next, more := max(after+1, DelayedSegmentBits), true
 	if read != nil { // those before it had nothing
@@ -219,8 +203,9 @@ func (p *partition) peekDelayed(
 		for i := range stored {
 			m := stored[i]
 			handle := Handle{Seq: m.seq, Receive: inSegmentBit | uint32(r.number)}
+			gone := p.spilledExpired(p.spilledDelayed, &m, nowMs)
 			m.seq = delayedPeekSeq(r.position, i)
-			if more = m.seq < next || add(&m, handle); !more {
+			if more = gone || m.seq < next || add(&m, handle); !more {
 				break
 			}
 		}

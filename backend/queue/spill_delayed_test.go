@@ -71,7 +71,7 @@ func TestALookAtMessagesOnTheDiskReadsEachSegmentOnce(t *testing.T) {
 		found, after = found+len(page), page[len(page)-1].Seq
 	}
 	require.Equal(t, 10, found)
-	require.Len(t, state.DueSegments(math.MaxInt64, math.MaxInt), reads)
+	require.Len(t, state.dueBy(math.MaxInt64, math.MaxInt), reads)
 }
 
 // One queue may have very many messages that are due at the same time.
@@ -80,8 +80,14 @@ func TestDueSegmentsOfAllPartitionsTakeTurns(t *testing.T) {
 	other, _ := farState(t, 10)
 	second := PartitionID{Queue: 2}
 	state.partitions[second] = other.partitions[PartitionID{Queue: 1}]
-	due := state.DueSegments(math.MaxInt64, 3)
+	state.partitions[second].id = second
+	due := state.dueBy(math.MaxInt64, 3)
 	require.Len(t, due, 3)
 	require.Equal(t, second, due[1].Partition)
 	require.NotEqual(t, due[0].Segment.ID, due[2].Segment.ID)
+}
+
+func (m *State) dueBy(ms int64, limit int) []PendingReload {
+	due, _ := m.DueSegments(func(PartitionID, bool) int64 { return ms }, func(PartitionID) bool { return true }, limit)
+	return due
 }

@@ -22,6 +22,7 @@ type spilledPair struct {
 	plain, spilling *State
 	disk            map[SegmentID][]byte
 	nowMs           int64
+	sent            int
 }
 
 // TestSpillsChangeNoResult gives random commands to a pair, and reloads all messages before a command that reads some.
@@ -29,8 +30,14 @@ type spilledPair struct {
 func TestSpillsChangeNoResult(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		p := spilledPair{T: t, plain: NewState(), spilling: NewState(), disk: map[SegmentID][]byte{}, nowMs: 1_000_000}
-		p.plain.Level, p.spilling.Level = feature.LongDelays, feature.LongDelays
+		level := rapid.SampledFrom([]int{feature.EvictedBodies, feature.LongDelays}).Draw(t, "level")
+		p.plain.Level, p.spilling.Level = level, level
 		p.spilling.SegmentsOnDisk = rapid.Bool().Draw(t, "disk")
+		for id := range uint64(4) {
+			c := Command{Partition: PartitionID{Queue: id + 1}, Kind: KindConfigure}
+			c.Settings = drawSettings(t, &c, 1)
+			p.step(c)
+		}
 		for range rapid.IntRange(1, 150).Draw(t, "steps") {
 			passMs := rapid.SampledFrom([]int64{0, 1, 300, 1000, 30_000, 90_000}).Draw(t, "pass ms")
 			p.openDue(p.nowMs + passMs)
@@ -39,8 +46,12 @@ func TestSpillsChangeNoResult(t *testing.T) {
 		}
 		p.requireSameMessages()
 		p.reloadAll()
-		for _, partition := range p.spilling.partitions {
-			partition.lastSegment = 0
+		for _, id := range p.spilling.Partitions() {
+			p.inline(id)
+		}
+		for id, partition := range p.spilling.partitions {
+			// A segment expires as a whole, so its messages may be counted later, or be deleted before.
+			partition.lastSegment, partition.expiryStats = 0, p.plain.partitions[id].expiryStats
 		}
 		require.Equal(t, p.plain.Digest(), p.spilling.Digest())
 		require.Equal(t, snapshotOf(t, p.plain), snapshotOf(t, p.spilling))
@@ -63,10 +74,21 @@ func (p *spilledPair) step(c Command) {
 	case c.Kind != KindSend && c.Kind != KindTransfer && c.Kind != KindExpire:
 		p.reloadAll()
 	}
+	for i := range c.Sends {
+		p.sent++
+		c.Sends[i].Body, c.Sends[i].Attributes = fmt.Appendf(make([]byte, i*300), "%d", p.sent), []byte("attributes")
+	}
 	operations := [][]byte{c.Encode()}
 	result := p.plain.Apply(p.nowMs, operations)[0].(*Result)
-	require.Equal(p, result.Encode(), p.spilling.Apply(p.nowMs, operations)[0].(*Result).Encode())
+	other := p.spilling.Apply(p.nowMs, operations)[0].(*Result)
+	for i := range other.Messages {
+		readEvicted(p, p.spilling, p.disk, &other.Messages[i])
+	}
+	require.Equal(p, result.Encode(), other.Encode())
 	for range rapid.IntRange(0, 3).Draw(p.T, "folds") {
+		if p.spilling.Level >= feature.EvictedBodies {
+			p.relieve(c.Partition)
+		}
 		first, ok := p.spilling.FirstSegment(c.Partition)
 		if ok && rapid.Bool().Draw(p.T, "unfold") {
 			p.reload(&first)
@@ -88,7 +110,7 @@ func (p *spilledPair) step(c Command) {
 		restored := NewState()
 		restored.SegmentsOnDisk = p.spilling.SegmentsOnDisk
 		require.NoError(p, restored.Restore(bytes.NewReader(snapshotOf(p, p.spilling))))
-		restored.Level = feature.LongDelays
+		restored.Level = p.plain.Level
 		require.Equal(p, snapshotOf(p, p.spilling), snapshotOf(p, restored))
 		p.spilling = restored
 	}
@@ -107,6 +129,10 @@ func (p *spilledPair) requireSameMessages() {
 				found = append(found, waiting...)
 				return nil
 			}))
+		for i := range found {
+			readEvicted(p, p.spilling, p.disk, &found[i])
+		}
+		p.requireSameBackup(id)
 		p.requireLineIsShown(id, all)
 		slices.SortFunc(found, func(a, b Peeked) int { return cmp.Compare(a.Seq, b.Seq) })
 		require.Equal(p, encodePeeked(all), encodePeeked(found))
@@ -151,19 +177,21 @@ func (p *spilledPair) reload(first *Segment) {
 	if records == nil && first.ID.Number != 0 {
 		records = p.disk[first.ID]
 	}
-	command := first.ReloadCommand(records)
+	own := p.spilling.partitions[first.ID.Partition]
+	pending := PendingReload{Segment: *first, headers: own != nil && own.evicts(p.spilling.Level)}
+	command := pending.Command(records)
 	p.spill(&command)
 }
 
 // spill gives the spilling state a command of its own. For the other one only time passes.
 func (p *spilledPair) spill(c *Command) {
-	require.NotEqual(p, BadCommand, p.spilling.ApplyCommand(p.nowMs, c).Code)
+	require.NotEqual(p, BadCommand, p.spilling.Apply(p.nowMs, [][]byte{c.Encode()})[0].(*Result).Code)
 	p.plain.ApplyCommand(p.nowMs, &Command{Partition: c.Partition, Kind: KindExpire})
 }
 
 // openDue reloads the delayed segments with messages that are due by a time.
 func (p *spilledPair) openDue(byMs int64) {
-	for _, due := range p.spilling.DueSegments(byMs, math.MaxInt) {
+	for _, due := range p.spilling.dueBy(byMs, math.MaxInt) {
 		p.reload(&due.Segment)
 	}
 }
@@ -173,6 +201,11 @@ func (p *spilledPair) reloadAll() {
 	for _, id := range p.spilling.Partitions() {
 		for first, ok := p.spilling.FirstSegment(id); ok; first, ok = p.spilling.FirstSegment(id) {
 			p.reload(&first)
+		}
+		for _, segment := range slices.Collect(p.spilling.UnitSegments(id).All()) {
+			if !segment.HasBodies() {
+				p.reload(&segment)
+			}
 		}
 	}
 }

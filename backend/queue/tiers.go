@@ -1,9 +1,12 @@
 package queue
 
 import (
+	"cmp"
 	"math"
+	"slices"
 
 	"chasqui/backend/queue/sorted"
+	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 )
 
@@ -18,8 +21,12 @@ type tiers struct {
 	messages *sorted.Set[message]
 	// spilled is the part of the backlog that is spilled, nil if there is none; see spill.go.
 	spilled *segmentList
-	// spilledDelayed has the segments of messages with long delays, nil if there are none; see spill_delayed.go.
+	// spilledDelayed has the segments of delayed messages, nil if there are none; see spill_delayed.go.
 	spilledDelayed *segmentList
+	// spilledTenants has the segments of tenants, nil if there are none; see spill_tenants.go.
+	spilledTenants *segmentList
+	// bodies has the evicted bodies of the messages in the tiers above, nil if there are none; see evict.go.
+	bodies *segmentList
 	// logReader is for partitions that read a message log. The unread part of the log counts as their backlog; see log.go.
 	logReader
 }
@@ -27,12 +34,12 @@ type tiers struct {
 // clone returns a copy that does not change, except for the log. It copies no message.
 func (t *tiers) clone() tiers {
 	return tiers{messages: t.messages.Clone(), spilled: t.spilled.clone(), spilledDelayed: t.spilledDelayed.clone(),
-		logReader: t.logReader}
+		spilledTenants: t.spilledTenants.clone(), bodies: t.bodies.clone(), logReader: t.logReader}
 }
 
 // segmentLists returns the tiers that consist of segments of the partition.
 func (p *partitionState) segmentLists() (all SegmentLists) {
-	for _, l := range [...]*segmentList{p.spilled, p.spilledDelayed} {
+	for _, l := range [...]*segmentList{p.spilled, p.spilledDelayed, p.spilledTenants, p.bodies} {
 		if l != nil {
 			all = append(all, namedSegmentList{p.id, l})
 		}
@@ -40,30 +47,62 @@ func (p *partitionState) segmentLists() (all SegmentLists) {
 	return all
 }
 
-// dropEmptyLists removes the segment lists that are empty.
-func (t *tiers) dropEmptyLists() {
-	if t.spilled != nil && t.spilled.messages == 0 {
-		t.spilled = nil
-	}
-	if t.spilledDelayed != nil && t.spilledDelayed.messages == 0 {
-		t.spilledDelayed = nil
+// visibleLists calls yield with the segment lists of visible messages.
+func (t *tiers) visibleLists(yield func(*segmentList) bool) {
+	if (t.spilled == nil || yield(t.spilled)) && t.spilledTenants != nil {
+		yield(t.spilledTenants)
 	}
 }
 
-// segmentFrom returns the first segment from a position on, with its segment list, and where the next one begins, nil
-// if there is none. The active segment is the last of the segment list, and the delayed segments are behind it.
-func (t *tiers) segmentFrom(at int64) (in *segmentList, found segment, next *CaptureCursor) {
-	if in = t.spilled; in == nil || at >= delayedPositionBit {
-		in = t.spilledDelayed
-	} else if t.spilledDelayed != nil {
-		next = &CaptureCursor{Spilled: true, At: delayedPositionBit}
+// spilledVisible returns the number of messages in these lists.
+func (t *tiers) spilledVisible() (messages int) {
+	for l := range t.visibleLists {
+		messages += l.messages
 	}
-	found = in.active
-	in.segments.AscendGreaterOrEqual(segment{position: at}, func(r segment) bool {
-		found, next = r, &CaptureCursor{Spilled: true, At: r.position + 1}
-		return false
-	})
-	return in, found, next
+	return messages
+}
+
+// hasSpilled reports whether segments may have messages that are not deferred.
+func (t *tiers) hasSpilled() bool {
+	return t.spilledVisible() > 0 || t.spilledDelayed != nil && t.spilledDelayed.short
+}
+
+// removeSegment removes a segment from its list, and the list if it is then empty. Its pins stay.
+func (p *partition) removeSegment(l *segmentList, r *segment) {
+	if l.count(r, -1); r.number == 0 {
+		l.active = segment{}
+	} else {
+		l.segments.Delete(*r)
+	}
+	if l == p.spilledTenants {
+		p.backlogs.remove(r)
+	}
+	for _, list := range [...]**segmentList{&p.spilled, &p.spilledDelayed, &p.spilledTenants, &p.bodies} {
+		if *list == l && l.messages == 0 {
+			*list = nil
+		}
+	}
+}
+
+// segmentFrom returns the first segment of messages from a position on, with its segment list, and where the next one
+// begins. At the end the segment is empty, and next is nil. The active segment is the last of its list.
+func (t *tiers) segmentFrom(at int64) (in *segmentList, found segment, next *CaptureCursor) {
+	for _, in = range [...]*segmentList{t.spilled, t.spilledDelayed, t.spilledTenants} {
+		if in == nil {
+			continue
+		}
+		in.segments.AscendGreaterOrEqual(segment{position: at}, func(r segment) bool {
+			found, next = r, &CaptureCursor{Spilled: true, At: r.position + 1}
+			return false
+		})
+		switch {
+		case next != nil:
+			return in, found, next
+		case in == t.spilled && at < delayedPositionBit:
+			return in, in.active, &CaptureCursor{Spilled: true, At: delayedPositionBit}
+		}
+	}
+	return nil, segment{}, nil
 }
 
 // writeSegments adds the segments to a snapshot. If the slot stores them, the snapshot only names them.
@@ -73,17 +112,56 @@ func (t *tiers) writeSegments(out *chunkWriter, stored bool) {
 	}
 	if t.spilledDelayed != nil {
 		out.encode(recordDelayedSegments, 0, func(*msgpack.Writer) {})
-		t.spilledDelayed.segments.Ascend(func(r segment) bool {
-			r.write(out, stored)
-			return true
-		})
+		delayed := slices.Collect(t.spilledDelayed.segments.Ascend)
+		if out.level >= feature.EvictedBodies { // replicas may differ in the order of segments that are due together
+			slices.SortFunc(delayed, func(a, b segment) int { return cmp.Compare(a.number, b.number) })
+		}
+		for i := range delayed {
+			delayed[i].write(out, stored)
+		}
 	}
+	for _, l := range [...]*segmentList{t.spilledTenants, t.bodies} {
+		if l != nil {
+			for r := range l.segments.Ascend {
+				r.write(out, stored)
+			}
+		}
+	}
+	for _, l := range [...]*segmentList{t.spilledDelayed, t.spilledTenants} {
+		if l != nil && (l.short || l == t.spilledTenants) {
+			out.encode(recordHorizon, 2, func(w *msgpack.Writer) {
+				w.Bool(l == t.spilledTenants)
+				w.Int64(l.horizonMs)
+			})
+		}
+	}
+}
+
+// restoreHorizon sets the horizon of the segments of tenants, or else of delays. It returns false if there are none.
+func (t *tiers) restoreHorizon(tenants bool, ms int64) bool {
+	l := t.spilledDelayed
+	if tenants {
+		l = t.spilledTenants
+	}
+	if l != nil {
+		l.horizonMs, l.short = ms, !tenants
+	}
+	return l != nil
 }
 
 // restoreSegment adds the next segment of a snapshot. delayed is true if it follows a record of kind
 // recordDelayedSegments. It returns false if the segment cannot be there.
 func (p *partition) restoreSegment(r segment, delayed bool) bool {
-	if delayed {
+	switch d := r.details; {
+	case d != nil && r.number == 0:
+		return false
+	case d != nil && d.bodies:
+		p.addBodySegment(r)
+		return true
+	case d != nil && d.tenant != "":
+		p.addTenantSegment(r)
+		return true
+	case delayed:
 		p.addDelayedSegment(r)
 		return true
 	}
@@ -104,8 +182,11 @@ func (p *partition) restoreSegment(r segment, delayed bool) bool {
 
 // stats returns the counts as of nowMs.
 func (p *partition) stats(nowMs int64) Stats {
-	stats := p.spilledStats(nowMs)
-	stats.Missed += p.expiredUnread
+	stats := Stats{Missed: p.expiredUnread}
+	for l := range p.visibleLists {
+		spilled := p.spilledStats(l, nowMs)
+		stats.Add(&spilled)
+	}
 	if p.spilledDelayed != nil {
 		stats.Add(&Stats{Delayed: p.spilledDelayed.messages, Bytes: p.spilledDelayed.bytes})
 	}
@@ -135,8 +216,8 @@ func (p *partition) nextExpiryMs() int64 {
 	if oldest, ok := p.aged.Min(); ok {
 		nextMs = min(nextMs, oldest.visibleAtMs+p.settings.RetentionMs)
 	}
-	if p.spilled != nil {
-		nextMs = min(nextMs, p.spilled.first().newestMs+p.settings.RetentionMs)
+	for l := range p.visibleLists {
+		nextMs = min(nextMs, l.first().newestMs+p.settings.RetentionMs)
 	}
 	if p.ownsLog() && p.log.segments.messages > 0 {
 		nextMs = min(nextMs, p.log.segments.first().newestMs+p.settings.Log.RetentionMs)
@@ -146,8 +227,11 @@ func (p *partition) nextExpiryMs() int64 {
 
 // expireMessages removes the messages that are past their retention, in whatever state they are.
 func (p *partition) expireMessages() {
-	if p.spilled != nil {
-		p.expireSegments()
+	for l := range p.visibleLists {
+		p.expireSegments(l)
+	}
+	if l := p.spilledDelayed; l != nil && l.short { // its messages are removed when they are reloaded
+		l.horizonMs = max(l.horizonMs, p.advancedMs-p.settings.RetentionMs)
 	}
 	if p.ownsLog() {
 		p.log.expire(&p.settings.Log, p.advancedMs)
@@ -192,7 +276,7 @@ func (p *partition) peek(after uint64, nowMs int64, read *Segment,
 		missing = p.peekNext(after, read, add)
 	}
 	if more && p.spilledDelayed != nil && !arrived {
-		missing = p.peekDelayed(after, read, add)
+		missing = p.peekDelayed(after, nowMs, read, add)
 	}
 	return missing
 }

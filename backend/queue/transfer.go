@@ -59,6 +59,8 @@ type Moved struct {
 	// begins anew. On the way to a log (LogOrigin), Receives is 1 if the log's own queue has passed the message.
 	SentMs   int64
 	Receives uint32
+
+	evicted *BodyRef // see Evictable
 }
 
 // Message returns the message as a consumer would get it.

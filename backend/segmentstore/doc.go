@@ -1,5 +1,5 @@
-// Package segmentstore keeps the segments of a slot on a host's disk (backend/queue/spill.go): messages that no
-// consumer has received yet, and that would take too much memory.
+// Package segmentstore keeps the segments of a slot on a host's disk (backend/queue/spill.go): messages and
+// bodies that would take too much memory.
 //
 // Segments are appended to files. A file gets new segments until it is full, and is never changed afterwards.
 // It begins with a table:

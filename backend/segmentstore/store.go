@@ -280,7 +280,19 @@ func (s *Store) Get(segment *queue.Segment) ([]byte, error) {
 	return records, err
 }
 
-func (s *Store) read(at *location) ([]byte, error) {
+// ReadPart returns some bytes of a segment. The caller must verify them, and call Get if they are wrong.
+func (s *Store) ReadPart(id queue.SegmentID, offset, length uint32) ([]byte, error) {
+	s.mu.Lock()
+	at, ok := s.locations[id]
+	s.mu.Unlock()
+	if !ok || int64(offset)+int64(length) > int64(at.size) {
+		return nil, ErrMissing
+	}
+	at.offset, at.size = at.offset+int64(offset), int32(length)
+	return s.readUnverified(&at)
+}
+
+func (s *Store) readUnverified(at *location) ([]byte, error) {
 	file, err := s.host.Disk.Open(path.Join(s.dir, fileName(at.file)))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%w: %w", ErrMissing, err)
@@ -292,6 +304,14 @@ func (s *Store) read(at *location) ([]byte, error) {
 	if _, err := file.ReadAt(records, at.offset); errors.Is(err, io.EOF) {
 		return nil, fmt.Errorf("%w: %w", ErrMissing, err)
 	} else if err != nil {
+		return nil, err
+	}
+	return records, nil
+}
+
+func (s *Store) read(at *location) ([]byte, error) {
+	records, err := s.readUnverified(at)
+	if err != nil {
 		return nil, err
 	}
 	if xxhash.Sum64(records) != at.sum {

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"testing"
@@ -60,6 +61,7 @@ func (w *shortage) fill(id uint64, n, size int, like queue.Send) int {
 		w.sent++
 		like.Body, like.DedupID = make([]byte, size), fmt.Sprint(w.sent)
 		binary.BigEndian.PutUint64(like.MessageID[:], w.sent)
+		copy(like.Body, like.MessageID[:8])
 		if _, err := w.at(id, queue.Command{Kind: queue.KindSend, Sends: []queue.Send{like}}, 0); err != nil {
 			require.ErrorIs(w.t, err, backend.ErrUnavailable)
 			require.NotContains(w.t, err.Error(), "1/q", "clients learn no names")
@@ -74,6 +76,9 @@ func (w *shortage) take(id uint64, visibility time.Duration) []queue.Message {
 	w.server.CheckMemory()
 	result, err := w.at(id, receive(10, visibility), time.Second)
 	require.NoError(w.t, err)
+	for _, m := range result.Messages {
+		require.True(w.t, m.MessageID == [16]byte{} || bytes.HasPrefix(m.Body, m.MessageID[:8]), "a wrong body")
+	}
 	return result.Messages
 }
 
@@ -161,7 +166,7 @@ func TestAConsumerThatDeletesNothingLeavesTheBacklogOnTheDisk(t *testing.T) {
 }
 
 func TestManyShortBacklogsGoToTheDisk(t *testing.T) {
-	inShortage(t, func(t *testing.T, w *shortage) {
+	atBothLevels(t, func(t *testing.T, w *shortage) {
 		const first, queues, each = 1000, 100, 16
 		for i := range uint64(queues * each) {
 			if i < queues {
@@ -181,7 +186,7 @@ func TestManyShortBacklogsGoToTheDisk(t *testing.T) {
 }
 
 func TestWhatASearchHasReloadedDoesNotSpillAgain(t *testing.T) {
-	inShortage(t, func(t *testing.T, w *shortage) {
+	atBothLevels(t, func(t *testing.T, w *shortage) {
 		w.create(1, queue.Settings{FIFO: true})
 		require.Equal(t, 1000, w.fill(1, 1000, 16<<10, queue.Send{Group: "g"}))
 		work := func(rounds int) (entries uint64) {
@@ -201,7 +206,7 @@ func TestWhatASearchHasReloadedDoesNotSpillAgain(t *testing.T) {
 }
 
 func TestASearchFindsAGroupBesideAnotherBacklog(t *testing.T) {
-	inShortage(t, func(t *testing.T, w *shortage) {
+	atBothLevels(t, func(t *testing.T, w *shortage) {
 		w.create(1, queue.Settings{FIFO: true})
 		w.create(2, queue.Settings{})
 		w.fill(1, 40, 16<<10, queue.Send{Group: "locked"})

@@ -91,6 +91,10 @@ func (s *Server) replicate(call *rpc.Call, target *slot.Slot, request *backend.E
 			if request.Limit != nil {
 				s.rateLimits.recordResult(request, result, s.host.Clock.Now())
 			}
+			if bytes := slot.EvictedBytes(result); bytes > 0 {
+				s.replyWithBodies(call, target, result, bytes)
+				return
+			}
 			if request.Kind == queue.KindReceive {
 				replyToReceive(call, target, request, result)
 				return
@@ -217,12 +221,12 @@ func (s *Server) authorize(peer rpc.Peer, request *backend.Execute) error {
 }
 
 // mayExecute reports whether a peer's role allows a kind of command. Backend hosts send only moved messages, settings,
-// and the data of migrating partitions (KindImport), and no other role sends the latter. No peer sends KindMigrate,
-// KindGiveUp (discard a damaged segment), KindSchedule or KindSkip: the slot proposes them itself. Only operators make
-// backups, and only frontends report requests for billing.
+// and the data of migrating partitions (KindImport), and no other role sends the latter. No peer sends the kinds that
+// the slot proposes itself. Only operators make backups, and only frontends report requests for billing.
 func mayExecute(peer rpc.Peer, kind queue.Kind) bool {
 	switch kind {
-	case queue.KindMigrate, queue.KindGiveUp, queue.KindSchedule, queue.KindSkip:
+	case queue.KindMigrate, queue.KindGiveUp, queue.KindSchedule, queue.KindSkip, queue.KindReload,
+		queue.KindEvict, queue.KindInline:
 		return false
 	case queue.KindImport:
 		return peer.Has("backend")

@@ -15,8 +15,8 @@ func TestBackendHostsOnlyBringMessagesToOthers(t *testing.T) {
 	for kind := queue.KindConfigure; kind <= queue.KindLoad; kind++ {
 		needed := kind == queue.KindTransfer || kind == queue.KindConfigure
 		require.Equal(t, needed, mayExecute(rpc.Peer{Role: "backend", ID: "b"}, kind), "kind %d", kind)
-		require.True(t, mayExecute(rpc.Peer{Role: "frontend", ID: "f"}, kind))
-		require.True(t, mayExecute(rpc.Peer{}, kind), "nothing is known on plain connections")
+		// Followers cannot verify the headers in a reload.
+		require.Equal(t, kind != queue.KindReload, mayExecute(rpc.Peer{Role: "frontend", ID: "f"}, kind))
 	}
 }
 

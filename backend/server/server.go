@@ -26,6 +26,7 @@ import (
 // Server is one backend host: its slots, and the RPCs by which frontends reach them. Its methods may be called
 // concurrently.
 type Server struct {
+	reads    reads
 	host     node.Host
 	replicas *replication.Groups
 	cfg      Config
@@ -104,7 +105,7 @@ func New(host node.Host, server *rpc.Server, replicas *replication.Groups, cfg C
 	s := &Server{
 		host: host, replicas: replicas, cfg: cfg, group: cfg.Replication, slots: make(map[uint16]*slot.Slot),
 		unnamed: make(map[uint32]time.Time), logLimiter: meter.New(linesPerSecond), tasks: host.Tasks.Group(),
-		budget: budget.New(cfg.MaxStateBytes),
+		budget: budget.New(cfg.MaxStateBytes), reads: newReads(),
 	}
 	s.cfg.Backlog.Budget = s.budget
 	if cfg.Backlog.ResidentMax >= residentMax {

@@ -160,6 +160,10 @@ func (t *appliedText) input(c *queue.Command) {
 		for _, a := range c.Bill.Asked {
 			t.entry("name", a.Name, "payer", a.Payer, "action", a.Action, "requests", a.Requests)
 		}
+	case queue.KindSpill:
+		if c.Spill.Short || c.Spill.Tenant != "" {
+			t.entry("short", c.Spill.Short, "tenant", c.Spill.Tenant)
+		}
 	case queue.KindGiveUp:
 		t.entry("run", c.GiveUp.Segment)
 	case queue.KindSchedule:
@@ -207,6 +211,12 @@ func (t *appliedText) output(r *queue.Result) {
 	}
 	for _, seq := range r.SpilledSeqs {
 		t.entry("seq", seq)
+	}
+	for _, seq := range r.EvictedSeqs {
+		t.entry("", "evicted", "seq", seq)
+	}
+	for _, seq := range r.InlinedSeqs {
+		t.entry("", "inlined", "seq", seq)
 	}
 	for _, aside := range r.MovesStarted {
 		t.entry("", "aside", "move", aside.Number, "seq", aside.Seq)

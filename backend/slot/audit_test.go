@@ -22,6 +22,7 @@ import (
 func TestTheNaiveQueueAgrees(t *testing.T) {
 	for seed := range uint64(100) {
 		run := newAuditedRun(seed)
+		run.drawLevel()
 		for range 300 {
 			run.step()
 		}
@@ -152,6 +153,22 @@ func newAuditedRun(seed uint64) *auditedRun {
 	return r
 }
 
+func (r *auditedRun) drawLevel() {
+	if r.IntN(3) > 0 {
+		r.machines[0].Level, r.machines[1].Level = level.Newest, level.Newest
+	}
+}
+
+// readBodies reads evicted bodies, whose segments the states hold.
+func (r *auditedRun) readBodies(messages ...queue.Evictable) {
+	for _, m := range messages {
+		if ref := m.BodyRef(); ref != nil {
+			segment, _ := r.machines[r.at[ref.Segment.Partition]].BodySegment(ref.Segment)
+			m.SetBody(ref.In(segment.Records, 0))
+		}
+	}
+}
+
 // configure gives a partition settings, which make it serve where it is.
 func (r *auditedRun) configure(id queue.PartitionID, settings queue.Settings) {
 	r.settings[id] = &settings
@@ -270,11 +287,30 @@ func (r *auditedRun) spill(id queue.PartitionID) {
 	if r.settings[id] == nil {
 		return // it was never used
 	}
-	if first, ok := r.machines[r.at[id]].FirstSegment(id); ok && r.IntN(2) == 0 {
-		r.apply(id, first.ReloadCommand(first.Records))
-		return
+	state := r.machines[r.at[id]]
+	switch r.IntN(4) {
+	case 0:
+		r.apply(id, queue.Command{Kind: queue.KindSpill, Spill: &queue.Spill{MaxMessages: 1 + r.IntN(4)}})
+	case 1:
+		keep := queue.Keep{Messages: r.IntN(2), Bodies: 1, Segment: 1 + r.IntN(4), FreesMin: 1, LongFromMs: 1, ShortFromMs: 1}
+		for _, c := range state.Relief(func(of queue.PartitionID) (queue.Keep, bool) { return keep, of == id }) {
+			r.apply(id, c)
+		}
+	default:
+		reloads, _ := state.DueSegments(func(queue.PartitionID, bool) int64 { return r.nowMs + 2000 },
+			func(of queue.PartitionID) bool { return of == id }, 2)
+		if next, ok := state.NextReload(id); ok {
+			reloads = append(reloads, next)
+		}
+		for _, next := range append(reloads, state.TenantReloads(id, 1, true, 2)...) {
+			r.apply(id, next.Command(next.Segment.Records))
+		}
+		for _, repack := range state.Repacks(0) {
+			bodies := repack.Next(0)
+			r.readBodies(evicted(bodies)...)
+			r.apply(repack.Partition, queue.Command{Kind: queue.KindInline, Inline: &queue.Inline{Bodies: bodies}})
+		}
 	}
-	r.apply(id, queue.Command{Kind: queue.KindSpill, Spill: &queue.Spill{MaxMessages: 1 + r.IntN(4)}})
 }
 
 func (r *auditedRun) send(id queue.PartitionID) {
@@ -315,6 +351,7 @@ func (r *auditedRun) read() {
 // carry executes the pending moves, as the leader does.
 func (r *auditedRun) carry() {
 	for _, outgoing := range slices.Concat(r.machines[0].PendingMoves(), r.machines[1].PendingMoves()) {
+		r.readBodies(&outgoing)
 		target := auditedDead
 		if outgoing.Target.Name == "source" {
 			target = auditedSource
@@ -344,6 +381,7 @@ func (r *auditedRun) task() {
 func TestTheNaiveQueueAgreesOnSplits(t *testing.T) {
 	for seed := range uint64(100) {
 		r := newAuditedRun(seed)
+		r.drawLevel()
 		settings := queue.Settings{Name: "q", Version: 1, RetentionMs: 600_000, Partitions: 1, Delivery: queue.ExactlyOnce,
 			FIFO: seed%2 == 0, DedupPerGroup: seed%2 == 0,
 			Redrive: queue.Redrive{MaxReceives: 1 + r.Uint32N(4), Target: queue.Target{Account: "1", Name: "dead"},

@@ -49,7 +49,12 @@ func (s *Slot) LostSegments(ctx context.Context, id queue.PartitionID, number ui
 		if left == nil {
 			continue
 		}
-		found := salvage.Readable(&segment, left.copies)
+		var found []queue.Peeked
+		if reader := s.bodies(ctx); segment.HasBodies() {
+			found = salvage.ReadableBodies(&segment, left.copies, reader.whole)
+		} else if found = salvage.Readable(&segment, left.copies); reader.read(evicted(found)) != nil {
+			found = withBodies(found) // the damage may be in a reference
+		}
 		one := backend.LostSegment{
 			Segment: segment.ID.Number, Messages: segment.Messages, OldestMs: segment.OldestMs, NewestMs: segment.NewestMs,
 			Readable: len(found), PossibleHolders: left.possibleHolders,
@@ -161,6 +166,8 @@ func (s *Slot) noteMissing(segment *queue.Segment, err error) {
 	switch {
 	case segment.ID.Owner() != segment.ID.Partition:
 		text += "; it is a log: consumer groups that wait for them continue after \"chasqui log seek\" to a later time"
+	case segment.HasBodies():
+		text += ", and consumers that reach them wait"
 	case !segment.Delayed(): // delayed messages hold up no others
 		text += ", and consumers wait for them"
 	}

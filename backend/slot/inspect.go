@@ -72,17 +72,13 @@ func (s *Slot) Peek(ctx context.Context, id queue.PartitionID, after uint64, mos
 		s.mu.Lock()
 		found, missing := s.state.PeekStored(id, after, most, now, read)
 		s.mu.Unlock()
-		if missing == nil || ctx.Err() != nil {
+		var err error
+		if read = missing; read != nil {
+			read.Records, err = s.readSegment(ctx, read)
+		} else if err = s.bodies(ctx).read(evicted(found)); err == nil {
 			return found, ctx.Err()
 		}
-		var err error
-		if read = missing; read.Records == nil {
-			read.Records, err = s.store.Get(read)
-		}
-		if err != nil {
-			read.Records, err = s.fetch(ctx, read)
-		}
-		if err != nil {
+		if err = cmp.Or(ctx.Err(), err); err != nil && !errors.Is(err, errBodyMoved) {
 			return nil, err
 		}
 	}
@@ -223,13 +219,11 @@ func (s *Slot) ReadCapture(ctx context.Context, backup uint64, id queue.Partitio
 	if captured == nil {
 		return nil, false, nil
 	}
-	part, err = captured.state.Read(id, from, func(segment *queue.Segment) ([]byte, error) {
-		records, err := s.recordsOf(segment)
-		if err != nil {
-			records, err = s.fetch(ctx, segment)
-		}
-		return records, err
-	})
+	reader := s.bodies(ctx)
+	reader.find = captured.state.BodySegment
+	if part, err = captured.state.Read(id, from, reader.whole); err == nil {
+		err = reader.read(evicted(part.Messages))
+	}
 	return part, true, err
 }
 

@@ -42,6 +42,10 @@ func (s *Slot) apply(now int64, operations [][]byte) (results []any, woken []*wa
 		}
 		result := s.state.ApplyCommand(now, command)
 		results[i] = result
+		s.unmeasured += int64(len(result.SpilledSeqs)) * queue.HeaderBytes
+		if loaded := result.LoadedFromLog; loaded != nil {
+			s.unmeasured += (loaded.To - loaded.From) * queue.HeaderBytes
+		}
 		s.afterCommand(now, command, result)
 		moves = moves || mayStartMove(command)
 	}
@@ -140,7 +144,6 @@ func (s *Slot) computeSize() (partitions int) {
 	s.holdings = s.state.AppendHoldings(s.holdings[:0])
 	s.source.Report(totals.Memory, s.holdings)
 	s.snapshotBytes.Store(totals.Encoded)
-	// Longest is the largest number of resident messages that wait in one partition.
 	if s.limits.shouldSpill(totals.Longest) || s.limits.halfFull() {
 		signal(s.backlog.spillWake)
 	}

@@ -31,7 +31,7 @@ import (
 // to another replica.
 //
 // Before a replica installs a snapshot, it fetches the segments that the leader's state refers to. The leader's newest
-// snapshot is older than that state. So if the snapshot refers to other segments, the log after it has their messages.
+// snapshot is older than that state. So if the snapshot refers to other segments, the log after it removes them.
 
 const (
 	segmentsListedMax = 4096

@@ -58,9 +58,9 @@ const (
 	roundsMax = 30
 	// restMax is how many bytes may travel while the partition stands still, besides segments.
 	restMax = 32 << 20
-	// residentLeft and residentBytesLeft are how many messages, or bytes, that no consumer has received may stay resident,
-	// but at least queue.BatchMax messages. The others are spilled before.
-	residentLeft, residentBytesLeft = 2048, 2 << 20
+	// residentLeft and residentBytesLeft are how many waiting messages, and how many bytes of bodies, may stay resident.
+	// The others go to segments before, in at most reliefRoundsMax rounds.
+	residentLeft, residentBytesLeft, reliefRoundsMax = 2048, 2 << 20, 2048
 )
 
 // outgoingMigration is a migration that this host executes. Slot.mu guards the progress.
@@ -252,33 +252,10 @@ func (s *Slot) prepareExport(ctx context.Context, d *outgoingMigration) error {
 	if err := s.sendImport(ctx, d, queue.Import{Migration: d.Number}); err != nil {
 		return err
 	}
-	for range roundsMax {
-		if s.replica.CheckDiskSpace() != nil {
-			return nil
-		}
-		s.mu.Lock()
-		members := s.state.UnitMembers(d.Partition)
-		id, n := s.state.SpillCandidate(func(id queue.PartitionID) (queue.SpillLimits, bool) {
-			return queue.SpillLimits{Messages: residentLeft, Bytes: residentBytesLeft, MinMessages: queue.BatchMax},
-				slices.Contains(members, id) &&
-					!s.isReloading(id) && !s.isStuck(id)
-		})
-		dueMs := int64(0)
-		if n == 0 {
-			dueMs = s.spillsFromMs()
-			id, n = s.state.DelayedSpillCandidate(
-				residentLeft, dueMs, func(id queue.PartitionID) bool { return slices.Contains(members, id) },
-			)
-		}
-		s.mu.Unlock()
-		if n == 0 {
-			return nil
-		}
-		if err := s.spillPartition(ctx, id, n, dueMs); err != nil {
-			return err
-		}
-	}
-	return nil
+	return s.relieve(ctx, reliefRoundsMax, func(id queue.PartitionID, nowMs int64) (queue.Keep, bool) {
+		_, member := slices.BinarySearchFunc(s.state.UnitMembers(d.Partition), id, queue.PartitionID.Compare)
+		return s.keep(id, nowMs, residentLeft, residentBytesLeft), member && s.state.ResidentMemory(id) > residentBytesLeft/2
+	})
 }
 
 // sendSegments brings those segments to the other slot that it does not have, and returns how many bytes these were.

@@ -236,6 +236,9 @@ func (r *mover) step(ctx context.Context, tasks []queue.PartitionID) bool {
 func (r *mover) transferBatch(ctx context.Context, messages []queue.PendingMove) error {
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
+	if err := r.slot.bodies(ctx).read(evicted(messages)); err != nil {
+		return err
+	}
 	through, returned, err := r.target.Transfer(ctx, messages)
 	if err != nil {
 		return err

@@ -75,7 +75,9 @@ func (s *Slot) doAt(t *testing.T, id queue.PartitionID, command queue.Command) *
 		require.NoError(t, err)
 		answer <- result.(*queue.Result)
 	}})
-	return <-answer
+	result, err := s.ReadBodies(t.Context(), <-answer)
+	require.NoError(t, err)
+	return result
 }
 
 // TestMessagesOfAnIdleQueueExpire has a queue that gets no more commands. The leader must remove its expired

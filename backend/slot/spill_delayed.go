@@ -3,82 +3,63 @@ package slot
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"chasqui/backend/queue"
 	"chasqui/node"
 )
 
-// The leader of a slot also decides when messages with long delays spill and reload (backend/queue/spill_delayed.go).
-// It spills those of a partition that has more than Backlog.ResidentMax, or fewer while memory is short, until a
-// quarter is left: the more spill at once, the fewer segments there are.
+// The leader of a slot reloads delayed messages (backend/queue/spill_delayed.go) shortly before they are due.
 
-// spillsAfter times Backlog.Ahead is how far away the messages that spill are due at least.
+// Messages spill if they are due in spillsAfter times the time by which they are reloaded ahead, or later.
 const spillsAfter = 10
 
-func (s *Slot) spillsFromMs() int64 {
-	return s.replica.NowMs() + spillsAfter*s.limits.Ahead.Milliseconds()
-}
+// shortAhead is Backlog.Ahead for partitions that have spilled short delays. A segment of these is not due before
+// reloadDelayed has looked again.
+func (b *Backlog) shortAhead() time.Duration { return b.Ahead / 30 }
 
-// mostDelayed returns the partition whose messages with long delays should spill, how many of them, and when these are
-// due at the earliest. rest is 0 if there is none.
-func (s *Slot) mostDelayed() (id queue.PartitionID, rest int, dueMs int64) {
-	if !s.replica.IsLeader() || s.replica.CheckDiskSpace() != nil {
-		return id, 0, 0
-	}
-	stay, half := s.limits.ResidentMax, s.limits.halfFull()
-	if half {
-		stay = min(stay, residentSegments*s.limits.SegmentMessages)
-	}
-	dueMs = s.spillsFromMs()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	id, rest = s.state.DelayedSpillCandidate(stay, dueMs, func(queue.PartitionID) bool { return true })
-	if rest == 0 || !half && !s.limits.shouldSpill(stay+rest) {
-		return id, 0, 0
-	}
-	return id, rest + stay/4*3, dueMs
-}
-
-// reloadDelayed reloads segments of messages with long delays in time, until ctx ends.
+// reloadDelayed reloads segments of delayed messages in time, until ctx ends.
 func (s *Slot) reloadDelayed(ctx context.Context) {
 	for pause := s.limits.Ahead / 4; node.WaitAligned(ctx, s.host.Clock, pause) == nil; {
-		if pause = s.limits.Ahead / 4; s.limits.Budget.Above(100) { // segments may be late because they wait for room
-			pause = min(pause, time.Second)
-		}
-		for s.replica.IsLeader() && ctx.Err() == nil {
-			due := s.dueSegments()
-			if len(due) == 0 {
-				break
-			}
+		due, soon := s.dueSegments()
+		for ; len(due) > 0 && s.replica.IsLeader() && ctx.Err() == nil; due, soon = s.dueSegments() {
 			if err := s.proposeReloads(ctx, due); err != nil && ctx.Err() == nil {
 				s.host.Log.Warn("delayed messages could not be opened; trying again", "slot", s.number, "error", err)
 				break
 			}
-			if len(due) == reloadsMax { // there may be far more than fit into memory, which is measured every second
-				_ = node.Wait(ctx, s.host.Clock, time.Second) // it fails only if ctx has ended
-			} else if s.replica.CheckDiskSpace() != nil {
-				_ = node.Wait(ctx, s.host.Clock, diskFullInterval)
-			}
+			s.paceIfDiskIsFull(ctx)
+		}
+		if pause = s.limits.Ahead / 4; soon {
+			pause = min(pause, max(s.limits.shortAhead()/8, 100*time.Millisecond))
 		}
 	}
 }
 
-// dueSegments returns the segments that must be reloaded now. While one of a partition comes from another host, the
-// partition's others wait. While memory is full, messages are reloaded when they are due: then they can spill again as
-// others do.
-func (s *Slot) dueSegments() []queue.PendingReload {
-	byMs := s.replica.NowMs()
-	if !s.limits.Budget.Above(100) {
-		byMs += s.limits.Ahead.Milliseconds()
-	}
+// dueSegments returns the segments that must be reloaded now, and whether others will be due soon, or wait for room.
+// While a segment of a partition comes from another host, the partition's others wait. While memory is short, messages
+// are reloaded when they are due: then they can spill again as others do.
+func (s *Slot) dueSegments() (due []queue.PendingReload, soon bool) {
+	nowMs := s.replica.NowMs()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.DeleteFunc(s.state.DueSegments(byMs, reloadsMax), func(o queue.PendingReload) bool {
-		_, fetched := s.backlog.unreadable[o.Partition]
-		return fetched
-	})
+	due, firstMs := s.state.DueSegments(func(id queue.PartitionID, short bool) int64 {
+		switch _, fetched := s.backlog.unreadable[id]; {
+		case fetched:
+			return 0
+		case !s.limits.maySearch(id):
+			soon = true
+			return nowMs
+		case short:
+			return nowMs + s.limits.shortAhead().Milliseconds()
+		}
+		return nowMs + s.limits.Ahead.Milliseconds()
+	}, s.mayReload, reloadsMax)
+	// Each partition gets a segment, so that none waits for the burst of another.
+	n := len(s.withinStep(due))
+	for n < len(due) && due[n].Partition.Compare(due[n-1].Partition) > 0 {
+		n++
+	}
+	return due[:n], soon || firstMs <= nowMs+s.limits.Ahead.Milliseconds()/2
 }
 
 // DeleteSpilled executes a delete again that has named messages in segments, once these are reloaded. The answer has

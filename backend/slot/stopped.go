@@ -52,9 +52,26 @@ func (s *Stopped) HasMigrants() bool { return len(s.state.Migrants()) > 0 }
 // may have newer copies.
 func (s *Stopped) OpenMigrants() (incomplete []queue.PartitionID) { return s.state.OpenMigrants() }
 
-// Messages calls visit with the messages of a partition, some at a time. Those whose retention had ended when the host
+// Messages calls use with the messages of a partition, some at a time. Those whose retention had ended when the host
 // stopped are left out. If the partition reads a log, they are those that it has taken from there.
-func (s *Stopped) Messages(id queue.PartitionID, visit func([]queue.Peeked) error) error {
+func (s *Stopped) Messages(id queue.PartitionID, use func([]queue.Peeked) error) error {
+	unread := map[queue.SegmentID]bool{}
+	defer func() { s.Unread += len(unread) }()
+	reader := bodyReader{s.store, s.state.BodySegment, func(segment *queue.Segment) ([]byte, error) {
+		if segment.Records != nil {
+			return segment.Records, nil
+		}
+		left, _ := s.store.ReadDamaged(segment) // each body has its own checksum
+		return left, nil
+	}}
+	visit := func(found []queue.Peeked) error {
+		if reader.read(evicted(found)) != nil { // the other messages are worth reading all the same
+			for _, m := range evicted(found) {
+				unread[m.BodyRef().Segment] = true
+			}
+		}
+		return use(withBodies(found))
+	}
 	for after := uint64(0); ; {
 		found := s.state.Peek(id, after, queue.PeekMax, 0)
 		if first := slices.IndexFunc(found, func(m queue.Peeked) bool { return m.Seq >= queue.NotLoadedBit }); first >= 0 {

@@ -21,15 +21,17 @@ import (
 //     dropped it since.
 //   - The log keeps all entries behind the oldest snapshot that is kept.
 //   - A segment is deleted when the state no longer names it and the entry that removed it is durable here. Older
-//     snapshots do not count, because the log behind them has that entry, and with it the messages.
+//     snapshots do not count: apply never reads a stored segment, so the log behind them reaches that entry without it.
+//     By then each of its messages is gone, or the log has carried it.
 //   - A replica installs a snapshot only when it has every segment that the leader names (members.go). Until then it
 //     keeps its own state, which may be the second copy of an acknowledged message. If no host that answers has a
 //     segment, incomplete.go makes an exception to this rule and to the second.
 //   - No segment is believed unless its checksum is right, neither from the disk nor from another host.
 
 const (
-	// storedAtOnce is how many segments share a sync of the disk. These are some 3 MiB.
-	storedAtOnce = 16
+	// storedAtOnce is how many segments of other hosts share a sync of the disk, and storedBytes how many bytes of
+	// new segments do.
+	storedAtOnce, storedBytes = 16, 3 << 20
 	// waitingMax is how many bytes of segments may wait to be stored.
 	waitingMax = 256 << 20
 	// sweepInterval is how often the space of old segments is freed.
@@ -65,7 +67,14 @@ func (s *Slot) storeClosed(ctx context.Context) {
 		if len(segments) == 0 {
 			return
 		}
-		for batch := range slices.Chunk(segments, storedAtOnce) {
+		for len(segments) > 0 {
+			n := 0
+			for bytes := 0; n < len(segments) && bytes < storedBytes; n++ {
+				bytes += segments[n].Size
+			}
+			batch := slices.Clone(segments[:n])
+			clear(segments[:n]) // so that their memory is free once they are stored
+			segments = segments[n:]
 			for err := s.put(s.stillClosed(batch)); err != nil; err = s.put(s.stillClosed(batch)) {
 				if !errors.Is(err, node.ErrDiskFull) {
 					s.host.Log.Error("messages cannot be stored and stay in memory; trying again", "slot", s.number, "error", err)
@@ -77,6 +86,7 @@ func (s *Slot) storeClosed(ctx context.Context) {
 			}
 			s.mu.Lock()
 			for i := range batch {
+				s.storingBytes.Add(-int64(batch[i].Size))
 				s.state.ReleaseRecords(&batch[i])
 				s.unmeasured += int64(batch[i].Size)
 			}
@@ -129,6 +139,7 @@ func (s *Slot) sweep() {
 	if s.store.Len() == 0 {
 		return
 	}
+	signal(s.backlog.repackWake)
 	s.store.Check(sweepInterval)
 	if s.keepsAll() {
 		return

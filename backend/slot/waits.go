@@ -178,7 +178,7 @@ func (s *Slot) wake(woken []*waiter, id queue.PartitionID, p *partitionWaits, no
 			woken = append(woken, w)
 		}
 	}
-	if p.queue.Len() > 0 && s.state.Receivable(id, now) {
+	if p.queue.Len() > 0 && s.state.Receivable(id, now) && !s.waitsForBodies(id) {
 		// On a FIFO queue some visible messages may be locked behind others. So one waiter at a time is woken to find
 		// out.
 		work := 1

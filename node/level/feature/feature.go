@@ -178,4 +178,6 @@ const (
 	LateDeletes = 10
 	// DeadLetterAges adds PartitionStats.RetainedFromMs to lists of partitions.
 	DeadLetterAges = 10
+	// EvictedBodies lets a message refer to its body in a segment, and lets tenants and short delays spill.
+	EvictedBodies = 10
 )

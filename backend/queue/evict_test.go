@@ -1,0 +1,158 @@
+package queue
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
+
+	"chasqui/node/level/feature"
+)
+
+// readEvicted gives a message its body. disk has the segments that the state does not hold.
+func readEvicted(t require.TestingT, state *State, disk map[SegmentID][]byte, m Evictable) {
+	if ref := m.BodyRef(); ref != nil {
+		segment, ok := state.BodySegment(ref.Segment)
+		require.True(t, ok, "the segment of a body is gone")
+		if segment.Records == nil {
+			segment.Records = disk[segment.ID]
+		}
+		require.True(t, m.SetBody(ref.In(segment.Records, 0)))
+	}
+}
+
+// inlineAll returns the commands that bring back all bodies of resident messages.
+func inlineAll(t require.TestingT, state *State, disk map[SegmentID][]byte, id PartitionID) (commands []Command) {
+	all := Repack{Split: true, tiers: state.partitions[id].tiers}
+	for bodies := all.Next(0); len(bodies) > 0; bodies = all.Next(bodies[len(bodies)-1].Seq) {
+		for i := range bodies {
+			readEvicted(t, state, disk, &bodies[i])
+		}
+		commands = append(commands, Command{Partition: id, Kind: KindInline, Inline: &Inline{bodies}})
+	}
+	return commands
+}
+
+// relieve draws a command of feature.EvictedBodies for the spilling state of a pair.
+func (p *spilledPair) relieve(id PartitionID) {
+	own, most := p.spilling.partitions[id], rapid.IntRange(1, 6).Draw(p.T, "most")
+	switch what := rapid.SampledFrom([]string{"evict", "evict", "inline", "short", "a", "d"}).Draw(p.T, "relief"); {
+	case own == nil:
+	case what == "evict":
+		p.spill(&Command{Partition: id, Kind: KindEvict, Evict: &Evict{MaxMessages: most}})
+	case what == "inline":
+		p.inline(id)
+	case what == "short":
+		p.spill(&Command{Partition: id, Kind: KindSpill, Spill: &Spill{MaxMessages: most, DueMs: 1, Short: true}})
+	case !own.fairness.loads.Has(tenantLoad{group: what}): // a tenant without resident messages loses its load
+		p.spill(&Command{Partition: id, Kind: KindSpill, Spill: &Spill{MaxMessages: most, Tenant: what}})
+	}
+}
+
+func (p *spilledPair) inline(id PartitionID) {
+	for _, c := range inlineAll(p, p.spilling, p.disk, id) {
+		p.spill(&c)
+	}
+}
+
+// requireSameBackup compares the bodies that a backup gets.
+func (p *spilledPair) requireSameBackup(id PartitionID) {
+	var bodies [2][]string
+	for i, state := range []*State{p.plain, p.spilling} {
+		records := func(s *Segment) ([]byte, error) { return p.disk[s.ID], nil }
+		for _, m := range readAll(p, state.CaptureStopped(), id, records).Messages {
+			readEvicted(p, state, p.disk, &m)
+			bodies[i] = append(bodies[i], string(slices.Concat(m.Moved.Body, m.Moved.Attributes)))
+		}
+	}
+	require.ElementsMatch(p, bodies[0], bodies[1])
+}
+
+// evictedTest has ten messages, whose bodies are in segment 1.
+func evictedTest(t *testing.T, fifo bool) (*limitTest, Segment) {
+	l := newLimitTest(t, fifo)
+	l.machine.Level = feature.EvictedBodies
+	for i := range byte(10) {
+		send := Send{MessageID: [16]byte{i}, Body: bytes.Repeat([]byte{i}, 1000)}
+		if fifo {
+			send.Group, send.DedupID = fmt.Sprint(i), fmt.Sprint(i)
+		}
+		l.apply(1, Command{Kind: KindSend, Sends: []Send{send}})
+	}
+	require.Len(t, l.apply(1, Command{Kind: KindEvict, Evict: &Evict{MaxMessages: 10}}).EvictedSeqs, 10)
+	segment, _ := l.machine.BodySegment(SegmentID{PartitionID{Queue: 1}, 1})
+	return l, segment
+}
+
+func TestAMessageTakesOnlyItsOwnBody(t *testing.T) {
+	l, segment := evictedTest(t, false)
+	result := l.receive(1)
+	require.Panics(t, func() { result.Encode() })
+	first, second := result.Messages[0], result.Messages[1]
+	require.False(t, first.SetBody(second.BodyRef().In(segment.Records, 0)))
+	first.evicted = second.evicted
+	require.False(t, first.SetBody(second.BodyRef().In(segment.Records, 0)), "even with the other reference")
+	require.Empty(t, l.apply(1, Command{Kind: KindInline, Inline: &Inline{[]InlinedBody{{Seq: 1}}}}).InlinedSeqs)
+}
+
+func TestGivingUpBodiesRemovesTheirMessagesInEveryState(t *testing.T) {
+	l, segment := evictedTest(t, true)
+	id := segment.ID.Partition
+	l.apply(1, Command{Kind: KindReceive, Receive: &Receive{Max: 2, VisibilityMs: 1000}})
+	l.apply(1, Command{Kind: KindDelete, Deletes: []Handle{{1, 1}}})
+	l.apply(1, Command{Kind: KindSend, Sends: []Send{{Body: []byte("whole"), Group: "1", DedupID: "new"}}})
+	l.apply(1, Command{Kind: KindSpill, Spill: &Spill{MaxMessages: 4}})
+
+	left := slices.Clone(segment.Records)
+	left[3500]++
+	salvage, _ := l.machine.Salvage(id)
+	var saved []byte
+	for _, m := range salvage.ReadableBodies(&segment, [][]byte{left}, nil) {
+		saved = append(saved, m.Body[0])
+	}
+	require.Equal(t, []byte{1, 2, 4, 5, 6, 7, 8, 9}, saved, "neither the deleted nor the damaged message")
+
+	require.Equal(t, 9, l.apply(1, Command{Kind: KindGiveUp, GiveUp: &GiveUp{1, segment.Sum}}).GivenUp)
+	checkIndexes(t, l.machine)
+	require.Len(t, readAll(t, l.machine.CaptureStopped(), id, nil).Messages, 1)
+	first, _ := l.machine.FirstSegment(id)
+	l.apply(1, first.ReloadCommand(first.Records))
+	got := l.receive(1).Messages
+	require.Len(t, got, 1, "its group is not locked any more")
+	require.Equal(t, "whole", string(got[0].Body))
+}
+
+func TestASplitWaitsForEvictedBodies(t *testing.T) {
+	l, segment := evictedTest(t, true)
+	id := segment.ID.Partition
+	require.False(t, l.machine.Splittable(id))
+	settings, _ := l.machine.Settings(id)
+	settings.Version, settings.Partitions, settings.SplitFrom = 2, 2, []uint16{0}
+	l.apply(1, Command{Kind: KindConfigure, Settings: &settings})
+	require.True(t, l.machine.Repacks(1 << 20)[0].Split)
+	l.apply(1, inlineAll(t, l.machine, nil, id)[0])
+	l.apply(1, Command{Kind: KindExpire})
+	require.Equal(t, Totals{Partitions: 2, Bytes: 10_000}, Totals{Partitions: l.machine.Totals().Partitions,
+		Segments: l.machine.Totals().Segments, Bytes: l.machine.Totals().Bytes})
+	checkIndexes(t, l.machine)
+}
+
+// Messages whose delay has ended join a backlog at its end, and consumers do not get them first for long.
+func TestDueMessagesDoNotOvertakeABacklog(t *testing.T) {
+	l, id := newLimitTest(t, false), PartitionID{Queue: 1}
+	l.machine.Level = feature.EvictedBodies
+	for _, nowMs := range []int64{10, 20, 30} {
+		l.apply(nowMs, Command{Kind: KindSend, Sends: slices.Repeat([]Send{{DelayMs: 1}}, 10)})
+		if l.apply(nowMs+1, Command{Kind: KindExpire}); nowMs < 30 {
+			l.apply(nowMs+1, Command{Kind: KindSpill, Spill: &Spill{MaxMessages: 10}})
+		}
+	}
+	require.True(t, l.machine.NeedsReload(id, 0, false))
+	first, _ := l.machine.FirstSegment(id)
+	l.apply(40, first.ReloadCommand(first.Records))
+	require.False(t, l.machine.NeedsReload(id, 0, false))
+	require.EqualValues(t, 1, l.receive(40).Messages[0].Seq)
+}
