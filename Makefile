@@ -18,7 +18,7 @@ race: export CGO_ENABLED = 1
 chaos-build: export CGO_ENABLED = $(if $(RACE),1,0)
 
 .DEFAULT_GOAL := help
-.PHONY: help build run quick test test-all shortened fmt lint wasm mac race old-client failpoints check bench compare growth sim-build sim bugs reach choices docs tour bench-sim chaos-build chaos judge boards integrations consumers install module release packages release-check lessons playground queues kinds peers bin/bench bin/sim
+.PHONY: help build run quick test test-all shortened fmt lint wasm mac race old-client failpoints check bench compare growth sim-build sim bugs reach choices docs tour bench-sim chaos-build chaos judge boards integrations consumers install module release packages release-check lessons playground queues kinds peers backlogs bin/peers bin/bench bin/sim
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -221,10 +221,16 @@ FAUXQS := fauxqs@1.9.2
 bin/.npm/node_modules/fauxqs:
 	npm install --silent --prefix bin/.npm $(FAUXQS) || echo "$(FAUXQS) cannot be installed here"
 
-# RabbitMQ is measured where Debian's package rabbitmq-server is installed.
-peers: build bin/.npm/node_modules/fauxqs ## measure this version and other message queues in turns: ROUNDS=3 ONLY="one by one"
+bin/peers:
 	cd chaos/peers && go build -o ../../bin/peers . && go build -o ../../bin/nats-server github.com/nats-io/nats-server/v2
+
+# RabbitMQ is measured where Debian's package rabbitmq-server is installed.
+peers: build bin/peers bin/.npm/node_modules/fauxqs ## measure this version and other message queues in turns: ROUNDS=3 ONLY="one by one"
 	$(call measure,bin/peers,3)
+
+backlogs: build $(if $(PEERS),bin/peers,bin/bench) ## check backlogs of all shapes on three hosts: SHAPES=plain,delayed FACTORS=2,20 MEMORY=16 DELAY=90s PEERS=1
+	$(if $(PEERS),bin/peers --backlogs,bin/bench backlogs) $(if $(SHAPES),--shapes $(SHAPES)) \
+		$(if $(FACTORS),--factors $(FACTORS)) $(if $(MEMORY),--max-memory $(MEMORY)) $(if $(DELAY),--delay $(DELAY))
 
 queues: build bin/bench ## make a million queues, use some, and measure that: make queues COUNT=100000
 	bin/bench queues --count $(or $(COUNT),1000000)

@@ -2,8 +2,10 @@ package bench
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"os"
+	"regexp"
 	"strconv"
 	"time"
 )
@@ -69,4 +71,52 @@ func readProcess(pid int) (processor time.Duration, resident int64, err error) {
 		}
 	}
 	return time.Duration(numbers[0]+numbers[1]) * clockTick, numbers[2] * int64(os.Getpagesize()), nil
+}
+
+// usage is what some work has taken of processes.
+type usage struct {
+	// processor is the sum over all processes.
+	took, processor time.Duration
+	// written and peak are the most bytes that a process has written to the disk, and has ever had in memory.
+	written, peak int64
+}
+
+// add adds the cost of work, without the processor time that passes also while the processes are idle.
+func (c *usage) add(work, idle usage) {
+	c.processor += max(0, work.processor-time.Duration(float64(idle.processor)/float64(idle.took)*float64(work.took)))
+	c.took, c.written, c.peak = c.took+work.took, c.written+work.written, max(c.peak, work.peak)
+}
+
+// usageOf calls work, and returns its cost.
+func usageOf(pids []int, work func()) (c usage, err error) {
+	read := func(pid int, file, name string) int64 {
+		text, readErr := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, file))
+		number, parseErr := numberAfter(text, name)
+		err = errors.Join(err, readErr, parseErr)
+		return number
+	}
+	written := map[int]int64{}
+	for _, pid := range pids {
+		written[pid] = read(pid, "io", "write_bytes:")
+	}
+	began := time.Now()
+	before, beforeErr := processorTime(pids)
+	work()
+	after, afterErr := processorTime(pids)
+	c.took, c.processor = time.Since(began), after-before
+	for _, pid := range pids {
+		c.written = max(c.written, read(pid, "io", "write_bytes:")-written[pid])
+		c.peak = max(c.peak, read(pid, "status", "VmHWM:")<<10)
+	}
+	return c, errors.Join(err, beforeErr, afterErr)
+}
+
+// numberAfter returns the number in the line that begins with a name, and perhaps with the labels of a metric.
+func numberAfter(text []byte, name string) (int64, error) {
+	found := regexp.MustCompile(`\n` + name + `\S*\s+(\S+)`).FindSubmatch(text)
+	if found == nil {
+		return 0, fmt.Errorf("no line begins with %s", name)
+	}
+	number, err := strconv.ParseFloat(string(found[1]), 64)
+	return int64(number), err
 }

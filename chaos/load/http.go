@@ -78,12 +78,16 @@ func (c *connection) send(action string, request []byte) error {
 	}
 	c.out = append(c.out[:0], "POST / HTTP/1.1\r\nHost: "...)
 	c.out = append(c.out, c.address...)
-	target := "AmazonSQS." + action
 	now := time.Now()
 	date := now.UTC().Format(sign.TimeFormat)
-	signed := [][2]string{{"host", c.address}, {"x-amz-date", date}, {"x-amz-target", target}}
-	for _, header := range [][2]string{{"Content-Type", "application/x-amz-json-1.0"}, {"X-Amz-Target", target},
-		{"X-Amz-Date", date}, {"Authorization", c.signer.Authorization("sqs", signed, request, now)}} {
+	signed := [][2]string{{"host", c.address}, {"x-amz-date", date}, {"x-amz-target", "AmazonSQS." + action}}
+	service, kind := "sqs", "application/x-amz-json-1.0"
+	if bytes.HasPrefix(request, []byte("Action=")) {
+		service, kind, signed = "sns", "application/x-www-form-urlencoded", signed[:2]
+	}
+	headers := [][2]string{{"Content-Type", kind},
+		{"Authorization", c.signer.Authorization(service, signed, request, now)}}
+	for _, header := range append(headers, signed[1:]...) {
 		c.out = append(append(append(append(c.out, "\r\n"...), header[0]...), ": "...), header[1]...)
 	}
 	c.out = append(c.out, "\r\nContent-Length: "...)

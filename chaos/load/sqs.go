@@ -161,8 +161,15 @@ func Handles(body []byte) []string {
 	}
 }
 
-// Call sends a request to the service. Its answer is valid until the next call.
+// Call sends a request to the service: JSON for SQS, or a form that begins with "Action=" for SNS. Its answer is valid
+// until the next call.
 type Call func(action string, request []byte) (answer []byte, err error)
+
+// Dial returns the connection of a client with a number.
+func (s SQS) Dial(number int) (call Call, hangUp func()) {
+	c := s.connect(number)
+	return c.call, c.Close
+}
 
 const (
 	// eachProgress is after how many numbers Each says how far it is, and eachAttempts how often it tries each.

@@ -30,6 +30,9 @@ func run() error {
 		Fauxqs        string `help:"This emulator of SQS." default:"bin/.npm/node_modules/fauxqs/dist/app.js"`
 		ServeNothing  string `hidden:""`
 		bench.Options `embed:""`
+
+		Backlogs bool           `help:"Measure the shapes of backlogs instead."`
+		Backlog  bench.Backlogs `embed:"" group:"With --backlogs"`
 	}
 	const description = "Give chasqui and other message queues the same work in turns."
 	kong.Parse(&o, kong.Name("peers"), kong.Description(description))
@@ -50,12 +53,16 @@ func run() error {
 	for _, peer := range []struct {
 		name, program string
 		start         func(program string, s *servers) (bench.Service, error)
+		durable       bool
 	}{
-		{"NATS JetStream", o.NATSServer, startJetStream},
-		{"RabbitMQ", o.RabbitMQ, startRabbitMQ},
-		{"fauxqs", o.Fauxqs, startFauxqs},
-		{"a server that does nothing", self, startNothing},
+		{"NATS JetStream", o.NATSServer, startJetStream, true},
+		{"RabbitMQ", o.RabbitMQ, startRabbitMQ, true},
+		{"fauxqs", o.Fauxqs, startFauxqs, false},
+		{"a server that does nothing", self, startNothing, false},
 	} {
+		if o.Backlogs && !peer.durable {
+			continue
+		}
 		program, err := filepath.Abs(peer.program)
 		if err != nil {
 			return err
@@ -73,6 +80,9 @@ func run() error {
 			}
 			return service, nil
 		}})
+	}
+	if o.Backlogs {
+		return bench.MeasureBacklogs(ctx, o.Backlog, o.Chasqui, systems[1:], os.Stdout)
 	}
 	return bench.Run(ctx, o.Options, systems, os.Stdout, os.Stderr)
 }

@@ -109,9 +109,28 @@ type natsClient struct {
 	queue      string
 	batch      int
 	body       []byte
+	kept       []jetstream.Msg
 }
 
-func (c *natsClient) Close() { c.connection.Close() }
+func (c *natsClient) Close() {
+	for _, message := range c.kept {
+		_ = message.Nak() // otherwise it returns after its timeout
+	}
+	c.connection.Close()
+}
+
+// Keep implements bench.Keeper.
+func (c *natsClient) Keep() (int, error) {
+	received, err := c.consumer.Fetch(c.batch, jetstream.FetchMaxWait(receiveWait))
+	if err != nil {
+		return 0, err
+	}
+	before := len(c.kept)
+	for message := range received.Messages() {
+		c.kept = append(c.kept, message)
+	}
+	return len(c.kept) - before, received.Error()
+}
 
 // Send implements load.Client.
 func (c *natsClient) Send(due time.Time) (int, error) {

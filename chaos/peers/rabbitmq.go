@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"os"
 	"path/filepath"
@@ -141,6 +142,27 @@ func (c *rabbitClient) Send(due time.Time) (int, error) {
 		}
 	}
 	return c.batch, nil
+}
+
+// Keep implements bench.Keeper.
+func (c *rabbitClient) Keep() (count int, err error) {
+	if c.received == nil {
+		if err := c.channel.Qos(math.MaxUint16, 0, false); err != nil {
+			return 0, err
+		}
+		if c.received, err = c.channel.Consume(c.queue, "", false, false, false, false, nil); err != nil {
+			return 0, err
+		}
+	}
+	select {
+	case _, open := <-c.received:
+		if !open {
+			return 0, amqp.ErrClosed
+		}
+		return 1, nil
+	case <-time.After(receiveWait):
+		return 0, nil
+	}
 }
 
 // ReceiveDelete implements load.Client. RabbitMQ does not confirm acknowledgements.

@@ -3,6 +3,7 @@ package procs
 import (
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"os"
@@ -150,6 +151,44 @@ func (m *Machines) AwaitReady(name string) error {
 		return fmt.Errorf("%s is not ready: %w", name, err)
 	}
 	return nil
+}
+
+// Metrics returns the metrics of a machine.
+func (m *Machines) Metrics(name string) ([]byte, error) {
+	client := http.Client{Timeout: readyTimeout}
+	answer, err := client.Get("http://" + net.JoinHostPort(name, m.admin) + "/metrics")
+	if err != nil {
+		return nil, err
+	}
+	defer answer.Body.Close()
+	return io.ReadAll(answer.Body)
+}
+
+// Describe returns what "chasqui status" and "chasqui top" print, also if they fail.
+func (m *Machines) Describe() (text string) {
+	for _, name := range []string{"status", "top"} {
+		command := exec.Command(m.options.Binary, name, "--data", m.Data(m.Names[0]))
+		command.Env = m.environment("operator")
+		output, _ := command.CombinedOutput() // the output has the error
+		text += string(output)
+	}
+	return text
+}
+
+// NewAccount makes an account, and returns the id and the secret of its root key.
+func (m *Machines) NewAccount(id string) (key [2]string, err error) {
+	data := "--data=" + m.Data(m.Names[0])
+	if _, err := m.run("account", "create", id, data); err != nil {
+		return key, err
+	}
+	dir, err := os.MkdirTemp(m.options.Logs, id)
+	if err != nil {
+		return key, err
+	}
+	if _, err := m.run("key", "create", "--root", "--account", id, "--file", dir+"/root-key", data); err != nil {
+		return key, err
+	}
+	return readRootKey(dir)
 }
 
 // RootKey makes the first access key, and returns its id and secret.

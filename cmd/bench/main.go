@@ -62,12 +62,26 @@ type kinds struct {
 // Run compares queues of different kinds.
 func (k *kinds) Run() error { return bench.MeasureKinds(k.Kinds, os.Stdout) }
 
+type backlogs struct {
+	Binary string `help:"The chasqui binary." default:"bin/chasqui"`
+	bench.Backlogs
+}
+
+// Run builds and drains backlogs.
+func (b *backlogs) Run() error {
+	ctx, release := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer release()
+	return bench.MeasureBacklogs(ctx, b.Backlogs, b.Binary, nil, os.Stdout)
+}
+
 func main() {
 	var c struct {
 		Run    run    `cmd:"" default:"withargs" help:"Measure one command, or several alternately. This is the default."`
 		Growth growth `cmd:"" help:"Measure what a message costs in clusters of several sizes."`
 		Queues queues `cmd:"" help:"Measure an installation with a million queues."`
 		Kinds  kinds  `cmd:"" help:"Compare queues with and without a leader while hosts are killed."`
+
+		Backlogs backlogs `cmd:"" help:"Check that backlogs of all shapes wait on the disk, and harm no other queue."`
 	}
 	if err := kong.Parse(&c, kong.Name("bench"), kong.Description(description)).Run(); err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)

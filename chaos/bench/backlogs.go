@@ -1,0 +1,160 @@
+package bench
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Backlogs says which backlogs to build. The struct tags are for the flag parser kong.
+type Backlogs struct {
+	Shapes    []string      `help:"Names of the shapes. Default: all."`
+	Factors   []int         `help:"Sizes of each backlog, in multiples of --max-memory." default:"2,20"`
+	MaxMemory int           `help:"MiB for messages on each host." default:"16"`
+	Delay     time.Duration `help:"Delay of delayed and retried messages. It must outlast the sends." default:"90s"`
+	Patience  time.Duration `help:"How long a step may make no progress." default:"30s"`
+}
+
+// The rules of docs/sizing.md.
+const (
+	// besideMessages is what the backend and the frontend of a host need beside 1.5 times its limit.
+	besideMessages = (512 + 256) << 20
+	// overdraft is by how much messages may exceed the limit.
+	overdraft = 128 << 20
+	// A host may write writesMax times the bytes that enter its queues, and a page for each request.
+	writesMax, requestBytes = 6, 4096
+	// journalAhead is how many zeros the journal writes ahead of its entries. A smaller backlog may write them on top.
+	journalAhead = 128 << 20
+	// slowdownMax bounds the processor time of a message in a backlog, relative to the next smaller backlog.
+	slowdownMax = 1.5
+	// redriveShareMin is the least rate of a redrive, relative to the rate of sends.
+	redriveShareMin = 0.25
+)
+
+// backlogResult is what one backlog has cost. Bytes are those of the host with the most.
+type backlogResult struct {
+	usage
+	messages, entered, requests int64
+	// counted is the peak of the memory that a host has counted for messages.
+	counted     int64
+	restart     time.Duration
+	smallErrors int64
+	remark      string
+}
+
+func (r *backlogResult) perMessage() time.Duration {
+	return r.processor / time.Duration(max(1, r.messages))
+}
+
+// MeasureBacklogs builds and drains each backlog on three new hosts, and writes a table. The error names the rules that
+// chasqui has broken. Peers get the shapes that they have, and are not judged.
+func MeasureBacklogs(ctx context.Context, o Backlogs, binary string, peers []System, out io.Writer) error {
+	chosen, err := o.choose()
+	if err != nil {
+		return err
+	}
+	fmt.Fprint(out, "| shape | backlog | messages | peak memory | of messages | written | processor time of a message |",
+		" restart | errors of small queues | |\n|---|--:|--:|--:|--:|--:|--:|--:|--:|---|\n")
+	var failures []error
+	for _, s := range chosen {
+		var smaller *backlogResult
+		for _, factor := range slices.Sorted(slices.Values(o.Factors)) {
+			mib := factor * o.MaxMemory
+			row := func(name string, measure func(dir string) (*backlogResult, error)) {
+				if ctx.Err() != nil {
+					return
+				}
+				r, err := inNewFolder(measure)
+				if err != nil {
+					r.remark = "FAILED: " + strings.ReplaceAll(err.Error(), "\n", "; ")
+					failures = append(failures, fmt.Errorf("%s, %d MiB: %w", name, mib, err))
+				}
+				fmt.Fprintf(out, "| %s | %d MiB | %s |\n", name, mib, r)
+			}
+			row(s.name, func(dir string) (*backlogResult, error) {
+				r, err := runBacklog(ctx, o, s, mib<<20, binary, dir)
+				if err == nil {
+					err, smaller = o.judge(s, r, smaller), r
+				}
+				return r, err
+			})
+			for _, peer := range peers {
+				if s.ofPeers {
+					row(s.name+", "+peer.Name, func(dir string) (*backlogResult, error) {
+						return runPeerBacklog(ctx, o, s, mib<<20, peer, dir)
+					})
+				}
+			}
+		}
+	}
+	return errors.Join(append(failures, ctx.Err())...)
+}
+
+// choose checks the options, and returns their shapes.
+func (o *Backlogs) choose() (chosen []*shape, err error) {
+	if o.MaxMemory < 1 || len(o.Factors) == 0 || slices.Min(o.Factors) < 1 || min(o.Delay, o.Patience) < time.Second {
+		return nil, errors.New("--max-memory and --factors must be at least 1, and --delay and --patience at least 1s")
+	}
+	var names []string
+	for _, s := range shapes {
+		if names = append(names, s.name); len(o.Shapes) == 0 || slices.Contains(o.Shapes, s.name) {
+			chosen = append(chosen, s)
+		}
+	}
+	for _, name := range o.Shapes {
+		if !slices.Contains(names, name) {
+			return nil, fmt.Errorf("--shapes %s: the shapes are %s", name, strings.Join(names, ", "))
+		}
+	}
+	return chosen, nil
+}
+
+func inNewFolder(measure func(dir string) (*backlogResult, error)) (*backlogResult, error) {
+	dir, err := os.MkdirTemp("", "chasqui-bench-")
+	if err != nil {
+		return new(backlogResult), err
+	}
+	r, err := measure(dir)
+	return r, errors.Join(err, os.RemoveAll(dir))
+}
+
+// judge returns the rules that a result breaks. smaller is the result of the next smaller backlog, or nil.
+func (o *Backlogs) judge(s *shape, r, smaller *backlogResult) error {
+	var broken []error
+	atMost := func(what string, bytes, most int64) {
+		if bytes > most {
+			broken = append(broken, fmt.Errorf("%s %d MiB, more than %d", what, bytes>>20, most>>20))
+		}
+	}
+	limit := int64(o.MaxMemory) << 20
+	atMost("a host took", r.peak, limit*3/2+besideMessages)
+	atMost("messages took", r.counted, limit+overdraft)
+	if s.bodyBytes >= 1<<10 {
+		most := writesMax*r.entered + requestBytes*r.requests
+		if r.entered < journalAhead {
+			most += journalAhead
+		}
+		atMost("a host wrote", r.written, most)
+	}
+	if smaller != nil && !s.inMemory && float64(r.perMessage()) > slowdownMax*float64(smaller.perMessage()) {
+		broken = append(broken, fmt.Errorf("a message took %v, and %v in the smaller backlog", r.perMessage(),
+			smaller.perMessage()))
+	}
+	return errors.Join(broken...)
+}
+
+// String returns cells of the table.
+func (r *backlogResult) String() string {
+	counted, restart, small := "", "", ""
+	if r.counted > 0 { // peers do not have these figures
+		counted, restart = fmt.Sprint(r.counted>>20, " MiB"), fmt.Sprintf("%.1f s", r.restart.Seconds())
+		small = fmt.Sprint(r.smallErrors)
+	}
+	return fmt.Sprintf("%d | %d MiB | %s | %.1f × | %d µs | %s | %s | %s", r.messages, r.peak>>20, counted,
+		float64(r.written)/float64(max(1, r.entered)), r.perMessage().Microseconds(), restart, small, r.remark)
+}
