@@ -221,6 +221,9 @@ func apiErrorOf(err error) *apierror.Error {
 	case errors.Is(err, metadata.ErrLimitReached):
 		return errTooManyQueues
 	case errors.Is(err, backend.ErrThrottled):
+		if full, ok := errors.AsType[backend.CapError](err); ok {
+			return apierror.New(apierror.Throttled, "The request was denied: "+full.Error()+". Try again later.")
+		}
 		return errThrottled
 	case errors.Is(err, metadata.ErrUnknownOutcome), errors.Is(err, backend.ErrUnknownOutcome):
 		return apierror.ErrUnknownOutcome

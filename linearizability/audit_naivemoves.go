@@ -142,7 +142,7 @@ func (p *naivePartition) free(nowMs int64, aside appliedAside) (*naiveMsg, error
 		return nil, fmt.Errorf("message %d was set aside, which is not there", aside.seq)
 	case m.visibleMs > nowMs:
 		return nil, fmt.Errorf("%s (%d) was set aside, which is hidden until %d, at %d", m.id, m.seq, m.visibleMs, nowMs)
-	case aside.number != p.lastMove+1:
+	case aside.number != p.lastMove+1 && aside.number != (p.lastMove+1)|1<<31: // the bit marks a long run of moves
 		return nil, fmt.Errorf("%s (%d) was set aside as move %d after %d", m.id, m.seq, aside.number, p.lastMove)
 	}
 	for _, other := range p.messages {

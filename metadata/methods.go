@@ -58,6 +58,8 @@ const (
 	MethodSubscriptions rpc.Method = 43
 	// MethodBackups carries nothing and answers a catalog.Backups. Leader only.
 	MethodBackups rpc.Method = 44
+	// MethodStored carries a StoredReport and answers a StoredResponse. Any host.
+	MethodStored rpc.Method = 45
 	// MethodAdminister is MethodChange for the commands that only operators may propose; see ChangeMethod.
 	MethodAdminister rpc.Method = 112
 )

@@ -163,7 +163,8 @@ func (d *drawn) drawIdentities() {
 	}
 	all := []catalog.Identity{
 		{IdentityID: id("", ""), Name: "shop", Organisation: "o-shop",
-			Limits: catalog.Limits{Rate: 1e6 + d.random.Uint64N(100), QueueRate: 1e5}},
+			Limits: catalog.Limits{Rate: 1e6 + d.random.Uint64N(100), QueueRate: 1e5},
+			Caps:   catalog.Caps{Bytes: 1 << 40, QueueBytes: 1 << 35, Queues: map[string]int64{"orders": 1 << 36}}},
 		{IdentityID: id("", root.id)},
 		{IdentityID: catalog.IdentityID{Account: partner}, Disabled: d.random.IntN(2) == 0},
 		{IdentityID: catalog.IdentityID{Account: partner, Key: "PARTNER"}},

@@ -47,10 +47,10 @@ const (
 	stepParts, stepBytesMax = 64, 8 << 20
 )
 
-// Host is the budget of a backend host. It is safe for concurrent use, and calls nothing outside this package.
+// Host is the budget of a backend host. It is safe for concurrent use, and takes no lock outside this package.
 type Host struct {
-	limit int64
-	used  atomic.Int64
+	limit, used atomic.Int64
+	arrivals    arrivals
 
 	mu      sync.Mutex // guards the fields below, and those of the sources
 	sources map[*Source]struct{}
@@ -59,23 +59,37 @@ type Host struct {
 }
 
 // New returns a budget with a limit of memory in bytes. 0 is no limit.
-func New(limit int64) *Host { return &Host{limit: limit, sources: map[*Source]struct{}{}} }
+func New(limit int64) *Host {
+	h := &Host{sources: map[*Source]struct{}{}, arrivals: arrivals{queues: map[uint64]int64{}}}
+	h.SetLimit(limit)
+	return h
+}
+
+// Limit returns the limit of memory in bytes, 0 if there is none.
+func (h *Host) Limit() int64 { return h.limit.Load() }
+
+// SetLimit changes the limit.
+func (h *Host) SetLimit(limit int64) { h.limit.Store(limit) }
 
 // Used returns the memory that all sources use.
 func (h *Host) Used() int64 { return h.used.Load() }
 
 // Above reports whether more than a part of the limit is used.
-func (h *Host) Above(percent int64) bool { return h.limit != 0 && h.Used() > h.limit/100*percent }
+func (h *Host) Above(percent int64) bool {
+	limit := h.Limit()
+	return limit != 0 && h.Used() > limit/100*percent
+}
 
 // Limits reports whether a use is limited to shares.
 func (h *Host) Limits(use Use) bool { return h.Above(use.percent) }
 
 // Step returns by how many bytes a source may change before it should report.
 func (h *Host) Step() int64 {
-	if h.limit == 0 {
+	limit := h.Limit()
+	if limit == 0 {
 		return stepBytesMax
 	}
-	step := min(h.limit/stepParts, stepBytesMax)
+	step := min(limit/stepParts, stepBytesMax)
 	if h.Above(100) { // shares are small, and each queue could exceed its share by a step
 		step /= fullParts
 	}
@@ -94,14 +108,15 @@ func (s Share) Fits(bytes int64) bool { return s.Held+bytes <= s.Most }
 
 // Memory returns a queue's share of the memory for a use.
 func (h *Host) Memory(use Use, queueID uint64) Share {
-	if !h.Limits(use) {
+	limit := h.Limit()
+	if limit == 0 || !h.Limits(use) {
 		return Share{Most: math.MaxInt64, Partitions: 1}
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	t := h.current()
-	free := h.limit - t.used
-	divided := max(0, free*use.percent/(100-use.percent), min(h.limit/fullParts, free+use.overdraft))
+	free := limit - t.used
+	divided := max(0, free*use.percent/(100-use.percent), min(limit/fullParts, free+use.overdraft))
 	return t.share(InMemory, queueID, divided)
 }
 

@@ -90,6 +90,34 @@ func (q *contents) stats() queue.Stats {
 	return s
 }
 
+// Stored returns what a queue stores, or the zero value if this host does not know the queue.
+func (m *Member) Stored(id queue.PartitionID) queue.Stored {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if q := m.machine.queues[id.Queue]; q != nil {
+		return q.stored(id.Queue)
+	}
+	return queue.Stored{}
+}
+
+// AllStored returns what the queues of the wanted accounts store, in any order.
+func (m *Member) AllStored(wanted func(account string) bool) (all []queue.Stored) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for id, q := range m.machine.queues {
+		if wanted(q.settings.fromCatalog.Account) {
+			all = append(all, q.stored(id))
+		}
+	}
+	return all
+}
+
+func (q *contents) stored(id uint64) queue.Stored {
+	s := &q.settings
+	return queue.Stored{ID: queue.PartitionID{Queue: id, Partition: s.partition}, Account: s.fromCatalog.Account,
+		Name: s.fromCatalog.Name, Deleted: s.dropAtMs != 0, Bytes: q.size}
+}
+
 // List returns the statistics of all queues that are not deleted, in the order of their ids.
 func (m *Member) List() []queue.PartitionStats {
 	m.mu.Lock()

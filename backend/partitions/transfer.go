@@ -114,6 +114,8 @@ func targetPartition(record *catalog.Queue, m *queue.PendingMove) int {
 	turn := m.Moved.Number
 	if m.Partition.FromBackup() { // as many messages together as a transfer can have
 		turn /= queue.BatchMax
+	} else if turn&queue.InBlocks != 0 {
+		turn /= queue.TransferMax
 	}
 	return int(turn % uint64(len(record.Slots)-len(record.Grown)))
 }

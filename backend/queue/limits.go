@@ -56,6 +56,8 @@ const (
 const (
 	// BatchMax is the number of entries of a batch, and of messages that one receive may ask for (SQS: 10).
 	BatchMax = 10
+	// TransferMax is the number of messages of a transfer. Below feature.LargeTransfers it must not exceed BatchMax.
+	TransferMax = 100
 	// BodyBytesMax bounds a message body: the 1 MiB of SQS, and the overhead of encryption.
 	BodyBytesMax = 1<<20 + 64<<10
 	// AttributesBytesMax bounds a message's encoded attributes. SQS counts attributes as part of the 1 MiB, and

@@ -38,7 +38,7 @@ func (t *Target) fields(f *msgpack.Fields) {
 func (t *Transfer) Fields(f *msgpack.Fields) {
 	f.Begin(3)
 	t.Origin.fields(f)
-	msgpack.Records(f, &t.Messages, BatchMax)
+	msgpack.Records(f, &t.Messages, TransferMax)
 }
 
 // Fields are number, sent ms, receives, source ARN, the message as in a send.

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"math"
 	"slices"
+
+	"chasqui/node/level/feature"
 )
 
 // Reads answer for a time nowMs, which may be later than the last command. They compute the partition's state at that
@@ -94,12 +96,16 @@ func (m *State) Stats(id PartitionID, nowMs int64) (Stats, bool) {
 	return p.stats(max(nowMs, m.nowMs)), true
 }
 
-// PendingMoves returns the messages that are marked for a move, at most the first BatchMax of each partition. They are
-// ordered by partition, and share memory with the state.
+// PendingMoves returns the messages that are marked for a move, at most one transfer for each partition.
+// They are ordered by partition, and share memory with the state.
 func (m *State) PendingMoves() []PendingMove {
 	var list []PendingMove
+	limit := BatchMax
+	if m.Level >= feature.LargeTransfers {
+		limit = TransferMax
+	}
 	for _, id := range slices.SortedFunc(maps.Keys(m.moving), PartitionID.Compare) {
-		list = append(list, m.partitions[id].pendingMoves(BatchMax)...)
+		list = append(list, m.partitions[id].pendingMoves(limit)...)
 	}
 	return list
 }
@@ -125,6 +131,12 @@ func (m *State) Tasks() []PartitionID {
 		}
 	}
 	return list
+}
+
+// TaskHasNoRate reports whether a move task runs in a partition as fast as it can.
+func (m *State) TaskHasNoRate(id PartitionID) bool {
+	p := m.partition(id)
+	return p != nil && p.runningTask() != nil && p.runningTask().RateMilli == 0
 }
 
 // Settings returns the partition's settings, or false if there is no such partition.

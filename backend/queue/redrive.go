@@ -63,6 +63,11 @@ type move struct {
 	sourceARN string
 }
 
+// InBlocks is set in the move numbers of a partition that has moved many messages. The partitions of a standard target
+// then take turns after TransferMax moves, not after each move. The number says so, because a repeated transfer must
+// reach the same partition, also if the level has risen meanwhile. A KindSkip leaves out more numbers than this bit.
+const InBlocks = skipLength / 2
+
 func compareMoves(a, b *move) int { return cmp.Compare(a.number, b.number) }
 
 // PendingMove is a message that is marked for a move, ready for its transfer.
@@ -171,6 +176,9 @@ type FinishMoves struct {
 // executeFinishMoves handles KindFinishMoves.
 func (m *State) executeFinishMoves(p *partition, c *Command) *Result {
 	p.finishMoves(c.FinishMoves)
+	if m.Level >= feature.LargeTransfers && p.lastMove >= TransferMax {
+		p.lastMove |= InBlocks
+	}
 	if !c.Legacy {
 		p.completeTask(m.Level >= feature.MoveTaskSkips) // ends the move task if no message is left that it can move
 	}
@@ -201,14 +209,19 @@ func (p *partition) finishMoves(s *FinishMoves) {
 	}
 }
 
+// pendingBytesMax is the size of messages after which a list of pending moves ends.
+const pendingBytesMax = 1 << 20
+
 // pendingMoves returns the first moves of the partition, at most limit.
 func (p *partition) pendingMoves(limit int) []PendingMove {
 	var list []PendingMove
+	bytes := 0
 	p.moves.Ascend(func(mv move) bool {
-		if len(list) == limit {
+		if len(list) == limit || bytes >= pendingBytesMax {
 			return false
 		}
 		m := p.mustGet(mv.seq)
+		bytes += m.content.size()
 		pending := PendingMove{Partition: p.id, Target: mv.target, Moved: m.toMoved(&mv)}
 		// The task returns messages to their sources.
 		if mv.sourceARN == "" && len(p.tasks) > 0 && p.tasks[0].Target != mv.target {

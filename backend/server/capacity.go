@@ -10,6 +10,7 @@ import (
 	"chasqui/backend/slot"
 	"chasqui/node/health"
 	"chasqui/node/replication"
+	"chasqui/node/rpc"
 )
 
 // This file decides which commands a host refuses for lack of memory or disk, and tells operators why.
@@ -17,6 +18,8 @@ import (
 // Clients see these reasons, so they name no other queue.
 const (
 	memoryFull = "the messages in this host's memory have reached its limit for this queue, so sends are refused"
+	peerFull   = "the messages in another host's memory have reached its limit for this queue, so sends are refused"
+	tooFast    = "messages for this queue arrive faster than this host can store them"
 	diskShort  = "this queue's share of the disk is full, so sends are refused"
 )
 
@@ -67,8 +70,7 @@ func (s *Server) checkCapacity(slot *slot.Slot, request *backend.Execute) string
 	return s.checkShares(request, slot.Replica().DisksLow())
 }
 
-// leaderlessOverloadReason is overloadReason for leaderless queues. Each host decides for itself, and asks whether the
-// others have memory (leaderless.Config.Full).
+// leaderlessOverloadReason is overloadReason for leaderless queues. Each host decides for itself.
 func (s *Server) leaderlessOverloadReason(request *backend.Execute) string {
 	if !addsMessages(request) && request.Kind != queue.KindTransfer {
 		return ""
@@ -83,7 +85,8 @@ func (s *Server) leaderlessOverloadReason(request *backend.Execute) string {
 // checkShares returns the reason why the queue of a command must not grow, or "" if it may. A move frees memory in its
 // origin, so it may use the whole limit. After that its messages wait in the origin, and count there.
 func (s *Server) checkShares(request *backend.Execute, disksLow bool) string {
-	if !disksLow && !s.budget.Limits(budget.Send) {
+	elsewhere := s.shortages.full.Load()
+	if !disksLow && elsewhere == nil && !s.budget.Limits(budget.Send) {
 		return ""
 	}
 	if request.Kind == queue.KindImport { // a partition has no share until it has arrived
@@ -103,16 +106,38 @@ func (s *Server) checkShares(request *backend.Execute, disksLow bool) string {
 	switch {
 	case !fits(s.budget.Memory(budget.Send, c.Partition.Queue)) && (!moves || s.budget.Above(100)):
 		return memoryFull
+	case elsewhere != nil && (*elsewhere)[c.Partition.Queue] > 0 &&
+		!fits(budget.Share{Held: (*elsewhere)[c.Partition.Queue]}):
+		return peerFull
 	case disksLow && !fits(s.budget.Disk(c.Partition.Queue, lowDiskBytes)):
 		return diskShort
 	}
 	return ""
 }
 
+// arrive counts new messages until they are applied. It fails the call and returns false if too many are on
+// their way. A retry may have been executed, so only its slot can refuse it.
+func (s *Server) arrive(call *rpc.Call, request *backend.Execute) (budget.Arrival, bool) {
+	if request.Kind != queue.KindTransfer && !addsMessages(request) {
+		return budget.Arrival{}, true
+	}
+	arrival, ok := s.budget.Arrive(int64(len(request.Command)), func() uint64 {
+		if c, err := request.Decode(); err == nil {
+			return c.Partition.Queue
+		}
+		return 0 // the slot rejects it
+	})
+	if ok || request.Retry {
+		return arrival, true
+	}
+	call.Fail(&rpc.RemoteError{Code: rpc.CodeOverloaded, Message: s.noteRefusal(tooFast)})
+	return arrival, false
+}
+
 // noteRefusal counts a refusal, unless the reason is "". It returns the reason.
 func (s *Server) noteRefusal(reason string) string {
 	if reason != "" {
-		s.metrics.countRejection(reason == memoryFull)
+		s.metrics.countRejection(reason == memoryFull || reason == peerFull || reason == tooFast)
 	}
 	if reason == memoryFull && !s.refused.Swap(true) {
 		s.noteMemoryFull()
@@ -128,8 +153,8 @@ func (s *Server) noteMemoryFull() {
 // Memory returns the memory that messages use, and its limit, 0 if there is none.
 func (s *Server) Memory() (used, most int64) { return s.budget.Used(), s.cfg.MaxStateBytes }
 
-// CheckMemory measures the messages of all slots, and names the largest queues if memory or the disk is short. It must
-// be called about every second. Otherwise a host may continue to refuse sends after its queues have been emptied.
+// CheckMemory measures the messages of all slots, and names the largest queues if memory is short. It must be called
+// about every second. Otherwise a host may continue to refuse sends after its queues have been emptied.
 func (s *Server) CheckMemory() {
 	reloadsWait := s.measure()
 	problems := s.host.Problems
@@ -165,7 +190,10 @@ func (s *Server) measure() (reloadsWait bool) {
 }
 
 func (s *Server) describeMemory(effect string) string {
-	return fmt.Sprintf("messages take %d of %d MiB%s%s", s.budget.Used()>>20, s.cfg.MaxStateBytes>>20, effect,
+	if s.budget.Limit() != s.cfg.MaxStateBytes {
+		effect = " (the --max-memory of another host)" + effect
+	}
+	return fmt.Sprintf("messages take %d of %d MiB%s%s", s.budget.Used()>>20, s.budget.Limit()>>20, effect,
 		s.describeHolders(budget.InMemory))
 }
 

@@ -57,6 +57,9 @@ func (s *Server) execute(call *rpc.Call) {
 			s.receive(call, target, &request, began)
 			return
 		}
+		if s.capped(call, target, &request) {
+			return
+		}
 		if reason := s.overloadReason(target, &request); reason != "" {
 			err := &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: reason}
 			s.logCommand(target, &request, began, err)
@@ -80,8 +83,13 @@ func (s *Server) throttled(call *rpc.Call, target *slot.Slot, request *backend.E
 
 // replicate submits a command to the slot's raft log, and replies with the result once the command is applied.
 func (s *Server) replicate(call *rpc.Call, target *slot.Slot, request *backend.Execute, began time.Time) {
+	arrival, ok := s.arrive(call, request)
+	if !ok {
+		return
+	}
 	target.Replica().Submit(replication.Operation{Data: request.Command, Deadline: call.Deadline(),
 		Done: func(applied any, err error) {
+			arrival.Done()
 			s.logCommand(target, request, began, err)
 			if err != nil {
 				call.Fail(remoteError(target, err))

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"testing"
@@ -53,6 +54,17 @@ func newWorld(t *testing.T) *world {
 
 func newWorldOn(t *testing.T, host node.Host, segmentBytes, stateBytes int64) *world {
 	t.Helper()
+	w := newUnplacedWorld(t, host, "backend-1", map[string]string{}, segmentBytes, stateBytes)
+	require.NoError(t,
+		w.server.Ensure([]Placement{{Slot: slot0, Members: []replication.Member{{ID: "backend-1", Address: w.address}},
+			Replicas: []replicas.Placed{{Name: "backend-1"}}}}))
+	return w
+}
+
+// newUnplacedWorld starts a host without slots, and adds it to addresses.
+func newUnplacedWorld(t *testing.T, host node.Host, id string, addresses map[string]string,
+	segmentBytes, stateBytes int64) *world {
+	t.Helper()
 	cfg := wal.DefaultConfig()
 	cfg.SegmentBytes, cfg.WriteDeadline = segmentBytes, patience
 	journal, err := wal.Open(host, "journal", cfg)
@@ -61,11 +73,12 @@ func newWorldOn(t *testing.T, host node.Host, segmentBytes, stateBytes int64) *w
 	listener, err := host.Network.Listen("127.0.0.1:0")
 	require.NoError(t, err)
 	address := listener.Addr().String()
-	resolve := func(string) (string, bool) { return address, true }
+	addresses[id] = address
+	resolve := func(id string) (string, bool) { return cmp.Or(addresses[id], address), true }
 	groups := replication.NewGroups(host, rpcServer, rpcClient, journal, "snapshots", resolve)
 	limits := DefaultConfig()
 	limits.MaxStateBytes = stateBytes
-	limits.Replication.HostID, limits.Replication.HeartbeatTimeout = "backend-1", 50*time.Millisecond
+	limits.Replication.HostID, limits.Replication.HeartbeatTimeout = id, 50*time.Millisecond
 	server := New(host, rpcServer, groups, limits)
 	host.Tasks.Go("serve", func(context.Context) {
 		if err := rpcServer.Serve(listener); err != nil {
@@ -83,9 +96,6 @@ func newWorldOn(t *testing.T, host node.Host, segmentBytes, stateBytes int64) *w
 	w := &world{t: t, host: host, server: server, address: address, rpc: rpcClient, client: client,
 		records: newFixedRecords()}
 	server.SetMovers(partitions.NewClient(host, w.records, client), nil)
-	require.NoError(t,
-		server.Ensure([]Placement{{Slot: slot0, Members: []replication.Member{{ID: "backend-1", Address: address}},
-			Replicas: []replicas.Placed{{Name: "backend-1"}}}}))
 	return w
 }
 

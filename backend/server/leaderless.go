@@ -109,7 +109,7 @@ func (s *Server) member(slot uint16, ifPlaced bool) (*leaderless.Member, error) 
 	}
 	member, err := leaderless.Start(s.host, leaderless.Config{
 		Self: s.group.HostID, Slot: slot, RecentBytes: s.recentBytes(), Mover: s.mover, Budget: s.budget,
-		Full: func() bool { return s.Level() >= feature.HostFull && s.budget.Above(100) },
+		Full: s.refusesAllLeaderless,
 
 		TimesDeletes: func() bool { return s.Level() >= feature.LateDeletes },
 		NonRaftLog:   s.replicas.NonRaftLog(replicas.FirstNonRaftLog | uint32(slot)),
@@ -246,6 +246,9 @@ func (s *Server) executeLeaderless(call *rpc.Call, request *backend.Execute) {
 			call.Fail(err)
 			return
 		}
+		if s.capped(call, member, request) {
+			return
+		}
 		if reason := s.leaderlessOverloadReason(request); reason != "" {
 			call.Fail(&rpc.RemoteError{Code: rpc.CodeOverloaded, Message: reason})
 			return
@@ -254,7 +257,10 @@ func (s *Server) executeLeaderless(call *rpc.Call, request *backend.Execute) {
 			call.Fail(&rpc.RemoteError{Code: rpc.CodeThrottled})
 			return
 		}
-		s.runLeaderless(call, member, request, false)
+		if arrival, ok := s.arrive(call, request); ok {
+			defer arrival.Done()
+			s.runLeaderless(call, member, request, false)
+		}
 	}
 	if !s.tasks.Go("leaderless command", run) {
 		call.Fail(&rpc.RemoteError{Code: rpc.CodeUnavailable, Message: "this host stops"})

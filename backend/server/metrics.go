@@ -20,7 +20,7 @@ import (
 
 // serverMetrics are what a server counts for its metrics, and the counts of its slots.
 type serverMetrics struct {
-	withoutMemory, withoutDisk atomic.Uint64 // refused sends
+	withoutMemory, withoutDisk, aboveCap atomic.Uint64 // refused sends
 
 	mu     sync.Mutex // guards the fields below
 	counts *slot.Counts
@@ -52,6 +52,7 @@ func (s *Server) Metrics(page *metrics.Page) {
 	page.Add("chasqui_message_memory_limit_bytes", float64(s.cfg.MaxStateBytes))
 	page.Add("chasqui_sends_refused_total", float64(s.metrics.withoutMemory.Load()), "memory")
 	page.Add("chasqui_sends_refused_total", float64(s.metrics.withoutDisk.Load()), "disk")
+	page.Add("chasqui_sends_refused_total", float64(s.metrics.aboveCap.Load()), "cap")
 	lacking := 0
 	for _, slot := range s.all() {
 		lacking += slot.UnreadableMessages()

@@ -10,6 +10,7 @@ import (
 	"chasqui/backend"
 	"chasqui/backend/activity"
 	"chasqui/backend/budget"
+	"chasqui/backend/caps"
 	"chasqui/backend/history"
 	"chasqui/backend/leaderless"
 	"chasqui/backend/queue"
@@ -35,6 +36,8 @@ type Server struct {
 	migrator slot.Migrator      // migrates partitions; nil if they do not migrate
 
 	rateLimits      rateLimits
+	caps            *caps.Keeper
+	shortages       shortages
 	metrics         serverMetrics
 	consumerReports consumerReports
 	activity        atomic.Pointer[activity.Recorder] // nil before the first round
@@ -114,6 +117,9 @@ func New(host node.Host, server *rpc.Server, replicas *replication.Groups, cfg C
 	}
 	s.tasks.Go("delete removed replicas", s.watchRemoved)
 	s.tasks.Go("watch queues", s.watchQueues)
+	s.caps, s.shortages.heard = caps.New(host, s.measureStored), map[string]heardShortage{}
+	s.tasks.Go("tell of shortages", s.tellShortages)
+	backend.Handle(server, backend.ShortageRPC, s.hearShortage)
 	server.HandleInline(backend.MethodExecute, s.execute)
 	server.HandleInline(backend.MethodWait, s.wait)
 	server.Handle(backend.MethodStats, s.stats)

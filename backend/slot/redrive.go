@@ -50,7 +50,12 @@ const (
 	idleInterval = 5 * time.Second
 	// pausedInterval is how often a slot looks whether a backup still pauses moves.
 	pausedInterval = 100 * time.Millisecond
-	// stepInterval is the time between two steps of a move task. A failed transfer is tried again after
+	// A move task without a rate goes on at once. After a step that found nothing, it waits from stepIntervalMin up to
+	// stepInterval, because its next messages may be coming from the disk.
+	stepIntervalMin = time.Millisecond
+	// turnMax is the time after which a partition begins no more transfers, so that other partitions have their turn.
+	turnMax = 50 * time.Millisecond
+	// stepInterval is the time between two steps of a move task with a rate. A failed transfer is tried again after
 	// failedInterval.
 	stepInterval   = 200 * time.Millisecond
 	failedInterval = time.Second
@@ -63,11 +68,17 @@ const (
 type mover struct {
 	slot   *Slot
 	target Mover
-	// stepped has the time of the latest step of each partition's move task.
-	stepped map[queue.PartitionID]time.Time
+	// stepped has the latest step of each partition's move task.
+	stepped map[queue.PartitionID]stepped
 	// resting has the partitions whose target is full or does not exist. They are tried again after failedInterval, and
 	// the others do not wait for them.
 	resting map[queue.PartitionID]resting
+}
+
+// stepped says when a move task made a step, and how long it waits after it.
+type stepped struct {
+	at    time.Time
+	pause time.Duration
 }
 
 // resting says since when a partition rests, and what operators are told.
@@ -125,6 +136,7 @@ func (r *mover) runMoves(ctx context.Context) time.Duration {
 				waits = cmp.Or(waits, p.why)
 			} else if err := r.transferBatch(ctx, rest[:n]); err == nil {
 				moved = true
+				r.hurry(rest[0].Partition)
 			} else {
 				unknown[rest[0].Target] = errors.Is(err, backend.ErrLocationUnknown)
 				if ctx.Err() == nil && !errors.Is(err, backend.ErrMovesPaused) {
@@ -132,7 +144,7 @@ func (r *mover) runMoves(ctx context.Context) time.Duration {
 						"partition", rest[0].Partition.String(), "target", rest[0].Target.Name, "error", err)
 					waits = fmt.Sprintf("messages cannot move to queue %s/%s: %v", rest[0].Target.Account, rest[0].Target.Name, err)
 				}
-				if backend.IsOverloaded(err) {
+				if backend.IsOverloaded(err) || errors.Is(err, backend.ErrThrottled) {
 					r.resting[rest[0].Partition] = resting{s.host.Clock.Now(), waits}
 				} else {
 					failed = true
@@ -148,7 +160,7 @@ func (r *mover) runMoves(ctx context.Context) time.Duration {
 			return failedInterval
 		case moved || len(due) > 0: // there may be more
 		case len(tasks) > 0:
-			return stepInterval
+			return r.untilStep()
 		case len(outgoing) > 0:
 			return failedInterval
 		default:
@@ -199,22 +211,47 @@ func (r *mover) notice(keep time.Duration, subject, text string) {
 	}
 }
 
-// due returns the partitions whose move tasks are due for a step: new tasks, and those whose latest step was
-// stepInterval ago.
+// due returns the partitions whose move tasks are due for a step: new tasks, and those whose pause is over.
 func (r *mover) due(tasks []queue.PartitionID) (due []queue.PartitionID) {
-	now, stepped := r.slot.host.Clock.Now(), map[queue.PartitionID]time.Time{}
+	now, running := r.slot.host.Clock.Now(), map[queue.PartitionID]stepped{}
 	for _, id := range tasks {
-		at, known := r.stepped[id]
+		last, known := r.stepped[id]
 		if !known {
 			r.slot.host.Problems.Clear(health.DeliveryWaits, failedTask)
 		}
-		if !known || now.Sub(at) >= stepInterval {
-			due, at = append(due, id), now
+		if !known || now.Sub(last.at) >= last.pause {
+			due, last = append(due, id), stepped{now, r.pauseOf(id, max(stepIntervalMin, 2*last.pause))}
 		}
-		stepped[id] = at
+		running[id] = last
 	}
-	r.stepped = stepped
+	r.stepped = running
 	return due
+}
+
+// pauseOf returns how long a move task waits for its next step. A task without a rate gets the wanted pause.
+func (r *mover) pauseOf(id queue.PartitionID, wanted time.Duration) time.Duration {
+	r.slot.mu.Lock()
+	defer r.slot.mu.Unlock()
+	if r.slot.state.TaskHasNoRate(id) {
+		return min(wanted, stepInterval)
+	}
+	return stepInterval
+}
+
+// hurry ends the pause of a partition's move task, unless the task has a rate.
+func (r *mover) hurry(id queue.PartitionID) {
+	if last, known := r.stepped[id]; known {
+		r.stepped[id] = stepped{last.at, r.pauseOf(id, 0)}
+	}
+}
+
+// untilStep returns the time until the next step of any move task.
+func (r *mover) untilStep() time.Duration {
+	now, next := r.slot.host.Clock.Now(), stepInterval
+	for _, last := range r.stepped {
+		next = min(next, last.pause-now.Sub(last.at))
+	}
+	return next
 }
 
 // step proposes a step for each partition's move task. It returns false if one fails.
@@ -248,6 +285,8 @@ func (r *mover) transferBatch(ctx context.Context, messages []queue.PendingMove)
 			r.resting[messages[0].Partition] = resting{since: r.slot.host.Clock.Now()}
 		}
 		r.showMissing(&messages[0])
+	} else {
+		through = r.transferRest(ctx, messages, through)
 	}
 	settle := queue.Command{Partition: messages[0].Partition, Kind: queue.KindFinishMoves,
 		FinishMoves: &queue.FinishMoves{Through: through, Cancelled: returned}}
@@ -256,6 +295,26 @@ func (r *mover) transferBatch(ctx context.Context, messages []queue.PendingMove)
 		return backend.ErrMovesPaused
 	}
 	return err
+}
+
+// transferRest transfers the messages after a move, which have other targets, so that one command can finish all. It
+// returns the last move that has arrived. The next batch begins with a move that fails here, and handles the failure.
+//
+// The transfers must not overlap: a backup concludes from the arrival of a move that all earlier moves have arrived.
+func (r *mover) transferRest(ctx context.Context, messages []queue.PendingMove, through uint64) uint64 {
+	ctx, cancel := context.WithTimeout(ctx, failedInterval)
+	defer cancel()
+	began := r.slot.host.Clock.Now()
+	for i := range messages {
+		if messages[i].Moved.Number > through && node.Since(r.slot.host.Clock, began) < turnMax {
+			next, returned, err := r.target.Transfer(ctx, messages[i:])
+			if err != nil || returned {
+				break
+			}
+			through = next
+		}
+	}
+	return through
 }
 
 const (

@@ -196,6 +196,7 @@ func (c *backendCommand) start(p *role) (*server.Server, error) {
 	}))
 	heartbeats := p.host.Tasks.Group()
 	p.atStop(heartbeats.Stop)
+	metadata.StartStoredReports(p.host, heartbeats, p.client, hosts, service.StoredReport, service.TakeCaps)
 	heartbeats.Go("heartbeats", func(ctx context.Context) {
 		err := registrar.Run(ctx)
 		if errors.Is(err, metadata.ErrOutdated) {

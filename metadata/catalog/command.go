@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 
 	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
@@ -157,6 +158,8 @@ func (c *Command) Level() int {
 	switch {
 	case c.Kind == KindNoteRemoval:
 		return feature.Removals
+	case c.Identity.Caps.Any(), slices.ContainsFunc(c.Note.Identities, func(i *Identity) bool { return i.Caps.Any() }):
+		return feature.Caps
 	case c.Imported.ExtensionMs != 0:
 		return max(level, feature.RetentionExtensions)
 	case c.Kind >= KindNoteBackup:

@@ -232,6 +232,7 @@ func (e *Event) describeIdentity(command *Command, before *Identity) {
 			e.set(text.name, text.next)
 		}
 	}
+	e.setCaps(&next.Caps, &before.Caps)
 	if !maps.Equal(next.Tags, before.Tags) {
 		e.setTags(next.Tags)
 	}

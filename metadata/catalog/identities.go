@@ -16,6 +16,7 @@ type identities struct {
 	byKey   *btree.BTreeG[*Identity] // the keys by their own ids
 	changes *btree.BTreeG[*Identity] // by version, with deletions
 	deleted *btree.BTreeG[*Identity] // the deletions alone, by version
+	capped  *btree.BTreeG[*Identity] // the accounts with caps, by version
 }
 
 func newIdentities() identities {
@@ -24,6 +25,7 @@ func newIdentities() identities {
 		byID:    btree.NewG(treeDegree, func(a, b *Identity) bool { return a.Compare(b.IdentityID) < 0 }),
 		byKey:   btree.NewG(treeDegree, func(a, b *Identity) bool { return a.Key < b.Key }),
 		changes: btree.NewG(treeDegree, byVersion),
+		capped:  btree.NewG(treeDegree, byVersion),
 		deleted: btree.NewG(treeDegree, byVersion),
 	}
 }
@@ -35,6 +37,9 @@ func (s *identities) add(i *Identity) {
 		return
 	}
 	s.byID.ReplaceOrInsert(i)
+	if i.Caps.Any() {
+		s.capped.ReplaceOrInsert(i)
+	}
 	if i.Key != "" {
 		s.byKey.ReplaceOrInsert(i)
 	}
@@ -43,6 +48,7 @@ func (s *identities) add(i *Identity) {
 func (s *identities) remove(i *Identity) {
 	s.changes.Delete(i)
 	s.byID.Delete(i)
+	s.capped.Delete(i)
 	if i.Key != "" {
 		s.byKey.Delete(i)
 	}

@@ -81,8 +81,9 @@ type Identity struct {
 	// Name and Organisation describe an account to people and to policies (aws:PrincipalOrgID).
 	Name, Organisation string
 
-	// Limits are an account's limits.
+	// Limits and Caps are an account's limits.
 	Limits Limits
+	Caps   Caps
 
 	// UniqueID distinguishes a user from an earlier one with the same name.
 	UniqueID string
@@ -132,10 +133,13 @@ func (i *Identity) validate() error {
 		return fmt.Errorf("%s has no secret", i.IdentityID)
 	case i.Limits.Rate > RateMax || i.Limits.QueueRate > RateMax:
 		return fmt.Errorf("%s: a limit can be up to %d a second", i.IdentityID, RateMax)
-	case i.Limits != (Limits{}) && i.IdentityID != IdentityID{Account: i.Account}:
+	case (i.Limits != (Limits{}) || i.Caps.Any()) && i.IdentityID != IdentityID{Account: i.Account}:
 		return fmt.Errorf("%s: only accounts have limits", i.IdentityID)
 	case i.ExpiresMs < 0:
 		return fmt.Errorf("%s expires at %d ms, must not be before 1970", i.IdentityID, i.ExpiresMs)
+	}
+	if err := i.Caps.validate(); err != nil {
+		return fmt.Errorf("%s: %w", i.IdentityID, err)
 	}
 	if err := i.validateTrust(); err != nil {
 		return err
@@ -166,14 +170,14 @@ func consistsOf(text, others string, most int) bool {
 	})
 }
 
-// limitFields is how many fields a record has for Limits.
-const limitFields = 2
+// limitFields and trustFields are how many fields a record has for Limits and for Trust.
+const limitFields, trustFields = 2, 3
 
 // Fields implements msgpack.Record.
 func (i *Identity) Fields(f *msgpack.Fields) {
 	limited := i.Limits != (Limits{})
 	role := i.Trust != (Trust{})
-	later := f.Begin(14, limited, limited, role, role, role)
+	later := f.Begin(14, limited, limited, role, role, role, i.Caps.Any())
 	f.String(&i.Account, accountDigits)
 	f.String(&i.User, UserBytesMax)
 	f.String(&i.Key, KeyBytesMax)
@@ -196,5 +200,8 @@ func (i *Identity) Fields(f *msgpack.Fields) {
 		f.String(&i.Trust.Policy, IdentityBytesMax)
 		f.Int64(&i.Trust.MaxSessionMs)
 		f.Uint64(&i.Trust.Epoch)
+	}
+	if later > limitFields+trustFields {
+		f.Record(&i.Caps)
 	}
 }

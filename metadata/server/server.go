@@ -36,6 +36,7 @@ type Server struct {
 	shards shards
 
 	edge         edgeHosts
+	stored       storedReports
 	reports      cellReports  // from the other cells; empty on their managers
 	installation installation // latest response of the metadata hosts; only on managers of additional cells
 
@@ -158,6 +159,7 @@ func (s *Server) handlers() map[rpc.Method]handler {
 	all[metadata.MethodShards] = s.handleShardReport
 	all[metadata.MethodKnownKeys] = s.knownKeys
 	all[metadata.MethodAnnounce] = answers(s.announce)
+	all[metadata.MethodStored] = answers(s.handleStoredReport)
 	all[metadata.MethodReport] = answers(s.handleCellReport)
 	return all
 }

@@ -88,6 +88,8 @@ const (
 	ClientKeyRefused Code = "client-key-refused"
 	// ClientThrottled: a client reaches a limit again and again.
 	ClientThrottled Code = "client-throttled"
+	// CapReached: a queue or an account stores as many bytes as operators allow. The subject is a queue, or ACCOUNT/*.
+	CapReached Code = "cap-reached"
 	// ClientRefused: a client makes the same mistake again and again.
 	ClientRefused Code = "client-refused"
 	// PolicyKeyUnknown: a stored policy has a rule that never applies, because no request has its condition key.
@@ -294,6 +296,8 @@ var kinds = map[Code]kind{
 			"it knows only the ID of the key, and gets nothing."},
 	ClientThrottled: {severity: Notice, category: CategoryClient,
 		remedy: "Raise the limit (chasqui account set --help), or let the client ask for less."},
+	CapReached: {severity: Notice, category: CategoryClient,
+		remedy: "Consume or purge messages (chasqui queue ls --counts), or raise the cap (chasqui account set --help)."},
 	ClientRefused: {severity: Notice, category: CategoryClient,
 		remedy: "Correct the client's request, or create the queue or topic that it names. The client has the whole " +
 			"text of the error."},

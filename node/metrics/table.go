@@ -144,7 +144,7 @@ var Table = []Metric{
 	{"chasqui_message_memory_limit_bytes", Gauge, Backends, nil,
 		"Memory above which sends are refused; 0 if there is no limit"},
 	{"chasqui_sends_refused_total", Counter, Backends, []string{"reason"},
-		"Sends that were refused for lack of memory or disk"},
+		"Sends that were refused for lack of memory or disk, or because of a cap"},
 	{"chasqui_queues", Gauge, Backends, nil, "Queues whose first partition is in a slot that this host leads"},
 	{"chasqui_messages", Gauge, Backends, []string{"state"},
 		"Messages in the slots that this host leads: visible, in_flight or delayed"},

@@ -185,6 +185,11 @@ func (n *Groups) NonRaftLog(number uint32) NonRaftLog {
 	}
 }
 
+// Peers returns the client and the addresses by which this host reaches other hosts.
+func (n *Groups) Peers() (*rpc.Client, func(hostID string) (address string, ok bool)) {
+	return n.client, n.resolve
+}
+
 // NonRaftLogNumbers returns the numbers of the non-raft logs that have entries.
 func (n *Groups) NonRaftLogNumbers() []uint32 {
 	return slices.DeleteFunc(n.journal.Groups(), func(number uint32) bool {

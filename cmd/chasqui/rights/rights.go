@@ -52,6 +52,7 @@ var methods = map[rpc.Method]struct{ name, role string }{
 	metadata.MethodStatus:          {"metadata_status", metadataHost},
 	metadata.MethodLocateQueue:     {"metadata_whereabouts", metadataHost},
 	metadata.MethodReport:          {"metadata_report", metadataHost},
+	metadata.MethodStored:          {"metadata_stored", metadataHost},
 	metadata.MethodRouted:          {"metadata_routed", metadataHost},
 	metadata.MethodShards:          {"metadata_shards", metadataHost},
 
@@ -70,6 +71,7 @@ var methods = map[rpc.Method]struct{ name, role string }{
 
 	backend.MethodMembership:  {"backend_membership", backendHost},
 	backend.MethodMigrate:     {"backend_migrate", backendHost},
+	backend.MethodShortage:    {"backend_shortage", backendHost},
 	backend.MethodLoad:        {"backend_load", backendHost},
 	backend.MethodRefresh:     {"backend_refresh", backendHost},
 	backend.MethodCapture:     {"backend_capture", backendHost},
@@ -156,6 +158,7 @@ var callers = map[rpc.Method][]string{
 	metadata.MethodEvents:          {frontendHost, operator}, // for the web console
 	metadata.MethodDataKeys:        {frontendHost, operator},
 	metadata.MethodHeartbeat:       {backendHost},
+	metadata.MethodStored:          {backendHost},
 	metadata.MethodReport:          {managerHost},
 	metadata.MethodAnnounce:        {frontendHost, balancerHost},
 	metadata.MethodTopology:        {frontendHost, backendHost, balancerHost, operator},
@@ -180,6 +183,7 @@ var callers = map[rpc.Method][]string{
 
 	backend.MethodMembership:  {ownManager},   // which moves replicas
 	backend.MethodMigrate:     {metadataHost}, // which let partitions go from slot to slot
+	backend.MethodShortage:    {backendHost},
 	backend.MethodLoad:        {metadataHost},
 	backend.MethodRefresh:     {metadataHost},
 	backend.MethodCapture:     {operator}, // for backups

@@ -151,6 +151,12 @@ const (
 	LastTerms = 10
 	// RepeatedLevel writes the level of a data folder twice, so that damage shows.
 	RepeatedLevel = 10
+	// Caps lets accounts have caps of stored bytes, and backend hosts ask for them.
+	Caps = 10
+	// Shortages lets a backend host tell its peers that it is short of memory. It replaces HostFull.
+	Shortages = 10
+	// LargeTransfers lets a transfer have up to queue.TransferMax messages, and marks long runs of moves (queue.InBlocks).
+	LargeTransfers = 10
 	// PrincipalPaths lets policies name users and roles with a path. Earlier frontends would ignore such a Deny.
 	PrincipalPaths = 10
 	// PolicyNotices lets frontends report outdated policies. Earlier programs would call the cluster unhealthy.

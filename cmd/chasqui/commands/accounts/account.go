@@ -2,18 +2,21 @@ package accounts
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"strconv"
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/metadata/catalog"
+	"chasqui/node/bytesize"
 )
 
 // accountCommand are the commands about accounts.
 type accountCommand struct {
 	Ls      accountListCommand    `cmd:"" help:"List accounts."`
 	Create  accountCreateCommand  `cmd:"" help:"Make an account."`
-	Set     accountSetCommand     `cmd:"" help:"Limit the requests of an account."`
+	Set     accountSetCommand     `cmd:"" help:"Limit the requests and the stored bytes of an account."`
 	Disable identityChangeCommand `cmd:"" help:"Disable an account temporarily."`
 	Enable  identityChangeCommand `cmd:"" help:"Enable an account again."`
 	Delete  identityChangeCommand `cmd:"" help:"Delete an account without users, keys and queues."`
@@ -48,10 +51,16 @@ func (*accountListCommand) Help() string {
 
 // Run lists accounts.
 func (c *accountListCommand) Run(g *cli.Global) error {
-	return c.list(g, "accounts", []string{"ACCOUNT", "STATE", "NAME", "ORGANISATION", "RATE", "QUEUE RATE"},
+	return c.list(g, "accounts",
+		[]string{"ACCOUNT", "STATE", "NAME", "ORGANISATION", "RATE", "QUEUE RATE", "BYTES", "QUEUE BYTES"},
 		func(i *catalog.Identity) bool { return i.User == "" && i.Key == "" },
 		func(l *identityLine) []string {
-			return []string{l.Account, l.state(g.Stdout), l.Name, l.Organisation, limitText(l.Rate), limitText(l.QueueRate)}
+			queues := capText(l.QueueBytes)
+			for _, name := range slices.Sorted(maps.Keys(l.BytesByQueue)) {
+				queues += ", " + name + "=" + capText(l.BytesByQueue[name])
+			}
+			return []string{l.Account, l.state(g.Stdout), l.Name, l.Organisation, limitText(l.Rate), limitText(l.QueueRate),
+				capText(l.Bytes), queues}
 		})
 }
 
@@ -76,9 +85,12 @@ func (c *accountCreateCommand) Run(g *cli.Global) error {
 }
 
 type accountSetCommand struct {
-	ID            identityName `arg:"" help:"Number of the account."`
-	Rate          *uint64      `help:"Requests of the account in a second, all frontends together; 0 for no limit." placeholder:"N"`
-	QueueRate     *uint64      `help:"Sends to each of its queues in a second, and as many receives; 0 for no limit." placeholder:"N"`
+	ID            identityName   `arg:"" help:"Number of the account."`
+	Rate          *uint64        `help:"Requests of the account in a second, all frontends together; 0 for no limit." placeholder:"N"`
+	QueueRate     *uint64        `help:"Sends to each of its queues in a second, and as many receives; 0 for no limit." placeholder:"N"`
+	Bytes         *bytesize.Size `help:"Cap of what its queues, topics and deleted queues store; 0 for no cap." placeholder:"SIZE"`
+	QueueBytes    *bytesize.Size `help:"Cap of what each of its queues stores; 0 for no cap." placeholder:"SIZE"`
+	Queue         *string        `help:"Set --queue-bytes for this queue only. 0 then removes its own cap." placeholder:"NAME"`
 	identityFlags `embed:""`
 }
 
@@ -87,18 +99,23 @@ func (*accountSetCommand) Help() string {
 	return `Requests above a limit get the error RequestThrottled, after which SDKs wait and try again. Such a request changes
 nothing. Each further 64 KiB of a request count as another one. Deletes and changes of visibility are never refused, and do not count.
 
-Changes reach all frontends within about a second.
+Sends to a queue or an account that has reached its cap get the same error. Changes take effect within about a second.
 
 Examples:
 
     chasqui account set 111122223333 --rate 1000 --queue-rate 200
-    chasqui account set 111122223333 --rate 0`
+    chasqui account set 111122223333 --rate 0
+    chasqui account set 111122223333 --bytes 100GiB --queue-bytes 10GiB
+    chasqui account set 111122223333 --queue orders --queue-bytes 50GiB`
 }
 
 // Run changes the limits of an account.
 func (c *accountSetCommand) Run(g *cli.Global) error {
-	if c.Rate == nil && c.QueueRate == nil {
-		return cli.Misused("give --rate or --queue-rate")
+	if c.Queue != nil && (c.QueueBytes == nil || c.Rate != nil || c.QueueRate != nil || c.Bytes != nil) {
+		return cli.Misused("--queue needs --queue-bytes, and no other limit")
+	}
+	if c.Rate == nil && c.QueueRate == nil && c.Bytes == nil && c.QueueBytes == nil {
+		return cli.Misused("give --rate, --queue-rate, --bytes or --queue-bytes")
 	}
 	account := catalog.IdentityID{Account: string(c.ID)}
 	return c.Administrate(g, func(ctx context.Context, admin *access.Admin) error {
@@ -110,6 +127,7 @@ func (c *accountSetCommand) Run(g *cli.Global) error {
 			if c.QueueRate != nil {
 				i.Limits.QueueRate = *c.QueueRate
 			}
+			c.setCaps(&i.Caps)
 			return nil
 		})
 		if err != nil {
@@ -117,6 +135,31 @@ func (c *accountSetCommand) Run(g *cli.Global) error {
 		}
 		return c.say(g, changed, "changed")
 	})
+}
+
+func (c *accountSetCommand) setCaps(caps *catalog.Caps) {
+	if c.Bytes != nil {
+		caps.Bytes = int64(*c.Bytes)
+	}
+	switch {
+	case c.QueueBytes == nil:
+	case c.Queue == nil:
+		caps.QueueBytes = int64(*c.QueueBytes)
+	case *c.QueueBytes == 0:
+		delete(caps.Queues, *c.Queue)
+	case caps.Queues == nil:
+		caps.Queues = map[string]int64{*c.Queue: int64(*c.QueueBytes)}
+	default:
+		caps.Queues[*c.Queue] = int64(*c.QueueBytes)
+	}
+}
+
+// capText shows a cap in a table.
+func capText(bytes int64) string {
+	if bytes == 0 {
+		return "no cap"
+	}
+	return bytesize.Size(bytes).String()
 }
 
 // limitText shows a limit in a table.

@@ -106,6 +106,9 @@ type identityLine struct {
 	Policies     map[string]string `json:"policies,omitempty"`
 	Rate         uint64            `json:"rate,omitempty"`
 	QueueRate    uint64            `json:"queue_rate,omitempty"`
+	Bytes        int64             `json:"bytes,omitempty"`
+	QueueBytes   int64             `json:"queue_bytes,omitempty"`
+	BytesByQueue map[string]int64  `json:"bytes_by_queue,omitempty"`
 
 	TrustPolicy       string `json:"trust_policy,omitempty"`
 	MaxSessionSeconds int64  `json:"max_session_seconds,omitempty"`
@@ -116,7 +119,7 @@ func lineOf(i *catalog.Identity) identityLine {
 		Key: i.Key, TrustPolicy: catalog.PolicyWithUserNames(i.Trust.Policy), MaxSessionSeconds: i.Trust.MaxSessionMs / 1000,
 		Disabled: i.Disabled,
 		Created:  time.UnixMilli(i.CreatedMs).UTC(), Tags: i.Tags, Policies: i.Policies, Rate: i.Limits.Rate,
-		QueueRate: i.Limits.QueueRate}
+		QueueRate: i.Limits.QueueRate, Bytes: i.Caps.Bytes, QueueBytes: i.Caps.QueueBytes, BytesByQueue: i.Caps.Queues}
 	if line.Role != "" {
 		line.User = ""
 	}

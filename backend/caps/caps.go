@@ -1,0 +1,209 @@
+// Package caps enforces the caps that operators set on the stored bytes of queues and accounts.
+//
+// A backend host knows what the slots store that it leads. While any cap is set, it reports the sums to the metadata
+// hosts twice a second, and learns the sums of all other slots. So no send waits for another host, and a cap can be
+// exceeded by the sends of about a second. Nothing here is replicated.
+package caps
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"chasqui/backend/queue"
+	"chasqui/metadata"
+	"chasqui/metadata/catalog"
+	"chasqui/node"
+	"chasqui/node/bytesize"
+	"chasqui/node/health"
+)
+
+const (
+	// elsewhereKeep is how long the sums of other slots count. Their queues may be drained while the metadata hosts are
+	// unavailable.
+	elsewhereKeep = 10 * time.Second
+	// A queue is nearly empty with up to 1/emptyParts of its account's cap, and at most emptyBytesMax.
+	emptyParts, emptyBytesMax = 16, 1 << 20
+	// noticesMax is how many full queues and accounts a host names. noticeKeep outlasts the time between two reports.
+	noticesMax, noticeKeep = 8, 3 * time.Second
+)
+
+// Measure returns, for each slot that the host leads, what the partitions of the wanted accounts store.
+type Measure func(wanted func(account string) bool) map[uint16][]queue.Stored
+
+// Keeper decides which sends a host refuses. It is safe for concurrent use.
+type Keeper struct {
+	host    node.Host
+	measure Measure
+	caps    atomic.Pointer[knownCaps]
+
+	reportMu sync.Mutex // guards slots and measured. It is held while the slots are measured
+	slots    []metadata.SlotStored
+	measured time.Time
+
+	mu sync.Mutex // guards the fields below, and the replacement of caps
+	// led has the bytes of the partitions in the measured slots, and here has their sums.
+	led             map[uint16]map[queue.PartitionID]int64
+	here, elsewhere metadata.Stored
+	heard           time.Time // when elsewhere arrived
+}
+
+// knownCaps are the caps at a version of the catalog. They are immutable.
+type knownCaps struct {
+	version  uint64
+	accounts map[string]*catalog.Caps
+}
+
+// of returns the cap of a holder, 0 if it has none.
+func (c *knownCaps) of(h metadata.Holder) int64 {
+	switch caps := c.accounts[h.Account]; {
+	case caps == nil || h.Name == metadata.AllTopics:
+		return 0
+	case h.Name == metadata.WholeAccount:
+		return caps.Bytes
+	default:
+		return caps.OfQueue(h.Name)
+	}
+}
+
+// New returns a Keeper that knows no caps yet.
+func New(host node.Host, measure Measure) *Keeper {
+	k := &Keeper{host: host, measure: measure}
+	k.caps.Store(new(knownCaps))
+	return k
+}
+
+// Any reports whether any account has a cap.
+func (k *Keeper) Any() bool { return len(k.caps.Load().accounts) > 0 }
+
+// Check returns why a partition of a slot must not grow, or "" if it may. moves is true for messages that come from
+// another queue, and so count for the account already.
+func (k *Keeper) Check(slot uint16, p queue.Stored, moves bool) string {
+	caps := k.caps.Load().accounts[p.Account]
+	if caps == nil || p.Deleted {
+		return ""
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if partitions := k.led[slot]; partitions != nil {
+		add(k.here, &p, p.Bytes-partitions[p.ID], true)
+		partitions[p.ID] = p.Bytes
+	}
+	stored := func(name string) int64 { return k.total(metadata.Holder{Account: p.Account, Name: name}) }
+	own, account := p.Bytes, max(p.Bytes, stored(metadata.WholeAccount))
+	if p.Spread {
+		own = max(own, stored(p.Name))
+	}
+	if most := caps.OfQueue(p.Name); most > 0 && own >= most {
+		return fmt.Sprintf("the queue has reached its cap of %v", bytesize.Size(most))
+	}
+	// Topics deliver by sends. If their messages fill the account, only such sends can make room.
+	drainsTopics := !catalog.BelongsToTopic(p.Name) && account-stored(metadata.AllTopics) < caps.Bytes &&
+		own <= min(caps.Bytes/emptyParts, emptyBytesMax)
+	if caps.Bytes > 0 && account >= caps.Bytes && !moves && !drainsTopics {
+		return fmt.Sprintf("the account has reached its cap of %v", bytesize.Size(caps.Bytes))
+	}
+	return ""
+}
+
+// total returns what a holder stores in all slots. The caller holds k.mu.
+func (k *Keeper) total(h metadata.Holder) int64 {
+	if node.Since(k.host.Clock, k.heard) > elsewhereKeep {
+		return k.here[h]
+	}
+	return k.here[h] + k.elsewhere[h]
+}
+
+// add counts bytes of a partition for its account, and with named also for its queue. The name of a deleted queue may
+// belong to a new queue.
+func add(sums metadata.Stored, p *queue.Stored, bytes int64, named bool) {
+	sums[metadata.Holder{Account: p.Account, Name: metadata.WholeAccount}] += bytes
+	if catalog.BelongsToTopic(p.Name) {
+		sums[metadata.Holder{Account: p.Account, Name: metadata.AllTopics}] += bytes
+	} else if named && !p.Deleted {
+		sums[metadata.Holder{Account: p.Account, Name: p.Name}] += bytes
+	}
+}
+
+// Report measures the slots, and returns what to tell the metadata hosts. It returns nil if the catalog has no caps at
+// its latest version.
+func (k *Keeper) Report(latest uint64) *metadata.StoredReport {
+	caps := k.caps.Load()
+	if len(caps.accounts) == 0 && caps.version >= latest {
+		return nil
+	}
+	k.reportMu.Lock()
+	defer k.reportMu.Unlock()
+	if node.Since(k.host.Clock, k.measured) >= metadata.HeartbeatInterval/2 { // once for all metadata hosts
+		k.slots, k.measured = k.count(caps), k.host.Clock.Now()
+	}
+	return &metadata.StoredReport{Version: caps.version, Slots: k.slots}
+}
+
+// count replaces the sums of this host, and returns the sums that other hosts need.
+func (k *Keeper) count(caps *knownCaps) (slots []metadata.SlotStored) {
+	var measured map[uint16][]queue.Stored
+	if len(caps.accounts) > 0 {
+		measured = k.measure(func(account string) bool { return caps.accounts[account] != nil })
+	}
+	led, here := map[uint16]map[queue.PartitionID]int64{}, metadata.Stored{}
+	for _, slot := range slices.Sorted(maps.Keys(measured)) {
+		shared := metadata.Stored{}
+		led[slot] = map[queue.PartitionID]int64{}
+		for _, p := range measured[slot] {
+			if p.Bytes > 0 {
+				led[slot][p.ID] = p.Bytes
+				add(here, &p, p.Bytes, true)
+				add(shared, &p, p.Bytes, p.Spread)
+			}
+		}
+		slots = append(slots, metadata.SlotStored{Slot: slot, Stored: shared})
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for slot := range led {
+		if k.led[slot] == nil { // it would count twice
+			k.elsewhere = nil
+		}
+	}
+	k.led, k.here = led, here
+	k.noteFull(caps)
+	return slots
+}
+
+// noteFull tells operators of the largest queues and accounts that have reached their caps. The caller holds k.mu.
+func (k *Keeper) noteFull(caps *knownCaps) {
+	full := metadata.Stored{}
+	for h := range k.here {
+		if most := caps.of(h); most > 0 && k.total(h) >= most {
+			full[h] = k.total(h)
+		}
+	}
+	for _, h := range full.Largest(noticesMax) {
+		subject, text := h.Account+"/"+h.Name, "the queue has reached its cap of %v, so sends are refused"
+		if h.Name == metadata.WholeAccount {
+			subject += "*"
+			text = "the queues, topics and deleted queues of the account have reached its cap of %v, so sends are refused"
+		}
+		k.host.Problems.NoteFor(noticeKeep, health.CapReached, subject, fmt.Sprintf(text, bytesize.Size(caps.of(h))))
+	}
+}
+
+// Take records the answer of a metadata host.
+func (k *Keeper) Take(answer *metadata.StoredResponse) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if answer.Version > k.caps.Load().version {
+		next := &knownCaps{answer.Version, map[string]*catalog.Caps{}}
+		for _, a := range answer.Accounts {
+			next.accounts[a.Account] = &a.Caps
+		}
+		k.caps.Store(next)
+	}
+	if answer.Leads {
+		k.elsewhere, k.heard = answer.Elsewhere, k.host.Clock.Now()
+	}
+}

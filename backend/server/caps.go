@@ -1,0 +1,62 @@
+package server
+
+import (
+	"chasqui/backend"
+	"chasqui/backend/queue"
+	"chasqui/metadata"
+	"chasqui/node/level/feature"
+	"chasqui/node/rpc"
+)
+
+// This file connects package caps with the slots.
+
+// storer is a slot, or its leaderless queues.
+type storer interface {
+	Stored(id queue.PartitionID) queue.Stored
+}
+
+// capped fails a call and returns true if the command adds messages to a queue or an account that has reached its cap.
+// A backup is restored whatever its size.
+func (s *Server) capped(call *rpc.Call, target storer, request *backend.Execute) bool {
+	moves := request.Kind == queue.KindTransfer
+	if !s.caps.Any() || !moves && request.Kind != queue.KindSend && request.Kind != queue.KindFetch {
+		return false
+	}
+	c, err := request.Decode()
+	if err != nil || moves && addsMessages(request) || c.Fetch != nil && len(c.Fetch.Messages) == 0 {
+		return false
+	}
+	reason := s.caps.Check(request.Slot, target.Stored(c.Partition), moves)
+	if reason != "" {
+		s.metrics.aboveCap.Add(1)
+		call.Fail(&rpc.RemoteError{Code: rpc.CodeThrottled, Message: reason})
+	}
+	return reason != ""
+}
+
+// StoredReport returns what to tell the metadata hosts about caps, or nil.
+func (s *Server) StoredReport() *metadata.StoredReport {
+	if s.Level() < feature.Caps {
+		return nil
+	}
+	return s.caps.Report(s.latest.Load())
+}
+
+// TakeCaps records the answer to a StoredReport.
+func (s *Server) TakeCaps(answer *metadata.StoredResponse) { s.caps.Take(answer) }
+
+// measureStored is a caps.Measure.
+func (s *Server) measureStored(wanted func(account string) bool) map[uint16][]queue.Stored {
+	led := map[uint16][]queue.Stored{}
+	for _, slot := range s.all() {
+		if !slot.Replica().IsLeader() {
+			continue
+		}
+		all := slot.AllStored(wanted)
+		if member := s.leaderlessMembers()[slot.Number()]; member != nil {
+			all = append(all, member.AllStored(wanted)...)
+		}
+		led[slot.Number()] = all
+	}
+	return led
+}

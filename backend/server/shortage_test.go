@@ -1,0 +1,179 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"chasqui/backend"
+	"chasqui/backend/queue"
+	"chasqui/node"
+	"chasqui/node/level/feature"
+	"chasqui/node/memdisk"
+	"chasqui/node/nodetest"
+	"chasqui/node/replicas"
+	"chasqui/node/replication"
+)
+
+// inCluster runs a test with a host for each limit of memory. The first host leads.
+func inCluster(t *testing.T, limits []int64, test func(t *testing.T, hosts []*shortage)) {
+	synctest.Test(t, func(t *testing.T) {
+		var hosts []*shortage
+		network, addresses, placed := new(nodetest.MemoryNetwork), map[string]string{}, Placement{Slot: slot0}
+		for i, limit := range limits {
+			id, w := fmt.Sprint("backend-", i+1), &shortage{disk: memdisk.New()}
+			host := nodetest.MemoryHost(t, id, network)
+			host.Disk = w.disk
+			w.world = newUnplacedWorld(t, host, id, addresses, 4<<20, limit)
+			placed.Members = append(placed.Members, replication.Member{ID: id, Address: w.address})
+			placed.Replicas = append(placed.Replicas, replicas.Placed{Name: replicas.NameOf(id, 0)})
+			hosts = append(hosts, w)
+		}
+		for _, w := range hosts {
+			w.server.ObserveLevel(feature.Shortages)
+			require.NoError(t, w.server.Ensure([]Placement{placed}))
+			w.server.tasks.Go("heartbeats", func(ctx context.Context) {
+				for node.Wait(ctx, w.host.Clock, time.Second/2) == nil {
+					w.server.CheckMemory()
+				}
+			})
+		}
+		time.Sleep(5 * time.Second)
+		for _, w := range hosts[1:] {
+			if replica := w.server.slots[slot0].Replica(); replica.IsLeader() {
+				require.NoError(t, replica.HandOver(t.Context(), "backend-1"))
+			}
+		}
+		hosts[0].create(101, queue.Settings{})
+		hosts[0].create(102, queue.Settings{Account: "2"})
+		require.True(t, hosts[0].server.slots[slot0].Replica().IsLeader())
+		test(t, hosts)
+	})
+}
+
+func TestABacklogGoesToTheDiskForAFollowerWithLessMemory(t *testing.T) {
+	inCluster(t, []int64{0, 1 << 30, shortMemory}, func(t *testing.T, hosts []*shortage) {
+		w := hosts[0]
+		w.create(1, queue.Settings{})
+		for range 16 {
+			require.Equal(t, 10, w.fill(1, 10, 100<<10, queue.Send{}))
+			time.Sleep(shortageInterval)
+			require.Less(t, hosts[2].server.budget.Used(), int64(shortMemory))
+		}
+		require.Equal(t, 160, w.drain(1))
+		time.Sleep(shortageKeep)
+		require.Zero(t, w.server.budget.Limit())
+	})
+}
+
+// sendLeaderless sends a message to a queue without a leader, which it creates if needed.
+func (w *shortage) sendLeaderless(id uint64, size int) error {
+	at := queue.PartitionID{Queue: id, Partition: queue.Leaderless}
+	w.do(queue.Command{Kind: queue.KindConfigure, Partition: at, Settings: &queue.Settings{Account: "1",
+		Name: fmt.Sprint("q", id), Partitions: 1, Version: 1, RetentionMs: queue.RetentionMsMax}}, 0)
+	result, err := w.try(queue.Command{Kind: queue.KindSend, Partition: at, SettingsVersion: 1,
+		Sends: []queue.Send{{Body: make([]byte, size)}}}, 0)
+	if err == nil {
+		require.Equal(w.t, queue.OK, result.Code)
+	}
+	return err
+}
+
+func TestAFullPeerStopsOnlyItsLargestQueues(t *testing.T) {
+	inCluster(t, []int64{shortMemory, shortMemory, shortMemory}, func(t *testing.T, hosts []*shortage) {
+		w := hosts[0]
+		w.create(1, queue.Settings{})
+		require.Equal(t, 1, w.fill(1, 1, 1<<20, queue.Send{}))
+		require.NoError(t, w.sendLeaderless(2, 1<<20))
+		otherSlots := hosts[2].server.budget.NewSource()
+		otherSlots.Report(shortMemory, nil)
+		time.Sleep(4 * shortageInterval)
+		require.Zero(t, w.fill(1, 1, 10, queue.Send{}))
+		require.ErrorContains(t, w.sendLeaderless(2, 10), peerFull)
+		require.NoError(t, w.sendLeaderless(3, 10))
+		w.requireContained()
+		otherSlots.Close()
+		time.Sleep(2 * shortageInterval)
+		require.NoError(t, w.sendLeaderless(2, 10))
+	})
+}
+
+func TestOnlyTheLargestLeaderlessQueueIsRefused(t *testing.T) {
+	inCluster(t, []int64{shortMemory, shortMemory, shortMemory}, func(t *testing.T, hosts []*shortage) {
+		w, accepted := hosts[0], 0
+		for ; accepted < 50 && w.sendLeaderless(1, 256<<10) == nil; accepted++ {
+			time.Sleep(shortageInterval)
+		}
+		require.InDelta(t, 28, accepted, 3)
+		for _, other := range hosts {
+			require.True(t, backend.IsOverloaded(other.sendLeaderless(1, 256<<10)))
+			require.NoError(t, other.sendLeaderless(2, 1000))
+		}
+		w.requireContained()
+	})
+}
+
+func TestLowDisksOfAMajorityStopOnlyTheLargestQueue(t *testing.T) {
+	inCluster(t, []int64{0, 0, 0}, func(t *testing.T, hosts []*shortage) {
+		w := hosts[0]
+		w.create(1, queue.Settings{})
+		w.server.budget.NewSource().Report(0, []queue.Holding{{Queue: 1, Stored: lowDiskBytes}})
+		for i, follower := range hosts[1:] {
+			follower.disk.SetCapacity(follower.disk.Used() + follower.server.replicas.Space().Needed*3/2)
+			time.Sleep(3 * time.Second)
+			require.Equal(t, replication.SpaceLow, follower.server.replicas.Space().State)
+			require.Equal(t, 1-i, w.fill(1, 1, 10, queue.Send{}), "%d disks are low", i+1)
+			w.requireContained()
+		}
+	})
+}
+
+func TestABurstIsRefusedBeforeItFillsTheMemory(t *testing.T) {
+	inShortage(t, func(t *testing.T, w *shortage) {
+		w.create(1, queue.Settings{})
+		var ends []func()
+		for range 100 {
+			if arrival, ok := w.server.budget.Arrive(1<<20, func() uint64 { return 1 }); ok {
+				ends = append(ends, arrival.Done)
+			}
+		}
+		require.Len(t, ends, 20)
+		require.Zero(t, w.fill(1, 1, 1<<20, queue.Send{}))
+		for range 15 { // each send gives its room back
+			require.Equal(t, 1, w.fill(101, 1, 1<<20, queue.Send{}))
+			w.drain(101)
+		}
+		for _, end := range ends {
+			end()
+		}
+		require.Equal(t, 1, w.fill(1, 1, 1<<20, queue.Send{}))
+	})
+}
+
+func TestARedriveWithoutARateDoesNotPause(t *testing.T) {
+	inCluster(t, []int64{shortMemory}, func(t *testing.T, hosts []*shortage) {
+		const messages, partitions = 3000, 4
+		w := hosts[0]
+		w.records.set("dead", deadQueue(2, 1, partitions))
+		w.create(1, queue.Settings{})
+		require.Equal(t, messages, w.fill(1, messages, 4<<10, queue.Send{}))
+		before := w.server.Status()[0].LastIndex
+		_, err := w.at(1, queue.Command{Kind: queue.KindMoveTask, MoveTask: &queue.MoveTask{Operation: queue.TaskStart,
+			ID: queue.TaskID{1}, Target: queue.Target{Account: "1", Name: "dead"}}}, 0)
+		require.NoError(t, err)
+		time.Sleep(time.Second)
+		moved := 0
+		for i := range uint16(partitions) {
+			stats, _, err := w.server.slots[slot0].Stats(t.Context(), queue.PartitionID{Queue: 2, Partition: i})
+			require.NoError(t, err)
+			require.Positive(t, stats.Visible)
+			moved += stats.Visible
+		}
+		require.Equal(t, messages, moved)
+		require.Less(t, w.server.Status()[0].LastIndex-before, uint64(messages/4))
+	})
+}

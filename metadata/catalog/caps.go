@@ -1,0 +1,97 @@
+package catalog
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"chasqui/node/msgpack"
+)
+
+// Caps bound the stored bytes of an account. 0 is no cap. Package backend/caps enforces them.
+type Caps struct {
+	// Bytes is for all queues and topics together, and QueueBytes for each queue that is not in Queues.
+	Bytes, QueueBytes int64
+	// Queues has the caps of single queues by name. So a cap stays if its queue is deleted and created again.
+	Queues map[string]int64
+}
+
+const (
+	// QueueCapsMax bounds Caps.Queues.
+	QueueCapsMax = 100
+	// cappedNameBytesMax is the longest name of a queue (SQS).
+	cappedNameBytesMax = 80
+)
+
+// Any reports whether a cap is set.
+func (c *Caps) Any() bool { return c.Bytes != 0 || c.QueueBytes != 0 || len(c.Queues) > 0 }
+
+// OfQueue returns the cap of a queue. The internal queues of topics have none.
+func (c *Caps) OfQueue(name string) int64 {
+	if own, ok := c.Queues[name]; ok || BelongsToTopic(name) {
+		return own
+	}
+	return c.QueueBytes
+}
+
+func (c *Caps) validate() error {
+	if c.Bytes < 0 || c.QueueBytes < 0 {
+		return fmt.Errorf("caps of %d and %d bytes: must not be negative", c.Bytes, c.QueueBytes)
+	}
+	if len(c.Queues) > QueueCapsMax {
+		return fmt.Errorf("%d queues have their own caps, at most %d", len(c.Queues), QueueCapsMax)
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.Queues)) {
+		stem := strings.TrimSuffix(name, ".fifo")
+		if stem == "" || len(name) > cappedNameBytesMax || !consistsOf(stem, "_-", cappedNameBytesMax) {
+			return fmt.Errorf("%q is not the name of a queue", name)
+		}
+		if c.Queues[name] < 1 {
+			return fmt.Errorf("the cap of queue %s must be positive", name)
+		}
+	}
+	return nil
+}
+
+// Fields implements msgpack.Record.
+func (c *Caps) Fields(f *msgpack.Fields) {
+	f.Begin(3)
+	f.Int64(&c.Bytes)
+	f.Int64(&c.QueueBytes)
+	names := slices.Sorted(maps.Keys(c.Queues))
+	msgpack.List(f, &names, QueueCapsMax, func(f *msgpack.Fields, name *string) {
+		f.Begin(2)
+		f.String(name, cappedNameBytesMax)
+		bytes := c.Queues[*name]
+		if f.Int64(&bytes); f.Reads() {
+			if c.Queues == nil {
+				c.Queues = map[string]int64{}
+			}
+			c.Queues[*name] = bytes
+		}
+	})
+}
+
+// CappedAccounts returns the accounts that have a cap.
+func (c *Catalog) CappedAccounts() (accounts []*Identity) {
+	c.identities.capped.Ascend(func(i *Identity) bool {
+		accounts = append(accounts, i)
+		return true
+	})
+	return accounts
+}
+
+// setCaps notes the caps that have changed.
+func (e *Event) setCaps(next, before *Caps) {
+	note := func(name string, next, before int64) {
+		if next != before {
+			e.set(name, showRate(uint64(next)))
+		}
+	}
+	note("bytes", next.Bytes, before.Bytes)
+	note("queueBytes", next.QueueBytes, before.QueueBytes)
+	for _, name := range append(slices.Sorted(maps.Keys(next.Queues)), slices.Sorted(maps.Keys(before.Queues))...) {
+		note("queueBytes."+name, next.Queues[name], before.Queues[name])
+	}
+}
