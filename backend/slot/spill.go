@@ -35,8 +35,8 @@ func (s *Slot) keep(id queue.PartitionID, nowMs int64, messages int, bytes int64
 	return queue.Keep{
 		Messages: min(messages, s.limits.ResidentMax), Bodies: s.limits.ResidentMax, Bytes: bytes,
 		Segment: s.limits.SegmentMessages, FreesMin: min(max(bytes, freesMin), freesUsual), Consumers: consumers,
-		LongFromMs:  nowMs + spillsAfter*s.limits.Ahead.Milliseconds(),
-		ShortFromMs: nowMs + spillsAfter*s.limits.shortAhead().Milliseconds(),
+		LongFromMs:  spillsFromMs(nowMs, s.limits.Ahead),
+		ShortFromMs: spillsFromMs(nowMs, s.limits.shortAhead()),
 	}
 }
 

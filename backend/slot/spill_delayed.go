@@ -14,6 +14,12 @@ import (
 // Messages spill if they are due in spillsAfter times the time by which they are reloaded ahead, or later.
 const spillsAfter = 10
 
+// spillsFromMs returns the due time from which messages spill. A segment is due from the start of its second on, so an
+// earlier message would be reloaded at once, and spill again.
+func spillsFromMs(nowMs int64, ahead time.Duration) int64 {
+	return nowMs + max(spillsAfter*ahead, ahead+time.Second).Milliseconds()
+}
+
 // shortAhead is Backlog.Ahead for partitions that have spilled short delays. A segment of these is not due before
 // reloadDelayed has looked again.
 func (b *Backlog) shortAhead() time.Duration { return b.Ahead / 30 }
