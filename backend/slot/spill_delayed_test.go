@@ -179,3 +179,15 @@ func TestManyRemindersAtOnceDoNotFillTheMemory(t *testing.T) {
 		require.Less(t, time.Since(due), 10*time.Second)
 	})
 }
+
+func TestADelayedMessageThatSpillsIsNotReloadedAtOnce(t *testing.T) {
+	for _, ahead := range []time.Duration{time.Millisecond, 100 * time.Millisecond, time.Second, time.Minute} {
+		s := &Slot{limits: Backlog{Ahead: ahead}}
+		for nowMs := range int64(1000) {
+			// queue.State.DueSegments compares seconds.
+			keep := s.keep(queue.PartitionID{}, nowMs, 0, 0)
+			require.Greater(t, keep.LongFromMs/1000, (nowMs+ahead.Milliseconds())/1000)
+			require.Greater(t, keep.ShortFromMs/1000, (nowMs+s.limits.shortAhead().Milliseconds())/1000)
+		}
+	}
+}
