@@ -116,7 +116,7 @@ func (s *Server) checkShares(request *backend.Execute, disksLow bool) string {
 }
 
 // arrive counts new messages until they are applied. It fails the call and returns false if too many are on
-// their way. A retry may have been executed, so only its slot can refuse it.
+// their way. A slow disk causes many retries, so these are refused too. Their outcome stays unknown.
 func (s *Server) arrive(call *rpc.Call, request *backend.Execute) (budget.Arrival, bool) {
 	if request.Kind != queue.KindTransfer && !addsMessages(request) {
 		return budget.Arrival{}, true
@@ -127,7 +127,7 @@ func (s *Server) arrive(call *rpc.Call, request *backend.Execute) (budget.Arriva
 		}
 		return 0 // the slot rejects it
 	})
-	if ok || request.Retry {
+	if ok {
 		return arrival, true
 	}
 	call.Fail(&rpc.RemoteError{Code: rpc.CodeOverloaded, Message: s.noteRefusal(tooFast)})

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"strconv"
 	"strings"
 	"sync"
@@ -18,7 +19,7 @@ import (
 // This file has what the clients of a backlog do.
 
 const (
-	// retryPause is the time after a failed request.
+	// retryPause is the least time after a failed request. Clients back off, as SDKs do.
 	retryPause = 200 * time.Millisecond
 	// refusedAfter is how long a queue refuses sends before it counts as full.
 	refusedAfter = 3 * time.Second
@@ -30,7 +31,7 @@ type object = map[string]any
 
 // retry calls try until it succeeds. It fails the run if that takes too long.
 func (r *backlogRun) retry(what string, try func() error) {
-	for began := time.Now(); r.ctx.Err() == nil; time.Sleep(retryPause) {
+	for began := time.Now(); r.ctx.Err() == nil; time.Sleep(retryPause + rand.N(1+time.Since(began)/4)) {
 		if err := try(); err == nil {
 			return
 		} else if time.Since(began) > r.Patience {
