@@ -20,8 +20,8 @@ import (
 )
 
 // Operators get a notice about a client that is refused again and again. A stranger is no client: a request counts only
-// if its sender is identified, or if it names an access key that exists. In the second case the sender chooses no word
-// of the notice.
+// if its sender is identified, or if it names an access key that exists or was deleted. In the second case the sender
+// chooses no word of the notice.
 
 const (
 	// refusedTimes and refusedFor say how often, and for how long, a client must be refused. Programs such as Terraform
@@ -139,7 +139,7 @@ func (s *Server) trackClientErrors(c *caller, action *protocol.Action, known *ap
 // keyReasons say why a request with an existing access key is refused.
 var keyReasons = map[auth.Kind]string{
 	auth.WrongSignature: "the signature is wrong, so the client probably has another secret",
-	auth.UnknownKey:     "the key or its owner is disabled, or the session token belongs to another key",
+	auth.UnknownKey:     "the key or its owner is disabled or deleted, or the session token belongs to another key",
 	auth.ExpiredKey:     "the key has expired",
 	auth.OutOfTime:      "the clock of the client is wrong, or its presigned URL has expired",
 }

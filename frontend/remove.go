@@ -107,7 +107,8 @@ func (s *Server) remove(ctx context.Context, client *partitions.Client, actor *c
 	case m.Receive > 0 && record.HasLeader() && s.records.Level() >= feature.Removals:
 		code, err = client.Remove(ctx, record, m.Partition, queue.Remove{Seq: m.Seq, DeadLetter: deadLetter})
 	case deadLetter:
-		return peek.Refusal(fmt.Sprintf("this needs a queue with a leader, in a cluster of level %d", feature.Removals))
+		return peek.Refusal(fmt.Sprintf("this needs a queue with a leader, in a cluster of level %d. "+
+			"Lower the queue's maxReceiveCount instead", feature.Removals))
 	default:
 		handle := partitions.Handle{Partition: m.Partition, Handle: m.ToDelete}
 		if m.State == queue.StateInFlight {

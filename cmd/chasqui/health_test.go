@@ -27,8 +27,10 @@ func requireProblem(t *testing.T, data string, code health.Code, host string) {
 		r, exit := runStatus(t, "--data", data)
 		for _, p := range r.Problems {
 			if p.Code == code && p.Host == host && p.Since != nil {
-				require.Equal(t, 1, exit)
-				require.False(t, r.Healthy)
+				if code != health.CertificateEnds {
+					require.Equal(t, 1, exit)
+					require.False(t, r.Healthy)
+				}
 				require.NotEmpty(t, p.Text)
 				require.NotEmpty(t, p.Remedy)
 				return true

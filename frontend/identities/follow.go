@@ -105,6 +105,7 @@ func (s *Set) take(changed []*catalog.Identity, asked time.Time, last bool) {
 		switch {
 		case e.Key != "" && e.DeletedMs != 0:
 			delete(s.keys, e.Key)
+			s.deletedKeys = append(s.deletedKeys[max(0, len(s.deletedKeys)+1-deletedKeysMax):], e.IdentityID)
 		case e.Key != "":
 			s.keys[e.Key] = e
 		case e.DeletedMs != 0:

@@ -37,6 +37,8 @@ const (
 	freshFor = 10 * time.Second
 	// OutageMax is how long actions on messages are still allowed while the metadata service does not answer.
 	OutageMax = 15 * time.Minute
+	// deletedKeysMax is how many deleted access keys are remembered.
+	deletedKeysMax = 1000
 )
 
 // Source is where a Set gets changes from. *metadata.Client implements it.
@@ -63,6 +65,8 @@ type Set struct {
 	// owners has the accounts and users, and keys has the access keys by their own ids.
 	owners map[catalog.IdentityID]*entry
 	keys   map[string]*entry
+	// deletedKeys has the keys that were deleted last, so that their clients are not taken for strangers.
+	deletedKeys []catalog.IdentityID
 	// after is the version of the latest record, and read is when the request that brought it was sent.
 	after uint64
 	read  time.Time
@@ -137,8 +141,8 @@ func (s *Set) Key(id string) (*auth.Key, error) {
 	return k.key, nil
 }
 
-// KeyOwnerName returns the name of the owner of an access key, also of a disabled or expired one, or "" if there is no
-// such key. token is a session token, or "".
+// KeyOwnerName returns the name of the owner of an access key, also of a disabled, expired or recently deleted one, or
+// "" if there is no such key. token is a session token, or "".
 func (s *Set) KeyOwnerName(id, token string) string {
 	if token != "" {
 		if key, _ := s.Session(id, token); key != nil { // also if the session has ended
@@ -149,6 +153,11 @@ func (s *Set) KeyOwnerName(id, token string) string {
 	defer s.mu.RUnlock()
 	if k := s.keys[id]; k != nil {
 		return auth.NewKey(id, "", k.Account, k.User).OwnerName()
+	}
+	for _, k := range s.deletedKeys {
+		if k.Key == id {
+			return auth.NewKey(id, "", k.Account, k.User).OwnerName()
+		}
 	}
 	return ""
 }

@@ -20,6 +20,9 @@ import (
 // lookInterval is the time between two looks at the certificate's files.
 const lookInterval = 30 * time.Second
 
+// A certificate is reported in the last third of its time, but at most endsSoonMax before its end.
+const endsSoonMax = 30 * 24 * time.Hour
+
 // Files are the paths of the certificate, its key, and of the authorities whose certificates clients must show. All are
 // in PEM format. ClientCA is empty if clients need no certificate.
 type Files struct{ Certificate, Key, ClientCA string }
@@ -118,7 +121,8 @@ func (c *certificates) judge(leaf *x509.Certificate) {
 		text string
 	}{
 		{health.CertificateEnded, left <= 0, "The certificate %s has ended at %v. Clients refuse it."},
-		{health.CertificateEnds, left > 0 && left < leaf.NotAfter.Sub(leaf.NotBefore)/3, "The certificate %s ends at %v."},
+		{health.CertificateEnds, left > 0 && left < min(leaf.NotAfter.Sub(leaf.NotBefore)/3, endsSoonMax),
+			"The certificate %s ends at %v."},
 	} {
 		if possible.is {
 			c.host.Problems.Set(possible.code, "", fmt.Sprintf(possible.text, c.files.Certificate, leaf.NotAfter))

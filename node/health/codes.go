@@ -2,6 +2,7 @@ package health
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 )
@@ -40,7 +41,7 @@ const (
 	AddressLost Code = "address-lost"
 	// CertificateRefused: the files of a certificate have changed, and what they have cannot be used.
 	CertificateRefused Code = "certificate-refused"
-	// CertificateEnds: the last third of a certificate's time has begun.
+	// CertificateEnds: a certificate ends soon.
 	CertificateEnds Code = "certificate-ends"
 	// CertificateEnded: the time of a certificate is over.
 	CertificateEnded Code = "certificate-ended"
@@ -181,6 +182,9 @@ const (
 const remedyConnections = "Raise the limit on open files (ulimit -n, LimitNOFILE), from which the others follow, " +
 	"and a balancer's --max-connections if that is set. Or add frontends, or have clients keep fewer connections."
 
+// remedyStays ends the remedy of a problem that is kept for lossKeep.
+const remedyStays = " This warning stays for a day after the last such message."
+
 // remedyLostDisk is for hosts that are started in different ways.
 const remedyLostDisk = "If its data folder is lost, see \"A disk is lost\" in docs/disaster.md."
 
@@ -213,6 +217,8 @@ type kind struct {
 	ofSubject bool
 	// failsRequests is set if clients get errors. The subject is then a queue, whichever host reports the problem.
 	failsRequests bool
+	// advance is set for a warning that comes weeks ahead. The cluster stays healthy, so that upgrades go on.
+	advance bool
 	// keep is how long the problem stays after it was last noted, noteKeep if it is 0.
 	keep time.Duration
 	// category is set if and only if the severity is Notice.
@@ -256,7 +262,8 @@ var kinds = map[Code]kind{
 		remedy: "Remove the cause named above: raise the limit on open files (ulimit -n, LimitNOFILE), widen " +
 			"the range of ports, or repair the name service."},
 	CertificateRefused: {severity: Warning, remedy: "Fix the files, which are read again within 30 seconds."},
-	CertificateEnds:    {severity: Warning, remedy: "Renew the certificate and replace its files. No restart is needed."},
+	CertificateEnds: {severity: Warning, advance: true,
+		remedy: "Renew the certificate and replace its files. No restart is needed."},
 	CertificateEnded: {severity: Critical,
 		remedy: "Renew the certificate and replace its files. No restart is needed."},
 	MetadataUnreachable: {severity: Critical, after: 5 * time.Second,
@@ -279,9 +286,9 @@ var kinds = map[Code]kind{
 		remedy: "Check the source and the queue's ChasquiSource attributes (chasqui queue show). Messages wait at " +
 			"the source, and move when the cause is gone. To end the move, set ChasquiSourceUrl to \"\"."},
 	TopicRefused: {severity: Warning, keep: lossKeep, remedy: "Remove the cause named above, or end the subscription " +
-		"(chasqui topic unsubscribe)."},
+		"(chasqui topic unsubscribe)." + remedyStays},
 	TopicLost: {severity: Warning, keep: lossKeep, remedy: "Remove the cause named above. Give the subscription a " +
-		"dead-letter queue (chasqui topic subscribe --dead-letter), or end it."},
+		"dead-letter queue (chasqui topic subscribe --dead-letter), or end it." + remedyStays},
 	// An election ends sooner.
 	DeliveryWaits: {severity: Notice, after: 5 * time.Second, category: CategoryDelivery,
 		remedy: "Remove the cause named above. The messages are then delivered, unless their retention has ended."},
@@ -363,7 +370,7 @@ var kinds = map[Code]kind{
 	CellIncomplete: {severity: Warning, after: 5 * time.Second, ofSubject: true,
 		remedy: "Run \"chasqui cell add\" again with the cell and its first three machines, and start them as it prints."},
 	CellsFull: {severity: Warning, ofSubject: true,
-		remedy: "Add backend hosts to a cell, or another cell (chasqui manager --help)."},
+		remedy: "Add backend hosts to a cell, or another cell (chasqui cell add --help)."},
 	CellForgotten: {severity: Critical, ofSubject: true,
 		remedy: "Restore the data folder of a manager from before the loss. Do not create the cell again under " +
 			"this name: its backend hosts would lose their messages."},
@@ -375,6 +382,9 @@ var kinds = map[Code]kind{
 		remedy: "Remove the cause named above, then restart the balancer. To have the address it needs the " +
 			"rights CAP_NET_ADMIN and CAP_NET_RAW, an interface in the network of the address, and the port."},
 }
+
+// Codes returns all codes, in order.
+func Codes() []Code { return slices.Sorted(maps.Keys(kinds)) }
 
 // Severity returns how bad problems of the code are. A code that this program does not know is critical.
 func (c Code) Severity() Severity {
@@ -391,7 +401,7 @@ func (c Code) Keep() time.Duration { return cmp.Or(kinds[c].keep, noteKeep) }
 func (c Code) IsPastLoss() bool { return kinds[c].keep == lossKeep }
 
 // Unhealthy reports whether problems of the code make the cluster unhealthy.
-func (c Code) Unhealthy() bool { return c.Severity() != Notice && !c.IsPastLoss() }
+func (c Code) Unhealthy() bool { return c.Severity() != Notice && !c.IsPastLoss() && !kinds[c].advance }
 
 // Category returns the category of a notice, and CategoryNone for other codes.
 func (c Code) Category() Category { return kinds[c].category }

@@ -191,6 +191,7 @@ func (c *identityFlags) say(g *cli.Global, identity *catalog.Identity, done stri
 // command above it say which.
 type identityChangeCommand struct {
 	Name          identityName `arg:"" help:"Name of the user or role, or id of the account or key."`
+	Yes           bool         `help:"Do not ask before deleting a key or role that programs use." short:"y"`
 	identityFlags `embed:""`
 }
 
@@ -223,6 +224,11 @@ func (c *identityChangeCommand) Run(g *cli.Global, selected *kong.Context) error
 			return i.IdentityID == catalog.IdentityID{Account: name}
 		}
 	}
+	if verb == "delete" && (kind == "key" || kind == "role") { // users and accounts are deleted after their keys
+		if err := c.confirmDeletion(g, kind+" "+name, is); err != nil {
+			return err
+		}
+	}
 	return c.Administrate(g, func(ctx context.Context, admin *access.Admin) error {
 		var identity *catalog.Identity
 		var err error
@@ -231,6 +237,9 @@ func (c *identityChangeCommand) Run(g *cli.Global, selected *kong.Context) error
 				i.Disabled = verb == "disable"
 				return nil
 			})
+			if err == nil && identity.Disabled { // afterwards, because a stolen key must end at once
+				warnOfUse(ctx, g, admin, identity)
+			}
 		} else if identity, err = find(ctx, admin, kind+" "+name, is); err == nil {
 			err = admin.Client.DeleteIdentity(ctx, identity.IdentityID)
 		}

@@ -234,6 +234,7 @@ func (c *deadLetterRedriveCommand) Run(g *cli.Global, selected *kong.Context, d 
 	if c.Rate != 0 {
 		input.MaxNumberOfMessagesPerSecond = &c.Rate
 	}
+	c.notePausedTargets(ctx, g, connection)
 	r := redrive{tasks: connection, clock: host.Clock, progress: cli.NewLive(g.Stderr), queue: c.Queue}
 	line, err := r.run(ctx, input, c.Detach)
 	if err != nil {

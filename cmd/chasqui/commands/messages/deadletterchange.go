@@ -136,13 +136,20 @@ func (c *deadLetterRedriveCommand) moveChanged(
 		moves, stay = m.returns.result()
 	}
 	followed, reached := 0, []string(nil)
+	var consumed []*move
 	for _, one := range moves {
-		followed, reached = followed+len(one.sent), append(reached, access.QueueName(*one.to))
+		reached = append(reached, access.QueueName(*one.to))
+		if !notePause(ctx, g, connection, one.to) {
+			followed, consumed = followed+len(one.sent), append(consumed, one)
+		}
+	}
+	if line.Moved == 0 {
+		notePause(ctx, g, connection, m.from)
 	}
 	line.To = cmp.Or(strings.Join(reached, ", "), strings.Join(targets, ", "))
 	text := fmt.Sprintf("moved %d to %s", line.Moved, line.To)
-	if err == nil && line.Moved > 0 && !c.Detach && known {
-		err = c.follow(ctx, g, moves, line)
+	if err == nil && followed > 0 && !c.Detach && known {
+		err = c.follow(ctx, g, consumed, line)
 		switch {
 		case line.Dead != nil && *line.Dead > 0:
 			err = errors.Join(
