@@ -143,7 +143,7 @@ func TestTheWorstIsSaidFirst(t *testing.T) {
 				return strings.HasPrefix(said, trouble.says)
 			}
 			require.Eventually(t, says, 3*trouble.within, 100*time.Millisecond)
-			require.Contains(t, command(t, c, "status"), "\n"+trouble.says)
+			require.Contains(t, "\n"+command(t, c, "status"), "\n"+trouble.says)
 			end()
 			eventually(t, "all is well afterwards", func() bool { return trouble.stays || allIsWell() })
 		})

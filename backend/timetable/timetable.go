@@ -27,15 +27,15 @@ var errNever = errors.New("there is no such time in the next five years")
 // time that passes.
 func Next(expression, zone string, after time.Time) (time.Time, error) {
 	if strings.Contains(expression, "TZ=") {
-		return time.Time{}, errors.New("the time zone is no part of the cron expression")
+		return time.Time{}, errors.New("the time zone is not part of the cron expression")
 	}
 	rule, err := parse(expression)
 	if err != nil {
-		return time.Time{}, fmt.Errorf("%q is no cron expression: %w", expression, err)
+		return time.Time{}, fmt.Errorf("%q is not a cron expression: %w", expression, err)
 	}
 	location, err := time.LoadLocation(zone)
 	if err != nil || zone != "UTC" && !area.MatchString(zone) {
-		return time.Time{}, fmt.Errorf("%q is no time zone such as Europe/Berlin", zone)
+		return time.Time{}, fmt.Errorf("%q is not a time zone such as Europe/Berlin", zone)
 	}
 	next := after.In(location)
 	if spec, ok := rule.(*cron.SpecSchedule); !ok {

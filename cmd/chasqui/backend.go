@@ -30,7 +30,7 @@ type backendCommand struct {
 	Managers     []cli.Address `help:"RPC addresses of the managers of this host's cell; none in the first cell." placeholder:"HOST:PORT"`
 	Data         string        `help:"Data folder. Each host needs its own." required:"" type:"path" placeholder:"DIR"`
 	Zone         string        `help:"Data center of this host." default:"local"`
-	MaxMemory    *int64        `help:"MiB for messages; 0: no limit. Long backlogs go to the disk when half is used, and the largest queues refuse sends near the limit. Default: half of the machine's or container's memory beyond 768 MiB, 8192 at most."`
+	MaxMemory    *int64        `help:"${maxMemory}"`
 	ApplyLog     bool          `help:"Log every command that this host applies, without bodies, for audits. A few hundred bytes each."`
 	backlogFlags `embed:""`
 	replicaFlags `embed:""`

@@ -45,7 +45,7 @@ func TestABackupIsRestoredOnOtherHosts(t *testing.T) {
 	require.Contains(t, runCommand(t, "msg receive steps.fifo -n 2"), "1", "and it is in flight")
 	folder := filepath.Join(t.TempDir(), "monday")
 	made := runCommand(t, "backup "+folder+" --data "+first.Data)
-	require.Contains(t, made, " of 11 queues are in "+folder)
+	require.Contains(t, made, " of 11 queues in "+folder)
 	require.Contains(t, runCommand(t, "backup "+folder+" --data "+first.Data), "is not empty")
 	require.Contains(t, runCommand(t, "restore "+folder+" --early --data "+first.Data), "the installation has queues")
 	require.Contains(t, runCommand(t, "restore "+folder+" --early --again --data "+first.Data),
@@ -61,11 +61,11 @@ func TestABackupIsRestoredOnOtherHosts(t *testing.T) {
 	s = start(t, second.Listen, second.run)
 	t.Setenv("CHASQUI_ENDPOINT", "http://"+second.Listen)
 	restored := runCommand(t, "restore "+folder+" --early --data "+second.Data)
-	require.Contains(t, restored, " messages are in 11 queues")
+	require.Contains(t, restored, " messages in 11 queues")
 	require.Contains(t, restored, "/clicks is empty")
 	require.Contains(t, restored, "/empty has no source any more")
 	require.Contains(t, runCommand(t, "restore "+folder+" --early --again --data "+second.Data),
-		regexp.MustCompile(`\d+ messages are in 11 queues`).FindString(restored), "they are not stored again")
+		regexp.MustCompile(`\d+ messages in 11 queues`).FindString(restored), "they are not stored again")
 	later := filepath.Join(t.TempDir(), "tuesday")
 	require.Contains(t, runCommand(t, "backup "+later+" --data "+second.Data), " of 11 queues")
 	require.Contains(t, runCommand(t, "restore "+later+" --early --again --data "+second.Data),
@@ -138,7 +138,7 @@ func TestABackupIsCheckedWithoutACluster(t *testing.T) {
 
 	said := check(0)
 	for _, want := range []string{
-		"3 messages, 2 queues, 1 topics, 1 subscriptions", "not verified", "the keyring that was in use",
+		"3 messages, 2 queues, 1 topic, 1 subscription", "not verified", "the keyring that was in use",
 		"--kms alias/orders=", "--push-allow for " + server + "\n", "all of it can be restored",
 		"the versions of alias/orders that were in use then",
 	} {
@@ -206,7 +206,7 @@ func TestABackupGoesFromShardsToCellsAndBack(t *testing.T) {
 	require.NoError(t, os.WriteFile(filepath.Join(cells.Data, keyringFile), keyring, 0o600))
 	s = start(t, cells.Listen, cells.run)
 	t.Setenv("CHASQUI_ENDPOINT", "http://"+cells.Listen)
-	require.Contains(t, runCommand(t, "restore "+first+" --early --data "+cells.Data), "32 messages are in 4 queues")
+	require.Contains(t, runCommand(t, "restore "+first+" --early --data "+cells.Data), "restored 32 messages in 4 queues")
 	for _, queue := range queues {
 		require.Equal(t, 8+1, lines(queue), queue)
 	}
@@ -221,7 +221,7 @@ func TestABackupGoesFromShardsToCellsAndBack(t *testing.T) {
 	t.Setenv("CHASQUI_ENDPOINT", "http://"+again.Listen)
 	restored := runCommand(t, "restore "+second+" --early --data "+again.Data)
 	require.Contains(t, restored, "/log: an installation with shards (--shards) has no logs")
-	require.Contains(t, restored, "32 messages are in 4 queues")
+	require.Contains(t, restored, "restored 32 messages in 4 queues")
 	for _, queue := range queues {
 		require.Equal(t, 8+1, lines(queue), queue)
 	}

@@ -164,7 +164,7 @@ func misspeltVariables(app *kong.Node) (found []error) {
 			continue
 		}
 		if meant := cli.Nearest(name, settings); meant != "" {
-			found = append(found, fmt.Errorf("the variable %s is no setting, did you mean %s?", variable, variableOf(meant)))
+			found = append(found, fmt.Errorf("the variable %s is not a setting, did you mean %s?", variable, variableOf(meant)))
 		}
 	}
 	return found

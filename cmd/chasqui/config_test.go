@@ -22,10 +22,10 @@ func TestConfigCheckShowsAllMistakes(t *testing.T) {
 	}{
 		{"no mistake", "log-level: debug\nserve: {data: d, hosts: [a, b, c]}", nil},
 		{"names", "sluts: 5\nbackend: {max-memroy: 3, zone: b}\nqueue: {ls: {endpiont: x}}", []string{
-			`"sluts" is no flag of any command, did you mean "slots"?`,
-			`"max-memroy" is no flag of the command "backend", below which it stands, did you mean "max-memory"?`,
+			`"sluts" is not a flag of any command, did you mean "slots"?`,
+			`"max-memroy" is not a flag of the command "backend", below which it stands, did you mean "max-memory"?`,
 			`did you mean "endpoint"?`}},
-		{"a name like no other", "colour: blue", []string{`"colour" is no flag of any command`}},
+		{"a name like no other", "colour: blue", []string{`"colour" is not a flag of any command`}},
 		{"a command's name", "bakcend: {zone: a}", []string{`did you mean "backend"?`}},
 		{"values", "slots: many\nbackend: {heartbeat: soon}", []string{`slots: expected a valid 64 bit int but got "many"`,
 			"heartbeat: "}},
@@ -77,7 +77,7 @@ func TestMisspeltVariables(t *testing.T) {
 				require.Empty(t, warning.String())
 				return
 			}
-			says := fmt.Sprintf("the variable %s is no setting, did you mean %s?", name, meant)
+			says := fmt.Sprintf("the variable %s is not a setting, did you mean %s?", name, meant)
 			require.Equal(t, "chasqui: warning: "+says+"\n", warning.String())
 			for command, code := range map[string]int{"dev": cli.ExitMisconfigured, "config check": cli.ExitMisused} {
 				err := run(strings.Fields(command), io.Discard, io.Discard, nil)

@@ -104,7 +104,7 @@ func checkFlag(n *kong.Node, flags []*kong.Flag, name string, value any, of stri
 	for _, child := range n.Children {
 		known = append(known, child.Name)
 	}
-	err := fmt.Errorf("%q is no flag %s", name, of)
+	err := fmt.Errorf("%q is not a flag %s", name, of)
 	if meant := cli.Nearest(name, known); meant != "" {
 		err = fmt.Errorf("%w, did you mean %q?", err, meant)
 	}

@@ -66,7 +66,7 @@ func (c *examCommand) Run(g *cli.Global) error {
 // newSystem returns an empty system whose clients are examined.
 func (c *examCommand) newSystem(examined *exam.Exam) (testrun.System, error) {
 	system := new(devCommand) // with its defaults, whatever the variables for servers say
-	if err := kong.ApplyDefaults(system, cli.Durations()); err != nil {
+	if err := kong.ApplyDefaults(system, cli.Durations(), longHelp()); err != nil {
 		return testrun.System{}, fmt.Errorf("settings of a system: %w", err)
 	}
 	system.Listen, system.Data, system.Admin, system.AccessLog = "", "", "127.0.0.1:0", "off"

@@ -42,6 +42,7 @@ func TestAnExamEndsWithTheCodeOfTheTestsOrOfAFault(t *testing.T) {
 			[ -z "$AWS_PROFILE" ] && exit 8`: {8, "nothing was examined there", "testsuites"},
 		"true":                        {3, "does --queue name the one that the tests use?", "testsuites"},
 		self + "^TestConsumerInTime$": {0, "no fault is proven", `skipped="5"`},
+		self + "^TestConsumerInTime$ && exit 5": {5, "orders: the tests failed, but", "testsuites"},
 		self + "^TestConsumerThatIsLate$": {1, "What helps: Give the queue a visibility timeout",
 			`<failure message="A consumer received message 1 at`},
 	} {
@@ -103,7 +104,7 @@ func findsTheStory(t *testing.T, messages int, flags ...string) (folder string) 
 	require.NotNil(t, named, "%s", said)
 	details, err := os.ReadFile(string(named[1]))
 	require.NoError(t, err)
-	for _, detail := range []string{"What they met", " s  no surprise"} {
+	for _, detail := range []string{"What was examined", " s  no surprise"} {
 		require.Contains(t, string(details), detail)
 		require.NotContains(t, string(said), detail)
 	}

@@ -89,7 +89,7 @@ func run(args []string, stdout, stderr io.Writer, exit func(int)) error {
 				strings.Join(meant, ", "))
 		}
 		if meant := swapped(command, args); meant != "" {
-			return cli.Misused("%w: is %s meant?", err, meant)
+			return cli.Misused("%w: did you mean %s?", err, meant)
 		}
 		return misused(command, fmt.Errorf("%w (see: chasqui %s--help)", err,
 			strings.Join(append(wordsOf(command), ""), " ")))
@@ -151,6 +151,7 @@ func newParser(line *commandLine, exit func(int)) (*kong.Kong, error) {
 	parser, err := kong.New(line,
 		kong.Name("chasqui"),
 		kong.Description(description),
+		longHelp(),
 		kong.UsageOnError(),
 		kong.Help(printHelp),
 		kong.ConfigureHelp(helpOptions),
@@ -174,4 +175,18 @@ func newParser(line *commandLine, exit func(int)) (*kong.Kong, error) {
 	}
 	readVariables(parser.Model.Node)
 	return parser, nil
+}
+
+// longHelp returns help texts that are too long for the tags of their flags, which cannot be split into lines.
+func longHelp() kong.Vars {
+	const paths = "/livez, /readyz, /servingz, /metrics and /debug/pprof/"
+	return kong.Vars{
+		"adminPaths": paths,
+		"firstAdmin": "Address of " + paths + " of the first frontend; chasqui status shows the others.",
+		"admin": "Address of /livez, /readyz, /servingz, /metrics, /metrics/queues and, for this machine only, " +
+			"/debug/pprof/; off if empty. Keep it in your own network.",
+		"maxMemory": "MiB for messages; 0: no limit. Long backlogs go to the disk when half is used, and the largest " +
+			"queues refuse sends near the limit. Default: half of the machine's or container's memory beyond" +
+			" 768 MiB, 8192 at most.",
+	}
 }

@@ -218,7 +218,7 @@ func (c *frontendCommand) start(g *cli.Global, p *role, keyring *encryption.Keyr
 		if err := cache.Refresh(ctx); err != nil {
 			return false, err.Error()
 		}
-		return true, fmt.Sprintf("knows %d slots", len(cache.Slots()))
+		return true, "knows " + cli.Count(len(cache.Slots()), "slot")
 	})
 	vitals := vitalsOf(nil)
 	p.host.Problems.ShowNoticesIf(func() bool { return cache.Level() >= feature.HealthNotices })

@@ -132,7 +132,7 @@ func TestTheEndOfAMoveWithMarkers(t *testing.T) {
 	shown := runCommand(t, "move")
 	require.Regexp(t, `held.fifo .* if the old queue has only markers`, shown)
 	require.Regexp(t, `denied.fifo .* Until then: denied`, shown)
-	require.Regexp(t, `^ended +empty.fifo\ngoes on +held.fifo +the old queue has messages that are no markers.*\n`+
+	require.Regexp(t, `^ended +empty.fifo\ngoes on +held.fifo +the old queue has messages that are not markers.*\n`+
 		`goes on +used.fifo +the old queue has messages or markers.*\nended +denied.fifo\n`,
 		runCommand(t, "move end empty.fifo held.fifo used.fifo denied.fifo"))
 }
@@ -289,7 +289,7 @@ func TestQueuesMoveWhileTheyAreUsed(t *testing.T) {
 
 	// The way back.
 	does("msg send orders -c new back")
-	require.Regexp(t, `^goes back +orders +1 messages are left here`,
+	require.Regexp(t, `^goes back +orders +1 message left here`,
 		does("move back orders --to old -c new --key-file="+key))
 	require.Eventually(t, func() bool {
 		return strings.Contains(does("msg receive orders -c old --wait 20s --delete"), "back")

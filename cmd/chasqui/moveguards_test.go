@@ -159,7 +159,7 @@ func TestTheWayBackKeepsTheOrder(t *testing.T) {
 			said: "may be older than those at the old queue"},
 		{flags: "--fifo", here: attributes{visible: "2", age: "600"}, said: "or repeat the command in"},
 		{said: "repeat the command with --fifo"},
-		{flags: "--fifo", here: attributes{inFlight: "1", age: "1"}, said: "consumers here hold 1 messages"},
+		{flags: "--fifo", here: attributes{inFlight: "1", age: "1"}, said: "consumers here hold 1 message."},
 		{flags: "--fifo", here: attributes{source: "u"}},
 		{flags: "--fifo", here: attributes{source: "u", delayed: "1"}, old: attributes{inFlight: "2"}},
 		{flags: "--fifo", here: attributes{source: "u", visible: "1", age: "1"}, old: attributes{inFlight: "2"},

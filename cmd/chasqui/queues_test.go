@@ -32,7 +32,7 @@ func TestMistakesInDeclaredQueuesAreFoundBeforeTheStart(t *testing.T) {
 	config := writeConfig(t, "dev:\n  queues:\n    orders:\n      visibiltyTimeout: 60s\n")
 	_, err := parse(t, "dev", "--config="+config)
 	require.EqualError(t, err,
-		"--config "+config+": queues: orders: visibiltyTimeout: a queue has no such setting: is visibilityTimeout meant?")
+		"--config "+config+": queues: orders: visibiltyTimeout: a queue has no such setting: did you mean visibilityTimeout?")
 }
 
 // TestSystemsHaveTheirQueuesFromTheStart also where the way to the service is not plain: it asks for a signature and

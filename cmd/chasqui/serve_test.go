@@ -305,7 +305,7 @@ func TestServeSaysWhatIsMissing(t *testing.T) {
 		"make a token with \"chasqui host invite --found\"")
 	require.ErrorContains(t, serve("--hosts=127.0.0.1,127.0.0.2,127.0.0.3", "--self=127.0.0.4"),
 		"chasqui host invite 127.0.0.4 --role all")
-	require.ErrorContains(t, serve("--hosts=127.0.0.1,127.0.0.2,127.0.0.3", "--join=x"), "this is no token")
+	require.ErrorContains(t, serve("--hosts=127.0.0.1,127.0.0.2,127.0.0.3", "--join=x"), "this is not a token")
 	_, port, _ := net.SplitHostPort(freeAddress(t))
 	require.ErrorContains(t, serve("--hosts=a,b,c", "--self=a", "--listen=localhost:"+port),
 		"Leave the name out (--listen :"+port+"), or give the IP address")

@@ -98,7 +98,7 @@ func TestOnATerminal(t *testing.T) {
 		"msg send order x": "orders", "queue set orders --attribute=VisiblityTimeout=3": "VisibilityTimeout",
 	} {
 		err := run(strings.Fields(command), io.Discard, io.Discard, nil)
-		require.ErrorContains(t, err, "is "+meant+" meant?")
+		require.ErrorContains(t, err, "did you mean "+meant+"?")
 	}
 	settings := shown("", "queue", "show", "orders")
 	require.Regexp(t, "MessageRetentionPeriod +4d\n", settings)
@@ -147,7 +147,7 @@ func TestOnATerminal(t *testing.T) {
 	for _, c := range []struct{ command, first string }{
 		{"status --watch", fmt.Sprintf("\x1b[32m2 queues; version (devel); level %d; the cluster is healthy\x1b[0m\x1b[K\r\n",
 			level.Newest)},
-		{"top", "1 queues by rate; messages: 1 visible, 0 in flight, 0 delayed\x1b[K\r\n"},
+		{"top", "1 queue by rate; messages: 1 visible, 0 in flight, 0 delayed\x1b[K\r\n"},
 	} {
 		keys, program := openTerminal(t, 120)
 		screen := readScreen(keys)
@@ -156,7 +156,7 @@ func TestOnATerminal(t *testing.T) {
 		require.NoError(t, command.Start())
 		require.Eventually(t, func() bool { return strings.Count(screen.String(), c.first) == 2 }, patience,
 			10*time.Millisecond, "%s\n%s", c.command, screen)
-		require.Regexp(t, `\x1b\[13AAll hosts are well|\x1b\[4A1 queues`, screen.String(),
+		require.Regexp(t, `\x1b\[13AAll hosts are well|\x1b\[4A1 queue`, screen.String(),
 			"the second is written over the first")
 		require.NoError(t, command.Process.Signal(os.Interrupt))
 		require.NoError(t, command.Wait(), c.command)

@@ -194,7 +194,8 @@ func (c *tlsCommand) start(g *cli.Global, p *role) (proxy *tlsproxy.Proxy, addre
 	}
 	p.serve(address, func(context.Context) (bool, string) {
 		connections, ends := proxy.Status()
-		return true, fmt.Sprintf("%d connections; the certificate ends at %s", connections, ends.UTC().Format(time.DateOnly))
+		return true, fmt.Sprintf("%s; the certificate ends on %s", cli.Count(connections, "connection"),
+			ends.UTC().Format(time.DateOnly))
 	})
 	p.host.Log.Info("TLS proxy serves", "address", address)
 	return proxy, address, nil

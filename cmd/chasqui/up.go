@@ -17,7 +17,7 @@ import (
 type upCommand struct {
 	Data      string `help:"Folder for the data, logs and cluster.json of the cluster." default:"./data" type:"path"`
 	Listen    string `help:"Address that clients use." default:"127.0.0.1:9324"`
-	Admin     string `help:"Address of /livez, /readyz, /servingz, /metrics and /debug/pprof/ of the first frontend; chasqui status shows the others." default:"127.0.0.1:9325"`
+	Admin     string `help:"${firstAdmin}" default:"127.0.0.1:9325"`
 	Balancers int    `help:"Balancers, 1 or 2." default:"2"`
 	Frontends int    `help:"Frontends." default:"2"`
 	Metadata  int    `help:"Metadata hosts; 3 survive the loss of 1. Fixed when the cluster is made." default:"3"`

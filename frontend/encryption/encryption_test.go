@@ -117,8 +117,8 @@ func TestParseShowsNoKeys(t *testing.T) {
 		"":                                "does not begin with",
 		fileHead + "\n":                   "does not begin with",
 		"chasqui keyring 2\n" + key:       "does not begin with",
-		fileHead + "\n" + key + "\nx\n":   "line 3 is no key",
-		fileHead + "\n" + key[:40] + "\n": "line 2 is no key",
+		fileHead + "\n" + key + "\nx\n":   "line 3 is not a key",
+		fileHead + "\n" + key[:40] + "\n": "line 2 is not a key",
 		fileHead + strings.Repeat("\n"+key, keysMax+1): "17 keys, at most 16",
 	} {
 		_, err := Parse(text)

@@ -111,7 +111,7 @@ func Parse(text string) (*Keyring, error) {
 		}
 		key, err := base64.StdEncoding.DecodeString(strings.TrimSpace(line))
 		if err != nil || len(key) != keyBytes {
-			return nil, fmt.Errorf("line %d is no key of %d bytes in base64", i+2, keyBytes)
+			return nil, fmt.Errorf("line %d is not a key of %d bytes in base64", i+2, keyBytes)
 		}
 		keys = append(keys, [keyBytes]byte(key))
 	}

@@ -162,7 +162,7 @@ func Import(name, content, passphrase string) (*Keyring, error) {
 	head, rest, _ := strings.Cut(strings.TrimSpace(content), "\n")
 	data, err := base64.StdEncoding.DecodeString(strings.TrimSpace(rest))
 	if strings.TrimSpace(head) != copyHead || err != nil || len(data) < saltBytes {
-		return nil, fmt.Errorf("%s is no copy that chasqui keyring export has made", name)
+		return nil, fmt.Errorf("%s is not a copy that chasqui keyring export has made", name)
 	}
 	cipher, err := cipherOf(passphrase, data[:saltBytes])
 	if err != nil {

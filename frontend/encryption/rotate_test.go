@@ -72,7 +72,7 @@ func TestACopyNeedsItsPassphrase(t *testing.T) {
 	_, err = Import("copy", text, "battery staple")
 	require.ErrorContains(t, err, "does not open")
 	_, err = Import("keyring", k.text(), "correct horse")
-	require.ErrorContains(t, err, "no copy")
+	require.ErrorContains(t, err, "not a copy")
 }
 
 func TestAFileThatIsTooLongIsRefusedWhole(t *testing.T) {

@@ -47,7 +47,7 @@ const (
 func Parse(text string) (Field, error) {
 	name, value, found := strings.Cut(text, "=")
 	if !found || name == "" {
-		return Field{}, fmt.Errorf("%q is no field: give NAME=VALUE, such as currency=CHF or customer.country=CH", text)
+		return Field{}, fmt.Errorf("%q is not a field: give NAME=VALUE, such as currency=CHF or customer.country=CH", text)
 	}
 	return Field{name, value}, nil
 }
@@ -189,7 +189,7 @@ func set(body string, f Field, old *string) (string, error) {
 	whole := strings.TrimRight(body, " \t\r\n")
 	switch {
 	case !isJSON || !strings.HasSuffix(whole, "}"):
-		return "", errors.New("the body is no JSON object")
+		return "", errors.New("the body is not a JSON object")
 	case !missing:
 		return changed.String() + body[done:], nil
 	case strings.Contains(f.Name, "."):

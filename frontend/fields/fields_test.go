@@ -94,7 +94,7 @@ func TestSetChangesNothingElse(t *testing.T) {
 	}
 	for _, body := range []string{"", "hello", "[1]", `{"a":1`, `"}"`} {
 		_, err := set(body, Field{"b", "1"}, nil)
-		require.ErrorContains(t, err, "no JSON object", body)
+		require.ErrorContains(t, err, "not a JSON object", body)
 	}
 	_, err := set("{}", Field{"a.b", "1"}, nil)
 	require.ErrorContains(t, err, "has no field a.b")

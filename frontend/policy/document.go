@@ -107,7 +107,7 @@ func Compact(text string, kind Kind) (string, error) {
 	}
 	var compact bytes.Buffer
 	if !strings.HasPrefix(strings.TrimSpace(text), "{") {
-		return "", errors.New("it is no JSON object")
+		return "", errors.New("it is not a JSON object")
 	}
 	if err := json.Compact(&compact, []byte(text)); err != nil {
 		return "", fmt.Errorf("it is not JSON: %w", err)

@@ -333,7 +333,7 @@ func readPrincipals(value any) ([]principal, error) {
 					return nil, fmt.Errorf("%q is of another partition: write %s", text, local)
 				}
 				if !ok {
-					return nil, fmt.Errorf("%q is no account, root, user or role", text)
+					return nil, fmt.Errorf("%q is not an account, root, user or role", text)
 				}
 				principals = append(principals, p)
 			}

@@ -191,7 +191,7 @@ func TestParseRefusesWhatItDoesNotKnow(t *testing.T) {
 		`{"Effect":"Deny","Action":"*"}`:                                  "Principal or a NotPrincipal",
 		`{"Effect":"Allow","NotPrincipal":"*","Action":"*"}`:              "for a Deny only",
 		`{"Effect":"Allow","Principal":{"AWS":` +
-			`"arn:aws:iam::111122223333:user/*"},"Action":"*"}`: "is no account, root, user or role",
+			`"arn:aws:iam::111122223333:user/*"},"Action":"*"}`: "is not an account, root, user or role",
 		`{"Effect":"Allow","Principal":{"Friends":"*"},"Action":"*"}`:  `kind "Friends"`,
 		`{"Effect":"Allow","Principal":"*","Action":"*","Except":"x"}`: `no element "Except"`,
 		`{"Effect":"Allow","Principal":"*","Action":"*",` +

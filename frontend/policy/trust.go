@@ -81,7 +81,7 @@ func (s *statement) checkTrust() error {
 		account, name, ok := strings.Cut(strings.TrimPrefix(p.provider, "arn:aws:iam::"), providerPrefix)
 		switch {
 		case p.provider != "" && (!ok || !isAccount(account) || name == "" || strings.Contains(name, "://")):
-			return fmt.Errorf("%q is no issuer: give one as %s", p.provider,
+			return fmt.Errorf("%q is not an issuer: give one as %s", p.provider,
 				ProviderARN("111122223333", "token.actions.githubusercontent.com"))
 		case s.allow && p.everybody:
 			return errors.New("a trust policy must not allow everybody")

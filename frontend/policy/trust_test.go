@@ -74,7 +74,7 @@ func TestATrustPolicyMustNotLetStrangersIn(t *testing.T) {
 		federated(`,"Condition":{"StringEquals":{"A.B/c:SUB":"x"}}`):                  "",
 		`"Action":"sts:AssumeRole","Principal":"*"`:                                   "must not allow everybody",
 		`"Action":"sts:AssumeRole","Principal":{"AWS":"*"}`:                           "must not allow everybody",
-		`"Action":"sts:AssumeRole","Principal":{"Federated":"a.b"}`:                   "is no issuer",
+		`"Action":"sts:AssumeRole","Principal":{"Federated":"a.b"}`:                   "is not an issuer",
 		`"Action":"sts:AssumeRole","Principal":{"AWS":"111122223333"},"Resource":"*"`: "no Resource",
 		`"Action":"sts:AssumeRole"`:                                                   "Principal",
 	} {

@@ -152,7 +152,7 @@ func (c *certificates) readAll() ([][]byte, error) {
 func (c *certificates) parse(contents [][]byte) (*certificate, error) {
 	pair, err := tls.X509KeyPair(contents[0], contents[1])
 	if err != nil {
-		return nil, fmt.Errorf("%s and %s are no certificate with its key: %w", c.files.Certificate, c.files.Key, err)
+		return nil, fmt.Errorf("%s and %s are not a certificate with its key: %w", c.files.Certificate, c.files.Key, err)
 	}
 	checks := &tls.Config{
 		Certificates: []tls.Certificate{pair},

@@ -347,7 +347,7 @@ var kinds = map[Code]kind{
 			"network of the host that is behind."},
 	StateMismatch: {severity: Critical, ofSubject: true,
 		remedy: "Keep the data folders of all replicas: a host is broken, or chasqui has a bug. " +
-			"Move the data folder of the replica that differs away, and start its host with --rejoin."},
+			"Move the data folder of the replica that differs away, and follow \"A disk is lost\" in docs/disaster.md."},
 	GroupStopped: {severity: Critical, ofSubject: true,
 		remedy: "Keep the data folders, and report the line of the host's log that names the entry. " +
 			"Nothing is lost: a version of chasqui that can apply the entry continues from it."},

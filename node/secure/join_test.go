@@ -134,7 +134,7 @@ func TestOtherHostsLetNobodyJoin(t *testing.T) {
 
 func TestDamagedTokens(t *testing.T) {
 	text := invitation(t, newParty(t, "bob"), "bob:1").String()
-	for token, says := range map[string]string{"": "this is no token", text[1:]: "this is no token",
+	for token, says := range map[string]string{"": "this is not a token", text[1:]: "this is not a token",
 		text[:len(text)-1]: "copy it as a whole", tokenPrefix: "copy it as a whole"} {
 		_, err := ParseToken(token)
 		require.ErrorContains(t, err, says)

@@ -120,15 +120,15 @@ func ParsePins(content []byte) ([]Pin, error) {
 func (p Pin) validate() error {
 	for role := range strings.SplitSeq(p.Role, "+") {
 		if !slices.Contains(roles, role) {
-			return fmt.Errorf("%q is no role: there are %s", role, strings.Join(roles, ", "))
+			return fmt.Errorf("%q is not a role: there are %s", role, strings.Join(roles, ", "))
 		}
 	}
 	if _, _, err := net.SplitHostPort(p.Address); err != nil && p.Address != NoAddress {
-		return fmt.Errorf("%q is no address: give HOST:PORT, or %s if no host connects to it", p.Address, NoAddress)
+		return fmt.Errorf("%q is not an address: give HOST:PORT, or %s if no host connects to it", p.Address, NoAddress)
 	}
 	hash, named := strings.CutPrefix(p.Fingerprint, fingerprintPrefix)
 	if sum, err := base64.RawStdEncoding.DecodeString(hash); !named || err != nil || len(sum) != 32 {
-		return fmt.Errorf("%q is no fingerprint: it begins with %s, and 43 characters follow", p.Fingerprint,
+		return fmt.Errorf("%q is not a fingerprint: it begins with %s, and 43 characters follow", p.Fingerprint,
 			fingerprintPrefix)
 	}
 	return nil

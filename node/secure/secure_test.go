@@ -283,10 +283,10 @@ func TestAFileOfPins(t *testing.T) {
 		"":                                "without a pin",
 		"# nothing\n":                     "without a pin",
 		"b-1 backend 10.0.0.1:9360\n":     "line 1 has 3 words",
-		"\nb-1 backends h:1 " + someKey:   `line 2: "backends" is no role`,
-		"b-1 backend 10.0.0.1 " + someKey: `"10.0.0.1" is no address`,
-		"b-1 backend h:1 " + someKey[:40]: "is no fingerprint",
-		"b-1 backend h:1 " + someKey[7:]:  "is no fingerprint",
+		"\nb-1 backends h:1 " + someKey:   `line 2: "backends" is not a role`,
+		"b-1 backend 10.0.0.1 " + someKey: `"10.0.0.1" is not an address`,
+		"b-1 backend h:1 " + someKey[:40]: "is not a fingerprint",
+		"b-1 backend h:1 " + someKey[7:]:  "is not a fingerprint",
 		"a backend h:1 " + someKey + "\nb backend h:2 " + someKey: "line 2: another line has this key",
 	} {
 		_, err := ParsePins([]byte(content))

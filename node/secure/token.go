@@ -74,7 +74,7 @@ func ParseToken(text string) (*Token, error) {
 	text = strings.TrimSpace(text)
 	encoded, ok := strings.CutPrefix(text, tokenPrefix)
 	if !ok || len(text) > tokenBytesMax {
-		return nil, fmt.Errorf("this is no token: one begins with %s, and \"chasqui host invite\" makes it", tokenPrefix)
+		return nil, fmt.Errorf("this is not a token: tokens begin with %s, and come from chasqui host invite", tokenPrefix)
 	}
 	b, err := base64.RawURLEncoding.DecodeString(encoded)
 	if err != nil || len(b) < tokenSumBytes || !bytes.Equal(b[len(b)-tokenSumBytes:], binary.BigEndian.AppendUint32(nil,

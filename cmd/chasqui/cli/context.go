@@ -126,7 +126,7 @@ func (c *Contexts) Load(name string) (*Context, error) {
 	}
 	context := &Context{}
 	if err := json.Unmarshal(content, context); err != nil {
-		return nil, fmt.Errorf("context %s: the file is no JSON: delete it with \"chasqui context delete %[1]s\": %w", name,
+		return nil, fmt.Errorf("context %s: the file is not JSON: delete it with \"chasqui context delete %[1]s\": %w", name,
 			err)
 	}
 	return context, nil

@@ -22,10 +22,11 @@ func ParseDuration(text string) (time.Duration, error) {
 	}
 	d, err := time.ParseDuration(text)
 	if _, meant := time.ParseDuration(text + "s"); err != nil && meant == nil {
-		return 0, fmt.Errorf("%q is no duration: is %ss meant?", text, text)
+		return 0, fmt.Errorf("%q is not a duration: did you mean %ss?", text, text)
 	}
 	if err != nil {
-		return 0, fmt.Errorf("%q is no duration: give one such as 20s, 5m, 1h30m or 14d; a bare number is of seconds", text)
+		return 0, fmt.Errorf("%q is not a duration: give one such as 20s, 5m, 1h30m or 14d; a bare number is of seconds",
+			text)
 	}
 	return d, nil
 }

@@ -89,7 +89,7 @@ func ReadJSON(g *Global, what, path string) ([]byte, error) {
 	decoder := jsontext.NewDecoder(bytes.NewReader(text))
 	_, err = decoder.ReadValue()
 	if wrong := (*jsontext.SyntacticError)(nil); errors.As(err, &wrong) {
-		err = fmt.Errorf("line %d: this is no valid JSON: %w", lineAt(text, int(wrong.ByteOffset)), wrong.Err)
+		err = fmt.Errorf("line %d: this is not valid JSON: %w", lineAt(text, int(wrong.ByteOffset)), wrong.Err)
 	} else if rest := bytes.TrimLeft(text[decoder.InputOffset():], " \t\r\n"); err == nil && len(rest) > 0 {
 		err = fmt.Errorf("line %d: more follows after the JSON document", lineAt(text, len(text)-len(rest)))
 	}

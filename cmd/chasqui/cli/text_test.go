@@ -102,8 +102,8 @@ func TestNoPartOfAJSONFileIsDropped(t *testing.T) {
 	for text, says := range map[string]string{
 		"\uFEFF \r\n":           "--file -: the file is empty",
 		"{}\n\n{}":              "line 3: more follows",
-		"{\"a\": 1,\n\"a\": 2}": "line 2: this is no valid JSON: duplicate",
-		"{\"a\":\n":             "this is no valid JSON",
+		"{\"a\": 1,\n\"a\": 2}": "line 2: this is not valid JSON: duplicate",
+		"{\"a\":\n":             "this is not valid JSON",
 	} {
 		_, err := ReadJSON(&Global{Stdin: strings.NewReader(text)}, "--file", StandardInput)
 		require.ErrorContains(t, err, says, text)

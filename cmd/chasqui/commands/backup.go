@@ -59,8 +59,8 @@ func (c *backupCommand) Run(g *cli.Global) error {
 				fmt.Fprintln(g.Stderr, "until the cluster's level has risen, a backup is like those of the earlier version: "+
 					"it is not signed, and has no accounts and access keys")
 			}
-			text := fmt.Sprintf("%d messages of %d queues are in %s; keep a copy of the keyring elsewhere", made.Messages,
-				made.Queues, c.To)
+			text := fmt.Sprintf("saved %s of %s in %s; keep a copy of the keyring elsewhere",
+				cli.Count(made.Messages, "message"), cli.Count(made.Queues, "queue"), c.To)
 			if err := cli.Show(g.Stdout, c.Output, made, nil, [][]string{{text}}); err != nil || made.Lacks == nil {
 				return err
 			}

@@ -25,7 +25,7 @@ type restoreCommand struct {
 	Again      bool `help:"Continue an interrupted or incomplete restore. A take-over that has begun continues without --take-over being given again."`
 	Early      bool `help:"Do not wait for the backup's deduplication window to end. A retried send may be stored twice."`
 	AtMostOnce bool `help:"Also restore messages of at-most-once queues, which may have been delivered since the backup."`
-	AcceptLoss bool `help:"Open queues without the messages of damaged files, or that do not fit, and go on without queues that cannot be created."`
+	AcceptLoss bool `help:"Go on without messages that are damaged or do not fit, and queues that cannot be created."`
 
 	Check      bool   `help:"Only read the backup, without a cluster, and show what it contains and needs."`
 	SignedWith string `help:"Keyring with which --check verifies the signature." type:"path" placeholder:"FILE"`
@@ -128,7 +128,7 @@ func (c *restoreCommand) show(g *cli.Global, done *backup.RestoreResult) error {
 	say(done.Unfetched, "has no source any more; give it its ChasquiSourceUrl again when you want that. FIFO messages "+
 		"that waited for the source wait until you set that attribute, to its address or to nothing")
 	say(done.Unfed, "gets no messages any more; they wait until you subscribe it again")
-	text := fmt.Sprintf("%d messages are in %d queues", done.Messages, done.Queues)
+	text := fmt.Sprintf("restored %s in %s", cli.Count(done.Messages, "message"), cli.Count(done.Queues, "queue"))
 	if err := cli.Show(g.Stdout, c.Output, map[string]any{
 		"messages": done.Messages, "queues": done.Queues, "identities": done.Identities, "failures": done.Failures,
 		"emptied": done.Emptied, "unpushed": done.Unpushed, "unfed": done.Unfed, "ended": done.Ended,
@@ -144,7 +144,8 @@ func (c *restoreCommand) show(g *cli.Global, done *backup.RestoreResult) error {
 	if done.Full && !c.AcceptLoss {
 		advice += ". If the hosts cannot get more room, --accept-loss opens the queues without their messages"
 	}
-	return cli.Incomplete("%d parts of the backup are not restored whole. %s", len(done.Failures), advice)
+	return cli.Incomplete("%s of the backup could not be restored whole. %s",
+		cli.Count(len(done.Failures), "part"), advice)
 }
 
 func sayFailures(g *cli.Global, failures []backup.Failure) {
@@ -200,7 +201,7 @@ func (c *restoreCommand) check(g *cli.Global) error {
 	case c.TakeOver && !found.Signed && found.Keyring:
 		return errors.New("the backup is not signed, so it cannot be restored with --take-over")
 	case !found.Restorable:
-		return cli.Incomplete("%d parts of the backup cannot be restored whole", len(found.Failures))
+		return cli.Incomplete("%s of the backup cannot be restored whole", cli.Count(len(found.Failures), "part"))
 	}
 	return nil
 }
@@ -217,9 +218,10 @@ func (c *checked) rows() [][]string {
 	}
 	rows := [][]string{
 		{"made", c.Began.Format(time.RFC3339)},
-		{"has", fmt.Sprintf("%d messages, %d queues, %d topics, %d subscriptions", c.Messages, c.Queues, c.Topics,
-			c.Subscriptions)},
-		{"", fmt.Sprintf("%d accounts, %d users, %d roles, %d access keys", c.Accounts, c.Users, c.Roles, c.AccessKeys)},
+		{"has", fmt.Sprintf("%s, %s, %s, %s", cli.Count(c.Messages, "message"), cli.Count(c.Queues, "queue"),
+			cli.Count(c.Topics, "topic"), cli.Count(c.Subscriptions, "subscription"))},
+		{"", fmt.Sprintf("%s, %s, %s, %s", cli.Count(c.Accounts, "account"), cli.Count(c.Users, "user"),
+			cli.Count(c.Roles, "role"), cli.Count(c.AccessKeys, "access key"))},
 		{"signature", signature},
 	}
 	need := func(format string, values ...string) {

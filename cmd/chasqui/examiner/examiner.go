@@ -175,6 +175,7 @@ func (x *examination) examine(ctx context.Context, examined *exam.Exam, local *c
 	failed := testrun.Run(tests)
 	x.took = time.Since(began)
 	report := examined.Report()
+	report.TestsFailed = failed != nil
 	first := runOf(examined, failed != nil)
 	text := exam.Summary(report)
 	if len(report.Queues) > 0 {

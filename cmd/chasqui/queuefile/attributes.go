@@ -93,7 +93,7 @@ func (a attribute) usual(fifo bool) string {
 func hint(given string, names []string) string {
 	slices.Sort(names)
 	if best := cli.Nearest(given, names); best != "" {
-		return fmt.Sprintf(": is %s meant?", best)
+		return fmt.Sprintf(": did you mean %s?", best)
 	}
 	return ". There are: " + strings.Join(names, ", ")
 }
@@ -195,7 +195,7 @@ func size(text string) (int, error) {
 			return int(n * float64(sizes[found[2]])), nil
 		}
 	}
-	return 0, fmt.Errorf("%q is no size: write 262144, 256K or 1M", text)
+	return 0, fmt.Errorf("%q is not a size: write 262144, 256K or 1M", text)
 }
 
 // document reads an attribute that is JSON. It can be written as YAML too.
@@ -205,7 +205,7 @@ func document(value any) (string, error) {
 		return read, nil
 	}
 	if _, isMap := value.(map[string]any); !isMap {
-		return "", errors.New("this is no JSON")
+		return "", errors.New("this is not JSON")
 	}
 	encoded, err := json.Marshal(value)
 	return string(encoded), err

@@ -49,7 +49,7 @@ func readElasticMQ(path string, text []byte, source hocon.Source) (*File, error)
 	for _, written := range slices.Sorted(maps.Keys(queues)) {
 		settings, isObject := queues[written].(map[string]any)
 		if !isObject {
-			return nil, fmt.Errorf("%s: %s: %s: this is no queue: write %[3]s { }", path, Section, written)
+			return nil, fmt.Errorf("%s: %s: %s: this is not a queue: write %[3]s { }", path, Section, written)
 		}
 		name, err := nameInElasticMQ(written, settings)
 		if err != nil {
@@ -149,7 +149,7 @@ func (e *elasticMQ) setting(q *Queue, key string, value any) error {
 			return q.set("ContentBasedDeduplication", yes)
 		}
 		if yes {
-			e.warn("%s: %s has no effect, because this is no FIFO queue", q.Name, key)
+			e.warn("%s: %s has no effect, because this is not a FIFO queue", q.Name, key)
 		}
 		return err
 	case "tags":
@@ -196,7 +196,7 @@ func duration(value any) (time.Duration, error) {
 			return time.Duration(n * float64(unit)), nil
 		}
 	}
-	return 0, fmt.Errorf("%q is no time: write 30 seconds, 5 minutes or 4 days", value)
+	return 0, fmt.Errorf("%q is not a time: write 30 seconds, 5 minutes or 4 days", value)
 }
 
 // tags reads the tags of a queue.
@@ -209,7 +209,7 @@ func (e *elasticMQ) tags(q *Queue, value any) error {
 	for key, value := range given {
 		text, isText := value.(string)
 		if !isText {
-			return fmt.Errorf("%s: this is no text; a name with a dot needs quotes", key)
+			return fmt.Errorf("%s: this is not text; a name with a dot needs quotes", key)
 		}
 		q.Tags[key] = text
 	}

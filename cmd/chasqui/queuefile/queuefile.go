@@ -130,7 +130,7 @@ func Declared(value any) (*File, error) {
 func declaredQueue(name string, value any) (*Queue, error) {
 	settings, isMap := value.(map[string]any)
 	if !isMap && value != nil {
-		return nil, fmt.Errorf("%v is no setting: write one on each line, such as visibilityTimeout: 60s", value)
+		return nil, fmt.Errorf("%v is not a setting: write one on each line, such as visibilityTimeout: 60s", value)
 	}
 	q := &Queue{Name: name, Attributes: map[string]string{}}
 	for _, key := range slices.Sorted(maps.Keys(settings)) {

@@ -67,20 +67,20 @@ func TestMistakes(t *testing.T) {
 	for _, c := range []struct{ text, says string }{
 		{"queus: {a: }", `a.yaml declares no queues: they stand below "queues:"`},
 		{"queues: [a, b]", "a.yaml: queues: give the name of each queue, a colon"},
-		{"queues: {a: 5}", "queues: a: 5 is no setting"},
+		{"queues: {a: 5}", "queues: a: 5 is not a setting"},
 		{"queues: {a b: }", `"a b" cannot be the name of a queue`},
 		{"queues: {a: {deadLetterQueue: x}}", "a: deadLetterQueue: a queue has no such setting. There are: contentBased"},
-		{"queues: {a: {tag: {}}}", "is tags meant?"},
-		{"queues: {a: {visibility-timeout: 5}}", "is visibilityTimeout meant?"},
+		{"queues: {a: {tag: {}}}", "did you mean tags?"},
+		{"queues: {a: {visibility-timeout: 5}}", "did you mean visibilityTimeout?"},
 		{"queues: {a: {visibilityTimeout: 13h}}", "a: visibilityTimeout: it can be 0 to 43200 seconds, not 13h"},
 		{"queues: {a: {delay: 1500ms}}", "give whole seconds, not 1500ms"},
-		{"queues: {a: {delay: soon}}", `"soon" is no duration: give one such as`},
-		{"queues: {a: {delay: 99999999999999999999d}}", "is no duration"},
-		{"queues: {a: {maximumMessageSize: big}}", `"big" is no size`},
+		{"queues: {a: {delay: soon}}", `"soon" is not a duration: give one such as`},
+		{"queues: {a: {delay: 99999999999999999999d}}", "is not a duration"},
+		{"queues: {a: {maximumMessageSize: big}}", `"big" is not a size`},
 		{"queues: {a: {maximumMessageSize: 2M}}", "it can be 1024 to 1048576 bytes, not 2M"},
 		{"queues: {a: {delivery: twice}}", `it can be atLeastOnce or atMostOnce or exactlyOnce, not "twice"`},
 		{"queues: {a: {kmsMasterKeyId: 5}}", "put it into quotes"},
-		{"queues: {a: {policy: '{'}}", "this is no JSON"},
+		{"queues: {a: {policy: '{'}}", "this is not JSON"},
 		{"queues: {a: {tags: {stage: 1.10}}}", "tags: stage: the value of a tag is a text: put it into quotes"},
 		{"queues: {a: {tags: x}}", "write one tag on each line"},
 		{"queues: {a: {dlq: {name: b, maxRecieves: 3}}}", "dlq: give the name of a queue, or {name: QUEUE, maxReceives: 5}"},
@@ -101,10 +101,10 @@ func TestMistakes(t *testing.T) {
 		require.ErrorContains(t, err, c.says, c.text)
 	}
 	for _, c := range []struct{ text, says string }{
-		{"a = 5", "a.conf: queues: a: this is no queue: write a { }"},
+		{"a = 5", "a.conf: queues: a: this is not a queue: write a { }"},
 		{"a.fifo { }", `a.conf: queues: a: a name with a dot needs quotes: "a.fifo" { ... }`},
 		{"a { fifo = perhaps }", "a: fifo: it can be true or false, not perhaps"},
-		{"a { delay = soon }", `a: delay: "soon" is no time`},
+		{"a { delay = soon }", `a: delay: "soon" is not a time`},
 		{"a { delay = 1 hour }", "it can be 0 to 900 seconds, not 3600"},
 		{"a { deadLettersQueue { name = b } }", `a: deadLettersQueue: write { name = "QUEUE", maxReceiveCount = 5 }`},
 		{"a { tags = 5 }", "write tags { name = value }"},
@@ -178,7 +178,7 @@ func TestElasticMQ(t *testing.T) {
 			"what SQS lacks", "jobs { copyTo = a, moveTo = b, contentBasedDeduplication = true }, mails { fifo = true, " +
 				"deadLettersQueue { name = dead, maxReceiveCount = 3 } }",
 			[]Queue{{Name: "jobs"}, {Name: "mails.fifo"}},
-			"jobs: contentBasedDeduplication has no effect, because this is no FIFO queue\n" +
+			"jobs: contentBasedDeduplication has no effect, because this is not a FIFO queue\n" +
 				"jobs: copyTo = a has no effect, because SQS has nothing like it\njobs: moveTo = b has no effect, because SQS " +
 				"has nothing like it\nmails.fifo: its dead-letter queue dead has no effect, because SQS wants both or neither " +
 				"to be FIFO queues",
@@ -186,7 +186,7 @@ func TestElasticMQ(t *testing.T) {
 		{
 			"a setting that ElasticMQ ignores", "jobs { deadLetterQueue { name = dead, maxReceiveCount = 3 } }",
 			[]Queue{{Name: "jobs"}},
-			"jobs: deadLetterQueue has no effect, because ElasticMQ has no such setting: is deadLettersQueue meant?",
+			"jobs: deadLetterQueue has no effect, because ElasticMQ has no such setting: did you mean deadLettersQueue?",
 		},
 	} {
 		text := "include \"application\"\n" + c.text
@@ -264,10 +264,10 @@ func TestMistakesInDeclaredTopics(t *testing.T) {
 	for text, want := range map[string]string{
 		`topics: 5`:                                      "give the name of each topic",
 		`topics: {a b: }`:                                "a b: the name of a topic has up to 256 letters",
-		`topics: {a: 5}`:                                 "a: 5 is no setting",
+		`topics: {a: 5}`:                                 "a: 5 is not a setting",
 		`topics: {a: {displayName: }}`:                   "a: displayName: it has no value",
 		`topics: {a: {subscriptions: 5}}`:                "a: subscriptions: give a list such as [billing, mail]",
-		`topics: {a: {subscriptions: {q: {row: true}}}}`: "q: row: a subscription has no such setting: is raw meant?",
+		`topics: {a: {subscriptions: {q: {row: true}}}}`: "q: row: a subscription has no such setting: did you mean raw?",
 		`topics: {a: {subscriptions: {q: {raw: 1}}}}`:    "q: raw: it cannot be 1",
 		`topics: {a: {subscriptions: {q: {filter: {}, filterBody: {}}}}}`: "q: give either filter or filterBody",
 	} {

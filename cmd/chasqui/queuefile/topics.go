@@ -59,7 +59,7 @@ func DeclaredTopics(value any) (topics []Topic, err error) {
 func declaredTopic(name string, value any) (*Topic, error) {
 	settings, isMap := value.(map[string]any)
 	if !isMap && value != nil {
-		return nil, fmt.Errorf("%v is no setting: write one on each line, such as subscriptions: [billing]", value)
+		return nil, fmt.Errorf("%v is not a setting: write one on each line, such as subscriptions: [billing]", value)
 	}
 	if !topicName.MatchString(name) {
 		return nil, errors.New(

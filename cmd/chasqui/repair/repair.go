@@ -63,7 +63,7 @@ func (c *Command) Run(g *cli.Global) error {
 		}
 		owner, err := identity.Owner(disk)
 		if errors.Is(err, fs.ErrNotExist) {
-			return cli.NotFound("%s is no data folder of a host: %w", folder, err)
+			return cli.NotFound("%s is not a data folder of a host: %w", folder, err)
 		}
 		retired, unread := identity.Retired(disk)
 		if err = errors.Join(err, unread); err != nil {

@@ -29,7 +29,8 @@ func (r *Report) print(w io.Writer, form string) error {
 		tables = strings.Join(lines, "\n")
 	}
 	paint := cli.Painter(w)
-	_, err := io.WriteString(w, r.paintHosts(paint, tables)+r.outdated()+r.problems(paint)+"\n"+r.summary(paint))
+	_, err := io.WriteString(w,
+		r.summary(paint)+r.problems(paint)+r.attention()+r.outdated()+"\n"+r.paintHosts(paint, tables))
 	return err
 }
 
@@ -53,7 +54,7 @@ func (r *Report) paintHosts(paint painter, tables string) string {
 func (r *Report) summary(paint painter) string {
 	queues, level := "queues unknown", "level unknown"
 	if r.Level > 0 {
-		queues, level = fmt.Sprintf("%d queues", r.Queues), fmt.Sprintf("level %d", r.Level)
+		queues, level = cli.Count(r.Queues, "queue"), fmt.Sprintf("level %d", r.Level)
 	}
 	colour := cli.Red
 	if r.Healthy {
@@ -153,7 +154,6 @@ func (r *Report) tables(size tableSize) string {
 	if len(r.Placement) > 0 {
 		fmt.Fprintf(&text, "\nPLACEMENT\n%s\n", strings.Join(r.Placement, "\n"))
 	}
-	text.WriteString(r.attention())
 	return text.String()
 }
 

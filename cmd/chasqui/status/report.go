@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"chasqui/cmd/chasqui/cli"
 	"chasqui/frontend/diagnosis"
 	"chasqui/metadata"
 	"chasqui/metadata/server"
@@ -192,7 +193,7 @@ func describeEdge(f *metadata.EdgeView, silent time.Duration) string {
 	if len(f.Holds) > 0 {
 		parts = append(parts, "holds "+strings.Join(f.Holds, " and "))
 	}
-	return strings.Join(append(parts, fmt.Sprintf("%d connections", f.Connections),
+	return strings.Join(append(parts, cli.Count(f.Connections, "connection"),
 		fmt.Sprintf("its last heartbeat came %v ago", silent)), "; ")
 }
 

@@ -11,8 +11,7 @@ import (
 // watchInterval is the time between two refreshes.
 const watchInterval = time.Second
 
-// watch redraws the report on the terminal until a signal arrives, and returns the last report. The problems come
-// first, because the terminal may be too small for the tables.
+// watch redraws the report on the terminal until a signal arrives, and returns the last report.
 func (c *Command) watch(g *cli.Global, r *Report) (*Report, error) {
 	g = g.WithoutLog()
 	ctx, release := cli.UntilSignal()

@@ -395,7 +395,7 @@ func messagesAreFound(p *tab) {
 	search("order=70500")
 	p.until(hasText + "('with “order=70500”, sent since')")
 	search("01000000-0000-0000-0000-000000000000")
-	p.until(hasText + "('Its life') && " + hasText + "('a delete was refused')")
+	p.until(hasText + "('History') && " + hasText + "('a delete was refused')")
 	// All queues of the fake have this life, and the dead-letter queue is the last one.
 	p.until(`document.querySelector('a[href="/console/queues/000000000000/orders-dead/0-1"]')`)
 }

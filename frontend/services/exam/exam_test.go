@@ -146,7 +146,7 @@ func TestWhatWasNotExaminedIsSaid(t *testing.T) {
 	require.Contains(t, why(strict, Copy), "maxReceiveCount of 2")
 	short := open(t, 7, Queue{ID: 1, Name: "orders"})
 	short.receive(1)
-	require.Contains(t, why(short, Outage), "message 7. Ten messages")
+	require.Contains(t, why(short, Outage), "message 7. Send ten messages")
 	require.Equal(t, []string{"bills"}, New(1, []string{"bills"}).Report().Unused)
 }
 
@@ -160,13 +160,13 @@ func TestTheReportReadsLikeAStory(t *testing.T) {
 	require.Equal(t, `
 The consumers of orders: no fault is proven (seed 7)
 
-  What they met, and what helps:
+  What was examined, and what helps:
     second copy: message 1
       Remember which work is done, under a key from the message. If the message comes again, only delete it.
-    lost answer to a receive: not examined. It waits for message 9. Ten messages meet everything.
-    two seconds of 503: not examined. It waits for message 7. Ten messages meet everything.
-    failed batch entry: not examined. It waits for message 6. Ten messages meet everything.
-    changed order: not examined. It waits for message 2. Ten messages meet everything.
+    lost answer to a receive: not examined. It waits for message 9. Send ten messages to examine all.
+    two seconds of 503: not examined. It waits for message 7. Send ten messages to examine all.
+    failed batch entry: not examined. It waits for message 6. Send ten messages to examine all.
+    changed order: not examined. It waits for message 2. Send ten messages to examine all.
 
   Message 1, "a book", 1
       0.000 s  sent                                                               .001000000
@@ -281,7 +281,7 @@ func TestTheSummaryLeavesOutTheMessages(t *testing.T) {
 	require.Equal(t, `
 The consumers of orders: no fault is proven (seed 7)
 
-  They met: second copy, lost answer to a receive, two seconds of 503, changed order.
+  Examined with: second copy, lost answer to a receive, two seconds of 503, changed order.
   Not examined: failed batch entry.
 `, Summary(s.exam.Report()))
 }

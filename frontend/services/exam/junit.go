@@ -30,7 +30,7 @@ func JUnit(r *Report) ([]byte, error) {
 			suite.Cases = append(suite.Cases, one)
 		}
 		var story strings.Builder
-		q.write(&story, r.Plan)
+		q.write(&story, r)
 		suite.Output = story.String()
 		all = append(all, suite)
 	}

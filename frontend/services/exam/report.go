@@ -22,6 +22,8 @@ type Report struct {
 	// story that breaks the consumers.
 	Told   string
 	Broken bool
+	// TestsFailed says that the command of the tests has failed.
+	TestsFailed bool
 }
 
 // QueueReport is the part of a report about one queue.
@@ -174,7 +176,7 @@ func (s *subject) outcome(e *Exam, kind Surprise) Outcome {
 	case slices.Contains(s.spared, kind):
 		o.Why = s.spares()
 	case !s.any(came):
-		o.Why = fmt.Sprintf("It waits for message %d. Ten messages meet everything.", planned)
+		o.Why = fmt.Sprintf("It waits for message %d. Send ten messages to examine all.", planned)
 	case kind == Overtaken:
 		o.Why = fmt.Sprintf("Message %d was sent with a delay of its own.", planned)
 	case kind == FailedEntry:

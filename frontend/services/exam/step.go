@@ -88,7 +88,7 @@ func parseStep(text string, queues []string) (Step, error) {
 	case len(parts) == 3:
 		queue = parts[1]
 	case len(queues) > 1:
-		return Step{}, fmt.Errorf("which queue is meant? Write %s:%s:%s", parts[0], queues[0], parts[1])
+		return Step{}, fmt.Errorf("which queue do you mean? Write %s:%s:%s", parts[0], queues[0], parts[1])
 	}
 	if len(queues) > 1 {
 		step.Queue = queue

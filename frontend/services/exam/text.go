@@ -12,10 +12,10 @@ func Text(r *Report) string { return text(r, (*QueueReport).write) }
 // Summary returns the verdicts of the report, in a few lines for each queue however many messages it had.
 func Summary(r *Report) string { return text(r, (*QueueReport).summarise) }
 
-func text(r *Report, write func(q *QueueReport, b *strings.Builder, plan string)) string {
+func text(r *Report, write func(q *QueueReport, b *strings.Builder, r *Report)) string {
 	var b strings.Builder
 	for i := range r.Queues {
-		write(&r.Queues[i], &b, r.Plan)
+		write(&r.Queues[i], &b, r)
 	}
 	for _, name := range r.Unused {
 		fmt.Fprintf(&b, "\nNo consumer has asked for messages of a queue %s, so nothing was examined there.\n", name)
@@ -29,8 +29,11 @@ func text(r *Report, write func(q *QueueReport, b *strings.Builder, plan string)
 }
 
 // writeVerdict tells the verdict, with so many faults of each rule at most.
-func (q *QueueReport) writeVerdict(b *strings.Builder, plan string, most int) {
+func (q *QueueReport) writeVerdict(b *strings.Builder, r *Report, most int) {
 	verdict, faults := "no fault is proven", 0
+	if r.TestsFailed {
+		verdict = "the tests failed, but their requests alone do not show why"
+	}
 	if q.Abandoned {
 		verdict = "they have deleted no message that they received"
 	}
@@ -42,7 +45,7 @@ func (q *QueueReport) writeVerdict(b *strings.Builder, plan string, most int) {
 	} else if faults > 1 {
 		verdict = fmt.Sprintf("%d faults are proven", faults)
 	}
-	fmt.Fprintf(b, "\nThe consumers of %s: %s (%s)\n", q.Name, verdict, plan)
+	fmt.Fprintf(b, "\nThe consumers of %s: %s (%s)\n", q.Name, verdict, r.Plan)
 	for _, v := range q.Rules {
 		for _, text := range v.Faults[:min(most, len(v.Faults))] {
 			fmt.Fprintf(b, "\n  FAULT. %s\n", text)
@@ -53,8 +56,8 @@ func (q *QueueReport) writeVerdict(b *strings.Builder, plan string, most int) {
 	}
 }
 
-func (q *QueueReport) summarise(b *strings.Builder, plan string) {
-	q.writeVerdict(b, plan, 1)
+func (q *QueueReport) summarise(b *strings.Builder, r *Report) {
+	q.writeVerdict(b, r, 1)
 	var met, missed, lines []string
 	for _, o := range q.Surprises {
 		if len(o.Messages) > 0 {
@@ -64,7 +67,7 @@ func (q *QueueReport) summarise(b *strings.Builder, plan string) {
 		}
 	}
 	if len(met) > 0 {
-		lines = append(lines, "They met: "+strings.Join(met, ", ")+".")
+		lines = append(lines, "Examined with: "+strings.Join(met, ", ")+".")
 	}
 	if len(missed) > 0 {
 		lines = append(lines, "Not examined: "+strings.Join(missed, ", ")+".")
@@ -74,9 +77,9 @@ func (q *QueueReport) summarise(b *strings.Builder, plan string) {
 	}
 }
 
-func (q *QueueReport) write(b *strings.Builder, plan string) {
-	q.writeVerdict(b, plan, math.MaxInt)
-	b.WriteString("\n  What they met, and what helps:\n")
+func (q *QueueReport) write(b *strings.Builder, r *Report) {
+	q.writeVerdict(b, r, math.MaxInt)
+	b.WriteString("\n  What was examined, and what helps:\n")
 	for _, o := range q.Surprises {
 		if len(o.Messages) == 0 {
 			fmt.Fprintf(b, "    %s: not examined. %s\n", o.Surprise, o.Why)

@@ -32,7 +32,7 @@ func ParseTargets(list []string) (Targets, error) {
 		}
 		r, err := netip.ParsePrefix(text)
 		if err != nil || r.Addr().Is4In6() {
-			return Targets{}, fmt.Errorf("%q is no range of IP addresses: give one such as 10.1.0.0/16, or %s", text, Public)
+			return Targets{}, fmt.Errorf("%q is not a range of IP addresses: give one such as 10.1.0.0/16, or %s", text, Public)
 		}
 		t.ranges = append(t.ranges, r.Masked())
 	}

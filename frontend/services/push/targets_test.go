@@ -74,7 +74,7 @@ func TestTargets(t *testing.T) {
 	}
 	for _, wrong := range []string{"10.0.0.1", "all", "::ffff:10.0.0.0/104", ""} {
 		_, err := ParseTargets([]string{wrong})
-		require.ErrorContains(t, err, "is no range of IP addresses")
+		require.ErrorContains(t, err, "is not a range of IP addresses")
 	}
 }
 

@@ -191,7 +191,7 @@ var NoSuchQueue = map[string]bool{"AWS.SimpleQueueService.NonExistentQueue": tru
 func adviceOn(code, message string) string {
 	if name, found := strings.CutPrefix(message, "Unknown Attribute "); found {
 		if meant := cli.Nearest(strings.TrimSuffix(name, "."), queuefile.AttributeNames()); meant != "" {
-			return "is " + meant + " meant?"
+			return "did you mean " + meant + "?"
 		}
 	}
 	if advice[code] != "" {

@@ -69,7 +69,7 @@ func (c *Connection) QueueMeant(ctx context.Context, name string) (*string, erro
 		names = append(names, QueueName(url))
 	}
 	if meant := cli.Nearest(name, names); meant != "" {
-		return nil, cli.NotFound("%w; or is %s meant?", err, meant)
+		return nil, cli.NotFound("%w; did you mean %s?", err, meant)
 	}
 	return nil, err
 }

@@ -100,7 +100,8 @@ func (s *Service) Other(g *cli.Global, name string) (*Service, error) {
 func (s *Service) complete(g *cli.Global, context *cli.Context) error {
 	if s.Endpoint = cmp.Or(s.Endpoint, context.Endpoint, DefaultEndpoint); s.Endpoint == context.Endpoint {
 		s.Region = cmp.Or(s.Region, context.Region)
-		if context.KeyFile != "" && s.AccessKey == "" && s.SecretKey == "" {
+		// "context env" leaves AnyKey in the shell, and the next system at this endpoint may ask for a real key.
+		if context.KeyFile != "" && s.AccessKey == s.SecretKey && (s.AccessKey == "" || s.AccessKey == AnyKey) {
 			key, err := ReadKey(g, context.KeyFile)
 			if err != nil {
 				return err

@@ -60,7 +60,7 @@ func (m *moment) UnmarshalText(text []byte) (err error) {
 		return nil // as tables show it
 	}
 	if m.at, err = time.Parse(time.RFC3339, string(text)); err != nil {
-		return fmt.Errorf("%q is no time: give one as 2026-10-14T08:00:00Z, or how long ago it was as 24h", text)
+		return fmt.Errorf("%q is not a time: give one as 2026-10-14T08:00:00Z, or how long ago it was as 24h", text)
 	}
 	return nil
 }

@@ -144,7 +144,7 @@ func (c *keyCreateCommand) Run(g *cli.Global) error {
 	})
 }
 
-var errNoTerminal = cli.Misused("the output is no terminal: give --file FILE for the key, or -o json to have the " +
+var errNoTerminal = cli.Misused("the output is not a terminal: give --file FILE for the key, or -o json to have the " +
 	"secret in the output")
 
 // shows reports whether the secret is shown.

@@ -204,7 +204,7 @@ func (c *cellEvacuateCommand) Run(g *cli.Global) error {
 					return c.done(g, status.Cells[at].Deleted)
 				case status.Cells[at].Partitions != left && c.Output == "table":
 					left = status.Cells[at].Partitions
-					if _, err := fmt.Fprintf(g.Stderr, "%d partitions are still in %s\n", left, c.ID); err != nil {
+					if _, err := fmt.Fprintf(g.Stderr, "%s still has %s\n", c.ID, cli.Count(left, "partition")); err != nil {
 						return err
 					}
 				}

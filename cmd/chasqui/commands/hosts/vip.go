@@ -48,7 +48,7 @@ func parseVIP(text string) (string, error) {
 	}
 	address, err := netip.ParseAddrPort(text)
 	if err != nil {
-		return "", cli.Misused("%q is no IP address, such as 10.0.0.9 or 10.0.0.9:%d", text, clientPort)
+		return "", cli.Misused("%q is not an IP address, such as 10.0.0.9 or 10.0.0.9:%d", text, clientPort)
 	}
 	return address.String(), nil
 }

@@ -133,7 +133,7 @@ type deadLetterRedriveCommand struct {
 	Queue  string `arg:"" help:"Name or URL of the dead-letter queue." complete:"dead-letter queue"`
 	To     string `help:"Name or URL of the queue to move the messages to, or ARN of a subscription of a topic. Default: each goes back where it came from." placeholder:"QUEUE" complete:"queue"`
 	Rate   int32  `help:"Maximum messages per second, 1 to 500. Default: chosen by the service." placeholder:"N"`
-	Detach bool   `help:"Start the move and do not wait for its end."`
+	Detach bool   `help:"Start the redrive and do not wait for its end."`
 
 	changeFlags          `embed:""`
 	cli.ClusterFlags     `embed:""`
@@ -254,9 +254,9 @@ func (c *deadLetterRedriveCommand) Run(g *cli.Global, selected *kong.Context, d 
 		return err
 	}
 	if line.Failure == failureNoQueue && c.To == "" {
-		return fmt.Errorf("the redrive of %s ended as %s after %d messages; what is left came from a queue or subscription "+
+		return fmt.Errorf("the redrive of %s ended as %s after %s; what is left came from a queue or subscription "+
 			"that is gone or takes nothing back, so restore the queue, or name a new one with --to: %s", c.Queue,
-			line.Status, line.Moved, line.Failure)
+			line.Status, cli.Count(line.Moved, "message"), line.Failure)
 	}
 	if line.Failure == failureNoSource {
 		return fmt.Errorf("%w. The dead letters of a subscription also stay if an earlier version has stored them, or "+
@@ -287,8 +287,8 @@ func (l *redriveLine) left(queue string) error {
 	case l.Failure == failureNoSource:
 		remedy = "what is left was sent to it directly, so name a queue with --to"
 	}
-	return fmt.Errorf("the redrive of %s ended as %s after %d messages; %s: %s",
-		queue, l.Status, l.Moved, remedy, cli.Printable(l.Failure))
+	return fmt.Errorf("the redrive of %s ended as %s after %s; %s: %s",
+		queue, l.Status, cli.Count(l.Moved, "message"), remedy, cli.Printable(l.Failure))
 }
 
 // elsewhere says where the dead letters of a queue are if a redrive failed because that is another queue. Otherwise it
@@ -306,7 +306,7 @@ func elsewhere(ctx context.Context, c *access.Connection, name string, why error
 	if err != nil || line == nil {
 		return why
 	}
-	return fmt.Errorf("%s is no dead-letter queue, its dead letters are in %s: chasqui dlq redrive %s", line.Source,
+	return fmt.Errorf("%s is not a dead-letter queue. Its dead letters are in %s: chasqui dlq redrive %s", line.Source,
 		line.Queue, line.Queue)
 }
 
@@ -385,7 +385,7 @@ func (r *redrive) latest(ctx context.Context, sourceARN *string) (*redriveLine, 
 
 // text says how far a redrive is.
 func (l *redriveLine) text() string {
-	if l.ToMove == nil {
+	if l.ToMove == nil || l.Status == taskCompleted && l.Moved >= *l.ToMove {
 		return fmt.Sprintf("%s: moved %d", strings.ToLower(l.Status), l.Moved)
 	}
 	return fmt.Sprintf("%s: moved %d of about %d", strings.ToLower(l.Status), l.Moved, *l.ToMove)
@@ -419,7 +419,7 @@ func (c *deadLetterCancelCommand) Run(g *cli.Global, d *DeadLetterCommand) error
 		return explainTask(connection, c.Queue, err)
 	}
 	return cli.Show(g.Stdout, d.Output, map[string]int64{"moved": moved}, nil,
-		[][]string{{fmt.Sprintf("cancelled after about %d messages", moved)}})
+		[][]string{{"cancelled after about " + cli.Count(moved, "message")}})
 }
 
 // errNoRedrive means that there is none to watch or to stop.
@@ -432,7 +432,8 @@ func (r *redrive) cancel(ctx context.Context, sourceARN *string) (moved int64, e
 		return 0, err
 	}
 	if line.Status != taskRunning {
-		return 0, fmt.Errorf("%w: the last of %s is %s after %d messages", errNoRedrive, r.queue, line.Status, line.Moved)
+		return 0, fmt.Errorf("%w: the last of %s is %s after %s", errNoRedrive, r.queue, line.Status,
+			cli.Count(line.Moved, "message"))
 	}
 	cancelled, err := r.tasks.CancelMessageMoveTask(ctx, &sqs.CancelMessageMoveTaskInput{TaskHandle: &line.TaskHandle})
 	if err != nil {

@@ -68,7 +68,7 @@ func TestRedriveShowsHowFarItIs(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, "running: moved 10 of about 25, 10 a second, 2s left\nrunning: moved 20 of about 25, 10 a "+
 			"second, 1s left\n", progress.String())
-		require.Equal(t, "completed: moved 25 of about 25", line.text())
+		require.Equal(t, "completed: moved 25", line.text())
 		require.Equal(t, []*sqs.StartMessageMoveTaskInput{input}, tasks.started)
 
 		// Nothing is left to stop.

@@ -94,7 +94,7 @@ func (c *deadLetterRedriveCommand) moveChanged(
 			return err
 		}
 		if len(targets) == 0 {
-			return cli.Misused("%s is no dead-letter queue: name the target with --to", access.QueueName(*m.from))
+			return cli.Misused("%s is not a dead-letter queue: name the target with --to", access.QueueName(*m.from))
 		}
 		m.returns = &returns{Connection: connection, from: m.from, only: onlyOrigin(ctx, connection, m.from, targets),
 			ways: map[string]*wayBack{}}

@@ -122,13 +122,13 @@ func introduce(c *fields.Comparison, sources string) string {
 	dead := fmt.Sprintf("%d dead letters", c.Dead)
 	switch {
 	case c.Dead < 2:
-		return fmt.Sprintf("messages: %d, so there is nothing to compare", c.Dead)
+		return cli.Count(c.Dead, "dead letter") + ", so there is nothing to compare"
 	case c.Apart:
-		return fmt.Sprintf("%s; this sets them apart from %d messages that wait in %s:", dead, c.Waiting, sources)
+		return fmt.Sprintf("%s; this sets them apart from %s waiting in %s:", dead, cli.Count(c.Waiting, "message"), sources)
 	case c.Waiting > 0 && len(c.Traits) > 0:
 		return fmt.Sprintf(
-			"%s; they look like the %d messages that wait in %s, so the cause may be the consumer, or what it calls. "+
-				"They have in common:", dead, c.Waiting, sources)
+			"%s; they look like the %s waiting in %s, so the cause may be the consumer, or what it calls. "+
+				"They have in common:", dead, cli.Count(c.Waiting, "message"), sources)
 	case len(c.Traits) > 0:
 		return dead + "; no new message waits that they could be compared with. They have in common:"
 	}

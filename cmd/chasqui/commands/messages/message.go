@@ -347,7 +347,7 @@ func (c *sendCommand) prepareExported(
 	return func(line string) (entry types.SendMessageBatchRequestEntry, err error) {
 		var m peek.Message
 		if err := json.Unmarshal([]byte(line), &m); err != nil || m.ID == "" {
-			return entry, errors.Join(errors.New("this is no message that chasqui export has written"), err)
+			return entry, errors.Join(errors.New("this is not a message that chasqui export has written"), err)
 		}
 		c := sendCommand{Group: m.Group, Delay: c.Delay}
 		if deduplicates {
@@ -537,7 +537,7 @@ func sendBatch(ctx context.Context, c *access.Connection, url *string,
 	}
 	explained := c.Explain("send to "+access.QueueName(*url), err)
 	if attempts.MayHaveWorked(err) {
-		return nil, cli.Unknown("%w; %d messages may have been stored all the same", explained, len(entries))
+		return nil, cli.Unknown("%w; %s may have been stored all the same", explained, cli.Count(len(entries), "message"))
 	}
 	return nil, explained
 }

@@ -346,7 +346,7 @@ func TestAnUnknownOutcomeIsNoFailure(t *testing.T) {
 			require.ErrorContains(t, err, c.says)
 			require.Equal(t, c.code, cli.ExitCode(err, 0), err)
 			require.Equal(t, c.code == cli.ExitUnknown,
-				strings.Contains(err.Error(), "1 messages may have been stored all the same"), err)
+				strings.Contains(err.Error(), "1 message may have been stored all the same"), err)
 		})
 	}
 }

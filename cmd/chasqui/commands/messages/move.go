@@ -228,7 +228,7 @@ func (m *move) forward(ctx context.Context, messages []types.Message) (moved int
 			}
 		}
 		if deleteErr := deleteMessages(ctx, m.Connection, m.from, sent); deleteErr != nil {
-			err = errors.Join(err, fmt.Errorf("%d messages may be in both queues: %w", len(sent), deleteErr))
+			err = errors.Join(err, fmt.Errorf("%s may be in both queues: %w", cli.Count(len(sent), "message"), deleteErr))
 			continue
 		}
 		moved += len(sent)
@@ -244,7 +244,8 @@ func (m *move) release(ctx context.Context, messages []types.Message) error {
 	for i := range messages {
 		request := sqs.ChangeMessageVisibilityInput{QueueUrl: m.from, ReceiptHandle: messages[i].ReceiptHandle}
 		if _, err := m.ChangeMessageVisibility(ctx, &request); err != nil {
-			return m.Explain(fmt.Sprintf("%d messages stay hidden in %s for %v", len(messages)-i, access.QueueName(*m.from),
+			return m.Explain(fmt.Sprintf("%s will stay hidden in %s for %v", cli.Count(len(messages)-i, "message"),
+				access.QueueName(*m.from),
 				moveVisibility), err)
 		}
 	}

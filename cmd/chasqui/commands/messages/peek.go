@@ -131,7 +131,7 @@ func (c *peekCommand) ask(ctx context.Context, g *cli.Global, request *peek.Requ
 // explainNothing says why a peek has found no message, if the queue has some.
 func explainNothing(w io.Writer, total int, why string) {
 	if total > 0 {
-		fmt.Fprintf(w, "chasqui: warning: the queue has about %d messages, but %s\n", total, why)
+		fmt.Fprintf(w, "chasqui: warning: the queue has about %s, but %s\n", cli.Count(total, "message"), why)
 	}
 }
 

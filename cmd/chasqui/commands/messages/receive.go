@@ -122,7 +122,7 @@ func tellWhyEmpty(ctx context.Context, c *access.Connection, w io.Writer, url *s
 	text := "no message is visible"
 	if a, err := c.Attributes(ctx, url); err == nil { // who may receive need not have the right to read attributes
 		if a["ChasquiPaused"] == "true" {
-			text = fmt.Sprintf("%s is paused, and %s messages wait", access.QueueName(*url), a["ApproximateNumberOfMessages"])
+			text = fmt.Sprintf("%s is paused, with %s waiting", access.QueueName(*url), a["ApproximateNumberOfMessages"])
 		}
 		text += fmt.Sprintf(
 			": %s in flight, %s delayed", a["ApproximateNumberOfMessagesNotVisible"], a["ApproximateNumberOfMessagesDelayed"],
@@ -317,7 +317,7 @@ func withZeros(names ...string) func(*sqs.Options) {
 				}
 				members, ok := strings.CutPrefix(string(body), "{")
 				if !ok {
-					return middleware.BuildOutput{}, middleware.Metadata{}, fmt.Errorf("request body is no JSON object")
+					return middleware.BuildOutput{}, middleware.Metadata{}, fmt.Errorf("request body is not a JSON object")
 				}
 				added := "{"
 				for _, name := range names {

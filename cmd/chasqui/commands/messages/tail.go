@@ -216,7 +216,7 @@ type eventLine struct {
 func (c *traceCommand) Run(g *cli.Global, m *Command) error {
 	id, err := hex.DecodeString(strings.ReplaceAll(c.ID, "-", ""))
 	if err != nil || len(id) != len(queue.RequestID{}) {
-		return cli.Misused("%q is no message id: chasqui msg send prints one, and chasqui msg peek shows those of a queue",
+		return cli.Misused("%q is not a message id: chasqui msg send prints one, and chasqui msg peek shows those of a queue",
 			c.ID)
 	}
 	return c.Ask(g, func(ctx context.Context, admin *access.Admin) error {

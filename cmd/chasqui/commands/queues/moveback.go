@@ -131,7 +131,8 @@ func showWayBack(g *cli.Global, form string, queues []returningQueue) error {
 		if strings.HasSuffix(q.Name, fifoEnd) {
 			next = "Start consumers at the old service. Stop each producer, and start it there when no message is left here"
 		}
-		rows = append(rows, []string{"goes back", q.Name, fmt.Sprintf("%d messages are left here. %s", q.Left, next)})
+		rows = append(rows, []string{"goes back", q.Name, fmt.Sprintf("%s left here. %s",
+			cli.Count(q.Left, "message"), next)})
 	}
 	err := cli.Show(g.Stdout, form, map[string]any{"queues": queues}, nil, rows)
 	if err == nil && left > 0 {
@@ -280,8 +281,8 @@ func (w *wayBack) checkOrder(q *returningQueue, here, old shown) error {
 	case !w.FIFO:
 		return cli.Incomplete("stop its consumers here, and repeat the command with --fifo")
 	case here.inFlight() > 0:
-		return cli.Incomplete("consumers here hold %d messages. Stop them, and repeat the command when these messages "+
-			"are deleted or visible", here.inFlight())
+		return cli.Incomplete("consumers here hold %s. Stop them, and repeat the command when these messages "+
+			"are deleted or visible", cli.Count(here.inFlight(), "message"))
 	}
 	return nil
 }

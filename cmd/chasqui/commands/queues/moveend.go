@@ -157,7 +157,7 @@ func awaitEmpty(ctx context.Context, clock node.Clock, c *access.Connection, q *
 		case s.Looked == asked && s.Empty:
 			return nil
 		case s.Looked == asked:
-			return errors.New(cmp.Or(s.Trouble, "the old queue has messages that are no markers: a producer has sent them, "+
+			return errors.New(cmp.Or(s.Trouble, "the old queue has messages that are not markers: a producer has sent them, "+
 				"and they may be delayed, or held by a consumer there"))
 		case latest.now.Sub(q.now) > source.EmptyCheckTimeMax+lookAnswerTime:
 			return errors.New("no frontend has looked at the old queue: see chasqui status")

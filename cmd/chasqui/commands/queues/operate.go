@@ -17,7 +17,7 @@ type migrateCommand struct {
 	Name              string        `arg:"" help:"Name of the queue. A log's consumer groups move with it."`
 	Partition         uint16        `help:"Number of the partition, from 0." default:"0"`
 	To                uint16        `help:"Number of the new slot. chasqui status shows all slots." required:"" placeholder:"SLOT"`
-	Wait              time.Duration `help:"How long to wait for the move. It continues in the background afterwards." default:"10m"`
+	Wait              time.Duration `help:"How long to wait. The migration continues afterwards." default:"10m"`
 	access.AdminFlags `embed:""`
 }
 

@@ -254,7 +254,7 @@ func (c *showCommand) Run(g *cli.Global, q *Command) error {
 func readable(w io.Writer, name, value string) string {
 	if name == access.RedrivePolicyAttribute {
 		if policy, err := queuefile.ParseRedrivePolicy(value); err == nil {
-			return fmt.Sprintf("to %s after %d receives", policy.Name, policy.MaxReceives)
+			return fmt.Sprintf("to %s after %s", policy.Name, cli.Count(policy.MaxReceives, "receive"))
 		}
 	}
 	seconds, err := strconv.ParseInt(value, 10, 64)

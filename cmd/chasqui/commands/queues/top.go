@@ -260,7 +260,8 @@ func (t *top) look(ctx context.Context, now time.Time, count int) ([]topLine, st
 				strings.Compare(a.Name, b.Name))
 		})
 	}
-	text := fmt.Sprintf("%d queues by %s; messages: %d visible, %d in flight, %d delayed", total.Queues, t.by,
+	text := fmt.Sprintf("%s by %s; messages: %d visible, %d in flight, %d delayed",
+		cli.Count(total.Queues, "queue"), t.by,
 		total.Visible, total.InFlight, total.Delayed)
 	return lines[:min(len(lines), count)], text, nil
 }

@@ -65,7 +65,7 @@ func topicMeant(ctx context.Context, c *access.Connection, name string) (string,
 		return arn, nil
 	}
 	if meant := cli.Nearest(name, names); meant != "" {
-		return "", cli.NotFound("there is no topic %s; is %s meant?", name, meant)
+		return "", cli.NotFound("there is no topic %s; did you mean %s?", name, meant)
 	}
 	return "", cli.NotFound("there is no topic %s: %s", name, access.AdviceOnMissingTopic)
 }

@@ -48,7 +48,7 @@ func (f *File) Section(name string) (map[string]any, error) {
 	}
 	section, isObject := value.(map[string]any)
 	if !isObject && value != nil {
-		return nil, fmt.Errorf("%s: this is no object: write %[1]s { ... }", name)
+		return nil, fmt.Errorf("%s: this is not an object: write %[1]s { ... }", name)
 	}
 	return section, nil
 }

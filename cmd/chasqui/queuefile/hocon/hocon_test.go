@@ -87,7 +87,7 @@ func TestMistakes(t *testing.T) {
 		{`include "broken.conf"`, "conf/broken.conf, line 1: a value is missing"},
 		{`include "itself.conf"`, "are in one another"},
 		{"x = " + strings.Repeat("[", 1000), "are in one another"},
-		{"x = 5", "x: this is no object: write x { ... }"},
+		{"x = 5", "x: this is not an object: write x { ... }"},
 		{"x { a = ${none} }", "x: a: ${none} is neither in the file nor a variable of the environment"},
 		{"x { a = ${x.b}, b = ${x.a} }", "x: a: the value refers to itself"},
 		{"x { a = ${x} }", "the value refers to itself"},

@@ -100,7 +100,7 @@ export function lifePage(view, account, name, id) {
 // life shows what happened to a message, with the queue if that is another one than the page is about.
 function life(account, name, events) {
   if (!events?.length) return '';
-  return html`<section><h2>Its life</h2><ol class="life">${each(events, (e) => e.number, (e) => html`<li class=${e.kind}><time>${moment(e.at)}</time>
+  return html`<section><h2>History</h2><ol class="life">${each(events, (e) => e.number, (e) => html`<li class=${e.kind}><time>${moment(e.at)}</time>
     ${e.queue && e.queue !== name ? html`<a href=${`/console/queues/${account}/${e.queue}`}>${e.queue}</a>: ` : ''}${e.text}${e.request ? html` <code>${e.request}</code>` : ''}</li>`)}</ol></section>`;
 }
 
