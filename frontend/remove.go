@@ -125,8 +125,8 @@ func (s *Server) remove(ctx context.Context, client *partitions.Client, actor *c
 	return err
 }
 
-// auditRemoval logs a removal that was or may have been made. The stored trail gets only the removals of operators:
-// a consumer could push all other events out of it.
+// auditRemoval logs a removal that was or may have been made. The stored trail gets no removals of users with access
+// keys: a consumer could push all other events out of it.
 func (s *Server) auditRemoval(ctx context.Context, actor *catalog.Actor, record *catalog.Queue,
 	removal catalog.Removal, failure error) {
 	if failure != nil && apiErrorOf(failure) != apierror.ErrUnknownOutcome {
@@ -140,7 +140,7 @@ func (s *Server) auditRemoval(ctx context.Context, actor *catalog.Actor, record 
 		line.ErrorCode = apierror.ErrUnknownOutcome.Kind.Type
 	}
 	s.host.Log.Log(ctx, node.LevelAudit, "audit", "", line)
-	if failure == nil && actor.Operator != "" && s.records.Level() >= feature.Removals {
+	if failure == nil && actor.KeyID == "" && s.records.Level() >= feature.Removals {
 		if err := s.catalog.NoteRemoval(metadata.WithActor(ctx, actor), record, removal); err != nil {
 			s.host.Log.Warn("the removal of a message is in this log, but may not be in the audit trail", "error", err)
 		}

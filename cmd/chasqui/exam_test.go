@@ -40,8 +40,8 @@ func TestAnExamEndsWithTheCodeOfTheTestsOrOfAFault(t *testing.T) {
 		`[ "$NO_PROXY" = 127.0.0.1,inside ] && exit 8`: {8, "nothing was examined there", "testsuites"},
 		`[ "$AWS_USE_FIPS_ENDPOINT$AWS_USE_DUALSTACK_ENDPOINT$AWS_IGNORE_CONFIGURED_ENDPOINT_URLS" = falsefalsefalse ] &&
 			[ -z "$AWS_PROFILE" ] && exit 8`: {8, "nothing was examined there", "testsuites"},
-		"true":                        {3, "does --queue name the one that the tests use?", "testsuites"},
-		self + "^TestConsumerInTime$": {0, "no fault is proven", `skipped="5"`},
+		"true":                                  {3, "does --queue name the one that the tests use?", "testsuites"},
+		self + "^TestConsumerInTime$":           {0, "no fault is proven", `skipped="5"`},
 		self + "^TestConsumerInTime$ && exit 5": {5, "orders: the tests failed, but", "testsuites"},
 		self + "^TestConsumerThatIsLate$": {1, "What helps: Give the queue a visibility timeout",
 			`<failure message="A consumer received message 1 at`},

@@ -36,6 +36,7 @@ type process struct {
 	server  *rpc.Server
 	client  *rpc.Client
 	rpcAt   net.Listener
+	machine *cli.Machine     // see cli.Global
 	control string           // where other hosts reach the server
 	folder  *identity.Folder // nil without a data folder
 	started time.Time
@@ -94,7 +95,7 @@ func openProcess(g *cli.Global, o processOptions) (*process, error) {
 	}
 	host.OpenFilesMax /= max(1, o.sharers)
 	p := &process{host: host, role: o.role, started: host.Clock.Now(), failed: make(chan error, 1), book: new(addressBook)}
-	p.restarter = g.Restarter
+	p.restarter, p.machine = g.Restarter, g.Machine
 	p.host.Log = countLines(host.Log, &p.logged)
 	host = p.host
 	p.atStop(host.Tasks.Stop)
@@ -268,7 +269,10 @@ func (p *process) close(part string, f func() error) {
 
 // untilSignal returns a context that ends when this process of the operating system is told to stop. Until then the
 // process fits its cores.
-func untilSignal() (ctx context.Context, release func()) {
+func untilSignal(machine *cli.Machine) (ctx context.Context, release func()) {
+	if machine != nil {
+		return machine.UntilStop()
+	}
 	ctx, stop := cli.UntilSignal()
 	tasks := node.NewTasks(ctx)
 	cpu.FitCores(tasks)
@@ -280,7 +284,7 @@ func untilSignal() (ctx context.Context, release func()) {
 
 // await returns nil when the process is told to stop, or the error for which it cannot go on.
 func (p *process) await() error {
-	ctx, release := untilSignal()
+	ctx, release := untilSignal(p.machine)
 	defer release()
 	p.tellManager()
 	select {

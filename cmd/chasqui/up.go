@@ -62,7 +62,7 @@ func (c *upCommand) Validate() error {
 
 // Run runs a local cluster until it is told to stop.
 func (c *upCommand) Run(g *cli.Global) error {
-	signalled, release := untilSignal()
+	signalled, release := untilSignal(g.Machine)
 	defer release()
 	return c.run(signalled, g)
 }

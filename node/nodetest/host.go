@@ -71,7 +71,7 @@ func RealHostIn(t testing.TB, name, dataDir string) node.Host {
 func MemoryHost(t testing.TB, name string, network *MemoryNetwork) node.Host {
 	t.Helper()
 	host := RealHostIn(t, name, "")
-	host.Network, host.External, host.VirtualIPs = network, memoryOutside{network}, everyAddress{}
+	network.Connect(&host)
 	host.Disk = memdisk.New()
 	host.OpenFilesMax, host.MemoryMax = 0, 0
 	return host

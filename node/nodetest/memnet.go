@@ -58,6 +58,11 @@ func (n *MemoryNetwork) Dial(ctx context.Context, address string) (net.Conn, err
 	return n.dial(ctx, net.IPv4(127, 0, 0, 1), address)
 }
 
+// Connect gives a host this network in the place of the machine's.
+func (n *MemoryNetwork) Connect(host *node.Host) {
+	host.Network, host.External, host.VirtualIPs = n, memoryOutside{n}, everyAddress{}
+}
+
 // From returns the same network for a host whose connections come from ip, and not from 127.0.0.1.
 func (n *MemoryNetwork) From(ip net.IP) node.Network { return networkFrom{n, ip} }
 

@@ -5,10 +5,12 @@ package cli
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"os"
 	"strings"
 
@@ -31,6 +33,18 @@ type Global struct {
 	Stdout, Stderr io.Writer `kong:"-"`
 	// Restarter is nil unless the process is a server and nothing else.
 	Restarter *Restarter `kong:"-"`
+	// Machine is nil unless the command shares its process with others, as in tests with virtual time.
+	Machine *Machine `kong:"-"`
+}
+
+// Machine replaces parts of the machine that a command runs on.
+type Machine struct {
+	// Adapt changes each host that the command opens.
+	Adapt func(*node.Host)
+	// Dial makes the connections to the SQS API.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+	// UntilStop returns a context whose end stops a server, in place of a signal.
+	UntilStop func() (ctx context.Context, release func())
 }
 
 // OnTerminal reports whether a person sees what is printed, rather than a file or a program.

@@ -64,5 +64,8 @@ func newHost(g *Global, o real.Options) (node.Host, error) {
 	if err != nil {
 		return node.Host{}, fmt.Errorf("open host %s: %w", o.Name, err)
 	}
+	if g.Machine != nil {
+		g.Machine.Adapt(&host)
+	}
 	return host, nil
 }

@@ -8,6 +8,9 @@ import (
 	"chasqui/cmd/chasqui/cli"
 )
 
-func newTransport(*cli.Global) *http.Transport {
+func newTransport(g *cli.Global) *http.Transport {
+	if g.Machine != nil {
+		return &http.Transport{DialContext: g.Machine.Dial, DisableKeepAlives: true}
+	}
 	return &http.Transport{Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: queuesAtOnce}
 }

@@ -1,0 +1,145 @@
+//go:build unix
+
+package main
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"chasqui/frontend/diagnosis"
+	"chasqui/node/health"
+)
+
+// drills has the drills of the findings, by code. A word after the code tells several drills apart. A drill causes the
+// trouble while clients run, does what chasqui status says, and sees the finding end.
+var drills = map[string]func(*drill){
+	"message-stuck":            stuckMessage("q", "", removeByCommand),
+	"message-stuck leaderless": stuckMessage("q", "-a ChasquiReplication=leaderless", removeByCommand),
+	"message-stuck console":    stuckMessage("q", "--dlq dead --max-receives 99", removeByButton("DeadLetterMessage")),
+	"group-blocked": stuckMessage("q.fifo", byContent+" --dlq dead.fifo --max-receives 99",
+		deadLetterByCommand),
+	"group-blocked console":   stuckMessage("q.fifo", byContent, removeByButton("DeleteMessage")),
+	"deletes-late":            slowWork("q", "", 6),
+	"deletes-late fifo":       slowWork("q.fifo", byContent, 1),
+	"deletes-late leaderless": slowWork("q", "-a ChasquiReplication=leaderless", 6),
+	"deletes-late dead":       slowWork("q", "--dlq dead --max-receives 1", 6),
+	"dead-letters-expire":     deadLettersExpire,
+
+	"cap-reached":        capReached,
+	"client-denied":      clientDenied,
+	"client-key-refused": keyDeleted,
+	"client-throttled":   clientThrottled,
+	"client-refused":     queueMissing,
+	"issuer-unreadable":  issuerUntrusted,
+	"push-stopped":       pushStopped,
+	"source-fails":       sourceFails,
+	"topic-lost":         subscriberRefuses("", "topic subscribe --dead-letter", "dead news q"),
+	"topic-refused":      subscriberRefuses("--dead-letter dead", "topic unsubscribe", "news q"),
+	"secret-lost":        secretLost,
+
+	"memory-low":           memoryShort,
+	"memory-full":          memoryShort,
+	"connections-low":      connectionsShort,
+	"connections-full":     connectionsShort,
+	"certificate-ends":     certificateEnds,
+	"messages-locked":      keyringWrong,
+	"restore-unfinished":   restoreUnfinished,
+	"host-down":            hostStopped("backend-3"),
+	"replica-missing":      hostStopped("backend-3"),
+	"metadata-unreachable": hostStopped("metadata-1"),
+	"no-leader":            disksLost,
+	"data-lost":            dataSetAside,
+	"catalog-rewound":      catalogRewound,
+	"vip-unheld":           vipInWrongZone,
+	"founding":             founderMissing,
+	"host-revoked":         hostRevoked,
+	"key-refused":          keyUnknown,
+	"cell-incomplete":      cellIncomplete,
+	"cells-full":           cellsFull,
+}
+
+// drilledWithProcesses has the drills that are tests of their own.
+var drilledWithProcesses = map[health.Code]func(*testing.T){
+	health.MessagesMissing: TestAQueueGoesOnWithoutWhatIsLost,
+	health.SnapshotFails:   TestStatusTellsWhatIsWrong,
+}
+
+// withoutCommand are the findings whose advice is to wait, or to repair something outside of chasqui.
+var withoutCommand = []health.Code{
+	health.AddressLost, health.CellForgotten, health.CellSilent, health.CertificateEnded, health.CertificateRefused,
+	health.ClockOffset, health.DeliveryFails, health.DeliveryWaits, health.DiskFull, health.DiskLow, health.FollowerLags,
+	health.GroupStopped, health.HostRefused, health.KeyServiceFails, health.KnownUnsaved, health.LinkBroken,
+	health.NoFrontend, health.NotReady, health.PinsUnreadable, health.PolicyKeyUnknown, health.PolicyOutdated,
+	health.ReceivesFail, health.Rejoining, health.SendsFail, health.Shortage, health.SlotsUnassigned,
+	health.StateMismatch, health.SyncSlow, health.VIPNotTaken,
+}
+
+func TestEveryFindingWithACommandHasADrill(t *testing.T) {
+	const command = `chasqui (queue|msg|dlq|topic|host|cell|key|vip|account)|["(]chasqui |--\w|Chasqui\w|command|console`
+	for _, code := range health.Codes() {
+		switch {
+		case slices.Contains(withoutCommand, code):
+			assert.NotRegexp(t, command, code.Remedy(), "%s needs a drill", code)
+		case code == health.LeaderDoubted: // only a host that lies causes it
+		case drills[string(code)] == nil && drilledWithProcesses[code] == nil:
+			t.Errorf("%s needs a row in drills, or in withoutCommand", code)
+		}
+	}
+	for _, code := range diagnosis.ConcernCodes() {
+		assert.NotNil(t, drills[code], "%s needs a row in drills", code)
+	}
+}
+
+func TestFollowingTheAdviceEndsTheFinding(t *testing.T) {
+	for _, name := range slices.Sorted(maps.Keys(drills)) {
+		t.Run(name, func(t *testing.T) {
+			code, variant, _ := strings.Cut(name, " ")
+			if testing.Short() && (variant != "" || health.Code(code).Remedy() != "" && health.Code(code).Unhealthy()) {
+				t.Skip("-short leaves out variants and the troubles of hosts: each drill takes a second or two")
+			}
+			runDrill(t, code, drills[name])
+		})
+	}
+}
+
+func TestStatusBeginsWithItsVerdict(t *testing.T) {
+	runDrill(t, "", func(d *drill) {
+		d.dev("")
+		require.Regexp(d, `^.+\n1 queue; .*the cluster is`, d.said("status"))
+	})
+}
+
+func TestTheVariablesOfASystemWithoutKeysDoNotLockOutOfTheNext(t *testing.T) {
+	runDrill(t, "", func(d *drill) {
+		d.dev("")
+		for _, variable := range regexp.MustCompile(`(AWS_\w+)=(\S*)`).FindAllStringSubmatch(d.run("context env"), -1) {
+			d.Setenv(variable[1], variable[2])
+		}
+		d.restart("dev", "--auth on --data next")
+		d.awaitCommand("queue create safe")
+	})
+}
+
+func TestARedriveIntoAPausedQueueSaysSoAtOnce(t *testing.T) {
+	runDrill(t, "", func(d *drill) {
+		d.dev("")
+		d.run("queue create q --dlq dead --max-receives 1")
+		for _, flags := range []string{"", "-n 1", "--to q"} {
+			d.run("msg send q bad")
+			d.makeDeadLetters()
+			d.run("queue pause q")
+			began := time.Now()
+			d.advice = d.run("dlq redrive dead " + flags)
+			require.Less(d, time.Since(began), 10*time.Second)
+			d.follow("queue resume q", "")
+			require.Contains(d, d.run("msg receive q --delete"), "bad")
+		}
+	})
+}
