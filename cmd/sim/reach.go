@@ -13,13 +13,14 @@ import (
 const reachName = "chasqui-reach.wasm"
 
 type reachCommand struct {
-	First   uint64 `help:"First seed; the others follow it." default:"1"`
-	Seeds   int    `help:"Number of seeds. With --add it may be 0." default:"50"`
-	Add     bool   `help:"Add to the profile of earlier runs. The product must not have changed since."`
-	Workers int    `help:"Seeds that run side by side." default:"2"`
-	Out     string `help:"Folder for the profile and the page." default:"bin/reach"`
-	Keep    string `help:"Folder for what fails." default:"sim-failures"`
-	Source  string `help:"The product's source." default:"." type:"path"`
+	Chosen  []uint64 `arg:"" optional:"" name:"seed" help:"Run these seeds, instead of those from --first on."`
+	First   uint64   `help:"First seed; the others follow it." default:"1"`
+	Seeds   int      `help:"Number of seeds. With --add it may be 0." default:"50"`
+	Add     bool     `help:"Add to the profile of earlier runs. The product must not have changed since."`
+	Workers int      `help:"Seeds that run side by side." default:"2"`
+	Out     string   `help:"Folder for the profile and the page." default:"bin/reach"`
+	Keep    string   `help:"Folder for what fails." default:"sim-failures"`
+	Source  string   `help:"The product's source." default:"." type:"path"`
 }
 
 // Help is shown by sim reach --help.
@@ -31,11 +32,15 @@ not. "make reach" does it.
 Examples:
 
     sim reach --seeds 100
+    sim reach 7 20 76
     sim reach --first 101 --seeds 200 --add`
 }
 
 // Run measures what seeds run.
 func (c *reachCommand) Run(cli *commands) error {
+	if len(c.Chosen) > 0 {
+		c.First, c.Seeds = c.Chosen[0], len(c.Chosen)
+	}
 	switch {
 	case c.Seeds < 0 || c.Seeds == 0 && !c.Add:
 		return &exitError{exitUsage, "give --seeds, from 1 on"}
@@ -69,7 +74,8 @@ func (c *reachCommand) Run(cli *commands) error {
 		}
 		defer stop()
 		program.Ended = profile.Collect
-		run := runCommand{First: c.First, Seeds: c.Seeds, Workers: c.Workers, Once: true, Keep: c.Keep, Output: "text"}
+		run := runCommand{Chosen: c.Chosen, First: c.First, Seeds: c.Seeds, Workers: c.Workers, Once: true, Keep: c.Keep,
+			Output: "text"}
 		run.replay = func(seed uint64) string { return marked.replayOf("", seed, "") }
 		run.judged = func(seed uint64) error { profile.AddSeed(seed); return profile.Save(file) }
 		verdict = run.batch(program)

@@ -34,7 +34,7 @@ var otherRules = []string{
 	"may-stop-true", "views-true", "repair-works", "export-true", "past-true", "backed-up-once", "loss-bounded",
 	"loss-overcome", "replicas-placed", "stopped-host-leads", "majority-serves", "leaders-settle",
 	"replicas-catch-up", "hosts-ready", "earlier-refused", "level-rises", "indexes-true", "canary", "stolen-key",
-	"used-token", "revoked-key",
+	"used-token", "revoked-key", "memory-bounded", "small-queues-work", "backlog-flows", "writes-bounded", "caps-hold",
 }
 
 func catalogue(t *testing.T) []Bug {

@@ -44,6 +44,8 @@
 //
 // "Group: services" marks invented bugs in the services, in backups and in retention. They have a Rule and no Test.
 //
+// "Group: backlogs" marks bugs in the limits of memory, in caps, and in the references to bodies on the disk.
+//
 // One program has all bugs of a group, each behind a switch ([BuildSwitched]), because a build costs as much as several
 // seeds. So their patches may change only imports and the bodies of functions.
 //

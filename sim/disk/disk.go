@@ -76,6 +76,7 @@ type Disk struct {
 	recent   []written // the latest writes, of which recentMax are kept
 	damages  []Damage
 	probes   [probes]uint64
+	total    Written
 }
 
 var _ world.Disk = (*Disk)(nil)
@@ -83,6 +84,7 @@ var _ world.Disk = (*Disk)(nil)
 // handle is an open file, or a lock if file is nil.
 type handle struct {
 	file *memdisk.File
+	name string // with which the file was opened
 	lock io.Closer
 }
 
@@ -128,6 +130,9 @@ func (d *Disk) Do(op abi.DiskOp, number uint32, offset int64, name string, data 
 		}
 		if offset < 0 {
 			return failed(abi.Invalid), nil
+		}
+		if op == abi.DiskWrite {
+			d.total.add(h.name, data)
 		}
 		return d.doFile(op, h.file, offset, data)
 	case abi.DiskSyncDir:
@@ -198,10 +203,10 @@ func (d *Disk) doName(op abi.DiskOp, name string, data []byte) (int64, error) {
 	switch op {
 	case abi.DiskCreate:
 		file, err := d.stored.CreateFile(name)
-		return d.handle(&handle{file: file}, err)
+		return d.handle(&handle{file: file, name: name}, err)
 	case abi.DiskOpen:
 		file, err := d.stored.OpenFile(name)
-		return d.handle(&handle{file: file}, err)
+		return d.handle(&handle{file: file, name: name}, err)
 	case abi.DiskLock:
 		lock, err := d.stored.Lock(name)
 		return d.handle(&handle{lock: lock}, err)

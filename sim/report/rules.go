@@ -121,6 +121,12 @@ var ruleWords = map[string]string{
 	"used-token":        "A token must let only one host join.",
 	"revoked-key":       "The cluster must refuse a host key soon after its revocation.",
 	"queues-listed":     "When the faults are over, ListQueues must name each queue that no client has deleted.",
+
+	"memory-bounded":    "No backlog may take a host far above its limit of memory.",
+	"small-queues-work": "Small queues must accept and deliver messages beside any backlog.",
+	"backlog-flows":     "A queue with a leader must accept and deliver bodies that do not fit into memory.",
+	"caps-hold":         "A cap must refuse sends soon after it is reached, and only until messages are deleted.",
+	"writes-bounded":    "Without faults and migrations, a host may write six times the bytes that enter its queues.",
 }
 
 // Promise says what a rule demands, or that it has no description.

@@ -68,10 +68,9 @@ func drawOn(seed uint64, bounds size, t Topology) *Scenario {
 }
 
 func (d *drawer) backlog() {
-	open, run := []int{2, 8, 40}[d.random.IntN(3)], 1+d.random.IntN(8)
-	// With fewer open messages than consumers want ahead of them, a partition would fold and unfold the same ones all the
-	// time.
-	d.Topology.OpenMessages, d.Topology.RunMessages = max(open, 10+run, 3*run), run
+	t := &d.Topology
+	t.OpenMessages, t.RunMessages = []int{2, 8, 40}[d.random.IntN(3)], 1+d.random.IntN(8)
+	t.OpenMessages = t.ReleasedOpenMessages()
 }
 
 func (d *drawer) virtualIPs() {

@@ -140,6 +140,20 @@ var features = []feature{
 	ending("catch-up", "in the end each replica must catch up without load, and then one host stops"),
 	ending("still-leaders", "in the end all disks are slow or a frontend is cut off, and no leader may move"),
 
+	// Memory.
+	{name: "stored-bodies", about: "nearly every body is on the disk, also in flight", chance: 0.35,
+		when: func(s *Scenario) bool { return s.Topology.OpenMessages > 0 },
+		draw: func(d *drawer) { d.Topology.OpenMessages = 1 },
+		has:  (*Scenario).storesBodies, remove: (*Scenario).removeStoredBodies},
+	{name: "small-memory", about: "backend hosts have a few MiB for messages", chance: 0.3, draw: (*drawer).smallMemory,
+		has:    func(s *Scenario) bool { return s.Topology.MaxMemory > 0 },
+		remove: func(s *Scenario) { s.Topology.MaxMemory, s.Shortage = 0, nil }},
+	setting(func(s *Scenario) **Shortage { return &s.Shortage }, feature{
+		name: "shortage", about: "in the end backlogs of drawn shapes outgrow the memory, and small queues must go on",
+		chance: 0.4, draw: (*drawer).shortage, validate: (*Scenario).validateShortage,
+		needs: "topology.max_memory and a console",
+		fits:  func(s *Scenario) bool { return s.Topology.MaxMemory > 0 && s.Topology.Consoles > 0 }}),
+
 	// Workloads of one file. The manual's example has no chance, so only a scenario that names it runs it.
 	namedWorkload(feature{name: "queue-list", about: "a client lists the queues"}),
 }

@@ -164,6 +164,10 @@ var besidesFaults = map[string]Scenario{
 			{Queue: "seldom", EverySeconds: 5},
 		}},
 	},
+	"shortage": {
+		Topology: Topology{MaxMemory: 1, Consoles: 1}, FaultyPhase: time.Second,
+		Shortage: &Shortage{Stored: ShapeInFlight, Times: 4, Messages: 120, Resident: ShapeSchedules},
+	},
 	"slots-added": {
 		Topology: Topology{SnapshotEntries: 100, OpenMessages: 16, MigrateEvery: time.Second, Cells: 2},
 		Workload: backlogs(),

@@ -80,6 +80,8 @@ type Scenario struct {
 	ExportAt time.Duration `json:"export_at,omitempty"`
 	// Liveness, if not nil, is an ending with faults that do not heal.
 	Liveness *Liveness `json:"liveness,omitempty"`
+	// Shortage, if not nil, is an ending with backlogs that do not fit into memory.
+	Shortage *Shortage `json:"shortage,omitempty"`
 	// Workloads names further workloads, which need no settings. "sim explain" lists them among the features.
 	Workloads []string `json:"workloads,omitempty"`
 }
@@ -154,7 +156,7 @@ func (s *Scenario) validateFields() error {
 		{"topology.zones", s.Topology.Zones, 1, 8}, {"topology.slots", s.Topology.Slots, 1, 64},
 		{"topology.cells", s.Topology.Cells, 0, 4}, {"topology.snapshot_entries", s.Topology.SnapshotEntries, 0, 1 << 20},
 		{"topology.open_messages", s.Topology.OpenMessages, 0, 1 << 20},
-		{"topology.run_messages", s.Topology.RunMessages, 0, 512},
+		{"topology.run_messages", s.Topology.RunMessages, 0, 512}, {"topology.max_memory", s.Topology.MaxMemory, 0, 64},
 		{"topology.trailing_bytes", int(s.Topology.TrailingBytes), 0, 1 << 30},
 		{"topology.cooldown_seconds", s.Topology.CooldownSeconds, 0, 60}, {"sleeps", s.Sleeps, 0, 20},
 	} {

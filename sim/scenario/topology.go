@@ -77,6 +77,8 @@ type Topology struct {
 	// stored together; 0 is the product's default.
 	OpenMessages int `json:"open_messages,omitempty"`
 	RunMessages  int `json:"run_messages,omitempty"`
+	// MaxMemory is the --max-memory of backend hosts in MiB; 0 is the product's default. Releases keep their default.
+	MaxMemory int `json:"max_memory,omitempty"`
 	// CooldownSeconds is how long the name of a deleted queue cannot be used, and a purged queue not be purged again; 0 is
 	// the product's default, a minute.
 	CooldownSeconds int `json:"cooldown_seconds,omitempty"`

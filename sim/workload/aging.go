@@ -155,6 +155,7 @@ func (a *Aging) Check(asleep time.Time) error {
 	defer a.asker.close()
 	awake := a.Env.Time()
 	for _, q := range a.queues {
+		a.allowLateReloads(q, span{asleep, awake})
 		switch {
 		case q.isDeleted() && !a.restore(q):
 		case q.log:

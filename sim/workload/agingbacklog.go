@@ -29,6 +29,19 @@ func (a *Aging) startBacklog() {
 	q.messages, a.backlog = append(q.messages, a.send(q, 0, "")), q
 }
 
+// allowLateReloads lets the retention begin after a sleep, for the messages with long delays that may have become due
+// on the disk meanwhile. docs/queues.md says so.
+func (a *Aging) allowLateReloads(q *agingQueue, slept span) {
+	if a.Resident == 0 || len(q.messages) <= a.Resident || q.delayMax <= shortDelayMax {
+		return
+	}
+	for _, m := range q.messages {
+		if !m.due.before(slept) && !slept.before(m.due) {
+			m.expires.to = slept.to.Add(2*a.Slack + agingPatience + q.retention)
+		}
+	}
+}
+
 // checkBacklog adds a young message, lowers the retention to half the age of the others, and reads the queue.
 func (a *Aging) checkBacklog() {
 	q := a.backlog

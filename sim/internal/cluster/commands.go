@@ -48,11 +48,11 @@ func (c *Cluster) CreateKey(env workload.Env, life time.Duration) *workload.Key 
 }
 
 // CreateKeyOf is CreateKey for a user.
-func (c *Cluster) CreateKeyOf(env workload.Env, owner string, life time.Duration) *workload.Key {
+func (c *Cluster) CreateKeyOf(env workload.Env, owner string, life time.Duration, flags ...string) *workload.Key {
 	command := []string{"key", "create", owner, "--ttl=" + life.String(), "--output=json",
 		"--control=" + RPCs(&c.Scenario.Topology, scenario.RoleFrontend)}
 	for ; ; env.Sleep(RetryPause) {
-		end := c.Admin().Run(env, command, 0)
+		end := c.Admin().Run(env, append(command, flags...), 0)
 		at := strings.IndexByte(end.Said, '{')
 		if end.Code != ExitStopped || at < 0 {
 			continue

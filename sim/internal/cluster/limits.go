@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -30,6 +31,22 @@ func (c *Cluster) knobs() []string {
 	}
 	if c.ShortensTrail() {
 		env = append(env, knobs.Events.Set(SmallTrail))
+	}
+	return env
+}
+
+// memoryVariables returns the settings that keep messages out of a host's memory. A release may not know the flags.
+func (c *Cluster) memoryVariables(m *Member) (env []string) {
+	t := &c.Scenario.Topology
+	open := t.OpenMessages
+	if m.NextIsOther && c.Versions.Release.Level > 0 {
+		open = t.ReleasedOpenMessages()
+	} else if t.MaxMemory > 0 { // one full queue stops all queues of a release
+		env = append(env, fmt.Sprint("CHASQUI_MAX_MEMORY=", t.MaxMemory))
+	}
+	if t.OpenMessages > 0 {
+		env = append(env, fmt.Sprint("CHASQUI_OPEN_MESSAGES=", open), fmt.Sprint("CHASQUI_RUN_MESSAGES=", t.RunMessages),
+			"CHASQUI_OPEN_AHEAD=100ms") // the delays of the workload are a few seconds
 	}
 	return env
 }

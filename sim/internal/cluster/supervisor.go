@@ -129,13 +129,7 @@ func (c *Cluster) boot(m *Member) {
 				"CHASQUI_KMS_TOKEN=/data/"+c.Files.setting(keyTokenName))
 		}
 	}
-	if t := &c.Scenario.Topology; t.OpenMessages > 0 { // the previous version may not know the flags
-		env = append(
-			env, fmt.Sprintf("CHASQUI_OPEN_MESSAGES=%d", t.OpenMessages),
-			fmt.Sprintf("CHASQUI_RUN_MESSAGES=%d", t.RunMessages),
-			"CHASQUI_OPEN_AHEAD=100ms", // the delays of the workload are a few seconds
-		)
-	}
+	env = append(env, c.memoryVariables(m)...)
 	// a cluster of the earlier version gets the later one
 	if before := c.Versions.earlierLevel(); before > 0 && !c.FromBackup {
 		env = append(env, fmt.Sprintf("CHASQUI_FOUND_LEVEL=%d", before))

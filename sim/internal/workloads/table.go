@@ -10,6 +10,7 @@ import (
 	"chasqui/sim/internal/workloads/identity"
 	"chasqui/sim/internal/workloads/liveness"
 	"chasqui/sim/internal/workloads/loss"
+	"chasqui/sim/internal/workloads/shortage"
 	"chasqui/sim/internal/workloads/sleep"
 	"chasqui/sim/internal/workloads/views"
 )
@@ -22,6 +23,7 @@ func All(b harness.Base, guest bool) []harness.Workload {
 	var (
 		applied   = &checkers.Applied{Base: b.Own()}
 		balancing = &checkers.Balancing{Base: b.Own()}
+		live      = &liveness.Liveness{Base: b.Own(), Applied: applied, Balancing: balancing}
 		sessions  = &identity.Sessions{Base: b.Own(), NoRole: guest}
 		access    = &identity.Access{Base: b.Own(), Sessions: sessions}
 		backups   = &backup.Backups{Base: b.Own(), Access: access, Applied: applied,
@@ -37,7 +39,8 @@ func All(b harness.Base, guest bool) []harness.Workload {
 
 		// Each finale leaves the cluster to the next.
 		&Calm{Base: b.Own()},
-		&liveness.Liveness{Base: b.Own(), Applied: applied, Balancing: balancing},
+		live,
+		&shortage.Shortage{Base: b.Own(), Heal: live.Heal, AwaitReplicas: live.AwaitReplicas},
 		backups,
 		&Renewal{Base: b.Own(), backups: backups},
 		&sleep.Sleeps{Base: b.Own(), Sessions: sessions},

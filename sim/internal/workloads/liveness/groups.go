@@ -24,9 +24,9 @@ func isSlot(group string) bool { return strings.HasPrefix(group, "slot-") }
 
 func isShard(group string) bool { return strings.HasPrefix(group, witness.CatalogGroup+"-") }
 
-// awaitReplicas waits until all hosts are ready, no group changes its members, and each replica has applied what its
+// AwaitReplicas waits until all hosts are ready, no group changes its members, and each replica has applied what its
 // leader has committed.
-func (l *Liveness) awaitReplicas() error {
+func (l *Liveness) AwaitReplicas() error {
 	began := l.Operator.Now()
 	for placedAt := began; ; l.Operator.Sleep(replicaInterval) {
 		placed, err := l.checkReplicas()

@@ -70,17 +70,17 @@ func (l *Liveness) Finale() error {
 }
 
 func (l *Liveness) run() {
-	if !l.holds(outcome.RuleCatchesUp, l.awaitReplicas()) || !l.holds(outcome.RuleServes, l.prepare()) {
+	if !l.holds(outcome.RuleCatchesUp, l.AwaitReplicas()) || !l.holds(outcome.RuleServes, l.prepare()) {
 		return
 	}
 	l.disturb()
 	if l.plan.CatchUp {
-		if l.inWorld(l.heal); !l.holds(outcome.RuleCatchesUp, l.awaitReplicas()) {
+		if l.inWorld(l.Heal); !l.holds(outcome.RuleCatchesUp, l.AwaitReplicas()) {
 			return
 		}
 	}
 	l.inWorld(func() {
-		l.heal()
+		l.Heal()
 		l.Cluster.Tell(nil, "operator", "a majority of each group is healthy, and the next faults stay")
 		for _, f := range l.plan.Staying {
 			f.For = scenario.PhaseMax
@@ -88,8 +88,8 @@ func (l *Liveness) run() {
 		}
 	})
 	kept := l.holds(outcome.RuleServes, l.awaitCore()) && l.judge()
-	if l.inWorld(l.heal); kept {
-		l.holds(outcome.RuleCatchesUp, l.awaitReplicas())
+	if l.inWorld(l.Heal); kept {
+		l.holds(outcome.RuleCatchesUp, l.AwaitReplicas())
 	}
 }
 
@@ -107,8 +107,8 @@ func (l *Liveness) inWorld(do func()) {
 	l.Operator.Sleep(time.Millisecond)
 }
 
-// heal ends all faults.
-func (l *Liveness) heal() {
+// Heal ends all faults.
+func (l *Liveness) Heal() {
 	l.Faults.LiftAll()
 	l.Balancing.Disturbed()
 }
@@ -116,7 +116,7 @@ func (l *Liveness) heal() {
 // disturb lets the first faults happen. The load makes replicas fall behind, and snapshots due.
 func (l *Liveness) disturb() {
 	for _, f := range l.plan.Before {
-		if f.At+f.For >= l.plan.At { // heal ends it, so there is no gap before a staying fault
+		if f.At+f.For >= l.plan.At { // Heal ends it, so there is no gap before a staying fault
 			f.For = scenario.PhaseMax
 		}
 		l.World.After(f.At, func() { l.Faults.BeginLate(f) })

@@ -1,0 +1,74 @@
+package shortage
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"chasqui/sim/internal/cluster"
+	"chasqui/sim/scenario"
+)
+
+// ruleCaps: a cap refuses sends soon after it is reached, and not before.
+const ruleCaps = "caps-hold"
+
+const (
+	// A cap has room for capMessages of cappedBytes. A message is sent each capPause.
+	capMessages, cappedBytes, capPause = 8, 8 << 10, 500 * time.Millisecond
+	// lateMax is how many messages may exceed a cap. Hosts exchange their sums twice a second.
+	lateMax = 4
+	// capReached is in the error of a send that a cap refuses.
+	capReached = "has reached its cap"
+)
+
+// reachCap fills a queue up to its cap, or two queues up to the cap of their account.
+func (w *Shortage) reachCap() {
+	w.tell("messages reach the cap of the %s", w.plan.Cap)
+	queues, flags := []*queue{w.createIn(otherAccount, ruleCaps, "capped")}, []string{"--bytes"}
+	if w.plan.Cap == scenario.CapQueue {
+		flags = []string{"--queue", namePrefix + "capped", "--queue-bytes"}
+	} else {
+		queues = append(queues, w.createIn(otherAccount, ruleCaps, "capped-too"))
+	}
+	w.setCap(flags, capMessages*cappedBytes)
+	w.fillToCap(queues)
+	for _, q := range w.small {
+		if q.account != otherAccount || w.plan.Cap == scenario.CapQueue {
+			q.useSmall()
+		}
+	}
+	for _, q := range queues {
+		q.drain()
+	}
+	for _, q := range queues { // the room is free again
+		q.retry(func() error { return q.offer([]entry{q.newEntry(smallBytes)}) })
+		q.drain()
+	}
+	w.setCap(flags, 0)
+	w.Operator.Sleep(lateMax * capPause)
+}
+
+func (w *Shortage) setCap(flags []string, bytes int) {
+	command := append(append([]string{"account", "set", otherAccount}, flags...), fmt.Sprint(bytes))
+	for !w.failed() && !cluster.Succeeded(w.Cluster.Admin().Run(w.Operator, command, 0)) {
+		w.Operator.Sleep(cluster.RetryPause)
+	}
+}
+
+// fillToCap sends until the cap refuses. A fault or a migration may delay the refusal, and a repeated send may store a
+// message twice.
+func (w *Shortage) fillToCap(queues []*queue) {
+	for sent := 0; !w.failed(); sent++ {
+		q := queues[sent%len(queues)]
+		switch err := q.offer([]entry{q.newEntry(cappedBytes)}); {
+		case err != nil:
+			if w.calm() && (sent < capMessages-1 || !strings.Contains(err.Error(), capReached)) {
+				w.violate(ruleCaps, "%s refuses message %d, and the cap is at %d: %v", q.url, sent+1, capMessages, err)
+			}
+			return
+		case w.calm() && sent >= capMessages+lateMax, sent >= capMessages+int(patience/capPause):
+			w.violate(ruleCaps, "%s accepts message %d, and the cap is at %d", q.url, sent+1, capMessages)
+		}
+		w.Operator.Sleep(capPause)
+	}
+}
