@@ -16,6 +16,7 @@ type naiveSlot struct {
 	nowMs      int64
 	partitions map[string]*naivePartition
 	dropped    map[string]bool
+	droppedMs  map[string]int64 // the earliest time of each drop
 	sessions   map[uint64]*naiveSession
 	logs       map[string]*naiveLog // by the partition of the log's own queue
 	moves      *naiveMoves
@@ -114,7 +115,7 @@ const (
 )
 
 func newNaiveSlot(moves *naiveMoves) *naiveSlot {
-	return &naiveSlot{partitions: map[string]*naivePartition{}, dropped: map[string]bool{},
+	return &naiveSlot{partitions: map[string]*naivePartition{}, dropped: map[string]bool{}, droppedMs: map[string]int64{},
 		sessions: map[uint64]*naiveSession{}, logs: map[string]*naiveLog{}, moves: moves,
 		migrants: map[string]*naiveMigrant{}, floors: map[uint64]uint64{}}
 }
@@ -228,7 +229,12 @@ func (s *naiveSlot) execute(c *appliedCommand) error {
 	p := s.partitions[c.partition]
 	if p != nil && p.dropAtMs > 0 && p.dropAtMs <= s.nowMs {
 		delete(s.partitions, c.partition)
-		s.dropped[c.partition] = true
+		s.dropped[c.partition], s.droppedMs[c.partition] = true, p.dropAtMs
+	}
+	const dayMs = 24 * 60 * 60 * 1000 // for so long a slot must remember a drop
+	if c.code == "need-settings" && s.droppedMs[c.partition]+dayMs <= s.nowMs {
+		delete(s.dropped, c.partition)
+		delete(s.droppedMs, c.partition)
 	}
 	if !s.dropped[c.partition] && !s.splitFor(c) {
 		return want(c.code, "elsewhere")
@@ -239,7 +245,7 @@ func (s *naiveSlot) execute(c *appliedCommand) error {
 		return s.close(c)
 	case c.kind == "drop":
 		delete(s.partitions, c.partition)
-		s.dropped[c.partition] = true
+		s.dropped[c.partition], s.droppedMs[c.partition] = true, cmp.Or(s.droppedMs[c.partition], s.nowMs)
 		return want(c.code, "ok")
 	case s.dropped[c.partition]:
 		return want(c.code, "queue-dropped")

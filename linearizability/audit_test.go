@@ -259,6 +259,17 @@ func TestNaiveQueueKnowsSessions(t *testing.T) {
 	}
 }
 
+func TestASlotMayForgetADropAfterADay(t *testing.T) {
+	requireAudited(t, []string{
+		"1 drop/7/0/0/0/0/0//ok/",
+		"86400000 receive/7/0/0/0/0/1/10:0:/queue-dropped/",
+		"86400001 receive/7/0/0/0/0/1/10:0:/need-settings/",
+	}, map[string]struct {
+		index    int
+		commands string
+	}{"too early": {1, "receive/7/0/0/0/0/1/10:0:/need-settings/"}})
+}
+
 // requireAudited wants the log found right, and each alteration of one of its entries found wrong.
 func requireAudited(t *testing.T, log []string, wrong map[string]struct {
 	index    int
