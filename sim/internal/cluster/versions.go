@@ -65,7 +65,7 @@ func flagsOfFirstRelease(role string, args []string) []string {
 // Exchange restarts hosts with the version that they do not have.
 func (v *Versions) Exchange(hosts []*Member) {
 	for _, m := range hosts {
-		if m.Spec.Serves() {
+		if m.Spec.Serves() && v.Other() != nil {
 			m.NextIsOther = !m.NextIsOther
 			m.StopRequested, m.StopRequestedAt = m.Host.Stop(), v.World.Now() // it is started again, as after every end
 		}
