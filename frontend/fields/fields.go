@@ -150,7 +150,8 @@ type Filter struct {
 }
 
 // NewFilter returns a filter for messages that have a text in their body or in an attribute. Small and capital letters
-// are the same. If the text is NAME=VALUE, messages with this field or attribute are found too.
+// are the same, and so are a character and its escape in JSON. If the text is NAME=VALUE, messages with this field or
+// attribute are found too.
 func NewFilter(text string) Filter {
 	field, _ := Parse(text) // another text is only a text
 	return Filter{strings.ToLower(text), field}
@@ -158,11 +159,11 @@ func NewFilter(text string) Filter {
 
 // Match reports whether the filter finds a message.
 func (f Filter) Match(m *Message) bool {
-	if strings.Contains(strings.ToLower(m.Body), f.text) {
+	if f.occursIn(m.Body) {
 		return true
 	}
 	for _, value := range m.Attributes {
-		if strings.Contains(strings.ToLower(value), f.text) {
+		if f.occursIn(value) {
 			return true
 		}
 	}

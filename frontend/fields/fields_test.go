@@ -53,6 +53,18 @@ func TestOnlyAnObjectLacksAField(t *testing.T) {
 	require.False(t, (&Message{Body: "hello"}).Meets(without), "it could not get one")
 }
 
+func TestASearchReadsTheEscapesOfJSON(t *testing.T) {
+	for _, c := range [][2]string{
+		{`{"name":"M\u00fcller"}`, "Müller"}, {`{"name":"M\u00DCLLER"}`, `"name":"müller"`},
+		{`{"name":"M\u00fcller"}`, `M\u00fcller`}, {`{"Message":"{\"name\":\"M\\u00fcller\"}"}`, "Müller"},
+		{`["\ud83e\udd99\ud55c"]`, "🦙한"}, {`"a\/b\u0026c"`, "a/b&c"}, {`\x \ud83e M\u00fcller \u0 \`, "Müller"},
+	} {
+		require.True(t, NewFilter(c[1]).Match(&Message{Body: c[0]}), c)
+		require.True(t, NewFilter(c[1]).Match(&Message{Attributes: map[string]string{"a": c[0]}}), c)
+		require.False(t, NewFilter("Möller").Match(&Message{Body: c[0]}), c)
+	}
+}
+
 func TestFilter(t *testing.T) {
 	m := &Message{Body: `{"currency": "CHF", "text": "Zürich\n=?"}`, Attributes: map[string]string{"source": "Shop"}}
 	for text, want := range map[string]bool{
