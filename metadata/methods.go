@@ -53,8 +53,7 @@ const (
 	MethodListHosts rpc.Method = 114
 	// MethodGiveUp carries a GiveUpRequest and answers a GiveUpResponse, both in JSON. Leader only.
 	MethodGiveUp rpc.Method = 115
-	// MethodSubscriptions carries the record of a topic's subscription after which a list begins
-	// (catalog.SubscriptionRecord), and answers a RecordsResponse. Leader only.
+	// MethodSubscriptions carries a SubscriptionsRequest, and returns a RecordsResponse.
 	MethodSubscriptions rpc.Method = 43
 	// MethodBackups carries nothing and answers a catalog.Backups. Leader only.
 	MethodBackups rpc.Method = 44

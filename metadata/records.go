@@ -32,10 +32,16 @@ func (c *Client) Records(ctx context.Context, shard int,
 }
 
 // Subscriptions returns the records of all subscriptions of a topic, in order. Error: ErrUnavailable.
-func (c *Client) Subscriptions(ctx context.Context, account, topic string) (all []*catalog.Queue, err error) {
-	after := QueueKey{Account: account, Name: catalog.SubscriptionRecord(topic, "")}
+func (c *Client) Subscriptions(ctx context.Context, account, topic string) ([]*catalog.Queue, error) {
+	return c.SubscriptionsTo(ctx, account, topic, "")
+}
+
+// SubscriptionsTo is Subscriptions without the subscriptions that deliver to other endpoints.
+func (c *Client) SubscriptionsTo(ctx context.Context,
+	account, topic, endpoint string) (all []*catalog.Queue, err error) {
+	request := SubscriptionsRequest{QueueKey{Account: account, Name: catalog.SubscriptionRecord(topic, "")}, endpoint}
 	for {
-		answer, err := callAndDecode[RecordsResponse](ctx, c, MethodSubscriptions, msgpack.Encode(&after))
+		answer, err := callAndDecode[RecordsResponse](ctx, c, MethodSubscriptions, msgpack.Encode(&request))
 		if err != nil {
 			return nil, fmt.Errorf("list the subscriptions of topic %s: %w", topic, err)
 		}
@@ -43,7 +49,26 @@ func (c *Client) Subscriptions(ctx context.Context, account, topic string) (all 
 		if !answer.More || len(answer.Queues) == 0 {
 			return all, nil
 		}
-		after.Name = all[len(all)-1].Name
+		request.After.Name = all[len(all)-1].Name
+	}
+}
+
+// SubscriptionsRequest has the arguments of catalog.Catalog.Subscriptions. Endpoint needs feature.EndpointLookups.
+type SubscriptionsRequest struct {
+	After    QueueKey
+	Endpoint string
+}
+
+// endpointBytesMax is more than the catalog stores of an endpoint.
+const endpointBytesMax = 32 << 10
+
+// Fields implements msgpack.Record.
+func (q *SubscriptionsRequest) Fields(f *msgpack.Fields) {
+	later := f.Begin(2, q.Endpoint != "")
+	f.String(&q.After.Account, catalog.AccountBytesMax)
+	f.String(&q.After.Name, catalog.NameBytesMax)
+	if later > 0 {
+		f.Cut(&q.Endpoint, endpointBytesMax)
 	}
 }
 

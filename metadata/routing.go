@@ -36,7 +36,13 @@ func Route(ring *catalog.Ring, method rpc.Method, body []byte) (shard int, all b
 		if account, name, ok := command.Queue(); ok {
 			shard = ring.Route(account, name)
 		}
-	case MethodGetQueue, MethodSubscriptions:
+	case MethodSubscriptions:
+		var request SubscriptionsRequest
+		if err := msgpack.Decode(body, &request); err != nil {
+			return 0, false, err
+		}
+		shard = ring.Route(request.After.Account, request.After.Name)
+	case MethodGetQueue:
 		var key QueueKey
 		if err := msgpack.Decode(body, &key); err != nil {
 			return 0, false, err

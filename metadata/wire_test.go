@@ -51,6 +51,7 @@ func TestRecords(t *testing.T) {
 			Replicas: []ReplicaStatus{{HostID: "a", Heard: true, Group: group, Lag: 4}}}}}
 	for _, test := range []struct{ sent, into msgpack.Record }{
 		{&QueueKey{Account: "1", Name: "q"}, new(QueueKey)},
+		{&SubscriptionsRequest{QueueKey{Account: "1", Name: "~~t~"}, "http://a"}, new(SubscriptionsRequest)},
 		{&RecordsRequest{After: QueueKey{Account: "1", Name: "q"}}, new(RecordsRequest)},
 		{&RecordsRequest{After: QueueKey{Account: "1", Name: "q"}, Shard: 3}, new(RecordsRequest)},
 		{&ListRequest{Account: "1", Prefix: "p", After: "a", Limit: 7}, new(ListRequest)},

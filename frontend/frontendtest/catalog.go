@@ -7,6 +7,7 @@ import (
 
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
+	"chasqui/node/level/feature"
 )
 
 // Apply executes a command of the catalog.
@@ -127,13 +128,21 @@ func (w *World) ListQueues(_ context.Context, account, prefix, after string,
 	return names, next, nil
 }
 
-func (w *World) Subscriptions(_ context.Context, account, topic string) ([]*catalog.Queue, error) {
+func (w *World) Subscriptions(ctx context.Context, account, topic string) ([]*catalog.Queue, error) {
+	return w.SubscriptionsTo(ctx, account, topic, "")
+}
+
+func (w *World) SubscriptionsTo(_ context.Context, account, topic, endpoint string) ([]*catalog.Queue, error) {
+	if agreed := w.Agreed.Load(); endpoint != "" && agreed != 0 && agreed < feature.EndpointLookups {
+		return nil, errors.New("an earlier metadata host cannot read the request")
+	}
 	w.Mu.Lock()
 	defer w.Mu.Unlock()
 	if w.Unreachable {
 		return nil, metadata.ErrUnavailable
 	}
-	all, _ := w.Catalog.List(account, catalog.SubscriptionRecord(topic, ""), "", metadata.ListLimitMax)
+	all, _ := w.Catalog.Subscriptions(account, catalog.SubscriptionRecord(topic, ""), endpoint, catalog.QueuesMax)
+	w.SubscriptionsRead.Add(int64(len(all)))
 	return all, nil
 }
 

@@ -54,6 +54,8 @@ type World struct {
 	// Reported are the consumers that a frontend has reported last of each queue.
 	Reported []backend.Consumer
 
+	// SubscriptionsRead counts the records in all lists of subscriptions.
+	SubscriptionsRead atomic.Int64
 	// Mute makes the metadata service leave calls of Refresh without an answer.
 	Mute atomic.Bool
 	// ReadOnly makes the metadata service fail changes of attributes.

@@ -108,6 +108,26 @@ func hidden(record, prefix string) bool {
 	return BelongsToTopic(record) && !BelongsToTopic(prefix)
 }
 
+// Subscriptions is like List for the subscriptions of the topic in the record name after. Unless endpoint is "", it
+// leaves out the subscriptions that deliver elsewhere. A subscription from a backup may deliver nowhere yet.
+func (c *Catalog) Subscriptions(account, after, endpoint string, limit int) (found []*Queue, more bool) {
+	topic, _ := ParseTopicRecord(after)
+	prefix := SubscriptionRecord(topic, "")
+	c.queues.AscendGreaterOrEqual(&Queue{Account: account, Name: max(prefix, after)}, func(q *Queue) bool {
+		if q.Account != account || !strings.HasPrefix(q.Name, prefix) {
+			return false
+		}
+		if to := q.Attributes.PushUrl; q.Name == after || endpoint != "" && to != "" && to != endpoint {
+			return true
+		}
+		if more = len(found) == limit; !more {
+			found = append(found, q)
+		}
+		return !more
+	})
+	return found, more
+}
+
 // checkTopic returns a Result that refuses a new record, or nil.
 func (c *Catalog) checkTopic(command *Command) *Result {
 	topic, id := ParseTopicRecord(command.Name)
@@ -128,7 +148,7 @@ func (c *Catalog) checkTopic(command *Command) *Result {
 	if c.Level < feature.RandomSubscriptionIDs || endpoint == "" {
 		return nil
 	}
-	others, _ := c.List(command.Account, SubscriptionRecord(topic, ""), "", QueuesMax)
+	others, _ := c.Subscriptions(command.Account, SubscriptionRecord(topic, ""), endpoint, QueuesMax)
 	if slices.ContainsFunc(others, func(q *Queue) bool { return q.Attributes.PushUrl == endpoint }) {
 		return &Result{Code: QueueExists, Attribute: attributeNamePushURL}
 	}

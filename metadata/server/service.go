@@ -265,12 +265,10 @@ func (cs *catalogService) backups(ctx context.Context, _ []byte) ([]byte, error)
 const subscriptionsAtOnce = 20
 
 func (cs *catalogService) subscriptions(ctx context.Context,
-	after *metadata.QueueKey) (*metadata.RecordsResponse, error) {
+	q *metadata.SubscriptionsRequest) (*metadata.RecordsResponse, error) {
 	var answer metadata.RecordsResponse
-	topic, _ := catalog.ParseTopicRecord(after.Name)
 	err := cs.read(ctx, func(c *catalog.Catalog) {
-		answer.Queues, answer.More = c.List(after.Account, catalog.SubscriptionRecord(topic, ""), after.Name,
-			subscriptionsAtOnce)
+		answer.Queues, answer.More = c.Subscriptions(q.After.Account, q.After.Name, q.Endpoint, subscriptionsAtOnce)
 	})
 	if err != nil {
 		return nil, err

@@ -35,30 +35,49 @@ func (p *Policy) Matches(attributes []Attribute, body func() []byte) bool {
 
 // matchesAttributes reports whether the policy lets a message with these attributes through.
 func (p *Policy) matchesAttributes(attributes []Attribute) bool {
-	if p.place.count == 0 {
-		return true
+	return p.accepts(p.place.readAttributes(attributes))
+}
+
+// reading is how the keys of a place match a body, or attributes.
+type reading struct {
+	// found is nil if only {} matches.
+	found *object
+	// broken has the names of the attributes whose lists are no JSON.
+	broken []string
+}
+
+// accepts reports whether the policy lets a message through that was read with its keys.
+func (p *Policy) accepts(r reading) bool {
+	for _, name := range r.broken {
+		if _, needed := p.place.names[name]; needed {
+			return false
+		}
 	}
-	found, some := newObject(p.place), false
+	return p.place.count == 0 || r.found != nil && p.group.match(r.found) >= absent
+}
+
+func (p *place) readAttributes(attributes []Attribute) (read reading) {
 	for i := range attributes {
 		a := &attributes[i]
 		if strings.HasPrefix(a.DataType, "Binary") {
 			continue
 		}
-		some = true
-		at, ok := p.place.names[a.Name]
+		// "exists": false needs an attribute, of any other name (SNS developer guide, "Key matching").
+		if read.found == nil {
+			read.found = newObject(p)
+		}
+		at, ok := p.names[a.Name]
 		switch {
 		case !ok:
 		case a.DataType == "String.Array":
-			r := newReader([]byte(a.Value))
-			if r.value(found, at) != nil || r.end() != nil {
-				return false
+			if r := newReader([]byte(a.Value)); r.value(read.found, at) != nil || r.end() != nil {
+				read.broken = append(read.broken, a.Name)
 			}
 		default:
-			found.add(at, a.value())
+			read.found.add(at, a.value())
 		}
 	}
-	// "exists": false needs an attribute, of any other name (SNS developer guide, "Key matching").
-	return some && p.group.match(found) >= absent
+	return read
 }
 
 func (a *Attribute) value() value {
@@ -73,15 +92,16 @@ func (a *Attribute) value() value {
 // matchesBody reports whether the policy lets a message with this body through. A body that is no JSON object matches
 // only {}.
 func (p *Policy) matchesBody(body []byte) bool {
-	if p.place.count == 0 {
-		return true
-	}
-	found, r := newObject(p.place), newReader(body)
+	return p.place.count == 0 || p.accepts(p.place.readBody(body))
+}
+
+func (p *place) readBody(body []byte) reading {
+	found, r := newObject(p), newReader(body)
 	if r.decoder.PeekKind() != '{' || r.members(found) != nil || r.end() != nil {
-		return false
+		return reading{}
 	}
 	found.close()
-	return p.group.match(found) >= absent
+	return reading{found: found}
 }
 
 // outcome is how a condition matches.

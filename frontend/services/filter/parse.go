@@ -53,6 +53,7 @@ type group struct {
 
 // key is a condition on the values that an object has under one name.
 type key struct {
+	name string
 	// number tells the keys of a place apart.
 	number int
 	// below has the conditions if the value must be an object. Otherwise one of the rules must match, or the key must
@@ -81,7 +82,7 @@ func (p *place) add(name string) (*key, *place) {
 		at = len(p.below)
 		p.names[name], p.keys, p.below = at, append(p.keys, nil), append(p.below, newPlace())
 	}
-	k := &key{number: p.count}
+	k := &key{name: name, number: p.count}
 	p.count++
 	p.keys[at] = append(p.keys[at], k)
 	return k, p.below[at]

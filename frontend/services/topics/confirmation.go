@@ -151,7 +151,7 @@ func (s *Service) sendLink(ctx context.Context, c *Caller, one *subscription) er
 	if err != nil {
 		return err
 	}
-	t, err := s.presentTopic(ctx, c)
+	t, err := s.bareTopic(ctx, c)
 	if err != nil {
 		return err
 	}

@@ -14,7 +14,6 @@ import (
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
 	"chasqui/frontend/protocol"
-	"chasqui/frontend/services/filter"
 	"chasqui/frontend/services/push"
 	"chasqui/frontend/services/sns"
 	"chasqui/metadata"
@@ -119,18 +118,6 @@ func systemAttribute(m *protocol.ReceivedMessage, name string) string {
 		return ""
 	}
 	return m.SystemAttributes[i].Value
-}
-
-// matches reports whether the subscription's filter lets a message pass.
-func (sub *subscription) matches(m *published) bool {
-	if sub.filter == nil {
-		return true
-	}
-	attributes := make([]filter.Attribute, len(m.Attributes))
-	for i, a := range m.Attributes {
-		attributes[i] = filter.Attribute{Name: a.Name, DataType: a.DataType, Value: string(a.Value)}
-	}
-	return sub.filter.Matches(attributes, func() []byte { return m.Text(sub.settings[subscriptionProtocol]) })
 }
 
 // directSendTimeout is how long Publish waits for a subscriber's queue. Then the message goes to the internal queue of
@@ -483,10 +470,13 @@ func (s *Service) post(
 		return unsent(err)
 	}
 	var envelope sns.Envelope
-	if m.kind == "" {
-		envelope, err = s.envelope(ctx, sub, m)
-	} else {
+	switch {
+	case m.kind != "":
 		envelope, err = s.confirmationEnvelope(ctx, sub, m)
+	case sub.isRaw(): // only the headers need the envelope, so it has no content and no signature
+		envelope.Type = "Notification"
+	default:
+		envelope, err = s.envelope(ctx, sub, m)
 	}
 	if err != nil {
 		return unsent(err)

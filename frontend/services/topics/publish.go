@@ -36,6 +36,8 @@ type published struct {
 	scoped bool
 	// received is the message in the queue of a subscription, nil while it is published.
 	received *protocol.ReceivedMessage
+	// passed has the results of topic.filters, nil until they are needed.
+	passed map[string][]bool
 	// maybeDelivered says that a subscriber may have the message, or may get it later.
 	maybeDelivered atomic.Bool
 
@@ -118,7 +120,7 @@ func (t *topic) checkEnvelope(m *published) error {
 		return nil
 	}
 	for _, one := range t.subscriptions {
-		if one.settings[subscriptionProtocol] == protocolSQS && !one.isRaw() && !one.isPending() && one.matches(m) {
+		if one.settings[subscriptionProtocol] == protocolSQS && !one.isRaw() && !one.isPending() && t.passes(one, m) {
 			return sns.Invalid("Message too long")
 		}
 	}
@@ -158,7 +160,7 @@ func (s *Service) fanOut(ctx context.Context, c *Caller, t *topic, messages []*p
 	var feeds sync.WaitGroup
 	stopping := false
 	for i, one := range t.subscriptions {
-		chosen := one.filterMessages(messages)
+		chosen := s.filterMessages(t, one, messages)
 		if len(chosen) == 0 {
 			continue
 		}
@@ -199,12 +201,12 @@ func (s *Service) fanOut(ctx context.Context, c *Caller, t *topic, messages []*p
 }
 
 // filterMessages returns the messages that a subscription wants.
-func (one *subscription) filterMessages(messages []*published) (chosen []*published) {
+func (s *Service) filterMessages(t *topic, one *subscription, messages []*published) (chosen []*published) {
 	if one.isPending() {
 		return nil
 	}
 	for _, m := range messages {
-		if one.matches(m) {
+		if t.passes(one, m) {
 			chosen = append(chosen, m)
 		}
 	}

@@ -87,7 +87,7 @@ func (s *Service) getSubscriptionAttributes(
 	}
 	shown["SubscriptionArn"], shown["TopicArn"] = one.arn.String(), one.arn.OfTopic().String()
 	if one.settings[subscriptionProtocol] != protocolSQS {
-		t, err := s.presentTopic(ctx, c)
+		t, err := s.bareTopic(ctx, c)
 		if err != nil {
 			return nil, err
 		}
@@ -132,7 +132,7 @@ func givenAttributes(name, value string) (given settings, err error) {
 func (s *Service) setSubscriptionAttributes(
 	ctx context.Context, c *Caller, q *sns.SetSubscriptionAttributesRequest,
 ) (protocol.Response, error) {
-	t, err := s.presentTopic(ctx, c)
+	t, err := s.bareTopic(ctx, c)
 	if err != nil {
 		return nil, err
 	}

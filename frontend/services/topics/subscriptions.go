@@ -78,7 +78,8 @@ func (s *Service) subscribe(
 // subscribeOnce is one attempt. An endpoint has one subscription of a topic. If it exists, all that the request gives
 // must be equal.
 func (s *Service) subscribeOnce(ctx context.Context, c *Caller, q *sns.SubscribeRequest) (protocol.Response, error) {
-	t, err := s.presentTopic(ctx, c)
+	endpoint, login := withoutPassword(q.Endpoint.Value)
+	t, err := s.topicForEndpoint(ctx, c, endpoint)
 	if err != nil {
 		return nil, err
 	}
@@ -99,7 +100,6 @@ func (s *Service) subscribeOnce(ctx context.Context, c *Caller, q *sns.Subscribe
 	if err := cmp.Or(s.checkTaker(ctx, t, subscriber), s.checkTaker(ctx, t, deadLetter)); err != nil {
 		return nil, err
 	}
-	endpoint, login := withoutPassword(q.Endpoint.Value)
 	for _, known := range t.subscriptions {
 		if known.settings[subscriptionProtocol] != q.Protocol || known.settings[subscriptionEndpoint] != endpoint {
 			continue

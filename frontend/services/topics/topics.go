@@ -18,6 +18,7 @@ import (
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
+	"chasqui/node/level/feature"
 )
 
 // Config says how a Service works.
@@ -33,6 +34,8 @@ type Config struct {
 type Subscriptions interface {
 	// Subscriptions returns the records of all subscriptions of a topic.
 	Subscriptions(ctx context.Context, account, topic string) ([]*catalog.Queue, error)
+	// SubscriptionsTo leaves out the subscriptions that deliver to other endpoints. It needs feature.EndpointLookups.
+	SubscriptionsTo(ctx context.Context, account, topic, endpoint string) ([]*catalog.Queue, error)
 }
 
 // Service answers the actions of SNS, and gives messages to subscribers. Its methods may be called concurrently.
@@ -118,6 +121,8 @@ type topic struct {
 	arn    sns.ARN
 	settings
 	subscriptions []*subscription
+	// filters has the filters of the subscriptions by protocol, because a message can have a text for each protocol.
+	filters map[string]*filter.Set
 }
 
 // subscription is one subscription of a topic. It does not change.
@@ -126,6 +131,8 @@ type subscription struct {
 	arn    sns.ARN
 	settings
 	filter *filter.Policy // nil if it gets all messages
+	// filterIndex is the index of the filter in topic.filters.
+	filterIndex int
 }
 
 func (s *subscription) isPending() bool { return s.settings[subscriptionPending] == isTrue }
@@ -201,23 +208,61 @@ var errNoTopic = &sns.Error{Code: sns.NotFound, Message: "Topic does not exist"}
 // them gives the topic's record another version, so it usually asks the catalog for this record only, and concurrent
 // calls share the question.
 func (s *Service) presentTopic(ctx context.Context, c *Caller) (*topic, error) {
-	key := metadata.QueueKey{Account: c.Of.Account, Name: catalog.TopicRecord(c.Of.Topic)}
-	record, err := c.Topic, error(nil)
-	if c.Topic = nil; record == nil {
-		record, err = c.Latest(ctx, key.Account, key.Name)
-	}
+	record, err := topicRecord(ctx, c)
 	if err != nil {
-		return nil, topicError(err)
+		return nil, err
 	}
+	key := metadata.QueueKey{Account: record.Account, Name: record.Name}
 	if known, ok := s.known.get(key, record.Version); ok {
 		return known, nil
 	}
-	t := &topic{record: record, arn: s.ARN(record)}
-	if t.settings, err = settingsOf(record); err != nil {
-		return nil, err
-	}
 	subscriptions, err := s.subscriptions.Subscriptions(ctx, c.Of.Account, c.Of.Topic)
 	if err != nil {
+		return nil, err
+	}
+	t, err := s.topicWith(record, subscriptions)
+	if err == nil {
+		s.known.put(key, t)
+	}
+	return t, err
+}
+
+// bareTopic returns the topic of a request without its subscriptions.
+func (s *Service) bareTopic(ctx context.Context, c *Caller) (*topic, error) {
+	record, err := topicRecord(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	return s.topicWith(record, nil)
+}
+
+// topicForEndpoint is presentTopic, but may leave out the subscriptions of other endpoints.
+func (s *Service) topicForEndpoint(ctx context.Context, c *Caller, endpoint string) (*topic, error) {
+	if s.records.Level() < feature.EndpointLookups {
+		return s.presentTopic(ctx, c)
+	}
+	record, err := topicRecord(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	subscriptions, err := s.subscriptions.SubscriptionsTo(ctx, c.Of.Account, c.Of.Topic, endpoint)
+	if err != nil {
+		return nil, err
+	}
+	return s.topicWith(record, subscriptions)
+}
+
+// topicRecord returns the latest record of a request's topic.
+func topicRecord(ctx context.Context, c *Caller) (record *catalog.Queue, err error) {
+	if record, c.Topic = c.Topic, nil; record == nil {
+		record, err = c.Latest(ctx, c.Of.Account, catalog.TopicRecord(c.Of.Topic))
+	}
+	return record, topicError(err)
+}
+
+func (s *Service) topicWith(record *catalog.Queue, subscriptions []*catalog.Queue) (t *topic, err error) {
+	t = &topic{record: record, arn: s.ARN(record), filters: map[string]*filter.Set{}}
+	if t.settings, err = settingsOf(record); err != nil {
 		return nil, err
 	}
 	for _, record := range subscriptions {
@@ -225,9 +270,8 @@ func (s *Service) presentTopic(ctx context.Context, c *Caller) (*topic, error) {
 		if err != nil {
 			return nil, err
 		}
-		t.subscriptions = append(t.subscriptions, subscription)
+		t.addSubscription(subscription)
 	}
-	s.known.put(key, t)
 	return t, nil
 }
 

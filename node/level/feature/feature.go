@@ -164,6 +164,8 @@ const (
 	// WildcardFilters allows wildcards and "$any" in filters, anything-but with a suffix or with a list of patterns, and
 	// equals-ignore-case inside other rules.
 	WildcardFilters = 10
+	// EndpointLookups lets frontends ask for the subscription of one endpoint, instead of all subscriptions of a topic.
+	EndpointLookups = 10
 	// AllExpiries counts the messages that expire in consumer groups, and those of subscriptions after failed attempts.
 	AllExpiries = 10
 	// DeliveryScopes marks the stored messages of topics, so that queues deduplicate them for each subscription.
