@@ -54,6 +54,33 @@ type Consumer struct {
 	// Source is set if it sends to the queue's source, with Key as its SenderId there. The one without a Key stands for
 	// all of them, and has how the source is.
 	Source *Source
+	// Deliveries is set if this is no program, but stands for the subscription whose queue is Queue. Sends is set then.
+	// Lately.Received counts delivered messages, and Lately.Deleted dead letters. It needs feature.DeliveryReports.
+	Deliveries *Deliveries
+}
+
+// DeliveriesMax is the largest number of subscriptions in one report, besides its consumers.
+const DeliveriesMax = 20_000
+
+// Deliveries counts what became of a topic's messages at one subscription. Lost messages and dead letters have failed
+// for good. A message that waits for another attempt is not counted yet.
+type Deliveries struct{ Delivered, Filtered, DeadLetters, Lost uint64 }
+
+// Add adds other counts.
+func (d *Deliveries) Add(other Deliveries) {
+	d.Delivered += other.Delivered
+	d.Filtered += other.Filtered
+	d.DeadLetters += other.DeadLetters
+	d.Lost += other.Lost
+}
+
+// Fields writes or reads the counts.
+func (d *Deliveries) Fields(f *msgpack.Fields) {
+	f.Begin(4)
+	f.Uint64(&d.Delivered)
+	f.Uint64(&d.Filtered)
+	f.Uint64(&d.DeadLetters)
+	f.Uint64(&d.Lost)
 }
 
 // Source is how the source of a queue is, as the frontend knows that fetches messages from there.
@@ -169,7 +196,7 @@ func (w Work) PerMessage() time.Duration {
 
 // Fields writes or reads the consumer.
 func (c *Consumer) Fields(f *msgpack.Fields) {
-	later := f.Begin(13, c.Sends, c.Source != nil, c.Lately.Lateness != queue.Lateness{})
+	later := f.Begin(13, c.Sends, c.Source != nil, c.Lately.Lateness != queue.Lateness{}, c.Deliveries != nil)
 	f.Uint64(&c.Queue)
 	f.Cut(&c.Key, consumerBytesMax)
 	f.Cut(&c.Address, consumerBytesMax)
@@ -189,9 +216,12 @@ func (c *Consumer) Fields(f *msgpack.Fields) {
 	switch {
 	case later == 2:
 		msgpack.Pointer(f, &c.Source)
-	case later > 2: // a program that deletes has no source
+	case later > 2: // a subscription, or a program that deletes, has no source
 		f.Record(&c.Lately.Lateness)
 		f.Duration(&c.Lately.Timeout, time.Second)
+	}
+	if later > 3 {
+		msgpack.Pointer(f, &c.Deliveries)
 	}
 }
 
@@ -207,7 +237,7 @@ func (r *ConsumersReport) Fields(f *msgpack.Fields) {
 	f.Begin(3)
 	slotField(f, &r.Slot)
 	f.String(&r.Frontend, queue.NameBytesMax)
-	msgpack.Records(f, &r.Found, ConsumersMax)
+	msgpack.Records(f, &r.Found, ConsumersMax+DeliveriesMax)
 }
 
 // ConsumersRequest asks for the consumers of a queue, or of all queues of the slot if Queue is 0.

@@ -45,7 +45,8 @@ func (b *consumerReports) note(r *backend.ConsumersReport, now time.Time) {
 	}
 }
 
-// of returns the consumers of a queue, or of all queues of a slot if queue is 0.
+// of returns the consumers of a queue, or of all queues of a slot if queue is 0. The list of all queues leaves out
+// the counts of subscriptions: they can be many, and the commands of earlier versions cannot read them.
 func (b *consumerReports) of(slot uint16, queue uint64, now time.Time) (found []backend.Consumer) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -55,7 +56,7 @@ func (b *consumerReports) of(slot uint16, queue uint64, now time.Time) (found []
 			continue
 		}
 		for i := range report.consumers {
-			if c := &report.consumers[i]; queue == 0 || c.Queue == queue {
+			if c := &report.consumers[i]; queue == 0 && c.Deliveries == nil || c.Queue == queue {
 				found = append(found, *c)
 			}
 		}

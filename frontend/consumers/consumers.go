@@ -52,11 +52,14 @@ type Table struct {
 	mu      sync.Mutex // guards the fields below
 	known   map[ID]*Consumer
 	reports bool // a task sends them
+	// subscriptions have a limit of their own, so that a large topic displaces no consumer.
+	subscriptions map[uint64]*subscription
 }
 
 // New returns an empty Table.
 func New(host node.Host, hosts Hosts, ready func() bool) *Table {
-	return &Table{host: host, hosts: hosts, ready: ready, known: map[ID]*Consumer{}}
+	return &Table{host: host, hosts: hosts, ready: ready, known: map[ID]*Consumer{},
+		subscriptions: map[uint64]*subscription{}}
 }
 
 // ID tells consumers apart.
@@ -92,8 +95,19 @@ type Consumer struct {
 	lateTotal queue.Lateness
 	timeout   time.Duration
 
-	// marks are what was counted at two earlier times, the oldest first. Table.mu guards them.
-	marks [2]mark
+	marks marks // Table.mu guards them
+}
+
+// marks are what was counted at two earlier times, the oldest first.
+type marks [2]mark
+
+// advance returns the older mark, and sets a new mark if it is time.
+func (m *marks) advance(now time.Time, total counts) mark {
+	before := m[0]
+	if now.Sub(m[1].at) >= lately/2 {
+		*m = marks{m[1], {now, total}}
+	}
+	return before
 }
 
 type mark struct {
@@ -130,10 +144,15 @@ func (t *Table) Find(id ID, slot uint16, client string) *Consumer {
 		c.source.Store(&backend.Source{})
 	}
 	t.known[id] = c
+	t.startReports()
+	return c
+}
+
+// startReports starts the task that reports, unless it runs. t.mu is held.
+func (t *Table) startReports() {
 	if !t.reports {
 		t.reports = t.host.Tasks.Go("report consumers", t.report)
 	}
-	return c
 }
 
 // forget drops the tenth that was not heard for longest.
@@ -221,7 +240,10 @@ func (t *Table) Reports() (reports []backend.ConsumersReport) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.host.Clock.Now()
-	slots := map[uint16][]backend.Consumer{}
+	slots, deliveries := map[uint16][]backend.Consumer{}, t.deliveriesAt(now)
+	for slot := range deliveries {
+		slots[slot] = nil
+	}
 	for _, c := range t.known {
 		if now.UnixMilli()-c.lastMs.Load() > keep.Milliseconds() {
 			t.drop(c)
@@ -244,7 +266,7 @@ func (t *Table) Reports() (reports []backend.ConsumersReport) {
 				cmp.Compare(a.Address, b.Address))
 		})
 		reports = append(reports, backend.ConsumersReport{Slot: slot, Frontend: t.host.Name,
-			Found: found[:min(len(found), backend.ConsumersMax)]})
+			Found: append(found[:min(len(found), backend.ConsumersMax)], deliveries[slot]...)})
 	}
 	return reports
 }
@@ -255,10 +277,7 @@ func (c *Consumer) at(now time.Time) backend.Consumer {
 	defer c.lateMu.Unlock()
 	total := counts{c.received.Load(), c.deleted.Load(), c.heldMs.Load(), c.receives.Load(), c.idle.Load(),
 		c.lateTotal.Gone, c.lateTotal.Refused}
-	before := c.marks[0]
-	if now.Sub(c.marks[1].at) >= lately/2 {
-		c.marks = [2]mark{c.marks[1], {now, total}}
-	}
+	before := c.marks.advance(now, total)
 	late := c.late[0]
 	late.Add(c.late[1])
 	// A single worker must get through several messages in one period.

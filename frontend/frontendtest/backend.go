@@ -10,6 +10,7 @@ import (
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
 	"chasqui/node"
+	"chasqui/node/msgpack"
 )
 
 // Execute encodes and decodes one command and applies it, as a backend would.
@@ -131,7 +132,11 @@ func (w *World) List(_ context.Context, slot uint16, query *queue.Query) (*backe
 	return &backend.ListResponse{Found: found, More: more, Sum: sum}, nil
 }
 
-func (w *World) ReportConsumers(_ context.Context, report *backend.ConsumersReport) error {
+func (w *World) ReportConsumers(_ context.Context, sent *backend.ConsumersReport) error {
+	var report backend.ConsumersReport
+	if err := msgpack.Decode(msgpack.Encode(sent), &report); err != nil {
+		return err
+	}
 	w.Mu.Lock()
 	defer w.Mu.Unlock()
 	w.Reported = append(slices.DeleteFunc(w.Reported, func(old backend.Consumer) bool {

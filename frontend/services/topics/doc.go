@@ -18,5 +18,6 @@
 //	expiry.go             gives messages up before they expire, or counts them
 //	redrive.go            gives subscribers what has come back from a dead-letter queue
 //	signer.go             signs messages
+//	counts.go             counts what each subscription delivers, filters out and gives up
 //	undelivered.go        tells operators what did not reach a subscriber
 package topics

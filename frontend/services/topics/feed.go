@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"chasqui/backend"
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
 	"chasqui/frontend/protocol"
@@ -139,7 +140,9 @@ func (s *Service) sendOrEnqueue(
 			if outcome.retryable() || outcome == outcomeRejected && sub.settings[subscriptionDeadLetter] != "" {
 				left = append(left, messages[i])
 			} else if outcome == outcomeRejected {
-				s.undelivered.record(sub.arn.String(), "", reason)
+				s.countFailed(sub, 1, "", reason)
+			} else {
+				s.count(sub, backend.Deliveries{Delivered: 1})
 			}
 		}
 	}
@@ -354,6 +357,7 @@ func (s *Service) Deliver(
 			unreadable[group] = outcomes[i]
 		case m.kind == "" && sub.isPending():
 		case m.kind == "" && record.FIFO && !m.redriven && !sub.matches(m): // FIFO topics filter on delivery
+			s.count(sub, backend.Deliveries{Filtered: 1})
 		case m.kind == "" && sub.settings[subscriptionProtocol] == protocolSQS:
 			batch, indexes = append(batch, m), append(indexes, i)
 		default:
@@ -388,7 +392,7 @@ func (s *Service) deadLetters(
 	fates := make([]push.Disposition, len(messages))
 	target, err := deadLetterOf(sub.settings[subscriptionDeadLetter])
 	if err != nil {
-		s.undelivered.add(len(messages), sub.arn.String(), "", reason)
+		s.countFailed(sub, len(messages), "", reason)
 		return fates
 	}
 	p := s.promiseOf(ctx, target)
@@ -403,11 +407,11 @@ func (s *Service) deadLetters(
 	for i, outcome := range outcomes {
 		switch {
 		case outcome == outcomeRejected:
-			s.undelivered.record(sub.arn.String(), "", reason+"; dead-letter "+refusal)
+			s.countFailed(sub, 1, "", reason+"; dead-letter "+refusal)
 		case outcome.retryable():
 			fates[i] = push.Disposition{RetryAfter: deadLetterRetry, Cause: errors.New("dead-letter " + refusal)}
 		default:
-			s.undelivered.record(sub.arn.String(), target.Name, reason)
+			s.countFailed(sub, 1, target.Name, reason)
 		}
 	}
 	return fates
@@ -503,6 +507,9 @@ func (s *Service) post(
 	}
 	status, err := send(ctx, header, body)
 	if err == nil && status >= 200 && status < 300 {
+		if m.kind == "" {
+			s.count(sub, backend.Deliveries{Delivered: 1})
+		}
 		return push.Disposition{}
 	}
 	reason := redactEndpoint(sub.settings[subscriptionEndpoint]) + " answers " + strconv.Itoa(status)

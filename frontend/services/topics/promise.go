@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"chasqui/backend"
 	"chasqui/backend/queue"
 	"chasqui/frontend/services/push"
 	"chasqui/metadata"
@@ -80,6 +81,7 @@ func (s *Service) feedQueue(ctx context.Context, sub *subscription, messages []*
 		}
 		switch {
 		case outcome == outcomeDelivered:
+			s.count(sub, backend.Deliveries{Delivered: 1})
 		case blockedFor[m.GroupID] > 0:
 			fates[i].RetryAfter = blockedFor[m.GroupID]
 		case outcome.retryable() && !s.expiresSoon(m.received):
@@ -133,7 +135,7 @@ func (b *onceLetter) Try(ctx context.Context) error {
 	outcomes, refusal := b.sendToQueue(ctx, b.sub, b.to, []*published{b.m})
 	switch outcome := outcomes[0]; {
 	case outcome == outcomeDelivered:
-		b.undelivered.record(b.sub.arn.String(), b.to.Name, b.reason)
+		b.countFailed(b.sub, 1, b.to.Name, b.reason)
 		return nil
 	case outcome == outcomeRejected, began.After(b.expires):
 		b.Abandon("dead-letter " + refusal)
@@ -145,5 +147,5 @@ func (b *onceLetter) Try(ctx context.Context) error {
 }
 
 func (b *onceLetter) Abandon(cause string) {
-	b.undelivered.record(b.sub.arn.String(), "", b.reason+"; "+cause)
+	b.countFailed(b.sub, 1, "", b.reason+"; "+cause)
 }

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"chasqui/backend"
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
 	"chasqui/frontend/extension"
@@ -200,7 +201,7 @@ func (s *Service) fanOut(ctx context.Context, c *Caller, t *topic, messages []*p
 	return errs
 }
 
-// filterMessages returns the messages that a subscription wants.
+// filterMessages returns the messages that a subscription wants, and counts the others.
 func (s *Service) filterMessages(t *topic, one *subscription, messages []*published) (chosen []*published) {
 	if one.isPending() {
 		return nil
@@ -210,6 +211,7 @@ func (s *Service) filterMessages(t *topic, one *subscription, messages []*publis
 			chosen = append(chosen, m)
 		}
 	}
+	s.count(one, backend.Deliveries{Filtered: uint64(len(messages) - len(chosen))})
 	return chosen
 }
 

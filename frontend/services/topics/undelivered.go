@@ -59,13 +59,8 @@ func newUndelivered(host node.Host) *undelivered {
 	return u
 }
 
-// record says that a subscriber did not get a message, and why. The message is in the dead-letter queue; if that is "",
-// it is lost.
-func (u *undelivered) record(subscription, deadLetter, reason string) {
-	u.add(1, subscription, deadLetter, reason)
-}
-
-// add is record for any number of messages.
+// add says that a subscriber did not get messages, and why. They are in the dead-letter queue; if that is "", they are
+// lost.
 func (u *undelivered) add(messages int, subscription, deadLetter, reason string) {
 	if messages == 0 {
 		return

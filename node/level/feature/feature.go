@@ -166,6 +166,8 @@ const (
 	WildcardFilters = 10
 	// EndpointLookups lets frontends ask for the subscription of one endpoint, instead of all subscriptions of a topic.
 	EndpointLookups = 10
+	// DeliveryReports adds the counts of subscriptions to the reports about consumers.
+	DeliveryReports = 10
 	// AllExpiries counts the messages that expire in consumer groups, and those of subscriptions after failed attempts.
 	AllExpiries = 10
 	// DeliveryScopes marks the stored messages of topics, so that queues deduplicate them for each subscription.

@@ -228,6 +228,8 @@ type Subscription struct {
 	// Waiting is how many messages wait for the subscriber, nil if that is unknown.
 	Waiting *int   `json:"waiting,omitempty"`
 	Problem string `json:"problem,omitempty"`
+	// Counts is nil if they are unknown.
+	Counts *Counts `json:"counts,omitempty"`
 }
 
 // name returns the name of a queue, or the URL of a server.
@@ -249,7 +251,8 @@ func (one *Subscription) row() []string {
 	if one.Waiting != nil {
 		waiting = strconv.Itoa(*one.Waiting)
 	}
-	return []string{one.name(), gets, cmp.Or(filter, "-"), cmp.Or(waiting, "-"), cmp.Or(one.Problem, "-")}
+	row := append([]string{one.name(), gets, cmp.Or(filter, "-")}, one.Counts.cells()...)
+	return append(row, cmp.Or(waiting, "-"), cmp.Or(one.Problem, "-"))
 }
 
 // attributes returns the settings of a subscription as the service takes them.

@@ -22,6 +22,7 @@ import (
 	"chasqui/frontend/diagnosis"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
+	"chasqui/node/level/feature"
 )
 
 // Command are the commands about topics. They speak the API of SNS, and that of SQS for the queues of subscribers.
@@ -120,7 +121,9 @@ type showCommand struct {
 
 // Help is shown by chasqui topic show --help.
 func (*showCommand) Help() string {
-	return `WAITING is how many messages could not be delivered yet. It is there if the context, --data or --metadata names the cluster.
+	return `DELIVERED, FILTERED OUT and FAILED count messages since the frontends started, and lag by up to 8 seconds.
+FAILED messages are dead letters, or lost. WAITING messages could not be delivered yet.
+The counts are there if the context, --data or --metadata names the cluster.
 PROBLEM says why a subscriber may get nothing, and how many messages it did not get lately.
 
 Examples:
@@ -182,7 +185,8 @@ func (c *showCommand) Run(g *cli.Global, selected *kong.Context, t *Command) err
 	for i := range topic.Subscriptions {
 		rows = append(rows, topic.Subscriptions[i].row())
 	}
-	return cli.WriteTable(g.Stdout, append([][]string{{"SUBSCRIBER", "GETS", "FILTER", "WAITING", "PROBLEM"}}, rows...))
+	header := []string{"SUBSCRIBER", "GETS", "FILTER", "DELIVERED", "FILTERED OUT", "FAILED", "WAITING", "PROBLEM"}
+	return cli.WriteTable(g.Stdout, append([][]string{header}, rows...))
 }
 
 // countWaiting asks the cluster how many messages wait for each subscription, and which did not reach their subscriber.
@@ -223,6 +227,12 @@ func (c *showCommand) countWaiting(ctx context.Context, g *cli.Global, topic *De
 				topic.explainPending(record, problem)
 			}
 		}
+	}
+	if status.Level < feature.DeliveryReports {
+		return
+	}
+	if err := topic.addCounts(ctx, admin, found); err != nil {
+		fmt.Fprintln(g.Stderr, "warning:", err)
 	}
 }
 

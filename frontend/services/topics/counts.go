@@ -1,0 +1,24 @@
+package topics
+
+import (
+	"chasqui/backend"
+	"chasqui/node/level/feature"
+)
+
+// count adds to the counts of a subscription, which the console and "chasqui topic show" have.
+func (s *Service) count(sub *subscription, more backend.Deliveries) {
+	if more != (backend.Deliveries{}) && s.records.Level() >= feature.DeliveryReports {
+		s.frontend.Consumers.CountDeliveries(sub.record.ID, sub.record.Slots[0], more)
+	}
+}
+
+// countFailed records that a subscriber did not get messages, and why. They are in the dead-letter queue; if that is
+// "", they are lost.
+func (s *Service) countFailed(sub *subscription, messages int, deadLetter, reason string) {
+	s.undelivered.add(messages, sub.arn.String(), deadLetter, reason)
+	if deadLetter == "" {
+		s.count(sub, backend.Deliveries{Lost: uint64(messages)})
+	} else {
+		s.count(sub, backend.Deliveries{DeadLetters: uint64(messages)})
+	}
+}
