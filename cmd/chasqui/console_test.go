@@ -188,6 +188,7 @@ var masked = []struct {
 	{"HANDLE", regexp.MustCompile(`\bAQAAA[A-Za-z0-9_-]{47}`)},
 	{"TIME", regexp.MustCompile(`20\d\d-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z`)},
 	{"LOCAL-TIME", regexp.MustCompile(`20\d\d-\d\d-\d\d \d\d:\d\d:\d\d(\.\d+)?`)},
+	{"COUNTS", regexp.MustCompile(`\{\s+"delivered": \d+,\s+"filtered_out": \d+,\s+"failed": 0\s+\}`)}, // they lag
 	{"STAMP", regexp.MustCompile(`\b1[789]\d{8}(\d{3})?\b`)},
 }
 

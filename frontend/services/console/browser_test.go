@@ -55,6 +55,7 @@ func TestInABrowser(t *testing.T) {
 		{"a queue that is behind comes first", queueBehind},
 		{"dead letters return to their own queues", deadLettersPart},
 		{"login with an access key", loginWithKey}, {"login with a pasted link", pastedLink},
+		{"daily jobs", dailyJobs}, {"buttons keep their colour under the mouse", buttonsUnderTheMouse},
 		{"a user with few rights", userWithFewRights},
 		{"an operator chooses an account", choosesAccount}, {"long lists", longLists}, {"the report of a simulated run",
 			simulatedRun}, {"the story of a run is played", storyIsPlayed}, {"a lesson explains itself", lessonExplainsItself},
@@ -603,6 +604,44 @@ func troubleWithoutNumbers(p *tab) {
 }
 
 // Nothing is well above a long backlog, although all hosts are.
+// dailyJobs follows the picture from a topic to a queue, edits its policy, and finds its schedule.
+func dailyJobs(p *tab) {
+	p.fake.addDeferred()
+	p.fake.queues[filtered].messages = nil
+	do := func(script string) { require.NoError(p, chromedp.Do(p.ctx, chromedp.Evaluate[chromedp.Void](script))) }
+	p.open("topics/000000000000/orders", hasText+"('60 filtered out') && "+hasText+"('has matched no message')")
+	do(`document.querySelector('.flow a[href$="/invoices"]').click()`)
+	p.click("Edit the policy")
+	do(`document.querySelector('textarea').value = '{ "Id": "a  b"'`)
+	p.click("Save")
+	p.until(hasText + "('not valid JSON')")
+	do(`document.querySelector('textarea').value += '}'`)
+	p.click("Save")
+	p.until(`document.querySelector('pre')?.textContent.includes('"Id": "a  b"') && ` + hasText + "(', in 5 h')")
+	do(`{ const s = document.querySelector('[name=state]'); s.value = 'schedule'; s.dispatchEvent(new Event('change')); }`)
+	p.until("document.querySelectorAll('.messages a').length === 1")
+	do("document.querySelector('.messages a').click()")
+	p.click("Delete the schedule…")
+	p.until(hasText + "('Delete the schedule nightly?')")
+}
+
+func buttonsUnderTheMouse(p *tab) {
+	p.open("queues", hasText+"('thumbnails')")
+	const button = "document.querySelector('.head button')"
+	at, err := chromedp.Run(p.ctx, chromedp.Evaluate[[]float64](
+		"(({ x, y }) => [x + 20, y + 10])("+button+".getBoundingClientRect())"))
+	require.NoError(p, err)
+	colours := chromedp.Evaluate[[]string]("['danger', 'main'].map((name) => { " + button +
+		".className = name; return getComputedStyle(" + button + ").backgroundColor; })")
+	before, err := chromedp.Run(p.ctx, colours)
+	require.NoError(p, err)
+	require.NoError(p, chromedp.Do(p.ctx, chromedp.MouseEvent("mouseMoved", at[0], at[1])))
+	p.until(button + ".matches(':hover')")
+	after, err := chromedp.Run(p.ctx, colours)
+	require.NoError(p, err)
+	require.Equal(p, before, after)
+}
+
 func queueBehind(p *tab) {
 	p.fake.queues["emails"].messages[0].SentMs -= (3 * time.Hour).Milliseconds()
 	for _, width := range []int64{1280, 390} {

@@ -827,7 +827,7 @@ func TestTopics(t *testing.T) {
 	}, list.Rows)
 	var topic struct{ Subscriptions []subscriptionView }
 	require.NoError(t, json.Unmarshal(b.get("topic?name=orders").Body.Bytes(), &topic))
-	require.Equal(t, []string{"", "", "there is no such queue", ""}, []string{
+	require.Equal(t, []string{"", "there is no such queue", "", ""}, []string{
 		topic.Subscriptions[0].Problem, topic.Subscriptions[1].Problem, topic.Subscriptions[2].Problem,
 		topic.Subscriptions[3].Problem,
 	})

@@ -11,6 +11,6 @@
 //
 // Reading order: console.go (requests), login.go and link.go (who may come in), live.go (resources), then a file for
 // each page: overview.go with tally.go, queues.go, messages.go, deadletters.go, installation.go, activity.go with
-// attempts.go. series.go remembers what graphs show. Package page has what the simulator's report
-// shares with these pages.
+// attempts.go. findings.go, flow.go, queueflow.go and settings.go add to the pages of queues and topics. series.go
+// remembers what graphs show. Package page has what the simulator's report shares with these pages.
 package console

@@ -24,6 +24,7 @@ import (
 	"chasqui/metadata/catalog"
 	"chasqui/node/health"
 	"chasqui/node/hoststatus"
+	"chasqui/node/level"
 	"chasqui/node/replicas"
 )
 
@@ -163,6 +164,7 @@ func (f *fake) counts(q *fakeQueue) partitions.QueueStats {
 	c.Sent, c.Received, c.Deleted = total(0), total(0.4), total(0.5)
 	c.Visible = len(q.messages)
 	for _, m := range q.messages {
+		c.Bytes += int64(len(m.Body))
 		if m.State == queue.StateInFlight {
 			c.InFlight++
 		}
@@ -243,12 +245,36 @@ func (f *fake) AllQueues(_ context.Context, _ []uint16,
 	defer f.mu.Unlock()
 	f.ask("statistics")
 	for _, name := range slices.Sorted(maps.Keys(f.queues)) {
-		if q := f.queues[name]; slices.Contains(s.Queues, q.record.ID) || s.Prefix != "" &&
-			strings.HasPrefix(name, s.Prefix) {
+		if q := f.queues[name]; slices.Contains(s.Queues, q.record.ID) || len(s.Queues) == 0 &&
+			strings.HasPrefix(name, s.Prefix) && !queue.IsHiddenFromPrefix(name, s.Prefix) {
 			found = append(found, f.counts(q))
 		}
 	}
 	return found, nil
+}
+
+// Consumers implements Queues. Each queue has a sender, a webhook and a consumer.
+func (f *fake) Consumers(context.Context, *catalog.Queue) ([]backend.Consumer, error) {
+	lately := func(n uint64) backend.Work { return backend.Work{Over: time.Second, Received: n} }
+	return []backend.Consumer{
+		{Key: "A", Sends: true, Lately: lately(2)}, {Key: "webhook", Sends: true, Lately: lately(3)},
+		{Key: "A", Lately: lately(4)},
+	}, nil
+}
+
+// Deliveries implements Queues. No filter matches.
+func (f *fake) Deliveries(_ context.Context, records []*catalog.Queue) ([]partitions.Deliveries, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	counts := make([]partitions.Deliveries, len(records))
+	for i, record := range records {
+		if strings.Contains(record.Attributes.Topic, "FilterPolicy") {
+			counts[i].Filtered = 60
+		} else {
+			counts[i].Delivered, counts[i].PerSecond = 60, 1
+		}
+	}
+	return counts, nil
 }
 
 // Published implements Queues. Each topic is as busy as its id says.
@@ -285,7 +311,7 @@ func (f *fake) Activity(_ context.Context, asked *backend.ActivityRequest) (*bac
 		}
 		if of == nil {
 			of = &backend.QueueActivity{Queue: q.record.ID, Changes: make([]queue.Change, asked.Steps),
-				HasDeadLetters: strings.HasSuffix(q.record.Name, "-dead")}
+				HasDeadLetters: strings.HasSuffix(q.record.Name, "-dead"), Paused: q.record.Attributes.Paused}
 			if len(asked.Queues) == 0 {
 				of.Queue = 0
 			}
@@ -397,7 +423,7 @@ func (f *fake) Status(context.Context) (*metadata.Status, error) {
 		}
 		return 120
 	}
-	s := &metadata.Status{AnsweredBy: "metadata-1", ExpectBackends: 3}
+	s := &metadata.Status{AnsweredBy: "metadata-1", ExpectBackends: 3, Level: level.Newest}
 	if f.felt.Code != "" {
 		s.Problems = append(s.Problems, f.felt)
 	}
@@ -567,6 +593,9 @@ func (f *fake) Visit(_ *http.Request, v *frontend.Visitor, name string, body []b
 				if seconds, err := strconv.Atoi(request.Attributes["VisibilityTimeout"]); err == nil {
 					q.record.Attributes.VisibilityTimeout = seconds
 				}
+				if text, given := request.Attributes["Policy"]; given {
+					q.record.Attributes.Policy = text
+				}
 				q.record.Attributes.Paused = request.Attributes["ChasquiPaused"] == "true"
 			}
 		})
@@ -619,6 +648,9 @@ func (f *fake) act(v *frontend.Visitor, action, newName, place string, change fu
 			"MaximumMessageSize":     strconv.Itoa(a.MaximumMessageSize),
 			"DelaySeconds":           "0", "ReceiveMessageWaitTimeSeconds": "0", "ChasquiRetryDelay": "0",
 			"ChasquiDelivery": "atLeastOnce", "ChasquiPaused": strconv.FormatBool(a.Paused),
+		}
+		if a.Policy != "" {
+			all["Policy"] = a.Policy
 		}
 		if a.RedrivePolicy != "" {
 			all["RedrivePolicy"] = a.RedrivePolicy

@@ -52,7 +52,7 @@ func (c *Console) serveFile(w http.ResponseWriter, r *http.Request) {
 				continue
 			}
 			older = true
-			if wanted(m) && lines.Encode(frontend.Shown(m)) != nil {
+			if !m.Locked && wanted(m) && lines.Encode(frontend.Shown(m)) != nil {
 				return // the browser is gone
 			}
 		}

@@ -72,10 +72,20 @@ type attributeView struct {
 var states = map[queue.MessageState]string{queue.StateVisible: "visible", queue.StateInFlight: "inFlight",
 	queue.StateDelayed: "delayed", queue.StateMoving: "moving"}
 
+// stateSchedule is the state of a schedule, which its queue keeps as a delayed message.
+const stateSchedule = "schedule"
+
+func stateOf(m *frontend.Peeked) string {
+	if m.Schedule != "" {
+		return stateSchedule
+	}
+	return states[m.State]
+}
+
 func viewOf(m *frontend.Peeked) messageView {
 	view := messageView{
 		ID: protocol.MessageID(m.MessageID).String(), Partition: m.Partition, Seq: strconv.FormatUint(m.Seq, 10),
-		Handle: m.ReceiptHandle, State: states[m.State], Sent: m.SentMs, VisibleAt: m.VisibleAtMs,
+		Handle: m.ReceiptHandle, State: stateOf(m), Sent: m.SentMs, VisibleAt: m.VisibleAtMs,
 		Receives: m.Receive + m.EarlierReceives, Group: m.Group, Dedup: m.DedupID, Size: len(m.Body), Body: string(m.Body),
 		Locked: m.Locked, Attributes: map[string]attributeView{}, System: map[string]string{},
 		Schedule: frontend.ShownSchedule(m.Schedule),

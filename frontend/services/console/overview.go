@@ -88,6 +88,9 @@ func (c *Console) overview(q *pageRequest) (any, error) {
 	}
 	verdict := d.Verdict(served, concerns)
 	view.Verdict = verdictView{verdict.Text(), verdict.Severity, verdict.When(), millis(verdict.Since)}
+	if verdict.Kind == diagnosis.QueueStalled { // the list of concerns has the whole sentence
+		view.Verdict = verdictView{Text: concerns[0].Queue + " is " + concerns[0].Label(), Severity: verdict.Severity}
+	}
 	view.Problems = problemViews(d.Incidents())
 	return view, nil
 }

@@ -32,20 +32,27 @@ type deletedView struct {
 	Until   int64  `json:"until"`
 }
 
-// queues lists queues: those that filter finds by their names and tags, or that have messages, sorted by a column, at
-// most so many.
+// queues lists queues: those that filter finds by their names and tags, or that have messages, or that need
+// attention, sorted by a column, at most so many.
 func (c *Console) queues(q *pageRequest) (any, error) {
 	most, err := strconv.Atoi(q.text("most"))
 	if err != nil || most < 1 {
 		most = 100
 	}
 	most = min(most, listMax)
+	found, err := c.findingsFor(q)
+	if err != nil {
+		return nil, err
+	}
 	var rows []queueView
 	more, partly, filter, used := false, false, q.text("filter"), q.text("used") != ""
 	switch {
 	case filter != "":
 		rows, partly, err = c.search(q, c.scope(q), filter, q.text("sort"), most)
-	case used:
+	case q.text("attention") != "":
+		rows, err = c.suspects(q, c.scope(q), found)
+		sortRows(rows, q.text("sort"))
+	case used && q.text("sort") != "bytes":
 		rows, more, err = c.notEmpty(q, c.scope(q), q.text("sort"))
 	default:
 		rows, more, err = c.list(q, c.scope(q), "", q.text("sort"), most)
@@ -56,7 +63,8 @@ func (c *Console) queues(q *pageRequest) (any, error) {
 	if used {
 		rows = slices.DeleteFunc(rows, func(v queueView) bool { return v.messages() == 0 })
 	}
-	rows, more = rows[:min(len(rows), most)], more || len(rows) > most
+	rows, cut := c.withBadges(q, rows, found, most)
+	more = more || cut
 	c.addSparks(q, rows)
 	account := c.visitorOf(q).Account
 	restorable, err := c.Cluster.RestorableQueues(q.r.Context(), account, q.text("filter"))
@@ -70,6 +78,17 @@ func (c *Console) queues(q *pageRequest) (any, error) {
 	}
 	return map[string]any{"now": q.now.UnixMilli(), "rows": rows, "more": more, "partly": partly, "most": listMax,
 		"deleted": deleted}, nil
+}
+
+// withBadges returns the first rows that a request wants, and whether there are more.
+func (c *Console) withBadges(q *pageRequest, rows []queueView, found *findings, most int) ([]queueView, bool) {
+	if q.text("attention") == "" {
+		c.addBadges(q, rows[:min(len(rows), most)], found)
+	} else {
+		c.addBadges(q, rows, found)
+		rows = slices.DeleteFunc(rows, func(v queueView) bool { return len(v.Badges) == 0 })
+	}
+	return rows[:min(len(rows), most)], len(rows) > most
 }
 
 // groupsShown is how many message groups the page of a queue has.
@@ -127,6 +146,10 @@ type detailView struct {
 	Tags       map[string]string  `json:"tags"`
 	Sources    []string           `json:"sources"`
 	Task       *taskView          `json:"task"`
+	// The fields below are there if the parameter whole is set.
+	Settings []settingView `json:"settings"`
+	Problems []problemView `json:"problems"`
+	Flow     *flow         `json:"flow"`
 }
 
 // queue shows one queue with its settings, as the SQS API tells them.
@@ -193,6 +216,14 @@ func (c *Console) queue(q *pageRequest) (any, error) {
 	view.History = c.graphOf(q, c.Records.Slots(), &graphed{
 		queue: record.ID, createdMs: view.Created, visible: counts.Visible,
 	})
+	if q.text("whole") != "" {
+		found, err := c.findingsFor(q)
+		if err != nil {
+			return nil, err
+		}
+		view.Settings, view.Problems = settingsOf(record, view.Attributes), findingViews(found.of(record.Account, name))
+		view.Flow = c.flowOfQueue(q, record, found, view)
+	}
 	if q.session.principal.User() == "" { // the audit trail is for the account itself
 		if err := c.markChanges(q, name, &view.History); err != nil {
 			return nil, err

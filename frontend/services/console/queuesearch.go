@@ -32,6 +32,8 @@ type label struct {
 	fifo  bool
 	tags  string // each as NAME=VALUE in a line, in small letters
 	until time.Time
+	// neighbours are the subscriber and the dead-letter queue of a subscription, or the log of a consumer group.
+	neighbours []queue.Target
 }
 
 // labels remember queues that were searched, because an open page repeats its search. The
@@ -83,7 +85,7 @@ func labelOf(record *catalog.Queue, until time.Time) *label {
 	for key, value := range record.Tags {
 		tags.WriteString(strings.ToLower(key+"="+value) + "\n")
 	}
-	return &label{record.ID, record.Slots, record.FIFO, tags.String(), until}
+	return &label{record.ID, record.Slots, record.FIFO, tags.String(), until, neighboursOf(record)}
 }
 
 // search lists the queues that have a text in their name, or in a tag as NAME=VALUE, and says whether not all queues
@@ -108,29 +110,15 @@ func (c *Console) search(
 	if byTag {
 		maps.DeleteFunc(known, func(_ metadata.QueueKey, one *label) bool { return !strings.Contains(one.tags, text) })
 	}
-	var ids []uint64
-	var slots []uint16
-	for _, one := range known {
-		ids, slots = append(ids, one.id), append(slots, one.slots...)
+	if rows, err = c.rowsOf(q, known); err != nil {
+		return nil, false, err
 	}
-	slices.Sort(slots)
-	var found []partitions.QueueStats
-	if len(ids) > 0 {
-		if found, err = c.Queues.AllQueues(q.r.Context(), slices.Compact(slots), partitions.Selection{Queues: ids}); err !=
-			nil {
-			return nil, false, err
-		}
-	}
-	rows = c.rows(q.now.UnixMilli(), found)
 	if partly && !byTag {
 		first, _, err := c.list(q, account, text, column, most)
 		if err != nil {
 			return nil, false, err
 		}
 		rows = append(rows, first...)
-	}
-	for key, one := range known { // of which some were never used
-		rows = append(rows, queueView{Account: key.Account, Name: key.Name, FIFO: one.fifo})
 	}
 	seen := map[metadata.QueueKey]bool{}
 	rows = slices.DeleteFunc(rows, func(v queueView) bool {
@@ -141,6 +129,31 @@ func (c *Console) search(
 	})
 	sortRows(rows, column)
 	return rows, partly, nil
+}
+
+// rowsOf counts the messages of queues.
+func (c *Console) rowsOf(q *pageRequest, known map[metadata.QueueKey]*label) ([]queueView, error) {
+	if len(known) == 0 {
+		return nil, nil
+	}
+	var ids []uint64
+	var slots []uint16
+	for _, one := range known {
+		ids, slots = append(ids, one.id), append(slots, one.slots...)
+	}
+	slices.Sort(slots)
+	found, err := c.Queues.AllQueues(q.r.Context(), slices.Compact(slots), partitions.Selection{Queues: ids})
+	if err != nil {
+		return nil, err
+	}
+	rows, unused := c.rows(q.now.UnixMilli(), found), maps.Clone(known)
+	for i := range rows {
+		delete(unused, metadata.QueueKey{Account: rows[i].Account, Name: rows[i].Name})
+	}
+	for key, one := range unused {
+		rows = append(rows, queueView{Account: key.Account, Name: key.Name, FIFO: one.fifo})
+	}
+	return rows, nil
 }
 
 // keysWith returns the queues of an account, or of all, whose names are wanted, and whether it did not look at all.
@@ -198,6 +211,8 @@ func sortRows(rows []queueView, column string) {
 			return float64(v.InFlight)
 		case "delayed":
 			return float64(v.Delayed)
+		case "bytes":
+			return float64(v.Bytes)
 		case "sent":
 			return v.Sent
 		case "received":

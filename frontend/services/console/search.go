@@ -3,12 +3,15 @@ package console
 import (
 	"context"
 	"errors"
+	"maps"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
 	"chasqui/backend/history"
 	"chasqui/backend/partitions"
+	"chasqui/backend/queue"
 	"chasqui/frontend"
 	"chasqui/frontend/fields"
 	"chasqui/metadata"
@@ -26,7 +29,7 @@ const (
 )
 
 // filterOf returns what reports whether a message is one of those that a question wants: those with a text or a field,
-// and sent since a time.
+// in a state, and sent since a time.
 func filterOf(q *pageRequest) (func(m *frontend.Peeked) bool, error) {
 	filter, sinceMs := fields.NewFilter(q.text("text")), int64(0)
 	if text := q.text("since"); text != "" {
@@ -35,8 +38,13 @@ func filterOf(q *pageRequest) (func(m *frontend.Peeked) bool, error) {
 			return nil, &refusal{http.StatusBadRequest, "BadRequest", "The time is no number of milliseconds since 1970."}
 		}
 	}
+	state, anyText := q.text("state"), q.text("text") == ""
+	if state != "" && state != stateSchedule && !slices.Contains(slices.Collect(maps.Values(states)), state) {
+		return nil, &refusal{http.StatusBadRequest, "BadRequest", "Messages have no such state."}
+	}
 	return func(m *frontend.Peeked) bool {
-		return m.SentMs >= sinceMs && !m.Locked && filter.Match(contentOf(m))
+		return m.SentMs >= sinceMs && (state == "" || state == stateOf(m)) &&
+			(anyText || !m.Locked && filter.Match(contentOf(m)))
 	}, nil
 }
 
@@ -55,9 +63,16 @@ func (c *Console) found(q *pageRequest) (any, error) {
 		return nil, err
 	}
 	c.noteLook(q, record)
+	peek := c.peekAll
+	if q.text("state") == stateSchedule { // schedules are among the deferred messages, and never in the backlog
+		peek = c.Messages.Peek
+		for partition := range record.Slots {
+			after[partition] = max(after[partition], queue.BeforeDeferred)
+		}
+	}
 	list, read := []messageView{}, 0
 	for len(list) < foundMax && read < searchedMax && node.Since(c.host.Clock, q.now) < searchPatience {
-		some, err := c.peekAll(q.r.Context(), record, after, sampledMessages)
+		some, err := peek(q.r.Context(), record, after, sampledMessages)
 		if err != nil {
 			return nil, err
 		}

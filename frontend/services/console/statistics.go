@@ -20,6 +20,8 @@ type Queues interface {
 		most int) (first []partitions.QueueStats, total queue.Sum, err error)
 	AllQueues(ctx context.Context, slots []uint16, selection partitions.Selection) ([]partitions.QueueStats, error)
 	Published(ctx context.Context, slots []uint16) (perSecond map[uint64]float64, err error)
+	Consumers(ctx context.Context, record *catalog.Queue) ([]backend.Consumer, error)
+	Deliveries(ctx context.Context, subscriptions []*catalog.Queue) ([]partitions.Deliveries, error)
 	Work(ctx context.Context, slots []uint16) (map[uint64]backend.QueueWork, error)
 	Activity(ctx context.Context, question *backend.ActivityRequest) (*backend.Activity, error)
 	MostReceived(ctx context.Context, account, name string) (queue.Message, error)
@@ -44,9 +46,11 @@ type queueView struct {
 	Bytes    int64  `json:"bytes"`
 	Groups   int    `json:"groups"` // of a FIFO queue, with messages in flight
 	rates
-	Spark []int `json:"spark,omitempty"`
+	Spark  []int   `json:"spark,omitempty"`
+	Badges []badge `json:"badges,omitempty"`
 
-	id uint64
+	id    uint64
+	stats *partitions.QueueStats // nil if the queue was never used
 }
 
 func (q *queueView) messages() int { return q.Visible + q.InFlight + q.Delayed }
@@ -59,7 +63,7 @@ func sampleOf(nowMs int64, counted *queue.Counters, messages int) sample {
 func (c *Console) view(nowMs int64, q *partitions.QueueStats) queueView {
 	s := c.memory.note(q.Account+"/"+q.Name, sampleOf(nowMs, &q.Counters, messagesIn(q)))
 	return queueView{
-		id:      q.ID,
+		id: q.ID, stats: q,
 		Account: q.Account, Name: q.Name, FIFO: q.FIFO, Visible: q.Visible, InFlight: q.InFlight, Delayed: q.Delayed,
 		Oldest: q.OldestSentMs, Bytes: q.Bytes, Groups: q.GroupsInFlight, rates: s.now(),
 	}
@@ -89,6 +93,18 @@ func (c *Console) busiest(q *pageRequest, account, prefix string, rate func(*que
 	return rows[:min(len(rows), most)], total, nil
 }
 
+// largest returns the queues with the most stored bytes. The slots cannot sort by them.
+func (c *Console) largest(q *pageRequest, account, prefix string, most int) ([]queueView, queue.Sum, error) {
+	all, err := c.Queues.AllQueues(q.r.Context(), c.Records.Slots(),
+		partitions.Selection{Account: account, Prefix: prefix})
+	if err != nil {
+		return nil, queue.Sum{}, err
+	}
+	all = slices.DeleteFunc(all, func(s partitions.QueueStats) bool { return s.Name == "" }) // of any account
+	slices.SortStableFunc(all, func(a, b partitions.QueueStats) int { return cmp.Compare(b.Bytes, a.Bytes) })
+	return c.rows(q.now.UnixMilli(), slices.Clone(all[:min(len(all), most)])), queue.Sum{Queues: len(all)}, nil
+}
+
 // list returns the first queues of an account by a column, or of all accounts if that is "", and whether there are
 // more. Messages a second are counted by the console, so for these columns it sorts the queues that were used last.
 func (c *Console) list(q *pageRequest, account, prefix, column string,
@@ -99,6 +115,8 @@ func (c *Console) list(q *pageRequest, account, prefix, column string,
 		rows, total, err = c.busiest(q, account, prefix, func(v *queueView) float64 { return v.Sent }, most)
 	case "received":
 		rows, total, err = c.busiest(q, account, prefix, func(v *queueView) float64 { return v.Received }, most)
+	case "bytes":
+		rows, total, err = c.largest(q, account, prefix, most)
 	default:
 		by, ok := columns[column]
 		if !ok {

@@ -15,6 +15,7 @@ import (
 	"chasqui/frontend/protocol"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
+	"chasqui/node/level/feature"
 )
 
 const (
@@ -33,7 +34,7 @@ type topicView struct {
 	Published float64 `json:"published"`
 	// Waiting counts the messages that are not delivered yet, over all subscriptions.
 	Waiting int `json:"waiting"`
-	// Problem says why subscribers get nothing, or is "".
+	// Problem is the most severe finding about the topic, or is "".
 	Problem string `json:"problem"`
 }
 
@@ -81,12 +82,14 @@ func (c *Console) topics(q *pageRequest) (any, error) {
 	if err := c.addPublished(ctx, account, rows); err != nil {
 		return nil, err
 	}
-	status, err := c.Cluster.Status(ctx)
+	found, err := c.findingsFor(q)
 	if err != nil {
 		return nil, err
 	}
 	for i := range rows {
-		rows[i].Problem = diagnosis.TopicProblem(status, c.topicARN(account, rows[i].Name)+":")
+		if all := found.of(account, catalog.TopicRecord(rows[i].Name)); len(all) > 0 {
+			rows[i].Problem = all[0].Text
+		}
 	}
 	return map[string]any{"rows": rows, "more": next != ""}, nil
 }
@@ -133,6 +136,15 @@ type subscriptionView struct {
 	Waiting int    `json:"waiting"`
 	Oldest  int64  `json:"oldest"`
 	Problem string `json:"problem"`
+	// Counted says that the cluster's level has the counts below. They begin when the frontends start.
+	Counted   bool   `json:"counted"`
+	Delivered uint64 `json:"delivered"`
+	Filtered  uint64 `json:"filtered"`
+	Failed    uint64 `json:"failed"`
+	// NoMatch says that the filter has rejected every counted message.
+	NoMatch bool `json:"noMatch"`
+
+	rate, deadLetterRate *float64
 }
 
 // topic shows a topic with its subscriptions.
@@ -157,15 +169,31 @@ func (c *Console) topic(q *pageRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	subscriptions, err := c.subscriptions(q, arn, records)
+	record, err := c.Records.Queue(q.r.Context(), visitor.Account, catalog.TopicRecord(name))
+	if err != nil {
+		return nil, err
+	}
+	found, err := c.findingsFor(q)
+	if err != nil {
+		return nil, err
+	}
+	subscriptions, err := c.subscriptions(q, records, found)
+	if err != nil {
+		return nil, err
+	}
+	slices.SortFunc(subscriptions, func(a, b subscriptionView) int { return strings.Compare(a.Endpoint, b.Endpoint) })
+	own := slices.DeleteFunc(found.of(record.Account, record.Name), func(f diagnosis.Finding) bool {
+		return slices.ContainsFunc(subscriptions, func(s subscriptionView) bool { return s.Problem == f.Text })
+	})
 	return map[string]any{
 		"now": q.now.UnixMilli(), "account": visitor.Account, "name": name, "arn": arn, "attributes": attributes,
-		"subscriptions": subscriptions, "more": next != "",
-	}, err
+		"subscriptions": subscriptions, "more": next != "", "problems": findingViews(own),
+		"flow": c.flowOfTopic(q, record, found, subscriptions),
+	}, nil
 }
 
-// subscriptions describes the subscriptions of a topic that have these records.
-func (c *Console) subscriptions(q *pageRequest, topic string, records []*catalog.Queue) ([]subscriptionView, error) {
+// subscriptions describes the subscriptions that have these records.
+func (c *Console) subscriptions(q *pageRequest, records []*catalog.Queue, found *findings) ([]subscriptionView, error) {
 	if len(records) == 0 {
 		return nil, nil
 	}
@@ -180,36 +208,52 @@ func (c *Console) subscriptions(q *pageRequest, topic string, records []*catalog
 	for i := range counted {
 		counts[counted[i].ID] = &counted[i]
 	}
-	status, err := c.Cluster.Status(q.r.Context())
+	deliveries, err := c.Queues.Deliveries(q.r.Context(), records)
 	if err != nil {
 		return nil, err
 	}
 	views := make([]subscriptionView, len(records))
 	for i, record := range records {
-		var settings, redrive map[string]string // with the names of the API
-		if err := json.Unmarshal([]byte(record.Attributes.Topic), &settings); err != nil {
+		if views[i], err = subscriptionOf(record); err != nil {
 			return nil, err
 		}
-		_, id := catalog.ParseTopicRecord(record.Name)
-		views[i] = subscriptionView{
-			ARN: topic + ":" + id, Protocol: settings["Protocol"], Endpoint: settings["Endpoint"],
-			Raw: settings["RawMessageDelivery"] == "true", Pending: settings["PendingConfirmation"] == "true",
-			Filter: settings["FilterPolicy"], OfBody: settings["FilterPolicyScope"] == "MessageBody",
+		name, id := catalog.ParseTopicRecord(record.Name)
+		s, topic, d := &views[i], c.topicARN(record.Account, name), &deliveries[i]
+		s.ARN, s.Delivered, s.Filtered, s.Failed = topic+":"+id, d.Delivered, d.Filtered, d.Failed()
+		if s.Counted = found.level >= feature.DeliveryReports; s.Counted {
+			s.rate, s.deadLetterRate = &d.PerSecond, &d.DeadLettersPerSecond
 		}
-		if json.Unmarshal([]byte(settings["RedrivePolicy"]), &redrive) == nil { // otherwise there is none
-			views[i].DeadLetter = redrive["deadLetterTargetArn"]
+		if counted := counts[record.ID]; counted != nil && !s.Pending {
+			s.Waiting, s.Oldest, s.Failed = messagesIn(counted), counted.OldestSentMs, s.Failed+counted.Missed
 		}
-		if counted := counts[record.ID]; counted != nil && !views[i].Pending {
-			views[i].Waiting, views[i].Oldest = messagesIn(counted), counted.OldestSentMs
-		}
-		views[i].Problem = diagnosis.TopicProblem(status, views[i].ARN)
-		if views[i].Problem == "" && views[i].Protocol == "sqs" {
-			if views[i].Problem, err = c.whyRefused(q, topic, record.Account, views[i].Endpoint); err != nil {
+		s.NoMatch = s.Filter != "" && s.Filtered > 0 && s.Delivered+s.Failed == 0 && (s.Waiting == 0 || record.FIFO)
+		if s.Problem = found.ofSubscription(record, s.ARN); s.Problem == "" && s.Protocol == "sqs" {
+			if s.Problem, err = c.whyRefused(q, topic, record.Account, s.Endpoint); err != nil {
 				return nil, err
 			}
 		}
 	}
 	return views, nil
+}
+
+// subscriptionOf returns the settings in the record of a subscription.
+func subscriptionOf(record *catalog.Queue) (subscriptionView, error) {
+	var settings map[string]string // with the names of the API
+	err := json.Unmarshal([]byte(record.Attributes.Topic), &settings)
+	return subscriptionView{
+		Protocol: settings["Protocol"], Endpoint: settings["Endpoint"], DeadLetter: deadLetterARN(settings["RedrivePolicy"]),
+		Raw: settings["RawMessageDelivery"] == "true", Pending: settings["PendingConfirmation"] == "true",
+		Filter: settings["FilterPolicy"], OfBody: settings["FilterPolicyScope"] == "MessageBody",
+	}, err
+}
+
+// deadLetterARN returns the target of a redrive policy, "" if there is no policy.
+func deadLetterARN(redrivePolicy string) string {
+	var parsed struct{ DeadLetterTargetARN string }
+	if json.Unmarshal([]byte(redrivePolicy), &parsed) != nil {
+		return ""
+	}
+	return parsed.DeadLetterTargetARN
 }
 
 // whyRefused returns why a queue will refuse the messages of a topic, or "".

@@ -106,6 +106,12 @@ func (c *Console) queuesOfUsers(q *pageRequest) (any, error) {
 			rows = append(rows, row)
 		}
 	}
+	found, err := c.findingsFor(q)
+	if err != nil {
+		return nil, err
+	}
+	sortRows(rows, q.text("sort"))
+	rows, _ = c.withBadges(q, rows, found, listMax)
 	return map[string]any{"now": q.now.UnixMilli(), "rows": rows, "more": more, "partly": partly,
 		"most": listMax, "deleted": []deletedView{}}, nil
 }

@@ -1,6 +1,6 @@
 // One message: what became of it, and what is in it.
 import { html, each } from './page/template.js';
-import { count, lasting, many, moment, size } from './words.js';
+import { count, due, lasting, many, moment, size } from './words.js';
 import { load, act } from './api.js';
 import { copyOf, sendMessage } from './queuedialogs.js';
 import { pairsOf } from './pairs.js';
@@ -46,12 +46,12 @@ export function messagePage(view, account, name, partition, seq) {
       if (message.life.length !== known) follow(message);
       const ready = whole && queue && !whole.gone;
       if (ready && !form) form = isJSON(whole.body) ? 'JSON' : 'Text';
-      return html`${up}<div class="head"><h1>Message</h1><span class="buttons">
+      return html`${up}<div class="head"><h1>${message.schedule ? `Schedule ${message.schedule.split(';')[0]}` : 'Message'}</h1><span class="buttons">
           ${queue?.sources.length && !gone && message.handle ? html`<button disabled=${!ready || message.locked} @click=${() => sendBack(queue, [whole], () => {})}>Send back, edited…</button>`
             : html`<button disabled=${!ready || message.locked} @click=${() => sendMessage(queue, whole)}>Send again, edited…</button>`}
           <button disabled=${!ready || message.locked} @click=${() => copy(command(queue, whole))}>Copy as aws command</button>
           ${queue?.attributes.RedrivePolicy && message.receives ? html`<button disabled=${!ready || gone || !message.handle} @click=${() => deadLetter(queue, message)}>Move to dead letters…</button>` : ''}
-          <button disabled=${!ready || gone || !message.handle} @click=${() => remove(queue, message)}>Delete…</button></span></div>
+          <button disabled=${!ready || gone || !message.handle} @click=${() => remove(queue, message)}>${message.schedule ? 'Delete the schedule…' : 'Delete…'}</button></span></div>
         <p>${gone ? left(message) : state(message)}${message.locked ? ' This frontend does not have the key to decrypt it.' : ''}</p>
         ${ready ? html`<section><div class="head"><h2>Body</h2><span class="soft">${size(message.size)}</span><span class="choice" role="group" aria-label="Form of the body">${each(forms, (f) => f, (f) => html`<button aria-pressed=${String(f === form)} @click=${() => { form = f; view.draw(); }}>${f}</button>`)}</span></div>
           <pre class="content" tabindex="0">${show(form)}</pre></section>` : ''}
@@ -76,8 +76,8 @@ function state({ state: is, visibleAt, receives, sent, now, schedule, handle }) 
   const before = `Sent ${lasting(now - sent)} ago, ${receives ? `received ${many(receives, 'time')}` : 'not received yet'}. `;
   if (is === 'inFlight') return `${before}A consumer is working on it. If it is not deleted, others get it in ${lasting(visibleAt - now)}.`;
   if (is === 'moving') return `${before}It is on its way to another queue.`;
-  if (schedule) return `It is sent on a schedule, next in ${lasting(visibleAt - now)}: ${schedule}`;
-  if (is === 'delayed') return `${before}It can be received in ${lasting(visibleAt - now)}.`;
+  if (schedule) return `This schedule (${schedule}) sends the message below. Next: ${due(visibleAt, now)}.`;
+  if (is === 'delayed') return `${before}It is due ${due(visibleAt, now)}.`;
   return `${before}It is waiting to be received.${handle ? '' : ` ${onDisks}`}`;
 }
 
@@ -114,7 +114,7 @@ function isJSON(body) {
 }
 
 // indented puts each part of a JSON text on a line of its own. It only moves what is there: numbers keep all their digits.
-function indented(json) {
+export function indented(json) {
   let text = '', depth = 0, before = '';
   const line = () => `\n${'  '.repeat(Math.min(depth, 40))}`;
   for (const [part] of json.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"|[[\]{},:]|[^\s[\]{},:"]+/g)) {
@@ -167,10 +167,24 @@ function deadLetter(queue, message) {
   });
 }
 
+function removeSchedule(queue, { schedule, handle }) {
+  const [name, cron, zone] = schedule.split('; ');
+  return openForm({
+    title: `Delete the schedule ${name}?`, submit: 'Delete the schedule', danger: true,
+    fields: () => html`<p>This ends <b>all its future messages</b> (<code>${cron}</code>, ${zone}), and cannot be undone.
+      Messages that it has sent stay in the queue.</p>`,
+    async run() {
+      await act('DeleteMessage', { QueueUrl: queue.url, ReceiptHandle: handle }, queue);
+      return `The schedule ${name} is deleted.`;
+    },
+  });
+}
+
 function remove(queue, message) {
-  openForm({
+  if (message.schedule) return removeSchedule(queue, message);
+  return openForm({
     title: 'Delete this message?', submit: 'Delete it', danger: true,
-    fields: () => html`<p>This cannot be undone.${message.schedule ? ' It is not sent again.' : ''}${
+    fields: () => html`<p>This cannot be undone.${
       message.state === 'inFlight' ? ' A consumer is working on it, and will not notice.' : ''}</p>`,
     async run() {
       await act('DeleteMessage', { QueueUrl: queue.url, ReceiptHandle: message.handle }, queue);

@@ -1,16 +1,25 @@
 // The messages in a queue: the first ones, or those that have a text. Looking changes nothing: no message is hidden or counted as received.
 import { html, each } from './page/template.js';
-import { count, lasting, many, moment } from './words.js';
+import { count, due, lasting, many, moment } from './words.js';
 import { load } from './api.js';
 import { isLog } from './queuedialogs.js';
 
-const states = { visible: 'waiting', inFlight: 'in flight', delayed: 'delayed', moving: 'moving' };
+const states = { visible: 'waiting', inFlight: 'in flight', delayed: 'delayed', moving: 'moving', schedule: 'schedule' };
 const enough = { found: 50, read: 100000 }; // of one search, which can be continued
 const isID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
 
+const option = ([value, words]) => html`<option value=${value}>${words}</option>`;
+
+// stateOf says what a message is, and when that changes.
+function stateOf({ state, schedule, visibleAt }, now) {
+  const event = { delayed: 'due', inFlight: 'times out', schedule: 'next' }[state];
+  return html`${schedule ? html`<span class="badge">schedule</span> ${schedule.split(';')[0]}` : states[state]}
+    ${event ? html`<small>${event} ${due(visibleAt, now)}</small>` : ''}`;
+}
+
 export function messageList(view, account, name) {
   const address = new URLSearchParams({ account, name });
-  let found = null, wrong = '', asking = false, turn = 0, wanted = '', since = '';
+  let found = null, wrong = '', asking = false, turn = 0, wanted = '', since = '', state = '';
   // ask runs one job at a time: a newer one ends those before.
   const ask = async (job) => {
     const mine = ++turn;
@@ -39,9 +48,9 @@ export function messageList(view, account, name) {
     if (!after) found = { messages: [], read: 0 };
     add(answer);
   });
-  const terms = () => ({ text: wanted, since: since && new Date(since).getTime() });
+  const terms = () => ({ text: wanted, state, since: since && new Date(since).getTime() });
   const search = (after = '') => ask(async (current) => {
-    if (!after) found = { messages: [], read: 0, searched: [wanted && `with “${wanted}”`, since && `sent since ${moment(terms().since)}`].filter(Boolean).join(', ') };
+    if (!after) found = { messages: [], read: 0, state, searched: [state && `in the state “${states[state]}”`, wanted && `with “${wanted}”`, since && `sent since ${moment(terms().since)}`].filter(Boolean).join(', ') };
     const { messages: { length }, read } = found;
     do {
       const answer = await load(`found?${address}&${new URLSearchParams({ ...terms(), after })}`);
@@ -56,23 +65,26 @@ export function messageList(view, account, name) {
     const form = new FormData(event.target);
     wanted = form.get('text').trim();
     since = form.get('since');
+    state = form.get('state');
     if (isID.test(wanted)) view.go(`/console/queues/${account}/${name}/${wanted.toLowerCase()}`);
-    else if (wanted || since) search();
+    else if (wanted || since || state) search();
     else look();
   };
   return {
-    look: () => look(),
+    look: () => (found?.searched ? search() : look()),
     draw(queue) {
       if (!found && !wrong && !asking) queueMicrotask(look);
       const all = queue.visible + queue.inFlight + queue.delayed;
       return html`<section><div class="head"><h2>Messages</h2><form @submit=${submit}><input type="search" name="text" .value=${wanted} aria-label="Search the messages" placeholder="Text, field=value or ID" spellcheck="false" autocomplete="off">
+          <select name="state" aria-label="State" @change=${(event) => event.target.form.requestSubmit()}>
+            ${[['', 'any state'], ...Object.entries(states)].map(option)}</select>
           <label>sent since <input type="datetime-local" name="since" .value=${since}></label>
           <button>Search</button></form><button disabled=${asking} @click=${() => (found?.searched ? search() : look())}>Look again</button>
           <a class="button" download href=${`/console/api/file?${address}&${new URLSearchParams(terms())}`} title="One JSON object a line, without messages that cannot be decrypted. chasqui msg send --exported sends them again.">Save as a file</a></div>
         <p class="wrong" role="alert">${wrong}</p>${found?.searched ? progress(all) : html`<p class="soft">Looking at them changes nothing.</p>`}
         ${found?.messages.length ? html`<table class="messages"><thead><tr><th>Message</th><th class="state">State</th><th class="age">Sent</th><th class="receives">Received</th>${queue.fifo ? html`<th class="group">Group</th>` : ''}</tr></thead>
           <tbody>${each(found.messages, (m) => m.id, (m) => html`<tr><td class="body"><a href=${`/console/queues/${queue.account}/${queue.name}/${m.partition}-${m.seq}`}>${m.locked ? '(cannot be decrypted)' : m.body || '(empty)'}</a></td>
-            <td class="state">${states[m.state]}</td><td class="age">${lasting(queue.now - m.sent)} ago</td><td class="receives">${m.receives ? `${count(m.receives)}×` : 'never'}</td>${queue.fifo ? html`<td class="group">${m.group}</td>` : ''}</tr>`)}</tbody></table>` : ''}
+            <td class="state">${stateOf(m, queue.now)}</td><td class="age">${lasting(queue.now - m.sent)} ago</td><td class="receives">${m.receives ? `${count(m.receives)}×` : 'never'}</td>${queue.fifo ? html`<td class="group">${m.group}</td>` : ''}</tr>`)}</tbody></table>` : ''}
         ${found && !found.searched && !found.messages.length ? html`<p class="soft">${isLog(queue.attributes) ? 'All messages were received here. The log still has them.' : 'The queue is empty.'}</p>` : ''}
         ${found?.next && !found.searched && found.messages.length < all ? html`<p><button disabled=${asking} @click=${() => look(found.next)}>Show more</button></p>` : ''}</section>`;
     },
@@ -82,6 +94,6 @@ export function messageList(view, account, name) {
   function progress(all) {
     const { messages, read, next, searched } = found;
     return html`<p role="status">${asking ? html`<progress max=${all || 1} .value=${read} aria-label="Messages read"></progress> ` : ''}${many(messages.length, 'message')} ${searched}; ${count(read)} of about ${count(Math.max(all, read))} read.
-      ${asking ? html`<button @click=${stop}>Stop</button>` : next ? html`<button @click=${() => search(next)}>Read on</button>` : read < 0.9 * all ? 'The others have gone, or are on the disks of hosts whose version cannot show them.' : ''}</p>`;
+      ${asking ? html`<button @click=${stop}>Stop</button>` : next ? html`<button @click=${() => search(next)}>Read on</button>` : read < 0.9 * all && found.state !== 'schedule' ? 'The others have gone, or are on the disks of hosts whose version cannot show them.' : ''}</p>`;
   }
 }

@@ -48,7 +48,7 @@ function attention({ concerns = [] }) {
 
 // headline is what a person must know first.
 function headline({ verdict, now }) {
-  return html`<h1 class=${`verdict ${verdict.severity || 'well'}`}><i></i><span>${verdict.text}${since(verdict.since, now, verdict.when || ' since ')}</span></h1>`;
+  return html`<h1 class=${`verdict ${verdict.severity || 'well'}`}><i></i><span>${verdict.text}<span class="wide">${since(verdict.since, now, verdict.when || ' since ')}</span></span></h1>`;
 }
 
 const since = (at, now, when) => (at ? html`${when}<span class="soft">${moment(at)}, for ${lasting(now - at)}</span>` : '');
@@ -56,13 +56,19 @@ const since = (at, now, when) => (at ? html`${when}<span class="soft">${moment(a
 // health says what is wrong with the installation, since when and what to do.
 function health({ problems, now, concerns = [], installation }) {
   if (!problems.length) return concerns.length && installation ? html`<h2 class="verdict well"><i></i>All hosts are well</h2>` : '';
+  return problemList({ problems, now });
+}
+
+export function problemList({ problems, now }) {
+  if (!problems.length) return '';
   return html`<ul class="problems">${each(problems, (p) => `${p.code} ${p.places}`, (p) => html`<li class=${p.severity}>
-      <p><b>${place(p.places)}</b>: ${p.text}${since(p.since, now, p.text.endsWith('.') ? ' Since ' : '. Since ')}</p>
+      <p>${p.places ? html`<b>${place(p.places, p.refused)}</b>: ` : ''}${p.text}${since(p.since, now, p.text.endsWith('.') ? ' Since ' : '. Since ')}</p>
       ${p.remedy ? html`<p class="soft">${p.remedy}</p>` : ''}</li>`)}</ul>`;
 }
 
-// place links a subscription to its topic, where it can get a dead-letter queue.
-function place(places) {
+// place links a queue to its page, and a subscription to its topic, where it can get a dead-letter queue.
+function place(places, refused) {
+  if (!refused && /^\d+\/[\w.-]+$/.test(places)) return html`<a href=${`/console/queues/${places}`}>${places}</a>`;
   const [, account, topic] = places.match(/arn:aws:sns:[^:]*:(\d+):([^:]+):/) ?? [];
   return topic ? html`<a href=${`/console/topics/${account}/${topic}`}>${topic}</a>` : places;
 }

@@ -3,7 +3,9 @@ import { html, each } from './page/template.js';
 import { ago, brief, count, lasting, moment, many, rate, sentence, setting, size } from './words.js';
 import { past, span } from './chart.js';
 import { messageList } from './messages.js';
-import { tile, pace, readByGroups } from './overview.js';
+import { tile, pace, problemList, readByGroups } from './overview.js';
+import { flowPicture } from './flow.js';
+import { allSettings, policySection } from './settings.js';
 import { isLog, sendMessage, isPaused, pauseQueue, purgeQueue, deleteQueue, editQueue, editTags, redrive } from './queuedialogs.js';
 
 export function queuePage(view, account, name) {
@@ -11,7 +13,7 @@ export function queuePage(view, account, name) {
   const inside = messageList(view, account, name);
   return {
     title: name,
-    resource: () => `queue?${address}&range=${span()}`,
+    resource: () => `queue?${address}&whole=1&range=${span()}`,
     draw(queue) {
       if (!queue) return html`<h1>${name}</h1>`;
       const { history } = queue;
@@ -20,13 +22,16 @@ export function queuePage(view, account, name) {
           ${queue.sources.length ? html`<button @click=${() => redrive(view, queue)}>Send back…</button>` : ''}
           <button @click=${() => pauseQueue(queue)}>${isPaused(queue) ? 'Resume…' : 'Pause…'}</button><button @click=${() => purgeQueue(queue).then(inside.look)}>Purge…</button><button @click=${() => deleteQueue(view, queue)}>Delete…</button></span></div>
         ${isPaused(queue) ? html`<p class="trouble"><b>Paused.</b> Consumers get no messages.</p>` : queue.concern ? html`<p class="trouble">${sentence(queue.concern)}</p>` : ''}
+        ${problemList(queue)}
         <p class="soft">${kind(queue)}</p>
         <dl class="tiles">
           ${tile('Waiting', count(queue.visible), pace(queue))}
           ${tile('In flight', count(queue.inFlight), queue.groups ? `${many(queue.groups, 'message group')} ${queue.groups === 1 ? 'waits' : 'wait'} for them` : 'received, not deleted yet')}
           ${tile('Delayed', count(queue.delayed), 'not visible yet')}
           ${tile('Oldest', queue.oldest ? lasting(queue.now - queue.oldest) : readByGroups(queue) ? '–' : 'none', queue.oldest ? `sent ${moment(queue.oldest)}` : readByGroups(queue) ? 'its groups read it' : '')}
+          ${tile('Stored', size(queue.bytes), 'bodies and attributes')}
         </dl>
+        ${flowPicture(queue.flow, isLog(queue.attributes) ? 'log' : 'queue', name)}
         ${past(history, view.look)}
         ${queue.busy.length ? (queue.fifo ? waitingGroups(queue) : busyTenants(queue)) : ''}
         ${consumers(queue)}${senders(queue)}${source(queue)}
@@ -37,7 +42,8 @@ export function queuePage(view, account, name) {
           <section><h2>Tags</h2>${Object.keys(queue.tags).length ? html`<dl class="pairs">${each(Object.entries(queue.tags), ([key]) => key, ([key, value]) => html`<div><dt>${key}</dt><dd>${value}</dd></div>`)}</dl>` : html`<p class="soft">None.</p>`}
             <p><button @click=${() => editTags(queue)}>Change</button></p>
             <h2>For programs</h2><dl class="pairs"><div><dt>URL</dt><dd><code>${queue.url}</code></dd></div><div><dt>ARN</dt><dd><code>${queue.attributes.QueueArn}</code></dd></div></dl></section>
-        </div>`;
+        </div>
+        ${allSettings(queue)}${policySection(queue)}`;
     },
   };
 }

@@ -1,6 +1,8 @@
 // Topics: who gets their messages, and what keeps a subscriber from getting them.
 import { html, each } from './page/template.js';
 import { count, lasting, many, rate } from './words.js';
+import { flowPicture } from './flow.js';
+import { problemList } from './overview.js';
 import { ofAccount } from './activity.js';
 import { addDeadLetters, createTopic, deleteTopic, publish, subscribe, unsubscribe } from './topicdialogs.js';
 
@@ -42,6 +44,7 @@ export function topicPage(view, account, name) {
       return html`<div class="head"><h1>${name}</h1><span class="buttons"><button class="main" @click=${() => publish(topic, fifo)}>Publish a message</button>
           <button @click=${() => subscribe(topic)}>Subscribe…</button><button @click=${() => deleteTopic(view, topic)}>Delete…</button></span></div>
         <p class="soft">${fifo ? 'FIFO topic. All its queues get the messages of a group in the same order.' : 'Standard topic.'}</p>
+        ${problemList(topic)}${flowPicture(topic.flow, 'topic', name)}
         ${topic.subscriptions.length ? subscribers(topic) : html`<p>It has no subscribers yet.</p>`}
         <section><h2>Settings</h2><dl class="pairs">${each(settings, ([key]) => key, ([key, value]) => html`<div><dt>${key}</dt><dd><code>${value}</code></dd></div>`)}</dl></section>`;
     },
@@ -52,11 +55,21 @@ function subscribers(topic) {
   return html`<ul class="cards">${each(topic.subscriptions, (s) => s.arn, (s) => html`<li>
     <div class="head"><h2>${s.protocol === 'sqs' ? html`<a href=${`/console/queues/${s.endpoint.split(':').slice(-2).join('/')}`}>${nameOf(s.endpoint)}</a>` : s.endpoint}</h2>
       <button disabled=${s.pending} @click=${() => unsubscribe(topic, s, nameOf(s.endpoint))}>End…</button></div>
+    ${counts(s)}
     <p class="wrong">${s.problem}</p>${s.deadLetter || s.pending ? '' : html`<p>${s.problem ? 'Messages that it rejects are lost.' : ''} <button @click=${() => addDeadLetters(topic, s, nameOf(s.endpoint))}>Add a dead-letter queue…</button></p>`}
     <p>${s.pending ? 'Has not confirmed yet. Then it gets ' : 'Gets '}${s.filter ? html`messages whose ${s.ofBody ? 'body matches' : 'attributes match'} <code>${s.filter}</code>` : 'all messages'}${s.raw ? ', raw' : ''}.
       ${s.waiting ? html`<b>${many(s.waiting, 'message')}</b> ${s.waiting === 1 ? 'waits' : 'wait'} to be delivered, for ${lasting(topic.now - s.oldest)}.` : ''}
       <span class="soft">${s.deadLetter && `Messages that it rejects go to ${nameOf(s.deadLetter)}.`}</span></p></li>`)}</ul>
+    <p class="soft">The counts begin when the frontends start. Failed messages are dead letters, or lost.</p>
     ${topic.more ? html`<p class="soft">These are the first ${count(topic.subscriptions.length)}.</p>` : ''}`;
+}
+
+function counts({ counted, pending, delivered, filtered, failed, noMatch }) {
+  if (!counted || pending) return '';
+  return html`<p class="counts"><span><b>${count(delivered)}</b> delivered</span>
+    <span><b>${count(filtered)}</b> filtered out</span>
+    <span class=${failed ? 'wrong' : ''}><b>${count(failed)}</b> failed</span></p>
+    <p class="wrong">${noMatch ? 'The filter has matched no message. Check its names, values and scope.' : ''}</p>`;
 }
 
 const nameOf = (endpoint) => (endpoint.startsWith('arn:') ? endpoint.split(':').pop() : endpoint);

@@ -43,6 +43,9 @@ export function moment(ms) {
   return at.toDateString() === new Date().toDateString() ? time : `${at.toLocaleDateString('en-GB', { day: 'numeric', month: 'short' })} ${time}`;
 }
 
+// due says when something will happen.
+export const due = (ms, now) => `${moment(ms)}${ms > now ? `, in ${lasting(ms - now)}` : ''}`;
+
 // sentence says why a person should look at a queue, with the time at which that began if it is known.
 export const sentence = ({ before, queue, after, when, since, rest }) => `${before}${queue}${after}${since ? when + moment(since) : ''}${rest}`;
 

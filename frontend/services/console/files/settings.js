@@ -1,0 +1,51 @@
+// All settings of a queue, and its policy.
+import { html } from './page/template.js';
+import { act } from './api.js';
+import { openForm } from './dialog.js';
+import { indented } from './message.js';
+import { many, setting, size } from './words.js';
+
+const units = { seconds: setting, bytes: size };
+
+const table = (rows) => html`<dl class="pairs settings">${rows.map(({ name, value, unit, help }) => html`<div>
+  <dt>${name}</dt><dd>${value ? html`<code>${value}</code>` : html`<span class="soft">not set</span>`}
+    ${units[unit] && Number(value) ? `(${units[unit](Number(value))})` : ''}<small>${help}</small></dd></div>`)}</dl>`;
+
+export function allSettings({ settings }) {
+  const rows = settings.filter((s) => s.name !== 'Policy'), defaults = rows.filter((s) => s.default);
+  return html`<section><h2>Attributes</h2>${table(rows.filter((s) => !s.default))}
+    <details><summary>${many(defaults.length, 'attribute')} with default values</summary>${table(defaults)}</details>
+  </section>`;
+}
+
+export function policySection(queue) {
+  const text = indented(queue.attributes.Policy ?? '');
+  return html`<section><h2>Policy</h2>${text ? html`<pre class="content" tabindex="0">${text}</pre>`
+    : html`<p class="soft">None. A policy lets topics and other accounts use the queue.</p>`}
+    <p><button @click=${() => editPolicy(queue, text)}>Edit the policy…</button></p></section>`;
+}
+
+function editPolicy(queue, before) {
+  openForm({
+    title: `Policy of ${queue.name}`, submit: 'Save', wide: true,
+    fields: () => html`<p><label>Policy in JSON
+      <textarea name="text" rows="18" autofocus spellcheck="false" .value=${before}></textarea></label>
+      <small>An empty text removes the policy. The queue is <code>${queue.attributes.QueueArn}</code>.</small></p>`,
+    async run({ text }) {
+      if (text === before) return 'Nothing was changed.';
+      const Policy = compact(text.trim());
+      await act('SetQueueAttributes', { QueueUrl: queue.url, Attributes: { Policy } }, queue);
+      return Policy ? 'Saved.' : 'The policy is removed.';
+    },
+  });
+}
+
+// compact removes the indentation, which would count against the size limit of a policy.
+function compact(text) {
+  try {
+    if (text) JSON.parse(text);
+  } catch (error) {
+    throw new Error(`The policy is not valid JSON: ${error.message}`);
+  }
+  return text.replace(/("[^"\\]*(?:\\.[^"\\]*)*")|\s+/g, '$1');
+}

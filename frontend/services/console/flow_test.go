@@ -1,0 +1,184 @@
+package console
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"chasqui/backend/queue"
+	"chasqui/frontend/auth"
+	"chasqui/frontend/diagnosis"
+	"chasqui/metadata/catalog"
+	"chasqui/node/health"
+)
+
+// shown has parts of several pages.
+type shown struct {
+	Flow     flow
+	Problems []problemView
+	Settings []settingView
+	Rows     []queueView
+	Messages []messageView
+	text     string
+}
+
+// seenBy returns a page for "operator", for the account ("") or for a user.
+func seenBy(t *testing.T, f *fake, who, path string) (page shown) {
+	t.Helper()
+	b := &browser{t: t, console: newConsole(t, f, Config{Open: who == "operator"})}
+	if who != "operator" {
+		key := auth.NewKey("KEY", "s", fakeAccount, who)
+		b.console.Keys = keys{"KEY": key}
+		owner, err := key.VerifySecret("s")
+		require.NoError(t, err)
+		b.cookie = &http.Cookie{Name: cookieName, Value: b.console.cookieOf(&session{principal: owner})}
+	}
+	answer := b.get(path)
+	page.text = answer.Body.String()
+	require.Equal(t, http.StatusOK, answer.Code, page.text)
+	require.NoError(t, json.Unmarshal(answer.Body.Bytes(), &page))
+	return page
+}
+
+func edgeTexts(edges []edge) (texts []string) {
+	for _, e := range edges {
+		rate := ""
+		if e.PerSecond != nil {
+			rate = fmt.Sprint(*e.PerSecond, "/s")
+		}
+		texts = append(texts, strings.Join(strings.Fields(fmt.Sprintln(e.Kind, e.Name, e.Page, rate, e.Problem)), " "))
+	}
+	return texts
+}
+
+// filtered is the subscription with a filter.
+const filtered = "~~orders~0f8d7a2c-0000-8000-8000-000000000001"
+
+// connected returns a system whose queue invoices has every secret, and a push that fails.
+func connected() *fake {
+	f := newFake(time.Now)
+	a := &f.queues["invoices"].record.Attributes
+	for _, row := range catalog.Settings() {
+		if secret := row.Secret(a); secret != nil {
+			*secret = "hush"
+		}
+	}
+	a.PushUrl, a.SourceUrl, a.WebhookFormat = "https://shop/hush?hush", "https://old/1/q", "github"
+	f.felt = health.Problem{Code: health.DeliveryFails, Subject: fakeAccount + "/invoices", Text: "it answers 503"}
+	return f
+}
+
+func TestThePictureHasAllNeighboursAndTheFailingEdge(t *testing.T) {
+	f := connected()
+	f.queues[filtered].messages = nil
+	page := seenBy(t, f, "operator", "queue?whole=1&name=invoices")
+	require.Equal(t, []string{"programs Senders 2/s", "webhook github format 3/s", "source https://old 0/s",
+		"topic orders topics/000000000000/orders 1/s"}, edgeTexts(page.Flow.In))
+	require.Equal(t, []string{"programs Consumers 4/s", "push https://shop 0/s it answers 503",
+		"dead-letter queue invoices-dead queues/000000000000/invoices-dead 0/s"}, edgeTexts(page.Flow.Out))
+	require.Equal(t, "it answers 503", page.Problems[0].Text)
+
+	page = seenBy(t, f, "operator", "queue?whole=1&name=orders-dead")
+	require.Empty(t, page.Problems)
+	require.Subset(t, edgeTexts(page.Flow.In), []string{"dead letters of queue orders queues/000000000000/orders 0/s",
+		"dead letters of topic orders topics/000000000000/orders 0/s"})
+	require.Subset(t, edgeTexts(seenBy(t, f, "operator", "topic?name=orders").Flow.Out), []string{
+		"queue, filter has matched nothing emails queues/000000000000/emails 0/s",
+		"queue gone queues/000000000000/gone 1/s there is no such queue",
+		"HTTP server, not confirmed https://partner.example.org 1/s"})
+}
+
+func TestEveryAttributeIsShownAndNoSecret(t *testing.T) {
+	page := seenBy(t, connected(), "operator", "queue?whole=1&name=invoices")
+	require.NotContains(t, page.text, "hush")
+	require.Contains(t, page.text, `"ChasquiPushSecret","value":"set (secret)"`)
+	for _, row := range catalog.Settings() {
+		if row.IsPersistent() && !row.FIFOOnly() {
+			require.Contains(t, page.text, `{"name":"`+row.API()+`","value"`)
+		}
+	}
+}
+
+func TestRightsHoldForPicturesAndFindings(t *testing.T) {
+	f := connected()
+	require.Contains(t, seenBy(t, f, "", "queue?whole=1&name=invoices").text, "it answers 503")
+	f.permits = func(action, queue string) bool { return action == "GetQueueAttributes" && queue == "invoices" }
+	for _, path := range []string{"queue?whole=1&name=invoices", "queues?attention=1&sort=bytes"} {
+		text := seenBy(t, f, "bob", path).text
+		require.Contains(t, text, "invoices")
+		for _, hidden := range []string{"it answers 503", "orders", "/invoices-dead"} {
+			require.NotContains(t, text, hidden, path)
+		}
+	}
+
+	f.permits = nil
+	f.felt = health.Problem{Code: health.DeliveryWaits, Text: "backend-7 is down",
+		Subject: "arn:aws:sns:us-east-1:000000000000:orders:0f8d7a2c-0000-8000-8000-000000000000"}
+	for _, path := range []string{"topics", "topic?name=orders", "queue?whole=1&name=invoices"} {
+		require.Contains(t, seenBy(t, f, "operator", path).text, "backend-7", path)
+		require.NotContains(t, seenBy(t, f, "", path).text, "backend-7", path)
+	}
+}
+
+func TestFindingsBelongToTheirQueueOrTopic(t *testing.T) {
+	for _, c := range []struct {
+		code          health.Code
+		subject, name string
+	}{
+		{health.SendsFail, "1/q", "q"}, {health.SecretLost, "1/~t", "~t"}, {health.MessagesLocked, "1/~~t~id", "~t"},
+		{health.PolicyOutdated, "arn:aws:sqs:r:1:q", "q"}, {health.PolicyOutdated, "arn:aws:iam::1:user/q", ""},
+		{health.ClientDenied, "1/user/ann SendMessage q", "q"}, {health.ClientDenied, "1/user/ann Publish q", "~q"},
+		{health.ClientRefused, "1/client", ""}, {health.DiskFull, "data/q", ""},
+	} {
+		require.Equal(t, c.name, recordIn(&diagnosis.Finding{Code: c.code, Subject: c.subject}).Name, c.subject)
+	}
+}
+
+func TestTheListMarksQueuesAndSortsByBytes(t *testing.T) {
+	f := connected()
+	f.queues["orders-dead"].record.Attributes.Paused = true
+	f.queues["search-index"].messages[0].Body = make([]byte, 1<<20)
+	for _, who := range []string{"operator", "", "bob"} {
+		marks := map[string]string{}
+		for _, row := range seenBy(t, f, who, "queues?attention=1").Rows {
+			marks[row.Name] = row.Badges[0].Label
+		}
+		require.Equal(t, map[string]string{"invoices": "failing", "orders-dead": "paused"}, marks, who)
+		for _, more := range []string{"", "&used=1", "&filter=e"} {
+			require.Equal(t, "search-index", seenBy(t, f, who, "queues?most=1&sort=bytes"+more).Rows[0].Name)
+		}
+	}
+}
+
+func TestAFullQueueIsMarked(t *testing.T) {
+	f := newFake(time.Now)
+	for subject, queues := range map[string]int{fakeAccount + "/orders": 1, fakeAccount + "/*": 2, "1/orders": 0} {
+		f.felt = health.Problem{Code: capReached, Subject: subject, Text: "no room"}
+		for _, who := range []string{"operator", "", "bob"} {
+			require.Equal(t, queues, strings.Count(seenBy(t, f, who, "queues?filter=orders").text, `"full"`), subject)
+			require.Equal(t, queues > 0, seenBy(t, f, who, "queue?whole=1&name=orders").Flow.In[0].Problem == "no room")
+		}
+	}
+}
+
+// addDeferred adds a delayed message and a schedule to the queue invoices.
+func (f *fake) addDeferred() {
+	for i, rule := range []string{"", "nightly\nUTC 0 3 * * *"} {
+		m := fakeMessage(queue.BeforeDeferred+100+uint64(i), "later", f.began)
+		m.State, m.Schedule, m.VisibleAtMs = queue.StateDelayed, rule, f.began.Add(5*time.Hour).UnixMilli()
+		f.queues["invoices"].messages = append(f.queues["invoices"].messages, m)
+	}
+}
+
+func TestMessagesAreFoundByState(t *testing.T) {
+	f := newFake(time.Now)
+	f.addDeferred()
+	for state, want := range map[string]int{"visible": 4, "inFlight": 0, "delayed": 1, "schedule": 1, "": 6} {
+		require.Len(t, seenBy(t, f, "operator", "found?name=invoices&state="+state).Messages, want, state)
+	}
+}
