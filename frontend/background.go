@@ -61,7 +61,7 @@ func (q *workerQueues) apply(ctx context.Context, key metadata.QueueKey, action 
 	_, err := q.consume(ctx, key, action,
 		func(ctx context.Context, w *requestState, record *catalog.Queue) (_ protocol.Response, err error) {
 			// Entries keep their errors, which must not count in a second attempt.
-			result, err = q.s.applyBatch(ctx, w, record, action, kind, slices.Clone(entries), q.consumerOf(record))
+			result, err = q.s.applyBatch(ctx, w, record, action, kind, slices.Clone(entries), q.consumerOf(record), nil)
 			return protocol.Empty{}, err
 		})
 	if err != nil {

@@ -25,6 +25,8 @@ type handleEntry struct {
 	visibilityMs  int64
 	failed        bool // see protocol.VisibilityEntry
 	handle        partitions.Handle
+	// schedule is set if the entry deletes a schedule.
+	schedule string
 	// err says why the entry is refused. It is nil if the entry was executed.
 	err error
 }
@@ -64,7 +66,7 @@ func (s *Server) applyToMessage(ctx context.Context, c *caller, kind queue.Kind,
 	}
 	entries := []handleEntry{entry}
 	consumerOf := func() *consumers.Consumer { return s.consumerOf(c, record) }
-	if err := s.apply(ctx, &c.requestState, record, kind, entries, consumerOf); err != nil {
+	if err := s.apply(ctx, &c.requestState, record, kind, entries, consumerOf, c); err != nil {
 		return nil, err
 	}
 	if err := entries[0].err; err != nil {
@@ -135,16 +137,16 @@ func (s *Server) applyToBatch(ctx context.Context, c *caller, action string, kin
 		return nil, err
 	}
 	consumerOf := func() *consumers.Consumer { return s.consumerOf(c, record) }
-	return s.applyBatch(ctx, &c.requestState, record, action, kind, entries, consumerOf)
+	return s.applyBatch(ctx, &c.requestState, record, action, kind, entries, consumerOf, c)
 }
 
 // applyBatch is apply for the entries of a batch.
 func (s *Server) applyBatch(ctx context.Context, w *requestState, record *catalog.Queue, action string, kind queue.Kind,
-	entries []handleEntry, consumerOf func() *consumers.Consumer) (*protocol.BatchResult, error) {
+	entries []handleEntry, consumerOf func() *consumers.Consumer, by *caller) (*protocol.BatchResult, error) {
 	if err := checkEntryIDs(action, len(entries), func(i int) string { return entries[i].id }); err != nil {
 		return nil, err
 	}
-	if err := s.apply(ctx, w, record, kind, entries, consumerOf); err != nil {
+	if err := s.apply(ctx, w, record, kind, entries, consumerOf, by); err != nil {
 		return nil, err
 	}
 	result := new(protocol.BatchResult)
@@ -161,10 +163,10 @@ func (s *Server) applyBatch(ctx context.Context, w *requestState, record *catalo
 
 // apply deletes the messages of all entries without an error, or changes their visibility. It sets the errors of
 // entries that are not executed. If apply itself returns an error, that may be so for all entries. It is safe to
-// repeat them. consumerOf returns what counts deleted messages, or nil.
+// repeat them. consumerOf returns what counts deleted messages, or nil. by is nil for a worker.
 func (s *Server) apply(ctx context.Context, w *requestState, record *catalog.Queue, kind queue.Kind,
 	entries []handleEntry,
-	consumerOf func() *consumers.Consumer) error {
+	consumerOf func() *consumers.Consumer, by *caller) error {
 	receipts := newReceiptCodec(record)
 	valid := make([]*handleEntry, 0, len(entries))
 	for i := range entries {
@@ -184,11 +186,17 @@ func (s *Server) apply(ctx context.Context, w *requestState, record *catalog.Que
 	if len(valid) == 0 {
 		return nil
 	}
+	if kind == queue.KindDelete && by != nil {
+		if err := s.findSchedules(ctx, w, record, valid); err != nil {
+			return err
+		}
+	}
 	w.unconfirmedRecord = nil // the partitions judge
 	codes, failed, err := executeEntries(w, record, valid, func(i int) string { return valid[i].id },
 		func(entries []*handleEntry) ([]queue.Code, error) {
 			return s.applyHandles(ctx, w, record, kind, entries)
 		})
+	defer s.auditDeletedSchedules(ctx, by, record, valid, err) // when the entries have their errors
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package frontend
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"slices"
@@ -89,6 +90,32 @@ func (s *Server) applySchedule(record *catalog.Queue, m *protocol.OutgoingMessag
 	send.DelayMs = min(next.Sub(now).Round(time.Millisecond).Milliseconds(), queue.LongDelayMsMax-1)
 	send.Schedule = name + "\n" + zone + " " + expression
 	return nil
+}
+
+// findSchedules marks the entries that name schedules. The handles of consumers need no look.
+func (s *Server) findSchedules(ctx context.Context, w *requestState, record *catalog.Queue,
+	entries []*handleEntry) error {
+	for _, entry := range entries {
+		if h := entry.handle; h.Receive == queue.AnyReceipt && h.Seq > queue.BeforeDeferred && record.HasLeader() {
+			m, _, err := s.partitionsFor(w, record).PeekOne(ctx, record, h.Partition, h.Seq)
+			if err != nil {
+				return err
+			}
+			entry.schedule = ShownSchedule(m.Schedule)
+		}
+	}
+	return nil
+}
+
+// auditDeletedSchedules records who has deleted the schedules that findSchedules has marked.
+func (s *Server) auditDeletedSchedules(ctx context.Context, by *caller, record *catalog.Queue, entries []*handleEntry,
+	failure error) {
+	for _, entry := range entries {
+		if entry.schedule != "" {
+			s.auditRemoval(ctx, by.actor("DeleteSchedule"), record, catalog.Removal{Schedule: entry.schedule},
+				cmp.Or(failure, entry.err))
+		}
+	}
 }
 
 // describeSchedules returns schedulesAttribute. Bodies behind the first MiB of them are left out.

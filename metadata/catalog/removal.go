@@ -10,17 +10,27 @@ import (
 type Removal struct {
 	MessageID  [16]byte
 	DeadLetter bool
+	// Schedule describes the schedule that the message was, or is "".
+	Schedule string
 }
+
+const scheduleBytesMax = 512
 
 // Fields implements msgpack.Record.
 func (r *Removal) Fields(f *msgpack.Fields) {
-	f.Begin(2)
+	later := f.Begin(2, r.Schedule != "")
 	f.Fixed(r.MessageID[:])
 	f.Bool(&r.DeadLetter)
+	if later > 0 {
+		f.Cut(&r.Schedule, scheduleBytesMax)
+	}
 }
 
 // Describe returns the Name and the Changed of the removal's Event.
 func (r *Removal) Describe() (name string, changed map[string]string) {
+	if r.Schedule != "" {
+		return "DeleteSchedule", map[string]string{"schedule": r.Schedule}
+	}
 	name, id := "RemoveMessage", r.MessageID
 	if r.DeadLetter {
 		name = "DeadLetterMessage"

@@ -1,0 +1,46 @@
+package frontend
+
+import (
+	"bytes"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"chasqui/frontend/peek"
+	"chasqui/node"
+	"chasqui/node/rpc"
+)
+
+func TestEveryDeletionOfAScheduleIsAudited(t *testing.T) {
+	w := newWorld(t)
+	var log bytes.Buffer
+	w.Host.Log = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: node.LevelAudit}))
+	s := w.frontend(t)
+	url := s.Create("q", delayAttribute, "86400")
+	for _, name := range []string{"a", "b", "c"} {
+		s.OK("SendMessage", document{"QueueUrl": url, "MessageBody": "x", "MessageAttributes": document{
+			scheduleAttribute: document{"DataType": "String", "StringValue": name + "; 0 3 1 1 *"}}})
+	}
+	s.OK("SendMessage", document{"QueueUrl": url, "MessageBody": "no schedule", "DelaySeconds": 80000})
+	found, err := s.PeekFor(t.Context(), rpc.Peer{}, &peek.Request{Account: testAccount, Queue: "q", Most: 5})
+	require.NoError(t, err)
+
+	first := document{"QueueUrl": url, "ReceiptHandle": found[0].ReceiptHandle}
+	s.OK("DeleteMessage", first)
+	require.Contains(t, s.Fails("DeleteMessage", first), "has expired")
+	s.OK("DeleteMessageBatch", document{"QueueUrl": url, "Entries": []document{
+		{"Id": "1", "ReceiptHandle": found[1].ReceiptHandle}, {"Id": "2", "ReceiptHandle": found[3].ReceiptHandle}}})
+	status, _ := s.Visit(httptest.NewRequest(http.MethodPost, "/", nil), &Visitor{Operator: "alice", Account: testAccount},
+		"DeleteMessage", []byte(`{"QueueUrl":"`+url+`","ReceiptHandle":"`+found[2].ReceiptHandle+`"}`))
+	require.Equal(t, http.StatusOK, status)
+
+	require.Equal(t, 3, strings.Count(log.String(), "eventName=DeleteSchedule"), log.String())
+	events, _ := w.Catalog.Events(testAccount, 0, 10)
+	last := events[len(events)-1]
+	require.Equal(t, []string{"DeleteSchedule", "alice", "c; 0 3 1 1 *; UTC"},
+		[]string{last.Name, last.Actor.Operator, last.Changed["schedule"]})
+}
