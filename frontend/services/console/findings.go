@@ -32,7 +32,8 @@ func (c *Console) findingsFor(q *pageRequest) (*findings, error) {
 		customer := customerOf(q.session.principal)
 		d.RestrictTo(customer)
 		for _, f := range all { // an account also learns what its subscribers did not get, and a user that a queue is full
-			if (customer.Root && f.Code.IsPastLoss() || f.Code == capReached) && recordIn(&f).Account == customer.Account {
+			if (customer.Root && f.Code.IsPastLoss() || f.Code == health.CapReached) &&
+				recordIn(&f).Account == customer.Account {
 				d.AddFinding(f)
 			}
 		}
@@ -80,10 +81,8 @@ func recordIn(f *diagnosis.Finding) (key metadata.QueueKey) {
 // topicAction matches the actions of SNS, whose findings have the plain name of a topic.
 var topicAction = regexp.MustCompile(`Publish|Topic|ubscri|Resource`)
 
-const capReached health.Code = "cap-reached"
-
 func namesClient(code health.Code) bool {
-	return code.Category() == health.CategoryClient && code != capReached
+	return code.Category() == health.CategoryClient && code != health.CapReached
 }
 
 func isAccount(text string) bool { return text != "" && strings.Trim(text, "0123456789") == "" }
@@ -172,7 +171,7 @@ func labelOfCode(code health.Code) string {
 	switch {
 	case code == health.PolicyOutdated, code == health.PolicyKeyUnknown:
 		return "policy"
-	case code == capReached:
+	case code == health.CapReached:
 		return "full"
 	case namesClient(code):
 		return "refusing clients"

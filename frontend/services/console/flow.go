@@ -116,7 +116,7 @@ func (d *drawing) refusal(wanted func(hasKey bool) bool, actions ...string) stri
 func (d *drawing) addSenders(name, action string, senders []backend.Consumer) {
 	programs := edge{Kind: "programs", Name: name, PerSecond: new(0.0)}
 	webhook := edge{Kind: "webhook", Name: d.record.Attributes.WebhookFormat + " format", PerSecond: new(0.0)}
-	fails := d.problem(health.SendsFail, capReached)
+	fails := d.problem(health.SendsFail, health.CapReached)
 	hasWebhook, hasPrograms := d.record.Attributes.WebhookSecret != "", false
 	for _, s := range senders {
 		if rate := perSecond(s.Lately.Received, s.Lately.Over); hasWebhook && s.Key == webhookSender {

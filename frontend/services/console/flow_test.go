@@ -158,7 +158,7 @@ func TestTheListMarksQueuesAndSortsByBytes(t *testing.T) {
 func TestAFullQueueIsMarked(t *testing.T) {
 	f := newFake(time.Now)
 	for subject, queues := range map[string]int{fakeAccount + "/orders": 1, fakeAccount + "/*": 2, "1/orders": 0} {
-		f.felt = health.Problem{Code: capReached, Subject: subject, Text: "no room"}
+		f.felt = health.Problem{Code: health.CapReached, Subject: subject, Text: "no room"}
 		for _, who := range []string{"operator", "", "bob"} {
 			require.Equal(t, queues, strings.Count(seenBy(t, f, who, "queues?filter=orders").text, `"full"`), subject)
 			require.Equal(t, queues > 0, seenBy(t, f, who, "queue?whole=1&name=orders").Flow.In[0].Problem == "no room")
