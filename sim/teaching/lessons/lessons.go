@@ -176,7 +176,7 @@ var all = []Lesson{
 		Title:    "Half dead",
 		Question: "The disk of the leader hangs. Its processor and its network are well. Will the others replace it?",
 		Scenario: "hung-disk", Bug: "no-store-deadline", Rule: "sends-again",
-		Mistake: "Nothing ends a write that the disk never finishes.",
+		Mistake: "Nothing notices a write that the disk never finishes.",
 		Steps: []string{
 			"The disk of a leader stops answering, and never recovers.",
 			"The leader still sends its heartbeats on time, because these need no disk. To the others it looks well.",
