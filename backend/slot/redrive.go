@@ -11,6 +11,7 @@ import (
 
 	"chasqui/backend"
 	"chasqui/backend/queue"
+	"chasqui/backend/segmentstore"
 	"chasqui/node"
 	"chasqui/node/health"
 	"chasqui/node/level/feature"
@@ -70,8 +71,8 @@ type mover struct {
 	target Mover
 	// stepped has the latest step of each partition's move task.
 	stepped map[queue.PartitionID]stepped
-	// resting has the partitions whose target is full or does not exist. They are tried again after failedInterval, and
-	// the others do not wait for them.
+	// resting has the partitions whose target is full or does not exist, or whose bodies no host can read. They are
+	// tried again after failedInterval, and the others do not wait for them.
 	resting map[queue.PartitionID]resting
 }
 
@@ -144,7 +145,7 @@ func (r *mover) runMoves(ctx context.Context) time.Duration {
 						"partition", rest[0].Partition.String(), "target", rest[0].Target.Name, "error", err)
 					waits = fmt.Sprintf("messages cannot move to queue %s/%s: %v", rest[0].Target.Account, rest[0].Target.Name, err)
 				}
-				if backend.IsOverloaded(err) || errors.Is(err, backend.ErrThrottled) {
+				if backend.IsOverloaded(err) || errors.Is(err, backend.ErrThrottled) || errors.Is(err, segmentstore.ErrMissing) {
 					r.resting[rest[0].Partition] = resting{s.host.Clock.Now(), waits}
 				} else {
 					failed = true
