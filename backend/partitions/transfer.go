@@ -16,13 +16,16 @@ import (
 // may exceed it.
 const transferBytesMax = 1 << 20
 
+// smallTransferBytes is the bound after a refusal. Such a transfer fits into a journal with the smallest segments.
+const smallTransferBytes = 32 << 10
+
 // Transfer stores messages in the queue that the first of them moves to. Partitions of another queue have marked them
 // for a move (backend/queue/redrive.go). Transfer takes as many messages from the front as fit in one transfer to one
 // partition, and returns the number of the last one in through. If the target queue does not exist, or is not the one
 // that the messages came from, returned is true, and the messages through this number must go back to their queue.
 func (c *Client) Transfer(ctx context.Context, messages []queue.PendingMove) (through uint64,
 	returned bool, err error) {
-	target := messages[0].Target
+	target, limit := messages[0].Target, transferBytesMax
 	for range retriesMax {
 		record, err := c.records.Queue(ctx, target.Account, target.Name)
 		// a leaderless queue with the target's name counts as a missing target
@@ -42,7 +45,7 @@ func (c *Client) Transfer(ctx context.Context, messages []queue.PendingMove) (th
 		through := lastOf(messages, func(m *queue.PendingMove) bool {
 			size += len(m.Moved.Body) + len(m.Moved.Attributes) + len(m.Moved.SystemAttributes)
 			return m.Target == target && !cannotReturn(record, m) && targetPartition(record, m) == partition &&
-				(m.Moved.Number == messages[0].Moved.Number || size <= transferBytesMax)
+				(m.Moved.Number == messages[0].Moved.Number || size <= limit)
 		})
 		transfer := &queue.Transfer{Origin: messages[0].Partition}
 		for i := range messages {
@@ -53,6 +56,8 @@ func (c *Client) Transfer(ctx context.Context, messages []queue.PendingMove) (th
 		result, err := c.do(ctx, record, partition, &queue.Command{Kind: queue.KindTransfer, Transfer: transfer})
 		switch {
 		case errors.Is(err, ErrReplaced): // another queue may have the name now
+		case backend.IsOverloaded(err) && len(transfer.Messages) > 1 && min(size, limit) > smallTransferBytes:
+			limit = smallTransferBytes
 		case err != nil:
 			return 0, false, err
 		case result.Code == queue.Misrouted: // some belong to another partition by now

@@ -11,6 +11,7 @@ import (
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node/nodetest"
+	"chasqui/node/rpc"
 )
 
 var source = queue.PartitionID{Queue: 1}
@@ -86,6 +87,28 @@ func TestTransfersAreBounded(t *testing.T) {
 			require.Equal(t, source, doer.commands[0].Transfer.Origin)
 		})
 	}
+}
+
+// smallJournal is a Backend that refuses transfers of more than two messages.
+type smallJournal struct{ Backend }
+
+func (smallJournal) Do(_ context.Context, _ backend.Call, _ uint16, command *queue.Command) (*queue.Result, error) {
+	if len(command.Transfer.Messages) > 2 {
+		return nil, &rpc.RemoteError{Code: rpc.CodeOverloaded}
+	}
+	return &queue.Result{}, nil
+}
+
+func TestATransferThatIsTooLargeForTheJournalIsDivided(t *testing.T) {
+	c := NewClient(nodetest.RealHost(t), fixedRecords{"dead": deadQueue(2, 1, 1)}, smallJournal{})
+	var messages []queue.PendingMove
+	for number := range uint64(50) {
+		messages = append(messages, queue.PendingMove{Partition: source, Target: queue.Target{Name: "dead"},
+			Moved: queue.Moved{Number: 1 + number, Send: queue.Send{Body: make([]byte, 16<<10)}}})
+	}
+	through, _, err := c.Transfer(t.Context(), messages)
+	require.NoError(t, err)
+	require.EqualValues(t, 2, through)
 }
 
 func TestSettingsOf(t *testing.T) {

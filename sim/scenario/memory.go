@@ -81,8 +81,7 @@ func (d *drawer) shortage() {
 	d.Shortage = &Shortage{Stored: oneOf(d, d.StoredShapes()), Times: 3 + d.random.IntN(2),
 		Messages: 100 + d.random.IntN(100), Resident: oneOf(d, d.ResidentShapes()), Crashes: oneOf(d, []int{0, 0, 0, 1, 3}),
 		Cap: oneOf(d, []string{"", CapQueue, CapAccount})}
-	d.Topology.SegmentBytes = largestSegmentBytes // a transfer of dead letters is as large as the largest message
-	if d.Topology.MaxMemory == largestMemory {    // each MiB costs processor time
+	if d.Topology.MaxMemory == largestMemory { // each MiB costs processor time
 		d.Shortage.Times = 2
 	}
 }

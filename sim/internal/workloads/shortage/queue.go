@@ -16,7 +16,7 @@ import (
 const (
 	batchMax = 10
 	// A request has up to 1/requestParts of the memory, and up to requestBytesMax.
-	requestParts, requestBytesMax = 10, 256 << 10
+	requestParts, requestBytesMax = 10, 192 << 10
 	// requestPause spreads the requests over some seconds, so that they meet migrations and snapshots.
 	requestPause = 20 * time.Millisecond
 	// holdSeconds is the visibility timeout. A message whose delivery was lost comes again after this time.
