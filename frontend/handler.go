@@ -240,7 +240,7 @@ func (s *Server) handleQueryRequest(c *caller, r *http.Request) (*protocol.Actio
 const firstChunkBytes = 16 << 10
 
 // readBody reads a request's body. It allocates chunks, which grow up to transferChunkBytes, as bytes arrive. So an
-// incomplete body uses little more memory than the client has sent.
+// incomplete body uses little more memory than the client has sent. A large request then waits for its turn.
 func (s *Server) readBody(r *http.Request) ([]byte, error) {
 	if r.ContentLength > protocol.BodyBytesMax {
 		return nil, errBodyTooLarge
@@ -273,6 +273,8 @@ func (s *Server) readBody(r *http.Request) ([]byte, error) {
 		return nil, errBodyTooSlow
 	case err != nil && !errors.Is(err, io.EOF), have < int(r.ContentLength):
 		return nil, errBodyUnreadable
+	case s.turnstile.Pass(r.Context(), have) != nil:
+		return nil, errOverloaded
 	case len(pieces) == 1:
 		return pieces[0], nil
 	}

@@ -95,6 +95,7 @@ type Server struct {
 	tasks     *node.Tasks
 	http      *http.Server
 	conns     *connlimit.Limiter
+	turnstile *bulkhead.Turnstile
 	admission admission
 	logged    logLimiters
 	numbers   requestMetrics
@@ -139,6 +140,7 @@ func NewServer(host node.Host, config Config, catalog Catalog, records Records,
 	within.Tasks = s.tasks
 	s.consumers = consumers.New(within, backend, func() bool { return s.records.Level() >= feature.ConsumerReports })
 	s.bills = bills.New(within, backend, records.Slots)
+	s.turnstile = bulkhead.NewTurnstile(host.Clock)
 	s.conns.BytesMax = config.MaxHeldBytes
 	s.responseBuffers.New = func() any { return new(responseBuffer) }
 	// net/http starts its own goroutine for each connection. Close and Shutdown end them. The connections themselves

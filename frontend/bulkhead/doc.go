@@ -8,7 +8,8 @@
 //
 // [Slots] has a pool and a circuit breaker for each slot. When most calls to a slot get no response, the breaker
 // rejects calls at once, and lets a single probe through from time to time. An overloaded slot gets fewer permits, so
-// that its responses arrive in time (pool.go).
+// that its responses arrive in time (pool.go). Large calls are also limited by their bytes (window.go), and
+// so are large requests before their slot is known ([Turnstile]).
 //
 // A rejected request was not sent, so the client can be told for certain that it was not executed.
 package bulkhead

@@ -29,8 +29,8 @@ type Pool struct {
 	mu       sync.Mutex // guards the fields below
 	capacity int
 	taken    int // may be above places after a Resize
-	// waiting has a channel for each request that waits for a permit, the oldest first, and at most waitingMax.
-	waiting    []chan struct{}
+	// waiting has each request that waits for a permit, the oldest first, and at most waitingMax.
+	waiting    []*waiter
 	waitingMax int
 	// lastCancel is when a client did not wait any longer. Such clients need the last comer to be served first: the
 	// requests before it have less time left, and would all be answered too late. All others need their turn.
@@ -45,15 +45,29 @@ func NewPool(clock node.Clock, places int) *Pool {
 // Acquire takes a permit, or waits for one. After nil the caller must call Release. The error is ErrFull, or that of
 // ctx.
 func (p *Pool) Acquire(ctx context.Context) error {
-	place, err := p.tryAcquire()
-	if place == nil {
-		return err
+	_, err := p.acquire(ctx, func() int { return 1 })
+	return err
+}
+
+// waiter is a request that waits for permits.
+type waiter struct {
+	wanted func() int
+	// granted is closed when taken is set.
+	granted chan struct{}
+	taken   int
+}
+
+// acquire waits until a permit is free, and then takes as many as wanted returns. They may exceed the capacity.
+func (p *Pool) acquire(ctx context.Context, wanted func() int) (taken int, err error) {
+	taken, w, err := p.tryAcquire(wanted)
+	if w == nil {
+		return taken, err
 	}
 	timer := p.clock.NewTimer(p.timeout)
 	defer timer.Stop()
 	select {
-	case <-place:
-		return nil
+	case <-w.granted:
+		return w.taken, nil
 	case <-timer.C():
 		err = ErrFull
 	case <-ctx.Done():
@@ -61,38 +75,41 @@ func (p *Pool) Acquire(ctx context.Context) error {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	at := slices.Index(p.waiting, place)
+	at := slices.Index(p.waiting, w)
 	if at < 0 {
-		return nil // it got its place at the last moment
+		return w.taken, nil // it got its permits at the last moment
 	}
 	p.waiting = slices.Delete(p.waiting, at, at+1)
 	if errors.Is(err, context.Canceled) {
 		p.lastCancel = p.clock.Now()
 	}
-	return err
+	return 0, err
 }
 
-// tryAcquire takes a permit and returns nil, or returns the channel that is closed when the caller has got one.
-func (p *Pool) tryAcquire() (place chan struct{}, err error) {
+// tryAcquire takes permits, or returns a waiter.
+func (p *Pool) tryAcquire(wanted func() int) (taken int, w *waiter, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
 	case p.taken < p.capacity:
-		p.taken++
-		return nil, nil
+		taken = wanted()
+		p.taken += taken
+		return taken, nil, nil
 	case len(p.waiting) >= p.waitingMax:
-		return nil, ErrFull
+		return 0, nil, ErrFull
 	}
-	place = make(chan struct{})
-	p.waiting = append(p.waiting, place)
-	return place, nil
+	w = &waiter{wanted: wanted, granted: make(chan struct{})}
+	p.waiting = append(p.waiting, w)
+	return 0, w, nil
 }
 
 // Release gives a permit back.
-func (p *Pool) Release() {
+func (p *Pool) Release() { p.release(1) }
+
+func (p *Pool) release(permits int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.taken--
+	p.taken -= permits
 	p.wakeWaiters()
 }
 
@@ -122,8 +139,10 @@ func (p *Pool) wakeWaiters() {
 		if hurry {
 			next = len(p.waiting) - 1
 		}
-		p.taken++
-		close(p.waiting[next])
+		w := p.waiting[next]
+		w.taken = w.wanted()
+		p.taken += w.taken
+		close(w.granted)
 		p.waiting = slices.Delete(p.waiting, next, next+1)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -79,6 +78,8 @@ type slot struct {
 	pending atomic.Int64 // requests that are queued or in flight, without long polls
 	permits *Pool
 	limit   *adaptiveLimit
+	// sends and receives limit the bytes of large calls.
+	sends, receives *window
 	// lastResponseMs is the time of the latest response, by the host's clock.
 	lastResponseMs atomic.Int64
 	// trippedLeader is the address of the leader for which the breaker opened last.
@@ -99,15 +100,14 @@ var (
 // backend.ErrUnavailable, and the command was not sent.
 func (s *Slots) Do(ctx context.Context, call backend.Call, number uint16,
 	command *queue.Command) (*queue.Result, error) {
-	isAck := command.Kind == queue.KindDelete || command.Kind == queue.KindVisibility
-	p, err := s.acquire(ctx, number, isAck, call.LongPoll)
+	p, err := s.acquire(ctx, number, command, call.LongPoll)
 	if err != nil {
 		return nil, err
 	}
 	defer p.release()
-	result, err := s.Backend.Do(p.ctx, call, number, command)
+	p.result, err = s.Backend.Do(p.ctx, call, number, command)
 	p.recordResult(err)
-	return result, err
+	return p.result, err
 }
 
 // Stats implements partitions.Backend. It can fail like Do.
@@ -135,7 +135,7 @@ func (s *Slots) Peek(ctx context.Context, number uint16, partition queue.Partiti
 // readOnlyCall runs a read-only call under the slot's breaker and semaphore.
 func readOnlyCall[T any](ctx context.Context, s *Slots, number uint16,
 	call func(context.Context) (T, error)) (found T, err error) {
-	p, err := s.acquire(ctx, number, false, false)
+	p, err := s.acquire(ctx, number, &queue.Command{}, false)
 	if err != nil {
 		return found, err
 	}
@@ -157,15 +157,20 @@ type slotCall struct {
 	outcome error
 	// counted says that the call is included in slot.pending, and hasPermit that it holds a permit.
 	counted, hasPermit bool
+
+	passage passage
+	result  *queue.Result
 }
 
 // acquire admits a call if the slot's breaker allows it and a permit is free. So an unresponsive slot cannot tie up all
 // requests of a frontend. The caller must call recordResult, unless the call panics, and then release.
 //
-// isAck marks a delete or a visibility change. It needs no permit: if sends starved deletes, processed messages would
+// A delete or a visibility change needs no permit: if sends starved deletes, processed messages would
 // be delivered again. longPoll marks a call of a long poll. It does not count as pending: the frontend limits long
 // polls separately, and many of them wake up at the same moment.
-func (s *Slots) acquire(ctx context.Context, number uint16, isAck, longPoll bool) (p slotCall, err error) {
+func (s *Slots) acquire(ctx context.Context, number uint16, command *queue.Command, longPoll bool) (p slotCall,
+	err error) {
+	isAck := command.Kind == queue.KindDelete || command.Kind == queue.KindVisibility
 	own := s.slot(number)
 	p = slotCall{slot: own, clock: s.host.Clock, ctx: ctx, outcome: errInconclusive}
 	if p.report, err = s.allow(own, number); err != nil {
@@ -176,7 +181,10 @@ func (s *Slots) acquire(ctx context.Context, number uint16, isAck, longPoll bool
 		return p, fmt.Errorf("%w: slot %d: %w", backend.ErrUnavailable, number, ErrFull)
 	}
 	if !isAck {
-		if err := own.permits.Acquire(ctx); err != nil {
+		if p.passage, err = own.enterWindow(ctx, command); err == nil {
+			err = own.permits.Acquire(ctx)
+		}
+		if err != nil {
 			p.release()
 			return p, fmt.Errorf("%w: slot %d: %w", backend.ErrUnavailable, number, err)
 		}
@@ -238,6 +246,7 @@ func (p *slotCall) release() {
 	if p.hasPermit {
 		p.slot.permits.Release()
 	}
+	p.passage.leave(p.result)
 	p.report(p.outcome)
 	if p.counted {
 		p.slot.pending.Add(-1)
@@ -285,9 +294,8 @@ func (s *Slots) slot(number uint16) *slot {
 	own := s.slots[number]
 	if own == nil {
 		own = &slot{
-			// SetCapacityFunc bounds how many requests wait for a permit.
-			permits: &Pool{clock: s.host.Clock, timeout: slotAcquireTimeout, capacity: slotPermitsMax, waitingMax: math.MaxInt},
-			limit:   newAdaptiveLimit(s.host.Clock.Now()),
+			permits: newSlotPool(s.host.Clock, slotPermitsMax), limit: newAdaptiveLimit(s.host.Clock.Now()),
+			sends: newWindow(s.host.Clock), receives: newWindow(s.host.Clock),
 		}
 		own.breaker = s.newBreaker(own, number)
 		s.slots[number] = own

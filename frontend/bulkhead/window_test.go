@@ -1,0 +1,92 @@
+package bulkhead
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"chasqui/backend"
+	"chasqui/backend/queue"
+	"chasqui/node/nodetest"
+)
+
+// narrowLink carries one call at a time, of 1 MiB in 20 ms.
+type narrowLink struct {
+	fakeSlots
+	turn chan struct{}
+}
+
+var mebibyte = make([]byte, 1<<20)
+
+func (l *narrowLink) Do(context.Context, backend.Call, uint16, *queue.Command) (*queue.Result, error) {
+	l.turn <- struct{}{}
+	time.Sleep(20 * time.Millisecond)
+	<-l.turn
+	return &queue.Result{Messages: []queue.Message{{Body: mebibyte}}}, nil
+}
+
+func TestLargeCallsOfAQueueDoNotHoldUpAnotherQueue(t *testing.T) {
+	for _, kind := range []queue.Kind{queue.KindSend, queue.KindReceive} {
+		synctest.Test(t, func(t *testing.T) {
+			link := &narrowLink{turn: make(chan struct{}, 1)}
+			s := NewSlots(nodetest.RealHost(t), link, link)
+			do := func(id uint64) error {
+				_, err := s.Do(t.Context(), backend.Call{}, 0, &queue.Command{Kind: kind,
+					Partition: queue.PartitionID{Queue: id}, Sends: []queue.Send{{Body: mebibyte}}})
+				return err
+			}
+			var flood sync.WaitGroup
+			for range 300 {
+				flood.Go(func() {
+					if err := do(1); err != nil {
+						require.ErrorIs(t, err, backend.ErrUnavailable)
+					}
+				})
+			}
+			time.Sleep(time.Second)
+			began := time.Now()
+			require.NoError(t, do(2))
+			require.Less(t, time.Since(began), 200*time.Millisecond)
+			flood.Wait()
+			for id := range uint64(3 * idleLanesMax) {
+				require.NoError(t, do(id))
+			}
+			for _, w := range []*window{s.slot(0).sends, s.slot(0).receives} {
+				require.Zero(t, w.bytes.taken)
+				require.LessOrEqual(t, len(w.lanes), idleLanesMax)
+			}
+		})
+	}
+}
+
+func TestLargeRequestsTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		turnstile, began := NewTurnstile(nodetest.RealHost(t).Clock), time.Now()
+		first, end := context.WithTimeout(t.Context(), time.Millisecond)
+		defer end()
+		require.NoError(t, turnstile.Pass(first, turnstileBytes))
+		require.NoError(t, turnstile.Pass(t.Context(), smallCallBytes))
+		require.Zero(t, time.Since(began), "a small request does not wait")
+		require.NoError(t, turnstile.Pass(t.Context(), turnstileBytes))
+		require.Equal(t, time.Millisecond, time.Since(began))
+		require.NoError(t, turnstile.Pass(t.Context(), turnstileBytes))
+		require.Equal(t, time.Millisecond+turnMax, time.Since(began), "a request that hangs loses its turn")
+	})
+}
+
+func TestLargeCallsStopWaitingForASilentSlot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, began := newWindow(nodetest.RealHost(t).Clock), time.Now()
+		_, err := w.enter(t.Context(), queue.PartitionID{}, slotBytes)
+		require.NoError(t, err)
+		for range 3 {
+			_, err = w.enter(t.Context(), queue.PartitionID{}, slotBytes)
+			require.ErrorIs(t, err, ErrFull)
+		}
+		require.Equal(t, slotAcquireTimeout, time.Since(began))
+	})
+}
