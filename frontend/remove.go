@@ -85,7 +85,8 @@ func (s *Server) RemoveFor(ctx context.Context, by rpc.Peer, request *peek.Remov
 		}
 		read += len(page)
 	}
-	return fmt.Errorf("%w: %s is not among the oldest messages of queue %s", peek.ErrNoMessage, request.ID, record.Name)
+	return fmt.Errorf("%w: %s is not among the oldest messages of queue %s. A message that waits on the disk can "+
+		"be removed once consumers have reached it", peek.ErrNoMessage, request.ID, record.Name)
 }
 
 const errMessageChanged peek.Refusal = "the message has just been received, deleted or moved. Try again"

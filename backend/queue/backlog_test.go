@@ -109,3 +109,17 @@ func TestASegmentIsHeldUntilItIsReloadedOrStored(t *testing.T) {
 	require.False(t, l.machine.HoldsRecords(&last))
 	require.Equal(t, OK, l.apply(1, last.ReloadCommand(last.Records)).Code)
 }
+
+func TestSchedulesTakeNoRoomFromTheBacklog(t *testing.T) {
+	state, id := NewState(), PartitionID{Queue: 1}
+	state.Level = feature.EvictedBodies
+	for _, c := range []Command{
+		{Kind: KindConfigure, Settings: &Settings{Name: "q", Version: 1, RetentionMs: 1000_000}},
+		{Kind: KindSend, Sends: []Send{{Body: make([]byte, 40_000), Schedule: "nightly\nUTC 0 3 * * *", DelayMs: 60_000}}},
+	} {
+		c.Partition, c.SettingsVersion = id, 1
+		require.Equal(t, OK, state.ApplyCommand(1000, &c).Code)
+	}
+	require.Equal(t, 1, state.ResidentMessages(id))
+	require.Zero(t, state.ResidentMemory(id))
+}

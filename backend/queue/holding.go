@@ -34,13 +34,18 @@ func (m *State) AppendHoldings(all []Holding) []Holding {
 	return all
 }
 
-// ResidentMemory returns about how much memory the resident messages of a partition take.
+// ResidentMemory returns about how much memory the resident messages of a partition take. Schedules do not count,
+// because consumers cannot free them.
 func (m *State) ResidentMemory(id PartitionID) int64 {
 	p := m.partition(id)
 	if p == nil {
 		return 0
 	}
-	return p.residentMemory()
+	bytes := p.residentMemory()
+	for _, s := range p.schedules {
+		bytes -= messageCost.memory + int64(p.mustGet(s.seq).content.size())
+	}
+	return bytes
 }
 
 // ResidentMessages returns the number of resident messages in a partition that exists.

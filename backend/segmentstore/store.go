@@ -363,7 +363,7 @@ func (s *Store) Sweep(needed func() (queue.SegmentLists, error)) error {
 	var free, sparse []uint64
 	for _, number := range slices.Sorted(maps.Keys(s.files)) {
 		switch in := s.files[number]; {
-		case in.unread || s.current != nil && number == s.current.number:
+		case in.unread || in.used > 0 && s.isCurrent(number):
 		case in.used == 0:
 			free = append(free, number)
 		case in.used > stays[number] && in.used*4 < in.bytes && len(sparse) < compactFilesMax:
@@ -390,8 +390,15 @@ func (s *Store) Sweep(needed func() (queue.SegmentLists, error)) error {
 	return nil
 }
 
+func (s *Store) isCurrent(file uint64) bool { return s.current != nil && file == s.current.number }
+
 // remove removes a file without a segment that is needed.
 func (s *Store) remove(number uint64) error {
+	if s.isCurrent(number) {
+		if err := s.finish(nil); err != nil {
+			return err
+		}
+	}
 	if err := s.host.Disk.Remove(path.Join(s.dir, fileName(number))); err != nil {
 		return fmt.Errorf("free the space of old messages: %w", err)
 	}

@@ -173,7 +173,7 @@ func TestSweepKeepsWhatTheStateNames(t *testing.T) {
 			}
 		}
 	}
-	require.LessOrEqual(t, files(), 1)
+	require.Zero(t, files())
 	require.ErrorIs(t, s.Sweep(func() (queue.SegmentLists, error) { return nil, node.ErrDiskFull }), node.ErrDiskFull)
 }
 

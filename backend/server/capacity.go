@@ -200,7 +200,8 @@ func (s *Server) describeMemory(effect string) string {
 // describeHolders returns sentences that continue the text of a problem, and name the largest queues.
 func (s *Server) describeHolders(r budget.Resource) string {
 	var names []string
-	advice := ""
+	const deleteFinally = `"chasqui queue delete NAME --admin --final"`
+	advice := `. To free a queue, run "chasqui queue purge NAME" or ` + deleteFinally
 	for _, h := range s.budget.Largest(r, holdersNamed) {
 		bytes := r.Of(&h)
 		size := fmt.Sprintf("%d MiB", bytes>>20)
@@ -209,7 +210,7 @@ func (s *Server) describeHolders(r budget.Resource) string {
 		}
 		if h.Deleted {
 			size += ", deleted"
-			advice = `. To free a deleted queue, run "chasqui queue restore" and then "chasqui queue delete --final"`
+			advice = `. To free a deleted queue, run "chasqui queue restore NAME" and ` + deleteFinally
 		}
 		names = append(names, fmt.Sprintf("%s/%s (%s)", h.Account, h.Name, size))
 	}

@@ -141,7 +141,7 @@ func TestADeletedQueueIsNamedAsTheLargest(t *testing.T) {
 		w.fill(1, 1000, 32<<10, queue.Send{Group: "tenant"})
 		deletion.Settings.Version++
 		w.do(queue.Command{Kind: queue.KindDrop, Partition: partition, SoftDelete: &deletion}, 0)
-		require.Regexp(t, `1/q1 \(7 MiB, deleted\).* delete --final`, w.problem(health.MemoryFull))
+		require.Regexp(t, `1/q1 \(7 MiB, deleted\).* delete NAME --admin --final`, w.problem(health.MemoryFull))
 	})
 }
 
