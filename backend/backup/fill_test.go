@@ -12,7 +12,7 @@ import (
 )
 
 func TestAQueueThatDoesNotFitStopsNoOther(t *testing.T) {
-	const messages, memoryBytes = 200, 1 << 20
+	const messages, memoryBytes = 1500, 1 << 20
 	for _, kind := range []string{"leader", "leaderless"} {
 		for _, acceptLoss := range []bool{false, true} {
 			t.Run(fmt.Sprint(kind, " ", acceptLoss), func(t *testing.T) {
@@ -31,12 +31,15 @@ func TestAQueueThatDoesNotFitStopsNoOther(t *testing.T) {
 						lost.send(name, numbered(12)...)
 					}
 					lost.receive("group", 1, 0)
-					for range messages {
-						request := document{"MessageBody": strings.Repeat("x", 20_000)}
-						if kind == "leader" {
-							request["MessageGroupId"] = "tenant" // so that it stays in memory
+					for first := 0; first < messages; first += 10 {
+						var entries []texts
+						for i := range 10 {
+							entries = append(entries, texts{"Id": fmt.Sprint(i), "MessageBody": strings.Repeat("x", 1000)})
+							if kind == "leader" {
+								entries[i]["MessageGroupId"] = fmt.Sprint(first + i) // each tenant takes memory
+							}
 						}
-						lost.sqs("SendMessage", "large", request)
+						lost.sqs("SendMessageBatch", "large", document{"Entries": entries})
 					}
 					store := lost.take(lost.installation())
 					lost.stop()

@@ -57,17 +57,19 @@ func TestStatusTellsWhatIsWrong(t *testing.T) {
 	requireHealthy(t, command.Data)
 
 	once := func(o *sqs.Options) { o.RetryMaxAttempts = 1 }
+	inMemory, err := s.sqs.CreateQueue(s.context(), &sqs.CreateQueueInput{QueueName: aws.String("in-memory"),
+		Attributes: map[string]string{"ChasquiReplication": "leaderless"}})
+	require.NoError(t, err)
 	var refused error
 	for sent := 0; refused == nil; sent++ {
 		require.Less(t, sent, 100)
-		_, refused = s.sqs.SendMessage(s.context(), &sqs.SendMessageInput{QueueUrl: s.url(),
-			MessageBody:    aws.String(strings.Repeat("x", 200_000)),
-			MessageGroupId: aws.String("tenant")}, once) // messages of tenants do not go to the disk
+		_, refused = s.sqs.SendMessage(s.context(), &sqs.SendMessageInput{QueueUrl: inMemory.QueueUrl,
+			MessageBody: aws.String(strings.Repeat("x", 200_000))}, once)
 	}
 	require.ErrorContains(t, refused,
 		"The request was not carried out: the messages in this host's memory have reached its limit")
 	requireProblem(t, command.Data, health.MemoryFull, "backend-1")
-	_, err := s.sqs.PurgeQueue(s.context(), &sqs.PurgeQueueInput{QueueUrl: s.url()})
+	_, err = s.sqs.PurgeQueue(s.context(), &sqs.PurgeQueueInput{QueueUrl: inMemory.QueueUrl})
 	require.NoError(t, err)
 	requireHealthy(t, command.Data)
 

@@ -88,6 +88,7 @@ var allErrors = map[string]errorRow{
 	"apierror.Throttled":       {waits, ofKind(apierror.Throttled)},
 	"apierror.OverLimit":       {waits, ofKind(apierror.OverLimit)},
 	"backend.ErrThrottled":     {waits, backend.ErrThrottled},
+	"backend.CapError":         {waits, backend.CapError("the queue is full")},
 	"partitions.ErrOverloaded": {waits, partitions.ErrOverloaded},
 	"partitions.ErrOverLimit":  {waits, partitions.ErrOverLimit},
 	"metadata.ErrLimitReached": {waits, metadata.ErrLimitReached},
