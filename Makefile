@@ -214,7 +214,7 @@ compare: build bin/bench ## measure this version and another one in turns: make 
 	@set -e; commit=$$(git rev-parse --short=8 "$(AGAINST)^{commit}"); old=bin/chasqui-$$commit; \
 	if [ ! -e $$old ]; then source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; git archive $$commit | tar -x -C "$$source"; \
 	out=$$(pwd)/$$old; (cd "$$source" && go build -buildvcs=false -o "$$out" ./cmd/chasqui); fi; \
-	$(call measure,bin/bench bin/chasqui $$old,5)
+	$(call measure,bin/bench --costs bin/chasqui $$old,5)
 
 # FAUXQS is an emulator of SQS, the last version for Node.js 20.
 FAUXQS := fauxqs@1.9.2

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -44,6 +45,16 @@ func runBacklog(ctx context.Context, o Backlogs, s *shape, bytes int, binary, di
 	r := &backlogRun{Backlogs: o, shape: s, ledger: newLedger(s.bodyBytes), size: bytes / s.bodyBytes}
 	r.ctx, r.fail = context.WithCancelCause(ctx)
 	defer r.fail(nil)
+	if s.limitedBy == "disk" {
+		for i := range machines {
+			disk := fmt.Sprint(dir, "/127.0.0.", 1+i)
+			options := fmt.Sprint("X-mount.mkdir,mode=700,size=", emptyDiskBytes+bytes)
+			if output, err := exec.Command("mount", "-t", "tmpfs", "-o", options, "none", disk).CombinedOutput(); err != nil {
+				return &r.result, fmt.Errorf("a small disk needs root, or \"unshare -rm\": %w: %s", err, output)
+			}
+			defer exec.Command("umount", disk).Run() // after a failure, the folder cannot be removed
+		}
+	}
 	var err error
 	r.machines, err = procs.StartMachines(procs.MachinesOptions{Binary: binary, Dir: dir, Logs: dir,
 		Flags: []string{fmt.Sprint("--max-memory=", o.MaxMemory), "--push-allow=127.0.0.1/32"}})

@@ -141,7 +141,7 @@ func (o *Backlogs) judge(s *shape, r, smaller *backlogResult) error {
 		}
 		atMost("a host wrote", r.written, most)
 	}
-	if smaller != nil && !s.inMemory && float64(r.perMessage()) > slowdownMax*float64(smaller.perMessage()) {
+	if smaller != nil && s.limitedBy == "" && float64(r.perMessage()) > slowdownMax*float64(smaller.perMessage()) {
 		broken = append(broken, fmt.Errorf("a message took %v, and %v in the smaller backlog", r.perMessage(),
 			smaller.perMessage()))
 	}

@@ -125,7 +125,8 @@ func (r *backlogRun) send(urls []string, count, groups int) {
 			_, err := call("SendMessageBatch", request)
 			if sent = err == nil; sent {
 				r.ledger.acknowledge(first, end-first)
-			} else if r.shape.inMemory && time.Since(began) > refusedAfter && strings.Contains(err.Error(), "memory") {
+			} else if by := r.shape.limitedBy; by != "" && time.Since(began) > refusedAfter &&
+				strings.Contains(err.Error(), by) {
 				return nil
 			}
 			return err

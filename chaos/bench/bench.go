@@ -43,6 +43,7 @@ type Service interface {
 type Options struct {
 	Rounds int    `help:"How many turns each system has. Medians are reported." default:"3"`
 	Only   string `help:"Do only the work whose name contains this, such as \"128 clients|idle\"." default:""`
+	Costs  bool   `help:"Also measure what a message costs at fixed loads. Their names begin with \"costs of\"."`
 
 	Steady    time.Duration `help:"How long a steady load lasts." default:"30s"`
 	RoundTrip time.Duration `help:"Delay packets between hosts by this much there and back. It needs unshare -rn."`
@@ -74,6 +75,7 @@ var works = []work{
 	{name: "steady, 500 batches of 10 a second", clients: steadyReceivers + 63, batch: 10, every: time.Second / 500},
 	{name: "500 batches a second at the leader's machine", clients: steadyReceivers + 63, batch: 10,
 		every: time.Second / 500, atLeader: true},
+	{name: "light, 100 batches of 10 a second", clients: steadyReceivers + 63, batch: 10, every: time.Second / 100},
 	{name: "one by one, 1,500 programs with an SDK", clients: 1500, batch: 1, messages: 60_000, attempts: sdkAttempts},
 	{name: "one by one, 3,000 programs with an SDK", clients: 3000, batch: 1, messages: 60_000, attempts: sdkAttempts},
 	{name: "one by one, 4,500 clients without a pause", clients: 4500, batch: 1, messages: 60_000},
@@ -104,24 +106,41 @@ type phase struct {
 
 // Run measures systems, and writes tables to out and progress to progress. The first system is compared with each of
 // the others.
-func Run(ctx context.Context, o Options, systems []System, out, progress io.Writer) (err error) {
-	if o.Rounds < 1 {
-		return fmt.Errorf("--rounds %d: must be at least 1", o.Rounds)
-	}
-	if o.RoundTrip < 0 {
-		return fmt.Errorf("--round-trip %v: must not be negative", o.RoundTrip)
-	}
-	var chosen []work
+func Run(ctx context.Context, o Options, systems []System, out, progress io.Writer) error {
+	var jobs []job
 	for _, w := range works {
-		named := func(part string) bool { return strings.Contains(w.name, part) }
-		if slices.ContainsFunc(strings.Split(o.Only, "|"), named) {
-			if w.duration = o.Steady; w.duration < w.every {
+		if o.chooses(w.name) {
+			if w.duration = o.Steady; w.duration < w.every && o.Rounds > 0 {
 				return fmt.Errorf("--steady %v: must be at least %v", o.Steady, w.every)
 			}
-			chosen = append(chosen, w)
+			jobs = append(jobs, job{w.name, func(r *runner) ([]phase, error) { return r.measure(ctx, w, o.Rounds) }})
 		}
 	}
-	if len(chosen) == 0 {
+	for _, l := range fixedLoads {
+		if name := "costs of " + l.name; o.Costs && o.chooses(name) {
+			jobs = append(jobs, job{name, func(r *runner) ([]phase, error) { return l.measure(ctx, r, o.Rounds) }})
+		}
+	}
+	return runJobs(ctx, o, jobs, systems, out, progress)
+}
+
+func (o Options) chooses(name string) bool {
+	return slices.ContainsFunc(strings.Split(o.Only, "|"), func(part string) bool { return strings.Contains(name, part) })
+}
+
+// job measures a work or a fixed load on all systems.
+type job struct {
+	name    string
+	measure func(*runner) ([]phase, error)
+}
+
+func runJobs(ctx context.Context, o Options, jobs []job, systems []System, out, progress io.Writer) (err error) {
+	switch {
+	case o.Rounds < 1:
+		return fmt.Errorf("--rounds %d: must be at least 1", o.Rounds)
+	case o.RoundTrip < 0:
+		return fmt.Errorf("--round-trip %v: must not be negative", o.RoundTrip)
+	case len(jobs) == 0:
 		return fmt.Errorf("--only %q: no work has this in its name", o.Only)
 	}
 	defer debug.SetGCPercent(debug.SetGCPercent(gcPercent))
@@ -142,10 +161,10 @@ func Run(ctx context.Context, o Options, systems []System, out, progress io.Writ
 	}
 	reportNetwork := r.probeNetwork(ctx)
 	var phases []phase
-	for _, w := range chosen {
-		of, err := r.measure(ctx, w, o.Rounds)
+	for _, j := range jobs {
+		of, err := j.measure(&r)
 		if err != nil {
-			return fmt.Errorf("%s: %w", w.name, err)
+			return fmt.Errorf("%s: %w", j.name, err)
 		}
 		phases = append(phases, of...)
 	}
@@ -257,7 +276,7 @@ func (w work) directions() []direction {
 		return nil
 	}
 	if w.every > 0 {
-		return []direction{{name: "send"}, {name: "from send to receive"}}
+		return []direction{{name: "send"}, {name: "from send to receive"}, {name: "a sync of the probe"}}
 	}
 	all := []direction{{"send", w.messages, load.Send}}
 	if w.late > 0 {

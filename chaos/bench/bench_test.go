@@ -104,18 +104,54 @@ func TestTwoRoundsDoNotReportTheBetterOne(t *testing.T) {
 
 func TestOneSystemHasOneTable(t *testing.T) {
 	sent := []figures{
-		{rate: 22_411, median: 0.0061, tail: 0.0321, processor: 58.4e-6, failures: 0.0312, memory: 812e6},
-		{rate: 25_000, median: 0.005, tail: 1.2, processor: 60e-6, failures: 0.04, memory: 900e6},
-		{rate: 900, median: 0.1, tail: 0.1, processor: 58e-6},
+		{rate: 22_411, processor: 58.4e-6, failures: 0.0312, memory: 812e6},
+		{rate: 25_000, processor: 58.4e-6, failures: 0.04, memory: 812e6},
+		{rate: 900, processor: 58.4e-6, memory: 812e6},
 	}
 	phases := []phase{{"send", [][]figures{sent}}, {"idle", [][]figures{{{processor: 0.1271}}}}}
 	var out strings.Builder
 	require.NoError(t, write(&out, make([]System, 1), phases))
 	require.Equal(t,
-		`|      | messages a second | median time | 99th percentile | 99.9th percentile | slowest | processor time of a message | failed requests | memory of the servers |
-|---|--:|--:|--:|--:|--:|--:|--:|--:|
-| send |            22,400 |      6.1 ms |          100 ms |                   |         |                     58.4 µs |          3.12 % |                812 MB |
-| idle |                   |             |                 |                   |         |                      127 ms |                 |                       |
+		`|      |      messages a second | processor time of a message |   failed requests | memory of the servers |
+|---|--:|--:|--:|--:|
+| send | 22,400 (900 to 25,000) |                     58.4 µs | 3.12 % (0 to 4 %) |                812 MB |
+| idle |                        |                      127 ms |                   |                       |
 
 `, out.String())
+}
+
+func TestAFixedLoadIsTheSameForAllSystems(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fast, slow := &pretended{request: time.Millisecond}, &pretended{request: time.Second}
+		clients := [][]load.Client{{fast, fast, fast}, {slow, slow, slow}}
+		send := fixedLoad{clients: 1, requests: 5}.inTurns("send", load.Send)
+		messages, err := send.do(t.Context(), clients)
+		require.NoError(t, err)
+		require.Equal(t, []int{5 * turns, 5 * turns}, messages)
+		slow.failed = errors.New("refused")
+		_, err = send.do(t.Context(), clients)
+		require.ErrorIs(t, err, slow.failed)
+	})
+}
+
+func TestTheCountsOfPerfAreRead(t *testing.T) {
+	counts, err := parsePerf("29,,raw_syscalls:sys_enter,1,100.00,,\n2,,syscalls:sys_enter_fsync,1,100.00,,\n" +
+		"3,,syscalls:sys_enter_fdatasync,1,100.00,,\n900,,instructions:u,1,100.00,,\n")
+	require.NoError(t, err)
+	require.Equal(t, figures{systemCalls: 29, syncs: 5, instructions: 900}, counts)
+	_, err = parsePerf("<not counted>,,instructions,0,0,,\n")
+	require.Error(t, err)
+}
+
+func TestAStallIsListedOnceWithWhatTheProbesSaw(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var out strings.Builder
+		senders := []load.Client{&pretended{request: 30 * time.Millisecond}}
+		synced, err := withProbes(t.Context(), time.Second, senders, &out, func(senders []load.Client) {
+			load.Steady(t.Context(), 20*time.Millisecond, 60*time.Millisecond, senders, nil)
+		})
+		require.NoError(t, err)
+		require.Equal(t, 100, synced.Requests)
+		require.Regexp(t, `^  stall 1 of 1 after 0.02 s, .*: a send took 50 ms, a sync 0 ms, a wake-up 0 ms\n$`, out.String())
+	})
 }

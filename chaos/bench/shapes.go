@@ -22,8 +22,8 @@ type shape struct {
 	queues, clients int
 	// moves is how often each message enters another queue.
 	moves int
-	// inMemory is true if the backlog cannot go to the disk, so that its queue may refuse sends.
-	inMemory bool
+	// limitedBy is "memory" or "disk" if the backlog does not fit there, so that its queue may refuse sends.
+	limitedBy string
 	// ofPeers is true if other products have the shape, and held if their consumers first keep all messages.
 	ofPeers, held bool
 	// build builds the backlog, and returns a function that drains it.
@@ -34,6 +34,8 @@ const (
 	// headerBodyBytes is the size of messages whose headers stay in memory. The headers of a backlog of 20 times the
 	// limit then take a third of the limit.
 	headerBodyBytes = 32 << 10
+	// emptyDiskBytes is what a small disk has for the journal and the reserve, besides the size of its backlog.
+	emptyDiskBytes = 450 << 20
 	// latecomers is the number of messages that must overtake a backlog.
 	latecomers = 100
 	// overtakenMax is how many messages of a noisy tenant may be delivered before them.
@@ -55,9 +57,10 @@ var shapes = []*shape{
 	{name: "many-queues", bodyBytes: 4 << 10, queues: 2000, ofPeers: true, build: waiting("q", nil, 0)},
 	{name: "consumed-logs", bodyBytes: 10 << 10, queues: 200, build: consumedLogs},
 	{name: "many-clients", bodyBytes: 100 << 10, clients: 300, build: waiting("q", nil, 0)},
-	{name: "deduplication", bodyBytes: 192, inMemory: true, build: waiting("q.fifo", fifo, 100)},
-	{name: "leaderless", bodyBytes: 16 << 10, inMemory: true,
+	{name: "deduplication", bodyBytes: 192, limitedBy: "memory", build: waiting("q.fifo", fifo, 100)},
+	{name: "leaderless", bodyBytes: 16 << 10, limitedBy: "memory",
 		build: waiting("q", object{"ChasquiReplication": "leaderless"}, 0)},
+	{name: "full-disk", bodyBytes: 64 << 10, clients: 2, limitedBy: "disk", build: runaway},
 }
 
 // waiting is a backlog that has no consumer at first.
@@ -67,6 +70,12 @@ func waiting(name string, attributes object, groups int) func(*backlogRun) func(
 		r.send(q, r.size, groups)
 		return r.drainer(q)
 	}
+}
+
+// runaway sends as many bytes as a disk has.
+func runaway(r *backlogRun) func() {
+	r.size += emptyDiskBytes / r.shape.bodyBytes
+	return waiting("q", nil, 0)(r)
 }
 
 func neverDeleted(r *backlogRun) func() {

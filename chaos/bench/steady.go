@@ -41,16 +41,19 @@ func findLeader(ctx context.Context, service Service, queue string) (leader int,
 	return leader, nil
 }
 
-// doSteady sends at a steady rate while consumers keep up, and returns the figures of sends and of their arrival.
+// doSteady sends at a steady rate while consumers keep up, and returns the figures of sends, arrivals and the probe.
 func (w work) doSteady(ctx context.Context, service Service, queue string, clients []load.Client,
 	progress io.Writer) ([]figures, error) {
 	before, err := processorTime(service.PIDs())
 	if err != nil {
 		return nil, err
 	}
-	sent, received := load.Steady(ctx, w.every, w.duration, clients[steadyReceivers:], clients[:steadyReceivers])
+	var sent, received load.Result
+	synced, probeErr := withProbes(ctx, w.duration, clients[steadyReceivers:], progress, func(senders []load.Client) {
+		sent, received = load.Steady(ctx, w.every, w.duration, senders, clients[:steadyReceivers])
+	})
 	after, err := processorTime(service.PIDs())
-	if err := errors.Join(ctx.Err(), err); err != nil {
+	if err := errors.Join(ctx.Err(), probeErr, err); err != nil {
 		return nil, err
 	}
 	fmt.Fprintf(progress, "  %v\n  %v\n", sent, received)
@@ -60,5 +63,5 @@ func (w work) doSteady(ctx context.Context, service Service, queue string, clien
 	of, err := figuresOf(sent, after-before, service)
 	arrival := timesOf(received)
 	arrival[failures] = float64(max(0, sent.Messages-received.Messages)) / float64(sent.Messages)
-	return []figures{of, arrival}, err
+	return []figures{of, arrival, timesOf(synced)}, err
 }

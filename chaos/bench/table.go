@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -22,12 +23,21 @@ const (
 	processor
 	failures // the part of the requests
 	memory   // of the servers at the end, in bytes
+	instructions
+	allocations
+	allocated
+	systemCalls
+	syncs
+	written
 )
 
 var columns = [...]string{
 	rate: "messages a second", median: "median time", tail: "99th percentile", farTail: "99.9th percentile",
 	slowest: "slowest", processor: "processor time of a message",
 	failures: "failed requests", memory: "memory of the servers",
+	instructions: "instructions of a message", allocations: "allocations of a message",
+	allocated: "allocated bytes of a message", systemCalls: "system calls of a message", syncs: "syncs of a message",
+	written: "written bytes of a message",
 }
 
 // write writes a table in the form that documents have. One system has a column for each figure. Several have a table
@@ -35,13 +45,17 @@ var columns = [...]string{
 // range.
 func write(out io.Writer, systems []System, phases []phase) error {
 	if len(systems) == 1 {
-		table := [][]string{append([]string{""}, columns[:]...)}
+		table := [][]string{{""}}
 		for _, p := range phases {
-			row := []string{p.name}
-			for column := range columns {
-				row = append(row, show(column, middle(values(p.of[0], column))))
+			table = append(table, []string{p.name})
+		}
+		for column, name := range columns {
+			if slices.ContainsFunc(phases, func(p phase) bool { return slices.Max(values(p.of[0], column)) > 0 }) {
+				table[0] = append(table[0], name)
+				for i, p := range phases {
+					table[1+i] = append(table[1+i], showRounds(column, p.of[0]))
+				}
 			}
-			table = append(table, row)
 		}
 		return writeTable(out, table)
 	}
@@ -56,9 +70,9 @@ func write(out io.Writer, systems []System, phases []phase) error {
 			if middle(first) == 0 {
 				continue
 			}
-			row := []string{p.name, show(column, middle(first))}
+			row := []string{p.name, showRounds(column, p.of[0])}
 			for _, other := range p.of[1:] {
-				row = append(row, show(column, middle(values(other, column))), ratio(first, values(other, column)))
+				row = append(row, showRounds(column, other), ratio(first, values(other, column)))
 			}
 			table = append(table, row)
 		}
@@ -102,22 +116,32 @@ func ratio(of, by []float64) string {
 	return fmt.Sprintf("%.2f (%.2f to %.2f)", middle(all), slices.Min(all), slices.Max(all))
 }
 
+// showRounds renders the median of a figure, and its range if the rounds differ.
+func showRounds(column int, rounds []figures) string {
+	all := values(rounds, column)
+	least, most := show(column, slices.Min(all)), show(column, slices.Max(all))
+	if least == most {
+		return least
+	}
+	return fmt.Sprintf("%s (%s to %s)", cmp.Or(show(column, middle(all)), "0"), cmp.Or(least, "0"), most)
+}
+
 // show renders a figure with three digits.
 func show(column int, value float64) string {
 	digits := func(value float64) string {
 		short, _ := strconv.ParseFloat(strconv.FormatFloat(value, 'g', 3, 64), 64) // which undoes the exponent
 		return strconv.FormatFloat(short, 'f', -1, 64)
 	}
-	switch {
+	switch isTime := median <= column && column <= processor; {
 	case value == 0:
 		return ""
 	case column == failures:
 		return digits(value*100) + " %"
 	case column == memory:
 		return digits(value/1e6) + " MB"
-	case column != rate && value < 0.001:
+	case isTime && value < 0.001:
 		return digits(value*1e6) + " µs"
-	case column != rate:
+	case isTime:
 		return digits(value*1000) + " ms"
 	case value < 1000:
 		return digits(value)

@@ -154,9 +154,12 @@ func (m *Machines) AwaitReady(name string) error {
 }
 
 // Metrics returns the metrics of a machine.
-func (m *Machines) Metrics(name string) ([]byte, error) {
+func (m *Machines) Metrics(name string) ([]byte, error) { return m.Get(name, "/metrics") }
+
+// Get returns a page of a machine's admin server.
+func (m *Machines) Get(name, path string) ([]byte, error) {
 	client := http.Client{Timeout: readyTimeout}
-	answer, err := client.Get("http://" + net.JoinHostPort(name, m.admin) + "/metrics")
+	answer, err := client.Get("http://" + net.JoinHostPort(name, m.admin) + path)
 	if err != nil {
 		return nil, err
 	}

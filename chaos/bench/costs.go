@@ -1,0 +1,126 @@
+package bench
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"chasqui/chaos/load"
+)
+
+// The speed of a shared machine changes by a third within seconds, which hides small differences between two programs.
+// Here the programs alternate some twenty times a second, or work at the same time, so each change affects all of them.
+
+// fixedLoad is a number of requests that is the same for all systems.
+type fixedLoad struct {
+	name           string
+	clients, batch int
+	// requests is how many requests each client makes in a turn.
+	requests int
+	// every is the time between two sends of a steady load, which all systems get at the same time.
+	every time.Duration
+}
+
+var fixedLoads = []fixedLoad{
+	{name: "batches of 10, 16 clients", clients: 16, batch: 10, requests: 8},
+	{name: "batches of 10, 128 clients", clients: 128, batch: 10, requests: 2},
+	{name: "one by one, 64 clients", clients: 64, batch: 1, requests: 6},
+	{name: "one by one, one client", clients: 1, batch: 1, requests: 50},
+	{name: "steady, 200 batches of 10 a second", clients: 12, batch: 10, every: time.Second / 200},
+}
+
+const (
+	// turns is how many turns a system has in each direction of a round.
+	turns = 14 * machines
+	// steadySends is the number of sends in a round of a steady load.
+	steadySends = 1000
+)
+
+// step gives work to the clients of all systems, and returns the messages of each system.
+type step struct {
+	name string
+	do   func(ctx context.Context, clients [][]load.Client) (messages []int, err error)
+}
+
+func (l fixedLoad) measure(ctx context.Context, r *runner, rounds int) ([]phase, error) {
+	queue := fmt.Sprintf("costs-%d-%d", l.clients, l.batch)
+	clients := make([][]load.Client, len(r.services))
+	for i, service := range r.services {
+		if err := service.CreateQueue(queue); err != nil {
+			return nil, err
+		}
+		// Each client has a connection to each machine, so it does not matter which machine leads the queue.
+		for number := range l.clients * machines {
+			client, err := service.Connect(queue, number, l.batch, bodyBytes)
+			if err != nil {
+				return nil, err
+			}
+			defer client.Close()
+			clients[i] = append(clients[i], client)
+		}
+	}
+	steps := []step{l.inTurns("send", load.Send), l.inTurns("receive and delete", load.ReceiveDelete)}
+	if l.every > 0 {
+		steps = []step{{"send, receive and delete", l.steady}}
+	}
+	events := countableEvents(r.progress)
+	phases := make([]phase, len(steps))
+	for round := range 1 + rounds { // round 0 lets heaps and journals grow
+		fmt.Fprintf(r.progress, "%s, round %d of %d\n", l.name, round, rounds)
+		for i, s := range steps {
+			costs, err := costsOf(r.services, events, func() ([]int, error) { return s.do(ctx, clients) })
+			if err != nil {
+				return nil, fmt.Errorf("%s: %w", s.name, err)
+			}
+			if round == 0 {
+				phases[i] = phase{name: s.name + ", costs of " + l.name, of: make([][]figures, len(costs))}
+				continue
+			}
+			for system, cost := range costs {
+				phases[i].of[system] = append(phases[i].of[system], cost)
+			}
+		}
+	}
+	return phases, nil
+}
+
+func (l fixedLoad) inTurns(name string, request func(load.Client) (int, error)) step {
+	return step{name, func(ctx context.Context, clients [][]load.Client) (messages []int, err error) {
+		messages = make([]int, len(clients))
+		var mu sync.Mutex // guards messages and err
+		for turn := 0; turn < turns*len(clients) && err == nil && ctx.Err() == nil; turn++ {
+			system, shift := turn%len(clients), turn/len(clients)
+			var working sync.WaitGroup
+			for number := range l.clients {
+				working.Go(func() {
+					for range l.requests {
+						n, failed := request(clients[system][number*machines+(number+shift)%machines])
+						mu.Lock()
+						if messages[system] += n; failed != nil {
+							err = failed
+						}
+						mu.Unlock()
+					}
+				})
+			}
+			working.Wait()
+		}
+		return messages, errors.Join(err, ctx.Err())
+	}}
+}
+
+func (l fixedLoad) steady(ctx context.Context, clients [][]load.Client) ([]int, error) {
+	messages, failures := make([]int, len(clients)), make([]error, len(clients))
+	var working sync.WaitGroup
+	for system, own := range clients {
+		working.Go(func() {
+			time.Sleep(l.every * time.Duration(system) / time.Duration(len(clients)))
+			sent, received := load.Steady(ctx, l.every, steadySends*l.every, own[l.clients:], own[:l.clients])
+			messages[system], failures[system] = received.Messages, errors.Join(sent.Err, received.Err)
+		})
+	}
+	working.Wait()
+	return messages, errors.Join(append(failures, ctx.Err())...)
+}
