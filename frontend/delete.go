@@ -196,7 +196,7 @@ func (s *Server) apply(ctx context.Context, w *requestState, record *catalog.Que
 		func(entries []*handleEntry) ([]queue.Code, error) {
 			return s.applyHandles(ctx, w, record, kind, entries)
 		})
-	defer s.auditDeletedSchedules(ctx, by, record, valid, err) // when the entries have their errors
+	defer s.auditDeletedSchedules(ctx, by, record, entries, err) // when the entries have their errors
 	if err != nil {
 		return err
 	}

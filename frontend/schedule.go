@@ -108,10 +108,10 @@ func (s *Server) findSchedules(ctx context.Context, w *requestState, record *cat
 }
 
 // auditDeletedSchedules records who has deleted the schedules that findSchedules has marked.
-func (s *Server) auditDeletedSchedules(ctx context.Context, by *caller, record *catalog.Queue, entries []*handleEntry,
+func (s *Server) auditDeletedSchedules(ctx context.Context, by *caller, record *catalog.Queue, entries []handleEntry,
 	failure error) {
-	for _, entry := range entries {
-		if entry.schedule != "" {
+	for i := range entries {
+		if entry := &entries[i]; entry.schedule != "" {
 			s.auditRemoval(ctx, by.actor("DeleteSchedule"), record, catalog.Removal{Schedule: entry.schedule},
 				cmp.Or(failure, entry.err))
 		}

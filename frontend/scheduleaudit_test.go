@@ -7,6 +7,8 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -43,4 +45,19 @@ func TestEveryDeletionOfAScheduleIsAudited(t *testing.T) {
 	last := events[len(events)-1]
 	require.Equal(t, []string{"DeleteSchedule", "alice", "c; 0 3 1 1 *; UTC"},
 		[]string{last.Name, last.Actor.Operator, last.Changed["schedule"]})
+}
+
+func TestAConsumersRefusedDeleteIsNoInternalError(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { time.Sleep(time.Second) })
+		s := newWorld(t).serve(t)
+		url := s.Create("q.fifo", "FifoQueue", "true", "ContentBasedDeduplication", "true")
+		s.OK("SendMessage", document{"QueueUrl": url, "MessageBody": "x", "MessageGroupId": "g"})
+		got := s.OK("ReceiveMessage", document{"QueueUrl": url})["Messages"].([]any)[0].(document)
+		time.Sleep(time.Minute)
+		late := s.dial("10.0.0.7")
+		late.write("GET /" + testAccount + "/q.fifo?Action=DeleteMessage&ReceiptHandle=" + got["ReceiptHandle"].(string) +
+			" HTTP/1.1\r\nHost: x\r\n\r\n")
+		require.Equal(t, http.StatusBadRequest, late.answer())
+	})
 }
