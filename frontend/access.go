@@ -17,6 +17,8 @@ import (
 
 // Identities has the access keys and users that may use the service. Its methods may be called concurrently.
 type Identities interface {
+	// WrongKeyring reports whether there are access keys, and none can be decrypted.
+	WrongKeyring() bool
 	// Key returns an access key that can be used now, or an *auth.Error.
 	Key(id string) (*auth.Key, error)
 	// CheckKeyValid returns an *auth.Error if the access key that has signed a request can no longer be used.

@@ -141,6 +141,7 @@ func NewServer(host node.Host, config Config, catalog Catalog, records Records,
 	s.consumers = consumers.New(within, backend, func() bool { return s.records.Level() >= feature.ConsumerReports })
 	s.bills = bills.New(within, backend, records.Slots)
 	s.turnstile = bulkhead.NewTurnstile(host.Clock)
+	s.reach.WrongKeyring = func() bool { return s.identities != nil && s.identities.WrongKeyring() }
 	s.conns.BytesMax = config.MaxHeldBytes
 	s.responseBuffers.New = func() any { return new(responseBuffer) }
 	// net/http starts its own goroutine for each connection. Close and Shutdown end them. The connections themselves

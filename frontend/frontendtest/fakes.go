@@ -38,6 +38,8 @@ func (f *Identities) Refresh(context.Context) error {
 	return nil
 }
 
+func (*Identities) WrongKeyring() bool { return false }
+
 func (f *Identities) CheckFresh(onMessages bool) error {
 	f.Mu.Lock()
 	defer f.Mu.Unlock()

@@ -283,3 +283,15 @@ func (s *Set) enabled(account, name string) bool {
 	a, u := s.owners[catalog.IdentityID{Account: account}], s.owners[catalog.IdentityID{Account: account, User: name}]
 	return a != nil && !a.Disabled && u != nil && !u.Disabled
 }
+
+// WrongKeyring reports whether there are access keys, and the keyring decrypts none of them.
+func (s *Set) WrongKeyring() bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for _, e := range s.keys {
+		if e.key != nil {
+			return false
+		}
+	}
+	return len(s.keys) > 0
+}

@@ -292,5 +292,13 @@ func TestASecretOfAnotherKeyring(t *testing.T) {
 		s.set(key)
 		pass(interval)
 		require.Equal(t, "unavailable", stateOf(set, "STOLEN"))
+		require.False(t, set.WrongKeyring())
+
+		other, err := encryption.NewKeyring(s.host.Random)
+		require.NoError(t, err)
+		wrong := New(s.host, s, other)
+		defer wrong.Close()
+		pass(interval)
+		require.True(t, wrong.WrongKeyring())
 	})
 }

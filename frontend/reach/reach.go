@@ -65,17 +65,30 @@ type Probe func(ctx context.Context) bool
 
 // Monitor knows the Reach of one frontend. The zero value is ready to use, and methods may be called concurrently.
 type Monitor struct {
+	// WrongKeyring, if not nil, reports whether the frontend can verify no request. It must be set before any call.
+	WrongKeyring func() bool
+
 	reach  atomic.Uint32
 	proven atomic.Bool // a probe has succeeded
 }
 
 // Reach returns the latest result.
-func (m *Monitor) Reach() Reach { return Reach(m.reach.Load()) }
+func (m *Monitor) Reach() Reach {
+	if m.hasWrongKeyring() {
+		return Nothing
+	}
+	return Reach(m.reach.Load())
+}
+
+func (m *Monitor) hasWrongKeyring() bool { return m.WrongKeyring != nil && m.WrongKeyring() }
 
 // Serving reports whether the frontend is known to serve some queue, and says more in a few words.
 func (m *Monitor) Serving() (serving bool, detail string) {
 	if !m.proven.Load() {
 		return false, "has not reached the leader of a slot yet"
+	}
+	if m.hasWrongKeyring() {
+		return false, "has a keyring that decrypts no access key: copy the keyring of another frontend"
 	}
 	r := m.Reach()
 	return r != Nothing, r.Describe()

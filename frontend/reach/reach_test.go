@@ -12,6 +12,15 @@ import (
 	"chasqui/node/nodetest"
 )
 
+func TestAFrontendWithAWrongKeyringServesNothing(t *testing.T) {
+	m := Monitor{WrongKeyring: func() bool { return true }}
+	m.proven.Store(true)
+	require.Equal(t, Nothing, m.Reach())
+	serving, why := m.Serving()
+	require.False(t, serving)
+	require.Contains(t, why, "keyring")
+}
+
 func TestAChangeIsNoticedInTenSecondsAndAnElectionIsNot(t *testing.T) {
 	for _, hangs := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
