@@ -48,7 +48,8 @@ var shapes = []*shape{
 	{name: "plain", bodyBytes: 1 << 10, ofPeers: true, build: waiting("q", nil, 0)},
 	{name: "never-deleted", bodyBytes: 256 << 10, clients: 2, ofPeers: true, held: true, build: neverDeleted},
 	{name: "four-groups", bodyBytes: 16 << 10, clients: 4, build: waiting("q.fifo", fifo, 4)},
-	{name: "locked-group", bodyBytes: headerBodyBytes, clients: 4, build: lockedGroup},
+	// A search has half of the limit for headers and deduplication IDs.
+	{name: "locked-group", bodyBytes: headerBodyBytes * 3 / 2, clients: 4, build: lockedGroup},
 	{name: "noisy-tenant", bodyBytes: 4 << 10, build: noisyTenant},
 	{name: "delayed", bodyBytes: headerBodyBytes, build: delayed},
 	{name: "retried", bodyBytes: headerBodyBytes, build: retried},
