@@ -18,6 +18,8 @@ const (
 	// blocks, because the file system must note which of them are written. Frames are large in a flood, so this costs
 	// less than the zeros.
 	floodInterval = 2 * time.Second
+	// floodFrameBytes is the average size of frames from which slower writes count as a flood too.
+	floodFrameBytes = 32 << 10
 	// fillPauseMax bounds the pause between two such writes.
 	fillPauseMax = 20 * time.Millisecond
 	// diskFullRetry is the time between two looks at a full disk when no caller asks for room.
@@ -42,7 +44,8 @@ type allocator struct {
 	nextID uint64     // of the next segment; belongs to the allocator's task, as do the following
 	spares []*segment // found by recovery
 	taken  time.Time  // when the writer took the last segment
-	flood  bool       // it took the one before less than floodInterval earlier
+	before Stats      // of that moment
+	flood  bool       // it filled the one before within floodInterval, or with large frames
 	asking chan error // of the writer that waits; nil if none does
 	unsure bool       // a change of a name or a header has failed
 
@@ -124,14 +127,20 @@ func (a *allocator) run(ctx context.Context) {
 			default:
 			}
 			a.deliver(ctx, s)
-			now := a.journal.host.Clock.Now()
-			a.flood, a.taken = now.Sub(a.taken) < floodInterval, now
+			a.noteTaken()
 		case a.mayRetry(err):
 			a.waitForSpace(ctx, err)
 		case ctx.Err() == nil:
 			a.journal.poison(err)
 		}
 	}
+}
+
+// noteTaken finds out whether the writer has filled its last segment in a flood.
+func (a *allocator) noteTaken() {
+	now, stats := a.journal.host.Clock.Now(), a.journal.Stats()
+	large := stats.BytesWritten-a.before.BytesWritten > floodFrameBytes*int64(stats.Frames-a.before.Frames)
+	a.flood, a.taken, a.before = large || now.Sub(a.taken) < floodInterval, now, stats
 }
 
 // mayRetry reports whether err is a full disk that has left the files as they were. A file system that copies on write

@@ -11,13 +11,17 @@ import (
 	"chasqui/node/nodetest"
 )
 
-// TestSegmentsAreNotFilledInAFlood appends entries for many segments, once without a pause and once with hours between
+// TestSegmentsAreNotFilledInAFlood appends entries for many segments, without a pause or with hours between
 // them. Only in a flood are segments allocated without being filled with zeros, and a power cut does them no harm.
 func TestSegmentsAreNotFilledInAFlood(t *testing.T) {
-	for _, flood := range []bool{true, false} {
+	for _, c := range []struct {
+		fast  bool
+		bytes uint64
+	}{{true, 20 << 10}, {false, 20 << 10}, {false, 60 << 10}} {
+		flood := c.fast || c.bytes > floodFrameBytes
 		disk := memdisk.New()
 		host, _ := failingHost(t, disk)
-		if !flood {
+		if !c.fast {
 			host.Clock = &nodetest.HastyClock{Clock: host.Clock}
 		}
 		cfg := smallConfig()
@@ -37,9 +41,9 @@ func TestSegmentsAreNotFilledInAFlood(t *testing.T) {
 			}
 			return nil
 		})
-		const entries = 60
+		entries := 3600 << 10 / c.bytes
 		for index := uint64(1); index <= entries; index++ {
-			require.NoError(t, j.Group(1).Append([]Entry{{Index: index, Data: make([]byte, 60<<10)}}))
+			require.NoError(t, j.Group(1).Append([]Entry{{Index: index, Data: make([]byte, c.bytes)}}))
 		}
 		mu.Lock()
 		if flood {
@@ -52,7 +56,7 @@ func TestSegmentsAreNotFilledInAFlood(t *testing.T) {
 		mu.Unlock()
 		disk.SetFault(nil)
 		after := openOn(t, disk.CrashLosingEverythingUnsynced(), cfg)
-		require.Equal(t, uint64(entries), after.Group(1).LastIndex())
+		require.Equal(t, entries, after.Group(1).LastIndex())
 		require.NoError(t, j.Close())
 	}
 }
