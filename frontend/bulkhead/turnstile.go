@@ -3,27 +3,36 @@ package bulkhead
 import (
 	"context"
 	"math"
+	"runtime"
+	"sync/atomic"
 	"time"
 
 	"chasqui/node"
 )
 
 const (
-	// turnstileBytes is the size of the large requests that have a turn at the same time.
-	turnstileBytes = 8 << 20
-	// turnMax ends the turn of a request that waits for a dead slot.
-	turnMax = time.Second
-	// turnWaitMax is longer than the turns of all requests that a frontend has room for by default.
+	// turnBytes is the size of the large requests that have a turn at the same time, for each core.
+	turnBytes = 1 << 20
+	// A request that waits for a slow or dead slot loses its turn after turnFactor times the fastest recent request.
+	turnFactor, turnMin, turnMax = 8, 50 * time.Millisecond, time.Second
+	// turnWaitMax is below the timeouts of SDKs.
 	turnWaitMax = 20 * time.Second
 )
 
 // Turnstile lets large requests take turns. To verify and encrypt a MiB takes some 10 ms of processor time. Behind
 // hundreds of such requests, small requests and raft's heartbeats would wait for seconds.
-type Turnstile struct{ bytes Pool }
+type Turnstile struct {
+	bytes Pool
+	// turn is the longest turn. It falls at once with a fast request, and at most doubles with a slow one.
+	turn atomic.Int64
+}
 
 // NewTurnstile returns a Turnstile. Its caller must limit the memory of the requests that wait.
 func NewTurnstile(clock node.Clock) *Turnstile {
-	return &Turnstile{Pool{clock: clock, timeout: turnWaitMax, capacity: turnstileBytes, waitingMax: math.MaxInt}}
+	t := &Turnstile{bytes: Pool{clock: clock, timeout: turnWaitMax, capacity: turnBytes * max(2, runtime.NumCPU()),
+		waitingMax: math.MaxInt}}
+	t.turn.Store(int64(turnMax))
+	return t
 }
 
 // Pass waits for the turn of a request, which lasts until ctx ends. The error is ErrFull, or that of ctx.
@@ -34,7 +43,12 @@ func (t *Turnstile) Pass(ctx context.Context, bytes int) error {
 	if _, err := t.bytes.acquire(ctx, func() int { return bytes }); err != nil {
 		return err
 	}
-	turn, end := context.WithTimeout(ctx, turnMax)
+	began := t.bytes.clock.Now()
+	context.AfterFunc(ctx, func() {
+		took := node.Since(t.bytes.clock, began)
+		t.turn.Store(int64(max(turnMin, min(turnFactor*took, 2*time.Duration(t.turn.Load()), turnMax))))
+	})
+	turn, end := context.WithTimeout(ctx, time.Duration(t.turn.Load()))
 	context.AfterFunc(turn, func() {
 		end()
 		t.bytes.release(bytes)

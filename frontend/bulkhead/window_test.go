@@ -68,13 +68,15 @@ func TestLargeRequestsTakeTurns(t *testing.T) {
 		turnstile, began := NewTurnstile(nodetest.RealHost(t).Clock), time.Now()
 		first, end := context.WithTimeout(t.Context(), time.Millisecond)
 		defer end()
-		require.NoError(t, turnstile.Pass(first, turnstileBytes))
+		require.NoError(t, turnstile.Pass(first, turnstile.bytes.capacity))
 		require.NoError(t, turnstile.Pass(t.Context(), smallCallBytes))
 		require.Zero(t, time.Since(began), "a small request does not wait")
-		require.NoError(t, turnstile.Pass(t.Context(), turnstileBytes))
+		require.NoError(t, turnstile.Pass(t.Context(), turnstile.bytes.capacity))
 		require.Equal(t, time.Millisecond, time.Since(began))
-		require.NoError(t, turnstile.Pass(t.Context(), turnstileBytes))
-		require.Equal(t, time.Millisecond+turnMax, time.Since(began), "a request that hangs loses its turn")
+		for range 10 {
+			require.NoError(t, turnstile.Pass(t.Context(), turnstile.bytes.capacity))
+		}
+		require.Less(t, time.Since(began), turnMax+10*turnMin, "requests that hang lose their turns")
 	})
 }
 
