@@ -4,11 +4,14 @@ import (
 	"encoding/base64"
 	"maps"
 	"regexp"
+	"slices"
 
+	"chasqui/sim/disk"
 	"chasqui/sim/internal/kernel"
 	"chasqui/sim/internal/pki"
 	"chasqui/sim/scenario"
 	"chasqui/sim/workload"
+	"chasqui/sim/world"
 )
 
 // KeyringName is the file with the keyring of protected frontends, and keyTokenName that with their token for the key
@@ -69,6 +72,22 @@ func (f *Files) restoreKeys(m *Member, lastOutput string) {
 			return
 		}
 	}
+}
+
+// wrongKeyring is what a frontend logs if its keyring has rotted into another valid one.
+const wrongKeyring = "an access key cannot be used: another keyring has sealed it"
+
+// restoreKeyring restarts a host with a good keyring, if its own has rotted.
+func (f *Files) restoreKeyring(m *Member) {
+	rotten := func(d disk.Damage) bool { return d.File == KeyringName }
+	if m.keyringRestored || !slices.ContainsFunc(m.Disk.Damages(), rotten) {
+		return
+	}
+	m.keyringRestored = true
+	f.cluster.World.After(0, func() {
+		m.Host.Crash(world.CrashKill)
+		f.restoreKeys(m, "read keyring "+KeyringName)
+	})
 }
 
 // settingsFolder has the files that an operator makes for a machine of "chasqui serve". Its disk is its data folder,

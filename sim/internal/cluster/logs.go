@@ -55,6 +55,9 @@ func (c *Cluster) observe(m *Member, line string) {
 			fields["to"]))
 	}
 	c.observeFounding(m, line, fields)
+	if m.Harm == Damaged && fields["msg"] == wrongKeyring {
+		c.Files.restoreKeyring(m)
+	}
 	if fields["level"] == "ERROR" {
 		c.Checked[outcome.RuleCalmLog]++
 		// A balancer without a healthy frontend cannot do its work.
