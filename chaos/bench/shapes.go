@@ -56,6 +56,7 @@ var shapes = []*shape{
 	{name: "dead-letters", bodyBytes: 4 << 10, moves: 2, build: deadLetters},
 	{name: "subscriber-503", bodyBytes: headerBodyBytes, build: failingSubscriber},
 	{name: "many-queues", bodyBytes: 4 << 10, queues: 2000, ofPeers: true, build: waiting("q", nil, 0)},
+	{name: "all-slots", bodyBytes: 100 << 10, queues: 32, build: waiting("q", nil, 0)},
 	{name: "consumed-logs", bodyBytes: 10 << 10, queues: 200, build: consumedLogs},
 	{name: "many-clients", bodyBytes: 100 << 10, clients: 300, build: waiting("q", nil, 0)},
 	{name: "deduplication", bodyBytes: 192, limitedBy: "memory", build: waiting("q.fifo", fifo, 100)},
