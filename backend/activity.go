@@ -72,7 +72,7 @@ type SlotActivity struct {
 // QueueActivity is the activity of a queue, with one change for each step.
 type QueueActivity struct {
 	Queue uint64
-	// HasDeadLetters says that its oldest message comes from a queue whose dead-letter queue this is.
+	// HasDeadLetters says that its oldest message is a dead letter of a queue or of a subscription.
 	HasDeadLetters bool
 	// Paused says that its consumers get no messages, because its settings say so.
 	Paused  bool

@@ -117,13 +117,18 @@ func (s *Stats) messages() int { return s.Visible + s.InFlight + s.Delayed }
 // sharesMax is the largest number of partitions of one queue.
 const sharesMax = 64
 
-// HasDeadLetters reports whether the oldest message that this slot has of a queue comes from a queue whose dead-letter
-// queue this is.
+// HasDeadLetters reports whether the oldest message that this slot has of a queue is a dead letter of a queue or of a
+// subscription.
 func (m *State) HasDeadLetters(id uint64) bool {
 	for partition := range uint16(sharesMax) {
 		if p := m.partitions[PartitionID{id, partition}]; p != nil {
 			if oldest, ok := p.messages.Min(); ok {
-				return oldest.content.previousQueue != nil && oldest.content.previousQueue.sourceARN != ""
+				if from := oldest.content.previousQueue; from != nil && from.sourceARN != "" {
+					return true
+				}
+				// A redriven message keeps its sender, so the sender counts only if nothing was moved here.
+				_, ofSubscription := OriginOf("", oldest.content.senderID)
+				return ofSubscription && len(p.lastMoveByOrigin) == 0
 			}
 		}
 	}

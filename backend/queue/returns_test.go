@@ -67,3 +67,16 @@ func TestDeadLettersReturnOnlyToTheirOrigins(t *testing.T) {
 		}
 	}
 }
+
+func TestAMessageOfASubscriptionIsADeadLetterUntilItIsRedriven(t *testing.T) {
+	for sender, dead := range map[string]bool{"1": false, SubscriptionSender(Target{"1", "~~orders~1"}): true} {
+		letter := Send{Body: []byte("m"), SenderID: sender}
+		r := newRedriveRun(t, false, 0)
+		r.on(r.source, Command{Kind: KindSend, Sends: []Send{letter}})
+		require.Equal(t, dead, r.source.HasDeadLetters(sourceID.Queue))
+
+		r = newRedriveRun(t, false, 0)
+		r.arrive(Moved{Number: 1, Send: letter})
+		require.False(t, r.source.HasDeadLetters(sourceID.Queue))
+	}
+}

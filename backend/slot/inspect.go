@@ -112,7 +112,7 @@ func (s *Slot) TakeChanges(fromMs int64, most int) (found []queue.Change, ok boo
 	return s.state.TakeChanges(fromMs, most)
 }
 
-// HasDeadLetters reports whether the oldest message of a queue here comes from a queue whose dead-letter queue this is.
+// HasDeadLetters reports whether the oldest message of a queue here is a dead letter.
 func (s *Slot) HasDeadLetters(id uint64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
