@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math/bits"
 	"net/url"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -88,7 +89,7 @@ func (u *undelivered) add(messages int, subscription, deadLetter, reason string)
 	m.last = now
 	u.host.Problems.Note(code, key.subscription, fmt.Sprintf(
 		"%s: %d, the last at %s: %s. Counted since this frontend started at %s", what, m.messages,
-		now.UTC().Format("15:04:05 UTC"), reason, u.since.UTC().Format("2006-01-02 15:04 UTC"),
+		now.UTC().Format("15:04:05 UTC"), strings.TrimSuffix(reason, "."), u.since.UTC().Format("2006-01-02 15:04 UTC"),
 	))
 	if bits.Len(uint(m.messages)) > bits.Len(uint(before)) { // 1, 2, 4 and so on: a subscriber can be away for long
 		u.host.Log.Warn(

@@ -82,6 +82,19 @@ func TestWhatAQueueCannotTakeIsInTheDeadLetterQueue(t *testing.T) {
 	}
 }
 
+func TestAReasonEndsWithOneFullStop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, c, topic := servicetest.NewTopic(t, "orders")
+		gone := strings.NewReplacer(":sns:", ":sqs:", "orders", "gone").Replace(topic)
+		c.Topic("Subscribe", "TopicArn", topic, "Protocol", "sqs", "Endpoint", gone)
+		c.Topic("Publish", "TopicArn", topic, "Message", "m")
+		time.Sleep(time.Minute)
+		problems := w.Host.Problems.Problems()
+		require.Len(t, problems, 1)
+		require.Contains(t, problems[0].Text, "exist. Counted")
+	})
+}
+
 // TestLostMessagesAreAProblemForADay has a server refuse messages that have no dead-letter queue.
 func TestLostMessagesAreAProblemForADay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
