@@ -2,6 +2,9 @@ package diagnosis
 
 // Label returns a few words for a list of queues. They complete the sentence "The queue is".
 func (c Concern) Label() string {
+	if c.expiresSoon { // this is what makes the concern urgent, whatever its cause
+		return "about to lose messages"
+	}
 	switch c.kind {
 	case queuePaused:
 		return "paused"
@@ -14,10 +17,7 @@ func (c Concern) Label() string {
 	case backlogGrows, backlogOld, backlogLong:
 		return "behind"
 	}
-	switch {
-	case c.expiresSoon:
-		return "about to lose messages"
-	case c.expired > 0:
+	if c.expired > 0 {
 		return "missing expired messages"
 	}
 	return "failing"

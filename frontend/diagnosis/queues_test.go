@@ -340,3 +340,11 @@ func TestTheTrendOfAQueue(t *testing.T) {
 		require.Contains(t, text, c.want, c.name)
 	}
 }
+
+func TestALabelWarnsOfExpiryFirst(t *testing.T) {
+	const hour = 3_600_000
+	for ageMs, want := range map[int64]string{3 * hour: "behind", 95 * hour: "about to lose messages"} {
+		found := Concerns(1+ageMs, []QueueTrend{{Visible: 5, OldestSentMs: 1, RetentionMs: 96 * hour}})
+		require.Equal(t, want, found[0].Label())
+	}
+}
