@@ -251,14 +251,14 @@ func judgeBackend(accepted bool, groups []replicas.Status, behind, lost int) (he
 			leads++
 		}
 	}
+	slots := cli.Count(len(groups), "slot")
 	if rejoining > 0 {
-		return false, false, fmt.Sprintf("rejoins %d of %d slots, %d without a leader", rejoining, len(groups), leaderless)
+		return false, false, fmt.Sprintf("rejoins %d of %s, %d without a leader", rejoining, slots, leaderless)
 	}
 	if leaderless == 0 && behind > 0 {
-		return false, false, fmt.Sprintf("catches up with %d of %d slots", behind, len(groups))
+		return false, false, fmt.Sprintf("catches up with %d of %s", behind, slots)
 	}
-	return leaderless == 0, behind == 0, fmt.Sprintf("leads %d of %d slots, %d without a leader", leads,
-		len(groups), leaderless)
+	return leaderless == 0, behind == 0, fmt.Sprintf("leads %d of %s, %d without a leader", leads, slots, leaderless)
 }
 
 // addressBook knows where hosts answer RPCs. It is safe for concurrent use.

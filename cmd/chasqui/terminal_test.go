@@ -93,7 +93,7 @@ func TestOnATerminal(t *testing.T) {
 	require.Contains(t, shown("", "status"),
 		fmt.Sprintf("\n\x1b[32m2 queues; version (devel); level %d; the cluster is healthy\x1b[0m\n", level.Newest))
 	require.NotContains(t, shown("NO_COLOR=1", "status"), "\x1b")
-	require.Contains(t, shown("NO_COLOR=1", "status"), "leads 1 of 1 slots, 0 without a leader", "other columns give way")
+	require.Contains(t, shown("NO_COLOR=1", "status"), "leads 1 of 1 slot, 0 without a leader", "other columns give way")
 	for command, meant := range map[string]string{
 		"msg send order x": "orders", "queue set orders --attribute=VisiblityTimeout=3": "VisibilityTimeout",
 	} {

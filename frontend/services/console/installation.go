@@ -216,6 +216,8 @@ func (h hostView) withState(problems []health.Problem) hostView {
 	case h.leave != "":
 		texts = append(texts, h.leave)
 	case len(texts) > 0:
+	case h.Role == roleBackend && len(h.Groups) == 1:
+		texts = []string{fmt.Sprintf("leads %d of 1 slot", leads)}
 	case h.Role == roleBackend:
 		texts = []string{fmt.Sprintf("leads %d of its %d slots", leads, len(h.Groups))}
 	case h.Role == roleMetadata && leads > 0:
