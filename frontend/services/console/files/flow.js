@@ -13,7 +13,8 @@ export function flowPicture(flow, kind, name) {
 const side = (name, label, edges, none) => html`<ul class=${name} aria-label=${label}>
   ${edges.length ? edges.map(edge) : html`<li class="soft empty">${none}</li>`}</ul>`;
 
-const edge = ({ kind, name, page, perSecond, problem }) => html`<li class=${problem ? 'fails' : perSecond ? 'busy' : ''}>
+const edge = ({ kind, name, page, perSecond, problem }) => html`<li
+  class=${problem ? 'fails' : perSecond ? 'busy' : ''}>
   <div class="node"><small>${kind}</small>${page ? html`<a href=${`/console/${page}`}>${name}</a>` : name}
     <small class="wrong" title=${problem}>${problem}</small></div>
   <span class="arrow">${problem ? '✕ ' : ''}${perSecond === null ? '' : `${rate(perSecond)}/s`}</span></li>`;

@@ -46,12 +46,14 @@ export function messagePage(view, account, name, partition, seq) {
       if (message.life.length !== known) follow(message);
       const ready = whole && queue && !whole.gone;
       if (ready && !form) form = isJSON(whole.body) ? 'JSON' : 'Text';
-      return html`${up}<div class="head"><h1>${message.schedule ? `Schedule ${message.schedule.split(';')[0]}` : 'Message'}</h1><span class="buttons">
+      const title = message.schedule ? `Schedule ${message.schedule.split(';')[0]}` : 'Message';
+      return html`${up}<div class="head"><h1>${title}</h1><span class="buttons">
           ${queue?.sources.length && !gone && message.handle ? html`<button disabled=${!ready || message.locked} @click=${() => sendBack(queue, [whole], () => {})}>Send back, edited…</button>`
             : html`<button disabled=${!ready || message.locked} @click=${() => sendMessage(queue, whole)}>Send again, edited…</button>`}
           <button disabled=${!ready || message.locked} @click=${() => copy(command(queue, whole))}>Copy as aws command</button>
           ${queue?.attributes.RedrivePolicy && message.receives ? html`<button disabled=${!ready || gone || !message.handle} @click=${() => deadLetter(queue, message)}>Move to dead letters…</button>` : ''}
-          <button disabled=${!ready || gone || !message.handle} @click=${() => remove(queue, message)}>${message.schedule ? 'Delete the schedule…' : 'Delete…'}</button></span></div>
+          <button disabled=${!ready || gone || !message.handle} @click=${() => remove(queue, message)}>${
+            message.schedule ? 'Delete the schedule…' : 'Delete…'}</button></span></div>
         <p>${gone ? left(message) : state(message)}${message.locked ? ' This frontend does not have the key to decrypt it.' : ''}</p>
         ${ready ? html`<section><div class="head"><h2>Body</h2><span class="soft">${size(message.size)}</span><span class="choice" role="group" aria-label="Form of the body">${each(forms, (f) => f, (f) => html`<button aria-pressed=${String(f === form)} @click=${() => { form = f; view.draw(); }}>${f}</button>`)}</span></div>
           <pre class="content" tabindex="0">${show(form)}</pre></section>` : ''}
@@ -171,8 +173,8 @@ function removeSchedule(queue, { schedule, handle }) {
   const [name, cron, zone] = schedule.split('; ');
   return openForm({
     title: `Delete the schedule ${name}?`, submit: 'Delete the schedule', danger: true,
-    fields: () => html`<p>This ends <b>all its future messages</b> (<code>${cron}</code>, ${zone}), and cannot be undone.
-      Messages that it has sent stay in the queue.</p>`,
+    fields: () => html`<p>This ends <b>all its future messages</b> (<code>${cron}</code>, ${zone}), and cannot be
+      undone. Messages that it has sent stay in the queue.</p>`,
     async run() {
       await act('DeleteMessage', { QueueUrl: queue.url, ReceiptHandle: handle }, queue);
       return `The schedule ${name} is deleted.`;

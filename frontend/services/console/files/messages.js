@@ -4,7 +4,9 @@ import { count, due, lasting, many, moment } from './words.js';
 import { load } from './api.js';
 import { isLog } from './queuedialogs.js';
 
-const states = { visible: 'waiting', inFlight: 'in flight', delayed: 'delayed', moving: 'moving', schedule: 'schedule' };
+const states = {
+  visible: 'waiting', inFlight: 'in flight', delayed: 'delayed', moving: 'moving', schedule: 'schedule',
+};
 const enough = { found: 50, read: 100000 }; // of one search, which can be continued
 const isID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
 
@@ -50,7 +52,9 @@ export function messageList(view, account, name) {
   });
   const terms = () => ({ text: wanted, state, since: since && new Date(since).getTime() });
   const search = (after = '') => ask(async (current) => {
-    if (!after) found = { messages: [], read: 0, state, searched: [state && `in the state “${states[state]}”`, wanted && `with “${wanted}”`, since && `sent since ${moment(terms().since)}`].filter(Boolean).join(', ') };
+    const searched = [state && `in the state “${states[state]}”`, wanted && `with “${wanted}”`,
+      since && `sent since ${moment(terms().since)}`].filter(Boolean).join(', ');
+    if (!after) found = { messages: [], read: 0, state, searched };
     const { messages: { length }, read } = found;
     do {
       const answer = await load(`found?${address}&${new URLSearchParams({ ...terms(), after })}`);
@@ -84,7 +88,9 @@ export function messageList(view, account, name) {
         <p class="wrong" role="alert">${wrong}</p>${found?.searched ? progress(all) : html`<p class="soft">Looking at them changes nothing.</p>`}
         ${found?.messages.length ? html`<table class="messages"><thead><tr><th>Message</th><th class="state">State</th><th class="age">Sent</th><th class="receives">Received</th>${queue.fifo ? html`<th class="group">Group</th>` : ''}</tr></thead>
           <tbody>${each(found.messages, (m) => m.id, (m) => html`<tr><td class="body"><a href=${`/console/queues/${queue.account}/${queue.name}/${m.partition}-${m.seq}`}>${m.locked ? '(cannot be decrypted)' : m.body || '(empty)'}</a></td>
-            <td class="state">${stateOf(m, queue.now)}</td><td class="age">${lasting(queue.now - m.sent)} ago</td><td class="receives">${m.receives ? `${count(m.receives)}×` : 'never'}</td>${queue.fifo ? html`<td class="group">${m.group}</td>` : ''}</tr>`)}</tbody></table>` : ''}
+            <td class="state">${stateOf(m, queue.now)}</td><td class="age">${lasting(queue.now - m.sent)} ago</td>
+            <td class="receives">${m.receives ? `${count(m.receives)}×` : 'never'}</td>
+            ${queue.fifo ? html`<td class="group">${m.group}</td>` : ''}</tr>`)}</tbody></table>` : ''}
         ${found && !found.searched && !found.messages.length ? html`<p class="soft">${isLog(queue.attributes) ? 'All messages were received here. The log still has them.' : 'The queue is empty.'}</p>` : ''}
         ${found?.next && !found.searched && found.messages.length < all ? html`<p><button disabled=${asking} @click=${() => look(found.next)}>Show more</button></p>` : ''}</section>`;
     },
@@ -94,6 +100,9 @@ export function messageList(view, account, name) {
   function progress(all) {
     const { messages, read, next, searched } = found;
     return html`<p role="status">${asking ? html`<progress max=${all || 1} .value=${read} aria-label="Messages read"></progress> ` : ''}${many(messages.length, 'message')} ${searched}; ${count(read)} of about ${count(Math.max(all, read))} read.
-      ${asking ? html`<button @click=${stop}>Stop</button>` : next ? html`<button @click=${() => search(next)}>Read on</button>` : read < 0.9 * all && found.state !== 'schedule' ? 'The others have gone, or are on the disks of hosts whose version cannot show them.' : ''}</p>`;
+      ${asking ? html`<button @click=${stop}>Stop</button>`
+        : next ? html`<button @click=${() => search(next)}>Read on</button>`
+        : read < 0.9 * all && found.state !== 'schedule'
+          ? 'The others have gone, or are on the disks of hosts whose version cannot show them.' : ''}</p>`;
   }
 }

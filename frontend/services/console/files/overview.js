@@ -48,7 +48,8 @@ function attention({ concerns = [] }) {
 
 // headline is what a person must know first.
 function headline({ verdict, now }) {
-  return html`<h1 class=${`verdict ${verdict.severity || 'well'}`}><i></i><span>${verdict.text}<span class="wide">${since(verdict.since, now, verdict.when || ' since ')}</span></span></h1>`;
+  const began = html`<span class="wide">${since(verdict.since, now, verdict.when || ' since ')}</span>`;
+  return html`<h1 class=${`verdict ${verdict.severity || 'well'}`}><i></i><span>${verdict.text}${began}</span></h1>`;
 }
 
 const since = (at, now, when) => (at ? html`${when}<span class="soft">${moment(at)}, for ${lasting(now - at)}</span>` : '');
@@ -62,7 +63,8 @@ function health({ problems, now, concerns = [], installation }) {
 export function problemList({ problems, now }) {
   if (!problems.length) return '';
   return html`<ul class="problems">${each(problems, (p) => `${p.code} ${p.places}`, (p) => html`<li class=${p.severity}>
-      <p>${p.places ? html`<b>${place(p.places, p.refused)}</b>: ` : ''}${p.text}${since(p.since, now, p.text.endsWith('.') ? ' Since ' : '. Since ')}</p>
+      <p>${p.places ? html`<b>${place(p.places, p.refused)}</b>: ` : ''}${p.text}${
+        since(p.since, now, p.text.endsWith('.') ? ' Since ' : '. Since ')}</p>
       ${p.remedy ? html`<p class="soft">${p.remedy}</p>` : ''}</li>`)}</ul>`;
 }
 

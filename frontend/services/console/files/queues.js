@@ -7,7 +7,8 @@ import { readByGroups } from './overview.js';
 import { createQueue } from './queuedialogs.js';
 import { say } from './dialog.js';
 
-const columns = [['name', 'Queue'], ['visible', 'Waiting'], ['inFlight', 'In flight'], ['delayed', 'Delayed'], ['bytes', 'Stored'], ['oldest', 'Oldest'], ['sent', 'In'], ['received', 'Out']];
+const columns = [['name', 'Queue'], ['visible', 'Waiting'], ['inFlight', 'In flight'], ['delayed', 'Delayed'],
+  ['bytes', 'Stored'], ['oldest', 'Oldest'], ['sent', 'In'], ['received', 'Out']];
 
 const zero = (key, queue) => (queue[key] ? key : `${key} zero`);
 
@@ -18,7 +19,8 @@ export function queuesPage(view) {
   let filter = asked.get('filter') ?? '', used = asked.get('used') ?? '', sort = asked.get('sort') ?? 'name', most = 100, later = 0;
   let attention = asked.get('attention') ?? '';
   const remember = () => {
-    const query = new URLSearchParams({ ...(filter && { filter }), ...(used && { used }), ...(attention && { attention }), ...(sort !== 'name' && { sort }) });
+    const query = new URLSearchParams({ ...(filter && { filter }), ...(used && { used }),
+      ...(attention && { attention }), ...(sort !== 'name' && { sort }) });
     view.rename(`/console/queues${query.size ? `?${query}` : ''}`);
     view.look();
   };
@@ -52,14 +54,17 @@ export function queuesPage(view) {
         <thead><tr>${each(columns, ([key]) => key, ([key, name]) => html`<th class=${key} aria-sort=${sort === key ? (key === 'name' ? 'ascending' : 'descending') : 'none'}>
           <button @click=${() => { sort = key; remember(); }}>${name}</button></th>`)}<th class="graph">Waiting, last minutes</th></tr></thead>
         <tbody>${each(data.rows, (q) => `${q.account}/${q.name}`, (q) => html`<tr>
-          <td class="name"><a href=${`/console/queues/${q.account}/${q.name}`}>${q.name}</a>${accounts ? html` <span class="soft">${q.account}</span>` : ''}
+          <td class="name"><a href=${`/console/queues/${q.account}/${q.name}`}>${q.name}</a>
+            ${accounts ? html` <span class="soft">${q.account}</span>` : ''}
             ${(q.badges ?? []).map(badge)}</td>
           ${each(['visible', 'inFlight', 'delayed'], (key) => key, (key) => html`<td class=${zero(key, q)}>${count(q[key])}</td>`)}
           <td class=${zero('bytes', q)}>${q.bytes ? size(q.bytes) : 0}</td>
           <td class="oldest">${q.oldest ? lasting(data.now - q.oldest) : readByGroups(q) ? html`<small>read by its groups</small>` : ''}</td>
           ${each(['sent', 'received'], (key) => key, (key) => html`<td class=${zero(key, q)}>${q.measured ? `${rate(q[key])}/s` : '…'}</td>`)}
           <td class="graph">${spark(q.spark)}</td></tr>`)}</tbody></table>`
-      : html`<p class="soft">${attention ? 'No queue here needs attention.' : filter ? `No ${used ? 'queue with messages' : 'queue'} has “${filter}” in its name or a tag.` : data.partly ? '' : used ? 'All queues are empty.' : 'There are no queues yet.'}</p>`}
+      : html`<p class="soft">${attention ? 'No queue here needs attention.'
+        : filter ? `No ${used ? 'queue with messages' : 'queue'} has “${filter}” in its name or a tag.`
+        : data.partly ? '' : used ? 'All queues are empty.' : 'There are no queues yet.'}</p>`}
       ${data.more ? html`<p class="soft">These are the first ${count(data.rows.length)}. ${data.rows.length < data.most ? html`<button @click=${() => { most = Math.min(data.most, 4 * most); view.look(); }}>Show more</button> or filter` : 'Filter'} by name or tag.</p>` : ''}
       ${data.partly ? html`<p class="soft">There are too many queues to search them all.</p>` : ''}
       ${data.deleted.length ? html`<section><h2>Deleted, can be restored</h2><ul class="list">${each(data.deleted, (q) => q.id, (q) => html`<li><b>${q.name}</b>
