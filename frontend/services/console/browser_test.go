@@ -603,7 +603,6 @@ func troubleWithoutNumbers(p *tab) {
 	p.until(hasText + "('All is well') && document.querySelector('.chart')")
 }
 
-// Nothing is well above a long backlog, although all hosts are.
 // dailyJobs follows the picture from a topic to a queue, edits its policy, and finds its schedule.
 func dailyJobs(p *tab) {
 	p.fake.addDeferred()
@@ -642,6 +641,7 @@ func buttonsUnderTheMouse(p *tab) {
 	require.Equal(p, before, after)
 }
 
+// Nothing is well above a long backlog, although all hosts are.
 func queueBehind(p *tab) {
 	p.fake.queues["emails"].messages[0].SentMs -= (3 * time.Hour).Milliseconds()
 	for _, width := range []int64{1280, 390} {

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
 	"chasqui/frontend/auth"
 	"chasqui/frontend/diagnosis"
@@ -181,4 +183,34 @@ func TestMessagesAreFoundByState(t *testing.T) {
 	for state, want := range map[string]int{"visible": 4, "inFlight": 0, "delayed": 1, "schedule": 1, "": 6} {
 		require.Len(t, seenBy(t, f, "operator", "found?name=invoices&state="+state).Messages, want, state)
 	}
+}
+
+func TestAFilterIsNotBlamedWhileADeliveryFails(t *testing.T) {
+	f := newFake(time.Now)
+	f.queues[filtered].record.FIFO = true
+	require.Contains(t, seenBy(t, f, "operator", "topic?name=orders").text, `"noMatch":true`)
+	f.felt = health.Problem{Code: health.DeliveryWaits, Text: "the queue is full",
+		Subject: "arn:aws:sns:us-east-1:000000000000:orders:" + strings.TrimPrefix(filtered, "~~orders~")}
+	require.NotContains(t, seenBy(t, f, "operator", "topic?name=orders").text, `"noMatch":true`)
+}
+
+// askedQueues remembers the IDs in the latest request for statistics.
+type askedQueues struct {
+	Queues
+	ids []uint64
+}
+
+func (a *askedQueues) AllQueues(ctx context.Context, slots []uint16,
+	selection partitions.Selection) ([]partitions.QueueStats, error) {
+	a.ids = selection.Queues
+	return a.Queues.AllQueues(ctx, slots, selection)
+}
+
+func TestASearchAsksForQueuesInAFixedOrder(t *testing.T) {
+	f := newFake(time.Now)
+	b, asked := &browser{t: t, console: newConsole(t, f, Config{Open: true})}, &askedQueues{Queues: f}
+	b.console.Queues = asked
+	require.Equal(t, http.StatusOK, b.get("queues?filter=e").Code)
+	require.Greater(t, len(asked.ids), 4)
+	require.IsIncreasing(t, asked.ids)
 }

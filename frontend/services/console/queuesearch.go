@@ -62,8 +62,9 @@ func (c *Console) labelsOf(ctx context.Context, keys []metadata.QueueKey) (map[m
 		}
 	}
 	c.labels.mu.Unlock()
-	for account, names := range missing {
-		records, err := c.recordsOf(ctx, account, names)
+	for _, account := range slices.Sorted(maps.Keys(missing)) { // the simulator needs requests in a fixed order
+		slices.Sort(missing[account])
+		records, err := c.recordsOf(ctx, account, missing[account])
 		if err != nil {
 			return nil, err
 		}
@@ -141,6 +142,7 @@ func (c *Console) rowsOf(q *pageRequest, known map[metadata.QueueKey]*label) ([]
 	for _, one := range known {
 		ids, slots = append(ids, one.id), append(slots, one.slots...)
 	}
+	slices.Sort(ids)
 	slices.Sort(slots)
 	found, err := c.Queues.AllQueues(q.r.Context(), slices.Compact(slots), partitions.Selection{Queues: ids})
 	if err != nil {

@@ -226,12 +226,14 @@ func (c *Console) subscriptions(q *pageRequest, records []*catalog.Queue, found 
 		if counted := counts[record.ID]; counted != nil && !s.Pending {
 			s.Waiting, s.Oldest, s.Failed = messagesIn(counted), counted.OldestSentMs, s.Failed+counted.Missed
 		}
-		s.NoMatch = s.Filter != "" && s.Filtered > 0 && s.Delivered+s.Failed == 0 && (s.Waiting == 0 || record.FIFO)
 		if s.Problem = found.ofSubscription(record, s.ARN); s.Problem == "" && s.Protocol == "sqs" {
 			if s.Problem, err = c.whyRefused(q, topic, record.Account, s.Endpoint); err != nil {
 				return nil, err
 			}
 		}
+		// A FIFO topic filters on delivery, so its waiting messages tell nothing unless their delivery fails.
+		matchWaits := s.Waiting > 0 && (!record.FIFO || s.Problem != "")
+		s.NoMatch = s.Filter != "" && s.Filtered > 0 && s.Delivered+s.Failed == 0 && !matchWaits
 	}
 	return views, nil
 }
