@@ -137,6 +137,7 @@ func (d *drill) replaceDisks(flags string, names ...string) {
 	d.run("msg send q kept")
 	time.Sleep(drillStep)
 	d.stop(names...)
+	time.Sleep(drillStep) // a survivor that still leads has lost nothing, so it must step down first
 	for _, name := range names {
 		require.NoError(d, os.Rename(name, name+".old"))
 		d.restart(name, flags)
