@@ -61,15 +61,16 @@ func names(command string, m *workload.StockMessage) bool {
 
 // homesOf returns the partitions that have had a message, and the entry with its send.
 func (l *loss) homesOf(m *workload.StockMessage) (partitions []string, sent lossEntry) {
+	stored := false
 	for _, e := range l.log {
 		for _, command := range e.commands {
 			if !names(command, m) {
 				continue
 			}
-			if _, partition := commandOf(command); partitions == nil {
-				partitions, sent = []string{partition}, e
-			} else {
-				partitions = append(partitions, partition)
+			_, partition := commandOf(command)
+			partitions = append(partitions, partition)
+			if !stored { // a partition refuses a send until it has the queue's settings
+				sent, stored = e, strings.Contains(command, "/ok/")
 			}
 		}
 	}
