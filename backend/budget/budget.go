@@ -83,6 +83,9 @@ func (h *Host) Above(percent int64) bool {
 // Limits reports whether a use is limited to shares.
 func (h *Host) Limits(use Use) bool { return h.Above(use.percent) }
 
+// Overdrawn reports whether the overdraft of a use is spent.
+func (h *Host) Overdrawn(use Use) bool { return h.Limit() != 0 && h.Used() > h.Limit()+use.overdraft }
+
 // Step returns by how many bytes a source may change before it should report.
 func (h *Host) Step() int64 {
 	limit := h.Limit()

@@ -15,6 +15,7 @@ var _ replication.StateMachine = (*machine)(nil)
 
 // Apply executes committed commands, and wakes long polls if messages have become receivable.
 func (m *machine) Apply(now int64, operations [][]byte) []any {
+	(*Slot)(m).awaitStore()
 	results, woken := (*Slot)(m).apply(now, operations)
 	for _, w := range woken {
 		w.finish(true, nil)

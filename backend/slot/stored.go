@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"chasqui/backend/budget"
 	"chasqui/backend/queue"
 	"chasqui/backend/segmentstore"
 	"chasqui/node"
@@ -34,6 +35,8 @@ const (
 	storedAtOnce, storedBytes = 16, 3 << 20
 	// waitingMax is how many bytes of segments may wait to be stored.
 	waitingMax = 256 << 20
+	// storeWaitMax is how long a log entry waits for segments to be stored, and storePoll the time between two looks.
+	storeWaitMax, storePoll = 200 * time.Millisecond, 2 * time.Millisecond
 	// sweepInterval is how often the space of old segments is freed.
 	sweepInterval = 10 * time.Second
 )
@@ -115,6 +118,17 @@ func (s *Slot) checkWriteBacklog() error {
 		return fmt.Errorf("%d MiB of messages wait for this host's disk", waiting>>20)
 	}
 	return nil
+}
+
+// awaitStore lets the disk catch up while the host is far above its limit. A host that replays its log cannot refuse
+// entries, and closes segments faster than it stores them. On a full disk it goes on, because only deletes make room.
+func (s *Slot) awaitStore() {
+	for range storeWaitMax / storePoll {
+		if s.closedBytes.Load()+s.storingBytes.Load() <= storedBytes || !s.limits.Budget.Overdrawn(budget.Reload) ||
+			s.replicas.Space().State == replication.SpaceFull || node.Wait(s.tasks.Context(), s.host.Clock, storePoll) != nil {
+			return
+		}
+	}
 }
 
 // HasWriteBacklog reports whether enough segments wait for the disk, so that others should come later.

@@ -73,7 +73,7 @@ func (r *Replica) endSlowStart() {
 }
 
 // snapshotDue reports whether the log behind the newest snapshot has outgrown its bounds, or holds old segments of the
-// journal that all groups of this host share.
+// journal that all groups of this host share, or whether the state has become much smaller.
 func (r *Replica) snapshotDue() bool {
 	newest, changed := r.snapshots.NewestIndex(), r.fsm.lastApplied.Load()
 	if changed <= newest {
@@ -83,6 +83,10 @@ func (r *Replica) snapshotDue() bool {
 		return true
 	}
 	if r.group.BytesFrom(newest+1) >= r.logBytesMax() {
+		return true
+	}
+	// After a restart all groups hold their snapshots in memory at once, even if they were large at different times.
+	if size := r.snapshots.NewestSize(); size > r.cfg.SnapshotBytes/16 && size > 4*r.stateBytes() {
 		return true
 	}
 	return slices.Contains(r.groups.journal.PinningGroups(), r.cfg.number()) || r.lowOnSpace() && r.snapshotFreesSpace() &&

@@ -144,9 +144,6 @@ type fsm struct {
 // Apply applies one committed entry. It panics if the entry cannot be decoded, because this host must not continue with
 // a state that differs from the others'.
 func (f *fsm) Apply(log *raft.Log) any {
-	if f.halted.Load() {
-		return errHalted
-	}
 	defer f.lastApplied.Store(log.Index)
 	if to, ok := decodeLevel(log.Data); ok {
 		if to > f.groupLevel() && f.prepareLevel(to) == nil { // checks support for it, and persists it

@@ -360,7 +360,7 @@ func TestAnAppendToASilentPeerEnds(t *testing.T) {
 		cfg.HeartbeatTimeout, cfg.AppendTimeout = 20*time.Millisecond, 40*time.Millisecond
 		tr := newTransport(&Groups{host: host, client: client, clocks: newMemberClocks(host.Clock)}, &cfg,
 			&logStore{members: newMembers(cfg.Members)})
-		for _, request := range []*raft.AppendEntriesRequest{{}, {Entries: []*raft.Log{{Index: 1, Term: 1}}}} {
+		for _, request := range []*raft.AppendEntriesRequest{{}, {Entries: []*raft.Log{{Index: 1, Data: []byte("a")}}}} {
 			ended := make(chan error, 1)
 			go func() { ended <- tr.AppendEntries("b", "b", request, &raft.AppendEntriesResponse{}) }()
 			select {

@@ -138,10 +138,16 @@ func (t *transport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, req *r
 	return err
 }
 
-// trimAppend removes the entries from req that must not be sent with it.
+// trimAppend removes the entries from req that must not be sent with it, and gives the others their data.
 func (t *transport) trimAppend(id raft.ServerID, req *raft.AppendEntriesRequest) error {
 	err := t.withholdRemoval(MemberName(id), req)
-	req.Entries = limitEntryBytes(req.Entries)
+	for i := 0; err == nil && i < len(req.Entries); i++ {
+		var entry *raft.Log
+		if entry, err = t.logs.withData(req.Entries[i]); err == nil {
+			req.Entries[i] = entry
+			req.Entries = limitEntryBytes(req.Entries)
+		}
+	}
 	return err
 }
 

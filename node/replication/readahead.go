@@ -1,0 +1,80 @@
+package replication
+
+import (
+	"fmt"
+	"sync/atomic"
+
+	"github.com/hashicorp/raft"
+
+	"chasqui/node/wal"
+)
+
+// raft reads up to 2,048 committed entries ahead of the state machine, whatever their size. A host that replays its
+// logs would hold the whole journal in memory. So raft gets such entries without their data. Only the state machine and
+// the transport need the data, and they read it when the entry's turn comes.
+
+const (
+	// readAheadEntries is how many entries after the last applied one always have their data.
+	readAheadEntries = 4
+	// readAheadEntryBytes is the size up to which later entries have their data too.
+	readAheadEntryBytes = 1 << 10
+)
+
+// raftLog is the log as raft reads it.
+type raftLog struct {
+	*logStore
+	lastApplied *atomic.Uint64
+}
+
+func (l raftLog) GetLog(index uint64, log *raft.Log) error {
+	err := l.logStore.GetLog(index, log)
+	if log.Type == raft.LogCommand && len(log.Data) > readAheadEntryBytes && index > l.lastApplied.Load()+readAheadEntries {
+		log.Data = nil
+	}
+	return err
+}
+
+// withData returns an entry with the data that raftLog has left out. It does not change log, which raft may keep.
+func (s *logStore) withData(log *raft.Log) (*raft.Log, error) {
+	if log.Type != raft.LogCommand || log.Data != nil {
+		return log, nil
+	}
+	entry, err := s.get(log.Index)
+	if err == nil && entry.Term != log.Term { // a new leader has replaced it
+		err = wal.ErrNotFound
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read entry %d of term %d again: %w", log.Index, log.Term, err)
+	}
+	whole := *log
+	whole.Data = entry.Data
+	return &whole, nil
+}
+
+// raftFSM is the state machine as raft calls it.
+type raftFSM struct {
+	*fsm
+	logs *logStore
+}
+
+func (f raftFSM) Apply(log *raft.Log) any {
+	if f.halted.Load() {
+		return errHalted
+	}
+	log, err := f.logs.withData(log)
+	if err != nil {
+		f.halted.Store(true)
+		f.fail(fmt.Errorf("%s: %w", f.name, err))
+		return errHalted
+	}
+	return f.fsm.Apply(log)
+}
+
+// compactionLimit returns the index up to which the log may be compacted. While raft installs a snapshot, the state
+// machine may still have to read entries before it.
+func (r *Replica) compactionLimit() uint64 {
+	if oldest := r.snapshots.OldestIndex(); oldest != r.installing.Load() {
+		return oldest
+	}
+	return 0
+}

@@ -1,0 +1,72 @@
+package replication
+
+import (
+	"fmt"
+	"runtime"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestAReplayDoesNotHoldItsLogInMemory(t *testing.T) {
+	heap := func() int64 {
+		var stats runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&stats)
+		return int64(stats.HeapAlloc)
+	}
+	runVirtual(t, "all hosts restart, and one is behind", func(t *testing.T) {
+		const entries, entryBytes = 100, 200 << 10
+		c := newTestCluster(t, 3, testConfig())
+		leader, late := c.leader(t), c.hosts[2]
+		late.stop()
+		var want []string
+		for i := range entries {
+			want = append(want, fmt.Sprint(i, strings.Repeat("x", entryBytes)))
+			_, err := leader.propose(want[i])
+			require.NoError(t, err)
+		}
+		for _, h := range c.hosts {
+			h.stop()
+		}
+		for _, h := range c.hosts[:2] {
+			h.start()
+			h.machine.held.Lock()
+		}
+		before := heap()
+		for _, h := range c.hosts[:2] {
+			eventually(t, "raft has read the log", func() bool { return h.replica.Status().AppliedIndex > entries })
+		}
+		grown := heap() - before
+		late.start()
+		eventually(t, "entries that the leader has not applied arrive", func() bool {
+			return len(late.machine.list()) == entries
+		})
+		for _, h := range c.hosts[:2] {
+			h.machine.held.Unlock()
+		}
+		c.requireEqualStates(t, want)
+		require.Less(t, grown, int64(entries*entryBytes/2))
+	})
+}
+
+func TestAStateThatHasShrunkGetsANewSnapshot(t *testing.T) {
+	runVirtual(t, "alone", func(t *testing.T) {
+		var bytes atomic.Int64
+		bytes.Store(200 << 10)
+		cfg := testConfig()
+		cfg.SnapshotBytes, cfg.StateBytes = 1<<20, bytes.Load
+		h := newTestCluster(t, 1, cfg).leader(t)
+		_, err := h.propose(strings.Repeat("x", int(bytes.Load())))
+		require.NoError(t, err)
+		require.NoError(t, h.replica.Snapshot())
+		_, err = h.propose("small")
+		require.NoError(t, err)
+		require.False(t, h.replica.snapshotDue())
+		before := h.replica.Status().SnapshotIndex
+		bytes.Store(1 << 10)
+		eventually(t, "a new snapshot", func() bool { return h.replica.Status().SnapshotIndex > before })
+	})
+}
