@@ -11,6 +11,7 @@ import (
 	"chasqui/frontend/policy"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
+	"chasqui/node/health"
 	"chasqui/node/rpc"
 )
 
@@ -29,6 +30,10 @@ func (s *Set) follow(ctx context.Context) {
 		}
 		if ctx.Err() != nil {
 			return
+		}
+		if s.WrongKeyring() {
+			s.host.Problems.NoteFor(2*(interval+answerTimeout), health.MessagesLocked, "",
+				"This frontend's keyring decrypts no access key, so the frontend refuses all signed requests.")
 		}
 		outage.Record(s.host, err, "access keys and policies are not confirmed; those that are known stay in use for a while",
 			"access keys and policies are confirmed again")

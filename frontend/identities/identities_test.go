@@ -14,6 +14,7 @@ import (
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
+	"chasqui/node/health"
 	"chasqui/node/nodetest"
 
 	"github.com/stretchr/testify/require"
@@ -296,9 +297,13 @@ func TestASecretOfAnotherKeyring(t *testing.T) {
 
 		other, err := encryption.NewKeyring(s.host.Random)
 		require.NoError(t, err)
-		wrong := New(s.host, s, other)
+		host := s.host
+		host.Problems = health.NewList(host.Clock.Now)
+		wrong := New(host, s, other)
 		defer wrong.Close()
 		pass(interval)
 		require.True(t, wrong.WrongKeyring())
+		require.Len(t, host.Problems.Problems(), 1)
+		require.Equal(t, health.MessagesLocked, host.Problems.Problems()[0].Code)
 	})
 }
