@@ -64,7 +64,9 @@ func (x *endpointExchange) RequestID() string { return x.sender.requestID }
 func (x *endpointExchange) SetResource(account, name string) {
 	x.sender.changedQueueOwner, x.sender.changedQueue = account, name
 }
-func (x *endpointExchange) ReadBody() ([]byte, error) { return x.s.readBody(x.sender.httpRequest) }
+func (x *endpointExchange) ReadBody() ([]byte, error) {
+	return x.s.readBody(&x.sender, x.sender.httpRequest)
+}
 
 func (x *endpointExchange) Admit(action *protocol.Action) error {
 	if x.action = action; !x.s.admission.admits(action.Priority) {

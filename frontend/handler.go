@@ -174,7 +174,7 @@ func (s *Server) handleRequest(c *caller, r *http.Request, codec protocol.Codec)
 	if err != nil {
 		return action, nil, err
 	}
-	body, err := s.readBody(r)
+	body, err := s.readBody(c, r)
 	if err != nil {
 		return action, nil, err
 	}
@@ -200,7 +200,7 @@ func (s *Server) handleQueryRequest(c *caller, r *http.Request) (*protocol.Actio
 	if err != nil {
 		return nil, nil, err
 	}
-	body, err := s.readBody(r)
+	body, err := s.readBody(c, r)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -241,7 +241,7 @@ const firstChunkBytes = 16 << 10
 
 // readBody reads a request's body. It allocates chunks, which grow up to transferChunkBytes, as bytes arrive. So an
 // incomplete body uses little more memory than the client has sent. A large request then waits for its turn.
-func (s *Server) readBody(r *http.Request) ([]byte, error) {
+func (s *Server) readBody(c *caller, r *http.Request) ([]byte, error) {
 	if r.ContentLength > protocol.BodyBytesMax {
 		return nil, errBodyTooLarge
 	}
@@ -273,7 +273,7 @@ func (s *Server) readBody(r *http.Request) ([]byte, error) {
 		return nil, errBodyTooSlow
 	case err != nil && !errors.Is(err, io.EOF), have < int(r.ContentLength):
 		return nil, errBodyUnreadable
-	case s.turnstile.Pass(r.Context(), have) != nil:
+	case s.turnstile.Pass(r.Context(), have, func() string { return c.address() + " " + c.claimedKeyID }) != nil:
 		return nil, errOverloaded
 	case len(pieces) == 1:
 		return pieces[0], nil

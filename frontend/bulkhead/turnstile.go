@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 	"runtime"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -19,28 +20,40 @@ const (
 	turnWaitMax = 20 * time.Second
 )
 
+// cores follows the limit of a container. It is read at the start, because an idle process lowers GOMAXPROCS.
+var cores = max(2, runtime.GOMAXPROCS(0))
+
 // Turnstile lets large requests take turns. To verify and encrypt a MiB takes some 10 ms of processor time. Behind
 // hundreds of such requests, small requests and raft's heartbeats would wait for seconds.
+//
+// A request first waits behind those of its own sender. So it finds only a few requests of each other sender before it.
 type Turnstile struct {
-	bytes Pool
+	bytes *Pool
 	// turn is the longest turn. It falls at once with a fast request, and at most doubles with a slow one.
 	turn atomic.Int64
+
+	mu      sync.Mutex // guards senders, and the calls of each
+	senders map[string]*lane
 }
 
 // NewTurnstile returns a Turnstile. Its caller must limit the memory of the requests that wait.
 func NewTurnstile(clock node.Clock) *Turnstile {
-	t := &Turnstile{bytes: Pool{clock: clock, timeout: turnWaitMax, capacity: turnBytes * max(2, runtime.NumCPU()),
-		waitingMax: math.MaxInt}}
+	t := &Turnstile{bytes: newTurnPool(clock, turnBytes*cores), senders: map[string]*lane{}}
 	t.turn.Store(int64(turnMax))
 	return t
 }
 
-// Pass waits for the turn of a request, which lasts until ctx ends. The error is ErrFull, or that of ctx.
-func (t *Turnstile) Pass(ctx context.Context, bytes int) error {
+func newTurnPool(clock node.Clock, capacity int) *Pool {
+	return &Pool{clock: clock, timeout: turnWaitMax, capacity: capacity, waitingMax: math.MaxInt}
+}
+
+// Pass waits for the turn of a request, which lasts until ctx ends. It calls sender only for a large request. The error
+// is ErrFull, or that of ctx.
+func (t *Turnstile) Pass(ctx context.Context, bytes int, sender func() string) error {
 	if bytes <= smallCallBytes {
 		return nil
 	}
-	if _, err := t.bytes.acquire(ctx, func() int { return bytes }); err != nil {
+	if err := t.wait(ctx, bytes, sender()); err != nil {
 		return err
 	}
 	began := t.bytes.clock.Now()
@@ -54,4 +67,32 @@ func (t *Turnstile) Pass(ctx context.Context, bytes int) error {
 		t.bytes.release(bytes)
 	})
 	return nil
+}
+
+// wait takes bytes of the pool.
+func (t *Turnstile) wait(ctx context.Context, bytes int, sender string) error {
+	t.mu.Lock()
+	own := t.senders[sender]
+	if own == nil {
+		own = &lane{bytes: newTurnPool(t.bytes.clock, turnBytes)}
+		t.senders[sender] = own
+	}
+	own.calls++
+	t.mu.Unlock()
+	defer func() {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		if own.calls--; own.calls == 0 {
+			delete(t.senders, sender)
+		}
+	}()
+	ctx, cancel := context.WithTimeoutCause(ctx, turnWaitMax, ErrFull)
+	defer cancel()
+	wanted := func() int { return bytes }
+	if _, err := own.bytes.acquire(ctx, wanted); err != nil {
+		return err
+	}
+	defer own.bytes.release(bytes)
+	_, err := t.bytes.acquire(ctx, wanted)
+	return err
 }

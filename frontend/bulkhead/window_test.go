@@ -68,15 +68,38 @@ func TestLargeRequestsTakeTurns(t *testing.T) {
 		turnstile, began := NewTurnstile(nodetest.RealHost(t).Clock), time.Now()
 		first, end := context.WithTimeout(t.Context(), time.Millisecond)
 		defer end()
-		require.NoError(t, turnstile.Pass(first, turnstile.bytes.capacity))
-		require.NoError(t, turnstile.Pass(t.Context(), smallCallBytes))
+		require.NoError(t, turnstile.Pass(first, turnstile.bytes.capacity, t.Name))
+		require.NoError(t, turnstile.Pass(t.Context(), smallCallBytes, t.Name))
 		require.Zero(t, time.Since(began), "a small request does not wait")
-		require.NoError(t, turnstile.Pass(t.Context(), turnstile.bytes.capacity))
+		require.NoError(t, turnstile.Pass(t.Context(), turnstile.bytes.capacity, t.Name))
 		require.Equal(t, time.Millisecond, time.Since(began))
 		for range 10 {
-			require.NoError(t, turnstile.Pass(t.Context(), turnstile.bytes.capacity))
+			require.NoError(t, turnstile.Pass(t.Context(), turnstile.bytes.capacity, t.Name))
 		}
 		require.Less(t, time.Since(began), turnMax+10*turnMin, "requests that hang lose their turns")
+	})
+}
+
+func TestASenderDoesNotWaitBehindTheFloodOfAnother(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		turnstile, began := NewTurnstile(nodetest.RealHost(t).Clock), time.Now()
+		request := func(sender string) error {
+			ctx, end := context.WithCancel(t.Context())
+			defer end()
+			defer time.Sleep(10 * time.Millisecond)
+			return turnstile.Pass(ctx, turnBytes, func() string { return sender })
+		}
+		flood := make(chan error, 100*cores)
+		for range cap(flood) {
+			go func() { flood <- request("noisy") }()
+		}
+		synctest.Wait()
+		require.NoError(t, request("quiet"))
+		require.Equal(t, 20*time.Millisecond, time.Since(began))
+		for range cap(flood) {
+			require.NoError(t, <-flood)
+		}
+		require.Empty(t, turnstile.senders)
 	})
 }
 
