@@ -19,6 +19,8 @@ const (
 	ownAccount, otherAccount = "000000000000", "111122223333"
 	// smallInterval is the time between two messages of a small queue, and between two looks at the hosts' memory.
 	smallInterval = 250 * time.Millisecond
+	// Some messages of a small queue are large enough to wait with the backlog's requests (package bulkhead).
+	largeEvery, largeBodyBytes = 4, 20 << 10
 )
 
 // backlogRun is one backlog on three hosts. Its first failure ends ctx, and further steps do nothing.
@@ -105,8 +107,8 @@ func (r *backlogRun) createAccounts() error {
 	return nil
 }
 
-func (r *backlogRun) smallClient(account int) load.Client {
-	return r.accounts[account].Client(r.urlOf([]string{ownAccount, otherAccount}[account], "small"), account, 1, bodyBytes)
+func (r *backlogRun) smallClient(account, bytes int) load.Client {
+	return r.accounts[account].Client(r.urlOf([]string{ownAccount, otherAccount}[account], "small"), account, 1, bytes)
 }
 
 func (r *backlogRun) urlOf(account, name string) string {
@@ -127,7 +129,7 @@ func (r *backlogRun) useSmallQueue(c load.Client) error {
 
 func (r *backlogRun) awaitSmallQueues() {
 	for i, account := range r.accounts {
-		c := r.smallClient(i)
+		c := r.smallClient(i, bodyBytes)
 		r.retry("use a small queue", func() error {
 			if _, err := account.CreateQueue("small", nil); err != nil {
 				return err
@@ -146,9 +148,14 @@ func (r *backlogRun) watch(work func()) usage {
 	defer stop()
 	for i := range r.accounts {
 		watchers.Go(func() {
-			c := r.smallClient(i)
-			defer c.Close()
-			for pause(ctx, smallInterval) == nil {
+			usual, large := r.smallClient(i, bodyBytes), r.smallClient(i, largeBodyBytes)
+			defer usual.Close()
+			defer large.Close()
+			for n := 0; pause(ctx, smallInterval) == nil; n++ {
+				c := usual
+				if n%largeEvery == 0 {
+					c = large
+				}
 				if err := r.useSmallQueue(c); err != nil {
 					r.mu.Lock()
 					r.result.smallErrors++

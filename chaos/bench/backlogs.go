@@ -134,7 +134,10 @@ func (o *Backlogs) judge(s *shape, r, smaller *backlogResult) error {
 	limit := int64(o.MaxMemory) << 20
 	atMost("a host took", r.peak, limit*3/2+besideMessages)
 	atMost("messages took", r.counted, limit+overdraft)
-	if s.bodyBytes >= 1<<10 {
+	if s.bodyBytes >= 1<<10 && s.limitedBy != "disk" {
+		if r.written <= r.entered/2 {
+			broken = append(broken, errors.New("writes are not counted: set TMPDIR to a folder on a disk"))
+		}
 		most := writesMax*r.entered + requestBytes*r.requests
 		if r.entered < journalAhead {
 			most += journalAhead
@@ -155,6 +158,10 @@ func (r *backlogResult) String() string {
 		counted, restart = fmt.Sprint(r.counted>>20, " MiB"), fmt.Sprintf("%.1f s", r.restart.Seconds())
 		small = fmt.Sprint(r.smallErrors)
 	}
-	return fmt.Sprintf("%d | %d MiB | %s | %.1f × | %d µs | %s | %s | %s", r.messages, r.peak>>20, counted,
-		float64(r.written)/float64(max(1, r.entered)), r.perMessage().Microseconds(), restart, small, r.remark)
+	written := "not counted" // on a small disk, which is a tmpfs
+	if r.written > r.entered/2 {
+		written = fmt.Sprintf("%.1f ×", float64(r.written)/float64(max(1, r.entered)))
+	}
+	return fmt.Sprintf("%d | %d MiB | %s | %s | %d µs | %s | %s | %s", r.messages, r.peak>>20, counted, written,
+		r.perMessage().Microseconds(), restart, small, r.remark)
 }

@@ -13,6 +13,7 @@ func TestEachRuleOfBacklogsCanBreak(t *testing.T) {
 	for want, change := range map[string]func(*backlogResult){
 		"a host took":    func(r *backlogResult) { r.peak++ },
 		"a host wrote":   func(r *backlogResult) { r.written++ },
+		"not counted":    func(r *backlogResult) { r.written = 0 },
 		"messages took":  func(r *backlogResult) { r.counted = 145 << 20 },
 		"a message took": func(r *backlogResult) { r.processor = 151 },
 	} {
