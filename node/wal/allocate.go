@@ -12,7 +12,7 @@ import (
 
 const (
 	// fillBytes is what the allocator writes and syncs at a time, so that the writer's syncs never wait long behind it.
-	fillBytes = 1 << 20
+	fillBytes = 128 << 10
 	// floodInterval is the time within which a flood fills a segment. To fill the next segments with zeros would then
 	// cost the disk as much as the frames themselves, so their blocks are only allocated. A sync costs more on such
 	// blocks, because the file system must note which of them are written. Frames are large in a flood, so this costs
@@ -355,21 +355,20 @@ func (a *allocator) create(ctx context.Context, size, keep int64) (*segment, err
 	if s.file, err = disk.Create(s.name); err != nil {
 		return nil, err
 	}
-	fill := a.fill
-	if a.flood {
-		fill = a.extend
-	}
-	if err := fill(ctx, s); err != nil {
+	if err := a.fill(ctx, s); err != nil {
 		return nil, errors.Join(err, a.remove(s))
 	}
 	return s, nil
 }
 
-// fill writes a file full of zeros. Unless the writer waits for the segment, fill leaves the disk to others half of the
-// time.
+// fill writes a file full of zeros, and leaves the disk to others half of the time. Once the writer waits for the
+// segment, the rest is only allocated.
 func (a *allocator) fill(ctx context.Context, s *segment) error {
 	zeros := make([]byte, min(fillBytes, s.size))
 	for offset := int64(0); offset < s.size; offset += int64(len(zeros)) {
+		if a.flood || a.asking != nil || s.id == 1 { // Open waits for the first segment
+			return a.extend(s)
+		}
 		zeros = zeros[:min(int64(len(zeros)), s.size-offset)]
 		elapsed, err := a.monitor.do("filling of "+s.name, func() error {
 			if _, err := s.file.WriteAt(zeros, offset); err != nil {
@@ -388,7 +387,7 @@ func (a *allocator) fill(ctx context.Context, s *segment) error {
 }
 
 // extend makes a file as long as a segment without writing it.
-func (a *allocator) extend(_ context.Context, s *segment) error {
+func (a *allocator) extend(s *segment) error {
 	_, err := a.monitor.do("allocation of "+s.name, func() error {
 		if err := s.file.Truncate(s.size); err != nil {
 			return err
@@ -398,12 +397,8 @@ func (a *allocator) extend(_ context.Context, s *segment) error {
 	return err
 }
 
-// pause waits for d, or until the writer asks for the segment. It does not wait while the first segment is made,
-// because Open waits for that one.
+// pause waits for d, or until the writer asks for the segment.
 func (a *allocator) pause(ctx context.Context, d time.Duration) error {
-	if a.asking != nil || a.nextID == 1 {
-		return ctx.Err()
-	}
 	timer := a.journal.host.Clock.NewTimer(d)
 	defer timer.Stop()
 	select {

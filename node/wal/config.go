@@ -17,7 +17,7 @@ const (
 	// segmentBytesMax keeps an offset inside a segment within 32 bits, so that an index entry stays small.
 	segmentBytesMax = 1 << 31
 	// firstSegmentBytes is the size of a new journal's first segment. It is small because Open waits until it is
-	// filled with zeros; each following segment is four times larger, up to Config.SegmentBytes. On a full disk any
+	// allocated; each following segment is four times larger, up to Config.SegmentBytes. On a full disk any
 	// segment may be as small.
 	firstSegmentBytes = 4 << 20
 	// votedForBytesMax bounds HardState.VotedFor, which is repeated in the checkpoint of every segment.

@@ -1,62 +1,71 @@
 package wal
 
 import (
-	"strings"
-	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"chasqui/node/memdisk"
-	"chasqui/node/nodetest"
 )
 
-// TestSegmentsAreNotFilledInAFlood appends entries for many segments, without a pause or with hours between
-// them. Only in a flood are segments allocated without being filled with zeros, and a power cut does them no harm.
+// Only in a flood are segments allocated without being filled with zeros, and a power cut does them no harm.
 func TestSegmentsAreNotFilledInAFlood(t *testing.T) {
 	for _, c := range []struct {
-		fast  bool
+		pause time.Duration
 		bytes uint64
-	}{{true, 20 << 10}, {false, 20 << 10}, {false, 60 << 10}} {
-		flood := c.fast || c.bytes > floodFrameBytes
-		disk := memdisk.New()
-		host, _ := failingHost(t, disk)
-		if !c.fast {
-			host.Clock = &nodetest.HastyClock{Clock: host.Clock}
-		}
-		cfg := smallConfig()
-		cfg.SegmentBytes = 256 << 10
-		j, err := Open(host, testDir, cfg)
-		require.NoError(t, err)
-		var mu sync.Mutex
-		allocated, filled := 0, 0
+	}{{time.Millisecond, 20 << 10}, {time.Second, 20 << 10}, {time.Second, 60 << 10}} {
+		synctest.Test(t, func(t *testing.T) {
+			disk, cfg := memdisk.New(), smallConfig()
+			cfg.SegmentBytes = 256 << 10
+			j := openOn(t, disk, cfg)
+			var allocated, zeros atomic.Int64
+			disk.SetFault(func(op memdisk.Op) error {
+				switch {
+				case op.Kind == memdisk.OpTruncate:
+					allocated.Add(1)
+				case op.Kind == memdisk.OpWrite && op.Len == fillBytes:
+					zeros.Add(fillBytes)
+				}
+				return nil
+			})
+			entries := 3600 << 10 / c.bytes
+			for index := uint64(1); index <= entries; index++ {
+				require.NoError(t, j.Group(1).Append([]Entry{{Index: index, Data: make([]byte, c.bytes)}}))
+				time.Sleep(c.pause)
+			}
+			if c.pause < time.Second || c.bytes > floodFrameBytes {
+				require.Greater(t, allocated.Load(), int64(5))
+				require.Less(t, zeros.Load(), 4*cfg.SegmentBytes, "filled before the flood was recognised")
+			} else {
+				require.Zero(t, allocated.Load())
+				require.Greater(t, zeros.Load(), 10*cfg.SegmentBytes)
+			}
+			disk.SetFault(nil)
+			after := openOn(t, disk.CrashLosingEverythingUnsynced(), cfg)
+			require.Equal(t, entries, after.Group(1).LastIndex())
+		})
+	}
+}
+
+func TestTheWriterDoesNotWaitForZeros(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const fillTime = 10 * time.Millisecond
+		disk, began := memdisk.New(), time.Now()
 		disk.SetFault(func(op memdisk.Op) error {
-			mu.Lock()
-			defer mu.Unlock()
-			switch {
-			case op.Kind == memdisk.OpTruncate:
-				allocated++
-			case op.Kind == memdisk.OpWrite && op.Len == 256<<10 && strings.HasPrefix(op.Name, testDir):
-				filled++
+			if op.Kind == memdisk.OpWrite && op.Len == fillBytes {
+				time.Sleep(fillTime)
 			}
 			return nil
 		})
-		entries := 3600 << 10 / c.bytes
-		for index := uint64(1); index <= entries; index++ {
-			require.NoError(t, j.Group(1).Append([]Entry{{Index: index, Data: make([]byte, c.bytes)}}))
+		j := openOn(t, disk, DefaultConfig())
+		for index := range uint64(firstSegmentBytes>>20 + 1) {
+			require.NoError(t, j.Group(1).Append([]Entry{{Index: 1 + index, Data: make([]byte, 1<<20)}}))
 		}
-		mu.Lock()
-		if flood {
-			require.Greater(t, allocated, 5)
-			require.Less(t, filled, 4, "segments filled before the flood was recognised")
-		} else {
-			require.Zero(t, allocated)
-			require.Greater(t, filled, 10)
-		}
-		mu.Unlock()
-		disk.SetFault(nil)
-		after := openOn(t, disk.CrashLosingEverythingUnsynced(), cfg)
-		require.Equal(t, entries, after.Group(1).LastIndex())
-		require.NoError(t, j.Close())
-	}
+		require.LessOrEqual(t, time.Since(began), fillTime)
+		after := openOn(t, disk.CrashLosingEverythingUnsynced(), DefaultConfig())
+		require.Equal(t, j.Group(1).LastIndex(), after.Group(1).LastIndex())
+	})
 }
