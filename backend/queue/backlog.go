@@ -71,9 +71,9 @@ func (p *partition) isOvertaken() bool {
 }
 
 // needsLogSegment reports whether a partition needs the next segment of its log. Receives load the recent ones
-// themselves.
+// themselves. A topic has no consumer of its own, and would keep its copies until their retention ends.
 func (p *partition) needsLogSegment(ahead int, search bool) bool {
-	if p.lag() == 0 || p.canRefill() {
+	if p.lag() == 0 || p.canRefill() || p.ownsLog() && p.settings.BelongsToTopic {
 		return false
 	}
 	waiting := p.unread

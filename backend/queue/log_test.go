@@ -45,6 +45,22 @@ func TestReadersGetEverything(t *testing.T) {
 	})
 }
 
+func TestOnlySubscriptionsLoadTheLogOfATopic(t *testing.T) {
+	m, topic, subscription := NewState(), PartitionID{Queue: 1}, PartitionID{Queue: 2}
+	m.Level = feature.Migration
+	for _, id := range []PartitionID{topic, subscription} {
+		m.configure(id, Settings{Version: 1, Name: "~t", BelongsToTopic: true, RetentionMs: RetentionMsMax,
+			Log: LogSettings{Queue: 1, RetentionMs: RetentionMsMax}})
+	}
+	for range recentSegments + 2 {
+		send := Command{Kind: KindSend, Partition: topic, SettingsVersion: 1,
+			Sends: []Send{{Body: make([]byte, segmentBytesMax)}}}
+		require.Equal(t, OK, m.ApplyCommand(1000, &send).Code)
+	}
+	require.True(t, m.NeedsReload(subscription, 2, true))
+	require.False(t, m.NeedsReload(topic, 2, true))
+}
+
 func (l *logTest) configure(id uint64, startMs int64) {
 	settings := Settings{Version: 1, Name: fmt.Sprint(id), FIFO: l.fifo, RetentionMs: RetentionMsMax,
 		Log: LogSettings{Queue: 1, StartMs: startMs, RetentionMs: LogRetentionMsMax}}
