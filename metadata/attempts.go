@@ -55,12 +55,17 @@ func (c *Client) callGroup(ctx context.Context, group *leader.Group, method rpc.
 	late := ""            // the last host that timed out
 	var waiting time.Time // the first rejection because of the level
 	for search.Next(ctx) {
-		bound := c.attemptTimeout
+		bound := min(max(c.attemptTimeout, 3*time.Duration(c.slowest.Load())), attemptTimeout)
 		if search.Address == late { // the host may be slow rather than down
 			bound = min(bound*3/2, attemptTimeout)
 		}
+		began := c.host.Clock.Now()
 		answer, err := c.attempt(ctx, search.Address, method, body, bound)
-		if errors.Is(err, context.DeadlineExceeded) {
+		timedOut := errors.Is(err, context.DeadlineExceeded)
+		if err == nil || timedOut && search.Address == late {
+			c.slowest.Store(max(int64(c.host.Clock.Now().Sub(began)), c.slowest.Load()/8*7))
+		}
+		if timedOut {
 			late = search.Address
 		}
 		if err == nil {

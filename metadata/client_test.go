@@ -102,6 +102,18 @@ func TestASlowLeaderIsWaitedForTheSecondTime(t *testing.T) {
 	})
 }
 
+func TestAForwardingHostLearnsThatALeaderIsSlow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client := NewForwardingClient(nodetest.RealHost(t), slowLeader(2*forwardTimeout), At("a", "b", "c"))
+		for i := range 10 {
+			ctx, cancel := context.WithTimeout(t.Context(), attemptTimeout)
+			_, err := client.callGroup(ctx, client.group, MethodGetQueue, nil, false)
+			cancel()
+			require.Equal(t, i > 0, err == nil, "request %d: %v", i, err)
+		}
+	})
+}
+
 // answering is a metadata service of a level that always gives the same answer.
 type answering struct {
 	level int
