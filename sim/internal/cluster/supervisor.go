@@ -235,6 +235,9 @@ func (c *Cluster) exited(m *Member, end world.End) {
 		if !c.Hooks.Repairs(m) {
 			c.ReplaceDisk(m)
 		}
+	case end.Code == ExitError && badDisk && strings.Contains(end.Detail, knownName+" can be deleted"):
+		c.Tell([]*Member{m}, "operator", "the file "+knownName+" of "+m.Spec.Name+" is deleted")
+		c.remove(m, knownName)
 	case end.Code == ExitError && badDisk:
 		c.Files.restoreKeys(m, end.Detail)
 	case end.Code == ExitError && m.Blank() && m.Disk.LacksRoom() && strings.Contains(end.Detail, "needed to begin"):
