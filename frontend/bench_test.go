@@ -166,7 +166,16 @@ func benchmarkServer(b *testing.B, action, request string, result queue.Result, 
 
 // BenchmarkSignedSend measures a frontend alone with what most programs send: one message of 1 KiB in a signed request,
 // which it stores encrypted.
-func BenchmarkSignedSend(b *testing.B) {
+func BenchmarkSignedSend(b *testing.B) { benchmarkSend(b, signedSend(b)) }
+
+func benchmarkSend(b *testing.B, send func()) {
+	b.ReportAllocs()
+	for b.Loop() {
+		send()
+	}
+}
+
+func signedSend(b testing.TB) func() {
 	text := `{"QueueUrl":"http://localhost:9324/` + testAccount + `/q","MessageBody":"` + strings.Repeat("lazy dog", 128) +
 		`"}`
 	r, err := http.NewRequest(http.MethodPost, "http://localhost:9324/", strings.NewReader(text))
@@ -182,7 +191,7 @@ func BenchmarkSignedSend(b *testing.B) {
 		time.Now()); err != nil {
 		b.Fatal(err)
 	}
-	benchmarkSend(b, r, text)
+	return sender(b, r, text)
 }
 
 // BenchmarkWebhook does the same with a webhook.
@@ -195,10 +204,11 @@ func BenchmarkWebhook(b *testing.B) {
 	}
 	r.Header.Set("Content-Type", "application/json")
 	r.Header.Set("User-Agent", "MinIO (linux; amd64) minio-go/v7.0.82")
-	benchmarkSend(b, r, text)
+	benchmarkSend(b, sender(b, r, text))
 }
 
-func benchmarkSend(b *testing.B, r *http.Request, text string) {
+// sender returns a function that lets a frontend answer a request.
+func sender(b testing.TB, r *http.Request, text string) func() {
 	w := newWorld(b)
 	record := &catalog.Queue{ID: 1, Account: testAccount, Name: "q", Version: 1, Slots: []uint16{0},
 		Attributes: catalog.DefaultAttributes(false)}
@@ -207,9 +217,9 @@ func benchmarkSend(b *testing.B, r *http.Request, text string) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	defer s.Close()
+	b.Cleanup(func() { s.Close() })
 	keys := encryption.NewDataKeys(w.Host, w, w.Keyring, nil)
-	defer keys.Close()
+	b.Cleanup(keys.Close)
 	s.EnableEncryption(keys)
 	s.EnableAuth(&frontendtest.Identities{Keys: map[string]*auth.Key{"ROOT": auth.NewKey("ROOT", "secret", testAccount,
 		"")}})
@@ -224,13 +234,12 @@ func benchmarkSend(b *testing.B, r *http.Request, text string) {
 	content, unread, address := new(body), []byte(text), r.URL
 	r.Body = content
 	writer := &discard{header: make(http.Header)}
-	b.ReportAllocs()
-	for b.Loop() {
+	return func() {
 		content.Reset(unread)
 		r.URL = address // which the server hides from its logs
 		s.ServeHTTP(writer, r)
-	}
-	if writer.status != http.StatusOK {
-		b.Fatal("the request was refused with status ", writer.status)
+		if writer.status != http.StatusOK {
+			b.Fatal("the request was refused with status ", writer.status)
+		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -16,6 +17,12 @@ const (
 	benchBacklog = 100_000
 	benchBody    = 1024
 )
+
+func TestBatchesKeepTheirBudgetsOfAllocations(t *testing.T) {
+	bench := newBench(t, false)
+	assert.LessOrEqual(t, testing.AllocsPerRun(1000, func() { bench.send(true) }), 22.0, "send")
+	assert.LessOrEqual(t, testing.AllocsPerRun(1000, func() { bench.receiveDelete(true) }), 27.0, "receive and delete")
+}
 
 func BenchmarkSend(b *testing.B) {
 	for _, fifo := range []bool{false, true} {
@@ -139,7 +146,7 @@ func BenchmarkSnapshotRestore(b *testing.B) {
 }
 
 type bench struct {
-	b       *testing.B
+	b       testing.TB
 	machine *State
 	fifo    bool
 	groups  int // of a standard queue, 0 for none
@@ -149,7 +156,7 @@ type bench struct {
 	body    []byte
 }
 
-func newBench(b *testing.B, fifo bool) *bench {
+func newBench(b testing.TB, fifo bool) *bench {
 	s := &bench{b: b, machine: NewState(), fifo: fifo, nowMs: 1, body: make([]byte, benchBody)}
 	s.machine.ApplyCommand(1, configure(PartitionID{Queue: 1}, fifo))
 	for range benchBacklog / BatchMax {
@@ -173,9 +180,14 @@ func (s *bench) apply(c *Command, decode bool) *Result {
 	if !decode {
 		return s.machine.ApplyCommand(s.nowMs, c)
 	}
-	s.b.StopTimer()
+	timed, ok := s.b.(*testing.B)
+	if ok {
+		timed.StopTimer()
+	}
 	operations := [][]byte{c.Encode()}
-	s.b.StartTimer()
+	if ok {
+		timed.StartTimer()
+	}
 	return s.machine.Apply(s.nowMs, operations)[0].(*Result)
 }
 

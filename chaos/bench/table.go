@@ -143,7 +143,7 @@ func show(column int, value float64) string {
 		return digits(value*1e6) + " µs"
 	case isTime:
 		return digits(value*1000) + " ms"
-	case value < 1000:
+	case value < 999.5:
 		return digits(value)
 	}
 	text := digits(value)
