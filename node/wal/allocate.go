@@ -20,8 +20,8 @@ const (
 	floodInterval = 2 * time.Second
 	// floodFrameBytes is the average size of frames from which slower writes count as a flood too.
 	floodFrameBytes = 32 << 10
-	// fillPauseMax bounds the pause between two such writes.
-	fillPauseMax = 20 * time.Millisecond
+	// fillPauseMax bounds the pause between two writes of zeros, and fillTimeMax the time for all of a segment.
+	fillPauseMax, fillTimeMax = 20 * time.Millisecond, 5 * time.Second
 	// diskFullRetry is the time between two looks at a full disk when no caller asks for room.
 	diskFullRetry = time.Second
 )
@@ -361,12 +361,15 @@ func (a *allocator) create(ctx context.Context, size, keep int64) (*segment, err
 	return s, nil
 }
 
-// fill writes a file full of zeros, and leaves the disk to others half of the time. Once the writer waits for the
-// segment, the rest is only allocated.
+// fill writes a file full of zeros, and leaves the disk to others half of the time. The rest is only allocated once
+// the writer waits for the segment, or the disk is slow. So is all of it on a disk that is short of room, because no
+// freed segment is removed meanwhile.
 func (a *allocator) fill(ctx context.Context, s *segment) error {
 	zeros := make([]byte, min(fillBytes, s.size))
+	j, began := a.journal, a.journal.host.Clock.Now()
 	for offset := int64(0); offset < s.size; offset += int64(len(zeros)) {
-		if a.flood || a.asking != nil || s.id == 1 { // Open waits for the first segment
+		awaited := a.asking != nil || s.id == 1 // Open waits for the first segment
+		if a.flood || awaited || j.diskFull.Load() || j.keepFree.Load() > 0 || node.Since(j.host.Clock, began) > fillTimeMax {
 			return a.extend(s)
 		}
 		zeros = zeros[:min(int64(len(zeros)), s.size-offset)]

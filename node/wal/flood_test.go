@@ -69,3 +69,20 @@ func TestTheWriterDoesNotWaitForZeros(t *testing.T) {
 		require.Equal(t, j.Group(1).LastIndex(), after.Group(1).LastIndex())
 	})
 }
+
+func TestASlowDiskGetsFewZeros(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := memdisk.New()
+		var seconds atomic.Int64
+		disk.SetFault(func(op memdisk.Op) error {
+			if op.Kind == memdisk.OpWrite && op.Len == fillBytes {
+				seconds.Add(1)
+				time.Sleep(time.Second)
+			}
+			return nil
+		})
+		openOn(t, disk, DefaultConfig())
+		time.Sleep(time.Hour)
+		require.EqualValues(t, fillTimeMax.Seconds(), seconds.Load())
+	})
+}
