@@ -36,7 +36,7 @@ const (
 	// waitingMax is how many bytes of segments may wait to be stored.
 	waitingMax = 256 << 20
 	// storeWaitMax is how long a log entry waits for segments to be stored, and storePoll the time between two looks.
-	storeWaitMax, storePoll = 200 * time.Millisecond, 2 * time.Millisecond
+	storeWaitMax, storePoll = 500 * time.Millisecond, 2 * time.Millisecond
 	// sweepInterval is how often the space of old segments is freed.
 	sweepInterval = 10 * time.Second
 )
@@ -87,6 +87,7 @@ func (s *Slot) storeClosed(ctx context.Context) {
 					return
 				}
 			}
+			s.storeStalled.Store(false)
 			s.mu.Lock()
 			for i := range batch {
 				s.storingBytes.Add(-int64(batch[i].Size))
@@ -121,14 +122,18 @@ func (s *Slot) checkWriteBacklog() error {
 }
 
 // awaitStore lets the disk catch up while the host is far above its limit. A host that replays its log cannot refuse
-// entries, and closes segments faster than it stores them. On a full disk it goes on, because only deletes make room.
+// entries, and closes segments faster than it stores them. If the disk stores nothing, entries go on, because only
+// deletes can then free memory.
 func (s *Slot) awaitStore() {
+	storing := s.storingBytes.Load()
 	for range storeWaitMax / storePoll {
-		if s.closedBytes.Load()+s.storingBytes.Load() <= storedBytes || !s.limits.Budget.Overdrawn(budget.Reload) ||
-			s.replicas.Space().State == replication.SpaceFull || node.Wait(s.tasks.Context(), s.host.Clock, storePoll) != nil {
+		now := s.storingBytes.Load()
+		if s.closedBytes.Load()+now <= storedBytes || now != storing || !s.limits.Budget.Overdrawn(budget.Reload) ||
+			s.storeStalled.Load() || node.Wait(s.tasks.Context(), s.host.Clock, storePoll) != nil {
 			return
 		}
 	}
+	s.storeStalled.Store(true)
 }
 
 // HasWriteBacklog reports whether enough segments wait for the disk, so that others should come later.

@@ -45,7 +45,7 @@ func (r *Replica) housekeeping(ctx context.Context) {
 			r.freeDiskSpace()
 		}
 		var failed error
-		if r.snapshotDue() {
+		if r.snapshotDue() || r.stateHasShrunk() && r.snapshotFits() {
 			if err := r.Snapshot(); err != nil && ctx.Err() == nil && !r.snapshots.abandoned() {
 				log := r.groups.host.Log.Error
 				if errors.Is(err, node.ErrDiskFull) { // the disk has just filled up, and the next try uses the reserve
@@ -73,7 +73,7 @@ func (r *Replica) endSlowStart() {
 }
 
 // snapshotDue reports whether the log behind the newest snapshot has outgrown its bounds, or holds old segments of the
-// journal that all groups of this host share, or whether the state has become much smaller.
+// journal that all groups of this host share.
 func (r *Replica) snapshotDue() bool {
 	newest, changed := r.snapshots.NewestIndex(), r.fsm.lastApplied.Load()
 	if changed <= newest {
@@ -85,12 +85,15 @@ func (r *Replica) snapshotDue() bool {
 	if r.group.BytesFrom(newest+1) >= r.logBytesMax() {
 		return true
 	}
-	// After a restart all groups hold their snapshots in memory at once, even if they were large at different times.
-	if size := r.snapshots.NewestSize(); size > r.cfg.SnapshotBytes/16 && size > 4*r.stateBytes() {
-		return true
-	}
 	return slices.Contains(r.groups.journal.PinningGroups(), r.cfg.number()) || r.lowOnSpace() && r.snapshotFreesSpace() &&
 		r.snapshotFits()
+}
+
+// stateHasShrunk reports whether the newest snapshot is large, and much larger than the state. After a restart all
+// groups hold their snapshots in memory at once, even if they were large at different times.
+func (r *Replica) stateHasShrunk() bool {
+	size := r.snapshots.NewestSize()
+	return size > r.cfg.SnapshotBytes/16 && r.fsm.lastApplied.Load() > r.snapshots.NewestIndex() && size > 4*r.stateBytes()
 }
 
 // logBytesMax returns how much log may follow the newest snapshot. A small state is written sooner, because that costs

@@ -64,7 +64,7 @@ func TestAStateThatHasShrunkGetsANewSnapshot(t *testing.T) {
 		require.NoError(t, h.replica.Snapshot())
 		_, err = h.propose("small")
 		require.NoError(t, err)
-		require.False(t, h.replica.snapshotDue())
+		require.False(t, h.replica.stateHasShrunk())
 		before := h.replica.Status().SnapshotIndex
 		bytes.Store(1 << 10)
 		eventually(t, "a new snapshot", func() bool { return h.replica.Status().SnapshotIndex > before })
