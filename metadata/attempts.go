@@ -55,7 +55,7 @@ func (c *Client) callGroup(ctx context.Context, group *leader.Group, method rpc.
 	late := ""            // the last host that timed out
 	var waiting time.Time // the first rejection because of the level
 	for search.Next(ctx) {
-		bound := min(max(c.attemptTimeout, 3*time.Duration(c.slowest.Load())), attemptTimeout)
+		bound := min(max(c.attemptTimeout, 3*time.Duration(group.Slowest.Load())), attemptTimeout)
 		if search.Address == late { // the host may be slow rather than down
 			bound = min(bound*3/2, attemptTimeout)
 		}
@@ -63,7 +63,7 @@ func (c *Client) callGroup(ctx context.Context, group *leader.Group, method rpc.
 		answer, err := c.attempt(ctx, search.Address, method, body, bound)
 		timedOut := errors.Is(err, context.DeadlineExceeded)
 		if err == nil || timedOut && search.Address == late {
-			c.slowest.Store(max(int64(c.host.Clock.Now().Sub(began)), c.slowest.Load()/8*7))
+			group.Slowest.Store(max(int64(c.host.Clock.Now().Sub(began)), group.Slowest.Load()/8*7))
 		}
 		if timedOut {
 			late = search.Address

@@ -33,7 +33,6 @@ type Client struct {
 	routes  atomic.Pointer[routes] // nil if the catalog is not sharded, or no ring is known yet
 
 	attemptTimeout time.Duration // bounds one attempt while leaders answer fast
-	slowest        atomic.Int64  // the time of the slowest recent answer
 }
 
 // Hosts returns the addresses of the metadata hosts, at least one. They may change while a process runs. It may be
