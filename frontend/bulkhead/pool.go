@@ -25,6 +25,7 @@ var ErrFull = errors.New("too many requests wait for the same part of the system
 type Pool struct {
 	clock   node.Clock
 	timeout time.Duration
+	inOrder bool // lastCancel does not count
 
 	mu       sync.Mutex // guards the fields below
 	capacity int
@@ -133,7 +134,7 @@ func (p *Pool) wakeWaiters() {
 	if len(p.waiting) == 0 {
 		return
 	}
-	hurry := !p.lastCancel.IsZero() && p.clock.Now().Sub(p.lastCancel) < lifoPeriod
+	hurry := !p.inOrder && !p.lastCancel.IsZero() && p.clock.Now().Sub(p.lastCancel) < lifoPeriod
 	for len(p.waiting) > 0 && p.taken < p.capacity {
 		next := 0
 		if hurry {

@@ -39,6 +39,7 @@ type Turnstile struct {
 // NewTurnstile returns a Turnstile. Its caller must limit the memory of the requests that wait.
 func NewTurnstile(clock node.Clock) *Turnstile {
 	t := &Turnstile{bytes: newTurnPool(clock, turnBytes*cores), senders: map[string]*lane{}}
+	t.bytes.inOrder = true // or a sender with a flood would always be the last comer
 	t.turn.Store(int64(turnMax))
 	return t
 }

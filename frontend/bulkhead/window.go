@@ -58,7 +58,9 @@ func newSlotPool(clock node.Clock, capacity int) *Pool {
 }
 
 func newWindow(clock node.Clock) *window {
-	return &window{bytes: newSlotPool(clock, slotBytes), lanes: map[queue.PartitionID]*lane{}}
+	w := &window{bytes: newSlotPool(clock, slotBytes), lanes: map[queue.PartitionID]*lane{}}
+	w.bytes.inOrder = true // or a busy partition would always be the last comer
+	return w
 }
 
 // enterWindow waits until there is room for a command, or for its answer. The caller must call leave, also after an
