@@ -87,7 +87,7 @@ func (s *Server) replicate(call *rpc.Call, target *slot.Slot, request *backend.E
 	if !ok {
 		return
 	}
-	target.Replica().Submit(replication.Operation{Data: request.Command, Deadline: call.Deadline(),
+	target.Replica().Submit(replication.Operation{Data: request.Command, Deadline: call.Deadline(), MayOvertake: true,
 		Done: func(applied any, err error) {
 			arrival.Done()
 			s.logCommand(target, request, began, err)

@@ -21,6 +21,8 @@ type Operation struct {
 	Deadline time.Time
 	// Done is called exactly once, with the result of Apply or an error of this package. It must not block.
 	Done func(result any, err error)
+	// MayOvertake lets a small operation be proposed before larger ones that were submitted earlier.
+	MayOvertake bool
 
 	barrier bool // a read barrier, without Data: see ReadBarrier
 }
@@ -101,7 +103,7 @@ func (r *Replica) submitAndWait(ctx context.Context, op Operation) (any, error) 
 const enqueueTimeout = 3 * time.Second
 
 // batcher collects operations into log entries. While an entry is in flight, the next batch fills up. Operations are
-// proposed in the order in which they were added, and each one is completed exactly once.
+// proposed in the order in which they were added, unless they may overtake. Each one is completed exactly once.
 //
 // One large entry in flight measured better than several smaller ones, because the cost of an entry hardly depends on
 // its size. For the same reason the batcher lingers after an entry has completed, until as many callers as before have
@@ -123,6 +125,7 @@ type batcher struct {
 	inFlight int           // entries that are proposed and not completed
 	took     time.Duration // how long the last entry took
 	expect   int           // operations expected for the next batch
+	overtook bool          // small operations came first in the last batch
 }
 
 const (
@@ -130,6 +133,8 @@ const (
 	entriesInFlightMax = 8
 	// entriesPerRoundTrip is how many entries start within a round trip at most.
 	entriesPerRoundTrip = 4
+	// An operation is small if smallPerBatch of its size fit into a batch.
+	smallPerBatch = 16
 )
 
 func newBatcher(r *Replica) *batcher { return &batcher{replica: r, wake: make(chan struct{}, 1)} }
@@ -306,6 +311,18 @@ func (b *batcher) nextBatch() []Operation {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	cfg := &b.replica.cfg
+	// Small operations would wait for many entries of a flood. Every other batch is in order, so that none starves.
+	if b.overtook = !b.overtook && b.bytes > cfg.BatchBytesMax; b.overtook {
+		var small, others []Operation
+		for _, op := range b.pending {
+			if op.MayOvertake && len(op.Data) <= cfg.BatchBytesMax/smallPerBatch {
+				small = append(small, op)
+			} else {
+				others = append(others, op)
+			}
+		}
+		b.pending, b.overtook = append(small, others...), len(small) > 0
+	}
 	bytes, n := 0, 0
 	for n < len(b.pending) && n < cfg.BatchOperationsMax {
 		size := len(b.pending[n].Data) + operationOverhead

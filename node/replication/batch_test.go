@@ -70,3 +70,19 @@ func TestABatchKeepsItsBounds(t *testing.T) {
 	_, bytes := b.pendingSize()
 	require.Zero(t, bytes)
 }
+
+func TestSmallOperationsOvertakeAFloodAndDoNotStarveIt(t *testing.T) {
+	b := newBatcher(&Replica{cfg: DefaultConfig()})
+	large := b.replica.cfg.BatchBytesMax
+	for _, bytes := range []int{large, large + 1, 2, large + 2} {
+		require.NoError(t, b.add(Operation{Data: make([]byte, bytes), MayOvertake: bytes != 2}))
+	}
+	for _, want := range [][]int{{1}, {large}, {1, 1}, {large + 1}, {1, 1, 2}, {large + 2}} {
+		require.NoError(t, b.add(Operation{Data: []byte{0}, MayOvertake: true}))
+		var sizes []int
+		for _, op := range b.nextBatch() {
+			sizes = append(sizes, len(op.Data))
+		}
+		require.Equal(t, want, sizes)
+	}
+}
