@@ -462,20 +462,20 @@ func (m *allRoles) start(ctx context.Context) error {
 
 // found takes part in founding the cluster until that is done. The first host provides the keyring for all.
 func (m *allRoles) found(ctx context.Context) error {
-	if m.place == 0 {
-		if _, err := encryption.Load(m.process.host.Disk, keyringFile); errors.Is(err, fs.ErrNotExist) {
-			if err := m.firstKeyring(); err != nil {
-				return err
-			}
-		} else if err != nil {
+	if m.place == 0 && m.Keyring != "" { // a wrong --keyring fails at once
+		if err := m.firstKeyring(); err != nil {
 			return err
 		}
 	}
+	m.founding.MakeShared = m.firstKeyring
 	return m.founding.Run(ctx)
 }
 
-// firstKeyring stores the keyring of the cluster, which is a new one if none was given.
+// firstKeyring stores the keyring of the cluster, unless the host has it. It is a new one if none was given.
 func (m *allRoles) firstKeyring() error {
+	if _, err := encryption.Load(m.process.host.Disk, keyringFile); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
 	if m.Keyring == "" {
 		_, err := datadir.MakeKeyring(m.process.host, keyringFile)
 		return err

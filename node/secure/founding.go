@@ -54,6 +54,10 @@ const confirmedMessage = "confirmed the keys of the founders"
 // Founding is one host's state in the bootstrap of a cluster. After the bootstrap it keeps responding to founders that
 // are late. All methods except Run may be called concurrently.
 type Founding struct {
+	// MakeShared, if not nil, makes the shared file unless it exists. The first host calls it only once it knows that
+	// the cluster is new. A host that has lost its disk would otherwise keep another file than the cluster has.
+	MakeShared func() error
+
 	network *Network
 	hosts   []Pin // in the same order everywhere; only this host has a fingerprint
 	self    int
@@ -351,6 +355,10 @@ func (f *Founding) confirm(accounts []*foundingStatus) error {
 		}
 		if err := identity.WriteFile(disk, f.shared, first.Shared); err != nil {
 			return fmt.Errorf("write the file %s of the first host: %w", f.shared, err)
+		}
+	} else if f.MakeShared != nil {
+		if err := f.MakeShared(); err != nil {
+			return err
 		}
 	}
 	if err := identity.WriteFile(disk, foundingName, FormatPins(keys)); err != nil {

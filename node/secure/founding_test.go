@@ -172,14 +172,9 @@ func (f *founders) start(i int, secret string, crashAt int) error {
 		cancel()
 		return err
 	}
-	if i == 0 {
-		if err := identity.WriteFile(host.Disk, sharedName, []byte("ring")); err != nil {
-			cancel()
-			return err
-		}
-	}
 	founding, err := network.Found(f.pins, i, []byte(secret), sharedName)
 	require.NoError(f.t, err)
+	founding.MakeShared = func() error { return identity.WriteFile(host.Disk, sharedName, []byte("ring")) }
 	listener, err := network.Listen(f.pins[i].Address)
 	require.NoError(f.t, err)
 	h := &founder{network: network, founding: founding, ended: make(chan error, 1)}
@@ -367,6 +362,23 @@ func TestAHostThatHasForgottenTheFoundingIsRefused(t *testing.T) {
 		require.NoError(t, f.start(2, "secret", 0))
 		time.Sleep(manyRounds())
 		require.ErrorIs(t, <-f.hosts[2].ended, ErrDataLost)
+	})
+}
+
+func TestTheFirstHostMakesNoOtherSharedFileOnANewDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFounders(t)
+		for i := range f.hosts {
+			require.NoError(t, f.start(i, "secret", 0))
+		}
+		f.requireFounded()
+		f.stop(0)
+		f.disks[0] = memdisk.New()
+		require.NoError(t, f.start(0, "secret", 0))
+		time.Sleep(manyRounds())
+		names, err := f.disks[0].List(".")
+		require.NoError(t, err)
+		require.NotContains(t, names, sharedName)
 	})
 }
 
