@@ -273,12 +273,33 @@ func (s *Server) readBody(c *caller, r *http.Request) ([]byte, error) {
 		return nil, errBodyTooSlow
 	case err != nil && !errors.Is(err, io.EOF), have < int(r.ContentLength):
 		return nil, errBodyUnreadable
-	case s.turnstile.Pass(r.Context(), have, func() string { return c.address() + " " + c.claimedKeyID }) != nil:
-		return nil, errOverloaded
-	case len(pieces) == 1:
-		return pieces[0], nil
+	case len(pieces) != 1:
+		pieces = [][]byte{slices.Concat(pieces...)}
 	}
-	return slices.Concat(pieces...), nil
+	body := pieces[0]
+	names := func() (string, string) { return c.address() + " " + c.claimedKeyID, r.URL.Path + guessQueue(body) }
+	if s.turnstile.Pass(r.Context(), have, names) != nil {
+		return nil, errOverloaded
+	}
+	return body, nil
+}
+
+// guessedBytesMax is more than the URL of a queue has.
+const guessedBytesMax = 512
+
+// guessQueue returns text that tells queues and topics apart, without parsing the body. A wrong guess only changes the
+// order among the requests of one sender.
+func guessQueue(body []byte) string {
+	for _, name := range []string{`"QueueUrl"`, "QueueUrl=", "TopicArn="} {
+		if _, rest, ok := bytes.Cut(body, []byte(name)); ok {
+			rest = rest[:min(len(rest), guessedBytesMax)]
+			if end := bytes.IndexAny(rest, ",&}"); end >= 0 {
+				rest = rest[:end]
+			}
+			return string(rest)
+		}
+	}
+	return ""
 }
 
 // panicError is a panic that was caught. It is a bug in chasqui, but must not end the frontend.

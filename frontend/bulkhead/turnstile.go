@@ -26,35 +26,45 @@ var cores = max(2, runtime.GOMAXPROCS(0))
 // Turnstile lets large requests take turns. To verify and encrypt a MiB takes some 10 ms of processor time. Behind
 // hundreds of such requests, small requests and raft's heartbeats would wait for seconds.
 //
-// A request first waits behind those of its own sender. So it finds only a few requests of each other sender before it.
+// A request first waits behind those of its sender for the same queue. So it finds only a few requests for each other
+// queue of the sender before it, and then only a few of each other sender.
 type Turnstile struct {
 	bytes *Pool
 	// turn is the longest turn. It falls at once with a fast request, and at most doubles with a slow one.
 	turn atomic.Int64
 
-	mu      sync.Mutex // guards senders, and the calls of each
-	senders map[string]*lane
+	mu    sync.Mutex // guards lanes, and the calls of each
+	lanes map[laneName]*lane
+}
+
+type laneName struct {
+	sender, queue string
+	allQueues     bool
 }
 
 // NewTurnstile returns a Turnstile. Its caller must limit the memory of the requests that wait.
 func NewTurnstile(clock node.Clock) *Turnstile {
-	t := &Turnstile{bytes: newTurnPool(clock, turnBytes*cores), senders: map[string]*lane{}}
-	t.bytes.inOrder = true // or a sender with a flood would always be the last comer
+	t := &Turnstile{bytes: newTurnPool(clock, turnBytes*cores, true), lanes: map[laneName]*lane{}}
 	t.turn.Store(int64(turnMax))
 	return t
 }
 
-func newTurnPool(clock node.Clock, capacity int) *Pool {
-	return &Pool{clock: clock, timeout: turnWaitMax, capacity: capacity, waitingMax: math.MaxInt}
+// newTurnPool returns a pool. A shared pool serves in order, because a flood would always be the last comer.
+func newTurnPool(clock node.Clock, capacity int, shared bool) *Pool {
+	return &Pool{clock: clock, timeout: turnWaitMax, capacity: capacity, waitingMax: math.MaxInt, inOrder: shared}
 }
 
-// Pass waits for the turn of a request, which lasts until ctx ends. It calls sender only for a large request. The error
+// Pass waits for the turn of a request, which lasts until ctx ends. It calls names only for a large request. The error
 // is ErrFull, or that of ctx.
-func (t *Turnstile) Pass(ctx context.Context, bytes int, sender func() string) error {
+func (t *Turnstile) Pass(ctx context.Context, bytes int, names func() (sender, queue string)) error {
 	if bytes <= smallCallBytes {
 		return nil
 	}
-	if err := t.wait(ctx, bytes, sender()); err != nil {
+	sender, queue := names()
+	waiting, cancel := context.WithTimeoutCause(ctx, turnWaitMax, ErrFull)
+	defer cancel()
+	err := t.wait(waiting, bytes, laneName{sender: sender, queue: queue}, laneName{sender: sender, allQueues: true})
+	if err != nil {
 		return err
 	}
 	began := t.bytes.clock.Now()
@@ -70,13 +80,18 @@ func (t *Turnstile) Pass(ctx context.Context, bytes int, sender func() string) e
 	return nil
 }
 
-// wait takes bytes of the pool.
-func (t *Turnstile) wait(ctx context.Context, bytes int, sender string) error {
+// wait passes through the lanes, and takes bytes of the pool.
+func (t *Turnstile) wait(ctx context.Context, bytes int, lanes ...laneName) error {
+	wanted := func() int { return bytes }
+	if len(lanes) == 0 {
+		_, err := t.bytes.acquire(ctx, wanted)
+		return err
+	}
 	t.mu.Lock()
-	own := t.senders[sender]
+	own := t.lanes[lanes[0]]
 	if own == nil {
-		own = &lane{bytes: newTurnPool(t.bytes.clock, turnBytes)}
-		t.senders[sender] = own
+		own = &lane{bytes: newTurnPool(t.bytes.clock, turnBytes, lanes[0].allQueues)}
+		t.lanes[lanes[0]] = own
 	}
 	own.calls++
 	t.mu.Unlock()
@@ -84,16 +99,12 @@ func (t *Turnstile) wait(ctx context.Context, bytes int, sender string) error {
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		if own.calls--; own.calls == 0 {
-			delete(t.senders, sender)
+			delete(t.lanes, lanes[0])
 		}
 	}()
-	ctx, cancel := context.WithTimeoutCause(ctx, turnWaitMax, ErrFull)
-	defer cancel()
-	wanted := func() int { return bytes }
 	if _, err := own.bytes.acquire(ctx, wanted); err != nil {
 		return err
 	}
 	defer own.bytes.release(bytes)
-	_, err := t.bytes.acquire(ctx, wanted)
-	return err
+	return t.wait(ctx, bytes, lanes[1:]...)
 }

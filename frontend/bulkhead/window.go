@@ -38,7 +38,7 @@ type window struct {
 	silent  bool
 }
 
-// lane is the part of a window for one partition, or of a Turnstile for one sender.
+// lane is the part of a window for one partition, or a part of a Turnstile.
 type lane struct {
 	bytes       *Pool
 	calls       int

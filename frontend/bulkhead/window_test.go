@@ -63,43 +63,47 @@ func TestLargeCallsOfAQueueDoNotHoldUpAnotherQueue(t *testing.T) {
 	}
 }
 
+func unnamed() (sender, queue string) { return "", "" }
+
 func TestLargeRequestsTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		turnstile, began := NewTurnstile(nodetest.RealHost(t).Clock), time.Now()
 		first, end := context.WithTimeout(t.Context(), time.Millisecond)
 		defer end()
-		require.NoError(t, turnstile.Pass(first, turnstile.bytes.capacity, t.Name))
-		require.NoError(t, turnstile.Pass(t.Context(), smallCallBytes, t.Name))
+		require.NoError(t, turnstile.Pass(first, turnstile.bytes.capacity, unnamed))
+		require.NoError(t, turnstile.Pass(t.Context(), smallCallBytes, unnamed))
 		require.Zero(t, time.Since(began), "a small request does not wait")
-		require.NoError(t, turnstile.Pass(t.Context(), turnstile.bytes.capacity, t.Name))
+		require.NoError(t, turnstile.Pass(t.Context(), turnstile.bytes.capacity, unnamed))
 		require.Equal(t, time.Millisecond, time.Since(began))
 		for range 10 {
-			require.NoError(t, turnstile.Pass(t.Context(), turnstile.bytes.capacity, t.Name))
+			require.NoError(t, turnstile.Pass(t.Context(), turnstile.bytes.capacity, unnamed))
 		}
 		require.Less(t, time.Since(began), turnMax+10*turnMin, "requests that hang lose their turns")
 	})
 }
 
-func TestASenderDoesNotWaitBehindTheFloodOfAnother(t *testing.T) {
+func TestOtherSendersAndQueuesDoNotWaitBehindAFlood(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		turnstile, began := NewTurnstile(nodetest.RealHost(t).Clock), time.Now()
-		request := func(sender string) error {
+		request := func(sender, queue string) error {
 			ctx, end := context.WithCancel(t.Context())
 			defer end()
 			defer time.Sleep(10 * time.Millisecond)
-			return turnstile.Pass(ctx, turnBytes, func() string { return sender })
+			return turnstile.Pass(ctx, turnBytes, func() (string, string) { return sender, queue })
 		}
 		flood := make(chan error, 100*cores)
 		for range cap(flood) {
-			go func() { flood <- request("noisy") }()
+			go func() { flood <- request("noisy", "flood") }()
 		}
 		synctest.Wait()
-		require.NoError(t, request("quiet"))
+		require.NoError(t, request("quiet", "flood"))
 		require.Equal(t, 20*time.Millisecond, time.Since(began))
+		require.NoError(t, request("noisy", "small"))
+		require.LessOrEqual(t, time.Since(began), 50*time.Millisecond)
 		for range cap(flood) {
 			require.NoError(t, <-flood)
 		}
-		require.Empty(t, turnstile.senders)
+		require.Empty(t, turnstile.lanes)
 	})
 }
 
