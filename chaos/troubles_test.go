@@ -27,20 +27,21 @@ import (
 var troubles = []struct {
 	name   string
 	says   string
+	detail string // of "chasqui status", below its headline
 	within time.Duration
 	// begin makes the trouble, and ends it with its result.
 	begin func(t *testing.T, c *procs.Cluster, consumers map[string]*consumer) (end func())
 	stays bool // what was lost is told for a day
 }{
-	{"two of three backend hosts are frozen", "No queue works", 10 * time.Second, freeze("backend-1", "backend-2"),
-		false},
-	{"a consumer fails at every message", "orders: every message has failed", 10 * time.Second, consumes("orders", fails),
-		false},
-	{"a consumer stops", "billing: its consumer stopped", 35 * time.Second, consumes("billing", stops), false},
-	{"unread messages reach their retention",
-		"forgotten: 1 message waits, and the oldest expires in ", 55 * time.Second, forget,
-		false},
-	{"an HTTP subscriber answers 500", "Subscribers did not get messages", 10 * time.Second, refuse, true},
+	{"two of three backend hosts are frozen", "No queue works", "",
+		10 * time.Second, freeze("backend-1", "backend-2"), false},
+	{"a consumer fails at every message", "orders is failing", "every message has failed",
+		10 * time.Second, consumes("orders", fails), false},
+	{"a consumer stops", "billing is without consumers", "its consumer stopped",
+		35 * time.Second, consumes("billing", stops), false},
+	{"unread messages reach their retention", "forgotten is about to lose messages",
+		"1 message waits, and the oldest expires in ", 55 * time.Second, forget, false},
+	{"an HTTP subscriber answers 500", "Subscribers did not get messages", "", 10 * time.Second, refuse, true},
 }
 
 // refuse has a topic give two messages to an HTTP server that refuses them.
@@ -143,7 +144,9 @@ func TestTheWorstIsSaidFirst(t *testing.T) {
 				return strings.HasPrefix(said, trouble.says)
 			}
 			require.Eventually(t, says, 3*trouble.within, 100*time.Millisecond)
-			require.Contains(t, "\n"+command(t, c, "status"), "\n"+trouble.says)
+			status := command(t, c, "status")
+			require.Contains(t, "\n"+status, "\n"+trouble.says)
+			require.Contains(t, status, trouble.detail)
 			end()
 			eventually(t, "all is well afterwards", func() bool { return trouble.stays || allIsWell() })
 		})
