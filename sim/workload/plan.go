@@ -36,6 +36,8 @@ type Plan struct {
 type Queue struct {
 	// Name ends in ".fifo" if it is a FIFO queue.
 	Name string `json:"name"`
+	// LateMs is how long its clients wait before they create it.
+	LateMs int `json:"lateMs,omitempty"`
 	// VisibilitySeconds is the visibility timeout, 1 to 43200.
 	VisibilitySeconds int `json:"visibilitySeconds"`
 	// DelaySeconds is the delay of messages that do not have their own, 0 to 900.
@@ -140,6 +142,8 @@ type Producer struct {
 	Queue string `json:"queue"`
 	// Rate is the mean number of requests per second while the cluster keeps up, above 0. Gaps are exponential.
 	Rate float64 `json:"rate"`
+	// Even makes all gaps but the first equal, so that the rates of short periods can be compared.
+	Even bool `json:"even,omitempty"`
 	// BatchMax bounds the messages of one request, 1 to 10; each request draws from 1 on. 1 never uses batches.
 	BatchMax int `json:"batchMax"`
 	// BodyBytesMin and BodyBytesMax bound the size of bodies, 20 to 1,048,576.

@@ -34,8 +34,12 @@ func (p *producer) run(t *thread) {
 	if !t.createQueue() {
 		return
 	}
-	for {
-		t.env.Sleep(t.exponential(time.Duration(float64(time.Second) / p.Rate)))
+	for first := true; ; first = false {
+		gap := time.Duration(float64(time.Second) / p.Rate)
+		if first || !p.Even {
+			gap = t.exponential(gap)
+		}
+		t.env.Sleep(gap)
 		if !t.working() {
 			return
 		}

@@ -128,6 +128,9 @@ func (t *thread) violation(format string, values ...any) {
 
 // createQueue makes the thread's queue, trying until the service says that it is there or the run moves on.
 func (t *thread) createQueue() bool {
+	if t.queue.LateMs > 0 {
+		t.env.Sleep(time.Duration(t.queue.LateMs) * time.Millisecond)
+	}
 	for t.working() {
 		if t.createDeadLetter() && t.create() {
 			t.run.created(t.queue.Name)

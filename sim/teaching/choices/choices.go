@@ -1,6 +1,7 @@
 package choices
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -24,6 +25,16 @@ type work struct {
 func steady(producers int, rate float64) work {
 	return work{producers, 1, workload.Producer{Rate: rate}, workload.Consumer{Max: 10, WaitSeconds: 5, ThinkMs: 20}}
 }
+
+// even is steady with equal gaps between sends.
+func even(producers int, rate float64) work {
+	w := steady(producers, rate)
+	w.producer.Even = true
+	return w
+}
+
+// unchanged reports whether two rates of an even load differ by less than a tenth.
+func unchanged(before, after float64) bool { return after > 0.9*before && after < 1.1*before }
 
 // on adds queues with this work to a plan.
 func (w work) on(plan *workload.Plan, queues ...workload.Queue) {
@@ -136,15 +147,19 @@ var all = []Choice{
 		Setting: "Twelve clients each read and change their own queue's settings, while other clients send. For 8 " +
 			"seconds the frontends cannot reach the leading metadata host, although the other hosts can.",
 		faults: "like metadata-host-missed\n10s cut leader:catalog from frontend-1 frontend-2 for 8s",
+		load: func(s *scenario.Scenario) {
+			s.Workload.Producers = nil
+			even(4, 5).on(&s.Workload, workload.Queue{Name: "invoices"})
+		},
 		sides: []side{{title: "everything on each host"},
 			{title: "shards that frontends know", change: organised(scenario.Organisation{Shards: 4})},
 			{title: "shards, and any host forwards", change: organised(scenario.Organisation{Shards: 4, PassOn: true})}},
 		figures: []figure{takes("median request", settings, calm, 0.5), disturbed("clients", settings, faulty),
-			takes("longest request", settings, faulty, 1), perSecond("sends before", sends, calm),
-			perSecond("during the fault", sends, faulty)},
-		Finding: "Shards limit the fault to some queues. Forwarding gets around it after a wait. Messages flow in each case.",
+			takes("longest request", settings, faulty, 1), ofQueue("invoices", perSecond("sends before", sends, calm)),
+			ofQueue("invoices", perSecond("during the fault", sends, faulty))},
+		Finding: "Shards limit the fault to some queues, and forwarding gets around it. Messages flow in each case.",
 		holds: func(f [][]float64) bool {
-			flows := !slices.ContainsFunc(f, func(row []float64) bool { return row[4] < row[3]/2 })
+			flows := !slices.ContainsFunc(f, func(row []float64) bool { return !unchanged(row[3], row[4]) })
 			return f[1][1] < f[0][1] && f[2][2] < f[0][2]/2 && flows
 		},
 	},
@@ -155,15 +170,15 @@ var all = []Choice{
 			"power for 2 seconds, one after the other.",
 		faults: "10s power backend-1 for 2s\n16s power backend-2 for 2s\n22s power backend-3 for 2s",
 		load: func(s *scenario.Scenario) {
-			steady(12, 5).only(s, orders, workload.Queue{Name: "sensors", Leaderless: true})
+			even(12, 5).only(s, orders, workload.Queue{Name: "sensors", Leaderless: true})
 			s.Topology.Slots = 1
 		},
 		sides: []side{{title: "a leader", queue: "orders"}, {title: "independent hosts", queue: "sensors"}},
-		figures: []figure{takes("median send", sends, calm, 0.5), disturbed("producers", sends, running),
-			takes("longest send", sends, running, 1), messages("lost", running, lost)},
+		figures: []figure{takes("median send", sends, calm, 0.5), takes("longest send", sends, running, 1),
+			messages("lost", running, lost)},
 		Finding: "When a leader dies, all its clients wait for an election. Independent hosts take over sooner. " +
 			"Neither side loses a message.",
-		holds: func(f [][]float64) bool { return f[1][1] < f[0][1] && f[0][3]+f[1][3] == 0 },
+		holds: func(f [][]float64) bool { return f[1][1] < 0.75*f[0][1] && f[0][2]+f[1][2] == 0 },
 	},
 	{
 		Name: "replication",
@@ -191,15 +206,23 @@ var all = []Choice{
 	},
 	{
 		Name: "clusters",
-		Setting: "Producers send to six queues. All backend hosts and metadata hosts of the first cluster lose power for " +
-			"10 seconds.",
-		faults: "like cluster-away\n20s power backend-1 backend-2 backend-3 metadata-1 metadata-2 metadata-3 for 10s",
-		sides: []side{{title: "one cluster"},
-			{title: "two clusters", change: organised(scenario.Organisation{Cells: 2})}},
-		figures: []figure{perSecond("sends before", sends, calm), perSecond("during the fault", sends, faulty),
-			messages("lost", running, lost)},
-		Finding: "The second cluster keeps a part of the work going.",
-		holds:   func(f [][]float64) bool { return f[0][1] == 0 && f[1][1] > 0 && f[0][2]+f[1][2] == 0 },
+		Setting: "Eight queues each get 5 messages a second. All backend hosts and metadata hosts of the first cluster " +
+			"lose power for 10 seconds.",
+		faults: "25s power backend-1 backend-2 backend-3 metadata-1 metadata-2 metadata-3 for 10s",
+		load: func(s *scenario.Scenario) {
+			s.Workload = workload.Plan{}
+			for i := range 8 { // after the second cluster has started
+				even(1, 5).on(&s.Workload, workload.Queue{Name: fmt.Sprint("jobs-", i), LateMs: 15_000})
+			}
+		},
+		sides: []side{{title: "one cluster"}, {title: "two clusters", change: func(s *scenario.Scenario) {
+			organised(scenario.Organisation{Cells: 2})(s)
+			s.Topology.MigrateEvery = 0 // the queues stay where the product has placed them
+		}}},
+		figures: []figure{perSecond("sends before", sends, between(20*time.Second, 25*time.Second)),
+			perSecond("during the fault", sends, faulty), messages("lost", running, lost)},
+		Finding: "The second cluster has half of the queues, and these keep working.",
+		holds:   func(f [][]float64) bool { return f[0][1] == 0 && unchanged(f[1][0]/2, f[1][1]) && f[0][2]+f[1][2] == 0 },
 	},
 	{
 		Name: "deletion",
