@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"net/http"
@@ -27,7 +28,7 @@ import (
 var troubles = []struct {
 	name   string
 	says   string
-	detail string // of "chasqui status", below its headline
+	detail string // the verdict of "chasqui status", if it says more than the console
 	within time.Duration
 	// begin makes the trouble, and ends it with its result.
 	begin func(t *testing.T, c *procs.Cluster, consumers map[string]*consumer) (end func())
@@ -35,12 +36,12 @@ var troubles = []struct {
 }{
 	{"two of three backend hosts are frozen", "No queue works", "",
 		10 * time.Second, freeze("backend-1", "backend-2"), false},
-	{"a consumer fails at every message", "orders is failing", "every message has failed",
+	{"a consumer fails at every message", "orders is failing", "orders: every message has failed",
 		10 * time.Second, consumes("orders", fails), false},
-	{"a consumer stops", "billing is without consumers", "its consumer stopped",
+	{"a consumer stops", "billing is without consumers", "billing: its consumer stopped",
 		35 * time.Second, consumes("billing", stops), false},
 	{"unread messages reach their retention", "forgotten is about to lose messages",
-		"1 message waits, and the oldest expires in ", 55 * time.Second, forget, false},
+		"forgotten: 1 message waits, and the oldest expires in ", 55 * time.Second, forget, false},
 	{"an HTTP subscriber answers 500", "Subscribers did not get messages", "", 10 * time.Second, refuse, true},
 }
 
@@ -144,9 +145,7 @@ func TestTheWorstIsSaidFirst(t *testing.T) {
 				return strings.HasPrefix(said, trouble.says)
 			}
 			require.Eventually(t, says, 3*trouble.within, 100*time.Millisecond)
-			status := command(t, c, "status")
-			require.Contains(t, "\n"+status, "\n"+trouble.says)
-			require.Contains(t, status, trouble.detail)
+			require.Contains(t, "\n"+command(t, c, "status"), "\n"+cmp.Or(trouble.detail, trouble.says))
 			end()
 			eventually(t, "all is well afterwards", func() bool { return trouble.stays || allIsWell() })
 		})
