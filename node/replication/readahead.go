@@ -28,7 +28,8 @@ type raftLog struct {
 
 func (l raftLog) GetLog(index uint64, log *raft.Log) error {
 	err := l.logStore.GetLog(index, log)
-	if log.Type == raft.LogCommand && len(log.Data) > readAheadEntryBytes && index > l.lastApplied.Load()+readAheadEntries {
+	if log.Type == raft.LogCommand && len(log.Data) > readAheadEntryBytes &&
+		index > l.lastApplied.Load()+readAheadEntries {
 		log.Data = nil
 	}
 	return err
