@@ -462,29 +462,25 @@ func (m *allRoles) start(ctx context.Context) error {
 
 // found takes part in founding the cluster until that is done. The first host provides the keyring for all.
 func (m *allRoles) found(ctx context.Context) error {
-	if m.place == 0 && m.Keyring != "" { // a wrong --keyring fails at once
-		if err := m.firstKeyring(); err != nil {
+	host := m.process.host
+	var given *encryption.Keyring
+	_, err := encryption.Load(host.Disk, keyringFile)
+	if errors.Is(err, fs.ErrNotExist) && m.place == 0 && m.Keyring != "" { // a wrong --keyring fails at once
+		if given, err = accounts.LoadKeyring(m.global, m.Keyring); err != nil {
 			return err
 		}
 	}
-	m.founding.MakeShared = m.firstKeyring
+	m.founding.MakeShared = func() error {
+		if _, err := encryption.Load(host.Disk, keyringFile); !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		if given != nil {
+			return given.Save(host.Disk, keyringFile)
+		}
+		_, err := datadir.MakeKeyring(host, keyringFile)
+		return err
+	}
 	return m.founding.Run(ctx)
-}
-
-// firstKeyring stores the keyring of the cluster, unless the host has it. It is a new one if none was given.
-func (m *allRoles) firstKeyring() error {
-	if _, err := encryption.Load(m.process.host.Disk, keyringFile); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	if m.Keyring == "" {
-		_, err := datadir.MakeKeyring(m.process.host, keyringFile)
-		return err
-	}
-	keyring, err := accounts.LoadKeyring(m.global, m.Keyring)
-	if err != nil {
-		return err
-	}
-	return keyring.Save(m.process.host.Disk, keyringFile)
 }
 
 // keyringPause is the time between two attempts to get the keyring.

@@ -116,6 +116,7 @@ func TestThreeMachinesAreServedByTheSameCommand(t *testing.T) {
 	require.Len(t, r.Problems, 1, "what does not work yet is no problem of its own")
 	require.Equal(t, health.Founding, r.Problems[0].Code)
 	require.Contains(t, r.Problems[0].Text, "waits for "+c)
+	require.NoFileExists(t, filepath.Join(s.data(a), keyringFile), "the cluster may exist, and have a later keyring")
 	s.start(c, token)
 	for _, name := range []string{a, b, c} {
 		s.await(name)
