@@ -277,7 +277,7 @@ func (s *Server) readBody(c *caller, r *http.Request) ([]byte, error) {
 		pieces = [][]byte{slices.Concat(pieces...)}
 	}
 	body := pieces[0]
-	names := func() (string, string) { return c.address() + " " + c.claimedKeyID, r.URL.Path + guessQueue(body) }
+	names := func() (_, _, _ string) { return c.address(), c.claimedKeyID, r.URL.Path + guessQueue(body) }
 	if s.turnstile.Pass(r.Context(), have, names) != nil {
 		return nil, errOverloaded
 	}

@@ -27,7 +27,8 @@ var cores = max(2, runtime.GOMAXPROCS(0))
 // hundreds of such requests, small requests and raft's heartbeats would wait for seconds.
 //
 // A request first waits behind those of its sender for the same queue. So it finds only a few requests for each other
-// queue of the sender before it, and then only a few of each other sender.
+// queue of the sender before it, then a few of each other key at its address, and then a few of each other address.
+// The key is not verified yet, so many keys must gain nothing against other addresses.
 type Turnstile struct {
 	bytes *Pool
 	// turn is the longest turn. It falls at once with a fast request, and at most doubles with a slow one.
@@ -37,9 +38,10 @@ type Turnstile struct {
 	lanes map[laneName]*lane
 }
 
+// laneName has the first so many of a request's address, key and queue.
 type laneName struct {
-	sender, queue string
-	allQueues     bool
+	names [3]string
+	depth int
 }
 
 // NewTurnstile returns a Turnstile. Its caller must limit the memory of the requests that wait.
@@ -56,15 +58,14 @@ func newTurnPool(clock node.Clock, capacity int, shared bool) *Pool {
 
 // Pass waits for the turn of a request, which lasts until ctx ends. It calls names only for a large request. The error
 // is ErrFull, or that of ctx.
-func (t *Turnstile) Pass(ctx context.Context, bytes int, names func() (sender, queue string)) error {
+func (t *Turnstile) Pass(ctx context.Context, bytes int, names func() (address, key, queue string)) error {
 	if bytes <= smallCallBytes {
 		return nil
 	}
-	sender, queue := names()
+	address, key, queue := names()
 	waiting, cancel := context.WithTimeoutCause(ctx, turnWaitMax, ErrFull)
 	defer cancel()
-	err := t.wait(waiting, bytes, laneName{sender: sender, queue: queue}, laneName{sender: sender, allQueues: true})
-	if err != nil {
+	if err := t.wait(waiting, bytes, []string{address, key, queue}); err != nil {
 		return err
 	}
 	began := t.bytes.clock.Now()
@@ -81,17 +82,19 @@ func (t *Turnstile) Pass(ctx context.Context, bytes int, names func() (sender, q
 }
 
 // wait passes through the lanes, and takes bytes of the pool.
-func (t *Turnstile) wait(ctx context.Context, bytes int, lanes ...laneName) error {
+func (t *Turnstile) wait(ctx context.Context, bytes int, names []string) error {
 	wanted := func() int { return bytes }
-	if len(lanes) == 0 {
+	if len(names) == 0 {
 		_, err := t.bytes.acquire(ctx, wanted)
 		return err
 	}
+	var name laneName
+	name.depth = copy(name.names[:], names)
 	t.mu.Lock()
-	own := t.lanes[lanes[0]]
+	own := t.lanes[name]
 	if own == nil {
-		own = &lane{bytes: newTurnPool(t.bytes.clock, turnBytes, lanes[0].allQueues)}
-		t.lanes[lanes[0]] = own
+		own = &lane{bytes: newTurnPool(t.bytes.clock, turnBytes, name.depth < len(name.names))}
+		t.lanes[name] = own
 	}
 	own.calls++
 	t.mu.Unlock()
@@ -99,12 +102,12 @@ func (t *Turnstile) wait(ctx context.Context, bytes int, lanes ...laneName) erro
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		if own.calls--; own.calls == 0 {
-			delete(t.lanes, lanes[0])
+			delete(t.lanes, name)
 		}
 	}()
 	if _, err := own.bytes.acquire(ctx, wanted); err != nil {
 		return err
 	}
 	defer own.bytes.release(bytes)
-	return t.wait(ctx, bytes, lanes[1:]...)
+	return t.wait(ctx, bytes, names[:len(names)-1])
 }

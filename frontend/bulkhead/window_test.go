@@ -2,6 +2,8 @@ package bulkhead
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -63,7 +65,7 @@ func TestLargeCallsOfAQueueDoNotHoldUpAnotherQueue(t *testing.T) {
 	}
 }
 
-func unnamed() (sender, queue string) { return "", "" }
+func unnamed() (_, _, _ string) { return }
 
 func TestLargeRequestsTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -83,28 +85,39 @@ func TestLargeRequestsTakeTurns(t *testing.T) {
 }
 
 func TestOtherSendersAndQueuesDoNotWaitBehindAFlood(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		turnstile, began := NewTurnstile(nodetest.RealHost(t).Clock), time.Now()
-		request := func(sender, queue string) error {
-			ctx, end := context.WithCancel(t.Context())
-			defer end()
-			defer time.Sleep(10 * time.Millisecond)
-			return turnstile.Pass(ctx, turnBytes, func() (string, string) { return sender, queue })
-		}
-		flood := make(chan error, 100*cores)
-		for range cap(flood) {
-			go func() { flood <- request("noisy", "flood") }()
-		}
-		synctest.Wait()
-		require.NoError(t, request("quiet", "flood"))
-		require.Equal(t, 20*time.Millisecond, time.Since(began))
-		require.NoError(t, request("noisy", "small"))
-		require.LessOrEqual(t, time.Since(began), 50*time.Millisecond)
-		for range cap(flood) {
-			require.NoError(t, <-flood)
-		}
-		require.Empty(t, turnstile.lanes)
-	})
+	const work = 10 * time.Millisecond
+	for _, c := range []struct {
+		address, key, queue string
+		floodKeys           int
+		turns               time.Duration
+	}{{"quiet", "0", "flood", 1, 2}, {"quiet", "0", "flood", 100, 2}, {"noisy", "other", "flood", 1, 3},
+		{"noisy", "0", "small", 1, 3}} {
+		synctest.Test(t, func(t *testing.T) {
+			turnstile := NewTurnstile(nodetest.RealHost(t).Clock)
+			request := func(address, key, queue string) error {
+				ctx, end := context.WithCancel(t.Context())
+				defer end()
+				defer time.Sleep(work)
+				return turnstile.Pass(ctx, turnBytes, func() (_, _, _ string) { return address, key, queue })
+			}
+			clients := 100 * cores
+			flood := make(chan error, clients)
+			for i := range clients {
+				go func() {
+					key := fmt.Sprint(i % c.floodKeys)
+					flood <- errors.Join(request("noisy", key, "flood"), request("noisy", key, "flood"))
+				}()
+			}
+			time.Sleep(50*work + work/2) // the flood has become a standing queue
+			began := time.Now()
+			require.NoError(t, request(c.address, c.key, c.queue))
+			require.LessOrEqual(t, time.Since(began), c.turns*work, c)
+			for range clients {
+				require.NoError(t, <-flood)
+			}
+			require.Empty(t, turnstile.lanes)
+		})
+	}
 }
 
 func TestLargeCallsStopWaitingForASilentSlot(t *testing.T) {
