@@ -168,11 +168,21 @@ func TestAConsumerThatDeletesNothingLeavesTheBacklogOnTheDisk(t *testing.T) {
 func TestManyShortBacklogsGoToTheDisk(t *testing.T) {
 	atBothLevels(t, func(t *testing.T, w *shortage) {
 		const first, queues, each = 1000, 100, 16
+		waited := false
 		for i := range uint64(queues * each) {
 			if i < queues {
 				w.create(first+i, queue.Settings{})
 			}
-			require.Equal(t, 1, w.fill(first+i%queues, 1, 16<<10, queue.Send{}), i)
+			if w.fill(first+i%queues, 1, 16<<10, queue.Send{}) == 0 {
+				// Without evictions, what was reloaded stays in memory until its consumers have left.
+				require.Contains(t, t.Name(), "before_the_upgrade", i)
+				require.Greater(t, i, uint64(queues*each/2))
+				require.False(t, waited, i)
+				waited = true
+				time.Sleep(time.Minute)
+				w.requireContained()
+				require.Equal(t, 1, w.fill(first+i%queues, 1, 16<<10, queue.Send{}), i)
+			}
 			if i/queues == each/2 { // slow consumers
 				_, err := w.at(first+i%queues, receive(1, 0), 0)
 				require.NoError(t, err)
