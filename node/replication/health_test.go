@@ -101,6 +101,7 @@ func TestASnapshotThatFailsIsReported(t *testing.T) {
 		eventually(t, "the host reports it", func() bool { return host.problem(health.SnapshotFails) != "" })
 		require.True(t, strings.HasPrefix(host.problem(health.SnapshotFails), "the state cannot be written to the disk: "),
 			host.problem(health.SnapshotFails))
+		require.ErrorIs(t, host.replica.Snapshot(), node.ErrDiskFull)
 		disk.SetFault(nil)
 		eventually(t, "the next snapshot", func() bool { return host.problem(health.SnapshotFails) == "" })
 	})

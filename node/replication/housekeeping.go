@@ -47,11 +47,7 @@ func (r *Replica) housekeeping(ctx context.Context) {
 		var failed error
 		if r.snapshotDue() || r.stateHasShrunk() && r.snapshotFits() {
 			if err := r.Snapshot(); err != nil && ctx.Err() == nil && !r.snapshots.abandoned() {
-				log := r.groups.host.Log.Error
-				if errors.Is(err, node.ErrDiskFull) { // the disk has just filled up, and the next try uses the reserve
-					log = r.groups.host.Log.Warn
-				}
-				log("snapshot not taken; the log keeps growing", "group", r.cfg.Name, "error", err)
+				r.logDiskError("snapshot not taken; the log keeps growing", err)
 				failed = err
 			}
 		}
@@ -111,8 +107,17 @@ func (r *Replica) freeDiskSpace() {
 		err = r.logs.compact(r.trailingEntries())
 	}
 	if err != nil && !r.snapshots.abandoned() {
-		r.groups.host.Log.Error("cannot remove an older snapshot to gain room", "group", r.cfg.Name, "error", err)
+		r.logDiskError("cannot remove an older snapshot to gain room", err)
 	}
+}
+
+// logDiskError logs a failed write. A full disk gets only a warning, because it is a problem of its own (space.go).
+func (r *Replica) logDiskError(message string, err error) {
+	log := r.groups.host.Log.Error
+	if errors.Is(err, node.ErrDiskFull) {
+		log = r.groups.host.Log.Warn
+	}
+	log(message, "group", r.cfg.Name, "error", err)
 }
 
 // snapshotLater begins raft's refusal to take a snapshot in the moment between the commit of a change of members and
@@ -148,6 +153,9 @@ func (r *Replica) Snapshot() error {
 	case err == nil:
 		r.metrics.snapshots.AddTime(node.Since(r.groups.host.Clock, began))
 		r.metrics.snapshotAtMs.Store(r.groups.host.Clock.Now().UnixMilli())
+	case strings.Contains(err.Error(), node.ErrDiskFull.Error()): // raft keeps only the text of an error
+		before, after, _ := strings.Cut(err.Error(), node.ErrDiskFull.Error())
+		return fmt.Errorf("snapshot of %s: %s%w%s", r.cfg.Name, before, node.ErrDiskFull, after)
 	case !errors.Is(err, raft.ErrNothingNewToSnapshot) && !strings.HasPrefix(err.Error(), snapshotLater):
 		return fmt.Errorf("snapshot of %s: %w", r.cfg.Name, err)
 	}

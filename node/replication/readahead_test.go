@@ -70,3 +70,19 @@ func TestAStateThatHasShrunkGetsANewSnapshot(t *testing.T) {
 		eventually(t, "a new snapshot", func() bool { return h.replica.Status().SnapshotIndex > before })
 	})
 }
+
+func TestTheLogStaysWhileItsSnapshotIsInstalled(t *testing.T) {
+	runVirtual(t, "alone", func(t *testing.T) {
+		h := newTestCluster(t, 1, testConfig()).leader(t)
+		propose(t, h, "a", "b", "c")
+		require.NoError(t, h.replica.Snapshot())
+		require.NoError(t, h.replica.snapshots.keepNewest())
+		first := h.replica.group.FirstIndex()
+		h.replica.installing.Store(h.replica.snapshots.NewestIndex())
+		require.NoError(t, h.replica.logs.compact(1))
+		require.Equal(t, first, h.replica.group.FirstIndex())
+		h.replica.installing.Store(0)
+		require.NoError(t, h.replica.logs.compact(1))
+		require.Greater(t, h.replica.group.FirstIndex(), first)
+	})
+}
