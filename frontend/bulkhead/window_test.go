@@ -108,7 +108,7 @@ func TestOtherSendersAndQueuesDoNotWaitBehindAFlood(t *testing.T) {
 					flood <- errors.Join(request("noisy", key, "flood"), request("noisy", key, "flood"))
 				}()
 			}
-			time.Sleep(50*work + work/2) // the flood has become a standing queue
+			time.Sleep(50*work + work/2) // between two turns
 			began := time.Now()
 			require.NoError(t, request(c.address, c.key, c.queue))
 			require.LessOrEqual(t, time.Since(began), c.turns*work, c)
@@ -130,5 +130,23 @@ func TestLargeCallsStopWaitingForASilentSlot(t *testing.T) {
 			require.ErrorIs(t, err, ErrFull)
 		}
 		require.Equal(t, slotAcquireTimeout, time.Since(began))
+	})
+}
+
+func TestAddressesKeepTheirOrderAfterAClientHangsUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		turnstile, passed := NewTurnstile(nodetest.RealHost(t).Clock), make(chan string)
+		impatient, hangUp := context.WithCancel(t.Context())
+		for i, ctx := range []context.Context{t.Context(), t.Context(), impatient, t.Context()} {
+			names := func() (_, _, _ string) { return fmt.Sprint(i), "", "" }
+			go func() {
+				if turnstile.Pass(ctx, turnstile.bytes.capacity, names) == nil {
+					passed <- fmt.Sprint(i)
+				}
+			}()
+			synctest.Wait()
+		}
+		hangUp()
+		require.Equal(t, "013", <-passed+<-passed+<-passed)
 	})
 }
