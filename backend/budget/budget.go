@@ -137,6 +137,18 @@ func (h *Host) Largest(r Resource, n int) []queue.Holding {
 	return h.current().largest(r, n)
 }
 
+// LargestApart is Largest for operators. It names consumer groups themselves, because a purge of their log frees
+// nothing of them.
+func (h *Host) LargestApart(r Resource, n int) []queue.Holding {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	t := h.current()
+	if t.apart == nil {
+		t.apart = newTableApart(h.sources)
+	}
+	return t.apart.largest(r, n)
+}
+
 // Refresh lets the shares follow changes that are smaller than a Step. It should be called about every second.
 func (h *Host) Refresh() {
 	h.mu.Lock()

@@ -80,6 +80,7 @@ func TestPartitionsAndConsumerGroupsCountTogether(t *testing.T) {
 	report(second, holdings)
 	require.False(t, h.Memory(Send, 1).Fits(1))
 	require.Equal(t, []queue.Holding{{Queue: 1, Name: "log", Memory: 94 * mib}}, h.Largest(InMemory, 3))
+	require.Equal(t, []queue.Holding{{Queue: 2, Name: "reader", Memory: 94 * mib}}, h.LargestApart(InMemory, 3))
 	second.Close()
 	report(second, holdings)
 	require.EqualValues(t, 47*mib, h.Used())

@@ -32,6 +32,8 @@ type table struct {
 	// the log make them grow.
 	holders   map[uint64]*holder
 	divisions map[pool]division
+	// apart has a holder for each consumer group too. It is nil until it is needed.
+	apart *table
 }
 
 // holder is the sum over the partitions of a queue.
@@ -58,6 +60,18 @@ func newTable(sources map[*Source]struct{}) *table {
 		t.used += s.used
 		for i := range s.holdings {
 			t.add(&s.holdings[i])
+		}
+	}
+	return t
+}
+
+// newTableApart returns a table in which consumer groups do not count for their logs.
+func newTableApart(sources map[*Source]struct{}) *table {
+	t := newTable(nil)
+	for s := range sources {
+		for _, p := range s.holdings {
+			p.Log = 0
+			t.add(&p)
 		}
 	}
 	return t

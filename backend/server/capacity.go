@@ -202,7 +202,7 @@ func (s *Server) describeHolders(r budget.Resource) string {
 	var names []string
 	const deleteFinally = `"chasqui queue delete NAME --admin --final"`
 	advice := `. To free a queue, run "chasqui queue purge NAME" or ` + deleteFinally
-	for _, h := range s.budget.Largest(r, holdersNamed) {
+	for _, h := range s.budget.LargestApart(r, holdersNamed) {
 		bytes := r.Of(&h)
 		size := fmt.Sprintf("%d MiB", bytes>>20)
 		if bytes < 1<<20 {
@@ -216,6 +216,9 @@ func (s *Server) describeHolders(r budget.Resource) string {
 	}
 	if len(names) == 0 {
 		return ""
+	}
+	if r == budget.OnDisk {
+		advice += ". A log needs a lower ChasquiRetentionPeriod, not a purge"
 	}
 	return ". Largest queues: " + strings.Join(names, ", ") + advice
 }

@@ -289,6 +289,7 @@ func TestOnlyTheQueueThatFillsTheDiskIsRefused(t *testing.T) {
 			require.Equal(t, 1, w.fill(101, 1, 10, queue.Send{}))
 		}
 		require.Contains(t, w.problem(health.DiskLow), "Largest queues: 1/q1 (")
+		require.Contains(t, w.problem(health.DiskLow), "ChasquiRetentionPeriod")
 		require.Greater(t, accepted, 500)
 		require.Equal(t, accepted, w.drain(1))
 	})
