@@ -127,3 +127,25 @@ func TestMessagesThatExpireInAConsumerGroupAreCounted(t *testing.T) {
 		}
 	}
 }
+
+func TestAConsumerGroupShowsTheRetentionThatApplies(t *testing.T) {
+	for _, logMs := range []int64{30_000, 1_000_000} {
+		m, log, group := NewState(), PartitionID{Queue: 7}, PartitionID{Queue: 8}
+		m.SetLevel(feature.AllExpiries)
+		apply := func(id PartitionID, nowMs int64, c Command) (retentionMs int64) {
+			c.Partition, c.SettingsVersion = id, 1
+			c.Settings = &Settings{Version: 1, Account: "1", Name: "q", Partitions: 1, RetentionMs: 60_000,
+				Log: LogSettings{Queue: log.Queue}}
+			if id == log {
+				c.Settings.Log.RetentionMs = logMs
+			}
+			require.Equal(t, OK, m.ApplyCommand(nowMs, &c).Code)
+			return m.describe(m.partitions[group], nowMs).RetentionMs
+		}
+		require.EqualValues(t, 60_000, apply(group, 1000, Command{Kind: KindConfigure}))
+		require.Equal(t, min(60_000, logMs), apply(log, 1000, Command{Kind: KindConfigure}))
+		require.Equal(t, logMs, apply(log, 1000, Command{Kind: KindSend, Sends: []Send{{}, {}}}))
+		receive := Command{Kind: KindReceive, Receive: &Receive{Max: 1, VisibilityMs: 1000}}
+		require.EqualValues(t, 80_000, apply(group, 21_000, receive), "the group has loaded them after 20 s")
+	}
+}

@@ -253,7 +253,7 @@ func (m *State) describe(p *partition, nowMs int64) PartitionStats {
 		LastMs: p.advancedMs,
 	}
 	if m.Level >= feature.ExpiryCounts {
-		described.RetentionMs, described.ExpiredMs = s.RetentionMs, p.lastExpiryMs
+		described.RetentionMs, described.ExpiredMs = m.effectiveRetentionMs(p), p.lastExpiryMs
 	}
 	described.Stats, _ = m.Stats(p.id, nowMs)
 	switch {
@@ -272,6 +272,27 @@ func (m *State) describe(p *partition, nowMs int64) PartitionStats {
 		described.TaskMs, described.TaskRuns = p.tasks[0].StartedMs, p.runningTask() != nil
 	}
 	return described
+}
+
+// effectiveRetentionMs returns how long after its send the oldest message is kept. For the reader of a log, the log's
+// retention applies until the reader loads a message. The reader's own retention begins then.
+func (m *State) effectiveRetentionMs(p *partition) int64 {
+	ownMs := p.settings.RetentionMs
+	if p.log == nil || m.partitions[p.log.id] == nil {
+		return ownMs
+	}
+	logMs := m.partitions[p.log.id].settings.Log.RetentionMs
+	oldest, loaded := p.messages.Min()
+	if loaded && oldest.content.fromLog != nil {
+		ownMs += max(0, oldest.sentMs-oldest.content.fromLog.sentMs)
+	}
+	switch lags := p.lag() > 0; {
+	case loaded && !lags:
+		return ownMs
+	case lags && !loaded:
+		return logMs
+	}
+	return min(ownMs, logMs) // also if it is empty, because a queue shows the longest retention of its partitions
 }
 
 const partitionStatsValues, expiryValues = 16, 3
