@@ -190,7 +190,7 @@ func (c *tlsCommand) start(g *cli.Global, p *role) (proxy *tlsproxy.Proxy, addre
 		if err != nil {
 			return false, err.Error()
 		}
-		return reached != reach.Nothing, "its frontend " + reached.Describe()
+		return reached != reach.Nothing, "its frontend " + reached.DescribeHeard()
 	}
 	p.serve(address, func(context.Context) (bool, string) {
 		connections, ends := proxy.Status()

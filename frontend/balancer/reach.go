@@ -37,7 +37,7 @@ func (p *pool) noteReach(u *upstream, r reach.Reach) {
 	p.mu.Unlock()
 	closeConns(doomed)
 	if r != before {
-		p.log.Info("frontend "+r.Describe(), "frontend", u.address)
+		p.log.Info("frontend "+r.DescribeHeard(), "frontend", u.address)
 	}
 }
 

@@ -50,6 +50,14 @@ func (r Reach) Describe() string {
 	}[r]
 }
 
+// DescribeHeard is Describe for a value from Header, which does not tell why a frontend serves nothing.
+func (r Reach) DescribeHeard() string {
+	if r == Nothing {
+		return "can serve no queue; chasqui status says why"
+	}
+	return r.Describe()
+}
+
 const (
 	// interval is the time from one probe to the next, and timeout bounds each.
 	interval = time.Second

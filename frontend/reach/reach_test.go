@@ -19,6 +19,7 @@ func TestAFrontendWithAWrongKeyringServesNothing(t *testing.T) {
 	serving, why := m.Serving()
 	require.False(t, serving)
 	require.Contains(t, why, "keyring")
+	require.NotContains(t, Parse(m.Reach().String()).DescribeHeard(), "leader")
 }
 
 func TestAChangeIsNoticedInTenSecondsAndAnElectionIsNot(t *testing.T) {
