@@ -50,6 +50,8 @@ var drills = map[string]func(*drill){
 	"connections-full":     connectionsShort,
 	"certificate-ends":     certificateEnds,
 	"messages-locked":      keyringWrong,
+	"messages-locked keys": keysLost,
+	"replica-missing lost": diskLost,
 	"restore-unfinished":   restoreUnfinished,
 	"host-down":            hostStopped("backend-3"),
 	"replica-missing":      hostStopped("backend-3"),

@@ -98,6 +98,25 @@ func keyringWrong(d *drill) {
 	d.ends()
 }
 
+func keysLost(d *drill) {
+	d.dev("--auth on")
+	old := keyIn(d.run("context env"))[0]
+	require.NoError(d, os.Remove("dev/keyring"))
+	d.run("keyring create dev/keyring")
+	d.restart("dev", "")
+	d.appears()
+	d.follow("keyring renew", "dev/keyring --accept-loss")
+	var made struct{ Key, Secret string }
+	printed := d.follow("key rotate", old+" -o json")
+	require.NoError(d, json.Unmarshal([]byte(printed), &made), printed)
+	d.Setenv("AWS_ACCESS_KEY_ID", made.Key)
+	d.Setenv("AWS_SECRET_ACCESS_KEY", made.Secret)
+	d.awaitCommand(d.says("queue purge") + " steady --yes")
+	d.stop("a consumer of steady0")
+	d.useSteady([2]string{made.Key, made.Secret})
+	d.ends()
+}
+
 func restoreUnfinished(d *drill) {
 	d.dev("")
 	d.run("queue create q")
@@ -142,6 +161,16 @@ func (d *drill) replaceDisks(flags string, names ...string) {
 		require.NoError(d, os.Rename(name, name+".old"))
 		d.restart(name, flags)
 	}
+}
+
+// diskLost takes the step that the advice for state-mismatch and host-refused names too.
+func diskLost(d *drill) {
+	d.roles(1, 3, "")
+	d.replaceDisks("", "backend-3")
+	d.appears()
+	d.says("A disk is lost")
+	d.restart("backend-3", "--data empty --rejoin")
+	d.ends()
 }
 
 func disksLost(d *drill) {

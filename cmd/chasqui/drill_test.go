@@ -254,7 +254,11 @@ func (d *drill) browser() *http.Client {
 // startClient starts a client that uses a queue of its own for the whole drill.
 func (d *drill) startClient() {
 	d.awaitCommand("queue create steady")
-	d.sqs = d.client(keyIn(d.run("context env")))
+	d.useSteady(keyIn(d.run("context env")))
+}
+
+func (d *drill) useSteady(key [2]string) {
+	d.sqs = d.client(key)
 	d.produce("steady", d.sqs)
 	d.consume("steady", 1, func(string) bool { return d.served.Add(1) > 0 })
 }

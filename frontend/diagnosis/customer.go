@@ -28,6 +28,8 @@ func (d *Diagnosis) RestrictTo(c Customer) {
 			f.Text, f.Remedy = f.failureText(), remedyRetry
 		case !inAccount:
 			continue
+		case f.Code.BelongsToQueue() && c.Root:
+			f.Host = ""
 		case f.Code == health.DeliveryWaits || f.Code == health.DeliveryFails && !c.Root:
 			f.Text, f.Remedy = textMessagesWait, remedyAskOperators
 		case f.Severity != health.Notice, !c.Root && !strings.HasPrefix(f.Subject, c.Principal+" "):

@@ -163,7 +163,7 @@ func compareFindings(a, b Finding) int {
 		cmp.Compare(a.Code, b.Code), cmp.Compare(a.Host, b.Host), cmp.Compare(a.Subject, b.Subject))
 }
 
-// Healthy reports whether all findings are notices or past losses of messages.
+// Healthy reports whether no finding makes the cluster unhealthy.
 func (d *Diagnosis) Healthy() bool {
 	return !slices.ContainsFunc(d.findings, func(f Finding) bool { return f.Code.Unhealthy() })
 }

@@ -219,6 +219,8 @@ type kind struct {
 	failsRequests bool
 	// advance is set for a warning that comes weeks ahead. The cluster stays healthy, so that upgrades go on.
 	advance bool
+	// ofQueue is set if the owner of a queue must act, and no host is at fault. The cluster stays healthy too.
+	ofQueue bool
 	// keep is how long the problem stays after it was last noted, noteKeep if it is 0.
 	keep time.Duration
 	// category is set if and only if the severity is Notice.
@@ -269,8 +271,8 @@ var kinds = map[Code]kind{
 	MetadataUnreachable: {severity: Critical, after: 5 * time.Second,
 		remedy: "Check that the metadata hosts run and that this host reaches them."},
 	MessagesLocked: {severity: Critical, remedy: "Start all frontends with the keyring (--keyring) with which the " +
-		"messages were encrypted. If this keyring is lost, follow \"chasqui keyring renew --help\": make the " +
-		"schedules again, and then purge the queue (chasqui queue purge). " +
+		"messages were encrypted. If this keyring is lost, follow \"chasqui keyring renew --help\": replace the " +
+		"access keys (chasqui key rotate), make the schedules again, and then purge the queue (chasqui queue purge). " +
 		"If the text names another cause, remove it."},
 	MessagesMissing: {severity: Critical, remedy: "Bring back the hosts that are down, or start those again that the " +
 		"text names: they may have the messages. If that does not help, \"chasqui queue give-up\" shows what is " +
@@ -278,11 +280,11 @@ var kinds = map[Code]kind{
 	KeyServiceFails: {severity: Critical,
 		remedy: "Look at the key in its service: whether it is enabled, and whether chasqui may use it. Only queues " +
 			"with this key wait for it."},
-	PushStopped: {severity: Warning,
+	PushStopped: {severity: Warning, ofQueue: true,
 		remedy: "Set the queue's ChasquiPushUrl: to the application's new address, to the old one to try again, " +
 			"or to \"\" to end the pushes. Messages wait in the queue."},
 	// One failure alone ends by itself.
-	SourceFails: {severity: Warning, after: 10 * time.Second,
+	SourceFails: {severity: Warning, ofQueue: true, after: 10 * time.Second,
 		remedy: "Check the source and the queue's ChasquiSource attributes (chasqui queue show). Messages wait at " +
 			"the source, and move when the cause is gone. To end the move, set ChasquiSourceUrl to \"\"."},
 	TopicRefused: {severity: Warning, keep: lossKeep, remedy: "Remove the cause named above, or end the subscription " +
@@ -313,7 +315,7 @@ var kinds = map[Code]kind{
 			"before stay in use for a day. The next attempt follows within a minute."},
 	RestoreUnfinished: {severity: Warning, ofSubject: true,
 		remedy: "Wait for chasqui restore. If it has ended, repeat it with --again: it names the queues and the causes."},
-	SecretLost: {severity: Warning, remedy: "Set the secret again, with the command named above."},
+	SecretLost: {severity: Warning, ofQueue: true, remedy: "Set the secret again, with the command named above."},
 	PolicyOutdated: {severity: Notice, category: CategoryPolicy,
 		remedy: "Correct the rule, or remove it from the policy."},
 	PolicyKeyUnknown: {severity: Notice, category: CategoryPolicy,
@@ -401,7 +403,12 @@ func (c Code) Keep() time.Duration { return cmp.Or(kinds[c].keep, noteKeep) }
 func (c Code) IsPastLoss() bool { return kinds[c].keep == lossKeep }
 
 // Unhealthy reports whether problems of the code make the cluster unhealthy.
-func (c Code) Unhealthy() bool { return c.Severity() != Notice && !c.IsPastLoss() && !kinds[c].advance }
+func (c Code) Unhealthy() bool {
+	return c.Severity() != Notice && !c.IsPastLoss() && !kinds[c].advance && !c.BelongsToQueue()
+}
+
+// BelongsToQueue reports whether the code is a warning for the owner of one queue or topic.
+func (c Code) BelongsToQueue() bool { return kinds[c].ofQueue }
 
 // Category returns the category of a notice, and CategoryNone for other codes.
 func (c Code) Category() Category { return kinds[c].category }
