@@ -65,7 +65,16 @@ func (c Concern) remedyLate() string {
 	case c.late.Enough <= max(c.late.Longest, c.late.Timeout):
 		return harm + "No timeout is long enough: split the work into several messages."
 	}
-	return harm + fmt.Sprintf(`Raise the timeout with "chasqui queue set %s VisibilityTimeout=%d".`, c.Queue, seconds)
+	return harm + fmt.Sprintf(`Raise the timeout with "chasqui queue set %s VisibilityTimeout=%d".`, c.Queue, seconds) +
+		c.whoseKey()
+}
+
+// whoseKey follows commands of the SQS API. With the operator's own key they would change another queue of this name.
+func (c Concern) whoseKey() string {
+	if c.Account == "" || c.Account == defaultAccount {
+		return ""
+	}
+	return " Use an access key of account " + c.Account + "."
 }
 
 func (c Concern) remedyDeadLetters() string {
@@ -73,5 +82,6 @@ func (c Concern) remedyDeadLetters() string {
 	if c.retention <= retentionMax*3/4 { // otherwise the warning would stay
 		text += fmt.Sprintf(`, or gain time with "chasqui queue set %s MessageRetentionPeriod=14d"`, c.Queue)
 	}
-	return text + fmt.Sprintf(`. If you do not need the dead letters, run "chasqui queue purge %s".`, c.Queue)
+	return text + fmt.Sprintf(`. If you do not need the dead letters, run "chasqui queue purge %s".`, c.Queue) +
+		c.whoseKey()
 }

@@ -30,3 +30,18 @@ func TestTheAdviceForLateDeletesNamesWhatHelps(t *testing.T) {
 func TestTheAdviceForAStuckMessageNamesItsAccount(t *testing.T) {
 	require.Contains(t, Concern{Account: "111122223333", kind: messageStuck}.String(), " --account 111122223333")
 }
+
+func TestAdviceNamesAnotherAccount(t *testing.T) {
+	for kind := range remedies {
+		c := Concern{Account: "111122223333", Queue: "q", kind: kind}
+		c.late.Enough = time.Minute
+		require.Contains(t, c.String(), "account 111122223333")
+	}
+}
+
+func TestTheConsoleCanLinkAStuckMessage(t *testing.T) {
+	c := Concern{kind: messageStuck}
+	c.stuck.Receive = stuckReceives
+	require.Len(t, c.sentence().Message, 36)
+	require.Empty(t, Concern{kind: queuePaused}.sentence().Message)
+}

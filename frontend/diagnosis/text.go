@@ -181,6 +181,7 @@ type concernSentence struct {
 	When    string `json:"when"`
 	Since   int64  `json:"since"` // Unix milliseconds, 0 if the start is unknown
 	Rest    string `json:"rest"`
+	Message string `json:"message,omitempty"` // the ID of a stuck message
 }
 
 // headline returns the parts before the time.
@@ -255,6 +256,9 @@ func (c Concern) sentence() concernSentence {
 	case messageStuck:
 		s.After = fmt.Sprintf(": consumers have failed on message %s", queue.RequestID(c.stuck.MessageID))
 		s.When, s.Rest = " since ", fmt.Sprintf(" (received %d times)", c.stuck.Receive)
+	}
+	if c.stuck.Receive > 0 {
+		s.Message = queue.RequestID(c.stuck.MessageID).String()
 	}
 	if s.Since == 0 {
 		s.After += c.expiryText()
