@@ -7,6 +7,7 @@ import (
 	"chasqui/frontend"
 	"chasqui/frontend/encryption"
 	"chasqui/frontend/identities"
+	"chasqui/frontend/services"
 	"chasqui/frontend/services/console"
 	"chasqui/metadata"
 )
@@ -14,7 +15,7 @@ import (
 // serveConsole adds the web console to the pages for those who run the system.
 func (c *frontendCommand) serveConsole(g *cli.Global, p *role, server *frontend.Server, client *metadata.Client,
 	cache *metadata.Cache, slots *backend.Client, keyring *encryption.Keyring, known *identities.Set,
-	logouts *metadata.Logouts) error {
+	logouts *metadata.Logouts, installed *services.Set) error {
 	login, err := c.issuerFlags.login(g, p.host)
 	if err != nil {
 		return err
@@ -42,7 +43,7 @@ func (c *frontendCommand) serveConsole(g *cli.Global, p *role, server *frontend.
 	sources := console.Sources{API: server, Cluster: client, Records: cache, Queues: queues,
 		Messages: server, Lives: slots, Logouts: logouts}
 	if known != nil {
-		sources.Keys = known
+		sources.Keys, sources.TopicMaySend = known, installed.Topics.PolicyAllows
 	}
 	c.addToConsole(&config, &sources)
 	pages, err := console.New(p.host, config, sources)

@@ -196,7 +196,7 @@ func (c *frontendCommand) start(g *cli.Global, p *role, keyring *encryption.Keyr
 	}
 	c.Endpoint = cmp.Or(c.Endpoint, c.endpoint(address, false))
 	logouts := new(metadata.Logouts)
-	if err := c.serveConsole(g, p, server, client, cache, backends, keyring, known, logouts); err != nil {
+	if err := c.serveConsole(g, p, server, client, cache, backends, keyring, known, logouts, installed); err != nil {
 		return "", err
 	}
 	p.ready = func(ctx context.Context) (bool, string) {

@@ -56,6 +56,7 @@ func TestInABrowser(t *testing.T) {
 		{"dead letters return to their own queues", deadLettersPart},
 		{"login with an access key", loginWithKey}, {"login with a pasted link", pastedLink},
 		{"daily jobs", dailyJobs}, {"buttons keep their colour under the mouse", buttonsUnderTheMouse},
+		{"trouble leads to its remedy", troubleLeadsOn},
 		{"a user with few rights", userWithFewRights},
 		{"an operator chooses an account", choosesAccount}, {"long lists", longLists}, {"the report of a simulated run",
 			simulatedRun}, {"the story of a run is played", storyIsPlayed}, {"a lesson explains itself", lessonExplainsItself},
@@ -274,7 +275,12 @@ func everyDialog(p *tab) {
 
 // A user reads a message that a consumer deletes.
 func leavesWhileRead(p *tab) {
-	p.open("queues/000000000000/orders/0-1", hasText+"('SenderId') && "+hasText+"('card declined')")
+	p.open("queues/000000000000/orders", "document.querySelector('.messages a')")
+	require.NoError(p, chromedp.Do(p.ctx, chromedp.Evaluate[chromedp.Void](`
+		EventSource = class extends EventSource { constructor(url) { super(url); window.watched = url; } };
+		document.querySelector('.messages a[href$="/0-1"]').click()`)))
+	p.until(hasText + "('SenderId') && " + hasText + "('card declined')")
+	p.until("/id=.{36}/.test(window.watched)") // without the ID, the history lacks its end
 	p.fake.mu.Lock()
 	p.fake.queues["orders"].messages = p.fake.queues["orders"].messages[1:]
 	p.fake.mu.Unlock()
@@ -622,6 +628,28 @@ func dailyJobs(p *tab) {
 	do("document.querySelector('.messages a').click()")
 	p.click("Delete the schedule…")
 	p.until(hasText + "('Delete the schedule nightly?')")
+}
+
+func troubleLeadsOn(p *tab) {
+	p.fake.addTopicDeadLetters()
+	feel := func(code health.Code, subject string) {
+		p.fake.mu.Lock()
+		defer p.fake.mu.Unlock()
+		p.fake.felt = health.Problem{Code: code, Subject: subject, Text: strings.Repeat("a long reason ", 20)}
+	}
+	feel(health.PushStopped, fakeAccount+"/invoices")
+	p.open("", `document.querySelector('.problems a[href$="/invoices"]')`)
+	p.open("queues/000000000000/thumbnails", hasText+"('Send back…')")
+	p.click("Send back…")
+	p.until(hasText + "('will go back')")
+
+	feel(health.Shortage, "")
+	p.set(1200, "light")
+	p.open("hosts", hasText+"('a long reason')")
+	p.until("[...document.querySelectorAll('.hosts code')].every((address) => address.getClientRects().length < 2)")
+	feel(health.TopicLost, "arn:aws:sns:us-east-1:000000000000:orders:a")
+	p.set(390, "light")
+	p.open("topics", hasText+"('failing') && document.querySelector('tbody tr').clientHeight < 80")
 }
 
 func buttonsUnderTheMouse(p *tab) {

@@ -17,6 +17,7 @@ import (
 	"chasqui/frontend"
 	"chasqui/frontend/auth"
 	"chasqui/frontend/services/console/page"
+	"chasqui/frontend/services/sns"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
@@ -93,6 +94,8 @@ type Sources struct {
 	Lives    Lives
 	// Keys is nil if logins with access keys are disabled.
 	Keys Keys
+	// TopicMaySend reports whether the policy of a queue lets a topic send. It is nil if policies are not checked.
+	TopicMaySend func(to *catalog.Queue, topic sns.ARN) bool
 	// Logouts has those of other frontends too. It is nil if there are no others.
 	Logouts *metadata.Logouts
 	// Exam returns the report of the exam that consumers sit. It is nil but for "chasqui exam".

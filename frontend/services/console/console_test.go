@@ -28,6 +28,7 @@ import (
 	"chasqui/frontend/auth"
 	"chasqui/frontend/diagnosis"
 	"chasqui/frontend/peek"
+	"chasqui/frontend/services/sns"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node/health"
@@ -831,7 +832,7 @@ func TestTopics(t *testing.T) {
 		topic.Subscriptions[0].Problem, topic.Subscriptions[1].Problem, topic.Subscriptions[2].Problem,
 		topic.Subscriptions[3].Problem,
 	})
-	b.console.Keys = keys{} // now the policies of queues count
+	b.console.TopicMaySend = func(*catalog.Queue, sns.ARN) bool { return false }
 	require.NoError(t, json.Unmarshal(b.get("topic?name=orders&account=1").Body.Bytes(), &topic))
 	require.Equal(t, "the policy of the queue does not let the topic send", topic.Subscriptions[0].Problem)
 	require.Equal(t, http.StatusNotFound, b.get("topic?name=none").Code)

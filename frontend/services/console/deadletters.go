@@ -64,7 +64,7 @@ func (c *Console) deadLetters(q *pageRequest) (any, error) {
 	return map[string]any{"now": q.now.UnixMilli(), "rows": rows, "all": all}, nil
 }
 
-// deadLetterQueues finds the dead-letter queues by the settings of the queues that have one.
+// deadLetterQueues finds the dead-letter queues by the settings of the queues and subscriptions that have one.
 func (c *Console) deadLetterQueues(q *pageRequest) ([]deadLetterView, error) {
 	account, ctx := c.visitorOf(q).Account, q.r.Context()
 	names, _, err := c.Cluster.ListSources(ctx, account, "", "", sourcesMax)
@@ -84,6 +84,15 @@ func (c *Console) deadLetterQueues(q *pageRequest) ([]deadLetterView, error) {
 			target := policy.Target[strings.LastIndexByte(policy.Target, ':')+1:]
 			sources[target] = append(sources[target], record.Name)
 		}
+	}
+	_, err = c.eachLabel(ctx, account, catalog.SubscriptionRecord("", ""), func(name string, one *label) {
+		if to := one.deadLetter; to.Account == account {
+			topic, _ := catalog.ParseTopicRecord(name)
+			sources[to.Name] = slices.Compact(append(sources[to.Name], "topic "+topic))
+		}
+	})
+	if err != nil {
+		return nil, err
 	}
 	if records, err = c.recordsOf(ctx, account, slices.Sorted(maps.Keys(sources))); err != nil {
 		return nil, err

@@ -424,7 +424,8 @@ func (f *fake) Status(context.Context) (*metadata.Status, error) {
 		return 120
 	}
 	s := &metadata.Status{AnsweredBy: "metadata-1", ExpectBackends: 3, Level: level.Newest}
-	if f.felt.Code != "" {
+	ofFrontend := f.felt.Code.BelongsToQueue() || f.felt.Code == health.Shortage
+	if f.felt.Code != "" && !ofFrontend {
 		s.Problems = append(s.Problems, f.felt)
 	}
 	for name := range f.queues {
@@ -442,6 +443,9 @@ func (f *fake) Status(context.Context) (*metadata.Status, error) {
 			s.Edge = append(s.Edge, metadata.EdgeView{AgeMs: age(id), EdgeInfo: metadata.EdgeInfo{Role: role, ID: id,
 				Address: "10.0.0.1:9324", Holds: holds, StartedMs: f.began.UnixMilli(), Served: f.served,
 				Vitals: hoststatus.Vitals{Version: "v1.4.0"}}})
+			if ofFrontend && id == "frontend-1" {
+				s.Edge[len(s.Edge)-1].Problems = []health.Problem{f.felt}
+			}
 		}
 	}
 	for i := range 3 {

@@ -214,3 +214,32 @@ func TestASearchAsksForQueuesInAFixedOrder(t *testing.T) {
 	require.Greater(t, len(asked.ids), 4)
 	require.IsIncreasing(t, asked.ids)
 }
+
+// addTopicDeadLetters makes thumbnails the dead-letter queue of two subscriptions, and of no queue.
+func (f *fake) addTopicDeadLetters() {
+	for _, id := range []string{"a", "b"} {
+		f.addTopicRecord(catalog.SubscriptionRecord("orders", id), map[string]string{"Protocol": "sqs",
+			"Endpoint": f.arn("emails"), "RedrivePolicy": `{"deadLetterTargetArn":"` + f.arn("thumbnails") + `"}`})
+	}
+}
+
+func TestDeadLettersOfSubscriptionsAreListed(t *testing.T) {
+	f := newFake(time.Now)
+	f.addTopicDeadLetters()
+	text := seenBy(t, f, "", "deadletters").text
+	require.Contains(t, text, `"name":"thumbnails"`)
+	require.Contains(t, text, `"sources":["topic orders"]`)
+	require.NotContains(t, text, `"name":"emails"`)
+}
+
+func TestAnAccountSeesTheWarningsAboutItsQueue(t *testing.T) {
+	f := connected()
+	for _, f.felt.Code = range []health.Code{health.PushStopped, health.SourceFails, health.SecretLost} {
+		f.felt.Subject = fakeAccount + "/invoices"
+		require.Len(t, seenBy(t, f, "", "queue?whole=1&name=invoices").Problems, 1)
+		require.Equal(t, f.felt.Subject, seenBy(t, f, "", "overview").Problems[0].Places, "without the host")
+		require.Empty(t, seenBy(t, f, "bob", "queue?whole=1&name=invoices").Problems)
+		f.felt.Subject = "111122223333/invoices"
+		require.Empty(t, seenBy(t, f, "", "overview").Problems)
+	}
+}

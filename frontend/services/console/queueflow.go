@@ -194,47 +194,19 @@ func (d *drawing) target() queue.Target {
 	return queue.Target{Account: d.record.Account, Name: d.record.Name}
 }
 
-// naming returns the records with a prefix that have the queue as a neighbour. It searches taggedQueues records.
+// naming returns the records with a prefix that have the queue as a neighbour.
 func (d *drawing) naming(account, prefix string) ([]*catalog.Queue, error) {
-	ctx := d.q.r.Context()
 	var wanted []string
-	for after, searched := "", 0; searched == 0 || after != ""; searched += metadata.ListLimitMax {
-		if searched >= taggedQueues {
-			d.note("There are too many queues or subscriptions to search them all.")
-			break
+	partly, err := d.c.eachLabel(d.q.r.Context(), account, prefix, func(name string, one *label) {
+		if one.neighbour == d.target() || one.deadLetter == d.target() {
+			wanted = append(wanted, name)
 		}
-		names, next, err := d.c.Cluster.ListQueues(ctx, account, prefix, after, metadata.ListLimitMax)
-		if err != nil {
-			return nil, err
-		}
-		keys := make([]metadata.QueueKey, len(names))
-		for i, name := range names {
-			keys[i] = metadata.QueueKey{Account: account, Name: name}
-		}
-		known, err := d.c.labelsOf(ctx, keys)
-		if err != nil {
-			return nil, err
-		}
-		for _, key := range keys {
-			if one := known[key]; one != nil && slices.Contains(one.neighbours, d.target()) {
-				wanted = append(wanted, key.Name)
-			}
-		}
-		after = next
+	})
+	if err != nil {
+		return nil, err
 	}
-	return d.c.recordsOf(ctx, account, wanted)
-}
-
-// neighboursOf returns label.neighbours.
-func neighboursOf(record *catalog.Queue) (found []queue.Target) {
-	if s, err := subscriptionOf(record); err == nil { // a queue has no such settings
-		for _, arn := range []string{s.Endpoint, s.DeadLetter} {
-			if to, ok := queue.ParseARN(arn); ok {
-				found = append(found, to)
-			}
-		}
-	} else if record.IsGroup() {
-		found = append(found, queue.Target{Account: record.Account, Name: record.Attributes.Log})
+	if partly {
+		d.note("There are too many queues or subscriptions to search them all.")
 	}
-	return found
+	return d.c.recordsOf(d.q.r.Context(), account, wanted)
 }

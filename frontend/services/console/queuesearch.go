@@ -32,8 +32,8 @@ type label struct {
 	fifo  bool
 	tags  string // each as NAME=VALUE in a line, in small letters
 	until time.Time
-	// neighbours are the subscriber and the dead-letter queue of a subscription, or the log of a consumer group.
-	neighbours []queue.Target
+	// neighbour is the queue of a subscription, or the log of a consumer group. Only a subscription has a deadLetter.
+	neighbour, deadLetter queue.Target
 }
 
 // labels remember queues that were searched, because an open page repeats its search. The
@@ -86,7 +86,42 @@ func labelOf(record *catalog.Queue, until time.Time) *label {
 	for key, value := range record.Tags {
 		tags.WriteString(strings.ToLower(key+"="+value) + "\n")
 	}
-	return &label{record.ID, record.Slots, record.FIFO, tags.String(), until, neighboursOf(record)}
+	one := &label{id: record.ID, slots: record.Slots, fifo: record.FIFO, tags: tags.String(), until: until}
+	if s, err := subscriptionOf(record); err == nil { // a queue has no such settings
+		one.neighbour, _ = queue.ParseARN(s.Endpoint)
+		one.deadLetter, _ = queue.ParseARN(s.DeadLetter)
+	} else if record.IsGroup() {
+		one.neighbour = queue.Target{Account: record.Account, Name: record.Attributes.Log}
+	}
+	return one
+}
+
+// eachLabel visits the records with a prefix in order. partly says that there are more than taggedQueues.
+func (c *Console) eachLabel(ctx context.Context, account, prefix string,
+	visit func(name string, one *label)) (partly bool, err error) {
+	for after, searched := "", 0; searched < taggedQueues; searched += metadata.ListLimitMax {
+		names, next, err := c.Cluster.ListQueues(ctx, account, prefix, after, metadata.ListLimitMax)
+		if err != nil {
+			return false, err
+		}
+		keys := make([]metadata.QueueKey, len(names))
+		for i, name := range names {
+			keys[i] = metadata.QueueKey{Account: account, Name: name}
+		}
+		known, err := c.labelsOf(ctx, keys)
+		if err != nil {
+			return false, err
+		}
+		for _, key := range keys {
+			if one := known[key]; one != nil {
+				visit(key.Name, one)
+			}
+		}
+		if after = next; after == "" {
+			return false, nil
+		}
+	}
+	return true, nil
 }
 
 // search lists the queues that have a text in their name, or in a tag as NAME=VALUE, and says whether not all queues

@@ -11,8 +11,8 @@ import (
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
 	"chasqui/frontend/diagnosis"
-	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
+	"chasqui/frontend/services/sns"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node/level/feature"
@@ -227,7 +227,7 @@ func (c *Console) subscriptions(q *pageRequest, records []*catalog.Queue, found 
 			s.Waiting, s.Oldest, s.Failed = messagesIn(counted), counted.OldestSentMs, s.Failed+counted.Missed
 		}
 		if s.Problem = found.ofSubscription(record, s.ARN); s.Problem == "" && s.Protocol == "sqs" {
-			if s.Problem, err = c.whyRefused(q, topic, record.Account, s.Endpoint); err != nil {
+			if s.Problem, err = c.whyRefused(q, name, record.Account, s.Endpoint); err != nil {
 				return nil, err
 			}
 		}
@@ -265,11 +265,10 @@ func (c *Console) whyRefused(q *pageRequest, topic, account, endpoint string) (s
 	switch {
 	case errors.Is(err, metadata.ErrNoSuchQueue):
 		return "there is no such queue", nil
-	case err != nil || c.Keys == nil: // without keys, no policy is needed
+	case err != nil || c.TopicMaySend == nil:
 		return "", err
 	}
-	request := policy.TopicSendRequest(topic, account, to.Account, to.Name)
-	if policy.Decide(policy.Load(record.Attributes.Policy, policy.OfQueue), nil, request).Allowed {
+	if c.TopicMaySend(record, sns.ARN{Region: c.config.Region, Account: account, Topic: topic}) {
 		return "", nil
 	}
 	return "the policy of the queue does not let the topic send", nil

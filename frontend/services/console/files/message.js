@@ -39,6 +39,7 @@ export function messagePage(view, account, name, partition, seq) {
       const up = html`<p class="up"><a href=${`/console/queues/${account}/${name}`}>${name}</a></p>`;
       if (!message) return html`${up}<h1>Message</h1>`;
       const gone = message.gone;
+      if (!gone && !last) queueMicrotask(view.look); // with the id, the resource also tells how the message leaves
       if (!gone) last = message;
       else if (!last) return html`${up}<h1>Message</h1><p>It is no longer at this place: a consumer has deleted it, it went to the dead-letter queue, its retention ended, or it has moved in a long backlog.</p>`;
       else message = { ...last, life: message.life.length ? message.life : last.life };
@@ -84,7 +85,8 @@ function state({ state: is, visibleAt, receives, sent, now, schedule, handle }) 
 }
 
 function place(account, at) {
-  return at ? html` is <a href=${`/console/queues/${account}/${at}`}>in ${at.split('/')[0]}</a>` : '';
+  return at ? html` is in ${at.split('/')[0]}.
+    <a href=${`/console/queues/${account}/${at}`}>Read or delete it</a>` : '';
 }
 
 // lifePage tells the life of a message of which only the id is known. It may be gone, or in another queue.

@@ -41,10 +41,15 @@ const CONCERNS = 8; // that are shown at first
 
 // attention names the queues that a person should look at.
 function attention({ concerns = [] }) {
-  const line = (c) => html`<li>${c.before}<a href=${`/console/queues/${c.account}/${c.queue}`}>${c.queue}</a>${c.after}${c.since ? `${c.when}${moment(c.since)}` : ''}${c.rest}</li>`;
+  const line = (c) => html`<li>${c.before}<a href=${`/console/queues/${c.account}/${c.queue}`}>${c.queue}</a>${c.after}${c.since ? `${c.when}${moment(c.since)}` : ''}${
+    c.rest}${messageLink(c)}</li>`;
   const lines = (list) => html`<ul class="problems">${each(list, (c) => `${c.account}/${c.queue}`, line)}</ul>`;
   return concerns.length ? html`<section class="attention">${lines(concerns.slice(0, CONCERNS))}${concerns.length > CONCERNS ? html`<details><summary>${concerns.length - CONCERNS} more</summary>${lines(concerns.slice(CONCERNS))}</details>` : ''}</section>` : '';
 }
+
+// messageLink leads to the stuck message of a concern.
+export const messageLink = ({ account, queue, message }) => (message
+  ? html` <a href=${`/console/queues/${account}/${queue}/${message}`}>Show the message</a>` : '');
 
 // headline is what a person must know first.
 function headline({ verdict, now }) {
@@ -70,7 +75,8 @@ export function problemList({ problems, now }) {
 
 // place links a queue to its page, and a subscription to its topic, where it can get a dead-letter queue.
 function place(places, refused) {
-  if (!refused && /^\d+\/[\w.-]+$/.test(places)) return html`<a href=${`/console/queues/${places}`}>${places}</a>`;
+  const [, host, queue] = places.match(/^([^\s,]+ )?(\d+\/[\w.-]+)$/) ?? [];
+  if (!refused && queue) return html`${host ?? ''}<a href=${`/console/queues/${queue}`}>${queue}</a>`;
   const [, account, topic] = places.match(/arn:aws:sns:[^:]*:(\d+):([^:]+):/) ?? [];
   return topic ? html`<a href=${`/console/topics/${account}/${topic}`}>${topic}</a>` : places;
 }

@@ -3,7 +3,7 @@ import { html, each } from './page/template.js';
 import { ago, brief, count, lasting, moment, many, rate, sentence, setting, size } from './words.js';
 import { past, span } from './chart.js';
 import { messageList } from './messages.js';
-import { tile, pace, problemList, readByGroups } from './overview.js';
+import { tile, messageLink, pace, problemList, readByGroups } from './overview.js';
 import { flowPicture } from './flow.js';
 import { allSettings, policySection } from './settings.js';
 import { isLog, sendMessage, isPaused, pauseQueue, purgeQueue, deleteQueue, editQueue, editTags, redrive } from './queuedialogs.js';
@@ -19,9 +19,10 @@ export function queuePage(view, account, name) {
       const { history } = queue;
       return html`<div class="head"><h1>${name}</h1>
           <span class="buttons">${queue.attributes.ChasquiLog ? '' : html`<button class="main" @click=${() => sendMessage(queue).then(inside.look)}>Send a message</button>`}
-          ${queue.sources.length ? html`<button @click=${() => redrive(view, queue)}>Send back…</button>` : ''}
+          ${getsDeadLetters(queue) ? html`<button @click=${() => redrive(view, queue)}>Send back…</button>` : ''}
           <button @click=${() => pauseQueue(queue)}>${isPaused(queue) ? 'Resume…' : 'Pause…'}</button><button @click=${() => purgeQueue(queue).then(inside.look)}>Purge…</button><button @click=${() => deleteQueue(view, queue)}>Delete…</button></span></div>
-        ${isPaused(queue) ? html`<p class="trouble"><b>Paused.</b> Consumers get no messages.</p>` : queue.concern ? html`<p class="trouble">${sentence(queue.concern)}</p>` : ''}
+        ${isPaused(queue) ? html`<p class="trouble"><b>Paused.</b> Consumers get no messages.</p>` : queue.concern ? html`<p class="trouble">${
+          sentence(queue.concern)}${view.me.user ? '' : messageLink(queue.concern)}</p>` : ''}
         ${problemList(queue)}
         <p class="soft">${kind(queue)}</p>
         <dl class="tiles">
@@ -47,6 +48,9 @@ export function queuePage(view, account, name) {
     },
   };
 }
+
+const getsDeadLetters = ({ sources, flow }) => sources.length > 0
+  || flow.in?.some((edge) => edge.kind === 'dead letters of topic');
 
 // owner names whom an access key belongs to, with a link to what that user may do.
 const owner = ({ account, user, access_key: key }) => html`<small>${user ? html`<a href=${`/console/users/${account}/${encodeURIComponent(user)}`}>${user}</a>` : account ? `account ${account}` : key}</small>`;

@@ -188,7 +188,8 @@ export async function redrive(view, queue, started = () => {}) {
   const origins = await originsOf(queue);
   openForm({
     title: `Send back the messages of ${queue.name}?`, submit: 'Start', wide: true,
-    fields: () => html`<p>${many(total(queue), 'message')} go back to where each came from${origins.length ? ` (${origins.join(', ')})` : ''}, unless you name another queue.</p>
+    fields: () => html`<p>${many(total(queue), 'message')} will go back.
+      Each returns to where it came from${origins.length ? ` (${origins.join(', ')})` : ''}, unless you name another queue.</p>
       ${field('to', 'Another queue', { hint: origins.length > 1 ? `Optional. It gets the messages of all: ${origins.join(', ')}.` : 'Optional.' })}
       ${field('rate', 'Messages a second, at most', { type: 'number', min: 1, max: 500, hint: 'Empty: as fast as possible. You can cancel it at any time.' })}`,
     async run({ to, rate }) {

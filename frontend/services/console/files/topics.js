@@ -22,7 +22,9 @@ export function topicsPage(view) {
           <input type="search" aria-label="Filter by name prefix" placeholder="Name begins with  ( / )" .value=${filter} @input=${type} spellcheck="false" autocomplete="off">
           <button class="main" @click=${() => createTopic(view)}>Create a topic</button></div>${ofAccount(view)}
         ${!data ? '' : data.rows.length ? html`<table class="queues"><thead><tr><th class="name">Topic</th><th class="wide">Subscriptions</th><th>Published</th><th>Not delivered yet</th></tr></thead>
-          <tbody>${each(data.rows, (t) => t.name, (t) => html`<tr><td class="name"><a href=${`/console/topics/${t.account}/${t.name}`}>${t.name}</a>${t.problem ? html`<small class="wrong">${t.problem}</small>` : ''}</td>
+          <tbody>${each(data.rows, (t) => t.name, (t) => html`<tr><td class="name"><a href=${`/console/topics/${t.account}/${t.name}`}>${t.name}</a>${
+            t.problem ? html` <span class="badge" data-label="failing">failing</span>
+            <small class="wrong wide">${t.problem}</small>` : ''}</td>
             <td class=${t.subscriptions ? 'wide' : 'wide zero'}>${count(t.subscriptions)}</td><td class=${t.published ? '' : 'zero'}>${rate(t.published)}/s</td><td class=${t.waiting ? '' : 'zero'}>${count(t.waiting)}</td></tr>`)}</tbody></table>
           ${data.more ? html`<p class="soft">These are the first ${count(data.rows.length)}. Filter by name.</p>` : ''}`
         : html`<p>${filter ? `No topic has a name that begins with “${filter}”.` : 'There are no topics yet. A topic delivers each message to several queues.'}</p>`}`;
