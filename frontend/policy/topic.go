@@ -20,3 +20,16 @@ func TopicSendRequest(topic, topicAccount, account, queue string) *Request {
 		},
 	}
 }
+
+// NeedsMoreThan reports whether the policy has a condition on a key that the context of a request lacks. For a
+// TopicSendRequest, only a frontend can then decide: it knows tags, organisations and the time.
+func (p *Policy) NeedsMoreThan(r *Request) bool {
+	for i := range p.statements {
+		for _, c := range p.statements[i].conditions {
+			if r.Context(c.key) == nil {
+				return true
+			}
+		}
+	}
+	return false
+}

@@ -24,7 +24,7 @@ import (
 type DeadLetterCommand struct {
 	access.Service `embed:""`
 
-	Ls      deadLetterListCommand    `cmd:"" help:"List queues with their dead-letter queues."`
+	Ls      deadLetterListCommand    `cmd:"" help:"List queues and topics with their dead-letter queues."`
 	Show    deadLetterShowCommand    `cmd:"" help:"Show what dead letters have in common."`
 	Redrive deadLetterRedriveCommand `cmd:"" help:"Move the messages of a dead-letter queue back, or elsewhere."`
 	Cancel  deadLetterCancelCommand  `cmd:"" help:"Cancel a redrive."`
@@ -45,7 +45,7 @@ Examples:
 }
 
 type deadLetterListCommand struct {
-	Prefix string `arg:"" optional:"" help:"Name prefix of the source queues, not of their dead-letter queues."`
+	Prefix string `arg:"" optional:"" help:"Name prefix of the source queues and topics, not of their dead-letter queues."`
 }
 
 // Help is shown by chasqui dlq ls --help.
@@ -94,8 +94,18 @@ func (c *deadLetterListCommand) Run(g *cli.Global, d *DeadLetterCommand) error {
 				line.Messages})
 		}
 	}
-	return cli.Show(g.Stdout, d.Output, map[string]any{"dead_letter": lines}, []string{"QUEUE", "DEAD-LETTER QUEUE",
-		"MAX RECEIVES", "MESSAGES"}, rows)
+	ofTopics, err := deadLettersOfTopics(ctx, connection, c.Prefix)
+	if err != nil {
+		fmt.Fprintln(g.Stderr, "note: topics are left out:", err)
+	}
+	all := struct {
+		Queues []deadLetterLine      `json:"dead_letter"`
+		Topics []topicDeadLetterLine `json:"topics,omitempty"`
+	}{lines, ofTopics}
+	for _, line := range ofTopics {
+		rows = append(rows, []string{"topic:" + line.Topic, line.Queue, "-", line.Messages})
+	}
+	return cli.Show(g.Stdout, d.Output, all, []string{"QUEUE", "DEAD-LETTER QUEUE", "MAX RECEIVES", "MESSAGES"}, rows)
 }
 
 // deadLetterOf describes a queue's dead-letter queue, nil if it has none.
@@ -111,22 +121,23 @@ func deadLetterOf(ctx context.Context, c *access.Connection, url *string) (*dead
 	if policy.Name == "" {
 		return nil, nil
 	}
-	line := &deadLetterLine{Source: access.QueueName(*url), Queue: policy.Name, MaxReceives: policy.MaxReceives,
-		Messages: missingQueue}
-	target, err := c.GetQueueUrl(ctx, &sqs.GetQueueUrlInput{QueueName: &line.Queue})
+	line := &deadLetterLine{Source: access.QueueName(*url), Queue: policy.Name, MaxReceives: policy.MaxReceives}
+	line.Messages, err = countDeadLetters(ctx, c, line.Queue)
+	return line, err
+}
+
+// countDeadLetters returns deadLetterLine.Messages.
+func countDeadLetters(ctx context.Context, c *access.Connection, name string) (string, error) {
+	target, err := c.GetQueueUrl(ctx, &sqs.GetQueueUrlInput{QueueName: &name})
 	var missing *types.QueueDoesNotExist
 	if errors.As(err, &missing) {
-		return line, nil
+		return missingQueue, nil
 	}
 	if err != nil {
-		return nil, c.Explain(line.Queue, err)
+		return "", c.Explain(name, err)
 	}
 	counts, err := c.Attributes(ctx, target.QueueUrl, types.QueueAttributeNameApproximateNumberOfMessages)
-	if err != nil {
-		return nil, err
-	}
-	line.Messages = counts["ApproximateNumberOfMessages"]
-	return line, nil
+	return counts["ApproximateNumberOfMessages"], err
 }
 
 type deadLetterRedriveCommand struct {
@@ -142,7 +153,8 @@ type deadLetterRedriveCommand struct {
 
 // Help is shown by chasqui dlq redrive --help.
 func (*deadLetterRedriveCommand) Help() string {
-	return `The service moves the messages; this command starts the move and shows its progress. Ctrl-C ends only the command, not the move.
+	return `The service moves the messages; this command starts the redrive and shows its progress.
+Ctrl-C ends only the command, not the redrive.
 Each message returns to its own queue or subscription. With --to the command first says whose messages these are.
 
 With --where, --without, --set or -n the command receives the messages itself, sends copies and deletes them. If the cluster is known, it then waits until
@@ -432,7 +444,7 @@ func (r *redrive) cancel(ctx context.Context, sourceARN *string) (moved int64, e
 		return 0, err
 	}
 	if line.Status != taskRunning {
-		return 0, fmt.Errorf("%w: the last of %s is %s after %s", errNoRedrive, r.queue, line.Status,
+		return 0, fmt.Errorf("%w: the last redrive of %s ended as %s after %s", errNoRedrive, r.queue, line.Status,
 			cli.Count(line.Moved, "message"))
 	}
 	cancelled, err := r.tasks.CancelMessageMoveTask(ctx, &sqs.CancelMessageMoveTaskInput{TaskHandle: &line.TaskHandle})

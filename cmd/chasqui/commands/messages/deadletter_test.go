@@ -73,7 +73,7 @@ func TestRedriveShowsHowFarItIs(t *testing.T) {
 
 		// Nothing is left to stop.
 		_, err = r.cancel(t.Context(), input.SourceArn)
-		require.EqualError(t, err, "no redrive is running: the last of dead is COMPLETED after 25 messages")
+		require.EqualError(t, err, "no redrive is running: the last redrive of dead ended as COMPLETED after 25 messages")
 
 		// One that fails says why; the reason is not lost to the last look.
 		tasks.moved, tasks.failAt = 0, 20

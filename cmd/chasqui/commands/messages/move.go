@@ -93,6 +93,8 @@ func (c *moveCommand) Run(g *cli.Global, m *Command) error {
 	if err != nil {
 		return err
 	}
+	notePause(ctx, g, connection, move.from)
+	notePause(ctx, g, connection, move.to)
 	progress, err := cli.NewProgress(g, "moved")
 	if err != nil {
 		return err

@@ -3,6 +3,7 @@ package messages
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
@@ -30,6 +31,9 @@ func (c *deadLetterRedriveCommand) notePausedTargets(ctx context.Context, g *cli
 		targets, _ = originsOf(ctx, service, from)
 	}
 	for _, target := range targets {
+		if rest, ok := strings.CutPrefix(target, "subscriber "); ok { // "subscriber QUEUE of topic TOPIC"
+			target, _, _ = strings.Cut(rest, " ")
+		}
 		if c.toSubscription() || queuefile.CheckName(access.QueueName(target)) != nil {
 			continue
 		}

@@ -248,7 +248,11 @@ func showPeeked(w io.Writer, form string, found []peek.Message) error {
 			values[a.Name] = a.Value + string(a.Binary)
 		}
 		lines = append(lines, peekedLine{m, values})
-		rows = append(rows, []string{m.ID, m.State, strconv.FormatUint(uint64(m.Receives), 10),
+		state := m.State
+		if m.Schedule != "" {
+			state = "schedule"
+		}
+		rows = append(rows, []string{m.ID, state, strconv.FormatUint(uint64(m.Receives), 10),
 			cli.TimeFor(w, m.Sent), bodyOf(m)})
 	}
 	header := []string{"MESSAGE ID", "STATE", "RECEIVES", "SENT", "BODY"}

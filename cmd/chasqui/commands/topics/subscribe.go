@@ -189,9 +189,17 @@ func topicMaySend(text, topic, queue string) bool {
 	if text == "" {
 		return false
 	}
-	request := policy.TopicSendRequest(topic, access.AccountInARN(topic), access.AccountInARN(queue),
-		access.QueueName(queue))
-	return policy.Decide(policy.Load(text, policy.OfQueue), nil, request).Allowed
+	return policy.Decide(policy.Load(text, policy.OfQueue), nil, sendRequest(topic, queue)).Allowed
+}
+
+// surelyRefuses reports whether the policy of a queue refuses a topic, whatever the tags and organisations are.
+func surelyRefuses(text, topic, queue string) bool {
+	return text == "" || !topicMaySend(text, topic, queue) &&
+		!policy.Load(text, policy.OfQueue).NeedsMoreThan(sendRequest(topic, queue))
+}
+
+func sendRequest(topic, queue string) *policy.Request {
+	return policy.TopicSendRequest(topic, access.AccountInARN(topic), access.AccountInARN(queue), access.QueueName(queue))
 }
 
 // withTopic adds a statement to the policy of a queue that lets a topic send.
@@ -371,7 +379,7 @@ func examine(ctx context.Context, c *access.Connection, topic string, one *Subsc
 			return
 		}
 		attributes, err := c.Attributes(ctx, url, types.QueueAttributeNamePolicy)
-		if err == nil && !topicMaySend(attributes[policyAttribute], topic, one.Subscriber) {
+		if err == nil && surelyRefuses(attributes[policyAttribute], topic, one.Subscriber) {
 			one.Problem = "its policy does not let the topic send (needed unless --auth is off)"
 		}
 	}

@@ -1,0 +1,51 @@
+//go:build unix
+
+package main
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestCommandsKnowTheDeadLettersOfTopics(t *testing.T) {
+	runDrill(t, "", func(d *drill) {
+		d.dev("")
+		d.run("queue create q -a ChasquiPaused=true")
+		d.run("topic create news")
+		d.run("topic subscribe news q --dead-letter dead")
+		d.run("topic subscribe news steady --dead-letter dead")
+		require.Regexp(d, `MESSAGES\ntopic:news +dead +- +0$`, d.run("dlq ls"))
+		require.JSONEq(d, `{"dead_letter": []}`, d.run("dlq ls other -o json"))
+		require.Contains(d, d.said("dlq redrive dead"), "q is paused")
+		require.Contains(d, d.run("msg move q dead"), "q is paused")
+	})
+}
+
+func TestPeekTellsAScheduleFromAMessage(t *testing.T) {
+	runDrill(t, "", func(d *drill) {
+		d.dev("")
+		d.run("schedule create nightly --cron '0 3 * * *' --queue steady report")
+		require.Regexp(d, ` schedule .* report`, d.run("msg peek steady"))
+	})
+}
+
+func TestTopicShowDoesNotBlameAPolicyThatAllowsByATag(t *testing.T) {
+	runDrill(t, "", func(d *drill) {
+		d.dev("--auth on")
+		d.run("queue create q --tag team=shop")
+		d.run("topic create news")
+		d.run("topic subscribe news q")
+		allowIf := func(key string) string {
+			d.run(`queue set q 'Policy={"Statement":{"Effect":"Allow","Principal":{"Service":"sns.amazonaws.com"},` +
+				`"Action":"sqs:SendMessage","Resource":"*","Condition":{"StringEquals":{"` + key + `":"shop"}}}}'`)
+			time.Sleep(drillStep)
+			return d.run("topic show news")
+		}
+		require.Contains(d, allowIf("aws:SourceAccount"), "does not let")
+		require.NotContains(d, allowIf("aws:ResourceTag/team"), "does not let")
+		d.run("topic publish news hello")
+		require.Contains(d, d.run("msg receive q"), "hello")
+	})
+}
