@@ -24,8 +24,6 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
 	"github.com/stretchr/testify/require"
-
-	"chasqui/node/health"
 )
 
 // The drills of findings about queues and their clients; see drills.
@@ -241,9 +239,6 @@ func issuerUntrusted(d *drill) {
 	d.ends()
 }
 
-// staysHealthy requires that the finding would not stop an upgrade.
-func (d *drill) staysHealthy() { require.NotContains(d, d.run("status"), "UNHEALTHY") }
-
 func pushStopped(d *drill) {
 	var gone atomic.Bool
 	d.application("127.0.0.9:8080", nil, func(w http.ResponseWriter, _ *http.Request) {
@@ -257,7 +252,6 @@ func pushStopped(d *drill) {
 	for _, url := range []string{"http://127.0.0.9:8080/old", "http://127.0.0.9:8080/new", ""} {
 		gone.Store(true)
 		d.appears()
-		d.staysHealthy()
 		gone.Store(false)
 		d.run("queue set q -a " + d.says("ChasquiPushUrl") + "=" + url)
 		d.ends()
@@ -268,7 +262,6 @@ func sourceFails(d *drill) {
 	d.dev("")
 	d.run("queue create q -a ChasquiSourceKey=a:b -a ChasquiSourceUrl=http://127.0.0.9:8080/" + account + "/old")
 	d.appears()
-	d.staysHealthy()
 	require.Contains(d, d.follow("queue show", "q"), "127.0.0.9")
 	d.run("queue set q -a " + d.says("ChasquiSourceUrl") + "=")
 	d.ends()
@@ -304,7 +297,6 @@ func secretLost(d *drill) {
 	d.awaitCommand("keyring renew dev/keyring --accept-loss")
 	d.produce("q", d.sqs)
 	d.appears()
-	require.False(d, health.SecretLost.Unhealthy())
 	d.run(strings.Replace(d.says(`queue set .*=SECRET`), "SECRET", secret, 1))
 	d.ends()
 }

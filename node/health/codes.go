@@ -219,7 +219,7 @@ type kind struct {
 	failsRequests bool
 	// advance is set for a warning that comes weeks ahead. The cluster stays healthy, so that upgrades go on.
 	advance bool
-	// ofQueue is set if the owner of a queue must act, and no host is at fault. The cluster stays healthy too.
+	// ofQueue is set if the owner of a queue must act, and no host is at fault.
 	ofQueue bool
 	// keep is how long the problem stays after it was last noted, noteKeep if it is 0.
 	keep time.Duration
@@ -403,9 +403,7 @@ func (c Code) Keep() time.Duration { return cmp.Or(kinds[c].keep, noteKeep) }
 func (c Code) IsPastLoss() bool { return kinds[c].keep == lossKeep }
 
 // Unhealthy reports whether problems of the code make the cluster unhealthy.
-func (c Code) Unhealthy() bool {
-	return c.Severity() != Notice && !c.IsPastLoss() && !kinds[c].advance && !c.BelongsToQueue()
-}
+func (c Code) Unhealthy() bool { return c.Severity() != Notice && !c.IsPastLoss() && !kinds[c].advance }
 
 // BelongsToQueue reports whether the code is a warning for the owner of one queue or topic.
 func (c Code) BelongsToQueue() bool { return kinds[c].ofQueue }
