@@ -29,18 +29,19 @@ func (c *EventRate) Watch() {
 	// A host that starts reads each entry of its logs, so these reads grow with the length of the run.
 	events := func() uint64 { return c.World.Trace().Count() - c.World.StartupReads() }
 	last, before, calls := events(), c.Recorder.Done(), uint64(0)
+	deletedBefore := c.deleted()
 	var look func()
 	look = func() {
 		now := events()
-		done := c.Recorder.Done()
-		most := uint64(eventsMax*max(1, c.Scenario.Topology.Cells) + eventsPerDone*(done-before))
+		done, deleted := c.Recorder.Done(), c.deleted()
+		most := uint64(eventsMax*max(1, c.Scenario.Topology.Cells) + eventsPerDone*max(done-before, deleted-deletedBefore))
 		c.Checked[outcome.RuleStorm]++
 		if now-last > most && !c.reported {
 			c.reported = true // one report for each run
 			c.Violate(outcome.RuleStorm, fmt.Sprintf("%d events in the second before %v; %d are plenty", now-last,
 				c.World.Now(), most))
 		}
-		last, before = now, done
+		last, before, deletedBefore = now, done, deleted
 		all := uint64(0)
 		for _, m := range c.Cluster.Members {
 			if m.Spec.Role == scenario.RoleFrontend {
@@ -51,4 +52,12 @@ func (c *EventRate) Watch() {
 		c.World.After(trafficTime, look)
 	}
 	c.World.After(trafficTime, look)
+}
+
+// deleted counts the deletes of all clients. The history lacks those of episodes, such as the drain of a flood.
+func (c *EventRate) deleted() int {
+	if c.Clients == nil {
+		return 0
+	}
+	return c.Clients.Requests("DeleteMessage").Succeeded
 }
