@@ -217,6 +217,7 @@ func (s *Server) describeHolders(r budget.Resource) string {
 	if len(names) == 0 {
 		return ""
 	}
+	advice += ", in the queue's account"
 	if r == budget.OnDisk {
 		advice += ". A log needs a lower ChasquiRetentionPeriod, not a purge"
 	}
