@@ -150,7 +150,16 @@ func (l *Liveness) watchLeaders(end time.Duration) error {
 func (l *Liveness) checkLeader(group string, leader *cluster.Member, earlier []reign) error {
 	faults := stayingFaults(l.plan.Staying)
 	if len(earlier) == 0 {
-		return faults.checkLeader(leader, l.groups[group])
+		unfit := faults.checkLeader(leader, l.groups[group])
+		if unfit == nil {
+			return nil
+		}
+		if page, err := l.Cluster.Scrape(leader); err == nil { // a replica may have moved since the faults began
+			if members := l.membersOf(group, leader, page); len(members) > 1 {
+				return faults.checkLeader(leader, members)
+			}
+		}
+		return unfit
 	}
 	before := earlier[len(earlier)-1].host
 	// A leader may notice a hidden fault late, also just after the balancer has chosen it. A third move is flapping.

@@ -35,6 +35,8 @@ func (w *Shortage) reachCap() {
 	for _, q := range w.small {
 		if q.account != otherAccount || w.plan.Cap == scenario.CapQueue {
 			q.useSmall()
+		} else if queues[0].count(isStored)+queues[1].count(isStored) >= capMessages {
+			q.awaitRefusal()
 		}
 	}
 	for _, q := range queues {
@@ -46,6 +48,16 @@ func (w *Shortage) reachCap() {
 	}
 	w.setCap(flags, 0)
 	w.Operator.Sleep(lateMax * capPause)
+}
+
+// awaitRefusal sends tiny messages to an empty queue of a full account. Faults may delay the refusal, but it must come.
+func (q *queue) awaitRefusal() {
+	for began := q.Operator.Now(); !q.failed() && q.offer([]entry{q.newEntry(0)}) == nil; q.Operator.Sleep(time.Second) {
+		if q.Operator.Now() > began+patience {
+			q.violate(ruleCaps, "%s still accepts messages %v after its account has reached the cap", q.url, patience)
+		}
+	}
+	q.drain()
 }
 
 func (w *Shortage) setCap(flags []string, bytes int) {
