@@ -16,7 +16,7 @@ func (d *Disk) Written() Written { return d.total }
 
 func (w *Written) add(file string, data []byte) {
 	switch {
-	case strings.Contains(file, "snapshots/"):
+	case strings.Contains(file, ".snap"): // the segments of backlogs are in the same folder
 		w.Snapshots += int64(len(data))
 	case bytes.Count(data, []byte{0}) == len(data):
 		w.Zeros += int64(len(data))
