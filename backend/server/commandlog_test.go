@@ -25,7 +25,8 @@ func TestARequestIsFoundAtItsBackendHost(t *testing.T) {
 		defer cancel()
 		_, err := w.client.Do(ctx, backend.Call{Request: queue.RequestID{number}}, slot0, &queue.Command{Kind: queue.KindSend,
 			Partition: partition, SettingsVersion: 1,
-			Sends: []queue.Send{{MessageID: [16]byte{number}, Body: append([]byte("secret"), make([]byte, size)...)}}})
+			Sends: []queue.Send{{MessageID: [16]byte{number}, Group: "tenant", // so it cannot spill at this level
+				Body: append([]byte("secret"), make([]byte, size)...)}}})
 		return err
 	}
 	require.NoError(t, send(1, 20_000))
