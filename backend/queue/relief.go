@@ -214,12 +214,15 @@ func (r *relief) spillTenants() {
 	})
 }
 
-// spillTenant spills the messages of a tenant behind its first ones.
+// spillTenant spills the messages of a tenant behind its first ones. Consumers cannot free the memory of a tenant that
+// is at Flow.GroupInFlightMax, so a shortage takes half of what was reloaded for it. Its segments shrink in this way
+// until all tenants fit, and a header is written again only a few times.
 func (r *relief) spillTenant(t *tenant) {
 	c := &Spill{MaxMessages: r.Segment, Tenant: t.group}
 	stay, rest := min(r.stay(r.Messages, r.Bytes), 2*tenantAheadMax), t.ready.Len()
 	t.ready.Ascend(func(at timeKey) bool {
-		if stay <= 0 && (!r.Consumers || lessTimeKey(t.reloaded, at)) {
+		blocked := r.nothing() && t.unlisted && rest <= t.ready.Len()/2
+		if stay <= 0 && (!r.Consumers || lessTimeKey(t.reloaded, at) || blocked) {
 			c.FromMs, c.FromSeq = at.visibleAtMs, at.seq
 			return false
 		}

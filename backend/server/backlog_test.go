@@ -91,6 +91,28 @@ func TestAQuietTenantPassesABacklogOnTheDisk(t *testing.T) {
 	})
 }
 
+// One segment of each tenant would not fit into memory.
+func TestTenantsAtTheirConcurrencyHoldUpNoOthers(t *testing.T) {
+	withEvictions(t, func(t *testing.T, w *shortage) {
+		const tenants, each = 60, 600
+		w.create(1, queue.Settings{Flow: queue.Flow{GroupInFlightMax: 1}})
+		for i := range tenants {
+			require.Equal(t, each, w.flood(1, each, queue.Send{Group: fmt.Sprint(i)}))
+		}
+		last := map[string]uint64{}
+		for range 200 {
+			held := w.hold(1, time.Hour)
+			require.Equal(t, tenants, len(held))
+			for _, m := range held {
+				require.Greater(t, m.Seq, last[m.Group])
+				last[m.Group] = m.Seq
+			}
+			w.delete(1, held)
+		}
+		w.requireContained()
+	})
+}
+
 func TestFIFOFindsAGroupBehindLargeMessages(t *testing.T) {
 	withEvictions(t, func(t *testing.T, w *shortage) {
 		w.create(1, queue.Settings{FIFO: true})
