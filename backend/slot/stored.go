@@ -36,7 +36,7 @@ const (
 	// waitingMax is how many bytes of segments may wait to be stored.
 	waitingMax = 256 << 20
 	// storeWaitMax is how long a log entry waits for segments to be stored, and storePoll the time between two looks.
-	storeWaitMax, storePoll = 500 * time.Millisecond, 2 * time.Millisecond
+	storeWaitMax, storePoll = time.Minute, 2 * time.Millisecond
 	// sweepInterval is how often the space of old segments is freed.
 	sweepInterval = 10 * time.Second
 )
@@ -82,6 +82,7 @@ func (s *Slot) storeClosed(ctx context.Context) {
 				if !errors.Is(err, node.ErrDiskFull) {
 					s.host.Log.Error("messages cannot be stored and stay in memory; trying again", "slot", s.number, "error", err)
 				}
+				s.storeStalled.Store(true)
 				s.sweep() // which may make room
 				if node.Wait(ctx, s.host.Clock, failedInterval) != nil {
 					return
@@ -122,18 +123,22 @@ func (s *Slot) checkWriteBacklog() error {
 }
 
 // awaitStore lets the disk catch up while the host is far above its limit. A host that replays its log cannot refuse
-// entries, and closes segments faster than it stores them. If the disk stores nothing, entries go on, because only
+// entries, and closes segments faster than it stores them. If the disk refuses them, entries go on, because only
 // deletes can then free memory.
 func (s *Slot) awaitStore() {
 	storing := s.storingBytes.Load()
 	for range storeWaitMax / storePoll {
-		now := s.storingBytes.Load()
-		if s.closedBytes.Load()+now <= storedBytes || now != storing || !s.limits.Budget.Overdrawn(budget.Reload) ||
-			s.storeStalled.Load() || node.Wait(s.tasks.Context(), s.host.Clock, storePoll) != nil {
+		if !s.mustStore() || s.storingBytes.Load() != storing || s.storeStalled.Load() ||
+			node.Wait(s.tasks.Context(), s.host.Clock, storePoll) != nil {
 			return
 		}
 	}
 	s.storeStalled.Store(true)
+}
+
+// mustStore reports whether segments wait for the disk while the host is far above its limit.
+func (s *Slot) mustStore() bool {
+	return s.closedBytes.Load()+s.storingBytes.Load() > storedBytes && s.limits.Budget.Overdrawn(budget.Reload)
 }
 
 // HasWriteBacklog reports whether enough segments wait for the disk, so that others should come later.
@@ -141,9 +146,10 @@ func (s *Slot) HasWriteBacklog() bool {
 	return s.closedBytes.Load()+s.storingBytes.Load() > waitingMax/4
 }
 
-// put stores segments, unless the last room of the disk is needed for the log.
+// put stores segments, unless the last room of the disk is needed for the log. A replay closes segments that are
+// stored already, and these need no room.
 func (s *Slot) put(segments []queue.Segment) error {
-	if len(segments) == 0 {
+	if segments = slices.DeleteFunc(slices.Clone(segments), s.store.Complete); len(segments) == 0 {
 		return nil
 	}
 	if s.replicas.Space().State == replication.SpaceFull {
@@ -201,6 +207,9 @@ func (s *Slot) repair(ctx context.Context) {
 	before, lacking := s.missing, 0
 	s.missing = nil
 	for i := range missing {
+		if s.mustStore() {
+			s.storeClosed(ctx) // log entries wait for that
+		}
 		if s.store.Complete(missing[i]) {
 			continue // it could not be read once, and now it can
 		}
