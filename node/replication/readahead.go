@@ -2,6 +2,7 @@ package replication
 
 import (
 	"fmt"
+	"io"
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
@@ -71,11 +72,17 @@ func (f raftFSM) Apply(log *raft.Log) any {
 	return f.fsm.Apply(log)
 }
 
-// compactionLimit returns the index up to which the log may be compacted. While raft installs a snapshot, the state
-// machine may still have to read entries before it.
-func (r *Replica) compactionLimit() uint64 {
-	if oldest := r.snapshots.OldestIndex(); oldest != r.installing.Load() {
-		return oldest
+func (f raftFSM) Restore(r io.ReadCloser) error {
+	if err := f.fsm.Restore(r); err != nil {
+		return err
 	}
-	return 0
+	restored := r.(raft.ReadCloserWrapper).WrappedReadCloser().(*snapshotReader)
+	restored.store.applied.Store(restored.index)
+	return nil
+}
+
+// compactionLimit returns the index up to which the log may be compacted. A leader's snapshot is on the disk before it
+// is restored, and stays there if its installation fails. The state machine may still have to read entries before it.
+func (r *Replica) compactionLimit() uint64 {
+	return min(r.snapshots.OldestIndex(), r.snapshots.applied.Load())
 }

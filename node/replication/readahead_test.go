@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 )
 
@@ -71,17 +72,23 @@ func TestAStateThatHasShrunkGetsANewSnapshot(t *testing.T) {
 	})
 }
 
-func TestTheLogStaysWhileItsSnapshotIsInstalled(t *testing.T) {
+func TestTheLogStaysUntilItsSnapshotIsRestored(t *testing.T) {
 	runVirtual(t, "alone", func(t *testing.T) {
 		h := newTestCluster(t, 1, testConfig()).leader(t)
 		propose(t, h, "a", "b", "c")
-		require.NoError(t, h.replica.Snapshot())
+		running, first := h.replica.currentRaft().raft, h.replica.group.FirstIndex()
+		sink, err := h.replica.snapshots.Create(raft.SnapshotVersionMax, running.LastIndex(), running.CurrentTerm(),
+			running.GetConfiguration().Configuration(), 1, nil)
+		require.NoError(t, err)
+		state, err := h.replica.fsm.capture()
+		require.NoError(t, err)
+		require.NoError(t, state.Persist(struct{ raft.SnapshotSink }{sink})) // as if a leader had sent it
+		require.NoError(t, sink.Close())
 		require.NoError(t, h.replica.snapshots.keepNewest())
-		first := h.replica.group.FirstIndex()
-		h.replica.installing.Store(h.replica.snapshots.NewestIndex())
 		require.NoError(t, h.replica.logs.compact(1))
 		require.Equal(t, first, h.replica.group.FirstIndex())
-		h.replica.installing.Store(0)
+		h.stop()
+		h.start()
 		require.NoError(t, h.replica.logs.compact(1))
 		require.Greater(t, h.replica.group.FirstIndex(), first)
 	})

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
-	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -94,15 +93,16 @@ func readSnapshotHeader(file node.File) (*raft.SnapshotMeta, int64, error) {
 // snapshotReader returns the bytes of a snapshot's chunks, each verified before any of it is returned. It reads the
 // file in whole blocks, which a disk can hand over without a copy in the page cache.
 type snapshotReader struct {
+	store  *snapshotStore
+	index  uint64
 	file   node.File
-	offset int64          // of rest, in the file
-	block  []byte         // the block that was read last
-	rest   []byte         // the bytes of block that have not been taken
-	total  int64          // bytes promised by the trailer
-	blocks *atomic.Uint64 // counts the blocks that were read
-	read   int64          // bytes of verified chunks
-	chunk  []byte         // what has not been returned of the latest verified chunk; it lies in block or buffer
-	buffer []byte         // the latest bytes taken, if they lay in two blocks
+	offset int64  // of rest, in the file
+	block  []byte // the block that was read last
+	rest   []byte // the bytes of block that have not been taken
+	total  int64  // bytes promised by the trailer
+	read   int64  // bytes of verified chunks
+	chunk  []byte // what has not been returned of the latest verified chunk; it lies in block or buffer
+	buffer []byte // the latest bytes taken, if they lay in two blocks
 	err    error
 }
 
@@ -191,7 +191,7 @@ func (r *snapshotReader) readBlock() error {
 		return fmt.Errorf("%w: ends at %d", ErrSnapshotCorrupt, r.offset)
 	}
 	r.rest = r.block[r.offset-at : n]
-	r.blocks.Add(1)
+	r.store.read.Add(1)
 	return nil
 }
 
@@ -284,7 +284,11 @@ func readHead(r io.Reader) (level int, last int64, err error) {
 
 func (s fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	err := s.snapshot.Store()
-	if k, ok := sink.(*snapshotSink); ok && errors.Is(err, node.ErrDiskFull) {
+	k, ok := sink.(*snapshotSink)
+	if ok {
+		k.store.applied.Store(k.index)
+	}
+	if ok && errors.Is(err, node.ErrDiskFull) {
 		if err = k.file.Truncate(k.offset); err == nil { // what the snapshot names takes a part of the reserve
 			err = s.snapshot.Store()
 		}

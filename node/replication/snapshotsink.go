@@ -19,6 +19,7 @@ import (
 type snapshotSink struct {
 	store  *snapshotStore
 	id     string
+	index  uint64
 	file   node.File
 	offset int64  // of block, in the file
 	block  []byte // the next bytes of the file, up to its capacity

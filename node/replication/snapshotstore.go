@@ -34,6 +34,8 @@ type snapshotStore struct {
 	saves func() bool
 	close sync.Once
 	read  atomic.Uint64 // blocks that were read of any snapshot, which shows that its reader gets on
+	// applied is the index of the latest snapshot that the state machine has written or restored.
+	applied atomic.Uint64
 
 	mu         sync.Mutex // guards the fields below
 	oldest     uint64     // index of the oldest snapshot kept
@@ -148,7 +150,7 @@ func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 	if err != nil {
 		return nil, fmt.Errorf("create snapshot %s: %w", id, err)
 	}
-	sink := &snapshotSink{store: s, id: id, file: file, block: make([]byte, 0, snapshotBlockBytes),
+	sink := &snapshotSink{store: s, id: id, index: index, file: file, block: make([]byte, 0, snapshotBlockBytes),
 		configuration: configurationOf(configurationIndex, configuration)}
 	header := append([]byte(snapshotMagic), snapshotVersion)
 	header = binary.LittleEndian.AppendUint32(header, uint32(len(meta.b)))
@@ -220,7 +222,7 @@ func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 		return nil, nil, errors.Join(fmt.Errorf("open snapshot %s: %w", id, err), file.Close())
 	}
 	meta.ID = id
-	return meta, &snapshotReader{file: file, offset: offset, total: meta.Size, blocks: &s.read}, nil
+	return meta, &snapshotReader{store: s, index: meta.Index, file: file, offset: offset, total: meta.Size}, nil
 }
 
 // prune removes old snapshots. It keeps the one that was just made and the newest others. The caller names the new one:
@@ -274,7 +276,7 @@ func (s *snapshotStore) verify(id string, file node.File) error {
 	if err != nil {
 		return fmt.Errorf("read back snapshot %s: %w", id, err)
 	}
-	r := &snapshotReader{file: file, offset: offset, total: meta.Size, blocks: &s.read}
+	r := &snapshotReader{store: s, file: file, offset: offset, total: meta.Size}
 	for err == nil {
 		if err = s.pace.take(snapshotChunkBytes, s.closed); err == nil {
 			err = r.next()
