@@ -44,46 +44,56 @@ type step struct {
 	do   func(ctx context.Context, clients [][]load.Client) (messages []int, err error)
 }
 
-func (l fixedLoad) measure(ctx context.Context, r *runner, rounds int) ([]phase, error) {
-	queue := fmt.Sprintf("costs-%d-%d", l.clients, l.batch)
+func (l fixedLoad) measure(ctx context.Context, r *runner, rounds int) (phases []phase, err error) {
+	steps := []step{l.inTurns("send", load.Send), l.inTurns("receive and delete", load.ReceiveDelete)}
+	if l.every > 0 {
+		steps = []step{{"send, receive and delete", l.steady}}
+	}
+	for _, s := range steps {
+		phases = append(phases, phase{name: s.name + ", costs of " + l.name, of: make([][]figures, len(r.services))})
+	}
+	events := countableEvents(r.progress)
+	for round := 0; round <= rounds && err == nil; round++ {
+		fmt.Fprintf(r.progress, "%s, round %d of %d\n", l.name, round, rounds)
+		err = l.onNewQueue(r, round, func(clients [][]load.Client) error {
+			for i, s := range steps {
+				costs, err := costsOf(r.services, events, func() ([]int, error) { return s.do(ctx, clients) })
+				if err != nil {
+					return fmt.Errorf("%s: %w", s.name, err)
+				}
+				if round == 0 { // it lets heaps and journals grow
+					continue
+				}
+				for system, cost := range costs {
+					phases[i].of[system] = append(phases[i].of[system], cost)
+				}
+			}
+			return nil
+		})
+	}
+	return phases, err
+}
+
+// onNewQueue calls do with the clients of each system. Each round has its own queue, because a queue that is busy for a
+// minute gets another partition, which changes its costs.
+func (l fixedLoad) onNewQueue(r *runner, round int, do func(clients [][]load.Client) error) error {
+	queue := fmt.Sprintf("costs-%d-%d-%d", l.clients, l.batch, round)
 	clients := make([][]load.Client, len(r.services))
 	for i, service := range r.services {
 		if err := service.CreateQueue(queue); err != nil {
-			return nil, err
+			return err
 		}
 		// Each client has a connection to each machine, so it does not matter which machine leads the queue.
 		for number := range l.clients * machines {
 			client, err := service.Connect(queue, number, l.batch, bodyBytes)
 			if err != nil {
-				return nil, err
+				return err
 			}
 			defer client.Close()
 			clients[i] = append(clients[i], client)
 		}
 	}
-	steps := []step{l.inTurns("send", load.Send), l.inTurns("receive and delete", load.ReceiveDelete)}
-	if l.every > 0 {
-		steps = []step{{"send, receive and delete", l.steady}}
-	}
-	events := countableEvents(r.progress)
-	phases := make([]phase, len(steps))
-	for round := range 1 + rounds { // round 0 lets heaps and journals grow
-		fmt.Fprintf(r.progress, "%s, round %d of %d\n", l.name, round, rounds)
-		for i, s := range steps {
-			costs, err := costsOf(r.services, events, func() ([]int, error) { return s.do(ctx, clients) })
-			if err != nil {
-				return nil, fmt.Errorf("%s: %w", s.name, err)
-			}
-			if round == 0 {
-				phases[i] = phase{name: s.name + ", costs of " + l.name, of: make([][]figures, len(costs))}
-				continue
-			}
-			for system, cost := range costs {
-				phases[i].of[system] = append(phases[i].of[system], cost)
-			}
-		}
-	}
-	return phases, nil
+	return do(clients)
 }
 
 func (l fixedLoad) inTurns(name string, request func(load.Client) (int, error)) step {
