@@ -26,9 +26,9 @@ var cores = max(2, runtime.GOMAXPROCS(0))
 // Turnstile lets large requests take turns. To verify and encrypt a MiB takes some 10 ms of processor time. Behind
 // hundreds of such requests, small requests and raft's heartbeats would wait for seconds.
 //
-// A request first waits behind those of its sender for the same queue. So it finds only a few requests for each other
-// queue of the sender before it, then a few of each other key at its address, and then a few of each other address.
-// The key is not verified yet, so many keys must gain nothing against other addresses.
+// A request passes three lanes: one for its queue, one for its access key, and one for its address. Each lane admits
+// only a few requests at a time, so a flood waits in its own lane. The key is not verified yet, so all keys of an
+// address share the last lane.
 type Turnstile struct {
 	bytes *Pool
 	// turn is the longest turn. It falls at once with a fast request, and at most doubles with a slow one.
@@ -38,7 +38,7 @@ type Turnstile struct {
 	lanes map[laneName]*lane
 }
 
-// laneName has the first so many of a request's address, key and queue.
+// laneName names a lane by an address, an access key and a queue. depth says how many of these names are set.
 type laneName struct {
 	names [3]string
 	depth int
