@@ -65,7 +65,7 @@ var all = []Choice{
 		Setting: "24 producers each send a message a second. The balancer that holds the first virtual IP loses power.",
 		// Clients choose anew when all addresses are held, and after a minute each is at its primary.
 		faults: "5s reset client-1 client-2\n70s power holder for 8s",
-		load:   func(s *scenario.Scenario) { steady(24, 1).only(s, orders) },
+		load:   func(s *scenario.Scenario) { even(24, 1).only(s, orders) },
 		sides: []side{{title: "one pair"}, {title: "four virtual IPs", change: func(s *scenario.Scenario) {
 			s.Topology.VIPs, s.Topology.Balancers, s.Topology.Consoles = 4, 4, 1
 		}}},
@@ -75,43 +75,45 @@ var all = []Choice{
 		holds:   func(f [][]float64) bool { return f[1][1] < f[0][1]*0.6 && f[1][2] > f[0][2]/2 },
 	},
 	{
-		Name:    "cache",
-		Setting: "Four producers each send 5 messages a second. All metadata hosts lose power for 8 seconds.",
-		faults:  "10s power metadata-1 metadata-2 metadata-3 for 8s",
-		load:    func(s *scenario.Scenario) { steady(4, 5).only(s, orders) },
-		sides:   []side{{title: "with the cache"}, {title: "without", planted: []string{bugs.WithoutCache}}},
+		Name: "cache",
+		Setting: "Four producers each send 5 messages a second. A packet to the metadata hosts takes 5 ms, and they all " +
+			"lose power for 8 seconds.",
+		faults: "0s lag frontend-1 frontend-2 from metadata-1 metadata-2 metadata-3 for 10s by 5\n" +
+			"10s power metadata-1 metadata-2 metadata-3 for 8s",
+		load:  func(s *scenario.Scenario) { even(4, 5).only(s, orders) },
+		sides: []side{{title: "with the cache"}, {title: "without", planted: []string{bugs.WithoutCache}}},
 		figures: []figure{takes("median send", sends, calm, 0.5), perSecond("sends before", sends, calm),
 			perSecond("sends during the fault", sends, faulty)},
 		Finding: "The cache makes a send faster, and keeps queues available without the metadata service.",
-		holds:   func(f [][]float64) bool { return f[0][0] < f[1][0] && f[0][2] > f[0][1]/2 && f[1][2] == 0 },
+		holds:   func(f [][]float64) bool { return f[0][0] < f[1][0]/2 && unchanged(f[0][1], f[0][2]) && f[1][2] == 0 },
 	},
 	{
 		Name: "rate-limit",
-		Setting: "64 producers flood one queue with batches of 1 to 10, and one producer sends 4 messages a second to " +
-			"another. The backend hosts are 200 times slower than real ones, so that a small flood keeps them busy.",
-		faults: "0s slow-cpu backend-1 backend-2 backend-3 for ever by 200",
+		Setting: "64 producers flood one queue, and four producers each send 2 messages a second to another queue in its " +
+			"slot. A sync takes 100 ms, and the only frontend has room for 32 requests, so that a small flood fills it.",
+		faults: "0s slow-sync backend-1 backend-2 backend-3 for ever by 100",
 		load: func(s *scenario.Scenario) {
-			steady(1, 4).only(s, orders)
+			even(4, 2).only(s, orders)
 			flood := steady(64, 1000)
-			flood.producer.BatchMax, flood.consumer.ThinkMs = 10, int(time.Hour.Milliseconds())
+			flood.consumer.ThinkMs = int(time.Hour.Milliseconds())
 			flood.on(&s.Workload, workload.Queue{Name: "flood"})
 			s.Topology.Slots, s.Topology.Protected, s.Topology.QueueRate, s.Topology.Consoles = 1, true, 20, 1
-			s.FaultyPhase, s.Recovery = 24*time.Second, noRecovery
+			s.Topology.Frontends, s.FaultyPhase, s.Recovery = 1, 24*time.Second, noRecovery
 		},
-		sides: []side{{title: "20 requests a second for each queue"},
-			{title: "without a limit", planted: []string{bugs.WithoutRateLimits}}},
+		sides: []side{{title: "20 requests a second for each queue", planted: []string{bugs.SmallFrontends}},
+			{title: "without a limit", planted: []string{bugs.SmallFrontends, bugs.WithoutRateLimits}}},
 		figures: []figure{ofQueue("flood", perSecond("messages of the flood", sends, flooded)),
-			ofQueue(orders.Name, takes("median send of its neighbour", sends, flooded, 0.5))},
-		Finding: "The limit refuses the flood, and so its neighbour is served sooner.",
-		holds:   func(f [][]float64) bool { return f[0][0] < f[1][0]/2 && f[0][1] < f[1][1] },
+			ofQueue(orders.Name, failing("sends of its neighbour that fail", sends, flooded))},
+		Finding: "With a limit, only the flood is refused. Without it, the frontend is full, and refuses all queues alike.",
+		holds:   func(f [][]float64) bool { return f[0][0] < f[1][0]/4 && f[0][1] == 0 && f[1][1] > 25 },
 	},
 	{
 		Name: "bulkheads",
-		Setting: "Two queues in different slots each have 40 producers, which send once a second on average. The only " +
+		Setting: "Two queues in different slots each have 40 producers, which send once a second. The only " +
 			"frontend cannot reach the leader of one slot for 8 seconds. It has room for 32 requests instead of 8,192.",
 		faults: "10s cut leader:slot-0 from frontend-1 for 8s",
 		load: func(s *scenario.Scenario) {
-			steady(40, 1).only(s, orders, workload.Queue{Name: "invoices"})
+			even(40, 1).only(s, orders, workload.Queue{Name: "invoices"})
 			s.Topology.Frontends = 1
 		},
 		sides: []side{{title: "with bulkheads and breakers", planted: []string{bugs.SmallFrontends}},
@@ -119,28 +121,28 @@ var all = []Choice{
 		figures: []figure{ofBestQueue(perSecond("sends to the other queue before", sends, calm)),
 			ofBestQueue(perSecond("during the fault", sends, faulty))},
 		Finding: "Without bulkheads, requests for the unreachable slot fill the frontend, and the healthy slot suffers too.",
-		holds:   func(f [][]float64) bool { return f[0][1] > f[0][0]/2 && f[1][1] < f[0][1]/2 },
+		holds:   func(f [][]float64) bool { return unchanged(f[0][0], f[0][1]) && f[1][1] < f[0][1]/3 },
 	},
 	{
 		Name: "deduplication",
-		Setting: "24 producers retry a send when they get no response. Their connections break five " +
-			"times. Later the only frontend is killed three times. The backend hosts are 100 ms away.",
-		faults: "0s lag frontend-1 from backend-1 backend-2 backend-3 for 24s by 100\n" +
-			"7s reset client-1 client-2 for 4s by 4\n14s kill frontend-1\n18s kill frontend-1\n22s kill frontend-1",
+		Setting: "24 producers retry a send when they get no response. Their connections to the only frontend break " +
+			"five times. Later there are two frontends, which are killed in turn. " +
+			"A sync takes 100 ms, so many sends are under way.",
+		faults: "0s slow-sync backend-1 backend-2 backend-3 for 30s by 100\n1s power frontend-2 for 11s\n" +
+			"7s reset client-1 client-2 for 4s by 4\n16s kill frontend-1\n22s kill frontend-2\n28s kill frontend-1",
 		load: func(s *scenario.Scenario) {
-			w := steady(24, 2)
+			w := even(24, 8)
 			w.consumers, w.consumer.BatchDelete = 3, true
 			w.only(s, workload.Queue{Name: "orders", Delivery: linearizability.DeliveredExactlyOnce})
-			s.Topology.Frontends = 1
 		},
 		sides: []side{{title: "no IDs", change: func(s *scenario.Scenario) { s.Workload.Queues[0].Delivery = "" }},
 			{title: "IDs in a cache of the frontend", planted: []string{"request-ids-in-a-cache"}},
 			{title: "IDs in the replicated log"}},
 		figures: []figure{messages("acknowledged", running, acknowledged),
 			messages("stored twice after broken connections", between(started, 12*time.Second), storedTwice),
-			messages("after the frontend's death", between(12*time.Second, time.Minute), storedTwice)},
+			messages("after a frontend's death", between(12*time.Second, time.Minute), storedTwice)},
 		Finding: "A cache of request IDs removes duplicates only as long as its frontend lives.",
-		holds:   func(f [][]float64) bool { return f[0][1] > 0 && f[1][1] == 0 && f[1][2] > 0 && f[2][1]+f[2][2] == 0 },
+		holds:   func(f [][]float64) bool { return f[0][1] > 9 && f[1][1] == 0 && f[1][2] > 9 && f[2][1]+f[2][2] == 0 },
 	},
 	{
 		Name: "metadata",
@@ -157,7 +159,7 @@ var all = []Choice{
 		figures: []figure{takes("median request", settings, calm, 0.5), disturbed("clients", settings, faulty),
 			takes("longest request", settings, faulty, 1), ofQueue("invoices", perSecond("sends before", sends, calm)),
 			ofQueue("invoices", perSecond("during the fault", sends, faulty))},
-		Finding: "Shards limit the fault to some queues, and forwarding gets around it. Messages flow in each case.",
+		Finding: "Shards limit the fault to some queues. Forwarding gets around it within seconds. Messages always flow.",
 		holds: func(f [][]float64) bool {
 			flows := !slices.ContainsFunc(f, func(row []float64) bool { return !unchanged(row[3], row[4]) })
 			return f[1][1] < f[0][1] && f[2][2] < f[0][2]/2 && flows
@@ -189,7 +191,7 @@ var all = []Choice{
 			"22s cut backend-2 from backend-1 backend-3 for 4s\n25s wipe backend-2 for 1s\n" +
 			"34s cut backend-3 from backend-1 backend-2 for 4s\n37s wipe backend-3 for 1s",
 		load: func(s *scenario.Scenario) {
-			steady(6, 2).only(s, workload.Queue{Name: "orders", DelaySeconds: 4},
+			even(6, 2).only(s, workload.Queue{Name: "orders", DelaySeconds: 4},
 				workload.Queue{Name: "sensors", DelaySeconds: 4, Leaderless: true},
 				workload.Queue{Name: "clicks", DelaySeconds: 4, Leaderless: true, Asynchronous: true, Exempt: true})
 			s.Topology.Slots = 1
@@ -244,7 +246,7 @@ var all = []Choice{
 		faults: "0s lag frontend-1 frontend-2 from backend-1 backend-2 backend-3 for 20s by 100\n" +
 			"8s kill frontend-1\n11s kill frontend-2\n14s kill frontend-1\n17s kill frontend-2",
 		load: func(s *scenario.Scenario) {
-			w := steady(6, 4)
+			w := even(6, 4)
 			w.consumers, w.consumer.BatchDelete, w.consumer.Forget = 2, true, 0.02
 			w.only(s, workload.Queue{Name: "at-most", Delivery: linearizability.DeliveredAtMostOnce},
 				workload.Queue{Name: "at-least"},
@@ -265,7 +267,7 @@ var all = []Choice{
 		Setting: "Each queue gets 2 messages a second. The only frontend is killed, and started again.",
 		faults:  "16s kill frontend-1",
 		load: func(s *scenario.Scenario) {
-			w := steady(1, 2)
+			w := even(1, 2)
 			w.only(s, workload.Queue{Name: "long"})
 			w.consumer.WaitSeconds = 0
 			w.on(&s.Workload, workload.Queue{Name: "short"})
@@ -278,7 +280,7 @@ var all = []Choice{
 			messages("lost", running, lost)},
 		Finding: "A long poll is about as fast as a push. Short polls are slow, and most of them bring nothing.",
 		holds: func(f [][]float64) bool {
-			return f[1][0] < 2*f[2][0] && f[0][0] > 5*f[1][0] && f[0][1] > 4*f[1][1] && f[0][2]+f[1][2]+f[2][2] == 0
+			return f[1][0] < 1.5*f[2][0] && f[0][0] > 5*f[1][0] && f[0][1] > 10*f[1][1] && f[0][2]+f[1][2]+f[2][2] == 0
 		},
 	},
 	{
@@ -286,7 +288,8 @@ var all = []Choice{
 		Setting: "Each queue gets 30 messages a second, and has eight consumers. A consumer needs 200 ms for a message, " +
 			"and fails at one in 50, which comes again after 2 seconds. A queue without an order counts as one group.",
 		load: func(s *scenario.Scenario) {
-			w := work{1, 8, workload.Producer{Rate: 30}, workload.Consumer{Max: 1, WaitSeconds: 5, ThinkMs: 200, Forget: 0.02}}
+			w := work{1, 8, workload.Producer{Rate: 30, Even: true},
+				workload.Consumer{Max: 1, WaitSeconds: 5, ThinkMs: 200, Forget: 0.02}}
 			w.only(s, orders)
 			w.producer.Groups = 1
 			w.on(&s.Workload, workload.Queue{Name: "one.fifo"})
@@ -299,7 +302,7 @@ var all = []Choice{
 			overtaken("overtaken within their group", between(started, 20*time.Second))},
 		Finding: "A single order allows only one active consumer. More groups bring much of the speed back.",
 		holds: func(f [][]float64) bool {
-			return f[1][0] < 8 && f[2][0] > 2*f[1][0] && f[0][0] > f[2][0] && f[0][1] > 0 && f[1][1]+f[2][1] == 0
+			return f[1][0] < 6 && f[2][0] > 3*f[1][0] && f[0][0] > f[2][0] && f[0][1] > 20 && f[1][1]+f[2][1] == 0
 		},
 	},
 }

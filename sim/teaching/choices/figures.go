@@ -113,6 +113,15 @@ func perSecond(title string, k kinds, when span) figure {
 	}}
 }
 
+// failing is the share of operations that fail in spite of their retries.
+func failing(title string, k kinds, when span) figure {
+	return figure{title, "%", func(s *sample) float64 {
+		all := k.in(s, when)
+		failed := slices.DeleteFunc(all, func(o *linearizability.Operation) bool { return o.Outcome == linearizability.OK })
+		return 100 * float64(len(failed)) / float64(len(all))
+	}}
+}
+
 // noticed is a wait that a client's user would notice.
 const noticed = 400 * time.Millisecond
 
