@@ -100,7 +100,11 @@ func eventOf(e *catalog.Event) eventView {
 	r := metadata.RecordOf(e)
 	var details []string
 	for _, name := range slices.Sorted(maps.Keys(e.Changed)) {
-		details = append(details, name+" "+e.Changed[name])
+		value := e.Changed[name]
+		if name == "PushUrl" {
+			value = withoutToken(value)
+		}
+		details = append(details, name+" "+value)
 	}
 	who := cmp.Or(r.UserIdentity.UserName, r.UserIdentity.ARN, r.UserIdentity.AccessKeyID)
 	if who == "" {

@@ -653,6 +653,9 @@ func (f *fake) act(v *frontend.Visitor, action, newName, place string, change fu
 			"DelaySeconds":           "0", "ReceiveMessageWaitTimeSeconds": "0", "ChasquiRetryDelay": "0",
 			"ChasquiDelivery": "atLeastOnce", "ChasquiPaused": strconv.FormatBool(a.Paused),
 		}
+		if a.PushUrl != "" {
+			all["ChasquiPushUrl"] = a.PushUrl
+		}
 		if a.Policy != "" {
 			all["Policy"] = a.Policy
 		}

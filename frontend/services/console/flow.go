@@ -153,6 +153,14 @@ func serverOf(address string) string {
 	return u.Scheme + "://" + u.Host
 }
 
+// withoutToken hides all of a URL but its server. Other texts stay, such as the ARN of a subscriber.
+func withoutToken(address string) string {
+	if !strings.Contains(address, "://") || serverOf(address) == strings.TrimSuffix(address, "/") {
+		return address
+	}
+	return serverOf(address) + "/****"
+}
+
 // flowOfTopic returns the picture of a topic.
 func (c *Console) flowOfTopic(q *pageRequest, record *catalog.Queue, found *findings, all []subscriptionView) *flow {
 	return c.draw(q, record, found, func(d *drawing) error {

@@ -106,6 +106,16 @@ func TestEveryAttributeIsShownAndNoSecret(t *testing.T) {
 	}
 }
 
+func TestActivityShowsNoTokenOfAPush(t *testing.T) {
+	for address, want := range map[string]string{
+		"https://shop/hush": "https://shop/****", "https://shop?hush": "https://shop/****",
+		"https://hush@shop": "https://shop/****", "http://shop:80/": "http://shop:80/",
+		"arn:aws:sqs:r:1:q": "arn:aws:sqs:r:1:q", "": "",
+	} {
+		require.Equal(t, "PushUrl "+want, eventOf(&catalog.Event{Changed: map[string]string{"PushUrl": address}}).Detail)
+	}
+}
+
 func TestRightsHoldForPicturesAndFindings(t *testing.T) {
 	f := connected()
 	require.Contains(t, seenBy(t, f, "", "queue?whole=1&name=invoices").text, "it answers 503")

@@ -171,6 +171,9 @@ func (c *Console) queue(q *pageRequest) (any, error) {
 		return nil, err
 	}
 	view.Attributes = attributes.Attributes
+	if address := view.Attributes["ChasquiPushUrl"]; address != "" { // no dialog saves this attribute
+		view.Attributes["ChasquiPushUrl"] = withoutToken(address)
+	}
 	if seconds, err := strconv.ParseInt(view.Attributes["CreatedTimestamp"], 10, 64); err == nil {
 		view.Created = seconds * 1000
 	}
