@@ -31,7 +31,7 @@ type QueueStats struct {
 	TaskMs   int64
 	TaskRuns bool
 	// RetentionMs is how long a message is kept, 0 if that is not known, and ExpiredMs when one expired unread last, 0 if
-	// none has.
+	// none has. If partitions differ, RetentionMs lasts from the oldest message until the first expiry.
 	RetentionMs, ExpiredMs int64
 	// RetainedFromMs is the earliest of all partitions; see queue.PartitionStats.
 	RetainedFromMs int64
@@ -43,16 +43,30 @@ func (q *QueueStats) add(s *queue.PartitionStats) {
 	if s.Name != "" {
 		q.Account, q.Name = s.Account, s.Name
 	}
+	expiresMs := earliest(expiryMs(q.OldestSentMs, q.RetainedFromMs, q.RetentionMs),
+		expiryMs(s.OldestSentMs, s.RetainedFromMs, s.RetentionMs))
 	q.Stats.Add(&s.Stats)
 	q.Counters.Add(&s.Counters)
 	q.GroupsInFlight += s.GroupsInFlight
 	q.LastMs = max(q.LastMs, s.LastMs)
 	q.RetentionMs, q.ExpiredMs = max(q.RetentionMs, s.RetentionMs), max(q.ExpiredMs, s.ExpiredMs)
-	if s.RetainedFromMs != 0 && (q.RetainedFromMs == 0 || s.RetainedFromMs < q.RetainedFromMs) {
-		q.RetainedFromMs = s.RetainedFromMs
+	q.RetainedFromMs = earliest(q.RetainedFromMs, s.RetainedFromMs)
+	if expiresMs != 0 {
+		q.RetentionMs = expiresMs - earliest(q.OldestSentMs, q.RetainedFromMs)
 	}
 	q.TaskMs, q.TaskRuns = max(q.TaskMs, s.TaskMs), q.TaskRuns || s.TaskRuns
 }
+
+// expiryMs returns when the first message expires, 0 if there is none or the retention is not known.
+func expiryMs(oldestSentMs, retainedFromMs, retentionMs int64) int64 {
+	if oldestSentMs == 0 || retentionMs == 0 {
+		return 0
+	}
+	return earliest(oldestSentMs, retainedFromMs) + retentionMs
+}
+
+// earliest returns the earlier of two times. 0 stands for none.
+func earliest(aMs, bMs int64) int64 { return min(cmp.Or(aMs, bMs), cmp.Or(bMs, aMs)) }
 
 // Selection says which queues to list. With an empty Account and Prefix it selects all.
 type Selection struct {

@@ -174,3 +174,19 @@ func TestPeekGoesOnWhereItEnded(t *testing.T) {
 	require.False(t, ok)
 	require.Equal(t, []string{"wide-0-0", "wide-1-0", "wide-0-1", "wide-1-1", "wide-0-2", "wide-1-2"}, bodies)
 }
+
+// The partitions of a consumer group have the retention of the log or that of the group.
+func TestAQueueExpiresWithItsFirstPartition(t *testing.T) {
+	all := []queue.PartitionStats{
+		{Stats: queue.Stats{OldestSentMs: 100}, RetentionMs: 9000},
+		{Stats: queue.Stats{OldestSentMs: 200}, RetentionMs: 60},
+		{RetentionMs: 10}, {RetentionMs: 99_000},
+	}
+	for first := range all {
+		var q QueueStats
+		for i := range all {
+			q.add(&all[(first+i)%len(all)])
+		}
+		require.EqualValues(t, 260, q.OldestSentMs+q.RetentionMs)
+	}
+}

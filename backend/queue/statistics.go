@@ -292,7 +292,7 @@ func (m *State) effectiveRetentionMs(p *partition) int64 {
 	case lags && !loaded:
 		return logMs
 	}
-	return min(ownMs, logMs) // also if it is empty, because a queue shows the longest retention of its partitions
+	return min(ownMs, logMs)
 }
 
 const partitionStatsValues, expiryValues = 16, 3
