@@ -49,3 +49,32 @@ func TestTopicShowDoesNotBlameAPolicyThatAllowsByATag(t *testing.T) {
 		require.Contains(d, d.run("msg receive q"), "hello")
 	})
 }
+
+func TestSubscribeAndApplyJudgeAPolicyWithTheTagsOfItsQueue(t *testing.T) {
+	runDrill(t, "", func(d *drill) {
+		const refusal = "a Deny in the"
+		deny := func(operator string) string {
+			return `{"Statement":{"Effect":"Deny","Principal":"*","Action":"sqs:SendMessage","Resource":"*",` +
+				`"Condition":{"` + operator + `":{"aws:ResourceTag/team":"shop"}}}}`
+		}
+		d.dev("--auth on")
+		d.run("topic create news")
+		d.run("queue create q --tag team=shop -a 'Policy=" + deny("StringEquals") + "'")
+		require.Contains(d, d.said("topic subscribe news q"), refusal)
+		d.run("queue set q 'Policy=" + deny("StringNotEquals") + "'")
+		d.run("topic subscribe news q")
+
+		apply := func(operator, tags string) string {
+			d.write("q.yaml", "queues: {q: {policy: '"+deny(operator)+"', tags: {"+tags+"}}}\n"+
+				"topics: {news: {subscriptions: {q: {}}}}")
+			return "queue apply q.yaml"
+		}
+		require.Contains(d, d.said(apply("StringEquals", "")), refusal)
+		require.NotContains(d, d.run(apply("StringNotEquals", "")), "subscriber")
+		require.Contains(d, d.said(apply("StringNotEquals", "team: bank")), refusal)
+		d.run(apply("StringEquals", "team: bank"))
+		time.Sleep(drillStep)
+		d.run("topic publish news hello")
+		require.Contains(d, d.run("msg receive q"), "hello")
+	})
+}

@@ -31,7 +31,11 @@ func compareWithGrants(ctx context.Context, c *access.Connection, declared []que
 			continue
 		}
 		change := &q.Changes[at]
-		extended, err := grants.Extend(ctx, q.arn, change.From, change.To)
+		tags, err := topics.TagsFor(ctx, c, q.url, change.From, change.To)
+		if err != nil {
+			return nil, err
+		}
+		extended, err := grants.Extend(ctx, q.arn, change.From, change.To, tags, q.left.Tags)
 		if err != nil && (cli.ExitCode(err, 0) == cli.ExitUnavailable || ctx.Err() != nil) {
 			return nil, err
 		} else if err != nil {

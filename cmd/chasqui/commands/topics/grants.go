@@ -3,6 +3,7 @@ package topics
 import (
 	"context"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -26,8 +27,13 @@ type Grants struct {
 var topicARN = regexp.MustCompile(`arn:[\w-]+:sns:[\w-]+:\d+:[\w.-]+`)
 
 // Extend returns the declared policy of the queue with an ARN, with a statement for each topic that must send there:
-// by a declared subscription, or by one that exists and that the present policy admits.
-func (g *Grants) Extend(ctx context.Context, queue, present, declared string) (string, error) {
+// by a declared subscription, or by one that exists and that the present policy admits. The queue has tags, and gets
+// newTags by another request than the policy, so the topic must be admitted before and after that.
+func (g *Grants) Extend(ctx context.Context, queue, present, declared string,
+	tags, newTags map[string]string) (string, error) {
+	later := map[string]string{}
+	maps.Copy(later, tags)
+	maps.Copy(later, newTags)
 	prefix := strings.Replace(strings.TrimSuffix(queue, access.QueueName(queue)), ":sqs:", ":sns:", 1)
 	var needed []string
 	for i := range g.Declared {
@@ -41,8 +47,8 @@ func (g *Grants) Extend(ctx context.Context, queue, present, declared string) (s
 	}
 	for _, topic := range slices.Concat(needed, others) {
 		isDeclared := slices.Contains(needed, topic)
-		if topicMaySend(declared, topic, queue) || !strings.HasPrefix(topic, prefix) ||
-			!isDeclared && !topicMaySend(present, topic, queue) {
+		if topicMaySend(declared, topic, queue, tags) && topicMaySend(declared, topic, queue, later) ||
+			!strings.HasPrefix(topic, prefix) || !isDeclared && !topicMaySend(present, topic, queue, tags) {
 			continue
 		}
 		if !isDeclared {
@@ -55,7 +61,7 @@ func (g *Grants) Extend(ctx context.Context, queue, present, declared string) (s
 		switch extended, err := withTopic(declared, topic, queue); {
 		case err != nil:
 			return "", fmt.Errorf("the declared policy cannot be read: %w", err)
-		case topicMaySend(extended, topic, queue):
+		case topicMaySend(extended, topic, queue, later):
 			declared = extended
 		case isDeclared:
 			return "", fmt.Errorf("a Deny in the declared policy would keep topic %s from sending", access.QueueName(topic))
@@ -111,5 +117,9 @@ func Admits(ctx context.Context, c *access.Connection, topic, name string) (bool
 		return false, err
 	}
 	has, err := c.Attributes(ctx, url, "Policy", "QueueArn")
-	return topicMaySend(has[policyAttribute], topic, has["QueueArn"]), err
+	if err != nil {
+		return false, err
+	}
+	tags, err := TagsFor(ctx, c, url, has[policyAttribute])
+	return topicMaySend(has[policyAttribute], topic, has["QueueArn"], tags), err
 }

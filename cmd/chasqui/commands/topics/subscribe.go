@@ -162,14 +162,18 @@ func letTopicSend(ctx context.Context, c *access.Connection, topic, queue string
 		return err
 	}
 	present := attributes[policyAttribute]
-	if topicMaySend(present, topic, queue) {
+	tags, err := TagsFor(ctx, c, url, present)
+	if err != nil {
+		return err
+	}
+	if topicMaySend(present, topic, queue, tags) {
 		return nil
 	}
 	extended, err := withTopic(present, topic, queue)
 	if err != nil {
 		return fmt.Errorf("the policy of %s cannot be read: %w", access.QueueName(queue), err)
 	}
-	if !topicMaySend(extended, topic, queue) {
+	if !topicMaySend(extended, topic, queue, tags) {
 		return fmt.Errorf("a Deny in the policy of %s keeps the topic from sending: change it with chasqui queue set %s "+
 			"-a Policy=JSON", access.QueueName(queue), access.QueueName(queue))
 	}
@@ -184,17 +188,34 @@ func letTopicSend(ctx context.Context, c *access.Connection, topic, queue string
 
 const policyAttribute = string(types.QueueAttributeNamePolicy)
 
-// topicMaySend reports whether the policy of a queue lets a topic send.
-func topicMaySend(text, topic, queue string) bool {
+// TagsFor returns the tags of a queue if one of the policies reads them, and the caller may list them.
+func TagsFor(ctx context.Context, c *access.Connection, url *string, policies ...string) (map[string]string, error) {
+	if !strings.Contains(strings.ToLower(strings.Join(policies, "")), "aws:resourcetag") {
+		return nil, nil
+	}
+	got, err := c.ListQueueTags(ctx, &sqs.ListQueueTagsInput{QueueUrl: url})
+	if err == nil {
+		return got.Tags, nil
+	}
+	if err = c.Explain("list the tags of "+access.QueueName(*url), err); isRefusal(ctx, err) {
+		return nil, nil
+	}
+	return nil, err
+}
+
+// topicMaySend reports whether the policy of a queue with some tags lets a topic send.
+func topicMaySend(text, topic, queue string, tags map[string]string) bool {
 	if text == "" {
 		return false
 	}
-	return policy.Decide(policy.Load(text, policy.OfQueue), nil, sendRequest(topic, queue)).Allowed
+	request := sendRequest(topic, queue)
+	request.QueueTags = tags
+	return policy.Decide(policy.Load(text, policy.OfQueue), nil, request).Allowed
 }
 
 // surelyRefuses reports whether the policy of a queue refuses a topic, whatever the tags and organisations are.
 func surelyRefuses(text, topic, queue string) bool {
-	return text == "" || !topicMaySend(text, topic, queue) &&
+	return text == "" || !topicMaySend(text, topic, queue, nil) &&
 		!policy.Load(text, policy.OfQueue).NeedsMoreThan(sendRequest(topic, queue))
 }
 
