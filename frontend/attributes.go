@@ -35,6 +35,8 @@ const (
 	schedulesAttribute = ourPrefix + "Schedules"
 	// originsAttribute says whose dead letters the queue may have, as a list in JSON. It needs the same right.
 	originsAttribute = ourPrefix + "DeadLetterOrigins"
+	// redriveTargetsAttribute lists the account's queues to which these dead letters return. It needs the same right.
+	redriveTargetsAttribute = ourPrefix + "RedriveTargets"
 )
 
 // apiAttributeName returns the name that an attribute of the catalog has in the API.
@@ -53,8 +55,8 @@ type view struct {
 	nowMs  int64
 	// consumers is "" unless it was asked for.
 	consumers string
-	// schedules and origins are "" unless they were asked for.
-	schedules, origins string
+	// schedules, origins and redriveTargets are "" unless they were asked for.
+	schedules, origins, redriveTargets string
 }
 
 // attribute is one queue attribute of the API. show returns its text, or "" if it is not set and so left out.
@@ -105,6 +107,7 @@ var attributes = slices.Concat(
 		{name: consumersAttribute, stats: true, named: true, show: func(v *view) string { return v.consumers }},
 		{name: schedulesAttribute, named: true, show: func(v *view) string { return v.schedules }},
 		{name: originsAttribute, named: true, show: func(v *view) string { return v.origins }},
+		{name: redriveTargetsAttribute, named: true, show: func(v *view) string { return v.redriveTargets }},
 	},
 )
 

@@ -321,9 +321,11 @@ func (s *Server) getQueueAttributes(ctx context.Context, c *caller,
 			return nil, err
 		}
 	}
-	if slices.Contains(q.AttributeNames, originsAttribute) && (c.authDisabled || c.operator != "" ||
+	wantsOrigins := slices.Contains(q.AttributeNames, originsAttribute) ||
+		slices.Contains(q.AttributeNames, redriveTargetsAttribute)
+	if wantsOrigins && (c.authDisabled || c.operator != "" ||
 		c.account == record.Account && s.authorize(c, "ReceiveMessage", record) == nil) {
-		if v.origins, err = s.describeOrigins(ctx, c, record); err != nil {
+		if v.origins, v.redriveTargets, err = s.describeOrigins(ctx, c, record); err != nil {
 			return nil, err
 		}
 	}

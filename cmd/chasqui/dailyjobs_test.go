@@ -23,6 +23,16 @@ func TestCommandsKnowTheDeadLettersOfTopics(t *testing.T) {
 	})
 }
 
+func TestARedriveDoesNotTakeASubscriberForTheQueueOfItsName(t *testing.T) {
+	runDrill(t, "", func(d *drill) {
+		d.dev("")
+		d.run("queue create q -a ChasquiPaused=true")
+		d.run("topic create news")
+		d.run("topic subscribe news arn:aws:sqs:us-east-1:111122223333:q --dead-letter dead")
+		require.NotContains(d, d.said("dlq redrive dead"), "is paused")
+	})
+}
+
 func TestPeekTellsAScheduleFromAMessage(t *testing.T) {
 	runDrill(t, "", func(d *drill) {
 		d.dev("")

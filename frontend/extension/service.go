@@ -108,6 +108,14 @@ type Computed struct {
 	Value func(record *catalog.Queue) string
 }
 
+// Origin is where dead letters come from.
+type Origin struct {
+	// Name is for people.
+	Name string
+	// Queue gets the dead letters that return. It is zero for an HTTP server.
+	Queue queue.Target
+}
+
 // MoveTargets are targets of move tasks that have a record in the catalog, but are no queues for clients.
 type MoveTargets interface {
 	// IsTarget reports whether an ARN has the form of such a target.
@@ -115,8 +123,8 @@ type MoveTargets interface {
 	// Route returns where the caller may move the messages of a dead-letter queue, or nil if no such target has this
 	// dead-letter queue. destination is an ARN or "". shared says that queues have this dead-letter queue too.
 	Route(ctx context.Context, c *Caller, deadLetter *catalog.Queue, destination string, shared bool) (*MoveRoute, error)
-	// Origins returns the targets that have a dead-letter queue, with their names for people.
-	Origins(ctx context.Context, deadLetter *catalog.Queue) (map[queue.Target]string, error)
+	// Origins returns the targets that have a dead-letter queue.
+	Origins(ctx context.Context, deadLetter *catalog.Queue) (map[queue.Target]Origin, error)
 	// TargetARN returns the ARN of a task's target, or "" if it is a queue.
 	TargetARN(target queue.Target) string
 }

@@ -57,6 +57,7 @@ func TestInABrowser(t *testing.T) {
 		{"login with an access key", loginWithKey}, {"login with a pasted link", pastedLink},
 		{"daily jobs", dailyJobs}, {"buttons keep their colour under the mouse", buttonsUnderTheMouse},
 		{"trouble leads to its remedy", troubleLeadsOn},
+		{"a redrive names paused targets", redriveIntoAPause},
 		{"a user with few rights", userWithFewRights},
 		{"an operator chooses an account", choosesAccount}, {"long lists", longLists}, {"the report of a simulated run",
 			simulatedRun}, {"the story of a run is played", storyIsPlayed}, {"a lesson explains itself", lessonExplainsItself},
@@ -1008,4 +1009,15 @@ func lessonExplainsItself(p *tab) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	require.Empty(p, p.errors)
+}
+
+func redriveIntoAPause(p *tab) {
+	p.fake.mu.Lock()
+	p.fake.queues["orders"].record.Attributes.Paused, p.fake.queues["emails"].record.Attributes.Paused = true, true
+	p.fake.mu.Unlock()
+	p.open("dead-letters", hasText+"('Send back…')")
+	p.click("Send back…")
+	p.until("document.querySelector('dialog')?.textContent.includes('orders is paused')")
+	p.press("emails", kb.Enter)
+	p.until(hasText + "('on their way. emails is paused')")
 }

@@ -653,6 +653,9 @@ func (f *fake) act(v *frontend.Visitor, action, newName, place string, change fu
 			"DelaySeconds":           "0", "ReceiveMessageWaitTimeSeconds": "0", "ChasquiRetryDelay": "0",
 			"ChasquiDelivery": "atLeastOnce", "ChasquiPaused": strconv.FormatBool(a.Paused),
 		}
+		if name == "orders-dead" {
+			all["ChasquiRedriveTargets"] = `["orders"]`
+		}
 		if a.PushUrl != "" {
 			all["ChasquiPushUrl"] = a.PushUrl
 		}

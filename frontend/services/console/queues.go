@@ -163,7 +163,7 @@ func (c *Console) queue(q *pageRequest) (any, error) {
 		shown, view.Limits[f.API()] = append(shown, f.API()), f.Most
 	}
 	if q.text("origins") != "" { // too costly for each second
-		shown = append(shown, "ChasquiDeadLetterOrigins")
+		shown = append(shown, "ChasquiDeadLetterOrigins", "ChasquiRedriveTargets")
 	}
 	var attributes struct{ Attributes map[string]string }
 	if err := c.call(q.r, visitor, "GetQueueAttributes", map[string]any{"QueueUrl": view.URL,

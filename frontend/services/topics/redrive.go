@@ -112,17 +112,19 @@ func (s moveTargets) refusalOfReturn(ctx context.Context, c *extension.Caller, o
 }
 
 // Origins names an HTTP server by its host alone, because a path may be a secret.
-func (s moveTargets) Origins(ctx context.Context, deadLetter *catalog.Queue) (map[queue.Target]string, error) {
+func (s moveTargets) Origins(ctx context.Context,
+	deadLetter *catalog.Queue) (map[queue.Target]extension.Origin, error) {
 	found, err := s.deadLettersInto(ctx, deadLetter)
-	names := map[queue.Target]string{}
+	origins := map[queue.Target]extension.Origin{}
 	for _, one := range found {
 		subscriber := one.queue().Name
 		if at, err := url.Parse(one.settings[subscriptionEndpoint]); err == nil && at.Host != "" {
 			subscriber = at.Host
 		}
-		names[one.internalQueue()] = "subscriber " + subscriber + " of topic " + one.arn.Topic
+		origins[one.internalQueue()] = extension.Origin{Name: "subscriber " + subscriber + " of topic " + one.arn.Topic,
+			Queue: one.queue()}
 	}
-	return names, err
+	return origins, err
 }
 
 // internalQueue returns the queue in which messages wait for the subscriber.

@@ -2,15 +2,15 @@ package messages
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
-	"strings"
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/cmd/chasqui/queuefile"
 )
 
-const pausedAttribute = "ChasquiPaused"
+const pausedAttribute, redriveTargetsAttribute = "ChasquiPaused", "ChasquiRedriveTargets"
 
 // notePause reports whether a queue is paused, and says so. A queue counts as not paused if the service does not tell,
 // because the commands need no right to ask.
@@ -28,12 +28,12 @@ func notePause(ctx context.Context, g *cli.Global, c *access.Connection, url *st
 func (c *deadLetterRedriveCommand) notePausedTargets(ctx context.Context, g *cli.Global, service *access.Connection) {
 	targets := []string{c.To}
 	if from, err := service.QueueURL(ctx, c.Queue); err == nil && c.To == "" {
-		targets, _ = originsOf(ctx, service, from)
+		attributes, _ := service.Attributes(ctx, from, redriveTargetsAttribute)
+		if json.Unmarshal([]byte(attributes[redriveTargetsAttribute]), &targets) != nil { // an earlier version
+			targets, _ = originsOf(ctx, service, from)
+		}
 	}
 	for _, target := range targets {
-		if rest, ok := strings.CutPrefix(target, "subscriber "); ok { // "subscriber QUEUE of topic TOPIC"
-			target, _, _ = strings.Cut(rest, " ")
-		}
 		if c.toSubscription() || queuefile.CheckName(access.QueueName(target)) != nil {
 			continue
 		}

@@ -183,13 +183,24 @@ export async function originsOf({ account, name, sources = [] }) {
   }
 }
 
+// pauseNote names the paused queues that a redrive fills, as far as the user may see them. to is its target, or ''.
+async function pauseNote({ account, name }, to) {
+  const look = (query) => load(`queue?${new URLSearchParams({ account, ...query })}`).catch(() => ({ attributes: {} }));
+  const listed = !to && (await look({ name, origins: 1 })).attributes.ChasquiRedriveTargets, notes = [];
+  for (const target of to ? [to] : JSON.parse(listed || '[]')) {
+    if (isPaused(await look({ name: target }))) notes.push(`${target} is paused: messages wait until you resume it.`);
+  }
+  return notes.join(' ');
+}
+
 // redrive sends all messages of a dead-letter queue back. started gets the name of the queue that they go to, or "".
 export async function redrive(view, queue, started = () => {}) {
-  const origins = await originsOf(queue);
+  const [origins, paused] = await Promise.all([originsOf(queue), pauseNote(queue, '')]);
   openForm({
     title: `Send back the messages of ${queue.name}?`, submit: 'Start', wide: true,
     fields: () => html`<p>${many(total(queue), 'message')} will go back.
       Each returns to where it came from${origins.length ? ` (${origins.join(', ')})` : ''}, unless you name another queue.</p>
+      ${paused ? html`<p class="trouble">${paused}</p>` : ''}
       ${field('to', 'Another queue', { hint: origins.length > 1 ? `Optional. It gets the messages of all: ${origins.join(', ')}.` : 'Optional.' })}
       ${field('rate', 'Messages a second, at most', { type: 'number', min: 1, max: 500, hint: 'Empty: as fast as possible. You can cancel it at any time.' })}`,
     async run({ to, rate }) {
@@ -197,7 +208,7 @@ export async function redrive(view, queue, started = () => {}) {
         SourceArn: arnOf(view, queue.account, queue.name), ...(to.trim() && { DestinationArn: arnOf(view, queue.account, to.trim()) }), ...(rate && { MaxNumberOfMessagesPerSecond: Number(rate) }),
       }, queue);
       started(to.trim());
-      return 'The messages are on their way.';
+      return `The messages are on their way. ${to.trim() ? await pauseNote(queue, to.trim()) : paused}`.trim();
     },
   });
 }
