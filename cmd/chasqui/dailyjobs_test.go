@@ -3,6 +3,11 @@
 package main
 
 import (
+	"fmt"
+	"net/http"
+	"net/http/httputil"
+	"net/url"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -30,6 +35,38 @@ func TestARedriveDoesNotTakeASubscriberForTheQueueOfItsName(t *testing.T) {
 		d.run("topic create news")
 		d.run("topic subscribe news arn:aws:sqs:us-east-1:111122223333:q --dead-letter dead")
 		require.NotContains(d, d.said("dlq redrive dead"), "is paused")
+	})
+}
+
+func TestTheListOfDeadLettersCountsOnceAndTellsWhatItLeavesOut(t *testing.T) {
+	runDrill(t, "", func(d *drill) {
+		d.dev("")
+		for _, topic := range []string{"news", "sales"} {
+			d.run("topic create " + topic)
+			d.run("topic subscribe " + topic + " steady --dead-letter dead")
+		}
+		proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: "127.0.0.1:9324"})
+		proxy.Transport = d.browser().Transport
+		var counted atomic.Int32
+		var refusal atomic.Value
+		d.application("127.0.0.9:8080", nil, func(w http.ResponseWriter, r *http.Request) {
+			switch action, code := r.Header.Get("X-Amz-Target"), refusal.Load(); {
+			case action == "AmazonSQS.GetQueueUrl":
+				counted.Add(1)
+			case action == "" && code != nil:
+				w.WriteHeader(http.StatusBadRequest)
+				fmt.Fprintf(w, "<ErrorResponse><Error><Code>%s</Code></Error></ErrorResponse>", code)
+				return
+			}
+			proxy.ServeHTTP(w, r)
+		})
+		const list = "dlq ls --endpoint http://127.0.0.9:8080"
+		require.Regexp(d, `topic:news +dead +- +0\ntopic:sales +dead +- +0$`, d.run(list))
+		require.EqualValues(d, 1, counted.Load())
+		refusal.Store("AuthorizationError")
+		require.Regexp(d, "topics are left out.*AuthorizationError", d.run(list))
+		refusal.Store("InvalidAction")
+		require.NotContains(d, d.run(list), "left out")
 	})
 }
 

@@ -50,7 +50,7 @@ type taskView struct {
 
 // deadLetters lists the dead-letter queues of an account.
 func (c *Console) deadLetters(q *pageRequest) (any, error) {
-	rows, err := c.deadLetterQueues(q)
+	rows, partly, err := c.deadLetterQueues(q)
 	if err != nil {
 		return nil, err
 	}
@@ -61,19 +61,20 @@ func (c *Console) deadLetters(q *pageRequest) (any, error) {
 			return nil, err
 		}
 	}
-	return map[string]any{"now": q.now.UnixMilli(), "rows": rows, "all": all}, nil
+	return map[string]any{"now": q.now.UnixMilli(), "rows": rows, "all": all, "partly": partly}, nil
 }
 
-// deadLetterQueues finds the dead-letter queues by the settings of the queues and subscriptions that have one.
-func (c *Console) deadLetterQueues(q *pageRequest) ([]deadLetterView, error) {
+// deadLetterQueues finds the dead-letter queues by the settings of the queues and subscriptions that have one. It
+// also reports whether there were too many of these to search them all.
+func (c *Console) deadLetterQueues(q *pageRequest) ([]deadLetterView, bool, error) {
 	account, ctx := c.visitorOf(q).Account, q.r.Context()
-	names, _, err := c.Cluster.ListSources(ctx, account, "", "", sourcesMax)
+	names, next, err := c.Cluster.ListSources(ctx, account, "", "", sourcesMax)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	records, err := c.recordsOf(ctx, account, names)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	sources := map[string][]string{}
 	for _, record := range records {
@@ -85,17 +86,18 @@ func (c *Console) deadLetterQueues(q *pageRequest) ([]deadLetterView, error) {
 			sources[target] = append(sources[target], record.Name)
 		}
 	}
-	_, err = c.eachLabel(ctx, account, catalog.SubscriptionRecord("", ""), func(name string, one *label) {
+	partly, err := c.eachLabel(ctx, account, catalog.SubscriptionRecord("", ""), func(name string, one *label) {
 		if to := one.deadLetter; to.Account == account {
 			topic, _ := catalog.ParseTopicRecord(name)
 			sources[to.Name] = slices.Compact(append(sources[to.Name], "topic "+topic))
 		}
 	})
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
+	partly = partly || next != ""
 	if records, err = c.recordsOf(ctx, account, slices.Sorted(maps.Keys(sources))); err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	var ids []uint64
 	rows := map[uint64]*deadLetterView{}
@@ -105,11 +107,11 @@ func (c *Console) deadLetterQueues(q *pageRequest) ([]deadLetterView, error) {
 			Sources: sources[record.Name]}
 	}
 	if len(ids) == 0 {
-		return []deadLetterView{}, nil
+		return []deadLetterView{}, partly, nil
 	}
 	found, err := c.Queues.AllQueues(ctx, slotsOf(records...), partitions.Selection{Queues: ids})
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	for i := range found {
 		if row := rows[found[i].ID]; row != nil {
@@ -122,7 +124,7 @@ func (c *Console) deadLetterQueues(q *pageRequest) ([]deadLetterView, error) {
 		list[i] = *rows[id]
 	}
 	slices.SortStableFunc(list, func(a, b deadLetterView) int { return cmp.Compare(b.messages(), a.messages()) })
-	return list, nil
+	return list, partly, nil
 }
 
 // recordsAtOnce is how many records are asked for at a time. The cache of the frontend has none of them after its

@@ -242,6 +242,21 @@ func TestDeadLettersOfSubscriptionsAreListed(t *testing.T) {
 	require.NotContains(t, text, `"name":"emails"`)
 }
 
+// endless always has another page of records.
+type endless struct{ *fake }
+
+func (endless) ListQueues(context.Context, string, string, string, int) ([]string, string, error) {
+	return nil, "more", nil
+}
+
+func TestTheListOfDeadLettersSaysThatItIsPartial(t *testing.T) {
+	f := newFake(time.Now)
+	require.Contains(t, seenBy(t, f, "", "deadletters").text, `"partly":false`)
+	b := &browser{t: t, console: newConsole(t, f, Config{Open: true})}
+	b.console.Cluster = endless{f}
+	require.Contains(t, b.get("deadletters").Body.String(), `"partly":true`)
+}
+
 func TestAnAccountSeesTheWarningsAboutItsQueue(t *testing.T) {
 	f := connected()
 	for _, f.felt.Code = range []health.Code{health.PushStopped, health.SourceFails, health.SecretLost} {

@@ -125,7 +125,7 @@ func (t *tallies) count(ctx context.Context, c *Console, q *pageRequest, one *ta
 // count counts the queues that a session sees.
 func (c *Console) count(q *pageRequest) (*numbers, error) {
 	ctx, account, nowMs := q.r.Context(), c.scope(q), q.now.UnixMilli()
-	dead, err := c.deadLetterQueues(q)
+	dead, _, err := c.deadLetterQueues(q)
 	if err != nil {
 		return nil, err
 	}

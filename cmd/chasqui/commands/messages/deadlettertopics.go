@@ -4,13 +4,14 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"slices"
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/sns"
+	"github.com/aws/smithy-go"
 
-	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
 )
 
@@ -27,11 +28,10 @@ func deadLettersOfTopics(ctx context.Context, c *access.Connection, prefix strin
 	var lines []topicDeadLetterLine
 	for pages := sns.NewListSubscriptionsPaginator(c.Topics, nil); pages.HasMorePages(); {
 		page, err := pages.NextPage(ctx)
-		if err != nil {
-			if err = c.Explain("list subscriptions", err); ctx.Err() != nil || cli.ExitCode(err, 0) == cli.ExitUnavailable {
-				return nil, err
-			}
-			break // the service has no topics, or the caller may not see them
+		if api, ok := errors.AsType[smithy.APIError](err); ok && api.ErrorCode() == "InvalidAction" {
+			break // the service has no topics
+		} else if err != nil {
+			return nil, c.Explain("list subscriptions", err)
 		}
 		for _, one := range page.Subscriptions {
 			arn, topic := aws.ToString(one.SubscriptionArn), access.QueueName(aws.ToString(one.TopicArn))
@@ -45,11 +45,32 @@ func deadLettersOfTopics(ctx context.Context, c *access.Connection, prefix strin
 		return nil, err
 	}
 	lines = slices.DeleteFunc(lines, func(l topicDeadLetterLine) bool { return l.Queue == "" })
-	compare := func(a, b topicDeadLetterLine) int {
+	slices.SortFunc(lines, func(a, b topicDeadLetterLine) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Queue, b.Queue))
+	})
+	return withCounts(ctx, c, slices.Compact(lines))
+}
+
+// withCounts adds the numbers of messages. It asks once for each dead-letter queue.
+func withCounts(ctx context.Context, c *access.Connection, lines []topicDeadLetterLine) ([]topicDeadLetterLine, error) {
+	var names []string
+	for _, line := range lines {
+		if !slices.Contains(names, line.Queue) {
+			names = append(names, line.Queue)
+		}
 	}
-	slices.SortFunc(lines, compare)
-	return slices.CompactFunc(lines, func(a, b topicDeadLetterLine) bool { return compare(a, b) == 0 }), nil
+	counts := make([]string, len(names))
+	err := access.ForEach(ctx, names, func(ctx context.Context, i int) (err error) {
+		counts[i], err = countDeadLetters(ctx, c, names[i])
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	for i := range lines {
+		lines[i].Messages = counts[slices.Index(names, lines[i].Queue)]
+	}
+	return lines, nil
 }
 
 // fill adds the dead-letter queue of a subscription, if it has one.
@@ -64,6 +85,5 @@ func (l *topicDeadLetterLine) fill(ctx context.Context, c *access.Connection, ar
 		return err
 	}
 	l.Queue = access.QueueName(policy.DeadLetterTargetARN)
-	l.Messages, err = countDeadLetters(ctx, c, l.Queue)
-	return err
+	return nil
 }

@@ -15,7 +15,8 @@ export function deadLettersPage(view) {
     resource: () => `deadletters?${new URLSearchParams({ account: view.account })}`,
     draw(data) {
       return html`<h1>Dead letters</h1>${ofAccount(view)}
-        ${!data ? '' : !data.rows.length ? html`<p>No queue has a dead-letter queue. When a message is received again and again and never deleted, it goes there instead of coming back for ever.
+        ${data?.partly ? html`<p class="soft">There are too many queues or subscriptions to search them all.</p>` : ''}
+        ${!data || (data.partly && !data.rows.length) ? '' : !data.rows.length ? html`<p>No queue has a dead-letter queue. When a message is received again and again and never deleted, it goes there instead of coming back for ever.
           Set one in the settings of a queue.</p>` : html`<ul class="cards">${each(data.rows, (q) => `${q.account}/${q.name}`, (q) => html`<li>
           <div class="head"><h2><a href=${`/console/dead-letters/${q.account}/${q.name}`}>${q.name}</a></h2>
             <span class="buttons">${total(q) && !running(q) ? html`<button @click=${() => redrive(view, q)}>Send back…</button>` : ''}</span></div>
