@@ -1,6 +1,8 @@
 package source
 
 import (
+	"net"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -32,5 +34,14 @@ func TestAUUIDStaysAsItIs(t *testing.T) {
 		require.NotEqual(t, parseID(uuid), parseID(other))
 		require.Equal(t, parseID(other), parseID(other))
 		require.Len(t, parseID(other).String(), 36)
+	}
+}
+
+func TestErrorsOfTheNetworkNameNoAddress(t *testing.T) {
+	inside := &net.TCPAddr{IP: net.IPv4(10, 0, 0, 7), Port: 53}
+	reset := &net.OpError{Op: "read", Source: inside, Addr: inside, Err: syscall.ECONNRESET}
+	for _, err := range []error{reset, &net.DNSError{Name: "old", Server: inside.String(), Err: reset.Error()}} {
+		require.NotContains(t, unreachable(err).Error(), "10.0.0.7")
+		require.ErrorIs(t, unreachable(err), err)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"net/url"
 	"slices"
@@ -34,13 +35,35 @@ type refusal struct {
 // errNoSQS means that something else answers.
 var errNoSQS = errors.New("what answers there does not speak SQS: correct the queue's ChasquiSourceUrl")
 
-// unreachable returns the error of a request without an answer. It has no URL.
+// redacted is an error whose text the queue's account may see. Its cause may name internal addresses.
+type redacted struct {
+	text  string
+	cause error
+}
+
+func (r *redacted) Error() string { return r.text }
+func (r *redacted) Unwrap() error { return r.cause }
+
+// ownFault says what has failed in this cluster, and as much of the cause as a client of the API would learn.
+func (s *Service) ownFault(what string, err error) error {
+	return &redacted{what + ": " + s.frontend.Rules.ErrorOf(err).Message, err}
+}
+
+// unreachable returns the error of a request without an answer. It has no URL and no address.
 func unreachable(err error) error {
 	var wrapped *url.Error
 	if errors.As(err, &wrapped) {
 		err = wrapped.Err
 	}
-	return fmt.Errorf("the source cannot be reached, which is tried again: %w", err)
+	cause := err
+	for network := new(net.OpError); errors.As(cause, &network); {
+		cause = network.Err
+	}
+	reason := cause.Error()
+	if _, ok := errors.AsType[*net.DNSError](err); ok { // even its reason may name the DNS server
+		reason = "its name cannot be resolved"
+	}
+	return &redacted{"the source cannot be reached, which is tried again: " + reason, err}
 }
 
 // refusalOf reads an answer that is an error.

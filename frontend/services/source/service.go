@@ -118,7 +118,7 @@ func (s *Service) keyOf(ctx context.Context, record *catalog.Queue) (Key, error)
 	}
 	text, err := s.frontend.Keys().DecryptSetting(ctx, record, "SourceKey")
 	if err != nil {
-		return Key{}, fmt.Errorf("the access key for the source cannot be decrypted: %w", err)
+		return Key{}, s.ownFault("the access key for the source cannot be decrypted", err)
 	}
 	key, _ := ParseKey(text) // it was checked when it was set
 	return key, nil

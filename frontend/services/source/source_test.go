@@ -386,7 +386,7 @@ func TestNothingIsReceivedThatCannotBeStored(t *testing.T) {
 		var away atomic.Bool
 		w.Refuse = func(_ uint16, command *queue.Command) error {
 			if command.Kind == queue.KindFetch && away.Load() {
-				return backend.ErrUnavailable
+				return fmt.Errorf("%w: slot 0: call 10.0.0.7:9360", backend.ErrUnavailable)
 			}
 			return nil
 		}
@@ -400,6 +400,7 @@ func TestNothingIsReceivedThatCannotBeStored(t *testing.T) {
 		time.Sleep(time.Hour)
 		require.Contains(t, s.SourceOf(here).Trouble, "unavailable")
 		require.Equal(t, health.SourceFails, w.Host.Problems.Problems()[0].Code)
+		require.NotContains(t, w.Host.Problems.Problems()[0].Text+s.SourceOf(here).Trouble, "10.0.0.7")
 		received := 0
 		for _, m := range old.Receive(old.URL, "AttributeNames", []string{"All"}, "VisibilityTimeout", 0) {
 			if m["Attributes"].(document)["ApproximateReceiveCount"] != "1" {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -55,7 +56,9 @@ func (s *fetchLoop) setStatus(p stage, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if p == stageStore {
-		s.storeOK = err == nil
+		if s.storeOK = err == nil; !s.storeOK {
+			err = s.service.ownFault("the queue here is unavailable", err)
+		}
 	}
 	s.errs[p], s.updated[p] = err, s.Host.Clock.Now()
 	s.publishStatus()
@@ -82,6 +85,9 @@ func (s *fetchLoop) publishStatus() {
 		s.Host.Problems.Set(health.SourceFails, subject, s.report.Trouble)
 	} else {
 		s.Host.Problems.Clear(health.SourceFails, subject)
+	}
+	if r, ok := errors.AsType[*redacted](trouble); ok { // the log is for operators
+		trouble = fmt.Errorf("%w (%w)", trouble, r.cause)
 	}
 	s.outage.Record(s.Host, trouble, "messages of a source do not move", "messages of a source move again", "account",
 		s.Queue.Account, "queue", s.Queue.Name)
