@@ -16,17 +16,18 @@ type QueueObserver interface {
 		most int) (first []QueueStats, total queue.Sum, err error)
 	Activity(ctx context.Context, question *backend.ActivityRequest) (*backend.Activity, error)
 	Work(ctx context.Context, slots []uint16) (map[uint64]backend.QueueWork, error)
-	MostReceived(ctx context.Context, account, name string) (queue.Message, error)
+	MostReceived(ctx context.Context, account, name string) (most queue.Message, leaderless bool, err error)
 }
 
 // oldestLooked is how many of the oldest messages MostReceived looks at.
 const oldestLooked = 4
 
 // MostReceived returns the one of a queue's oldest messages that was received most often, without its content.
-func (c *Client) MostReceived(ctx context.Context, account, name string) (most queue.Message, err error) {
+func (c *Client) MostReceived(ctx context.Context, account,
+	name string) (most queue.Message, leaderless bool, err error) {
 	record, err := c.records.Queue(ctx, account, name)
 	if err != nil {
-		return most, err
+		return most, false, err
 	}
 	oldest, err := c.Peek(ctx, record, nil, oldestLooked)
 	for i := range oldest {
@@ -35,7 +36,7 @@ func (c *Client) MostReceived(ctx context.Context, account, name string) (most q
 				FirstReceiveMs: m.FirstReceiveMs}
 		}
 	}
-	return most, err
+	return most, !record.HasLeader(), err
 }
 
 // Activity returns how busy queues were.

@@ -51,6 +51,8 @@ type QueueTrend struct {
 	Recovered             bool
 	// Stuck is an old message that was received often. It is only searched for if messages are redelivered.
 	Stuck queue.Message
+	// Leaderless says that the queue has no leader. It is only known together with Stuck.
+	Leaderless bool
 	// returned counts the Receives that have not ended in a delete or a dead letter.
 	returned int
 	failure
@@ -113,7 +115,7 @@ func QueueTrends(
 		c.watch(known.Watched, of.Changes, question)
 		if c.mayBeStuck(nowMs) && peeks < stuckMax {
 			peeks++
-			c.Stuck, _ = from.MostReceived(ctx, q.Account, q.Name) // without it, the queue is judged by its numbers
+			c.Stuck, c.Leaderless, _ = from.MostReceived(ctx, q.Account, q.Name) // without it, the numbers must do
 		}
 		longer := c.FailsFromMs < question.FromMs+rateSteps*trendStep.Milliseconds()
 		if c.Fails() && c.done == 0 && longer && len(failing) < failuresMax {

@@ -22,6 +22,7 @@ import (
 var drills = map[string]func(*drill){
 	"message-stuck":            stuckMessage("q", "", removeByCommand),
 	"message-stuck leaderless": stuckMessage("q", "-a ChasquiReplication=leaderless", removeByCommand),
+	"message-stuck receives":   stuckWithoutALeader,
 	"message-stuck console":    stuckMessage("q", "--dlq dead --max-receives 99", removeByButton("DeadLetterMessage")),
 	"group-blocked": stuckMessage("q.fifo", byContent+" --dlq dead.fifo --max-receives 99",
 		deadLetterByCommand),

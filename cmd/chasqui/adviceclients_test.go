@@ -54,6 +54,19 @@ func stuckMessage(queue, flags string, remove func(d *drill, queue string)) func
 	}
 }
 
+func stuckWithoutALeader(d *drill) {
+	d.dev("")
+	d.run("queue create q -a VisibilityTimeout=3 -a ChasquiReplication=leaderless --dlq dead --max-receives 99")
+	time.Sleep(2 * drillStep) // as in stuckMessage
+	d.run("msg send q bad good")
+	d.consume("q", 1, func(body string) bool { return body != "bad" })
+	d.appears()
+	require.NotContains(d, d.advice, "--dead-letter")
+	d.follow(`queue set [^"]+ --dlq`, "dead")
+	d.ends()
+	require.Contains(d, d.run("msg peek dead"), "bad")
+}
+
 func removeByCommand(d *drill, _ string) {
 	require.Contains(d, d.said(d.says(`msg remove [^"]+`)+" --dead-letter"), "has no dead-letter queue")
 	d.follow(`msg remove [^"]+`, "")

@@ -78,6 +78,7 @@ type Concern struct {
 	growth      float64                // backlogGrows: messages per second
 	deadPercent float64                // manyDeadLetters: of all receives
 	stuck       queue.Message          // groupBlocked, messageStuck
+	leaderless  bool                   // messageStuck
 	late        partitions.LateDeletes // deletesLate
 	retention   time.Duration          // deadLettersWait
 
@@ -204,7 +205,7 @@ func progressConcern(c *partitions.QueueTrend, nowMs int64) Concern {
 	case stuck && c.FIFO:
 		return Concern{kind: groupBlocked, sinceMs: c.Stuck.FirstReceiveMs, stuck: c.Stuck}
 	case stuck && c.Visible+c.InFlight == 1:
-		return Concern{kind: messageStuck, sinceMs: c.Stuck.FirstReceiveMs, stuck: c.Stuck}
+		return Concern{kind: messageStuck, sinceMs: c.Stuck.FirstReceiveMs, stuck: c.Stuck, leaderless: c.Leaderless}
 	case c.Fails() && (c.Received > 0 || c.Visible > 0):
 		return Concern{kind: allMessagesFail, sinceMs: c.FailsFromMs}
 	case seconds > 0 && c.Received == 0 && c.InFlight == 0 && alone >= idleAfter:
@@ -219,7 +220,7 @@ func progressConcern(c *partitions.QueueTrend, nowMs int64) Concern {
 		percent := 100 * float64(c.DeadLetters) / float64(max(c.Receives, c.DeadLetters))
 		return Concern{kind: manyDeadLetters, deadPercent: percent}
 	case stuck:
-		return Concern{kind: messageStuck, sinceMs: c.Stuck.FirstReceiveMs, stuck: c.Stuck}
+		return Concern{kind: messageStuck, sinceMs: c.Stuck.FirstReceiveMs, stuck: c.Stuck, leaderless: c.Leaderless}
 	}
 	return Concern{kind: progressNormal}
 }

@@ -188,8 +188,8 @@ func (observed) TopQueues(context.Context, []uint16, partitions.Selection, queue
 	return nil, queue.Sum{}, nil
 }
 
-func (o observed) MostReceived(context.Context, string, string) (queue.Message, error) {
-	return o.oldest, nil
+func (o observed) MostReceived(context.Context, string, string) (queue.Message, bool, error) {
+	return o.oldest, false, nil
 }
 
 // Other messages are consumed, so the numbers of the queue do not show that one comes back again and again.

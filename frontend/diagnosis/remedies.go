@@ -51,8 +51,13 @@ func (c Concern) remedyStuck() string {
 	if c.Account != "" && c.Account != defaultAccount {
 		command += " --account " + c.Account
 	}
+	move := "--dead-letter moves the message there."
+	if c.leaderless {
+		move = fmt.Sprintf(`"chasqui queue set %s --max-receives %d --dlq NAME" moves each message there `+
+			"that fails so often.", c.Queue, stuckReceives) + c.whoseKey()
+	}
 	return fmt.Sprintf("If the message is at fault, delete it in the console or with %q. "+
-		"If the queue has a dead-letter queue, --dead-letter moves the message there.", command)
+		"If the queue has a dead-letter queue, %s", command, move)
 }
 
 func (c Concern) remedyLate() string {

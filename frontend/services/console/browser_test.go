@@ -56,6 +56,7 @@ func TestInABrowser(t *testing.T) {
 		{"dead letters return to their own queues", deadLettersPart},
 		{"login with an access key", loginWithKey}, {"login with a pasted link", pastedLink},
 		{"daily jobs", dailyJobs}, {"buttons keep their colour under the mouse", buttonsUnderTheMouse},
+		{"only a queue with a leader offers to move a message", noMoveWithoutALeader},
 		{"trouble leads to its remedy", troubleLeadsOn},
 		{"a redrive names paused targets", redriveIntoAPause},
 		{"a user with few rights", userWithFewRights},
@@ -1020,4 +1021,18 @@ func redriveIntoAPause(p *tab) {
 	p.until("document.querySelector('dialog')?.textContent.includes('orders is paused')")
 	p.press("emails", kb.Enter)
 	p.until(hasText + "('on their way. emails is paused')")
+}
+
+func noMoveWithoutALeader(p *tab) {
+	const page, button = "queues/000000000000/orders", hasText + "('Move to dead letters')"
+	p.fake.mu.Lock()
+	orders := p.fake.queues["orders"]
+	orders.messages[0].Receive = 1
+	p.fake.mu.Unlock()
+	p.open(page+"/0-1", button)
+	p.fake.mu.Lock()
+	orders.record.Attributes.Replication = "leaderless"
+	p.fake.mu.Unlock()
+	p.open(page+"/0-1", "[...document.querySelectorAll('button:enabled')].some((b) => /aws command/.test(b.textContent))")
+	p.until("!" + button)
 }

@@ -197,8 +197,8 @@ func (f *fake) Permit(_ *http.Request, _ *frontend.Visitor, action string, recor
 func (f *fake) Served() metadata.Served { return metadata.Served{{Done: 1}} }
 
 // MostReceived implements Queues.
-func (f *fake) MostReceived(context.Context, string, string) (queue.Message, error) {
-	return queue.Message{}, nil
+func (f *fake) MostReceived(context.Context, string, string) (queue.Message, bool, error) {
+	return queue.Message{}, false, nil
 }
 
 // TopQueues implements Queues.
@@ -652,6 +652,7 @@ func (f *fake) act(v *frontend.Visitor, action, newName, place string, change fu
 			"MaximumMessageSize":     strconv.Itoa(a.MaximumMessageSize),
 			"DelaySeconds":           "0", "ReceiveMessageWaitTimeSeconds": "0", "ChasquiRetryDelay": "0",
 			"ChasquiDelivery": "atLeastOnce", "ChasquiPaused": strconv.FormatBool(a.Paused),
+			"ChasquiReplication": a.Replication,
 		}
 		if name == "orders-dead" {
 			all["ChasquiRedriveTargets"] = `["orders"]`

@@ -24,7 +24,7 @@ type Queues interface {
 	Deliveries(ctx context.Context, subscriptions []*catalog.Queue) ([]partitions.Deliveries, error)
 	Work(ctx context.Context, slots []uint16) (map[uint64]backend.QueueWork, error)
 	Activity(ctx context.Context, question *backend.ActivityRequest) (*backend.Activity, error)
-	MostReceived(ctx context.Context, account, name string) (queue.Message, error)
+	MostReceived(ctx context.Context, account, name string) (most queue.Message, leaderless bool, err error)
 	Groups(ctx context.Context, record *catalog.Queue, most int) (found []partitions.Group, spentMs int64, err error)
 }
 

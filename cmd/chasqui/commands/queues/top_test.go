@@ -21,8 +21,8 @@ type fakeQueues struct {
 	by    queue.Column
 }
 
-func (*fakeQueues) MostReceived(context.Context, string, string) (queue.Message, error) {
-	return queue.Message{}, nil
+func (*fakeQueues) MostReceived(context.Context, string, string) (queue.Message, bool, error) {
+	return queue.Message{}, false, nil
 }
 
 func (f *fakeQueues) TopQueues(_ context.Context, _ []uint16, _ partitions.Selection, by queue.Column,

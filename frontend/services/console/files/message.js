@@ -52,7 +52,7 @@ export function messagePage(view, account, name, partition, seq) {
           ${queue?.sources.length && !gone && message.handle ? html`<button disabled=${!ready || message.locked} @click=${() => sendBack(queue, [whole], () => {})}>Send back, edited…</button>`
             : html`<button disabled=${!ready || message.locked} @click=${() => sendMessage(queue, whole)}>Send again, edited…</button>`}
           <button disabled=${!ready || message.locked} @click=${() => copy(command(queue, whole))}>Copy as aws command</button>
-          ${queue?.attributes.RedrivePolicy && message.receives ? html`<button disabled=${!ready || gone || !message.handle} @click=${() => deadLetter(queue, message)}>Move to dead letters…</button>` : ''}
+          ${canDeadLetter(queue) && message.receives ? html`<button disabled=${!ready || gone || !message.handle} @click=${() => deadLetter(queue, message)}>Move to dead letters…</button>` : ''}
           <button disabled=${!ready || gone || !message.handle} @click=${() => remove(queue, message)}>${
             message.schedule ? 'Delete the schedule…' : 'Delete…'}</button></span></div>
         <p>${gone ? left(message) : state(message)}${message.locked ? ' This frontend does not have the key to decrypt it.' : ''}</p>
@@ -159,6 +159,9 @@ async function copy(text) {
     openForm({ title: 'Copy this', submit: 'Close', wide: true, fields: () => html`<p><textarea rows="6" readonly autofocus .value=${text}></textarea></p>`, run: async () => {} });
   }
 }
+
+const canDeadLetter = (queue) => queue?.attributes.RedrivePolicy
+  && queue.attributes.ChasquiReplication !== 'leaderless';
 
 function deadLetter(queue, message) {
   openForm({
