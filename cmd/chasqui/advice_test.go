@@ -47,6 +47,9 @@ var drills = map[string]func(*drill){
 
 	"memory-low":           memoryShort,
 	"memory-full":          memoryShort,
+	"disk-low":             diskShort(14 << 20),
+	"disk-full":            diskShort(1 << 20),
+	"leader-doubted":       leaderDoubted,
 	"connections-low":      connectionsShort,
 	"connections-full":     connectionsShort,
 	"certificate-ends":     certificateEnds,
@@ -77,7 +80,7 @@ var drilledWithProcesses = map[health.Code]func(*testing.T){
 // withoutCommand are the findings whose advice is to wait, or to repair something outside of chasqui.
 var withoutCommand = []health.Code{
 	health.AddressLost, health.CellForgotten, health.CellSilent, health.CertificateEnded, health.CertificateRefused,
-	health.ClockOffset, health.DeliveryFails, health.DeliveryWaits, health.DiskFull, health.DiskLow, health.FollowerLags,
+	health.ClockOffset, health.DeliveryFails, health.DeliveryWaits, health.FollowerLags,
 	health.GroupStopped, health.HostRefused, health.KeyServiceFails, health.KnownUnsaved, health.LinkBroken,
 	health.NoFrontend, health.NotReady, health.PinsUnreadable, health.PolicyKeyUnknown, health.PolicyOutdated,
 	health.ReceivesFail, health.Rejoining, health.SendsFail, health.Shortage, health.SlotsUnassigned,
@@ -90,7 +93,6 @@ func TestEveryFindingWithACommandHasADrill(t *testing.T) {
 		switch {
 		case slices.Contains(withoutCommand, code):
 			assert.NotRegexp(t, command, code.Remedy(), "%s needs a drill", code)
-		case code == health.LeaderDoubted: // only a host that lies causes it
 		case drills[string(code)] == nil && drilledWithProcesses[code] == nil:
 			t.Errorf("%s needs a row in drills, or in withoutCommand", code)
 		}

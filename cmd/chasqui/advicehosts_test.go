@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/binary"
 	"encoding/json"
 	"os"
 	"path/filepath"
@@ -19,6 +20,9 @@ import (
 	"chasqui/node/health"
 	"chasqui/node/localcluster"
 	"chasqui/node/nodetest"
+	"chasqui/node/replication"
+	"chasqui/node/rpc"
+	"chasqui/node/secure"
 )
 
 // The drills of findings about hosts; see drills.
@@ -292,5 +296,55 @@ func cellsFull(d *drill) {
 	d.awaitCommand("cell evacuate cell-2")
 	d.fill()
 	d.startCell(d.follow("cell add", "cell-3 127.0.0.7 127.0.0.8 127.0.0.9 -o json"), founders)
+	d.ends()
+}
+
+func diskShort(free int64) func(*drill) {
+	return func(d *drill) {
+		const plenty = 1 << 40
+		d.free.Store(plenty)
+		d.roles(1, 1, "")
+		d.run("queue create q")
+		d.run("msg send q kept")
+		d.free.Store(free)
+		d.appears()
+		require.Contains(d, d.run("msg receive q --delete"), "kept", "consumers are not affected")
+		said := d.said("msg send q more")
+		require.Equal(d, d.code == string(health.DiskFull), strings.Contains(said, "sends are refused"), said)
+		d.says("Free room on the disk")
+		d.free.Store(plenty)
+		d.ends()
+	}
+}
+
+// leaderDoubted replaces a host by one that claims to lead the catalog in a term that nobody has seen.
+func leaderDoubted(d *drill) {
+	const name = "127.0.0.3"
+	d.found(3, "")
+	d.stop(name)
+	host := nodetest.RealHostIn(d.T, name, name)
+	d.network.Connect(&host)
+	network, err := secure.Resume(host, secure.Pin{})
+	require.NoError(d, err)
+	host.Network = network
+	client := rpc.NewClient(host, rpc.DefaultConfig())
+	defer client.Close()
+
+	var claim []byte // an append without entries, as package replication encodes it
+	const group, version, size, far = uint32(0), uint32(3), uint32(len(name)), 1 << 40
+	termToAcknowledged := []uint64{far, 0, 0, 0, far}
+	for _, field := range []any{group, version, size, []byte(name), size, []byte(name), termToAcknowledged, uint32(0)} {
+		claim, err = binary.Append(claim, binary.LittleEndian, field)
+		require.NoError(d, err)
+	}
+	time.Sleep(drillStep) // the others elect their leaders
+	d.repeat(name, func(ctx context.Context) {
+		ctx, cancel := context.WithTimeout(ctx, drillStep)
+		defer cancel()
+		_, _ = client.Call(ctx, "127.0.0.2:9350", replication.MethodAppend, claim) // which is refused
+	})
+	time.Sleep(time.Minute)
+	d.appears()
+	d.follow("host revoke", strings.Fields(d.says(`host \S+ says`))[1])
 	d.ends()
 }

@@ -49,6 +49,8 @@ type drill struct {
 	log     nodetest.Output
 	// openFiles is the limit of the servers that start from now on. ahead is added to the time of problems.
 	openFiles, ahead atomic.Int64
+	// free, unless it is 0, is the room that the disks report of the servers that start from now on.
+	free atomic.Int64
 
 	secure *tls.Config // nil unless clients use TLS
 	sqs    *sqs.Client
@@ -60,6 +62,13 @@ const (
 	drillStep, drillPatience = 5 * time.Second, 5 * time.Minute
 	smallJournal             = " --segment-bytes 4194304"
 )
+
+type smallDisk struct {
+	node.Disk
+	free *atomic.Int64
+}
+
+func (s smallDisk) Free() (int64, error) { return s.free.Load(), nil }
 
 func runDrill(t *testing.T, code string, steps func(*drill)) {
 	_, release := cli.UntilSignal() // the runtime's goroutines for signals must begin outside of virtual time
@@ -105,6 +114,9 @@ func (d *drill) prepare(ctx context.Context, command string, stdout, stderr io.W
 		d.network.Connect(host)
 		host.Network, host.OpenFilesMax, host.MemoryMax = network, int(d.openFiles.Load()), 0
 		host.Problems = health.NewList(func() time.Time { return time.Now().Add(time.Duration(d.ahead.Load())) })
+		if host.Disk != nil && d.free.Load() != 0 {
+			host.Disk = smallDisk{host.Disk, &d.free}
+		}
 		host.Fail = func(err error) { d.Errorf("%s: %v", command, err) }
 	}
 	line := commandLine{Global: cli.Global{Stdin: strings.NewReader(""), Stdout: stdout, Stderr: stderr, Machine: machine}}

@@ -350,7 +350,7 @@ func (r *Replica) checkAppend(req *raft.AppendEntriesRequest, match uint64) erro
 			return &rpc.RemoteError{Code: rpc.CodeUnavailable, Message: err.Error()}
 		}
 	}
-	return r.checkLostEntries(req.Term, match)
+	return r.checkLostEntries(MemberName(req.ID), req.Term, match)
 }
 
 func (n *Groups) handleVote(call *rpc.Call) {

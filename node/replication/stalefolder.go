@@ -297,7 +297,7 @@ func (r *Replica) refuseVote(candidate logEnd) (answer []byte, err error, refuse
 //
 // The claim of a single host cannot terminate another host: if a member has not seen the term, the replica refuses the
 // leader, and does not vote either.
-func (r *Replica) checkLostEntries(term, acknowledged uint64) error {
+func (r *Replica) checkLostEntries(leader MemberName, term, acknowledged uint64) error {
 	if r.recovery.Load() != stateIntact {
 		return nil
 	}
@@ -308,7 +308,7 @@ func (r *Replica) checkLostEntries(term, acknowledged uint64) error {
 	}
 	err := fmt.Errorf("this host has acknowledged entry %d of %s in term %d, and its log ends with entry %d: its data "+
 		"folder is an old copy or has lost its end", acknowledged, r.cfg.Name, term, last)
-	if doubt := r.verifyLeaderTerm(term); doubt != nil {
+	if doubt := r.verifyLeaderTerm(leader.HostID(), term); doubt != nil {
 		return doubt
 	}
 	r.retire(err)
@@ -317,7 +317,7 @@ func (r *Replica) checkLostEntries(term, acknowledged uint64) error {
 
 // verifyLeaderTerm returns an error if another member has not seen the term in which a host claims to lead. The replica
 // then does not vote for a while.
-func (r *Replica) verifyLeaderTerm(term uint64) error {
+func (r *Replica) verifyLeaderTerm(hostID string, term uint64) error {
 	unheard := r.memberBelowTerm(term)
 	if unheard == "" {
 		return nil
@@ -325,7 +325,7 @@ func (r *Replica) verifyLeaderTerm(term uint64) error {
 	until := r.groups.host.Clock.Now().Add(doubtTimeout)
 	r.noVoteUntil.Store(&until)
 	r.groups.host.Problems.Note(health.LeaderDoubted, r.cfg.Name,
-		fmt.Sprintf("a host says that it leads in term %d, of which %s has not heard", term, unheard))
+		fmt.Sprintf("host %s says that it leads in term %d, of which %s has not heard", hostID, term, unheard))
 	return &rpc.RemoteError{Code: rpc.CodeUnavailable, Message: fmt.Sprintf("%s has not heard of term %d", unheard, term)}
 }
 
@@ -370,7 +370,7 @@ func (r *Replica) refuseLoss(from, to uint64) error {
 	err := fmt.Errorf("%s, which leads %s now, lacks committed entries from %d on, up to %d at least: the other hosts "+
 		"have gone on with old copies of their data, and what only this host has would be lost", leader, r.cfg.Name, from, to)
 	if in := r.currentRaft(); in != nil {
-		if doubt := r.verifyLeaderTerm(in.raft.CurrentTerm()); doubt != nil {
+		if doubt := r.verifyLeaderTerm(leader, in.raft.CurrentTerm()); doubt != nil {
 			return doubt
 		}
 	}
