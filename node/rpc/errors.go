@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"strings"
 	"syscall"
 )
 
@@ -57,7 +58,7 @@ func Reason(err error) string {
 	case errors.As(err, &number):
 		return number.Error()
 	case errors.As(err, &lookup):
-		return lookup.Err
+		return strings.TrimSpace(lookup.Err[strings.LastIndex(lookup.Err, ": ")+1:]) // without the DNS server's address
 	case errors.As(err, &network):
 		return network.Err.Error()
 	}
