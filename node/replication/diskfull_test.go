@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -119,5 +120,32 @@ func TestAFullDiskLosesNothing(t *testing.T) {
 		replica, machine, stop = replicaOn(t, after)
 		defer stop()
 		requireAll(machine)
+	})
+}
+
+// The log of the idle group is too large for the journal to copy it forward.
+func TestAnIdleGroupDoesNotKeepTheJournalOfABusyGroup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		idle, _, stop := replicaOn(t, memdisk.New())
+		defer stop()
+		submit := func() {
+			answer := make(chan error, 1)
+			idle.Submit(Operation{Data: make([]byte, bulk), Done: func(_ any, err error) { answer <- err }})
+			require.NoError(t, <-answer)
+		}
+		submit()
+		require.NoError(t, idle.Snapshot())
+		for range 2 * smallSegment / bulk {
+			submit()
+		}
+		journal, most := idle.groups.journal, wal.DefaultConfig().MaxSegments
+		busy := journal.Group(99)
+		for index := range uint64(8 * most) {
+			require.NoError(t, busy.Append([]wal.Entry{{Index: 1 + index, Data: make([]byte, smallSegment/5)}}))
+			require.NoError(t, busy.CompactTo(index))
+			time.Sleep(100 * time.Millisecond)
+			require.LessOrEqual(t, journal.Stats().Segments, most+2)
+		}
+		submit()
 	})
 }

@@ -181,7 +181,7 @@ type NonRaftLog struct {
 func (n *Groups) NonRaftLog(number uint32) NonRaftLog {
 	return NonRaftLog{
 		Log: n.journal.Group(number), Client: n.client, Address: n.resolve, EntryBytes: int(n.journal.SegmentBytes() / 2),
-		Pinned: func() bool { return slices.Contains(n.journal.PinningGroups(), number) },
+		Pinned: func() bool { return n.journal.Group(number).PinningIndex() > 0 },
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -41,9 +40,7 @@ func (r *Replica) housekeeping(ctx context.Context) {
 		r.watchClocks()
 		r.askForDigest(ctx)
 		r.raiseLevel(ctx)
-		if r.lowOnSpace() {
-			r.freeDiskSpace()
-		}
+		r.freeDiskSpace()
 		var failed error
 		if r.snapshotDue() || r.stateHasShrunk() && r.snapshotFits() {
 			if err := r.Snapshot(); err != nil && ctx.Err() == nil && !r.snapshots.abandoned() {
@@ -81,8 +78,7 @@ func (r *Replica) snapshotDue() bool {
 	if r.group.BytesFrom(newest+1) >= r.logBytesMax() {
 		return true
 	}
-	return slices.Contains(r.groups.journal.PinningGroups(), r.cfg.number()) || r.lowOnSpace() && r.snapshotFreesSpace() &&
-		r.snapshotFits()
+	return r.group.PinningIndex() > 0 || r.lowOnSpace() && r.snapshotFreesSpace() && r.snapshotFits()
 }
 
 // stateHasShrunk reports whether the newest snapshot is large, and much larger than the state. After a restart all
@@ -99,10 +95,16 @@ func (r *Replica) logBytesMax() int64 {
 	return max(size, min(most, max(most/4, 4*size)))
 }
 
-// freeDiskSpace frees room on the disk without a new snapshot. It removes the older snapshot, and the log that only
-// this one needed.
+// freeDiskSpace frees room on the disk without a new snapshot, if room is short or this log keeps the journal from
+// being recycled. It removes the older snapshot too, unless a new snapshot will replace it in time.
 func (r *Replica) freeDiskSpace() {
-	err := r.snapshots.keepNewest()
+	var err error
+	switch pinning := r.group.PinningIndex(); {
+	case r.lowOnSpace() || pinning > r.snapshots.OldestIndex() && !r.snapshotDue():
+		err = r.snapshots.keepNewest()
+	case pinning == 0:
+		return
+	}
 	if err == nil { // also if there was no older one: an earlier attempt may have found no room
 		err = r.logs.compact(r.trailingEntries())
 	}
@@ -168,7 +170,7 @@ func (r *Replica) Flush() error { return r.logs.flush() }
 
 // trailingEntries returns how many of the newest entries fit into TrailingBytes: raft counts entries, and an entry may
 // hold one operation or a megabyte of them. On a full disk it is 0, because the last entry of a quiet group would keep
-// a segment.
+// a segment. Entries that keep the journal from being recycled do not stay either.
 func (r *Replica) trailingEntries() uint64 {
 	trailing := r.cfg.TrailingBytes
 	switch r.groups.Space().State {
@@ -190,7 +192,7 @@ func (r *Replica) trailingEntries() uint64 {
 			lo = mid + 1
 		}
 	}
-	return last + 1 - lo
+	return min(last+1-lo, last-min(last, r.group.PinningIndex()))
 }
 
 // snapshotBytesPerSecond is how fast a host writes snapshots and reads them back, all its groups together. At the

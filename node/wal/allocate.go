@@ -37,7 +37,6 @@ type allocator struct {
 	monitor *diskMonitor
 	ready   chan *segment   // prepared ones; the task holds one more in its hand
 	demand  chan chan error // of a writer that finds none ready
-	wake    chan struct{}   // a segment was freed
 
 	returned *segment // not used after all; belongs to the writer's task
 
@@ -59,7 +58,6 @@ func newAllocator(j *Journal, watch *diskMonitor, spares []*segment, nextID uint
 		journal: j, monitor: watch, spares: spares, nextID: nextID,
 		ready:  make(chan *segment, j.cfg.SpareSegments-1),
 		demand: make(chan chan error),
-		wake:   make(chan struct{}, 1),
 	}
 }
 
@@ -106,10 +104,15 @@ func (a *allocator) free(s *segment) {
 		a.closeFile(s)
 	} else {
 		a.freed = append(a.freed, s)
+		a.journal.freedBytes.Add(s.size)
 	}
 	a.mu.Unlock()
+	a.journal.wakeAllocator()
+}
+
+func (j *Journal) wakeAllocator() {
 	select {
-	case a.wake <- struct{}{}:
+	case j.trimDue <- struct{}{}:
 	default:
 	}
 }
@@ -162,7 +165,7 @@ func (a *allocator) deliver(ctx context.Context, s *segment) {
 			a.asking = nil
 			return
 		case a.asking = <-a.demand: // the writer looks at ready, too
-		case <-a.wake:
+		case <-a.journal.trimDue:
 			if err := a.trim(); err != nil {
 				a.journal.poison(err)
 			}
@@ -187,7 +190,7 @@ func (a *allocator) waitForSpace(ctx context.Context, err error) {
 	defer timer.Stop()
 	select {
 	case a.asking = <-a.demand:
-	case <-a.wake:
+	case <-a.journal.trimDue:
 	case <-timer.C():
 	case <-a.journal.dead:
 	case <-ctx.Done():
@@ -280,12 +283,14 @@ func (a *allocator) popFreed(keep int) *segment {
 	}
 	s := a.freed[0]
 	a.freed = a.freed[1:]
+	a.journal.freedBytes.Add(-s.size)
 	return s
 }
 
-// trim removes the freed segments that will not be needed soon, or all of them while room must be saved.
+// trim removes the freed segments beyond Config.MaxSegments, or all of them while room must be saved. The others stay,
+// because a file system that discards blocks stops all syncs for some 50 ms when a segment is removed.
 func (a *allocator) trim() error {
-	keep := recycleReserve
+	keep := max(2, a.journal.cfg.MaxSegments-a.journal.Stats().Segments)
 	if a.journal.keepFree.Load() > 0 {
 		keep = 0
 	}

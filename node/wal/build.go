@@ -258,20 +258,21 @@ func (w *writer) freeSegments() {
 	}
 }
 
-// planRelocation decides whether to copy the oldest segment's entries forward. It does so if there are too many
-// segments, and if the copies are small: in bytes, and compared with the segment that they free.
+// planRelocation decides whether to copy the oldest segment's entries forward. The copies must be small: in bytes, and
+// compared with the segment that they free. They may be larger if there are too many segments.
 func (w *writer) planRelocation() {
 	j := w.journal
-	if len(w.toRelocate) > 0 || len(j.segments) <= j.segmentsMax() {
+	if len(w.toRelocate) > 0 || len(j.segments) <= min(savedSegments, j.segmentsMax()) {
 		return
 	}
 	oldest := j.segments[0]
-	if u := j.index.usage[oldest.id]; oldest.id == w.unreadableSegment || u.entries == 0 ||
-		u.bytes > min(j.cfg.RelocateBytes,
-			oldest.size/4) {
-		return
+	most := min(j.cfg.RelocateBytes, oldest.size/4)
+	if len(j.segments) <= j.segmentsMax() {
+		most = min(most, j.cfg.SegmentBytes/sparseShare)
 	}
-	w.toRelocate = j.index.liveIn(oldest.id)
+	if u := j.index.usage[oldest.id]; oldest.id != w.unreadableSegment && u.entries > 0 && u.bytes <= most {
+		w.toRelocate = j.index.liveIn(oldest.id)
+	}
 }
 
 // addRelocations adds copies of entries in the oldest segment to the frame.

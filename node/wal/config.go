@@ -24,8 +24,9 @@ const (
 	votedForBytesMax = 256
 	// groupsMax bounds the groups of one journal, and with them the checkpoint; small segments allow fewer.
 	groupsMax = 4096
-	// recycleReserve is how many freed segments wait to be recycled; more are removed.
-	recycleReserve = 2
+	// sparseShare is the share of a segment up to which live entries are always copied forward. Otherwise a few entries
+	// of quiet groups would keep all later segments from being recycled.
+	sparseShare = 32
 	// tightShare is the share of a segment that NearlyFull keeps free.
 	tightShare = 4
 	// relocateStep bounds the bytes of copied entries in one frame, so that callers hardly notice the copying.
@@ -40,7 +41,8 @@ type Config struct {
 	// SpareSegments is how many segments are kept ready ahead of their use, at least 1. Default 1.
 	SpareSegments int
 	// MaxSegments is the number of segments in use above which the journal tries to free the oldest one by copying
-	// its last live entries forward, and names the groups that hold it back (Journal.PinningGroups). Default 32.
+	// its last live entries forward, and tells the groups that hold it back (Group.PinningIndex). Default 32.
+	// Freed segments wait to be recycled as long as they fit into this number too.
 	MaxSegments int
 	// RelocateBytes bounds the live bytes of the oldest segment that are copied forward to free it. Default 8 MiB;
 	// a quarter of the segment is a second bound, so that copying always gains room.

@@ -132,3 +132,19 @@ func (g *Group) view(f func(*groupState)) {
 		f(s)
 	}
 }
+
+// PinningIndex returns the group's last entry that keeps the oldest segment from being freed. It returns 0 unless the
+// journal has more than Config.MaxSegments segments, or the disk has no room for another. The group should compact its
+// log up to this entry.
+func (g *Group) PinningIndex() (index uint64) {
+	g.view(func(s *groupState) {
+		if j := g.journal; len(j.segments) > j.cfg.MaxSegments || j.diskFull.Load() {
+			for i := range s.positions {
+				if s.positions[i].segment == j.segments[0].id {
+					index = s.first + uint64(i)
+				}
+			}
+		}
+	})
+	return index
+}

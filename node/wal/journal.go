@@ -41,6 +41,8 @@ type Journal struct {
 	diskFull      atomic.Bool  // the disk has no room for another segment
 	spaceProvider atomic.Pointer[SpaceProvider]
 	grown         chan struct{}
+	trimDue       chan struct{} // a segment was freed, or room must be saved
+	freedBytes    atomic.Int64  // of the segments that wait to be recycled
 
 	syncs metrics.Histogram // of frames and watermarks
 
@@ -65,7 +67,7 @@ type Journal struct {
 
 // Stats is a snapshot of a journal's counters and sizes.
 type Stats struct {
-	// Segments is the number of segments in use, and SizeBytes what they take on the disk.
+	// Segments is the number of segments in use. SizeBytes is what they and the freed ones take on the disk.
 	Segments  int
 	SizeBytes int64
 	// LiveBytes is the size of all entries that were not removed, with their record headers.
@@ -106,6 +108,7 @@ func Open(host node.Host, dir string, cfg Config) (*Journal, error) {
 		closing:      make(chan struct{}),
 		dead:         make(chan struct{}),
 		grown:        make(chan struct{}, 1),
+		trimDue:      make(chan struct{}, 1),
 		stopped:      make(chan struct{}),
 		index:        newIndex(cfg.CacheBytes),
 		reservations: spaceBudget{asyncBytesMax: cfg.AsyncBytesMax},
@@ -213,7 +216,7 @@ func (j *Journal) Stats() Stats {
 	defer j.mu.RUnlock()
 	s := j.stats
 	s.Segments, s.CacheBytes = len(j.segments), j.index.cache.bytes
-	s.SizeBytes = int64(s.Segments) * j.cfg.SegmentBytes
+	s.SizeBytes = int64(s.Segments)*j.cfg.SegmentBytes + j.freedBytes.Load()
 	for _, u := range j.index.usage {
 		s.LiveBytes += u.bytes
 	}
@@ -236,7 +239,11 @@ func (j *Journal) SegmentCreated() <-chan struct{} { return j.grown }
 
 // KeepFree makes the journal use as few segments as it can, and leave this many bytes of the disk free. The journal's
 // owner needs them for snapshots, after which segments can be freed. KeepFree(0) ends that.
-func (j *Journal) KeepFree(bytes int64) { j.keepFree.Store(bytes) }
+func (j *Journal) KeepFree(bytes int64) {
+	if j.keepFree.Swap(bytes) == 0 && bytes > 0 {
+		j.wakeAllocator()
+	}
+}
 
 // A SpaceProvider frees n bytes on a full disk, calls take, which allocates them, and returns take's error.
 type SpaceProvider func(n int64, take func() error) error
@@ -255,22 +262,6 @@ func (j *Journal) NearlyFull() bool {
 	size := j.segments[len(j.segments)-1].size
 	j.mu.RUnlock()
 	return j.reservations.available() < size/tightShare
-}
-
-// PinningGroups returns the groups, sorted, whose entries keep the oldest segment from being freed. It returns none
-// unless the journal has more than Config.MaxSegments segments, or the disk has no room for another. Each of these
-// groups should take a snapshot and compact its log.
-func (j *Journal) PinningGroups() []uint32 {
-	j.mu.RLock()
-	defer j.mu.RUnlock()
-	if len(j.segments) <= j.cfg.MaxSegments && !j.diskFull.Load() {
-		return nil
-	}
-	var groups []uint32
-	for _, e := range j.index.liveIn(j.segments[0].id) {
-		groups = append(groups, e.group)
-	}
-	return slices.Compact(groups)
 }
 
 // poison terminates the host, and makes all later calls fail in case Host.Fail returns. Only the first cause counts;

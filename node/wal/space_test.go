@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -112,16 +114,17 @@ func TestFewEntriesAreCopiedForward(t *testing.T) {
 func TestPinnedNamesTheGroupThatMustCompact(t *testing.T) {
 	j := openOn(t, memdisk.New(), smallConfig())
 	rng := rand.New(rand.NewPCG(1, 12))
-	require.Empty(t, j.PinningGroups())
+	require.Zero(t, j.Group(4).PinningIndex()+j.Group(9).PinningIndex())
 	require.NoError(t, j.Group(9).Append(entriesFrom(rng, 1, 1, 10)))
 	for i := range uint64(100) {
 		require.NoError(t, j.Group(4).Append([]Entry{{Index: i + 1, Data: make([]byte, 20000)}}))
 	}
-	require.Equal(t, []uint32{4, 9}, j.PinningGroups())
+	require.InDelta(t, 10, j.Group(4).PinningIndex(), 2)
+	require.EqualValues(t, 1, j.Group(9).PinningIndex())
 	require.Greater(t, j.Stats().LiveBytes, int64(100*20000))
 	require.NoError(t, j.Group(4).CompactTo(100))
 	require.NoError(t, j.Group(4).SetHardState(HardState{Term: 1}))
-	require.Empty(t, j.PinningGroups())
+	require.Zero(t, j.Group(4).PinningIndex()+j.Group(9).PinningIndex())
 	require.Equal(t, 1, int(j.Group(9).LastIndex()))
 }
 
@@ -197,4 +200,34 @@ func TestWaitingCallersShareASync(t *testing.T) {
 	wait.Wait()
 	require.Equal(t, before+2, j.Stats().Syncs)
 	require.Equal(t, uint64(1), j.Group(callers).LastIndex())
+}
+
+// New files need zeros, and removing a file stops some disks.
+func TestABusyJournalReusesItsFiles(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk, cfg := memdisk.New(), smallConfig()
+		cfg.MaxSegments = DefaultConfig().MaxSegments
+		var removed atomic.Int64
+		disk.SetFault(func(op memdisk.Op) error {
+			if op.Kind == memdisk.OpRemove {
+				removed.Add(1)
+			}
+			return nil
+		})
+		j := openOn(t, disk, cfg)
+		require.NoError(t, j.Group(1).Append([]Entry{{Index: 1, Data: []byte("quiet")}}))
+		for index := uint64(1); index <= 241; index++ { // four entries fill a segment
+			require.NoError(t, j.Group(2).Append([]Entry{{Index: index, Data: make([]byte, cfg.SegmentBytes/5)}}))
+			if index%40 == 0 {
+				require.NoError(t, j.Group(2).CompactTo(index))
+			}
+			time.Sleep(time.Second)
+			require.LessOrEqual(t, disk.Used(), 14*cfg.SegmentBytes)
+			require.Equal(t, disk.Used(), j.Stats().SizeBytes+cfg.SegmentBytes, "one segment is prepared")
+		}
+		require.Zero(t, removed.Load())
+		j.KeepFree(1)
+		time.Sleep(time.Second)
+		require.LessOrEqual(t, disk.Used(), 3*cfg.SegmentBytes, "room must be saved")
+	})
 }
