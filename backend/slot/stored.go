@@ -51,7 +51,7 @@ func (s *Slot) storeSegments(ctx context.Context) {
 			s.storeClosed(ctx)
 		case <-timer.C():
 			s.sweep()
-			s.repair(ctx)
+			signal(s.repairWake)
 			timer.Reset(node.UntilAligned(s.host.Clock, sweepInterval))
 		case <-ctx.Done():
 			return
@@ -195,6 +195,18 @@ func (s *Slot) stateSegments() queue.SegmentLists {
 // repairsMax is how many missing segments are fetched at a time.
 const repairsMax = 64
 
+// repairSegments runs repair until ctx ends. Other hosts may be silent, and new segments must not wait for them.
+func (s *Slot) repairSegments(ctx context.Context) {
+	for {
+		select {
+		case <-s.repairWake:
+			s.repair(ctx)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
 // repair gets missing segments from other members. Right after a start the state may still name segments that the log
 // behind it has reloaded. So only a segment that is missing twice in a row is worth a word.
 func (s *Slot) repair(ctx context.Context) {
@@ -207,9 +219,6 @@ func (s *Slot) repair(ctx context.Context) {
 	before, lacking := s.missing, 0
 	s.missing = nil
 	for i := range missing {
-		if s.mustStore() {
-			s.storeClosed(ctx) // log entries wait for that
-		}
 		if s.store.Complete(missing[i]) {
 			continue // it could not be read once, and now it can
 		}
