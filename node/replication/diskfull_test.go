@@ -146,6 +146,9 @@ func TestAnIdleGroupDoesNotKeepTheJournalOfABusyGroup(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 			require.LessOrEqual(t, journal.Stats().Segments, most+2)
 		}
+		snapshots, err := idle.snapshots.List()
+		require.NoError(t, err)
+		require.Len(t, snapshots, 2, "one of them may get damaged")
 		submit()
 	})
 }

@@ -70,7 +70,9 @@ func (r *Replica) endSlowStart() {
 func (r *Replica) snapshotDue() bool {
 	newest, changed := r.snapshots.NewestIndex(), r.fsm.lastApplied.Load()
 	if changed <= newest {
-		return false // a snapshot would be the same again
+		// A snapshot would be the same again. It only helps if the journal needs the log of the older snapshot back.
+		oldest := r.snapshots.OldestIndex()
+		return changed == newest && oldest < newest && !r.lowOnSpace() && r.group.PinningIndex() > oldest
 	}
 	if changed-newest >= r.cfg.SnapshotEntries {
 		return true

@@ -159,12 +159,21 @@ func (a *allocator) change(what string, operation func() error) error {
 
 // deliver offers a segment until the writer takes it, and removes freed ones meanwhile.
 func (a *allocator) deliver(ctx context.Context, s *segment) {
+	unneeded := a.journal.host.Clock.NewTimer(recycleTime)
+	defer unneeded.Stop()
 	for {
 		select {
 		case a.ready <- s:
 			a.asking = nil
 			return
 		case a.asking = <-a.demand: // the writer looks at ready, too
+		case <-unneeded.C():
+			unneeded.Reset(recycleTime)
+			if freed := a.popFreed(recycleReserve); freed != nil {
+				if err := a.remove(freed); err != nil {
+					a.journal.poison(err)
+				}
+			}
 		case <-a.journal.trimDue:
 			if err := a.trim(); err != nil {
 				a.journal.poison(err)
@@ -290,7 +299,7 @@ func (a *allocator) popFreed(keep int) *segment {
 // trim removes the freed segments beyond Config.MaxSegments, or all of them while room must be saved. The others stay,
 // because a file system that discards blocks stops all syncs for some 50 ms when a segment is removed.
 func (a *allocator) trim() error {
-	keep := max(2, a.journal.cfg.MaxSegments-a.journal.Stats().Segments)
+	keep := max(recycleReserve, a.journal.cfg.MaxSegments-a.journal.Stats().Segments)
 	if a.journal.keepFree.Load() > 0 {
 		keep = 0
 	}

@@ -258,20 +258,26 @@ func (w *writer) freeSegments() {
 	}
 }
 
-// planRelocation decides whether to copy the oldest segment's entries forward. The copies must be small: in bytes, and
-// compared with the segment that they free. They may be larger if there are too many segments.
+// planRelocation decides whether to copy the oldest segment's entries forward.
 func (w *writer) planRelocation() {
 	j := w.journal
-	if len(w.toRelocate) > 0 || len(j.segments) <= min(savedSegments, j.segmentsMax()) {
-		return
-	}
-	oldest := j.segments[0]
-	most := min(j.cfg.RelocateBytes, oldest.size/4)
-	if len(j.segments) <= j.segmentsMax() {
-		most = min(most, j.cfg.SegmentBytes/sparseShare)
-	}
-	if u := j.index.usage[oldest.id]; oldest.id != w.unreadableSegment && u.entries > 0 && u.bytes <= most {
+	if oldest := j.segments[0]; len(w.toRelocate) == 0 && oldest.id != w.unreadableSegment && j.worthCopying(oldest) {
 		w.toRelocate = j.index.liveIn(oldest.id)
+	}
+}
+
+// worthCopying reports whether the copies would be small, compared with the room that they free. The more segments
+// there are, the larger they may be.
+func (j *Journal) worthCopying(oldest *segment) bool {
+	switch u, segments := j.index.usage[oldest.id], len(j.segments); {
+	case u.entries == 0:
+		return false
+	case u.bytes <= min(j.cfg.RelocateBytes, oldest.size/4):
+		sparse := u.bytes <= j.cfg.SegmentBytes/sparseShare && u.entries <= sparseEntries
+		return segments > j.segmentsMax() || sparse && segments > savedSegments
+	default: // a group that cannot compact, such as a halted one, must not fill the disk with the segments of others
+		return segments/2 > j.cfg.MaxSegments && !j.diskFull.Load() &&
+			j.Stats().LiveBytes < int64(segments)*j.cfg.SegmentBytes/4
 	}
 }
 
@@ -309,6 +315,9 @@ func (w *writer) addRelocations() {
 			return
 		}
 		size += recordHeaderBytes + len(e.Data)
+		if j.segmentsMax() > savedSegments { // otherwise there is no room for the padding of more frames
+			size += relocateReadBytes
+		}
 	}
 }
 

@@ -24,13 +24,17 @@ const (
 	votedForBytesMax = 256
 	// groupsMax bounds the groups of one journal, and with them the checkpoint; small segments allow fewer.
 	groupsMax = 4096
-	// sparseShare is the share of a segment up to which live entries are always copied forward. Otherwise a few entries
-	// of quiet groups would keep all later segments from being recycled.
-	sparseShare = 32
+	// recycleReserve is how many freed segments always wait to be recycled. While the writer needs no segment, one of
+	// the others is removed in each recycleTime, because a restart reads them all.
+	recycleReserve, recycleTime = 2, time.Minute
+	// Up to sparseEntries live entries are always copied forward, if they take at most 1/sparseShare of a segment.
+	// Otherwise a few entries of quiet groups would keep all later segments from being recycled.
+	sparseEntries, sparseShare = 1024, 32
 	// tightShare is the share of a segment that NearlyFull keeps free.
 	tightShare = 4
 	// relocateStep bounds the bytes of copied entries in one frame, so that callers hardly notice the copying.
-	relocateStep = 256 << 10
+	// The read of each entry counts as relocateReadBytes.
+	relocateStep, relocateReadBytes = 256 << 10, 8 << 10
 )
 
 // Config holds the limits of one journal. Start from DefaultConfig.
@@ -45,7 +49,8 @@ type Config struct {
 	// Freed segments wait to be recycled as long as they fit into this number too.
 	MaxSegments int
 	// RelocateBytes bounds the live bytes of the oldest segment that are copied forward to free it. Default 8 MiB;
-	// a quarter of the segment is a second bound, so that copying always gains room.
+	// a quarter of the segment is a second bound, so that copying always gains room. A journal with more than twice
+	// MaxSegments, of which less than a quarter is live, ignores both bounds.
 	RelocateBytes int64
 	// CacheBytes bounds the data bytes of recent entries kept in memory, over all groups. Default 32 MiB. 0 keeps none.
 	CacheBytes int64

@@ -226,8 +226,40 @@ func TestABusyJournalReusesItsFiles(t *testing.T) {
 			require.Equal(t, disk.Used(), j.Stats().SizeBytes+cfg.SegmentBytes, "one segment is prepared")
 		}
 		require.Zero(t, removed.Load())
+		time.Sleep(3 * recycleTime)
+		require.EqualValues(t, 3, removed.Load(), "an idle journal shrinks")
 		j.KeepFree(1)
 		time.Sleep(time.Second)
 		require.LessOrEqual(t, disk.Used(), 3*cfg.SegmentBytes, "room must be saved")
 	})
+}
+
+func TestAGroupThatNeverCompactsIsCopiedInSmallSteps(t *testing.T) {
+	disk, cfg := memdisk.New(), smallConfig()
+	cfg.CacheBytes = 0
+	j := openOn(t, disk, cfg)
+	var halted modelGroup
+	rng := rand.New(rand.NewPCG(1, 14))
+	for j.Stats().LiveBytes < cfg.SegmentBytes {
+		entries := entriesFrom(rng, halted.last()+1, 50, 500)
+		require.NoError(t, j.Group(1).Append(entries))
+		halted.append(entries)
+	}
+	var reads, most atomic.Int64 // between two writes
+	disk.SetFault(func(op memdisk.Op) error {
+		if op.Kind == memdisk.OpRead {
+			most.Store(max(most.Load(), reads.Add(1)))
+		} else if op.Kind == memdisk.OpWrite {
+			reads.Store(0)
+		}
+		return nil
+	})
+	for index := range uint64(1500) {
+		require.NoError(t, j.Group(2).Append([]Entry{{Index: 1 + index, Data: make([]byte, 6000)}}))
+		require.NoError(t, j.Group(2).CompactTo(index))
+		require.LessOrEqual(t, j.Stats().Segments, 4*cfg.MaxSegments)
+	}
+	require.NoError(t, j.Close())
+	require.LessOrEqual(t, most.Load(), int64(2*relocateStep/relocateReadBytes))
+	require.NoError(t, halted.check(openOn(t, disk, cfg).Group(1), false))
 }
