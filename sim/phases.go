@@ -11,7 +11,6 @@ import (
 	"chasqui/sim/internal/kernel"
 	"chasqui/sim/outcome"
 	"chasqui/sim/scenario"
-	"chasqui/sim/witness"
 	"chasqui/sim/workload"
 )
 
@@ -142,7 +141,7 @@ func (r *run) finishResult() {
 			r.Checked[outcome.RuleSchedule]++
 		}
 	}
-	r.Result.JudgeHistory(historyOptions(r.Scenario, r.Clients.Drained(), r.Cluster.Witness), r.Checked)
+	r.Result.JudgeHistory(historyOptions(r.Scenario, r.Clients.Drained(), r.Cluster.Witness.SearchStopped), r.Checked)
 	r.each(harness.Workload.Judge)
 	r.Faults.CountEffects()
 	for rule, number := range r.Cluster.Witness.Checked() {
@@ -155,10 +154,10 @@ func (r *run) finishResult() {
 // historyOptions also demands the messages of exempt queues, unless a purge or a deletion has met them. Clients do not
 // wait for these messages, so an empty long poll must prove that the queue is empty. A poll may miss messages only if
 // a host was short of memory and has said so.
-func historyOptions(s *scenario.Scenario, drained bool, said *witness.Witness) linearizability.Options {
+func historyOptions(s *scenario.Scenario, drained bool, searchStopped func(string) bool) linearizability.Options {
 	options := s.HistoryOptions(s.ClockBound(), drained)
 	for _, q := range s.Workload.Queues {
-		if described := options.Queues[q.Name]; s.Topology.MaxMemory > 0 && said.SearchStopped(q.Name) {
+		if described := options.Queues[q.Name]; s.Topology.MaxMemory > 0 && searchStopped(q.Name) {
 			described.Partitions = max(2, described.Partitions) // only the rule for polls reads this
 			options.Queues[q.Name] = described
 		}

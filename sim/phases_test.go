@@ -18,7 +18,7 @@ func TestAQueueThatMayBePurgedMustKeepItsOtherMessages(t *testing.T) {
 	s := scenario.Steady()
 	s.Workload.Queues = []workload.Queue{{Name: "purged", Exempt: true},
 		{Name: "one-disk", Exempt: true, Leaderless: true, Asynchronous: true}}
-	queues := historyOptions(s, true, new(witness.Witness)).Queues
+	queues := historyOptions(s, true, nil).Queues
 	require.False(t, queues["purged"].Undrained)
 	require.True(t, queues["one-disk"].Undrained)
 }
@@ -44,7 +44,7 @@ func TestOnlyAReportedShortageExcusesAnEmptyPoll(t *testing.T) {
 	s, said := scenario.Steady(), new(witness.Witness)
 	s.Workload.Queues = []workload.Queue{{Name: "named.fifo"}, {Name: "other.fifo"}}
 	require.NoError(t, said.Line("backend-1", `msg="message groups wait behind locked groups" queue=named.fifo`))
-	excused := func(name string) bool { return historyOptions(s, true, said).Queues[name].Partitions > 1 }
+	excused := func(name string) bool { return historyOptions(s, true, said.SearchStopped).Queues[name].Partitions > 1 }
 	require.False(t, excused("named.fifo"))
 	s.Topology.MaxMemory = 1
 	require.True(t, excused("named.fifo"))
