@@ -157,6 +157,9 @@ func (r *Replica) compareVoters(reports map[string]*hostReport) {
 	} else {
 		r.adaptElections(reports[r.cfg.HostID].latency)
 	}
+	if !slices.Contains(voters, r.name) {
+		return // the voters do not rank a learner either, and the leadership would go back and forth after its promotion
+	}
 	if !r.ranking.update(own, voters, reports) || !r.IsLeader() || r.ranking.yields.Swap(true) {
 		return
 	}
