@@ -220,6 +220,22 @@ func TestAHostWhoseFaultComesAndGoesGetsNoLeadership(t *testing.T) {
 	})
 }
 
+// Otherwise it would give the leadership back at once, to a host that does not know why.
+func TestALearnerRanksNoVoter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newChangingCluster(t, 3)
+		leader, learner := c.leader(t), c.add(t)
+		c.change(t, "add a learner", func(leader *Replica, ctx context.Context) error {
+			return leader.AddLearner(ctx, learner.name(), 0)
+		})
+		time.Sleep(2 * fitterRounds * probeInterval)
+		require.Zero(t, learner.replica.ranking.of(leader.name()))
+		require.NoError(t, leader.replica.Promote(t.Context(), learner.name(), 0))
+		time.Sleep(2 * fitterRounds * probeInterval)
+		require.Equal(t, 3, learner.replica.ranking.of(leader.name()).links)
+	})
+}
+
 // Earlier versions answer a probe with their process id alone.
 func TestAHostWithoutAReportIsNeitherFitterNorWeaker(t *testing.T) {
 	require.Nil(t, decodeProbeResponse(make([]byte, 8)))
