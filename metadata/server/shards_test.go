@@ -212,6 +212,8 @@ func TestAShardIsNotFoundedAnew(t *testing.T) {
 		}
 	}
 	require.Len(t, emptied, 3)
+	// A leader among the others must step down first. It knows what these hosts have acknowledged, and would end them.
+	time.Sleep(10 * members[0].config.Replication.HeartbeatTimeout)
 	for _, m := range emptied {
 		m.start(t)
 	}
