@@ -157,8 +157,10 @@ func (r *Replica) compareVoters(reports map[string]*hostReport) {
 	} else {
 		r.adaptElections(reports[r.cfg.HostID].latency)
 	}
+	// A learner and the voters must begin to rank each other at the same time. Otherwise they disagree after its
+	// promotion, and the leadership goes back and forth.
 	if !slices.Contains(voters, r.name) {
-		return // the voters do not rank a learner either, and the leadership would go back and forth after its promotion
+		return
 	}
 	if !r.ranking.update(own, voters, reports) || !r.IsLeader() || r.ranking.yields.Swap(true) {
 		return

@@ -70,7 +70,7 @@ func (r *Replica) endSlowStart() {
 func (r *Replica) snapshotDue() bool {
 	newest, changed := r.snapshots.NewestIndex(), r.fsm.lastApplied.Load()
 	if changed <= newest {
-		// A snapshot would be the same again. It only helps if the journal needs the log of the older snapshot back.
+		// A snapshot would be the same again. But it replaces the older snapshot, whose log may keep a segment in use.
 		oldest := r.snapshots.OldestIndex()
 		return changed == newest && oldest < newest && !r.lowOnSpace() && r.group.PinningIndex() > oldest
 	}

@@ -297,7 +297,7 @@ func (a *allocator) popFreed(keep int) *segment {
 }
 
 // trim removes the freed segments beyond Config.MaxSegments, or all of them while room must be saved. The others stay,
-// because a file system that discards blocks stops all syncs for some 50 ms when a segment is removed.
+// because a file system that discards blocks keeps the disk busy for some 50 ms when a segment is removed.
 func (a *allocator) trim() error {
 	keep := max(recycleReserve, a.journal.cfg.MaxSegments-a.journal.Stats().Segments)
 	if a.journal.keepFree.Load() > 0 {
