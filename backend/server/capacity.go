@@ -67,6 +67,9 @@ func (s *Server) checkCapacity(slot *slot.Slot, request *backend.Execute) string
 			return err.Error() + ", so sends are refused"
 		}
 	}
+	if request.Kind == queue.KindImport && s.shortages.anyFull(s.hostsOf(slot.Number())) {
+		return peerFull
+	}
 	return s.checkShares(request, slot.Replica().DisksLow())
 }
 

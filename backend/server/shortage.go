@@ -42,6 +42,16 @@ type heardShortage struct {
 	at time.Time
 }
 
+// anyFull reports whether one of these hosts is above its limit.
+func (s *shortages) anyFull(hosts []string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.ContainsFunc(hosts, func(host string) bool {
+		h, heard := s.heard[host]
+		return heard && len(h.Full) > 0
+	})
+}
+
 // tellShortages reports this host's shortage, and its end, until ctx ends.
 func (s *Server) tellShortages(ctx context.Context) {
 	client, addressOf := s.replicas.Peers()

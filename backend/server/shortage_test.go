@@ -96,8 +96,11 @@ func TestAFullPeerStopsOnlyItsLargestQueues(t *testing.T) {
 		require.ErrorContains(t, w.sendLeaderless(2, 10), peerFull)
 		require.NoError(t, w.sendLeaderless(3, 10))
 		w.requireContained()
+		migration := &backend.Execute{Kind: queue.KindImport}
+		require.Equal(t, peerFull, w.server.checkCapacity(w.server.slots[slot0], migration))
 		otherSlots.Close()
 		time.Sleep(2 * shortageInterval)
+		require.Empty(t, w.server.checkCapacity(w.server.slots[slot0], migration))
 		require.NoError(t, w.sendLeaderless(2, 10))
 	})
 }
