@@ -276,7 +276,7 @@ func (j *Journal) worthCopying(oldest *segment) bool {
 		sparse := u.bytes <= j.cfg.SegmentBytes/sparseShare && u.entries <= sparseEntries
 		return segments > j.segmentsMax() || sparse && segments > savedSegments
 	default: // a group that cannot compact, such as a halted one, must not fill the disk with the segments of others
-		return segments/2 > j.cfg.MaxSegments && !j.diskFull.Load() &&
+		return segments/2 > j.segmentsMax() && !j.diskFull.Load() &&
 			j.Stats().LiveBytes < int64(segments)*j.cfg.SegmentBytes/4
 	}
 }

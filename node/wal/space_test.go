@@ -235,9 +235,15 @@ func TestABusyJournalReusesItsFiles(t *testing.T) {
 }
 
 func TestAGroupThatNeverCompactsIsCopiedInSmallSteps(t *testing.T) {
+	t.Run("many segments", func(t *testing.T) { writeBesideAHaltedGroup(t, 4, 0) })
+	t.Run("low disk", func(t *testing.T) { writeBesideAHaltedGroup(t, 32, 1) })
+}
+
+func writeBesideAHaltedGroup(t *testing.T, maxSegments int, keepFree int64) {
 	disk, cfg := memdisk.New(), smallConfig()
-	cfg.CacheBytes = 0
+	cfg.CacheBytes, cfg.MaxSegments = 0, maxSegments
 	j := openOn(t, disk, cfg)
+	j.KeepFree(keepFree)
 	var halted modelGroup
 	rng := rand.New(rand.NewPCG(1, 14))
 	for j.Stats().LiveBytes < cfg.SegmentBytes {
@@ -257,9 +263,11 @@ func TestAGroupThatNeverCompactsIsCopiedInSmallSteps(t *testing.T) {
 	for index := range uint64(1500) {
 		require.NoError(t, j.Group(2).Append([]Entry{{Index: 1 + index, Data: make([]byte, 6000)}}))
 		require.NoError(t, j.Group(2).CompactTo(index))
-		require.LessOrEqual(t, j.Stats().Segments, 4*cfg.MaxSegments)
+		require.LessOrEqual(t, j.Stats().Segments, 16)
 	}
 	require.NoError(t, j.Close())
-	require.LessOrEqual(t, most.Load(), int64(2*relocateStep/relocateReadBytes))
+	if keepFree == 0 { // a low disk has no room for the padding of many frames
+		require.LessOrEqual(t, most.Load(), int64(2*relocateStep/relocateReadBytes))
+	}
 	require.NoError(t, halted.check(openOn(t, disk, cfg).Group(1), false))
 }
