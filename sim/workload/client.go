@@ -28,6 +28,8 @@ type client struct {
 	doubts func()
 	// leaves says that a request is tried again on another connection.
 	leaves bool
+	// single says that no request is tried again.
+	single bool
 }
 
 func newClient(env Env, random *rand.Rand, endpoint string) *client {
@@ -75,7 +77,7 @@ func (c *client) call(action string, body []byte, wait time.Duration) reply {
 		case result == done:
 			r.outcome = linearizability.OK
 			return r
-		case again && e.try < triesMax:
+		case again && e.try < triesMax && !c.single:
 			if result == maybe {
 				r.doubtful = true
 				if c.doubts != nil {

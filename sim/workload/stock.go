@@ -293,13 +293,17 @@ func (s *Stock) CheckSettings() {
 // DeleteQueue tries once to delete any queue. Its path begins with its account. If a topic or a subscription stands in
 // the place of the name, as the product's messages have them, it deletes the topic.
 func DeleteQueue(env Env, endpoint string, key *Key, path string) error {
+	c := newClient(env, randomNow(env, "delete/"+path), endpoint)
+	c.single = true
 	if _, name, ofTopic := strings.Cut(path, " "); ofTopic {
 		name, _, _ = strings.Cut(name, ":")
-		c := newClient(env, randomNow(env, "delete/"+path), endpoint)
 		c.form = "sns"
 		_, err := c.once(key, "DeleteTopic", topicForm("DeleteTopic", []string{"TopicArn", topicARN(name)}), 0)
 		return err
 	}
-	_, err := Call(env, "delete/"+path, endpoint, key, "DeleteQueue", queueRequest{QueueURL: "/" + path}, 0)
+	body, err := json.Marshal(queueRequest{QueueURL: "/" + path})
+	if err == nil {
+		_, err = c.once(key, "DeleteQueue", body, 0)
+	}
 	return err
 }

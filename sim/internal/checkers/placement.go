@@ -62,6 +62,8 @@ func (c *Placement) removeDrained(operator *cluster.Console, advice string) {
 	}
 }
 
+const saysEmptied = " holds nothing any more and can be removed"
+
 // misplaced returns what is wrong with the replicas in the output of the status, or "".
 func (c *Placement) misplaced(said string) string {
 	status, ok := cluster.ReadPlacement(said)
@@ -98,6 +100,9 @@ func (c *Placement) misplaced(said string) string {
 	}
 	for _, m := range c.Cluster.OfRole(scenario.RoleBackend) {
 		for _, other := range inCell(m.Spec.Cell) {
+			if other.Removing && slices.Contains(status.Placement, other.Spec.Name+saysEmptied) {
+				continue // "host remove" has failed after its first step
+			}
 			if m.Host.Running() && other.Host.Running() && m.Spec.Zone == other.Spec.Zone && held[m.Spec.Name] >
 				held[other.Spec.Name]+1 {
 				return fmt.Sprintf("%s holds %d replicas and %s %d, in the same zone", m.Spec.Name, held[m.Spec.Name],
