@@ -28,6 +28,8 @@ type Injector struct {
 	repairer *repairer
 	cuts     map[[2]int]int // how many faults cut a link, by the indexes of its hosts
 	liftedAt time.Duration  // when the latest fault ended
+	// joinsLate says that a machine was still wiped when the faults ended. It joins once the others have a leader.
+	joinsLate bool
 }
 
 // Bills keeps the usage of a cell, which is gone after the cell's removal.

@@ -34,6 +34,8 @@ func (in *Injector) Heal() {
 	in.cluster.Congest(0)
 	in.Clients.KeepQueues() // administrators stop deleting queues
 	in.Healed = true
+	in.joinsLate = in.Scenario.Topology.Together &&
+		slices.ContainsFunc(in.cluster.Present(scenario.RoleMetadata), (*cluster.Member).Blank)
 	for _, m := range in.cluster.Members {
 		m.Host.Resume()                                    // a permanent fault may have paused it
 		m.Host.CrashAtCall(math.MaxInt64, world.CrashKill) // cancels a crash that is due at the nth system call
@@ -59,10 +61,8 @@ func (in *Injector) ProduceAfterHeal() time.Duration {
 				return h.Name == side[0]
 			})
 	}
-	if slices.ContainsFunc(in.Scenario.Faults, func(f scenario.Fault) bool {
-		// A wiped machine can join again only when the others have a leader.
-		joinsLate := f.Kind == scenario.Wipe && in.Scenario.Topology.Together && f.At+f.For >= in.Scenario.FaultyPhase
-		return (f.Stays || joinsLate) && (isMetadata(f.On) || isMetadata(f.And)) // the fault's two sets of hosts
+	if in.joinsLate || slices.ContainsFunc(in.Scenario.Faults, func(f scenario.Fault) bool {
+		return f.Stays && (isMetadata(f.On) || isMetadata(f.And)) // the fault's two sets of hosts
 	}) {
 		allowed += metadataDownExtra
 	}
