@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"net/url"
 	"slices"
@@ -13,6 +12,7 @@ import (
 	"time"
 
 	"chasqui/frontend/apierror"
+	"chasqui/node/rpc"
 )
 
 // skewMax is how far the clocks may be apart: Amazon SQS refuses signatures that are 15 minutes old.
@@ -55,15 +55,7 @@ func unreachable(err error) error {
 	if errors.As(err, &wrapped) {
 		err = wrapped.Err
 	}
-	cause := err
-	for network := new(net.OpError); errors.As(cause, &network); {
-		cause = network.Err
-	}
-	reason := cause.Error()
-	if _, ok := errors.AsType[*net.DNSError](err); ok { // even its reason may name the DNS server
-		reason = "its name cannot be resolved"
-	}
-	return &redacted{"the source cannot be reached, which is tried again: " + reason, err}
+	return &redacted{"the source cannot be reached, which is tried again: " + rpc.Reason(err), err}
 }
 
 // refusalOf reads an answer that is an error.
