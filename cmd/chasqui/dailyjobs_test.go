@@ -125,3 +125,33 @@ func TestSubscribeAndApplyJudgeAPolicyWithTheTagsOfItsQueue(t *testing.T) {
 		require.Contains(d, d.run("msg receive q"), "hello")
 	})
 }
+
+func TestApplyOfTagsAloneKeepsUndeclaredSubscriptions(t *testing.T) {
+	runDrill(t, "", func(d *drill) {
+		statement := func(effect, team string) string {
+			return `{"Effect":"` + effect + `","Principal":"*","Action":"sqs:SendMessage","Resource":"*",` +
+				`"Condition":{"StringEquals":{"aws:ResourceTag/team":"` + team + `"}}}`
+		}
+		policy := `{"Statement":[` + statement("Allow", "shop") + "," + statement("Deny", "none") + "]}"
+		d.dev("--auth on")
+		d.run("topic create other")
+		for name, declared := range map[string]string{"silent": "", "declares": "policy: '" + policy + "', "} {
+			apply := func(tags, more string) string {
+				d.write("q.yaml", "queues: {"+name+": {"+declared+"tags: {"+tags+"}}}\n"+more)
+				return "queue apply q.yaml"
+			}
+			d.run("topic create " + name)
+			d.run("queue create " + name + " --tag team=shop -a 'Policy=" + policy + "'")
+			d.run("topic subscribe " + name + " " + name)
+			require.NotContains(d, d.run(apply("floor: first", "")), "Policy")
+			require.Contains(d, d.said(apply("team: none", "")), "would keep topic "+name+" from sending")
+			// A changed topic makes apply tidy the declared policies, and must leave the others alone.
+			require.Contains(d, d.run(apply("team: bank", "topics: {other: {displayName: "+name+"}}")), "still send")
+			require.Contains(d, d.run(apply("team: bank", "")), "nothing to change")
+			require.Contains(d, d.said(apply("team: none", "")), "would keep topic "+name+" from sending")
+			time.Sleep(drillStep)
+			d.run("topic publish " + name + " hello")
+			require.Contains(d, d.run("msg receive "+name), "hello")
+		}
+	})
+}

@@ -33,7 +33,9 @@ type appliedQueue struct {
 	left     queuefile.Queue // what differs from the declaration
 	policies queuefile.Queue // what a new queue gets when its account is known
 	arn      string          // "" for a new queue
+	policy   string          // the policy that it has now
 	granted  bool            // its declared policy has got statements for topics
+	retagged bool            // its policy changes only because of its new tags
 	guarded  bool            // it is new, and createWithPolicy creates it
 	url      *string         // nil while there is no such queue
 	// fetches has the attributes with which the queue begins to fetch messages. Dead letters find out where they can move
@@ -120,7 +122,9 @@ func (q *appliedQueue) row() []string {
 		if change.From != "" {
 			from = cli.Printable(change.From) + " -> "
 		}
-		if len(from+to) > shownMax {
+		if q.retagged && change.What == policyAttribute {
+			from, to = "", "extended so that its topics can still send"
+		} else if len(from+to) > shownMax {
 			from, to = "", "as declared"
 		}
 		parts = append(parts, change.What+" "+from+to)

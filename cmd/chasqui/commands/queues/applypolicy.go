@@ -15,7 +15,7 @@ import (
 	"chasqui/frontend/policy"
 )
 
-// compareWithGrants is compare for queues whose declared policies must go on letting topics send.
+// compareWithGrants is compare for queues whose policies and tags must go on letting topics send.
 func compareWithGrants(ctx context.Context, c *access.Connection, declared []queuefile.Queue,
 	senders []queuefile.Topic) ([]appliedQueue, error) {
 	queues, err := compare(ctx, c, declared)
@@ -27,6 +27,10 @@ func compareWithGrants(ctx context.Context, c *access.Connection, declared []que
 		q := &queues[i]
 		q.guarded = q.policies.Attributes[policyAttribute] != ""
 		at := slices.IndexFunc(q.Changes, func(d queuefile.Difference) bool { return d.What == policyAttribute })
+		if q.retagged = at < 0 && len(q.left.Tags) > 0 && topics.ReadsTags(q.policy); q.retagged {
+			at = len(q.Changes)
+			q.Changes = append(q.Changes, queuefile.Difference{What: policyAttribute, From: q.policy, To: q.policy})
+		}
 		if at < 0 || q.State != stateChange {
 			continue
 		}
@@ -39,10 +43,14 @@ func compareWithGrants(ctx context.Context, c *access.Connection, declared []que
 		if err != nil && (cli.ExitCode(err, 0) == cli.ExitUnavailable || ctx.Err() != nil) {
 			return nil, err
 		} else if err != nil {
+			if q.retagged {
+				q.Changes = q.Changes[:at]
+			}
 			q.fail(stateRefused, err)
 			continue
 		}
-		q.granted = extended != change.To
+		_, hasPolicy := declared[i].Attributes[policyAttribute]
+		q.granted = hasPolicy && extended != change.To
 		change.To, q.left.Attributes[policyAttribute] = extended, extended
 		if queuefile.SameAttribute(policyAttribute, change.From, extended) {
 			delete(q.left.Attributes, policyAttribute)

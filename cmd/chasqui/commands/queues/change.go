@@ -55,7 +55,7 @@ func compareOne(ctx context.Context, c *access.Connection, declared *queuefile.Q
 	if err != nil {
 		return q, err
 	}
-	q.State, q.arn = stateSame, attributes["QueueArn"]
+	q.State, q.arn, q.policy = stateSame, attributes["QueueArn"], attributes[policyAttribute]
 	there := declared.InAccount(access.AccountInARN(q.arn))
 	if q.Changes, q.left = there.Differences(attributes, tags); len(q.Changes) > 0 {
 		q.State = stateChange

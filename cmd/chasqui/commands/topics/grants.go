@@ -63,6 +63,9 @@ func (g *Grants) Extend(ctx context.Context, queue, present, declared string,
 			return "", fmt.Errorf("the declared policy cannot be read: %w", err)
 		case topicMaySend(extended, topic, queue, later):
 			declared = extended
+		case topicMaySend(extended, topic, queue, tags):
+			return "", fmt.Errorf("with the declared tags, a Deny in the policy would keep topic %s from sending: "+
+				"change the tags or the policy, or end the subscription", access.QueueName(topic))
 		case isDeclared:
 			return "", fmt.Errorf("a Deny in the declared policy would keep topic %s from sending", access.QueueName(topic))
 		}
@@ -72,7 +75,7 @@ func (g *Grants) Extend(ctx context.Context, queue, present, declared string,
 
 // candidates returns the topics that a policy may admit.
 func (g *Grants) candidates(ctx context.Context, text string) (arns []string, err error) {
-	if !strings.Contains(text, ":sns:") && !strings.Contains(text, policy.ServiceOfTopics) {
+	if !strings.Contains(text, ":sns:") && !strings.Contains(text, policy.ServiceOfTopics) && !ReadsTags(text) {
 		return nil, nil
 	}
 	if g.all == nil {

@@ -188,9 +188,12 @@ func letTopicSend(ctx context.Context, c *access.Connection, topic, queue string
 
 const policyAttribute = string(types.QueueAttributeNamePolicy)
 
+// ReadsTags reports whether a policy depends on the tags of its queue.
+func ReadsTags(text string) bool { return strings.Contains(strings.ToLower(text), "aws:resourcetag") }
+
 // TagsFor returns the tags of a queue if one of the policies reads them, and the caller may list them.
 func TagsFor(ctx context.Context, c *access.Connection, url *string, policies ...string) (map[string]string, error) {
-	if !strings.Contains(strings.ToLower(strings.Join(policies, "")), "aws:resourcetag") {
+	if !slices.ContainsFunc(policies, ReadsTags) {
 		return nil, nil
 	}
 	got, err := c.ListQueueTags(ctx, &sqs.ListQueueTagsInput{QueueUrl: url})
