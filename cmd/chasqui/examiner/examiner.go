@@ -174,8 +174,8 @@ func (x *examination) examine(ctx context.Context, examined *exam.Exam, local *c
 	began := time.Now()
 	failed := testrun.Run(tests)
 	x.took = time.Since(began)
+	examined.SetTestsFailed(failed != nil)
 	report := examined.Report()
-	report.TestsFailed = failed != nil
 	first := runOf(examined, failed != nil)
 	text := exam.Summary(report)
 	if len(report.Queues) > 0 {

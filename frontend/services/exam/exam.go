@@ -25,6 +25,7 @@ type Exam struct {
 	subjects []*subject // in the order of their first requests
 	told     string
 	broken   bool
+	failed   bool // the tests
 }
 
 // New returns an exam for the consumers of the queues with these names. The seed chooses the surprises.
@@ -33,6 +34,13 @@ func New(seed uint64, queues []string) *Exam { return &Exam{seed: seed, names: q
 // Only returns an exam with these surprises, or with none.
 func Only(steps []Step, queues []string) *Exam {
 	return &Exam{only: steps, chosen: true, names: queues}
+}
+
+// SetTestsFailed records the result of the tests for all later reports.
+func (e *Exam) SetTestsFailed(failed bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.failed = failed
 }
 
 // plan returns the surprises for a message.

@@ -231,6 +231,8 @@ func TestAConsumerThatLeavesEverythingIsNotPraised(t *testing.T) {
 	require.Contains(t, Text(s.exam.Report()), "The consumers of orders: they have deleted no message that they received")
 	s.delete(false, 2)
 	require.Contains(t, Text(s.exam.Report()), "The consumers of orders: no fault is proven")
+	s.exam.SetTestsFailed(true)
+	require.Contains(t, Text(s.exam.Report()), "The consumers of orders: the tests failed")
 }
 
 func TestMessagesOfTheSameRequestsHaveOneStory(t *testing.T) {

@@ -96,7 +96,7 @@ func (e *Exam) Tell(text string, broken bool) {
 func (e *Exam) Report() *Report {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	r := &Report{Plan: fmt.Sprintf("seed %d", e.seed), Told: e.told, Broken: e.broken}
+	r := &Report{Plan: fmt.Sprintf("seed %d", e.seed), Told: e.told, Broken: e.broken, TestsFailed: e.failed}
 	if e.chosen {
 		r.Plan = "no surprises"
 		if len(e.only) > 0 {
