@@ -96,7 +96,7 @@ func TestASubscriberThatFailsHasANoticeBeforeAMessageIsLost(t *testing.T) {
 		c.SubscribeServer(w, topic, status, servicetest.WithAttributes("DeliveryPolicy",
 			`{"healthyRetryPolicy":{"numRetries":10,"minDelayTarget":60,"maxDelayTarget":60}}`)...)
 		c.Topic("Publish", "TopicArn", topic, "Message", "m")
-		servicetest.RequireNotice(t, w, "delivery-fails "+topic+":", "is not delivered: http://shop/orders answers 500")
+		servicetest.RequireNotice(t, w, "delivery-fails "+topic+":", "is not delivered: http://shop answers 500")
 		status.Store(http.StatusOK)
 		time.Sleep(80 * time.Second)
 		require.Empty(t, w.Notices(t))
@@ -118,4 +118,18 @@ func TestASubscriberThatCannotConfirmHasANotice(t *testing.T) {
 			require.Empty(t, w.Notices(t))
 		})
 	}
+}
+
+func TestTheNoticeOfASubscriberHasNoTokenAndNoInternalAddress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, c, topic := servicetest.NewTopic(t, "orders")
+		w.Short.Store(true)
+		c.PushTo(w, http.NotFound)
+		c.Topic("Subscribe", "TopicArn", topic, "Protocol", "http", "Endpoint", "http://shop/hush?hush")
+		time.Sleep(time.Hour)
+		problems := w.Host.Problems.Problems()
+		require.Len(t, problems, 1)
+		require.Contains(t, problems[0].Text, "http://shop cannot be reached")
+		require.NotContains(t, problems[0].Text, "10.0.0.7")
+	})
 }

@@ -116,6 +116,12 @@ func TestActivityShowsNoTokenOfAPush(t *testing.T) {
 	}
 }
 
+func TestATopicShowsNoTokenOfASubscriber(t *testing.T) {
+	text := seenBy(t, connected(), "operator", "topic?name=orders").text
+	require.Contains(t, text, `"endpoint":"https://partner.example.org/****"`)
+	require.NotContains(t, text, "from=")
+}
+
 func TestRightsHoldForPicturesAndFindings(t *testing.T) {
 	f := connected()
 	require.Contains(t, seenBy(t, f, "", "queue?whole=1&name=invoices").text, "it answers 503")

@@ -181,7 +181,9 @@ func (c *Console) topic(q *pageRequest) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	slices.SortFunc(subscriptions, func(a, b subscriptionView) int { return strings.Compare(a.Endpoint, b.Endpoint) })
+	slices.SortStableFunc(subscriptions, func(a, b subscriptionView) int {
+		return strings.Compare(a.Endpoint, b.Endpoint)
+	})
 	own := slices.DeleteFunc(found.of(record.Account, record.Name), func(f diagnosis.Finding) bool {
 		return slices.ContainsFunc(subscriptions, func(s subscriptionView) bool { return s.Problem == f.Text })
 	})
@@ -243,9 +245,10 @@ func subscriptionOf(record *catalog.Queue) (subscriptionView, error) {
 	var settings map[string]string // with the names of the API
 	err := json.Unmarshal([]byte(record.Attributes.Topic), &settings)
 	return subscriptionView{
-		Protocol: settings["Protocol"], Endpoint: settings["Endpoint"], DeadLetter: deadLetterARN(settings["RedrivePolicy"]),
+		Protocol: settings["Protocol"], Endpoint: withoutToken(settings["Endpoint"]),
 		Raw: settings["RawMessageDelivery"] == "true", Pending: settings["PendingConfirmation"] == "true",
 		Filter: settings["FilterPolicy"], OfBody: settings["FilterPolicyScope"] == "MessageBody",
+		DeadLetter: deadLetterARN(settings["RedrivePolicy"]),
 	}, err
 }
 

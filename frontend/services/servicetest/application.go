@@ -37,7 +37,7 @@ func (a *Application) Dial(_ context.Context, _ string, check func(netip.AddrPor
 		return nil, err
 	}
 	if a.Short.Load() {
-		return nil, node.ErrLocalResource
+		return nil, &net.OpError{Op: "dial", Source: &net.TCPAddr{IP: net.IPv4(10, 0, 0, 7)}, Err: node.ErrLocalResource}
 	}
 	here, there := net.Pipe()
 	select {

@@ -19,6 +19,7 @@ import (
 	"chasqui/frontend/services/sns"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
+	"chasqui/node/rpc"
 )
 
 // Each subscription has an internal queue for messages that are not delivered yet. A message there keeps its body and
@@ -514,7 +515,7 @@ func (s *Service) post(
 	}
 	reason := redactEndpoint(sub.settings[subscriptionEndpoint]) + " answers " + strconv.Itoa(status)
 	if err != nil {
-		reason = redactEndpoint(sub.settings[subscriptionEndpoint]) + " cannot be reached: " + err.Error()
+		reason = redactEndpoint(sub.settings[subscriptionEndpoint]) + " cannot be reached: " + rpc.Reason(err)
 	}
 	what := "message " + m.id
 	if m.kind != "" {

@@ -113,7 +113,7 @@ func redactEndpoint(endpoint string) string {
 	if err != nil { // Subscribe has checked it
 		return "its server"
 	}
-	return (&url.URL{Scheme: at.Scheme, Host: at.Host, Path: at.Path}).String()
+	return (&url.URL{Scheme: at.Scheme, Host: at.Host}).String()
 }
 
 // Metrics adds the service's numbers to a page.

@@ -57,6 +57,7 @@ function subscribers(topic) {
   return html`<ul class="cards">${each(topic.subscriptions, (s) => s.arn, (s) => html`<li>
     <div class="head"><h2>${s.protocol === 'sqs' ? html`<a href=${`/console/queues/${s.endpoint.split(':').slice(-2).join('/')}`}>${nameOf(s.endpoint)}</a>` : s.endpoint}</h2>
       <button disabled=${s.pending} @click=${() => unsubscribe(topic, s, nameOf(s.endpoint))}>End…</button></div>
+    ${s.protocol === 'sqs' ? '' : html`<p class="soft">Subscription ${nameOf(s.arn).slice(0, 8)}</p>`}
     ${counts(s)}
     <p class="wrong">${s.problem}</p>${s.deadLetter || s.pending ? '' : html`<p>${s.problem ? 'Messages that it rejects are lost.' : ''} <button @click=${() => addDeadLetters(topic, s, nameOf(s.endpoint))}>Add a dead-letter queue…</button></p>`}
     <p>${s.pending ? 'Has not confirmed yet. Then it gets ' : 'Gets '}${s.filter ? html`messages whose ${s.ofBody ? 'body matches' : 'attributes match'} <code>${s.filter}</code>` : 'all messages'}${s.raw ? ', raw' : ''}.
