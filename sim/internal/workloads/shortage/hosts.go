@@ -10,13 +10,7 @@ import (
 
 // excessMax returns by how much a host may exceed its limit: a transfer of dead letters, and the sends of about a
 // second. The manual allows 128 MiB, but only thousands of small queues may use them.
-func (w *Shortage) excessMax() int {
-	excess := 1<<20 + w.limit/4
-	if w.plan.Resident == scenario.ShapeSchedules && w.Scenario.Topology.Migrates() {
-		excess += w.limit // a follower gets a second copy before it can report its shortage
-	}
-	return excess
-}
+func (w *Shortage) excessMax() int { return 1<<20 + w.limit/4 }
 
 // fullestHost returns the host that counts the most memory for messages, among the hosts that answer.
 func (w *Shortage) fullestHost() (name string, most int) {
