@@ -41,6 +41,30 @@ func (c *Client) doAndFollow(
 	}
 }
 
+// readAndFollow calls read with the slot of a partition. A slot finds nothing in a partition that has left it, so an
+// empty result is read again from the new slot.
+func readAndFollow[T any](ctx context.Context, c *Client, record *catalog.Queue, partition int,
+	read func(slot uint16, id queue.PartitionID) ([]T, error)) ([]T, error) {
+	for id := IDOf(record, partition); ; {
+		found, err := read(record.Slots[partition], id)
+		if err != nil || len(found) > 0 || !id.HasLeader() {
+			return found, err
+		}
+		stats, err := c.backend.Stats(ctx, record.Slots[partition], id)
+		if err != nil || !mayHaveLeft(&stats, record) {
+			return nil, err
+		}
+		if record, err = c.awaitNewRecord(ctx, record); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// mayHaveLeft reports whether a record is too old to tell that a partition is in the slot that gave these counts.
+func mayHaveLeft(stats *queue.Stats, record *catalog.Queue) bool {
+	return stats.Floor > max(record.AsOf, record.Version)
+}
+
 // currentRecord returns the latest known record of a queue, and authorizes the caller against it.
 func (c *Client) currentRecord(ctx context.Context, record *catalog.Queue) (*catalog.Queue, error) {
 	newer, err := c.records.Queue(ctx, record.Account, record.Name)

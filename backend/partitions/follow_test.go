@@ -22,6 +22,43 @@ func (migrated) Do(_ context.Context, _ backend.Call, slot uint16, _ *queue.Comm
 	return &queue.Result{Messages: make([]queue.Message, 1)}, nil
 }
 
+func (migrated) Stats(context.Context, uint16, queue.PartitionID) (queue.Stats, error) {
+	return queue.Stats{Floor: 2}, nil
+}
+
+func (migrated) Peek(_ context.Context, slot uint16, _ queue.PartitionID, _ uint64, _ int) ([]queue.Peeked, error) {
+	found := queue.Peeked{}
+	found.Seq = 1
+	return []queue.Peeked{found}[:slot], nil
+}
+
+func (migrated) Groups(_ context.Context, slot uint16, _ queue.PartitionID, _ int) ([]queue.GroupStats, int64, error) {
+	return make([]queue.GroupStats, slot), 0, nil
+}
+
+func (migrated) LostSegments(_ context.Context, slot uint16, _ queue.PartitionID,
+	_ uint64) ([]backend.LostSegment, error) {
+	return make([]backend.LostSegment, slot), nil
+}
+
+func TestReadsFollowAPartition(t *testing.T) {
+	old, newer := deadQueue(2, 1, 1), deadQueue(2, 2, 1)
+	newer.Slots[0] = 1
+	c := NewClient(nodetest.RealHost(t), fixedRecords{"dead": newer}, migrated{})
+	messages, err := c.Peek(t.Context(), old, nil, 10)
+	require.NoError(t, err)
+	require.Len(t, messages, 1)
+	_, found, err := c.PeekOne(t.Context(), old, 0, 1)
+	require.NoError(t, err)
+	require.True(t, found)
+	groups, _, err := c.Groups(t.Context(), old, 10)
+	require.NoError(t, err)
+	require.Len(t, groups, 1)
+	lost, err := c.LostSegments(t.Context(), old)
+	require.NoError(t, err)
+	require.Len(t, lost, 1)
+}
+
 // Otherwise a frontend could push messages to an old URL, or drop those of a subscription that was confirmed meanwhile.
 func TestAReceiveThatFollowsAPartitionNoticesNewAttributes(t *testing.T) {
 	for _, attempt := range []string{"", "attempt"} {

@@ -197,7 +197,7 @@ func (c *Client) Peek(ctx context.Context, record *catalog.Queue, after map[int]
 	heads := make([][]queue.Peeked, len(record.Slots))
 	err := c.each(all(record), func(partition int) error {
 		var err error
-		heads[partition], err = c.backend.Peek(ctx, record.Slots[partition], IDOf(record, partition), after[partition], most)
+		heads[partition], err = c.peek(ctx, record, partition, after[partition], most)
 		if err != nil {
 			return fmt.Errorf("look at partition %d: %w", partition, err)
 		}
@@ -224,13 +224,20 @@ func (c *Client) Peek(ctx context.Context, record *catalog.Queue, after map[int]
 	return found, nil
 }
 
+func (c *Client) peek(ctx context.Context, record *catalog.Queue, partition int, after uint64,
+	most int) ([]queue.Peeked, error) {
+	return readAndFollow(ctx, c, record, partition, func(slot uint16, id queue.PartitionID) ([]queue.Peeked, error) {
+		return c.backend.Peek(ctx, slot, id, after, most)
+	})
+}
+
 // PeekOne returns one message without receiving it. ok is false if it is gone.
 func (c *Client) PeekOne(ctx context.Context, record *catalog.Queue, partition int,
 	seq uint64) (message Peeked, ok bool, err error) {
 	if partition < 0 || partition >= len(record.Slots) || seq == 0 {
 		return Peeked{}, false, nil
 	}
-	found, err := c.backend.Peek(ctx, record.Slots[partition], IDOf(record, partition), seq-1, 1)
+	found, err := c.peek(ctx, record, partition, seq-1, 1)
 	if err != nil || len(found) == 0 || found[0].Seq != seq {
 		return Peeked{}, false, err
 	}
@@ -251,7 +258,12 @@ func (c *Client) Groups(ctx context.Context, record *catalog.Queue,
 	var mu sync.Mutex // guards spentMs and groups
 	groups := map[string]Group{}
 	err = c.each(all(record), func(partition int) error {
-		part, spent, err := c.backend.Groups(ctx, record.Slots[partition], IDOf(record, partition), queue.GroupsMax)
+		var spent int64
+		part, err := readAndFollow(ctx, c, record, partition,
+			func(slot uint16, id queue.PartitionID) (part []queue.GroupStats, err error) {
+				part, spent, err = c.backend.Groups(ctx, slot, id, queue.GroupsMax)
+				return part, err
+			})
 		if err != nil {
 			return fmt.Errorf("look at the message groups of partition %d: %w", partition, err)
 		}
@@ -303,8 +315,8 @@ func (c *Client) LostSegments(ctx context.Context, record *catalog.Queue) ([]Los
 	parts := make([][]backend.LostSegment, len(record.Slots))
 	err := c.each(all(record), func(partition int) error {
 		var err error
-		if id := IDOf(record, partition); id.HasLeader() { // others have no long backlogs on the disk
-			parts[partition], err = c.backend.LostSegments(ctx, record.Slots[partition], id, 0)
+		if IDOf(record, partition).HasLeader() { // others have no long backlogs on the disk
+			parts[partition], err = c.lostSegments(ctx, record, partition, 0)
 		}
 		if err != nil {
 			return fmt.Errorf("look for lost messages in partition %d: %w", partition, err)
@@ -320,12 +332,20 @@ func (c *Client) LostSegments(ctx context.Context, record *catalog.Queue) ([]Los
 	return lost, err
 }
 
+func (c *Client) lostSegments(ctx context.Context, record *catalog.Queue, partition int,
+	segment uint64) ([]backend.LostSegment, error) {
+	return readAndFollow(ctx, c, record, partition,
+		func(slot uint16, id queue.PartitionID) ([]backend.LostSegment, error) {
+			return c.backend.LostSegments(ctx, slot, id, segment)
+		})
+}
+
 // Salvage returns the messages that can still be read of a lost segment. Encrypted messages stay encrypted.
 func (c *Client) Salvage(ctx context.Context, record *catalog.Queue, partition int, segment uint64) ([]Peeked, error) {
 	if partition < 0 || partition >= len(record.Slots) || segment == 0 {
 		return nil, fmt.Errorf("queue %s has no run %d in a partition %d", record.Name, segment, partition)
 	}
-	segments, err := c.backend.LostSegments(ctx, record.Slots[partition], IDOf(record, partition), segment)
+	segments, err := c.lostSegments(ctx, record, partition, segment)
 	if err != nil {
 		return nil, err
 	}

@@ -35,6 +35,11 @@ func (s states) List(_ context.Context, slot uint16, query *queue.Query) (*backe
 	return &backend.ListResponse{Found: found, More: more, Sum: sum}, query.Check()
 }
 
+func (s states) Stats(_ context.Context, slot uint16, id queue.PartitionID) (queue.Stats, error) {
+	stats, _ := s.slots[slot].Stats(id, 1)
+	return stats, nil
+}
+
 func (s states) Peek(_ context.Context, slot uint16, id queue.PartitionID, after uint64,
 	most int) ([]queue.Peeked, error) {
 	return s.slots[slot].Peek(id, after, most, 1), nil

@@ -134,7 +134,7 @@ func (c *Client) Stats(ctx context.Context, record *catalog.Queue) (queue.Stats,
 			if err != nil {
 				return fmt.Errorf("count the messages of partition %d: %w", partition, err)
 			}
-			if stats.Floor <= max(record.AsOf, record.Version) {
+			if !mayHaveLeft(&stats, record) {
 				counts[partition] = stats
 				return nil
 			}

@@ -38,7 +38,7 @@ const (
 // tenants, the busiest first. If a partition has more than groupStatsScanMax groups, some may be missing. spentMs is
 // the sum for all messages; see GroupStats.SpentMs. Nothing changes.
 func (m *State) Groups(id PartitionID, most int, nowMs int64) (found []GroupStats, spentMs int64) {
-	p := m.partition(id)
+	p := m.inspected(id)
 	if p == nil || p.softDeleted() {
 		return nil, 0
 	}

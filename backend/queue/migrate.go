@@ -322,18 +322,28 @@ func (m *State) migratingPartition(id PartitionID) *partition {
 	return nil
 }
 
-// migratingStats returns the counts of a partition that migrates, as long as the other slot has no newer ones.
-func (m *State) migratingStats(id PartitionID) (Stats, bool) {
+// inspected returns a partition for reads, or nil. It may migrate, as long as the other slot has no newer copy.
+func (m *State) inspected(id PartitionID) *partition {
+	if p := m.partition(id); p != nil {
+		return p
+	}
 	for _, migrating := range m.migrants {
 		for _, p := range migrating.partitions {
-			switch {
-			case p.id != id:
-			case migrating.state == Released:
-				return Stats{Floor: math.MaxUint64}, false // the catalog is about to say where it is
-			default:
-				return p.stats(p.advancedMs), true
+			if p.id == id && migrating.state != Released {
+				return p
 			}
 		}
+	}
+	return nil
+}
+
+// migratingStats is Stats for a partition that does not serve here.
+func (m *State) migratingStats(id PartitionID) (Stats, bool) {
+	if p := m.inspected(id); p != nil {
+		return p.stats(p.advancedMs), true
+	}
+	if m.migratingPartition(id) != nil {
+		return Stats{Floor: math.MaxUint64}, false // the catalog is about to say where it is
 	}
 	return Stats{Floor: m.versionFloors.of(id)}, false
 }

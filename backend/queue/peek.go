@@ -72,7 +72,7 @@ func (m *State) Peek(id PartitionID, after uint64, limit int, nowMs int64) []Pee
 // nothing, it may return the next segment that it needs.
 func (m *State) PeekStored(id PartitionID, after uint64, limit int, nowMs int64,
 	read *Segment) (found []Peeked, missing *Segment) {
-	p := m.partition(id)
+	p := m.inspected(id)
 	if p == nil || p.softDeleted() {
 		return nil, nil
 	}
