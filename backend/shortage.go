@@ -22,6 +22,8 @@ type Shortage struct {
 	Host string
 	// Limit is the host's limit of memory in bytes, or 0 if its shortage has ended.
 	Limit int64
+	// Used is how many bytes the host uses.
+	Used int64
 	// Full has the largest queues that must not grow.
 	Full []FullQueue
 }
@@ -40,9 +42,10 @@ func (s *Shortage) Tell(ctx context.Context, client *rpc.Client, address string)
 
 // Fields implements msgpack.Record.
 func (s *Shortage) Fields(f *msgpack.Fields) {
-	f.Begin(3)
+	f.Begin(4)
 	f.String(&s.Host, queue.NameBytesMax)
 	f.Int64(&s.Limit)
+	f.Int64(&s.Used)
 	msgpack.List(f, &s.Full, ShortageQueuesMax, func(f *msgpack.Fields, q *FullQueue) {
 		f.Begin(2)
 		f.Uint64(&q.Queue)

@@ -21,6 +21,8 @@ type Import struct {
 	Part, Parts uint32
 	Sum         uint64
 	Data        []byte
+	// Memory is how many bytes the rest will take, if an announcement knows it. It needs feature.Shortages.
+	Memory int64
 }
 
 // PartsMax bounds the parts of one migration.
@@ -173,15 +175,14 @@ func (m *State) UnitSnapshot(id PartitionID, migration uint64) *Snapshot {
 	return s
 }
 
-// ResidentBytes returns about how many bytes a partition has besides its segments, with those that migrate with it.
-func (m *State) ResidentBytes(unit PartitionID) int64 {
-	var t Totals
+// ResidentTotals returns the sizes of a partition without its segments, with the partitions that migrate with it.
+func (m *State) ResidentTotals(unit PartitionID) (t Totals) {
 	for _, id := range m.UnitMembers(unit) {
 		if p := m.partitions[id]; p != nil {
 			t.addPartition(p)
 		}
 	}
-	return t.Encoded
+	return t
 }
 
 // UnitSegments returns the closed segments of a partition that serves here, and of those that migrate with it.

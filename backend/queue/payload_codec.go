@@ -139,7 +139,7 @@ func (s *Migrate) Fields(f *msgpack.Fields) {
 
 // Fields are migration, the segment's queue, partition, number and sum, part, parts, sum, data.
 func (b *Import) Fields(f *msgpack.Fields) {
-	f.Begin(9)
+	later := f.Begin(9, b.Memory != 0)
 	f.Uint64(&b.Migration)
 	b.Segment.ID.Partition.fields(f)
 	f.Uint64(&b.Segment.ID.Number)
@@ -147,7 +147,9 @@ func (b *Import) Fields(f *msgpack.Fields) {
 	msgpack.Number(f, &b.Part, math.MaxUint32)
 	msgpack.Number(f, &b.Parts, math.MaxUint32)
 	f.Uint64(&b.Sum)
-	f.Shared(&b.Data, recordBytesMax)
+	if f.Shared(&b.Data, recordBytesMax); later > 0 {
+		f.Int64(&b.Memory)
+	}
 }
 
 func (w *PauseMoves) Fields(f *msgpack.Fields) {

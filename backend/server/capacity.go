@@ -20,6 +20,7 @@ const (
 	memoryFull = "the messages in this host's memory have reached its limit for this queue, so sends are refused"
 	peerFull   = "the messages in another host's memory have reached its limit for this queue, so sends are refused"
 	tooFast    = "messages for this queue arrive faster than this host can store them"
+	noRoom     = "a copy of the partition does not fit into --max-memory of one of the slot's hosts"
 	diskShort  = "this queue's share of the disk is full, so sends are refused"
 )
 
@@ -29,6 +30,8 @@ const (
 	lowDiskBytes = 32 << 20
 	// movedBytesMin is how much a queue may hold before it refuses moves. So a redrive can empty a full host.
 	movedBytesMin = 1 << 20
+	// migrationOverdraft is by how much a partition may take a host above its limit. So small partitions can migrate.
+	migrationOverdraft = 256 << 10
 	// memoryLowPercent is how much of MaxStateBytes may be in use before operators are warned.
 	memoryLowPercent = 85
 	// holdersNamed is how many queues a problem names.
@@ -67,10 +70,23 @@ func (s *Server) checkCapacity(slot *slot.Slot, request *backend.Execute) string
 			return err.Error() + ", so sends are refused"
 		}
 	}
-	if request.Kind == queue.KindImport && s.shortages.anyFull(s.hostsOf(slot.Number())) {
-		return peerFull
+	if request.Kind != queue.KindImport {
+		return s.checkShares(request, slot.Replica().DisksLow())
 	}
-	return s.checkShares(request, slot.Replica().DisksLow())
+	if c, err := request.Decode(); err == nil && c.Import != nil && !s.hasRoom(slot.Number(), c.Import) {
+		return noRoom
+	}
+	return ""
+}
+
+// hasRoom reports whether all hosts of a slot have memory for a migrating partition, which has no share yet.
+func (s *Server) hasRoom(slot uint16, part *queue.Import) bool {
+	if part.Parts > 0 { // the partition has asked for room, and is unavailable until these parts have arrived
+		return !s.budget.Overdrawn(budget.Send)
+	}
+	needed := max(0, part.Memory-migrationOverdraft)
+	used, limit := s.Memory()
+	return (limit == 0 || needed <= limit-used) && !s.shortages.anyLacks(s.hostsOf(slot), needed)
 }
 
 // leaderlessOverloadReason is overloadReason for leaderless queues. Each host decides for itself.
@@ -90,12 +106,6 @@ func (s *Server) leaderlessOverloadReason(request *backend.Execute) string {
 func (s *Server) checkShares(request *backend.Execute, disksLow bool) string {
 	elsewhere := s.shortages.full.Load()
 	if !disksLow && elsewhere == nil && !s.budget.Limits(budget.Send) {
-		return ""
-	}
-	if request.Kind == queue.KindImport { // a partition has no share until it has arrived
-		if s.budget.Above(100) {
-			return memoryFull
-		}
 		return ""
 	}
 	c, err := request.Decode()
@@ -140,7 +150,7 @@ func (s *Server) arrive(call *rpc.Call, request *backend.Execute) (budget.Arriva
 // noteRefusal counts a refusal, unless the reason is "". It returns the reason.
 func (s *Server) noteRefusal(reason string) string {
 	if reason != "" {
-		s.metrics.countRejection(reason == memoryFull || reason == peerFull || reason == tooFast)
+		s.metrics.countRejection(reason == memoryFull || reason == peerFull || reason == tooFast || reason == noRoom)
 	}
 	if reason == memoryFull && !s.refused.Swap(true) {
 		s.noteMemoryFull()

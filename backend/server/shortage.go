@@ -42,13 +42,13 @@ type heardShortage struct {
 	at time.Time
 }
 
-// anyFull reports whether one of these hosts is above its limit.
-func (s *shortages) anyFull(hosts []string) bool {
+// anyLacks reports whether one of these hosts would be above its limit with so many bytes more.
+func (s *shortages) anyLacks(hosts []string, bytes int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.ContainsFunc(hosts, func(host string) bool {
 		h, heard := s.heard[host]
-		return heard && len(h.Full) > 0
+		return heard && bytes > h.Limit-h.Used
 	})
 }
 
@@ -81,7 +81,7 @@ func (s *Server) ownShortage() *backend.Shortage {
 	own := &backend.Shortage{Host: s.group.HostID}
 	used, limit := s.Memory()
 	if used > limit/100*shortagePercent {
-		own.Limit = limit
+		own.Limit, own.Used = limit, used
 	}
 	if limit == 0 || used <= limit {
 		return own

@@ -96,12 +96,34 @@ func TestAFullPeerStopsOnlyItsLargestQueues(t *testing.T) {
 		require.ErrorContains(t, w.sendLeaderless(2, 10), peerFull)
 		require.NoError(t, w.sendLeaderless(3, 10))
 		w.requireContained()
-		migration := &backend.Execute{Kind: queue.KindImport}
-		require.Equal(t, peerFull, w.server.checkCapacity(w.server.slots[slot0], migration))
 		otherSlots.Close()
 		time.Sleep(2 * shortageInterval)
-		require.Empty(t, w.server.checkCapacity(w.server.slots[slot0], migration))
 		require.NoError(t, w.sendLeaderless(2, 10))
+	})
+}
+
+func TestAMigrationNeedsRoomOnEachHost(t *testing.T) {
+	inCluster(t, []int64{shortMemory, shortMemory, shortMemory}, func(t *testing.T, hosts []*shortage) {
+		offer := func(part queue.Import) error {
+			part.Migration = 1
+			_, err := hosts[0].try(queue.Command{Kind: queue.KindImport, Partition: queue.PartitionID{Queue: 1},
+				Import: &part}, 0)
+			return err
+		}
+		for _, short := range hosts {
+			otherSlots := short.server.budget.NewSource()
+			otherSlots.Report(shortMemory*3/4, nil)
+			time.Sleep(2 * shortageInterval)
+			require.ErrorContains(t, offer(queue.Import{Memory: shortMemory / 2}), noRoom)
+			require.NoError(t, offer(queue.Import{Memory: shortMemory / 4}))
+			otherSlots.Report(shortMemory+1, nil)
+			time.Sleep(2 * shortageInterval)
+			require.ErrorContains(t, offer(queue.Import{}), noRoom)
+			require.NoError(t, offer(queue.Import{Parts: 2}), "a frozen partition does not wait")
+			otherSlots.Close()
+			time.Sleep(2 * shortageInterval)
+			require.NoError(t, offer(queue.Import{Memory: shortMemory / 2}))
+		}
 	})
 }
 

@@ -13,6 +13,7 @@ import (
 	"chasqui/backend"
 	"chasqui/backend/queue"
 	"chasqui/node"
+	"chasqui/node/level/feature"
 	"chasqui/node/replication"
 )
 
@@ -151,6 +152,9 @@ func (s *Slot) export(ctx context.Context, d *outgoingMigration) (stood time.Dur
 				return 0, err
 			}
 		}
+		if err := s.checkRoom(ctx, d); err != nil {
+			return 0, err
+		}
 		s.mu.Lock()
 		segments := s.state.UnitSegments(d.Partition)
 		s.mu.Unlock()
@@ -207,12 +211,23 @@ func (s *Slot) freeze(ctx context.Context, d *outgoingMigration) error {
 func (s *Slot) checkRest(d *outgoingMigration) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if rest := s.state.ResidentBytes(d.Partition); rest > restMax {
+	if rest := s.state.ResidentTotals(d.Partition).Encoded; rest > restMax {
 		return fmt.Errorf(
 			"besides its stored messages it has about %d MB, and would be unavailable for too long", rest>>20,
 		)
 	}
 	return nil
+}
+
+// checkRoom returns an error if a host of the other slot has no memory for what travels after the partition stops.
+func (s *Slot) checkRoom(ctx context.Context, d *outgoingMigration) error {
+	s.mu.Lock()
+	level, rest := s.state.Level, s.state.ResidentTotals(d.Partition)
+	s.mu.Unlock()
+	if level < feature.Shortages {
+		return nil
+	}
+	return s.sendImport(ctx, d, queue.Import{Migration: d.Number, Memory: rest.Memory})
 }
 
 // migrantState returns how far a migration has come here, or 0 if the slot has no migrant of it. The caller holds mu.

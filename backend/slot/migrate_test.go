@@ -103,6 +103,36 @@ func (willingSlot) Do(context.Context, uint16, *queue.Command) (*queue.Result, e
 	return &queue.Result{}, nil
 }
 
+// fullSlot has no room for messages.
+type fullSlot struct{ Migrator }
+
+func (fullSlot) Do(_ context.Context, _ uint16, c *queue.Command) (*queue.Result, error) {
+	if c.Import.Memory > 0 || c.Import.Parts > 0 {
+		return nil, backend.ErrUnavailable
+	}
+	return &queue.Result{}, nil
+}
+
+func TestAPartitionServesIfTheOtherSlotHasNoRoom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startAlone(t)
+		time.Sleep(time.Minute) // the level rises
+		configure := queue.Command{Kind: queue.KindConfigure, Partition: partition,
+			Settings: &queue.Settings{Name: "q", Version: 1, RetentionMs: 600_000, Partitions: 1}}
+		s.migrator = locator{Migrator: fullSlot{}, where: backend.Location{Configure: &configure}}
+		send := queue.Command{Kind: queue.KindSend, SettingsVersion: 1, Sends: []queue.Send{{Body: []byte("a")}}}
+		s.do(t, configure)
+		s.do(t, send)
+		d := s.startMigration(backend.Migration{Number: 1, Partition: partition, To: 1})
+		for range 2 * bringTimeout / time.Second {
+			time.Sleep(time.Second)
+			require.Equal(t, queue.OK, s.do(t, send).Code)
+		}
+		<-d.ended
+		require.Equal(t, backend.Aborted, d.progress.State)
+	})
+}
+
 func TestAPartitionServesWhileItsMigrationWaitsForASlowDisk(t *testing.T) {
 	for _, slowFor := range []time.Duration{20 * time.Second, time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
