@@ -57,7 +57,9 @@ type queue struct {
 	// from is the URL from which the consumer receives. idle, unless it is nil, runs after each empty receive.
 	from string
 	idle func()
-	sent []*message
+	// mayWait, unless it is nil, reports whether the manual lets the consumer get nothing now.
+	mayWait func() bool
+	sent    []*message
 }
 
 // create makes the queue of a backlog. settings are names and values by turns.
@@ -235,7 +237,7 @@ func (q *queue) consume(missing func(*message) bool, work func([]*message)) {
 		if work(found); len(found) == 0 && q.idle != nil {
 			q.idle()
 		}
-		if now := q.count(missing); now < left {
+		if now := q.count(missing); now < left || q.mayWait != nil && q.mayWait() {
 			left, waited = now, 0
 		} else if waited += q.Operator.Now() - began; waited > patience {
 			q.violate(q.rule, "a consumer of %s has waited %v for any of %d messages, such as %s", q.from, patience, left,
