@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httputil"
 	"net/url"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -126,7 +127,7 @@ func TestSubscribeAndApplyJudgeAPolicyWithTheTagsOfItsQueue(t *testing.T) {
 	})
 }
 
-func TestApplyOfTagsAloneKeepsUndeclaredSubscriptions(t *testing.T) {
+func TestApplyOfTagsAloneKeepsOnlyDeclaredSubscriptions(t *testing.T) {
 	runDrill(t, "", func(d *drill) {
 		statement := func(effect, team string) string {
 			return `{"Effect":"` + effect + `","Principal":"*","Action":"sqs:SendMessage","Resource":"*",` +
@@ -143,15 +144,34 @@ func TestApplyOfTagsAloneKeepsUndeclaredSubscriptions(t *testing.T) {
 			d.run("topic create " + name)
 			d.run("queue create " + name + " --tag team=shop -a 'Policy=" + policy + "'")
 			d.run("topic subscribe " + name + " " + name)
-			require.NotContains(d, d.run(apply("floor: first", "")), "Policy")
-			require.Contains(d, d.said(apply("team: none", "")), "would keep topic "+name+" from sending")
+			delivers := func() bool {
+				time.Sleep(drillStep)
+				d.run("topic publish " + name + " hello")
+				return strings.Contains(d.run("msg receive --delete --wait 1s "+name), "hello")
+			}
+			require.NotRegexp(d, "Policy|warning", d.run(apply("floor: first", "")))
+			for team, advice := range map[string]string{"bank": "declare the subscription", "none": "change the tags"} {
+				for _, flags := range []string{" --dry-run", ""} {
+					said := d.run(apply("team: "+team, "") + flags)
+					require.Regexp(d, "warning: .* topic "+name+" can no longer deliver .* To allow it, "+advice, said)
+					require.NotContains(d, said, "Policy")
+				}
+				require.Contains(d, d.run(apply("team: "+team, "")), "nothing to change")
+				require.False(d, delivers())
+				require.NotContains(d, d.run(apply("team: shop", "")), "warning")
+				require.True(d, delivers())
+			}
+
 			// A changed topic makes apply tidy the declared policies, and must leave the others alone.
-			require.Contains(d, d.run(apply("team: bank", "topics: {other: {displayName: "+name+"}}")), "still send")
-			require.Contains(d, d.run(apply("team: bank", "")), "nothing to change")
-			require.Contains(d, d.said(apply("team: none", "")), "would keep topic "+name+" from sending")
-			time.Sleep(drillStep)
-			d.run("topic publish " + name + " hello")
-			require.Contains(d, d.run("msg receive "+name), "hello")
+			topics := "topics: {other: {displayName: " + name + "}, " + name + ": {subscriptions: {" + name + ": {}}}}"
+			require.Contains(d, d.said(apply("team: none", topics)+" --dry-run"), "would keep topic "+name+" from sending")
+			require.Contains(d, d.run(apply("team: bank", topics)), "still send")
+			require.True(d, delivers())
+
+			d.run("queue set " + name + " 'Policy=" + policy + "'") // as after the warning
+			require.False(d, delivers())
+			d.run(apply("team: bank", topics))
+			require.True(d, delivers())
 		}
 	})
 }

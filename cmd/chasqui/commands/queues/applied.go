@@ -36,6 +36,7 @@ type appliedQueue struct {
 	policy   string          // the policy that it has now
 	granted  bool            // its declared policy has got statements for topics
 	retagged bool            // its policy changes only because of its new tags
+	warnings []string        // about the topics that its new tags shut out
 	guarded  bool            // it is new, and createWithPolicy creates it
 	url      *string         // nil while there is no such queue
 	// fetches has the attributes with which the queue begins to fetch messages. Dead letters find out where they can move

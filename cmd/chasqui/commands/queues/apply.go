@@ -128,6 +128,11 @@ func apply(ctx context.Context, s *access.Service, g *cli.Global, file *queuefil
 	if err != nil {
 		return err
 	}
+	for i := range queues {
+		for _, warning := range queues[i].warnings {
+			fmt.Fprintln(g.Stderr, "warning:", cli.Plain(warning))
+		}
+	}
 	if !dryRun {
 		carryOut(ctx, c, queues)
 	}

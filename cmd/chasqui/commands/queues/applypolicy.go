@@ -22,7 +22,7 @@ func compareWithGrants(ctx context.Context, c *access.Connection, declared []que
 	if err != nil {
 		return nil, err
 	}
-	grants := topics.Grants{Connection: c, Declared: senders}
+	grants := topics.Grants{Connection: c, Declared: senders, Warnings: map[string][]string{}}
 	for i := range queues {
 		q := &queues[i]
 		q.guarded = q.policies.Attributes[policyAttribute] != ""
@@ -49,6 +49,7 @@ func compareWithGrants(ctx context.Context, c *access.Connection, declared []que
 			q.fail(stateRefused, err)
 			continue
 		}
+		q.warnings = grants.Warnings[q.arn]
 		_, hasPolicy := declared[i].Attributes[policyAttribute]
 		q.granted = hasPolicy && extended != change.To
 		change.To, q.left.Attributes[policyAttribute] = extended, extended

@@ -19,6 +19,8 @@ import (
 type Grants struct {
 	*access.Connection
 	Declared []queuefile.Topic
+	// Warnings has, by the ARN of a queue, a text for each topic that Extend found to be shut out by new tags.
+	Warnings map[string][]string
 
 	all           []string // the ARNs of the account's topics
 	subscriptions map[string][]Subscription
@@ -28,7 +30,8 @@ var topicARN = regexp.MustCompile(`arn:[\w-]+:sns:[\w-]+:\d+:[\w.-]+`)
 
 // Extend returns the declared policy of the queue with an ARN, with a statement for each topic that must send there:
 // by a declared subscription, or by one that exists and that the present policy admits. The queue has tags, and gets
-// newTags by another request than the policy, so the topic must be admitted before and after that.
+// newTags by another request than the policy, so the topic must be admitted before and after that. New tags may
+// be meant to revoke access, so an undeclared subscription that they shut out gets a warning and no statement.
 func (g *Grants) Extend(ctx context.Context, queue, present, declared string,
 	tags, newTags map[string]string) (string, error) {
 	later := map[string]string{}
@@ -58,9 +61,15 @@ func (g *Grants) Extend(ctx context.Context, queue, present, declared string,
 				continue
 			}
 		}
+		revokes := func(text string) bool {
+			return topicMaySend(text, topic, queue, tags) && !topicMaySend(text, topic, queue, later)
+		}
 		switch extended, err := withTopic(declared, topic, queue); {
 		case err != nil:
 			return "", fmt.Errorf("the declared policy cannot be read: %w", err)
+		case !isDeclared && !topicMaySend(declared, topic, queue, later) &&
+			slices.ContainsFunc([]string{present, declared, extended}, revokes):
+			g.warn(topic, queue, !topicMaySend(extended, topic, queue, later))
 		case topicMaySend(extended, topic, queue, later):
 			declared = extended
 		case topicMaySend(extended, topic, queue, tags):
@@ -71,6 +80,17 @@ func (g *Grants) Extend(ctx context.Context, queue, present, declared string,
 		}
 	}
 	return declared, nil
+}
+
+// warn notes that new tags shut a topic out of a queue. An added statement does not help against a Deny.
+func (g *Grants) warn(topic, queue string, denied bool) {
+	advice := "declare the subscription in the file"
+	if denied {
+		advice = "change the tags or the Deny in the queue's policy"
+	}
+	g.Warnings[queue] = append(g.Warnings[queue], fmt.Sprintf("with the declared tags, a subscription of topic %s can no "+
+		"longer deliver to queue %s (unless --auth is off). To allow it, %s. To end it, use chasqui topic unsubscribe",
+		access.QueueName(topic), access.QueueName(queue), advice))
 }
 
 // candidates returns the topics that a policy may admit.
