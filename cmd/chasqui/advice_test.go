@@ -33,6 +33,9 @@ var drills = map[string]func(*drill){
 	"deletes-late dead":       slowWork("q", "--dlq dead --max-receives 1", 6),
 	"dead-letters-expire":     deadLettersExpire,
 
+	"messages-fail":            messagesFail(""),
+	"messages-fail leaderless": messagesFail("-a ChasquiReplication=leaderless"),
+
 	"cap-reached":        capReached,
 	"client-denied":      clientDenied,
 	"client-key-refused": keyDeleted,

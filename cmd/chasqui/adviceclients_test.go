@@ -98,6 +98,28 @@ func removeByButton(action string) func(*drill, string) {
 	}
 }
 
+// messagesFail has broken consumers first, and then bad messages.
+func messagesFail(flags string) func(*drill) {
+	return func(d *drill) {
+		var repaired atomic.Bool
+		d.dev("")
+		d.run("queue create q -a VisibilityTimeout=3 " + flags)
+		time.Sleep(2 * drillStep) // as in stuckMessage
+		d.run("msg send q good good good")
+		d.consume("q", 3, func(body string) bool { return repaired.Load() && body != "bad" })
+		d.appears()
+		require.Regexp(d, `\n127.0.0.1 +chasqui `, d.follow(`queue show [^"]+`, ""))
+		repaired.Store(true)
+		d.ends()
+
+		d.run("msg send q bad bad bad")
+		d.appears()
+		d.follow(`queue set [^"]+ --dlq`, "dead")
+		d.ends()
+		require.Equal(d, 3, strings.Count(d.run("msg peek dead"), "  bad"))
+	}
+}
+
 // slowWork has consumers that need 12 s for a message, and a timeout of 5 s.
 func slowWork(queue, flags string, workers int) func(*drill) {
 	return func(d *drill) {

@@ -56,7 +56,8 @@ func TestConcernsSayWhatAPersonShouldKnow(t *testing.T) {
 		{"every message has failed", withTries(QueueTrend{
 			Visible: 40, InFlight: 3, OldestSentMs: ago(time.Minute), HeardMs: now, Over: time.Minute, Growth: 60, Sent: 70,
 			Received: 200, DeadLetters: 10, Receives: 5000,
-		}, 200, ago(time.Minute)), "q: every message has failed since " + clock(ago(time.Minute)) + ", 40 messages wait"},
+		}, 200, ago(time.Minute)), "q: every message has failed since " + clock(ago(time.Minute)) +
+			", 40 messages wait. " + Concern{Queue: "q"}.remedyAllFail()},
 		{"all failed, and none is left to try", withTries(QueueTrend{HeardMs: now, Over: time.Minute}, 200, 0), ""},
 		{"messages leave when they are received", QueueTrend{Over: time.Minute, Sent: 70, Received: 70}, ""},
 		{"all are being worked on", QueueTrend{InFlight: 70, Over: time.Minute, Growth: 70, Sent: 70, Received: 70}, ""},

@@ -25,6 +25,7 @@ type remedy struct {
 var remedies = map[concernKind]*remedy{
 	groupBlocked:    {"group-blocked", Concern.remedyStuck},
 	messageStuck:    {"message-stuck", Concern.remedyStuck},
+	allMessagesFail: {"messages-fail", Concern.remedyAllFail},
 	deletesLate:     {"deletes-late", Concern.remedyLate},
 	deadLettersWait: {"dead-letters-expire", Concern.remedyDeadLetters},
 }
@@ -58,6 +59,13 @@ func (c Concern) remedyStuck() string {
 	}
 	return fmt.Sprintf("If the message is at fault, delete it in the console or with %q. "+
 		"If the queue has a dead-letter queue, %s", command, move)
+}
+
+func (c Concern) remedyAllFail() string {
+	return fmt.Sprintf(`Look for the error in the logs of the consumers, which "chasqui queue show %s" lists, and check `+
+		`that they delete what they have processed. If the messages are at fault, `+
+		`"chasqui queue set %[1]s --max-receives %d --dlq NAME" moves them to a dead-letter queue.`,
+		c.Queue, stuckReceives) + c.whoseKey()
 }
 
 func (c Concern) remedyLate() string {
