@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httputil"
 	"net/url"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -172,6 +173,27 @@ func TestApplyOfTagsAloneKeepsOnlyDeclaredSubscriptions(t *testing.T) {
 			require.False(d, delivers())
 			d.run(apply("team: bank", topics))
 			require.True(d, delivers())
+		}
+	})
+}
+
+func TestTheTableOfATopicLeadsToOneSubscription(t *testing.T) {
+	runDrill(t, "", func(d *drill) {
+		d.dev("")
+		d.run("topic create news")
+		d.run("queue create q")
+		d.run("topic subscribe news q")
+		d.run("queue create r")
+		d.run("topic subscribe news r")
+		arns := regexp.MustCompile(`arn:\S+:news:\S+`).FindAllString(d.run("topic show news"), -1)
+		require.Len(d, arns, 2)
+		for _, arn := range arns {
+			require.NotContains(d, d.run("topic show news"), "raw messages")
+			d.run("topic subscribe news --raw " + arn)
+			require.Regexp(d, "raw messages .*"+arn, d.run("topic show news"))
+			d.run("topic unsubscribe news " + arn)
+			require.NotContains(d, d.run("topic show news"), arn)
+			require.Contains(d, d.said("topic subscribe news "+arn), "does not exist")
 		}
 	})
 }

@@ -42,7 +42,7 @@ func TestTopics(t *testing.T) {
 	runCommand(t, "queue delete large")
 	require.Equal(t, "payments.fifo\n", runCommand(t, "completion bash -- topic show pay"))
 	require.Contains(t, runCommand(t, "queue delete ledger.fifo"), "deleted")
-	require.Regexp(t, `\nledger.fifo +raw messages +- +\d +0 +0 +0 +there is no such queue\n$`,
+	require.Regexp(t, `\nledger.fifo +raw messages +- +\d +0 +0 +0 +there is no such queue +arn:\S+\n$`,
 		runCommand(t, "topic show payments.fifo --data="+dev.Data))
 	require.Contains(t, runCommand(t, "status --data="+dev.Data), "\n4 queues; ", "topics are none")
 }

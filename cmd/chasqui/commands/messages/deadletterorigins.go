@@ -81,7 +81,7 @@ func (c *deadLetterRedriveCommand) tellWhose(ctx context.Context, g *cli.Global,
 	return err
 }
 
-// toSubscription reports whether --to has the ARN of a subscription, as topic show -o json prints it.
+// toSubscription reports whether --to has the ARN of a subscription, as topic show prints it.
 func (c *deadLetterRedriveCommand) toSubscription() bool {
 	return strings.HasPrefix(c.To, "arn:aws:sns:")
 }

@@ -34,7 +34,7 @@ const (
 
 type subscribeCommand struct {
 	Topic      string `arg:"" help:"Name or ARN of the topic." complete:"topic"`
-	Subscriber string `arg:"" help:"Name or ARN of a queue, or the URL of an HTTP server." complete:"queue"`
+	Subscriber string `arg:"" help:"Name or ARN of a queue, URL of an HTTP server, or ARN of a subscription." complete:"queue"`
 	Raw        bool   `help:"Deliver messages as they were published, without the JSON object around them."`
 	Filter     string `help:"Deliver only messages whose attributes match this filter policy, or the one in this file." placeholder:"JSON|FILE"`
 	FilterBody string `help:"Deliver only messages whose body, a JSON object, matches this filter policy, or the one in this file." placeholder:"JSON|FILE"`
@@ -106,7 +106,17 @@ func SubscribeAs(
 	if wanted.OfBody {
 		one.FilterScope = scopeOfBodies
 	}
-	if one.Protocol, one.Subscriber, err = ResolveSubscriber(ctx, c, topic, wanted.Subscriber); err != nil {
+	var present *Subscription
+	subscriber := wanted.Subscriber
+	if strings.HasPrefix(subscriber, topic+":") { // the ARN of a subscription
+		if present, err = subscription(ctx, c, subscriber); cli.ExitCode(err, 0) == cli.ExitNotFound {
+			return nil, cli.NotFound("subscription %s does not exist: chasqui topic show lists them", subscriber)
+		} else if err != nil {
+			return nil, err
+		}
+		subscriber = present.Subscriber
+	}
+	if one.Protocol, one.Subscriber, err = ResolveSubscriber(ctx, c, topic, subscriber); err != nil {
 		return nil, err
 	}
 	if strings.HasPrefix(wanted.DeadLetter, "arn:") {
@@ -122,6 +132,10 @@ func SubscribeAs(
 			return nil, err
 		}
 		one.DeadLetter = *target
+	}
+	if present != nil { // Subscribe would not find it by a URL whose password is hidden
+		one.ARN, one.Pending = present.ARN, present.Pending
+		return one, changeSubscription(ctx, c, present, one)
 	}
 	return one, subscribe(ctx, c, topic, one)
 }
@@ -284,7 +298,7 @@ func (one *Subscription) row() []string {
 		waiting = strconv.Itoa(*one.Waiting)
 	}
 	row := append([]string{one.name(), gets, cmp.Or(filter, "-")}, one.Counts.cells()...)
-	return append(row, cmp.Or(waiting, "-"), cmp.Or(one.Problem, "-"))
+	return append(row, cmp.Or(waiting, "-"), cmp.Or(one.Problem, "-"), cmp.Or(one.ARN, "-"))
 }
 
 // attributes returns the settings of a subscription as the service takes them.
@@ -411,7 +425,7 @@ func examine(ctx context.Context, c *access.Connection, topic string, one *Subsc
 
 type unsubscribeCommand struct {
 	Topic      string `arg:"" help:"Name or ARN of the topic." complete:"topic"`
-	Subscriber string `arg:"" help:"Name or ARN of a queue, or the URL of an HTTP server." complete:"queue"`
+	Subscriber string `arg:"" help:"Name or ARN of a queue, URL of an HTTP server, or ARN of a subscription." complete:"queue"`
 }
 
 // Help is shown by chasqui topic unsubscribe --help.
@@ -438,7 +452,7 @@ func (c *unsubscribeCommand) Run(g *cli.Global, t *Command) error {
 		return err
 	}
 	at := slices.IndexFunc(subscriptions, func(one Subscription) bool {
-		return one.Subscriber == c.Subscriber || one.name() == c.Subscriber
+		return one.Subscriber == c.Subscriber || one.name() == c.Subscriber || !one.Pending && one.ARN == c.Subscriber
 	})
 	if at < 0 {
 		return cli.NotFound(

@@ -125,6 +125,7 @@ func (*showCommand) Help() string {
 FAILED messages are dead letters, or lost. WAITING messages could not be delivered yet.
 The counts are there if the context, --data or --metadata names the cluster.
 PROBLEM says why a subscriber may get nothing, and how many messages it did not get lately.
+ARN names the subscription for "topic subscribe", "topic unsubscribe" and "dlq redrive --to".
 
 Examples:
 
@@ -185,7 +186,7 @@ func (c *showCommand) Run(g *cli.Global, selected *kong.Context, t *Command) err
 	for i := range topic.Subscriptions {
 		rows = append(rows, topic.Subscriptions[i].row())
 	}
-	header := []string{"SUBSCRIBER", "GETS", "FILTER", "DELIVERED", "FILTERED OUT", "FAILED", "WAITING", "PROBLEM"}
+	header := []string{"SUBSCRIBER", "GETS", "FILTER", "DELIVERED", "FILTERED OUT", "FAILED", "WAITING", "PROBLEM", "ARN"}
 	return cli.WriteTable(g.Stdout, append([][]string{header}, rows...))
 }
 
