@@ -10,5 +10,5 @@
 // open, such as the texts of errors.
 //
 // Reading order: parse.go (keys and limits), rule.go (what a value may be), match.go, object.go (how bodies are read),
-// set.go (many policies in one pass), any.go, wildcard.go and decimal.go.
+// set.go (many policies in one pass), index.go (rules that are looked up), any.go, wildcard.go and decimal.go.
 package filter

@@ -141,6 +141,8 @@ func (g *group) match(o *object) outcome {
 
 func (k *key) match(o *object) outcome {
 	switch {
+	case o != nil && slices.ContainsFunc(k.literalNumbers, func(n int) bool { return o.results[n] == yes }):
+		return yes
 	case o != nil && o.results[k.number] != unseen:
 		return o.results[k.number]
 	case k.below != nil:
@@ -151,7 +153,7 @@ func (k *key) match(o *object) outcome {
 	return no
 }
 
-// matchValue applies the condition to one simple value, which has no members.
+// matchValue applies the condition, without its literals, to one simple value, which has no members.
 func (k *key) matchValue(v value) outcome {
 	if k.below != nil {
 		return k.below.match(nil)

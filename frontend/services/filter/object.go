@@ -12,7 +12,7 @@ import (
 // memory besides its text.
 type object struct {
 	place *place
-	// results has the outcome for each key, by its number.
+	// results has the outcome for each key, by its number, and those of each index.
 	results []outcome
 	// inner has the object of each name, but not those of lists. It stays open until this object ends, because
 	// {"a.b": 1, "a": {"c": 2}} is the same as {"a": {"b": 1, "c": 2}}.
@@ -32,8 +32,16 @@ func (o *object) note(k *key, result outcome) {
 
 // add adds a simple value.
 func (o *object) add(at int, v value) {
-	for _, k := range o.place.keys[at] {
-		o.note(k, k.matchValue(v))
+	x := &o.place.indexes[at]
+	x.mark(o.results, v)
+	keys := x.tested
+	if o.results[x.seen] == unseen { // for the other keys, matchValue is the same with any value
+		o.results[x.seen], keys = yes, o.place.keys[at]
+	}
+	for _, k := range keys {
+		if o.results[k.number] != yes {
+			o.note(k, k.matchValue(v))
+		}
 	}
 }
 

@@ -56,24 +56,34 @@ type key struct {
 	name string
 	// number tells the keys of a place apart.
 	number int
-	// below has the conditions if the value must be an object. Otherwise one of the rules must match, or the key must
-	// be absent if mayBeAbsent is set.
+	// below has the conditions if the value must be an object. Otherwise one of the rules or literals must match, or
+	// the key must be absent if mayBeAbsent is set.
 	below       *group
 	rules       []rule
+	literals    []literal
 	mayBeAbsent bool
+	// literalNumbers has the numbers of the literals' results.
+	literalNumbers []int
 }
 
 // place is an object of messages, with the names that the policy looks at. All others are skipped.
 type place struct {
 	names map[string]int
 	// keys are the conditions on each name, and below are the places of its objects.
-	keys  [][]*key
-	below []*place
-	// count is the number of all keys.
+	keys    [][]*key
+	below   []*place
+	indexes []index
+	// count is the number of results that an object has: for keys, names and literals.
 	count int
 }
 
 func newPlace() *place { return &place{names: map[string]int{}} }
+
+// newResult returns the number of one more result.
+func (p *place) newResult() int {
+	p.count++
+	return p.count - 1
+}
 
 // add makes a key for a name. It also returns the place of objects with this name.
 func (p *place) add(name string) (*key, *place) {
@@ -81,9 +91,9 @@ func (p *place) add(name string) (*key, *place) {
 	if !ok {
 		at = len(p.below)
 		p.names[name], p.keys, p.below = at, append(p.keys, nil), append(p.below, newPlace())
+		p.indexes = append(p.indexes, index{seen: p.newResult(), numbers: map[literal]int{}})
 	}
-	k := &key{name: name, number: p.count}
-	p.count++
+	k := &key{name: name, number: p.newResult()}
 	p.keys[at] = append(p.keys[at], k)
 	return k, p.below[at]
 }
@@ -192,6 +202,8 @@ type compiler struct {
 	extended bool // see Policy.Extended
 	// patterns and points count the wildcard patterns of the current key. complexity is that of the earlier keys.
 	patterns, points, complexity int
+	// literals are those of the current key.
+	literals []literal
 }
 
 // group reads the conditions in an object. It returns the combinations so far multiplied by its own.
@@ -274,9 +286,13 @@ func (c *compiler) key(name string, value node, place *place, depth, combination
 		if err != nil {
 			return nil, 0, err
 		}
-		k.rules = append(k.rules, r)
+		if r != nil {
+			k.rules = append(k.rules, r)
+		}
 		k.mayBeAbsent = k.mayBeAbsent || isAbsence(item)
 	}
+	k.literals, c.literals = c.literals, nil
+	place.indexRules(k)
 	return k, combinations * len(value.items) * depth, c.endKey()
 }
 

@@ -11,7 +11,7 @@ import (
 // rule reports whether a value is one that a policy lets through.
 type rule func(v value) bool
 
-// parseRule reads one element of a key's list.
+// parseRule reads one element of a key's list. For a literal it adds to c.literals, and returns no rule.
 func (c *compiler) parseRule(item node) (rule, error) {
 	switch item.kind {
 	case '[':
@@ -19,19 +19,20 @@ func (c *compiler) parseRule(item node) (rule, error) {
 	case '{':
 		return c.parseExpression(item)
 	}
-	return equals(item), nil
+	c.literals = append(c.literals, valueOf(item))
+	return nil, nil
 }
 
-// equals matches the same simple value.
-func equals(item node) rule {
+// valueOf returns a simple value. Equal values have the same form.
+func valueOf(item node) value {
+	v := value{kind: item.kind}
 	switch item.kind {
 	case '"':
-		return func(v value) bool { return v.kind == '"' && v.text == item.text }
+		v.text = item.text
 	case '0':
-		number, _ := parseDecimal(item.text) // every number of JSON is one
-		return func(v value) bool { return v.kind == '0' && v.number.compare(number) == 0 }
+		v.number, _ = parseDecimal(item.text) // every number of JSON is one
 	}
-	return func(v value) bool { return v.kind == item.kind }
+	return v
 }
 
 // parseExpression reads an object such as {"prefix": "a"}.
@@ -88,7 +89,9 @@ func (c *compiler) parseText(operator, text string) (rule, error) {
 	compare := strings.HasPrefix
 	switch operator {
 	case "cidr":
-		return parseCIDR(text)
+		prefix, err := parseCIDR(text)
+		c.literals = append(c.literals, prefix)
+		return nil, err
 	case "wildcard":
 		return c.wildcard(text)
 	case "suffix":
@@ -119,7 +122,7 @@ func affixInAnyCase(affix string, atEnd bool) rule {
 }
 
 // parseCIDR reads a range of addresses. AWS refuses ranges of one address.
-func parseCIDR(text string) (rule, error) {
+func parseCIDR(text string) (literal, error) {
 	ip, mask, slash := strings.Cut(text, "/")
 	if !slash || strings.Contains(mask, "/") {
 		return nil, refuse("Malformed CIDR, one '/' required")
@@ -139,14 +142,7 @@ func parseCIDR(text string) (rule, error) {
 	case bits > 127:
 		return nil, refuse("IPv6 mask bits must be < 128")
 	}
-	all := netip.PrefixFrom(address, bits)
-	return func(v value) bool {
-		if v.kind != '"' {
-			return false
-		}
-		address, err := netip.ParseAddr(v.text)
-		return err == nil && all.Contains(address) // a text that is no address is in no range
-	}, nil
+	return netip.PrefixFrom(address, bits).Masked(), nil
 }
 
 // parseAnythingBut reads what a value must not be: a text or number, several, or a pattern.
@@ -169,7 +165,8 @@ func (c *compiler) parseAnythingBut(argument node) (rule, error) {
 		if item.kind != '"' && item.kind != '0' {
 			return nil, refuse("Inside anything but list, start|null|boolean is not supported.")
 		}
-		rules = append(rules, equals(item))
+		other := valueOf(item)
+		rules = append(rules, func(v value) bool { return v == other })
 	}
 	return noneOf(rules), nil
 }

@@ -33,7 +33,8 @@ func (s *Set) Add(p *Policy) int {
 func (g *group) copyTo(p *place) (copied group) {
 	for _, old := range g.keys {
 		k, inner := p.add(old.name)
-		k.rules, k.mayBeAbsent = old.rules, old.mayBeAbsent
+		k.rules, k.literals, k.mayBeAbsent = old.rules, old.literals, old.mayBeAbsent
+		p.indexRules(k)
 		if old.below != nil {
 			below := old.below.copyTo(inner)
 			k.below = &below
