@@ -37,6 +37,7 @@ var ErrUnavailable = errors.New("the key for the messages is not available")
 // Store is where data keys are kept. *metadata.Client implements it.
 type Store interface {
 	DataKeys(ctx context.Context, account string) ([]*catalog.DataKey, error)
+	AllDataKeys(ctx context.Context, account, kms string) (keys []*catalog.DataKey, more bool, err error)
 	SetDataKey(ctx context.Context, key *catalog.DataKey, ifVersion uint64) error
 }
 

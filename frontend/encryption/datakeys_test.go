@@ -43,6 +43,13 @@ func (s *fakeStore) DataKeys(_ context.Context, account string) ([]*catalog.Data
 	return s.catalog.DataKeys(account), nil
 }
 
+func (s *fakeStore) AllDataKeys(_ context.Context, account, kms string) ([]*catalog.DataKey, bool, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	keys, more := s.catalog.AllDataKeys(account, kms, metadata.DataKeysMax)
+	return keys, more, nil
+}
+
 func (s *fakeStore) SetDataKey(_ context.Context, key *catalog.DataKey, ifVersion uint64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -378,5 +385,22 @@ func TestAQueueThatIsBeingRestoredMakesNoFirstKey(t *testing.T) {
 
 	require.NoError(t, other.Prepare(t.Context(), shop))
 	_, err = d.Encrypter(t.Context(), queue)
+	require.NoError(t, err)
+}
+
+func TestADamagedKeyringMakesNoDataKey(t *testing.T) {
+	host := nodetest.RealHost(t)
+	store, keyring := newStore(host), newKeyringFor(t, host)
+	key := keyring.keys[0]
+	key[0] ^= 1
+	whole := NewDataKeys(host, store, keyring, nil)
+	defer whole.Close()
+	damaged := NewDataKeys(host, store, newKeyring([][keyBytes]byte{key}), nil)
+	defer damaged.Close()
+	require.NoError(t, whole.Prepare(t.Context(), "444455556666"))
+
+	_, err := damaged.Encrypter(t.Context(), queueWith(""))
+	require.ErrorIs(t, err, ErrUnavailable)
+	_, err = whole.Encrypter(t.Context(), queueWith(""))
 	require.NoError(t, err)
 }

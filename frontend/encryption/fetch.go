@@ -39,6 +39,9 @@ func (d *DataKeys) read(ctx context.Context, name string) error {
 		return fmt.Errorf("account %s has sealed messages, and this frontend has no keyring", name)
 	}
 	if !slices.ContainsFunc(records, isFirst) {
+		if err := d.checkKeyring(ctx); err != nil {
+			return err
+		}
 		if records, err = d.create(ctx, &catalog.DataKey{Account: name}, d.keyring); err != nil {
 			return err
 		}
@@ -70,6 +73,30 @@ func (d *DataKeys) read(ctx context.Context, name string) error {
 	}
 	d.accounts[name] = next
 	return nil
+}
+
+// checkKeyring returns an error if the keyring opens none of the data keys of other accounts. Its file has no checksum,
+// and what a damaged key has wrapped is lost when an operator restores the file. One page of data keys is enough.
+func (d *DataKeys) checkKeyring(ctx context.Context) error {
+	records, _, err := d.store.AllDataKeys(ctx, "", "")
+	if err != nil {
+		return err
+	}
+	var foreign *catalog.DataKey
+	for _, record := range records {
+		if !isFirst(record) {
+			continue
+		}
+		if _, err := d.keyring.Unwrap(ctx, record); err == nil {
+			return nil
+		}
+		foreign = record
+	}
+	if foreign == nil {
+		return nil
+	}
+	d.host.Log.Error("an account gets no data key: those of the other accounts belong to another keyring")
+	return d.missingKeyError(foreign)
 }
 
 // refuseIfRestoring returns ErrUnavailable for a queue that is being restored, if its account has no data key yet. The

@@ -115,6 +115,13 @@ func (w *World) DataKeys(_ context.Context, account string) ([]*catalog.DataKey,
 	return w.Catalog.DataKeys(account), nil
 }
 
+func (w *World) AllDataKeys(_ context.Context, account, kms string) ([]*catalog.DataKey, bool, error) {
+	w.Mu.Lock()
+	defer w.Mu.Unlock()
+	keys, more := w.Catalog.AllDataKeys(account, kms, metadata.DataKeysMax)
+	return keys, more, nil
+}
+
 func (w *World) SetDataKey(_ context.Context, key *catalog.DataKey, ifVersion uint64) error {
 	_, err := w.Apply(&catalog.Command{Kind: catalog.KindSetDataKey, DataKey: *key, IfVersion: ifVersion})
 	return err

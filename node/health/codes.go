@@ -271,7 +271,9 @@ var kinds = map[Code]kind{
 	MetadataUnreachable: {severity: Critical, after: 5 * time.Second,
 		remedy: "Check that the metadata hosts run and that this host reaches them."},
 	MessagesLocked: {severity: Critical, remedy: "Start all frontends with the keyring (--keyring) with which the " +
-		"messages were encrypted. If this keyring is lost, follow \"chasqui keyring renew --help\": replace the " +
+		"messages were encrypted. With serve, dev and up it is the file keyring in the data folder. If other frontends " +
+		"work, this file may be damaged: move it aside and keep it, copy theirs, and restart the host. " +
+		"If this keyring is lost, follow \"chasqui keyring renew --help\": replace the " +
 		"access keys (chasqui key rotate), make the schedules again, and then purge the queue (chasqui queue purge). " +
 		"If the text names another cause, remove it."},
 	MessagesMissing: {severity: Critical, remedy: "Bring back the hosts that are down, or start those again that the " +

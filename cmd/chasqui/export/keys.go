@@ -172,6 +172,11 @@ func (f foundKeys) DataKeys(ctx context.Context, account string) ([]*catalog.Dat
 	return f(ctx, account)
 }
 
+// AllDataKeys is only called before SetDataKey.
+func (foundKeys) AllDataKeys(context.Context, string, string) ([]*catalog.DataKey, bool, error) {
+	return nil, false, nil
+}
+
 // errNoDataKey means that the account is newer than the catalog.
 var errNoDataKey = errors.New("the catalog has no data key")
 
