@@ -51,7 +51,7 @@ func (c *Cluster) ReplaceDisk(m *Member) {
 // IsData reports whether a host has written a file itself. Keys are no data, because an operator restores them from a
 // backup.
 func IsData(file string) bool {
-	return file != hostKeyName && file != PinsName && file != KeyringName && !strings.HasPrefix(file, settingsFolder)
+	return file != hostKeyName && file != PinsName && !strings.HasPrefix(file, settingsFolder)
 }
 
 // Blank reports whether a host has a disk without data, as a new host has. A program writes its identity before all

@@ -6,7 +6,6 @@ import (
 	"regexp"
 	"slices"
 
-	"chasqui/sim/disk"
 	"chasqui/sim/internal/kernel"
 	"chasqui/sim/internal/pki"
 	"chasqui/sim/scenario"
@@ -57,16 +56,22 @@ var rottenKeys = regexp.MustCompile(`(?:read keyring|If the file is damaged, cop
 
 // restoreKeys gives a host another frontend's copy of the file that its last output name.
 func (f *Files) restoreKeys(m *Member, lastOutput string) {
-	match := rottenKeys.FindStringSubmatch(lastOutput)
-	if match == nil {
-		return
+	if match := rottenKeys.FindStringSubmatch(lastOutput); match != nil {
+		f.restore(m, match[1])
 	}
-	name := match[1]
+}
+
+// restore restarts a host with another frontend's copy of a file, if its own differs.
+func (f *Files) restore(m *Member, name string) {
 	for _, other := range f.cluster.OfRole(scenario.RoleFrontend) {
 		if other == m || other.Files == nil {
 			continue
 		}
 		if content, err := other.Files.Get(name); err == nil {
+			if own, err := m.Files.Get(name); err == nil && slices.Equal(own, content) {
+				return
+			}
+			m.Host.Crash(world.CrashKill)
 			f.cluster.Tell([]*Member{m}, "operator", m.Spec.Name+" gets the file "+name+" of "+other.Spec.Name)
 			f.cluster.Put(m.Files, m.Spec.Name, map[string][]byte{name: content})
 			return
@@ -74,21 +79,9 @@ func (f *Files) restoreKeys(m *Member, lastOutput string) {
 	}
 }
 
-// wrongKeyring is what a frontend logs if its keyring has rotted into another valid one.
-const wrongKeyring = "an access key cannot be used: another keyring has sealed it"
-
-// restoreKeyring restarts a host with a good keyring, if its own has rotted.
-func (f *Files) restoreKeyring(m *Member) {
-	rotten := func(d disk.Damage) bool { return d.File == KeyringName }
-	if m.keyringRestored || !slices.ContainsFunc(m.Disk.Damages(), rotten) {
-		return
-	}
-	m.keyringRestored = true
-	f.cluster.World.After(0, func() {
-		m.Host.Crash(world.CrashKill)
-		f.restoreKeys(m, "read keyring "+KeyringName)
-	})
-}
+// wrongKeyring is in what a frontend logs about access keys and data keys if its keyring has rotted into another valid
+// one.
+const wrongKeyring = "another keyring"
 
 // settingsFolder has the files that an operator makes for a machine of "chasqui serve". Its disk is its data folder,
 // and a new data folder may have no other folder than this.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"strconv"
+	"strings"
 
 	"chasqui/sim/outcome"
 	"chasqui/sim/scenario"
@@ -55,8 +56,8 @@ func (c *Cluster) observe(m *Member, line string) {
 			fields["to"]))
 	}
 	c.observeFounding(m, line, fields)
-	if m.Harm == Damaged && fields["msg"] == wrongKeyring {
-		c.Files.restoreKeyring(m)
+	if m.Harm != Unharmed && strings.Contains(fields["msg"], wrongKeyring) {
+		c.World.After(0, func() { c.Files.restore(m, KeyringName) })
 	}
 	if fields["level"] == "ERROR" {
 		c.Checked[outcome.RuleCalmLog]++

@@ -25,8 +25,6 @@ type Member struct {
 	Harm     Harm // of its disk
 	LosesAll bool // the next loss of power drops all unsynced writes, instead of a random part
 
-	keyringRestored bool // an operator has replaced its rotten keyring
-
 	// How its next program is started.
 	booting     *world.Event // nil unless it is about to start
 	NextIsOther bool         // it runs the other version
