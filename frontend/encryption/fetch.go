@@ -75,7 +75,7 @@ func (d *DataKeys) read(ctx context.Context, name string) error {
 	return nil
 }
 
-// checkKeyring returns an error if the keyring opens none of the data keys of other accounts. Its file has no checksum,
+// checkKeyring returns an error if the keyring decrypts no data key of the other accounts. Its file has no checksum,
 // and what a damaged key has wrapped is lost when an operator restores the file. One page of data keys is enough.
 func (d *DataKeys) checkKeyring(ctx context.Context) error {
 	records, _, err := d.store.AllDataKeys(ctx, "", "")
