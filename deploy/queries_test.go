@@ -88,7 +88,7 @@ func knownSeries(t *testing.T) map[string][]string {
 
 	var page bytes.Buffer
 	require.NoError(t, queuemetrics.Write(&page, []queuemetrics.Row{{Account: "000000000000", Queue: "work.fifo",
-		Partition: "0", FIFO: true}}, 0))
+		Partition: "0", FIFO: true}}))
 	parser := expfmt.NewTextParser(model.LegacyValidation)
 	families, err := parser.TextToMetricFamilies(&page)
 	require.NoError(t, err)

@@ -88,14 +88,14 @@ func (s *Server) queueMetrics(r *http.Request, c *caller, nowMs int64) (*bytes.B
 		row := queuemetrics.Row{
 			Account: q.Account, Queue: q.Name, FIFO: q.FIFO, Stats: q.Stats, Counters: q.Counters,
 			GroupsInFlight: q.GroupsInFlight, LastMs: q.LastMs, First: true, Consumers: work[q.ID].Consumers,
-			PerMessage: work[q.ID].PerMessage(),
+			PerMessage: work[q.ID].PerMessage(), NowMs: nowMs,
 		}
-		if q.Account == c.account && filter.Wants(&row, nowMs) && s.showsMetrics(c, q.Name) {
+		if q.Account == c.account && filter.Wants(&row) && s.showsMetrics(c, q.Name) {
 			rows = append(rows, row)
 		}
 	}
 	page := new(bytes.Buffer)
-	return page, queuemetrics.Write(page, rows, nowMs)
+	return page, queuemetrics.Write(page, rows)
 }
 
 // showsMetrics reports whether the caller may see the series of a queue of its account. It does not ask for new rights,

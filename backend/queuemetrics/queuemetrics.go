@@ -26,8 +26,8 @@ type Row struct {
 	queue.Stats
 	queue.Counters
 	GroupsInFlight int
-	// LastMs is the time of the latest command.
-	LastMs int64
+	// LastMs is the time of the latest command, and NowMs the time of the scrape.
+	LastMs, NowMs int64
 	// First says that the row stands for the whole queue, or for its first partition. Only such a row has the two
 	// below: Consumers is how many have asked for messages or deleted some in the last minute or so, and PerMessage the
 	// time from receive to delete meanwhile, 0 if it is not known.
@@ -41,7 +41,7 @@ type series struct {
 	name, kind, help string
 	// labels are further labels, beside account, queue and partition.
 	labels string
-	value  func(r *Row, nowMs int64) float64
+	value  func(r *Row) float64
 	// only, if it is not nil, reports whether a row has it.
 	only func(r *Row) bool
 }
@@ -49,54 +49,54 @@ type series struct {
 // table has the series, with those of one name together.
 var table = []series{
 	{name: "messages", kind: "gauge", help: "Messages by state", labels: `,state="visible"`,
-		value: func(r *Row, _ int64) float64 { return float64(r.Visible) }},
-	{name: "messages", labels: `,state="in_flight"`, value: func(r *Row, _ int64) float64 { return float64(r.InFlight) }},
-	{name: "messages", labels: `,state="delayed"`, value: func(r *Row, _ int64) float64 { return float64(r.Delayed) }},
+		value: func(r *Row) float64 { return float64(r.Visible) }},
+	{name: "messages", labels: `,state="in_flight"`, value: func(r *Row) float64 { return float64(r.InFlight) }},
+	{name: "messages", labels: `,state="delayed"`, value: func(r *Row) float64 { return float64(r.Delayed) }},
 	{name: "stored_bytes", kind: "gauge", help: "Size of the stored messages, without their replicas",
-		value: func(r *Row, _ int64) float64 { return float64(r.Bytes) }},
+		value: func(r *Row) float64 { return float64(r.Bytes) }},
 	{name: "oldest_message_age_seconds", kind: "gauge",
 		help: "Age of the oldest message; one that was received three times does not count on a standard queue",
-		value: func(r *Row, nowMs int64) float64 {
+		value: func(r *Row) float64 {
 			if r.OldestSentMs == 0 {
 				return 0
 			}
-			return float64(max(0, nowMs-r.OldestSentMs) / 1000)
+			return float64(max(0, r.NowMs-r.OldestSentMs) / 1000)
 		}},
 	{name: "groups_in_flight", kind: "gauge", help: "Message groups with messages in flight", only: func(r *Row) bool {
 		return r.FIFO
 	},
-		value: func(r *Row, _ int64) float64 { return float64(r.GroupsInFlight) }},
+		value: func(r *Row) float64 { return float64(r.GroupsInFlight) }},
 	{name: "messages_sent_total", kind: "counter", help: "Messages that producers have sent",
-		value: func(r *Row, _ int64) float64 { return float64(r.Sent) }},
+		value: func(r *Row) float64 { return float64(r.Sent) }},
 	{name: "messages_received_total", kind: "counter", help: "Messages that consumers have received, each time",
-		value: func(r *Row, _ int64) float64 { return float64(r.Received) }},
+		value: func(r *Row) float64 { return float64(r.Received) }},
 	{name: "messages_deleted_total", kind: "counter", help: "Messages that consumers have deleted",
-		value: func(r *Row, _ int64) float64 { return float64(r.Deleted) }},
+		value: func(r *Row) float64 { return float64(r.Deleted) }},
 	{name: "messages_expired_total", kind: "counter",
 		help:  "Messages whose retention ended before a consumer received them",
-		value: func(r *Row, _ int64) float64 { return float64(r.Missed) }},
+		value: func(r *Row) float64 { return float64(r.Missed) }},
 	{name: "deduplicated_sends_total", kind: "counter",
 		help:  "Sends of which nothing was stored because they repeated others",
-		value: func(r *Row, _ int64) float64 { return float64(r.Deduplicated) }},
+		value: func(r *Row) float64 { return float64(r.Deduplicated) }},
 	{name: "sent_bytes_total", kind: "counter", help: "Size of the messages that producers have sent",
-		value: func(r *Row, _ int64) float64 { return float64(r.SentBytes) }},
+		value: func(r *Row) float64 { return float64(r.SentBytes) }},
 	{name: "consumers", kind: "gauge", help: "Consumers that have asked for messages or deleted some in the last minute",
 		only: func(r *Row) bool {
 			return r.First
 		},
-		value: func(r *Row, _ int64) float64 { return float64(r.Consumers) }},
+		value: func(r *Row) float64 { return float64(r.Consumers) }},
 	{name: "processing_seconds", kind: "gauge", help: "Time from receive to delete, on average over the last minute",
 		only:  func(r *Row) bool { return r.PerMessage > 0 },
-		value: func(r *Row, _ int64) float64 { return r.PerMessage.Seconds() }},
+		value: func(r *Row) float64 { return r.PerMessage.Seconds() }},
 	{name: "received_bytes_total", kind: "counter", help: "Size of the messages that consumers have received",
-		value: func(r *Row, _ int64) float64 { return float64(r.ReceivedBytes) }},
+		value: func(r *Row) float64 { return float64(r.ReceivedBytes) }},
 }
 
 // ContentType is the media type of Write's output.
 const ContentType = "text/plain; version=0.0.4; charset=utf-8"
 
-// Write writes the series of rows, as of nowMs. An error is one of w.
-func Write(w io.Writer, rows []Row, nowMs int64) error {
+// Write writes the series of rows. An error is one of w.
+func Write(w io.Writer, rows []Row) error {
 	out := bufio.NewWriterSize(w, 64<<10)
 	for i := range table {
 		s := &table[i]
@@ -115,7 +115,7 @@ func Write(w io.Writer, rows []Row, nowMs int64) error {
 				line = append(append(append(line, `,partition="`...), rows[j].Partition...), '"')
 			}
 			line = append(append(line, s.labels...), '}', ' ')
-			line = append(strconv.AppendFloat(line, s.value(&rows[j], nowMs), 'f', -1, 64), '\n')
+			line = append(strconv.AppendFloat(line, s.value(&rows[j]), 'f', -1, 64), '\n')
 			if _, err := out.Write(line); err != nil {
 				return err
 			}
@@ -146,7 +146,7 @@ func ParseFilter(parameters url.Values) (f Filter, err error) {
 }
 
 // Wants reports whether a row is shown.
-func (f *Filter) Wants(r *Row, nowMs int64) bool {
+func (f *Filter) Wants(r *Row) bool {
 	return r.Queue != "" && (f.Active == 0 || r.Visible+r.InFlight+r.Delayed > 0 || r.Bytes > 0 ||
-		nowMs-r.LastMs < f.Active.Milliseconds())
+		r.NowMs-r.LastMs < f.Active.Milliseconds())
 }

@@ -137,18 +137,17 @@ func (s *Server) ServeQueueMetrics(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), scrapeTimeout)
 	defer cancel()
-	nowMs := s.host.Clock.Now().UnixMilli()
-	rows, err := s.led(ctx, &filter, nowMs)
+	rows, err := s.led(ctx, &filter)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable) // a partial response would hide queues
 		return
 	}
 	w.Header().Set("Content-Type", queuemetrics.ContentType)
-	_ = queuemetrics.Write(w, rows, nowMs) // an error means that the client is gone
+	_ = queuemetrics.Write(w, rows) // an error means that the client is gone
 }
 
 // led returns the wanted partitions that this host leads, in the order of slots and ids.
-func (s *Server) led(ctx context.Context, filter *queuemetrics.Filter, nowMs int64) ([]queuemetrics.Row, error) {
+func (s *Server) led(ctx context.Context, filter *queuemetrics.Filter) ([]queuemetrics.Row, error) {
 	var rows []queuemetrics.Row
 	s.mu.RLock()
 	numbers := make([]uint16, 0, len(s.slots))
@@ -172,14 +171,15 @@ func (s *Server) led(ctx context.Context, filter *queuemetrics.Filter, nowMs int
 			if err != nil {
 				return nil, err
 			}
-			found := listed.Found
+			found, nowMs := listed.Found, slot.Replica().NowMs() // the host's own clock may be wrong
 			more = listed.More
 			for i := range found {
 				row := rowOf(&found[i])
+				row.NowMs = nowMs
 				if id := found[i].ID; id.Partition == 0 || !id.HasLeader() {
 					row.First, row.Consumers, row.PerMessage = true, work[id.Queue].Consumers, work[id.Queue].PerMessage()
 				}
-				if filter.Wants(&row, nowMs) {
+				if filter.Wants(&row) {
 					rows = append(rows, row)
 				}
 			}

@@ -2,6 +2,7 @@ package server
 
 import (
 	"bytes"
+	"net/http/httptest"
 	"sync"
 	"testing"
 	"time"
@@ -61,4 +62,14 @@ func TestManyQueuesTakeNoMoreLines(t *testing.T) {
 	require.Eventually(t, func() bool { return bytes.Contains([]byte(w.shown()), []byte("chasqui_queues 20000\n")) },
 		patience, 10*time.Millisecond)
 	require.Equal(t, few, bytes.Count([]byte(w.shown()), []byte("\n")))
+}
+
+func TestMetricsOfQueuesIgnoreAWrongClockOfTheLeader(t *testing.T) {
+	inSkewedCluster(t, time.Hour, []int64{0, 0, 0}, func(t *testing.T, hosts []*shortage) {
+		require.Equal(t, 1, hosts[0].fill(101, 1, 10, queue.Send{}))
+		page := httptest.NewRecorder()
+		hosts[0].server.ServeQueueMetrics(page, httptest.NewRequest("GET", "/?active=1m", nil))
+		require.Regexp(t, `oldest.*"q101".* 0\n`, page.Body.String())
+		require.Contains(t, page.Body.String(), `"q102"`, "an empty queue was active")
+	})
 }

@@ -21,13 +21,27 @@ import (
 
 // inCluster runs a test with a host for each limit of memory. The first host leads.
 func inCluster(t *testing.T, limits []int64, test func(t *testing.T, hosts []*shortage)) {
+	inSkewedCluster(t, 0, limits, test)
+}
+
+type skewedClock struct {
+	node.Clock
+	ahead time.Duration
+}
+
+func (c skewedClock) Now() time.Time { return c.Clock.Now().Add(c.ahead) }
+
+// inSkewedCluster is inCluster with a leader whose clock is ahead of the others.
+func inSkewedCluster(t *testing.T, ahead time.Duration, limits []int64, test func(t *testing.T, hosts []*shortage)) {
 	synctest.Test(t, func(t *testing.T) {
 		var hosts []*shortage
 		network, addresses, placed := new(nodetest.MemoryNetwork), map[string]string{}, Placement{Slot: slot0}
 		for i, limit := range limits {
 			id, w := fmt.Sprint("backend-", i+1), &shortage{disk: memdisk.New()}
 			host := nodetest.MemoryHost(t, id, network)
-			host.Disk = w.disk
+			if host.Disk = w.disk; i > 0 {
+				host.Clock = skewedClock{host.Clock, -ahead}
+			}
 			w.world = newUnplacedWorld(t, host, id, addresses, 4<<20, limit)
 			placed.Members = append(placed.Members, replication.Member{ID: id, Address: w.address})
 			placed.Replicas = append(placed.Replicas, replicas.Placed{Name: replicas.NameOf(id, 0)})
