@@ -1033,6 +1033,9 @@ func noMoveWithoutALeader(p *tab) {
 	p.fake.mu.Lock()
 	orders.record.Attributes.Replication = "leaderless"
 	p.fake.mu.Unlock()
+	p.console.looks.mu.Lock()
+	clear(p.console.looks.all) // the page asks only once, because the replication of a real queue cannot change
+	p.console.looks.mu.Unlock()
 	p.open(page+"/0-1", "[...document.querySelectorAll('button:enabled')].some((b) => /aws command/.test(b.textContent))")
 	p.until("!" + button)
 }
