@@ -20,7 +20,7 @@ const (
 	memoryFull = "the messages in this host's memory have reached its limit for this queue, so sends are refused"
 	peerFull   = "the messages in another host's memory have reached its limit for this queue, so sends are refused"
 	tooFast    = "messages for this queue arrive faster than this host can store them"
-	noRoom     = "a copy of the partition does not fit into --max-memory of one of the slot's hosts"
+	noRoom     = "a host of the slot has too little of --max-memory left for a copy of the partition"
 	diskShort  = "this queue's share of the disk is full, so sends are refused"
 )
 
@@ -30,8 +30,8 @@ const (
 	lowDiskBytes = 32 << 20
 	// movedBytesMin is how much a queue may hold before it refuses moves. So a redrive can empty a full host.
 	movedBytesMin = 1 << 20
-	// migrationOverdraft is by how much a partition may take a host above its limit. So small partitions can migrate.
-	migrationOverdraft = 256 << 10
+	// smallPartitionBytes is the memory up to which a partition may migrate to any host that is not above its limit.
+	smallPartitionBytes = 32 << 10
 	// memoryLowPercent is how much of MaxStateBytes may be in use before operators are warned.
 	memoryLowPercent = 85
 	// holdersNamed is how many queues a problem names.
@@ -84,9 +84,13 @@ func (s *Server) hasRoom(slot uint16, part *queue.Import) bool {
 	if part.Parts > 0 { // the partition has asked for room, and is unavailable until these parts have arrived
 		return !s.budget.Overdrawn(budget.Send)
 	}
-	needed := max(0, part.Memory-migrationOverdraft)
-	used, limit := s.Memory()
-	return (limit == 0 || needed <= limit-used) && !s.shortages.anyLacks(s.hostsOf(slot), needed)
+	fits := func(used, limit int64) bool {
+		if part.Memory > smallPartitionBytes { // it must not make other queues refuse sends
+			return part.Memory <= limit/100*memoryLowPercent-used
+		}
+		return used <= limit
+	}
+	return (s.cfg.MaxStateBytes == 0 || fits(s.Memory())) && s.shortages.allFit(s.hostsOf(slot), fits)
 }
 
 // leaderlessOverloadReason is overloadReason for leaderless queues. Each host decides for itself.

@@ -42,13 +42,13 @@ type heardShortage struct {
 	at time.Time
 }
 
-// anyLacks reports whether one of these hosts would be above its limit with so many bytes more.
-func (s *shortages) anyLacks(hosts []string, bytes int64) bool {
+// allFit reports whether fits accepts the memory of each of these hosts that has reported a shortage.
+func (s *shortages) allFit(hosts []string, fits func(used, limit int64) bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.ContainsFunc(hosts, func(host string) bool {
+	return !slices.ContainsFunc(hosts, func(host string) bool {
 		h, heard := s.heard[host]
-		return heard && bytes > h.Limit-h.Used
+		return heard && !fits(h.Used, h.Limit)
 	})
 }
 
