@@ -44,7 +44,7 @@ func (c *Cluster) BootAfter(m *Member, d time.Duration) {
 	}
 	m.booting = c.World.After(d, func() {
 		m.booting = nil
-		if m.Off() || m.Host.Running() {
+		if m.Off() || m.Host.Running() || c.mustWait(m) { // it may have lost its disk meanwhile
 			return
 		}
 		c.boot(m)
