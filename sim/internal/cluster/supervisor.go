@@ -238,6 +238,12 @@ func (c *Cluster) exited(m *Member, end world.End) {
 	case end.Code == ExitError && badDisk && strings.Contains(end.Detail, knownName+" can be deleted"):
 		c.Tell([]*Member{m}, "operator", "the file "+knownName+" of "+m.Spec.Name+" is deleted")
 		c.remove(m, knownName)
+	case end.Code == ExitError && badDisk && strings.Contains(end.Detail, "the key of this host: ") &&
+		m.Spec.Role == scenario.RoleServe && len(c.Consoles) > 0:
+		c.Tell([]*Member{m}, "operator", m.Spec.Name+" has lost its key, and is replaced")
+		c.Wipe(m)
+		m.Rejoin = true
+		c.Reinvite(m)
 	case end.Code == ExitError && badDisk:
 		c.Files.restoreKeys(m, end.Detail)
 	case end.Code == ExitError && m.Blank() && m.Disk.LacksRoom() && strings.Contains(end.Detail, "needed to begin"):
