@@ -36,6 +36,8 @@ var (
 	// Reload reloads segments for consumers. It ends before Send, so a queue whose consumers delete nothing still takes
 	// messages, which go to the disk.
 	Reload = Use{percent: 75, overdraft: 64 << 20}
+	// Fetch brings the messages of a source for which a full queue waits.
+	Fetch = Use{overdraft: 32 << 20}
 	// Send adds messages.
 	Send = Use{percent: 90, overdraft: 128 << 20}
 )

@@ -17,10 +17,10 @@ func (m *State) SplitPending(id PartitionID) bool {
 
 // waiting returns how many resident messages wait for their first receive, as of the last command. On a FIFO queue some
 // may be delayed, locked, or back from a consumer. On a standard queue tenants, delayed messages and those that come
-// back do not count: the others go on meanwhile.
+// back do not count: the others go on meanwhile. Messages that wait for a source do not count either.
 func (p *partition) waiting() int {
 	if p.settings.FIFO {
-		return p.messages.Len() - p.moves.Len() - p.fairness.inFlight
+		return p.messages.Len() - p.moves.Len() - p.fairness.inFlight - p.sourceWaiters.count
 	}
 	return p.fresh
 }
@@ -93,7 +93,7 @@ func (p *partition) needsLogSegment(ahead int, search bool) bool {
 // failed returns about how many resident messages keep others from being delivered.
 func (p *partition) failed() int {
 	if p.settings.FIFO {
-		return p.messages.Len() - p.moves.Len()
+		return p.messages.Len() - p.moves.Len() - p.sourceWaiters.count
 	}
 	return p.ready.Len() - p.fresh - len(p.tenants)
 }
@@ -135,7 +135,7 @@ func (m *State) ReceivableInMemory(id PartitionID, nowMs int64) int {
 // while more messages are on the disk, and otherwise 0. full says that the window is as large as it can be.
 func (m *State) LockedWindow(id PartitionID) (messages int, full bool) {
 	p := m.partition(id)
-	if !m.HasSegments(id) || !p.settings.FIFO || p.waiting() <= p.delayed || !p.isSearching() {
+	if !m.HasSegments(id) || !p.settings.FIFO || p.idle() <= p.delayed || !p.isSearching() {
 		return 0, false
 	}
 	return p.failed(), p.failed() >= failedMax

@@ -70,6 +70,9 @@ func (s *Server) checkCapacity(slot *slot.Slot, request *backend.Execute) string
 			return err.Error() + ", so sends are refused"
 		}
 	}
+	if unblocksQueue(slot, request) && !s.budget.Overdrawn(budget.Fetch) {
+		return ""
+	}
 	if request.Kind != queue.KindImport {
 		return s.checkShares(request, slot.Replica().DisksLow())
 	}
@@ -77,6 +80,16 @@ func (s *Server) checkCapacity(slot *slot.Slot, request *backend.Execute) string
 		return noRoom
 	}
 	return ""
+}
+
+// unblocksQueue reports whether a command is a fetch without which a queue cannot drain. Shares and caps let it pass,
+// because messages that wait for the source may have filled them.
+func unblocksQueue(target *slot.Slot, request *backend.Execute) bool {
+	if request.Kind != queue.KindFetch {
+		return false
+	}
+	c, err := request.Decode()
+	return err == nil && target.NeedsFetch(c.Partition)
 }
 
 // hasRoom reports whether all hosts of a slot have memory for a migrating partition, which has no share yet.

@@ -120,6 +120,36 @@ func (w *shortage) problem(code health.Code) string {
 	return ""
 }
 
+// requireFetchesDrain checks a full queue in which so many messages of the group "g" wait for the source.
+func (w *shortage) requireFetchesDrain(id uint64, waiting int) {
+	fetch := func(released ...queue.ReleasedGroup) error {
+		w.sent++
+		one := queue.Fetched{Send: queue.Send{Group: "g", DedupID: fmt.Sprint(w.sent), Body: make([]byte, 100<<10)}}
+		binary.BigEndian.PutUint64(one.MessageID[:], w.sent)
+		copy(one.Body, one.MessageID[:8])
+		_, err := w.at(id, queue.Command{Kind: queue.KindFetch,
+			Fetch: &queue.Fetch{Messages: []queue.Fetched{one}, Released: released}}, 0)
+		return err
+	}
+	for range queue.BatchMax {
+		require.NoError(w.t, fetch())
+	}
+	require.Error(w.t, fetch(), "consumers have enough")
+	require.Equal(w.t, queue.BatchMax, w.drain(id))
+	require.NoError(w.t, fetch(queue.ReleasedGroup{Group: "g", Through: queue.Latest}))
+	require.Equal(w.t, waiting+1, w.drain(id))
+}
+
+func TestAQueueThatIsFullOfMessagesThatWaitForItsSourceDrains(t *testing.T) {
+	inCluster(t, []int64{shortMemory}, func(t *testing.T, hosts []*shortage) {
+		w := hosts[0]
+		w.create(1, queue.Settings{FIFO: true, HasSource: true})
+		waiting := w.fill(1, 200, 100<<10, queue.Send{Group: "g", DelayMs: queue.SourceWaitMs})
+		require.Less(t, waiting, 200)
+		w.requireFetchesDrain(1, waiting)
+	})
+}
+
 func TestOnlyTheQueueThatFillsTheMemoryIsRefused(t *testing.T) {
 	for _, like := range []queue.Send{{Group: "tenant"}, {DelayMs: 30_000}} {
 		inShortage(t, func(t *testing.T, w *shortage) {

@@ -49,6 +49,14 @@ func TestAQueueStopsAtItsCap(t *testing.T) {
 	})
 }
 
+func TestAQueueAtItsCapDrainsWhileItWaitsForItsSource(t *testing.T) {
+	withCaps(t, catalog.Caps{QueueBytes: 10 << 10}, func(t *testing.T, w *shortage) {
+		w.create(1, queue.Settings{FIFO: true, HasSource: true})
+		require.Equal(t, 10, w.fill(1, 30, 1<<10, queue.Send{Group: "g", DelayMs: queue.SourceWaitMs}))
+		w.requireFetchesDrain(1, 10)
+	})
+}
+
 func TestOtherSlotsAndDeletedQueuesCountForAnAccount(t *testing.T) {
 	withCaps(t, catalog.Caps{Bytes: 10_000}, func(t *testing.T, w *shortage) {
 		deletion := queue.SoftDelete{Settings: w.create(1, queue.Settings{}), KeepMs: 3600_000}

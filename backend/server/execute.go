@@ -57,7 +57,7 @@ func (s *Server) execute(call *rpc.Call) {
 			s.receive(call, target, &request, began)
 			return
 		}
-		if s.capped(call, target, &request) {
+		if !unblocksQueue(target, &request) && s.capped(call, target, &request) {
 			return
 		}
 		if reason := s.overloadReason(target, &request); reason != "" {
