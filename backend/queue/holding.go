@@ -34,14 +34,14 @@ func (m *State) AppendHoldings(all []Holding) []Holding {
 	return all
 }
 
-// ResidentMemory returns about how much memory the resident messages of a partition take. Schedules do not count,
-// because consumers cannot free them.
+// ResidentMemory returns about how much memory the resident messages of a partition take. Schedules and messages that
+// wait for a source do not count, because consumers cannot free them.
 func (m *State) ResidentMemory(id PartitionID) int64 {
 	p := m.partition(id)
 	if p == nil {
 		return 0
 	}
-	bytes := p.residentMemory()
+	bytes := p.residentMemory() - p.sourceWaiters.memory
 	for _, s := range p.schedules {
 		bytes -= messageCost.memory + int64(p.mustGet(s.seq).content.size())
 	}

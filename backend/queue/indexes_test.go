@@ -72,6 +72,8 @@ func (p *partition) checkIndexes(messages []message) error {
 		selfcheck.Same("bytes", p.bytes, want.bytes),
 		selfcheck.Same("evicted bodies", p.evicted, want.evicted),
 		selfcheck.Same("evicted bytes", p.evictedBytes, want.evictedBytes),
+		selfcheck.Same("messages behind the source", p.sourceWaiters.count, want.sourceWaiters.count),
+		selfcheck.Same("their memory", p.sourceWaiters.memory, want.sourceWaiters.memory),
 		selfcheck.Same("digest", p.digest, want.digest),
 		checkGroups("message groups", p.groups, want.groups, func(got, want *messageGroup) error {
 			return cmp.Or(selfcheck.Same("name", got.name, want.name), selfcheck.SameList("messages", got.seqs, want.seqs),

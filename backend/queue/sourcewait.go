@@ -34,6 +34,7 @@ type ReleasedGroup struct {
 // sourceWaiters finds the messages that wait for the queue's source. It is an index, and empty on nearly all queues.
 type sourceWaiters struct {
 	count  int
+	memory int64               // their bodies are never evicted
 	groups map[string][]uint64 // in order
 	// ids finds them by group and deduplication ID, whatever the scope of these IDs is: that can change.
 	ids map[dedupKey][]uint64
@@ -44,12 +45,14 @@ func (b *sourceWaiters) add(m *message) {
 		b.groups, b.ids = map[string][]uint64{}, map[dedupKey][]uint64{}
 	}
 	b.count++
+	b.memory += messageCost.memory + int64(m.content.size())
 	group, key := m.content.group, dedupKey{m.content.group, m.content.dedupID}
 	b.groups[group], b.ids[key] = append(b.groups[group], m.seq), append(b.ids[key], m.seq)
 }
 
 func (b *sourceWaiters) remove(m *message) {
 	b.count--
+	b.memory -= messageCost.memory + int64(m.content.size())
 	removeSeq(b.groups, m.content.group, m.seq)
 	removeSeq(b.ids, dedupKey{m.content.group, m.content.dedupID}, m.seq)
 }
@@ -67,17 +70,10 @@ func removeSeq[K comparable](from map[K][]uint64, key K, seq uint64) {
 	}
 }
 
-// MostlyWaitsForSource reports whether messages of a partition wait for its source, and less than a batch of other
-// messages is resident.
-func (m *State) MostlyWaitsForSource(id PartitionID) bool {
-	p := m.partition(id)
-	return p != nil && p.sourceWaiters.count > 0 && p.messages.Len()-p.sourceWaiters.count < BatchMax
-}
-
 // NeedsFetch reports whether messages of a partition wait for its source, and consumers have less than a batch left.
 func (m *State) NeedsFetch(id PartitionID) bool {
 	p := m.partition(id)
-	return m.MostlyWaitsForSource(id) && p.messages.Len()-p.sourceWaiters.count+p.spilledVisible() < BatchMax
+	return p != nil && p.sourceWaiters.count > 0 && p.messages.Len()-p.sourceWaiters.count+p.spilledVisible() < BatchMax
 }
 
 // releaseGroup ends the wait of messages of a group, in their order. delayMs is the delay of their queue.

@@ -70,7 +70,7 @@ func (s *Server) checkCapacity(slot *slot.Slot, request *backend.Execute) string
 			return err.Error() + ", so sends are refused"
 		}
 	}
-	if unblocksQueue(slot, request) && !s.budget.Overdrawn(budget.Fetch) {
+	if unblocksQueue(slot, request) {
 		return ""
 	}
 	if request.Kind != queue.KindImport {

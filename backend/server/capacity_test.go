@@ -120,23 +120,25 @@ func (w *shortage) problem(code health.Code) string {
 	return ""
 }
 
+// fetch brings a large message of the group "g" from a queue's source.
+func (w *shortage) fetch(id uint64, released ...queue.ReleasedGroup) error {
+	w.sent++
+	one := queue.Fetched{Send: queue.Send{Group: "g", DedupID: fmt.Sprint(w.sent), Body: make([]byte, 100<<10)}}
+	binary.BigEndian.PutUint64(one.MessageID[:], w.sent)
+	copy(one.Body, one.MessageID[:8])
+	_, err := w.at(id, queue.Command{Kind: queue.KindFetch,
+		Fetch: &queue.Fetch{Messages: []queue.Fetched{one}, Released: released}}, 0)
+	return err
+}
+
 // requireFetchesDrain checks a full queue in which so many messages of the group "g" wait for the source.
 func (w *shortage) requireFetchesDrain(id uint64, waiting int) {
-	fetch := func(released ...queue.ReleasedGroup) error {
-		w.sent++
-		one := queue.Fetched{Send: queue.Send{Group: "g", DedupID: fmt.Sprint(w.sent), Body: make([]byte, 100<<10)}}
-		binary.BigEndian.PutUint64(one.MessageID[:], w.sent)
-		copy(one.Body, one.MessageID[:8])
-		_, err := w.at(id, queue.Command{Kind: queue.KindFetch,
-			Fetch: &queue.Fetch{Messages: []queue.Fetched{one}, Released: released}}, 0)
-		return err
-	}
 	for range queue.BatchMax {
-		require.NoError(w.t, fetch())
+		require.NoError(w.t, w.fetch(id))
 	}
-	require.Error(w.t, fetch(), "consumers have enough")
+	require.Error(w.t, w.fetch(id), "consumers have enough")
 	require.Equal(w.t, queue.BatchMax, w.drain(id))
-	require.NoError(w.t, fetch(queue.ReleasedGroup{Group: "g", Through: queue.Latest}))
+	require.NoError(w.t, w.fetch(id, queue.ReleasedGroup{Group: "g", Through: queue.Latest}))
 	require.Equal(w.t, waiting+1, w.drain(id))
 }
 
@@ -147,6 +149,29 @@ func TestAQueueThatIsFullOfMessagesThatWaitForItsSourceDrains(t *testing.T) {
 		waiting := w.fill(1, 200, 100<<10, queue.Send{Group: "g", DelayMs: queue.SourceWaitMs})
 		require.Less(t, waiting, 200)
 		w.requireFetchesDrain(1, waiting)
+	})
+}
+
+func TestQueuesThatWaitForTheirSourcesTakeTurnsFarAboveTheLimit(t *testing.T) {
+	inCluster(t, []int64{shortMemory}, func(t *testing.T, hosts []*shortage) {
+		const queues, atOnce = 20, 16
+		w := hosts[0]
+		for id := uint64(1); id <= queues; id++ {
+			w.create(id, queue.Settings{FIFO: true, HasSource: true})
+			require.Equal(t, 3, w.fill(id, 3, 100, queue.Send{Group: "g", DelayMs: queue.SourceWaitMs}))
+		}
+		w.server.budget.NewSource().Report(1<<30, nil)
+		all := queue.ReleasedGroup{Group: "g", Through: queue.Latest}
+		for id := uint64(1); id <= atOnce; id++ {
+			require.NoError(t, w.fetch(id, all))
+		}
+		require.Error(t, w.fetch(queues, all))
+		for id := uint64(1); id <= queues; id++ {
+			if id > atOnce {
+				require.NoError(t, w.fetch(id, all))
+			}
+			require.Equal(t, 4, w.drain(id))
+		}
 	})
 }
 

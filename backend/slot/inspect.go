@@ -119,13 +119,6 @@ func (s *Slot) HasDeadLetters(id uint64) bool {
 	return s.state.HasDeadLetters(id)
 }
 
-// NeedsFetch is queue.State.NeedsFetch.
-func (s *Slot) NeedsFetch(id queue.PartitionID) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.state.NeedsFetch(id)
-}
-
 // Paused reports whether a queue here is paused.
 func (s *Slot) Paused(id uint64) bool {
 	s.mu.Lock()
