@@ -31,6 +31,8 @@ var _ workload.Console = (*Console)(nil)
 const (
 	// ConsoleInterval is the interval at which an operator polls for the end of a command.
 	ConsoleInterval = 10 * time.Millisecond
+	// invitationDelay is how long a command may delay an invitation before the operator interrupts it.
+	invitationDelay = 15 * time.Second
 	// outputMax bounds the stored output of a command, in bytes.
 	outputMax = 4 << 20
 )
@@ -83,13 +85,22 @@ func (c *Console) execute(env workload.Env, args []string, patience time.Duratio
 	killed := false
 	for c.end == nil {
 		env.Sleep(ConsoleInterval)
-		if patience > 0 && env.Now()-started > patience && !killed {
+		took := env.Now() - started
+		if !killed && (patience > 0 && took > patience || took > invitationDelay && c.delaysInvitation(args)) {
 			killed = true
 			w.After(0, func() { c.Member.Host.Crash(world.CrashKill) })
 		}
 	}
 	end = workload.Ending{Exited: c.end.Crash == world.CrashNone, Code: int(c.end.Code), Said: string(c.said)}
 	return end, killAt > 0 && !end.Exited && !killed
+}
+
+// delaysInvitation reports whether a command waits on the console that must invite a machine. It may wait for just this
+// machine.
+func (c *Console) delaysInvitation(args []string) bool {
+	return c == c.cluster.Admin() &&
+		slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "--wait=") }) &&
+		slices.ContainsFunc(c.cluster.Members, func(m *Member) bool { return m.awaitsToken })
 }
 
 func (c *Console) boot(args []string) {
