@@ -13,6 +13,7 @@ import (
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
+	"chasqui/node/level/feature"
 )
 
 var (
@@ -68,10 +69,11 @@ func (r *restoring) eachOf(ctx context.Context, step string, rank func(*catalog.
 
 // bringAll restores the data keys and creates the queues.
 func (r *restoring) bringAll(ctx context.Context) error {
-	// Accounts that had queues before their first data key have unencrypted messages. The order is kept, so that this
-	// catalog knows that too.
-	// Only the first key of an account waits. Otherwise an early send would make its own key for a key service.
-	foreign, waits := map[string]error{}, func(key *catalog.DataKey) bool { return key.AfterQueues && key.KMS == "" }
+	// Keys come first, because a request for a queue would make another key. But an account that had queues before its
+	// first key has unencrypted messages, and a catalog of an earlier level learns that only from the order.
+	foreign, waits := map[string]error{}, func(key *catalog.DataKey) bool {
+		return key.AfterQueues && key.KMS == "" && r.level < feature.DataKeysFirst
+	}
 	for _, key := range r.backup.keys {
 		if err := r.bringKey(ctx, key, !waits(key), foreign); err != nil {
 			return err

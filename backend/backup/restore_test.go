@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node/health"
 	"chasqui/node/memdisk"
@@ -345,6 +346,33 @@ func TestAnEarlySendLeavesTheDataKeysOfTheBackup(t *testing.T) {
 		require.Empty(t, done.Failures)
 		time.Sleep(identityLag)
 		require.Equal(t, []string{"a"}, bodiesOf(c.drain("sealed")))
+	})
+}
+
+// The account had a queue before its first data key. A program declares its queue during the restore.
+func TestAnEarlyClientLeavesALateDataKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lost := newCluster(t, 1, 2).withRoot()
+		_, err := lost.catalog.CreateQueue(lost.soon(),
+			metadata.CreateRequest{Account: account, Name: "orders", ReceiptKey: [32]byte{1}})
+		require.NoError(t, err)
+		lost.send("orders", "a")
+		store, c := lost.lose()
+		in := c.withRoot().installation()
+		in.Count = func(step string, _, _ int64) {
+			if step == "queues created" {
+				c.try(root, "CreateQueue", "orders", map[string]any{"QueueName": "orders"})
+			}
+		}
+		done, err := in.Restore(t.Context(), store, RestoreOptions{Early: true})
+		require.NoError(t, err)
+		require.Empty(t, done.Failures)
+		keys, err := c.catalog.DataKeys(c.soon(), account)
+		require.NoError(t, err)
+		require.True(t, keys[0].AfterQueues, "unencrypted messages would be refused")
+		c.try(root, "ReceiveMessage", "orders", map[string]any{"VisibilityTimeout": 0}) // a 503 renews the cache
+		time.Sleep(identityLag)
+		require.Equal(t, []string{"a"}, bodiesOf(c.drain("orders")))
 	})
 }
 

@@ -381,6 +381,9 @@ func TestAQueueThatIsBeingRestoredMakesNoFirstKey(t *testing.T) {
 	require.ErrorIs(t, err, ErrUnavailable)
 	_, err = d.Decrypter(t.Context(), queue)
 	require.ErrorIs(t, err, ErrUnavailable)
+	queue.Attributes.WebhookSecret = queueSecretPrefix + "AAAA"
+	_, err = d.DecryptSetting(t.Context(), queue, "WebhookSecret")
+	require.ErrorIs(t, err, ErrUnavailable)
 	require.Empty(t, store.catalog.DataKeys(shop))
 
 	require.NoError(t, other.Prepare(t.Context(), shop))

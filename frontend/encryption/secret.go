@@ -151,6 +151,9 @@ func (d *DataKeys) DecryptQueueSecret(ctx context.Context, account, queue, text 
 // DecryptSetting is DecryptQueueSecret for the attribute of a name, such as "PushSecret". If the secret is lost, the
 // error and a problem of the host say how to set it again.
 func (d *DataKeys) DecryptSetting(ctx context.Context, record *catalog.Queue, name string) (string, error) {
+	if err := d.refuseIfRestoring(ctx, record); err != nil {
+		return "", err
+	}
 	settings := catalog.Settings()
 	f := settings[slices.IndexFunc(settings, func(f *catalog.Attribute) bool { return f.Name == name })]
 	secret, err := d.DecryptQueueSecret(ctx, record.Account, record.Name, *f.Secret(&record.Attributes))

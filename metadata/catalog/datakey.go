@@ -38,7 +38,7 @@ type DataKey struct {
 	// CreatedMs is the replicated time of the creation in milliseconds since 1970.
 	CreatedMs int64
 	// AfterQueues says that the account had queues before this key, its first. They may have messages that are not sealed.
-	// The catalog finds that out, but if the queues are in shards, the command says it.
+	// The catalog finds that out, but if the queues are in shards or the key is from a backup, the command says it.
 	AfterQueues bool
 }
 
@@ -121,8 +121,8 @@ func (c *Catalog) setDataKey(command *Command) *Result {
 		next.CreatedMs, next.AfterQueues = known.CreatedMs, known.AfterQueues
 	} else {
 		queues, _ := c.List(next.Account, "", "", 1)
-		next.CreatedMs, next.AfterQueues = c.nowMs, len(queues)+len(c.Restorable(next.Account, "", 1)) > 0 || c.ring != nil &&
-			next.AfterQueues
+		told := next.AfterQueues && (c.ring != nil || restored && c.Level >= feature.DataKeysFirst)
+		next.CreatedMs, next.AfterQueues = c.nowMs, told || len(queues)+len(c.Restorable(next.Account, "", 1)) > 0
 	}
 	if !restored && (!exists || next.ID != known.ID) {
 		next.ID = next.Version

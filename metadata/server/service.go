@@ -112,6 +112,9 @@ func (cs *catalogService) change(ctx context.Context, command *catalog.Command) 
 		if command.IfVersion != 0 { // AfterQueues is decided only for the account's first key
 			break
 		}
+		if command.DataKey.ID != 0 && command.DataKey.AfterQueues { // a backup says so
+			break
+		}
 		if err := cs.barrier(ctx); err != nil { // this host may not have heard of shards yet
 			return nil, err
 		}
