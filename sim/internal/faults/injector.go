@@ -75,8 +75,16 @@ func (in *Injector) Prepare() {
 func (in *Injector) Schedule() {
 	for i := range in.Scenario.Faults {
 		f := &in.Scenario.Faults[i]
-		in.scheduleAt(f.At, func() { in.Begin(f) })
+		in.scheduleAt(f.At, func() { in.beginOnceFounded(f) })
 	}
+}
+
+func (in *Injector) beginOnceFounded(f *scenario.Fault) {
+	if !in.Healed && in.preventsFounding(f) {
+		in.scheduleAt(in.World.Now()+cluster.RetryPause, func() { in.beginOnceFounded(f) })
+		return
+	}
+	in.Begin(f)
 }
 
 // scheduleAt schedules the beginning or the end of a fault.

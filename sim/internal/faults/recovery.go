@@ -7,6 +7,7 @@ import (
 
 	"chasqui/sim/internal/cluster"
 	"chasqui/sim/scenario"
+	"chasqui/sim/witness"
 	"chasqui/sim/world"
 )
 
@@ -56,16 +57,31 @@ func (in *Injector) ProduceAfterHeal() time.Duration {
 	if in.repairer.repairsLate() {
 		allowed += repairExtra
 	}
+	if in.joinsLate || slices.ContainsFunc(in.Scenario.Faults, in.staysOnMetadataHost) {
+		allowed += metadataDownExtra
+	}
+	return allowed
+}
+
+func (in *Injector) staysOnMetadataHost(f scenario.Fault) bool {
 	isMetadata := func(side []string) bool {
 		return len(side) == 1 && slices.ContainsFunc(in.Scenario.Topology.Of(scenario.RoleMetadata),
 			func(h scenario.Host) bool {
 				return h.Name == side[0]
 			})
 	}
-	if in.joinsLate || slices.ContainsFunc(in.Scenario.Faults, func(f scenario.Fault) bool {
-		return f.Stays && (isMetadata(f.On) || isMetadata(f.And)) // the fault's two sets of hosts
-	}) {
-		allowed += metadataDownExtra
+	return f.Stays && (isMetadata(f.On) || isMetadata(f.And)) // the fault's two sets of hosts
+}
+
+// preventsFounding reports whether a fault would take a metadata host away for good, before the catalog and all its
+// shards have had a leader. Their first start needs all members (replication.Config.BootstrapNeedsAll).
+func (in *Injector) preventsFounding(f *scenario.Fault) bool {
+	if f.Kind == scenario.Lag || !in.staysOnMetadataHost(*f) {
+		return false
 	}
-	return allowed
+	term, _ := in.cluster.Witness.Term(witness.CatalogGroup)
+	for shard := 1; shard <= in.Scenario.Topology.Shards && term > 0; shard++ {
+		term, _ = in.cluster.Witness.Term(witness.ShardGroup(shard))
+	}
+	return term == 0
 }
