@@ -70,6 +70,7 @@ func entries(attributes map[string]string) (parameters []string) {
 // publish publishes one message, or several as a batch, and returns those that are acknowledged.
 func (t *thread) publish(topic *node, messages []offered) (sent []sentAnswer, r reply) {
 	action, request := "Publish", []string{"TopicArn", topicARN(topic.Name)}
+	atLimits := topic.Limits || slices.ContainsFunc(topic.in, func(e *edge) bool { return e.Largest })
 	for i, m := range messages {
 		place := ""
 		add := func(name, value string) {
@@ -98,7 +99,7 @@ func (t *thread) publish(topic *node, messages []offered) (sent []sentAnswer, r 
 			add(entry+"Value.StringValue", m.attributes[name].StringValue)
 			add(entry+"Value.BinaryValue", m.attributes[name].BinaryValue)
 		}
-		if len(m.attributes) == 1 && m.Number%5 == 0 && !topic.Limits { // subscribers get the message without it
+		if len(m.attributes) == 1 && m.Number%5 == 0 && !atLimits { // subscribers get the message without it
 			add("MessageAttributes.entry.2.Name", "ChasquiSchedule")
 			add("MessageAttributes.entry.2.Value.DataType", "String")
 			add("MessageAttributes.entry.2.Value.StringValue", "published; @every 2s")
