@@ -90,6 +90,9 @@ func (t *thread) sent(o open, i int, r *reply, m *outgoing, e entry) {
 			operation.MessageID, operation.SequenceNumber = e.sent.MessageID, e.sent.SequenceNumber
 		}
 	})
+	if e.outcome == linearizability.OK {
+		t.acknowledged++
+	}
 	visible := t.env.Now() + seconds(t.delaySeconds(m))
 	t.run.note(t.queue.Name, func(l *emptiness) {
 		if e.outcome == linearizability.OK {

@@ -34,7 +34,7 @@ func (p *producer) run(t *thread) {
 	if !t.createQueue() {
 		return
 	}
-	for first := true; ; first = false {
+	for first, recovered := true, false; ; first = false {
 		gap := time.Duration(float64(time.Second) / p.Rate)
 		if first || !p.Even {
 			gap = t.exponential(gap)
@@ -43,6 +43,8 @@ func (p *producer) run(t *thread) {
 		if !t.working() {
 			return
 		}
+		before, healed := t.acknowledged, false
+		t.run.locked(func() { healed = t.run.kept })
 		switch {
 		case p.Source != nil:
 			t.run.sources[p.Queue].send(t, p.batch(t))
@@ -51,6 +53,9 @@ func (p *producer) run(t *thread) {
 		default:
 			t.send(p.batch(t))
 		}
+		// A full queue rightly refuses sends, also after the faults. It must accept one when consumers have made room.
+		recovered = recovered || healed && t.acknowledged > before
+		t.drains = t.full && !recovered
 	}
 }
 

@@ -30,6 +30,10 @@ type thread struct {
 	wary bool
 	// exceeds says that the present request is beyond a limit, so its failure is no trouble.
 	exceeds bool
+	// full says that the last request was refused, because its queue was above its share of the memory.
+	full bool
+	// acknowledged counts the messages that the service has accepted.
+	acknowledged int
 	// attempt is the ID of the last receive, and attempted has the messages of its first request.
 	attempt   string
 	attempted []receivedMessage
@@ -100,6 +104,7 @@ func (t *thread) ask(action string, body []byte, wait time.Duration) reply {
 		r.code = "out of time"
 	}
 	t.run.requests(&r)
+	t.full = bytes.Contains(r.body, []byte("memory have reached its limit for this queue"))
 	moves := strings.HasPrefix(action, "SendMessage") || action == "ReceiveMessage"
 	if moves && t.client.webhook == nil && !t.exceeds {
 		answered := r.outcome != linearizability.OK && bytes.Contains(r.body, []byte(r.code))
