@@ -61,6 +61,14 @@ func (d *drawer) withData(role string) (names []string) {
 	return names
 }
 
+// withSpares is withData, and the hosts that may get replicas later.
+func (d *drawer) withSpares(role string) (names []string) {
+	for _, h := range d.Topology.InCell(role, 0) {
+		names = append(names, h.Name)
+	}
+	return names
+}
+
 // hits reports whether a fault is for one of some hosts.
 func (f *Fault) hits(hosts []string) bool {
 	return len(f.On) > 0 && slices.Contains(hosts, f.On[0]) || len(f.And) == 1 && slices.Contains(hosts, f.And[0])
@@ -79,8 +87,7 @@ func (d *drawer) twoFolders() {
 	if slices.Contains(d.Kinds(), OldDisk) { // see calmBeforeOldDisk
 		return
 	}
-	all := d.withData(role)
-	others := slices.DeleteFunc(slices.Clone(all), func(name string) bool { return name == first })
+	others := slices.DeleteFunc(d.withData(role), func(name string) bool { return name == first })
 	d.random.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
 	rot := Fault{Kind: FolderRot, At: d.moment(firstRot, d.FaultyPhase-rotQuiet), For: d.moment(lastingMin, time.Second),
 		On: []string{first, others[0]}, Arg: d.random.Int64N(decays)}
@@ -89,7 +96,7 @@ func (d *drawer) twoFolders() {
 	}
 	d.Faults = slices.DeleteFunc(d.Faults, func(f Fault) bool {
 		before := f.Kind == Wipe && f.At+f.For+awayMax < rot.At
-		return f.hits(all) && (f.ends() || f.Kind.is(damagesData) && !before)
+		return f.hits(d.withSpares(role)) && (f.ends() || f.Kind.is(damagesData) && !before)
 	})
 	d.Faults = append(d.Faults, rot)
 	if away := d.moment(lastingMin, awayMax); d.random.IntN(4) > 0 {
@@ -101,7 +108,7 @@ func (d *drawer) twoFolders() {
 // returns the victim, or nil.
 func (d *drawer) damageOne(f Fault) []string {
 	f.On = d.victim()
-	others := slices.DeleteFunc(d.withData(d.role(f.On[0])), func(name string) bool { return name == f.On[0] })
+	others := slices.DeleteFunc(d.withSpares(d.role(f.On[0])), func(name string) bool { return name == f.On[0] })
 	if slices.ContainsFunc(d.Faults, func(other Fault) bool {
 		return other.Kind == OldDisk || other.Kind == MetadataReplaced || other.Kind == BacklogRot ||
 			len(other.On) == 2 && other.Kind == FolderRot && other.hits(f.On) || other.ends() && other.hits(others)
