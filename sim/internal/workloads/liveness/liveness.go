@@ -87,7 +87,7 @@ func (l *Liveness) run() {
 			l.Faults.BeginLate(f)
 		}
 	})
-	kept := l.holds(outcome.RuleServes, l.awaitCore()) && l.judge()
+	kept := l.holds(outcome.RuleServes, l.awaitStart(stayingFaults.healthy)) && l.judge()
 	if l.inWorld(l.Heal); kept {
 		l.holds(outcome.RuleCatchesUp, l.AwaitReplicas())
 	}
@@ -132,11 +132,11 @@ func (l *Liveness) frontends() []*cluster.Member {
 	})
 }
 
-// awaitCore waits until the programs of the core have been started. One may still be stopping, or have just ended.
-func (l *Liveness) awaitCore() error {
+// awaitStart waits until the programs of some hosts have been started. One may still be stopping, or have just ended.
+func (l *Liveness) awaitStart(awaited func(stayingFaults, *cluster.Member) bool) error {
 	until := l.Operator.Now() + startedWithin
 	for _, m := range l.Cluster.Servers() {
-		for !m.Off() && !m.Removing && stayingFaults(l.plan.Staying).healthy(m) && (!m.Host.Running() || m.StopRequested) {
+		for !m.Off() && !m.Removing && awaited(l.plan.Staying, m) && (!m.Host.Running() || m.StopRequested) {
 			if l.Operator.Sleep(leaderInterval); l.Operator.Now() > until {
 				return fmt.Errorf("%s has not started again within %v", m.Spec.Name, startedWithin)
 			}
@@ -155,6 +155,9 @@ func (l *Liveness) judge() bool {
 	l.Cluster.Tell(frontends, "operator", "these frontends must serve: "+cluster.OrNone(cluster.NamesOf(frontends)))
 	end := began + servesWithin + staysFor
 	probes := l.startProbes(frontends, lowPause, end)
+	// A host with a slow disk stops slowly. Until its next start it cannot serve, and no leader can see its links.
+	l.holds(outcome.RuleServes, l.awaitStart(stayingFaults.works))
+	allStarted := l.Operator.Now()
 	if !l.plan.Still {
 		l.Operator.Sleep(servesWithin)
 	}
@@ -164,8 +167,12 @@ func (l *Liveness) judge() bool {
 	}
 	var failures []string
 	for _, p := range probes {
-		if l.Checked[outcome.RuleServes]++; p.verdict(began) != "" {
-			failures = append(failures, p.verdict(began))
+		since := began
+		if !faults.healthy(l.Cluster.Member(p.frontend)) {
+			since = allStarted
+		}
+		if l.Checked[outcome.RuleServes]++; p.verdict(since) != "" {
+			failures = append(failures, p.verdict(since))
 		}
 	}
 	served := len(failures) == 0 ||
