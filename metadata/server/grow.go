@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"chasqui/metadata"
@@ -14,12 +15,30 @@ import (
 // their numbers. The cell's manager lets backend hosts form the groups. When these have leaders, the leader of the
 // metadata hosts lets queues go there. Nothing is remembered between the steps.
 
+// managedCell returns the record of this host's cell, or nil if it is not known yet.
+func (s *Server) managedCell() *catalog.Cell {
+	if s.cfg.Cell == "" {
+		return findCell(s.presentCells(), catalog.FirstCell)
+	}
+	return s.installation.cell()
+}
+
+// folderOf returns the data folder that may run a replica, or 0 for any folder of its host. Only a leader can replace a
+// lost replica. So until a new slot has had a leader, a host's next folder rejoins in place of the lost one.
+func (s *Server) folderOf(v *view, slot int, r catalog.Replica) uint64 {
+	replaces := func(h *catalog.Host) bool { return h.ID == r.HostID && h.Incarnation != r.Incarnation }
+	its := &v.slots[slot]
+	if r.Incarnation != 0 && !its.Changed && len(its.Replicas) > 1 && slices.ContainsFunc(v.hosts, replaces) {
+		if cell := s.managedCell(); cell != nil && slices.Contains(cell.Added[cell.Led:], uint16(slot)) {
+			return 0
+		}
+	}
+	return r.Incarnation
+}
+
 // newSlots returns the numbers of this cell's slots that no backend hosts hold yet.
 func (s *Server) newSlots(v *view) (numbers []uint16) {
-	cell := s.installation.cell()
-	if s.cfg.Cell == "" {
-		cell = findCell(s.presentCells(), catalog.FirstCell)
-	}
+	cell := s.managedCell()
 	if cell == nil || len(v.slots) == 0 || s.level() < feature.CellGrowth {
 		return nil
 	}

@@ -47,6 +47,35 @@ func TestACellGetsMoreSlotsThatUseNewHosts(t *testing.T) {
 	})
 }
 
+func TestANewFolderRejoinsASlotThatHasHadNoLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, func(cfg *Config) { cfg.Slots = 1 })
+		c.ready()
+		c.setLevel(feature.CellGrowth)
+		require.NoError(t, c.client().ChangeCell(t.Context(), catalog.CellChange{ID: catalog.FirstCell, Slots: 2}))
+		for range 10 {
+			for host := range 3 {
+				c.send(metadata.HeartbeatInfo{Host: backendHost(host), Vitals: hoststatus.Vitals{Level: feature.CellGrowth}})
+			}
+			time.Sleep(metadata.HeartbeatInterval)
+		}
+		kept, lost, next := backendHost(0), backendHost(1), backendHost(1)
+		next.Incarnation, next.RejoinMs = 999, 5000
+		c.send(metadata.HeartbeatInfo{Host: next, Vitals: hoststatus.Vitals{Level: feature.CellGrowth}})
+		synctest.Wait()
+		requireFolder := func(host catalog.Host, folder uint64) {
+			require.Contains(t, c.servers[0].topology().Slot(1).Replicas,
+				replicas.Placed{Name: replicas.NameOf(host.ID, 0), Incarnation: folder})
+		}
+		requireFolder(kept, kept.Incarnation)
+		requireFolder(lost, 0)
+
+		c.servers[0].decide(t.Context(), &catalog.Command{Kind: catalog.KindChangeCell,
+			CellChange: catalog.CellChange{ID: catalog.FirstCell, Led: 1}}, "queues can use new slots")
+		requireFolder(lost, lost.Incarnation)
+	})
+}
+
 // The numbers behind those of the first cell belong to the second one, which gets others later.
 func TestAFurtherCellGetsMoreSlots(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -214,7 +214,7 @@ func (s *Server) topology() *metadata.Topology {
 		placed := its.Placed()
 		for _, r := range placed {
 			assigned.Replicas = append(assigned.Replicas, replicas.Placed{Name: replicas.NameOf(r.HostID, r.Number),
-				Incarnation: r.Incarnation})
+				Incarnation: s.folderOf(&v, slot, r)})
 			member := replicas.Member{ID: r.HostID, Address: addresses[r.HostID]}
 			if !slices.Contains(assigned.Members, member) { // a host may replace its own lost replica
 				assigned.Members = append(assigned.Members, member)
