@@ -162,6 +162,10 @@ func TestQueuesThatWaitForTheirSourcesTakeTurnsFarAboveTheLimit(t *testing.T) {
 		}
 		w.server.budget.NewSource().Report(1<<30, nil)
 		all := queue.ReleasedGroup{Group: "g", Through: queue.Latest}
+		for id := uint64(1); id <= queues; id++ {
+			require.Error(t, w.fetch(id, all), "without a consumer")
+			require.Empty(t, w.take(id, time.Hour))
+		}
 		for id := uint64(1); id <= atOnce; id++ {
 			require.NoError(t, w.fetch(id, all))
 		}
