@@ -153,11 +153,14 @@ func (l *Liveness) judge() bool {
 		return slices.ContainsFunc(groups, func(group []*cluster.Member) bool { return !faults.mustServe(m, group) })
 	})
 	l.Cluster.Tell(frontends, "operator", "these frontends must serve: "+cluster.OrNone(cluster.NamesOf(frontends)))
-	end := began + servesWithin + staysFor
-	probes := l.startProbes(frontends, lowPause, end)
+	probes := l.startProbes(frontends, lowPause, began+livenessTime)
 	// A host with a slow disk stops slowly. Until its next start it cannot serve, and no leader can see its links.
 	l.holds(outcome.RuleServes, l.awaitStart(stayingFaults.works))
 	allStarted := l.Operator.Now()
+	end := allStarted + servesWithin + staysFor
+	for _, p := range probes {
+		p.end = end
+	}
 	if !l.plan.Still {
 		l.Operator.Sleep(servesWithin)
 	}

@@ -28,6 +28,7 @@ type probe struct {
 	// failed.
 	servedAt, failedAt time.Duration
 	failure            error
+	end                time.Duration // no round begins after it
 	ended              bool
 }
 
@@ -81,16 +82,16 @@ func (l *Liveness) makeQueue(client *workload.Probe, queue string) (slot string,
 	return "", fmt.Errorf("no slot has applied the send of message %s", id)
 }
 
-// startProbes starts a probe for each frontend and queue. No round begins after the time end.
+// startProbes starts a probe for each frontend and queue.
 func (l *Liveness) startProbes(frontends []*cluster.Member, pause, end time.Duration) (probes []*probe) {
 	for _, m := range frontends {
 		for _, group := range slices.Sorted(maps.Keys(l.queues)) {
-			p := &probe{frontend: m.Spec.Name, group: group}
+			p := &probe{frontend: m.Spec.Name, group: group, end: end}
 			probes = append(probes, p)
 			l.Operator.Go("probe", func() {
 				client := workload.NewProbe(l.Operator, group, cluster.Endpoint, m.Spec.HTTP(), l.key)
 				defer client.Close()
-				for l.Operator.Now() < end {
+				for l.Operator.Now() < p.end {
 					wait := pause
 					err := l.use(client, group)
 					if err != nil && stayingFaults(l.plan.Staying).hitAll(l.groups[group]) {
@@ -103,7 +104,7 @@ func (l *Liveness) startProbes(frontends []*cluster.Member, pause, end time.Dura
 					} else if p.servedAt == 0 {
 						p.servedAt = l.Operator.Now()
 					}
-					l.Operator.Sleep(min(wait, end-l.Operator.Now()))
+					l.Operator.Sleep(min(wait, p.end-l.Operator.Now()))
 				}
 				p.ended = true
 			})
