@@ -23,15 +23,22 @@ func (s *Server) managedCell() *catalog.Cell {
 	return s.installation.cell()
 }
 
+// formingSlots returns the added slots of this cell that have not had a leader yet.
+func (s *Server) formingSlots() []uint16 {
+	if cell := s.managedCell(); cell != nil {
+		return cell.Added[cell.Led:]
+	}
+	return nil
+}
+
 // folderOf returns the data folder that may run a replica, or 0 for any folder of its host. Only a leader can replace a
-// lost replica. So until a new slot has had a leader, a host's next folder rejoins in place of the lost one.
-func (s *Server) folderOf(v *view, slot int, r catalog.Replica) uint64 {
+// lost replica. So in a forming slot, a host's next folder rejoins in place of the lost one.
+func (v *view) folderOf(slot int, r catalog.Replica, forming []uint16) uint64 {
 	replaces := func(h *catalog.Host) bool { return h.ID == r.HostID && h.Incarnation != r.Incarnation }
 	its := &v.slots[slot]
-	if r.Incarnation != 0 && !its.Changed && len(its.Replicas) > 1 && slices.ContainsFunc(v.hosts, replaces) {
-		if cell := s.managedCell(); cell != nil && slices.Contains(cell.Added[cell.Led:], uint16(slot)) {
-			return 0
-		}
+	if slices.Contains(forming, uint16(slot)) && !its.Changed && len(its.Replicas) > 1 &&
+		slices.ContainsFunc(v.hosts, replaces) {
+		return 0
 	}
 	return r.Incarnation
 }

@@ -209,12 +209,13 @@ func (s *Server) topology() *metadata.Topology {
 		}
 		t.Hosts = append(t.Hosts, host)
 	}
+	forming := s.formingSlots()
 	for slot, its := range v.own() {
 		assigned := metadata.SlotAssignment{Slot: uint16(slot), Changed: its.Changed}
 		placed := its.Placed()
 		for _, r := range placed {
 			assigned.Replicas = append(assigned.Replicas, replicas.Placed{Name: replicas.NameOf(r.HostID, r.Number),
-				Incarnation: s.folderOf(&v, slot, r)})
+				Incarnation: v.folderOf(slot, r, forming)})
 			member := replicas.Member{ID: r.HostID, Address: addresses[r.HostID]}
 			if !slices.Contains(assigned.Members, member) { // a host may replace its own lost replica
 				assigned.Members = append(assigned.Members, member)
