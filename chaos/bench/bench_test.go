@@ -125,9 +125,9 @@ func TestAFixedLoadIsTheSameForAllSystems(t *testing.T) {
 		fast, slow := &pretended{request: time.Millisecond}, &pretended{request: time.Second}
 		clients := [][]load.Client{{fast, fast, fast}, {slow, slow, slow}}
 		send := fixedLoad{clients: 1, requests: 5}.inTurns("send", load.Send)
-		messages, err := send.do(t.Context(), clients)
+		done, err := send.do(t.Context(), clients)
 		require.NoError(t, err)
-		require.Equal(t, []int{5 * turns, 5 * turns}, messages)
+		require.Equal(t, []served{{5 * turns, 5 * turns * fast.request}, {5 * turns, 5 * turns * slow.request}}, done)
 		slow.failed = errors.New("refused")
 		_, err = send.do(t.Context(), clients)
 		require.ErrorIs(t, err, slow.failed)

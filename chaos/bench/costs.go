@@ -38,10 +38,16 @@ const (
 	steadySends = 1000
 )
 
-// step gives work to the clients of all systems, and returns the messages of each system.
+// served is what one system has done in a step.
+type served struct {
+	messages int
+	took     time.Duration // all its turns; 0 under a steady load
+}
+
+// step gives work to the clients of all systems.
 type step struct {
 	name string
-	do   func(ctx context.Context, clients [][]load.Client) (messages []int, err error)
+	do   func(ctx context.Context, clients [][]load.Client) ([]served, error)
 }
 
 func (l fixedLoad) measure(ctx context.Context, r *runner, rounds int) (phases []phase, err error) {
@@ -57,7 +63,7 @@ func (l fixedLoad) measure(ctx context.Context, r *runner, rounds int) (phases [
 		fmt.Fprintf(r.progress, "%s, round %d of %d\n", l.name, round, rounds)
 		err = l.onNewQueue(r, round, func(clients [][]load.Client) error {
 			for i, s := range steps {
-				costs, err := costsOf(r.services, events, func() ([]int, error) { return s.do(ctx, clients) })
+				costs, err := costsOf(r.services, events, func() ([]served, error) { return s.do(ctx, clients) })
 				if err != nil {
 					return fmt.Errorf("%s: %w", s.name, err)
 				}
@@ -97,18 +103,18 @@ func (l fixedLoad) onNewQueue(r *runner, round int, do func(clients [][]load.Cli
 }
 
 func (l fixedLoad) inTurns(name string, request func(load.Client) (int, error)) step {
-	return step{name, func(ctx context.Context, clients [][]load.Client) (messages []int, err error) {
-		messages = make([]int, len(clients))
-		var mu sync.Mutex // guards messages and err
+	return step{name, func(ctx context.Context, clients [][]load.Client) (done []served, err error) {
+		done = make([]served, len(clients))
+		var mu sync.Mutex // guards done and err
 		for turn := 0; turn < turns*len(clients) && err == nil && ctx.Err() == nil; turn++ {
-			system, shift := turn%len(clients), turn/len(clients)
+			system, shift, began := turn%len(clients), turn/len(clients), time.Now()
 			var working sync.WaitGroup
 			for number := range l.clients {
 				working.Go(func() {
 					for range l.requests {
 						n, failed := request(clients[system][number*machines+(number+shift)%machines])
 						mu.Lock()
-						if messages[system] += n; failed != nil {
+						if done[system].messages += n; failed != nil {
 							err = failed
 						}
 						mu.Unlock()
@@ -116,21 +122,22 @@ func (l fixedLoad) inTurns(name string, request func(load.Client) (int, error)) 
 				})
 			}
 			working.Wait()
+			done[system].took += time.Since(began)
 		}
-		return messages, errors.Join(err, ctx.Err())
+		return done, errors.Join(err, ctx.Err())
 	}}
 }
 
-func (l fixedLoad) steady(ctx context.Context, clients [][]load.Client) ([]int, error) {
-	messages, failures := make([]int, len(clients)), make([]error, len(clients))
+func (l fixedLoad) steady(ctx context.Context, clients [][]load.Client) ([]served, error) {
+	done, failures := make([]served, len(clients)), make([]error, len(clients))
 	var working sync.WaitGroup
 	for system, own := range clients {
 		working.Go(func() {
 			time.Sleep(l.every * time.Duration(system) / time.Duration(len(clients)))
 			sent, received := load.Steady(ctx, l.every, steadySends*l.every, own[l.clients:], own[:l.clients])
-			messages[system], failures[system] = received.Messages, errors.Join(sent.Err, received.Err)
+			done[system].messages, failures[system] = received.Messages, errors.Join(sent.Err, received.Err)
 		})
 	}
 	working.Wait()
-	return messages, errors.Join(append(failures, ctx.Err())...)
+	return done, errors.Join(append(failures, ctx.Err())...)
 }

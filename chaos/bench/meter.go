@@ -13,8 +13,8 @@ import (
 	"strings"
 )
 
-// costsOf calls work, and returns for each service what one of its messages has cost.
-func costsOf(services []Service, events []string, work func() (messages []int, err error)) ([]figures, error) {
+// costsOf calls work, and returns for each service what one of its messages has cost, and its rate.
+func costsOf(services []Service, events []string, work func() ([]served, error)) ([]figures, error) {
 	var stops []func() (figures, error)
 	var err error
 	for _, service := range services {
@@ -24,9 +24,9 @@ func costsOf(services []Service, events []string, work func() (messages []int, e
 		}
 		stops = append(stops, stop)
 	}
-	var messages []int
+	var done []served
 	if err == nil {
-		if messages, err = work(); err == nil && slices.Contains(messages, 0) {
+		if done, err = work(); err == nil && slices.ContainsFunc(done, func(s served) bool { return s.messages == 0 }) {
 			err = errors.New("no message was acknowledged")
 		}
 	}
@@ -35,7 +35,10 @@ func costsOf(services []Service, events []string, work func() (messages []int, e
 		total, failed := stop()
 		if err = errors.Join(err, failed); err == nil {
 			for column := range total {
-				costs[i][column] = total[column] / float64(messages[i])
+				costs[i][column] = total[column] / float64(done[i].messages)
+			}
+			if done[i].took > 0 {
+				costs[i][rate] = float64(done[i].messages) / done[i].took.Seconds()
 			}
 		}
 	}
