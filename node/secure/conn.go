@@ -1,7 +1,6 @@
 package secure
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
 	"net"
@@ -19,7 +18,7 @@ type conn struct {
 	peer    rpc.Peer
 }
 
-// stream is the transport that a conn wraps: a *tls.Conn, or an ownEnd.
+// stream is the transport that a conn wraps: a *tlsStream, or an ownEnd.
 type stream interface {
 	net.Conn
 	CloseWrite() error
@@ -52,17 +51,3 @@ func (c *conn) hangUp() {
 		c.network.host.Log.Debug("close a connection", "error", err)
 	}
 }
-
-// wireReadBytes is how many encrypted bytes are read at once.
-const wireReadBytes = 64 << 10
-
-// wire buffers the connection under TLS, which would otherwise read each 16 KiB record with two system calls.
-type wire struct {
-	net.Conn
-	reader *bufio.Reader
-}
-
-func newWire(raw net.Conn) wire { return wire{raw, bufio.NewReaderSize(raw, wireReadBytes)} }
-
-// Read reads encrypted bytes.
-func (w wire) Read(p []byte) (int, error) { return w.reader.Read(p) }

@@ -301,7 +301,7 @@ func (n *Network) handshake(ctx context.Context, raw net.Conn, encrypted *tls.Co
 	err := encrypted.HandshakeContext(ctx)
 	if err == nil {
 		key := fingerprint(encrypted.ConnectionState().PeerCertificates[0])
-		c := &conn{stream: encrypted, raw: raw, network: n, dialled: dialled, key: key}
+		c := &conn{stream: &tlsStream{Conn: encrypted}, raw: raw, network: n, dialled: dialled, key: key}
 		if err = n.add(c); err == nil {
 			return c, nil
 		}
