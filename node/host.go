@@ -212,6 +212,12 @@ type File interface {
 	Sync() error
 }
 
+// SyncingFile is a File on which a write and its sync take less processor time together.
+type SyncingFile interface {
+	// WriteAndSync is WriteAt followed by Sync.
+	WriteAndSync(p []byte, offset int64) error
+}
+
 // Random is a source of random bytes and numbers. It is safe for concurrent use. The simulator seeds it.
 type Random interface {
 	// Read fills p with random bytes that are good enough for cryptographic keys. It never fails.

@@ -3,6 +3,8 @@
 package real
 
 import (
+	"errors"
+	"os"
 	"syscall"
 	"unsafe"
 
@@ -35,6 +37,48 @@ func blockingCall(number, a, b, c, d uintptr) (uintptr, error) {
 		return 0, errno
 	}
 	return n, nil
+}
+
+// blockingWriteAndSync makes two calls like blockingCall, and does not take a share between them, which would wake two
+// threads. It syncs only after a complete write.
+//
+//go:nosplit
+//go:norace
+//go:uintptrescapes
+func blockingWriteAndSync(fd, data, length, offset uintptr) (complete bool, errno syscall.Errno) {
+	enterBlockingCall()
+	n, _, errno := syscall.RawSyscall6(unix.SYS_PWRITE64, fd, data, length, offset, 0, 0)
+	if complete = errno == 0 && n == length; complete {
+		_, _, errno = syscall.RawSyscall6(unix.SYS_FDATASYNC, fd, 0, 0, 0, 0, 0)
+	}
+	leaveCall()
+	return complete, errno
+}
+
+// WriteAndSync implements node.SyncingFile.
+func (f *file) WriteAndSync(p []byte, offset int64) (err error) {
+	complete := false
+	if f.direct.fits(f.f, p, offset) {
+		err = onDescriptor(f.direct.file, func(fd int) error {
+			var errno syscall.Errno
+			complete, errno = blockingWriteAndSync(uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(p))),
+				uintptr(len(p)), uintptr(offset))
+			if errno != 0 {
+				return errno
+			}
+			return nil
+		})
+	}
+	switch {
+	case complete:
+		return translate(syncError(f.f, err))
+	case err != nil && !errors.Is(err, unix.EINVAL):
+		return translate(&os.PathError{Op: "write", Path: f.f.Name(), Err: err})
+	}
+	if _, err := f.WriteAt(p, offset); err != nil { // it copes with short and unaligned writes
+		return err
+	}
+	return f.Sync()
 }
 
 // pwrite, fdatasync and fallocate are the calls of package unix with these names.

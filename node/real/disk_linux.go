@@ -34,8 +34,11 @@ func inherit(root *os.Root, from, to string) error {
 
 // syncData calls fdatasync, which stores the bytes and only the metadata that is needed to read them back, such as the
 // length. It costs half as much as fsync when a file is overwritten in place.
-func syncData(f *os.File) error {
-	if err := onDescriptor(f, fdatasync); err != nil {
+func syncData(f *os.File) error { return syncError(f, onDescriptor(f, fdatasync)) }
+
+// syncError handles the result of fdatasync.
+func syncError(f *os.File, err error) error {
+	if err != nil {
 		// Linux keeps pages that it could not write, and calls them clean. The next process would read them, and take
 		// them for stored.
 		if evictErr := onDescriptor(f, evict); evictErr != nil {
@@ -70,8 +73,7 @@ const directAlignment = 4096
 // the disk. Sync is still needed. Data that is not aligned goes through the page cache, and so does everything on a
 // file system without O_DIRECT.
 //
-// Ordinary writes cost a leader a fifth of its processor time, for page faults and zeros. A write and its sync in one
-// system call (RWF_DSYNC) would make only lone requests faster, by 3 %.
+// Ordinary writes cost a leader a fifth of its processor time, for page faults and zeros.
 type direct struct {
 	once sync.Once
 	file *os.File // nil if the file system has no O_DIRECT

@@ -39,7 +39,14 @@ type writer struct {
 	unreadableSegment  uint64                // id of a segment with an entry that cannot be copied
 	watermark          watermarkState
 	idle               node.Timer
+
+	synced bool          // the latest write has made its own sync
+	took   time.Duration // of the latest sync
 }
+
+// quickSync is the time of a sync up to which the next write makes its own sync. On a slower disk, each of the two has
+// the whole Config.WriteDeadline.
+const quickSync = 50 * time.Millisecond
 
 // reply is the result that a caller gets once the frame is durable.
 type reply struct {
@@ -229,17 +236,20 @@ func (w *writer) writeFrame(s *segment, end int64) error {
 
 // write writes to a segment or poisons the journal.
 func (w *writer) write(s *segment, bytes []byte, offset int64) error {
-	_, err := w.monitor.do("a write to "+s.name, func() error { return writeSegment(s, bytes, offset) })
+	elapsed, err := w.monitor.do("a write to "+s.name, func() error { return w.writeSegment(s, bytes, offset) })
+	if w.synced {
+		w.took = elapsed
+	}
 	if err != nil {
 		w.journal.poison(fmt.Errorf("write %d bytes to %s at %d: %w", len(bytes), s.name, offset, err))
 	}
 	return w.journal.poisoned()
 }
 
-// sync makes a segment durable or poisons the journal.
+// sync makes the segment of the latest write durable, or poisons the journal.
 func (w *writer) sync(s *segment) error {
 	failpoint.Inject("wal/beforeSync", nil)
-	elapsed, err := w.monitor.do("a sync of "+s.name, func() error { return syncSegment(s) })
+	elapsed, err := w.monitor.do("a sync of "+s.name, func() error { return w.syncSegment(s) })
 	failpoint.Inject("wal/afterSync", nil)
 	if err != nil {
 		w.journal.poison(fmt.Errorf("sync %s: %w", s.name, err))
@@ -248,6 +258,10 @@ func (w *writer) sync(s *segment) error {
 	if err := w.journal.poisoned(); err != nil {
 		return err
 	}
+	if w.synced {
+		elapsed += w.took
+	}
+	w.synced, w.took = false, elapsed
 	w.journal.syncs.AddTime(elapsed)
 	w.journal.mu.Lock()
 	defer w.journal.mu.Unlock()
@@ -259,22 +273,29 @@ func (w *writer) sync(s *segment) error {
 
 // writeSegment and syncSegment are the writer's only disk operations. Their failpoints simulate a bad disk: a sleep
 // makes it slow or hung, and a returned string becomes its error.
-func writeSegment(s *segment, bytes []byte, offset int64) error {
+func (w *writer) writeSegment(s *segment, bytes []byte, offset int64) error {
 	failpoint.Inject("wal/beforeDiskWrite", func(value failpoint.Value) {
 		if text, ok := value.(string); ok {
 			failpoint.Return(errors.New(text))
 		}
 	})
+	file, ok := s.file.(node.SyncingFile)
+	if w.synced = ok && w.took <= quickSync; w.synced {
+		return file.WriteAndSync(bytes, offset)
+	}
 	_, err := s.file.WriteAt(bytes, offset)
 	return err
 }
 
-func syncSegment(s *segment) error {
+func (w *writer) syncSegment(s *segment) error {
 	failpoint.Inject("wal/beforeDiskSync", func(value failpoint.Value) {
 		if text, ok := value.(string); ok {
 			failpoint.Return(errors.New(text))
 		}
 	})
+	if w.synced {
+		return nil
+	}
 	return s.file.Sync()
 }
 
