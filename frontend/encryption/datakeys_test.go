@@ -136,6 +136,33 @@ func TestFrontendsShareTheFirstDataKey(t *testing.T) {
 	}
 }
 
+func TestOnlyTheMessagesOfOneRequestShareADerivedKey(t *testing.T) {
+	host := nodetest.RealHost(t)
+	d := NewDataKeys(host, newStore(host), newKeyringFor(t, host), nil)
+	defer d.Close()
+	halves := map[string]int{}
+	var sealed [][]byte
+	for range 2 {
+		encrypter, err := d.Encrypter(t.Context(), queueWith(""))
+		require.NoError(t, err)
+		for range 3 {
+			text := encrypter.Encrypt(&Message{Body: []byte("m")})
+			sealed = append(sealed, text)
+			halves[string(text[1:][:halfNonceBytes])]++
+			halves[string(text[1+halfNonceBytes:headBytes])]++
+		}
+		require.Equal(t, 1.0, testing.AllocsPerRun(10, func() { encrypter.Encrypt(&Message{}) }))
+	}
+	require.Len(t, halves, 2+len(sealed), "a first half for each request, and a second half for each message")
+	decrypter, err := d.Decrypter(t.Context(), queueWith(""))
+	require.NoError(t, err)
+	for _, i := range []int{0, 3, 1, 2, 4, 5} {
+		m, err := decrypter.Decrypt(decrypter.DataKeys()[0], sealed[i])
+		require.NoError(t, err)
+		require.Equal(t, "m", string(m.Body))
+	}
+}
+
 func TestSendsFromBeforeAreRecognisedForATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		host := nodetest.RealHost(t)

@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"chasqui/metadata/catalog"
@@ -41,6 +42,9 @@ type Encrypter struct {
 	// first is the account's first key, whose HMACs stand for deduplication ids.
 	first   *dataKey
 	earlier bool
+	// shared is the first half of the nonces of all its messages, so that they need one AES key. The second halves are
+	// random, which is safe for billions of messages.
+	shared [halfNonceBytes]byte
 }
 
 // Encrypter returns what encrypts messages for a queue now. It is nil if messages are not encrypted. Errors:
@@ -55,6 +59,7 @@ func (d *DataKeys) Encrypter(ctx context.Context, queue *catalog.Queue) (*Encryp
 	}
 	now := d.host.Clock.Now()
 	s := &Encrypter{random: d.host.Random, queue: queue.ID, key: first, first: first}
+	_, _ = s.random.Read(s.shared[:]) // it never fails
 	s.earlier = queue.CreatedMs < a.first.CreatedMs && now.Before(time.UnixMilli(a.first.CreatedMs).Add(retryWindow))
 	if name := d.kmsOf(queue); name != "" {
 		if s.key, err = d.ownKey(ctx, queue, name); err != nil {
@@ -68,7 +73,7 @@ func (d *DataKeys) Encrypter(ctx context.Context, queue *catalog.Queue) (*Encryp
 func (s *Encrypter) DataKey() uint64 { return s.key.id }
 
 // Encrypt encrypts a message.
-func (s *Encrypter) Encrypt(m *Message) []byte { return s.key.encrypt(s.random, m) }
+func (s *Encrypter) Encrypt(m *Message) []byte { return s.key.encrypt(s.random, s.shared[:], m) }
 
 // DeduplicationID returns what stands for a deduplication id in the queue. earlier is what stood for it before the
 // messages of the account were encrypted. It is empty if no send from before that time can be repeated any more.
@@ -159,11 +164,12 @@ func hmacOf(key []byte, texts ...[]byte) []byte {
 	return h.Sum(nil)
 }
 
-// encrypt encrypts a message.
-func (k *dataKey) encrypt(random node.Random, m *Message) []byte {
+// encrypt encrypts a message. Its nonce begins with prefix, and is otherwise random.
+func (k *dataKey) encrypt(random node.Random, prefix []byte, m *Message) []byte {
 	room := len(m.BodyDigest) + 3*binary.MaxVarintLen32 + len(m.Attributes) + len(m.SystemAttributes) +
 		len(m.DeduplicationID) + len(m.Body)
 	b := append(begin(random, room), m.BodyDigest[:]...)
+	copy(b[1:], prefix)
 	b = append(binary.AppendUvarint(b, uint64(len(m.Attributes))), m.Attributes...)
 	b = append(binary.AppendUvarint(b, uint64(len(m.SystemAttributes))), m.SystemAttributes...)
 	b = append(binary.AppendUvarint(b, uint64(len(m.DeduplicationID))), m.DeduplicationID...)
@@ -220,6 +226,8 @@ const (
 	nonceBytes = 24
 	tagBytes   = 16
 	headBytes  = 1 + nonceBytes
+
+	halfNonceBytes = nonceBytes / 2
 )
 
 var errDamaged = errors.New("the sealed text is damaged, or was sealed with another key or for another purpose")
@@ -230,6 +238,15 @@ var errDamaged = errors.New("the sealed text is damaged, or was sealed with anot
 type xaes struct {
 	block cipher.Block
 	mask  [aes.BlockSize]byte // K1 of the specification
+	// latest serves the other messages of a batch. To derive a key takes longer than to encrypt 1 KiB.
+	latest atomic.Pointer[derivedKey]
+}
+
+// derivedKey is the key for all nonces with the same first half. It is immutable.
+type derivedKey struct {
+	half [halfNonceBytes]byte
+	key  [keyBytes]byte
+	gcm  cipher.AEAD
 }
 
 func newXAES(key [keyBytes]byte) *xaes {
@@ -249,12 +266,21 @@ func newXAES(key [keyBytes]byte) *xaes {
 
 // gcm returns AES-256-GCM with the key for a nonce. The rest of the nonce is for its Seal and Open.
 func (x *xaes) gcm(nonce []byte) (gcm cipher.AEAD, rest []byte) {
-	const half = nonceBytes / 2
-	var key [keyBytes]byte
+	half, d := [halfNonceBytes]byte(nonce), x.latest.Load()
+	if d == nil || d.half != half {
+		d = x.derive(half)
+		x.latest.Store(d)
+	}
+	return d.gcm, nonce[halfNonceBytes:nonceBytes]
+}
+
+func (x *xaes) derive(half [halfNonceBytes]byte) *derivedKey {
+	d := &derivedKey{half: half}
+	key := &d.key
 	for i := range 2 {
 		part := key[i*aes.BlockSize:][:aes.BlockSize]
 		copy(part, []byte{0, byte(i + 1), 'X', 0})
-		copy(part[4:], nonce[:half])
+		copy(part[4:], half[:])
 		for j := range part {
 			part[j] ^= x.mask[j]
 		}
@@ -262,12 +288,12 @@ func (x *xaes) gcm(nonce []byte) (gcm cipher.AEAD, rest []byte) {
 	}
 	block, err := aes.NewCipher(key[:])
 	if err == nil {
-		gcm, err = cipher.NewGCM(block)
+		d.gcm, err = cipher.NewGCM(block)
 	}
 	if err != nil {
 		panic(fmt.Sprintf("seal: AES-GCM refuses a key of %d bytes: %v", len(key), err))
 	}
-	return gcm, nonce[half:nonceBytes]
+	return d
 }
 
 // begin returns the head of an encrypted text, with room for a text of this length behind it.
