@@ -10,5 +10,5 @@ import (
 
 // The race detector makes pools forget their objects, which changes the count.
 func TestASignedSendKeepsItsBudgetOfAllocations(t *testing.T) {
-	require.LessOrEqual(t, testing.AllocsPerRun(1000, signedSend(t)), 57.0)
+	require.LessOrEqual(t, testing.AllocsPerRun(1000, signedSend(t)), 54.0)
 }

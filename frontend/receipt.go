@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"hash"
+	"sync"
 
 	"chasqui/backend/partitions"
 	"chasqui/metadata/catalog"
@@ -31,19 +32,25 @@ const (
 // receiptEncoding rejects nonzero trailing bits. It ignores line breaks; the length checks in decode reject those.
 var receiptEncoding = base64.RawURLEncoding.Strict()
 
-// receiptCodec encodes and decodes the receipt handles of one queue during one request. The handles share a codec
-// because initializing the HMAC is most of the work. It is not safe for concurrent use.
+// receiptCodec encodes and decodes the receipt handles of one queue during one request. It is not safe for concurrent
+// use.
 type receiptCodec struct {
 	record *catalog.Queue
-	mac    hash.Hash
 	// token and sum are scratch buffers for one handle and its full HMAC.
 	token [receiptBytes]byte
 	sum   [sha256.Size]byte
 }
 
-func newReceiptCodec(record *catalog.Queue) *receiptCodec {
-	return &receiptCodec{record: record, mac: hmac.New(sha256.New, record.ReceiptKey[:])}
+func newReceiptCodec(record *catalog.Queue) *receiptCodec { return &receiptCodec{record: record} }
+
+// receiptMAC is an HMAC with the receipt key of a queue.
+type receiptMAC struct {
+	hash.Hash
+	key [len(catalog.Queue{}.ReceiptKey)]byte
 }
+
+// receiptMACs has the HMACs of the latest handles, because initializing an HMAC is most of the work.
+var receiptMACs sync.Pool
 
 // encode returns the handle of one delivery.
 func (r *receiptCodec) encode(handle partitions.Handle) string {
@@ -87,7 +94,12 @@ func (r *receiptCodec) decode(text string) (partitions.Handle, error) {
 
 // computeMAC returns the first bytes of the HMAC of a handle's data. They are valid until the next call.
 func (r *receiptCodec) computeMAC(data []byte) []byte {
-	r.mac.Reset()
-	r.mac.Write(data)
-	return r.mac.Sum(r.sum[:0])[:receiptMACBytes]
+	mac, ok := receiptMACs.Get().(*receiptMAC)
+	if key := &r.record.ReceiptKey; !ok || mac.key != *key {
+		mac = &receiptMAC{hmac.New(sha256.New, key[:]), *key}
+	}
+	defer receiptMACs.Put(mac)
+	mac.Reset()
+	mac.Write(data)
+	return mac.Sum(r.sum[:0])[:receiptMACBytes]
 }

@@ -83,8 +83,8 @@ func read(r *http.Request) (*Claim, error) {
 	if c.KeyID == "" || strings.Count(c.scope, "/") != 3 || len(credential) > credentialBytesMax || !visible(credential) {
 		return nil, malformed("Credential must be KEY/DAY/REGION/" + service + "/" + scopeEnd + ".")
 	}
-	// The library would accept fractions of a second too.
-	if c.signedAt, err = time.Parse(dateLayout, c.date); err != nil || len(c.date) != len(dateLayout) {
+	var ok bool
+	if c.signedAt, ok = parseDate(c.date); !ok {
 		return nil, malformed("X-Amz-Date, or else Date, must occur once and have the form " + dateLayout + ".")
 	}
 	c.lifetime = skewMax
@@ -101,6 +101,15 @@ func read(r *http.Request) (*Claim, error) {
 	}
 	c.Token = cmp.Or(fields["Security-Token"], r.Header.Get("X-Amz-Security-Token"))
 	return c, c.checkHeaders()
+}
+
+// parseDate reads a date in dateLayout. It adds the separators of RFC 3339, for which package time has a fast path.
+func parseDate(d string) (at time.Time, ok bool) {
+	if len(d) != len(dateLayout) {
+		return at, false
+	}
+	at, err := time.Parse(time.RFC3339, d[:4]+"-"+d[4:6]+"-"+d[6:11]+":"+d[11:13]+":"+d[13:])
+	return at, err == nil
 }
 
 // findCredential fills in the fields of the only credential of a request, if it has one. Their names are those in a
@@ -206,7 +215,7 @@ func (c *Claim) checkHeaders() error {
 	// These headers decide what the request does. Without this check, an attacker between the client and the server
 	// could add them. Content-Type cannot be required, because the AWS SDK for JavaScript v2 and curl do not sign it.
 	for _, name := range []string{"X-Amz-Content-Sha256", "X-Amz-Date", "X-Amz-Security-Token", "X-Amz-Target"} {
-		if given := c.request.Header[name]; len(given) > 1 || len(given) == 1 && !c.signs(strings.ToLower(name)) {
+		if given := c.request.Header[name]; len(given) > 1 || len(given) == 1 && !c.signs(name) {
 			return malformed("The header " + name + " must be signed, and occur only once.")
 		}
 	}
@@ -222,10 +231,10 @@ func (c *Claim) checkHeaders() error {
 	return nil
 }
 
-// signs reports whether a header is signed. The name is in lower case.
+// signs reports whether a header is signed. The signed names are ASCII.
 func (c *Claim) signs(header string) bool {
 	for name := range strings.SplitSeq(c.signedHeaders, ";") {
-		if name == header {
+		if len(name) == len(header) && strings.EqualFold(name, header) {
 			return true
 		}
 	}
@@ -243,11 +252,12 @@ func (c *Claim) CheckService(service string) error {
 
 // check refuses claims that are well-formed but for neither service, or not for this time.
 func (c *Claim) check(now time.Time) error {
-	scope := strings.Split(c.scope, "/") // day, region, service, end
-	switch {
-	case scope[2] != service && scope[2] != "sns" && scope[2] != "sts" || scope[3] != scopeEnd:
+	day, rest, _ := strings.Cut(c.scope, "/")
+	_, rest, _ = strings.Cut(rest, "/") // the region
+	switch named, end, _ := strings.Cut(rest, "/"); {
+	case named != service && named != "sns" && named != "sts" || end != scopeEnd:
 		return &Error{WrongSignature, "Credential should be scoped to correct service: '" + service + "'."}
-	case scope[0] != c.date[:dayBytes]:
+	case day != c.date[:dayBytes]:
 		return &Error{WrongSignature, "The day in Credential must be that of X-Amz-Date."}
 	}
 	// Some clients and proxies shorten such paths before or after signing. The decoded path is checked, because they

@@ -15,6 +15,7 @@ package sorted
 
 import (
 	"reflect"
+	"slices"
 
 	"github.com/google/btree"
 )
@@ -231,8 +232,12 @@ func (s *Set[T]) DeleteLessThan(x T) {
 		default:
 			s.len -= n
 			first = s.own(first)
-			clear(first.values[:n])
-			first.values = first.values[n:]
+			if first == s.last { // it keeps its room for appends
+				first.values = slices.Delete(first.values, 0, n)
+			} else {
+				clear(first.values[:n])
+				first.values = first.values[n:]
+			}
 			return
 		}
 	}

@@ -220,6 +220,13 @@ func TestNoAllocation(t *testing.T) {
 		s.DeleteLessThan(value{key: next - 9_999})
 		next++
 	}), 0.5)
+	require.Zero(t, testing.AllocsPerRun(10, func() {
+		for range 1000 {
+			s.ReplaceOrInsert(value{key: next})
+			s.DeleteLessThan(value{key: next - 3})
+			next++
+		}
+	}), "a short window stays in its page")
 }
 
 func FuzzSet(f *testing.F) {
