@@ -77,7 +77,8 @@ type Stats struct {
 	// Frames counts the frames written since Open, BytesWritten their size on disk.
 	Frames       uint64
 	BytesWritten int64
-	// Syncs counts the syncs of frames and watermarks since Open; LastSync and MaxSync are their durations.
+	// Syncs counts the syncs of frames and watermarks since Open; LastSync and MaxSync are their durations, each
+	// with its write.
 	Syncs    uint64
 	LastSync time.Duration
 	MaxSync  time.Duration

@@ -41,9 +41,9 @@ func TestAQuickDiskWritesAndSyncsInOneCall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const quick, slow = time.Millisecond, time.Second
 		disk, before := &syncingDisk{Disk: memdisk.New()}, quick
-		host := hostOn(t, disk)
-		host.Fail = func(error) {}
-		j, err := Open(host, testDir, smallConfig())
+		host, cfg := hostOn(t, disk), smallConfig()
+		host.Fail, cfg.WatermarkBytes = func(error) {}, 2*blockBytes
+		j, err := Open(host, testDir, cfg)
 		require.NoError(t, err)
 		defer j.Close()
 		time.Sleep(time.Minute) // the allocator has its spare segment

@@ -41,10 +41,11 @@ type writer struct {
 	idle               node.Timer
 
 	synced bool          // the latest write has made its own sync
-	took   time.Duration // of the latest sync
+	wrote  time.Duration // how long that write took
+	slow   bool          // the latest sync and its write took longer than quickSync
 }
 
-// quickSync is the time of a sync up to which the next write makes its own sync. On a slower disk, each of the two has
+// quickSync is the time of a write and its sync up to which the next two are one operation. On a slower disk, each has
 // the whole Config.WriteDeadline.
 const quickSync = 50 * time.Millisecond
 
@@ -150,7 +151,7 @@ func (w *writer) commit() {
 	}
 	if len(w.frame.records) > 0 {
 		if w.end-w.watermark.end >= w.journal.cfg.WatermarkBytes {
-			if err := w.writeWatermark(); err != nil { // the frame's sync covers it
+			if err := w.writeWatermark(false); err != nil { // the frame's sync covers it
 				return
 			}
 		}
@@ -216,7 +217,7 @@ func (w *writer) sendReplies() {
 func (w *writer) writeFrame(s *segment, end int64) error {
 	bytes, headerCRC := w.frame.finish()
 	failpoint.Inject("wal/beforeWrite", nil)
-	if err := w.write(s, bytes, end); err != nil {
+	if err := w.write(s, bytes, end, true); err != nil {
 		return err
 	}
 	failpoint.Inject("wal/afterWrite", nil)
@@ -234,12 +235,14 @@ func (w *writer) writeFrame(s *segment, end int64) error {
 	return nil
 }
 
-// write writes to a segment or poisons the journal.
-func (w *writer) write(s *segment, bytes []byte, offset int64) error {
-	elapsed, err := w.monitor.do("a write to "+s.name, func() error { return w.writeSegment(s, bytes, offset) })
-	if w.synced {
-		w.took = elapsed
+// write writes to a segment or poisons the journal. syncNext says that the caller syncs before it writes again.
+func (w *writer) write(s *segment, bytes []byte, offset int64, syncNext bool) (err error) {
+	what := "a write to "
+	_, canSync := s.file.(node.SyncingFile)
+	if w.synced = syncNext && canSync && !w.slow; w.synced {
+		what = "a write and a sync of "
 	}
+	w.wrote, err = w.monitor.do(what+s.name, func() error { return w.writeSegment(s, bytes, offset) })
 	if err != nil {
 		w.journal.poison(fmt.Errorf("write %d bytes to %s at %d: %w", len(bytes), s.name, offset, err))
 	}
@@ -258,10 +261,8 @@ func (w *writer) sync(s *segment) error {
 	if err := w.journal.poisoned(); err != nil {
 		return err
 	}
-	if w.synced {
-		elapsed += w.took
-	}
-	w.synced, w.took = false, elapsed
+	elapsed += w.wrote
+	w.synced, w.slow = false, elapsed > quickSync
 	w.journal.syncs.AddTime(elapsed)
 	w.journal.mu.Lock()
 	defer w.journal.mu.Unlock()
@@ -279,9 +280,8 @@ func (w *writer) writeSegment(s *segment, bytes []byte, offset int64) error {
 			failpoint.Return(errors.New(text))
 		}
 	})
-	file, ok := s.file.(node.SyncingFile)
-	if w.synced = ok && w.took <= quickSync; w.synced {
-		return file.WriteAndSync(bytes, offset)
+	if w.synced {
+		return s.file.(node.SyncingFile).WriteAndSync(bytes, offset)
 	}
 	_, err := s.file.WriteAt(bytes, offset)
 	return err
@@ -333,7 +333,7 @@ func (w *writer) flushIdle() {
 
 // syncWatermark writes the watermark and makes it durable.
 func (w *writer) syncWatermark() {
-	if err := w.writeWatermark(); err != nil {
+	if err := w.writeWatermark(true); err != nil {
 		return // poisoned: serve returns
 	}
 	if err := w.sync(w.current); err != nil {
@@ -343,11 +343,11 @@ func (w *writer) syncWatermark() {
 
 // writeWatermark writes the current end offset into the segment's header. Everything up to that offset is already
 // synced, so the watermark may become durable at any time, or never.
-func (w *writer) writeWatermark() error {
+func (w *writer) writeWatermark(syncNext bool) error {
 	mark := watermark{segment: w.current.id, end: w.end, sequence: w.sequence}
 	at := watermarkStart + w.watermark.nextBlock*blockBytes
 	w.watermark = watermarkState{end: w.end, nextBlock: 1 - w.watermark.nextBlock}
-	return w.write(w.current, mark.encode(w.journal.salt), at)
+	return w.write(w.current, mark.encode(w.journal.salt), at, syncNext)
 }
 
 // diskMonitor times one goroutine's disk operations, one at a time, and lets the watchdog detect an operation that does
