@@ -93,7 +93,22 @@ func (l *Liveness) checkReplicas() (placed bool, err error) {
 			return false, err
 		}
 	}
-	return true, nil
+	return false, l.checkMoves()
+}
+
+// checkMoves returns an error while a replica joins a slot. Metrics do not show that it has no vote yet.
+func (l *Liveness) checkMoves() error {
+	operator := l.Cluster.HostOperator()
+	if operator == nil || l.Cluster.OperatorBusy {
+		return nil
+	}
+	status, _ := cluster.ReadPlacement(operator.Run(l.Operator, []string{"status", "-o", "json"}, 0).Said)
+	for _, slot := range status.Slots { // checkers.Placement judges a status without slots
+		if slot.Moving {
+			return fmt.Errorf("slot %d changes its members: %s", slot.Slot, strings.Join(status.Placement, "; "))
+		}
+	}
+	return nil
 }
 
 // membersOf reads the hosts of a group's replicas from the metrics of its leader. They are in the topology's order.
