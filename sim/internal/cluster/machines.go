@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"chasqui/sim/scenario"
+	"chasqui/sim/witness"
 	"chasqui/sim/workload"
 )
 
@@ -32,8 +33,10 @@ func (m *Member) has(name string) bool {
 }
 
 // Founded reports whether all founders know that they have founded the cluster, or did so before they lost their disks.
+// The catalog must have had a leader too: until then no machine is ready, and none can be invited.
 func (c *Cluster) Founded() bool {
-	return !slices.ContainsFunc(c.OfRole(scenario.RoleMetadata), func(m *Member) bool {
+	term, _ := c.Witness.Term(witness.CatalogGroup)
+	return term > 0 && !slices.ContainsFunc(c.OfRole(scenario.RoleMetadata), func(m *Member) bool {
 		return !m.Spec.Joins() && !m.Rejoin && !m.has(foundersName)
 	})
 }

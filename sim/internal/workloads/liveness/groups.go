@@ -1,6 +1,7 @@
 package liveness
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -98,7 +99,7 @@ func (l *Liveness) checkReplicas() (placed bool, err error) {
 
 // checkMoves returns an error while a replica joins a slot. Metrics do not show that it has no vote yet.
 func (l *Liveness) checkMoves() error {
-	operator := l.Cluster.HostOperator()
+	operator := cmp.Or(l.Cluster.HostOperator(), l.Cluster.LastOperator())
 	if operator == nil || l.Cluster.OperatorBusy {
 		return nil
 	}
