@@ -43,6 +43,8 @@ type Directory struct {
 
 	known keptEdge // as of the latest answer, or of an earlier process
 	asked bool     // the metadata service has answered
+	// unlisted has the addresses of frontends that were known, and that the latest answer lacks.
+	unlisted []string
 	// latest are the virtual IPs of known.VIPsVersion, for other balancers. It is nil until the metadata service has
 	// answered.
 	latest atomic.Pointer[catalog.VIPs]
@@ -109,6 +111,7 @@ func (d *Directory) List(ctx context.Context) (*balancer.Listing, error) {
 	}
 	d.asked = true
 	listing := &balancer.Listing{Frontends: d.frontends(topology)}
+	d.lockOutRemoved(listing.Frontends)
 	d.keep(topology, listing)
 	listing.VIPs = d.vips()
 	return listing, nil
@@ -131,6 +134,26 @@ func (d *Directory) frontends(topology *metadata.Topology) map[string]balancer.F
 		}
 	}
 	return known
+}
+
+// lockOutRemoved adds the earlier frontends whose hosts have no pin any more. A metadata host that has restarted since
+// their last heartbeat does not list them.
+func (d *Directory) lockOutRemoved(listed map[string]balancer.Frontend) {
+	if d.pins == nil {
+		return
+	}
+	earlier, pinned := slices.AppendSeq(d.unlisted, maps.Keys(d.known.Frontends)), d.pins.Frontends()
+	slices.Sort(earlier)
+	d.unlisted = nil
+	for _, address := range slices.Compact(earlier) {
+		switch _, ok := listed[address]; {
+		case ok || slices.Contains(d.given, address):
+		case !slices.ContainsFunc(pinned, func(pin string) bool { return hostOf(pin) == hostOf(address) }):
+			listed[address] = balancer.Frontend{Silent: balancer.LockedOut}
+		case len(d.unlisted) < metadata.EdgeMax:
+			d.unlisted = append(d.unlisted, address)
+		}
+	}
 }
 
 // nearest returns the address under which this balancer knows a frontend. Under two, it would have two shares of the

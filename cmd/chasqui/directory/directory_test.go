@@ -3,6 +3,7 @@ package directory
 import (
 	"context"
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -72,7 +73,19 @@ func TestBalancersBelieveFrontendsOnlyAboutTheirOwnHost(t *testing.T) {
 	want := map[string]balancer.Frontend{"unix:/run/given": heard, "10.0.0.3:9340": {Silent: balancer.LockedOut}}
 	require.Equal(t, want, known.Frontends)
 
-	d.own, d.pins = "", nil
+	d.own = ""
+	_, err = d.List(t.Context())
+	require.NoError(t, err)
+	d.client = &fixedTopology{Edge: topology.Edge[3:4]}
+	known, err = d.List(t.Context())
+	require.NoError(t, err)
+	require.Len(t, known.Frontends, 1, "a restart of the metadata host locks no frontend out")
+	d.pins.SetPins(slices.DeleteFunc(slices.Clone(pins), func(p secure.Pin) bool { return p.ID == "a" }))
+	known, err = d.List(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, balancer.LockedOut, known.Frontends["10.0.0.1:9340"].Silent, "but the removal of its host does")
+
+	d.client, d.pins = topology, nil
 	known, err = d.List(t.Context())
 	require.NoError(t, err)
 	require.Equal(t, map[string]balancer.Frontend{"10.0.0.1:9340": heard, "10.0.0.9:9340": heard, "10.0.0.3:9340": heard,
