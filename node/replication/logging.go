@@ -98,7 +98,7 @@ func (s *logSink) Accept(name string, level hclog.Level, message string, argumen
 		as = slog.LevelDebug // this replica is closed, and what was under way ends
 	}
 	for _, argument := range arguments {
-		if err, ok := argument.(error); ok && errors.Is(err, errOvertaken) {
+		if err, ok := argument.(error); ok && (errors.Is(err, errOvertaken) || errors.Is(err, errAbandoned)) {
 			as = slog.LevelDebug
 		} else if ok && errors.Is(err, node.ErrDiskFull) {
 			as = min(as, slog.LevelWarn) // a full disk is a problem of its own (space.go)

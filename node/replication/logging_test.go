@@ -27,6 +27,7 @@ func TestRaftTakesNewsForErrors(t *testing.T) {
 	require.Contains(t, log.String(), "level=INFO")
 	log.Reset()
 	logger.Error("failed to restore snapshot", "error", raft.ErrRaftShutdown)
+	logger.Error("failed to finalize snapshot", "error", fmt.Errorf("read back: %w", errAbandoned))
 	require.Empty(t, log.String(), "the replica is closed")
 	logger.Error("failed to clear log suffix", "error", fmt.Errorf("no room: %w", node.ErrDiskFull))
 	require.Contains(t, log.String(), "level=WARN")
