@@ -35,6 +35,9 @@ func TestAKeyIsReplaced(t *testing.T) {
 		require.NoError(t, k.Save(host.Disk, "keyring"))
 		loaded, err := Load(host.Disk, "keyring")
 		require.NoError(t, err)
+		for _, x := range k.ciphers {
+			x.latest.Store(nil) // it is only a cache
+		}
 		require.Equal(t, k, loaded)
 		record.Wrapped = k.encrypt(host.Random, []byte("key"), dataKeyAAD(record))
 		for _, near := range steps[max(0, i-1):min(len(steps), i+2)] {
