@@ -23,7 +23,7 @@ type wire struct {
 	reader *bufio.Reader
 	// more says that another record follows at once.
 	more atomic.Bool
-	// held has the records that wait for it, or is nil. TLS makes one Write at a time.
+	// held has the records that are not yet written, or is nil. It needs no lock, because TLS serializes its writes.
 	held *[]byte
 }
 

@@ -114,7 +114,11 @@ func (d disk) open(op abi.DiskOp, name string) (node.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &file{disk: d, handle: uint32(handle), name: name}, nil
+	f := &file{disk: d, handle: uint32(handle), name: name}
+	if (random{}).Uint64()%2 == 0 {
+		return syncingFile{f}, nil
+	}
+	return f, nil
 }
 
 // Rename moves a file, replacing what is there.
@@ -247,4 +251,17 @@ func (f *file) Truncate(size int64) error {
 func (f *file) Sync() error {
 	_, err := f.do(abi.DiskSync, 0, nil)
 	return err
+}
+
+// syncingFile is a file as Linux has it. Other systems have plain files, so the seed draws the kind of each file.
+type syncingFile struct{ *file }
+
+var _ node.SyncingFile = syncingFile{}
+
+// WriteAndSync is WriteAt followed by Sync. The power can fail between them.
+func (f syncingFile) WriteAndSync(p []byte, offset int64) error {
+	if _, err := f.WriteAt(p, offset); err != nil {
+		return err
+	}
+	return f.Sync()
 }

@@ -45,8 +45,8 @@ type writer struct {
 	slow   bool          // the latest sync and its write took longer than quickSync
 }
 
-// quickSync is the time of a write and its sync up to which the next two are one operation. On a slower disk, each has
-// the whole Config.WriteDeadline.
+// If a write and its sync took at most quickSync, the next frame is written and synced in one call. A slower disk gets
+// two calls, so that each has the whole Config.WriteDeadline.
 const quickSync = 50 * time.Millisecond
 
 // reply is the result that a caller gets once the frame is durable.
