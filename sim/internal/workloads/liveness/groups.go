@@ -103,8 +103,12 @@ func (l *Liveness) checkMoves() error {
 	if operator == nil || l.Cluster.OperatorBusy {
 		return nil
 	}
-	status, _ := cluster.ReadPlacement(operator.Run(l.Operator, []string{"status", "-o", "json"}, 0).Said)
-	for _, slot := range status.Slots { // checkers.Placement judges a status without slots
+	said := operator.Run(l.Operator, []string{"status", "-o", "json"}, 0).Said
+	status, ok := cluster.ReadPlacement(said)
+	if !ok {
+		return fmt.Errorf("the status has no slots: %.300s", said)
+	}
+	for _, slot := range status.Slots {
 		if slot.Moving {
 			return fmt.Errorf("slot %d changes its members: %s", slot.Slot, strings.Join(status.Placement, "; "))
 		}
