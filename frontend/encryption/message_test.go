@@ -89,11 +89,13 @@ func BenchmarkSeal(b *testing.B) {
 
 func BenchmarkOpen(b *testing.B) {
 	random, key := nodetest.RealHost(b).Random, testKey(7, "111122223333")
-	sealed := key.encrypt(random, nil, &Message{Body: bytes.Repeat([]byte("lazy dog"), 128)})
+	m := Message{Body: bytes.Repeat([]byte("lazy dog"), 128)}
+	sealed, next := key.encrypt(random, nil, &m), key.encrypt(random, nil, &m)
 	work := make([]byte, len(sealed))
 	b.ReportAllocs()
 	b.SetBytes(1024)
 	for b.Loop() {
+		sealed, next = next, sealed // the AES key of the latest message is cached
 		copy(work, sealed)
 		if _, err := key.decrypt(work); err != nil {
 			b.Fatal(err)
