@@ -30,8 +30,6 @@ const (
 	lowDiskBytes = 32 << 20
 	// movedBytesMin is how much a queue may hold before it refuses moves. So a redrive can empty a full host.
 	movedBytesMin = 1 << 20
-	// smallPartitionBytes is the memory up to which a partition may migrate to any host that is not above its limit.
-	smallPartitionBytes = 32 << 10
 	// memoryLowPercent is how much of MaxStateBytes may be in use before operators are warned.
 	memoryLowPercent = 85
 	// holdersNamed is how many queues a problem names.
@@ -76,7 +74,7 @@ func (s *Server) checkCapacity(slot *slot.Slot, request *backend.Execute) string
 	if request.Kind != queue.KindImport {
 		return s.checkShares(request, slot.Replica().DisksLow())
 	}
-	if c, err := request.Decode(); err == nil && c.Import != nil && !s.hasRoom(slot.Number(), c.Import) {
+	if c, err := request.Decode(); err == nil && c.Import != nil && !s.reserveRoom(slot.Number(), c.Partition, c.Import) {
 		return noRoom
 	}
 	return ""
@@ -90,20 +88,6 @@ func unblocksQueue(target *slot.Slot, request *backend.Execute) bool {
 	}
 	c, err := request.Decode()
 	return err == nil && target.NeedsFetch(c.Partition)
-}
-
-// hasRoom reports whether all hosts of a slot have memory for a migrating partition, which has no share yet.
-func (s *Server) hasRoom(slot uint16, part *queue.Import) bool {
-	if part.Parts > 0 { // the partition has asked for room, and is unavailable until these parts have arrived
-		return !s.budget.Overdrawn(budget.Send)
-	}
-	fits := func(used, limit int64) bool {
-		if part.Memory > smallPartitionBytes { // it must not make other queues refuse sends
-			return part.Memory <= limit/100*memoryLowPercent-used
-		}
-		return used <= limit
-	}
-	return (s.cfg.MaxStateBytes == 0 || fits(s.Memory())) && s.shortages.allFit(s.hostsOf(slot), fits)
 }
 
 // leaderlessOverloadReason is overloadReason for leaderless queues. Each host decides for itself.

@@ -152,6 +152,17 @@ func TestAQueueThatIsFullOfMessagesThatWaitForItsSourceDrains(t *testing.T) {
 	})
 }
 
+func TestABacklogIsReloadedAlthoughMessagesThatWaitForTheSourceFillTheShare(t *testing.T) {
+	inCluster(t, []int64{shortMemory}, func(t *testing.T, hosts []*shortage) {
+		w := hosts[0]
+		w.create(1, queue.Settings{FIFO: true, HasSource: true})
+		require.Equal(t, 200, w.fill(1, 200, 100<<10, queue.Send{Group: "free"}))
+		require.Less(t, w.fill(1, 200, 100<<10, queue.Send{Group: "g", DelayMs: queue.SourceWaitMs}), 200)
+		w.server.budget.NewSource().Report(shortMemory/8, nil)
+		require.Equal(t, 200, w.drain(1))
+	})
+}
+
 func TestQueuesThatWaitForTheirSourcesTakeTurnsFarAboveTheLimit(t *testing.T) {
 	inCluster(t, []int64{shortMemory}, func(t *testing.T, hosts []*shortage) {
 		const queues, atOnce = 20, 16
@@ -174,6 +185,31 @@ func TestQueuesThatWaitForTheirSourcesTakeTurnsFarAboveTheLimit(t *testing.T) {
 			if id > atOnce {
 				require.NoError(t, w.fetch(id, all))
 			}
+			require.Equal(t, 4, w.drain(id))
+		}
+	})
+}
+
+// A queue returns its credit when the fetched messages are on the disk. So all queues fetch, and memory stays bounded.
+func TestFetchesWithoutDeletesGoToTheDiskFarAboveTheLimit(t *testing.T) {
+	inCluster(t, []int64{shortMemory}, func(t *testing.T, hosts []*shortage) {
+		const queues = 40
+		w := hosts[0]
+		for id := uint64(1); id <= queues; id++ {
+			w.create(id, queue.Settings{FIFO: true, HasSource: true})
+			require.Equal(t, 3, w.fill(id, 3, 100, queue.Send{Group: "g", DelayMs: queue.SourceWaitMs}))
+		}
+		w.server.budget.NewSource().Report(1<<30, nil)
+		w.server.CheckMemory()
+		before, _ := w.server.Memory()
+		for id := uint64(1); id <= queues; id++ {
+			require.Empty(t, w.take(id, time.Hour))
+			require.NoError(t, w.fetch(id, queue.ReleasedGroup{Group: "g", Through: queue.Latest}))
+			w.server.CheckMemory()
+			used, _ := w.server.Memory()
+			require.Less(t, used-before, int64(200<<10), "more than one fetched message is in memory")
+		}
+		for id := uint64(1); id <= queues; id++ {
 			require.Equal(t, 4, w.drain(id))
 		}
 	})

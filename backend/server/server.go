@@ -38,6 +38,7 @@ type Server struct {
 	rateLimits      rateLimits
 	caps            *caps.Keeper
 	shortages       shortages
+	reserved        reservations
 	metrics         serverMetrics
 	consumerReports consumerReports
 	activity        atomic.Pointer[activity.Recorder] // nil before the first round

@@ -219,3 +219,20 @@ func TestARedriveWithoutARateDoesNotPause(t *testing.T) {
 		require.Less(t, w.server.Status()[0].LastIndex-before, uint64(messages/4))
 	})
 }
+
+func TestConcurrentMigrationsDoNotGetTheSameRoom(t *testing.T) {
+	inCluster(t, []int64{shortMemory}, func(t *testing.T, hosts []*shortage) {
+		offer := func(id uint64, memory int64) error {
+			_, err := hosts[0].try(queue.Command{Kind: queue.KindImport, Partition: queue.PartitionID{Queue: id},
+				Import: &queue.Import{Migration: id, Memory: memory}}, 0)
+			return err
+		}
+		require.NoError(t, offer(1, shortMemory/2))
+		require.NoError(t, offer(1, shortMemory/2), "a migration asks in each round")
+		require.NoError(t, offer(2, shortMemory/4))
+		require.ErrorContains(t, offer(3, shortMemory/2), noRoom)
+		require.NoError(t, offer(4, smallPartitionBytes))
+		time.Sleep(reservationTime)
+		require.NoError(t, offer(3, shortMemory/2))
+	})
+}
