@@ -2,12 +2,12 @@ package metadata
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
 	"time"
 
+	"chasqui/node"
 	"chasqui/node/rpc"
 	"chasqui/node/rpc/leader"
 )
@@ -52,22 +52,17 @@ func (c *Client) callGroup(ctx context.Context, group *leader.Group, method rpc.
 		ctx = limited
 	}
 	search := group.Search()
-	late := ""            // the last host that timed out
+	attempt := func(ctx context.Context, address string) ([]byte, error) {
+		return c.attempt(ctx, address, method, body)
+	}
+	if c.forwards {
+		hedged, cancel := context.WithCancel(ctx)
+		defer cancel()
+		ctx, attempt = hedged, hedge(c.host, attempt, &search)
+	}
 	var waiting time.Time // the first rejection because of the level
 	for search.Next(ctx) {
-		bound := min(max(c.attemptTimeout, 3*time.Duration(group.Slowest.Load())), attemptTimeout)
-		if search.Address == late { // the host may be slow rather than down
-			bound = min(bound*3/2, attemptTimeout)
-		}
-		began := c.host.Clock.Now()
-		answer, err := c.attempt(ctx, search.Address, method, body, bound)
-		timedOut := errors.Is(err, context.DeadlineExceeded)
-		if err == nil || timedOut && search.Address == late {
-			group.Slowest.Store(max(int64(c.host.Clock.Now().Sub(began)), group.Slowest.Load()/8*7))
-		}
-		if timedOut {
-			late = search.Address
-		}
+		answer, err := attempt(ctx, search.Address)
 		if err == nil {
 			search.Answered()
 			return answer, nil
@@ -91,9 +86,48 @@ func (c *Client) callGroup(ctx context.Context, group *leader.Group, method rpc.
 	return nil, fmt.Errorf("%w: %w", outcome, search.Err())
 }
 
-func (c *Client) attempt(ctx context.Context, address string, method rpc.Method, body []byte,
-	bound time.Duration) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, bound)
+func (c *Client) attempt(ctx context.Context, address string, method rpc.Method, body []byte) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	return c.caller.Call(ctx, address, method, body)
+}
+
+type attemptFunc = func(ctx context.Context, address string) ([]byte, error)
+
+// hedge returns attempts that fail after hedgeDelay, so that the search asks another host. The silent host may be a
+// slow leader, so its call goes on: it gets no second call meanwhile, and its answer ends any later attempt.
+func hedge(host node.Host, attempt attemptFunc, search *leader.Search) attemptFunc {
+	type outcome struct {
+		address string
+		answer  []byte
+		err     error
+	}
+	running, outcomes := map[string]bool{}, make(chan outcome)
+	return func(ctx context.Context, address string) ([]byte, error) {
+		running[address] = running[address] || host.Tasks.Go("forward a request", func(context.Context) {
+			answer, err := attempt(ctx, address)
+			select {
+			case outcomes <- outcome{address, answer, err}:
+			case <-ctx.Done():
+			}
+		})
+		if !running[address] { // the host stops
+			return attempt(ctx, address)
+		}
+		timer := host.Clock.NewTimer(hedgeDelay)
+		defer timer.Stop()
+		for {
+			select {
+			case o := <-outcomes:
+				if delete(running, o.address); o.err == nil || o.address == address {
+					search.Address = o.address
+					return o.answer, o.err
+				}
+			case <-timer.C():
+				return nil, context.DeadlineExceeded
+			case <-ctx.Done():
+				return nil, ctx.Err()
+			}
+		}
+	}
 }

@@ -32,7 +32,7 @@ type Client struct {
 	anyHost *leader.Group          // hosts that serve any request; the last responder is preferred
 	routes  atomic.Pointer[routes] // nil if the catalog is not sharded, or no ring is known yet
 
-	attemptTimeout time.Duration // bounds one attempt while leaders answer fast
+	forwards bool // it hedges its attempts
 }
 
 // Hosts returns the addresses of the metadata hosts, at least one. They may change while a process runs. It may be
@@ -48,7 +48,7 @@ func NewClient(host node.Host, caller Caller, hosts Hosts) *Client {
 	if count == 0 {
 		panic("metadata client: no addresses of metadata hosts")
 	}
-	c := &Client{host: host.With("part", "metadata client"), caller: caller, hosts: hosts, attemptTimeout: attemptTimeout}
+	c := &Client{host: host.With("part", "metadata client"), caller: caller, hosts: hosts}
 	c.group = c.newGroup(roundRobin(hosts, 0))
 	// so that clients spread over the hosts
 	c.anyHost = c.newGroup(roundRobin(hosts, host.Random.Uint64()%uint64(count)))
@@ -298,11 +298,11 @@ func (c *Client) topology(body []byte, err error) (*Topology, error) {
 	return topology, nil
 }
 
-// NewForwardingClient returns the client with which a metadata host forwards requests. Its attempts have a shorter
-// timeout, because the original client is waiting.
+// NewForwardingClient returns the client with which a metadata host forwards requests. It asks another host
+// sooner, because the original client is waiting.
 func NewForwardingClient(host node.Host, caller Caller, hosts Hosts) *Client {
 	c := NewClient(host, caller, hosts)
-	c.attemptTimeout = forwardTimeout
+	c.forwards = true
 	return c
 }
 
@@ -313,7 +313,6 @@ const (
 	// attemptTimeout bounds one attempt, so that there is time to ask another host if one hangs. It is longer than an
 	// election.
 	attemptTimeout = 2 * time.Second
-	// forwardTimeout bounds one attempt of a forwarded request, so that the forwarding host can try another host before
-	// its client gives up.
-	forwardTimeout = attemptTimeout / 3
+	// hedgeDelay is when a forwarding host tries another host too. That must happen before its client gives up.
+	hedgeDelay = attemptTimeout / 3
 )

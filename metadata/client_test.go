@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -74,44 +75,49 @@ func TestASilentHostIsNotAlwaysAskedFirst(t *testing.T) {
 	})
 }
 
-// slowLeader is a metadata service whose first host leads, and takes its time.
-type slowLeader time.Duration
+// slowLeader is a metadata service in which "a" leads and takes its time, and the host silent never answers.
+type slowLeader struct {
+	takes  time.Duration
+	silent string
+	calls  atomic.Int64
+}
 
-func (d slowLeader) Call(ctx context.Context, address string, _ rpc.Method, _ []byte) ([]byte, error) {
-	if address != "a" {
+func (l *slowLeader) Call(ctx context.Context, address string, _ rpc.Method, _ []byte) ([]byte, error) {
+	var answers <-chan time.Time
+	if address == "a" {
+		l.calls.Add(1)
+		answers = time.After(l.takes)
+	} else if address != l.silent {
 		return nil, &rpc.RemoteError{Code: rpc.CodeNotLeader}
 	}
 	select {
-	case <-time.After(time.Duration(d)):
+	case <-answers:
 		return []byte("answer"), nil
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
 }
 
-// A host that passes a request on gives each attempt less time than a client does. A leader with a slow disk must still
-// be able to answer.
-func TestASlowLeaderIsWaitedForTheSecondTime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		client := NewForwardingClient(nodetest.RealHost(t), slowLeader(forwardTimeout+100*time.Millisecond),
-			At("a", "b", "c"))
-		ctx, cancel := context.WithTimeout(t.Context(), attemptTimeout)
-		defer cancel()
-		_, err := client.callGroup(ctx, client.group, MethodGetQueue, nil, false)
-		require.NoError(t, err)
-	})
-}
-
-func TestAForwardingHostLearnsThatALeaderIsSlow(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		client := NewForwardingClient(nodetest.RealHost(t), slowLeader(2*forwardTimeout), At("a", "b", "c"))
-		for i := range 10 {
-			ctx, cancel := context.WithTimeout(t.Context(), attemptTimeout)
-			_, err := client.callGroup(ctx, client.group, MethodGetQueue, nil, false)
-			cancel()
-			require.Equal(t, i > 0, err == nil, "request %d: %v", i, err)
-		}
-	})
+// Clients try the forwarding hosts in turn, so the first request through each host must succeed.
+func TestAForwardingHostWaitsForASlowLeaderAndPassesASilentHost(t *testing.T) {
+	forward := func(takes time.Duration, silent string, hosts Hosts) {
+		synctest.Test(t, func(t *testing.T) {
+			service := &slowLeader{takes: takes, silent: silent}
+			client := NewForwardingClient(nodetest.RealHost(t), service, hosts)
+			for request := range 3 {
+				ctx, cancel := context.WithTimeout(t.Context(), attemptTimeout)
+				_, err := client.Forward(ctx, &Routed{Method: MethodGetQueue})
+				cancel()
+				require.NoError(t, err, "the leader takes %v, and %q is silent", takes, silent)
+				require.EqualValues(t, request+1, service.calls.Load())
+			}
+		})
+	}
+	for takes := time.Duration(0); takes <= attemptTimeout*9/10; takes += attemptTimeout / 20 {
+		forward(takes, "", At("a", "b", "c"))
+		forward(takes, "b", At("a", "b", "c"))
+		forward(takes/2, "b", At("b", "a", "c"))
+	}
 }
 
 // answering is a metadata service of a level that always gives the same answer.

@@ -26,7 +26,6 @@ import (
 	"fmt"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"chasqui/node"
@@ -63,8 +62,6 @@ type Group struct {
 	Patient bool
 	// Refresh loads what Candidate needs. It is called before pauses, and its ctx ends after pauseMax. It may be nil.
 	Refresh func(ctx context.Context)
-	// Slowest is where callers can note the nanoseconds of the slowest recent answer, to choose their timeouts.
-	Slowest atomic.Int64
 
 	mu     sync.Mutex    // guards the fields below
 	leader string        // the address that led last; "" if not known
