@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chasqui/sim/internal/cluster"
+	"chasqui/sim/witness"
 	"chasqui/sim/workload"
 )
 
@@ -17,6 +18,7 @@ type lossEntry struct {
 	seen     time.Duration
 	atMs     int64
 	commands []string
+	term     uint64 // of the leader that has committed it
 }
 
 // note takes a line of a host's log, and reports whether the other rules must not see it.
@@ -30,7 +32,8 @@ func (l *loss) note(m *cluster.Member, fields map[string]string) (hidden bool) {
 	l.reached[replica] = max(l.reached[replica], index)
 	if !l.seen[at] {
 		l.seen[at] = true
-		l.log = append(l.log, lossEntry{at, l.World.Now(), atMs, strings.Split(fields["commands"], ";")})
+		term, _ := l.Cluster.Witness.Term(at.Group)
+		l.log = append(l.log, lossEntry{at, l.World.Now(), atMs, strings.Split(fields["commands"], ";"), term})
 	}
 	l.givenUp = l.givenUp || strings.Contains(fields["commands"], "give-up/")
 	return l.Forked || l.givenUp
@@ -45,6 +48,31 @@ func (l *loss) drop(group string, index uint64) {
 			l.dropped = append(l.dropped, e)
 		}
 	}
+}
+
+// noteSeparation notes the terms in which a host has last heard of the other replicas.
+func (l *loss) noteSeparation(m *cluster.Member) {
+	l.separatedIn = map[[2]string]uint64{}
+	for _, slot := range l.before.Slots {
+		group := witness.SlotGroup(slot.Slot)
+		l.separatedIn[[2]string{m.Spec.Name, group}], _ = l.Cluster.Witness.Term(group)
+	}
+}
+
+// lastShared returns the index up to which a replica has the committed entries, if its log ends at last. A replica that
+// has missed an election may have uncommitted entries in the places of the new leader's entries.
+func (l *loss) lastShared(host, group string, last uint64) uint64 {
+	term, separated := l.separatedIn[[2]string{host, group}]
+	if latest, _ := l.Cluster.Witness.Term(group); !separated || latest == term {
+		return last
+	}
+	shared := l.reached[[2]string{host, group}]
+	for _, e := range l.log {
+		if e.Group == group && e.term <= term {
+			shared = max(shared, e.Index)
+		}
+	}
+	return min(shared, last)
 }
 
 // commandOf returns the kind of a command in an entry, and its queue and partition.

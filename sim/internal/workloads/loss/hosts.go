@@ -103,6 +103,9 @@ func (l *loss) loseHosts() {
 	case 2:
 		l.inflict("is down", third, l.switchOff)
 	}
+	if way != 0 {
+		l.noteSeparation(third[0])
+	}
 	var meanwhile func()
 	if l.random.IntN(2) == 0 {
 		meanwhile = func() { l.migrate(kinds, l.before.Slots[l.random.IntN(len(l.before.Slots))].Slot) }
@@ -227,7 +230,7 @@ func (l *loss) giveUpHosts(ids []string) {
 			l.violate(RuleLossBounded, "the last entry of %s on %s is said to be %d, but it has applied entry %d", group,
 				row.Keeps, row.Entry, reached)
 		}
-		l.drop(group, row.Entry)
+		l.drop(group, l.lastShared(row.Keeps, group, row.Entry))
 	}
 	l.crashSoon(lossPause)
 	for ; ; l.Operator.Sleep(lossPause) {

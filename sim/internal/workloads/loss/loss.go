@@ -57,6 +57,8 @@ type loss struct {
 	log     []lossEntry
 	seen    map[cluster.LogPosition]bool
 	reached map[[2]string]uint64
+	// separatedIn has the term of each group at the moment when a host was cut off or switched off.
+	separatedIn map[[2]string]uint64
 	// dropped are the entries that the operator has given up, at the time droppedAt.
 	dropped   []lossEntry
 	droppedAt time.Duration
