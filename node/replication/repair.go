@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 
 	"github.com/hashicorp/raft"
@@ -40,6 +41,32 @@ type SourceFolder struct {
 	HostID string
 	// Forgot says that the host is known to lack entries that it acknowledged.
 	Forgot bool
+
+	whole *bool // the result of starts, which reads all snapshots
+}
+
+// starts reports whether the host could start on this folder. One replica without a usable snapshot stops all others.
+func (s *SourceFolder) starts() bool {
+	if s.whole == nil {
+		s.whole = new(s.Damage == nil && !slices.ContainsFunc(s.Numbers(), s.lacksSnapshot))
+	}
+	return *s.whole
+}
+
+// lacksSnapshot reports whether a replica needs a snapshot that is damaged or missing. An older snapshot can take its
+// place if the log has all entries between them.
+func (s *SourceFolder) lacksSnapshot(number uint32) bool {
+	log, snapshots := s.journal.Group(number), s.snapshots(number)
+	if log.HardState().Term == removedTerm {
+		return false
+	}
+	if _, err := snapshots.List(); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return true
+	}
+	latest := snapshots.latestIndex()
+	readable, _, err := s.readableSnapshot(number)
+	return err != nil || log.FirstIndex() > readable.index+1 ||
+		readable.index < latest && (readable.index == 0 || log.LastIndex() < latest)
 }
 
 // Repair says from what a data folder is made anew.
@@ -116,7 +143,7 @@ func prospects(copies []*remnant) (stuck bool, unseen []string) {
 		if i < 0 {
 			unseen = append(unseen, voter.HostID())
 		}
-		if i < 0 || i > 0 && copies[i].knows && copies[i].host.Damage == nil {
+		if i < 0 || i > 0 && copies[i].knows && copies[i].host.starts() {
 			work++
 		}
 	}

@@ -224,6 +224,27 @@ func TestARepairKnowsWhatItCannotKnow(t *testing.T) {
 	})
 }
 
+// The other host has an intact journal, but cannot start. So the repaired host could not rejoin through it.
+func TestARepairDoesNotCountOnAHostWithADamagedSnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, a, b, away, want := damagedPair(t)
+		a.damageEntry(want[len(want)-1], wholeFrame)
+		disk := b.disk.(*memdisk.Disk)
+		for _, file := range disk.Files() {
+			if strings.HasSuffix(file.Name, ".snap") {
+				content, err := disk.Contents(file.Name)
+				require.NoError(t, err)
+				require.NoError(t, disk.Corrupt(file.Name, int64(len(content)/2), []byte("damage")))
+			}
+		}
+		_, replica := a.repair(false, b)
+		require.True(t, replica.Stuck)
+		require.Equal(t, []string{away.id}, replica.Unseen)
+		_, replica = a.repair(false, b, away)
+		require.NoError(t, replica.Left)
+	})
+}
+
 // An entry is lost in all folders. What was before it is not.
 func TestAnAcceptedLossEndsTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
