@@ -42,13 +42,13 @@ func (c *Change) Fields(f *msgpack.Fields) {
 type changeTracker struct {
 	// round counts the calls of TakeChanges. Before the first one nothing is noted.
 	round  uint64
+	fromMs int64 // earlier commands do not count
 	before []totals
 }
 
 // totals are what a partition has counted at a time.
 type totals struct {
 	partition   *partition
-	atMs        int64
 	counters    Counters
 	deadLetters uint64
 	stats       Stats
@@ -57,7 +57,7 @@ type totals struct {
 // totalsOf counts as of the partition's latest command. So what happens without one, such as the end of a visibility
 // timeout, counts with the next command. A queue that is deleted has no messages.
 func (m *State) totalsOf(p *partition) totals {
-	t := totals{partition: p, atMs: m.nowMs, counters: p.counters(), deadLetters: p.deadLetters}
+	t := totals{partition: p, counters: p.counters(), deadLetters: p.deadLetters}
 	if !p.softDeleted() {
 		t.stats = p.stats(p.advancedMs)
 	}
@@ -66,23 +66,23 @@ func (m *State) totalsOf(p *partition) totals {
 
 // recordBaseline must be called before a command changes a partition.
 func (m *State) recordBaseline(p *partition) {
-	if p.monitoredInterval != m.changes.round {
+	if p.monitoredInterval != m.changes.round && m.nowMs >= m.changes.fromMs {
 		p.monitoredInterval = m.changes.round
 		m.changes.before = append(m.changes.before, m.totalsOf(p))
 	}
 }
 
-// TakeChanges returns what Changes does, and begins another round.
+// TakeChanges returns what Changes does, and begins another round. Commands before fromMs do not count in the new
+// round, because a replica that catches up executes commands of long ago.
 func (m *State) TakeChanges(fromMs int64, most int) (found []Change, ok bool) {
-	found, ok = m.Changes(fromMs, most)
-	m.changes = changeTracker{round: m.changes.round + 1}
+	found, ok = m.Changes(most)
+	m.changes = changeTracker{round: m.changes.round + 1, fromMs: fromMs}
 	return found, ok
 }
 
 // Changes returns what has happened since the last call of TakeChanges, at most most changes and one that stands for
-// all others. It leaves out partitions whose first command since then was before a time: a replica that starts executes
-// commands of long ago. ok is false before the first call, because nothing was noted.
-func (m *State) Changes(fromMs int64, most int) (found []Change, ok bool) {
+// all others. ok is false before the first call, because nothing was noted.
+func (m *State) Changes(most int) (found []Change, ok bool) {
 	for i := range m.changes.before {
 		b := &m.changes.before[i]
 		id := b.partition.id
@@ -98,7 +98,7 @@ func (m *State) Changes(fromMs int64, most int) (found []Change, ok bool) {
 			Messages: now.stats.messages() - b.stats.messages(),
 		}
 		switch {
-		case b.atMs < fromMs || c.isZero():
+		case c.isZero():
 		case len(found) < most:
 			found = append(found, c)
 		default:

@@ -57,10 +57,12 @@ func TestChangesAreThoseSinceTheLastCall(t *testing.T) {
 	apply(others, send)
 	require.Equal(t, []Change{{Partition: orders, Sent: 3, Visible: 3, Messages: 3}, {Sent: 3, Visible: 3, Messages: 3}},
 		take(0, 1))
+	require.Empty(t, take(nowMs+10_000, 10))
 	apply(others, send)
 	nowMs += 20_000
 	apply(others, send)
-	require.Empty(t, take(nowMs, 10), "a replica catches up")
+	require.Equal(t, []Change{{Partition: others, Sent: 3, Visible: 3, Messages: 3}}, take(0, 10),
+		"a replica that catches up counts the new commands only")
 
 	apply(others, Command{Kind: KindPurge})
 	apply(others, send)

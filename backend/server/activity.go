@@ -35,7 +35,7 @@ func (s *Server) watchQueues(ctx context.Context) {
 	}()
 	for node.WaitAligned(ctx, s.host.Clock, activity.Interval) == nil {
 		now := s.host.Clock.Now().Round(activity.Interval)
-		from := now.Add(-2 * activity.Interval)
+		from := now.Add(-activity.Interval)
 		if from.Before(started) { // commands that are replayed after a restart were counted before
 			from = started
 		}
@@ -91,7 +91,7 @@ func (s *Server) presentRound(slots []*slot.Slot) *activity.Round {
 	over := max(time.Second, now.Sub(before.at).Round(time.Second)) // the wire format has whole seconds
 	next := &watched{now, map[queue.PartitionID]queue.PartitionStats{}}
 	return s.round(slots, next, over, func(of *slot.Slot) ([]queue.Change, bool) {
-		return of.Changes(before.at.Add(-activity.Interval).UnixMilli(), activity.ChangesMax)
+		return of.Changes(activity.ChangesMax)
 	})
 }
 

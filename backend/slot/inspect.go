@@ -99,10 +99,10 @@ func (s *Slot) Groups(ctx context.Context, id queue.PartitionID,
 }
 
 // Changes returns what has happened to partitions in this round; see queue.State.Changes.
-func (s *Slot) Changes(fromMs int64, most int) (found []queue.Change, ok bool) {
+func (s *Slot) Changes(most int) (found []queue.Change, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.state.Changes(fromMs, most)
+	return s.state.Changes(most)
 }
 
 // TakeChanges returns the same, and begins another round.
