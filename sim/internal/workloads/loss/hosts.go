@@ -167,15 +167,39 @@ func (l *loss) join(m *cluster.Member, text string) {
 	l.inflict(text, []*cluster.Member{m}, l.switchOn)
 }
 
-// addMachine adds a machine, waits until it has its share of the slots, and returns its name.
+// addMachine adds a machine, and waits until it has its share of the slots. It returns the name of a machine that has
+// a replica of a slot, and none of the catalog.
 func (l *loss) addMachine(m *cluster.Member) string {
 	l.join(m, "is added")
-	hasIt := func(s cluster.PlacedSlot) bool { return slices.Contains(s.Hosts(), m.Spec.Name) }
-	for !l.isCalm() || !slices.ContainsFunc(l.before.Slots, hasIt) {
+	for !l.isCalm() || l.holderBeside(m) == "" {
 		l.Operator.Sleep(statusInterval)
 	}
 	l.Cluster.PublishFrontends()
-	return m.Spec.Name
+	return l.holderBeside(m)
+}
+
+// holderBeside returns a new machine if it has a replica. Its share may be empty if no machine of its zone has two
+// replicas. Then the result is another machine of that zone without the catalog. Otherwise it is "".
+func (l *loss) holderBeside(m *cluster.Member) (name string) {
+	holds, even := map[string]bool{}, true
+	for _, slot := range l.before.Slots {
+		for _, other := range l.Cluster.Resolve(slot.Hosts()) {
+			if other == m {
+				return m.Spec.Name
+			}
+			if other.Spec.Zone != m.Spec.Zone || other.Spec.Cell != m.Spec.Cell {
+				continue
+			}
+			even, holds[other.Spec.Name] = even && !holds[other.Spec.Name], true
+			if !other.Spec.Has(scenario.RoleMetadata) {
+				name = other.Spec.Name
+			}
+		}
+	}
+	if !even {
+		return ""
+	}
+	return name
 }
 
 // spareMetadataHost returns the last metadata host that has not run yet.
