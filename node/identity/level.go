@@ -28,7 +28,8 @@ const levelAgain = "level "
 // The file is overwritten where it is: a follower whose disk is full must go along when its group gets another level.
 // A few bytes in one sector are written as a whole or not at all.
 func WriteLevel(disk node.Disk, level int) (err error) {
-	content := []byte(strconv.Itoa(level) + "\n")
+	digits := strconv.Itoa(level)
+	content := []byte(digits + "\n")
 	if level >= feature.RepeatedLevel {
 		content = fmt.Appendf(content, "%s%d\n", levelAgain, level)
 	}
@@ -40,7 +41,15 @@ func WriteLevel(disk node.Disk, level int) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, file.Close()) }()
-	if _, err := file.WriteAt(content, 0); err != nil {
+	size, err := file.Size()
+	if err != nil {
+		return err
+	}
+	_, err = file.WriteAt(content, 0)
+	if errors.Is(err, node.ErrDiskFull) && size == int64(len(digits)) { // the file cannot grow, but "10" replaces "9\n"
+		_, err = file.WriteAt([]byte(digits), 0)
+	}
+	if err != nil {
 		return err
 	}
 	return file.Sync()

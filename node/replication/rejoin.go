@@ -138,7 +138,7 @@ func (r *Replica) rejoin(ctx context.Context) {
 		mark, form, ok := decideRejoin(len(r.members.latest().Voters), given)
 		lost := form && r.cfg.NeverRebootstrap && !slices.ContainsFunc(given, func(m memberState) bool { return !m.rejoins })
 		if ok && !lost {
-			if err := r.begin(mark, form); err != nil && ctx.Err() == nil {
+			if err := r.begin(ctx, mark, form); err != nil && ctx.Err() == nil {
 				r.groups.host.Fail(fmt.Errorf("rejoin %s: %w", r.cfg.Name, err))
 			}
 			return
@@ -236,14 +236,21 @@ func decideRejoin(members int, answers []memberState) (mark rejoinMark, form, ok
 }
 
 // begin starts raft. The mark comes first: see rejoinMark.
-func (r *Replica) begin(mark rejoinMark, form bool) error {
+func (r *Replica) begin(ctx context.Context, mark rejoinMark, form bool) error {
 	if form {
 		if err := r.bootstrap(); err != nil {
 			return err
 		}
 		r.setRecoveryState(stateIntact)
 	} else {
-		if err := r.storeMark(mark); err != nil {
+		err := r.storeMark(mark)
+		if errors.Is(err, node.ErrDiskFull) {
+			r.groups.host.Log.Warn("cannot rejoin before the disk has room", "group", r.cfg.Name)
+		}
+		for errors.Is(err, node.ErrDiskFull) && node.Wait(ctx, r.groups.host.Clock, rejoinPause) == nil {
+			err = r.storeMark(mark)
+		}
+		if err != nil {
 			return fmt.Errorf("store the mark: %w", err)
 		}
 		if err := r.resume(mark); err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 	"testing"
@@ -150,6 +151,28 @@ func TestAHostThatForgotDoesNotHelpAStaleLeader(t *testing.T) {
 			eventually(t, "all operations", func() bool { return len(h.machine.list()) >= 3 })
 			require.Equal(t, []string{"before", "acknowledged"}, h.machine.list()[:2], h.id)
 		}
+	})
+}
+
+func TestARejoinWaitsForRoomOnTheDisk(t *testing.T) {
+	runVirtual(t, "mark", func(t *testing.T) {
+		c := newTestCluster(t, 3, testConfig())
+		leader := c.leader(t)
+		wiped, _ := c.others(leader)
+		propose(t, leader, "a")
+		wiped.stop()
+		wiped.wipe()
+		until := time.Now().Add(time.Second)
+		wiped.disk.(*memdisk.Disk).SetFault(func(op memdisk.Op) error {
+			if op.Kind == memdisk.OpWrite && path.Base(op.Name) == rejoinFile+".tmp" && time.Now().Before(until) {
+				return node.ErrDiskFull
+			}
+			return nil
+		})
+		wiped.start()
+		eventually(t, "the wiped host has caught up", wiped.member)
+		require.False(t, time.Now().Before(until))
+		c.requireEqualStates(t, []string{"a"})
 	})
 }
 
@@ -379,10 +402,10 @@ func TestTheMarkIsStoredBeforeTheTerm(t *testing.T) {
 			}
 			return nil
 		})
-		require.ErrorIs(t, r.begin(rejoinMark{heardTerm: 5, index: 9}, false), broken)
+		require.ErrorIs(t, r.begin(t.Context(), rejoinMark{heardTerm: 5, index: 9}, false), broken)
 		require.Zero(t, r.group.HardState().Term)
 		disk.SetFault(nil)
-		require.NoError(t, r.begin(rejoinMark{heardTerm: 5, index: 9}, false))
+		require.NoError(t, r.begin(t.Context(), rejoinMark{heardTerm: 5, index: 9}, false))
 		require.Equal(t, wal.HardState{Term: 5, VoteTerm: 5, VotedFor: []byte("host-0")}, r.group.HardState())
 	})
 }
