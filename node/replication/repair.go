@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 
 	"github.com/hashicorp/raft"
@@ -53,20 +52,18 @@ func (s *SourceFolder) starts() bool {
 	return *s.whole
 }
 
-// lacksSnapshot reports whether a replica needs a snapshot that is damaged or missing. An older snapshot can take its
-// place if the log has all entries between them.
+// lacksSnapshot reports whether a replica needs a snapshot that is damaged or missing.
 func (s *SourceFolder) lacksSnapshot(number uint32) bool {
-	log, snapshots := s.journal.Group(number), s.snapshots(number)
-	if log.HardState().Term == removedTerm {
-		return false
+	replica, err := s.remnant(number)
+	if err != nil {
+		return !errors.Is(err, ErrRemoved)
 	}
-	if _, err := snapshots.List(); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	log := s.journal.Group(number)
+	readable, _, err := s.readableSnapshot(number)
+	if readable.index == 0 && (replica.snapshot > 0 || log.LastIndex() == 0 && replica.state.Committed > 0) {
 		return true
 	}
-	latest := snapshots.latestIndex()
-	readable, _, err := s.readableSnapshot(number)
-	return err != nil || log.FirstIndex() > readable.index+1 ||
-		readable.index < latest && (readable.index == 0 || log.LastIndex() < latest)
+	return err != nil || !continues(readable.index, replica.snapshot, log.FirstIndex(), log.LastIndex())
 }
 
 // Repair says from what a data folder is made anew.

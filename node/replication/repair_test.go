@@ -245,6 +245,37 @@ func TestARepairDoesNotCountOnAHostWithADamagedSnapshot(t *testing.T) {
 	})
 }
 
+func TestARepairKnowsWhetherAHostCanStart(t *testing.T) {
+	for _, trailing := range []int64{0, 1 << 20} {
+		for _, fate := range []string{"intact", "damaged", "missing"} {
+			runVirtual(t, fmt.Sprint(trailing, fate), func(t *testing.T) {
+				cfg := testConfig()
+				cfg.TrailingBytes = trailing
+				h := newTestCluster(t, 1, cfg).leader(t)
+				propose(t, h, "a", "b", "c")
+				require.NoError(t, h.replica.Snapshot())
+				propose(t, h, "d")
+				h.stop()
+				disk := h.disk.(*memdisk.Disk)
+				for _, file := range disk.Files() {
+					switch {
+					case !strings.HasSuffix(file.Name, ".snap"):
+					case fate == "damaged":
+						require.NoError(t, disk.Corrupt(file.Name, 20, []byte("damage")))
+					case fate == "missing":
+						require.NoError(t, disk.Remove(file.Name))
+					}
+				}
+				stopped, err := OpenStopped(hostOn(t, disk), "journal", "snapshots")
+				require.NoError(t, err)
+				defer stopped.Close()
+				wholeLog := fate == "missing" && trailing > 0
+				require.Equal(t, fate == "intact" || wholeLog, (&SourceFolder{Stopped: stopped, HostID: h.id}).starts())
+			})
+		}
+	}
+}
+
 // An entry is lost in all folders. What was before it is not.
 func TestAnAcceptedLossEndsTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

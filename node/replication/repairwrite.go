@@ -163,6 +163,8 @@ type remnant struct {
 	end     logEnd // the last entry that can be read, from the log or from a snapshot
 	last    uint64 // the last entry, whether it can be read or not
 	knows   bool   // the replica has certainly acknowledged nothing behind last
+
+	snapshot uint64 // the index of the latest snapshot, whether it can be read or not
 }
 
 // remnant returns an error if the folder has nothing of the replica that counts.
@@ -205,7 +207,8 @@ func (s *SourceFolder) remnant(number uint32) (*remnant, error) {
 		}
 	}
 	emptied := found.end.index == 0 && found.state.Term > 1 // by a snapshot that is gone
-	found.last = max(last, snapshots.latestIndex())
+	found.snapshot = snapshots.latestIndex()
+	found.last = max(last, found.snapshot)
 	found.knows = !s.Forgot && s.journal.KnowsEnd(number) && !emptied && !slices.Contains(names, rejoinFile)
 	return found, nil
 }

@@ -34,13 +34,16 @@ func (s restorable) List() ([]*raft.SnapshotMeta, error) {
 		return nil, err
 	}
 	last, latest := s.replica.logs.lastIndex(), s.latestIndex()
-	metas = slices.DeleteFunc(metas, func(m *raft.SnapshotMeta) bool {
-		return first > m.Index+1 || m.Index < latest && last < latest
-	})
+	metas = slices.DeleteFunc(metas, func(m *raft.SnapshotMeta) bool { return !continues(m.Index, latest, first, last) })
 	if len(metas) == 0 {
 		return nil, s.replica.requireWholeLog(first, unreadable)
 	}
 	return metas, nil
+}
+
+// continues reports whether a snapshot and the log from first to last have all that the latest snapshot had.
+func continues(snapshot, latest, first, last uint64) bool {
+	return first <= snapshot+1 && max(snapshot, last) >= latest
 }
 
 // snapshotIndex returns the log index in a snapshot's file name.
