@@ -42,9 +42,6 @@ func (s *Server) overloadReason(target *slot.Slot, request *backend.Execute) str
 		return ""
 	}
 	reason := s.checkCapacity(target, request)
-	if reason == "" && request.Kind == queue.KindImport && target.HasWriteBacklog() { // many segments await their write
-		reason = "the disk has enough to do"
-	}
 	if reason != "" && !target.Replica().IsLeader() { // the client must find the leader, which may have room
 		return ""
 	}
@@ -73,6 +70,12 @@ func (s *Server) checkCapacity(slot *slot.Slot, request *backend.Execute) string
 	}
 	if request.Kind != queue.KindImport {
 		return s.checkShares(request, slot.Replica().DisksLow())
+	}
+	if slot.HasWriteBacklog() { // many segments await their write
+		return "the disk has enough to do"
+	}
+	if !slot.Replica().IsLeader() { // a follower refuses the import, so it must not reserve memory
+		return ""
 	}
 	if c, err := request.Decode(); err == nil && c.Import != nil && !s.reserveRoom(slot.Number(), c.Partition, c.Import) {
 		return noRoom
