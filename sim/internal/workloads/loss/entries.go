@@ -72,6 +72,10 @@ func (l *loss) lastShared(host, group string, last uint64) uint64 {
 			shared = max(shared, e.Index)
 		}
 	}
+	// The new leader may have committed more entries of the old term. Its own term begins with an empty entry.
+	for l.seen[cluster.LogPosition{Group: group, Index: shared + 1}] {
+		shared++
+	}
 	return min(shared, last)
 }
 

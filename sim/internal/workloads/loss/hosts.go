@@ -178,8 +178,9 @@ func (l *loss) addMachine(m *cluster.Member) string {
 	return l.holderBeside(m)
 }
 
-// holderBeside returns a new machine if it has a replica. Its share may be empty if no machine of its zone has two
-// replicas. Then the result is another machine of that zone without the catalog. Otherwise it is "".
+// holderBeside returns the name of the new machine m once m has a replica, and "" while m waits for a replica.
+// Placement gives m no replica if no machine of its zone has two. Then the result is a machine of that zone that has a
+// replica and is not a metadata host.
 func (l *loss) holderBeside(m *cluster.Member) (name string) {
 	holds, even := map[string]bool{}, true
 	for _, slot := range l.before.Slots {
