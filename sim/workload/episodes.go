@@ -138,7 +138,7 @@ func (r *Run) startEpisodes() {
 			t.drains = true
 			t.client.tried = func(action string, succeeded bool) {
 				if r.tried(action, succeeded); slices.Contains([]string{"SendMessage", "Publish", "Subscribe"}, action) {
-					r.locked(func() { r.episodeSends++ })
+					r.locked(func() { r.unrecordedMessages += 3 }) // a message passes three queues at most
 				}
 			}
 			t.env.Sleep(t.jitter(episodeStart))
@@ -147,12 +147,11 @@ func (r *Run) startEpisodes() {
 	}
 }
 
-// EpisodeMessages returns how many messages all queues together can have stored for episodes. A message passes three
-// queues at most.
+// EpisodeMessages returns how many messages all queues together can have stored for episodes and for Network.Trial.
 //
 // Deprecated: only the simulator's own workloads can use it correctly.
 func (r *Run) EpisodeMessages() (most int) {
-	r.locked(func() { most = 3 * r.episodeSends })
+	r.locked(func() { most = r.unrecordedMessages })
 	return most
 }
 

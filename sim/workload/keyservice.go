@@ -76,6 +76,11 @@ func (a *application) useKey(env Env, request *http.Request, body []byte) (statu
 // tryKey sends a message to a queue with a key of its own, and deletes the queue. Later backups do not need the key,
 // unless a request without an answer makes the queue again.
 func (t *thread) tryKey() {
+	t.client.tried = func(action string, succeeded bool) {
+		if t.run.tried(action, succeeded); action == "SendMessage" {
+			t.run.locked(func() { t.run.unrecordedMessages++ })
+		}
+	}
 	var made createAnswer
 	do := func(action string, request, answer any) bool {
 		return t.insist(func() reply {

@@ -122,8 +122,8 @@ type Run struct {
 	// triedAt is when the queue of Network.Trial was gone for good, or 0. retired says that its key is gone too.
 	triedAt time.Duration
 	retired bool
-	// episodeSends counts the requests of episodes that may have brought a message.
-	episodeSends int
+	// unrecordedMessages is the most messages that requests outside the history can have stored.
+	unrecordedMessages int
 	// delayedAt is when the message of LongDelay was acknowledged, or 0.
 	delayedAt time.Duration
 	gone      goneServer
