@@ -20,7 +20,8 @@ import (
 // A new leader already knows the clocks of a majority, because vote responses carry readings too. These may be just two
 // of three, and one of the two may be wrong. A clock that is far behind the group's time is certainly faulty, so the
 // other clock decides. A new group has no time yet, and starts with the time of the host's other groups. If there are
-// none and the two clocks are far apart, its leader waits for the third clock.
+// none and the two clocks are far apart, its leader uses the last time on which the clocks agreed. Without such a time
+// it reports both clocks, and waits for the third clock.
 //
 // Using the latest clock of any other member would not be safe: two wrong clocks of five would suffice. And leaders
 // must be allowed to jump ahead, or the time would stay behind after all machines were suspended.
@@ -140,6 +141,7 @@ type groupClock struct {
 	mu         sync.Mutex // guards the fields below
 	lastMs     int64      // the group's time at lastUptime; 0 until the clock is initialized
 	lastUptime time.Duration
+	agreed     localTime // the majority's time at the last check of the clocks, or zero
 }
 
 // advanceTo records that the group's time is at least ms.
@@ -161,12 +163,19 @@ func (g *groupClock) initialized() bool {
 	return g.lastMs > 0
 }
 
-// initFrom initializes a new group's time with the latest time of this host's other groups.
+// initFrom initializes a new group's time with the latest time of this host's other groups. If the time is still
+// uncertain, the last agreed time counts.
 func (g *groupClock) initFrom(others []*Replica, now localTime) {
 	for _, r := range others {
 		if ms := r.clock.lowerBound(now); ms > 0 {
 			g.advanceTo(ms, now)
 		}
+	}
+	_, certain := g.timeAt(now)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !certain && g.lastMs == 0 {
+		g.lastMs, g.lastUptime = g.agreed.wallMs, g.agreed.uptime
 	}
 }
 
@@ -226,14 +235,20 @@ func clampToMajority(own, majority int64) int64 {
 }
 
 // skewedClocks returns the members whose clocks are too far from the majority's time. The ms field of each is its
-// offset.
+// offset. skewedClocks also notes the agreed time.
 func (g *groupClock) skewedClocks(now localTime) []hostTime {
 	voters := g.members.latest().Voters
 	known := g.clocks.appendKnownTimes(nil, voters, g.self, now)
 	_, majority, ok := g.majorityTime(known, len(voters), now)
-	if !ok {
+	if len(known) <= len(voters)/2 {
 		return nil
 	}
+	if first, last := known[0], known[len(known)-1]; !ok { // either clock may be wrong
+		return []hostTime{{first.hostID, first.ms - last.ms}, {last.hostID, last.ms - first.ms}}
+	}
+	g.mu.Lock()
+	g.agreed = localTime{majority, now.uptime}
+	g.mu.Unlock()
 	var skewed []hostTime
 	for _, t := range known {
 		t.ms -= majority

@@ -83,10 +83,25 @@ func TestANewGroupWaitsForTheClockThatDecides(t *testing.T) {
 		g, now := clockOf(3, trueTime+wrong)
 		_, ok := g.timeAt(now)
 		require.False(t, ok)
+		require.ElementsMatch(t, []hostTime{{"0", -wrong}, {"1", wrong}}, g.skewedClocks(now), "operators learn why")
 		g.clocks.recordReading("2", trueTime, now, now)
 		ms, ok := g.timeAt(now)
 		require.True(t, ok)
 		require.Equal(t, trueTime, ms)
+	}
+}
+
+// A group may be idle from its start until a host has died and the leader's clock has jumped.
+func TestANewGroupBeginsWithTheLastAgreedTime(t *testing.T) {
+	for _, wrong := range []int64{-yearMs, yearMs} {
+		g, now := clockOf(3, trueTime, trueTime)
+		require.Empty(t, g.skewedClocks(now))
+		now = localTime{wallMs: trueTime + wrong, uptime: now.uptime + time.Minute}
+		g.clocks.recordReading("1", trueTime+60_000, now, now)
+		g.initFrom(nil, now)
+		ms, ok := g.timeAt(now)
+		require.True(t, ok)
+		require.InDelta(t, trueTime+60_000, ms, 1000)
 	}
 }
 
