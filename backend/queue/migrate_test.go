@@ -359,6 +359,17 @@ func TestMigrationsLoseNothing(t *testing.T) {
 // walks is how many there are. In 2,000 of them each rule of migrate.go was missed when it was left out.
 const walks = 300
 
+// listMembers returns what a list of all queues shows of some partitions.
+func listMembers(s *State, members []PartitionID, nowMs int64) []PartitionStats {
+	list := s.List(&Query{Max: PageMax})
+	list.Sort()
+	for left := true; left; {
+		left = list.Step(s, nowMs)
+	}
+	found, _, _ := list.Found()
+	return slices.DeleteFunc(found, func(p PartitionStats) bool { return !slices.Contains(members, p.ID) })
+}
+
 // migrateAll lets a partition go from one slot to another, with those that read its log. disk has the segments that
 // slots have stored.
 func migrateAll(t require.TestingT, from, to *State, unit PartitionID, nowMs int64, disk map[SegmentID][]byte) {
@@ -369,7 +380,8 @@ func migrateAll(t require.TestingT, from, to *State, unit PartitionID, nowMs int
 	}
 	members := from.UnitMembers(unit)
 	do(from, Command{Kind: KindMigrate, Migrate: &Migrate{Step: Freeze, Migration: number}})
-	before := from.migrants[unit]
+	before, frozen := from.migrants[unit], listMembers(from, members, nowMs)
+	require.Len(t, frozen, len(members))
 	rest := from.UnitSnapshot(unit, number)
 	for run := range rest.Segments().All() {
 		if run.Records == nil {
@@ -390,9 +402,12 @@ func migrateAll(t require.TestingT, from, to *State, unit PartitionID, nowMs int
 		require.Equal(t, before.partitions[i].hash(), p.hash())
 	}
 	do(from, Command{Kind: KindMigrate, Migrate: &Migrate{Step: Release, Migration: number}})
+	require.Empty(t, listMembers(from, members, nowMs), "the new slot may list it from now on")
+	require.Empty(t, listMembers(to, members, nowMs), "the new slot does not know whether the old slot lists it")
 	do(from, Command{Kind: KindMigrate, Migrate: &Migrate{Step: Discard, Migration: number, AsOf: number + 1,
 		State: Released}})
 	to.activateMigrant(unit, arrived)
+	require.Equal(t, listMembers(to, members, nowMs), frozen)
 	for _, run := range to.TakeClosedSegments() {
 		if to.HoldsRecords(&run) {
 			disk[run.ID] = bytes.Clone(run.Records)

@@ -153,7 +153,35 @@ func (s *Sum) Add(other *Sum) {
 
 // List begins a list. Deleted queues are not listed.
 func (m *State) List(query *Query) *List {
-	return &List{query: query, ids: slices.AppendSeq(make([]PartitionID, 0, len(m.partitions)), maps.Keys(m.partitions))}
+	ids := slices.AppendSeq(make([]PartitionID, 0, len(m.partitions)), maps.Keys(m.partitions))
+	for p := range m.frozenPartitions {
+		ids = append(ids, p.id)
+	}
+	return &List{query: query, ids: ids}
+}
+
+// frozenPartitions yields the migrating partitions that this slot lists. No other slot can serve or list them.
+func (m *State) frozenPartitions(yield func(*partition) bool) {
+	for _, migrating := range m.migrants {
+		for _, p := range migrating.partitions {
+			if migrating.state == Frozen && !yield(p) {
+				return
+			}
+		}
+	}
+}
+
+// listed returns a partition that serves or is frozen, or nil.
+func (m *State) listed(id PartitionID) *partition {
+	if p := m.partitions[id]; p != nil {
+		return p
+	}
+	for p := range m.frozenPartitions {
+		if p.id == id {
+			return p
+		}
+	}
+	return nil
 }
 
 // Sort prepares the steps. It does not use the State.
@@ -173,7 +201,7 @@ func (l *List) Sort() {
 func (l *List) Step(m *State, nowMs int64) bool {
 	step := min(describeStep, len(l.ids))
 	for _, id := range l.ids[:step] {
-		p := m.partitions[id]
+		p := m.listed(id)
 		if p == nil || p.softDeleted() || !l.query.selects(p.settings.Account, p.settings.Name) {
 			continue
 		}
@@ -278,10 +306,10 @@ func (m *State) describe(p *partition, nowMs int64) PartitionStats {
 // retention applies until the reader loads a message. The reader's own retention begins then.
 func (m *State) effectiveRetentionMs(p *partition) int64 {
 	ownMs := p.settings.RetentionMs
-	if p.log == nil || m.partitions[p.log.id] == nil {
+	if p.log == nil || m.listed(p.log.id) == nil {
 		return ownMs
 	}
-	logMs := m.partitions[p.log.id].settings.Log.RetentionMs
+	logMs := m.listed(p.log.id).settings.Log.RetentionMs
 	oldest, loaded := p.messages.Min()
 	if loaded && oldest.content.fromLog != nil {
 		ownMs += max(0, oldest.sentMs-oldest.content.fromLog.sentMs)
