@@ -236,3 +236,16 @@ func TestConcurrentMigrationsDoNotGetTheSameRoom(t *testing.T) {
 		require.NoError(t, offer(3, shortMemory/2))
 	})
 }
+
+func TestAFollowerReservesNoRoom(t *testing.T) {
+	inCluster(t, []int64{shortMemory, shortMemory, shortMemory}, func(t *testing.T, hosts []*shortage) {
+		hosts[0].create(1, queue.Settings{})
+		offer := queue.Command{Kind: queue.KindImport, Partition: queue.PartitionID{Queue: 2},
+			Import: &queue.Import{Migration: 1, Memory: shortMemory / 2}}
+		for _, h := range hosts {
+			slot := h.server.slots[slot0]
+			require.Empty(t, h.server.overloadReason(slot, &backend.Execute{Kind: offer.Kind, Command: offer.Encode()}))
+			require.Equal(t, slot.Replica().IsLeader(), len(h.server.reserved.of) > 0)
+		}
+	})
+}
