@@ -55,6 +55,21 @@ func WriteLevel(disk node.Disk, level int) (err error) {
 	return file.Sync()
 }
 
+// CompleteLevel adds the second line, if the disk had no room for it before and has room now.
+func CompleteLevel(disk node.Disk, noted int) error {
+	if noted < feature.RepeatedLevel {
+		return nil
+	}
+	text, err := ReadFile(disk, levelName, sizeMax)
+	if err == nil && string(text) == strconv.Itoa(noted) {
+		err = WriteLevel(disk, noted)
+	}
+	if errors.Is(err, node.ErrDiskFull) {
+		return nil
+	}
+	return err
+}
+
 // ReadLevel returns the level that was noted last, 1 if none was.
 func ReadLevel(disk node.Disk) (int, error) { return notedLevel(disk, ".") }
 

@@ -37,13 +37,16 @@ func (f *fsm) setLevel(level int) {
 	f.machine.SetLevel(level)
 }
 
-// persistLevel records a group's level in the data folder, if no group had it before. A host that restarts writes
-// nothing, because its disk may be full.
+// persistLevel records a group's level in the data folder, if no group had it before. A host that restarts needs no
+// space, because its disk may be full.
 func (n *Groups) persistLevel(level int) error {
 	n.levelMu.Lock()
 	defer n.levelMu.Unlock()
 	if n.level == 0 {
 		noted, err := identity.ReadLevel(n.host.Disk)
+		if err == nil {
+			err = identity.CompleteLevel(n.host.Disk, noted)
+		}
 		if err != nil {
 			return err
 		}
