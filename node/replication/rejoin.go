@@ -248,7 +248,7 @@ func (r *Replica) begin(ctx context.Context, mark rejoinMark, form bool) error {
 			r.groups.host.Log.Warn("cannot rejoin before the disk has room", "group", r.cfg.Name)
 		}
 		for errors.Is(err, node.ErrDiskFull) && node.Wait(ctx, r.groups.host.Clock, rejoinPause) == nil {
-			err = r.storeMark(mark)
+			err = r.groups.space.releaseReserve(reserveLeast, func() error { return r.storeMark(mark) })
 		}
 		if err != nil {
 			return fmt.Errorf("store the mark: %w", err)

@@ -176,6 +176,28 @@ func TestARejoinWaitsForRoomOnTheDisk(t *testing.T) {
 	})
 }
 
+func TestARejoinMayUseTheReserve(t *testing.T) {
+	runVirtual(t, "mark", func(t *testing.T) {
+		c := newTestCluster(t, 3, testConfig())
+		leader := c.leader(t)
+		wiped, third := c.others(leader)
+		propose(t, leader, "a")
+		wiped.stop()
+		wiped.wipe()
+		third.stop() // so the wiped host has its reserve before it needs the mark
+		wiped.start()
+		eventually(t, "the wiped host has a reserve", func() bool { return wiped.replica.groups.reserve.size() > 0 })
+		disk := wiped.disk.(*memdisk.Disk)
+		const capacity = 1 << 30
+		disk.SetCapacity(capacity)
+		free, err := disk.Free()
+		require.NoError(t, err)
+		disk.SetCapacity(capacity - free)
+		third.start()
+		eventually(t, "the wiped host has caught up", wiped.member)
+	})
+}
+
 // After a crash at any moment the replica goes on rejoining because of the mark, even if its configuration does not ask
 // for it.
 func TestARejoinGoesOnAfterACrash(t *testing.T) {
