@@ -60,7 +60,8 @@ func (s *SourceFolder) lacksSnapshot(number uint32) bool {
 	}
 	log := s.journal.Group(number)
 	readable, _, err := s.readableSnapshot(number)
-	if readable.index == 0 && (replica.snapshot > 0 || log.LastIndex() == 0 && replica.state.Committed > 0) {
+	emptied := wasEmptied(log.LastIndex(), replica.state, replicas.IsAdded(number)) && !replica.rejoins
+	if readable.index == 0 && (replica.snapshot > 0 || emptied) {
 		return true
 	}
 	return err != nil || !continues(readable.index, replica.snapshot, log.FirstIndex(), log.LastIndex())

@@ -3,6 +3,7 @@ package replication
 import (
 	"bytes"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/node"
+	"chasqui/node/identity"
 	"chasqui/node/memdisk"
 	"chasqui/node/replicas"
 	"chasqui/node/wal"
@@ -273,6 +275,36 @@ func TestARepairKnowsWhetherAHostCanStart(t *testing.T) {
 				require.Equal(t, fate == "intact" || wholeLog, (&SourceFolder{Stopped: stopped, HostID: h.id}).starts())
 			})
 		}
+	}
+}
+
+func TestARepairKnowsWhetherAnEmptyLogStopsAHost(t *testing.T) {
+	const initial, added = 99, 1 << 16
+	for _, c := range []struct {
+		name            string
+		number          uint32
+		committed       uint64
+		rejoins, starts bool
+	}{
+		{"an initial replica has lost its snapshot", initial, 0, false, false},
+		{"an initial replica rejoins", initial, 0, true, true},
+		{"an added replica awaits its first entry", added, 0, false, true},
+		{"an added replica has lost its snapshot", added, 9, false, false},
+	} {
+		runVirtual(t, c.name, func(t *testing.T) {
+			h := newTestCluster(t, 1, testConfig()).leader(t) // its first group is intact
+			require.NoError(t, h.journal.Group(c.number).SetHardState(wal.HardState{Term: 3, Committed: c.committed}))
+			dir := h.replica.groups.snapshotDir(c.number)
+			require.NoError(t, h.disk.MakeDir(dir))
+			if c.rejoins {
+				require.NoError(t, identity.WriteFile(h.disk, path.Join(dir, rejoinFile), nil))
+			}
+			h.stop()
+			stopped, err := OpenStopped(hostOn(t, h.disk), "journal", "snapshots")
+			require.NoError(t, err)
+			defer stopped.Close()
+			require.Equal(t, c.starts, (&SourceFolder{Stopped: stopped, HostID: h.id}).starts())
+		})
 	}
 }
 

@@ -163,6 +163,7 @@ type remnant struct {
 	end     logEnd // the last entry that can be read, from the log or from a snapshot
 	last    uint64 // the last entry, whether it can be read or not
 	knows   bool   // the replica has certainly acknowledged nothing behind last
+	rejoins bool   // the replica has a rejoin mark
 
 	snapshot uint64 // the index of the latest snapshot, whether it can be read or not
 }
@@ -209,7 +210,8 @@ func (s *SourceFolder) remnant(number uint32) (*remnant, error) {
 	emptied := found.end.index == 0 && found.state.Term > 1 // by a snapshot that is gone
 	found.snapshot = snapshots.latestIndex()
 	found.last = max(last, found.snapshot)
-	found.knows = !s.Forgot && s.journal.KnowsEnd(number) && !emptied && !slices.Contains(names, rejoinFile)
+	found.rejoins = slices.Contains(names, rejoinFile)
+	found.knows = !s.Forgot && s.journal.KnowsEnd(number) && !emptied && !found.rejoins
 	return found, nil
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"chasqui/node"
+	"chasqui/node/wal"
 )
 
 // A replica starts from its newest snapshot and the log behind it. If that snapshot is damaged, an older one will do,
@@ -60,12 +61,8 @@ func snapshotIndex(name string) uint64 {
 // index of its log.
 func (r *Replica) requireWholeLog(first uint64, unreadable []error) error {
 	lost := max(r.snapshots.latestIndex(), max(first, 1)-1)
-	state := r.group.HardState()
-	emptied := r.logs.lastIndex() == 0 && state.Term > 1 && r.recovery.Load() == stateIntact
-	if r.cfg.Empty && state.Committed == 0 {
-		emptied = false // the replica has heard of a term, and has not got anything yet
-	}
-	if lost == 0 && !emptied { // only the installation of a snapshot empties a log
+	emptied := wasEmptied(r.logs.lastIndex(), r.group.HardState(), r.cfg.Empty) && r.recovery.Load() == stateIntact
+	if lost == 0 && !emptied {
 		return nil
 	}
 	upTo := ""
@@ -74,6 +71,12 @@ func (r *Replica) requireWholeLog(first uint64, unreadable []error) error {
 	}
 	return fmt.Errorf("this host's copy of %s%s was in a snapshot, and %s holds none to start from: %w",
 		r.cfg.Name, upTo, r.snapshots.dir, whyUnreadable(unreadable))
+}
+
+// wasEmptied reports whether a log that ends at last has lost all entries, which only the installation of a snapshot
+// does. A replica that began empty may have heard of a term before its first entry.
+func wasEmptied(last uint64, state wal.HardState, beganEmpty bool) bool {
+	return last == 0 && state.Term > 1 && (!beganEmpty || state.Committed > 0)
 }
 
 // whyUnreadable returns what is wrong with the snapshots. It is a node.ErrDamaged unless another program, another user
