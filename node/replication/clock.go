@@ -234,9 +234,9 @@ func clampToMajority(own, majority int64) int64 {
 	return min(max(own, majority-tolerance), majority+tolerance)
 }
 
-// skewedClocks returns the members whose clocks are too far from the majority's time. The ms field of each is its
-// offset. skewedClocks also notes the agreed time.
-func (g *groupClock) skewedClocks(now localTime) []hostTime {
+// compareClocks notes the majority's time, and returns the members whose clocks are too far from it. The ms field of
+// each is its offset.
+func (g *groupClock) compareClocks(now localTime) []hostTime {
 	voters := g.members.latest().Voters
 	known := g.clocks.appendKnownTimes(nil, voters, g.self, now)
 	_, majority, ok := g.majorityTime(known, len(voters), now)

@@ -83,7 +83,7 @@ func TestANewGroupWaitsForTheClockThatDecides(t *testing.T) {
 		g, now := clockOf(3, trueTime+wrong)
 		_, ok := g.timeAt(now)
 		require.False(t, ok)
-		require.ElementsMatch(t, []hostTime{{"0", -wrong}, {"1", wrong}}, g.skewedClocks(now), "operators learn why")
+		require.ElementsMatch(t, []hostTime{{"0", -wrong}, {"1", wrong}}, g.compareClocks(now), "operators learn why")
 		g.clocks.recordReading("2", trueTime, now, now)
 		ms, ok := g.timeAt(now)
 		require.True(t, ok)
@@ -95,7 +95,7 @@ func TestANewGroupWaitsForTheClockThatDecides(t *testing.T) {
 func TestANewGroupBeginsWithTheLastAgreedTime(t *testing.T) {
 	for _, wrong := range []int64{-yearMs, yearMs} {
 		g, now := clockOf(3, trueTime, trueTime)
-		require.Empty(t, g.skewedClocks(now))
+		require.Empty(t, g.compareClocks(now))
 		now = localTime{wallMs: trueTime + wrong, uptime: now.uptime + time.Minute}
 		g.clocks.recordReading("1", trueTime+60_000, now, now)
 		g.initFrom(nil, now)
@@ -165,9 +165,9 @@ func TestTimeNeverStandsStill(t *testing.T) {
 
 func TestWrongClocksAreFound(t *testing.T) {
 	g, now := clockOf(3, trueTime+yearMs, trueTime)
-	require.Equal(t, []hostTime{{"1", yearMs}}, g.skewedClocks(now))
+	require.Equal(t, []hostTime{{"1", yearMs}}, g.compareClocks(now))
 	g, now = clockOf(3, trueTime+1500, trueTime)
-	require.Empty(t, g.skewedClocks(now))
+	require.Empty(t, g.compareClocks(now))
 	g, now = clockOf(3, trueTime+yearMs, trueTime+yearMs)
-	require.Equal(t, []hostTime{{"0", -yearMs}}, g.skewedClocks(now), "a majority is believed")
+	require.Equal(t, []hostTime{{"0", -yearMs}}, g.compareClocks(now), "a majority is believed")
 }

@@ -66,7 +66,7 @@ func (r *Replica) watchClocks() {
 	if !r.IsLeader() {
 		return
 	}
-	for _, host := range r.clock.skewedClocks(r.groups.clocks.now()) {
+	for _, host := range r.clock.compareClocks(r.groups.clocks.now()) {
 		direction := "ahead of"
 		if host.ms < 0 {
 			direction = "behind"
