@@ -16,7 +16,7 @@ type Backlogs struct {
 	Shapes    []string      `help:"Names of the shapes. Default: all."`
 	Factors   []int         `help:"Sizes of each backlog, in multiples of --max-memory." default:"2,20"`
 	MaxMemory int           `help:"MiB for messages on each host." default:"16"`
-	Delay     time.Duration `help:"Delay of delayed and retried messages. It must outlast the sends." default:"90s"`
+	Delay     time.Duration `help:"Delay of messages in the largest backlog. It must outlast the sends." default:"90s"`
 	Patience  time.Duration `help:"How long a step may make no progress." default:"30s"`
 }
 
@@ -77,7 +77,7 @@ func MeasureBacklogs(ctx context.Context, o Backlogs, binary string, peers []Sys
 				fmt.Fprintf(out, "| %s | %d MiB | %s |\n", name, mib, r)
 			}
 			row(s.name, func(dir string) (*backlogResult, error) {
-				r, err := runBacklog(ctx, o, s, mib<<20, binary, dir)
+				r, err := runBacklog(ctx, o.scaledTo(factor), s, mib<<20, binary, dir)
 				if err == nil {
 					err, smaller = o.judge(s, r, smaller), r
 				}
@@ -93,6 +93,18 @@ func MeasureBacklogs(ctx context.Context, o Backlogs, binary string, peers []Sys
 		}
 	}
 	return errors.Join(append(failures, ctx.Err())...)
+}
+
+// delayMin outlasts the sends of a small backlog, and a restart.
+const delayMin = 15 * time.Second
+
+// scaledTo shortens the delay for a smaller backlog. The idle processor time during the delay is estimated, and for a
+// long delay the error of that estimate would be as large as the whole cost of a few messages.
+func (o *Backlogs) scaledTo(factor int) Backlogs {
+	scaled := *o
+	share := o.Delay * time.Duration(factor) / time.Duration(slices.Max(o.Factors))
+	scaled.Delay = min(o.Delay, max(delayMin, share.Truncate(time.Second)))
+	return scaled
 }
 
 // choose checks the options, and returns their shapes.

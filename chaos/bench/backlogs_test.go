@@ -2,6 +2,7 @@ package bench
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -35,4 +36,13 @@ func TestTheLedgerFindsMissingAndDamagedMessages(t *testing.T) {
 	require.Error(t, l.arrive(append(l.appendBody(nil, 0)[:50], l.appendBody(nil, 1)[50:]...)))
 	l.expectAgain()
 	require.Equal(t, 2, l.missing(0))
+}
+
+func TestASmallerBacklogHasAShorterDelay(t *testing.T) {
+	o := Backlogs{Factors: []int{20, 2, 5}, Delay: 90 * time.Second}
+	for factor, want := range map[int]time.Duration{2: delayMin, 5: 22 * time.Second, 20: o.Delay} {
+		require.Equal(t, want, o.scaledTo(factor).Delay)
+	}
+	o.Delay = time.Second
+	require.Equal(t, time.Second, o.scaledTo(2).Delay)
 }
