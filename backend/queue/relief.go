@@ -39,12 +39,14 @@ const (
 	tenantsScanMax = 1024
 )
 
-// reliefHints keep the leader from spilling what it has just reloaded. They are no part of the state.
+// reliefHints keep the leader from repeating work in vain. They are no part of the state.
 type reliefHints struct {
 	// seqAtReload is what lastSeq was at the latest reload of the segment list.
 	seqAtReload uint64
 	// tenantsFrom is the sequence number at which the search for large tenants goes on.
 	tenantsFrom uint64
+	// delayedSeq is a message that the latest plan for delayed messages began with.
+	delayedSeq uint64
 }
 
 // Relief returns one round of commands that free memory, the largest partitions first. keep returns false for a
@@ -178,10 +180,22 @@ func (r *relief) spillDelayed() {
 			far++
 			return far < excess
 		})
-		if c.MaxMessages = r.Segment; r.worth(far, r.bodyBytes(), messageCost.memory) {
-			r.add(Command{Kind: KindSpill, Spill: &c}, far, p.dueLast(&c))
+		if !r.worth(far, r.bodyBytes(), messageCost.memory) {
+			continue
+		}
+		c.MaxMessages = r.Segment
+		first := p.dueLast(&c)
+		if len(first) == 0 {
 			return
 		}
+		if first[0].seq == p.delayedSeq {
+			// New messages that are due much later used up the last round. Without one more command they would use up
+			// every round, each time for a tiny segment.
+			far = max(far, len(first)) + len(first)
+		}
+		p.delayedSeq = first[0].seq
+		r.add(Command{Kind: KindSpill, Spill: &c}, far, first)
+		return
 	}
 }
 

@@ -26,6 +26,7 @@ func startWithReminders(t *testing.T, messages int, apart time.Duration) *Slot {
 func (s *Slot) remind(t *testing.T, messages int, first, apart time.Duration) {
 	t.Helper()
 	(*machine)(s).SetLevel(level.Newest)
+	synctest.Wait() // a spill that ends among the sends may leave up to ResidentMax messages
 	settings := queue.Settings{
 		Name: "q", Version: 1, RetentionMs: first.Milliseconds(), Flow: queue.Flow{MaxDelayMs: queue.LongDelayMsMax},
 	}
