@@ -57,15 +57,21 @@ func startClusterWith(t *testing.T, o procs.Options) *procs.Cluster {
 		if err := c.Stop(); err != nil {
 			t.Errorf("stop the cluster: %v", err)
 		}
-		if t.Failed() {
-			logs, _ := filepath.Glob(filepath.Join(o.Dir, "logs", "*.log"))
-			for _, log := range logs {
-				content, _ := os.ReadFile(log)
-				t.Logf("%s:\n%s", filepath.Base(log), content[max(0, len(content)-4000):])
-			}
-		}
+		showLogsIfFailed(t, o.Dir)
 	})
 	return c
+}
+
+// showLogsIfFailed prints the end of each host's log in the folder of a cluster.
+func showLogsIfFailed(t *testing.T, folder string) {
+	if !t.Failed() {
+		return
+	}
+	logs, _ := filepath.Glob(filepath.Join(folder, "logs", "*.log"))
+	for _, log := range logs {
+		content, _ := os.ReadFile(log)
+		t.Logf("%s:\n%s", filepath.Base(log), content[max(0, len(content)-4000):])
+	}
 }
 
 // newClient returns an SDK client as an application would make it: only the endpoint differs.

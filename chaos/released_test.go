@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -8,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
 	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
@@ -23,6 +25,7 @@ import (
 // version.
 func TestWhatReleasesStoredOpens(t *testing.T) {
 	t.Parallel()
+	failed := t.Failed
 	for _, release := range scenario.Releases() {
 		program := filepath.Join(t.TempDir(), release.Name())
 		require.NoError(t, bugs.BuildRelease("..", t.TempDir(), program, release.Commit))
@@ -30,9 +33,13 @@ func TestWhatReleasesStoredOpens(t *testing.T) {
 			for _, signal := range []syscall.Signal{syscall.SIGINT, syscall.SIGKILL} {
 				t.Run(fmt.Sprintf("%s/%s/%v", release.Name(), command, signal), func(t *testing.T) {
 					t.Parallel()
+					if failed() {
+						t.Skip("another case has failed, and each case may wait for minutes")
+					}
 					address, err := procs.FreeAddress()
 					require.NoError(t, err)
 					folder, client := t.TempDir(), newClient(address)
+					t.Cleanup(func() { showLogsIfFailed(t, folder) })
 					old := startReleased(t, program, command, folder, address)
 					stored := store(t, client)
 					_ = old.End(signal) // an interrupted release may have an exit code
@@ -51,12 +58,14 @@ func TestWhatReleasesStoredOpens(t *testing.T) {
 // startReleased starts "dev" or "up" and returns when it answers.
 func startReleased(t *testing.T, program, command, folder, address string, flags ...string) *procs.Process {
 	t.Helper()
-	p := launchReleased(t, program, command, folder, address, flags...)
-	eventually(t, "it answers", func() bool {
+	p, client := launchReleased(t, program, command, folder, address, flags...), newClient(address)
+	ctx, cancel := context.WithTimeout(t.Context(), patience+time.Minute) // for a request that gets no answer
+	defer cancel()
+	require.NoError(t, p.Await(patience, func() error {
 		once := func(o *sqs.Options) { o.RetryMaxAttempts = 1 }
-		_, err := newClient(address).ListQueues(t.Context(), &sqs.ListQueuesInput{}, once)
-		return err == nil
-	})
+		_, err := client.ListQueues(ctx, &sqs.ListQueuesInput{}, once)
+		return err
+	}))
 	return p
 }
 
