@@ -54,6 +54,8 @@ func newSlowFollower(t *testing.T, restores time.Duration) (c *testCluster, lead
 		want = append(want, fmt.Sprint(i, strings.Repeat("x", 1<<20)))
 	}
 	propose(t, leader, want...)
+	// After a snapshot of only the first operations, the follower would need a second one.
+	require.NoError(t, leader.replica.Snapshot())
 	eventually(t, "the leader has compacted its log", func() bool { return leader.replica.group.FirstIndex() > 5 })
 	follower.restores = restores
 	follower.start()
