@@ -85,6 +85,17 @@ func (s *Server) Known(after uint64) *secure.Known {
 	return known
 }
 
+// answerApplicant decides on a request to join, or names the leader, which the applicant may not know.
+func (s *Server) answerApplicant(ctx context.Context, a secure.Applicant) *secure.Admission {
+	admission := s.decideOn(ctx, a)
+	if admission.Verdict == secure.Undecided {
+		leader := s.replica.Status().Leader
+		admission.Known.Pins = slices.DeleteFunc(s.cfg.Network.MetadataPins(),
+			func(p secure.Pin) bool { return p.ID != leader })
+	}
+	return admission
+}
+
 // decideOn decides on a host's request to join. It writes to the log only for one that has an invitation, because any
 // peer can send the request.
 func (s *Server) decideOn(ctx context.Context, a secure.Applicant) *secure.Admission {

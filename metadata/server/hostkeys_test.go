@@ -86,6 +86,23 @@ func TestTheTimeOfTheGroupJudgesACertificate(t *testing.T) {
 	})
 }
 
+func TestAFollowerNamesTheLeaderToAnApplicant(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, withTLS(t))
+		network, follower := c.servers[0].cfg.Network, c.servers[1]
+		token := &secure.Token{Peer: rpc.Peer{Role: secure.BackendHost, ID: "d"}, Address: "d:1", Secret: []byte("1")}
+		require.NoError(t, c.client().Invite(t.Context(), token, time.Hour))
+		synctest.Wait()
+		follower.cfg.Network = network
+		for _, a := range []secure.Applicant{{Secret: token.Secret}, {Certificates: []*x509.Certificate{{}}}} {
+			a.Peer, a.Fingerprint = token.Peer, "SHA256:d"
+			answer := follower.answerApplicant(t.Context(), a)
+			require.Equal(t, secure.Undecided, answer.Verdict)
+			require.Equal(t, secure.Known{Pins: network.MetadataPins()[:1]}, answer.Known)
+		}
+	})
+}
+
 // TestARemovedHostIsForgotten has a balancer that was drained and stopped, and a frontend whose key was taken away.
 func TestARemovedHostIsForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

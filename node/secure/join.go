@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"time"
 
 	"chasqui/node"
@@ -76,7 +77,8 @@ const (
 type Admission struct {
 	Verdict Verdict
 	Reason  string
-	Known   Known
+	// Known has all keys if the host is admitted. If the verdict is Undecided, it has at most the pins of the leader.
+	Known Known
 }
 
 // Fields implements msgpack.Record.
@@ -128,6 +130,9 @@ var ErrKeyRevoked = errors.New("the key of this host was revoked")
 
 // Join asks the token's metadata hosts to accept key, until one has decided or ctx is done. It returns the keys that
 // the cluster accepts. Join is idempotent for the same host and key, because the response may have been lost.
+//
+// Only the leader decides, and it may be newer than the token. So Join also asks the leader that one of the token's
+// hosts names. That host may lag and name a revoked key, so the token's keys count for the token's addresses.
 func Join(ctx context.Context, host node.Host, key *Key, token *Token) (*Known, error) {
 	network, a := New(host, key, token.Metadata), &Applicant{Peer: token.Peer, Address: token.Address,
 		Secret: token.Secret}
@@ -136,10 +141,13 @@ func Join(ctx context.Context, host node.Host, key *Key, token *Token) (*Known, 
 	}
 	reason := errors.New("the token names no metadata hosts")
 	for first := true; ; first = false {
-		for _, m := range token.Metadata {
+		hosts := slices.Clone(token.Metadata)
+		for i := 0; i < len(hosts); i++ {
+			m := hosts[i]
 			if m.Address == token.Address { // the host that this one replaces; its silence would hide the real reason
 				continue
 			}
+			network.SetPins(hosts)
 			admission, err := network.apply(ctx, m.Address, a)
 			switch {
 			case err != nil && ctx.Err() != nil && !first: // cancelled: the previous error is more informative
@@ -154,12 +162,22 @@ func Join(ctx context.Context, host node.Host, key *Key, token *Token) (*Known, 
 				return nil, fmt.Errorf("%w: %s", ErrKeyRevoked, admission.Reason)
 			default:
 				reason = fmt.Errorf("%s: %s", m.Address, admission.Reason)
+				if i < len(token.Metadata) {
+					hosts = append(hosts, atOtherAddresses(admission.Known.Pins, hosts)...)
+				}
 			}
 		}
 		if node.Wait(ctx, host.Clock, joinPause) != nil {
 			return nil, fmt.Errorf("no metadata host could say whether %s may join: %w", token.ID, reason)
 		}
 	}
+}
+
+// atOtherAddresses removes the pins whose addresses are known, and returns the others.
+func atOtherAddresses(pins, known []Pin) []Pin {
+	return slices.DeleteFunc(pins, func(p Pin) bool {
+		return slices.ContainsFunc(known, func(k Pin) bool { return k.Address == p.Address })
+	})
 }
 
 func (n *Network) apply(ctx context.Context, address string, a *Applicant) (*Admission, error) {

@@ -65,6 +65,27 @@ func TestAHostJoins(t *testing.T) {
 	dial(t, carol, listener)
 }
 
+func TestAHostJoinsAtALeaderThatIsNewerThanItsToken(t *testing.T) {
+	follower, leader, carol := newParty(t, "bob"), newParty(t, "dave"), newParty(t, "carol")
+	_, address := follower.listen(t)
+	_, leaderAddress := leader.listen(t)
+	follower.network.Admit(func(context.Context, Applicant) *Admission {
+		return &Admission{Verdict: Undecided, Known: Known{Pins: []Pin{leader.pin(MetadataHost, leaderAddress)}}}
+	})
+	leader.network.Admit(func(context.Context, Applicant) *Admission { return &Admission{Verdict: Admitted} })
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	token := invitation(t, follower, address)
+	_, err := Join(ctx, carol.host, carol.key, token)
+	require.NoError(t, err)
+
+	token.Metadata = append(token.Metadata, newParty(t, "dave").pin(MetadataHost, leaderAddress))
+	ctx, cancel = context.WithTimeout(t.Context(), 2*joinPause)
+	defer cancel()
+	_, err = Join(ctx, carol.host, carol.key, token)
+	require.ErrorContains(t, err, "no metadata host could say", "the token has another key for this address")
+}
+
 // A thief in the network must not get the secret.
 func TestATokenIsShownToItsMetadataHostsOnly(t *testing.T) {
 	bob, mallory, carol := newParty(t, "bob"), newParty(t, "mallory"), newParty(t, "carol")
