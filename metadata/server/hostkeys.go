@@ -85,15 +85,11 @@ func (s *Server) Known(after uint64) *secure.Known {
 	return known
 }
 
-// answerApplicant decides on a request to join, or names the leader, which the applicant may not know.
-func (s *Server) answerApplicant(ctx context.Context, a secure.Applicant) *secure.Admission {
-	admission := s.decideOn(ctx, a)
-	if admission.Verdict == secure.Undecided {
-		leader := s.replica.Status().Leader
-		admission.Known.Pins = slices.DeleteFunc(s.cfg.Network.MetadataPins(),
-			func(p secure.Pin) bool { return p.ID != leader })
-	}
-	return admission
+// undecided answers an applicant that must ask again. It names the leader, which the applicant may not know.
+func (s *Server) undecided(reason string) *secure.Admission {
+	leader := s.replica.Status().Leader
+	pins := slices.DeleteFunc(s.cfg.Network.MetadataPins(), func(p secure.Pin) bool { return p.ID != leader })
+	return &secure.Admission{Verdict: secure.Undecided, Reason: reason, Known: secure.Known{Pins: pins}}
 }
 
 // decideOn decides on a host's request to join. It writes to the log only for one that has an invitation, because any
@@ -115,7 +111,7 @@ func (s *Server) decideOn(ctx context.Context, a secure.Applicant) *secure.Admis
 	}
 	result, err := s.propose(ctx, command)
 	if err != nil {
-		return &secure.Admission{Verdict: secure.Undecided, Reason: err.Error()}
+		return s.undecided(err.Error())
 	}
 	s.noteEvents()
 	switch result.Code {
@@ -141,28 +137,26 @@ func (s *Server) checkToken(a *secure.Applicant, host *catalog.HostKey) (refusal
 		return nil
 	}
 	if s.replica.Status().Leader == "" { // then its copy of the catalog may be old
-		return &secure.Admission{Verdict: secure.Undecided, Reason: "the metadata hosts have no leader"}
+		return s.undecided("the metadata hosts have no leader")
 	}
 	// It may have been invited a moment ago.
-	return &secure.Admission{Verdict: secure.Undecided,
-		Reason: "it does not know this invitation: it was withdrawn or replaced by another, or never made here"}
+	return s.undecided("it does not know this invitation: it was withdrawn or replaced by another, or never made here")
 }
 
 // checkCertificate completes the record of a host with a certificate, unless the authority does not vouch for it.
 func (s *Server) checkCertificate(a *secure.Applicant, host *catalog.HostKey) (refusal *secure.Admission) {
 	if s.cfg.Authority == nil {
-		return &secure.Admission{Verdict: secure.Undecided,
-			Reason: "it was started without --authority, so no certificate counts there"}
+		return s.undecided("it was started without --authority, so no certificate counts there")
 	}
 	// The clock of this host may be wrong, and only the leader knows the time of the group well.
 	if !s.replica.IsLeader() {
-		return &secure.Admission{Verdict: secure.Undecided, Reason: "it does not lead the metadata hosts"}
+		return s.undecided("it does not lead the metadata hosts")
 	}
 	var err error
 	host.Certificate, err = s.cfg.Authority.Certify(a, time.UnixMilli(s.replica.NowMs()))
 	switch {
 	case errors.Is(err, secure.ErrNoAuthority):
-		return &secure.Admission{Verdict: secure.Undecided, Reason: err.Error()}
+		return s.undecided(err.Error())
 	case err != nil:
 		return &secure.Admission{Verdict: secure.Declined, Reason: err.Error()}
 	}

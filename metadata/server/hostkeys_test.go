@@ -66,6 +66,7 @@ func TestMostMetadataHostsKeepTheirKeys(t *testing.T) {
 func TestTheTimeOfTheGroupJudgesACertificate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, withTLS(t))
+		c.servers[1].cfg.Network = c.servers[0].cfg.Network
 		key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 		verdict := func(s *Server, validAt time.Time) secure.Verdict {
 			own := &x509.Certificate{SerialNumber: big.NewInt(1), NotBefore: validAt.Add(-time.Hour),
@@ -93,10 +94,10 @@ func TestAFollowerNamesTheLeaderToAnApplicant(t *testing.T) {
 		token := &secure.Token{Peer: rpc.Peer{Role: secure.BackendHost, ID: "d"}, Address: "d:1", Secret: []byte("1")}
 		require.NoError(t, c.client().Invite(t.Context(), token, time.Hour))
 		synctest.Wait()
-		follower.cfg.Network = network
+		follower.cfg.Network, follower.cfg.Authority = network, &secure.Authority{}
 		for _, a := range []secure.Applicant{{Secret: token.Secret}, {Certificates: []*x509.Certificate{{}}}} {
 			a.Peer, a.Fingerprint = token.Peer, "SHA256:d"
-			answer := follower.answerApplicant(t.Context(), a)
+			answer := follower.decideOn(t.Context(), a)
 			require.Equal(t, secure.Undecided, answer.Verdict)
 			require.Equal(t, secure.Known{Pins: network.MetadataPins()[:1]}, answer.Known)
 		}

@@ -130,7 +130,7 @@ func newServer(host node.Host, replica replica, caller metadata.Caller, machine 
 		metadata.StartCellReports(reporting, caller, cfg.Installation, s.report, s.recordInstallation)
 	}
 	if cfg.Network != nil {
-		cfg.Network.Admit(s.answerApplicant)
+		cfg.Network.Admit(s.decideOn)
 		s.tasks.Go("replacement of metadata hosts", s.changeMembers)
 	}
 	return s

@@ -131,8 +131,8 @@ var ErrKeyRevoked = errors.New("the key of this host was revoked")
 // Join asks the token's metadata hosts to accept key, until one has decided or ctx is done. It returns the keys that
 // the cluster accepts. Join is idempotent for the same host and key, because the response may have been lost.
 //
-// Only the leader decides, and it may be newer than the token. So Join also asks the leader that one of the token's
-// hosts names. That host may lag and name a revoked key, so the token's keys count for the token's addresses.
+// Only the leader decides, and it may be newer than the token. So Join also asks a leader at another address, if a
+// majority of the token's hosts name it. A single host may have missed a revocation, and follow a compromised leader.
 func Join(ctx context.Context, host node.Host, key *Key, token *Token) (*Known, error) {
 	network, a := New(host, key, token.Metadata), &Applicant{Peer: token.Peer, Address: token.Address,
 		Secret: token.Secret}
@@ -141,7 +141,7 @@ func Join(ctx context.Context, host node.Host, key *Key, token *Token) (*Known, 
 	}
 	reason := errors.New("the token names no metadata hosts")
 	for first := true; ; first = false {
-		hosts := slices.Clone(token.Metadata)
+		hosts, namedBy := slices.Clone(token.Metadata), map[Pin][]Pin{}
 		for i := 0; i < len(hosts); i++ {
 			m := hosts[i]
 			if m.Address == token.Address { // the host that this one replaces; its silence would hide the real reason
@@ -162,10 +162,20 @@ func Join(ctx context.Context, host node.Host, key *Key, token *Token) (*Known, 
 				return nil, fmt.Errorf("%w: %s", ErrKeyRevoked, admission.Reason)
 			default:
 				reason = fmt.Errorf("%s: %s", m.Address, admission.Reason)
-				if i < len(token.Metadata) {
-					hosts = append(hosts, atOtherAddresses(admission.Known.Pins, hosts)...)
+				if i >= len(token.Metadata) {
+					continue
+				}
+				for _, leader := range atOtherAddresses(admission.Known.Pins, hosts) {
+					namedBy[leader] = append(namedBy[leader], m)
+					if countHosts(namedBy[leader]) > countHosts(token.Metadata)/2 {
+						hosts = append(hosts, leader)
+					}
 				}
 			}
+		}
+		if len(namedBy) > 0 && len(hosts) == len(token.Metadata) {
+			reason = fmt.Errorf("%w; too few of the given metadata hosts confirm a newer leader: start the others, "+
+				"or use a new token or new pins", reason)
 		}
 		if node.Wait(ctx, host.Clock, joinPause) != nil {
 			return nil, fmt.Errorf("no metadata host could say whether %s may join: %w", token.ID, reason)
@@ -178,6 +188,16 @@ func atOtherAddresses(pins, known []Pin) []Pin {
 	return slices.DeleteFunc(pins, func(p Pin) bool {
 		return slices.ContainsFunc(known, func(k Pin) bool { return k.Address == p.Address })
 	})
+}
+
+// countHosts counts pins with the same ID or address as one host.
+func countHosts(pins []Pin) (count int) {
+	for i, p := range pins {
+		if !slices.ContainsFunc(pins[:i], func(k Pin) bool { return k.ID == p.ID || k.Address == p.Address }) {
+			count++
+		}
+	}
+	return count
 }
 
 func (n *Network) apply(ctx context.Context, address string, a *Applicant) (*Admission, error) {

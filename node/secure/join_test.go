@@ -65,25 +65,53 @@ func TestAHostJoins(t *testing.T) {
 	dial(t, carol, listener)
 }
 
-func TestAHostJoinsAtALeaderThatIsNewerThanItsToken(t *testing.T) {
-	follower, leader, carol := newParty(t, "bob"), newParty(t, "dave"), newParty(t, "carol")
-	_, address := follower.listen(t)
-	_, leaderAddress := leader.listen(t)
-	follower.network.Admit(func(context.Context, Applicant) *Admission {
-		return &Admission{Verdict: Undecided, Known: Known{Pins: []Pin{leader.pin(MetadataHost, leaderAddress)}}}
+func TestAHostJoinsAtANewerLeaderIfMostHostsOfItsTokenNameIt(t *testing.T) {
+	serve := func(p *party, decide func() *Admission) Pin {
+		_, address := p.listen(t)
+		p.network.Admit(func(context.Context, Applicant) *Admission { return decide() })
+		return p.pin(MetadataHost, address)
+	}
+	follow := func(name string, leader ...Pin) Pin {
+		return serve(newParty(t, name), func() *Admission {
+			return &Admission{Verdict: Undecided, Reason: "it does not lead", Known: Known{Pins: leader}}
+		})
+	}
+	leader := serve(newParty(t, "dave"), func() *Admission { return &Admission{Verdict: Admitted} })
+	revoked := serve(newParty(t, "mallory"), func() *Admission {
+		t.Error("a revoked host got the secret")
+		return &Admission{Verdict: Admitted}
 	})
-	leader.network.Admit(func(context.Context, Applicant) *Admission { return &Admission{Verdict: Admitted} })
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	token := invitation(t, follower, address)
-	_, err := Join(ctx, carol.host, carol.key, token)
-	require.NoError(t, err)
-
-	token.Metadata = append(token.Metadata, newParty(t, "dave").pin(MetadataHost, leaderAddress))
-	ctx, cancel = context.WithTimeout(t.Context(), 2*joinPause)
-	defer cancel()
-	_, err = Join(ctx, carol.host, carol.key, token)
-	require.ErrorContains(t, err, "no metadata host could say", "the token has another key for this address")
+	a, b, stale, alone := follow("a", leader), follow("b", leader), follow("c", revoked, revoked), follow("d")
+	renamed, newKey := newParty(t, "e").pin(MetadataHost, stale.Address), newParty(t, "dave")
+	const unconfirmed = "too few of the given metadata hosts"
+	for name, c := range map[string]struct {
+		hosts []Pin
+		fails string
+	}{
+		"the only host":             {[]Pin{a}, ""},
+		"two of three":              {[]Pin{stale, a, b}, ""},
+		"one of two":                {[]Pin{stale, alone}, unconfirmed},
+		"one of three":              {[]Pin{stale, a, alone}, unconfirmed},
+		"a host with two addresses": {[]Pin{stale, follow("c", revoked), alone}, unconfirmed},
+		"an address with two names": {[]Pin{stale, renamed, alone}, unconfirmed},
+		"another key in the token":  {[]Pin{a, b, newKey.pin(MetadataHost, leader.Address)}, "no metadata host could"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			carol, wait := newParty(t, "carol"), patience
+			if c.fails != "" {
+				wait = 4 * joinPause
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), wait)
+			defer cancel()
+			_, err := Join(ctx, carol.host, carol.key, &Token{Metadata: c.hosts})
+			if c.fails == "" {
+				require.NoError(t, err)
+			} else {
+				require.ErrorContains(t, err, c.fails)
+			}
+		})
+	}
 }
 
 // A thief in the network must not get the secret.
