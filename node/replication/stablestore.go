@@ -40,6 +40,9 @@ func (s *stableStore) SetUint64(key []byte, value uint64) error {
 	switch string(key) {
 	case keyCurrentTerm:
 		state := s.group.HardState()
+		if value > 0 && value == state.Term {
+			return nil // raft repeats the term at every start, and a full disk has room for only a few terms
+		}
 		state.Term = value
 		err := s.group.SetHardState(state)
 		if errors.Is(err, node.ErrDiskFull) {

@@ -76,6 +76,10 @@ func TestATermThatFindsNoRoomEndsTheHost(t *testing.T) {
 		}
 		require.ErrorIs(t, err, node.ErrDiskFull)
 		require.ErrorContains(t, ended, "make room")
+
+		ended = nil
+		require.NoError(t, s.SetUint64([]byte(keyCurrentTerm), group.HardState().Term), "a start needs no room")
+		require.NoError(t, ended)
 	})
 }
 
