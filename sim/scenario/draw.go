@@ -132,6 +132,9 @@ func (d *drawer) work() {
 	_, released := ReleaseOf(d.Versions) // it may not know the following
 	if !released {
 		workload.DrawFlow(plan, world.Stream(seed, "draw/flow"))
+		if d.Network.Far == distant {
+			plan.AddConsumersToLimitedQueues()
+		}
 		workload.DrawFIFO(plan, world.Stream(seed, "draw/fifo"))
 		workload.DrawSource(plan, world.Stream(seed, "draw/source"))
 		workload.DrawWebhooks(plan, world.Stream(seed, "draw/webhooks"))

@@ -78,6 +78,23 @@ func TestDamageStaysWithinTheModel(t *testing.T) {
 	}
 }
 
+func TestALimitedQueueBetweenDistantZonesHasSeveralConsumers(t *testing.T) {
+	checked := 0
+	for seed := range uint64(1000) {
+		s, consumers := Draw(seed), map[string]int{}
+		for _, c := range s.Workload.Consumers {
+			consumers[c.Queue]++
+		}
+		for _, k := range s.Workload.Keepers {
+			if k.Flow && s.Network.Far == distant && consumers[k.Queue] > 0 {
+				checked++
+				require.GreaterOrEqual(t, consumers[k.Queue], 3, "seed %d", seed)
+			}
+		}
+	}
+	require.Positive(t, checked)
+}
+
 func TestAScenarioSurvivesItsFile(t *testing.T) {
 	for seed := uint64(1); seed < 20; seed++ {
 		s := Draw(seed)

@@ -301,6 +301,20 @@ func DrawFlow(plan *Plan, random *rand.Rand) {
 	}
 }
 
+// limitedConsumersMin is how many consumers a queue with a receive rate needs between distant zones. A receive returns
+// one message, so a consumer gets only two a second.
+const limitedConsumersMin = 3
+
+// AddConsumersToLimitedQueues gives limitedConsumersMin consumers to the consumed queues that may get a receive rate.
+func (p *Plan) AddConsumersToLimitedQueues() {
+	for _, k := range p.Keepers {
+		own := slices.DeleteFunc(slices.Clone(p.Consumers), func(c Consumer) bool { return c.Queue != k.Queue })
+		for n := len(own); k.Flow && n > 0 && n < limitedConsumersMin; n++ {
+			p.Consumers = append(p.Consumers, own[0])
+		}
+	}
+}
+
 // repeatChance is the share of the consumers of FIFO queues that repeat receives.
 const repeatChance = 0.4
 
