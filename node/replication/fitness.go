@@ -16,7 +16,7 @@ import (
 // disk. So in each round of probes (links.go) a replica compares the other voters with itself. A voter is fitter
 //
 //  1. if it would commit much sooner, because the commits of this replica wait for a slow disk, or else
-//  2. if calls work in both directions between it and more of the voters.
+//  2. if calls work in both directions between it and more of the voters. Lossy links only break a tie.
 //
 // A leader hands over to a voter that stays fitter, and refuses to hand over to a voter that is less fit. A fault that
 // hits all alike makes no voter fitter: a dead host, slow disks everywhere, or a frontend that is cut off.
@@ -29,6 +29,9 @@ const (
 	slowFactor = 4
 	// fitterRounds is how long a voter must be fitter. Hosts notice the same event up to five rounds apart.
 	fitterRounds = 6
+	// steadyRounds is how long a voter must have more lossy links that work, without a break, before they count.
+	// With fitterRounds that is longer than an outage of five seconds, and clients are served again within ten.
+	steadyRounds = 9
 	// unfitRounds is how long a voter gets no leadership after it was less fit, because its fault may come and go.
 	unfitRounds = 60
 )
@@ -39,6 +42,7 @@ func (r *Replica) IsDiskSlow() bool { return r.groups.journal.Latency() >= SlowC
 // fitness says how well a voter would lead.
 type fitness struct {
 	links  int           // the other voters that it can call, and that can call it
+	lossy  int           // the further voters with which that works at the moment, over a lossy link
 	commit time.Duration // how long an entry waits for disks; never if the voter has no majority with room
 }
 
@@ -58,12 +62,15 @@ func fitnessOf(host string, voters []MemberName, reports map[string]*hostReport)
 	var others []time.Duration
 	for _, voter := range voters {
 		state := reports[host].links[voter.HostID()]
-		if state == linkBoth { // a lossy link does not count, or the leadership would follow each of its outages
+		switch {
+		case state == linkBoth:
 			f.links++
+		case state&linkBoth == linkBoth: // counted apart, or the leadership would follow each of its outages
+			f.lossy++
+		default:
+			continue
 		}
-		if state&linkBoth == linkBoth {
-			others = append(others, latency(voter.HostID()))
-		}
+		others = append(others, latency(voter.HostID()))
 	}
 	if needed := len(voters) / 2; needed > 0 && len(others) >= needed {
 		slices.Sort(others)
@@ -77,6 +84,14 @@ func isSlower(a, b time.Duration) bool { return a >= SlowCommit && a/slowFactor 
 // beats reports whether f is fitter than other.
 func (f fitness) beats(other fitness) bool {
 	return f.commit < SlowCommit && (isSlower(other.commit, f.commit) || f.links > other.links)
+}
+
+// countLead counts the rounds in a row in which only lossy links put f ahead of other, up to steadyRounds.
+func (f fitness) countLead(rounds int, other fitness) int {
+	if f.commit < SlowCommit && f.links == other.links && f.lossy > other.lossy {
+		return min(rounds+1, steadyRounds)
+	}
+	return 0
 }
 
 // ranking remembers how the other voters compare with this replica. Followers keep it too, so that a new leader knows
@@ -93,6 +108,7 @@ type rank struct {
 	fitness
 	// fitter and weaker count the rounds in which it was fitter, and less fit; see tally.
 	fitter, weaker int
+	ahead, behind  int // see countLead
 	barred         int // the rounds that are left of unfitRounds
 }
 
@@ -138,7 +154,9 @@ func (g *ranking) update(own fitness, voters []MemberName, reports map[string]*h
 		if k.fitness = own; reports[voter.HostID()] != nil { // otherwise it is down, or runs an earlier version
 			k.fitness = fitnessOf(voter.HostID(), voters, reports)
 		}
-		k.fitter, k.weaker = tally(k.fitter, k.beats(own)), tally(k.weaker, own.beats(k.fitness))
+		k.ahead, k.behind = k.countLead(k.ahead, own), own.countLead(k.behind, k.fitness)
+		k.fitter = tally(k.fitter, k.beats(own) || k.ahead == steadyRounds)
+		k.weaker = tally(k.weaker, own.beats(k.fitness) || k.behind == steadyRounds)
 		relapses := k.barred > 0 && (k.weaker > 0 || reports[voter.HostID()] == nil)
 		if k.barred = max(k.barred-1, 0); k.weaker == fitterRounds || relapses {
 			k.barred = unfitRounds

@@ -303,3 +303,22 @@ func TestLeadersDoNotFollowTheOutagesOfALossyHost(t *testing.T) {
 		require.Empty(t, c.problems())
 	})
 }
+
+// Both links of a host are lossy. Then its link to the leader stays broken, and its other link works.
+func TestALossyLinkThatWorksIsBetterThanABrokenLink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newFaultyCluster(t, 3)
+		for range lossyOutages {
+			c.lose(allPackets, 2, 0, 1)
+			c.work(3 * time.Second)
+			c.losses.Clear()
+			c.work(4 * time.Second)
+		}
+		require.Same(t, c.hosts[0], c.leader(t))
+		require.Equal(t, 1, c.hosts[0].replica.ranking.of(c.hosts[1].name()).lossy)
+		c.lose(allPackets, 2, 0)
+		c.work(9 * time.Second)
+		require.True(t, c.hosts[1].replica.IsLeader())
+		require.ErrorIs(t, c.hosts[1].replica.HandOver(t.Context(), c.hosts[0].name()), ErrChanged)
+	})
+}
