@@ -169,7 +169,7 @@ func (u *upgrade) step(name string, spare ...string) {
 			u.lacks[i] = true
 			u.t.Logf("the release lacks %s: exit code %d: %.300s", line, code, said)
 		default:
-			u.t.Errorf("%s: %s: exit code %d: %s", name, line, code, said)
+			assert.Failf(u.t, "a command fails", "%s: %s: exit code %d: %s", name, line, code, said)
 		}
 	}
 	u.t.Log(name)

@@ -10,65 +10,7 @@ import (
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/metadata"
-	"chasqui/node"
 )
-
-type migrateCommand struct {
-	Name              string        `arg:"" help:"Name of the queue. A log's consumer groups move with it."`
-	Partition         uint16        `help:"Number of the partition, from 0." default:"0"`
-	To                uint16        `help:"Number of the new slot. chasqui status shows all slots." required:"" placeholder:"SLOT"`
-	Wait              time.Duration `help:"How long to wait. The migration continues afterwards." default:"10m"`
-	access.AdminFlags `embed:""`
-}
-
-// Help is shown by chasqui queue migrate --help.
-func (*migrateCommand) Help() string {
-	return `Clients can use the queue meanwhile. Only at the end is the partition unavailable, usually for less than a tenth of a second. The cluster does
-the same automatically if one slot is much busier than others.
-
-Example:
-
-    chasqui queue migrate orders --partition 3 --to 5`
-}
-
-// Run lets a partition go to another slot, and waits until it is there.
-func (c *migrateCommand) Run(g *cli.Global, q *Command) error {
-	return c.Administrate(g, func(ctx context.Context, admin *access.Admin) error {
-		asked, cancel := context.WithTimeout(ctx, access.AdminTimeout)
-		defer cancel()
-		if err := admin.Client.Migrate(asked, c.Account, c.Name, c.Partition, c.To, "an operator asked for it"); err != nil {
-			return err
-		}
-		ctx, cancel = context.WithTimeout(ctx, c.Wait)
-		defer cancel()
-		record, err := admin.Client.GetQueue(ctx, c.Account, c.Name)
-		if err != nil {
-			return err
-		}
-		for {
-			where, err := admin.Client.LocateQueue(ctx, c.Account, c.Name, record.ID)
-			switch {
-			case err != nil:
-				return err
-			case where.Queue == nil:
-				return fmt.Errorf("queue %s was deleted", c.Name)
-			case where.Queue.Slots[c.Partition] == c.To:
-				return c.say(g, q, fmt.Sprintf("partition %d of %s is in slot %d", c.Partition, c.Name, c.To))
-			case !where.Migrates:
-				return fmt.Errorf("partition %d of %s stays in slot %d; the log of the metadata hosts says why", c.Partition,
-					c.Name, where.Queue.Slots[c.Partition])
-			}
-			if node.Wait(ctx, admin.Host.Clock, access.LookEvery) != nil {
-				return cli.Unavailable("partition %d of %s is still on its way; chasqui status shows how far", c.Partition, c.Name)
-			}
-		}
-	})
-}
-
-func (c *migrateCommand) say(g *cli.Global, q *Command, text string) error {
-	return cli.Show(g.Stdout, q.Output, map[string]any{"queue": c.Name, "partition": c.Partition, "slot": c.To}, nil,
-		[][]string{{text}})
-}
 
 type growCommand struct {
 	Name              string `arg:"" help:"Name of the queue."`
