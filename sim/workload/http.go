@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -45,6 +46,7 @@ type connection struct {
 
 	addresses  []string
 	lookedUpAt time.Duration
+	tried      []string // the addresses that have failed since the last successful dial
 
 	conn   net.Conn // nil if there is none
 	reader *bufio.Reader
@@ -82,14 +84,23 @@ func (c *connection) open() (dialled bool, err error) {
 		}
 		c.addresses, c.lookedUpAt = addresses, now
 	}
-	address := c.addresses[c.random.IntN(len(c.addresses))]
+	address := c.nextAddress()
 	conn, err := c.env.Dial(address, dialTimeout)
 	if err != nil {
-		c.addresses = nil
+		c.addresses, c.tried = nil, append(c.tried, address)
 		return true, fmt.Errorf("dial %s: %w", address, err)
 	}
-	c.conn, c.reader = conn, bufio.NewReader(conn)
+	c.conn, c.reader, c.tried = conn, bufio.NewReader(conn), nil
 	return true, nil
+}
+
+// nextAddress draws an address. Like an SDK, a client tries all records of a name before it repeats a failed address.
+func (c *connection) nextAddress() string {
+	left := slices.DeleteFunc(slices.Clone(c.addresses), func(a string) bool { return slices.Contains(c.tried, a) })
+	if len(left) == 0 {
+		left, c.tried = c.addresses, nil
+	}
+	return left[c.random.IntN(len(left))]
 }
 
 // close drops the connection. What its closing says does not matter: nothing more is expected of it.

@@ -34,27 +34,3 @@ func TestJournalsAreExcusedOnlyIfTheirBytesMayBeWrong(t *testing.T) {
 		require.NotEqual(t, cluster.Unharmed, m.Harm, kind)
 	}
 }
-
-func TestOnlyMachinesThatStayOffLeaveTheNameOfTheCluster(t *testing.T) {
-	s := scenario.Steady()
-	s.Topology.Together = true
-	c := cluster.New(kernel.New(s, nil), cluster.Config{})
-	in := New(c)
-	c.Build()
-	machines := c.OfRole(scenario.RoleFrontend)
-	machines[0].Presence = cluster.Removed
-	in.Active = []*Active{
-		{Fault: scenario.Fault{Kind: scenario.Power, Stays: true}, Hosts: machines[1:2]},
-		{Fault: scenario.Fault{Kind: scenario.HungDisk, Stays: true}, Hosts: machines[2:]},
-	}
-	in.unpublishLostMachines()
-	require.Len(t, in.World.Resolve(cluster.Endpoint), 3, "clients meet lost machines until the faults end")
-	in.Healed = true
-	in.unpublishLostMachines()
-	require.Equal(t, []string{machines[2].Spec.HTTP()}, in.World.Resolve(cluster.Endpoint))
-
-	off := in.Active[0]
-	off.effect, off.endDisturbance = effectOf(off.Kind), func() {}
-	in.Lift(off)
-	require.Equal(t, []string{machines[1].Spec.HTTP(), machines[2].Spec.HTTP()}, in.World.Resolve(cluster.Endpoint))
-}

@@ -160,10 +160,6 @@ func (in *Injector) Lift(a *Active) {
 	in.cluster.Tell(a.Hosts, "lift", "end of "+a.String())
 	a.endDisturbance()
 	a.effect.lift(in, a)
-	if a.keepsOff() {
-		in.cluster.PublishFrontends()
-		in.unpublishLostMachines()
-	}
 }
 
 // LiftAll ends all faults, including permanent faults.

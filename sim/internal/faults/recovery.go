@@ -36,7 +36,6 @@ func (in *Injector) Heal() {
 	in.cluster.Versions.CorrectClocks()
 	in.Clients.KeepQueues() // administrators stop deleting queues
 	in.Healed = true
-	in.unpublishLostMachines()
 	in.joinsLate = in.Scenario.Topology.Together &&
 		slices.ContainsFunc(in.cluster.Present(scenario.RoleMetadata), (*cluster.Member).Blank)
 	for _, m := range in.cluster.Members {
@@ -48,24 +47,6 @@ func (in *Injector) Heal() {
 		}
 	}
 }
-
-// unpublishLostMachines takes the machines that stay off out of the cluster's name, once the faults have ended. A
-// client draws an address for each try, and could draw a lost machine every time. Running hosts keep their addresses.
-func (in *Injector) unpublishLostMachines() {
-	if !in.Healed {
-		return
-	}
-	addresses := in.World.Resolve(cluster.Endpoint)
-	for _, m := range in.cluster.OfRole(scenario.RoleFrontend) {
-		staysOff := func(a *Active) bool { return a.keepsOff() && slices.Contains(a.Hosts, m) }
-		if m.Presence == cluster.Removed || slices.ContainsFunc(in.Active, staysOff) {
-			addresses = slices.DeleteFunc(addresses, func(address string) bool { return address == m.Spec.HTTP() })
-		}
-	}
-	in.World.SetName(cluster.Endpoint, addresses...)
-}
-
-func (a *Active) keepsOff() bool { return a.Stays && a.Kind == scenario.Power }
 
 // ProduceAfterHeal returns how long producers continue after the faults have ended.
 func (in *Injector) ProduceAfterHeal() time.Duration {

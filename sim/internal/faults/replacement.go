@@ -47,7 +47,6 @@ func replaceMetadata(in *Injector, a *Active) bool {
 			in.World.After(0, func() {
 				m.Presence, m.Removing = cluster.Removed, true
 				m.Host.Crash(world.CrashPower)
-				in.unpublishLostMachines()
 			})
 		}
 		invite := func() *cluster.Member {
