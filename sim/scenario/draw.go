@@ -18,7 +18,7 @@ const (
 	sourceTime               = 60 * time.Second // for so long a frontend leaves a source alone that has failed often
 	pushTime                 = 60 * time.Second // for so long a push may wait that has failed often
 	flowTime                 = 60 * time.Second // a limited rate gives a slow consumer one message at a time
-	distantFlowTime          = 2 * time.Minute  // and between distant zones the consumer needs 360 ms for each
+	distantFlowTime          = 60 * time.Second // and between distant zones a consumer needs 360 ms for each
 	replacementTime          = 20 * time.Second // for about so long a metadata host takes the place of another
 	segmentBytes             = 1 << 20
 	largestSegmentBytes      = 4 << 20 // a journal with smaller segments refuses the largest message
