@@ -141,7 +141,7 @@ func Join(ctx context.Context, host node.Host, key *Key, token *Token) (*Known, 
 	}
 	reason := errors.New("the token names no metadata hosts")
 	for first := true; ; first = false {
-		hosts, namedBy := slices.Clone(token.Metadata), map[Pin][]Pin{}
+		hosts, namedBy := slices.Clone(token.Metadata), namedLeaders{}
 		for i := 0; i < len(hosts); i++ {
 			m := hosts[i]
 			if m.Address == token.Address { // the host that this one replaces; its silence would hide the real reason
@@ -162,15 +162,7 @@ func Join(ctx context.Context, host node.Host, key *Key, token *Token) (*Known, 
 				return nil, fmt.Errorf("%w: %s", ErrKeyRevoked, admission.Reason)
 			default:
 				reason = fmt.Errorf("%s: %s", m.Address, admission.Reason)
-				if i >= len(token.Metadata) {
-					continue
-				}
-				for _, leader := range atOtherAddresses(admission.Known.Pins, hosts) {
-					namedBy[leader] = append(namedBy[leader], m)
-					if countHosts(namedBy[leader]) > countHosts(token.Metadata)/2 {
-						hosts = append(hosts, leader)
-					}
-				}
+				hosts = append(hosts, namedBy.add(m, atOtherAddresses(admission.Known.Pins, hosts), token.Metadata)...)
 			}
 		}
 		if len(namedBy) > 0 && len(hosts) == len(token.Metadata) {
@@ -181,6 +173,22 @@ func Join(ctx context.Context, host node.Host, key *Key, token *Token) (*Known, 
 			return nil, fmt.Errorf("no metadata host could say whether %s may join: %w", token.ID, reason)
 		}
 	}
+}
+
+// namedLeaders has, for each leader, the hosts that have named it.
+type namedLeaders map[Pin][]Pin
+
+// add notes the leaders that a host names, and returns those that a majority of the trusted hosts have named by now.
+func (n namedLeaders) add(host Pin, leaders, trusted []Pin) (confirmed []Pin) {
+	if !slices.Contains(trusted, host) {
+		return nil
+	}
+	for _, leader := range leaders {
+		if n[leader] = append(n[leader], host); countHosts(n[leader]) > countHosts(trusted)/2 {
+			confirmed = append(confirmed, leader)
+		}
+	}
+	return confirmed
 }
 
 // atOtherAddresses removes the pins whose addresses are known, and returns the others.
