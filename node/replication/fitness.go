@@ -86,8 +86,8 @@ func (f fitness) beats(other fitness) bool {
 	return f.commit < SlowCommit && (isSlower(other.commit, f.commit) || f.links > other.links)
 }
 
-// countLead counts the rounds in a row in which only lossy links put f ahead of other, up to steadyRounds.
-func (f fitness) countLead(rounds int, other fitness) int {
+// roundsAhead counts the rounds in a row in which only lossy links put f ahead of other, up to steadyRounds.
+func (f fitness) roundsAhead(rounds int, other fitness) int {
 	if f.commit < SlowCommit && f.links == other.links && f.lossy > other.lossy {
 		return min(rounds+1, steadyRounds)
 	}
@@ -108,7 +108,7 @@ type rank struct {
 	fitness
 	// fitter and weaker count the rounds in which it was fitter, and less fit; see tally.
 	fitter, weaker int
-	ahead, behind  int // see countLead
+	ahead, behind  int // see roundsAhead
 	barred         int // the rounds that are left of unfitRounds
 }
 
@@ -154,7 +154,7 @@ func (g *ranking) update(own fitness, voters []MemberName, reports map[string]*h
 		if k.fitness = own; reports[voter.HostID()] != nil { // otherwise it is down, or runs an earlier version
 			k.fitness = fitnessOf(voter.HostID(), voters, reports)
 		}
-		k.ahead, k.behind = k.countLead(k.ahead, own), own.countLead(k.behind, k.fitness)
+		k.ahead, k.behind = k.roundsAhead(k.ahead, own), own.roundsAhead(k.behind, k.fitness)
 		k.fitter = tally(k.fitter, k.beats(own) || k.ahead == steadyRounds)
 		k.weaker = tally(k.weaker, own.beats(k.fitness) || k.behind == steadyRounds)
 		relapses := k.barred > 0 && (k.weaker > 0 || reports[voter.HostID()] == nil)
@@ -187,12 +187,14 @@ func (r *Replica) compareVoters(reports map[string]*hostReport) {
 		defer r.ranking.yields.Store(false)
 		in := r.currentRaft()
 		to, err := r.successor(in, "")
-		if err != nil || !r.ranking.of(to).isFitter() {
+		its := r.ranking.of(to)
+		if err != nil || !its.isFitter() {
 			return // the fitter voter has not caught up yet
 		}
 		log := r.groups.host.Log.With("group", r.cfg.Name, "to", to)
 		log.Warn("gives up the leadership, because another host has better links or a better disk",
-			"links", own.links, "its_links", r.ranking.of(to).links, "sync", reports[r.cfg.HostID].latency)
+			"links", own.links, "its_links", its.links, "lossy_links", own.lossy, "its_lossy_links", its.lossy,
+			"sync", reports[r.cfg.HostID].latency)
 		if err := r.forceHandOver(ctx, in, to); err != nil && ctx.Err() == nil {
 			log.Warn("no other member leads yet; trying again", "error", err)
 			r.ranking.forget(to) // so the next attempt comes later, or goes to another voter
