@@ -11,6 +11,7 @@ import (
 
 	"chasqui/node"
 	"chasqui/node/memdisk"
+	"chasqui/node/wal"
 )
 
 // firstLeader is the header of the messages that these tests send to a lone follower.
@@ -149,6 +150,21 @@ func TestAFullFollowerLearnsWhatIsCommitted(t *testing.T) {
 		req.LeaderCommitIndex = last.index + 1
 		require.False(t, h.takes(req))
 		require.Equal(t, last.index, h.replica.Status().CommitIndex)
+	})
+}
+
+func TestAFollowerWithoutRoomForTermsStartsAndGoesOnWithRoom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := loneFollower(t)
+		last, stored := h.fillJournal(), uint64(2)
+		for h.replica.group.SetHardState(wal.HardState{Term: stored + 1}) == nil {
+			stored++
+		}
+		h.stop()
+		h.start()
+		require.Equal(t, stored, h.replica.Status().Term)
+		h.disk.(*memdisk.Disk).SetCapacity(1 << 30)
+		eventually(t, "the log goes on", func() bool { return h.takes(noops(last, stored+1, 1, 0)) })
 	})
 }
 

@@ -40,7 +40,7 @@ func (s *stableStore) SetUint64(key []byte, value uint64) error {
 	switch string(key) {
 	case keyCurrentTerm:
 		state := s.group.HardState()
-		if value > 0 && value == state.Term {
+		if value > 0 && value == state.Term { // term 0 tells the journal of a new group
 			return nil // raft repeats the term at every start, and a full disk has room for only a few terms
 		}
 		state.Term = value

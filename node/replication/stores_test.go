@@ -54,6 +54,18 @@ func TestAVoteIsOneRecord(t *testing.T) {
 	})
 }
 
+func TestTheJournalLearnsOfAGroupAtItsFirstStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := wal.DefaultConfig()
+		cfg.SegmentBytes = smallSegment
+		journal, err := wal.Open(emptyHost(t), "journal", cfg)
+		require.NoError(t, err)
+		defer func() { require.NoError(t, journal.Close()) }()
+		require.NoError(t, (&stableStore{group: journal.Group(7)}).SetUint64([]byte(keyCurrentTerm), 0))
+		require.Equal(t, []uint32{7}, journal.Groups())
+	})
+}
+
 // TestATermThatFindsNoRoomEndsTheHost fills the disk. Terms are stored as long as there is room for them. Then the host
 // ends and says what the operator must do, before raft panics.
 func TestATermThatFindsNoRoomEndsTheHost(t *testing.T) {
