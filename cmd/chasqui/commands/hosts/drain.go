@@ -223,7 +223,30 @@ func await(ctx context.Context, a *access.Admin, progress io.Writer, c *leavingF
 			return roles, err
 		}
 	}
-	return roles, awaitEdge(ctx, a, progress, c.ID)
+	err = awaitEdge(ctx, a, progress, c.ID)
+	if err == nil && state == catalog.Drained && roles.backend && roles.edge != nil {
+		err = confirmDrained(ctx, a, progress, roles.manager, c)
+	}
+	return roles, err
+}
+
+// confirmDrained checks a backend host again after its clients have left. Meanwhile another host may have failed, or a
+// restart may have ended the drain.
+func confirmDrained(ctx context.Context, a *access.Admin, progress io.Writer, manager *metadata.Client,
+	c *leavingFlags) error {
+	asked, cancel := context.WithTimeout(ctx, access.AdminTimeout)
+	defer cancel()
+	status, err := manager.Status(asked)
+	if err != nil {
+		return err
+	}
+	if _, done := obstacleOf(status, c.ID, catalog.Drained); done {
+		return nil
+	}
+	if err := manager.SetHostState(asked, c.ID, catalog.Drained); err != nil {
+		return err
+	}
+	return awaitBackend(ctx, a, progress, manager, c, catalog.Drained)
 }
 
 func awaitBackend(ctx context.Context, a *access.Admin, progress io.Writer, manager *metadata.Client, c *leavingFlags,

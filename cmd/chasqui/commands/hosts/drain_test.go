@@ -19,38 +19,66 @@ import (
 	"chasqui/node/rpc"
 )
 
-// restartingBalancer is the status of a balancer that restarts after the first request to drain.
-type restartingBalancer struct {
+// restartingMachine is the status of a balancer and backend host that restarts when its clients are first sent away.
+type restartingMachine struct {
 	control  string
+	obstacle string // after the restart
 	requests atomic.Int32
+	drained  atomic.Bool // as a backend host
 }
 
-func (b *restartingBalancer) Call(_ context.Context, address string, _ rpc.Method, _ []byte) ([]byte, error) {
-	info := metadata.EdgeInfo{Role: metadata.RoleBalancer, ID: "b", Control: b.control, Draining: b.requests.Load() > 1}
+func (m *restartingMachine) Call(_ context.Context, address string, method rpc.Method, _ []byte) ([]byte, error) {
+	if method != metadata.MethodStatus {
+		m.drained.Store(true)
+		return msgpack.Encode(&catalog.Result{}), nil
+	}
+	info := metadata.EdgeInfo{Role: metadata.RoleBalancer, ID: "b", Control: m.control, Draining: m.requests.Load() > 1}
+	backend := metadata.BackendStatus{Registration: metadata.RegistrationAccepted}
+	if backend.Host.ID = "b"; m.drained.Load() {
+		backend.State = catalog.Drained
+	}
+	if m.drained.Load() && m.requests.Load() > 0 {
+		backend.Obstacle = m.obstacle
+	}
 	return msgpack.Encode(&metadata.Status{AnsweredBy: address, Members: []metadata.MemberStatus{{ID: address}},
-		Edge: metadata.EdgeViews{{EdgeInfo: info}}}), nil
+		Edge: metadata.EdgeViews{{EdgeInfo: info}}, Backends: []metadata.BackendStatus{backend}}), nil
 }
 
-func TestAHostThatRestartsIsDrainedAgain(t *testing.T) {
+// drain does what "chasqui host drain" does.
+func (m *restartingMachine) drain(t *testing.T) error {
 	host := nodetest.RealHost(t)
 	listener, err := host.Network.Listen("127.0.0.1:0")
 	require.NoError(t, err)
-	balancer := &restartingBalancer{control: listener.Addr().String()}
+	m.control = listener.Addr().String()
 	server := rpc.NewServer(host, rpc.DefaultConfig())
 	defer server.Close()
 	drain.Serve(server, func(bool) drain.State {
-		balancer.requests.Add(1)
+		if m.requests.Add(1) == 1 {
+			m.drained.Store(false)
+		}
 		return drain.State{}
 	})
 	host.Tasks.Go("serve", func(context.Context) { _ = server.Serve(listener) }) // it ends with Close
 
 	admin := &access.Admin{Host: host, RPC: rpc.NewClient(host, rpc.DefaultConfig()),
-		Client: metadata.NewClient(host, balancer, metadata.At("a"))}
+		Client: metadata.NewClient(host, m, metadata.At("a"))}
 	defer admin.RPC.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
-	require.NoError(t, awaitEdge(ctx, admin, io.Discard, "b"))
-	require.EqualValues(t, 2, balancer.requests.Load())
+	_, err = await(ctx, admin, io.Discard, &leavingFlags{ID: "b", Wait: time.Second}, catalog.Drained)
+	return err
+}
+
+func TestAHostThatRestartsIsDrainedAgain(t *testing.T) {
+	machine := &restartingMachine{}
+	require.NoError(t, machine.drain(t))
+	require.EqualValues(t, 2, machine.requests.Load())
+	require.True(t, machine.drained.Load())
+}
+
+func TestADrainWaitsIfAnotherHostFailsWhileClientsLeave(t *testing.T) {
+	machine := &restartingMachine{obstacle: "slot 0 would stop without it"}
+	require.ErrorContains(t, machine.drain(t), machine.obstacle)
 }
 
 func TestADrainWaitsIfAMetadataHostFailsMeanwhile(t *testing.T) {
