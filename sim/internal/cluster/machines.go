@@ -56,6 +56,9 @@ func (c *Cluster) intactMachine() (found *Member) {
 	return found
 }
 
+// CanLogIn reports whether the operator has a machine for commands. Otherwise a command waits for such a machine.
+func (c *Cluster) CanLogIn() bool { return !c.Scenario.Topology.Together || c.intactMachine() != nil }
+
 // onMachine lets a command find the cluster as on one of the first three machines.
 const onMachine = "--data=/data/" + machineFolder
 

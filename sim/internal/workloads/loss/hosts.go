@@ -119,7 +119,9 @@ func (l *loss) loseHosts() {
 	case 1:
 		l.World.After(0, reconnect)
 	case 2:
-		l.refuse("no copy of a slot is left", ids)
+		if l.Cluster.CanLogIn() { // the only metadata host that runs may have damaged files
+			l.refuse("no copy of a slot is left", ids)
+		}
 		l.inflict("is back", third, l.switchOn)
 		l.Operator.Sleep(lossPause)
 	}
