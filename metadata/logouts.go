@@ -63,11 +63,9 @@ func (l *Logouts) has(login Login) bool {
 	return found
 }
 
-// Latest returns the logouts for a heartbeat.
-func (l *Logouts) Latest(now time.Time) Logins {
+// Latest returns the logouts for a heartbeat. It includes expired logins, because this host's clock may be ahead.
+func (l *Logouts) Latest() Logins {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	over, _ := slices.BinarySearch(l.ended, NewLogin(now, 0))
-	l.ended = l.ended[over:]
 	return l.ended[max(0, len(l.ended)-loginsMax):]
 }

@@ -229,7 +229,7 @@ func (c *frontendCommand) start(g *cli.Global, p *role, keyring *encryption.Keyr
 		}
 		var ended metadata.Logins
 		if cache.Level() >= feature.Logouts {
-			ended = logouts.Latest(p.host.Clock.Now())
+			ended = logouts.Latest()
 		}
 		return metadata.EdgeInfo{
 			Role: metadata.RoleFrontend, ID: p.host.Name, Address: c.advertised(address), Control: p.control, Zone: c.Zone,

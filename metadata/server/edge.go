@@ -144,7 +144,7 @@ func (s *Server) answerFrontend(info *metadata.EdgeInfo) *metadata.EdgeResponse 
 		return &metadata.EdgeResponse{}
 	}
 	count, total := s.edge.demand(now.Add(-s.cfg.DeadAfter))
-	answer := &metadata.EdgeResponse{Leads: true, Frontends: count, Logouts: s.edge.logouts.Latest(now)}
+	answer := &metadata.EdgeResponse{Leads: true, Frontends: count, Logouts: s.edge.logouts.Latest()}
 	s.machine.read(func(c *catalog.Catalog) {
 		for _, own := range info.Demands {
 			account, ok := c.Identity(catalog.IdentityID{Account: own.Account})

@@ -150,7 +150,7 @@ func TestOnlyALeaderThatKnowsAllFrontendsDividesLimits(t *testing.T) {
 	})
 }
 
-func TestEachFrontendLearnsOfALogoutUntilItsLoginWouldEnd(t *testing.T) {
+func TestEachFrontendLearnsOfALogoutWhateverTheClockOfTheLeaderSays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, nil)
 		defer c.servers[0].Close()
@@ -161,6 +161,7 @@ func TestEachFrontendLearnsOfALogoutUntilItsLoginWouldEnd(t *testing.T) {
 		c.tell(0, metadata.EdgeInfo{Role: metadata.RoleFrontend, ID: "a"}) // after a restart
 		require.Equal(t, ended, c.tell(0, metadata.EdgeInfo{Role: metadata.RoleFrontend, ID: "b"}).Logouts)
 		time.Sleep(time.Minute + time.Second)
-		require.Empty(t, c.tell(0, metadata.EdgeInfo{Role: metadata.RoleFrontend, ID: "b"}).Logouts)
+		require.Equal(t, ended, c.tell(0, metadata.EdgeInfo{Role: metadata.RoleFrontend, ID: "b"}).Logouts,
+			"the login may still be valid by the clock of b")
 	})
 }

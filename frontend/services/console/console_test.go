@@ -363,7 +363,7 @@ func TestALoginHoldsAtEveryFrontend(t *testing.T) {
 
 	customer := first.cookieOf(&session{principal: known["USER"].Principal()})
 	require.Equal(t, http.StatusOK, b.send(newPost("logout", "{}")).Code)
-	first.Logouts.Add(second.Logouts.Latest(time.Now())...) // as heartbeats do
+	first.Logouts.Add(second.Logouts.Latest()...) // as heartbeats do
 	require.Equal(t, http.StatusUnauthorized, me(first, cookie))
 	require.Equal(t, http.StatusOK, me(second, customer))
 	known["USER"] = auth.NewKey("USER", "s", fakeAccount, "")
