@@ -23,7 +23,7 @@ func (s *Server) heartbeat(ctx context.Context, info *metadata.HeartbeatInfo) (*
 	if err := command.Validate(); err != nil {
 		return nil, badRequest(err)
 	}
-	if err := checkSender(ctx, info.Host.ID); err != nil {
+	if err := s.checkHeartbeatSender(ctx, info.Host.ID); err != nil {
 		return nil, err
 	}
 	first := s.liveness.recordHeartbeat(*info, s.host.Clock.Now())
@@ -35,6 +35,11 @@ func (s *Server) heartbeat(ctx context.Context, info *metadata.HeartbeatInfo) (*
 		} else {
 			// the backend host retries, and also asks the other metadata hosts
 			standing, refusal = metadata.RegistrationPending, ""
+		}
+	}
+	if standing == metadata.RegistrationPending {
+		if relayed := s.relay(ctx, info); relayed != nil {
+			return relayed, nil
 		}
 	}
 	answer := metadata.HeartbeatResponse{Registration: standing, Message: refusal, Topology: *s.topology()}

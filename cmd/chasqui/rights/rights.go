@@ -157,7 +157,7 @@ var callers = map[rpc.Method][]string{
 	metadata.MethodIdentityChanges: {frontendHost, operator},
 	metadata.MethodEvents:          {frontendHost, operator}, // for the web console
 	metadata.MethodDataKeys:        {frontendHost, operator},
-	metadata.MethodHeartbeat:       {backendHost},
+	metadata.MethodHeartbeat:       {backendHost, sameRole}, // followers relay it to their leader
 	metadata.MethodStored:          {backendHost},
 	metadata.MethodReport:          {managerHost},
 	metadata.MethodAnnounce:        {frontendHost, balancerHost},
