@@ -64,10 +64,11 @@ const (
 	residentLeft, residentBytesLeft, reliefRoundsMax = 2048, 2 << 20, 2048
 )
 
-// outgoingMigration is a migration that this host executes. Slot.mu guards the progress.
+// outgoingMigration is a migration that this host executes. Slot.mu guards progress and err.
 type outgoingMigration struct {
 	backend.Migration
 	progress backend.Progress
+	err      error         // set if the migration is left to the next leader
 	ended    chan struct{} // closed when the progress does not change any more
 }
 
@@ -87,7 +88,7 @@ func (s *Slot) Migrate(ctx context.Context, m backend.Migration) (backend.Progre
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return d.progress, nil
+	return d.progress, d.err
 }
 
 // startMigration returns the progress of a migration, and starts it if needed.
@@ -123,6 +124,10 @@ func (s *Slot) startMigration(m backend.Migration) *outgoingMigration {
 func (s *Slot) runMigration(ctx context.Context, d *outgoingMigration) {
 	began := s.host.Clock.Now()
 	stood, err := s.export(ctx, d)
+	if errors.Is(err, replication.ErrNotLeader) || err != nil && !s.replica.IsLeader() {
+		s.leaveToNextLeader(d)
+		return
+	}
 	progress := backend.Progress{State: backend.Left, Text: fmt.Sprintf("copied in %v, and stood still for %v",
 		node.Since(s.host.Clock, began), stood)}
 	if err != nil {
@@ -133,6 +138,17 @@ func (s *Slot) runMigration(ctx context.Context, d *outgoingMigration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	d.progress = progress
+	close(d.ended)
+}
+
+// leaveToNextLeader forgets a migration, as a crash would. The next leader, which may be this host, starts it again.
+func (s *Slot) leaveToNextLeader(d *outgoingMigration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.outgoing[d.Partition] == d {
+		delete(s.outgoing, d.Partition)
+	}
+	d.err = replication.ErrNotLeader
 	close(d.ended)
 }
 

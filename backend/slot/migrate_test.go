@@ -11,6 +11,7 @@ import (
 	"chasqui/backend"
 	"chasqui/backend/queue"
 	"chasqui/node/memdisk"
+	"chasqui/node/replication"
 )
 
 // locator is a catalog with one answer.
@@ -101,6 +102,38 @@ type willingSlot struct{ Migrator }
 
 func (willingSlot) Do(context.Context, uint16, *queue.Command) (*queue.Result, error) {
 	return &queue.Result{}, nil
+}
+
+// interrupting takes every partition, unless its function fails.
+type interrupting struct {
+	Migrator
+	interrupt func() error
+}
+
+func (i interrupting) Do(context.Context, uint16, *queue.Command) (*queue.Result, error) {
+	return &queue.Result{}, i.interrupt()
+}
+
+func TestAFormerLeaderAbortsNoMigration(t *testing.T) {
+	migrate := func(t *testing.T, s *Slot, interrupt func() error) (backend.Progress, error) {
+		s.migrator = locator{Migrator: interrupting{interrupt: interrupt}, where: backend.Location{
+			Configure: &queue.Command{Kind: queue.KindConfigure, Partition: partition,
+				Settings: &queue.Settings{Name: "q", Version: 1, RetentionMs: 600_000, Partitions: 1}}}}
+		return s.Migrate(t.Context(), backend.Migration{Number: 1, Partition: partition, To: 1})
+	}
+	synctest.Test(t, func(t *testing.T) {
+		s := startAlone(t)
+		_, err := migrate(t, s, func() error { s.replica.Close(); return nil })
+		require.ErrorIs(t, err, replication.ErrNotLeader)
+	})
+	synctest.Test(t, func(t *testing.T) { // a handover fails, and the host keeps leading
+		s := startAlone(t)
+		_, err := migrate(t, s, func() error { return replication.ErrNotLeader })
+		require.ErrorIs(t, err, replication.ErrNotLeader)
+		progress, err := migrate(t, s, func() error { return nil })
+		require.NoError(t, err)
+		require.Equal(t, backend.Left, progress.State, progress.Text)
+	})
 }
 
 // fullSlot has no room for messages.

@@ -13,24 +13,25 @@ import (
 )
 
 const (
-	// migrationsMax is how often the command starts a migration.
-	migrationsMax = 3
+	// startsMax is how often the command starts a migration.
+	startsMax = 3
 	// newLeaderWait is how long the metadata hosts may take to learn of a slot's new leader.
 	newLeaderWait = 3 * time.Second
 )
 
 type migrateCommand struct {
-	Name              string        `arg:"" help:"Name of the queue. A log's consumer groups move with it."`
-	Partition         uint16        `help:"Number of the partition, from 0." default:"0"`
-	To                uint16        `help:"Number of the new slot. chasqui status shows all slots." required:"" placeholder:"SLOT"`
-	Wait              time.Duration `help:"How long to wait. The migration continues afterwards." default:"10m"`
+	Name      string        `arg:"" help:"Name of the queue. A log's consumer groups move with it."`
+	Partition uint16        `help:"Number of the partition, from 0." default:"0"`
+	To        uint16        `help:"The new slot. chasqui status shows all slots." required:"" placeholder:"SLOT"`
+	Wait      time.Duration `help:"How long to wait. The migration continues afterwards." default:"10m"`
+
 	access.AdminFlags `embed:""`
 }
 
 // Help is shown by chasqui queue migrate --help.
 func (*migrateCommand) Help() string {
-	return `Clients can use the queue meanwhile. Only at the end is the partition unavailable, usually for less than a tenth of a second. The cluster does
-the same automatically if one slot is much busier than others.
+	return `Clients can use the queue meanwhile. Only at the end is the partition unavailable, usually for less
+than a tenth of a second. The cluster does the same automatically if one slot is much busier than others.
 
 Example:
 
@@ -56,8 +57,8 @@ func (c *migrateCommand) Run(g *cli.Global, q *Command) error {
 	})
 }
 
-// migrate starts a migration and waits for its end. A leader that steps down aborts its migrations, and the cluster
-// balances its leaders at any time. So migrate starts again if the slot has had an election.
+// migrate starts a migration and waits for its end. It starts again if the slot has had an election: an election
+// aborts a migration while the partition is frozen, and on hosts of earlier releases also before that.
 func (c *migrateCommand) migrate(ctx context.Context, clock node.Clock, client migrator) error {
 	before, err := c.start(ctx, client)
 	if err != nil {
@@ -70,7 +71,7 @@ func (c *migrateCommand) migrate(ctx context.Context, clock node.Clock, client m
 		if err != nil || slot == c.To {
 			return err
 		}
-		if started == migrationsMax || !getsNewLeader(waiting, clock, client, before.Slot(slot)) {
+		if started == startsMax || !getsNewLeader(waiting, clock, client, before.Slot(slot)) {
 			return fmt.Errorf("partition %d of %s stays in slot %d; the log of the metadata hosts says why",
 				c.Partition, c.Name, slot)
 		}
