@@ -218,14 +218,17 @@ func await(ctx context.Context, a *access.Admin, progress io.Writer, c *leavingF
 			return roles, err
 		}
 	}
+	began := a.Host.Clock.Now()
 	if roles.backend {
 		if err := awaitBackend(ctx, a, progress, roles.manager, c, state); err != nil {
 			return roles, err
 		}
 	}
+	rest := *c // both checks share --wait
+	rest.Wait = max(c.Wait-node.Since(a.Host.Clock, began), access.LookEvery)
 	err = awaitEdge(ctx, a, progress, c.ID)
 	if err == nil && state == catalog.Drained && roles.backend && roles.edge != nil {
-		err = confirmDrained(ctx, a, progress, roles.manager, c)
+		err = confirmDrained(ctx, a, progress, roles.manager, &rest)
 	}
 	return roles, err
 }
@@ -236,13 +239,13 @@ func confirmDrained(ctx context.Context, a *access.Admin, progress io.Writer, ma
 	c *leavingFlags) error {
 	asked, cancel := context.WithTimeout(ctx, access.AdminTimeout)
 	defer cancel()
-	status, err := manager.Status(asked)
-	if err != nil {
-		return err
+	if status, err := manager.Status(asked); err == nil { // after an error awaitBackend asks again
+		if _, done := obstacleOf(status, c.ID, catalog.Drained); done {
+			return nil
+		}
 	}
-	if _, done := obstacleOf(status, c.ID, catalog.Drained); done {
-		return nil
-	}
+	asked, cancel = context.WithTimeout(ctx, access.AdminTimeout)
+	defer cancel()
 	if err := manager.SetHostState(asked, c.ID, catalog.Drained); err != nil {
 		return err
 	}

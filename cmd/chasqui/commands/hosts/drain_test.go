@@ -19,18 +19,27 @@ import (
 	"chasqui/node/rpc"
 )
 
-// restartingMachine is the status of a balancer and backend host that restarts when its clients are first sent away.
-type restartingMachine struct {
+// fakeMachine is the status of a balancer and backend host.
+type fakeMachine struct {
 	control  string
-	obstacle string // after the restart
+	restarts bool         // when its clients are first sent away
+	obstacle string       // from then on
+	failures int32        // how many calls for the status fail after the clients have left
+	asked    atomic.Int32 // for the status, since the clients have left
+	busy     atomic.Int32 // how many more calls for the status find that it still leads a slot
 	requests atomic.Int32
 	drained  atomic.Bool // as a backend host
 }
 
-func (m *restartingMachine) Call(_ context.Context, address string, method rpc.Method, _ []byte) ([]byte, error) {
+func (m *fakeMachine) Call(_ context.Context, address string, method rpc.Method, _ []byte) ([]byte, error) {
 	if method != metadata.MethodStatus {
 		m.drained.Store(true)
 		return msgpack.Encode(&catalog.Result{}), nil
+	}
+	if m.requests.Load() > 1 {
+		if asked := m.asked.Add(1); asked > 1 && asked <= 1+m.failures { // the first call finds that they have left
+			return nil, &rpc.RemoteError{Code: rpc.CodeForbidden}
+		}
 	}
 	info := metadata.EdgeInfo{Role: metadata.RoleBalancer, ID: "b", Control: m.control, Draining: m.requests.Load() > 1}
 	backend := metadata.BackendStatus{Registration: metadata.RegistrationAccepted}
@@ -40,12 +49,15 @@ func (m *restartingMachine) Call(_ context.Context, address string, method rpc.M
 	if m.drained.Load() && m.requests.Load() > 0 {
 		backend.Obstacle = m.obstacle
 	}
+	if m.drained.Load() && m.busy.Add(-1) >= 0 {
+		backend.Obstacle = "it leads slot 0"
+	}
 	return msgpack.Encode(&metadata.Status{AnsweredBy: address, Members: []metadata.MemberStatus{{ID: address}},
 		Edge: metadata.EdgeViews{{EdgeInfo: info}}, Backends: []metadata.BackendStatus{backend}}), nil
 }
 
 // drain does what "chasqui host drain" does.
-func (m *restartingMachine) drain(t *testing.T) error {
+func (m *fakeMachine) drain(t *testing.T) error {
 	host := nodetest.RealHost(t)
 	listener, err := host.Network.Listen("127.0.0.1:0")
 	require.NoError(t, err)
@@ -53,7 +65,7 @@ func (m *restartingMachine) drain(t *testing.T) error {
 	server := rpc.NewServer(host, rpc.DefaultConfig())
 	defer server.Close()
 	drain.Serve(server, func(bool) drain.State {
-		if m.requests.Add(1) == 1 {
+		if m.requests.Add(1) == 1 && m.restarts {
 			m.drained.Store(false)
 		}
 		return drain.State{}
@@ -65,20 +77,35 @@ func (m *restartingMachine) drain(t *testing.T) error {
 	defer admin.RPC.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
-	_, err = await(ctx, admin, io.Discard, &leavingFlags{ID: "b", Wait: time.Second}, catalog.Drained)
+	_, err = await(ctx, admin, io.Discard, &leavingFlags{ID: "b", Wait: 2 * time.Second}, catalog.Drained)
 	return err
 }
 
 func TestAHostThatRestartsIsDrainedAgain(t *testing.T) {
-	machine := &restartingMachine{}
+	machine := &fakeMachine{restarts: true}
 	require.NoError(t, machine.drain(t))
 	require.EqualValues(t, 2, machine.requests.Load())
 	require.True(t, machine.drained.Load())
 }
 
 func TestADrainWaitsIfAnotherHostFailsWhileClientsLeave(t *testing.T) {
-	machine := &restartingMachine{obstacle: "slot 0 would stop without it"}
-	require.ErrorContains(t, machine.drain(t), machine.obstacle)
+	for _, restarts := range []bool{false, true} {
+		machine := &fakeMachine{restarts: restarts, obstacle: "slot 0 would stop without it"}
+		require.ErrorContains(t, machine.drain(t), machine.obstacle)
+	}
+}
+
+func TestBothChecksOfADrainShareOneLimit(t *testing.T) {
+	machine := &fakeMachine{obstacle: "slot 0 would stop without it"}
+	machine.busy.Store(3) // this leaves time for one more pause
+	require.ErrorContains(t, machine.drain(t), "not yet done")
+	require.LessOrEqual(t, machine.asked.Load(), int32(4))
+}
+
+func TestADrainRepeatsItsLastCheckAfterAnError(t *testing.T) {
+	machine := &fakeMachine{failures: 1}
+	require.NoError(t, machine.drain(t))
+	require.EqualValues(t, 3, machine.asked.Load())
 }
 
 func TestADrainWaitsIfAMetadataHostFailsMeanwhile(t *testing.T) {
