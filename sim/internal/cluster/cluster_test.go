@@ -87,6 +87,28 @@ func TestOnlyEndsWithAReasonAreExcused(t *testing.T) {
 	}
 }
 
+func TestADamagedDiskIsReplacedAfterARestoreToo(t *testing.T) {
+	c := New(kernel.New(scenario.Steady(), nil), Config{})
+	c.Build()
+	m := c.Member("backend-1")
+	c.Restored, m.Harm = true, Damaged
+	c.ended(m, world.End{Code: ExitDamaged})
+	require.True(t, m.Rejoin)
+}
+
+func TestTheOperatorCannotLogInAtADamagedMachine(t *testing.T) {
+	s := scenario.Steady()
+	s.Topology.Together = true
+	c := New(kernel.New(s, nil), Config{})
+	c.Build()
+	m := c.Member("serve-1")
+	require.NoError(t, m.Disk.Put(foundersName, nil))
+	require.NoError(t, m.Disk.Put(clusterName, nil))
+	require.True(t, c.CanLogIn())
+	m.Harm = Damaged
+	require.False(t, c.CanLogIn())
+}
+
 // TestACommandMayFailButNotPanic says which ends of an administrator's command are violations.
 func TestACommandMayFailButNotPanic(t *testing.T) {
 	for code, violates := range map[uint32]bool{ExitStopped: false, ExitError: false, ExitNotFound: false,
