@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/metadata"
+	"chasqui/node"
 	"chasqui/node/rpc"
 )
 
@@ -30,17 +31,50 @@ func TestAHostThatReachesOnlyAFollowerIsAcceptedByTheLeader(t *testing.T) {
 	})
 }
 
+// distant is a network in which each call takes a second.
+type distant struct{ *cluster }
+
+func (d distant) Call(ctx context.Context, address string, m rpc.Method, body []byte) ([]byte, error) {
+	if err := node.Wait(ctx, d.host.Clock, time.Second); err != nil {
+		return nil, err
+	}
+	return d.cluster.Call(ctx, address, m, body)
+}
+
+func TestAFollowerRelaysTheRefusalOfADistantLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		c.ready()
+		synctest.Wait()
+		follower, otherFolder := c.servers[2], backendHost(0)
+		follower.caller = distant{c}
+		otherFolder.Incarnation++
+		require.Equal(t, metadata.RegistrationPending, follower.mustBeat(t, otherFolder).Registration, "it lags")
+		time.Sleep(relayAfter)
+		relayed := follower.mustBeat(t, otherFolder)
+		require.Equal(t, metadata.RegistrationRefused, relayed.Registration)
+		require.Equal(t, c.servers[0].mustBeat(t, otherFolder).Message, relayed.Message)
+	})
+}
+
 func TestOnlyVotersRelayHeartbeats(t *testing.T) {
-	c, host := newCluster(t, 3, nil), backendHost(0)
-	for peer, may := range map[rpc.Peer]bool{
-		{Role: "metadata", ID: "meta-1"}: true,
-		{Role: "metadata", ID: "meta-9"}: false,
-		{Role: "manager", ID: "meta-1"}:  false,
-		{Role: "backend", ID: "meta-1"}:  false,
-		{Role: "manager", ID: host.ID}:   false,
-	} {
-		ctx := context.WithValue(t.Context(), peerKey{}, peer)
-		_, err := c.servers[0].heartbeat(ctx, &metadata.HeartbeatInfo{Host: host})
-		require.Equal(t, may, err == nil, "%v: %v", peer, err)
+	for _, cell := range []string{"", "cell-2"} {
+		c := newCluster(t, 3, func(cfg *Config) {
+			if cfg.Cell = cell; cell != "" {
+				cfg.Installation = metadata.At(aboveAddress + metaAddress(0))
+			}
+		})
+		host := backendHost(0)
+		for peer, may := range map[rpc.Peer]bool{
+			{Role: "metadata", ID: "meta-1"}: cell == "",
+			{Role: "manager", ID: "meta-1"}:  cell != "",
+			{Role: "metadata", ID: "meta-9"}: false,
+			{Role: "backend", ID: "meta-1"}:  false,
+			{Role: "manager", ID: host.ID}:   false,
+		} {
+			ctx := context.WithValue(t.Context(), peerKey{}, peer)
+			_, err := c.servers[0].heartbeat(ctx, &metadata.HeartbeatInfo{Host: host})
+			require.Equal(t, may, err == nil, "%v in cell %q: %v", peer, cell, err)
+		}
 	}
 }

@@ -22,10 +22,14 @@ type peerKey struct{}
 // checkSender returns an error unless the sender of a call may act on behalf of the host with this id.
 func checkSender(ctx context.Context, id string) error {
 	if peer, known := ctx.Value(peerKey{}).(rpc.Peer); known && !peer.Speaks(id) {
-		return &rpc.RemoteError{Code: rpc.CodeForbidden, Message: fmt.Sprintf("%s %q may not speak for %q",
-			peer.Role, peer.ID, id)}
+		return wrongSender(peer, id)
 	}
 	return nil
+}
+
+func wrongSender(peer rpc.Peer, id string) error {
+	return &rpc.RemoteError{Code: rpc.CodeForbidden,
+		Message: fmt.Sprintf("%s %q may not speak for %q", peer.Role, peer.ID, id)}
 }
 
 // withSender returns the call's context with the caller's permissions and identity: its id if it is authenticated, or

@@ -78,6 +78,19 @@ func staysBroken(f Fault) Scenario {
 		Liveness: &Liveness{Staying: []Fault{f}}}
 }
 
+// relayedRegistration returns a short run in which two of three backend hosts restart without a link to the catalog's
+// leader, whichever host leads.
+func relayedRegistration() Scenario {
+	l := &Liveness{At: 2 * time.Second}
+	metadata := []string{"metadata-1", "metadata-2", "metadata-3"}
+	for i, host := range []string{"backend-1", "backend-2", "backend-3"} {
+		others := slices.Concat(metadata[:i], metadata[i+1:])
+		l.Before = append(l.Before, Fault{Kind: Power, On: []string{host}, For: l.At})
+		l.Staying = append(l.Staying, Fault{Kind: Cut, On: []string{host}, And: others})
+	}
+	return Scenario{Topology: Topology{Secured: true}, FaultyPhase: time.Second, Liveness: l}
+}
+
 const (
 	// The shares of the endings, among the seeds without yields.
 	coreChance, catchUpChance, stillChance = 0.3, 0.12, 0.05

@@ -146,8 +146,9 @@ var besidesFaults = map[string]Scenario{
 		{Queue: "pushed", EveryMs: 150, Refused: 0.2, Silent: 0.1},
 		{Queue: "functions", Lambda: true, EveryMs: 150, Refused: 0.1, Silent: 0.1},
 	}}},
-	"rates":               {Workload: rates()},
-	"replaced-while-away": {Topology: Topology{Spares: 1}},
+	"rates":                {Workload: rates()},
+	"relayed-registration": relayedRegistration(),
+	"replaced-while-away":  {Topology: Topology{Spares: 1}},
 	"restored-queue": {
 		Topology: Topology{SnapshotEntries: 40},
 		Workload: workload.Plan{Administrators: []workload.Administrator{
