@@ -283,6 +283,18 @@ const (
 	saysTorn = "delete these queues: "
 )
 
+// ownerOf returns a key that may delete the queue "account/name".
+func (l *loss) ownerOf(path string) *workload.Key {
+	account, _, found := strings.Cut(path, "/")
+	if !found || account == "000000000000" {
+		return l.key
+	}
+	if !l.Scenario.Topology.Protected {
+		return &workload.Key{ID: account} // without signatures, the ID of a key names the account
+	}
+	return l.Cluster.CreateKeyOf(l.Operator, "--root", time.Hour, "--account="+account)
+}
+
 // loseCell loses all machines of the second cell, with at least one queue of the client.
 func (l *loss) loseCell() {
 	l.Forked = true
@@ -313,7 +325,7 @@ func (l *loss) loseCell() {
 		if _, torn, found := strings.Cut(cluster.LastLine(end.Said), saysTorn); found {
 			for path := range strings.SplitSeq(torn, ", ") {
 				l.stock.Abandon(path)
-				if err := workload.DeleteQueue(l.Operator, cluster.Endpoint, l.key, path); err != nil {
+				if err := workload.DeleteQueue(l.Operator, cluster.Endpoint, l.ownerOf(path), path); err != nil {
 					l.waits += fmt.Sprintf("; delete %s: %v", path, err)
 				}
 			}
