@@ -96,6 +96,16 @@ func TestADamagedDiskIsReplacedAfterARestoreToo(t *testing.T) {
 	require.True(t, m.Rejoin)
 }
 
+func TestAHostThatWasGivenUpGetsNoNewDisk(t *testing.T) {
+	c := New(kernel.New(scenario.Steady(), nil), Config{})
+	c.Build()
+	m := c.Member("backend-1")
+	m.GivenUp, m.Harm = true, Damaged
+	c.ended(m, world.End{Code: ExitDamaged})
+	require.False(t, m.Rejoin)
+	require.Nil(t, m.booting)
+}
+
 func TestTheOperatorCannotLogInAtADamagedMachine(t *testing.T) {
 	s := scenario.Steady()
 	s.Topology.Together = true

@@ -19,7 +19,7 @@ func (c *Cluster) ReplaceMachines() {
 		if m.Disk != nil {
 			c.Wipe(m)
 		}
-		m.Rejoin, m.Invited, m.Removing, m.Presence = false, false, false, Present
+		m.Rejoin, m.Invited, m.Removing, m.GivenUp, m.Presence = false, false, false, false, Present
 		m.NextIsOther = c.Versions.OtherIsLater() && c.Versions.Other() != nil
 		m.Token, m.Harm, m.Image = "", Unharmed, nil
 		if m.Spec.Spare {

@@ -22,6 +22,7 @@ type Member struct {
 	Presence Presence
 	Holds    int  // faults that keep it without power
 	Removing bool // an operator has asked for its removal
+	GivenUp  bool // it is removed, and runs only by mistake
 	Harm     Harm // of its disk
 	LosesAll bool // the next loss of power drops all unsynced writes, instead of a random part
 

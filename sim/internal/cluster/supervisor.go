@@ -230,6 +230,8 @@ func (c *Cluster) exited(m *Member, end world.End) {
 	case end.Code == ExitError && m.InvitedBeforeSleep && strings.Contains(end.Detail, "chasqui host invite"):
 		c.Reinvite(m) // the invitation has expired
 	case end.Code == ExitFailed && badDisk && !(c.Versions.Release.Level == 0 && damagedAtStart.MatchString(end.Detail)):
+	case m.GivenUp && badDisk && (end.Code == ExitDamaged || end.Code == ExitError):
+		m.Presence = Removed // with an empty disk it would join as a new host
 	case end.Code == ExitDamaged && badDisk, end.Code == ExitError && badDisk &&
 		strings.Contains(end.Detail, "--rejoin"):
 		if !c.Hooks.Repairs(m) {

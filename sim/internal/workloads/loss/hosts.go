@@ -136,7 +136,9 @@ func (l *loss) loseHosts() {
 	}
 	l.Cluster.PublishFrontends()
 	if l.random.IntN(2) == 0 { // they are locked out, so they must not take these messages
-		lost[0].Removing, lost[1].Removing = true, true
+		for _, m := range lost {
+			m.Removing, m.GivenUp = true, true
+		}
 		l.inflict("is started by mistake", lost, l.switchOn)
 		l.Operator.Sleep(returnsFor)
 		l.stock.Send(1)
