@@ -106,6 +106,24 @@ func TestAHostThatWasGivenUpGetsNoNewDisk(t *testing.T) {
 	require.Nil(t, m.booting)
 }
 
+func TestTheOperatorRestoresEachSettingThatAnErrorNames(t *testing.T) {
+	s := scenario.Steady()
+	s.Topology.Together, s.Topology.Protected, s.Topology.Issuer = true, true, true
+	c := New(kernel.New(s, nil), Config{})
+	c.Build()
+	m := c.Member("serve-3")
+	files := c.Files.FrontendFiles(m.Spec)
+	require.NotEmpty(t, files)
+	for name, intact := range files {
+		m.Harm = Damaged
+		require.NoError(t, m.Disk.Put(name, []byte("damaged")))
+		c.ended(m, world.End{Code: ExitError, Detail: "chasqui: --flag: /data/" + name + " is not valid"})
+		now, err := m.Disk.Get(name)
+		require.NoError(t, err)
+		require.Equal(t, intact, now, name)
+	}
+}
+
 func TestTheOperatorCannotLogInAtADamagedMachine(t *testing.T) {
 	s := scenario.Steady()
 	s.Topology.Together = true
