@@ -125,7 +125,7 @@ func (s *Slot) runMigration(ctx context.Context, d *outgoingMigration) {
 	began := s.host.Clock.Now()
 	stood, err := s.export(ctx, d)
 	if errors.Is(err, replication.ErrNotLeader) || err != nil && !s.replica.IsLeader() {
-		s.leaveToNextLeader(d)
+		s.leaveToNextLeader(d, err)
 		return
 	}
 	progress := backend.Progress{State: backend.Left, Text: fmt.Sprintf("copied in %v, and stood still for %v",
@@ -142,7 +142,9 @@ func (s *Slot) runMigration(ctx context.Context, d *outgoingMigration) {
 }
 
 // leaveToNextLeader forgets a migration, as a crash would. The next leader, which may be this host, starts it again.
-func (s *Slot) leaveToNextLeader(d *outgoingMigration) {
+func (s *Slot) leaveToNextLeader(d *outgoingMigration, cause error) {
+	s.host.Log.Info("a migration is left to the next leader of the slot", "slot", s.number, "partition",
+		d.Partition.String(), "to", d.To, "migration", d.Number, "cause", cause)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.outgoing[d.Partition] == d {
@@ -225,14 +227,19 @@ func (s *Slot) freeze(ctx context.Context, d *outgoingMigration) error {
 
 // checkRest returns an error if a partition has too much that can travel only while it stands still.
 func (s *Slot) checkRest(d *outgoingMigration) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if rest := s.state.ResidentTotals(d.Partition).Encoded; rest > restMax {
+	if rest := s.restSize(d); rest > restMax {
 		return fmt.Errorf(
 			"besides its stored messages it has about %d MB, and would be unavailable for too long", rest>>20,
 		)
 	}
 	return nil
+}
+
+// restSize returns how many bytes a partition has besides its segments.
+func (s *Slot) restSize(d *outgoingMigration) int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.state.ResidentTotals(d.Partition).Encoded
 }
 
 // checkRoom returns an error if a host of the other slot has no memory for what travels after the partition stops.
@@ -283,10 +290,23 @@ func (s *Slot) prepareExport(ctx context.Context, d *outgoingMigration) error {
 	if err := s.sendImport(ctx, d, queue.Import{Migration: d.Number}); err != nil {
 		return err
 	}
-	return s.relieve(ctx, reliefRoundsMax, func(id queue.PartitionID, nowMs int64) (queue.Keep, bool) {
+	keep := func(id queue.PartitionID, nowMs int64) (queue.Keep, bool) {
 		_, member := slices.BinarySearchFunc(s.state.UnitMembers(d.Partition), id, queue.PartitionID.Compare)
 		return s.keep(id, nowMs, residentLeft, residentBytesLeft), member && s.state.ResidentMemory(id) > residentBytesLeft/2
-	})
+	}
+	for range slowDiskWaitMax / bringPause {
+		interrupted, err := s.relieve(ctx, reliefRoundsMax, keep)
+		if !s.replica.IsLeader() {
+			return replication.ErrNotLeader
+		}
+		if err != nil || !interrupted || s.restSize(d) <= restBytes {
+			return err
+		}
+		if err := node.Wait(ctx, s.host.Clock, bringPause); err != nil {
+			return err
+		}
+	}
+	return nil // checkRest decides
 }
 
 // sendSegments brings those segments to the other slot that it does not have, and returns how many bytes these were.
@@ -368,11 +388,11 @@ func (s *Slot) sendResidentState(ctx context.Context, d *outgoingMigration, brou
 	return nil
 }
 
-// sendImport brings a part to the other slot.
+// sendImport brings a part to the other slot. A former leader stops here, because the next leader sends all parts.
 func (s *Slot) sendImport(ctx context.Context, d *outgoingMigration, b queue.Import) error {
 	ctx, cancel := context.WithTimeout(ctx, bringTimeout)
 	defer cancel()
-	for {
+	for s.replica.IsLeader() {
 		result, err := s.migrator.Do(ctx, d.To, &queue.Command{Partition: d.Partition, Kind: queue.KindImport, Import: &b})
 		switch {
 		case err == nil && result.Code == queue.OK:
@@ -384,6 +404,7 @@ func (s *Slot) sendImport(ctx context.Context, d *outgoingMigration, b queue.Imp
 			return fmt.Errorf("slot %d does not take the partition: %w", d.To, err)
 		}
 	}
+	return replication.ErrNotLeader
 }
 
 // propose executes a step of a migration here.

@@ -126,6 +126,12 @@ func TestAFormerLeaderAbortsNoMigration(t *testing.T) {
 		_, err := migrate(t, s, func() error { s.replica.Close(); return nil })
 		require.ErrorIs(t, err, replication.ErrNotLeader)
 	})
+	synctest.Test(t, func(t *testing.T) { // it sends no more parts
+		s, sent := startAlone(t), 0
+		_, err := migrate(t, s, func() error { s.replica.Close(); sent++; return backend.ErrUnavailable })
+		require.ErrorIs(t, err, replication.ErrNotLeader)
+		require.Equal(t, 1, sent)
+	})
 	synctest.Test(t, func(t *testing.T) { // a handover fails, and the host keeps leading
 		s := startAlone(t)
 		_, err := migrate(t, s, func() error { return replication.ErrNotLeader })
@@ -193,4 +199,26 @@ func TestAPartitionServesWhileItsMigrationWaitsForASlowDisk(t *testing.T) {
 			require.Equal(t, backend.Left, d.progress.State, d.progress.Text)
 		})
 	}
+}
+
+func TestAResidentBacklogMigratesAlthoughItsSegmentsAreWrittenSlowly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startAlone(t)
+		s.limits.MemoryPlentiful = func() bool { return true }
+		time.Sleep(time.Minute) // the level rises
+		configure := queue.Command{Kind: queue.KindConfigure, Partition: partition,
+			Settings: &queue.Settings{Name: "q", Version: 1, RetentionMs: 600_000, Partitions: 1}}
+		s.migrator = locator{Migrator: willingSlot{}, where: backend.Location{Configure: &configure}}
+		s.do(t, configure)
+		body := make([]byte, 256<<10)
+		for range restMax/len(body) + 8 {
+			s.do(t, queue.Command{Kind: queue.KindSend, SettingsVersion: 1, Sends: []queue.Send{{Body: body}}})
+		}
+		s.storingBytes.Add(waitingMax / 2)
+		d := s.startMigration(backend.Migration{Number: 1, Partition: partition, To: 1})
+		time.Sleep(10 * time.Second)
+		s.storingBytes.Store(0)
+		<-d.ended
+		require.Equal(t, backend.Left, d.progress.State, d.progress.Text)
+	})
 }

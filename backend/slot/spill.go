@@ -62,7 +62,7 @@ func (s *Slot) spillMessages(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if err := s.relieve(ctx, math.MaxInt32, s.keepByBudget); err != nil && ctx.Err() == nil {
+		if _, err := s.relieve(ctx, math.MaxInt32, s.keepByBudget); err != nil && ctx.Err() == nil {
 			s.host.Log.Warn("messages could not be folded; trying again later", "slot", s.number, "error", err)
 			_ = node.Wait(ctx, s.host.Clock, failedInterval) // it fails only if ctx has ended
 		}
@@ -70,18 +70,23 @@ func (s *Slot) spillMessages(ctx context.Context) {
 }
 
 // relieve spills and evicts until the partitions are within their limits, for at most so many rounds. It does nothing
-// while a disk is full or behind, because the segments would stay in memory.
-func (s *Slot) relieve(ctx context.Context, rounds int, keep func(queue.PartitionID, int64) (queue.Keep, bool)) error {
-	for ; rounds > 0 && s.replica.IsLeader() && s.replica.CheckDiskSpace() == nil && !s.HasWriteBacklog(); rounds-- {
+// while a disk is full or behind, because the segments would stay in memory. It reports whether it has stopped for a
+// reason that passes soon: the disk is behind, or the commands had no effect, as during a handover.
+func (s *Slot) relieve(ctx context.Context, rounds int,
+	keep func(queue.PartitionID, int64) (queue.Keep, bool)) (interrupted bool, err error) {
+	for ; rounds > 0 && s.replica.IsLeader() && s.replica.CheckDiskSpace() == nil; rounds-- {
+		if s.HasWriteBacklog() {
+			return true, nil
+		}
 		nowMs := s.replica.NowMs()
 		s.mu.Lock()
 		commands := s.state.Relief(func(id queue.PartitionID) (queue.Keep, bool) { return keep(id, nowMs) })
 		s.mu.Unlock()
 		if messages, err := s.proposeAll(ctx, commands); messages == 0 || err != nil {
-			return err
+			return len(commands) > 0, err
 		}
 	}
-	return nil
+	return false, nil
 }
 
 // repackBodies brings evicted bodies back into memory, for splits and to free sparse segments, until ctx ends.
