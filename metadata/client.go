@@ -313,6 +313,9 @@ const (
 	// attemptTimeout bounds one attempt, so that there is time to ask another host if one hangs. It is longer than an
 	// election.
 	attemptTimeout = 2 * time.Second
+	// RelayTimeout bounds a heartbeat that a follower relays. It covers the way to a distant leader and its read barrier,
+	// and ends while the backend host still waits.
+	RelayTimeout = attemptTimeout * 3 / 4
 	// hedgeDelay is when a forwarding host tries another host too. That must happen before its client gives up.
 	hedgeDelay = attemptTimeout / 3
 )

@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"time"
 
 	"chasqui/metadata"
 	"chasqui/node"
@@ -20,9 +19,6 @@ import (
 // relayAfter is how long a process waits before followers relay its heartbeats. The direct way usually takes a moment.
 const relayAfter = 2 * metadata.HeartbeatInterval
 
-// relayTimeout covers the way to a distant leader and its read barrier. The backend host waits for two seconds.
-const relayTimeout = 1500 * time.Millisecond
-
 // relay returns the leader's response to the heartbeat of a process that waits, or nil if there is no such response.
 func (s *Server) relay(ctx context.Context, info *metadata.HeartbeatInfo) *metadata.HeartbeatResponse {
 	last, heard := s.liveness.of(processOf(info))
@@ -33,7 +29,7 @@ func (s *Server) relay(ctx context.Context, info *metadata.HeartbeatInfo) *metad
 	if !known {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, relayTimeout)
+	ctx, cancel := context.WithTimeout(ctx, metadata.RelayTimeout)
 	defer cancel()
 	answer := new(metadata.HeartbeatResponse)
 	body, err := s.caller.Call(ctx, leader, metadata.MethodHeartbeat, msgpack.Encode(info))
