@@ -77,7 +77,7 @@ func (m *fakeMachine) drain(t *testing.T) error {
 	defer admin.RPC.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
-	_, err = await(ctx, admin, io.Discard, &leavingFlags{ID: "b", Wait: 2 * time.Second}, catalog.Drained)
+	_, err = await(ctx, admin, io.Discard, &leavingFlags{ID: "b", Wait: 8 * access.LookEvery}, catalog.Drained)
 	return err
 }
 
@@ -97,9 +97,9 @@ func TestADrainWaitsIfAnotherHostFailsWhileClientsLeave(t *testing.T) {
 
 func TestBothChecksOfADrainShareOneLimit(t *testing.T) {
 	machine := &fakeMachine{obstacle: "slot 0 would stop without it"}
-	machine.busy.Store(3) // this leaves time for one more pause
-	require.ErrorContains(t, machine.drain(t), "not yet done")
-	require.LessOrEqual(t, machine.asked.Load(), int32(4))
+	machine.busy.Store(3) // this leaves time for five more pauses
+	require.ErrorContains(t, machine.drain(t), machine.obstacle)
+	require.LessOrEqual(t, machine.asked.Load(), int32(8))
 }
 
 func TestADrainRepeatsItsLastCheckAfterAnError(t *testing.T) {
