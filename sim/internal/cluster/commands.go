@@ -66,6 +66,14 @@ func (c *Cluster) CreateKeyOf(env workload.Env, owner string, life time.Duration
 	}
 }
 
+// AccountKey returns a key with all rights in an account.
+func (c *Cluster) AccountKey(env workload.Env, account string) *workload.Key {
+	if !c.Scenario.Topology.Protected {
+		return &workload.Key{ID: account} // without signatures, the ID of a key names the account
+	}
+	return c.CreateKeyOf(env, "--root", time.Hour, "--account="+account)
+}
+
 // retryUntilDone repeats a command on the last console until it succeeds, and returns its output.
 func (c *Cluster) retryUntilDone(env workload.Env, command ...string) (said string) {
 	for ; ; env.Sleep(RetryPause) {

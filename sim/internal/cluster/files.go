@@ -51,13 +51,13 @@ func (f *Files) GiveKeyring(keyring []byte) {
 	}
 }
 
-// rottenKeys matches the last output of a host whose keyring, file of public keys or file of a setting has rotted.
-var rottenKeys = regexp.MustCompile(`(?:read keyring|If the file is damaged, copy) ([^ :]+)|` +
+// damagedFile matches the last output of a host whose keyring, file of public keys or file of a setting is damaged.
+var damagedFile = regexp.MustCompile(`(?:read keyring|If the file is damaged, copy) ([^ :]+)|` +
 	`/data/(` + regexp.QuoteMeta(settingsFolder) + `[/a-z-]*)`)
 
-// restoreKeys gives a host another frontend's copy of the file that its last output name.
-func (f *Files) restoreKeys(m *Member, lastOutput string) {
-	if match := rottenKeys.FindStringSubmatch(lastOutput); match != nil {
+// restoreDamaged gives a host another frontend's copy of the file that its last output names.
+func (f *Files) restoreDamaged(m *Member, lastOutput string) {
+	if match := damagedFile.FindStringSubmatch(lastOutput); match != nil {
 		f.restore(m, match[1]+match[2])
 	}
 }

@@ -247,7 +247,7 @@ func (c *Cluster) exited(m *Member, end world.End) {
 		m.Rejoin = true
 		c.Reinvite(m)
 	case end.Code == ExitError && badDisk:
-		c.Files.restoreKeys(m, end.Detail)
+		c.Files.restoreDamaged(m, end.Detail)
 	case end.Code == ExitError && m.Blank() && m.Disk.LacksRoom() && strings.Contains(end.Detail, "needed to begin"):
 		// A new folder needs more room than one that is in use.
 	case end.Code == ExitError && strings.Contains(end.Detail, "make segment 1: disk full") && m.Disk.LacksRoom():

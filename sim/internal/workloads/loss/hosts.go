@@ -291,10 +291,7 @@ func (l *loss) ownerOf(path string) *workload.Key {
 	if !found || account == "000000000000" {
 		return l.key
 	}
-	if !l.Scenario.Topology.Protected {
-		return &workload.Key{ID: account} // without signatures, the ID of a key names the account
-	}
-	return l.Cluster.CreateKeyOf(l.Operator, "--root", time.Hour, "--account="+account)
+	return l.Cluster.AccountKey(l.Operator, account)
 }
 
 // loseCell loses all machines of the second cell, with at least one queue of the client.

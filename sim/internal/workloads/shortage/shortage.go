@@ -118,13 +118,11 @@ func (w *Shortage) createKeys() {
 			break
 		}
 	}
-	// Without signatures, the ID of a key names the account.
-	w.keys = map[string]*workload.Key{otherAccount: {ID: otherAccount}}
-	if w.Scenario.Topology.Protected {
-		for _, account := range []string{firstAccount, otherAccount} {
-			w.keys[account] = w.Cluster.CreateKeyOf(w.Operator, "--root", time.Hour, "--account="+account)
-		}
+	w.keys = map[string]*workload.Key{}
+	if w.Scenario.Topology.Protected { // otherwise the first account needs no key
+		w.keys[firstAccount] = w.Cluster.AccountKey(w.Operator, firstAccount)
 	}
+	w.keys[otherAccount] = w.Cluster.AccountKey(w.Operator, otherAccount)
 }
 
 // pass notes that a backlog has taken or delivered so many bytes.
