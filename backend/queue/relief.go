@@ -25,6 +25,8 @@ type Keep struct {
 	// Consumers says that the partition has consumers. What was reloaded for them stays, or spills and reloads would
 	// undo each other.
 	Consumers bool
+	// SearchWaits says that a search for a FIFO group needs the memory of the active segment too.
+	SearchWaits bool
 }
 
 // nothing reports whether the partition must give up all memory that it can.
@@ -37,6 +39,8 @@ const (
 	reliefSegmentsMax = 16
 	// tenantsScanMax is how many old and how many new messages a round asks for their tenants.
 	tenantsScanMax = 1024
+	// searchGainMin is how many times its size a spill must free for a search, which reloads the same messages at once.
+	searchGainMin = 4
 )
 
 // reliefHints keep the leader from repeating work in vain. They are no part of the state.
@@ -144,7 +148,7 @@ func (r *relief) spillWaiting() {
 	drains := r.Consumers && (p.spilled != nil || p.lag() > 0 || p.lastSeq-p.seqAtReload < uint64(waiting+1)/2)
 	switch {
 	case drains && !r.nothing():
-		return // new messages go behind the segments, so the partition does not grow
+		stay = waiting // new messages go behind the segments, so the partition does not grow
 	case drains && p.evicts(r.level):
 		stay = 2 * r.Segment
 	case drains && (p.spilled != nil || p.lag() > 0):
@@ -159,7 +163,10 @@ func (r *relief) spillWaiting() {
 	}
 	// A spill also closes the active segment. That must free more than consumers will have to reload.
 	spilled := int64(min(waiting, r.Segment)) * (r.bodyBytes() + messageCost.encoded + bodyRefBytes)
-	if len(r.commands) == 0 && r.nothing() && p.activeBytes() >= max(r.FreesMin, spilled) {
+	if r.SearchWaits {
+		spilled *= searchGainMin
+	}
+	if len(r.commands) == 0 && (r.nothing() || r.SearchWaits) && p.activeBytes() >= max(r.FreesMin, spilled) {
 		r.commands = append(r.commands, c)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"chasqui/backend"
 	"chasqui/backend/queue"
 	"chasqui/node/health"
+	"chasqui/node/level/feature"
 	"chasqui/node/memdisk"
 	"chasqui/node/nodetest"
 )
@@ -26,12 +27,14 @@ type shortage struct {
 
 const shortMemory = 8 << 20
 
-func inShortage(t *testing.T, test func(t *testing.T, w *shortage)) {
+func inShortage(t *testing.T, test func(t *testing.T, w *shortage)) { withMemory(t, shortMemory, test) }
+
+func withMemory(t *testing.T, limit int64, test func(t *testing.T, w *shortage)) {
 	synctest.Test(t, func(t *testing.T) {
 		host := nodetest.MemoryHost(t, "host", new(nodetest.MemoryNetwork))
 		w := &shortage{disk: memdisk.New()}
 		host.Disk = w.disk
-		w.world = newWorldOn(t, host, 4<<20, shortMemory)
+		w.world = newWorldOn(t, host, 4<<20, limit)
 		w.create(101, queue.Settings{})
 		w.create(102, queue.Settings{Account: "2"})
 		test(t, w)
@@ -325,6 +328,27 @@ func TestASearchFindsAGroupBesideAnotherBacklog(t *testing.T) {
 		require.Len(t, w.take(1, time.Hour), 10)
 		require.Len(t, w.take(1, time.Hour), 1)
 	})
+}
+
+// Resident bodies and the active segment give way, so a search needs room only for its headers.
+func TestBodiesDoNotStopASearch(t *testing.T) {
+	for messages := 200; messages < 206; messages++ { // each number leaves another active segment
+		const limit, others = 1 << 20, 250 << 10
+		withMemory(t, limit, func(t *testing.T, w *shortage) {
+			w.server.ObserveLevel(feature.EvictedBodies)
+			time.Sleep(5 * time.Second)
+			w.server.budget.NewSource().Report(others, []queue.Holding{{Queue: 2, Account: "other", Memory: others}})
+			w.create(1, queue.Settings{FIFO: true})
+			require.Equal(t, messages, w.fill(1, messages, 28<<10, queue.Send{Group: "locked"}))
+			require.Equal(t, 1, w.fill(1, 1, 100, queue.Send{Group: "free"}))
+			require.NotEmpty(t, w.take(1, time.Hour))
+			var found []queue.Message
+			for range 10 {
+				found = append(found, w.take(1, time.Hour)...)
+			}
+			require.Len(t, found, 1, messages)
+		})
+	}
 }
 
 func TestAFullQueueBecomesDeadLetters(t *testing.T) {

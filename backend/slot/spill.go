@@ -15,7 +15,7 @@ import (
 //
 //	memory is plentiful                      everything
 //	otherwise                                Backlog.ResidentMax messages and bodies
-//	the queue is above its share of 50 %     a few segments
+//	the queue is above its share of 50 %     a few segments, and no bodies if its search for a FIFO group waits
 //	the queue is above its share of 75 %     only the headers that consumers need
 
 const (
@@ -47,6 +47,12 @@ func (s *Slot) keepByBudget(id queue.PartitionID, nowMs int64) (queue.Keep, bool
 		return s.keep(id, nowMs, 0, 0), true
 	case !s.limits.maySearch(id):
 		// The bodies must leave room for the headers of a search.
+		if window, full := s.state.LockedWindow(id); window > 0 && !full {
+			if keep := s.keep(id, nowMs, residentSegments*s.limits.SegmentMessages, 0); keep.Consumers {
+				keep.SearchWaits = true
+				return keep, true
+			}
+		}
 		share := s.limits.Budget.Memory(budget.Search, id.Queue)
 		return s.keep(id, nowMs, residentSegments*s.limits.SegmentMessages, min(residentBytes, share.Most/2)), true
 	}
