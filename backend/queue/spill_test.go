@@ -47,6 +47,9 @@ func TestSpillsChangeNoResult(t *testing.T) {
 		p.requireSameMessages()
 		p.reloadAll()
 		for _, id := range p.spilling.Partitions() {
+			p.spill(&Command{Partition: id, Kind: KindExpire}) // a deferred message gets a new number when it is due
+		}
+		for _, id := range p.spilling.Partitions() {
 			p.inline(id)
 		}
 		for id, partition := range p.spilling.partitions {
