@@ -73,11 +73,19 @@ func (t *thread) typeMove(command ...string) Ending {
 	if t.run.network.NeedsMover() { // other consoles may have no disk
 		command = append(command, "--contexts="+moveFolder)
 	}
-	command = append(command, "--endpoint=http://"+addresses[t.random.IntN(len(addresses))])
+	at := t.random.IntN(len(addresses))
+	if silent := slices.Index(addresses, t.silent); silent >= 0 { // that machine may be off for ever
+		at = (silent + 1) % len(addresses)
+	}
+	command = append(command, "--endpoint=http://"+addresses[at])
 	if key := t.client.key; key != nil {
 		command = append(command, "--access-key="+key.ID, "--secret-key="+key.Secret)
 	}
-	return t.run.options.Mover.Run(t.env, command, 0)
+	end := t.run.options.Mover.Run(t.env, command, 0)
+	if strings.Contains(end.Said, "no answer from http://"+addresses[at]) {
+		t.silent = addresses[at]
+	}
+	return end
 }
 
 // insistOnMove types a command until it succeeds. It returns false if the thread must end before.
