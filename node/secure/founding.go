@@ -131,6 +131,12 @@ func (n *Network) Found(hosts []Pin, self int, secret []byte, shared string) (*F
 			return nil, adviseCopy(fmt.Errorf("the cluster was founded by %s, which must stay so, and in this order: not %s",
 				was, addressesOf(hosts)), name)
 		}
+		for i := range pins {
+			if pins[i].ID != hosts[i].ID {
+				return nil, adviseCopy(fmt.Errorf("the founder at %s is called %q in %s, and not %q", pins[i].Address,
+					pins[i].ID, name, hosts[i].ID), name)
+			}
+		}
 		f.confirmed, f.over = pins, name == foundersName
 		n.SetPins(pins)
 		if !f.over {

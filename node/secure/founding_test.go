@@ -459,3 +459,13 @@ func TestFoundersMustAgreeOnTheirList(t *testing.T) {
 		require.ErrorContains(t, err, "If the file is damaged, copy "+foundersName, "a flipped bit looks the same")
 	})
 }
+
+func TestADamagedNameOfAFounderIsRefused(t *testing.T) {
+	alice, bob := newParty(t, "alice"), newParty(t, "bob")
+	hosts := []Pin{alice.pin(FounderRoles, "alice:1"), bob.pin(FounderRoles, "bob:1")}
+	damaged := hosts[1]
+	damaged.ID = "b(b"
+	require.NoError(t, identity.WriteFile(alice.host.Disk, foundersName, FormatPins([]Pin{hosts[0], damaged})))
+	_, err := alice.network.Found(hosts, 0, nil, "shared")
+	require.ErrorContains(t, err, "If the file is damaged, copy "+foundersName)
+}

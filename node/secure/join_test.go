@@ -229,6 +229,30 @@ func TestAHostLearnsWhomToAccept(t *testing.T) {
 		"the file does not help against a revocation")
 }
 
+func TestTheMetadataServiceCorrectsADamagedFileOfKeys(t *testing.T) {
+	alice, bob := newParty(t, "alice"), newParty(t, "bob")
+	store := Store{Disk: bob.host.Disk, Name: "host-key" + identity.KnownSuffix}
+	intact := alice.pin("backend", "alice:1")
+	damaged := intact
+	damaged.ID = "al(ce"
+	bob.network.PersistTo(store, &Known{Version: 4, Pins: []Pin{damaged}})
+	fetched := 0
+	bob.network.SetKeySource(func(_ context.Context, after uint64) (*Known, error) {
+		if after >= 4 {
+			return nil, nil
+		}
+		fetched++
+		return &Known{Version: 4, Pins: []Pin{intact}}, nil
+	})
+	bob.network.RefreshKeys(t.Context())
+	bob.network.RefreshKeys(t.Context())
+	require.Equal(t, 1, fetched)
+	require.Equal(t, []string{"alice:1"}, bob.network.Addresses(intact.Peer))
+	kept, err := store.Load()
+	require.NoError(t, err)
+	require.Equal(t, []Pin{intact}, kept.Pins)
+}
+
 func FuzzParseToken(f *testing.F) {
 	f.Add("chasqui-join.AAAA")
 	f.Fuzz(func(t *testing.T, text string) {

@@ -95,7 +95,7 @@ func (n *Network) PersistTo(store Store, known *Known) {
 	defer n.mu.Unlock()
 	n.store = store
 	if known != nil {
-		n.known = *known
+		n.known, n.unconfirmed = *known, known.Version > 0
 		n.mergeLocked()
 	}
 }
@@ -148,6 +148,9 @@ func (n *Network) refreshForUnknownPeer(ctx context.Context) {
 func (n *Network) RefreshKeys(ctx context.Context) {
 	n.mu.Lock()
 	ask, after := n.ask, n.known.Version
+	if n.unconfirmed {
+		after--
+	}
 	n.mu.Unlock()
 	if ask == nil {
 		return
@@ -165,11 +168,13 @@ func (n *Network) RefreshKeys(ctx context.Context) {
 	}
 }
 
-// take installs known if it is newer than the current version, and saves it. A failed save is not fatal: the host only
-// has stale keys if it restarts while no metadata host is reachable.
+// take installs known if it is newer than the current version or corrects the file, and saves it. A failed save is not
+// fatal: the host only has stale keys if it restarts while no metadata host is reachable.
 func (n *Network) take(known *Known) {
 	n.mu.Lock()
-	news := known.Version > n.known.Version
+	news := known.Version > n.known.Version || n.unconfirmed && known.Version == n.known.Version &&
+		!(slices.Equal(known.Pins, n.known.Pins) && slices.Equal(known.Revoked, n.known.Revoked))
+	n.unconfirmed = n.unconfirmed && known.Version < n.known.Version
 	if news {
 		known.Joined = n.known.Joined
 		n.known = *known
