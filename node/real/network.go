@@ -53,6 +53,7 @@ func (n network) Dial(ctx context.Context, address string) (net.Conn, error) {
 		conn, err = n.names.dial(ctx, &dialer, address)
 	}
 	if err != nil {
+		awaitExpiry(ctx)
 		return nil, explainDial(err)
 	}
 	return conn, nil
@@ -83,9 +84,18 @@ func (o outside) Dial(ctx context.Context, address string, check func(netip.Addr
 	}}
 	conn, err := o.names.dial(ctx, &dialer, address)
 	if err != nil {
+		awaitExpiry(ctx)
 		return nil, explainDial(err)
 	}
 	return conn, nil
+}
+
+// awaitExpiry waits for the end of a context whose deadline has passed. Package net has its own timer, which may fire
+// first. A caller that checks ctx.Err would then blame the other host for the timeout.
+func awaitExpiry(ctx context.Context) {
+	if deadline, ok := ctx.Deadline(); ok && !time.Now().Before(deadline) {
+		<-ctx.Done()
+	}
 }
 
 // dialShortages are the errors of a dial that are this host's own. EADDRINUSE and EADDRNOTAVAIL mean that no port is

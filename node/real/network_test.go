@@ -1,13 +1,16 @@
 package real
 
 import (
+	"context"
 	"io"
 	"io/fs"
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -37,6 +40,27 @@ func TestConnectionsComeFromTheLocalAddress(t *testing.T) {
 	defer foreign.Tasks.Stop()
 	_, err = foreign.Network.Dial(t.Context(), listener.Addr().String())
 	require.Error(t, err)
+}
+
+// lateContext has a deadline in the past, but ends only with its parent.
+type lateContext struct{ context.Context }
+
+func (lateContext) Deadline() (time.Time, bool) { return time.Unix(1, 0), true }
+
+func TestADialTimesOutOnlyWithItsContext(t *testing.T) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer listener.Close()
+	external := func(ctx context.Context, address string) (net.Conn, error) {
+		return outside{}.Dial(ctx, address, func(netip.AddrPort) error { return nil })
+	}
+	for _, dial := range []func(context.Context, string) (net.Conn, error){network{}.Dial, external} {
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+		_, err := dial(lateContext{ctx}, listener.Addr().String())
+		require.Error(t, err)
+		require.Error(t, ctx.Err())
+		cancel()
+	}
 }
 
 func TestALocalAddressIsForThisUserOnly(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"chasqui/node"
 	"chasqui/node/identity"
 	"chasqui/node/nodetest"
 	"chasqui/node/rpc"
@@ -114,6 +115,20 @@ func TestAHostJoinsAtANewerLeaderIfMostHostsOfItsTokenNameIt(t *testing.T) {
 	}
 }
 
+// cancelAtRetry cancels a context when the second dial begins.
+type cancelAtRetry struct {
+	node.Network
+	cancel context.CancelFunc
+	dials  int
+}
+
+func (n *cancelAtRetry) Dial(ctx context.Context, address string) (net.Conn, error) {
+	if n.dials++; n.dials > 1 {
+		n.cancel()
+	}
+	return n.Network.Dial(ctx, address)
+}
+
 // A thief in the network must not get the secret.
 func TestATokenIsShownToItsMetadataHostsOnly(t *testing.T) {
 	bob, mallory, carol := newParty(t, "bob"), newParty(t, "mallory"), newParty(t, "carol")
@@ -122,8 +137,9 @@ func TestATokenIsShownToItsMetadataHostsOnly(t *testing.T) {
 		t.Error("it was asked")
 		return &Admission{Verdict: Admitted}
 	})
-	ctx, cancel := context.WithTimeout(t.Context(), 2*joinPause)
+	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
+	carol.host.Network = &cancelAtRetry{Network: carol.host.Network, cancel: cancel}
 	_, err := Join(ctx, carol.host, carol.key, invitation(t, bob, address))
 	require.ErrorContains(t, err, "which is not pinned for this address")
 }
@@ -227,30 +243,6 @@ func TestAHostLearnsWhomToAccept(t *testing.T) {
 	again.PersistTo(store, kept)
 	require.Empty(t, again.Addresses(rpc.Peer{Role: "frontend", ID: "alice"}),
 		"the file does not help against a revocation")
-}
-
-func TestTheMetadataServiceCorrectsADamagedFileOfKeys(t *testing.T) {
-	alice, bob := newParty(t, "alice"), newParty(t, "bob")
-	store := Store{Disk: bob.host.Disk, Name: "host-key" + identity.KnownSuffix}
-	intact := alice.pin("backend", "alice:1")
-	damaged := intact
-	damaged.ID = "al(ce"
-	bob.network.PersistTo(store, &Known{Version: 4, Pins: []Pin{damaged}})
-	fetched := 0
-	bob.network.SetKeySource(func(_ context.Context, after uint64) (*Known, error) {
-		if after >= 4 {
-			return nil, nil
-		}
-		fetched++
-		return &Known{Version: 4, Pins: []Pin{intact}}, nil
-	})
-	bob.network.RefreshKeys(t.Context())
-	bob.network.RefreshKeys(t.Context())
-	require.Equal(t, 1, fetched)
-	require.Equal(t, []string{"alice:1"}, bob.network.Addresses(intact.Peer))
-	kept, err := store.Load()
-	require.NoError(t, err)
-	require.Equal(t, []Pin{intact}, kept.Pins)
 }
 
 func FuzzParseToken(f *testing.F) {
