@@ -82,9 +82,9 @@ func Resume(host node.Host, self Pin) (*Network, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the key of this host: %w", err)
 	}
-	pins, err := ReadPins(host.Disk, foundersName)
+	pins, err := readFounders(host.Disk, foundersName)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, adviseCopy(err, foundersName)
+		return nil, err
 	}
 	store := Store{Disk: host.Disk, Name: identity.KeyName + identity.KnownSuffix}
 	known, err := store.Load()
@@ -120,7 +120,7 @@ func (n *Network) Found(hosts []Pin, self int, secret []byte, shared string) (*F
 	f.hosts[self].Fingerprint = n.key
 	f.agreed[self] = true
 	for _, name := range []string{foundersName, foundingName} {
-		pins, err := ReadPins(n.host.Disk, name)
+		pins, err := readFounders(n.host.Disk, name)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
@@ -131,7 +131,7 @@ func (n *Network) Found(hosts []Pin, self int, secret []byte, shared string) (*F
 			return nil, adviseCopy(fmt.Errorf("the cluster was founded by %s, which must stay so, and in this order: not %s",
 				was, addressesOf(hosts)), name)
 		}
-		for i := range pins {
+		for i := range pins { // the file of an earlier release has no checksum
 			if pins[i].ID != hosts[i].ID {
 				return nil, adviseCopy(fmt.Errorf("the founder at %s is called %q in %s, and not %q", pins[i].Address,
 					pins[i].ID, name, hosts[i].ID), name)
@@ -367,7 +367,7 @@ func (f *Founding) confirm(accounts []*foundingStatus) error {
 			return err
 		}
 	}
-	if err := identity.WriteFile(disk, foundingName, FormatPins(keys)); err != nil {
+	if err := identity.WriteFile(disk, foundingName, formatFounders(keys)); err != nil {
 		return fmt.Errorf("write the keys of the founders: %w", err)
 	}
 	f.network.host.Log.Info(confirmedMessage)

@@ -397,6 +397,7 @@ func TestADamagedFileOfPublicKeysIsCopiedFromAnotherFounder(t *testing.T) {
 			require.ErrorContains(t, f.start(2, "secret", 0), "copy "+name+" from")
 			whole, err := identity.ReadFile(f.disks[0], name, knownBytesMax)
 			require.NoError(t, err)
+			require.Contains(t, string(whole), checksumPrefix)
 			require.NoError(t, identity.WriteFile(f.disks[2], name, whole))
 			require.NoError(t, f.start(2, "secret", 0))
 			require.NoError(t, <-f.hosts[2].ended)

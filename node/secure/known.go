@@ -80,13 +80,12 @@ func (s Store) Load() (*Known, error) {
 	if err != nil {
 		return nil, err
 	}
-	known := new(Known)
-	return known, msgpack.Decode(content, known)
+	return decodeKnown(content)
 }
 
 // Save writes the file. It is durable on return. Calls must not overlap.
 func (s Store) Save(known *Known) error {
-	return identity.WriteFile(s.Disk, s.Name, msgpack.Encode(known))
+	return identity.WriteFile(s.Disk, s.Name, encodeKnown(*known))
 }
 
 // PersistTo initializes the network with known, if that is not nil, and saves all later updates to store.
@@ -95,7 +94,7 @@ func (n *Network) PersistTo(store Store, known *Known) {
 	defer n.mu.Unlock()
 	n.store = store
 	if known != nil {
-		n.known, n.unconfirmed = *known, known.Version > 0
+		n.known = *known
 		n.mergeLocked()
 	}
 }
@@ -148,9 +147,6 @@ func (n *Network) refreshForUnknownPeer(ctx context.Context) {
 func (n *Network) RefreshKeys(ctx context.Context) {
 	n.mu.Lock()
 	ask, after := n.ask, n.known.Version
-	if n.unconfirmed {
-		after--
-	}
 	n.mu.Unlock()
 	if ask == nil {
 		return
@@ -168,13 +164,11 @@ func (n *Network) RefreshKeys(ctx context.Context) {
 	}
 }
 
-// take installs known if it is newer than the current version or corrects the file, and saves it. A failed save is not
-// fatal: the host only has stale keys if it restarts while no metadata host is reachable.
+// take installs known if it is newer than the current version, and saves it. A failed save is not fatal: the host only
+// has stale keys if it restarts while no metadata host is reachable.
 func (n *Network) take(known *Known) {
 	n.mu.Lock()
-	news := known.Version > n.known.Version || n.unconfirmed && known.Version == n.known.Version &&
-		!(slices.Equal(known.Pins, n.known.Pins) && slices.Equal(known.Revoked, n.known.Revoked))
-	n.unconfirmed = n.unconfirmed && known.Version < n.known.Version
+	news := known.Version > n.known.Version
 	if news {
 		known.Joined = n.known.Joined
 		n.known = *known

@@ -25,11 +25,9 @@ type Network struct {
 	saving  sync.Mutex  // held while the store is written; taken before mu
 	unsaved atomic.Bool // the last write of the store failed
 
-	mu    sync.Mutex // guards all below
-	file  []Pin      // configured pins; see SetPins
-	known Known      // pins and revocations from the metadata service
-	// unconfirmed says that known is from the file, which has no checksum. So its version is fetched once more.
-	unconfirmed   bool
+	mu            sync.Mutex    // guards all below
+	file          []Pin         // configured pins; see SetPins
+	known         Known         // pins and revocations from the metadata service
 	store         Store         // persists known; zero if it is not persisted
 	unknownPeerAt time.Time     // when the metadata service was last asked about an unknown peer
 	answered      chan struct{} // closed when that lookup has finished
