@@ -75,21 +75,6 @@ func (d *drawer) smallMemory() {
 	if slices.ContainsFunc(d.Workload.Network.Edges, func(e workload.Edge) bool { return e.Largest }) {
 		d.Topology.MaxMemory = largestMemory
 	}
-	// A full queue without a leader must refuse sends until its consumers make room. Sends must succeed soon after the
-	// faults, so these consumers take whole batches. ShapeLeaderless has the queue that stays full.
-	for i := range d.Workload.Consumers {
-		if c := &d.Workload.Consumers[i]; d.fillsMemory(c.Queue) {
-			c.Max = 10
-		}
-	}
-}
-
-// fillsMemory reports whether a queue has no leader, and gets batches of large bodies.
-func (s *Scenario) fillsMemory(name string) bool {
-	return slices.ContainsFunc(s.Workload.Queues, func(q workload.Queue) bool { return q.Name == name && q.Leaderless }) &&
-		slices.ContainsFunc(s.Workload.Producers, func(p workload.Producer) bool {
-			return p.Queue == name && p.BatchMax*p.BodyBytesMax > 16<<10
-		})
 }
 
 func (d *drawer) shortage() {

@@ -104,7 +104,7 @@ func (t *thread) ask(action string, body []byte, wait time.Duration) reply {
 		r.code = "out of time"
 	}
 	t.run.requests(&r)
-	t.full = bytes.Contains(r.body, []byte("memory have reached its limit for this queue"))
+	t.full = t.isFull(r.body)
 	moves := strings.HasPrefix(action, "SendMessage") || action == "ReceiveMessage"
 	if moves && t.client.webhook == nil && !t.exceeds {
 		answered := r.outcome != linearizability.OK && bytes.Contains(r.body, []byte(r.code))
