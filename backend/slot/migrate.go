@@ -34,8 +34,8 @@ type Migrator interface {
 const (
 	// frozenMax is how long a partition stands still at most if the other slot does not take it.
 	frozenMax = 5 * time.Second
-	// slowDiskWaitMax is how long a migration waits for a slow disk to recover. A partition must be able to leave disks
-	// that stay slow.
+	// slowDiskWaitMax is how long a migration waits for a slow disk to recover, in all. A partition must be able to
+	// leave disks that stay slow.
 	slowDiskWaitMax = time.Minute
 	// releasedKeep is how long a copy stays after the partition has left, for clients that repeat a receive.
 	releasedKeep = time.Minute
@@ -60,7 +60,7 @@ const (
 	// restMax is how many bytes may travel while the partition stands still, besides segments.
 	restMax = 32 << 20
 	// residentLeft and residentBytesLeft are how many waiting messages, and how many bytes of bodies, may stay resident.
-	// The others go to segments before, in at most reliefRoundsMax rounds.
+	// The others go to segments before, in at most reliefRoundsMax rounds between two waits for the disk.
 	residentLeft, residentBytesLeft, reliefRoundsMax = 2048, 2 << 20, 2048
 )
 
@@ -156,13 +156,14 @@ func (s *Slot) leaveToNextLeader(d *outgoingMigration, cause error) {
 
 // export copies a partition to the other slot and releases it. It returns for how long the partition has been frozen.
 func (s *Slot) export(ctx context.Context, d *outgoingMigration) (stood time.Duration, err error) {
-	if err := s.prepareExport(ctx, d); err != nil {
+	waitsLeft := int(slowDiskWaitMax / bringPause)
+	if err := s.prepareExport(ctx, d, &waitsLeft); err != nil {
 		return 0, err
 	}
 	if err := s.checkRest(d); err != nil {
 		return 0, err // before gigabytes are copied for nothing
 	}
-	brought, waitsLeft := map[queue.SegmentID]bool{}, slowDiskWaitMax/bringPause
+	brought := map[queue.SegmentID]bool{}
 	for range roundsMax {
 		// The partition will be unavailable for several commits. On slow disks these outlast the deadline of a request.
 		for ; waitsLeft > 0 && s.replica.IsDiskSlow(); waitsLeft-- {
@@ -283,7 +284,7 @@ func (s *Slot) Refresh(ctx context.Context, id queue.PartitionID, account, name 
 
 // prepareExport tells a partition the latest settings, which makes one that was never used, and announces it to the
 // other slot. Then it spills a long backlog, so that little is left when the partition stops.
-func (s *Slot) prepareExport(ctx context.Context, d *outgoingMigration) error {
+func (s *Slot) prepareExport(ctx context.Context, d *outgoingMigration, waitsLeft *int) error {
 	if _, err := s.Refresh(ctx, d.Partition, d.Account, d.Name); err != nil {
 		return err
 	}
@@ -294,7 +295,7 @@ func (s *Slot) prepareExport(ctx context.Context, d *outgoingMigration) error {
 		_, member := slices.BinarySearchFunc(s.state.UnitMembers(d.Partition), id, queue.PartitionID.Compare)
 		return s.keep(id, nowMs, residentLeft, residentBytesLeft), member && s.state.ResidentMemory(id) > residentBytesLeft/2
 	}
-	for range slowDiskWaitMax / bringPause {
+	for ; *waitsLeft > 0; *waitsLeft-- {
 		interrupted, err := s.relieve(ctx, reliefRoundsMax, keep)
 		if !s.replica.IsLeader() {
 			return replication.ErrNotLeader
