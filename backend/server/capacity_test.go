@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -347,6 +348,35 @@ func TestBodiesDoNotStopASearch(t *testing.T) {
 				found = append(found, w.take(1, time.Hour)...)
 			}
 			require.Len(t, found, 1, messages)
+		})
+	}
+}
+
+func TestWritesStayBoundedWhileASearchWaitsForMemory(t *testing.T) {
+	for _, size := range []int{1 << 10, 28 << 10} {
+		const limit, others, rounds, batch = 1 << 20, 450 << 10, 100, 8
+		withMemory(t, limit, func(t *testing.T, w *shortage) {
+			w.server.ObserveLevel(feature.EvictedBodies)
+			time.Sleep(5 * time.Second)
+			w.server.budget.NewSource().Report(others, []queue.Holding{{Queue: 2, Account: "other", Memory: others}})
+			w.create(1, queue.Settings{FIFO: true})
+			var written atomic.Int64
+			w.disk.SetFault(func(op memdisk.Op) error {
+				if op.Kind == memdisk.OpWrite {
+					written.Add(int64(op.Len))
+				}
+				return nil
+			})
+			for range rounds {
+				require.Equal(t, batch, w.fill(1, batch, size, queue.Send{Group: "locked"}))
+				w.take(1, time.Hour)
+			}
+			require.Equal(t, 1, w.fill(1, 1, 100, queue.Send{Group: "free"}))
+			require.Empty(t, w.take(1, time.Hour), "the search has stopped")
+			const perRequest = 8 << 10 // as in the simulator: a block of the journal, and the zeros before it
+			times := float64(written.Load()-rounds*(batch+1)*perRequest) / float64(rounds*batch*size)
+			t.Logf("bodies of %d bytes are written %.1f times", size, times)
+			require.LessOrEqual(t, times, 6.0)
 		})
 	}
 }
