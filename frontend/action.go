@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 
 	"chasqui/backend/partitions"
 	"chasqui/frontend/protocol"
@@ -71,23 +70,11 @@ func (s *Server) admit(ctx context.Context, w *requestState, named queueNamer, a
 		ctx, cancel = context.WithTimeout(ctx, s.config.RequestTimeout)
 		defer cancel()
 	}
-	if err := s.learnLevel(ctx); err != nil {
+	// At too low a level, a request might be refused, or deduplicated by another ID than its retry.
+	if err := s.records.ConfirmLevel(ctx); err != nil {
 		return nil, err
 	}
 	return do(ctx)
-}
-
-// learnLevel fetches the first topology, unless that has happened. Without it the level is 0, and a request would be
-// executed as in the first release: it might be deduplicated by another ID than its retry.
-func (s *Server) learnLevel(ctx context.Context) error {
-	known := func() bool { return s.records.Level() > 0 || len(s.records.Slots()) > 0 }
-	if known() {
-		return nil
-	}
-	if err := s.records.Refresh(ctx); err != nil || known() {
-		return err
-	}
-	return fmt.Errorf("%w: the metadata host that has answered knows no slots yet", metadata.ErrUnavailable)
 }
 
 // retryIfStale tries a failed request once more if the queue has been changed or deleted since this frontend cached it,

@@ -50,6 +50,8 @@ func (b *instant) Refresh(context.Context) error { return nil }
 
 func (b *instant) Slots() []uint16 { return []uint16{0} }
 
+func (b *instant) ConfirmLevel(context.Context) error { return nil }
+
 func (b *instant) Level() int { return 0 }
 
 func (b *instant) Do(_ context.Context, _ backend.Call, _ uint16, command *queue.Command) (*queue.Result, error) {

@@ -56,7 +56,7 @@ func (s *Server) removeForVisitor(ctx context.Context, c *caller, receipt string
 
 // RemoveFor removes a message for an operator of another host. peek.ServeRemovals calls it.
 func (s *Server) RemoveFor(ctx context.Context, by rpc.Peer, request *peek.Removal) error {
-	if err := s.learnLevel(ctx); err != nil {
+	if err := s.records.ConfirmLevel(ctx); err != nil {
 		return err
 	}
 	record, err := s.records.Renew(ctx, request.Account, request.Queue) // its dead-letter queue may be new

@@ -52,6 +52,8 @@ type Records interface {
 	Store(record *catalog.Queue)
 	// Level returns the level of the installation (package level), 0 until it is known.
 	Level() int
+	// ConfirmLevel returns nil once Level is as high as the cluster's level was at the start of this frontend.
+	ConfirmLevel(ctx context.Context) error
 	// Cached returns a record if that needs no answer of the metadata service.
 	Cached(account, name string) (record *catalog.Queue, ok bool)
 	// Refresh loads the topology from the metadata service. An error means that the service cannot be reached.

@@ -57,6 +57,7 @@ func (c CacheConfig) Validate() error {
 type source interface {
 	GetQueue(ctx context.Context, account, name string) (*catalog.Queue, error)
 	Topology(ctx context.Context) (*Topology, error)
+	CurrentTopology(ctx context.Context) (*Topology, error)
 	CellTopology(ctx context.Context, cell *catalog.Cell) (*Topology, error)
 }
 
@@ -140,16 +141,25 @@ func (c *Cache) SlotMembers(slot uint16) []string { return c.slots.members(slot)
 // Slots returns the numbers of all slots. There are none until the topology is known. The slice must not be changed.
 func (c *Cache) Slots() []uint16 { return c.slots.all() }
 
-// Level returns the cluster's feature level (package level), or 0 until the topology is known.
+// Level returns the cluster's feature level (package level), or 0 until the topology is known. See ConfirmLevel.
 func (c *Cache) Level() int {
 	c.slots.mu.Lock()
 	defer c.slots.mu.Unlock()
 	return c.slots.level
 }
 
+// ConfirmLevel asks the leader for the level, unless the leader has answered before. Until then Level may be far too
+// low: a metadata host that has just started knows level 1, or the level of its snapshot. Error: ErrUnavailable.
+func (c *Cache) ConfirmLevel(ctx context.Context) error {
+	if c.slots.confirmed.Load() {
+		return nil
+	}
+	return c.refresh(ctx, fromLeader)
+}
+
 // Refresh fetches the topology. Concurrent calls share one fetch. If it fails, the known topology stays in use.
 // Error: ErrUnavailable.
-func (c *Cache) Refresh(ctx context.Context) error { return c.refresh(ctx) }
+func (c *Cache) Refresh(ctx context.Context) error { return c.refresh(ctx, fromAnyHost) }
 
 // Metrics adds the cache's counters to a page.
 func (c *Cache) Metrics(page *metrics.Page) {

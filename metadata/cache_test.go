@@ -21,6 +21,7 @@ type fakeSource struct {
 	mu         sync.Mutex // guards the fields below
 	queues     map[string]*catalog.Queue
 	topology   *Topology
+	current    *Topology // that of the leader, nil if there is none
 	managed    *Topology // that of the managers of another cell
 	err        error
 	hold       chan struct{} // if not nil: answers wait until it is closed
@@ -61,6 +62,15 @@ func (s *fakeSource) Topology(ctx context.Context) (*Topology, error) {
 		return nil, err
 	}
 	return topology, err
+}
+
+func (s *fakeSource) CurrentTopology(context.Context) (*Topology, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.current == nil {
+		return nil, ErrUnavailable
+	}
+	return s.current, nil
 }
 
 func (s *fakeSource) CellTopology(_ context.Context, cell *catalog.Cell) (*Topology, error) {
@@ -112,6 +122,20 @@ func mustGet(t *testing.T, c *Cache, name string) *catalog.Queue {
 	q, err := c.Queue(t.Context(), "1", name)
 	require.NoError(t, err)
 	return q
+}
+
+func TestOnlyTheLeaderConfirmsTheLevel(t *testing.T) {
+	testCache(t, func(t *testing.T, c *Cache, s *fakeSource) {
+		s.set(func() { s.topology = &Topology{Level: 1} }) // from a host that has just started
+		require.NoError(t, c.Refresh(t.Context()))
+		require.ErrorIs(t, c.ConfirmLevel(t.Context()), ErrUnavailable)
+		s.set(func() { s.current = &Topology{Level: 9} })
+		require.NoError(t, c.ConfirmLevel(t.Context()))
+		s.set(func() { s.current = nil })
+		require.NoError(t, c.Refresh(t.Context()))
+		require.NoError(t, c.ConfirmLevel(t.Context()), "requests go on without a leader")
+		require.Equal(t, 9, c.Level())
+	})
 }
 
 func TestCacheSharesFetches(t *testing.T) {

@@ -4,13 +4,14 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"chasqui/metadata/catalog"
 	"chasqui/node"
 	"chasqui/node/replicas"
 )
 
-// slotCache holds the topology and the fetch in flight.
+// slotCache holds the topology and the fetches in flight.
 type slotCache struct {
 	mu       sync.Mutex   // guards the fields below
 	slots    []cachedSlot // by number
@@ -18,7 +19,9 @@ type slotCache struct {
 	level    int          // the cluster's feature level
 	numbers  []uint16     // of all slots
 	cells    []CellView   // if there are several
-	inFlight *refresh
+	inFlight [2]*refresh  // by freshness
+
+	confirmed atomic.Bool // a linearizable read has been merged
 }
 
 // cachedSlot has the members and the leader of one slot. version and term never decrease.
@@ -31,8 +34,17 @@ type cachedSlot struct {
 	term          uint64
 }
 
+// freshness says which metadata host may answer a fetch.
+type freshness int
+
+const (
+	fromAnyHost freshness = iota
+	fromLeader
+)
+
 // refresh is one fetch of the topology. err is set before done closes.
 type refresh struct {
+	from freshness
 	done chan struct{}
 	err  error
 }
@@ -62,8 +74,8 @@ func (c *slotCache) all() []uint16 {
 }
 
 // refresh fetches the topology, or waits for the fetch in flight.
-func (c *Cache) refresh(ctx context.Context) error {
-	f, started := c.slots.begin()
+func (c *Cache) refresh(ctx context.Context, from freshness) error {
+	f, started := c.slots.begin(from)
 	if started && !c.tasks.Go("metadata topology fetch", func(ctx context.Context) { c.runRefresh(ctx, f) }) {
 		f.err = fmt.Errorf("get topology: %w: the cache is closed", ErrUnavailable)
 		c.slots.finish(f)
@@ -80,9 +92,16 @@ func (c *Cache) refresh(ctx context.Context) error {
 func (c *Cache) runRefresh(ctx context.Context, f *refresh) {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.FetchTimeout)
 	defer cancel()
+	fetch := c.source.Topology
+	if f.from == fromLeader {
+		fetch = c.source.CurrentTopology
+	}
 	var topology *Topology
-	if topology, f.err = c.source.Topology(ctx); f.err == nil {
+	if topology, f.err = fetch(ctx); f.err == nil {
 		c.slots.merge(topology, nil)
+		if f.from == fromLeader {
+			c.slots.confirmed.Store(true)
+		}
 	}
 	c.slots.finish(f)
 }
@@ -107,7 +126,7 @@ func (c *Cache) refreshCells(ctx context.Context, metadataDown bool) {
 func (c *Cache) refreshLoop(ctx context.Context) {
 	var outage node.Outage
 	for {
-		err := c.refresh(ctx)
+		err := c.refresh(ctx, fromAnyHost)
 		if ctx.Err() != nil {
 			return
 		}
@@ -119,20 +138,20 @@ func (c *Cache) refreshLoop(ctx context.Context) {
 	}
 }
 
-func (c *slotCache) begin() (f *refresh, started bool) {
+func (c *slotCache) begin(from freshness) (f *refresh, started bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.inFlight != nil {
-		return c.inFlight, false
+	if c.inFlight[from] != nil {
+		return c.inFlight[from], false
 	}
-	c.inFlight = &refresh{done: make(chan struct{})}
-	return c.inFlight, true
+	c.inFlight[from] = &refresh{from: from, done: make(chan struct{})}
+	return c.inFlight[from], true
 }
 
 func (c *slotCache) finish(f *refresh) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.inFlight = nil
+	c.inFlight[f.from] = nil
 	close(f.done)
 }
 

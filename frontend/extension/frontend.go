@@ -65,6 +65,7 @@ type Records interface {
 	Level() int
 	// Slots returns the numbers of all slots, none until they are known.
 	Slots() []uint16
+	ConfirmLevel(ctx context.Context) error
 }
 
 // Policies has what decides who may do what.

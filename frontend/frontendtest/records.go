@@ -69,6 +69,13 @@ func (r *Records) Level() int {
 	return cmp.Or(int(r.world.Agreed.Load()), level.Newest)
 }
 
+func (r *Records) ConfirmLevel(context.Context) error {
+	if r.world.Unknown.Load() {
+		return metadata.ErrUnavailable
+	}
+	return nil
+}
+
 func (r *Records) Slots() []uint16 {
 	if r.world.Unknown.Load() {
 		return nil

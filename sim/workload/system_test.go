@@ -201,6 +201,8 @@ func (s *system) Refresh(context.Context) error     { return nil }
 func (s *system) Slots() []uint16                   { return []uint16{0, 1, 2, 3}[:len(s.slots)] }
 func (s *system) Level() int                        { return level.Newest }
 
+func (s *system) ConfirmLevel(context.Context) error { return nil }
+
 func (s *system) Do(_ context.Context, _ backend.Call, slot uint16, command *queue.Command) (*queue.Result, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

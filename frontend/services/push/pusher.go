@@ -112,6 +112,7 @@ type Catalog interface {
 // Records has the settings of queues. *metadata.Cache implements it.
 type Records interface {
 	Queue(ctx context.Context, account, name string) (*catalog.Queue, error)
+	ConfirmLevel(ctx context.Context) error
 }
 
 var (
@@ -241,6 +242,9 @@ func (p *Pusher) share(ctx context.Context) (own map[metadata.QueueKey]bool, str
 		return nil, nil, err
 	}
 	p.guard.learn(p.addresses(ctx, topology))
+	if err := p.records.ConfirmLevel(ctx); err != nil { // what workers store depends on the level
+		return nil, nil, err
+	}
 	queues, err := p.catalog.ListPushed(ctx)
 	if err != nil {
 		return nil, nil, err

@@ -178,7 +178,7 @@ func withUniqueIDs(ctx context.Context, admin *access.Admin, trust, stored strin
 		}
 	}
 	if added.HasPaths() {
-		topology, err := admin.Client.Topology(ctx)
+		topology, err := admin.Client.CurrentTopology(ctx)
 		if err != nil {
 			return "", err
 		}

@@ -105,7 +105,7 @@ func (c *usageCommand) Run(g *cli.Global) error {
 	if len(used) == 0 && c.Month == "" && !c.Now {
 		fmt.Fprintln(g.Stderr, "Nothing was used in the hours that are over; --now shows the current one too.")
 	}
-	if topology, err := admin.Client.Topology(ctx); err == nil && topology.Level > 0 && topology.Level < feature.Billing {
+	if t, err := admin.Client.CurrentTopology(ctx); err == nil && t.Level > 0 && t.Level < feature.Billing {
 		fmt.Fprintf(g.Stderr, "Only requests about messages are counted. For the others, %v.\n",
 			&metadata.LevelError{Level: feature.Billing})
 	}

@@ -74,7 +74,7 @@ func (c *giveUpCommand) Run(g *cli.Global, q *Command) error {
 	return c.Administrate(g, func(ctx context.Context, admin *access.Admin) error {
 		ctx, cancel := context.WithTimeout(ctx, giveUpTimeout)
 		defer cancel()
-		topology, err := admin.Client.Topology(ctx)
+		topology, err := admin.Client.CurrentTopology(ctx)
 		if err != nil {
 			return err
 		}
