@@ -25,8 +25,9 @@ func checksum(content []byte) string {
 }
 
 // encodeKnown returns the content of a Store. A full list of revoked keys has no room for the checksum.
+// Unverified keys get none, because it would hide their damage.
 func encodeKnown(known Known) []byte {
-	if len(known.Revoked) < KnownMax {
+	if len(known.Revoked) < KnownMax && !known.unverified {
 		known.Revoked = append(slices.Clip(known.Revoked), checksum(msgpack.Encode(&known)))
 	}
 	return msgpack.Encode(&known)
@@ -37,12 +38,15 @@ func decodeKnown(content []byte) (*Known, error) {
 	if err := msgpack.Decode(content, known); err != nil {
 		return nil, err
 	}
-	if last := len(known.Revoked) - 1; last >= 0 && strings.HasPrefix(known.Revoked[last], checksumPrefix) {
-		stored := known.Revoked[last]
-		known.Revoked = append([]string(nil), known.Revoked[:last]...)
-		if stored != checksum(msgpack.Encode(known)) {
-			return nil, errChecksum
-		}
+	last := len(known.Revoked) - 1
+	if last < 0 || !strings.HasPrefix(known.Revoked[last], checksumPrefix) {
+		known.unverified = true
+		return known, nil
+	}
+	stored := known.Revoked[last]
+	known.Revoked = append([]string(nil), known.Revoked[:last]...)
+	if stored != checksum(msgpack.Encode(known)) { // so a later field of Known must be left out while it is empty
+		return nil, errChecksum
 	}
 	return known, nil
 }

@@ -2,6 +2,7 @@ package secure
 
 import (
 	"bytes"
+	"context"
 	"slices"
 	"testing"
 
@@ -31,7 +32,7 @@ func TestNoFlippedBitChangesTheKnownKeys(t *testing.T) {
 	require.NoError(t, store.Save(want))
 	withEachBitFlipped(t, store, func() {
 		if got, err := store.Load(); err == nil {
-			got.Revoked = got.Revoked[:1] // a checksum with a damaged prefix revokes no key
+			got.Revoked, got.unverified = got.Revoked[:1], false // a checksum with a damaged prefix revokes no key
 			require.Equal(t, want, got)
 		}
 	})
@@ -46,6 +47,47 @@ func TestEarlierReleasesShareTheFileOfKnownKeys(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, want.Revoked, got.Revoked)
 		}
+	}
+}
+
+func TestStoredChecksumsStayValid(t *testing.T) {
+	for _, sumAndToken := range []string{"5869d757\xc0", "43398709\xc4\x00", "e5eeeaca\xc4\x01t"} {
+		known, err := decodeKnown([]byte("\x94\x04\x91\x94\xa1a\xa1b\xa1c\xa1d\x91\xaecrc32:" + sumAndToken))
+		require.NoError(t, err)
+		require.False(t, known.unverified)
+	}
+}
+
+func TestTheMetadataServiceReplacesKnownKeysWithoutAChecksum(t *testing.T) {
+	for _, storedID := range []string{"alice", "al(ce"} {
+		bob, intact := newParty(t, "bob"), newParty(t, "alice").pin("backend", "alice:1")
+		store := Store{Disk: bob.host.Disk, Name: "known"}
+		load := func() *Known {
+			known, err := store.Load()
+			require.NoError(t, err)
+			return known
+		}
+		released := &Known{Version: 4, Pins: []Pin{intact}, Joined: []byte("token")}
+		released.Pins[0].ID = storedID
+		require.NoError(t, identity.WriteFile(store.Disk, store.Name, msgpack.Encode(released)))
+		require.NoError(t, store.Save(load()), "as before a join")
+
+		fetched := 0
+		for _, version := range []uint64{3, 4, 4} { // three starts; the first meets a metadata host that lags
+			bob.network.PersistTo(store, load())
+			bob.network.SetKeySource(func(_ context.Context, after uint64) (*Known, error) {
+				if after >= version {
+					return nil, nil
+				}
+				fetched++
+				return &Known{Version: version, Pins: []Pin{intact}}, nil
+			})
+			bob.network.RefreshKeys(t.Context())
+			bob.network.RefreshKeys(t.Context())
+		}
+		require.Equal(t, 1, fetched)
+		require.Equal(t, []string{"alice:1"}, bob.network.Addresses(intact.Peer))
+		require.Equal(t, &Known{Version: 4, Pins: []Pin{intact}, Joined: released.Joined}, load())
 	}
 }
 

@@ -37,6 +37,16 @@ type Known struct {
 	// Joined identifies the token with which the host itself has joined; see Token.Fingerprint. Only the host's own file
 	// has it.
 	Joined []byte
+
+	unverified bool // it comes from a file without a checksum, so the metadata service must send this version again
+}
+
+// verifiedVersion is the latest version that the host need not fetch.
+func (k *Known) verifiedVersion() uint64 {
+	if k.unverified && k.Version > 0 {
+		return k.Version - 1
+	}
+	return k.Version
 }
 
 // JoinedWith reports whether the host has joined with this token and this key.
@@ -146,7 +156,7 @@ func (n *Network) refreshForUnknownPeer(ctx context.Context) {
 // RefreshKeys queries the key source now. Connections that are no longer allowed close at once.
 func (n *Network) RefreshKeys(ctx context.Context) {
 	n.mu.Lock()
-	ask, after := n.ask, n.known.Version
+	ask, after := n.ask, n.known.verifiedVersion()
 	n.mu.Unlock()
 	if ask == nil {
 		return
@@ -164,11 +174,11 @@ func (n *Network) RefreshKeys(ctx context.Context) {
 	}
 }
 
-// take installs known if it is newer than the current version, and saves it. A failed save is not fatal: the host only
+// take installs known if it is newer than the verified version, and saves it. A failed save is not fatal: the host only
 // has stale keys if it restarts while no metadata host is reachable.
 func (n *Network) take(known *Known) {
 	n.mu.Lock()
-	news := known.Version > n.known.Version
+	news := known.Version > n.known.verifiedVersion()
 	if news {
 		known.Joined = n.known.Joined
 		n.known = *known
