@@ -310,6 +310,21 @@ func TestHealth(t *testing.T) {
 	})
 }
 
+func TestAFrontendIsNotReadyWhileItRefusesRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		s := w.frontend(t)
+		for _, want := range []int{http.StatusServiceUnavailable, http.StatusOK} {
+			w.Unknown.Store(want != http.StatusOK) // followers answer all the time
+			for range 3 {
+				require.Equal(t, want, s.Ask(http.MethodGet, "/healthz", nil).Status)
+				require.Equal(t, want, s.Ask(http.MethodGet, "/?Action=ListQueues", nil).Status)
+				time.Sleep(probeInterval)
+			}
+		}
+	})
+}
+
 func TestAFrontendAsksAgainAfterASlowFirstQuestion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -319,6 +334,7 @@ func TestAFrontendAsksAgainAfterASlowFirstQuestion(t *testing.T) {
 		ready, _ := s.Ready(t.Context())
 		require.False(t, ready)
 		w.Mute.Store(false)
+		w.Unknown.Store(false)
 		ready, detail := s.Ready(t.Context())
 		require.True(t, ready)
 		require.Equal(t, "ok", detail)

@@ -17,47 +17,35 @@ const healthPath = "/healthz"
 // to it.
 const probeInterval = time.Second
 
-// probe remembers whether the metadata service can be reached, and whether it could ever be reached.
+// probe remembers whether the metadata service can be reached.
 type probe struct {
-	mu      sync.Mutex // guards the fields below; not held while the service is asked
-	at      time.Time  // when the service was last asked
-	asking  bool
-	err     error
-	reached bool
+	mu     sync.Mutex // guards the fields below; not held while the service is asked
+	at     time.Time  // when the service was last asked
+	asking bool
+	err    error
 }
 
 // look returns the latest answer. If due is true, the caller must ask the service and call note with its answer.
-func (p *probe) look(now time.Time) (due, reached bool, err error) {
+func (p *probe) look(now time.Time) (due bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	due = !p.asking && (p.at.IsZero() || now.Sub(p.at) >= probeInterval)
 	if due {
 		p.asking, p.at = true, now
 	}
-	return due, p.reached, p.err
-}
-
-// latest is look for a caller that will not ask the service.
-func (p *probe) latest() (reached bool, err error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.reached, p.err
+	return due, p.err
 }
 
 func (p *probe) note(err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.asking, p.err = false, err
-	p.reached = p.reached || err == nil
 }
 
-// metadataReached reports whether the metadata service could ever be reached, and its latest answer. It waits for an
-// answer only if there has never been one. Balancers do not wait long for a health check, so otherwise a metadata
-// service that does not answer would make every frontend look dead.
-func (s *Server) metadataReached(ctx context.Context) (reached bool, err error) {
-	due, reached, err := s.probe.look(s.host.Clock.Now())
-	// others have asked too, and this one may have met a silent metadata host each time
-	reached = reached || len(s.records.Slots()) > 0
+// probeMetadata returns the latest result of asking the metadata service, and asks again in the background. Balancers
+// do not wait long for a health check, so a silent metadata service would otherwise make every frontend look dead.
+func (s *Server) probeMetadata() error {
+	due, err := s.probe.look(s.host.Clock.Now())
 	ask := func(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, s.config.RequestTimeout)
 		defer cancel()
@@ -70,33 +58,28 @@ func (s *Server) metadataReached(ctx context.Context) (reached bool, err error) 
 		}
 		s.probe.note(err)
 	}
-	switch {
-	case !due:
-	case reached:
-		if !s.tasks.Go("probe", ask) {
-			s.probe.note(err) // this server is closing
-		}
-	default:
-		ask(ctx)
-		reached, err = s.probe.latest()
+	if due && !s.tasks.Go("probe", ask) {
+		s.probe.note(err) // this server is closing
 	}
-	return reached, err
+	return err
 }
 
 // Ready reports whether this frontend can do its work and is not draining, and says more in a few words. A frontend
-// that has once reached the metadata service can work without it, because sends and receives need only cached records.
-// If it were not ready without the service, all frontends would fail their health checks at the same time.
+// refuses requests until the catalog's leader has confirmed the level. From then on it can work without the metadata
+// service, because sends and receives need only cached records. If it were not ready without the service, all frontends
+// would fail their health checks at the same time.
 func (s *Server) Ready(ctx context.Context) (ready bool, detail string) {
 	if s.draining.Load() {
 		return false, "draining"
 	}
-	switch reached, err := s.metadataReached(ctx); {
-	case !reached:
-		return false, "metadata service is out of reach"
-	case err != nil:
+	reachable := s.probeMetadata() == nil
+	switch confirmed := s.records.ConfirmLevel(ctx) == nil; {
+	case confirmed && reachable:
+		return true, "ok"
+	case confirmed:
 		return true, "ok, but the metadata service is out of reach"
 	default:
-		return true, "ok"
+		return false, "metadata service is out of reach"
 	}
 }
 

@@ -215,6 +215,12 @@ func (c *frontendCommand) start(g *cli.Global, p *role, keyring *encryption.Keyr
 	}
 	p.shows(server.Metrics, installed.Metrics, slots.Metrics, cache.Metrics)
 	p.serve(address, func(ctx context.Context) (bool, string) {
+		const leaderWait = 500 * time.Millisecond // chasqui status must get the answer before its own timeout
+		brief, cancel := context.WithTimeout(ctx, leaderWait)
+		defer cancel()
+		if cache.ConfirmLevel(brief) != nil {
+			return false, "waits for the leader of the catalog"
+		}
 		if err := cache.Refresh(ctx); err != nil {
 			return false, err.Error()
 		}

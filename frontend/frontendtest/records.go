@@ -64,7 +64,7 @@ func (r *Records) Invalidate(account, name string, olderThan uint64) {
 
 func (r *Records) Level() int {
 	if r.world.Unknown.Load() {
-		return 0
+		return 1
 	}
 	return cmp.Or(int(r.world.Agreed.Load()), level.Newest)
 }

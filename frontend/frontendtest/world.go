@@ -46,7 +46,7 @@ type World struct {
 	Agreed atomic.Int64
 	// Unreachable makes the metadata service fail.
 	Unreachable bool
-	Unknown     atomic.Bool // no topology has come yet
+	Unknown     atomic.Bool // only a metadata host that has just started has answered, and not the leader
 	// Cooldown is the time in ms before a deleted queue's name is free.
 	Cooldown int64
 	// Lost has parts of backlogs that no host has whole.

@@ -206,6 +206,24 @@ func TestPushBeginsSoon(t *testing.T) {
 	})
 }
 
+func TestPushWaitsForTheConfirmedLevel(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := servicetest.NewWorld(t)
+		s := w.WithServices(t, servicetest.AllowPush)
+		url := s.Create("q", "ChasquiPushUrl", "http://shop/")
+		s.OK("SendMessage", document{"QueueUrl": url, "MessageBody": "a"})
+		w.Unknown.Store(true)
+		pushed := make(chan struct{}, 1)
+		pusher := s.PushTo(w, func(http.ResponseWriter, *http.Request) { pushed <- struct{}{} })
+		time.Sleep(time.Minute)
+		require.False(t, pusher.Active(), "other frontends must take its queues")
+		require.Empty(t, pushed)
+		w.Unknown.Store(false)
+		time.Sleep(time.Minute)
+		require.Len(t, pushed, 1)
+	})
+}
+
 // TestPushFollowsTheQueue gives a queue another address by another frontend, and then makes a new queue of its name
 // without one.
 func TestPushFollowsTheQueue(t *testing.T) {
