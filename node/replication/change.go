@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,9 @@ var ErrChanged = errors.New("the group's members are not as expected")
 
 // changeTimeout is how long raft may take to begin a change. It waits for the commit of the change before.
 const changeTimeout = 3 * time.Second
+
+// answerPoll is how often a removal checks which voters have answered.
+const answerPoll = 10 * time.Millisecond
 
 // AddLearner adds a replica that gets a copy of everything and does not vote. Its host must run it, with Config.Empty.
 // index identifies the configuration that the change expects; 0 matches any. The change is committed on return. Only
@@ -57,6 +61,16 @@ func (r *Replica) Promote(ctx context.Context, name MemberName, index uint64) er
 // Remove removes a voter or a learner. It does not remove the leader itself, which must first hand over. For the rest
 // see AddLearner.
 func (r *Replica) Remove(ctx context.Context, name MemberName, index uint64) error {
+	latest := r.members.latest()
+	if name != r.name && latest.Votes(name) {
+		if err := r.awaitMajorityWithout(ctx, latest, name); err != nil {
+			return err
+		}
+	}
+	return r.removeNow(ctx, name, cmp.Or(index, latest.Index))
+}
+
+func (r *Replica) removeNow(ctx context.Context, name MemberName, index uint64) error {
 	return r.change(ctx, index, func(c *Configuration) error {
 		switch {
 		case !c.Has(name):
@@ -68,6 +82,30 @@ func (r *Replica) Remove(ctx context.Context, name MemberName, index uint64) err
 	}, func(running *raft.Raft, index uint64) raft.IndexFuture {
 		return running.RemoveServer(raft.ServerID(name), index, changeTimeout)
 	})
+}
+
+// awaitMajorityWithout waits for new answers from a majority of the voters that stay. A removal takes effect when it is
+// appended. If it cannot be committed, this replica no longer counts the vote of the removed one, and refuses to vote
+// for its shorter log. So the two could never elect a leader.
+func (r *Replica) awaitMajorityWithout(ctx context.Context, c *Configuration, leaves MemberName) error {
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	defer cancel()
+	clock := r.groups.host.Clock
+	for began := clock.Now(); r.IsLeader(); {
+		progress, answered := r.currentRaft().transport.progress(), 0
+		for _, name := range c.Voters {
+			if name == r.name || name != leaves && progress[name].contact.After(began) {
+				answered++
+			}
+		}
+		if answered > (len(c.Voters)-1)/2 {
+			return nil
+		}
+		if node.Wait(ctx, clock, answerPoll) != nil {
+			return fmt.Errorf("%w: too few voters answer to go on without %s", ErrChanged, leaves)
+		}
+	}
+	return ErrNotLeader
 }
 
 // change begins a change of the members, if it fits the latest configuration, and waits until it is committed.

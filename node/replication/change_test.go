@@ -116,6 +116,29 @@ func TestAllMembersAreReplaced(t *testing.T) {
 	})
 }
 
+// The manager decides by old reports. So it may ask to remove the only voter with which the leader can go on.
+func TestARemovalNeedsTheVotersThatStay(t *testing.T) {
+	for _, restarts := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newChangingCluster(t, 3)
+			leader := c.leader(t)
+			propose(t, leader, "a")
+			others := slices.DeleteFunc(slices.Clone(c.hosts), func(h *testHost) bool { return h == leader })
+			lost, needed := others[0], others[1]
+			lost.stop()
+			if restarts {
+				needed.stop()
+			}
+			require.Error(t, leader.replica.Remove(t.Context(), needed.name(), 0))
+			if restarts {
+				needed.start()
+			}
+			propose(t, c.leader(t), "b")
+			require.Len(t, leader.replica.Configuration().Voters, 3)
+		})
+	}
+}
+
 // Two of three members are replaced, and then all start again. The third one asks the members before it takes part, so
 // it must not look for the two that are gone.
 func TestAStartAsksTheLatestMembers(t *testing.T) {
@@ -303,7 +326,7 @@ func TestAMemberThatIsRemovedBlocksNoElection(t *testing.T) {
 		for _, h := range followers[1:] {
 			h.network.set(true)
 		}
-		require.Error(t, leader.replica.Remove(t.Context(), followers[0].name(), 0))
+		require.Error(t, leader.replica.removeNow(t.Context(), followers[0].name(), 0))
 		leader.stop()
 		for _, h := range followers[1:] {
 			h.network.set(false)

@@ -228,7 +228,7 @@ func (r *searchRun) change(leader *Replica, verb string, h *searchHost) {
 		err = leader.Promote(ctx, before.Learners[0], before.Index)
 	case verb == "remove" && len(voters) > 3:
 		voters = slices.DeleteFunc(voters, func(name MemberName) bool { return name == h.name() })
-		err = leader.Remove(ctx, h.name(), before.Index)
+		err = leader.removeNow(ctx, h.name(), before.Index) // voters can fail just after they have answered
 	}
 	if err == nil {
 		r.voters = [][]MemberName{voters}
