@@ -65,7 +65,7 @@ type Records interface {
 	Level() int
 	// Slots returns the numbers of all slots, none until they are known.
 	Slots() []uint16
-	// ConfirmLevel returns nil once Level can be trusted. Work that no request starts must call it first.
+	// ConfirmLevel returns nil once Level can be trusted. Background work must call it first.
 	ConfirmLevel(ctx context.Context) error
 }
 

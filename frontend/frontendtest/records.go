@@ -69,9 +69,11 @@ func (r *Records) Level() int {
 	return cmp.Or(int(r.world.Agreed.Load()), level.Newest)
 }
 
-func (r *Records) ConfirmLevel(context.Context) error {
+func (r *Records) ConfirmLevel(ctx context.Context) error {
 	if r.world.Unknown.Load() {
-		return metadata.ErrUnavailable
+		ctx, cancel := context.WithTimeout(ctx, metadata.DefaultCacheConfig().FetchTimeout)
+		defer cancel()
+		return cmp.Or(r.Refresh(ctx), metadata.ErrUnavailable) // a silent service makes the caller wait
 	}
 	return nil
 }

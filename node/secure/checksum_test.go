@@ -32,6 +32,7 @@ func TestNoFlippedBitChangesTheKnownKeys(t *testing.T) {
 	require.NoError(t, store.Save(want))
 	withEachBitFlipped(t, store, func() {
 		if got, err := store.Load(); err == nil {
+			require.Equal(t, len(got.Revoked) > 1, got.unverified)
 			got.Revoked, got.unverified = got.Revoked[:1], false // a checksum with a damaged prefix revokes no key
 			require.Equal(t, want, got)
 		}
