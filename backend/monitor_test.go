@@ -190,10 +190,10 @@ func (ledSlot) SlotLeader(uint16) (string, bool) { return "leader", true }
 
 func TestEachMemberHasItsTurn(t *testing.T) {
 	for _, members := range [][]string{{"a"}, {"a", "b"}, {"a", "b", "c"}, {"a", "b", "c", "d"}} {
-		c := &Client{topology: ledSlot{&twoHosts{members: members}}}
+		candidate := (&Client{topology: ledSlot{&twoHosts{members: members}}}).leaderFirst(1)
 		var asked []string
 		for attempt := range 2 * len(members) {
-			if address := c.candidate(1, attempt); address != "leader" {
+			if address := candidate(attempt); address != "leader" {
 				asked = append(asked, address)
 			}
 		}

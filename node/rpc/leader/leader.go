@@ -43,6 +43,8 @@ const (
 	// hopsMax is how many hints are followed without a pause. There must be a limit because two hosts may each take the
 	// other for the leader.
 	hopsMax = 2
+	// skipsMax is how often Candidate is asked again when it names the host that has just not answered.
+	skipsMax = 3
 	// unansweredMax is how long callers that gave up may have waited for a leader that answers no request. Without a
 	// limit, callers whose time ends before that of an attempt would never leave a dead host.
 	unansweredMax = 500 * time.Millisecond
@@ -54,7 +56,7 @@ type Group struct {
 	// Host provides the clock and the random numbers for pauses.
 	Host node.Host
 	// Candidate returns the address of the member to ask while the leader is not known, or "" if no member is known.
-	// attempt is the number of the attempt within one request, from 0.
+	// attempt is the number of the attempt within one request, from 0, or a later number if the search skips a host.
 	Candidate func(attempt int) string
 	// Trusts reports whether a hint to an address may be followed. If it is nil, all hints are followed.
 	Trusts func(address string) bool
@@ -103,6 +105,7 @@ type Search struct {
 	began    time.Time       // of the latest attempt
 	answers  uint64          // Group.answers at that time
 	attempts int
+	silent   string        // the host of the latest attempt, if it has not answered
 	hops     int           // hints followed without a pause
 	tired    bool          // there must be a pause before the next attempt
 	pause    time.Duration // the length of that pause, unless this search looks for the leader for all
@@ -141,6 +144,11 @@ func (s *Search) Choose() bool {
 	s.began = s.group.Host.Clock.Now()
 	if s.Address == "" {
 		s.Address = s.group.Candidate(s.attempts)
+		// A request has time for few unanswered attempts. Another member may know a new leader, and otherwise learns
+		// from the request that clients may not reach the present leader.
+		for skips := 1; s.silent != "" && s.Address == s.silent && skips <= skipsMax; skips++ {
+			s.Address = s.group.Candidate(s.attempts + skips)
+		}
 	}
 	s.attempts++
 	s.tired = true
@@ -223,7 +231,7 @@ func (s *Search) Failed(err error) (unknown bool) {
 	}
 	leader := ""
 	var remote *rpc.RemoteError
-	if errors.As(err, &remote) {
+	if s.silent = ""; errors.As(err, &remote) {
 		switch remote.Code {
 		case rpc.CodeNotLeader:
 			leader = s.named(remote)
@@ -236,7 +244,7 @@ func (s *Search) Failed(err error) (unknown bool) {
 			unknown = true
 		}
 	} else {
-		unknown = !errors.Is(err, rpc.ErrNotSent)
+		s.silent, unknown = s.Address, !errors.Is(err, rpc.ErrNotSent)
 	}
 	s.Unknown = s.Unknown || unknown
 	if notLeader := remote != nil && remote.Code == rpc.CodeNotLeader; notLeader || !s.callerGone() || s.waitedInVain() {
