@@ -1,12 +1,16 @@
 package checkers
 
 import (
+	"encoding/binary"
 	"fmt"
+	"hash/crc32"
 	"time"
 
+	"chasqui/sim/internal/cluster"
 	"chasqui/sim/internal/harness"
 	"chasqui/sim/outcome"
 	"chasqui/sim/scenario"
+	"chasqui/sim/world"
 )
 
 const (
@@ -15,19 +19,45 @@ const (
 	// do consumers that empty a backlog, and there may be eventsPerDone more for each thing that clients get done.
 	eventsMax     = 25_000
 	eventsPerDone = 50
-	trafficTime   = time.Second
+	// eventsPerSegment is what it takes to copy a segment to a new replica: a call, a read and two writes.
+	eventsPerSegment = 10
+	trafficTime      = time.Second
 )
 
 // EventRate reports a storm of events, such as a busy loop.
 type EventRate struct {
 	harness.Base
 	reported bool
+	segments int // that hosts have stored in this second
+}
+
+// Attach counts the segments that hosts store. A process that stores a segment again makes no progress.
+func (c *EventRate) Attach() {
+	c.Cluster.Hooks.Taps = append(c.Cluster.Hooks.Taps, func(m *cluster.Member) cluster.Tap {
+		storedBy := map[string]uint64{}
+		return func(from *world.Host, p []byte) {
+			if id, ok := segmentNamedBy(p); ok && from == nil && storedBy[id] != m.Host.Incarnation() {
+				storedBy[id] = m.Host.Incarnation()
+				c.segments++
+			}
+		}
+	})
+}
+
+// segmentNamedBy recognizes the write of a table entry (backend/segmentstore/file.go), and returns its segment.
+func segmentNamedBy(write []byte) (id string, ok bool) {
+	const idBytes, checksumAt = 32, 44
+	if len(write) != checksumAt+crc32.Size {
+		return "", false
+	}
+	sum := crc32.Checksum(write[:checksumAt], crc32.MakeTable(crc32.Castagnoli))
+	return string(write[:idBytes]), sum == binary.LittleEndian.Uint32(write[checksumAt:])
 }
 
 // Watch counts the events of each second.
 func (c *EventRate) Watch() {
-	// A host that starts reads each entry of its logs, so these reads grow with the length of the run.
-	events := func() uint64 { return c.World.Trace().Count() - c.World.StartupReads() }
+	// A host that starts reads and applies each entry of its logs, so these events grow with the length of the run.
+	events := func() uint64 { return c.World.Trace().Count() - c.World.StartupReads() - c.Cluster.AppliedLines }
 	last, before, calls := events(), c.Recorder.Done(), uint64(0)
 	deletedBefore := c.deleted()
 	var look func()
@@ -35,6 +65,7 @@ func (c *EventRate) Watch() {
 		now := events()
 		done, deleted := c.Recorder.Done(), c.deleted()
 		most := uint64(eventsMax*max(1, c.Scenario.Topology.Cells) + eventsPerDone*max(done-before, deleted-deletedBefore))
+		most, c.segments = most+uint64(eventsPerSegment*c.segments), 0
 		c.Checked[outcome.RuleStorm]++
 		if now-last > most && !c.reported {
 			c.reported = true // one report for each run

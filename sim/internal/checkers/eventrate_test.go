@@ -1,6 +1,8 @@
 package checkers
 
 import (
+	"encoding/binary"
+	"hash/crc32"
 	"testing"
 	"time"
 
@@ -8,7 +10,11 @@ import (
 
 	"chasqui/linearizability"
 	"chasqui/node/virtual/abi"
+	"chasqui/sim/internal/cluster"
+	"chasqui/sim/internal/harness"
+	"chasqui/sim/internal/kernel"
 	"chasqui/sim/outcome"
+	"chasqui/sim/scenario"
 	"chasqui/sim/world"
 )
 
@@ -40,6 +46,41 @@ func TestAStartingHostMayReadItsLogs(t *testing.T) {
 			}
 		})
 		require.NoError(t, r.World.Run(2*boot, nil))
+		require.Equal(t, test.storm, len(r.Result.Violations) == 1, name)
+	}
+}
+
+func TestProgressIsNoStormButRepetitionIs(t *testing.T) {
+	logs := func(line string) func(*world.Host, uint64) {
+		return func(host *world.Host, _ uint64) { host.Output(2, []byte(line)) }
+	}
+	stores := func(host *world.Host, number uint64) {
+		entry := make([]byte, 44) // of the table of a segment file
+		binary.LittleEndian.PutUint64(entry[16:], number)
+		entry = binary.LittleEndian.AppendUint32(entry, crc32.Checksum(entry, crc32.MakeTable(crc32.Castagnoli)))
+		host.Disk(abi.DiskWrite, 1, 0, "", entry)
+	}
+	for name, test := range map[string]struct {
+		event func(host *world.Host, i uint64)
+		storm bool
+	}{
+		"applied entries":  {logs("level=INFO msg=applied group=slot-0\n"), false},
+		"other lines":      {logs("level=INFO msg=retries group=slot-0\n"), true},
+		"new segments":     {stores, false},
+		"the same segment": {func(host *world.Host, _ uint64) { stores(host, 1) }, true},
+	} {
+		r := &EventRate{Base: harness.New(kernel.New(scenario.Steady(), nil), cluster.Config{})}
+		r.Attach()
+		r.Cluster.Build()
+		r.Watch()
+		host := r.Cluster.Member("backend-1").Host
+		host.BootNative()
+		r.World.At(time.Second/2, func() {
+			for i := range uint64(eventsMax + 200) {
+				test.event(host, i)
+			}
+		})
+		require.NoError(t, r.World.Run(2*time.Second, nil))
 		require.Equal(t, test.storm, len(r.Result.Violations) == 1, name)
 	}
 }

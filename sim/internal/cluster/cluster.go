@@ -42,6 +42,8 @@ type Cluster struct {
 	Application world.Native
 	// OperatorBusy is true while an operator adds or removes hosts or slots.
 	OperatorBusy bool
+	// AppliedLines counts the log lines about applied entries, which hosts write only for the checkers.
+	AppliedLines uint64
 
 	log          func(at time.Duration, host string, p []byte)
 	token        string // with which the founders start

@@ -84,6 +84,9 @@ func (c *Cluster) output(m *Member, p []byte) {
 	if c.log != nil {
 		c.log(c.World.Now(), m.Spec.Name, p)
 	}
+	if bytes.Contains(p, []byte(" msg=applied ")) {
+		c.AppliedLines++
+	}
 	m.line = append(m.line, p...)
 	for {
 		i := bytes.IndexByte(m.line, '\n')
