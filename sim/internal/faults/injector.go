@@ -30,6 +30,8 @@ type Injector struct {
 	liftedAt time.Duration  // when the latest fault ended
 	// joinsLate says that a machine was still wiped when the faults ended. It joins once the others have a leader.
 	joinsLate bool
+	// frontendsLate says that no frontend could serve when the faults ended, because the last one was restarting.
+	frontendsLate bool
 }
 
 // Bills keeps the usage of a cell, which is gone after the cell's removal.

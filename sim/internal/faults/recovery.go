@@ -20,6 +20,9 @@ const (
 	// metadataDownExtra is added if a metadata host stays down. After all hosts have lost power, the other metadata hosts
 	// wait about three seconds for its response (node/replication/stalefolder.go), and the backends wait for them.
 	metadataDownExtra = 4 * time.Second
+	// lastFrontendExtra is added if the last usable frontend is still stopping. It may drain for seven seconds, and the
+	// balancers take the virtual IP again only after its restart.
+	lastFrontendExtra = 4 * time.Second
 )
 
 // Heal ends all faults except the permanent ones (Fault.Stays). It resumes every paused host.
@@ -35,7 +38,7 @@ func (in *Injector) Heal() {
 	in.cluster.Congest(0)
 	in.cluster.Versions.CorrectClocks()
 	in.Clients.KeepQueues() // administrators stop deleting queues
-	in.Healed = true
+	in.Healed, in.frontendsLate = true, in.lastFrontendStops()
 	in.joinsLate = in.Scenario.Topology.Together &&
 		slices.ContainsFunc(in.cluster.Present(scenario.RoleMetadata), (*cluster.Member).Blank)
 	for _, m := range in.cluster.Members {
@@ -60,7 +63,23 @@ func (in *Injector) ProduceAfterHeal() time.Duration {
 	if in.joinsLate || slices.ContainsFunc(in.Scenario.Faults, in.staysOnMetadataHost) {
 		allowed += metadataDownExtra
 	}
+	if in.frontendsLate {
+		allowed += lastFrontendExtra
+	}
 	return allowed
+}
+
+// lastFrontendStops reports whether a frontend is stopping, and each other frontend is stopping too or has a fault.
+func (in *Injector) lastFrontendStops() (stops bool) {
+	for _, m := range in.cluster.Present(scenario.RoleFrontend) {
+		if slices.ContainsFunc(in.Active, func(a *Active) bool { return slices.Contains(a.Hosts, m) }) {
+			continue
+		}
+		if stops = m.StopRequested && m.Host.Running(); !stops {
+			break
+		}
+	}
+	return stops
 }
 
 func (in *Injector) staysOnMetadataHost(f scenario.Fault) bool {

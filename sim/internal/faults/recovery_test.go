@@ -1,0 +1,31 @@
+package faults
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"chasqui/sim/internal/cluster"
+	"chasqui/sim/internal/kernel"
+	"chasqui/sim/scenario"
+)
+
+func TestOnlyTheStopOfTheLastFrontendGivesSendsMoreTime(t *testing.T) {
+	states := []string{"serves", "stops", "is cut off"}
+	for _, first := range states {
+		for _, second := range states {
+			c := cluster.New(kernel.New(scenario.Steady(), nil), cluster.Config{})
+			c.Build()
+			in, frontends := New(c), c.Present(scenario.RoleFrontend)
+			require.Len(t, frontends, 2)
+			for i, state := range []string{first, second} {
+				frontends[i].Host.BootNative()
+				if frontends[i].StopRequested = state == "stops"; state == "is cut off" {
+					in.Active = append(in.Active, &Active{Hosts: frontends[i : i+1]})
+				}
+			}
+			want := first != "serves" && second != "serves" && (first == "stops" || second == "stops")
+			require.Equal(t, want, in.lastFrontendStops(), "the first %s, and the second %s", first, second)
+		}
+	}
+}
