@@ -88,13 +88,15 @@ func (s *Store) unread() (numbers []uint64) {
 }
 
 const (
-	// hashedMax bounds the bytes that Combine hashes. It is enough for some thousand combinations of a segment of the
-	// usual size.
-	hashedMax = 256 << 20
+	// hashedMax bounds the bytes that one search of Combine hashes. It is enough for some thousand combinations of a
+	// segment of the usual size.
+	hashedMax = 128 << 20
 	// stepBytes is what a step of the search counts besides its bytes.
 	stepBytes = 64
 	// sameBytes is how many equal bytes end a range in which copies differ. Wrong bytes may be right by chance.
 	sameBytes = 4
+	// shortBytes is the longest range whose bytes are also tried one by one.
+	shortBytes = 16
 )
 
 // Combine puts the records of a segment together from damaged copies. ok is false if no combination has the segment's
@@ -104,14 +106,33 @@ func Combine(segment *queue.Segment, copies [][]byte) (records []byte, ok bool) 
 	if len(copies) == 0 {
 		return nil, false
 	}
+	fits := func(ranges []dispute) bool {
+		records = slices.Clone(copies[0])
+		c := combination{records: records, sum: segment.Sum, left: hashedMax}
+		return c.fits(*xxhash.New(), 0, ranges)
+	}
 	// A damaged block differs at most of its bytes. So it is first taken as a whole, which leaves few combinations.
-	for _, same := range []int{blockBytes, sameBytes} {
-		c := combination{records: slices.Clone(copies[0]), sum: segment.Sum, left: hashedMax / 2}
-		if c.fits(*xxhash.New(), 0, disputes(copies, same)) {
-			return c.records, true
-		}
+	if fits(disputes(copies, blockBytes)) {
+		return records, true
+	}
+	if ranges := disputes(copies, sameBytes); fits(ranges) || fits(splitShort(copies, ranges)) {
+		return records, true
 	}
 	return nil, false
+}
+
+// splitShort makes a range of each byte of the short ranges, because the damage of two copies may lie side by side.
+func splitShort(copies [][]byte, ranges []dispute) (split []dispute) {
+	for _, d := range ranges {
+		if d.to-d.from > shortBytes || len(split) > blockBytes { // no search gets through so many ranges
+			split = append(split, d)
+			continue
+		}
+		for i := d.from; i < d.to; i++ {
+			split = append(split, dispute{from: i, to: i + 1, contents: contentsOf(copies, i, i+1)})
+		}
+	}
+	return split
 }
 
 // dispute is a range in which copies differ.

@@ -113,3 +113,18 @@ func TestWhatIsLeftOfASegmentStays(t *testing.T) {
 	records, _ = s.ReadDamaged(&run)
 	require.Nil(t, records, "nobody needs it any more")
 }
+
+func TestTwoCopiesAreCombinedHoweverCloseTheirWrongBytesAre(t *testing.T) {
+	segment := segmentOf(1, 200)
+	for first := range 40 {
+		for second := range 40 {
+			a, b := slices.Clone(segment.Records), slices.Clone(segment.Records)
+			a[first], b[second] = 'x', 'y'
+			clear(a[100:]) // a long range must stay whole
+			records, ok := Combine(&segment, [][]byte{a, b})
+			if require.Equal(t, first != second, ok, "bytes %d and %d", first, second); ok {
+				require.Equal(t, segment.Records, records)
+			}
+		}
+	}
+}
