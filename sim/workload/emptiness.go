@@ -25,6 +25,9 @@ type emptiness struct {
 	quietFrom time.Duration
 	// empties counts long polls that began since then and found nothing.
 	empties int
+	// receiving has the threads that wait for a receive from an exempt queue, whose messages no ledger misses. A thread
+	// is marked if it waited already at the first of the empties, because its lost response may have hidden messages.
+	receiving map[*thread]bool
 	// deliveries counts messages that came, and again those of them that had come before.
 	deliveries, again int
 }
@@ -50,7 +53,8 @@ type hold struct {
 }
 
 func newEmptiness() *emptiness {
-	return &emptiness{got: map[string]bool{}, held: map[string]hold{}, coming: map[string]arriving{}}
+	return &emptiness{got: map[string]bool{}, held: map[string]hold{}, coming: map[string]arriving{},
+		receiving: map[*thread]bool{}}
 }
 
 // unsettled notes something of which only the service knows whether it happened, and after which a message may be
@@ -111,10 +115,22 @@ func (l *emptiness) empty(began time.Duration) {
 	for _, c := range l.coming {
 		quiet = max(quiet, c.until)
 	}
-	if began > quiet {
-		l.empties++
+	if began <= quiet {
+		return
+	}
+	if l.empties++; l.empties == 1 {
+		for t := range l.receiving {
+			l.receiving[t] = true
+		}
 	}
 }
 
 // drained reports whether nothing is left in the queue.
-func (l *emptiness) drained() bool { return l.empties >= emptyPolls }
+func (l *emptiness) drained() bool {
+	for _, marked := range l.receiving {
+		if marked {
+			return false
+		}
+	}
+	return l.empties >= emptyPolls
+}

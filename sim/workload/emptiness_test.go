@@ -64,3 +64,15 @@ func TestAQueueIsKnownToBeEmpty(t *testing.T) {
 		})
 	}
 }
+
+func TestAQueueIsNotEmptyWhileAnEarlierReceiveHasNoResponse(t *testing.T) {
+	l, earlier, later := newEmptiness(), new(thread), new(thread)
+	l.receiving[earlier] = false
+	for range emptyPolls {
+		l.empty(time.Second)
+		l.receiving[later] = false
+	}
+	require.False(t, l.drained())
+	delete(l.receiving, earlier)
+	require.True(t, l.drained())
+}

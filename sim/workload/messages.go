@@ -143,6 +143,9 @@ func (t *thread) receiveAs(attempt string, most, waitSeconds,
 		until := t.env.Now() + seconds(visibilitySeconds)
 		t.run.note(t.queue.Name, func(l *emptiness) { l.unsettled(until) })
 	}
+	if t.queue.Exempt {
+		t.run.note(t.queue.Name, func(l *emptiness) { l.receiving[t] = false })
+	}
 	t.client.doubts = unanswered
 	r := t.call("ReceiveMessage", request, seconds(waitSeconds), &answer)
 	t.client.doubts = nil
@@ -158,6 +161,7 @@ func (t *thread) receiveAs(attempt string, most, waitSeconds,
 	}
 	t.run.moved(t.queue, messages, until, r.outcome == linearizability.Unknown || r.doubtful)
 	t.run.note(t.queue.Name, func(l *emptiness) {
+		delete(l.receiving, t)
 		for i := range messages {
 			l.received(&messages[i], until)
 			t.run.ledger.Received(messages[i].Body, messages[i].MessageID)
