@@ -47,6 +47,8 @@ type placement map[uint16][]replicas.Placed
 // slot lists any more. Their data is deleted an hour later. Each topology must be newer than the one before, and calls
 // must not overlap. It returns an error if the host has data of another cell, which others would then consider lost.
 func (s *Server) Ensure(slots []Placement) error {
+	s.ensureMu.Lock()
+	defer s.ensureMu.Unlock()
 	named := make(placement, len(slots))
 	for _, p := range slots {
 		named[p.Slot] = p.Replicas
@@ -67,6 +69,25 @@ func (s *Server) Ensure(slots []Placement) error {
 		s.stopRemoved(named)
 		s.noteUnnamed(named)
 	}
+	err := s.ensureAll(slots)
+	for _, p := range s.postponed {
+		s.host.Log.Warn("a new replica waits for room on the disk", "slot", p.Slot)
+	}
+	return err
+}
+
+// StartPostponed tries again to start the replicas for which Ensure found no room on the disk.
+func (s *Server) StartPostponed() error {
+	if !s.ensureMu.TryLock() { // another call tries already
+		return nil
+	}
+	defer s.ensureMu.Unlock()
+	return s.ensureAll(s.postponed)
+}
+
+// ensureAll starts this host's replicas of some slots. s.ensureMu is held.
+func (s *Server) ensureAll(slots []Placement) error {
+	s.postponed = nil
 	for _, p := range slots {
 		if mine, ok := s.mine(p.Slot, p.Replicas); ok {
 			if err := s.ensure(&p, mine); err != nil {
@@ -170,6 +191,10 @@ func (s *Server) ensure(p *Placement, mine replicas.MemberName) error {
 		return nil
 	}
 	group, ok, err := s.configure(p, mine)
+	if errors.Is(err, node.ErrDiskFull) { // an error would end the host, and with it the replicas of other slots
+		s.postponed = append(s.postponed, *p)
+		return nil
+	}
 	if err != nil || !ok {
 		return err
 	}

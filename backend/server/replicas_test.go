@@ -8,6 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/backend"
+	"chasqui/node"
+	"chasqui/node/memdisk"
+	"chasqui/node/nodetest"
 	"chasqui/node/replicas"
 	"chasqui/node/replication"
 	"chasqui/node/rpc"
@@ -68,6 +71,30 @@ func TestAHostRunsTheReplicasThatTheTopologyNames(t *testing.T) {
 		w.server.Ensure([]Placement{{Slot: slot0}, {Slot: slot0 + 1, Members: []replication.Member{{ID: "backend-1"}},
 			Replicas: []replicas.Placed{{Name: "backend-1#1"}}, Changed: true}}), replication.ErrRemoved,
 		"a deleted number is not used again")
+}
+
+func TestANewReplicaWaitsForRoomOnTheDisk(t *testing.T) {
+	host, disk := nodetest.RealHost(t), memdisk.New()
+	host.Disk = disk
+	w := newWorldOn(t, host, 4<<20, stateBytesMax)
+	disk.SetFault(func(op memdisk.Op) error {
+		if op.Kind == memdisk.OpMakeDir {
+			return node.ErrDiskFull
+		}
+		return nil
+	})
+	var slots []Placement
+	for i, name := range []replicas.MemberName{"backend-1", "backend-1#65536", "backend-1#65537"} {
+		slots = append(slots, Placement{Slot: uint16(i), Members: []replication.Member{{ID: "backend-1"}},
+			Replicas: []replicas.Placed{{Name: name}}, Changed: true})
+	}
+	require.NoError(t, w.server.Ensure(slots))
+	require.NoError(t, w.server.Ensure(slots[:2]), "the manager gives up on the last replica")
+	require.NoError(t, w.server.StartPostponed())
+	require.Len(t, w.server.Status(), 1)
+	disk.SetFault(nil)
+	require.NoError(t, w.server.StartPostponed())
+	require.Len(t, w.server.Status(), 2)
 }
 
 // The old replica keeps its data until its group has removed it. Until then it counts as a voter.

@@ -62,6 +62,9 @@ type Server struct {
 	// firstSlots are those that the first topology gave to this host.
 	firstSlots atomic.Pointer[[]uint16]
 
+	ensureMu  sync.Mutex  // is held while replicas start, and guards postponed
+	postponed []Placement // the slots whose new replicas have found no room for their folders
+
 	mu      sync.RWMutex // guards the fields below
 	slots   map[uint16]*slot.Slot
 	unnamed map[uint32]time.Time // by replica number: since when no topology has listed a replica stored here
