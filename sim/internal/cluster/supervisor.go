@@ -200,6 +200,9 @@ func (c *Cluster) crashed(m *Member, how world.CrashKind) {
 // damagedAtStart matches the last output of a host that must end with ExitDamaged, or its restarts would never end.
 var damagedAtStart = regexp.MustCompile(`error="start .*data is damaged or missing`)
 
+// ownPin matches the last output of a host that does not find its own key among the known keys, and asks for a token.
+var ownPin = regexp.MustCompile(`^\S+ \S+ \S+ SHA256:\S+$`)
+
 // exited judges a server that has ended by itself, and reacts as an operator would.
 func (c *Cluster) exited(m *Member, end world.End) {
 	c.Tell(
@@ -246,6 +249,9 @@ func (c *Cluster) exited(m *Member, end world.End) {
 		c.Wipe(m)
 		m.Rejoin = true
 		c.Reinvite(m)
+	case end.Code == ExitError && m.Harm == Damaged && c.Versions.Release.Level > 0 && len(c.Consoles) > 0 &&
+		m.Spec.Role == scenario.RoleServe && ownPin.MatchString(end.Detail):
+		c.Reinvite(m) // releases store the known keys without a checksum, and the host's own entry may rot
 	case end.Code == ExitError && badDisk:
 		c.Files.restoreDamaged(m, end.Detail)
 	case end.Code == ExitError && m.Blank() && m.Disk.LacksRoom() && strings.Contains(end.Detail, "needed to begin"):
