@@ -69,10 +69,11 @@ func (in *Injector) ProduceAfterHeal() time.Duration {
 	return allowed
 }
 
-// lastFrontendStops reports whether a frontend is stopping, and each other frontend is stopping too or has a fault.
+// lastFrontendStops reports whether a frontend is stopping, and each other frontend is stopping too or has a fault
+// of its own. A cut between many hosts and a backend is no fault of a frontend.
 func (in *Injector) lastFrontendStops() (stops bool) {
 	for _, m := range in.cluster.Present(scenario.RoleFrontend) {
-		if slices.ContainsFunc(in.Active, func(a *Active) bool { return slices.Contains(a.Hosts, m) }) {
+		if slices.ContainsFunc(in.Active, func(a *Active) bool { return len(a.Hosts) == 1 && a.Hosts[0] == m }) {
 			continue
 		}
 		if stops = m.StopRequested && m.Host.Running(); !stops {

@@ -18,6 +18,7 @@ func TestOnlyTheStopOfTheLastFrontendGivesSendsMoreTime(t *testing.T) {
 			c.Build()
 			in, frontends := New(c), c.Present(scenario.RoleFrontend)
 			require.Len(t, frontends, 2)
+			in.Active = []*Active{{Hosts: frontends, Others: c.Present(scenario.RoleBackend)[:1]}} // both can still serve
 			for i, state := range []string{first, second} {
 				frontends[i].Host.BootNative()
 				if frontends[i].StopRequested = state == "stops"; state == "is cut off" {
