@@ -97,6 +97,8 @@ const (
 	sameBytes = 4
 	// shortBytes is the longest range whose bytes are also tried one by one.
 	shortBytes = 16
+	// sectorBytes is the smallest unit that a disk writes.
+	sectorBytes = 512
 )
 
 // Combine puts the records of a segment together from damaged copies. ok is false if no combination has the segment's
@@ -106,16 +108,17 @@ func Combine(segment *queue.Segment, copies [][]byte) (records []byte, ok bool) 
 	if len(copies) == 0 {
 		return nil, false
 	}
-	fits := func(ranges []dispute) bool {
-		records = slices.Clone(copies[0])
-		c := combination{records: records, sum: segment.Sum, left: hashedMax}
-		return c.fits(*xxhash.New(), 0, ranges)
-	}
+	records = slices.Clone(copies[0]) // each combination overwrites all bytes in which the copies differ
+	search := func() *combination { return &combination{records: records, sum: segment.Sum, left: hashedMax} }
+	fits := func(ranges []dispute) bool { return search().fits(*xxhash.New(), 0, ranges) }
 	// A damaged block differs at most of its bytes. So it is first taken as a whole, which leaves few combinations.
-	if fits(disputes(copies, blockBytes)) {
+	coarse := disputes(copies, blockBytes)
+	if fits(coarse) {
 		return records, true
 	}
-	if ranges := disputes(copies, sameBytes); fits(ranges) || fits(splitShort(copies, ranges)) {
+	fine := disputes(copies, sameBytes)
+	finest := splitShort(copies, fine)
+	if len(fine) > len(coarse) && fits(fine) || len(finest) > len(fine) && fits(finest) || search().fitsCut(coarse) {
 		return records, true
 	}
 	return nil, false
@@ -140,6 +143,15 @@ type dispute struct {
 	from, to int
 	// contents are those that may belong there, the likeliest first.
 	contents [][]byte
+}
+
+// cut splits a range after its first n bytes.
+func (d dispute) cut(n int) []dispute {
+	head, tail := dispute{from: d.from, to: d.from + n}, dispute{from: d.from + n, to: d.to}
+	for _, content := range d.contents {
+		head.contents, tail.contents = append(head.contents, content[:n]), append(tail.contents, content[n:])
+	}
+	return []dispute{head, tail}
 }
 
 // disputes returns the ranges in which copies differ. Between two of them are at least so many bytes that are the same
@@ -224,6 +236,22 @@ func (c *combination) fits(hash xxhash.Digest, from int, disputes []dispute) boo
 		}
 		if c.fits(next, disputes[0].to, disputes[1:]) {
 			return true
+		}
+	}
+	return false
+}
+
+// fitsCut cuts one of the ranges in two, because the damage of one copy may end where the damage of another begins.
+// Cuts at whole sectors from an edge come first. Shorter ones follow: bytes at the edge may be right by chance.
+func (c *combination) fitsCut(ranges []dispute) bool {
+	for first := sectorBytes; first > 0; first-- {
+		for i, d := range ranges {
+			fits := func(n int) bool { return c.fits(*xxhash.New(), 0, slices.Concat(ranges[:i], d.cut(n), ranges[i+1:])) }
+			for n, size := first, d.to-d.from; n < size && c.left > 0; n += sectorBytes {
+				if fits(n) || fits(size-n) {
+					return true
+				}
+			}
 		}
 	}
 	return false

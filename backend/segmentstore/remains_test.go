@@ -50,6 +50,10 @@ func TestDamagedCopiesAreWholeTogether(t *testing.T) {
 		"blocks side by side": {
 			[][]byte{overwritten(4096, 8192), overwritten(8192, 12_288), flipped(20_000)}, true,
 		},
+		"blocks side by side in two": {[][]byte{overwritten(4000, 8096), zeroed(8096, 12_192)}, true},
+		"a byte before a block":      {[][]byte{flipped(3999, 90_000), zeroed(4000, 8096)}, true},
+		"a byte after a block":       {[][]byte{flipped(8096), zeroed(4000, 8096)}, true},
+		"blocks that overlap":        {[][]byte{overwritten(4000, 8096), zeroed(8000, 12_096)}, false},
 		"many bytes in one, one in other": {
 			[][]byte{flipped(10_000, 30_000, 50_000, 70_000, 90_000, 110_000), flipped(1)}, true,
 		},
@@ -126,5 +130,19 @@ func TestTwoCopiesAreCombinedHoweverCloseTheirWrongBytesAre(t *testing.T) {
 				require.Equal(t, segment.Records, records)
 			}
 		}
+	}
+}
+
+func TestTwoCopiesAreCombinedWhereverTheirDamageMeets(t *testing.T) {
+	segment, random := segmentOf(1, 2400), rand.New(rand.NewPCG(3, 4))
+	for range 100 {
+		at := random.Perm(segment.Size + 1)[:3]
+		slices.Sort(at)
+		a, b := slices.Clone(segment.Records), slices.Clone(segment.Records)
+		copy(a[at[0]:at[1]], bytes.Repeat([]byte{'x'}, segment.Size))
+		clear(b[at[1]:at[2]])
+		records, ok := Combine(&segment, [][]byte{a, b})
+		require.True(t, ok, "edges %v", at)
+		require.Equal(t, segment.Records, records)
 	}
 }
