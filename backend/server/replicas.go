@@ -12,6 +12,7 @@ import (
 	"chasqui/backend/queue"
 	"chasqui/backend/slot"
 	"chasqui/node"
+	"chasqui/node/health"
 	"chasqui/node/replicas"
 	"chasqui/node/replication"
 	"chasqui/node/rpc"
@@ -23,6 +24,8 @@ const (
 	deleteAfter = time.Hour
 	// deleteInterval is how often the host looks for such data.
 	deleteInterval = time.Minute
+	// retryInterval is how often a replica tries to start on a full disk.
+	retryInterval = 500 * time.Millisecond
 	// hearingMax is how long after the last response of the metadata service its topology is trusted for slot membership.
 	hearingMax = 10 * time.Second
 )
@@ -69,33 +72,57 @@ func (s *Server) Ensure(slots []Placement) error {
 		s.stopRemoved(named)
 		s.noteUnnamed(named)
 	}
-	err := s.ensureAll(slots)
-	for _, p := range s.postponed {
-		s.host.Log.Warn("a new replica waits for room on the disk", "slot", p.Slot)
-	}
-	return err
-}
-
-// StartPostponed tries again to start the replicas for which Ensure found no room on the disk.
-func (s *Server) StartPostponed() error {
-	if !s.ensureMu.TryLock() { // another call tries already
-		return nil
-	}
-	defer s.ensureMu.Unlock()
-	return s.ensureAll(s.postponed)
+	return s.ensureAll(slots)
 }
 
 // ensureAll starts this host's replicas of some slots. s.ensureMu is held.
 func (s *Server) ensureAll(slots []Placement) error {
-	s.postponed = nil
+	var postponed []Placement
 	for _, p := range slots {
-		if mine, ok := s.mine(p.Slot, p.Replicas); ok {
-			if err := s.ensure(&p, mine); err != nil {
-				return err
-			}
+		mine, ok := s.mine(p.Slot, p.Replicas)
+		if !ok {
+			continue
+		}
+		if err := s.ensure(&p, mine); errors.Is(err, node.ErrDiskFull) {
+			postponed = append(postponed, p) // an error would end the host, and with it the replicas of other slots
+		} else if err != nil {
+			return err
 		}
 	}
+	s.postpone(postponed)
 	return nil
+}
+
+// postpone sets the slots whose replicas wait for room on the disk, and schedules the next attempt. s.ensureMu is held.
+func (s *Server) postpone(slots []Placement) {
+	const subject = "replicas"
+	before := len(s.postponed)
+	if s.postponed = slots; len(slots) == 0 {
+		s.host.Problems.Clear(health.DiskFull, subject)
+		return
+	}
+	var numbers []uint16
+	for _, p := range slots {
+		numbers = append(numbers, p.Slot)
+	}
+	if len(slots) != before {
+		s.host.Log.Warn("replicas wait for room on the disk", "slots", numbers)
+	}
+	s.host.Problems.Set(health.DiskFull, subject, fmt.Sprintf("its replicas of slots %v wait for room to start", numbers))
+	s.retrying = s.retrying || s.tasks.Go("start postponed replicas", s.startPostponed)
+}
+
+// startPostponed tries again, after retryInterval, to start the replicas that wait for room.
+func (s *Server) startPostponed(ctx context.Context) {
+	if node.Wait(ctx, s.host.Clock, retryInterval) != nil {
+		return
+	}
+	s.ensureMu.Lock()
+	defer s.ensureMu.Unlock()
+	s.retrying = false
+	if err := s.ensureAll(s.postponed); err != nil && ctx.Err() == nil {
+		s.host.Fail(err)
+	}
 }
 
 // cellSlotOf returns one of the slots of a replica's cell. ok is false for the group of the metadata service.
@@ -191,10 +218,6 @@ func (s *Server) ensure(p *Placement, mine replicas.MemberName) error {
 		return nil
 	}
 	group, ok, err := s.configure(p, mine)
-	if errors.Is(err, node.ErrDiskFull) { // an error would end the host, and with it the replicas of other slots
-		s.postponed = append(s.postponed, *p)
-		return nil
-	}
 	if err != nil || !ok {
 		return err
 	}

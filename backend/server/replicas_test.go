@@ -8,12 +8,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/backend"
+	"chasqui/backend/queue"
 	"chasqui/node"
+	"chasqui/node/health"
 	"chasqui/node/memdisk"
-	"chasqui/node/nodetest"
 	"chasqui/node/replicas"
 	"chasqui/node/replication"
 	"chasqui/node/rpc"
+	"chasqui/node/wal"
 )
 
 // place tells the server's host which replicas a slot has.
@@ -73,28 +75,56 @@ func TestAHostRunsTheReplicasThatTheTopologyNames(t *testing.T) {
 		"a deleted number is not used again")
 }
 
-func TestANewReplicaWaitsForRoomOnTheDisk(t *testing.T) {
-	host, disk := nodetest.RealHost(t), memdisk.New()
-	host.Disk = disk
-	w := newWorldOn(t, host, 4<<20, stateBytesMax)
-	disk.SetFault(func(op memdisk.Op) error {
-		if op.Kind == memdisk.OpMakeDir {
-			return node.ErrDiskFull
+func TestANewReplicaWaitsForRoomForItsFolder(t *testing.T) {
+	inShortage(t, func(t *testing.T, w *shortage) {
+		w.disk.SetFault(func(op memdisk.Op) error {
+			if op.Kind == memdisk.OpMakeDir {
+				return node.ErrDiskFull
+			}
+			return nil
+		})
+		var slots []Placement
+		for i, name := range []replicas.MemberName{"backend-1", "backend-1#65536", "backend-1#65537"} {
+			slots = append(slots, Placement{Slot: uint16(i), Members: []replication.Member{{ID: "backend-1"}},
+				Replicas: []replicas.Placed{{Name: name}}, Changed: true})
 		}
-		return nil
+		require.NoError(t, w.server.Ensure(slots))
+		require.NoError(t, w.server.Ensure(slots[:2]), "the manager gives up on the last replica")
+		time.Sleep(5 * retryInterval)
+		require.Len(t, w.server.Status(), 1)
+		require.Contains(t, w.problem(health.DiskFull), "slots [1]")
+		w.disk.SetFault(nil)
+		time.Sleep(2 * retryInterval)
+		require.Len(t, w.server.Status(), 2)
+		require.Empty(t, w.problem(health.DiskFull))
 	})
-	var slots []Placement
-	for i, name := range []replicas.MemberName{"backend-1", "backend-1#65536", "backend-1#65537"} {
-		slots = append(slots, Placement{Slot: uint16(i), Members: []replication.Member{{ID: "backend-1"}},
-			Replicas: []replicas.Placed{{Name: name}}, Changed: true})
-	}
-	require.NoError(t, w.server.Ensure(slots))
-	require.NoError(t, w.server.Ensure(slots[:2]), "the manager gives up on the last replica")
-	require.NoError(t, w.server.StartPostponed())
-	require.Len(t, w.server.Status(), 1)
-	disk.SetFault(nil)
-	require.NoError(t, w.server.StartPostponed())
-	require.Len(t, w.server.Status(), 2)
+}
+
+func TestANewReplicaWaitsForRoomForItsFirstEntry(t *testing.T) {
+	inShortage(t, func(t *testing.T, w *shortage) {
+		w.create(1, queue.Settings{})
+		require.NoError(t, w.disk.MakeDir("snapshots/group-2"))
+		w.disk.SetCapacity(1)
+		filler := w.server.replicas.NonRaftLog(0).Log // no slot has this number
+		for size := 256 << 10; size > 0; {
+			if err := filler.Append([]wal.Entry{{Index: filler.LastIndex() + 1, Data: make([]byte, size)}}); err != nil {
+				require.ErrorIs(t, err, node.ErrDiskFull)
+				size /= 2
+			}
+		}
+		members, placed := []replication.Member{{ID: "backend-1", Address: w.address}}, []replicas.Placed{{Name: "backend-1"}}
+		require.NoError(t, w.server.Ensure([]Placement{
+			{Slot: 0, Members: members, Replicas: placed}, {Slot: 1, Members: members, Replicas: placed},
+		}))
+		time.Sleep(5 * retryInterval)
+		require.Contains(t, w.server.replicas.StoredReplicas(), groupOf(1), "the start has stored a term")
+		require.Len(t, w.server.Status(), 1)
+		w.disk.SetCapacity(1 << 30)
+		time.Sleep(10 * time.Second)
+		started, err := w.server.slot(1)
+		require.NoError(t, err)
+		require.True(t, started.Replica().IsLeader())
+	})
 }
 
 // The old replica keeps its data until its group has removed it. Until then it counts as a voter.

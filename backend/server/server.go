@@ -62,8 +62,9 @@ type Server struct {
 	// firstSlots are those that the first topology gave to this host.
 	firstSlots atomic.Pointer[[]uint16]
 
-	ensureMu  sync.Mutex  // is held while replicas start, and guards postponed
-	postponed []Placement // the slots whose new replicas have found no room for their folders
+	ensureMu  sync.Mutex  // is held while replicas start, and guards the two fields below
+	postponed []Placement // the slots whose replicas have found no room on the disk to start
+	retrying  bool        // startPostponed is scheduled
 
 	mu      sync.RWMutex // guards the fields below
 	slots   map[uint16]*slot.Slot

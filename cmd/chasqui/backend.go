@@ -162,9 +162,6 @@ func (c *backendCommand) start(p *role) (*server.Server, error) {
 
 	vitals, busy := vitalsOf(replicas), cpu.NewUsage(p.host.Clock)
 	describe := func() metadata.HeartbeatInfo {
-		if err := service.StartPostponed(); err != nil {
-			p.fail(err)
-		}
 		service.CheckMemory()
 		vitals := vitals()
 		vitals.MemoryBytes, vitals.MemoryMax = service.Memory()
