@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"chasqui/backend/queue"
+	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 	"chasqui/node/rpc"
 )
@@ -102,7 +103,8 @@ const troubleBytesMax = 512
 
 // Fields writes or reads the source.
 func (s *Source) Fields(f *msgpack.Fields) {
-	later := f.Begin(6, s.IdleSinceMs != 0, s.Looked != 0, s.Empty)
+	known := f.ReaderKnows(feature.SourceOptions)
+	later := f.Begin(6, known && s.IdleSinceMs != 0, known && s.Looked != 0, known && s.Empty)
 	f.Uint64(&s.Visible)
 	f.Uint64(&s.Delayed)
 	f.Uint64(&s.InFlight)
@@ -196,7 +198,8 @@ func (w Work) PerMessage() time.Duration {
 
 // Fields writes or reads the consumer.
 func (c *Consumer) Fields(f *msgpack.Fields) {
-	later := f.Begin(13, c.Sends, c.Source != nil, c.Lately.Lateness != queue.Lateness{}, c.Deliveries != nil)
+	later := f.Begin(13, c.Sends, c.Source != nil,
+		c.Lately.Lateness != queue.Lateness{} && f.ReaderKnows(feature.LateDeletes), c.Deliveries != nil)
 	f.Uint64(&c.Queue)
 	f.Cut(&c.Key, consumerBytesMax)
 	f.Cut(&c.Address, consumerBytesMax)
@@ -258,7 +261,22 @@ type Consumers struct{ Found []Consumer }
 
 // Fields writes or reads the response.
 func (c *Consumers) Fields(f *msgpack.Fields) {
-	msgpack.Rest(f, &c.Found, func(f *msgpack.Fields, one *Consumer) { f.Record(one) })
+	msgpack.Rest(f, &c.Found, func(f *msgpack.Fields, one *Consumer) {
+		if f.ReaderKnows(one.level()) {
+			f.Record(one)
+		}
+	})
+}
+
+// level returns the lowest level of a program that knows this kind of entry.
+func (c *Consumer) level() int {
+	switch {
+	case c.Deliveries != nil:
+		return feature.DeliveryReports
+	case c.Sends:
+		return feature.SenderReports
+	}
+	return feature.ConsumerReports
 }
 
 // ReportConsumers tells the leader of a slot what a frontend knows of consumers.

@@ -71,7 +71,7 @@ func Handle[Q, A any, PQ msgpack.RecordOf[Q], PA msgpack.RecordOf[A]](
 			call.Fail(err)
 			return
 		}
-		call.ReplyWhenRoom(func() []byte { return msgpack.Encode(PA(found)) })
+		call.ReplyWhenRoom(func() []byte { return msgpack.EncodeFor(call.CallerLevel(), PA(found)) })
 	})
 }
 

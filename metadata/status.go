@@ -1,8 +1,12 @@
 package metadata
 
 import (
+	"slices"
+	"strings"
+
 	"chasqui/metadata/catalog"
 	"chasqui/node/hoststatus"
+	"chasqui/node/level/feature"
 	"chasqui/node/msgpack"
 	"chasqui/node/replicas"
 )
@@ -135,12 +139,12 @@ func (s *Status) Disagreement() string {
 
 // Fields implements msgpack.Record.
 func (s *Status) Fields(f *msgpack.Fields) {
-	later := f.Begin(12, len(s.Cells) > 0, s.BackupMs != 0)
+	later := f.Begin(12, len(s.Cells) > 0, s.BackupMs != 0 && f.ReaderKnows(feature.CatalogBackups))
 	f.String(&s.AnsweredBy, catalog.HostIDBytesMax)
 	f.Int(&s.ExpectBackends)
 	f.Int(&s.Queues)
 	f.Int(&s.Level)
-	f.Cut(&s.LevelNote, messageBytesMax)
+	f.Cut(s.levelNoteFor(f), messageBytesMax)
 	msgpack.Records(f, &s.Members, catalog.ReplicasMax)
 	msgpack.Records(f, &s.Backends, BackendsMax)
 	msgpack.Records(f, &s.Slots, catalog.SlotsMax)
@@ -155,6 +159,30 @@ func (s *Status) Fields(f *msgpack.Fields) {
 	if later > 1 {
 		f.Int64(&s.BackupMs)
 	}
+}
+
+// levelNoteFor returns LevelNote, which every release prints. It adds the problems that the reader does not know.
+func (s *Status) levelNoteFor(f *msgpack.Fields) *string {
+	var unknown []string
+	add := func(problems hoststatus.Problems) {
+		for _, p := range problems {
+			if !f.ReaderKnows(p.Code.Level()) && !slices.Contains(unknown, string(p.Code)) {
+				unknown = append(unknown, string(p.Code))
+			}
+		}
+	}
+	add(s.Problems)
+	for i := range s.Backends {
+		add(s.Backends[i].Problems)
+	}
+	for i := range s.Edge {
+		add(s.Edge[i].Problems)
+	}
+	if len(unknown) == 0 {
+		return &s.LevelNote
+	}
+	return new(strings.TrimSpace(s.LevelNote + "\nthis program is too old to explain " + strings.Join(unknown, ", ") +
+		": use the version that the hosts run"))
 }
 
 // Fields implements msgpack.Record.

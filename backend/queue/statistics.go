@@ -331,7 +331,9 @@ const partitionStatsValues, expiryValues = 16, 3
 //	groups in flight, last ms, task ms, task runs, counters; with a retention, followed by missed, retention ms,
 //	expired ms, and maybe retained from ms
 func (s *PartitionStats) EncodeTo(w *msgpack.Writer) {
-	w.ArrayLen(partitionStatsValues + (expiryValues+boolToInt(s.RetainedFromMs != 0))*boolToInt(s.RetentionMs > 0))
+	withAge := s.RetentionMs > 0 && s.RetainedFromMs != 0 && w.ReaderKnows(feature.DeadLetterAges)
+	withExpiry := withAge || s.RetentionMs > 0 && w.ReaderKnows(feature.ExpiryCounts)
+	w.ArrayLen(partitionStatsValues + expiryValues*boolToInt(withExpiry) + boolToInt(withAge))
 	s.ID.encode(w)
 	w.String(s.Account)
 	w.String(s.Name)
@@ -343,13 +345,13 @@ func (s *PartitionStats) EncodeTo(w *msgpack.Writer) {
 	w.Int64(s.TaskMs)
 	w.Bool(s.TaskRuns)
 	s.Counters.encode(w)
-	if s.RetentionMs > 0 {
+	if withExpiry {
 		w.Uint64(s.Missed)
 		w.Int64(s.RetentionMs)
 		w.Int64(s.ExpiredMs)
-		if s.RetainedFromMs != 0 {
-			w.Int64(s.RetainedFromMs)
-		}
+	}
+	if withAge {
+		w.Int64(s.RetainedFromMs)
 	}
 }
 

@@ -196,6 +196,7 @@ func (c *backendCommand) start(p *role) (*server.Server, error) {
 	}))
 	heartbeats := p.host.Tasks.Group()
 	p.atStop(heartbeats.Stop)
+	p.host.Problems.FollowLevel(service.Level)
 	metadata.StartStoredReports(p.host, heartbeats, p.client, hosts, service.StoredReport, service.TakeCaps)
 	heartbeats.Go("heartbeats", func(ctx context.Context) {
 		err := registrar.Run(ctx)

@@ -92,7 +92,7 @@ func New(host node.Host, server *rpc.Server, caller metadata.Caller, replicas *r
 	s.wakeManager() // it starts the shards that this host knows of
 	for method, handle := range s.handlers() {
 		server.Handle(method, func(call *rpc.Call) {
-			answer, err := handle(withSender(call), call.Body())
+			answer, err := handle(context.WithValue(withSender(call), callerLevelKey{}, call.CallerLevel()), call.Body())
 			if err != nil {
 				call.Fail(err)
 				return
@@ -143,7 +143,7 @@ func (s *Server) Close() { s.closeOnce.Do(s.tasks.Stop) }
 func (s *Server) handlers() map[rpc.Method]handler {
 	all := map[rpc.Method]handler{
 		metadata.MethodHeartbeat: answers(s.heartbeat),
-		metadata.MethodStatus:    func(context.Context, []byte) ([]byte, error) { return msgpack.Encode(s.status()), nil },
+		metadata.MethodStatus:    s.answerStatus,
 		metadata.MethodGiveUp:    s.giveUp,
 	}
 	if s.cfg.Cell != "" { // a cell manager has no queues, and must not report that none exist

@@ -2,13 +2,24 @@ package server
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"time"
 
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node/health"
+	"chasqui/node/msgpack"
 )
+
+// callerLevelKey is the key of rpc.Call.CallerLevel in the context of a handler.
+type callerLevelKey struct{}
+
+// answerStatus encodes the status so that the caller's program can read it.
+func (s *Server) answerStatus(ctx context.Context, _ []byte) ([]byte, error) {
+	level, _ := ctx.Value(callerLevelKey{}).(int)
+	return msgpack.EncodeFor(level, s.status()), nil
+}
 
 // status describes the cluster as this host sees it. Of the metadata hosts it describes only itself, because
 // metadata.Client.Status asks all of them.

@@ -49,8 +49,8 @@ type List struct {
 
 	mu      sync.Mutex // guards the fields below
 	present map[key]*entry
-	// withNotices reports whether Problems returns notices. It is nil if it always does.
-	withNotices func() bool
+	// level is nil unless FollowLevel was called.
+	level func() int
 }
 
 // key tells problems apart: there is one of each code and subject.
@@ -98,12 +98,12 @@ func (l *List) NoteFor(keep time.Duration, code Code, subject, text string) {
 	e.noted, e.keep = now, keep
 }
 
-// ShowNoticesIf makes Problems omit notices while known returns false. Older versions treat an unknown code as
-// critical, so a notice would stop an upgrade. known must not block.
-func (l *List) ShowNoticesIf(known func() bool) {
+// FollowLevel makes Problems omit harmless problems until all hosts know their codes. level returns the level of the
+// cluster, and must not block.
+func (l *List) FollowLevel(level func() int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.withNotices = known
+	l.level = level
 }
 
 // nearPercent is the used part of a limit at which operators are warned.
@@ -182,7 +182,7 @@ func (l *List) Problems() []Problem {
 	l.expire(now)
 	var problems []Problem
 	for k, e := range l.present {
-		if k.code.Severity() == Notice && l.withNotices != nil && !l.withNotices() {
+		if l.level != nil && k.code.waitsAt(l.level()) {
 			continue
 		}
 		lasted := now.Sub(e.since)

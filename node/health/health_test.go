@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"chasqui/node/level"
 )
 
 // testList is a list whose clock the test moves.
@@ -131,11 +133,16 @@ func TestEveryKindIsComplete(t *testing.T) {
 }
 
 func TestNoticesWaitUntilAllProgramsKnowThem(t *testing.T) {
-	l, known := newTestList(), false
-	l.ShowNoticesIf(func() bool { return known })
+	l, at := newTestList(), 8
+	l.FollowLevel(func() int { return at })
+	l.Set(PolicyOutdated, "", "")
 	l.Set(ClientDenied, "", "a \x1b[2Jclient")
 	l.Set(DiskLow, "", "")
 	require.Len(t, l.Problems(), 1)
-	known = true
+	at = 9
 	require.Equal(t, []Problem{{Code: DiskLow}, {Code: ClientDenied, Text: "a  [2Jclient"}}, l.Problems())
+}
+
+func TestANewCodeHasTheLevelOfThisProgram(t *testing.T) {
+	require.Equal(t, level.Newest, Code("new").Level(), "add a row with the codes of the last release to releasedCodes")
 }

@@ -78,7 +78,7 @@ func Serve(server *rpc.Server, status func(ctx context.Context) Status) {
 		if len(call.Body()) == 0 {
 			answer.Admin = ""
 		}
-		call.Reply(msgpack.Encode(&answer))
+		call.Reply(msgpack.EncodeFor(call.CallerLevel(), &answer))
 	})
 }
 

@@ -1,6 +1,7 @@
 package hoststatus
 
 import (
+	"slices"
 	"time"
 
 	"chasqui/node/health"
@@ -17,8 +18,12 @@ const (
 )
 
 // Fields encodes or decodes the list. Problems beyond health.ProblemsMax are left out.
+//
+// A program takes an unknown code for critical, so it gets only those unknown problems that make the cluster unhealthy.
 func (p *Problems) Fields(f *msgpack.Fields) {
-	problems := (*p)[:min(len(*p), health.ProblemsMax)]
+	problems := slices.DeleteFunc(slices.Clone((*p)[:min(len(*p), health.ProblemsMax)]), func(one health.Problem) bool {
+		return !one.Code.Unhealthy() && !f.ReaderKnows(one.Code.Level())
+	})
 	msgpack.List(f, &problems, health.ProblemsMax, func(f *msgpack.Fields, problem *health.Problem) {
 		f.Begin(4)
 		f.Cut((*string)(&problem.Code), codeMax)

@@ -35,6 +35,9 @@ func (c *Call) Address() string { return c.conn.conn.RemoteAddr().String() }
 // Peer returns the caller's identity. It is the zero Peer if the server has no guard.
 func (c *Call) Peer() Peer { return c.conn.peer }
 
+// CallerLevel returns the newest level that the caller's program supports (package level).
+func (c *Call) CallerLevel() int { return c.conn.peerLevel }
+
 // Allows reports whether the caller may also call m here.
 func (c *Call) Allows(m Method) bool { return c.conn.server.refuses(c.conn.peer, m) == nil }
 

@@ -21,6 +21,7 @@ type serverConn struct {
 	link
 	server     *Server
 	peer       Peer
+	peerLevel  int // set before the first request is read
 	unanswered atomic.Int64
 
 	// work hands calls to workers. workers counts those that exist, idle counts those that wait on work or are about
@@ -95,7 +96,8 @@ func (c *serverConn) logEnd(err error) {
 // serve shakes hands and reads frames until the connection ends, and returns why it did.
 func (c *serverConn) serve() error {
 	r := c.reader(c.conn)
-	_, helloErr := readHello(r)
+	theirs, helloErr := readHello(r)
+	c.peerLevel = theirs.Newest
 	if helloErr != nil && !errors.Is(helloErr, errVersion) {
 		return helloErr
 	}

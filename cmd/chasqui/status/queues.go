@@ -24,9 +24,15 @@ type attentionReport struct {
 	Code    string `json:"code,omitempty"`
 }
 
-// askQueues finds the queues that need attention. It ignores errors, because hosts that do not answer have findings of
-// their own.
+// askQueues finds the queues that need attention. An error is only noted, because hosts that do not answer have
+// findings of their own.
 func (c *Command) askQueues(host node.Host, client *rpc.Client, service *metadata.Client, r *Report) {
+	var err error
+	defer func() {
+		if err != nil {
+			r.AttentionNote = "The queues were not checked: " + rpc.Reason(err)
+		}
+	}()
 	ctx, cancel := context.WithTimeout(host.Tasks.Context(), c.Timeout)
 	defer cancel()
 	cache, err := metadata.NewCache(host, service, metadata.DefaultCacheConfig())
@@ -50,6 +56,9 @@ func (c *Command) askQueues(host node.Host, client *rpc.Client, service *metadat
 
 // attention renders the concerns about queues.
 func (r *Report) attention() string {
+	if r.AttentionNote != "" {
+		return "\n" + r.AttentionNote + "\n"
+	}
 	if len(r.Attention) == 0 {
 		return ""
 	}

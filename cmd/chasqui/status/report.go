@@ -39,6 +39,8 @@ type Report struct {
 	Cells []cellReport `json:"cells,omitempty"`
 	// Attention lists the queues with concerns. They do not affect Healthy.
 	Attention []attentionReport `json:"attention,omitempty"`
+	// AttentionNote says why the queues were not checked.
+	AttentionNote string `json:"attention_note,omitempty"`
 	// Outdated names stored settings that would be refused today. They still work, and make no host unhealthy.
 	// OutdatedNote says why the list may be incomplete.
 	Outdated     []outdatedReport `json:"outdated,omitempty"`
