@@ -76,6 +76,10 @@ func (s *Server) checkPolicy(ctx context.Context, account, name, text string) (s
 		}
 	}
 	refusal := s.refusalOf(parsed, uniqueIDs)
+	if warning := parsed.Warning(); refusal == nil && warning != nil { // the API has no place for a warning
+		s.host.Log.Warn("a part of a policy has no effect", "account", account, "queue", name, "error", warning)
+		s.reportDefectOf(&catalog.Queue{Account: account, Name: name}, parsed)
+	}
 	if refusal == nil && !parsed.HasPaths() { // the stored policy does not matter
 		return s.withUniqueIDs(&catalog.Queue{Account: account, Name: name}, text, uniqueIDs)
 	}

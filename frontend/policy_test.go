@@ -35,7 +35,8 @@ func TestAStoredPolicyCanBeDeclaredAgain(t *testing.T) {
 		require.Len(t, problems, 1)
 		require.False(t, problems[0].Code.Unhealthy())
 		require.Contains(t, root.MayNot("SetQueueAttributes",
-			frontendtest.PolicyOfQ(old, strings.Replace(ofTopic, "Send", "Sent", 1))), "Statement 2: there is no action")
+			frontendtest.PolicyOfQ(old, strings.NewReplacer("Send", "Sent", "Allow", "Deny").Replace(ofTopic))),
+			"Statement 2: there is no action")
 	}
 }
 

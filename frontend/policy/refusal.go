@@ -11,6 +11,8 @@ import (
 
 // A new statement that would never apply as it is written is refused. The same statement in a stored policy keeps its
 // meaning: a more lenient reading would widen an Allow, and frontends of two versions would decide differently.
+//
+// An Allow that only grants less than it says is accepted with a warning: policies from AWS often have such parts.
 
 // Refusal returns why the policy cannot be a new policy, or nil.
 func (p *Policy) Refusal() error {
@@ -20,6 +22,9 @@ func (p *Policy) Refusal() error {
 	}
 	return refusal
 }
+
+// Warning returns which part of an accepted policy has no effect, or nil.
+func (p *Policy) Warning() error { return cmp.Or(p.unknownClaim(), p.idleGrant) }
 
 // Defect returns why a stored policy does not apply as it is written, or nil. p may be nil.
 func (p *Policy) Defect() error {
@@ -86,21 +91,33 @@ func (p *Policy) findRefusals(owner *Request) {
 		if s.refusal != nil {
 			continue
 		}
-		if err := p.checkStatement(s, owner); err != nil {
+		if err := p.checkStatement(s, owner, s.allow); err != nil {
 			s.refusal = fmt.Errorf("statement %d: %w", i+1, err)
+		} else if err := p.checkStatement(s, owner, false); err != nil && p.idleGrant == nil {
+			p.idleGrant = fmt.Errorf("statement %d grants less than it says: %w", i+1, err)
 		}
 		if (s.allow || s.exempted) && slices.ContainsFunc(s.principals, principal.isUnbound) {
 			unbound = fmt.Errorf("statement %d: a principal with a path has no rights until it is removed and added again", i+1)
 		}
 	}
-	p.defect = cmp.Or(p.Refusal(), unbound)
+	p.defect = cmp.Or(p.Refusal(), unbound, p.idleGrant)
 }
 
-func (p *Policy) checkStatement(s *statement, owner *Request) error {
-	if err := s.checkActions(p.kind); err != nil || p.kind == OfUser && s.isElsewhere() {
+// checkStatement returns why a statement does not apply as it is written. With onlyRestrictions it skips the elements
+// that give rights.
+func (p *Policy) checkStatement(s *statement, owner *Request, onlyRestrictions bool) error {
+	checks := func(except bool) bool { return !onlyRestrictions || s.restricts(except) }
+	if err := s.checkActions(p.kind); err != nil && checks(s.exceptActions) {
 		return err
 	}
-	err := cmp.Or(s.checkServices(), s.checkResources(p.variables), s.checkValues(p.variables))
+	if s.isElsewhere() && (p.kind == OfUser || onlyRestrictions && p.kind != OfRole) {
+		return nil
+	}
+	err := s.checkServices()
+	if checks(s.exceptQueues) {
+		err = cmp.Or(err, s.checkResources(p.variables))
+	}
+	err = cmp.Or(err, s.checkValues(p.variables, checks))
 	switch {
 	case err != nil:
 		return err
@@ -170,9 +187,9 @@ var arnKeys = []string{sourceARN, principalARN}
 const principalARN = "aws:principalarn"
 
 // checkValues refuses values of conditions that no request has.
-func (s *statement) checkValues(variables bool) error {
+func (s *statement) checkValues(variables bool, checks func(except bool) bool) error {
 	for _, c := range s.conditions {
-		if c.operator == nil {
+		if c.operator == nil || !checks(c.operator.negated) {
 			continue
 		}
 		var err error

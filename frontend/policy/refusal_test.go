@@ -48,7 +48,8 @@ func TestAStatementAppliesOrIsRefused(t *testing.T) {
 		{OfQueue, deny + when + `{"ArnLike":{"aws:PrincipalArn":["arn:aws:sts::*:assumed-role/w/*","arn:*"]}}`, ""},
 
 		{OfQueue, deny + on + gov, "the partition aws"},
-		{OfQueue, allow + on + gov, "the partition aws"},
+		{OfQueue, allow + `"Action":["sqs:Describe*","sqs:Get*"],"NotResource":` + gov, "the partition aws"},
+		{OfQueue, allow + on + gov + `,"Condition":{"ArnNotLike":{"aws:PrincipalArn":` + withPath + `}}`, ":role/w"},
 		{OfQueue, allow + `"Action":"*","NotResource":` + gov, "the partition aws"},
 		{OfQueue, deny + on + `[` + gov + `,` + local + `]`, ""},
 		{OfQueue, deny + on + `"arn:*:sqs:*"`, ""},
@@ -138,5 +139,43 @@ func TestCommonStatementsAreAccepted(t *testing.T) {
 			text := `{"Version":"2012-10-17","Statement":{` + elements + `}}`
 			require.NoError(t, LoadOf(text, kind, own, "q").Refusal(), text)
 		}
+	}
+}
+
+func TestAnAllowThatGrantsLessIsAcceptedWithAWarning(t *testing.T) {
+	const everybody, withPath = `"Principal":"*",`, `"arn:aws:iam::` + own + `:role/service-role/w"`
+	request := &Request{Principal: Principal{Account: own, User: "role/w"}, Action: "SendMessage", Account: own,
+		Queue: "q"}
+	for elements, kind := range map[string]Kind{
+		`"Action":["sqs:Get*","sqs:Describe*"],"Resource":"*"`:       OfUser,
+		`"Action":"sqs:*Batch","Resource":"*"`:                       OfUser,
+		`"Action":"*","Resource":` + withPath:                        OfUser,
+		everybody + `"Action":"kms:Decrypt"`:                         OfQueue,
+		everybody + `"Action":"*","Resource":"arn:aws-cn:sqs:*:*:q"`: OfQueue,
+		everybody + `"Action":["sns:Publish","sqs:Get*"]`:            OfTopic,
+		`"Principal":{"AWS":"` + own + `"},"Action":"sts:AsumeRole"`: OfRole,
+
+		everybody + `"Action":"*","Condition":{"ArnLike":{"aws:PrincipalArn":` + withPath + `}}`: OfQueue,
+	} {
+		text := `{"Statement":{"Effect":"Allow",` + elements + `}}`
+		p := Load(text, kind)
+		require.NoError(t, p.Refusal(), text)
+		require.ErrorContains(t, p.Warning(), "statement 1 grants less", text)
+		require.False(t, Decide(p, []*Policy{p}, request).Allowed, text)
+		require.Error(t, Check(strings.Replace(text, "Allow", "Deny", 1), kind), text)
+	}
+}
+
+func TestADenyOnAnUnknownClaimGetsAWarning(t *testing.T) {
+	const gitHub = "token.actions.githubusercontent.com"
+	for key, warned := range map[string]bool{
+		gitHub + ":subb": true, gitHub + ":email": true, gitHub + "/acme:repo": true, "gitlab.com:repository": true,
+		"id.example:subb": true, "id.example:email": false, gitHub + ":sub": false, gitHub + ":repo_property_a": false,
+	} {
+		issuer, _, _ := strings.Cut(key, ":")
+		p := Load(`{"Statement":{"Effect":"Deny","Action":"sts:*","Principal":{"Federated":"`+ProviderARN(own, issuer)+
+			`"},"Condition":{"StringLike":{"`+key+`":"x"}}}}`, OfRole)
+		require.NoError(t, p.Refusal(), key)
+		require.Equal(t, warned, p.Warning() != nil, key)
 	}
 }

@@ -14,6 +14,8 @@ type Policy struct {
 	variables bool
 	// malformed is the first error outside of the statements.
 	malformed error
+	// idleGrant describes the first part of an Allow that matches no request.
+	idleGrant error
 	// defect and hasUnknownKeys are the results of Defect and HasUnknownKeys, which each request asks for.
 	defect         error
 	hasUnknownKeys bool

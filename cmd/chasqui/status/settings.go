@@ -74,10 +74,10 @@ func (r *Report) checkIdentity(i *catalog.Identity) {
 	subject := "user " + i.User
 	if i.Role() != "" {
 		subject = "role " + i.Role()
-		r.addOutdated(i.Account, subject, "trust policy", policy.Check(i.Trust.Policy, policy.OfRole))
+		r.addOutdated(i.Account, subject, "trust policy", policy.Load(i.Trust.Policy, policy.OfRole).Defect())
 	}
 	for _, name := range slices.Sorted(maps.Keys(i.Policies)) {
-		r.addOutdated(i.Account, subject, "policy "+name, policy.Check(i.Policies[name], policy.OfUser))
+		r.addOutdated(i.Account, subject, "policy "+name, policy.Load(i.Policies[name], policy.OfUser).Defect())
 	}
 }
 
@@ -101,7 +101,7 @@ func (r *Report) addOutdated(account, subject, setting string, refusal error) {
 func (r *Report) outdated() string {
 	var text strings.Builder
 	if len(r.Outdated) > 0 {
-		text.WriteString("\nSTORED SETTINGS THAT WOULD BE REFUSED TODAY\n")
+		text.WriteString("\nSTORED SETTINGS THAT WOULD BE REFUSED TODAY, OR HAVE NO EFFECT\n")
 	}
 	for _, one := range r.Outdated[:min(len(r.Outdated), outdatedShown)] {
 		fmt.Fprintf(&text, "%s of account %s, %s: %s\n", one.Subject, one.Account, one.Setting, one.Text)

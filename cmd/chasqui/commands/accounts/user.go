@@ -163,6 +163,9 @@ func checkPolicy(g *cli.Global, kind policy.Kind, text, stored string) error {
 	if err := parsed.Refusal(); err != nil {
 		fmt.Fprintf(g.Stderr, "notice: the stored %s would be refused today: %v\n", what, err)
 	}
+	if err := parsed.Warning(); err != nil {
+		fmt.Fprintf(g.Stderr, "warning: in the %s, %s\n", what, cli.Plain(err.Error()))
+	}
 	return nil
 }
 

@@ -126,6 +126,7 @@ func dropGrants(ctx context.Context, c *access.Connection, file *queuefile.File,
 func noticePolicies(g *cli.Global, file *queuefile.File, result *applied) error {
 	var notices string
 	check := func(what string, q *appliedQueue, text string, kind policy.Kind) {
+		notices += policyWarning(what+" "+q.Name, text, kind)
 		if text == "" || q.State != stateSame && q.State != stateChanged {
 			return
 		}
@@ -147,4 +148,12 @@ func noticePolicies(g *cli.Global, file *queuefile.File, result *applied) error 
 	}
 	_, err := fmt.Fprint(g.Stderr, notices)
 	return err
+}
+
+// policyWarning returns a line about a part of a policy that has no effect in chasqui, or "".
+func policyWarning(owner, text string, kind policy.Kind) string {
+	if err := policy.Load(text, kind).Warning(); err != nil {
+		return cli.Plain(fmt.Sprintf("warning: in the policy of %s, %v", owner, err)) + "\n"
+	}
+	return ""
 }

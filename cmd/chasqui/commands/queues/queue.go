@@ -20,6 +20,7 @@ import (
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/cmd/chasqui/queuefile"
+	"chasqui/frontend/policy"
 )
 
 // Command are the commands about queues. All but restore, and what is asked with --admin or --deleted, go through
@@ -175,6 +176,7 @@ func (c *createCommand) Run(g *cli.Global, q *Command) error {
 	if err != nil {
 		return err
 	}
+	fmt.Fprint(g.Stderr, policyWarning("queue "+c.Name, attributes[policyAttribute], policy.OfQueue))
 	return cli.Show(g.Stdout, q.Output, queueLine{Name: c.Name, URL: url}, nil, [][]string{{url}})
 }
 
@@ -315,6 +317,7 @@ func (c *setCommand) Run(g *cli.Global, q *Command) error {
 		return connection.Explain("change queue "+c.Name, err)
 	}
 	line := queueLine{Name: access.QueueName(*url), URL: *url}
+	fmt.Fprint(g.Stderr, policyWarning("queue "+c.Name, attributes[policyAttribute], policy.OfQueue))
 	return cli.Show(g.Stdout, q.Output, line, nil, [][]string{{"changed " + line.Name}})
 }
 
