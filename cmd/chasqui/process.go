@@ -20,6 +20,7 @@ import (
 	"chasqui/metadata"
 	"chasqui/node"
 	"chasqui/node/drain"
+	"chasqui/node/health"
 	"chasqui/node/identity"
 	"chasqui/node/metrics"
 	"chasqui/node/replication"
@@ -157,10 +158,24 @@ func (p *process) openRPC(g *cli.Global, o processOptions) error {
 	if p.network != nil {
 		self, _ := p.network.Self() // which Open has found
 		p.server.Protect(rights.Guard{Network: p.network, Self: self, Managers: o.managers})
+		rpc.ServeEcho(p.server)
+		if self.Has(frontendHost) || self.Has(backendHost) {
+			p.client.SetDetour(rpc.Detour{Network: p.network.Tunnels(), Carries: rights.MayDetour, Taken: p.noteDetour})
+		}
 	}
 	drain.Serve(p.server, p.drain)
 	p.atStop(p.closeServer)
 	return nil
+}
+
+// detourKeep is longer than the time between two calls of noteDetour.
+const detourKeep = 6 * time.Second
+
+// noteDetour reports a link that works only through another host.
+func (p *process) noteDetour(address string, cause error) {
+	self, _ := p.network.Self()
+	link := health.Link{From: self.ID, To: p.network.HostAt(address).ID}
+	p.host.Problems.NoteFor(detourKeep, health.LinkBroken, link.Subject(), link.Text(address, rpc.Reason(cause)))
 }
 
 // drain takes all roles of this process out of service, or back, and returns what would suffer if it were stopped now.

@@ -18,6 +18,8 @@ const (
 	DiskFull Code = "disk-full"
 	// SyncSlow: writes to the disk take long, again and again.
 	SyncSlow Code = "sync-slow"
+	// ReadsFail: reads of stored messages hang or fail, again and again.
+	ReadsFail Code = "reads-fail"
 	// SnapshotFails: the state of a group cannot be written to the disk, so the log behind it grows.
 	SnapshotFails Code = "snapshot-fails"
 	// MemoryLow: the messages in memory nearly reach the limit.
@@ -112,6 +114,10 @@ const (
 const (
 	// HostDown: a host does not answer.
 	HostDown Code = "host-down"
+	// NameUnresolved: a command cannot find the address of a host, so it does not know whether the host runs.
+	NameUnresolved Code = "name-unresolved"
+	// HostRestarts: a host has started again and again, and has not run for long since.
+	HostRestarts Code = "host-restarts"
 	// LinkBroken: a host runs, and another host of one of its groups cannot call it. The subject names both.
 	LinkBroken Code = "link-broken"
 	// HostRevoked: the key of a host was revoked, and the host still belongs to the cluster.
@@ -217,7 +223,7 @@ type kind struct {
 	ofSubject bool
 	// failsRequests is set if clients get errors. The subject is then a queue, whichever host reports the problem.
 	failsRequests bool
-	// advance is set for a warning that comes weeks ahead. The cluster stays healthy, so that upgrades go on.
+	// advance is set for a warning that comes ahead of the harm. The cluster stays healthy, so that upgrades go on.
 	advance bool
 	// ofQueue is set if the owner of a queue must act, and no host is at fault.
 	ofQueue bool
@@ -238,6 +244,9 @@ var kinds = map[Code]kind{
 	SyncSlow: {severity: Warning, after: 10 * time.Second,
 		remedy: "Look for other programs that use this disk, and for faults of the disk itself. " +
 			"Every acknowledged message waits for it."},
+	ReadsFail: {severity: Warning, after: 2 * time.Second,
+		remedy: "Look for faults of this disk in the kernel's log, and replace the disk if it is failing. " +
+			"Keep the other hosts running: their copies serve meanwhile."},
 	SnapshotFails: {severity: Critical,
 		remedy: "Fix the cause named above. The next attempt is automatic. Until then the log grows " +
 			"and will fill the disk."},
@@ -324,6 +333,13 @@ var kinds = map[Code]kind{
 		remedy: "Correct the key, which may be misspelt, or remove the rule from the policy."},
 	HostDown: {severity: Warning, ofSubject: true, remedy: "Start the host again. If it ends again, read its log. " +
 		"If it runs, look at firewalls, routes and the MTU between it and the other hosts."},
+	NameUnresolved: {severity: Warning, ofSubject: true,
+		remedy: "Check the DNS servers of this machine (/etc/resolv.conf), and the record of the name. Until then " +
+			"restart no host that runs: it remembers the addresses of the others."},
+	// An operator may have restarted the host on purpose, and an upgrade may be the cure.
+	HostRestarts: {severity: Warning, advance: true, ofSubject: true,
+		remedy: "Unless you have restarted it, find the cause of the crashes in its log and in the kernel's log, " +
+			"for example a lack of memory. It gets no share of the leaderships until it has run for a while."},
 	// The other hosts notice a crash or a start some seconds apart.
 	LinkBroken: {severity: Critical, after: 4 * time.Second, ofSubject: true,
 		remedy: "Repair the network between the two hosts: look at firewalls for this port, at routes and the MTU, " +

@@ -185,16 +185,32 @@ func (l *List) Problems() []Problem {
 		if l.level != nil && k.code.waitsAt(l.level()) {
 			continue
 		}
-		lasted := now.Sub(e.since)
-		if !e.noted.IsZero() && e.keep <= k.code.Keep() { // one that is noted for longer goes on meanwhile
-			lasted = e.noted.Sub(e.since)
-		}
-		if lasted >= kinds[k.code].after {
+		if e.hasLasted(k.code, now) {
 			problems = append(problems, Problem{Code: k.code, Subject: k.subject, Text: e.text, Age: now.Sub(e.since)})
 		}
 	}
 	slices.SortFunc(problems, compare)
 	return problems
+}
+
+// Has reports whether a problem is present, and has lasted long enough to be shown.
+func (l *List) Has(code Code, subject string) bool {
+	if l == nil {
+		return false
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now := l.now()
+	l.expire(now)
+	e := l.present[key{code, sanitize(subject, SubjectMax)}]
+	return e != nil && e.hasLasted(code, now)
+}
+
+func (e *entry) hasLasted(code Code, now time.Time) bool {
+	if !e.noted.IsZero() && e.keep <= code.Keep() { // one that is noted for longer goes on meanwhile
+		now = e.noted
+	}
+	return now.Sub(e.since) >= kinds[code].after
 }
 
 func compare(a, b Problem) int {

@@ -25,6 +25,7 @@ type Client struct {
 	// waiters holds *waiter for reuse. Clients do not share it, because a channel belongs to one synctest bubble.
 	waiters sync.Pool
 	numbers numbers
+	detour  *detour // nil without SetDetour
 
 	mu     sync.Mutex // guards all below; never taken while a link's mu is held
 	closed bool
@@ -120,6 +121,9 @@ func (c *Client) Close() {
 	}
 	c.mu.Unlock()
 	c.tasks.Stop()
+	if c.detour != nil {
+		c.detour.client.Close()
+	}
 }
 
 // callError wraps err with the method and address of the call. A handler's RemoteError is returned unchanged.
@@ -135,6 +139,9 @@ func callError(address string, m Method, err error) error {
 // error of begin has ErrNotSent in its chain.
 func (c *Client) begin(ctx context.Context, deadline time.Time, address string, m Method, call pendingCall,
 	body ...Part) (*clientConn, uint64, error) {
+	if c.detour.takes(address, m) {
+		return c.detour.client.begin(ctx, deadline, address, m, call, body...)
+	}
 	refuse := func(cause error) (*clientConn, uint64, error) {
 		return nil, 0, callError(address, m, fmt.Errorf("%w: %w", ErrNotSent, cause))
 	}

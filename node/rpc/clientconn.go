@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"net"
 	"slices"
 	"sync/atomic"
 	"time"
 
+	"chasqui/node/health"
 	"chasqui/node/level"
 )
 
@@ -92,7 +94,7 @@ func (c *clientConn) run(ctx context.Context) {
 // connect dials and shakes hands. When it returns nil, frames may be written, and those that waited are.
 func (c *clientConn) connect(ctx context.Context) (*bufio.Reader, error) {
 	conn, err := c.host.Network.Dial(ctx, c.address)
-	if err != nil {
+	if c.recordLookup(err); err != nil {
 		return nil, fmt.Errorf("dial: %w", err)
 	}
 	if err := c.attach(conn); err != nil {
@@ -113,6 +115,23 @@ func (c *clientConn) connect(ctx context.Context) (*bufio.Reader, error) {
 		return nil, ErrClosed
 	}
 	return r, nil
+}
+
+// recordLookup keeps a silent name service from looking like a silent peer. err is the result of the dial.
+func (c *clientConn) recordLookup(err error) {
+	var lookup *net.DNSError
+	if !errors.As(err, &lookup) || lookup.IsNotFound {
+		c.host.Problems.Clear(health.Shortage, c.address)
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.cause == errDialTimeout {
+		c.cause = fmt.Errorf("%w: %w", errDialTimeout, err)
+	}
+	if c.cause != ErrClosed {
+		c.host.Problems.Note(health.Shortage, c.address, "the DNS lookup of another host fails here: "+Reason(err))
+	}
 }
 
 // sendWaiting puts the requests that waited for the dial into the stream and opens it for others.

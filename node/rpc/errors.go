@@ -52,13 +52,13 @@ func Reason(err error) string {
 	var lookup *net.DNSError
 	var network *net.OpError
 	switch {
+	case errors.As(err, &lookup): // without the DNS server's address
+		return strings.TrimSpace(lookup.Err[strings.LastIndex(lookup.Err, ": ")+1:])
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, errDialTimeout),
 		errors.Is(err, errSilent):
 		return "it is silent"
 	case errors.As(err, &number):
 		return number.Error()
-	case errors.As(err, &lookup):
-		return strings.TrimSpace(lookup.Err[strings.LastIndex(lookup.Err, ": ")+1:]) // without the DNS server's address
 	case errors.As(err, &network):
 		return network.Err.Error()
 	}

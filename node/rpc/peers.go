@@ -17,6 +17,7 @@ type peer struct {
 	failures int         // consecutive connections that received no frame
 	retryAt  time.Time   // no dial before this
 	lastErr  error       // why the last connection ended
+	suspect  bool        // a connection has failed since the direct way was last tested (detour.go)
 }
 
 // Supports returns the levels that the program at address supports (package level). ok is false while there is no
@@ -61,13 +62,16 @@ func Unreadable(client any, err error) error {
 }
 
 // Heard returns a counter that changes whenever bytes arrive from address. It is 0 while there is no connection.
-func (c *Client) Heard(address string) uint64 {
+func (c *Client) Heard(address string) (reads uint64) {
+	if c.detour != nil {
+		reads = c.detour.client.Heard(address)
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if p := c.peers[address]; p != nil && p.conn != nil {
-		return p.conn.reads.Load()
+		reads += p.conn.reads.Load()
 	}
-	return 0
+	return reads
 }
 
 // Separate returns a client with the same host and limits, and with connections of its own. The caller must close it.
@@ -111,6 +115,7 @@ func (c *Client) ended(conn *clientConn) {
 		return // dropped, replaced, or noted before
 	}
 	p.conn, p.lastErr = nil, cause
+	p.suspect = p.suspect || cause != errIdle
 	if useful {
 		p.failures, p.retryAt = 0, time.Time{}
 		return

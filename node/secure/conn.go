@@ -47,7 +47,9 @@ func (c *conn) Close() error {
 
 // hangUp closes the connection because its peer's key is no longer accepted.
 func (c *conn) hangUp() {
-	if err := c.raw.Close(); err != nil && !errors.Is(err, net.ErrClosed) {
+	if outer, relayed := c.raw.(*conn); relayed { // its Close takes a lock that the caller may hold
+		outer.hangUp()
+	} else if err := c.raw.Close(); err != nil && !errors.Is(err, net.ErrClosed) {
 		c.network.host.Log.Debug("close a connection", "error", err)
 	}
 }

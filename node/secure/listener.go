@@ -11,6 +11,7 @@ import (
 
 	"chasqui/node"
 	"chasqui/node/health"
+	"chasqui/node/rpc"
 )
 
 const (
@@ -33,8 +34,9 @@ type listener struct {
 	tasks    *node.Tasks
 	accepted chan accepted
 
-	mu        sync.Mutex // guards greetings
-	greetings []net.Conn // the oldest first
+	mu        sync.Mutex       // guards the fields below
+	greetings []net.Conn       // the oldest first
+	tunnels   map[rpc.Peer]int // by caller
 }
 
 // accepted is a result of Accept.
@@ -53,7 +55,8 @@ func (n *Network) Listen(address string) (net.Listener, error) {
 	if n.host.OpenFilesMax > 0 {
 		most = min(most, max(1, n.host.OpenFilesMax/greetingsShare))
 	}
-	l := &listener{Listener: inner, network: n, most: most, tasks: n.host.Tasks.Group(), accepted: make(chan accepted)}
+	l := &listener{Listener: inner, network: n, most: most, tasks: n.host.Tasks.Group(), accepted: make(chan accepted),
+		tunnels: map[rpc.Peer]int{}}
 	if !l.tasks.Go("accept TLS connections", l.run) {
 		return nil, errors.Join(net.ErrClosed, inner.Close())
 	}
@@ -156,11 +159,21 @@ func (l *listener) handshake(ctx context.Context, raw net.Conn) {
 	if err == nil {
 		c, err = l.network.handshake(ctx, raw, encrypted, "") // returns the same error, if the handshake had one
 	}
+	if err == nil && protocol == relayedProtocol {
+		c, err = l.network.acceptRelayed(ctx, c)
+	}
 	if err == nil {
 		err = raw.SetDeadline(time.Time{})
 	}
 	if err != nil {
 		l.refused(raw, err)
+		return
+	}
+	if protocol == relayProtocol {
+		l.end(raw)
+		err := l.relay(ctx, c.(*conn))
+		host.Log.Debug("a tunnel has ended", "peer", c.(*conn).peer.ID, "error", err)
+		l.close(c)
 		return
 	}
 	if protocol == clientsProtocol {

@@ -54,7 +54,7 @@ func New(host node.Host, key *Key, pins []Pin) *Network {
 		// Names, dates and issuers are ignored. VerifyConnection, which every handshake calls, checks the key.
 		ClientAuth: tls.RequireAnyClientCert, InsecureSkipVerify: true,
 		VerifyConnection: func(state tls.ConnectionState) error { return n.verify(state, "") },
-		NextProtos:       []string{joinProtocol, foundProtocol, clientsProtocol},
+		NextProtos:       []string{joinProtocol, foundProtocol, clientsProtocol, relayProtocol, relayedProtocol},
 		// A resumed session would keep the identity from its first handshake, which may have been revoked since.
 		SessionTicketsDisabled:      true,
 		DynamicRecordSizingDisabled: true,
@@ -274,6 +274,11 @@ func (n *Network) dial(ctx context.Context, address string, protocols ...string)
 	if err != nil {
 		return nil, err
 	}
+	return n.greet(ctx, raw, address, protocols...)
+}
+
+// greet is the handshake of the end that has dialled.
+func (n *Network) greet(ctx context.Context, raw net.Conn, address string, protocols ...string) (net.Conn, error) {
 	config := n.config.Clone()
 	config.NextProtos = protocols
 	config.VerifyConnection = func(state tls.ConnectionState) error { return n.verify(state, address) }

@@ -88,6 +88,7 @@ var methods = map[rpc.Method]struct{ name, role string }{
 	leaderless.MethodState:   {"leaderless_state", backendHost},
 	leaderless.MethodForward: {"leaderless_forward", backendHost},
 
+	rpc.MethodEcho:          {"echo", backendHost},
 	drain.Method:            {"drain", frontendHost},      // only operators ask
 	hoststatus.Method:       {"host_status", backendHost}, // only metadata hosts ask, and only backend hosts
 	balancer.MethodPing:     {"balancer_ping", balancerHost},
@@ -200,7 +201,8 @@ var callers = map[rpc.Method][]string{
 	leaderless.MethodState:   {backendHost},
 	leaderless.MethodForward: {backendHost},
 
-	drain.Method: {operator},
+	rpc.MethodEcho: {frontendHost, backendHost},
+	drain.Method:   {operator},
 	// managers look who answers at a backend host's address
 	hoststatus.Method:       {metadataHost, managerHost, operator, everyRole},
 	balancer.MethodPing:     {balancerHost},
@@ -212,6 +214,12 @@ var callers = map[rpc.Method][]string{
 	encryption.MethodRewrap: {operator},
 	encryption.MethodBackup: {operator},
 	encryption.MethodShare:  {everyRole},
+}
+
+// MayDetour reports whether calls of a method may go through another host while a link is broken: those that serve
+// clients. Raft, probes, heartbeats and the status stay direct, because they must notice the broken link.
+func MayDetour(m rpc.Method) bool {
+	return slices.Contains(callers[m], frontendHost) && m != metadata.MethodAnnounce && m != metadata.MethodStatus
 }
 
 // Guard lets the other processes of a cluster call what callers says.

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"time"
 
 	"chasqui/cmd/chasqui/cli"
@@ -157,7 +158,12 @@ func (h *hostReport) recordAnswer(status hoststatus.Status, err error) []health.
 	problem := func(code health.Code) []health.Problem {
 		return []health.Problem{{Code: code, Subject: cmp.Or(h.ID, h.RPC), Text: h.Detail, Age: diagnosis.UnknownAge}}
 	}
+	var lookup *net.DNSError
 	switch {
+	case errors.As(err, &lookup):
+		h.Reason = rpc.Reason(err)
+		h.Detail = "the DNS lookup of its name fails on the machine of this command: " + h.Reason
+		return problem(health.NameUnresolved)
 	case err != nil:
 		h.Reason = rpc.Reason(err)
 		h.Detail = "no answer: " + h.Reason
