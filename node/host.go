@@ -196,6 +196,12 @@ type CopyingDisk interface {
 	KeepInPlace(name string) error
 }
 
+// InodeDisk is a Disk whose file system may run out of inodes while it has room.
+type InodeDisk interface {
+	// FreeInodes returns how many files can still be made. ok is false if there is no limit, or if it is unknown.
+	FreeInodes() (free int64, ok bool)
+}
+
 // File is an open file. ReadAt and WriteAt may be called concurrently on ranges that do not overlap. Nothing is
 // durable before Sync returns nil.
 type File interface {

@@ -52,6 +52,7 @@ const (
 // Host is the budget of a backend host. It is safe for concurrent use, and takes no lock outside this package.
 type Host struct {
 	limit, used atomic.Int64
+	unwritten   atomic.Int64
 	arrivals    arrivals
 
 	mu      sync.Mutex // guards the fields below, and those of the sources
@@ -75,6 +76,12 @@ func (h *Host) SetLimit(limit int64) { h.limit.Store(limit) }
 
 // Used returns the memory that all sources use.
 func (h *Host) Used() int64 { return h.used.Load() }
+
+// Unwritten returns the bytes of the segments that wait for the disk.
+func (h *Host) Unwritten() int64 { return h.unwritten.Load() }
+
+// Resident returns the memory that the sources would use if the disk had taken all segments.
+func (h *Host) Resident() int64 { return max(0, h.Used()-h.Unwritten()) }
 
 // Above reports whether more than a part of the limit is used.
 func (h *Host) Above(percent int64) bool {
@@ -169,6 +176,7 @@ func (h *Host) current() *table {
 type Source struct {
 	host         *Host
 	used, stored int64
+	unwritten    int64
 	holdings     []queue.Holding
 }
 
@@ -198,6 +206,17 @@ func (s *Source) Report(used int64, holdings []queue.Holding) {
 	s.used, s.stored, s.holdings = used, stored, append(s.holdings[:0], holdings...)
 }
 
+// ReportUnwritten says how many bytes of the source's segments wait for the disk.
+func (s *Source) ReportUnwritten(bytes int64) {
+	h := s.host
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if _, open := h.sources[s]; open {
+		h.unwritten.Add(bytes - s.unwritten)
+		s.unwritten = bytes
+	}
+}
+
 // Close removes the source. Its later reports are ignored.
 func (s *Source) Close() {
 	h := s.host
@@ -205,5 +224,6 @@ func (s *Source) Close() {
 	defer h.mu.Unlock()
 	delete(h.sources, s)
 	h.used.Add(-s.used)
-	h.table, s.used = nil, 0
+	h.unwritten.Add(-s.unwritten)
+	h.table, s.used, s.unwritten = nil, 0, 0
 }

@@ -1,6 +1,7 @@
 package segmentstore
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -26,6 +27,7 @@ type Store struct {
 	host      node.Host
 	dir       string
 	fileBytes int64
+	reads     *reads // nil without LimitReads
 
 	writing sync.Mutex // held while files are written or removed
 	current *writer    // the file that gets new segments; nil if there is none
@@ -258,6 +260,15 @@ func (s *Store) finish(written []entry) error {
 
 // Get returns the records of a segment. The error wraps ErrMissing if they are not here or damaged.
 func (s *Store) Get(segment *queue.Segment) ([]byte, error) {
+	return s.reads.do(context.Background(), false, s.getter(*segment))
+}
+
+// getter takes a copy of the segment, because a read may outlast its caller.
+func (s *Store) getter(segment queue.Segment) func() ([]byte, error) {
+	return func() ([]byte, error) { return s.get(&segment) }
+}
+
+func (s *Store) get(segment *queue.Segment) ([]byte, error) {
 	s.mu.Lock()
 	at, ok := s.locations[segment.ID]
 	s.mu.Unlock()
@@ -289,7 +300,7 @@ func (s *Store) ReadPart(id queue.SegmentID, offset, length uint32) ([]byte, err
 		return nil, ErrMissing
 	}
 	at.offset, at.size = at.offset+int64(offset), int32(length)
-	return s.readUnverified(&at)
+	return s.reads.do(context.Background(), false, func() ([]byte, error) { return s.readUnverified(&at) })
 }
 
 func (s *Store) readUnverified(at *location) ([]byte, error) {

@@ -69,7 +69,7 @@ func (s *Server) checkCapacity(slot *slot.Slot, request *backend.Execute) string
 		return ""
 	}
 	if request.Kind != queue.KindImport {
-		return s.checkShares(request, slot.Replica().DisksLow())
+		return s.checkShares(request, slot.Replica().DisksLow(), slot.Replica().FollowersBehind())
 	}
 	if slot.HasWriteBacklog() { // many segments await their write
 		return "the disk has enough to do"
@@ -102,12 +102,12 @@ func (s *Server) leaderlessOverloadReason(request *backend.Execute) string {
 	if space == replication.SpaceFull && addsMessages(request) {
 		return s.noteRefusal("the disk of " + s.group.HostID + " is full, so sends are refused")
 	}
-	return s.noteRefusal(s.checkShares(request, space != replication.SpaceFine))
+	return s.noteRefusal(s.checkShares(request, space != replication.SpaceFine, nil))
 }
 
 // checkShares returns the reason why the queue of a command must not grow, or "" if it may. A move frees memory in its
 // origin, so it may use the whole limit. After that its messages wait in the origin, and count there.
-func (s *Server) checkShares(request *backend.Execute, disksLow bool) string {
+func (s *Server) checkShares(request *backend.Execute, disksLow bool, behind []string) string {
 	elsewhere := s.shortages.full.Load()
 	if !disksLow && elsewhere == nil && !s.budget.Limits(budget.Send) {
 		return ""
@@ -120,11 +120,10 @@ func (s *Server) checkShares(request *backend.Execute, disksLow bool) string {
 	fits := func(share budget.Share) bool {
 		return share.Fits(int64(len(request.Command))) || moves && share.Held < movedBytesMin
 	}
-	switch {
+	switch onPeer := elsewhere.held(c.Partition.Queue, behind); {
 	case !fits(s.budget.Memory(budget.Send, c.Partition.Queue)) && (!moves || s.budget.Above(100)):
 		return memoryFull
-	case elsewhere != nil && (*elsewhere)[c.Partition.Queue] > 0 &&
-		!fits(budget.Share{Held: (*elsewhere)[c.Partition.Queue]}):
+	case onPeer > 0 && !fits(budget.Share{Held: onPeer}):
 		return peerFull
 	case disksLow && !fits(s.budget.Disk(c.Partition.Queue, lowDiskBytes)):
 		return diskShort
@@ -180,6 +179,8 @@ func (s *Server) CheckMemory() {
 		problems.Clear(health.MemoryFull, "")
 	}
 	switch {
+	case !s.refused.Load() && !reloadsWait && s.budget.Resident() <= s.budget.Limit()/100*memoryLowPercent:
+		problems.Clear(health.MemoryLow, "") // the disk has a problem of its own if segments pile up
 	case s.refused.Load() || s.budget.Above(100):
 		s.noteMemoryFull()
 	case reloadsWait:

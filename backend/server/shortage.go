@@ -20,6 +20,9 @@ import (
 // is short of memory tells its peers, the hosts with which it shares a slot. They adopt its limit if it is lower than
 // theirs. A host may also hold more than its peers. Above its limit, it therefore names the queues that exceed their
 // shares, and the peers refuse sends to these queues.
+//
+// A sick host must not stop its healthy peers. So it does not report the segments that its disk has not taken: if they
+// pile up, it falls behind (backend/slot/stored.go). And a leader refuses no sends for a follower that is behind.
 
 const (
 	// shortagePercent is the part of its limit from which a host tells its peers. Backlogs go to the disk above it.
@@ -30,11 +33,27 @@ const (
 
 // shortages has the latest reports of the peers. It is safe for concurrent use.
 type shortages struct {
-	// full has the most memory that a named queue holds on any peer. It is nil if no queue is named.
-	full atomic.Pointer[map[uint64]int64]
+	// full is nil if no queue is named.
+	full atomic.Pointer[fullQueues]
 
 	mu    sync.Mutex // guards heard
 	heard map[string]heardShortage
+}
+
+// fullQueues has the memory that each named queue holds, by the host that has named it.
+type fullQueues map[uint64]map[string]int64
+
+// held returns the most memory that a queue holds on a host that has named it and is not behind.
+func (f *fullQueues) held(queue uint64, behind []string) (most int64) {
+	if f == nil {
+		return 0
+	}
+	for host, held := range (*f)[queue] {
+		if !slices.Contains(behind, host) {
+			most = max(most, held)
+		}
+	}
+	return most
 }
 
 type heardShortage struct {
@@ -79,8 +98,8 @@ func (s *Server) tellShortages(ctx context.Context) {
 // ownShortage never passes on an adopted limit, which would then outlast the shortage.
 func (s *Server) ownShortage() *backend.Shortage {
 	own := &backend.Shortage{Host: s.group.HostID}
-	used, limit := s.Memory()
-	if used > limit/100*shortagePercent {
+	used, limit := s.budget.Resident(), s.cfg.MaxStateBytes
+	if s.budget.Used() > limit/100*shortagePercent {
 		own.Limit, own.Used = limit, used
 	}
 	if limit == 0 || used <= limit {
@@ -123,11 +142,14 @@ func (s *Server) followShortages(report *backend.Shortage) {
 	maps.DeleteFunc(all.heard, func(_ string, h heardShortage) bool {
 		return h.Limit <= 0 || now.Sub(h.at) > shortageKeep
 	})
-	limit, full := s.cfg.MaxStateBytes, map[uint64]int64{}
+	limit, full := s.cfg.MaxStateBytes, fullQueues{}
 	for _, h := range all.heard {
 		limit = min(cmp.Or(limit, h.Limit), h.Limit)
 		for _, q := range h.Full {
-			full[q.Queue] = max(full[q.Queue], q.Held)
+			if full[q.Queue] == nil {
+				full[q.Queue] = map[string]int64{}
+			}
+			full[q.Queue][h.Host] = q.Held
 		}
 	}
 	s.budget.SetLimit(limit)

@@ -144,6 +144,7 @@ func (s *Slot) computeSize() (partitions int) {
 	s.sizeStale, s.unmeasured = false, 0
 	s.holdings = s.state.AppendHoldings(s.holdings[:0])
 	s.source.Report(totals.Memory, s.holdings)
+	s.source.ReportUnwritten(s.unwritten())
 	s.snapshotBytes.Store(totals.Encoded)
 	if s.limits.shouldSpill(totals.Longest) || s.limits.halfFull() {
 		signal(s.backlog.spillWake)

@@ -54,7 +54,7 @@ type prefetch struct {
 }
 
 // answer answers another replica.
-func (s *Slot) answer(_ context.Context, question []byte) ([]byte, error) {
+func (s *Slot) answer(ctx context.Context, question []byte) ([]byte, error) {
 	r := msgpack.NewReader(question)
 	values := r.ArrayLen(5)
 	if values == 0 {
@@ -76,9 +76,9 @@ func (s *Slot) answer(_ context.Context, question []byte) ([]byte, error) {
 	<-s.started
 	switch values {
 	case 5:
-		return s.answerRemains(&segment), nil
+		return s.answerRemains(ctx, &segment), nil
 	case 4:
-		return s.answerRecords(&segment)
+		return s.answerRecords(ctx, &segment)
 	default:
 		return s.answerSegments(segment.ID.Partition, segment.Position), nil
 	}
@@ -120,8 +120,8 @@ func decodeSegments(answer []byte) (index uint64, segments []queue.Segment, err 
 	return index, segments, r.Finish()
 }
 
-func (s *Slot) answerRecords(segment *queue.Segment) ([]byte, error) {
-	records, err := s.store.Get(segment)
+func (s *Slot) answerRecords(ctx context.Context, segment *queue.Segment) ([]byte, error) {
+	records, err := s.store.Await(ctx, segment)
 	if !errors.Is(err, segmentstore.ErrMissing) {
 		return records, err
 	}

@@ -1,6 +1,7 @@
 package slot
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,7 +58,7 @@ type damagedCopy struct {
 }
 
 // combine gets the records of a segment from what the members have left of it. The error is a *damagedSegment, unless
-// ctx has ended.
+// ctx has ended or a disk hangs.
 func (s *Slot) combine(ctx context.Context, segment *queue.Segment) ([]byte, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -69,8 +70,12 @@ func (s *Slot) combine(ctx context.Context, segment *queue.Segment) ([]byte, err
 		}
 	}
 	left := &damagedSegment{segment: *segment}
+	var hangs error
 	for range members {
 		answer := <-answers
+		if answer.mayHave == diskHangs {
+			hangs = fmt.Errorf("%s: %w", answer.of.HostID(), segmentstore.ErrSlow)
+		}
 		if answer.mayHave != "" {
 			left.possibleHolders = append(left.possibleHolders, answer.of.HostID()+" "+answer.mayHave)
 		}
@@ -89,8 +94,8 @@ func (s *Slot) combine(ctx context.Context, segment *queue.Segment) ([]byte, err
 			return records, nil
 		}
 	}
-	if ctx.Err() != nil {
-		return nil, ctx.Err()
+	if err := cmp.Or(ctx.Err(), hangs); err != nil {
+		return nil, err
 	}
 	slices.Sort(left.possibleHolders)
 	return nil, left
@@ -112,7 +117,7 @@ func (s *Slot) members() []replicas.MemberName {
 // askRemains asks a member, which may be this one, what is left of a segment.
 func (s *Slot) askRemains(ctx context.Context, of replicas.MemberName, segment *queue.Segment) damagedCopy {
 	if of == s.replica.Name() {
-		records, hope := s.remainsHere(segment)
+		records, hope := s.remainsHere(ctx, segment)
 		return damagedCopy{of, records, hope}
 	}
 	var w msgpack.Writer
@@ -134,11 +139,13 @@ func (s *Slot) askRemains(ctx context.Context, of replicas.MemberName, segment *
 	return left
 }
 
+const diskHangs = "gets no answer from its disk, and may have it"
+
 // reasonBytesMax bounds the words of another member.
 const reasonBytesMax = 256
 
-func (s *Slot) answerRemains(segment *queue.Segment) []byte {
-	records, hope := s.remainsHere(segment)
+func (s *Slot) answerRemains(ctx context.Context, segment *queue.Segment) []byte {
+	records, hope := s.remainsHere(ctx, segment)
 	var w msgpack.Writer
 	w.String(hope)
 	w.Bytes(records)
@@ -146,15 +153,17 @@ func (s *Slot) answerRemains(segment *queue.Segment) []byte {
 }
 
 // remainsHere returns what this host has left of a segment, and why it may yet have all of it.
-func (s *Slot) remainsHere(segment *queue.Segment) (records []byte, hope string) {
+func (s *Slot) remainsHere(ctx context.Context, segment *queue.Segment) (records []byte, hope string) {
 	s.mu.Lock()
 	records, named := s.state.HasSegment(segment)
 	s.mu.Unlock()
 	if records != nil {
 		return records, ""
 	}
-	if records, err := s.store.Get(segment); err == nil {
+	if records, err := s.store.Await(ctx, segment); err == nil {
 		return records, ""
+	} else if errors.Is(err, segmentstore.ErrSlow) {
+		return nil, diskHangs
 	}
 	records, had := s.store.ReadDamaged(segment)
 	switch {

@@ -33,7 +33,7 @@ const (
 	// storedAtOnce is how many segments of other hosts share a sync of the disk, and storedBytes how many bytes of
 	// new segments do.
 	storedAtOnce, storedBytes = 16, 3 << 20
-	// waitingMax is how many bytes of segments may wait to be stored.
+	// waitingMax is how many bytes of segments may wait to be stored, in all slots of a host.
 	waitingMax = 256 << 20
 	// storeWaitMax is how long a log entry waits for segments to be stored, and storePoll the time between two looks.
 	storeWaitMax, storePoll = time.Minute, 2 * time.Millisecond
@@ -113,10 +113,13 @@ func (s *Slot) stillClosed(segments []queue.Segment) []queue.Segment {
 	})
 }
 
-// checkWriteBacklog returns an error if too many segments wait to be stored. This host then takes no more log entries,
-// because its disk is slower than those of the others, or full, and its memory would fill up.
+// unwritten returns the bytes of this slot's segments that wait to be stored.
+func (s *Slot) unwritten() int64 { return s.closedBytes.Load() + s.storingBytes.Load() }
+
+// checkWriteBacklog returns an error if too many segments wait to be stored. Their slots then take no more log entries,
+// because this host's disk is slower than those of the others, or full, and its memory would fill up.
 func (s *Slot) checkWriteBacklog() error {
-	if waiting := s.closedBytes.Load() + s.storingBytes.Load(); waiting > waitingMax {
+	if waiting := s.limits.Budget.Unwritten(); waiting > waitingMax && s.unwritten() > storedBytes {
 		return fmt.Errorf("%d MiB of messages wait for this host's disk", waiting>>20)
 	}
 	return nil
@@ -138,12 +141,12 @@ func (s *Slot) awaitStore() {
 
 // mustStore reports whether segments wait for the disk while the host is far above its limit.
 func (s *Slot) mustStore() bool {
-	return s.closedBytes.Load()+s.storingBytes.Load() > storedBytes && s.limits.Budget.Overdrawn(budget.Reload)
+	return s.unwritten() > storedBytes && s.limits.Budget.Overdrawn(budget.Reload)
 }
 
 // HasWriteBacklog reports whether enough segments wait for the disk, so that others should come later.
 func (s *Slot) HasWriteBacklog() bool {
-	return s.closedBytes.Load()+s.storingBytes.Load() > waitingMax/4
+	return s.unwritten() > waitingMax/4 || s.unwritten() > storedBytes && s.limits.Budget.Unwritten() > waitingMax/2
 }
 
 // put stores segments, unless the last room of the disk is needed for the log. A replay closes segments that are

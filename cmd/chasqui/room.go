@@ -57,6 +57,11 @@ func untilRoom(host node.Host) error {
 		if err := node.Wait(host.Tasks.Context(), host.Clock, roomInterval); err != nil {
 			return err
 		}
+		if disk, ok := host.Disk.(node.InodeDisk); ok {
+			if free, ok := disk.FreeInodes(); ok && free == 0 {
+				continue
+			}
+		}
 		if free, err := host.Disk.Free(); err != nil || free >= datadir.ReserveBytes {
 			return err
 		}

@@ -118,7 +118,7 @@ func (d *disk) open(op, name string, flags int) (node.File, error) {
 		return err
 	})
 	if err != nil {
-		return nil, translate(err)
+		return nil, d.explainFull(err)
 	}
 	if flags&os.O_CREATE != 0 && d.claimed.Load() {
 		_ = keepInPlace(f) // the file works without the flag, and KeepInPlace reports the cause at the next start
@@ -150,7 +150,7 @@ func (d *disk) MakeDir(name string) error {
 	if err := checkName("makedir", name); err != nil {
 		return err
 	}
-	return translate(patiently(func() error { return d.root.MkdirAll(name, folderMode) }))
+	return d.explainFull(patiently(func() error { return d.root.MkdirAll(name, folderMode) }))
 }
 
 // List returns the names in a folder, sorted.
@@ -201,6 +201,17 @@ func (d *disk) Free() (free int64, err error) {
 	return freeBytes(folder)
 }
 
+// explainFull is translate for a call that makes a file. The system has one error for a lack of room and of inodes.
+func (d *disk) explainFull(err error) error {
+	err = translate(err)
+	if counted, ok := any(d).(node.InodeDisk); ok && errors.Is(err, node.ErrDiskFull) {
+		if free, ok := counted.FreeInodes(); ok && free == 0 {
+			return fmt.Errorf("no inodes are free (df -i): %w", err)
+		}
+	}
+	return err
+}
+
 // Lock takes the lock called name, a file that is made if it does not exist and stays after Close.
 func (d *disk) Lock(name string) (io.Closer, error) {
 	if err := checkName("lock", name); err != nil {
@@ -208,7 +219,7 @@ func (d *disk) Lock(name string) (io.Closer, error) {
 	}
 	f, err := d.root.OpenFile(name, os.O_RDWR|os.O_CREATE, fileMode)
 	if err != nil {
-		return nil, translate(err)
+		return nil, d.explainFull(err)
 	}
 	d.claimed.Store(true)
 	return d.lock(f, name)

@@ -2,6 +2,7 @@ package real
 
 import (
 	"cmp"
+	"math"
 
 	"golang.org/x/sys/unix"
 )
@@ -17,4 +18,16 @@ func statFree(fd int) (int64, error) {
 // virtiofs, where a fragment has 4 KiB.
 func availableBytes(stat *unix.Statfs_t) int64 {
 	return int64(stat.Bavail) * int64(cmp.Or(stat.Frsize, stat.Bsize))
+}
+
+// FreeInodes implements node.InodeDisk. Free reports the errors of the same calls.
+func (d *disk) FreeInodes() (free int64, ok bool) {
+	folder, err := d.openOnly(".")
+	if err != nil {
+		return 0, false
+	}
+	defer folder.Close()
+	var stat unix.Statfs_t
+	err = onDescriptor(folder, func(fd int) error { return unix.Fstatfs(fd, &stat) })
+	return int64(min(stat.Ffree, math.MaxInt64)), err == nil && stat.Files != 0 // btrfs has no count
 }

@@ -16,7 +16,8 @@ import (
 // disk. So in each round of probes (links.go) a replica compares the other voters with itself. A voter is fitter
 //
 //  1. if it would commit much sooner, because the commits of this replica wait for a slow disk, or else
-//  2. if calls work in both directions between it and more of the voters. Lossy links only break a tie.
+//  2. if calls work in both directions between it and more of the voters, or else
+//  3. if its disk is sound, and that of this replica stalls or fails to read. Lossy links only break a remaining tie.
 //
 // A leader hands over to a voter that stays fitter, and refuses to hand over to a voter that is less fit. A fault that
 // hits all alike makes no voter fitter: a dead host, slow disks everywhere, or a frontend that is cut off.
@@ -39,11 +40,58 @@ const (
 // IsDiskSlow reports whether the latest writes of this host have taken SlowCommit or longer.
 func (r *Replica) IsDiskSlow() bool { return r.groups.journal.Latency() >= SlowCommit }
 
+// diskState says whether a disk has faults that come and go, so that its present latency does not show them.
+type diskState byte
+
+const (
+	diskSound diskState = iota
+	// diskSuspect has stalled lately. It is neither better nor worse than the others, because hosts whose disks all stall
+	// do not count the same stalls.
+	diskSuspect
+	diskFaulty
+)
+
+// A disk is faulty after faultyStalls writes of stallTime, until it has had none for stallRounds.
+const (
+	stallTime    = 400 * time.Millisecond
+	faultyStalls = 3
+	stallRounds  = 40
+)
+
+// stalls counts the periods in which a disk stood still.
+type stalls struct {
+	count, quietRounds int
+	stalled            bool
+}
+
+// sample counts one round.
+func (s *stalls) sample(latency time.Duration) {
+	if !s.stalled && latency >= stallTime {
+		s.count, s.stalled = s.count+1, true
+	}
+	if s.stalled = s.stalled && latency >= SlowCommit; s.stalled {
+		s.quietRounds = 0
+	} else if s.quietRounds++; s.quietRounds > stallRounds {
+		*s = stalls{}
+	}
+}
+
+func (s *stalls) state() diskState {
+	switch {
+	case s.count >= faultyStalls:
+		return diskFaulty
+	case s.count > 0:
+		return diskSuspect
+	}
+	return diskSound
+}
+
 // fitness says how well a voter would lead.
 type fitness struct {
 	links  int           // the other voters that it can call, and that can call it
 	lossy  int           // the further voters with which that works at the moment, over a lossy link
 	commit time.Duration // how long an entry waits for disks; never if the voter has no majority with room
+	disk   diskState
 }
 
 // fitnessOf returns the fitness of a host, which must have a report. A disk without a report counts as fast.
@@ -58,7 +106,7 @@ func fitnessOf(host string, voters []MemberName, reports map[string]*hostReport)
 			return report.latency
 		}
 	}
-	f := fitness{commit: never}
+	f := fitness{commit: never, disk: reports[host].disk}
 	var others []time.Duration
 	for _, voter := range voters {
 		state := reports[host].links[voter.HostID()]
@@ -83,12 +131,19 @@ func isSlower(a, b time.Duration) bool { return a >= SlowCommit && a/slowFactor 
 
 // beats reports whether f is fitter than other.
 func (f fitness) beats(other fitness) bool {
+	if f.links == other.links && f.hasBetterDisk(other) && !isSlower(f.commit, other.commit) {
+		return true
+	}
 	return f.commit < SlowCommit && (isSlower(other.commit, f.commit) || f.links > other.links)
+}
+
+func (f fitness) hasBetterDisk(other fitness) bool {
+	return f.disk == diskSound && other.disk == diskFaulty && f.commit < never
 }
 
 // roundsAhead counts the rounds in a row in which only lossy links put f ahead of other, up to steadyRounds.
 func (f fitness) roundsAhead(rounds int, other fitness) int {
-	if f.commit < SlowCommit && f.links == other.links && f.lossy > other.lossy {
+	if f.commit < SlowCommit && f.links == other.links && f.lossy > other.lossy && !other.hasBetterDisk(f) {
 		return min(rounds+1, steadyRounds)
 	}
 	return 0
@@ -204,12 +259,13 @@ func (r *Replica) compareVoters(reports map[string]*hostReport) {
 
 // compareDisks counts one round, and tells operators if the disk stays slower than that of another host. It takes and
 // returns the tally. While any disk is slow, an idle journal is measured again, or an old write would decide.
-func (n *Groups) compareDisks(slowRounds int, own time.Duration, peers map[string]*hostReport) int {
+func (n *Groups) compareDisks(slowRounds int, self *hostReport, peers map[string]*hostReport) int {
+	own := self.latency
 	fastest, slowest := own, time.Duration(0)
 	for _, report := range peers {
 		fastest, slowest = min(fastest, report.latency), max(slowest, report.latency, own)
 	}
-	if slowest >= SlowCommit && n.Space().State != SpaceFull {
+	if (slowest >= SlowCommit || self.disk != diskSound) && n.Space().State != SpaceFull {
 		n.journal.Measure()
 	}
 	if slowRounds = tally(slowRounds, isSlower(own, fastest)); slowRounds == fitterRounds {

@@ -179,6 +179,7 @@ func TestALeaderStaysIfNoOtherHostIsFitter(t *testing.T) {
 		"a link between followers": func(_ *testing.T, c *faultyCluster) { c.lose(allPackets, 1, 2) },
 		"a follower's port":        func(_ *testing.T, c *faultyCluster) { c.lose(allPackets, 1, 0, 2) },
 		"a follower's firewall":    func(_ *testing.T, c *faultyCluster) { c.lose(newConnections, 1, 0, 2) },
+		"all disks stutter":        func(_ *testing.T, c *faultyCluster) { c.stutter(time.Second, 4*time.Second, 0, 1, 2) },
 		"one slow sync, then no work": func(t *testing.T, c *faultyCluster) {
 			c.slow(time.Second, 0)
 			propose(t, c.hosts[0], "slow")
@@ -320,5 +321,62 @@ func TestALossyLinkThatWorksIsBetterThanABrokenLink(t *testing.T) {
 		c.work(9 * time.Second)
 		require.True(t, c.hosts[1].replica.IsLeader())
 		require.ErrorIs(t, c.hosts[1].replica.HandOver(t.Context(), c.hosts[0].name()), ErrChanged)
+	})
+}
+
+// stutter lets disks stand still for a part of each period, until the returned function is called.
+func (c *faultyCluster) stutter(stall, period time.Duration, hosts ...int) (heal func()) {
+	var healed atomic.Bool
+	for _, i := range hosts {
+		began := time.Now().Add(-time.Duration(i) * time.Second)
+		c.hosts[i].disk.(*memdisk.Disk).SetFault(func(op memdisk.Op) error {
+			if op.Kind == memdisk.OpSync && !healed.Load() {
+				time.Sleep(stall - time.Since(began)%period)
+			}
+			return nil
+		})
+	}
+	return func() { healed.Store(true) }
+}
+
+func TestAHostWhoseDiskStuttersGivesUpTheLeadership(t *testing.T) {
+	for _, times := range [][2]time.Duration{{2, 4}, {1, 3}, {2, 15}} {
+		stall, period := times[0]*time.Second, times[1]*time.Second
+		runVirtual(t, period.String(), func(t *testing.T) {
+			c := newFaultyCluster(t, 3)
+			heal := c.stutter(stall, period, 0)
+			c.work(2*period + 6*time.Second)
+			require.NotEqual(t, "host-0", c.leader(t).id)
+			c.work(time.Minute)
+			require.ErrorIs(t, c.leader(t).replica.HandOver(t.Context(), c.hosts[0].name()), ErrChanged)
+			require.Contains(t, c.problems(), "host-0: ")
+			heal()
+			c.work(time.Minute)
+			require.NoError(t, c.leader(t).replica.HandOver(t.Context(), c.hosts[0].name()))
+		})
+	}
+}
+
+type fewInodes struct {
+	node.Disk
+	free *atomic.Int64
+}
+
+func (d fewInodes) FreeInodes() (int64, bool) { return d.free.Load(), true }
+
+func TestADiskWithoutInodesIsFull(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg, free := DefaultConfig(), new(atomic.Int64)
+		cfg.GroupID, cfg.Name = 7, "test"
+		c := layTestCluster(t, 1, cfg)
+		c.hosts[0].disk = fewInodes{c.hosts[0].disk, free}
+		c.hosts[0].start()
+		h := c.leader(t)
+		time.Sleep(time.Second)
+		require.Error(t, h.replica.CheckDiskSpace())
+		require.Contains(t, h.node.host.Problems.Problems()[0].Text, "0 inodes are free")
+		free.Store(1000)
+		time.Sleep(time.Second)
+		require.NoError(t, h.replica.CheckDiskSpace())
 	})
 }

@@ -26,6 +26,7 @@ func (r *Replica) watchFollowers(before []FollowerStatus) []FollowerStatus {
 	now := slices.DeleteFunc(r.Status().Followers, r.isLearner)
 	r.logReachability(before, now)
 	silent, stuck := findUnhealthyFollowers(before, now)
+	r.behind.Store(new(slices.Concat(silent, stuck)))
 	problems := r.groups.host.Problems
 	report := func(code health.Code, hosts []string, text string) {
 		if len(hosts) == 0 {
@@ -37,6 +38,15 @@ func (r *Replica) watchFollowers(before []FollowerStatus) []FollowerStatus {
 	report(health.ReplicaMissing, silent, health.SilentReplicasText(1+len(now), silent))
 	report(health.FollowerLags, stuck, strings.Join(stuck, " and ")+" is behind the leader and does not catch up")
 	return now
+}
+
+// FollowersBehind returns, on a leader, the hosts of the voters that are silent or do not catch up. The caller must not
+// modify the result.
+func (r *Replica) FollowersBehind() []string {
+	if hosts := r.behind.Load(); hosts != nil {
+		return *hosts
+	}
+	return nil
 }
 
 // isLearner reports whether a follower is a learner. It is expected to be behind, and no entry waits for it.

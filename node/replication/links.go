@@ -46,10 +46,11 @@ const (
 type links struct {
 	groups *Groups
 
-	mu    sync.Mutex       // guards the fields below, and all links
-	self  string           // the id of this host
-	round int              // counts the rounds
-	peers map[string]*link // by host id
+	mu     sync.Mutex       // guards the fields below, and all links
+	self   string           // the id of this host
+	round  int              // counts the rounds
+	peers  map[string]*link // by host id
+	stalls stalls           // of the journal
 }
 
 // link is what this host knows of the way to another host.
@@ -101,7 +102,10 @@ func (l *links) run(ctx context.Context) {
 			probe(ctx)
 		}
 		own, reports := l.ownReport(), l.peerReports()
-		slowRounds = l.groups.compareDisks(slowRounds, own.latency, reports)
+		l.mu.Lock()
+		l.stalls.sample(own.latency)
+		l.mu.Unlock()
+		slowRounds = l.groups.compareDisks(slowRounds, own, reports)
 		reports[self] = own
 		for _, r := range all {
 			r.compareVoters(reports)
@@ -253,6 +257,9 @@ func (l *links) ownReport() *hostReport {
 	own := &hostReport{latency: l.groups.journal.Latency(), full: l.groups.Space().State == SpaceFull}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if own.disk = l.stalls.state(); l.groups.host.Problems.Has(health.ReadsFail, "") {
+		own.disk = diskFaulty
+	}
 	own.links = make(map[string]linkState, len(l.peers))
 	for id, k := range l.peers {
 		state, back := linkState(0), linkOut // an earlier version does not say whether it can call back
@@ -268,6 +275,19 @@ func (l *links) ownReport() *hostReport {
 		own.links[id] = state | back<<1
 	}
 	return own
+}
+
+// PeerProcesses returns, by host id, a number that changes with each start of another voter's host.
+func (n *Groups) PeerProcesses() map[string]uint64 {
+	n.links.mu.Lock()
+	defer n.links.mu.Unlock()
+	processes := map[string]uint64{}
+	for id, k := range n.links.peers {
+		if k.process != 0 {
+			processes[id] = k.process
+		}
+	}
+	return processes
 }
 
 func (l *links) addMetrics(page *metrics.Page) {

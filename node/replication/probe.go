@@ -11,15 +11,18 @@ import (
 // A probe (links.go) is a call of MethodProcessID with a body:
 //
 //	request:   host id | padding
-//	response:  process id(8) | padding | latency in ns(8) | full(1) | count(4) | for each link: host id, state(1)
+//	response:  process id(8) | padding | latency in ns(8) | disk(1) | count(4) | for each link: host id, state(1)
+//
+// The lowest bit of disk is hostReport.full, and the next two are hostReport.disk. Level 10 knows only the first.
 //
 // The response to an empty request is only the process id. Versions before level 10 give that response to any request,
 // so probes need no level.
 
 // hostReport is what a host says of itself in the response to a probe.
 type hostReport struct {
-	latency time.Duration        // of its journal
-	full    bool                 // its disk is full
+	latency time.Duration // of its journal
+	full    bool          // its disk is full
+	disk    diskState
 	links   map[string]linkState // by host id
 }
 
@@ -64,7 +67,7 @@ func (n *Groups) handleProcessID(call *rpc.Call) {
 	report := n.links.ownReport()
 	e.bytes(padding)
 	e.u64(uint64(report.latency))
-	e.u8(flags(report.full, false))
+	e.u8(flags(report.full, false) | byte(report.disk)<<1)
 	e.u32(uint32(len(report.links)))
 	for _, id := range slices.Sorted(maps.Keys(report.links)) {
 		e.bytes([]byte(id))
@@ -78,7 +81,9 @@ func decodeProbeResponse(body []byte) *hostReport {
 	d := decoder{b: body}
 	d.u64()
 	d.bytes()
-	report := &hostReport{latency: time.Duration(d.u64()), full: d.u8()&1 != 0, links: map[string]linkState{}}
+	report := &hostReport{latency: time.Duration(d.u64()), links: map[string]linkState{}}
+	disk := d.u8()
+	report.full, report.disk = disk&1 != 0, diskState(disk>>1&3)
 	for range min(d.u32(), reportedLinksMax) {
 		id := string(d.bytes())
 		report.links[id] = linkState(d.u8())

@@ -63,6 +63,8 @@ const (
 	spaceSegments = 2
 	// spaceSlack is for the files of a snapshot beside its contents.
 	spaceSlack = 1 << 20
+	// inodesSlack is for new files of the journal, and inodesPerReplica for a snapshot and a file of messages.
+	inodesSlack, inodesPerReplica = 8, 2
 	// savingTrailingBytes is what is left of Config.TrailingBytes while there is little room.
 	savingTrailingBytes = 1 << 20
 	// gainMin is the least room that a snapshot must gain to be taken for that alone. It must also be a quarter of what
@@ -159,6 +161,16 @@ func (s *spaceMonitor) measure() error {
 	}
 	before := s.groups.Space()
 	now := Space{State: spaceStateOf(before.State, free, needed), Free: free, Needed: needed, Since: before.Since}
+	text := fmt.Sprintf("%d MiB are free on the disk; this host needs %d MiB for its journal and its snapshots",
+		free>>20, needed>>20)
+	if disk, ok := s.groups.host.Disk.(node.InodeDisk); ok {
+		inodes, ok := disk.FreeInodes()
+		least := int64(inodesSlack + inodesPerReplica*len(replicas))
+		if state := spaceStateOf(before.State, inodes, least); ok && state > now.State {
+			now.State, text = state, fmt.Sprintf("%d inodes are free on the disk (df -i), and this host needs %d for new "+
+				"files, so remove files of other programs", inodes, least)
+		}
+	}
 	if now.State == SpaceFine && before.State != SpaceFine && slices.ContainsFunc(replicas,
 		(*Replica).snapshotFreesSpace) {
 		now.State = SpaceLow // until snapshots have removed what was deleted, or the disk would soon be full again
@@ -174,7 +186,7 @@ func (s *spaceMonitor) measure() error {
 	} else {
 		s.groups.journal.KeepFree(snapshot)
 	}
-	s.report(before.State, now)
+	s.report(before.State, now, text)
 	for _, r := range replicas {
 		r.decideGrowth(now.State)
 	}
@@ -222,10 +234,8 @@ func spaceStateOf(before SpaceState, free, needed int64) SpaceState {
 	}
 }
 
-// report tells operators of the state.
-func (s *spaceMonitor) report(before SpaceState, now Space) {
-	text := fmt.Sprintf("%d MiB are free on the disk; this host needs %d MiB for its journal and its snapshots",
-		now.Free>>20, now.Needed>>20)
+// report tells operators of the state. text says what is free.
+func (s *spaceMonitor) report(before SpaceState, now Space, text string) {
 	if now.State == SpaceFull {
 		text = "sends are refused: " + text
 	}
