@@ -166,6 +166,7 @@ func (c *metadataCommand) start(g *cli.Global, p *role) error {
 	if err := c.joinLater(p, groups, &cfg.Replication); err != nil {
 		return err
 	}
+	cfg.PeerProcesses = groups.PeerProcesses
 	cfg.Started, cfg.Vitals, cfg.Supports = p.started, vitalsOf(groups), p.client.Supports
 	cfg.RaiseAfter, cfg.HoldLevel, cfg.FoundLevel = c.RaiseAfter, c.HoldLevel, c.FoundLevel
 	cfg.MigrateEvery = c.MigrateEvery

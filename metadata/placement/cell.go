@@ -48,6 +48,8 @@ type Host struct {
 	Full bool
 	// Slow is true if its disk is slow. An election then takes long, so balancing gives it no leadership.
 	Slow bool
+	// Crashes is true if it has restarted again and again. Balancing gives it no leadership.
+	Crashes bool
 	// Free is the free space on its disk in bytes, from its latest heartbeat.
 	Free int64
 	// Declines is true if a replica on the host recently failed to take over as leader, for example because its disk is

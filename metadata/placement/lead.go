@@ -17,7 +17,7 @@ func (c *Cell) mayLead(leader *replicas.Status, name replicas.MemberName) bool {
 
 // mayRelieve is mayLead for a transfer that only balances leaders.
 func (c *Cell) mayRelieve(leader *replicas.Status, name replicas.MemberName) bool {
-	return c.mayLead(leader, name) && !c.host(name.HostID()).Slow
+	return c.mayLead(leader, name) && !c.host(name.HostID()).Slow && !c.host(name.HostID()).Crashes
 }
 
 // successor returns the member that should lead after the present leader: the most current voter on a host that takes

@@ -55,6 +55,7 @@ func TestHandOvers(t *testing.T) {
 		{"not at every look", func(c *Cell) { c.Even = false }, nil},
 		{"not to a host that has just declined", func(c *Cell) { c.Hosts[1].Declines = true }, []string{"0 hand over h2"}},
 		{"not to a slow one", func(c *Cell) { c.Hosts[1].Slow = true }, []string{"0 hand over h2"}},
+		{"not to a host that crashes", func(c *Cell) { c.Hosts[1].Crashes = true }, []string{"0 hand over h2"}},
 		{"not to a full one", func(c *Cell) { c.Hosts[1].Full = true }, []string{"0 hand over h2"}},
 		{"a slot whose replicas move keeps its leader", func(c *Cell) { c.Slots[0].Add.HostID = "h3" },
 			[]string{"1 hand over h1"}},

@@ -102,6 +102,8 @@ type Config struct {
 	// FoundLevel is the level of a new installation. Default 0, which is the newest that this program supports, or the
 	// one before with HoldLevel.
 	FoundLevel int
+	// PeerProcesses is replication.Groups.PeerProcesses. It may be nil.
+	PeerProcesses func() map[string]uint64
 	// Supports returns which levels the program at the address of another metadata host supports, and false if it is not
 	// known. It may be called concurrently. By default none is known, so the level does not rise if there are several
 	// metadata hosts.

@@ -129,6 +129,7 @@ func (s *Server) announce(ctx context.Context, info *metadata.EdgeInfo) (*metada
 		return nil, &rpc.RemoteError{Code: rpc.CodeOverloaded,
 			Message: fmt.Sprintf("there are %d frontends and balancers, no more are possible", metadata.EdgeMax)}
 	}
+	s.restarts.observe(hostInRole{info.ID, info.Role}, uint64(info.StartedMs), s.host.Clock.Now())
 	return s.answerFrontend(info), nil
 }
 

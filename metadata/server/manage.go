@@ -11,6 +11,7 @@ import (
 	"chasqui/metadata/placement"
 	"chasqui/node"
 	"chasqui/node/replicas"
+	"chasqui/node/secure"
 )
 
 // heartbeat records the heartbeat of a backend host, and responds whether the host is accepted. Every metadata host
@@ -26,6 +27,7 @@ func (s *Server) heartbeat(ctx context.Context, info *metadata.HeartbeatInfo) (*
 	if err := s.checkHeartbeatSender(ctx, info.Host.ID); err != nil {
 		return nil, err
 	}
+	s.restarts.observe(hostInRole{info.Host.ID, secure.BackendHost}, info.Boot, s.host.Clock.Now())
 	first := s.liveness.recordHeartbeat(*info, s.host.Clock.Now())
 	known, standing, refusal := s.standing(info)
 	if standing == metadata.RegistrationAccepted && !info.Accepted ||

@@ -13,6 +13,7 @@ import (
 	"chasqui/node/health"
 	"chasqui/node/replicas"
 	"chasqui/node/replication"
+	"chasqui/node/secure"
 )
 
 const (
@@ -222,6 +223,7 @@ func (s *Server) cell(v *view, now time.Time) *placement.Cell {
 				return p.Code == health.DiskFull || p.Code == health.DiskLow
 			})
 			host.Slow = last.info.Vitals.LastSync >= replication.SlowCommit
+			host.Crashes = s.restarts.loops(hostInRole{h.ID, secure.BackendHost}, now)
 			host.Free = last.info.Vitals.FreeBytes
 			for _, group := range last.info.Groups {
 				if host.Alive && int(group.Group) < len(heard) {

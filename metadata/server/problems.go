@@ -16,9 +16,14 @@ const catalogName = "catalog"
 // new leader knows when each began. If a backend host has never sent a heartbeat, it counts as unreachable since this
 // metadata host started.
 func (s *Server) findProblems(now time.Time) []health.Problem {
+	if s.cfg.PeerProcesses != nil {
+		for id, process := range s.cfg.PeerProcesses() {
+			s.restarts.observe(hostInRole{id, secure.MetadataHost}, process, now)
+		}
+	}
 	v := s.view()
 	problems := slices.Concat(s.catalogProblems(), s.hostProblems(&v, now), s.vipProblems(v.vips.List, now),
-		s.cellProblems(now), s.shardProblems(now))
+		s.cellProblems(now), s.shardProblems(now), s.restarts.problems(now))
 	for _, own := range s.host.Problems.Problems() {
 		if own.Code == health.LinkBroken { // no heartbeat carries the problems of a metadata host
 			problems = append(problems, own)

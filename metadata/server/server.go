@@ -25,6 +25,7 @@ type Server struct {
 	*group                   // the root
 	caller   metadata.Caller // reaches other hosts
 	liveness *liveness
+	restarts restarts
 	tasks    *node.Tasks
 	wake     chan struct{} // capacity 1: wakes the manager when a heartbeat needs action
 	started  time.Time
