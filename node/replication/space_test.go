@@ -94,7 +94,7 @@ func TestALeaderWithAFullDiskLetsAnotherLead(t *testing.T) {
 func TestAFullDiskIsReportedByWhatItDoes(t *testing.T) {
 	s := spaceMonitor{groups: &Groups{host: emptyHost(t)}}
 	for level, begins := range map[SpaceState]string{SpaceLow: "3 MiB are free", SpaceFull: "sends are refused: 3 MiB"} {
-		s.report(SpaceFine, Space{State: level, Free: 3 << 20}, "")
+		s.report(SpaceFine, Space{State: level}, "3 MiB are free")
 		found := s.groups.host.Problems.Problems()
 		require.Len(t, found, 1)
 		require.Contains(t, found[0].Text, begins)

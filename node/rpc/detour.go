@@ -11,8 +11,8 @@ import (
 )
 
 // A host may be healthy, and unreachable only for this client. When a connection has failed and calls want its address,
-// a task tests the direct way and a detour in turn. Calls take the detour only while it is known to work, so a dead host
-// fails them as quickly as without it.
+// a task tests the direct way and a detour in turn. Calls take the detour only while it is known to work, so a dead
+// host fails them as quickly as without it.
 
 // MethodEcho returns its request. It tests a connection.
 const MethodEcho Method = 103

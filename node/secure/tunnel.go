@@ -20,7 +20,7 @@ import (
 //	caller ==== relayProtocol ====> relay ==== relayedProtocol ====> target
 //	       ------------------- TLS, only for RPC ------------------>
 //
-// The caller sends the length of the target's address in one byte, and the address. The relay answers with one byte when
+// The caller sends the length of the target's address in one byte, and the address. The relay answers with a byte when
 // it has reached the target. Caller and target then check each other's keys as usual. So the relay can neither read nor
 // forge a call, and the caller gains no right. The target accepts only RPC there, so an applicant cannot borrow the
 // relay's IP address either.

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"chasqui/backend/segmentstore"
 	"chasqui/node"
 	"chasqui/node/memdisk"
 	"chasqui/node/virtual/abi"
@@ -61,6 +62,7 @@ type Disk struct {
 
 	slow       float64 // factor on all times; at most 1 if the disk is not slow
 	hung       bool
+	readsHang  bool     // in the files of backlogs
 	hangsLater bool     // when a snapshot gets its name
 	flaky      int      // one in so many calls fails; 0 if none does
 	held       []func() // what to call when the disk does not hang any more
@@ -134,6 +136,11 @@ func (d *Disk) Do(op abi.DiskOp, number uint32, offset int64, name string, data 
 		if op == abi.DiskWrite {
 			d.total.add(h.name, data)
 		}
+		if op == abi.DiskRead && d.readsHang && segmentstore.IsFile(h.name) {
+			read := d.readLater(h.file, offset, len(data))
+			read.ofBacklog = true
+			return 0, read
+		}
 		return d.doFile(op, h.file, offset, data)
 	case abi.DiskSyncDir:
 		flush, err := d.stored.BeginSyncDir(name)
@@ -169,12 +176,7 @@ func (d *Disk) doFile(op abi.DiskOp, file *memdisk.File, offset int64, data []by
 		if d.immediate() {
 			return resultOf(d.read(file, data, offset))
 		}
-		length := len(data)
-		return 0, d.later(&Pending{answer: func() ([]byte, error) {
-			buffer := make([]byte, length)
-			n, err := d.read(file, buffer, offset)
-			return buffer[:n], err
-		}})
+		return 0, d.readLater(file, offset, len(data))
 	case abi.DiskTruncate:
 		before, err := file.Size()
 		if err == nil {
@@ -196,6 +198,14 @@ func (d *Disk) doFile(op abi.DiskOp, file *memdisk.File, offset int64, data []by
 		return resultOf(n, err)
 	}
 	return 0, d.later(&Pending{result: n, err: err})
+}
+
+func (d *Disk) readLater(file *memdisk.File, offset int64, length int) *Pending {
+	return d.later(&Pending{answer: func() ([]byte, error) {
+		buffer := make([]byte, length)
+		n, err := d.read(file, buffer, offset)
+		return buffer[:n], err
+	}})
 }
 
 // doName carries out an operation that is about a name.

@@ -27,9 +27,12 @@ func (d *Disk) Hang() { d.hung = true }
 // HangAtSnapshot is Hang from the moment in which the next snapshot gets its name.
 func (d *Disk) HangAtSnapshot() { d.hangsLater = true }
 
-// Unhang ends Hang. Operations that waited end, in the order in which they were held.
+// HangReads is Hang only for reads from the files of backlogs.
+func (d *Disk) HangReads() { d.readsHang = true }
+
+// Unhang ends all hangs. Operations that waited end, in the order in which they were held.
 func (d *Disk) Unhang() {
-	d.hung, d.hangsLater = false, false
+	d.hung, d.hangsLater, d.readsHang = false, false, false
 	held := d.held
 	d.held = nil
 	for _, release := range held {

@@ -22,17 +22,21 @@ type Pending struct {
 	bytes  []byte                 // what answer returned
 	result int64
 	err    error
+
+	ofBacklog bool // see Disk.HangReads
 }
 
 var _ world.PendingDisk = (*Pending)(nil)
 
 // Ends tells how long after its beginning the operation ends. It is false while the disk hangs, also for an operation
 // that began before: ask again when the time has come.
-func (p *Pending) Ends() (after time.Duration, ok bool) { return p.after, !p.disk.hung || p.gone() }
+func (p *Pending) Ends() (after time.Duration, ok bool) { return p.after, !p.hangs() }
+
+func (p *Pending) hangs() bool { return !p.gone() && (p.disk.hung || p.ofBacklog && p.disk.readsHang) }
 
 // OnRelease has f called once the disk does not hang any more. After a crash of the host nothing is called.
 func (p *Pending) OnRelease(f func()) {
-	if p.gone() || !p.disk.hung {
+	if !p.hangs() {
 		f()
 		return
 	}

@@ -112,6 +112,7 @@ const (
 	FsyncError  FaultKind = "fsync-error"
 	WriteError  FaultKind = "write-error"
 	SlowDisk    FaultKind = "slow-disk"
+	HungReads   FaultKind = "hung-reads"
 	SlowSync    FaultKind = "slow-sync"
 	HungDisk    FaultKind = "hung-disk"
 	FullDisk    FaultKind = "full-disk"

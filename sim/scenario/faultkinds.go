@@ -231,6 +231,9 @@ var faultRows = []faultRow{
 		story: FaultStory{"The disk of %s does not answer.", "What waits for it waits on. The rest of the host works.", ""},
 		draw:  func(d *drawer, f *Fault) { f.On = d.withDisk() }},
 
+	{kind: HungReads, traits: lasts | staysOnHosts, about: "reads of backlogs hang, and the rest of the disk works",
+		story: FaultStory{"Reads of stored messages hang on %s.", "The host can still write its log.", ""}},
+
 	{kind: FullDisk, traits: lasts | staysOnHosts, about: "Arg bytes are free on the disk",
 		story: FaultStory{"The disk of %s is full.", "Nothing more can be stored there.", ""},
 		draw: func(d *drawer, f *Fault) {

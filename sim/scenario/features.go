@@ -23,6 +23,7 @@ var features = []feature{
 	option(func(s *Scenario) *bool { return &s.Yields }, feature{stream: "faults", chance: 0.3, staysSmall: true}),
 	{stream: "faults", chance: always, draw: (*drawer).faults, staysSmall: true,
 		remove: func(s *Scenario) { s.Failpoints = nil }},
+	moreMachines(),
 	step("administrators", (*drawer).administrators),
 	{name: "access-keys", about: "clients sign their requests, messages are sealed, and a program assumes a role",
 		stream: "access", chance: 0.5, draw: func(d *drawer) { d.Topology.Protected = true },
@@ -137,6 +138,7 @@ var features = []feature{
 
 	step("liveness", (*drawer).liveness),
 	ending("core", "in the end faults stay outside of a healthy majority, which must serve and lead"),
+	outerLinks(),
 	ending("catch-up", "in the end each replica must catch up without load, and then one host stops"),
 	ending("still-leaders", "in the end all disks are slow or a frontend is cut off, and no leader may move"),
 
@@ -153,6 +155,7 @@ var features = []feature{
 		chance: 0.4, draw: (*drawer).shortage, validate: (*Scenario).validateShortage,
 		needs: "topology.max_memory and a console",
 		fits:  func(s *Scenario) bool { return s.Topology.MaxMemory > 0 && s.Topology.Consoles > 0 }}),
+	sickBacklog(),
 
 	// Workloads of one file. The manual's example has no chance, so only a scenario that names it runs it.
 	namedWorkload(feature{name: "queue-list", about: "a client lists the queues"}),

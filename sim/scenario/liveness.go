@@ -20,6 +20,8 @@ type Liveness struct {
 	Staying []Fault `json:"staying,omitempty"`
 	// Still says that the staying faults are no reason to move a leader.
 	Still bool `json:"still,omitempty"`
+	// Backlog has a queue outgrow Topology.MaxMemory, before and under the staying faults.
+	Backlog bool `json:"backlog,omitempty"`
 }
 
 // Faults returns all faults of the ending. l may be nil.

@@ -57,21 +57,33 @@ func pathOf(queue string) string { return "/" + account + "/" + queue }
 // UseSlot sends a message, and returns its ID. Then it receives and deletes a message. Several probes can share the
 // queue: each receive follows a send, so a message is there.
 func (p *Probe) UseSlot(queue string) (id string, err error) {
-	url, fields := pathOf(queue), sendFields{MessageBody: Canary + strings.Repeat("x", probeBytes)}
-	var sent sentAnswer
-	if err := p.ask("SendMessage", sendRequest{QueueURL: url, sendFields: fields}, &sent); err != nil {
+	if id, err = p.SendBytes(queue, probeBytes); err != nil {
 		return "", err
 	}
+	return id, p.Consume(queue)
+}
+
+// SendBytes sends a message of about so many bytes, and returns its ID.
+func (p *Probe) SendBytes(queue string, bytes int) (id string, err error) {
+	var sent sentAnswer
+	fields := sendFields{MessageBody: Canary + strings.Repeat("x", bytes)}
+	err = p.ask("SendMessage", sendRequest{QueueURL: pathOf(queue), sendFields: fields}, &sent)
+	return sent.MessageID, err
+}
+
+// Consume receives and deletes a message, which must be there.
+func (p *Probe) Consume(queue string) error {
+	url := pathOf(queue)
 	var got receiveAnswer
 	request := receiveRequest{QueueURL: url, MaxNumberOfMessages: 1, WaitTimeSeconds: probeWait}
 	if err := p.ask("ReceiveMessage", request, &got); err != nil {
-		return "", err
+		return err
 	}
 	if len(got.Messages) == 0 {
-		return "", fmt.Errorf("ReceiveMessage: nothing comes after the send of %s", sent.MessageID)
+		return fmt.Errorf("ReceiveMessage: nothing comes, although %s has a message", queue)
 	}
 	handle := handleRequest{QueueURL: url, ReceiptHandle: got.Messages[0].ReceiptHandle}
-	return sent.MessageID, p.ask("DeleteMessage", handle, nil)
+	return p.ask("DeleteMessage", handle, nil)
 }
 
 // UseCatalog changes the record of a queue, and reads from all shards of the catalog.

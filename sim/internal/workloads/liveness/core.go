@@ -76,12 +76,17 @@ func (s stayingFaults) better(leader *cluster.Member, group []*cluster.Member) *
 	return nil
 }
 
+// reachesMajority is all that a frontend needs if the hosts have keys, because it then has tunnels.
+func (s stayingFaults) reachesMajority(frontend *cluster.Member, group []*cluster.Member) bool {
+	return s.works(frontend) && s.reach(frontend, group) > len(group)/2
+}
+
 // mustServe reports whether a frontend reaches a majority of a group, and each host that may lead it. Where several
 // majorities qualify, one is enough: a leader does not move for a frontend that is cut off from it.
 func (s stayingFaults) mustServe(frontend *cluster.Member, group []*cluster.Member) bool {
-	return s.works(frontend) && s.reach(frontend, group) > len(group)/2 &&
+	return s.reachesMajority(frontend, group) &&
 		!slices.ContainsFunc(group, func(m *cluster.Member) bool {
-			runs := s.without(scenario.FullDisk).works(m)
+			runs := s.without(scenario.FullDisk).without(scenario.HungReads).works(m)
 			return runs && !s.linked(frontend, m) && s.reach(m, group) > len(group)/2 && s.better(m, group) == nil
 		})
 }

@@ -73,6 +73,11 @@ func (l *Liveness) run() {
 	if !l.holds(outcome.RuleCatchesUp, l.AwaitReplicas()) || !l.holds(outcome.RuleServes, l.prepare()) {
 		return
 	}
+	backlog, err := l.prepareBacklog()
+	if err != nil {
+		l.holds(outcome.RuleServes, err)
+		return
+	}
 	l.disturb()
 	if l.plan.CatchUp {
 		if l.inWorld(l.Heal); !l.holds(outcome.RuleCatchesUp, l.AwaitReplicas()) {
@@ -87,7 +92,9 @@ func (l *Liveness) run() {
 			l.Faults.BeginLate(f)
 		}
 	})
+	flowed := backlog.start()
 	kept := l.holds(outcome.RuleServes, l.awaitStart(stayingFaults.healthy)) && l.judge()
+	kept = l.holds(outcome.RuleServes, flowed()) && kept
 	if l.inWorld(l.Heal); kept {
 		l.holds(outcome.RuleCatchesUp, l.AwaitReplicas())
 	}
@@ -150,7 +157,10 @@ func (l *Liveness) judge() bool {
 	began, faults := l.Operator.Now(), stayingFaults(l.plan.Staying)
 	groups := slices.Collect(maps.Values(l.groups))
 	frontends := slices.DeleteFunc(l.frontends(), func(m *cluster.Member) bool {
-		return slices.ContainsFunc(groups, func(group []*cluster.Member) bool { return !faults.mustServe(m, group) })
+		return slices.ContainsFunc(groups, func(group []*cluster.Member) bool {
+			tunnels := l.Scenario.Topology.HasHostKeys() && faults.reachesMajority(m, group)
+			return !tunnels && !faults.mustServe(m, group)
+		})
 	})
 	l.Cluster.Tell(frontends, "operator", "these frontends must serve: "+cluster.OrNone(cluster.NamesOf(frontends)))
 	probes := l.startProbes(frontends, lowPause, began+livenessTime)
