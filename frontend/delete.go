@@ -207,6 +207,8 @@ func (s *Server) apply(ctx context.Context, w *requestState, record *catalog.Que
 		refused := func(entry *handleEntry) bool { return entry.err != nil }
 		consumer.Delete(len(slices.DeleteFunc(valid, refused)), w.timing.HeldMs, w.began)
 		consumer.NoteLate(w.timing.Lateness, time.Duration(record.Attributes.VisibilityTimeout)*time.Second)
+	} else if consumer != nil {
+		consumer.ChangeVisibility(w.began)
 	}
 	return nil
 }

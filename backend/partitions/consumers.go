@@ -62,6 +62,8 @@ func DescribeCapacity(consumers []backend.Consumer, trend *QueueTrend) string {
 	switch {
 	case active == 0:
 		return ""
+	case all.Deleted == 0 && all.Received == 0 && all.Idle == 0 && trend.InFlight > 0:
+		return number(active, "consumer works", "consumers work") + " on messages"
 	case all.Deleted == 0 && all.Received == 0:
 		return fmt.Sprintf("%s for messages", number(active, "consumer waits", "consumers wait"))
 	case all.Deleted > 0 && all.Held == 0:

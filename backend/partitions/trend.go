@@ -179,6 +179,10 @@ func (c *QueueTrend) watch(watched []time.Duration, changes []queue.Change, aske
 		if change.DeadLetters > 0 {
 			dying, sinceDead = dying+sinceDead, 0
 		}
+		began := asked.FromMs + int64(step)*asked.Step.Milliseconds()
+		if (change.Received > 0 || change.Deleted > 0 && c.HeardMs > 0) && c.HeardMs <= began { // reports come later
+			c.HeardMs = began + asked.Step.Milliseconds()
+		}
 		before := visible
 		visible += change.Visible
 		switch {
@@ -186,9 +190,6 @@ func (c *QueueTrend) watch(watched []time.Duration, changes []queue.Change, aske
 			served++
 			c.Pause, longest = max(c.Pause, min(waited, longest)), max(waited, longest)
 			waited = 0
-			if began := asked.FromMs + int64(step)*asked.Step.Milliseconds(); c.HeardMs <= began {
-				c.HeardMs = began + asked.Step.Milliseconds()
-			}
 		case before > 0 && visible > 0:
 			waited += asked.Step
 		default:

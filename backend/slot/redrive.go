@@ -198,7 +198,8 @@ func (r *mover) showMissing(move *queue.PendingMove) {
 		return
 	}
 	r.notice(health.DeliveryWaits.Keep(), "dead letters", fmt.Sprintf("messages of %s/%s wait, because its dead-letter "+
-		"queue %s does not exist: create it, or change the RedrivePolicy", source.Account, source.Name, move.Target.Name))
+		"queue %s does not exist: restore it with its dead letters (chasqui queue restore), create it, or change the "+
+		"RedrivePolicy", source.Account, source.Name, move.Target.Name))
 }
 
 // notice notes why messages wait, as soon as all programs know notices.

@@ -74,7 +74,7 @@ type ID struct {
 }
 
 // counts are totals since the frontend knows a consumer; see backend.Work.
-type counts struct{ received, deleted, heldMs, receives, idle, gone, refused uint64 }
+type counts struct{ received, deleted, heldMs, receives, idle, gone, refused, changes uint64 }
 
 // Consumer counts what one program does. Its methods may be called concurrently. Only late deletes take a lock.
 type Consumer struct {
@@ -85,8 +85,8 @@ type Consumer struct {
 
 	source atomic.Pointer[backend.Source] // how the source is; never nil with ToSource
 
-	lastMs                                    atomic.Int64
-	received, deleted, heldMs, receives, idle atomic.Uint64
+	lastMs                                             atomic.Int64
+	received, deleted, heldMs, receives, idle, changes atomic.Uint64
 
 	lateMu sync.Mutex // guards the four fields below
 	// late has the late deletes of two periods. The second period began at lateSince.
@@ -186,6 +186,12 @@ func (c *Consumer) Receive(messages int, idle bool, now time.Time) {
 	}
 }
 
+// ChangeVisibility counts a request that changes visibility timeouts.
+func (c *Consumer) ChangeVisibility(now time.Time) {
+	c.lastMs.Store(now.UnixMilli())
+	c.changes.Add(1)
+}
+
 // Send counts messages that a program has sent to a queue, or given to a topic. They count as received.
 func (c *Consumer) Send(messages int, now time.Time) {
 	c.lastMs.Store(now.UnixMilli())
@@ -276,7 +282,7 @@ func (c *Consumer) at(now time.Time) backend.Consumer {
 	c.lateMu.Lock()
 	defer c.lateMu.Unlock()
 	total := counts{c.received.Load(), c.deleted.Load(), c.heldMs.Load(), c.receives.Load(), c.idle.Load(),
-		c.lateTotal.Gone, c.lateTotal.Refused}
+		c.lateTotal.Gone, c.lateTotal.Refused, c.changes.Load()}
 	before := c.marks.advance(now, total)
 	late := c.late[0]
 	late.Add(c.late[1])
@@ -289,7 +295,8 @@ func (c *Consumer) at(now time.Time) backend.Consumer {
 		Source: c.source.Load(), Received: total.received, Deleted: total.deleted, Lately: backend.Work{
 			Over: now.Sub(before.at), Received: total.received - before.received, Deleted: total.deleted - before.deleted,
 			Held: total.heldSince(&before.counts), Lateness: late, Timeout: c.timeout,
-			Receives: total.receives - before.receives, Idle: total.idle - before.idle,
+			// A worker that only extends its timeout must count among the active consumers.
+			Receives: max(total.receives-before.receives, min(1, total.changes-before.changes)), Idle: total.idle - before.idle,
 		},
 	}
 }

@@ -151,15 +151,38 @@ func (d *Diagnosis) retiredHostRemedies() map[string]string {
 	return remedies
 }
 
-// compareFindings orders findings by severity. Within a severity, failed requests of clients come first.
-func compareFindings(a, b Finding) int {
-	rank := func(c health.Code) int {
-		if c.FailsRequests() {
-			return 0
-		}
-		return 1
+// The kinds of harm, the worst first.
+const (
+	harmFailures = iota // clients get errors
+	harmLoss            // messages are lost
+	harmOther
+	harmNone // no client and no message is affected yet
+)
+
+func harmOf(category health.Category) int {
+	switch category {
+	case health.CategoryPolicy:
+		return harmNone
 	}
-	return cmp.Or(a.Severity.Compare(b.Severity), cmp.Compare(rank(a.Code), rank(b.Code)),
+	return harmOther
+}
+
+func (f *Finding) harm() int {
+	switch {
+	case f.Code.FailsRequests():
+		return harmFailures
+	case f.Code.IsPastLoss(), f.Code == health.DataLost, f.Code == health.MessagesMissing:
+		return harmLoss
+	}
+	return harmOf(f.Code.Category())
+}
+
+// Urgent reports whether the finding is shown before the queues that need attention.
+func (f *Finding) Urgent() bool { return f.Severity != health.Notice || f.harm() == harmLoss }
+
+// compareFindings orders findings by severity, and then by harm.
+func compareFindings(a, b Finding) int {
+	return cmp.Or(a.Severity.Compare(b.Severity), cmp.Compare(a.harm(), b.harm()),
 		cmp.Compare(a.Code, b.Code), cmp.Compare(a.Host, b.Host), cmp.Compare(a.Subject, b.Subject))
 }
 

@@ -68,9 +68,11 @@ type Concern struct {
 	Account, Queue string
 
 	kind        concernKind
-	sinceMs     int64 // the start, or the latest expiry if kind is progressNormal; 0 if unknown
-	waiting     int   // visible messages
-	withAccount bool  // several accounts have concerns, and queue names are unique only within an account
+	sinceMs     int64  // the start, or the latest expiry if kind is progressNormal; 0 if unknown
+	waiting     int    // visible messages
+	withAccount bool   // several accounts have concerns, and queue names are unique only within an account
+	redacted    bool   // stuck has only its number of receives
+	adviceOf    string // an earlier queue of a list that has the same advice; see AdviseOnce
 
 	consumers   int                    // consumersStopped
 	age         time.Duration          // queuePaused, noConsumer, backlogOld: of the oldest message
@@ -99,12 +101,13 @@ func (c Concern) start() *time.Time {
 // The ranks of concerns, the most urgent first.
 const (
 	rankLosing  = iota // unread messages expire
+	rankLost           // unread messages have expired, and the queue is well again
+	rankExpires        // unread messages will expire soon
 	rankStalled        // consumers make no progress
 	rankGrows
 	rankIdle // the queue is paused or has no consumer
 	rankBehind
 	rankFails // some messages fail
-	rankLost  // unread messages have expired, and the queue is well again
 )
 
 var kindRanks = [...]int{
@@ -112,7 +115,7 @@ var kindRanks = [...]int{
 	groupBlocked:     rankStalled,
 	allMessagesFail:  rankStalled,
 	deletesLate:      rankStalled,
-	deadLettersWait:  rankLosing,
+	deadLettersWait:  rankExpires,
 	backlogGrows:     rankGrows,
 	queuePaused:      rankIdle,
 	noConsumer:       rankIdle,
@@ -125,10 +128,22 @@ var kindRanks = [...]int{
 
 // rank returns the urgency of the concern.
 func (c Concern) rank() int {
-	if c.expiresSoon || c.expired > 0 && c.kind != progressNormal {
+	switch {
+	case c.expired > 0 && c.kind != progressNormal:
 		return rankLosing
+	case c.expiresSoon:
+		return rankExpires
 	}
 	return kindRanks[c.kind]
+}
+
+// isAcute reports whether the queue makes no progress now, or is losing messages.
+func (c Concern) isAcute() bool { return c.rank() <= rankStalled && c.rank() != rankLost }
+
+// WithoutMessage returns the concern for a user who must not learn the IDs and groups of messages.
+func (c Concern) WithoutMessage() Concern {
+	c.stuck, c.redacted = queue.Message{Receive: c.stuck.Receive}, true
+	return c
 }
 
 // Concerns returns at most one concern for each queue, the most urgent first.
@@ -200,7 +215,8 @@ func progressConcern(c *partitions.QueueTrend, nowMs int64) Concern {
 		return Concern{kind: queuePaused, age: age}
 	case isLate: // a slow consumer also seems to have stopped, and its message to be stuck
 		return Concern{kind: deletesLate, late: late}
-	case c.HeardMs > 0 && (c.Served && alone >= stoppedAfter+c.Pause || c.InFlight == 0 && alone >= idleAfter):
+	// A consumer may be silent until the visibility timeout of its message ends.
+	case c.HeardMs > 0 && c.InFlight == 0 && (c.Served && alone >= stoppedAfter+c.Pause || alone >= idleAfter):
 		return Concern{kind: consumersStopped, sinceMs: c.HeardMs, consumers: c.Consumers}
 	case stuck && c.FIFO:
 		return Concern{kind: groupBlocked, sinceMs: c.Stuck.FirstReceiveMs, stuck: c.Stuck}

@@ -12,6 +12,7 @@ import (
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
 	"chasqui/metadata"
+	"chasqui/node/health"
 )
 
 type QueueTrend = partitions.QueueTrend
@@ -64,8 +65,7 @@ func TestConcernsSayWhatAPersonShouldKnow(t *testing.T) {
 		{"one message without a consumer", QueueTrend{Visible: 1, OldestSentMs: ago(5 * time.Minute), Over: time.Minute},
 			"q has no consumer: 1 message waits, the oldest for 5 min"},
 		{"the only consumer has stopped", QueueTrend{
-			Served: true, Consumers: 1, HeardMs: ago(32 * time.Second), Visible: 40, InFlight: 1, OldestSentMs: ago(
-				time.Minute),
+			Served: true, Consumers: 1, HeardMs: ago(32 * time.Second), Visible: 40, OldestSentMs: ago(time.Minute),
 			Over: time.Minute, Growth: 40, Sent: 60, Received: 20, Deleted: 20,
 		}, "q: its consumer stopped at " + clock(ago(32*time.Second)) + ", 40 messages wait"},
 		{"all consumers stopped when nothing was to do", QueueTrend{
@@ -76,6 +76,8 @@ func TestConcernsSayWhatAPersonShouldKnow(t *testing.T) {
 		}, ""},
 		{"a consumer needs as long for each message", QueueTrend{Served: true, HeardMs: ago(time.Minute), Pause: time.Minute,
 			Visible: 40, InFlight: 1, OldestSentMs: ago(time.Hour), Over: time.Minute}, ""},
+		{"a long job within its timeout", QueueTrend{Served: true, HeardMs: ago(100 * time.Second), Visible: 3,
+			InFlight: 1, OldestSentMs: ago(5 * time.Minute), Over: time.Minute}, ""},
 		{"a consumer that comes now and then", QueueTrend{Visible: 4, OldestSentMs: ago(4 * time.Minute),
 			Over: time.Minute}, ""},
 		{"a consumer that works on a message", QueueTrend{Visible: 4, InFlight: 1, OldestSentMs: ago(time.Hour),
@@ -348,4 +350,25 @@ func TestALabelWarnsOfExpiryFirst(t *testing.T) {
 		found := Concerns(1+ageMs, []QueueTrend{{Visible: 5, OldestSentMs: 1, RetentionMs: 96 * hour}})
 		require.Equal(t, want, found[0].Label())
 	}
+}
+
+func TestALossComesFirstAndEqualAdviceOnce(t *testing.T) {
+	trends := []QueueTrend{{Name: "lost", Missed: 1, ExpiredMs: 1}}
+	for _, name := range []string{"a", "b"} {
+		trends = append(trends, QueueTrend{Name: name, HasDeadLetters: true, Visible: 9, OldestSentMs: 1, RetentionMs: 100})
+	}
+	concerns := AdviseOnce(Concerns(90, trends))
+	require.Equal(t, "lost", concerns[0].Queue)
+	require.Contains(t, concerns[1].String(), "dlq redrive a")
+	require.Regexp(t, `^b: [^"]+ See the advice for a.$`, concerns[2].String())
+
+	d := New(time.Now(), func(string) string { return "" })
+	require.Equal(t, "a", d.Verdict(metadata.Served{}, concerns).Concern().Queue, "the headline is about the present")
+	d.AddProblems("h", health.Problem{Code: health.DiskLow, Subject: "a", Text: "a"},
+		health.Problem{Code: health.DiskLow, Subject: "b", Text: "b"}, health.Problem{Code: health.TopicLost})
+	var advice []string
+	for _, incident := range RemediesOnce(d.Incidents()) {
+		advice = append(advice, incident.Remedy)
+	}
+	require.Equal(t, []string{health.TopicLost.Remedy(), "", health.DiskLow.Remedy()}, advice)
 }

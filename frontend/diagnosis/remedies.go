@@ -47,7 +47,37 @@ func (c Concern) Code() string {
 	return ""
 }
 
+// AdviseOnce returns a copy of concerns for display. If the advice of a concern differs from earlier advice only in its
+// queue and message, the concern refers to the earlier queue. The result is not nil.
+func AdviseOnce(concerns []Concern) []Concern {
+	shown, first := append([]Concern{}, concerns...), map[string]string{}
+	for i, c := range concerns {
+		if r := remedies[c.kind]; r != nil {
+			c.Queue, c.stuck = "", queue.Message{}
+			advice := r.text(c)
+			if shown[i].adviceOf = first[advice]; first[advice] == "" {
+				first[advice] = shown[i].Queue
+			}
+		}
+	}
+	return shown
+}
+
+// RemediesOnce returns a copy of incidents for display. Of neighbours with the same remedy, only the last keeps it.
+func RemediesOnce(incidents []Incident) []Incident {
+	shown := slices.Clone(incidents)
+	for i := 1; i < len(shown); i++ {
+		if shown[i-1].Remedy == shown[i].Remedy && shown[i-1].Urgent() == shown[i].Urgent() {
+			shown[i-1].Remedy = ""
+		}
+	}
+	return shown
+}
+
 func (c Concern) remedyStuck() string {
+	if c.redacted {
+		return "A user who may receive messages can see which message it is."
+	}
 	command := fmt.Sprintf("chasqui msg remove %s %s", c.Queue, queue.RequestID(c.stuck.MessageID))
 	if c.Account != "" && c.Account != defaultAccount {
 		command += " --account " + c.Account

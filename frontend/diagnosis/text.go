@@ -213,6 +213,11 @@ func (c Concern) sentence() concernSentence {
 	if c.waiting > 0 {
 		backlog = ", " + waiting
 	}
+	group, message := "a message group", "a message"
+	if c.stuck.Receive > 0 && !c.redacted {
+		s.Message = queue.RequestID(c.stuck.MessageID).String()
+		group, message = fmt.Sprintf("group %q", c.stuck.Group), "message "+s.Message
+	}
 	switch c.kind {
 	case progressNormal:
 		s.After = ": " + waiting
@@ -235,7 +240,7 @@ func (c Concern) sentence() concernSentence {
 			s.After = ": its consumers stopped"
 		}
 	case groupBlocked:
-		s.After = fmt.Sprintf(": group %q has been blocked by message %s", c.stuck.Group, queue.RequestID(c.stuck.MessageID))
+		s.After = ": " + group + " has been blocked by " + message
 		s.When, s.Rest = " since ", fmt.Sprintf(" (received %d times)", c.stuck.Receive)
 	case allMessagesFail:
 		s.After, s.When, s.Rest = ": every message has failed", " since ", backlog
@@ -254,18 +259,17 @@ func (c Concern) sentence() concernSentence {
 	case deadLettersWait:
 		s.After = ": " + strings.Replace(waiting, "message", "dead letter", 1)
 	case messageStuck:
-		s.After = fmt.Sprintf(": consumers have failed on message %s", queue.RequestID(c.stuck.MessageID))
+		s.After = ": consumers have failed on " + message
 		s.When, s.Rest = " since ", fmt.Sprintf(" (received %d times)", c.stuck.Receive)
-	}
-	if c.stuck.Receive > 0 {
-		s.Message = queue.RequestID(c.stuck.MessageID).String()
 	}
 	if s.Since == 0 {
 		s.After += c.expiryText()
 	} else {
 		s.Rest += c.expiryText()
 	}
-	if remedy := remedies[c.kind]; remedy != nil {
+	if c.adviceOf != "" {
+		s.Rest += ". See the advice for " + c.adviceOf + "."
+	} else if remedy := remedies[c.kind]; remedy != nil {
 		s.Rest += ". " + remedy.text(c)
 	}
 	return s

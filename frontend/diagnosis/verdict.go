@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"chasqui/metadata"
@@ -38,6 +39,9 @@ type Verdict struct {
 	served   metadata.Served // RequestsFail
 }
 
+// Concern returns the concern of a QueueStalled verdict, and nil for other kinds.
+func (v Verdict) Concern() *Concern { return v.concern }
+
 // summary aggregates a set of incidents.
 type summary struct {
 	count    int
@@ -73,19 +77,21 @@ func (d *Diagnosis) Verdict(served metadata.Served, concerns []Concern) Verdict 
 			notices.add(&incident)
 		}
 	}
+	acute := slices.IndexFunc(concerns, Concern.isAcute)
 	switch {
 	case d.coversAllSlots(d.subjects(hasNoLeader)):
 		return Verdict{Kind: NoSlotHasLeader, Severity: health.Critical,
 			Since: cmp.Or(d.lastLeaderLoss(), failures.since, problems.since)}
 	case failures.count > 0:
 		return Verdict{Kind: RequestsFail, Severity: failures.severity, Since: failures.since, served: served}
-	case len(concerns) > 0 && concerns[0].rank() <= rankStalled:
-		return Verdict{Kind: QueueStalled, Severity: health.Warning, Since: concerns[0].start(), concern: &concerns[0]}
+	case acute >= 0:
+		c := &concerns[acute]
+		return Verdict{Kind: QueueStalled, Severity: health.Warning, Since: c.start(), concern: c}
 	case problems.count == 1:
 		return Verdict{Kind: HostProblems, Severity: problems.severity, Since: problems.since, count: 1}
 	case problems.count > 1:
 		return Verdict{Kind: HostProblems, Severity: problems.severity, count: problems.count}
-	case notices.count > 0:
+	case notices.count > 0 && (losses.count == 0 || harmOf(category) < harmNone):
 		return Verdict{Kind: Notices, Severity: notices.severity, Since: notices.since, category: category}
 	case losses.count > 0:
 		return Verdict{Kind: MessagesLost, Severity: losses.severity}

@@ -52,10 +52,13 @@ func since(began, now time.Time) string {
 	return fmt.Sprintf("%s (%s)", began.Local().Format(time.DateTime), now.Sub(began).Round(time.Second))
 }
 
-// problems renders each incident with its remedy.
-func (r *Report) problems(paint painter) string {
+// problems renders the urgent incidents, or the others, with their remedies.
+func (r *Report) problems(paint painter, urgent bool) string {
 	var text strings.Builder
-	for _, p := range r.diagnosis.Incidents() {
+	for _, p := range diagnosis.RemediesOnce(r.diagnosis.Incidents()) {
+		if p.Urgent() != urgent {
+			continue
+		}
 		began := ""
 		if p.Since != nil {
 			began = ", since " + since(*p.Since, r.now)

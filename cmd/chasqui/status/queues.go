@@ -64,8 +64,8 @@ func (r *Report) attention() string {
 	}
 	var text strings.Builder
 	text.WriteString("\nQUEUES THAT NEED ATTENTION\n")
-	for _, one := range r.Attention[:min(len(r.Attention), attentionShown)] {
-		fmt.Fprintln(&text, one.Text)
+	for _, one := range diagnosis.AdviseOnce(r.concerns[:min(len(r.concerns), attentionShown)]) {
+		fmt.Fprintln(&text, one)
 	}
 	if more := len(r.Attention) - attentionShown; more > 0 {
 		fmt.Fprintf(&text, "and %d more\n", more)

@@ -161,10 +161,22 @@ func (c *Console) addBadges(q *pageRequest, rows []queueView, found *findings) {
 				row.addBadge("paused", "Consumers get no messages.")
 			}
 			for _, concern := range diagnosis.Concerns(nowMs, trends[i:i+1]) {
-				row.addBadge(concern.Label(), concern.String())
+				row.addBadge(concern.Label(), c.concernFor(q, concern).String())
 			}
 		}
 	}
+}
+
+// concernFor returns a concern as the session may see it. A message and its group need the right to receive.
+func (c *Console) concernFor(q *pageRequest, concern diagnosis.Concern) diagnosis.Concern {
+	if q.session.principal.User() == "" {
+		return concern
+	}
+	record, err := c.Records.Queue(q.r.Context(), concern.Account, concern.Queue)
+	if err != nil || c.permits(q, "ReceiveMessage", record) != nil {
+		return concern.WithoutMessage()
+	}
+	return concern
 }
 
 func labelOfCode(code health.Code) string {

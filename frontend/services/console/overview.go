@@ -23,6 +23,7 @@ type problemView struct {
 	Felt     bool            `json:"felt"`    // by clients, who get errors
 	Refused  bool            `json:"refused"` // clients, by their own fault
 	Since    int64           `json:"since"`   // 0 if unknown
+	Urgent   bool            `json:"urgent"`  // it stands before the queues that need attention
 }
 
 type totalsView struct {
@@ -88,8 +89,8 @@ func (c *Console) overview(q *pageRequest) (any, error) {
 	}
 	verdict := d.Verdict(served, concerns)
 	view.Verdict = verdictView{verdict.Text(), verdict.Severity, verdict.When(), millis(verdict.Since)}
-	if verdict.Kind == diagnosis.QueueStalled { // the list of concerns has the whole sentence
-		view.Verdict = verdictView{Text: concerns[0].Queue + " is " + concerns[0].Label(), Severity: verdict.Severity}
+	if acute := verdict.Concern(); acute != nil { // the list of concerns has the whole sentence
+		view.Verdict = verdictView{Text: acute.Queue + " is " + acute.Label(), Severity: verdict.Severity}
 	}
 	view.Problems = problemViews(d.Incidents())
 	return view, nil
@@ -139,9 +140,9 @@ func (c *Console) scope(q *pageRequest) string {
 // problemViews converts incidents for a page. The result is not nil.
 func problemViews(incidents []diagnosis.Incident) []problemView {
 	views := []problemView{}
-	for _, i := range incidents {
+	for _, i := range diagnosis.RemediesOnce(incidents) {
 		views = append(views, problemView{i.Code, i.Severity, i.Places, i.Text, i.Remedy, i.Code.FailsRequests(),
-			i.Code.Category() == health.CategoryClient, millis(i.Since)})
+			i.Code.Category() == health.CategoryClient, millis(i.Since), i.Urgent()})
 	}
 	return views
 }

@@ -214,7 +214,7 @@ func (c *Console) queue(q *pageRequest) (any, error) {
 	view.queueView, view.Expired, view.ExpiredAt = c.view(view.Now, &counts), counts.Missed, counts.ExpiredMs
 	trends, _ := partitions.QueueTrends(q.r.Context(), c.Queues, slotsOf(record), view.Now, found) // as for the overview
 	if concerns := diagnosis.Concerns(view.Now, trends); len(concerns) > 0 {
-		view.Concern = &concerns[0]
+		view.Concern = new(c.concernFor(q, concerns[0]))
 	}
 	view.History = c.graphOf(q, c.Records.Slots(), &graphed{
 		queue: record.ID, createdMs: view.Created, visible: counts.Visible,

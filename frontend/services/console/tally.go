@@ -160,7 +160,7 @@ func (c *Console) count(q *pageRequest) (*numbers, error) {
 	found.History = c.graphOf(q, slots, &graphed{
 		account: account, without: slices.Sorted(maps.Keys(without)), visible: found.Totals.Visible,
 	})
-	found.Concerns = append([]diagnosis.Concern{}, diagnosis.Concerns(nowMs, trends)...)
+	found.Concerns = diagnosis.AdviseOnce(diagnosis.Concerns(nowMs, trends))
 	rows := c.rows(nowMs, notable)
 	found.Busiest = firstRows(rows, func(v *queueView) float64 { return v.Sent + v.Received })
 	// Dead letters always age, so their queues may be the first ones. They have a list of their own.

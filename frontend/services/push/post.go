@@ -251,7 +251,8 @@ func (q *queue) post(ctx context.Context, record *catalog.Queue, messages []prot
 	response, err := q.client.Do(request)
 	switch {
 	case err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded):
-		return result{outcome: crowded, trouble: fmt.Errorf("no answer within %d seconds", record.Attributes.PushSeconds())}
+		return result{outcome: crowded, trouble: fmt.Errorf(
+			"no answer within %d seconds (raise ChasquiPushTimeout if the work takes longer)", record.Attributes.PushSeconds())}
 	case err != nil:
 		return result{outcome: failed, unsent: IsFrontendFault(err), trouble: withoutURL(err)}
 	}

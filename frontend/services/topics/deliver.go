@@ -73,6 +73,9 @@ func (s *Service) deliver(
 	if err != nil && !slices.Contains(outcomes, outcomeRejected) { // operators need the internal cause
 		reason = "queue " + to.Name + ": " + err.Error()
 	}
+	if err != nil && s.frontend.Rules.ErrorOf(err).Kind == apierror.QueueDoesNotExist {
+		reason += " If it was deleted, try chasqui queue restore."
+	}
 	return outcomes, reason
 }
 

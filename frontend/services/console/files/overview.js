@@ -12,8 +12,8 @@ export function overviewPage(view) {
     draw(data) {
       if (!data) return html`<h1>One moment</h1>`;
       if (data.queues === 0 && !data.problems.length) return welcome(data, view);
-      const felt = data.problems.some((p) => p.felt); // by clients
-      const verdict = html`${headline(data)}${felt ? '' : attention(data)}${health(data)}${felt ? attention(data) : ''}`;
+      const some = (urgent) => problemList({ ...data, problems: data.problems.filter((p) => p.urgent === urgent) });
+      const verdict = html`${headline(data)}${some(true)}${attention(data)}${some(false)}${hostsAreWell(data)}`;
       const { totals, rates, history } = data;
       const hosts = data.installation ? html`<section><h2><a href="/console/hosts">Hosts</a></h2>${picture(data.installation)}</section>` : '';
       if (data.missing) return html`${verdict}<p class="soft">${data.missing}</p>${hosts}`;
@@ -59,10 +59,8 @@ function headline({ verdict, now }) {
 
 const since = (at, now, when) => (at ? html`${when}<span class="soft">${moment(at)}, for ${lasting(now - at)}</span>` : '');
 
-// health says what is wrong with the installation, since when and what to do.
-function health({ problems, now, concerns = [], installation }) {
-  if (!problems.length) return concerns.length && installation ? html`<h2 class="verdict well"><i></i>All hosts are well</h2>` : '';
-  return problemList({ problems, now });
+function hostsAreWell({ problems, concerns = [], installation }) {
+  return !problems.length && concerns.length && installation ? html`<h2 class="verdict well"><i></i>All hosts are well</h2>` : '';
 }
 
 export function problemList({ problems, now }) {
