@@ -202,7 +202,9 @@ func (s *Server) appendTo(ctx context.Context, w *requestState, record *catalog.
 		sent, errs = nil, slices.Repeat([]error{err}, len(messages))
 	}
 	for i := range errs {
-		if errs[i] != nil && apiErrorOf(errs[i]) == apierror.ErrUnknownOutcome {
+		if errs[i] == nil {
+			s.watchDuplicates(record, &sent[i])
+		} else if apiErrorOf(errs[i]) == apierror.ErrUnknownOutcome {
 			errs[i] = fmt.Errorf("%w: %w", metadata.ErrUnknownOutcome, errs[i])
 		}
 	}

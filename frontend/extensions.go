@@ -29,7 +29,7 @@ func (s *Server) ForServices() *extension.Frontend {
 		Keys:     func() *encryption.DataKeys { return s.keys },
 
 		Host: host, Region: s.config.Region, RequestTimeout: s.config.RequestTimeout,
-		Catalog: s.catalog, Records: s.records, Partitions: s.partitions, Consumers: s.consumers,
+		Catalog: s.catalog, Records: s.records, Partitions: s.partitions, Consumers: s.consumers, Drops: s.drops,
 		Policies: servicePolicies{s}, Rules: serviceRules{s},
 	}
 }

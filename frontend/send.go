@@ -11,9 +11,11 @@ import (
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
 	"chasqui/frontend/apierror"
+	"chasqui/frontend/drops"
 	"chasqui/frontend/encryption"
 	"chasqui/frontend/protocol"
 	"chasqui/metadata/catalog"
+	"chasqui/node/health"
 	"chasqui/node/level/feature"
 )
 
@@ -50,6 +52,7 @@ func (s *Server) sendMessage(ctx context.Context, c *caller,
 		return nil, err
 	}
 	s.countSent(c, record, 1)
+	s.watchDuplicates(record, &sent[0])
 	return &protocol.SendMessageResponse{Sent: newSendResult(record, &q.Message, digest, &sent[0])}, nil
 }
 
@@ -123,9 +126,21 @@ func (s *Server) storeBatch(ctx context.Context, w *requestState, record *catalo
 			response.Failed = append(response.Failed, protocol.FailedEntry{ID: messages[i].ID, Fault: fault})
 			continue
 		}
+		s.watchDuplicates(record, &sent[i])
 		response.Successful = append(response.Successful, newSendResult(record, messages[i], digests[i], &sent[i]))
 	}
 	return response, nil
+}
+
+// watchDuplicates counts a successful send for the notice health.SendsDeduplicated.
+func (s *Server) watchDuplicates(record *catalog.Queue, sent *queue.Sent) {
+	switch {
+	case sent.Duplicate:
+		s.drops.Dropped(health.SendsDeduplicated, record, drops.Drop{Original: sent.MessageID,
+			Cause: "they repeat a deduplication ID of the last five minutes, and their senders get no error"})
+	case record.FIFO || record.Attributes.Delivery == catalog.DeliverExactlyOnce:
+		s.drops.Kept(health.SendsDeduplicated, record)
+	}
 }
 
 // checkSendBatch returns an error if the whole batch must be refused.

@@ -15,6 +15,7 @@ import (
 	"chasqui/frontend/bulkhead"
 	"chasqui/frontend/connlimit"
 	"chasqui/frontend/consumers"
+	"chasqui/frontend/drops"
 	"chasqui/frontend/encryption"
 	"chasqui/frontend/rates"
 	"chasqui/frontend/reach"
@@ -103,6 +104,7 @@ type Server struct {
 	numbers   requestMetrics
 	served    *clientsServed
 	refused   *refusedClients
+	drops     *drops.Watcher
 	tracer    tracing.Tracer              // nil if tracing is off
 	pages     map[string]http.HandlerFunc // besides SQS, by their paths
 	probe     probe
@@ -129,6 +131,7 @@ func NewServer(host node.Host, config Config, catalog Catalog, records Records,
 		logged:   newLogLimiters(),
 		served:   newClientsServed(host),
 		refused:  newRefusedClients(host),
+		drops:    drops.New(host, config.Region),
 		services: newRegistry(),
 		admission: admission{
 			problems: host.Problems, maxInFlight: int64(config.MaxInFlight), maxLongPolls: int64(config.MaxLongPolls),

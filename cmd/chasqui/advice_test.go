@@ -48,6 +48,11 @@ var drills = map[string]func(*drill){
 	"topic-refused":      subscriberRefuses("--dead-letter dead", "topic unsubscribe", "news q"),
 	"secret-lost":        secretLost,
 
+	"sends-deduplicated":       oneDeduplicationID("queue create", "msg send"),
+	"sends-deduplicated topic": oneDeduplicationID("topic create", "topic publish"),
+	"topic-unheard":            topicUnheard,
+	"webhook-refused":          webhookRefused,
+
 	"memory-low":           memoryShort,
 	"memory-full":          memoryShort,
 	"disk-low":             diskShort(14 << 20),

@@ -161,6 +161,8 @@ const (
 
 func harmOf(category health.Category) int {
 	switch category {
+	case health.CategoryDropped:
+		return harmLoss
 	case health.CategoryPolicy:
 		return harmNone
 	}

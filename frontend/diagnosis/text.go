@@ -38,6 +38,7 @@ const placesShown = 3
 var noticeHeadlines = map[health.Category]string{
 	health.CategoryClient:   "Clients are refused",
 	health.CategoryDelivery: "Messages are not delivered",
+	health.CategoryDropped:  "Messages are dropped",
 	health.CategoryIssuer:   "Tokens of an issuer cannot be checked",
 	health.CategoryPolicy:   "Rules of a policy do not apply",
 }

@@ -8,6 +8,7 @@ import (
 	"chasqui/backend/partitions"
 	"chasqui/frontend/apierror"
 	"chasqui/frontend/consumers"
+	"chasqui/frontend/drops"
 	"chasqui/frontend/encryption"
 	"chasqui/frontend/policy"
 	"chasqui/frontend/protocol"
@@ -37,6 +38,7 @@ type Frontend struct {
 	Records    Records
 	Partitions *partitions.Client
 	Consumers  *consumers.Table
+	Drops      *drops.Watcher
 	Policies   Policies
 	Rules      Rules
 }

@@ -93,6 +93,12 @@ const (
 	ClientThrottled Code = "client-throttled"
 	// CapReached: a queue or an account stores as many bytes as operators allow. The subject is a queue, or ACCOUNT/*.
 	CapReached Code = "cap-reached"
+	// SendsDeduplicated: nearly all sends to a queue or a topic repeat a deduplication ID.
+	SendsDeduplicated Code = "sends-deduplicated"
+	// TopicUnheard: nearly no message of a topic has a subscriber.
+	TopicUnheard Code = "topic-unheard"
+	// WebhookRefused: no sender of webhooks knows the secret of a queue or a topic.
+	WebhookRefused Code = "webhook-refused"
 	// ClientRefused: a client makes the same mistake again and again.
 	ClientRefused Code = "client-refused"
 	// PolicyKeyUnknown: a stored policy has a rule that never applies, because no request has its condition key.
@@ -212,6 +218,7 @@ const (
 	CategoryDelivery                 // messages do not reach a subscriber or an application
 	CategoryIssuer                   // an issuer of tokens is unreachable
 	CategoryPolicy                   // a stored policy does not apply as it is written
+	CategoryDropped                  // nearly all messages for a queue or a topic are dropped
 )
 
 // kind has the properties that all problems with one code share.
@@ -318,6 +325,15 @@ var kinds = map[Code]kind{
 		remedy: "Raise the limit (chasqui account set --help), or let the client ask for less."},
 	CapReached: {severity: Notice, category: CategoryClient,
 		remedy: "Consume or purge messages (chasqui queue ls --counts), or raise the cap (chasqui account set --help)."},
+	SendsDeduplicated: {severity: Notice, category: CategoryDropped,
+		remedy: "Give each message its own MessageDeduplicationId, and repeat an ID only in a retry. With " +
+			"ContentBasedDeduplication, messages with equal bodies need such IDs too."},
+	TopicUnheard: {severity: Notice, category: CategoryDropped,
+		remedy: "Check the subscriptions and their filters (chasqui topic show). A filter tests message attributes " +
+			"unless its FilterPolicyScope is MessageBody. A topic keeps nothing for later subscribers."},
+	WebhookRefused: {severity: Notice, category: CategoryDropped,
+		remedy: "Give the sender the current secret, or make a new secret (chasqui queue webhook, chasqui topic " +
+			"webhook). If the sender is not yours, nothing is lost."},
 	ClientRefused: {severity: Notice, category: CategoryClient,
 		remedy: "Correct the client's request, or create the queue or topic that it names. The client has the whole " +
 			"text of the error."},

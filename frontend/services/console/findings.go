@@ -31,8 +31,8 @@ func (c *Console) findingsFor(q *pageRequest) (*findings, error) {
 	if !q.session.isOperator() {
 		customer := customerOf(q.session.principal)
 		d.RestrictTo(customer)
-		for _, f := range all { // an account also learns what its subscribers did not get, and a user that a queue is full
-			if (customer.Root && f.Code.IsPastLoss() || f.Code == health.CapReached) &&
+		for _, f := range all { // an account also learns what its subscribers did not get
+			if (customer.Root && f.Code.IsPastLoss() || isForAllUsers(f.Code)) &&
 				recordIn(&f).Account == customer.Account {
 				d.AddFinding(f)
 			}
@@ -46,6 +46,11 @@ func (c *Console) findingsFor(q *pageRequest) (*findings, error) {
 		}
 	}
 	return found, nil
+}
+
+// isForAllUsers reports whether every user who sees a queue also sees its findings with a code.
+func isForAllUsers(code health.Code) bool {
+	return code == health.CapReached || code.Category() == health.CategoryDropped
 }
 
 // recordIn returns the queue or the topic that a finding is about. The name is "" if there is none. A subject is an
@@ -185,6 +190,8 @@ func labelOfCode(code health.Code) string {
 		return "policy"
 	case code == health.CapReached:
 		return "full"
+	case code.Category() == health.CategoryDropped:
+		return "dropping messages"
 	case namesClient(code):
 		return "refusing clients"
 	}

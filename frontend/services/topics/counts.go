@@ -2,6 +2,8 @@ package topics
 
 import (
 	"chasqui/backend"
+	"chasqui/frontend/drops"
+	"chasqui/node/health"
 	"chasqui/node/level/feature"
 )
 
@@ -21,4 +23,21 @@ func (s *Service) countFailed(sub *subscription, messages int, deadLetter, reaso
 	} else {
 		s.count(sub, backend.Deliveries{DeadLetters: uint64(messages)})
 	}
+}
+
+// watchAudience counts a published message for the notice health.TopicUnheard.
+func (s *Service) watchAudience(t *topic, m *published) {
+	drop := drops.Drop{Cause: "the topic has no confirmed subscription"}
+	for _, sub := range t.subscriptions {
+		if sub.isPending() {
+			continue
+		}
+		if t.passes(sub, m) {
+			s.frontend.Drops.Kept(health.TopicUnheard, t.record)
+			return
+		}
+		drop.Cause = "they match the filter of no subscription"
+		drop.Version += sub.record.Version
+	}
+	s.frontend.Drops.Dropped(health.TopicUnheard, t.record, drop)
 }

@@ -65,6 +65,7 @@ func (s *Service) publish(ctx context.Context, c *Caller, q *sns.PublishRequest)
 		return nil, errs[0]
 	}
 	c.CountSent(t.record, 1)
+	s.watchAudience(t, m)
 	return &sns.PublishResponse{MessageId: m.id, SequenceNumber: m.sequence}, nil
 }
 
@@ -89,6 +90,7 @@ func (s *Service) publishBatch(ctx context.Context, c *Caller, q *sns.PublishBat
 	for i, err := range s.fanOut(ctx, c, t, messages) {
 		id, m := q.PublishBatchRequestEntries[i].Id, messages[i]
 		if err == nil {
+			s.watchAudience(t, m)
 			response.Successful = append(
 				response.Successful, sns.PublishedEntry{Id: id, MessageId: m.id, SequenceNumber: m.sequence},
 			)

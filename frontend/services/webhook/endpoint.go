@@ -13,11 +13,13 @@ import (
 
 	"chasqui/frontend/apierror"
 	"chasqui/frontend/auth"
+	"chasqui/frontend/drops"
 	"chasqui/frontend/extension"
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/services/sns"
 	"chasqui/frontend/services/topics"
 	"chasqui/metadata/catalog"
+	"chasqui/node/health"
 )
 
 // A webhook sender POSTs to the webhook address of a queue or topic. Until it has proven that it knows the secret, it
@@ -193,13 +195,21 @@ func (s *Service) authenticate(x extension.Exchange, p *Post) (*catalog.Queue, e
 	if !s.isValidAddress(p.Address) {
 		return nil, apierror.WithLogReason(errRefused, "the address is not "+Path+"ACCOUNT/NAME")
 	}
-	return x.Authenticate(p.Account, p.Name, func(ctx context.Context, record *catalog.Queue) error {
-		if record == nil {
+	var checked *catalog.Queue
+	accepted, err := x.Authenticate(p.Account, p.Name, func(ctx context.Context, record *catalog.Queue) error {
+		if checked = record; record == nil {
 			return apierror.WithLogReason(errRefused, "there is no such queue or topic")
 		}
 		x.SetResource(p.Account, p.Name)
 		return s.checkSecret(ctx, p, record)
 	})
+	switch {
+	case err == nil:
+		s.frontend.Drops.Kept(health.WebhookRefused, accepted)
+	case errors.Is(err, errRefused) && checked != nil && checked.Attributes.WebhookSecret != "":
+		s.frontend.Drops.Dropped(health.WebhookRefused, checked, drops.Drop{Cause: apierror.Reason(err)})
+	}
+	return accepted, err
 }
 
 // checkSecret returns an error unless the sender of a webhook knows a secret of the queue or topic.

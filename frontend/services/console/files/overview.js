@@ -75,7 +75,7 @@ export function problemList({ problems, now }) {
 function place(places, refused) {
   const [, host, queue] = places.match(/^([^\s,]+ )?(\d+\/[\w.-]+)$/) ?? [];
   if (!refused && queue) return html`${host ?? ''}<a href=${`/console/queues/${queue}`}>${queue}</a>`;
-  const [, account, topic] = places.match(/arn:aws:sns:[^:]*:(\d+):([^:]+):/) ?? [];
+  const [, account, topic] = places.match(/arn:aws:sns:[^:]*:(\d+):([^:,]+)(?::|$)/) ?? [];
   return topic ? html`<a href=${`/console/topics/${account}/${topic}`}>${topic}</a>` : places;
 }
 
