@@ -65,7 +65,11 @@ const DeliveriesMax = 20_000
 
 // Deliveries counts what became of a topic's messages at one subscription. Lost messages and dead letters have failed
 // for good. A message that waits for another attempt is not counted yet.
-type Deliveries struct{ Delivered, Filtered, DeadLetters, Lost uint64 }
+type Deliveries struct {
+	Delivered, Filtered, DeadLetters, Lost uint64
+	// Refused is the only count of a plain queue: the messages whose sends were refused. It needs feature.Balances.
+	Refused uint64
+}
 
 // Add adds other counts.
 func (d *Deliveries) Add(other Deliveries) {
@@ -73,15 +77,19 @@ func (d *Deliveries) Add(other Deliveries) {
 	d.Filtered += other.Filtered
 	d.DeadLetters += other.DeadLetters
 	d.Lost += other.Lost
+	d.Refused += other.Refused
 }
 
 // Fields writes or reads the counts.
 func (d *Deliveries) Fields(f *msgpack.Fields) {
-	f.Begin(4)
+	later := f.Begin(4, d.Refused > 0)
 	f.Uint64(&d.Delivered)
 	f.Uint64(&d.Filtered)
 	f.Uint64(&d.DeadLetters)
 	f.Uint64(&d.Lost)
+	if later > 0 {
+		f.Uint64(&d.Refused)
+	}
 }
 
 // Source is how the source of a queue is, as the frontend knows that fetches messages from there.
@@ -271,6 +279,8 @@ func (c *Consumers) Fields(f *msgpack.Fields) {
 // level returns the lowest level of a program that knows this kind of entry.
 func (c *Consumer) level() int {
 	switch {
+	case c.Deliveries != nil && c.Deliveries.Refused > 0:
+		return feature.Balances
 	case c.Deliveries != nil:
 		return feature.DeliveryReports
 	case c.Sends:

@@ -68,6 +68,7 @@ func (s *Server) recordRequest(ctx context.Context, c *caller, action *protocol.
 	if of, ok := usageOf(action); ok && (known == nil || outcome == "unavailable" || outcome == "fault") {
 		s.served.note(of, c.targetNamed, err)
 	}
+	s.countRefused(c, action, cmp.Or(known, c.entryErr))
 	s.trackClientErrors(c, action, cmp.Or(known, c.entryErr), err)
 	s.logRequest(ctx, &c.requestState, c.queueNamed, action, known, err, took)
 }

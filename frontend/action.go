@@ -16,6 +16,9 @@ import (
 func (s *Server) execute(ctx context.Context, c *caller, action *protocol.Action,
 	request protocol.Request) (protocol.Response, error) {
 	c.decoded, c.url, c.name = true, action.QueueURL(request), action.QueueName(request)
+	if batch, ok := request.(*protocol.SendMessageBatchRequest); ok {
+		c.unsentEntries = len(batch.Entries)
+	}
 	s.setSender(c)
 	return s.admit(ctx, &c.requestState, c.queueNamed, action, func(ctx context.Context) (protocol.Response, error) {
 		if action.Priority == protocol.PriorityAdministration {

@@ -53,8 +53,9 @@ type view struct {
 	arn    string
 	stats  queue.Stats
 	nowMs  int64
-	// consumers is "" unless it was asked for.
-	consumers string
+	// consumers, balance and caps are empty unless they were asked for.
+	consumers, balance string
+	caps               queue.Caps
 	// schedules, origins and redriveTargets are "" unless they were asked for.
 	schedules, origins, redriveTargets string
 }
@@ -104,6 +105,16 @@ var attributes = slices.Concat(
 		{name: ourPrefix + "StoredBytes", stats: true, named: true, show: func(v *view) string {
 			return strconv.FormatInt(v.stats.Bytes, 10)
 		}},
+		{name: capAttribute, named: true, show: func(v *view) string {
+			return bytesIfCapped(v.caps.QueueBytes, v.caps.QueueBytes)
+		}},
+		{name: accountCapAttribute, named: true, show: func(v *view) string {
+			return bytesIfCapped(v.caps.AccountBytes, v.caps.AccountBytes)
+		}},
+		{name: accountStoredAttribute, named: true, show: func(v *view) string {
+			return bytesIfCapped(v.caps.AccountStoredBytes, v.caps.AccountBytes)
+		}},
+		{name: balanceAttribute, named: true, show: func(v *view) string { return v.balance }},
 		{name: consumersAttribute, stats: true, named: true, show: func(v *view) string { return v.consumers }},
 		{name: schedulesAttribute, named: true, show: func(v *view) string { return v.schedules }},
 		{name: originsAttribute, named: true, show: func(v *view) string { return v.origins }},

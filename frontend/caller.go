@@ -74,6 +74,8 @@ type caller struct {
 	clientName string
 	// bodyBytes is the size of the request's body.
 	bodyBytes int
+	// unsentEntries is how many entries of a SendMessageBatch are not stored.
+	unsentEntries int
 }
 
 // requestState is the part of a request that remains after authorization. Background workers, which have no caller, use

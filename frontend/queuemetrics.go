@@ -88,7 +88,7 @@ func (s *Server) queueMetrics(r *http.Request, c *caller, nowMs int64) (*bytes.B
 		row := queuemetrics.Row{
 			Account: q.Account, Queue: q.Name, FIFO: q.FIFO, Stats: q.Stats, Counters: q.Counters,
 			GroupsInFlight: q.GroupsInFlight, LastMs: q.LastMs, First: true, Consumers: work[q.ID].Consumers,
-			PerMessage: work[q.ID].PerMessage(), NowMs: nowMs,
+			PerMessage: work[q.ID].PerMessage(), NowMs: nowMs, Caps: q.Caps,
 		}
 		if q.Account == c.account && filter.Wants(&row) && s.showsMetrics(c, q.Name) {
 			rows = append(rows, row)

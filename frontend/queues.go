@@ -305,8 +305,13 @@ func (s *Server) getQueueAttributes(ctx context.Context, c *caller,
 			return nil, err
 		}
 	}
-	if slices.Contains(q.AttributeNames, consumersAttribute) && (c.authDisabled || c.operator != "" ||
-		c.account == record.Account) {
+	isOwner := c.authDisabled || c.operator != "" || c.account == record.Account
+	if isOwner {
+		if err := s.addBalance(ctx, &v, q.AttributeNames); err != nil {
+			return nil, err
+		}
+	}
+	if isOwner && slices.Contains(q.AttributeNames, consumersAttribute) {
 		if v.consumers, err = s.describeConsumers(ctx, record, &v.stats); err != nil {
 			return nil, err
 		}

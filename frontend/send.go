@@ -66,6 +66,7 @@ func (s *Server) sendMessageBatch(ctx context.Context, c *caller,
 	response, err := s.storeBatch(ctx, &c.requestState, record, q.Entries)
 	if stored, ok := response.(*protocol.SendMessageBatchResponse); ok {
 		s.countSent(c, record, len(stored.Successful))
+		c.unsentEntries = len(stored.Failed)
 	}
 	return response, err
 }

@@ -171,6 +171,7 @@ func (k *Keeper) count(caps *knownCaps) (slots []metadata.SlotStored) {
 	}
 	k.led, k.here = led, here
 	k.noteFull(caps)
+	k.noteNear(caps, measured)
 	return slots
 }
 

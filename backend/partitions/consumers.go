@@ -27,6 +27,9 @@ func (c *Client) Consumers(ctx context.Context, record *catalog.Queue) ([]backen
 	}
 	found := map[program]backend.Consumer{}
 	for _, one := range reported { // it may use several frontends
+		if one.Deliveries != nil {
+			continue
+		}
 		id := program{one.Key, one.Address, one.Sends, one.Source != nil}
 		if known, ok := found[id]; ok {
 			one.Received, one.Deleted = one.Received+known.Received, one.Deleted+known.Deleted

@@ -35,18 +35,21 @@ type QueueStats struct {
 	RetentionMs, ExpiredMs int64
 	// RetainedFromMs is the earliest of all partitions; see queue.PartitionStats.
 	RetainedFromMs int64
+	Outcomes       queue.Outcomes
+	Caps           queue.Caps
 }
 
 // add adds the statistics of a partition. Some partitions of a queue may not know its name yet.
 func (q *QueueStats) add(s *queue.PartitionStats) {
 	q.ID, q.FIFO = s.ID.Queue, s.FIFO
 	if s.Name != "" {
-		q.Account, q.Name = s.Account, s.Name
+		q.Account, q.Name, q.Caps = s.Account, s.Name, s.Caps
 	}
 	expiresMs := earliest(expiryMs(q.OldestSentMs, q.RetainedFromMs, q.RetentionMs),
 		expiryMs(s.OldestSentMs, s.RetainedFromMs, s.RetentionMs))
 	q.Stats.Add(&s.Stats)
 	q.Counters.Add(&s.Counters)
+	q.Outcomes.Add(s.Outcomes)
 	q.GroupsInFlight += s.GroupsInFlight
 	q.LastMs = max(q.LastMs, s.LastMs)
 	q.RetentionMs, q.ExpiredMs = max(q.RetentionMs, s.RetentionMs), max(q.ExpiredMs, s.ExpiredMs)
@@ -92,6 +95,16 @@ func (c *Client) AllQueues(ctx context.Context, slots []uint16, selection Select
 	}
 	slices.SortFunc(queues, func(a, b QueueStats) int { return cmp.Compare(a.ID, b.ID) })
 	return queues, err
+}
+
+// OneQueue returns the statistics of a queue. They have its caps also if the queue was never used.
+func (c *Client) OneQueue(ctx context.Context, record *catalog.Queue) (QueueStats, error) {
+	found, err := c.AllQueues(ctx, slices.Compact(slices.Sorted(slices.Values(record.Slots))),
+		Selection{Account: record.Account, Prefix: record.Name, Queues: []uint64{record.ID}})
+	if err != nil || len(found) == 0 {
+		return QueueStats{}, err
+	}
+	return found[0], nil
 }
 
 // TopQueues returns statistics of the selected queues that sort first by a column, up to the limit most, which may be 1

@@ -34,6 +34,7 @@ func (m *State) SetLevel(level int) {
 // advance brings a partition to the time and the level of its slot.
 func (m *State) advance(p *partition) {
 	p.countsAllExpiries = m.Level >= feature.AllExpiries
+	p.countsOutcomes = m.Level >= feature.Balances
 	p.advance(m.nowMs)
 }
 

@@ -100,6 +100,8 @@ type partition struct {
 	deadLetters uint64
 	// countsAllExpiries says that the slot has feature.AllExpiries. Each command sets it first (State.advance).
 	countsAllExpiries bool
+	// countsOutcomes says the same of feature.Balances.
+	countsOutcomes bool
 }
 
 // partitionState is the part of a partition that a snapshot contains.
@@ -139,6 +141,7 @@ type partitionState struct {
 	// schedules are by seq. The slice is never changed in place.
 	schedules []schedule
 	expiryStats
+	outcomes Outcomes
 	// rateClockUs is the state of the rate limiter: the time at which the deliveries so far are paid for; see flow.go.
 	rateClockUs int64
 	// fairness is for standard queues. FIFO queues use only its number of messages in flight. See fair.go.

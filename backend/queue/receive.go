@@ -90,6 +90,7 @@ func (p *partition) deliver(taken []message, visibilityMs int64) *Result {
 		received.visibleAtMs = p.settings.Flow.visibleAgainMs(&received, p.advancedMs+visibilityMs)
 		if p.settings.Delivery == AtMostOnce {
 			p.remove(m)
+			p.countOutcome(&p.outcomes.Taken, 1)
 		} else {
 			p.update(m, received)
 		}

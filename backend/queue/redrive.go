@@ -199,12 +199,14 @@ func (p *partition) finishMoves(s *FinishMoves) {
 		}
 		switch {
 		case first.sourceARN != "": // a dead letter, which belongs to no move task
+			p.countOutcome(&p.outcomes.Dead, boolToInt(!s.Cancelled))
 		case s.Cancelled:
 			if !p.bar(Barred{Origin: first.target, ThroughSeq: first.seq}) {
 				p.failTaskOnMissingTarget()
 			}
 		default:
 			p.countTaskMove()
+			p.countOutcome(&p.outcomes.MovedOut, 1)
 		}
 	}
 }

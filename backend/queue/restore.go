@@ -198,6 +198,13 @@ func (l *restorer) record(data []byte) error {
 		}
 		l.partition.expiryStats = expiryStats{expiredUnread: r.Uint64(), lastExpiryMs: r.Int64()}
 		l.state.Level = feature.ExpiryCounts // at least, so SetLevel keeps it
+	case recordOutcomes:
+		expect(1)
+		if l.partition == nil {
+			r.Fail("outcomes without a partition")
+			break
+		}
+		r.Value(&l.partition.outcomes)
 	case recordSchedule:
 		expect(3)
 		l.readSchedule(&r)

@@ -101,6 +101,7 @@ const (
 	recordHeader
 	recordSegmentDetails
 	recordHorizon
+	recordOutcomes
 )
 
 // Snapshot is the content of a State at one moment. WriteTo may run while the State applies further commands.
@@ -365,6 +366,7 @@ func (p *partitionState) write(out *chunkWriter, stored bool) {
 		p.schedules[i].write(out)
 	}
 	p.expiryStats.write(out)
+	p.outcomes.write(out)
 	if p.rateClockUs > 0 {
 		out.encode(recordRateClock, 1, func(w *msgpack.Writer) { w.Int64(p.rateClockUs) })
 	}

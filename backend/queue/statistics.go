@@ -33,6 +33,24 @@ type PartitionStats struct {
 	// RetainedFromMs is the earliest original send among the dead letters whose retention counts from that time, 0 if
 	// there are none.
 	RetainedFromMs int64
+	Outcomes       Outcomes
+	// Caps are added by the host. The state machine does not know them.
+	Caps Caps
+}
+
+// Caps bound the stored bytes of a whole queue, and of its account. 0 is no cap.
+type Caps struct {
+	QueueBytes, AccountBytes int64
+	// AccountStoredBytes is 0 unless the account has a cap.
+	AccountStoredBytes int64
+}
+
+// Fields writes or reads the caps.
+func (c *Caps) Fields(f *msgpack.Fields) {
+	f.Begin(3)
+	f.Int64(&c.QueueBytes)
+	f.Int64(&c.AccountBytes)
+	f.Int64(&c.AccountStoredBytes)
 }
 
 // Column is a column of a list of partitions.
@@ -278,7 +296,7 @@ func (m *State) describe(p *partition, nowMs int64) PartitionStats {
 	s := &p.settings
 	described := PartitionStats{
 		ID: p.id, Account: s.Account, Name: s.Name, Partitions: s.Partitions, FIFO: s.FIFO, Counters: p.counters(),
-		LastMs: p.advancedMs,
+		LastMs: p.advancedMs, Outcomes: p.outcomes,
 	}
 	if m.Level >= feature.ExpiryCounts {
 		described.RetentionMs, described.ExpiredMs = m.effectiveRetentionMs(p), p.lastExpiryMs
@@ -323,17 +341,19 @@ func (m *State) effectiveRetentionMs(p *partition) int64 {
 	return min(ownMs, logMs)
 }
 
-const partitionStatsValues, expiryValues = 16, 3
+const partitionStatsValues, expiryValues, balanceValues = 16, 3, 2
 
 // EncodeTo writes the statistics as an array of values:
 //
 //	queue, partition, account, name, partitions, fifo, visible, in flight, delayed, oldest sent ms, bytes,
 //	groups in flight, last ms, task ms, task runs, counters; with a retention, followed by missed, retention ms,
-//	expired ms, and maybe retained from ms
+//	expired ms, and maybe retained from ms, and maybe outcomes and caps
 func (s *PartitionStats) EncodeTo(w *msgpack.Writer) {
-	withAge := s.RetentionMs > 0 && s.RetainedFromMs != 0 && w.ReaderKnows(feature.DeadLetterAges)
+	withBalance := (s.Outcomes != Outcomes{} || s.Caps != Caps{}) && w.ReaderKnows(feature.Balances)
+	withAge := withBalance || s.RetentionMs > 0 && s.RetainedFromMs != 0 && w.ReaderKnows(feature.DeadLetterAges)
 	withExpiry := withAge || s.RetentionMs > 0 && w.ReaderKnows(feature.ExpiryCounts)
-	w.ArrayLen(partitionStatsValues + expiryValues*boolToInt(withExpiry) + boolToInt(withAge))
+	w.ArrayLen(partitionStatsValues + expiryValues*boolToInt(withExpiry) + boolToInt(withAge) +
+		balanceValues*boolToInt(withBalance))
 	s.ID.encode(w)
 	w.String(s.Account)
 	w.String(s.Name)
@@ -353,11 +373,15 @@ func (s *PartitionStats) EncodeTo(w *msgpack.Writer) {
 	if withAge {
 		w.Int64(s.RetainedFromMs)
 	}
+	if withBalance {
+		w.Value(&s.Outcomes)
+		w.Value(&s.Caps)
+	}
 }
 
 // DecodeFrom reads what EncodeTo wrote.
 func (s *PartitionStats) DecodeFrom(r *msgpack.Reader) {
-	values := r.ArrayLen(partitionStatsValues + expiryValues + 1)
+	values := r.ArrayLen(partitionStatsValues + expiryValues + 1 + balanceValues)
 	if values != partitionStatsValues && values < partitionStatsValues+expiryValues {
 		r.Fail("statistics of %d values", values)
 	}
@@ -372,6 +396,10 @@ func (s *PartitionStats) DecodeFrom(r *msgpack.Reader) {
 	}
 	if values > partitionStatsValues+expiryValues {
 		s.RetainedFromMs = r.Int64()
+	}
+	if values > partitionStatsValues+expiryValues+1 {
+		r.Value(&s.Outcomes)
+		r.Value(&s.Caps)
 	}
 }
 

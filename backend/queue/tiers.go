@@ -241,8 +241,7 @@ func (p *partition) expireMessages() {
 		if !ok || !p.expired(&oldest, p.advancedMs) {
 			break
 		}
-		p.countExpired(boolToInt(p.undelivered(&oldest)))
-		p.remove(oldest)
+		p.expire(oldest)
 	}
 	for {
 		oldest, ok := p.aged.Min()
@@ -250,8 +249,7 @@ func (p *partition) expireMessages() {
 			return
 		}
 		m := p.mustGet(oldest.seq)
-		p.countExpired(boolToInt(p.undelivered(&m)))
-		p.remove(m)
+		p.expire(m)
 	}
 }
 

@@ -112,6 +112,7 @@ func (p *partition) transfer(t *Transfer) *Result {
 		c := &content{}
 		c.set(&m.Send, p.internSender(m.SenderID))
 		last.number = m.Number
+		p.countOutcome(&p.outcomes.MovedIn, 1)
 		if toLog {
 			p.lastSeq++
 			p.restoreToLog(m, c, t.keepsDelays)

@@ -26,6 +26,7 @@ type Row struct {
 	queue.Stats
 	queue.Counters
 	GroupsInFlight int
+	Caps           queue.Caps
 	// LastMs is the time of the latest command, and NowMs the time of the scrape.
 	LastMs, NowMs int64
 	// First says that the row stands for the whole queue, or for its first partition. Only such a row has the two
@@ -54,6 +55,15 @@ var table = []series{
 	{name: "messages", labels: `,state="delayed"`, value: func(r *Row) float64 { return float64(r.Delayed) }},
 	{name: "stored_bytes", kind: "gauge", help: "Size of the stored messages, without their replicas",
 		value: func(r *Row) float64 { return float64(r.Bytes) }},
+	{name: "cap_bytes", kind: "gauge", help: "Cap of the stored bytes of the whole queue",
+		only:  func(r *Row) bool { return r.Caps.QueueBytes > 0 },
+		value: func(r *Row) float64 { return float64(r.Caps.QueueBytes) }},
+	{name: "account_cap_bytes", kind: "gauge", help: "Cap of the stored bytes of the queue's account",
+		only:  func(r *Row) bool { return r.Caps.AccountBytes > 0 },
+		value: func(r *Row) float64 { return float64(r.Caps.AccountBytes) }},
+	{name: "account_stored_bytes", kind: "gauge", help: "Stored bytes of the queue's account, if it has a cap",
+		only:  func(r *Row) bool { return r.Caps.AccountBytes > 0 },
+		value: func(r *Row) float64 { return float64(r.Caps.AccountStoredBytes) }},
 	{name: "oldest_message_age_seconds", kind: "gauge",
 		help: "Age of the oldest message; one that was received three times does not count on a standard queue",
 		value: func(r *Row) float64 {

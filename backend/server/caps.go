@@ -60,3 +60,20 @@ func (s *Server) measureStored(wanted func(account string) bool) map[uint16][]qu
 	}
 	return led
 }
+
+// addCaps adds the caps to a list. A queue that was never used has no partition, so a query for one queue by its ID and
+// its name gets an empty row.
+func (s *Server) addCaps(query *queue.Query, listed *backend.ListResponse) {
+	if !s.caps.Any() {
+		return
+	}
+	if len(listed.Found) == 0 && len(query.Queues) == 1 && query.Account != "" && query.Prefix != "" {
+		listed.Found = []queue.PartitionStats{
+			{ID: queue.PartitionID{Queue: query.Queues[0]}, Account: query.Account, Name: query.Prefix},
+		}
+	}
+	for i := range listed.Found {
+		p := &listed.Found[i]
+		p.Caps = s.caps.Of(p.Account, p.Name)
+	}
+}

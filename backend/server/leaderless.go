@@ -327,6 +327,7 @@ func (s *Server) listSlot(ctx context.Context, number uint16, query *queue.Query
 		}
 		listed.Found, listed.More = query.Include(own, listed.Found, listed.More, &listed.Sum)
 	}
+	s.addCaps(query, listed)
 	return listed, nil
 }
 

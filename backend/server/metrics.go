@@ -194,6 +194,6 @@ func (s *Server) led(ctx context.Context, filter *queuemetrics.Filter) ([]queuem
 func rowOf(s *queue.PartitionStats) queuemetrics.Row {
 	return queuemetrics.Row{
 		Account: s.Account, Queue: s.Name, Partition: strconv.Itoa(int(s.ID.Partition)), FIFO: s.FIFO,
-		Stats: s.Stats, Counters: s.Counters, GroupsInFlight: s.GroupsInFlight, LastMs: s.LastMs,
+		Stats: s.Stats, Counters: s.Counters, GroupsInFlight: s.GroupsInFlight, LastMs: s.LastMs, Caps: s.Caps,
 	}
 }

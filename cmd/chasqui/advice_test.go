@@ -50,6 +50,7 @@ var drills = map[string]func(*drill){
 
 	"sends-deduplicated":       oneDeduplicationID("queue create", "msg send"),
 	"sends-deduplicated topic": oneDeduplicationID("topic create", "topic publish"),
+	"cap-near":                 capNear,
 	"topic-unheard":            topicUnheard,
 	"webhook-refused":          webhookRefused,
 

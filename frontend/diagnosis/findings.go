@@ -163,7 +163,7 @@ func harmOf(category health.Category) int {
 	switch category {
 	case health.CategoryDropped:
 		return harmLoss
-	case health.CategoryPolicy:
+	case health.CategoryPolicy, health.CategoryCap:
 		return harmNone
 	}
 	return harmOther

@@ -39,6 +39,7 @@ var noticeHeadlines = map[health.Category]string{
 	health.CategoryClient:   "Clients are refused",
 	health.CategoryDelivery: "Messages are not delivered",
 	health.CategoryDropped:  "Messages are dropped",
+	health.CategoryCap:      "A cap is nearly reached",
 	health.CategoryIssuer:   "Tokens of an issuer cannot be checked",
 	health.CategoryPolicy:   "Rules of a policy do not apply",
 }

@@ -93,6 +93,8 @@ const (
 	ClientThrottled Code = "client-throttled"
 	// CapReached: a queue or an account stores as many bytes as operators allow. The subject is a queue, or ACCOUNT/*.
 	CapReached Code = "cap-reached"
+	// CapNear: a queue or an account will soon reach its cap, or a queue or a subscription fills such an account.
+	CapNear Code = "cap-near"
 	// SendsDeduplicated: nearly all sends to a queue or a topic repeat a deduplication ID.
 	SendsDeduplicated Code = "sends-deduplicated"
 	// TopicUnheard: nearly no message of a topic has a subscriber.
@@ -219,6 +221,7 @@ const (
 	CategoryIssuer                   // an issuer of tokens is unreachable
 	CategoryPolicy                   // a stored policy does not apply as it is written
 	CategoryDropped                  // nearly all messages for a queue or a topic are dropped
+	CategoryCap                      // a cap is nearly reached
 )
 
 // kind has the properties that all problems with one code share.
@@ -325,6 +328,9 @@ var kinds = map[Code]kind{
 		remedy: "Raise the limit (chasqui account set --help), or let the client ask for less."},
 	CapReached: {severity: Notice, category: CategoryClient,
 		remedy: "Consume or purge messages (chasqui queue ls --counts), or raise the cap (chasqui account set --help)."},
+	CapNear: {severity: Notice, category: CategoryCap,
+		remedy: "Sends are refused at the cap. Consume or purge messages, repair or end a subscription that waits " +
+			"(chasqui topic show), or raise the cap (chasqui account set --help)."},
 	SendsDeduplicated: {severity: Notice, category: CategoryDropped,
 		remedy: "Give each message its own MessageDeduplicationId, and repeat an ID only in a retry. With " +
 			"ContentBasedDeduplication, messages with equal bodies need such IDs too."},

@@ -50,7 +50,7 @@ func (c *Console) findingsFor(q *pageRequest) (*findings, error) {
 
 // isForAllUsers reports whether every user who sees a queue also sees its findings with a code.
 func isForAllUsers(code health.Code) bool {
-	return code == health.CapReached || code.Category() == health.CategoryDropped
+	return code == health.CapReached || code == health.CapNear || code.Category() == health.CategoryDropped
 }
 
 // recordIn returns the queue or the topic that a finding is about. The name is "" if there is none. A subject is an
@@ -190,6 +190,8 @@ func labelOfCode(code health.Code) string {
 		return "policy"
 	case code == health.CapReached:
 		return "full"
+	case code == health.CapNear:
+		return "near a cap"
 	case code.Category() == health.CategoryDropped:
 		return "dropping messages"
 	case namesClient(code):

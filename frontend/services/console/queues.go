@@ -162,6 +162,10 @@ func (c *Console) queue(q *pageRequest) (any, error) {
 	for _, f := range catalog.Settings() {
 		shown, view.Limits[f.API()] = append(shown, f.API()), f.Most
 	}
+	if q.text("whole") != "" {
+		shown = append(shown, "ChasquiBalance", "ChasquiStoredBytesCap", "ChasquiAccountStoredBytes",
+			"ChasquiAccountStoredBytesCap")
+	}
 	if q.text("origins") != "" { // too costly for each second
 		shown = append(shown, "ChasquiDeadLetterOrigins", "ChasquiRedriveTargets")
 	}

@@ -44,6 +44,7 @@ type queueView struct {
 	Delayed  int    `json:"delayed"`
 	Oldest   int64  `json:"oldest"`
 	Bytes    int64  `json:"bytes"`
+	Cap      int64  `json:"cap,omitempty"`
 	Groups   int    `json:"groups"` // of a FIFO queue, with messages in flight
 	rates
 	Spark  []int   `json:"spark,omitempty"`
@@ -65,7 +66,7 @@ func (c *Console) view(nowMs int64, q *partitions.QueueStats) queueView {
 	return queueView{
 		id: q.ID, stats: q,
 		Account: q.Account, Name: q.Name, FIFO: q.FIFO, Visible: q.Visible, InFlight: q.InFlight, Delayed: q.Delayed,
-		Oldest: q.OldestSentMs, Bytes: q.Bytes, Groups: q.GroupsInFlight, rates: s.now(),
+		Oldest: q.OldestSentMs, Bytes: q.Bytes, Cap: q.Caps.QueueBytes, Groups: q.GroupsInFlight, rates: s.now(),
 	}
 }
 

@@ -193,3 +193,9 @@ const (
 	// EvictedBodies lets a message refer to its body in a segment, and lets tenants and short delays spill.
 	EvictedBodies = 10
 )
+
+// Level 11.
+const (
+	// Balances makes partitions count queue.Outcomes and frontends report refused sends. Lists show these, and the caps.
+	Balances = 11
+)

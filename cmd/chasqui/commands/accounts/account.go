@@ -2,12 +2,15 @@ package accounts
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
+	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node/bytesize"
 )
@@ -133,8 +136,23 @@ func (c *accountSetCommand) Run(g *cli.Global) error {
 		if err != nil {
 			return err
 		}
+		c.warnOfMissingQueue(ctx, g, admin)
 		return c.say(g, changed, "changed")
 	})
+}
+
+// warnOfMissingQueue finds a misspelt --queue. The cap is set anyway, because it may be meant for a future queue.
+func (c *accountSetCommand) warnOfMissingQueue(ctx context.Context, g *cli.Global, admin *access.Admin) {
+	if c.Queue == nil || *c.QueueBytes == 0 {
+		return
+	}
+	switch _, err := admin.Client.GetQueue(ctx, string(c.ID), *c.Queue); {
+	case errors.Is(err, metadata.ErrNoSuchQueue):
+		fmt.Fprintf(g.Stderr, "warning: there is no such queue: %s. The cap applies when the queue is created, and "+
+			"--queue-bytes 0 removes the cap\n", *c.Queue)
+	case err != nil:
+		fmt.Fprintf(g.Stderr, "warning: it is unknown whether queue %s exists: %v\n", *c.Queue, err)
+	}
 }
 
 func (c *accountSetCommand) setCaps(caps *catalog.Caps) {

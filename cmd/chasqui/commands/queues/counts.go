@@ -19,8 +19,8 @@ import (
 
 const storedAttribute = ourPrefix + "StoredBytes"
 
-// counts are the visible, in-flight and delayed messages of a queue, and its stored bytes or "".
-type counts [4]string
+// counts are the visible, in-flight and delayed messages of a queue, and its stored bytes and their cap or "".
+type counts [5]string
 
 // counter returns the counts of a queue. It may be called concurrently.
 type counter func(ctx context.Context, url string) (counts, error)
@@ -28,14 +28,18 @@ type counter func(ctx context.Context, url string) (counts, error)
 // countEach returns a counter that asks the service for each queue.
 func countEach(c *access.Connection) counter {
 	const inFlight, delayed = visibleAttribute + "NotVisible", visibleAttribute + "Delayed"
-	var withoutBytes atomic.Bool
+	names := []types.QueueAttributeName{visibleAttribute, inFlight, delayed, storedAttribute, capAttribute}
+	var unknown [len(counts{})]atomic.Bool // earlier releases lack the last names
 	return func(ctx context.Context, url string) (counts, error) {
-		if !withoutBytes.Load() {
-			got, err := ownAttributes(ctx, c, &url, visibleAttribute, inFlight, delayed, storedAttribute)
-			if got != nil || err != nil {
-				return counts{got[visibleAttribute], got[inFlight], got[delayed], got[storedAttribute]}, err
+		for last := len(names) - 1; names[last] != delayed; last-- {
+			if unknown[last].Load() {
+				continue
 			}
-			withoutBytes.Store(true)
+			got, err := ownAttributes(ctx, c, &url, names[:last+1]...)
+			if got != nil || err != nil {
+				return counts{got[visibleAttribute], got[inFlight], got[delayed], got[storedAttribute], got[capAttribute]}, err
+			}
+			unknown[last].Store(true)
 		}
 		got, err := c.Count(ctx, url)
 		return counts{got[0], got[1], got[2]}, err
@@ -62,7 +66,7 @@ func (c *listCommand) countAll(ctx context.Context, g *cli.Global, url string) c
 			return nil // an earlier program made the queue, and it has not been used since
 		}
 		known[found[i].Name] = counts{strconv.Itoa(found[i].Visible), strconv.Itoa(found[i].InFlight),
-			strconv.Itoa(found[i].Delayed), strconv.FormatInt(found[i].Bytes, 10)}
+			strconv.Itoa(found[i].Delayed), strconv.FormatInt(found[i].Bytes, 10), capNumber(found[i].Caps.QueueBytes)}
 	}
 	return func(_ context.Context, url string) (counts, error) {
 		if of, ok := known[access.QueueName(url)]; ok {
@@ -92,4 +96,20 @@ func readableSize(number string) string {
 		return "-"
 	}
 	return bytesize.Size(bytes).String()
+}
+
+// capNumber returns a cap as its attribute has it: "" if there is none.
+func capNumber(bytes int64) string {
+	if bytes == 0 {
+		return ""
+	}
+	return strconv.FormatInt(bytes, 10)
+}
+
+// ofCap returns what follows the stored bytes in a table.
+func ofCap(number string) string {
+	if number == "" {
+		return ""
+	}
+	return "/" + readableSize(number)
 }

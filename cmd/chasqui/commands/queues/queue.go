@@ -17,6 +17,7 @@ import (
 	"github.com/alecthomas/kong"
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
 
+	"chasqui/backend/partitions"
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/cmd/chasqui/queuefile"
@@ -74,6 +75,7 @@ type queueLine struct {
 	Delayed  string `json:"delayed,omitempty"`
 	// StoredBytes is missing if the service does not tell it.
 	StoredBytes string `json:"stored_bytes,omitempty"`
+	CapBytes    string `json:"cap_bytes,omitempty"`
 }
 
 type listCommand struct {
@@ -136,8 +138,8 @@ func (c *listCommand) Run(g *cli.Global, selected *kong.Context, q *Command) err
 		row := []string{line.Name}
 		if c.Counts {
 			line.Visible, line.InFlight, line.Delayed = counted[i][0], counted[i][1], counted[i][2]
-			line.StoredBytes = counted[i][3]
-			row = append(row, line.Visible, line.InFlight, line.Delayed, readableSize(line.StoredBytes))
+			line.StoredBytes, line.CapBytes = counted[i][3], counted[i][4]
+			row = append(row, line.Visible, line.InFlight, line.Delayed, readableSize(line.StoredBytes)+ofCap(line.CapBytes))
 		}
 		lines, rows = append(lines, line), append(rows, row)
 	}
@@ -196,11 +198,12 @@ Examples:
 
 // queueDescription is everything about a queue.
 type queueDescription struct {
-	Name       string            `json:"name"`
-	URL        string            `json:"url"`
-	Attributes map[string]string `json:"attributes"`
-	Tags       map[string]string `json:"tags,omitempty"`
-	Consumers  *queueConsumers   `json:"consumers,omitempty"`
+	Name       string              `json:"name"`
+	URL        string              `json:"url"`
+	Attributes map[string]string   `json:"attributes"`
+	Tags       map[string]string   `json:"tags,omitempty"`
+	Consumers  *queueConsumers     `json:"consumers,omitempty"`
+	Balance    *partitions.Balance `json:"balance,omitempty"`
 }
 
 // Run shows a queue.
@@ -228,6 +231,11 @@ func (c *showCommand) Run(g *cli.Global, q *Command) error {
 		return err
 	}
 	maps.Copy(attributes, stored)
+	balance, caps, err := balanceOf(ctx, connection, url)
+	if err != nil {
+		return err
+	}
+	maps.Copy(attributes, caps)
 	tags, err := connection.ListQueueTags(ctx, &sqs.ListQueueTagsInput{QueueUrl: url})
 	if err != nil {
 		return connection.Explain(c.Name, err)
@@ -244,9 +252,12 @@ func (c *showCommand) Run(g *cli.Global, q *Command) error {
 		rows = append(rows, []string{"tag " + cli.Printable(key), cli.Printable(tags.Tags[key])})
 	}
 	description := queueDescription{Name: access.QueueName(*url), URL: *url, Attributes: attributes, Tags: tags.Tags,
-		Consumers: consumers}
+		Consumers: consumers, Balance: balance}
 	if err := cli.Show(g.Stdout, q.Output, description, []string{"ATTRIBUTE", "VALUE"}, rows); err != nil ||
 		q.Output == "json" {
+		return err
+	}
+	if err := printBalance(g.Stdout, balance); err != nil {
 		return err
 	}
 	return consumers.print(g.Stdout)
@@ -263,7 +274,7 @@ func readable(w io.Writer, name, value string) string {
 	ends := func(end string) bool { return strings.HasSuffix(name, end) }
 	switch {
 	case err != nil:
-	case name == storedAttribute:
+	case strings.Contains(name, "StoredBytes"):
 		return readableSize(value)
 	case ends("Timestamp"):
 		return cli.TimeFor(w, time.Unix(seconds, 0))

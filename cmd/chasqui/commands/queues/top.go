@@ -67,6 +67,7 @@ type topLine struct {
 	Received    float64 `json:"received_per_second"`
 	Deleted     float64 `json:"deleted_per_second"`
 	StoredBytes int64   `json:"stored_bytes"`
+	CapBytes    int64   `json:"cap_bytes,omitempty"`
 
 	// measured says that the rates are known, and byGroups that only the consumer groups of a log receive the messages.
 	measured, byGroups bool
@@ -194,7 +195,7 @@ func topRows(lines []topLine) (rows [][]string) {
 		if l.measured {
 			row = append(row[:5], rate(l.Sent), rate(l.Received), rate(l.Deleted))
 		}
-		rows = append(rows, append(row, bytesize.Size(l.StoredBytes).String()))
+		rows = append(rows, append(row, bytesize.Size(l.StoredBytes).String()+ofCap(capNumber(l.CapBytes))))
 	}
 	return rows
 }
@@ -236,7 +237,7 @@ func (t *top) look(ctx context.Context, now time.Time, count int) ([]topLine, st
 		q := &found[i]
 		lines[i] = topLine{
 			Name: q.Name, Visible: q.Visible, InFlight: q.InFlight, Delayed: q.Delayed, measured: t.before != nil,
-			byGroups: partitions.ReadByGroups(q.Visible, q.OldestSentMs), StoredBytes: q.Bytes,
+			byGroups: partitions.ReadByGroups(q.Visible, q.OldestSentMs), StoredBytes: q.Bytes, CapBytes: q.Caps.QueueBytes,
 		}
 		if q.OldestSentMs > 0 {
 			lines[i].AgeSeconds = max(0, now.UnixMilli()-q.OldestSentMs) / 1000

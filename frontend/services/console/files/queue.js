@@ -30,12 +30,12 @@ export function queuePage(view, account, name) {
           ${tile('In flight', count(queue.inFlight), queue.groups ? `${many(queue.groups, 'message group')} ${queue.groups === 1 ? 'waits' : 'wait'} for them` : 'received, not deleted yet')}
           ${tile('Delayed', count(queue.delayed), 'not visible yet')}
           ${tile('Oldest', queue.oldest ? lasting(queue.now - queue.oldest) : readByGroups(queue) ? '–' : 'none', queue.oldest ? `sent ${moment(queue.oldest)}` : readByGroups(queue) ? 'its groups read it' : '')}
-          ${tile('Stored', size(queue.bytes), 'bodies and attributes')}
+          ${tile('Stored', size(queue.bytes), caps(queue.attributes) || 'bodies and attributes')}
         </dl>
         ${flowPicture(queue.flow, isLog(queue.attributes) ? 'log' : 'queue', name)}
         ${past(history, view.look)}
         ${queue.busy.length ? (queue.fifo ? waitingGroups(queue) : busyTenants(queue)) : ''}
-        ${consumers(queue)}${senders(queue)}${source(queue)}
+        ${balance(queue)}${consumers(queue)}${senders(queue)}${source(queue)}
         ${inside.draw(queue)}
         <div class="columns">
           <section><h2>Settings</h2><ul class="plain">${each(sentences(queue), (s) => s, (s) => html`<li>${s}</li>`)}</ul>
@@ -51,6 +51,24 @@ export function queuePage(view, account, name) {
 
 const getsDeadLetters = ({ sources, flow }) => sources.length > 0
   || flow.in?.some((edge) => edge.kind === 'dead letters of topic');
+
+// caps says how much the queue and its account may store.
+const caps = ({ ChasquiStoredBytesCap: own, ChasquiAccountStoredBytes: stored, ChasquiAccountStoredBytesCap: all }) => [
+  own && `of a cap of ${size(Number(own))}`, all && `the account has ${size(Number(stored))} of ${size(Number(all))}`].filter(Boolean).join('; ');
+
+// The rows of a balance: the field, its label, and whether it is shown if it is 0.
+const BALANCE = [['refused', 'Refused', true], ['accepted', 'Accepted', true], ['moved_in', '+ moved in'], ['other_in', '+ other'],
+  ['deduplicated', '− deduplicated', true], ['deleted', '− deleted', true], ['dead', '− dead', true], ['expired', '− expired', true],
+  ['purged', '− purged'], ['moved_out', '− moved out'], ['other_out', '− other'], ['waiting', '= waiting', true]];
+
+// balance shows where the messages went.
+function balance({ attributes }) {
+  if (!attributes.ChasquiBalance) return '';
+  const counts = JSON.parse(attributes.ChasquiBalance);
+  const rows = BALANCE.filter(([field, , always]) => always || counts[field]);
+  return html`<section><h2>Where the messages went</h2><dl class="pairs">${each(rows, ([field]) => field,
+    ([field, label]) => html`<div><dt>${label}</dt><dd>${count(counts[field])}</dd></div>`)}</dl></section>`;
+}
 
 // owner names whom an access key belongs to, with a link to what that user may do.
 const owner = ({ account, user, access_key: key }) => html`<small>${user ? html`<a href=${`/console/users/${account}/${encodeURIComponent(user)}`}>${user}</a>` : account ? `account ${account}` : key}</small>`;

@@ -58,7 +58,7 @@ export function queuesPage(view) {
             ${accounts ? html` <span class="soft">${q.account}</span>` : ''}
             ${(q.badges ?? []).map(badge)}</td>
           ${each(['visible', 'inFlight', 'delayed'], (key) => key, (key) => html`<td class=${zero(key, q)}>${count(q[key])}</td>`)}
-          <td class=${zero('bytes', q)}>${q.bytes ? size(q.bytes) : 0}</td>
+          <td class=${zero('bytes', q)}>${q.bytes ? size(q.bytes) : 0}${q.cap ? ` of ${size(q.cap)}` : ''}</td>
           <td class="oldest">${q.oldest ? lasting(data.now - q.oldest) : readByGroups(q) ? html`<small>read by its groups</small>` : ''}</td>
           ${each(['sent', 'received'], (key) => key, (key) => html`<td class=${zero(key, q)}>${q.measured ? `${rate(q[key])}/s` : '…'}</td>`)}
           <td class="graph">${spark(q.spark)}</td></tr>`)}</tbody></table>`
