@@ -52,6 +52,7 @@ import (
 //	  horizon   of tenants or else of short delays, horizon ms; behind such segments
 //	  rate      clock us; only if the queue has a receive rate, and something was delivered
 //	  expired   messages that expired unread, when the latest did; only if there are any, from level 8 on
+//	  outcomes  [moved in, moved out, dead, taken, abandoned, purged]; only if there are any, from level 11 on
 //	  schedule  seq of its message, rule, the time of the latest copy if the next one is not known, else 0
 //	  reader    offset in the log, skip ms, missed, version of the latest seek; only if the partition reads a log
 //	move pause  backup, until ms, maybe all; none if moves are not paused

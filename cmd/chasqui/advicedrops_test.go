@@ -26,12 +26,12 @@ func oneDeduplicationID(create, send string) func(*drill) {
 	return func(d *drill) {
 		d.dev("")
 		d.run(create + " q.fifo")
-		slowly(func() { d.run(send + " q.fifo m --group g --dedup same") })
+		slowly(func() { d.run(send + " q.fifo m --group g --dedup-id same") })
 		d.appears()
 		d.says("11 of the last 11 messages .* its own MessageDeduplicationId")
 		require.Regexp(d, "^Messages are dropped", d.run("status"))
 		for i := range 2 {
-			d.run(fmt.Sprint(send, " q.fifo m --group g --dedup ", i))
+			d.run(fmt.Sprint(send, " q.fifo m --group g --dedup-id ", i))
 		}
 		d.ends()
 	}
@@ -49,7 +49,7 @@ func topicUnheard(d *drill) {
 	d.appears()
 	d.says("the filter of no subscription")
 	require.Contains(d, d.follow("topic show", "t"), "kind")
-	d.run("topic publish t m -a kind=a")
+	d.run("topic publish t m --attribute kind=a")
 	d.ends()
 }
 

@@ -91,7 +91,8 @@ func capNear(d *drill) {
 	time.Sleep(drillStep)
 	d.run("topic publish t " + large)
 	d.appears()
-	require.Regexp(d, `(?s)the account stores 9\d %.*subscription t:\S+ stores 4\d % of its account's cap`, d.run("status"))
+	require.Regexp(d, `(?s)the account stores 9\d %.*subscription t:\S+ stores 4\d % of its account's cap`,
+		d.run("status"))
 	d.follow("topic show", "t")
 	d.follow("account set", account+" --bytes 1GiB")
 	d.ends()
@@ -139,7 +140,7 @@ func TestTheAdviceForADeletedDeadLetterQueueRestoresIt(t *testing.T) {
 	runDrill(t, "delivery-waits", func(d *drill) {
 		d.dev("")
 		d.run("queue create q --dlq dead --max-receives 1 -a VisibilityTimeout=1")
-		d.run("queue delete dead --yes")
+		d.run("queue delete dead")
 		d.run("msg send q bad")
 		d.consume("q", 1, func(string) bool { return false })
 		d.appears()

@@ -30,8 +30,7 @@ func (r *Report) print(w io.Writer, form string) error {
 	}
 	paint := cli.Painter(w)
 	_, err := io.WriteString(w,
-		r.summary(paint)+r.problems(paint, true)+r.attention()+r.problems(paint, false)+r.outdated()+"\n"+
-			r.paintHosts(paint, tables))
+		r.summary(paint)+r.problems(paint)+r.outdated()+"\n"+r.paintHosts(paint, tables))
 	return err
 }
 

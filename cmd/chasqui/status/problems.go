@@ -52,8 +52,13 @@ func since(began, now time.Time) string {
 	return fmt.Sprintf("%s (%s)", began.Local().Format(time.DateTime), now.Sub(began).Round(time.Second))
 }
 
-// problems renders the urgent incidents, or the others, with their remedies.
-func (r *Report) problems(paint painter, urgent bool) string {
+// problems renders the incidents and the queues that need attention, the greatest harm first.
+func (r *Report) problems(paint painter) string {
+	return r.incidents(paint, true) + r.attention() + r.incidents(paint, false)
+}
+
+// incidents renders the urgent incidents, or the others, with their remedies.
+func (r *Report) incidents(paint painter, urgent bool) string {
 	var text strings.Builder
 	for _, p := range diagnosis.RemediesOnce(r.diagnosis.Incidents()) {
 		if p.Urgent() != urgent {

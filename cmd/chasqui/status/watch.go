@@ -23,7 +23,7 @@ func (c *Command) watch(g *cli.Global, r *Report) (*Report, error) {
 	defer host.Tasks.Stop()
 	live, paint := cli.NewLive(g.Stdout), cli.Painter(g.Stdout)
 	for {
-		text := r.summary(paint) + r.problems(paint, true) + r.problems(paint, false) + "\n" + r.paintHosts(paint, r.tablesFor(g.Stdout))
+		text := r.summary(paint) + r.problems(paint) + "\n" + r.paintHosts(paint, r.tablesFor(g.Stdout))
 		if err := live.Show(strings.Split(strings.TrimSuffix(text, "\n"), "\n")...); err != nil {
 			return nil, err
 		}

@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -840,4 +841,27 @@ func TestTopics(t *testing.T) {
 	r := newPost("DeleteTopic", "TopicArn=arn:aws:sns:us-east-1:"+fakeAccount+":orders")
 	r.Header.Set("Chasqui-Confirm", "rders")
 	require.Equal(t, http.StatusBadRequest, b.send(r).Code)
+}
+
+func TestTheNameOfAGroupNeedsTheRightToReceive(t *testing.T) {
+	for _, mayReceive := range []bool{true, false} {
+		f := newFake(time.Now)
+		f.stuck = queue.Message{Group: "patient-7", Receive: 9, FirstReceiveMs: 1}
+		f.past = func(asked *backend.ActivityRequest) (*backend.Activity, error) {
+			return &backend.Activity{Watched: slices.Repeat([]time.Duration{asked.Step}, asked.Steps),
+				Queues: map[uint64]*backend.QueueActivity{f.queues["payments.fifo"].record.ID: {
+					Changes: slices.Repeat([]queue.Change{{Received: 9, Deleted: 1}}, asked.Steps)}}}, nil
+		}
+		f.permits = func(action, _ string) bool { return mayReceive || action == "GetQueueAttributes" }
+		c, key := newConsole(t, f, Config{}), auth.NewKey("USER", "s", fakeAccount, "bob")
+		c.Keys = keys{"USER": key}
+		bob, err := key.VerifySecret("s")
+		require.NoError(t, err)
+		b := &browser{t: t, console: c, cookie: &http.Cookie{Name: cookieName, Value: c.cookieOf(&session{principal: bob})}}
+		for _, path := range []string{"queues", "queue?whole=1&name=payments.fifo"} {
+			page := b.get(path).Body.String()
+			require.Contains(t, page, "has been blocked")
+			require.Equal(t, mayReceive, strings.Contains(page, "patient-7"), path)
+		}
+	}
 }

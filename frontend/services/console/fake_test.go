@@ -46,6 +46,7 @@ type fake struct {
 	permits func(action, queue string) bool // nil if policies allow everything
 	served  metadata.Served                 // of each frontend
 	felt    health.Problem                  // of clients, if it has a code
+	stuck   queue.Message                   // the message that was received most often
 	// asked counts the requests of each kind, and actions has the names of those that change something.
 	asked   map[string]int
 	actions []string
@@ -198,7 +199,7 @@ func (f *fake) Served() metadata.Served { return metadata.Served{{Done: 1}} }
 
 // MostReceived implements Queues.
 func (f *fake) MostReceived(context.Context, string, string) (queue.Message, bool, error) {
-	return queue.Message{}, false, nil
+	return f.stuck, false, nil
 }
 
 // TopQueues implements Queues.
