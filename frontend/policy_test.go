@@ -13,8 +13,8 @@ import (
 func TestAStoredPolicyCanBeDeclaredAgain(t *testing.T) {
 	const ofTopic = `{"Effect":"Allow","Principal":{"Service":"sns.amazonaws.com"},"Action":"sqs:SendMessage"}`
 	for _, elements := range []string{
-		`"Action":"sqs:Purge"`,
-		`"Action":"*","Resource":"arn:aws-cn:sqs:*"`,
+		`"NotAction":"sqs:Purge"`,
+		`"Action":"*","NotResource":"arn:aws-cn:sqs:*"`,
 		`"Action":"*","Condition":{"StringLike":{"aws:SourceOrgPaths":"o-x/*"}}`,
 		`"Action":"*","Condition":{"NumericLessThan":{"aws:EpochTime":1}}`,
 	} {
@@ -48,5 +48,14 @@ func TestAPolicyThatIsDeclaredAgainKeepsTheIDOfADeletedUser(t *testing.T) {
 	identities.Set(func() { delete(identities.Policies, testAccount+"/ann") })
 	root.May("SetQueueAttributes", set)
 	identities.Set(func() { identities.Policies[testAccount+"/ann"], identities.UserID = nil, "CHSU2" })
+	ann.MayNot("SendMessage", document{"QueueUrl": frontendtest.URLOfQ, "MessageBody": "a"})
+}
+
+func TestAnAllowWithoutEffectIsStoredWithANotice(t *testing.T) {
+	w := newWorld(t)
+	_, root, ann, _ := protected(t, w)
+	root.May("CreateQueue", document{"QueueName": "q"})
+	root.May("SetQueueAttributes", frontendtest.PolicyOfQ(`{"Effect":"Allow","Principal":"*","Action":"kms:Decrypt"}`))
+	require.Contains(t, w.Host.Problems.Problems()[0].Text, "kms:decrypt")
 	ann.MayNot("SendMessage", document{"QueueUrl": frontendtest.URLOfQ, "MessageBody": "a"})
 }
