@@ -39,6 +39,7 @@ func (s *Server) standing(info *metadata.HeartbeatInfo) (known *catalog.Host, st
 	if refusal := s.refusesLevel(info.Vitals.Level); refusal != "" {
 		return known, metadata.RegistrationRefused, refusal
 	}
+	quiet, overlap := s.overlap(latest, info)
 	switch {
 	case decided.State == catalog.Removed && decided.Incarnation == info.Host.Incarnation:
 		return known, metadata.RegistrationRefused, decided.Refusal()
@@ -47,6 +48,9 @@ func (s *Server) standing(info *metadata.HeartbeatInfo) (known *catalog.Host, st
 			fmt.Sprintf("host %s stores messages for a catalog that these metadata hosts do not have: they have "+
 				"lost their data, or belong to another cluster. Make no queues, and follow \"The catalog is lost\" in "+
 				"docs/disaster.md. Only a host with an empty data folder can join", info.Host.ID)
+	case known != nil && overlap >= twinTime && !info.Accepted &&
+		(known.Incarnation == info.Host.Incarnation || known.ReplacedBy(&info.Host)):
+		return known, metadata.RegistrationRefused, twinRefusal(known, &info.Host)
 	case known == nil || known.ReplacedBy(&info.Host):
 		return known, metadata.RegistrationPending, ""
 	case known.Incarnation != info.Host.Incarnation:
@@ -57,16 +61,37 @@ func (s *Server) standing(info *metadata.HeartbeatInfo) (known *catalog.Host, st
 	case latest.Boot == info.Boot:
 		return known, metadata.RegistrationAccepted, ""
 	}
-	if ok, refusal := processOf(info).Replaces(latest); !ok {
+	// The advice for an outdated folder is --rejoin. It must not be given for the copy of a host that runs.
+	if ok, refusal := processOf(info).Replaces(latest); !ok && (info.Accepted || quiet >= twinTime) {
 		return known, metadata.RegistrationOutdated, refusal
 	}
-	if registered, ok := s.liveness.of(latest); ok && s.liveness.alive(registered, s.host.Clock.Now()) {
-		if twin, ok := s.liveness.of(processOf(info)); ok && registered.at.Sub(twin.since) >= twinTime {
-			return known, metadata.RegistrationRefused, fmt.Sprintf("host %s runs at %s with this data folder or a copy of it: "+
-				"end that process first, and never start a host on a copy", known.ID, known.Address)
-		}
-	}
 	return known, metadata.RegistrationPending, ""
+}
+
+// overlap compares the heartbeats of the registered process with those of another process of the host. quiet is the
+// time since the last heartbeat of the registered process, at most DeadAfter. both is how long both have been heard,
+// or 0 if the registered process is dead.
+func (s *Server) overlap(latest *catalog.Process, info *metadata.HeartbeatInfo) (quiet, both time.Duration) {
+	now := s.host.Clock.Now()
+	registered, ok := s.liveness.of(latest)
+	if !ok || !s.liveness.alive(registered, now) {
+		return s.cfg.DeadAfter, 0
+	}
+	other := latest.Boot != info.Boot || latest.Incarnation != info.Host.Incarnation
+	if twin, ok := s.liveness.of(processOf(info)); ok && other {
+		both = max(0, min(registered.at.Sub(twin.since), registered.at.Sub(registered.since)))
+	}
+	return now.Sub(registered.at), both
+}
+
+// twinRefusal says why a second process of a running host is refused.
+func twinRefusal(known, twin *catalog.Host) string {
+	if known.Incarnation != twin.Incarnation {
+		return fmt.Sprintf("host %s runs at %s and has its data, so another data folder cannot replace it: to add this "+
+			"machine, invite it under a name of its own. To replace the host, end that process first", known.ID, known.Address)
+	}
+	return fmt.Sprintf("host %s runs at %s with this data folder or a copy of it: "+
+		"end that process first, and never start a host on a copy", known.ID, known.Address)
 }
 
 // recordOf returns the record that the catalog should have for a host that describes itself as host. known is the
@@ -133,6 +158,10 @@ func (r *registration) register(ctx context.Context) {
 		if refusal != "" || !s.liveness.alive(h, now) {
 			continue
 		}
+		if standing == metadata.RegistrationPending && known != nil &&
+			r.mustWait(ctx, known, v.processes[known.ID], &h.info) {
+			continue
+		}
 		replaces := known != nil && known.ReplacedBy(&h.info.Host)
 		if standing == metadata.RegistrationPending && known != nil && !replaces && !r.isFree(ctx, known,
 			v.processes[known.ID], &h.info) {
@@ -155,6 +184,33 @@ func (r *registration) register(ctx context.Context) {
 		r.noted = now
 		s.note(ctx, processes)
 	}
+}
+
+// mustWait reports whether a new process must not take the place of the registered process, because that one may
+// still run. The new process may claim the registered address although it runs on another machine.
+func (r *registration) mustWait(ctx context.Context, known *catalog.Host, latest *catalog.Process,
+	info *metadata.HeartbeatInfo) bool {
+	if latest == nil {
+		return false
+	}
+	s := r.server
+	if ok, _ := processOf(info).Replaces(latest); !ok && latest.Incarnation == info.Host.Incarnation {
+		return true // for its refusal
+	}
+	quiet, overlap := s.overlap(latest, info)
+	if overlap > 0 && quiet < twinTime {
+		return true
+	}
+	if quiet >= s.cfg.DeadAfter && s.host.Clock.Now().Sub(s.started) >= s.cfg.DeadAfter {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	answer, err := hoststatus.Ask(ctx, s.caller, known.Address)
+	if ctx.Err() != nil {
+		return quiet < twinTime
+	}
+	return err == nil && answer.ID == known.ID && answer.StartedMs != info.StartedMs
 }
 
 // isFree reports whether the latest process with a registered data folder is gone, so that a new process may use the

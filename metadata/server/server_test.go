@@ -438,6 +438,7 @@ func TestAHostThatHasLostEntriesIsRefused(t *testing.T) {
 		require.Equal(t, metadata.RegistrationPending, c.send(again).Registration)
 		synctest.Wait()
 		require.Equal(t, metadata.RegistrationAccepted, c.send(again).Registration)
+		host.Accepted = true
 		require.Equal(t, metadata.RegistrationOutdated, c.send(host).Registration,
 			"a process that was replaced does not come back")
 
