@@ -29,15 +29,27 @@ func (c *caller) actor(action string) *catalog.Actor {
 // scheduleEvent is the name of the event that creates or replaces a schedule.
 const scheduleEvent = "PutSchedule"
 
+// auditAttempt logs an action before it begins, because the log is its only record. After an error it must not begin.
+func (s *Server) auditAttempt(ctx context.Context, event *catalog.Event) error {
+	if s.host.Audit(ctx, "attempt", "", metadata.RecordOf(event)) != nil { // the host reports its log
+		return apierror.ErrNoAudit
+	}
+	return nil
+}
+
+func (s *Server) eventOfSchedule(c *caller, queue *catalog.Queue, rule string) *catalog.Event {
+	return &catalog.Event{TimeMs: s.host.Clock.Now().UnixMilli(), Name: scheduleEvent,
+		Queue: queue.Name, IdentityID: catalog.IdentityID{Account: queue.Account}, Actor: *c.actor(scheduleEvent).Bounded(),
+		Changed: map[string]string{"schedule": ShownSchedule(rule)}}
+}
+
 // auditSchedule logs who has created or replaced a schedule, or may have if the outcome of the send is unknown. The
 // stored trail does not get the event: any sender could push all other events out of it.
 func (s *Server) auditSchedule(ctx context.Context, c *caller, queue *catalog.Queue, rule string, failure error) {
 	if failure != nil && apiErrorOf(failure) != apierror.ErrUnknownOutcome {
 		return
 	}
-	record := metadata.RecordOf(&catalog.Event{TimeMs: s.host.Clock.Now().UnixMilli(), Name: scheduleEvent,
-		Queue: queue.Name, IdentityID: catalog.IdentityID{Account: queue.Account}, Actor: *c.actor(scheduleEvent).Bounded(),
-		Changed: map[string]string{"schedule": ShownSchedule(rule)}})
+	record := metadata.RecordOf(s.eventOfSchedule(c, queue, rule))
 	if failure != nil {
 		record.ErrorCode = apierror.ErrUnknownOutcome.Kind.Type
 	}

@@ -187,7 +187,7 @@ func (s *Server) apply(ctx context.Context, w *requestState, record *catalog.Que
 		return nil
 	}
 	if kind == queue.KindDelete && by != nil {
-		if err := s.findSchedules(ctx, w, record, valid); err != nil {
+		if err := s.findSchedules(ctx, by, record, valid); err != nil {
 			return err
 		}
 	}

@@ -89,6 +89,9 @@ func (s *Server) MonitorReach(leaders, leaderless reach.Probe) *reach.Monitor {
 	return &s.reach
 }
 
+// Isolated reports whether this frontend can serve no queue that has a leader.
+func (s *Server) Isolated() bool { return s.reach.Reach() != reach.Leaders }
+
 // serveHealth answers 200 if this frontend is ready, and 503 otherwise. Its reach is only a header, because balancers
 // must keep using it if no other frontend reaches more.
 func (s *Server) serveHealth(w http.ResponseWriter, r *http.Request) {

@@ -79,7 +79,10 @@ func (s *Server) RemoveFor(ctx context.Context, by rpc.Peer, request *peek.Remov
 		for i := range page {
 			m := &page[i]
 			if protocol.MessageID(m.MessageID).String() == request.ID {
-				return s.remove(ctx, s.partitions, actor, record, m, request.DeadLetter)
+				if err = s.remove(ctx, s.partitions, actor, record, m, request.DeadLetter); errors.Is(err, apierror.ErrNoAudit) {
+					err = peek.Refusal("the log of " + s.host.Name + " does not take the audit record. See chasqui status")
+				}
+				return err
 			}
 			after[m.Partition] = m.Seq
 		}
@@ -94,8 +97,12 @@ const errMessageChanged peek.Refusal = "the message has just been received, dele
 // remove deletes a message or moves it to the dead-letter queue, and records who did so.
 func (s *Server) remove(ctx context.Context, client *partitions.Client, actor *catalog.Actor, record *catalog.Queue,
 	m *partitions.Peeked, deadLetter bool) error {
+	removal := catalog.Removal{MessageID: m.MessageID, DeadLetter: deadLetter}
+	err := s.auditRemovalAttempt(ctx, actor, record, removal)
+	if err != nil {
+		return err
+	}
 	var code queue.Code
-	var err error
 	switch {
 	case m.Schedule != "":
 		return peek.Refusal("the message is a schedule, which chasqui schedule rm ends")
@@ -122,26 +129,43 @@ func (s *Server) remove(ctx context.Context, client *partitions.Client, actor *c
 	if err == nil && code != queue.OK {
 		return errMessageChanged
 	}
-	s.auditRemoval(ctx, actor, record, catalog.Removal{MessageID: m.MessageID, DeadLetter: deadLetter}, err)
+	s.auditRemoval(ctx, actor, record, removal, err)
 	return err
 }
 
-// auditRemoval logs a removal that was or may have been made. The stored trail gets no removals of users with access
-// keys: a consumer could push all other events out of it.
+func (s *Server) eventOfRemoval(actor *catalog.Actor, record *catalog.Queue, removal catalog.Removal) *catalog.Event {
+	event := &catalog.Event{TimeMs: s.host.Clock.Now().UnixMilli(), Queue: record.Name,
+		IdentityID: catalog.IdentityID{Account: record.Account}, Actor: *actor.Bounded()}
+	event.Name, event.Changed = removal.Describe()
+	return event
+}
+
+// trailTakesRemovals is false for users with access keys: a consumer could push all other events out of the trail.
+func (s *Server) trailTakesRemovals(actor *catalog.Actor) bool {
+	return actor.KeyID == "" && s.records.Level() >= feature.Removals
+}
+
+// auditRemovalAttempt is auditAttempt for a removal that the stored trail does not get.
+func (s *Server) auditRemovalAttempt(ctx context.Context, actor *catalog.Actor, record *catalog.Queue,
+	removal catalog.Removal) error {
+	if s.trailTakesRemovals(actor) {
+		return nil
+	}
+	return s.auditAttempt(ctx, s.eventOfRemoval(actor, record, removal))
+}
+
+// auditRemoval logs a removal that was or may have been made.
 func (s *Server) auditRemoval(ctx context.Context, actor *catalog.Actor, record *catalog.Queue,
 	removal catalog.Removal, failure error) {
 	if failure != nil && apiErrorOf(failure) != apierror.ErrUnknownOutcome {
 		return
 	}
-	event := catalog.Event{TimeMs: s.host.Clock.Now().UnixMilli(), Queue: record.Name,
-		IdentityID: catalog.IdentityID{Account: record.Account}, Actor: *actor.Bounded()}
-	event.Name, event.Changed = removal.Describe()
-	line := metadata.RecordOf(&event)
+	line := metadata.RecordOf(s.eventOfRemoval(actor, record, removal))
 	if failure != nil {
 		line.ErrorCode = apierror.ErrUnknownOutcome.Kind.Type
 	}
 	s.host.Log.Log(ctx, node.LevelAudit, "audit", "", line)
-	if failure == nil && actor.KeyID == "" && s.records.Level() >= feature.Removals {
+	if failure == nil && s.trailTakesRemovals(actor) {
 		if err := s.catalog.NoteRemoval(metadata.WithActor(ctx, actor), record, removal); err != nil {
 			s.host.Log.Warn("the removal of a message is in this log, but may not be in the audit trail", "error", err)
 		}

@@ -12,6 +12,7 @@ import (
 	"chasqui/frontend/frontendtest"
 	"chasqui/frontend/peek"
 	"chasqui/node/level/feature"
+	"chasqui/node/nodetest"
 	"chasqui/node/rpc"
 )
 
@@ -75,4 +76,19 @@ func TestPeopleRemoveAMessageInFlightAndClientsDoNot(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestARemovalNeedsTheLogOrTheTrail(t *testing.T) {
+	w, log := newWorld(t), new(nodetest.LogQueue)
+	w.Host.LogQueue = log
+	log.Stalled.Store(true)
+	s := w.frontend(t)
+	s.OK("SendMessage", document{"QueueUrl": s.Create("q"), "MessageBody": "bad"})
+	found, err := s.PeekFor(t.Context(), rpc.Peer{}, &peek.Request{Account: testAccount, Queue: "q", Most: 1})
+	require.NoError(t, err)
+	removal := &peek.Removal{Account: testAccount, Queue: "q", ID: found[0].ID}
+	w.Agreed.Store(feature.Removals - 1)
+	require.ErrorContains(t, s.RemoveFor(t.Context(), rpc.Peer{ID: "ann"}, removal), "audit record")
+	w.Agreed.Store(feature.Removals)
+	require.NoError(t, s.RemoveFor(t.Context(), rpc.Peer{ID: "ann"}, removal), "the message was still there")
 }

@@ -92,16 +92,22 @@ func (s *Server) applySchedule(record *catalog.Queue, m *protocol.OutgoingMessag
 	return nil
 }
 
-// findSchedules marks the entries that name schedules. The handles of consumers need no look.
-func (s *Server) findSchedules(ctx context.Context, w *requestState, record *catalog.Queue,
+// findSchedules marks the entries that name schedules, and logs the attempts. Handles of consumers need no look.
+func (s *Server) findSchedules(ctx context.Context, by *caller, record *catalog.Queue,
 	entries []*handleEntry) error {
 	for _, entry := range entries {
 		if h := entry.handle; h.Receive == queue.AnyReceipt && h.Seq > queue.BeforeDeferred && record.HasLeader() {
-			m, _, err := s.partitionsFor(w, record).PeekOne(ctx, record, h.Partition, h.Seq)
+			m, _, err := s.partitionsFor(&by.requestState, record).PeekOne(ctx, record, h.Partition, h.Seq)
 			if err != nil {
 				return err
 			}
 			entry.schedule = ShownSchedule(m.Schedule)
+		}
+		if entry.schedule != "" {
+			removal := catalog.Removal{Schedule: entry.schedule}
+			if err := s.auditRemovalAttempt(ctx, by.actor("DeleteSchedule"), record, removal); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

@@ -44,6 +44,11 @@ func (s *Server) sendMessage(ctx context.Context, c *caller,
 	if err := s.applySchedule(record, &q.Message, &send); err != nil {
 		return nil, err
 	}
+	if send.Schedule != "" {
+		if err := s.auditAttempt(ctx, s.eventOfSchedule(c, record, send.Schedule)); err != nil {
+			return nil, err
+		}
+	}
 	sent, err := s.partitionsFor(&c.requestState, record).Send(ctx, record, []queue.Send{send})
 	if send.Schedule != "" {
 		s.auditSchedule(ctx, c, record, send.Schedule, err)

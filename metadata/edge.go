@@ -63,10 +63,14 @@ type EdgeInfo struct {
 	Served Served
 	// Logouts has the console logouts that the frontend knows. Frontends send it from the level feature.Logouts.
 	Logouts Logins
+	// Declines is sent from the level feature.DeclinedDuties. Views omit it, so earlier commands can read them.
+	Declines Declines
 }
 
 // EdgeResponse is a metadata host's answer to such a heartbeat.
 type EdgeResponse struct {
+	// Decliners tells a frontend which other frontends decline duties.
+	Decliners []Decliner
 	// Leads is false if the host does not lead, or has led for too short a time to know all frontends. Then the fields
 	// below are empty.
 	Leads bool
@@ -102,7 +106,7 @@ type EdgeViews []EdgeView
 
 // Fields implements msgpack.Record.
 func (e *EdgeInfo) Fields(f *msgpack.Fields) {
-	later := f.Begin(13, e.Pushes, e.Served != Served{}, len(e.Logouts) > 0)
+	later := f.Begin(13, e.Pushes, e.Served != Served{}, len(e.Logouts) > 0, e.Declines.Any())
 	f.String(&e.Role, roleBytesMax)
 	f.String(&e.ID, catalog.HostIDBytesMax)
 	f.String(&e.Address, catalog.AddressBytesMax)
@@ -125,16 +129,22 @@ func (e *EdgeInfo) Fields(f *msgpack.Fields) {
 	if later > 2 {
 		f.Record(&e.Logouts)
 	}
+	if later > 3 {
+		f.Record(&e.Declines)
+	}
 }
 
 // Fields implements msgpack.Record.
 func (a *EdgeResponse) Fields(f *msgpack.Fields) {
-	later := f.Begin(3, len(a.Logouts) > 0)
+	later := f.Begin(3, len(a.Logouts) > 0, len(a.Decliners) > 0)
 	f.Bool(&a.Leads)
 	msgpack.Number(f, &a.Frontends, EdgeMax)
 	f.Record(&a.Shares)
 	if later > 0 {
 		f.Record(&a.Logouts)
+	}
+	if later > 1 {
+		msgpack.Records(f, &a.Decliners, EdgeMax)
 	}
 }
 
@@ -167,7 +177,7 @@ func (v *EdgeViews) Fields(f *msgpack.Fields) {
 type Announcer struct{ tasks *node.Tasks }
 
 // NewAnnouncer returns an Announcer that sends the result of info to the metadata hosts until Close. It
-// calls onAnswer with each answer of the leader. It calls onRefusal with an ErrRefused if this host must not serve,
+// calls onAnswer with each answer that is not empty. It calls onRefusal with an ErrRefused if this host must not serve,
 // because its program is too old. All three functions may be called concurrently.
 func NewAnnouncer(host node.Host, caller Caller, hosts Hosts, info func() EdgeInfo, onAnswer func(*EdgeResponse),
 	onRefusal func(error)) *Announcer {
@@ -184,7 +194,7 @@ func NewAnnouncer(host node.Host, caller Caller, hosts Hosts, info func() EdgeIn
 		switch {
 		case errors.As(err, &refusal) && refusal.Code == rpc.CodeConflict:
 			onRefusal(fmt.Errorf("%w: %s: %s", ErrRefused, address, refusal.Message))
-		case err == nil && answer.Leads:
+		case err == nil && (answer.Leads || len(answer.Decliners) > 0):
 			onAnswer(answer)
 		}
 		return 0

@@ -41,6 +41,8 @@ type Host struct {
 	Random Random
 	// Log receives structured log records. Message bodies, receipt handles and secrets never go into it.
 	Log *slog.Logger
+	// LogQueue has the lines of Log until they are written. It is nil if Log writes them itself.
+	LogQueue LogQueue
 	// Problems lists this host's current health problems. Components report to it. If it is nil, reports are dropped.
 	Problems *health.List
 	// Tasks starts goroutines and waits for them.

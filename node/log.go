@@ -1,8 +1,10 @@
 package node
 
 import (
+	"context"
 	"io"
 	"log/slog"
+	"time"
 )
 
 // LevelAudit is the level of log records that say who has done what. It is above all others, so that no setting leaves
@@ -35,4 +37,28 @@ func NewLog(output io.Writer, format LogFormat, least slog.Level) *slog.Logger {
 		return slog.New(slog.NewJSONHandler(output, LogOptions(least)))
 	}
 	return slog.New(slog.NewTextHandler(output, LogOptions(least)))
+}
+
+// LogQueue stands between a log and its output, so that logging never waits. Its methods may be called concurrently.
+type LogQueue interface {
+	// Confirm calls log, and returns nil when the output has taken the lines of the call. After an error they may still
+	// be written. Confirm does not call log while the output is known to stall.
+	Confirm(ctx context.Context, log func()) error
+	// Health returns how many lines were dropped so far, and what is wrong with the output at the moment.
+	Health() (dropped uint64, trouble error)
+}
+
+// auditTimeout is how long an audit record may take to be written.
+const auditTimeout = 3 * time.Second
+
+// Audit logs a record at LevelAudit, and returns nil when it is written. After an error it may still be written.
+func (h Host) Audit(ctx context.Context, message string, attributes ...any) error {
+	log := func() { h.Log.Log(ctx, LevelAudit, message, attributes...) }
+	if h.LogQueue == nil {
+		log()
+		return nil
+	}
+	limited, cancel := context.WithTimeout(ctx, auditTimeout)
+	defer cancel()
+	return h.LogQueue.Confirm(limited, log)
 }

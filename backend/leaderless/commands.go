@@ -345,7 +345,7 @@ func (m *Member) receive(t *task, q *contents, now time.Time, forwarded bool) er
 			stored, _ := q.get(p.dot)
 			switch {
 			case !opener.CanDecrypt(stored.send.DataKey):
-			case m.exhausted(q, &stored, now):
+			case m.exhausted(q, &stored, now, wanted.NoRedrive):
 				exhausted = append(exhausted, stored)
 			default:
 				taken = append(taken, stored)
@@ -467,6 +467,10 @@ func (m *Member) changeVisibility(t *task, q *contents, now time.Time, forwarded
 			return unavailable("the host that hands the message out is not known yet")
 		}
 		t.result.Codes[i] = m.changeOne(t, &stored, change.VisibilityMs, m.ms(now))
+		if change.Failed && t.result.Codes[i] == queue.OK && m.exhausted(q, &stored, now, false) {
+			stored, _ = q.get(stored.dot) // with its new hold
+			m.setAside(t.command.Partition.Queue, []message{stored}, now)
+		}
 	}
 	return nil
 }

@@ -59,13 +59,13 @@ type moves struct {
 	missing map[queue.Target]time.Time // when a dead-letter queue was found not to exist
 }
 
-// exhausted reports whether one more receive would be too many.
-func (m *Member) exhausted(q *contents, stored *message, now time.Time) bool {
+// exhausted reports whether one more receive would be too many. spared is queue.Receive.NoRedrive.
+func (m *Member) exhausted(q *contents, stored *message, now time.Time, spared bool) bool {
 	if _, known := m.moves.aside[stored.dot]; known {
 		return true
 	}
 	redrive := &q.settings.fromCatalog.Redrive
-	return m.Mover != nil && redrive.MaxReceives > 0 && stored.receives >= redrive.MaxReceives &&
+	return !spared && m.Mover != nil && redrive.MaxReceives > 0 && stored.receives >= redrive.MaxReceives &&
 		now.Sub(m.moves.missing[redrive.Target]) >= missingFor
 }
 

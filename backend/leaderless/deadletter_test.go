@@ -134,3 +134,23 @@ func TestADeadLetterQueueThatIsAwayStopsNobodyElse(t *testing.T) {
 		eventually(t, func() bool { return slices.Equal([]string{"bad"}, c.dead.has()) })
 	})
 }
+
+func TestASparedMessageMovesOnlyWhenItHasFailed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		c.configureWith(redrive)
+		c.send("host-0", "a")
+		var got []queue.Message
+		for range 5 {
+			eventually(t, func() bool {
+				got = c.do("host-0", queue.Command{Kind: queue.KindReceive,
+					Receive: &queue.Receive{Max: 1, VisibilityMs: 1, NoRedrive: true}}).Messages
+				return len(got) == 1
+			})
+		}
+		require.Empty(t, c.dead.has())
+		c.do("host-0", queue.Command{Kind: queue.KindVisibility,
+			Changes: []queue.VisibilityChange{{Handle: got[0].Handle(), VisibilityMs: 1000, Failed: true}}})
+		eventually(t, func() bool { return slices.Equal([]string{"a"}, c.dead.has()) })
+	})
+}

@@ -16,7 +16,7 @@ func SettingsOf(record *catalog.Queue) *queue.Settings {
 		RetentionMs:      record.RetentionMs(record.Attributes.MessageRetentionPeriod, queue.RetentionMsMax),
 		DedupPerGroup:    record.DedupPerGroup,
 		Delivery:         deliveryOf(record),
-		Redrive:          redriveOf(record),
+		Redrive:          RedriveOf(record),
 		Account:          record.Account,
 		Name:             record.Name,
 		Partitions:       uint16(len(record.Slots)),
@@ -83,12 +83,12 @@ func deliveryOf(record *catalog.Queue) queue.Delivery {
 	}
 }
 
-// redriveOf reads a queue's redrive policy. The frontend has checked the policy and written it in a fixed form. The
+// RedriveOf reads a queue's redrive policy. The frontend has checked the policy and written it in a fixed form. The
 // dead-letter queue is in the same account and region, so its ARN differs from the queue's own ARN in the name only.
 //
 // A queue may be its own dead-letter queue, as in SQS. Its messages then stay where they are, and continue to be
 // delivered and counted.
-func redriveOf(record *catalog.Queue) queue.Redrive {
+func RedriveOf(record *catalog.Queue) queue.Redrive {
 	var policy struct {
 		Target string `json:"deadLetterTargetArn"`
 		Count  uint32 `json:"maxReceiveCount"`

@@ -33,7 +33,7 @@ import (
 // better than losing it.
 
 // A receiver can decide itself which messages have failed (feature.ExplicitFailures). It receives with
-// Receive.NoRedrive, and sets VisibilityChange.Failed. A frontend does so when it forwards messages to a queue in
+// Receive.NoRedrive, and sets VisibilityChange.Failed. A frontend does so when it pushes or forwards messages to
 // another system. Otherwise a crash of the frontend or an outage of that system would dead-letter a valid message, and
 // later messages would overtake it.
 

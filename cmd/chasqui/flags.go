@@ -73,12 +73,15 @@ func run(args []string, stdout, stderr io.Writer, exit func(int)) error {
 	}
 	command := ctx.Selected()
 	command = cmp.Or(command, parser.Model.Node)
+	if isServer(command) && len(line.Dev.Tests) == 0 { // the tests of a user get the streams themselves
+		queueOutput(&line.Global, restarter)
+	}
 	misspelt := misspeltVariables(parser.Model.Node)
 	if len(misspelt) > 0 && (isServer(command) || command.Name == "check") {
 		return misused(command, cli.Misused("%w", errors.Join(misspelt...))) // it may be why something is missing
 	}
 	for _, problem := range append(misspelt, unusedVariables(ctx, command)...) {
-		fmt.Fprintf(stderr, "chasqui: warning: %v\n", problem)
+		fmt.Fprintf(line.Stderr, "chasqui: warning: %v\n", problem)
 	}
 	if wrong != nil {
 		if len(command.Children) > 0 && args[len(args)-1] == command.Name { // such as "chasqui queue"

@@ -178,7 +178,7 @@ func (c *frontendCommand) start(g *cli.Global, p *role, keyring *encryption.Keyr
 		return "", err
 	}
 	p.atStop(func() { c.shutdown(p, server) })
-	pushes, err := c.startPush(p, client, cache, server, installed, hosts)
+	pusher, err := c.startPush(p, client, cache, server, installed, hosts)
 	if err != nil {
 		return "", err
 	}
@@ -239,13 +239,16 @@ func (c *frontendCommand) start(g *cli.Global, p *role, keyring *encryption.Keyr
 		}
 		return metadata.EdgeInfo{
 			Role: metadata.RoleFrontend, ID: p.host.Name, Address: c.advertised(address), Control: p.control, Zone: c.Zone,
-			Connections: server.Connections(), Draining: server.Draining(), Pushes: pushes(), PID: os.Getpid(),
+			Connections: server.Connections(), Draining: server.Draining(), Pushes: pusher.Active(), PID: os.Getpid(),
 			StartedMs: p.started.UnixMilli(), Problems: p.host.Problems.Problems(), Demands: limits.Demands(), Vitals: vitals(),
-			Served: served, Logouts: ended,
+			Served: served, Logouts: ended, Declines: pusher.Declines(),
 		}
 	}, func(answer *metadata.EdgeResponse) {
-		limits.Take(answer)
-		logouts.Add(answer.Logouts...)
+		pusher.TakeDecliners(answer.Decliners)
+		if answer.Leads {
+			limits.Take(answer)
+			logouts.Add(answer.Logouts...)
+		}
 	}, p.fail)
 	p.atStop(announcer.Close)
 	// first, because the parts above may wait for answers of slots without a leader
@@ -255,21 +258,21 @@ func (c *frontendCommand) start(g *cli.Global, p *role, keyring *encryption.Keyr
 }
 
 // startPush has the frontend give the messages of topics to their queues, and push messages to HTTP servers, if the
-// operator allows some addresses. pushes reports whether the latter works.
+// operator allows some addresses.
 func (c *frontendCommand) startPush(
 	p *role, client *metadata.Client, cache *metadata.Cache, server *frontend.Server, installed *services.Set,
 	hosts metadata.Hosts,
-) (pushes func() bool, err error) {
+) (*push.Pusher, error) {
 	targets, err := push.ParseTargets(c.PushAllow)
 	if err != nil {
 		return nil, err
 	}
 	cfg := push.Config{Region: c.Region, Targets: targets, Hosts: append([]string{p.admin.Address()}, hosts()...),
-		Draining: server.Draining}
+		Draining: server.Draining, Isolated: server.Isolated}
 	pusher := installed.StartWorkers(p.host, cfg, client, cache)
 	p.atStop(pusher.Close)
 	p.shows(pusher.Metrics)
-	return func() bool { return targets.Any() && pusher.Active() }, nil
+	return pusher, nil
 }
 
 // sealedInterval is how often a frontend without a keyring looks for data keys.

@@ -21,6 +21,8 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io"
+	"log"
 	"os"
 	"runtime/debug"
 
@@ -46,7 +48,19 @@ const gcPercent = 200
 // once. Tests run servers within their own process, and leave that as it is.
 var beforeServing = func() *cli.Restarter { return nil }
 
+// queueOutput keeps the readers of a server's output from holding the server up. Tests leave that as it is too.
+var queueOutput = func(*cli.Global, *cli.Restarter) {}
+
 func main() {
+	var stdout, stderr io.Writer = os.Stdout, os.Stderr
+	queueOutput = func(g *cli.Global, restarter *cli.Restarter) {
+		stdout, stderr = cli.Queued(stdout), cli.Queued(stderr)
+		g.Stdout, g.Stderr = stdout, stderr
+		log.SetOutput(stderr) // for libraries
+		if restarter != nil {
+			restarter.Log = stderr
+		}
+	}
 	beforeServing = func() *cli.Restarter {
 		cpu.QuietMonitor()
 		return cli.NewRestarter()
@@ -56,13 +70,14 @@ func main() {
 	}
 	err := run(os.Args[1:], os.Stdout, os.Stderr, os.Exit)
 	var code exitCode
-	switch {
-	case err == nil:
-	case errors.As(err, &code):
+	if err != nil && !errors.As(err, &code) {
+		fmt.Fprintf(stderr, "chasqui: %s\n", cli.Plain(err.Error()))
+		code = exitCode(codeOf(err))
+	}
+	cli.Flush(stdout)
+	cli.Flush(stderr)
+	if err != nil {
 		os.Exit(int(code))
-	default:
-		fmt.Fprintf(os.Stderr, "chasqui: %s\n", cli.Plain(err.Error()))
-		os.Exit(codeOf(err))
 	}
 }
 

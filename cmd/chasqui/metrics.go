@@ -15,6 +15,11 @@ func (p *process) describe(page *metrics.Page) {
 	version, revision := versionOf()
 	page.Add("chasqui_build_info", 1, version, revision, p.role)
 	page.AddCounters("chasqui_log_records_total", &p.logged)
+	var dropped uint64
+	if p.host.LogQueue != nil {
+		dropped, _ = p.host.LogQueue.Health() // watchLog reports the trouble
+	}
+	page.Add("chasqui_log_dropped_total", float64(dropped))
 }
 
 // countLines returns a log that counts its lines by level.

@@ -100,6 +100,9 @@ func openProcess(g *cli.Global, o processOptions) (*process, error) {
 	p.host.Log = countLines(host.Log, &p.logged)
 	host = p.host
 	p.atStop(host.Tasks.Stop)
+	if host.LogQueue != nil {
+		host.Tasks.Go("watch the log", func(ctx context.Context) { watchLog(ctx, host) })
+	}
 	if o.data != "" {
 		if p.folder, err = datadir.Claim(host, o.role, o.id, o.data, o.spaceBytes); err != nil {
 			p.stop()

@@ -121,3 +121,7 @@ func InvalidAttribute(name, reason string) error {
 func MissingResource(parameter string) error {
 	return New(NoSuchResource, "The resource that you specified for the "+parameter+" parameter doesn't exist.")
 }
+
+// ErrNoAudit refuses an action whose only audit record would be a line of a log that is not written.
+var ErrNoAudit = New(Unavailable, "The request was not carried out, because its audit record cannot be written. "+
+	"Try again later.")

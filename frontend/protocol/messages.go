@@ -180,7 +180,7 @@ type ReceiveMessageRequest struct {
 	SystemAttributeNames  []string
 	MessageAttributeNames []string
 	AttemptID             Optional[string]
-	// Spares says that no message moves to the dead-letter queue. Only frontends that forward messages set it, and
+	// Spares says that no message moves to the dead-letter queue. Only frontends that push messages set it, and
 	// VisibilityEntry.Failed.
 	Spares bool
 }

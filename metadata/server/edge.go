@@ -71,6 +71,19 @@ func (f *edgeHosts) demand(after time.Time) (count int, total map[string]float64
 	return count, total
 }
 
+// decliners returns the frontends, besides the asker, that have declined duties in a heartbeat after the given time.
+func (f *edgeHosts) decliners(asker string, after time.Time) (found []metadata.Decliner) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for key, h := range f.heard {
+		if key.role == metadata.RoleFrontend && key.id != asker && h.at.After(after) && h.info.Declines.Any() {
+			found = append(found, metadata.Decliner{ID: key.id, Declines: h.info.Declines})
+		}
+	}
+	slices.SortFunc(found, func(a, b metadata.Decliner) int { return cmp.Compare(a.ID, b.ID) })
+	return found
+}
+
 // views returns the known hosts in order of id.
 func (f *edgeHosts) views(now time.Time) metadata.EdgeViews {
 	f.mu.Lock()
@@ -78,6 +91,7 @@ func (f *edgeHosts) views(now time.Time) metadata.EdgeViews {
 	f.forget(now)
 	views := make(metadata.EdgeViews, 0, len(f.heard))
 	for _, h := range f.heard {
+		h.info.Declines = metadata.Declines{}
 		views = append(views, metadata.EdgeView{EdgeInfo: h.info, AgeMs: now.Sub(h.at).Milliseconds()})
 	}
 	slices.SortFunc(views, func(a, b metadata.EdgeView) int {
@@ -130,7 +144,11 @@ func (s *Server) announce(ctx context.Context, info *metadata.EdgeInfo) (*metada
 			Message: fmt.Sprintf("there are %d frontends and balancers, no more are possible", metadata.EdgeMax)}
 	}
 	s.restarts.observe(hostInRole{info.ID, info.Role}, uint64(info.StartedMs), s.host.Clock.Now())
-	return s.answerFrontend(info), nil
+	answer := s.answerFrontend(info)
+	if info.Role == metadata.RoleFrontend {
+		answer.Decliners = s.edge.decliners(info.ID, s.host.Clock.Now().Add(-s.cfg.DeadAfter))
+	}
+	return answer, nil
 }
 
 // leaderAfter is how long a metadata host must have run before it divides limits. By then it has a heartbeat from every

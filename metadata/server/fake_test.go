@@ -13,6 +13,7 @@ import (
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
+	"chasqui/node/hoststatus"
 	"chasqui/node/msgpack"
 	"chasqui/node/nodetest"
 	"chasqui/node/replicas"
@@ -25,6 +26,10 @@ import (
 
 // cluster has some metadata hosts with a common log that never fails, and a network to them that can fail.
 type cluster struct {
+	logQueue nodetest.LogQueue
+	// statuses has what hosts answer about themselves, by address. The lock guards it.
+	statuses map[string]*hoststatus.Status
+
 	t       *testing.T
 	host    node.Host
 	servers []*Server
@@ -59,6 +64,7 @@ func newCluster(t *testing.T, hosts int, change func(*Config)) *cluster {
 		m := newMachine()
 		c.logs = append(c.logs, new(nodetest.Output))
 		host := c.host
+		host.LogQueue = &c.logQueue
 		host.Log = slog.New(slog.NewTextHandler(io.MultiWriter(c.logs[i], t.Output()), nil)).With("host", cfg.HostID)
 		s := newServer(host, &fakeReplica{cluster: c, self: i, machine: m}, c, m, cfg)
 		c.set(func() { c.servers = append(c.servers, s) }) // its tasks look at them
@@ -96,7 +102,11 @@ func (c *cluster) Call(ctx context.Context, address string, m rpc.Method, body [
 	c.mu.Lock()
 	down, above, servers := c.down[address], c.above, c.servers
 	c.calls = append(c.calls, fmt.Sprintf("%s %d", address, m))
+	status := c.statuses[address]
 	c.mu.Unlock()
+	if status != nil && m == hoststatus.Method {
+		return msgpack.Encode(status), nil
+	}
 	if down {
 		return nil, fmt.Errorf("%w: connection refused", rpc.ErrNotSent)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"sync/atomic"
+	"time"
 
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
@@ -87,6 +88,9 @@ func (cs *catalogService) events(ctx context.Context,
 	return &answer, nil
 }
 
+// trailRetry is the pause after an event could not be logged.
+const trailRetry = time.Second
+
 // trailLog writes the events of the audit trail to the log of the leader.
 type trailLog struct {
 	wake   chan struct{} // capacity 1: there may be new events
@@ -121,7 +125,10 @@ func (g *group) logEvents(ctx context.Context) {
 				events, more = c.Events("", logged, metadata.EventsPage)
 			})
 			for _, e := range events {
-				g.host.Log.Log(ctx, node.LevelAudit, "audit", "", metadata.RecordOf(e))
+				if g.host.Audit(ctx, "audit", "", metadata.RecordOf(e)) != nil { // the host reports its log
+					more = node.Wait(ctx, g.host.Clock, trailRetry) == nil && g.replica.IsLeader()
+					break
+				}
 				logged = e.Number
 			}
 			g.trailLog.logged.Store(logged)

@@ -71,6 +71,8 @@ const (
 	PinsUnreadable Code = "pins-unreadable"
 	// KnownUnsaved: the keys that the metadata service has told cannot be written to the disk.
 	KnownUnsaved Code = "known-unsaved"
+	// LogStalled: the log of a host is not written, or drops lines.
+	LogStalled Code = "log-stalled"
 	// Founding: a host waits for the others with which it founds the cluster. Nothing else can work yet.
 	Founding Code = "founding"
 	// SendsFail and ReceivesFail: clients get errors, and not by their own mistake. The subject is a queue.
@@ -113,6 +115,8 @@ const (
 	// DeliveryFails: an application does not take the messages that it gets by HTTP. The subject is a subscription or a
 	// queue.
 	DeliveryFails Code = "delivery-fails"
+	// DeliveryMoved: a frontend fails to push, deliver or fetch messages, and another frontend does it instead.
+	DeliveryMoved Code = "delivery-moved"
 	// IssuerUnreadable: the keys of an issuer of tokens cannot be read. The subject is the issuer.
 	IssuerUnreadable Code = "issuer-unreadable"
 )
@@ -222,6 +226,7 @@ const (
 	CategoryPolicy                   // a stored policy does not apply as it is written
 	CategoryDropped                  // nearly all messages for a queue or a topic are dropped
 	CategoryCap                      // a cap is nearly reached
+	CategoryFrontend                 // other frontends do the background work of a frontend
 )
 
 // kind has the properties that all problems with one code share.
@@ -318,6 +323,9 @@ var kinds = map[Code]kind{
 	DeliveryFails: {severity: Notice, after: 5 * time.Second, category: CategoryDelivery,
 		remedy: "Read the log of the application. Messages are tried again until their attempts or their retention " +
 			"end, and only a dead-letter queue keeps them after that."},
+	DeliveryMoved: {severity: Notice, category: CategoryFrontend,
+		remedy: "Look at routes, firewalls, the MTU, the DNS and --push-allow of the frontend that fails. It takes " +
+			"its work back within a minute of the repair."},
 	ClientDenied: {severity: Notice, category: CategoryClient,
 		remedy: "Give the client the right in its own policy (chasqui policy attach), in that of the queue or topic, " +
 			"or in the trust policy of the role (chasqui role set). Or stop the client."},
@@ -376,6 +384,8 @@ var kinds = map[Code]kind{
 	PinsUnreadable: {severity: Warning, remedy: "Fix the file. Until then the keys that it named before are accepted."},
 	KnownUnsaved: {severity: Warning, remedy: "Give the host the right to write beside its key, or free room on the " +
 		"disk. If it starts again while no metadata host answers, it may refuse others."},
+	LogStalled: {severity: Warning, remedy: "Repair the program that reads the host's output, or the disk of its log. " +
+		"Sends and receives go on. The host refuses new sessions of roles, and changes that only its log records."},
 	HostRefused: {severity: Critical, ofSubject: true,
 		remedy: "Stop the process. Start the host on its own data folder. " + remedyLostDisk},
 	NoLeader: {severity: Critical, ofSubject: true,

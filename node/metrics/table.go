@@ -45,6 +45,7 @@ var Table = []Metric{
 	{"chasqui_build_info", Gauge, Everywhere, []string{"version", "revision", "role"},
 		"Always 1; the labels say which program runs"},
 	{"chasqui_log_records_total", Counter, Everywhere, []string{"level"}, "Lines that were logged"},
+	{"chasqui_log_dropped_total", Counter, Everywhere, nil, "Lines that were dropped, because the log was not written"},
 	{"chasqui_rpc_duration_seconds", Distribution, Everywhere, []string{"method"}, "Time of calls to other hosts, " +
 		"also of those without an answer"},
 	{"chasqui_rpc_failures_total", Counter, Everywhere, []string{"peer_role", "reason"},

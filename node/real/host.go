@@ -47,7 +47,7 @@ type Options struct {
 	LogLevel slog.Level
 	// LogFormat is how the log is written; the zero value is node.LogText.
 	LogFormat node.LogFormat
-	// LogOutput receives the log; nil means the standard error output.
+	// LogOutput receives the log; nil means the standard error output. An *Output becomes Host.LogQueue.
 	LogOutput io.Writer
 	// Fail replaces what Host.Fail does; nil means to log the error and end the process with ExitFailed,
 	// ExitUnsupported or ExitDeleted.
@@ -84,8 +84,9 @@ func New(opts Options) (node.Host, error) {
 		Tasks:        node.NewTasks(context.Background()),
 		Fail:         opts.Fail,
 	}
+	host.LogQueue, _ = output.(node.LogQueue)
 	if host.Fail == nil {
-		host.Fail = exitOn(host.Log, opts.BeforeExit)
+		host.Fail = exitOn(host.Log, output, opts.BeforeExit)
 	}
 	if opts.DataDir != "" {
 		disk, err := openDisk(opts.DataDir, !opts.OldDataDir && !opts.ReadOnly)
@@ -100,22 +101,26 @@ func New(opts Options) (node.Host, error) {
 	return host, nil
 }
 
-// exitOn returns a Fail that ends the process without running deferred calls or flushing anything, because the contents
+// exitOn returns a Fail that ends the process without running deferred calls or flushing any data, because the contents
 // of its memory must not be trusted any more.
-func exitOn(log *slog.Logger, before func(error)) func(error) {
+func exitOn(log *slog.Logger, output io.Writer, before func(error)) func(error) {
+	exit := func(code int) {
+		Flush(output)
+		os.Exit(code)
+	}
 	return func(err error) {
 		log.Error("host ends itself: continuing would break a promise", "error", err)
 		var unsupported level.Unsupported
 		if errors.As(err, &unsupported) {
-			os.Exit(ExitUnsupported)
+			exit(ExitUnsupported)
 		}
 		if errors.Is(err, fs.ErrNotExist) {
 			log.Error(`its data was deleted while it ran: see "A disk is lost" in docs/disaster.md`)
-			os.Exit(ExitDeleted)
+			exit(ExitDeleted)
 		}
 		if before != nil {
 			before(err)
 		}
-		os.Exit(ExitFailed)
+		exit(ExitFailed)
 	}
 }

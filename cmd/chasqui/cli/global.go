@@ -81,6 +81,9 @@ func (g *Global) Ask(question string) (yes bool, err error) {
 }
 
 func isTerminal(stream any) bool {
+	if queued, ok := stream.(interface{ Unwrap() io.Writer }); ok {
+		stream = queued.Unwrap()
+	}
 	file, ok := stream.(*os.File)
 	return ok && term.IsTerminal(int(file.Fd()))
 }

@@ -5,6 +5,7 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"os/user"
@@ -53,6 +54,12 @@ func ProcessorTime() time.Duration { return real.ProcessorTime() }
 
 // Manager returns how to tell the service manager about this process, nil if there is none that wants to know.
 func Manager() (tell func(lines string) error) { return real.Manager() }
+
+// Queued returns a stream whose writes never wait. Its last lines need Flush.
+func Queued(stream io.Writer) io.Writer { return real.NewOutput(stream) }
+
+// Flush waits a moment for the last lines of a stream, if it is Queued.
+func Flush(stream io.Writer) { real.Flush(stream) }
 
 // readFile returns the content of a file that the user has named. It may be outside of all data folders.
 func readFile(_ *Global, path string) ([]byte, error) { return real.ReadFile(path, fileBytesMax) }

@@ -95,3 +95,9 @@ func ProcessorTime() time.Duration { return 0 }
 
 // Manager returns nil: simulated machines have no service manager.
 func Manager() (tell func(lines string) error) { return nil }
+
+// Queued returns the stream itself. The simulator always reads it, and needs the last lines before a crash.
+func Queued(stream io.Writer) io.Writer { return stream }
+
+// Flush does nothing.
+func Flush(io.Writer) {}

@@ -3,6 +3,7 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"sync/atomic"
 
@@ -17,6 +18,9 @@ const causeVariable = "_CHASQUI_DISK_FULL"
 // hosts that is a crash: nothing is flushed, and no memory survives. A nil Restarter never restarts. All methods may be
 // called concurrently.
 type Restarter struct {
+	// Log is flushed before a restart, and is told if the restart fails.
+	Log io.Writer
+
 	exec      func() error
 	cause     string
 	cancelled atomic.Bool
@@ -46,7 +50,7 @@ func (r *Restarter) IfDiskFull(cause error) {
 		return
 	}
 	if err := r.restart(cause.Error()); err != nil {
-		fmt.Fprintf(os.Stderr, "chasqui: %v\n", err)
+		fmt.Fprintf(r.Log, "chasqui: %v\n", err)
 	}
 }
 
@@ -59,6 +63,7 @@ func (r *Restarter) restart(cause string) error {
 	}
 	err := os.Setenv(causeVariable, cause)
 	if err == nil {
+		Flush(r.Log)
 		err = r.exec()
 	}
 	return fmt.Errorf("this process cannot start itself again: %w", err)

@@ -10,7 +10,7 @@ import (
 // NewRestarter returns the Restarter of this process.
 func NewRestarter() *Restarter {
 	executable, err := os.Executable() // now, because an upgrade may move the file
-	return &Restarter{cause: os.Getenv(causeVariable), exec: func() error {
+	return &Restarter{Log: os.Stderr, cause: os.Getenv(causeVariable), exec: func() error {
 		if err != nil {
 			return err
 		}

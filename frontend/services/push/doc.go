@@ -8,10 +8,11 @@
 // A failure of chasqui or of a key service brings no message nearer to the dead-letter queue. Operators see why
 // messages wait, whichever side is at fault (waiting.go).
 //
-// The frontends that are well share the queues. Each queue has one of them (pusher.go). If two take the same queue for
-// a moment, the application gets twice as many requests at a time, and nothing worse.
+// The frontends that are well share the queues. Each queue has one of them (share.go). If two take the same queue for
+// a moment, the application gets twice as many requests at a time, and nothing worse. A frontend that fails leaves the
+// queue to the next (duty.go).
 //
-// The same frontend fetches the messages of the queue's source, if it has one (package source).
+// The fetches from the sources of queues (package source) are shared in the same way.
 //
 // Customers choose the addresses, and operators where these may lead (targets.go).
 //

@@ -3,6 +3,8 @@ package push
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"time"
@@ -16,9 +18,13 @@ import (
 // timeout.
 func (q *queue) feed(ctx context.Context, record *catalog.Queue, messages []protocol.ReceivedMessage, until time.Time) {
 	post := func(ctx context.Context, header http.Header, body []byte) (int, error) {
-		return q.postTopic(ctx, record, header, body)
+		status, err := q.postTopic(ctx, record, header, body)
+		if err != nil && !IsFrontendFault(err) && q.isCutOff(ctx, messages, &until) {
+			err = fmt.Errorf("%w: %w", errCutOff, err)
+		}
+		return status, err
 	}
-	fates, err := q.topics.Deliver(ctx, record, messages, post)
+	fates, err := q.deliver(ctx, record, messages, post)
 	for wait := pause; ; wait = min(2*wait, recognisedWaitMax) {
 		var held, others []protocol.ReceivedMessage
 		var ofHeld, ofOthers []Disposition
@@ -41,7 +47,7 @@ func (q *queue) feed(ctx context.Context, record *catalog.Queue, messages []prot
 		if latest, err := q.records.Queue(ctx, q.key.Account, q.key.Name); err == nil && latest.ID == record.ID {
 			record = latest // the subscription may have got a dead-letter queue
 		}
-		fates, err = q.topics.Deliver(ctx, record, messages, post)
+		fates, err = q.deliver(ctx, record, messages, post)
 	}
 	q.waits(err, holdOf(record))
 	result := served
@@ -50,6 +56,23 @@ func (q *queue) feed(ctx context.Context, record *catalog.Queue, messages []prot
 	}
 	q.end(result, err, record)
 	q.settle(ctx, messages, fates, until)
+}
+
+// deliver makes one attempt, and tells the duty whether chasqui has failed in it.
+func (q *queue) deliver(ctx context.Context, record *catalog.Queue, messages []protocol.ReceivedMessage,
+	post Post) ([]Disposition, error) {
+	began := q.host.Clock.Now()
+	fates, err := q.topics.Deliver(ctx, record, messages, post)
+	own := err
+	for _, fate := range fates {
+		// Probes judge the way to a server.
+		if _, ofServer := errors.AsType[*ApplicationError](fate.Cause); !ofServer && !fate.Throttled &&
+			!IsFrontendFault(fate.Cause) {
+			own = cmp.Or(own, fate.Cause)
+		}
+	}
+	q.duty.Record(Writing, began, own)
+	return fates, err
 }
 
 // settle deletes messages of a topic or puts them off, as their fates say.

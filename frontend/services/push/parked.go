@@ -26,6 +26,7 @@ const (
 // parked is the messages of a failed request, with nothing but their receipt handles.
 type parked struct {
 	messages []protocol.ReceivedMessage
+	faulty   []string // see result
 	// due is when their backoff ends, and renew when they must be hidden again.
 	due, renew time.Time
 }
@@ -34,7 +35,7 @@ type parked struct {
 func (q *queue) retry(ctx context.Context, r *result, messages []protocol.ReceivedMessage, waits []time.Duration) {
 	suspect := r.outcome == failed || r.outcome == crowdedAgain || r.outcome == crowded && !r.again
 	q.mu.Lock()
-	parks := suspect && q.pace.failures >= failuresMax && q.parkedMessages < parkedMax
+	parks := suspect && !r.unsent && q.pace.failures >= failuresMax && q.parkedMessages < parkedMax
 	q.mu.Unlock()
 	if !parks || len(messages) == 0 {
 		q.putOff(ctx, messages, waits, r.faulty...)
@@ -45,7 +46,7 @@ func (q *queue) retry(ctx context.Context, r *result, messages []protocol.Receiv
 	if !q.putOff(ctx, messages, slices.Repeat([]time.Duration{hidden}, len(messages))) {
 		return
 	}
-	p := parked{due: now.Add(wait), renew: now.Add(hidden - parkedLease/2)}
+	p := parked{faulty: r.faulty, due: now.Add(wait), renew: now.Add(hidden - parkedLease/2)}
 	for i := range messages {
 		p.messages = append(p.messages, protocol.ReceivedMessage{ReceiptHandle: messages[i].ReceiptHandle})
 	}
@@ -63,19 +64,22 @@ func (q *queue) tendParked(ctx context.Context) {
 	var all []parked
 	turn := q.host.Clock.Now().Add(probeInterval)
 	for more := true; more && node.Wait(ctx, q.host.Clock, pause) == nil; {
+		elsewhere := q.duty.Elsewhere()
 		q.mu.Lock()
 		all, q.newlyParked = append(all, q.newlyParked...), nil
-		over := q.pace.failures < failuresMax || q.stopped
+		over := q.pace.failures < failuresMax || q.stopped || elsewhere
 		yields := q.parkedMessages < parkedMax && q.pace.probesAreTaken(q.host.Clock.Now())
 		q.mu.Unlock()
 		var changed []protocol.ReceivedMessage
 		var waits []time.Duration
+		var faulty []string
 		now, left, released := q.host.Clock.Now(), all[:0], 0
 		for _, p := range all {
 			wait := parkedLease
 			switch {
 			case over || !yields && !now.Before(turn) && !now.Before(p.due):
 				wait, turn, released = max(0, p.due.Sub(now)), now.Add(probeInterval), released+len(p.messages)
+				faulty = append(faulty, p.faulty...)
 			case now.Before(p.renew):
 				left = append(left, p)
 				continue
@@ -88,7 +92,7 @@ func (q *queue) tendParked(ctx context.Context) {
 			}
 		}
 		for i := 0; i < len(changed); i += batchMax {
-			q.putOff(ctx, changed[i:min(i+batchMax, len(changed))], waits[i:])
+			q.putOff(ctx, changed[i:min(i+batchMax, len(changed))], waits[i:], faulty...)
 		}
 		q.mu.Lock()
 		q.parkedMessages -= released

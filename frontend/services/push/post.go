@@ -36,7 +36,7 @@ type result struct {
 	outcome outcome
 	// failures are the ids or receipt handles of messages that are to be kept although the request was served.
 	failures []string
-	// faulty has the receipt handles of messages that a queue elsewhere will never take.
+	// faulty has the receipt handles of messages that become dead letters if their attempts are used up.
 	faulty []string
 	// inDoubt is Forwarded.InDoubt.
 	inDoubt []string
@@ -48,6 +48,8 @@ type result struct {
 	again bool
 	// unsent says that the server was not asked, because this frontend has failed.
 	unsent bool
+	// unanswered says that no status has come.
+	unanswered bool
 	// trouble says why the request was not served. It has nothing of the answer but the status.
 	trouble error
 }
@@ -138,7 +140,7 @@ func pushTime(record *catalog.Queue) time.Duration {
 
 // forward gives messages to a queue elsewhere.
 func (q *queue) forward(ctx context.Context, record *catalog.Queue, messages []protocol.ReceivedMessage) result {
-	done, err := q.remote.Forward(ctx, record, messages, &q.Egress)
+	done, err := q.remote.Forward(ctx, record, messages, q.through, q.duty)
 	r := result{outcome: served, again: done.Retry, faulty: done.Failed, inDoubt: done.InDoubt, trouble: err}
 	for i := range messages {
 		if handle := messages[i].ReceiptHandle; !slices.Contains(done.Accepted, handle) {
@@ -163,12 +165,18 @@ func (q *queue) forward(ctx context.Context, record *catalog.Queue, messages []p
 // no consumer hold a message for more than 12 hours.
 //
 // Messages of a paused queue are held until it is resumed. If they are forwarded, keep only reports the pause.
+//
+// If the duty has moved, messages for a server go back for the other frontend. Messages for a subscriber's queue stay:
+// it may deliver at most once, and then gets no message that was received twice.
 func (q *queue) keep(ctx context.Context, record *catalog.Queue, messages []protocol.ReceivedMessage,
 	wait time.Duration, until *time.Time) (held, paused bool) {
 	q.countHeld(1)
 	defer q.countHeld(-1)
 	hold := min(holdOf(record), max(recognisedWaitMax, 2*pushTime(record)))
 	for {
+		if q.duty.state().moved && !isFeed(record.Name) {
+			return false, false
+		}
 		// The second command notices a purge during the wait, and renews the cached record if the queue was changed.
 		if !q.extend(ctx, messages, wait+hold, until) || node.Wait(ctx, q.host.Clock, wait) != nil ||
 			!q.extend(ctx, messages, hold, until) {
@@ -245,16 +253,17 @@ func (q *queue) post(ctx context.Context, record *catalog.Queue, messages []prot
 		return q.forward(ctx, record, messages)
 	}
 	request, err := q.requestOf(ctx, record, messages)
+	q.duty.Record(Writing, q.host.Clock.Now(), err)
 	if err != nil {
 		return result{outcome: failed, unsent: true, trouble: err}
 	}
-	response, err := q.client.Do(request)
+	response, err := q.through.client.Do(request)
 	switch {
 	case err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded):
-		return result{outcome: crowded, trouble: fmt.Errorf(
+		return result{outcome: crowded, unanswered: true, trouble: fmt.Errorf(
 			"no answer within %d seconds (raise ChasquiPushTimeout if the work takes longer)", record.Attributes.PushSeconds())}
 	case err != nil:
-		return result{outcome: failed, unsent: IsFrontendFault(err), trouble: withoutURL(err)}
+		return result{outcome: failed, unanswered: true, unsent: IsFrontendFault(err), trouble: withoutURL(err)}
 	}
 	defer response.Body.Close()
 	answer, err := io.ReadAll(io.LimitReader(response.Body, answerBytesMax+1))
@@ -337,7 +346,7 @@ func (q *queue) postTopic(ctx context.Context, record *catalog.Queue, header htt
 		return 0, errors.New("the address of the server cannot be used")
 	}
 	request.Header = header
-	response, err := q.client.Do(request)
+	response, err := q.through.client.Do(request)
 	if err != nil {
 		return 0, withoutURL(err)
 	}

@@ -2,12 +2,9 @@ package push
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/binary"
 	"errors"
 	"net/http"
 	"net/netip"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -29,8 +26,6 @@ const (
 	fewQueues     = 100
 	// lookInterval is how often the names of hosts are looked up.
 	lookInterval = time.Minute
-	// silentAfter is how long a frontend may be silent before others take over its queues.
-	silentAfter = 5 * time.Second
 	// roundTimeout bounds each question of a round.
 	roundTimeout = 5 * time.Second
 	// CloseTimeout is how long Close waits for requests in flight.
@@ -47,6 +42,8 @@ type Config struct {
 	Hosts []string
 	// Draining reports whether this frontend wants no more work. It may be called concurrently.
 	Draining func() bool
+	// Isolated, unless it is nil, reports whether this frontend serves no slot. It may be called concurrently.
+	Isolated func() bool
 }
 
 // Remote exchanges messages with queues elsewhere. *source.Service implements it.
@@ -54,9 +51,9 @@ type Remote interface {
 	// Forward gives messages to the queue elsewhere that the record of their queue names. Without messages it only asks
 	// whether there is such a queue.
 	Forward(ctx context.Context, queue *catalog.Queue, messages []protocol.ReceivedMessage,
-		through *Egress) (Forwarded, error)
+		through *Egress, duty *Duty) (Forwarded, error)
 	// Fetch fetches the messages of a queue's source until ctx ends. Meanwhile the queue may have none.
-	Fetch(ctx context.Context, queue metadata.QueueKey, through *Egress)
+	Fetch(ctx context.Context, queue metadata.QueueKey, through *Egress, duty *Duty)
 }
 
 // Forwarded is what a queue elsewhere has done with messages.
@@ -99,6 +96,8 @@ type Disposition struct {
 	// NotAnAttempt says that the subscriber has not got the message, and that another receive would count against it.
 	// So the message is held for the next attempt.
 	NotAnAttempt bool
+	// Throttled says that the message waits for a limit, which holds at every frontend.
+	Throttled bool
 	// DeadLetter, unless it is nil, begins when the message is deleted.
 	DeadLetter DeadLetter
 }
@@ -139,6 +138,10 @@ type Pusher struct {
 	loops, runs *node.Tasks
 	outcomes    metrics.By[atomic.Uint64]
 
+	sharing  sync.Mutex // guards the two fields below
+	declines metadata.Declines
+	heard    map[string]heardDeclines // by frontend
+
 	// names has the IP addresses of hosts that have names, as they were looked up last. Only follow uses it.
 	names  map[string][]netip.AddrPort
 	looked time.Time
@@ -152,7 +155,7 @@ func New(host node.Host, config Config, catalog Catalog, records Records, f *ext
 		frontend: f, queues: f.Queues("chasqui, which pushes the messages"), topics: topics, remote: remote,
 		guard: guard{targets: config.Targets}, names: map[string][]netip.AddrPort{},
 		loops: host.Tasks.Group(), Egress: Egress{memory: newMemory(memoryMax), requests: host.Tasks.Group()},
-		feedMemory: newMemory(feedMemoryMax), runs: host.Tasks.Group(),
+		feedMemory: newMemory(feedMemoryMax), runs: host.Tasks.Group(), heard: map[string]heardDeclines{},
 	}
 	p.client = newClient(p.dial)
 	p.loops.Go("push queues", p.follow)
@@ -173,7 +176,7 @@ func (p *Pusher) Close() {
 }
 
 // Active reports whether this frontend pushes messages, and others need not do it in its place.
-func (p *Pusher) Active() bool { return p.works.Load() }
+func (p *Pusher) Active() bool { return p.config.Targets.Any() && p.works.Load() }
 
 // Metrics adds the number of requests to a page.
 func (p *Pusher) Metrics(page *metrics.Page) { page.AddCounters("chasqui_pushes_total", &p.outcomes) }
@@ -181,7 +184,7 @@ func (p *Pusher) Metrics(page *metrics.Page) { page.AddCounters("chasqui_pushes_
 // follow begins to push the queues that fall to this frontend, and ends that for those which fall to others, until ctx
 // ends. While the metadata service does not answer, everything stays as it is.
 func (p *Pusher) follow(ctx context.Context) {
-	queues := map[metadata.QueueKey]*queue{}
+	duties, queues := map[dutyKey]*Duty{}, map[dutyKey]*queue{}
 	var stranded []metadata.QueueKey
 	var outage node.Outage
 	for {
@@ -189,23 +192,27 @@ func (p *Pusher) follow(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		outage.Record(p.host, err, "it is not known which queues to push; the known ones stay",
+		uninformed := outage.Record(p.host, err, "it is not known which queues to push; the known ones stay",
 			"it is known again which queues to push")
 		p.works.Store(err == nil) // if not, others take over that know more
 		if err == nil {
 			stranded = unserved
-			for key, q := range queues {
-				if !own[key] {
-					q.stop()
+			for key, d := range duties {
+				if _, stays := own[key]; !stays {
+					d.stop()
+					delete(duties, key)
 					delete(queues, key)
 				}
 			}
-			for key := range own {
-				if queues[key] == nil {
-					queues[key] = p.start(ctx, key)
+			for key, c := range own {
+				if duties[key] == nil {
+					duties[key] = p.start(ctx, key, c, queues)
 				}
+				duties[key].setClaim(c)
 			}
 		}
+		p.announce(duties, uninformed)
+		p.showMoved(duties)
 		p.showWaiting(queues, stranded)
 		interval := roundInterval
 		if p.config.Targets.Any() && len(queues) <= fewQueues {
@@ -217,90 +224,25 @@ func (p *Pusher) follow(ctx context.Context) {
 	}
 }
 
-func (p *Pusher) start(ctx context.Context, key metadata.QueueKey) *queue {
-	q := &queue{Pusher: p, key: key, room: p.memory, ended: make(chan struct{}, 1), deadTurn: make(chan struct{}, 1)}
+// start begins a duty. If it is a push, start adds its queue to queues.
+func (p *Pusher) start(ctx context.Context, key dutyKey, c claim, queues map[dutyKey]*queue) *Duty {
+	d := &Duty{pusher: p, key: key, claim: c}
+	d.ctx, d.stop = context.WithCancel(ctx)
+	client := *p.client
+	client.Transport = d
+	through := &Egress{client: &client, memory: p.memory, requests: p.requests}
+	if key.fetches {
+		p.loops.Go("fetch "+key.Name, func(context.Context) { p.remote.Fetch(d.ctx, key.QueueKey, through, d) })
+		return d
+	}
+	q := &queue{Pusher: p, key: key.QueueKey, duty: d, through: through, room: p.memory, ended: make(chan struct{}, 1),
+		deadTurn: make(chan struct{}, 1)}
 	if isFeed(key.Name) {
 		q.room = p.feedMemory
 	}
-	ctx, q.stop = context.WithCancel(ctx)
-	p.runs.Go("push "+key.Name, func(lasting context.Context) { q.run(ctx, lasting) })
-	if topic, _ := catalog.ParseTopicRecord(key.Name); topic == "" {
-		p.loops.Go("fetch "+key.Name, func(context.Context) { p.remote.Fetch(ctx, key, &p.Egress) })
-	}
-	return q
-}
-
-// share returns the queues that fall to this frontend. It also tells the guard which hosts there are.
-//
-// If no frontend may push, stranded has the queues that this frontend must report. It does not receive their messages,
-// because a receive counts.
-func (p *Pusher) share(ctx context.Context) (own map[metadata.QueueKey]bool, stranded []metadata.QueueKey, err error) {
-	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
-	defer cancel()
-	topology, err := p.catalog.Topology(ctx)
-	if err != nil {
-		return nil, nil, err
-	}
-	p.guard.learn(p.addresses(ctx, topology))
-	if err := p.records.ConfirmLevel(ctx); err != nil { // what workers store depends on the level
-		return nil, nil, err
-	}
-	queues, err := p.catalog.ListPushed(ctx)
-	if err != nil {
-		return nil, nil, err
-	}
-	own = map[metadata.QueueKey]bool{}
-	if p.config.Draining() {
-		return own, nil, nil
-	}
-	all, pushing := []string{p.host.Name}, []string{}
-	if p.config.Targets.Any() {
-		pushing = append(pushing, p.host.Name)
-	}
-	for i := range topology.Edge {
-		e := &topology.Edge[i]
-		if e.Role != metadata.RoleFrontend || e.Draining || e.ID == p.host.Name || e.AgeMs >= silentAfter.Milliseconds() {
-			continue
-		}
-		if all = append(all, e.ID); e.Pushes {
-			pushing = append(pushing, e.ID)
-		}
-	}
-	p.reportsExpiry.Store(chosen(all, metadata.QueueKey{}) == p.host.Name &&
-		slices.ContainsFunc(queues, func(key metadata.QueueKey) bool { return catalog.BelongsToTopic(key.Name) }))
-	for _, key := range queues {
-		frontends := pushing
-		if isFeed(key.Name) {
-			frontends = all
-		}
-		if chosen(frontends, key) == p.host.Name {
-			own[key] = true
-		}
-		if len(frontends) == 0 && chosen(all, key) == p.host.Name {
-			stranded = append(stranded, key)
-		}
-	}
-	return own, stranded, nil
-}
-
-// isFeed reports whether a queue has messages of a topic for another queue. Every frontend gives them to it, whatever
-// --push-allow says.
-func isFeed(name string) bool {
-	topic, _ := catalog.ParseTopicRecord(name)
-	return topic != "" && !catalog.ToHTTP(name)
-}
-
-// chosen returns the frontend to which a queue falls: the one with the highest hash of both names (rendezvous hashing).
-// If a frontend comes or goes, only its own queues move.
-func chosen(frontends []string, key metadata.QueueKey) (best string) {
-	var most uint64
-	for _, id := range frontends {
-		sum := sha256.Sum256([]byte(id + "\n" + key.Account + "\n" + key.Name))
-		if weight := binary.BigEndian.Uint64(sum[:]); best == "" || weight > most {
-			best, most = id, weight
-		}
-	}
-	return best
+	queues[key] = q
+	p.runs.Go("push "+key.Name, func(lasting context.Context) { q.run(d.ctx, lasting) })
+	return d
 }
 
 // addresses returns the addresses of all hosts of the cluster.

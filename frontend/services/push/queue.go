@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net/url"
 	"slices"
 	"strconv"
 	"sync"
 	"time"
 
+	"chasqui/backend/partitions"
 	"chasqui/frontend/extension"
 	"chasqui/frontend/protocol"
 	"chasqui/metadata"
@@ -23,6 +25,8 @@ const (
 	awaitTime = 20 * time.Second
 	// pause is the wait after an attempt that has failed, or has brought nothing.
 	pause = time.Second
+	// lookupTimeout bounds the lookup of the dead-letter queue. Pushes must go on while the catalog is unavailable.
+	lookupTimeout = 300 * time.Millisecond
 	// batchMax is the largest number of messages of one receive.
 	batchMax = 10
 	// overheadBytes is the memory that a message takes besides its body and attributes.
@@ -32,15 +36,21 @@ const (
 // queue pushes the messages of one queue.
 type queue struct {
 	*Pusher
-	key  metadata.QueueKey
-	stop context.CancelFunc // ends run, but no request
-	room *memory
+	key     metadata.QueueKey
+	duty    *Duty
+	through *Egress // tells duty about the requests
+	room    *memory
 
 	ended    chan struct{} // has room for one: a request has ended
 	deadTurn chan struct{} // has room for one: a batch becomes dead letters
 	next     time.Time     // when a subscriber with a limited rate may get more; only run uses it
 	// overdue says that the last messages for an HTTP subscriber were about to expire; only run uses it.
 	overdue bool
+	// probation counts the receives with messages that still need a rehearsal; only run uses it.
+	probation int
+	// lacksTarget says that the dead-letter queue did not exist at the time lookedUp; only run uses them.
+	lacksTarget bool
+	lookedUp    time.Time
 
 	mu           sync.Mutex // guards the fields below
 	pace         pace
@@ -79,6 +89,9 @@ func (q *queue) run(ctx, lasting context.Context) {
 		if !errors.Is(err, metadata.ErrNoSuchQueue) {
 			q.waits(err, 0)
 		}
+		if err != nil {
+			q.duty.Record(Reading, q.host.Clock.Now(), err)
+		}
 		if err != nil && node.Wait(ctx, q.host.Clock, pause) != nil {
 			return
 		}
@@ -95,6 +108,12 @@ func (q *queue) lastTrouble() error {
 
 // step pushes the next messages, as soon as there are some and the server may get more.
 func (q *queue) step(ctx, lasting context.Context) error {
+	if s := q.duty.state(); s.standsBy {
+		if s.moved {
+			q.probation = probationReceives
+		}
+		return node.Wait(ctx, q.host.Clock, pause)
+	}
 	record, err := q.records.Queue(ctx, q.key.Account, q.key.Name)
 	if err != nil {
 		return err
@@ -114,6 +133,9 @@ func (q *queue) step(ctx, lasting context.Context) error {
 	}
 	if err := q.frontend.Partitions.Await(ctx, record, awaitTime); err != nil || ctx.Err() != nil {
 		return err
+	}
+	if q.duty.state().standsBy {
+		return nil
 	}
 	if _, err := q.secretsOf(ctx, record); err != nil { // before a receive counts
 		return err
@@ -248,6 +270,7 @@ func (q *queue) awaitFree(ctx context.Context, record *catalog.Queue) (int, erro
 		// A receive counts, and may bring a message to the dead-letter queue. So the server must at least be there.
 		err := q.reach(ctx, record)
 		if err != nil {
+			q.duty.doubt()
 			q.begin()
 			q.end(unreachable, err, record)
 			q.mu.Lock()
@@ -289,7 +312,7 @@ func (q *queue) reach(ctx context.Context, record *catalog.Queue) error {
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
 	if record.Attributes.PushFormat == catalog.PushSQS {
-		_, err := q.remote.Forward(ctx, record, nil, &q.Egress)
+		_, err := q.remote.Forward(ctx, record, nil, q.through, q.duty)
 		return err
 	}
 	conn, err := q.dial(ctx, hostPort(u))
@@ -323,12 +346,38 @@ func (q *queue) receive(ctx context.Context, record *catalog.Queue, most int) ([
 	request := &protocol.ReceiveMessageRequest{
 		MaxNumberOfMessages: protocol.Some(int64(most)), WaitTimeSeconds: protocol.Some(int64(0)),
 		SystemAttributeNames: []string{"All"}, MessageAttributeNames: []string{"All"},
-		Spares: record.Attributes.PushFormat == catalog.PushSQS,
+		Spares: q.spares(ctx, record),
 	}
 	if isRecognised(record) {
 		request.VisibilityTimeout = protocol.Some(int64(holdOf(record) / time.Second))
 	}
-	return q.queues.Receive(ctx, record, request)
+	began := q.host.Clock.Now()
+	if err := q.rehearse(ctx, record); err != nil {
+		q.duty.Record(Reading, began, err)
+		return nil, err
+	}
+	messages, err := q.queues.Receive(ctx, record, request)
+	if len(messages) > 0 {
+		q.probation = max(0, q.probation-1)
+	}
+	q.duty.Record(Reading, began, err)
+	return messages, err
+}
+
+// spares reports whether only a failed request makes a dead letter, and no receive. Otherwise receives that are lost
+// with their answer or their frontend would do so. If the dead-letter queue is missing, a failed message returns at
+// once, and a receive that spared it would push it without a pause.
+func (q *queue) spares(ctx context.Context, record *catalog.Queue) bool {
+	if forwards := record.Attributes.PushFormat == catalog.PushSQS; forwards || record.Attributes.RedrivePolicy == "" {
+		return forwards
+	}
+	if target := partitions.RedriveOf(record).Target; target.Name != "" && node.Since(q.host.Clock, q.lookedUp) >= pause {
+		ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+		defer cancel()
+		_, err := q.records.Queue(ctx, target.Account, target.Name)
+		q.lookedUp, q.lacksTarget = q.host.Clock.Now(), errors.Is(err, metadata.ErrNoSuchQueue)
+	}
+	return !q.lacksTarget
 }
 
 // push sends messages in one request. Then it deletes those that are done, and puts the others off.
@@ -338,7 +387,7 @@ func (q *queue) push(ctx context.Context, record *catalog.Queue, messages []prot
 		q.feed(ctx, record, messages, until)
 		return
 	}
-	result, done, kept := q.attempt(ctx, record, messages)
+	result, done, kept := q.attempt(ctx, record, messages, &until)
 	end := q.host.Clock.Now().Add(recognisedHold - pushTime(record))
 	var inDoubt []string
 	for wait := pause; ; wait = min(2*wait, recognisedWaitMax) {
@@ -356,7 +405,7 @@ func (q *queue) push(ctx context.Context, record *catalog.Queue, messages []prot
 		if !held {
 			break
 		}
-		result, done, kept = q.attempt(ctx, record, kept)
+		result, done, kept = q.attempt(ctx, record, kept, &until)
 	}
 	if result.gone {
 		q.mu.Lock()
@@ -390,14 +439,22 @@ func (q *queue) push(ctx context.Context, record *catalog.Queue, messages []prot
 		q.isolateUntil = q.host.Clock.Now().Add(max(slices.Max(waits), retryDelay(record, &kept[0])) + holdOf(record))
 		q.mu.Unlock()
 	}
+	if record.Attributes.PushFormat != catalog.PushSQS && !result.unsent && !result.gone {
+		for i := range kept {
+			result.faulty = append(result.faulty, kept[i].ReceiptHandle)
+		}
+	}
 	q.retry(ctx, &result, kept, waits)
 	q.delete(ctx, done, until)
 }
 
 // attempt sends messages in one request, and separates those that are done from those that are kept.
-func (q *queue) attempt(ctx context.Context, record *catalog.Queue, messages []protocol.ReceivedMessage) (result result,
-	done, kept []protocol.ReceivedMessage) {
+func (q *queue) attempt(ctx context.Context, record *catalog.Queue, messages []protocol.ReceivedMessage,
+	until *time.Time) (result result, done, kept []protocol.ReceivedMessage) {
 	result = q.post(ctx, record, messages)
+	if result.unanswered && !result.unsent && q.isCutOff(ctx, messages, until) {
+		result.outcome, result.unsent, result.trouble = unreachable, true, fmt.Errorf("%w: %w", errCutOff, result.trouble)
+	}
 	q.mu.Lock()
 	q.trouble = result.trouble
 	q.mu.Unlock()

@@ -206,6 +206,16 @@ func TestPace(t *testing.T) {
 }
 
 func TestQueuesAreSharedByTheFrontends(t *testing.T) {
+	chosen := func(all []string, key metadata.QueueKey) string {
+		var takers []string
+		for i, id := range all {
+			if _, falls := (&roster{self: id}).claim(slices.Concat(all[:i], all[i+1:]), dutyKey{QueueKey: key}); falls {
+				takers = append(takers, id)
+			}
+		}
+		require.Len(t, takers, 1)
+		return takers[0]
+	}
 	all, count := []string{"frontend-1", "frontend-2", "frontend-3"}, map[string]int{}
 	for i := range 300 {
 		key := metadata.QueueKey{Account: "000000000000", Name: fmt.Sprintf("q%d", i)}

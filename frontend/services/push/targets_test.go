@@ -145,7 +145,7 @@ func TestAConnectionServesSeveralMessagesOfATopic(t *testing.T) {
 	}
 	server.Start()
 	defer server.Close()
-	q := &queue{Pusher: &Pusher{Egress: Egress{client: server.Client()}}}
+	q := &queue{through: &Egress{client: server.Client()}}
 	record := &catalog.Queue{Attributes: catalog.Attributes{PushUrl: server.URL, PushTimeout: 15}}
 	for range 3 {
 		status, err := q.postTopic(t.Context(), record, http.Header{}, []byte("m"))

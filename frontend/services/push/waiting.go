@@ -3,6 +3,7 @@ package push
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"net/url"
 	"slices"
@@ -23,10 +24,11 @@ const (
 	furtherShown = "further queues and subscriptions"
 )
 
-// IsFrontendFault reports whether a request has failed because of this frontend: it stops, lacks a resource, or may not
-// connect. Such a request counts against no message.
+// IsFrontendFault reports whether a request has failed because of this frontend: it stops, lacks a resource, may not
+// connect, or is cut off from the server. Such a request counts against no message.
 func IsFrontendFault(err error) bool {
-	return errors.Is(err, errForbidden) || errors.Is(err, node.ErrLocalResource) || errors.Is(err, context.Canceled)
+	return errors.Is(err, errForbidden) || errors.Is(err, node.ErrLocalResource) || errors.Is(err, context.Canceled) ||
+		errors.Is(err, errCutOff)
 }
 
 // ApplicationError says why an application has not taken a message that it got by HTTP, or did not answer.
@@ -106,6 +108,12 @@ func (q *queue) waiting() error {
 	return q.cause
 }
 
+func (q *queue) holdsMessages() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.held > 0
+}
+
 // errNoPusher is why the messages of stranded queues wait.
 var errNoPusher = errors.New("pushes, HTTP subscriptions and sources need a frontend with --push-allow, and none works")
 
@@ -118,11 +126,16 @@ func (p *Pusher) subjectOf(key metadata.QueueKey) string {
 }
 
 // showWaiting tells operators whose messages wait, and why. No frontend serves the stranded queues.
-func (p *Pusher) showWaiting(queues map[metadata.QueueKey]*queue, stranded []metadata.QueueKey) {
+func (p *Pusher) showWaiting(queues map[dutyKey]*queue, stranded []metadata.QueueKey) {
 	causes := map[string]error{}
 	for key, q := range queues {
-		if cause := q.waiting(); cause != nil {
-			causes[p.subjectOf(key)] = cause
+		if s := q.duty.state(); s.moved { // the application is not at fault
+			p.host.Problems.Clear(health.DeliveryFails, p.subjectOf(key.QueueKey))
+		} else if s.standsBy && !s.standsIn {
+			q.waits(s.cause, 0)
+		}
+		if cause := q.waiting(); cause != nil && (!q.duty.Elsewhere() || q.holdsMessages()) {
+			causes[p.subjectOf(key.QueueKey)] = cause
 		}
 	}
 	for _, key := range stranded {
@@ -138,5 +151,29 @@ func (p *Pusher) showWaiting(queues map[metadata.QueueKey]*queue, stranded []met
 			return
 		}
 		p.host.Problems.Note(code, subject, text)
+	}
+}
+
+// showMoved tells operators why other frontends do duties of this frontend. The problem has no subject, so that
+// customers do not see the names of hosts.
+func (p *Pusher) showMoved(duties map[dutyKey]*Duty) {
+	var texts []string
+	for key, d := range duties {
+		if s := d.state(); s.moved && s.cause != nil {
+			verb := "delivers"
+			if key.fetches {
+				verb = "fetches"
+			}
+			texts = append(texts, fmt.Sprintf("%s %s the messages of %s, because that fails on %s: %v", s.next, verb,
+				p.subjectOf(key.QueueKey), p.host.Name, s.cause))
+		}
+	}
+	switch len(texts) {
+	case 0:
+		p.host.Problems.Clear(health.DeliveryMoved, "")
+	case 1:
+		p.host.Problems.Note(health.DeliveryMoved, "", texts[0])
+	default:
+		p.host.Problems.Note(health.DeliveryMoved, "", fmt.Sprintf("%s (and %d more)", slices.Min(texts), len(texts)-1))
 	}
 }

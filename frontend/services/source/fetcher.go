@@ -53,11 +53,11 @@ type Fetcher struct {
 }
 
 // Run fetches messages until ctx ends. Meanwhile the queue may have no source, or another one.
-func (f *Fetcher) Run(ctx context.Context) {
+func (f *Fetcher) Run(ctx context.Context, duty *push.Duty) {
 	for ctx.Err() == nil {
 		record, err := f.Records.Queue(ctx, f.Queue.Account, f.Queue.Name)
-		if err == nil && record.Attributes.SourceUrl != "" {
-			(&fetchLoop{Fetcher: f, record: record, receiveDone: make(chan struct{}, 1), limit: 1,
+		if err == nil && record.Attributes.SourceUrl != "" && !duty.Elsewhere() {
+			(&fetchLoop{Fetcher: f, duty: duty, record: record, receiveDone: make(chan struct{}, 1), limit: 1,
 				began: f.Host.Clock.Now()}).run(ctx)
 		}
 		_ = node.Wait(ctx, f.Host.Clock, retryInterval) // the loop ends with ctx
@@ -72,6 +72,7 @@ func (f *Fetcher) Run(ctx context.Context) {
 // drained (emptycheck.go).
 type fetchLoop struct {
 	*Fetcher
+	duty         *push.Duty
 	record       *catalog.Queue // the latest; only run and its cleanup task write it, under mu
 	client       *client        // nil until the queue has an access key for the source
 	began        time.Time
@@ -98,7 +99,7 @@ type fetchLoop struct {
 func (s *fetchLoop) run(ctx context.Context) {
 	valid, end := context.WithCancel(context.WithoutCancel(ctx))
 	s.sourceCtx = valid
-	for ctx.Err() == nil && s.refreshRecord(ctx) {
+	for ctx.Err() == nil && !s.duty.Elsewhere() && s.refreshRecord(ctx) {
 		if s.usable && !s.runEmptyCheck(ctx) && s.record.FIFO {
 			s.sendMarkers(ctx)
 		}
@@ -218,6 +219,7 @@ const StopTime = longPollTime + requestTimeout + 5*retryInterval
 // initClient decrypts the access key and creates the client for the source.
 func (s *fetchLoop) initClient(ctx context.Context) error {
 	key, err := s.service.keyOf(ctx, s.record)
+	s.duty.Record(push.Reading, s.Host.Clock.Now(), err)
 	if err == nil && key == (Key{}) {
 		err = ErrNoKey
 	}
@@ -281,6 +283,9 @@ func (s *fetchLoop) fetch(ctx context.Context, record *catalog.Queue) (t concurr
 	s.mu.Unlock()
 	attempt, wait := s.nextAttempt() // attempt.id is the ReceiveRequestAttemptId of SQS
 	messages, reservedBytes, err := s.client.receive(waiting, attempt.id, wait, remote)
+	if err == nil || errors.Is(err, context.DeadlineExceeded) { // a probe does not notice that large answers are lost
+		s.duty.Record(push.Reading, began, err)
+	}
 	s.setStatus(stageReceive, err)
 	if err != nil {
 		attempt.expires = began.Add(longPollTime + requestTimeout)

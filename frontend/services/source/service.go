@@ -85,14 +85,15 @@ func parseKey(to *string, attribute, text string) error {
 }
 
 // Fetch implements push.Remote.
-func (s *Service) Fetch(ctx context.Context, name metadata.QueueKey, through *push.Egress) {
-	s.fetcherOf(name, through).Run(ctx)
+func (s *Service) Fetch(ctx context.Context, name metadata.QueueKey, through *push.Egress, duty *push.Duty) {
+	s.fetcherOf(name, through).Run(ctx, duty)
 }
 
 // Forward implements push.Remote.
 func (s *Service) Forward(ctx context.Context, record *catalog.Queue, messages []protocol.ReceivedMessage,
-	through *push.Egress) (push.Forwarded, error) {
+	through *push.Egress, duty *push.Duty) (push.Forwarded, error) {
 	text, err := s.frontend.Keys().DecryptSetting(ctx, record, "PushKey")
+	duty.Record(push.Writing, s.frontend.Host.Clock.Now(), err)
 	if err != nil {
 		return push.Forwarded{Retry: true}, fmt.Errorf("the access key for the queue elsewhere cannot be decrypted: %w", err)
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"chasqui/backend"
+	"chasqui/frontend/services/push"
 	"chasqui/metadata/catalog"
 	"chasqui/node"
 	"chasqui/node/health"
@@ -56,6 +57,7 @@ func (s *fetchLoop) setStatus(p stage, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if p == stageStore {
+		s.duty.Record(push.Writing, s.Host.Clock.Now(), err)
 		if s.storeOK = err == nil; !s.storeOK {
 			err = s.service.ownFault("the queue here is unavailable", err)
 		}

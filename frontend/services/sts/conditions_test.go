@@ -219,3 +219,45 @@ func TestThePathOfAPrincipalDoesNotCount(t *testing.T) {
 	root.May("SetQueueAttributes", allow)
 	require.ErrorContains(t, send(), "AccessDenied")
 }
+
+func TestNoSessionAndNoScheduleChangesWithoutItsAuditRecord(t *testing.T) {
+	w, log := servicetest.NewRoleWorld(t), new(nodetest.LogQueue)
+	w.Host.LogQueue = log
+	_, endpoint := protect(w)
+	client, once := sdk.Client(endpoint, [2]string{"ROOT", "secret"}), func(o *sqs.Options) { o.RetryMaxAttempts = 1 }
+	made, err := client.CreateQueue(t.Context(),
+		&sqs.CreateQueueInput{QueueName: aws.String("q"), Attributes: map[string]string{"ChasquiMaximumDelay": "86400"}})
+	require.NoError(t, err)
+	send := func(attribute, value string) error {
+		_, err := client.SendMessage(t.Context(), &sqs.SendMessageInput{QueueUrl: made.QueueUrl, MessageBody: aws.String("m"),
+			MessageAttributes: map[string]types.MessageAttributeValue{
+				attribute: {DataType: aws.String("String"), StringValue: &value}}}, once)
+		return err
+	}
+	type schedule struct {
+		ReceiptHandle string `json:"receipt_handle"`
+	}
+	schedules := func() (all []schedule) {
+		got, err := client.GetQueueAttributes(t.Context(), &sqs.GetQueueAttributesInput{QueueUrl: made.QueueUrl,
+			AttributeNames: []types.QueueAttributeName{"ChasquiSchedules"}})
+		require.NoError(t, err)
+		require.NoError(t, json.Unmarshal([]byte(got.Attributes["ChasquiSchedules"]), &all))
+		return all
+	}
+	require.NoError(t, send(protocol.ScheduleAttribute, "first; 0 3 * * *"))
+	before := schedules()
+
+	log.Stalled.Store(true)
+	require.NoError(t, send("color", "red"))
+	require.ErrorContains(t, send(protocol.ScheduleAttribute, "second; 0 3 * * *"), "audit record")
+	_, err = client.DeleteMessage(t.Context(),
+		&sqs.DeleteMessageInput{QueueUrl: made.QueueUrl, ReceiptHandle: &before[0].ReceiptHandle}, once)
+	require.ErrorContains(t, err, "audit record")
+	require.Equal(t, before, schedules())
+	_, err = stsClient(endpoint, "ANN", "secret", "").AssumeRole(t.Context(),
+		&awssts.AssumeRoleInput{RoleArn: aws.String(servicetest.RoleARN), RoleSessionName: aws.String("pod-1")},
+		func(o *awssts.Options) { o.RetryMaxAttempts = 1 })
+	require.ErrorContains(t, err, "audit record")
+	log.Stalled.Store(false)
+	assume(t, endpoint, "")
+}

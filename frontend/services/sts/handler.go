@@ -204,9 +204,11 @@ func (h *Handler) begin(ctx context.Context, c *caller, wanted *Session,
 		return nil, err
 	}
 	key := h.config.Roles.NewSession(role, c.Principal, wanted.Name, wanted.Policy, wanted.Length)
-	h.frontend.Host.Log.Log(ctx, node.LevelAudit, "session", append(c.logged,
+	if h.frontend.Host.Audit(ctx, "session", append(c.logged,
 		"by", cmp.Or(request.Principal.ARN(), request.Principal.Provider), "key", key.ID, "until", key.End,
-		"address", c.Address)...)
+		"address", c.Address)...) != nil { // the host reports its log
+		return nil, apierror.ErrNoAudit
+	}
 	answer := responseOf(wanted, role.UniqueID)
 	answer.Credentials = Credentials{AccessKeyId: key.ID, SecretAccessKey: key.Secret, SessionToken: key.Token,
 		Expiration: key.End}

@@ -24,10 +24,11 @@ const (
 	outcomeFailed                           // the subscriber does not have the message, and a retry may succeed
 	outcomeUnknown                          // the subscriber may have the message, so a retry may duplicate it
 	outcomeRejected                         // the subscriber rejects the message permanently
+	outcomeThrottled                        // outcomeFailed because of a limit
 )
 
 // retryable reports whether the delivery must be retried.
-func (o deliveryOutcome) retryable() bool { return o == outcomeFailed || o == outcomeUnknown }
+func (o deliveryOutcome) retryable() bool { return o != outcomeDelivered && o != outcomeRejected }
 
 // outcomeOf classifies the error of a send to a subscribed queue.
 func outcomeOf(fault *protocol.Fault) deliveryOutcome {
@@ -36,6 +37,8 @@ func outcomeOf(fault *protocol.Fault) deliveryOutcome {
 		return outcomeUnknown
 	case extension.IsPermanent(fault):
 		return outcomeRejected
+	case fault.Type == apierror.Throttled.Type:
+		return outcomeThrottled
 	}
 	return outcomeFailed
 }

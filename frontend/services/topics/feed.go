@@ -411,6 +411,7 @@ func (s *Service) deadLetters(
 			s.countFailed(sub, 1, "", reason+"; dead-letter "+refusal)
 		case outcome.retryable():
 			fates[i] = push.Disposition{RetryAfter: deadLetterRetry, Cause: errors.New("dead-letter " + refusal)}
+			fates[i].Throttled = outcome == outcomeThrottled
 		default:
 			s.countFailed(sub, 1, target.Name, reason)
 		}

@@ -87,6 +87,7 @@ func (s *Service) feedQueue(ctx context.Context, sub *subscription, messages []*
 		case outcome.retryable() && !s.expiresSoon(m.received):
 			fates[i] = s.retryLater(m.received, errors.New(reason))
 			fates[i].NotAnAttempt = holds
+			fates[i].Throttled = slices.Contains(given, outcomeThrottled)
 			if sub.record.FIFO || p.deduplicates {
 				fates[i].RetryAfter = min(fates[i].RetryAfter, dedupRetryMax)
 			}

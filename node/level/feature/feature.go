@@ -192,6 +192,8 @@ const (
 	DeadLetterAges = 10
 	// EvictedBodies lets a message refer to its body in a segment, and lets tenants and short delays spill.
 	EvictedBodies = 10
+	// DeclinedDuties lets a frontend leave pushes, subscriptions and sources to other frontends (EdgeInfo.Declines).
+	DeclinedDuties = 11
 )
 
 // Level 11.

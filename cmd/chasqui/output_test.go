@@ -1,0 +1,47 @@
+//go:build unix
+
+package main
+
+import (
+	"bytes"
+	"os"
+	"os/exec"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestAServerStartsServesAndStopsWhileItsOutputIsNotRead(t *testing.T) {
+	reader, writer, err := os.Pipe()
+	require.NoError(t, err)
+	defer reader.Close()
+	defer writer.Close()
+	require.NoError(t, writer.SetWriteDeadline(time.Now().Add(time.Second)))
+	_, err = writer.Write(make([]byte, 4<<20))
+	require.ErrorIs(t, err, os.ErrDeadlineExceeded, "the pipe is full")
+
+	data, contexts := t.TempDir(), t.TempDir()
+	command := func(args ...string) *exec.Cmd {
+		command := exec.CommandContext(t.Context(), os.Args[0], append(args, "--contexts", contexts)...)
+		command.Env = append(os.Environ(), programVariable+"=1")
+		return command
+	}
+	server := command("dev", "--data", data, "--listen", freeAddress(t), "--admin=", "--access-log=all")
+	server.Stdout, server.Stderr = writer, writer
+	require.NoError(t, server.Start())
+	says := func(text string, args ...string) {
+		t.Helper()
+		require.Eventually(t, func() bool {
+			said, _ := command(args...).Output() // the exit code of status reports the log
+			return bytes.Contains(said, []byte(text))
+		}, time.Minute, 500*time.Millisecond, args)
+	}
+	says("is not written: its reader does not read", "status", "--data", data)
+	says("orders", "queue", "create", "orders")
+	require.NoError(t, command("msg", "send", "orders", "hello").Run())
+	says("hello", "msg", "receive", "orders")
+	require.NoError(t, server.Process.Signal(syscall.SIGTERM))
+	require.NoError(t, server.Wait())
+}

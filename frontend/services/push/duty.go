@@ -1,0 +1,150 @@
+package push
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"chasqui/frontend/apierror"
+	"chasqui/frontend/extension"
+	"chasqui/metadata"
+	"chasqui/node"
+)
+
+// A frontend that cannot do a duty declines it in its heartbeats, and the next frontend stands in (share.go):
+//
+//	cause                                    the decline ends          if all frontends decline
+//	a probe of the server fails (probe.go)   when a probe succeeds     the usual frontend keeps the duty
+//	a Stage keeps failing                    after declineTime         each frontend tries, until one succeeds
+//
+// A stand-in probes before it takes a message, so the duty stays where it is if the server is down. An answer of the
+// server moves nothing, whatever its status.
+
+const (
+	// declineTime is how long a frontend declines a duty after the last failure of a Stage.
+	declineTime = 45 * time.Second
+	// handOverTime is enough for a stand-in to hear of a decline, to fail its own probe, and to tell the others.
+	handOverTime = 15 * time.Second
+)
+
+// Stage is a part of a duty that no probe can test.
+type Stage int
+
+// The stages.
+const (
+	Reading Stage = iota // getting messages, and the keys for them
+	Writing              // storing them in a queue, or preparing their request
+	stageCount
+)
+
+// Duty decides whether this frontend does the pushes of one queue, or the fetches from its source. Its methods may be
+// called concurrently.
+type Duty struct {
+	pusher *Pusher
+	key    dutyKey
+	// ctx ends when the duty falls to a frontend that comes before this one. Requests in flight go on.
+	ctx  context.Context
+	stop context.CancelFunc
+
+	mu sync.Mutex // guards the fields below
+	claim
+	// offered is since when claim.next could know that the duty falls to it. It is zero if the duty does not.
+	offered time.Time
+	stages  [stageCount]stageFailure
+	probes
+}
+
+// stageFailure is a series of failures.
+type stageFailure struct {
+	since, last time.Time // last is zero after a success
+	cause       error
+	until       time.Time // the end of the decline
+}
+
+// dutyState is the result of all that a Duty knows.
+type dutyState struct {
+	claim
+	// cause is why this frontend declines the duty, or nil.
+	cause error
+	// standsBy says that this frontend must take no messages.
+	standsBy bool
+	// moved says that this frontend fails, and that another frontend does the duty.
+	moved bool
+}
+
+func (d *Duty) state() dutyState {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.stateLocked()
+}
+
+func (d *Duty) stateLocked() dutyState {
+	now, s := d.pusher.host.Clock.Now(), dutyState{claim: d.claim, cause: d.unreached}
+	for _, f := range d.stages {
+		if s.cause == nil && now.Before(f.until) {
+			s.cause = f.cause
+		}
+	}
+	offers := s.cause != nil && d.next != "" && d.nextFitness == fit
+	if d.offered = cmp.Or(d.offered, now); !offers {
+		d.offered = time.Time{}
+	}
+	s.standsBy = offers || d.behindNext && d.unreached != nil || d.untested()
+	s.moved = offers && now.Sub(d.offered) >= handOverTime || d.ctx.Err() != nil && (s.cause != nil || d.doubted())
+	return s
+}
+
+// untested reports whether a stand-in has still to make its first probe. d.mu is held.
+func (d *Duty) untested() bool { return d.standsIn && d.next != "" && d.probedAt.IsZero() }
+
+// setClaim takes the result of a round.
+func (d *Duty) setClaim(c claim) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if c.next != d.next {
+		d.offered = time.Time{}
+	}
+	d.claim = c
+}
+
+// Elsewhere reports whether the duty is with another frontend. While that is uncertain, it stays with its usual
+// frontend.
+func (d *Duty) Elsewhere() bool {
+	s := d.state()
+	return s.moved || s.standsBy && s.standsIn
+}
+
+// Record notes the result of an attempt that began at a time. Failures that outlast an election make this frontend
+// decline the duty.
+func (d *Duty) Record(stage Stage, began time.Time, err error) {
+	if err != nil && d.failsEverywhere(err) {
+		return
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	f, now := &d.stages[stage], d.pusher.host.Clock.Now()
+	switch {
+	case err != nil:
+		if began.Sub(f.last) > declineTime {
+			f.since = began
+		}
+		if f.last = now; now.Sub(f.since) >= node.OutageLogDelay {
+			f.cause, f.until = err, now.Add(declineTime)
+		}
+	case d.stateLocked().standsBy: // a late success of a small message does not take the duty back
+		f.last = time.Time{}
+	default:
+		*f = stageFailure{}
+	}
+}
+
+// failsEverywhere reports whether an error comes from the queue's settings or limits, and not from this frontend.
+func (d *Duty) failsEverywhere(err error) bool {
+	if errors.Is(err, metadata.ErrNoSuchQueue) || errors.Is(err, extension.ErrQueueChanged) {
+		return true
+	}
+	kind := d.pusher.frontend.Rules.ErrorOf(err).Kind
+	return kind == apierror.Throttled || kind == apierror.OverLimit
+}

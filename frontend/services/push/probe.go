@@ -1,0 +1,211 @@
+package push
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/url"
+	"time"
+
+	"chasqui/frontend/protocol"
+	"chasqui/metadata/catalog"
+	"chasqui/node"
+	"chasqui/node/rpc"
+)
+
+// If a request gets no answer, the fault may be with the message, the server, or the way from this frontend. A probe
+// has no message, and other frontends make the same probe. So the results tell the three apart. A frontend does not
+// probe if no other frontend could take the duty.
+
+const (
+	// unansweredMax is how long requests may go without any answer before a probe. It exceeds a long poll.
+	unansweredMax = 25 * time.Second
+	// A probe that has failed is repeated after reprobeSoon during a handover, and otherwise after reprobeLater.
+	reprobeSoon, reprobeLater = 2 * time.Second, 20 * time.Second
+	// paddingBytes exceeds a jumbo frame.
+	paddingBytes = 10_000
+	// verdictMax bounds how long messages wait for the probes of the frontends, and verdictPause is the time between
+	// two checks. Their visibility timeout is extended by verdictHold when a third of that is left.
+	verdictMax   = time.Minute
+	verdictPause = 100 * time.Millisecond
+	verdictHold  = 9 * time.Second
+)
+
+// errCutOff marks a failed request for which neither the server nor the message is to blame.
+var errCutOff = errors.New("this frontend cannot reach the server")
+
+// probes is the part of a Duty that is about the way to its server.
+type probes struct {
+	probing   bool
+	probedAt  time.Time // when the last completed probe began
+	unreached error     // its result
+	// doubts counts the reasons for a probe, and resolved those from before the last completed probe.
+	doubts, resolved uint64
+	// askedAt is when the first request began since a request has last ended, or zero.
+	askedAt time.Time
+}
+
+func (p *probes) doubted() bool { return p.resolved < p.doubts }
+
+// doubt asks for a probe, and returns the value that resolved will then reach.
+func (d *Duty) doubt() uint64 {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.doubts++
+	return d.doubts
+}
+
+// RoundTrip implements http.RoundTripper for the requests of the duty.
+func (d *Duty) RoundTrip(request *http.Request) (*http.Response, error) {
+	d.mu.Lock()
+	d.askedAt = cmp.Or(d.askedAt, d.pusher.host.Clock.Now())
+	d.mu.Unlock()
+	response, err := d.pusher.client.Transport.RoundTrip(request)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.askedAt = (time.Time{}); err != nil {
+		d.doubts++
+	} else if d.unreached != nil && !d.stateLocked().standsBy { // no frontend reached the server, and now it is back
+		d.unreached, d.resolved = nil, d.doubts
+	}
+	return response, err
+}
+
+// tend starts a probe if one is due.
+func (d *Duty) tend() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	now, s := d.pusher.host.Clock.Now(), d.stateLocked()
+	if !d.askedAt.IsZero() && now.Sub(d.askedAt) >= unansweredMax {
+		d.doubts, d.askedAt = d.doubts+1, now
+	}
+	interval := pause
+	switch {
+	case d.next == "":
+		d.unreached, d.resolved = nil, d.doubts
+		return
+	case d.unreached != nil && d.nextFitness == fit && !s.moved:
+		interval = reprobeSoon
+	case d.unreached != nil:
+		interval = reprobeLater
+	case !d.doubted() && !d.untested():
+		return
+	}
+	if d.probing || now.Sub(d.probedAt) < interval {
+		return
+	}
+	doubts := d.doubts
+	d.probing = d.pusher.loops.Go("probe a server", func(context.Context) {
+		err := d.probe()
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.probing, d.probedAt, d.unreached, d.resolved = false, now, err, max(d.resolved, doubts)
+	})
+}
+
+// probe tests the way to the duty's server, if it has one.
+func (d *Duty) probe() error {
+	ctx, cancel := context.WithTimeout(d.ctx, reachTimeout)
+	defer cancel()
+	record, err := d.pusher.records.Queue(ctx, d.key.Account, d.key.Name)
+	if err != nil {
+		return err
+	}
+	address := record.Attributes.PushUrl
+	if d.key.fetches {
+		address = record.Attributes.SourceUrl
+	}
+	if address == "" || isFeed(record.Name) {
+		return nil
+	}
+	u, err := url.Parse(address)
+	if err != nil {
+		return withoutURL(err)
+	}
+	conn, err := d.pusher.dial(ctx, hostPort(u))
+	if err == nil {
+		err = testConnection(ctx, conn, u)
+	}
+	if err == nil || IsFrontendFault(err) {
+		return err
+	}
+	return &ApplicationError{fmt.Sprintf("%s://%s cannot be reached: %s", u.Scheme, u.Host, rpc.Reason(err))}
+}
+
+// testConnection finds out whether TLS works and large packets arrive, and closes the connection. It sends only empty
+// lines, which reach no handler (RFC 9112, section 2.2). Any reaction to them or to their end is a success.
+func testConnection(ctx context.Context, raw net.Conn, u *url.URL) error {
+	defer raw.Close()
+	defer context.AfterFunc(ctx, func() { _ = raw.Close() })() // ends the calls below
+	conn := raw
+	if u.Scheme == "https" {
+		secured := tls.Client(raw, &tls.Config{ServerName: u.Hostname()})
+		if err := secured.Handshake(); err != nil {
+			return cmp.Or(ctx.Err(), err)
+		}
+		conn = secured
+	}
+	_, err := conn.Write(bytes.Repeat([]byte("\r\n"), paddingBytes/2))
+	if half, ok := conn.(interface{ CloseWrite() error }); ok && err == nil && half.CloseWrite() == nil {
+		_, _ = conn.Read(make([]byte, 1)) // a reset is a reaction too
+	}
+	if ctx.Err() != nil {
+		return errors.New("it accepts a connection and is then silent, as if large packets were lost")
+	}
+	return nil
+}
+
+// verdict reports whether only this frontend fails to reach the server, once the probe for a doubt has shown it.
+func (d *Duty) verdict(doubt uint64) (cutOff, known bool) {
+	d.tend()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	switch s := d.stateLocked(); {
+	case d.unreached == nil && d.resolved >= doubt:
+		return false, true
+	case d.ctx.Err() != nil:
+		return true, true
+	case d.unreached == nil:
+		return false, false
+	default:
+		return s.moved, s.moved || d.nextFitness != fit
+	}
+}
+
+// isCutOff holds the messages of a request without an answer until it is known who is at fault. It returns false if
+// the request counts against them. until is when other consumers get them.
+func (q *queue) isCutOff(ctx context.Context, messages []protocol.ReceivedMessage, until *time.Time) bool {
+	doubt := q.duty.doubt()
+	for began := q.host.Clock.Now(); node.Since(q.host.Clock, began) < verdictMax; {
+		if cutOff, known := q.duty.verdict(doubt); known {
+			return cutOff
+		}
+		if until.Sub(q.host.Clock.Now()) < verdictHold/3 && !q.extend(ctx, messages, verdictHold, until) ||
+			node.Wait(ctx, q.host.Clock, verdictPause) != nil {
+			break
+		}
+	}
+	return true
+}
+
+// probationReceives is how many receives with messages a frontend rehearses after it has taken a duty back.
+const probationReceives = 20
+
+// rehearse peeks at the messages, and returns an error if they do not arrive. A frontend that still loses large packets
+// then declines the duty again without hiding a message. The receive reports other errors if they concern it.
+func (q *queue) rehearse(ctx context.Context, record *catalog.Queue) error {
+	if s := q.duty.state(); q.probation == 0 || s.next == "" || s.nextFitness != fit {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, node.OutageLogDelay)
+	defer cancel()
+	if _, err := q.frontend.Partitions.Peek(ctx, record, nil, batchMax); ctx.Err() != nil {
+		return err
+	}
+	return nil
+}
