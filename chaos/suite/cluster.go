@@ -22,11 +22,12 @@ const (
 	lastWordsMax = 60
 )
 
-// member is a host of the cluster: its process, and what is known of it. The run's mu guards all fields but name and
-// tail.
+// member is a host of the cluster: its process, and what is known of it. The run's mu guards all fields but name,
+// tail and pipe.
 type member struct {
 	name string
 	tail *tail // nil for clients
+	pipe logPipe
 
 	incarnation int
 	pid         int           // 0 while no process runs
@@ -44,6 +45,9 @@ type member struct {
 	failpoints    map[scenario.FaultKind]*active // that may have ended it
 
 	lastWords []string
+	// stalled is the latest fault that has stalled the log, until the time stalledUntil of the run.
+	stalled      *active
+	stalledUntil time.Duration
 }
 
 // newMembers returns the hosts in their order.
@@ -101,12 +105,16 @@ func (r *run) launch(m *member) {
 	env = append(env, "GO_FAILPOINTS_HTTP="+r.layout.own(m.name, failpointPort))
 	child := supervisor.Child{
 		Name: fmt.Sprintf("%s#%d", m.name, m.incarnation), Path: r.options.Binary,
-		Args: append(r.layout.args(m.name, r.dir, m.rejoin), r.keys.KeyArgs(m.name, r.dir)...), LogFile: m.tail.path,
-		Env: env, NoRestart: true,
+		Args: append(r.layout.args(m.name, r.dir, m.rejoin), r.keys.KeyArgs(m.name, r.dir)...),
+		Env:  env, NoRestart: true,
 	}
 	r.momentLocked("boot", fmt.Sprintf("%s starts (%d)", m.name, m.incarnation), m.name)
 	r.mu.Unlock()
-	if err := r.children.Start(child); err != nil {
+	var err error
+	if child.LogFile, err = m.pipe.open(m.tail.path); err == nil {
+		err = r.children.Start(child)
+	}
+	if err != nil {
 		r.fail(fmt.Errorf("start %s: %w", m.name, err))
 	}
 }

@@ -28,6 +28,13 @@ func (r *run) ended(m *member, exit string) {
 	r.mu.Lock()
 	words := strings.Join(m.lastWords, "\n")
 	reason, excused := m.reason(exit, words)
+	if m.stalled != nil && r.now() < m.stalledUntil+restartAfter { // its last words are lost, so only the code is judged
+		for _, lost := range []string{syncErrorText, writeErrorText, "the disk hangs", refusedText} {
+			if !excused {
+				reason, excused = m.reason(exit, lost)
+			}
+		}
+	}
 	kind, text := "exit", fmt.Sprintf("%s ends itself, %s: %s", m.name, exit, lastLine(words))
 	if exit == exitKilled && excused {
 		kind, text = "crash", m.name+" is killed"

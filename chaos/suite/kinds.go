@@ -10,10 +10,11 @@ import (
 
 // The kinds of faults that only real processes have. The others are shared with the simulator.
 const (
-	KillAll   scenario.FaultKind = "kill-all"
-	KillZone  scenario.FaultKind = "kill-zone"
-	OldFolder scenario.FaultKind = "old-folder"
-	SlowSync  scenario.FaultKind = "slow-sync"
+	KillAll    scenario.FaultKind = "kill-all"
+	KillZone   scenario.FaultKind = "kill-zone"
+	OldFolder  scenario.FaultKind = "old-folder"
+	SlowSync   scenario.FaultKind = "slow-sync"
+	StalledLog scenario.FaultKind = "stalled-log"
 	// Failpoints at which processes panic: at any time, soon after their start, and while they rejoin.
 	FailpointAt     scenario.FaultKind = "failpoint-panic"
 	FailpointBoot   scenario.FaultKind = "failpoint-at-start"
@@ -27,6 +28,7 @@ var ownKinds = []scenario.FaultSort{
 	{Kind: OldFolder,
 		Description: "a backend that has rejoined is started on the data folder that it had lost: it must be refused"},
 	{Kind: SlowSync, Description: "three of ten syncs of a host's journal take Arg milliseconds longer"},
+	{Kind: StalledLog, Description: "the reader of a host's log stops, and its pipe is full"},
 	{Kind: FailpointAt,
 		Description: "a process panics the next time it comes to a durable boundary, failpoint number Arg"},
 	{Kind: FailpointRejoin, Description: "a process dies and loses its data folder, and the next one panics at a " +
@@ -69,6 +71,10 @@ var kinds = []kind{
 		lift: liftStop},
 	{kind: scenario.Pause, lasts: true, draw: func(d *drawer, f *scenario.Fault) { f.On = d.target() },
 		begin: beginPause, lift: undo},
+	{kind: StalledLog, lasts: true, draw: func(d *drawer, f *scenario.Fault) {
+		d.withFolder(f)
+		f.For = lastingMax // so that the next fault gives the host something to log
+	}, begin: beginStalledLog, lift: undo},
 	{kind: scenario.Wipe, draw: func(d *drawer, f *scenario.Fault) { f.On = d.victim() }, begin: beginWipe},
 	{kind: OldFolder, draw: func(d *drawer, f *scenario.Fault) { f.On = []string{d.victims[0]} }, begin: beginOldFolder},
 	{kind: scenario.FsyncError, failpoints: true, lasts: true, draw: (*drawer).withFolder, begin: beginFailpoint,

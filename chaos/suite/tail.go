@@ -68,6 +68,12 @@ func (r *run) follow() {
 		select {
 		case <-ticker.C:
 		case <-r.followUntil:
+			for _, m := range r.members {
+				r.readLog(m)
+				if err := m.pipe.close(); err != nil {
+					r.fail(err)
+				}
+			}
 			return
 		}
 	}
@@ -78,7 +84,7 @@ func (r *run) readLog(m *member) {
 	if m.tail == nil {
 		return
 	}
-	if err := m.tail.read(func(line string) { r.line(m, line) }); err != nil {
+	if err := errors.Join(m.pipe.pump(), m.tail.read(func(line string) { r.line(m, line) })); err != nil {
 		r.fail(err)
 	}
 }
@@ -94,6 +100,9 @@ func (r *run) line(m *member, line string) {
 		return // a panic's, or an error that a process ends with
 	}
 	r.lineAt = r.timeOf(line)
+	if a := m.stalled; a != nil && r.lineAt < m.stalledUntil && r.lineAt > m.stalledUntil-a.For {
+		r.happenLocked(a)
+	}
 	if err := r.witness.Line(m.name, line); err != nil {
 		r.failLocked(err)
 	}
