@@ -32,7 +32,7 @@ var otherRules = []string{
 	"schedule-once", "one-vip-holder", "vip-held", "own-zone", "drained-gets-nothing", "miscounted", "consumers-true",
 	"sessions-trusted", "status-true", "deadlines-kept", "memory-released", "command-repeats", "command-works",
 	"may-stop-true", "views-true", "repair-works", "export-true", "past-true", "backed-up-once", "loss-bounded",
-	"loss-overcome", "replicas-placed", "stopped-host-leads", "majority-serves", "leaders-settle",
+	"loss-overcome", "replicas-placed", "stopped-host-leads", "majority-serves", "duties-move", "leaders-settle",
 	"replicas-catch-up", "hosts-ready", "earlier-refused", "level-rises", "indexes-true", "canary", "stolen-key",
 	"used-token", "revoked-key", "memory-bounded", "small-queues-work", "backlog-flows", "writes-bounded", "caps-hold",
 }

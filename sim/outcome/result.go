@@ -40,6 +40,8 @@ const (
 	RuleMetrics = "metrics-true"
 	// RuleServes is broken if a frontend that reaches a healthy majority does not serve in time, or stops serving.
 	RuleServes = "majority-serves"
+	// RuleDutiesMove is broken if a message is then not pushed within a minute, although a frontend could push it.
+	RuleDutiesMove = "duties-move"
 	// RuleLeaders is broken if a host then leads although another has better links or a faster disk, or if a leader moves
 	// without a reason.
 	RuleLeaders = "leaders-settle"
@@ -174,7 +176,7 @@ func (r *Result) Verdict() Verdict {
 	verdict := Liveness
 	for _, v := range r.Violations {
 		switch v.Rule {
-		case RuleDrains, RuleSendsAgain, RuleServes, RuleLeaders, RuleCatchesUp:
+		case RuleDrains, RuleSendsAgain, RuleServes, RuleDutiesMove, RuleLeaders, RuleCatchesUp:
 		case RuleExit:
 			return Crashed
 		default:

@@ -88,6 +88,7 @@ var ruleWords = map[string]string{
 	"one-leader-per-term": "The hosts that keep the same data must have at most one leader in a term.",
 	"equal-state":         "All replicas must be in the same state at the same place of their log.",
 	"hosts-ready":         "When the faults are over, each host must become ready again.",
+	"duties-move":         "A frontend that cannot push must leave its queues to another frontend within a minute.",
 	"majority-serves":     "Frontends that reach a healthy majority must serve within 10 seconds, and keep serving.",
 	"leaders-settle":      "A host that reaches the others and whose disk keeps up must lead, and leaders must not flap.",
 	"replicas-catch-up":   "When the faults are over, each replica must catch up, also without load.",

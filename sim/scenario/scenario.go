@@ -80,6 +80,8 @@ type Scenario struct {
 	ExportAt time.Duration `json:"export_at,omitempty"`
 	// Liveness, if not nil, is an ending with faults that do not heal.
 	Liveness *Liveness `json:"liveness,omitempty"`
+	// CutPusher is a fault between a frontend and the application during this ending: Cut, SmallOnly or none.
+	CutPusher FaultKind `json:"cut_pusher,omitempty"`
 	// Shortage, if not nil, is an ending with backlogs that do not fit into memory.
 	Shortage *Shortage `json:"shortage,omitempty"`
 	// Workloads names further workloads, which need no settings. "sim explain" lists them among the features.

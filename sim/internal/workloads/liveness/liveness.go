@@ -78,6 +78,11 @@ func (l *Liveness) run() {
 		l.holds(outcome.RuleServes, err)
 		return
 	}
+	pushed, err := l.preparePushes()
+	if !l.holds(outcome.RuleServes, err) {
+		return
+	}
+	defer pushed.end()
 	l.disturb()
 	if l.plan.CatchUp {
 		if l.inWorld(l.Heal); !l.holds(outcome.RuleCatchesUp, l.AwaitReplicas()) {
@@ -93,7 +98,12 @@ func (l *Liveness) run() {
 		}
 	})
 	flowed := backlog.start()
-	kept := l.holds(outcome.RuleServes, l.awaitStart(stayingFaults.healthy)) && l.judge()
+	kept := l.holds(outcome.RuleServes, l.awaitStart(stayingFaults.healthy))
+	if kept {
+		awaitPushes := pushed.start()
+		kept = l.judge()
+		awaitPushes()
+	}
 	kept = l.holds(outcome.RuleServes, flowed()) && kept
 	if l.inWorld(l.Heal); kept {
 		l.holds(outcome.RuleCatchesUp, l.AwaitReplicas())

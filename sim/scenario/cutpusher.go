@@ -1,0 +1,23 @@
+package scenario
+
+import "fmt"
+
+// CutsPusher reports whether the ending has pushed queues, and a frontend that does not reach their application.
+func (s *Scenario) CutsPusher() bool { return s.CutPusher != "" && s.canCutPusher() }
+
+func (s *Scenario) canCutPusher() bool {
+	return s.Liveness != nil && s.Versions == "" && s.Workload.NeedsApplication()
+}
+
+func cutPusher() feature {
+	return feature{name: "cut-pusher", about: "in the end a frontend does not reach the application, and others must push",
+		chance: 0.7, when: (*Scenario).canCutPusher, has: (*Scenario).CutsPusher,
+		draw:   func(d *drawer) { d.CutPusher = oneOf(d, []FaultKind{Cut, SmallOnly}) },
+		remove: func(s *Scenario) { s.CutPusher = "" },
+		validate: func(s *Scenario) error {
+			if s.CutPusher != Cut && s.CutPusher != SmallOnly {
+				return fmt.Errorf("scenario: cut_pusher is %q: %s and %s are possible", s.CutPusher, Cut, SmallOnly)
+			}
+			return nil
+		}}
+}
