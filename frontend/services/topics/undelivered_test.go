@@ -91,7 +91,7 @@ func TestAReasonEndsWithOneFullStop(t *testing.T) {
 		time.Sleep(time.Minute)
 		problems := w.Host.Problems.Problems()
 		require.Len(t, problems, 1)
-		require.Contains(t, problems[0].Text, "exist. Counted")
+		require.Contains(t, problems[0].Text, "chasqui queue restore. Counted")
 	})
 }
 
