@@ -42,7 +42,7 @@ func (r *Replica) housekeeping(ctx context.Context) {
 		r.raiseLevel(ctx)
 		r.freeDiskSpace()
 		var failed error
-		if r.snapshotDue() || r.stateHasShrunk() && r.snapshotFits() {
+		if r.snapshotDue() || (r.stateHasShrunk() || r.snapshotIsDamaged()) && r.snapshotFits() {
 			if err := r.Snapshot(); err != nil && ctx.Err() == nil && !r.snapshots.abandoned() {
 				r.logDiskError("snapshot not taken; the log keeps growing", err)
 				failed = err
@@ -81,6 +81,13 @@ func (r *Replica) snapshotDue() bool {
 		return true
 	}
 	return r.group.PinningIndex() > 0 || r.lowOnSpace() && r.snapshotFreesSpace() && r.snapshotFits()
+}
+
+// snapshotIsDamaged reports whether a leader must replace its newest snapshot, without which followers cannot catch up.
+func (r *Replica) snapshotIsDamaged() bool {
+	latest := r.snapshots.latestIndex()
+	return r.IsLeader() && r.Applied() >= latest &&
+		(r.snapshots.damaged.Load() != nil || r.snapshots.NewestIndex() < latest)
 }
 
 // stateHasShrunk reports whether the newest snapshot is large, and much larger than the state. After a restart all
@@ -164,7 +171,7 @@ func (r *Replica) Snapshot() error {
 		return fmt.Errorf("snapshot of %s: %w", r.cfg.Name, err)
 	}
 	noteExcess()
-	return nil
+	return r.snapshots.dropDamaged()
 }
 
 // Flush returns when everything that was applied so far is durable in this host's log.

@@ -210,6 +210,18 @@ func (r *Replica) lastEntry() (logEnd, error) {
 // askTimeout bounds one question.
 const askTimeout = 5 * time.Second
 
+// LeaderName returns the member that leads, or "" if none is known.
+func (r *Replica) LeaderName() MemberName {
+	if in := r.currentRaft(); in != nil {
+		_, id := in.raft.LeaderWithID()
+		return MemberName(id)
+	}
+	return ""
+}
+
+// Applied returns an index up to which the state machine has certainly applied the log.
+func (r *Replica) Applied() uint64 { return max(r.fsm.lastApplied.Load(), r.snapshots.applied.Load()) }
+
 // QueryPeer queries the state machine of another member, and returns its response (Config.HandleQuery).
 func (r *Replica) QueryPeer(ctx context.Context, of MemberName, question []byte) ([]byte, error) {
 	address, err := r.groups.address(&r.cfg, of.HostID())

@@ -94,6 +94,7 @@ func readSnapshotHeader(file node.File) (*raft.SnapshotMeta, int64, error) {
 // file in whole blocks, which a disk can hand over without a copy in the page cache.
 type snapshotReader struct {
 	store  *snapshotStore
+	id     string
 	index  uint64
 	file   node.File
 	offset int64  // of rest, in the file
@@ -108,7 +109,9 @@ type snapshotReader struct {
 
 func (r *snapshotReader) Read(p []byte) (int, error) {
 	if len(r.chunk) == 0 && r.err == nil {
-		r.err = r.next()
+		if r.err = r.next(); r.err != nil && r.err != io.EOF && r.id != "" {
+			r.store.damaged.Store(new(r.id))
+		}
 	}
 	if len(r.chunk) == 0 {
 		return 0, r.err

@@ -37,6 +37,9 @@ type snapshotStore struct {
 	// applied is the index of the latest snapshot that the state machine has written or restored.
 	applied atomic.Uint64
 
+	// damaged is the ID of a snapshot whose contents could not be read, or nil.
+	damaged atomic.Pointer[string]
+
 	mu         sync.Mutex // guards the fields below
 	oldest     uint64     // index of the oldest snapshot kept
 	newest     uint64     // index of the newest
@@ -222,7 +225,7 @@ func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 		return nil, nil, errors.Join(fmt.Errorf("open snapshot %s: %w", id, err), file.Close())
 	}
 	meta.ID = id
-	return meta, &snapshotReader{store: s, index: meta.Index, file: file, offset: offset, total: meta.Size}, nil
+	return meta, &snapshotReader{store: s, id: id, index: meta.Index, file: file, offset: offset, total: meta.Size}, nil
 }
 
 // prune removes old snapshots. It keeps the one that was just made and the newest others. The caller names the new one:
@@ -251,6 +254,21 @@ func (s *snapshotStore) remove(metas []*raft.SnapshotMeta) error {
 	}
 	_, err := s.List() // notes the oldest one left, up to which the log may go
 	return err
+}
+
+// dropDamaged removes the damaged snapshot, if another snapshot is as new.
+func (s *snapshotStore) dropDamaged() error {
+	id := s.damaged.Load()
+	if id == nil {
+		return nil
+	}
+	metas, err := s.List()
+	replaces := func(m *raft.SnapshotMeta) bool { return m.ID != *id && m.Index >= snapshotIndex(*id) }
+	if !slices.ContainsFunc(metas, replaces) {
+		return err
+	}
+	s.damaged.CompareAndSwap(id, nil)
+	return s.remove([]*raft.SnapshotMeta{{ID: *id}})
 }
 
 // keepNewest removes all snapshots but the newest, if that is still good.
