@@ -69,6 +69,11 @@ func (s *Status) StopObstacle(id string) (obstacle string) {
 		case leader != nil && losesQuorumWithout(group, leader, id):
 			return leader.Name + " would stop without it: too few others follow their leader closely"
 		case leader != nil && votes(leader, id):
+			for i := range s.Backends {
+				if b := &s.Backends[i]; b.Host.ID != id && health.LacksMessages(b.Problems, leader.Name) {
+					return fmt.Sprintf("%s depends on it, because the copy of %s is not whole", leader.Name, b.Host.ID)
+				}
+			}
 			if link, ok := s.brokenLinkWithout(leader, id); ok {
 				return fmt.Sprintf("%s depends on it, because %s cannot call %s", leader.Name, link.From, link.To)
 			}

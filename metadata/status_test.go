@@ -124,6 +124,10 @@ func TestWhoMayStop(t *testing.T) {
 	followsC := replicas.FollowerStatus{ID: "c", Number: 65537, Match: 9}
 	rejoins, silent := b, replicas.Status{HostID: "b"}
 	rejoins.Role = replicas.RoleRejoining
+	incomplete := slot(leader(followsB, followsC), b, c)
+	incomplete.Backends = make([]BackendStatus, 1)
+	incomplete.Backends[0].Host.ID, incomplete.Backends[0].Problems = "b",
+		[]health.Problem{{Code: health.CopyIncomplete, Subject: incomplete.Slots[0].Replicas[0].Group.Name}}
 	for _, test := range []struct {
 		name   string
 		status *Status
@@ -132,6 +136,7 @@ func TestWhoMayStop(t *testing.T) {
 		{"all follow", slot(leader(followsB, followsC), b, c), "abcd"},
 		{"b is silent", slot(leader(replicas.FollowerStatus{ID: "b", AgeMs: 9e3}, followsC), silent, c), "bd"},
 		{"b copies", slot(leader(replicas.FollowerStatus{ID: "b", Match: 9, Lag: 900}, followsC), b, c), "bd"},
+		{"b lacks messages", incomplete, "bd"},
 		{"b rejoins", slot(leader(followsB, followsC), rejoins, c), "bd"},
 		{"c has lost its replica", slot(leader(followsB), b, replicas.Status{HostID: "c"}), "cd"},
 		{"there is no leader", slot(b, c), "d"},

@@ -113,7 +113,7 @@ func TestWhatIsLeftOfASegmentStays(t *testing.T) {
 	require.False(t, had)
 	require.Nil(t, records)
 
-	require.NoError(t, s.Sweep(func() (queue.SegmentLists, error) { return state.Segments(), nil }))
+	require.NoError(t, s.Sweep(func() (segments, error) { return state.Segments().All(), nil }))
 	records, _ = s.ReadDamaged(&run)
 	require.Nil(t, records, "nobody needs it any more")
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"iter"
 	"maps"
 	"path"
 	"slices"
@@ -27,6 +28,7 @@ type Store struct {
 	host      node.Host
 	dir       string
 	fileBytes int64
+	inherited uint64 // the newest file of earlier processes; 0 if there is none, or if the store is only read
 	reads     *reads // nil without LimitReads
 
 	writing sync.Mutex // held while files are written or removed
@@ -42,6 +44,9 @@ type Store struct {
 		file uint64
 		at   int
 	}
+	// suspects wait for Search, and suspectedAt is when the latest were added.
+	suspects    []queue.SegmentID
+	suspectedAt time.Time
 }
 
 // location says where a segment lies.
@@ -64,10 +69,12 @@ type content struct {
 	bytes, used int64
 	// unread says that the table could not be read. Another start may find it well, so the file stays.
 	unread bool
+	// suspectedAt is when its segments were last added to Store.suspects.
+	suspectedAt time.Time
 }
 
 // Open reads which segments are in a folder, and makes it if it is not there. A file gets new segments up to about
-// fileBytes.
+// fileBytes, which is 0 for a store that is only read.
 func Open(host node.Host, dir string, fileBytes int64) (*Store, error) {
 	s := &Store{host: host, dir: dir, fileBytes: fileBytes, locations: map[queue.SegmentID]location{},
 		files: map[uint64]*content{}, next: 1}
@@ -78,20 +85,45 @@ func Open(host node.Host, dir string, fileBytes int64) (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list %s: %w", dir, err)
 	}
+	for _, name := range names {
+		if number, ok := fileNumber(name); ok && fileBytes > 0 {
+			s.inherited = number
+		}
+	}
 	for _, name := range names { // in order, so a complete copy that was made later counts
 		if number, ok := fileNumber(name); ok {
 			s.index(number)
 			s.next = number + 1
 		}
 	}
+	s.resumeCheck()
 	return s, nil
+}
+
+// syncInherited makes a file durable. The previous process may have been killed between a write and its sync. This
+// process would read those segments from the page cache, and take them for stored.
+func (s *Store) syncInherited(name string) error {
+	file, err := s.host.Disk.Open(name)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	if err = errors.Join(file.Sync(), s.host.Disk.SyncDir(s.dir)); err != nil {
+		err = fmt.Errorf("sync the file of messages %s: %w", name, err)
+		s.host.Fail(err)
+	}
+	return err
 }
 
 // index reads which segments are in a file. The caller holds writing, or is alone.
 func (s *Store) index(number uint64) {
 	name := path.Join(s.dir, fileName(number))
 	entries, damaged, err := readTable(s.host.Disk, name)
+	if err == nil && number == s.inherited {
+		err = s.syncInherited(name)
+	}
 	if err != nil {
+		entries = nil
 		s.host.Log.Error("a file of messages cannot be read; other hosts have them", "file", name, "error", err)
 	} else if damaged > 0 {
 		s.host.Log.Warn("a file of messages was damaged or not written to its end; other hosts have them",
@@ -129,6 +161,22 @@ func (s *Store) forget(id queue.SegmentID) {
 		s.files[at.file].used -= int64(at.size)
 		delete(s.locations, id)
 	}
+}
+
+// Forget removes a segment although the state still names it. The next Sweep frees its space.
+func (s *Store) Forget(segment *queue.Segment) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.locations[segment.ID].sum == segment.Sum {
+		s.forget(segment.ID)
+	}
+}
+
+// IsEmpty reports whether the store has no file.
+func (s *Store) IsEmpty() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.files) == 0
 }
 
 // Close closes the file that gets new segments. Another Put makes a new one.
@@ -286,6 +334,9 @@ func (s *Store) get(segment *queue.Segment) ([]byte, error) {
 		s.host.Log.Warn("stored messages are damaged",
 			"folder", s.dir, "queue", segment.ID.Partition.String(), "run", segment.ID.Number, "error", err)
 	}
+	if err != nil && !now.damaged {
+		s.suspect(at.file)
+	}
 	now.sure, now.damaged = now.sure || err == nil, err != nil
 	s.locations[segment.ID] = now
 	return records, err
@@ -343,9 +394,12 @@ const compactFilesMax = 4
 // Sweep forgets the segments that are not needed, and gives back their space. needed is called once. It returns the
 // segments that the state has at that moment, and returns an error if the entries that removed others are not durable
 // on this host.
-func (s *Store) Sweep(needed func() (queue.SegmentLists, error)) error {
+func (s *Store) Sweep(needed func() (iter.Seq[queue.Segment], error)) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
+	if err := s.findLostFiles(); err != nil {
+		return err
+	}
 	s.mu.Lock()
 	s.round++
 	round := s.round
@@ -354,7 +408,7 @@ func (s *Store) Sweep(needed func() (queue.SegmentLists, error)) error {
 	if err != nil {
 		return err
 	}
-	for segment := range segments.All() {
+	for segment := range segments {
 		s.mu.Lock()
 		if at, ok := s.locations[segment.ID]; ok && at.sum == segment.Sum {
 			at.round = round
@@ -410,7 +464,7 @@ func (s *Store) remove(number uint64) error {
 			return err
 		}
 	}
-	if err := s.host.Disk.Remove(path.Join(s.dir, fileName(number))); err != nil {
+	if err := s.host.Disk.Remove(path.Join(s.dir, fileName(number))); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("free the space of old messages: %w", err)
 	}
 	s.mu.Lock()
@@ -442,48 +496,4 @@ func (s *Store) in(number uint64) []queue.Segment {
 		}
 	}
 	return segments
-}
-
-// checkPeriod is about how long it takes until every segment has been read, so that unread segments do not rot
-// unnoticed on several hosts.
-const checkPeriod = 7 * 24 * time.Hour
-
-// Check reads the next segments, as many as are due if it is called at this interval. Damaged ones are then missing.
-func (s *Store) Check(interval time.Duration) {
-	for n := 1 + int(int64(s.Len())*int64(interval)/int64(checkPeriod)); n > 0; n-- {
-		segment, ok := s.toCheck()
-		if !ok {
-			return
-		}
-		_, _ = s.Get(&segment) // which notes and logs what is damaged
-	}
-}
-
-// toCheck returns the segment at checked, and moves that on.
-func (s *Store) toCheck() (queue.Segment, bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if len(s.locations) == 0 {
-		return queue.Segment{}, false
-	}
-	numbers := slices.Sorted(maps.Keys(s.files))
-	for range len(numbers) + 1 {
-		i, _ := slices.BinarySearch(numbers, s.checked.file)
-		if i == len(numbers) {
-			i = 0
-		}
-		if numbers[i] != s.checked.file {
-			s.checked.file, s.checked.at = numbers[i], 0
-		}
-		for segments := s.files[s.checked.file].segments; s.checked.at < len(segments); {
-			id := segments[s.checked.at]
-			s.checked.at++
-			if at, ok := s.locations[id]; ok && at.file == s.checked.file {
-				return queue.Segment{ID: id, Size: int(at.size), Sum: at.sum}, true
-			}
-		}
-		s.checked.file++
-		s.checked.at = 0
-	}
-	return queue.Segment{}, false
 }

@@ -125,7 +125,7 @@ func TestADamagedTableLosesNothingElse(t *testing.T) {
 
 	require.NoError(t, disk.Corrupt(file, 0, []byte{0xff}))
 	s = open(t, disk)
-	require.NoError(t, s.Sweep(func() (queue.SegmentLists, error) { return queue.NewState().Segments(), nil }))
+	require.NoError(t, s.Sweep(func() (segments, error) { return queue.NewState().Segments().All(), nil }))
 	names, err := disk.List(dir)
 	require.NoError(t, err)
 	require.Len(t, names, 1, "somebody may mend the file")
@@ -151,7 +151,7 @@ func TestSweepKeepsWhatTheStateNames(t *testing.T) {
 		apply(queue.Command{Kind: queue.KindSpill, Spill: &queue.Spill{MaxMessages: 4}})
 		require.NoError(t, s.Put(state.TakeClosedSegments()))
 	}
-	needed := func() (queue.SegmentLists, error) { return state.Segments(), nil }
+	needed := func() (segments, error) { return state.Segments().All(), nil }
 	files := func() int {
 		names, err := disk.List(dir)
 		require.NoError(t, err)
@@ -174,7 +174,7 @@ func TestSweepKeepsWhatTheStateNames(t *testing.T) {
 		}
 	}
 	require.Zero(t, files())
-	require.ErrorIs(t, s.Sweep(func() (queue.SegmentLists, error) { return nil, node.ErrDiskFull }), node.ErrDiskFull)
+	require.ErrorIs(t, s.Sweep(func() (segments, error) { return nil, node.ErrDiskFull }), node.ErrDiskFull)
 }
 
 // A full disk refuses a segment and loses none. The segment fits once there is room.

@@ -348,3 +348,13 @@ func (s *Server) membership(call *rpc.Call) {
 	}
 	call.Reply(nil)
 }
+
+// AwaitingRepair returns how many replicas still copy stored messages that they lacked at their start.
+func (s *Server) AwaitingRepair() (count int) {
+	for _, slot := range s.all() {
+		if slot.AwaitsRepair() {
+			count++
+		}
+	}
+	return count
+}

@@ -47,10 +47,18 @@ func (s *Slot) votes(ctx context.Context, leader replicas.MemberName) (bool, err
 	if members := s.replica.Configuration(); members.Votes(s.replica.Name()) {
 		return true, nil
 	}
+	voters, err := s.askVoters(ctx, leader)
+	return slices.Contains(voters, s.replica.Name()), err
+}
+
+func (s *Slot) askVoters(ctx context.Context, leader replicas.MemberName) (voters []replicas.MemberName, _ error) {
 	var w msgpack.Writer
 	w.ArrayLen(0)
 	answer, err := s.replica.QueryPeer(ctx, leader, w.Body())
-	return slices.Contains(strings.Split(string(answer), "\n"), string(s.replica.Name())), err
+	for name := range strings.Lines(string(answer)) {
+		voters = append(voters, replicas.MemberName(strings.TrimSuffix(name, "\n")))
+	}
+	return voters, err
 }
 
 func (s *Slot) answerVoters() (answer []byte) {

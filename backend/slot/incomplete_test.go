@@ -20,7 +20,6 @@ import (
 // A follower has 30 resident messages, and is down while they spill. Then the leader's segments rot, and the third host
 // is down. The slot needs the follower, and the follower needs a snapshot.
 func TestLostSegmentsStopNoOtherQueue(t *testing.T) {
-	noTrailingLog := func(c *replication.Config) { c.TrailingBytes = 0 }
 	disks := []*memdisk.Disk{memdisk.New(), memdisk.New(), memdisk.New()}
 	slots, stop := startOn(t, disks, noTrailingLog)
 	at := leaderOf(t, slots)

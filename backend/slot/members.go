@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"slices"
 	"sync"
 	"time"
 
@@ -26,6 +25,8 @@ import (
 //	[queue, partition, number, sum,   why the replica may yet have the whole segment, or ""; what it can read of
 //	 true]                            the records, which may be wrong. Only from feature.GiveUpRuns on; see remains.go
 //	[]                                the names of the voters, one a line; see incomplete.go
+//	[[queue, partition, number, sum,  an index that the leader has applied, and a byte for each segment: 1 if it has
+//	  ...]]                           dropped the segment. Earlier versions refuse; see dropped.go
 //
 // The first lists the segments that the state has after a position, at most segmentsListedMax. A position means nothing
 // to another replica.
@@ -51,6 +52,10 @@ type prefetch struct {
 	at    time.Time     // when index was last used or changed
 	done  chan struct{} // closed when the present search ends; nil if there is none
 	err   error         // of the latest search
+	// wanted has the segments that the latest search has listed. They are of no use once the log has brought this
+	// replica beyond offered, the newest snapshot that a member has wanted to send.
+	wanted  []queue.Segment
+	offered uint64
 }
 
 // answer answers another replica.
@@ -60,6 +65,10 @@ func (s *Slot) answer(ctx context.Context, question []byte) ([]byte, error) {
 	if values == 0 {
 		<-s.started
 		return s.answerVoters(), r.Finish()
+	}
+	if values == 1 {
+		<-s.started
+		return s.answerDropped(&r)
 	}
 	segment := queue.Segment{ID: queue.SegmentID{Partition: queue.PartitionID{Queue: r.Uint64(), Partition: r.Uint16()}}}
 	if values >= 4 {
@@ -138,10 +147,7 @@ func (s *Slot) answerRecords(ctx context.Context, segment *queue.Segment) ([]byt
 func (s *Slot) ask(ctx context.Context, of replicas.MemberName, segment *queue.Segment) ([]byte, error) {
 	var w msgpack.Writer
 	w.ArrayLen(4)
-	w.Uint64(segment.ID.Partition.Queue)
-	w.Uint64(uint64(segment.ID.Partition.Partition))
-	w.Uint64(segment.ID.Number)
-	w.Uint64(segment.Sum)
+	writeSegmentName(&w, segment)
 	records, err := s.query(ctx, of, w.Body())
 	if err != nil || len(records) == 0 {
 		return nil, err
@@ -207,7 +213,7 @@ func (s *Slot) prepare(ctx context.Context, from replicas.MemberName, index uint
 	}
 	g := &s.prefetch
 	g.mu.Lock()
-	if index <= g.index {
+	if g.offered = max(g.offered, index); index <= g.index {
 		g.at = s.host.Clock.Now()
 		g.mu.Unlock()
 		return nil
@@ -239,7 +245,6 @@ func (s *Slot) prepare(ctx context.Context, from replicas.MemberName, index uint
 // get gets the segments that the state of another member names, which wants to send a snapshot up to index, and then
 // closes done.
 func (s *Slot) get(ctx context.Context, from replicas.MemberName, index uint64, done chan struct{}) {
-	s.store.AwaitSweep() // the next one keeps everything
 	newest, err := s.getSegments(ctx, from)
 	g := &s.prefetch
 	g.mu.Lock()
@@ -252,9 +257,41 @@ func (s *Slot) get(ctx context.Context, from replicas.MemberName, index uint64, 
 }
 
 func (s *Slot) getSegments(ctx context.Context, from replicas.MemberName) (index uint64, err error) {
-	var after queue.Segment
+	index, all, err := s.listSegments(ctx, from)
+	if err != nil {
+		return 0, err
+	}
+	s.prefetch.mu.Lock()
+	s.prefetch.index, s.prefetch.wanted = 0, all
+	s.prefetch.mu.Unlock()
+	s.store.AwaitSweep() // the next sweep keeps them
+	// A segment that the own state has stored is durable. Any other may be the torn write of an earlier process.
+	stored, listed := map[queue.SegmentID]bool{}, map[queue.SegmentID]uint64{}
+	for segment := range s.stateSegments().All() {
+		stored[segment.ID] = segment.Records == nil && s.store.Has(&segment)
+	}
+	var missing []queue.Segment
+	for _, segment := range all {
+		if listed[segment.ID] = segment.Sum; !stored[segment.ID] || !s.store.Has(&segment) {
+			missing = append(missing, segment)
+		}
+	}
+	gaps, err := s.copySegments(ctx, from, missing, func(int64) {})
+	if err != nil || len(gaps) == 0 {
+		return index, err
+	}
 	var lacking []queue.Segment
-	listed := map[queue.SegmentID]uint64{}
+	for _, g := range gaps {
+		lacking = append(lacking, g.segment)
+	}
+	return index, s.prepareWithout(ctx, from, lacking, listed)
+}
+
+// listSegments returns the index of another member's newest snapshot, and the segments of its state.
+func (s *Slot) listSegments(
+	ctx context.Context, from replicas.MemberName,
+) (index uint64, all []queue.Segment, _ error) {
+	var after queue.Segment
 	for first := true; ; first = false {
 		var w msgpack.Writer
 		w.ArrayLen(3)
@@ -263,80 +300,39 @@ func (s *Slot) getSegments(ctx context.Context, from replicas.MemberName) (index
 		w.Int64(after.Position)
 		answer, err := s.replica.QueryPeer(ctx, from, w.Body())
 		if err != nil {
-			return 0, err
+			return 0, nil, err
 		}
 		newest, segments, err := decodeSegments(answer)
 		if err != nil {
-			return 0, fmt.Errorf("the runs of %s: %w", from, err)
+			return 0, nil, fmt.Errorf("the runs of %s: %w", from, err)
 		}
 		if first {
 			index = newest
 		}
 		if len(segments) == 0 {
-			break
+			return index, all, nil
 		}
-		for i := range segments {
-			listed[segments[i].ID] = segments[i].Sum
-		}
-		for batch := range slices.Chunk(segments, storedAtOnce) {
-			lost, err := s.getRecords(ctx, from, batch)
-			if err != nil {
-				return 0, err
-			}
-			lacking = append(lacking, lost...)
-		}
-		after = segments[len(segments)-1]
+		all, after = append(all, segments...), segments[len(segments)-1]
 	}
-	if len(lacking) > 0 {
-		return index, s.prepareWithout(ctx, from, lacking, listed)
-	}
-	return index, nil
 }
 
-// getRecords gets the records of those segments that this host lacks, and stores them. It asks the member from first,
-// and then the others. It skips segments that the state no longer refers to. It returns the segments that the member
-// from cannot read, and that no other host has given either.
-func (s *Slot) getRecords(
-	ctx context.Context, from replicas.MemberName, segments []queue.Segment,
-) (lost []queue.Segment, err error) {
-	var found []queue.Segment
-	for i := range segments {
-		if s.store.Complete(segments[i]) {
-			continue
-		}
-		records, err := s.ask(ctx, from, &segments[i])
-		refused := isRefusal(err)
-		if err != nil {
-			records, err = s.fetch(ctx, &segments[i])
-		}
-		if refused && errors.Is(err, segmentstore.ErrMissing) {
-			lost = append(lost, segments[i])
-		} else if err != nil {
-			return nil, err
-		}
-		if records != nil {
-			segment := segments[i]
-			segment.Records = records
-			found = append(found, segment)
-		}
-	}
-	return lost, s.put(found)
-}
-
-// keepsAll reports whether the segment store has segments that the state does not name yet.
-func (s *Slot) keepsAll() bool {
-	g := &s.prefetch
+// wanted returns the segments that the state does not name yet, and that must stay for an install. They also outlast
+// a failed attempt, or a host with little room would copy them again and again.
+func (s *Slot) wanted() []queue.Segment {
+	g, applied := &s.prefetch, s.replica.Applied()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.done == nil && g.index > 0 && node.Since(s.host.Clock, g.at) >= prefetchKeep {
-		g.index = 0
+	if g.done == nil && (applied > g.offered || node.Since(s.host.Clock, g.at) >= prefetchKeep) {
+		g.index, g.wanted = 0, nil
 	}
-	return g.done != nil || g.index > 0
+	return g.wanted
 }
 
 // afterRestore is told that a snapshot was restored. The state names its segments from now on.
 func (s *Slot) afterRestore() {
 	s.prefetch.mu.Lock()
 	defer s.prefetch.mu.Unlock()
-	s.prefetch.index = 0
+	if s.prefetch.index = 0; s.prefetch.done == nil {
+		s.prefetch.wanted = nil
+	}
 }

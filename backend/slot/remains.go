@@ -122,10 +122,7 @@ func (s *Slot) askRemains(ctx context.Context, of replicas.MemberName, segment *
 	}
 	var w msgpack.Writer
 	w.ArrayLen(5)
-	w.Uint64(segment.ID.Partition.Queue)
-	w.Uint64(uint64(segment.ID.Partition.Partition))
-	w.Uint64(segment.ID.Number)
-	w.Uint64(segment.Sum)
+	writeSegmentName(&w, segment)
 	w.Bool(true)
 	answer, err := s.query(ctx, of, w.Body())
 	r := msgpack.NewReader(answer)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"time"
 
@@ -26,12 +27,13 @@ import (
 //     By then each of its messages is gone, or the log has carried it.
 //   - A replica installs a snapshot only when it has every segment that the leader names (members.go). Until then it
 //     keeps its own state, which may be the second copy of an acknowledged message. If no host that answers has a
-//     segment, incomplete.go makes an exception to this rule and to the second.
+//     segment, incomplete.go makes an exception to this rule and to the second. Without room for both states,
+//     dropped.go makes an exception to this rule and to the fourth.
 //   - No segment is believed unless its checksum is right, neither from the disk nor from another host.
 
 const (
-	// storedAtOnce is how many segments of other hosts share a sync of the disk, and storedBytes how many bytes of
-	// new segments do.
+	// storedAtOnce is how many segments share a sync of the disk when they are set aside, and storedBytes how many
+	// bytes do otherwise.
 	storedAtOnce, storedBytes = 16, 3 << 20
 	// waitingMax is how many bytes of segments may wait to be stored, in all slots of a host.
 	waitingMax = 256 << 20
@@ -161,92 +163,34 @@ func (s *Slot) put(segments []queue.Segment) error {
 	return s.store.Put(segments)
 }
 
-// sweep frees the space of segments that are not needed, and reads some of the others.
+// sweep frees the space of segments that are not needed.
 func (s *Slot) sweep() {
 	s.forgetCapture()
-	if s.store.Len() == 0 {
+	if s.store.IsEmpty() {
 		return
 	}
 	signal(s.backlog.repackWake)
-	s.store.Check(sweepInterval)
-	if s.keepsAll() {
-		return
-	}
-	err := s.store.Sweep(func() (queue.SegmentLists, error) {
-		segments := s.needed()
-		if s.keepsAll() {
-			return nil, errInstalls
-		}
-		return segments, s.replica.Flush()
+	err := s.store.Sweep(func() (iter.Seq[queue.Segment], error) {
+		wanted := s.wanted() // before the state, because an install moves segments from here to there
+		needed := s.needed()
+		return func(yield func(queue.Segment) bool) {
+			for _, segment := range wanted {
+				if !yield(segment) {
+					return
+				}
+			}
+			needed.All()(yield)
+		}, s.replica.Flush()
 	})
-	if errors.Is(err, errInstalls) {
-		return
-	}
 	if err != nil {
 		s.host.Log.Warn("the space of old messages could not be freed; trying again later", "slot", s.number, "error", err)
 	}
 }
 
-var errInstalls = errors.New("another member is about to send its state")
-
 func (s *Slot) stateSegments() queue.SegmentLists {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.state.Segments()
-}
-
-// repairsMax is how many missing segments are fetched at a time.
-const repairsMax = 64
-
-// repairSegments runs repair until ctx ends. Other hosts may be silent, and new segments must not wait for them.
-func (s *Slot) repairSegments(ctx context.Context) {
-	for {
-		select {
-		case <-s.repairWake:
-			s.repair(ctx)
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-// repair gets missing segments from other members. Right after a start the state may still name segments that the log
-// behind it has reloaded. So only a segment that is missing twice in a row is worth a word.
-func (s *Slot) repair(ctx context.Context) {
-	var missing []queue.Segment
-	for segment := range s.stateSegments().All() {
-		if segment.Records == nil && !s.store.Has(&segment) && len(missing) < repairsMax {
-			missing = append(missing, segment)
-		}
-	}
-	before, lacking := s.missing, 0
-	s.missing = nil
-	for i := range missing {
-		if s.store.Complete(missing[i]) {
-			continue // it could not be read once, and now it can
-		}
-		records, err := s.fetch(ctx, &missing[i])
-		if err == nil {
-			missing[i].Records = records
-			err = s.put(missing[i : i+1])
-		}
-		if err != nil {
-			s.missing = append(s.missing, missing[i].ID)
-			if slices.Contains(before, missing[i].ID) && ctx.Err() == nil {
-				s.noteMissing(&missing[i], err)
-				lacking += missing[i].Messages
-			}
-		}
-	}
-	s.lacking.Store(int64(lacking))
-}
-
-// UnreadableMessages returns how many stored messages no host can read. Only the leader counts them.
-func (s *Slot) UnreadableMessages() int {
-	if !s.replica.IsLeader() {
-		return 0
-	}
-	return int(s.lacking.Load())
 }
 
 // recordsOf returns the records of a segment that this host has.

@@ -66,6 +66,8 @@ type Slot struct {
 	Partitions int
 	// Heard has the status of each replica on a host that is alive.
 	Heard []replicas.Status
+	// Incomplete has the hosts whose replicas lack stored messages.
+	Incomplete []string
 	// Close is how long the joining replica (Slot.Add) has been within CaughtUpLagMax entries of the leader.
 	Close time.Duration
 	// Stalled is how long the joining replica has lagged by more than that without progress, judging by its leader's

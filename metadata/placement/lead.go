@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"slices"
 
 	"chasqui/metadata/catalog"
 	"chasqui/node/replicas"
@@ -137,6 +138,8 @@ func (c *Cell) mayStop(id string) string {
 			switch {
 			case drained:
 				absent = fmt.Sprintf("%s was drained before", name.HostID())
+			case slices.Contains(s.Incomplete, name.HostID()):
+				absent = fmt.Sprintf("the copy of %s is not whole", name.HostID())
 			case leads || other != nil && other.Alive && isCurrent(leader, name):
 				rest++
 			default:

@@ -213,7 +213,7 @@ func (s *Server) ask(ctx context.Context, step *placement.Step) (failed *placeme
 // cell returns what this host knows of the backend hosts and their slots.
 func (s *Server) cell(v *view, now time.Time) *placement.Cell {
 	cell := &placement.Cell{Replicas: s.cfg.Replicas, ReplaceAfter: s.cfg.ReplaceAfter, SettleTime: s.cfg.SettleTime}
-	heard := make([][]replicas.Status, len(v.slots))
+	heard, incomplete := make([][]replicas.Status, len(v.slots)), make([][]string, len(v.slots))
 	for _, h := range v.hosts {
 		host := placement.Host{ID: h.ID, Zone: h.Zone, Incarnation: h.Incarnation, Decided: v.decided[h.ID],
 			Silent: now.Sub(s.started)}
@@ -228,6 +228,9 @@ func (s *Server) cell(v *view, now time.Time) *placement.Cell {
 			for _, group := range last.info.Groups {
 				if host.Alive && int(group.Group) < len(heard) {
 					heard[group.Group] = append(heard[group.Group], group)
+					if health.LacksMessages(last.info.Problems, group.Name) {
+						incomplete[group.Group] = append(incomplete[group.Group], h.ID)
+					}
 				}
 			}
 		}
@@ -235,7 +238,7 @@ func (s *Server) cell(v *view, now time.Time) *placement.Cell {
 	}
 	for slot, its := range v.own() {
 		cell.Slots = append(cell.Slots, placement.Slot{Slot: *its, Number: uint16(slot), Partitions: v.load[slot],
-			Heard: heard[slot]})
+			Heard: heard[slot], Incomplete: incomplete[slot]})
 	}
 	return cell
 }

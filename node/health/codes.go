@@ -28,6 +28,8 @@ const (
 	MemoryFull Code = "memory-full"
 	// Rejoining: a host that lost data learns from the others and does not vote yet.
 	Rejoining Code = "rejoining"
+	// CopyIncomplete: a replica lacks stored messages that another host may have. The subject is the slot.
+	CopyIncomplete Code = "copy-incomplete"
 	// DataLost: so many replicas of a group have lost their data that none of them can learn it from the others. The
 	// group is unavailable.
 	DataLost Code = "data-lost"
@@ -273,6 +275,9 @@ var kinds = map[Code]kind{
 	Rejoining: {severity: Warning,
 		remedy: "Wait, and keep the other hosts running: until the host has caught up, the loss of another one " +
 			"stops the slots that they share."},
+	CopyIncomplete: {severity: Warning,
+		remedy: "Keep the other hosts running until the copy is whole. Look in the kernel's log for the reason why " +
+			"this disk has lost or damaged files."},
 	// Others that have lost theirs may be about to learn it.
 	DataLost: {severity: Critical, after: 10 * time.Second, remedy: "Keep all old data folders of these hosts, also " +
 		"damaged ones: chasqui repair makes a new one from them. See \"Several hosts have lost their data\" in " +

@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -95,6 +96,11 @@ func (p Problem) ReplicaHosts() []string {
 		return []string{strings.TrimSuffix(host, soleSuffix)}
 	}
 	return nil
+}
+
+// LacksMessages reports whether the problems of a host say that its replica of a group is no whole copy.
+func LacksMessages(problems []Problem, group string) bool {
+	return slices.ContainsFunc(problems, func(p Problem) bool { return p.Code == CopyIncomplete && p.Subject == group })
 }
 
 // Link is the direction in which calls fail in a LinkBroken problem. Its ends are host IDs.
