@@ -25,15 +25,16 @@ const (
 func (s *Slot) scanSegments(ctx context.Context) {
 	for node.WaitAligned(ctx, s.host.Clock, sweepInterval) == nil {
 		s.store.Check(sweepInterval)
-		for step := 0; s.store.Search() && node.Wait(ctx, s.host.Clock, searchPause) == nil; step++ {
-			if step == 0 { // later finds wait for the next sweep, because each repair visits all segments
-				signal(s.repairWake)
+		for range sweepInterval / searchPause / 2 {
+			if !s.store.Search() || node.Wait(ctx, s.host.Clock, searchPause) != nil {
+				break
 			}
 		}
+		signal(s.repairWake)
 	}
 }
 
-// repairSegments repairs until ctx ends: as soon as the replica has caught up, and after each sweep. Before it has
+// repairSegments repairs until ctx ends: as soon as the replica has caught up, and after each scan. Before it has
 // caught up, its state names segments that the log has dropped since.
 func (s *Slot) repairSegments(ctx context.Context) {
 	defer s.host.Problems.Clear(health.CopyIncomplete, s.name())

@@ -53,7 +53,6 @@ func (s *Slot) storeSegments(ctx context.Context) {
 			s.storeClosed(ctx)
 		case <-timer.C():
 			s.sweep()
-			signal(s.repairWake)
 			timer.Reset(node.UntilAligned(s.host.Clock, sweepInterval))
 		case <-ctx.Done():
 			return
