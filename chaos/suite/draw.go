@@ -80,7 +80,7 @@ func Draw(seed uint64, duration time.Duration, only []string) (*Plan, error) {
 		}
 		k := turn[0]
 		turn = turn[1:]
-		f := scenario.Fault{At: at.Round(time.Millisecond), Kind: k.kind}
+		f := scenario.Fault{At: at.Truncate(time.Millisecond), Kind: k.kind}
 		if k.lasts {
 			f.For = d.lasting()
 		}
