@@ -103,6 +103,7 @@ func (c *Capture) Read(
 	// which knows the rules of the queue, and has nothing else
 	reader := newPartition(id, p.settings, c.snapshot.nowMs, &entryMemories{})
 	reader.lastSeq, reader.bodies = p.lastSeq, p.bodies
+	reader.setLevel(c.snapshot.level)
 	if from.Spilled {
 		return part, p.readSpilled(reader, part, from.At, records)
 	}
@@ -145,10 +146,11 @@ func (p *partitionState) readSpilled(reader *partition, part *CapturedPart, at i
 	}
 	for i := range found {
 		m := &found[i]
-		if reader.spilledExpired(in, m, reader.advancedMs) {
+		if reader.spilledExpired(in, next.number, m, reader.advancedMs) {
 			continue
 		}
-		if p.settings.FIFO && p.settings.followsQueueDelay(m, feature.LogMessageDelay) {
+		in.past.applyDelays(m)
+		if !reader.remembersSettings && p.settings.FIFO && p.settings.followsQueueDelay(m, feature.LogMessageDelay) {
 			m.visibleAtMs = m.sentMs + p.settings.DelayMs
 		}
 		part.Messages = append(part.Messages, p.save(m, reader.advancedMs))

@@ -67,6 +67,7 @@ func (p *partition) applySettings(settings Settings, level int) {
 		p.releaseSourceWaiters(level)
 	case settings.DelayMs != before.DelayMs && !settings.HasSource:
 		p.reapplyDelay(level)
+		p.rememberDelay()
 	}
 }
 

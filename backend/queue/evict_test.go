@@ -65,7 +65,7 @@ func (p *spilledPair) requireSameBackup(id PartitionID) {
 		records := func(s *Segment) ([]byte, error) { return p.disk[s.ID], nil }
 		for _, m := range readAll(p, state.CaptureStopped(), id, records).Messages {
 			readEvicted(p, state, p.disk, &m)
-			bodies[i] = append(bodies[i], string(slices.Concat(m.Moved.Body, m.Moved.Attributes)))
+			bodies[i] = append(bodies[i], fmt.Sprintf("%s%s %d", m.Moved.Body, m.Moved.Attributes, m.Moved.DelayMs))
 		}
 	}
 	require.ElementsMatch(p, bodies[0], bodies[1])

@@ -27,15 +27,19 @@ func (m *State) SetLevel(level int) {
 	}
 	m.Level = level
 	for _, p := range m.partitions {
-		p.countsAllExpiries = level >= feature.AllExpiries // for reads before the next command
+		p.setLevel(level) // for reads before the next command
 	}
 }
 
 // advance brings a partition to the time and the level of its slot.
 func (m *State) advance(p *partition) {
-	p.countsAllExpiries = m.Level >= feature.AllExpiries
 	p.countsOutcomes = m.Level >= feature.Balances
+	p.setLevel(m.Level)
 	p.advance(m.nowMs)
+}
+
+func (p *partition) setLevel(level int) {
+	p.countsAllExpiries, p.remembersSettings = level >= feature.AllExpiries, level >= feature.SpilledSettings
 }
 
 // countsExpiries reports whether expiryStats is kept. A log without consumers of its own is only for its groups.

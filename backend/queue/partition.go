@@ -102,6 +102,8 @@ type partition struct {
 	countsAllExpiries bool
 	// countsOutcomes says the same of feature.Balances.
 	countsOutcomes bool
+	// remembersSettings is the same for feature.SpilledSettings.
+	remembersSettings bool
 }
 
 // partitionState is the part of a partition that a snapshot contains.

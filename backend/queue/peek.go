@@ -121,7 +121,8 @@ func (p *partition) peekSegments(after uint64, nowMs int64, read *Segment,
 		var stored []message
 		stored, missing = p.peekSegment(&r, read)
 		for i, m := range stored {
-			handle, expired := Handle{m.seq, AnyReceipt}, p.spilledExpired(l, &m, nowMs)
+			l.past.applyDelays(&m)
+			handle, expired := Handle{m.seq, AnyReceipt}, p.spilledExpired(l, r.number, &m, nowMs)
 			if m.seq = seqAt(r.position, i); m.seq >= next && !expired && !add(&m, handle) {
 				return false
 			}
@@ -224,7 +225,8 @@ func (m *State) PeekSpilled(id PartitionID, nowMs int64, records func(*Segment) 
 			}
 			var found []Peeked
 			for i := range stored {
-				if m := &stored[i]; !p.spilledExpired(l.segmentList, m, nowMs) {
+				if m := &stored[i]; !p.spilledExpired(l.segmentList, r.number, m, nowMs) {
+					l.past.applyDelays(m)
 					found = append(
 						found, Peeked{Message: m.toDelivered(), State: m.state(nowMs), VisibleAtMs: m.visibleAtMs},
 					)

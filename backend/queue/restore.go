@@ -117,6 +117,9 @@ func (l *restorer) record(data []byte) error {
 		if tenants, ms := r.Bool(), r.Int64(); l.partition == nil || !l.partition.restoreHorizon(tenants, ms) {
 			r.Fail("a horizon without segments")
 		}
+	case recordPastSettings:
+		expect(2)
+		l.readPastSettings(&r)
 	case recordDedup:
 		expect(5)
 		l.readDedup(&r)

@@ -50,6 +50,8 @@ import (
 //	  details   [bodies, tenant, visible at ms and seq of its first message, [[segment, messages, bytes], ...]], before
 //	            each segment that has some; from level 10 on
 //	  horizon   of tenants or else of short delays, horizon ms; behind such segments
+//	  past      of tenants or else of the list, [[[latest segment, horizon ms], ...],
+//	            [[last seq, at ms, delay ms], ...]]; only after changes of settings, from level 11 on
 //	  rate      clock us; only if the queue has a receive rate, and something was delivered
 //	  expired   messages that expired unread, when the latest did; only if there are any, from level 8 on
 //	  outcomes  [moved in, moved out, dead, taken, abandoned, purged]; only if there are any, from level 11 on
@@ -103,6 +105,7 @@ const (
 	recordSegmentDetails
 	recordHorizon
 	recordOutcomes
+	recordPastSettings
 )
 
 // Snapshot is the content of a State at one moment. WriteTo may run while the State applies further commands.

@@ -72,9 +72,10 @@ type segmentList struct {
 	active segment
 	// maxMessages is how many messages a segment may have, as the latest spill said.
 	maxMessages int
-	// horizonMs is a time: the retention of all messages whose retention began by then has ended. It never goes back, so a
-	// message that was expired for a moment does not return when the queue gets a longer retention.
+	// horizonMs is a time: the retention of all messages whose retention began by then has ended. It never goes back for a
+	// segment, so an expired message does not return when the queue gets a longer retention. See horizonOf.
 	horizonMs int64
+	past      pastSettings
 	// messages, bytes and recordBytes are sums over all segments. digest is the sum of the hashes of the closed ones.
 	// heldBytes is how many bytes of records are in memory, which is not replicated.
 	messages                      int
@@ -181,6 +182,7 @@ func (p *partition) canSpill(m *message) bool {
 // appendSpilled adds a new message to the end of the segment list.
 func (p *partition) appendSpilled(m *message) {
 	l := p.spilled
+	p.lowerHorizon(l, p.retentionStartMs(m))
 	if !l.active.hasRoomFor(m, l.maxMessages) {
 		p.closeActiveSegment()
 	}
@@ -241,6 +243,7 @@ func (p *partition) spill(limit, level int) *Result {
 	for _, m := range slices.Backward(spilled) { // each is then the last of its group
 		p.takeOut(m)
 	}
+	p.lowerHorizon(p.spilled, r.oldestMs)
 	first := level < feature.EvictedBodies || !p.overtakes(&spilled[0])
 	p.closeSegment(r, first)
 	return &Result{SpilledSeqs: seqsOf(spilled)}
@@ -341,7 +344,8 @@ func (p *partition) reload(u *Reload, level int) *Result {
 	p.keepBodies(r, reloaded)
 	for i := range reloaded {
 		m := &reloaded[i]
-		p.reloadMessage(m, l.horizonMs, level)
+		l.past.applyDelays(m)
+		p.reloadMessage(m, l.horizonOf(r.number), level)
 		if t := p.tenants[m.content.group]; ofTenant && t != nil && lessTimeKey(t.reloaded, m.timeKey()) {
 			t.reloaded = m.timeKey()
 		}
@@ -364,7 +368,7 @@ func (p *partition) reloadMessage(m *message, horizonMs int64, level int) {
 		p.countExpired(1)
 		p.releaseBody(m)
 		return
-	case p.settings.FIFO && m.hidden(p.advancedMs) && p.settings.followsQueueDelay(m, level):
+	case !p.remembersSettings && p.settings.FIFO && m.hidden(p.advancedMs) && p.settings.followsQueueDelay(m, level):
 		m.visibleAtMs = m.sentMs + p.settings.DelayMs
 	}
 	p.put(m)
@@ -373,7 +377,7 @@ func (p *partition) reloadMessage(m *message, horizonMs int64, level int) {
 // expireSegments removes the segments at the front of a segment list of which all messages have expired.
 func (p *partition) expireSegments(l *segmentList) {
 	l.horizonMs = max(l.horizonMs, p.advancedMs-p.settings.RetentionMs)
-	for l.messages > 0 && l.first().newestMs <= l.horizonMs {
+	for l.messages > 0 && l.first().newestMs <= l.horizonOf(l.first().number) {
 		first := l.first()
 		p.countExpired(first.messages)
 		p.removeSegment(l, &first)
@@ -385,8 +389,8 @@ func (p *partition) expireSegments(l *segmentList) {
 // that a FIFO queue still delays.
 func (p *partition) spilledStats(l *segmentList, nowMs int64) Stats {
 	stats := Stats{Visible: l.messages, Bytes: l.bytes}
-	horizonMs := max(l.horizonMs, nowMs-p.settings.RetentionMs)
 	l.ascend(func(r segment) bool {
+		horizonMs := max(l.horizonOf(r.number), nowMs-p.settings.RetentionMs)
 		gone := r.countSentBy(horizonMs)
 		stats.Visible -= gone
 		stats.Bytes -= r.bytes * int64(gone) / int64(r.messages)

@@ -90,7 +90,7 @@ func (p *partition) descendDelayed(c *Spill, visit func(message) bool) {
 			return true
 		}
 		m := p.mustGet(at.seq)
-		return p.spilledExpired(p.spilledDelayed, &m, at.visibleAtMs) || visit(m)
+		return p.spilledExpired(p.spilledDelayed, 0, &m, at.visibleAtMs) || visit(m)
 	})
 }
 
@@ -120,10 +120,11 @@ func (p *partition) addDelayedSegment(r segment) segment {
 	return r
 }
 
-// spilledExpired reports whether a message in a segment list is gone at nowMs. The list may be nil. The retention of a
-// deferred message has not begun.
-func (p *partition) spilledExpired(l *segmentList, m *message, nowMs int64) bool {
-	return p.bodyGivenUp(m) || !m.deferred() && (l != nil && p.retentionStartMs(m) <= l.horizonMs || p.expired(m, nowMs))
+// spilledExpired reports whether a message of the segment with a number is gone at nowMs. The list may be nil. The
+// retention of a deferred message has not begun.
+func (p *partition) spilledExpired(l *segmentList, number uint64, m *message, nowMs int64) bool {
+	return p.bodyGivenUp(m) ||
+		!m.deferred() && (l != nil && p.retentionStartMs(m) <= l.horizonOf(number) || p.expired(m, nowMs))
 }
 
 // DueSegments returns the delayed segments with messages that are due by a time, up to the limit. Partitions take
@@ -203,7 +204,7 @@ func (p *partition) peekDelayed(
 		for i := range stored {
 			m := stored[i]
 			handle := Handle{Seq: m.seq, Receive: inSegmentBit | uint32(r.number)}
-			gone := p.spilledExpired(p.spilledDelayed, &m, nowMs)
+			gone := p.spilledExpired(p.spilledDelayed, r.number, &m, nowMs)
 			m.seq = delayedPeekSeq(r.position, i)
 			if more = gone || m.seq < next || add(&m, handle); !more {
 				break

@@ -52,13 +52,17 @@ func (b *tenantBacklogs) messagesOf(group string) int {
 // nextOfTenant returns the messages for a tenant's segment, in queue order.
 func (p *partition) nextOfTenant(c *Spill) []message {
 	found, scanned := selection{limit: c.MaxMessages}, 0
+	bound := p.spilledTenants
+	if p.remembersSettings { // spillTenant lowers the horizon
+		bound = nil
+	}
 	if t := p.tenants[c.Tenant]; t != nil && p.log == nil { // a reader would copy its whole log
 		t.ready.AscendGreaterOrEqual(timeKey{visibleAtMs: c.FromMs, seq: c.FromSeq}, func(at timeKey) bool {
 			if scanned++; !at.delayed { // it was received before
 				return scanned < spillScanMax
 			}
 			m := p.mustGet(at.seq)
-			return !p.spilledExpired(p.spilledTenants, &m, p.advancedMs) && found.add(m)
+			return !p.spilledExpired(bound, 0, &m, p.advancedMs) && found.add(m)
 		})
 	}
 	return found.messages
@@ -76,6 +80,7 @@ func (p *partition) spillTenant(c *Spill) *Result {
 		r.add(&spilled[i], p.retentionStartMs(&spilled[i]))
 		p.takeOut(spilled[i])
 	}
+	p.lowerHorizon(p.spilledTenants, r.oldestMs)
 	p.lastSegment++
 	r.close(p.lastSegment)
 	r = p.addTenantSegment(r)

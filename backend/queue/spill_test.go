@@ -23,49 +23,64 @@ type spilledPair struct {
 	disk            map[SegmentID][]byte
 	nowMs           int64
 	sent            int
+	// keepsBacklog says that no segment is reloaded at random.
+	keepsBacklog bool
 }
 
 // TestSpillsChangeNoResult gives random commands to a pair, and reloads all messages before a command that reads some.
 // Both states must give the same results, and be equal in the end.
 func TestSpillsChangeNoResult(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		p := spilledPair{T: t, plain: NewState(), spilling: NewState(), disk: map[SegmentID][]byte{}, nowMs: 1_000_000}
-		level := rapid.SampledFrom([]int{feature.EvictedBodies, feature.LongDelays}).Draw(t, "level")
-		p.plain.Level, p.spilling.Level = level, level
-		p.spilling.SegmentsOnDisk = rapid.Bool().Draw(t, "disk")
+		levels := []int{feature.SpilledSettings, feature.EvictedBodies, feature.LongDelays}
+		p := newSpilledPair(t, rapid.SampledFrom(levels).Draw(t, "level"))
 		for id := range uint64(4) {
 			c := Command{Partition: PartitionID{Queue: id + 1}, Kind: KindConfigure}
 			c.Settings = drawSettings(t, &c, 1)
 			p.step(c)
 		}
 		for range rapid.IntRange(1, 150).Draw(t, "steps") {
-			passMs := rapid.SampledFrom([]int64{0, 1, 300, 1000, 30_000, 90_000}).Draw(t, "pass ms")
-			p.openDue(p.nowMs + passMs)
-			p.nowMs += passMs
+			p.pass(rapid.SampledFrom([]int64{0, 1, 300, 1000, 30_000, 90_000}).Draw(t, "pass ms"))
 			p.step(drawCommand(t))
 		}
-		p.requireSameMessages()
-		p.reloadAll()
-		for _, id := range p.spilling.Partitions() {
-			p.spill(&Command{Partition: id, Kind: KindExpire}) // a deferred message gets a new number when it is due
-		}
-		for _, id := range p.spilling.Partitions() {
-			p.inline(id)
-		}
-		for id, partition := range p.spilling.partitions {
-			// A segment expires as a whole, so its messages may be counted later, or be deleted before.
-			partition.lastSegment, partition.expiryStats = 0, p.plain.partitions[id].expiryStats
-		}
-		require.Equal(t, p.plain.Digest(), p.spilling.Digest())
-		require.Equal(t, snapshotOf(t, p.plain), snapshotOf(t, p.spilling))
+		p.requireSameState()
 	})
+}
+
+func newSpilledPair(t *rapid.T, level int) *spilledPair {
+	p := &spilledPair{T: t, plain: NewState(), spilling: NewState(), disk: map[SegmentID][]byte{}, nowMs: 1_000_000}
+	p.plain.Level, p.spilling.Level = level, level
+	p.spilling.SegmentsOnDisk = rapid.Bool().Draw(t, "disk")
+	return p
+}
+
+func (p *spilledPair) pass(ms int64) {
+	p.openDue(p.nowMs + ms)
+	p.nowMs += ms
+}
+
+// requireSameState reloads all messages, and compares the states.
+func (p *spilledPair) requireSameState() {
+	p.requireSameMessages()
+	p.reloadAll()
+	for _, id := range p.spilling.Partitions() {
+		p.spill(&Command{Partition: id, Kind: KindExpire}) // a deferred message gets a new number when it is due
+	}
+	for _, id := range p.spilling.Partitions() {
+		p.inline(id)
+	}
+	for id, partition := range p.spilling.partitions {
+		// A segment expires as a whole, so its messages may be counted later, or be deleted before.
+		partition.lastSegment, partition.expiryStats = 0, p.plain.partitions[id].expiryStats
+	}
+	require.Equal(p, p.plain.Digest(), p.spilling.Digest())
+	require.Equal(p, snapshotOf(p, p.plain), snapshotOf(p, p.spilling))
 }
 
 func (p *spilledPair) step(c Command) {
 	switch {
 	case c.Kind > KindMoveTask:
 		return
-	case c.Kind == KindConfigure: // a message that is still delayed when reloaded gets the delay of its queue
+	case c.Kind == KindConfigure: // delays are in TestSettingsApplyAlikeInMemoryAndOnTheDisk
 		c.Settings.DelayMs = 0
 		if c.Partition.Queue == 1 {
 			c.Settings.Flow.MaxDelayMs = LongDelayMsMax
@@ -77,6 +92,11 @@ func (p *spilledPair) step(c Command) {
 	case c.Kind != KindSend && c.Kind != KindTransfer && c.Kind != KindExpire:
 		p.reloadAll()
 	}
+	p.apply(c)
+}
+
+// apply gives both states a command, and then spills and reloads at random.
+func (p *spilledPair) apply(c Command) *Result {
 	for i := range c.Sends {
 		p.sent++
 		c.Sends[i].Body, c.Sends[i].Attributes = fmt.Appendf(make([]byte, i*300), "%d", p.sent), []byte("attributes")
@@ -93,7 +113,7 @@ func (p *spilledPair) step(c Command) {
 			p.relieve(c.Partition)
 		}
 		first, ok := p.spilling.FirstSegment(c.Partition)
-		if ok && rapid.Bool().Draw(p.T, "unfold") {
+		if ok && !p.keepsBacklog && rapid.Bool().Draw(p.T, "unfold") {
 			p.reload(&first)
 		} else {
 			fold := Spill{
@@ -118,6 +138,7 @@ func (p *spilledPair) step(c Command) {
 		p.spilling = restored
 	}
 	checkIndexes(p, p.spilling)
+	return result
 }
 
 // requireSameMessages compares the messages that can be seen without opening any.

@@ -135,6 +135,7 @@ func (t *tiers) writeSegments(out *chunkWriter, stored bool) {
 			})
 		}
 	}
+	t.writePastSettings(out)
 }
 
 // restoreHorizon sets the horizon of the segments of tenants, or else of delays. It returns false if there are none.

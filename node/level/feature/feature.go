@@ -200,4 +200,10 @@ const (
 const (
 	// Balances makes partitions count queue.Outcomes and frontends report refused sends. Lists show these, and the caps.
 	Balances = 11
+	// SpilledSettings applies changes of the retention and of a FIFO delay to spilled messages as to resident ones.
+	SpilledSettings = 11
+	// FullSubscriptions gives topics a share of their account's cap, and lets frontends use backend.Admission.
+	FullSubscriptions = 11
+	// BackupGaps lets a backup leave out and name the messages that no host can read.
+	BackupGaps = 11
 )
