@@ -170,7 +170,7 @@ func (n *requestMetrics) count(c *caller, action *protocol.Action, outcome strin
 		n.authFailures.Of("denied").Add(1)
 	case errors.Is(err, backend.ErrThrottled):
 		n.rateLimited.Of("queue").Add(1)
-	case known.Kind == apierror.Throttled:
+	case known.Kind.Throttles():
 		n.rateLimited.Of("account").Add(1)
 	}
 }
@@ -180,7 +180,7 @@ func outcomeOf(ctx context.Context, known *apierror.Error) string {
 	switch {
 	case known == nil:
 		return "ok"
-	case known.Kind == apierror.Throttled:
+	case known.Kind.Throttles():
 		return "throttled"
 	case known.Kind.Sender || errors.Is(ctx.Err(), context.Canceled): // the client has not waited for its answer
 		return "client"

@@ -101,6 +101,15 @@ func (q *workerQueues) Append(ctx context.Context, record *catalog.Queue, key st
 	return q.s.appendTo(ctx, &requestState{account: record.Account}, record, key, messages)
 }
 
+func (q *workerQueues) Overdraft() extension.Appender { return overdraft{q.s} }
+
+type overdraft struct{ s *Server }
+
+func (o overdraft) Append(ctx context.Context, record *catalog.Queue, key string,
+	messages []*protocol.OutgoingMessage) ([]queue.Sent, []error) {
+	return o.s.appendTo(ctx, &requestState{account: record.Account, overdraws: true}, record, key, messages)
+}
+
 func keyOf(record *catalog.Queue) metadata.QueueKey {
 	return metadata.QueueKey{Account: record.Account, Name: record.Name}
 }

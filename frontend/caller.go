@@ -100,6 +100,8 @@ type requestState struct {
 	refreshErr error
 	// longPoll says that the request waits for messages.
 	longPoll bool
+	// overdraws says that sends use backend.Overdraw.
+	overdraws bool
 	// partialErr is why some entries of a batch were not executed, although others were.
 	partialErr error
 	// executed has the results of the entries that an earlier attempt of the request has executed (batch.go).

@@ -324,7 +324,7 @@ func writeErrorHeaders(header http.Header, codec protocol.Codec, fault *protocol
 		}
 		header["x-amzn-query-error"] = []string{fault.Code + side}
 	}
-	if fault.Status == http.StatusServiceUnavailable {
+	if fault.Temporary { // Vector drops its events after a status 4xx without these fields
 		header["Retry-After"] = []string{retryAfterSeconds}
 		header["x-amz-retry-after"] = []string{retryAfterMs}
 	}

@@ -38,6 +38,9 @@ func (s *Server) partitionsFor(w *requestState, record *catalog.Queue) *partitio
 	if w.action != "" {
 		caller.Payer = s.payerOf(w)
 	}
+	if w.overdraws {
+		caller.Admission, caller.PerSecond = backend.Overdraw, 0
+	}
 	return s.partitions.For(caller, s.lookupsFor(w, record.Account).records)
 }
 

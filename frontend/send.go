@@ -128,7 +128,7 @@ func (s *Server) storeBatch(ctx context.Context, w *requestState, record *catalo
 	response.Successful = make([]protocol.SentMessage, 0, len(sent))
 	for i := range sent {
 		if failed[i] != nil {
-			fault := apiErrorOf(failed[i]).Fault()
+			fault := apiErrorOf(failed[i]).EntryFault()
 			response.Failed = append(response.Failed, protocol.FailedEntry{ID: messages[i].ID, Fault: fault})
 			continue
 		}

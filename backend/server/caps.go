@@ -18,20 +18,32 @@ type storer interface {
 // capped fails a call and returns true if the command adds messages to a queue or an account that has reached its cap.
 // A backup is restored whatever its size.
 func (s *Server) capped(call *rpc.Call, target storer, request *backend.Execute) bool {
+	err := s.capError(target, request)
+	if err != nil {
+		call.Fail(err)
+	}
+	return err != nil
+}
+
+func (s *Server) capError(target storer, request *backend.Execute) error {
 	moves := request.Kind == queue.KindTransfer
 	if !s.caps.Any() || !moves && request.Kind != queue.KindSend && request.Kind != queue.KindFetch {
-		return false
+		return nil
 	}
 	c, err := request.Decode()
 	if err != nil || moves && addsMessages(request) || c.Fetch != nil && len(c.Fetch.Messages) == 0 {
-		return false
+		return nil
 	}
-	reason := s.caps.Check(request.Slot, target.Stored(c.Partition), moves)
-	if reason != "" {
-		s.metrics.aboveCap.Add(1)
-		call.Fail(&rpc.RemoteError{Code: rpc.CodeThrottled, Message: reason})
+	stored := target.Stored(c.Partition)
+	code, reason := rpc.CodeThrottled, s.caps.Check(request.Slot, stored, moves)
+	if reason == "" && !moves && s.Level() >= feature.FullSubscriptions {
+		code, reason = rpc.CodeOverloaded, s.caps.CheckBacklog(stored)
 	}
-	return reason != ""
+	if reason == "" {
+		return nil
+	}
+	s.metrics.aboveCap.Add(1)
+	return &rpc.RemoteError{Code: code, Message: reason}
 }
 
 // StoredReport returns what to tell the metadata hosts about caps, or nil.

@@ -39,6 +39,7 @@ type Server struct {
 	caps            *caps.Keeper
 	shortages       shortages
 	reserved        reservations
+	overdraft       overdraft
 	metrics         serverMetrics
 	consumerReports consumerReports
 	activity        atomic.Pointer[activity.Recorder] // nil before the first round
@@ -126,6 +127,9 @@ func New(host node.Host, server *rpc.Server, replicas *replication.Groups, cfg C
 	s.tasks.Go("tell of shortages", s.tellShortages)
 	backend.Handle(server, backend.ShortageRPC, s.hearShortage)
 	server.HandleInline(backend.MethodExecute, s.execute)
+	s.overdraft.debts = map[queue.PartitionID]debt{}
+	server.HandleInline(backend.MethodOverdraw, s.forLedSend(s.overdraw))
+	server.HandleInline(backend.MethodCheckRoom, s.forLedSend(s.checkRoom))
 	server.HandleInline(backend.MethodWait, s.wait)
 	server.Handle(backend.MethodStats, s.stats)
 	server.Handle(backend.MethodHistory, s.history)

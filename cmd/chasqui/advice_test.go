@@ -93,7 +93,7 @@ var withoutCommand = []health.Code{
 	health.GroupStopped, health.HostRefused, health.KeyServiceFails, health.KnownUnsaved, health.LinkBroken,
 	health.NoFrontend, health.NotReady, health.PinsUnreadable, health.PolicyKeyUnknown, health.PolicyOutdated,
 	health.ReceivesFail, health.Rejoining, health.SendsFail, health.Shortage, health.SlotsUnassigned,
-	health.StateMismatch, health.SyncSlow, health.VIPNotTaken,
+	health.StateMismatch, health.SubscriptionFull, health.SyncSlow, health.VIPNotTaken,
 }
 
 func TestEveryFindingWithACommandHasADrill(t *testing.T) {

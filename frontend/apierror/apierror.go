@@ -18,6 +18,9 @@ type Kind struct {
 	Sender bool
 }
 
+// Throttles reports whether the kind stands for a rate limit or a cap, in any API.
+func (k *Kind) Throttles() bool { return k == Throttled || k.Status == TooManyRequests.Status }
+
 // The error catalogue of SQS (docs/sqs-behaviour.md#errors). No other file names one of its codes. Kinds are compared
 // by their addresses.
 var (
@@ -80,9 +83,20 @@ func (e *Error) Error() string { return e.Kind.Type + ": " + e.Message }
 func (e *Error) Fault() protocol.Fault {
 	// The message may quote a header, which can have any bytes.
 	f := protocol.Fault{Type: e.Kind.Type, Code: e.Kind.Code, Message: strings.ToValidUTF8(e.Message, "\ufffd"),
-		Sender: e.Kind.Sender, Status: e.Kind.Status, UnknownOutcome: e == ErrUnknownOutcome}
+		Sender: e.Kind.Sender, Status: e.Kind.Status, UnknownOutcome: e == ErrUnknownOutcome,
+		Temporary: e.Kind.Throttles() || e.Kind == Unavailable || e.Kind == RequestTimeout}
 	if e.Kind == QueueDoesNotExist {
 		f.QueryMessage = noQueueInQuery
+	}
+	return f
+}
+
+// EntryFault is Fault for an entry of a batch. Clients drop an entry for which the sender is at fault, and look for the
+// words "not carried out" in the others.
+func (e *Error) EntryFault() protocol.Fault {
+	f := e.Fault()
+	if f.Temporary && f.Sender {
+		f.Sender, f.Message = false, f.Message+" The entry was not carried out."
 	}
 	return f
 }

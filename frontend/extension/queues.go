@@ -33,6 +33,8 @@ type Queues interface {
 	// Encode turns a message of a sender into what a partition stores. encrypter encrypts it, unless it is nil.
 	Encode(record *catalog.Queue, encrypter *encryption.Encrypter, sender string, m *protocol.OutgoingMessage) queue.Send
 	Appender
+	// Overdraft returns an Appender that may exceed rates, and caps and shares by a little (backend.Overdraw).
+	Overdraft() Appender
 }
 
 // Appender stores messages in the queue of a record that belongs to a service.

@@ -76,6 +76,14 @@ func (w *World) Do(ctx context.Context, call backend.Call, slot uint16, command 
 		_ = node.Wait(ctx, w.Host.Clock, end.Sub(w.Host.Clock.Now()))
 		return nil, backend.ErrUnavailable
 	}
+	if command.Kind == queue.KindSend && w.Admit != nil {
+		if err := w.Admit(command, call.Admission); err != nil {
+			return nil, err
+		}
+	}
+	if call.Admission == backend.CheckOnly {
+		return &queue.Result{}, nil
+	}
 	result, err := w.Execute(slot, command)
 	if err == nil && command.Kind == queue.KindReceive {
 		err = w.Move()

@@ -37,6 +37,8 @@ type World struct {
 
 	// Refuse, if set, is called before every command. If it returns an error, the command fails with it.
 	Refuse func(slot uint16, command *queue.Command) error
+	// Admit, if set, stands for the caps and shares of backend hosts. It must not change while sends are in flight.
+	Admit func(send *queue.Command, admission backend.Admission) error
 	// Headless, if set, reports whether the slot of a command has no leader. The command then fails when its search
 	// ends. It must not change while commands are in flight.
 	Headless func(command *queue.Command) bool

@@ -47,6 +47,8 @@ type Fault struct {
 	Status int
 	// UnknownOutcome is true if the request may have taken effect. The field is not sent to clients.
 	UnknownOutcome bool
+	// Temporary is true if clients should repeat the request unchanged.
+	Temporary bool
 }
 
 // side returns who is at fault, in the words of the Query protocol.

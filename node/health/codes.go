@@ -114,6 +114,8 @@ const (
 	// DeliveryWaits: messages of a topic, a push or a move wait, and not because of the application that is to get
 	// them. The subject is a subscription, a queue or a slot.
 	DeliveryWaits Code = "delivery-waits"
+	// SubscriptionFull: a topic refuses publishes, because it cannot store more for a subscription, which is the subject.
+	SubscriptionFull Code = "subscription-full"
 	// DeliveryFails: an application does not take the messages that it gets by HTTP. The subject is a subscription or a
 	// queue.
 	DeliveryFails Code = "delivery-fails"
@@ -325,6 +327,9 @@ var kinds = map[Code]kind{
 	// An election ends sooner.
 	DeliveryWaits: {severity: Notice, after: 5 * time.Second, category: CategoryDelivery,
 		remedy: "Remove the cause named above. The messages are then delivered, unless their retention has ended."},
+	SubscriptionFull: {severity: Notice, category: CategoryDelivery,
+		remedy: "Let this subscriber take its messages: start its consumers, or repair its server. If it is no longer " +
+			"needed, end its subscription, which discards the messages that wait for it."},
 	DeliveryFails: {severity: Notice, after: 5 * time.Second, category: CategoryDelivery,
 		remedy: "Read the log of the application. Messages are tried again until their attempts or their retention " +
 			"end, and only a dead-letter queue keeps them after that."},

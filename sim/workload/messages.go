@@ -339,7 +339,7 @@ func (t *thread) entries(what string, r *reply, answer *batchAnswer, n int) []en
 	}
 	for _, failed := range answer.Failed {
 		outcome := linearizability.Unknown
-		if failed.SenderFault && !r.doubtful {
+		if (failed.SenderFault || throttled[failed.Code]) && !r.doubtful {
 			outcome = linearizability.Failed
 		}
 		*place(failed.ID) = entry{outcome: outcome, code: failed.Code}

@@ -56,6 +56,9 @@ var methods = map[rpc.Method]struct{ name, role string }{
 	metadata.MethodRouted:          {"metadata_routed", metadataHost},
 	metadata.MethodShards:          {"metadata_shards", metadataHost},
 
+	backend.MethodOverdraw:  {"backend_overdraw", backendHost},
+	backend.MethodCheckRoom: {"backend_check_room", backendHost},
+
 	backend.MethodExecute: {"backend_execute", backendHost},
 	backend.MethodWait:    {"backend_wait", backendHost},
 	backend.MethodStats:   {"backend_stats", backendHost},
@@ -168,6 +171,9 @@ var callers = map[rpc.Method][]string{
 		tlsHost, operator},
 	metadata.MethodListHosts: {operator},
 	metadata.MethodGiveUp:    {operator},
+
+	backend.MethodOverdraw:  {frontendHost},
+	backend.MethodCheckRoom: {frontendHost},
 
 	backend.MethodExecute: {frontendHost, backendHost, operator},
 	backend.MethodWait:    {frontendHost},

@@ -30,7 +30,7 @@ const (
 	SubscriptionLimitExceeded    = "SubscriptionLimitExceeded"
 	FilterPolicyLimitExceeded    = "FilterPolicyLimitExceeded"
 	TagLimitExceeded             = "TagLimitExceeded"
-	Throttled                    = "Throttled"
+	Throttling                   = "Throttling" // the model has Throttled, which SNS does not send and SDKs do not retry
 	InternalError                = "InternalError"
 	KMSNotFound                  = "KMSNotFound"
 	KMSAccessDenied              = "KMSAccessDenied"
@@ -46,7 +46,7 @@ var statuses = map[string]int{
 	TopicLimitExceeded:        http.StatusForbidden,
 	SubscriptionLimitExceeded: http.StatusForbidden,
 	FilterPolicyLimitExceeded: http.StatusForbidden,
-	Throttled:                 http.StatusTooManyRequests,
+	Throttling:                http.StatusTooManyRequests,
 	InternalError:             http.StatusInternalServerError,
 }
 

@@ -118,7 +118,7 @@ func TestTextsOfUsersStayTexts(t *testing.T) {
 
 func TestErrorsAreDocuments(t *testing.T) {
 	for code, status := range map[string]int{
-		InvalidParameter: 400, NotFound: 404, AuthorizationError: 403, Throttled: 429, InternalError: 500,
+		InvalidParameter: 400, NotFound: 404, AuthorizationError: 403, Throttling: 429, InternalError: 500,
 	} {
 		fault := (&Error{code, "a < b"}).Fault()
 		require.Equal(t, status, fault.Status, code)

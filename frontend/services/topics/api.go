@@ -226,7 +226,7 @@ func (s *Service) setWebhookAttribute(ctx context.Context, c *Caller,
 // codes has the errors that SQS and SNS have with different names.
 var codes = map[*apierror.Kind]string{
 	apierror.AccessDenied:          sns.AuthorizationError,
-	apierror.Throttled:             sns.Throttled,
+	apierror.Throttled:             sns.Throttling,
 	apierror.QueueDoesNotExist:     sns.NotFound,
 	apierror.InvalidParameter:      sns.InvalidParameter,
 	apierror.MissingParameter:      sns.InvalidParameter,

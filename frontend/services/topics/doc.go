@@ -11,6 +11,7 @@
 //	subscriptionlists.go  shows and changes subscriptions
 //	attributes.go         the attributes that can be set on both
 //	publish.go            answers Publish and PublishBatch
+//	full.go               refuses a publish before any delivery if a subscription is full
 //	filters.go            matches messages with the filters of subscriptions
 //	feed.go               gives messages to subscriptions, at once and again later
 //	deliver.go            stores them in the queue of a subscriber, if its policy allows that

@@ -77,8 +77,8 @@ func TestALargeMessageReachesEverySubscriber(t *testing.T) {
 		require.Len(t, c.Receive(raw), 1)
 
 		whole, _ := c.SubscribeQueue(topic, "whole")
-		require.Equal(
-			t, "Bad Request InvalidParameter: Invalid parameter: Message too long",
+		require.Regexp(
+			t, "^Bad Request InvalidParameter: Invalid parameter: Message too long for queue whole,.*RawMessageDelivery",
 			c.RefusesTopic("Publish", "TopicArn", topic, "Message", text),
 		)
 		c.Topic("Publish", "TopicArn", topic, "Message", text[:1<<20-2<<10-100])

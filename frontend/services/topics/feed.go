@@ -14,6 +14,7 @@ import (
 	"chasqui/backend"
 	"chasqui/backend/partitions"
 	"chasqui/backend/queue"
+	"chasqui/frontend/extension"
 	"chasqui/frontend/protocol"
 	"chasqui/frontend/services/push"
 	"chasqui/frontend/services/sns"
@@ -150,7 +151,14 @@ func (s *Service) sendOrEnqueue(
 	if len(left) == 0 {
 		return nil, nil
 	}
-	_, errs := t.store(ctx, s.queues, sub.record, left)
+	return s.enqueue(ctx, s.queues, t, sub, left)
+}
+
+// enqueue stores messages in the internal queue of a subscription. It returns the same as sendOrEnqueue.
+func (s *Service) enqueue(
+	ctx context.Context, in extension.Appender, t *topic, sub *subscription, left []*published,
+) (failed []*published, err error) {
+	_, errs := t.store(ctx, in, sub.record, left)
 	for i, m := range left {
 		if errs[i] == nil || errors.Is(errs[i], metadata.ErrUnknownOutcome) {
 			m.maybeDelivered.Store(true)

@@ -2,6 +2,7 @@ package topics
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -41,6 +42,8 @@ type published struct {
 	passed map[string][]bool
 	// maybeDelivered says that a subscriber may have the message, or may get it later.
 	maybeDelivered atomic.Bool
+	// accepted says that some subscription of a standard topic has taken the message.
+	accepted bool
 
 	once   sync.Once // makes signed
 	signed sns.Envelope
@@ -58,7 +61,7 @@ func (s *Service) publish(ctx context.Context, c *Caller, q *sns.PublishRequest)
 		return nil, err
 	}
 	m := s.newPublished(c, &q.Content, message)
-	if err := t.checkEnvelope(m); err != nil {
+	if err := s.checkEnvelope(c, t, m); err != nil {
 		return nil, err
 	}
 	if errs := s.fanOut(ctx, c, t, []*published{m}); errs[0] != nil {
@@ -82,12 +85,16 @@ func (s *Service) publishBatch(ctx context.Context, c *Caller, q *sns.PublishBat
 	messages := make([]*published, len(checked))
 	for i := range checked {
 		messages[i] = s.newPublished(c, &q.PublishBatchRequestEntries[i].Content, checked[i])
-		if err := t.checkEnvelope(messages[i]); err != nil {
+		if err := s.checkEnvelope(c, t, messages[i]); err != nil {
 			return nil, err
 		}
 	}
+	errs := s.fanOut(ctx, c, t, messages)
+	if err := s.batchError(messages, errs); err != nil {
+		return nil, err
+	}
 	response := new(sns.PublishBatchResponse)
-	for i, err := range s.fanOut(ctx, c, t, messages) {
+	for i, err := range errs {
 		id, m := q.PublishBatchRequestEntries[i].Id, messages[i]
 		if err == nil {
 			s.watchAudience(t, m)
@@ -96,7 +103,7 @@ func (s *Service) publishBatch(ctx context.Context, c *Caller, q *sns.PublishBat
 			)
 			continue
 		}
-		fault := translate(s.frontend.Rules.ErrorOf(err)).Fault()
+		fault := translate(s.frontend.Rules.ErrorOf(err)).EntryFault()
 		response.Failed = append(
 			response.Failed,
 			sns.FailedEntry{Id: id, Code: fault.Code, Message: fault.Message, SenderFault: fault.Sender},
@@ -104,6 +111,23 @@ func (s *Service) publishBatch(ctx context.Context, c *Caller, q *sns.PublishBat
 	}
 	c.CountSent(t.record, len(response.Successful))
 	return response, nil
+}
+
+// batchError returns an error for a whole batch if no entry was accepted and a retry may succeed. SDKs do not retry
+// single entries.
+func (s *Service) batchError(messages []*published, errs []error) (whole error) {
+	for i, err := range errs {
+		if err == nil || messages[i].accepted {
+			return nil
+		}
+		switch fault := s.frontend.Rules.ErrorOf(err).Fault(); {
+		case !fault.Temporary:
+			return nil
+		case whole == nil || fault.UnknownOutcome:
+			whole = err
+		}
+	}
+	return whole
 }
 
 const (
@@ -114,17 +138,20 @@ const (
 )
 
 // checkEnvelope returns an error if a message is too large for a queue that gets it in an envelope.
-func (t *topic) checkEnvelope(m *published) error {
+func (s *Service) checkEnvelope(c *Caller, t *topic, m *published) error {
 	if (len(m.content.Message)+protocol.AttributesSize(m.Attributes))*escapedBytes+envelopeBytes <= queueBytesMax {
 		return nil
 	}
 	envelope := m.Notification(protocolSQS)
-	if len(envelope.JSON())+envelopeBytes <= queueBytesMax {
+	size := len(envelope.JSON()) + envelopeBytes
+	if size <= queueBytesMax {
 		return nil
 	}
 	for _, one := range t.subscriptions {
 		if one.settings[subscriptionProtocol] == protocolSQS && !one.isRaw() && !one.isPending() && t.passes(one, m) {
-			return sns.Invalid("Message too long")
+			return sns.Invalid(fmt.Sprintf("Message too long for %s, which gets it in a JSON object of about %d bytes. "+
+				"A queue takes %d bytes. Shorten the message, or set RawMessageDelivery on the subscription.",
+				s.subscriberFor(c, t, one), size, queueBytesMax))
 		}
 	}
 	return nil
@@ -158,49 +185,63 @@ func (s *Service) fanOut(ctx context.Context, c *Caller, t *topic, messages []*p
 	if err := s.checkKey(ctx, t.arn.Account, t.settings[topicKey]); err != nil { // else some would get their messages
 		return slices.Repeat([]error{err}, len(messages))
 	}
-	var mu sync.Mutex // guards errs
-	places := make(chan struct{}, fanOutMax)
-	var feeds sync.WaitGroup
-	stopping := false
-	for i, one := range t.subscriptions {
-		chosen := s.filterMessages(t, one, messages)
-		if len(chosen) == 0 {
-			continue
-		}
-		feed := func() {
-			failed, err := s.sendOrEnqueue(ctx, t, one, chosen)
-			mu.Lock()
-			defer mu.Unlock()
-			for i, m := range messages {
-				if slices.Contains(failed, m) {
-					errs[i] = err
-				}
-			}
-		}
-		if i == len(t.subscriptions)-1 { // the last one needs no task
-			feed()
-			break
-		}
-		places <- struct{}{}
-		feeds.Add(1)
-		started := s.host.Tasks.Go("feed subscription", func(context.Context) { // the request's context ends with the server
-			defer feeds.Done()
-			defer func() { <-places }()
-			feed()
-		})
-		if !started { // this frontend stops
-			feeds.Done()
-			stopping = true
-			break
+	if err := s.checkRoom(ctx, c, t, messages); err != nil {
+		return slices.Repeat([]error{err}, len(messages))
+	}
+	var feeds []*feed
+	for _, one := range t.subscriptions {
+		if chosen := s.filterMessages(t, one, messages); len(chosen) > 0 {
+			feeds = append(feeds, &feed{sub: one, chosen: chosen, failed: chosen, err: metadata.ErrUnavailable})
 		}
 	}
-	feeds.Wait()
+	s.eachFeed(feeds, func(f *feed) { f.failed, f.err = s.sendOrEnqueue(ctx, t, f.sub, f.chosen) })
+	if err := s.settle(ctx, c, t, messages, feeds); err != nil {
+		return slices.Repeat([]error{err}, len(messages))
+	}
 	for i, m := range messages {
-		if stopping || errs[i] != nil && m.maybeDelivered.Load() {
+		for _, f := range feeds {
+			if slices.Contains(f.failed, m) {
+				errs[i] = f.err
+			} else if slices.Contains(f.chosen, m) {
+				m.accepted = m.maybeDelivered.Load() // unless the subscriber has rejected it for good
+			}
+		}
+		if errs[i] != nil && m.maybeDelivered.Load() {
 			errs[i] = metadata.ErrUnknownOutcome
 		}
 	}
 	return errs
+}
+
+// feed is the part of a publish that concerns one subscription.
+type feed struct {
+	sub *subscription
+	// chosen are the messages that it wants. failed are the ones that it does not have yet, and err says why.
+	chosen, failed []*published
+	err            error
+}
+
+// eachFeed calls do with the feeds concurrently, and waits. It leaves feeds out if this frontend stops.
+func (s *Service) eachFeed(feeds []*feed, do func(*feed)) {
+	if len(feeds) == 0 {
+		return
+	}
+	places, last := make(chan struct{}, fanOutMax), len(feeds)-1
+	var running sync.WaitGroup
+	defer running.Wait()
+	for _, f := range feeds[:last] {
+		places <- struct{}{}
+		running.Add(1)
+		if !s.host.Tasks.Go("feed subscription", func(context.Context) { // the request's context ends with the server
+			defer running.Done()
+			defer func() { <-places }()
+			do(f)
+		}) {
+			running.Done()
+			return
+		}
+	}
+	do(feeds[last]) // the last one needs no task
 }
 
 // filterMessages returns the messages that a subscription wants, and counts the others.

@@ -55,6 +55,8 @@ type Service struct {
 	known       knownTopics
 	signer      topicSigner
 	undelivered *undelivered
+	// full has the subscriptions that have refused messages, and namedFull the ones that are problems; see full.go.
+	full, namedFull *recentSet
 }
 
 // New returns a Service that runs its tasks in the frontend's task group.
@@ -63,6 +65,7 @@ func New(f *extension.Frontend, config Config, subscriptions Subscriptions) *Ser
 		config: config, frontend: f, host: f.Host, catalog: f.Catalog, records: f.Records, partitions: f.Partitions,
 		queues: f.Queues("chasqui, which delivers the messages of topics"), subscriptions: subscriptions,
 		signer: topicSigner{turn: make(chan struct{}, 1)}, undelivered: newUndelivered(f.Host),
+		full: newRecentSet(fullKeep, fullMax), namedFull: newRecentSet(fullNoticeKeep, fullNamedMax),
 	}
 	s.api = s.newAPI()
 	return s

@@ -563,7 +563,8 @@ func TestAPublishThatFailsMayHaveReachedOthers(t *testing.T) {
 			return fmt.Errorf("%w: %w", backend.ErrUnavailable, full)
 		})
 		require.Equal(
-			t, "Service Unavailable ServiceUnavailable: The request was not carried out: the disk is full. "+
+			t, "Service Unavailable ServiceUnavailable: The request was not carried out: "+
+				"the topic cannot store more messages for queue near: the disk is full. "+
 				"Try again later.",
 			c.RefusesTopic("Publish", "TopicArn", topic, "Message", "for no subscriber"),
 		)
