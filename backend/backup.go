@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +20,7 @@ const (
 	MethodReadCapture    rpc.Method = 76
 	MethodListCapture    rpc.Method = 79
 	MethodReleaseCapture rpc.Method = 89
+	MethodReadIntact     rpc.Method = 98
 )
 
 var (
@@ -26,6 +28,8 @@ var (
 	CaptureRPC = Method[CaptureRequest, EmptyResponse]{MethodCapture, attemptTimeout}
 	// ReadCaptureRPC asks for a part of what was captured. Only the host that has captured the slot answers.
 	ReadCaptureRPC = Method[ReadCaptureRequest, CapturePart]{MethodReadCapture, readCaptureTimeout}
+	// ReadIntactRPC is ReadCaptureRPC, but leaves out the messages that no host can read (feature.BackupGaps).
+	ReadIntactRPC = Method[ReadCaptureRequest, IntactPart]{MethodReadIntact, readCaptureTimeout}
 	// ListCaptureRPC asks that host which partitions it has captured.
 	ListCaptureRPC = Method[ListCaptureRequest, CaptureList]{MethodListCapture, readCaptureTimeout}
 	// ReleaseCaptureRPC has a host discard a capture (feature.ConcurrentBackups).
@@ -108,6 +112,27 @@ func (c *Client) ReadCapture(ctx context.Context, slot uint16, backup uint64, id
 	return &part.CapturedPart, err
 }
 
+// IntactPart is a part of a partition that may have lost messages.
+type IntactPart struct {
+	queue.CapturedPart
+	// Doubtful says that some host has not confirmed the loss.
+	Doubtful bool
+}
+
+// Fields writes or reads the part.
+func (p *IntactPart) Fields(f *msgpack.Fields) {
+	msgpack.Number(f, &p.Lost, math.MaxInt32)
+	f.Bool(&p.Doubtful)
+	f.Coded(&p.CapturedPart)
+}
+
+// ReadIntact is ReadCapture, but leaves out the messages that no host can read.
+func (c *Client) ReadIntact(ctx context.Context, slot uint16, backup uint64, id queue.PartitionID,
+	from queue.CaptureCursor) (*IntactPart, error) {
+	body, err := c.callCaptureHost(ctx, slot, MethodReadIntact, &ReadCaptureRequest{slot, backup, id, from})
+	return decodeResponse[IntactPart](c.rpc, MethodReadIntact, body, err)
+}
+
 // ListCaptureRequest asks for the contents of a capture behind the first ones.
 type ListCaptureRequest struct {
 	Slot   uint16
@@ -151,6 +176,7 @@ func (c *Client) ListCapture(
 func (c *Client) callCaptureHost(ctx context.Context, slot uint16, method rpc.Method,
 	question msgpack.Record) ([]byte, error) {
 	search, without, body := c.slot(slot).leaderless.Search(), map[string]bool{}, msgpack.Encode(question)
+	var cause error // the hosts without the capture must not hide it
 	for search.Next(ctx) {
 		answer, err := c.rpc.CallWithin(ctx, readCaptureTimeout, search.Address, method, body)
 		if err == nil {
@@ -160,6 +186,9 @@ func (c *Client) callCaptureHost(ctx context.Context, slot uint16, method rpc.Me
 		search.Failed(err)
 		var refusal *rpc.RemoteError
 		if !errors.As(err, &refusal) || refusal.Code != rpc.CodeNotLeader {
+			if cause == nil || refusal != nil {
+				cause = err
+			}
 			continue
 		}
 		without[search.Address] = true
@@ -167,5 +196,5 @@ func (c *Client) callCaptureHost(ctx context.Context, slot uint16, method rpc.Me
 			return nil, fmt.Errorf("slot %d: %w", slot, ErrCaptureGone)
 		}
 	}
-	return nil, outcomeError(slot, false, search.Err())
+	return nil, outcomeError(slot, false, cmp.Or(cause, search.Err()))
 }

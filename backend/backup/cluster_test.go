@@ -65,10 +65,14 @@ type cluster struct {
 	// level is the level that the cluster holds, and memoryBytes limits the messages of a host. 0 is the default.
 	level       int
 	memoryBytes int64
+	// copies is the number of replicas of a slot, if there are several.
+	copies int
 
 	disks map[string]*memdisk.Disk
 	boots uint64
 	stops []func()
+	// lastBackend is the range of stops that belongs to the last backend host.
+	lastBackend [2]int
 	// catalog is the operator's client, and api the frontend.
 	catalog *metadata.Client
 	api     *frontend.Server
@@ -98,7 +102,9 @@ func (c *cluster) start() {
 	c.boots++
 	c.startMetadata()
 	for n := range c.backends {
+		c.lastBackend[0] = len(c.stops)
 		c.startBackend(backendAt(n))
+		c.lastBackend[1] = len(c.stops)
 	}
 	operator := c.host(operatorAt)
 	c.catalog = metadata.NewClient(operator, c.client(operator), metadata.At(metadataAt))
@@ -196,7 +202,7 @@ func (c *cluster) startMetadata() {
 	server, client := rpc.NewServer(host, rpc.DefaultConfig()), c.client(host)
 	config := metadataserver.DefaultConfig()
 	config.HostID, config.Members = metadataAt, []replicas.Member{{ID: metadataAt, Address: metadataAt}}
-	config.ExpectBackends, config.Slots, config.Replicas = c.backends, c.slots, 1
+	config.ExpectBackends, config.Slots, config.Replicas = c.backends, c.slots, max(1, c.copies)
 	config.FoundLevel, config.HoldLevel = c.level, c.level != 0
 	config.Replication.BatchBytesMax = segmentBytes / 4
 	config.Migrate = func(ctx context.Context, address string, m *catalog.Migration) (metadataserver.Progress, error) {
@@ -281,7 +287,7 @@ func (c *cluster) startFrontend() {
 	limits := rates.New(host.Clock, known)
 	api.SetRateLimits(limits)
 	keys.Serve(server)
-	encryption.ServeBackups(server, c.keyring)
+	encryption.ServeBackups(server, c.keyring, known.WrongKeyring)
 	c.serve(host, server)
 	targets, err := push.ParseTargets([]string{outsideHost + "/32"})
 	require.NoError(c.t, err)
@@ -353,7 +359,11 @@ func (c *cluster) installation(far ...string) *Installation {
 	mover.AllowRestoring = true
 	return &Installation{Reporter: quiet, Host: host, Catalog: records, Slots: slots, Partitions: mover,
 		Keys: func(ctx context.Context, id uint64) ([][]byte, error) {
-			return encryption.FetchBackupKeys(ctx, client, []string{frontendAt}, id)
+			return encryption.FetchBackupKeys(ctx, host.Tasks, client, []string{frontendAt}, id)
+		},
+		SigningKey: func(ctx context.Context, id uint64, dataKeys []*catalog.DataKey) ([]byte, error) {
+			key, _, err := encryption.ChooseBackupKey(ctx, host.Tasks, client, []string{frontendAt}, id, dataKeys)
+			return key, err
 		},
 		Opens: func(ctx context.Context, key *catalog.DataKey) error {
 			_, err := encryption.RewrapAt(ctx, client, []string{frontendAt}, key)

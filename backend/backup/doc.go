@@ -14,7 +14,7 @@
 //
 // A folder without a manifest is not a backup. Messages and secrets are encrypted, and the keyring is not included.
 //
-// Reading order: take.go and save.go make a backup, survey.go reads it, and restore.go, queues.go, fill.go, lane.go and
-// logs.go restore it. manifest.go, catalog.go, keys.go and store.go have the format, and earlier.go what differs during
-// an upgrade. Package backend/backup/s3 has the [Store] for buckets.
+// Reading order: take.go, save.go and gaps.go make a backup, survey.go reads it, and restore.go, queues.go, fill.go,
+// lane.go and logs.go restore it. manifest.go, catalog.go, keys.go and store.go have the format, and earlier.go what
+// differs during an upgrade. Package backend/backup/s3 has the [Store] for buckets.
 package backup

@@ -18,7 +18,7 @@ import (
 // During an upgrade, this program works with an installation of an earlier level. It then does what the release of that
 // level did, and writes the format of that release. So the backup can still be restored after a rollback.
 
-// formatAt returns the format of backups at a level.
+// formatAt returns the format of backups without gaps at a level.
 func formatAt(level int) int {
 	switch {
 	case level < feature.LogRestore:
@@ -26,7 +26,7 @@ func formatAt(level int) int {
 	case level < feature.CatalogBackups:
 		return 2
 	}
-	return format
+	return 3
 }
 
 // HasIdentities reports whether the backup's format has identities and a signature.

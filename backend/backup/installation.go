@@ -34,6 +34,8 @@ type Installation struct {
 	Partitions *partitions.Client
 	// Keys returns the keys that the frontends have for a backup, none if they have no keyring.
 	Keys func(ctx context.Context, backup uint64) ([][]byte, error)
+	// SigningKey returns the key for a new backup, from a keyring that fits the data keys. It is nil without a keyring.
+	SigningKey func(ctx context.Context, backup uint64, dataKeys []*catalog.DataKey) ([]byte, error)
 	// Opens returns an error if the frontends cannot decrypt a data key.
 	Opens func(ctx context.Context, key *catalog.DataKey) error
 }

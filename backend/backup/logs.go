@@ -27,12 +27,19 @@ import (
 // saveLog writes the messages of a partition of a log.
 func (t *taking) saveLog(ctx context.Context, slot uint16, id queue.PartitionID) error {
 	log := Log{Queue: id.Queue, Partition: id.Partition}
+	saved := uint64(0)
 	file, err := t.write(ctx, fmt.Sprintf("log-%d-%d", id.Queue, id.Partition), func(w *fileWriter) error {
 		return t.savePartition(ctx, w, slot, queue.LogPart(id), func(part *queue.CapturedPart) {
 			for _, reader := range slices.SortedFunc(maps.Keys(part.Arrivals), queue.PartitionID.Compare) {
 				log.Readers = append(log.Readers, Reader{Queue: reader.Queue, Passed: part.Arrivals[reader]})
 			}
 			part.Arrivals = nil // these are no moves
+			saved += uint64(len(part.Messages))
+			for i := range log.Readers { // offsets count only the messages in the file
+				if r := &log.Readers[i]; r.Passed > saved {
+					r.Passed -= min(r.Passed-saved, uint64(part.Lost))
+				}
+			}
 		})
 	})
 	log.File = file

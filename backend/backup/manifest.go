@@ -16,7 +16,8 @@ const (
 	ManifestName = "manifest.json"
 	// format is the newest version of the files. Earlier levels get the earlier ones: the second has no identities
 	// and no signature, and the first has neither logs nor queues without a leader.
-	format = 3
+	// The third has no gaps. A backup without gaps still gets it, so that earlier releases can restore the backup.
+	format = 4
 	// manifestBytesMax bounds the manifest.
 	manifestBytesMax = 1 << 30
 )
@@ -37,6 +38,8 @@ type Manifest struct {
 	// LeftOut are the queues that could not be backed up, as account/name: by an earlier version, or because they
 	// were being restored.
 	LeftOut []string `json:"left_out,omitempty"`
+	// Gaps are the queues with messages that no host could read.
+	Gaps []Gap `json:"gaps,omitempty"`
 	// Catalog has the records. Slots have the messages, and Logs those that stay in logs.
 	Catalog File   `json:"catalog"`
 	Slots   []File `json:"slots"`

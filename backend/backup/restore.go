@@ -83,9 +83,7 @@ func (in *Installation) Restore(ctx context.Context, store Store, choices Restor
 	for _, messages := range r.holding {
 		r.done.Messages += messages
 	}
-	for _, name := range r.backup.LeftOut {
-		r.done.Failures = append(r.done.Failures, Failure{name, leftOut})
-	}
+	r.done.Failures = append(r.done.Failures, r.backup.omissions()...)
 	return &r.done, nil
 }
 
@@ -305,7 +303,7 @@ func (r *restoring) restoreIdentities(ctx context.Context) error {
 		r.settled = r.Host.Clock.Now().Add(identityLag)
 		r.Count("identities restored", int64(to), int64(len(all)))
 	}
-	if r.choices.TakeOver && len(r.backup.LeftOut)+len(r.backup.damaged) == 0 {
+	if r.choices.TakeOver && len(r.backup.omissions())+len(r.backup.damaged) == 0 {
 		return r.noteMade(ctx, r.backup.Manifest)
 	}
 	return nil

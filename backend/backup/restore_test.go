@@ -255,7 +255,9 @@ func TestOnlyASignedBackupTakesOver(t *testing.T) {
 		lost.create("orders")
 		lost.send("orders", "a")
 		store, in := NewFolder(memdisk.New(), "monday"), lost.installation()
-		in.Keys = func(context.Context, uint64) ([][]byte, error) { return nil, errors.New("no frontend answers") }
+		in.SigningKey = func(context.Context, uint64, []*catalog.DataKey) ([]byte, error) {
+			return nil, errors.New("no frontend answers")
+		}
 		made, err := in.Take(t.Context(), store)
 		require.NoError(t, err)
 		require.ErrorContains(t, made.Lacks, "not signed")

@@ -180,12 +180,14 @@ func (t *taking) saveSlot(ctx context.Context, w *fileWriter, slot uint16) error
 func (t *taking) savePartition(ctx context.Context, w *fileWriter, slot uint16, id queue.PartitionID,
 	look func(*queue.CapturedPart)) error {
 	for next := (&queue.CaptureCursor{}); next != nil; {
-		part, err := t.readCapture(ctx, slot, id, *next)
+		part, err := t.readPart(ctx, slot, id, *next)
 		if err != nil {
 			return err
 		}
 		look(part)
-		t.note(part)
+		if t.note(part); part.Lost > 0 {
+			t.noteGap(id, part.Lost)
+		}
 		for i := range part.Messages {
 			record := msgpack.NewWriter()
 			part.Messages[i].EncodeTo(record)

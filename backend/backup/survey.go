@@ -255,13 +255,9 @@ func (b *Backup) Summary(opens func(*catalog.DataKey) error) (*Summary, error) {
 	locked, err := b.locked(opens)
 	maps.Copy(locked, faults)
 	s.Failures = append([]Failure{}, b.failures(locked)...)
-	for _, name := range b.LeftOut {
-		s.Failures = append(s.Failures, Failure{name, leftOut})
-	}
+	s.Failures = append(s.Failures, b.omissions()...)
 	return s, err
 }
-
-const leftOut = "it could not be backed up"
 
 // locked returns the queues with messages that cannot be decrypted, by their ids. The loss of a key without messages is
 // ignored. An error means that the keyring is the wrong one.

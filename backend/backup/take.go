@@ -50,8 +50,9 @@ func (in *Installation) Take(ctx context.Context, store Store) (*TakeResult, err
 	if err != nil {
 		return nil, err
 	}
+	doubted := false
 	for attempt, backoff := 1, attemptPause; ; attempt++ {
-		t := &taking{Installation: in, store: store, level: level, shards: shards,
+		t := &taking{Installation: in, store: store, level: level, shards: shards, acceptsDoubt: doubted,
 			arrived: map[queue.PartitionID]uint64{}, aside: map[queue.PartitionID]bool{}}
 		if err = t.run(ctx); err == nil {
 			if t.lacks == nil && level >= feature.CatalogBackups {
@@ -63,6 +64,7 @@ func (in *Installation) Take(ctx context.Context, store Store) (*TakeResult, err
 		if attempt == attemptsMax || ctx.Err() != nil || errors.Is(err, errStore) {
 			return nil, err
 		}
+		doubted = doubted || errors.Is(err, errDoubtfulGap)
 		pause := attemptPause
 		if errors.Is(err, backend.ErrCaptureGone) { // another backup may have displaced it, and needs time to finish
 			pause, backoff = backoff, min(2*backoff, attemptPauseMax)
@@ -88,10 +90,12 @@ type taking struct {
 	manifest Manifest
 	lacks    error
 	names    []string // of the files that were begun
+	// acceptsDoubt says that an earlier attempt has ended with errDoubtfulGap.
+	acceptsDoubt bool
 	// parts has the partitions to save by their slots.
 	parts map[uint16][]queue.PartitionID
 
-	mu sync.Mutex // guards the fields below, and manifest.Messages, manifest.Ready and manifest.Logs
+	mu sync.Mutex // guards the fields below, and manifest.Messages, manifest.Ready, manifest.Logs and the gaps
 	// arrived has the latest move that has arrived from each partition. aside has the partitions with moves in flight.
 	arrived map[queue.PartitionID]uint64
 	aside   map[queue.PartitionID]bool
@@ -103,9 +107,11 @@ var errStore = errors.New("the backup cannot be stored")
 func (t *taking) run(ctx context.Context) error {
 	t.id = t.Host.Random.Uint64()>>1 | 1
 	defer t.release(ctx)
-	if t.level >= feature.CatalogBackups {
-		t.askForKey(ctx)
-	} else if err := t.noteVersions(ctx); err != nil {
+	prepare := t.askForKey
+	if t.level < feature.CatalogBackups {
+		prepare = t.noteVersions
+	}
+	if err := prepare(ctx); err != nil {
 		return err
 	}
 	t.manifest = Manifest{Format: formatAt(t.level), ID: t.id, Began: t.Host.Clock.Now().UTC()}
@@ -120,6 +126,7 @@ func (t *taking) run(ctx context.Context) error {
 			return err
 		}
 	}
+	t.lacks = errors.Join(t.lacks, t.manifest.gapsError())
 	for id := range t.aside {
 		if number := t.arrived[id]; number > 0 {
 			t.manifest.Arrived = append(t.manifest.Arrived, Arrived{Queue: id.Queue, Partition: id.Partition, Number: number})
@@ -163,18 +170,20 @@ func (t *taking) release(ctx context.Context) {
 	})
 }
 
-// askForKey fetches the key of the backup. If no frontend is reachable, a backup without a key is better than none.
-func (t *taking) askForKey(ctx context.Context) {
-	if err := t.persist(ctx, stepTimeout, func(ctx context.Context) error {
-		keys, err := t.Keys(ctx, t.id)
-		if len(keys) > 0 {
-			t.key = keys[0]
-		}
+// askForKey fetches the key of the backup. If no frontend can give it, a backup without a key is better than none.
+func (t *taking) askForKey(ctx context.Context) error {
+	dataKeys, _, err := t.Catalog.AllDataKeys(ctx, "", "")
+	if err != nil {
+		return err
+	}
+	if err := t.persist(ctx, stepTimeout, func(ctx context.Context) (err error) {
+		t.key, err = t.SigningKey(ctx, t.id, dataKeys)
 		return err
 	}); err != nil {
 		t.lacks = fmt.Errorf("the backup is not signed, so it cannot be restored with --take-over, and addresses and "+
 			"passwords of subscribers are readable in it: %w", err)
 	}
+	return nil
 }
 
 // capture pauses moves in all slots, captures the slots, and resumes the moves.

@@ -62,6 +62,8 @@ type CapturedPart struct {
 	// is the number of its move to Target. DelayMs is how long it is still delayed, or SourceWaitMs if it waits for a FIFO
 	// source.
 	Messages []PendingMove
+	// Lost counts the messages that are left out, because their segment cannot be read. EncodeTo does not write it.
+	Lost int
 	// Next is where the next part begins, nil if there is none.
 	Next *CaptureCursor
 	// LastSeq is the latest sequence number of the partition, and Arrivals has the number of the latest move that has come
@@ -83,7 +85,7 @@ type CaptureCursor struct {
 const savedBytesMax = 1 << 20
 
 // Read returns a part of a captured partition. There is nothing in one that the slot did not have. records returns the
-// records of a segment that is not in memory.
+// records of a segment that is not in memory, or none to leave the segment out.
 func (c *Capture) Read(
 	id PartitionID, from CaptureCursor, records func(*Segment) ([]byte, error),
 ) (*CapturedPart, error) {
@@ -144,6 +146,7 @@ func (p *partitionState) readSpilled(reader *partition, part *CapturedPart, at i
 	if err != nil {
 		return err
 	}
+	part.Lost = next.messages - len(found)
 	for i := range found {
 		m := &found[i]
 		if reader.spilledExpired(in, next.number, m, reader.advancedMs) {
@@ -210,6 +213,7 @@ func (c *Capture) readLog(
 	if err != nil {
 		return nil, err
 	}
+	part.Lost = r.messages - len(found)
 	for i := range found {
 		saved := PendingMove{Partition: id, Moved: found[i].toMoved(&move{})}
 		saved.Moved.SentMs, saved.Moved.DelayMs = found[i].sentMs, max(0, found[i].visibleAtMs-c.snapshot.nowMs)
@@ -235,6 +239,9 @@ func (r *logReader) nextOffset(
 		found, err := reader.read(&at, l.segmentsID(), records)
 		if err != nil {
 			return 0, err
+		}
+		if len(found) == 0 && at.newestMs >= r.skipMs { // a later read may find the segment, so the reader must not skip it
+			return next, nil
 		}
 		for i := range found {
 			if offset := at.position + int64(i); offset >= next && found[i].sentMs >= r.skipMs {

@@ -2,6 +2,7 @@ package server
 
 import (
 	"errors"
+	"fmt"
 
 	"chasqui/backend"
 	"chasqui/backend/queue"
@@ -108,15 +109,29 @@ func (s *Server) capture(call *rpc.Call, q *backend.CaptureRequest) (*backend.Em
 }
 
 func (s *Server) readCapture(call *rpc.Call, q *backend.ReadCaptureRequest) (*backend.CapturePart, error) {
+	part, err := s.readIntact(call, q)
+	if err != nil {
+		return nil, err
+	}
+	if part.Lost > 0 { // this caller would take the backup for complete
+		return nil, &rpc.RemoteError{Code: rpc.CodeUnavailable, Message: fmt.Sprintf("%d messages are damaged or missing "+
+			"on all hosts that answer; chasqui status names their queue", part.Lost)}
+	}
+	return &backend.CapturePart{CapturedPart: part.CapturedPart}, nil
+}
+
+func (s *Server) readIntact(call *rpc.Call, q *backend.ReadCaptureRequest) (*backend.IntactPart, error) {
 	target, err := s.slot(q.Slot)
 	if err != nil {
 		return nil, err
 	}
-	var part *queue.CapturedPart
+	var part *backend.IntactPart
 	ok := false
 	// Every read keeps the capture of the leaderless queues, which a backup reads after all others.
 	if member := s.leaderlessMembers()[q.Slot]; member != nil {
-		part, ok = member.ReadCapture(q.Backup, q.Partition, q.From)
+		if whole, found := member.ReadCapture(q.Backup, q.Partition, q.From); found {
+			part, ok = &backend.IntactPart{CapturedPart: *whole}, true
+		}
 	}
 	if q.Partition.HasLeader() {
 		part, ok, err = target.ReadCapture(call.Context(), q.Backup, q.Partition, q.From)
@@ -127,7 +142,7 @@ func (s *Server) readCapture(call *rpc.Call, q *backend.ReadCaptureRequest) (*ba
 	case !ok: // another host of the slot may have it
 		return nil, &rpc.RemoteError{Code: rpc.CodeNotLeader}
 	}
-	return &backend.CapturePart{CapturedPart: *part}, nil
+	return part, nil
 }
 
 func (s *Server) listCapture(_ *rpc.Call, q *backend.ListCaptureRequest) (*backend.CaptureList, error) {

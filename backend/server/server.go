@@ -146,6 +146,7 @@ func New(host node.Host, server *rpc.Server, replicas *replication.Groups, cfg C
 	backend.Handle(server, backend.RefreshRPC, s.refresh)
 	backend.Handle(server, backend.CaptureRPC, s.capture)
 	backend.Handle(server, backend.ReadCaptureRPC, s.readCapture)
+	backend.Handle(server, backend.ReadIntactRPC, s.readIntact)
 	backend.Handle(server, backend.ListCaptureRPC, s.listCapture)
 	backend.Handle(server, backend.ReleaseCaptureRPC, s.releaseCapture)
 	backend.Handle(server, backend.LostRPC, s.lost)

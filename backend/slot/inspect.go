@@ -214,16 +214,12 @@ func (s *Slot) Capture(ctx context.Context, backup uint64) error {
 // ReadCapture returns a part of a partition as the backup captured it. ok is false if this host does not have the
 // capture.
 func (s *Slot) ReadCapture(ctx context.Context, backup uint64, id queue.PartitionID,
-	from queue.CaptureCursor) (part *queue.CapturedPart, ok bool, err error) {
+	from queue.CaptureCursor) (part *backend.IntactPart, ok bool, err error) {
 	captured := s.useCapture(backup)
 	if captured == nil {
 		return nil, false, nil
 	}
-	reader := s.bodies(ctx)
-	reader.find = captured.state.BodySegment
-	if part, err = captured.state.Read(id, from, reader.whole); err == nil {
-		err = reader.read(evicted(part.Messages))
-	}
+	part, err = s.readIntact(ctx, captured.state, id, from)
 	return part, true, err
 }
 

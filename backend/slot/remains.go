@@ -28,6 +28,14 @@ type damagedSegment struct {
 	possibleHolders []string
 }
 
+// hadIt is why a member may yet have a segment, although it cannot read its copy.
+const hadIt = "had it after its start, and may find it in its log or on its disk when it is started again"
+
+// confirmed reports whether every member has answered that it cannot read the segment now.
+func (r *damagedSegment) confirmed() bool {
+	return !slices.ContainsFunc(r.possibleHolders, func(why string) bool { return !strings.HasSuffix(why, hadIt) })
+}
+
 // Error says what the segment is, and who may yet have it.
 func (r *damagedSegment) Error() string {
 	id := r.segment.ID
@@ -165,7 +173,7 @@ func (s *Slot) remainsHere(ctx context.Context, segment *queue.Segment) (records
 	records, had := s.store.ReadDamaged(segment)
 	switch {
 	case had:
-		return records, "had it after its start, and may find it in its log or on its disk when it is started again"
+		return records, hadIt
 	case !named && !s.lacksSegments():
 		return records, "has not come so far in the slot's log"
 	}

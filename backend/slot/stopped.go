@@ -114,6 +114,7 @@ func (s *Stopped) Log(id queue.PartitionID, visit func(found []queue.Peeked, pas
 		if readers == nil {
 			readers = part.Arrivals
 		}
+		at += uint64(part.Lost)
 		found, passed := make([]queue.Peeked, len(part.Messages)), make([][]uint64, len(part.Messages))
 		for i := range part.Messages {
 			found[i] = queue.Peeked{Message: part.Messages[i].Moved.Message(), State: queue.StateVisible}

@@ -118,7 +118,6 @@ func (c *frontendCommand) start(g *cli.Global, p *role, keyring *encryption.Keyr
 		return "", fmt.Errorf("metadata cache: %w", err)
 	}
 	p.atStop(cache.Close)
-	encryption.ServeBackups(p.server, keyring)
 	var known *identities.Set
 	var limits *rates.Rates // nil if the frontend knows no accounts
 	if keyring != nil {
@@ -127,6 +126,7 @@ func (c *frontendCommand) start(g *cli.Global, p *role, keyring *encryption.Keyr
 		limits = rates.New(p.host.Clock, known)
 		encryption.Serve(p.server, p.host.Random, keyring)
 	}
+	encryption.ServeBackups(p.server, keyring, known.WrongKeyring)
 	if err := cfg.Validate(); err != nil {
 		return "", cli.Misconfigured("%w", err)
 	}

@@ -122,7 +122,7 @@ func install(a *access.Admin, g *cli.Global, given []cli.Address,
 				if err != nil {
 					return nil, err
 				}
-				return encryption.FetchBackupKeys(ctx, a.RPC, known, id)
+				return encryption.FetchBackupKeys(ctx, a.Host.Tasks, a.RPC, known, id)
 			},
 			Opens: func(ctx context.Context, key *catalog.DataKey) error {
 				known, err := frontends(ctx)
@@ -131,6 +131,18 @@ func install(a *access.Admin, g *cli.Global, given []cli.Address,
 				}
 				return err
 			},
+		}
+		in.SigningKey = func(ctx context.Context, id uint64, dataKeys []*catalog.DataKey) ([]byte, error) {
+			known, err := frontends(ctx)
+			if err != nil {
+				return nil, err
+			}
+			key, others, err := encryption.ChooseBackupKey(ctx, a.Host.Tasks, a.RPC, known, id, dataKeys)
+			for _, address := range others {
+				in.Say("the keyring of frontend " + address + " cannot restore this backup, and may be damaged: " +
+					"move it aside, copy the keyring of another frontend, and restart the host")
+			}
+			return key, err
 		}
 		return report(g, func(report backup.Reporter, clear func()) error {
 			in.Reporter = report

@@ -78,6 +78,7 @@ var methods = map[rpc.Method]struct{ name, role string }{
 	backend.MethodLoad:        {"backend_load", backendHost},
 	backend.MethodRefresh:     {"backend_refresh", backendHost},
 	backend.MethodCapture:     {"backend_capture", backendHost},
+	backend.MethodReadIntact:  {"backend_read_intact", backendHost},
 	backend.MethodReadCapture: {"backend_read_capture", backendHost},
 	backend.MethodListCapture: {"backend_list_capture", backendHost},
 
@@ -194,6 +195,7 @@ var callers = map[rpc.Method][]string{
 	backend.MethodLoad:        {metadataHost},
 	backend.MethodRefresh:     {metadataHost},
 	backend.MethodCapture:     {operator}, // for backups
+	backend.MethodReadIntact:  {operator},
 	backend.MethodReadCapture: {operator},
 	backend.MethodListCapture: {operator},
 

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/aws/retry"
 	"github.com/aws/aws-sdk-go-v2/credentials/stscreds"
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
 	awssts "github.com/aws/aws-sdk-go-v2/service/sts"
@@ -208,4 +209,16 @@ func TestWhichRefusedTokensAreOfClients(t *testing.T) {
 		}
 		require.Len(t, w.Host.Problems.Problems(), c.notices)
 	}
+}
+
+func TestTheSDKRetriesWhileTheIssuerIsAway(t *testing.T) {
+	from, endpoint := newIssuer(t, servicetest.NewRoleWorld(t))
+	token, err := from.Token(podSubject)
+	require.NoError(t, err)
+	from.Close()
+	client := awssts.New(awssts.Options{BaseEndpoint: &endpoint, Region: "us-east-1",
+		Retryer: retry.AddWithMaxBackoffDelay(retry.NewStandard(), time.Millisecond)})
+	_, err = client.AssumeRoleWithWebIdentity(t.Context(), &awssts.AssumeRoleWithWebIdentityInput{
+		RoleArn: aws.String(servicetest.RoleARN), RoleSessionName: aws.String("pod-1"), WebIdentityToken: &token})
+	require.ErrorAs(t, err, new(*retry.MaxAttemptsError))
 }
