@@ -20,6 +20,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"chasqui/chaos/procs"
+	"chasqui/node/nodetest"
+	"chasqui/node/nodetest/panics"
 )
 
 // TestTheReadmeAndTheTutorialAreTrue is a newcomer who types what README.md, some pages of docs and the tutorial say,
@@ -120,6 +122,7 @@ type newcomer struct {
 	address string // of the system, in the place of the one that pages have
 	server  string // address of an HTTP server that takes all messages, in the place of 10.1.0.7:8080
 	env     []string
+	log     nodetest.Output      // of the systems
 	stop    func()               // ends the system that runs; nil before the first one
 	before  func(command string) // is called before each command of a page, unless it is nil
 }
@@ -138,7 +141,10 @@ func arrive(t *testing.T) *newcomer {
 	t.Helper()
 	home := t.TempDir()
 	n := &newcomer{dir: filepath.Join(home, "chasqui")}
-	t.Cleanup(n.stops)
+	t.Cleanup(func() {
+		n.stops()
+		require.NoError(t, panics.Check(n.log.String()))
+	})
 	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	t.Cleanup(server.Close)
 	n.server = server.Listener.Addr().String()
@@ -318,12 +324,13 @@ func (n *newcomer) runs(t *testing.T, command, text string) (interrupt func()) {
 	tooLong := time.AfterFunc(patience, func() { _ = c.Process.Kill() })
 	defer tooLong.Stop()
 	var printed strings.Builder
-	for lines := bufio.NewReader(output); !strings.Contains(printed.String(), text); {
+	lines := bufio.NewReader(output)
+	for !strings.Contains(printed.String(), text) {
 		line, err := lines.ReadString('\n')
 		printed.WriteString(line)
 		require.NoError(t, err, "%s ended before it printed %q:\n%s", command, text, &printed)
 	}
-	go func() { _, _ = io.Copy(io.Discard, output) }()
+	go func() { _, _ = io.Copy(&n.log, lines) }()
 	return func() { // Other tests see how programs end. It does not matter here.
 		_ = c.Process.Signal(os.Interrupt)
 		_ = c.Wait()

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"chasqui/chaos/procs"
@@ -40,6 +41,7 @@ func startMachines(t *testing.T, folder string) *machines {
 	require.NoError(t, err)
 	t.Cleanup(func() {
 		started.Stop()
+		assert.NoError(t, started.Panics())
 		for _, name := range started.Names {
 			if t.Failed() {
 				t.Logf("%s:\n%s", name, started.Process(name).Words())

@@ -13,9 +13,11 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
 	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"chasqui/chaos/procs"
+	"chasqui/node/nodetest/panics"
 )
 
 // start runs a program that is killed when the test ends. If the test has failed, it shows what the program has said.
@@ -25,6 +27,7 @@ func start(t *testing.T, command *exec.Cmd) *procs.Process {
 	require.NoError(t, err)
 	t.Cleanup(func() {
 		_ = p.End(syscall.SIGKILL) // which returns no error
+		assert.NoError(t, panics.Check(p.Output()))
 		if t.Failed() {
 			t.Logf("%s:\n%s", command, p.Words())
 		}

@@ -158,7 +158,8 @@ func startDrill(t *testing.T) *drill {
 	require.NoError(t, err)
 	d.machines = &machines{Machines: started, t: t}
 	t.Cleanup(func() {
-		if started.Stop(); t.Failed() {
+		started.Stop()
+		if assert.NoError(t, started.Panics()); t.Failed() {
 			t.Logf("the latest failures of the programs: %v", d.failure)
 			for _, name := range started.Names {
 				t.Logf("%s:\n%s", name, started.Process(name).Words())

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"os"
 	"strings"
@@ -22,6 +23,8 @@ import (
 	"chasqui/frontend/frontendtest"
 	"chasqui/frontend/protocol"
 	"chasqui/metadata/catalog"
+	"chasqui/node/nodetest"
+	"chasqui/node/nodetest/panics"
 	"chasqui/node/rpc"
 )
 
@@ -140,6 +143,11 @@ func TestOutcomesAtTheEdge(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
+			if name == "panic" {
+				var log nodetest.Output
+				w.Host.Log = slog.New(slog.NewTextHandler(&log, nil))
+				defer func() { require.ErrorContains(t, panics.Check(log.String()), "a mistake") }()
+			}
 			s := w.frontend(t)
 			urls := []string{s.Create("q.fifo", "FifoQueue", "true", "ContentBasedDeduplication", "true", "ChasquiPartitions",
 				"4", "DeduplicationScope", "messageGroup")}

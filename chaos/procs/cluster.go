@@ -21,6 +21,7 @@ import (
 
 	"chasqui/node"
 	"chasqui/node/localcluster"
+	"chasqui/node/nodetest/panics"
 	"chasqui/node/real"
 )
 
@@ -116,6 +117,7 @@ func readRootKey(dir string) (key [2]string, err error) {
 }
 
 // Stop ends the cluster in order, as Ctrl-C does, and waits for it.
+// A panic in the log of a host is an error too.
 func (c *Cluster) Stop() error {
 	late := time.AfterFunc(startTimeout, func() { _ = c.up.End(syscall.SIGKILL) }) // which returns no error
 	defer late.Stop()
@@ -123,7 +125,7 @@ func (c *Cluster) Stop() error {
 	if err := c.up.End(syscall.SIGINT); err != nil {
 		return fmt.Errorf("%w; its last words:\n%s", err, c.up.Words())
 	}
-	return nil
+	return errors.Join(panics.Check(c.up.Output()), panics.CheckFolder(filepath.Join(c.Dir, "logs")))
 }
 
 // File returns the cluster as its supervisor sees it.

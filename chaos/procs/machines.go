@@ -13,6 +13,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"chasqui/node/nodetest/panics"
 )
 
 // MachinesOptions describe machines to start.
@@ -217,3 +219,6 @@ func (m *Machines) Stop() {
 		_ = stopped.End(syscall.SIGKILL) // which returns no error
 	}
 }
+
+// Panics returns an error if a machine has logged a panic.
+func (m *Machines) Panics() error { return panics.CheckFolder(m.options.Logs) }

@@ -9,6 +9,9 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"chasqui/node/nodetest/panics"
+	"chasqui/sim/outcome"
 )
 
 // tailEvery is how often logs are read.
@@ -102,6 +105,9 @@ func (r *run) line(m *member, line string) {
 	r.lineAt = r.timeOf(line)
 	if a := m.stalled; a != nil && r.lineAt < m.stalledUntil && r.lineAt > m.stalledUntil-a.For {
 		r.happenLocked(a)
+	}
+	if panics.Check(line) != nil && !strings.Contains(line, "failpoint panic") {
+		r.violateLocked(outcome.RuleExit, m.name+" logs a panic: "+excerpt(line))
 	}
 	if err := r.witness.Line(m.name, line); err != nil {
 		r.failLocked(err)

@@ -33,6 +33,7 @@ import (
 	"chasqui/node"
 	"chasqui/node/health"
 	"chasqui/node/nodetest"
+	"chasqui/node/nodetest/panics"
 )
 
 // drill runs servers, commands and clients in this process, in virtual time and on a network in memory.
@@ -84,6 +85,7 @@ func runDrill(t *testing.T, code string, steps func(*drill)) {
 			}
 			d.stop(slices.Sorted(maps.Keys(d.stops))...)
 			time.Sleep(time.Hour) // the last timeouts
+			require.NoError(t, panics.Check(d.log.String()))
 		})
 		steps(d)
 		require.True(t, d.ended || code == "", "the drill must see its finding end")

@@ -21,6 +21,7 @@ import (
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/frontend/balancer"
 	"chasqui/node/nodetest"
+	"chasqui/node/nodetest/panics"
 	"chasqui/node/rpc"
 )
 
@@ -150,7 +151,10 @@ func startRole(t *testing.T, args ...string) (log string) {
 	command.Env = append(os.Environ(), programVariable+"=1")
 	process, err := procs.Run(command, log)
 	require.NoError(t, err)
-	t.Cleanup(func() { _ = process.End(syscall.SIGINT) }) // it may have ended before, as the test wanted
+	t.Cleanup(func() {
+		_ = process.End(syscall.SIGINT) // it may have ended before, as the test wanted
+		require.NoError(t, panics.Check(process.Output()))
+	})
 	return log
 }
 

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"chasqui/chaos/procs"
@@ -24,6 +25,7 @@ import (
 	"chasqui/cmd/chasqui/datadir"
 	"chasqui/node/health"
 	"chasqui/node/nodetest"
+	"chasqui/node/nodetest/panics"
 )
 
 // served are hosts of "chasqui serve" on loopback addresses of this machine, each a process of its own.
@@ -43,6 +45,7 @@ func newServed(t *testing.T) *served {
 		for name := range s.running {
 			s.kill(name)
 		}
+		assert.NoError(t, panics.CheckFolder(s.folder))
 		if t.Failed() {
 			for name, host := range s.running {
 				t.Logf("%s:\n%s", name, host.Words())

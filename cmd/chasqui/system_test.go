@@ -30,6 +30,7 @@ import (
 	"chasqui/node"
 	"chasqui/node/localcluster"
 	"chasqui/node/nodetest"
+	"chasqui/node/nodetest/panics"
 	"chasqui/node/real"
 )
 
@@ -122,6 +123,7 @@ func start(t *testing.T, address string, run func(ctx context.Context, g *cli.Gl
 		case <-time.After(patience):
 			t.Errorf("does not stop\n%s", s.stderr)
 		}
+		assert.NoError(t, panics.Check(s.stderr.String()))
 	})
 	require.Eventually(t, func() bool {
 		select {
@@ -241,6 +243,7 @@ func upOf(t *testing.T, args ...string) *upCommand {
 	line, err := parse(t, append([]string{"up", "--data=" + t.TempDir(), "--listen=" + freeAddress(t),
 		"--admin=127.0.0.1:0"}, args...)...)
 	require.NoError(t, err)
+	t.Cleanup(func() { assert.NoError(t, panics.CheckFolder(filepath.Join(line.Up.Data, "logs"))) })
 	return &line.Up
 }
 

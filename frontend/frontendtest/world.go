@@ -3,7 +3,6 @@ package frontendtest
 import (
 	"context"
 	"fmt"
-	"io"
 	"net"
 	"slices"
 	"strings"
@@ -21,6 +20,7 @@ import (
 	"chasqui/node"
 	"chasqui/node/health"
 	"chasqui/node/level"
+	"chasqui/node/nodetest/panics"
 	"chasqui/node/real"
 )
 
@@ -68,10 +68,10 @@ type World struct {
 	Lead atomic.Int64
 }
 
-// NewWorld returns an empty world that ends with the test.
+// NewWorld returns an empty world that ends with the test. A panic in its log fails the test.
 func NewWorld(t testing.TB) *World {
 	t.Helper()
-	host, err := real.New(real.Options{Name: "test", LogOutput: io.Discard})
+	host, err := real.New(real.Options{Name: "test", LogOutput: panics.Watch(func(err error) { t.Error(err) })})
 	require.NoError(t, err)
 	t.Cleanup(host.Tasks.Stop)
 	w := &World{Host: host, Catalog: catalog.New(), changed: make(chan struct{}), Cooldown: 60_000}

@@ -11,6 +11,7 @@ import (
 
 	"chasqui/node"
 	"chasqui/node/memdisk"
+	"chasqui/node/nodetest/panics"
 	"chasqui/node/real"
 )
 
@@ -39,7 +40,7 @@ func TestHost(t *testing.T, newHost func(t *testing.T) node.Host) {
 
 // RealHost returns the machine the test runs on, with an empty data folder and the log in the test's output. Its tasks
 // are stopped when the test ends. A call of Fail fails the test and returns; a test that expects one replaces the
-// field.
+// field. The same holds for a panic in Log.
 func RealHost(t testing.TB) node.Host {
 	t.Helper()
 	return RealHostIn(t, "host", t.TempDir())
@@ -49,7 +50,7 @@ func RealHost(t testing.TB) node.Host {
 // that restart.
 func RealHostIn(t testing.TB, name, dataDir string) node.Host {
 	t.Helper()
-	output := &testOutput{w: t.Output()}
+	output := &testOutput{w: io.MultiWriter(t.Output(), panics.Watch(func(err error) { t.Error(err) }))}
 	host, err := real.New(real.Options{
 		Name:      name,
 		DataDir:   dataDir,

@@ -317,6 +317,9 @@ func (h *testHost) start() {
 	}
 	h.network = &cutNetwork{Network: host.Network, conns: make(map[net.Conn]bool), far: h.cluster.far}
 	host.Network = h.network
+	if h.fault != "" { // its panic must not fail the test
+		host.Log = slog.New(slog.DiscardHandler)
+	}
 	host.Log = slog.New(slog.NewMultiHandler(host.Log.Handler(), slog.NewJSONHandler(&h.lines, nil)))
 	h.tasks = host.Tasks
 	journalConfig := wal.DefaultConfig()

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/http/pprof"
@@ -90,7 +91,7 @@ func Open(host node.Host, address, flag string, roles int) (s *Server, stop func
 		most = min(most, max(1, host.OpenFilesMax/connectionsShare))
 	}
 	server := &http.Server{Handler: s.pages, ReadHeaderTimeout: headerTimeout, ReadTimeout: readTimeout,
-		IdleTimeout: idleTimeout}
+		IdleTimeout: idleTimeout, ErrorLog: slog.NewLogLogger(host.Log.Handler(), slog.LevelWarn)}
 	host.Tasks.Go("admin", func(context.Context) {
 		if err := server.Serve(&boundedListener{Listener: listener, most: int64(most)}); !errors.Is(err,
 			http.ErrServerClosed) {

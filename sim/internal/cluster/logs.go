@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"chasqui/node/nodetest/panics"
 	"chasqui/sim/outcome"
 	"chasqui/sim/scenario"
 	"chasqui/sim/selfcheck"
@@ -67,6 +68,9 @@ func (c *Cluster) observe(m *Member, line string) {
 			c.Violate(outcome.RuleCalmLog, fmt.Sprintf("%s logs an error, and nothing is wrong with it: %s", m.Spec.Name,
 				Excerpt(line)))
 		}
+	}
+	if fields["msg"] != "" && panics.Check(line) != nil { // the supervisor judges the panics that end a program
+		c.Violate(outcome.RuleExit, fmt.Sprintf("%s logs a panic: %s", m.Spec.Name, Excerpt(line)))
 	}
 	if err := c.Witness.Line(m.Spec.Name, line); err != nil {
 		c.World.Fail(err)
