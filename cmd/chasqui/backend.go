@@ -30,7 +30,7 @@ type backendCommand struct {
 	Managers     []cli.Address `help:"RPC addresses of the managers of this host's cell; none in the first cell." placeholder:"HOST:PORT"`
 	Data         string        `help:"Data folder. Each host needs its own." required:"" type:"path" placeholder:"DIR"`
 	Zone         string        `help:"Data center of this host." default:"local"`
-	MaxMemory    *int64        `help:"${maxMemory}"`
+	MaxMemory    *int64        `help:"${maxMemory}" type:"size" mib:"" placeholder:"SIZE"`
 	ApplyLog     bool          `help:"Log every command that this host applies, without bodies, for audits. A few hundred bytes each."`
 	backlogFlags `embed:""`
 	replicaFlags `embed:""`

@@ -7,11 +7,13 @@ import (
 	"slices"
 
 	"github.com/alecthomas/kong"
+
+	"chasqui/cmd/chasqui/cli"
 )
 
 // argsFor returns the command line that gives another process the same flags. flags is a pointer to a struct of them.
 func argsFor(flags any) (args []string) {
-	parser, err := kong.New(flags, kong.NoDefaultHelp())
+	parser, err := kong.New(flags, kong.NoDefaultHelp(), cli.Sizes())
 	if err != nil {
 		panic("flags for another process: " + err.Error()) // they are part of this program's own command line
 	}

@@ -167,6 +167,7 @@ func newParser(line *commandLine, exit func(int)) (*kong.Kong, error) {
 		}),
 		kong.ValueFormatter(helpWithVariables),
 		cli.Durations(),
+		cli.Sizes(),
 		kong.WithBeforeResolve(file.open),
 		kong.Resolvers(file),
 		kong.Writers(line.Stdout, line.Stderr),
@@ -188,7 +189,8 @@ func longHelp() kong.Vars {
 		"firstAdmin": "Address of " + paths + " of the first frontend; chasqui status shows the others.",
 		"admin": "Address of /livez, /readyz, /servingz, /metrics, /metrics/queues and, for this machine only, " +
 			"/debug/pprof/; off if empty. Keep it in your own network.",
-		"maxMemory": "MiB for messages; 0: no limit. Long backlogs go to the disk when half is used, and the largest " +
+		"maxMemory": "Memory for messages, such as 4GiB; a bare number is of MiB, and 0 is no limit. " +
+			"Long backlogs go to the disk when half is used, and the largest " +
 			"queues refuse sends near the limit. Default: half of the machine's or container's memory beyond" +
 			" 768 MiB, 8192 at most.",
 	}

@@ -41,7 +41,7 @@ type serveCommand struct {
 	Listen    string   `help:"Address for clients. With only a port, the address by which this host reaches the others is used." default:":9324"`
 	Cluster   string   `help:"Address for the other hosts, for all roles. The port must be the same on all hosts." default:":9350"`
 	Slots     int      `help:"Slots: raft groups that share the queues. After the first start, add more with chasqui cell grow." default:"8"`
-	MaxMemory *int64   `help:"${maxMemory}"`
+	MaxMemory *int64   `help:"${maxMemory}" type:"size" mib:"" placeholder:"SIZE"`
 	ApplyLog  bool     `help:"See chasqui backend." hidden:""`
 	ClientCA  string   `name:"client-ca" help:"PEM file with certificate authorities. Clients must present a certificate from one of them." type:"path" placeholder:"FILE"`
 

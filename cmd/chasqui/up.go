@@ -25,7 +25,7 @@ type upCommand struct {
 	Slots     int    `help:"Slots: raft groups that share the queues. After the first start, add more with chasqui cell grow." default:"8"`
 	Cells     int    `help:"Cells, each with --backends backend hosts, --slots slots, and --metadata managers. Default: 1, or as before."`
 	Zones     int    `help:"Data centers for the hosts of each role. Default: 1, or as before."`
-	MaxMemory *int64 `help:"MiB for the messages of each backend host; see backend --help."`
+	MaxMemory *int64 `help:"Memory for the messages of each backend host; see backend --help." type:"size" mib:"" placeholder:"SIZE"`
 	NoRestart bool   `help:"Do not restart a process that exits, for experiments."`
 
 	PlainCluster bool `help:"Let the processes talk to one another without TLS, for experiments."`

@@ -169,6 +169,14 @@ func TestPodsOfOthersGetRoles(t *testing.T) {
 	require.False(t, *r.hosts.Spec.Template.Spec.AutomountServiceAccountToken)
 }
 
+func TestMaxMemoryIsASize(t *testing.T) {
+	for size, mib := range map[string]string{"1.5GiB": "1536", "2g": "2048", "500MB": "476"} {
+		r, err := render(t, values{"token": "T", "maxMemory": size})
+		require.NoError(t, err)
+		require.YAMLEq(t, "serve: {join: T, max-memory: "+mib+"}", r.settings.StringData["shop-0"])
+	}
+}
+
 // Pods check that clients accept the certificate.
 func TestClientsKnowTheServiceByItsName(t *testing.T) {
 	for want, settings := range map[string]values{"https://shop.default:9324": {},

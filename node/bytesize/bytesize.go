@@ -16,6 +16,9 @@ const Max = 1 << 60
 // prefixes are the first letters of the units above bytes.
 const prefixes = "KMGTP"
 
+var abbreviations = strings.NewReplacer("BYTES", "B", "BYTE", "B", "KILO", "K", "MEGA", "M", "GIGA", "G", "TERA", "T",
+	"PETA", "P", "KIBI", "KI", "MEBI", "MI", "GIBI", "GI", "TEBI", "TI", "PEBI", "PI")
+
 // String returns a rounded size without a blank, such as 1.5MiB.
 func (s Size) String() string {
 	value, unit := float64(s), "B"
@@ -25,7 +28,7 @@ func (s Size) String() string {
 	return strings.TrimSuffix(strconv.FormatFloat(value, 'f', 1, 64), ".0") + unit
 }
 
-// UnmarshalText reads a size such as 1000, 500MB or 1.5GiB. G alone is GiB.
+// UnmarshalText reads a size such as 1000, 500MB or 1.5GiB. G alone is GiB. Units may be written out, as in HOCON.
 func (s *Size) UnmarshalText(text []byte) error {
 	unit := strings.TrimLeft(string(text), "0123456789.")
 	value, err := strconv.ParseFloat(string(text[:len(text)-len(unit)]), 64)
@@ -34,7 +37,10 @@ func (s *Size) UnmarshalText(text []byte) error {
 		binary, decimal = binary*1024, decimal*1000
 		units[prefix], units[prefix+"I"], units[prefix+"IB"], units[prefix+"B"] = binary, binary, binary, decimal
 	}
-	factor, known := units[strings.ToUpper(strings.TrimSpace(unit))]
+	if unit = strings.ToUpper(strings.TrimSpace(unit)); strings.Contains(unit, "BYTE") {
+		unit = abbreviations.Replace(unit)
+	}
+	factor, known := units[unit]
 	if value *= factor; err != nil || !known || value > Max || value > 0 && value < 1 {
 		return fmt.Errorf("%q is not a size: write 1000000, 500MB or 1.5GiB", text)
 	}

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math"
 	"regexp"
 	"slices"
 	"strconv"
@@ -13,6 +12,7 @@ import (
 
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/metadata/catalog"
+	"chasqui/node/bytesize"
 )
 
 // attribute is one that a declaration can give a queue. It can have its name in the SQS API, the same with a small
@@ -177,25 +177,23 @@ func nameIn(value any) (name string, ok bool) {
 // quantity is a number with a unit.
 var quantity = regexp.MustCompile(`^\s*([0-9]+(?:\.[0-9]+)?)\s*([A-Za-z]*)\s*$`)
 
-// sizes are the units of sizes, as HOCON has them.
-var sizes = map[string]int{
-	"": 1, "B": 1, "b": 1, "byte": 1, "bytes": 1, "kB": 1000, "kilobyte": 1000, "kilobytes": 1000, "MB": 1000 * 1000,
-	"megabyte": 1000 * 1000, "megabytes": 1000 * 1000, "K": 1 << 10, "k": 1 << 10, "Ki": 1 << 10, "KiB": 1 << 10,
-	"kibibyte": 1 << 10, "kibibytes": 1 << 10, "M": 1 << 20, "m": 1 << 20, "Mi": 1 << 20, "MiB": 1 << 20,
-	"mebibyte": 1 << 20, "mebibytes": 1 << 20,
-}
-
 // size reads a number of bytes.
 func size(text string) (int, error) {
 	if n, err := strconv.Atoi(text); err == nil {
 		return n, nil
 	}
-	if found := quantity.FindStringSubmatch(text); found != nil && sizes[found[2]] > 0 {
-		if n, err := strconv.ParseFloat(found[1], 64); err == nil && n < math.MaxInt32 {
-			return int(n * float64(sizes[found[2]])), nil
-		}
+	var read bytesize.Size
+	err := read.UnmarshalText([]byte(text))
+	return int(read), err
+}
+
+// InBytes returns the value of an attribute of a queue or a topic in bytes if it is a size, otherwise as it is.
+func InBytes(name, value string) (string, error) {
+	if a, ok := attributeNamed(name); !ok || a.Unit != catalog.Bytes || value == "" {
+		return value, nil
 	}
-	return 0, fmt.Errorf("%q is not a size: write 262144, 256K or 1M", text)
+	n, err := size(value)
+	return strconv.Itoa(n), err
 }
 
 // document reads an attribute that is JSON. It can be written as YAML too.

@@ -77,7 +77,10 @@ func declaredTopic(name string, value any) (*Topic, error) {
 		case "subscriptions":
 			topic.Subscriptions, err = declaredSubscriptions(settings[key])
 		default:
-			topic.Attributes[strings.ToUpper(key[:1])+key[1:]], err = anyText(settings[key])
+			attribute, text := strings.ToUpper(key[:1])+key[1:], ""
+			if text, err = anyText(settings[key]); err == nil {
+				topic.Attributes[attribute], err = InBytes(attribute, text)
+			}
 		}
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", key, err)

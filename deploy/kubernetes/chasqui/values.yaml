@@ -14,7 +14,7 @@ replicas: 3
 # invitations: {chasqui-3: TOKEN}
 invitations: {}
 
-# Memory for messages in each pod, in MiB. A pod is given half as much again, and 768 MiB.
+# Memory for messages in each pod: a size such as 2GiB, or a number of MiB. A pod is given half as much again, and 768 MiB.
 maxMemory: 2048
 
 storage:

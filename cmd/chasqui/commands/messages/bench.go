@@ -24,7 +24,7 @@ type BenchCommand struct {
 	For     time.Duration `help:"How long to send and receive." default:"10s"`
 	Clients int           `help:"How many clients send, and how many others receive, 1 to 256." default:"8"`
 	Batch   int           `help:"Messages in one request, 1 to 10." default:"10"`
-	Size    int           `help:"Size of a message in bytes, up to 102400." default:"1024"`
+	Size    int           `help:"Size of a message in bytes, up to 100KiB." default:"1024" type:"size"`
 	Rate    int           `help:"Send this many messages a second, and count times from when each was due. 0 sends as fast as answers come."`
 
 	Attribute      map[string]string `help:"Attribute of the queue that is measured; may be given several times." short:"a" mapsep:"none" placeholder:"NAME=VALUE" complete:"attribute"`

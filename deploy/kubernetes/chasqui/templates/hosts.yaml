@@ -88,7 +88,7 @@ spec:
             # Meanwhile clients learn that the pod goes away.
             preStop: {sleep: {seconds: 5}}
           resources:
-            {{- $memory := printf "%dMi" (add (div (mul .Values.maxMemory 3) 2) 768) }}
+            {{- $memory := printf "%dMi" (add (div (mul (include "chasqui.maxMemory" .) 3) 2) 768) }}
             requests: {cpu: 500m, memory: {{ $memory }}}
             limits: {memory: {{ $memory }}}
           securityContext:

@@ -24,6 +24,6 @@ stringData:
     {{- fail (printf "invitations: %s has none; run: kubectl exec %s-0 -- chasqui host invite %s.%s-hosts --role all" $pod $.Release.Name $pod $.Release.Name) }}
   {{- end }}
   {{ $pod }}: |
-    {{- $settings := dict "join" (default $founding $token) "max-memory" $.Values.maxMemory }}
+    {{- $settings := dict "join" (default $founding $token) "max-memory" (include "chasqui.maxMemory" $ | int64) }}
     {{- toYaml (dict "serve" (merge $settings $given $defaults)) | nindent 4 }}
 {{- end }}
