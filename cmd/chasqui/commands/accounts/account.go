@@ -123,6 +123,11 @@ func (c *accountSetCommand) Run(g *cli.Global) error {
 	account := catalog.IdentityID{Account: string(c.ID)}
 	return c.Administrate(g, func(ctx context.Context, admin *access.Admin) error {
 		is := func(i *catalog.Identity) bool { return i.IdentityID == account }
+		if _, err := find(ctx, admin, account.String(), is); cli.ExitCode(err, 0) == cli.ExitNotFound {
+			if err := recordAccountInUse(ctx, admin, account); err != nil {
+				return err
+			}
+		}
 		changed, err := changeIdentity(ctx, admin, account.String(), is, func(i *catalog.Identity) error {
 			if c.Rate != nil {
 				i.Limits.Rate = *c.Rate
@@ -153,6 +158,21 @@ func (c *accountSetCommand) warnOfMissingQueue(ctx context.Context, g *cli.Globa
 	case err != nil:
 		fmt.Fprintf(g.Stderr, "warning: it is unknown whether queue %s exists: %v\n", *c.Queue, err)
 	}
+}
+
+// recordAccountInUse creates the record of the default account, or of an account that has queues. Without
+// authentication such accounts work without a record.
+func recordAccountInUse(ctx context.Context, admin *access.Admin, id catalog.IdentityID) error {
+	if id.Account != defaultAccount {
+		if queues, _, err := admin.Client.ListQueues(ctx, id.Account, "", "", 1); len(queues) == 0 {
+			return errors.Join(cli.NotFound("there is no %s: chasqui account create makes one", id), err)
+		}
+	}
+	err := admin.Client.SetIdentity(ctx, &catalog.Identity{IdentityID: id}, 0)
+	if errors.Is(err, metadata.ErrIdentityExists) {
+		return nil
+	}
+	return err
 }
 
 func (c *accountSetCommand) setCaps(caps *catalog.Caps) {

@@ -294,7 +294,8 @@ func checkNoSuccessor(ctx context.Context, g *cli.Global, admin *access.Admin, o
 }
 
 // FirstRootKey makes the account of a new cluster on this machine, and a key for its root. The key is written to the
-// file identity.RootKeyName in the cluster's data folder. It does nothing if the account exists already.
+// file identity.RootKeyName in the cluster's data folder. It does nothing if the account has been set up
+// before. An account that has only got limits, while authentication was off, still needs its key.
 func FirstRootKey(ctx context.Context, g *cli.Global, data, account string) error {
 	c := keyCreateCommand{Root: true, File: filepath.Join(data, identity.RootKeyName)}
 	c.Data, c.Account = data, account
@@ -305,7 +306,15 @@ func FirstRootKey(ctx context.Context, g *cli.Global, data, account string) erro
 	defer admin.Close()
 	err = admin.Client.SetIdentity(ctx, &catalog.Identity{IdentityID: catalog.IdentityID{Account: account}}, 0)
 	if errors.Is(err, metadata.ErrIdentityExists) {
-		return nil
+		if _, err := cli.ReadFile(g, c.File); !errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		var all []*catalog.Identity
+		if all, err = allIdentities(ctx, admin); slices.ContainsFunc(all, func(i *catalog.Identity) bool {
+			return i.User != "" || i.Key != "" || i.Disabled
+		}) {
+			return nil
+		}
 	}
 	if err == nil {
 		_, err = c.create(ctx, g, admin, "")
