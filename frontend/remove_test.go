@@ -2,6 +2,7 @@ package frontend
 
 import (
 	"encoding/json"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -66,8 +67,8 @@ func TestPeopleRemoveAMessageInFlightAndClientsDoNot(t *testing.T) {
 			require.Len(t, left, 1)
 			require.Equal(t, []string{"good"}, frontendtest.Bodies(s.Receive(url)))
 			require.Equal(t, c.action == deadLetterAction, len(s.Receive(dead)) == 1)
-			status, _ = visit()
-			require.Equal(t, c.action == "DeleteMessage", status == http.StatusOK, "the message is gone")
+			_, answer = visit()
+			require.Contains(t, string(answer), "no longer at this place")
 
 			if events, _ := w.Catalog.Events(testAccount, 0, 10); c.event != "" {
 				last := events[len(events)-1]
@@ -91,4 +92,26 @@ func TestARemovalNeedsTheLogOrTheTrail(t *testing.T) {
 	require.ErrorContains(t, s.RemoveFor(t.Context(), rpc.Peer{ID: "ann"}, removal), "audit record")
 	w.Agreed.Store(feature.Removals)
 	require.NoError(t, s.RemoveFor(t.Context(), rpc.Peer{ID: "ann"}, removal), "the message was still there")
+}
+
+func TestAVisitorsDeleteOfAWaitingMessageIsAudited(t *testing.T) {
+	for _, copied := range []string{"", "1"} {
+		w, log := newWorld(t), new(nodetest.Output)
+		w.Host.Log = slog.New(slog.NewTextHandler(log, nil))
+		s := w.frontend(t)
+		url := s.Create("q")
+		s.OK("SendMessage", document{"QueueUrl": url, "MessageBody": "waiting"})
+		found, err := s.PeekFor(t.Context(), rpc.Peer{}, &peek.Request{Account: testAccount, Queue: "q", Most: 1})
+		require.NoError(t, err)
+		body, err := json.Marshal(document{"QueueUrl": url, "ReceiptHandle": found[0].ReceiptHandle})
+		require.NoError(t, err)
+		r := httptest.NewRequest(http.MethodPost, "/", nil)
+		r.Header.Set(copiedHeader, copied)
+		status, answer := s.Visit(r, &Visitor{Operator: "alice@host", Account: testAccount}, "DeleteMessage", body)
+		require.Equal(t, http.StatusOK, status, "%s", answer)
+		require.Empty(t, s.Receive(url))
+		require.Regexp(t, "RemoveMessage.*"+found[0].ID, log.String())
+		events, _ := w.Catalog.Events(testAccount, 0, 10)
+		require.Equal(t, copied == "", len(events) > 0 && events[len(events)-1].Changed["messageId"] == found[0].ID)
+	}
 }

@@ -118,7 +118,7 @@ func (s *Server) auditDeletedSchedules(ctx context.Context, by *caller, record *
 	failure error) {
 	for i := range entries {
 		if entry := &entries[i]; entry.schedule != "" {
-			s.auditRemoval(ctx, by.actor("DeleteSchedule"), record, catalog.Removal{Schedule: entry.schedule},
+			s.auditRemoval(ctx, by.actor("DeleteSchedule"), record, catalog.Removal{Schedule: entry.schedule}, false,
 				cmp.Or(failure, entry.err))
 		}
 	}

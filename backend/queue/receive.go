@@ -174,6 +174,9 @@ func (filter *ReceiveFilter) ScanLimitReached() bool {
 // for a move, or may be spilled.
 const AnyReceipt = math.MaxUint32
 
+// FromPeek reports whether a handle comes from a peek, and not from a receive.
+func (h Handle) FromPeek() bool { return h.Receive >= inSegmentBit }
+
 // delete deletes the messages that the handles name. The result has one code for each handle: OK, also if the message
 // is already gone, HandleExpired, BadCommand if the handle was never issued, or Misrouted if the message may be in a
 // partition that was split from this one.
