@@ -38,6 +38,9 @@ func (s *Server) execute(ctx context.Context, c *caller, action *protocol.Action
 				return nil, err
 			}
 		}
+		if err := c.refuseIdlePrecondition(action); err != nil {
+			return nil, err
+		}
 		if err := s.throttle(ctx, c, action); err != nil {
 			return nil, err
 		}

@@ -387,7 +387,7 @@ func (s *Server) unlessMissing(ctx context.Context, c *caller, wrong error) erro
 
 // change changes a queue's record and tells all its partitions.
 func (s *Server) change(ctx context.Context, c *caller, request metadata.SetRequest) (protocol.Response, error) {
-	record, err := s.catalog.SetAttributes(ctx, request)
+	record, err := s.setAttributesIf(ctx, c.precondition(), request)
 	if errors.Is(err, metadata.ErrTooManyTags) {
 		return nil, tooManyTags(request.Name)
 	}

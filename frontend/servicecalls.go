@@ -23,7 +23,7 @@ func (s *Server) describe(c *caller) *extension.Caller {
 		Call: call, Account: c.account, Principal: c.principal, UserID: c.sender, ClaimedKey: c.claimedKeyID,
 		Operator: c.operator, Action: c.action, Address: c.address(),
 		TLS: connectionOf(c.httpRequest).clientOrigin().TLS, Base: c.baseURL,
-		RequestID: c.requestID, Trace: c.trace, Invocation: c.invocationID,
+		RequestID: c.requestID, Trace: c.trace, Invocation: c.invocationID, Precondition: c.precondition(),
 	}
 	return &call.described
 }
@@ -132,7 +132,8 @@ func (serviceRules) ParseReceipt(record *catalog.Queue, text string) (partitions
 	return receipts.decode(text)
 }
 
-func (r serviceRules) SetAttributes(ctx context.Context, record *catalog.Queue, attributes []protocol.Pair) error {
+func (r serviceRules) SetAttributes(ctx context.Context, record *catalog.Queue, attributes []protocol.Pair,
+	precondition string) error {
 	patch, err := r.s.parseChanges(attributes, record.FIFO)
 	if err != nil {
 		return err
@@ -140,7 +141,7 @@ func (r serviceRules) SetAttributes(ctx context.Context, record *catalog.Queue, 
 	if err := r.s.prepareAttributes(ctx, record.Account, record.Name, &patch); err != nil {
 		return err
 	}
-	record, err = r.s.catalog.SetAttributes(ctx, metadata.SetRequest{Account: record.Account, Name: record.Name,
+	record, err = r.s.setAttributesIf(ctx, precondition, metadata.SetRequest{Account: record.Account, Name: record.Name,
 		Attributes: patch.Values, Given: patch.Given})
 	if err != nil {
 		return renamed(err)

@@ -44,7 +44,7 @@ var drills = map[string]func(*drill){
 	"issuer-unreadable":  issuerUntrusted,
 	"push-stopped":       pushStopped,
 	"source-fails":       sourceFails,
-	"topic-lost":         subscriberRefuses("", "topic subscribe --dead-letter", "dead news q"),
+	"topic-lost":         subscriberRefuses("", "topic set-subscription", "news q --dead-letter dead"),
 	"topic-refused":      subscriberRefuses("--dead-letter dead", "topic unsubscribe", "news q"),
 	"secret-lost":        secretLost,
 

@@ -57,6 +57,7 @@ var (
 	NoSuchResource     = &Kind{"ResourceNotFoundException", "ResourceNotFoundException", 404, true}
 	InvalidAction      = &Kind{"InvalidAction", "InvalidAction", 400, true}
 	UnknownOperation   = &Kind{"UnknownOperationException", "UnknownOperationException", 404, true}
+	PreconditionFailed = &Kind{"PreconditionFailed", "PreconditionFailed", 412, true}
 	Serialization      = &Kind{"SerializationException", "MalformedInput", 400, true}
 	BodyTooLarge       = &Kind{"RequestEntityTooLarge", "RequestEntityTooLarge", 413, true}
 	RequestTimeout     = &Kind{"RequestTimeout", "RequestTimeout", 408, true}

@@ -34,6 +34,8 @@ type Caller struct {
 	RequestID, Trace string
 	// Invocation is what all attempts of one call of an SDK have in common, "" if the client is no SDK.
 	Invocation string
+	// Precondition is the header of a conditional change (package precondition), or "".
+	Precondition string
 }
 
 // Call is what a service can do for one request. Only one goroutine may use it at a time.

@@ -111,6 +111,6 @@ type Rules interface {
 	// ParseReceipt returns the message that a receipt handle of a queue names.
 	ParseReceipt(record *catalog.Queue, text string) (partitions.Handle, error)
 	// SetAttributes checks attributes as SetQueueAttributes does, and stores them in a record. It does not tell
-	// partitions, so the attributes must not concern them.
-	SetAttributes(ctx context.Context, record *catalog.Queue, attributes []protocol.Pair) error
+	// partitions, so the attributes must not concern them. precondition is Caller.Precondition.
+	SetAttributes(ctx context.Context, record *catalog.Queue, attributes []protocol.Pair, precondition string) error
 }

@@ -323,7 +323,8 @@ var kinds = map[Code]kind{
 	TopicRefused: {severity: Warning, keep: lossKeep, remedy: "Remove the cause named above, or end the subscription " +
 		"(chasqui topic unsubscribe)." + remedyStays},
 	TopicLost: {severity: Warning, keep: lossKeep, remedy: "Remove the cause named above. Give the subscription a " +
-		"dead-letter queue (chasqui topic subscribe --dead-letter), or end it." + remedyStays},
+		"dead-letter queue (chasqui topic set-subscription TOPIC SUBSCRIBER --dead-letter QUEUE), or end it." +
+		remedyStays},
 	// An election ends sooner.
 	DeliveryWaits: {severity: Notice, after: 5 * time.Second, category: CategoryDelivery,
 		remedy: "Remove the cause named above. The messages are then delivered, unless their retention has ended."},

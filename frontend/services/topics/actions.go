@@ -247,7 +247,7 @@ func (s *Service) setTopicAttributes(
 			return nil, err
 		}
 	}
-	return protocol.Empty{}, s.changeSettings(ctx, c.Of, func(present settings) error {
+	return protocol.Empty{}, s.changeSettingsIf(ctx, c, func(present settings) error {
 		maps.Copy(present, changes)
 		return nil
 	})

@@ -217,7 +217,7 @@ func (s *Service) setWebhookAttribute(ctx context.Context, c *Caller,
 			return nil, sns.Invalid(severalAttribute + ": a topic takes only attributes of its webhook here")
 		}
 	}
-	if err := s.frontend.Rules.SetAttributes(ctx, record, attributes); err != nil {
+	if err := s.frontend.Rules.SetAttributes(ctx, record, attributes, c.Precondition); err != nil {
 		return nil, err
 	}
 	return protocol.Empty{}, nil

@@ -144,7 +144,7 @@ func (s *Service) setSubscriptionAttributes(
 	if q.AttributeName == severalAttribute {
 		removes = given[subscriptionDeadLetter] == ""
 	}
-	return protocol.Empty{}, s.changeSettings(ctx, c.Of, func(present settings) error {
+	return protocol.Empty{}, s.changeSettingsIf(ctx, c, func(present settings) error {
 		var pairs []protocol.Pair
 		for _, pair := range given.pairs() {
 			if pair.Name == subscriptionFilter || pair.Name == subscriptionDeadLetter {

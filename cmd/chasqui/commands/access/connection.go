@@ -126,6 +126,8 @@ func (c *Connection) Explain(what string, err error) error {
 		switch {
 		case NoSuchQueue[api.ErrorCode()]:
 			return cli.NotFound("%s", text)
+		case status == http.StatusPreconditionFailed:
+			return fmt.Errorf("%s: %w", text, ErrChanged)
 		case status >= http.StatusInternalServerError:
 			return cli.Unavailable("%s", text)
 		}

@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"net/url"
@@ -168,16 +169,21 @@ func (c *Connection) Queues(ctx context.Context, prefix string) (urls []string, 
 	}
 }
 
-// ProvideQueue returns the ARN of a queue, which it creates if there is none.
-func (c *Connection) ProvideQueue(ctx context.Context, name string) (*string, error) {
+// RetentionAttribute says how long a queue keeps messages. A dead-letter queue that a command creates gets
+// DeadLetterRetention, the most that SQS takes: the time that a message has spent in its source counts too.
+const RetentionAttribute, DeadLetterRetention = "MessageRetentionPeriod", "1209600"
+
+// ProvideDeadLetterQueue returns the ARN of a queue, which it creates if there is none.
+func (c *Connection) ProvideDeadLetterQueue(ctx context.Context, name string) (*string, error) {
 	arn, err := c.QueueARN(ctx, name)
 	if cli.ExitCode(err, 0) != cli.ExitNotFound || strings.Contains(name, "://") {
 		return arn, err
 	}
-	if _, err := c.Create(ctx, name, nil, nil); err != nil {
-		return nil, err
+	_, refusal := c.Create(ctx, name, map[string]string{RetentionAttribute: DeadLetterRetention}, nil)
+	if arn, err = c.QueueARN(ctx, name); err != nil { // another client may have created the queue first
+		return nil, cmp.Or(refusal, err)
 	}
-	return c.QueueARN(ctx, name)
+	return arn, nil
 }
 
 // Create creates a queue, a FIFO queue if the name ends so, and returns its URL.

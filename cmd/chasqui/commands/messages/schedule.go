@@ -84,9 +84,9 @@ func (c *scheduleCreateCommand) Run(g *cli.Global, s *ScheduleCommand) error {
 	}
 	if attributes[delayAttribute] == "0" {
 		permitted := map[string]string{delayAttribute: strconv.Itoa(usualDelaySeconds)}
-		if _, err := connection.SetQueueAttributes(ctx, &sqs.SetQueueAttributesInput{QueueUrl: url,
-			Attributes: permitted}); err != nil {
-			return connection.Explain("change queue "+c.Queue, err)
+		err := connection.Change(ctx, *url, permitted, access.AsRead(attributes, delayAttribute))
+		if err != nil && !errors.Is(err, access.ErrChanged) { // then the queue has got a limit meanwhile
+			return err
 		}
 	}
 	rule := fmt.Sprintf("%s; %s; %s", c.Name, c.Cron, c.Zone)

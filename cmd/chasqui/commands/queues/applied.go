@@ -33,15 +33,19 @@ type appliedQueue struct {
 	left     queuefile.Queue // what differs from the declaration
 	policies queuefile.Queue // what a new queue gets when its account is known
 	arn      string          // "" for a new queue
-	policy   string          // the policy that it has now
 	granted  bool            // its declared policy has got statements for topics
 	retagged bool            // its policy changes only because of its new tags
-	warnings []string        // about the topics that its new tags shut out
+	warnings []string        // about effects that the file does not name
 	guarded  bool            // it is new, and createWithPolicy creates it
 	url      *string         // nil while there is no such queue
 	// fetches has the attributes with which the queue begins to fetch messages. Dead letters find out where they can move
 	// back to when they come, so all queues know their dead-letter queues first.
 	fetches map[string]string
+	// read has the attributes that the queue had when it was compared. adopted says that a move sets only missing ones.
+	read    map[string]string
+	adopted bool
+	// extend, unless it is nil, returns the policy that the queue shall get if it has a certain policy now.
+	extend func(ctx context.Context, present string) (string, error)
 }
 
 // applied are the declared queues and topics, and what became of them.

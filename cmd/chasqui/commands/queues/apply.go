@@ -128,13 +128,15 @@ func apply(ctx context.Context, s *access.Service, g *cli.Global, file *queuefil
 	if err != nil {
 		return err
 	}
-	for i := range queues {
-		for _, warning := range queues[i].warnings {
-			fmt.Fprintln(g.Stderr, "warning:", cli.Plain(warning))
-		}
-	}
+	printWarnings(g, queues)
 	if !dryRun {
 		carryOut(ctx, c, queues)
+	}
+	for _, q := range queues {
+		changesRetention := q.State == stateChanged && q.left.Attributes[access.RetentionAttribute] != ""
+		if !dryRun && q.Error == "" && (q.left.DeadLetter != nil || changesRetention) {
+			warnOfShortRetention(ctx, g, c, *q.url)
+		}
 	}
 	result := applied{Queues: queues}
 	if len(file.Topics) > 0 {
@@ -142,9 +144,18 @@ func apply(ctx context.Context, s *access.Service, g *cli.Global, file *queuefil
 		if result.Topics, err = applyTopics(ctx, c, file.Topics, dryRun, silent); err != nil {
 			return err
 		}
+		printWarnings(g, result.Topics)
 	}
 	if slices.ContainsFunc(result.Topics, func(t appliedQueue) bool { return t.State == stateChanged }) {
 		err = dropGrants(ctx, c, file, queues)
 	}
 	return cmp.Or(result.show(ctx, g, s.Output, "correct the file"), err, noticePolicies(g, file, &result))
+}
+
+func printWarnings(g *cli.Global, about []appliedQueue) {
+	for i := range about {
+		for _, warning := range about[i].warnings {
+			fmt.Fprintln(g.Stderr, "warning:", cli.Plain(warning))
+		}
+	}
 }

@@ -1,7 +1,9 @@
 package queues
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -27,9 +29,10 @@ func compareWithGrants(ctx context.Context, c *access.Connection, declared []que
 		q := &queues[i]
 		q.guarded = q.policies.Attributes[policyAttribute] != ""
 		at := slices.IndexFunc(q.Changes, func(d queuefile.Difference) bool { return d.What == policyAttribute })
-		if q.retagged = at < 0 && len(q.left.Tags) > 0 && topics.ReadsTags(q.policy); q.retagged {
+		present := q.read[policyAttribute]
+		if q.retagged = at < 0 && len(q.left.Tags) > 0 && topics.ReadsTags(present); q.retagged {
 			at = len(q.Changes)
-			q.Changes = append(q.Changes, queuefile.Difference{What: policyAttribute, From: q.policy, To: q.policy})
+			q.Changes = append(q.Changes, queuefile.Difference{What: policyAttribute, From: present, To: present})
 		}
 		if at < 0 || q.State != stateChange {
 			continue
@@ -51,6 +54,19 @@ func compareWithGrants(ctx context.Context, c *access.Connection, declared []que
 		}
 		q.warnings = grants.Warnings[q.arn]
 		_, hasPolicy := declared[i].Attributes[policyAttribute]
+		wanted := change.To
+		q.extend = func(ctx context.Context, present string) (_ string, err error) {
+			if !hasPolicy {
+				wanted = present
+			}
+			if tags == nil {
+				if tags, err = topics.TagsFor(ctx, c, q.url, present); err != nil {
+					return "", err
+				}
+			}
+			latest := topics.Grants{Connection: c, Declared: senders, Warnings: map[string][]string{}}
+			return latest.Extend(ctx, q.arn, present, wanted, tags, q.left.Tags)
+		}
 		q.granted = hasPolicy && extended != change.To
 		change.To, q.left.Attributes[policyAttribute] = extended, extended
 		if queuefile.SameAttribute(policyAttribute, change.From, extended) {
@@ -61,6 +77,34 @@ func compareWithGrants(ctx context.Context, c *access.Connection, declared []que
 		}
 	}
 	return queues, nil
+}
+
+// setWithGrants sets attributes that include a policy, and keeps the statements of topics that subscribe meanwhile.
+func setWithGrants(ctx context.Context, c *access.Connection, q *appliedQueue, attributes map[string]string) error {
+	stored := q.read[policyAttribute]
+	replaced := stored // the latest policy that another client has written
+	return access.RetryConflicts(func() error {
+		written := attributes[policyAttribute]
+		refusal := c.Change(ctx, *q.url, attributes, access.Unchanged{policyAttribute: stored})
+		if refusal != nil && !errors.Is(refusal, access.ErrChanged) {
+			return refusal
+		}
+		if refusal == nil { // a subscription comes after its statement, so it may be new although the policy was not
+			needed, err := q.extend(ctx, replaced)
+			if err != nil || queuefile.SameAttribute(policyAttribute, written, needed) {
+				return err
+			}
+		}
+		latest, err := c.Attributes(ctx, q.url, policyAttribute)
+		if err != nil {
+			return err
+		}
+		if stored = latest[policyAttribute]; !queuefile.SameAttribute(policyAttribute, stored, written) {
+			replaced = stored
+		}
+		attributes[policyAttribute], err = q.extend(ctx, replaced)
+		return cmp.Or(err, fmt.Errorf("the policy of %s keeps changing: %w", q.Name, access.ErrChanged))
+	})
 }
 
 // createWithPolicy is createDeclared for a queue whose policy may name the account. If the service does not tell the

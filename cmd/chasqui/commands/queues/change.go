@@ -46,6 +46,9 @@ func compareOne(ctx context.Context, c *access.Connection, declared *queuefile.Q
 		q.State = stateCreate
 		q.Changes, q.left = declared.Differences(nil, nil)
 		q.policies = q.left.TakePolicies()
+		if declared.Source != "" {
+			q.left.Attributes[access.RetentionAttribute] = access.DeadLetterRetention
+		}
 		return q, nil
 	}
 	if err != nil {
@@ -55,7 +58,7 @@ func compareOne(ctx context.Context, c *access.Connection, declared *queuefile.Q
 	if err != nil {
 		return q, err
 	}
-	q.State, q.arn, q.policy = stateSame, attributes["QueueArn"], attributes[policyAttribute]
+	q.State, q.arn, q.read = stateSame, attributes["QueueArn"], attributes
 	there := declared.InAccount(access.AccountInARN(q.arn))
 	if q.Changes, q.left = there.Differences(attributes, tags); len(q.Changes) > 0 {
 		q.State = stateChange
@@ -214,12 +217,31 @@ func setPolicies(ctx context.Context, c *access.Connection, q *appliedQueue) err
 
 // setAttributes changes attributes of a queue.
 func setAttributes(ctx context.Context, c *access.Connection, q *appliedQueue, attributes map[string]string) error {
-	if _, err := c.SetQueueAttributes(ctx, &sqs.SetQueueAttributesInput{QueueUrl: q.url, Attributes: attributes}); err !=
-		nil {
-		return c.Explain("change queue "+q.Name, err)
+	var err error
+	if _, sets := attributes[policyAttribute]; sets && q.extend != nil {
+		err = setWithGrants(ctx, c, q, attributes)
+	} else {
+		err = c.Change(ctx, *q.url, attributes, q.basisOf(attributes))
+	}
+	if err != nil {
+		return err
 	}
 	if q.State != stateCreated {
 		q.State = stateChanged
 	}
 	return nil
+}
+
+// basisOf returns the values on which the decision to set some attributes rests.
+func (q *appliedQueue) basisOf(attributes map[string]string) access.Unchanged {
+	basis := access.Unchanged{}
+	for name := range attributes {
+		switch {
+		case name == policyAttribute, q.adopted && strings.HasSuffix(name, policyAttribute):
+			basis[name] = q.read[name]
+		case name == sourceKeyAttribute: // the key must not go to another service
+			basis[sourceAttribute] = q.read[sourceAttribute]
+		}
+	}
+	return basis
 }

@@ -65,6 +65,8 @@ type returningQueue struct {
 
 	url, oldURL string
 	unused      bool // this command has found that no producer uses the old queue
+	// pushedTo is the push URL that check has accepted.
+	pushedTo string
 }
 
 // wayBack is one run of the command.
@@ -195,6 +197,7 @@ func (w *wayBack) check(ctx context.Context, q *returningQueue) error {
 		return fmt.Errorf("at the old service: %w", err)
 	}
 	here, old, err := w.both(ctx, q)
+	q.pushedTo = here.attributes[pushAttribute]
 	pushed := catalog.Attributes{VisibilityTimeout: here.number("VisibilityTimeout")}
 	denied := denials(old.attributes[policyAttribute], access.AccountInARN(old.attributes["QueueArn"]), q.Name, true,
 		w.clock.Now())
@@ -230,7 +233,7 @@ func (w *wayBack) stopFetch(ctx context.Context, q *returningQueue) error {
 	if q.unused = strings.HasSuffix(q.Name, fifoEnd) && endMove(ctx, w.clock, w.here, q.url, false).Ended; q.unused {
 		return nil
 	}
-	return change(ctx, w.here, q.url, map[string]string{sourceKeyAttribute: ""})
+	return move.change(ctx, w.here, map[string]string{sourceKeyAttribute: ""})
 }
 
 // forward lets the queue give its messages to the old one, unless they would lose their order.
@@ -259,7 +262,8 @@ func (w *wayBack) forward(ctx context.Context, q *returningQueue) error {
 	if here.attributes[regionAttribute] != "" {
 		forwards[regionAttribute] = ""
 	}
-	return change(ctx, w.here, q.url, withRegion(forwards, regionAttribute, w.old, q.oldURL))
+	return w.here.Change(ctx, q.url, withRegion(forwards, regionAttribute, w.old, q.oldURL),
+		access.Unchanged{sourceAttribute: here.attributes[sourceAttribute], pushAttribute: q.pushedTo})
 }
 
 // checkOrder returns the step that is left before a FIFO queue that fetches no more can give its messages back.

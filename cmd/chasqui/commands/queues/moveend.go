@@ -128,14 +128,14 @@ func endMove(ctx context.Context, clock node.Clock, connection *access.Connectio
 		err = awaitEmpty(ctx, clock, connection, &q)
 	}
 	if err == nil && q.Source.URL != "" {
-		err = change(ctx, connection, q.URL, map[string]string{sourceAttribute: "", sourceKeyAttribute: ""})
+		err = q.change(ctx, connection, map[string]string{sourceAttribute: "", sourceKeyAttribute: ""})
 	}
 	return endedMove{Name: q.Name, Ended: err == nil, err: err}
 }
 
-// change sets attributes of a queue.
-func change(ctx context.Context, c *access.Connection, url string, attributes map[string]string) error {
-	return setAttributes(ctx, c, &appliedQueue{Name: access.QueueName(url), url: &url}, attributes)
+// change sets attributes of the queue, unless it has got another source.
+func (q *movingQueue) change(ctx context.Context, c *access.Connection, attributes map[string]string) error {
+	return c.Change(ctx, q.URL, attributes, access.Unchanged{sourceAttribute: q.Source.URL})
 }
 
 // lookAnswerTime is how long a frontend may need to begin a look, and to tell its result.
@@ -144,7 +144,7 @@ const lookAnswerTime = time.Minute
 // awaitEmpty has a frontend look at the source of a queue, and returns an error unless that is empty.
 func awaitEmpty(ctx context.Context, clock node.Clock, c *access.Connection, q *movingQueue) error {
 	asked := max(q.now.Unix(), q.Source.Looked+1)
-	if err := change(ctx, c, q.URL, map[string]string{lookAttribute: strconv.FormatInt(asked, 10)}); err != nil {
+	if err := q.change(ctx, c, map[string]string{lookAttribute: strconv.FormatInt(asked, 10)}); err != nil {
 		return err
 	}
 	for {

@@ -230,7 +230,7 @@ func (q *appliedQueue) delayPolicies() {
 // have come to: all but the policies and the dead-letter queue is set in the moment in which a queue is created.
 func (q *appliedQueue) keepSettings() error {
 	differs, deadLetter := q.Changes, q.left.DeadLetter
-	q.State, q.Changes = stateSame, nil
+	q.State, q.Changes, q.adopted = stateSame, nil, true
 	q.left = queuefile.Queue{Name: q.Name, Attributes: map[string]string{}}
 	q.policies = queuefile.Queue{Name: q.Name, Attributes: map[string]string{}}
 	for _, change := range differs {

@@ -179,6 +179,9 @@ func (c *createCommand) Run(g *cli.Global, q *Command) error {
 		return err
 	}
 	fmt.Fprint(g.Stderr, policyWarning("queue "+c.Name, attributes[policyAttribute], policy.OfQueue))
+	if attributes[access.RedrivePolicyAttribute] != "" {
+		warnOfShortRetention(ctx, g, connection, url)
+	}
 	return cli.Show(g.Stdout, q.Output, queueLine{Name: c.Name, URL: url}, nil, [][]string{{url}})
 }
 
@@ -314,17 +317,18 @@ func (c *setCommand) Run(g *cli.Global, q *Command) error {
 	if err != nil {
 		return err
 	}
-	attributes, err := c.attributes(ctx, connection, c.Name)
+	var attributes map[string]string
+	err = access.RetryConflicts(func() (err error) {
+		attributes, err = c.change(ctx, connection, *url)
+		return err
+	})
 	if err != nil {
 		return err
 	}
-	if len(attributes) > 0 {
-		_, err = connection.SetQueueAttributes(ctx, &sqs.SetQueueAttributesInput{QueueUrl: url, Attributes: attributes})
+	if attributes[access.RedrivePolicyAttribute]+attributes[access.RetentionAttribute] != "" {
+		warnOfShortRetention(ctx, g, connection, *url)
 	}
-	if err == nil {
-		err = c.retag(ctx, connection, url)
-	}
-	if err != nil {
+	if err := c.retag(ctx, connection, url); err != nil {
 		return connection.Explain("change queue "+c.Name, err)
 	}
 	line := queueLine{Name: access.QueueName(*url), URL: *url}

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
+
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
 	"chasqui/cmd/chasqui/queuefile"
@@ -21,10 +23,10 @@ import (
 // queueSettings are the flags that set attributes and tags of a queue.
 type queueSettings struct {
 	Setting     []string          `arg:"" optional:"" help:"The same as --attribute: NAME=VALUE." complete:"attribute"`
-	Attribute   map[string]string `help:"Attribute of the queue, as in the SQS API; may be given several times. Times may have a unit: VisibilityTimeout=5m." short:"a" mapsep:"none" placeholder:"NAME=VALUE" complete:"attribute"`
+	Attribute   map[string]string `help:"Attribute of the queue, as in the SQS API; may be given several times. Times and sizes may have a unit: VisibilityTimeout=5m, MaximumMessageSize=256KiB." short:"a" mapsep:"none" placeholder:"NAME=VALUE" complete:"attribute"`
 	Tag         map[string]string `help:"Tag of the queue; may be given several times." mapsep:"none" placeholder:"KEY=VALUE"`
-	DLQ         string            `name:"dlq" help:"Dead-letter queue, which gets the messages that were received too often. It is created if it does not exist." placeholder:"QUEUE" complete:"queue"`
-	MaxReceives int               `help:"How often a message may be received before it goes to the dead-letter queue. Default: 5 times." placeholder:"N"`
+	DLQ         string            `name:"dlq" help:"Dead-letter queue, which gets the messages that were received too often. If it does not exist, it is created with a retention of 14 days." placeholder:"QUEUE" complete:"queue"`
+	MaxReceives int               `help:"How often a message may be received before it goes to the dead-letter queue. Default: as before, or 5 times." placeholder:"N"`
 }
 
 // attributes returns the attributes of a queue as the service takes them.
@@ -45,11 +47,11 @@ func (s *queueSettings) attributes(ctx context.Context, c *access.Connection, qu
 			return nil, cli.Misused("=%s: give NAME=VALUE", value)
 		}
 		name = strings.ToUpper(name[:1]) + name[1:] // as files that declare queues may write it
-		seconds, err := inSeconds(name, value)
+		plain, err := withoutUnit(name, value)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
-		attributes[name] = seconds
+		attributes[name] = plain
 	}
 	_, linked := attributes[access.RedrivePolicyAttribute]
 	switch {
@@ -64,7 +66,7 @@ func (s *queueSettings) attributes(ctx context.Context, c *access.Connection, qu
 			"--dlq %s: a FIFO queue needs a FIFO dead-letter queue, and a standard queue a standard one", s.DLQ,
 		)
 	}
-	arn, err := c.ProvideQueue(ctx, s.DLQ)
+	arn, err := c.ProvideDeadLetterQueue(ctx, s.DLQ)
 	if err != nil {
 		return nil, err
 	}
@@ -73,12 +75,39 @@ func (s *queueSettings) attributes(ctx context.Context, c *access.Connection, qu
 	return attributes, nil
 }
 
-// inSeconds returns the value of an attribute in seconds if it is a duration, otherwise as it is. SQS takes whole
-// seconds.
-func inSeconds(name, value string) (string, error) {
+// change sets the attributes of an existing queue, and returns them. --dlq and --max-receives are two halves of one
+// attribute, and each alone keeps the other half.
+func (s queueSettings) change(ctx context.Context, c *access.Connection, url string) (map[string]string, error) {
+	var unchanged access.Unchanged
+	if (s.DLQ == "") != (s.MaxReceives == 0) {
+		has, err := c.Attributes(ctx, &url, types.QueueAttributeNameRedrivePolicy)
+		if err == nil {
+			unchanged = access.AsRead(has, access.RedrivePolicyAttribute)
+		} else if s.DLQ == "" || !strings.Contains(err.Error(), "AccessDenied") { // --dlq needs no right to read
+			return nil, err
+		}
+		if before, err := queuefile.ParseRedrivePolicy(has[access.RedrivePolicyAttribute]); err == nil {
+			if s.DLQ == "" && before.Name != "" { // a new queue would take the name of a deleted one that can be restored
+				if _, err := c.QueueURL(ctx, before.Name); err != nil {
+					return nil, err
+				}
+			}
+			s.DLQ, s.MaxReceives = cmp.Or(s.DLQ, before.Name), cmp.Or(s.MaxReceives, before.MaxReceives)
+		}
+	}
+	attributes, err := s.attributes(ctx, c, url)
+	if err != nil || len(attributes) == 0 {
+		return nil, err
+	}
+	return attributes, c.Change(ctx, url, attributes, unchanged)
+}
+
+// withoutUnit returns the value of an attribute in seconds or bytes if it is a duration or a size, otherwise as it is.
+// SQS takes whole seconds.
+func withoutUnit(name, value string) (string, error) {
 	isDuration := func(f *catalog.Attribute) bool { return f.API() == name && f.Unit == catalog.Seconds }
 	if !slices.ContainsFunc(catalog.Settings(), isDuration) || value == "" {
-		return value, nil
+		return queuefile.InBytes(name, value)
 	}
 	d, err := cli.ParseDuration(value)
 	if err != nil || d%time.Second != 0 {

@@ -91,7 +91,7 @@ func applyTopic(
 			if name == webhookFormat && has && declares && secret != "" { // the old secret is not for this format
 				declares = false
 				return topics.SetWebhook(ctx, c, arn,
-					[]access.WebhookChange{{Name: "Secret", Value: secret}, {Name: "Format", Value: value}})
+					[]access.WebhookChange{{Name: "Secret", Value: secret}, {Name: "Format", Value: value}}, nil)
 			}
 			return setOfTopic(ctx, c, arn, name, value)
 		})
@@ -118,6 +118,7 @@ func applyTopic(
 			return err
 		}
 	}
+	t.warnings = lostSettings(declared, present)
 	err = applySubscriptions(ctx, c, arn, declared.Subscriptions, present.Subscriptions, carryOut, dryRun)
 	set := func() error { return setOfTopic(ctx, c, arn, webhookSecret, secret) }
 	switch {
@@ -234,6 +235,21 @@ func applySubscriptions(
 		}
 	}
 	return changeFilters(ctx, c, filters, dryRun)
+}
+
+// lostSettings returns a warning for each subscription that has settings which its declaration leaves out.
+func lostSettings(declared *queuefile.Topic, present *topics.Description) (warnings []string) {
+	account, byName := access.AccountInARN(present.ARN), map[string]topics.Subscription{}
+	for _, one := range present.Subscriptions {
+		byName[one.Declared(account).Subscriber] = one
+	}
+	for _, wanted := range declared.Subscriptions {
+		one := byName[wanted.Shown(account).Subscriber]
+		if text := one.Loses(&wanted); text != "" {
+			warnings = append(warnings, "topic "+declared.Name+": "+text)
+		}
+	}
+	return warnings
 }
 
 // isBarred reports whether a subscriber or dead-letter queue in the topic's account is missing, or refuses the topic.

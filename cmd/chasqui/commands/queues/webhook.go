@@ -50,11 +50,7 @@ func (c *webhookCommand) Run(g *cli.Global, q *Command) error {
 		for _, change := range changes {
 			attributes[webhookPrefix+change.Name] = change.Value
 		}
-		_, err := connection.SetQueueAttributes(ctx, &sqs.SetQueueAttributesInput{QueueUrl: url, Attributes: attributes})
-		if err != nil {
-			return connection.Explain("change queue "+c.Name, err)
-		}
-		return nil
+		return connection.Change(ctx, *url, attributes, access.Unchanged{webhookPrefix + "Format": present.Format})
 	})
 }
 

@@ -42,7 +42,11 @@ func changeSubscription(ctx context.Context, c *access.Connection, present, want
 			changes[name] = shall[name]
 		}
 	}
-	set := func(name, value string) error { return present.set(ctx, c, name, value) }
+	if scope := changes[scopeAttribute]; scope != "" {
+		changes[filterAttribute] = shall[filterAttribute] // so that this is one request where possible
+	}
+	unchanged := access.AsRead(present.read, order...)
+	set := func(name, value string) error { return present.set(ctx, c, name, value, unchanged.InSNS) }
 	if known, err := setTogether(ctx, changes, set); known {
 		return err
 	}
@@ -55,6 +59,7 @@ func changeSubscription(ctx context.Context, c *access.Connection, present, want
 			if err := set(name, value); err != nil {
 				return err
 			}
+			unchanged = nil // a service that needs several steps has no preconditions
 		}
 	}
 	return nil
@@ -108,7 +113,8 @@ func changeScope(ctx context.Context, c *access.Connection, one *Subscription, i
 var exceedsLimit = regexp.MustCompile(`too complex|more than \d+ keys`)
 
 // set changes an attribute of a subscription, or removes it if the value is "".
-func (one *Subscription) set(ctx context.Context, c *access.Connection, name, value string) error {
+func (one *Subscription) set(ctx context.Context, c *access.Connection, name, value string,
+	options ...func(*sns.Options)) error {
 	request := &sns.SetSubscriptionAttributesInput{SubscriptionArn: &one.ARN, AttributeName: &name}
 	switch {
 	case value != "":
@@ -116,8 +122,30 @@ func (one *Subscription) set(ctx context.Context, c *access.Connection, name, va
 	case name == filterAttribute:
 		request.AttributeValue = aws.String("{}")
 	}
-	if _, err := c.Topics.SetSubscriptionAttributes(ctx, request); err != nil {
+	if _, err := c.Topics.SetSubscriptionAttributes(ctx, request, options...); err != nil {
 		return c.Explain("change the subscription of "+one.name(), err)
 	}
 	return nil
+}
+
+// Loses says which settings of a subscription a declaration removes by leaving them out, or returns "".
+func (one *Subscription) Loses(next *queuefile.Subscription) string {
+	var lost []string
+	if one.Raw && !next.Raw {
+		lost = append(lost, "raw delivery")
+	}
+	if one.Filter != "" && next.Filter == "" {
+		kind := "the filter "
+		if one.FilterScope == scopeOfBodies {
+			kind = "the body filter "
+		}
+		lost = append(lost, kind+one.Filter)
+	}
+	if one.DeadLetter != "" && next.DeadLetter == "" {
+		lost = append(lost, "the dead-letter queue "+access.QueueName(one.DeadLetter))
+	}
+	if len(lost) == 0 {
+		return ""
+	}
+	return "this removes " + strings.Join(lost, " and ") + " from the subscription of " + one.name()
 }

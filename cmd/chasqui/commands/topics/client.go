@@ -2,6 +2,7 @@ package topics
 
 import (
 	"context"
+	"fmt"
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -68,6 +69,30 @@ func topicMeant(ctx context.Context, c *access.Connection, name string) (string,
 		return "", cli.NotFound("there is no topic %s; did you mean %s?", name, meant)
 	}
 	return "", cli.NotFound("there is no topic %s: %s", name, access.AdviceOnMissingTopic)
+}
+
+// subscriptionMeant returns a confirmed subscription given by its ARN, or by its subscriber. Among queues of the same
+// name, the queue of the topic's account is meant.
+func subscriptionMeant(ctx context.Context, c *access.Connection, topic, subscriber string) (*Subscription, error) {
+	all, err := subscriptions(ctx, c, topic)
+	if err != nil {
+		return nil, err
+	}
+	var found *Subscription
+	for i, one := range all {
+		matches := one.Subscriber == subscriber || one.name() == subscriber || !one.Pending && one.ARN == subscriber
+		if matches && (found == nil || access.AccountInARN(one.Subscriber) == access.AccountInARN(topic)) {
+			found = &all[i]
+		}
+	}
+	if found == nil {
+		return nil, cli.NotFound("%s has no subscription of topic %s: chasqui topic show %[2]s lists them", subscriber,
+			access.QueueName(topic))
+	}
+	if found.Pending {
+		return nil, fmt.Errorf("%s has not confirmed its subscription, which ends by itself after two days", subscriber)
+	}
+	return found, nil
 }
 
 // Describe returns everything that the service says about a topic.

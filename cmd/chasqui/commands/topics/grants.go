@@ -2,6 +2,7 @@ package topics
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"regexp"
@@ -128,7 +129,8 @@ func (g *Grants) sends(ctx context.Context, topic, queue string) (bool, error) {
 
 // isRefusal reports whether the service has answered a request with an error that a repeat would get too.
 func isRefusal(ctx context.Context, err error) bool {
-	return err != nil && ctx.Err() == nil && cli.ExitCode(err, 0) != cli.ExitUnavailable
+	return err != nil && ctx.Err() == nil && cli.ExitCode(err, 0) != cli.ExitUnavailable &&
+		!errors.Is(err, access.ErrChanged)
 }
 
 // Admits reports whether the queue with a name exists, and lets a topic send.

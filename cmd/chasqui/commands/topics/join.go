@@ -22,8 +22,9 @@ func (one *Subscription) Widen(ctx context.Context, c *access.Connection, next *
 	} else if next.OfBody == ofBody {
 		joined = append(joined, listOf("$or", one.Filter, next.Filter)) // which may be too complex
 	}
+	unchanged := access.AsRead(one.read, filterAttribute, scopeAttribute)
 	for _, both := range joined {
-		if err := one.set(ctx, c, filterAttribute, both); !isRefusal(ctx, err) {
+		if err := one.set(ctx, c, filterAttribute, both, unchanged.InSNS); !isRefusal(ctx, err) {
 			return err == nil, err
 		}
 	}

@@ -43,8 +43,9 @@ type subscribeCommand struct {
 
 // Help is shown by chasqui topic subscribe --help.
 func (*subscribeCommand) Help() string {
-	return `The policy of the queue gets a statement that lets the topic send, unless it has one. The same command with other flags changes the
-subscription. An HTTP server first gets a link with which it confirms, and the operator must allow its address (--push-allow).
+	return `The policy of the queue gets a statement that lets the topic send, unless it has one. The same command with other flags replaces all
+settings of the subscription, and warns of those that it removes. "chasqui topic set-subscription" changes single settings.
+An HTTP server first gets a link with which it confirms, and the operator must allow its address (--push-allow).
 
 Examples:
 
@@ -75,6 +76,10 @@ func (c *subscribeCommand) Run(g *cli.Global, t *Command) error {
 	})
 	if err != nil {
 		return err
+	}
+	if warning := one.removed; warning != "" {
+		fmt.Fprintf(g.Stderr, "warning: %s. To change single settings, use chasqui topic set-subscription\n",
+			cli.Plain(warning))
 	}
 	text := "subscribed " + one.name()
 	if one.Pending {
@@ -119,25 +124,55 @@ func SubscribeAs(
 	if one.Protocol, one.Subscriber, err = ResolveSubscriber(ctx, c, topic, subscriber); err != nil {
 		return nil, err
 	}
-	if strings.HasPrefix(wanted.DeadLetter, "arn:") {
-		if _, one.DeadLetter, err = ResolveSubscriber(ctx, c, topic, wanted.DeadLetter); err != nil {
-			return nil, err
-		}
-	} else if wanted.DeadLetter != "" {
-		target, err := c.ProvideQueue(ctx, wanted.DeadLetter)
-		if err != nil {
-			return nil, err
-		}
-		if err := letTopicSend(ctx, c, topic, *target); err != nil {
-			return nil, err
-		}
-		one.DeadLetter = *target
+	if one.DeadLetter, err = provideDeadLetters(ctx, c, topic, wanted.DeadLetter); err != nil {
+		return nil, err
 	}
 	if present != nil { // Subscribe would not find it by a URL whose password is hidden
-		one.ARN, one.Pending = present.ARN, present.Pending
-		return one, changeSubscription(ctx, c, present, one)
+		one.ARN = present.ARN
+	} else if one.ARN, err = subscribe(ctx, c, topic, one); err != nil {
+		return nil, err
 	}
-	return one, subscribe(ctx, c, topic, one)
+	err = access.RetryConflicts(func() error {
+		present, err := subscription(ctx, c, one.ARN)
+		if err != nil {
+			return err
+		}
+		one.Pending, one.removed = present.Pending, present.Loses(wanted)
+		return changeSubscription(ctx, c, present, one)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return one, confirmGrants(ctx, c, topic, one.Subscriber, one.DeadLetter)
+}
+
+// provideDeadLetters returns the ARN of a dead-letter queue that exists and lets a topic send, or "" without a name.
+func provideDeadLetters(ctx context.Context, c *access.Connection, topic, name string) (string, error) {
+	if name == "" {
+		return "", nil
+	}
+	if strings.HasPrefix(name, "arn:") {
+		_, arn, err := ResolveSubscriber(ctx, c, topic, name)
+		return arn, err
+	}
+	arn, err := c.ProvideDeadLetterQueue(ctx, name)
+	if err != nil {
+		return "", err
+	}
+	return *arn, letTopicSend(ctx, c, topic, *arn)
+}
+
+// confirmGrants lets a topic send to the queues among some endpoints, once a subscription names them. Until then a
+// concurrent "queue apply" takes the topic's statement for a leftover, and removes it.
+func confirmGrants(ctx context.Context, c *access.Connection, topic string, endpoints ...string) error {
+	for _, endpoint := range endpoints {
+		if strings.HasPrefix(endpoint, "arn:") {
+			if _, _, err := ResolveSubscriber(ctx, c, topic, endpoint); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // ResolveSubscriber returns the protocol and the endpoint of a subscriber, and lets the topic send if it is a queue.
@@ -171,6 +206,11 @@ func letTopicSend(ctx context.Context, c *access.Connection, topic, queue string
 	if err != nil {
 		return err
 	}
+	return access.RetryConflicts(func() error { return extendPolicy(ctx, c, topic, queue, url) })
+}
+
+// extendPolicy is one attempt of letTopicSend.
+func extendPolicy(ctx context.Context, c *access.Connection, topic, queue string, url *string) error {
 	attributes, err := c.Attributes(ctx, url, types.QueueAttributeNamePolicy)
 	if err != nil {
 		return err
@@ -193,7 +233,7 @@ func letTopicSend(ctx context.Context, c *access.Connection, topic, queue string
 	}
 	_, err = c.SetQueueAttributes(ctx, &sqs.SetQueueAttributesInput{
 		QueueUrl: url, Attributes: map[string]string{policyAttribute: extended},
-	})
+	}, access.Unchanged{policyAttribute: present}.InSQS)
 	if err != nil {
 		return c.Explain("let the topic send to "+access.QueueName(queue), err)
 	}
@@ -276,6 +316,9 @@ type Subscription struct {
 	Problem string `json:"problem,omitempty"`
 	// Counts is nil if they are unknown.
 	Counts *Counts `json:"counts,omitempty"`
+
+	read    map[string]string // its attributes as the service has shown them
+	removed string            // the result of Loses, after SubscribeAs
 }
 
 // name returns the name of a queue, or the URL of a server.
@@ -314,8 +357,8 @@ func (one *Subscription) attributes() map[string]string {
 	return attributes
 }
 
-// subscribe makes a subscription, or gives the one that exists the same settings. It completes the line.
-func subscribe(ctx context.Context, c *access.Connection, topic string, one *Subscription) error {
+// subscribe makes a subscription unless it exists, and returns its ARN.
+func subscribe(ctx context.Context, c *access.Connection, topic string, one *Subscription) (string, error) {
 	request := &sns.SubscribeInput{
 		TopicArn: &topic, Protocol: &one.Protocol, Endpoint: &one.Subscriber, Attributes: one.attributes(),
 		ReturnSubscriptionArn: true,
@@ -326,14 +369,9 @@ func subscribe(ctx context.Context, c *access.Connection, topic string, one *Sub
 		made, err = c.Topics.Subscribe(ctx, request)
 	}
 	if err != nil {
-		return c.Explain("subscribe "+one.name(), err)
+		return "", c.Explain("subscribe "+one.name(), err)
 	}
-	present, err := subscription(ctx, c, *made.SubscriptionArn)
-	if err != nil {
-		return err
-	}
-	one.ARN, one.Pending = present.ARN, present.Pending
-	return changeSubscription(ctx, c, present, one)
+	return *made.SubscriptionArn, nil
 }
 
 // differs reports whether a topic or subscription exists with other attributes. SNS says so only in the message of an
@@ -361,6 +399,7 @@ func subscription(ctx context.Context, c *access.Connection, arn string) (*Subsc
 		Subscriber: got.Attributes["Endpoint"], Protocol: got.Attributes["Protocol"], ARN: arn,
 		Raw: got.Attributes[rawAttribute] == "true", Pending: got.Attributes["PendingConfirmation"] == "true",
 		Filter: got.Attributes[filterAttribute], FilterScope: got.Attributes[scopeAttribute], DeadLetter: redrive.Target,
+		read: got.Attributes,
 	}, nil
 }
 
@@ -447,21 +486,9 @@ func (c *unsubscribeCommand) Run(g *cli.Global, t *Command) error {
 	if err != nil {
 		return err
 	}
-	subscriptions, err := subscriptions(ctx, connection, topic)
+	one, err := subscriptionMeant(ctx, connection, topic, c.Subscriber)
 	if err != nil {
 		return err
-	}
-	at := slices.IndexFunc(subscriptions, func(one Subscription) bool {
-		return one.Subscriber == c.Subscriber || one.name() == c.Subscriber || !one.Pending && one.ARN == c.Subscriber
-	})
-	if at < 0 {
-		return cli.NotFound(
-			"%s has no subscription of topic %s: chasqui topic show %s lists them", c.Subscriber, c.Topic, c.Topic,
-		)
-	}
-	one := &subscriptions[at]
-	if one.Pending {
-		return fmt.Errorf("%s has not confirmed its subscription, which ends by itself after two days", c.Subscriber)
 	}
 	if _, err := connection.Topics.Unsubscribe(ctx, &sns.UnsubscribeInput{SubscriptionArn: &one.ARN}); err != nil {
 		return connection.Explain("unsubscribe "+c.Subscriber, err)

@@ -19,6 +19,7 @@ import (
 	"chasqui/backend/partitions"
 	"chasqui/cmd/chasqui/cli"
 	"chasqui/cmd/chasqui/commands/access"
+	"chasqui/cmd/chasqui/queuefile"
 	"chasqui/frontend/diagnosis"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
@@ -37,6 +38,8 @@ type Command struct {
 	Publish     publishCommand     `cmd:"" help:"Publish messages to a topic."`
 	Webhook     webhookCommand     `cmd:"" help:"Create a webhook URL that posts messages to a topic."`
 	Delete      deleteCommand      `cmd:"" help:"Delete a topic with its subscriptions."`
+
+	SetSubscription setSubscriptionCommand `cmd:"" help:"Change single settings of a subscription."`
 }
 
 // Help is shown by chasqui topic --help.
@@ -85,6 +88,12 @@ Examples:
 func (c *createCommand) Run(g *cli.Global, t *Command) error {
 	ctx, release := cli.UntilSignal()
 	defer release()
+	for name, value := range c.Attribute {
+		var err error
+		if c.Attribute[name], err = queuefile.InBytes(name, value); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+	}
 	arn, err := Create(ctx, t.Connect(0), c.Name, c.Attribute, c.Tag)
 	if err != nil {
 		return err

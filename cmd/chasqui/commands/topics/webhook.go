@@ -1,6 +1,7 @@
 package topics
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -39,21 +40,23 @@ func (c *webhookCommand) Run(g *cli.Global, t *Command) error {
 	if err != nil {
 		return connection.Explain(c.Name, err)
 	}
+	const format = WebhookPrefix + "Format"
 	url := connection.URLInAccount(access.AccountInARN(arn), access.QueueName(arn))
 	return c.Make(g, t.Output, url, catalog.TopicRecord(access.QueueName(arn)), WebhookOf(present.Attributes),
 		func(changes []access.WebhookChange) error {
 			return SetWebhook(ctx, connection, arn, slices.DeleteFunc(changes, func(change access.WebhookChange) bool {
 				is, shown := present.Attributes[WebhookPrefix+change.Name]
 				return shown && is == change.Value // if its request failed, the new secret would be stored and never shown
-			}))
+			}), access.Unchanged{format: cmp.Or(present.Attributes[format], catalog.WebhookBody)})
 		})
 }
 
 // SetWebhook changes how a topic takes webhooks: in one step, or with earlier versions in the order of the changes.
-func SetWebhook(ctx context.Context, c *access.Connection, arn string, changes []access.WebhookChange) error {
+func SetWebhook(ctx context.Context, c *access.Connection, arn string, changes []access.WebhookChange,
+	unchanged access.Unchanged) error {
 	set := func(name, value string) error {
 		request := &sns.SetTopicAttributesInput{TopicArn: &arn, AttributeName: &name, AttributeValue: &value}
-		if _, err := c.Topics.SetTopicAttributes(ctx, request); err != nil {
+		if _, err := c.Topics.SetTopicAttributes(ctx, request, unchanged.InSNS); err != nil {
 			return c.Explain("change topic "+access.QueueName(arn), err)
 		}
 		return nil

@@ -1,0 +1,92 @@
+package topics
+
+import (
+	"cmp"
+
+	"chasqui/cmd/chasqui/cli"
+	"chasqui/cmd/chasqui/commands/access"
+)
+
+type setSubscriptionCommand struct {
+	Topic        string `arg:"" help:"Name or ARN of the topic." complete:"topic"`
+	Subscriber   string `arg:"" help:"Name or ARN of a queue, URL of an HTTP server, or ARN of a subscription." complete:"queue"`
+	Raw          *bool  `help:"Deliver messages as they were published." xor:"raw"`
+	NoRaw        bool   `help:"Deliver each message in a JSON object." xor:"raw"`
+	Filter       string `help:"Filter policy for the attributes of messages, or its file." placeholder:"JSON|FILE" xor:"filter"`
+	FilterBody   string `help:"Filter policy for the bodies of messages, or its file." placeholder:"JSON|FILE" xor:"filter"`
+	NoFilter     bool   `help:"Deliver all messages." xor:"filter"`
+	DeadLetter   string `help:"Queue for messages that cannot be delivered. It is created if it does not exist." placeholder:"QUEUE" complete:"queue" xor:"dead"`
+	NoDeadLetter bool   `help:"Drop messages that cannot be delivered." xor:"dead"`
+}
+
+// Help is shown by chasqui topic set-subscription --help.
+func (*setSubscriptionCommand) Help() string {
+	return `Other settings stay as they are.
+
+Examples:
+
+    chasqui topic set-subscription orders mail --dead-letter mail-undelivered
+    chasqui topic set-subscription orders mail --filter '{"country":["DE"]}'
+    chasqui topic set-subscription orders mail --no-filter --no-raw`
+}
+
+// Run changes the named settings of a subscription.
+func (c *setSubscriptionCommand) Run(g *cli.Global, t *Command) error {
+	if *c == (setSubscriptionCommand{Topic: c.Topic, Subscriber: c.Subscriber}) {
+		return cli.Misused("nothing to change: give --raw, --filter, --filter-body, --dead-letter, --no-raw, " +
+			"--no-filter or --no-dead-letter")
+	}
+	filter, err := readFilter(g, cmp.Or(c.Filter, c.FilterBody))
+	if err != nil {
+		return err
+	}
+	ctx, release := cli.UntilSignal()
+	defer release()
+	connection := t.Connect(0)
+	topic, err := topicMeant(ctx, connection, c.Topic)
+	if err != nil {
+		return err
+	}
+	one, err := subscriptionMeant(ctx, connection, topic, c.Subscriber)
+	if err != nil {
+		return err
+	}
+	deadLetter, err := provideDeadLetters(ctx, connection, topic, c.DeadLetter)
+	if err != nil {
+		return err
+	}
+	err = access.RetryConflicts(func() error {
+		present, err := subscription(ctx, connection, one.ARN)
+		if err != nil {
+			return err
+		}
+		one = c.applyTo(*present, filter, deadLetter)
+		return changeSubscription(ctx, connection, present, one)
+	})
+	if err == nil {
+		err = confirmGrants(ctx, connection, topic, deadLetter)
+	}
+	if err != nil {
+		return err
+	}
+	return cli.Show(g.Stdout, t.Output, one, nil, [][]string{{"changed the subscription of " + one.name()}})
+}
+
+// applyTo returns a subscription with the settings that the flags name.
+func (c *setSubscriptionCommand) applyTo(one Subscription, filter, deadLetter string) *Subscription {
+	if c.Raw != nil || c.NoRaw {
+		one.Raw = c.Raw != nil && *c.Raw
+	}
+	switch {
+	case c.Filter != "":
+		one.Filter, one.FilterScope = filter, scopeOfHeaders
+	case c.FilterBody != "":
+		one.Filter, one.FilterScope = filter, scopeOfBodies
+	case c.NoFilter:
+		one.Filter, one.FilterScope = "", ""
+	}
+	if deadLetter != "" || c.NoDeadLetter {
+		one.DeadLetter = deadLetter
+	}
+	return &one
+}

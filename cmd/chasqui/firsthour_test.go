@@ -1,0 +1,149 @@
+//go:build unix
+
+package main
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// commandsBelow returns the commands in a page of the manual, from a text to the next table.
+func commandsBelow(t *testing.T, page, text string) (commands []string) {
+	content, err := os.ReadFile("../../docs/" + page)
+	require.NoError(t, err)
+	_, section, _ := strings.Cut(string(content), text)
+	section, _, _ = strings.Cut(section, "\n|")
+	for _, found := range regexp.MustCompile(`(?m)^    chasqui (.*)$`).FindAllStringSubmatch(section, -1) {
+		commands = append(commands, found[1])
+	}
+	require.NotEmpty(t, commands)
+	return commands
+}
+
+func TestTheFirstCommandsAfterAnInstallationWork(t *testing.T) {
+	commands := commandsBelow(t, "install.md", "make the first access key")
+	runDrill(t, "", func(d *drill) {
+		token := d.run("host invite --found")
+		for _, name := range []string{"127.0.0.2", "127.0.0.3", "127.0.0.4"} {
+			d.start(name, fmt.Sprintf("serve --self %s --data %[1]s --contexts contexts-%[1]s --slots 1 "+
+				"--hosts 127.0.0.2,127.0.0.3,127.0.0.4 --join %s"+smallJournal, name, token))
+		}
+		d.awaitCommand("status --data 127.0.0.2")
+		for _, command := range commands {
+			d.run(strings.NewReplacer("a.example", "127.0.0.2", "/var/lib/chasqui", "127.0.0.2", `"`, "'").Replace(command))
+		}
+		require.Contains(d, d.run("msg receive hello"), "hello, world")
+	})
+}
+
+func TestTheExamplesOfLimitsWorkWithoutAuthentication(t *testing.T) {
+	commands := commandsBelow(t, "cluster.md", "## Limits for accounts")
+	runDrill(t, "", func(d *drill) {
+		d.dev("")
+		for _, command := range commands {
+			d.run(command)
+		}
+		require.Contains(d, d.run("account ls"), "orders=50GiB")
+		const other = "account set 111122223333 --bytes 1GiB"
+		require.Contains(d, d.said(other), "chasqui account create")
+		d.run("queue create q --access-key 111122223333 --secret-key any")
+		d.run(other)
+		d.restart("dev", "--auth on")
+		d.awaitCommand("queue create with-the-first-key")
+	})
+}
+
+func TestASubscriptionLosesNoSettingSilently(t *testing.T) {
+	runDrill(t, "", func(d *drill) {
+		d.dev("")
+		d.run("topic create t")
+		d.run("queue create q")
+		const whole = `topic subscribe t q --raw --filter-body {"a":[1]} --dead-letter dead`
+		settings := regexp.MustCompile(`"raw": true|MessageBody|MessageAttributes|:dead|:other`)
+		for flags, want := range map[string]string{
+			"--dead-letter other": `"raw": true MessageBody :other`, "--no-dead-letter": `"raw": true MessageBody`,
+			"--no-raw": "MessageBody :dead", "--no-filter": `"raw": true :dead`,
+			`--filter {"a":[1]}`: `"raw": true MessageAttributes :dead`,
+		} {
+			require.Equal(d, "subscribed q", d.run(whole))
+			d.run("topic set-subscription t q " + flags)
+			require.Equal(d, want, strings.Join(settings.FindAllString(d.run("topic show t -o json"), -1), " "), flags)
+		}
+		require.Contains(d, d.said("topic set-subscription t steady --raw"), "has no subscription")
+		require.Contains(d, d.said("topic set-subscription t q"), "nothing to change")
+		d.write("t.yaml", "topics: {t: {subscriptions: [q]}}")
+		for _, command := range []string{"topic subscribe t q", "queue apply t.yaml --dry-run", "queue apply t.yaml"} {
+			d.run(whole)
+			require.Contains(d, d.run(command),
+				`removes raw delivery and the body filter {"a":[1]} and the dead-letter queue dead`)
+		}
+	})
+}
+
+func TestADeadLetterQueueKeepsItsMessages(t *testing.T) {
+	runDrill(t, "", func(d *drill) {
+		d.dev("")
+		d.run("topic create t")
+		d.write("q.yaml", "queues: {q: {dlq: dead-3}}")
+		for i, command := range []string{"queue create q MessageRetentionPeriod=14d --dlq dead-0",
+			"queue set q --dlq dead-1", "topic subscribe t q --dead-letter dead-2", "queue apply q.yaml"} {
+			require.NotContains(d, d.run(command), "warning")
+			require.Regexp(d, "MessageRetentionPeriod +1209600", d.run(fmt.Sprint("queue show dead-", i)))
+		}
+		d.run("queue set dead-3 MessageRetentionPeriod=1m")
+		for _, command := range []string{"queue set q --max-receives 3", "queue apply q.yaml"} {
+			require.Contains(d, d.run(command), "warning: q keeps messages for 14d, but its dead-letter queue only for 1m")
+		}
+		remove := "msg remove q --dead-letter " + strings.Fields(d.run("msg send q order"))[2]
+		d.run("msg receive q")
+		time.Sleep(time.Minute)
+		d.advice = d.said(remove)
+		d.says("would expire on arrival")
+		d.follow("queue set .*", "")
+		d.run("queue delete dead-3")
+		require.Contains(d, d.said(remove), "dead-3 does not exist")
+		d.run("queue restore dead-3")
+		d.run(remove)
+		require.Contains(d, d.run("msg receive dead-3 --wait 10s"), "order")
+	})
+}
+
+func TestSizesAreWrittenAlikeEverywhere(t *testing.T) {
+	for text, mib := range map[string]int64{"2GiB": 2048, "2g": 2048, "500MB": 476, "4096": 4096, "0x10": 16, "0": 0} {
+		for _, flag := range []string{"--max-memory=" + text, "--config=" + writeConfig(t, "max-memory: '"+text+"'")} {
+			require.Equal(t, mib, *upOf(t, flag).MaxMemory, text)
+		}
+	}
+	for _, text := range []string{"100KiB", "1.5", "2 cows"} {
+		_, err := parse(t, "up", "--max-memory="+text)
+		require.ErrorContains(t, err, text)
+	}
+	t.Setenv("CHASQUI_MAX_MEMORY", "1GiB")
+	line, err := parse(t, "serve", "--data=d", "--hosts=a,b,c", "--segment-bytes=8MiB",
+		"--config="+writeConfig(t, "trailing-bytes: 1.0e+6"))
+	require.NoError(t, err)
+	require.Equal(t, []int64{1024, 8 << 20, 1e6},
+		[]int64{*line.Serve.MaxMemory, line.Serve.SegmentBytes, line.Serve.TrailingBytes})
+	runDrill(t, "", func(d *drill) {
+		d.dev("")
+		for text, bytes := range map[string]string{"2KiB": "2048", "3 kilobytes": "3000", "0.5m": "524288"} {
+			own := strings.NewReplacer("#", bytes, "SIZE", text).Replace
+			d.write("f.yaml", own("{queues: {a#: {maximumMessageSize: SIZE}}, topics: {a#: {maximumMessageSize: SIZE}}}"))
+			d.run("queue apply f.yaml")
+			d.run(own("account set 000000000000 --queue a# --queue-bytes 'SIZE'"))
+			for _, kind := range []string{"queue", "topic"} {
+				d.run(own(kind + " create b# -a 'MaximumMessageSize=SIZE'"))
+				require.Regexp(d, own("(?s)Size +#.*Size +#"), d.run(own(kind+" show a#"))+d.run(own(kind+" show b#")))
+			}
+		}
+		d.run("queue create log ChasquiRetention=log ChasquiRetentionBytes=10GiB")
+		d.write("f.yaml", "queues: {log: {retentionBytes: 10GiB}}")
+		require.Contains(d, d.run("queue apply f.yaml"), "nothing to change")
+	})
+}
