@@ -43,7 +43,10 @@ func (c *frontendCommand) serveConsole(g *cli.Global, p *role, server *frontend.
 	sources := console.Sources{API: server, Cluster: client, Records: cache, Queues: queues,
 		Messages: server, Lives: slots, Logouts: logouts}
 	if known != nil {
-		sources.Keys, sources.TopicMaySend = known, installed.Topics.PolicyAllows
+		sources.Keys = known
+	}
+	if c.Auth == "on" {
+		sources.TopicMaySend = installed.Topics.PolicyAllows
 	}
 	c.addToConsole(&config, &sources)
 	pages, err := console.New(p.host, config, sources)

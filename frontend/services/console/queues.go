@@ -12,6 +12,7 @@ import (
 	"chasqui/backend/partitions"
 	"chasqui/frontend"
 	"chasqui/frontend/diagnosis"
+	"chasqui/frontend/precondition"
 	"chasqui/frontend/protocol"
 	"chasqui/metadata"
 	"chasqui/metadata/catalog"
@@ -142,7 +143,8 @@ type detailView struct {
 	URL        string             `json:"url"`
 	Created    int64              `json:"created"`
 	Attributes map[string]string  `json:"attributes"`
-	Limits     map[string]int     `json:"limits"` // of attributes that are numbers
+	Limits     map[string]int     `json:"limits"`  // of attributes that are numbers
+	Digests    map[string]string  `json:"digests"` // of attributes, for precondition.Header
 	Tags       map[string]string  `json:"tags"`
 	Sources    []string           `json:"sources"`
 	Task       *taskView          `json:"task"`
@@ -174,7 +176,10 @@ func (c *Console) queue(q *pageRequest) (any, error) {
 		"AttributeNames": shown}, &attributes); err != nil {
 		return nil, err
 	}
-	view.Attributes = attributes.Attributes
+	view.Attributes, view.Digests = attributes.Attributes, map[string]string{}
+	for _, name := range []string{"Policy", "RedrivePolicy"} { // dialogs change parts of them
+		view.Digests[name] = precondition.Digest(view.Attributes[name])
+	}
 	if address := view.Attributes["ChasquiPushUrl"]; address != "" { // no dialog saves this attribute
 		view.Attributes["ChasquiPushUrl"] = withoutToken(address)
 	}

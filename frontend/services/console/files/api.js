@@ -77,6 +77,19 @@ export function act(action, request, { account = '', confirm = '', headers = {} 
   }, 'There was no response, so the action may or may not have been carried out. Check before you try again.');
 }
 
+// ifUnchanged returns the options of act for a change that the server refuses if an attribute is no longer as the page has read it.
+export const ifUnchanged = ({ account, digests = {} }, name) => ({ account, headers: { 'Chasqui-If-Unchanged': `${name}=${digests[name] ?? ''}` } });
+export const isConflict = (error) => error.code === 'PreconditionFailed';
+
+// onConflict returns a handler of errors that explains such a refusal.
+export const onConflict = (what) => (error) => {
+  throw isConflict(error) ? new Error(`Not saved: ${what} has been changed since this dialog opened. Close the dialog to see the change, then try again.`) : error;
+};
+
+// deleteMessage deletes a message that a page shows. copied says that the message lives on in another queue.
+export const deleteMessage = ({ url, account }, { handle, seq }, copied = false) => act('DeleteMessage', { QueueUrl: url, ReceiptHandle: handle },
+  { account, headers: { 'Chasqui-Seq': seq, ...(copied && { 'Chasqui-Copied': '1' }) } });
+
 // ask returns the answer to a request. unanswered is what to say if there is none.
 async function ask(url, options, unanswered) {
   let response, text;

@@ -1,7 +1,7 @@
 // Messages that no consumer could process: where they are, and the way back.
 import { html, each } from './page/template.js';
 import { count, lasting, many, rate } from './words.js';
-import { load, act } from './api.js';
+import { load, act, deleteMessage } from './api.js';
 import { redrive, cancelRedrive, copyOf, field, isLog, originsOf } from './queuedialogs.js';
 import { edited } from './edited.js';
 import { openForm } from './dialog.js';
@@ -42,17 +42,16 @@ export function progress(queue) {
 
 export const onDisks = 'A message of a long backlog waits on the disks, and cannot be deleted or sent back by itself until consumers come near it.';
 
-function handleOf(message) {
+function requireHandle(message) {
   if (!message.handle) throw new Error(onDisks);
-  return message.handle;
 }
 
 // moveBack sends a copy of a message to another queue, then deletes the message here, and returns the id of the copy. The copy has the same
 // deduplication id if it is tried again.
 async function moveBack(queue, target, message) {
-  const ReceiptHandle = handleOf(message);
+  requireHandle(message);
   const { MessageId } = await act('SendMessage', copyOf(target, message, `back-${message.id}`), queue);
-  await act('DeleteMessage', { QueueUrl: queue.url, ReceiptHandle }, queue);
+  await deleteMessage(queue, message, true);
   return MessageId;
 }
 
@@ -122,19 +121,26 @@ export async function sendBack(queue, messages, done) {
 
 // remove deletes some messages permanently.
 export function remove(queue, messages, done) {
-  let gone = 0; // of the messages, also if it is tried again
+  let gone = 0, missed = 0; // of the messages, also if it is tried again
   openForm({
     title: `Delete ${many(messages.length, 'message')}?`, submit: `Delete ${messages.length === 1 ? 'it' : 'them'}`, danger: true,
     fields: () => html`<p>This cannot be undone.</p>`,
     async run(_, report) {
       try {
-        for (; gone < messages.length && report(`${gone} of ${messages.length}`); gone++) await act('DeleteMessage', { QueueUrl: queue.url, ReceiptHandle: handleOf(messages[gone]) }, queue);
+        while (gone + missed < messages.length && report(`${gone + missed} of ${messages.length}`)) {
+          const message = messages[gone + missed];
+          requireHandle(message);
+          await deleteMessage(queue, message).then(() => gone++, (error) => {
+            if (error.code !== 'ResourceNotFoundException') throw error;
+            missed++;
+          });
+        }
       } catch (error) {
         throw new Error(`${gone} of ${messages.length} are deleted. ${error.message}`);
       } finally {
         done();
       }
-      return `${many(gone, 'message')} deleted.`;
+      return `${many(gone, 'message')} deleted.${missed ? ` ${many(missed, 'message')} had moved or gone, and may still exist.` : ''}`;
     },
   });
 }

@@ -152,7 +152,7 @@ function enterWhenSeen() {
 }
 
 document.addEventListener('click', (event) => {
-  const link = event.target.closest?.('a[href^="/console"]:not([target])');
+  const link = event.target.closest?.('a[href^="/console"]:not([target], [download])');
   if (!link || !me || event.ctrlKey || event.metaKey || event.shiftKey || event.altKey || event.button !== 0) return;
   event.preventDefault();
   view.go(link.getAttribute('href'));

@@ -1,7 +1,7 @@
 // One message: what became of it, and what is in it.
 import { html, each } from './page/template.js';
 import { count, due, lasting, many, moment, size } from './words.js';
-import { load, act } from './api.js';
+import { load, act, deleteMessage } from './api.js';
 import { copyOf, sendMessage } from './queuedialogs.js';
 import { pairsOf } from './pairs.js';
 import { openForm, say } from './dialog.js';
@@ -194,7 +194,7 @@ function remove(queue, message) {
     fields: () => html`<p>This cannot be undone.${
       message.state === 'inFlight' ? ' A consumer is working on it, and will not notice.' : ''}</p>`,
     async run() {
-      await act('DeleteMessage', { QueueUrl: queue.url, ReceiptHandle: message.handle }, queue);
+      await deleteMessage(queue, message);
       return 'Deleted.';
     },
   });

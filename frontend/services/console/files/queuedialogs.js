@@ -1,7 +1,7 @@
 // What one can do with a queue, as dialogs.
 import { html, each } from './page/template.js';
-import { act, load } from './api.js';
-import { lasting, many, moment, secondsIn, span } from './words.js';
+import { act, ifUnchanged, load, onConflict } from './api.js';
+import { bytesIn, lasting, many, moment, secondsIn, span } from './words.js';
 import { openForm, say } from './dialog.js';
 import { pairsEditor, pairsOf, attributesOf } from './pairs.js';
 import { edited } from './edited.js';
@@ -36,10 +36,14 @@ async function redrivePolicy(view, account, fifo, dead, receives) {
     await load(`queue?${new URLSearchParams({ account, name })}`);
   } catch (error) {
     if (error.code !== 'QueueDoesNotExist') throw error;
-    await act('CreateQueue', { QueueName: name, Attributes: fifo ? { FifoQueue: 'true' } : {} }, { account });
+    await createDeadLetterQueue(account, name, fifo);
   }
   return JSON.stringify({ deadLetterTargetArn: arnOf(view, account, name), maxReceiveCount: String(receives || 5) });
 }
+
+// createDeadLetterQueue creates a queue with the longest retention, because the time that a message has spent in its source counts too.
+export const createDeadLetterQueue = (account, QueueName, fifo) => act('CreateQueue',
+  { QueueName, Attributes: { MessageRetentionPeriod: secondsIn('14d'), ...(fifo && { FifoQueue: 'true' }) } }, { account });
 
 const arnOf = (view, account, name) => `arn:aws:sqs:${view.me.region}:${account}:${name}`;
 
@@ -147,17 +151,25 @@ export function editQueue(view, queue) {
   openForm({
     title: `Settings of ${queue.name}`, submit: 'Save',
     fields: () => html`<p class="soft">Write times such as 30s, 5m, 12h or 4d.</p>${each(settings, ([name]) => name, ([name, words]) => field(name, words, { value: span(queue.attributes[name]), required: true, hint: queue.limits && `At most ${span(queue.limits[name])}.` }))}
-      ${field(largest, 'Largest message, bytes', { type: 'number', min: 1024, max: queue.limits?.[largest], value: queue.attributes[largest], required: true })}
+      ${field(largest, 'Largest message', { hint: 'From 1KiB to 1MiB. A bare number is of bytes.', value: queue.attributes[largest], required: true })}
       ${field('dead', 'Dead-letter queue', { value: before, hint: 'Leave it empty for none. It is created if it does not exist.' })}
       ${field('receives', 'Receives until a message goes there', { type: 'number', min: 1, max: 1000, value: policy.maxReceiveCount ?? 5 })}`,
     async run(values) {
-      const dead = values.dead.trim(), Attributes = Object.fromEntries([...settings.map(([name]) => [name, secondsIn(values[name])]), [largest, values[largest]]].filter(([name, value]) => value !== queue.attributes[name]));
+      const dead = values.dead.trim(), Attributes = Object.fromEntries([...settings.map(([name]) => [name, secondsIn(values[name])]), [largest, bytesIn(values[largest])]].filter(([name, value]) => value !== queue.attributes[name]));
       if (dead !== before || (dead && Number(values.receives) !== Number(policy.maxReceiveCount))) Attributes.RedrivePolicy = dead ? await redrivePolicy(view, queue.account, queue.fifo, dead, values.receives) : '';
       if (!Object.keys(Attributes).length) return 'Nothing was changed.';
-      await act('SetQueueAttributes', { QueueUrl: queue.url, Attributes }, queue);
-      return 'Saved. Every host knows the new settings.';
+      await act('SetQueueAttributes', { QueueUrl: queue.url, Attributes }, 'RedrivePolicy' in Attributes ? ifUnchanged(queue, 'RedrivePolicy') : queue)
+        .catch(onConflict('the dead-letter queue or its number of receives'));
+      return `Saved. Every host knows the new settings.${await retentionNote(queue, dead, secondsIn(values.MessageRetentionPeriod))}`;
     },
   });
+}
+
+// retentionNote warns of a dead-letter queue that keeps messages for less time than its source, as far as the user may see it.
+async function retentionNote({ account, fifo }, name, seconds) {
+  const dead = name && !fifo && await load(`queue?${new URLSearchParams({ account, name })}`).catch(() => null);
+  const kept = dead ? Number(dead.attributes.MessageRetentionPeriod) : Infinity;
+  return kept < seconds ? ` But ${name} keeps messages only for ${span(kept)} from their first send: older dead letters are lost.` : '';
 }
 
 export function editTags(queue) {
@@ -165,7 +177,8 @@ export function editTags(queue) {
   openForm({
     title: `Tags of ${queue.name}`, submit: 'Save', fields: tags.draw,
     async run() {
-      const Tags = Object.fromEntries(tags.pairs().map(({ name, value }) => [name, value])), TagKeys = Object.keys(queue.tags).filter((key) => !Object.hasOwn(Tags, key));
+      const typed = new Map(tags.pairs().map(({ name, value }) => [name, value])), TagKeys = Object.keys(queue.tags).filter((key) => !typed.has(key));
+      const Tags = Object.fromEntries([...typed].filter(([name, value]) => value !== queue.tags[name])); // the other tags may have newer values
       if (Object.keys(Tags).length) await act('TagQueue', { QueueUrl: queue.url, Tags }, queue);
       if (TagKeys.length) await act('UntagQueue', { QueueUrl: queue.url, TagKeys }, queue);
       return 'Saved.';

@@ -1,6 +1,6 @@
 // All settings of a queue, and its policy.
 import { html } from './page/template.js';
-import { act } from './api.js';
+import { act, ifUnchanged, onConflict } from './api.js';
 import { openForm } from './dialog.js';
 import { indented } from './message.js';
 import { many, setting, size } from './words.js';
@@ -34,7 +34,8 @@ function editPolicy(queue, before) {
     async run({ text }) {
       if (text === before) return 'Nothing was changed.';
       const Policy = compact(text.trim());
-      await act('SetQueueAttributes', { QueueUrl: queue.url, Attributes: { Policy } }, queue);
+      await act('SetQueueAttributes', { QueueUrl: queue.url, Attributes: { Policy } }, ifUnchanged(queue, 'Policy'))
+        .catch(onConflict('the policy'));
       return Policy ? 'Saved.' : 'The policy is removed.';
     },
   });

@@ -1,7 +1,7 @@
 // What one can do with a topic, as dialogs.
 import { html } from './page/template.js';
-import { act, load } from './api.js';
-import { confirmed, field, newID } from './queuedialogs.js';
+import { act, ifUnchanged, isConflict, load, onConflict } from './api.js';
+import { confirmed, createDeadLetterQueue, field, newID } from './queuedialogs.js';
 import { attributesOf, pairsEditor } from './pairs.js';
 import { openForm } from './dialog.js';
 
@@ -44,6 +44,8 @@ export function subscribe(topic) {
           RedrivePolicy: deadLetterTargetArn && JSON.stringify({ deadLetterTargetArn }),
         }),
       }, topic);
+      // Before the subscription was there, a concurrent "chasqui queue apply" may have removed the statements as leftovers.
+      for (const name of [protocol === 'sqs' && endpoint.trim(), dead.trim()].filter(Boolean)) await letSend(topic, name);
       return protocol === 'sqs' ? 'Subscribed.' : 'Subscribed, once the server confirms it.';
     },
   });
@@ -59,25 +61,33 @@ export function addDeadLetters(topic, { arn }, subscriber) {
       const queue = name.trim();
       await load(`queue?${new URLSearchParams({ account: topic.account, name: queue })}`).catch((error) => {
         if (error.status !== 400 && error.status !== 404) throw error;
-        return act('CreateQueue', { QueueName: queue, ...(end && { Attributes: { FifoQueue: 'true' } }) }, topic);
+        return createDeadLetterQueue(topic.account, queue, end);
       });
       await ask('SetSubscriptionAttributes', {
         SubscriptionArn: arn, AttributeName: 'RedrivePolicy', AttributeValue: JSON.stringify({ deadLetterTargetArn: await letSend(topic, queue) }),
-      }, topic);
+      }, ifUnchanged(topic, 'RedrivePolicy')).catch(onConflict('the dead-letter queue'));
+      await letSend(topic, queue); // as in subscribe
       return `${queue} gets the messages that ${subscriber} rejects.`;
     },
   });
 }
 
+const conflictsMax = 10;
+
 // letSend adds a statement to the policy of a queue that lets a topic send, unless an Allow names the topic. It returns the ARN of the queue.
-async function letSend(topic, name) {
-  const { url, attributes } = await load(`queue?${new URLSearchParams({ account: topic.account, name })}`);
+async function letSend(topic, name, attempt = 1) {
+  const queue = await load(`queue?${new URLSearchParams({ account: topic.account, name })}`), { url, attributes } = queue;
   const policy = attributes.Policy ? JSON.parse(attributes.Policy) : { Version: '2012-10-17', Statement: [] };
   if (![policy.Statement].flat().some((s) => s?.Effect === 'Allow' && JSON.stringify(s).includes(JSON.stringify(topic.arn)))) {
     policy.Statement = [policy.Statement, {
       Effect: 'Allow', Principal: { Service: 'sns.amazonaws.com' }, Action: 'sqs:SendMessage', Resource: attributes.QueueArn, Condition: { ArnEquals: { 'aws:SourceArn': topic.arn } },
     }].flat();
-    await act('SetQueueAttributes', { QueueUrl: url, Attributes: { Policy: JSON.stringify(policy) } }, topic);
+    try {
+      await act('SetQueueAttributes', { QueueUrl: url, Attributes: { Policy: JSON.stringify(policy) } }, ifUnchanged(queue, 'Policy'));
+    } catch (error) {
+      if (!isConflict(error) || attempt === conflictsMax) throw error;
+      return letSend(topic, name, attempt + 1);
+    }
   }
   return attributes.QueueArn;
 }

@@ -1,0 +1,174 @@
+//go:build unix
+
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/chromedp/cdproto/browser"
+	"github.com/chromedp/cdproto/cdp"
+	"github.com/chromedp/chromedp"
+	"github.com/stretchr/testify/require"
+
+	"chasqui/node/nodetest"
+)
+
+// TestTheConsoleWorksAfterTheTutorial uses the console of a real system, which the tests of package console do not.
+func TestTheConsoleWorksAfterTheTutorial(t *testing.T) {
+	for _, auth := range []string{"off", "on"} {
+		t.Run("auth "+auth, func(t *testing.T) {
+			v := &visitor{T: t, tab: nodetest.Browser(t), downloads: t.TempDir()}
+			dev := devOf(t, "--auth="+auth, "--admin="+freeAddress(t))
+			defer start(t, dev.Listen, dev.run).stop()
+			followTutorial(t)
+			v.leaveDeadLetters()
+			v.enter(strings.TrimSpace(mustRun(t, "console")))
+			require.Subset(t, strings.Split(strings.ReplaceAll(v.do("crawl()"), account+"/", ""), ","), []string{"hosts",
+				"activity", "topics/paid", "queues/parcels", "queues/prints/first", "history", "dead-letters/dead-letters"})
+			if auth == "on" {
+				mustRun(t, "user create alice")
+				v.do("visit('users/000000000000/alice')")
+			}
+			require.Eventually(t, func() bool {
+				saved, _ := os.ReadFile(filepath.Join(v.downloads, "prints.jsonl")) // missing until it is whole
+				return strings.Count(string(saved), "\n") == 1001
+			}, patience, 100*time.Millisecond, "Save as a file")
+			v.useQueues()
+			v.useTopics()
+			v.useMessages()
+			require.Empty(t, v.do("unusedDialogs()"))
+			if auth == "on" {
+				v.do("button('Log out').click()")
+				require.NoError(t, chromedp.Do(v.tab, chromedp.WaitVisible("input[type=password]")))
+			}
+		})
+	}
+}
+
+// followTutorial types the tutorial's commands of chasqui.
+func followTutorial(t *testing.T) {
+	script := `chasqui() { "$0" "$@"; }`
+	for _, page := range []string{"shell.md", "README.md"} {
+		text, err := os.ReadFile("../../docs/tutorial/" + page)
+		require.NoError(t, err)
+		for _, step := range regexp.MustCompile(`(?m)^    \$ (.*chasqui (queue|msg|dlq|topic) .*)$`).FindAllSubmatch(text, -1) {
+			script += "\n" + string(step[1])
+		}
+	}
+	shell := exec.Command("sh", "-ec", script, os.Args[0])
+	shell.Env = append(os.Environ(), programVariable+"=1")
+	said, err := shell.CombinedOutput()
+	require.NoError(t, err, "%s", said)
+}
+
+// visitor has a page with the functions of testdata/visitor.js.
+type visitor struct {
+	*testing.T
+	tab       context.Context
+	downloads string
+}
+
+func (v *visitor) enter(link string) {
+	script, err := os.ReadFile("testdata/visitor.js")
+	require.NoError(v, err)
+	require.NoError(v, chromedp.Do(v.tab, chromedp.Navigate(link), chromedp.Evaluate[chromedp.Void](string(script))))
+	_, err = chromedp.Run(v.tab, func(ctx context.Context, t *chromedp.Target) (cdp.Empty, error) {
+		return cdp.Call(ctx, t, browser.SetDownloadBehavior,
+			browser.SetDownloadBehaviorParams{Behavior: "allow", DownloadPath: v.downloads})
+	})
+	require.NoError(v, err)
+}
+
+// do returns the result of an expression. An uncaught error in the page fails the test.
+func (v *visitor) do(format string, arguments ...any) string {
+	v.Helper()
+	expression := fmt.Sprintf(format, arguments...)
+	result, err := chromedp.Run(v.tab, chromedp.Evaluate[string]("checked("+expression+")", chromedp.EvalAwaitPromise))
+	require.NoError(v, err, expression)
+	return result
+}
+
+// use opens a dialog, lets a colleague run commands, fills in fields and submits them. The page must then say a text.
+func (v *visitor) use(page, button, fields, says string, colleague ...string) {
+	v.Helper()
+	v.do("openDialog(%q, %q)", strings.Replace(page, "/", "/"+account+"/", 1), button)
+	mustRun(v.T, colleague...)
+	require.Regexp(v, "^"+says, v.do("submit({%s})", fields), "%s at %s", button, page)
+}
+
+func (v *visitor) shows(command, pattern string) {
+	v.Helper()
+	require.Eventually(v, func() bool { return regexp.MustCompile(pattern).MatchString(mustRun(v.T, command)) },
+		patience, 200*time.Millisecond, "%s: %s", command, pattern)
+}
+
+// leaveDeadLetters makes dead letters of the messages in the queue letters, and of three new ones.
+func (v *visitor) leaveDeadLetters() {
+	mustRun(v.T, `msg send letters {"to":"x","n":1} {"to":"x","n":2} {"to":"x","n":3}`)
+	v.shows("msg receive letters -n 10 --visibility 0s", "no message is visible: 0 in flight")
+}
+
+func (v *visitor) useQueues() {
+	const page = "queues/mail"
+	v.use("queues", "Create a queue", "name: 'mail', dead: 'mail-dead'", "mail")
+	v.shows("queue show mail-dead", "MessageRetentionPeriod +1209600")
+	v.use(page, "Send a message", "body: 'hello'", "Sent")
+	v.use(page, "Pause…", "", "mail is paused")
+	v.use(page, "Resume…", "", "mail is resumed")
+	v.use(page, "Change Settings", "receives: 7", "Not saved", "queue set mail --dlq other --tag team=blue")
+	v.use(page, "Change Settings", "receives: 7, MaximumMessageSize: '2KiB'", "Saved.* other keeps messages only for 1h",
+		"queue set mail DelaySeconds=1", "queue set other MessageRetentionPeriod=1h")
+	v.use(page, "Change Tags", "", "Saved", "queue set mail --tag team=red")
+	const policy = `text: '{"Statement":{"Effect":"Allow","Principal":"*","Action":"sqs:GetQueueUrl","Resource":"*"}}'`
+	v.use(page, "Edit the policy…", policy, "Not saved", "topic subscribe paid mail")
+	v.shows("queue show mail", `(?s)DelaySeconds +1\n.*Size +2048.*:paid.*:other","maxReceiveCount":"?7.*team +red`)
+	v.use(page, "Edit the policy…", policy, "Saved", "queue set mail DelaySeconds=0")
+	v.use(page, "Purge…", "confirm: 'mail'", "mail is empty")
+	v.use(page, "Delete…", "confirm: 'mail'", "mail is deleted")
+	v.do("press('Restore')")
+	v.shows("queue ls", `mail\n`)
+}
+
+func (v *visitor) useTopics() {
+	const page = "topics/news"
+	v.use("topics", "Create a topic", "name: 'news'", "news")
+	v.use(page, "Subscribe…", "endpoint: 'points'", "Subscribed")
+	v.use(page, "Add a dead-letter queue…", "", "Not saved", "topic set-subscription news points --dead-letter other")
+	v.use("topics/paid", "Add a dead-letter queue…", "", "paid-undelivered gets")
+	v.shows("queue show paid-undelivered", "MessageRetentionPeriod +1209600")
+	v.use(page, "Publish a message", "Message: 'headline'", "Published")
+	v.shows("msg peek points", "headline")
+	v.use(page, "End…", "", "points gets no more")
+	v.use(page, "Delete…", "confirm: 'news'", "Topics")
+}
+
+func (v *visitor) useMessages() {
+	const receive, dead = "msg receive mail --visibility 0s", "dead-letters/dead-letters"
+	id := strings.Fields(mustRun(v.T, "queue set mail --max-receives 1", "msg send mail poison"))[2]
+	v.use("queues/mail/first", "Send again, edited…", "", "Sent")
+	v.use("queues/mail/first", "Delete…", "", "Deleted")
+	v.shows("audit --queue mail", "RemoveMessage.*"+id)
+	v.use("queues/mail/first", "Delete…", "", "Not done", receive, receive)
+	v.shows("msg peek other", "poison")
+	mustRun(v.T, "msg send mail stuck", receive)
+	v.use("queues/mail/first", "Move to dead letters…", "", "Moved")
+	mustRun(v.T, "schedule create nightly --cron '0 3 * * *' --queue hello x")
+	v.use("queues/hello/first", "Delete the schedule…", "", "The schedule nightly is deleted")
+	v.use("queues/dead-letters/first", "Send back, edited…", "body: 'mended'", "1 message sent back")
+	v.use(dead, "Another value…", "value: 'y'", "1 message sent back")
+	v.use(dead, "Delete them…", "", `\d+ messages? deleted\.$`)
+	for _, way := range [][2]string{{dead, "Send back the"}, {dead, "Send all back…"}, {"dead-letters", "Send back…"},
+		{"queues/dead-letters", "Send back…"}} {
+		v.leaveDeadLetters()
+		v.use(way[0], way[1], "", "(.* sent back|The messages are on their way)")
+		v.shows("dlq ls letters", `2 +0\n`)
+	}
+}
