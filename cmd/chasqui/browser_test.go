@@ -55,11 +55,12 @@ func TestTheConsoleWorksAfterTheTutorial(t *testing.T) {
 
 // followTutorial types the tutorial's commands of chasqui.
 func followTutorial(t *testing.T) {
+	steps := regexp.MustCompile(`(?m)^    \$ (.*chasqui (queue|msg|dlq|topic) .*)$`)
 	script := `chasqui() { "$0" "$@"; }`
 	for _, page := range []string{"shell.md", "README.md"} {
 		text, err := os.ReadFile("../../docs/tutorial/" + page)
 		require.NoError(t, err)
-		for _, step := range regexp.MustCompile(`(?m)^    \$ (.*chasqui (queue|msg|dlq|topic) .*)$`).FindAllSubmatch(text, -1) {
+		for _, step := range steps.FindAllSubmatch(text, -1) {
 			script += "\n" + string(step[1])
 		}
 	}

@@ -140,7 +140,7 @@ var allErrors = map[string]errorRow{
 	"apierror.Serialization":    {fate: foreign}, "apierror.BodyTooLarge": {fate: foreign},
 	"apierror.RequestTimeout":  {fate: foreign},
 	"apierror.TooManyRequests": {fate: foreign}, "protocol.DecodeError": {fate: foreign},
-	"apierror.WrongMethod": {fate: foreign},
+	"apierror.WrongMethod": {fate: foreign}, "apierror.PreconditionFailed": {fate: foreign},
 	// Changes of queues, tasks and schedules.
 	"apierror.QueueNameExists": {fate: foreign}, "apierror.QueueDeletedRecently": {fate: foreign},
 	"apierror.PurgeInProgress": {fate: foreign}, "apierror.InvalidAttributeName": {fate: foreign},
