@@ -117,7 +117,8 @@ func (l *listener) relay(ctx context.Context, from *conn) error {
 	n := l.network
 	defer context.AfterFunc(ctx, from.hangUp)()
 	defer l.countTunnels(from.peer, -1)
-	if l.countTunnels(from.peer, 1) > tunnelsMax || !from.peer.Has("frontend") && !from.peer.Has(BackendHost) {
+	callers := []string{"frontend", BackendHost, Operator}
+	if l.countTunnels(from.peer, 1) > tunnelsMax || !slices.ContainsFunc(callers, from.peer.Has) {
 		return errors.New("the caller has too many tunnels, or a role that needs none")
 	}
 	opening, cancel := context.WithTimeout(ctx, greetingTimeout)

@@ -109,7 +109,7 @@ func TestCallsGoThroughAnotherHostWhileALinkIsBroken(t *testing.T) {
 
 func TestATunnelGivesNoHostMoreRights(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		parties, pins := startParties(t, new(sync.Map), "frontend", BackendHost, BackendHost, "balancer")
+		parties, pins := startParties(t, new(sync.Map), Operator, BackendHost, BackendHost, "balancer")
 		open := func(from, to int) (net.Conn, error) {
 			return tunnels{parties[from].network}.dialThrough(t.Context(), pins[1].Address, pins[to].Address)
 		}

@@ -76,6 +76,17 @@ func (c *Cluster) Metadata() []string {
 	return c.metadata
 }
 
+// NewClient returns a client for the hosts, which the caller must close. While a link is broken its calls go through
+// another host, except for the direct methods.
+func (c *Cluster) NewClient(direct ...rpc.Method) *rpc.Client {
+	client := rpc.NewClient(c.Host, rpc.DefaultConfig())
+	if network, ok := c.Network.(*secure.Network); ok {
+		client.SetDetour(rpc.Detour{Network: network.Tunnels(), Taken: func(string, error) {},
+			Carries: func(m rpc.Method) bool { return !slices.Contains(direct, m) }})
+	}
+	return client
+}
+
 // knownTimeout bounds the question at the beginning of a command whom the cluster accepts.
 const knownTimeout = time.Second
 

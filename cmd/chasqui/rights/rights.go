@@ -209,7 +209,7 @@ var callers = map[rpc.Method][]string{
 	leaderless.MethodState:   {backendHost},
 	leaderless.MethodForward: {backendHost},
 
-	rpc.MethodEcho: {frontendHost, backendHost},
+	rpc.MethodEcho: {frontendHost, backendHost, operator},
 	drain.Method:   {operator},
 	// managers look who answers at a backend host's address
 	hoststatus.Method:       {metadataHost, managerHost, operator, everyRole},

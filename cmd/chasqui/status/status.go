@@ -67,7 +67,7 @@ func (c *Command) collect(g *cli.Global) (*Report, error) {
 	}
 	host := cluster.Host
 	defer host.Tasks.Stop()
-	client := rpc.NewClient(host, rpc.DefaultConfig())
+	client := cluster.NewClient(metadata.MethodStatus, hoststatus.Method)
 	defer client.Close()
 	var hosts []hostReport
 	for _, p := range cluster.Processes {
@@ -99,8 +99,7 @@ func (c *Command) askMetadata(service *metadata.Client, addresses []string, r *R
 		return cli.Failed(err)
 	}
 	if err != nil {
-		r.diagnosis.AddProblems("", health.Problem{Code: health.MetadataUnreachable,
-			Text: "no metadata host answers: " + rpc.Reason(err), Age: diagnosis.UnknownAge})
+		r.diagnosis.AddFinding(metadataUnreachable(err))
 		if r.Hosts == nil {
 			for _, address := range addresses {
 				r.Hosts = append(r.Hosts, hostReport{Role: localcluster.Metadata, Address: address, RPC: address})
@@ -130,6 +129,17 @@ func (c *Command) askMetadata(service *metadata.Client, addresses []string, r *R
 		}
 	}
 	return nil
+}
+
+func metadataUnreachable(err error) diagnosis.Finding {
+	const code = health.MetadataUnreachable
+	f := diagnosis.Finding{Code: code, Severity: code.Severity(), Remedy: code.Remedy(),
+		Text: "no metadata host answers: " + rpc.Reason(err)}
+	if _, unresolved := errors.AsType[*net.DNSError](err); unresolved {
+		f.Text = "the hosts may serve, but this command cannot find a metadata host in the DNS: " + rpc.Reason(err)
+		f.Remedy = health.NameUnresolved.Remedy()
+	}
+	return f
 }
 
 // askHosts queries the health of all hosts concurrently.

@@ -52,7 +52,7 @@ func Open(g *cli.Global, flags *cli.ClusterFlags) (*Admin, error) {
 	if err != nil {
 		return nil, err
 	}
-	client := rpc.NewClient(cluster.Host, rpc.DefaultConfig())
+	client := cluster.NewClient(metadata.MethodStatus)
 	service := metadata.NewClient(cluster.Host, client, cluster.Metadata)
 	service.Operator = cli.Operator()
 	cluster.AskWhoIsKnown(service.Known)
