@@ -93,7 +93,8 @@ var withoutCommand = []health.Code{
 	health.GroupStopped, health.HostRefused, health.KeyServiceFails, health.KnownUnsaved, health.LinkBroken,
 	health.NoFrontend, health.NotReady, health.PinsUnreadable, health.PolicyKeyUnknown, health.PolicyOutdated,
 	health.ReceivesFail, health.Rejoining, health.SendsFail, health.Shortage, health.SlotsUnassigned,
-	health.StateMismatch, health.SubscriptionFull, health.SyncSlow, health.VIPNotTaken,
+	health.StateMismatch, health.SubscriptionFull, health.SyncSlow, health.VIPNotTaken, health.CopyIncomplete,
+	health.DeliveryMoved, health.HostRestarts, health.LogStalled, health.NameUnresolved, health.ReadsFail,
 }
 
 func TestEveryFindingWithACommandHasADrill(t *testing.T) {

@@ -48,7 +48,7 @@ func playScript(t *testing.T, file string, mask *mask) {
 	want, err := os.ReadFile(file)
 	require.NoError(t, err)
 	var got strings.Builder
-	for line := range strings.Lines(string(want)) {
+	for line := range strings.Lines(strings.ReplaceAll(string(want), "\n\n    ", "\n    ")) { // output has empty lines too
 		if strings.HasPrefix(line, "    ") {
 			continue // the output of an earlier run
 		}

@@ -96,7 +96,7 @@ func TestADeadLetterQueueKeepsItsMessages(t *testing.T) {
 			require.NotContains(d, d.run(command), "warning")
 			require.Regexp(d, "MessageRetentionPeriod +1209600", d.run(fmt.Sprint("queue show dead-", i)))
 		}
-		d.run("queue set dead-3 MessageRetentionPeriod=1m")
+		require.Contains(d, d.run("queue set dead-3 MessageRetentionPeriod=1m"), "warning: q keeps messages for 14d")
 		for _, command := range []string{"queue set q --max-receives 3", "queue apply q.yaml"} {
 			require.Contains(d, d.run(command), "warning: q keeps messages for 14d, but its dead-letter queue only for 1m")
 		}

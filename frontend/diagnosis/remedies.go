@@ -93,7 +93,7 @@ func (c Concern) remedyStuck() string {
 
 func (c Concern) remedyAllFail() string {
 	return fmt.Sprintf(`Look for the error in the logs of the consumers, which "chasqui queue show %s" lists, and check `+
-		`that they delete what they have processed. If the messages are at fault, `+
+		`that they delete what they have processed. If the messages are at fault and the queue has no redrive policy, `+
 		`"chasqui queue set %[1]s --max-receives %d --dlq NAME" moves them to a dead-letter queue.`,
 		c.Queue, stuckReceives) + c.whoseKey()
 }

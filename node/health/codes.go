@@ -335,7 +335,7 @@ var kinds = map[Code]kind{
 		remedy: "Read the log of the application. Messages are tried again until their attempts or their retention " +
 			"end, and only a dead-letter queue keeps them after that."},
 	DeliveryMoved: {severity: Notice, category: CategoryFrontend,
-		remedy: "Look at routes, firewalls, the MTU, the DNS and --push-allow of the frontend that fails. It takes " +
+		remedy: "Remove the cause named above: look at the frontend's routes, firewalls, MTU and DNS. It takes " +
 			"its work back within a minute of the repair."},
 	ClientDenied: {severity: Notice, category: CategoryClient,
 		remedy: "Give the client the right in its own policy (chasqui policy attach), in that of the queue or topic, " +

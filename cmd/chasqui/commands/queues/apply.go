@@ -137,6 +137,9 @@ func apply(ctx context.Context, s *access.Service, g *cli.Global, file *queuefil
 		if !dryRun && q.Error == "" && (q.left.DeadLetter != nil || changesRetention) {
 			warnOfShortRetention(ctx, g, c, *q.url)
 		}
+		if !dryRun && q.Error == "" && changesRetention {
+			warnSources(ctx, g, c, *q.url)
+		}
 	}
 	result := applied{Queues: queues}
 	if len(file.Topics) > 0 {

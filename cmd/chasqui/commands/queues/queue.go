@@ -328,6 +328,9 @@ func (c *setCommand) Run(g *cli.Global, q *Command) error {
 	if attributes[access.RedrivePolicyAttribute]+attributes[access.RetentionAttribute] != "" {
 		warnOfShortRetention(ctx, g, connection, *url)
 	}
+	if attributes[access.RetentionAttribute] != "" {
+		warnSources(ctx, g, connection, *url)
+	}
 	if err := c.retag(ctx, connection, url); err != nil {
 		return connection.Explain("change queue "+c.Name, err)
 	}

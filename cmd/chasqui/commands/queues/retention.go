@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/service/sqs"
 	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
 
 	"chasqui/cmd/chasqui/cli"
@@ -28,6 +29,21 @@ func warnOfShortRetention(ctx context.Context, g *cli.Global, c *access.Connecti
 		fmt.Fprintf(g.Stderr, "warning: %s keeps messages for %s, but its dead-letter queue only for %s from their first "+
 			"send. Older dead letters are lost: chasqui queue set %s %s=14d\n", access.QueueName(url),
 			cli.ShortDuration(own), cli.ShortDuration(kept), target, access.RetentionAttribute)
+	}
+}
+
+// sourcesWarnedMax bounds the queues that warnSources reads.
+const sourcesWarnedMax = 20
+
+// warnSources is warnOfShortRetention for the queues whose dead letters go to a queue.
+func warnSources(ctx context.Context, g *cli.Global, c *access.Connection, url string) {
+	sources, err := c.ListDeadLetterSourceQueues(ctx,
+		&sqs.ListDeadLetterSourceQueuesInput{QueueUrl: &url, MaxResults: new(int32(sourcesWarnedMax))})
+	if err != nil {
+		return
+	}
+	for _, source := range sources.QueueUrls {
+		warnOfShortRetention(ctx, g, c, source)
 	}
 }
 
