@@ -87,7 +87,6 @@ func startSearch(t *testing.T, seed uint64) *search {
 	for i := range r.hosts {
 		r.hosts[i].disk = memdisk.New()
 		r.start(i)
-		t.Cleanup(func() { r.stop(i) })
 	}
 	r.do(queue.Command{Kind: queue.KindConfigure,
 		Settings: &queue.Settings{Name: "q", Version: 1, RetentionMs: queue.RetentionMsMax}})
@@ -191,6 +190,7 @@ func (r *search) start(i int) {
 	h.Slot, err = Start(host, groups, 0, config, nil, nil,
 		Backlog{ResidentMax: 8, SegmentMessages: 4, Ahead: time.Minute, FileBytes: 1 << 20, Budget: budget.New(0)})
 	require.NoError(r.t, err)
+	r.t.Cleanup(func() { r.stop(i) }) // before the cleanup of the host, which waits for its tasks
 	h.stop = func() {
 		server.Close()
 		h.Close()

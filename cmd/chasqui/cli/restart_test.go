@@ -26,7 +26,7 @@ func TestOnlyAFullDiskRestartsAProcess(t *testing.T) {
 	} {
 		t.Setenv(causeVariable, "")
 		passed := ""
-		r := &Restarter{cause: c.before, exec: func() error {
+		r := &Restarter{Log: t.Output(), cause: c.before, exec: func() error {
 			passed = os.Getenv(causeVariable)
 			return errors.ErrUnsupported
 		}}
