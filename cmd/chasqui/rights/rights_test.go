@@ -19,7 +19,8 @@ import (
 
 // TestEveryMethodSaysWhoMayCallIt looks for constants of the type rpc.Method in the product's source.
 func TestEveryMethodSaysWhoMayCallIt(t *testing.T) {
-	known, others := map[rpc.Method]string{}, []string{"chaos", "sim", "bin", ".git"}
+	known := map[rpc.Method]string{rpc.MethodEcho: "rpc.MethodEcho"} // its type has no package name
+	others := []string{"chaos", "sim", "bin", ".git"}
 	err := fs.WalkDir(os.DirFS("../../.."), ".", func(name string, entry fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
