@@ -562,10 +562,9 @@ func TestAPublishThatFailsMayHaveReachedOthers(t *testing.T) {
 			full := &rpc.RemoteError{Code: rpc.CodeOverloaded, Message: "the disk is full"}
 			return fmt.Errorf("%w: %w", backend.ErrUnavailable, full)
 		})
-		require.Equal(
-			t, "Service Unavailable ServiceUnavailable: The request was not carried out: "+
-				"the topic cannot store more messages for queue near: the disk is full. "+
-				"Try again later.",
+		require.Regexp( // both are full, and their order follows from random IDs
+			t, "^Service Unavailable ServiceUnavailable: The request was not carried out: "+
+				"the topic cannot store more messages for queue (near|far): the disk is full. Try again later.$",
 			c.RefusesTopic("Publish", "TopicArn", topic, "Message", "for no subscriber"),
 		)
 		w.SetRefuse(nil)
