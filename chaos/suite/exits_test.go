@@ -22,7 +22,7 @@ func TestOnlyEndsWithAReasonAreExcused(t *testing.T) {
 		}
 		return all
 	}
-	for _, c := range []struct {
+	for _, c := range []*struct {
 		name        string
 		member      member
 		exit, words string

@@ -11,7 +11,8 @@ func (s *Scenario) canCutPusher() bool {
 
 func cutPusher() feature {
 	return feature{name: "cut-pusher", about: "in the end a frontend does not reach the application, and others must push",
-		chance: 0.7, when: (*Scenario).canCutPusher, has: (*Scenario).CutsPusher,
+		chance: 0.7, when: (*Scenario).canCutPusher,
+		has:    func(s *Scenario) bool { return s.CutPusher != "" },
 		draw:   func(d *drawer) { d.CutPusher = oneOf(d, []FaultKind{Cut, SmallOnly}) },
 		remove: func(s *Scenario) { s.CutPusher = "" },
 		validate: func(s *Scenario) error {
