@@ -40,7 +40,11 @@ func (p *Pending) OnRelease(f func()) {
 		f()
 		return
 	}
-	p.disk.probes[ProbeHang]++
+	if p.ofBacklog {
+		p.disk.probes[ProbeHungRead]++
+	} else {
+		p.disk.probes[ProbeHang]++
+	}
 	p.disk.held = append(p.disk.held, f)
 }
 

@@ -21,13 +21,14 @@ const (
 	ProbeWiped              // times the disk was emptied
 	ProbeRestored           // times an old image was put back
 	ProbeDelayedSync        // syncs that DelaySyncs delayed
+	ProbeHungRead           // reads that HangReads held
 	probes
 )
 
 var probeNames = [probes]string{
 	"slow", "slow sync", "hang", "sync error", "write error", "read error", "full", "misdirected write", "stale read",
 	"rot", "lie", "sync cut by crash", "lost write", "torn write", "reordered write", "lost name", "wiped", "restored",
-	"delayed sync",
+	"delayed sync", "hung read",
 }
 
 // Probe tells how often something happened to a disk.

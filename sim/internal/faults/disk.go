@@ -150,7 +150,7 @@ func (effects) SlowSync() effect {
 func (effects) HungDisk() effect { return onDisk("hang", hang, (*disk.Disk).Unhang) }
 
 func (effects) HungReads() effect {
-	return onDisk("hang", func(d *disk.Disk, _ int64) { d.HangReads() }, (*disk.Disk).Unhang)
+	return onDisk("hung read", func(d *disk.Disk, _ int64) { d.HangReads() }, (*disk.Disk).Unhang)
 }
 
 func (effects) FullDisk() effect { return onDisk("full", (*disk.Disk).Full, (*disk.Disk).NotFull) }
