@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -146,15 +147,23 @@ func TestAThrottledEntryIsNotTheFaultOfItsSender(t *testing.T) {
 	s := newSDKWorld(t)
 	batch := &sqs.SendMessageBatchInput{QueueUrl: new(s.Create("parts", "ChasquiPartitions", "2",
 		"ChasquiDelivery", "exactlyOnce"))}
-	for i := range 10 {
-		id := new(fmt.Sprint(i))
-		batch.Entries = append(batch.Entries,
-			types.SendMessageBatchRequestEntry{Id: id, MessageBody: id, MessageDeduplicationId: id})
-	}
+	var reached atomic.Uint32 // a bit for each partition
 	s.w.SetRefuse(func(_ uint16, c *queue.Command) error {
+		reached.Or(1 << c.Partition.Partition)
 		return []error{nil, backend.CapError("at its cap")}[c.Partition.Partition]
 	})
-	answer, err := sqs.NewFromConfig(s.config).SendMessageBatch(t.Context(), batch)
+	var answer *sqs.SendMessageBatchOutput
+	var err error
+	// A random key spreads the entries, so one batch in 512 goes to a single partition.
+	for attempt := 0; attempt < 10 && reached.Swap(0) != 0b11; attempt++ {
+		batch.Entries = nil
+		for i := range 10 {
+			id := new(fmt.Sprint(attempt, "-", i))
+			batch.Entries = append(batch.Entries,
+				types.SendMessageBatchRequestEntry{Id: id, MessageBody: id, MessageDeduplicationId: id})
+		}
+		answer, err = sqs.NewFromConfig(s.config).SendMessageBatch(t.Context(), batch)
+	}
 	require.NoError(t, err)
 	require.NotEmpty(t, answer.Successful)
 	require.NotEmpty(t, answer.Failed)
